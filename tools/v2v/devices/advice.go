@@ -13,7 +13,7 @@ import (
 
 const lvmDevices = "/etc/lvm/devices/system.devices"
 
-// rebuild says how an initramfs gets the drivers for a bus.
+// rebuild returns instructions for adding the drivers for bus to the initramfs.
 func rebuild(bus raftstate.Bus) string {
 	return fmt.Sprintf("run `dracut --force --add-drivers %s` in the source VM (Debian, Ubuntu: add them to /etc/initramfs-tools/modules, and run `update-initramfs -u`)",
 		textfmt.Shell(strings.Join(bootDrivers[bus], " ")))
@@ -53,7 +53,7 @@ func (c *Choice) checkWindows(f Facts) {
 	}
 }
 
-// checkDescribed is for a system that is known only by its description.
+// checkDescribed checks a system that is known only from its VM definition.
 func (c *Choice) checkDescribed(f Facts) {
 	if f.LegacyVirtio && (c.Bus == raftstate.BusVirtio || c.Model == raftstate.NICVirtio) {
 		c.ask(Doubtful, "virtio", "%s. If so, use sata and e1000", noVirtio1)

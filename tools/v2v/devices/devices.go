@@ -1,4 +1,5 @@
-// Package devices chooses the disk bus and the NIC model of an imported guest, and says whether it will boot with them. It does no I/O.
+// Package devices chooses the disk bus and the NIC model of an imported guest, and predicts whether it will boot with
+// them. It does no I/O.
 package devices
 
 import (
@@ -11,31 +12,32 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
-// Facts are what is known of a guest: at first its description, then also what its disks hold.
+// Facts holds what is known about a guest: first from its VM definition, then also from inspecting its disks.
 type Facts struct {
 	System string // as in domain.Domain
-	// ForeignDisk and ForeignNIC say that the source's boot disk, or one of its NICs, is not virtio. VirtioNIC says that one is.
+	// ForeignDisk is true if the source VM's boot disk is not virtio, and ForeignNIC if one of its NICs is not.
+	// VirtioNIC is true if it has a virtio NIC.
 	ForeignDisk, ForeignNIC, VirtioNIC bool
 	LegacyVirtio                       bool
-	// DirectKernel says that the drivers come from a kernel file of the host.
+	// DirectKernel is true if the guest boots a kernel file of the host, which then provides the drivers.
 	DirectKernel bool
-	// OldCluster says that some member lacks SATA disks and e1000 NICs.
+	// OldCluster is true if some member does not support SATA disks and e1000 NICs.
 	OldCluster bool
 
-	// Bus and Model are what the user has asked for; empty: nothing.
+	// Bus and Model are the user's choices, or empty for none.
 	Bus   raftstate.Bus
 	Model raftstate.NICModel
-	// VirtioWin says that Windows gets virtio drivers.
+	// VirtioWin is true if virtio drivers are injected into Windows.
 	VirtioWin bool
 
-	// Linux is nil until the disks are inspected. Converted says that it describes them after virt-v2v.
+	// Linux is nil until the disks are inspected. Converted is true if it describes them after virt-v2v has run.
 	Linux     *linux.System
 	Converted bool
-	// Unchecked says why Linux cannot be inspected, or why Windows' own disk driver cannot be enabled.
+	// Unchecked is the reason why Linux cannot be inspected, or why Windows' own disk driver cannot be enabled.
 	Unchecked error
 }
 
-// Outlook says whether a guest will boot; more is worse.
+// Outlook predicts whether a guest will boot. Higher values are worse.
 type Outlook int
 
 const (
@@ -44,12 +46,12 @@ const (
 	Fails
 )
 
-// Choice is the devices, with the reasons and what is left to do.
+// Choice holds the chosen devices, with the reasons and the actions left to the user.
 type Choice struct {
 	Bus     raftstate.Bus
 	Model   raftstate.NICModel
 	Outlook Outlook
-	// Obstacle is why it Fails, and the remedy.
+	// Obstacle gives the cause and the remedy if Outlook is Fails.
 	Obstacle string
 	Notes    []domain.Left
 }
@@ -94,7 +96,7 @@ const (
 	unproven  = "the system is not known to have virtio drivers"
 )
 
-// onlyVirtio gives the reason if there is nothing to choose.
+// onlyVirtio returns the reason why virtio is the only option, or "" if there is a choice.
 func (f Facts) onlyVirtio() string {
 	switch {
 	case f.OldCluster:
@@ -153,7 +155,7 @@ func (f Facts) drives(m raftstate.NICModel) bool {
 	return missing(nicDrivers[m], f.Linux.Installed) == "" && (m != raftstate.NICVirtio || f.Linux.ModernVirtio())
 }
 
-// obstacle says why an inspected Linux would not boot from a bus.
+// obstacle returns the reason why an inspected Linux would not boot from bus, or "" if it would.
 func (f Facts) obstacle(bus raftstate.Bus) string {
 	s := f.Linux
 	switch lacks := missing(bootDrivers[bus], s.Boot); {
@@ -161,7 +163,7 @@ func (f Facts) obstacle(bus raftstate.Bus) string {
 		return "kernel " + s.Kernel + " predates virtio 1.0"
 	case lacks != "":
 		return "the initramfs lacks " + lacks
-	case bus == raftstate.BusVirtio && (f.Converted || !f.ForeignDisk): // any other names are of disks that it does not boot from
+	case bus == raftstate.BusVirtio && (f.Converted || !f.ForeignDisk): // other device names refer to non-boot disks
 	case bus != raftstate.BusSATA && slices.Contains(s.Names, "sd"):
 		return "the system mounts /dev/sd* by name"
 	case bus != raftstate.BusVirtio && slices.Contains(s.Names, "vd"):

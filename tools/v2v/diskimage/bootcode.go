@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// BootCode says how likely a BIOS is to boot from a disk; more is likelier.
+// BootCode rates how likely a BIOS is to boot from a disk. Higher values are more likely.
 type BootCode int
 
 const (
@@ -17,7 +17,7 @@ const (
 
 const bootCodeBytes = 440 // at the start of an MBR
 
-// FindBootCode is FindBoot for a BIOS.
+// FindBootCode is like FindBoot, but for a BIOS.
 func FindBootCode(ctx context.Context, path string, o Options) (BootCode, error) {
 	head, err := readHead(ctx, path, o)
 	if err != nil || !hasBootSector(head) || [bootCodeBytes]byte(head) == [bootCodeBytes]byte{} {

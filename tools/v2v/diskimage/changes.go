@@ -13,10 +13,10 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockdev"
 )
 
-// ErrChanged says that an image was written during its import, so that the copy would mix different times.
+// ErrChanged means that an image was written during its import, so the copy would be inconsistent.
 var ErrChanged = errors.New("the image changed during the import")
 
-// stamps has a text for each file of an image, which changes when the file is written or replaced.
+// stamps maps each file of an image to a string that changes when the file is written or replaced.
 type stamps map[string]string
 
 // stamp records the present state of the image's files.
@@ -32,7 +32,8 @@ func (s *source) stamp() stamps {
 	return all
 }
 
-// stampOf opens the file anew, because only that makes an NFS client ask its server. Of a block device it sees only this host's writes.
+// stampOf reopens the file, because only that makes an NFS client revalidate its attributes. For a block device it
+// detects only this host's writes.
 func stampOf(path string) string {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -20,32 +20,32 @@ import (
 // SectorBytes is the unit of a disk's size.
 const SectorBytes = 512
 
-// Options go with Import and Export.
+// Options configures Import and Export.
 type Options struct {
-	Format   Format // of the foreign image; empty: recognized
-	Number   int    // which disk of an OVA, from 0
-	Member   string // the same by its name there, as the description has it; empty: Number says which
-	Manifest string // a file that may be there, with the digests of the images beside it
-	Replace  bool   // the target may exist
-	Compress bool   // of the target, where its format can
-	// Raw says that the source of an export is a raw disk, whatever its first bytes look like.
+	Format   Format // of the foreign image; detected if empty
+	Number   int    // index of the disk in an OVA, from 0
+	Member   string // name of that disk in the OVF descriptor; if empty, Number selects it
+	Manifest string // path of a manifest with the images' digests; it need not exist
+	Replace  bool   // overwrite an existing target
+	Compress bool   // compress the target, if its format supports that
+	// Raw treats the source of an export as a raw disk, whatever its first bytes are.
 	Raw bool
 	// Keys decrypt backups.
 	Keys encryption.Keys
 	// Salvage replaces the damaged parts of a backup with zeros, and lists them in Info.Lost.
 	Salvage bool
-	// Progress hears how much of what has to be read is read, in bytes. Where the work has several steps
-	// it begins again. nil: nobody listens.
+	// Progress, if not nil, is called with the bytes read and the total to read. It restarts for each phase of the
+	// work.
 	Progress func(done, total int64)
 
-	// For tests: instead of pieceBytes, and of what the file system says.
+	// Test overrides for pieceBytes and for the file system's free space.
 	piece int64
 	room  func(dir string) (free, total int64, err error)
 }
 
-// Import makes a raw disk out of an image: a file, or the content of a block device. A file appears whole,
-// durable and under its name only when everything is read; until then an older one of that name stays as
-// it is. An import that broke off goes on when it is called again.
+// Import converts an image, which is a file or a block device, to a raw disk. A target file gets its name only when it
+// is complete and durable; until then an existing file of that name is untouched. Calling Import again resumes an
+// interrupted import.
 func Import(ctx context.Context, image, path string, o Options) (Info, error) {
 	p, err := Prepare(ctx, image, path, o)
 	if err != nil {
@@ -55,14 +55,14 @@ func Import(ctx context.Context, image, path string, o Options) (Info, error) {
 	return p.Commit()
 }
 
-// Several is one of the images that Fits looks at, and where its disk will be.
+// Request is an image for Fits to check, with the path of its future disk.
 type Several struct {
 	Image, Path string
 	Options     Options
 }
 
-// Fits looks whether there is room for the data of all of these disks, which are to lie in one folder. Nobody
-// knows that of a packed one.
+// Fits returns an error if dir lacks the space for the data of all the disks. Compressed images are not counted,
+// because their size is unknown.
 func Fits(ctx context.Context, dir string, all []Several) error {
 	need := int64(0)
 	free, _, err := room(dir)
@@ -74,7 +74,7 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 		if err != nil {
 			return fmt.Errorf("import %s: %w", one.Image, err)
 		}
-		// What an earlier attempt has read is there.
+		// Space that an earlier attempt has allocated is reused.
 		if st, err := os.Stat(filepath.Join(workFolder(one.Path), diskName)); err == nil {
 			free += int64(blocksOf(st))
 		}
@@ -97,25 +97,25 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 	return nil
 }
 
-// ErrNoRoom says that an import would not fit. Nothing has been written then.
+// ErrNoSpace means that an import would not fit. Nothing has been written.
 var ErrNoRoom = errors.New("not enough disk space")
 
 func noRoom(need, free int64, where string) error {
 	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, textfmt.Size(uint64(need)), where, textfmt.Size(uint64(free)))
 }
 
-// Prepared is a disk that is read and has not got its name yet. Whoever imports several disks, of which
-// none is of use without the others, commits them when all are there.
+// Prepared is a disk that has been copied but not yet renamed to its final path. A caller that needs several disks
+// together commits them once all are prepared.
 type Prepared struct {
-	path string // as it was asked for
+	path string // as given by the caller
 	from *source
 	to   *target
 	// original is the state of the image's files before the copy. from may be a file that was unpacked from them.
 	original stamps
 }
 
-// Prepare does what takes time of an Import. Where its result is closed without a Commit, the next Prepare
-// of the same image finds it.
+// Prepare does the slow part of Import. If its result is closed without Commit, the next Prepare of the same image
+// reuses the copy.
 func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, err error) {
 	defer func() {
 		if err != nil {
@@ -138,7 +138,7 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 	}
 	p := &Prepared{path: path, from: s, to: t, original: original}
 	err = t.withinBudget(ctx, o, p.read)
-	if err = cmp.Or(p.checkUnchanged(), err); err != nil { // a change may be why the image could not be read
+	if err = cmp.Or(p.checkUnchanged(), err); err != nil { // a change may have caused the read error
 		err = t.abandon(err)
 		p.Close()
 		return nil, err
@@ -146,7 +146,7 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 	return p, nil
 }
 
-// checkUnchanged gives up the copy if the image was written since it was opened.
+// checkUnchanged returns an error, and discards the progress, if the image was written since it was opened.
 func (p *Prepared) checkUnchanged() error {
 	err := p.original.check()
 	if err != nil {
@@ -162,7 +162,7 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 		}
 	}
 	if p.to.note.Done == 0 {
-		// Otherwise that was done before the first piece, and the image is the same.
+		// A resumed copy was verified before its first piece, and the image is unchanged.
 		if err := p.from.verify(ctx, o.Progress); err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 	return newJob(p.from, p.to, o).run(ctx)
 }
 
-// enter goes on with another image: one that was packed in the first.
+// switchSource continues with the image that was unpacked from the current source.
 func (p *Prepared) enter(image string, format Format) error {
 	inside, err := openSource(image, Options{Format: format})
 	if err != nil {
@@ -200,10 +200,10 @@ func (p *Prepared) enter(image string, format Format) error {
 	return nil
 }
 
-// Disk is what has been read.
+// Disk returns a reader for the copied disk.
 func (p *Prepared) Disk() *io.SectionReader { return io.NewSectionReader(p.to.disk, 0, p.to.size) }
 
-// Change lets write alter the disk. It is no copy of its image then, so no later Prepare goes on with it.
+// Change calls write to modify the disk. The disk then differs from its image, so no later Prepare resumes from it.
 func (p *Prepared) Change(write func(io.WriterAt) error) error {
 	if !p.to.isDevice() {
 		if err := p.to.forget(); err != nil {
@@ -213,7 +213,7 @@ func (p *Prepared) Change(write func(io.WriterAt) error) error {
 	return write(p.to.disk)
 }
 
-// Abandon adds to the reason for which the disk is not committed what becomes of it.
+// Abandon extends why, the reason for not committing, with what happens to the disk.
 func (p *Prepared) Abandon(why error) error {
 	switch {
 	case p.to.isDevice():
@@ -224,7 +224,7 @@ func (p *Prepared) Abandon(why error) error {
 	return why
 }
 
-// Commit gives the disk its name.
+// Commit makes the disk durable and renames it to its final path.
 func (p *Prepared) Commit() (Info, error) {
 	if err := p.checkUnchanged(); err != nil {
 		return Info{}, p.to.abandon(err)
@@ -246,16 +246,16 @@ func (p *Prepared) Commit() (Info, error) {
 	return i, nil
 }
 
-// Stays says whether the next Prepare finds the disk where this one is not committed.
+// Resumable reports whether the next Prepare can reuse the disk if it is not committed.
 func (p *Prepared) Stays() bool { return p != nil && !p.to.isDevice() && p.to.note.Done > 0 }
 
-// Close lets go of image and disk.
+// Close releases the image and the disk.
 func (p *Prepared) Close() {
 	p.from.Close()
 	p.to.close()
 }
 
-// is says whether a file is the one that is read.
+// sameFile reports whether other is the file or device that s reads.
 func (s *source) is(other fs.FileInfo) bool {
 	st, err := s.file.Stat()
 	if err != nil {
@@ -266,8 +266,8 @@ func (s *source) is(other fs.FileInfo) bool {
 	return os.SameFile(st, other) || s.isDevice && okA && okB && a.Rdev == b.Rdev
 }
 
-// identity is a text that another image, or this one after a change, does not have. Empty: nobody can
-// tell, or what is copied is of no use to a second attempt.
+// identity returns a string that differs for any other image, and for this one after a change. It is empty if the
+// identity cannot be determined or the copy cannot be resumed.
 func (s *source) identity() string {
 	if s.isDevice || s.packed != nil || s.salvage != nil {
 		return ""
@@ -276,7 +276,7 @@ func (s *source) identity() string {
 		Path     string
 		Size     int64
 		Modified int64
-		Changed  int64 // programs that copy files restore their modification time
+		Changed  int64 // ctime, because copy tools restore the mtime
 	}
 	st, err := s.file.Stat()
 	path, errAbs := filepath.Abs(s.file.Name())

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// pieceBytes is how much is copied before it is made durable and noted.
+	// pieceBytes is how much is copied before the target is synced and the progress recorded.
 	pieceBytes = 1 << 30
-	// headBytes of a block device are written last: without a partition table nobody takes it for a disk.
+	// headBytes is the size of the start of a block device that is written last. Without a partition table, a partial
+	// copy is not mistaken for a valid disk.
 	headBytes  = 1 << 20
 	chunkBytes = 1 << 20
 )
@@ -25,12 +26,12 @@ const (
 type job struct {
 	from *source
 	to   *target
-	tell func(done, total int64) // of the data that are read
-	// data has the bytes of data in each piece.
+	tell func(done, total int64) // in bytes of data read
+	// data holds the number of data bytes in each piece.
 	data        []int64
 	done, total int64
 	piece       int64
-	look        int64 // how much of a packed image is written before a look at the room
+	look        int64 // bytes unpacked between checks of the free space
 	room        func(dir string) (free, total int64, err error)
 }
 
@@ -48,7 +49,7 @@ func newJob(from *source, to *target, o Options) *job {
 	return j
 }
 
-// run copies all that is not yet there.
+// run copies the part of the image that has not been copied yet.
 func (j *job) run(ctx context.Context) error {
 	if err := j.survey(ctx); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (j *job) run(ctx context.Context) error {
 		if err := j.stretch(ctx, at, end, data); err != nil {
 			return err
 		}
-		// A large disk is mostly empty, and there is nothing to make durable of that.
+		// A large disk is mostly empty, and empty pieces need no sync.
 		if data > 0 || end == j.to.size || j.to.isDevice() {
 			if err := j.to.reached(end); err != nil {
 				return err
@@ -87,7 +88,7 @@ func (j *job) run(ctx context.Context) error {
 	return j.stretch(ctx, 0, first, 0)
 }
 
-// survey finds out where the data are.
+// mapData counts the data bytes in each piece of the image.
 func (j *job) survey(ctx context.Context) error {
 	j.data = make([]int64, j.from.size/j.piece+1)
 	add := func(at, n int64) {
@@ -138,15 +139,15 @@ func (j *job) survey(ctx context.Context) error {
 	return nil
 }
 
-// need says how much room the rest takes. Only where that is more than is free it is worth to look closer: a
-// raw disk may have zeros that somebody has written, and those are left out.
+// need returns the space that the rest of the copy requires. Only if the estimate exceeds free does it scan a raw disk
+// for allocated blocks of zeros, which the copy skips.
 func (j *job) need(ctx context.Context, free int64) (int64, error) {
 	rest := j.total - j.done
 	switch {
 	case rest <= free:
 		return rest, nil
 	case j.from.format == VHDX:
-		// qemu-img does not tell where its data are, but they are not packed.
+		// qemu-img does not report where a VHDX has data, but the data is uncompressed, so the file size is a bound.
 		return min(rest, j.from.n), nil
 	case !j.from.direct:
 		return rest, nil
@@ -173,7 +174,7 @@ func (j *job) need(ctx context.Context, free int64) (int64, error) {
 	return need, nil
 }
 
-// stretch copies the disk from at to end, which has that much data.
+// copyRange copies the range [at, end), which contains data bytes of data.
 func (j *job) stretch(ctx context.Context, at, end, data int64) error {
 	if data == 0 && !j.to.isDevice() {
 		return ctx.Err()
@@ -190,16 +191,16 @@ func (j *job) stretch(ctx context.Context, at, end, data int64) error {
 	return ctx.Err()
 }
 
-// convert has qemu-img copy a stretch.
+// convert copies a range with qemu-img.
 func (j *job) convert(ctx context.Context, at, end, data int64) error {
 	driver := "file"
 	args := []string{"convert", "-p", "-n"}
 	if j.to.isDevice() {
-		driver = "host_device" // whose old content is replaced by zeros, too
+		driver = "host_device" // holes must overwrite the device's old content with zeros
 	} else {
 		args = append(args, "--target-is-zero")
 	}
-	// A comma within a value is written twice.
+	// Commas in an option value are escaped by doubling.
 	to := fmt.Sprintf("driver=raw,offset=%d,size=%d,file.driver=%s,file.filename=%s", at, end-at, driver, strings.ReplaceAll(j.to.disk.Name(), ",", ",,"))
 	args = append(args, "--target-image-opts", j.from.node().window(at, end-at).String(), to)
 	err := qemuImg(ctx, percent(func(p float64) { j.tell(j.done+int64(p/100*float64(data)), j.total) }), args...)
@@ -207,14 +208,14 @@ func (j *job) convert(ctx context.Context, at, end, data int64) error {
 	return err
 }
 
-// read copies a stretch of a disk that lies in the file as it is.
+// read copies a range of a disk that can be read directly, without qemu-img.
 func (j *job) read(ctx context.Context, at, end int64) error {
 	b := make([]byte, chunkBytes)
 	for at < end {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		data := end // behind the last byte of a file that ends within a sector there are zeros
+		data := end // a file that ends within a sector is padded with zeros
 		if at < j.from.size {
 			data = min(j.nextData(at), end)
 		}
@@ -239,7 +240,7 @@ func (j *job) read(ctx context.Context, at, end int64) error {
 	return nil
 }
 
-// hole leaves out zeros.
+// hole handles a range of zeros, which only a device needs written.
 func (j *job) hole(at, n int64) error {
 	if !j.to.isDevice() {
 		return nil
@@ -247,7 +248,8 @@ func (j *job) hole(at, n int64) error {
 	return j.zeros(at, n)
 }
 
-// write writes b. A file has zeros already where they are left out; a device has what was there before.
+// write writes b at offset at. It skips zero blocks in a file, which is sparse, but must overwrite a device's old
+// content.
 func (j *job) write(b []byte, at int64) error {
 	if !j.to.isDevice() {
 		return writeData(j.to.disk, b, at)
@@ -281,7 +283,7 @@ func (j *job) nextHole(at int64) int64 {
 	return blockfile.NextHole(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
 }
 
-// known is what a backup says of a place. Where it can't say anything whoever reads on there hears why.
+// seekBackup returns the result of find, or at if find fails. The next read at that offset then reports the error.
 func known(at int64, find func(int64) (int64, error)) int64 {
 	if found, err := find(at); err == nil {
 		return found
@@ -289,7 +291,7 @@ func known(at int64, find func(int64) (int64, error)) int64 {
 	return at
 }
 
-// writeData writes b but for its blocks of zeros.
+// writeData writes b, skipping its zero blocks.
 func writeData(to *os.File, b []byte, at int64) error {
 	return eachData(b, func(from, end int) error {
 		_, err := to.WriteAt(b[from:end], at+int64(from))
@@ -315,7 +317,7 @@ func eachData(b []byte, fn func(from, end int) error) error {
 	return nil
 }
 
-// unpacking prepares a target for what comes out of a packed image.
+// beginUnpack prepares the target for the output of a compressed image.
 func (t *target) unpacking() error {
 	if t.isDevice() {
 		return errors.New("a compressed image cannot be imported directly to a device: import it to a file first, then import that file")
@@ -323,7 +325,7 @@ func (t *target) unpacking() error {
 	return t.anew()
 }
 
-// setAside keeps what was unpacked, an image, under another name, and begins the disk.
+// setAside renames the unpacked file, which is itself an image, and creates an empty disk in its place.
 func (t *target) setAside() (image string, err error) {
 	image = filepath.Join(t.dir, packedName)
 	if err := os.Rename(t.disk.Name(), image); err != nil {

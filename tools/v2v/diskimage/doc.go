@@ -1,11 +1,11 @@
-// Package diskimage brings disk images of other hypervisors into Pollux, and Pollux's disks out. Inside,
-// a disk is a raw file.
+// Package diskimage imports disk images of other hypervisors as raw disks, and exports raw disks to other formats.
 //
-// What an image is, how large its disk is and what else it needs is read here, from its headers (recognize).
-// The data of raw disks and of fixed VHDs are copied here, too; qemu-img (Debian's qemu-utils) knows how the
-// other formats store theirs. A copy goes piece by piece, each durable and noted before the next one (copy.go).
+// The package parses image headers itself to find the format, the virtual size and references to other files
+// (recognize). It also copies raw disks and fixed VHDs itself, and runs qemu-img (Debian's qemu-utils) for the other
+// formats. A copy proceeds in pieces, each of which is synced and recorded before the next, so that it can resume
+// (copy.go).
 //
-// Images come from strangers: one that names further files of this machine (a backing file, an external
-// data file, an extent elsewhere) is refused before qemu-img sees it, which would open them. Backups that Pollux has
-// made are read here, with those that they build on (cluster/backup/backupstore).
+// Images are untrusted. One that refers to other files on this host (a backing file, an external data file, an extent
+// in another directory) is rejected before qemu-img could open them. Pollux's own backups are the exception: they are
+// read together with their backing chain (cluster/backup/backupstore).
 package diskimage

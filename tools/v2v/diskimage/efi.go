@@ -12,20 +12,20 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// Boot says what UEFI finds at the beginning of a disk.
+// Boot describes what UEFI firmware finds at the start of a disk.
 type Boot string
 
 const (
-	BootsEFI   Boot = "efi"   // a partition that can have a boot loader for it
-	BootsBoth  Boot = "both"  // that, and boot code for a BIOS
-	BootsNoEFI Boot = "none"  // partitions, and none of them is for it
-	BootsEmpty Boot = "empty" // nothing at all, as on a new disk
+	BootsEFI   Boot = "efi"   // a partition that can hold a UEFI boot loader
+	BootsBoth  Boot = "both"  // such a partition, and BIOS boot code
+	BootsNoEFI Boot = "none"  // data, but no such partition
+	BootsEmpty Boot = "empty" // only zeros, as on a new disk
 )
 
-// tableBytes are enough for every partition table that lies at the beginning of a disk.
+// tableBytes is enough for any partition table at the start of a disk.
 const tableBytes = 1 << 20
 
-// FindBoot looks whether a disk can start a machine with UEFI. An error means that it can't be seen before the disk is imported.
+// FindBoot checks whether a disk can boot with UEFI. An error means that this cannot be determined before the import.
 func FindBoot(ctx context.Context, path string, o Options) (Boot, error) {
 	head, err := readHead(ctx, path, o)
 	if err != nil {
@@ -47,7 +47,7 @@ func readHead(ctx context.Context, path string, o Options) ([]byte, error) {
 	return head, nil
 }
 
-// beginning reads the first bytes of the disk in an image.
+// diskHead returns the first tableBytes of the virtual disk.
 func (s *source) beginning(ctx context.Context) ([]byte, error) {
 	from, n := io.NewSectionReader(s, 0, tableBytes), int64(tableBytes)
 	switch {
@@ -86,10 +86,10 @@ func (s *source) beginning(ctx context.Context) ([]byte, error) {
 	return head, nil
 }
 
-// efiPartition is the type of an EFI system partition, C12A7328-F81F-11D2-BA4B-00A0C93EC93B, as its bytes lie in a GPT.
+// efiPartition is the type GUID of an EFI system partition, C12A7328-F81F-11D2-BA4B-00A0C93EC93B, in GPT byte order.
 const efiPartition = "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b"
 
-// findBoot looks at the beginning of a disk.
+// findBoot classifies the start of a disk.
 func findBoot(head []byte) Boot {
 	if blockfile.IsZero(head) {
 		return BootsEmpty
@@ -101,7 +101,7 @@ func findBoot(head []byte) Boot {
 		return BootsEFI
 	}
 	if hasBootSector(head) && lastPartition(head[:SectorBytes]) == 0 && (string(head[54:57]) == "FAT" || string(head[82:85]) == "FAT") {
-		return BootsEFI // a file system without a partition around it, as on a stick
+		return BootsEFI // an unpartitioned FAT file system, as on a USB stick
 	}
 	return BootsNoEFI
 }

@@ -54,13 +54,13 @@ func convertArgs(o Options, source, target string) []string {
 		args = append(args, "-c")
 	}
 	if o.Format == VHD {
-		// Otherwise the size is rounded up to what a disk geometry of 1990 can say.
+		// Otherwise qemu-img rounds the size up to a CHS geometry.
 		args = append(args, "-o", "force_size=on")
 	}
 	return append(args, "--", local(source), local(target))
 }
 
-// local keeps qemu-img from taking a file's name for the address of something else ("nbd:...").
+// local keeps qemu-img from parsing a file name as a protocol address ("nbd:...").
 func local(path string) string {
 	if strings.HasPrefix(path, "/") {
 		return path
@@ -68,7 +68,7 @@ func local(path string) string {
 	return "./" + path
 }
 
-// replace has make write a new file and gives it the name path once it is durable.
+// replace calls make to write a temporary file, syncs it, and renames it to path.
 func replace(path string, overwrite bool, make func(temporary string) error) (err error) {
 	real, isDevice, err := place(path, overwrite)
 	if err != nil {
@@ -83,7 +83,7 @@ func replace(path string, overwrite bool, make func(temporary string) error) (er
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// A guest's directory is made by its first start, or by the image that comes before.
+	// A guest's directory may not exist before its first start.
 	if err := os.MkdirAll(filepath.Dir(real), 0o700); err != nil {
 		return fmt.Errorf("create the directory for %s: %w", real, err)
 	}
@@ -125,7 +125,7 @@ func lockFile(f *os.File, how int) error {
 	}
 }
 
-// OpenLocked opens a disk file that nobody else uses, for as long as it stays open.
+// OpenLocked opens a disk file and holds an exclusive lock on it until it is closed.
 func OpenLocked(path string, flags int) (*os.File, error) {
 	f, err := os.OpenFile(path, flags, 0)
 	if err != nil {

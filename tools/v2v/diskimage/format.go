@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Format is the name of an image format, as people say it.
+// Format is the common name of an image format.
 type Format string
 
 const (
@@ -16,22 +16,22 @@ const (
 	VHD       Format = "vhd"
 	VHDX      Format = "vhdx"
 	VDI       Format = "vdi"
-	QCOW      Format = "qcow" // the first version; for reading only, as all that follow
+	QCOW      Format = "qcow" // version 1; this and the following formats are read-only
 	QED       Format = "qed"
 	Parallels Format = "parallels"
-	OVA       Format = "ova" // an archive of an OVF description and its disks
+	OVA       Format = "ova" // an archive of an OVF descriptor and its disks
 )
 
-// drivers are qemu-img's names.
+// drivers maps formats to qemu-img's driver names.
 var drivers = map[Format]string{Raw: "raw", QCOW2: "qcow2", VMDK: "vmdk", VHD: "vpc", VHDX: "vhdx", VDI: "vdi",
 	QCOW: "qcow", QED: "qed", Parallels: "parallels"}
 
 var writable = []Format{QCOW2, Raw, VDI, VHD, VHDX, VMDK}
 
-// Formats lists what can be written, for help texts.
+// Formats lists the writable formats, for help texts.
 func Formats() []string { return names(writable) }
 
-// Readable lists what can be read, for help texts.
+// Readable lists the readable formats, for help texts.
 func Readable() []string { return append(Formats(), names([]Format{QCOW, QED, Parallels, OVA})...) }
 
 func names(formats []Format) []string {
@@ -42,7 +42,7 @@ func names(formats []Format) []string {
 	return out
 }
 
-// ParseFormat reads a format's name. Empty stays empty: it is to be found out.
+// ParseFormat parses a format name. An empty name gives the empty Format, which requests detection.
 func ParseFormat(s string) (Format, error) {
 	f := Format(strings.ToLower(s))
 	if f == "vpc" {

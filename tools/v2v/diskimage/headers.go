@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// A name of another file inside an image has at most this many bytes.
+// maxName limits the length of a file name stored in an image, in bytes.
 const maxName = 1023
 
 func nameAt(r io.ReaderAt, offset int64, n uint32) (string, error) {
@@ -37,7 +37,7 @@ const (
 	qcow2External = 1 << 2
 	qcow2Extended = 1 << 4
 
-	// QEMU reads no larger first table, which is enough for 2 EiB.
+	// QEMU's limit on the entries of an L1 table, which is enough for 2 EiB.
 	qcow2MaxTable = 4 << 20
 )
 
@@ -51,7 +51,7 @@ func qcow2(r io.ReaderAt, h []byte, size int64) (c content, err error) {
 	if be.Uint32(h[4:]) > 2 {
 		features := be.Uint64(h[72:])
 		if features&qcow2External != 0 {
-			c.external = "another file" // its name is in an extension, and changes nothing
+			c.external = "another file" // the name is in a header extension, and does not matter
 			return c, nil
 		}
 		if features&qcow2Corrupt != 0 {
@@ -65,14 +65,14 @@ func qcow2(r io.ReaderAt, h []byte, size int64) (c content, err error) {
 	return c, tablesWithin(r, size, 1<<q.clusterBits, q.entries, q.at, qcow2Offset)
 }
 
-// qcow2Offset is the part of an entry that says where something lies.
+// qcow2Offset masks the file offset in a table entry.
 const qcow2Offset = 0x00fffffffffffe00
 
-// qcow2First is the first table of a qcow2. Its entries lead to tables of one cluster each, and their entries
-// to the data.
+// qcow2L1 describes the L1 table of a qcow2 image. Its entries point to L2 tables of one cluster each, whose entries
+// point to the data.
 type qcow2First struct {
 	clusterBits, entries, at int64
-	entryBytes               int // of the second ones
+	entryBytes               int // size of an L2 entry
 }
 
 func qcow2Tables(h []byte) (qcow2First, error) {
@@ -86,7 +86,7 @@ func qcow2Tables(h []byte) (qcow2First, error) {
 	return q, nil
 }
 
-// eachEntry calls fn for the entries of a table of 64-bit numbers that are not zero.
+// eachEntry calls fn for each nonzero entry in a table of 64-bit numbers.
 func eachEntry(r io.ReaderAt, at, entries int64, step int, fn func(uint64) error) error {
 	const most = 8192
 	for done := int64(0); done < entries; {
@@ -107,8 +107,8 @@ func eachEntry(r io.ReaderAt, at, entries int64, step int, fn func(uint64) error
 	return nil
 }
 
-// tablesWithin looks whether the tables that a first one leads to lie in the file. qemu-img reads what was
-// cut off as zeros, and a table of zeros as an empty disk.
+// tablesWithin returns an error if an L1 table points to an L2 table outside the file. qemu-img reads the missing part
+// of a truncated file as zeros, and a table of zeros as an empty disk.
 func tablesWithin(r io.ReaderAt, size, table, entries, at int64, offset uint64) error {
 	return eachEntry(r, at, entries, 8, func(e uint64) error {
 		if where := int64(e & offset); where < 0 || where > size-table {
@@ -118,8 +118,8 @@ func tablesWithin(r io.ReaderAt, size, table, entries, at int64, offset uint64) 
 	})
 }
 
-// qcow2Packed looks whether the packed clusters of a qcow2 lie in the file. They have no checksum, and
-// `qemu-img map` does not say where they are.
+// checkQCOW2Compressed returns an error if a compressed cluster lies outside the file. Such clusters have no checksum,
+// and `qemu-img map` does not report their offsets.
 func qcow2Packed(ctx context.Context, r io.ReaderAt, size int64) error {
 	h, err := header(r, 0, SectorBytes)
 	if err != nil {
@@ -131,7 +131,7 @@ func qcow2Packed(ctx context.Context, r io.ReaderAt, size int64) error {
 	}
 	const packed = 1 << 62
 	shift := 62 - (q.clusterBits - 8)
-	// Each table has a place of its own. Otherwise a small file could have us read for days.
+	// Each L2 table needs its own cluster. Without this limit, a small file could cause days of reading.
 	tables := size >> q.clusterBits
 	return eachEntry(r, q.at, q.entries, 8, func(first uint64) error {
 		if tables--; tables < 0 {
@@ -165,7 +165,7 @@ func qed(r io.ReaderAt, h []byte) (c content, err error) {
 
 func parallels(h []byte) content {
 	sectors := le.Uint64(h[36:])
-	if h[12] == 'p' { // "WithoutFreeSpace" has a count of 32 bits
+	if h[12] == 'p' { // "WithoutFreeSpace" has a 32-bit count
 		sectors &= 1<<32 - 1
 	}
 	return content{format: Parallels, size: int64(min(sectors, 1<<53)) * SectorBytes}
@@ -185,14 +185,14 @@ func vdi(h []byte) (content, error) {
 	return c, nil
 }
 
-// A VHD ends with a footer. One that grows has a copy of it at its beginning, too.
+// A VHD ends with a footer. A dynamic VHD also starts with a copy of it.
 const (
 	vhdCookie     = "conectix"
 	vhdFixedDisk  = 2
 	vhdDifference = 4
 )
 
-// vhdFixed reads the last sector of a file whose beginning is a disk's.
+// vhdFixed parses the last sector of a headerless file as the footer of a fixed VHD, and reports whether it is one.
 func vhdFixed(footer []byte, at int64) (content, bool) {
 	if len(footer) < SectorBytes-1 || string(footer[:len(vhdCookie)]) != vhdCookie || be.Uint32(footer[60:]) != vhdFixedDisk {
 		return content{}, false
@@ -202,11 +202,11 @@ func vhdFixed(footer []byte, at int64) (content, bool) {
 }
 
 func vhdDynamic(r io.ReaderAt, h []byte, size int64) (content, error) {
-	// The size is what the footer says. The geometry beside it is smaller where VirtualBox made the image.
+	// Use the footer's size field. Its CHS geometry is smaller in images that VirtualBox created.
 	c := content{format: VHD, size: int64(be.Uint64(h[48:])), id: string(h[68:84]), suspended: h[84] != 0}
 	if be.Uint32(h[60:]) == vhdDifference {
 		c.backing = "a snapshot's base"
-		if dynamic, err := header(r, int64(be.Uint64(h[16:])), 56); err == nil { // such an image is refused anyway
+		if dynamic, err := header(r, int64(be.Uint64(h[16:])), 56); err == nil { // such an image is rejected anyway
 			c.parentID = string(dynamic[40:])
 		}
 	}

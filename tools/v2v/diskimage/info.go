@@ -14,28 +14,28 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// Info says what an image is.
+// Info describes an image.
 type Info struct {
 	Path        string `json:"path"`
 	Format      Format `json:"format"`
-	SizeBytes   uint64 `json:"size_bytes"`   // as a guest sees it
-	ActualBytes uint64 `json:"actual_bytes"` // what its files take on this machine
+	SizeBytes   uint64 `json:"size_bytes"`   // virtual size, as the guest sees it
+	ActualBytes uint64 `json:"actual_bytes"` // space that its files occupy on this host
 	// PhysicalBlock is the physical sector size of a VHDX.
 	PhysicalBlock uint32 `json:"physical_block,omitempty"`
-	// Notes are sentences about what a guest will miss, or find otherwise.
+	// Notes are sentences about what the guest will lack or find changed.
 	Notes []string `json:"notes,omitempty"`
 	// Lost is set by Options.Salvage.
 	Lost []hostinfo.LostRange `json:"lost,omitempty"`
 }
 
-// Look finds out what an image is. With an empty format it is recognized by its content, which is good
-// enough only for images that no guest has written to as raw. The error wraps ErrForeign where the image
-// depends on others. A packed image is read to its end.
+// Identify describes an image. If format is empty it is detected from the content, which is safe only for images that
+// no guest has written to as a raw disk. The error wraps ErrForeign if the image depends on other files. A compressed
+// image may be read to its end.
 func Look(ctx context.Context, path string, format Format) (Info, error) {
 	return Inspect(ctx, path, Options{Format: format})
 }
 
-// Inspect is Look for one disk of an archive, too, where the options name it.
+// Inspect is like Identify, but can also describe the disk of an archive that o.Member names.
 func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	open := openSource
 	if o.Member != "" {
@@ -73,7 +73,8 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	return i, nil
 }
 
-// lookInside finds out what is packed in an image. Most formats say at their beginning how large the disk is; a raw one is read to its end.
+// inspectPacked identifies the content of a compressed or split image. Most formats give the disk size in their header;
+// a raw disk is read to its end.
 func (s *source) lookInside(ctx context.Context) (content, error) {
 	if s.packed == &joining {
 		return recognize(s, s.n)
@@ -112,7 +113,7 @@ type ends struct {
 	size       int64
 }
 
-// ErrPacked says that an image must be unpacked before anybody knows how large its disk is.
+// ErrPacked means that the disk size is unknown until the image is decompressed.
 var ErrPacked = errors.New("it is compressed")
 
 var errBetween = errors.New("only the start and end of the file are available")
@@ -149,10 +150,10 @@ func allocated(files ...*os.File) (n uint64) {
 	return n
 }
 
-// blocksOf is what a file takes on this machine. A device has all of its size, and this does not tell it.
+// blocksOf returns the bytes allocated to a file. It does not give the size of a device.
 func blocksOf(st os.FileInfo) uint64 {
 	if s, ok := st.Sys().(*syscall.Stat_t); ok {
-		return uint64(s.Blocks) * 512 // stat(2): units of 512 bytes, whatever the file system's
+		return uint64(s.Blocks) * 512 // stat(2): 512-byte units, whatever the file system's block size
 	}
 	return 0
 }

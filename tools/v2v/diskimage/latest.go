@@ -15,12 +15,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// A valid image is not always the latest state of its VM. The files around it show that.
+// A valid image is not always the latest state of its VM. Neighbouring files reveal that.
 
 var (
-	// ErrSnapshots says that later writes to a disk are in other files.
+	// ErrSnapshots means that later writes to a disk are in other files.
 	ErrSnapshots = errors.New("the image has snapshots")
-	// ErrRunning says that the image's VM is running or suspended.
+	// ErrRunning means that the image's VM is running or suspended.
 	ErrRunning = errors.New("its VM was not shut down")
 )
 
@@ -58,7 +58,7 @@ func (s *source) checkLatest() error {
 	return nil
 }
 
-// namesIn lists a directory. One that is missing or unreadable shows nothing.
+// namesIn lists a directory, ignoring errors.
 func namesIn(dir string) (names []string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -67,7 +67,7 @@ func namesIn(dir string) (names []string) {
 	return names
 }
 
-// peek returns what the header of a regular file says, even if the rest of it is damaged.
+// peek returns the parsed header of a regular file, even if the rest of the file is damaged.
 func peek(path string) content {
 	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() {
 		return content{}
@@ -85,11 +85,12 @@ func peek(path string) content {
 	return c
 }
 
-// baseName is the last element of a path of Linux or Windows.
+// baseName returns the last element of a Linux or Windows path.
 func baseName(name string) string { return path.Base(strings.ReplaceAll(name, `\`, "/")) }
 
 var (
-	// snapshotName matches the snapshot files of VMware and Hyper-V, and captures the stem of their base. It also finds those that lack a descriptor.
+	// snapshotName matches the snapshot files of VMware and Hyper-V, and captures the stem of their base. It also finds
+	// those that lack a descriptor.
 	snapshotName = regexp.MustCompile(`(?i)^(.+?)(?:-\d{6}-(?:delta|sesparse)\.vmdk|_[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\.avhdx?)$`)
 	// runtimeName matches VMware's swap and suspend files, and captures the name of their VM.
 	runtimeName = regexp.MustCompile(`(?i)^(.+?)(?:-[0-9a-f]{8})?\.(?:vswp|vmss)$`)
@@ -110,7 +111,7 @@ func snapshotsOf(image, id string) (found []string) {
 			}
 		}
 	}
-	names := []string{name} // by which a snapshot may refer to the image
+	names := []string{name} // names by which a snapshot may refer to the image
 	for other, c := range files {
 		if slices.Contains(c.extents, name) {
 			names = append(names, other)
@@ -130,13 +131,15 @@ func snapshotsOf(image, id string) (found []string) {
 	return append(found, parallelsSnapshots(image)...)
 }
 
-// sameFamily reports whether a snapshot file has the format of an image, by their extensions. A flattened copy may have the same stem.
+// sameFamily reports whether a snapshot file has the format of an image, by their extensions. A flattened copy may have
+// the same stem.
 func sameFamily(snapshot, image string) bool {
 	kind := strings.Replace(strings.ToLower(filepath.Ext(snapshot)), ".avhd", ".vhd", 1)
 	return strings.EqualFold(kind, filepath.Ext(image))
 }
 
-// parallelsSnapshots returns the other images in the folder of a Parallels disk. Their headers do not show that they depend on one another.
+// parallelsSnapshots returns the other images in the folder of a Parallels disk. Their headers do not show that they
+// depend on one another.
 func parallelsSnapshots(image string) []string {
 	dir, name := filepath.Split(image)
 	names := namesIn(filepath.Join(dir, "."))
@@ -146,7 +149,8 @@ func parallelsSnapshots(image string) []string {
 	return slices.DeleteFunc(names, func(other string) bool { return other == name || filepath.Ext(other) != ".hds" })
 }
 
-// vmwareRuntimeFiles returns the lock, swap and suspend files beside a VMDK. ESXi's locks on NFS are invisible to this host's kernel.
+// vmwareRuntimeFiles returns the lock, swap and suspend files in a VMDK's directory. ESXi's locks on NFS are invisible
+// to this host's kernel.
 func vmwareRuntimeFiles(image string) []string {
 	dir, name := filepath.Split(image)
 	if !strings.EqualFold(filepath.Ext(name), ".vmdk") {

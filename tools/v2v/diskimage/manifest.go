@@ -19,20 +19,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// digest is what a manifest says of one file.
+// digest is a manifest's entry for one file.
 type digest struct {
 	algorithm func() hash.Hash
 	sum       string // hexadecimal
 }
 
-// claim is what a manifest says of a stretch of an image: all of it, or one of its pieces.
+// claim is the expected digest of a range of an image: all of it, or one piece of a split file.
 type claim struct {
 	digest
 	name  string
 	at, n int64
 }
 
-// claim notes what a manifest says of the image, which lies in files of these names.
+// addClaims records the digests of the named files, which make up the image in that order.
 func (s *source) claim(said map[string]digest, names ...string) {
 	at := int64(0)
 	for i, name := range names {
@@ -47,7 +47,7 @@ func (s *source) claim(said map[string]digest, names ...string) {
 	}
 }
 
-// verify compares the image with what its manifest says.
+// verify checks the image against the digests from its manifest.
 func (s *source) verify(ctx context.Context, tell func(done, total int64)) error {
 	done := int64(0)
 	for _, c := range s.claims {
@@ -66,11 +66,11 @@ func (s *source) verify(ctx context.Context, tell func(done, total int64)) error
 var (
 	// SHA256(records-disk1.vmdk)= 0f3c…, with and without spaces and hyphens.
 	manifestLine = regexp.MustCompile(`^(?i:SHA)(?:2-)?-?(\d+)\s*\((.+)\)\s*=\s*([0-9a-fA-F]+)$`)
-	// What sha256sum and its like write, which people put there by hand.
+	// The output of sha256sum and similar tools, as found in handwritten manifests.
 	sumLine = regexp.MustCompile(`^([0-9a-fA-F]{40,128})\s+\*?(.+)$`)
 )
 
-// manifest reads the digests of an archive's files (DSP0243, section 6.3), by their names.
+// manifest parses a manifest (DSP0243, section 6.3) into digests by file name.
 func manifest(b []byte) (map[string]digest, error) {
 	if b = textfile.Decode(b); bytes.ContainsRune(b, 0) {
 		return nil, errors.New("the manifest is not text in a supported encoding: save it as UTF-8")
@@ -85,7 +85,7 @@ func manifest(b []byte) (map[string]digest, error) {
 		} else if m := sumLine.FindStringSubmatch(line); m != nil {
 			name, sum = m[2], m[1]
 		}
-		// The length says which algorithm it was; the names of these differ between programs.
+		// The length identifies the algorithm, whose name differs between tools.
 		if a := algorithms[len(sum)]; a != nil {
 			for _, n := range meanings(name) {
 				out[n] = digest{a, strings.ToLower(sum)}
@@ -95,8 +95,8 @@ func manifest(b []byte) (map[string]digest, error) {
 	return out, nil
 }
 
-// listed finds what the manifest in a file of its own says of the image, as it lies beside an OVF that was
-// unpacked.
+// loadManifest reads the image's digests from a separate manifest file, as found next to an extracted OVF. A missing
+// file is not an error.
 func (s *source) listed(path string) error {
 	b, err := textfile.ReadFile(path, maxManifest)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -119,7 +119,7 @@ func (s *source) listed(path string) error {
 	return err
 }
 
-// check reads r to its end and compares.
+// check reads r to its end and returns an error if its digest differs.
 func (d digest) check(ctx context.Context, r io.Reader, read func(int)) error {
 	h := d.algorithm()
 	if _, err := io.CopyBuffer(h, counted{ctx, r, read}, make([]byte, chunkBytes)); err != nil {

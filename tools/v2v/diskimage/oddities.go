@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// oddities are what a guest will miss of an image that is taken.
+// oddities returns notes about the parts of an accepted image that are not imported.
 func (s *source) oddities() []string {
 	switch {
 	case s.snapshots == 1:
@@ -16,8 +16,8 @@ func (s *source) oddities() []string {
 	return nil
 }
 
-// oddities looks whether the partition table of a disk fits it: a copy that was cut off shows there, and a
-// disk with larger sectors than most have.
+// oddities returns notes if the partition table does not match the disk, which reveals a truncated copy or 4096-byte
+// sectors.
 func oddities(disk io.ReaderAt, size int64) []string {
 	const (
 		signature = "EFI PART"
@@ -27,7 +27,7 @@ func oddities(disk io.ReaderAt, size int64) []string {
 	if n, err := disk.ReadAt(head, 0); err != nil && err != io.EOF || n < 2*SectorBytes {
 		return nil
 	}
-	var end int64 // of what the table speaks of, in bytes
+	var end int64 // of the area that the table describes, in bytes
 	switch {
 	case string(head[SectorBytes:][:8]) == signature:
 		end = sectors(le.Uint64(head[SectorBytes+32:]) + 1)
@@ -44,8 +44,8 @@ func oddities(disk io.ReaderAt, size int64) []string {
 
 func sectors(n uint64) int64 { return int64(min(n, 1<<53)) * SectorBytes }
 
-// lastPartition is where the last partition of a master boot record ends; 0: it has none. The first sector
-// of a file system looks similar, and has other things in the place of the table.
+// lastPartition returns the end offset of an MBR's last partition, or 0 if it has none. It also returns 0 for a file
+// system's boot sector, which is similar but has other data in place of the table.
 func lastPartition(mbr []byte) (end int64) {
 	if mbr[510] != 0x55 || mbr[511] != 0xaa {
 		return 0

@@ -18,21 +18,21 @@ const (
 	maxManifest = 4 << 20
 )
 
-// archive is an OVA: a description, disks, and perhaps a manifest, in any order.
+// archive is an OVA: a descriptor, disks and an optional manifest, in any order.
 type archive struct {
 	members []member
-	folder  string // of the description: its references are seen from there
+	folder  string // of the descriptor, whose references are relative to it
 	digests map[string]digest
 }
 
-// member is a file in an archive. It lies there as it is.
+// member is a file in an archive, stored verbatim at offset at.
 type member struct {
 	name  string // without "./"
 	at, n int64
-	holes bool // tar has left out its zeros
+	holes bool // a sparse tar entry, stored without its zeros
 }
 
-// clean brings the ways to write a name in an archive to one form.
+// clean normalizes a name in an archive.
 func clean(name string) string { return path.Clean(strings.ReplaceAll(name, `\`, "/")) }
 
 // list reads the table of contents of the archive in s.
@@ -94,8 +94,8 @@ func (s *source) small(m member, most int64) ([]byte, error) {
 	return header(s, m.at, int(m.n))
 }
 
-// descriptor finds the text of the OVF description in an archive. The specification (DSP0243, section 6) puts
-// it first; any place is taken.
+// descriptor returns the text of the archive's OVF descriptor. The specification (DSP0243, section 6) puts it first,
+// but any position is accepted.
 func (s *source) descriptor(a *archive) ([]byte, error) {
 	for _, m := range a.members {
 		if !strings.EqualFold(path.Ext(m.name), ".ovf") {
@@ -124,8 +124,8 @@ func (s *source) descriptor(a *archive) ([]byte, error) {
 	return nil, fmt.Errorf("the archive has no .ovf descriptor. Its first file is %q: extract it (tar xf), and import the image", a.members[0].name)
 }
 
-// find finds the file that a description means, or its pieces in their order. Archives are packed by people, too, and by machines that do not tell
-// Disk from disk.
+// find returns the member that a descriptor refers to, or its pieces in order. It tolerates name variants, because
+// archives are also built by hand and on case-insensitive systems.
 func (a *archive) find(name string) ([]member, error) {
 	for _, want := range meanings(name) {
 		for _, want := range []string{path.Join(a.folder, want), want} {
@@ -141,7 +141,7 @@ func (a *archive) find(name string) ([]member, error) {
 	return nil, fmt.Errorf("the descriptor refers to the disk %q, which is not in the archive", name)
 }
 
-// named is the file with that name. Of two tar keeps the last.
+// named returns the member with that name, or nil. Like tar, it prefers the last of duplicates.
 func (a *archive) named(name string, same func(a, b string) bool) *member {
 	for i := len(a.members) - 1; i >= 0; i-- {
 		if same(a.members[i].name, name) {
@@ -151,7 +151,7 @@ func (a *archive) named(name string, same func(a, b string) bool) *member {
 	return nil
 }
 
-// pieces are all that belong to a file of which one is known.
+// pieces returns all pieces of the file that starts with first.
 func (a *archive) pieces(first member) ([]member, error) {
 	found := []member{first}
 	if whole, split := strings.CutSuffix(first.name, firstPiece); split {
@@ -171,8 +171,8 @@ func (a *archive) pieces(first member) ([]member, error) {
 	return found, nil
 }
 
-// enter makes the source one disk of the archive that it is: the one of that name, or that number in the
-// description.
+// selectDisk narrows s from an archive to one of its disks: the one with that name or, if name is empty, with that
+// index in the descriptor.
 func (s *source) enter(name string, number int) error {
 	a, err := s.list()
 	if err != nil {
@@ -217,7 +217,7 @@ func (s *source) enter(name string, number int) error {
 	return nil
 }
 
-// contents says which disks an archive has.
+// contents returns a note for each disk of an archive.
 func (s *source) contents() []string {
 	a, err := s.list()
 	if err != nil {
@@ -256,7 +256,7 @@ func (s *source) numbered(a *archive, number int) (string, error) {
 	return d.Disks[number].Source, nil
 }
 
-// Descriptor is the text of the OVF description in an OVA.
+// Descriptor returns the text of the OVF descriptor in an OVA.
 func Descriptor(path string) ([]byte, error) {
 	s, err := openFile(path)
 	if err != nil {

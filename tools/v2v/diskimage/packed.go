@@ -12,13 +12,13 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// packer is a compression in which images are handed on.
+// packer is a compression format in which images are distributed.
 type packer struct {
 	name, magic, suffix string
 	open                func(*bufio.Reader) (io.Reader, error)
 }
 
-// note says what an import does about it.
+// note returns a sentence that describes what an import does with such a file.
 func (p *packer) note() string {
 	if p == &joining {
 		return "It is split; the parts are joined on import."
@@ -26,7 +26,7 @@ func (p *packer) note() string {
 	return "It is compressed with " + p.name + ", and is decompressed on import."
 }
 
-// maxWindow is how much memory of this host an unpacking may take. All tools stay below it unless told otherwise.
+// maxWindow limits the memory that decompression may use. All tools stay below it with their default settings.
 const maxWindow = 128 << 20
 
 var packers = []packer{
@@ -42,13 +42,13 @@ var packers = []packer{
 	{"bzip2", "BZh", ".bz2", func(r *bufio.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
 }
 
-// packing says how a file with that beginning is packed; nil: it is not.
+// packing returns the compression format of a file that starts with head, or nil if it is not compressed.
 func packing(head []byte) *packer {
 	for i, p := range packers {
 		if !bytes.HasPrefix(head, []byte(p.magic)) {
 			continue
 		}
-		// Three letters are little: bzip2 has a level and the magic number of a block or of the end, too.
+		// Three letters are weak evidence, so also check the block or end-of-stream magic that follows bzip2's level.
 		if p.name == "bzip2" && (len(head) < 10 || string(head[4:10]) != "\x31\x41\x59\x26\x53\x59" && string(head[4:10]) != "\x17\x72\x45\x38\x50\x90") {
 			continue
 		}
@@ -57,8 +57,7 @@ func packing(head []byte) *packer {
 	return nil
 }
 
-// gzipMembers reads a gzip file of one or several members. Zeros behind the last one are padding, as gzip
-// itself takes them.
+// gzipMembers reads a gzip file with one or more members. Like gzip, it treats trailing zeros as padding.
 type gzipMembers struct {
 	from   *bufio.Reader
 	member *gzip.Reader
@@ -80,7 +79,7 @@ func (g *gzipMembers) Read(p []byte) (int, error) {
 			return n, err
 		}
 		if n > 0 {
-			return n, nil // the end comes again with the next call
+			return n, nil // the next call gets io.EOF again
 		}
 		if err := g.next(); err != nil {
 			return 0, err
@@ -88,7 +87,7 @@ func (g *gzipMembers) Read(p []byte) (int, error) {
 	}
 }
 
-// next goes on to the member behind this one; io.EOF: there is none.
+// next advances to the next member. It returns io.EOF if there is none.
 func (g *gzipMembers) next() error {
 	for b := byte(0); b == 0; {
 		var err error
@@ -106,7 +105,7 @@ func (g *gzipMembers) next() error {
 	return nil
 }
 
-// counted tells how much of the packed file is read.
+// counted is a cancellable reader that reports the size of each read.
 type counted struct {
 	ctx  context.Context
 	from io.Reader
@@ -122,7 +121,7 @@ func (c counted) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// unpack reads what is packed in from. read hears of each piece of the packed file that has been read.
+// unpack returns a reader that decompresses from. It calls read with the number of compressed bytes of each read.
 func (p *packer) unpack(ctx context.Context, from io.Reader, read func(int)) (io.Reader, error) {
 	r, err := p.open(bufio.NewReaderSize(counted{ctx, from, read}, 1<<20))
 	if ctx.Err() != nil {

@@ -5,13 +5,13 @@ import (
 	"io"
 )
 
-// Use is what a partition's type says of it.
+// Use is the purpose that a partition's type indicates.
 type Use int
 
 const (
 	ForOthers   Use = iota
-	ForEFI          // firmware looks for a boot loader in it
-	ForDynamics     // it holds volumes of Windows' dynamic disks, which may go on elsewhere
+	ForEFI          // firmware searches it for a boot loader
+	ForDynamics     // holds Windows dynamic volumes, which may span other disks
 )
 
 // Partition is an entry of a GPT, or a primary partition of a master boot record. It need not lie within its disk.
@@ -21,13 +21,13 @@ type Partition struct {
 	Use      Use
 }
 
-// The types of partitions, as their bytes lie in a GPT, and in a master boot record.
+// Partition types, as stored in a GPT and in an MBR.
 var (
 	gptUses = map[string]Use{
 		efiPartition: ForEFI,
 		"\xa0\x60\x9b\xaf\x31\x14\x62\x4f\xbc\x68\x33\x11\x71\x4a\x69\xad": ForDynamics, // AF9B60A0-1431-4F62-BC68-3311714A69AD
 	}
-	// UEFI reads every FAT.
+	// UEFI can read any FAT partition.
 	mbrUses = map[byte]Use{0xef: ForEFI, 0x01: ForEFI, 0x04: ForEFI, 0x06: ForEFI, 0x0b: ForEFI, 0x0c: ForEFI, 0x0e: ForEFI, 0x42: ForDynamics}
 )
 
@@ -40,7 +40,7 @@ func Partitions(disk io.ReaderAt) ([]Partition, error) {
 	return partitions(head), nil
 }
 
-// partitions finds them in the beginning of a disk.
+// partitions parses the partition table in head, the start of a disk.
 func partitions(head []byte) (all []Partition) {
 	for _, sector := range []int{SectorBytes, 4096} {
 		if len(head) >= 2*sector && string(head[sector:][:8]) == "EFI PART" {

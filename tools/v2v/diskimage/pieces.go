@@ -12,21 +12,22 @@ import (
 	"strings"
 )
 
-// A file may be split into pieces of one size, of which the last one is smaller (ovf:chunkSize; DSP0243, section 7.1): NAME.000000000, NAME.000000001
-// and so on. What is packed was packed before it was split.
+// A file may be split into pieces of equal size, except for a smaller last one (ovf:chunkSize; DSP0243, section 7.1):
+// NAME.000000000, NAME.000000001 and so on. Compression is applied before splitting.
 
 const (
 	firstPiece = ".000000000"
 	maxPieces  = 4096
 )
 
-// pieceName is what the piece with that number is called.
+// pieceName returns the file name of a piece.
 func pieceName(name string, number int) string { return fmt.Sprintf("%s.%09d", name, number) }
 
-// joining takes a file that was only split for one that was packed: its pieces have to be put together before anybody can read what is in them.
+// joining treats a split, uncompressed file like a compressed one, because its pieces must be concatenated before its
+// content can be read.
 var joining = packer{name: "split", open: func(r *bufio.Reader) (io.Reader, error) { return r, nil }}
 
-// piece is a stretch of a file.
+// piece is one part of a split file.
 type piece struct {
 	io.ReaderAt
 	n int64
@@ -61,7 +62,7 @@ func (j joined) ReadAt(b []byte, off int64) (done int, err error) {
 	return done, io.EOF
 }
 
-// whole looks whether a piece of the file is missing among all names there, as far as that can be seen.
+// checkComplete returns an error if the pieces' sizes, or the neighbouring names in all, show that a piece is missing.
 func (j joined) whole(name string, all []string) error {
 	if len(j) > maxPieces {
 		return fmt.Errorf("it has more than %d parts: join them first (cat %s.0* > %s)", maxPieces, name, name)
@@ -80,20 +81,21 @@ func (j joined) whole(name string, all []string) error {
 	return nil
 }
 
-// images says whether the pieces are none, but one image each. VMware leaves such archives behind where a machine had snapshots: the last one is the disk.
+// areImages reports whether the pieces are really separate images. VMware produces such archives for VMs that had
+// snapshots; the last image is the disk.
 func (j joined) images() bool {
 	begin := make([]byte, 4)
 	_, err := j[len(j)-1].ReadAt(begin, 0)
 	return len(j) > 1 && err == nil && string(begin) == "KDMV"
 }
 
-// openPieces opens a file that lies there in pieces. The error is fs.ErrNotExist where it does not.
+// openPieces opens a split file. It returns fs.ErrNotExist if there is no first piece.
 func openPieces(path string) (_ *source, err error) {
 	path = strings.TrimSuffix(path, firstPiece)
 	s := &source{called: path}
 	defer func() {
 		if err != nil {
-			s.Close() // again does no harm
+			s.Close() // closing twice is harmless
 		}
 	}()
 	for len(s.pieces) <= maxPieces {

@@ -20,27 +20,27 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// node is a block device in QEMU's words: a driver, its options, and the node below it.
+// node is a QEMU block node: a driver, its options, and its child node.
 type node map[string]any
 
-// String is a form that qemu-img takes instead of a file's name.
+// String returns the "json:" form that qemu-img accepts in place of a file name.
 func (n node) String() string {
 	b, err := json.Marshal(n)
 	if err != nil {
-		panic(err) // there is nothing in it but strings and numbers
+		panic(err) // a node holds only strings and numbers
 	}
 	return "json:" + string(b)
 }
 
-// window is the part of a disk from at on.
+// window returns a node for size bytes of n, starting at offset at.
 func (n node) window(at, size int64) node {
 	return node{"driver": "raw", "offset": at, "size": size, "file": n}
 }
 
-// errNoTool says what to install.
+// errNoTool names the package that provides qemu-img.
 var errNoTool = errors.New("this format requires qemu-img: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora), zypper install qemu-img (SUSE)")
 
-// qemuImg runs qemu-img. What it writes goes to out.
+// qemuImg runs qemu-img with its standard output connected to out.
 func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
 	path, err := exec.LookPath("qemu-img")
 	if err != nil {
@@ -50,7 +50,8 @@ func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	var complaints bytes.Buffer
 	cmd.Stdout, cmd.Stderr = out, &complaints
-	// It must not write on when nobody holds the lock any more. The signal comes when the thread ends that has started it.
+	// qemu-img must not keep writing once this process has died and lost its lock. Pdeathsig fires when the parent
+	// thread exits, so pin the thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -63,16 +64,16 @@ func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
 	return nil
 }
 
-// couldNotOpen is what qemu-img begins with: it repeats the whole node, which nobody has typed.
+// couldNotOpen matches the prefix of qemu-img's errors that repeats the whole node, which the user never typed.
 var couldNotOpen = regexp.MustCompile(`Could not open '(json:|driver=).*': `)
 
-// translate says in other words what qemu-img says in its own.
+// translate turns qemu-img's error output into an error for the user.
 func translate(text string, err error) error {
 	const maxText = 500
 	if len(text) > maxText {
 		text = text[:maxText] + "..."
 	}
-	text, _, _ = strings.Cut(text, "\n") // what follows are consequences
+	text, _, _ = strings.Cut(text, "\n") // later lines are follow-on errors
 	text = textfmt.Text(couldNotOpen.ReplaceAllString(strings.TrimPrefix(text, "qemu-img: "), ""))
 	has := func(s string) bool { return strings.Contains(text, s) }
 	switch {
@@ -87,7 +88,7 @@ func translate(text string, err error) error {
 	return fmt.Errorf("%w: %s", err, text)
 }
 
-// percent hears what qemu-img tells of its progress: "    (12.34/100%)" and a carriage return.
+// percent is an io.Writer that parses qemu-img's progress output: "    (12.34/100%)" and a carriage return.
 type percent func(of100 float64)
 
 func (p percent) Write(b []byte) (int, error) {
@@ -99,15 +100,15 @@ func (p percent) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// mapped is a stretch of a disk, as `qemu-img map` tells of it.
+// mapped is an extent in the output of `qemu-img map`.
 type mapped struct {
 	Start  int64  `json:"start"`
 	Length int64  `json:"length"`
 	Zero   bool   `json:"zero"`
-	Offset *int64 `json:"offset"` // in the file; nil: packed, or not known
+	Offset *int64 `json:"offset"` // in the file; nil if compressed or unknown
 }
 
-// eachMapped calls fn for each stretch of a disk.
+// eachMapped calls fn for each extent of a disk.
 func eachMapped(ctx context.Context, n node, fn func(mapped) error) error {
 	r, w := io.Pipe()
 	done := make(chan error, 1)

@@ -25,13 +25,13 @@ func Create(path string, size uint64, overwrite bool) (Info, error) {
 	return describeRaw(path)
 }
 
-// ResizeOptions go with Resize.
+// ResizeOptions configures Resize.
 type ResizeOptions struct {
-	Shrink bool // cut off the end of the disk
-	Raw    bool // it is a raw disk, whatever its first bytes look like
+	Shrink bool // allow truncating the disk
+	Raw    bool // treat it as a raw disk, whatever its first bytes are
 }
 
-// Resize makes a raw disk larger, with zeroes at its end, or smaller, which cuts off what lies there.
+// Resize extends a raw disk with zeros, or truncates it.
 func Resize(path string, size uint64, o ResizeOptions) (Info, error) {
 	if err := checkSize(size); err != nil {
 		return Info{}, err
@@ -75,7 +75,7 @@ func describeRaw(path string) (Info, error) {
 		return Info{}, err
 	}
 	defer f.Close()
-	size, err := f.Seek(0, io.SeekEnd) // a device has a size, and stat does not tell it
+	size, err := f.Seek(0, io.SeekEnd) // stat does not report a device's size
 	i := Info{Path: path, Format: Raw, SizeBytes: uint64(size), ActualBytes: allocated(f)}
 	if st, err := f.Stat(); err == nil && !st.Mode().IsRegular() {
 		i.ActualBytes = i.SizeBytes
@@ -83,11 +83,11 @@ func describeRaw(path string) (Info, error) {
 	return i, err
 }
 
-// ErrNotRaw says that a file is an image of another format, where a raw disk is needed.
+// ErrNotRaw means that a file is an image of another format where a raw disk is required.
 var ErrNotRaw = errors.New("not a raw disk")
 
-// CheckRaw refuses a file that is an image of another format: the guest would get the bytes of the image as
-// its disk. A VHD of fixed size passes, since the disk lies in it as it is.
+// CheckRaw returns an error if f is an image of another format, whose container bytes the guest would see as its disk.
+// A fixed VHD passes, because it stores the disk verbatim.
 func CheckRaw(f *os.File) error { return checkRaw(f, true) }
 
 func checkRaw(f *os.File, fixed bool) error {

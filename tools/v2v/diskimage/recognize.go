@@ -11,30 +11,30 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// content is what a file says of the disk in it.
+// content is what an image's headers declare about its disk.
 type content struct {
 	format Format
 	size   int64 // of the disk, in bytes
-	// direct says that the disk's bytes lie in the file from its beginning, one after the other.
+	// direct is true if the disk's bytes are stored contiguously from the start of the file.
 	direct        bool
-	sectorBytes   int    // of the machine that it comes from; 0: not said
-	physicalBlock uint32 // 0: the format does not say
-	backing       string // the image that holds what is not in this one
+	sectorBytes   int    // logical sector size in the source VM; 0 if unspecified
+	physicalBlock uint32 // 0 if the format does not specify it
+	backing       string // the backing file, if any
 	id, parentID  string // of the image and of backing, where the format refers to that by a UUID
 	suspended     bool   // its VM is in a saved state
-	external      string // the file that holds the data
+	external      string // the external data file, if any
 	encrypted     bool
-	snapshots     int      // that are kept inside
+	snapshots     int      // number of internal snapshots
 	extents       []string // the files that a VMDK's descriptor names
 }
 
 var (
-	// ErrForeign says that an image needs other files of this machine, which a conversion would read into
-	// the guest's disk.
+	// ErrForeign means that an image refers to other files on this host, which a conversion would read into the guest's
+	// disk.
 	ErrForeign = errors.New("the image refers to external files")
-	// ErrNoDisk says that a file is known for something else than a disk.
+	// ErrNoDisk means that a file was recognized as something other than a disk image.
 	ErrNoDisk = errors.New("not a disk image")
-	// ErrDamaged says that an image contradicts itself or is not whole.
+	// ErrDamaged means that an image is inconsistent or truncated.
 	ErrDamaged = errors.New("the image is damaged or truncated")
 )
 
@@ -42,7 +42,7 @@ func damaged(format string, a ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, a...))
 }
 
-// MaxBytes bounds a disk. It is what a guest's disk may have.
+// MaxBytes is the maximum size of a guest's disk.
 const MaxBytes = 64 << 40
 
 var (
@@ -50,7 +50,7 @@ var (
 	be = binary.BigEndian
 )
 
-// header reads n bytes at an offset. An image that ends before is damaged.
+// header reads n bytes at offset. It returns ErrDamaged if the image is too short.
 func header(r io.ReaderAt, offset int64, n int) ([]byte, error) {
 	if offset < 0 {
 		return nil, damaged("it refers to data at byte %d", uint64(offset))
@@ -65,7 +65,7 @@ func header(r io.ReaderAt, offset int64, n int) ([]byte, error) {
 	return b, nil
 }
 
-// strangers are files that people take for disks, by their first bytes, and what to do with them.
+// nonDisks lists the magic numbers of files that users mistake for disk images, with advice for each.
 var strangers = []struct{ magic, what string }{
 	{"PK\x03\x04", "a zip archive: extract it and import the image"},
 	{"7z\xbc\xaf\x27\x1c", "a 7z archive: extract it and import the image"},
@@ -80,7 +80,7 @@ var strangers = []struct{ magic, what string }{
 	{"MSWIM\x00\x00\x00", "a Windows installation image (WIM), which contains only files"},
 }
 
-// texts are the beginnings of text files that lie beside disks, or come instead of them.
+// texts lists the prefixes of text files that accompany disk images or arrive in their place.
 var texts = []struct{ begin, what string }{
 	{"<?xml", "an XML file: use `pollux guest import` for a VM definition"},
 	{"<domain", "a VM definition: use `pollux guest import`"},
@@ -91,7 +91,7 @@ var texts = []struct{ begin, what string }{
 	{"<html", "a web page, possibly from a failed download"},
 }
 
-// recognize finds out what a file of size bytes is. What nobody knows is a raw disk.
+// recognize detects the format of a file of size bytes. An unrecognized file is a raw disk.
 func recognize(r io.ReaderAt, size int64) (content, error) {
 	head := make([]byte, SectorBytes)
 	n, err := r.ReadAt(head, 0)
@@ -131,7 +131,7 @@ func recognize(r io.ReaderAt, size int64) (content, error) {
 	return c, nil
 }
 
-// rawOrStranger looks at a file that has no header of an image.
+// recognizeHeaderless classifies a file that has no image header.
 func rawOrStranger(r io.ReaderAt, head []byte, size int64) (content, error) {
 	for _, s := range strangers {
 		if bytes.HasPrefix(head, []byte(s.magic)) {
@@ -166,7 +166,7 @@ func rawOrStranger(r io.ReaderAt, head []byte, size int64) (content, error) {
 	return content{format: Raw, size: size, direct: true}, nil
 }
 
-// isTar says whether a file begins like a tar archive, of any age: the header has a checksum of itself.
+// isTar reports whether head is a tar header of any variant, by verifying its checksum.
 func isTar(head []byte) bool {
 	if len(head) < SectorBytes || head[0] == 0 {
 		return false

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// meanings are the paths that a description may mean by a reference, the likeliest first. An OVF's references are URIs (DSP0243, section 7.1), in
-// which a space is "%20"; but there are programs that write the name as it is, and names that look like a URI.
+// candidatePaths returns the paths that a reference in a VM definition may denote, the most likely first. OVF
+// references are URIs (DSP0243, section 7.1), in which a space is "%20", but some tools write the name unescaped, and
+// some names only resemble a URI.
 func meanings(reference string) []string {
 	out := []string{clean(reference)}
 	plain, err := url.PathUnescape(strings.TrimPrefix(reference, "file://"))
@@ -23,13 +24,15 @@ func meanings(reference string) []string {
 	return out
 }
 
-// alike says whether two names are one to Windows and macOS, where many files have been on their way.
+// equalNames reports whether two names are equal up to case and Unicode normalization, which Windows and macOS may have
+// changed in transit.
 func alike(a, b string) bool {
 	return strings.EqualFold(norm.NFC.String(a), norm.NFC.String(b))
 }
 
-// Find finds the file that a description means. It lies where the description says, seen from its folder, or in that folder itself, where people put
-// what they have copied. The file may be in pieces, or have the name of its packing besides. The error is fs.ErrNotExist where there is none.
+// Find returns the file that a reference in a VM definition denotes. It tries the path relative to folder, then the
+// base name in folder, where users put the files they have copied. The file may be split, or have an additional ".gz"
+// suffix. Find returns fs.ErrNotExist if there is none.
 func Find(folder, reference string) (string, error) {
 	for _, name := range meanings(reference) {
 		at := name
@@ -45,7 +48,7 @@ func Find(folder, reference string) (string, error) {
 	return "", fs.ErrNotExist
 }
 
-// Beside says whether a file lies in a folder or below it, and not behind a link that leads out of it.
+// InFolder reports whether file is in or below folder after resolving symbolic links.
 func Beside(folder, file string) bool {
 	folder, errFolder := filepath.EvalSymlinks(folder)
 	file, errFile := filepath.EvalSymlinks(file)
@@ -56,7 +59,7 @@ func Beside(folder, file string) bool {
 	return err == nil && filepath.IsLocal(way)
 }
 
-// there finds a file by its path, or by one that differs in nothing that matters.
+// locate returns the path at if it exists, or else a file with an equivalent name and one of the endings.
 func there(at string) (string, error) {
 	if _, err := os.Stat(at); !errors.Is(err, fs.ErrNotExist) {
 		return at, err
@@ -75,5 +78,5 @@ func there(at string) (string, error) {
 	return "", fs.ErrNotExist
 }
 
-// endings are what a file's name may have more than the reference to it.
+// endings are the suffixes that a file's name may have in addition to its reference.
 var endings = []string{"", firstPiece, ".gz", ".gz" + firstPiece}

@@ -18,28 +18,28 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// source is an image that is read: a file of its own, or a stretch of an archive.
+// source is an image being read: a whole file, or a range of an archive.
 type source struct {
 	content
 	file     *os.File
-	from     io.ReaderAt // the same, or its pieces
-	at, n    int64       // where it lies in the file
+	from     io.ReaderAt // file, or its joined pieces
+	at, n    int64       // offset and length in from
 	within   string
-	packed   *packer // nil: it is not
-	claims   []claim // what a manifest says of it
+	packed   *packer // nil if neither compressed nor split
+	claims   []claim // digests from a manifest
 	isDevice bool
 	keys     encryption.Keys
-	backup   *backupstore.Chain   // that the image is of, with those that it builds on; nil: it is none
+	backup   *backupstore.Chain   // the image with its backing chain; nil if it is not a backup
 	salvage  *backupstore.Salvage // reads backup, with Options.Salvage
 
-	// Of a file in pieces only. The first one is file.
+	// For split files only. The first piece is file.
 	pieces joined
 	others []*os.File
-	called string // the name of the whole
+	called string // the name without the piece suffix
 }
 
-// openSource opens an image and finds out what it is, or, with a format, whether it is that. The image is
-// locked against guests of Pollux for as long as it is open.
+// openSource opens an image and detects its format, or verifies o.Format if set. While open, the image is locked
+// against Pollux guests.
 func openSource(path string, o Options) (*source, error) {
 	s, err := openFile(path)
 	if err != nil {
@@ -92,12 +92,12 @@ func (s *source) Close() error {
 	return err
 }
 
-// ReadAt makes an io.ReaderAt of the image, wherever it lies.
+// ReadAt reads from the image, at an offset relative to its start.
 func (s *source) ReadAt(p []byte, off int64) (int, error) {
 	return io.NewSectionReader(s.from, s.at, s.n).ReadAt(p, off)
 }
 
-// openFile opens a file, or its pieces where only those are there.
+// openFile opens a file, or its pieces if only those exist.
 func openFile(path string) (*source, error) {
 	if !strings.HasSuffix(path, firstPiece) {
 		s, err := openWhole(path)
@@ -109,11 +109,11 @@ func openFile(path string) (*source, error) {
 }
 
 func openWhole(path string) (*source, error) {
-	// A pipe would have the opening wait for somebody who writes.
+	// Without O_NONBLOCK, opening a FIFO would block until it has a writer.
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		if named, ok := errors.AsType[*fs.PathError](err); ok {
-			err = named.Err // callers say which file it was
+			err = named.Err // callers add the file name
 		}
 		return nil, err
 	}
@@ -146,20 +146,20 @@ func (s *source) measure() error {
 	if err := lockFile(s.file, unix.LOCK_SH); errors.Is(err, unix.EWOULDBLOCK) || usedByQEMU(s.file) {
 		return errors.New("it is in use by a running VM or another writer: stop that first")
 	}
-	// What lseek calls a hole is one only when everything is written. Where nothing can be written back nothing is missing.
+	// The holes that lseek reports are reliable only after writeback. A file that cannot be synced has nothing pending.
 	_ = blockfile.Sync(s.file)
 	return nil
 }
 
-// usedByQEMU says whether a process of QEMU on this host may write to a file: it then holds a lock on byte 101
-// (block/file-posix.c: one byte from 100 on for each permission).
+// usedByQEMU reports whether a QEMU process on this host may write to f. It then holds a lock on byte 101
+// (block/file-posix.c: one byte per permission, starting at 100).
 func usedByQEMU(f *os.File) bool {
 	const writes = 101
 	l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: writes, Len: 1}
 	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l) == nil && l.Type != unix.F_UNLCK
 }
 
-// look finds out what the image is, and refuses what can't be taken.
+// detect determines the image's format, and rejects images that cannot be imported.
 func (s *source) look(format Format) error {
 	if backupstore.IsEncryptedName(s.file.Name()) {
 		if err := s.lookForBackup(); err != nil || s.backup != nil {
@@ -174,7 +174,8 @@ func (s *source) look(format Format) error {
 	if err != nil && err != io.EOF {
 		return err
 	}
-	// A raw disk's first bytes are its guest's. That it is packed somebody must have said with its name.
+	// The guest controls a raw disk's first bytes, so it counts as compressed only if its file name also has the
+	// suffix.
 	if p := packing(head[:n]); p != nil && (format != Raw || strings.EqualFold(filepath.Ext(s.name()), p.suffix)) {
 		s.packed, s.content = p, content{format: format}
 		return nil
@@ -204,8 +205,8 @@ func (s *source) look(format Format) error {
 	return s.alone()
 }
 
-// lookForBackup finds out whether an image is a backup of Pollux. Of these the backing files are read, too: each names the sum of the one before, so no
-// stranger can have it name another file.
+// detectBackup checks whether the image is a Pollux backup, and if so opens its backing chain too. Each backup holds
+// its predecessor's checksum, so a crafted one cannot refer to an unrelated file.
 func (s *source) lookForBackup() error {
 	b, err := backupstore.Open(s.file.Name(), s.keys)
 	if encryption.Missing(err) != "" {
@@ -222,7 +223,7 @@ func (s *source) lookForBackup() error {
 	return nil
 }
 
-// whole looks at what recognize has left out, since it takes longer.
+// checkData runs the checks that are too slow for recognize.
 func (s *source) whole(ctx context.Context) error {
 	if s.format == QCOW2 {
 		return qcow2Packed(ctx, s, s.n)
@@ -230,12 +231,12 @@ func (s *source) whole(ctx context.Context) error {
 	return nil
 }
 
-// name is that of the image, in its archive if it has one.
+// name returns the image's path, or its name within its archive.
 func (s *source) name() string {
 	return cmp.Or(s.within, s.called, s.file.Name())
 }
 
-// alone refuses an image that is not a whole disk in itself.
+// checkSelfContained returns an error unless the image is a complete disk that is usable on its own.
 func (s *source) alone() error {
 	switch {
 	case s.backing != "":
@@ -257,8 +258,8 @@ func (s *source) alone() error {
 	return nil
 }
 
-// extent finds a file that a VMDK's descriptor names. It lies beside the descriptor, and nowhere else: the
-// name comes from a stranger.
+// extent stats a file that a VMDK descriptor names. The name is untrusted, so the file must be in the descriptor's
+// directory.
 func (s *source) extent(name string) (fs.FileInfo, error) {
 	dir, err := filepath.Abs(filepath.Dir(s.file.Name()))
 	if err != nil {
@@ -268,7 +269,7 @@ func (s *source) extent(name string) (fs.FileInfo, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(dir, name)
 	}
-	// QEMU takes what stands before a colon for the way to get there, such as a network.
+	// QEMU treats the text before a colon as a protocol, possibly a network one.
 	if filepath.Dir(path) != dir || strings.ContainsAny(name, ":\\") {
 		return nil, fmt.Errorf("%w: the extent %q is outside the image's directory", ErrForeign, name)
 	}
@@ -284,8 +285,8 @@ func (s *source) extent(name string) (fs.FileInfo, error) {
 	return st, nil
 }
 
-// node describes the image to QEMU. It opens no backing file: whether there is one is judged before, and may
-// be judged in another way there.
+// node describes the image to QEMU. It disables the backing file, because QEMU's parser may find one where the earlier
+// check did not.
 func (s *source) node() node {
 	n := node{"driver": "file", "filename": s.file.Name()}
 	if s.isDevice {
@@ -296,7 +297,7 @@ func (s *source) node() node {
 	}
 	n = node{"driver": drivers[s.format], "backing": nil, "file": n}
 	if s.format == VHD {
-		// The geometry in a VHD of VirtualBox is smaller than its disk.
+		// In VirtualBox's VHDs, the CHS geometry is smaller than the disk.
 		n["force_size_calc"] = "current_size"
 	}
 	return n

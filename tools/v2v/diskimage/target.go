@@ -18,8 +18,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// place finds out where something is written that somebody wants under path. Links are followed, so that
-// what they lead to is replaced, and not they.
+// resolveTarget returns the real path to write for path. It follows symbolic links, so that their target is replaced
+// rather than the link.
 func place(path string, overwrite bool) (real string, isDevice bool, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return path, false, nil
@@ -43,28 +43,28 @@ func place(path string, overwrite bool) (real string, isDevice bool, err error) 
 	return real, isDevice, nil
 }
 
-// target is where a disk is written: a file in a folder of its own, which gets its name when it is whole,
-// or a block device.
+// target is the destination of an import: a block device, or a file in a work directory that is renamed when complete.
 type target struct {
 	path string // what it is or will be
 	disk *os.File
 	held []*os.File // locks
 	size int64
-	// begun says that a device has lost what was on it, and named that a file has got its name.
+	// begun is true once a device's old content is being overwritten, and committed once a file has its final name.
 	begun, named bool
 
-	// Of a file only.
+	// For files only.
 	dir   string
 	note  note
 	claim *space.Claim // nil outside withinBudget
 	goal  uint64       // the space that the file will take
-	lost  string       // why an earlier import was of no use
+	lost  string       // explains why an earlier import could not be resumed
 }
 
-// note says how far a copy has got. It lies beside the disk, and is written when that much is durable.
+// progressRecord records how far a copy has got. It is stored next to the disk, and written only after that much is
+// durable.
 type note struct {
-	Of   string `json:"of"`   // the image; another one has another text
-	Done int64  `json:"done"` // everything before this byte
+	Of   string `json:"of"`   // the image's identity
+	Done int64  `json:"done"` // everything before this offset is copied
 }
 
 const (
@@ -73,8 +73,8 @@ const (
 	packedName = "unpacked"
 )
 
-// openTarget makes ready to write a disk to path. A copy of the same image that broke off there goes on.
-// inUse says that the file that is replaced is the source, which is locked already.
+// openTarget prepares to write a disk to path, resuming an interrupted copy of the image whose identity is of. inUse
+// reports whether the file to be replaced is the source, which is already locked.
 func openTarget(path string, overwrite bool, of string, inUse func(fs.FileInfo) bool) (_ *target, err error) {
 	real, isDevice, err := place(path, overwrite)
 	if err != nil {
@@ -87,7 +87,7 @@ func openTarget(path string, overwrite bool, of string, inUse func(fs.FileInfo) 
 		}
 	}()
 	if isDevice {
-		// Exclusive: not while it is mounted, or part of something larger.
+		// O_EXCL fails if the device is mounted or is part of another device.
 		t.disk, err = OpenLocked(real, os.O_RDWR|os.O_EXCL)
 		if errors.Is(err, unix.EBUSY) {
 			return nil, fmt.Errorf("%s is mounted or otherwise in use: %w", path, err)
@@ -105,14 +105,14 @@ func openTarget(path string, overwrite bool, of string, inUse func(fs.FileInfo) 
 	return t, t.begin(of)
 }
 
-// workFolder is where the disk lies until it is whole.
+// workFolder returns the directory that holds the disk until it is complete.
 func workFolder(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".import")
 }
 
-// begin makes the folder in which the disk is written, or finds the one that an earlier copy has left.
+// begin creates the work directory, or reuses the one that an earlier import left.
 func (t *target) begin(of string) error {
-	// A guest's directory is made by its first start, or by the image that comes before.
+	// A guest's directory may not exist before its first start.
 	if err := os.MkdirAll(filepath.Dir(t.path), 0o700); err != nil {
 		return fmt.Errorf("create the directory for %s: %w", t.path, err)
 	}
@@ -137,7 +137,7 @@ func (t *target) begin(of string) error {
 	return t.anew()
 }
 
-// anew begins with an empty disk.
+// reset starts over with an empty disk.
 func (t *target) anew() (err error) {
 	if t.disk != nil {
 		t.disk.Close()
@@ -152,7 +152,8 @@ func (t *target) anew() (err error) {
 	return err
 }
 
-// forget removes the note before its disk is changed, and for good: after a loss of power it would speak of another disk.
+// clearProgress durably removes the progress record before the disk is changed. Otherwise it could describe different
+// content after a power loss.
 func (t *target) forget() error {
 	t.note.Done = 0
 	if err := remove(filepath.Join(t.dir, noteName)); err != nil {
@@ -161,7 +162,7 @@ func (t *target) forget() error {
 	return durable.SyncDir(t.dir)
 }
 
-// remove removes a file that may not be there.
+// remove removes a file if it exists.
 func remove(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -171,7 +172,7 @@ func remove(path string) error {
 
 func (t *target) isDevice() bool { return t.dir == "" }
 
-// resize gives the disk its size, a whole number of sectors, and looks whether there is room for the data.
+// resize sets the disk's size, rounded up to whole sectors, and checks that there is space for the data.
 func (t *target) resize(size int64, need func(free int64) (int64, error)) error {
 	t.size = (size + SectorBytes - 1) / SectorBytes * SectorBytes
 	if t.isDevice() {
@@ -199,13 +200,13 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 	return nil
 }
 
-// room is what the budget of a file system has for a new import, and its size.
+// freeSpace returns the space that the file system's budget leaves for a new import, and the file system's size.
 func room(dir string) (free, total int64, err error) {
 	b, err := space.Of(dir)
 	return int64(b.Available()), int64(b.TotalBytes), err
 }
 
-// expect claims so much more space for the file.
+// reserve claims additional space for the file.
 func (t *target) expect(bytes int64) error {
 	if t.claim == nil || bytes == 0 {
 		return nil
@@ -249,7 +250,7 @@ func (t *target) withinBudget(ctx context.Context, o Options, read func(context.
 	return err
 }
 
-// reached makes durable what is written, and notes it.
+// checkpoint syncs the disk and records the progress.
 func (t *target) reached(done int64) error {
 	if err := blockfile.Sync(t.disk); err != nil {
 		return err
@@ -265,7 +266,7 @@ func (t *target) reached(done int64) error {
 	return durable.WriteFile(filepath.Join(t.dir, noteName), b, 0o600)
 }
 
-// finish makes the disk durable and gives it its name.
+// finish syncs the disk and renames it to its final path.
 func (t *target) finish() error {
 	if err := t.disk.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", t.path, err)
@@ -276,11 +277,12 @@ func (t *target) finish() error {
 	if err := durable.Rename(filepath.Join(t.dir, diskName), t.path); err != nil {
 		return err
 	}
-	t.named = true // from now on the folder may be another import's
+	t.named = true // from now on the directory may belong to another import
 	return os.RemoveAll(t.dir)
 }
 
-// abandon says what becomes of a copy that failed with err: what is done stays, unless somebody needs the room.
+// abandon extends err with what happens to the failed copy. The copied part is kept, unless the file system is out of
+// space.
 func (t *target) abandon(err error) error {
 	if t.isDevice() && !t.begun {
 		return err
@@ -289,7 +291,7 @@ func (t *target) abandon(err error) error {
 		return fmt.Errorf("%w. %s does not contain a usable disk: the first sectors are written last, and a new import starts from the beginning", err, t.path)
 	}
 	if blockfile.NoRoom(err) {
-		t.note.Done = 0 // others need the room more
+		t.note.Done = 0 // discard the copy to free its space
 	}
 	if t.note.Done == 0 {
 		return err
@@ -297,10 +299,10 @@ func (t *target) abandon(err error) error {
 	return fmt.Errorf("%w. The first %s are kept in %s: run the same command to resume", err, textfmt.Size(uint64(t.note.Done)), t.dir)
 }
 
-// close lets go of the target. What nobody can go on with does not stay.
+// close releases the target, and removes a copy that cannot be resumed.
 func (t *target) close() {
 	if !t.isDevice() && !t.named && t.note.Done == 0 {
-		os.RemoveAll(t.dir) // the next import removes what can't be removed now
+		os.RemoveAll(t.dir) // on failure, the next import cleans up
 	}
 	if t.disk != nil {
 		t.disk.Close()

@@ -11,16 +11,16 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// A packed image does not say how much is in it, and a small one can hold more than the file system has room for, on which running guests write, too. So
-// whoever unpacks one looks around while he writes, and counts to the end first where it may not fit.
+// A compressed image does not declare its size, and a small one can expand to fill a file system that running guests
+// also write to. So unpacking checks the free space as it goes, and first counts all the data if it may not fit.
 const (
-	// lookBytes is how much is written between two looks.
+	// defaultSpaceCheckBytes is how much is written between checks of the free space.
 	lookBytes = 64 << 20
-	// plentiful is how many times its packed size an image may have in data, beside its zeros, before that is worth a count.
+	// suspiciousRatio is the ratio of nonzero data to compressed size at which all the data is counted.
 	plentiful = 16
 )
 
-// unpacked are the chunks of what is packed in an image.
+// eachUnpacked decompresses the image and calls chunk for each part of the output.
 func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte) error) error {
 	r, err := s.packed.unpack(ctx, io.NewSectionReader(s.from, s.at, s.n), read)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte
 	return nil
 }
 
-// unpack writes what is packed in the image to the target's disk.
+// unpack decompresses the image to the target's disk.
 func (j *job) unpack(ctx context.Context) error {
 	if err := j.to.unpacking(); err != nil {
 		return err
@@ -95,11 +95,12 @@ func (j *job) unpack(ctx context.Context) error {
 	return j.to.disk.Truncate(size)
 }
 
-// errEnough ends a count.
+// errEnough stops a count early.
 var errEnough = errors.New("that is enough to know")
 
-// fits looks whether there is room for the rest of a packed image, of which so much data has been written. It counts them, and says so, only where that is
-// in doubt: where the image holds many times its size, where the rest is too large if it is like what has been read, and before the file system is full.
+// fits returns an error if the rest of a compressed image does not fit, given the data bytes written so far. It counts
+// the data, and returns true, only when in doubt: if the image has reached suspiciousRatio, if the extrapolated rest
+// exceeds the free space, or if the file system is nearly full.
 func (j *job) fits(ctx context.Context, written int64) (counted bool, err error) {
 	free, total, err := j.room(j.to.dir)
 	if err != nil {
@@ -125,7 +126,7 @@ func (j *job) fits(ctx context.Context, written int64) (counted bool, err error)
 	return err == nil, err
 }
 
-// refuse looks at the beginning of what is packed, before all of it is unpacked.
+// checkUnpackedHead checks the first decompressed bytes, to reject unsupported content early.
 func refuse(head []byte) error {
 	if p := packing(head); p != nil {
 		return fmt.Errorf("its content is compressed again with %s: decompress the outer layer first", p.name)

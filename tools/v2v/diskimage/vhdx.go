@@ -8,7 +8,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// The identifiers of MS-VHDX, as their bytes lie in the file.
+// GUIDs from MS-VHDX, in file byte order.
 const (
 	vhdxMetadata       = "\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e"
 	vhdxParameters     = "\x37\x67\xa1\xca\x36\xfa\x43\x4d\xb3\xb6\x33\xf0\xaa\x44\xe7\x6b"
@@ -23,8 +23,7 @@ const (
 	vhdxMaxEntries = 2047
 )
 
-// vhdx reads the few facts of a VHDX that decide whether it can be taken. Whether its log is clean only
-// qemu-img says.
+// vhdx reads the metadata that decides whether a VHDX can be imported. Only qemu-img checks whether its log is clean.
 func vhdx(r io.ReaderAt) (content, error) {
 	c := content{format: VHDX}
 	h, err := header(r, vhdxRegions, 16)
@@ -93,7 +92,7 @@ func (c *content) vhdxItem(r io.ReaderAt, id string, at int64) error {
 	return nil
 }
 
-// vhdxParentPath returns a path from the parent locator at an offset; "": it has no readable one.
+// vhdxParentPath returns a path from the parent locator at offset at, or "" if it has no readable one.
 func vhdxParentPath(r io.ReaderAt, at int64) string {
 	const headerBytes, entryBytes, maxEntries = 20, 12, 16
 	text := func(offset uint32, n uint16) string {

@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// maxDescriptor bounds the text that describes a VMDK; QEMU reads no more either.
+// maxDescriptor limits the size of a VMDK descriptor. QEMU has the same limit.
 const maxDescriptor = 1 << 20
 
-// vmdkSparse reads the header of a file that holds a sparse extent, and in most cases the description too.
+// vmdkSparse parses the header of a sparse extent, which usually embeds the descriptor.
 func vmdkSparse(r io.ReaderAt, h []byte, size int64) (content, error) {
 	c := content{format: VMDK, size: int64(min(le.Uint64(h[12:]), 1<<53)) * SectorBytes}
 	at, n := le.Uint64(h[28:]), le.Uint64(h[36:])
@@ -33,12 +33,12 @@ func vmdkSparse(r io.ReaderAt, h []byte, size int64) (content, error) {
 	return c, vmdkWhole(r, h, size)
 }
 
-// vmdkWhole looks whether the tables that say where the data are lie in the file. qemu-img reads what was cut
-// off as zeros, and a table of zeros as an empty disk.
+// checkVMDKTables returns an error if a grain table lies outside the file. qemu-img reads the missing part of a
+// truncated file as zeros, and a table of zeros as an empty disk.
 func vmdkWhole(r io.ReaderAt, h []byte, size int64) error {
 	const atEnd = 1<<64 - 1
 	if le.Uint64(h[56:]) == atEnd {
-		// A stream ends with a marker, a second header, and the marker of the end.
+		// A stream-optimized image ends with a footer marker, a second header, and the end-of-stream marker.
 		var err error
 		if h, err = header(r, size-2*SectorBytes, SectorBytes); err != nil {
 			return err
@@ -71,11 +71,11 @@ func vmdkWhole(r io.ReaderAt, h []byte, size int64) error {
 	return nil
 }
 
-// vmdkExtent is what names a file: RW 4192256 SPARSE "records-s001.vmdk" 0. QEMU reads it with scanf, to which
-// the end of a line is a space like any other. So this finds all that scanf would, and more.
+// vmdkExtent matches an extent line: RW 4192256 SPARSE "records-s001.vmdk" 0. QEMU parses it with scanf, which treats a
+// newline like any other space, so this matches a superset of what scanf would.
 var vmdkExtent = regexp.MustCompile(`(?:RW|RDONLY|NOACCESS)[\s\v]+\+?(\d+)[\s\v]*([A-Z0-9]+)(?:[\s\v]*"([^"]*)")?`)
 
-// vmdkDescriptor reads the text that says of which files a VMDK consists.
+// vmdkDescriptor parses the descriptor, which lists the files of a VMDK.
 func vmdkDescriptor(r *io.SectionReader) (content, error) {
 	c := content{format: VMDK}
 	if r.Size() > maxDescriptor {

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// ForDisk describes a machine of which only a disk image exists. Raw and qcow2 images of Linux are taken to come from KVM.
+// ForDisk returns a Domain for a VM of which only a disk image exists. Raw and qcow2 images of Linux are assumed to
+// come from KVM.
 func ForDisk(image string, uefi bool, nics int, o Options) *Domain {
 	foreign := o.System == Windows || regexp.MustCompile(`(?i)\.(vmdk|vhdx?|vdi)\b`).MatchString(filepath.Base(image))
 	d := &Domain{

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// The systems that a machine can have, as far as it matters here.
+// The operating systems that the import distinguishes.
 const (
 	Windows = "windows"
 	Linux   = "linux"
 )
 
-// Change is something that a guest finds different from the machine at home, with what to do about it. An empty text says that this system does not notice.
-// The import prints these texts, and the manual lists them.
+// Change is a difference between the source VM and the guest, with advice for each operating system. An empty text
+// means that the system is unaffected. The import prints these texts, and the manual lists them.
 type Change struct {
 	What, Windows, Linux string
 	Action               bool // see Left
@@ -72,24 +72,24 @@ var (
 	}
 )
 
-// plainScreen is said of a machine's graphics card, and of how its picture is served.
+// plainScreen is the note for a VM's graphics adapter and remote display.
 const plainScreen = "the guest has a basic screen only if it runs Windows, boots with a BIOS, or you use `--screen`"
 
-// Changes are all of them, in the order of the manual.
+// Changes returns all changes, in the order of the manual.
 func Changes() []Change {
 	return []Change{newSystem, biosBoot, toUEFI, moreDisks, newNIC, screen, usbDevice, repairMenu, wholeShutdown, activation}
 }
 
-// BootAdvice says how a machine that boots through a BIOS is converted to UEFI.
+// BootAdvice returns instructions for converting a VM from BIOS to UEFI boot.
 func BootAdvice(system string) string { return toUEFI.in(system) }
 
-// WithBIOS is the note for a guest that boots through a BIOS.
+// WithBIOS returns the note for a guest that boots with a BIOS.
 func (d *Domain) WithBIOS() Left { return Left{What: biosBoot.What, Why: biosBoot.in(d.System)} }
 
-// in is what a change means in a system. Where nobody knows which one the machine has, it is told for both.
+// textFor returns the text for an operating system, or both texts if the system is unknown.
 func (c Change) in(system string) string {
 	switch {
-	case system == Windows || c.Linux == "": // a USB device is missing everywhere
+	case system == Windows || c.Linux == "": // USB devices are missing on every system
 		return c.Windows
 	case system == Linux:
 		return c.Linux
@@ -97,13 +97,13 @@ func (c Change) in(system string) string {
 	return "Windows: " + c.Windows + ". Linux: " + c.Linux
 }
 
-// linuxes are parts of the names by which hypervisors call Linux distributions.
+// linuxes are substrings of the names that hypervisors use for Linux distributions.
 var linuxes = []string{"linux", "debian", "ubuntu", "centos", "rhel", "redhat", "fedora", "suse", "sles", "rocky", "photon", "coreos", "l26", "l24"}
 
 // beforeVirtio1 matches the names of distributions whose kernels have only legacy virtio drivers.
 var beforeVirtio1 = regexp.MustCompile(`(?:(?:rhel|centos|oracle ?linux|enterprise linux)[ _/]?[2-6]|sles[ _/]?1[01]|debian[ _/]?[4-8])(?:\D|$)|other2[46]xlinux|^l24$`)
 
-// runs notes which system a machine has, by a name that a hypervisor has for it.
+// setSystem derives System and LegacyVirtio from a hypervisor's name for the guest OS.
 func (d *Domain) runs(name string) {
 	name = strings.ToLower(name)
 	d.LegacyVirtio = d.LegacyVirtio || beforeVirtio1.MatchString(name)
@@ -119,10 +119,11 @@ func (d *Domain) runs(name string) {
 	}
 }
 
-// differs tells of a device that a guest finds changed.
+// noteChange adds a note about a device that differs in the guest.
 func (d *Domain) differs(what string, c Change) { d.leave(what, "%s", c.in(d.System)) }
 
-// tellChanges tells what the system in the machine finds different whatever devices it has: first of all, for that concerns all the rest.
+// noteSystemChanges adds the notes that apply to the VM's operating system whatever its devices. They go first, because
+// they affect all the others.
 func (d *Domain) tellChanges() {
 	var told []Change
 	switch d.System {
@@ -131,7 +132,7 @@ func (d *Domain) tellChanges() {
 		if len(d.Disks) > 1 {
 			told = append(told, moreDisks)
 		}
-		if len(d.Nets) > 0 { // whatever its model, it is in another slot
+		if len(d.Nets) > 0 { // whatever its model, the NIC moves to another slot
 			told = append(told, newNIC)
 		}
 	case Linux:

@@ -1,6 +1,6 @@
-// Package domain reads how other hypervisors describe a virtual machine: libvirt's domain XML, OVF as VMware, VirtualBox and oVirt write
-// it, VMware's .vmx and Proxmox's configuration. It says what of it Pollux takes over, and what will be different. Descriptions come from
-// strangers: nothing in here opens a file or follows a reference.
+// Package domain parses the VM definitions of other hypervisors: libvirt's domain XML, OVF from VMware, VirtualBox and
+// oVirt, VMware's .vmx, and Proxmox's configuration. It returns the settings that Pollux adopts, and notes on what will
+// differ. Definitions are untrusted, so the package never opens a file or follows a reference.
 package domain
 
 import (
@@ -15,125 +15,128 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// Domain is what Pollux takes from a description.
+// Domain holds the settings that Pollux adopts from a VM definition.
 type Domain struct {
 	Name        string
-	System      string // Windows, Linux, or empty: not known
+	System      string // Windows, Linux, or empty if unknown
 	MemoryBytes uint64
 	CPUs        int
-	// LegacyVirtio says that the system's name or its device models suggest a kernel without virtio 1.0.
+	// LegacyVirtio is true if the OS name or the device models suggest a kernel without virtio 1.0.
 	LegacyVirtio bool
-	// CPU is a model's name as `pollux guest create --cpu` takes it; empty: the default.
+	// CPU is a model name for `pollux guest create --cpu`, or empty for the default.
 	CPU string
-	// Firmware says that the machine boots from its disk through UEFI. Otherwise Kernel is set, or the
-	// description asks for a BIOS, which Left says.
+	// Firmware is true if the VM boots from its disk with UEFI. Otherwise Kernel is set, or the VM uses a BIOS, which
+	// Left notes.
 	Firmware                bool
 	Kernel, Initrd, Cmdline string
-	Disks                   []Disk // in the order in which the guest sees them: the firmware tries the first one first
+	Disks                   []Disk // in the guest's order; the firmware tries the first one first
 	Nets                    []Net
 	OnPanic                 string // restart, stop, keep, or empty
 	OnPoweroff              string // restart, or empty
-	// SecureBoot and TPM say that the machine has them. What is in its TPM does not come along.
+	// SecureBoot and TPM are true if the VM has these features. The TPM's content is not imported.
 	SecureBoot, TPM bool
-	// LocalTime says that the hardware clock shows the time of the host's time zone, and not UTC. Where nothing is said of the clock it does for
-	// Windows, which takes it for granted. ClockOffset is what it shows beyond that, in seconds.
+	// LocalTime is true if the RTC runs in the host's time zone instead of UTC. It defaults to true for Windows, which
+	// assumes that. ClockOffset is an additional offset in seconds.
 	LocalTime   bool
 	ClockOffset int32
-	// UUID is the machine's, in the form in which software in it shows it. SMBIOS has what else the machine says of itself, by the names of
-	// pollux guest create --smbios.
+	// UUID is the VM's UUID as software in the guest shows it. SMBIOS holds its other SMBIOS strings, keyed as for
+	// `pollux guest create --smbios`.
 	UUID   string
 	SMBIOS map[string]string
 
-	// Left is what is in the description and not in the guest, or is different there.
+	// Left lists what the definition has and the guest will lack or have in another form.
 	Left []Left
 
-	more int // what Left has no room for
+	more int // number of notes beyond maxNotes
 }
 
-// Disk is one disk.
+// Disk is a disk of the VM.
 type Disk struct {
-	// Name is how the description calls it: vda, scsi0:1, "Hard disk 2".
+	// Name is its name in the definition: vda, scsi0:1, "Hard disk 2".
 	Name string
-	// Source is the image: a path, or the name of a file in the archive. Without one the disk is empty, or Elsewhere says where it is.
+	// Source is the image's path, or its name in the archive. If it is empty, the disk is blank or Elsewhere explains
+	// where it is.
 	Source string
-	// Elsewhere says why the image can't be read from here, or may not be where Source says, and how to get it.
+	// Elsewhere explains why the image cannot be read from this host or may not be at Source, and how to obtain it.
 	Elsewhere string
-	// Packed says that the image comes with the description, and lies in its folder: so it is with formats in which strangers give machines away.
+	// Bundled is true if the image ships with the definition and is in its directory, as in the formats in which third
+	// parties distribute VMs.
 	Packed   bool
-	Format   string // as the description has it, in qemu's names; empty: not said
+	Format   string // as declared, using QEMU's names; empty if unspecified
 	ReadOnly bool
 	Serial   string
-	// SizeBytes is what the description says of its size; 0: nothing.
+	// SizeBytes is the declared size, or 0 if unspecified.
 	SizeBytes uint64
-	// LogicalBlock and PhysicalBlock are the sizes of its blocks in bytes; 0: not said.
+	// LogicalBlock and PhysicalBlock are its block sizes in bytes, or 0 if unspecified.
 	LogicalBlock, PhysicalBlock uint32
-	// Device is the name that Linux has for it at home, where that is known: sda.
+	// Device is its Linux device name in the source VM, if known: sda.
 	Device string
-	// Boots says that the machine boots from it.
+	// Boots is true if the VM boots from it.
 	Boots bool
-	// Foreign says that it is not a virtio-blk disk.
+	// Foreign is true if it is not a virtio-blk disk.
 	Foreign bool
 }
 
-// Net is one network card.
+// Net is a NIC of the VM.
 type Net struct {
-	MAC     string // empty: not said
-	Network string // the bridge, network or connection that it hangs on
-	// Part is the part of that network: a port group, or the number of a VLAN.
+	MAC     string // empty if unspecified
+	Network string // the bridge, network or connection that it is attached to
+	// Part is the segment of that network: a port group or a VLAN ID.
 	Part string
-	// VLAN is the tag that the source host adds to its frames; 0: none, or the description does not say.
+	// VLAN is the tag that the source host adds to its frames, or 0 if there is none or it is unspecified.
 	VLAN int
-	// Apart says why the card hangs on no bridge and no network, but on something else that Network names. Such a card is taken only where
-	// somebody says which bridge that is here.
+	// NotBridged explains why the NIC is attached to something other than a bridge or network, which Network then
+	// names. Such a NIC is imported only if the user maps it to a bridge.
 	Apart string
-	// Unplugged says that its cable is out.
+	// Unplugged is true if its link is down.
 	Unplugged bool
-	Queues    int // 0: not said
-	MTU       int // 0: not said
-	// Device is the name that Linux has for it at home, where that is known: ens192.
+	Queues    int // 0 if unspecified
+	MTU       int // 0 if unspecified
+	// Device is its Linux interface name in the source VM, if known: ens192.
 	Device string
-	// Foreign says that it is not a virtio NIC.
+	// Foreign is true if it is not a virtio NIC.
 	Foreign bool
 }
 
-// Left is one thing that was left out, or is different.
+// Left is a note about something that is omitted from the guest or differs in it.
 type Left struct {
-	What string `json:"what"` // the element, with what tells it from others of its kind
+	What string `json:"what"` // the element, with enough detail to identify it
 	Why  string `json:"why"`
-	// Action says that the user has to do something about it.
+	// Action is true if the user must act on it.
 	Action bool `json:"action,omitempty"`
 	// TPM marks the note about the VM's TPM.
 	TPM bool `json:"-"`
 }
 
-// ErrDescription says that a description can't be understood.
+// ErrDescription means that a VM definition cannot be parsed.
 var ErrDescription = errors.New("invalid VM definition")
 
-// ErrNotShutDown says that the description is of a running or suspended VM, whose disks lack what is in its memory.
+// ErrNotShutDown means that the definition belongs to a running or suspended VM, whose disks lack what is in its
+// memory.
 var ErrNotShutDown = errors.New("the source VM was not shut down")
 
 var errSuspended = fmt.Errorf("%w: it is suspended. Resume it and shut it down", ErrNotShutDown)
 
 const (
-	maxCPUs    = 1 << 16 // what can be a count at all; the guest's own limit is lower
+	maxCPUs    = 1 << 16 // a sanity limit; the limit for guests is lower
 	maxDevices = 256
 	maxLeft    = 200
-	maxText    = 300 // bytes of a description's own words in Left
+	maxText    = 300 // bytes of a definition's text quoted in Left
 )
 
-// maxBytes bounds a description.
+// maxBytes limits the size of a definition.
 const maxBytes = 4 << 20
 
-// BIOSBoot is what Left says of a machine that boots through a BIOS.
+// BIOSBoot is the Left.What of the note for a VM that boots with a BIOS.
 const BIOSBoot = "BIOS boot"
 
-// BootOrder is what Left says of a disk that has become the first.
+// BootOrder is the Left.What of the note for a disk that was moved to the first position.
 const BootOrder = "boot order"
 
-// LeastMemory is the least that can be meant as a machine's memory, in bytes.
+// MinMemory is the smallest plausible memory size of a VM, in bytes.
 const LeastMemory = 1 << 20
 
-// Read reads a description, up to its bound.
+// Read reads a definition. It returns an error if the definition is too large.
 func Read(r io.Reader) ([]byte, error) {
 	b, err := textfile.Read(r, maxBytes)
 	if err != nil {
@@ -142,17 +145,17 @@ func Read(r io.Reader) ([]byte, error) {
 	return b, nil
 }
 
-// Options say which machine is meant where a description has several.
+// Options selects a VM from a definition that has several, and supplies missing settings.
 type Options struct {
-	Machine       string // its name
-	Configuration string // the name of one of the sizes that an OVF offers; empty: the default one
-	// MemoryBytes is what the machine has where the description does not say it.
+	Machine       string // the VM's name
+	Configuration string // one of an OVF's deployment options; empty for the default
+	// MemoryBytes is the memory size to use if the definition has none.
 	MemoryBytes uint64
-	// System is Windows where that is known to run in the machine, whatever the description says.
+	// System is Windows if the VM is known to run Windows. It overrides the definition.
 	System string
 }
 
-// Parse reads a description of any kind.
+// Parse parses a definition in any supported format.
 func Parse(b []byte, o Options) (*Domain, error) {
 	text, guessed, err := decode(b)
 	if err != nil {
@@ -188,10 +191,10 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	return d, nil
 }
 
-// ParseOVF reads an OVF description of one machine.
+// ParseOVF parses the OVF descriptor of a single VM.
 func ParseOVF(b []byte) (*Domain, error) { return Parse(b, Options{}) }
 
-// readXML finds the machine that is meant, whatever stands around it.
+// readXML finds and reads the selected VM, whichever element encloses it.
 func (d *Domain) readXML(text []byte, o Options) error {
 	top, err := parseXML(text)
 	if err != nil {
@@ -207,7 +210,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 			return d.readOVF(e, o)
 		case "domain":
 			domains = append(domains, e)
-		case "domstatus", "domains": // what libvirt keeps of a running machine; several that a script has collected
+		case "domstatus", "domains": // libvirt's state file of a running VM; several VMs collected by a script
 			domains = append(domains, e.all("domain")...)
 		default:
 			if how, ok := foreign[e.name]; ok {
@@ -223,7 +226,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 	return d.readLibvirt(e)
 }
 
-// foreign says how to go on with the descriptions that this package does not read, by their root.
+// unsupportedRoots maps the root elements of unsupported formats to advice for the user.
 var foreign = map[string]string{
 	"VirtualBox":     "this is a native VirtualBox file: export the VM (VBoxManage export NAME -o NAME.ova) and import the OVA",
 	"configuration":  "this is a legacy Hyper-V file, which is not supported: import the disks with `pollux disk import`, then use `pollux guest create`",
@@ -233,7 +236,7 @@ var foreign = map[string]string{
 	"volume":         "this is a libvirt volume, not a VM (virsh dumpxml --inactive NAME)",
 }
 
-// choose finds the machine that is meant among several.
+// choose returns the VM named wanted, or the only VM if wanted is empty.
 func choose(all []*element, wanted string, name func(*element) string) (*element, error) {
 	var names []string
 	for _, e := range all {
@@ -268,7 +271,7 @@ func (d *Domain) note(l Left) {
 	d.Left = append(d.Left, l)
 }
 
-// short bounds what a description says of itself. The cut never leaves half a character.
+// short truncates text from a definition to maxText bytes, without splitting a character.
 func short(s string) string {
 	if len(s) > maxText {
 		s = strings.ToValidUTF8(s[:maxText], "") + "…"
@@ -276,7 +279,7 @@ func short(s string) string {
 	return s
 }
 
-// check looks at what every description must have, and brings it into the form in which a guest has it.
+// check validates the settings that every definition must have, and normalizes them for a guest.
 func (d *Domain) check() error {
 	switch {
 	case d.MemoryBytes == 0:
@@ -297,7 +300,7 @@ func (d *Domain) check() error {
 	return nil
 }
 
-// nameDisks gives each disk a name that no other one has: people say by it which they mean.
+// nameDisks makes the disks' names unique, because users select disks by name.
 func (d *Domain) nameDisks() {
 	taken := map[string]bool{}
 	for i := range d.Disks {
@@ -325,7 +328,7 @@ func oneOf(s string, of ...string) bool {
 	return slices.ContainsFunc(of, func(o string) bool { return strings.EqualFold(s, o) })
 }
 
-// address brings a MAC address into the form with colons: VirtualBox writes it without any.
+// normalizeMAC converts a MAC address to the form with colons. VirtualBox writes it without separators.
 func address(s string) string {
 	s = strings.ToLower(strings.TrimSpace(s))
 	if len(s) == 12 && !strings.ContainsAny(s, ":-.") {

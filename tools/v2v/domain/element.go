@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// Bounds of an XML description.
+// Limits for an XML definition.
 const (
 	maxDepth    = 64
 	maxElements = 100_000
 )
 
-// element is an XML element that remembers what has been asked of it. What nobody has asked for is what this package does not understand,
-// and rest tells it. So a part of a description is either read, or passed over by name, or reported.
+// element is an XML element that tracks which of its parts have been read. The unread parts are those that this package
+// does not understand, and rest reports them. So every part of a definition is read, explicitly ignored, or reported.
 type element struct {
-	name  string // without its name space
+	name  string // without its namespace
 	attrs []attribute
 	inner []*element
 	chars []byte
-	asked bool // somebody has looked at it
-	done  bool // there is nothing more to tell of it or of anything inside
+	asked bool // it has been accessed
+	done  bool // neither it nor its content needs to be reported
 }
 
 type attribute struct {
@@ -32,7 +32,7 @@ type attribute struct {
 	asked       bool
 }
 
-// parseXML reads all elements at the top of a text. An XML document has one, but people put several files into one.
+// parseXML parses all top-level elements. An XML document has only one, but users concatenate files.
 func parseXML(text []byte) (top []*element, err error) {
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // the text is UTF-8 by now, whatever it declares
