@@ -17,13 +17,14 @@ const (
 )
 
 // element is an XML element that tracks which of its parts have been read. The unread parts are those that this package
-// does not understand, and rest reports them. So every part of a definition is read, explicitly ignored, or reported.
+// does not understand, and noteUnread reports them. So every part of a definition is read, explicitly ignored, or
+// reported.
 type element struct {
 	name  string // without its namespace
 	attrs []attribute
 	inner []*element
 	chars []byte
-	asked bool // it has been accessed
+	asked bool // the parser has accessed it
 	done  bool // neither it nor its content needs to be reported
 }
 
@@ -35,7 +36,7 @@ type attribute struct {
 // parseXML parses all top-level elements. An XML document has only one, but users concatenate files.
 func parseXML(text []byte) (top []*element, err error) {
 	d := xml.NewDecoder(bytes.NewReader(text))
-	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // the text is UTF-8 by now, whatever it declares
+	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // the text is already UTF-8, whatever it declares
 	var open []*element
 	for count := 0; ; {
 		token, err := d.Token()
@@ -74,7 +75,7 @@ func parseXML(text []byte) (top []*element, err error) {
 	}
 }
 
-// attr is the value of an attribute, or empty.
+// attr returns the value of an attribute, or "".
 func (e *element) attr(name string) string {
 	if e == nil {
 		return ""
@@ -88,7 +89,7 @@ func (e *element) attr(name string) string {
 	return ""
 }
 
-// child is the first element of that name inside, or nil.
+// child returns the first child element with that name, or nil.
 func (e *element) child(name string) *element {
 	if e == nil {
 		return nil
@@ -102,7 +103,7 @@ func (e *element) child(name string) *element {
 	return nil
 }
 
-// all are the elements of one of these names inside.
+// all returns the child elements that have one of the names.
 func (e *element) all(names ...string) (found []*element) {
 	if e == nil {
 		return nil
@@ -125,7 +126,7 @@ func (e *element) text() string {
 	return strings.TrimSpace(string(e.chars))
 }
 
-// skip passes over attributes and elements inside that the guest does not notice.
+// skip ignores the named attributes and children, which do not affect the guest.
 func (e *element) skip(names ...string) {
 	if e == nil {
 		return
@@ -138,14 +139,14 @@ func (e *element) skip(names ...string) {
 	}
 }
 
-// pass passes over the whole element.
+// ignore excludes the whole element from the notes.
 func (e *element) pass() {
 	if e != nil {
 		e.asked, e.done = true, true
 	}
 }
 
-// title names an element for a person: <video type="qxl">.
+// title formats an element for the user: <video type="qxl">.
 func (e *element) title() string {
 	s := "<" + e.name
 	for _, name := range []string{"type", "device", "model", "mode", "name", "key", "href", "diskId"} {
@@ -156,7 +157,7 @@ func (e *element) title() string {
 	return s + ">"
 }
 
-// rest tells what of an element nobody has asked for. where goes before each name: what the element belongs to.
+// noteUnread adds a note for each unread part of e. Each is prefixed with where, which names the element's owner.
 func (d *Domain) rest(where string, e *element, reasons map[string]string) {
 	d.restInside(where, where, e, reasons)
 }
@@ -183,7 +184,7 @@ func (d *Domain) restInside(where, inside string, e *element, reasons map[string
 	}
 }
 
-// unknown is the reason for what this package knows nothing of.
+// unknown is the default reason for anything that this package does not recognize.
 const unknown = "not supported by Pollux"
 
 func reason(reasons map[string]string, name string) string {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// says notes a text that the machine says of itself, by its name in `pollux guest create --smbios`.
+// setSMBIOS records a nonempty SMBIOS string under its name in `pollux guest create --smbios`.
 func (d *Domain) says(name, text string) {
 	if text == "" {
 		return
@@ -21,7 +21,7 @@ func (d *Domain) says(name, text string) {
 	d.SMBIOS[name] = text
 }
 
-// libvirtTexts are the names of a sysinfo's entries, by the element that they stand in.
+// libvirtTexts maps sysinfo entries to --smbios names, by parent element.
 var libvirtTexts = map[string]map[string]string{
 	"bios":      {"vendor": "bios-vendor", "version": "bios-version", "date": "bios-date"},
 	"system":    {"manufacturer": "manufacturer", "product": "product", "version": "version", "serial": "serial", "sku": "sku", "family": "family"},
@@ -29,7 +29,7 @@ var libvirtTexts = map[string]map[string]string{
 	"chassis":   {"manufacturer": "chassis-manufacturer", "version": "chassis-version", "serial": "chassis-serial", "asset": "chassis-asset", "sku": "chassis-sku"},
 }
 
-// libvirtIdentity reads what the machine says of itself. A sysinfo counts only where the os element says so.
+// libvirtIdentity reads the VM's UUID and SMBIOS strings. A sysinfo element applies only if the os element selects it.
 func (d *Domain) libvirtIdentity(root *element) {
 	d.UUID = root.child("uuid").text()
 	mode := root.child("os").child("smbios").attr("mode")
@@ -42,14 +42,14 @@ func (d *Domain) libvirtIdentity(root *element) {
 			info.asked = false
 			continue
 		case mode != "sysinfo":
-			info.pass() // the guest has not seen it
+			info.pass() // the guest never saw it
 			continue
 		}
 		for _, part := range slices.Sorted(maps.Keys(libvirtTexts)) {
 			for _, e := range info.child(part).all("entry") {
 				name := e.attr("name")
 				known, ok := libvirtTexts[part][name]
-				if !ok && name != "uuid" { // which is the machine's, or libvirt refuses it
+				if !ok && name != "uuid" { // libvirt requires it to equal the VM's UUID
 					d.leave("<sysinfo>: <"+part+">: "+name, "%s", unknown)
 				}
 				d.says(known, e.text())
@@ -61,11 +61,12 @@ func (d *Domain) libvirtIdentity(root *element) {
 
 var vmxUUID = regexp.MustCompile(`^([0-9A-Fa-f]{2}[ -]?){16}$`)
 
-// firstLittleEndian is the virtual hardware of VMware's whose tables are of version 2.7: since then software swaps the first fields of the UUID.
+// firstLittleEndian is the first VMware hardware version with SMBIOS 2.7 tables, from which on software byte-swaps the
+// first fields of the UUID.
 const firstLittleEndian = 13
 
-// vmxIdentity reads the machine's UUID. VMware writes it down as its bytes lie in the tables. Windows has always read them in the order of today's
-// specification; Linux goes by the version of the tables.
+// vmxIdentity reads the VM's UUID, which VMware writes in the byte order of the SMBIOS table. Windows has always read
+// it in the order of the current specification, while Linux follows the table's version.
 func (d *Domain) vmxIdentity(id string, hardware int, windows bool) {
 	if id == "" {
 		return
@@ -85,7 +86,7 @@ func (d *Domain) vmxIdentity(id string, hardware int, windows bool) {
 	d.UUID = strings.Join([]string{text[:8], text[8:12], text[12:16], text[16:20], text[20:]}, "-")
 }
 
-// proxmoxIdentity reads smbios1: keys and values, which may be in base64.
+// proxmoxIdentity reads smbios1, a list of keys and values that may be base64-encoded.
 func (d *Domain) proxmoxIdentity(text string) {
 	_, o := options(text)
 	d.UUID = o["uuid"]

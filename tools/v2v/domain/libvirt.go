@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// readLibvirt reads a domain XML (https://libvirt.org/formatdomain.html). What it takes: name, memory, vcpu, cpu mode, os (direct kernel
-// boot, or UEFI), on_crash, disks, and interfaces. Everything else is in Left, unless the guest does not notice it.
+// readLibvirt reads a domain XML (https://libvirt.org/formatdomain.html). It adopts name, memory, vcpu, cpu mode, os
+// (direct kernel boot or UEFI), on_crash, disks and interfaces. Anything else that affects the guest is noted in Left.
 func (d *Domain) readLibvirt(root *element) error {
 	d.runs(root.child("metadata").child("libosinfo").child("os").attr("id"))
 	root.skip("id", "title", "description", "metadata", "seclabel")
@@ -31,7 +31,7 @@ func (d *Domain) readLibvirt(root *element) error {
 	return nil
 }
 
-// libvirtReasons say of elements and attributes what their absence means, where that is more than that they are not there.
+// libvirtReasons gives the notes for unsupported elements and attributes that need more than the default reason.
 var libvirtReasons = map[string]string{
 	"sysinfo":        "a guest can read only its identity from the hypervisor",
 	"oemStrings":     "not passed to the guest: put this systemd or cloud-init data on its disk",
@@ -65,7 +65,7 @@ var libvirtReasons = map[string]string{
 	"launchSecurity": "the guest's memory is not encrypted",
 }
 
-// libvirtMemory reads how much memory the machine has. As libvirt does it, the sum of the cells counts where there are any.
+// libvirtMemory reads the memory size. As in libvirt, the sum of the NUMA cells takes precedence if there are any.
 func (d *Domain) libvirtMemory(root *element) error {
 	memory := root.child("memory")
 	memory.skip("dumpCore")
@@ -113,7 +113,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 	return nil
 }
 
-// libvirtCells is the memory of all cells of a NUMA machine.
+// libvirtCells returns the total memory of the NUMA cells.
 func libvirtCells(numa *element) (sum uint64, err error) {
 	for _, c := range numa.all("cell") {
 		n, err := strconv.ParseUint(c.attr("memory"), 10, 64)
@@ -201,7 +201,7 @@ const (
 	nested    = "nested virtualization is not supported: Hyper-V, Credential Guard and WSL 2 will not start"
 )
 
-// libvirtFeatures tells of single features of the processor, all in one.
+// libvirtFeatures adds a single note for all individual CPU features.
 func (d *Domain) libvirtFeatures(features []*element) {
 	var names []string
 	own := false
@@ -218,10 +218,10 @@ func (d *Domain) libvirtFeatures(features []*element) {
 	}
 }
 
-// x86 are the processor architectures that a guest can be of, as libvirt and others name them.
+// x86 lists the supported CPU architectures, as libvirt and others name them.
 var x86 = []string{"", "x86_64", "amd64", "x86", "i686", "i586", "i486", "i386"}
 
-// checkArch refuses machines whose programs no guest can run.
+// checkArch returns an error for an architecture that guests cannot run.
 func checkArch(arch string) error {
 	if !oneOf(arch, x86...) {
 		return fmt.Errorf("%w: unsupported architecture %q: guests must be x86-64", ErrDescription, short(arch))
@@ -265,7 +265,7 @@ func (d *Domain) libvirtOS(root *element) error {
 	return nil
 }
 
-// libvirtHabits reads what the machine does when something happens to it, and how it tells the time.
+// libvirtBehavior reads the VM's lifecycle actions, clock and power management.
 func (d *Domain) libvirtHabits(root *element) {
 	if is := root.child("on_reboot").text(); !oneOf(is, "restart", "") {
 		d.leave("<on_reboot>"+is, "a reset always reboots the guest")
@@ -294,7 +294,7 @@ func (d *Domain) libvirtHabits(root *element) {
 	}
 }
 
-// libvirtClock reads what the hardware clock shows.
+// libvirtClock reads the RTC settings.
 func (d *Domain) libvirtClock(offset, adjustment, basis, zone string) {
 	switch offset {
 	case "", "utc":

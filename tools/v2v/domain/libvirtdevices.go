@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// libvirtDevices passes over the devices that every guest has anyway, or that it does not notice.
+// libvirtDevices reads the remaining devices, ignoring those that every guest has or that do not affect it.
 func (d *Domain) libvirtDevices(devices *element) {
 	devices.skip("emulator", "memballoon", "rng", "panic", "controller", "audio", "hub")
 	for _, e := range devices.all("input") {
@@ -54,8 +54,8 @@ func (d *Domain) libvirtDevices(devices *element) {
 	}
 }
 
-// libvirtDisks reads the disks, in the order in which the machine has them: by the name of the target among those on one bus, whatever
-// their order in the description. The one that the machine boots from comes first, for that is where the firmware looks first.
+// libvirtDisks reads the disks in the VM's order, which is by target name within each bus, not the order in the
+// definition. The boot disk goes first, because the firmware tries that position first.
 func (d *Domain) libvirtDisks(root *element) error {
 	var disks []*element
 	for _, e := range root.child("devices").all("disk") {
@@ -69,7 +69,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	target := func(e *element) (bus, dev string) {
 		return e.child("target").attr("bus"), e.child("target").attr("dev")
 	}
-	buses := map[string]int{} // in the order in which they appear
+	buses := map[string]int{} // in order of appearance
 	for _, e := range disks {
 		if bus, _ := target(e); buses[bus] == 0 {
 			buses[bus] = len(buses) + 1
@@ -110,7 +110,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	return nil
 }
 
-// bootFirst moves the disk that the machine boots from before the others.
+// bootFirst moves the boot disk to the front.
 func (d *Domain) bootFirst() {
 	i := slices.IndexFunc(d.Disks, func(k Disk) bool { return k.Boots })
 	if i > 0 {
@@ -163,7 +163,7 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 		}
 	}
 	if backing := e.child("backingStore"); backing.child("source") == nil {
-		backing.pass() // an empty one says that there is none
+		backing.pass() // an empty element means no backing file
 	} else {
 		backing.asked = false
 	}
@@ -179,7 +179,7 @@ const (
 	shared      = "this disk is shared with other VMs: the guest gets an independent copy, and writes are no longer shared"
 )
 
-// libvirtSource reads where a disk's image is.
+// libvirtSource reads the location of a disk's image.
 func (d *Domain) libvirtSource(k *Disk, where string, e *element) error {
 	e.skip("seclabel", "startupPolicy", "index", "mode", "reservations", "privateData", "fdgroup")
 	if k.Source = e.attr("file"); k.Source == "" {
@@ -225,7 +225,7 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 		n.Network = s.attr("bridge")
 	case "network":
 		n.Network = s.attr("network")
-		s.attr("bridge") // what a running machine's network is on its host
+		s.attr("bridge") // the network's bridge on the host of a running VM
 	case "direct":
 		n.Network, n.Apart = s.attr("dev"), "it is attached directly to a host interface (macvtap)"
 		s.attr("mode")
@@ -268,10 +268,10 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 // maxVLAN is the highest VLAN ID of IEEE 802.1Q.
 const maxVLAN = 4094
 
-// needsTrunk is the advice for a list of VLANs. A trunk would reach more than those, so the user has to ask for it.
+// needsTrunk is the advice for a list of VLANs. A trunk would reach more than those, so the user must request it.
 const needsTrunk = "frames that the guest tags itself are dropped: to pass all VLANs, use --bridge NUMBER=BRIDGE/trunk"
 
-// libvirtVLAN reads the tags that a card's frames get on the host. One tag is a part of the network.
+// libvirtVLAN reads the VLAN tags that the host adds to a NIC's frames. A single tag becomes Net.Part.
 func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	var tags []string
 	last := 0
@@ -294,8 +294,8 @@ func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	return nil
 }
 
-// libvirtName is the name that most Linux systems give to a card at this PCI address. Behind a port it follows from the bus; on the first bus
-// there are two ways, which depend on the machine's firmware.
+// libvirtName returns the name that most Linux systems give a NIC at this PCI address. Behind a PCIe port it follows
+// from the bus number. On bus 0 it depends on the firmware, so the result is "".
 func libvirtName(e *element) string {
 	bus, errBus := strconv.ParseUint(e.attr("bus"), 0, 8)
 	slot, errSlot := strconv.ParseUint(e.attr("slot"), 0, 8)

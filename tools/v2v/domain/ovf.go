@@ -9,33 +9,34 @@ import (
 	"strings"
 )
 
-// ovf is an OVF description (DMTF DSP0243) on its way into a Domain. The form of its beginnings is read as well: VMware wrote it in 2008, and
-// oVirt does to this day. There, sections are all called Section and machines Content, and an attribute says what they are.
+// ovf holds the state for converting an OVF descriptor (DMTF DSP0243) to a Domain. The early OVF form is also accepted,
+// which VMware wrote in 2008 and oVirt still does. In it, all sections are named Section and all VMs Content, and an
+// attribute gives their type.
 type ovf struct {
 	*Domain
 	files      map[string]*element // references, by id
 	disks      map[string]*element // by id
-	inFile     map[string]*element // the same, by the file that they are in
-	properties map[string]string   // what an installation may choose, with the defaults
-	buses      map[string]bus      // controllers, by instance
-	places     []place             // of Domain.Disks
+	inFile     map[string]*element // the same, by file reference
+	properties map[string]string   // deployment properties, with their defaults
+	buses      map[string]bus      // controllers, by instance ID
+	places     []place             // parallel to Domain.Disks
 }
 
-// bus is where a disk can hang.
+// bus is a disk controller.
 type bus struct {
 	kind   string // its resource type
 	vmware string // scsi, sata, nvme or ide
 	number int
 }
 
-// place is where a disk hangs.
+// diskSlot is where a disk is attached.
 type place struct {
 	bus
 	unit int
-	id   string // of the disk itself
+	id   string // the disk's instance ID
 }
 
-// modern gives the sections and machines of the old form the names that they have in the new one.
+// normalizeLegacy renames the sections and VMs of the early OVF form to their current element names.
 func modern(e *element) {
 	if e.name == "Section" || e.name == "Content" {
 		kind := e.attr("type")
@@ -48,7 +49,7 @@ func modern(e *element) {
 	}
 }
 
-// sections are the elements of that kind inside, without what tells nothing of the machine.
+// sections returns the children of that kind, and ignores their boilerplate.
 func sections(e *element, kind string) []*element {
 	found := e.all(kind)
 	for _, s := range found {
@@ -57,7 +58,7 @@ func sections(e *element, kind string) []*element {
 	return found
 }
 
-// systems are the machines in a description, at whatever depth.
+// systems returns the VMs in a descriptor, at any depth.
 func systems(e *element) (found []*element) {
 	found = sections(e, "VirtualSystem")
 	for _, c := range sections(e, "VirtualSystemCollection") {
@@ -67,7 +68,8 @@ func systems(e *element) (found []*element) {
 	return found
 }
 
-// systemNames gives each machine of an OVF the name by which people tell it from the others. Where several have one name that is the id.
+// systemNames returns a function that gives the name by which users select a VM: its Name if that is unique, or else
+// its id.
 func systemNames(all []*element) func(*element) string {
 	times := map[string]int{}
 	for _, e := range all {
@@ -100,7 +102,7 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 	o := &ovf{Domain: d, files: map[string]*element{}, disks: map[string]*element{}, inFile: map[string]*element{}, properties: map[string]string{}, buses: map[string]bus{}}
 	for _, f := range root.child("References").all("File") {
 		o.files[f.attr("id")] = f
-		f.asked = false // until a disk asks for it
+		f.asked = false // until a disk refers to it
 	}
 	for _, part := range []*element{root, system} {
 		for _, s := range sections(part, "DiskSection") {
@@ -109,7 +111,7 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 				if f := k.attr("fileRef"); f != "" && o.inFile[f] == nil {
 					o.inFile[f] = k
 				}
-				k.asked = false // until a device asks for it
+				k.asked = false // until a device refers to it
 			}
 		}
 		o.readProperties(part)
@@ -154,7 +156,7 @@ var ovfReasons = map[string]string{
 	"parentRef":      "the image must be self-contained, or the import fails",
 }
 
-// system reads which operating system the machine has, and refuses those for other processors than a guest has.
+// system reads the guest OS type, and rejects those for other CPU architectures.
 func (o *ovf) system(e *element) error {
 	for _, name := range []string{e.attr("osType"), e.child("OSType").text(), e.child("Description").text()} {
 		n := strings.ToLower(name)
@@ -167,8 +169,8 @@ func (o *ovf) system(e *element) error {
 	return nil
 }
 
-// readProperties reads what an installation may choose. A disk's size can be such a choice. A machine that asks for some reads them from its
-// hypervisor when it starts.
+// readProperties reads the deployment properties, which can include a disk's size. A VM that declares any reads them
+// from its hypervisor at boot.
 func (o *ovf) readProperties(part *element) {
 	for _, s := range sections(part, "ProductSection") {
 		var names []string
@@ -186,7 +188,7 @@ func (o *ovf) readProperties(part *element) {
 
 const noChoices = "these settings are not passed to the guest: configure them inside the guest, or on the source hypervisor"
 
-// configuration finds the size of the machine that is meant, where a description offers several, and names the others.
+// configuration returns the selected deployment option, and adds a note for each of the others.
 func (o *ovf) configuration(root *element, wanted string) (string, error) {
 	var names []string
 	chosen := wanted
@@ -195,7 +197,7 @@ func (o *ovf) configuration(root *element, wanted string) (string, error) {
 			id := c.attr("id")
 			names = append(names, id)
 			if wanted == "" && (chosen == "" || oneOf(c.attr("default"), "true", "1")) {
-				chosen = id // the first one, unless another says that it is the default
+				chosen = id // the first, unless another is marked as the default
 			}
 			c.pass()
 		}
@@ -211,8 +213,8 @@ func (o *ovf) configuration(root *element, wanted string) (string, error) {
 	return chosen, nil
 }
 
-// items are the devices of a configuration. What stands for a range of possible values is none. Of several with the same number the last one
-// counts, which is how a configuration changes a device that all have.
+// items returns the devices of a configuration, without the items that only give the bounds of a range. Among items
+// with the same instance ID the last wins, which is how a configuration overrides a common device.
 func items(hardware *element, configuration string) (chosen []*element) {
 	at := map[string]int{}
 	for _, i := range hardware.all("Item", "StorageItem", "EthernetPortItem") {
@@ -233,12 +235,12 @@ func items(hardware *element, configuration string) (chosen []*element) {
 	return chosen
 }
 
-// instance is the number of an item, by which others refer to it.
+// instance returns an item's instance ID, by which other items refer to it.
 func instance(i *element) string {
 	return cmp.Or(i.child("InstanceID").text(), i.child("InstanceId").text())
 }
 
-// number reads a number that a description may leave out.
+// number parses an optional number. It returns 0 if the number is missing or invalid.
 func number(e *element) int {
 	n, err := strconv.Atoi(e.text())
 	if err != nil {
@@ -247,7 +249,7 @@ func number(e *element) int {
 	return n
 }
 
-// ovfUnit reads a programmatic unit (DSP0004, annex C), such as "byte * 2^20", or what old tools write.
+// ovfUnit parses a programmatic unit (DSP0004, annex C), such as "byte * 2^20", or a unit name from older tools.
 func ovfUnit(s string) (uint64, error) {
 	compact := strings.ToLower(strings.ReplaceAll(s, " ", ""))
 	if unit, ok := map[string]uint64{"byte": 1, "bytes": 1, "b": 1, "kilobytes": 1 << 10, "kb": 1 << 10, "kib": 1 << 10, "megabytes": 1 << 20, "mb": 1 << 20, "mib": 1 << 20,
@@ -273,7 +275,7 @@ func ovfUnit(s string) (uint64, error) {
 	return unit, nil
 }
 
-// capacity is a disk's size: bytes, unless a unit is given.
+// capacity returns a disk's size in bytes. The declared value is in bytes unless it has a unit.
 func (o *ovf) capacity(k *element) (uint64, error) {
 	unit := uint64(1)
 	if u := k.attr("capacityAllocationUnits"); u != "" {

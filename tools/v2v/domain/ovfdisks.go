@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// ovfDisks are the resource types that programs give to disks: a disk drive, a storage extent (XenServer), a logical disk (Hyper-V), a storage volume.
+// ovfDisks are the resource types that exporters use for disks: disk drive, storage extent (XenServer), logical disk
+// (Hyper-V) and storage volume.
 var ovfDisks = []string{"17", "19", "31", "32"}
 
-// ovfRemovable are the drives that can hold a file of the archive without being a disk: for floppies, CDs and DVDs.
+// ovfRemovable are the floppy, CD and DVD drives, which can refer to a file in the archive without being disks.
 var ovfRemovable = []string{"14", "15", "16"}
 
-// isDisk says whether an item is a disk, whatever its resource type: what names an entry of the DiskSection is one, too.
+// isDisk reports whether an item is a disk, by its resource type or because it refers to an entry of the DiskSection.
 func (o *ovf) isDisk(i *element, kind string) bool {
 	if oneOf(kind, ovfDisks...) {
 		return true
@@ -23,7 +24,7 @@ func (o *ovf) isDisk(i *element, kind string) bool {
 	return strings.Contains(ref, "/disk/") && o.disks[lastOf(ref)] != nil && !oneOf(kind, ovfRemovable...)
 }
 
-// lastOf is the id in a reference such as ovf:/disk/vmdisk1, which is a URI.
+// lastOf returns the id in a URI reference such as ovf:/disk/vmdisk1.
 func lastOf(ref string) string {
 	id := ref[strings.LastIndex(ref, "/")+1:]
 	if plain, err := url.PathUnescape(id); err == nil {
@@ -32,7 +33,8 @@ func lastOf(ref string) string {
 	return id
 }
 
-// entry finds what the DiskSection says of a disk. XenServer names it by the number of the item, and oVirt names its file.
+// entry returns a disk's entry in the DiskSection, or nil. XenServer identifies it by the item's instance ID, and oVirt
+// by its file.
 func (o *ovf) entry(i *element, ref string) *element {
 	if ref == "" {
 		return o.disks[instance(i)]
@@ -62,7 +64,7 @@ func (o *ovf) disk(i *element, name string) error {
 			"wipe-after-delete", "pass-discard", "disk-description", "cinder_volume_type", "disk_storage_type", "allocationUnits")
 		file = k.attr("fileRef")
 		var err error
-		if disk.SizeBytes, err = o.capacity(k); err != nil && file == "" { // otherwise the image says it
+		if disk.SizeBytes, err = o.capacity(k); err != nil && file == "" { // otherwise the image gives the size
 			return err
 		}
 		disk.Foreign = !oneOf(k.attr("disk-interface"), "virtio")
@@ -90,7 +92,7 @@ func (o *ovf) disk(i *element, name string) error {
 	return nil
 }
 
-// sizeOf is the size of a disk that the item itself gives, a new one; 0: it does not.
+// sizeOf returns the size that an item declares for a blank disk, or 0 if it has none.
 func sizeOf(i *element) uint64 {
 	n, errCount := count(i, "")
 	unit, errUnit := ovfUnit(cmp.Or(i.child("AllocationUnits").text(), i.child("VirtualQuantityUnits").text()))
@@ -101,7 +103,7 @@ func sizeOf(i *element) uint64 {
 	return size
 }
 
-// image notes which file of the references a disk is in, if any.
+// image sets the disk's source to the file reference id, unless id is empty.
 func (o *ovf) image(disk *Disk, id string) error {
 	if id == "" {
 		return nil

@@ -10,7 +10,7 @@ import (
 
 // Resource types of CIM_ResourceAllocationSettingData (DSP0004, DSP0243 section 8).
 const (
-	ovfOther    = "0" // oVirt's: a field Type says what it is
+	ovfOther    = "0" // used by oVirt, with the kind in a Type field
 	ovfCPU      = "3"
 	ovfMemory   = "4"
 	ovfIDE      = "5"
@@ -19,10 +19,10 @@ const (
 	ovfStorage  = "20"
 )
 
-// ovfSilent are resource types that have no meaning for Pollux: controllers of buses, and input.
+// ovfSilent are the resource types that are ignored without a note: bus controllers and input devices.
 var ovfSilent = []string{"7", "8", "9", "13"}
 
-// ovfDevices are the resource types that a guest has nothing for.
+// ovfDevices gives the notes for resource types that guests have no equivalent for.
 var ovfDevices = map[string]string{
 	"14": "floppy drives are not supported", "15": "use --cdrom to add a drive", "16": "use --cdrom to add a drive", "21": "the guest's only serial port is its console",
 	"22": "parallel ports are not supported", "23": usbDevice.Windows, "24": plainScreen,
@@ -35,7 +35,7 @@ func (o *ovf) hardware(h *element, configuration string) error {
 		o.leave("transport="+strconv.Quote(t), "deployment settings are not passed to the guest")
 	}
 	chosen := items(h, configuration)
-	for _, i := range chosen { // before the disks that hang on them
+	for _, i := range chosen { // controllers first, because disks refer to them
 		if kind := i.child("ResourceType").text(); oneOf(kind, ovfIDE, ovfSCSI, ovfStorage) {
 			o.buses[instance(i)] = bus{kind: kind, vmware: vmwareBus(kind, i.child("ResourceSubType").text()), number: max(number(i.child("Address")), number(i.child("BusNumber")))}
 		}
@@ -50,7 +50,7 @@ func (o *ovf) hardware(h *element, configuration string) error {
 	return nil
 }
 
-// vmwareBus is the name of a controller's bus in VMware's settings.
+// vmwareBus returns the name of a controller's bus in VMware's settings.
 func vmwareBus(kind, subtype string) string {
 	if strings.Contains(subtype, "nvme") {
 		return "nvme"
@@ -89,13 +89,13 @@ func (o *ovf) item(i *element) error {
 	case kind == ovfMemory:
 		err = o.memory(i, name)
 	case o.isDisk(i, kind):
-		if !oneOf(kind, ovfDisks...) { // such as a module of persistent memory
+		if !oneOf(kind, ovfDisks...) { // such as a persistent memory module
 			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional disk")
 		}
 		err = o.disk(i, name)
 	case kind == ovfEthernet:
 		o.ethernet(i, sub)
-	case kind == ovfStorage && i.child("Device").text() != "": // oVirt's number for a screen
+	case kind == ovfStorage && i.child("Device").text() != "": // oVirt uses this type for a display
 		o.leave(strconv.Quote(name), "%s", ovfDevices["24"])
 	case oneOf(sub, "vmware.vtpm"), kind == ovfOther && oneOf(i.child("Type").text(), "tpm"):
 		o.newTPM(strconv.Quote(name))
@@ -111,7 +111,7 @@ func (o *ovf) item(i *element) error {
 	return err
 }
 
-// count reads how much an item is of.
+// count parses an item's VirtualQuantity.
 func count(i *element, name string) (uint64, error) {
 	n, err := strconv.ParseUint(i.child("VirtualQuantity").text(), 10, 63)
 	if err != nil {
@@ -131,8 +131,8 @@ func (o *ovf) cpus(i *element, name string) error {
 	return err
 }
 
-// memory reads a quantity that has a unit, or should. Without one, what is enough for a machine if it counts bytes does that, and what would
-// be too much if it counts MiB does not do that.
+// memory reads the memory size. If the unit is missing, a value below 2^20 is taken as MiB and one from 64 MiB up as
+// bytes. Values in between are implausible either way, and are rejected.
 func (o *ovf) memory(i *element, name string) error {
 	n, err := count(i, name)
 	if err != nil {
@@ -176,7 +176,7 @@ func (o *ovf) ethernet(i *element, model string) {
 	o.Nets = append(o.Nets, n)
 }
 
-// settings are VMware's own. Those that the guest does not notice are passed over.
+// settings reads VMware's extension settings, ignoring those that do not affect the guest.
 func (o *ovf) settings(h *element) {
 	var names []string
 	for _, c := range h.all("Config", "ExtraConfig") {
@@ -205,7 +205,8 @@ func (o *ovf) settings(h *element) {
 	}
 }
 
-// virtualBox reads what VirtualBox adds to its exports: there alone are the firmware and the cards' addresses.
+// virtualBox reads VirtualBox's extension element, the only place where its exports have the firmware type and the MAC
+// addresses.
 func (o *ovf) virtualBox(m *element) error {
 	if m == nil {
 		return nil
@@ -232,7 +233,7 @@ func (o *ovf) virtualBox(m *element) error {
 		card++
 	}
 	usb := append(hardware.child("USB").child("DeviceFilters").all("DeviceFilter"), hardware.child("USBController").all("DeviceFilter")...)
-	for _, f := range usb { // what VirtualBox hands to the machine when it is plugged in
+	for _, f := range usb { // devices that VirtualBox passes to the VM when they are plugged in
 		if name := f.attr("vendorId") + ":" + f.attr("productId"); !oneOf(f.attr("active"), "false", "0") {
 			o.differs(strings.TrimSpace("USB device "+usbName(name)+" "+f.attr("name")), usbDevice)
 		}
@@ -243,11 +244,11 @@ func (o *ovf) virtualBox(m *element) error {
 	if clock := hardware.child("RTC").attr("localOrUTC"); clock != "" {
 		o.LocalTime = oneOf(clock, "local")
 	}
-	m.pass() // the rest is what the items say already, and what VirtualBox does on its host
+	m.pass() // the rest repeats the items, or concerns only VirtualBox's host
 	return nil
 }
 
-// cloud reads what vCloud says of a machine's network cards, in their order.
+// cloud reads vCloud's settings for the NICs, which it identifies by index.
 func (o *ovf) cloud(system *element) {
 	for _, s := range sections(system, "NetworkConnectionSection") {
 		for _, c := range s.all("NetworkConnection") {
@@ -262,7 +263,7 @@ func (o *ovf) cloud(system *element) {
 	}
 }
 
-// oVirt reads the fields that oVirt puts beside a machine's sections.
+// oVirt reads the fields that oVirt adds next to a VM's sections.
 func (o *ovf) oVirt(system *element) {
 	if kind := number(system.child("BiosType")); kind >= 3 { // Q35 with OVMF, and the same with Secure Boot
 		o.Firmware, o.SecureBoot = true, kind == 4
@@ -278,18 +279,18 @@ func (o *ovf) oVirt(system *element) {
 	if system.child("TemplateId") == nil {
 		return
 	}
-	if id := system.attr("id"); len(id) == 36 { // the machine's own, which it shows inside
+	if id := system.attr("id"); len(id) == 36 { // the UUID that the guest sees
 		o.UUID = id
 	}
-	for _, e := range system.inner { // some fifty fields on how oVirt manages the machine
+	for _, e := range system.inner { // about fifty fields on how oVirt manages the VM
 		if !strings.HasSuffix(e.name, "Section") {
 			e.pass()
 		}
 	}
 }
 
-// order sorts the disks as they hang on their buses, whatever their order in the description, and puts the one that the machine boots from
-// before the others.
+// sortDisks sorts the disks by their bus position, not their order in the descriptor, and moves the boot disk to the
+// front.
 func (o *ovf) order(system *element) {
 	for _, s := range sections(system, "BootOrderSection") {
 		first := slices.IndexFunc(o.places, func(p place) bool { return p.id == s.attr("instanceId") })
@@ -298,7 +299,7 @@ func (o *ovf) order(system *element) {
 		}
 		s.pass()
 	}
-	kinds := map[string]int{} // in the order in which they appear
+	kinds := map[string]int{} // in order of appearance
 	for _, p := range o.places {
 		if kinds[p.kind] == 0 {
 			kinds[p.kind] = len(kinds) + 1

@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// proxmoxKey is what tells a machine's configuration of Proxmox's (/etc/pve/qemu-server/NUMBER.conf, or `qm config NUMBER`) from other texts.
+// proxmoxKey recognizes a Proxmox VM configuration (/etc/pve/qemu-server/NUMBER.conf, or the output of `qm config
+// NUMBER`).
 var proxmoxKey = regexp.MustCompile(`(?m)(?:^|\r)(memory|cores|sockets|ostype|scsihw|bootdisk|vmgenid|smbios1|net0|scsi0|virtio0): ?\S`)
 
 func isProxmox(text []byte) bool { return proxmoxKey.Match(text) }
 
-// readProxmox reads a machine's configuration of Proxmox's.
+// readProxmox reads a Proxmox VM configuration.
 func (d *Domain) readProxmox(text []byte) error {
 	s := newSettings()
 	for line := range lines(text) {
@@ -35,7 +36,7 @@ func (d *Domain) readProxmox(text []byte) error {
 	if err := checkArch(s.get("arch")); err != nil {
 		return err
 	}
-	numbers := map[string]uint64{"memory": 512, "cores": 1, "sockets": 1} // what Proxmox takes where nothing is said
+	numbers := map[string]uint64{"memory": 512, "cores": 1, "sockets": 1} // Proxmox's defaults
 	for key := range numbers {
 		first, _, _ := strings.Cut(s.get(key), ",")
 		first = strings.TrimPrefix(first, "current=")
@@ -85,7 +86,7 @@ func (d *Domain) readProxmox(text []byte) error {
 	return nil
 }
 
-// options are what stands after the first word of a device, or before it.
+// options parses a comma-separated list of key=value pairs. first is the leading item if that has no key.
 func options(s string) (first string, o map[string]string) {
 	o = map[string]string{}
 	for i, part := range strings.Split(s, ",") {
@@ -134,7 +135,8 @@ func (d *Domain) proxmoxDisks(s *settings) {
 	d.bootFirst()
 }
 
-// proxmoxName is what Linux calls a card there: the first six have a slot each, on the second kind of machine behind a bridge.
+// proxmoxName returns the Linux name of a NIC in a Proxmox VM. The first six have fixed PCI slots, which on Q35 are
+// behind a bridge.
 func proxmoxName(device, machine string) string {
 	n, err := strconv.Atoi(strings.TrimPrefix(device, "net"))
 	switch {
@@ -169,7 +171,7 @@ func (d *Domain) proxmoxNet(text, device string) error {
 		}
 		*to = int(v)
 	}
-	if n.MTU == 1 { // the bridge's own
+	if n.MTU == 1 { // means: use the bridge's MTU
 		n.MTU = 0
 	}
 	if n.Network == "" {

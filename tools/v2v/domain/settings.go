@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// settings are the lines of a description that is a list of keys and values. It remembers what has been asked for.
+// settings holds a VM definition that is a list of keys and values, and tracks which keys have been read.
 type settings struct {
-	values map[string]string // by the key in lower case
-	names  map[string]string // the keys as they are written
+	values map[string]string // by lowercase key
+	names  map[string]string // the keys in their original case
 	asked  map[string]bool
-	// devices has the keys by what stands before their first dot, so that reading a device takes no longer where there are many.
+	// devices indexes the keys by the part before their first dot, so that reading a device does not slow down with the
+	// number of devices.
 	devices map[string][]string
 }
 
@@ -21,7 +22,7 @@ func newSettings() *settings {
 	return &settings{values: map[string]string{}, names: map[string]string{}, asked: map[string]bool{}, devices: map[string][]string{}}
 }
 
-// lines are those of a text, whatever they end with.
+// lines yields the trimmed lines of a text, with any line endings.
 func lines(text []byte) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for l := range strings.FieldsFuncSeq(string(text), func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -32,7 +33,7 @@ func lines(text []byte) iter.Seq[string] {
 	}
 }
 
-// set takes a line. Of several with one key the last one counts.
+// set stores a setting. The last value of a repeated key wins.
 func (s *settings) set(key, value string) {
 	lower := strings.ToLower(key)
 	if device, _, ok := strings.Cut(lower, "."); ok && !s.has(key) {
@@ -52,10 +53,10 @@ func (s *settings) has(key string) bool {
 	return ok
 }
 
-// on reports that a setting is switched on.
+// on reports whether a setting is enabled.
 func (s *settings) on(key string) bool { return oneOf(s.get(key), "true", "1", "yes", "on") }
 
-// skip passes over settings that the guest does not notice: all whose key begins like this.
+// skip ignores all settings whose key has one of the prefixes. They do not affect the guest.
 func (s *settings) skip(prefixes ...string) {
 	for k := range s.values {
 		for _, p := range prefixes {
@@ -66,16 +67,16 @@ func (s *settings) skip(prefixes ...string) {
 	}
 }
 
-// skipDevice passes over all settings of one device, such as those that begin with "scsi0:1.".
+// skipDevice ignores all settings of one device, such as those that begin with "scsi0:1.".
 func (s *settings) skipDevice(name string) {
 	name = strings.ToLower(name)
 	for _, k := range s.devices[name] {
 		s.asked[k] = true
 	}
-	delete(s.devices, name) // many disks pass over one bus
+	delete(s.devices, name) // each disk on a bus skips that bus again
 }
 
-// restOf tells what nobody has asked for, all in one: there can be hundreds.
+// noteUnreadSettings adds a single note for all unread settings, of which there can be hundreds.
 func (d *Domain) restOf(s *settings) {
 	var names []string
 	for _, k := range slices.Sorted(maps.Keys(s.values)) {
@@ -88,7 +89,8 @@ func (d *Domain) restOf(s *settings) {
 	}
 }
 
-// devices are the names of all devices of these kinds, in the order of the kinds and then of their numbers: sata0:2 is before sata0:10.
+// devices returns the names of all devices of these kinds, sorted by kind and then numerically: sata0:2 is before
+// sata0:10.
 func devices(s *settings, kinds ...string) []string {
 	found := map[string]bool{}
 	for k := range s.values {
@@ -105,5 +107,5 @@ func devices(s *settings, kinds ...string) []string {
 	})
 }
 
-// digits compares numbers of any length without signs.
+// digits compares unsigned decimal numbers of any length.
 func digits(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }

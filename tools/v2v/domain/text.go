@@ -14,11 +14,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// declared finds the encoding that a description says it has: an XML declaration, or a line of VMware's.
+// declared matches the encoding in an XML declaration or in VMware's .encoding line.
 var declared = regexp.MustCompile(`(?i)^\s*(?:<\?xml[^>]{0,200}?\sencoding\s*=\s*|\.encoding\s*=\s*)["']([\w.:-]{1,40})["']`)
 
-// decode turns a description into UTF-8, without a byte-order mark. Editors and shells save it as they like: Windows PowerShell writes
-// UTF-16, and leaves the declaration inside as it was. guessed is the encoding that the text has most likely, where nothing tells.
+// decode converts a definition to UTF-8 without a byte-order mark. The declared encoding can be wrong: Windows
+// PowerShell, for example, writes UTF-16 and leaves the declaration unchanged. guessed names the encoding that was
+// assumed, if the text gives no usable indication.
 func decode(b []byte) (text []byte, guessed string, err error) {
 	b = textfile.Decode(b)
 	if bytes.ContainsRune(b, 0) {
@@ -27,14 +28,14 @@ func decode(b []byte) (text []byte, guessed string, err error) {
 	name, from := "", encoding.Encoding(nil)
 	switch label := declared.FindSubmatch(b); {
 	case utf8.Valid(b):
-		return b, "", nil // also where another one is declared: programs convert a text and forget the declaration
+		return b, "", nil // even if another is declared: tools convert the text but not the declaration
 	case label != nil:
 		name = string(label[1])
 		if from, err = htmlindex.Get(name); err != nil {
 			return nil, "", fmt.Errorf("%w: unsupported encoding %q: save it as UTF-8", ErrDescription, name)
 		}
 		if standard, _ := htmlindex.Name(from); strings.HasPrefix(standard, "utf-") {
-			from = nil // which it is not
+			from = nil // the declaration is evidently wrong
 		}
 	}
 	if from != nil {

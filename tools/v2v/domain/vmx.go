@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// vmxKey is what tells a .vmx from other lists of settings.
+// vmxKey distinguishes a .vmx file from other lists of settings.
 var vmxKey = regexp.MustCompile(`(?im)^\s*(\.encoding|config\.version|virtualhw\.version|displayname|memsize|guestos)\s*=\s*"`)
 
 func isVMX(text []byte) bool { return vmxKey.Match(text) }
 
-// vmxEscape is a character that a value can't have as it is: |22 is a quote.
+// vmxEscape matches an escaped character in a value: |22 is a quote.
 var vmxEscape = regexp.MustCompile(`\|[0-9A-Fa-f]{2}`)
 
-// vmxSilent are the settings by which VMware remembers how it runs the machine.
+// vmxSilent are the prefixes of VMware's own bookkeeping settings, which are ignored without a note.
 var vmxSilent = []string{".encoding", "config.version", "virtualhw.", "nvram", "extendedconfigfile", "pcibridge", "svga.", "vmci0", "hpet0", "powertype.", "sched.", "toolscripts.",
 	"tools.", "uuid.location", "vc.uuid", "replay.", "vmotion.", "migrate.", "cleanshutdown", "softpoweroff", "numa.", "hostcpuid.", "guestcpuid.", "usercpuid.", "evccompatibility",
 	"monitor.phys", "viv.", "ftcpt.", "guestinfo.", "guestos", "remotedisplay.", "vm.createdate", "vmxstats.", "toolsinstallmanager.", "chipset.", "memallowautoscaledown", "gui.",
@@ -24,10 +24,10 @@ var vmxSilent = []string{".encoding", "config.version", "virtualhw.", "nvram", "
 	"bios.bootdelay", "bios.bootretry", "unity.", "ehci.", "usb.", "usb_xhci", "uuid.action", "snapshot.", "log.", "mks.", "tools", "vmx.", "cryptostate", "encryption.", "policy.",
 	"answer.", "digest", "signal.", "ide0.", "ide1.", "sata0.", "sata1.", "memtrimrate", "vm.genid", "roamingvm.", "disk.enableuuid", "hgfs."}
 
-// vmxDisks are the buses on which a disk can hang, in the order in which VMware's BIOS looks at them.
+// vmxDisks are the disk buses, in the order in which VMware's BIOS scans them.
 var vmxDisks = []string{"scsi", "sata", "nvme", "ide"}
 
-// readVMX reads a machine's configuration of VMware's.
+// readVMX reads a VMware VM configuration.
 func (d *Domain) readVMX(text []byte) error {
 	s := newSettings()
 	for line := range lines(text) {
@@ -63,7 +63,7 @@ func (d *Domain) readVMX(text []byte) error {
 		none uint64
 		set  func(uint64)
 	}{
-		{"memSize", 32, func(n uint64) { d.MemoryBytes = min(n, 1<<32) << 20 }}, // what VMware takes where nothing is said
+		{"memSize", 32, func(n uint64) { d.MemoryBytes = min(n, 1<<32) << 20 }}, // VMware's default
 		{"numvcpus", 1, func(n uint64) { d.CPUs = int(min(n, maxCPUs+1)) }},
 	} {
 		v := n.none
@@ -115,7 +115,7 @@ func (d *Domain) vmwareBootOrder(list string, address func(disk int) string) {
 	}
 }
 
-// vmxHabits tells of settings that the guest notices.
+// vmxBehavior reads the VM-wide settings that affect the guest.
 func (d *Domain) vmxHabits(s *settings) {
 	hardware, err := strconv.Atoi(s.get("virtualHW.version"))
 	if err != nil {
@@ -143,7 +143,8 @@ func (d *Domain) vmxHabits(s *settings) {
 	}
 }
 
-// vmxUSB tells of what VMware hands to the machine: devices of the host, by a note that it connects them at each start, and others than keyboard and mouse.
+// vmxUSB adds notes for USB devices: host devices that VMware connects at each start, and virtual ones other than input
+// devices and hubs.
 func (d *Domain) vmxUSB(s *settings) {
 	for _, k := range slices.Sorted(slices.Values(s.devices["usb"])) {
 		if value := s.get(k); strings.HasPrefix(k, "usb.autoconnect.device") && value != "" {
@@ -159,10 +160,11 @@ func (d *Domain) vmxUSB(s *settings) {
 	}
 }
 
-// usbIDs are maker and product in the ways in which hypervisors write them: 0x529:0x1, "vid:0529 pid:0001 autoclean:0", host=0529:0001.
+// usbIDs matches vendor and product IDs in the notations of hypervisors: 0x529:0x1, "vid:0529 pid:0001 autoclean:0",
+// host=0529:0001.
 var usbIDs = regexp.MustCompile(`(?i)(?:\bvid:|^)(?:0x)?([0-9a-f]{1,4})(?::| pid:)(?:0x)?([0-9a-f]{1,4})(?: |$)`)
 
-// usbName is a USB device as lsusb names it, or as the description does.
+// usbName returns a USB device's IDs in lsusb's notation, or text unchanged if it has none.
 func usbName(text string) string {
 	if m := usbIDs.FindStringSubmatch(text); m != nil {
 		return strings.ToLower(fmt.Sprintf("%04s:%04s", m[1], m[2]))
@@ -213,13 +215,14 @@ func (d *Domain) vmxNet(s *settings, name string) {
 		n.Network, n.Apart = s.get(name+".connectionType"), "VMware specifies only a connection type for it, not a network"
 	}
 	if n.Network == "" {
-		n.Network = "bridged" // what VMware takes where nothing is said
+		n.Network = "bridged" // VMware's default
 	}
 	n.Device, n.Foreign = vmwareInterface(s.get(name+".pciSlotNumber")), true
 	d.Nets = append(d.Nets, n)
 }
 
-// vmwareInterface is systemd's name for the NIC with a pciSlotNumber. The bits above the tenth select a function of its bridge.
+// vmwareInterface returns systemd's name for the NIC with a pciSlotNumber. The bits above the tenth select a function
+// of its bridge.
 func vmwareInterface(slotNumber string) string {
 	slot, err := strconv.ParseUint(slotNumber, 10, 13)
 	if err != nil {

@@ -8,10 +8,11 @@ import (
 	"strings"
 )
 
-// builtIn are Windows' own drivers for SATA (msahci before Windows 8) and NVMe. It stops loading them at boot when it has no such disk.
+// builtIn are Windows' own drivers for SATA (msahci before Windows 8) and NVMe. It stops loading them at boot when it
+// has no such disk.
 var builtIn = []string{"storahci", "msahci", "stornvme"}
 
-// EnableBuiltIn has the Windows on a disk load its own SATA and NVMe drivers at boot.
+// EnableBuiltIn returns the change that makes Windows load its own SATA and NVMe drivers at boot.
 func (m *Editor) EnableBuiltIn(ctx context.Context, disk *io.SectionReader) (*Change, error) {
 	if err := CheckTools(); err != nil {
 		return nil, err

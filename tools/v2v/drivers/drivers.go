@@ -1,7 +1,8 @@
-// Package drivers makes an imported disk bootable: it enables Windows' own disk drivers, installs those of a virtio-win ISO, and adds UEFI's
-// fallback loader.
+// Package drivers makes an imported disk bootable: it enables Windows' own disk drivers, installs those of a virtio-win
+// ISO, and adds UEFI's fallback loader.
 //
-// Programs of ntfs-3g, hivex, mtools and xorriso do the work, in a sandbox and on drafts. The disk is written only when all of it has succeeded.
+// The ntfs-3g, hivex, mtools and xorriso tools do the work in a sandbox, on copy-on-write overlays (sandbox.Draft). The
+// disk is written only after every step has succeeded.
 package drivers
 
 import (
@@ -20,14 +21,14 @@ import (
 const (
 	maxPartitions = 128
 	maxHive       = 512 << 20
-	maxListing    = 16 << 20 // of what a program prints
+	maxListing    = 16 << 20 // limit on a tool's output
 )
 
-// Change is what makes a disk boot as a guest's.
+// Change is a prepared set of writes that makes a disk bootable in a guest.
 type Change struct {
-	// Told says what is done, and what is left to do.
+	// Notes describe what was done, and what the user must still do.
 	Told []domain.Left
-	// ClockOffset is how many seconds Windows expects the hardware clock to be ahead of UTC; nil: unknown.
+	// ClockOffset is how many seconds Windows expects the RTC to be ahead of UTC, or nil if unknown.
 	ClockOffset *int32
 	parts       []*part
 }
@@ -46,13 +47,13 @@ func (c *Change) tell(what, why string, a ...any) {
 	c.Told = append(c.Told, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
 }
 
-// ask tells of something that the user has to do.
+// addAction adds a note that the user must act on.
 func (c *Change) ask(what, why string, a ...any) {
 	c.tell(what, why, a...)
 	c.Told[len(c.Told)-1].Action = true
 }
 
-// Editor prepares changes of raw disks, which it only reads.
+// Editor prepares changes to raw disks, which it only reads.
 type Editor struct{ box *sandbox.Box }
 
 // NewEditor opens a sandbox.
@@ -64,10 +65,10 @@ func NewEditor() (*Editor, error) {
 	return &Editor{box}, nil
 }
 
-// Close ends the sandbox. Changes stay valid.
+// Close closes the sandbox. Prepared changes stay valid.
 func (m *Editor) Close() { m.box.Close() }
 
-// part is a partition, as the programs in the sandbox see it.
+// part is a partition that is exposed to the tools in the sandbox.
 type part struct {
 	diskimage.Partition
 	box   *sandbox.Box
@@ -82,7 +83,7 @@ func (m *Editor) show(disk io.ReaderAt, p diskimage.Partition) *part {
 	return &part{p, m.box, d, path, hide}
 }
 
-// Prepare works out how a raw disk with Windows gets its drivers. It only reads the disk.
+// Prepare returns the change that installs the drivers on a raw Windows disk. It only reads the disk.
 func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change, err error) {
 	defer func() {
 		if err != nil {
@@ -140,7 +141,8 @@ func (m *Editor) editWindows(ctx context.Context, disk *io.SectionReader, edit f
 	return c, nil
 }
 
-// findWindows finds the one volume with Windows. others are the partitions that can't be looked into, each with its reason.
+// findWindows returns the only volume that contains Windows. others has a message for each partition that could not be
+// examined.
 func (m *Editor) findWindows(ctx context.Context, disk io.ReaderAt, table []diskimage.Partition) (_ *volume, others []string, err error) {
 	var found []*volume
 	defer func() {
@@ -150,7 +152,7 @@ func (m *Editor) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 	}()
 	advice := "Specify the Windows boot disk. Logical partitions are not searched"
 	for _, p := range table {
-		var name [8]byte // of the file system, in its first sector
+		var name [8]byte // the file system's OEM ID, in its boot sector
 		if _, err := io.NewSectionReader(disk, p.At, p.Size).ReadAt(name[:], 3); err != nil && !errors.Is(err, io.EOF) {
 			return nil, nil, fmt.Errorf("read partition %d: %w", p.Number, err)
 		}
@@ -158,7 +160,7 @@ func (m *Editor) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 		case string(name[:]) == "-FVE-FS-":
 			others = append(others, fmt.Sprintf("partition %d is encrypted with BitLocker", p.Number))
 			advice = "In the source VM, run `manage-bde -off C:`, wait until `manage-bde -status` shows it as decrypted, shut down, and import again"
-		case p.Use == diskimage.ForDynamics: // writing one half of a mirror would ruin it
+		case p.Use == diskimage.ForDynamics: // writing to one half of a mirror would corrupt it
 			others = append(others, fmt.Sprintf("partition %d belongs to a dynamic disk", p.Number))
 			advice = "Drivers can only be injected into basic disks: install them in the source VM, and boot it once with a virtio disk"
 		case string(name[:]) == "NTFS    ":

@@ -15,24 +15,24 @@ import (
 	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
-// The files of the registry's hives.
+// Registry hive files.
 const (
 	systemHive   = `Windows\System32\config\SYSTEM`
 	softwareHive = `Windows\System32\config\SOFTWARE`
 )
 
-// The types of values.
+// Registry value types.
 const (
 	regText       = 1
-	regExpandable = 2 // a text with %VARIABLES%
+	regExpandable = 2 // a string with %VARIABLES%
 	regBinary     = 3
 	regNumber     = 4
 	regTexts      = 7
 )
 
-// value is one of the registry's.
+// value is a registry value.
 type value struct {
-	name string // empty: the key's default
+	name string // empty for the key's default value
 	kind uint64
 	data []byte
 }
@@ -41,7 +41,7 @@ func number(name string, n uint32) value {
 	return value{name, regNumber, binary.LittleEndian.AppendUint32(nil, n)}
 }
 
-// text is a value of one of the three types of texts. A list has one entry.
+// text returns a value of one of the three string types. A regTexts list gets a single entry.
 func text(name string, kind uint64, s string) value {
 	if s += "\x00"; kind == regTexts {
 		s += "\x00"
@@ -53,7 +53,7 @@ func text(name string, kind uint64, s string) value {
 	return v
 }
 
-// asNumber is 0 for what is none.
+// asNumber returns 0 if v is not a DWORD.
 func (v value) asNumber() uint32 {
 	if v.kind != regNumber || len(v.data) != 4 {
 		return 0
@@ -61,7 +61,7 @@ func (v value) asNumber() uint32 {
 	return binary.LittleEndian.Uint32(v.data)
 }
 
-// asText is empty for what is none.
+// asText returns "" if v is not a string.
 func (v value) asText() string {
 	if v.kind != regText && v.kind != regExpandable {
 		return ""
@@ -76,7 +76,7 @@ func (v value) asText() string {
 // edits is a .reg file.
 type edits struct{ bytes.Buffer }
 
-// set gives a key these values beside its others. The key's parent must be there.
+// set adds or replaces values of a key, keeping its others. The key's parent must exist.
 func (e *edits) set(key string, values ...value) {
 	fmt.Fprintf(e, "[\\%s]\n", key)
 	for _, v := range values {
@@ -89,10 +89,10 @@ func (e *edits) set(key string, values ...value) {
 	e.WriteByte('\n')
 }
 
-// remove removes a key, if it is there.
+// remove removes a key if it exists.
 func (e *edits) remove(key string) { fmt.Fprintf(e, "[-\\%s]\n\n", key) }
 
-// hive is a part of the registry that has been read from a volume.
+// hive is a registry hive that has been read from a volume.
 type hive struct {
 	of    *volume
 	file  string
@@ -109,7 +109,8 @@ func (v *volume) openHive(ctx context.Context, file string) (*hive, error) {
 	if len(data) < 12 || string(data[:4]) != "regf" {
 		return nil, fmt.Errorf("%s is not a registry hive: check that the source VM boots", file)
 	}
-	// Windows counts one number up before it writes to the file, and the other when the file has all that its logs have.
+	// Windows increments the first sequence number before writing the file, and the second once the file has all
+	// changes from its logs.
 	if !bytes.Equal(data[4:8], data[8:12]) {
 		return nil, notShutDown(file + " has unapplied changes in its logs")
 	}
@@ -119,10 +120,10 @@ func (v *volume) openHive(ctx context.Context, file string) (*hive, error) {
 	return &hive{v, file, d, path, hide}, nil
 }
 
-// exported is a line with a value, as hivexregedit writes it.
+// exported matches a value line in hivexregedit's output.
 var exported = regexp.MustCompile(`(?m)^"([^"\\\n]+)"=(?:dword:([0-9a-f]{8})|hex\(([0-9a-f]+)\):([0-9a-f,]*))$`)
 
-// values are those of a key, by their names in lower case; nil: there is no such key.
+// values returns a key's values by lowercase name, or nil if the key does not exist.
 func (h *hive) values(ctx context.Context, key string) (map[string]value, error) {
 	out, err := h.of.box.Run(ctx, maxListing, "hivexregedit", "--export", "--max-depth", "1", h.path, `\`+key)
 	var f *sandbox.Failure
@@ -132,7 +133,7 @@ func (h *hive) values(ctx context.Context, key string) (map[string]value, error)
 		return nil, fmt.Errorf("read %s in %s: %w", key, h.file, err)
 	}
 	all := map[string]value{}
-	for _, m := range exported.FindAllStringSubmatch(string(out), -1) { // what it matches is hexadecimal
+	for _, m := range exported.FindAllStringSubmatch(string(out), -1) { // the pattern admits only hexadecimal digits
 		n, _ := strconv.ParseUint(m[2], 16, 32)
 		v := number(m[1], uint32(n))
 		if m[2] == "" {
@@ -144,7 +145,7 @@ func (h *hive) values(ctx context.Context, key string) (map[string]value, error)
 	return all, nil
 }
 
-// save makes the edits, and writes the hive back to its volume.
+// save applies the edits, and writes the hive back to its volume.
 func (h *hive) save(ctx context.Context, e *edits) error {
 	path, hide := h.of.box.Show(readOnly(e.Bytes()))
 	defer hide()

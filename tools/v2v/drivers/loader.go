@@ -19,7 +19,7 @@ import (
 // BootLoader is the subject of notes on UEFI's boot loader.
 const BootLoader = "boot loader"
 
-// Paths on an EFI partition, as mtools writes them.
+// Paths on an EFI partition, in mtools syntax.
 const (
 	defaultFolder = "::/EFI/Boot"
 	defaultLoader = defaultFolder + "/bootx64.efi"
@@ -28,7 +28,7 @@ const (
 // loaders are in order of preference: Secure Boot needs shim before GRUB.
 var loaders = []struct {
 	pattern string            // below EFI, in lower case
-	beside  map[string]string // what it looks for in its own folder, and under which names once it is renamed
+	beside  map[string]string // files it loads from its own directory, with their new names if those differ
 }{
 	{"microsoft/boot/bootmgfw.efi", nil},
 	{"*/shimx64.efi", map[string]string{"grubx64.efi": "", "mmx64.efi": ""}},
@@ -40,10 +40,11 @@ var loaders = []struct {
 	{"*/grub.efi", map[string]string{"grub.conf": "bootx64.conf"}}, // RHEL 6
 }
 
-// plainPath has nothing that mtools would take for a wildcard.
+// plainPath matches paths that have no mtools wildcards.
 var plainPath = regexp.MustCompile(`^::/[\w ./-]{1,200}$`)
 
-// AddFallbackLoader extends c so that firmware without variables finds the system's boot loader. It reports whether the disk has one.
+// AddFallbackLoader extends c so that firmware without variables finds the system's boot loader. It reports whether the
+// disk has one.
 func (m *Editor) AddFallbackLoader(ctx context.Context, disk *io.SectionReader, c *Change) (boots bool, err error) {
 	table, err := partitions(disk)
 	if err != nil {

@@ -17,32 +17,34 @@ import (
 )
 
 const (
-	maxDrivers     = 128 << 20 // bytes that are taken from the ISO
-	maxDriverFiles = 32        // of one driver
+	maxDrivers     = 128 << 20 // total bytes read from the ISO
+	maxDriverFiles = 32        // per driver
 )
 
-// driver is one of virtio-win's, for a device that guests have.
+// driver is a virtio-win driver for a device that guests have.
 type driver struct {
 	folder string // on the ISO, in lower case
 	name   string // of its .inf, .cat and .sys
 	needed bool
 }
 
-// The network's comes first: Windows installs them in this order, and may wait for an answer at any of them.
+// wanted lists the network driver first: Windows installs them in this order, and may wait for user input at any of
+// them.
 var wanted = []driver{{"netkvm", "netkvm", true}, {"viostor", "viostor", true}, {"vioserial", "vioser", false}, {"balloon", "balloon", false}, {"viorng", "viorng", false}, {"pvpanic", "pvpanic", false}}
 
-// Medium is an ISO of virtio-win.
+// Medium is a virtio-win ISO.
 type Medium struct {
 	*Editor
-	// SecureBoot says that the guest has it, and so accepts fewer signatures.
+	// SecureBoot is true if the guest uses Secure Boot, and so accepts fewer signatures.
 	SecureBoot bool
 
 	file  *os.File
 	path  string                       // in the sandbox
-	files map[string]map[string]string // their paths on the ISO, by "folder/release" and by name, both in lower case
+	files map[string]map[string]string // paths on the ISO, by lowercase "folder/release" and file name
 }
 
-// Check says why drivers can't be taken from an ISO, as far as that shows without reading it. It needs no rights.
+// Check returns an error if a tool is missing or iso is not an ISO image. It does not read the drivers, and needs no
+// privileges.
 func Check(iso string) error {
 	f, _, err := openISO(iso)
 	if err == nil {
@@ -51,7 +53,7 @@ func Check(iso string) error {
 	return err
 }
 
-// CheckTools names what is missing to edit Windows.
+// CheckTools returns an error that names the missing tools for editing Windows.
 func CheckTools(more ...string) error {
 	var missing []string
 	for _, program := range append([]string{"ntfs-3g.probe", "ntfsls", "ntfscat", "ntfsinfo", "ntfscp", "hivexregedit"}, more...) {
@@ -84,10 +86,11 @@ func openISO(iso string) (f *os.File, size int64, err error) {
 	return f, size, nil
 }
 
-// driverFile is a line of xorriso's with a file that Windows needs of a driver. Symbols and manuals stay behind.
+// driverFile matches a line of xorriso's listing with a file that Windows needs for a driver. Debug symbols and
+// documentation are excluded.
 var driverFile = regexp.MustCompile(`(?im)^'(/(\w+/[\w.]+)/amd64/(\w[\w.-]{0,63}\.(?:inf|cat|sys|dll|exe)))'$`)
 
-// Open looks what an ISO has.
+// Open opens a virtio-win ISO and lists its drivers.
 func Open(ctx context.Context, iso string) (*Medium, error) {
 	f, size, err := openISO(iso)
 	if err != nil {
@@ -118,7 +121,7 @@ func Open(ctx context.Context, iso string) (*Medium, error) {
 	return m, nil
 }
 
-// Close lets go of the ISO and the sandbox. Changes stay of use.
+// Close releases the ISO and the sandbox. Prepared changes stay valid.
 func (m *Medium) Close() {
 	m.box.Close()
 	m.file.Close()
@@ -128,7 +131,7 @@ func (m *Medium) xorriso(ctx context.Context, most int, args ...string) ([]byte,
 	return m.box.Run(ctx, most, "xorriso", append([]string{"-no_rc", "-report_about", "SORRY", "-indev", "stdio:" + m.path}, args...)...)
 }
 
-// releases are the versions of Windows for which the ISO has a disk driver, as it calls them.
+// releases returns the ISO's names for the Windows versions for which it has a disk driver.
 func (m *Medium) releases() (all []string) {
 	for _, folder := range slices.Sorted(maps.Keys(m.files)) {
 		if release, ok := strings.CutPrefix(folder, "viostor/"); ok {
@@ -138,7 +141,8 @@ func (m *Medium) releases() (all []string) {
 	return all
 }
 
-// take reads the drivers for a version of Windows. Those of another version are never taken in their place: Windows may refuse them, and not boot.
+// readDrivers reads the drivers for a Windows version. It never substitutes those of another version, which Windows may
+// reject and then fail to boot.
 func (m *Medium) take(ctx context.Context, r release) (taken []string, files map[string][]byte, err error) {
 	files = map[string][]byte{}
 	room := maxDrivers
@@ -158,7 +162,7 @@ func (m *Medium) take(ctx context.Context, r release) (taken []string, files map
 			if err != nil {
 				return nil, nil, fmt.Errorf("read %s from the ISO: %w", path, err)
 			}
-			// All go into one folder. Libraries that several bring along are the same.
+			// All files go into one directory. Libraries that several drivers ship must be identical.
 			if other, twice := files[name]; twice && !bytes.Equal(other, data) {
 				return nil, nil, fmt.Errorf("two drivers on the ISO have different files named %s: use another version of virtio-win", name)
 			}

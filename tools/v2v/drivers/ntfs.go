@@ -14,19 +14,20 @@ import (
 	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
-// volume is an NTFS file system. Its paths are those of Windows: from the root, with backslashes, in whatever case.
+// volume is an NTFS file system. It takes Windows paths: relative to the root, with backslashes, and case-insensitive.
 type volume struct {
 	*part
-	listed map[string][]string // the names in the folders that have been looked at
+	listed map[string][]string // cached directory listings
 }
 
-// find says how a file's path is spelled for ntfs-3g, which minds the case. Where only the file itself is missing, that is the path for a new one.
+// find returns the exact path of a file for ntfs-3g, which is case-sensitive. If only the last element is missing, it
+// returns the path at which to create the file.
 func (v *volume) find(ctx context.Context, file string) (spelled string, there bool, err error) {
 	spelled = "/"
 	names := strings.Split(file, `\`)
 	for depth, name := range names {
 		if v.listed[spelled] == nil {
-			// Forced, it also reads a volume that was not shut down.
+			// With --force, ntfsls also reads a volume that was not shut down cleanly.
 			out, err := v.box.Run(ctx, maxListing, "ntfsls", "--force", "--all", "--path", spelled, v.path)
 			if err != nil {
 				return "", false, err
@@ -60,7 +61,8 @@ func (v *volume) read(ctx context.Context, file string, most int) (data []byte, 
 	return data, nil
 }
 
-// write gives a file other content, or makes it in a folder that is there: without a mount, ntfs-3g makes no folders.
+// write replaces a file's content, or creates the file in an existing directory. Without a mount, ntfs-3g cannot create
+// directories.
 func (v *volume) write(ctx context.Context, file string, content *sandbox.Draft) error {
 	spelled, there, err := v.find(ctx, file)
 	if err == nil && spelled == "" {
@@ -71,7 +73,7 @@ func (v *volume) write(ctx context.Context, file string, content *sandbox.Draft)
 	}
 	if err == nil && !there {
 		delete(v.listed, path.Dir(spelled))
-		// As ntfs-3g makes it, every user could change what Windows runs with all rights.
+		// With ntfs-3g's default permissions, any user could modify a file that Windows runs with full privileges.
 		const securityDescriptor = "0x50"
 		err = v.copy(ctx, readOnly(forAdministrators()), spelled, "--attribute", securityDescriptor)
 	}
@@ -96,7 +98,8 @@ func readOnly(data []byte) *sandbox.Draft {
 	return sandbox.NewDraft(bytes.NewReader(data), int64(len(data)), sandbox.Limits{})
 }
 
-// forAdministrators is the security descriptor of a file that they and the system can change, and users read ([MS-DTYP], 2.4.6).
+// forAdministrators returns a security descriptor that gives administrators and SYSTEM full access, and users read and
+// execute access ([MS-DTYP], 2.4.6).
 func forAdministrators() []byte {
 	le := binary.LittleEndian
 	sid := func(parts ...uint32) []byte {
@@ -111,27 +114,28 @@ func forAdministrators() []byte {
 	}
 	const (
 		everything, readAndRun = 0x1f01ff, 0x1200a9
-		control                = 0x8004 // self-relative, with a list of who may
+		control                = 0x8004 // self-relative, DACL present
 		header                 = 20
 	)
 	system, administrators, users := sid(18), sid(32, 544), sid(32, 545)
 	entries := slices.Concat(allow(everything, system), allow(everything, administrators), allow(readAndRun, users))
 	list := append([]byte{2, 0, byte(8 + len(entries)), 0, 3, 0, 0, 0}, entries...)
 	b := le.AppendUint16([]byte{1, 0}, control)
-	for _, at := range []int{header + len(list), header + len(list) + len(administrators), 0, header} { // owner, group, audits, list
+	for _, at := range []int{header + len(list), header + len(list) + len(administrators), 0, header} { // owner, group, SACL, DACL
 		b = le.AppendUint32(b, uint32(at))
 	}
 	return slices.Concat(b, list, administrators, system)
 }
 
-// notShutDown refuses a machine that has more than what is in its files. Changing them would lose that, or ruin the volume when Windows goes on.
+// notShutDown returns the error for a VM with state that is not in its files. Changing them would lose that state, or
+// corrupt the volume when Windows resumes.
 func notShutDown(sign string) error {
 	return fmt.Errorf("the source VM was not shut down completely: %s. Start it, run `powercfg /h off` and `shutdown /s /t 0`, and import again", sign)
 }
 
 var dirtyFlag = regexp.MustCompile(`Volume Flags:.*DIRTY`)
 
-// atRest says why the volume can't be written.
+// checkClean returns an error if the volume cannot be written safely.
 func (v *volume) atRest(ctx context.Context) error {
 	const hibernated, unclean = 14, 15 // ntfs-3g.probe(8)
 	_, err := v.box.Run(ctx, maxListing, "ntfs-3g.probe", "--readwrite", v.path)

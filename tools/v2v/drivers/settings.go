@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// adaptSettings makes an installed guest agent's freezes copy-only, and finds out what Windows expects of the hardware clock.
+// adaptSettings makes an installed guest agent's freezes copy-only, and reads the RTC offset that Windows expects.
 func (c *Change) adaptSettings(ctx context.Context, system *hive, controlSet string, e *edits) error {
 	key := controlSet + `\Services\` + ipc.VSSService
 	provider, err := system.values(ctx, key)

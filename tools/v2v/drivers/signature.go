@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// ErrSignature says that the guest's Windows would not load a driver that it needs.
+// ErrSignature means that the guest's Windows would refuse to load a required driver.
 var ErrSignature = errors.New("the driver's signature would be rejected")
 
-// signing is how a driver is signed. It is read from the certificates in the file. Verifying digests and chains is left to Windows: this
-// check is against picking the wrong ISO, not against a forged one.
+// signing describes how a driver is signed, based on the certificates in the file. Verifying digests and chains is left
+// to Windows: this check catches the wrong ISO, not a forged one.
 type signing struct{ whql, attested, cross bool }
 
 // oidAttestation is the extended key usage 1.3.6.1.4.1.311.10.3.5.1, in DER.
@@ -43,7 +43,7 @@ func signingOf(file []byte) (s signing) {
 	return s
 }
 
-// rejectedBy says why a Windows would not load the driver; "": it would.
+// rejectedBy returns the reason why release r would not load the driver, or "" if it would.
 func (s signing) rejectedBy(r release, secureBoot bool) string {
 	const windows10 = 10240
 	switch modern := r.build >= windows10; {
@@ -64,13 +64,13 @@ func (c *Change) keepAccepted(taken []string, files map[string][]byte, r release
 			continue
 		}
 		signed := files[d.name+".sys"]
-		if d.name != "viostor" { // which has to load before its catalog is installed
+		if d.name != "viostor" { // viostor must load before its catalog is installed
 			signed = slices.Concat(signed, files[d.name+".cat"])
 		}
 		switch why := signingOf(signed).rejectedBy(r, secureBoot); {
 		case why == "":
 			kept = append(kept, d.name)
-		case d.needed: // the last one is the disk's, which matters most
+		case d.needed: // the last error wins, and the disk driver's matters most
 			err = fmt.Errorf("%w: %s for %s %s", ErrSignature, d.name, r.name, why)
 		default:
 			maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.HasPrefix(name, d.name+".") })

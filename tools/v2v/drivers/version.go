@@ -8,11 +8,12 @@ import (
 	"strconv"
 )
 
-// build is the last number of a virtio-win version: 285 for 0.1.285, whose drivers have versions like 100.101.104.28500. 0: unknown.
+// build is the last number of a virtio-win version: 285 for 0.1.285, whose drivers have versions like
+// 100.101.104.28500. It is 0 if unknown.
 type build int
 
-// After lastGoodViostor, viostor could give two requests the same ID and complete the wrong one (kvm-guest-drivers-windows, issues 1466
-// and 1614; introduced by commit c09af908, fixed by 473619aa).
+// After lastGoodViostor, viostor could give two requests the same ID and complete the wrong one
+// (kvm-guest-drivers-windows, issues 1466 and 1614; introduced by commit c09af908, fixed by 473619aa).
 const lastGoodViostor, lastBadViostor build = 271, 294
 
 func (b build) String() string { return fmt.Sprintf("0.1.%d", int(b)) }
@@ -45,7 +46,7 @@ func sysBuild(sys []byte) build {
 	return build(binary.LittleEndian.Uint16(info[4:]) / 100) // the low half of dwFileVersionLS
 }
 
-// checkViostor refuses an ISO whose disk driver is known to return wrong data.
+// checkViostor returns an error if the ISO's disk driver is known to return wrong data.
 func checkViostor(files map[string][]byte) error {
 	for _, b := range []build{infBuild(files["viostor.inf"]), sysBuild(files["viostor.sys"])} {
 		if b.corrupts() {
@@ -55,7 +56,7 @@ func checkViostor(files map[string][]byte) error {
 	return nil
 }
 
-// tellKeptViostor warns of the driver that Windows already had, unless it is known to be good.
+// noteKeptViostor warns about the driver that Windows already had, unless it is known to be good.
 func (c *Change) tellKeptViostor(b build) {
 	switch {
 	case b.corrupts():

@@ -15,19 +15,20 @@ import (
 // release is a version of Windows.
 type release struct {
 	server bool
-	build  int    // its first
+	build  int    // its first build
 	folder string // on the ISO, in lower case
 	name   string
 }
 
-// releases has the newest first. Older ones than these have no DriverDatabase.
+// releases is sorted newest first. Older versions have no DriverDatabase.
 var releases = []release{
 	{true, 26100, "2k25", "Windows Server 2025"}, {true, 20348, "2k22", "Windows Server 2022"}, {true, 17763, "2k19", "Windows Server 2019"},
 	{true, 14393, "2k16", "Windows Server 2016"}, {true, 9600, "2k12r2", "Windows Server 2012 R2"}, {true, 9200, "2k12", "Windows Server 2012"},
 	{false, 22000, "w11", "Windows 11"}, {false, 10240, "w10", "Windows 10"}, {false, 9600, "w8.1", "Windows 8.1"}, {false, 9200, "w8", "Windows 8"},
 }
 
-// releaseOf goes by the build: Windows 11 calls itself Windows 10 in its registry. Servers are "ServerNT", and domain controllers "LanmanNT".
+// releaseOf identifies the release by build number, because Windows 11 calls itself Windows 10 in its registry. The
+// product type is "ServerNT" for servers and "LanmanNT" for domain controllers.
 func releaseOf(processor, productType, build string) (release, error) {
 	n, err := strconv.Atoi(build)
 	if err != nil || productType == "" || processor == "" {
@@ -44,9 +45,9 @@ func releaseOf(processor, productType, build string) (release, error) {
 	return releases[i], nil
 }
 
-// Paths within the folder Windows.
+// Paths relative to the Windows directory.
 const (
-	// stage gets the drivers' packages. Every Windows has this folder, and only administrators write to it.
+	// stage receives the driver packages. Every Windows has this directory, and only administrators can write to it.
 	stage = `Setup`
 	// diskDriver is where the boot loader finds viostor.
 	diskDriver = `System32\drivers\viostor.sys`
@@ -57,13 +58,13 @@ const firstStart = "pollux-drivers"
 
 const currentVersion = `Microsoft\Windows\CurrentVersion`
 
-// facts are what the registry says of a Windows.
+// facts holds what the registry reveals about a Windows installation.
 type facts struct {
 	release
-	controlSet string // that the next start uses
-	services   string // its key
-	diskDriver string // the file of the service viostor; empty: there is none
-	devicePath string // where Windows looks for drivers
+	controlSet string // used by the next boot
+	services   string // its Services key
+	diskDriver string // image path of the viostor service; empty if there is none
+	devicePath string // Windows' driver search path
 }
 
 func readFacts(ctx context.Context, system, software *hive) (f facts, err error) {
@@ -87,7 +88,7 @@ func readFacts(ctx context.Context, system, software *hive) (f facts, err error)
 	return f, err
 }
 
-// install puts the drivers into the Windows on a volume.
+// install injects the drivers into the Windows installation on v.
 func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	system, err := v.openHive(ctx, systemHive)
 	if err != nil {
@@ -116,7 +117,7 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	}
 	var kept []byte
 	if had {
-		kept, _ = v.read(ctx, `Windows\`+withinWindows(image), maxListing) // ntfs-3g can't read what CompactOS has packed
+		kept, _ = v.read(ctx, `Windows\`+withinWindows(image), maxListing) // ntfs-3g cannot read files compressed by CompactOS
 	}
 	files[firstStart+".cmd"] = script(taken)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -162,8 +163,8 @@ func (c *Change) tellDrivers(r release, taken []string, had bool) {
 	c.ask("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO). Antivirus software or a group policy may block new drivers`)
 }
 
-// placeDiskDriver sees to it that there is a viostor for the boot loader, and says where. One that is there stays: it may be newer, and be the very
-// file that Windows keeps in its store of drivers.
+// placeDiskDriver ensures that the boot loader has a viostor, and returns its path. An existing one is kept: it may be
+// newer, and may be the same file as the one in Windows' driver store.
 func placeDiskDriver(ctx context.Context, v *volume, ofService string, content []byte) (image string, had bool, err error) {
 	for _, image := range []string{ofService, diskDriver} {
 		if _, there, err := v.find(ctx, `Windows\`+withinWindows(image)); there || err != nil {
@@ -173,7 +174,7 @@ func placeDiskDriver(ctx context.Context, v *volume, ofService string, content [
 	return diskDriver, false, v.write(ctx, `Windows\`+diskDriver, readOnly(content))
 }
 
-// withinWindows is the path of a service's file from the folder Windows on.
+// withinWindows makes a service's image path relative to the Windows directory.
 func withinWindows(image string) string {
 	const root = `\SystemRoot\`
 	if len(image) > len(root) && strings.EqualFold(image[:len(root)], root) {
@@ -182,7 +183,7 @@ func withinWindows(image string) string {
 	return image
 }
 
-// withStage adds the packages' folder to those in which Windows looks for the driver of a new device.
+// withStage adds the staging directory to Windows' driver search path, and reports whether it was missing.
 func withStage(devicePath string) (_ string, longer bool) {
 	const folder = `%SystemRoot%\` + stage
 	if devicePath == "" {
@@ -194,31 +195,33 @@ func withStage(devicePath string) (_ string, longer bool) {
 	return strings.TrimSuffix(devicePath, ";") + ";" + folder, true
 }
 
-// script installs the packages, since Windows does not always look for them by itself, and removes its service. Every Windows knows these
-// options of pnputil. The network's driver is tried again at each start until it is in: without it nobody reaches the guest.
+// script returns a batch file that installs the packages, which Windows does not always find by itself, and then
+// deletes its own service. All Windows versions support these pnputil options. It runs at each boot until the network
+// driver is installed, without which the guest is unreachable.
 func script(drivers []string) []byte {
 	lines := []string{"@echo off", `cd /d "%~dp0"`, `set log="%~dpn0.log"`}
 	for _, name := range drivers {
 		lines = append(lines, fmt.Sprintf(`"%%SystemRoot%%\System32\pnputil.exe" -i -a %s.inf >>%%log%% 2>&1`, name), fmt.Sprintf("set %s=%%errorlevel%%", name))
 	}
-	// Installed; no device that needs it; installed, and wants a restart.
+	// Exit codes: installed; no device needs it; installed, restart required.
 	lines = append(lines, `for %%c in (0 259 3010) do if "%netkvm%"=="%%c" "%SystemRoot%\System32\sc.exe" delete `+firstStart+` >>%log% 2>&1`, "")
 	return []byte(strings.Join(lines, "\r\n"))
 }
 
-// systemEdits has Windows boot from a virtio disk, and run the script.
+// systemEdits returns the registry edits that make Windows boot from a virtio disk and run the script.
 func systemEdits(services, image string) *edits {
 	var e edits
 	const kernelDriver, ownProcess, atBoot, automatic = 1, 0x10, 0, 2
-	// The service, as viostor.inf makes it.
+	// The service, as viostor.inf creates it.
 	viostor := services + `\viostor`
 	e.set(viostor, number("Type", kernelDriver), number("Start", atBoot), number("ErrorControl", 1), text("Group", regText, "SCSI miniport"), text("ImagePath", regExpandable, image))
 	e.set(viostor+`\Parameters`, number("BusType", 1))
 	e.set(viostor+`\Parameters\PnpInterface`, number("5", 1))
-	// With this key Windows keeps a disk driver from starting that it did not need the last time.
+	// Windows uses this key to disable a disk driver that the previous boot did not need.
 	e.remove(viostor + `\StartOverride`)
 
-	// While it boots, the kernel binds a new device only to a package in its database. This one stands in until the real one is installed.
+	// During boot, the kernel binds a new device only to a package in its driver database. This placeholder serves
+	// until the real package is installed.
 	const (
 		device        = `PCI\VEN_1AF4&DEV_1042&REV_01`
 		inf           = "pollux-viostor.inf"
@@ -226,7 +229,7 @@ func systemEdits(services, image string) *edits {
 		configuration = "viostor_boot"
 		scsiAdapters  = "\x7b\xe9\x36\x4d\x25\xe3\xce\x11\xbf\xc1\x08\x00\x2b\xe1\x03\x18" // the class {4D36E97B-E325-11CE-BFC1-08002BE10318}
 	)
-	// Microsoft does not document the two binary values. They are those with which libguestfs has Windows boot.
+	// Microsoft does not document the two binary values. They are those that libguestfs uses.
 	version := slices.Concat([]byte{0, 0xff, 9, 0, 0, 0, 0, 0}, []byte(scsiAdapters), make([]byte, 24))
 	e.set(`DriverDatabase\DeviceIds\PCI`)
 	e.set(`DriverDatabase\DeviceIds\`+device, value{inf, regBinary, []byte{1, 0xff, 0, 0}})
@@ -239,7 +242,7 @@ func systemEdits(services, image string) *edits {
 	e.set(key + `\Descriptors\PCI`)
 	e.set(key+`\Descriptors\`+device, text("Configuration", regText, configuration))
 
-	// cmd.exe is no service, and would be ended for that after 30 s. So it starts a second one, and leaves.
+	// cmd.exe is not a service, so Windows would kill it after 30 s. It therefore starts a second one and exits.
 	const cmd = `%SystemRoot%\System32\cmd.exe`
 	e.set(services+`\`+firstStart, number("Type", ownProcess), number("Start", automatic), number("ErrorControl", 0), text("ObjectName", regText, "LocalSystem"),
 		text("ImagePath", regExpandable, cmd+` /c start "" `+cmd+` /c %SystemRoot%\`+stage+`\`+firstStart+".cmd"))

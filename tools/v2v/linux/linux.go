@@ -1,4 +1,5 @@
-// Package linux inspects an imported Linux with guestfish, and converts it with virt-v2v. Both run in a sandbox, on drafts of the disks.
+// Package linux inspects an imported Linux with guestfish, and converts it with virt-v2v. Both run in a sandbox, on
+// copy-on-write overlays of the disks (sandbox.Draft).
 package linux
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
-// MaxChanged bounds what a conversion writes to one disk. It is held in memory.
+// MaxChanged limits the bytes that a conversion may write to one disk. They are held in memory.
 const MaxChanged = 2 << 30
 
 const (
@@ -22,33 +23,34 @@ const (
 	inspector, converter     = "guestfish", "virt-v2v-in-place"
 )
 
-// Disk is one of the guest's, in order.
+// Disk is a disk of the guest. Disks are passed in the guest's order.
 type Disk struct {
 	*sandbox.Draft
 	SectorBytes uint32
 }
 
-// System is what an inspection has found.
+// System is the result of an inspection.
 type System struct {
 	Kernel string
-	// Boot are the relevant drivers in the kernel or its initramfs, and Installed all that it has.
+	// Boot lists the relevant drivers in the kernel or its initramfs, and Installed all that are installed.
 	Boot, Installed []string
-	// Names are the kinds of device names by which it mounts file systems: "sd", "vd", or "hardware" for those that no bus here preserves.
+	// Names are the kinds of device names by which it mounts file systems: "sd", "vd", or "hardware" for those that no
+	// bus here preserves.
 	Names []string
-	// LVMDevices says that LVM accepts only disks with their former IDs.
+	// LVMDevices is true if LVM accepts only disks with their former IDs.
 	LVMDevices bool
 
-	linux16 bool // in GRUB's configuration for UEFI
+	linux16 bool // the UEFI GRUB configuration uses linux16
 }
 
-// ModernVirtio reports whether the kernel knows virtio 1.0, which came with Linux 4.0 and RHEL 7.2.
+// ModernVirtio reports whether the kernel supports virtio 1.0, which came with Linux 4.0 and RHEL 7.2.
 func (s *System) ModernVirtio() bool {
 	var major, minor, patch, build int
-	_, _ = fmt.Sscanf(s.Kernel, "%d.%d.%d-%d", &major, &minor, &patch, &build) // what is missing stays 0
+	_, _ = fmt.Sscanf(s.Kernel, "%d.%d.%d-%d", &major, &minor, &patch, &build) // missing parts stay 0
 	return major >= 4 || minor == 10 && build >= 327 && strings.Contains(s.Kernel, ".el7")
 }
 
-// CheckInspector says what to install for Inspect.
+// CheckInspector returns an error that names the package to install if Inspect lacks its tool.
 func CheckInspector() error {
 	if _, err := sandbox.Find(inspector); err != nil {
 		return fmt.Errorf("%w (apt-get install guestfish)", err)
@@ -56,7 +58,7 @@ func CheckInspector() error {
 	return nil
 }
 
-// CheckConverter says what to install for Convert.
+// CheckConverter returns an error that names the packages to install if Convert lacks a tool.
 func CheckConverter() error {
 	for _, program := range []string{converter, "nbdkit", inspector} {
 		if _, err := sandbox.Find(program); err != nil {
@@ -69,7 +71,7 @@ func CheckConverter() error {
 //go:embed inspect.sh
 var inspectScript string
 
-// Inspect leaves the drafts unchanged.
+// Inspect examines the Linux system on the disks. It leaves the drafts unchanged.
 func Inspect(ctx context.Context, disks []Disk) (*System, error) {
 	if err := CheckInspector(); err != nil {
 		return nil, err
@@ -109,7 +111,7 @@ func parse(findings string) (*System, error) {
 	}, nil
 }
 
-// Convert has virt-v2v adapt the system in the drafts to virtio, and inspects the result.
+// Convert runs virt-v2v to adapt the system in the drafts to virtio, and inspects the result.
 func Convert(ctx context.Context, disks []Disk, uefi bool) (*System, error) {
 	box, err := sandbox.OpenForGuestfs(ctx)
 	if err != nil {
