@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/appliance/installplan"
 )
 
-// none is typed for no answer where one is proposed.
+// none is typed to leave an answer empty instead of accepting the default.
 const none = "none"
 
 func (in *Installer) line(question string) (string, error) {
@@ -19,7 +19,7 @@ func (in *Installer) line(question string) (string, error) {
 	return strings.TrimSpace(text), err
 }
 
-// ask puts all questions. The answers of the round before are proposed.
+// ask asks all questions, with the previous round's answers as defaults.
 func (in *Installer) ask(m installplan.Machine, before installplan.Answers) (installplan.Answers, error) {
 	in.tell("\nPress Enter to accept the default in brackets. Nothing is written until you confirm.\n\n")
 	a := installplan.Answers{}
@@ -49,7 +49,7 @@ func (in *Installer) ask(m installplan.Machine, before installplan.Answers) (ins
 	return a, err
 }
 
-// answer asks until the answer is one that can be taken.
+// answer repeats a question until the answer is valid.
 func (in *Installer) answer(q installplan.Question, proposal string, a installplan.Answers, m installplan.Machine) (string, error) {
 	question := q.Text
 	if !q.Needed {
@@ -106,7 +106,7 @@ func (in *Installer) table(rows [][]string) {
 		fmt.Fprintf(w, "  %s\n", strings.Join(row, "\t"))
 	}
 	fmt.Fprintln(w)
-	_ = w.Flush() // nobody could be told
+	_ = w.Flush() // there is nowhere to report a console error
 }
 
 func holds(d installplan.Disk) string { return "contains " + cmp.Or(d.Holds, "no recognized data") }

@@ -1,5 +1,6 @@
-// Package appliance is the installer on the medium that `make appliance` builds. It asks, or reads a file of answers, and does what package plan
-// makes of them.
+// Package appliance is the installer on the medium that `make appliance` builds. It asks questions or reads an answer
+// file, and executes the plan that package installplan derives from the answers. It writes to no disk before the
+// erasure is confirmed.
 package appliance
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/appliance/installplan"
 )
 
-// Hardware is what the installer needs of a machine. Server is the real one.
+// Hardware is the installer's interface to the machine. Server is the real implementation.
 type Hardware interface {
 	Prepare(context.Context) error
 	Look(context.Context) (installplan.Machine, error)
@@ -25,16 +26,17 @@ type Hardware interface {
 	Release(context.Context)
 }
 
-// Installer talks to somebody at the console.
+// Installer interacts with the operator at the console.
 type Installer struct {
 	Hardware Hardware
 	In       *bufio.Reader
 	Out      io.Writer
-	// Secret reads a line without showing it.
+	// Secret reads a line without echoing it.
 	Secret func() (string, error)
 }
 
-// Run returns nil once the machine is installed, and may be restarted. After a failure it tells of it, and asks.
+// Run returns nil once the machine is installed and can be restarted. After a failed installation it prints the error
+// and continues interactively.
 func (in *Installer) Run(ctx context.Context) error {
 	in.tell("\nThis installs a Pollux host or witness. Verifying the installation image...\n")
 	if err := in.Hardware.Prepare(ctx); err != nil {
@@ -59,7 +61,7 @@ func (in *Installer) Run(ctx context.Context) error {
 
 func (in *Installer) tell(format string, v ...any) { fmt.Fprintf(in.Out, format, v...) }
 
-// byFile installs without a question, if there is a file of answers.
+// unattended installs without questions, if there is an answer file.
 func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
 	file, err := in.Hardware.Answers(ctx)
 	if file == nil || err != nil {
@@ -69,7 +71,7 @@ func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	in.showDisks(m.Disks) // with what a file needs to name them
+	in.showDisks(m.Disks) // shows the identifiers to use in an answer file
 	in.showCards(m.Cards)
 	a, err := installplan.Read(file, m)
 	if err != nil {
@@ -115,13 +117,13 @@ func (in *Installer) byHand(ctx context.Context) error {
 		if err := in.install(ctx, p); err != nil {
 			return err
 		}
-		_, _ = in.line("Press Enter to restart") // it is installed, whatever comes
+		_, _ = in.line("Press Enter to restart") // the installation is complete, whatever the input
 		return nil
 	}
 }
 
 func (in *Installer) install(ctx context.Context, p *installplan.Plan) error {
-	// While somebody thought it over, another disk may have got the name.
+	// While the operator was deciding, another disk may have taken the name.
 	m, err := in.Hardware.Look(ctx)
 	if err != nil {
 		return err

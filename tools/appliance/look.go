@@ -16,15 +16,16 @@ import (
 )
 
 const (
-	// mediumDir is where the medium is mounted (packaging/appliance/medium/boot.sh), and mediumLabel the name of its file system.
+	// mediumDir is where the medium is mounted (packaging/appliance/medium/boot.sh), and mediumLabel is its file system
+	// label.
 	mediumDir   = "/run/medium/image"
 	mediumLabel = "POLLUX_INSTALLER"
-	// answersFile is looked for on a volume with answersLabel, then on the medium.
+	// answersFile is read from a volume with answersLabel, or else from the medium.
 	answersFile  = "answers.toml"
 	answersLabel = "ANSWERS"
 )
 
-// device is a block device as lsblk tells of it.
+// device is a block device in lsblk's output.
 type device struct {
 	Name, Type, Model, Serial, WWN string
 	FSType, PTType, Label          string
@@ -54,7 +55,7 @@ func parseDevices(text []byte) ([]device, error) {
 	return list.BlockDevices, nil
 }
 
-// all is the device and what is in it.
+// all returns the device and its descendants.
 func (d device) all() []device {
 	all := []device{d}
 	for _, c := range d.Children {
@@ -69,7 +70,7 @@ func (d device) hasAnswers() bool {
 
 func disks(devices []device) (all []installplan.Disk) {
 	for _, d := range devices {
-		if d.Type != "disk" || d.Size == 0 { // a management controller's drive with nothing in it
+		if d.Type != "disk" || d.Size == 0 { // size 0: an empty virtual drive of a BMC
 			continue
 		}
 		disk := installplan.Disk{Name: d.Name, Model: strings.TrimSpace(d.Model), Serial: strings.TrimSpace(d.Serial), WWN: d.WWN, Bytes: d.Size, SectorBytes: d.SectorBytes}
@@ -87,7 +88,8 @@ func disks(devices []device) (all []installplan.Disk) {
 			case part.Mountpoint != "":
 				disk.Taken = "is in use"
 			case strings.HasSuffix(part.FSType, "_raid_member") && part.FSType != "linux_raid_member":
-				// Intel VROC and its like leave the mirroring to the system. Installing would wipe the metadata, and mirror nothing.
+				// Intel VROC and similar leave the mirroring to the OS. Installing would wipe the metadata, and mirror
+				// nothing.
 				disk.Taken = "is part of a firmware RAID, which is not supported: delete the array in the firmware setup and choose a mirror here, or use a hardware RAID controller"
 			case part.RO:
 				disk.Taken = "is read-only"
@@ -101,37 +103,37 @@ func disks(devices []device) (all []installplan.Disk) {
 	return all
 }
 
-// cards are the Ethernet cards below a directory like /sys/class/net.
+// findNICs returns the Ethernet NICs in a directory like /sys/class/net.
 func cards(dir string) (all []installplan.Card) {
-	found, _ := filepath.Glob(filepath.Join(dir, "*", "device")) // the pattern is right
+	found, _ := filepath.Glob(filepath.Join(dir, "*", "device")) // the pattern is valid
 	for _, device := range found {
 		card := filepath.Dir(device)
 		text := func(name string) string {
-			b, _ := os.ReadFile(filepath.Join(card, name)) // a card that is down tells nothing of its link
+			b, _ := os.ReadFile(filepath.Join(card, name)) // reading carrier fails while the NIC is down
 			return strings.TrimSpace(string(b))
 		}
 		const ethernet = "1"
 		if _, err := os.Stat(filepath.Join(card, "phy80211")); err == nil || text("type") != ethernet {
 			continue
 		}
-		driver, _ := os.Readlink(filepath.Join(device, "driver")) // only for people
+		driver, _ := os.Readlink(filepath.Join(device, "driver")) // for display only
 		all = append(all, installplan.Card{Name: filepath.Base(card), MAC: text("address"), Driver: filepath.Base(driver), Link: text("carrier") == "1"})
 	}
 	return all
 }
 
-// Server is the machine that has started from the medium.
+// Server is the machine that has booted from the medium.
 type Server struct{}
 
 const cardsDir = "/sys/class/net"
 
-// Prepare switches the cards on, which find their links while the medium is read and compared with its checksums.
+// Prepare brings the NICs up, so that they negotiate their links while it verifies the medium's checksums.
 func (Server) Prepare(ctx context.Context) error {
 	if _, err := command(ctx, "", installplan.Settle...); err != nil {
 		return err
 	}
 	for _, c := range cards(cardsDir) {
-		_, _ = command(ctx, "", "ip", "link", "set", "dev", c.Name, "up") // it is shown without a link then
+		_, _ = command(ctx, "", "ip", "link", "set", "dev", c.Name, "up") // on failure, it is shown without a link
 	}
 	if _, err := command(ctx, "", "env", "--chdir", mediumDir, "sha256sum", "--quiet", "--check", "SHA256SUMS"); err != nil {
 		return fmt.Errorf("the installation image is damaged or unreadable: write or attach it again: %w", err)
@@ -139,7 +141,7 @@ func (Server) Prepare(ctx context.Context) error {
 	return nil
 }
 
-// Look finds disks and cards.
+// Probe discovers the disks, the NICs and the TPM.
 func (Server) Look(ctx context.Context) (installplan.Machine, error) {
 	all, err := devices(ctx)
 	if err != nil {
@@ -150,7 +152,7 @@ func (Server) Look(ctx context.Context) (installplan.Machine, error) {
 	return installplan.Machine{Disks: disks(all), Cards: cards(cardsDir), TPM: noTPM == nil, Cmdline: string(cmdline)}, err
 }
 
-// Answers reads the file of answers; nil: there is none.
+// Answers returns the answer file, or nil if there is none.
 func (Server) Answers(ctx context.Context) ([]byte, error) {
 	all, err := devices(ctx)
 	if err != nil {
@@ -158,7 +160,7 @@ func (Server) Answers(ctx context.Context) ([]byte, error) {
 	}
 	var volumes []string
 	for _, d := range all {
-		// An image that was written to a stick is there twice: as the stick, and as its partition.
+		// An image written to a USB stick appears twice: as the stick, and as its partition.
 		if i := slices.IndexFunc(d.all(), device.hasAnswers); i >= 0 {
 			volumes = append(volumes, "/dev/"+d.all()[i].Name)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/appliance/installplan"
 )
 
-// Do carries out a step.
+// Do executes a step.
 func (Server) Do(ctx context.Context, s installplan.Step) error {
 	if s.File != nil {
 		return write(installplan.Root, *s.File)
@@ -25,9 +25,9 @@ func (Server) Do(ctx context.Context, s installplan.Step) error {
 	return err
 }
 
-// Release lets go of the disk after a step has failed.
+// Release unmounts and closes the target's devices after a failed step.
 func (Server) Release(ctx context.Context) {
-	_, _ = command(ctx, "", "umount", "--recursive", installplan.Root) // it may not have come so far
+	_, _ = command(ctx, "", "umount", "--recursive", installplan.Root) // it may not be mounted yet
 	_, _ = command(ctx, "", "cryptsetup", "close", installplan.Volume)
 	_, _ = command(ctx, "", installplan.Settle...) // udev may have the array open
 	_, _ = command(ctx, "", "mdadm", "--stop", installplan.Array)
@@ -44,14 +44,14 @@ func write(root string, f installplan.File) error {
 	return os.WriteFile(path, []byte(f.Text), mode)
 }
 
-// command runs a program, and returns what it prints.
+// command runs a command and returns its standard output.
 func command(ctx context.Context, input string, words ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	var said bytes.Buffer
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &said
 	out, err := cmd.Output()
 	if err != nil {
-		const lines = 800 // bytes: the message and the question after it fit on the screen
+		const lines = 800 // bytes, so that the message and the next question fit on the screen
 		return nil, fmt.Errorf("%s: %w: %s", textfmt.Shell(words...), err, textfmt.Short(strings.TrimSpace(said.String()), lines))
 	}
 	return out, nil

@@ -14,16 +14,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// FileMax is the most that a file of answers has.
+// MaxFileBytes limits the size of an answer file.
 const FileMax = 64 << 10
 
-// erase is the key with which a file confirms what becomes of its disk.
+// erase is the key with which an answer file confirms that its disks are erased.
 const erase = "erase"
 
-// passwordHash is one of yescrypt or of SHA-512.
+// passwordHash matches a yescrypt or SHA-512 hash.
 var passwordHash = regexp.MustCompile(`^\$(y\$[./A-Za-z0-9]+\$[./A-Za-z0-9]+\$[./A-Za-z0-9]{43}|6\$(rounds=[0-9]+\$)?[./A-Za-z0-9]+\$[./A-Za-z0-9]{86})$`)
 
-// Read takes the answers of a file, if all are right for this machine.
+// Read parses an answer file. It returns an error unless all answers are valid for m.
 func Read(file []byte, m Machine) (Answers, error) {
 	a, confirmed, err := decode(file)
 	if err != nil {
@@ -57,7 +57,8 @@ func Read(file []byte, m Machine) (Answers, error) {
 	return a, nil
 }
 
-// hasOnly says that there is nothing to mistake the disk for, and nothing on it: so it is in a new virtual machine, whose disk has no serial number.
+// hasOnly reports whether d is empty and the only usable disk, so that it cannot be mistaken. That is the case in a new
+// VM, whose disk has no serial number.
 func (m Machine) hasOnly(d Disk) bool {
 	return d.Holds == "" && !slices.ContainsFunc(m.Disks, func(o Disk) bool { return o != d && o.Unfit() == "" })
 }

@@ -10,14 +10,14 @@ const (
 	lacp         = "802.3ad"
 )
 
-// cardKeys are the answers that name NICs, in the order in which they are asked. Several NICs in one answer form a bond.
+// nicKeys are the answers that name NICs, in the order in which they are asked. Several NICs in one answer form a bond.
 var cardKeys = []Key{MainCard, GuestCard, ReplicationCard}
 
 func (a Answers) bonded() bool {
 	return slices.ContainsFunc(cardKeys, func(key Key) bool { return len(words(a[key])) > 1 })
 }
 
-// cards finds the NICs of a list.
+// findNICs resolves a list of NIC names or MAC addresses.
 func (m Machine) cards(text string) (all []Card, err error) {
 	for _, name := range words(text) {
 		c, err := m.card(name)
@@ -54,7 +54,7 @@ func matchName(name string) string { return "[Match]\nName=" + name + "\n\n[Netw
 
 // uplinkOf returns the zero value for an answer that was left out.
 func uplinkOf(key Key, a Answers, m Machine) uplink {
-	cards, _ := m.cards(a[key]) // was checked
+	cards, _ := m.cards(a[key]) // already validated
 	switch len(cards) {
 	case 0:
 		return uplink{}

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// File is one of the installed system.
+// File is a file to write to the installed system.
 type File struct {
 	Path   string
 	Text   string
-	Secret bool // only root reads it
+	Secret bool // readable only by root
 }
 
 const (
-	// bridge is the guests' own.
+	// bridge is the guests' bridge.
 	bridge    = "br0"
 	proxyFile = "/etc/apt/apt.conf.d/50proxy"
 	// notRequired ends the .network file of an interface that the boot does not wait for.
 	notRequired = "\n[Link]\nRequiredForOnline=no\n"
 )
 
-// files are those in which machines differ. What all have alike is in packaging/appliance/system.
+// files returns the machine-specific files. The common ones are in packaging/appliance/system.
 func files(a Answers, m Machine, id Identity) []File {
 	efiMount := fmt.Sprintf("UUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\n", id.efi()[:4], id.efi()[4:])
 	if a.mirrored() { // pollux-mirror mounts each disk's EFI partition to update it
@@ -44,7 +44,7 @@ func files(a Answers, m Machine, id Identity) []File {
 	if a[Proxy] != "" {
 		all = append(all, File{Path: proxyFile, Text: fmt.Sprintf("Acquire::http::Proxy \"%s\";\n", a[Proxy])})
 	}
-	login := "PermitRootLogin yes\n" // tokens are too long to type, and few consoles let people paste
+	login := "PermitRootLogin yes\n" // tokens are too long to type, and few consoles support pasting
 	if a[SSHKeys] != "" {
 		login = "PermitRootLogin prohibit-password\nPasswordAuthentication no\n"
 		all = append(all, File{Path: "/root/.ssh/authorized_keys", Text: a[SSHKeys] + "\n", Secret: true})
@@ -63,7 +63,7 @@ func kernelOptions(a Answers, m Machine) string {
 	return strings.Join(append(all, strings.Fields(a[KernelOptions])...), " ")
 }
 
-// network is for systemd-networkd. Cards are known by their MAC address: their names change when another one is plugged in.
+// network returns the systemd-networkd files. They match NICs by MAC address, because names change when a NIC is added.
 func network(a Answers, m Machine) []File {
 	main, guests, replication := uplinkOf(MainCard, a, m), uplinkOf(GuestCard, a, m), uplinkOf(ReplicationCard, a, m)
 	all := slices.Concat(main.files, guests.files, replication.files)
@@ -76,7 +76,7 @@ func network(a Answers, m Machine) []File {
 		port, onBridge = guests, mute+notRequired
 	}
 	if a.host() {
-		// With the card's MAC address it gets what DHCP has reserved for the card, and keeps it while guests come and go.
+		// With the NIC's MAC address, the bridge gets the NIC's DHCP reservation, and keeps it as guests come and go.
 		add("20-"+bridge+".netdev", "[NetDev]\nName="+bridge+"\nKind=bridge\nMACAddress="+port.mac+"\n\n[Bridge]\nSTP=no\n")
 		add("20-"+bridge+".network", matchName(bridge)+onBridge)
 		add("20-"+bridge+"-port.network", port.match+"Bridge="+bridge+"\n")
@@ -91,10 +91,10 @@ func networkFile(name, text string) File {
 	return File{Path: "/etc/systemd/network/" + name, Text: text}
 }
 
-// fixed is an address that stays while the other end of its cable is off.
+// fixed configures a static address that persists without a carrier.
 func fixed(address string) string { return "Address=" + address + "\nConfigureWithoutCarrier=yes\n" }
 
-// addressing is how the machine is reached.
+// addressing returns the settings for the management address.
 func addressing(a Answers) (text string) {
 	for _, server := range words(a[DNS]) {
 		text += "DNS=" + server + "\n"

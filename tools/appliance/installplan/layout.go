@@ -19,7 +19,8 @@ type layout struct {
 }
 
 func singleLayout(d Disk, id Identity) layout {
-	// Some firmware forgets its boot entries, or has no room for one more. It finds the copy in the place for removable media.
+	// Some firmware loses its boot entries, or has no space for another. It then finds the copy at the removable media
+	// path.
 	grub := inside("grub-install", "--target=x86_64-efi", "--uefi-secure-boot", "--force-extra-removable")
 	grub.Else = append(slices.Clone(grub.Command), "--no-nvram")
 	return layout{
@@ -29,7 +30,8 @@ func singleLayout(d Disk, id Identity) layout {
 	}
 }
 
-// partitions are those of the system and of state_dir, for sfdisk. They are separate so that guests can't fill the system's.
+// partitions returns the sfdisk lines for the system and state_dir partitions. They are separate so that guests cannot
+// fill the system's.
 func partitions(bytes int64) string {
 	return fmt.Sprintf("size=%dGiB, type=linux\ntype=linux\n", min(max(bytes>>30/8, 7), 32))
 }

@@ -1,5 +1,6 @@
-// Package installplan decides how a bare machine becomes a host or a witness: what is asked, which answers are taken, and the files and commands that
-// follow from them. It is pure; package appliance looks at the machine and carries a plan out.
+// Package installplan plans the installation of a host or a witness on a bare machine: the questions, the validation of
+// the answers, and the resulting files and commands. It does no I/O; package appliance probes the machine and executes
+// the plan.
 package installplan
 
 import (
@@ -11,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Machine is what the installer finds.
+// Machine is the hardware that the installer has found.
 type Machine struct {
 	Disks []Disk
 	Cards []Card
@@ -22,24 +23,24 @@ type Machine struct {
 
 // Disk is a whole disk.
 type Disk struct {
-	Name               string // the kernel's, which may be another one after the next start
+	Name               string // kernel name, which may change at the next boot
 	Model, Serial, WWN string
 	Bytes              int64
 	SectorBytes        int    // logical
-	Holds              string // what is on it, for people; "": nothing that is known
-	Taken              string // why it must stay as it is; "": it need not
+	Holds              string // its content, for display; empty if nothing is recognized
+	Taken              string // why it must not be modified; empty if it may be
 }
 
-// Card is a network card.
+// NIC is a network interface.
 type Card struct {
 	Name, MAC, Driver string
 	Link              bool
 }
 
-// leastDisk has room for the system, and as much again for Pollux.
+// minDiskBytes is enough for the system, and as much again for Pollux.
 const leastDisk = 16e9
 
-// Unfit says why nothing can be installed on the disk; "": it can.
+// Unfit returns the reason why the disk cannot be installed on, or "" if it can.
 func (d Disk) Unfit() string {
 	if d.Taken == "" && d.Bytes < leastDisk {
 		return "is smaller than " + Size(leastDisk)
@@ -47,7 +48,8 @@ func (d Disk) Unfit() string {
 	return d.Taken
 }
 
-// ID is the shortest name by which a file tells the disk from all others.
+// ID returns the identifier for the disk in an answer file: its serial number if that is unique in all, or else its WWN
+// if it has one.
 func (d Disk) ID(all []Disk) string {
 	if d.Serial == "" || slices.ContainsFunc(all, func(o Disk) bool { return o != d && o.Serial == d.Serial }) {
 		return cmp.Or(d.WWN, d.Serial)
@@ -55,7 +57,7 @@ func (d Disk) ID(all []Disk) string {
 	return d.Serial
 }
 
-// Size is a size as it is printed on disks.
+// Size formats a size in decimal units, as on a disk's label.
 func Size(bytes int64) string {
 	if bytes < 1e9 {
 		return fmt.Sprintf("%d MB", bytes/1e6)
@@ -63,7 +65,7 @@ func Size(bytes int64) string {
 	return fmt.Sprintf("%d GB", bytes/1e9)
 }
 
-// disk finds the one that a kernel's name, a serial number or a WWN stands for.
+// disk returns the usable disk with the given kernel name, serial number or WWN.
 func (m Machine) disk(text string) (Disk, error) {
 	found := slices.DeleteFunc(slices.Clone(m.Disks), func(d Disk) bool {
 		return text == "" || d.Name != strings.TrimPrefix(text, "/dev/") && !d.isKnownAs(text)
@@ -71,7 +73,7 @@ func (m Machine) disk(text string) (Disk, error) {
 	switch {
 	case len(found) == 0:
 		return Disk{}, fmt.Errorf("disk %q not found", textfmt.Short(text, shown))
-	case len(found) > 1: // volumes of one RAID controller may have its serial number
+	case len(found) > 1: // volumes of one RAID controller may share its serial number
 		return Disk{}, fmt.Errorf("%q matches both %s and %s: use a unique identifier", text, found[0].Name, found[1].Name)
 	case found[0].Unfit() != "":
 		return Disk{}, fmt.Errorf("%s %s: choose another disk", found[0].Name, found[0].Unfit())
@@ -83,7 +85,7 @@ func (d Disk) isKnownAs(text string) bool {
 	return strings.EqualFold(d.Serial, text) || strings.EqualFold(d.WWN, text)
 }
 
-// card finds the one of a name or a MAC address.
+// findNIC returns the NIC with the given name or MAC address.
 func (m Machine) card(text string) (Card, error) {
 	for _, c := range m.Cards {
 		if c.Name == text || strings.EqualFold(c.MAC, strings.ReplaceAll(text, "-", ":")) {
@@ -93,5 +95,5 @@ func (m Machine) card(text string) (Card, error) {
 	return Card{}, fmt.Errorf("NIC %q not found", textfmt.Short(text, shown))
 }
 
-// shown is how much of a wrong answer is repeated.
+// maxQuoted limits how much of an invalid answer an error repeats.
 const shown = 80

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Key names an answer, in a file of answers too.
+// Key identifies an answer, and is its key in an answer file.
 type Key string
 
 const (
@@ -42,14 +42,14 @@ const (
 	Password           Key = "password"      // only at the console
 )
 
-// Answers are as they were typed. One that is left out is "".
+// Answers holds the answers as typed. An omitted answer is "".
 type Answers map[Key]string
 
 const (
 	host    = "host"
 	witness = "witness"
 	dhcp    = "dhcp"
-	// answerMax is room for some long keys of ssh.
+	// maxAnswerBytes is enough for several long SSH keys.
 	answerMax = 8192
 )
 
@@ -58,13 +58,13 @@ type Question struct {
 	Key    Key
 	Text   string
 	Needed bool
-	// when says whether the answers before leave it open; nil: always.
+	// when reports whether the question applies after the earlier answers. If nil, it always does.
 	when func(Answers) bool
-	// check judges an answer that is not empty, beside those before it.
+	// check validates a nonempty answer against the earlier ones.
 	check func(text string, a Answers, m Machine) error
 }
 
-// Questions are all but root's password, in the order in which they are asked.
+// Questions lists everything but the root password, in the order in which it is asked.
 var Questions = []Question{
 	{Role, "Role (host or witness)", true, nil, checkRole},
 	{Name, "Member name", true, nil, checkName},
@@ -89,10 +89,10 @@ func (a Answers) host() bool   { return a[Role] == host }
 func (a Answers) static() bool { return !strings.EqualFold(a[Address], dhcp) }
 func (a Answers) cable() bool  { return a[ReplicationCard] != "" }
 
-// Open says whether the question is still to be asked after these answers.
+// Applies reports whether the question must be asked after these answers.
 func (q Question) Open(a Answers) bool { return q.when == nil || q.when(a) }
 
-// Propose is the answer that Enter gives. No disk is ever proposed.
+// Default returns the answer that Enter gives. A disk is never a default.
 func (q Question) Propose(m Machine) string {
 	if q.Key == Role {
 		return host
@@ -106,7 +106,7 @@ func (q Question) Propose(m Machine) string {
 	return ""
 }
 
-// Check says what is wrong with an answer, after the answers before it.
+// Check returns an error if text is not a valid answer, given the earlier answers.
 func (q Question) Check(text string, a Answers, m Machine) error {
 	switch {
 	case len(text) > answerMax:
@@ -121,7 +121,7 @@ func (q Question) Check(text string, a Answers, m Machine) error {
 	return nil
 }
 
-// words are the items of a list, however people part them.
+// splitList splits a list at commas and white space.
 func words(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }
@@ -186,7 +186,7 @@ func checkAddress(text string, _ Answers, _ Machine) error {
 	return err
 }
 
-// ownAddress reads an address that a machine can have, with its network.
+// ownAddress parses a unicast host address with its prefix length.
 func ownAddress(text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	if err != nil || p.Bits() == 0 || p.IsSingleIP() || p.Addr().Is4In6() {
@@ -200,7 +200,7 @@ func ownAddress(text string) (netip.Prefix, error) {
 }
 
 func checkGateway(text string, a Answers, _ Machine) error {
-	own, _ := ownAddress(a[Address]) // was checked
+	own, _ := ownAddress(a[Address]) // already validated
 	at, err := netip.ParseAddr(text)
 	if err != nil || at.Zone() != "" {
 		return isNo(text, "IP address")
@@ -246,7 +246,7 @@ func checkTimeServers(text string, _ Answers, _ Machine) error {
 func checkProxy(text string, _ Answers, _ Machine) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !serverName.MatchString(u.Hostname()) || strings.ContainsAny(text, "\"\\ ") {
-		return errors.New("expected a proxy URL such as http://proxy:3128") // the answer may have a password
+		return errors.New("expected a proxy URL such as http://proxy:3128") // not quoted: it may contain a password
 	}
 	if u.User != nil {
 		return errors.New("the proxy password would be displayed: add it to " + proxyFile + " after installation")
@@ -254,11 +254,11 @@ func checkProxy(text string, _ Answers, _ Machine) error {
 	return nil
 }
 
-// kernelOption has nothing that the shell or GRUB would read as more than text.
+// kernelOption matches options without characters that are special to the shell or GRUB.
 var kernelOption = regexp.MustCompile(`^[A-Za-z0-9_.,:=/@+-]+$`)
 
 func checkKernelOptions(text string, _ Answers, _ Machine) error {
-	const most = 1024 // half of what the kernel takes
+	const most = 1024 // half of the kernel's limit
 	if len(text) > most {
 		return fmt.Errorf("the options are limited to %d bytes", most)
 	}
@@ -273,16 +273,16 @@ func checkKernelOptions(text string, _ Answers, _ Machine) error {
 func checkSSHKeys(text string, _ Answers, _ Machine) error {
 	for line := range strings.Lines(text) {
 		if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err != nil {
-			return errors.New("the public key must be one line, as in id_ed25519.pub") // the answer may be a private one
+			return errors.New("the public key must be one line, as in id_ed25519.pub") // not quoted: it may be a private key
 		}
 	}
 	return nil
 }
 
-// CheckPassword says why root can't have this password.
+// CheckPassword returns an error if text is not acceptable as the root password.
 func CheckPassword(text string) error {
 	const least, most = 12, 256
-	// Other characters are on other keys at the console than in a terminal of ssh, or on none.
+	// Other characters are on different keys at the console than in an SSH terminal, or cannot be typed there.
 	if len(text) < least || len(text) > most || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return fmt.Errorf("the password must be %d to %d characters from a US keyboard", least, most)
 	}

@@ -10,7 +10,7 @@ const (
 	// Volume is the device-mapper name of an encrypted state_dir. pollux-unlock (packaging/appliance/system) uses it too.
 	Volume = "pollux"
 	mapped = "/dev/mapper/" + Volume
-	// With headless, a TPM that refuses does not leave the boot at a prompt: the server comes up for SSH, without Pollux.
+	// With headless, a TPM failure does not leave the boot at a prompt: the server comes up for SSH, without Pollux.
 	unlockOptions = "tpm2-device=auto,headless=true,discard"
 )
 
@@ -50,7 +50,8 @@ func formatState(a Answers, id Identity, partition string) []Step {
 	}
 	return []Step{
 		{Input: a[RecoveryKey], Command: []string{"cryptsetup", "luksFormat", "--batch-mode", "--type=luks2", "--uuid=" + id.LUKS, "--key-file=-", partition}},
-		// No PCRs: an automatic update of the boot loader changes them on all hosts, which would all stay locked after the next power failure.
+		// No PCRs: an automatic update of the boot loader changes them on all hosts, which would all stay locked after
+		// the next power failure.
 		{Input: a[RecoveryKey], Command: []string{"systemd-cryptenroll", "--unlock-key-file=/dev/stdin", "--tpm2-device=auto", "--tpm2-pcrs=", partition}},
 		// Unlock as each boot will, so that a faulty TPM fails the installation.
 		{Command: []string{"systemd-cryptsetup", "attach", Volume, partition, "none", unlockOptions}},
@@ -60,7 +61,7 @@ func formatState(a Answers, id Identity, partition string) []Step {
 	}
 }
 
-// stateMount is the line of state_dir in fstab. pollux.service requires the mount even with nofail.
+// stateMount returns the fstab line for state_dir. pollux.service requires the mount even with nofail.
 func stateMount(a Answers, id Identity) string {
 	if a.Encrypted() {
 		return mapped + " " + stateDir + " xfs noatime,nofail 0 0\n"

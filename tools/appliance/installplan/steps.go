@@ -6,36 +6,38 @@ import (
 )
 
 const (
-	// Source is where the medium has the system that is copied (packaging/appliance/medium/boot.sh).
+	// Source is the medium's copy of the system to install (packaging/appliance/medium/boot.sh).
 	Source = "/run/medium/system"
-	// Root is where the disk is mounted meanwhile.
+	// Root is where the target disk is mounted during the installation.
 	Root     = "/target"
 	stateDir = "/var/lib/pollux"
-	// roleFile tells `pollux setup` what the machine is, and the medium's menu that there is a system to start.
+	// roleFile holds the machine's role for `pollux setup`. Its presence shows the medium's boot menu that a system is
+	// installed.
 	roleFile = "/etc/pollux/appliance"
 )
 
-// Settle is the command that waits until all devices have their drivers and names. Machines with many take long.
+// Settle is the command that waits until all devices have their drivers and names. That is slow on machines with many
+// devices.
 var Settle = []string{"udevadm", "settle", "--timeout=600"}
 
-// Identity is what no two machines may share: random UUIDs.
+// Identity holds the random UUIDs that must be unique to a machine.
 type Identity struct{ Machine, EFI, System, State, LUKS, Array string }
 
-// efi is as much of its UUID as FAT has room for.
+// efi returns the part of the EFI UUID that fits in a FAT volume ID.
 func (id Identity) efi() string { return strings.ToUpper(id.EFI[:8]) }
 
-// Plan is an installation.
+// Plan is the list of steps of an installation.
 type Plan struct {
-	Disks []Disk // the only ones that are written to
+	Disks []Disk // the only disks that are written
 	Steps []Step
 }
 
 // Step runs a command, or writes a file below Root.
 type Step struct {
-	Title   string // of this step and those after it that have none
+	Title   string // also applies to the following steps that have none
 	Command []string
 	Input   string
-	// Else is run where Command fails.
+	// Else is run if Command fails.
 	Else []string
 	File *File
 }
@@ -44,7 +46,7 @@ func run(words ...string) Step        { return Step{Command: words} }
 func inside(words ...string) Step     { return run(append([]string{"chroot", Root}, words...)...) }
 func given(input string, s Step) Step { s.Input = input; return s }
 
-// DiskNames are the kernel's names of the disks that are erased.
+// DiskNames returns the kernel names of the disks that are erased.
 func (p *Plan) DiskNames() (all []string) {
 	for _, d := range p.Disks {
 		all = append(all, d.Name)
@@ -55,7 +57,7 @@ func (p *Plan) DiskNames() (all []string) {
 // ConfirmedBy reports whether a typed line names exactly the disks that are erased.
 func (p *Plan) ConfirmedBy(line string) bool { return slices.Equal(words(line), p.DiskNames()) }
 
-// New plans the installation for answers that were checked.
+// New plans the installation. The answers must have been validated.
 func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	d, err := m.disk(a[Target])
 	if err != nil {
@@ -80,7 +82,7 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	add("Preparing "+stateDir, formatState(a, id, l.state)...)
 	add("Copying the system",
 		run("cp", "--archive", Source+"/.", Root),
-		run("chattr", "+i", Root+stateDir)) // not even root can write there while it is not mounted
+		run("chattr", "+i", Root+stateDir)) // not even root can write there while it is unmounted
 	var written []Step
 	for _, f := range files(a, m, id) {
 		written = append(written, Step{File: &f})
@@ -100,11 +102,11 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 	add("Generating keys", logins...)
 	efivars := Step{Command: []string{"mount", "-t", "efivarfs", "efivarfs", Root + "/sys/firmware/efi/efivars"}, Else: []string{"true"}}
 	add("Installing the boot loader", slices.Concat([]Step{efivars}, l.bootLoader, []Step{
-		run(Settle...), // without the link of its UUID, GRUB would name the root by the kernel's name
+		run(Settle...), // without its by-uuid link, GRUB would identify the root by its kernel name
 		inside("update-grub"),
 	})...)
 	add("Finishing",
-		run("sync"), // whoever finds the last file takes the system for complete
+		run("sync"), // the role file marks the system as complete, so it goes last
 		Step{File: &File{Path: roleFile, Text: a[Role] + "\n"}})
 	p.Steps = slices.Concat(p.Steps, l.finish, []Step{run("umount", "--recursive", Root)})
 	return p, nil
