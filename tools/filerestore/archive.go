@@ -22,7 +22,7 @@ const skippedFile = "pollux-skipped.txt"
 // addEntry writes one entry of an archive.
 type addEntry func(h *tar.Header, content io.Reader) error
 
-// archive writes a file or folder under the name top. After an error the archive has no end.
+// archive writes a file or folder under the name top. After an error the archive lacks its trailer.
 func (r *Reader) archive(w io.Writer, f file, top string, format exports.Format) error {
 	if format == exports.Zip {
 		return r.zip(zip.NewWriter(w), f, top)
@@ -48,7 +48,7 @@ func (r *Reader) walk(f file, top string, add addEntry) error {
 	return r.fish.stream(func(out io.Reader) error { return relocate(tar.NewReader(out), top, add) }, "tar-out", f.path, "-", "numericowner:true")
 }
 
-// relocate passes on the entries of an untrusted archive with names below top.
+// relocate passes the entries of an untrusted archive to add, with their names moved under top.
 func relocate(in *tar.Reader, top string, add addEntry) error {
 	for {
 		h, err := in.Next()

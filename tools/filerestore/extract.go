@@ -27,7 +27,8 @@ type Copied struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Destination returns the new name for a copy of source: to itself, or one in it if that is a directory.
+// Destination returns the path for a copy of source: to itself, or a name inside to if that is a directory. It returns
+// an error if the path exists.
 func Destination(source, to string) (string, error) {
 	info, err := os.Stat(to)
 	if err == nil && info.IsDir() || strings.HasSuffix(to, "/") {
@@ -49,8 +50,9 @@ func checkFree(name string) error {
 // extracted is the name of a copy until it is complete.
 const extracted = "incomplete"
 
-// Extract unpacks an untrusted tar archive of one file or folder. That appears when it is complete, and only its owner can open it.
-// Zeros become holes. It stops when the destination is down to the disk space that is reserved for guests.
+// Extract unpacks an untrusted tar archive of one file or folder. The copy appears at to only when it is complete, and
+// only its owner can open it. Zeros become holes. Extract fails when the destination has only the space left that is
+// reserved for guests.
 func Extract(archive io.Reader, to string) (Copied, error) {
 	c := Copied{Path: to}
 	staging, err := os.MkdirTemp(filepath.Dir(to), "pollux-copy-")
@@ -124,7 +126,7 @@ func (c *Copied) create(root *os.Root, h *tar.Header, content io.Reader, w *spar
 	case h.Typeflag == tar.TypeLink:
 		c.Files++
 		return root.Link(stagedName(h.Linkname), name)
-	case h.Typeflag == tar.TypeSymlink && name != extracted && !strings.HasPrefix(h.Linkname, "unsupported reparse"): // of ntfs-3g
+	case h.Typeflag == tar.TypeSymlink && name != extracted && !strings.HasPrefix(h.Linkname, "unsupported reparse"): // ntfs-3g's placeholder target
 		return root.Symlink(h.Linkname, name)
 	case h.Typeflag != tar.TypeReg:
 		c.Warnings = append(c.Warnings, escape(h.Name)+" was skipped: "+cmp.Or(escape(h.Linkname), "it is a special file"))

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 )
 
-// readGuard kills guestfish before a failed read returns. Programs in the appliance would carry on: tar pads a file
-// with zeros, and a file system that can't be probed is left out.
+// readGuard kills guestfish before a failed read returns. Otherwise the tools in the appliance would carry on: tar pads
+// the file with zeros, and a file system that cannot be probed is omitted.
 type readGuard struct {
 	process *os.Process
-	fault   atomic.Pointer[error] // the first one
+	fault   atomic.Pointer[error] // the first read error
 }
 
 func (g *readGuard) err() error {
@@ -29,7 +29,7 @@ func (d guardedDisk) ReadAt(p []byte, off int64) (int, error) {
 	n, err := d.ReaderAt.ReadAt(p, off)
 	if n < len(p) {
 		d.guard.fault.CompareAndSwap(nil, &err)
-		_ = d.guard.process.Kill() // it may be gone already
+		_ = d.guard.process.Kill() // it may have exited already
 	}
 	return n, err
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
-// Limits of an error message, of an ordinary result, and of the names in a folder, in bytes.
+// Size limits in bytes for an error message, an ordinary result, and all names in a folder.
 const maxMessage, maxResult, maxNames = 500, 64 << 10, 128 << 20
 
 // guestfish runs libguestfs commands, one at a time.
@@ -66,8 +66,8 @@ func (g *guestfish) alive() bool {
 	return err == nil
 }
 
-// stream runs a command and passes its output to use. Arguments are sent in hexadecimal, so that none can be taken for
-// syntax. The output ends at a random marker, which the appliance never sees.
+// stream runs a command and passes its output to use. Arguments are hex-escaped, so that none can be parsed as syntax.
+// The output ends at a random marker, which the appliance never sees.
 func (g *guestfish) stream(use func(io.Reader) error, command string, args ...string) error {
 	if g.broken {
 		return errExited
@@ -80,7 +80,7 @@ func (g *guestfish) stream(use func(io.Reader) error, command string, args ...st
 		}
 		line = append(line, '"')
 	}
-	_, _ = g.stdin.Write(fmt.Appendln(append(line, '\n'), "echo", marker)) // reading fails too
+	_, _ = g.stdin.Write(fmt.Appendln(append(line, '\n'), "echo", marker)) // if this fails, so does the read
 	out := &delimited{from: g.stdout, marker: []byte(marker + "\n")}
 	err := use(out)
 	if err == nil {
@@ -95,7 +95,8 @@ func (g *guestfish) stream(use func(io.Reader) error, command string, args ...st
 
 var noise = regexp.MustCompile(`(?m)^libguestfs: warning: .*|^(\*stdin\*:\d+: )?libguestfs: error: `)
 
-// message returns what is waiting in the standard error. Errors end up in support bundles, so it omits the guest's paths.
+// message returns the pending output on standard error. Errors end up in support bundles, so it omits the guest's
+// paths.
 func (g *guestfish) message(args []string) string {
 	text, n := make([]byte, maxResult), 0
 	if conn, err := g.stderr.SyscallConn(); err == nil {
@@ -126,7 +127,7 @@ func (g *guestfish) output(limit int64, command string, args ...string) (string,
 
 var errExited = errors.New("libguestfs has exited")
 
-// delimited reads up to a marker, and consumes that.
+// delimited reads up to a marker, and consumes the marker.
 type delimited struct {
 	from   *bufio.Reader
 	marker []byte

@@ -17,14 +17,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// pageFiles is the size of a page of a listing.
+// pageFiles is the number of files on a page of a listing.
 const pageFiles = 500
 
-// file is one of the mounted file system.
+// file is a file in the mounted file system.
 type file struct {
 	hostinfo.GuestFile
 	path   string
-	header tar.Header // if it is regular
+	header tar.Header // for regular files only
 }
 
 func (r *Reader) stat(name string) (file, error) {
@@ -32,10 +32,10 @@ func (r *Reader) stat(name string) (file, error) {
 	st := map[string]int64{}
 	for line := range strings.Lines(out) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		st[key], _ = strconv.ParseInt(value, 10, 64) // 0 will do for nonsense
+		st[key], _ = strconv.ParseInt(value, 10, 64) // 0 if malformed
 	}
 	f := file{path: name, GuestFile: hostinfo.GuestFile{Name: escape(path.Base(name)), Type: hostinfo.TypeOther}}
-	if t := time.Unix(st["st_mtime_sec"], 0).UTC(); err == nil && t.Year() > 0 && t.Year() < 10000 { // the range of JSON
+	if t := time.Unix(st["st_mtime_sec"], 0).UTC(); err == nil && t.Year() > 0 && t.Year() < 10000 { // the years that JSON encoding accepts
 		f.Modified = t
 	}
 	switch st["st_mode"] & unix.S_IFMT {
@@ -55,7 +55,7 @@ func (r *Reader) listFileSystems() hostinfo.FileListing {
 	all := []hostinfo.GuestFile{}
 	for _, name := range slices.Sorted(maps.Keys(r.fileSystems)) {
 		fs := r.fileSystems[name]
-		label, _ := r.fish.run("vfs-label", fs.device) // both are optional
+		label, _ := r.fish.run("vfs-label", fs.device) // label and size are optional
 		size, _ := r.fish.run("blockdev-getsize64", fs.device)
 		f := hostinfo.GuestFile{Name: escape(name), Type: hostinfo.TypeFileSystem, Detail: textfmt.Short(strings.TrimSpace(fs.kind+" "+label), maxMessage)}
 		f.SizeBytes, _ = strconv.ParseInt(size, 10, 64)
@@ -64,7 +64,8 @@ func (r *Reader) listFileSystems() hostinfo.FileListing {
 	return hostinfo.FileListing{Files: all}
 }
 
-// list writes the page of a folder that follows a name. Anything else is listed by itself.
+// list writes the page of a folder's listing that follows the name after. If folder is not a folder, the listing has
+// just that file.
 func (r *Reader) list(w io.Writer, folder file, after string) error {
 	page := hostinfo.FileListing{Files: []hostinfo.GuestFile{}}
 	if folder.Type != hostinfo.TypeFolder {
@@ -75,7 +76,7 @@ func (r *Reader) list(w io.Writer, folder file, after string) error {
 	if err != nil {
 		return err
 	}
-	var names []string // the first ones, sorted
+	var names []string // the first pageFiles+1 names, sorted
 	for name := range strings.SplitSeq(out, "\x00") {
 		if i, _ := slices.BinarySearch(names, name); name > after && i <= pageFiles && len(name) < unix.PathMax {
 			names = slices.Insert(names[:min(len(names), pageFiles)], i, name)

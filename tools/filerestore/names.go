@@ -29,7 +29,7 @@ var escaped = regexp.MustCompile(`\\x[0-9a-f]{2}`)
 
 func unescape(name string) string {
 	return escaped.ReplaceAllStringFunc(name, func(s string) string {
-		b, _ := hex.DecodeString(s[2:]) // the pattern has checked it
+		b, _ := hex.DecodeString(s[2:]) // validated by the pattern
 		return string(b)
 	})
 }

@@ -48,7 +48,7 @@ func (r *Reader) Close() {
 	*r = Reader{Source: r.Source}
 }
 
-// Answer writes the response to a request. ctx also limits the life of an appliance that it starts.
+// Answer writes the response to a request. ctx also limits the lifetime of an appliance that it starts.
 func (r *Reader) Answer(ctx context.Context, q exports.FileRequest, w io.Writer) error {
 	if r.guard.err() != nil { // readahead has hit damage after the last request
 		r.Close()
@@ -80,14 +80,14 @@ func (r *Reader) open(ctx context.Context) (err error) {
 		return err
 	}
 	r.guard = &readGuard{process: r.fish.cmd.Process}
-	// RHEL's libguestfs mounts NTFS only for programs whose names begin like this.
+	// RHEL's libguestfs mounts NTFS only for programs whose names start with "virt-".
 	if _, err := r.fish.run("set-program", "virt-pollux"); err != nil {
 		return err
 	}
 	var disks []string
 	for _, name := range slices.Sorted(maps.Keys(r.point.Disks)) {
 		id, ok := raftstate.ParseDiskName(name)
-		if !ok { // the firmware's variables
+		if !ok { // the UEFI variable store
 			continue
 		}
 		sector := uint32(512)
@@ -109,14 +109,14 @@ func (r *Reader) open(ctx context.Context) (err error) {
 
 var diskDevice = regexp.MustCompile(`^(/dev/sd[a-z]+)([0-9]*)$`)
 
-// findFileSystems names them disk1, disk0p2 or GROUP-VOLUME.
+// findFileSystems lists the file systems, and gives them names such as disk1, disk0p2 or GROUP-VOLUME.
 func (r *Reader) findFileSystems(disks []string) error {
 	devices, errDevices := r.fish.run("list-devices")
 	found, err := r.fish.run("list-filesystems")
 	r.fileSystems = map[string]fileSystem{}
 	for line := range strings.Lines(found) {
 		device, kind, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		name, isDevice := strings.CutPrefix(device, "/dev/") // Btrfs subvolumes are not, and appear as folders
+		name, isDevice := strings.CutPrefix(device, "/dev/") // Btrfs subvolumes are not devices, and appear as folders
 		name = strings.NewReplacer("-", "--", "/", "-").Replace(name)
 		if m := diskDevice.FindStringSubmatch(device); m != nil {
 			if i := slices.Index(strings.Fields(devices), m[1]); i >= 0 && i < len(disks) {

@@ -1,7 +1,8 @@
-// Package filerestore lists and copies the files in a restore point. It is the work of `pollux serve-files`, which the daemon starts.
+// Package filerestore lists and copies the files in a restore point. It implements `pollux serve-files`, which the
+// daemon starts.
 //
-// libguestfs mounts the file systems in a virtual machine of its own, the appliance. That runs in a sandbox, which gets the decrypted
-// disks read-only, and no keys. Whatever comes out of it is untrusted.
+// libguestfs mounts the file systems in its own VM, the appliance. The appliance runs in a sandbox that gets the
+// decrypted disks read-only, and no keys. All its output is untrusted.
 package filerestore
 
 import (
@@ -13,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/exports"
 )
 
-// Serve speaks the protocol of exports.FilesCommand until its input ends.
+// Serve implements the protocol of exports.FilesCommand until its input ends.
 func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	requests, chunks := gob.NewDecoder(in), chunkWriter{gob.NewEncoder(out)}
 	var r Reader

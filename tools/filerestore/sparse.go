@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	holeBytes  = 4 << 10 // the smallest hole, and about what an inode with its name takes
-	chunkBytes = 1 << 20 // written at once, and between two checks of the free space
+	holeBytes  = 4 << 10 // the smallest hole, and roughly the space of an inode and its name
+	chunkBytes = 1 << 20 // size of a write, and the interval between checks of the free space
 )
 
-// sparseWriter writes files with holes in place of zeros, and stops at the reserve of their file system.
+// sparseWriter writes files with holes in place of zeros, and fails when only the file system's reserve is left.
 type sparseWriter struct {
 	checkSpace func() error
 	credit     int // bytes that may be written before the next check
 	chunk      [chunkBytes]byte
 }
 
-// spend is called before bytes are written.
+// spend accounts for bytes about to be written, and checks the free space when the credit runs out.
 func (w *sparseWriter) spend(bytes int) error {
 	if w.credit -= bytes; w.credit >= 0 {
 		return nil
