@@ -14,10 +14,11 @@ import (
 // byteRange is a part of a disk.
 type byteRange struct{ Offset, Bytes int64 }
 
-// noSegment follows the last segment.
+// noSegment is the segment number that follows the last segment.
 const noSegment = math.MaxInt64
 
-// checksums are those of a disk. next reads the segments in ascending order, and may skip those that are all zeros.
+// checksums iterates over a disk's checksums. next reads the segments in ascending order, and may skip those that are
+// all zeros.
 type checksums struct {
 	blocks int64
 	next   func(into *cbt.Sums) (segment int64, err error)
@@ -49,7 +50,8 @@ func (d Disk) checksums() checksums {
 	}, t.Sums)
 }
 
-// changedRanges returns where a disk differs from earlier checksums or lies beyond them, and saves its own.
+// changedRanges returns the ranges in which a disk differs from earlier checksums or extends beyond them. It writes the
+// current checksums to save.
 func changedRanges(ctx context.Context, d Disk, earlier checksums, save io.Writer) (changed []byteRange, err error) {
 	add := func(first, end int64) {
 		r := byteRange{first * cbt.BlockBytes, min(end*cbt.BlockBytes, d.Size) - first*cbt.BlockBytes}
@@ -61,7 +63,7 @@ func changedRanges(ctx context.Context, d Disk, earlier checksums, save io.Write
 	}
 	current := d.checksums()
 	now, before := cursor{checksums: saving(current, save)}, cursor{checksums: earlier}
-	// The earlier ones are read to their end, where damage may show.
+	// Read the earlier checksums to their end, where corruption may be detected.
 	for segment := int64(-1); ; {
 		if err := cmp.Or(context.Cause(ctx), now.pass(segment)); err != nil {
 			return nil, err
@@ -91,7 +93,7 @@ type cursor struct {
 	sums    cbt.Sums
 }
 
-// pass moves beyond a segment; -1 moves to the first.
+// pass advances the cursor if it is at segment. -1 moves it to the first segment.
 func (c *cursor) pass(segment int64) (err error) {
 	if segment < 0 || c.segment == segment {
 		c.segment, err = c.next(&c.sums)
@@ -106,7 +108,7 @@ func (c *cursor) at(block int64) cbt.Sum {
 	return *c.sums.At(block)
 }
 
-// untracked is the Tracking of a replica that runs an earlier version: it knows no holes, and everything is read.
+// untracked is the Tracking for a replica that runs an older version. It reports no holes, and reads the whole disk.
 type untracked struct{ Disk }
 
 func (d untracked) Extent(offset int64) (from, to int64, err error) {

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readMax is the most that the kernel asks for at once, in bytes.
+// maxRead is the size of the kernel's largest read request, in bytes.
 const readMax = 1 << 20
 
-// mount makes a read-only file system with a file for each disk, and returns its root. It has no place in any tree, so only who is given the root
-// finds it, and nothing stays of it however this process ends. A read that fails is answered once failing is closed. wait returns when all have
-// let go of it, and no disk is read any more.
+// mount creates a read-only FUSE file system with a file for each disk, and returns its root. The mount is detached, so
+// it is reachable only through root, and nothing remains of it however this process ends. A failed read blocks until
+// failing is closed. wait returns once all users have released the file system and no disk is being read.
 func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), err error) {
 	device, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -34,7 +34,7 @@ func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), e
 			top.AddChild(d.Name, top.NewPersistentInode(ctx, &file{disk: d, failing: failing}, fs.StableAttr{Mode: unix.S_IFREG}), false)
 		}
 	}}
-	// The library serves the device, and closes it when the last one has let go of the file system.
+	// The library serves the device, and closes it when the last user releases the file system.
 	server, err := fs.Mount(fmt.Sprint("/dev/fd/", device), top, options)
 	if err != nil {
 		root.Close()
@@ -74,7 +74,7 @@ func (f *file) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) sy
 	return 0
 }
 
-// Open keeps the disk out of the page cache: it is read once, and the host's memory is its guests'.
+// Open bypasses the page cache: the disk is read only once, and the host's memory is needed for guests.
 func (f *file) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	return nil, fuse.FOPEN_DIRECT_IO, 0
 }
@@ -103,6 +103,6 @@ func (f *file) Lseek(_ context.Context, _ fs.FileHandle, off uint64, whence uint
 	case uint64(from) > off:
 		return off, 0
 	default:
-		return uint64(to), 0 // data may follow at once: qemu-nbd asks again
+		return uint64(to), 0 // data may follow immediately: qemu-nbd asks again
 	}
 }

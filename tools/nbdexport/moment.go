@@ -8,20 +8,20 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// Moment is a guest's disks as they were at one time.
+// Snapshot is a guest's disks at one point in time.
 type Moment struct {
 	Disks []Disk
-	// Over is closed when they can't be read any more, and Why says why then.
+	// Done is closed when the disks can no longer be read, and Err then returns the reason.
 	Over <-chan struct{}
 	Why  func() error
 }
 
-// Disk is one of a Moment. Reads are within its size.
+// Disk is a disk of a Snapshot. Reads must be within its size.
 type Disk struct {
 	Name string
 	io.ReaderAt
 	Size     int64
-	Tracking Tracking // nil: the replica has none
+	Tracking Tracking // nil if the replica does not support it
 }
 
 // Tracking finds holes and checksums without reading the disk. See fork.Disk.
@@ -37,7 +37,8 @@ func (d Disk) tracking() Tracking {
 	return d.Tracking
 }
 
-// Open waits for the moment of the replica at the other end of a connection. names are those of all its disks; "": that one is left out.
+// Open waits for the snapshot of the replica at the other end of conn. names has an entry for each of its disks; an
+// empty name omits that disk.
 func Open(conn io.ReadWriter, names []string) (Moment, error) {
 	f, err := fork.Open(conn, 0)
 	if err != nil {

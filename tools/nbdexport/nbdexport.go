@@ -20,43 +20,46 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// programGrace is how long a program has to end by itself, once it was told to.
+// programGrace is how long the backup program has to exit after SIGTERM.
 const programGrace = 10 * time.Second
 
-// Options say how a guest's disks are offered.
+// Options configures the export of a guest's disks.
 type Options struct {
 	Guest string
-	Point string // the ID of a restore point; "": the present disks
-	// Dir gets the sockets and the lists. It is an absolute path, and is emptied before and afterwards.
+	Point string // the ID of a restore point; empty for the current disks
+	// Dir is the absolute path of the directory for the sockets and the change lists. It is emptied before and after
+	// the export.
 	Dir string
-	// Since is a file of sums, or an image of a backup, with which the disks are compared. Sums is where theirs go once Program has succeeded. With
-	// neither, nothing is said of changes.
+	// Since is a checksum file or a backup image to compare the disks with. Sums is where their checksums are saved
+	// once Program has succeeded. If both are empty, no changes are reported.
 	Since, Sums string
 	Keys        encryption.Keys // for Since
-	// Program is run while the disks are served; empty: they are served until the context ends.
+	// Program runs while the disks are served. If it is empty, they are served until the context is done.
 	Program        []string
 	Stdout, Stderr io.Writer
 }
 
-// Served is a disk that can be read now.
+// Served is a disk that is ready for clients.
 type Served struct {
 	Disk      string `json:"disk"`
 	SizeBytes int64  `json:"size_bytes"`
 	Socket    string `json:"socket"`
-	// Changes is a file with a line for each range that has changed: its offset and its length. ChangedBytes are those of all.
+	// Changes is the path of a file with the offset and length of one changed range per line. ChangedBytes is their
+	// total length.
 	Changes      string `json:"changes,omitempty"`
 	ChangedBytes int64  `json:"changed_bytes,omitempty"`
 }
 
-// Export is one that is prepared, or under way.
+// Export is a prepared or running export.
 type Export struct {
 	o     Options
 	lock  *os.File // of o.Dir
-	since earlier  // nil: there is none
-	sums  *newSums // nil: none are wanted
+	since earlier  // nil if there is nothing to compare with
+	sums  *newSums // nil if checksums are not saved
 }
 
-// Prepare finds out what would make an export fail, before the guest's replica has any work with it. Close has to follow.
+// Prepare checks for anything that would make an export fail, before the guest's replica does any work for it. The
+// caller must call Close.
 func Prepare(o Options) (_ *Export, err error) {
 	e := &Export{o: o}
 	defer func() {
@@ -90,7 +93,7 @@ func Prepare(o Options) (_ *Export, err error) {
 	return e, nil
 }
 
-// takeDir makes the directory this export's. Whoever can open a socket there reads all of a disk.
+// lockDir locks, empties and restricts the directory. Anyone who can open a socket in it can read a whole disk.
 func (e *Export) takeDir() error {
 	if err := os.MkdirAll(e.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("create the socket directory: %w", err)
@@ -117,26 +120,27 @@ func (e *Export) emptyDir() error {
 	return err
 }
 
-// Close removes the sockets, the lists, and sums that were not kept.
+// Close removes the sockets, the change lists, and checksums that were not saved.
 func (e *Export) Close() {
 	if e.since != nil {
 		e.since.Close()
 	}
 	if e.sums != nil {
-		_ = e.sums.file.Cleanup() // what is left is a hidden file that nothing reads
+		_ = e.sums.file.Cleanup() // at worst, an unused hidden file remains
 	}
 	if e.lock != nil {
-		_ = e.emptyDir() // the next export does, too
+		_ = e.emptyDir() // the next export empties it too
 		// A child process shares the lock between fork and exec.
 		_ = unix.Flock(int(e.lock.Fd()), unix.LOCK_UN)
 		e.lock.Close()
 	}
 }
 
-// Serve serves a moment until the program has ended, or without one until ctx has. ready is called when clients may come.
+// Serve serves a snapshot until the backup program exits or, if there is none, until ctx is done. It calls ready when
+// clients can connect.
 func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) error {
 	alive, end := context.WithCancelCause(ctx)
-	// Servers outlast the program: restic, for one, takes a pipe that ends for the end of the disk.
+	// The servers must outlive the program: restic, for one, takes the end of a pipe for the end of the disk.
 	serving, shut := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	defer func() { end(nil); shut(); running.Wait() }()
@@ -178,7 +182,8 @@ func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) erro
 	return e.runProgram(alive, all)
 }
 
-// compare reads a disk if changes are asked for, and lists them. overlay is the image with their bitmap.
+// compare lists a disk's changes, if they or its checksums were requested. overlay is the image that holds their
+// bitmap.
 func (e *Export) compare(ctx context.Context, d Disk, s *Served) (overlay string, err error) {
 	if e.since == nil && e.sums == nil {
 		return "", nil
@@ -211,7 +216,7 @@ func (e *Export) compare(ctx context.Context, d Disk, s *Served) (overlay string
 	return makeOverlay(ctx, e.o.Dir, d, changed)
 }
 
-// runProgram runs the backup program while ctx lasts, and keeps the sums if it succeeds.
+// runProgram runs the backup program until it exits or ctx is done, and saves the checksums if it succeeds.
 func (e *Export) runProgram(ctx context.Context, all []Served) error {
 	var names []string
 	for _, s := range all {
@@ -225,7 +230,7 @@ func (e *Export) runProgram(ctx context.Context, all []Served) error {
 	switch {
 	case ctx.Err() != nil:
 		if cmd.Process != nil {
-			_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL) // what a shell has started may outlive it
+			_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL) // a shell's children may outlive it
 		}
 		return fmt.Errorf("the export stopped before the backup program finished, so the backup is incomplete: %w", context.Cause(ctx))
 	case err != nil:

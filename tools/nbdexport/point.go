@@ -80,7 +80,7 @@ func (p *Point) openReflink(dir fsproxy.Dir, s exports.Source) error {
 	return nil
 }
 
-// Salvage makes damaged blocks read as zeros. lost lists those that have been read.
+// Salvage makes damaged blocks read as zeros. lost returns the damaged ranges that have been read.
 func (p *Point) Salvage() (lost func() []hostinfo.LostRange) {
 	var all []*backupstore.Salvage
 	for _, name := range slices.Sorted(maps.Keys(p.Disks)) {
@@ -95,7 +95,7 @@ func (p *Point) Salvage() (lost func() []hostinfo.LostRange) {
 	}
 }
 
-// Moment is over when ctx ends. A read that fails calls end, which has to end ctx.
+// Snapshot returns the point as a Snapshot that ends with ctx. A failed read calls end, which must cancel ctx.
 func (p *Point) Moment(ctx context.Context, end context.CancelCauseFunc) Moment {
 	m := Moment{Over: ctx.Done(), Why: func() error { return context.Cause(ctx) }}
 	for _, name := range slices.Sorted(maps.Keys(p.Disks)) {
@@ -118,7 +118,7 @@ func (d pointDisk) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Extent reports what a damaged table describes as data. Only reading that fails.
+// Extent reports the range of a damaged table as data, so that only reading it fails.
 func (d pointDisk) Extent(offset int64) (from, to int64, err error) {
 	tolerant := backupstore.Salvage{Source: d.Source}
 	if from, err = tolerant.NextData(offset); err == nil {

@@ -9,8 +9,9 @@ import (
 
 const backgroundNice = 10
 
-// LowerPriority lets guests and replicas run before this process and its future children. With SCHED_BATCH, their frequent wake-ups preempt
-// nobody. SCHED_IDLE could starve a backup on a busy host. Errors are ignored, because an export works at any priority.
+// LowerPriority lets guests and replicas run before this process and its future children. With SCHED_BATCH, their
+// frequent wake-ups do not preempt other tasks. SCHED_IDLE could starve a backup on a busy host. Errors are ignored,
+// because an export works at any priority.
 func LowerPriority() {
 	for changed := true; changed; { // a thread may have started another one meanwhile
 		changed = false

@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	// bitmap is the name under which clients ask what has changed: qemu:dirty-bitmap:changed.
+	// bitmap is the name of the bitmap of changes. Clients request it as qemu:dirty-bitmap:changed.
 	bitmap = "changed"
-	// markMax is how much qemu-io takes in one command, in bytes.
+	// maxMarkBytes limits the length of one qemu-io write command.
 	markMax       = 1 << 30
 	dialEvery     = 10 * time.Millisecond
 	complaintsMax = 500
 )
 
-// findTools says what has to be installed.
+// findTools returns an error that names the package to install if a QEMU tool is missing.
 func findTools() error {
 	for _, tool := range []string{"qemu-nbd", "qemu-img", "qemu-io"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -38,15 +38,16 @@ func findTools() error {
 	return nil
 }
 
-// runChild runs a process that ends with this one. It is a group of its own, so that a Ctrl-C is this process's to pass on.
+// runChild runs a process that ends with this one. It gets its own process group, so that Ctrl-C reaches only this
+// process, which passes it on.
 func runChild(cmd *exec.Cmd) error {
-	runtime.LockOSThread() // the signal comes when the thread ends that has started it
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	return cmd.Run()
 }
 
-// runTool runs one of QEMU's in a directory.
+// runTool runs a QEMU tool in dir.
 func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), words ...string) error {
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
@@ -60,7 +61,8 @@ func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), words ...
 	return nil
 }
 
-// makeOverlay makes an image that has no data, and a bitmap of the ranges. QEMU sets bits only for what is written, so that is done to another image.
+// makeOverlay creates an image with no data and a bitmap of the changed ranges. QEMU sets bits only for writes, so they
+// go to a scratch image whose bitmap is then merged.
 func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (name string, err error) {
 	name, scratch := "."+d.Name+".qcow2", "."+d.Name+".scratch"
 	defer os.Remove(filepath.Join(dir, scratch))
@@ -72,7 +74,7 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (
 	}
 	size, unit := fmt.Sprint(d.Size), fmt.Sprint(backupstore.ClusterBytes)
 	for _, words := range [][]string{
-		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", scratch, size}, // with few tables, whatever the disk's size
+		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", scratch, size}, // large clusters keep the tables small for any disk size
 		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", name, size},
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, scratch, bitmap},
 		{"qemu-io", "-f", "qcow2", "--cache=unsafe", scratch},
@@ -85,7 +87,8 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (
 	return name, nil
 }
 
-// serveDisk serves a file below root at a socket until ctx ends. With an overlay its bitmap is offered, too.
+// serveDisk serves a file under root on a socket until ctx is done. If there is an overlay, it also exports the
+// overlay's bitmap.
 func serveDisk(ctx context.Context, root *os.File, disk, overlay, socket string) error {
 	file := "/proc/self/fd/3/" + disk
 	words := []string{"qemu-nbd", "--read-only", "--persistent", "--shared=0", "--socket", socket}
@@ -97,7 +100,7 @@ func serveDisk(ctx context.Context, root *os.File, disk, overlay, socket string)
 	return runTool(ctx, filepath.Dir(socket), func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{root} }, words...)
 }
 
-// awaitServer waits for a server's greeting: its socket is there before it has opened its disk.
+// awaitServer waits for a server's greeting, because its socket exists before it has opened the disk.
 func awaitServer(ctx context.Context, socket string) error {
 	for throttle.Sleep(ctx, dialEvery) {
 		conn, err := net.Dial("unix", socket)

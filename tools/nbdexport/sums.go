@@ -17,19 +17,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// A file of sums is a zip archive with one of these comments, and a member for each disk. In format 1 that has the cbt.Sum
-// of each block. In format 2 it has the number of blocks, then the number and the cbt.Sums of each segment with data.
-// Numbers have 64 bits, little-endian.
+// A checksum file is a zip archive with one of these comments, and a member for each disk. In format 1 a member has the
+// cbt.Sum of each block. In format 2 it has the number of blocks, then the index and the cbt.Sums of each segment with
+// data. Numbers are 64-bit little-endian.
 const denseComment, sumsComment = "pollux sums 1", "pollux sums 2"
 
-// earlier is a moment that another one is compared with.
+// earlier is a previous snapshot to compare with.
 type earlier interface {
-	// sums are those of a disk.
+	// sums returns the checksums of a disk.
 	sums(disk string) (checksums, error)
 	io.Closer
 }
 
-// openEarlier opens an image of a guest's backup, or a file of sums.
+// openEarlier opens an image of a guest's backup, or a checksum file.
 func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 	if backupstore.IsImageName(filepath.Base(path)) {
 		w, err := backupstore.OpenWholeOf(path, guest, keys)
@@ -100,7 +100,7 @@ func readDense(f fs.File) (checksums, error) {
 	}}, nil
 }
 
-// saving writes checksums in format 2 while they are read.
+// saving wraps c so that the checksums are written in format 2 as they are read.
 func saving(c checksums, to io.Writer) checksums {
 	pending := binary.LittleEndian.AppendUint64(nil, uint64(c.blocks))
 	return checksums{c.blocks, func(into *cbt.Sums) (int64, error) {
@@ -119,14 +119,14 @@ func saving(c checksums, to io.Writer) checksums {
 	}}
 }
 
-// newSums is a file of sums that has not got its name yet.
+// newSums is a checksum file that does not have its final name yet.
 type newSums struct {
 	file *renameio.PendingFile
 	*zip.Writer
 }
 
 func createSums(path string) (*newSums, error) {
-	// It replaces the file of that name, which must not be a backup, or anything else.
+	// The new file replaces any file at path, which must therefore be a checksum file itself.
 	if backupstore.IsImageName(filepath.Base(path)) {
 		return nil, errors.New("that name is reserved for a backup image")
 	}
@@ -143,7 +143,7 @@ func createSums(path string) (*newSums, error) {
 	return s, s.SetComment(sumsComment)
 }
 
-// keep gives the file its name.
+// keep finishes the file and renames it into place.
 func (s *newSums) keep() error {
 	if err := s.Close(); err != nil {
 		return err
