@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// watchdogDevice is that of the driver that was loaded first. An appliance always has one.
+// watchdogDevice is the device of the first watchdog driver that was loaded. An appliance always has one.
 const watchdogDevice = "/dev/watchdog"
 
-// ForAppliance adds to the wish what the appliance's installer has been told, which it has left beside the configuration. It reports whether this
-// machine is an appliance.
+// ForAppliance applies the role that the appliance's installer has saved next to the configuration file. It reports
+// whether this machine is an appliance.
 func (w *Options) ForAppliance(config string) bool {
-	role, _ := os.ReadFile(filepath.Join(filepath.Dir(config), "appliance")) // other machines have none
+	role, _ := os.ReadFile(filepath.Join(filepath.Dir(config), "appliance")) // only appliances have this file
 	switch strings.TrimSpace(string(role)) {
 	case "witness":
 		w.Witness = true

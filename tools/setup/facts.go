@@ -28,17 +28,17 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// filesTime bounds the look at files that a configuration names beside the state directory: they may be on a server that does not answer, and a
-// daemon does not wait for them.
+// filesTimeout limits the checks of configured files outside the state directory. They may be on an unresponsive
+// server, and the daemon must not wait for them.
 const filesTime = 2 * time.Second
 
-// Look finds out what this machine has of what a configuration names.
+// GatherFacts checks the addresses, files and accounts on this machine that a configuration depends on.
 func Look(ctx context.Context, c *config.Config) Facts {
 	f := Facts{Own: map[string]netip.Prefix{}, Wrong: map[Named]string{}}
 	f.lookAtMembership(c)
 	f.lookAtAddresses(c)
 	for _, file := range []string{"/etc/passwd", "/etc/subuid"} {
-		b, _ := os.ReadFile(file) // the second is missing on many machines
+		b, _ := os.ReadFile(file) // many machines have no /etc/subuid
 		f.Accounts = append(f.Accounts, accounts(string(b), c.DataPlane.FirstUser)...)
 	}
 	for _, dir := range directories(c) {
@@ -48,7 +48,7 @@ func Look(ctx context.Context, c *config.Config) Facts {
 	}
 	var in unix.Statfs_t
 	f.Volatile = unix.Statfs(c.StateDir, &in) == nil && (in.Type == unix.TMPFS_MAGIC || in.Type == unix.RAMFS_MAGIC)
-	if !f.Joined && len(f.Lacks) > 0 { // the file may be for another machine
+	if !f.Joined && len(f.Lacks) > 0 { // the configuration may be for another machine
 		return f
 	}
 	found := make(chan map[Named]string, 1)
@@ -101,7 +101,7 @@ func (f *Facts) lookAtAddresses(c *config.Config) {
 		}
 	}
 	daemon, err := net.Dial("unix", c.Socket())
-	runs := err == nil // and has the ports
+	runs := err == nil // a running daemon holds the ports itself
 	if runs {
 		daemon.Close()
 	}
@@ -121,7 +121,7 @@ func (f *Facts) lookAtAddresses(c *config.Config) {
 	}
 }
 
-// accounts are the names in a file like /etc/passwd or /etc/subuid whose numbers are among those of guests' processes.
+// accounts returns the names in a file like /etc/passwd or /etc/subuid whose IDs overlap those of guest processes.
 func accounts(file string, first uint32) (names []string) {
 	for line := range strings.Lines(file) {
 		fields := strings.Split(strings.TrimSpace(line), ":")
@@ -141,7 +141,7 @@ func accounts(file string, first uint32) (names []string) {
 	return names
 }
 
-// free says why nobody can listen at an address now, by TCP and, if asked, by UDP.
+// tryListen returns an error if address cannot be bound now with TCP and, if udp is set, with UDP.
 func free(address string, udp bool) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -158,7 +158,7 @@ func free(address string, udp bool) error {
 	return p.Close()
 }
 
-// noDirectory says why there can't be a directory of this name.
+// noDirectory returns the reason why path cannot be a directory, or "" if it can.
 func noDirectory(path string) string {
 	for ; ; path = filepath.Dir(path) {
 		info, err := os.Stat(path)
@@ -171,7 +171,7 @@ func noDirectory(path string) string {
 	}
 }
 
-// look says why something can't be used for what the configuration names it for.
+// check returns an error if n cannot serve its configured purpose.
 func (n Named) look() error {
 	switch n.kind {
 	case aBridge:

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Text is the configuration as a file.
+// Text formats the configuration as a file.
 func Text(c config.Config) []byte {
 	var b strings.Builder
 	line := func(key, value, about string) {
@@ -60,10 +60,10 @@ func Text(c config.Config) []byte {
 	return []byte(b.String())
 }
 
-// ErrThere says that there is a configuration already.
+// ErrExists means that a configuration already exists.
 var ErrThere = errors.New("a configuration file already exists")
 
-// Write makes the file, and its directory. A file that has settings stays as it is.
+// Write creates the file and its directory. It returns ErrExists if the file already has settings.
 func Write(path string, text []byte) error {
 	set, err := IsSet(path)
 	if err != nil {
@@ -81,7 +81,8 @@ func Write(path string, text []byte) error {
 	return nil
 }
 
-// IsSet reports whether there is a configuration that sets anything. One of comments alone, as a package brings it, is none.
+// IsSet reports whether the file exists and has any setting. A file with only comments, as packages install it, does
+// not count.
 func IsSet(path string) (bool, error) {
 	b, err := textfile.ReadFile(path, config.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,44 +15,45 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Facts are what a machine has of the things that a configuration names. Look finds them.
+// Facts is the state of the things on a machine that a configuration refers to. GatherFacts collects it.
 type Facts struct {
-	Joined bool // it is a member of a cluster, or was one
-	Apart  bool // it has no place in it now: its daemon stays and opens no port
-	// Name and Role are those of its certificate, if that can be read, Others the names of further members that it knows.
+	Joined bool // it is or was a member of a cluster
+	Apart  bool // its membership has ended: its daemon keeps running, but opens no port
+	// Name and Role come from its certificate, if that is readable. Others names the other members that it knows.
 	Name   string
 	Role   pki.Role
 	Others []string
 
-	Lacks    []string                // addresses that it has not
-	Own      map[string]netip.Prefix // those that it has, and their networks
-	Taken    []string                // ports that another program has, as IP:PORT
-	LastPort int                     // above it and the first one programs get any free port
+	Lacks    []string                // configured addresses that are not local
+	Own      map[string]netip.Prefix // local addresses, with their prefixes
+	Taken    []string                // ports that another process holds, as IP:PORT
+	LastPort int                     // the ephemeral port range is FirstPort to LastPort
 	AnyPort  int
-	Accounts []string         // whose numbers are among those of guests' processes
+	Accounts []string         // accounts whose IDs overlap those of guest processes
 	Volatile bool             // state_dir is in memory
-	Wrong    map[Named]string // what is wrong with a file, a directory or a bridge
+	Wrong    map[Named]string // problems with files, directories and bridges
 }
 
-// Verdict is what a configuration is worth on a machine.
+// Verdict is the result of checking a configuration on a machine.
 type Verdict struct {
-	Errors   []string // the daemon can't run with it
-	Warnings []string // it can, and not all that is set has its effect
-	// Lacks are addresses that the machine has not. It is in no cluster yet, so the file may be for another one.
+	Errors   []string // the daemon cannot run with it
+	Warnings []string // the daemon can run, but not every setting has its effect
+	// Lacks lists configured addresses that are not local. The machine has not joined a cluster, so the file may be for
+	// another machine.
 	Lacks []string
 }
 
-// longestSocket is what Linux takes as the path of a socket, guestSocket what a guest's has beside run_dir and the guest's name. guestUsers is how many
-// users there are for guests' processes.
+// maxSocketPath is Linux's limit on the length of a socket path. guestSocket is the length of a guest's socket path
+// without run_dir and the guest's name. guestUsers is the number of user IDs for guest processes.
 const (
 	longestSocket = 107
 	guestSocket   = len("/guests/") + len("-0123456789abcdef.sock")
 	guestUsers    = 1 << 16
-	usualName     = 24 // characters that guests' names hardly exceed
+	usualName     = 24 // a length that guest names rarely exceed
 )
 
-// Judge says whether a configuration can be used on a machine with these facts. role is that of the daemon that is to run, "" for the one that the
-// certificate is for.
+// Check determines whether a configuration is usable on a machine with these facts. role is that of the daemon to run,
+// or "" for the certificate's role.
 func Judge(c *config.Config, role pki.Role, f Facts) (v Verdict) {
 	fail := func(is bool, format string, a ...any) {
 		if is {
@@ -120,7 +121,7 @@ func Judge(c *config.Config, role pki.Role, f Facts) (v Verdict) {
 	return v
 }
 
-// judgeGuests looks at what is there for guests.
+// checkGuestSettings returns warnings about the settings that concern guests.
 func judgeGuests(c *config.Config, f Facts) (warnings []string) {
 	warn := func(is bool, format string, a ...any) {
 		if is {
@@ -146,16 +147,16 @@ func judgeGuests(c *config.Config, f Facts) (warnings []string) {
 }
 
 const (
-	gossipKey = "gossip_address" // the one with UDP, too
-	apiKey    = "api_address"    // the only one without which guests run, and are protected
+	gossipKey = "gossip_address" // the only address that also uses UDP
+	apiKey    = "api_address"    // the only address without which guests still run and are protected
 )
 
 type address struct {
 	key, text string
-	copies    bool // of guests, for which there is no port
+	copies    bool // a replication address, which has no port
 }
 
-// addresses are those on which the machine listens.
+// addresses returns the addresses on which the member listens.
 func addresses(c *config.Config) []address {
 	all := []address{{"cluster_address", c.ClusterAddress, false}, {gossipKey, c.GossipAddress, false}}
 	if c.APIAddress != "" {
@@ -167,7 +168,7 @@ func addresses(c *config.Config) []address {
 	return all
 }
 
-// hostKeys are settings that only a host needs, where they say something else than the default.
+// hostKeys returns the host-only settings that differ from their defaults.
 func hostKeys(c *config.Config) (keys []string) {
 	unset := config.Config{}.WithDefaults()
 	for _, k := range []struct {
@@ -194,7 +195,7 @@ func hostKeys(c *config.Config) (keys []string) {
 	return keys
 }
 
-// Named is something on a machine that a configuration names.
+// Named is a file, directory or bridge that a configuration refers to.
 type Named struct {
 	key, path string
 	kind      kind
@@ -203,24 +204,24 @@ type Named struct {
 
 type kind int
 
-// bridgesKey begins the keys of bridges, before the names that guests have for them.
+// bridgesKey is the prefix of a bridge's key. The guests' name for the network follows it.
 const bridgesKey = "bridges."
 
 const (
 	aFile kind = iota
 	aProgram
 	aDirectory
-	aSecret // which only its owner may read
+	aSecret // a file that only its owner may read
 	aBridge
 	aStorage
 )
 
-// directories are the daemon's own, which it makes.
+// directories returns the daemon's own directories, which it creates.
 func directories(c *config.Config) []Named {
 	return []Named{{"state_dir", c.StateDir, aDirectory, false}, {"run_dir", c.RunDir, aDirectory, false}}
 }
 
-// files are the files, directories and bridges that a configuration names.
+// files returns the other files, directories and bridges that a configuration refers to.
 func files(c *config.Config) (all []Named) {
 	add := func(key, path string, is kind, host bool) {
 		if path != "" {

@@ -18,20 +18,20 @@ type Link struct {
 	Name   string
 	Bridge bool
 	Up     bool
-	// Ports are the interfaces on a bridge that lead out of the machine.
+	// Ports are a bridge's uplinks: its ports that lead out of the machine.
 	Ports []string
-	// Inner says that a bridge without such a port has others, which lead into containers.
+	// Inner is true if a bridge has no uplink, but has ports that lead into containers.
 	Inner bool
-	// Addresses are those that other machines can reach, the best one first, and Networks those in which they are.
+	// Addresses are those that other machines can reach, the best first. Networks are their subnets.
 	Addresses []netip.Addr
 	Networks  []netip.Prefix
-	// Leased are the addresses that expire, as those that DHCP gives.
+	// Leased are the addresses that expire, such as those from DHCP.
 	Leased []netip.Addr
-	// Outward says that a default route leaves by it. Of several the best one comes first.
+	// Outward is true if a default route uses the interface. Of several such links, the best comes first.
 	Outward bool
 	Use     Use
-	Cards   []string // by which its frames leave the machine
-	Mbps    int      // 0: unknown
+	Cards   []string // the physical NICs that carry its frames
+	Mbps    int      // 0 if unknown
 }
 
 // Use is what an interface can be proposed for.
@@ -39,11 +39,11 @@ type Use int
 
 const (
 	ForAll     Use = iota
-	ForMembers     // to be reached by the other members, and not for copies of guests
+	ForMembers     // for traffic between members, but not for replication
 	ForNothing
 )
 
-// Links looks at this machine's network.
+// Links returns this machine's network interfaces.
 func Links() ([]Link, error) {
 	m, err := look("/sys")
 	if err != nil {
@@ -52,7 +52,7 @@ func Links() ([]Link, error) {
 	return m.Links(), nil
 }
 
-// SourceFor is the address of this machine from which it reaches another one; "": there is no way there.
+// SourceFor returns the local source address for reaching address, or "" if there is no route.
 func SourceFor(address string) string {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -66,7 +66,7 @@ func SourceFor(address string) string {
 	return from.Unmap().String()
 }
 
-// look asks the kernel. sysDir is where it tells of devices.
+// readNetwork queries the kernel for interfaces, addresses and default routes. sysDir is the mount point of sysfs.
 func look(sysDir string) (Machine, error) {
 	var m Machine
 	all, err := whole(netlink.LinkList)
@@ -83,7 +83,7 @@ func look(sysDir string) (Machine, error) {
 			Index: a.Index, Name: a.Name, Kind: l.Type(), Medium: a.EncapType, Master: a.MasterIndex, Lower: a.ParentIndex,
 			Carrier: a.OperState != netlink.OperDown && a.OperState != netlink.OperLowerLayerDown,
 		}
-		if i.Kind == "device" { // the library's word for none
+		if i.Kind == "device" { // the library's value for no kind
 			i.Kind = ""
 		}
 		i.lookAtDevice(filepath.Join(sysDir, "class", "net", a.Name))
@@ -101,16 +101,17 @@ func look(sysDir string) (Machine, error) {
 	return m, err
 }
 
-// lookAtDevice reads what only files tell. They may be those of another network namespace, with an interface of the same name.
+// readSysfs reads the attributes that only sysfs has. It checks the index first, because sysfs may belong to another
+// network namespace with an interface of the same name.
 func (i *Interface) lookAtDevice(dir string) {
 	text := func(name string) string {
-		b, _ := os.ReadFile(filepath.Join(dir, name)) // missing where it makes no sense
+		b, _ := os.ReadFile(filepath.Join(dir, name)) // missing where it does not apply
 		return strings.TrimSpace(string(b))
 	}
 	if text("ifindex") != strconv.Itoa(i.Index) {
 		return
 	}
-	if mbps, err := strconv.Atoi(text("speed")); err == nil && mbps > 0 { // -1: the driver does not know
+	if mbps, err := strconv.Atoi(text("speed")); err == nil && mbps > 0 { // -1 if the driver does not know
 		i.Mbps = mbps
 	}
 	if driver, err := os.Readlink(filepath.Join(dir, "device", "driver")); err == nil {
@@ -123,12 +124,12 @@ func (i *Interface) lookAtDevice(dir string) {
 	i.Radio = err == nil
 }
 
-// reachable takes over an address, if it is one at which others can reach this machine.
+// reachable converts an address, and reports whether other machines can reach this one at it.
 func reachable(a netlink.Addr) (Address, bool) {
 	ip, ok := netip.AddrFromSlice(a.IP)
 	ip = ip.Unmap()
 	const unfit = unix.IFA_F_DEPRECATED | unix.IFA_F_DADFAILED
-	second := a.Flags&unix.IFA_F_SECONDARY != 0 // of an IPv6 address the same bit says that it is a temporary one
+	second := a.Flags&unix.IFA_F_SECONDARY != 0 // for IPv6, the same bit marks a temporary address
 	if !ok || !ip.IsGlobalUnicast() || a.Flags&unfit != 0 || second && ip.Is6() {
 		return Address{}, false
 	}
@@ -148,7 +149,7 @@ func defaults() (all []Route, err error) {
 					continue
 				}
 			}
-			if r.Type != unix.RTN_UNICAST { // it forbids the way
+			if r.Type != unix.RTN_UNICAST { // such as a blackhole or unreachable route
 				continue
 			}
 			way := Route{Interface: r.LinkIndex, IPv6: family == unix.AF_INET6, Metric: r.Priority}
@@ -168,12 +169,13 @@ func defaults() (all []Route, err error) {
 	return all, nil
 }
 
-// whole asks again where a list has changed while the kernel gave it, as on machines that start containers all the time.
+// retryDump repeats a netlink dump that a concurrent change has interrupted, as happens on machines that start
+// containers constantly.
 func whole[T any](list func() ([]T, error)) (all []T, err error) {
 	for range 5 {
 		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return all, err
 		}
 	}
-	return all, nil // what is missing has come or gone just now
+	return all, nil // only entries that have just changed can be missing
 }

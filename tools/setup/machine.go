@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Machine is what the kernel tells of a machine's network. Links says what of it can be proposed.
+// Machine is a machine's network as the kernel reports it. Links derives what can be proposed.
 type Machine struct {
 	Interfaces []Interface
 	Defaults   []Route // the default routes
@@ -16,25 +16,26 @@ type Machine struct {
 type Interface struct {
 	Index int
 	Name  string
-	// Kind is the software that makes the interface, as `ip -d link` calls it. A network card has none.
+	// Kind is the type of a virtual interface, as `ip -d link` shows it. It is empty for a physical NIC.
 	Kind string
-	// Medium is the kernel's name for what it speaks: "ether", "infiniband", "loopback".
+	// Medium is the kernel's name for the link type: "ether", "infiniband", "loopback".
 	Medium string
-	// Master is the bridge, the bond or the VRF that it is a part of, Lower what it lies on, as a VLAN on its card. 0: there is none.
+	// Master is the index of the bridge, bond or VRF that it belongs to. Lower is that of its parent, such as a VLAN's
+	// NIC. Each is 0 if there is none.
 	Master, Lower int
 	Carrier       bool
-	Mbps          int    // 0: unknown
-	Driver        string // of a card
-	Physical      string // the card of which this one is a virtual function (SR-IOV)
+	Mbps          int    // 0 if unknown
+	Driver        string // of a physical NIC
+	Physical      string // the physical function, if this is an SR-IOV virtual function
 	Radio         bool
 	Addresses     []Address // in the kernel's order
 }
 
-// Address is one that other machines may reach.
+// Address is an address that other machines may be able to reach.
 type Address struct {
 	netip.Prefix
-	Secondary bool // it was added to a network in which the interface has one already
-	Leased    bool // it expires, as those that DHCP gives
+	Secondary bool // the interface already had an address in this subnet
+	Leased    bool // it expires, as those from DHCP do
 }
 
 // Route is a default route.
@@ -42,36 +43,37 @@ type Route struct {
 	Interface int
 	IPv6      bool
 	Metric    int
-	Source    netip.Addr // from which the machine speaks there, where that is set
+	Source    netip.Addr // the preferred source address, if set
 }
 
-// The kinds of interfaces that frames leave the machine by, if there is a card below them. All others lead to something inside of it, or through a
-// tunnel, whose address goes with the program that makes it.
+// The kinds of interfaces through which frames leave the machine, if a NIC is below them. All others lead to something
+// inside the machine, or through a tunnel whose address lasts only as long as the process that creates it.
 const (
 	bridgeKind  = "bridge"
 	openVSwitch = "openvswitch"
 )
 
 var (
-	// gathered are made of the interfaces whose master they are, stacked ones lie on one other.
+	// masterKinds consist of the interfaces whose master they are. stackedKinds sit on one parent interface.
 	gathered = []string{bridgeKind, "bond", "team"}
 	stacked  = []string{"vlan", "ipoib", "macsec"}
-	// visitors lead into containers. A machine without a card is a container itself, and has them in place of cards.
+	// containerKinds lead into containers. A machine without a physical NIC is itself a container, and has these in
+	// place of NICs.
 	visitors = []string{"veth", "macvlan", "macvtap", "ipvlan", "ipvtap", "netkit"}
-	// plugs are the drivers of network cards that another computer pretends to be at the end of a USB cable: the server's management controller.
+	// usbDrivers drive NICs that another computer emulates over USB, namely the server's BMC.
 	plugs = []string{"cdc_ether", "cdc_eem", "cdc_ncm", "cdc_subset", "rndis_host"}
-	// modems are those of mobile networks, where nobody can call this machine.
+	// modemDrivers drive modems for mobile networks, where the machine cannot receive connections.
 	modems = []string{"qmi_wwan", "cdc_mbim", "huawei_cdc_ncm", "sierra_net", "mhi_net", "iosm", "mtk_t7xx"}
 )
 
-// mostLayers bounds how many interfaces can lie on each other.
+// maxLayers limits the depth of stacked interfaces.
 const mostLayers = 8
 
-// Links are the machine's interfaces as Propose takes them, those of the best default routes first.
+// Links returns the machine's interfaces as input for Propose, those with the best default routes first.
 func (m Machine) Links() []Link {
 	ways := slices.Clone(m.Defaults)
 	slices.SortStableFunc(ways, func(a, b Route) int {
-		if a.IPv6 != b.IPv6 { // people write IPv4 addresses where they have both
+		if a.IPv6 != b.IPv6 { // prefer IPv4, as users do on dual-stack machines
 			return map[bool]int{true: 1, false: -1}[a.IPv6]
 		}
 		return cmp.Compare(a.Metric, b.Metric)
@@ -109,27 +111,27 @@ func (m Machine) Links() []Link {
 	return links
 }
 
-// has says whether the machine speaks from an address of this interface. That may be one without a cable, as lo on machines that tell routers
-// themselves where they are.
+// has reports whether source is an address of this interface. That need not be a physical one: machines that announce
+// their own routes keep the address on lo.
 func (i Interface) has(source netip.Addr) bool {
 	return source.IsValid() && slices.ContainsFunc(i.Addresses, func(a Address) bool { return a.Addr() == source })
 }
 
-// use says what an interface is good for.
+// use returns what an interface can be proposed for.
 func (m Machine) use(i Interface, l Link) Use {
 	switch {
-	case i.Master != 0: // its addresses are without effect, or count in another routing table
+	case i.Master != 0: // its addresses have no effect, or belong to another routing table
 		return ForNothing
 	case i.Medium == "loopback" || i.Kind == openVSwitch:
 		return map[bool]Use{true: ForMembers, false: ForNothing}[l.Outward]
 	case i.Kind == bridgeKind:
-		return ForMembers // copies of guests go by cables on which no guest speaks
+		return ForMembers // replication should use links that carry no guest traffic
 	case len(l.Cards) == 0:
 		return ForNothing
 	}
 	use := ForAll
 	for _, card := range m.Interfaces {
-		if !slices.Contains(l.Cards, card.Name) { // a virtual function's is that of its card
+		if !slices.Contains(l.Cards, card.Name) { // a virtual function is represented by its physical function
 			continue
 		}
 		switch {
@@ -144,7 +146,7 @@ func (m Machine) use(i Interface, l Link) Use {
 	return use
 }
 
-// isCard says whether frames leave the machine here.
+// isNIC reports whether frames leave the machine through i itself.
 func (m Machine) isCard(i Interface) bool {
 	if i.Medium != "ether" && i.Medium != "infiniband" {
 		return false
@@ -156,7 +158,7 @@ func (m Machine) isContainer() bool {
 	return !slices.ContainsFunc(m.Interfaces, func(i Interface) bool { return i.Kind == "" && i.Medium != "loopback" })
 }
 
-// cards are the names of the cards below an interface.
+// nics returns the names of the NICs below an interface.
 func (m Machine) cards(i Interface, layers int) (names []string) {
 	if m.isCard(i) {
 		return []string{cmp.Or(i.Physical, i.Name)}
@@ -172,8 +174,8 @@ func (m Machine) cards(i Interface, layers int) (names []string) {
 	return names
 }
 
-// ways are the ports by which frames leave a bridge and the machine. In a container the ports of a bridge that has an address, and no part in the way
-// out, lead to containers of its own.
+// uplinks returns the ports through which a bridge's frames leave the machine. In a container, if a bridge has an
+// address but no default route, its virtual ports lead to nested containers instead.
 func (m Machine) ways(bridge Interface, outward bool) (names []string) {
 	for _, p := range m.Interfaces {
 		if p.Master != bridge.Index || len(m.cards(p, mostLayers)) == 0 {
@@ -190,7 +192,8 @@ func (m Machine) hasVisitors(bridge Interface) bool {
 	return slices.ContainsFunc(m.Interfaces, func(p Interface) bool { return p.Master == bridge.Index && slices.Contains(visitors, p.Kind) })
 }
 
-// sorted puts the address first by which others know an interface best: not one that moves between machines, and IPv4 where there is both.
+// sorted puts the best address for reaching an interface first. It prefers the route's source, IPv4, and addresses that
+// do not move between machines.
 func sorted(all []Address, source netip.Addr) []Address {
 	rank := func(a Address) (n int) {
 		for _, bad := range []bool{a.Addr() != source, a.Addr().Is6(), a.Secondary, a.IsSingleIP(), a.Leased} {

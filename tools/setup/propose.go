@@ -1,5 +1,5 @@
-// Package setup proposes the configuration of a machine that is to become a member of a cluster, from what the machine has. Propose is pure; Links
-// reads the network for it.
+// Package setup proposes the configuration of a new cluster member from the machine's network, and checks a
+// configuration against a machine. Propose and Check do no I/O; Links and GatherFacts collect their input.
 package setup
 
 import (
@@ -15,29 +15,31 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// The ports that are proposed.
+// The proposed ports.
 const (
 	ClusterPort = 7700
 	GossipPort  = 7701
 	APIPort     = 7702
 )
 
-// Options is what the operator has said; what is left out is proposed.
+// Options holds the operator's choices. Propose fills in the rest.
 type Options struct {
 	Name    string
 	Witness bool
 	Address string // at which the other members reach this one
-	// From is the address from which this machine reaches the member that lets it in. It is proposed where Address is empty.
+	// From is the local address from which this machine reaches the member that it joins through. It is proposed if
+	// Address is empty.
 	From        string
 	Replication []string // addresses for checkpoint streams, the preferred link first
 	Bridges     []string // BRIDGE, or NAME=BRIDGE with the name that guests use
-	NoAPI       bool     // no pages and no API for users
-	// APIName is by what browsers find the pages, Certificate and Key are the site's for it.
+	NoAPI       bool     // no web console and no API
+	// APIName is the DNS name that browsers use for the web console. Certificate and Key are the site's files for that
+	// name.
 	APIName, Certificate, Key string
-	Watchdog                  string // the device that resets a host that hangs
+	Watchdog                  string // the device that resets a hung host
 }
 
-// Proposal is a configuration, and why it is so.
+// Proposal is a configuration with the reasons for it.
 type Proposal struct {
 	Config config.Config // without defaults
 	Why    []Choice
@@ -45,13 +47,13 @@ type Proposal struct {
 	Advice []string
 }
 
-// Choice is one line of the proposal for people.
+// Choice is one line of the proposal, for display.
 type Choice struct{ What, Value, Why string }
 
-// guestNetwork is how guests call the first bridge.
+// guestNetwork is the guests' name for the first bridge.
 const guestNetwork = "lan"
 
-// Propose chooses a configuration. An error says what the operator has to decide.
+// Propose chooses a configuration. An error names what the operator has to decide.
 func Propose(hostname string, links []Link, w Options) (*Proposal, error) {
 	p := &Proposal{}
 	if err := p.name(hostname, w); err != nil {
@@ -104,7 +106,8 @@ func (p *Proposal) name(hostname string, w Options) error {
 	return nil
 }
 
-// address finds the address at which all members reach this one: that of the network that leads to other networks, because the witness is elsewhere.
+// address chooses the address at which all members reach this one. It prefers the network with the default route,
+// because the witness is on another network.
 func (p *Proposal) address(links []Link, w Options) (netip.Addr, error) {
 	if w.Address != "" {
 		at, l, err := own(links, w.Address)
@@ -138,20 +141,20 @@ func (p *Proposal) address(links []Link, w Options) (netip.Addr, error) {
 	return netip.Addr{}, errors.New("no externally reachable address found: configure one, or specify it with --address")
 }
 
-// reaches says whether other machines can be behind an interface. A bridge that has an address and no cable is another program's, for its own
-// machines.
+// reaches reports whether other machines can be reached through l. A bridge with an address and no uplink belongs to
+// other software, for its own VMs or containers.
 func (l Link) reaches() bool {
 	return l.Use != ForNothing && (!l.Bridge || l.Outward || len(l.Ports) > 0)
 }
 
-// leased tells of an address that may change.
+// warnIfLeased adds advice if the address may change.
 func (p *Proposal) leased(l Link, at netip.Addr) {
 	if slices.Contains(l.Leased, at) {
 		p.Advice = append(p.Advice, fmt.Sprintf("%s was assigned to %s by DHCP. This member becomes unreachable if the address changes: reserve it in DHCP, or configure it statically.", at, l.Name))
 	}
 }
 
-// own finds an address of this machine.
+// own parses a local address, and returns it with its interface.
 func own(links []Link, text string) (netip.Addr, Link, error) {
 	at, err := netip.ParseAddr(text)
 	if err != nil {
@@ -169,7 +172,7 @@ func own(links []Link, text string) (netip.Addr, Link, error) {
 	return at, Link{}, fmt.Errorf("%s is not a local address; available: %s", at, strings.Join(all, ", "))
 }
 
-// replication finds the links between the hosts: networks of their own, which lead nowhere else.
+// replication chooses the links between the hosts: dedicated networks without a default route.
 func (p *Proposal) replication(links []Link, cluster netip.Addr, w Options) error {
 	var addresses, at []string
 	for _, text := range w.Replication {
@@ -209,8 +212,9 @@ func (p *Proposal) replication(links []Link, cluster netip.Addr, w Options) erro
 	return nil
 }
 
-// between are the links between the hosts, at most as many as a configuration takes: one for each network and each cable, without those of the
-// cluster's address. The fastest comes first. Among equals the order is that of their networks, which is the same on the other host.
+// replicationLinks returns up to config.MaxLinks links between the hosts, one per subnet and NIC, excluding those of
+// the cluster address. The fastest comes first. Ties are ordered by subnet, which gives the same order on the other
+// host.
 func between(links []Link, cluster netip.Addr) []Link {
 	own := slices.DeleteFunc(slices.Clone(links), func(l Link) bool {
 		return l.Use != ForAll || l.Outward || l.Bridge || !l.Up || len(l.Addresses) == 0 || slices.Contains(l.Addresses, cluster)
@@ -232,18 +236,20 @@ func between(links []Link, cluster netip.Addr) []Link {
 			found, taken = append(found, l), append(taken, l)
 		}
 	}
-	if len(found) == 0 && len(shared) > 0 { // a VLAN on the members' own cable
+	if len(found) == 0 && len(shared) > 0 { // a VLAN on the NIC that carries the cluster traffic
 		return shared[:1]
 	}
 	return found[:min(len(found), config.MaxLinks)]
 }
 
-// forGuests says whether a bridge is there for guests: a cable is on it, or nothing that shows that another program has made it for its own machines.
+// forGuests reports whether l is a bridge for guests: it has an uplink, or shows no sign that other software created it
+// for its own VMs or containers.
 func (l Link) forGuests() bool {
 	return l.Bridge && (len(l.Ports) > 0 || len(l.Addresses) == 0 && !l.Inner)
 }
 
-// bridges maps the names that guests use. All hosts need the same names, and may have other bridges for them.
+// bridges maps the guests' network names to bridges. All hosts need the same names, but may map them to different
+// bridges.
 func (p *Proposal) bridges(links []Link, w Options) error {
 	p.Config.Bridges = map[string]string{}
 	why := "as specified"
@@ -271,7 +277,7 @@ func (p *Proposal) bridges(links []Link, w Options) error {
 	slices.SortStableFunc(candidates, func(a, b Link) int { return rank(b) - rank(a) })
 	taken := slices.ContainsFunc(candidates, func(l Link) bool { return l.Name == guestNetwork })
 	for i, l := range candidates {
-		name := l.Name // which needs no line, and gets one so that people see it
+		name := l.Name // this mapping is implicit, and is written only to make it visible
 		if i == 0 && !taken {
 			name = guestNetwork
 		}
@@ -290,7 +296,7 @@ func (p *Proposal) bridges(links []Link, w Options) error {
 	return nil
 }
 
-// rank puts the bridge first that leads furthest.
+// rank scores a bridge higher if it has the default route or an uplink.
 func rank(l Link) (n int) {
 	if l.Outward {
 		n += 2

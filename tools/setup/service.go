@@ -12,10 +12,10 @@ import (
 // Unit is the service that runs the daemon of a host or a witness.
 const Unit = "pollux.service"
 
-// unitTime bounds one order to systemd. The start of a daemon takes a second or two.
+// systemctlTimeout limits one systemctl command. Starting the daemon takes a second or two.
 const unitTime = time.Minute
 
-// HasUnit reports whether systemd runs here and knows the service.
+// HasUnit reports whether systemd is running and has the service.
 func HasUnit(ctx context.Context) bool {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return false
@@ -25,7 +25,7 @@ func HasUnit(ctx context.Context) bool {
 	return exec.CommandContext(ctx, "systemctl", "cat", Unit).Run() == nil
 }
 
-// StartUnit has systemd run the daemon, now and after each boot.
+// StartUnit starts the daemon and enables it at boot.
 func StartUnit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, unitTime)
 	defer cancel()
