@@ -10,32 +10,32 @@ import (
 	"sync"
 )
 
-// blockBytes is the unit in which a draft keeps changes.
+// blockBytes is the granularity at which a Draft stores changes.
 const blockBytes = 4096
 
-// Draft is a file that begins as its original, and keeps in memory what is written to it. The original is only read.
+// Draft is a copy-on-write overlay of a file. Writes are kept in memory, and the original is only read.
 type Draft struct {
 	original io.ReaderAt
 	limits   Limits
 
 	mu      sync.Mutex
 	size    int64
-	valid   int64            // how much of the original has never been cut off; zeros follow
-	changed map[int64][]byte // by where each block begins
+	valid   int64            // length of the original that was never truncated away; zeros follow
+	changed map[int64][]byte // by block offset
 }
 
-// Limits bound what is written to a draft. With none it can only be read.
+// Limits restricts writes to a Draft. With the zero value it is read-only.
 type Limits struct {
-	Size    int64 // to which it can be cut or grow; 0: it keeps its size
-	Changed int64 // bytes that differ from the original
+	Size    int64 // maximum size after resizing; 0 means that the size is fixed
+	Changed int64 // maximum bytes that differ from the original
 }
 
-// NewDraft makes a draft of the first size bytes of original.
+// NewDraft returns a Draft of the first size bytes of original.
 func NewDraft(original io.ReaderAt, size int64, l Limits) *Draft {
 	return &Draft{original: original, limits: l, size: size, valid: size, changed: map[int64][]byte{}}
 }
 
-// Size is in bytes.
+// Size returns the current size in bytes.
 func (d *Draft) Size() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -122,7 +122,7 @@ func (d *Draft) Truncate(size int64) error {
 	return nil
 }
 
-// Apply writes the changes of a draft that keeps its size to where its original is.
+// Apply writes the changed blocks to to, which must have the original's content. It is meant for drafts of fixed size.
 func (d *Draft) Apply(to io.WriterAt) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -15,17 +15,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// filesDir is where programs find what they are shown.
+// filesDir is where programs find the files that Show exposes.
 const filesDir = "/files"
 
-// files is the file system with what programs are shown.
+// files is the FUSE file system that holds the exposed drafts.
 type files struct {
 	fs.Inode
 	server *fuse.Server
 
 	mu     sync.Mutex
 	shown  int
-	failed error // the first read or write that did
+	failed error // the first I/O error
 }
 
 // mountFUSE runs on the sandbox's thread.
@@ -47,7 +47,7 @@ func mountFUSE() (int, error) {
 
 func (f *files) serve(fd int) (err error) {
 	unix.CloseOnExec(fd)
-	// By this name the library takes a descriptor that is mounted already.
+	// With this name, the library uses a descriptor that is already mounted.
 	f.server, err = fs.Mount(fmt.Sprint("/dev/fd/", fd), f, &fs.Options{UID: user, GID: user, MountOptions: fuse.MountOptions{DisableXAttrs: true, DisableSplice: true}})
 	return err
 }
@@ -63,7 +63,7 @@ func (f *files) unmount() error {
 	return nil
 }
 
-// Show lets programs read and write a draft until hide is called, and returns its path for them.
+// Show lets programs read and write a draft until hide is called, and returns its path in the sandbox.
 func (b *Box) Show(d *Draft) (path string, hide func()) {
 	f := b.files
 	f.mu.Lock()
@@ -84,7 +84,7 @@ func (f *files) fault() error {
 	return f.failed
 }
 
-// errno notes a failure, and says what the program hears of it.
+// errno records the first error, and returns the errno for the program.
 func (f *files) errno(err error) syscall.Errno {
 	if err == nil || errors.Is(err, io.EOF) {
 		return 0

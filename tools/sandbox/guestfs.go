@@ -15,12 +15,12 @@ import (
 
 const (
 	cacheDir = "/var/cache/pollux/guestfs"
-	// applianceDir is where the sandbox has the appliance.
+	// applianceDir is the appliance's path in the sandbox.
 	applianceDir = "/appliance"
 )
 
-// OpenForGuestfs is OpenForVM with the libguestfs appliance. It builds the appliance if the host's packages have changed. libguestfs would do that itself, but the sandbox
-// sees neither the kernel nor the package database.
+// OpenForGuestfs is OpenForVM with the libguestfs appliance. It builds the appliance if the host's packages have
+// changed. libguestfs would do that itself, but the sandbox sees neither the kernel nor the package database.
 func OpenForGuestfs(ctx context.Context) (*Box, error) {
 	debian, _ := filepath.Glob("/usr/lib/*/guestfs/supermin.d") // the patterns are valid
 	others, _ := filepath.Glob("/usr/lib*/guestfs/supermin.d")
@@ -28,7 +28,7 @@ func OpenForGuestfs(ctx context.Context) (*Box, error) {
 	if len(recipes) == 0 {
 		return nil, errors.New("libguestfs has no appliance: reinstall libguestfs0 (Debian, Ubuntu) or libguestfs-appliance (RHEL, Fedora)")
 	}
-	built, marker := cacheDir+"/appliance", cacheDir+"/README.fixed" // by which libguestfs recognizes a complete appliance
+	built, marker := cacheDir+"/appliance", cacheDir+"/README.fixed" // the marker by which libguestfs recognizes a complete appliance
 	if err := errors.Join(os.MkdirAll(cacheDir, 0o700), os.WriteFile(marker, nil, 0o600)); err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func OpenForGuestfs(ctx context.Context) (*Box, error) {
 	inputs := map[string]string{applianceDir + "/README.fixed": marker}
 	for _, name := range []string{"/kernel", "/initrd", "/root"} {
 		inputs[applianceDir+name] = built + name
-		// The kernel's copy has the date of its package, for which supermin would rebuild every time.
+		// The copied kernel has its package's date, which would make supermin rebuild every time.
 		if err := os.Chtimes(built+name, time.Time{}, time.Now()); err != nil {
 			return nil, err
 		}
@@ -47,12 +47,12 @@ func OpenForGuestfs(ctx context.Context) (*Box, error) {
 	return OpenForVM(inputs)
 }
 
-// GuestfsEnv is the environment of a libguestfs program in such a sandbox.
+// GuestfsEnv returns the environment for a libguestfs program in a sandbox from OpenForGuestfs.
 func GuestfsEnv() []string {
 	return []string{"LIBGUESTFS_BACKEND=direct", "LIBGUESTFS_PATH=" + applianceDir, "LIBGUESTFS_MEMSIZE=768", "TMPDIR=/tmp", "HOME=/tmp"}
 }
 
-// RunGuestfs runs a libguestfs program to its end, and returns the start of its output.
+// RunGuestfs runs a libguestfs program to completion, and returns the start of its output.
 func (b *Box) RunGuestfs(ctx context.Context, limit time.Duration, program string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s timed out after %v", program, limit))
 	defer cancel()

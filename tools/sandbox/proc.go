@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AddProc gives each program of a sandbox from OpenForVM /dev/fd, and a /proc with nothing but its own processes.
+// AddProc gives each program in a sandbox from OpenForVM a /dev/fd, and a /proc that shows only its own processes.
 func (b *Box) AddProc() error {
 	b.proc = true
 	return b.do(func() error {
@@ -17,8 +17,8 @@ func (b *Box) AddProc() error {
 	})
 }
 
-// mountProcFirst puts off the change of user, because only a process inside a PID namespace can mount its /proc. The host's would show
-// the programs of other sandboxes, which have the same user.
+// mountProcFirst defers the change of user until /proc is mounted, which only a process inside the PID namespace can
+// do. The host's /proc would expose the programs of other sandboxes, which run as the same user.
 func mountProcFirst(cmd *exec.Cmd) {
 	const script = `mount -n -t proc -o ro,nosuid,nodev,noexec,subset=pid proc /proc &&
 exec setpriv --reuid "$0" --regid "$0" --clear-groups --inh-caps -all --pdeathsig KILL -- "$@"`

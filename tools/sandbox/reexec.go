@@ -24,12 +24,13 @@ const (
 	nestedFD = 3
 )
 
-// Job is a run of this program in a sandbox.
+// Job is a run of the pollux binary in a sandbox.
 type Job struct {
 	Args   []string
 	Stdin  []byte
 	Stdout io.Writer
-	// Inputs maps paths in the sandbox to files of the host, which are mounted read-only. They stay readable for the sandbox's group.
+	// Inputs maps paths in the sandbox to files of the host, which are mounted read-only. They stay readable for the
+	// sandbox's group.
 	Inputs map[string]string
 	// Output, if set, is a directory that Reexec creates for the job to write to. Take files from it only with Reclaim.
 	Output string
@@ -42,7 +43,7 @@ type Job struct {
 // Inside reports whether Reexec has started this process.
 func Inside() bool { return os.Getuid() == user }
 
-// Reexec runs a job until it ends or ctx does. None of its processes is left afterwards.
+// Reexec runs a job until it exits or ctx is done. None of its processes survives.
 func Reexec(ctx context.Context, j Job) error {
 	limiter, err := Find("prlimit")
 	if err != nil {
@@ -68,7 +69,7 @@ func Reexec(ctx context.Context, j Job) error {
 	}
 	defer b.Close()
 	err = b.start(cmd)
-	for _, f := range cmd.ExtraFiles { // or requests would wait forever once the job has died
+	for _, f := range cmd.ExtraFiles { // otherwise FUSE requests would block forever once the job has died
 		f.Close()
 	}
 	if err != nil {
@@ -95,12 +96,12 @@ func (j Job) build() error {
 	)
 }
 
-// mountSources makes a root with the job's files.
+// mountSources builds a root directory that contains the job's files.
 func (j Job) mountSources() error {
 	if err := unshare(); err != nil {
 		return err
 	}
-	// The new root may cover the sources, so they are opened first.
+	// The new root may hide the sources, so open them first.
 	sources := map[string]*os.File{}
 	defer func() {
 		for _, f := range sources {
@@ -181,7 +182,7 @@ func copySelf() error {
 	return errors.Join(err, to.Close())
 }
 
-// Reclaim makes a file in a finished job's output private to this process's user. It refuses links and special files.
+// Reclaim makes a file in a finished job's output private to this process's user. It rejects links and special files.
 func Reclaim(path string) error {
 	var st unix.Stat_t
 	if err := unix.Lstat(path, &st); err != nil {

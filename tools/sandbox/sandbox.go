@@ -1,9 +1,9 @@
-// Package sandbox runs programs that parse what a stranger may have written, such as a guest's file system.
+// Package sandbox runs programs that parse untrusted input, such as a guest's file system.
 //
-// A program runs as a user that no account is, without capabilities or a network, and sees no other process. Of the host's files it sees
-// the installed programs and libraries, read-only. Its data are those that Show has given it, which this process serves by FUSE: the
-// kernel parses none of them, and what the program writes stays in memory. Reexec runs this program itself in a sandbox, with selected
-// files of the host.
+// A program runs under a user ID that no account has, without capabilities or a network, and sees no other process. Of
+// the host's files it sees only the installed programs and libraries, read-only. It gets its data from Show, through a
+// FUSE file system that this process serves: the kernel parses none of the data, and the program's writes stay in
+// memory. Reexec runs the pollux binary itself in a sandbox, with selected files of the host.
 package sandbox
 
 import (
@@ -25,27 +25,28 @@ import (
 )
 
 const (
-	// user lies just below the numbers of guests' processes.
+	// user is the sandbox's user ID, just below the range of guest processes.
 	user = 1_899_999_999
-	// root is covered with the sandbox's own root directory, for nobody else to see.
+	// root is where the sandbox's root directory is mounted, in its private mount namespace.
 	root = "/tmp"
-	// The limits of one run of a program.
+	// Limits for one run of a program.
 	maxMemory    = 2 << 30
-	maxProcesses = 4096 // threads count, and all sandboxes of a host share it
+	maxProcesses = 4096 // includes threads, and is shared by all sandboxes on a host
 	maxTime      = 10 * time.Minute
 	maxComplaint = 4 << 10
 )
 
-// Box is a sandbox. Its namespaces belong to one thread, which starts the programs: they end with it, however this process ends.
+// Box is a sandbox. Its namespaces belong to one thread, which starts the programs. They die with that thread, however
+// this process ends.
 type Box struct {
 	work  chan func()
 	files *files
-	// nested is set in a process that Reexec has started. Its programs share its sandbox.
+	// nested is true in a process that Reexec has started. Its programs share its sandbox.
 	nested bool
 	proc   bool // see AddProc
 }
 
-// Open makes a sandbox, which takes root's rights or Job.Nested.
+// Open creates a sandbox. It requires root or Job.Nested.
 func Open() (*Box, error) {
 	return newBox(func(b *Box) (err error) {
 		fd := nestedFD
@@ -78,10 +79,10 @@ func newBox(build func(*Box) error) (*Box, error) {
 	return b, nil
 }
 
-// serve never unlocks the thread that it works on, so that it ends with the goroutine.
+// serve runs the sandbox's work on a thread that it never unlocks, so that the thread exits with the goroutine.
 func (b *Box) serve() {
 	runtime.LockOSThread()
-	if unix.Gettid() == unix.Getpid() { // the first thread can't end, and stands for the process in /proc
+	if unix.Gettid() == unix.Getpid() { // the main thread cannot exit, and represents the process in /proc
 		defer runtime.UnlockOSThread()
 		taken := make(chan struct{})
 		go func() {
@@ -103,20 +104,20 @@ func (b *Box) do(f func() error) error {
 	return <-done
 }
 
-// Close ends the sandbox.
+// Close destroys the sandbox.
 func (b *Box) Close() {
 	if !b.nested {
-		_ = b.do(b.files.unmount) // what stays goes with the thread
+		_ = b.do(b.files.unmount) // any remaining mounts disappear with the thread
 	}
 	close(b.work)
 }
 
-// unshare gives the thread its namespaces.
+// unshare gives the calling thread its own mount, network and IPC namespaces.
 func unshare() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC); err != nil {
 		return fmt.Errorf("leave the host's namespaces: %w", err)
 	}
-	unix.Umask(0o022) // the thread's own by now
+	unix.Umask(0o022) // affects only this thread after the unshare
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
@@ -132,7 +133,7 @@ func buildRoot() error {
 			return fmt.Errorf("bind-mount %s: %w", dir, err)
 		}
 	}
-	// Programs for file systems look there whether theirs is mounted.
+	// File system tools check /etc/mtab to see whether their device is mounted.
 	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.WriteFile(root+"/etc/mtab", nil, 0o644)); err != nil {
 		return err
 	}
@@ -169,7 +170,7 @@ func bind(source, path string, flags uintptr) error {
 // searchPath ends with the directory in which RHEL has virt-v2v-in-place.
 const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec"
 
-// Find says where a program is, among those that a sandbox sees.
+// Find returns the path of a program in the directories that a sandbox sees.
 func Find(program string) (string, error) {
 	for _, dir := range filepath.SplitList(searchPath) {
 		if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
@@ -179,10 +180,10 @@ func Find(program string) (string, error) {
 	return "", fmt.Errorf("%s is not installed", program)
 }
 
-// Failure is the end of a program that has not succeeded.
+// Failure is the error for a program that exited unsuccessfully.
 type Failure struct {
 	Program   string
-	Code      int    // -1: a signal has ended it
+	Code      int    // -1 if it was killed by a signal
 	Complaint string // the beginning of its standard error
 }
 
@@ -192,10 +193,10 @@ func (f *Failure) Error() string {
 	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, textfmt.Text(said[:min(len(said), most)]))
 }
 
-// ErrTooMuch says that a program's output is larger than was allowed.
+// ErrTooLarge means that a program's output exceeded its limit.
 var ErrTooMuch = errors.New("it is too large")
 
-// Run runs a program, and returns its output, of which there may be most bytes.
+// Run runs a program and returns its output, which may have up to limit bytes.
 func (b *Box) Run(ctx context.Context, most int, program string, args ...string) ([]byte, error) {
 	path, err := Find(program)
 	limiter, errLimiter := Find("prlimit")
@@ -222,7 +223,7 @@ func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, 
 	switch {
 	case limited.Err() != nil:
 		return nil, context.Cause(limited)
-	case b.files.fault() != nil: // which not every program notices
+	case b.files.fault() != nil: // not every program notices an I/O error
 		return nil, fmt.Errorf("%s: %w", program, b.files.fault())
 	case errors.As(err, &exit):
 		return nil, &Failure{program, exit.ExitCode(), complaint.kept.String()}
@@ -230,7 +231,7 @@ func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, 
 	return out.kept.Bytes(), err
 }
 
-// start gives the program a session of its own. With pipes for its standard files, it gets hold of no terminal.
+// start starts the program in its own session. With pipes as its standard streams, it cannot acquire a terminal.
 func (b *Box) start(cmd *exec.Cmd) error {
 	attr := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if b.nested {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenForVM is Open for a program that starts a virtual machine. It also gets /dev/kvm, a /tmp in memory, and the
-// files of Job.Inputs.
+// OpenForVM is like Open, for a program that starts a VM. The sandbox also has /dev/kvm, a /tmp in memory, and inputs,
+// as for Job.Inputs.
 func OpenForVM(inputs map[string]string) (*Box, error) {
 	return newBox(func(b *Box) error {
 		if err := (Job{Inputs: inputs}).mountSources(); err != nil {
@@ -24,7 +24,8 @@ func OpenForVM(inputs map[string]string) (*Box, error) {
 		if err != nil {
 			return err
 		}
-		// libguestfs prefers passt for networking, which can't create its user namespace in a chroot. Without it, it uses QEMU's own.
+		// libguestfs prefers passt for networking, but passt cannot create its user namespace in a chroot. Without
+		// passt it falls back to QEMU's user networking.
 		if err := hideProgram("passt"); err != nil {
 			return err
 		}
@@ -50,7 +51,7 @@ func hideProgram(name string) error {
 	return nil
 }
 
-// copyDevices gives the sandbox's user its own nodes for those of the devices that the host has.
+// copyDevices creates nodes owned by the sandbox's user for those of the devices that exist on the host.
 func copyDevices(paths ...string) error {
 	err := errors.Join(os.Mkdir(root+"/dev", 0o755), unix.Mount("pollux", root+"/dev", "tmpfs", unix.MS_NOSUID|unix.MS_NOEXEC, "size=4k,mode=0755"))
 	for _, path := range paths {
@@ -61,7 +62,7 @@ func copyDevices(paths ...string) error {
 	return err
 }
 
-// Start starts a program that may run until ctx ends. prepare sets its standard files and environment.
+// Start starts a program that may run until ctx is done. prepare sets its standard streams and environment.
 func (b *Box) Start(ctx context.Context, prepare func(*exec.Cmd), program string, args ...string) (*exec.Cmd, error) {
 	path, err := Find(program)
 	limiter, errLimiter := Find("prlimit")
