@@ -433,6 +433,7 @@ func TestClocks(t *testing.T) {
 		{text: "name: a\nmemory: 1024\nbios: ovmf\nlocaltime: 1\n", local: true},
 		{text: ovf("Debian GNU/Linux 12", "")},
 		{text: ovf("Microsoft Windows Server 2019", ""), local: true},
+		{text: strings.NewReplacer("OperatingSystemSection", "AnnotationSection", "<Machine", `<Machine OSType="Windows10_64"`).Replace(ovf("", "")), local: true},
 		{text: ovf("Windows10_64", `<RTC localOrUTC="UTC"/>`)},
 		{text: ovf("Debian_64", `<RTC localOrUTC="local"/>`), local: true},
 	} {

@@ -127,6 +127,7 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 		}
 	}
 	o.runs(system.child("Machine").attr("OSType"))
+	o.LocalTime = o.System == Windows
 	size, err := o.configuration(root, opt.Configuration)
 	if err != nil {
 		return err
@@ -165,7 +166,6 @@ func (o *ovf) system(e *element) error {
 			return checkArch("arm64")
 		}
 	}
-	o.LocalTime = o.System == Windows
 	return nil
 }
 
