@@ -1,4 +1,5 @@
-// Command pollux-installer runs at the console of a machine that has started from the appliance's medium, and is on no other.
+// Command pollux-installer installs the appliance interactively, on the console of a server that has booted from the
+// installation medium. It exists only on that medium.
 package main
 
 import (
@@ -21,7 +22,8 @@ func main() {
 		fmt.Fprintln(os.Stderr, "pollux-installer takes no arguments and runs only from the installation image built by `make appliance`")
 		os.Exit(2)
 	}
-	signal.Ignore(syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTSTP) // a slip of the hand leaves no half of a system
+	// A stray key press must not leave a half-installed system.
+	signal.Ignore(syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTSTP)
 	in := &appliance.Installer{Hardware: appliance.Server{}, In: bufio.NewReader(os.Stdin), Out: os.Stdout, Secret: func() (string, error) {
 		b, err := term.ReadPassword(syscall.Stdin)
 		return string(b), err

@@ -94,7 +94,7 @@ sufficient. The acknowledgement lasts until the alarm clears; if the cause recur
 	return p.withOutput(cmd)
 }
 
-// alarmOf finds the one alarm whose identity begins so.
+// findAlarm returns the ID of the only alarm whose ID starts with prefix.
 func alarmOf(all []console.Alarm, begin string) (string, error) {
 	var found []string
 	for _, a := range all {
@@ -137,7 +137,7 @@ func describeAlarm(w io.Writer, a *console.Alarm, now time.Time) {
 	fmt.Fprintln(w, "  manual: docs/"+a.Manual)
 }
 
-// age is a time as people say it: two of its largest units at most.
+// age formats a duration with at most its two largest units.
 func age(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < time.Minute:

@@ -25,16 +25,16 @@ One member sends the alerts. If it fails or cannot reach a receiver, another mem
 		p.alertAddCommand(), p.alertListCommand(), p.alertTestCommand(), p.alertRemoveCommand())
 }
 
-// alertOptions are those of all kinds of receivers.
+// alertOptions holds the flags that all kinds of receivers share.
 type alertOptions struct {
 	r              console.AddReceiverRequest
 	severities     []string
 	after, remind  string
-	secret, ca     string // files
-	certificate    string // a file, too
-	key            string // and this
+	secret, ca     string // file paths
+	certificate    string // file path
+	key            string // file path
 	secretIsNeeded bool
-	kept           bool // the settings began as those of an existing receiver
+	kept           bool // the settings were initialized from an existing receiver
 }
 
 func (p *program) alertAddCommand() *cobra.Command {
@@ -42,7 +42,8 @@ func (p *program) alertAddCommand() *cobra.Command {
 		p.alertEmailCommand(), p.alertWebhookCommand(), p.alertSyslogCommand(), p.alertSNMPCommand(), p.alertHeartbeatCommand(), p.alertCollectorCommand())
 }
 
-// adds makes a command that adds a receiver. complete, which may be nil, reads what is special to its kind.
+// receiverCommand turns cmd into a command that adds a receiver. complete, if not nil, reads the flags specific to its
+// kind.
 func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, complete func(*cobra.Command) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -121,7 +122,7 @@ func (p *program) keepReceiver(cmd *cobra.Command, o *alertOptions) error {
 	return err
 }
 
-// hoursOf says when a receiver may be disturbed; empty: always.
+// hoursOf describes the hours in which a receiver is notified, or returns "" if it always is.
 func hoursOf(r *console.Receiver) string {
 	if len(r.Hours) == 0 {
 		return ""
@@ -129,14 +130,14 @@ func hoursOf(r *console.Receiver) string {
 	return fmt.Sprintf("%s, time zone %s", strings.Join(r.Hours, " and "), cmp.Or(r.Zone, "UTC"))
 }
 
-// warnOfReaders says of a receiver that others can read what it is told.
+// warnIfUnencrypted prints a warning if messages to a receiver cross the network in plain HTTP.
 func warnOfReaders(w io.Writer, r *console.Receiver) {
 	if u, err := url.Parse(r.Site); err == nil && u.Scheme == "http" && !alert.IsOwn(u.Hostname()) {
 		fmt.Fprintf(w, "traffic to %s is not encrypted, including the URL: use https://\n", r.Name)
 	}
 }
 
-// read reads the files and the times.
+// read parses the duration flags and loads the files that the flags name.
 func (o *alertOptions) read(cmd *cobra.Command) error {
 	if o.r.KeepSecrets && !o.r.Replace {
 		return usagef("--keep-secrets requires --replace")
@@ -172,7 +173,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 			if len(o.r.Hours) > 0 {
 				return usagef("--hours requires --zone, e.g. Europe/Berlin: the local time zone has no name")
 			}
-		case "UTC": // as it is usual
+		case "UTC": // the default
 		default:
 			o.r.Zone = zone
 		}
@@ -239,7 +240,7 @@ For SMTP servers that do not accept passwords, such as Microsoft 365, use --toke
 	})
 }
 
-// urlFlag reads a URL from a file too: it may be a secret, and a command line is none.
+// urlFlag adds --url and --url-file. The URL may be a secret, and other users can see a command line.
 func urlFlag(cmd *cobra.Command, address, file *string) {
 	cmd.Flags().StringVar(address, "url", "", "destination URL; use --url-file if the URL is secret")
 	cmd.Flags().StringVar(file, "url-file", "", "file with the URL, - for standard input")
@@ -419,7 +420,7 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 	}
 }
 
-// alertTestTime bounds a test, which ends by itself before.
+// alertTestTimeout is longer than the test's own time limit.
 const alertTestTime = 90 * time.Second
 
 func (p *program) alertTestCommand() *cobra.Command {

@@ -80,7 +80,8 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 	return p.withOutput(cmd)
 }
 
-// planFlags adds the flags that plans and policies share. The result checks them and completes the plan, after keepOmitted.
+// planFlags adds the flags that plans and policies share. The returned function validates them and completes the plan.
+// Call it after keepOmitted.
 func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) func(kept bool) error {
 	var overdue time.Duration
 	f.StringVar(&r.Directory, "to", "", "target directory, preferably on shared storage mounted on both hosts")
@@ -100,7 +101,7 @@ func planFlags(f *pflag.FlagSet, r *console.BackupPlan, allowDeletion *bool) fun
 		if r.Directory == "" || r.When == "" {
 			return usagef("--to DIRECTORY and --when are required; a schedule looks like %s", schedule.Forms)
 		}
-		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API takes 0 for the default
+		if r.Keep < 1 || r.FullEvery < 1 || overdue < time.Second { // the API would treat 0 as the default
 			return usagef("--keep and --full-every must be at least 1, and --overdue-after at least 1s")
 		}
 		if !kept && !f.Changed("keep") {
@@ -130,10 +131,11 @@ func planText(p *console.BackupPlan) string {
 	return fmt.Sprintf("%s (%s), keeping %d%s", p.When, p.Zone, cmp.Or(p.Keep, backupplan.DefaultKeep), p.CalendarText()+p.LockText())
 }
 
-// minuteText is a moment by this machine's clock.
+// minuteText formats a time to the minute, in the local time zone.
 func minuteText(at time.Time) string { return at.Local().Format("2006-01-02 15:04 MST") }
 
-// backupOrderCommand gives an order about the backups of a guest. done tells of it, by how they were before.
+// backupOperationCommand returns a command that runs an operation on a guest's backups. done formats the result from
+// the state of the backups before the operation.
 func (p *program) backupOrderCommand(use, short string, give func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
 	var r console.BackupOrder
 	cmd := &cobra.Command{
@@ -173,9 +175,11 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 	return cmd
 }
 
-// awaitPlanned waits for the end of a planned backup that was ordered. It outlasts one failure, as a takeover causes it.
+// awaitPlannedBackup waits for a requested run of a backup plan to end. It tolerates one failure, which a failover can
+// cause.
 func awaitPlanned(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
-	began := time.Now().Add(-time.Second) // an earlier backup may return from being missing
+	// An earlier backup that was missing may reappear as the last one.
+	began := time.Now().Add(-time.Second)
 	for {
 		select {
 		case <-ctx.Done():
@@ -200,7 +204,7 @@ func awaitPlanned(ctx context.Context, c *console.Client, name string, before *c
 	}
 }
 
-// guestBackups is a line of `pollux backup list`.
+// guestBackups is a row of `pollux backup list`.
 type guestBackups struct {
 	Guest string `json:"guest"`
 	console.Backups
@@ -254,7 +258,7 @@ func (b *guestBackups) row() []string {
 	return []string{b.Guest, plan, last, where, size, now}
 }
 
-// zoneOr is the time zone of a schedule: the one that --zone has given, or this machine's.
+// zoneOr returns the time zone of a schedule: the value of --zone, or else the local zone.
 func zoneOr(given string) (string, error) {
 	if zone := cmp.Or(given, alert.LocalZone()); zone != "" {
 		return zone, nil

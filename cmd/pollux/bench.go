@@ -25,7 +25,7 @@ It requires /dev/kvm; without KVM, run "make bench" in the source tree to use an
 require redis-benchmark, and P11 also the sch_netem kernel module.
 
 `,
-		// Flags are judged with the arguments: what is wrong with them is wrong with the command line.
+		// The flags are validated with the arguments, so that an invalid flag is a usage error.
 		Args: func(cmd *cobra.Command, args []string) error {
 			if output != "table" && output != "json" {
 				return fmt.Errorf("-o %s: expected table or json", output)
@@ -95,7 +95,7 @@ Targets, as a ratio to the baseline or as an absolute limit:
 	return cmd
 }
 
-// measuredOrSaved measures, where there is no file with a report.
+// measuredOrSaved reads the report in the file saved, or runs the benchmark if saved is empty.
 func measuredOrSaved(ctx context.Context, o bench.Options, saved string) (*bench.Report, error) {
 	if saved == "" {
 		return bench.Run(ctx, o)

@@ -34,7 +34,8 @@ Windows and BIOS guests, has two drives.`, &o, false,
 	return cmd
 }
 
-// cdromOption is raftstate.Spec.CDROM as an option: a medium, or "none" for an empty drive. Given again, it is about the second drive.
+// cdromOption is the flag value for raftstate.Spec.CDROM: a medium, or "none" for an empty drive. Repeating the flag
+// sets the second drive.
 type cdromOption struct {
 	to    *raftstate.CDROM
 	given int
@@ -63,7 +64,7 @@ var errTooManyDrives = errors.New("a guest can have at most two CD-ROM drives")
 
 const driveBusHelp = "CD-ROM bus: virtio (a read-only disk) or sata (two drives, no driver required); --os windows, a BIOS or a second --cdrom selects sata"
 
-// driveBus is raftstate.CDROM.Bus as an option.
+// driveBus is the flag value for raftstate.CDROM.Bus.
 type driveBus raftstate.Bus
 
 func (b *driveBus) Type() string { return "bus" }
@@ -78,7 +79,7 @@ func (b *driveBus) Set(v string) error {
 	return nil
 }
 
-// diskBus is raftstate.DiskSpec.Bus as an option.
+// diskBus is the flag value for raftstate.DiskSpec.Bus.
 type diskBus raftstate.Bus
 
 func (b *diskBus) Type() string { return "bus" }

@@ -31,7 +31,7 @@ time limit.`,
 		switch {
 		case err != nil:
 			return usagef("--since %v", err)
-		case from.IsZero() && since != "": // no time ago
+		case from.IsZero() && since != "": // an age of zero
 			from = time.Now()
 		}
 		if cmd.Flags().Changed("since") {

@@ -11,10 +11,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// completeTime bounds what a shell waits for names after the tab key.
+// completionTimeout limits how long the shell waits for completions.
 const completeTime = time.Second
 
-// names asks the daemon for completions of a command's only argument. Nobody hears of a daemon that does not answer.
+// completeFromDaemon fetches completions for a command's only argument from the daemon. It ignores errors.
 func (p *program) names(cmd *cobra.Command, args []string, ask func(context.Context, *console.Client) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
 	const none = cobra.ShellCompDirectiveNoFileComp
 	if len(args) > 0 || p.apiToken == "-" || p.connect(cmd) != nil {
@@ -29,7 +29,7 @@ func (p *program) names(cmd *cobra.Command, args []string, ask func(context.Cont
 	return all, none
 }
 
-// completeNames has the commands that take the name of a machine or a user complete it, where they do not see to that themselves.
+// completeNames adds completion to the commands that take a member or user name, unless they have their own.
 func (p *program) completeNames(root *cobra.Command) {
 	for path, complete := range map[string]cobra.CompletionFunc{
 		"fence test": p.completeHosts, "host maintenance on": p.completeHosts, "host maintenance off": p.completeHosts,
@@ -44,7 +44,6 @@ func (p *program) completeNames(root *cobra.Command) {
 	}
 }
 
-// completeUsers completes the names of users.
 func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.names(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		users, err := c.Users(ctx)
@@ -55,7 +54,6 @@ func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]
 	})
 }
 
-// completeGuests completes the names of guests.
 func (p *program) completeGuests(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.names(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		guests, err := c.Guests(ctx)
@@ -66,12 +64,10 @@ func (p *program) completeGuests(cmd *cobra.Command, args []string, _ string) ([
 	})
 }
 
-// completeMembers completes the names of machines of the cluster.
 func (p *program) completeMembers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeRole("")(cmd, args, "")
 }
 
-// completeHosts completes the names of hosts.
 func (p *program) completeHosts(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeRole("host")(cmd, args, "")
 }
@@ -93,7 +89,7 @@ func (p *program) completeRole(role string) cobra.CompletionFunc {
 	}
 }
 
-// completeAlarms completes the identities of alarms.
+// completeAlarms completes alarm IDs.
 func (p *program) completeAlarms(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.names(cmd, nil, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		alarms, err := c.Alarms(ctx)

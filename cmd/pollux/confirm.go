@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// confirm has the operator type the object's name again before something dangerous is done. Where
-// nobody can be asked, --yes is needed. It returns the name for the request.
+// confirm makes the operator retype an object's name before a dangerous operation. Without a terminal, --yes is
+// required. It returns the name, for the request's Confirm field.
 func confirm(cmd *cobra.Command, yes bool, kind, name, danger string) (string, error) {
 	if err := confirmBy(cmd, yes, "the "+kind+"'s name", name, danger); err != nil {
 		return "", err
@@ -23,7 +23,7 @@ func confirm(cmd *cobra.Command, yes bool, kind, name, danger string) (string, e
 	return name, nil
 }
 
-// confirmBy has the operator type a word, and says what that is.
+// confirmBy makes the operator type word, which the prompt describes as what.
 func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 	if yes {
 		return nil
@@ -43,7 +43,7 @@ func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 	return nil
 }
 
-// canAsk says whether somebody sits at the terminal.
+// canPrompt reports whether standard input is a terminal.
 func canAsk(cmd *cobra.Command) bool {
 	in, ok := cmd.InOrStdin().(*os.File)
 	return ok && isTerminal(in)

@@ -46,7 +46,7 @@ a feature of the model; the error names both host and feature.`, &o, false,
 
 const osHelp = "guest OS type: windows (enables the Hyper-V clock and timers), linux or other"
 
-// osOption says whether a guest runs Windows.
+// osOption is the value of --os. It is true if the guest runs Windows.
 type osOption bool
 
 func (o *osOption) Type() string { return "system" }
@@ -67,7 +67,7 @@ func (o *osOption) Set(v string) error {
 	return nil
 }
 
-// cpuCommand tells what CPUs the hosts have.
+// cpuCommand shows the hosts' CPUs.
 func (p *program) cpuCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cpu",
@@ -140,7 +140,7 @@ func cpuTable(w io.Writer, hosts map[string]*console.CPU) {
 	}
 }
 
-// describeCPU says what a guest's CPU is in one line.
+// describeCPU describes a guest's CPU in one line.
 func describeCPU(c *console.CPU) string {
 	if c.Problem != "" {
 		return fmt.Sprintf("CPU %s: %s", c.Policy, c.Problem)
@@ -153,7 +153,7 @@ func describeCPU(c *console.CPU) string {
 	return line
 }
 
-// model is the CPU of "vm run"; nil is all that this host has.
+// model returns the CPU model for "vm run", or nil for all features of this host.
 func (o vmOptions) model() (*cpu.Model, error) {
 	policy, err := cpu.ParsePolicy(o.cpu)
 	if err != nil {

@@ -108,7 +108,7 @@ Names for --smbios:
 			}
 			return c.Create(ctx, console.CreateRequest{Name: name, Spec: spec, Pool: within, Start: start, UnprotectedMaxSeconds: int64(settings.objective), DryRun: o.dryRun, Operator: operator()})
 		})
-	cmd.ValidArgsFunction = cobra.NoFileCompletions // its name is none that there is
+	cmd.ValidArgsFunction = cobra.NoFileCompletions // the name must be new
 	f := cmd.Flags()
 	f.StringSliceVar(&hosts, "hosts", nil, "hosts (nodes) for the guest and its replica; it starts on the first (default: both hosts of a pair, otherwise the pool)")
 	f.BoolVar(&pool, "pool", false, "let the cluster choose the hosts, even if it has only two")
@@ -125,7 +125,7 @@ Names for --smbios:
 	return cmd
 }
 
-// clockOption is raftstate.Spec.Clock as an option.
+// clockOption is the flag value for raftstate.Spec.Clock.
 type clockOption string
 
 func (c *clockOption) Type() string { return "clock" }
@@ -140,7 +140,7 @@ func (c *clockOption) Set(v string) error {
 	return nil
 }
 
-// allHosts are the hosts of a cluster that has just two.
+// pairHosts returns the cluster's hosts, and an error unless there are exactly two.
 func allHosts(ctx context.Context, c *console.Client) ([]string, error) {
 	hosts, err := hostNames(ctx, c)
 	if err != nil {
@@ -173,7 +173,7 @@ func checkPair(hosts []string) error {
 	return nil
 }
 
-// parseBytes reads a size: 268435456, 256M, 1G. Suffixes are powers of 1,024.
+// parseBytes parses a size such as 268435456, 256M or 1G. Suffixes are powers of 1,024.
 func parseBytes(s string) (uint64, error) {
 	digits := strings.TrimRight(s, "KMGTkmgtiBb")
 	shift, ok := map[string]uint{"": 0, "K": 10, "M": 20, "G": 30, "T": 40}[strings.ToUpper(strings.TrimSuffix(strings.TrimRight(s[len(digits):], "Bb"), "i"))]
@@ -190,7 +190,8 @@ func parseBytes(s string) (uint64, error) {
 	return n << shift, nil
 }
 
-// parseMemory reads the size of a machine's memory. virt-install, qm and VirtualBox take a bare number for MiB, and here it is one of bytes.
+// parseMemory parses a guest's memory size. A bare number is in bytes here but in MiB in virt-install, qm and
+// VirtualBox, so a size that is too small gets a hint.
 func parseMemory(s string) (uint64, error) {
 	n, err := parseBytes(s)
 	if err == nil && n > 0 && n < raftstate.LeastMemoryBytes {
@@ -199,7 +200,7 @@ func parseMemory(s string) (uint64, error) {
 	return n, err
 }
 
-// options reads key=value pairs and bare words, separated by commas.
+// parseOptions parses comma-separated key=value pairs and bare keys.
 func options(s string, known ...string) (map[string]string, error) {
 	found := make(map[string]string)
 	for part := range strings.SplitSeq(s, ",") {
@@ -244,7 +245,7 @@ func parseDisk(s string) (raftstate.DiskSpec, error) {
 	return diskTraits(o, size)
 }
 
-// diskTraits reads what a disk says of itself to the guest.
+// parseDiskOptions builds the spec of a disk of the given size from its other options.
 func diskTraits(o map[string]string, size uint64) (d raftstate.DiskSpec, err error) {
 	d.SizeBytes = size
 	_, d.ReadOnly = o["readonly"]
@@ -327,7 +328,7 @@ func parseNet(s string) (raftstate.NetSpec, error) {
 	return n, nil
 }
 
-// parseQueues reads queues=N; without it 0, which leaves the number to the device.
+// parseQueues parses queues=N. Without that option it returns 0, which selects the device's default.
 func parseQueues(o map[string]string) (int, error) {
 	text, given := o["queues"]
 	if !given {
@@ -340,7 +341,7 @@ func parseQueues(o map[string]string) (int, error) {
 	return n, nil
 }
 
-// makeNet is a network card on a bridge; without a MAC address it gets one.
+// makeNet returns the spec of a NIC on a bridge. It generates a MAC address if address is empty.
 func makeNet(bridge, address string) (raftstate.NetSpec, error) {
 	n := raftstate.NetSpec{Bridge: bridge, MAC: address}
 	if n.MAC == "" {

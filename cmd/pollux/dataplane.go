@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/logging"
 )
 
-// newDataplaneCommand is what the daemon starts for each copy of a guest. It ends the program by itself, with one of link's exit codes.
+// newDataplaneCommand returns the command that the daemon starts for each copy of a guest. It exits the process itself,
+// with one of the exit codes in package ipc.
 func newDataplaneCommand() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
@@ -33,7 +34,7 @@ func newDataplaneCommand() *cobra.Command {
 	return cmd
 }
 
-// newForkCommand is what the daemon starts for a drill.
+// newForkCommand returns the command that the daemon starts for a drill.
 func newForkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    ipc.ForkCommand,
@@ -46,7 +47,7 @@ func newForkCommand() *cobra.Command {
 	}
 }
 
-// newEventWriterCommand is what such a process starts to have its events written.
+// newEventWriterCommand returns the command that a data plane starts to write its events.
 func newEventWriterCommand() *cobra.Command {
 	var s dataplane.RunEventWriter
 	cmd := &cobra.Command{
@@ -68,7 +69,7 @@ func newEventWriterCommand() *cobra.Command {
 	return cmd
 }
 
-// newTPMLauncherCommand is what such a process starts if its guest has a TPM.
+// newTPMLauncherCommand returns the command that a data plane starts if its guest has a TPM.
 func newTPMLauncherCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    dataplane.TPMLauncherCommand + " GUEST CONFIGURATION",

@@ -60,17 +60,17 @@ figures are those of one slow core and the run takes several times longer than r
 				}
 				code, err := testbed.Isolate(cmd.Context())
 				if err == nil && code != 0 {
-					return &exitError{code: code} // the session has told why
+					return &exitError{code: code} // the child session has printed the error
 				}
 				return err
 			}
-			// With a machine-readable result, standard output is for that alone.
+			// Machine-readable output must have standard output to itself.
 			progress := cmd.OutOrStdout()
 			if p.output != formatTable {
 				progress = cmd.ErrOrStderr()
 			}
 			result, err := demo.Run(cmd.Context(), o, progress)
-			// An interrupted run has not been judged: nothing of it is a result.
+			// An interrupted run has not been evaluated, so it has no result to print.
 			if result != nil && cmd.Context().Err() == nil {
 				if err := p.write(cmd.OutOrStdout(), result, func(w io.Writer) { result.WriteText(w) }); err != nil {
 					return err
@@ -106,7 +106,7 @@ figures are those of one slow core and the run takes several times longer than r
 	return p.withOutput(cmd)
 }
 
-// demoInitCommand is what the lab starts as the first process of a machine.
+// demoInitCommand returns the command that the testbed starts as the init process of a simulated host.
 func demoInitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "keeper",

@@ -16,20 +16,21 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// emulatedFlag says where the demo runs. Where it is not given, a machine without KVM decides.
+// emulatedFlag selects whether the demo runs in an emulated host. By default it does if KVM is unavailable.
 const emulatedFlag = "emulated"
 
-// emulate says whether the demo runs in an emulated host, and what is wrong with this machine's KVM where nobody has asked for it.
+// emulate reports whether the demo runs in an emulated host. If the flag is not set, why is the result of the KVM
+// check.
 func emulate(cmd *cobra.Command) (yes bool, why error) {
 	if f := cmd.Flags().Lookup(emulatedFlag); f.Changed {
 		return f.Value.String() == "true", nil
 	}
 	why = kvm.Check()
-	// Whoever only lacks the right to use it is better off with that.
+	// A user who only lacks permission to use KVM is better off getting it.
 	return why != nil && !errors.Is(why, fs.ErrPermission), why
 }
 
-// runEmulated has this program play the demo in an emulated host.
+// runEmulated runs the demo with this binary in an emulated host.
 func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
 	programs := map[string]string{}
 	if o.Load {
@@ -57,14 +58,14 @@ func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
 	var exit *emulator.ExitError
 	switch {
 	case errors.As(err, &exit):
-		return &exitError{code: exit.Code} // it has told why
+		return &exitError{code: exit.Code} // the demo has printed the error
 	case cmd.Context().Err() != nil:
 		return errors.New("interrupted; everything is cleaned up")
 	}
 	return err
 }
 
-// agentCommand is an emulated host's first program.
+// agentCommand returns the command that runs as an emulated host's init process.
 func agentCommand() *cobra.Command {
 	emulated.AgentCommand = []string{"demo", "agent"}
 	return &cobra.Command{

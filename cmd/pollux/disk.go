@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
-// diskCommand is "pollux disk": disks in files, without a cluster.
+// diskCommand is "pollux disk", which works on disk files without a cluster.
 func (p *program) diskCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "disk",
@@ -34,7 +34,7 @@ backups.`,
 	return cmd
 }
 
-// diskOptions are flags that several of the commands have.
+// diskOptions holds the flags that several disk commands share.
 type diskOptions struct {
 	format string
 	image  diskimage.Options
@@ -44,7 +44,7 @@ func (o *diskOptions) force(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.image.Replace, "force", false, "overwrite the target if it exists")
 }
 
-// ready reads what the flags say.
+// parse parses --format.
 func (o *diskOptions) ready() (err error) {
 	if o.image.Format, err = diskimage.ParseFormat(o.format); err != nil {
 		return usagef("--format: %w", err)
@@ -52,7 +52,7 @@ func (o *diskOptions) ready() (err error) {
 	return nil
 }
 
-// watched runs a job that takes long. A person sees how far it is.
+// withProgress runs a long job, and shows its progress on a terminal.
 func (o *diskOptions) watched(cmd *cobra.Command, job func() error) error {
 	if isTerminal(os.Stderr) {
 		p := newProgress(cmd.ErrOrStderr())
@@ -62,7 +62,7 @@ func (o *diskOptions) watched(cmd *cobra.Command, job func() error) error {
 	return job()
 }
 
-// diskJob is a command that answers with a disk.
+// diskJob returns a command whose output describes a disk.
 func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.Command, args []string) (diskimage.Info, error)) *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   use,
@@ -137,12 +137,12 @@ func (p *program) diskExportCommand() *cobra.Command {
 	return cmd
 }
 
-// rawFlag lets somebody say of a disk what its first bytes hide.
+// rawFlag adds --raw, for a raw disk whose first bytes look like another format.
 func rawFlag(cmd *cobra.Command, raw *bool) {
 	cmd.Flags().BoolVar(raw, "raw", false, "treat FILE as a raw disk even if it looks like another format")
 }
 
-// diskSize reads the size that a command was given.
+// diskSize parses a SIZE argument.
 func diskSize(s string) (uint64, error) {
 	size, err := parseBytes(s)
 	if err != nil {

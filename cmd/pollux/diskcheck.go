@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// diskChecked is the answer to a check of backups.
+// diskCheckResult is the output of `pollux disk check`.
 type diskChecked struct {
 	Images []backupstore.Checked `json:"images"`
 }

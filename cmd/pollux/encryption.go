@@ -125,7 +125,7 @@ func showEncryption(w io.Writer, e *console.Encryption) {
 }
 
 func readKeyFile(cmd *cobra.Command, path string) (text string, keys encryption.Keys, err error) {
-	if strings.Contains(strings.ToUpper(path), "AGE-SECRET-KEY-1") { // an error would quote it
+	if strings.Contains(strings.ToUpper(path), "AGE-SECRET-KEY-1") { // an error message would quote the key
 		return "", keys, usagef("--key-file takes the name of a file, not the key itself")
 	}
 	content, err := readValue(cmd, path, "the recovery key")

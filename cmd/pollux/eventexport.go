@@ -24,18 +24,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// An export that is not one whole log has gaps in its numbers, as a log has that somebody took lines from. Its description tells the two apart:
-// the last line of the daemon's answer, in a file beside the export or, in a download from the web console, at its end.
+// An export that is not one complete log has gaps in its sequence numbers, like a log from which lines were removed.
+// Its description distinguishes the two cases. The description is the last line of the daemon's response. It is stored
+// in a file next to the export or, in a download from the web console, as the export's last line.
 
-// aboutSuffix is of the file with an export's description.
+// descriptionSuffix is appended to an export's file name to name its description.
 const aboutSuffix = ".about.json"
 
-// description is that file, or that line.
+// description is the JSON form of an export's description.
 type description struct {
 	End *console.HistoryEnd `json:"end"`
 }
 
-// exportEvents writes events to a file of its own, which has its name once all are in it.
+// exportEvents writes events to a new file, which gets its final name only once it is complete.
 func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error) {
 	free := func() error {
 		for _, name := range []string{o.to, o.to + aboutSuffix} {
@@ -68,7 +69,7 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		damages++
 		fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(what))
 	})
-	if errors.Is(err, &console.Error{Code: console.CodeInvalid}) { // nothing was begun
+	if errors.Is(err, &console.Error{Code: console.CodeInvalid}) { // the export never started
 		return errors.Join(err, f.Close(), os.Remove(part))
 	}
 	if err = errors.Join(err, buffered.Flush(), f.Sync(), f.Close()); err == nil {
@@ -98,7 +99,8 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 	return checkComplete(end, o.to)
 }
 
-// checkComplete returns an error if an export lacks part of a log for which no sealed copy stands in. A removed member has only that copy.
+// checkComplete returns an error if an export lacks part of a log and no sealed copy substitutes for it. For a removed
+// member, only that copy exists.
 func checkComplete(end *console.HistoryEnd, path string) error {
 	for _, l := range end.Logs {
 		if l.Missing != "" && !l.Copied {
@@ -108,7 +110,7 @@ func checkComplete(end *console.HistoryEnd, path string) error {
 	return nil
 }
 
-// logsOf says how far an export has looked into each log.
+// describeLogs describes how far an export covers each log.
 func logsOf(end *console.HistoryEnd) string {
 	var said []string
 	for _, l := range end.Logs {
@@ -134,16 +136,15 @@ func describe(export string, end *console.HistoryEnd) error {
 	return errors.Join(json.NewEncoder(f).Encode(description{end}), f.Sync(), f.Close())
 }
 
-// descriptionMax bounds a description, in bytes.
 const descriptionMax = 1 << 20
 
-// descriptionOf finds that of an export; nil: the file has none.
+// readDescription returns the description of the export at path, or nil if it has none.
 func descriptionOf(path string) (*console.HistoryEnd, error) {
 	var d description
 	text, err := endOfFile(path + aboutSuffix)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		text, _ = endOfFile(path) // whoever reads it says what is wrong with it
+		text, _ = endOfFile(path) // the caller reports errors when it reads the file
 		text = bytes.TrimSpace(text)
 		if json.Unmarshal(text[bytes.LastIndexByte(text, '\n')+1:], &d) != nil || d.End == nil || d.End.SHA256 == "" {
 			return nil, nil //nolint:nilerr // the last line is an event, or damaged
@@ -169,23 +170,23 @@ func endOfFile(path string) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-descriptionMax), min(st.Size(), descriptionMax)))
 }
 
-// exported is what reading an export has found.
+// exportSummary is the result of reading an export.
 type exported struct {
 	audit.Summary
 	SHA256 string `json:"sha256"`
-	// Selection and Logs are as the description has them.
+	// Selection and Logs are copied from the description.
 	Selection string               `json:"selection,omitempty"`
 	Logs      []console.HistoryLog `json:"logs,omitempty"`
 
-	// tips are the hashes of the lines that no other one continues, as long as there are no more of them than logs can be.
+	// tips holds the hashes of the lines that have no successor. It stops growing beyond maxLogs.
 	tips map[string]bool
-	late bool // a run of lines begins elsewhere than at the beginning of a log
+	late bool // a chain of lines starts after the beginning of its log
 }
 
-// logsMax is of how many logs an export is at most.
+// maxLogs is the maximum number of logs in an export.
 const logsMax = 4096
 
-// readExport checks each line of an export against its own hash, and hands it on.
+// readExport verifies each line of an export against its own hash, and passes it to fn.
 func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.Event) error) (*exported, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -196,7 +197,7 @@ func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.
 	for r := bufio.NewReaderSize(f, descriptionMax); ctx.Err() == nil; x.Events++ {
 		line, err := r.ReadSlice('\n')
 		if bytes.HasPrefix(line, []byte(`{"end":`)) && err == nil {
-			line, err = r.ReadSlice('\n') // nothing may follow it
+			line, err = r.ReadSlice('\n') // nothing may follow the description
 			if len(line) > 0 {
 				return nil, fmt.Errorf("%s: unexpected data after the description", path)
 			}
@@ -231,7 +232,7 @@ func (x *exported) take(e *audit.Event) {
 	}
 }
 
-// fits says why the lines are not those that a description tells of.
+// checkAgainst returns an error if the lines that were read do not match the description.
 func (x *exported) fits(path string, about *console.HistoryEnd) error {
 	switch {
 	case x.Events != about.Events:
@@ -280,7 +281,8 @@ func (x *exported) span() string {
 	return fmt.Sprintf("%d events from %s to %s", x.Events, x.First.Format(time.RFC3339), x.Last.Format(time.RFC3339))
 }
 
-// verifyUndescribed takes a second look at a file that is not one whole log, for the reason given: it may be what the command has printed.
+// verifyUndescribed rechecks a file without a description that failed verification as one complete log, with the error
+// why. The file may be the output of `pollux events` for several complete logs.
 func (p *program) verifyUndescribed(cmd *cobra.Command, path string, why error) error {
 	hosts := map[string]bool{}
 	x, err := readExport(cmd.Context(), path, func(_ []byte, e *audit.Event) error {

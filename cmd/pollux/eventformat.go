@@ -15,11 +15,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// eventFormat is the flag -o of `pollux events`, which has one form more than others.
+// eventFormat is the value of -o for `pollux events`, which also supports CSV.
 type eventFormat struct {
 	output  *format
 	csv     bool
-	details bool // a table has all that an event holds below its sentence
+	details bool // a table also shows all of an event's fields below its sentence
 }
 
 func (f *eventFormat) isTable() bool {
@@ -46,7 +46,7 @@ func (f *eventFormat) Set(name string) error {
 	return nil
 }
 
-// writer returns what writes a line of the event log to w in that form.
+// writer returns a function that writes a line of the event log to w in this format.
 func (f *eventFormat) writer(w io.Writer) func(line []byte) error {
 	text := f.row
 	switch {
@@ -63,7 +63,7 @@ func (f *eventFormat) writer(w io.Writer) func(line []byte) error {
 		file, isFile := w.(*os.File)
 		shown := isFile && isTerminal(file)
 		return func(line []byte) error {
-			if shown { // else whoever keeps the line can check its hash
+			if shown { // otherwise the line stays unchanged, so that its hash can be verified
 				line = []byte(textfmt.JSON(string(line)))
 			}
 			_, err := w.Write(line)
@@ -89,7 +89,7 @@ func (f *eventFormat) writer(w io.Writer) func(line []byte) error {
 	}
 }
 
-// row is an event as a line for people.
+// row formats an event for the table.
 func (f *eventFormat) row(e *console.Event) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %-8s %-15s %s", e.Time.Local().Format("2006-01-02 15:04:05.000"), eventtext.Word(e.Host), eventtext.Word(e.Kind), e.Sentence())

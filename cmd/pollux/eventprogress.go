@@ -17,11 +17,12 @@ const logProgressEvery = 2 * time.Second
 
 var errLogWorkInterrupted = errors.New("interrupted before completion")
 
-// logProgress reports long work on event logs on standard error, and ends it when the command is interrupted.
+// logProgress reports the progress of long work on event logs to standard error, and aborts the work when the command
+// is interrupted.
 type logProgress struct {
 	ctx  context.Context
 	to   io.Writer
-	next time.Time // of the next line
+	next time.Time // when the next line is due
 }
 
 func newLogProgress(cmd *cobra.Command) *logProgress {
@@ -43,7 +44,7 @@ func (p *logProgress) report(step string, done, total int64) error {
 	return nil
 }
 
-// waiting reports the seconds of a step that has no measure of its own, until stop is called.
+// waiting prints the elapsed seconds of a step that has no measurable progress, until stop is called.
 func (p *logProgress) waiting(step string) (stop func()) {
 	ended, began := make(chan struct{}), time.Now()
 	var wg sync.WaitGroup

@@ -15,7 +15,8 @@ import (
 
 const reviewTime = "2006-01-02 15:04"
 
-// showReview writes the events that no review has covered: the exceptions, and then the rest of the very same lines.
+// showReview prints the events that no review has covered: first the exceptions, then the other events in the same
+// range of each log.
 func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	w, source, q := cmd.OutOrStdout(), p.historySource(""), o.query
 	out, damages := o.format.writer(w), map[string]bool{}
@@ -42,7 +43,8 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	seen := first.Through()
 	q.Before = console.Places{}
 	for _, l := range first.Logs {
-		q.Before[l.Name] = l.Through + 1 // so nothing is shown of a log whose exceptions are missing
+		// This hides all of a log whose exceptions are missing.
+		q.Before[l.Name] = l.Through + 1
 	}
 	rest, err := part(eventtext.Routine, "\nOther events:")
 	if err != nil {
@@ -63,7 +65,8 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 		since = fmt.Sprintf("since the review by %s on %s", textfmt.Text(r.By), r.At.Local().Format(reviewTime))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "\n%d exceptions and %d other events %s.\n", first.Events, rest.Events, since)
-	if o.query.SinceReview = false; o.query.Selection() == "" && len(seen) > 0 { // a selection is no review of all that it has passed over
+	// A filtered listing is not a review of the events that it skipped.
+	if o.query.SinceReview = false; o.query.Selection() == "" && len(seen) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "After reading them, run `pollux events reviewed %s`\n", textfmt.Shell(seen.String()))
 	}
 	if len(damages) > 0 {

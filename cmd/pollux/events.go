@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// eventsShown is how many events are shown where nobody says how many.
 	eventsShown = 100
-	// followWait is how long one question of a follower waits for the events of one log, and followPause the time between other questions.
+	// followWait is how long one request of --follow waits for new events in a single log. followPause is the pause
+	// between other requests.
 	followWait  = 20 * time.Second
 	followPause = 500 * time.Millisecond
 )
@@ -103,7 +103,7 @@ func topicList() (text string) {
 	return text
 }
 
-// settle checks the options, and finds out what they mean together.
+// resolve validates the flags and derives the query from them.
 func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
 	q := &o.query
 	switch {
@@ -130,10 +130,11 @@ func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
 	return nil
 }
 
-// inWords is how long ago something was, as journalctl takes it: "2 hours ago".
+// agoPattern matches an age as journalctl accepts it: "2 hours ago".
 var inWords = regexp.MustCompile(`^(\d+) ?(sec|second|min|minute|hour|day)s? ago$`)
 
-// moment reads a time, or how long before now it was. Nothing, or no time ago, is the zero time: no bound.
+// parseTimeOrAge parses a time, or an age relative to now. For an empty text or an age of zero it returns the zero
+// time, which means no bound.
 func moment(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -160,7 +161,7 @@ func moment(text string, now time.Time) (time.Time, error) {
 	return now.Add(-ago), nil
 }
 
-// errDamaged says that lines are missing in what was shown.
+// errDamaged means that lines are missing from the output.
 var errDamaged = errors.New("the event log is damaged: run `pollux events verify` for details")
 
 // showEvents writes events to standard output.
@@ -175,7 +176,7 @@ func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 	}
 	seen, missing := console.Places{}, ""
 	for {
-		var failed error // of whoever reads what is written
+		var failed error // error from writing the output
 		o.query.After = maps.Clone(seen)
 		end, err := source(ctx, o.query, func(line []byte) error {
 			var e console.Event
@@ -192,13 +193,13 @@ func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 			return failed
 		case err != nil && (!o.follow || len(seen) == 0):
 			return err
-		case err != nil: // a daemon that is being restarted
+		case err != nil: // the daemon may be restarting
 			if !throttle.Sleep(ctx, followPause) {
 				return nil
 			}
 			continue
 		}
-		warn(cmd, end.Warnings) // a follower gets them in the first answer
+		warn(cmd, end.Warnings) // with --follow, only the first response has them
 		before, lacks := seen, ""
 		seen = end.Through()
 		for _, l := range end.Logs {
@@ -206,7 +207,7 @@ func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 				continue
 			}
 			if lacks += l.Name + " "; before[l.Name] > seen[l.Name] {
-				seen[l.Name] = before[l.Name] // where it goes on when the member is back
+				seen[l.Name] = before[l.Name] // resume here when the member is back
 			}
 		}
 		if lacks != missing {

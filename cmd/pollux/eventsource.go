@@ -11,10 +11,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// historySource hands on the lines of event logs, as console.Client.History does. A question with After takes a while if nothing has happened.
+// historySource passes the lines of event logs to fn, like console.Client.History. A query with After blocks for a
+// while if there are no new events.
 type historySource func(ctx context.Context, q console.HistoryQuery, fn func(line []byte) error, damaged func(string)) (*console.HistoryEnd, error)
 
-// historySource is the logs of all members, or what a file has.
+// historySource returns a source that reads file, or the logs of all members if file is empty.
 func (p *program) historySource(file string) historySource {
 	one := eventsOfFile(file)
 	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
@@ -37,7 +38,7 @@ func (p *program) historySource(file string) historySource {
 	}
 }
 
-// needsHistory says that a query is none that one log answers.
+// needsHistory reports whether a query cannot be answered from a single log.
 func needsHistory(q *console.HistoryQuery) bool {
 	return q.Member != "" || q.About != "" || q.Order != "" || q.SinceReview
 }
@@ -47,7 +48,7 @@ func filterOf(q *console.HistoryQuery) audit.Filter {
 	return (&console.EventQuery{Guest: q.Guest, Actor: q.Actor, Kinds: q.Kinds, Since: q.Since, Until: q.Until}).Filter()
 }
 
-// lastLines hands on the last of the lines that it takes, or all if there is no limit.
+// lastLines passes the last limit lines that were added to fn, or all of them if limit is 0.
 type lastLines struct {
 	limit int
 	fn    func([]byte) error
@@ -73,10 +74,10 @@ func (l *lastLines) flush() error {
 	return nil
 }
 
-// quietMax is how long a daemon may say nothing: it may have to make the index of a large log first.
+// idleTimeout is how long the daemon may send nothing. It may have to index a large log first.
 const quietMax = 2 * time.Minute
 
-// quietly ends a call in which nothing is heard for too long.
+// withIdleTimeout runs call, and cancels it if it does not call touch for idleTimeout.
 func quietly[T any](ctx context.Context, call func(ctx context.Context, heard func()) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -85,7 +86,7 @@ func quietly[T any](ctx context.Context, call func(ctx context.Context, heard fu
 	return call(ctx, func() { t.Reset(quietMax) })
 }
 
-// eventsOfFile reads a log file, without a daemon. At first it reads and checks all of it, whatever is asked for.
+// eventsOfFile reads a log file without a daemon. The first call reads and verifies the whole file, whatever the query.
 // The log has no member name in the result.
 func eventsOfFile(path string) historySource {
 	log := audit.OpenHistory(path)
@@ -95,7 +96,7 @@ func eventsOfFile(path string) historySource {
 			after = max(after, n)
 		}
 		newest := lastLines{limit: q.Limit, fn: fn}
-		if len(q.After) > 0 { // a follower waits for new lines, and gets all of them
+		if len(q.After) > 0 { // --follow waits for new lines, and gets all of them
 			newest.limit = 0
 			waiting, cancel := context.WithTimeout(ctx, followWait)
 			defer cancel()

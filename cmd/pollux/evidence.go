@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// evidenceOptions are those of `pollux evidence`.
+// evidenceOptions holds the flags of `pollux evidence`.
 type evidenceOptions struct {
 	term   uint64
 	until  string

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// archivedEvidence makes the evidence for a guest of an archive that was verified.
+// archivedEvidence builds a guest's evidence report from a verified archive.
 func archivedEvidence(a *archive.Report, guest string, until time.Time) (*evidence.Report, error) {
 	parts, alone := map[string][]audit.Event{}, map[string]int{}
 	for _, l := range a.Logs {

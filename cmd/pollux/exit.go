@@ -63,7 +63,7 @@ var exitCodes = map[console.Code]int{
 	console.CodeFailed:            exitFailed,
 }
 
-// exitError carries an exit code of its own. Without an error everything has been said.
+// exitError carries a specific exit code. If err is nil, the command has already printed its message.
 type exitError struct {
 	code int
 	err  error
@@ -78,12 +78,12 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// usagef makes an error of the command line.
+// usagef returns a usage error.
 func usagef(format string, a ...any) error {
 	return &exitError{code: exitUsage, err: fmt.Errorf(format, a...)}
 }
 
-// exitCode is the exit code for an error.
+// exitCode returns the exit code for an error.
 func exitCode(err error) int {
 	if err == nil {
 		return exitDone

@@ -80,7 +80,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 	return cmd
 }
 
-// inject orders a fault, and asks first where the guest is not there to be tried out.
+// inject requests a fault. It prompts for confirmation unless the guest is a test guest.
 func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q console.FaultRequest, yes bool, danger string) (*console.Guest, error) {
 	q.Operator = operator()
 	g, err := p.client().Guest(ctx, name)

@@ -65,7 +65,7 @@ func fenceText(w io.Writer, f *console.Fencing) {
 	}
 }
 
-// fenceTestTime bounds a test: devices are slow, and what was ordered is verified.
+// fenceTestTimeout is long because fence devices are slow, and their action is then verified.
 const fenceTestTime = 10 * time.Minute
 
 func (p *program) fenceTestCommand() *cobra.Command {
@@ -132,7 +132,7 @@ replica that could take over. Use --even-primary for an unreachable host whose g
 	return p.withOutput(cmd)
 }
 
-// fenceable are the named host, or all that the asked host has a device for.
+// fenceable returns the host in args, or else all hosts for which the connected host has a fence device.
 func (p *program) fenceable(ctx context.Context, args []string) ([]string, error) {
 	if len(args) > 0 {
 		return args, nil

@@ -35,7 +35,7 @@ func (p *program) guestCommand() *cobra.Command {
 	return cmd
 }
 
-// order is what the mutations have in common.
+// mutationFlags holds the flags that all mutating commands share.
 type order struct {
 	dryRun bool
 	wait   time.Duration
@@ -57,7 +57,7 @@ func (o *order) waiting() console.Wait {
 	return console.Wait{WaitSeconds: o.wait.Seconds()}
 }
 
-// mutation is a command of the form `pollux guest VERB NAME`.
+// mutation returns a command of the form `pollux guest VERB NAME`.
 func (p *program) mutation(use, short, long string, o *order, waits bool, do func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               use + " NAME",
@@ -75,7 +75,7 @@ func (p *program) mutation(use, short, long string, o *order, waits bool, do fun
 				switch {
 				case o.dryRun && cmd.Name() == "create":
 					fmt.Fprintf(w, "dry run: guest %s: create, on %s\n", g.Name, strings.Join(g.Spec.Hosts, ", "))
-				case o.dryRun: // nothing has changed: the guest's state says nothing of the order
+				case o.dryRun: // nothing has changed, so the guest's state does not show the operation
 					fmt.Fprintf(w, "dry run: guest %s: %s; currently %s\n", g.Name, cmd.Name(), strings.TrimPrefix(describeGuest(g), "guest "+g.Name+": "))
 				case cmd.Name() == "delete":
 					fmt.Fprintf(w, "guest %s deleted; its disks are kept in deleted/ in each host's state_dir\n", g.Name)
@@ -90,7 +90,7 @@ func (p *program) mutation(use, short, long string, o *order, waits bool, do fun
 	return p.withOutput(cmd)
 }
 
-// warn says what an order that was carried out will not bring.
+// warn prints the warnings of a successful operation to standard error.
 func warn(cmd *cobra.Command, warnings []string) {
 	for _, w := range warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "pollux: warning:", textfmt.Text(w))
@@ -104,7 +104,7 @@ func (p *program) writeGuest(w io.Writer, g *console.Guest, dryRun bool) error {
 	})
 }
 
-// describeGuest says how a guest is in one line.
+// describeGuest describes a guest's state in one line.
 func describeGuest(g *console.Guest) string {
 	s := fmt.Sprintf("guest %s: %s", g.Name, g.State)
 	if g.Primary != "" {

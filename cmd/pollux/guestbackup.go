@@ -19,11 +19,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// The outcome of a backup is asked for every backupEvery. That may take hours, and its host may be silent for backupSilence meanwhile: its daemon is
-// restarted, or busy.
+// A backup is polled every backupPollInterval. It may take hours, during which its host may report nothing for up to
+// backupStatusTimeout because its daemon is restarting or busy.
 var backupEvery, backupSilence = 250 * time.Millisecond, time.Minute
 
-// backupMade says where a backup is, and what is in its files if they are those of a series.
+// backupResult has a backup's location and, for a backup in a chain, notes on the contents of its files.
 type backupMade struct {
 	console.BackupBegun
 	Notes []string `json:"notes,omitempty"`
@@ -59,7 +59,7 @@ files (NAME-disk0.raw and so on).`,
 				r.Directory = args[1]
 			}
 			if filepath.IsAbs(r.Directory) {
-				r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
+				r.Directory = filepath.Clean(r.Directory) // shell completion appends a slash
 			}
 			begun, err := p.client().Backup(ctx, name, r)
 			if err != nil {
@@ -100,7 +100,7 @@ files (NAME-disk0.raw and so on).`,
 	return p.withOutput(cmd)
 }
 
-// backedUp waits for the end of a backup that a host's process was ordered to make.
+// awaitBackup waits for a backup that runs in a guest's process on a host.
 func (p *program) backedUp(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
 	host := begun.Host
 	for heard := time.Now(); ; {

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	consoleBegin = 4 << 10         // bytes of what the guest wrote before, that are shown first
-	consoleWait  = 5 * time.Second // of one question for more
+	consoleBegin = 4 << 10         // earlier output that is shown first
+	consoleWait  = 5 * time.Second // how long one request waits for more output
 	consoleAgain = 250 * time.Millisecond
-	consoleAway  = time.Minute           // for how long nobody may answer, as during a takeover
-	consoleKeys  = 60 * time.Millisecond // between two requests with keys: members limit them
+	consoleAway  = time.Minute           // how long requests may fail, as during a failover
+	consoleKeys  = 60 * time.Millisecond // pause between input requests, which members rate limit
 )
 
 func (p *program) guestConsoleCommand() *cobra.Command {
@@ -65,7 +65,7 @@ and the event log records who typed.`,
 	}
 }
 
-// follow prints what a guest writes until ctx ends.
+// followConsole prints a guest's console output until ctx is done.
 func follow(ctx context.Context, c *console.Client, name string, at *console.GuestConsole, print func([]byte)) error {
 	for heard := time.Now(); ctx.Err() == nil; {
 		more, err := c.FollowConsole(ctx, name, at, consoleWait)
@@ -83,7 +83,7 @@ func follow(ctx context.Context, c *console.Client, name string, at *console.Gue
 	return nil
 }
 
-// passKeys sends what is typed, in whole characters.
+// forwardKeys sends typed input, never splitting a UTF-8 character.
 func passKeys(ctx context.Context, in io.Reader, send func(text string)) {
 	var rest []byte
 	for b := make([]byte, 4000); ; {

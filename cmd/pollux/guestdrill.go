@@ -19,13 +19,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A drill is asked for every drillEvery. Nothing may be heard of it for drillSilence: the asked daemon is restarted, or its log is behind.
+// A drill is polled every drillPollInterval. Its status may be missing for up to drillStatusTimeout while the daemon
+// restarts or its log lags behind.
 var drillEvery, drillSilence = 100 * time.Millisecond, time.Minute
 
-// noSchedule is the schedule that ends a plan.
+// noSchedule is the value of --schedule that removes the schedule.
 const noSchedule = "off"
 
-// drillOptions are those of `guest drill`.
+// drillOptions holds the flags of `guest drill`.
 type drillOptions struct {
 	given          console.Drill
 	timeout        time.Duration
@@ -35,7 +36,7 @@ type drillOptions struct {
 	stop, dryRun   bool
 }
 
-// drillFlags say what a drill does.
+// drillFlags are the flags that define what a drill does.
 var drillFlags = []string{"address", "probe", "card", "from", "timeout", "room", "compare"}
 
 func (p *program) guestDrillCommand() *cobra.Command {
@@ -85,7 +86,7 @@ The exit code is 0 if the drill passed, 12 if it failed, and 13 if it was aborte
 	return p.withOutput(cmd)
 }
 
-// check finds what is wrong with the command line, and completes o.given.
+// check validates the command line and completes o.given.
 func (o *drillOptions) check(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch described := slices.ContainsFunc(drillFlags, changed); {
@@ -116,7 +117,7 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// over returns a drill with the options that were given.
+// applyTo returns d with the given flags applied.
 func (o drillOptions) over(cmd *cobra.Command, d console.Drill) (console.Drill, error) {
 	if cmd.Flags().Changed("probe") {
 		d.Address, d.Probes = o.given.Address, o.given.Probes
@@ -184,7 +185,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 	return &exitError{code: exitIncomplete}
 }
 
-// drilled waits for the outcome of a drill, and tells how far it is meanwhile.
+// awaitDrill waits for the result of a drill and prints its progress.
 func (p *program) drilled(ctx context.Context, name, id string, progress io.Writer) (*console.DrillResult, error) {
 	for heard, told := time.Now(), drill.State(""); throttle.Sleep(ctx, drillEvery); {
 		asking, cancel := context.WithTimeout(ctx, drillSilence)
@@ -250,7 +251,7 @@ func (o drillOptions) would() string {
 	return ""
 }
 
-// drillDetails are the lines of a guest's status about its drills.
+// drillDetails prints the lines about drills in a guest's status.
 func drillDetails(w io.Writer, s *console.DrillStatus) {
 	if s != nil && s.Last != nil {
 		fmt.Fprintf(w, "  drill of %s: %s\n", s.Last.Began.Local().Format(time.DateTime), s.Last.Words())

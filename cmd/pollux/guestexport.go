@@ -91,7 +91,8 @@ ends the export, unless you pass --salvage.`,
 
 func (p *program) export(cmd *cobra.Command, o nbdexport.Options, r console.ExportRequest) (err error) {
 	ctx := cmd.Context()
-	if _, err := p.client().Guest(ctx, o.Guest); err != nil { // before anything is made beside the daemon's socket
+	// Fail before anything is created next to the daemon's socket.
+	if _, err := p.client().Guest(ctx, o.Guest); err != nil {
 		return err
 	}
 	e, err := p.prepareExport(cmd, &o, filepath.Join("export", o.Guest))
@@ -112,7 +113,7 @@ func (p *program) export(cmd *cobra.Command, o nbdexport.Options, r console.Expo
 	return p.serveExport(ctx, e, o, m)
 }
 
-// prepareExport puts the sockets into dir, beside the daemon's.
+// prepareExport places the export's sockets in dir, which is relative to the directory of the daemon's socket.
 func (p *program) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir string) (_ *nbdexport.Export, err error) {
 	o.Stdout, o.Stderr = unwatched(cmd.OutOrStdout()), unwatched(cmd.ErrOrStderr())
 	if o.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(p.socket), dir)); err != nil {
@@ -126,10 +127,11 @@ func (p *program) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexp
 	p.notice.stop() // the streams belong to the backup program now
 	tell := o.Stdout
 	if len(o.Program) > 0 {
-		tell = o.Stderr // standard output is the program's
+		tell = o.Stderr // standard output belongs to the backup program
 	}
 	return e.Serve(ctx, m, func(all []nbdexport.Served) {
-		_ = p.write(tell, &all, func(w io.Writer) { table(w, exportRows(all)) }) // the disks are served whether or not somebody reads that
+		// The disks are served even if this cannot be written.
+		_ = p.write(tell, &all, func(w io.Writer) { table(w, exportRows(all)) })
 	})
 }
 
@@ -155,7 +157,7 @@ func (p *program) stopExport(cmd *cobra.Command, guest string) error {
 	})
 }
 
-// exportDetails is the line of a guest's status about an export.
+// exportDetails prints the line about an export in a guest's status.
 func exportDetails(w io.Writer, x *console.Export) {
 	if x != nil {
 		fmt.Fprintf(w, "  disks as of %s are exported on %s until %s at the latest; %s overwritten since, at most %s kept in memory\n", x.Since.Local().Format(time.DateTime),

@@ -16,7 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
-// exportPoint reads the images in this process. The daemon logs the export, and keeps the point while the request lasts.
+// exportPoint serves a restore point, reading its images in this process. The daemon logs the export, and pins the
+// point while the request is open.
 func (p *program) exportPoint(cmd *cobra.Command, o nbdexport.Options, salvage bool, limit time.Duration) error {
 	q := console.ExportPointRequest{Point: o.Point, Operator: operator(), DryRun: isDryRun(cmd)}
 	pin, err := p.client().ExportPoint(cmd.Context(), o.Guest, q)

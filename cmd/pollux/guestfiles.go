@@ -113,7 +113,8 @@ func serveFilesCommand() *cobra.Command {
 		Use: exports.FilesCommand, Short: "Read the files of a restore point for the daemon", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			nbdexport.LowerPriority()
-			_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // rather than the daemon's, which protects from the OOM killer
+			// Do not inherit the daemon's score, which protects it from the OOM killer.
+			_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 			return filerestore.Serve(cmd.Context(), os.Stdin, os.Stdout)
 		},
 	}

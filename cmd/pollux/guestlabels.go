@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// labelCommand is one that changes a guest's tags or its note, by the words behind the guest's name.
+// labelCommand turns cmd into a command that changes a guest's tags or note. request builds the change from the
+// arguments after the guest's name.
 func (p *program) labelCommand(cmd *cobra.Command, request func(words []string) (console.LabelsRequest, error)) *cobra.Command {
 	var o order
 	cmd.ValidArgsFunction = p.completeGuests
@@ -64,7 +65,7 @@ func (p *program) guestUntagCommand() *cobra.Command {
 		})
 }
 
-// tagsIn takes tags with commas between them, too, as other lists are typed.
+// splitTags also accepts comma-separated tags, like other lists.
 func tagsIn(words []string) []string { return strings.Split(strings.Join(words, ","), ",") }
 
 func (p *program) guestNoteCommand() *cobra.Command {
@@ -76,14 +77,15 @@ removes it. It appears in "pollux guest show" and the event log and is visible t
 in it.`, labels.NoteMax),
 		Args: cobra.ExactArgs(2),
 	}, func(words []string) (q console.LabelsRequest, err error) {
-		if q.Note = &words[0]; !utf8.ValidString(words[0]) { // JSON would change it without a word
+		if q.Note = &words[0]; !utf8.ValidString(words[0]) { // JSON encoding would silently change it
 			err = usagef("the note is not valid UTF-8")
 		}
 		return q, err
 	})
 }
 
-// showLabels writes a guest's tags and its note, which still has its line ends. Each of its lines is marked, so that none passes for ours.
+// showLabels prints a guest's tags and its note, which may contain newlines. Each line of the note is prefixed, so that
+// it cannot be mistaken for other output.
 func showLabels(w io.Writer, tags []string, note string) {
 	if len(tags) > 0 {
 		fmt.Fprintln(w, "  tags:", strings.Join(tags, ", "))
@@ -93,7 +95,7 @@ func showLabels(w io.Writer, tags []string, note string) {
 	}
 }
 
-// withTag are the guests that have a tag; "": all.
+// withTag returns the guests that have tag, or all guests if tag is empty.
 func withTag(guests []console.Guest, tag string) ([]console.Guest, error) {
 	if tag == "" {
 		return guests, nil

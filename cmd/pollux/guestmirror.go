@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal, otherwise as often as
-// the wait notices.
+// showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal,
+// otherwise as often as the wait notices.
 func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string) (stop func()) {
 	terminal := window(unwatched(to)) != nil
 	if !terminal && noticeOf(to) == nil {

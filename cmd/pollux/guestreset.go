@@ -42,7 +42,6 @@ guest stays protected. This also restarts a guest kept after a crash (--on-panic
 	return cmd
 }
 
-// dumpEvery is how often the outcome of a dump is asked for.
 const dumpEvery = 250 * time.Millisecond
 
 func (p *program) guestDumpCommand() *cobra.Command {
@@ -96,7 +95,7 @@ memory.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-// dumpOf is the last dump that a guest's primary was ordered to make.
+// dumpOf returns the last dump that was requested from a guest's primary, or nil.
 func dumpOf(g *console.Guest) *ipc.Dump {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary {

@@ -18,14 +18,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// restoring is what the commands have in common that give a guest disks.
+// restoreOptions holds the flags that restore, revert and clone share.
 type restoring struct {
 	console.RestoreRequest
 	waiting
 	yes bool
 }
 
-// waiting says for how long a command waits for a console.DiskJob.
+// jobWaitFlags sets how long a command waits for a console.DiskJob.
 type waiting struct {
 	wait   time.Duration
 	noWait bool
@@ -89,7 +89,7 @@ If guest NAME does not exist, it is recreated from the backup with its original 
 				return usagef("--as requires the name of the new guest")
 			}
 			if r.Directory != "" {
-				r.Directory = filepath.Clean(r.Directory) // shells complete it with a slash
+				r.Directory = filepath.Clean(r.Directory) // shell completion appends a slash
 			}
 			return p.restore(cmd, args[0], &r, p.client().Restore)
 		},
@@ -143,7 +143,8 @@ func (p *program) guestCancelCommand() *cobra.Command {
 	return p.withOutput(withDryRun(cmd))
 }
 
-// restore finds out what an order would do, has that confirmed if something is given up, and waits for it.
+// restore previews the operation with a dry run, prompts for confirmation if data would be lost, runs it and waits for
+// it.
 func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
 	q := r.RestoreRequest
 	q.Operator, q.DryRun = operator(), true
@@ -159,7 +160,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 				return err
 			}
 		}
-		// What was confirmed, whatever backup is made meanwhile.
+		// Pin the restore point that was confirmed, in case another backup has been made since.
 		q.DryRun, q.Host, q.At, q.Point, q.Backup = false, b.Host, time.Time{}, b.Point, 0
 		if b.Point == "" {
 			q.Backup = b.Backup
@@ -211,7 +212,7 @@ func wouldBe(dryRun bool) string {
 	return ""
 }
 
-// needs says how much room a job takes.
+// describeSpaceNeeded describes how much disk space a job needs.
 func needs(b *console.DiskJobBegun) string {
 	text := fmt.Sprintf("it needs about %s on %s, which has %s free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
 	if b.Reflink {
@@ -223,7 +224,7 @@ func needs(b *console.DiskJobBegun) string {
 	return text
 }
 
-// describe says which disks a guest gets.
+// describe describes the disks that the guest gets.
 func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 	when := b.Time.Local().Format(time.DateTime + " MST")
 	directory, snapshot := cmp.Or(b.Directory, r.Directory), cmp.Or(b.Snapshot, r.Snapshot)
@@ -238,7 +239,7 @@ func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 	return fmt.Sprintf("a copy of the disks of %s on %s", name, b.Host)
 }
 
-// awaitJob waits for the end of a job, and shows a person how far it is.
+// awaitJob waits for a job to end, and shows its progress on a terminal.
 func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegun) error {
 	if w.noWait {
 		return nil
@@ -276,7 +277,7 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 	}
 }
 
-// showDiskJobs says what is under way for a guest, and what has failed lately.
+// showDiskJobs prints a guest's running and recently failed jobs.
 func showDiskJobs(w io.Writer, jobs []console.DiskJob) {
 	for _, j := range jobs {
 		switch {

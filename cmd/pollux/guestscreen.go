@@ -37,7 +37,7 @@ before the guest starts and stay connected across failovers and switchovers. The
 			if err != nil {
 				return err
 			}
-			// A guest that does not run is waited for.
+			// If the guest is not running, wait for it.
 			err = c.TypeOnScreen(cmd.Context(), name, console.ScreenRequest{DryRun: true, Operator: operator()})
 			if err != nil && (!g.Spec.Screen || !hasCode(err, console.CodeRefused)) {
 				return err
@@ -72,7 +72,7 @@ func (p *program) guestScreenshotCommand() *cobra.Command {
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := args[1]
-			if file != "-" && !strings.EqualFold(filepath.Ext(file), ".png") { // so that it replaces nothing but a picture
+			if file != "-" && !strings.EqualFold(filepath.Ext(file), ".png") { // so that only an image is ever overwritten
 				return usagef("%s: expected a file name ending in .png, or - for standard output", file)
 			}
 			b, err := p.client().Screenshot(cmd.Context(), args[0])
@@ -113,7 +113,7 @@ scrolllock. It can be prefixed with ctrl-, shift-, alt-, altgr- and win-.`,
 				all = append(all, events...)
 			}
 			c := p.client()
-			// So that nobody waits for a daemon that is not there.
+			// Fail at once if the daemon is unreachable.
 			if err := c.TypeOnScreen(cmd.Context(), args[0], console.ScreenRequest{DryRun: true, Operator: operator()}); err != nil || isDryRun(cmd) {
 				return p.wouldDo(cmd, &struct{}{}, err, "guest "+args[0]+": send the keys")
 			}
@@ -125,15 +125,15 @@ scrolllock. It can be prefixed with ctrl-, shift-, alt-, altgr- and win-.`,
 	})
 }
 
-// remoteScreen is a guest's screen by the API.
+// remoteScreen accesses a guest's screen through the API.
 type remoteScreen struct {
 	c     *console.Client
 	guest string
-	over  func(error) // hears that there is no use in asking again
+	over  func(error) // called with an error that makes retrying pointless
 }
 
 func (s remoteScreen) Look(ctx context.Context, after string, wait time.Duration) (*display.Picture, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+consoleAway/4) // a member that has lost its power says nothing
+	ctx, cancel := context.WithTimeout(ctx, wait+consoleAway/4) // a member that has lost power never responds
 	defer cancel()
 	p, err := s.c.Screen(ctx, s.guest, after, wait)
 	return p, s.judge(err)
@@ -153,7 +153,7 @@ func (s remoteScreen) judge(err error) error {
 	return err
 }
 
-// awayError is a display.ErrAway in the API's words.
+// unavailableError wraps an API error so that it also matches display.ErrAway.
 type awayError struct{ error }
 
 func (e awayError) Unwrap() []error { return []error{e.error, display.ErrAway} }
@@ -163,10 +163,11 @@ func hasCode(err error, codes ...console.Code) bool {
 	return errors.As(err, &e) && slices.Contains(codes, e.Code)
 }
 
-// listenForViewers makes a socket that is its owner's alone from the first moment. It replaces nothing but one that nobody listens on.
+// listenForViewers creates a Unix socket that only its owner can ever access. It replaces an existing file only if that
+// is a stale socket.
 func listenForViewers(path string) (net.Listener, error) {
 	const pathMax = 107
-	if path == "" || path[0] == '@' || len(path) > pathMax { // with @ it would be no file, and everybody's
+	if path == "" || path[0] == '@' || len(path) > pathMax { // @ would be an abstract socket, open to all users
 		return nil, usagef("%q: the socket path must be a file name of at most %d bytes", path, pathMax)
 	}
 	if info, err := os.Lstat(path); err == nil {
@@ -177,7 +178,7 @@ func listenForViewers(path string) (net.Listener, error) {
 			c.Close()
 			return nil, fmt.Errorf("another program is listening on %s: stop it or choose another name", path)
 		} else if errors.Is(err, syscall.ECONNREFUSED) {
-			_ = os.Remove(path) // or else Listen says that it is in use
+			_ = os.Remove(path) // otherwise Listen fails with EADDRINUSE
 		}
 	}
 	private := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
@@ -191,7 +192,7 @@ func listenForViewers(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// showMachine serves the screen of a machine that nothing protects, until end is called.
+// serveScreen serves the screen of an unprotected VM over VNC, until end is called.
 func showMachine(ctx context.Context, m *vmm.Machine, socket string, tell func(string)) (end func(), err error) {
 	l, err := listenForViewers(socket)
 	if err != nil {

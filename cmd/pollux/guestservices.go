@@ -63,7 +63,7 @@ Exit code 9 also means that the agent refused the command, and 10 that it is not
 	return p.withOutput(withDryRun(cmd))
 }
 
-// writeAnswer writes an agent's answer for people.
+// writeAnswer prints a guest agent's response as text.
 func writeAnswer(w io.Writer, a *console.AgentAnswer, dryRun bool) {
 	var text bytes.Buffer
 	switch {
@@ -103,7 +103,7 @@ Unused memory is always returned to the hosts. Ballooning also reclaims memory t
 	return p.withOutput(withDryRun(cmd))
 }
 
-// balloonSize is what a guest is to keep, in bytes.
+// balloonSize returns how much memory the guest should keep, in bytes.
 func (p *program) balloonSize(ctx context.Context, name, size string) (uint64, error) {
 	if size == "full" {
 		g, err := p.client().Guest(ctx, name)
@@ -119,7 +119,7 @@ func (p *program) balloonSize(ctx context.Context, name, size string) (uint64, e
 	return n, nil
 }
 
-// describeBalloon says what a guest has of its memory, in one line.
+// describeBalloon describes a guest's balloon and memory use in one line.
 func describeBalloon(b *ipc.Balloon) string {
 	if !b.Driver {
 		return fmt.Sprintf("memory: target %s, but the guest has no balloon driver", bytesText(b.Target))

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// hardwareFlags are what `guest set` takes, as people write it.
+// hardwareFlags holds the unparsed hardware flags of `guest set`.
 type hardwareFlags struct {
 	memory                 string
 	cpus                   int
@@ -58,7 +58,7 @@ on both hosts, on named storage as an unowned volume. The disks behind it get lo
 			if err != nil {
 				return nil, err
 			}
-			if c.dryRun || len(steps) > 1 { // a single request is checked before it changes anything
+			if c.dryRun || len(steps) > 1 { // the daemon validates a single request before it changes anything
 				if g, err := runChanges(cmd, steps, true); err != nil || c.dryRun {
 					return g, err
 				}
@@ -130,7 +130,7 @@ func (h *hardwareFlags) change(given func(string) bool, current func() *console.
 	return r.Hardware, err
 }
 
-// request is what was said, but for the clock and the identity.
+// request builds the request from the flags that change does not handle itself, such as the clock and the identity.
 func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 	r.CPUs, r.RemoveDisks, r.RemoveCards, r.TakeBack = h.cpus, h.dropDisks, h.dropCards, h.takeBack
 	if h.memory != "" {
@@ -227,7 +227,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 	return r, nil
 }
 
-// numbered reads NUMBER=VALUE.
+// parseNumbered parses NUMBER=VALUE, where NUMBER is less than limit.
 func numbered(flag, s string, most int, like string) (n int, value string, err error) {
 	number, value, ok := strings.Cut(s, "=")
 	n, err = strconv.Atoi(number)
@@ -237,7 +237,7 @@ func numbered(flag, s string, most int, like string) (n int, value string, err e
 	return n, value, nil
 }
 
-// identityOf is what a machine says of itself, with the changes.
+// identityOf returns an SMBIOS identity with the flags applied.
 func (h *hardwareFlags) identityOf(is raftstate.Identity) (*raftstate.Identity, error) {
 	if h.uuid != "" {
 		is.UUID = string(h.uuid)

@@ -21,7 +21,8 @@ const (
 	cdromHelp     = "ISO image for the CD-ROM drive: library:NAME, a path on all hosts of the guest, or none for an empty drive; repeat for a second drive"
 )
 
-// guestSettings are the options of a guest that have nothing to do with where it comes from. `guest create` and `guest import` have them.
+// guestSettings holds the flags that do not depend on where a guest comes from. `guest create` and `guest import` share
+// them.
 type guestSettings struct {
 	spec      raftstate.Spec
 	table     settingFlags
@@ -44,10 +45,11 @@ func (s *guestSettings) flags(f *pflag.FlagSet) {
 	f.BoolVar(&s.spec.Test, "test", false, "mark as a test guest: fault injection needs no confirmation")
 }
 
-// described are the settings that the description of a machine has, too, with how pflag shows that they have no default of their own.
+// importDefaults lists the flags that an import takes from the source VM by default. Each value is the DefValue that
+// keeps help from showing the flag's usual default.
 var described = map[string]string{"memory": "", "cpus": "0", "cpu": "", "os": "", "on-panic": "", "on-poweroff": "", "secure-boot": "false", "tpm": "false", "clock": "as described"}
 
-// importFlags are the options of a guest whose machine has a description, which says what is not given.
+// importFlags adds the flags for an imported guest, whose description supplies the omitted values.
 func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 	s.flags(f)
 	for name, none := range described {
@@ -57,7 +59,7 @@ func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 	}
 }
 
-// screenOf says whether a guest whose system and firmware are known gets a screen.
+// wantsScreen reports whether a guest gets a screen. The OS and firmware in spec must be set.
 func (s *guestSettings) screenOf(spec raftstate.Spec, given func(name string) bool) bool {
 	if given("screen") {
 		return s.spec.Screen
@@ -65,7 +67,7 @@ func (s *guestSettings) screenOf(spec raftstate.Spec, given func(name string) bo
 	return spec.NeedsScreen()
 }
 
-// over puts what was given on the command line over what a description says.
+// applyTo overrides a spec from a VM description with the given flags.
 func (s *guestSettings) over(to *raftstate.Spec, given func(name string) bool) (err error) {
 	for name, set := range map[string]func(){
 		"cpus":      func() { to.CPUs = s.spec.CPUs },
@@ -95,8 +97,8 @@ func (s *guestSettings) over(to *raftstate.Spec, given func(name string) bool) (
 type settingFlag struct {
 	setting *api.Setting
 	text    string
-	empty   string            // what "" stands for: the default for a new guest, and otherwise nothing
-	value   *api.SettingValue // nil: not given
+	empty   string            // what "" means: the default for a new guest, otherwise nothing
+	value   *api.SettingValue // nil if the flag was not given
 }
 
 func (f *settingFlag) Type() string   { return f.setting.Type }

@@ -12,12 +12,14 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// forSeveral are the commands that take several guests, and for each the options that are about one guest alone.
+// multiGuestCommands lists the commands that accept several guests, each with its flags that apply only to a single
+// guest.
 var forSeveral = map[string][]string{
 	"start": {"accept-loss", "accept-inconsistent", "host", "host-off"}, "stop": nil, "reboot": nil, "reset": nil, "switchover": {"restart"}, "protect": nil, "suspend": nil, "resume": {"host"},
 }
 
-// several lets a command of the form `pollux guest VERB NAME` take more names, or a tag. With one name it stays what it is.
+// allowSeveral lets a command of the form `pollux guest VERB NAME` accept several names, or a tag. With one name the
+// command behaves as before.
 func (p *program) several(cmd *cobra.Command, o *order) {
 	alone, can := forSeveral[cmd.Name()]
 	if !can {
@@ -47,7 +49,7 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 		if !tagged && len(names) == 1 && !strings.Contains(names[0], ",") {
 			return one(cmd, args)
 		}
-		if tagged && tag == "" { // as from a variable that is not set
+		if tagged && tag == "" { // e.g. from an unset shell variable
 			return usagef("--tag is empty")
 		}
 		if i := slices.IndexFunc(alone, cmd.Flags().Changed); i >= 0 {
@@ -59,7 +61,7 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 }
 
 func (p *program) orderSeveral(cmd *cobra.Command, q console.SeveralRequest) error {
-	// A command that lacks one of these options has nothing to say by it.
+	// A flag that the command does not have yields its zero value.
 	q.Force, _ = cmd.Flags().GetBool("force")
 	q.Drill, _ = cmd.Flags().GetString("drill")
 	timeout, _ := cmd.Flags().GetDuration("timeout")
@@ -87,7 +89,7 @@ func (p *program) orderSeveral(cmd *cobra.Command, q console.SeveralRequest) err
 	return nil
 }
 
-// confirmSeveral asks once, with all names. The request then holds for these guests and no others.
+// confirmSeveral prompts once, listing all names. The request then applies only to these guests.
 func (p *program) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) error {
 	q.Confirm = slices.Compact(slices.Sorted(slices.Values(q.Guests)))
 	if q.Tag != "" {
@@ -105,7 +107,7 @@ func (p *program) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) 
 		}
 	}
 	if len(q.Confirm) == 0 {
-		return nil // the daemon says that there are none
+		return nil // the daemon reports that no guest matches
 	}
 	does := q.Order + "s"
 	if q.Force {

@@ -86,7 +86,7 @@ then not frozen. A guest without a replica is paused while its memory is saved.`
 	return cmd
 }
 
-// keepTime reads --keep.
+// keepTime parses --keep.
 func keepTime(text string) (time.Duration, error) {
 	d, err := parseTime(text, uint64(diskjobs.MaxKeep/(24*time.Hour)))
 	if err != nil || d <= 0 {
@@ -126,7 +126,7 @@ while the guest is stopped or too few newer ones exist. A missed snapshot raises
 			if off && (r.SnapshotPlan != console.SnapshotPlan{} || keep != "") || !off && (r.When == "" || keep == "" && r.KeepSeconds == 0) {
 				return usagef("specify --keep and --when (such as %s), or only --off", schedule.Forms)
 			}
-			if !off && !kept { // the daemon checks a change
+			if !off && !kept { // the daemon validates a change to an existing schedule
 				var err error
 				if r.Zone, err = zoneOr(r.Zone); err != nil {
 					return err
@@ -156,7 +156,7 @@ while the guest is stopped or too few newer ones exist. A missed snapshot raises
 	return cmd
 }
 
-// scheduleText says in one line how a guest's schedule for snapshots is.
+// scheduleText describes a guest's snapshot schedule in one line.
 func scheduleText(s *console.SnapshotSchedule) string {
 	if s == nil {
 		return "no snapshot schedule"
@@ -258,7 +258,7 @@ func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) err
 	})
 }
 
-// memoryText says whether a snapshot has the guest's memory, and what that has cost the guest.
+// memoryText describes whether a snapshot includes the guest's memory, and how long that paused the guest.
 func memoryText(n console.Snapshot) string {
 	switch {
 	case !n.Memory:

@@ -51,7 +51,8 @@ start is a cold boot. Requires confirmation.`, &o, false,
 	return cmd
 }
 
-// notSuspended refuses to change the disk of a suspended guest. Its other host would resume the guest, and overwrite the change.
+// checkNotSuspended returns an error if disk belongs to a suspended guest. Such a disk must not be changed: the other
+// host would resume the guest and overwrite the change.
 func notSuspended(disk string) error {
 	if memory := disks.Suspended(disk); memory != "" {
 		return fmt.Errorf("%s belongs to a suspended guest whose saved memory (%s) depends on its current contents: resume and stop the guest first, or run `pollux guest discard-memory NAME`",

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// aliases are other tools' words for commands that mean the same.
+// aliases lists other tools' names for equivalent commands.
 var aliases = map[string][]string{
 	"guest list": {"ls"}, "guest delete": {"rm", "remove"}, "guest stop": {"shutdown"}, "guest reboot": {"restart"}, "guest switchover": {"migrate", "move"},
 	"host list": {"ls"}, "backup list": {"ls"}, "guest snapshot list": {"ls"}, "guest snapshot delete": {"rm"},
@@ -17,13 +17,13 @@ var aliases = map[string][]string{
 	"user add": {"create"}, "host maintenance on": {"enter", "enable"}, "host maintenance off": {"exit", "disable"},
 }
 
-// hardwareAliases are the same for the options that say what a guest is made of.
+// hardwareAliases maps other tools' names for hardware flags to ours.
 var hardwareAliases = map[string]string{"ram": "memory", "vcpus": "cpus", "cores": "cpus", "network": "net"}
 
-// granted are options by which other tools are asked for what a command does here anyway.
+// impliedFlags lists other tools' flags for behavior that the command always has here.
 var granted = map[string][]string{"guest list": {"all"}, "guest switchover": {"live", "online"}, "guest clone": {"full"}}
 
-// addHabits has the commands take what people type who know other tools. As in virsh and qm, some work without "guest".
+// addAliases makes the commands accept what users of other tools type. As in virsh and qm, some work without "guest".
 func (p *program) addHabits(root *cobra.Command) {
 	for _, c := range []*cobra.Command{p.guestListCommand(), p.guestConsoleCommand(), p.guestSwitchoverCommand()} {
 		c.Hidden = true
@@ -40,7 +40,7 @@ func (p *program) addHabits(root *cobra.Command) {
 	walk(root, "")
 }
 
-// takeHabits gives a command the aliases and options of a path. Help does not show those options.
+// applyAliases gives a command the aliases and flags listed for path. The flags are hidden.
 func takeHabits(c *cobra.Command, path string) {
 	f := c.Flags()
 	c.Aliases = append(c.Aliases, aliases[path]...)
@@ -93,14 +93,14 @@ var similarCommands = map[string]string{
 	"token":                 "pvecm add, govc host.add",
 }
 
-// otherwise are words about guests for which the name of one command would be a wrong answer.
+// verbHints has hints for guest verbs that correspond to no single command.
 var otherwise = map[string]string{
 	"destroy":   "`pollux guest stop NAME --force` powers a guest off, as in virsh; `pollux guest delete NAME` deletes it, as in qm",
 	"rename":    "guests cannot be renamed. `pollux guest clone NAME NEWNAME` creates a clone with a new name",
 	"autostart": "a started guest restarts automatically until you stop it. `pollux guest start-after` sets the start order",
 }
 
-// habitualFlags are the answers to other tools' options, by the command where that matters.
+// flagHints has hints for other tools' flags, keyed by command and flag.
 var habitualFlags = map[string]string{
 	"guest delete --force": "use `--yes` to confirm. Stop a running guest first with `pollux guest stop NAME --force`",
 	"guest create --name":  "the name is an argument: `pollux guest create NAME`",

@@ -21,7 +21,7 @@ func (p *program) addHelp(root *cobra.Command) {
 	help.Run = func(_ *cobra.Command, words []string) { p.helpErr = showHelp(root, words) }
 }
 
-// showHelp prints the help of the command that words name below from.
+// showHelp prints the help of the subcommand of from that words name.
 func showHelp(from *cobra.Command, words []string) error {
 	c, rest, err := from.Find(words)
 	if err != nil {
@@ -62,13 +62,14 @@ func helpPage(c *cobra.Command) string {
 	return strings.Join(parts, "\n\n") + "\n"
 }
 
-// commandKey is a command's path without the program's name.
+// commandKey returns a command's path without the leading "pollux".
 func commandKey(c *cobra.Command) string {
 	_, key, _ := strings.Cut(c.CommandPath(), " ")
 	return key
 }
 
-// commandHelp is the prose about a command in help, man pages and the manual. Long does not repeat Short, except in cobra's commands.
+// commandHelp returns the description of a command for help, man pages and the manual. Long does not repeat Short,
+// except in cobra's own commands.
 func commandHelp(c *cobra.Command) string {
 	if strings.HasPrefix(commandKey(c), "completion") {
 		return strings.ReplaceAll(c.Long, "#### ", "")
@@ -132,7 +133,7 @@ func subcommandGroups(c *cobra.Command) (groups []subcommandGroup) {
 	return groups
 }
 
-// visibleCommands are all commands below c that help lists, parents first.
+// visibleCommands returns all commands below c that help lists, parents first.
 func visibleCommands(c *cobra.Command) (all []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		if !sub.Hidden {
@@ -169,7 +170,7 @@ func flagItems(flags *pflag.FlagSet) (items []helpItem) {
 	return items
 }
 
-// shownDefault is a flag's default, or "" if showing it would add nothing.
+// shownDefault returns a flag's default, or "" if showing it would add nothing.
 func shownDefault(f *pflag.Flag) string {
 	switch {
 	case slices.Contains([]string{"false", "0", "[]", "0s", "default"}, f.DefValue), strings.Contains(f.Usage, "(default: "):

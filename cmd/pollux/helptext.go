@@ -55,7 +55,7 @@ func parseHelp(text string) (blocks []helpBlock) {
 	return blocks
 }
 
-// fill puts as many words on each line as fit in width. It never splits a word.
+// wrapWords puts as many words on each line as fit in width. It never splits a word.
 func fill(words []string, width int) (lines []string) {
 	for _, word := range words {
 		if n := len(lines) - 1; n >= 0 && utf8.RuneCountInString(lines[n])+1+utf8.RuneCountInString(word) <= width {

@@ -56,7 +56,7 @@ halt or reboot. If you do not power off the host after all, restart the daemon.`
 	return p.withOutput(cmd)
 }
 
-// thisHost is the name of the machine whose daemon is asked.
+// thisHost returns the name of the member whose daemon the client is connected to.
 func thisHost(cmd *cobra.Command, c *console.Client) (string, error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), answerTime)
 	defer cancel()

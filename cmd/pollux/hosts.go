@@ -37,7 +37,8 @@ prompted.`, &o, true,
 	return cmd
 }
 
-// confirmHosts asks at a terminal before a change of hosts that ends the guest's protection, or affects its backup plan or a running operation.
+// confirmHosts prompts on a terminal before a change of hosts that ends the guest's protection, or affects its backup
+// plan or a running operation.
 func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name string, hosts []string, yes bool) error {
 	if yes || !canAsk(cmd) {
 		return nil
@@ -55,7 +56,8 @@ func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name str
 	return err
 }
 
-// confirmAlone asks before a guest loses its protection. One that has no second host now has none to lose.
+// confirmSingleHost prompts before a guest loses its protection. A guest that already has only one host has none to
+// lose.
 func (p *program) confirmAlone(ctx context.Context, cmd *cobra.Command, name, host string) error {
 	g, err := p.client().Guest(ctx, name)
 	if err != nil || readiness.IsAlone(&g.Assignment) {

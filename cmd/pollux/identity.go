@@ -12,13 +12,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
-// identityFlags are the options that say what a machine tells of itself.
+// identityFlags adds the flags for a guest's SMBIOS identity.
 func identityFlags(f *pflag.FlagSet, i *raftstate.Identity) {
 	f.Var((*uuidOption)(&i.UUID), "uuid", "SMBIOS UUID (default: a stable UUID for this guest)")
 	f.Var((*identityOption)(i), "smbios", "set an SMBIOS field, NAME=TEXT, e.g. serial=ABC123; repeatable")
 }
 
-// uuidOption is raftstate.Identity.UUID as an option.
+// uuidOption is the flag value for raftstate.Identity.UUID.
 type uuidOption string
 
 func (u *uuidOption) Type() string   { return "uuid" }
@@ -29,7 +29,7 @@ func (u *uuidOption) Set(v string) error {
 	return raftstate.CheckUUID(v)
 }
 
-// identityOption sets one text of a raftstate.Identity each time.
+// identityOption is a repeatable flag value that sets one string of a raftstate.Identity.
 type identityOption raftstate.Identity
 
 func (i *identityOption) Type() string { return "name=text" }
@@ -52,7 +52,8 @@ func (i *identityOption) Set(v string) error {
 	return (*raftstate.Identity)(i).Set(name, text)
 }
 
-// identityOf is what the machine of "vm run" says of itself. The same disk or kernel makes the same machine.
+// identityOf returns the SMBIOS identity for "vm run". The default UUID is derived from the path of the first disk or
+// the kernel, so it is stable across runs.
 func (o vmOptions) identityOf() smbios.Identity {
 	i := smbios.Identity(o.identity)
 	if i.UUID == "" {

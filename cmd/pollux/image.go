@@ -66,7 +66,7 @@ func (p *program) uploadImage(cmd *cobra.Command, path string, r console.UploadI
 	if _, err := images.New(r.Name, r.SizeBytes, r.SHA256); err != nil {
 		return nil, usagef("%w", err)
 	}
-	// A refusal in the middle of a request may reach the client only as a reset connection, so ask first.
+	// A rejection in the middle of a request may reach the client only as a connection reset, so do a dry run first.
 	check := r
 	check.DryRun = true
 	image, err := p.client().UploadImage(cmd.Context(), check, io.NewSectionReader(f, 0, r.SizeBytes))
@@ -87,11 +87,11 @@ func (p *program) uploadImage(cmd *cobra.Command, path string, r console.UploadI
 	return image, err
 }
 
-// uploadReader shows the progress of a file that the HTTP client reads in a goroutine of its own.
+// uploadReader shows the progress of a file that the HTTP client reads in its own goroutine.
 type uploadReader struct {
 	mu       sync.Mutex
 	file     *io.SectionReader
-	progress *progress // nil: none is shown
+	progress *progress // nil if no progress is shown
 	sent     int64
 	failed   error
 	ended    bool
@@ -113,7 +113,7 @@ func (u *uploadReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// end stops the reading, and returns the file's error.
+// end makes further reads fail, and returns the file's read error, if any.
 func (u *uploadReader) end() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -24,34 +24,34 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
-// imported is what `guest import` answers with.
+// importResult is the output of `guest import`.
 type imported struct {
 	Verdict string         `json:"verdict"`
 	Guest   *console.Guest `json:"guest"`
 	Left    []domain.Left  `json:"left_out"`
 }
 
-// importer is the command line of "guest import".
+// importer holds the flags and state of "guest import".
 type importer struct {
-	path    string // of the configuration
+	path    string
 	hosts   []string
 	bridges map[string]string
 	macs    map[string]string
 	images  map[string]string
 	storage []string
 	kernel  string
-	// firmware replaces that of the description.
+	// firmware overrides the firmware in the description.
 	firmware string
 	// virtioWin is an ISO with drivers.
 	virtioWin string
-	// diskBus and netModel are those of all disks and NICs; empty: the import chooses.
+	// diskBus and netModel apply to all disks and NICs. If they are empty, the import chooses.
 	diskBus  diskBus
 	netModel string
 	bootDisk string
 	convert  bool
-	// identity is what the options say of it.
+	// identity holds the values of --uuid and --smbios.
 	identity raftstate.Identity
-	// settings count where given says that the command line has them.
+	// A value in settings applies only if given reports that its flag is set.
 	settings guestSettings
 	given    func(name string) bool
 	machine  domain.Options
@@ -59,10 +59,10 @@ type importer struct {
 	dryRun   bool
 
 	oldCluster bool           // see devices.Facts
-	noSandbox  error          // see move
-	folder     string         // of the description
-	windows    bool           // runs in the machine
-	host       *config.Config // this host's; nil: it has none
+	noSandbox  error          // see importPlan
+	folder     string         // directory of the description
+	windows    bool           // the source VM runs Windows
+	host       *config.Config // this host's configuration; nil if it has none
 }
 
 func (p *program) guestImportCommand() *cobra.Command {
@@ -112,7 +112,7 @@ and needs neither a daemon nor KVM.`,
 	return p.withOutput(cmd)
 }
 
-// importGuest reads the description, says what becomes of the machine, reads the disks, and makes the guest.
+// importGuest reads the description, prints the plan, converts the disks and creates the guest.
 func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer) error {
 	ctx := cmd.Context()
 	if err := o.configure(cmd.Flags().Changed("config")); err != nil {
@@ -140,7 +140,7 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 	o.folder = filepath.Dir(path)
 	c := p.client()
 	if o.host != nil {
-		status, err := c.Status(ctx) // check reports an error
+		status, err := c.Status(ctx) // check reports any error later
 		o.oldCluster = err == nil && status.Level > 0 && status.Level < 5
 	}
 	move, err := o.plan(ctx, d, archive)
@@ -153,7 +153,7 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 	if err := move.chooseStorage(o.storage); err != nil {
 		return err
 	}
-	// All that can be refused is, before anything is read.
+	// Do all checks that can reject the import before any disk is copied.
 	g, err := o.check(cmd, c, name, move)
 	if err != nil {
 		return err
@@ -195,7 +195,7 @@ func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Clie
 		g, err = c.Create(ctx, console.CreateRequest{Name: name, Spec: move.spec, Start: o.start, UnprotectedMaxSeconds: int64(o.settings.objective), Operator: operator()})
 	}
 	if err != nil && exitCode(err) != exitUnknown {
-		// Where nobody knows whether the guest was made, its disks stay.
+		// If it is unknown whether the guest was created, its disks are kept.
 		for _, path := range made {
 			err = errors.Join(err, volume.Remove(path))
 		}
@@ -203,7 +203,7 @@ func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Clie
 	return g, err
 }
 
-// configure reads the host's configuration. A dry run does without, where nobody has named one.
+// loadConfig reads the host's configuration. A dry run works without one, unless --config was given.
 func (o *importer) configure(named bool) (err error) {
 	o.host, err = config.Load(o.path)
 	if o.dryRun && !named && errors.Is(err, fs.ErrNotExist) {
@@ -212,11 +212,12 @@ func (o *importer) configure(named bool) (err error) {
 	return err
 }
 
-// check has the daemon say whether it would make the guest. A dry run does without a daemon: then the spec alone is looked at.
+// check validates the guest with a dry run on the daemon. If the import is itself a dry run and there is no daemon, it
+// validates only the spec.
 func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *move) (*console.Guest, error) {
 	ctx := cmd.Context()
 	asked := m.spec
-	if o.dryRun { // which bridge is meant may be seen from its result
+	if o.dryRun { // the user may need the result to choose a bridge
 		asked.Nets = slices.DeleteFunc(slices.Clone(asked.Nets), func(n raftstate.NetSpec) bool {
 			err := o.bridgeHere(n.Bridge)
 			return names.Network(n.Bridge) != nil || err != nil && !errors.Is(err, fs.ErrNotExist)
@@ -228,7 +229,8 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 			m.spec.Hosts, asked.Hosts = hosts, hosts
 			g, err := c.Create(ctx, console.CreateRequest{Name: name, Spec: asked, DryRun: true})
 			var refused *console.Error
-			if o.dryRun && errors.As(err, &refused) && refused.Code == console.CodeRefused { // by its hosts as they are now, as where one has no KVM
+			// The hosts reject it in their current state, e.g. because one has no KVM.
+			if o.dryRun && errors.As(err, &refused) && refused.Code == console.CodeRefused {
 				m.ask("the cluster's hosts", "%s", refused.Message)
 				return m.guest(name), nil
 			}
@@ -246,7 +248,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 		m.spec.Hosts = []string{o.host.Name}
 	}
 	if asked.Hosts = m.spec.Hosts; len(asked.Hosts) == 0 {
-		asked.Hosts = []string{"a"} // any: what is looked at is the rest
+		asked.Hosts = []string{"a"} // a placeholder, so that the rest can be validated
 	}
 	if err := errors.Join(names.Guest(name), asked.StoredVLANs().Validate()); err != nil {
 		return nil, usagef("%w", err)
@@ -255,12 +257,12 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 	return m.guest(name), nil
 }
 
-// guest is what would be made, where no daemon says it.
+// guest returns the guest that would be created, for use when the daemon has not returned one.
 func (m *move) guest(name string) *console.Guest {
 	return &console.Guest{Name: name, Desired: raftstate.DesiredStopped, Mode: raftstate.Stopped, State: "stopped", Spec: m.spec, Processes: []console.Process{}}
 }
 
-// readDomain reads a description; archive is the OVA that it was in, or empty.
+// readDomain reads a description. archive is the OVA that contained it, or empty.
 func readDomain(path string, o domain.Options) (d *domain.Domain, archive string, err error) {
 	if isArchive(path) {
 		text, err := diskimage.Descriptor(path)
@@ -290,7 +292,7 @@ func readDomain(path string, o domain.Options) (d *domain.Domain, archive string
 	return d, "", nil
 }
 
-// thisHostFirst puts this host, where the disks are, before the others.
+// thisHostFirst returns the guest's hosts with this host, which has the disks, first.
 func thisHostFirst(ctx context.Context, c *console.Client, hosts []string, self string) (_ []string, err error) {
 	if len(hosts) == 0 {
 		if hosts, err = allHosts(ctx, c); err != nil {
@@ -304,7 +306,7 @@ func thisHostFirst(ctx context.Context, c *console.Client, hosts []string, self 
 	return append([]string{self}, others...), nil
 }
 
-// stillPossible asks again after the hours that reading disks may take.
+// recheckCreate checks again that the guest can be created, because reading the disks may take hours.
 func stillPossible(ctx context.Context, c *console.Client, r console.CreateRequest) error {
 	s, err := c.Status(ctx)
 	if err != nil {
@@ -317,8 +319,9 @@ func stillPossible(ctx context.Context, c *console.Client, r console.CreateReque
 	return err
 }
 
-// importDisks makes the raw disks, and returns those that it has made, also when it fails. They get their names when all are
-// read and the guest can be made. What is read of them until then stays when it fails, and the same command goes on with it.
+// importDisks creates the raw disks and returns the paths of those that it created, even on error. The disks get their
+// final names once all have been read and recheck succeeds. On an earlier failure the data read so far is kept, and
+// running the same command resumes from it.
 func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, possible func() error) (made []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the guest's directory: %w", err)
@@ -338,7 +341,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		if m.progress != nil {
 			images[i].Options.Progress = func(done, total int64) { m.progress(i, done, total) }
 		}
-		if from.source != "" { // otherwise it begins empty, and is made by the first start
+		if from.source != "" { // an empty disk is created at the first start
 			byFolder[folder] = append(byFolder[folder], images[i])
 		}
 	}
@@ -394,12 +397,12 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 			return made, fmt.Errorf("disk %d: %w", i, err)
 		}
 		made = append(made, images[i].Path)
-		m.spec.Disks[i].SizeBytes = got.SizeBytes // which an OVF sometimes rounds
+		m.spec.Disks[i].SizeBytes = got.SizeBytes // an OVF sometimes rounds the size
 	}
 	return made, nil
 }
 
-// importDisk reads one disk, and shows a person how far it is.
+// importDisk converts one disk, and shows the progress on a terminal.
 func importDisk(ctx context.Context, stderr io.Writer, i int, k diskimage.Several) (*diskimage.Prepared, error) {
 	if window(stderr) != nil {
 		p := newProgress(stderr)

@@ -19,12 +19,12 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
-// adaptation makes the copied disks boot. Its changes stay in memory until the guest can be created.
+// adaptation makes the copied disks bootable. Its changes stay in memory until the guest can be created.
 type adaptation struct {
 	*move
 	status io.Writer
-	disks  []linux.Disk    // with their drafts
-	medium *drivers.Medium // nil: there is no ISO
+	disks  []linux.Disk    // each with its pending changes
+	medium *drivers.Medium // nil if there is no driver ISO
 	editor *drivers.Editor // opened on demand
 }
 
@@ -54,9 +54,10 @@ func (a *adaptation) openEditor() error {
 	return a.noSandbox
 }
 
-// add takes the next disk; nil is an empty one. Drivers are installed at once, so that a refusal need not wait for the other disks.
+// add adds the next disk; nil stands for an empty disk. Drivers are installed immediately, so that a failure is
+// reported before the other disks are copied.
 func (a *adaptation) add(ctx context.Context, copied *diskimage.Prepared) error {
-	const emptyBytes = 1 << 20 // it only holds its place among the device names
+	const emptyBytes = 1 << 20 // a placeholder that keeps the device names in order
 	content := io.NewSectionReader(bytes.NewReader(make([]byte, emptyBytes)), 0, emptyBytes)
 	if copied != nil {
 		content = copied.Disk()
@@ -96,13 +97,14 @@ func (a *adaptation) apply(disk int, change *drivers.Change) error {
 	return change.Apply(a.disks[disk])
 }
 
-// hasPartition reports whether a disk has one for that use.
+// hasPartition reports whether a disk has a partition for the given use.
 func (a *adaptation) hasPartition(disk int, use diskimage.Use) bool {
-	table, _ := diskimage.Partitions(a.reader(disk)) // an unreadable table has none
+	table, _ := diskimage.Partitions(a.reader(disk)) // an unreadable table counts as empty
 	return slices.ContainsFunc(table, func(p diskimage.Partition) bool { return p.Use == use })
 }
 
-// adapt runs when all disks are there. What it cannot check or change becomes a note, and only a known failure to boot is an error.
+// adapt runs once all disks have been added. Whatever it cannot check or change becomes a note. Only a known failure to
+// boot is an error.
 func (a *adaptation) adapt(ctx context.Context) error {
 	if a.spec.Firmware == "" {
 		return nil

@@ -35,8 +35,8 @@ func putFirst(m *move, d *domain.Domain, name string) error {
 	return usagef("--boot-disk %s: no such disk; the source VM has %s", name, textfmt.Text(strings.Join(names, ", ")))
 }
 
-// findBootDisk puts another disk first if that can boot and the description's first one cannot. UEFI tries all disks, so there it only
-// matters for Windows, whose drivers go to the first.
+// findBootDisk moves another disk to the front if it is bootable and the description's first disk is not. UEFI tries
+// all disks, so with UEFI this only matters for Windows, whose drivers are installed on the first disk.
 func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware string) {
 	uefi := firmware == raftstate.FirmwareUEFI || firmware == "" && d.Firmware
 	if m.spec.Kernel != "" || len(m.images) < 2 || uefi && d.System != domain.Windows {
@@ -67,7 +67,8 @@ func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware stri
 	}
 }
 
-// bootCode assumes the best of a disk that can't be seen before it is read.
+// bootCode returns the disk's BIOS boot code. A disk that cannot be inspected before conversion is assumed to be
+// bootable.
 func (from image) bootCode(ctx context.Context) diskimage.BootCode {
 	if from.source == "" {
 		return diskimage.NoBootCode
@@ -79,7 +80,8 @@ func (from image) bootCode(ctx context.Context) diskimage.BootCode {
 	return code
 }
 
-// planBoot chooses the firmware of a guest that boots no kernel: the one that was asked for, or else that of the source VM.
+// planBoot chooses the firmware of a guest that does not boot a kernel directly: the requested one, or else that of the
+// source VM.
 func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 	m.forget(domain.BIOSBoot)
 	switch {
@@ -88,7 +90,7 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 	case m.spec.Kernel != "":
 	case d.Firmware:
 		m.spec.Firmware = raftstate.FirmwareUEFI
-	case m.images[0].boot(ctx) == diskimage.BootsEFI: // as where an exporter has left the firmware out
+	case m.images[0].boot(ctx) == diskimage.BootsEFI: // e.g. the exporter omitted the firmware
 		m.spec.Firmware = raftstate.FirmwareUEFI
 		m.leave(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI", m.images[0].name)
 	default:
@@ -105,7 +107,7 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 	}
 }
 
-// boot is what the disk can boot with; empty: that can't be seen before it is read.
+// boot returns the firmware that the disk can boot with, or "" if that is unknown before conversion.
 func (from image) boot(ctx context.Context) diskimage.Boot {
 	if from.source == "" {
 		return diskimage.BootsEmpty
@@ -114,11 +116,11 @@ func (from image) boot(ctx context.Context) diskimage.Boot {
 	return boot
 }
 
-// checkBoot says why a guest would not boot with another firmware than its source VM has.
+// checkBoot returns an error if the guest would not boot because its firmware differs from that of the source VM.
 func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 	var why error
 	switch {
-	case m.spec.Kernel != "" || m.spec.CDROM.Drive: // with a drive, a system is installed or repaired first
+	case m.spec.Kernel != "" || m.spec.CDROM.Drive: // with a CD-ROM, an OS is installed or repaired first
 	case m.spec.Firmware == raftstate.FirmwareBIOS && d.Firmware && m.images[0].boot(ctx) == diskimage.BootsEFI:
 		why = fmt.Errorf("disk %s has no BIOS boot code, so the guest would not boot: choose uefi with --firmware", m.images[0].name)
 	case m.spec.Firmware == raftstate.FirmwareUEFI && !d.Firmware:

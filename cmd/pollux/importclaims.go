@@ -9,8 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// relayClaim repeats on the host what a sandboxed import has claimed in an output directory, because neither sees the other's claims.
-// It returns when ctx ends, or with an error if the import does not fit beside other jobs.
+// relayClaim repeats on the host the disk space claim that a sandboxed import has made in an output directory, because
+// neither side sees the other's claims. It returns when ctx is done, or with an error if the import does not fit
+// together with other jobs.
 func relayClaim(ctx context.Context, output string) error {
 	claim, err := space.Open(output)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
-// planDevices chooses the disk bus and the NIC model by the description. adapt may revise that.
+// planDevices chooses the disk bus and the NIC model from the description. adapt may revise the choice.
 func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
 	f := &m.facts
 	f.System, f.LegacyVirtio, f.DirectKernel, f.OldCluster = d.System, d.LegacyVirtio, m.spec.Kernel != "", o.oldCluster
@@ -46,12 +46,12 @@ func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
 	return nil
 }
 
-// inspects reports whether the copied disks are searched for Linux's drivers.
+// inspects reports whether the copied disks will be searched for Linux drivers.
 func (m *move) inspects() bool {
 	return m.facts.System != domain.Windows && !m.facts.DirectKernel && m.facts.Unchecked == nil
 }
 
-// choose gives the spec the devices that follow from the facts.
+// choose sets the spec's disk bus and NIC model according to m.facts.
 func (m *move) choose() {
 	m.choice = devices.Choose(m.facts)
 	for i := range m.spec.Disks {

@@ -14,10 +14,10 @@ func virtioWinFlag(f *pflag.FlagSet, iso *string) {
 	f.StringVar(iso, "virtio-win", "", "virtio-win ISO image from which to install disk and network drivers into the imported Windows")
 }
 
-// plannedDrivers is the subject of the note that the outcome of the installation replaces.
+// plannedDrivers is the subject of a preliminary note, which the result of the installation replaces.
 const plannedDrivers = "drivers"
 
-// planDrivers has the first disk get drivers from an ISO, if one is named.
+// planDrivers plans to install drivers from iso on the first disk, unless iso is empty.
 func (m *move) planDrivers(iso string) error {
 	if iso == "" {
 		return nil

@@ -16,9 +16,10 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
-// describedIn finds the one description in a folder, as exports often are. Any other path stays as it is.
+// findDescription returns the only VM description in a directory, since exports are often directories. It returns any
+// other path unchanged.
 func describedIn(path string) (string, error) {
-	if st, _ := os.Stat(path); st == nil || !st.IsDir() { // whoever reads it says what is wrong
+	if st, _ := os.Stat(path); st == nil || !st.IsDir() { // the caller reports errors when it reads the file
 		return path, nil
 	}
 	files, err := os.ReadDir(path)
@@ -31,19 +32,20 @@ func describedIn(path string) (string, error) {
 			found = append(found, filepath.Join(path, f.Name()))
 		}
 	}
-	hyperV, _ := filepath.Glob(filepath.Join(escapeGlob(path), "Virtual Machines", "*.vmcx")) // an error is one of the pattern
+	hyperV, _ := filepath.Glob(filepath.Join(escapeGlob(path), "Virtual Machines", "*.vmcx")) // only a malformed pattern is an error
 	if found = append(found, hyperV...); len(found) != 1 {
 		return "", usagef("directory %s contains %d VM descriptions (.ova, .ovf, .vmx, .xml, .conf): specify one. %s", path, len(found), strings.Join(found, ", "))
 	}
 	return found[0], nil
 }
 
-// escapeGlob makes a path a pattern that only it matches.
+// escapeGlob returns a pattern that matches only path.
 func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
-// isArchive says whether a file is an OVA, by its name or as a tar archive: POSIX.1-1988 puts "ustar" at byte 257.
+// isArchive reports whether a file is an OVA, by its extension or its tar header: POSIX.1-1988 puts "ustar" at byte
+// 257.
 func isArchive(path string) bool {
 	if strings.EqualFold(filepath.Ext(path), ".ova") {
 		return true
@@ -58,7 +60,7 @@ func isArchive(path string) bool {
 	return err == nil && string(magic[:]) == "ustar"
 }
 
-// notDescription says how to go on with a file that people take for a description, and that is none.
+// wrongFileHint returns advice for a file that is commonly mistaken for a description, and "" for other files.
 func notDescription(path string) string {
 	switch strings.ToLower(filepath.Ext(path)) {
 	case ".vmdk", ".vhd", ".vhdx", ".qcow2", ".vdi", ".raw", ".img", ".iso":
@@ -73,7 +75,7 @@ func isHyperV(path string) bool {
 	return slices.Contains([]string{".vmcx", ".vmrs", ".vmgs"}, strings.ToLower(filepath.Ext(path)))
 }
 
-// diskStep is the command that imports one of a machine's disks.
+// diskStep returns the shell command that imports one of a VM's disks.
 func (o *importer) diskStep(number int, image, target string) string {
 	words := []string{"pollux", "disk", "import", image, target}
 	if number == 0 && o.virtioWin != "" {
@@ -82,7 +84,8 @@ func (o *importer) diskStep(number int, image, target string) string {
 	return textfmt.Shell(words...)
 }
 
-// withoutHyperV says how a machine moves in whose description only Hyper-V can read. Its disks lie beside it, or in a folder beside its own.
+// hyperVInstructions returns an error that explains how to import a VM whose description only Hyper-V can read. It
+// searches for the disks in the description's directory, its parent and the sibling "Virtual Hard Disks".
 func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 	to := config.Config{}.WithDefaults()
 	if o.host != nil {
@@ -96,7 +99,8 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 	}
 	for _, dir := range []string{".", "..", "../Virtual Hard Disks"} {
 		for _, kind := range []string{"*.vhdx", "*.vhd"} {
-			disks, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(path)), dir, kind)) // an error is one of the pattern
+			// Only a malformed pattern is an error.
+			disks, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(path)), dir, kind))
 			for _, d := range disks {
 				if err := diskimage.CheckLatest(d, diskimage.Options{}); errors.Is(err, diskimage.ErrSnapshots) || errors.Is(err, diskimage.ErrRunning) {
 					return fmt.Errorf("%s: %w", d, err)

@@ -42,7 +42,8 @@ func importImageCommand() *cobra.Command {
 			plan, err := importImage(cmd.Context(), job, func(disk int, done, total int64) {
 				if time.Since(told) > 200*time.Millisecond {
 					told = time.Now()
-					_ = out.Encode(images.ImportReport{Disk: disk, Done: done, Total: total}) // the last line reports a broken pipe
+					// Writing the final report detects a broken pipe.
+					_ = out.Encode(images.ImportReport{Disk: disk, Done: done, Total: total})
 				}
 			})
 			if err != nil {
@@ -112,7 +113,7 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	return plan, nil
 }
 
-// describeImage reads the VM of an OVA, or makes one up for a disk image.
+// describeImage reads the VM description of an OVA, or synthesizes one for a disk image.
 func describeImage(ctx context.Context, job images.ImportJob) (d *domain.Domain, archive string, err error) {
 	o := domain.Options{MemoryBytes: job.Options.MemoryBytes}
 	if job.Options.Windows || job.DriverFile != "" {

@@ -12,13 +12,14 @@ import (
 // An import moves the bootable disk to the front, and which one that is depends on the firmware and the system. A user who edits
 // those in a reviewed spec must still get the reviewed order.
 
-// reviewedFirstDisk returns the name of the source disk that is the first one of the job's spec; "": there is none.
+// reviewedFirstDisk returns the name of the source disk that is the first disk in the job's spec, or "" if there is
+// none.
 func reviewedFirstDisk(ctx context.Context, job images.ImportJob) (string, error) {
 	spec := job.Options.Spec
 	if job.Options.FirstDisk != "" || len(spec.Disks) == 0 {
 		return job.Options.FirstDisk, nil
 	}
-	// The review may have been for the system of the spec, or for that of the description.
+	// The review may have used the OS in the spec, or the one in the description.
 	var candidates, sameSize []string
 	for _, windows := range slices.Compact([]bool{false, spec.CPU.HyperV || job.DriverFile != ""}) {
 		job.Options.Windows, job.DriverFile = windows, ""
@@ -42,10 +43,10 @@ func reviewedFirstDisk(ctx context.Context, job images.ImportJob) (string, error
 	if len(candidates) > 1 {
 		return "", errors.New("the image has several disks of the size of disk 0: set first_disk to that of the plan that the spec is from")
 	}
-	return append(candidates, "")[0], nil // ImportPlan.Adopt refuses a size that no disk has
+	return append(candidates, "")[0], nil // ImportPlan.Adopt rejects a size that no disk has
 }
 
-// namesOfSize returns the names of the source disks that have the size of a disk.
+// namesOfSize returns the names of the source disks that have the same size as disk.
 func (m *move) namesOfSize(disk raftstate.DiskSpec) (names []string) {
 	for i, d := range m.spec.Disks {
 		if d.SizeBytes == disk.SizeBytes {

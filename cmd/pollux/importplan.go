@@ -22,43 +22,42 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
-// move is what becomes of a machine that moves in.
+// importPlan describes the guest that an imported VM becomes.
 type move struct {
-	guessedClock bool // the host's time zone stands in for the guest's
+	guessedClock bool // the host's time zone substitutes for the guest's
 
 	spec   raftstate.Spec
-	images []image // of the spec's disks
-	// folders has a directory for each disk that is not written to the guest's own.
+	images []image // one for each disk of the spec
+	// folders has the target directory of each disk that is not written to the guest's own directory.
 	folders []string
-	// manifest may be a file with the digests of the images; empty: there is none beside them.
+	// manifest is the path where a file with the images' digests may exist, or empty.
 	manifest string
 	left     []domain.Left
-	// virtioWin is the ISO whose drivers the first disk gets; empty: none.
+	// virtioWin is the ISO whose drivers are installed on the first disk, or empty.
 	virtioWin string
 	// convert allows virt-v2v.
 	convert bool
-	// noSandbox says why no program can look into the disks.
+	// noSandbox is the reason why no tool can inspect the disks, or nil.
 	noSandbox error
 	facts     devices.Facts
 	choice    devices.Choice
-	// adapted says that the choice takes the disks' contents into account.
-	adapted bool
-	// doubtful says that no boot loader was found.
+	// adapted is true if choice takes the disks' contents into account.
+	adapted  bool
 	doubtful bool
-	// refused is why the guest would never boot. A dry run only tells it.
+	// bootErr is the reason why the guest would never boot. A dry run only reports it.
 	refused error
-	// progress is told how far the conversion of a disk is; nil: only a terminal is.
+	// progress receives the progress of each disk's conversion. If it is nil, progress is shown only on a terminal.
 	progress func(disk int, done, total int64)
 }
 
-// image is where a disk of the guest comes from.
+// sourceDisk is the source of one of the guest's disks.
 type image struct {
-	name    string // of the disk, in the description
-	source  string // a file; empty: the disk begins empty
-	member  string // the name in source, where that is an OVA
+	name    string // the disk's name in the description
+	source  string // image file; empty for a blank disk
+	member  string // name of the file within source, if that is an OVA
 	format  diskimage.Format
-	device  string // its name in the source VM, if known
-	foreign bool   // it is not on virtio there
+	device  string // device name in the source VM, if known
+	foreign bool   // not a virtio disk in the source VM
 }
 
 func (m *move) leave(what, why string, a ...any) {
@@ -69,7 +68,7 @@ func (m *move) forget(what string) {
 	m.left = slices.DeleteFunc(m.left, func(l domain.Left) bool { return l.What == what })
 }
 
-// ask notes something that the user has to do.
+// addAction adds a note about something that the user has to do.
 func (m *move) ask(what, why string, a ...any) {
 	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true})
 }
@@ -77,9 +76,9 @@ func (m *move) ask(what, why string, a ...any) {
 // timeZone is the subject of notes on the hardware clock.
 const timeZone = "time zone"
 
-// plan makes a guest's spec out of a description, and says where its disks come from.
+// plan builds a guest's spec from a description, and finds the sources of its disks.
 func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
-	m := &move{left: append([]domain.Left{}, d.Left...)} // none is an empty list in JSON, too
+	m := &move{left: append([]domain.Left{}, d.Left...)} // not nil, so that JSON has an empty list
 	m.spec = raftstate.Spec{MemoryBytes: d.MemoryBytes, CPUs: d.CPUs, Kernel: d.Kernel, Initrd: d.Initrd, Cmdline: d.Cmdline, OnPanic: raftstate.PanicPolicy(d.OnPanic), CPU: raftstate.CPUSpec{Policy: d.CPU, HyperV: d.System == domain.Windows}}
 	m.spec.OnPoweroff = raftstate.PoweroffPolicy(d.OnPoweroff)
 	o.planIdentity(m, d)
@@ -129,7 +128,7 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	return m, nil
 }
 
-// planIdentity has the guest say of itself what the machine does, or what the options say.
+// planIdentity copies the source VM's SMBIOS identity to the guest, and applies the flags over it.
 func (o *importer) planIdentity(m *move, d *domain.Domain) {
 	i := &m.spec.Identity
 	for _, name := range slices.Sorted(maps.Keys(d.SMBIOS)) {
@@ -146,7 +145,7 @@ func (o *importer) planIdentity(m *move, d *domain.Domain) {
 	}
 	for _, t := range o.identity.Texts() {
 		if *t.Text != "" {
-			_ = i.Set(t.Name, *t.Text) // the option has been looked at
+			_ = i.Set(t.Name, *t.Text) // the flag has been validated
 		}
 	}
 	if i.UUID = cmp.Or(o.identity.UUID, i.UUID); i.UUID == "" {
@@ -195,7 +194,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			found, err := diskimage.Inspect(ctx, from.source, options)
 			switch {
 			case errors.Is(err, diskimage.ErrPacked) && size > 0:
-				// The description knows what is not to be seen from outside.
+				// The size of a packed image cannot be inspected, but the description has it.
 			case err != nil:
 				return fmt.Errorf("disk %s: %w", k.Name, err)
 			default:
@@ -212,7 +211,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			m.leave("disk "+k.Name+": serial number "+k.Serial, "a disk serial number is limited to 20 printable ASCII characters without spaces")
 			k.Serial = ""
 		}
-		if len(m.spec.Disks) == raftstate.MaxDisks { // before thousands are looked at
+		if len(m.spec.Disks) == raftstate.MaxDisks { // stop before inspecting thousands of disks
 			return usagef("the source VM has %d disks, but a guest can have at most %d", len(disks), raftstate.MaxDisks)
 		}
 		disk := raftstate.DiskSpec{ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: cmp.Or(k.PhysicalBlock, k.LogicalBlock, raftstate.SectorBytes)}
@@ -230,7 +229,8 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 	return nil
 }
 
-// findImage finds the file of a disk: where the description says, or beside the description, where people put the files that they have copied.
+// findImage finds a disk's image file: at the path in the description, or next to the description, where users put
+// copied files.
 func findImage(folder string, k domain.Disk) (string, error) {
 	path, err := diskimage.Find(folder, k.Source)
 	if err == nil && k.Packed && !diskimage.Beside(folder, path) {
@@ -247,7 +247,8 @@ func findImage(folder string, k domain.Disk) (string, error) {
 	return "", fmt.Errorf("disk %s: image %s not found at that path or in %s: %s, or specify it: %s", k.Name, textfmt.Text(k.Source), folder, how, textfmt.Shell("--image", k.Name+"=FILE"))
 }
 
-// bridge finds the bridge for a network card. part says that it stands for the very part of the network that the card is in.
+// bridge returns the bridge for a NIC. part is true if the mapping names the NIC itself or its port group or VLAN, and
+// given if --bridge has a mapping at all.
 func (o *importer) bridge(number int, n domain.Net) (bridge string, part, given bool) {
 	if b, ok := o.bridges[strconv.Itoa(number)]; ok {
 		return b, true, true
@@ -261,12 +262,14 @@ func (o *importer) bridge(number int, n domain.Net) (bridge string, part, given 
 	return n.Network, false, false
 }
 
-// bridgeHere says why a guest's network is no bridge of this host. Where this is no host, only the name is looked at.
+// checkBridge returns an error if a guest's network is not a bridge on this host. Without a host configuration it
+// validates only the name.
 func (o *importer) bridgeHere(network string) error {
 	if o.host != nil {
 		network = o.host.Bridge(network)
 	}
-	if err := names.Interface(network); err != nil || o.host == nil || sandbox.Inside() { // which has no network
+	// The sandbox has no network.
+	if err := names.Interface(network); err != nil || o.host == nil || sandbox.Inside() {
 		return err
 	}
 	l, err := netlink.LinkByName(network)
@@ -330,7 +333,7 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 	return nil
 }
 
-// slotNumber is the one with which a NIC keeps its interface name; 0: there is none.
+// slotNumber returns the slot number with which a NIC keeps its interface name, or 0 if there is none.
 func slotNumber(name string, others []raftstate.NetSpec) int {
 	slot, err := strconv.Atoi(strings.TrimPrefix(name, "ens"))
 	if err != nil || slot < raftstate.MinSlotNumber || slot > raftstate.MaxSlotNumber || slices.ContainsFunc(others, func(n raftstate.NetSpec) bool { return n.SlotNumber == slot }) {

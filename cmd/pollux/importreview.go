@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
-// verdict is the first line of a review.
+// verdict returns the first line of a review.
 func (m *move) verdict() string {
 	hardware := fmt.Sprintf("%s disks", m.choice.Bus)
 	if len(m.spec.Nets) > 0 {
@@ -29,9 +29,9 @@ func (m *move) verdict() string {
 	return "The guest should boot, with " + hardware + "."
 }
 
-// notes are all that the review says, each once.
+// notes returns all notes of the review, without duplicates.
 func (m *move) notes() []domain.Left {
-	all := append([]domain.Left{}, m.choice.Notes...) // none is an empty list in JSON, too
+	all := append([]domain.Left{}, m.choice.Notes...) // not nil, so that JSON has an empty list
 	for i, from := range m.images {
 		if here := diskName(i, m.choice.Bus); strings.HasPrefix(from.device, "vd") && from.device != here {
 			all = append(all, domain.Left{What: "disk " + from.name + ": device name", Why: "Linux names it /dev/" + here + " in the guest: mount file systems by UUID", Action: true})
@@ -64,7 +64,7 @@ func (m *move) showNotes(w io.Writer, notes []domain.Left) {
 	showLeft(w, "CHANGED OR OMITTED", changes)
 }
 
-// diskName is what Linux calls a disk of a guest that has all on one bus.
+// diskName returns the Linux device name of a disk, assuming that all of the guest's disks are on one bus.
 func diskName(number int, bus raftstate.Bus) string {
 	if bus == raftstate.BusNVMe {
 		return fmt.Sprintf("nvme%dn1", number)
@@ -75,7 +75,7 @@ func diskName(number int, bus raftstate.Bus) string {
 	return "vd" + string(rune('a'+number%26))
 }
 
-// cardName is what Linux with systemd calls a guest's network card: the cards have the first places on the PCI bus.
+// interfaceName returns the name that systemd gives a guest's NIC. NICs occupy the first PCI slots.
 func cardName(number int, n raftstate.NetSpec) string {
 	if n.SlotNumber != 0 {
 		return fmt.Sprintf("ens%d", n.SlotNumber)
@@ -83,7 +83,7 @@ func cardName(number int, n raftstate.NetSpec) string {
 	return fmt.Sprintf("enp0s%d", number+1)
 }
 
-// show tells a person what the guest gets, and what is different there.
+// show prints the guest's hardware and how it differs from the source VM.
 func (m *move) show(w io.Writer, name string) {
 	m.showNotes(w, m.notes())
 	s := m.spec
@@ -126,7 +126,7 @@ func (m *move) show(w io.Writer, name string) {
 	fmt.Fprintln(w)
 }
 
-// showLeft prints a table and an empty line, if there is something to tell.
+// showNoteTable prints a table of notes and an empty line, unless there are no notes.
 func showLeft(w io.Writer, title string, left []domain.Left) {
 	if len(left) == 0 {
 		return
@@ -139,7 +139,7 @@ func showLeft(w io.Writer, title string, left []domain.Left) {
 	fmt.Fprintln(w)
 }
 
-// merged tells what has the same reason in one line.
+// mergeNotes combines notes that have the same explanation.
 func merged(left []domain.Left) (out []domain.Left) {
 	const width = 60
 	subjects := map[string][]string{}

@@ -24,7 +24,8 @@ import (
 
 // sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
 func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
-	const imageDir, driverFile = "/.pollux-image/", "/.pollux-drivers.iso" // unlike any path that an image refers to
+	// These differ from any path that an image refers to.
+	const imageDir, driverFile = "/.pollux-image/", "/.pollux-drivers.iso"
 	back := []string{imageDir, "", driverFile, job.Options.VirtioWin, sandbox.OutputDir, job.Target}
 	job.File = imageDir + filepath.Base(job.File)
 	if job.DriverFile != "" {
@@ -44,12 +45,12 @@ func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
 	return job, strings.NewReplacer(back...)
 }
 
-// untrusted ends the names of the directories that the sandbox writes to.
+// untrustedSuffix marks the directories that the sandbox writes to.
 const untrusted = ".untrusted"
 
 // importInSandbox is the privileged part of an import. It reads neither the image nor the reports.
 func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Writer) error {
-	// The daemon's score protects guests. When memory runs out, an import must die first.
+	// The daemon's OOM score protects guests. When memory runs out, an import must be killed first.
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func explainSandbox(err error) error {
 	return err
 }
 
-// collectDisks moves the disks, and nothing else, to a directory that the sandbox has never had.
+// collectDisks moves the disks, and nothing else, to a directory that the sandbox never had access to.
 func collectDisks(output, target string) error {
 	if err := os.Mkdir(target, 0o700); err != nil {
 		return err

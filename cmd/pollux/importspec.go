@@ -29,7 +29,7 @@ func (o *importer) planNetworks(ctx context.Context, d *domain.Domain, archive s
 
 // planSource plans the source VM as it is, for the user to edit. Its NICs have no bridges yet.
 func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
-	o.host = nil // so that no bridge is looked for
+	o.host = nil // skip the bridge lookup
 	m, err := o.planNetworks(ctx, d, archive, slices.Repeat([]string{"any/" + raftstate.NoVLAN}, len(d.Nets)))
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive str
 		nic := &m.spec.Nets[i]
 		nic.Bridge, nic.VLAN, nic.Pulled = "", n.VLAN, n.Unplugged
 		if hint := vlanInName.FindStringSubmatch(n.Network + "/" + n.Part); hint != nil && n.VLAN == 0 {
-			nic.VLAN, _ = raftstate.ParseVLAN(hint[1]) // none, if it is out of range
+			nic.VLAN, _ = raftstate.ParseVLAN(hint[1]) // no VLAN if the ID is out of range
 		}
 	}
 	return m, nil
@@ -68,14 +68,14 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(raftstate.NICVirtio))
 	}
 	m, err := o.plan(ctx, d, archive)
-	if err == nil && firstDisk != "" && m.images[0].name != firstDisk { // another firmware or system has put another disk first
+	if err == nil && firstDisk != "" && m.images[0].name != firstDisk { // a different firmware or OS has put another disk first
 		o.bootDisk = firstDisk
 		m, err = o.plan(ctx, d, archive)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if m.spec.CDROM = (raftstate.CDROM{}); s.Screen && !o.windows { // a plan names no files
+	if m.spec.CDROM = (raftstate.CDROM{}); s.Screen && !o.windows { // a plan must not name files
 		m.forget("screen")
 	}
 	return m, nil

@@ -37,7 +37,8 @@ func (m *move) chooseStorage(choices []string) error {
 	return nil
 }
 
-// setFolders has disks for named storage converted there, in a directory that a repeated command finds again.
+// setFolders chooses a directory on its storage for converting each disk on named storage. The name is fixed, so that a
+// repeated command can resume.
 func (m *move) setFolders(host *config.Config, guest string) error {
 	m.folders = make([]string, len(m.images))
 	for i, d := range m.spec.Disks[:len(m.images)] {
@@ -74,7 +75,7 @@ func adoptDisks(dir string, files []string) error {
 			return err
 		}
 		files[i] = link
-		_ = os.Remove(folder) // succeeds after its last disk
+		_ = os.Remove(folder) // succeeds once the last disk is gone
 	}
 	return nil
 }

@@ -14,8 +14,9 @@ import (
 // vlanInName finds a VLAN ID in the name of a port group, such as "VLAN 20" or "dmz-vlan0020".
 var vlanInName = regexp.MustCompile(`(?i)vlan[ _-]?0*([1-9][0-9]{0,3})(?:$|[^0-9])`)
 
-// planVLAN decides an imported NIC's bridge and VLAN. target is what --bridge maps it to, or its source network. exact says that the mapping names
-// its VLAN or port group, so that a bare bridge stands for that.
+// planVLAN chooses an imported NIC's bridge and VLAN. target is what --bridge maps the NIC to, or else its source
+// network. exact is true if the mapping names the NIC's VLAN or port group, in which case a bridge without a VLAN
+// stands for that VLAN.
 func (o *importer) planVLAN(m *move, what string, n domain.Net, target string, exact bool) (bridge string, vlan int, err error) {
 	source := n.Network
 	if n.Part != "" {
@@ -47,8 +48,9 @@ func (o *importer) planVLAN(m *move, what string, n domain.Net, target string, e
 	return bridge, 0, nil
 }
 
-// isVLANBridge reports whether a bridge tags its traffic by itself: its uplink on this host is a VLAN interface, or the user has mapped the
-// network to a bridge that is named after the VLAN, such as br30 or vmbr0v30. Single digits are too common in the names of ordinary bridges.
+// isVLANBridge reports whether a bridge tags its traffic by itself: its uplink on this host is a VLAN interface, or the
+// user has mapped the network to a bridge that is named after the VLAN, such as br30 or vmbr0v30. Single digits are too
+// common in the names of ordinary bridges.
 func (o *importer) isVLANBridge(bridge string, vlan int, mapped bool) bool {
 	if number := bridge[len(strings.TrimRight(bridge, "0123456789")):]; mapped && vlan > 9 && strings.TrimLeft(number, "0") == strconv.Itoa(vlan) {
 		return true

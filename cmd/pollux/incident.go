@@ -102,7 +102,7 @@ func incidentDetails(w io.Writer, i *console.Incident) {
 	}
 }
 
-// statusIncidents begins the status with what nobody has acknowledged.
+// statusIncidents prints the unacknowledged incidents at the top of the status.
 func statusIncidents(w io.Writer, s *console.ClusterStatus) {
 	for n := range s.Incidents {
 		describeIncident(w, &s.Incidents[n])

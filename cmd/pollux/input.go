@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// inputMax limits a file with a password, token, key, certificate or template, in bytes.
+// maxInputBytes limits a file with a password, token, key, certificate or template.
 const inputMax = 64 << 10
 
 // readInput reads a text file that the command line names; "-" is standard input.
@@ -31,7 +31,8 @@ func readInput(cmd *cobra.Command, path, what string) (text []byte, err error) {
 	return text, nil
 }
 
-// readValue is readInput for a value that must reach the daemon unchanged: JSON would replace invalid UTF-8. A terminal is prompted without echo.
+// readValue is readInput for a value that must reach the daemon unchanged, so it rejects invalid UTF-8, which JSON
+// would replace. On a terminal it prompts without echo.
 func readValue(cmd *cobra.Command, path, what string) (string, error) {
 	if path == "-" && canAsk(cmd) {
 		return askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), "Type "+what+" and press Enter")
@@ -61,11 +62,11 @@ func readToken(cmd *cobra.Command, path string) (token string, err error) {
 	return token, err
 }
 
-// oneLine ends at the end of a line, so that nobody at a terminal has to type Ctrl-D.
+// oneLine returns io.EOF at the end of a line, so that a terminal user need not type Ctrl-D.
 type oneLine struct{ r io.Reader }
 
 func (o oneLine) Read(p []byte) (int, error) {
-	n, err := o.r.Read(p) // a terminal gives a line at a time
+	n, err := o.r.Read(p) // a terminal returns one line per read
 	if err == nil && bytes.IndexByte(p[:n], '\n') >= 0 {
 		err = io.EOF
 	}

@@ -17,9 +17,9 @@ import (
 
 const (
 	loadDaysMax = timeseries.MonthSeconds / (24 * 60 * 60)
-	// loadEvery is how often --watch asks. Figures change half as often.
+	// loadPollInterval is how often --watch polls. The figures change half as often.
 	loadEvery = 2500 * time.Millisecond
-	// sparkWidth is how many characters show a line over time.
+	// sparkWidth is the width of a sparkline, in characters.
 	sparkWidth = 30
 )
 
@@ -77,7 +77,7 @@ With GUEST, or with --host and --last, it shows each performance metric over tim
 	return p.withOutput(cmd)
 }
 
-// loadMinutes reads --last; 0: it is not given.
+// loadMinutes parses --last. It returns 0 if the flag is not given.
 func loadMinutes(last string) (int, error) {
 	if last == "" {
 		return 0, nil
@@ -106,7 +106,8 @@ func (p *program) showLoad(ctx context.Context, w io.Writer, host string, minute
 	return p.write(w, load, func(w io.Writer) { loadTables(w, load, minutes) })
 }
 
-// watchLoad shows something until it is interrupted. Only an error of the first time ends it: a daemon may restart.
+// watchLoad calls show repeatedly until it is interrupted. Only an error in the first call is fatal, because the daemon
+// may restart later.
 func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Writer) error) error {
 	s := screen{w: cmd.OutOrStdout(), rows: rows}
 	for first := true; ; first = false {
@@ -122,7 +123,7 @@ func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Wr
 		cancel()
 		switch {
 		case cmd.Context().Err() != nil:
-			return nil // that is how a watch ends
+			return nil // the normal end of a watch
 		case err != nil && first:
 			return err
 		case err != nil && s.isOpen:
@@ -186,7 +187,7 @@ func loadTables(w io.Writer, load *console.Load, minutes int) {
 	table(w, rows)
 }
 
-// cell is the sum of some lines; "": none is known.
+// cell formats the sum of some series, or returns "" if none has a value.
 func cell(values map[string]float64, lines ...timeseries.Line) (text string) {
 	sum := 0.0
 	for _, l := range lines {
@@ -198,7 +199,7 @@ func cell(values map[string]float64, lines ...timeseries.Line) (text string) {
 	return text
 }
 
-// lineText writes a value in the unit with which the name of its line ends.
+// lineText formats a value in the unit given by the suffix of its series' name.
 func lineText(l timeseries.Line, v float64) string {
 	switch name := l.String(); {
 	case strings.HasSuffix(name, "_ratio"):
@@ -215,7 +216,7 @@ func lineText(l timeseries.Line, v float64) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// lineWords are the lines that are shown over time, in this order.
+// lineLabels lists the series that are shown over time, in display order.
 var lineWords = []struct {
 	line  timeseries.Line
 	words string
@@ -243,7 +244,8 @@ func seriesTable(w io.Writer, s *console.Series) {
 	table(w, rows)
 }
 
-// spark draws values from 0 to top with a bar for the highest of each few, and a dot where none is known.
+// sparkline draws values on a scale from 0 to top. Each bar is the maximum of a group of values, and a dot marks a
+// group without data.
 func spark(values []*float64, top float64) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	var line []rune

@@ -1,5 +1,7 @@
-// Pollux keeps a virtual machine running when the host under it dies. This is its one binary: the
-// daemons of hosts and witnesses, the processes that hold guests, and the operator's command line.
+// Pollux keeps a virtual machine running when its host fails. This one binary contains the host and witness daemons,
+// the data-plane processes that run guests, and the command line.
+//
+// Commands write results to standard output and errors to standard error. The exit codes are documented and stable.
 package main
 
 import (

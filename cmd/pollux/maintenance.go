@@ -112,7 +112,7 @@ where they are. Move one back with "pollux guest switchover".`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-// describeMaintenance is one line about the work on a host.
+// describeMaintenance describes a host's ongoing maintenance in one line.
 func describeMaintenance(m *console.Maintenance) string {
 	text := "in maintenance since " + m.Since.Local().Format(time.DateTime)
 	if !m.Until.IsZero() {

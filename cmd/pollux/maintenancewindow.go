@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// times are the options that say when maintenance begins and ends.
+// windowFlags holds the flags for the start and end of maintenance.
 type times struct {
 	from, until, zone string
 	lasts             time.Duration
@@ -23,7 +23,7 @@ func (t *times) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&t.zone, "zone", "", "time zone for the specified times, e.g. Europe/Berlin (default: local)")
 }
 
-// span reads them. Without --from it begins now, and without an end until is zero.
+// span parses the flags. from is now without --from, and until is zero if no end is given.
 func (t *times) span(now time.Time) (from, until time.Time, err error) {
 	from, zone := now, time.Local
 	if t.zone != "" {
@@ -104,7 +104,7 @@ func (p *program) maintenanceCancelCommand() *cobra.Command {
 	return p.withOutput(cmd)
 }
 
-// would begins the answer to a dry run.
+// dryRunPrefix returns the prefix for the output of a dry run, or "".
 func (o *order) would() string {
 	if o.dryRun {
 		return "dry run: "
@@ -112,10 +112,10 @@ func (o *order) would() string {
 	return ""
 }
 
-// onClocks is a moment with its weekday and this machine's zone, by which a wrong date or zone is noticed.
+// weekdayText formats a local time with its weekday and zone, so that the user notices a wrong date or zone.
 func onClocks(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
 
-// describeWindow is one line about maintenance that has not begun.
+// describeWindow describes a maintenance window that has not begun, in one line.
 func describeWindow(host string, w *console.MaintenanceWindow) string {
 	text := fmt.Sprintf("maintenance of %s is planned from %s until %s, by %s", host, onClocks(w.From), onClocks(w.Until), w.By)
 	if w.Note != "" {

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// manualSection is where man(1) has the commands of administrators.
+// manualSection is the man(1) section for administration commands.
 const manualSection = "8"
 
-// manPagesCommand is for those who make packages.
+// manPagesCommand returns a hidden command for packagers.
 func manPagesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "man-pages DIR",
@@ -26,7 +26,7 @@ func manPagesCommand() *cobra.Command {
 	}
 }
 
-// writeManPages writes pollux.8, pollux-guest.8 and so on. The same program always writes the same pages.
+// writeManPages writes pollux.8, pollux-guest.8 and so on. The output is reproducible for a given binary.
 func writeManPages(c *cobra.Command, dir string) error {
 	c.InitDefaultHelpFlag()
 	path := filepath.Join(dir, manName(c)+"."+manualSection)
@@ -45,7 +45,7 @@ func writeManPages(c *cobra.Command, dir string) error {
 
 func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manPage is a command's help in the language of man(7).
+// manPage returns a command's help in man(7) format.
 func manPage(c *cobra.Command) string {
 	var b strings.Builder
 	name := manName(c)
@@ -115,7 +115,8 @@ func roffCommands(b *strings.Builder, commands ...string) {
 	b.WriteString(".fi\n")
 }
 
-// roffLine keeps a line from being taken for a request, and what is typed from becoming typography.
+// roffLine escapes a line so that roff neither treats it as a request nor replaces ASCII characters with typographic
+// ones.
 func roffLine(s string) string {
 	s = roffEscape.Replace(strings.ReplaceAll(s, "\n", " "))
 	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "\\(aq") {
@@ -124,7 +125,7 @@ func roffLine(s string) string {
 	return s
 }
 
-// roffWord is the same for an argument of a request.
+// roffWord is roffLine for an argument of a request.
 func roffWord(s string) string { return strings.ReplaceAll(roffLine(s), " ", "\\ ") }
 
 var roffEscape = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, `"`, `\(dq`)

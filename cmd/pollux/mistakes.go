@@ -15,11 +15,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// explained is the error of a wrong command line, with what was probably meant.
+// explainUsageError adds a hint about what was probably meant to a usage error.
 func explained(cmd *cobra.Command, err error) error {
 	typed := cmd.Flags().Args()
 	if len(typed) > 0 && cmd.HasAvailableSubCommands() {
-		err = cmp.Or(cmd.ValidateArgs(typed), err) // the flags of an unknown command are unknown too, and cobra reports them first
+		// The flags of an unknown command are unknown too, and cobra reports them first.
+		err = cmp.Or(cmd.ValidateArgs(typed), err)
 	}
 	text := err.Error()
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
@@ -28,7 +29,7 @@ func explained(cmd *cobra.Command, err error) error {
 	if strings.HasPrefix(text, "unknown command ") && len(typed) > 0 {
 		return withHint(err, commandHint(cmd, typed[0], typed[1:]))
 	}
-	if strings.Contains(text, "arg(s), ") { // cobra's words for too few or too many
+	if strings.Contains(text, "arg(s), ") { // cobra's message for a wrong argument count
 		return usagef("%s. Usage: `%s`", cmp.Or(which(cmd), miscounted(cmd)), usage(cmd))
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && invalid.GetFlag().Value.Type() == "duration" && bareNumber.MatchString(invalid.GetValue()) {
@@ -44,7 +45,7 @@ func withHint(err error, hint string) error {
 	return fmt.Errorf("%w: %s", err, hint)
 }
 
-// miscounted says whether a command has got too few words or too many.
+// argCountError describes which argument is missing or unexpected.
 func miscounted(cmd *cobra.Command) string {
 	typed := cmd.Flags().Args()
 	for n := range slices.Backward(typed) {
@@ -60,13 +61,15 @@ func miscounted(cmd *cobra.Command) string {
 
 var bareNumber = regexp.MustCompile(`^[0-9.]+$`)
 
-// commandHint suggests what to type instead of a word that is no subcommand of cmd. It is "" if nothing is close.
+// commandHint suggests what to type instead of a word that is not a subcommand of cmd. It returns "" if nothing is
+// close.
 func commandHint(cmd *cobra.Command, word string, rest []string) string {
 	key := commandKey(cmd)
 	switch {
 	case otherwise[word] != "" && takesGuestVerbs(cmd):
 		return otherwise[word]
-	case key == "host" && slices.Contains([]string{"shutdown", "poweroff", "reboot"}, word): // host-shutdown would act on the local host
+	// Do not suggest host-shutdown, which would act on the local host.
+	case key == "host" && slices.Contains([]string{"shutdown", "poweroff", "reboot"}, word):
 		return "did you mean `pollux host maintenance on HOST`?"
 	case key == "status":
 		return fmt.Sprintf("did you mean `pollux guest show %s`, or `pollux host show %s`?", textfmt.Shell(word), textfmt.Shell(word))
@@ -95,7 +98,7 @@ func mentionedInPassing(c *cobra.Command, word string) bool {
 	return strings.Contains(c.Long, " "+word+" ") && !strings.Contains(c.Short, word)
 }
 
-// flagHint is the same for an option that a command does not have.
+// flagHint is commandHint for an unknown flag.
 func flagHint(cmd *cobra.Command, typed string) string {
 	if answer := habitualFlags[commandKey(cmd)+" --"+typed]; answer != "" {
 		return answer
@@ -113,13 +116,14 @@ func flagHint(cmd *cobra.Command, typed string) string {
 	return didYouMean(items[0].term, items)
 }
 
-// didYouMean names the best match, and lists all matches with their help so that the user can judge them.
+// didYouMean names the best match, and lists all matches with their help so that the user can choose.
 func didYouMean(best string, matches []helpItem) string {
-	return "did you mean `" + best + "`?" + strings.ReplaceAll("\n"+wrapList(matches, 0), "\n  ", "\n") // the lines of an error are indented later
+	// The lines of an error are indented later.
+	return "did you mean `" + best + "`?" + strings.ReplaceAll("\n"+wrapList(matches, 0), "\n  ", "\n")
 }
 
-// nearest is the word that was mistyped, or begun; "": none is near. Two letters may differ if the word keeps its first one, which
-// "first" and "list" do not.
+// nearest returns the word of which typed is a misspelling or a prefix, or "" if none is close. An edit distance of two
+// counts only if the first letter matches, so that "first" does not suggest "list".
 func nearest(typed string, words []string) string {
 	if len(typed) > maxWordBytes {
 		return ""
@@ -161,7 +165,7 @@ func (p *program) withKnownNames(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w; known: %s", err, textfmt.Some(names, namesShown))
 }
 
-// offered are the names that the tab key would offer.
+// completionNames returns the names that shell completion would offer.
 func offered(cmd *cobra.Command, complete cobra.CompletionFunc) []string {
 	names, _ := complete(cmd, nil, "")
 	for i, n := range names {
@@ -171,10 +175,11 @@ func offered(cmd *cobra.Command, complete cobra.CompletionFunc) []string {
 	return names
 }
 
-// namesShown is how many names a question offers.
+// maxNamesShown limits the names listed in an error message.
 const namesShown = 8
 
-// which asks for the name that a command lacks, and offers those that there are; "": it has one, or there are none.
+// askWhich returns a message that asks for a command's missing name and lists the existing names. It returns "" if a
+// name was given or none exist.
 func which(cmd *cobra.Command) string {
 	if cmd.ValidArgsFunction == nil || cmd.Flags().NArg() > 0 {
 		return ""
@@ -190,7 +195,7 @@ func which(cmd *cobra.Command) string {
 	return fmt.Sprintf("which %s? %s", what, textfmt.Some(names, namesShown))
 }
 
-// usage is how a command is typed, without its options.
+// usage returns a command's synopsis without its flags.
 func usage(cmd *cobra.Command) string {
 	return cmd.CommandPath() + strings.TrimPrefix(cmd.Use, cmd.Name())
 }

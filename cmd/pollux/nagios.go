@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// verdict is an exit code as monitoring systems know them: Nagios, Icinga, Centreon, Checkmk and others that run its plugins.
+// nagiosStatus is the exit code of a monitoring plugin for Nagios, Icinga, Centreon, Checkmk and compatible systems.
 type verdict int
 
 const (
@@ -29,11 +29,12 @@ const (
 func (v verdict) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[v] }
 
 const (
-	nagiosLineMax = 300  // bytes of an alarm
-	nagiosPageMax = 3500 // of the lines after the first one: some agents pass on 4 KiB
+	nagiosLineMax = 300  // for one alarm
+	nagiosPageMax = 3500 // for all lines after the first; some agents forward only 4 KiB
 )
 
-// nagios answers in the form of a monitoring plugin. The exit code goes by the alarms: whatever somebody has to see to is never "OK".
+// nagios prints the status as a monitoring plugin. The exit code follows the alarms, so anything that needs attention
+// is never "OK".
 func (p *program) nagios(cmd *cobra.Command) error {
 	s, err := p.status(cmd.Context())
 	var all []console.Alarm
@@ -49,7 +50,7 @@ func (p *program) nagios(cmd *cobra.Command) error {
 	return ends(cmd, v, text)
 }
 
-// unknown answers where nothing can be found out.
+// nagiosFailure reports UNKNOWN when the status cannot be determined.
 func (p *program) unknown(cmd *cobra.Command, err error) error {
 	return ends(cmd, nagiosUnknown, nagiosText(err.Error())+"\n")
 }
@@ -58,15 +59,15 @@ func ends(cmd *cobra.Command, v verdict, text string) error {
 	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "POLLUX %v - %s", v, text); err != nil {
 		return err
 	}
-	cmd.Root().SetErr(io.Discard) // Icinga shows what comes there too, and a usage hint belongs to our own code 2
+	cmd.Root().SetErr(io.Discard) // Icinga shows stderr too, and the usage hint for our own exit code 2 would be wrong
 	if v == nagiosOK {
 		return nil
 	}
 	return &exitError{code: int(v)}
 }
 
-// weighsMore says which alarm is told first. Among those that weigh the same it is one that nobody sees to yet, so that the line changes when there is
-// something new.
+// outranks reports whether alarm a is reported before than. At equal severity an unacknowledged alarm comes first, so
+// that the first line changes when something new happens.
 func weighsMore(a, than *console.Alarm) bool {
 	if a.Severity != than.Severity {
 		return a.Severity == alarms.Act
@@ -74,12 +75,13 @@ func weighsMore(a, than *console.Alarm) bool {
 	return a.Acknowledged == nil && than.Acknowledged != nil
 }
 
-// nagiosText is a text in one line, and without the sign that begins the figures.
+// nagiosText shortens a text to one line and replaces "|", which starts the performance data.
 func nagiosText(s string) string {
 	return strings.ReplaceAll(textfmt.Short(s, nagiosLineMax), "|", "/")
 }
 
-// judgeForNagios says how bad it is, and all that follows: what is worst and the figures in one line, then a line for each alarm.
+// nagiosReport returns the plugin's status and output: one line with the worst problem and the performance data, then a
+// line for each alarm.
 func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, text string) {
 	if s.Apart != "" {
 		return nagiosCritical, nagiosText(s.Apart) + "\n"
@@ -100,7 +102,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		}
 	}
 	act, careful := 0, 0
-	var first *console.Alarm // the one for the first line
+	var first *console.Alarm // the alarm for the first line
 	var lines strings.Builder
 	left := 0
 	for i := range all {
@@ -139,7 +141,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 	if first != nil {
 		worst = alarms.Cause(all, *first).Text
 	}
-	if err := checkStatus(s); err != nil && len(all) == 0 { // it asks a moment earlier than the alarms
+	if err := checkStatus(s); err != nil && len(all) == 0 { // the status was fetched just before the alarms
 		worst, careful = strings.SplitN(err.Error(), "\n", 2)[0], 1
 		if errors.Is(err, &console.Error{Code: console.CodeNoQuorum}) {
 			act, careful = 1, 0

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// describeNIC is a NIC's line in the details of a guest.
+// describeNIC returns a NIC's line in the details of a guest.
 func describeNIC(number int, n raftstate.NetSpec, addresses []string) string {
 	text := fmt.Sprintf("NIC %d: %s on %s", number, n.MAC, n.Bridge)
 	if n.VLAN != 0 {
@@ -29,7 +29,7 @@ func describeNIC(number int, n raftstate.NetSpec, addresses []string) string {
 	return text
 }
 
-// parseModel reads model=NAME among the options of a NIC.
+// parseModel parses model=NAME in the options of a NIC.
 func parseModel(o map[string]string) (raftstate.NICModel, error) {
 	text, given := o["model"]
 	if !given {
@@ -45,7 +45,7 @@ func parseModel(o map[string]string) (raftstate.NICModel, error) {
 	return model.Short(), nil
 }
 
-// nicChanges reads --net-model and --mac of `guest set`.
+// nicChanges parses --net-model and --mac of `guest set`.
 func nicChanges(models, macs []string) (changes []raftstate.NICChange, err error) {
 	for _, s := range models {
 		n, text, err := numbered("--net-model", s, raftstate.MaxNets, "0=e1000")

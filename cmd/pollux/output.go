@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// format is how results are written.
+// format is the output format.
 type format string
 
 const (
@@ -31,7 +31,7 @@ func (f format) check() error {
 	return usagef("-o %s: expected table, json or yaml", f)
 }
 
-// must is for calls that fail only where the program itself is wrong.
+// must panics if err is not nil. It is for calls that can fail only through a bug.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -53,8 +53,8 @@ func (p *program) withOutput(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// write writes v as JSON or YAML, or calls table. v is a pointer, a list or a map: while table is called all texts in it are plain, so that
-// none of them forges a line of the table.
+// write writes v as JSON or YAML, or calls table. v is a pointer, a slice or a map. While table runs, all strings in v
+// are sanitized, so that none can forge a line of the table.
 func (p *program) write(w io.Writer, v any, table func(io.Writer)) error {
 	switch p.output {
 	case formatJSON:
@@ -65,7 +65,7 @@ func (p *program) write(w io.Writer, v any, table func(io.Writer)) error {
 	return writePage(w, v, table)
 }
 
-// writePage has table write what v holds for people, on standard output or before a question.
+// writePage calls table to print v as text, on standard output or before a prompt.
 func writePage(w io.Writer, v any, table func(io.Writer)) error {
 	var page strings.Builder
 	textfmt.Show(v, func() { table(&page) })
@@ -73,7 +73,7 @@ func writePage(w io.Writer, v any, table func(io.Writer)) error {
 	return err
 }
 
-// writeJSON writes v as one line, or with an indentation.
+// writeJSON writes v as JSON, on one line if indent is empty.
 func writeJSON(w io.Writer, v any, indent string) error {
 	var document strings.Builder
 	e := json.NewEncoder(&document)
@@ -97,7 +97,7 @@ func table(w io.Writer, rows [][]string) {
 	t.Flush()
 }
 
-// bytesText writes a size as people say it: 1536 is "1.5 KiB".
+// bytesText formats a size: 1536 is "1.5 KiB".
 func bytesText(n uint64) string { return textfmt.Size(n) }
 
 func dryRunFlag(f *pflag.FlagSet, to *bool) {
@@ -115,7 +115,8 @@ func isDryRun(cmd *cobra.Command) bool {
 	return dry
 }
 
-// wouldDo ends a command whose request was a dry run or has failed. It returns err, or else prints the action, or the response for -o.
+// wouldDo ends a command whose request was a dry run or has failed. It returns err, or else prints the action, or the
+// response for -o.
 func (p *program) wouldDo(cmd *cobra.Command, response any, err error, action string) error {
 	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "dry run:", textfmt.Text(action)) })
 }

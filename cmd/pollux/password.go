@@ -16,7 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// passwordOptions say where a new password comes from. It never stands in the command itself, which others can see.
+// passwordOptions selects the source of a new password. A password is never on the command line, which other users can
+// see.
 type passwordOptions struct {
 	ask  bool
 	file string
@@ -29,7 +30,7 @@ func (o *passwordOptions) flags(cmd *cobra.Command) {
 
 func (o *passwordOptions) wanted() bool { return o.ask || o.file != "" }
 
-// read gets the password, from the terminal twice.
+// read reads the password from the file, or prompts for it twice.
 func (o *passwordOptions) read(cmd *cobra.Command, user string) (string, error) {
 	if o.file != "" && (o.file != "-" || !canAsk(cmd)) {
 		text, err := readValue(cmd, o.file, "the password")
@@ -45,7 +46,7 @@ func (o *passwordOptions) read(cmd *cobra.Command, user string) (string, error) 
 	return o.type2(cmd, user)
 }
 
-// askSecret asks a question on a terminal, which does not show what is typed.
+// promptSecret prompts on a terminal with echo off.
 func askSecret(terminal *os.File, out io.Writer, question string) (string, error) {
 	fmt.Fprintf(out, "%s: ", question)
 	b, err := term.ReadPassword(int(terminal.Fd()))
@@ -136,7 +137,7 @@ codes.`,
 	return p.withOutput(cmd)
 }
 
-// qrMargin is the border that readers need (ISO 18004, section 9.1).
+// qrMargin is the quiet zone that scanners need (ISO 18004, section 9.1).
 const qrMargin = 4
 
 // qrText draws a QR code with half blocks, dark on light whatever the terminal's colours are.

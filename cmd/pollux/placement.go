@@ -97,7 +97,7 @@ func showSteps(w io.Writer, p *console.Placement) {
 	}
 }
 
-// ruleOptions are those that make the rule of a guest.
+// ruleOptions holds the flags for a guest's placement rule.
 type ruleOptions struct{ console.Rule }
 
 func (r *ruleOptions) flags(f *pflag.FlagSet) {
@@ -111,7 +111,7 @@ func (r *ruleOptions) given() bool {
 	return len(r.Hosts)+len(r.Labels)+len(r.Apart) > 0 || r.Rooms != 0
 }
 
-// over replaces those parts of a rule whose flags were given.
+// applyTo replaces those parts of a rule whose flags were given.
 func (r *ruleOptions) over(rule console.Rule, given func(string) bool) *console.Rule {
 	rule.Hosts = *cmp.Or(optional(given("among"), r.Hosts), &rule.Hosts)
 	rule.Labels = *cmp.Or(optional(given("label"), r.Labels), &rule.Labels)
@@ -120,7 +120,7 @@ func (r *ruleOptions) over(rule console.Rule, given func(string) bool) *console.
 	return &rule
 }
 
-// place says where a new guest goes: to the hosts that are named, to both of a pair, or into the pool.
+// place decides where a new guest goes: to the named hosts, to both hosts of a pair, or into the pool.
 func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []string, pool bool) (hosts []string, rule *console.Rule, err error) {
 	switch pool = pool || r.given(); {
 	case pool && len(named) > 0:

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// progress shows a person how far something is that takes long, in one line that is written anew.
+// progress shows the progress of a long task on one terminal line, which it redraws.
 type progress struct {
 	to         io.Writer
 	begun      time.Time
-	first      int64 // what was done then, by an earlier attempt
+	first      int64 // bytes already done at begun, by an earlier attempt
 	done       int64
 	shown      time.Time
 	now        func() time.Time
@@ -19,7 +19,7 @@ type progress struct {
 
 func newProgress(to io.Writer) *progress { return &progress{to: to, now: time.Now} }
 
-// tell takes how much is done, in bytes. Less than before means that another step has begun.
+// update sets the number of bytes done. A smaller number than before means that a new step has begun.
 func (p *progress) tell(done, total int64) {
 	now := p.now()
 	if p.begun.IsZero() || done < p.done {
@@ -31,7 +31,7 @@ func (p *progress) tell(done, total int64) {
 	}
 	p.shown, p.lineIsOpen = now, true
 	line := fmt.Sprintf("%3d%% of %s", min(100, int64(float64(done)/float64(total)*100)), bytesText(uint64(total)))
-	// At first nobody knows how fast it goes.
+	// The rate is unknown at first.
 	if took := now.Sub(p.begun); took > 2*time.Second && done > p.first {
 		rate := float64(done-p.first) / took.Seconds()
 		left := time.Duration(float64(total-done) / rate * float64(time.Second))
@@ -48,7 +48,7 @@ func (p *progress) end() {
 	}
 }
 
-// timeLeft rounds to what matters to somebody who waits.
+// timeLeft formats a remaining time at a precision that suits its length.
 func timeLeft(d time.Duration) string {
 	switch {
 	case d < time.Minute:

@@ -25,19 +25,19 @@ import (
 	"github.com/pollux-ha/pollux/vmm/guests/selftest"
 )
 
-// qualifying is one run of the command.
+// qualifyOptions holds the flags of `pollux qualify`.
 type qualifying struct {
 	configPath string
-	file       string   // of the report
+	file       string   // path of the report
 	accept     []string // ID=REASON
 	profile    bool
 	runFor     time.Duration
-	pair       paircheck.Options // where With is set, that is qualified, and not this host alone
+	pair       paircheck.Options // if With is set, the pair is qualified instead of this host
 }
 
 const (
 	defaultRunFor = 4 * time.Minute
-	// What wholeTime leaves is for looking, and for guests to start.
+	// The rest of qualifyTimeout is for the other checks, and for the guests to start.
 	maxRunFor = 6 * time.Minute
 	wholeTime = 10 * time.Minute
 )
@@ -90,7 +90,7 @@ The exit code is 0 if the host is qualified, 12 if it is not, and 13 if an impor
 	return p.withOutput(cmd)
 }
 
-// qualifyGuestCommand runs one of our own guests, as a process that may die of it.
+// qualifyGuestCommand runs a built-in test guest in its own process, which the guest may crash.
 func qualifyGuestCommand() *cobra.Command {
 	var o selftest.Options
 	cmd := &cobra.Command{
@@ -146,7 +146,7 @@ func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
 	var err error
 	if q.pair.With != "" {
 		q.pair.Client, q.pair.Operator = p.client(), operator()
-		err = paircheck.Qualify(cmd.Context(), q.pair, run, r) // each of its steps has a time of its own
+		err = paircheck.Qualify(cmd.Context(), q.pair, run, r) // each step has its own timeout
 	} else {
 		ctx, cancel := context.WithTimeout(cmd.Context(), wholeTime)
 		defer cancel()
@@ -165,7 +165,7 @@ func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
 	return p.deliver(cmd, q, cfg, r)
 }
 
-// isWitness says whether this machine is a witness by its certificate. One without is to be a host.
+// isWitness reports whether this member's certificate is that of a witness. Without a certificate it counts as a host.
 func isWitness(cfg *config.Config) bool {
 	if cfg == nil {
 		return false
@@ -174,7 +174,7 @@ func isWitness(cfg *config.Config) bool {
 	return err == nil && id.Role() == pki.RoleWitness
 }
 
-// config reads the configuration, and says what is to be said of it. A machine may be qualified before it has one.
+// config loads the configuration and returns the result as a check. A host can be qualified before it is configured.
 func (q *qualifying) config(named bool) (*config.Config, qualify.Check) {
 	ask := qualify.Question{ID: "config.file", Area: "Configuration", Title: "Configuration"}
 	cfg, err := config.Load(q.configPath)

@@ -21,8 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// deliver hands the report out: to the file, to the event log, to standard output. What can't be done of it is told, and
-// keeps the rest from nobody.
+// deliver writes the report to the file, the event log and standard output. A failure of one is reported and does not
+// prevent the others.
 func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, r *qualify.Report) error {
 	var printed, kept bytes.Buffer
 	err := p.write(&printed, r, func(w io.Writer) { r.WriteTable(w, columns(cmd.OutOrStdout())) })
@@ -42,7 +42,7 @@ func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, 
 		record.Machines = append(record.Machines, m.Name)
 	}
 	if q.file != "" && err == nil {
-		record.File, _ = filepath.Abs(q.file) // it was written, so it has one
+		record.File, _ = filepath.Abs(q.file) // the file was written, so its path is valid
 	}
 	err = errors.Join(err, p.recordQualification(cmd, cfg, record))
 	if _, failed := printed.WriteTo(cmd.OutOrStdout()); failed != nil {
@@ -62,7 +62,8 @@ func (q *qualifying) render(w io.Writer, r *qualify.Report) error {
 	return (&program{output: formatJSON}).write(w, r, nil)
 }
 
-// recordQualification has the event log keep it: the daemon's, or, where none runs, the one that this host's daemon will go on with.
+// recordQualification records the result in the event log: through the daemon or, if none is running, directly in the
+// log that this host's daemon will continue.
 func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q console.Qualification) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), answerTime)
 	defer cancel()
@@ -84,7 +85,7 @@ func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q 
 	return nil
 }
 
-// onTerminal is w if people watch it.
+// onTerminal returns w if it is a terminal, and otherwise nil.
 func onTerminal(w io.Writer) io.Writer {
 	if columns(w) > 0 {
 		return w
@@ -92,16 +93,16 @@ func onTerminal(w io.Writer) io.Writer {
 	return nil
 }
 
-// columns is the width of the terminal that w is; 0: it is none.
+// columns returns the width of w, or 0 if w is not a terminal.
 func columns(w io.Writer) int {
 	size := window(w)
 	if size == nil {
 		return 0
 	}
-	return max(int(size.Col), 1) // some terminals don't know
+	return max(int(size.Col), 1) // some terminals report 0
 }
 
-// window is the size of the terminal that w is; nil: it is none.
+// terminalSize returns the size of w, or nil if w is not a terminal.
 func window(w io.Writer) *unix.Winsize {
 	f, ok := unwatched(w).(*os.File)
 	if !ok {

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// reportFormat is the flag -o of `pollux report`.
+// reportFormat is the value of -o for `pollux report`.
 type reportFormat struct {
 	output *format
 	also   string // csv or html
@@ -82,7 +82,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			if err != nil {
 				return err
 			}
-			if found, err := p.monthIncidents(ctx, verified, r.Month); err != nil { // an earlier version has none
+			if found, err := p.monthIncidents(ctx, verified, r.Month); err != nil { // an older daemon has no incidents
 				r.IncidentWarnings = []string{"they could not be read: " + err.Error()}
 			} else {
 				r.Incidents, r.IncidentWarnings = found.Incidents, found.Warnings
@@ -105,7 +105,8 @@ objective (uptime SLA). Use -o html for a printable page.`,
 	return cmd
 }
 
-// archivedCoverage is how the guests were in a month by an archive, and when that was made.
+// archivedCoverage returns the guests' availability in a month according to an archive, and the time when the archive
+// was created.
 func archivedCoverage(cmd *cobra.Command, r *archive.Report, month string) (all []console.Coverage, made time.Time, err error) {
 	if warn(cmd, r.Notes); !r.KeysGiven {
 		warn(cmd, []string{"the archive was verified only with its own keys: supply yours with --keys"})
@@ -148,7 +149,8 @@ progress, and what you still need to do.`,
 	return p.withOutput(cmd)
 }
 
-// objectiveTime is an objective as an option: how long a guest may be without protection in a month, in seconds.
+// objectiveTime is the flag value for a protection objective: how long a guest may be unprotected per month, in
+// seconds.
 type objectiveTime int64
 
 const noObjective = "none"

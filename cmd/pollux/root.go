@@ -15,28 +15,29 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// defaultConfig is where a daemon's configuration lies unless it is told otherwise.
+// defaultConfig is the default path of the daemon's configuration.
 const defaultConfig = "/etc/pollux/pollux.toml"
 
-// socketVariable names the daemon's socket for machines with more than one daemon.
+// socketVariable selects the daemon's socket on hosts with more than one daemon.
 const socketVariable = "POLLUX_SOCKET"
 
-// apiVariable names a member's API, and apiTokenVariable a file with a token: not a secret, but where one is.
+// apiVariable selects a member's API. apiTokenVariable holds the path of a token file, so the secret itself is not in
+// the environment.
 const (
 	apiVariable      = "POLLUX_API"
 	apiTokenVariable = "POLLUX_API_TOKEN_FILE"
 )
 
-// program is what the commands share.
+// program holds the state that all commands share.
 type program struct {
-	socket string // of the daemon
-	// api is a member whose API is asked over TLS in place of the socket; remote is its client.
+	socket string // the daemon's Unix socket
+	// api names a member whose API is used over TLS instead of the socket. remote is the client for it.
 	api, apiToken string
 	remote        *console.Client
 	output        format
-	// begun is set once the command line has been understood: an error before that is one of usage.
+	// parsed is set once the command line has been accepted. Any earlier error is a usage error.
 	begun bool
-	// notices enables the notice of what a silent command is waiting for.
+	// notices enables the notices that show what a silent command is waiting for.
 	notices bool
 	notice  *waitNotice
 	// helpErr is the error of showing help, which cobra cannot return.
@@ -133,7 +134,7 @@ Results go to standard output and errors to standard error.
 	return root
 }
 
-// connect makes the client of a user.
+// connect creates the remote client if --api is set.
 func (p *program) connect(cmd *cobra.Command) error {
 	if p.api == "" {
 		return nil
@@ -143,13 +144,13 @@ func (p *program) connect(cmd *cobra.Command) error {
 	}
 	token, err := readToken(cmd, p.apiToken)
 	if err != nil {
-		return err // also where the file can't be read: the command line names it
+		return err // a usage error even if the file is unreadable: the command line names it
 	}
 	p.remote, err = console.NewUserClient(p.api, token)
 	return err
 }
 
-// client is a client of the daemon on this machine, or of the one that --api names.
+// client returns a client for the local daemon, or for the one that --api names.
 func (p *program) client() *console.Client {
 	if p.remote != nil {
 		return p.remote
@@ -157,15 +158,15 @@ func (p *program) client() *console.Client {
 	return console.NewOperatorClient(p.socket, operator())
 }
 
-// answerTime bounds questions that a daemon answers from what it knows.
+// requestTimeout limits requests that the daemon answers from its current state.
 const answerTime = 10 * time.Second
 
-// ask gives a question to the daemon its time limit.
+// requestContext returns a context that expires after requestTimeout.
 func ask(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(cmd.Context(), answerTime)
 }
 
-// withAnswerTime runs a whole command within the time limit of ask.
+// withRequestTimeout runs a whole command within requestTimeout.
 func withAnswerTime(run func(context.Context, *cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, cancel := ask(cmd)
@@ -174,14 +175,14 @@ func withAnswerTime(run func(context.Context, *cobra.Command, []string) error) f
 	}
 }
 
-// commandGroup is a command that only has subcommands. By itself it prints its help.
+// commandGroup returns a command that only has subcommands. By itself it prints its help.
 func commandGroup(use, short, long string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(commands...)
 	return cmd
 }
 
-// operator is who gives an order, for the event log: the person behind sudo where there is one.
+// operator returns the name to record in the event log: the user who ran sudo, or else the current user.
 func operator() string {
 	if name := os.Getenv("SUDO_USER"); name != "" {
 		return name

@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// tellSealKey is a part of what founding or joining says.
+// showSealKey prints a member's log signing key after it has created or joined a cluster.
 func tellSealKey(w io.Writer, key string) {
 	if key != "" {
 		fmt.Fprintf(w, "\nThis member signs its logs with the key below. Record the keys of all members and give them to your auditor:\n\n%s\n", key)
@@ -83,7 +83,7 @@ avoid trusting a single member, compare the output of two.`,
 	})
 }
 
-// acceptTime bounds the wait for all members that have an alarm to end.
+// acceptTimeout limits the wait for all members that have an alarm to clear.
 const acceptTime = 2 * time.Minute
 
 func (p *program) eventsAcceptCommand() *cobra.Command {
@@ -160,7 +160,7 @@ events, use "pollux events --to FILE".`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-// fetchArchive gives the directory its name once it is complete.
+// fetchArchive downloads an archive. The directory gets its final name only once it is complete.
 func (p *program) fetchArchive(ctx context.Context, dir string, q console.ArchiveRequest, progress *logProgress) error {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return fmt.Errorf("create the archive: %w", err)
@@ -188,7 +188,7 @@ func (p *program) fetchArchive(ctx context.Context, dir string, q console.Archiv
 	return durable.Rename(part, dir)
 }
 
-// trustOptions are what an auditor brings to an archive.
+// trustOptions holds the flags with an auditor's own evidence for verifying an archive.
 type trustOptions struct{ keys, words, heads string }
 
 func (o *trustOptions) flags(cmd *cobra.Command) {
@@ -197,10 +197,10 @@ func (o *trustOptions) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.heads, "heads", "", "for an archive: file with log heads received earlier by email, syslog or as checkpoints")
 }
 
-// trustFileMax bounds these files: the heads of ten years' mails fit.
+// maxTrustFileBytes limits the files of --keys and --heads. Ten years of emails with log heads fit.
 const trustFileMax = 256 << 20
 
-// verify verifies an archive.
+// verify verifies the archive in dir against the flags.
 func (o *trustOptions) verify(cmd *cobra.Command, dir string) (*archive.Report, error) {
 	t := archive.Trust{For: o.words}
 	if err := errors.Join(readTrusted("--keys", o.keys, archive.ParseKeys, &t.Keys), readTrusted("--heads", o.heads, archive.FindHeads, &t.Heads)); err != nil {

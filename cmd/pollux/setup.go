@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/setup"
 )
 
-// settingUp is one run of `pollux setup`.
+// setupWizard is one run of `pollux setup`.
 type settingUp struct {
 	p    *program
 	ask  *asker
@@ -34,19 +34,19 @@ type settingUp struct {
 
 	token     string
 	user      firstUser
-	appliance bool // its installer has asked for the role already
+	appliance bool // the appliance installer has already asked for the role
 	links     func() ([]setup.Link, error)
 	service   daemonService
 }
 
-// daemonService is what starts this machine's daemon.
+// daemonService starts the local daemon.
 type daemonService interface {
 	usable(context.Context) bool
 	start(context.Context) error
 	client(*config.Config) *console.Client
 }
 
-// unit is systemd's.
+// systemdService is the daemonService that uses the systemd unit.
 type unit struct{ s *settingUp }
 
 func (u unit) usable(ctx context.Context) bool {
@@ -59,19 +59,19 @@ func (unit) client(cfg *config.Config) *console.Client {
 	return console.NewOperatorClient(cfg.Socket(), operator())
 }
 
-// setupResult is what has come about, for programs.
+// setupResult is the machine-readable output of `pollux setup`.
 type setupResult struct {
 	Name    string            `json:"name"`
 	Role    string            `json:"role"`
-	Config  string            `json:"config"` // the file
+	Config  string            `json:"config"` // path of the file
 	Cluster string            `json:"cluster"`
 	Founded bool              `json:"founded"`
-	Started bool              `json:"started"`           // the daemon, by systemd
-	CAKey   string            `json:"ca_key,omitempty"`  // of which a copy should be kept
-	SealKey string            `json:"seal_key"`          // with which it signs its logs
-	Tokens  map[string]string `json:"tokens,omitempty"`  // by the name of the machine that joins with it
-	Console string            `json:"console,omitempty"` // its address for browsers
-	User    string            `json:"user,omitempty"`    // the administrator that was made
+	Started bool              `json:"started"`           // the daemon was started through systemd
+	CAKey   string            `json:"ca_key,omitempty"`  // path of the key, which should be backed up
+	SealKey string            `json:"seal_key"`          // the key that signs this member's logs
+	Tokens  map[string]string `json:"tokens,omitempty"`  // by the name of the joining member
+	Console string            `json:"console,omitempty"` // URL of the web console
+	User    string            `json:"user,omitempty"`    // the administrator that was created
 }
 
 func (p *program) setupCommand() *cobra.Command {
@@ -160,14 +160,14 @@ func (s *settingUp) run(cmd *cobra.Command) error {
 		return err
 	}
 	failed := s.startDaemon(cmd.Context(), cfg, r)
-	// Also where the daemon does not start: the tokens are shown nowhere else.
+	// Print the result even if the daemon did not start: the tokens are shown nowhere else.
 	if err := s.p.write(cmd.OutOrStdout(), r, func(w io.Writer) { s.next(w, r) }); err != nil {
 		return err
 	}
 	return failed
 }
 
-// intent finds out whether a cluster is founded or joined.
+// chooseCreateOrJoin determines whether to create a cluster or join one.
 func (s *settingUp) intent(cmd *cobra.Command) (err error) {
 	if s.tokenFile != "" {
 		s.token, err = readToken(cmd, s.tokenFile)
@@ -215,7 +215,7 @@ func (s *settingUp) askRole() error {
 }
 
 func (s *settingUp) askOthers() error {
-	if s.wish.Witness { // which founds nothing
+	if s.wish.Witness { // a witness cannot create a cluster
 		return nil
 	}
 	for _, m := range []struct{ role, what, proposal string }{{"host", "second host", "b"}, {"witness", "witness, a small third machine", "w"}} {
@@ -241,7 +241,7 @@ func (s *settingUp) configure() (*config.Config, error) {
 	if t, err := pki.ParseToken(s.token); err == nil {
 		s.wish.From = setup.SourceFor(t.Address)
 	}
-	for _, path := range []*string{&s.wish.Certificate, &s.wish.Key, &s.stateDir} { // the daemon runs in another directory
+	for _, path := range []*string{&s.wish.Certificate, &s.wish.Key, &s.stateDir} { // the daemon has another working directory
 		if *path != "" {
 			if *path, err = filepath.Abs(*path); err != nil {
 				return nil, fmt.Errorf("find %s: %w", *path, err)
@@ -275,7 +275,7 @@ func (s *settingUp) configure() (*config.Config, error) {
 	return config.Load(s.config)
 }
 
-// enter founds the cluster, or joins it.
+// createOrJoin creates the cluster, or joins it if there is a token.
 func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult, error) {
 	r := &setupResult{Name: cfg.Name, Config: s.config, Role: string(pki.RoleHost)}
 	if cfg.APIAddress != "" {
@@ -310,7 +310,7 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 	r.Founded, r.Cluster, r.CAKey, r.Tokens = true, founded.ClusterID, filepath.Join(cfg.PKIDir(), pki.CAKeyFile), map[string]string{}
 	r.SealKey = founded.SealKey
 	for _, a := range s.admit {
-		name, role, _ := admitted(a) // was checked
+		name, role, _ := admitted(a) // already validated
 		if r.Tokens[name], err = member.Admit(cfg, name, role, s.valid); err != nil {
 			return nil, err
 		}
@@ -318,10 +318,10 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 	return r, nil
 }
 
-// joinTime bounds the search for the host that has issued the token.
+// joinTimeout limits the attempts to reach the host that issued the token.
 const joinTime = 30 * time.Second
 
-// startDaemon starts it where that is possible, and has it make the first user.
+// startDaemon starts the daemon if that is possible, and then creates the first user.
 func (s *settingUp) startDaemon(ctx context.Context, cfg *config.Config, r *setupResult) error {
 	if !s.service.usable(ctx) {
 		return nil

@@ -14,12 +14,12 @@ import (
 	"github.com/pollux-ha/pollux/tools/setup"
 )
 
-// fits judges a configuration on this machine, for a daemon that is to start and for --check-config, and tells what has no effect. daemon is the
-// command that runs it.
+// checkDaemonConfig validates a configuration against this host, before the daemon starts and for --check-config. It
+// warns about settings that have no effect. daemon is the name of the command that runs the daemon.
 func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check bool) error {
 	role := pki.Role(daemon)
 	if !role.Valid() {
-		role = "" // the certificate says which
+		role = "" // the certificate determines the role
 	}
 	v := setup.Judge(cfg, role, setup.Look(cmd.Context(), cfg))
 	for _, w := range v.Warnings {
@@ -30,7 +30,7 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 		errs = append(errs, errors.New(e))
 	}
 	if !check {
-		return errors.Join(errs...) // what is wrong with the certificate for browsers is an alarm
+		return errors.Join(errs...) // a bad web console certificate only raises an alarm
 	}
 	if err := errors.Join(append(errs, checkSite(cfg))...); err != nil {
 		return fmt.Errorf("%w: %s: %w", config.ErrInvalid, path, err)
@@ -46,10 +46,10 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 	return nil
 }
 
-// suits judges a configuration that is there already, before the machine founds or joins a cluster with it.
+// checkExistingConfig validates an existing configuration before this host creates or joins a cluster with it.
 func (s *settingUp) suits(ctx context.Context, cfg *config.Config) error {
 	f := setup.Look(ctx, cfg)
-	f.Joined = true // it is for this machine
+	f.Joined = true // the configuration is meant for this host
 	v := setup.Judge(cfg, "", f)
 	for _, w := range v.Warnings {
 		s.ask.tell("%s: %s\n", s.config, textfmt.Lines(w))

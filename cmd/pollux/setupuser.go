@@ -15,16 +15,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// firstUser is the administrator that `pollux setup` makes in a new cluster.
+// firstUser is the administrator that `pollux setup` creates in a new cluster.
 type firstUser struct {
-	name, password string // "": nobody
+	name, password string // empty if no user is created
 	from           passwordOptions
 }
 
-// noUser is the answer of who wants none.
+// noUser is the answer that skips creating a user.
 const noUser = "none"
 
-// askUser finds out who that is, before anything is written.
+// askUser determines the first user's name and password, before anything is written.
 func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 	u := &s.user
 	possible := s.token == "" && s.service.usable(cmd.Context())
@@ -66,10 +66,10 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 	}
 }
 
-// leadTime bounds the wait for a new cluster's only member to elect itself.
+// electionTimeout limits the wait for a new cluster's only member to elect itself.
 const leadTime = time.Minute
 
-// addUser makes the user, as soon as the daemon takes orders.
+// addUser creates the user as soon as the daemon has quorum.
 func (s *settingUp) addUser(ctx context.Context, cfg *config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, leadTime)
 	defer cancel()

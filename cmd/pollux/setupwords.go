@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/setup"
 )
 
-// asker asks somebody at a terminal. Where nobody is there it takes what is proposed.
+// prompter prompts on a terminal. If it is not interactive, it accepts the proposed answers.
 type asker struct {
 	in  *bufio.Reader
 	out io.Writer
@@ -34,7 +34,7 @@ func newAsker(cmd *cobra.Command, yes bool) *asker {
 
 func (a *asker) tell(format string, v ...any) { fmt.Fprintf(a.out, format, v...) }
 
-// question returns the answer, or what is proposed where that is empty.
+// question returns the user's answer, or proposal if the answer is empty.
 func (a *asker) question(what, proposal string) (string, error) {
 	if !a.can {
 		return proposal, nil
@@ -73,7 +73,7 @@ func (a *asker) yesNo(what string, proposal bool) (bool, error) {
 	}
 }
 
-// show shows the proposal and the file that would be written.
+// show prints the proposal and the file that would be written.
 func (a *asker) show(p *setup.Proposal, path string, text []byte) {
 	a.tell("\n")
 	rows := [][]string{}
@@ -91,7 +91,7 @@ func (a *asker) show(p *setup.Proposal, path string, text []byte) {
 	a.tell("\n")
 }
 
-// admitted takes NAME=ROLE apart.
+// parseAdmit parses NAME=ROLE.
 func admitted(text string) (name string, role pki.Role, err error) {
 	name, r, _ := strings.Cut(text, "=")
 	if role = pki.Role(r); name == "" || !role.Valid() {
@@ -103,7 +103,7 @@ func admitted(text string) (name string, role pki.Role, err error) {
 	return name, role, nil
 }
 
-// look finds out whether the machine is fit, by what can be seen at once: `pollux qualify` runs guests as well.
+// checkHost runs the quick qualification checks. Unlike `pollux qualify`, it runs no guests.
 func (s *settingUp) look(cmd *cobra.Command) error {
 	r := qualify.New(programVersion(), operator(), time.Now())
 	s.ask.tell("Checking this machine…\n")
@@ -112,7 +112,7 @@ func (s *settingUp) look(cmd *cobra.Command) error {
 	}
 	vital := 0
 	for _, c := range r.Checks {
-		if c.Result != qualify.Failed || c.ID == "network.bridge" { // of which the proposal tells
+		if c.Result != qualify.Failed || c.ID == "network.bridge" { // the proposal covers bridges
 			continue
 		}
 		if strings.HasPrefix(c.ID, "kvm.") {
@@ -132,7 +132,7 @@ func (s *settingUp) look(cmd *cobra.Command) error {
 	return &exitError{code: exitUnfit, err: fmt.Errorf("nothing was written: no guest can run on this machine")}
 }
 
-// hours is a time without the minutes and seconds that it does not have.
+// shortDuration formats a duration without trailing zero minutes and seconds.
 func hours(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -144,7 +144,7 @@ func hours(d time.Duration) string {
 	return text
 }
 
-// next says what to do after it.
+// showNextSteps prints the result of the setup and what to do next.
 func (s *settingUp) next(w io.Writer, r *setupResult) {
 	if r.Founded {
 		fmt.Fprintf(w, "%s is the first host of a new cluster.\n", r.Name)

@@ -16,12 +16,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// shownGuest is the answer of `pollux guest show`.
+// shownGuest is the output of `pollux guest show`.
 type shownGuest struct {
 	Readiness readiness.Guest `json:"readiness"`
 	Alarms    []console.Alarm `json:"alarms"`
 	Guest     *console.Guest  `json:"guest"`
-	note      string          // the guest's, which keeps its line ends here
+	note      string          // the guest's note, with its newlines intact
 }
 
 func (p *program) guestShowCommand() *cobra.Command {
@@ -96,13 +96,14 @@ func showGuest(w io.Writer, s *shownGuest) {
 	showAlarms(w, s.Alarms)
 }
 
-// shownHost is the answer of `pollux host show`.
+// shownHost is the output of `pollux host show`.
 type shownHost struct {
 	Readiness readiness.Host  `json:"readiness"`
 	Loss      readiness.Loss  `json:"loss"`
 	Alarms    []console.Alarm `json:"alarms"`
 	Member    console.Member  `json:"member"`
-	// Runs are the guests that run there, and Holds those with their replica there. Down are those that ran there last, and that nobody runs.
+	// Runs lists the guests that run on the host, and Holds those that have their replica there. Down lists those that
+	// last ran there and now run nowhere.
 	Runs  []string `json:"runs"`
 	Holds []string `json:"holds"`
 	Down  []string `json:"down,omitempty"`
@@ -136,7 +137,7 @@ failure. NAME can also be the witness.`,
 	return p.withOutput(cmd)
 }
 
-// hostOf puts together what is known of one machine.
+// hostOf collects what is known about one member.
 func hostOf(name string, st *console.ClusterStatus, r *console.Readiness, all []console.Alarm) (*shownHost, error) {
 	i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.Name == name })
 	if i < 0 {
@@ -205,7 +206,7 @@ func showAlarms(w io.Writer, all []console.Alarm) {
 	}
 }
 
-// reasons lists causes, each with what to do about it.
+// showReasons lists causes, each with its remedy.
 func reasons(w io.Writer, title string, all []console.Reason) {
 	if len(all) == 0 {
 		return

@@ -25,7 +25,7 @@ the backups created by its backup plans. If the sending site is lost, its guests
 		p.siteOrderCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
 
-// optionSeconds reads the value of an option that is a time.
+// optionSeconds parses the value of a duration flag.
 func optionSeconds(option, text string) (int64, error) {
 	d, err := parseTime(text, uint64(site.MaxTime/(24*time.Hour)))
 	if err != nil || d < time.Second {
@@ -34,7 +34,7 @@ func optionSeconds(option, text string) (int64, error) {
 	return int64(d / time.Second), nil
 }
 
-// optionBytes reads the value of an option that is a size.
+// optionBytes parses the value of a size flag.
 func optionBytes(option, text string) (int64, error) {
 	n, err := parseBytes(text)
 	if err != nil || n >= 1<<62 {
@@ -43,8 +43,8 @@ func optionBytes(option, text string) (int64, error) {
 	return int64(n), nil
 }
 
-// siteRequest begins the request for a site with the settings that both directions share. It also returns the current settings, which are
-// zero for a new site.
+// siteRequest starts the request for a site with the settings that both directions share. It also returns the current
+// settings, which are zero for a new site.
 func (p *program) siteRequest(cmd *cobra.Command, name, maxAge string) (r console.SetSiteRequest, current console.SiteSettings, err error) {
 	r.Name, r.Operator, r.DryRun = name, operator(), isDryRun(cmd)
 	if r.MaxAgeSeconds, err = optionSeconds("max-age", maxAge); err != nil {
@@ -280,7 +280,7 @@ the rest.`,
 					r.AcceptOlder = append(r.AcceptOlder, g.Guest)
 				}
 			}
-			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host refuses, and says why
+			if slices.ContainsFunc(plan.Guests, site.Taken.Waits) { // otherwise the host rejects it, with the reason
 				if r.Confirm, err = confirm(cmd, yes, "site", name, "data written after these times is lost, and "+name+" must be powered off and stay off"); err != nil {
 					return err
 				}
@@ -323,7 +323,7 @@ func showTakeover(w io.Writer, t *console.SiteTakeover) {
 	}
 }
 
-// awaitTakeover waits until each guest is restored, or has failed.
+// awaitSiteFailover waits until each guest is restored or has failed.
 func awaitTakeover(ctx context.Context, c *console.Client, name string, limit time.Duration) ([]site.Taken, error) {
 	for end := time.Now().Add(limit); time.Now().Before(end); {
 		all, err := c.Sites(ctx)

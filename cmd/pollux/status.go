@@ -23,7 +23,7 @@ func (p *program) statusCommand() *cobra.Command {
 	var watch, check, nagios bool
 	var interval time.Duration
 	var choice statusChoice
-	// A monitoring system takes the code of a wrong command line for an alarm.
+	// A monitoring system would take the exit code of a usage error for an alarm.
 	answered := func(cmd *cobra.Command, err error) error {
 		if err != nil && nagios {
 			return p.unknown(cmd, err)
@@ -116,7 +116,8 @@ func checkStatus(s *console.ClusterStatus) error {
 	return nil
 }
 
-// atRisk are the guests that do not run as they should, or would not survive the loss of some machine. The daemon says which.
+// atRisk returns the guests that, according to the daemon, do not run as they should or would not survive the loss of
+// one member.
 func atRisk(s *console.ClusterStatus) map[string]bool {
 	risk := map[string]bool{}
 	for _, name := range s.AtRisk {
@@ -189,7 +190,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 
 // headlines returns the alarms, with one line for many guests that share a cause.
 func headlines(s *console.ClusterStatus) []string {
-	if s.Headlines == nil { // a daemon that takes no part in the cluster reports only alarms
+	if s.Headlines == nil { // a daemon that is not participating in the cluster reports only alarms
 		return s.Alarms
 	}
 	return s.Headlines
@@ -212,7 +213,7 @@ func guestTable(w io.Writer, guests []console.Guest) {
 		}
 	}
 	if slices.ContainsFunc(guests, func(g console.Guest) bool { return len(g.Tags) > 0 }) {
-		last := len(rows[0]) - 1 // which is a sentence
+		last := len(rows[0]) - 1 // the last column is a sentence, and stays last
 		rows[0] = slices.Insert(rows[0], last, "TAGS")
 		for i, g := range guests {
 			rows[i+1] = slices.Insert(rows[i+1], last, strings.Join(g.Tags, ","))
@@ -221,7 +222,7 @@ func guestTable(w io.Writer, guests []console.Guest) {
 	table(w, rows)
 }
 
-// outdated are the hosts on which a guest's process is of the version before.
+// outdatedHosts returns the hosts on which a guest's process runs the previous version.
 func outdated(g *console.Guest) (hosts []string) {
 	for _, p := range g.Processes {
 		if p.Outdated && !slices.Contains(hosts, p.Host) {
@@ -231,7 +232,7 @@ func outdated(g *console.Guest) (hosts []string) {
 	return hosts
 }
 
-// primaryStatus is what the primary's process last said of itself; nil: nothing.
+// primaryStatus returns the last status that the primary's process reported, or nil.
 func primaryStatus(g *console.Guest) *ipc.Status {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
@@ -351,7 +352,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	}
 }
 
-// toDo is what somebody should do about a guest, the most urgent first.
+// remedies returns what the operator should do about a guest, the most urgent first.
 func toDo(g *console.Guest) (all []string) {
 	for _, r := range g.Reasons {
 		if r.Remedy != "" && !slices.Contains(all, r.Remedy) {

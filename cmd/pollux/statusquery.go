@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// statusChoice is which guests `pollux status` shows, and from which revision on.
+// statusFilter selects the guests that `pollux status` shows, and the revision for --unless.
 type statusChoice struct {
 	console.StatusQuery
 	unless string
@@ -29,7 +29,7 @@ func (c *statusChoice) flags(cmd *cobra.Command) {
 	f.StringVar(&c.unless, "unless", "", "print only \"No changes.\" if the status still has this revision")
 }
 
-// check refuses what can't be meant. whole says that a verdict on the whole cluster is wanted.
+// check rejects invalid filters. whole is true if the command evaluates the whole cluster.
 func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
 	for _, name := range []string{"guest", "host", "state", "tag"} {
 		if given, _ := cmd.Flags().GetStringSlice(name); len(given) == 0 && cmd.Flags().Changed(name) {
@@ -48,14 +48,14 @@ func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
 	return nil
 }
 
-// chosenStatus is nil where there is nothing new.
+// filteredStatus returns the status, or nil if it still has the revision c.unless.
 func (p *program) chosenStatus(ctx context.Context, c statusChoice) (*console.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	return p.client().StatusOf(ctx, c.StatusQuery, c.unless)
 }
 
-// nothingNew is the answer then.
+// showUnchanged prints that the status still has the given revision.
 func (p *program) nothingNew(w io.Writer, revision string) error {
 	answer := struct {
 		Revision  string `json:"revision"`
@@ -64,7 +64,7 @@ func (p *program) nothingNew(w io.Writer, revision string) error {
 	return p.write(w, answer, func(w io.Writer) { fmt.Fprintln(w, "No changes.") })
 }
 
-// describePage says which part of the guests is shown, if it is a part.
+// describePage prints how many of the guests are shown, if the list is partial.
 func describePage(w io.Writer, s *console.ClusterStatus) {
 	page := s.Page
 	if page == nil {

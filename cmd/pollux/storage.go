@@ -108,7 +108,7 @@ Each host of the guest copies its own file, and deletes the old one once all hav
 	return p.withOutput(cmd)
 }
 
-// warnOfThinDisks reports those of hosts whose state directory is overcommitted.
+// warnOfThinDisks prints a warning for each of hosts whose state directory is overcommitted.
 func (p *program) warnOfThinDisks(cmd *cobra.Command, hosts []string) {
 	all, _ := p.client().Storage(cmd.Context()) // an older daemon lacks the route
 	for _, s := range all {

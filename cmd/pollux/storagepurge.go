@@ -52,7 +52,8 @@ be the last copy of a guest that is not running.`,
 			c, err := p.client().PurgeStorage(cmd.Context(), host, r)
 			if r.DryRun = isDryRun(cmd); err == nil && !r.DryRun && c.Count > 0 {
 				danger := fmt.Sprintf("This permanently deletes %s of data of %s", textfmt.Size(c.Bytes), textfmt.Text(strings.Join(c.Guests, ", ")))
-				if len(r.Files) == 0 && len(c.Volumes) == c.Count { // not what becomes unowned while the prompt is open
+				// Name the volumes, so that none that becomes unowned during the prompt is deleted.
+				if len(r.Files) == 0 && len(c.Volumes) == c.Count {
 					for _, v := range c.Volumes {
 						r.Files = append(r.Files, v.Path)
 					}

@@ -71,7 +71,8 @@ func withSpelling[T comparable](found []T, spelled T, completes bool) []T {
 	return append(found, spelled)
 }
 
-// suggestCommands returns the commands closest to a word that is no subcommand of parent. rest are the words typed after it.
+// suggestCommands returns the commands closest to a word that is not a subcommand of parent. rest are the words typed
+// after it.
 func suggestCommands(parent *cobra.Command, word string, rest []string) []*cobra.Command {
 	siblings := parent.Commands()
 	if takesGuestVerbs(parent) && word != "hosts" { // far more likely the plural than "guest hosts"

@@ -94,7 +94,7 @@ func writeBundle(ctx context.Context, path, root string, o supportbundle.Options
 	return result, nil
 }
 
-// localSupport collects this machine's part without its daemon.
+// localSupport collects this member's part of the bundle without its daemon.
 func localSupport(ctx context.Context, configPath string) (string, hostinfo.Support) {
 	cfg, err := support.LoadConfig(configPath)
 	part := support.Collect(ctx, cfg, programVersion(), nil, nil)
@@ -105,7 +105,7 @@ func localSupport(ctx context.Context, configPath string) (string, hostinfo.Supp
 	return cfg.Name, part
 }
 
-// kvmProfile is what `pollux qualify --profile` prints.
+// kvmProfile returns what `pollux qualify --profile` prints.
 func kvmProfile() (part hostinfo.Support) {
 	const name = "kvm-profile.txt"
 	found, err := vmm.Profile()

@@ -24,7 +24,7 @@ tasks come first, with their progress, then scheduled tasks, then the results of
 ID" shows the events of an operation.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := p.client().Tasks(cmd.Context(), q) // a member may have to make the index of its log first
+			all, err := p.client().Tasks(cmd.Context(), q) // no timeout: a member may have to index its log first
 			if err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ and exits with code 9.`,
 	return p.withOutput(cmd)
 }
 
-// stoppable are the tasks that can be stopped.
+// stoppable returns completions for the tasks that can be stopped.
 func stoppable(ctx context.Context, c *console.Client) (ids []cobra.Completion, err error) {
 	all, err := c.Tasks(ctx, console.TasksQuery{Open: true})
 	if err != nil {

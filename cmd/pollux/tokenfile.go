@@ -12,18 +12,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// tokenRoom is more than the length of any user's token.
+// reservedTokenBytes is more than the length of any user's token.
 const tokenRoom = 512
 
-// tokenFile is a new file that only its owner reads. It is made, and has its room on the disk, before there is a token: what the daemon tells
-// only once must not get lost then.
+// tokenFile is a new file that only its owner can read. It is created and its disk space is reserved before the token
+// is requested, because the daemon returns a token only once.
 type tokenFile struct {
 	f    *os.File
 	path string
 }
 
 func newTokenFile(path string) (*tokenFile, error) {
-	// O_EXCL takes no file that is there, and follows no link to one that is not.
+	// O_EXCL rejects an existing file, and does not follow a dangling symlink.
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil, usagef("--token-file %s already exists: choose another file name or move the file", path)
@@ -45,7 +45,7 @@ func newTokenFile(path string) (*tokenFile, error) {
 	return t, nil
 }
 
-// keep writes the token, and a line end behind it. Where that fails the token, of which there is no other copy, goes to rescue.
+// save writes the token and a newline. If that fails it prints the token to fallback, because no other copy exists.
 func (t *tokenFile) keep(token string, rescue io.Writer) error {
 	_, err := t.f.WriteAt([]byte(token+"\n"), 0)
 	if err == nil {
@@ -60,5 +60,5 @@ func (t *tokenFile) keep(token string, rescue io.Writer) error {
 	return fmt.Errorf("the new token was printed on standard output because it cannot be written to %s: %w", t.path, err)
 }
 
-// discard removes the file, where there is no token for it.
+// discard removes the file when no token was issued.
 func (t *tokenFile) discard() error { return errors.Join(t.f.Close(), os.Remove(t.path)) }

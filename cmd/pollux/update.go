@@ -10,7 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A command that changes several settings reads them, applies its flags, and sends all of them with the revision that it has read.
+// A command that changes several settings reads them, applies its flags, and sends all of them with the revision that
+// it has read.
 
 func resetFlag(f *pflag.FlagSet) {
 	f.Bool("reset", false, "give omitted settings their defaults instead of keeping them")
@@ -21,8 +22,8 @@ func isReset(cmd *cobra.Command) bool {
 	return reset
 }
 
-// keepOmitted fills the settings that a command's flags are bound to with the current ones, except for the flags that were given.
-// It reports whether it has: not with --reset, or if current is nil.
+// keepOmitted overwrites the settings that a command's flags are bound to with the current ones, except for the flags
+// that were given. It reports whether it did so, which it does not with --reset or if current is nil.
 func keepOmitted[T any](cmd *cobra.Command, settings, current *T) bool {
 	if current == nil || isReset(cmd) {
 		return false
@@ -43,11 +44,11 @@ func keepOmitted[T any](cmd *cobra.Command, settings, current *T) bool {
 	return true
 }
 
-// basedOn returns the Revision and Reset of a request that has all settings. Until level 6: a daemon without revisions knows neither key,
-// and always replaces everything.
+// basedOn returns the Revision and Reset of a request that has all settings. Until level 6: a daemon without revisions
+// knows neither key, and always replaces everything.
 func basedOn(revision string) (string, bool) { return revision, revision != "" }
 
-// findNamed returns the element of a listing for which is holds, or nil.
+// findNamed returns the first element of a listing for which is returns true, or nil.
 func findNamed[T any](ctx context.Context, list func(context.Context) ([]T, error), is func(T) bool) (*T, error) {
 	all, err := list(ctx)
 	if i := slices.IndexFunc(all, is); i >= 0 {

@@ -18,15 +18,15 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// upgradePlan is how far an upgrade is, and what comes next.
+// upgradePlan describes the progress of an upgrade and its next step.
 type upgradePlan struct {
-	Version string          `json:"version"` // that of this program, to which the members are brought
-	Members []upgradeMember `json:"members"` // in the order in which to upgrade them
-	Guests  []outdatedGuest `json:"guests"`  // whose processes run the version before
-	// Waits are reasons to wait with the next step.
+	Version string          `json:"version"` // the target: this binary's version
+	Members []upgradeMember `json:"members"` // in upgrade order
+	Guests  []outdatedGuest `json:"guests"`  // those with processes of the previous version
+	// Waits lists the reasons to delay the next step.
 	Waits []string `json:"waits"`
-	Next  string   `json:"next"` // for people; empty: nothing is left to do
-	// Command is what to run for it, on the machine On.
+	Next  string   `json:"next"` // the next step as text; empty if nothing is left to do
+	// Command is the command for the next step, to be run on the member On.
 	Command string `json:"command,omitempty"`
 	On      string `json:"on,omitempty"`
 }
@@ -43,8 +43,8 @@ type outdatedGuest struct {
 	Hosts []string `json:"hosts"`
 }
 
-// planUpgrade says what is left of an upgrade to a version. The witness comes first, because no guest is there to notice, then the hosts, those with
-// the fewest running guests first.
+// planUpgrade returns the remaining steps of an upgrade to version. The witness comes first, because it affects no
+// guest. The hosts follow, those with the fewest running guests first.
 func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 	p := &upgradePlan{Version: version, Members: []upgradeMember{}, Guests: []outdatedGuest{}, Waits: []string{}}
 	running := map[string]int{}
@@ -53,7 +53,8 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 		if hosts := outdated(&g); len(hosts) > 0 {
 			p.Guests = append(p.Guests, outdatedGuest{g.Name, hosts})
 		}
-		if a := &g.Assignment; readiness.IsAtRisk(a, g.State) && !readiness.IsAlone(a) { // one without a second host never gets a copy
+		// A guest without a second host never gets a replica.
+		if a := &g.Assignment; readiness.IsAtRisk(a, g.State) && !readiness.IsAlone(a) {
 			p.Waits = append(p.Waits, fmt.Sprintf("guest %s is %s", g.Name, g.State))
 		}
 	}
@@ -199,8 +200,8 @@ func (p *program) renewAll(cmd *cobra.Command, o order) error {
 	return cmp.Or(left, err)
 }
 
-// renewInTurn renews the guests that need it. It goes no further than one that is not protected afterwards, so that a fault takes down one guest at
-// most. Guests that have no protection to begin with can't be renewed, and keep no other one waiting.
+// renewInTurn renews the outdated guests one at a time. It stops at a guest that is not protected afterwards, so that a
+// fault takes down at most one guest. Guests that have no replica to begin with cannot be renewed, and are skipped.
 func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest, error)) ([]console.Guest, error) {
 	renewed := []console.Guest{}
 	var passed []string
@@ -232,11 +233,11 @@ func replicated(g *console.Guest) bool {
 	return g.Mode == raftstate.Protected || g.Mode == raftstate.ModeMirrored
 }
 
-// hearingTries is how often, a second apart, a guest is looked at before its host counts as one that does not answer.
+// maxProcessPolls is how many times, a second apart, a guest is polled before its host counts as unresponsive.
 const hearingTries = 30
 
-// heardOf looks at a protected guest again until both of its hosts have told of their processes. A host that misses one question would else pass for one
-// that has nothing of the version before.
+// awaitProcesses polls a replicated guest until both of its hosts have reported their processes. Otherwise a host that
+// misses one request would appear to run no outdated process.
 func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, string) (*console.Guest, error)) (_ *console.Guest, err error) {
 	for try := 1; ; try++ {
 		silent := slices.DeleteFunc([]string{g.Primary, g.Replica}, func(host string) bool {
@@ -259,7 +260,8 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 	}
 }
 
-// renewSteps bounds the steps of a renewal: two replicas and two switchovers, and one of each that a fault undoes.
+// maxRenewSteps limits the steps of a renewal: two replicas and two switchovers, and a repeat of each in case a fault
+// undoes it.
 const renewSteps = 8
 
 func (p *program) renewGuest(ctx context.Context, progress io.Writer, name string, o order) (*console.Guest, error) {

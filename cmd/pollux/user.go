@@ -39,7 +39,7 @@ func roleNames() string {
 	return strings.Join(names, ", ")
 }
 
-// tokenOptions are those of the commands that make a token.
+// tokenOptions holds the flags of the commands that issue a token.
 type tokenOptions struct {
 	expires, file string
 	dryRun        bool
@@ -53,7 +53,7 @@ func (o *tokenOptions) flags(cmd *cobra.Command, usual string) {
 
 const never = "never"
 
-// parseExpires reads when a token ends; zero: never, or not said.
+// parseExpires parses --expires. It returns the zero time for "never" or an empty text.
 func parseExpires(text string, now time.Time) (time.Time, error) {
 	if text == "" || text == never {
 		return time.Time{}, nil
@@ -70,10 +70,10 @@ func parseExpires(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, usagef("--expires %q: expected a duration such as 90d or 12h, a date such as %s, or %s", text, now.AddDate(0, 3, 0).Format(time.DateOnly), never)
 }
 
-// expiresMost is the longest time for which a token can be ordered, in days.
+// maxExpiryDays is the longest token lifetime that can be requested.
 const expiresMost = 100 * 366
 
-// parseTime reads a duration as time.ParseDuration does, or a number of days up to most, like 90d.
+// parseDuration is time.ParseDuration that also accepts a number of days up to maxDays, like 90d.
 func parseTime(text string, most uint64) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 31)
@@ -85,7 +85,7 @@ func parseTime(text string, most uint64) (time.Duration, error) {
 	return time.ParseDuration(text)
 }
 
-// tell has a token made, and writes or prints it. done says for people what has been done.
+// issueToken calls issue, and writes the token to its file or prints it. done describes the operation in the output.
 func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*console.NewUser, error), done string) error {
 	var file *tokenFile
 	if o.file != "" && o.file != "-" {
@@ -217,7 +217,7 @@ func (p *program) userListCommand() *cobra.Command {
 	return p.withOutput(cmd)
 }
 
-// expiry says when a user's token ends.
+// expiry describes when a user's token expires.
 func expiry(u console.User, now time.Time) string {
 	if len(u.Logins) > 0 && !slices.Contains(u.Logins, console.LoginToken) {
 		return "-"

@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// eventsVerifyCommand checks a log's chain of hashes. It reads the file: a verdict on the log must
-// not come from the daemon that writes it.
+// eventsVerifyCommand verifies a log's hash chain. It reads the file itself, because the daemon that writes the log
+// must not be trusted to verify it.
 func (p *program) eventsVerifyCommand() *cobra.Command {
 	var trust trustOptions
 	cmd := &cobra.Command{

@@ -12,15 +12,15 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// cdrom is a drive of a guest that "vm run" runs: with the medium that path names, or empty.
+// cdrom is a CD-ROM drive of "vm run". It holds the medium at path, or is empty.
 type cdrom struct {
 	path string
 
 	mu   sync.Mutex
-	file *os.File // nil: the drive is empty
+	file *os.File // nil if the drive is empty
 }
 
-// drives opens the media that the options name; nil: the guest has no drive.
+// drives opens the media that the flags name. It returns nil if the guest has no drive.
 func (o vmOptions) drives(all ...*cdrom) (config *vmm.DriveConfig, err error) {
 	paths := slices.DeleteFunc(slices.Clone(o.cdroms), func(path string) bool { return path == "" })
 	spec := raftstate.CDROM{Drive: true, Bus: raftstate.Bus(o.cdromBus)}.For(bool(o.windows) || o.firmware.kind == raftstate.FirmwareBIOS || len(paths) > 1)
@@ -44,7 +44,7 @@ func (o vmOptions) drives(all ...*cdrom) (config *vmm.DriveConfig, err error) {
 	return config, nil
 }
 
-// insert opens what path names now.
+// insert opens the file that is currently at c.path.
 func (c *cdrom) insert() (*vmm.Medium, error) {
 	f, err := os.Open(c.path)
 	if err != nil {
@@ -59,12 +59,13 @@ func (c *cdrom) insert() (*vmm.Medium, error) {
 	return m, nil
 }
 
-// drive is what "vm run" knows of a guest's drives.
+// drive is the part of vmm.Machine that changes media.
 type drive interface {
 	SetMedium(drive int, m *vmm.Medium) error
 }
 
-// change takes the medium out of the first drive, or puts one in where there is none. It returns what to tell the user.
+// toggle ejects the medium from the first drive, or inserts it if the drive is empty. It returns a message for the
+// user.
 func (c *cdrom) change(m drive) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

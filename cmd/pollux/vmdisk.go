@@ -23,10 +23,10 @@ const sectorBytes = 512
 type rawDisk struct {
 	*os.File
 	size int64
-	spec raftstate.DiskSpec // what the guest is told of it
+	spec raftstate.DiskSpec // the properties that the guest sees
 }
 
-// Size is in bytes. It shadows nothing of os.File.
+// Size returns the size in bytes.
 func (d *rawDisk) Size() int64 { return d.size }
 
 // Sync makes what was written durable.
@@ -63,7 +63,7 @@ func openDisk(s string) (*rawDisk, error) {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
 	if device != nil && !d.spec.ReadOnly {
-		flags |= unix.O_EXCL // not while it is mounted, or part of something larger
+		flags |= unix.O_EXCL // fails if the device is mounted or held by another device
 	}
 	f, err := os.OpenFile(path, flags, 0)
 	switch {

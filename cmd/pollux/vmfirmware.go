@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/swtpm"
 )
 
-// firmwareOptions are those of "vm run" about firmware.
+// firmwareOptions holds the firmware flags of "vm run".
 type firmwareOptions struct {
 	kind, vars, image string
 	trust             raftstate.Trust
@@ -28,14 +28,14 @@ type firmwareOptions struct {
 type flashFile struct {
 	*os.File
 	size int64
-	// endTPM returns when the swtpm of a guest with a TPM has ended.
+	// endTPM stops swtpm and waits for it to exit. It is nil if the guest has no TPM.
 	endTPM func()
 }
 
-// Size is that of the flash memory and of the TPM's state, in bytes.
+// Size returns the combined size of the flash memory and the TPM state, in bytes.
 func (f *flashFile) Size() int64 { return f.size }
 
-// Close ends the TPM, too.
+// Close also stops the TPM.
 func (f *flashFile) Close() error {
 	if f.endTPM != nil {
 		f.endTPM()
@@ -43,7 +43,7 @@ func (f *flashFile) Close() error {
 	return f.File.Close()
 }
 
-// addTPM gives the machine a TPM, whose state lies in the file.
+// addTPM gives the VM a TPM whose state is stored in the file.
 func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
 	program, err := ipc.FindSWTPM("")
 	if err != nil {
@@ -105,8 +105,8 @@ func (o vmOptions) openFirmware(config *vmm.Config) (*flashFile, error) {
 	return f, nil
 }
 
-// openFlash opens a file of flash memory and makes it where it is missing. A file of variables alone, as
-// other machines keep it, grows to hold the firmware as well. Without a path the file has no name.
+// openFlash opens a flash memory file, and creates it if it is missing. A file with only the variables, as other
+// hypervisors keep it, is grown to hold the firmware as well. If path is empty, the file is an anonymous memfd.
 func openFlash(path string) (*flashFile, error) {
 	var f *os.File
 	var err error

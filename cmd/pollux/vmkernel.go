@@ -2,7 +2,7 @@ package main
 
 import "github.com/pollux-ha/pollux/vmm/guests/ledger"
 
-// builtinLedger names our own guest, whose image is part of this program.
+// builtinLedger names the guest whose image is embedded in this binary.
 const builtinLedger = "builtin:ledger"
 
 func builtinKernel(name string) ([]byte, error) {

@@ -31,13 +31,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
-// newVMCommand is "pollux vm": machines without a cluster.
+// newVMCommand is "pollux vm", which runs guests without a cluster.
 func newVMCommand() *cobra.Command {
 	return commandGroup("vm", "Run a standalone, unprotected guest for testing", "",
 		newVMRunCommand())
 }
 
-// vmOptions is the command line of "vm run".
+// vmOptions holds the flags of "vm run".
 type vmOptions struct {
 	kernel, initrd, cmdline string
 	firmware                firmwareOptions
@@ -141,7 +141,7 @@ func runVM(ctx context.Context, o vmOptions) (err error) {
 	return err
 }
 
-// outcome is what is done about a power event: the guest boots again, it ends, or it stands still.
+// powerAction returns what to do after a power event: reset the guest, end it, or, if both are false, leave it paused.
 func (o vmOptions) outcome(e platform.PowerEvent) (reset, end bool) {
 	switch {
 	case e == platform.Reset:
@@ -152,7 +152,8 @@ func (o vmOptions) outcome(e platform.PowerEvent) (reset, end bool) {
 	return false, true
 }
 
-// runMachine runs the machine from power-on to what ended it; 0 stands for a wish from the terminal.
+// runMachine runs the VM from power-on, and returns the power event that ended it. The event is 0 if the user quit from
+// the terminal.
 func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal, cd *cdrom) (event platform.PowerEvent, err error) {
 	services := o.services
 	out := &vmOutput{console: t}
@@ -177,7 +178,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 				tell(err)
 			}
 		case end:
-			power <- e // the last one: the guest stands still
+			power <- e // never blocks: the guest is now paused, so this is the last event
 		default:
 			t.print([]byte(fmt.Sprintf("\r\npollux: the guest has crashed (%s) and is paused\r\n", e)))
 		}
@@ -241,16 +242,16 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 	return event, err
 }
 
-// vmOutput lets all that the guest says out at once.
+// vmOutput releases all of the guest's output immediately.
 type vmOutput struct {
 	console *terminal
 	spoke   atomic.Bool  // the guest has written to its console
 	machine *vmm.Machine // set before the guest runs
-	agent   *qga.Socket  // the same; nil: none
+	agent   *qga.Socket  // set before the guest runs; nil if there is no agent socket
 }
 
 func (o *vmOutput) Transmit(nic int, frame []byte) {
-	// A frame that the tap does not take is lost, as on any network.
+	// A frame that the tap does not accept is lost, as on any network.
 	_ = o.machine.Emit(nic, frame)
 }
 
@@ -259,10 +260,10 @@ func (o *vmOutput) Console(p []byte) {
 	o.console.print(p)
 }
 
-// silentFor is after what time somebody at the terminal hears why there is nothing to see.
+// silenceHintDelay is how long the serial console may stay empty before the user gets a hint.
 const silentFor = 8 * time.Second
 
-// silentWhy says what to do about a guest that does not write to its serial console.
+// silenceHint returns advice for a guest that does not write to its serial console.
 func silentWhy(o vmOptions) string {
 	if o.firmware.kind != "" {
 		return "A Linux guest needs console=ttyS0 on its kernel command line (in the guest: GRUB_CMDLINE_LINUX in /etc/default/grub)"
@@ -283,7 +284,7 @@ func (o *vmOutput) DiskWritten(int, int64, []byte) bool { return false }
 
 func (o *vmOutput) DiskZeroed(int, int64, int64, bool) {}
 
-// machine opens all that the options name. release closes it again.
+// openMachine opens all files and devices that the flags name, and returns the VM's configuration. release closes them.
 func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, err error) {
 	var opened []interface{ Close() error }
 	release = sync.OnceValue(func() error {
@@ -401,7 +402,7 @@ func readImage(what, path string, limit uint64) ([]byte, error) {
 	return b, nil
 }
 
-// openNet opens an existing tap: a typing error must not leave a new interface behind.
+// openNet opens a tap device. It must already exist, so that a typo does not leave a new interface behind.
 func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	o, err := options(s, "tap", "mac", "model", "queues", "uso", "switch-control")
 	if err != nil {
@@ -450,7 +451,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	return vmm.NetConfig{Tap: t, MAC: mac, MTU: int(mtu), USO: uso, SwitchControl: switchControl, E1000: n.Model == raftstate.NICE1000}, t, nil
 }
 
-// interfaceNumber is a number that the kernel tells of a network interface.
+// interfaceNumber reads a numeric attribute of a network interface from sysfs.
 func interfaceNumber(name, what string) (int64, error) {
 	if strings.Contains(name, "/") {
 		return 0, fmt.Errorf("network interface %q: %w", name, fs.ErrNotExist)

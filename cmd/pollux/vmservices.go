@@ -9,14 +9,14 @@ import (
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
 
-// vmServices is what "vm run" has of a host's services for its guest.
+// vmServices holds the host services that "vm run" offers its guest.
 type vmServices struct {
-	agentSocket string // path; empty: none
-	vncSocket   string // the same
-	keep        string // memory that the guest is to keep; empty: all
+	agentSocket string // path; empty for none
+	vncSocket   string // path; empty for none
+	keep        string // memory that the guest should keep; empty for all
 }
 
-// start gives the guest its services; stop ends them.
+// start starts the services. stop ends them.
 func (s vmServices) start(m *vmm.Machine, out *vmOutput) (stop func() error, err error) {
 	if s.keep != "" {
 		keep, err := parseBytes(s.keep)
@@ -36,8 +36,8 @@ func (s vmServices) start(m *vmm.Machine, out *vmOutput) (stop func() error, err
 	return out.agent.Close, nil
 }
 
-// newGeneration is for a guest of which nobody knows a past.
+// newGeneration returns a random VM generation ID, for a guest whose history is unknown.
 func newGeneration() (id legacy.GenerationID) {
-	_, _ = rand.Read(id[:]) // never fails: it would end the program
+	_, _ = rand.Read(id[:]) // never returns an error; it crashes instead
 	return id
 }

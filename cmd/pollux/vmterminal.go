@@ -11,25 +11,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Keys that the terminal keeps for itself.
+// Escape keys, which are not passed to the guest.
 const (
 	keyLeave  = 0x1d // Ctrl-]
 	keyPrefix = 0x01 // Ctrl-A, then:
 	keyExit   = 'x'
-	keyMedium = 'e' // where the guest has a drive
+	keyMedium = 'e' // only if the guest has a drive
 )
 
-// outputMax is how much of a guest's console output waits for a slow reader before the guest does, in bytes.
+// maxPendingOutput is how many bytes of console output are buffered for a slow reader before the guest blocks.
 const outputMax = 1 << 20
 
-// terminal is where a guest's console is: a terminal in raw mode, or any two files.
+// terminal connects a guest's console to a terminal in raw mode, or to any two files.
 type terminal struct {
 	in, out *os.File
-	saved   *unix.Termios // nil: in is no terminal
-	ended   chan struct{} // closed when the user leaves, or the output is gone
+	saved   *unix.Termios // nil if in is not a terminal
+	ended   chan struct{} // closed when the user quits or the output fails
 	end     func()
 	typed   chan []byte
-	media   chan struct{} // receives the user's wish for another medium; nil: the guest has no drive
+	media   chan struct{} // receives requests to change the medium; nil if the guest has no drive
 
 	mu      sync.Mutex
 	changed sync.Cond
@@ -39,8 +39,8 @@ type terminal struct {
 	drained chan struct{}
 }
 
-// openTerminal puts a terminal into raw mode and begins to read it. drive says that the guest has one, and leaving what
-// the key does that ends it, like "ends the guest".
+// openTerminal puts a terminal into raw mode and starts reading it. drive is true if the guest has a CD-ROM drive.
+// quitAction describes what the quit key does, like "powers off the guest".
 func openTerminal(in, out *os.File, drive bool, leaving string) (*terminal, error) {
 	t := &terminal{in: in, out: out, ended: make(chan struct{}), typed: make(chan []byte), drained: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.ended) })
@@ -52,8 +52,8 @@ func openTerminal(in, out *os.File, drive bool, leaving string) (*terminal, erro
 	}
 	if saved, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS); err == nil {
 		raw := *saved
-		// As cfmakeraw(3) does, but the output goes on turning \n into \r\n: guests' own line ends
-		// survive that, and our messages look right.
+		// Like cfmakeraw(3), but output still maps LF to CR LF: the guest's own line endings survive that, and our
+		// messages look right.
 		raw.Iflag &^= unix.IGNBRK | unix.BRKINT | unix.PARMRK | unix.ISTRIP | unix.INLCR | unix.IGNCR | unix.ICRNL | unix.IXON
 		raw.Lflag &^= unix.ECHO | unix.ECHONL | unix.ICANON | unix.ISIG | unix.IEXTEN
 		raw.Cflag = raw.Cflag&^(unix.CSIZE|unix.PARENB) | unix.CS8
@@ -64,14 +64,14 @@ func openTerminal(in, out *os.File, drive bool, leaving string) (*terminal, erro
 		t.saved = saved
 		fmt.Fprintln(os.Stderr, "pollux: "+keys)
 	}
-	// A reader that went away must not end us with the terminal still raw.
+	// A closed output pipe must not kill the process while the terminal is still in raw mode.
 	signal.Ignore(unix.SIGPIPE)
 	go t.read()
 	go t.write()
 	return t, nil
 }
 
-// Close waits until all output is out and gives the terminal back as it was.
+// Close waits until all output is written, and restores the terminal's settings.
 func (t *terminal) Close() error {
 	t.end()
 	t.mu.Lock()
@@ -90,7 +90,7 @@ func (t *terminal) Close() error {
 	return err
 }
 
-// left is closed when the user wants to leave, or nobody can see the output any more.
+// done returns a channel that is closed when the user quits or the output fails.
 func (t *terminal) left() <-chan struct{} { return t.ended }
 
 func (t *terminal) read() {
@@ -109,7 +109,7 @@ func (t *terminal) read() {
 				return
 			}
 		}
-		if leave || err != nil && t.saved != nil { // a terminal that hung up
+		if leave || err != nil && t.saved != nil { // the terminal hung up
 			t.end()
 			return
 		}
@@ -119,7 +119,7 @@ func (t *terminal) read() {
 	}
 }
 
-// changeMedium passes a wish on. One that comes before the last was fulfilled is the same one.
+// changeMedium requests a change of the medium. It is dropped if a request is already pending.
 func (t *terminal) changeMedium() {
 	select {
 	case t.media <- struct{}{}:
@@ -127,14 +127,14 @@ func (t *terminal) changeMedium() {
 	}
 }
 
-// escapes finds the user's own keys among what is typed.
+// escapeFilter finds the escape keys in typed input.
 type escapes struct {
-	raw    bool   // not a terminal: nothing is special
+	raw    bool   // the input is not a terminal, so no key is special
 	prefix bool   // Ctrl-A was typed
-	medium func() // is told that another medium is wanted; nil: that key is the guest's
+	medium func() // called to change the medium; if nil, that key goes to the guest
 }
 
-// take returns a copy of what is for the guest, and whether the user wants to leave.
+// scan returns a copy of the input for the guest, and whether the user wants to quit.
 func (e *escapes) take(p []byte) (forGuest []byte, leave bool) {
 	for _, c := range p {
 		switch {
@@ -162,7 +162,7 @@ func (e *escapes) take(p []byte) (forGuest []byte, leave bool) {
 	return forGuest, false
 }
 
-// print takes console output. It waits only where a megabyte of it waits already.
+// print queues console output. It blocks only if maxPendingOutput bytes are already queued.
 func (t *terminal) print(p []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -201,7 +201,7 @@ func (t *terminal) write() {
 	}
 }
 
-// input gives what is typed to one machine, until it is closed.
+// input returns a reader that passes typed input to one VM until it is closed.
 func (t *terminal) input() io.ReadCloser {
 	i := &machineInput{t: t, closed: make(chan struct{})}
 	i.close = sync.OnceFunc(func() { close(i.closed) })

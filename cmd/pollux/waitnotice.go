@@ -13,16 +13,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// A command says what it is waiting for after noticeDelay without output, and again after each noticeRepeat.
+// A command prints what it is waiting for after noticeDelay without output, and again after each noticeRepeat.
 const (
 	noticeDelay  = 2 * time.Second
 	noticeRepeat = 30 * time.Second
-	// noticeVariable disables that when it is "off".
+	// noticeVariable disables the notices if it is "off".
 	noticeVariable = "POLLUX_WAIT_NOTICES"
 )
 
-// waitNotice watches a command's output, and writes a line to standard error when there is none. It never interrupts an unfinished
-// line, such as a prompt or a progress bar. A nil waitNotice does nothing.
+// waitNotice watches a command's output, and writes a line to standard error when there is none. It never interrupts an
+// unfinished line, such as a prompt or a progress bar. A nil waitNotice does nothing.
 type waitNotice struct {
 	mu             sync.Mutex
 	stdout, stderr watchedStream
@@ -45,7 +45,7 @@ func startNotice(cmd *cobra.Command, subject string) *waitNotice {
 	}
 	n := &waitNotice{}
 	n.stdout, n.stderr = watchedStream{notice: n, to: cmd.OutOrStdout()}, watchedStream{notice: n, to: cmd.ErrOrStderr()}
-	if window(n.stdout.to) == nil { // commands recognize a terminal by its being an *os.File
+	if window(n.stdout.to) == nil { // commands detect a terminal only through an *os.File
 		cmd.SetOut(&n.stdout)
 	}
 	cmd.SetErr(&n.stderr)
@@ -116,7 +116,7 @@ func (n *waitNotice) during(subject string) (done func()) {
 	return func() { n.during(before) }
 }
 
-// answered reports that the terminal's echo has ended the line of a prompt.
+// answered records that the terminal's echo has ended the line of a prompt.
 func (n *waitNotice) answered() {
 	if n == nil {
 		return
@@ -133,7 +133,7 @@ func (n *waitNotice) stop() { n.during("") }
 func mergedStreams(cmd *cobra.Command) bool {
 	stat := func(w io.Writer) (info os.FileInfo) {
 		if f, ok := w.(*os.File); ok && !isTerminal(f) {
-			info, _ = f.Stat() // nil equals no file
+			info, _ = f.Stat() // nil matches no file
 		}
 		return info
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// clusterWaits says what commands wait for beyond the daemon's answer. {1} and {2} are arguments, and {guest} the guest or guests.
+// clusterWaits describes what commands wait for beyond the daemon's response. {1} and {2} are arguments, and {guest}
+// the guest or guests.
 var clusterWaits = map[string]string{
 	"alert test":            "receiver {1} to accept the test message",
 	"backup plan run":       "the backup of {guest}",
@@ -74,14 +75,16 @@ var localWaits = map[string]string{
 	"setup":          "this machine to be checked and its daemon to join the cluster",
 }
 
-// withoutNotice are daemons and their helpers, consoles, commands that narrate their own progress, and those that only print.
+// withoutNotice lists daemons and their helpers, consoles, commands that report their own progress, and those that only
+// print.
 var withoutNotice = []string{
 	"daemon", "host", "witness", "dataplane", "dataplane-events", "dataplane-tpm", "fork", "import-image", "serve-files", "demo agent", "demo keeper", "qualify guest",
 	"console", "guest console", "guest screen", "vm run", "bench", "demo", "events export", "events verify",
 	"encryption new-key", "man-pages", "openapi", cobra.ShellCompRequestCmd,
 }
 
-// waitSubject completes "waiting for" for a parsed command line. It is empty where a notice would be in the way.
+// waitSubject returns the text that follows "waiting for" for a parsed command line, or "" if a notice would be in the
+// way.
 func (p *program) waitSubject(cmd *cobra.Command, args []string) string {
 	path := strings.TrimPrefix(cmd.CommandPath(), "pollux ")
 	flag := func(name string) string {

@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// watch shows the status until it is interrupted. A daemon that doesn't answer for a while is part
-// of what is to be seen, so it doesn't end the watch.
+// watch shows the status until it is interrupted. An unresponsive daemon is shown as part of the status and does not
+// end the watch.
 func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statusChoice) error {
 	ctx, w := cmd.Context(), cmd.OutOrStdout()
 	tick := time.NewTicker(interval)
@@ -41,7 +41,7 @@ func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statu
 	}
 }
 
-// once shows one status, or why there is none.
+// showStatusOnce prints one status, or the error from fetching it.
 func (p *program) once(cmd *cobra.Command, s *screen, st *console.ClusterStatus, err error) error {
 	w := cmd.OutOrStdout()
 	switch {
@@ -76,7 +76,7 @@ func (p *program) once(cmd *cobra.Command, s *screen, st *console.ClusterStatus,
 	return err
 }
 
-// screen is a terminal on which one page takes the place of another.
+// screen is a terminal on which each page replaces the previous one.
 type screen struct {
 	w      io.Writer
 	rows   func(io.Writer) int
@@ -97,29 +97,31 @@ func (s *screen) open() {
 
 func (s *screen) close() { fmt.Fprint(s.w, wrapLines+showCursor) }
 
-// draw writes a page over the last one in one go, line by line, so that nothing is empty in between. The terminal cuts what is too wide.
+// draw overwrites the previous page line by line in a single write, so that the screen does not flicker. The terminal
+// truncates long lines.
 func (s *screen) draw(page string) error {
 	lines := strings.Split(strings.TrimRight(page, "\n"), "\n")
-	if most := max(1, s.rows(s.w)-1); len(lines) > most { // the cursor has the last one
+	if most := max(1, s.rows(s.w)-1); len(lines) > most { // the last line is for the cursor
 		lines = lines[:most]
 	}
 	_, err := io.WriteString(s.w, home+strings.Join(lines, clearLine+"\n")+clearLine+"\n"+clearBelow)
 	return err
 }
 
-// rows is the height of the terminal that w is; 0: it is none.
+// rows returns the height of w, or 0 if w is not a terminal.
 func rows(w io.Writer) int {
 	size := window(w)
 	if size == nil {
 		return 0
 	}
 	if size.Row == 0 {
-		return 24 // a serial line does not tell
+		return 24 // a serial line reports no size
 	}
 	return int(size.Row)
 }
 
-// watchPage is the status for a screen of some height: what matters most is above, and whatever has no room is counted.
+// watchPage prints the status for a screen of the given height, with the most important parts first. Entries that do
+// not fit are counted.
 func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 	if len(s.Incidents) > 0 {
 		fmt.Fprintf(w, "INCIDENT %s: %s\n", s.Incidents[0].ID, s.Incidents[0].Summary(incidentTime))
@@ -135,7 +137,7 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 		quorum = "NO QUORUM: " + quorum
 	}
 	fmt.Fprintf(w, "%s, seen from %s\n", quorum, s.Host)
-	room := height - 3 // the two lines, and the cursor
+	room := height - 3 // two header lines and the cursor's line
 	room -= list(w, "alarms", headlines(s), min(room/3, room-8), func(a string) string { return "ALARM: " + a })
 
 	rows := [][]string{{"MEMBER", "ROLE", "STATE", "VOTER", "VERSION"}}
@@ -157,7 +159,8 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 	shorten(w, "guests", rows, room)
 }
 
-// urgency puts guests first that are down, then those without protection, and last those that nobody wants to run.
+// urgency is a sort key that puts guests that are down first, then unprotected guests, and last those that are not
+// meant to run.
 func urgency(g *console.Guest) int {
 	switch {
 	case health.IsOutage(g.State):
@@ -170,7 +173,8 @@ func urgency(g *console.Guest) int {
 	return 2
 }
 
-// list writes an empty line and as many texts as there is room for, and returns how many lines that took.
+// showList prints an empty line and as many texts as fit in the given number of lines. It returns the number of lines
+// used.
 func list(w io.Writer, what string, all []string, room int, line func(string) string) int {
 	if len(all) == 0 || room < 2 {
 		return 0
@@ -186,7 +190,8 @@ func list(w io.Writer, what string, all []string, room int, line func(string) st
 	return len(all) + 1
 }
 
-// shorten writes an empty line and as much of a table as there is room for, and returns how many lines that took.
+// showTruncated prints an empty line and as much of a table as fits in the given number of lines. It returns the number
+// of lines used.
 func shorten(w io.Writer, what string, rows [][]string, room int) int {
 	if room < 3 || len(rows) < 2 {
 		return 0

@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// writeYAML writes v as the YAML form of its JSON encoding, with the same keys in the same order, so
-// that there is one documented form and not two.
+// writeYAML writes v as the YAML form of its JSON encoding, with the same keys in the same order, so that only one
+// schema has to be documented.
 func writeYAML(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -28,9 +28,8 @@ func writeYAML(w io.Writer, v any) error {
 	return err
 }
 
-// yamlValue writes the next value. A mapping or sequence that isn't empty begins on a line of its
-// own and a scalar behind a space, save as the item of a sequence (inline), which begins right
-// behind the dash and its space.
+// yamlValue writes the next value. A non-empty mapping or sequence starts on a new line, and a scalar after a space. An
+// item of a sequence (inline) instead starts right after the dash and its space.
 func yamlValue(w *strings.Builder, d *json.Decoder, indent int, inline bool) error {
 	t, err := d.Token()
 	if err != nil {
@@ -77,7 +76,8 @@ func yamlValue(w *strings.Builder, d *json.Decoder, indent int, inline bool) err
 	return err
 }
 
-// plainYAML is what needs no quotes: it can't be taken for a number, a date, a boolean or null.
+// plainYAML matches strings that need no quotes because they cannot be taken for a number or a date. yamlWords excludes
+// booleans and null.
 var plainYAML = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./ -]*[A-Za-z0-9_/]$|^[a-z]$`)
 
 var yamlWords = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
@@ -88,7 +88,7 @@ func yamlScalar(t json.Token) string {
 		if plainYAML.MatchString(v) && !yamlWords.MatchString(v) {
 			return v
 		}
-		b, _ := json.Marshal(v) // a string always encodes; a JSON string is a YAML one
+		b, _ := json.Marshal(v) // cannot fail; a JSON string is also a YAML string
 		return string(b)
 	case nil:
 		return "null"
