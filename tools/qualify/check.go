@@ -6,10 +6,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Result is the answer to one question.
+// Result is the outcome of one check.
 type Result string
 
-// The results. A warning leaves a host fit.
+// The results. A warning does not disqualify a host.
 const (
 	Passed  Result = "passed"
 	Warning Result = "warning"
@@ -17,55 +17,55 @@ const (
 	Skipped Result = "skipped"
 )
 
-// Question is what a check asks.
+// Question identifies a check and what it tests.
 type Question struct {
-	ID    string `json:"id"`    // stable, from the general to the particular: "network.mtu"
-	Area  string `json:"area"`  // the heading under which people find it: "Network"
+	ID    string `json:"id"`    // stable, from general to specific: "network.mtu"
+	Area  string `json:"area"`  // heading in the report: "Network"
 	Title string `json:"title"` // a few words: "MTU of br0"
-	// Machine is whom it is about, where the report is about several.
+	// Machine is the host that the check is about, if the report covers several.
 	Machine string `json:"machine,omitempty"`
 }
 
-// Check is a question with its answer.
+// Check is a Question with its result.
 type Check struct {
 	Question
 	Result Result `json:"result"`
-	// Open says that the check was skipped though the verdict depends on it.
+	// Open is true if the check was skipped although the verdict depends on it.
 	Open bool `json:"open,omitempty"`
-	// Accepted is why an operator takes it as it is; the result is a warning then.
+	// Accepted is the operator's reason for waiving the check. The result is then Warning.
 	Accepted string `json:"accepted,omitempty"`
-	// Seen is what was found; of a skipped check, why it was skipped.
+	// Seen is what was found or, for a skipped check, why it was skipped.
 	Seen string `json:"seen"`
-	// Advice is what to do about it. Every check that did not pass has one, unless it was skipped for good reason.
+	// Advice is the remedy. Every check that did not pass has one, unless it was skipped as not applicable.
 	Advice  string   `json:"advice,omitempty"`
 	Figures []Figure `json:"figures,omitempty"`
 
 	vital bool
 }
 
-// Vital marks a check without which no guest runs: nobody can accept that it has not passed.
+// Vital marks a check that must pass for any guest to run, so it cannot be waived.
 func (c Check) Vital() Check {
 	c.vital = true
 	return c
 }
 
-// Figure is something that was measured.
+// Figure is a measurement.
 type Figure struct {
 	Name    string  `json:"name"`
 	Unit    string  `json:"unit"`
-	Value   float64 `json:"value"` // the median, where there are several samples
+	Value   float64 `json:"value"` // the median, if there are several samples
 	Samples int     `json:"samples,omitempty"`
 	// Worst is the worst sample.
 	Worst *float64 `json:"worst,omitempty"`
-	// Baseline was measured beside it, in the same unit; Ratio is the value by the baseline.
+	// Baseline is a reference measurement from the same run, in the same unit. Ratio is Value divided by Baseline.
 	Baseline *float64 `json:"baseline,omitempty"`
 	Ratio    *float64 `json:"ratio,omitempty"`
-	// Target is of the ratio where there is one, else of the value: an upper bound unless AtLeast is set.
+	// Target applies to Ratio if that is set, and otherwise to Value. It is an upper bound unless AtLeast is set.
 	Target  *float64 `json:"target,omitempty"`
 	AtLeast bool     `json:"at_least,omitempty"`
 }
 
-// Reached says whether the figure keeps to its target; one without a target does.
+// MeetsTarget reports whether the figure meets its target. A figure without a target does.
 func (f Figure) Reached() bool {
 	if f.Target == nil {
 		return true
@@ -80,35 +80,36 @@ func (f Figure) Reached() bool {
 	return v <= *f.Target
 }
 
-// Passed answers that all is well.
+// Passed returns a passed check.
 func (q Question) Passed(seen string) Check { return Check{Question: q, Result: Passed, Seen: seen} }
 
-// Warning answers that guests can be protected, with a disadvantage that the operator should know of.
+// Warning returns a check that found a drawback which the operator should know of, but which does not prevent
+// protection.
 func (q Question) Warning(seen, advice string) Check {
 	return Check{Question: q, Result: Warning, Seen: seen, Advice: advice}
 }
 
-// Failed answers that guests can't be protected, or not as promised.
+// Failed returns a check that found that guests cannot be protected, or not as promised.
 func (q Question) Failed(seen, advice string) Check {
 	return Check{Question: q, Result: Failed, Seen: seen, Advice: advice}
 }
 
-// Skipped says why the question does not arise on this machine.
+// Skipped returns a check that does not apply to this host.
 func (q Question) Skipped(why string) Check { return Check{Question: q, Result: Skipped, Seen: why} }
 
-// NotDone says why the question could not be answered. Nobody can call the host fit before it is.
+// NotDone returns a required check that could not be run. It prevents the verdict Fit.
 func (q Question) NotDone(why, advice string) Check {
 	return Check{Question: q, Result: Skipped, Open: true, Seen: why, Advice: advice}
 }
 
-// With adds what was measured.
+// With returns c with the figures added.
 func (c Check) With(figures ...Figure) Check {
 	c.Figures = append(c.Figures, figures...)
 	return c
 }
 
-// cleaned has no characters that could do something to a terminal or a page: texts come from firmware,
-// device names and files.
+// cleaned returns c without characters that could affect a terminal or a page. Its texts come from firmware, device
+// names and files.
 func (c Check) cleaned() Check {
 	for _, s := range []*string{&c.ID, &c.Area, &c.Title, &c.Machine, &c.Seen, &c.Advice, &c.Accepted} {
 		*s = clean(*s)
@@ -122,8 +123,8 @@ func (c Check) cleaned() Check {
 	return c
 }
 
-// maxText bounds a text of a report, in bytes.
+// maxTextBytes limits each text in a report.
 const maxText = 4096
 
-// clean makes s one line of printable text of a bounded length.
+// clean reduces s to one line of printable text of at most maxTextBytes.
 func clean(s string) string { return textfmt.Short(strings.Join(strings.Fields(s), " "), maxText) }

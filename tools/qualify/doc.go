@@ -1,3 +1,3 @@
-// Package qualify is what a qualification finds out: questions with their answers, the verdict that follows
-// from them, and the forms in which people and programs get them. It is pure: nothing here looks at a machine.
+// Package qualify defines the report of a qualification: its checks, the verdict that follows from them, and its table,
+// HTML and JSON forms. It is pure and never inspects a host. All text in a report is sanitized when it is added.
 package qualify

@@ -21,7 +21,7 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"name":  func(Check) string { return "" },
 }).Parse(pageText))
 
-// WritePage writes the report as a page that needs nothing beside it and prints well.
+// WritePage writes the report as a self-contained, printable HTML page.
 func (r *Report) WritePage(w io.Writer) error {
 	var names []string
 	for _, m := range r.Machines {
@@ -42,7 +42,7 @@ func (r *Report) WritePage(w io.Writer) error {
 	return nil
 }
 
-// class is how the result is shown.
+// class returns the CSS class for the result.
 func (c Check) class() string {
 	if c.Open {
 		return "open"

@@ -8,21 +8,21 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Verdict is what all checks together say.
+// Verdict is the overall result of all checks.
 type Verdict string
 
 // The verdicts.
 const (
 	Fit        Verdict = "fit"
-	Unfit      Verdict = "unfit"      // a check has failed
-	Incomplete Verdict = "incomplete" // none has, but the answer to one that matters is missing
+	Unfit      Verdict = "unfit"      // a check failed
+	Incomplete Verdict = "incomplete" // no check failed, but a required one was not run
 )
 
-// Report is a qualification of one machine or of several. Its JSON form is documented and stable.
+// Report is the qualification of one or more hosts. Its JSON form is documented and stable.
 type Report struct {
 	Verdict  Verdict   `json:"verdict"`
-	Summary  string    `json:"summary"` // the verdict in a sentence
-	Version  string    `json:"version"` // of the program that qualified
+	Summary  string    `json:"summary"` // the verdict as a sentence
+	Version  string    `json:"version"` // of the binary that ran the qualification
 	Operator string    `json:"operator"`
 	Started  time.Time `json:"started"`
 	Finished time.Time `json:"finished"`
@@ -38,14 +38,14 @@ type Machine struct {
 	Serial          string `json:"serial,omitempty"`
 	Firmware        string `json:"firmware,omitempty"`
 	Processor       string `json:"processor,omitempty"`
-	Processors      int    `json:"processors,omitempty"` // logical ones
+	Processors      int    `json:"processors,omitempty"` // logical CPUs
 	MemoryBytes     uint64 `json:"memory_bytes,omitempty"`
 	Kernel          string `json:"kernel,omitempty"`
 	OperatingSystem string `json:"operating_system,omitempty"`
-	Version         string `json:"version,omitempty"` // of Pollux on it
+	Version         string `json:"version,omitempty"` // of Pollux on this host
 }
 
-// New begins a report.
+// New returns an empty report.
 func New(version, operator string, started time.Time) *Report {
 	return &Report{
 		Version: clean(version), Operator: clean(operator), Started: started.UTC().Truncate(time.Second),
@@ -53,7 +53,7 @@ func New(version, operator string, started time.Time) *Report {
 	}
 }
 
-// AddMachine says whom the report is about.
+// AddMachine adds a host that the report covers.
 func (r *Report) AddMachine(m Machine) {
 	for _, s := range []*string{&m.Name, &m.Vendor, &m.Product, &m.Serial, &m.Firmware, &m.Processor, &m.Kernel, &m.OperatingSystem, &m.Version} {
 		*s = clean(*s)
@@ -61,15 +61,15 @@ func (r *Report) AddMachine(m Machine) {
 	r.Machines = append(r.Machines, m)
 }
 
-// Add adds answers.
+// Add adds the results of checks.
 func (r *Report) Add(checks ...Check) {
 	for _, c := range checks {
 		r.Checks = append(r.Checks, c.cleaned())
 	}
 }
 
-// Accept has checks with that ID, which did not pass, taken as they are, for a reason that the report keeps. It says whether
-// there is one that can be: without some no guest runs.
+// Accept waives the checks with the given ID that did not pass, and records the reason. It reports whether such a check
+// exists and may be waived. A vital check that did not pass may not.
 func (r *Report) Accept(id, reason string) bool {
 	found := false
 	for i := range r.Checks {
@@ -85,7 +85,7 @@ func (r *Report) Accept(id, reason string) bool {
 	return found
 }
 
-// Finish makes the verdict.
+// Finish sets the end time, the verdict and the summary.
 func (r *Report) Finish(at time.Time) {
 	r.Finished = at.UTC().Truncate(time.Second)
 	n := r.count()
@@ -142,13 +142,13 @@ func (r *Report) count() (n counts) {
 	return n
 }
 
-// area is the checks under one heading.
+// area is a group of checks under one heading.
 type area struct {
 	Name   string
 	Checks []Check
 }
 
-// areas groups the checks, in the order in which their areas came first.
+// areas groups the checks by area, in order of first appearance.
 func (r *Report) areas() []area {
 	var all []area
 	place := make(map[string]int)
@@ -164,7 +164,7 @@ func (r *Report) areas() []area {
 	return all
 }
 
-// todo is the checks with something to do about them, the gravest first.
+// todo returns the checks that need action, the most severe first.
 func (r *Report) todo() (todo []Check) {
 	for _, grave := range []func(Check) bool{
 		func(c Check) bool { return c.Result == Failed },

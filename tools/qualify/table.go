@@ -10,12 +10,12 @@ import (
 
 const (
 	resultWidth  = 8
-	mostTitle    = 34 // columns; a longer title has a line of its own
+	mostTitle    = 34 // a longer title gets its own line
 	leastColumns = 60
 )
 
-// WriteTable writes the report for a terminal of so many columns; 0: it isn't known. The verdict stands
-// last, where people look first, and above it what to do.
+// WriteTable writes the report for a terminal of the given width, which is 0 if unknown. The verdict comes last, where
+// it is seen first, and the remedies just above it.
 func (r *Report) WriteTable(w io.Writer, columns int) {
 	if columns == 0 {
 		columns = 110
@@ -61,7 +61,7 @@ func (r *Report) WriteTable(w io.Writer, columns int) {
 	fmt.Fprintf(w, "Result: %s.\n", r.Summary)
 }
 
-// name is the check's title, with its machine where there are several.
+// name returns the check's title, prefixed with its host if the report covers several.
 func (c Check) name(r *Report) string {
 	if c.Machine != "" && len(r.Machines) > 1 {
 		return c.Machine + ": " + c.Title
@@ -69,7 +69,7 @@ func (c Check) name(r *Report) string {
 	return c.Title
 }
 
-// word is the result for people.
+// resultText returns the result for display.
 func (c Check) word() string {
 	if c.Open {
 		return "not run"
@@ -77,7 +77,7 @@ func (c Check) word() string {
 	return string(c.Result)
 }
 
-// mark is the word, so that it catches the eye where it must.
+// resultLabel is resultText, in upper case if the check failed or is open.
 func (c Check) mark() string {
 	if c.Result == Failed || c.Open {
 		return strings.ToUpper(c.word())
@@ -85,7 +85,7 @@ func (c Check) mark() string {
 	return c.word()
 }
 
-// String is the figure in a line.
+// String formats the figure on one line.
 func (f Figure) String() string {
 	s := fmt.Sprintf("%s: %s %s", f.Name, number(f.Value), f.Unit)
 	if f.Worst != nil {
@@ -110,7 +110,7 @@ func (f Figure) String() string {
 	return s
 }
 
-// number writes v with three digits that count.
+// number formats v with three significant digits, or as an integer from 100 on.
 func number(v float64) string {
 	if v >= 100 || v <= -100 {
 		return strconv.FormatFloat(v, 'f', 0, 64)
@@ -119,7 +119,7 @@ func number(v float64) string {
 	return strconv.FormatFloat(short, 'f', -1, 64)
 }
 
-// writeWrapped writes s from the column indent on, where the line is already, and begins further lines there.
+// writeWrapped writes s word-wrapped. The cursor must already be in column indent, where continuation lines also start.
 func writeWrapped(w io.Writer, s string, indent, columns int) {
 	at := indent
 	for i, word := range strings.Fields(s) {

@@ -19,20 +19,22 @@ import (
 )
 
 const (
-	lowest = 19 // the niceness of who waits for everybody else
-	// firstToGo is the score of a process that the kernel ends first where memory runs out.
+	lowest = 19 // the lowest scheduling priority
+	// maxOOMScoreAdj makes a process the OOM killer's first choice.
 	firstToGo = 1000
-	// childGrace is how long a child has to take away what it has made.
+	// childGrace is how long a child has to clean up after SIGTERM.
 	childGrace = 10 * time.Second
 	wordsMax   = 64 << 10
 )
 
-// ask runs this program with other arguments and reads its answer into v. What runs there can't take this process along, and
-// stands back for the host's guests: for processors and for memory. It ends with this process, however that ends.
+// runChild runs this binary with args and decodes its JSON output into v. A crash of the child does not affect this
+// process, and the child yields both CPU and memory to the host's guests. It is killed when this process exits for any
+// reason.
 func ask(ctx context.Context, v any, args ...string) error {
 	done := make(chan error, 1)
 	go func() {
-		// The thread is never unlocked. It ends with the goroutine, and its niceness, which the child inherits, with it.
+		// The thread is never unlocked, so it exits with the goroutine. Its nice value, which the child inherits,
+		// therefore affects nothing else.
 		runtime.LockOSThread()
 		done <- askHere(ctx, v, args)
 	}()
@@ -45,7 +47,8 @@ func askHere(ctx context.Context, v any, args []string) error {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Args[0] = os.Args[0]
-	// Niceness counts among the processes of a session, where the kernel groups them by it; so the session gets it, too.
+	// With autogrouping, a nice value counts only within a session. So the child gets its own session, whose autogroup
+	// is niced below.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: true}
 	cmd.Cancel = func() error { return cmd.Process.Signal(unix.SIGTERM) }
 	cmd.WaitDelay = childGrace
@@ -55,7 +58,7 @@ func askHere(ctx context.Context, v any, args []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	// Best effort: a child that has ended already needs none, and not every kernel groups by sessions.
+	// Best effort: the child may have exited already, and not every kernel has autogroups.
 	for file, value := range map[string]int{"oom_score_adj": firstToGo, "autogroup": lowest} {
 		_ = os.WriteFile(filepath.Join("/proc", strconv.Itoa(cmd.Process.Pid), file), []byte(strconv.Itoa(value)), 0)
 	}
@@ -69,7 +72,8 @@ func askHere(ctx context.Context, v any, args []string) error {
 	return json.Unmarshal(out.Bytes(), v)
 }
 
-// lastWord is what a program has said of its end: why it crashed, or its last line.
+// exitReason extracts from a child's standard error why it exited: the line of a panic or fatal error, or else the last
+// line.
 func lastWord(words string) string {
 	last := "no output"
 	for line := range strings.Lines(words) {
@@ -84,7 +88,7 @@ func lastWord(words string) string {
 	return last
 }
 
-// tail keeps the end of what is written to it.
+// tail keeps the last maxStderrBytes written to it.
 type tail struct{ b []byte }
 
 var _ io.Writer = (*tail)(nil)

@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// clock reads it. certificate is the file with this host's, "" where it has none.
+// clock reads the facts about the host's clock. certificate is the path of this host's certificate, which need not
+// exist.
 func (s system) clock(p processors, hypervisor string, k hostrules.KVM, certificate string) (hostrules.Clock, error) {
 	const dir = "sys/devices/system/clocksource/clocksource0"
 	c := hostrules.Clock{
@@ -38,12 +39,14 @@ func (s system) clock(p processors, hypervisor string, k hostrules.KVM, certific
 	return c, nil
 }
 
-// correctionPPM is by how much the kernel makes its clock faster: freq is in units of 2^-16 ppm, and a tick has 10,000 µs (adjtimex(2)).
+// correctionPPM returns how much the kernel speeds up its clock. freq is in units of 2^-16 ppm, and a nominal tick is
+// 10,000 µs (adjtimex(2)).
 func correctionPPM(freq, tick int64) float64 {
 	return float64(freq)/(1<<16) + float64(tick-10_000)*100
 }
 
-// notBefore finds a moment that is certainly over: when this host's certificate was issued, or this program was written.
+// notBefore returns a time that is certainly in the past, and the reason: when this host's certificate was issued, or
+// else when this binary was modified.
 func notBefore(certificate string) (time.Time, string) {
 	if b, err := os.ReadFile(certificate); err == nil {
 		if block, _ := pem.Decode(b); block != nil {

@@ -12,14 +12,14 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// daemon is this host's, as far as it is of interest. Its zero value: none runs, or it is not ours to ask.
+// daemon describes the local daemon. The zero value means that none is running, or that this user cannot connect to it.
 type daemon struct {
 	pid   int
-	group string // its control group, "/system.slice/pollux.service"
-	armed bool   // it holds the watchdog
+	group string // its cgroup, e.g. "/system.slice/pollux.service"
+	armed bool   // it has armed the watchdog
 }
 
-// daemonTime bounds its answers: it has them in memory.
+// daemonTimeout is short because the daemon answers from memory.
 const daemonTime = 5 * time.Second
 
 func (s system) daemon(ctx context.Context, socket string) (d daemon) {
@@ -39,7 +39,7 @@ func (s system) daemon(ctx context.Context, socket string) (d daemon) {
 	return d
 }
 
-// peer is the number of the process that listens on a Unix socket; 0: none.
+// listenerPID returns the PID of the process that listens on a Unix socket, or 0 if there is none.
 func peer(ctx context.Context, socket string) int {
 	var dialer net.Dialer
 	c, err := dialer.DialContext(ctx, "unix", socket)

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// disk looks at what lies under a directory, and measures flushes there.
+// disk inspects the file system and devices under a directory, and measures flush latency there.
 func (s system) disk(ctx context.Context, dir, what string) hostrules.Disk {
 	d := hostrules.Disk{Dir: existing(dir), For: what}
 	var st unix.Stat_t
@@ -30,7 +30,7 @@ func (s system) disk(ctx context.Context, dir, what string) hostrules.Disk {
 	m := mountOf(s.text("proc/self/mountinfo"), d.Dir)
 	d.FileSystem, d.Options = m.fileSystem, m.options
 	major, minor := unix.Major(st.Dev), unix.Minor(st.Dev)
-	if major == 0 && strings.HasPrefix(m.source, "/dev/") { // btrfs has devices of its own making
+	if major == 0 && strings.HasPrefix(m.source, "/dev/") { // Btrfs reports an anonymous device number
 		if unix.Stat(s.path(m.source), &st) == nil {
 			major, minor = unix.Major(st.Rdev), unix.Minor(st.Rdev)
 		}
@@ -45,7 +45,7 @@ func (s system) disk(ctx context.Context, dir, what string) hostrules.Disk {
 	return d
 }
 
-// existing is the directory, or the nearest one above it that is there.
+// nearestExisting returns dir, or its nearest ancestor that exists.
 func existing(dir string) string {
 	for dir != filepath.Dir(dir) {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() {
@@ -73,7 +73,7 @@ func mountOf(mountinfo, dir string) (best mount) {
 			continue
 		}
 		point := unescape(b[4])
-		// Of two on the same directory the later one is on top.
+		// Of two mounts on the same directory, the later one is on top.
 		if inside(dir, point) && len(point) >= len(best.point) {
 			best = mount{point: point, fileSystem: a[0], source: unescape(a[1]), options: append(strings.Split(b[5], ","), strings.Split(a[2], ",")...)}
 		}
@@ -85,7 +85,7 @@ func inside(path, dir string) bool {
 	return dir == "/" || path == dir || strings.HasPrefix(path, dir+"/")
 }
 
-// unescape undoes what the kernel does to spaces and the like: "\040".
+// unescape decodes the octal escapes in mountinfo, such as "\040" for a space.
 func unescape(s string) string {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -101,10 +101,10 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// mostLayers bounds how many block devices may lie on one another.
+// maxLayers limits the depth of stacked devices.
 const mostLayers = 8
 
-// devices finds the real disks below a block device, and arrays that lack one.
+// devices returns the physical disks below a block device, and any degraded arrays.
 func (s system) devices(path string) []hostrules.Device {
 	dir, err := filepath.EvalSymlinks(s.path(path))
 	if err != nil {
@@ -147,7 +147,7 @@ func (s system) below(dir string, layers int, all *[]hostrules.Device) {
 	*all = append(*all, d)
 }
 
-// isVirtual says whether a disk is one of a virtual machine, a file or a network's.
+// isVirtual reports whether a disk is a VM's, file-backed, in memory or on the network.
 func isVirtual(d hostrules.Device) bool {
 	for _, prefix := range []string{"vd", "xvd", "loop", "nbd", "rbd", "drbd", "zram", "ram"} {
 		if strings.HasPrefix(d.Name, prefix) {
@@ -163,7 +163,7 @@ func isVirtual(d hostrules.Device) bool {
 }
 
 const (
-	// Flushes are measured so often, and for so long at most, of each of two kinds.
+	// Each of the two kinds of flush is measured at most maxFlushes times, and for at most maxFlushTime.
 	flushes    = 200
 	flushTime  = 3 * time.Second
 	blockBytes = 4096
@@ -171,8 +171,8 @@ const (
 	probePattern = ".pollux-qualify-*"
 )
 
-// measureFlushes writes to a file of its own: at its end, as logs are written, then again and again over the same
-// block, as a guest's database does. The file has a name: of one without, some file systems flush nothing.
+// measureFlushes writes to a temporary file: first appends, like a log, then overwrites of one block, like a guest's
+// database. The file is not unlinked, because some file systems skip flushes of a file without a name.
 func measureFlushes(ctx context.Context, d *hostrules.Disk) (err error) {
 	f, err := os.CreateTemp(d.Dir, probePattern)
 	if err != nil {
@@ -181,7 +181,7 @@ func measureFlushes(ctx context.Context, d *hostrules.Disk) (err error) {
 	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
 	block := make([]byte, blockBytes)
 	for i := range block {
-		block[i] = byte(i*i + i>>5) // nothing that a file system would compress away
+		block[i] = byte(i*i + i>>5) // data that a file system will not compress away
 	}
 	measure := func(samples *[]time.Duration, sync func() error, at func(i int) int64) error {
 		for begun, i := time.Now(), 0; i < flushes && time.Since(begun) < flushTime && ctx.Err() == nil; i++ {

@@ -1,3 +1,3 @@
-// Package hostcheck qualifies this machine: it reads the facts that package facts judges, measures what has to be
-// measured, and has machines of its own run (machines.go). It changes nothing, and leaves nothing behind.
+// Package hostcheck qualifies the local host. It collects the facts that package hostrules evaluates, takes
+// measurements, and runs test guests (guests.go). It changes nothing and leaves nothing behind.
 package hostcheck

@@ -6,22 +6,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of include/uapi/linux/ethtool.h.
+// From include/uapi/linux/ethtool.h.
 const (
 	ethtoolStrings   = 0x1b // ETHTOOL_GSTRINGS
 	ethtoolSetSize   = 0x37 // ETHTOOL_GSSET_INFO
 	ethtoolFeatures  = 0x3a // ETHTOOL_GFEATURES
 	featureNames     = 4    // ETH_SS_FEATURES
 	featureNameBytes = 32   // ETH_GSTRING_LEN
-	mostFeatures     = 256  // there are 60 or so
+	mostFeatures     = 256  // there are about 60
 )
 
-// ethtool asks an interface; question begins with the command.
+// ethtool issues SIOCETHTOOL on an interface. data points to a structure that starts with the command number.
 func ethtool(fd int, name string, question unsafe.Pointer) error {
 	var request struct {
 		name [unix.IFNAMSIZ]byte
 		data unsafe.Pointer
-		_    [16]byte // the kernel's structure is longer
+		_    [16]byte // pads to the size of struct ifreq
 	}
 	if len(name) >= len(request.name) {
 		return unix.EINVAL
@@ -34,7 +34,7 @@ func ethtool(fd int, name string, question unsafe.Pointer) error {
 	return nil
 }
 
-// cardFeatures are the offloads of an interface; nothing where it does not tell.
+// nicFeatures returns the offloads of an interface, or nil if it does not report them.
 func cardFeatures(name string) map[string]feature {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

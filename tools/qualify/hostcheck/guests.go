@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// memoryShare is the part of the free memory that our guests may take: each test has a guest, its copy and a capture.
+	// Test guests may use 1/memoryDivisor of the free memory, because each test has a guest, its copy and a capture.
 	memoryShare = 4
-	// startTime is what a guest may need beside the time that it is to run: to be made, and to reach the next move.
+	// startupMargin is the time that a guest may need beyond its run time, to be created and to reach its next move.
 	startTime    = 2 * time.Minute
 	pauseTime    = 2 * time.Minute
 	clusterTime  = 4 * time.Minute
 	leastRunning = 10 * time.Second
 )
 
-// runGuests has machines of our own run here, for runFor in all, with every number of processors that there is room for.
+// runGuests runs test guests for a total of runFor, with each vCPU count that the host has capacity for.
 func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Duration, k hostrules.KVM, processors int) {
-	if !k.Works() { // that was said
+	if !k.Works() { // the KVM check has reported that
 		run.Add(hostrules.AskGuest(0).Skipped("KVM is not available"))
 		return
 	}
@@ -56,7 +56,7 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 		}}) && ran
 	}
 	if !ran {
-		return // how fast something wrong is tells nothing
+		return // the speed of a faulty guest is meaningless
 	}
 	run.Do(ctx, steps.Step{Question: hostrules.AskPause, Limit: pauseTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
 		figures, err := measure(ctx, "P1")
@@ -74,14 +74,15 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 		switch {
 		case errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
-		case err != nil: // a host may be fit that lets nobody make a cluster of namespaces
+		case err != nil: // a host that cannot create a cluster in namespaces may still be fit
 			return []qualify.Check{hostrules.AskThroughput.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
 		}
 		return []qualify.Check{hostrules.Throughput(figures)}, nil
 	}})
 }
 
-// guestSizes are the numbers of processors that guests are tested with: 1, 2, 4 and so on, as far as others leave some free.
+// guestSizes returns the vCPU counts to test: 1, 2, 4 and so on, up to the number of idle CPUs. It returns nil if there
+// is too little memory.
 func guestSizes(processors int, loadavg string, available uint64) (sizes []int) {
 	busy := 0.0
 	if f := strings.Fields(loadavg); len(f) > 0 {
@@ -97,7 +98,7 @@ func guestSizes(processors int, loadavg string, available uint64) (sizes []int) 
 	return sizes
 }
 
-// measure has the benchmark measure some of its rows here.
+// measure runs the given rows of the benchmark on this host.
 func measure(ctx context.Context, rows ...string) ([]qualify.Figure, error) {
 	var r bench.Report
 	if err := ask(ctx, &r, "bench", "--quick", "-o", "json", "--only", strings.Join(rows, ",")); err != nil {
@@ -106,7 +107,7 @@ func measure(ctx context.Context, rows ...string) ([]qualify.Figure, error) {
 	var figures []qualify.Figure
 	for _, row := range r.Rows {
 		if !slices.Contains(rows, row.ID) || row.Target == nil && row.Baseline == nil {
-			continue // for those who look for where time goes
+			continue // a breakdown for profiling
 		}
 		figures = append(figures, qualify.Figure{
 			Name: fmt.Sprintf("%s, %s", row.ID, row.Case), Unit: row.Unit, Value: row.Value, Samples: row.Samples,

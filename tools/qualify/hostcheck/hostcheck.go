@@ -13,15 +13,15 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/steps"
 )
 
-// Options say what is known of this machine before it is looked at.
+// Options holds what is known about the host before it is checked.
 type Options struct {
-	Config  *config.Config // nil: it has none yet
-	Witness bool           // it is one, and runs no guests
-	Version string         // of this program
-	RunFor  time.Duration  // how long guests of our own run in all; 0: none is run
+	Config  *config.Config // nil if the host is not configured yet
+	Witness bool           // the member is a witness, and runs no guests
+	Version string         // of this binary
+	RunFor  time.Duration  // total run time of the test guests; 0 skips them
 }
 
-// Qualify answers whether this machine is fit to run guests, or to be a witness.
+// Qualify checks whether this host is fit to run guests, or to be a witness, and adds the results to r.
 func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
 	return system("/").qualify(ctx, o, run, r)
 }
@@ -59,7 +59,7 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 		})
 		select {
 		case k = <-asked:
-		default: // it may come later, and then for nobody
+		default: // the probe hangs; a late result is ignored
 		}
 		look("processor", hostrules.AreaProcessor, lookTime, func(context.Context) ([]qualify.Check, error) {
 			return s.processor(p, hypervisor, k).Checks(), nil
@@ -78,7 +78,7 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 			return s.disk(ctx, dir.path, dir.what).Checks(), nil
 		})
 	}
-	for _, name := range cfg.StorageNames()[1:] { // without the default
+	for _, name := range cfg.StorageNames()[1:] { // skip the default storage
 		look("disk", hostrules.AreaDisks, diskTime, func(ctx context.Context) ([]qualify.Check, error) {
 			dir, err := cfg.StorageDir(name)
 			if err != nil {
@@ -110,7 +110,7 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 
 type directory struct{ path, what string }
 
-// directories are those of the daemon that lie on file systems of their own.
+// directories returns the daemon's directories, one for each distinct file system.
 func directories(cfg config.Config) []directory {
 	state, guests := directory{cfg.StateDir, "state_dir"}, directory{cfg.GuestsDir(), "the guests' disks"}
 	var a, b unix.Stat_t
@@ -120,7 +120,7 @@ func directories(cfg config.Config) []directory {
 	return []directory{state, guests}
 }
 
-// The times that steps may take. They are generous: a host that is busy with guests is looked at as well.
+// Timeouts of the steps. They are generous, because a host may be checked while it is busy with guests.
 const (
 	lookTime  = 30 * time.Second
 	diskTime  = time.Minute

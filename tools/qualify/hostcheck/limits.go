@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// limits reads those of the daemon with that number; 0: it does not run, and this process's are taken.
+// limits reads the limits of the daemon with the given PID, or of this process if the PID is 0.
 func (s system) limits(daemon int) hostrules.Limits {
 	l := hostrules.Limits{Daemon: daemon != 0}
 	who := "self"
@@ -18,7 +18,7 @@ func (s system) limits(daemon int) hostrules.Limits {
 	for line := range strings.Lines(s.text("proc", who, "limits")) {
 		rest, ok := strings.CutPrefix(line, "Max open files")
 		if f := strings.Fields(rest); ok && len(f) > 1 {
-			l.Files = limit(f[1]) // the hard one: the program raises its own to that
+			l.Files = limit(f[1]) // the hard limit: Go raises the soft limit to it
 		}
 	}
 	if f := strings.Fields(s.text("proc/sys/fs/file-nr")); len(f) == 3 {

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// processors is what /proc/cpuinfo says.
+// cpuInfo summarizes /proc/cpuinfo.
 type processors struct {
 	name, vendor string
 	count        int
@@ -46,7 +46,8 @@ func (s system) processors() (p processors) {
 
 func (p processors) has(flag string) bool { return slices.Contains(p.flags, flag) }
 
-// hypervisor is whose virtual machine this is; "": nobody's. signature is how CPUID names it.
+// hypervisor returns the name of the hypervisor that this host runs on, or "" on bare metal. signature is the
+// hypervisor's CPUID signature.
 func (s system) hypervisor(p processors, signature string) string {
 	if !p.has("hypervisor") {
 		return ""
@@ -60,7 +61,7 @@ func (s system) hypervisor(p processors, signature string) string {
 
 func signature() string { return cpuid.CPU.HypervisorVendorString }
 
-// identity is who this machine is.
+// identity identifies this host for the report.
 func (s system) identity(name, version string, p processors) qualify.Machine {
 	hostname, _ := os.Hostname()
 	release := fields(s.text("etc/os-release"), "=")

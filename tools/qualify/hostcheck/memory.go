@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// memory reads the host's. daemon is the control group of this host's daemon, "/system.slice/pollux.service"; "": it does not run.
+// memory reads the facts about the host's memory. daemon is the local daemon's cgroup, such as
+// "/system.slice/pollux.service", or "" if it is not running.
 func (s system) memory(p processors, hypervisor, daemon string) (hostrules.Memory, error) {
 	info := fields(s.text("proc/meminfo"), ":")
 	m := hostrules.Memory{
@@ -44,8 +45,8 @@ func (s system) memory(p processors, hypervisor, daemon string) (hostrules.Memor
 	return m, err
 }
 
-// correction finds in the firmware's tables what error correction the system memory has: the field "Memory Error Correction" of a
-// "Physical Memory Array" (SMBIOS 3.7, 7.17).
+// correction returns the error correction type of system memory from the SMBIOS tables: the field "Memory Error
+// Correction" of a "Physical Memory Array" (SMBIOS 3.7, 7.17).
 func correction(table []byte) string {
 	const (
 		arrayType, endType = 16, 127
@@ -61,7 +62,7 @@ func correction(table []byte) string {
 		if kind == arrayType && length > correctionAt && table[useAt] == systemUse {
 			return kinds[table[correctionAt]]
 		}
-		// Behind the structure come its texts, each with a zero byte behind it, and one more.
+		// A structure is followed by its NUL-terminated strings and one more NUL.
 		table = table[length:]
 		i := 0
 		for i+1 < len(table) && binary.LittleEndian.Uint16(table[i:]) != 0 {

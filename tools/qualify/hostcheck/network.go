@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// addressed says which interface has an address.
+// interfaceByAddress maps IP addresses to interface names.
 type addressed map[string]string
 
 func addresses() (addressed, error) {
@@ -32,7 +32,7 @@ func addresses() (addressed, error) {
 	return a, nil
 }
 
-// network looks at the interfaces that the configuration names; cfg is nil where there is none yet.
+// network inspects the interfaces that the configuration names. cfg is nil if the host is not configured yet.
 func (s system) network(cfg *config.Config, a addressed, features func(name string) map[string]feature) hostrules.Network {
 	n := hostrules.Network{Firewalled: s.text("proc/sys/net/bridge/bridge-nf-call-iptables") == "1"}
 	link := func(name, use string) hostrules.Link { return s.link(name, use, features) }
@@ -65,7 +65,7 @@ func (s system) network(cfg *config.Config, a addressed, features func(name stri
 		slices.Sort(bridges)
 		bridges = slices.Compact(bridges)
 	}
-	if len(bridges) == 0 { // guests name them as they are called
+	if len(bridges) == 0 { // without a mapping, guests use the bridges' own names
 		bridges = s.bridges()
 	}
 	for _, name := range bridges {
@@ -76,7 +76,7 @@ func (s system) network(cfg *config.Config, a addressed, features func(name stri
 
 const interfaces = "sys/class/net"
 
-// bridges are those that lead out of the host. Others are containers' or libvirt's.
+// bridges returns the bridges that have an uplink. The others belong to containers or libvirt.
 func (s system) bridges() (names []string) {
 	for _, name := range s.names(interfaces) {
 		if s.exists(interfaces, name, "bridge") && len(s.ports(name)) > 0 {
@@ -86,7 +86,7 @@ func (s system) bridges() (names []string) {
 	return names
 }
 
-// ports are those of a bridge that lead out: neither guests' taps nor virtual cables.
+// ports returns a bridge's uplinks, which excludes guests' taps and veth interfaces.
 func (s system) ports(bridge string) (names []string) {
 	for _, port := range s.names(interfaces, bridge, "brif") {
 		if !s.exists(interfaces, port, "tun_flags") && s.leadsOut(port, mostLayers) {
@@ -96,7 +96,8 @@ func (s system) ports(bridge string) (names []string) {
 	return names
 }
 
-// leadsOut says whether a device is below an interface: its own, or one of those that a bond or a VLAN is made of.
+// hasPhysicalDevice reports whether an interface has a device, itself or through the lower interfaces of a bond or
+// VLAN.
 func (s system) leadsOut(name string, layers int) bool {
 	if s.exists(interfaces, name, "device") {
 		return true
@@ -130,20 +131,21 @@ func (s system) bridge(name string, link func(name, use string) hostrules.Link) 
 	return b
 }
 
-// switchedOn reads the flag IFF_UP.
+// isUp reports whether an interface has IFF_UP set.
 func (s system) switchedOn(name string) bool {
 	flags := s.text(interfaces, name, "flags")
 	return flags != "" && strings.ContainsAny(flags[len(flags)-1:], "13579bdf")
 }
 
-// offloads are those that spare the processors work for every packet, by the kernel's names.
+// offloads lists the kernel's names of the offloads that save CPU time on every packet.
 var offloads = []string{"tx-checksum-ip-generic", "tx-checksum-ipv4", "tx-scatter-gather", "tx-tcp-segmentation", "tx-generic-segmentation", "rx-checksum", "rx-gro"}
 
-// feature is one of a network card.
+// feature is the state of one NIC offload.
 type feature struct{ available, on bool }
 
 func (s system) link(name, use string, features func(name string) map[string]feature) hostrules.Link {
-	at := func(file string) int64 { return max(s.number(interfaces, name, file), 0) } // the speed is -1 where nobody knows it
+	// The speed is -1 if it is unknown.
+	at := func(file string) int64 { return max(s.number(interfaces, name, file), 0) }
 	l := hostrules.Link{
 		Name: name, Use: use, Driver: s.target(interfaces, name, "device/driver"),
 		Up: s.switchedOn(name) && at("carrier") == 1, Mbps: int(at("speed")), MTU: int(at("mtu")),

@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// power looks at watchdogs without opening them, which would arm them, and asks fence devices for the power of their hosts.
+// power inspects the watchdogs without opening them, which would arm them, and queries the fence devices for their
+// hosts' power state.
 func (s system) power(ctx context.Context, cfg *config.Config, armed bool) hostrules.Power {
 	p := hostrules.Power{PanicSeconds: int(s.number("proc/sys/kernel/panic"))}
 	if cfg != nil {
@@ -22,7 +23,7 @@ func (s system) power(ctx context.Context, cfg *config.Config, armed bool) hostr
 	for _, name := range s.names(dir) {
 		p.Dogs = append(p.Dogs, hostrules.Dog{Device: "/dev/" + name, Identity: s.text(dir, name, "identity"), Armed: s.text(dir, name, "state") == "active"})
 	}
-	// A driver without a description there is still a device.
+	// A driver may provide the device without an entry in sysfs.
 	if name := p.Watchdog; name != "" && p.Dogs == nil && s.exists(name) {
 		p.Dogs = append(p.Dogs, hostrules.Dog{Device: name, Identity: "unidentified driver"})
 	}

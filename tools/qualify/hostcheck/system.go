@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// system is the directory that holds proc, sys and the rest of a host: "/", but for tests.
+// system is the root directory that contains proc, sys and the rest of a host: "/", except in tests.
 type system string
 
 func (s system) path(parts ...string) string {
 	return filepath.Join(append([]string{string(s)}, parts...)...)
 }
 
-// textMax bounds what is read of a file, in bytes.
+// maxFileBytes limits how much of a file is read.
 const textMax = 1 << 20
 
-// text is a file's content without the white space around it; "" where it can't be read: the kernel, or the hardware,
-// does not tell.
+// text returns a file's trimmed contents, or "" if it is unreadable, which means that the kernel or the hardware does
+// not provide the value.
 func (s system) text(parts ...string) string {
 	f, err := os.Open(s.path(parts...))
 	if err != nil {
@@ -28,12 +28,12 @@ func (s system) text(parts ...string) string {
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, textMax))
 	if err != nil {
-		return "" // sysfs answers EINVAL for what a device does not have
+		return "" // sysfs returns EINVAL for attributes that a device lacks
 	}
 	return strings.TrimSpace(string(b))
 }
 
-// number is a file's, 0 where it has none.
+// number returns the integer in a file, or 0 if there is none.
 func (s system) number(parts ...string) int64 {
 	n, _ := strconv.ParseInt(s.text(parts...), 10, 64)
 	return n
@@ -57,7 +57,7 @@ func (s system) names(parts ...string) []string {
 	return names
 }
 
-// target is the last part of what a symbolic link leads to.
+// target returns the last element of a symbolic link's target.
 func (s system) target(parts ...string) string {
 	to, err := os.Readlink(s.path(parts...))
 	if err != nil {
@@ -66,7 +66,7 @@ func (s system) target(parts ...string) string {
 	return filepath.Base(to)
 }
 
-// fields reads lines of a name and a value, with a separator between them.
+// fields parses lines that consist of a name, a separator and a value.
 func fields(text, separator string) map[string]string {
 	m := make(map[string]string)
 	for line := range strings.Lines(text) {
@@ -79,7 +79,7 @@ func fields(text, separator string) map[string]string {
 	return m
 }
 
-// kib reads a size of /proc/meminfo.
+// kib converts a size in /proc/meminfo to bytes.
 func kib(value string) uint64 {
 	n, _ := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(value, "kB")), 10, 64)
 	return n << 10

@@ -1,6 +1,6 @@
 package hostrules
 
-// The areas, as people find them in a report.
+// The areas, which are the headings of a report.
 const (
 	AreaMachine   = "System and kernel"
 	AreaKVM       = "KVM"

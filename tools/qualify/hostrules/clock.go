@@ -10,28 +10,29 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Clock is how the host tells time.
+// Clock describes the host's timekeeping.
 type Clock struct {
-	Source     string   // what the kernel uses: "tsc"
-	Sources    []string // what it could use
-	Hypervisor string   // below this machine; empty: none
-	// Constant says that the time stamp counter has one rate at all times, in all states of the processor.
+	Source     string   // the kernel's current clock source, e.g. "tsc"
+	Sources    []string // the available clock sources
+	Hypervisor string   // empty on bare metal
+	// Constant is true if the TSC has the same rate in all CPU states.
 	Constant bool
-	// CounterKHz is its rate, as KVM gives it to guests; 0: unknown. Scales says that guests can have another one.
+	// CounterKHz is the TSC rate that KVM gives to guests, or 0 if unknown. Scales is true if guests can have a
+	// different rate.
 	CounterKHz int
 	Scales     bool
 
 	Now time.Time
-	// Hardware is what the machine's battery-backed clock says at Now; zero: there is none.
+	// Hardware is the reading of the RTC at Now, or zero if there is no RTC.
 	Hardware time.Time
-	// NotBefore is a moment that is certainly over, and Because says how one knows.
+	// NotBefore is a time that is certainly in the past, and NotBeforeReason explains why.
 	NotBefore time.Time
 	Because   string
 
 	Synchronized bool
-	// CorrectionPPM is by how much the clock is made faster or slower, in parts of a million.
+	// CorrectionPPM is how much the kernel speeds up or slows down the clock, in parts per million.
 	CorrectionPPM float64
-	ErrorMax      time.Duration // by how much it may be wrong, as the kernel estimates it
+	ErrorMax      time.Duration // the kernel's estimate of the clock's maximum error
 }
 
 var (
@@ -43,17 +44,17 @@ var (
 )
 
 const (
-	// Quartz crystals keep within 50 ppm; more comes from a counter whose rate was measured wrongly. NTP corrects up to 500.
+	// Quartz crystals stay within 50 ppm, so a larger error comes from a miscalibrated TSC. NTP corrects up to 500 ppm.
 	ratePPM     = 100
 	rateBadPPM  = 450
 	hardwareOff = time.Minute
 	syncOff     = time.Second
 )
 
-// Checks judges it.
+// Checks evaluates the clock.
 func (c Clock) Checks() []qualify.Check {
 	checks := []qualify.Check{c.source(), c.counter(), c.time(), c.sync()}
-	if c.Synchronized { // else nobody has measured it
+	if c.Synchronized { // otherwise the rate has not been measured
 		checks = append(checks, c.rate())
 	}
 	return checks
@@ -115,7 +116,7 @@ func (c Clock) time() qualify.Check {
 	return askTime.Failed(fmt.Sprintf("%s; the hardware clock shows %s, and neither clock is synchronized", now, c.Hardware.UTC().Format(time.DateTime+" UTC")), advice)
 }
 
-// nearQuarter says whether a difference is one between time zones.
+// isZoneOffset reports whether d is close to a multiple of 15 minutes, like the difference between two time zones.
 func nearQuarter(d time.Duration) bool {
 	return (d - d.Round(15*time.Minute)).Abs() <= hardwareOff
 }

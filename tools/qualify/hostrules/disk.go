@@ -11,25 +11,25 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Disk is what lies under a directory.
+// Disk describes the file system and devices under a directory.
 type Disk struct {
-	Dir string // the directory, or the nearest one that exists already
-	For string // what lies there: "state_dir", "guests' disks"
-	// Problem is why it can't be written; empty: it can.
+	Dir string // the directory, or its nearest existing ancestor
+	For string // what the directory is for: "state_dir", "the guests' disks"
+	// Problem is the reason why the directory is not writable, or empty.
 	Problem string
 
 	FileSystem string   // "ext4"
 	Options    []string // of the mount and of the file system
-	FreeBytes  uint64   // for processes that are not root's, as guests' are
+	FreeBytes  uint64   // available to non-root processes, such as guests'
 	TotalBytes uint64
-	// Holes says that room inside a file can be given back.
+	// Holes is true if the file system can punch holes in a file.
 	Holes   bool
-	Devices []Device // the real ones below all layers; none where the kernel does not tell
+	Devices []Device // the physical disks below all layers; empty if unknown
 
 	Reflinks   bool
 	Encryption Encryption
 
-	// Appends and Rewrites are how long it took until a write at the end of a file, and one over an old block, were durable.
+	// Appends and Rewrites are the times until an append, and an overwrite of an existing block, were durable.
 	Appends, Rewrites []time.Duration
 }
 
@@ -38,12 +38,12 @@ type Device struct {
 	Name       string // "sda"
 	Model      string
 	Rotational bool
-	Virtual    bool // virtio and the like: what is behind it does not show
-	// WriteBack says that the kernel takes its cache for volatile and has it flushed. SaysWriteBack is what the disk itself
-	// says, where it is known.
+	Virtual    bool // virtio and the like, whose backing storage is unknown
+	// WriteBack is true if the kernel treats the disk's cache as volatile and flushes it. ReportsWriteBack is true if
+	// the disk itself is known to report a write-back cache.
 	WriteBack     bool
 	SaysWriteBack bool
-	// Degraded is how many members an array lacks, for a Linux software RAID; Name is the array's then.
+	// Degraded is the number of missing members of a Linux software RAID array. Name is then the array's name.
 	Degraded int
 }
 
@@ -51,15 +51,15 @@ func (d Disk) question(id, what string) qualify.Question {
 	return qualify.Question{ID: "disk." + id, Area: AreaDisks, Title: what + " " + d.Dir}
 }
 
-// Limits of what a flush may take. The cluster decides within tens of milliseconds where a flush does not hold it up, and
-// reports a disk that takes half a second.
+// Limits for flush latency. The cluster decides within tens of milliseconds unless a flush delays it, and it reports a
+// disk that takes half a second.
 const (
 	flushGood     = 10 * time.Millisecond
 	flushBad      = 100 * time.Millisecond
 	flushTailGood = 100 * time.Millisecond
 	flushTailBad  = 500 * time.Millisecond
 
-	// What no device can do: the time of a turn at 15,000 revolutions a minute, halved; and that of a command on a bus.
+	// Lower bounds for a real flush: half a rotation at 15,000 rpm, and the time for one command on a bus.
 	turnLeast    = 2 * time.Millisecond
 	commandLeast = 8 * time.Microsecond
 
@@ -67,7 +67,7 @@ const (
 	roomGood  = 10 << 30
 )
 
-// Checks judges it.
+// Checks evaluates the disk.
 func (d Disk) Checks() []qualify.Check {
 	if d.Problem != "" {
 		return []qualify.Check{d.question("flush", "Flush latency of").NotDone("not writable: "+d.Problem, "Run pollux qualify as root; mount the file system writable.")}
@@ -86,7 +86,7 @@ func (d Disk) Checks() []qualify.Check {
 	return checks
 }
 
-// inMemory are file systems that forget.
+// inMemory lists the file systems that are not persistent.
 var inMemory = []string{"tmpfs", "ramfs", "rootfs"}
 
 func (d Disk) flush() qualify.Check {
@@ -121,7 +121,7 @@ func flushFigure(name string, samples []time.Duration) qualify.Figure {
 	return qualify.Figure{Name: name, Unit: "ms", Value: milliseconds(quantile(samples, 0.5)), Worst: &worst, Samples: len(samples)}
 }
 
-// String is the disk's name with its model, if it is known.
+// String returns the disk's name, with its model if that is known.
 func (v Device) String() string {
 	if v.Model == "" {
 		return v.Name
@@ -149,7 +149,7 @@ func (d Disk) honest() qualify.Check {
 				fmt.Sprintf("As root: `echo write back > %s`, and remove any boot setting that overrides it.", textfmt.Shell("/sys/block/"+v.Name+"/queue/write_cache")))
 		}
 	}
-	where := cmp.Or(d.FileSystem, "an unknown file system") // as in a chroot, where the kernel lists no mounts
+	where := cmp.Or(d.FileSystem, "an unknown file system") // e.g. in a chroot, where the kernel lists no mounts
 	if names := d.names(); names != "" {
 		where += " on " + names
 	}
@@ -186,7 +186,7 @@ func (d Disk) room() qualify.Check {
 	return ask.Passed(seen)
 }
 
-// quantile takes the nearest rank; of nothing it is 0.
+// quantile returns the nearest-rank quantile, or 0 if there are no samples.
 func quantile(samples []time.Duration, q float64) time.Duration {
 	if len(samples) == 0 {
 		return 0
@@ -197,7 +197,7 @@ func quantile(samples []time.Duration, q float64) time.Duration {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// duration writes one with two digits that count.
+// duration formats d with at least two significant digits.
 func duration(d time.Duration) string {
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
 		if d >= 10*unit {

@@ -1,7 +1,7 @@
-// Package hostrules is what can be seen of a host, and what it means for guests that are to outlive it. It is
-// pure: package host reads the facts, and each file here judges one area of them.
+// Package hostrules defines the facts about a host and evaluates what they mean for protected guests. It is pure:
+// package hostcheck collects the facts, and each file here evaluates one area of them.
 //
-// A check fails where guests can't run, can't be protected, or not as promised. It warns of what costs time or safety and
-// leaves a host fit. What does not matter here is skipped or not asked at all: a check that cries wolf teaches people to
-// pass over the others.
+// A check fails if guests cannot run, cannot be protected, or not as promised. It warns about what costs performance or
+// safety but leaves the host qualified. What does not apply is skipped or omitted, because false alarms teach operators
+// to ignore the other checks.
 package hostrules

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/guests/selftest"
 )
 
-// AskGuest is whether a guest with so many processors runs correctly; 0: any guest.
+// GuestQuestion returns the check of whether a guest with that many vCPUs runs correctly. 0 stands for any guest.
 func AskGuest(cpus int) qualify.Question {
 	title := "Guest execution"
 	if cpus > 0 {
@@ -19,7 +19,7 @@ func AskGuest(cpus int) qualify.Question {
 	return qualify.Question{ID: "guests.run", Area: AreaGuests, Title: title}
 }
 
-// Guest judges what our own guest and those who watched it have found.
+// Guest evaluates the result of a test guest's run.
 func Guest(r selftest.Result) qualify.Check {
 	ask := AskGuest(r.CPUs)
 	var failures, skipped []string
@@ -46,23 +46,24 @@ func Guest(r selftest.Result) qualify.Check {
 	return ask.Passed(seen)
 }
 
-// AskPause and AskThroughput are about what protection costs.
+// PauseQuestion and ThroughputQuestion check the cost of protection.
 var (
 	AskPause      = qualify.Question{ID: "guests.pause", Area: AreaGuests, Title: "Checkpoint pause"}
 	AskThroughput = qualify.Question{ID: "guests.throughput", Area: AreaGuests, Title: "Protected guest throughput"}
 )
 
-// Pause judges what a checkpoint's pause takes, beside what it can't do without.
+// Pause evaluates the checkpoint pause against the time of its unavoidable work.
 func Pause(figures []qualify.Figure) qualify.Check {
 	const advice = "Check for other load on this host. Set the CPU frequency governor (cpupower frequency-set -g performance) and the firmware power profile to performance."
 	return measured(AskPause, figures, "close to the time needed to copy pages and save state", "longer than needed to copy pages and save state: something is delaying the guest", advice)
 }
 
-// EnoughProcessors is how many it takes for a guest, its replica and the daemons of both hosts side by side. With fewer their
-// shortage would be measured.
+// MinThroughputCPUs is the number of CPUs needed to run a guest, its replica and both hosts' daemons on one host. With
+// fewer, the test would measure the CPU shortage.
 const EnoughProcessors = 4
 
-// Throughput judges how fast a guest is whose pair lives on this one machine, beside the same guest alone.
+// Throughput evaluates the speed of a guest whose primary and replica both run on this host, against the same guest
+// running solo.
 func Throughput(figures []qualify.Figure) qualify.Check {
 	return measured(AskThroughput, figures, "compared with the same guest running solo", "below target, compared with the same guest running solo",
 		"Check for other load on this host. The decisive test uses two hosts: pollux qualify --with HOST.")

@@ -9,24 +9,24 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// KVM is what there is of it.
+// KVM describes the host's KVM support.
 type KVM struct {
 	State KVMState
 	// Detail is the error behind the state.
 	Detail string
-	// Module is the one that is loaded: "kvm_intel", "kvm_amd" or another; empty: none.
+	// Module is the loaded module, such as "kvm_intel" or "kvm_amd", or empty if there is none.
 	Module string
-	// Flag says that the processor shows virtualization ("vmx" or "svm"); Vendor is as in /proc/cpuinfo.
+	// Flag is true if the CPU has the flag "vmx" or "svm". Vendor is as in /proc/cpuinfo.
 	Flag       bool
 	Vendor     string
-	Hypervisor string // below this machine; empty: none
-	// Report is what KVM answers; nil: nothing.
+	Hypervisor string // empty on bare metal
+	// Report is the result of probing KVM, or nil if there is none.
 	Report *kvm.Report
-	// NoPaging says that the processor's second level of page tables is switched off (parameter ept or npt).
+	// NoPaging is true if nested paging is disabled (module parameter ept or npt).
 	NoPaging bool
 }
 
-// KVMState says how far one gets with it.
+// KVMState is the result of trying to use /dev/kvm.
 type KVMState int
 
 // The states.
@@ -34,8 +34,8 @@ const (
 	KVMWorks     KVMState = iota
 	KVMMissing            // there is no /dev/kvm
 	KVMForbidden          // this user may not open it
-	KVMBusy               // another hypervisor holds the processor's virtualization
-	KVMFails              // anything else; Detail says what
+	KVMBusy               // another hypervisor is using hardware virtualization
+	KVMFails              // any other error; see Detail
 )
 
 var (
@@ -44,10 +44,10 @@ var (
 	askPaging       = qualify.Question{ID: "kvm.paging", Area: AreaKVM, Title: "Nested paging (EPT/NPT)"}
 )
 
-// Works says whether machines can be made.
+// Works reports whether VMs can be created.
 func (k KVM) Works() bool { return k.State == KVMWorks && k.Report != nil && k.Report.Err() == nil }
 
-// Checks judges it.
+// Checks evaluates the KVM support.
 func (k KVM) Checks() []qualify.Check {
 	if k.State != KVMWorks {
 		return []qualify.Check{k.device().Vital()}

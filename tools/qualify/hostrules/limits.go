@@ -6,12 +6,12 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Limits are the kernel's on files. Pollux locks no memory, and needs no other.
+// Limits holds the kernel's limits on open files. Pollux locks no memory and depends on no other limit.
 type Limits struct {
-	// Files is how many the daemon may have open at most; Daemon says that it was asked, and not this program's shell.
+	// Files is the limit on open files. Daemon is true if it is the daemon's limit, and false if it is this process's.
 	Files  uint64
 	Daemon bool
-	// SystemFiles is how many the whole host may have, SystemOpen how many it has.
+	// SystemFiles is the host-wide limit, and SystemOpen the number of open files on the host.
 	SystemFiles, SystemOpen uint64
 }
 
@@ -21,15 +21,15 @@ var (
 )
 
 const (
-	// leastFiles is enough for some hundred guests, with each one's processes, disks and connections.
+	// minFiles is enough for the processes, disks and connections of a few hundred guests.
 	leastFiles = 4096
-	// of the host's files a tenth must be free.
+	// A tenth of the host-wide limit must be free.
 	spareFiles = 10
-	// Today's systemd sets the limit to the largest number that there is.
+	// Recent systemd sets the limit to the largest possible value.
 	unlimited = 1 << 40
 )
 
-// Checks judges them.
+// Checks evaluates the limits.
 func (l Limits) Checks() []qualify.Check {
 	whose := "at most %d"
 	if !l.Daemon {

@@ -8,16 +8,16 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Machine is what runs underneath: the kernel, and whatever is below it.
+// Machine describes the host's kernel and the hypervisor below it, if any.
 type Machine struct {
 	Release string // of the kernel, "6.1.0-37-amd64"
-	// Hypervisor is whose virtual machine this is, "KVM"; empty: it is a real machine.
+	// Hypervisor is the hypervisor that the host runs on, such as "KVM", or empty on bare metal.
 	Hypervisor string
-	// NoTun is why /dev/net/tun can't be used; empty: it can.
+	// NoTun is the reason why /dev/net/tun is unusable, or empty.
 	NoTun string
-	// MemoryFailure is vm.memory_failure_recovery, or empty where the kernel can't deal with damaged memory.
+	// MemoryFailure is vm.memory_failure_recovery, or empty if the kernel cannot handle memory failures.
 	MemoryFailure string
-	// ZeroesPages says that the kernel's recovery replaces a damaged page of guest memory with zeros.
+	// ZeroesPages is true if the kernel's recovery replaces a damaged page of guest memory with zeros.
 	ZeroesPages bool
 }
 
@@ -28,7 +28,7 @@ var (
 	askRecovery = qualify.Question{ID: "kernel.memory-failure", Area: AreaMachine, Title: "Memory failure reporting"}
 )
 
-// Checks judges the machine.
+// Checks evaluates the kernel and platform.
 func (m Machine) Checks() []qualify.Check {
 	return []qualify.Check{m.physical(), m.kernel(), m.tun(), m.recovery()}
 }
@@ -41,7 +41,7 @@ func (m Machine) physical() qualify.Check {
 		"Use it for evaluation only. Two hosts on one physical server fail together, and nested virtualization is slow.")
 }
 
-// leastKernel is the oldest with all that Pollux needs.
+// minKernel is the oldest kernel with all features that Pollux needs.
 var leastKernel = [2]int{5, 7}
 
 func (m Machine) kernel() qualify.Check {
@@ -58,7 +58,8 @@ func (m Machine) kernel() qualify.Check {
 	return askKernel.Passed(m.Release)
 }
 
-// enterprise says whether a distribution keeps the version and changes the kernel: RHEL and those that follow it.
+// enterprise reports whether a kernel is from RHEL or a derivative, which backport features without changing the
+// version.
 func enterprise(release string) bool {
 	return strings.Contains(release, ".el8") || strings.Contains(release, ".el9")
 }
@@ -88,7 +89,7 @@ func (m Machine) recovery() qualify.Check {
 	return askRecovery.Passed("the kernel reports damaged pages, which are then repaired from the replica")
 }
 
-// release reads the first two numbers of a kernel's release.
+// release parses the major and minor version of a kernel release.
 func release(s string) (v [2]int, ok bool) {
 	major, rest, _ := strings.Cut(s, ".")
 	minor := rest

@@ -9,27 +9,28 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Memory is the host's.
+// Memory describes the host's memory.
 type Memory struct {
 	TotalBytes, AvailableBytes uint64
-	Vendor                     string // of the processor, as in /proc/cpuinfo
-	Hypervisor                 string // below this machine; empty: none
+	Vendor                     string // CPU vendor, as in /proc/cpuinfo
+	Hypervisor                 string // empty on bare metal
 
-	// Correction is what the firmware says of error correction: "none", "single-bit", "multi-bit" and so on; empty: nothing.
+	// Correction is the error correction type that the firmware reports, such as "none", "single-bit" or "multi-bit",
+	// or empty if unknown.
 	Correction string
-	// Modes are the corrections that the kernel's drivers (EDAC) report, one for each kind: "SECDED". Controllers is how many
-	// memory controllers they watch.
+	// Modes lists the distinct correction modes that the EDAC drivers report, such as "SECDED". Controllers is the
+	// number of memory controllers that they monitor.
 	Modes       []string
 	Controllers int
 	Errors      []edac.Errors
-	// Swallows says that the kernel keeps corrected errors to itself (CONFIG_RAS_CEC).
+	// HidesCorrected is true if the kernel does not report corrected errors (CONFIG_RAS_CEC).
 	Swallows bool
 
 	Overcommit int // vm.overcommit_memory
 	SwapBytes  uint64
-	// SwapOff says that the daemon's control group uses no swap, or will once it runs.
+	// SwapOff is true if the daemon's cgroup has swap disabled, or will once the daemon runs.
 	SwapOff bool
-	// ReservedBytes are set aside as huge pages, and free.
+	// ReservedBytes is the memory reserved as huge pages.
 	ReservedBytes uint64
 
 	NUMA NUMA
@@ -43,10 +44,10 @@ var (
 	askSwap       = qualify.Question{ID: "memory.swap", Area: AreaMemory, Title: "Swap space"}
 )
 
-// leastRoom is below what one ordinary guest needs.
+// minAvailableBytes is less than one ordinary guest needs.
 const leastRoom = 1 << 30
 
-// Checks judges it.
+// Checks evaluates the memory.
 func (m Memory) Checks() []qualify.Check {
 	checks := []qualify.Check{m.room(), m.ecc()}
 	if m.Controllers > 0 {
@@ -69,7 +70,7 @@ func (m Memory) room() qualify.Check {
 	return askRoom.Passed(seen)
 }
 
-// drivers are the kernel's for the memory controllers of a vendor's servers.
+// drivers names the EDAC drivers for the CPU vendor's servers.
 func (m Memory) drivers() string {
 	if likeIntel(m.Vendor) {
 		return "i10nm_edac, skx_edac, sb_edac or ie31200_edac, depending on the CPU generation"
@@ -101,7 +102,8 @@ func (m Memory) ecc() qualify.Check {
 		fmt.Sprintf("Load the memory controller driver (%s); Debian's -cloud- kernels have none. Or configure the BMC to report errors (pollux fault report).", m.drivers()))
 }
 
-// manyCorrected is when a module counts as about to fail, within a day; here since the driver was loaded.
+// manyCorrected is the number of corrected errors per day at which a module counts as failing. This check applies it to
+// the count since the driver was loaded.
 const manyCorrected = 24
 
 func (m Memory) errors() qualify.Check {

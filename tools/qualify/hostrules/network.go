@@ -8,53 +8,54 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Network is the host's interfaces, as far as Pollux uses them.
+// Network describes the interfaces that Pollux uses.
 type Network struct {
-	// Links carry checkpoints and the cluster's words; Bridges lead guests out.
+	// Links carry replication and cluster traffic. Bridges connect guests to the network.
 	Links   []Link
 	Bridges []Bridge
-	// Absent are addresses of the configuration that no interface has.
+	// Absent lists the configured addresses that no interface has.
 	Absent []string
-	// Firewalled says that what crosses a bridge passes the host's firewall (br_netfilter).
+	// Firewalled is true if bridged traffic passes through the host's firewall (br_netfilter).
 	Firewalled bool
 }
 
-// Link is an interface with a cable, or what stands for one: a bond, a VLAN.
+// Link is a physical interface, or one that stands for it, such as a bond or a VLAN.
 type Link struct {
 	Name    string
 	Use     string // "replication", "cluster", or the bridge that it belongs to
 	Driver  string
-	Virtual bool // a virtual machine's, or one inside the host
-	Up      bool // switched on, with a carrier
-	Mbps    int  // 0: unknown
-	HalfWay bool // half duplex
-	MTU     int  // in bytes
-	// Off are the offloads that the driver has and that are switched off: "tcp-segmentation".
+	Virtual bool // a VM's NIC, or a software interface
+	Up      bool // administratively up, with a carrier
+	Mbps    int  // 0 if unknown
+	HalfWay bool
+	MTU     int // in bytes
+	// DisabledOffloads lists the offloads that the driver supports but that are off, such as "tx-tcp-segmentation".
 	Off []string
-	// Broken counts frames that came damaged, and Frames all that came.
+	// RxErrors counts the damaged frames received, and Frames the frames received.
 	Broken, Frames uint64
 }
 
-// Bridge is one of guests' networks.
+// Bridge is a guest network.
 type Bridge struct {
 	Name    string
-	Missing string // why it can't be used: "there is no such interface"; empty: it can
+	Missing string // why it is unusable, e.g. "no such interface"; empty if it is usable
 	Up      bool
 	MTU     int
-	Ports   []Link // that lead out of the host
+	Ports   []Link // its uplinks
 	STP     bool
-	// DelaySeconds is how long a new port waits before it forwards, in each of two phases; only with STP.
+	// DelaySeconds is how long a new port waits in each of STP's two phases before it forwards. It applies only with
+	// STP.
 	DelaySeconds float64
-	VLANs        bool // it filters them
-	VLAN         int  // and guests' cards are in this one
+	VLANs        bool // VLAN filtering is enabled
+	VLAN         int  // the default VLAN of guests' NICs, with filtering
 }
 
 const (
-	guestMTU  = 1500 // what a guest's card has unless it is told otherwise
+	guestMTU  = 1500 // the default MTU of a guest's NIC
 	leastMTU  = 1280
 	leastMbps = 1000
 	goodMbps  = 10000
-	// One damaged frame in so many is more than a good cable has.
+	// A good cable damages fewer than one in this many frames.
 	goodFrames = 1_000_000
 )
 
@@ -66,7 +67,7 @@ func (b Bridge) question(id, what string) qualify.Question {
 	return qualify.Question{ID: "network." + id, Area: AreaNetwork, Title: what + " " + b.Name}
 }
 
-// Checks judges it.
+// Checks evaluates the network.
 func (n Network) Checks() []qualify.Check {
 	var checks []qualify.Check
 	ask := qualify.Question{ID: "network.addresses", Area: AreaNetwork, Title: "Configured addresses"}
@@ -130,7 +131,7 @@ func (l Link) speed(ask qualify.Question) qualify.Check {
 	return ask.Passed(seen)
 }
 
-// The uses of links that belong to no bridge: they carry checkpoints, or the cluster's words, which are few.
+// The uses of links that belong to no bridge: replication, or the cluster's low-volume control traffic.
 const (
 	useReplication = "replication"
 	useCluster     = "cluster"

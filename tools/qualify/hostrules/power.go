@@ -8,36 +8,36 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Power is what keeps a lost host down: its watchdog, and the devices with which it switches others off.
+// Power describes what stops a failed host: its own watchdog, and the fence devices with which it powers off others.
 type Power struct {
-	// Watchdog is the device that the configuration names, "/dev/watchdog"; empty: none.
+	// Watchdog is the configured device, such as "/dev/watchdog", or empty.
 	Watchdog string
-	// Dogs are the kernel's.
+	// Devices lists the kernel's watchdog devices.
 	Dogs []Dog
-	// PanicSeconds is how long the kernel stands still after a panic before it boots again; 0: for ever.
+	// PanicSeconds is how long the kernel waits after a panic before it reboots. 0 means forever.
 	PanicSeconds int
-	// Fences are the configuration's.
+	// Fences lists the configured fence devices.
 	Fences []Fence
 }
 
-// Dog is a watchdog device, as its driver describes it.
+// WatchdogDevice is a watchdog device, as its driver describes it.
 type Dog struct {
 	Device   string // "/dev/watchdog0"
 	Identity string // "iTCO_wdt"
 	Armed    bool
-	Ours     bool // the daemon of this host has armed it
+	Ours     bool // armed by this host's daemon
 }
 
-// Fence is the answer of a host's fence device.
+// Fence is the response of a host's fence device.
 type Fence struct {
 	Host, Agent string
 	Power       string // "on" or "off"
-	Error       string // why there is no answer
+	Error       string // why the query failed
 }
 
 var askWatchdog = qualify.Question{ID: "power.watchdog", Area: AreaPower, Title: "Watchdog"}
 
-// Checks judges it.
+// Checks evaluates the watchdog and the fence devices.
 func (p Power) Checks() []qualify.Check {
 	checks := []qualify.Check{p.watchdog()}
 	for _, f := range p.Fences {
@@ -50,7 +50,7 @@ func (p Power) Checks() []qualify.Check {
 	return checks
 }
 
-// named finds the device of the configuration. /dev/watchdog is the first one under its old name.
+// configured returns the configured device, or nil. /dev/watchdog is the legacy name of /dev/watchdog0.
 func (p Power) named() *Dog {
 	for i := range p.Dogs {
 		if d := &p.Dogs[i]; d.Device == p.Watchdog || p.Watchdog == "/dev/watchdog" && d.Device == "/dev/watchdog0" {
@@ -60,7 +60,7 @@ func (p Power) named() *Dog {
 	return nil
 }
 
-// software says whether a device is a program of the kernel's.
+// software reports whether the device is a software watchdog.
 func (d Dog) software() bool { return strings.Contains(strings.ToLower(d.Identity), "software") }
 
 func (p Power) watchdog() qualify.Check {
@@ -82,7 +82,7 @@ func (p Power) watchdog() qualify.Check {
 	return askWatchdog.Passed(fmt.Sprintf("%s (%s)", p.Watchdog, d.Identity))
 }
 
-// unwatched is about a host whose configuration names no watchdog.
+// noWatchdog returns the check for a host with no configured watchdog.
 func (p Power) unwatched() qualify.Check {
 	stays, panics := "a hung host needs a manual reset", ""
 	if p.PanicSeconds == 0 {

@@ -10,17 +10,18 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// Processor is what guests run on.
+// CPU describes the host's CPUs.
 type Processor struct {
 	Name   string
 	Vendor string // as in /proc/cpuinfo
-	Count  int    // logical processors that are on
-	// Microcode holds every revision that a processor reports.
+	Count  int    // online logical CPUs
+	// Microcode holds every revision that a CPU reports.
 	Microcode []string
-	// Weaknesses is what /sys/devices/system/cpu/vulnerabilities says, by file.
+	// Vulnerabilities holds the contents of /sys/devices/system/cpu/vulnerabilities, by file name.
 	Weaknesses map[string]string
-	Hypervisor string // below this machine; empty: none
-	// Guests is what guests can be given; nil: nobody could ask, and NoGuests says why.
+	Hypervisor string // empty on bare metal
+	// Guests is the CPU that can be offered to guests. It is nil if KVM could not be queried. NoGuests is the error, if
+	// the query was attempted.
 	Guests   *cpu.Host
 	NoGuests string
 }
@@ -32,7 +33,8 @@ var (
 	askWeaknesses = qualify.Question{ID: "processor.weaknesses", Area: AreaProcessor, Title: "CPU vulnerabilities"}
 )
 
-// Checks judges it. Without KVM nobody knows what guests can be given; kvm.device has said so.
+// Checks evaluates the CPUs. Without KVM, which the check kvm.device reports, the guest CPU models are unknown and not
+// checked.
 func (p Processor) Checks() []qualify.Check {
 	checks := []qualify.Check{p.count()}
 	if p.Guests != nil || p.NoGuests != "" {
@@ -75,12 +77,12 @@ func (p Processor) policies() qualify.Check {
 	return askPolicies.Passed(seen)
 }
 
-// likeIntel says whether a vendor's processors virtualize as Intel's do; others' do it as AMD's.
+// likeIntel reports whether a vendor's CPUs use Intel's virtualization extensions. All others use AMD's.
 func likeIntel(vendor string) bool {
 	return vendor == "GenuineIntel" || vendor == "CentaurHauls" || strings.TrimSpace(vendor) == "Shanghai"
 }
 
-// packageOf is Debian's package with a vendor's microcode.
+// microcodePackage returns the Debian package with the vendor's microcode.
 func (p Processor) packageOf() string {
 	if likeIntel(p.Vendor) {
 		return "intel-microcode"
@@ -109,12 +111,13 @@ func (p Processor) microcode() qualify.Check {
 
 func (p Processor) revision() string { return "revision " + strings.Join(p.Microcode, " and ") }
 
-// wantsMicrocode says whether a weakness is there for the want of microcode.
+// needsMicrocode reports whether a vulnerability is caused by missing microcode.
 func wantsMicrocode(name, text string) bool {
 	return strings.Contains(strings.ToLower(text), "no microcode") || name == "old_microcode" && vulnerable(text)
 }
 
-// vulnerable reads a file of .../cpu/vulnerabilities: what KVM's guests could do counts as well.
+// vulnerable reports whether a file in .../cpu/vulnerabilities shows a vulnerability, including one that only KVM
+// guests can exploit.
 func vulnerable(text string) bool {
 	text = strings.ToLower(text)
 	return strings.HasPrefix(text, "vulnerable") || strings.HasPrefix(text, "kvm: vulnerable")
@@ -126,7 +129,7 @@ func (p Processor) weaknesses() qualify.Check {
 	}
 	var open []string
 	for _, name := range slices.Sorted(maps.Keys(p.Weaknesses)) {
-		// What waits for microcode alone is told above, where that is this machine's own.
+		// On bare metal, the microcode check reports vulnerabilities that only need microcode.
 		if text := p.Weaknesses[name]; vulnerable(text) && (p.Hypervisor != "" || !wantsMicrocode(name, text)) {
 			open = append(open, fmt.Sprintf("%s (%s)", name, text))
 		}

@@ -10,7 +10,7 @@ import (
 // Encryption describes the block devices below a file system. It is empty if they are unknown.
 type Encryption struct {
 	Formats     []string // of the dm-crypt layers: "LUKS2"
-	Unencrypted []string // disks that data reaches without passing one
+	Unencrypted []string // disks that data reaches without passing a dm-crypt layer
 }
 
 // Encryption and reflinks are the site's choice, so their absence is reported without a warning.

@@ -9,7 +9,7 @@ import (
 
 var askWitness = qualify.Question{ID: "machine.witness", Area: AreaMachine, Title: "Witness"}
 
-// Witness judges where a witness runs. hypervisor is whose virtual machine it is; empty: nobody's.
+// Witness evaluates where a witness runs. hypervisor is empty on bare metal.
 func Witness(hypervisor string) qualify.Check {
 	const seen = "this member is a witness: it runs no guests, so guest requirements were not checked"
 	if hypervisor != "" {
@@ -19,10 +19,10 @@ func Witness(hypervisor string) qualify.Check {
 	return askWitness.Passed(seen)
 }
 
-// forGuests are checks, or all whose ID begins so, of what only guests need.
+// guestOnlyChecks lists the ID prefixes of the checks that matter only for guests.
 var forGuests = []string{"memory.room", "memory.overcommit", "memory.swap", "memory.numa", "clock.source", "clock.counter", "network.bridge"}
 
-// MattersToWitness says whether a check is of interest on a machine that runs no guests.
+// MattersToWitness reports whether a check applies to a member that runs no guests.
 func MattersToWitness(c qualify.Check) bool {
 	return !slices.ContainsFunc(forGuests, func(id string) bool { return strings.HasPrefix(c.ID, id) })
 }

@@ -1,6 +1,7 @@
-// Package paircheck qualifies two hosts of a running cluster as a pair: what each has, what lies between them, and whether a guest
-// of theirs outlives what happens to it. The judge*.go files judge, and look at nothing themselves.
+// Package paircheck qualifies two hosts of a running cluster as a pair. It checks each host's resources, the links
+// between them, and whether a test guest survives injected faults. The evaluate*.go files are pure: they evaluate
+// results and collect nothing.
 //
-// Guests that are there are left alone. What it makes ends with this process, however that ends: the guest is removed by the
-// hosts' daemons, and the clients' place in the network by the kernel.
+// Existing guests are not touched. Everything that the package creates is removed when this process exits for any
+// reason: the test guest by the hosts' daemons, and the clients' network namespace by the kernel.
 package paircheck

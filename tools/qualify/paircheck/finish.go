@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/steps"
 )
 
-// guestMAC is a locally administered unicast address that nobody else has.
+// guestMAC returns a random, locally administered unicast address.
 func guestMAC() string {
 	mac := net.HardwareAddr{0x02, 0, 0, 0, 0, 0}
 	rand.Read(mac[1:])
@@ -27,12 +27,12 @@ const (
 	lastReply  = 30 * time.Second
 	verifyTime = time.Minute
 	bootEvery  = 10 * time.Millisecond
-	bootDial   = 100 * time.Millisecond // a question to a guest that does not run yet is lost: it is put again soon
+	bootDial   = 100 * time.Millisecond // short, because a request to a guest that has not booted is lost
 )
 
 var askReset = question("takeover.reset", "Reset")
 
-// finish has the clients come to their end, the guest boot again and again, and all that was seen judged.
+// finish stops the clients, resets the guest repeatedly, and evaluates the recorded history.
 func (s *stage) finish(ctx, lives context.Context) {
 	what := seen{}
 	s.workload.Stop()
@@ -49,7 +49,8 @@ func (s *stage) finish(ctx, lives context.Context) {
 	s.run.Do(ctx, steps.Step{Question: askHistory, Limit: verifyTime + 2*checkTime, Run: while(lives, func(ctx context.Context) ([]qualify.Check, error) {
 		reading, cancel := context.WithTimeout(ctx, verifyTime)
 		defer cancel()
-		what.unread = s.workload.Verify(reading) // what was acknowledged has survived the resets, too
+		// Acknowledged writes must have survived the resets, too.
+		what.unread = s.workload.Verify(reading)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -60,8 +61,8 @@ func (s *stage) finish(ctx, lives context.Context) {
 	})})
 }
 
-// resets has the guest boot again and again. Connections end with it, as with any machine; what was acknowledged stays, and so does
-// its protection.
+// resets resets the guest once per round. Connections are lost, as with any reboot, but acknowledged writes and the
+// guest's protection must survive.
 func (s *stage) resets(ctx context.Context) ([]qualify.Check, error) {
 	var took []time.Duration
 	for i := range s.Rounds {
@@ -101,13 +102,13 @@ func (s *stage) resets(ctx context.Context) ([]qualify.Check, error) {
 		With(figure("time to first reply", t, 0))}, nil
 }
 
-// booted waits until the guest answers that has booted since then, and tells what it holds.
+// awaitBoot waits for a reply from a guest that has booted after since, and returns its value of the key "reset".
 func (s *stage) booted(ctx context.Context, since time.Time) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, servedTime)
 	defer cancel()
 	last := errors.New("the guest did not reboot")
 	for {
-		// Its own clock begins with its boot.
+		// The guest's clock counts from its boot.
 		r, err := s.tell(ctx, bootDial, "LEDGER.TIME")
 		if err == nil && time.Duration(r.Number)*time.Microsecond < time.Since(since) {
 			if r, err = s.tell(ctx, dialTime, "GET", "reset"); err == nil {
@@ -125,7 +126,7 @@ func (s *stage) booted(ctx context.Context, since time.Time) (string, error) {
 	}
 }
 
-// tell puts one question on a connection of its own.
+// request sends one command on a new connection.
 func (s *stage) tell(ctx context.Context, patience time.Duration, words ...string) (lincheck.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -135,7 +136,7 @@ func (s *stage) tell(ctx context.Context, patience time.Duration, words ...strin
 	}
 	defer c.Close()
 	if deadline, ok := ctx.Deadline(); ok {
-		_ = c.SetDeadline(deadline) // an open connection takes it
+		_ = c.SetDeadline(deadline) // cannot fail on an open connection
 	}
 	r, err := lincheck.NewConn(c).Do(words...)
 	if err == nil && r.Type == lincheck.ErrorReply {

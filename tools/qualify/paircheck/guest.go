@@ -13,24 +13,24 @@ import (
 
 const (
 	lookEvery     = 50 * time.Millisecond
-	protectedTime = 2 * time.Minute // until the guest is protected, at first and again
+	protectedTime = 2 * time.Minute // for the first protection, and after each fault
 	removedTime   = 90 * time.Second
 	answerTime    = 10 * time.Second
 )
 
-// trial is the guest that is taken over. It is there until its end is called, or this process ends.
+// trial is the test guest. It exists until remove is called or this process exits.
 type trial struct {
 	client *console.Client
 	name   string
 	order  context.CancelFunc
-	over   chan struct{} // closed when the daemon keeps it no longer
-	err    error         // why; valid then
+	over   chan struct{} // closed when the daemon no longer keeps the guest
+	err    error         // the reason; valid once done is closed
 }
 
-// begin has the daemon make the guest. The context that it returns ends when the guest does.
+// startTrial has the daemon create the test guest. The returned context is canceled when the guest is gone.
 func begin(ctx context.Context, c *console.Client, q console.TrialRequest) (*trial, context.Context) {
 	t := &trial{client: c, name: q.Name, over: make(chan struct{})}
-	// The order outlives an interruption: the guest is removed when everything else has come to its end.
+	// The request outlives an interruption, so that the guest is removed only after everything else has stopped.
 	held, order := context.WithCancel(context.WithoutCancel(ctx))
 	t.order = order
 	lives, lost := context.WithCancelCause(ctx)
@@ -42,7 +42,7 @@ func begin(ctx context.Context, c *console.Client, q console.TrialRequest) (*tri
 	return t, lives
 }
 
-// while makes what a step does end with the guest, and say why.
+// whileGuestExists wraps a step so that it is canceled when the guest is gone, with that cause as its error.
 func while(lives context.Context, do func(context.Context) ([]qualify.Check, error)) func(context.Context) ([]qualify.Check, error) {
 	return func(ctx context.Context) ([]qualify.Check, error) {
 		both, cancel := context.WithCancelCause(ctx)
@@ -56,7 +56,7 @@ func while(lives context.Context, do func(context.Context) ([]qualify.Check, err
 	}
 }
 
-// end has the guest removed, and waits until it is.
+// remove releases the guest and waits until it is deleted.
 func (t *trial) end(ctx context.Context) error {
 	t.order()
 	<-t.over
@@ -78,7 +78,7 @@ func (t *trial) end(ctx context.Context) error {
 	}
 }
 
-// await asks for the guest until it is as wanted.
+// await polls the guest until wanted returns true or an error.
 func (t *trial) await(ctx context.Context, limit time.Duration, what string, wanted func(*console.Guest) (bool, error)) (*console.Guest, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -117,7 +117,7 @@ func (t *trial) protected(ctx context.Context) (*console.Guest, error) {
 	})
 }
 
-// primary is what the primary's process says; nil: nothing.
+// primaryStatus returns the status of the primary's process, or nil.
 func primary(g *console.Guest) *ipc.Status {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {

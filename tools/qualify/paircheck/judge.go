@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// The areas, as people find them in a report.
+// The areas, which are the headings of a report.
 const (
 	areaCluster    = "Cluster"
 	areaProcessors = "CPU compatibility"
@@ -38,7 +38,7 @@ var (
 	askMemory    = qualify.Question{ID: "pair.memory", Area: areaRoom, Title: "Memory"}
 )
 
-// judgeMembers judges the cluster that is to decide who runs a guest.
+// evaluateMembers checks the cluster that decides which host runs a guest.
 func judgeMembers(s *console.ClusterStatus, out []raftstate.Out, here, there string) []qualify.Check {
 	checks := []qualify.Check{judgeQuorum(s), judgeVersions(s.Members)}
 	for _, o := range out {
@@ -81,13 +81,13 @@ func judgeVersions(members []console.Member) qualify.Check {
 	return askVersions.Passed(members[0].Version + " on all members")
 }
 
-// What clocks may differ by, in milliseconds, and in their rate.
+// Limits for the difference between the clocks, in milliseconds, and between their rates.
 const (
 	clockGoodMs  = 50
 	clockBadMs   = 1000
 	rateGoodPPM  = 100
 	rateBadPPM   = 250
-	rateCoarsest = 100 // what is known less exactly tells nothing
+	rateCoarsest = 100 // a less accurate measurement is meaningless
 )
 
 func judgeClocks(a, b *console.Survey) []qualify.Check {
@@ -148,7 +148,7 @@ func judgeClockRate(here, there string, first, last *hostinfo.Clock) qualify.Che
 	return askClockRate.Passed(seen)
 }
 
-// Limits of what a flush may take, in milliseconds: decisions of the cluster wait for it.
+// Limits for flush latency, in milliseconds. The cluster's decisions wait for a flush.
 const (
 	flushGoodMs, flushWorstGoodMs = 10, 100
 	flushBadMs, flushWorstBadMs   = 100, 500
@@ -186,14 +186,15 @@ func judgeDisk(ask qualify.Question, s *console.Survey) qualify.Check {
 }
 
 const (
-	// What a trial takes on each host: the guest's memory, its copy's staging and the program; its disk and the journal.
+	// What a test guest needs on each host. Memory covers guest RAM, the replica's staging buffer and the process. Disk
+	// space covers its disk and the journal.
 	trialMemory = 256 << 20
 	trialDisk   = 512 << 20
 	// Others need the rest: a host is short of memory when less than a fiftieth is left.
 	memoryShare = 50
 )
 
-// judgeRoom judges whether both hosts have room for a trial beside the guests that are there.
+// evaluateCapacity checks that both hosts have capacity for a test guest in addition to their guests.
 func judgeRoom(hosts ...*console.Survey) []qualify.Check {
 	var checks []qualify.Check
 	for _, s := range hosts {
@@ -213,7 +214,7 @@ func judgeRoom(hosts ...*console.Survey) []qualify.Check {
 	return checks
 }
 
-// figure is what was measured in milliseconds, beside what is wanted; 0: nothing is.
+// figure returns a measurement in milliseconds with its target, which is 0 if there is none.
 func figure(name string, t hostinfo.Times, target float64) qualify.Figure {
 	f := qualify.Figure{Name: name, Unit: "ms", Value: t.P50, Samples: t.Samples}
 	if t.Samples > 1 {
@@ -225,7 +226,7 @@ func figure(name string, t hostinfo.Times, target float64) qualify.Figure {
 	return f
 }
 
-// spread says what was measured, with the worst where it was measured more than once.
+// formatTimes formats the median, and the worst value if there are several samples.
 func spread(t hostinfo.Times) string {
 	if t.Samples < 2 {
 		return duration(t.P50)
@@ -233,7 +234,7 @@ func spread(t hostinfo.Times) string {
 	return fmt.Sprintf("%s, %s at worst", duration(t.P50), duration(t.Worst))
 }
 
-// duration writes milliseconds as people say them.
+// duration formats milliseconds in a suitable unit.
 func duration(ms float64) string {
 	switch {
 	case ms >= 3_000_000:

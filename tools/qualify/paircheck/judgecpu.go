@@ -18,7 +18,7 @@ var (
 	askKernels = qualify.Question{ID: "pair.cpu.kernel", Area: areaProcessors, Title: "Kernel and microcode"}
 )
 
-// judgeKVM judges whether guests can run on both hosts at all; nil: they can.
+// evaluateKVM checks that guests can run on each host at all. It returns nil if they can.
 func judgeKVM(hosts ...*console.Survey) (none []qualify.Check) {
 	for _, s := range hosts {
 		if s.NoGuests != "" {
@@ -34,14 +34,14 @@ func judgeKVM(hosts ...*console.Survey) (none []qualify.Check) {
 	return none
 }
 
-// policy is what the cluster says of guests with one of the values of --cpu: nil where there can be one.
+// policy holds the results of dry runs with one value of --cpu. An error is nil if such a guest can be created.
 type policy struct {
 	name        string
-	here, there error // on one host alone
-	both, back  error // on both, the first of them being this one, or the other
+	here, there error // on each host alone
+	both, back  error // on both hosts, with this host first and with the other first
 }
 
-// judgeProcessors judges whether guests can go from one host to the other.
+// evaluateCPUs checks whether guests can move between the two hosts.
 func judgeProcessors(s *console.ClusterStatus, here, there string, policies []policy) []qualify.Check {
 	var checks []qualify.Check
 	level, alone := "", ""
@@ -77,7 +77,7 @@ func judgeProcessors(s *console.ClusterStatus, here, there string, policies []po
 	return append(checks, judgeKernels(s.Members, here, there))
 }
 
-// judgeKernels compares what decides, beside the processor, which features there are.
+// evaluateKernels compares the kernel and microcode versions, which also determine the available CPU features.
 func judgeKernels(members []console.Member, here, there string) qualify.Check {
 	of := func(name string) (c console.CPU) {
 		if i := slices.IndexFunc(members, func(m console.Member) bool { return m.Name == name && m.CPU != nil }); i >= 0 {
@@ -99,7 +99,7 @@ func judgeKernels(members []console.Member, here, there string) qualify.Check {
 	return askKernels.Passed(strings.TrimSuffix(strings.TrimSpace("the same: "+a.Kernel+", microcode "+a.Microcode), ", microcode"))
 }
 
-// reasons joins refusals, each once; "": there are none.
+// reasons joins the distinct reasons of errs. It returns "" if all are nil.
 func reasons(errs ...error) string {
 	var all []string
 	for _, err := range errs {
@@ -110,7 +110,7 @@ func reasons(errs ...error) string {
 	return strings.Join(all, "; ")
 }
 
-// reason is a refusal without the words for it, and without its advice: the check has its own.
+// reason returns the text of a rejection without its prefixes and its advice, because the check has its own advice.
 func reason(err error) string {
 	why := strings.TrimPrefix(err.Error(), "refused: ")
 	why = strings.TrimPrefix(why, cpu.ErrRefused.Error()+": ")

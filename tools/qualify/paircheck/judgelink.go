@@ -19,13 +19,13 @@ var (
 )
 
 const (
-	// roundTripGoodMs is added to every reply of a protected guest.
+	// roundTripGoodMs is the target for the round-trip time, which is added to every reply of a protected guest.
 	roundTripGoodMs = 1
-	// linkGoodBytes is what a link of 1 Gbit/s takes in a second, with room for others.
+	// linkGoodBytes is the bytes per second of a 1 Gbit/s link, less a margin for other traffic.
 	linkGoodBytes = 80e6
 )
 
-// judgeLink judges a link on its own.
+// evaluateLink checks a single link.
 func judgeLink(a, b *console.Survey, g *console.LinkGauge) []qualify.Check {
 	of := func(q qualify.Question) qualify.Question {
 		q.Title = fmt.Sprintf("%s of link %d", q.Title, g.Link)
@@ -48,7 +48,7 @@ func judgeLink(a, b *console.Survey, g *console.LinkGauge) []qualify.Check {
 	return append(checks, judgePackets(of(askPackets), a, b, g, ends), judgeRoundTrip(of(askRoundTrip), g.RoundTrip, max(a.SilenceMs, b.SilenceMs)), judgeRate(of(askLinkRate), g))
 }
 
-// end is a host's interface on a link, for people.
+// interfaceName describes a host's interface on a link.
 func end(s *console.Survey, link int) string {
 	if link >= len(s.Links) {
 		return "no interface"
@@ -96,7 +96,7 @@ func judgeRate(ask qualify.Question, g *console.LinkGauge) qualify.Check {
 	return ask.Passed(seen).With(f)
 }
 
-// judgeLinks judges all of them together.
+// evaluateLinks checks the links as a set.
 func judgeLinks(a, b *console.Survey, gauges []console.LinkGauge) []qualify.Check {
 	works := 0
 	for _, g := range gauges {
@@ -111,7 +111,7 @@ func judgeLinks(a, b *console.Survey, gauges []console.LinkGauge) []qualify.Chec
 	case works > 1:
 		return []qualify.Check{askLinks.Passed(fmt.Sprintf("%d links work, and one is enough", works))}
 	case len(a.Links) > 1:
-		return nil // that links have failed was said
+		return nil // the failed links have been reported
 	}
 	return []qualify.Check{askLinks.Warning("only one link: if it fails, guests are unprotected until it is repaired",
 		"Connect the hosts with a second link, and add its addresses to replication_addresses.")}
@@ -119,8 +119,9 @@ func judgeLinks(a, b *console.Survey, gauges []console.LinkGauge) []qualify.Chec
 
 var askBridge = qualify.Question{ID: "pair.bridge", Area: areaNetwork, Title: "Common bridge"}
 
-// judgeNetwork chooses the network for a guest of both hosts: the one that is wanted, else one that their guests use, that
-// leads out of both, or that the configurations name. An empty name: there is none.
+// evaluateNetwork chooses the network for the test guest: wanted, if that is set. Otherwise it prefers one that the
+// pair's guests use, then one with an uplink on both hosts, then one that a configuration names. The name in the result
+// is empty if there is none.
 func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.Network, []qualify.Check) {
 	find := func(s *console.Survey, name string) hostinfo.Network {
 		for _, n := range s.Networks {
@@ -157,7 +158,7 @@ func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.
 			n += 2
 		}
 		if here.Bridge != name || there.Bridge != name {
-			n++ // somebody has named it for guests
+			n++ // the configuration names it for guests
 		}
 		if n > points {
 			best, points = here, n

@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// phases of a takeover, as the new primary tells of them, with what makes them long.
+// phases lists the phases of a failover, as the new primary reports them. phaseAdvice explains what makes each one
+// slow.
 var phases = []string{"detect", "decide", "activate", "announce"}
 
 var phaseAdvice = map[string]string{
@@ -22,7 +23,7 @@ var phaseAdvice = map[string]string{
 	"announce": "Most of the time passes before the guest sends its first frame: check the CPU load on the other host.",
 }
 
-// judgeTakeover judges how long clients had no reply.
+// evaluateFailover checks how long clients got no reply.
 func judgeTakeover(ask qualify.Question, targetMs float64, rounds []round) qualify.Check {
 	var silent []time.Duration
 	took := map[string][]time.Duration{}
@@ -50,17 +51,17 @@ func judgeTakeover(ask qualify.Question, targetMs float64, rounds []round) quali
 
 var askHistory = question("takeover.history", "Client consistency")
 
-// seen is what the checking clients have seen in all.
+// seen is everything that the checking clients observed.
 type seen struct {
 	report   lincheck.Report
 	resets   int
 	errors   int
-	stuck    bool  // a request was still without a reply at the end
-	unread   error // the last look at all keys
+	stuck    bool  // a request still had no reply at the end
+	unread   error // error from the final read of all keys
 	failures []string
 }
 
-// judgeHistory judges whether anybody could have noticed a takeover by more than its time.
+// evaluateHistory checks that clients could not have noticed a failover, except by the delay.
 func judgeHistory(s seen) qualify.Check {
 	r := s.report
 	var wrong []string

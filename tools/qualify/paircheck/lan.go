@@ -17,24 +17,25 @@ import (
 	"github.com/pollux-ha/pollux/internal/netns"
 )
 
-// lan is the clients' place: a network namespace of this process with a cable to the bridge that the guest is on. The kernel
-// takes it away when the process ends.
+// lan is the clients' network: a network namespace of this process with a veth pair to the guest's bridge. The kernel
+// removes it when the process exits.
 type lan struct {
 	ns            *netns.Namespace
-	cable         string // its end on the bridge
+	cable         string // the veth end on the bridge
 	clients, host netip.Addr
 }
 
 const (
 	inside = "lan0"
-	// Addresses are link-local ones (RFC 3927): nobody's plan of addresses has them. Each is asked for before it is taken.
+	// Addresses are link-local (RFC 3927), so they conflict with no site's address plan. Each is probed before it is
+	// used.
 	prefixBits = 16
 	askTime    = 300 * time.Millisecond
 	askTries   = 20
 	redisPort  = 6379
 )
 
-// plug makes it.
+// newLAN creates the namespace and connects it to bridge.
 func plug(bridge string) (_ *lan, err error) {
 	br, err := netlink.LinkByName(bridge)
 	if err != nil {
@@ -52,7 +53,8 @@ func plug(bridge string) (_ *lan, err error) {
 	var b [5]byte
 	rand.Read(b[:])
 	l.cable = uplink.VisitorPrefix + hex.EncodeToString(b[:])
-	// A bridge takes the least address and the least MTU of its ports where it was given none.
+	// Unless they are set explicitly, a bridge takes the lowest MAC address and the lowest MTU of its ports. The veth
+	// must change neither.
 	a := netlink.NewLinkAttrs()
 	a.Name, a.MTU, a.HardwareAddr = l.cable, br.Attrs().MTU, append(net.HardwareAddr{0xfe}, b[:]...)
 	veth := &netlink.Veth{LinkAttrs: a, PeerName: inside, PeerNamespace: netlink.NsFd(l.ns.FD)}
@@ -68,7 +70,8 @@ func plug(bridge string) (_ *lan, err error) {
 	return l, nil
 }
 
-// settle finds two addresses that nobody has, and takes one. It runs inside.
+// assignAddresses finds unused addresses for the clients and the guest, and configures the clients' one. It runs inside
+// the namespace.
 func (l *lan) settle() error {
 	card, err := netlink.LinkByName(inside)
 	if err == nil {
@@ -85,7 +88,7 @@ func (l *lan) settle() error {
 	return netlink.AddrAdd(card, &netlink.Addr{IPNet: &net.IPNet{IP: l.clients.AsSlice(), Mask: net.CIDRMask(prefixBits, 32)}})
 }
 
-// free draws an address that nobody has.
+// freeAddress picks a random unused address other than except.
 func free(taken func(netip.Addr) (bool, error), but netip.Addr) (netip.Addr, error) {
 	for range askTries {
 		var b [2]byte
@@ -107,7 +110,7 @@ func free(taken func(netip.Addr) (bool, error), but netip.Addr) (netip.Addr, err
 	return netip.Addr{}, fmt.Errorf("all %d link-local addresses tried appear to be in use: a router or switch replies for every address", askTries)
 }
 
-// guestAddress is what the guest is told.
+// guestAddress returns the guest's address with its prefix length.
 func (l *lan) guestAddress() string { return netip.PrefixFrom(l.host, prefixBits).String() }
 
 // dial opens a connection to the guest.
@@ -121,7 +124,8 @@ const dialTime = 10 * time.Second
 
 func (l *lan) close() {
 	if cable, err := netlink.LinkByName(l.cable); err == nil {
-		_ = netlink.LinkDel(cable) // it would go with the namespace, once all connections have
+		// Otherwise it would stay until the namespace's last connection is gone.
+		_ = netlink.LinkDel(cable)
 	}
 	l.ns.Close()
 }

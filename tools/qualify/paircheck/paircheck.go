@@ -14,39 +14,40 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/steps"
 )
 
-// Options say which pair, and how.
+// Options selects the pair and configures its qualification.
 type Options struct {
-	Client   *console.Client // of this host's daemon
+	Client   *console.Client // connected to this host's daemon
 	With     string          // the other host
-	Bridge   string          // that the guest is on, as guests name it; empty: one that both hosts have
-	Rounds   int             // how often the guest is taken over in each way; 0: DefaultRounds
+	Bridge   string          // the test guest's bridge, as guests name it; empty: one that both hosts have
+	Rounds   int             // failovers per scenario; 0: DefaultRounds
 	Operator string
 }
 
 const (
-	// DefaultRounds is how often the guest is taken over in each way.
+	// DefaultRounds is the default number of failovers per scenario.
 	DefaultRounds = 5
-	// MaxRounds bounds it.
+	// MaxRounds is the maximum of Options.Rounds.
 	MaxRounds = 1000
 
 	lookTime = time.Minute
 	linkTime = 2 * time.Minute
-	// fillingTime is how long another guest that is being filled is waited for: it needs the links.
+	// syncTimeout is how long to wait for another guest's replica to finish synchronizing, which needs the links.
 	fillingTime = 5 * time.Minute
 	fillingLook = time.Second
 )
 
-// pair is what is known of it.
+// pair holds what is known about the two hosts.
 type pair struct {
 	Options
 	here   string // this host's name
 	status *console.ClusterStatus
-	out    []raftstate.Out // the hosts that the cluster keeps out
-	a, b   *console.Survey // this host's and the other's
+	out    []raftstate.Out
+	a, b   *console.Survey // surveys of this host and of the other
 	run    *steps.Runner
 }
 
-// Qualify answers whether this host and another one can protect guests. An error says that there is no such pair to ask.
+// Qualify checks whether this host and another one can protect guests, and adds the results to r. It returns an error
+// if the two hosts are not a pair that it can query.
 func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
 	o.Rounds = cmp.Or(o.Rounds, DefaultRounds)
 	p := &pair{Options: o, run: run}
@@ -85,12 +86,12 @@ func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Repor
 
 var askTakeovers = qualify.Question{ID: "takeover.guest", Area: areaTakeovers, Title: "Test guest"}
 
-// good says whether others may build on these answers.
+// allPassed reports whether later steps can rely on these checks: none has failed or is open. Warnings count as passed.
 func good(checks []qualify.Check) bool {
 	return !slices.ContainsFunc(checks, func(c qualify.Check) bool { return c.Result == qualify.Failed || c.Open })
 }
 
-// meet finds out who the two are.
+// survey fetches the cluster's status and the surveys of both hosts.
 func (p *pair) meet(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -113,7 +114,7 @@ func (p *pair) meet(ctx context.Context) (err error) {
 	return err
 }
 
-// check says why a host can't be qualified with the one that is asked.
+// checkPeer returns an error if the host named with cannot be paired with the connected member.
 func check(s *console.ClusterStatus, with string) error {
 	if s.Role != "host" {
 		return console.Errorf(console.CodeRefused, "%s is a witness and runs no guests: run this on one of the two hosts", s.Host)
@@ -143,7 +144,7 @@ func identity(s *console.Survey) qualify.Machine {
 	}
 }
 
-// processors asks the cluster which guests both hosts can run.
+// checkCPUs uses dry runs to find the CPU policies with which guests can run on both hosts.
 func (p *pair) processors(ctx context.Context) bool {
 	if none := judgeKVM(p.a, p.b); none != nil {
 		p.run.Add(none...)
@@ -165,12 +166,12 @@ func (p *pair) processors(ctx context.Context) bool {
 	}})
 }
 
-// specOf is a guest of no particular kind.
+// minimalSpec returns the spec of a small guest with the given CPU policy.
 func specOf(policy string, hosts []string) raftstate.Spec {
 	return raftstate.Spec{Hosts: hosts, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, CPU: raftstate.CPUSpec{Policy: policy}}
 }
 
-// links measures each link alone. It says whether one of them can carry checkpoints.
+// checkLinks measures each link separately. It reports whether at least one can carry checkpoints.
 func (p *pair) links(ctx context.Context) bool {
 	var gauges []console.LinkGauge
 	for i := range p.a.Links {
@@ -189,7 +190,7 @@ func (p *pair) links(ctx context.Context) bool {
 	return slices.ContainsFunc(gauges, func(g console.LinkGauge) bool { return g.Problem == "" })
 }
 
-// used are the networks that guests of both hosts are on.
+// usedNetworks returns the networks of the guests that have both hosts.
 func (p *pair) used() (names []string) {
 	for _, g := range p.status.Guests {
 		if slices.Contains(g.Spec.Hosts, p.here) && slices.Contains(g.Spec.Hosts, p.With) {
@@ -201,7 +202,8 @@ func (p *pair) used() (names []string) {
 	return names
 }
 
-// undisturbed waits until no guest of the two hosts is being filled, and none is left of an earlier qualification.
+// awaitIdle waits until no guest on the two hosts is synchronizing its replica and no test guest of an earlier
+// qualification is left. It reports whether that happened in time.
 func (p *pair) undisturbed(ctx context.Context) bool {
 	told := ""
 	for begun := time.Now(); ; {
@@ -231,7 +233,8 @@ func (p *pair) undisturbed(ctx context.Context) bool {
 	}
 }
 
-// busy says what a trial would disturb, or be disturbed by; "": nothing.
+// busyReason describes a guest that would interfere with a test guest, or suffer from it. It returns "" if there is
+// none.
 func busy(guests []console.Guest, hosts ...string) string {
 	for _, g := range guests {
 		switch {
@@ -245,7 +248,7 @@ func busy(guests []console.Guest, hosts ...string) string {
 	return ""
 }
 
-// clockRate compares how fast both clocks run, over the whole of the qualification.
+// clockRate compares the rates of the two clocks over the whole qualification.
 func (p *pair) clockRate(ctx context.Context) {
 	p.run.Do(ctx, steps.Step{Question: askClockRate, Limit: lookTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
 		s, err := p.Client.Survey(ctx, p.With, console.SurveyRequest{ClockOnly: true})

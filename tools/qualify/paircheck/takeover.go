@@ -18,45 +18,48 @@ import (
 
 const (
 	clients = 6
-	// servedTime is how long the guest may be silent to its clients until it counts as lost.
+	// replyTimeout is how long the guest may leave its clients without a reply before it counts as lost.
 	servedTime = time.Minute
-	checkTime  = 2 * time.Minute // bounds the search for a linearization
+	checkTime  = 2 * time.Minute // limits the search for a linearization
 	orderAgain = 500 * time.Millisecond
-	hangLeast  = 2 * time.Second // of a process or a link, until it is good again
+	hangLeast  = 2 * time.Second // minimum duration of a process hang or a cut link
 	setupTime  = 5 * time.Minute
 	roundTime  = 2 * protectedTime
 )
 
-// way is a way of taking the guest over that harms no other one.
+// scenario is a way to fail over the test guest that affects no other guest.
 type way struct {
 	ask      qualify.Question
 	targetMs float64
-	// strike does it, and returns once it is done.
+	// inject triggers the failover, and returns once the request has been carried out.
 	strike func(ctx context.Context, s *stage, g *console.Guest) error
-	// over says whether the guest has been taken over since. Nothing is waited for where the order has waited.
+	// failedOver reports whether the guest has failed over since before. It is true at once if inject has waited for
+	// that.
 	over func(before, now *console.Guest) (bool, error)
 }
 
 var (
-	// errNotHere says that a way can't be tried on these hosts.
+	// errUnsupported means that a scenario cannot be tested on these hosts.
 	errNotHere = errors.New("cannot be tested")
-	// errNotOrdered says that nobody can tell whether the guest was to be taken over at all.
+	// errRequestUnconfirmed means that it is unknown whether the fault was injected at all.
 	errNotOrdered = errors.New("the hosts' daemons did not respond in time")
 )
 
-// moved: the guest runs on the other host.
+// moved reports whether the guest now runs on the host of its former replica.
 func moved(before, now *console.Guest) (bool, error) {
 	return now.Term > before.Term && now.Primary == before.Replica, nil
 }
 
-// movedAfterDamage is moved, unless the primary has refused to damage a page. Other facts can hide that refusal in the status's Detail.
+// movedAfterDamage is moved, but returns errUnsupported if the primary has refused to damage a page. It also searches
+// the facts, because another fact can displace that refusal from the status's Detail.
 func movedAfterDamage(before, now *console.Guest) (bool, error) {
 	for _, p := range now.Processes {
 		if p.Status == nil || p.Host != before.Primary {
 			continue
 		}
 		for _, f := range append([]ipc.Fact{{Text: p.Status.Detail}}, p.Status.Facts...) {
-			why, prefixed := strings.CutPrefix(f.Text, ipc.OrderDamage+": ") // until level 6: a process may give no Cause
+			// Until level 6: a process may report no Cause.
+			why, prefixed := strings.CutPrefix(f.Text, ipc.OrderDamage+": ")
 			if f.Cause == ipc.DamageRefused || prefixed {
 				return false, fmt.Errorf("%w on %s: %s", errNotHere, p.Host, why)
 			}
@@ -65,7 +68,7 @@ func movedAfterDamage(before, now *console.Guest) (bool, error) {
 	return moved(before, now)
 }
 
-// settled: one of the hosts goes on with it.
+// termAdvanced reports whether the guest continues in a new term, on either host.
 func settled(before, now *console.Guest) (bool, error) { return now.Term > before.Term, nil }
 
 func fault(q func(*stage) console.FaultRequest) func(context.Context, *stage, *console.Guest) error {
@@ -114,23 +117,24 @@ func question(id, title string) qualify.Question {
 	return qualify.Question{ID: id, Area: areaTakeovers, Title: title}
 }
 
-// stage is the guest with its clients.
+// testRun is the test guest with its clients.
 type stage struct {
 	*pair
 	*trial
 	lan      *lan
 	recorder *lincheck.Recorder
 	workload *lincheck.Workload
-	ended    chan error // of the workload
+	ended    chan error // receives the workload's result
 }
 
-// hang is how long what hangs or is cut stays so: until the other host has certainly asked for the guest.
+// hangDuration returns how long a hang or a cut link lasts: long enough that the other host has certainly requested a
+// failover.
 func (s *stage) hang() time.Duration {
 	silence := time.Duration(max(s.a.SilenceMs, s.b.SilenceMs) * float64(time.Millisecond))
 	return min(max(hangLeast, 4*silence), ipc.MaxProcessHang)
 }
 
-// takeovers has a guest taken over in each way, with clients that check what they are told.
+// checkFailovers fails over a test guest in each scenario, while clients verify every reply.
 func (p *pair) takeovers(ctx context.Context, network hostinfo.Network) {
 	l, err := plug(network.Bridge)
 	if err != nil {
@@ -163,7 +167,8 @@ func (p *pair) takeovers(ctx context.Context, network hostinfo.Network) {
 	s.finish(ctx, lives)
 }
 
-// setUp waits for the guest and its clients, and has it on either host once: before that nobody can say what a takeover is like.
+// setUp waits for the guest and starts its clients. It then runs the guest once on each host, because failovers cannot
+// be evaluated unless clients reach it on both.
 func (s *stage) setUp(ctx, working context.Context) ([]qualify.Check, error) {
 	begun := time.Now()
 	g, err := s.protected(ctx)
@@ -194,7 +199,7 @@ func (s *stage) setUp(ctx, working context.Context) ([]qualify.Check, error) {
 	}, nil
 }
 
-// switchover has the hosts exchange their roles.
+// switchover swaps the roles of the two hosts.
 func (s *stage) switchover(ctx context.Context, g *console.Guest) error {
 	err := s.order(ctx, func() error {
 		_, err := s.Client.Switchover(ctx, g.Name, console.SwitchoverRequest{Operator: s.Operator})
@@ -206,8 +211,8 @@ func (s *stage) switchover(ctx context.Context, g *console.Guest) error {
 	return nil
 }
 
-// order gives an order, and gives it again where a daemon was too busy to take it. Where the connection broke off after the order
-// was sent, it may have been carried out: it is not given twice.
+// withRetry sends a request, and repeats it while the daemon is unavailable. If the connection broke after the request
+// was sent, it may have been carried out, so it is not repeated.
 func (s *stage) order(ctx context.Context, give func() error) error {
 	for begun := time.Now(); ; {
 		err := give()
@@ -223,7 +228,7 @@ var askReached = question("takeover.network", "Same network")
 const reachAdvice = "Connect the NICs of both bridges to the same network (VLAN). " +
 	"The switch must allow several MAC addresses per port (port security), and the hosts' firewalls must not drop bridged traffic (net.bridge.bridge-nf-call-iptables)."
 
-// served waits until every client has got a reply to a question that it asks from now on.
+// awaitReplies waits until every client has received a reply to a request sent from now on.
 func (s *stage) served(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, servedTime)
 	defer cancel()
@@ -234,7 +239,7 @@ func (s *stage) served(ctx context.Context) error {
 	return err
 }
 
-// play has the guest taken over in one way, again and again.
+// runScenario runs all rounds of one scenario.
 func (s *stage) play(ctx context.Context, w way) ([]qualify.Check, error) {
 	var all []round
 	for i := range s.Rounds {
@@ -251,7 +256,7 @@ func (s *stage) play(ctx context.Context, w way) ([]qualify.Check, error) {
 	return []qualify.Check{judgeTakeover(w.ask, w.targetMs, all)}, nil
 }
 
-// judgeMissed judges a takeover that has not come about; which is its number, of so many.
+// evaluateMissed returns the check for a failover that did not happen. which names the round, as in "2 of 5".
 func judgeMissed(ask qualify.Question, guest, which string, err error) qualify.Check {
 	switch {
 	case errors.Is(err, errNotHere):
@@ -266,14 +271,14 @@ func lostAdvice(guest string) string {
 	return fmt.Sprintf("Check `pollux events --guest %s` on both hosts, and the guest's process logs in run_dir/guests, which are kept until the next qualification.", textfmt.Shell(guest))
 }
 
-// round is one takeover.
+// round is the result of one failover.
 type round struct {
 	from, to string
 	silentMs float64            // the longest time in which no client got a reply
-	phasesMs map[string]float64 // of the new primary's takeover
+	phasesMs map[string]float64 // phase durations on the new primary
 }
 
-// round begins and ends with a protected guest that answers all its clients.
+// round runs one failover. It begins and ends with a protected guest that replies to all its clients.
 func (s *stage) round(ctx context.Context, w way) (r round, err error) {
 	before, err := s.protected(ctx)
 	if err == nil {

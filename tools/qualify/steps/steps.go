@@ -1,5 +1,5 @@
-// Package steps carries out a qualification: one thing after another, each within its time, with word of how
-// far it is.
+// Package steps runs the steps of a qualification in sequence, each within its own time limit, and reports progress. A
+// step that fails, times out or hangs is recorded as a check, so it never blocks the report.
 package steps
 
 import (
@@ -12,24 +12,25 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Step is one of the things that a qualification does.
+// Step is one step of a qualification.
 type Step struct {
-	// Question is answered with "not done" where the step ends without an answer; its title is told as it begins.
+	// Question is recorded as not done if the step ends without a result. Its title is printed when the step starts.
 	qualify.Question
-	Limit time.Duration // after which it is ended
-	// Run answers the question, and more where it has looked at more. What it has made it takes away again, also
-	// when ctx ends, for which it has patience. An error says why there is no answer; answers beside it count.
+	Limit time.Duration // the step is canceled after this time
+	// Run returns the check for Question, and any related checks. It removes what it has created, even if ctx is done,
+	// for which it has cleanupGrace. An error explains why there is no result. Checks returned with an error still
+	// count.
 	Run func(ctx context.Context) ([]qualify.Check, error)
 }
 
-// Runner collects what steps find out.
+// Runner runs steps and collects their checks.
 type Runner struct {
 	report   *qualify.Report
 	progress io.Writer
 	began    time.Time
 }
 
-// New makes a runner that adds to r and tells of its progress on a terminal; nil: nobody watches.
+// New returns a Runner that adds checks to r and writes its progress to progress, which may be nil.
 func New(r *qualify.Report, progress io.Writer) *Runner {
 	if progress == nil {
 		progress = io.Discard
@@ -37,16 +38,16 @@ func New(r *qualify.Report, progress io.Writer) *Runner {
 	return &Runner{report: r, progress: progress, began: time.Now()}
 }
 
-// Add adds answers that took no step.
+// Add adds checks that needed no step.
 func (r *Runner) Add(checks ...qualify.Check) { r.report.Add(checks...) }
 
-// Tell tells how far it is.
+// Progressf prints a progress line with the elapsed time.
 func (r *Runner) Tell(format string, a ...any) {
 	fmt.Fprintf(r.progress, "%5.0f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
-// Do carries a step out. It says whether its question has an answer that others may build on: nothing failed,
-// and nothing is open.
+// Do runs a step. It reports whether later steps can rely on it: it returned no error, and none of its checks has
+// failed or is open.
 func (r *Runner) Do(ctx context.Context, s Step) bool {
 	if ctx.Err() != nil {
 		r.report.Add(s.unfinished(ctx))
@@ -75,10 +76,11 @@ func (r *Runner) Do(ctx context.Context, s Step) bool {
 	return good
 }
 
-// patience is how long a step may take to end once its time is over.
+// cleanupGrace is how long a step may take to return once it is canceled.
 const patience = time.Minute
 
-// run is Run, which may be stuck in the kernel: nothing ends that.
+// run calls s.Run, and abandons it cleanupGrace after ctx is done. It may be stuck in the kernel, where nothing can
+// interrupt it.
 func (s Step) run(ctx context.Context) ([]qualify.Check, error) {
 	type answer struct {
 		checks []qualify.Check
@@ -100,7 +102,8 @@ func (s Step) run(ctx context.Context) ([]qualify.Check, error) {
 	}
 }
 
-// unfinished says why the whole has ended before the step's answer was there.
+// unfinished returns the check for a step that has no result because the whole qualification timed out or was
+// interrupted.
 func (s Step) unfinished(ctx context.Context) qualify.Check {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return s.NotDone("skipped because time ran out", "Find the source of the load on the host, then run it again.")
