@@ -16,13 +16,13 @@ const (
 	addedP99Target = 2
 )
 
-// The cases of P3 are a command and one of these.
+// The case names of P3 are a command followed by one of these.
 const (
 	closedLoopCase = ", one client in a closed loop"
 	addedCase      = ", added at "
 )
 
-// asking is P3: one client that sends a request when it has got the reply to the last.
+// latencyProbe measures P3: the latency that one client sees in a closed loop.
 type asking struct {
 	b        *bench
 	commands []string
@@ -61,7 +61,7 @@ func (p *asking) half(ctx context.Context, s *stage, protected bool) error {
 	return nil
 }
 
-// ask has one client send so many requests, each when it has the reply to the last, and tells how long each took.
+// sendRequests sends requests from one client in a closed loop, and calls took with the latency of each.
 func ask(ctx context.Context, s *stage, command string, requests int, took func(i int, d time.Duration)) error {
 	raw, err := s.Dial(ctx)
 	if err != nil {

@@ -15,17 +15,17 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// metric is one of the things that are measured.
+// metric is one benchmark.
 type metric struct {
 	id    string
-	name  string // unique; empty: the id
+	name  string // unique; defaults to id
 	about string
-	limit time.Duration // after which it counts as stuck
-	stock bool          // it needs a guest with a stock kernel
-	redis bool          // it needs redis-benchmark
+	limit time.Duration // the metric counts as stuck after this long
+	stock bool          // needs a guest with a stock kernel
+	redis bool          // needs redis-benchmark
 
-	// One of these is set. The last two need a cluster, and so a session of their own: measured runs in
-	// one that it makes itself, probe takes turns with others in the same one.
+	// Exactly one of these is set. The last two need a cluster, and therefore a testbed session: cluster creates its
+	// own cluster, while a probe shares one with other probes.
 	measure func(*bench, context.Context) error
 	cluster func(*bench, context.Context) error
 	probe   func(*bench, *tape) probe
@@ -72,8 +72,8 @@ func metrics() []metric {
 	return append(all, metric{id: switchID, about: "planned switchover: the gap that clients see", limit: 10 * time.Minute, cluster: (*bench).switchovers})
 }
 
-// selected finds the metrics of these ids or names, in the order in which they are measured; none:
-// all. "P2" is all of P2a, P2b and P2c.
+// selected returns the metrics with the given IDs or names, in measuring order, or all metrics if only is empty. "P2"
+// matches P2a, P2b and P2c.
 func selected(only []string) ([]metric, error) {
 	all := metrics()
 	if len(only) == 0 {
@@ -98,7 +98,7 @@ func selected(only []string) ([]metric, error) {
 	return slices.DeleteFunc(all, func(m metric) bool { return !wanted[m.key()] }), nil
 }
 
-// bench is a run.
+// bench is the state of one benchmark run.
 type bench struct {
 	report   *Report
 	quick    bool
@@ -106,7 +106,7 @@ type bench struct {
 	progress io.Writer
 	began    time.Time
 
-	profiler *Profiler // nil: nothing is profiled
+	profiler *Profiler // nil if profiling is off
 }
 
 func (b *bench) add(r Row) {
@@ -118,7 +118,7 @@ func (b *bench) tell(format string, a ...any) {
 	fmt.Fprintf(b.progress, "%7.1f s  %s\n", time.Since(b.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
-// count is how many samples to take.
+// count returns the number of samples to take.
 func (b *bench) count(normal, quick int) int {
 	if b.quick {
 		return quick
@@ -126,8 +126,7 @@ func (b *bench) count(normal, quick int) int {
 	return normal
 }
 
-// run measures. One metric that fails does not keep the others from being measured, and what it found
-// before is in the report.
+// run measures the metrics. A metric that fails does not stop the others, and its earlier rows stay in the report.
 func (b *bench) run(ctx context.Context, what []metric) error {
 	var errs []error
 	try := func(group []metric, measure func(context.Context) error) {
@@ -149,7 +148,7 @@ func (b *bench) run(ctx context.Context, what []metric) error {
 	for len(what) > 0 && ctx.Err() == nil {
 		n := 1
 		for what[0].probe != nil && n < len(what) && what[n].probe != nil {
-			n++ // they share a cluster
+			n++ // consecutive probes share a cluster
 		}
 		group := what[:n]
 		what = what[n:]
@@ -171,7 +170,7 @@ func (b *bench) run(ctx context.Context, what []metric) error {
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// arguments have this program measure some of the metrics as this run would.
+// arguments returns the command line with which this binary measures group with the options of this run.
 func (b *bench) arguments(group []metric) []string {
 	var names []string
 	for _, m := range group {
@@ -190,7 +189,7 @@ func (b *bench) arguments(group []metric) []string {
 	return args
 }
 
-// elsewhere has the metrics measured by this program in a session of its own, and takes their rows.
+// runInSession measures group in a child process with its own testbed session, and adds its rows to the report.
 func (b *bench) elsewhere(ctx context.Context, group []metric) error {
 	preflight := demo.PreflightStage
 	if slices.ContainsFunc(group, func(m metric) bool { return m.redis }) {

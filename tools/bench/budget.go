@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/bench/perf"
 )
 
-// budgetFile has the budgets of all loads.
+// budgetFile holds the CPU time budgets of all loads.
 const budgetFile = "budget.txt"
 
 func (pr *Profiler) writeBudgets() error {
@@ -28,7 +28,8 @@ func (pr *Profiler) writeBudgets() error {
 	return os.WriteFile(filepath.Join(pr.dir, budgetFile), out.Bytes(), 0o644)
 }
 
-// gather has a session run, which writes its own budgets alone, and puts those of the sessions before it in front of them.
+// gather runs session, which overwrites the budget file with its own budgets, and then prepends those of earlier
+// sessions.
 func (pr *Profiler) gather(session func() error) error {
 	file := filepath.Join(pr.dir, budgetFile)
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
@@ -43,7 +44,7 @@ func (pr *Profiler) gather(session func() error) error {
 	return errors.Join(failed, err, os.WriteFile(file, pr.gathered, 0o644))
 }
 
-// write writes where a request's time goes.
+// write writes the CPU time per request, by cause.
 func (p *profiled) write(w io.Writer) {
 	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
 	unit := cmp.Or(p.Unit, "request")
@@ -90,7 +91,7 @@ func (p *profiled) write(w io.Writer) {
 	}
 }
 
-// listed tells of counters that went on, the largest first. Some are times, and no counters.
+// formatCounters lists the counters per 100 requests, largest first. It omits those that round to zero, and times.
 func listed(counters map[string]float64) string {
 	names := slices.SortedFunc(maps.Keys(counters), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counters[b], counters[a]), strings.Compare(a, b))

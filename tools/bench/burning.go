@@ -7,7 +7,7 @@ import (
 
 const burnTarget = 0.98
 
-// burning is P2a: a guest that does nothing but compute in a few pages.
+// computeProbe measures P2a: a CPU-bound guest with a working set of a few pages.
 type burning struct {
 	b    *bench
 	rate rates
@@ -38,20 +38,20 @@ func (p *burning) rows() []Row {
 
 const byProcessorTime = "per second of CPU time of the primary's data-plane process: the overhead on the primary when it gets less than a full CPU"
 
-// rates are how fast the guest works.
+// rates holds samples of the guest's throughput.
 type rates struct {
-	wall *pair // pieces of work a second
-	cpu  *pair // pieces of work a second of the primary's processor time
+	wall *pair // units of work per second
+	cpu  *pair // units of work per second of the primary's CPU time
 }
 
 func newRates(t *tape) rates { return rates{wall: t.pair(), cpu: t.pair()} }
 
-// labour is a work that the guest does in the background, by its orders.
+// workload is a background load in the guest, given as the commands that start it, stop it and read its progress.
 type labour struct{ begin, end, count []string }
 
 var computing = labour{begin: []string{"LEDGER.BURN", "1"}, end: []string{"LEDGER.BURN", "0"}, count: []string{"LEDGER.COUNT"}}
 
-// measure has the guest compute and takes so many samples of how fast.
+// measure runs the CPU-bound workload and takes n samples of its throughput.
 func (r *rates) measure(ctx context.Context, s *stage, n int, protected bool) error {
 	return r.measureOf(ctx, s, computing, n, protected)
 }
@@ -79,7 +79,7 @@ func (r *rates) measureOf(ctx context.Context, s *stage, work labour, n int, pro
 		p.cpu, err = s.CPUTime(s.primary)
 		return p, err
 	}
-	if err := wait(ctx, 300*time.Millisecond); err != nil { // for the scheduler to find a place for it
+	if err := wait(ctx, 300*time.Millisecond); err != nil { // let the scheduler place the thread
 		return err
 	}
 	before, err := look()

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// besideClients has something measured on a stage while clients work, and none of their connections may break.
+// withClients calls measure on a new stage under client load. It returns an error if a client's connection is reset.
 func (b *bench) besideClients(ctx context.Context, connections int, prefix string, measure func(*demo.Stage, *lincheck.Recorder) error) (err error) {
 	s, err := demo.NewStage(ctx, b.tell)
 	if err != nil {
@@ -40,12 +40,12 @@ func (b *bench) besideClients(ctx context.Context, connections int, prefix strin
 	return nil
 }
 
-// storedBytes is what store sends.
+// storedBytes is the amount of data that store sends.
 const storedBytes = 4000 * valueBytes
 
 const valueBytes = 16 << 10
 
-// store has clients give the guest large values, which it keeps in its memory and writes to its disk.
+// store sends large values to the guest, which keeps them in memory and writes them to its disk.
 func store(ctx context.Context, s *demo.Stage) error {
 	_, err := demo.RedisRate(ctx, s.Lab, storedBytes/valueBytes, "SET", "-t", "SET", "-d", fmt.Sprint(valueBytes))
 	return err

@@ -12,30 +12,31 @@ import (
 
 const (
 	crossingID = "P11"
-	// crossingTarget is how much the guest has to do of what it would if each reply took one round trip longer than without protection.
+	// linkDelayTarget is the required fraction of the ideal throughput, which is that of an unprotected guest with one
+	// round trip added to each reply.
 	crossingTarget = 0.85
-	// crossingWarmUp is how many requests it takes until a guest's process knows that the link has become longer.
+	// linkDelayWarmUp is the number of requests that the data plane needs to adapt to a new link delay.
 	crossingWarmUp = 40
-	// crossingRequests are one client's requests of one sample.
+	// linkDelayRequests is the number of requests in one single-client sample.
 	crossingRequests = 50
 )
 
-// crossing is P11: the link between the guest's hosts is long, and its clients are as near as ever.
+// linkDelayProbe measures P11: the link between the hosts is delayed, while that to the clients is not.
 type crossing struct {
 	tape    *tape
 	b       *bench
-	missing error // why this machine can't make a link longer
+	missing error // why this machine cannot delay a link; nil if it can
 	near    crowds
-	far     []distance // as many as trips
+	far     []distance // one for each round-trip time
 }
 
-// distance is a round trip that the link between the hosts has more, and what was measured with it.
+// delayedLink is a round-trip time added to the link between the hosts, and the rates measured with it.
 type distance struct {
 	trip time.Duration
 	crowds
 }
 
-// crowds are requests a second, by how many clients there are.
+// clientRates holds requests per second, by number of clients.
 type crowds struct{ one, fifty *samples }
 
 func newCrowds(t *tape) crowds { return crowds{one: t.samples(), fifty: t.samples()} }
@@ -75,7 +76,7 @@ func (p *crossing) half(ctx context.Context, s *stage, protected bool) (err erro
 	return nil
 }
 
-// lengthen has everything that the hosts' processes of a guest say to each other take longer, by so much there and back.
+// setLinkDelay adds trip to the round-trip time of the replication link, half in each direction.
 func (s *stage) lengthen(trip time.Duration) error {
 	for _, way := range []testbed.Way{testbed.Inbound, testbed.Outbound} {
 		if err := s.Node(s.replica).Impair(testbed.Replication, way, testbed.Impairment{Delay: trip / 2}); err != nil {
@@ -108,7 +109,7 @@ func (p *crossing) measure(ctx context.Context, s *stage, c crowds) error {
 	})
 }
 
-// loads have the round trip of 1 ms. Over longer ones a reply's time is the way, which takes no processor.
+// loads uses a round trip of 1 ms. With longer ones, the reply time is mostly link delay, which costs no CPU time.
 func (p *crossing) loads(s *stage) []Load {
 	if p.missing != nil {
 		return nil
@@ -151,7 +152,7 @@ func (p *crossing) rows() (rows []Row) {
 	} {
 		alone := p.tape.baseline(clients.of(p.near))
 		for _, l := range p.far {
-			// A client that waits one round trip longer for each reply does this part of its requests.
+			// The fraction of its throughput that a client keeps if each reply takes one more round trip.
 			best := 1 / (1 + alone*l.trip.Seconds()/clients.count)
 			rows = append(rows, row(crossingID, fmt.Sprintf("SET, %s, round trip of %s ms more", clients.name, number(milliseconds(l.trip))), "1/s", *clients.of(l.crowds)).
 				against(alone).toReach(round(crossingTarget*best)).

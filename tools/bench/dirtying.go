@@ -12,18 +12,18 @@ import (
 
 const (
 	dirtyTarget = 0.90
-	dirtyRate   = 10_000 // pages a second
-	dirtyBytes  = 200    // changed in each
+	dirtyRate   = 10_000 // pages per second
+	dirtyBytes  = 200    // changed in each page
 )
 
 var writing = labour{begin: []string{"LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)}, end: []string{"LEDGER.DIRTY", "0", "0"}}
 
-// dirtying is P2c: the guest writes to many pages and computes in what time is left.
+// dirtyProbe measures P2c: the guest writes to many pages and computes in the remaining time.
 type dirtying struct {
 	b      *bench
 	rate   rates
-	faults *samples // pages that were dirty in an epoch, a second: each began with a write fault
-	wire   *samples // bytes on the wire for each page
+	faults *samples // dirty pages per second; each cost one write fault
+	wire   *samples // bytes on the wire per page
 	last   map[string]Phase
 }
 
@@ -89,7 +89,7 @@ func (p *dirtying) rows() []Row {
 	return rows
 }
 
-// faultCost measures what the first write to a watched page costs, in microseconds.
+// faultCost measures the cost of the first write to a tracked page, in microseconds.
 func faultCost(n int) (s samples, err error) {
 	const pages = 2000
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -112,7 +112,7 @@ func faultCost(n int) (s samples, err error) {
 		return time.Since(begin), err
 	}
 	for i := range n + 2 {
-		for range 2 { // pages that are written in each epoch would not be watched
+		for range 2 { // pages that are written in every epoch would not be write-protected
 			g.machine.RequestPause()
 			if err := <-captured; err != nil {
 				return nil, err
@@ -126,7 +126,7 @@ func faultCost(n int) (s samples, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if i >= 2 { // all page tables are there
+		if i >= 2 { // the page tables are populated by now
 			s.add(float64(watched-free) / float64(time.Microsecond) / pages)
 		}
 	}

@@ -15,16 +15,16 @@ import (
 const fillingKey = "P6/load"
 
 const (
-	fillTarget      = 0.5 // of what the same connection carries
-	meanwhileTarget = 0.8 // of what the guest does alone
+	fillTarget      = 0.5 // fraction of the same connection's raw throughput
+	meanwhileTarget = 0.8 // fraction of the guest's solo throughput
 	fillMemory      = 128 << 20
 	copyArena       = 32 << 20
-	plainPiece      = 64 << 10 // as the stream's writer hands it to the connection
-	// fillProcessors are needed for the guest, its memory's way out of one process and its way into another.
+	plainPiece      = 64 << 10 // the size of the stream writer's writes to the connection
+	// syncCPUs is the number of CPUs that the guest, the sender and the receiver need together.
 	fillProcessors = 4
 )
 
-// filling measures how fast a guest that works becomes protected, and how much it gets done meanwhile (P6).
+// initialSync measures the speed of a busy guest's initial sync, and the guest's throughput during it (P6).
 func (b *bench) filling(ctx context.Context) error {
 	const load = "a guest of 128 MiB that writes all the time becomes protected"
 	var rate, plain, copied, spent, plainlySpent, alone, meanwhile, undisturbed samples
@@ -75,25 +75,25 @@ func (b *bench) profileFilling(ctx context.Context) (err error) {
 	}})
 }
 
-// work is what a guest has done, in pieces of the same size.
+// work counts the equal units of work that a guest has done.
 type work struct {
 	pieces int
 	took   time.Duration
-	waited time.Duration // of that, its thread for a processor
+	waited time.Duration // the part of took in which the vCPU thread waited for a CPU
 }
 
 func (w work) rate() float64 { return float64(w.pieces) / w.took.Seconds() }
 
-// filled is how one synchronization went.
+// syncResult is the result of one initial sync.
 type filled struct {
 	took             time.Duration
-	spent            time.Duration // processor time, without the guest's
+	spent            time.Duration // excluding the guest's
 	plain            transfer
-	copied           time.Duration // all of the memory, by one core
+	copied           time.Duration // time for one core to copy all of the memory
 	alone, meanwhile work
 }
 
-// transfer is the guest's memory on its way through a connection, with nothing around it.
+// transfer is the cost of sending the guest's memory over a connection without any protocol.
 type transfer struct{ took, spent time.Duration }
 
 func fillOnce(ctx context.Context, memoryBytes uint64) (f filled, err error) {
@@ -103,7 +103,7 @@ func fillOnce(ctx context.Context, memoryBytes uint64) (f filled, err error) {
 	}
 	defer func() { err = errors.Join(err, t.close()) }()
 	ram, arena := t.guest.machine.RAM().Bytes(), make([]byte, min(copyArena, memoryBytes))
-	copy(arena, ram) // touches it
+	copy(arena, ram) // faults the arena in
 	begin := time.Now()
 	for at := 0; at < len(ram); at += len(arena) {
 		copy(arena, ram[at:])
@@ -140,7 +140,7 @@ func fillOnce(ctx context.Context, memoryBytes uint64) (f filled, err error) {
 	return f, t.compare(ctx)
 }
 
-// fill has the guest work until it is protected, and returns how long that took.
+// syncReplica keeps the guest working until it is protected, and returns how long that took.
 func (t *twins) fill(ctx context.Context, meanwhile *work) (time.Duration, error) {
 	t.protect()
 	for {
@@ -155,8 +155,8 @@ func (t *twins) fill(ctx context.Context, meanwhile *work) (time.Duration, error
 	}
 }
 
-// sendPlainly sends the memory of the guest, which does nothing, over a connection like the stream's into other memory. Whoever fills a
-// replica has to do that much.
+// sendBaseline sends the idle guest's memory into other memory, over the same kind of connection as the stream's. This
+// is the least that an initial sync has to do.
 func (t *twins) sendPlainly(ctx context.Context) (took transfer, err error) {
 	from := t.guest.machine.RAM()
 	to, err := memory.New(from.Size())
@@ -165,7 +165,7 @@ func (t *twins) sendPlainly(ctx context.Context) (took transfer, err error) {
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
 	var receiving sync.WaitGroup
-	defer receiving.Wait() // it writes to that memory
+	defer receiving.Wait() // the receiver writes to that memory
 	listener, dial, err := listenTLS()
 	if err != nil {
 		return took, err

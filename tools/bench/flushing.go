@@ -11,18 +11,18 @@ const (
 	flushBytes  = 4096
 )
 
-// flushing is P10: the guest writes to its disk, and makes each write durable before the next.
+// flushProbe measures P10: the guest writes to its disk and flushes after each write.
 type flushing struct {
 	b        *bench
 	patterns []pattern
 }
 
-// pattern is where the guest writes.
+// pattern is a disk access pattern and its samples.
 type pattern struct {
 	name  string
 	work  labour
 	rate  rates
-	epoch *samples // writes in an epoch
+	epoch *samples // writes per epoch
 	last  map[string]Phase
 }
 
@@ -64,7 +64,7 @@ func (p *flushing) half(ctx context.Context, s *stage, protected bool) error {
 	return nil
 }
 
-// written is how many epochs there were so far, and how many writes.
+// written returns the number of epochs and of flushed writes so far.
 func (s *stage) written(ctx context.Context) (epochs uint64, writes int64, err error) {
 	counted, _, err := s.counters(ctx)
 	if err != nil {

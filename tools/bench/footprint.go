@@ -15,22 +15,22 @@ import (
 
 const (
 	mebi = 1 << 20
-	// ownTarget is what a guest's process may have beside the guest's memory and what the replication keeps of it, in MiB.
+	// ownTarget is the memory that a data plane may use in addition to guest memory and replication buffers, in MiB.
 	ownTarget = 64
-	// cacheMost is what a primary keeps of what it has sent.
+	// maxCache is the size of the primary's cache of sent pages, in MiB.
 	cacheMost = ipc.MinCachePages * memory.PageSize / mebi
 
 	loadLasts = 3 * time.Second
 )
 
-// footprint is what a process has in memory, in MiB.
+// footprint is the memory use of a process, in MiB.
 type footprint struct {
-	guest   float64 // the guest's memory
-	program float64 // the program's file, which all processes of a host share
-	own     float64 // the rest
+	guest   float64 // guest memory
+	program float64 // the executable, shared by all processes of a host
+	own     float64 // everything else
 }
 
-// split sorts a process's memory.
+// split classifies the memory mappings of a process.
 func split(m testbed.Memory) (f footprint) {
 	for name, n := range m {
 		size := float64(n) / mebi
@@ -46,7 +46,7 @@ func split(m testbed.Memory) (f footprint) {
 	return f
 }
 
-// dataPlane finds the guest's process on a host.
+// dataPlane returns the guest's data-plane process on host.
 func dataPlane(host *demo.Node) (testbed.Process, error) {
 	processes, err := host.Processes()
 	if err != nil {
@@ -59,7 +59,7 @@ func dataPlane(host *demo.Node) (testbed.Process, error) {
 	return processes[i], nil
 }
 
-// footprints collects those of one kind of process.
+// footprints collects the samples of one kind of process.
 type footprints struct{ own, guest, program, loaded samples }
 
 func (f *footprints) look(host *demo.Node, underLoad bool) error {
@@ -90,7 +90,7 @@ func (f *footprints) row(name string) Row {
 	return r
 }
 
-// footprint measures what a guest's processes have in memory beside the guest's (P8).
+// footprint measures the memory that the data planes use in addition to guest memory (P8).
 func (b *bench) footprint(ctx context.Context) error {
 	return b.onStage(ctx, func(s *stage) error { return b.footprintOf(ctx, s) })
 }
@@ -128,10 +128,11 @@ func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// stagedMost is an epoch of as many pages as end one, in MiB.
+// maxStaged is the size of an epoch that reaches the page limit, in MiB.
 const stagedMost = 16
 
-// loaded has the guest serve clients and write to its memory, and looks at processes meanwhile and afterwards.
+// sampleUnderLoad makes the guest serve clients and dirty its memory, and samples the processes during and after the
+// load.
 func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error {
 	look := func(underLoad bool) error {
 		for host, f := range of {
@@ -141,7 +142,7 @@ func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error
 		}
 		return nil
 	}
-	// Each request leaves garbage, which takes memory until it is collected. Together that is more than a process has in use.
+	// Each request leaves garbage, which occupies memory until it is collected. In total it exceeds the live heap.
 	if err := store(ctx, s.Stage); err != nil {
 		return err
 	}

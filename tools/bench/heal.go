@@ -19,11 +19,11 @@ import (
 const (
 	healTarget  = 2 // milliseconds
 	healClients = 6
-	// untouched is when a page counts as one that the guest does not use.
+	// unusedPageTimeout is how long to wait for a repair before concluding that the guest does not use the page.
 	untouched = 500 * time.Millisecond
 )
 
-// programPages are the pages of our guest's program: it never writes them, and runs in them.
+// codePages returns the executable pages of the ledger guest, which it runs but never writes.
 func programPages() (pages []int, err error) {
 	f, err := elf.NewFile(bytes.NewReader(ledger.Image()))
 	if err != nil {
@@ -39,8 +39,7 @@ func programPages() (pages []int, err error) {
 	return pages, nil
 }
 
-// heals measures how long a guest stands still whose next instruction lies in a damaged page, until it goes on
-// with the replica's copy (P4h).
+// heals measures how long a guest stalls on a damaged code page until it continues with the replica's copy (P4h).
 func (b *bench) heals(ctx context.Context) error {
 	pages, err := programPages()
 	if err != nil {
@@ -80,7 +79,7 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *lincheck.Reco
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		// Nobody has touched it. It is healed all the same, before the next one.
+		// The guest has not touched the page. Have it repaired anyway before damaging the next one.
 		if err := s.Damage(ctx, console.FaultRequest{Fault: "memory", Page: &page}); err != nil {
 			return err
 		}

@@ -12,22 +12,22 @@ import (
 // Targets of P7.
 const (
 	idleCPUTarget  = 1  // % of a core, for both hosts together
-	idleWireTarget = 10 // kB a second, in both directions together
+	idleWireTarget = 10 // kB/s, in both directions together
 )
 
 const (
-	// idleSettles is how long the guest is left alone before P7 looks: what came before has to be mirrored.
+	// idleSettleTime is the wait before P7 takes samples, in which the effects of earlier load are replicated.
 	idleSettles = 3 * time.Second
 	idleStretch = 5 * time.Second
 )
 
-// idling is P7: the guest has nothing to do.
+// idleProbe measures P7: the overhead of an idle guest.
 type idling struct {
 	b       *bench
-	cpu     *pair // % of a core, of all data-plane processes
-	daemons *pair // the same of the hosts' daemons
+	cpu     *pair // % of a core, for all data-plane processes
+	daemons *pair // % of a core, for the hosts' daemons
 	wire    *samples
-	control *pair // kB a second on the network of the daemons
+	control *pair // kB/s on the cluster network
 	split   map[string]*samples
 }
 
@@ -39,15 +39,15 @@ func newIdling(b *bench, t *tape) probe {
 	return p
 }
 
-// usage is what an idle guest has used so far.
+// usage holds the resources that an idle guest has used so far.
 type usage struct {
 	at               time.Time
-	primary, replica time.Duration // processor time of its processes
-	daemons          time.Duration // and of the daemons of its hosts
-	wire, control    uint64        // bytes on the network of the replication, and on that of the daemons
+	primary, replica time.Duration // CPU time of the data planes
+	daemons          time.Duration // CPU time of the hosts' daemons
+	wire, control    uint64        // bytes on the replication network and on the cluster network
 }
 
-// usage looks at the hosts that are on.
+// usage samples the hosts that are powered on.
 func (s *stage) usage(protected bool) (u usage, err error) {
 	u.at = time.Now()
 	if u.primary, err = s.CPUTime(s.primary); err != nil {
@@ -78,10 +78,10 @@ func (s *stage) usage(protected bool) (u usage, err error) {
 	return u, err
 }
 
-// share is a part of a core in %, over some time.
+// share returns used as a percentage of the elapsed time.
 func share(used, of time.Duration) float64 { return 100 * used.Seconds() / of.Seconds() }
 
-// kilobytes is how many of them there were a second.
+// kilobytes returns the rate between two byte counts, in kB/s.
 func kilobytes(before, after uint64, in time.Duration) float64 {
 	return float64(after-before) / 1000 / in.Seconds()
 }
@@ -127,7 +127,7 @@ func (p *idling) half(ctx context.Context, s *stage, protected bool) error {
 	return err
 }
 
-// add takes what was used between two looks.
+// add records the usage between two samples.
 func (p *idling) add(before, now usage, protected bool) {
 	took := now.at.Sub(before.at)
 	primary, replica := share(now.primary-before.primary, took), share(now.replica-before.replica, took)

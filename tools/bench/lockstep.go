@@ -14,22 +14,23 @@ import (
 const lockstepID = "P13"
 
 const (
-	// lockstepAddedTarget is what lockstep may add to an answer beside the link's round trip, in milliseconds.
+	// lockstepAddedTarget is the latency that lockstep may add, excluding the link's round trip, in milliseconds.
 	lockstepAddedTarget = 0.1
-	// differingTarget is how much longer answers that always differ may take in the mode lockstep than with checkpoints.
+	// differingTarget is the allowed ratio of latency in lockstep mode to that with checkpoints, if replies always
+	// differ.
 	differingTarget = 1.05
-	// differingFor has one trial of lockstep in it. They are never more frequent.
+	// differingDuration is long enough for one lockstep attempt. Attempts are never more frequent than this.
 	differingFor = 10 * time.Second
 )
 
-// way is what was measured of the guest in one mode, or alone.
+// modeSamples holds the measurements of the guest in one mode, or solo.
 type way struct {
-	alike, differing samples // milliseconds for an answer
-	primary, replica samples // microseconds of a processor for one that is alike
+	alike, differing samples // milliseconds per reply
+	primary, replica samples // microseconds of CPU time per matching reply
 }
 
-// lockstep is P13: what one client gains by lockstep. The ledger's answers never differ, so this is the most that a guest can gain. Its opposite is a client
-// that connects for each request.
+// lockstep measures P13: what one client gains from lockstep. The ledger's replies never differ between the copies, so
+// this is the best case. The worst case is a client that connects for each request.
 func (b *bench) lockstep(ctx context.Context) error {
 	return b.onStage(ctx, func(s *stage) error {
 		var alone, checkpoints, always, chosen way
@@ -72,7 +73,7 @@ func (b *bench) lockstep(ctx context.Context) error {
 	})
 }
 
-// askInTurn measures answers that are alike in both copies, and those that differ, as far as there is a way to take them.
+// measureMode measures replies that match in both copies and replies that differ. A nil argument skips that kind.
 func (b *bench) askInTurn(ctx context.Context, s *stage, alike, differing *way) error {
 	g, err := s.Fresh(ctx)
 	if err != nil {
@@ -104,7 +105,8 @@ func (b *bench) askAlike(ctx context.Context, s *stage, w *way, g *console.Guest
 	return err
 }
 
-// askAnew has a client connect for each request for a while, and adds the mean time of one.
+// measureReconnecting opens a new connection for each request for differingDuration, and adds the mean time per
+// request.
 func askAnew(ctx context.Context, s *stage, mean *samples) error {
 	began, requests := time.Now(), 0
 	for ; time.Since(began) < differingFor; requests++ {

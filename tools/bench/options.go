@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// Options are what a run measures, and how.
+// Options selects what a run measures, and how.
 type Options struct {
-	Only     []string // keys of Metrics, or ids such as P4; none: all
+	Only     []string // keys of Metrics, or IDs such as P4; empty for all
 	Quick    bool     // take fewer samples
-	Stock    Stock    // the guest of P6; without a kernel its rows are left out
-	Profile  string   // a directory for profiles; empty: none are taken
-	Version  string   // of the program, for the report
+	Stock    Stock    // the guest of P6; its rows are skipped if there is no kernel
+	Profile  string   // directory for profiles; empty disables profiling
+	Version  string   // of this binary, for the report
 	Progress io.Writer
 }
 
-// Stock is a guest with a distribution's kernel. It has to take the address that its command line names (address=), and to answer each
-// line on TCP port 7 with a line.
+// Stock is a guest with a distribution's kernel. It must configure the address given on its command line (address=),
+// and answer each line on TCP port 7 with a line.
 type Stock struct{ Kernel, Initrd, Cmdline string }
 
-// Metrics are what can be measured, by key, each with a sentence on it.
+// Metrics returns the key and the description of each metric.
 func Metrics() (all [][2]string) {
 	for _, m := range metrics() {
 		all = append(all, [2]string{m.key(), m.about})
@@ -32,7 +32,7 @@ func Metrics() (all [][2]string) {
 	return all
 }
 
-// Check says what is wrong with the options.
+// Check returns an error if the options are invalid.
 func (o Options) Check() error {
 	what, err := o.metrics()
 	if err == nil && o.Profile != "" && !hasProfile(what) {
@@ -54,7 +54,7 @@ func (o Options) metrics() ([]metric, error) {
 	return what, nil
 }
 
-// Run measures. The report has what was measured until an error.
+// Run measures the selected metrics. After an error, the report holds what was measured until then.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	what, err := o.metrics()
 	if err != nil {

@@ -2,15 +2,15 @@ package bench
 
 import "github.com/pollux-ha/pollux/cluster/ipc"
 
-// NewReport begins a report, for programs that measure guests which this package does not know.
+// NewReport returns an empty report, for callers that measure their own guests.
 func NewReport(version string) *Report { return newReport(version) }
 
-// Compare is a row about samples of the same with and without protection. target is what the ratio has to reach.
+// Compare returns a row that compares protected with solo samples. target is the minimum ratio.
 func Compare(id, name, unit string, protected, solo []float64, target float64) Row {
 	return row(id, name, unit, protected).against(samples(solo).median()).toReach(target)
 }
 
-// EpochsBetween tells of a protected guest's epochs between two answers of its process.
+// EpochsBetween summarizes a protected guest's epochs between two statuses of its primary.
 func EpochsBetween(before, now *ipc.Status) map[string]Phase {
 	if before == nil || now == nil {
 		return nil
@@ -36,7 +36,7 @@ func EpochsBetween(before, now *ipc.Status) map[string]Phase {
 	return m
 }
 
-// epochTimings are where the time of the last epochs went.
+// epochTimings returns the phase timings of the recent epochs.
 func epochTimings(status *ipc.Status) map[string]Phase {
 	m := make(map[string]Phase)
 	for _, name := range epochPhases {

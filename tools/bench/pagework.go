@@ -17,7 +17,7 @@ const (
 	sharedTarget = 0.5
 )
 
-// pageWork measures what the threads of further vCPUs take off the comparison of dirty pages (P9).
+// pageWork measures how much additional vCPU threads speed up the comparison of dirty pages (P9).
 func (b *bench) pageWork(ctx context.Context) error {
 	one, err := b.patchTimes(ctx, 1)
 	if err != nil {
@@ -52,7 +52,7 @@ func (b *bench) patchTimes(ctx context.Context, cpus int) (times samples, err er
 		switch {
 		case err != nil:
 			return times, err
-		case i == 0: // it fills the cache
+		case i == 0: // the first round fills the cache
 		case sent.Delta < sharedPages:
 			return times, fmt.Errorf("%d pages were patched, but the guest writes to %d", sent.Delta, sharedPages)
 		default:

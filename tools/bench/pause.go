@@ -11,13 +11,13 @@ import (
 
 const (
 	pauseTarget = 1.3
-	pauseMemory = 64 << 20 // bytes of the guest that is paused
+	pauseMemory = 64 << 20 // guest memory in bytes
 
 	growTarget = 1.2
 	growPages  = 512
 )
 
-// pauses measures what a checkpoint's pause costs the guest (P1).
+// pauses measures the guest's pause per checkpoint (P1).
 func (b *bench) pauses(ctx context.Context) error {
 	for _, pages := range []int{100, 1000, 4000} {
 		row, err := b.pauseRow(ctx, pages)
@@ -29,24 +29,24 @@ func (b *bench) pauses(ctx context.Context) error {
 	return nil
 }
 
-// pauser takes pauses of two kinds in turns: checkpoints, and what a checkpoint can't do without. Each
-// kind has an arena of its own, and neither finds its one warmer than the other.
+// pauser alternates two kinds of pause: full checkpoints, and a baseline with only the unavoidable work. Each kind has
+// its own arena, so neither finds warmer caches than the other.
 type pauser struct {
 	guest      *scatter
 	full, bare *vmm.Capture
 	asked      time.Time
 	done       chan error
 
-	stay  bool          // the guest stands still between its turns
-	plain bool          // the next pause is one for the baseline
-	wrote time.Duration // the guest has taken in the last turn
-	took  time.Duration // of the last checkpoint, from its request until the guest may go on
+	stay  bool          // the guest stays paused between its turns
+	plain bool          // the next pause measures the baseline
+	wrote time.Duration // time that the guest's writes took in the last turn
+	took  time.Duration // of the last checkpoint, from the request until the guest may resume
 	base  time.Duration // of the last baseline
 }
 
-// newPauser makes one whose guest writes to so many pages a turn.
+// newPauser returns a pauser whose guest writes to the given number of pages per turn.
 func newPauser(ctx context.Context, memoryBytes uint64, cpus, pages int) (p *pauser, err error) {
-	room := pages + 64 // and what the mailbox needs
+	room := pages + 64 // headroom for the mailbox
 	p = &pauser{full: vmm.NewCapture(room), bare: vmm.NewCapture(room), done: make(chan error, 1)}
 	if p.guest, err = newScatter(memoryBytes, cpus, pages, noPage, p.onPause); err != nil {
 		return nil, err
@@ -71,21 +71,21 @@ func (p *pauser) onPause(pause *vmm.Pause) bool {
 		p.done <- err
 		return !p.stay
 	}
-	// The pages of the last checkpoint are dirty again. They are copied by whoever knows already which
-	// they are; stopping and saving the state are the same in both kinds.
+	// The pages of the last checkpoint are dirty again, so the baseline copies them without consulting the dirty log.
+	// Stopping and saving the state are the same for both kinds.
 	ram, arena := p.guest.machine.RAM(), p.bare.Data[:cap(p.bare.Data)]
 	begin := time.Now()
 	for _, page := range p.full.Pages {
 		arena = arena[copy(arena, ram.Page(int(page))):]
 	}
 	copied := time.Since(begin)
-	err := pause.Capture(p.bare) // for the other two parts, and so that no page counts twice
+	err := pause.Capture(p.bare) // times the other two phases, and keeps pages from counting twice
 	p.base = p.bare.Timings.Stop + p.bare.Timings.State + copied
 	p.done <- err
 	return !p.stay
 }
 
-// turn has the guest write and takes a pause.
+// turn makes the guest write its pages and then pauses it.
 func (p *pauser) turn(ctx context.Context, plain bool) error {
 	p.guest.machine.Resume()
 	begin := time.Now()
@@ -103,12 +103,12 @@ func (p *pauser) turn(ctx context.Context, plain bool) error {
 	}
 }
 
-// checkpoint takes one and adds how long its parts took.
+// checkpoint takes a checkpoint and adds the durations of its phases to split.
 func (p *pauser) checkpoint(ctx context.Context, pages int, split phases) error {
 	if err := p.turn(ctx, false); err != nil {
 		return err
 	}
-	if n := len(p.full.Pages); n < pages || n > pages+8 { // the mailbox is one more
+	if n := len(p.full.Pages); n < pages || n > pages+8 { // the mailbox is dirty too
 		return fmt.Errorf("%d pages are dirty, but the guest writes to %d", n, pages)
 	}
 	t := p.full.Timings
@@ -146,8 +146,8 @@ func (b *bench) pauseRow(ctx context.Context, pages int) (_ Row, err error) {
 		noted("from the request until the vCPU can resume; baseline: stopping it, saving its state and copying the same pages, alternating with the checkpoints"), nil
 }
 
-// growth measures what the size of a guest adds to the cost of an epoch with the same dirty pages (P9). Most of the memory is never
-// used, and takes no room.
+// growth measures how guest size affects the cost of an epoch with the same dirty pages (P9). Most guest memory is
+// never touched, so it needs no host memory.
 func (b *bench) growth(ctx context.Context) (err error) {
 	type size struct {
 		name        string

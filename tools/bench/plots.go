@@ -12,13 +12,13 @@ import (
 	"github.com/pollux-ha/pollux/tools/bench/plot"
 )
 
-// A chart is made of the rows that it is about. Without any of them there is none.
+// chart describes one chart file. make returns nil if the report has no rows for it.
 type chart struct {
 	file string
 	make func(rows []Row) svg
 }
 
-// svg is a picture that can be written.
+// svg is a chart that can be written as SVG.
 type svg interface{ WriteSVG(w io.Writer) error }
 
 var charts = []chart{
@@ -49,7 +49,7 @@ func (r *Report) WritePlots(dir string) error {
 	return nil
 }
 
-// throughputChart compares protected guests with themselves alone. Of a server's rows, the one that has a target counts.
+// throughputChart compares protected with solo throughput. It shows only rows that have a target.
 func throughputChart(rows []Row) svg {
 	c := plot.Bars{Title: "Throughput of a protected guest", Unit: "percent of unprotected throughput", Most: 100, Mark: "target"}
 	for _, r := range rows {
@@ -57,7 +57,7 @@ func throughputChart(rows []Row) svg {
 			continue
 		}
 		label := fmt.Sprintf("%.0f %%", 100**r.Ratio)
-		if r.Unit == "1/s" { // what a reader can imagine
+		if r.Unit == "1/s" { // requests per second are meaningful to a reader
 			label += fmt.Sprintf(": %s of %s per second", plot.Number(r.Value), plot.Number(*r.Baseline))
 		}
 		c.Bars = append(c.Bars, plot.Bar{
@@ -71,7 +71,7 @@ func throughputChart(rows []Row) svg {
 	return c
 }
 
-// latencyChart divides what one client waits into what it waits anyway and what protection adds.
+// latencyChart splits one client's latency into the unprotected part and what protection adds.
 func latencyChart(rows []Row) svg {
 	c := plot.Bars{Title: "Reply latency for one client", Unit: "milliseconds", Series: []string{"without protection", "added by protection"}}
 	for _, r := range rows {
@@ -100,7 +100,7 @@ func latencyChart(rows []Row) svg {
 	return c
 }
 
-// takeoverChart divides the time without a reply after a fault.
+// failoverChart splits the reply gap after a fault into phases.
 func takeoverChart(rows []Row) svg {
 	c := plot.Bars{Title: "Failover time", Unit: "milliseconds, median of each phase",
 		Series: []string{"detect", "decide", "activate", "announce", "remainder"}}
@@ -120,7 +120,7 @@ func takeoverChart(rows []Row) svg {
 	return c
 }
 
-// pauseChart has the pause of a checkpoint against its pages.
+// pauseChart plots the checkpoint pause against the number of dirty pages.
 func pauseChart(rows []Row) svg {
 	pause, base := plot.Line{Name: "checkpoint pause"}, plot.Line{Name: "stopping the guest, saving its state, copying the pages"}
 	for _, r := range rows {

@@ -18,26 +18,26 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// sampleEvery is the time between two samples of a processor. A sample takes some microseconds.
+// sampleInterval is the time between two samples of a CPU. Taking a sample costs a few microseconds.
 const sampleEvery = 250 * time.Microsecond
 
-// profiledIDs are the rows that have a profile.
+// profiledIDs lists the metrics that can be profiled.
 var profiledIDs = []string{"P2a", servingID, "P2c", askingID, switchID, fillingKey, "P7", crossingID}
 
 func hasProfile(group []metric) bool {
 	return slices.ContainsFunc(group, func(m metric) bool { return slices.Contains(profiledIDs, m.key()) })
 }
 
-// Load is what clients put on the guest, to be looked at more closely.
+// Load is a load on the guest that can be profiled.
 type Load struct {
 	ID, Case string // of its row
 	Own      bool   // this process is the client
-	Unit     string // what counts as a request; empty: a request
-	Moves    bool   // the hosts exchange their roles, so what a primary has counted can't be compared
+	Unit     string // what counts as one request; defaults to "request"
+	Moves    bool   // the hosts swap roles, so the primary's counters cannot be compared
 	Run      func(ctx context.Context) (requests int, err error)
 }
 
-// steady is the load of a guest that works by itself for a while, or does nothing.
+// steady returns a load in which the guest runs the workloads for d, or idles if there are none.
 func (s *stage) steady(id, name string, d time.Duration, work ...labour) Load {
 	return Load{ID: id, Case: name, Unit: "millisecond", Run: func(ctx context.Context) (n int, err error) {
 		for _, w := range work {
@@ -53,37 +53,38 @@ func (s *stage) steady(id, name string, d time.Duration, work ...labour) Load {
 	}}
 }
 
-// loader is a probe with loads of which the time can be divided by cause.
+// loader is a probe whose loads can be profiled.
 type loader interface {
 	loads(*stage) []Load
 }
 
-// spent is what one load did, on the guest alone or on a protected one. Per request, all of it.
+// loadCost is the cost of one load on a solo or protected guest. All fields but pages and requests are per request.
 type spent struct {
 	budget   perf.Budget
 	kvm      map[string]float64 // KVM's counters
 	epochs   float64
 	bytes    float64 // on the wire
 	pages    ipc.Sent
-	requests int // to which the pages belong
+	requests int // the number of requests that pages covers
 }
 
-// profiled is a load with and without protection.
+// profiled holds the cost of a load with and without protection.
 type profiled struct {
 	Load
 	alone, protected *spent
 }
 
-// Profiler finds out where the time of requests goes, and writes that into a directory. The figures of a report are taken without it.
+// Profiler attributes the CPU time of requests to causes, and writes the results to a directory. The figures of a
+// report are measured without it.
 type Profiler struct {
 	dir      string
 	report   *Report
 	tell     func(format string, a ...any)
 	profiled []*profiled
-	gathered []byte // the budgets of sessions that are over
+	gathered []byte // the budgets of finished sessions
 }
 
-// NewProfiler makes the directory. It tells at once where samples can't be taken, and not after minutes.
+// NewProfiler creates dir. If sampling is unavailable it fails at once, not after minutes of measuring.
 func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Profiler, error) {
 	s, err := perf.Start(time.Second)
 	if err != nil {
@@ -100,7 +101,7 @@ func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Pr
 	return &Profiler{dir: dir, report: r, tell: tell}, nil
 }
 
-// Take profiles a load on the guest as it is now, protected or alone.
+// Take profiles a load on the guest in its current state, protected or solo.
 func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, protected bool) error {
 	pr.tell("profile of %s, %s, protected: %v", l.ID, l.Case, protected)
 	found, err := pr.profile(ctx, &stage{Stage: cluster}, l, protected)
@@ -120,7 +121,8 @@ func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, prote
 	return pr.writeBudgets()
 }
 
-// takeTwins profiles a load on a guest and a copy that are both in this process. It runs once, so the budget includes what the samples cost.
+// takeLocalPair profiles a load on a primary and a replica that are both in this process. The load runs only once, so
+// the budget includes the sampling overhead.
 func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
 	pr.tell("profile of %s, %s", l.ID, l.Case)
 	sampler, err := perf.Start(sampleEvery)
@@ -141,7 +143,7 @@ func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
 	return errors.Join(writeFolded(filepath.Join(pr.dir, l.file(true)), named), pr.gather(pr.writeBudgets))
 }
 
-// profiles takes those of the probes' loads, if any are wanted.
+// profiles profiles the probes' loads, if profiling is on.
 func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protected bool) error {
 	for _, p := range probes {
 		p, ok := p.(loader)
@@ -157,7 +159,7 @@ func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protecte
 	return nil
 }
 
-// profile runs a load twice: by itself, for the counters and the time that it takes, and with samples.
+// profile runs a load twice: first without sampling, for the counters and the elapsed time, then with sampling.
 func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected bool) (*spent, error) {
 	before, _, err := s.counters(ctx)
 	if err != nil {
@@ -197,7 +199,7 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 		return err
 	}
 	if l.Moves {
-		err = measure() // it asks the daemons when a move is over
+		err = measure() // the load polls the daemons for the end of each switchover
 	} else if err = s.Undisturbed(measure); err == nil {
 		err = found.since(ctx, s, before)
 	}
@@ -216,7 +218,7 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 	return &found, writeFolded(filepath.Join(pr.dir, l.file(protected)), named)
 }
 
-// since takes what the primary has sent since it told of itself before.
+// since records what the primary has sent since the status before.
 func (found *spent) since(ctx context.Context, s *stage, before ipc.Status) error {
 	after, _, err := s.counters(ctx)
 	if err != nil {
@@ -234,7 +236,7 @@ func (found *spent) since(ctx context.Context, s *stage, before ipc.Status) erro
 	return nil
 }
 
-// file is where a load's samples are kept.
+// file returns the name of the file for the load's samples.
 func (l Load) file(protected bool) string {
 	state := "alone"
 	if protected {
@@ -252,7 +254,7 @@ func writeFolded(path string, p *perf.Profile) error {
 	return errors.Join(p.WriteFolded(f), f.Close())
 }
 
-// components says whose the processes are.
+// components maps the PIDs of the cluster's processes to their components.
 func (s *stage) components(ctx context.Context, l Load) (map[int]perf.Component, error) {
 	g, err := s.Fresh(ctx)
 	if err != nil {

@@ -23,28 +23,28 @@ import (
 
 const (
 	stillTarget = 10 // milliseconds
-	// askEvery is how long the client of P6 waits between an answer and its next question.
+	// requestInterval is how long the client of P6 waits between a reply and its next request.
 	askEvery = 2 * time.Millisecond
-	// stockAddress is the guest's.
+	// stockAddress is the IP address of the stock guest.
 	stockAddress = "10.77.0.10"
-	// stockSettles is how long the guest is given after its first answer. In the first seconds it tells which of its memory it
-	// does not use (virtio.Balloon).
+	// stockSettleTime is the wait after the guest's first reply. In its first seconds the guest reports its free pages
+	// (virtio.Balloon).
 	stockSettles = 10 * time.Second
-	// looksEvery is how long P6 measures between two looks whether the guest is protected.
+	// pollInterval is how long P6 measures between two checks of whether the guest is protected.
 	looksEvery = 2 * time.Second
 )
 
-// stockSizes are the guest's memory in P6. A time that depends on it differs between them.
+// stockSizes lists the guest memory sizes of P6. A gap that depends on memory size differs between them.
 var stockSizes = []string{"128M", "1G"}
 
-// protecting measures the longest time for which a guest gives no answer while it becomes protected (P6).
+// syncGap measures the longest reply gap of a guest during its initial sync (P6).
 func (b *bench) protecting(ctx context.Context, size string) (err error) {
 	s, err := demo.NewStageWith(ctx, demo.Options{NoGuest: true}, b.tell)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close(err != nil)) }()
-	// The guest begins alone. The other host is there, but can't be reached over the replication network.
+	// The guest starts solo: the other host is up, but unreachable over the replication network.
 	replica := s.Node("b")
 	if err := replica.Cut(testbed.Silent, testbed.Replication); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (b *bench) protecting(ctx context.Context, size string) (err error) {
 	return nil
 }
 
-// untilProtected is the longest time without an answer from now on until the guest is protected.
+// untilProtected returns the longest reply gap from now until the guest is protected.
 func (c *stockClient) untilProtected(ctx context.Context, s *demo.Stage) (worst silence, err error) {
 	for {
 		took, err := c.longest(ctx, s, looksEvery)
@@ -137,7 +137,7 @@ func (b *bench) startStock(ctx context.Context, s *demo.Stage, size string) (*st
 	}
 }
 
-// aloneAgain takes the replica from the guest, and leaves its host on.
+// makeSolo removes the guest's replica, and leaves the replica's host running.
 func (b *bench) aloneAgain(ctx context.Context, s *demo.Stage, replica *demo.Node) error {
 	if _, err := s.Separate(ctx); err != nil {
 		return err
@@ -156,19 +156,19 @@ func (b *bench) aloneAgain(ctx context.Context, s *demo.Stage, replica *demo.Nod
 	return err
 }
 
-// silence is a time without an answer, and how much of it threads that the answer needed had to wait for a processor.
+// replyGap is the wait for one reply, and how much of it each thread involved spent waiting for a CPU.
 type silence struct {
 	took, vcpu, packets, client time.Duration
-	ran                         time.Duration // the guest's vCPU
+	ran                         time.Duration // how long the vCPU ran
 }
 
-// slept is for how long the vCPU had nothing to do.
+// slept returns how long the vCPU was idle.
 func (s silence) slept() time.Duration { return max(0, s.took-s.vcpu-s.ran) }
 
-// waited is how long they did together. They mostly need one in turns.
+// waited returns the total CPU wait of the threads. They mostly run one after another, so their waits add up.
 func (s silence) waited() time.Duration { return min(s.took, s.vcpu+s.packets+s.client) }
 
-// or is the longer one.
+// longer returns the longer of s and o.
 func (s silence) or(o silence) silence {
 	if o.took > s.took {
 		return o
@@ -176,18 +176,18 @@ func (s silence) or(o silence) silence {
 	return s
 }
 
-// stockClient asks the guest all the time, one question after the other.
+// stockClient sends requests to the guest continuously, one at a time.
 type stockClient struct {
-	// conn blocks: no other thread of this process is needed for an answer.
+	// conn is in blocking mode, so receiving a reply needs no other thread of this process.
 	conn          *os.File
-	vcpu, packets thread // the guest's
+	vcpu, packets thread // threads of the guest's data plane
 
 	asking  sync.WaitGroup
 	mu      sync.Mutex
-	worst   silence // since longest was called last
+	worst   silence // since the last call of longest
 	answers int
-	changed chan struct{} // closed and replaced with every answer
-	err     error         // why there are no more
+	changed chan struct{} // closed and replaced on every reply
+	err     error         // why the client stopped
 }
 
 func newStockClient(conn net.Conn) (*stockClient, error) {
@@ -206,7 +206,7 @@ func newStockClient(conn net.Conn) (*stockClient, error) {
 	return &stockClient{conn: f, changed: make(chan struct{})}, nil
 }
 
-// watch begins to ask. The guest runs on the host.
+// watch starts sending requests. host is the host that runs the guest.
 func (c *stockClient) watch(host *demo.Node) error {
 	processes, err := host.Processes()
 	if err != nil {
@@ -227,7 +227,7 @@ func (c *stockClient) watch(host *demo.Node) error {
 }
 
 func (c *stockClient) close() {
-	_ = unix.Shutdown(int(c.conn.Fd()), unix.SHUT_RDWR) // who reads notices
+	_ = unix.Shutdown(int(c.conn.Fd()), unix.SHUT_RDWR) // unblocks the reader
 	c.asking.Wait()
 	c.conn.Close()
 	c.vcpu.close()
@@ -292,8 +292,8 @@ func (c *stockClient) askOnce(in *bufio.Reader, own thread) (took silence, err e
 	return took, nil
 }
 
-// longest is the longest time without an answer in some time from now on. The stage asks the daemons nothing meanwhile: where all
-// have one processor the guest would wait for that.
+// longest measures for duration and returns the longest reply gap. The stage does not poll the daemons meanwhile,
+// because on a single CPU that would delay the guest.
 func (c *stockClient) longest(ctx context.Context, s *demo.Stage, lasts time.Duration) (silence, error) {
 	for _, name := range []string{"a", "b", "w"} {
 		s.Ignore(name, true)

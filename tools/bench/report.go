@@ -20,16 +20,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// Report is what a run has measured. Its JSON form is documented and stable.
+// Report holds the results of a run. Its JSON form is documented and stable.
 type Report struct {
-	Machine string    `json:"machine"` // processors, their number, kernel, which KVM
+	Machine string    `json:"machine"` // CPU count and model, kernel, KVM module
 	Commit  string    `json:"commit"`
 	Started time.Time `json:"started"`
 	Rows    []Row     `json:"rows"`
 }
 
-// Row is one figure. Value is what the row is about: the median of the samples unless the note says
-// otherwise. What is not there does not apply.
+// Row is one figure. Value is the median of the samples, unless Note specifies otherwise. Fields that do not apply are
+// omitted.
 type Row struct {
 	ID      string  `json:"id"`
 	Case    string  `json:"case"`
@@ -41,19 +41,19 @@ type Row struct {
 	Samples int     `json:"samples"`
 
 	Baseline *float64 `json:"baseline,omitempty"` // in the same unit, from the same run
-	Ratio    *float64 `json:"ratio,omitempty"`    // value by baseline
+	Ratio    *float64 `json:"ratio,omitempty"`    // Value divided by Baseline
 
-	Target  *float64 `json:"target,omitempty"`   // of the ratio where there is one, else of the value
+	Target  *float64 `json:"target,omitempty"`   // applies to Ratio if there is one, else to Value
 	AtLeast bool     `json:"at_least,omitempty"` // the target is a lower bound, not an upper one
 	Reached *bool    `json:"reached,omitempty"`
 
-	// Phases says where the time went, by name.
+	// Phases breaks the figure down by named phase.
 	Phases map[string]Phase `json:"phases,omitempty"`
-	// Note says what was measured, and what limits it here.
+	// Note describes what was measured, and what limits it on this machine.
 	Note string `json:"note,omitempty"`
 }
 
-// Phase is a part of what a row measures.
+// Phase is one component of a row's figure.
 type Phase struct {
 	Unit    string  `json:"unit"`
 	P50     float64 `json:"p50"`
@@ -62,13 +62,13 @@ type Phase struct {
 	Samples int     `json:"samples"`
 }
 
-// row makes a row of samples.
+// row returns a row that summarizes s.
 func row(id, name, unit string, s samples) Row {
 	q := s.quantiles()
 	return Row{ID: id, Case: name, Unit: unit, Value: round(q.p50), P50: round(q.p50), P90: round(q.p90), P99: round(q.p99), Samples: len(s)}
 }
 
-// against compares it with a baseline.
+// against sets the baseline and the ratio to it.
 func (r Row) against(baseline float64) Row {
 	r = r.beside(baseline)
 	if baseline != 0 {
@@ -78,15 +78,16 @@ func (r Row) against(baseline float64) Row {
 	return r
 }
 
-// beside names a baseline that is there for comparison only: the row's target is the value's, and there is no ratio.
+// withBaseline sets a baseline for reference only, without a ratio. Set the target first, so that it applies to the
+// value.
 func (r Row) beside(baseline float64) Row {
 	b := round(baseline)
 	r.Baseline = &b
 	return r
 }
 
-// atMost sets a target that must not be exceeded, toReach one that must be reached. It is the
-// ratio's where the row has a baseline, else the value's.
+// atMost sets an upper bound as the target, and toReach a lower bound. The target applies to the ratio if the row
+// already has a baseline, else to the value.
 func (r Row) atMost(target float64) Row { return r.judge(target, false) }
 
 func (r Row) toReach(target float64) Row { return r.judge(target, true) }
@@ -94,7 +95,7 @@ func (r Row) toReach(target float64) Row { return r.judge(target, true) }
 func (r Row) judge(target float64, atLeast bool) Row {
 	r.Target, r.AtLeast = &target, atLeast
 	if r.Samples == 0 {
-		return r // nothing can be said
+		return r // no verdict without samples
 	}
 	v := r.Value
 	if r.Baseline != nil {
@@ -121,14 +122,14 @@ func (r Row) noted(format string, a ...any) Row {
 	return r
 }
 
-// WriteJSON writes the report for programs.
+// WriteJSON writes the report as JSON.
 func (r *Report) WriteJSON(w io.Writer) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(r)
 }
 
-// Missed names the rows that have not reached their targets; nil: there are none.
+// Missed returns an error that names the rows that missed their targets, or nil if there are none.
 func (r *Report) Missed() error {
 	var errs []error
 	for _, row := range r.Rows {
@@ -139,7 +140,7 @@ func (r *Report) Missed() error {
 	return errors.Join(errs...)
 }
 
-const reportMax = 16 << 20 // bytes
+const reportMax = 16 << 20
 
 // ReadReport reads what WriteJSON has written.
 func ReadReport(path string) (*Report, error) {
@@ -154,12 +155,12 @@ func ReadReport(path string) (*Report, error) {
 	return &r, nil
 }
 
-// newReport begins a report on this machine and a version of the program.
+// newReport returns an empty report for this host and the given version of the binary.
 func newReport(version string) *Report {
 	return &Report{Machine: machine(), Commit: commit(version), Started: time.Now().UTC().Truncate(time.Second), Rows: []Row{}}
 }
 
-// machine describes this one in a line.
+// describeHost returns a one-line description of this host.
 func machine() string {
 	parts := []string{fmt.Sprintf("%d x %s", runtime.NumCPU(), processor())}
 	if cpuid.CPU.HypervisorVendorString == "TCGTCGTCGTCG" {
@@ -190,7 +191,7 @@ func processor() string {
 	return runtime.GOARCH
 }
 
-// commit is what the program was built from.
+// commit returns the version or VCS revision that this binary was built from.
 func commit(version string) string {
 	if version != "" && version != "dev" {
 		return version

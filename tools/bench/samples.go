@@ -20,7 +20,7 @@ type quantiles struct {
 	p50, p90, p99 float64
 }
 
-// quantiles takes the nearest rank: every figure is one that was measured. None: all zero.
+// quantiles uses the nearest-rank method, so every result is a measured value. All are zero if s is empty.
 func (s samples) quantiles() quantiles {
 	if len(s) == 0 {
 		return quantiles{}
@@ -34,7 +34,7 @@ func (s samples) quantiles() quantiles {
 
 func (s samples) median() float64 { return s.quantiles().p50 }
 
-// phase is what a row tells of samples that are a part of it.
+// phase summarizes s as a phase of a row.
 func (s samples) phase(unit string) Phase {
 	q := s.quantiles()
 	return Phase{Unit: unit, P50: round(q.p50), P90: round(q.p90), P99: round(q.p99), Samples: len(s)}
@@ -42,10 +42,9 @@ func (s samples) phase(unit string) Phase {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// phases collects how long the parts of something took.
+// phases collects durations by phase name, in microseconds.
 type phases map[string]*samples
 
-// add adds a duration to a part.
 func (p phases) add(name string, d time.Duration) {
 	s := p[name]
 	if s == nil {
@@ -55,7 +54,7 @@ func (p phases) add(name string, d time.Duration) {
 	s.add(float64(d) / float64(time.Microsecond))
 }
 
-// summary is what a row tells of them.
+// summary returns the phases in the form of Row.Phases.
 func (p phases) summary() map[string]Phase {
 	if len(p) == 0 {
 		return nil
@@ -67,11 +66,11 @@ func (p phases) summary() map[string]Phase {
 	return m
 }
 
-// round keeps four digits: more would be noise that hides differences.
+// round keeps four significant digits; more would be noise that hides differences.
 func round(v float64) float64 {
 	if v == 0 || math.IsInf(v, 0) || math.IsNaN(v) {
 		return 0
 	}
-	short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 4, 64), 64) // it has just been written
+	short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 4, 64), 64) // cannot fail on FormatFloat's output
 	return short
 }

@@ -17,34 +17,34 @@ import (
 //go:embed scatter/scatter.elf
 var scatterImage []byte
 
-// Where the scatter guest has its mailbox (scatter/scatter.S says what is in it), and the pages that
-// it writes to. Guest-physical.
+// Guest-physical addresses of the scatter guest's mailbox (scatter/scatter.S has its layout) and of the pages that it
+// writes.
 const (
 	mailbox = 0x200000
 	heap    = 0x400000
 
-	// strideBytes keeps dirty pages apart: copying them is not copying one stretch of memory.
+	// strideBytes spaces the dirty pages out, so that they cannot be copied as one contiguous range.
 	strideBytes = 2 * memory.PageSize
 )
 
-// scatter is a guest that writes to as many pages as it is told.
+// scatter is a guest that writes to a configurable number of pages on request.
 type scatter struct {
 	machine *vmm.Machine
 	turn    uint64
 	crashed chan platform.PowerEvent
 }
 
-// changes say what the guest writes in a turn.
+// changes describes what the guest writes in one turn.
 type changes struct {
 	pages                 int
 	leastBytes, mostBytes int // changed in each page, multiples of 8
 }
 
-// What the record of written pages of a scatter guest begins with.
+// everyPage and noPage set the initial state of a scatter guest's dirty log.
 func everyPage(m *vmm.Machine) error { return m.SetDirtyLogging(true) }
 func noPage(m *vmm.Machine) error    { return m.ForgetDirty() }
 
-// newScatter boots one. onPause is the machine's.
+// newScatter boots a scatter guest. onPause becomes the machine's OnPause callback.
 func newScatter(memoryBytes uint64, cpus, maxPages int, record func(*vmm.Machine) error, onPause func(*vmm.Pause) bool) (*scatter, error) {
 	g := &scatter{crashed: make(chan platform.PowerEvent, 1)}
 	var err error
@@ -66,7 +66,7 @@ func (g *scatter) start(maxPages int, record func(*vmm.Machine) error) error {
 	if err := m.Boot(); err != nil {
 		return err
 	}
-	// Memory that was used holds something, and not what compresses away.
+	// Simulate used memory with incompressible data.
 	random := rand.NewChaCha8([32]byte{1})
 	for i := range maxPages {
 		gpa := uint64(heap + i*strideBytes)
@@ -85,7 +85,7 @@ func (g *scatter) start(maxPages int, record func(*vmm.Machine) error) error {
 
 func (g *scatter) close() error { return g.machine.Close() }
 
-// tell says what the following turns write.
+// configure sets what the following turns write.
 func (g *scatter) tell(c changes) error {
 	le := binary.LittleEndian
 	b := le.AppendUint64(nil, heap)
@@ -100,7 +100,7 @@ func (g *scatter) tell(c changes) error {
 	return nil
 }
 
-// write has the guest write once to each page, and waits until it has.
+// write makes the guest write once to each page, and waits until it is done.
 func (g *scatter) write(ctx context.Context) error {
 	g.turn++
 	if err := g.machine.RAM().Write(mailbox, binary.LittleEndian.AppendUint64(nil, g.turn)); err != nil {
@@ -114,7 +114,7 @@ func (g *scatter) write(ctx context.Context) error {
 		if binary.LittleEndian.Uint64(v) == g.turn {
 			return nil
 		}
-		// The guest says nothing of its own accord: it has no device, so as to have no costs but its writes.
+		// Poll, because the guest cannot signal: it has no devices, so that its writes are its only cost.
 		select {
 		case e := <-g.crashed:
 			return fmt.Errorf("the guest has stopped: %s", e)

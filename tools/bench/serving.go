@@ -11,19 +11,19 @@ import (
 const (
 	servingID   = "P2b"
 	serveTarget = 0.85
-	// serveRequests is how many requests one run of redis-benchmark makes: some tenths of a second.
+	// serveRequests is the number of requests in one run of redis-benchmark, which takes a few tenths of a second.
 	serveRequests = 4000
 )
 
-// serving is P2b: redis-benchmark, 50 clients.
+// servingProbe measures P2b: redis-benchmark with 50 clients.
 type serving struct {
 	b        *bench
 	commands []string
-	rate     map[string]*pair    // requests a second
-	cpu      map[string]*pair    // microseconds of the primary's process for a request
-	twin     map[string]*samples // and of the replica's
+	rate     map[string]*pair    // requests per second
+	cpu      map[string]*pair    // microseconds of the primary's CPU time per request
+	twin     map[string]*samples // the same for the replica
 	perEpoch map[string]*samples // requests
-	pages    map[string]*samples // dirty ones in an epoch
+	pages    map[string]*samples // dirty pages per epoch
 	last     map[string]map[string]Phase
 }
 
@@ -102,7 +102,7 @@ func (p *serving) loads(s *stage) []Load {
 	return all
 }
 
-// cpuTimes are what the primary's and the replica's processes have used.
+// cpuTimes returns the CPU time used by the primary's and the replica's processes.
 func (p *serving) cpuTimes(s *stage, protected bool) (t [2]time.Duration, err error) {
 	if t[0], err = s.CPUTime(s.primary); err != nil || !protected {
 		return t, err

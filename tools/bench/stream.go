@@ -20,10 +20,10 @@ type stream struct {
 	encoder *checkpoint.Encoder
 	writer  *checkpoint.Writer
 	reader  *checkpoint.Reader
-	sent    *atomic.Uint64 // bytes given to TCP
+	sent    *atomic.Uint64 // bytes written to TCP
 
 	replica image
-	done    chan struct{} // the replica has ended, with
+	done    chan struct{} // closed when the replica has exited and endErr is set
 	ended   error
 }
 
@@ -35,7 +35,7 @@ func (m image) Page(i int) []byte {
 	return m[i*checkpoint.PageSize : (i+1)*checkpoint.PageSize]
 }
 
-// counted counts what is written to a connection.
+// countingConn counts the bytes written to a connection.
 type counted struct {
 	net.Conn
 	sent atomic.Uint64
@@ -47,7 +47,7 @@ func (c *counted) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// newStream opens one to a replica that has so many pages.
+// newStream opens a stream to a replica with the given number of pages.
 func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 	identity, err := throwawayIdentity()
 	if err != nil {
@@ -60,7 +60,7 @@ func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 	s := &stream{replica: make(image, pages*checkpoint.PageSize), done: make(chan struct{})}
 	go func() {
 		conn, err := l.Accept()
-		l.Close() // not before: it would reset a connection that is not yet accepted
+		l.Close() // closing earlier would reset a connection that is not yet accepted
 		if err == nil {
 			err = s.serve(conn)
 		}
@@ -88,7 +88,7 @@ func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 
 const streamPeer = "bench"
 
-// throwawayIdentity makes the certificate of a cluster of one host that nobody will see again.
+// throwawayIdentity creates the certificate of a temporary single-host cluster.
 func throwawayIdentity() (*pki.Identity, error) {
 	dir, err := os.MkdirTemp("", "pollux-bench-")
 	if err != nil {
@@ -101,7 +101,7 @@ func throwawayIdentity() (*pki.Identity, error) {
 	return pki.Load(dir)
 }
 
-// serve is the replica: it acknowledges each epoch once it holds all of it, and applies it then.
+// serve acts as the replica: it acknowledges each epoch once it is complete, and then applies it.
 func (s *stream) serve(conn net.Conn) error {
 	defer conn.Close()
 	reader, writer := checkpoint.NewReader(conn, s.replica, checkpoint.DefaultLimits()), checkpoint.NewWriter(conn)
@@ -125,11 +125,11 @@ func (s *stream) serve(conn net.Conn) error {
 	}
 }
 
-// sending is what became of an epoch.
+// sendResult is the result of sending one epoch.
 type sending struct {
-	wireBytes uint64 // all that TCP was given
+	wireBytes uint64 // all bytes written to TCP
 	stats     checkpoint.Stats
-	ack       time.Duration // from the last byte sent until the acknowledgement was there
+	ack       time.Duration // from the last byte sent until the acknowledgement arrived
 }
 
 // send sends an epoch and waits for its acknowledgement.
@@ -151,7 +151,7 @@ func (s *stream) send(e *checkpoint.Epoch) (sending, error) {
 	return sending{wireBytes: s.sent.Load() - before, stats: stats, ack: time.Since(sent)}, nil
 }
 
-// why is how the replica ended, if it has.
+// replicaErr returns the replica's error if it has exited, and nil otherwise.
 func (s *stream) why() error {
 	select {
 	case <-s.done:
@@ -161,7 +161,7 @@ func (s *stream) why() error {
 	}
 }
 
-// close says goodbye and returns once the replica has applied everything.
+// close sends Goodbye and returns once the replica has applied everything.
 func (s *stream) close() error {
 	err := s.writer.Write(&checkpoint.Goodbye{Reason: "measured"})
 	<-s.done

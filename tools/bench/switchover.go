@@ -22,7 +22,7 @@ func (b *bench) switchovers(ctx context.Context) error {
 			return err
 		}
 		return b.profiler.Take(ctx, s, Load{ID: switchID, Case: "beside the clients", Own: true, Unit: "switchover", Moves: true, Run: func(ctx context.Context) (int, error) {
-			const times = 6 // there and back, so that the guest's process is the same one in the end
+			const times = 6 // even, so that the original process is the primary at the end
 			for range times {
 				if err := s.Switchover(ctx); err != nil {
 					return 0, err
@@ -58,7 +58,7 @@ func (b *bench) switchover(ctx context.Context, s *demo.Stage, recorder *linchec
 		end := recorder.Now()
 		gaps.addTime(recorder.LongestWait(begin, end))
 		silences.addTime(recorder.LongestSilence(begin, end).Duration())
-		// As long again, with nothing happening.
+		// Baseline: at least as long again, without a switchover.
 		if err := wait(ctx, max(end-begin, 200*time.Millisecond)); err != nil {
 			return err
 		}

@@ -11,14 +11,14 @@ import (
 	"text/tabwriter"
 )
 
-// Phases in the order in which they follow one another.
+// Phases in chronological order.
 var (
 	epochPhases    = []string{"stop", "harvest", "copy", "state", "clear", "resume", "pause", "encode", "send", "ack", "release"}
 	takeoverPhases = []string{"detect", "decide", "activate", "announce", "the rest"}
 	phaseOrder     = slices.Concat(epochPhases, takeoverPhases)
 )
 
-// WriteTable writes the report for people: the rows, then where the time went, then the notes.
+// WriteTable writes the report as text: the rows, then the phases, then the notes.
 func (r *Report) WriteTable(w io.Writer) {
 	fmt.Fprintf(w, "%s\ncommit %s, %s\n\n", r.Machine, r.Commit, r.Started.Format("2006-01-02 15:04:05 MST"))
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// takeover is a fault whose consequences are measured.
+// failover describes a fault whose failover time is measured.
 type takeover struct {
 	fault  demo.Fault
 	about  string
@@ -25,8 +25,8 @@ var takeovers = []takeover{
 	{demo.Memory, "a page of memory that is nowhere else is damaged, and the guest surrendered", 20},
 }
 
-// takeovers measures how long clients wait for a reply after a fault (P4). The demo plays the rounds,
-// and has all that its clients saw checked.
+// failovers measures how long clients wait for a reply after a fault (P4). The demo runs the rounds and checks the
+// clients' history for consistency.
 func (b *bench) takeovers(ctx context.Context, t takeover) error {
 	result, err := demo.Run(ctx, demo.Options{Fault: t.fault, Rounds: b.count(12, 3)}, b.progress)
 	if result == nil {
@@ -46,7 +46,7 @@ func (b *bench) takeovers(ctx context.Context, t takeover) error {
 	return errors.Join(err, context.Cause(ctx))
 }
 
-// takeoverRows sorts takeovers by what Raft had to do for them.
+// failoverRows groups the failovers by where the Raft leader was, and whether an election was needed.
 func takeoverRows(t takeover, result *demo.Result) []Row {
 	type kind struct {
 		name   string
@@ -68,7 +68,7 @@ func takeoverRows(t takeover, result *demo.Result) []Row {
 		case "w":
 			k = kinds[0]
 		case s.Host:
-			// With only its link cut a leader stays one.
+			// A leader stays leader if only its replication link or its guest fails.
 			if t.fault != demo.Link && t.fault != demo.Kill && t.fault != demo.Memory {
 				k = kinds[2]
 			}

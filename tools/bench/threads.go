@@ -12,13 +12,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// thread is one of a process, for what the kernel tells of its time.
+// thread reads a thread's scheduler statistics.
 type thread struct{ stat *os.File }
 
 // vcpuThread finds the thread of a guest's first vCPU.
 func vcpuThread(pid int) (thread, error) { return threadOf(pid, vmm.ThreadName(0)) }
 
-// ownThread is the calling one. The goroutine has to be locked to it.
+// ownThread returns the calling thread. The goroutine must be locked to it.
 func ownThread() (thread, error) {
 	stat, err := os.Open("/proc/thread-self/schedstat")
 	if err != nil {
@@ -47,9 +47,9 @@ func threadOf(pid int, called string) (thread, error) {
 	return thread{}, fmt.Errorf("process %d has no thread %q", pid, called)
 }
 
-func (t thread) close() { t.stat.Close() } // also where there is none
+func (t thread) close() { t.stat.Close() } // safe on the zero value
 
-// times are how long it has been on a processor, and how long it was ready and had to wait for one.
+// times returns how long the thread has run, and how long it was runnable but waiting for a CPU.
 func (t thread) times() (on, waited time.Duration, err error) {
 	var b [64]byte
 	n, err := t.stat.ReadAt(b[:], 0)
@@ -59,7 +59,7 @@ func (t thread) times() (on, waited time.Duration, err error) {
 	return vmm.ParseThreadTimes(b[:n])
 }
 
-// processorTime is this process's.
+// processCPUTime returns the CPU time of this process.
 func processorTime() (time.Duration, error) {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

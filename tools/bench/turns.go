@@ -13,32 +13,31 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// probeLimit is a probe's share of the time that all turns may take.
+// probeTimeout is one probe's share of the timeout for all rounds.
 const probeLimit = 5 * time.Minute
 
-// probe measures the same on the guest with and without its twin.
+// probe measures the same thing on the guest with and without a replica.
 type probe interface {
-	// half takes samples of one kind.
+	// collect takes either protected or solo samples.
 	half(ctx context.Context, s *stage, protected bool) error
 	rows() []Row
 }
 
-// stage is what probes work on.
+// stage is the cluster that probes run on.
 type stage struct {
 	*demo.Stage
-	control *lincheck.Conn // to the guest, for orders
+	control *lincheck.Conn // connection for commands to the guest
 	primary string         // the host that runs the guest
-	replica string         // the host of its twin
-	alone   bool           // that host is off
+	replica string         // the host of its replica
+	alone   bool           // the replica's host is powered off
 }
 
-// turns has the probes measure a protected guest and one that runs alone, in turns, so that whatever
-// else goes on in the machine meets both.
+// runProbes alternates between protected and solo measurements, so that other load on the machine affects both alike.
 func (b *bench) turns(ctx context.Context, group []metric) error {
 	return b.onStage(ctx, func(s *stage) error { return b.takeTurns(ctx, s, group) })
 }
 
-// onStage measures on a cluster with a protected guest.
+// onStage calls measure on a new cluster with a protected guest.
 func (b *bench) onStage(ctx context.Context, measure func(*stage) error) (err error) {
 	cluster, err := demo.NewStage(ctx, b.tell)
 	if err != nil {
@@ -127,7 +126,7 @@ func (b *bench) takeTurns(ctx context.Context, s *stage, group []metric) error {
 	return nil
 }
 
-// solo measures while the replica's host is off.
+// solo calls measure while the replica's host is powered off.
 func (s *stage) solo(ctx context.Context, measure func() error) error {
 	g, err := s.AwaitProtected(ctx)
 	if err != nil {
@@ -144,11 +143,11 @@ func (s *stage) solo(ctx context.Context, measure func() error) error {
 	return s.Reunite(ctx, s.replica)
 }
 
-// settles is for how long the daemons are busy with a host that has come or gone: they start, catch up, and sign what has happened. The first
-// probe would count that as the cost of protection, or of being alone.
+// settleTime is how long the daemons stay busy after a host comes or goes: they start, catch up and sign the new
+// events. Without this wait, the first probe would count that as the cost of running protected or solo.
 const settles = 5 * time.Second
 
-// half has all probes take samples of one kind.
+// settleAndSample waits for settleTime, and then has all probes take protected or solo samples.
 func (s *stage) half(ctx context.Context, probes []probe, protected bool) error {
 	if err := s.Undisturbed(func() error { return wait(ctx, settles) }); err != nil {
 		return err
@@ -165,12 +164,12 @@ func (s *stage) sample(ctx context.Context, probes []probe, protected bool) erro
 	return nil
 }
 
-// maxSpoiled is how many stretches may be lost for each that is wanted, before the run is given up.
+// maxDiscarded is how many intervals may be discarded per requested round before the run fails.
 const maxSpoiled = 2
 
 var errSpoiled = errors.New("the state changed during the measurement")
 
-// protectedHalf returns how many elections there were meanwhile.
+// sampleProtected takes the protected samples of one round, and returns the number of elections during it.
 func (b *bench) protectedHalf(ctx context.Context, s *stage, probes []probe) (uint64, error) {
 	g, err := s.Fresh(ctx)
 	if err != nil {
@@ -190,11 +189,11 @@ func (b *bench) protectedHalf(ctx context.Context, s *stage, probes []probe) (ui
 	if err != nil {
 		return 0, errors.Join(failed, err)
 	}
-	// A takeover explains everything else.
+	// A failover explains any other error, so it takes precedence.
 	return after - before, cmp.Or(unchanged(g, now), failed)
 }
 
-// unchanged says what happened to the guest between two looks.
+// checkUnchanged returns an error that wraps errStateChanged if the guest's state or term has changed.
 func unchanged(before, now *console.Guest) error {
 	if now.State != before.State || now.Term != before.Term {
 		return fmt.Errorf("the guest was %s on %s in term %d and is %s on %s in term %d (%s): %w",
@@ -203,7 +202,7 @@ func unchanged(before, now *console.Guest) error {
 	return nil
 }
 
-// order gives the guest an order.
+// command sends a command to the guest.
 func (s *stage) order(args ...string) (lincheck.Reply, error) {
 	r, err := s.control.Do(args...)
 	if err == nil && r.Type == lincheck.ErrorReply {
@@ -212,7 +211,7 @@ func (s *stage) order(args ...string) (lincheck.Reply, error) {
 	return r, err
 }
 
-// epochs is what the primary says of its last epochs.
+// epochs returns the primary's timings of its recent epochs.
 func (s *stage) epochs() map[string]Phase {
 	status := s.Primary()
 	if status == nil {
@@ -221,7 +220,7 @@ func (s *stage) epochs() map[string]Phase {
 	return epochTimings(status)
 }
 
-// counters are what the primary's process has counted so far, and when it was asked.
+// counters fetches the primary's current status, and returns it with the time of the reading.
 func (s *stage) counters(ctx context.Context) (ipc.Status, time.Time, error) {
 	if _, err := s.Fresh(ctx); err != nil {
 		return ipc.Status{}, time.Time{}, err
@@ -233,14 +232,14 @@ func (s *stage) counters(ctx context.Context) (ipc.Status, time.Time, error) {
 	return *status, time.Now(), nil
 }
 
-// tape holds all samples of the probes, and takes back those that turned out to be worth nothing.
+// sampleSet holds the samples of all probes, and can discard those of an invalid interval.
 type tape struct {
 	all   []*samples
 	marks []int
 	cuts  map[*samples][]int // lengths after each solo interval
 }
 
-// samples are new ones, on the tape.
+// samples adds an empty series to the set and returns it.
 func (t *tape) samples() *samples {
 	s := new(samples)
 	t.all, t.marks = append(t.all, s), append(t.marks, 0)
@@ -255,14 +254,14 @@ func (t *tape) mark() {
 	}
 }
 
-// rewind takes back what came after the last mark.
+// rewind discards the samples taken since the last mark.
 func (t *tape) rewind() {
 	for i, s := range t.all {
 		*s = (*s)[:t.marks[i]]
 	}
 }
 
-// cut ends a solo interval.
+// endSolo records the end of a solo interval.
 func (t *tape) cut() {
 	if t.cuts == nil {
 		t.cuts = map[*samples][]int{}
@@ -272,7 +271,8 @@ func (t *tape) cut() {
 	}
 }
 
-// baseline is the solo throughput: the higher of the rates before and after each protected interval, and the median of those.
+// baseline returns the solo throughput: the median, over all protected intervals, of the higher of the solo rates
+// before and after the interval.
 func (t *tape) baseline(solo *samples) float64 {
 	var higher samples
 	from, before := 0, 0.0
@@ -286,7 +286,7 @@ func (t *tape) baseline(solo *samples) float64 {
 	return cmp.Or(higher.median(), solo.median()) // a run can end in its first round
 }
 
-// pair is samples of the same with and without protection.
+// pair holds samples of one quantity with and without protection.
 type pair struct {
 	tape            *tape
 	protected, solo *samples
@@ -299,7 +299,7 @@ func (p *pair) of(protected bool) *samples {
 	return p.solo
 }
 
-// row compares the two.
+// row compares the protected samples with the solo median.
 func (p *pair) row(id, name, unit string) Row {
 	return row(id, name, unit, *p.protected).against(p.solo.median())
 }
@@ -311,7 +311,7 @@ func (p *pair) rateRow(id, name, unit string) Row {
 	return row(id, name, unit, *p.protected).against(p.baseline())
 }
 
-// wait lets time pass.
+// wait sleeps for d, or until ctx is done.
 func wait(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

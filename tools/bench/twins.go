@@ -24,13 +24,13 @@ import (
 )
 
 const (
-	// A piece of a guest's work is to write some bytes at each address of so many pages, one after the other. With one byte from each to
-	// the next that is about 10,000 pages a second on a fast processor.
+	// One unit of work writes workBytes bytes at every address of workPages pages, in sequence. With a stride of one
+	// byte, that dirties about 10,000 pages per second on a fast CPU.
 	workPages = 32
 	workEach  = 8
-	// workBegins leaves out what the guest itself consists of.
+	// workStart skips the guest's own code and data.
 	workBegins = heap
-	// patientSilence is for machines whose processors are busy: nothing fails here.
+	// silenceTimeout is generous, for machines with busy CPUs. No faults are injected here.
 	patientSilence = 2 * time.Second
 )
 
@@ -39,8 +39,8 @@ var (
 	replicaID = raftstate.ProcessID{Host: "b", Incarnation: 1}
 )
 
-// twins are a guest that works, its primary's side, and a replica, in this process. Between them is TCP with TLS, as in production. What
-// Raft would decide is applied at once.
+// localPair is a busy guest, its primary and a replica, all in this process. They are connected by TCP with TLS, as in
+// production. Proposals are applied immediately, without Raft.
 type twins struct {
 	guest     *scatter
 	vcpu      thread
@@ -48,9 +48,9 @@ type twins struct {
 	replica   *memory.RAM
 	listener  net.Listener
 	serving   sync.WaitGroup
-	at        uint64 // where the guest works next
+	at        uint64 // the address of the next unit of work
 	began     time.Time
-	protected chan time.Duration // since began, once
+	protected chan time.Duration // receives the time since began, once
 
 	applying sync.Mutex // guards the replica's memory
 
@@ -96,7 +96,7 @@ func newTwins(memoryBytes uint64) (_ *twins, err error) {
 	return t, err
 }
 
-// fillRAM leaves no page that is empty or compresses, but for those that the guest itself is in.
+// fillRAM fills all pages but the guest's own with incompressible data.
 func fillRAM(ram *memory.RAM) error {
 	random := rand.NewChaCha8([32]byte{1})
 	return ram.Fill(workBegins, ram.Size()-workBegins, func(p []byte) error {
@@ -126,19 +126,19 @@ func (t *twins) close() error {
 	return err
 }
 
-// protect begins to fill the replica. The time until the guest is protected comes from t.protected.
+// protect starts the initial sync. t.protected receives the time until the guest is protected.
 func (t *twins) protect() {
 	t.began = time.Now()
 	t.engine.SetPeer(ipc.Peer{ProcessID: replicaID, Patches: true})
 }
 
-// work has the guest do one more piece, of other pages than the last.
+// work makes the guest do one unit of work, on different pages than the previous one.
 func (t *twins) work(ctx context.Context, done *work) error {
 	if t.at+workPages*memory.PageSize+workEach > t.guest.machine.RAM().Size() {
 		t.at = workBegins
 	}
 	b := binary.LittleEndian.AppendUint64(nil, t.at)
-	for _, v := range []uint64{1, workPages * memory.PageSize, 1, workEach / 8, 1} { // as scatter.S names them
+	for _, v := range []uint64{1, workPages * memory.PageSize, 1, workEach / 8, 1} { // the mailbox fields of scatter.S
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
 	if err := t.guest.machine.RAM().Write(mailbox+16, b); err != nil {
@@ -157,12 +157,12 @@ func (t *twins) work(ctx context.Context, done *work) error {
 	done.took += took
 	done.pieces++
 	_, after, err := t.vcpu.times()
-	done.waited += min(after-before, took) // it may have waited before
+	done.waited += min(after-before, took) // the wait may have begun earlier
 	return err
 }
 
-// compare waits until the replica's memory is the guest's, which does nothing any more. A figure about bytes that have not arrived would be
-// worth nothing.
+// compare waits until the replica's memory equals that of the now idle guest. The measurement is valid only if all data
+// has arrived.
 func (t *twins) compare(ctx context.Context) error {
 	t.engine.EndEpoch()
 	for {
@@ -178,7 +178,7 @@ func (t *twins) compare(ctx context.Context) error {
 	}
 }
 
-// spent is the processor time of both sides, without the guest's own.
+// cpuTime returns the CPU time of the primary and the replica, excluding the guest's.
 func (t *twins) spent() (time.Duration, error) {
 	on, _, err := t.vcpu.times()
 	if err != nil {
@@ -188,7 +188,7 @@ func (t *twins) spent() (time.Duration, error) {
 	return all - on, err
 }
 
-// listen lets the replica be called.
+// listen starts the replica's listener and returns a function that dials it.
 func (t *twins) listen() (func(context.Context, lockstep.Route) (net.Conn, error), error) {
 	listener, dial, err := listenTLS()
 	if err != nil {
@@ -203,14 +203,14 @@ func (t *twins) listen() (func(context.Context, lockstep.Route) (net.Conn, error
 			}
 			t.serving.Go(func() {
 				defer conn.Close()
-				_ = t.serve(conn) // the primary calls again, and the metric has a limit
+				_ = t.serve(conn) // the primary redials, and the metric has a timeout
 			})
 		}
 	})
 	return func(ctx context.Context, _ lockstep.Route) (net.Conn, error) { return dial(ctx) }, nil
 }
 
-// listenTLS listens on this machine for connections like those between two hosts, and returns how they are made.
+// listenTLS listens on loopback for TLS connections like those between two hosts, and also returns a dial function.
 func listenTLS() (net.Listener, func(context.Context) (net.Conn, error), error) {
 	identity, err := throwawayIdentity()
 	if err != nil {
@@ -224,7 +224,7 @@ func listenTLS() (net.Listener, func(context.Context) (net.Conn, error), error) 
 	return l, func(ctx context.Context) (net.Conn, error) { return d.DialContext(ctx, "tcp", l.Addr().String()) }, nil
 }
 
-// serve is the replica: it acknowledges each epoch once it holds all of it, and applies it then.
+// serve acts as the replica: it acknowledges each epoch once it is complete, and then applies it.
 func (t *twins) serve(conn net.Conn) error {
 	reader, writer := checkpoint.NewReader(conn, t.replica, checkpoint.DefaultLimits()), checkpoint.NewWriter(conn)
 	defer reader.Close()

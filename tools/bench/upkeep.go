@@ -13,21 +13,21 @@ import (
 
 const (
 	upkeepClients = 6
-	// upkeepTarget is the share of their replies that clients keep. Less than a tenth nobody notices.
+	// upkeepTarget is the fraction of their reply rate that clients must keep. A loss below 10 % goes unnoticed.
 	upkeepTarget = 0.9
-	// backupsUnder is where hosts let people put backups, unless their configuration says otherwise.
+	// backupRoot is where hosts allow backups by default.
 	backupsUnder = "/var/tmp"
 )
 
-// chore is something that operators do with a guest while it serves its clients.
+// upkeepTask is an operation that runs on a guest while it serves clients.
 type chore struct {
 	name  string
-	words func(round int) []string // of its command
+	words func(round int) []string // its command line
 
 	rate, usualRate, gap, usualGap, took samples
 }
 
-// upkeep measures what clients notice of a drill, a snapshot and a backup of their protected guest (P12).
+// upkeep measures the client impact of a drill, a snapshot and a backup of a protected guest (P12).
 func (b *bench) upkeep(ctx context.Context) error {
 	if err := os.MkdirAll(backupsUnder, 0o1777); err != nil {
 		return err

@@ -15,10 +15,10 @@ import (
 
 const (
 	wireTarget = 0.04
-	wireMemory = 64 << 20 // bytes of the guest whose epochs are sent
+	wireMemory = 64 << 20 // guest memory in bytes
 )
 
-// wire measures how many bytes travel for each dirtied one (P5).
+// wire measures the bytes sent per dirtied byte (P5).
 func (b *bench) wire(ctx context.Context) error {
 	for _, c := range []struct {
 		changes
@@ -87,7 +87,7 @@ func (b *bench) wireRow(ctx context.Context, name string, c changes) (_ Row, err
 		if err != nil {
 			return Row{}, err
 		}
-		if i < warmUp { // everything counted as written, and then the first deltas
+		if i < warmUp { // all pages are dirty at first, and then come the first deltas
 			continue
 		}
 		perPage.add(float64(sent.wireBytes) / float64(len(capture.Dirty)))
@@ -95,7 +95,7 @@ func (b *bench) wireRow(ctx context.Context, name string, c changes) (_ Row, err
 		split.add("send", sent.stats.Send)
 		split.add("ack", sent.ack)
 	}
-	// A figure about bytes that did not arrive would be worth nothing.
+	// The measurement is valid only if the data has arrived.
 	last := capture.Dirty
 	if err := end(); err != nil {
 		return Row{}, err

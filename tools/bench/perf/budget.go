@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// Component is a process, or several, whose time is told apart.
+// Component is a process or group of processes whose CPU time is reported separately.
 type Component string
 
-// The parties.
+// The components.
 const (
 	Primary Component = "the guest's process"
 	Replica Component = "the replica's process"
@@ -21,16 +21,16 @@ const (
 	Other   Component = "everything else"
 )
 
-// Components in the order in which they are told.
+// Components lists the components in reporting order.
 var Components = []Component{Primary, Replica, Client, Daemons, Other}
 
-// clientPrograms are those that put load on a guest. They come and go, and nobody could say their numbers beforehand.
+// clientNames lists the load generators. They are short-lived, so their PIDs are not known in advance.
 var clientPrograms = []string{"redis-benchmark", "pgbench", "storescu", "getscu"}
 
-// Cause is a reason for which a party works.
+// Cause is a category of a component's CPU time.
 type Cause struct {
 	Component Component
-	Name      string // empty: this party's time is not divided
+	Name      string // empty if the component's time is not broken down
 }
 
 // Cost is a time in microseconds.
@@ -42,15 +42,15 @@ type Cost struct {
 // Budget is what a request costs, by cause.
 type Budget map[Cause]Cost
 
-// stack is what one or several samples were in.
+// stack identifies the call stack of one or more samples.
 type stack struct {
 	component Component
 	guest     bool
 	inKernel  bool
-	functions string // the outermost first, with a semicolon between them
+	functions string // outermost first, separated by semicolons
 }
 
-// stacks counts the samples that were in the same functions.
+// stacks counts the samples by call stack.
 func (s *Samples) stacks(program string, components map[int]Component) (map[stack]int, error) {
 	names, err := newSymbols(program)
 	if err != nil {
@@ -71,14 +71,14 @@ func (s *Samples) stacks(program string, components map[int]Component) (map[stac
 	return counts, nil
 }
 
-// Profile is samples with the names of what they were in.
+// Profile holds symbolized samples.
 type Profile struct {
 	every  float64 // microseconds
-	lost   float64 // the part of all samples that there was no room for
+	lost   float64 // fraction of samples lost to full ring buffers
 	stacks map[stack]int
 }
 
-// Name finds the functions of samples. parties says whose the processes are that run the program in that file.
+// Name symbolizes the samples. components maps the PIDs of the processes that run binary to their components.
 func (s *Samples) Name(program string, components map[int]Component) (*Profile, error) {
 	stacks, err := s.stacks(program, components)
 	if err != nil {
@@ -91,7 +91,8 @@ func (s *Samples) Name(program string, components map[int]Component) (*Profile, 
 	}, nil
 }
 
-// Assign gives a party the samples that were in a function. That is for one process which plays several.
+// Assign attributes the samples whose stack contains function to component. It is for a process that acts as several
+// components.
 func (p *Profile) Assign(component Component, function string) {
 	stacks := make(map[stack]int)
 	for s, n := range p.stacks {
@@ -103,7 +104,8 @@ func (p *Profile) Assign(component Component, function string) {
 	p.stacks = stacks
 }
 
-// Budget divides the samples by cause. scale makes one request's share of them, and takes away what the samples themselves cost.
+// Budget groups the samples by cause. scale converts the total to the share of one request, and corrects for the
+// sampling overhead.
 func (p *Profile) Budget(scale float64) Budget {
 	b := make(Budget)
 	for s, n := range p.stacks {
@@ -127,7 +129,7 @@ func (p *Profile) Budget(scale float64) Budget {
 	return b
 }
 
-// Of is what a party costs.
+// Of returns the total cost of a component.
 func (b Budget) Of(p Component) (sum Cost) {
 	for cause, cost := range b {
 		if cause.Component == p {
@@ -138,7 +140,7 @@ func (b Budget) Of(p Component) (sum Cost) {
 	return sum
 }
 
-// Causes are those of a party, the dearest first.
+// Causes returns the causes of a component, most expensive first.
 func (b Budget) Causes(p Component) []Cause {
 	all := slices.DeleteFunc(slices.Collect(maps.Keys(b)), func(c Cause) bool { return c.Component != p })
 	slices.SortFunc(all, func(x, y Cause) int {
@@ -147,8 +149,8 @@ func (b Budget) Causes(p Component) []Cause {
 	return all
 }
 
-// WriteFolded writes the samples in the form that flame graphs are made of: a line for each stack, with its functions and how often it
-// was seen.
+// WriteFolded writes the samples in the folded format of flame graphs: one line per stack, with its functions and its
+// count.
 func (p *Profile) WriteFolded(w io.Writer) error {
 	lines := make([]string, 0, len(p.stacks))
 	for s, n := range p.stacks {

@@ -1,6 +1,6 @@
-// Package perf says where the processors' time goes while a guest is under load: in the two processes that hold its
-// copies, in their part of the kernel, in the guest, and in everything else.
+// Package perf attributes CPU time while a guest is under load: to the primary's and the replica's processes, their
+// kernel time, the guest, and everything else.
 //
-// The kernel takes the samples (perf_event_open), of all processors at once. The processes of a guest's data are confined, and nothing
-// of them is opened for that: they don't take part, and don't notice.
+// The kernel samples all CPUs at once (perf_event_open). The confined data planes take no part in this, so their
+// confinement need not be relaxed.
 package perf

@@ -16,8 +16,8 @@ const (
 	kvmDir   = debugDir + "/kvm"
 )
 
-// KVMCounters are what KVM has counted so far, for all machines of this host: exits, and what else it does for guests. It needs a
-// mount namespace of its own, in which it makes these counters visible.
+// KVMCounters returns KVM's cumulative counters, such as exits, for all VMs of this host. It mounts debugfs if
+// necessary, so the caller needs its own mount namespace.
 func KVMCounters() (map[string]uint64, error) {
 	if _, err := os.Stat(kvmDir); errors.Is(err, os.ErrNotExist) {
 		if err := unix.Mount("debugfs", debugDir, "debugfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
@@ -31,7 +31,7 @@ func KVMCounters() (map[string]uint64, error) {
 	counters := make(map[string]uint64)
 	for _, e := range entries {
 		if e.IsDir() {
-			continue // those of one machine
+			continue // per-VM counters
 		}
 		b, err := os.ReadFile(filepath.Join(kvmDir, e.Name()))
 		if err != nil {

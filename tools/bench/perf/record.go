@@ -7,29 +7,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Records as perf_event_open(2) describes them, in the machine's byte order.
+// Records have the layout described in perf_event_open(2), in native byte order.
 
-const headerBytes = 8 // type, flags, length of all
+const headerBytes = 8 // type, flags, total length
 
 func recordBytes(b []byte) int { return int(binary.NativeEndian.Uint16(b[6:])) }
 
-// The addresses of a call chain are divided by marks that say whose those after it are.
+// Context markers (PERF_CONTEXT_*) in a call chain give the address space of the addresses that follow.
 const (
 	firstMark  = -4095
 	markKernel = -128
 	markUser   = -512
 )
 
-// sample is what a processor did at one moment: the addresses of the functions that it was in, the innermost first.
+// sample is one CPU's call chain at a point in time, innermost address first.
 type sample struct {
 	pid          uint32
-	guest        bool // it ran a guest's code
+	guest        bool // the CPU was running guest code
 	kernel, user []uint64
 }
 
-// parseSample reads a sample of a process and its call chain. It reports false where the record is cut off.
+// parseSample parses a PERF_RECORD_SAMPLE. It returns false if the record is truncated.
 func parseSample(record []byte) (sample, bool) {
-	const fixed = headerBytes + 16 // process, thread, length of the chain
+	const fixed = headerBytes + 16 // PID, TID, length of the chain
 	if len(record) < fixed {
 		return sample{}, false
 	}
@@ -59,7 +59,7 @@ func parseSample(record []byte) (sample, bool) {
 	return s, true
 }
 
-// parseName reads the name that a process has taken. It reports false for a thread's.
+// parseName parses a PERF_RECORD_COMM. It returns false unless the record names a process's main thread.
 func parseName(record []byte) (pid uint32, name string, ok bool) {
 	if len(record) < headerBytes+8 {
 		return 0, "", false

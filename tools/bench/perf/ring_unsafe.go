@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ringPages are a ring's data pages, a power of two: room for some thousand samples.
+// ringPages is the number of data pages in a ring, a power of two. They hold a few thousand samples.
 const ringPages = 256
 
-// ring is the buffer that one processor's samples come in.
+// ring is the ring buffer for one CPU's samples.
 type ring struct {
 	fd   int
 	mem  []byte
@@ -29,7 +29,7 @@ func newRing(fd int) (*ring, error) {
 	return &ring{fd: fd, mem: mem, head: (*unix.PerfEventMmapPage)(unsafe.Pointer(&mem[0])), data: mem[page:]}, nil
 }
 
-// drain hands over all records that have come, and makes room for others.
+// drain calls take for each pending record, and frees their space.
 func (r *ring) drain(take func(record []byte)) {
 	end, at := atomic.LoadUint64(&r.head.Data_head), r.head.Data_tail
 	size := uint64(len(r.data))
@@ -41,7 +41,7 @@ func (r *ring) drain(take func(record []byte)) {
 	for len(b) >= headerBytes {
 		n := recordBytes(b)
 		if n < headerBytes || n > len(b) {
-			return // not a record: nothing after it can be read either
+			return // malformed, so the rest cannot be parsed either
 		}
 		take(b[:n])
 		b = b[n:]
@@ -49,6 +49,6 @@ func (r *ring) drain(take func(record []byte)) {
 }
 
 func (r *ring) close() {
-	_ = unix.Munmap(r.mem) // it was mapped
+	_ = unix.Munmap(r.mem) // cannot fail on a valid mapping
 	unix.Close(r.fd)
 }

@@ -2,10 +2,10 @@ package perf
 
 import "strings"
 
-// rule finds a cause by the functions that a sample was in.
+// rule maps a sample to a cause by the functions on its stack.
 type rule struct {
 	cause string
-	// in are parts of functions' names. One of them is enough; of one with a & all parts have to be there.
+	// in lists substrings of the stack, any of which matches. In an entry with "&", all parts must be present.
 	in []string
 }
 
@@ -14,7 +14,7 @@ const (
 	noRule    = "the rest"
 )
 
-// common are rules for both processes. What they find belongs to the Go runtime or to a library, whoever has called it.
+// Rules for both processes. They match time in the Go runtime or a library, regardless of the caller.
 var (
 	compressing = rule{"compression", []string{"s2.Encode", "s2.Decode"}}
 	ciphering   = rule{"TLS", []string{"crypto/tls.(*halfConn)", "aes/gcm"}}
@@ -23,7 +23,7 @@ var (
 	growing     = rule{"Go: growing stacks", []string{"runtime.morestack"}}
 )
 
-// The first rule that fits counts, so what is inside of something else comes before it.
+// The first matching rule wins, so callees come before their callers.
 var (
 	primaryRules = []rule{
 		compressing,
@@ -62,7 +62,7 @@ var (
 	}
 )
 
-// find is the cause of a sample that was in these functions.
+// find returns the cause of a sample with the given stack.
 func find(rules []rule, functions string) string {
 	for _, r := range rules {
 		for _, names := range r.in {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sampler takes samples of all processors, until Stop.
+// Sampler samples all CPUs until Stop is called.
 type Sampler struct {
 	every time.Duration
 	rings []*ring
@@ -18,18 +18,18 @@ type Sampler struct {
 	taken Samples
 }
 
-// Samples are what a Sampler has taken.
+// Samples holds the output of a Sampler.
 type Samples struct {
-	every time.Duration // of a busy processor's time, from one to the next
+	every time.Duration // busy CPU time between two samples
 	all   []sample
-	names map[uint32]string // of programs that were started meanwhile
-	lost  uint64            // for which there was no room
+	names map[uint32]string // by PID, of the processes started during sampling
+	lost  uint64            // samples dropped because a ring was full
 }
 
-// drainEvery is how often samples are fetched. A ring has room for those of a much longer time.
+// drainInterval is how often the rings are read. A ring holds the samples of a much longer time.
 const drainEvery = 50 * time.Millisecond
 
-// Start begins. It needs root's rights over the whole machine: a namespace's root has not got them.
+// Start starts sampling. It needs root in the initial user namespace.
 func Start(every time.Duration) (_ *Sampler, err error) {
 	s := &Sampler{every: every, end: make(chan struct{}), over: make(chan struct{})}
 	s.taken = Samples{every: every, names: make(map[uint32]string)}
@@ -39,7 +39,7 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 		}
 	}()
 	attr := unix.PerfEventAttr{
-		Type: unix.PERF_TYPE_SOFTWARE, Config: unix.PERF_COUNT_SW_CPU_CLOCK, // emulated processors have no other
+		Type: unix.PERF_TYPE_SOFTWARE, Config: unix.PERF_COUNT_SW_CPU_CLOCK, // emulated CPUs have no hardware counters
 		Sample: uint64(every.Nanoseconds()), Sample_type: unix.PERF_SAMPLE_TID | unix.PERF_SAMPLE_CALLCHAIN,
 		Bits: unix.PerfBitDisabled | unix.PerfBitExcludeIdle | unix.PerfBitComm,
 	}
@@ -47,10 +47,10 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 		fd, err := unix.PerfEventOpen(&attr, -1, cpu, -1, unix.PERF_FLAG_FD_CLOEXEC)
 		switch {
 		case errors.Is(err, unix.ENODEV):
-			continue // it is off
+			continue // the CPU is offline
 		case errors.Is(err, unix.EINVAL) && len(s.rings) > 0:
 			go s.run()
-			return s, nil // that was the last one
+			return s, nil // past the last CPU
 		case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 			return nil, fmt.Errorf("sample all CPUs: %w (run it as root, outside of containers)", err)
 		case err != nil:
@@ -78,7 +78,7 @@ func (s *Sampler) run() {
 			s.drain()
 		case <-s.end:
 			for _, r := range s.rings {
-				_ = unix.IoctlSetInt(r.fd, unix.PERF_EVENT_IOC_DISABLE, 0) // it is closed next
+				_ = unix.IoctlSetInt(r.fd, unix.PERF_EVENT_IOC_DISABLE, 0) // the descriptor is closed next
 			}
 			s.drain()
 			return
@@ -92,7 +92,7 @@ func (s *Sampler) drain() {
 	}
 }
 
-// Stop ends it.
+// Stop stops sampling and returns the samples.
 func (s *Sampler) Stop() *Samples {
 	close(s.end)
 	<-s.over
@@ -106,7 +106,7 @@ func (s *Sampler) close() {
 	}
 }
 
-// take adds a record.
+// add parses and stores a record.
 func (s *Samples) take(record []byte) {
 	switch binary.NativeEndian.Uint32(record) {
 	case unix.PERF_RECORD_SAMPLE:

@@ -15,19 +15,18 @@ import (
 	"sync"
 )
 
-// symbol is where a function of the kernel begins.
+// symbol is the start address of a kernel function.
 type symbol struct {
 	address uint64
 	name    string
 }
 
-// symbols name functions: the kernel's, and those of the program that daemons and guests' processes run.
+// symbols resolves addresses in the kernel and in the binary that daemons and data planes run.
 type symbols struct {
 	kernel  []symbol
 	program *gosym.Table
 }
 
-// allSymbols is where the kernel lists its functions.
 const allSymbols = "/proc/kallsyms"
 
 func newSymbols(program string) (*symbols, error) {
@@ -42,7 +41,7 @@ func newSymbols(program string) (*symbols, error) {
 	return &symbols{kernel: kernel, program: table}, nil
 }
 
-// programSymbols reads the table that Go's runtime has for its stack traces. A stripped program has that, too.
+// binarySymbols reads the Go runtime's table for stack traces, which is present even in a stripped binary.
 func programSymbols(path string) (*gosym.Table, error) {
 	f, err := elf.Open(path)
 	if err != nil {
@@ -60,7 +59,7 @@ func programSymbols(path string) (*gosym.Table, error) {
 	return gosym.NewTable(nil, gosym.NewLineTable(table, text.Addr))
 }
 
-// kernelSymbols are read once: there are some hundred thousand.
+// kernelSymbols reads the kernel's symbols only once, because there are several hundred thousand.
 var kernelSymbols = sync.OnceValues(func() ([]symbol, error) {
 	f, err := os.Open(allSymbols)
 	if err != nil {
@@ -70,7 +69,8 @@ var kernelSymbols = sync.OnceValues(func() ([]symbol, error) {
 	return parseSymbols(f)
 })
 
-// parseSymbols reads the functions of /proc/kallsyms. There they all have the address 0 for those who may not know it.
+// parseSymbols parses the functions in /proc/kallsyms. It skips address 0, which unprivileged readers get for all
+// symbols.
 func parseSymbols(r io.Reader) ([]symbol, error) {
 	var all []symbol
 	lines := bufio.NewScanner(r)
@@ -98,10 +98,10 @@ func (s *symbols) ofKernel(address uint64) string {
 	return s.kernel[i].name
 }
 
-// modulePrefix is what the names of our own functions begin with. They are told without it.
+// modulePrefix is trimmed from the names of this module's functions.
 const modulePrefix = "github.com/pollux-ha/pollux/"
 
-// stack names the functions of a sample, the outermost first.
+// stack returns the function names of a sample, outermost first.
 func (s *symbols) stack(one sample, ours bool) []string {
 	var names []string
 	for _, address := range one.kernel {
@@ -109,8 +109,8 @@ func (s *symbols) stack(one sample, ours bool) []string {
 	}
 	if ours {
 		for i, address := range one.user {
-			// An address on the stack is where a function goes on after a call, and so is that of a system call. Only the innermost
-			// one of a sample outside of the kernel is that of the instruction itself.
+			// Stack entries are return addresses, as is the user address of a system call. Only the innermost address
+			// of a user-mode sample points at the instruction itself.
 			if i > 0 || len(one.kernel) > 0 {
 				address--
 			}

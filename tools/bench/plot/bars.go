@@ -9,21 +9,21 @@ import (
 type Bars struct {
 	Title  string
 	Unit   string   // of the axis
-	Series []string // names of a bar's parts; fewer than two: there is no legend
+	Series []string // names of a bar's parts; the legend needs at least two
 	Bars   []Bar
-	Most   float64 // the axis goes as far at least
-	Mark   string  // what the marks are; empty: there are none
+	Most   float64 // the axis extends at least to this value
+	Mark   string  // legend text for the marks; empty if there are none
 }
 
-// Bar is one of them.
+// Bar is one bar of a Bars chart.
 type Bar struct {
-	Name  string // stands above it, and may be long
+	Name  string // drawn above the bar; may be long
 	Parts []float64
-	Label string  // stands behind it
-	Mark  float64 // where a line crosses it; 0: none does
+	Label string  // drawn to the right of the bar
+	Mark  float64 // position of a line across the bar; 0 for none
 }
 
-// WriteSVG draws it.
+// WriteSVG writes the chart as SVG.
 func (b Bars) WriteSVG(w io.Writer) error {
 	const barRoom, barHeight = 44, 16
 	most, label := b.Most, textWidth(b.Mark)+10

@@ -13,13 +13,13 @@ import (
 const (
 	width     = 760
 	margin    = 20
-	titleRoom = 44 // for the title
-	lineRoom  = 20 // for a line of text
-	// letter is the mean width of a letter. Nobody can measure text here, whose font is the reader's.
+	titleRoom = 44
+	lineRoom  = 20
+	// letterWidth is the mean width of a letter. Text cannot be measured, because the reader's system picks the font.
 	letter = 7.1
 )
 
-// style has the colours. Those of the series can be told apart by people who don't see all colours, and by their lightness.
+// style defines the colours. The series differ in lightness too, so colour-blind readers can distinguish them.
 const style = `
 text{font:13px system-ui,"Segoe UI",Helvetica,Arial,sans-serif;fill:#1f2328}
 .title{font-size:15px;font-weight:600}.quiet{fill:#59636e}
@@ -34,13 +34,13 @@ text{fill:#e6edf3}.quiet{fill:#9198a1}.ground{fill:#0d1117}.grid{stroke:#3d444d}
 }
 `
 
-// colours is how many series can be told apart.
+// colours is the number of distinct series colours.
 const colours = 5
 
-// canvas gathers a picture.
+// canvas accumulates an SVG document.
 type canvas struct{ strings.Builder }
 
-// newCanvas begins a picture of a height with its title.
+// newCanvas starts an SVG document with the given height and title.
 func newCanvas(height float64, title string) *canvas {
 	c := &canvas{}
 	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %s" width="%d" height="%s" role="img">`, width, short(height), width, short(height))
@@ -62,7 +62,7 @@ func (c *canvas) rect(class string, x, y, w, h float64) {
 	fmt.Fprintf(c, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"/>`+"\n", class, short(x), short(y), short(w), short(h))
 }
 
-// legend names the series in a line that begins at a height.
+// legend draws the names of the series on one line at height y.
 func (c *canvas) legend(y float64, series []string) {
 	x := float64(margin)
 	for i, name := range series {
@@ -81,14 +81,14 @@ func textWidth(s string) float64 { return letter * float64(utf8.RuneCountInStrin
 
 func escape(s string) string {
 	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(s)) // a Builder takes everything
+	_ = xml.EscapeText(&b, []byte(s)) // writes to a Builder cannot fail
 	return b.String()
 }
 
-// short writes a coordinate without digits that nobody could see.
+// formatCoord formats a coordinate with at most one decimal; more would be invisible.
 func short(v float64) string { return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) }
 
-// ticks are round values from 0 to beyond most, about as many as wanted.
+// ticks returns about wanted round values, from 0 to at least largest.
 func ticks(most float64, wanted int) []float64 {
 	if !(most > 0) || math.IsInf(most, 0) {
 		most = 1
@@ -110,7 +110,7 @@ func ticks(most float64, wanted int) []float64 {
 	}
 }
 
-// Number writes a value with digits that say something, and thousands apart.
+// Number formats v with thousands separators, and with three significant digits if it is below 100.
 func Number(v float64) string {
 	digits := 0
 	if a := math.Abs(v); a != 0 && a < 100 {

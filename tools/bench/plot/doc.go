@@ -1,3 +1,3 @@
-// Package plot draws charts as SVG. They are pictures for pages: text stays text, and the colours follow those of the reader's screen,
-// light or dark.
+// Package plot draws SVG charts for web pages. Text stays text, and the colours follow the reader's light or dark
+// colour scheme.
 package plot

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Lines is a chart of one thing against another, both from 0 on.
+// Lines is a line chart whose axes both start at 0.
 type Lines struct {
 	Title        string
 	XUnit, YUnit string
@@ -19,10 +19,10 @@ type Line struct {
 	Points []Point
 }
 
-// Point is a measured one.
+// Point is a measured point of a Line.
 type Point struct{ X, Y float64 }
 
-// WriteSVG draws it.
+// WriteSVG writes the chart as SVG.
 func (l Lines) WriteSVG(w io.Writer) error {
 	const left, right, top, bottom = margin + 50, width - margin - 30, titleRoom + 2*lineRoom + 10, 340
 	var names []string
