@@ -16,12 +16,12 @@ import (
 type Node struct {
 	*testbed.Machine
 	Config config.Config
-	// ConfigFile is where the daemon's configuration lies.
+	// ConfigFile is the path of the daemon's configuration.
 	ConfigFile string
 	node       *node
 }
 
-// Node finds a machine by its name: "a" and "b" are the hosts, "w" is the witness. nil: there is none.
+// Node returns the machine with the given name, or nil if there is none. "a" and "b" are the hosts, "w" is the witness.
 func (s *Stage) Node(name string) *Node {
 	i := slices.IndexFunc(s.cluster.nodes(), func(n *node) bool { return n.Name == name })
 	if i < 0 {
@@ -31,7 +31,7 @@ func (s *Stage) Node(name string) *Node {
 	return &Node{Machine: n.Machine, Config: n.config, ConfigFile: n.configFile(), node: n}
 }
 
-// AddHost lets one more host join. It has no vote, and is not asked about the guest.
+// AddHost joins another host to the cluster. It is not a voter, and is not polled for the guest's status.
 func (s *Stage) AddHost(ctx context.Context, name string) error {
 	c := s.cluster
 	ctx, cancel := context.WithTimeout(ctx, c.within(time.Minute))
@@ -50,20 +50,20 @@ func (s *Stage) AddHost(ctx context.Context, name string) error {
 	})
 }
 
-// Command runs one of the program's commands as an operator on the machine would.
+// Command runs a pollux command on the machine, as an operator would.
 func (n *Node) Command(ctx context.Context, stdin string, args ...string) (string, error) {
 	return n.node.command(ctx, stdin, args...)
 }
 
-// Client talks to the machine's daemon.
+// Client returns a client for the machine's daemon.
 func (n *Node) Client() *console.Client { return n.node.client() }
 
-// Switchover orders a guest to change sides, and again until the other host's daemon has time for it.
+// Switchover requests a switchover of guest, and retries while the other host's daemon is unavailable.
 func (n *Node) Switchover(ctx context.Context, guest string, q console.SwitchoverRequest) error {
 	return n.node.switchover(ctx, guest, q)
 }
 
-// Start starts the machine's daemon, with its power on.
+// Start powers the machine on if necessary, and starts its daemon.
 func (n *Node) Start() error { return n.node.start() }
 
 // KillDaemon kills the machine's daemon, and nothing else.
@@ -78,17 +78,17 @@ func (n *Node) SignalDaemon(s unix.Signal) error {
 	return n.Signal(own, s)
 }
 
-// DaemonEnd is closed when the daemon that was started last has ended.
+// DaemonDone returns a channel that is closed when the most recently started daemon has exited.
 func (n *Node) DaemonEnd() <-chan struct{} { return n.node.daemon.Over() }
 
-// Ignore has the stage ask a machine nothing more, or again: one that can't answer would only be waited for.
+// Ignore stops or resumes polling a machine. Polling one that cannot answer would only cause waits.
 func (s *Stage) Ignore(machine string, ignore bool) { s.monitor.setDown(machine, ignore) }
 
-// Ignored says whether the stage asks a machine nothing.
+// Ignored reports whether polling of the machine is stopped.
 func (s *Stage) Ignored(machine string) bool { return s.monitor.isDown(machine) }
 
-// Undisturbed measures while the stage asks the daemons nothing. Nobody asks them ten times a second in use. Where all share a
-// processor the answers would take a part of it, and twice as much of it while there are two hosts to ask.
+// Undisturbed calls measure with status polling stopped. Production daemons are not polled ten times a second. On a
+// shared CPU the replies would skew the measurement, and twice as much with two hosts as with one.
 func (s *Stage) Undisturbed(measure func() error) error {
 	for _, name := range []string{"a", "b", "w"} {
 		if !s.Ignored(name) {
@@ -99,17 +99,17 @@ func (s *Stage) Undisturbed(measure func() error) error {
 	return measure()
 }
 
-// AwaitGuest waits until the guest is as wanted, by an answer to a question that is asked from now on.
+// AwaitGuest waits until wanted accepts a status of the guest that was requested after this call.
 func (s *Stage) AwaitGuest(ctx context.Context, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
 	return s.monitor.await(ctx, what, wanted)
 }
 
-// AwaitVoters waits until all three machines vote and reach each other.
+// AwaitVoters waits until all three machines are voters and reachable.
 func (s *Stage) AwaitVoters(ctx context.Context) error {
 	return s.cluster.await(ctx, s.cluster.witness, "to see all three vote", allVote)
 }
 
-// AwaitWhole waits until the guest is protected and all three machines vote and reach each other.
+// AwaitHealthy waits until the guest is protected and all three machines are voters and reachable.
 func (s *Stage) AwaitWhole(ctx context.Context) (*console.Guest, error) {
 	if _, err := s.monitor.await(ctx, "the guest was protected", protected); err != nil {
 		return nil, err
@@ -117,17 +117,17 @@ func (s *Stage) AwaitWhole(ctx context.Context) (*console.Guest, error) {
 	if err := s.AwaitVoters(ctx); err != nil {
 		return nil, err
 	}
-	// The guest may have been taken over meanwhile.
+	// The guest may have failed over meanwhile.
 	return s.monitor.await(ctx, "the guest was protected", protected)
 }
 
-// Load is a redis-benchmark with 50 clients that never stops.
+// Load is a redis-benchmark with 50 clients that runs until it is stopped.
 type Load struct{ load *load }
 
-// StartLoad starts one at the clients' place.
+// StartLoad starts a Load in the clients' network namespace.
 func (s *Stage) StartLoad() (*Load, error) { return StartLoad(s.Lab) }
 
-// StartLoad is that of a Stage, for a lab without one that has a Redis server at GuestAddress.
+// StartLoad is like Stage.StartLoad, for any lab with a Redis server at GuestAddress.
 func StartLoad(lab *testbed.Lab) (*Load, error) {
 	l, err := startLoad(lab)
 	if err != nil {
@@ -136,8 +136,8 @@ func StartLoad(lab *testbed.Lab) (*Load, error) {
 	return &Load{l}, nil
 }
 
-// Failed is why it ended, where it did so by itself.
+// Failed returns an error if the load has exited on its own.
 func (l *Load) Failed() error { return l.load.failed() }
 
-// Stop ends it. It returns what had gone wrong before.
+// Stop stops the load and returns any earlier failure.
 func (l *Load) Stop() error { return l.load.stop() }

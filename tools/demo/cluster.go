@@ -26,12 +26,12 @@ const (
 	guestAddress = "10.77.0.10:6379"
 )
 
-// StrictVariable, where it is set, has guests' processes end at any system call that they are not known to need
-// (dataplane.strict): for tests, which find out that way what has been overlooked.
+// StrictVariable names an environment variable that makes data planes exit on any system call that they are not known
+// to need (dataplane.strict). Tests use it to find calls missing from the filter.
 const StrictVariable = "POLLUX_DEMO_STRICT"
 
-// SilenceVariable is what Options.Silence is where it is not given: for machines, emulated ones most of all, that often stand
-// still for longer than real ones are silent.
+// SilenceVariable names an environment variable with the default for Options.Silence. It is for machines, especially
+// emulated ones, that often stall for longer than the default silence timeout.
 const SilenceVariable = "POLLUX_DEMO_SILENCE"
 
 // cluster is two hosts and a witness in a lab.
@@ -41,25 +41,26 @@ type cluster struct {
 	lab      *testbed.Lab
 	hosts    [2]*node
 	witness  *node
-	more     []*node              // hosts that have joined later
-	mode     raftstate.OutputMode // the guest's
+	more     []*node              // hosts that joined later
+	mode     raftstate.OutputMode // of the guest
 	logLevel string
 	timeouts map[string]string
-	patience time.Duration // at least so long for what must come
-	silence  time.Duration // 0: the default timeouts
+	patience time.Duration // lower bound for the timeouts of waits
+	silence  time.Duration // 0 for the default timeouts
 	tell     func(format string, a ...any)
 }
 
-// within is the time for what takes at most so long on a real machine.
+// timeout returns the timeout for a step that takes at most d on real hardware.
 func (c *cluster) within(d time.Duration) time.Duration { return max(d, c.patience) }
 
-// pollPause is the pause after a status request that took so long. On an emulated host requests take longer than their interval, and
-// would starve the daemons: there they get a quarter of the time. With the default timeouts, which measurements use, the interval stays.
+// pollPause returns the pause after a status request with the duration took. On an emulated host requests take longer
+// than their interval and would starve the daemons, so they are limited to a quarter of the time. With the default
+// timeouts, which measurements use, the interval is unchanged.
 func (c *cluster) pollPause(interval, took time.Duration) time.Duration {
 	return max(interval-took, min(3*took, c.silence))
 }
 
-// answerTime bounds one question. A daemon may itself wait for another one that has just died.
+// requestTimeout bounds one status request. The daemon may itself be waiting for another one that has just died.
 func (c *cluster) answerTime() time.Duration { return max(3*time.Second, c.patience/30) }
 
 // node is a machine with its daemon.
@@ -71,12 +72,12 @@ type node struct {
 	daemon  *testbed.Task
 }
 
-// configFile is the path of the node's configuration.
+// configFile returns the path of the node's configuration.
 func (n *node) configFile() string { return filepath.Join(n.Dir, "pollux.toml") }
 
 func (n *node) client() *console.Client { return console.NewClient(n.config.Socket()) }
 
-// newCluster adds the machines to the lab and writes their configurations. tell hears of every step, and of long waits.
+// newCluster adds the machines to the lab and writes their configurations. logf receives every step, and long waits.
 func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (*cluster, error) {
 	c := &cluster{lab: l, mode: o.Mode, logLevel: "info", timeouts: make(map[string]string), patience: o.Patience, tell: tell}
 	if o.Verbose {
@@ -114,8 +115,8 @@ func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (
 	return c, nil
 }
 
-// bearSilence has the machines wait so long before they take one for lost. Where silence means so little everything else may
-// take its time as well: voters that stand still for a second elect a new leader each time, and then nobody decides anything.
+// setSilence sets how long a member may be silent before it counts as failed, and scales the other timeouts to match.
+// Otherwise voters that stall for a second would elect a new leader each time, and Raft would commit nothing.
 func (c *cluster) bearSilence(silence time.Duration) {
 	c.silence = silence
 	raft := max(config.DefaultRaftHeartbeat.D(), silence)
@@ -144,12 +145,12 @@ func (c *cluster) addNode(name, role string, number byte, networks ...testbed.Ne
 		GossipAddress:  address + ":7701",
 		Log:            config.Log{Level: c.logLevel},
 	}
-	// Only what an operator would write: everything else has a default.
+	// Write only what an operator would; everything else has a default.
 	file := map[string]any{
 		"name": name, "state_dir": n.config.StateDir, "run_dir": n.config.RunDir,
 		"cluster_address": n.config.ClusterAddress, "gossip_address": n.config.GossipAddress,
 		"log": map[string]string{"level": c.logLevel},
-		// The same hosts are struck again and again here: none is to be kept out for it.
+		// The same hosts fail repeatedly here, and must not be quarantined for it.
 		"flapping": map[string]bool{"off": true},
 	}
 	if len(c.timeouts) > 0 {
@@ -179,7 +180,7 @@ func (c *cluster) addNode(name, role string, number byte, networks ...testbed.Ne
 	return n, nil
 }
 
-// nodes are all of them.
+// nodes returns all nodes.
 func (c *cluster) nodes() []*node {
 	return append([]*node{c.hosts[0], c.hosts[1], c.witness}, c.more...)
 }
@@ -194,7 +195,7 @@ func (c *cluster) host(name string) (*node, error) {
 	return nil, fmt.Errorf("no such host %q", name)
 }
 
-// other is the other host.
+// other returns the host that is not n.
 func (c *cluster) other(n *node) *node {
 	if c.hosts[0] == n {
 		return c.hosts[1]
@@ -202,7 +203,7 @@ func (c *cluster) other(n *node) *node {
 	return c.hosts[0]
 }
 
-// command runs one of the program's commands as an operator on the node would.
+// command runs a pollux command on the node, as an operator would.
 func (n *node) command(ctx context.Context, stdin string, args ...string) (string, error) {
 	out, err := n.Exec(ctx, stdin, n.program, append([]string{"--socket", n.config.Socket()}, args...)...)
 	if err != nil {
@@ -211,7 +212,7 @@ func (n *node) command(ctx context.Context, stdin string, args ...string) (strin
 	return out, nil
 }
 
-// start starts the node's daemon, with its power on.
+// start powers the node on if necessary, and starts its daemon.
 func (n *node) start() error {
 	if !n.On() {
 		if err := n.PowerOn(); err != nil {
@@ -226,7 +227,7 @@ func (n *node) start() error {
 	return nil
 }
 
-// daemonProcess is the node's daemon's number there.
+// daemonProcess returns the daemon's PID in the node's PID namespace.
 func (n *node) daemonProcess() (int, error) {
 	processes, err := n.Processes()
 	if err != nil {
@@ -249,7 +250,7 @@ func (n *node) killDaemon(ctx context.Context) error {
 	return n.Kill(ctx, own)
 }
 
-// lastWords are the last lines of the daemon's log, for an error message.
+// logTail returns the last lines of the daemon's log, for an error message.
 func (n *node) lastWords() string {
 	b, err := os.ReadFile(filepath.Join(n.Dir, "daemon.log"))
 	if err != nil {
@@ -259,8 +260,8 @@ func (n *node) lastWords() string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-// found makes the cluster as an operator would: init on the first host, then a token for each further
-// machine, which joins with it.
+// bootstrap creates the cluster as an operator would: init on the first host, then a token and a join for each other
+// machine.
 func (c *cluster) found(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.within(time.Minute))
 	defer cancel()
@@ -280,17 +281,17 @@ func (c *cluster) found(ctx context.Context) error {
 			return err
 		}
 	}
-	// Two members have one vote between them: a second one would only be one more that may fail.
+	// A cluster of two has only one voter, because a second would only add a point of failure.
 	if err := c.await(ctx, first, "to have three voters", allVote); err != nil {
 		return err
 	}
-	// Faults are to find the cluster as it is most of the time: led by the witness.
+	// Inject faults into the cluster's usual state, in which the witness is the leader.
 	return c.await(ctx, first, "to hand leadership to the witness", func(s *console.ClusterStatus) bool {
 		return s.Leader == c.witness.Name
 	})
 }
 
-// join makes a machine a member, and waits until there are so many.
+// join adds n to the cluster, and waits until it has the given number of members.
 func (c *cluster) join(ctx context.Context, n *node, members int) error {
 	first := c.hosts[0]
 	c.tell("%s %s: pollux join, with a token from host a", n.role, n.Name)
@@ -307,17 +308,17 @@ func (c *cluster) join(ctx context.Context, n *node, members int) error {
 	return c.await(ctx, first, "to discover "+n.Name, func(s *console.ClusterStatus) bool { return s.Quorum.Healthy && len(s.Members) == members })
 }
 
-// allVote says whether all three vote and can be reached.
+// allVote reports whether all three members are voters and reachable.
 func allVote(s *console.ClusterStatus) bool {
 	return s.Quorum.Healthy && s.Quorum.Voters == 3 && s.Quorum.Reachable == 3
 }
 
-// await asks a node for the cluster's status until it is as wanted.
+// await polls n for the cluster's status until wanted accepts it.
 func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*console.ClusterStatus) bool) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	last := errors.New("none yet")
-	var mu sync.Mutex // over last
+	var mu sync.Mutex // guards last
 	defer waiting(c.tell, func() string {
 		mu.Lock()
 		defer mu.Unlock()
@@ -360,7 +361,7 @@ func (c *cluster) createGuest(ctx context.Context) error {
 	args := []string{"guest", "create", guestName,
 		"--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "128M", "--cpus", "1",
 		"--disk", "size=256M", "--net", "bridge=lan", "--cmdline", "ip=10.77.0.10/24", "--start"}
-	if c.mode.Named() != raftstate.Checkpoints { // a released program has no such option
+	if c.mode.Named() != raftstate.Checkpoints { // released versions lack this option
 		args = append(args, "--mode", string(c.mode))
 	}
 	_, err := c.hosts[0].command(ctx, "", args...)

@@ -1,4 +1,4 @@
-// Package demo shows, and tries over and over, what Pollux is for: it sets up a cluster on one
-// machine (demo/lab), runs a guest on it that clients use, does harm to the hosts, and has everything
-// that the clients saw judged by checkers that know nothing of Pollux (tools/lincheck).
+// Package demo demonstrates failover and tests it repeatedly. It sets up a cluster on one machine (tools/testbed), runs
+// a guest under client load, and injects faults into the hosts. Checkers that know nothing about Pollux
+// (tools/lincheck) then verify the history that the clients observed.
 package demo

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// load is a redis-benchmark that never stops: 50 clients, one kind of request after the other.
+// load is a redis-benchmark that runs until it is stopped: 50 clients that cycle through the kinds of request.
 type load struct {
 	cmd  *exec.Cmd
 	log  string
@@ -24,7 +24,7 @@ type load struct {
 	failure error
 }
 
-// startLoad starts it at the clients' place.
+// startLoad starts a load in the clients' network namespace.
 func startLoad(l *testbed.Lab) (*load, error) {
 	host, port, err := net.SplitHostPort(guestAddress)
 	if err != nil {
@@ -36,14 +36,14 @@ func startLoad(l *testbed.Lab) (*load, error) {
 		return nil, fmt.Errorf("start the load: %w", err)
 	}
 	defer log.Close()
-	// -l begins again after the last kind; -r spreads the keys.
+	// -l loops forever; -r spreads the keys.
 	b.cmd = exec.Command("redis-benchmark", "-h", host, "-p", port, "-t", "set,get,incr", "-n", "20000", "-c", "50", "-r", "1000", "-q", "-l")
 	b.cmd.Stdout, b.cmd.Stderr = log, log
 	if err := l.StartClient(b.cmd); err != nil {
 		return nil, fmt.Errorf("start the load: %w", err)
 	}
 	go func() {
-		_ = b.cmd.Wait() // how it ended is in its ProcessState
+		_ = b.cmd.Wait() // the outcome is in ProcessState
 		b.mu.Lock()
 		if !b.stopped {
 			b.failure = fmt.Errorf("redis-benchmark exited unexpectedly (%s): %s", b.cmd.ProcessState, b.lastWords())
@@ -54,7 +54,7 @@ func startLoad(l *testbed.Lab) (*load, error) {
 	return b, nil
 }
 
-// lastWords is the end of what redis-benchmark printed.
+// logTail returns the end of redis-benchmark's output.
 func (b *load) lastWords() string {
 	out, err := os.ReadFile(b.log)
 	if err != nil {
@@ -65,19 +65,19 @@ func (b *load) lastWords() string {
 	return strings.Join(lines[max(0, len(lines)-3):], " | ")
 }
 
-// failed is why it ended, where it did so by itself.
+// failed returns an error if the load has exited on its own.
 func (b *load) failed() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.failure
 }
 
-// stop ends it. It returns what had gone wrong before.
+// stop stops the load and returns any earlier failure.
 func (b *load) stop() error {
 	b.mu.Lock()
 	b.stopped = true
 	b.mu.Unlock()
-	_ = b.cmd.Process.Kill() // it may be over already
+	_ = b.cmd.Process.Kill() // it may have exited already
 	<-b.over
 	return b.failed()
 }

@@ -11,26 +11,25 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// monitorInterval is how often the monitor asks.
 const monitorInterval = 100 * time.Millisecond
 
-// monitor asks the daemons about the guest, again and again, and remembers what they said.
+// monitor polls the daemons for the guest's status and keeps the results.
 type monitor struct {
 	cluster *cluster
 
 	mu      sync.Mutex
-	guest   *console.Guest         // the newest answer
-	asked   time.Time              // when that question was put
-	changed chan struct{}          // closed and replaced with every answer
-	seen    map[string]*ipc.Status // by incarnation: what each process last said as a primary
-	down    map[string]bool        // machines that must not be asked: they can't answer
+	guest   *console.Guest         // the latest status
+	asked   time.Time              // when that status was requested
+	changed chan struct{}          // closed and replaced on every new status
+	seen    map[string]*ipc.Status // the last status of each primary, by incarnation
+	down    map[string]bool        // machines that cannot answer, and are not polled
 }
 
 func newMonitor(c *cluster) *monitor {
 	return &monitor{cluster: c, changed: make(chan struct{}), seen: make(map[string]*ipc.Status), down: make(map[string]bool)}
 }
 
-// run asks until ctx ends.
+// run polls until ctx is done.
 func (m *monitor) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		asked := time.Now()
@@ -44,8 +43,7 @@ func (m *monitor) run(ctx context.Context) {
 	}
 }
 
-// ask asks all hosts at once, or the witness where none of them answers, and returns the answer that
-// knows most.
+// poll queries both hosts concurrently, or the witness if neither answers, and returns the most up-to-date status.
 func (m *monitor) ask(ctx context.Context) *console.Guest {
 	ctx, cancel := context.WithTimeout(ctx, m.cluster.answerTime())
 	defer cancel()
@@ -90,7 +88,7 @@ func (m *monitor) take(g *console.Guest, asked time.Time) {
 	m.changed = make(chan struct{})
 }
 
-// setDown has the monitor ask a machine no more, or again.
+// setDown stops or resumes polling a machine.
 func (m *monitor) setDown(name string, down bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,7 +101,7 @@ func (m *monitor) isDown(name string) bool {
 	return m.down[name]
 }
 
-// assume overrides the state of the newest answer: what has just been ordered no daemon has told yet.
+// assume overrides the state in the latest status, for an operation that no daemon has reported yet.
 func (m *monitor) assume(state string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,14 +112,14 @@ func (m *monitor) assume(state string) {
 	}
 }
 
-// now is the newest answer; nil: none yet.
+// latest returns the latest status, or nil if there is none yet.
 func (m *monitor) now() *console.Guest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.guest
 }
 
-// await waits until the guest is as wanted, by an answer to a question asked from now on.
+// await waits until wanted accepts a status that was requested after this call.
 func (m *monitor) await(ctx context.Context, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
 	ctx, cancel := m.cluster.bounded(ctx)
 	defer cancel()
@@ -142,7 +140,7 @@ func (m *monitor) await(ctx context.Context, what string, wanted func(*console.G
 	}
 }
 
-// protected says whether the guest is replicated between two different hosts, in the mode that it should have.
+// protected reports whether the guest is replicated between two different hosts, in its configured mode.
 func protected(g *console.Guest) bool {
 	want := "protected"
 	if g.Spec.Mode == raftstate.Mirror {
@@ -151,7 +149,7 @@ func protected(g *console.Guest) bool {
 	return g.State == want && g.Replica != "" && g.Replica != g.Primary
 }
 
-// primary is what the primary's process last said; nil: nothing.
+// primary returns the last status of the primary's process, or nil if there is none.
 func primary(g *console.Guest) *ipc.Status {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
@@ -161,8 +159,7 @@ func primary(g *console.Guest) *ipc.Status {
 	return nil
 }
 
-// totals sums up what all primaries have said. A process that died has done a little more than it
-// last said.
+// totals sums the counters of all primaries seen. It misses what a process did between its last status and its death.
 func (m *monitor) totals() (epochs, wireBytes, dirtyBytes uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

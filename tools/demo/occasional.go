@@ -12,20 +12,20 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// The checking clients all have a request open when a fault strikes, so none of them sends one during the outage. Occasional clients do, one
-// after the other, over more than the default silence timeout.
+// The checking clients all have a request in flight when a fault occurs, so none of them sends one during the outage.
+// Occasional clients do, one after another, over a span longer than the default silence timeout.
 const (
 	occasionalClients = 10
 	occasionalEvery   = 15 * time.Millisecond
 )
 
-// occasional are connections that are idle between faults.
+// occasional holds connections that are idle between faults.
 type occasional [occasionalClients]struct {
 	mu   sync.Mutex // faults can overlap
 	conn net.Conn
 }
 
-// connect opens the connections until ctx ends.
+// connect opens the connections. They are closed when ctx is done.
 func (o *occasional) connect(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
 	for i := range o {
 		conn, err := dial(ctx)
@@ -39,20 +39,23 @@ func (o *occasional) connect(ctx context.Context, dial func(context.Context) (ne
 	return err
 }
 
-// ask spreads the clients' requests over an outage. Call the returned function after the outage, for the longest wait.
+// startRequests spreads the clients' requests over an outage. Call the returned function after the outage to get the
+// longest wait.
 func (o *occasional) ask() func() (time.Duration, error) {
 	replies := o.ping(occasionalEvery)
 	return func() (time.Duration, error) {
 		wait, err := replies()
 		if err == nil {
-			// A retransmission doubles TCP's timeout until a later segment needs none. The next fault must not inherit that backoff.
+			// A retransmission doubles TCP's timeout until a later segment needs none. The next fault must not inherit
+			// that backoff.
 			_, err = o.ping(0)()
 		}
 		return wait, err
 	}
 }
 
-// ping has each client send one request, an interval apart. The returned function waits for the replies, and returns the longest wait.
+// ping has each client send one request, an interval apart. The returned function waits for the replies, and returns
+// the longest wait.
 func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) {
 	var asking sync.WaitGroup
 	waits, errs := make([]time.Duration, len(o)), make([]error, len(o))

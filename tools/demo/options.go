@@ -10,93 +10,95 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Fault is what happens to a host.
+// Fault is a kind of fault to inject into a host.
 type Fault string
 
 const (
 	// Kill kills the data-plane process that runs the guest.
 	Kill Fault = "kill"
-	// Power cuts a host's power: its cables fall silent and everything on it is killed.
+	// Power cuts a host's power: its links drop all traffic and all its processes are killed.
 	Power Fault = "power"
-	// Hang stops all of a host's processes where they stand, and lets them go on later.
+	// Hang freezes all of a host's processes, and thaws them later.
 	Hang Fault = "hang"
 	// Link cuts the replication network, with both hosts alive.
 	Link Fault = "link"
-	// Isolate cuts a host off from everyone.
+	// Isolate cuts all of a host's links.
 	Isolate Fault = "isolate"
-	// Daemon kills a host's daemon and nothing else, and starts it again later. No guest may notice.
+	// Daemon kills only a host's daemon, and restarts it later. No guest may be affected.
 	Daemon Fault = "daemon"
-	// Memory damages a page of the guest's memory that was written since the last checkpoint; of the replica's
-	// copy, any.
+	// Memory damages a page of guest memory: on the primary one that was written since the last checkpoint, on the
+	// replica any page.
 	Memory Fault = "memory"
 )
 
-// Faults are all of them.
+// Faults lists all faults.
 var Faults = []Fault{Kill, Power, Hang, Link, Isolate, Daemon, Memory}
 
-// Victim is whom a fault hits.
+// Victim is the member that a fault hits.
 type Victim string
 
 const (
 	VictimPrimary Victim = "primary" // the host that runs the guest
-	VictimReplica Victim = "replica" // the host that holds its copy
-	VictimWitness Victim = "witness" // which runs no guest and has no replication link
+	VictimReplica Victim = "replica" // the host that holds its replica
+	VictimWitness Victim = "witness" // runs no guest and has no replication link
 )
 
-// During is what is going on when a fault comes.
+// During is the activity in progress when a fault is injected.
 type During string
 
 const (
 	// DuringNothing: the guest is protected and nothing else happens.
 	DuringNothing During = "none"
-	// DuringResync: the host that was lost is being filled again when the fault hits it once more.
+	// DuringResync: the fault hits the failed host again while it is resynchronizing.
 	DuringResync During = "resync"
-	// DuringSwitchover: a switchover has just been ordered; the fault hits either host.
+	// DuringSwitchover: a switchover has just been requested; the fault hits either host.
 	DuringSwitchover During = "switchover"
 )
 
-// Options say what a demo does.
+// Options configures a demo.
 type Options struct {
-	// Fault and Rounds make it run unattended. No fault: the story, told for people.
+	// Fault and Rounds select unattended rounds. Without a fault, the demo plays its narrated story.
 	Fault  Fault
 	Rounds int
-	Victim Victim // empty: the primary
+	Victim Victim // defaults to the primary
 	During During
-	Twice  bool   // each round's fault comes again, on the new primary, as soon as the guest is protected again
-	Load   bool   // redis-benchmark runs all the time
-	Seed   uint64 // of all choices; 0 draws one
-	// Short shortens the story for emulated hosts, where each second under load takes many.
+	Twice  bool   // repeat each round's fault on the new holder of the role, once the guest is protected again
+	Load   bool   // run redis-benchmark throughout
+	Seed   uint64 // for all random choices; 0 picks one
+	// Short shortens the story for emulated hosts, where each second under load takes many real seconds.
 	Short bool
-	// Mode is the guest's.
+	// Mode is the guest's replication mode.
 	Mode raftstate.OutputMode
-	// Silence is how long a host may be silent before its twin asks (timeouts.silence), and the daemons' other timeouts fit it;
-	// 0: their defaults.
+	// Silence is how long a host may be silent before its peer acts (timeouts.silence). The daemons' other timeouts are
+	// scaled to match. 0 keeps the defaults.
 	Silence time.Duration
-	// Standby is timeouts.standby of all machines, by which they also ask each other more often; 0: its default.
+	// Standby is timeouts.standby of all machines; a shorter one also makes them poll each other more often. 0 keeps
+	// the default.
 	Standby time.Duration
-	// JournalBytes is dataplane.journal_bytes; 0: its default.
+	// JournalBytes is dataplane.journal_bytes; 0 keeps the default.
 	JournalBytes int64
-	// Patience is how long a state that must come may take before it is given up; 0: what is plenty on a real machine.
+	// MinTimeout is a lower bound for the timeouts of waits for an expected state. 0 keeps those that are ample on real
+	// hardware.
 	Patience time.Duration
-	// NoGuest makes a Stage of the machines alone, which needs no KVM.
+	// NoGuest creates a Stage without a guest, which needs no KVM.
 	NoGuest bool
-	// SpareLink has a Stage's hosts joined by a second replication network, lab.Spare.
+	// SpareLink connects a Stage's hosts by a second replication network, testbed.Spare.
 	SpareLink bool
-	// Programs are files that a Stage's machines run instead of lab.Program, by the machine's name. One that is replaced is run from the
-	// next start of the machine's daemon on.
+	// Binaries maps machine names to binaries that they run instead of testbed.Program. If a file is replaced, the new
+	// one runs from the next start of the machine's daemon.
 	Programs map[string]string
-	// Dir is where the demo's directory is made; empty: the system's usual place.
+	// Dir is the parent of the demo's directory; empty for the system's default.
 	Dir string
-	// Keep leaves that directory behind.
+	// Keep keeps that directory afterwards.
 	Keep bool
-	// Verbose has the daemons log everything.
+	// Verbose sets the daemons' log level to debug.
 	Verbose bool
 }
 
-// ErrUsage says that the options don't fit together.
+// ErrUsage is wrapped by the errors for invalid options.
 var ErrUsage = errors.New("demo")
 
-// Validate checks the options and fills in what was left out.
+// Validate checks the options and fills in defaults.
 func (o *Options) Validate() error {
 	if o.During == "" {
 		o.During = DuringNothing
@@ -125,7 +127,7 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// FaultNames lists the faults for people.
+// FaultNames returns the names of the faults, separated by commas.
 func FaultNames() string {
 	var names []string
 	for _, f := range Faults {

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// Preflight names everything that is missing on this machine at once, with what to do about it.
+// Preflight returns an error that lists every prerequisite that this machine lacks, with how to fix it.
 func Preflight() error {
 	if _, err := exec.LookPath("redis-benchmark"); err != nil {
 		return preflight(errors.New("redis-benchmark is missing; as root: apt-get install redis-tools"))
@@ -19,7 +19,7 @@ func Preflight() error {
 	return preflight()
 }
 
-// PreflightStage is Preflight for a Stage whose guest nobody loads with redis-benchmark.
+// PreflightStage is like Preflight, but does not require redis-benchmark.
 func PreflightStage() error { return preflight() }
 
 func preflight(errs ...error) error {

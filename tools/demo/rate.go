@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// RedisRate has 50 clients of redis-benchmark make so many requests of the server at GuestAddress, and returns the replies a second. what are
-// its further options, and name is how it calls such a request.
+// RedisRate runs redis-benchmark with 50 clients against GuestAddress, and returns the requests per second. name is the
+// request's name in redis-benchmark's output.
 func RedisRate(ctx context.Context, lab *testbed.Lab, requests int, name string, what ...string) (float64, error) {
 	host, port, err := net.SplitHostPort(guestAddress)
 	if err != nil {
@@ -36,7 +36,7 @@ func RedisRate(ctx context.Context, lab *testbed.Lab, requests int, name string,
 	return parseRate(out.Bytes(), name)
 }
 
-// parseRate finds a command's requests a second in what redis-benchmark --csv wrote.
+// parseRate returns a command's requests per second from the output of redis-benchmark --csv.
 func parseRate(out []byte, command string) (float64, error) {
 	r := csv.NewReader(bytes.NewReader(out))
 	r.FieldsPerRecord = -1

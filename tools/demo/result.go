@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// Result is what a demo found. Its JSON form is documented and stable.
+// Result is the outcome of a demo. Its JSON form is documented and stable.
 type Result struct {
 	Fault  Fault  `json:"fault,omitempty"`
 	During During `json:"during,omitempty"`
@@ -18,10 +18,10 @@ type Result struct {
 	Twice  bool   `json:"twice,omitempty"`
 	Load   bool   `json:"load"`
 	Seed   uint64 `json:"seed"`
-	Rounds int    `json:"rounds"` // that were played to their end
+	Rounds int    `json:"rounds"` // completed rounds
 
 	LostWrites   int                      `json:"lost_acknowledged_writes"`
-	Resets       int                      `json:"tcp_resets"` // connections of the checking clients that ended without their wish
+	Resets       int                      `json:"tcp_resets"` // connections of the checking clients that ended unexpectedly
 	StaleReads   int                      `json:"stale_reads"`
 	CorruptReads int                      `json:"corrupt_reads"`
 	Duplicated   int                      `json:"duplicated_writes"`
@@ -30,14 +30,14 @@ type Result struct {
 	Stuck        bool                     `json:"stuck"`    // a request was still without a reply at the end
 	Verified     bool                     `json:"verified"` // every key was read again at the end
 
-	// TakeoverMs*: from the fault to the first reply after it, over the faults that hit the primary.
+	// TakeoverMs* summarize the time from the fault to the first reply after it, over the faults that hit the primary.
 	TakeoverMsP50 float64 `json:"takeover_ms_p50"`
 	TakeoverMsMax float64 `json:"takeover_ms_max"`
-	// WaitMs*: Strike.WaitMs, over the same faults.
+	// WaitMs* summarize Strike.WaitMs over the same faults.
 	WaitMsP50 float64 `json:"longest_wait_ms_p50"`
 	WaitMsMax float64 `json:"longest_wait_ms_max"`
-	// Elections counts the faults that hit the primary and Raft's leader at once: there the takeover
-	// had to wait for an election.
+	// Elections counts the faults that hit a primary that was also the Raft leader, so that the failover had to wait
+	// for an election.
 	Elections int `json:"elections"`
 	// ClientGapMsMax is the longest time between two replies on one connection, in the whole run.
 	ClientGapMsMax float64 `json:"client_gap_ms_max"`
@@ -45,7 +45,7 @@ type Result struct {
 	// SwitchoverGapMs is the longest gap that a client saw around the story's switchover.
 	SwitchoverGapMs float64 `json:"switchover_gap_ms,omitempty"`
 
-	// EventLogsWhole: the hash chains of all machines' event logs hold.
+	// EventLogsWhole is true if the hash chains of all machines' event logs are intact.
 	EventLogsWhole bool `json:"event_logs_whole"`
 
 	Operations   int    `json:"operations"`
@@ -55,7 +55,7 @@ type Result struct {
 	DirtyBytes   uint64 `json:"dirty_bytes"`
 
 	LoadFailure string   `json:"load_failure,omitempty"` // how redis-benchmark failed
-	Findings    []string `json:"findings,omitempty"`     // of the checkers, and lost connections
+	Findings    []string `json:"findings,omitempty"`     // the checkers' findings, and lost connections
 	Error       string   `json:"error,omitempty"`        // what ended the run early
 
 	Strikes []Strike `json:"strikes"`
@@ -65,16 +65,16 @@ type Result struct {
 	SoloP50Ms      float64 `json:"solo_reply_ms_p50,omitempty"`
 }
 
-// Strike is one fault and what became of it. Milliseconds are from the fault unless they say otherwise.
+// Strike is one injected fault and its outcome. Times are in milliseconds since the fault, unless noted otherwise.
 type Strike struct {
 	Round int   `json:"round"`
 	Fault Fault `json:"fault"`
-	// Variant says how exactly: whether a cut cable keeps its carrier.
+	// Variant is how a link was cut: with or without loss of carrier.
 	Variant string `json:"variant,omitempty"`
-	// State is the guest's at the moment of the fault, as the API had it: protected, syncing, switching.
+	// State is the guest's state in the API at the time of the fault: protected, syncing or switching.
 	State         string `json:"state"`
 	Victim        Victim `json:"victim"`
-	Host          string `json:"host"` // that was hit
+	Host          string `json:"host"` // the host that was hit
 	HitPrimary    bool   `json:"hit_primary"`
 	PrimaryBefore string `json:"primary_before"`
 	PrimaryAfter  string `json:"primary_after"`
@@ -82,41 +82,39 @@ type Strike struct {
 	TermAfter     uint64 `json:"term_after"`
 	RaftLeader    string `json:"raft_leader,omitempty"` // before the fault
 
-	// FaultMs is how long it took to do the harm.
+	// FaultMs is how long it took to inject the fault.
 	FaultMs float64 `json:"fault_ms"`
-	// TakeoverMs: the first reply that a client got after the service had stopped; it ends the longest
-	// silence since the fault. Of a damaged page it is the length of that silence: the order comes some time before the damage.
+	// TakeoverMs is the time of the first reply after the outage, which is the longest silence since the fault. For a
+	// damaged page it is the length of that silence, because the damage takes effect some time after the request.
 	TakeoverMs float64 `json:"takeover_ms"`
-	// WaitMs is the longest time from a request to its reply, for any client that asked before or during the outage.
+	// WaitMs is the longest time from a request to its reply, for requests sent before or during the outage.
 	WaitMs float64 `json:"longest_wait_ms"`
-	// NewRequestMs: the first reply to a request that was sent when the harm was done.
+	// NewRequestMs is the time of the first reply to a request that was sent after the injection.
 	NewRequestMs float64 `json:"new_request_ms"`
-	// SeenMs: the API told of the outcome.
+	// SeenMs is when the API reported the outcome.
 	SeenMs float64 `json:"seen_ms"`
 	// GapMs is the longest time between two replies on one connection, from the fault until the guest
 	// was protected again.
 	GapMs float64 `json:"client_gap_ms"`
 	// GapAtMs is when that gap began.
 	GapAtMs float64 `json:"client_gap_at_ms"`
-	// ProtectedAgainMs is from the repair until the guest was protected again.
+	// ProtectedAgainMs is the time from the repair until the guest was protected again.
 	ProtectedAgainMs float64 `json:"protected_again_ms"`
 	ProtectedAgain   bool    `json:"protected_again"`
 
-	// PhasesUs is what the new primary says of the takeover, in microseconds: detect, decide, activate,
-	// announce.
+	// PhasesUs holds the new primary's failover timings, in microseconds: detect, decide, activate, announce.
 	PhasesUs map[string]float64 `json:"phases_us,omitempty"`
 	Error    string             `json:"error,omitempty"`
 }
 
-// Good reports that nothing was lost, reset, stale or out of order, and that the guest was
-// protected again every time.
+// Good reports whether nothing was lost, reset, stale or out of order, and the guest was protected again every time.
 func (r *Result) Good() bool {
 	return r.LostWrites == 0 && r.Resets == 0 && r.StaleReads == 0 && r.CorruptReads == 0 && r.Duplicated == 0 &&
 		r.ServerErrors == 0 && r.Linearizable == lincheck.Linearizable && r.Verified && !r.Stuck && r.ProtectedAgain &&
 		r.EventLogsWhole && r.LoadFailure == "" && r.Error == ""
 }
 
-// judge fills in what the checkers say.
+// addReport fills in the checkers' results.
 func (r *Result) judge(w *lincheck.Workload, report lincheck.Report) {
 	r.LostWrites, r.StaleReads, r.CorruptReads, r.Duplicated = report.LostWrites, report.StaleReads, report.CorruptReads, report.Duplicated
 	r.Linearizable, r.Operations, r.Acknowledged = report.Linearizable, report.Operations, report.Acknowledged
@@ -124,7 +122,7 @@ func (r *Result) judge(w *lincheck.Workload, report lincheck.Report) {
 	r.Findings = append(append(r.Findings, report.Findings...), w.Failures()...)
 }
 
-// summarize fills in what follows from the strikes.
+// summarize computes the totals over r.Strikes.
 func (r *Result) summarize() {
 	var takeovers, waits []float64
 	r.ProtectedAgain = len(r.Strikes) > 0
@@ -150,7 +148,7 @@ func milliseconds(d time.Duration) float64 {
 	return float64(d.Round(time.Microsecond)) / float64(time.Millisecond)
 }
 
-// WriteText writes the result for people.
+// WriteText writes the result as text.
 func (r *Result) WriteText(w io.Writer) {
 	line := func(what, format string, a ...any) {
 		fmt.Fprintf(w, "  %-34s %s\n", what, fmt.Sprintf(format, a...))

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// rounds plays the unattended rounds.
+// rounds runs the unattended rounds.
 func (r *run) rounds(ctx context.Context, result *Result) error {
 	for round := 1; round <= r.options.Rounds; round++ {
 		strikes, err := r.round(ctx, round)
@@ -25,7 +25,7 @@ func (r *run) rounds(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// round plays one round. It begins and ends with a protected guest.
+// round runs one round. It begins and ends with a protected guest.
 func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 	name, err := r.awaitProtected(ctx)
 	if err != nil {
@@ -67,7 +67,7 @@ func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 	if err != nil || !r.options.Twice {
 		return strikes, err
 	}
-	// Again at once, on whoever has that part now.
+	// Repeat the fault at once, on the member that now has the victim's role.
 	if r.options.Victim != VictimWitness {
 		if victim, err = r.cluster.host(r.monitor.now().Primary); err != nil {
 			return strikes, err
@@ -79,7 +79,7 @@ func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 	return strikes, hit(victim)
 }
 
-// hitDuringSwitchover orders a switchover and lets the fault come while it is under way, on either host.
+// hitDuringSwitchover requests a switchover and injects the fault into either host while it is in progress.
 func (r *run) hitDuringSwitchover(ctx context.Context, primary *node, hit func(*node) error) error {
 	victim := primary
 	if r.random.IntN(2) == 1 {
@@ -92,26 +92,26 @@ func (r *run) hitDuringSwitchover(ctx context.Context, primary *node, hit func(*
 		_, err := primary.client().Switchover(order, guestName, console.SwitchoverRequest{Operator: "demo", Wait: console.Wait{WaitSeconds: -1}})
 		ordered <- err
 	}()
-	// A switchover takes some milliseconds, the order before it a few more.
+	// A switchover takes a few milliseconds, and its request a few more.
 	r.pause(ctx, 0, 40*time.Millisecond)
 	r.monitor.assume("switching")
 	err := hit(victim)
 	cancel()
-	// Whether the order was carried out is all the same here: the fault may have come first.
+	// The switchover may fail, because the fault may have come first.
 	if err := <-ordered; err != nil {
 		r.tell("the switchover: %v", err)
 	}
 	return err
 }
 
-// hitDuringResync hits the primary, and once that host is back and being filled again, hits it once more.
+// hitDuringResync hits the primary, and hits that host again once it is back and resynchronizing.
 func (r *run) hitDuringResync(ctx context.Context, round int, victim *node, strikes *[]Strike) error {
 	var second *Strike
 	r.afterRepair = func(ctx context.Context, _ *Strike) error {
 		r.afterRepair = nil // once
 		waiting, cancel := context.WithTimeout(ctx, protectedTimeout)
 		defer cancel()
-		// A short one may be over before it is seen; then the fault hits a replica that is complete.
+		// A short resync may finish between two polls; the fault then hits a complete replica.
 		if _, err := r.monitor.await(waiting, "the failed host was resynchronizing", func(g *console.Guest) bool {
 			return (g.State == "syncing" || g.Assignment.Mirrored || protected(g)) && hasProcess(g, victim.Name)
 		}); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// run is a demo that is going on.
+// run is the state of a running demo.
 type run struct {
 	options  Options
 	random   *rand.Rand
@@ -30,26 +30,26 @@ type run struct {
 
 	occasional occasional
 
-	// measuring is when the guest was first protected and all clients were connected, on the
-	// recorder's clock: what was before is no part of the figures.
+	// measureStart is when the guest was first protected and all clients were connected, on the recorder's clock.
+	// Earlier requests are excluded from the figures.
 	measuring time.Duration
-	// afterTakeover, if set, is what a strike does between the clients' first reply and the repair.
+	// afterFailover, if set, is called by strike between the clients' first reply and the repair.
 	afterTakeover func(context.Context, *Strike) error
-	// afterRepair, if set, is what a strike does between the repair and waiting for protection.
+	// afterRepair, if set, is called by strike between the repair and the wait for protection.
 	afterRepair func(context.Context, *Strike) error
 
 	workers   sync.WaitGroup
-	workloads chan error // the workload's end
+	workloads chan error // receives the workload's result
 }
 
-// Run plays a demo in this session. progress hears of what goes on, line by line. The result is there
-// also where there is an error.
+// Run runs a demo in this session, and writes progress lines to progress. Once the clients have started, it returns a
+// result even with an error.
 func Run(ctx context.Context, options Options, progress io.Writer) (result *Result, err error) {
 	if err := options.Validate(); err != nil {
 		return nil, err
 	}
 	if options.Seed == 0 {
-		options.Seed = rand.Uint64() >> 1 // a JSON number that everybody can read back
+		options.Seed = rand.Uint64() >> 1 // a number that every JSON parser reads back exactly
 	}
 	options.Seed &= 1<<53 - 1
 	dir, err := testbed.NewDir(options.Dir)
@@ -57,7 +57,7 @@ func Run(ctx context.Context, options Options, progress io.Writer) (result *Resu
 		return nil, err
 	}
 	defer func() {
-		// What went wrong must be possible to find; being told to end is nothing wrong.
+		// Keep the logs of a failed run. Cancellation is not a failure.
 		if options.Keep || ctx.Err() == nil && (err != nil || !result.Good()) {
 			if kept, err := dir.Keep(); err == nil {
 				fmt.Fprintf(progress, "configurations and logs are kept in %s\n", kept)
@@ -136,7 +136,7 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 	return result, nil
 }
 
-// act is the demo itself, with everything set up.
+// runScenario runs the story or the rounds, once everything is set up.
 func (r *run) act(ctx context.Context, result *Result) error {
 	if r.options.Fault == "" {
 		return r.story(ctx, result)
@@ -154,10 +154,10 @@ func (r *run) awaitProtected(ctx context.Context) (string, error) {
 	return g.Primary, nil
 }
 
-// clients is how many checking clients there are.
+// clients is the number of checking clients.
 const clients = 6
 
-// startClients connects the checking clients, and starts the load where it is wanted.
+// startClients connects the checking clients, and starts the load if the options ask for it.
 func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 	r.workload = &lincheck.Workload{
 		Dial:        func(ctx context.Context) (net.Conn, error) { return dialPatiently(ctx, l) },
@@ -194,7 +194,7 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 	return nil
 }
 
-// dialPatiently bounds a single attempt: the workload decides whether to try again.
+// dialGuest makes one connection attempt with a timeout. The workload decides whether to retry.
 func dialPatiently(ctx context.Context, l *testbed.Lab) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -208,10 +208,10 @@ func (r *run) loadFailure() error {
 	return r.load.failed()
 }
 
-// checkTime bounds the search for a linearization.
+// checkTimeout bounds the search for a linearization.
 const checkTime = 2 * time.Minute
 
-// finish has the clients come to an end, reads everything again, and judges.
+// finish stops the clients, reads all keys again, and checks the history and the event logs.
 func (r *run) finish(ctx context.Context, result *Result) {
 	r.workload.Stop()
 	select {
@@ -242,7 +242,7 @@ func (r *run) finish(ctx context.Context, result *Result) {
 	result.summarize()
 }
 
-// pause waits a random time.
+// pause sleeps for a random time between shortest and longest.
 func (r *run) pause(ctx context.Context, least, most time.Duration) {
 	d := least + time.Duration(r.random.Int64N(int64(most-least)))
 	t := time.NewTimer(d)

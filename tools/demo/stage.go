@@ -13,8 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// Stage is the demo's cluster with its guest, for whoever wants to do something else with it than the
-// demo does. It lives in a session of its own.
+// Stage is the demo's cluster and guest, for use by benchmarks and tests. It needs a session of its own.
 type Stage struct {
 	Lab     *testbed.Lab
 	dir     *testbed.Dir
@@ -27,16 +26,17 @@ type Stage struct {
 // GuestAddress is where the guest of a Stage serves the Redis protocol.
 const GuestAddress = guestAddress
 
-// GuestName is the guest's that a Stage knows. Where it has none (Options.NoGuest), one that is created by this name is it.
+// GuestName is the name of a Stage's guest. With Options.NoGuest, the Stage tracks a guest that is later created under
+// this name.
 const GuestName = guestName
 
-// NewStage sets a cluster up and waits until its guest is protected. tell hears of every step.
+// NewStage sets up a cluster and waits until its guest is protected. logf receives every step.
 func NewStage(ctx context.Context, tell func(format string, a ...any)) (*Stage, error) {
 	return NewStageWith(ctx, Options{}, tell)
 }
 
-// NewStageWith is NewStage with what the options say of the cluster itself: Silence, Standby, Patience,
-// Mode, NoGuest, SpareLink, Programs, Dir, Verbose.
+// NewStageWith is like NewStage, but uses the options that concern the cluster: Silence, Standby, JournalBytes,
+// MinTimeout, Mode, NoGuest, SpareLink, Binaries, Dir and Verbose.
 func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...any)) (_ *Stage, err error) {
 	s := &Stage{over: make(chan struct{})}
 	if s.dir, err = testbed.NewDir(o.Dir); err != nil {
@@ -81,7 +81,7 @@ func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...
 	return s, err
 }
 
-// Close ends everything. With keep the logs stay behind, and an error says where.
+// Close shuts the cluster down. With keep it keeps the logs, and returns an error that names their directory.
 func (s *Stage) Close(keep bool) error {
 	s.stop()
 	<-s.over
@@ -103,7 +103,7 @@ func (s *Stage) AwaitProtected(ctx context.Context) (*console.Guest, error) {
 	return s.monitor.await(ctx, "the guest was protected", protected)
 }
 
-// Primary is what the primary's process said last; nil: nothing.
+// Primary returns the last status of the primary's process, or nil if there is none.
 func (s *Stage) Primary() *ipc.Status {
 	if g := s.monitor.now(); g != nil {
 		return primary(g)
@@ -111,14 +111,14 @@ func (s *Stage) Primary() *ipc.Status {
 	return nil
 }
 
-// Fresh waits for an answer of the daemons to a question that is asked from now on.
+// Refresh returns a status of the guest that was requested after this call.
 func (s *Stage) Fresh(ctx context.Context) (*console.Guest, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(failoverTimeout))
 	defer cancel()
 	return s.monitor.await(ctx, "a daemon responded", func(*console.Guest) bool { return true })
 }
 
-// RaftTerm is the cluster's, as the witness knows it.
+// RaftTerm returns the Raft term, as the witness knows it.
 func (s *Stage) RaftTerm(ctx context.Context) (uint64, error) {
 	status, err := s.cluster.witness.client().Status(ctx)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *Stage) RaftTerm(ctx context.Context) (uint64, error) {
 	return status.RaftTerm, nil
 }
 
-// Separate takes the power from the replica's host and returns that host's name once the guest goes on alone.
+// PowerOffReplica powers off the replica's host, and returns its name once the guest runs solo.
 func (s *Stage) Separate(ctx context.Context) (string, error) {
 	g, err := s.AwaitProtected(ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func (s *Stage) Separate(ctx context.Context) (string, error) {
 	return n.Name, err
 }
 
-// Reunite gives a host its power back and waits until the guest is protected again.
+// RestoreReplica powers a host on again and waits until the guest is protected.
 func (s *Stage) Reunite(ctx context.Context, host string) error {
 	n, err := s.cluster.host(host)
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *Stage) Switchover(ctx context.Context) error {
 	return err
 }
 
-// switchover orders one again for as long as the other host's daemon is too busy to say that it is there.
+// switchover requests a switchover, and retries while the other host's daemon is too busy to respond.
 func (n *node) switchover(ctx context.Context, guest string, q console.SwitchoverRequest) error {
 	for {
 		_, err := n.client().Switchover(ctx, guest, q)
@@ -201,7 +201,8 @@ func (n *node) switchover(ctx context.Context, guest string, q console.Switchove
 	}
 }
 
-// SetMode gives the guest a mode. It returns when the guest has checkpoints, or is in lockstep for good, if the mode says so.
+// SetMode sets the guest's mode and waits until it is in effect. For AlwaysLockstep it waits until the guest is in
+// lockstep.
 func (s *Stage) SetMode(ctx context.Context, m raftstate.OutputMode) error {
 	_, n, err := s.protectedOn(ctx)
 	if err != nil {
@@ -217,7 +218,7 @@ func (s *Stage) SetMode(ctx context.Context, m raftstate.OutputMode) error {
 	})
 }
 
-// InLockstep reports that a primary says so of its guest.
+// InLockstep reports whether the primary's status p shows the guest in lockstep.
 func InLockstep(p *ipc.Status) bool {
 	return p != nil && p.Lockstep != nil && p.Lockstep.State == ipc.InLockstep
 }
@@ -233,14 +234,14 @@ func (s *Stage) Damage(ctx context.Context, q console.FaultRequest) error {
 	return err
 }
 
-// Await waits until the primary's process says something.
+// Await waits until fn accepts a status of the primary's process.
 func (s *Stage) Await(ctx context.Context, what string, fn func(*ipc.Status) bool) error {
 	_, err := s.monitor.await(ctx, what, func(g *console.Guest) bool { p := primary(g); return p != nil && fn(p) })
 	return err
 }
 
-// CPUTime is the processor time that the guest's data-plane processes have used so far on a host,
-// the guest's own included. What threads have used that are gone is not in it.
+// CPUTime returns the CPU time used so far by the guest's data-plane processes on a host, including the guest's own. It
+// excludes threads that have exited.
 func (s *Stage) CPUTime(host string) (time.Duration, error) {
 	n, err := s.cluster.host(host)
 	if err != nil {
@@ -249,7 +250,7 @@ func (s *Stage) CPUTime(host string) (time.Duration, error) {
 	return n.CPUTime("dataplane")
 }
 
-// Spent returns what the guest's processes use of that while something is done. A replica that g does not have uses nothing.
+// MeasureCPU returns the CPU time that the guest's processes use while do runs. replica is 0 if g has no replica.
 func (s *Stage) Spent(g *console.Guest, do func() error) (primary, replica time.Duration, err error) {
 	look := func() error {
 		now, err := s.CPUTime(g.Primary)
@@ -267,5 +268,5 @@ func (s *Stage) Spent(g *console.Guest, do func() error) (primary, replica time.
 	return primary, replica, nil
 }
 
-// DaemonCPUTime is CPUTime for the machine's daemon.
+// DaemonCPUTime is like CPUTime, for the machine's daemon.
 func (n *Node) DaemonCPUTime() (time.Duration, error) { return n.CPUTime(n.node.role) }

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// story is the demo for people: a host dies, its guest doesn't.
+// story runs the narrated demo: a host loses power, and its guest survives.
 func (r *run) story(ctx context.Context, result *Result) error {
 	r.tell("load: %d test clients with one TCP connection each, and redis-benchmark with 50 more", clients)
 	begin := r.recorder.Now()
@@ -74,7 +74,7 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// watch tells once a second what goes on, for so many seconds in the full scene and in the short one.
+// watch prints statistics once per second. It runs for seconds, or for short seconds with Options.Short.
 func (r *run) watch(ctx context.Context, seconds, short int) error {
 	if r.options.Short {
 		seconds = short

@@ -11,15 +11,15 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// How long a thing may take before the demo gives it up. They decide nothing but when to stop waiting.
+// The timeouts determine only when the demo stops waiting.
 const (
 	failoverTimeout  = 60 * time.Second
 	protectedTimeout = 120 * time.Second
 	orderAgain       = 500 * time.Millisecond
 )
 
-// strike hits a host with a fault, waits until clients are served again, repairs the host and waits
-// until the guest is protected again. What happened is in the Strike, also where there is an error.
+// strike injects a fault into a host, waits until clients are served again, repairs the host, and waits until the guest
+// is protected again. The Strike records what happened, even after an error.
 func (r *run) strike(ctx context.Context, round int, fault Fault, victim *node) (Strike, error) {
 	s := Strike{Round: round, Fault: fault, Host: victim.Name}
 	err := r.play(ctx, &s, fault, victim)
@@ -60,11 +60,11 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	done := r.recorder.Now()
 	s.FaultMs = milliseconds(done - begin)
 
-	// What the clients see.
+	// The clients' view.
 	waiting, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	damaged := fault == Memory && s.HitPrimary
-	if damaged { // the order has been taken; until the guest meets the damage, replies go on
+	if damaged { // the request was accepted, but replies continue until the guest touches the page
 		if _, err := r.monitor.await(waiting, "the guest was handed over", func(g *console.Guest) bool { return g.Primary != victim.Name }); err != nil {
 			return err
 		}
@@ -76,21 +76,21 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	replied := r.recorder.Now()
 	silence := r.recorder.LongestSilence(begin, replied)
 	if s.TakeoverMs = milliseconds(silence.End - begin); damaged {
-		s.TakeoverMs = milliseconds(silence.Duration()) // from the last reply before the damage on, whose moment no client knows
+		s.TakeoverMs = milliseconds(silence.Duration()) // measured from the last reply, because no client knows when the damage took effect
 	}
 	s.NewRequestMs = milliseconds(replied - begin)
 
-	// What the API says.
+	// The API's view.
 	after, err := r.monitor.await(waiting, "the outcome of the fault was known", func(g *console.Guest) bool {
 		switch {
 		case fault == Daemon || victim.role == "witness":
-			return true // it is no part of the data's way
+			return true // not part of the data path
 		case fault == Link && before.State == "protected":
-			return g.Term > before.Term // both hosts are alive, and either may go on
+			return g.Term > before.Term // both hosts are alive, and either may continue
 		case fault == Link:
 			return true
 		}
-		return g.Primary != victim.Name // whoever lost the primary must have taken the guest over
+		return g.Primary != victim.Name // a failed primary must lead to a failover
 	})
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 			return err
 		}
 	}
-	// The damage lasts a while longer, so that repairs come at any moment of what follows.
+	// Delay the repair randomly, so that it can come at any point of the recovery.
 	r.pause(ctx, 0, time.Second)
 	repaired := r.recorder.Now()
 	if err := r.repair(fault, victim); err != nil {
@@ -140,7 +140,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 			}
 		}
 	}
-	// The first reply doesn't say that all clients go on.
+	// The first reply does not prove that all clients are served again.
 	if err := r.recorder.AwaitReplies(again, r.recorder.Now(), clients); err != nil {
 		return fmt.Errorf("some clients still receive no replies: %w", err)
 	}
@@ -152,13 +152,13 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	return r.loadFailure()
 }
 
-// harm does it, and returns once it is done.
+// inject injects the fault, and returns once that is done.
 func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut, error) {
 	switch fault {
 	case Kill:
 		pid := 0
 		for _, p := range r.monitor.now().Processes {
-			// A predecessor that is on its way out may be there as well.
+			// An exiting predecessor may be listed too.
 			if p.Host == victim.Name && (pid == 0 || p.Status != nil && p.Status.Role != ipc.RoleLoser) {
 				pid = p.PID
 			}
@@ -169,7 +169,7 @@ func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut,
 		return "", victim.Kill(ctx, pid)
 	case Power:
 		r.monitor.setDown(victim.Name, true)
-		// The dead send no resets: first the cables fall silent.
+		// A dead host sends no TCP resets, so cut its links first.
 		if err := victim.Cut(testbed.Silent); err != nil {
 			return "", err
 		}
@@ -198,12 +198,12 @@ func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut,
 	return "", fmt.Errorf("unknown fault %q", fault)
 }
 
-// chooseCut decides how a cable is cut.
+// chooseCut randomly picks how a link is cut.
 func (r *run) chooseCut() testbed.Cut {
 	return []testbed.Cut{testbed.Silent, testbed.Unplugged}[r.random.IntN(2)]
 }
 
-// repair undoes the harm.
+// repair undoes the fault.
 func (r *run) repair(fault Fault, victim *node) error {
 	defer r.monitor.setDown(victim.Name, false)
 	switch fault {
@@ -221,5 +221,5 @@ func (r *run) repair(fault Fault, victim *node) error {
 	case Isolate:
 		return victim.Mend()
 	}
-	return nil // a killed process is the daemon's business
+	return nil // the daemon replaces a killed process
 }

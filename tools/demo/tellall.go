@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TellAll tells what there is to know when something has gone wrong: what every daemon says of the cluster, each within
-// patience, and the last words of all logs. The machine on which the stage is may not outlive it.
+// LogDiagnostics logs each daemon's status, with timeout for each command, and the last lines of the logs. It is for
+// failures on machines whose files may not outlive the stage.
 func (s *Stage) TellAll(ctx context.Context, patience time.Duration, tell func(format string, a ...any)) {
 	for _, name := range []string{"a", "b", "w"} {
 		n := s.Node(name)
@@ -31,7 +31,7 @@ func (s *Stage) TellAll(ctx context.Context, patience time.Duration, tell func(f
 	}
 	for _, name := range []string{"a", "b", "w"} {
 		n := s.Node(name)
-		logs, _ := filepath.Glob(filepath.Join(n.Config.RunDir, "guests", "*.log")) // the pattern is good
+		logs, _ := filepath.Glob(filepath.Join(n.Config.RunDir, "guests", "*.log")) // the pattern is valid
 		slices.SortFunc(logs, func(x, y string) int { return changed(x).Compare(changed(y)) })
 		logs = logs[max(0, len(logs)-2):]
 		for _, log := range append(logs, filepath.Join(n.Dir, "daemon.log")) {
@@ -48,7 +48,7 @@ func changed(path string) time.Time {
 	return info.ModTime()
 }
 
-// end is the last lines of a file.
+// tailFile returns the last lines of a file.
 func end(path string, lines int) string {
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// longWait is how long a wait lasts before people hear of it, and then between one time and the next.
+// longWait is how long a wait lasts before it is logged, and the interval of further messages.
 const longWait = 20 * time.Second
 
-// waitLimit ends a wait whose caller has set no deadline.
+// defaultWaitTimeout bounds a wait whose caller has set no deadline.
 const waitLimit = 5 * time.Minute
 
 // bounded keeps the deadline of ctx, or adds the default one.
@@ -20,7 +20,7 @@ func (c *cluster) bounded(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, c.within(waitLimit))
 }
 
-// waiting tells now and then what is waited for, and how that is at the moment, until over is called. tell may be nil.
+// logWhileWaiting logs the result of what every longWait, until done is called. logf may be nil.
 func waiting(tell func(format string, a ...any), what func() string) (over func()) {
 	if tell == nil {
 		return func() {}
@@ -45,10 +45,10 @@ func waiting(tell func(format string, a ...any), what func() string) (over func(
 	}
 }
 
-// Waiting tells now and then, where a wait lasts long, what is waited for ("for …", "until …"), until over is called.
+// LogWhileWaiting periodically logs what a long wait is for ("for …", "until …"), until done is called.
 func (s *Stage) Waiting(what func() string) (over func()) { return waiting(s.cluster.tell, what) }
 
-// state is what is known of the guest, for people.
+// state describes the guest's latest status, for messages.
 func (m *monitor) state() string {
 	g := m.now()
 	if g == nil {
