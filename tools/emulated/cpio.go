@@ -20,10 +20,10 @@ type Archive struct {
 	err   error
 }
 
-// NewArchive begins an archive.
+// NewArchive returns an Archive that writes to w.
 func NewArchive(w io.Writer) *Archive { return &Archive{w: w, dirs: map[string]bool{".": true}} }
 
-// The type bits of an entry's mode, as stat(2) has them.
+// File type bits of an entry's mode, as in stat(2).
 const (
 	typeDirectory = 0o040000
 	typeFile      = 0o100000
@@ -52,7 +52,7 @@ func (a *Archive) header(name string, mode uint32, size int64, major, minor uint
 	a.pad(4)
 }
 
-// Dir adds a directory and those above it.
+// Dir adds a directory and its parents.
 func (a *Archive) Dir(name string) {
 	name = strings.Trim(path.Clean("/"+name), "/")
 	if name == "" || a.dirs[name] {
@@ -77,7 +77,7 @@ func (a *Archive) Bytes(name string, mode fs.FileMode, content []byte) {
 	a.pad(4)
 }
 
-// File adds a copy of a file of this machine. Its content must be still.
+// File adds a copy of a local file, which must not change meanwhile.
 func (a *Archive) File(name, source string) {
 	b, err := os.ReadFile(source)
 	if err == nil {
@@ -92,7 +92,7 @@ func (a *Archive) File(name, source string) {
 	}
 }
 
-// Close ends the archive and returns the first error of all that was added.
+// Close writes the trailer, and returns the first error of any earlier call.
 func (a *Archive) Close() error {
 	a.header("TRAILER!!!", 0, 0, 0, 0)
 	a.pad(512)

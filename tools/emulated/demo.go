@@ -15,26 +15,27 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// AgentCommand is what this program must be called with to be a host's first program, which calls hostinit.Main.
+// AgentCommand holds the arguments that make this binary act as an emulated host's init, by calling hostinit.Main.
 var AgentCommand []string
 
-// Demo is a run of this program's demo on an emulated host.
+// Demo is a run of this binary's demo on an emulated host.
 type Demo struct {
 	Parts       *HostFiles
-	Args        []string // of the program, without --dir
-	Dir         string   // as its option --dir has it
-	Keep        bool     // as --keep
+	Args        []string // arguments of the binary, without --dir
+	Dir         string   // the value of --dir
+	Keep        bool     // the value of --keep
 	Out, Errors io.Writer
 }
 
-// demoMemoryMiB is the host's memory, which has all of its files and both copies of the guest. The emulator takes what is used of it.
+// demoMemoryMiB is the host's memory, which holds all its files and both copies of the guest. The emulator allocates
+// only what is used.
 const demoMemoryMiB = 2048
 
-// endTime is how long a demo may take to end that is told to.
+// stopTimeout is how long a demo may take to exit after SIGTERM.
 const endTime = 30 * time.Second
 
-// Run plays the demo. The error of one that ends with another code than 0 is an *emulator.ExitError. Everything is gone afterwards, save for
-// logs that the demo has kept: they are here where it says they are.
+// Run runs the demo. If it exits with a nonzero code, the error is an *emulator.ExitError. Run removes everything
+// afterwards, except logs that the demo has kept: they are copied to the local path that the demo printed.
 func (d Demo) Run(ctx context.Context) (err error) {
 	dir, err := testbed.NewDir(d.Dir)
 	if err != nil {
@@ -46,7 +47,8 @@ func (d Demo) Run(ctx context.Context) (err error) {
 		return err
 	}
 	tell := func(format string, a ...any) { fmt.Fprintf(d.Errors, format+"\n", a...) }
-	// By a clock that counts, the daemons' timeouts hold on a busy machine, too, and the demo's figures mean something.
+	// With an instruction-counting clock, the daemons' timeouts hold on a busy machine too, and the demo's figures are
+	// meaningful.
 	spec := emulator.Spec{
 		Name: "demo", Make: d.Parts.QEMU, Kernel: d.Parts.Kernel.Image, Arguments: AgentCommand, MemoryMiB: demoMemoryMiB,
 		Counted: true, Initrd: filepath.Join(dir.Path, "initrd"), Console: filepath.Join(dir.Path, "console"),
@@ -67,7 +69,7 @@ func (d Demo) Run(ctx context.Context) (err error) {
 		return err
 	}
 	if d.Keep {
-		// Told to end, it has something to leave behind.
+		// On cancellation, give the demo time to save its logs.
 		lasting, cut := context.WithCancel(context.WithoutCancel(ctx))
 		defer cut()
 		defer context.AfterFunc(ctx, func() {
@@ -89,7 +91,7 @@ func (d Demo) Run(ctx context.Context) (err error) {
 	return err
 }
 
-// bring copies the files of the host's directories that match to the same places here.
+// copyFromHost copies the files in the host's directories that match pattern to the same local paths.
 func bring(ctx context.Context, m *emulator.Machine, pattern string) error {
 	list, err := m.Exec(ctx, nil, control.List, pattern)
 	if err != nil {
@@ -106,7 +108,7 @@ func bring(ctx context.Context, m *emulator.Machine, pattern string) error {
 	return nil
 }
 
-// lastWords is the end of a host's console.
+// consoleTail returns the end of a host's console output.
 func lastWords(console string) string {
 	const most = 2000
 	b, err := os.ReadFile(console)

@@ -19,16 +19,16 @@ import (
 // Host is what goes into an emulated host's initial RAM disk.
 type Host struct {
 	Kernel  *Kernel
-	Modules []string // of the kernel, in the order in which they are loaded; what they need comes before them
-	Init    string   // the first program, which calls hostinit.Main
+	Modules []string // kernel modules in load order; each is preceded by its dependencies
+	Init    string   // the init binary, which calls hostinit.Main
 	Setup   control.Setup
-	Files   map[string]string // path in the host: program or file of this machine
-	Dirs    []string          // besides those that every host has
-	// Mend changes a module, by its name with underscores; nil: all stay as they are.
+	Files   map[string]string // local files, by their path in the host
+	Dirs    []string          // in addition to the standard directories
+	// PatchModule, if not nil, may modify each module. name is spelled with underscores.
 	Mend func(name string, module []byte) ([]byte, error)
 }
 
-// Write makes the initial RAM disk.
+// Write writes the initial RAM disk to file.
 func (h Host) Write(file string) (err error) {
 	modules, err := h.Kernel.Modules(h.Modules...)
 	if err != nil {

@@ -19,15 +19,15 @@ import (
 // Kernel is a Linux kernel of a distribution, with its modules.
 type Kernel struct {
 	Image   string            // its vmlinuz
-	Release string            // as uname -r says it
-	modules map[string]string // file of a module, by its name with underscores
+	Release string            // as printed by uname -r
+	modules map[string]string // module files, by normalized name
 	builtin map[string]bool
 
 	mu       sync.Mutex
-	unpacked map[string][]byte // what read has read, by the file
+	unpacked map[string][]byte // cache of read, by file
 }
 
-// OpenKernel looks into a directory tree in which a kernel is installed.
+// OpenKernel indexes the kernel that is installed in a directory tree.
 func OpenKernel(tree, release string) (*Kernel, error) {
 	k := &Kernel{Image: filepath.Join(tree, "boot/vmlinuz-"+release), Release: release,
 		modules: make(map[string]string), builtin: make(map[string]bool), unpacked: make(map[string][]byte)}
@@ -47,11 +47,11 @@ func OpenKernel(tree, release string) (*Kernel, error) {
 	})
 }
 
-// Plain is a module's name with the one spelling of - and _.
+// NormalizeModuleName replaces dashes with underscores, which are equivalent in module names.
 func Plain(name string) string { return strings.ReplaceAll(name, "-", "_") }
 
-// Modules are the files of these modules and of all that they need, in the order in which they must be
-// loaded. An unpacked package has no modules.dep: what a module needs stands in its own .modinfo section.
+// Modules returns the files of the named modules and of their dependencies, in load order. An unpacked package has no
+// modules.dep, so the dependencies come from each module's .modinfo section.
 func (k *Kernel) Modules(names ...string) ([]string, error) {
 	var order []string
 	seen := make(map[string]bool)
@@ -86,7 +86,8 @@ func (k *Kernel) Modules(names ...string) ([]string, error) {
 	return order, nil
 }
 
-// read is a module as the kernel takes it. It takes a while to unpack one, and each is wanted more than once.
+// read returns a decompressed module. It caches the result, because decompressing is slow and each module is needed
+// more than once.
 func (k *Kernel) read(file string) ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -126,10 +127,10 @@ func (k *Kernel) dependencies(file string) ([]string, error) {
 	return nil, nil
 }
 
-// maxModuleBytes bounds what a packed module is unpacked to. The largest ones, drivers of graphics cards, have 20 MB.
+// maxModuleBytes bounds the size of a decompressed module. The largest, GPU drivers, have 20 MB.
 const maxModuleBytes = 64 << 20
 
-// unpackers are for the forms in which distributions pack modules, by what a file's name has after ".ko".
+// unpackers maps the suffix after ".ko" to a decompressor, for the formats that distributions use.
 var unpackers = map[string]func(io.Reader) (io.Reader, error){
 	".xz": func(r io.Reader) (io.Reader, error) { return xz.NewReader(r) },
 	".zst": func(r io.Reader) (io.Reader, error) {
@@ -138,7 +139,7 @@ var unpackers = map[string]func(io.Reader) (io.Reader, error){
 	},
 }
 
-// readModule is a module as the kernel takes it, not packed.
+// readModule reads and decompresses a module.
 func readModule(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {

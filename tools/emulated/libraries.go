@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Libraries are the files that a dynamic program needs beside itself, as a command lists them: ldd PROGRAM, perhaps in another tree.
+// Libraries returns the shared libraries of a dynamically linked binary, as listed by the given ldd command line. That
+// may run in another tree.
 func Libraries(ctx context.Context, ldd ...string) ([]string, error) {
 	out, err := exec.CommandContext(ctx, ldd[0], ldd[1:]...).Output()
 	if err != nil {

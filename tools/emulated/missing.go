@@ -14,29 +14,29 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// missing is something that this machine lacks.
+// missing is a prerequisite that this machine lacks.
 type missing struct {
-	what string // in words
-	pkg  string // Debian's package that has it
+	what string // description
+	pkg  string // the Debian package that provides it
 }
 
-// system is what of this machine decides how a package is installed.
+// system holds the properties of this machine that determine how to install a package.
 type system struct {
-	codename string // of its release of Debian; empty: it is another distribution
+	codename string // of the Debian release; empty on other distributions
 	apt      bool
-	// releases are those that apt gets packages from, mirror where it gets them.
+	// releases and mirror are the suites and the mirror that apt uses.
 	releases []string
 	mirror   string
-	fresh    bool // apt has never read a list of packages, as in a new container
+	fresh    bool // apt has no package lists yet, as in a new container
 }
 
-// defaultMirror is Debian's own.
+// defaultMirror is Debian's official mirror.
 const defaultMirror = "http://deb.debian.org/debian"
 
-// tooOld are releases of Debian whose own QEMU computes wrong. Their backports have a good one.
+// tooOld lists the Debian releases whose QEMU has an emulation bug. Their backports have a fixed version.
 var tooOld = []string{"bookworm"}
 
-// command is what root runs to install packages.
+// command returns the shell command with which root installs packages.
 func (s system) command(packages []string) string {
 	install := "apt-get install --no-install-recommends "
 	update := s.fresh
@@ -55,7 +55,7 @@ func (s system) command(packages []string) string {
 	return install + strings.Join(packages, " ")
 }
 
-// advise says all that is missing, and how to get it.
+// advise returns an error that lists everything missing and how to install it, or nil if nothing is.
 func (s system) advise(all []missing) error {
 	if len(all) == 0 {
 		return nil
@@ -72,7 +72,7 @@ func (s system) advise(all []missing) error {
 	return fmt.Errorf("an emulated host needs %s. As root run:\n%s", list, s.command(packages))
 }
 
-// thisSystem asks apt, which needs no root for it.
+// thisSystem queries apt, which does not require root.
 func thisSystem(ctx context.Context) system {
 	s := system{mirror: defaultMirror}
 	if f, err := os.Open("/etc/os-release"); err == nil {
@@ -86,17 +86,17 @@ func thisSystem(ctx context.Context) system {
 	for line := range strings.Lines(string(out)) {
 		uri, release, _ := strings.Cut(strings.TrimSpace(line), " ")
 		s.releases = append(s.releases, release)
-		// One with a password is not for a command that people copy.
+		// A URI with a password must not appear in a command that users copy.
 		if (release == s.codename || release == "stable") && !strings.Contains(uri, "@") {
 			s.mirror = strings.TrimSuffix(uri, "/")
 		}
 	}
-	lists, _ := filepath.Glob("/var/lib/apt/lists/*_Packages*") // the pattern is good
+	lists, _ := filepath.Glob("/var/lib/apt/lists/*_Packages*") // the pattern is valid
 	s.fresh = len(lists) == 0
 	return s
 }
 
-// codename is that of a Debian's release, from its os-release.
+// codename returns the release codename from os-release, or "" if the system is not Debian.
 func codename(in *bufio.Scanner) string {
 	values := make(map[string]string)
 	for in.Scan() {

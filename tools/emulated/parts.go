@@ -14,28 +14,28 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// Debian's packages.
+// Debian packages.
 const (
 	packageQEMU = "qemu-system-x86"
-	// A machine with a boot loader may start the next time with a kernel that is installed on it, so it gets one with all drivers. One
-	// without any kernel is a container or the like.
+	// A machine with a boot loader may boot a newly installed kernel next time, so it gets the one with all drivers. A
+	// machine without any kernel is a container or similar.
 	packageKernel      = "linux-image-amd64"
 	packageSmallKernel = "linux-image-cloud-amd64"
 )
 
-// modules are what Pollux needs of an emulated host's kernel, besides the drivers of its hardware.
+// modules lists the kernel modules that Pollux needs in an emulated host, apart from hardware drivers.
 var modules = []string{"tun", "bridge", "veth", "sch_ingress", "cls_u32", "act_mirred"}
 
-// HostFiles are what an emulated host is made of: what the distribution's packages have installed on this machine.
+// HostFiles holds the locally installed files from which an emulated host is built.
 type HostFiles struct {
 	QEMU    emulator.QEMU
 	Kernel  *Kernel
 	Modules []string
-	Files   map[string]string // programs of this machine with their libraries, as Host.Files has them
+	Files   map[string]string // local binaries and their libraries, in the form of Host.Files
 }
 
-// Find finds an emulated host's parts, with these programs (Debian's package of each by its name). The error names everything that is
-// missing at once, and the command that installs it.
+// Find locates the files for an emulated host. binaries maps the names of additional binaries to their Debian packages.
+// The error lists everything that is missing, and the command that installs it.
 func Find(ctx context.Context, programs map[string]string) (*HostFiles, error) {
 	p := &HostFiles{Files: make(map[string]string)}
 	var lacks []missing
@@ -80,10 +80,10 @@ func Find(ctx context.Context, programs map[string]string) (*HostFiles, error) {
 	return p, nil
 }
 
-// installedKernel is a kernel that has these modules: the one that runs, or else the newest. Where there is none, it is the package to
-// install.
+// installedKernel returns a kernel that has these modules: the running one, or else the newest. If there is none, it
+// returns the package to install.
 func installedKernel(tree string, modules []string) (_ *Kernel, pkg string) {
-	images, _ := filepath.Glob(filepath.Join(tree, "boot/vmlinuz-*")) // the pattern is good
+	images, _ := filepath.Glob(filepath.Join(tree, "boot/vmlinuz-*")) // the pattern is valid
 	var releases []string
 	for _, i := range images {
 		releases = append(releases, strings.TrimPrefix(filepath.Base(i), "vmlinuz-"))
@@ -117,10 +117,10 @@ func installedKernel(tree string, modules []string) (_ *Kernel, pkg string) {
 	return nil, packageKernel
 }
 
-// numbers are those in a kernel's release, as 6, 12, 95.
+// numbers returns the numbers in a kernel release, such as 6, 12, 95.
 func numbers(release string) (all []int) {
 	for _, word := range strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' }) {
-		n, _ := strconv.Atoi(word) // digits
+		n, _ := strconv.Atoi(word) // only digits
 		all = append(all, n)
 	}
 	return all

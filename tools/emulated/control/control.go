@@ -1,5 +1,5 @@
-// Package control is what the agent in an emulated host and the program that has switched it on say to each other over a virtio-serial
-// port, or a plain one: a stream of messages in both directions, in which several commands run side by side.
+// Package control is the protocol between the agent in an emulated host and the process that started the host. It is a
+// bidirectional stream of messages over a virtio-serial or plain serial port, and multiplexes concurrent commands.
 package control
 
 import (
@@ -12,42 +12,42 @@ import (
 // PortName is the virtio-serial port's name.
 const PortName = "pollux.control"
 
-// Kind says what a message is.
+// Kind is the type of a message.
 type Kind byte
 
 const (
-	Ready    Kind = iota + 1 // agent: the host is up
+	Ready    Kind = iota + 1 // from the agent: the host is up
 	Start                    // to the agent: run Command under this ID
-	Input                    // to the agent: Data for its standard input; none: the end of it
-	Kill                     // to the agent: send it, and what it started as far as it stayed in its process group, the signal Code
-	Output                   // agent: Data from its standard output
-	Complain                 // agent: Data from its standard error
-	Exit                     // agent: it is over
+	Input                    // to the agent: Data for the command's standard input; empty for EOF
+	Kill                     // to the agent: send the signal Code to the command's process group
+	Output                   // from the agent: Data from the command's standard output
+	Complain                 // from the agent: Data from the command's standard error
+	Exit                     // from the agent: the command has exited
 )
 
-// Message is one message.
+// Message is a message in either direction. ID identifies the command that it belongs to.
 type Message struct {
 	ID      uint64
 	Kind    Kind
 	Command *Command
 	Data    []byte
-	Code    int    // Exit: the exit code, 128 and more for a signal; Kill: a signal
-	Error   string // Exit: why there was no exit code; Ready: what went wrong on the way
+	Code    int    // Exit: the exit code, or 128 plus the signal; Kill: the signal
+	Error   string // Exit: why there is no exit code; Ready: errors during setup
 }
 
-// Command is a program to be run. Its first word may be one of the agent's own commands.
+// Command is a command to run in the host. Argv[0] may be one of the agent's built-in commands.
 type Command struct {
 	Argv []string
 	Dir  string
-	Env  []string // added to the agent's
+	Env  []string // added to the agent's environment
 }
 
-// The agent's own commands.
+// The agent's built-in commands.
 const (
 	Put      = "@put"      // PATH MODE: writes its input to a file, mode in octal
-	Get      = "@get"      // PATH: a file's content
-	List     = "@list"     // PATTERN: the regular files below the directories that match, each followed by a 0
-	PowerOff = "@poweroff" // writes everything to the disks and switches the host off
+	Get      = "@get"      // PATH: prints a file
+	List     = "@list"     // PATTERN: prints the regular files below matching directories, NUL-terminated
+	PowerOff = "@poweroff" // syncs the disks and powers the host off
 )
 
 // ChunkBytes bounds a message's data.
@@ -60,7 +60,7 @@ type Conn struct {
 	dec *gob.Decoder
 }
 
-// NewConn talks over rw.
+// NewConn returns a Conn that uses rw.
 func NewConn(rw io.ReadWriter) *Conn {
 	return &Conn{enc: gob.NewEncoder(rw), dec: gob.NewDecoder(rw)}
 }
@@ -84,8 +84,8 @@ func (c *Conn) Receive() (*Message, error) {
 	return m, nil
 }
 
-// Queue holds what one goroutine has for another that may be slower, without an end: whoever serves a
-// channel must never wait for one command's reader.
+// Queue is an unbounded queue of chunks for a consumer that may be slow. The goroutine that serves the channel must
+// never block on one command's reader.
 type Queue struct {
 	mu     sync.Mutex
 	wake   *sync.Cond
@@ -93,14 +93,14 @@ type Queue struct {
 	closed bool
 }
 
-// NewQueue makes an empty queue.
+// NewQueue returns an empty queue.
 func NewQueue() *Queue {
 	q := &Queue{}
 	q.wake = sync.NewCond(&q.mu)
 	return q
 }
 
-// Put adds a chunk, which is the queue's from now on.
+// Put adds a chunk and takes ownership of it.
 func (q *Queue) Put(b []byte) {
 	q.mu.Lock()
 	q.chunks = append(q.chunks, b)
@@ -108,7 +108,7 @@ func (q *Queue) Put(b []byte) {
 	q.wake.Signal()
 }
 
-// Close says that no more will come.
+// Close marks the end of the data.
 func (q *Queue) Close() {
 	q.mu.Lock()
 	q.closed = true
@@ -116,8 +116,7 @@ func (q *Queue) Close() {
 	q.wake.Broadcast()
 }
 
-// Drain writes everything to w until the queue is closed and empty. After an error of w the rest is
-// thrown away.
+// Drain writes to w until the queue is closed and empty. After a write error it discards the rest.
 func (q *Queue) Drain(w io.Writer) (err error) {
 	for {
 		q.mu.Lock()

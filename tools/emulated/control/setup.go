@@ -1,36 +1,37 @@
 package control
 
-// SetupFile holds a Setup, in an emulated host.
+// SetupFile is the path of the JSON-encoded Setup in an emulated host.
 const SetupFile = "/host.json"
 
-// BatchVariable, if process 1 has it, makes the host avoid context switches.
+// BatchVariable names an environment variable of process 1 that makes the host avoid context switches.
 const BatchVariable = "POLLUX_BATCH"
 
-// SeedBytes is the length of Setup.Seed: as much as Linux's random number generator holds.
+// SeedBytes is the length of Setup.Seed, which is the size of Linux's entropy pool.
 const SeedBytes = 32
 
-// Setup is what an emulated host does at its start.
+// Setup is the configuration that an emulated host applies at boot.
 type Setup struct {
 	Name string
-	// Port is where the control channel is: PortName, or the name of a serial port.
+	// Port is the port of the control channel: PortName, or the name of a serial port.
 	Port string
-	// Seed is randomness for the host's kernel: an emulated machine may have none of its own, and then two hosts draw the same numbers.
+	// Seed is entropy for the host's kernel. An emulated machine may have none of its own, so two hosts would draw the
+	// same random numbers.
 	Seed  []byte
 	Cards []Card
 	Disks []Disk
 }
 
-// Card is a network card.
+// NIC is a network interface.
 type Card struct {
 	MAC     string
-	Name    string // that it gets
-	Bridge  string // that it is put on; it then has the address
-	Address string // with the length of the prefix
+	Name    string // the name to assign
+	Bridge  string // if set, the NIC joins this bridge, which gets the address
+	Address string // in CIDR notation
 }
 
 // Disk is a disk with an ext4 file system.
 type Disk struct {
 	Serial   string
-	Mount    string // where; empty: nowhere
+	Mount    string // mount point; empty for none
 	ReadOnly bool
 }

@@ -1,5 +1,5 @@
-// Package emulator runs machines whose processor is emulated by software and whose virtualization works: a kernel, an initial RAM disk
-// with the agent in it, and the control channel to that.
+// Package emulator runs machines with a software-emulated CPU that supports virtualization. A machine boots a kernel
+// and an initial RAM disk with the agent, and is operated through the agent's control channel.
 package emulator
 
 import (
@@ -20,97 +20,98 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/control"
 )
 
-// Spec is a machine.
+// Spec describes a machine.
 type Spec struct {
 	Name   string
 	Make   Make
 	Kernel string // image
-	Initrd string // with the agent and the Make's drivers
-	// CPUs: one. Two are slower, the TSC is then not trusted, and a machine with two can't be relied on: guests that were mirrored between
-	// such hosts have hung or crashed (QEMU 10.0, now and then also as the lab mends it).
+	Initrd string // contains the agent and the Backend's drivers
+	// CPUs should be 1. Two are slower, make the kernel distrust the TSC, and are unreliable: guests mirrored between
+	// such hosts have hung or crashed (QEMU 10.0, occasionally even with the lab's patches).
 	CPUs      int
-	MemoryMiB int // as much of it as the Make can give
-	Nodes     int // NUMA nodes, which share CPUs and memory equally. Only QEMU has them
+	MemoryMiB int // capped at what the Backend supports
+	Nodes     int // NUMA nodes, which share CPUs and memory equally; QEMU only
 	Disks     []Disk
 	Cards     []Card
-	Console   string // file that the serial console is added to
-	// Counted has the machine's clock count instructions, one a nanosecond, and not the time that emulating them takes: what
-	// is measured in it is as on one slow core, whatever else this machine does. It has one CPU then.
+	Console   string // file to which the serial console is appended
+	// Counted makes the machine's clock count instructions, one per nanosecond, instead of real time. Measurements then
+	// resemble one slow core, regardless of other load on this machine. The machine then has one CPU.
 	Counted bool
-	// Shift has QEMU count 1<<Shift nanoseconds for an instruction.
+	// Shift makes QEMU count 1<<Shift nanoseconds per instruction.
 	Shift int
 	// Batch tunes a QEMU machine for throughput, at the cost of some milliseconds of latency. Benchmarks don't use it.
 	Batch bool
-	// Arguments are those of the machine's first program.
+	// Arguments are passed to the machine's init process.
 	Arguments []string
-	// Switches is the network namespace in which the cards' taps are; nil: there are none.
+	// Switches is the network namespace of the NICs' tap devices; nil if there are none.
 	Switches *netns.Namespace
 }
 
-// Disk is a disk. The machine's end is the emulator's: what was not flushed may be lost, as on a real power cut.
+// Disk is a disk of a machine. When the emulator is killed, unflushed writes may be lost, as in a real power cut.
 type Disk struct {
 	File, Format string
 	Serial       string
 	ReadOnly     bool
 }
 
-// Card is a network card on a tap, or in a network of the emulator's own where Tap is nil.
+// NIC is a network interface on a tap device, or on the emulator's user-mode network if Tap is nil.
 type Card struct {
 	Tap *os.File
 	MAC string
 }
 
-// Make is a make of emulator, with all that hosts on its machines must be told of their hardware.
+// Backend is a kind of emulator. It also describes the hardware of its machines.
 type Make interface {
-	// Drivers are the kernel modules that a machine needs for its devices and its virtualization.
+	// Drivers returns the kernel modules that a machine needs for its devices and for virtualization.
 	Drivers(s Spec) []string
-	// DiskFormat is the format of disks that are written to.
+	// DiskFormat returns the format of writable disks.
 	DiskFormat() string
-	// Port is the control channel as the agent finds it (control.Setup).
+	// Port returns the name under which the agent finds the control channel (control.Setup).
 	Port() string
-	// BootLimit is how long a machine may take from power-on to the agent's first word, without what the emulator waits for a processor.
+	// BootTimeout returns how long a machine may take from power-on to the agent's first message, excluding the time
+	// that the emulator waits for a CPU.
 	BootLimit() time.Duration
-	// SideBySide is how many processors a machine can have whose clock counts instructions (Spec.Counted), so that by this clock they
-	// work at the same time.
+	// ParallelCPUs returns how many CPUs of a machine can run in parallel by an instruction-counting clock
+	// (Spec.Counted).
 	SideBySide() int
 
-	// Launch switches a machine on. The emulator is started by Begin.
+	// Launch powers a machine on. It must start the emulator with StartProcess.
 	Launch(s Spec) (*Launched, error)
 }
 
-// Launched is an emulator that runs.
+// Launched is a running emulator.
 type Launched struct {
 	Cmd  *exec.Cmd
 	Wire net.Conn // the control channel
-	// Complaints are what it has said against its machine, read once it has ended.
+	// Stderr returns the emulator's error messages. Call it only after the emulator has exited.
 	Complaints func() string
 
-	monitor *monitor // nil: the emulator has none
+	monitor *monitor // nil if the emulator has none
 }
 
-// ErrHung says that a machine's start came to nothing within its Make's BootLimit.
+// ErrHung means that a machine did not boot within its Backend's BootTimeout.
 var ErrHung = errors.New("the emulated host hung during boot")
 
-// Machine is a machine that has power.
+// Machine is a running machine.
 type Machine struct {
 	Name string
-	// Booted is how long its start took.
+	// Booted is how long the boot took.
 	Booted time.Duration
 
 	cmd  *exec.Cmd
 	conn *control.Conn
 	wire net.Conn
-	gone chan struct{} // closed when the emulator has ended and all commands have been told
+	gone chan struct{} // closed when the emulator has exited and all commands have been ended
 
-	monitor *monitor // nil: the emulator has none
+	monitor *monitor // nil if the emulator has none
 
 	mu   sync.Mutex
 	next uint64
-	jobs map[uint64]*Process // nil: the machine is gone
+	jobs map[uint64]*Process // nil once the machine is gone
 }
 
-// starter is a thread that lives as long as this program: the kernel kills a child when the thread has ended
-// that made it.
+// starter runs functions on a thread that lives as long as this process, because Pdeathsig fires when the thread that
+// forked the child exits.
 var starter = sync.OnceValue(func() chan<- func() {
 	work := make(chan func())
 	go func() {
@@ -122,12 +123,12 @@ var starter = sync.OnceValue(func() chan<- func() {
 	return work
 })
 
-// Begin starts an emulator that ends with this program. It has a session of its own: Linux shares the processors between sessions, and machines
-// that had one share together would be too slow for each other's timeouts beside other work. A program that runs with the lowest priority
-// is to get only what others leave, so its emulators stay in its session.
+// StartProcess starts an emulator that dies with this process. The emulator gets its own session: Linux divides CPU
+// time between sessions, and under other load, machines that shared one would be too slow for each other's timeouts. A
+// process with the lowest priority should get only spare CPU time, so its emulators stay in its session.
 func Begin(cmd *exec.Cmd) error {
-	const lowest = 1                                      // as the kernel tells it, for a niceness of 19
-	priority, _ := unix.Getpriority(unix.PRIO_PROCESS, 0) // a process may ask for its own
+	const lowest = 1                                      // the system call's value for a niceness of 19
+	priority, _ := unix.Getpriority(unix.PRIO_PROCESS, 0) // cannot fail for the calling process
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: priority != lowest}
 	// Huge pages for the emulator's heap, where its lookup tables are.
 	cmd.Env = append(cmd.Environ(), "GLIBC_TUNABLES=glibc.malloc.hugetlb=1")
@@ -136,8 +137,7 @@ func Begin(cmd *exec.Cmd) error {
 	return <-failed
 }
 
-// PowerOn is Start for machines that are wanted whatever it takes: a start that hangs is tried once more, and tell hears of it. The
-// emulator can lose an interrupt.
+// PowerOn is like Start, but logs and retries once if the boot hangs, because the emulator can lose an interrupt.
 func PowerOn(ctx context.Context, s Spec, tell func(format string, a ...any)) (*Machine, error) {
 	m, err := Start(ctx, s)
 	if errors.Is(err, ErrHung) {
@@ -147,7 +147,7 @@ func PowerOn(ctx context.Context, s Spec, tell func(format string, a ...any)) (*
 	return m, err
 }
 
-// Start switches a machine on and waits until its agent is ready. ctx bounds the start, not the machine's life.
+// Start powers a machine on and waits until its agent is ready. ctx bounds the boot, not the machine's lifetime.
 func Start(ctx context.Context, s Spec) (*Machine, error) {
 	began := time.Now()
 	l, err := s.Make.Launch(s)
@@ -180,7 +180,7 @@ func Start(ctx context.Context, s Spec) (*Machine, error) {
 	return m, nil
 }
 
-// listen serves the control channel until the emulator's end.
+// listen serves the control channel until the emulator exits.
 func (m *Machine) listen(ready chan<- error) {
 	first := true
 	for {
@@ -219,7 +219,7 @@ func (m *Machine) listen(ready chan<- error) {
 	if m.monitor != nil {
 		m.monitor.conn.Close()
 	}
-	// The agent is gone; so is everything else, save for an emulator that was not asked to end.
+	// The agent is gone, but the emulator may still be running.
 	_ = m.cmd.Process.Kill()
 	_ = m.cmd.Wait()
 	if first {
@@ -235,13 +235,13 @@ func (m *Machine) listen(ready chan<- error) {
 	close(m.gone)
 }
 
-// PowerCut pulls the plug. It returns when the emulator is gone.
+// PowerCut kills the emulator and waits until it has exited.
 func (m *Machine) PowerCut() {
 	_ = m.cmd.Process.Kill()
 	<-m.gone
 }
 
-// PowerOff lets the machine write everything to its disks and switch itself off.
+// PowerOff makes the machine sync its disks and power off.
 func (m *Machine) PowerOff(ctx context.Context) error {
 	if err := m.send(&control.Message{Kind: control.Start, Command: &control.Command{Argv: []string{control.PowerOff}}}); err != nil {
 		return err
@@ -255,13 +255,13 @@ func (m *Machine) PowerOff(ctx context.Context) error {
 	}
 }
 
-// Freeze stops the machine as if it hung; Thaw lets it go on. Its clock goes on meanwhile.
+// Freeze stops the machine as if it hung. Its clock keeps running.
 func (m *Machine) Freeze() error { return m.cmd.Process.Signal(unix.SIGSTOP) }
 
-// Thaw is described at Freeze.
+// Thaw resumes a frozen machine.
 func (m *Machine) Thaw() error { return m.cmd.Process.Signal(unix.SIGCONT) }
 
-// SlowDisk has a disk, counted from 0, take at most so many writes a second from now on; 0: as many as it can.
+// SlowDisk limits a disk, counted from 0, to the given number of writes per second. 0 removes the limit.
 func (m *Machine) SlowDisk(disk, writes int) error {
 	if m.monitor == nil {
 		return fmt.Errorf("%s: its emulator has no disk throttling", m.Name)
@@ -272,7 +272,7 @@ func (m *Machine) SlowDisk(disk, writes int) error {
 	return nil
 }
 
-// Gone is closed when the machine has no power any more.
+// Gone returns a channel that is closed when the machine has powered off.
 func (m *Machine) Gone() <-chan struct{} { return m.gone }
 
 func (m *Machine) send(msg *control.Message) error {

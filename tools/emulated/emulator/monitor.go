@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// monitor is a machine's QEMU Machine Protocol: JSON documents, of which the first is a greeting.
+// monitor is a connection to a machine's QEMU Machine Protocol: a stream of JSON documents that starts with a greeting.
 type monitor struct {
 	mu      sync.Mutex
 	conn    net.Conn
@@ -17,12 +17,12 @@ type monitor struct {
 	greeted bool
 }
 
-// monitorTime bounds an order, which takes moments.
+// monitorTimeout bounds one QMP command, which normally completes at once.
 const monitorTime = 30 * time.Second
 
 func newMonitor(conn net.Conn) *monitor { return &monitor{conn: conn, in: json.NewDecoder(conn)} }
 
-// slowDisk bounds how many writes a second a disk takes. They wait for their turn, and so does whoever flushes.
+// slowDisk limits a disk's writes per second. Excess writes are queued, and flushes wait for them.
 func (m *monitor) slowDisk(disk, writes int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -63,6 +63,6 @@ func (m *monitor) order(command string, arguments map[string]any) error {
 			return errors.New(answer.Error.Description)
 		case answer.Return != nil:
 			return nil
-		} // else it is the greeting, or tells of an event
+		} // otherwise it is the greeting or an event
 	}
 }

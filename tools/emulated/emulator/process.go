@@ -15,13 +15,13 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/control"
 )
 
-// ErrPower says that a command's machine is gone.
+// ErrPower means that a command's machine has powered off.
 var ErrPower = errors.New("the emulated host is powered off")
 
-// ExitError says that a command ended with another code than 0.
+// ExitError reports that a command exited with a nonzero code.
 type ExitError struct {
 	Argv   []string
-	Code   int // 128 and more: killed by a signal
+	Code   int // 128 or more if killed by a signal
 	Stderr string
 }
 
@@ -29,17 +29,17 @@ func (e *ExitError) Error() string {
 	return fmt.Sprintf("%s: exit code %d: %s", strings.Join(e.Argv, " "), e.Code, strings.TrimSpace(e.Stderr))
 }
 
-// Command is a program to be run in the machine.
+// Command is a command to run in the machine.
 type Command struct {
 	Argv   []string
 	Dir    string
-	Env    []string // added to what programs there have: PATH and HOME
+	Env    []string // added to the default PATH and HOME
 	Stdin  io.Reader
 	Stdout io.Writer
 	Stderr io.Writer
 }
 
-// Process is a program that runs in the machine.
+// Process is a command that is running in the machine.
 type Process struct {
 	m         *Machine
 	id        uint64
@@ -51,7 +51,7 @@ type Process struct {
 	failure   string
 }
 
-// Start starts a program.
+// Start starts a command.
 func (m *Machine) Start(c Command) (*Process, error) {
 	p := &Process{m: m, argv: c.Argv, out: control.NewQueue(), errs: control.NewQueue(), over: make(chan struct{})}
 	m.mu.Lock()
@@ -76,7 +76,7 @@ func (m *Machine) Start(c Command) (*Process, error) {
 	return p, nil
 }
 
-// feed sends the program's standard input.
+// feed sends the process's standard input.
 func (p *Process) feed(in io.Reader) {
 	b := make([]byte, control.ChunkBytes)
 	for in != nil {
@@ -98,21 +98,21 @@ func (p *Process) end(code int, failure string) {
 	close(p.over)
 }
 
-// Kill kills the program and what it has started in its process group.
+// Kill sends SIGKILL to the process's group.
 func (p *Process) Kill() { p.signal(unix.SIGKILL) }
 
-// End asks the same to end.
+// Terminate sends SIGTERM to the process's group.
 func (p *Process) End() { p.signal(unix.SIGTERM) }
 
 func (p *Process) signal(s unix.Signal) {
-	_ = p.m.send(&control.Message{ID: p.id, Kind: control.Kill, Code: int(s)}) // where that fails it has ended with its machine
+	_ = p.m.send(&control.Message{ID: p.id, Kind: control.Kill, Code: int(s)}) // fails only if the machine is gone
 }
 
-// Over is closed when the program has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Over() <-chan struct{} { return p.over }
 
-// Wait waits for the program's end, and kills it where ctx ends first. The error is an *ExitError without
-// Stderr, or wraps ErrPower, ctx's error, or says why the program could not be run.
+// Wait waits for the process to exit, and kills it if ctx is done first. The error is an *ExitError without Stderr,
+// wraps ErrPower or ctx's error, or describes why the command could not be run.
 func (p *Process) Wait(ctx context.Context) error {
 	select {
 	case <-p.over:
@@ -132,7 +132,7 @@ func (p *Process) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Run runs a program to its end.
+// Run starts a command and waits for it.
 func (m *Machine) Run(ctx context.Context, c Command) error {
 	p, err := m.Start(c)
 	if err != nil {
@@ -141,7 +141,7 @@ func (m *Machine) Run(ctx context.Context, c Command) error {
 	return p.Wait(ctx)
 }
 
-// Exec runs a program to its end and returns its standard output.
+// Exec runs a command and returns its standard output.
 func (m *Machine) Exec(ctx context.Context, stdin io.Reader, argv ...string) (string, error) {
 	var out, errs bytes.Buffer
 	err := m.Run(ctx, Command{Argv: argv, Stdin: stdin, Stdout: &out, Stderr: &errs})
@@ -151,7 +151,7 @@ func (m *Machine) Exec(ctx context.Context, stdin io.Reader, argv ...string) (st
 	return out.String(), err
 }
 
-// Put copies a file of this machine into the emulated one, with its permissions.
+// Put copies a local file into the emulated machine, with its permissions.
 func (m *Machine) Put(ctx context.Context, remote, local string) error {
 	f, err := os.Open(local)
 	if err != nil {
@@ -166,7 +166,7 @@ func (m *Machine) Put(ctx context.Context, remote, local string) error {
 	return err
 }
 
-// Get copies a file of the emulated machine to this one.
+// Get copies a file from the emulated machine to a local path.
 func (m *Machine) Get(ctx context.Context, remote, local string) error {
 	f, err := os.Create(local)
 	if err != nil {

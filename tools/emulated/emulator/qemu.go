@@ -17,24 +17,25 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/control"
 )
 
-// QEMU makes machines with one of its processor models of AMD and the like, without XSAVES and AVX-512.
+// QEMU is a Backend that uses one of QEMU's AMD or similar CPU models, without XSAVES and AVX-512.
 type QEMU struct {
 	Program string
-	Share   []string // folders with what it loads into machines, for its option -L; none: it knows them
-	Model   string   // `qemu-system-x86_64 -cpu help` names them; empty: an EPYC of the first generation
-	// KVM is this machine's KVM module, to use nested virtualization instead of emulation. Model and Spec.Counted then don't apply.
+	Share   []string // firmware directories, for the option -L; empty for QEMU's defaults
+	Model   string   // see `qemu-system-x86_64 -cpu help`; defaults to a first-generation EPYC
+	// KVM is this machine's KVM module, to use nested virtualization instead of emulation. Model and Spec.Counted then
+	// don't apply.
 	KVM string
 }
 
-// LeastQEMU is the first major version under which guests are known to compute right. QEMU 7.2 is not: a setcc
-// instruction whose write faults begins again with other flags than it had, so that `x > 0` can become true for 0.
-// Programs of the host meet that where a page is written for the first time, and guests where a checkpoint has just protected it:
-// PostgreSQL, for one, finds plans that can't be.
+// MinQEMUVersion is the first major version that is known to run guests correctly. QEMU 7.2 does not: a setcc
+// instruction whose write faults restarts with different flags, so that `x > 0` can be true for 0. The host's processes
+// hit this on the first write to a page, and guests when a checkpoint has just write-protected it. PostgreSQL, for
+// example, then produces impossible plans.
 const LeastQEMU = 10
 
 var versionSyntax = regexp.MustCompile(`version (\d+)\.`)
 
-// Major is its major version.
+// Major returns QEMU's major version.
 func (q QEMU) Major(ctx context.Context) (int, error) {
 	out, err := exec.CommandContext(ctx, q.Program, "--version").CombinedOutput()
 	if err != nil {
@@ -50,31 +51,32 @@ func (q QEMU) Major(ctx context.Context) (int, error) {
 // cmdline is the machine's kernel command line.
 const cmdline = "console=ttyS0 panic=-1 mitigations=off cryptomgr.notests quiet transparent_hugepage=always rdinit=/init"
 
-// ticking is for machines whose clock does not count. With SVM guests QEMU (7.2; nobody has looked at later ones) now and then leaves a
-// CPU halted although an interrupt is pending in its LAPIC, and the machine would sleep for ever: a tick that comes again by itself wakes
-// it. Precise timers would also cost it more time than it has: each is an exit from the nested guest. Where that is not counted
-// they matter: without them every short wait of a program's takes 4 ms.
+// periodicTick is for machines without an instruction-counting clock. With SVM guests, QEMU (7.2; later versions are
+// untested) occasionally leaves a CPU halted although an interrupt is pending in its LAPIC, and only a periodic tick
+// wakes it again. High-resolution timers would also be too slow, because each is an exit from the nested guest. With a
+// counting clock they stay on, because without them every short sleep takes 4 ms.
 const ticking = " nohz=off highres=off"
 
 // batch is for Spec.Batch. It turns off kernel hardening, and the kernel passes the last two words to process 1 as variables.
 const batch = " init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off audit=0 preempt=none GOGC=400 " +
 	control.BatchVariable + "=1"
 
-// Drivers is described at Make.
+// Drivers implements Backend.
 func (q QEMU) Drivers(Spec) []string {
 	return []string{"virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "virtio_rng", cmp.Or(q.KVM, "kvm_amd")}
 }
 
-// DiskFormat is described at Make.
+// DiskFormat implements Backend.
 func (QEMU) DiskFormat() string { return "qcow2" }
 
-// Port is described at Make.
+// Port implements Backend.
 func (QEMU) Port() string { return control.PortName }
 
-// BootLimit is described at Make. A start takes 5 to 10 s on a machine that has nothing else to do.
+// BootTimeout implements Backend. A boot takes 5 to 10 s on an otherwise idle machine.
 func (QEMU) BootLimit() time.Duration { return 90 * time.Second }
 
-// SideBySide is described at Make. QEMU's clock counts the instructions of all processors: a second one would only slow the first one down.
+// ParallelCPUs implements Backend. QEMU's clock counts the instructions of all CPUs, so a second one would only slow
+// down the first.
 func (QEMU) SideBySide() int { return 1 }
 
 func (q QEMU) Launch(s Spec) (_ *Launched, err error) {
@@ -82,7 +84,7 @@ func (q QEMU) Launch(s Spec) (_ *Launched, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// While it is open here too, the channel would outlive an emulator that is killed, and listen with it.
+	// If this end stayed open here, the channel would outlive a killed emulator, and listen would never return.
 	defer theirs.Close()
 	monitor, theirMonitor, err := socketPair()
 	if err != nil {

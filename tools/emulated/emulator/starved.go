@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// hung returns true once a machine has had so much time, and false when ctx ends. What its emulator waits for a processor, beside other
-// work, does not count: such a machine is slow, and may be well.
+// hung returns true once limit has passed, or false when ctx is done. Time that the emulator spends waiting for a CPU
+// does not count, because a starved machine is slow but may be healthy.
 func hung(ctx context.Context, limit time.Duration, waited func() time.Duration) bool {
 	const slack = time.Second // every process waits a little
 	began := time.Now()
@@ -29,14 +29,14 @@ func hung(ctx context.Context, limit time.Duration, waited func() time.Duration)
 	}
 }
 
-// waitedForProcessor is how long that thread of a process was ready to run, and did not, which has waited longest; 0 where the kernel
-// does not tell.
+// cpuWait returns the longest time that any thread of a process has been runnable without running, or 0 if the kernel
+// does not report it.
 func waitedForProcessor(pid int) (longest time.Duration) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is good
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
 	for _, path := range threads {
 		b, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if _, waited, err := vmm.ParseThreadTimes(b); err == nil {
 			longest = max(longest, waited)

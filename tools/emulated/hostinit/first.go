@@ -1,6 +1,6 @@
-// Package hostinit is the first program of an emulated host. As process 1 it mounts what a Linux needs, loads the
-// modules in /modules and adopts orphans; its child brings up the network and the disks as control.SetupFile says
-// and serves the control channel: commands and files of whoever has switched the host on.
+// Package hostinit is the init process of an emulated host. As process 1 it mounts the standard file systems, loads the
+// modules in /modules and reaps orphans. Its child, the agent, sets up the network and the disks from
+// control.SetupFile, and then serves commands and file transfers on the control channel.
 package hostinit
 
 import (
@@ -13,19 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Main is the life of both. A program that is a host's /init has nothing else to do, whatever its arguments are.
+// Main runs as process 1 or as the agent. A binary that is a host's /init does nothing else, whatever its arguments.
 func Main() {
 	if os.Getpid() == 1 {
 		first()
 		return
 	}
-	fmt.Println("agent:", serve()) // it serves until the channel breaks
+	fmt.Println("agent:", serve()) // serve returns when the channel breaks
 }
 
-// busybox is what a host may have as its shell and all that a shell wants.
+// busybox optionally provides the host's shell and basic utilities.
 const busybox = "/bin/busybox"
 
-// first is process 1.
+// runInit runs as process 1.
 func first() {
 	for _, m := range []struct{ kind, where, options string }{
 		{"proc", "/proc", ""}, {"sysfs", "/sys", ""}, {"devtmpfs", "/dev", ""}, {"devpts", "/dev/pts", "ptmxmode=666"},
@@ -36,7 +36,7 @@ func first() {
 			fmt.Printf("agent: mount %s: %v\n", m.where, err)
 		}
 	}
-	// The kernel opened the console before /dev was there.
+	// The kernel opened the console before /dev was mounted.
 	if c, err := os.OpenFile("/dev/console", os.O_RDWR, 0); err == nil {
 		for fd := range 3 {
 			_ = unix.Dup2(int(c.Fd()), fd)
@@ -88,7 +88,7 @@ func load(file string) error {
 	return nil
 }
 
-// powerOff does not come back.
+// powerOff does not return.
 func powerOff() {
 	unix.Sync()
 	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)

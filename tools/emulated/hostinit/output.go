@@ -11,11 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// strayLimit is how long a command's output is waited for after its end. What it has left behind may hold that open for good.
+// outputTimeout is how long to wait for more output after a command has exited. Its descendants may keep the pipes open
+// indefinitely.
 const strayLimit = time.Second
 
-// startRelayed starts a command. Its wait returns when all that the command has written is passed on, however long that takes.
-// exec.Cmd.WaitDelay would drop what a slow line has not taken yet.
+// startRelayed starts a command. wait returns once all of the command's output has been relayed, however long that
+// takes. exec.Cmd.WaitDelay would drop what a slow channel has not accepted yet.
 func startRelayed(cmd *exec.Cmd, stdout, stderr io.Writer) (wait func() error, err error) {
 	var relays sync.WaitGroup
 	var pipes []*os.File
@@ -31,14 +32,14 @@ func startRelayed(cmd *exec.Cmd, stdout, stderr io.Writer) (wait func() error, e
 	return func() error {
 		err := cmd.Wait()
 		for _, p := range pipes {
-			_ = p.SetReadDeadline(time.Now().Add(strayLimit)) // fails where its relay has ended
+			_ = p.SetReadDeadline(time.Now().Add(strayLimit)) // fails if its relay has already finished
 		}
 		relays.Wait()
 		return err
 	}, cmd.Start()
 }
 
-// relay copies until a pipe ends. If its deadline comes first, it still copies what is in the pipe by then.
+// relay copies from pipe until EOF. If the pipe's deadline passes first, it still copies what is buffered by then.
 func relay(to io.Writer, pipe *os.File) {
 	defer pipe.Close()
 	if _, err := io.Copy(to, pipe); errors.Is(err, os.ErrDeadlineExceeded) {

@@ -18,14 +18,14 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/control"
 )
 
-// server runs commands for whoever has switched the host on.
+// server runs the commands that arrive on the control channel.
 type server struct {
 	conn *control.Conn
 	mu   sync.Mutex
 	jobs map[uint64]*job
 }
 
-// job is a command that runs.
+// job is a running command.
 type job struct {
 	input *control.Queue
 	kill  func(unix.Signal)
@@ -57,7 +57,7 @@ func serve() error {
 	}
 }
 
-// openPort opens the control channel. Reads block: a thread is spent on them.
+// openPort opens the control channel. Reads block, and so occupy a thread.
 func openPort(name string) (*os.File, error) {
 	if name != control.PortName {
 		return openSerial(name)
@@ -81,7 +81,7 @@ func openPort(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), device), nil
 }
 
-// openSerial opens a serial port that passes all bytes on as they are.
+// openSerial opens a serial port in raw mode.
 func openSerial(name string) (*os.File, error) {
 	fd, err := unix.Open("/dev/"+name, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *server) take(m *control.Message) {
 	switch {
 	case m.Kind == control.Start && m.Command != nil && len(m.Command.Argv) > 0:
 		s.start(m.ID, m.Command)
-	case j == nil: // it has ended meanwhile
+	case j == nil: // the job has already exited
 	case m.Kind == control.Input && len(m.Data) == 0:
 		j.input.Close()
 	case m.Kind == control.Input:
@@ -162,7 +162,7 @@ func (s *server) start(id uint64, c *control.Command) {
 	}()
 }
 
-// exitCode is as a shell has it.
+// exitCode converts the result of Wait to an exit code, as a shell does.
 func exitCode(err error) (int, error) {
 	var exit *exec.ExitError
 	switch {

@@ -29,7 +29,7 @@ func readSetup() (s control.Setup, err error) {
 	return s, nil
 }
 
-// setUp makes the host what it is to be.
+// setUp applies the host's configuration.
 func setUp(s control.Setup) error {
 	errs := []error{checkFlags(), sow(s.Seed), unix.Sethostname([]byte(s.Name)), netns.Prepare()}
 	for _, c := range s.Cards {
@@ -45,7 +45,7 @@ func setUp(s control.Setup) error {
 	return errors.Join(errs...)
 }
 
-// sow gives the kernel randomness that it may count on.
+// seedRandom adds seed to the kernel's entropy pool, and credits it.
 func sow(seed []byte) error {
 	f, err := os.OpenFile("/dev/random", os.O_WRONLY, 0)
 	if err != nil {
@@ -67,7 +67,7 @@ func sow(seed []byte) error {
 	return nil
 }
 
-// await asks until there is an answer: devices are found a moment after their driver has been loaded.
+// await polls find until it succeeds, because devices appear shortly after their driver is loaded.
 func await[T any](what string, find func() (T, bool)) (T, error) {
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		if v, ok := find(); ok {
@@ -118,7 +118,7 @@ func plug(c control.Card) error {
 
 func mount(d control.Disk) error {
 	device, err := await("disk with that serial number", func() (string, bool) {
-		// An ATA disk has it as its model: its serial number is the emulator's.
+		// An ATA disk carries it as its model, because the emulator sets the serial number.
 		for _, pattern := range []string{"/sys/block/vd*/serial", "/sys/block/sd*/device/model"} {
 			found, _ := filepath.Glob(pattern)
 			for _, f := range found {
