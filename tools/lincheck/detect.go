@@ -8,29 +8,28 @@ import (
 	"time"
 )
 
-// Report is the judgement of a history.
+// Report is the result of checking a history.
 type Report struct {
 	Operations   int `json:"operations"`
 	Acknowledged int `json:"acknowledged_writes"`
-	Unanswered   int `json:"unanswered"` // requests whose effect nobody knows
+	Unanswered   int `json:"unanswered"` // requests whose effect is unknown
 
-	// LostWrites counts acknowledged writes that a later read doesn't show and nothing explains.
+	// LostWrites counts acknowledged writes that a later read does not show, and that no other write explains.
 	LostWrites int `json:"lost_acknowledged_writes"`
-	// StaleReads counts reads that show less than what had been acknowledged, or been seen, before
-	// they began.
+	// StaleReads counts reads that return older data than had been acknowledged or read before they began.
 	StaleReads int `json:"stale_reads"`
-	// CorruptReads counts replies that no order of the requests explains: a value nobody wrote.
+	// CorruptReads counts replies that no ordering of the requests explains, such as a value that was never written.
 	CorruptReads int `json:"corrupt_reads"`
 	// Duplicated counts writes that took effect more than once.
 	Duplicated int `json:"duplicated_writes"`
 
 	Linearizable Linearizability `json:"linearizable"`
 
-	// Findings describes the first of them for people.
+	// Findings describes the first maxFindings anomalies.
 	Findings []string `json:"findings,omitempty"`
 }
 
-// Good reports that nothing at all is wrong. An undecided linearizability isn't good.
+// Good reports whether the history has no anomalies. An undecided linearizability check counts as a failure.
 func (r *Report) Good() bool {
 	return r.LostWrites == 0 && r.StaleReads == 0 && r.CorruptReads == 0 && r.Duplicated == 0 && r.Linearizable == Linearizable
 }
@@ -43,8 +42,8 @@ func (r *Report) find(format string, args ...any) {
 	}
 }
 
-// Check judges a history. Lost writes can only be found where the keys were read again after
-// everything else; see Workload.Verify. limit bounds the linearizability check.
+// Check checks a history. It finds lost writes only if the keys were read again at the end; see Workload.Verify. limit
+// bounds the linearizability check.
 func Check(operations []Operation, limit time.Duration) Report {
 	r := Report{Operations: len(operations)}
 	byKey := make(map[string][]*Operation)
@@ -106,7 +105,7 @@ func reads(history []*Operation) []*Operation {
 	return found
 }
 
-// register judges a key that is only SET and read.
+// checkRegister checks a key that has only SETs and GETs.
 func (r *Report) register(key string, history []*Operation) {
 	writes := make(map[string]*Operation)
 	for _, o := range history {
@@ -116,14 +115,14 @@ func (r *Report) register(key string, history []*Operation) {
 	}
 	all := reads(history)
 
-	// A write is established at the end of the first reply that proves it: its own, or a read's.
+	// A write is established when the first reply that proves it returns: its own, or a read's.
 	established := make(map[*Operation]time.Duration, len(writes))
 	for _, w := range writes {
 		if w.Known() {
 			established[w] = w.Return
 		}
 	}
-	lastSeen := make(map[*Operation]time.Duration) // latest call of a read that shows it
+	lastSeen := make(map[*Operation]time.Duration) // latest call of a read that returned the write
 	for _, g := range all {
 		if g.Absent {
 			continue
@@ -144,7 +143,7 @@ func (r *Report) register(key string, history []*Operation) {
 		lastSeen[w] = max(lastSeen[w], g.Call)
 	}
 
-	// In the order in which they were established, with the latest call so far.
+	// Sort the writes by when they were established, and compute the running maximum of their call times.
 	order := make([]*Operation, 0, len(established))
 	for w := range established {
 		order = append(order, w)
@@ -160,14 +159,14 @@ func (r *Report) register(key string, history []*Operation) {
 
 	lost := make(map[*Operation]bool)
 	for _, g := range all {
-		shownEnd := time.Duration(-1) // an absent value was there before everything
+		shownEnd := time.Duration(-1) // an absent value precedes all writes
 		if !g.Absent {
 			w, ok := writes[g.Text]
 			if !ok {
 				continue
 			}
 			if shownEnd = w.Return; !w.Known() {
-				continue // it may take effect at any time: never stale
+				continue // the write may take effect at any time, so the read cannot be stale
 			}
 		}
 		before := sort.Search(len(order), func(i int) bool { return established[order[i]] >= g.Call })
@@ -190,13 +189,13 @@ func (r *Report) register(key string, history []*Operation) {
 	}
 }
 
-// counter judges a key that is only INCRemented and read.
+// checkCounter checks a key that has only INCRs and GETs.
 func (r *Report) counter(key string, history []*Operation) {
 	type reading struct {
 		o *Operation
 		n int64
 	}
-	var readings []reading // INCR's replies too
+	var readings []reading // includes the replies to INCR
 	var incrs []*Operation
 	seen := make(map[int64]*Operation)
 	repeated, acknowledged := 0, 0
@@ -228,8 +227,7 @@ func (r *Report) counter(key string, history []*Operation) {
 		}
 	}
 
-	// What each reading must show at least: all INCRs answered before its call, and every number
-	// seen before it.
+	// Lower bound of a reading: the number of INCRs answered before its call, and every value seen before it.
 	byReturn := append([]reading(nil), readings...)
 	sort.Slice(byReturn, func(i, j int) bool { return byReturn[i].o.Return < byReturn[j].o.Return })
 	least := make([]int64, len(byReturn)+1)
@@ -240,7 +238,7 @@ func (r *Report) counter(key string, history []*Operation) {
 		}
 		least[i+1] = max(least[i], answered, x.n)
 	}
-	// And at most: all INCRs called before its return.
+	// Upper bound: the number of INCRs called before its return.
 	sort.Slice(incrs, func(i, j int) bool { return incrs[i].Call < incrs[j].Call })
 	final := reading{n: -1}
 	for _, x := range readings {
@@ -270,14 +268,14 @@ func (r *Report) counter(key string, history []*Operation) {
 		}
 		missing = max(0, missing-int(final.n))
 	}
-	// Each is a lower bound; a number given twice and a final count that is too low may be the same loss.
+	// Both are lower bounds; a repeated number and a low final count may be the same loss.
 	if lost := max(missing, repeated); lost > 0 {
 		r.LostWrites += lost
 		r.find("%d acknowledged increments of %s are lost", lost, key)
 	}
 }
 
-// text judges a key that is only APPENDed to and read.
+// checkText checks a key that has only APPENDs and GETs.
 func (r *Report) text(key string, history []*Operation) {
 	pieces := make(map[string]*Operation)
 	var acknowledged []*Operation

@@ -11,7 +11,7 @@ type Latency struct {
 	Replies  int
 }
 
-// Latency tells of the replies that came in [from, to].
+// Latency summarizes the replies that arrived in [from, to].
 func (r *Recorder) Latency(from, to time.Duration) Latency {
 	replies := r.between(from, to)
 	if len(replies) == 0 {

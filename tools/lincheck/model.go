@@ -17,16 +17,16 @@ type Linearizability string
 const (
 	Linearizable    Linearizability = "yes"
 	NotLinearizable Linearizability = "no"
-	Undecided       Linearizability = "unknown" // the time did not suffice
+	Undecided       Linearizability = "unknown" // the check timed out
 )
 
-// value is the state of one key: a Redis string, or none.
+// value is the state of one key: a Redis string, or absent.
 type value struct {
 	present bool
 	text    string
 }
 
-// request and answer are what the model gets of an operation.
+// request and answer are the model's input and output for an operation.
 type request struct {
 	kind  Kind
 	value string
@@ -39,8 +39,8 @@ type answer struct {
 	number int64
 }
 
-// step is the sequential specification of one key: given the state before, may the request have had
-// this answer, and what is the state after.
+// step is the sequential specification of one key. It reports whether q can have the answer a in the state before, and
+// returns the next state.
 func step(before value, q request, a answer) (bool, value) {
 	switch q.kind {
 	case Get:
@@ -64,8 +64,7 @@ func step(before value, q request, a answer) (bool, value) {
 	return false, before
 }
 
-// Model is the model of one key for porcupine. Histories must be of one key and begin before the
-// key exists.
+// Model is the porcupine model of one key. A history must cover a single key, and begin before the key exists.
 var Model = porcupine.Model{
 	Init: func() any { return value{} },
 	Step: func(state, input, output any) (bool, any) {
@@ -96,8 +95,8 @@ var Model = porcupine.Model{
 	},
 }
 
-// CheckLinearizable checks each key's history, all of them within the time limit. bad names the
-// keys that failed.
+// CheckLinearizable checks each key's history, with limit as the timeout for all of them. bad lists the keys that
+// failed.
 func CheckLinearizable(operations []Operation, limit time.Duration) (verdict Linearizability, bad []string) {
 	byKey := make(map[string][]porcupine.Operation)
 	unknown := 0
@@ -112,9 +111,9 @@ func CheckLinearizable(operations []Operation, limit time.Duration) (verdict Lin
 		}
 		if !o.Known() {
 			if o.Kind == Get {
-				continue // it had no effect, and says nothing
+				continue // an unanswered read has no effect and no result
 			}
-			// A request without a reply overlaps everything after it, also its own client's.
+			// An unanswered request overlaps all later ones, including its own client's, so it needs its own client ID.
 			unknown++
 			p.ClientId = 1_000_000 + unknown
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Kind is a command.
+// Kind is a Redis command.
 type Kind uint8
 
 const (
@@ -30,33 +30,33 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Never is the time of a reply that did not come.
+// Never is the return time of a request without a reply.
 const Never = time.Duration(math.MaxInt64)
 
-// Operation is one request and what became of it.
+// Operation is one request and its outcome.
 type Operation struct {
 	Client int
 	Kind   Kind
 	Key    string
-	Value  string // what SET and APPEND carried
+	Value  string // the argument of SET or APPEND
 
-	// Call is when the request was handed to the kernel, Return when its reply had been read, both
-	// on the recorder's monotonic clock. Return is Never where no reply came, or one that doesn't
-	// say what happened: the request may have taken effect at any time since Call, or not at all.
+	// Call is when the request was handed to the kernel, and Return when its reply had been read, both on the
+	// recorder's monotonic clock. Return is Never if there was no reply, or one that leaves the outcome unknown: the
+	// request may have taken effect at any time since Call, or not at all.
 	Call, Return time.Duration
 
 	Text   string // GET's reply
 	Absent bool   // GET's reply was nil
 	Number int64  // INCR's reply: the new value; APPEND's: the new length in bytes
 
-	// Failure says why there is no usable reply: the connection's error, or the server's.
+	// Failure is the connection's or the server's error, if there is no usable reply.
 	Failure string
 }
 
-// Known reports that the operation has a reply that tells its effect.
+// Known reports whether the operation has a reply that shows its effect.
 func (o *Operation) Known() bool { return o.Return != Never }
 
-// String describes the operation for people, with times in milliseconds since the recording began.
+// String describes the operation, with times in milliseconds since the recording began.
 func (o Operation) String() string {
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 	s := fmt.Sprintf("client %d, %.3f ms: %s %s", o.Client, ms(o.Call), o.Kind, o.Key)

@@ -12,8 +12,8 @@ type Recorder struct {
 	start time.Time
 
 	mu         sync.Mutex
-	operations []Operation           // in the order in which they ended
-	latestCall map[int]time.Duration // by client, of those requests that were answered
+	operations []Operation           // in order of completion
+	latestCall map[int]time.Duration // of each client's answered requests
 	waiters    []waiter
 }
 
@@ -28,13 +28,13 @@ func NewRecorder() *Recorder {
 	return &Recorder{start: time.Now(), latestCall: make(map[int]time.Duration)}
 }
 
-// Now is the time on the recorder's clock.
+// Now returns the time on the recorder's clock.
 func (r *Recorder) Now() time.Duration { return time.Since(r.start) }
 
 // At converts a point in time to the recorder's clock.
 func (r *Recorder) At(t time.Time) time.Duration { return t.Sub(r.start) }
 
-// Add records an operation that has ended, with a reply or without.
+// Add records a completed operation, with or without a reply.
 func (r *Recorder) Add(o Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -54,7 +54,7 @@ func (r *Recorder) Add(o Operation) {
 	r.waiters = rest
 }
 
-// answered counts the clients of whom a request sent at call or later has been answered.
+// answered counts the clients that have a reply to a request sent at call or later. The caller holds mu.
 func (r *Recorder) answered(call time.Duration) int {
 	n := 0
 	for _, c := range r.latestCall {
@@ -65,8 +65,7 @@ func (r *Recorder) answered(call time.Duration) int {
 	return n
 }
 
-// AwaitReplies waits until so many clients have got a reply to a request that they sent at call or
-// later.
+// AwaitReplies waits until the given number of clients have a reply to a request sent at call or later.
 func (r *Recorder) AwaitReplies(ctx context.Context, call time.Duration, clients int) error {
 	r.mu.Lock()
 	if r.answered(call) >= clients {
@@ -84,22 +83,22 @@ func (r *Recorder) AwaitReplies(ctx context.Context, call time.Duration, clients
 	}
 }
 
-// Operations returns a copy of all that has been recorded, in the order in which it ended.
+// Operations returns a copy of the recorded operations, in order of completion.
 func (r *Recorder) Operations() []Operation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]Operation(nil), r.operations...)
 }
 
-// Len is the number of recorded operations.
+// Len returns the number of recorded operations.
 func (r *Recorder) Len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.operations)
 }
 
-// between returns the replies that came in [from, to]. Operations end nearly in order, so the search
-// starts a little before and looks at each.
+// between returns the operations whose replies arrived in [from, to], sorted by that time. Operations are recorded only
+// nearly in order, so it scans back a little past from.
 func (r *Recorder) between(from, to time.Duration) []Operation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,8 +108,8 @@ func (r *Recorder) between(from, to time.Duration) []Operation {
 		if o.Known() && o.Return >= from && o.Return <= to {
 			found = append(found, *o)
 		}
-		// Recorded in the order of ending, but by clients that may have been delayed between their
-		// reply and Add: a second is far more than any such delay that matters here.
+		// A client may be delayed between its reply and Add, but by far less than a second in any case that matters
+		// here.
 		if o.Known() && o.Return < from-time.Second {
 			break
 		}
@@ -119,14 +118,14 @@ func (r *Recorder) between(from, to time.Duration) []Operation {
 	return found
 }
 
-// Silence is a stretch in which no client got any reply.
+// Silence is an interval without replies.
 type Silence struct{ Begin, End time.Duration }
 
-// Duration is how long it took.
+// Duration returns the length of the interval.
 func (s Silence) Duration() time.Duration { return s.End - s.Begin }
 
-// LongestSilence finds the longest stretch between from and to in which no client got a reply. It
-// ends with a reply, or with to. A zero Silence: to isn't after from.
+// LongestSilence returns the longest interval between from and to in which no client got a reply. The interval ends
+// with a reply, or at to. It is zero unless to is after from.
 func (r *Recorder) LongestSilence(from, to time.Duration) Silence {
 	var longest Silence
 	last := from
@@ -145,7 +144,7 @@ func (r *Recorder) LongestSilence(from, to time.Duration) Silence {
 	return longest
 }
 
-// SlowestRequest is the longest wait for a reply among the answered requests that were open at some time in [from, to].
+// SlowestRequest returns the longest latency of the answered requests that were in flight at some time in [from, to].
 func (r *Recorder) SlowestRequest(from, to time.Duration) (longest time.Duration) {
 	for _, o := range r.between(from, Never) {
 		if o.Call <= to {
@@ -155,14 +154,13 @@ func (r *Recorder) SlowestRequest(from, to time.Duration) (longest time.Duration
 	return longest
 }
 
-// LongestWait is LongestGap's duration.
+// LongestWait returns the duration of LongestGap.
 func (r *Recorder) LongestWait(from, to time.Duration) time.Duration {
 	return r.LongestGap(from, to).Duration()
 }
 
-// LongestGap is the longest time between two replies on one connection of those that ended in
-// [from, to]: the gap that a client saw. What the client itself paused between its requests counts
-// as well, so it is never too small.
+// LongestGap returns the longest interval between two replies on one connection that ends in [from, to]: the gap that a
+// client saw. It includes the client's think time, so it never understates.
 func (r *Recorder) LongestGap(from, to time.Duration) Silence {
 	r.mu.Lock()
 	defer r.mu.Unlock()

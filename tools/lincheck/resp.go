@@ -9,8 +9,8 @@ import (
 	"strconv"
 )
 
-// Bounds on a reply. They are far above what the workload can cause; a reply beyond them is a
-// broken server, not a big value.
+// Bounds on a reply. They are far above what the workload can cause, so a reply that exceeds them indicates a broken
+// server.
 const (
 	maxBulkBytes     = 64 << 20
 	maxArrayElements = 1 << 20
@@ -28,20 +28,20 @@ const (
 	Array        ReplyType = '*'
 )
 
-// Reply is one reply.
+// Reply is a reply in the Redis protocol.
 type Reply struct {
 	Type   ReplyType
 	Text   string // of a simple string, an error or a bulk string
 	Number int64
-	Nil    bool // a bulk string or an array that is absent
+	Nil    bool // a null bulk string or array
 	Items  []Reply
 }
 
-// ErrProtocol says that the server sent something that isn't the Redis protocol.
+// ErrProtocol means that the server sent something that is not the Redis protocol.
 var ErrProtocol = errors.New("not a Redis reply")
 
-// Conn is a connection to a Redis server. It never reconnects by itself: what became of a TCP
-// connection is one of the things that are watched. It is not safe for concurrent use.
+// Conn is a connection to a Redis server. It never reconnects, because the survival of the TCP connection is under
+// test. It is not safe for concurrent use.
 type Conn struct {
 	c net.Conn
 	r *bufio.Reader
@@ -56,8 +56,8 @@ func NewConn(c net.Conn) *Conn {
 // Close closes the connection.
 func (c *Conn) Close() error { return c.c.Close() }
 
-// Do sends one command and reads its reply. A reply of type ErrorReply is not an error of Do; every
-// error of Do means that the connection can't be used any more.
+// Do sends one command and reads its reply. An ErrorReply is not returned as an error. After any error, the connection
+// is unusable.
 func (c *Conn) Do(args ...string) (Reply, error) {
 	if err := c.Send(args...); err != nil {
 		return Reply{}, err

@@ -13,26 +13,25 @@ import (
 	"time"
 )
 
-// Workload is a set of clients, each with one TCP connection and one request at a time, that work
-// on the same few keys and record what they see.
+// Workload is a set of clients that work on the same few keys and record what they observe. Each has one TCP connection
+// and one request in flight.
 //
-// Three kinds of keys are in use at any time: registers (SET and GET), counters (INCR and GET) and
-// texts (APPEND and GET). Every value and every appended piece is unique in the recording. After
-// OperationsPerGeneration requests the clients move on to fresh keys, which keeps the histories of
-// single keys, and so the linearizability check, small; the old keys are read again by Verify.
+// Three kinds of keys are in use at any time: registers (SET and GET), counters (INCR and GET) and texts (APPEND and
+// GET). Every value and every appended piece is unique in the recording. After OperationsPerGeneration requests the
+// clients move on to fresh keys, which keeps each key's history, and so the linearizability check, small. Verify reads
+// the old keys again.
 type Workload struct {
 	// Dial opens a connection to the server.
 	Dial func(context.Context) (net.Conn, error)
-	// Recorder takes the operations.
+	// Recorder receives the operations.
 	Recorder *Recorder
-	// Connections is how many clients work at once. 0 means 6.
+	// Connections is the number of concurrent clients. 0 means 6.
 	Connections int
-	// Think is the mean pause of a client between a reply and its next request; the pauses are
-	// random. 0 means none.
+	// Think is the mean of a client's random pause between a reply and its next request. 0 means no pause.
 	Think time.Duration
 	// OperationsPerGeneration is the number of requests after which the keys change. 0 means 3,000.
 	OperationsPerGeneration int
-	// Prefix begins the name of every key, and keeps runs against one server apart.
+	// Prefix starts every key, to separate runs against the same server.
 	Prefix string
 	// Seed makes the choice of requests repeatable (their interleaving is not).
 	Seed uint64
@@ -48,10 +47,10 @@ type Workload struct {
 // keysPerKind is the number of keys of each kind in a generation.
 const keysPerKind = 2
 
-// Resets is how many established connections ended without the client's wish.
+// Resets returns the number of established connections that ended unexpectedly.
 func (w *Workload) Resets() int { return int(w.resets.Load()) }
 
-// ServerErrors is how many error replies there were.
+// ServerErrors returns the number of error replies.
 func (w *Workload) ServerErrors() int { return int(w.errors.Load()) }
 
 // Failures describes the first resets and error replies.
@@ -61,12 +60,12 @@ func (w *Workload) Failures() []string {
 	return append([]string(nil), w.failures...)
 }
 
-// Stop lets each client get the reply that it waits for, and no more; Run returns then.
+// Stop makes each client finish its current request and exit. Run then returns.
 func (w *Workload) Stop() { w.stopping.Store(true) }
 
-// Run works until Stop is called or ctx ends, or until limit requests have been made where limit is
-// above 0. Requests that have no reply when ctx ends are recorded as such. Where a connection breaks, that is counted
-// and the client opens another. Run returns an error if a client can't connect at its start.
+// Run runs the clients until Stop is called, ctx is done, or, if limit is above 0, limit requests have been made.
+// Requests in flight when ctx is done are recorded as unanswered. A client whose connection breaks counts a reset and
+// reconnects. Run returns an error if a client cannot make its first connection.
 func (w *Workload) Run(ctx context.Context, limit int64) error {
 	connections := w.connections()
 	opened := make([]net.Conn, connections)
@@ -104,7 +103,7 @@ func (w *Workload) perGeneration() int64 {
 	return int64(w.OperationsPerGeneration)
 }
 
-// client is one client's life.
+// client runs one client.
 func (w *Workload) client(ctx context.Context, number int, first net.Conn, limit int64) {
 	random := rand.New(rand.NewPCG(w.Seed, uint64(number)+1))
 	conn := NewConn(first)
@@ -132,7 +131,7 @@ func (w *Workload) client(ctx context.Context, number int, first net.Conn, limit
 	}
 }
 
-// do makes one request and records it. It returns false if the connection is of no more use.
+// do makes one request and records it. It returns false if the connection is broken.
 func (w *Workload) do(ctx context.Context, conn *Conn, o *Operation) bool {
 	o.Call = w.Recorder.Now()
 	reply, err := conn.Do(o.command()...)
@@ -174,7 +173,7 @@ func describeLoss(err error) string {
 	return err.Error()
 }
 
-// redial opens a connection in place of a lost one, and goes on trying until ctx ends.
+// redial replaces a lost connection, and retries until ctx is done.
 func (w *Workload) redial(ctx context.Context) (net.Conn, error) {
 	for {
 		c, err := w.Dial(ctx)
@@ -188,7 +187,7 @@ func (w *Workload) redial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// closeWhenDone ends what blocks on c when ctx ends. The returned function takes that back.
+// closeWhenDone closes c when ctx is done, to unblock its users. The returned function cancels that.
 func closeWhenDone(ctx context.Context, c net.Conn) func() {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	return func() { stop() }
@@ -228,7 +227,7 @@ func (w *Workload) choose(random *rand.Rand, client, sequence int, generation in
 	return o
 }
 
-// piece is what an APPEND carries: twelve bytes, unique by client and sequence.
+// piece returns the argument of an APPEND: twelve bytes, unique by client and sequence.
 func piece(client, sequence int) string {
 	return fmt.Sprintf("%03x.%07x;", client&0xfff, sequence&0xfffffff)
 }
@@ -241,8 +240,7 @@ func (o *Operation) command() []string {
 	return []string{o.Kind.String(), o.Key}
 }
 
-// take notes what a reply says. A reply that doesn't fit the request leaves the outcome unknown, and
-// take returns false.
+// setReply stores a reply in o. If the reply does not fit the request, it leaves the outcome unknown and returns false.
 func (o *Operation) take(r Reply) bool {
 	switch {
 	case o.Kind == Get && r.Type == Bulk:
@@ -262,8 +260,8 @@ func (o *Operation) take(r Reply) bool {
 	return false
 }
 
-// Verify reads every key that the recording mentions once more and records what it finds. Only
-// after it can a lost write be told from one that nobody has looked for.
+// Verify reads every key of the recording once more, and records the replies. Without that, a lost write that was never
+// read goes undetected.
 func (w *Workload) Verify(ctx context.Context) error {
 	keys := make(map[string]bool)
 	var order []string
