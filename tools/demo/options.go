@@ -84,7 +84,7 @@ type Options struct {
 	NoGuest bool
 	// SpareLink connects a Stage's hosts by a second replication network, testbed.Spare.
 	SpareLink bool
-	// Binaries maps machine names to binaries that they run instead of testbed.Program. If a file is replaced, the new
+	// Binaries maps machine names to binaries that they run instead of testbed.Binary. If a file is replaced, the new
 	// one runs from the next start of the machine's daemon.
 	Programs map[string]string
 	// Dir is the parent of the demo's directory; empty for the system's default.

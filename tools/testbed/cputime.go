@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// CPUTime is the processor time that the machine's processes have used which have a word in their command lines; "": all of them. What threads
-// have used that are gone is not in it.
+// CPUTime returns the CPU time used by the machine's processes that have arg in their command line, or by all of them
+// if arg is empty. It excludes threads that have exited.
 func (m *Machine) CPUTime(word string) (time.Duration, error) {
 	processes, err := m.Processes()
 	if err != nil {
@@ -29,7 +29,7 @@ func (m *Machine) CPUTime(word string) (time.Duration, error) {
 		for _, path := range threads {
 			b, err := os.ReadFile(path)
 			if err != nil {
-				continue // gone
+				continue // the thread has exited
 			}
 			on, _, err := vmm.ParseThreadTimes(b)
 			if err != nil {

@@ -9,18 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Directories of sessions have this prefix, and a lock that their session holds while it lives.
+// A session's directory has this prefix, and a lock file that the session holds while it runs.
 const (
 	dirPrefix = "pollux-demo-"
 	lockName  = "lock"
-	// keptPrefix is that of directories that a session has left behind.
+	// keptPrefix is the prefix of directories that a session has kept.
 	keptPrefix = "pollux-failed-"
 )
 
 // KeptPattern matches the names of directories that Dir.Keep leaves behind.
 const KeptPattern = keptPrefix + "*"
 
-// maxDirBytes leaves room in a socket's path for a machine's part: /a/run/guests/NAME-INCARNATION.sock.
+// maxDirBytes leaves space in a socket path for a machine's suffix: /a/run/guests/NAME-INCARNATION.sock.
 const maxDirBytes = 50
 
 // Dir is a session's directory.
@@ -29,8 +29,8 @@ type Dir struct {
 	lock *os.File
 }
 
-// NewDir makes a directory for a session below parent ("" means the usual place), and removes those
-// of sessions that were killed before they could clean up.
+// NewDir creates a session directory in parent, or in the temporary directory if parent is empty. It also removes the
+// directories of sessions that were killed before they could clean up.
 func NewDir(parent string) (*Dir, error) {
 	if parent == "" {
 		if parent = os.TempDir(); len(parent)+len(dirPrefix)+12 > maxDirBytes {
@@ -57,18 +57,18 @@ func NewDir(parent string) (*Dir, error) {
 	return &Dir{Path: path, lock: lock}, nil
 }
 
-// Remove removes the directory with all that is in it.
+// Remove removes the directory and its contents.
 func (d *Dir) Remove() error {
 	err := os.RemoveAll(d.Path)
 	d.lock.Close()
 	return err
 }
 
-// Keep gives the directory a name under which no later session removes it, without the guests'
-// disks and their journals, and returns that name.
+// Keep renames the directory so that later sessions do not remove it, and returns the new path. It deletes the guests'
+// disks and journals.
 func (d *Dir) Keep() (string, error) {
 	for _, large := range []string{"*.raw", "journal"} {
-		files, _ := filepath.Glob(filepath.Join(d.Path, "*", "state", "guests", "*", large)) // the pattern is good
+		files, _ := filepath.Glob(filepath.Join(d.Path, "*", "state", "guests", "*", large)) // the pattern is valid
 		for _, f := range files {
 			os.Remove(f)
 		}
@@ -79,8 +79,8 @@ func (d *Dir) Keep() (string, error) {
 	return kept, err
 }
 
-// removeAbandoned removes directories whose session is dead. What can't be removed (another user's)
-// stays.
+// removeAbandoned removes the directories of dead sessions. It skips those that it cannot remove, such as another
+// user's.
 func removeAbandoned(parent string) {
 	dirs, err := filepath.Glob(filepath.Join(parent, dirPrefix+"*"))
 	if err != nil {
@@ -88,7 +88,7 @@ func removeAbandoned(parent string) {
 	}
 	for _, dir := range dirs {
 		info, err := os.Lstat(dir)
-		// A young one may be about to get its lock.
+		// A new directory may not be locked yet.
 		if err != nil || !info.IsDir() || time.Since(info.ModTime()) < 10*time.Second {
 			continue
 		}

@@ -1,10 +1,9 @@
-// Package testbed puts a whole Pollux cluster onto one machine: hosts and a witness, each with network
-// and process namespaces of its own, joined by networks that can be cut; and it does to them what
-// happens to real machines.
+// Package testbed runs a whole Pollux cluster on one machine, and injects faults into it. Each host and witness has its
+// own network and PID namespaces, and the networks between them can be cut.
 //
-// Everything lives in one session (session.go): a process that is the first in namespaces made for
-// it. Nothing that it makes has a name outside, and when it ends, in whatever way, the kernel takes
-// down all processes, interfaces and bridges with it. Several sessions don't see each other.
+// Everything lives in one session (session.go): a process that is PID 1 in new namespaces. Nothing that it creates is
+// visible outside, and however it ends, the kernel removes all its processes, interfaces and bridges. Sessions are
+// isolated from each other.
 //
 //	the session's network namespace: the switches     lan       cluster    repl
 //	  machine a: br0 (uplink lan0), cluster0, repl0    |  \        |  |       |
@@ -12,6 +11,6 @@
 //	  the witness w: cluster0
 //	  clients: lan0
 //
-// A machine (machine.go) is a process namespace too: its first process is all that the session
-// starts, and killing that one kills everything in it at once, as a power cut does.
+// A machine (machine.go) is also a PID namespace. The session starts only its init process, and killing that kills
+// everything on the machine at once, like a power cut.
 package testbed

@@ -17,9 +17,9 @@ import (
 
 // Process is a process of a machine.
 type Process struct {
-	PID    int // in the session
-	Own    int // in the machine
-	Parent int // in the session
+	PID    int // in the session's PID namespace
+	Own    int // in the machine's PID namespace
+	Parent int // in the session's PID namespace
 	Argv   []string
 }
 
@@ -42,7 +42,7 @@ func (m *Machine) Processes() ([]Process, error) {
 		p.PID, _ = strconv.Atoi(filepath.Base(dir))
 		argv := commandLine(dir)
 		if argv == "" {
-			continue // gone, or only its exit status is left
+			continue // exited, or a zombie
 		}
 		p.Argv = strings.Split(strings.TrimSuffix(argv, "\x00"), "\x00")
 		status, err := os.ReadFile(dir + "/status")
@@ -63,8 +63,8 @@ func (m *Machine) Processes() ([]Process, error) {
 	return found, nil
 }
 
-// commandLine is that of the process with this directory in /proc. One that is just being started has none for a moment, though
-// whoever starts it has been told that it runs; nothing tells when it has one.
+// commandLine returns the command line of the process with this /proc directory. A new process briefly has none, even
+// after its parent has seen the exec succeed. No event marks the change, so it polls.
 func commandLine(dir string) string {
 	for until := time.Now().Add(patience); time.Now().Before(until); time.Sleep(time.Millisecond) {
 		argv, err := os.ReadFile(dir + "/cmdline")
@@ -79,7 +79,7 @@ func commandLine(dir string) string {
 	return ""
 }
 
-// Signal sends a signal to one process of the machine. own is its number there.
+// Signal sends a signal to one process of the machine. nsPID is its PID in the machine.
 func (m *Machine) Signal(own int, s unix.Signal) error {
 	fd, err := m.signal(own, s)
 	if err == nil {
@@ -88,7 +88,7 @@ func (m *Machine) Signal(own int, s unix.Signal) error {
 	return err
 }
 
-// signal is Signal, and returns a descriptor of the process.
+// signal is like Signal, but also returns a pidfd of the process.
 func (m *Machine) signal(own int, s unix.Signal) (int, error) {
 	processes, err := m.Processes()
 	if err != nil {
@@ -109,7 +109,7 @@ func (m *Machine) signal(own int, s unix.Signal) (int, error) {
 	return fd, nil
 }
 
-// Kill kills one process of the machine and returns when it is dead. own is its number there.
+// Kill kills one process of the machine and waits until it is dead. nsPID is its PID in the machine.
 func (m *Machine) Kill(ctx context.Context, own int) error {
 	fd, err := m.signal(own, unix.SIGKILL)
 	if err != nil {
@@ -129,7 +129,7 @@ func (m *Machine) Kill(ctx context.Context, own int) error {
 	return fmt.Errorf("process %d of machine %s did not exit: %w", own, m.Name, ctx.Err())
 }
 
-// Freeze stops every process of the machine where it stands and returns when none runs any more.
+// Freeze stops all processes of the machine with SIGSTOP, and waits until none is running.
 func (m *Machine) Freeze(ctx context.Context) error {
 	deadline := time.Now().Add(patience)
 	for {
@@ -138,7 +138,7 @@ func (m *Machine) Freeze(ctx context.Context) error {
 			return err
 		}
 		running := 0
-		// The newest first: those that hold guests, which are to stop at once.
+		// Newest first, so that the data planes stop at once.
 		for _, p := range slices.Backward(processes) {
 			if !stopped(p.PID) {
 				running++
@@ -157,7 +157,7 @@ func (m *Machine) Freeze(ctx context.Context) error {
 	}
 }
 
-// Thaw lets a frozen machine go on.
+// Thaw resumes a frozen machine.
 func (m *Machine) Thaw() error {
 	processes, err := m.Processes()
 	if err != nil {
@@ -171,7 +171,7 @@ func (m *Machine) Thaw() error {
 	return nil
 }
 
-// stopped says whether all threads of a process are stopped, or it is gone.
+// stopped reports whether all threads of a process are stopped or gone.
 func stopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/[0-9]*/stat", pid))
 	if err != nil {
@@ -182,7 +182,7 @@ func stopped(pid int) bool {
 		if err != nil {
 			continue
 		}
-		// The command's name, in parentheses, may hold anything.
+		// The command name, in parentheses, may contain any character.
 		end := bytes.LastIndexByte(stat, ')')
 		if end < 0 || end+2 >= len(stat) {
 			continue
@@ -194,15 +194,15 @@ func stopped(pid int) bool {
 	return true
 }
 
-// Cut says how a cable is interrupted.
+// Cut is a way to cut a link.
 type Cut string
 
 const (
-	Silent    Cut = "silent"    // frames stop, and nobody is told
-	Unplugged Cut = "unplugged" // the machine sees that its carrier is gone
+	Silent    Cut = "silent"    // frames are dropped, but the carrier stays up
+	Unplugged Cut = "unplugged" // the machine loses the carrier
 )
 
-// Cut interrupts the machine's cables to the networks; none named means all.
+// Cut cuts the machine's links to the given networks, or to all if none are given.
 func (m *Machine) Cut(how Cut, networks ...Network) error {
 	return m.eachPort(networks, func(p port) error {
 		if how == Silent {
@@ -212,7 +212,7 @@ func (m *Machine) Cut(how Cut, networks ...Network) error {
 	})
 }
 
-// Mend undoes every Cut of these cables; none named means all.
+// Reconnect undoes Cut for the given networks, or for all if none are given.
 func (m *Machine) Mend(networks ...Network) error {
 	return m.eachPort(networks, func(p port) error {
 		if err := p.setUp(true); err != nil {

@@ -9,26 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Impairment is what a bad line does to the frames that go one way. Zero: nothing.
+// Impairment describes how a link degrades the frames in one direction. The zero value has no effect.
 type Impairment struct {
-	Loss  float32 // percent of the frames, at random; 100 cuts the line this way, and nobody is told
+	Loss  float32 // percentage of frames dropped at random; 100 silently cuts this direction
 	Delay time.Duration
-	Rate  uint64 // bytes a second that it lets through; 0: all
+	Rate  uint64 // bytes per second; 0 for unlimited
 }
 
-// Way is a direction on a machine's cable.
+// Direction is a direction on a machine's link.
 type Way string
 
 const (
 	Inbound  Way = "inbound"  // to the machine
-	Outbound Way = "outbound" // from it
+	Outbound Way = "outbound" // from the machine
 )
 
-// ErrNoImpairment says that this kernel can't do it (it takes sch_netem).
+// ErrNoImpairment means that the kernel lacks sch_netem.
 var ErrNoImpairment = errors.New("the kernel has no network emulator (module sch_netem)")
 
-// Impair makes one way of the machine's cable to a network as bad as that. It replaces what was ordered before for
-// that way, and outlives Cut and Mend.
+// Impair applies i to one direction of the machine's link to a network. It replaces the previous impairment of that
+// direction, and persists across Cut and Reconnect.
 func (m *Machine) Impair(network Network, way Way, i Impairment) error {
 	return m.eachPort([]Network{network}, func(p port) error {
 		if way == Inbound {
@@ -38,7 +38,7 @@ func (m *Machine) Impair(network Network, way Way, i Impairment) error {
 	})
 }
 
-// impair sets what leaves by an interface of the calling thread's namespace.
+// impair applies i to the egress of an interface in the calling thread's namespace.
 func impair(name string, i Impairment) error {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -47,7 +47,7 @@ func impair(name string, i Impairment) error {
 	attrs := netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT}
 	q := netlink.NewNetem(attrs, netlink.NetemQdiscAttrs{
 		Loss: i.Loss, Latency: uint32(i.Delay.Microseconds()), Rate64: i.Rate,
-		Limit: 10_000, // frames that wait; what a slow line loses is no loss that was asked for
+		Limit: 10_000, // queue length in frames; large, so that a slow link adds no unrequested loss
 	})
 	if i == (Impairment{}) {
 		if err := netlink.QdiscDel(q); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
@@ -64,10 +64,10 @@ func impair(name string, i Impairment) error {
 	return nil
 }
 
-// Narrow has a switch on the machine's cable to a network drop all packets of more than mtu bytes, both ways, and tell nobody, while
-// the ends still take what they always did; 0: it takes everything again.
+// LimitMTU makes the switch silently drop packets larger than mtu bytes in both directions of the machine's link to a
+// network, while the endpoints keep their MTU. An mtu of 0 removes the limit.
 func (m *Machine) Narrow(network Network, mtu int) error {
-	packets := 1 // in one piece: what the far end's card would cut up passes whole
+	packets := 1 // disables GSO, because unsegmented packets would bypass the limit
 	if mtu == 0 {
 		mtu, packets = 1500, 65535
 	}
@@ -97,7 +97,8 @@ func (m *Machine) Narrow(network Network, mtu int) error {
 	})
 }
 
-// Port is the number of the switch's end of the machine's cable to a network, in the session; 0: it has none.
+// Port returns the interface index, in the session, of the switch's end of the machine's link to a network. It returns
+// 0 if there is no such link.
 func (m *Machine) Port(network Network) (int, error) {
 	index := 0
 	err := m.eachPort([]Network{network}, func(p port) error {

@@ -14,24 +14,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The init process is a machine's first process. It starts what it is told to, buries every process of
-// the machine that dies (a data plane outlives its daemon and falls to it), and ends when the
-// session does. The conversation is JSON values over its standard input and output.
+// initRequest asks a machine's init process to start a command. The init process also reaps every process of the
+// machine (a data plane outlives its daemon and is reparented to it), and exits with the session. Requests and
+// responses are JSON values on its standard input and output.
 
 type initRequest struct {
 	ID   int      `json:"id"`
 	Argv []string `json:"argv"`
-	Log  string   `json:"log"` // gets standard output and standard error
+	Log  string   `json:"log"` // receives standard output and standard error
 }
 
 type initResponse struct {
 	ID     int    `json:"id"`
-	PID    int    `json:"pid,omitempty"`    // it was started; the number is the machine's own
-	Failed string `json:"failed,omitempty"` // it could not be started
-	Ended  string `json:"ended,omitempty"`  // how it ended
+	PID    int    `json:"pid,omitempty"`    // set once it has started; in the machine's PID namespace
+	Failed string `json:"failed,omitempty"` // why it could not be started
+	Ended  string `json:"ended,omitempty"`  // its exit status
 }
 
-// Keep is an init process's life.
+// RunInit runs a machine's init process.
 func Keep(in io.Reader, out io.Writer) error {
 	if os.Getpid() != 1 {
 		return errors.New("the init process must be started by the lab, as the first process of its namespaces")
@@ -42,10 +42,10 @@ func Keep(in io.Reader, out io.Writer) error {
 	died := make(chan os.Signal, 16)
 	signal.Notify(died, unix.SIGCHLD)
 
-	var mu sync.Mutex // for children and out
+	var mu sync.Mutex // guards children and out
 	children := make(map[int]int)
 	words := json.NewEncoder(out)
-	// A session that doesn't listen any more is about to end, and this process with it.
+	// If the session has stopped reading, it is about to exit, and this process with it.
 	say := func(w initResponse) { _ = words.Encode(w) }
 	go func() {
 		for range died {
@@ -70,11 +70,11 @@ func Keep(in io.Reader, out io.Writer) error {
 		var o initRequest
 		if err := orders.Decode(&o); err != nil {
 			if errors.Is(err, io.EOF) {
-				return nil // and the kernel kills the rest of the machine
+				return nil // the kernel then kills the rest of the machine
 			}
 			return fmt.Errorf("read a request: %w", err)
 		}
-		mu.Lock() // so that no child is buried before it is known
+		mu.Lock() // so that a child is registered before its exit is handled
 		pid, err := spawn(o)
 		if err != nil {
 			say(initResponse{ID: o.ID, Failed: err.Error()})

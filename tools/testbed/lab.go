@@ -12,14 +12,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/netns"
 )
 
-// InitCommand are the arguments with which this program runs Keep. The program sets it.
+// InitCommand holds the arguments that make Binary call RunInit. The main package sets it.
 var InitCommand []string
 
-// Program is this program's file, for running its commands on machines. It stays the same even if a
-// newer build takes its place meanwhile. A test sets it to the program that it tests.
+// Binary is the executable that runs commands on machines. The default keeps referring to the running binary even if a
+// newer build replaces its file. Tests set it to the binary under test.
 var Program = "/proc/self/exe"
 
-// Lab is the machines and networks of a session.
+// Lab holds the machines and networks of a session.
 type Lab struct {
 	// Dir holds one directory for each machine.
 	Dir string
@@ -28,8 +28,8 @@ type Lab struct {
 	machines []*Machine
 }
 
-// New makes the networks, and the clients' place on the LAN. It must run in a session. dir must be
-// short: it holds sockets, whose paths have room for 107 bytes.
+// New creates the networks, and the clients' namespace on the LAN. It must run in a session. dir must be short, because
+// it holds sockets, whose paths are limited to 107 bytes.
 func New(dir string) (*Lab, error) {
 	if !InSession() {
 		return nil, errors.New("a lab needs a session of its own (lab.Isolate)")
@@ -54,8 +54,7 @@ func New(dir string) (*Lab, error) {
 	return l, nil
 }
 
-// AddMachine gives the lab a machine with cables to these networks. On the LAN it has the bridge br0.
-// It is off.
+// AddMachine adds a powered-off machine with links to the given networks. On the LAN it has the bridge br0.
 func (l *Lab) AddMachine(name string, number byte, networks ...Network) (*Machine, error) {
 	m := &Machine{Name: name, Number: number, Dir: filepath.Join(l.Dir, name), lab: l}
 	if err := os.Mkdir(m.Dir, 0o700); err != nil {
@@ -76,16 +75,16 @@ func (l *Lab) AddMachine(name string, number byte, networks ...Network) (*Machin
 	return m, nil
 }
 
-// switches runs f where the switches are. That is where every goroutine runs that has not locked
-// itself to another namespace's thread.
+// inSwitchNamespace runs f in the network namespace of the switches. Every goroutine runs there unless it has locked
+// itself to a thread in another namespace.
 func (l *Lab) switches(f func() error) error { return f() }
 
-// Dial opens a TCP connection from the clients' place.
+// Dial opens a TCP connection from the clients' namespace.
 func (l *Lab) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return l.clients.Dial(ctx, "tcp4", address)
 }
 
-// StartClient starts a program at the clients' place. It is killed when the session ends.
+// StartClient starts cmd in the clients' namespace. It is killed when the session ends.
 func (l *Lab) StartClient(cmd *exec.Cmd) error { return l.clients.Start(cmd) }
 
 // Close powers every machine off and takes the networks down.

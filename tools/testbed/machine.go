@@ -31,13 +31,13 @@ type Machine struct {
 	ports []port
 
 	mu          sync.Mutex
-	initProcess *initHandle // nil: the power is off
+	initProcess *initHandle // nil while the power is off
 }
 
 // initHandle is the session's side of a running init process.
 type initHandle struct {
 	cmd   *exec.Cmd
-	pidns string // identifies the machine's processes
+	pidns string // the PID namespace, which identifies the machine's processes
 	in    io.WriteCloser
 	out   io.Closer
 	dead  chan struct{}
@@ -48,23 +48,23 @@ type initHandle struct {
 	tasks map[int]*Task
 }
 
-// Task is a program that runs on a machine.
+// Task is a process that was started on a machine.
 type Task struct {
 	started chan error
 	over    chan struct{}
-	ended   string // valid once over is closed
+	ended   string // valid once done is closed
 }
 
-// Over is closed when the program has ended.
+// Done returns a channel that is closed when the process has exited.
 func (t *Task) Over() <-chan struct{} { return t.over }
 
-// Ended says how it ended.
+// ExitStatus waits for the process to exit, and describes how it did.
 func (t *Task) Ended() string {
 	<-t.over
 	return t.ended
 }
 
-// PowerOn starts the machine: an init process and nothing else. Cables stay as they are.
+// PowerOn starts the machine's init process and nothing else. It does not change the links.
 func (m *Machine) PowerOn() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *Machine) PowerOn() error {
 	}
 	k := &initHandle{cmd: cmd, in: inW, out: outR, send: json.NewEncoder(inW), tasks: make(map[int]*Task), dead: make(chan struct{})}
 	if k.pidns, err = os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", cmd.Process.Pid)); err != nil {
-		_, _ = cmd.Process.Kill(), cmd.Wait() // it is of no use; the reason is in err
+		_, _ = cmd.Process.Kill(), cmd.Wait() // cleanup only; err has the cause
 		inW.Close()
 		outR.Close()
 		return fmt.Errorf("start machine %s: %w", m.Name, err)
@@ -110,7 +110,7 @@ func (m *Machine) PowerOn() error {
 	return nil
 }
 
-// listen takes the init process's words until it is dead.
+// listen reads the init process's responses until it exits.
 func (k *initHandle) listen(out io.Reader) {
 	words := json.NewDecoder(out)
 	for {
@@ -134,7 +134,8 @@ func (k *initHandle) listen(out io.Reader) {
 		}
 		k.mu.Unlock()
 	}
-	_ = k.cmd.Wait() // it was killed, or ended with its session; returns once every process of the machine is gone
+	// It was killed, or exited with its session. Wait returns once every process of the machine is gone.
+	_ = k.cmd.Wait()
 	k.in.Close()
 	k.out.Close()
 	k.mu.Lock()
@@ -152,7 +153,7 @@ func (k *initHandle) listen(out io.Reader) {
 	close(k.dead)
 }
 
-// Run starts a program on the machine. log, a file in the machine's directory, gets its output.
+// Run starts a command on the machine. Its output goes to the file log in the machine's directory.
 func (m *Machine) Run(log string, argv ...string) (*Task, error) {
 	k := m.running()
 	if k == nil {
@@ -184,10 +185,10 @@ func (m *Machine) running() *initHandle {
 	return m.initProcess
 }
 
-// On says whether the machine has power.
+// On reports whether the machine is powered on.
 func (m *Machine) On() bool { return m.running() != nil }
 
-// PowerOff kills everything on the machine at once and returns when it is all gone.
+// PowerOff kills all processes of the machine at once, and waits until they are gone.
 func (m *Machine) PowerOff() error {
 	m.mu.Lock()
 	k := m.initProcess
@@ -203,12 +204,12 @@ func (m *Machine) PowerOff() error {
 	return nil
 }
 
-// Dial opens a connection from the machine's network.
+// Dial opens a connection from the machine's network namespace.
 func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return m.ns.Dial(ctx, network, address)
 }
 
-// Listen accepts TCP connections in the machine's network, also after a loss of power.
+// Listen listens for TCP connections in the machine's network namespace. The listener survives PowerOff.
 func (m *Machine) Listen(address string) (l net.Listener, err error) {
 	err = m.ns.Do(func() (err error) {
 		l, err = net.Listen("tcp", address)
@@ -217,8 +218,8 @@ func (m *Machine) Listen(address string) (l net.Listener, err error) {
 	return l, err
 }
 
-// Exec runs a program in the machine's network, but as a process of the session, to its end; it
-// returns the standard output. It is for an operator's commands.
+// Exec runs a command in the machine's network namespace, but as a process of the session, and returns its standard
+// output. It is for operator commands.
 func (m *Machine) Exec(ctx context.Context, stdin, name string, args ...string) (string, error) {
 	return m.ns.Run(ctx, stdin, name, args...)
 }

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// Memory is what a process has in memory, in bytes, by where it comes from: the name of a file or of a memfd ("/memfd:name"), "[heap]"
-// and the like, and "" for the rest. Pages that it shares with others count whole, as if it were alone on its host.
+// Memory is the resident memory of a process in bytes, by mapping: the name of a file or memfd ("/memfd:name"),
+// "[heap]" and the like, or "" for the rest. Shared pages count in full, as if the process were alone on its host.
 type Memory map[string]uint64
 
-// Memory reads the process's.
+// Memory reads the resident memory of the process.
 func (p Process) Memory() (Memory, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", p.PID))
 	if err != nil {

@@ -14,12 +14,12 @@ type Network string
 
 const (
 	LAN         Network = "lan"     // guests and their clients
-	Cluster     Network = "cluster" // Raft, gossip, calls between daemons
+	Cluster     Network = "cluster" // Raft, gossip and RPCs between daemons
 	Replication Network = "repl"    // checkpoint streams
-	Spare       Network = "spare"   // a second way for them, where a machine is plugged into it
+	Spare       Network = "spare"   // an optional second replication network
 )
 
-// subnets are the first three bytes of each network's addresses.
+// subnets holds the first three bytes of each network's addresses.
 var subnets = map[Network][3]byte{
 	LAN:         {10, 77, 0},
 	Cluster:     {10, 77, 1},
@@ -27,7 +27,7 @@ var subnets = map[Network][3]byte{
 	Spare:       {10, 77, 3},
 }
 
-// Address is the address with this last byte on the network.
+// Address returns the network's address with the given last byte.
 func (n Network) Address(last byte) net.IP {
 	s := subnets[n]
 	return net.IPv4(s[0], s[1], s[2], last).To4()
@@ -37,7 +37,7 @@ func (n Network) address(last byte) *netlink.Addr {
 	return &netlink.Addr{IPNet: &net.IPNet{IP: n.Address(last), Mask: net.CIDRMask(24, 32)}}
 }
 
-// makeSwitches makes the bridges, in the calling thread's namespace.
+// makeSwitches creates the bridges in the calling thread's namespace.
 func makeSwitches() error {
 	for _, n := range []Network{LAN, Cluster, Replication, Spare} {
 		if err := netns.AddBridge(string(n)); err != nil {
@@ -47,14 +47,14 @@ func makeSwitches() error {
 	return nil
 }
 
-// port is a machine's cable: one end in a switch, the other one in the machine.
+// port is a machine's link: a veth pair with one end in a switch and the other in the machine.
 type port struct {
 	network Network
 	name    string // of the switch's end
 	inside  string // of the machine's end
 }
 
-// plug lays a cable from the network's switch into a machine. It runs in the session's namespace.
+// addLink creates a link from the network's switch to a machine. It must run in the session's namespace.
 func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (port, error) {
 	p := port{network: network, name: machine.Name + "-" + string(network), inside: string(network) + "0"}
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.name}, PeerName: p.inside, PeerNamespace: netlink.NsFd(machine.FD)}
@@ -94,7 +94,7 @@ func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (p
 	})
 }
 
-// connect puts the cable into its switch.
+// connect attaches the link to its switch.
 func (p port) connect() error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {
@@ -110,8 +110,8 @@ func (p port) connect() error {
 	return nil
 }
 
-// disconnect takes the cable out of its switch while both ends keep their carrier: what a broken
-// switch in between does. Nobody is told; frames just stop.
+// disconnect detaches the link from its switch. Both ends keep their carrier and frames are silently dropped, as with a
+// broken switch in between.
 func (p port) disconnect() error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {
@@ -123,8 +123,8 @@ func (p port) disconnect() error {
 	return nil
 }
 
-// setUp switches the switch's end on or off. Off, the machine's end loses its carrier: what a pulled
-// cable does.
+// setUp sets the switch's end up or down. While it is down, the machine's end has no carrier, as with an unplugged
+// cable.
 func (p port) setUp(up bool) error {
 	link, err := netlink.LinkByName(p.name)
 	if err != nil {

@@ -17,23 +17,21 @@ import (
 // sessionVariable marks the process that Isolate has started.
 const sessionVariable = "POLLUX_DEMO_SESSION"
 
-// InSession says whether this process is a session's first.
+// InSession reports whether this process is PID 1 of a session.
 func InSession() bool { return BelowSession() && os.Getpid() == 1 }
 
 // BelowSession reports whether this is any process of a session.
 func BelowSession() bool { return os.Getenv(sessionVariable) != "" }
 
-// Isolate runs this program again with the same arguments, as the first process of a new session,
-// and returns its exit code. The session ends with this process, even if that is killed; when ctx
-// ends it is asked to end by itself.
+// Isolate re-executes this binary with the same arguments as PID 1 of a new session, and returns its exit code. The
+// session dies with this process, even if that is killed. When ctx is done, the session gets SIGTERM.
 //
-// An ordinary user gets the session in a user namespace, where it may do with its own networks what
-// only root may do elsewhere.
+// For an unprivileged user the session also gets a user namespace, in which it may administer its own networks.
 func Isolate(ctx context.Context) (int, error) { return IsolateArgs(ctx, os.Args[1:], os.Stdout) }
 
-// IsolateArgs is Isolate with arguments of its own, and with another place for standard output.
+// IsolateArgs is like Isolate, with the given arguments and standard output.
 func IsolateArgs(ctx context.Context, args []string, out io.Writer) (int, error) {
-	// The death signal comes when the thread ends that has started the child.
+	// Pdeathsig fires when the thread that started the child exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
@@ -53,7 +51,7 @@ func IsolateArgs(ctx context.Context, args []string, out io.Writer) (int, error)
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start a session in new namespaces: %w%s", err, namespaceHint(err))
 	}
-	// On Ctrl-C the terminal tells the child as well; a second word does no harm.
+	// On Ctrl-C the terminal signals the child too; a second signal is harmless.
 	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) })
 	defer stop()
 	err := cmd.Wait()
@@ -77,8 +75,8 @@ func namespaceHint(err error) string {
 	return " (user namespaces are not allowed here: run it as root, or as root set sysctl kernel.unprivileged_userns_clone=1 and user.max_user_namespaces above 0, and kernel.apparmor_restrict_unprivileged_userns=0 where that exists)"
 }
 
-// settle makes a namespace's first process at home there: mounts that nobody else sees, and a /proc
-// that shows its own processes.
+// setUpMounts prepares the mounts for PID 1 of new namespaces: it makes them private, and mounts a /proc that shows the
+// namespace's own processes.
 func settle() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -86,11 +84,11 @@ func settle() error {
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /proc (in a container this needs an unmasked /proc): %w", err)
 	}
-	// /sys shows the interfaces of the network namespace in which it was mounted. A container may not
-	// allow this; then those who look there find the wrong ones and say so.
+	// /sys shows the interfaces of the network namespace in which it was mounted. A container may forbid this mount;
+	// readers of /sys then find the wrong interfaces and report that.
 	_ = unix.Mount("sysfs", "/sys", "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
 	return nil
 }
 
-// patience bounds what takes moments unless something is broken.
+// waitTimeout bounds waits that are brief unless something is broken.
 const patience = 10 * time.Second

@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Traffic is how many bytes a machine has sent and received so far on a network, as its cable counts them: whole Ethernet frames
+// Traffic returns the bytes that a machine has sent and received so far on a network. It counts whole Ethernet frames
 // without their checksums.
 func (m *Machine) Traffic(n Network) (sent, received uint64, err error) {
 	i := slices.IndexFunc(m.ports, func(p port) bool { return p.network == n })
@@ -23,7 +23,7 @@ func (m *Machine) Traffic(n Network) (sent, received uint64, err error) {
 		if s == nil {
 			return fmt.Errorf("link %s has no statistics", m.ports[i].name)
 		}
-		sent, received = s.RxBytes, s.TxBytes // the counters are the switch's end's
+		sent, received = s.RxBytes, s.TxBytes // the counters belong to the switch's end
 		return nil
 	})
 	return sent, received, err
