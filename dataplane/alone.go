@@ -33,7 +33,7 @@ func (s *nextPause) attend(p *vmm.Pause) {
 	}
 }
 
-// do calls ask to request a pause, and runs fn in that pause. fn is never called after do has returned.
+// do calls requestPause, and runs fn in that pause. fn is never called after do has returned.
 func (s *nextPause) do(ctx context.Context, ask func(), fn func(*vmm.Pause) error) error {
 	done := make(chan error, 1)
 	work := func(p *vmm.Pause) { done <- fn(p) }

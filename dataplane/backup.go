@@ -25,8 +25,7 @@ type backups struct {
 	files []*os.File  // its files received so far, by disk; nil if none is pending or it was refused
 	here  int         // number of files received
 	last  *ipc.Backup // the latest backup that was started or refused, or nil
-	// cancel cancels the latest started backup, and is nil before the first. Only the goroutine in followOrders uses
-	// it.
+	// cancel cancels the latest started backup, and is nil before the first. Only the goroutine in runCommands uses it.
 	cancel context.CancelCauseFunc
 
 	refreshing atomic.Bool // see refreshTracking
@@ -202,8 +201,8 @@ var (
 	_ store.Suspectable = (*ipc.BackupDisk)(nil)
 )
 
-// targets wraps a backup's files, which are regular files or connections to the daemon, as store targets. note returns
-// the daemon's final note.
+// backupTargets wraps a backup's files, which are regular files or connections to the daemon, as store targets. note
+// returns the daemon's final note.
 func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
 	to = make([]store.Target, len(files))
 	var disks []*ipc.BackupDisk

@@ -24,8 +24,8 @@ type cardFrames struct {
 	last   time.Duration // when the count was last seen to rise
 }
 
-// look updates the counts and returns those that rose within switchFramesTold. refused reads a NIC's count. first is
-// called once per NIC, at its first dropped frame.
+// sample updates the counts and returns those that rose within switchFramesReportTime. refused reads a NIC's count.
+// onFirst is called once per NIC, at its first dropped frame.
 func (s *switchFrames) look(now time.Duration, cards int, refused func(card int) (uint64, string), first func(ipc.SwitchFrames)) (told []ipc.SwitchFrames) {
 	s.cards = s.cards[:min(len(s.cards), cards)]
 	s.cards = append(s.cards, make([]cardFrames, cards-len(s.cards))...)

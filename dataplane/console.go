@@ -14,8 +14,8 @@ import (
 const (
 	consoleLimit    = 1 << 20     // bytes buffered for the disk; beyond that the oldest are dropped
 	consoleFarewell = time.Second // how long an exiting process waits for them to be written
-	// consoleFile is the size in bytes at which the log is rotated. The newest consoleFile bytes are always kept, and
-	// never more than twice that.
+	// consoleRotateBytes is the size in bytes at which the log is rotated. The newest consoleRotateBytes bytes are
+	// always kept, and never more than twice that.
 	consoleFile = 8 << 20
 	// consoleEarlier is the file name suffix of the rotated log.
 	consoleEarlier = ".1"
@@ -24,7 +24,7 @@ const (
 // consoleLog keeps the guest's most recent console output. It writes asynchronously, because guest output must never
 // wait for a host disk. It rotates by copying: the files belong to root, so the process can't rename them.
 type consoleLog struct {
-	f, earlier *os.File // earlier is nil if the log is not a file
+	f, earlier *os.File // rotated is nil if the log is not a file
 	from, size int64    // size of f at process start, and now
 	failed     string   // error of the last write, already logged
 	log        *zap.Logger
@@ -170,7 +170,7 @@ func (c *consoleLog) noteError(err error) {
 	}
 }
 
-// close flushes the buffer, waiting at most consoleFarewell.
+// close flushes the buffer, waiting at most consoleFlushTimeout.
 func (c *consoleLog) close() {
 	close(c.stop)
 	select {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// aheadRests is the pause between rounds once a pre-seed is ready, and the initial backoff after a failure. The
-	// backoff doubles up to aheadAgainMax.
+	// preseedPause is the pause between rounds once a pre-seed is ready, and the initial backoff after a failure. The
+	// backoff doubles up to maxPreseedBackoff.
 	aheadRests    = time.Second
 	aheadAgainMax = time.Minute
 	// aheadDial is the dial timeout for one link.
@@ -36,11 +36,11 @@ type copier struct {
 	told   *ipc.Ahead         // status of the current pre-seed; nil if idle
 	cancel context.CancelFunc // cancels it
 	term   raftstate.Term     // the term in which it started
-	noted  string             // the host for which the store may hold pre-seed notes, or ""
+	noted  string             // the host for which the store may hold change sets, or ""
 	over   chan struct{}      // closed when the latest pre-seed's goroutine exits; nil before the first
 }
 
-// end stops the pre-seed. The store keeps its notes, which the subsequent sync needs. The caller must hold c.mu.
+// end stops the pre-seed. The store keeps its change sets, which the subsequent sync needs. The caller must hold c.mu.
 func (c *copier) end() {
 	if c.cancel != nil {
 		c.cancel()
@@ -93,8 +93,8 @@ func (p *process) orderAhead(to *ipc.Peer) {
 	}()
 }
 
-// followAhead stops a pre-seed when its term ends. It drops the notes once their host has become the replica, or is no
-// longer one of the guest's hosts.
+// expirePreseed stops a pre-seed when its term ends. It drops the change sets once their host has become the replica,
+// or is no longer one of the guest's hosts.
 func (p *process) followAhead(a raftstate.Assignment) {
 	c := &p.copier
 	c.mu.Lock()
@@ -109,7 +109,7 @@ func (p *process) followAhead(a raftstate.Assignment) {
 	}
 }
 
-// copyAhead retries until ctx ends: the daemon decides when to give up. told is guarded by the copier's mutex.
+// runPreseed retries until ctx ends: the daemon decides when to give up. status is guarded by the preseeder's mutex.
 func (p *process) copyAhead(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, told *ipc.Ahead) {
 	tell := func(change func(*ipc.Ahead)) {
 		p.copier.mu.Lock()

@@ -293,7 +293,7 @@ func (s *eventWriter) isGone() bool {
 type eventWriters struct {
 	mu      sync.Mutex
 	now     *eventWriter
-	next    chan struct{} // closed when now is replaced
+	next    chan struct{} // closed when active is replaced
 	closing chan struct{} // closed to stop waiting for a replacement
 }
 
@@ -319,7 +319,7 @@ func (s *eventWriters) gone() bool {
 	return now.isGone()
 }
 
-// another waits until there is a live event writer. It returns false if limit fires or the log is closing.
+// awaitReplacement waits until there is a live event writer. It returns false if timeout fires or the log is closing.
 func (s *eventWriters) another(limit <-chan time.Time) bool {
 	for {
 		now, next := s.current()

@@ -14,11 +14,11 @@ import (
 var replayLimits = netcompare.Limits{Patience: 10 * time.Second, Bytes: 12 << 20, Repeats: 4 << 20, Flows: 32768}
 
 const (
-	// offerEvery is the retry interval for a frame that a NIC has no buffer for. replayTellEvery is how often progress
-	// is reported to the daemon.
+	// offerInterval is the retry interval for a frame that a NIC has no buffer for. replayReportInterval is how often
+	// progress is reported to the daemon.
 	offerEvery      = 200 * time.Microsecond
 	replayTellEvery = 250 * time.Millisecond
-	// A fork that does not reply is prompted after promptFirst, and then with a backoff up to promptMost.
+	// A fork that does not reply is prompted after minPromptDelay, and then with a backoff up to maxPromptDelay.
 	promptFirst, promptMost = 5 * time.Millisecond, 500 * time.Millisecond
 	// askTimeout is how long to wait for the fork to repeat a neighbour query of the guest. It may not need to.
 	askTimeout = 200 * time.Millisecond
@@ -71,7 +71,7 @@ func (r *replay) with(do func(*netcompare.Comparer)) standing {
 }
 
 // run replays span of the guest's traffic, stopping at the first difference. offer delivers a frame to the fork if its
-// NIC has a buffer. tell receives progress reports.
+// NIC has a buffer. report receives the progress.
 func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offer func(nic int, frame []byte) bool, tell func(ipc.Comparison)) ipc.Comparison {
 	for told := time.Now(); ; {
 		p, err := next()
@@ -148,7 +148,7 @@ func (r *replay) sofar() (ipc.Comparison, *netcompare.Verdict) {
 	return ipc.Comparison{Seconds: t.Until.Seconds(), Answers: t.Answers, Bytes: t.Bytes, Connections: t.Connections}, r.comparer.Verdict()
 }
 
-// outcome returns the result of a finished replay. cut is the error that interrupted it, or nil.
+// outcome returns the result of a finished replay. interrupted is the error that cut it short, or nil.
 func (r *replay) outcome(cut error) ipc.Comparison {
 	switch c, v := r.sofar(); {
 	case v != nil && v.Differs():

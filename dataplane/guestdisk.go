@@ -27,8 +27,8 @@ const (
 	wornReads  = 16
 	wornWindow = time.Hour
 
-	// slowDisk is a latency that no disk operation reaches on suitable storage. A slower operation is reported to the
-	// daemon for slowTold.
+	// slowDiskLatency is a latency that no disk operation reaches on suitable storage. A slower operation is reported
+	// to the daemon for slowDiskReportTime.
 	slowDisk = 2 * time.Second
 	slowTold = 10 * time.Second
 )
@@ -48,7 +48,7 @@ type guestDisk struct {
 	readOnly bool
 	// fetch is lockstep's Engine.FetchBlocks.
 	fetch func(disk int, p []byte, offset int64) error
-	// tell logs an event. worn is called when the disk fails too often.
+	// logEvent logs an event. onWorn is called when the disk fails too often.
 	tell func(kind audit.Kind, detail map[string]any)
 	worn func(why string)
 	log  *zap.Logger

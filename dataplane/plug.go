@@ -29,8 +29,8 @@ const plugEvery = 250 * time.Millisecond
 type plugs struct {
 	wake  chan struct{}    // capacity 1: signals a new assignment
 	files chan ipc.Message // device files from the daemon
-	// shown has a bit for each slot whose device the guest sees in this replica's latest epoch. before is the same for
-	// the previous epoch.
+	// visible has a bit for each slot whose device the guest sees in this replica's latest epoch. prevVisible is the
+	// same for the previous epoch.
 	shown, before atomic.Uint32
 	slots         atomic.Uint32 // a bit for each device that the machine has
 
@@ -39,7 +39,7 @@ type plugs struct {
 	applied raftstate.Assignment
 	told    *ipc.Plugging // nil if no change is pending
 
-	// Used only by followPlugs.
+	// Used only by runHotplug.
 	queues []*os.File        // a device's files received so far, such as a tap's queues
 	lacks  map[uint32]string // why a device could not be opened, by its Plug
 }
@@ -76,7 +76,7 @@ func (s *plugs) devices() raftstate.Spec {
 	return s.has
 }
 
-// take queues a file for followPlugs. If the queue is full it drops the file, and the daemon resends it.
+// enqueue queues a file for runHotplug. If the queue is full it drops the file, and the daemon resends it.
 func (s *plugs) take(m ipc.Message) {
 	select {
 	case s.files <- m:
@@ -112,7 +112,7 @@ func (p *process) assignPlugs(a raftstate.Assignment) {
 	}
 }
 
-// settlePlugs tells the store how many of its disks belong to the guest.
+// updateDiskCount sets how many of the store's disks belong to the guest.
 func (p *process) settlePlugs() {
 	s := &p.plugs
 	s.mu.Lock()

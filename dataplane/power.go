@@ -65,7 +65,7 @@ type life struct {
 	terminated atomic.Bool // SIGTERM has pressed the power button
 }
 
-// begin cancels pending work, and returns the turn that identifies the new event or command.
+// begin cancels pending work, and returns the sequence number of the new event or command.
 func (l *life) begin(kept platform.PowerEvent) (turn uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,7 +187,7 @@ func (p *process) stopGuest(cause raftstate.Cause, why string) {
 	}
 }
 
-// reset reboots the guest after pause, unless turn has been superseded.
+// reset reboots the guest after pause, unless seq has been superseded.
 func (p *process) reset(turn uint64, cause raftstate.Cause, why string, pause time.Duration) {
 	detail := powerDetail(cause, why)
 	if pause > 0 {

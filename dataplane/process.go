@@ -82,8 +82,8 @@ type process struct {
 
 	mu    sync.Mutex
 	disks []*guestDisk // by disk number
-	// notice describes a recent event concerning a command, a disk or the event log. It is reported until noticed +
-	// noticeFor.
+	// notice describes a recent event concerning a command, a disk or the event log. It is reported until noticedAt +
+	// noticeDuration.
 	notice       string
 	noticeCause  string // its ipc.Fact.Cause
 	noticed      time.Duration

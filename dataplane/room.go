@@ -25,7 +25,8 @@ type shortage struct {
 	ended time.Duration // when the last shortage ended; 0 if there was none
 }
 
-// look records the current state. began and over report the transitions to log; an intermittent shortage counts as one.
+// update records the current state. began and ended report the transitions to log; an intermittent shortage counts as
+// one.
 func (s *shortage) look(now time.Duration, why string) (began, over bool) {
 	switch {
 	case why != "" && s.why == "":
@@ -41,7 +42,7 @@ func (s *shortage) look(now time.Duration, why string) (began, over bool) {
 	return began, over
 }
 
-// recent reports whether there is a shortage, or was one within roomDoubt.
+// recent reports whether there is a shortage, or was one within shortageReportTime.
 func (s *shortage) recent(now time.Duration) bool {
 	return s.why != "" || s.ended != 0 && now-s.ended < roomDoubt
 }

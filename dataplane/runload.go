@@ -11,7 +11,7 @@ type runLoad struct {
 	processors float64
 }
 
-// look returns the load over about the last second. ran returns the vCPUs' total CPU time.
+// sample returns the load over about the last second. cpuTime returns the vCPUs' total CPU time.
 func (l *runLoad) look(now time.Duration, ran func() time.Duration) float64 {
 	if took := now - l.at; took >= time.Second {
 		total := ran()

@@ -26,7 +26,7 @@ type snapshot struct {
 	p      *process
 	memory ipc.MemoryStream
 	room   int64 // the fork's buffer limit, in bytes
-	alone  bool  // see ipc.Order
+	alone  bool  // the guest may be paused for the fork: see ipc.Order
 
 	ctx    context.Context
 	tell   func(done, all int64)

@@ -39,7 +39,7 @@ type streams struct {
 	log     *zap.Logger
 	pending *connlimit.Limiter
 
-	complained time.Time // guarded by complaints
+	complained time.Time // guarded by logMu
 	unsaid     int
 	complaints sync.Mutex
 
@@ -82,7 +82,7 @@ func (s *streams) run() {
 	}
 }
 
-// complain logs a rejected connection, at most once per complainEvery.
+// logRejected logs a rejected connection, at most once per rejectLogInterval.
 func (s *streams) complain(what string, c net.Conn, err error) {
 	s.complaints.Lock()
 	defer s.complaints.Unlock()
@@ -94,7 +94,7 @@ func (s *streams) complain(what string, c net.Conn, err error) {
 	s.complained, s.unsaid = time.Now(), 0
 }
 
-// serve authenticates a connection on link at, and passes it to the server.
+// serve authenticates a connection on the given link, and passes it to the server.
 func (s *streams) serve(c net.Conn, at int, leave func()) {
 	onLink, err := s.wires.take(c, at)
 	if err != nil {

@@ -239,7 +239,7 @@ func (p *process) tell(ctx context.Context) {
 // milliseconds, and reporting each would take CPU time on both hosts while the guest's clients wait.
 const gatherChanges = 20 * time.Millisecond
 
-// tellChanges calls tell once for each burst of changes, and at each tick.
+// coalesceChanges calls report once for each burst of changes, and at each tick.
 func tellChanges(ctx context.Context, t *fencing.Ticker, changes <-chan struct{}, tell func(changed bool)) {
 	for {
 		changed := false
@@ -272,7 +272,7 @@ type told struct {
 	rested int // checks since it was sent
 }
 
-// news reports whether to send s: it has changed, or statusRests checks have passed.
+// shouldSend reports whether to send s: it has changed, or maxUnchangedChecks checks have passed.
 func (t *told) news(s ipc.Status) bool {
 	if t.rested < statusRests && reflect.DeepEqual(s, t.status) {
 		t.rested++

@@ -119,7 +119,7 @@ type guestTPM struct {
 	told map[audit.Kind]time.Duration
 }
 
-// open adds a TPM to m if the guest has one. tell is called on its failures and recoveries.
+// open adds a TPM to m if the guest has one. report is called on its failures and recoveries.
 func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Kind, error)) error {
 	if !cfg.Spec.Trust.TPM || m.Firmware == nil {
 		return nil

@@ -59,7 +59,7 @@ func (w *linkConn) Close() error {
 	return w.TCPConn.Close()
 }
 
-// take registers a connection on link at, which subjects it to that link's faults.
+// register adds a connection on the given link, which subjects it to that link's faults.
 func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
@@ -85,7 +85,7 @@ func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	return w, nil
 }
 
-// ready blocks while link at is cut, as a dial over a dead link would.
+// awaitLink blocks while the link is cut, as a dial over a dead link would.
 func (ws *wires) ready(ctx context.Context, at int) error {
 	for {
 		ws.mu.Lock()
@@ -137,7 +137,7 @@ func (ws *wires) inject(f ipc.LinkFault) error {
 	return nil
 }
 
-// cut blocks all traffic on a connection. The caller must hold wires.mu.
+// cut blocks all traffic on a connection. The caller must hold linkSockets.mu.
 func (f *wireFault) cut(w *linkConn) error {
 	w.cut.Store(true)
 	err := socket.Do(w.TCPConn, func(fd int) error {
@@ -163,7 +163,8 @@ func (ws *wires) good() {
 	ws.mend()
 }
 
-// mend ends the fault, if any. It closes the cut connections, because they have lost data. The caller must hold ws.mu.
+// clearFaultLocked ends the fault, if any. It closes the cut connections, because they have lost data. The caller must
+// hold ls.mu.
 func (ws *wires) mend() {
 	f := ws.fault
 	if f == nil {
