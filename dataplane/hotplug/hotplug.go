@@ -90,8 +90,8 @@ func (v View) DesiredStates() map[int]bool {
 	return wishes
 }
 
-// Disks returns how many of has.AllDisks belong to the guest: those in the Spec, plus one being added that the guest
-// already sees.
+// Disks returns how many of installed.AllDisks belong to the guest: those in the Spec, plus one being added that the
+// guest already sees.
 func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 	n := len(has.AllDisks())
 	for _, d := range has.Placed() {
@@ -102,7 +102,7 @@ func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 	return n
 }
 
-// Decide returns the status for the daemon, and the steps for which the process is ready. told is nil if no change is
+// Decide returns the status for the daemon, and the steps for which the process is ready. status is nil if no change is
 // pending.
 func (v View) Decide() (told *ipc.Plugging, ready []raftstate.Ready) {
 	steps, missing := v.Guest.Steps(), v.Missing()
