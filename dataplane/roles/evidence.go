@@ -43,8 +43,8 @@ func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
 	t.timer = time.AfterFunc(testifyEvery, func() { r.testify(false) })
 }
 
-// testify writes the pending record, if any. Unless now is set, it postpones that until the guest's first frame has
-// left or evidence.FrameWait has passed.
+// writeEvidence writes the pending record, if any. Unless force is set, it postpones that until the guest's first frame
+// has left or evidence.FrameWait has passed.
 func (r *Roles) testify(now bool) {
 	r.mu.Lock()
 	t := r.owed

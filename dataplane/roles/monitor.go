@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/fencing/degradation"
 )
 
-// A test write is repeated after testEvery while the primary asks for it, and its result is valid for testValid.
+// A test write is repeated after testWriteInterval while the primary asks for it, and its result is valid for
+// testWriteValidity.
 const (
 	testEvery = time.Second
 	testValid = 3 * time.Second

@@ -23,7 +23,7 @@ func (b *peerBox) set(p ipc.Peer) {
 	}
 }
 
-// attach calls follow with the current peer and with every update. A nil follow detaches.
+// attach calls onUpdate with the current peer and with every update. A nil onUpdate detaches.
 func (b *peerBox) attach(follow func(ipc.Peer)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

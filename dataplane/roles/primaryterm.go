@@ -6,7 +6,7 @@ import (
 )
 
 // primaryTermEvent returns the event that a primary's host logs for a change of assignment: the guest became protected,
-// went solo, or was surrendered. asked is the primary's last proposal, which supplies the reason. The kind is empty if
+// went solo, or was surrendered. proposal is the primary's last one, which supplies the reason. The kind is empty if
 // there is nothing to log that is not logged elsewhere.
 func primaryTermEvent(self raftstate.ProcessID, from, to raftstate.Assignment, asked raftstate.Command) (audit.Kind, map[string]any) {
 	if from.Primary != self || !from.Runs() || !to.Runs() || to.Term <= from.Term {

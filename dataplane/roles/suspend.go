@@ -29,8 +29,8 @@ func (h *replicaSide) Suspended(t raftstate.Term, i *replica.Image) error {
 	return r.cfg.Save(t, still)
 }
 
-// Loaded records that the machine holds the memory and state of Config.Resumes. stood is when the guest was paused, on
-// Config.Clock.
+// Loaded records that the machine holds the memory and state of Config.Resumes. pausedAt is when the guest was paused,
+// on Config.Clock.
 func (r *Roles) Loaded(stood time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

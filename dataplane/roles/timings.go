@@ -13,7 +13,7 @@ type takeover struct {
 	heard, asked, given, ran time.Duration
 }
 
-// question records that this process requests promotion. heard is when it last heard from its primary.
+// proposed records that this process requests promotion. lastReceived is the time of its primary's last message.
 func (t *takeover) question(c raftstate.Command, heard, now time.Duration) {
 	if t.ask.ID != c.ID {
 		*t = takeover{ask: c, heard: heard, asked: now}
