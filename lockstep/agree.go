@@ -27,7 +27,7 @@ type agreement struct {
 	e        *Engine
 	wanted   raftstate.OutputMode
 	governor governor.Governor
-	state    governor.State // the governor's state as last applied by follow
+	state    governor.State // the governor's state as last applied by applyDecision
 	decided  time.Duration  // time of the governor's last decision
 	answers  answers
 
@@ -71,7 +71,7 @@ func (a *agreement) whyNot() string {
 	return ""
 }
 
-// allow tells the governor whether the replica can run.
+// allow reports to the governor whether the replica can run.
 func (a *agreement) allow(now time.Duration) {
 	if a.wanted.Runs() {
 		why := a.whyNot()
@@ -83,7 +83,7 @@ func (a *agreement) allow(now time.Duration) {
 	a.follow()
 }
 
-// tick is called once per pulse.
+// tick is called once per Engine tick.
 func (a *agreement) tick(now time.Duration) {
 	if !a.wanted.Runs() {
 		return

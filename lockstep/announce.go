@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	announceEvery = 4           // pulses between the first rounds
+	announceEvery = 4           // ticks between the first rounds
 	announceClose = 10          // rounds at that interval; afterwards it doubles with each round
 	announceLeast = 18          // minimum rounds, even if the old primary has stopped: a port may take 30 s to forward
 	announceRare  = time.Minute // maximum interval
@@ -89,7 +89,7 @@ func (e *Engine) unchallenged() bool {
 	return e.core.Entitled().IsZero() || e.peer.contact != 0
 }
 
-// announce sends one round, if it is due. It is called from the pulse.
+// announce sends one round, if it is due. It is called from the tick loop.
 func (e *Engine) announce() {
 	e.mu.Lock()
 	e.gap()

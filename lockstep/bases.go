@@ -21,7 +21,7 @@ const (
 	// baseRegions is how many regions must have been written by then. Fewer are quick to compare, and a new base
 	// briefly delays the guest for each region that it writes again.
 	baseRegions = 32
-	// partialAfter is when a sync first saves its progress. The interval then doubles, up to baseEvery.
+	// firstPartialDelay is when a sync first saves its progress. The interval then doubles, up to maxBaseAge.
 	partialAfter = 4 * time.Second
 )
 

@@ -14,8 +14,8 @@ const (
 	costSamples = 8
 )
 
-// sizeCheck makes the threads of busy vCPUs enforce an epoch's size limit. The pulse can't do that alone: it sees a
-// burst only at the next heartbeat, and the guest keeps running while the pulse waits for a CPU.
+// sizeCheck makes the threads of busy vCPUs enforce an epoch's size limit. The tick loop can't do that alone: it sees a
+// burst only at the next heartbeat, and the guest keeps running while the loop waits for a CPU.
 type sizeCheck struct {
 	on bool // Machine.NotifyBusy is set; guarded by e.mu
 

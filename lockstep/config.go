@@ -35,11 +35,11 @@ type Machine interface {
 	Rewatch() error
 	Watch(upTo int) error
 	DirtyCount() (int, error)
-	// NotifyIdle calls fn once, with the device lock held, when the guest has nothing to do; nil cancels. It is called with the Engine's
-	// mutex held.
+	// NotifyIdle calls fn once, with the device lock held, when the guest has nothing to do; nil cancels. It is called
+	// with the Engine's mutex held.
 	NotifyIdle(fn func())
-	// NotifyBusy has each vCPU call fn, without a lock, whenever it has run for some milliseconds; nil cancels. It is called with the
-	// Engine's mutex held.
+	// NotifyBusy has each vCPU call fn, without a lock, whenever it has run for some milliseconds; nil cancels. It is
+	// called with the Engine's mutex held.
 	NotifyBusy(fn func())
 	Emit(nic int, frame []byte) error
 	OnReceive(fn func(nic int, frame []byte))
@@ -104,8 +104,8 @@ type Config struct {
 	Host    Host
 	// Dial opens an authenticated connection to a peer.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
-	// Ready returns a connection that the old primary opened before a switchover (see Engine.CallAhead) and its link,
-	// or nil if there is none. Ready may be nil.
+	// SpareConn returns a connection that the old primary opened before a switchover (see Engine.Preconnect) and its
+	// link, or nil if there is none. SpareConn may be nil.
 	Ready func(raftstate.ProcessID) (conn net.Conn, link int)
 	// Disks returns the guest's current disks, which change with hot-plugging. If nil, the guest has none.
 	Disks func() []Disk
@@ -121,7 +121,8 @@ type Config struct {
 	Agent func(p []byte)
 	// Account is called once, when no more output can leave, with what was released. It must not block. It may be nil.
 	Account func(Account)
-	// Vitals returns this host's health, and Degraded logs a slow component. They must not block. Set both or neither.
+	// HostHealth returns this host's health, and Degraded logs a slow component. They must not block. Set both or
+	// neither.
 	Vitals   func() degradation.Host
 	Degraded func(why string)
 	// MACs returns the current addresses of the guest's NICs, for announcements. It must not wait for a pause. If nil,
@@ -134,7 +135,7 @@ type Config struct {
 	// runs.
 	OneProcessor bool
 
-	// Heartbeat is the period of the Engine's pulse, the heartbeat interval on an idle stream, and the time unit of the
+	// Heartbeat is the period of the Engine's tick, the heartbeat interval on an idle stream, and the time unit of the
 	// epoch policy. Silence is how long the peer may be silent before the Engine proposes a change to Raft.
 	Heartbeat time.Duration
 	Silence   time.Duration

@@ -27,7 +27,7 @@
 //	             OnPause: capture, seal, queue, resume      (device lock held)
 //	sender       encode, write to the stream                (woken once per epoch)
 //	receiver     read the Ack, emit the released frames     (woken once, by the network)
-//	pulse        periodic work: heartbeats, timeouts, stall detection, epoch length, proposal retries
+//	tickLoop     periodic work: heartbeats, timeouts, stall detection, epoch length, proposal retries
 //	sync         during a sync, copy pages and disk blocks while the guest runs
 //
 // One mutex, Engine.mu ("e.mu" in comments), guards the state machine and the queues. It is taken after the device

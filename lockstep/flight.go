@@ -124,7 +124,7 @@ func (f *flight) drop() {
 	f.epochs = nil
 }
 
-// missing returns how many more buffers are needed to have most epochs in flight.
+// missing returns how many more buffers are needed to have limit epochs in flight.
 func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.free) }
 
 // provide preallocates, outside any pause, buffers for all epochs that can be in flight. The first holds

@@ -26,7 +26,7 @@ type pairHealth struct {
 	replica    degradation.Report
 	reportedAt time.Duration
 	reporter   raftstate.ProcessID // outlasts its stream, unlike reportedAt
-	pulseAt    time.Duration       // unlike Engine.lastPulse, only the pulse advances it
+	pulseAt    time.Duration       // unlike Engine.lastTick, only the tick loop advances it
 
 	peer     raftstate.ProcessID       // of the latest stream
 	links    map[int]*degradation.Link // by link number
@@ -76,7 +76,7 @@ func (h *pairHealth) linkProblem() string {
 	return "the replication link to " + h.peer.Host + " is unreliable or much slower than usual"
 }
 
-// checkHealth is called once per pulse.
+// checkHealth is called once per tick.
 func (t *peer) checkHealth(now time.Duration) {
 	h, s := &t.health, t.live()
 	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
@@ -129,7 +129,7 @@ func (e *Engine) DiskHangs(why string) bool {
 }
 
 // probe sends health probes until the stream ends. It also keeps the stream alive while a large epoch delays the sender
-// or the pulse.
+// or the tick loop.
 func (t *peer) probe(s *stream) {
 	tick := fencing.NewTicker(t.cfg.Now, t.cfg.Heartbeat, t.cfg.Self.String())
 	defer tick.Stop()
@@ -162,7 +162,7 @@ func (p *prober) next(t *peer, s *stream) *checkpoint.Health {
 	p.written = written
 	p.supported = p.supported || peer.Health && peer.ProcessID == s.processID
 	switch {
-	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
+	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a tick loop that is stuck for so long should cause a failover
 	case now >= p.due && !h.link.Waiting():
 		h.sequence++
 		written += s.lanes.written()

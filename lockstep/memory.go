@@ -57,7 +57,7 @@ func (m *memorySync) replica() raftstate.ProcessID {
 	return cmp.Or(m.e.core.Entitled(), m.e.peer.calls.Peer().ProcessID)
 }
 
-// decide tells the state machine whether a mirror is wanted.
+// decide reports to the state machine whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
 	peer := m.e.peer.calls.Peer()
 	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.ProcessID != m.replica()}
@@ -73,7 +73,7 @@ func (m *memorySync) decide(now time.Duration) {
 	}
 }
 
-// tick is called once per pulse.
+// tick is called once per Engine tick.
 func (m *memorySync) tick(now time.Duration) {
 	m.decide(now)
 	if m.e.core.Mirrored() && m.complete() && len(m.e.peer.flight.epochs) == 0 {

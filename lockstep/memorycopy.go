@@ -24,9 +24,10 @@ type memoryCopy struct {
 	rounds  precopy.Rounds
 	batches precopy.Batches
 	rest    *time.Timer
-	now     time.Duration // time of the last ack, count or end of a rest; reading the clock each time would slow replies
+	// now is the time of the last ack, count or expired delay. Reading the clock each time would slow replies.
+	now time.Duration
 
-	harvestDue bool // fill has no pages left to copy
+	harvestDue bool // sync has no pages left to copy
 	stopped    bool // the throttle is currently stopping the vCPUs
 
 	used, sent int // pages with content: to copy in the first round, and sent in total
@@ -74,8 +75,8 @@ func (c *memoryCopy) count(now time.Duration) {
 	c.rounds.Counted(c.sent, c.left())
 }
 
-// load adds the next batch, if one is due, to an epoch that ends without a pause. spoke is true if replies wait for the
-// epoch.
+// load adds the next batch, if one is due, to an epoch that ends without a pause. hasOutput is true if replies wait for
+// the epoch.
 func (c *memoryCopy) load(ep *epoch, spoke bool) {
 	due := c.batchDue()
 	if c.batches.Sealed(due, ep.bytes); due {
@@ -89,7 +90,7 @@ func (c *memoryCopy) load(ep *epoch, spoke bool) {
 	}
 }
 
-// acked is called after an acknowledged epoch has been removed from peer.flight.
+// acked is called after an acknowledged epoch has been removed from peer.unacked.
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
 	c.now = now
 	inFlight := 0

@@ -19,7 +19,7 @@ const backLimit = time.Second
 // errStuck means that the link works only from the replica to this host.
 var errStuck = errors.New("nothing that is sent arrives, though the replica is heard")
 
-// move describes a stream that is moving to another link. The state machine is not told that the old stream is gone, so
+// move describes a stream that is moving to another link. The old stream's end is not reported to the state machine, so
 // output keeps waiting for acknowledgements.
 type move struct {
 	stream uint64        // ID of the old stream
@@ -48,7 +48,7 @@ func (t *peer) goBack(s *stream, p ipc.Peer) {
 	}
 }
 
-// watchLinks is called once per pulse. It has the links probed if there are several, reports state changes, and moves
+// watchLinks is called once per tick. It has the links probed if there are several, reports state changes, and moves
 // the stream off a failing link or back to a better one.
 func (t *peer) watchLinks(now time.Duration) {
 	if t.e.over {
@@ -165,7 +165,7 @@ func (t *peer) mayMove(s *stream, err error) bool {
 // several links, probes detect this.
 func (t *peer) vanishes(s *stream, now time.Duration) bool {
 	delivered := max(s.lastDelivered, s.links.Awake(now))
-	// Elapsed time alone is no evidence: on a busy host the pulse is late, and may then find data that was only just
+	// Elapsed time alone is no evidence: on a busy host the tick is late, and may then find data that was only just
 	// sent.
 	return s.links.Len() == 1 && !t.e.over && s.stuckPulses >= 2 && s.lastHeard-delivered > t.cfg.Silence/2
 }

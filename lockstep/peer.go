@@ -26,7 +26,7 @@ type peer struct {
 
 	calls   *dialer.Caller // dials the peer and monitors the links to it
 	callNow chan struct{}  // capacity 1; signals that a dial may be due
-	calling bool           // goBack is dialing the peer
+	calling bool           // failBack is dialing the peer
 	contact time.Duration  // start of the wait for the peer after a switchover; 0 once it has answered
 	reach   reach          // why there is no stream
 	slow    slowness       // whether the replica keeps up
@@ -80,7 +80,7 @@ func newPeer(e *Engine) peer {
 	}
 }
 
-// begin initializes t when this process becomes the primary. holds is the peer's copy of the guest.
+// begin initializes t when this process becomes the primary. peerImage is the peer's copy of the guest.
 func (t *peer) begin(a raftstate.Assignment, holds image, now time.Duration) {
 	t.logging = true // may have been enabled while this was a replica; a solo primary turns it off
 	t.slow.bear(a.Spec)
@@ -141,7 +141,7 @@ func (t *peer) leave() {
 	t.endMove()
 }
 
-// part tells the replica why this process is no longer the primary. The caller must not hold e.mu.
+// notifyEnd sends the replica the reason why this process is no longer the primary. The caller must not hold e.mu.
 func (t *peer) part(a primaryfsm.End) {
 	t.e.mu.Lock()
 	s := t.stream
@@ -165,7 +165,7 @@ func (t *peer) stoodStill(now time.Duration) {
 	}
 }
 
-// captured adds an epoch to the flight. whole is true if the epoch completes the replica's image for the first time.
+// captured adds an epoch to t.unacked. complete is true if the epoch completes the replica's image for the first time.
 func (t *peer) captured(s *stream, ep *epoch, whole bool) {
 	t.flight.add(ep)
 	if s.fill == nil {
@@ -205,7 +205,7 @@ func (t *peer) brings(page uint32) bool {
 // after a switchover.
 const contactSilences = 3
 
-// tick does all time-based checks. It is called once per pulse.
+// tick does all time-based checks. It is called once per Engine tick.
 func (t *peer) tick(now time.Duration) {
 	t.watchLinks(now)
 	t.checkHealth(now)

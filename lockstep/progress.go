@@ -42,7 +42,7 @@ func (t *peer) sampleProgress(now time.Duration) progressSample {
 	return s
 }
 
-// trackProgress is called once per pulse, and for each status.
+// trackProgress is called once per tick, and for each status.
 func (t *peer) trackProgress(s *stream, now time.Duration) {
 	p := &t.progress
 	source := s.fill

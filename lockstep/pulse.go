@@ -31,9 +31,9 @@ func (e *Engine) pulse() {
 	}
 }
 
-// gap reports whether this process has stalled for the detection time, and if so tells the state machine. Every path
-// that releases output calls it first, so the first goroutine to wake after a stall detects it. The caller must hold
-// e.mu.
+// checkStall reports whether this process has stalled for the detection time, and if so notifies the state machine.
+// Every path that releases output calls it first, so the first goroutine to wake after a stall detects it. The caller
+// must hold e.mu.
 func (e *Engine) gap() bool { return e.gapAt(e.cfg.Now()) }
 
 func (e *Engine) gapAt(now time.Duration) bool {

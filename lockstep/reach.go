@@ -19,7 +19,7 @@ var errUnwanted = errors.New("the replica refuses")
 type reach struct {
 	named  raftstate.ProcessID // the replica's process, according to the daemon; zero if none
 	joined raftstate.ProcessID // the process to which a stream is up
-	cause  string              // cause of the last failure; empty if none since named was set or a stream came up
+	cause  string              // cause of the last failure; empty if none since assigned was set or a stream came up
 	why    string
 }
 

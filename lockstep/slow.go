@@ -14,8 +14,8 @@ const (
 	// lateSilences is how long, in multiples of Config.Silence, an epoch may be unacknowledged before the replica
 	// counts as slow.
 	lateSilences = 2
-	// A dropped replica is retried after restMin. The backoff doubles each time, up to restMax, and is reset once the
-	// replica has kept up for restMax.
+	// A dropped replica is retried after minLagBackoff. The backoff doubles each time, up to maxLagBackoff, and is
+	// reset once the replica has kept up for maxLagBackoff.
 	restMin = 30 * time.Second
 	restMax = 30 * time.Minute
 	// releaseRest is how long a replica that an operator has released is not dialed. By then another host has replaced

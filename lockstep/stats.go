@@ -39,7 +39,7 @@ type rolling struct {
 	since  int         // samples added since then
 }
 
-// A summary is recomputed once more than 1/resumPart of the samples are newer than it.
+// A summary is recomputed once more than 1/staleDivisor of the samples are newer than it.
 const resumPart = 32
 
 func (r *rolling) add(d time.Duration) {
