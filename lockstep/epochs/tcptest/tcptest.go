@@ -1,4 +1,4 @@
-// Package tcptest makes frames of a TCP connection, for tests of what the guest's acknowledgements wait for.
+// Package tcptest builds the frames of a TCP connection, to test how long the guest's ACKs are held.
 package tcptest
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// The flags of a segment.
+// TCP flags.
 const (
 	Fin, Syn, Push, Ack = 1, 2, 8, 16
 )
@@ -19,7 +19,8 @@ const (
 	ipv6     = 40
 )
 
-// Segment is a frame with a TCP segment that the guest sends, by IPv4 or IPv6, with so many bytes of options and of data.
+// Segment returns a frame from the guest with a TCP segment. version is the IP version, 4 or 6. options and data are
+// lengths in bytes.
 func Segment(version int, flags byte, options, data int) []byte {
 	be := binary.BigEndian
 	header := 20 + options
@@ -41,15 +42,15 @@ func Segment(version int, flags byte, options, data int) []byte {
 	f = append(f, make([]byte, header+data)...)
 	f[tcp+12], f[tcp+13] = byte(header/4)<<4, flags
 	for len(f) < platform.FrameHeaderBytes+60 {
-		f = append(f, 0) // Ethernet's padding is no data
+		f = append(f, 0) // Ethernet padding, not payload
 	}
 	return f
 }
 
-// Talk is a connection on which somebody speaks and the guest acknowledges.
+// Conn is a TCP connection on which a client sends data and the guest acknowledges it.
 type Talk struct{ said uint32 }
 
-// Says is the next segment that the guest is sent.
+// Send returns the client's next segment, with a payload of data bytes.
 func (c *Talk) Says(data int) []byte {
 	f := Segment(4, Push|Ack, 0, data)
 	ip := f[platform.FrameHeaderBytes+ethernet:]
@@ -61,14 +62,14 @@ func (c *Talk) Says(data int) []byte {
 	return f
 }
 
-// SaysAtOnce is segments of 1,000 bytes each, which the guest is sent as one frame.
+// SendCoalesced is like Send, but returns several segments of 1,000 bytes each, coalesced into one frame.
 func (c *Talk) SaysAtOnce(segments int) []byte {
 	f := c.Says(1000 * segments)
 	binary.LittleEndian.PutUint16(f[4:], 1000)
 	return f
 }
 
-// Acknowledgement is the guest's of all that was said.
+// Acknowledgement returns the guest's ACK of all data sent so far.
 func (c *Talk) Acknowledgement(window uint16) []byte {
 	f := Segment(4, Ack, 0, 0)
 	tcp := f[platform.FrameHeaderBytes+ethernet+ipv4:]
