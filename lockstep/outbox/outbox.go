@@ -1,7 +1,7 @@
 // Package outbox implements output commit: it holds a guest's output until the replica has the state that produced it.
 //
-// The caller tells an Outbox when an epoch ends, which epoch the replica has acknowledged, and whether output must be
-// held at all. The Outbox returns the output that may leave, in the order in which the guest emitted it; only Agree
+// The caller reports to an Outbox when an epoch ends, which epoch the replica has acknowledged, and whether output must
+// be held at all. The Outbox returns the output that may leave, in the order in which the guest emitted it; only Agree
 // lets frames overtake text. It does no I/O and has no clock. The caller must serialize all calls with its own lock.
 package outbox
 
@@ -25,7 +25,7 @@ const (
 // Item is a piece of output.
 type Item struct {
 	Channel Channel
-	Card    uint8 // the NIC, for a frame
+	Card    uint8 // set only for a frame
 	Data    []byte
 }
 
@@ -35,7 +35,7 @@ type Outbox struct {
 	opened  bool
 	running epoch
 	sealed  []epoch // captured but not yet released, in ascending order
-	held    int     // bytes in running and sealed
+	held    int     // bytes in current and sealed
 
 	ready    []Item // released items, oldest first; they stay until Done
 	taken    int    // number of leading items of ready that Next has returned
@@ -178,7 +178,7 @@ func (o *Outbox) Agree(frames int) {
 	o.agreed = o.last + 1
 }
 
-// Agreed returns the latest epoch with output released by Agree, or 0. Left does not count such output.
+// Agreed returns the latest epoch with output released by Agree, or 0. Released does not count such output.
 func (o *Outbox) Agreed() raftstate.Epoch { return o.agreed }
 
 // letOut appends an epoch's output to ready, in the order in which it was emitted.
