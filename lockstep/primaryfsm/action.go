@@ -50,7 +50,7 @@ type (
 	}
 	// Mend replaces a damaged page with the copy received last.
 	Mend struct{ Page uint32 }
-	// GiveUp tells the driver that no more damaged pages will be repaired on this host.
+	// GiveUp notifies the driver that no more damaged pages will be repaired on this host.
 	GiveUp struct{}
 	// FetchBlocks requests the replica's data for a failed disk read, as of Epoch or later. The driver first sends all
 	// epochs up to Epoch, and responds with BlocksCopied.
@@ -66,7 +66,7 @@ type (
 		Read uint64
 		Why  string
 	}
-	// Refuse tells the operator why an operation was rejected.
+	// Refuse reports to the operator why an operation was rejected.
 	Refuse struct{ Why string }
 
 	// End is the last action: this process is no longer the primary.

@@ -6,9 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// derive computes the desired state from the facts, and emits an action for each difference from what the driver was
-// last told. The order matters: pausing and holding come before proposing. If again is set, pending proposals are
-// resubmitted.
+// derive computes the desired state from the facts, and emits an action for each difference from the driver's state.
+// The order matters: pausing and holding come before proposing. If retry is set, pending proposals are resubmitted.
 func (c *Core) derive(again bool) {
 	wanted := c.wanted()
 	c.asking = len(wanted) > 0
@@ -110,7 +109,7 @@ func (c *Core) deriveMarker() {
 	}
 }
 
-// wanted returns the proposals that should be pending now, and records in c.asked those that can raise the term.
+// wanted returns the proposals that should be pending now, and records in c.proposed those that can raise the term.
 func (c *Core) wanted() []raftstate.Command {
 	w := c.wants[:0]
 	if q, ok := c.decision(); ok {
@@ -174,7 +173,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 	return c.modeChange()
 }
 
-// ask proposes q. A proposal that is already pending is resubmitted only if again is set.
+// propose emits q. A proposal that is already pending is resubmitted only if retry is set.
 func (c *Core) ask(q raftstate.Command, again bool) {
 	q.Guest, q.Term, q.By = c.guest, c.a.Term, c.self
 	doubt := 0

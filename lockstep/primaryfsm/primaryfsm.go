@@ -23,7 +23,7 @@ type Core struct {
 	since raftstate.Term       // the term in which this process became primary
 
 	heard raftstate.Term // the highest term reported by an authenticated source
-	word  bool           // heard came from a peer, and no assignment or Confirm has settled it
+	word  bool           // reportedTerm came from a peer, and no assignment or Confirm has settled it
 	gap   bool           // this process stalled, and no Confirm proposed since has been applied
 	doubt int            // counts reported terms and stalls; each needs its own Confirm
 
@@ -45,14 +45,14 @@ type Core struct {
 	switching bool  // a switchover was requested and not abandoned
 	shed      bool  // disconnect the replica as soon as it is no longer entitled
 	power     string
-	suspend   bool // power is set because the guest is suspended
+	suspend   bool // powerOff is set because the guest is suspended
 	killed    string
 	fault     string
 
-	powerCause, faultCause raftstate.Cause // codes for the messages in power and fault
+	powerCause, faultCause raftstate.Cause // codes for the messages in powerOff and fault
 	lostPage               string          // describes a damaged page without a copy, which the guest has not needed yet
 
-	// What the driver was last told.
+	// The driver's state, according to the actions emitted so far.
 	open      bool            // the output gate is open
 	released  raftstate.Epoch // all output up to this epoch has left
 	cpu       cpu
@@ -108,7 +108,7 @@ const (
 // question is a proposal that has been submitted to Raft.
 type question struct {
 	command raftstate.Command // includes the ID
-	doubt   int               // for a Confirm, the value of Core.doubt that it settles
+	doubt   int               // for a Confirm, the value of Core.doubtSeq that it settles
 	refused bool
 }
 
@@ -384,7 +384,7 @@ func (c *Core) entitled() raftstate.ProcessID {
 	return c.asked.target
 }
 
-// MayFill reports whether an initial sync may start now. A replica must not be told to discard its image while it may
+// MaySync reports whether an initial sync may start now. A replica must not be made to discard its image while it may
 // be entitled to take over. Nor may its disk, possibly the only one with a marker, be overwritten before this host's
 // disk has a durable marker.
 func (c *Core) MayFill() bool {
