@@ -96,8 +96,8 @@ func (w *Writer) Write(m Message) error {
 	return w.flush()
 }
 
-// TryWrite is a non-blocking Write. It sends the message only if no other goroutine is writing and takes reports that
-// the connection can accept that many bytes. If it returns false, the caller must fall back to Write, which also
+// TryWrite is a non-blocking Write. It sends the message only if no other goroutine is writing and canAccept reports
+// that the connection can accept that many bytes. If it returns false, the caller must fall back to Write, which also
 // reports any error.
 func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 	if !w.mu.TryLock() {

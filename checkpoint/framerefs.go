@@ -40,7 +40,7 @@ func (x *headIndex) add(page uint32, content []byte) {
 }
 
 // search returns the offset and index of a cached page near the start of data. If there is none, it returns len(data)
-// and elsewhere.
+// and notCached.
 func (f *finder) search(data []byte) (at int, page uint32) {
 	if len(data) < PageSize {
 		return len(data), elsewhere

@@ -17,8 +17,8 @@ func (r *Reader) Lose(page uint32) {
 	delete(r.found, page)
 }
 
-// Lost returns the lost pages of the image in ascending order: those passed to Lose and not received since, and those
-// that the Reader itself could not read.
+// Lost returns the lost pages of the image in ascending order: those passed to MarkLost and not received since, and
+// those that the Reader itself could not read.
 func (r *Reader) Lost() []uint32 {
 	if len(r.lost) == 0 {
 		return nil

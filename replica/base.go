@@ -9,9 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// digests sends the primary digests of the disks, so that it sends only what differs. It first sends the base of this
-// host's write-intent record. If the primary's record has the same base, only the regions that either host has changed
-// since then need digests.
+// exchangeDigests sends the primary digests of the disks, so that it sends only what differs. It first sends the base
+// of this host's write-intent record. If the primary's record has the same base, only the regions that either host has
+// changed since then need digests.
 func (x *session) digests() {
 	base := x.s.cfg.Disks.Base()
 	err := x.write(&checkpoint.DiskBase{Base: base})
@@ -48,7 +48,7 @@ func (x *session) sendDigests(m *checkpoint.DiskDigests) error {
 	return x.write(m)
 }
 
-// changed handles the primary's reply to the base that digests sent.
+// handleDiskChanges handles the primary's reply to the base that exchangeDigests sent.
 func (x *session) changed(m *checkpoint.DiskChanges) error {
 	select {
 	case x.changes <- m:

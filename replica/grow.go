@@ -10,9 +10,9 @@ import (
 // growWait is how much later than the primary a replica may learn that a disk has grown.
 const growWait = 5 * time.Second
 
-// onceGrown returns the result of fits, which checks a message from the primary against the disk sizes. Each host
-// learns of a resize from its own daemon, so the primary may use the new space before it exists here. That is neither
-// corruption nor a reason to lose protection, so onceGrown waits up to growWait for the resize.
+// retryAfterGrow returns the result of validate, which checks a message from the primary against the disk sizes. Each
+// host learns of a resize from its own daemon, so the primary may use the new space before it exists here. That is
+// neither corruption nor a reason to lose protection, so retryAfterGrow waits up to growWait for the resize.
 func (x *session) onceGrown(fits func() error) error {
 	err := fits()
 	if x.s.cfg.Grown == nil || !errors.Is(err, checkpoint.ErrCorrupt) {

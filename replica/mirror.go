@@ -43,8 +43,8 @@ func (s *Side) Suspicion() string {
 	return s.core.Suspicion()
 }
 
-// reclaimer returns the image's memory to the host when the replica becomes a mirror. That takes seconds for a large guest, so it is done in
-// the background.
+// reclaimer returns the image's memory to the host when the replica becomes a mirror. That takes seconds for a large
+// guest, so it is done in the background.
 type reclaimer struct {
 	mu      sync.Mutex
 	ram     checkpoint.Base
@@ -52,7 +52,7 @@ type reclaimer struct {
 	started bool // the memory is unused and may be freed
 }
 
-// keep stops reclaiming. It must be called before the memory is written.
+// cancel stops reclaiming. It must be called before the memory is written.
 func (r *reclaimer) keep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,7 +66,7 @@ func (r *reclaimer) start() {
 	r.started = true
 }
 
-// run frees memory until all of it is zero, keep is called or quit is closed.
+// run frees memory until all of it is zero, cancel is called or quit is closed.
 func (r *reclaimer) run(quit <-chan struct{}) error {
 	for {
 		select {

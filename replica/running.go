@@ -74,7 +74,7 @@ func (s *Side) say(id replicafsm.RunID, frames []checkpoint.Frame) {
 	}
 }
 
-// trySay is like say, but returns false instead of blocking on the mutex or the stream.
+// tryReportOutput is like reportOutput, but returns false instead of blocking on the mutex or the stream.
 func (s *Side) trySay(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 	if !s.mu.TryLock() {
 		return false

@@ -40,12 +40,12 @@ type Disks interface {
 	Scope(there *checkpoint.DiskChanges) *store.Scope
 }
 
-// Handler is implemented by the process that contains a Side. Propose, Heard and Note must not block. The other methods
-// are called sequentially on one of the Side's goroutines, and may block.
+// Handler is implemented by the process that contains a Side. Propose, HigherTerm and Note must not block. The other
+// methods are called sequentially on one of the Side's goroutines, and may block.
 type Handler interface {
 	// Propose submits a command to Raft through the daemon.
 	Propose(raftstate.Command)
-	// Heard reports that a peer has named a higher term while this process is the primary.
+	// HigherTerm reports that a peer has named a higher term while this process is the primary.
 	Heard(raftstate.Term)
 	// Note reports an event.
 	Note(kind, text string)
@@ -57,7 +57,7 @@ type Handler interface {
 	// Activate resumes the image, or boots the guest from the image's disks if the assignment Restarts it. It hands
 	// control to the primary's side.
 	Activate(raftstate.Assignment, *Image) error
-	// TakeReplica stops what remains of this process's primary role, and returns the image at the final epoch.
+	// BecomeReplica stops what remains of this process's primary role, and returns the image at the final epoch.
 	TakeReplica(raftstate.Assignment) (*Image, error)
 	// Suspended saves the guest's memory and state before End. A replica saves the image, and a primary saves its
 	// paused guest.
@@ -98,8 +98,8 @@ type Config struct {
 	// FirstContact is how much longer than Silence the new primary of a switchover has to open its stream.
 	FirstContact time.Duration
 
-	// Outdated is called when a primary with a stale term connects; it may have been running until now. Outdated may be
-	// nil.
+	// OnStalePrimary is called when a primary with a stale term connects; it may have been running until now.
+	// OnStalePrimary may be nil.
 	Outdated func()
 
 	// First selects the threads that have priority on this host's CPUs during a sync. If it is nil, all threads that
@@ -118,7 +118,7 @@ type Side struct {
 	// streamHeard is the time of the last activity on the accepted stream.
 	streamHeard atomic.Int64
 	fork        atomic.Pointer[fork.Origin] // nil if there is no fork
-	full        atomic.Pointer[error]       // see Full
+	full        atomic.Pointer[error]       // see PreseedSpaceError
 	runs        *shadow.Runner
 	memory      reclaimer
 	disksOnly   bool          // the memory has been released; same access rules as image
@@ -137,7 +137,7 @@ type Side struct {
 	losing   map[uint32]bool // lost pages of the image that the session has not yet picked up
 	image    *Image          // accessed only by the session that owns it, or by jobs on work
 	unsaved  error           // error from replicafsm.Save; accessed only by jobs on work
-	listener *session        // the session named by the last replicafsm.Say
+	listener *session        // the session named by the last replicafsm.ReportOutput
 	closed   bool
 	draining bool // see Drain
 	progress progress
@@ -249,7 +249,7 @@ func (s *Side) step(e replicafsm.Event) {
 	}
 }
 
-// do performs or starts an action. The caller must hold s.mu, so do must not block.
+// perform executes or starts an action. The caller must hold s.mu, so perform must not block.
 func (s *Side) do(a replicafsm.Action) {
 	switch a := a.(type) {
 	case replicafsm.Prepare:
@@ -270,7 +270,7 @@ func (s *Side) do(a replicafsm.Action) {
 	case replicafsm.Halt:
 		s.runs.Halt(a.Run)
 		s.stash.Reset(stashAfter)
-	case replicafsm.Keep: // the session waits for the Ack, Take or Drop that follows
+	case replicafsm.Keep: // the session waits for the Ack, CommitUnacked or Drop that follows
 	case replicafsm.Drop:
 		s.tell(a.Conn, a)
 	case replicafsm.Close:

@@ -12,9 +12,9 @@ import (
 // errLent ends a session whose connection has been handed over for use in the opposite direction.
 var errLent = errors.New("the connection is used for a call from here")
 
-// Spare returns a connection from host that has carried no data yet and satisfies suits, or nil if there is none. In a
-// switchover the old primary opens one while its guest is still running, because output is held until the new primary
-// has connected.
+// TakeIdleConn returns a connection from host that has carried no data yet and satisfies accept, or nil if there is
+// none. In a switchover the old primary opens one while its guest is still running, because output is held until the
+// new primary has connected.
 func (s *Side) Spare(host string, suits func(net.Conn) bool) net.Conn {
 	s.mu.Lock()
 	for _, x := range s.sessions {
@@ -34,7 +34,7 @@ func (s *Side) Spare(host string, suits func(net.Conn) bool) net.Conn {
 	return nil
 }
 
-// first waits for the connection's first message. Until data arrives, Spare may take the connection.
+// readFirst waits for the connection's first message. Until data arrives, TakeIdleConn may take the connection.
 func (x *session) first() (checkpoint.Message, error) {
 	set := func(silent bool) (lend chan bool) {
 		x.s.mu.Lock()

@@ -113,7 +113,7 @@ func Write(disk string, m Mark) error {
 	return nil
 }
 
-// MayStart returns an error if a guest must not start from a disk with this mark. order is the worst state that an
+// MayStart returns an error if a guest must not start from a disk with this mark. accepted is the worst state that an
 // operator has explicitly accepted; Current accepts no loss.
 func (m Mark) MayStart(order State) error {
 	switch {

@@ -49,8 +49,8 @@ var ErrUnusable = errors.New("the saved memory can't be used")
 
 var le = binary.LittleEndian
 
-// Moment identifies a suspension of a guest and the disks that its memory must be resumed with. A snapshot's Moment has
-// no term and identifies only the read-only disks, because the others are copies.
+// Identity identifies a suspension of a guest and the disks that its memory must be resumed with. A snapshot's Identity
+// has no term and identifies only the read-only disks, because the others are copies.
 type Moment struct {
 	Guest       string         `json:"guest"`
 	Term        raftstate.Term `json:"term"`
@@ -59,7 +59,7 @@ type Moment struct {
 	Disks []string `json:"disks"`
 }
 
-// AsSnapshot returns the Moment that a snapshot's image must have in order to be resumed at m. restored holds the
+// AsSnapshot returns the Identity that a snapshot's image must have in order to be resumed at m. restored holds the
 // stamps that the disks had when they were restored from the snapshot.
 func (m Moment) AsSnapshot(restored []string) Moment {
 	m.Term, m.Disks = 0, slices.Clone(m.Disks)

@@ -2,12 +2,12 @@
 // old replica keeps protecting the guest meanwhile. Once it is released, the new replica's sync has to copy only the
 // memory and the most recently written disk regions.
 //
-// The copy proceeds in rounds, each of which works like the resync of a returning host. A "note" (store.Store.Note)
-// tracks the regions written on the primary since a base.
+// The copy proceeds in rounds, each of which works like the resync of a returning host. A change set
+// (store.Store.BeginChangeSet) tracks the regions written on the primary since a base.
 //
 //	primary                                              third host
 //	   |<------------------ disk base ----------------------| its record's base: none, or the last round's
-//	   | starts a note with a new base; syncs the disks     |
+//	   | starts a change set at a new base; syncs the disks |
 //	   |------------------- disk changes ------------------>| regions written on the primary since the old base
 //	   |<------------------ disk digests -------------------| of regions either has written; of all if no common base
 //	   |------------------- disk data --------------------->| the chunks that differ
@@ -16,8 +16,9 @@
 // Invariants:
 //
 //   - The copy is marked inconsistent before its first byte is written, and this package never changes that.
-//   - The new base is sent only after every chunk has been found equal, sent, or proved unchanged, and its note starts
-//     before any chunk is read. A chunk that was read while the guest wrote to it is therefore in the note.
+//   - The new base is sent only after every chunk has been found equal, sent, or proved unchanged, and its
+//     change set starts before any chunk is read. A chunk that was read while the guest wrote to it is
+//     therefore in the change set.
 //
 // Nothing else relies on this package for correctness: a sync treats the copy like any other.
 package preseed

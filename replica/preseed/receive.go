@@ -9,7 +9,7 @@ import (
 )
 
 // Receive runs the third host's side of the protocol, after its Welcome. It returns the error that made the connection
-// unusable. hangUp must close the connection.
+// unusable. closeConn must close the connection.
 func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoint.Writer, hangUp func()) error {
 	giveWay, end := cpuyield.Begin()
 	defer end()

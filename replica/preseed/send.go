@@ -32,9 +32,9 @@ type Sender struct {
 	run   checkpoint.DiskData // adjacent differing chunks that have not been sent yet
 }
 
-// Open asks the other host to accept pre-seeding. It fills in the local disk sizes in hello. tell is called after each
-// piece of work with the numbers of disk bytes processed and sent since the previous call. It may block, and an error
-// from it ends the round.
+// Open asks the other host to accept pre-seeding. It fills in the local disk sizes in hello. progress is called after
+// each piece of work with the numbers of disk bytes processed and sent since the previous call. It may block, and an
+// error from it ends the round.
 func Open(s *store.Store, conn io.ReadWriter, hello checkpoint.Hello, tell func(passed, sent int64) error) (*Sender, error) {
 	hello.Version, hello.DiskSizes = checkpoint.Version, s.Sizes()
 	x := &Sender{
@@ -149,7 +149,7 @@ func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
 	return written.Base.IsZero() || disk >= len(written.Disks) || written.Touches(disk, from, to)
 }
 
-// compare queues a chunk for sending unless it matches there, the other host's digest. A nil digest stands for zeros.
+// compare queues a chunk for sending unless it matches remote, the other host's digest. A nil digest stands for zeros.
 func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoint.Digest) error {
 	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[number])-at)]
 	x.s.Verify(int(number), at) // while the current replica can still repair it

@@ -23,7 +23,7 @@ type (
 		Verdict raftstate.Verdict
 	}
 
-	// Again triggers the resubmission of pending proposals, after AskLater or after reconnecting to the daemon.
+	// Retry triggers the resubmission of pending proposals, after RetryLater or after reconnecting to the daemon.
 	Again struct{}
 
 	// Opened reports that an authenticated peer has sent Hello on a new connection.
@@ -158,7 +158,7 @@ type (
 		Run   RunID
 	}
 
-	// Say sends the primary the frames that Spoke reported.
+	// ReportOutput sends the primary the frames that RunOutput announced.
 	Say struct {
 		Conn Conn
 		Run  RunID
@@ -174,8 +174,8 @@ type (
 		Epoch raftstate.Epoch
 	}
 
-	// Keep defers the staged epoch without acknowledging it, until an Ack, Take or Drop follows. The driver does not
-	// read from the connection meanwhile.
+	// Defer holds the staged epoch back without acknowledging it, until an Ack, CommitUnacked or Drop follows. The
+	// driver does not read from the connection meanwhile.
 	Keep struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
@@ -190,7 +190,7 @@ type (
 	// Propose submits a command to Raft. Retries use the same ID.
 	Propose struct{ Command raftstate.Command }
 
-	// AskLater schedules an Again event.
+	// RetryLater schedules a Retry event.
 	AskLater struct{}
 
 	// Arm restarts the failure detector. FirstContact is set if there is no stream yet, so that the new primary has to

@@ -52,13 +52,13 @@ type Core struct {
 	have   bool                 // an assignment has been applied
 	heard  raftstate.Term       // the highest term reported by any source
 	frozen bool                 // this process stalled, and no proposal made since has an outcome
-	fresh  bool                 // ask was proposed after the stall
+	fresh  bool                 // the pending proposal was made after the stall
 	probe  string               // ID of a pending Confirm sent after the stall just to get a verdict, or ""
 	begun  bool                 // ColdStart or Activate has been emitted
 	first  bool                 // waiting for a live or newly assigned primary to open a stream
 	img    image
 	in     stream
-	kept   *Staged            // an epoch deferred by Keep
+	kept   *Staged            // an epoch held back by Defer
 	ask    *raftstate.Command // the pending Promote or Confirm
 	asks   int                // counter for proposal IDs
 
@@ -201,7 +201,7 @@ func (c *Core) gap() []Action {
 	c.frozen, c.fresh, c.probe = true, false, ""
 	switch {
 	case c.detecting():
-		// Any verdict on this probe is decided after the stall, and so clears frozen. This process can then start the
+		// Any verdict on this probe is decided after the stall, and so clears stalled. This process can then start the
 		// guest immediately if the primary hands it over.
 		q := raftstate.Command{Kind: raftstate.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "was frozen"}
 		c.probe = q.ID

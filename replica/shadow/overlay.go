@@ -21,8 +21,8 @@ type layer struct {
 	limit int
 	full  func() // called for each write over the limit; must not block
 
-	// behind has a bit for each disk that may lack part of the common state until settled is closed. Closing over, when
-	// the run ends, aborts the wait.
+	// lagging has a bit for each disk that may lack part of the common state until applied is closed. Closing done,
+	// when the run ends, aborts the wait.
 	behind  uint64
 	settled <-chan struct{}
 	over    <-chan struct{}
@@ -89,7 +89,7 @@ type Disk struct {
 	index uint8
 }
 
-// Disk wraps own for use by the machine. index is the disk's number, as in checkpoint.DiskWrite.
+// Disk wraps local for use by the machine. index is the disk's number, as in checkpoint.DiskWrite.
 func (o *Overlay) Disk(index int, own Storage) *Disk { return &Disk{own, o, uint8(index)} }
 
 // ReadAt implements io.ReaderAt.

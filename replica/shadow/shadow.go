@@ -31,20 +31,20 @@ type Machine interface {
 	Unbranch() error
 }
 
-// Config configures a Runner. Except for TrySay, its functions are called on the Runner's goroutines.
+// Config configures a Runner. Except for TryOutput, its functions are called on the Runner's goroutines.
 type Config struct {
 	Machine Machine
 	Overlay *Overlay // the overlay that wraps the machine's disks
 	// WriteBytes limits a run's disk writes. A run that exceeds it is halted.
 	WriteBytes int
-	// Settled is store.Store.Settled.
+	// Applied is store.Store.Applied.
 	Settled func() (wait func() error)
 	Clock   func() time.Duration
 
 	// Say receives a run's output frames, at most checkpoint.MaxReceivedBytes per call.
 	Say func(replicafsm.RunID, []checkpoint.Frame)
-	// TrySay is like Say, but is called under the device lock and must not block. If it returns false, the frames are
-	// passed to Say.
+	// TryOutput is like Output, but is called under the device lock and must not block. If it returns false, the frames
+	// are passed to Output.
 	TrySay func(replicafsm.RunID, []checkpoint.Frame) bool
 	// Ended is called when a run cannot continue. If failed is true, the run's state is unusable.
 	Ended func(id replicafsm.RunID, common raftstate.Epoch, why string, failed bool)
@@ -66,7 +66,7 @@ type Order struct {
 	Received []checkpoint.Frame
 }
 
-// run is the state of one run, from its Order until it ends.
+// run is the state of one run, from its Request until it ends.
 type run struct {
 	id       replicafsm.RunID
 	common   raftstate.Epoch
@@ -76,12 +76,12 @@ type run struct {
 	ending   sync.Once
 	reported atomic.Bool // Config.Ended has been notified
 
-	// Guarded by Runner.feeding.
+	// Guarded by Runner.inputMu.
 	fed     bool               // frames go directly to the machine
-	waiting []checkpoint.Frame // frames queued while fed is false
+	waiting []checkpoint.Frame // frames queued while live is false
 	bytes   int
 
-	// Guarded by Runner.turn.
+	// Guarded by Runner.machineLock.
 	layer  *layer
 	runs   bool
 	failed error
@@ -104,7 +104,7 @@ func (r *run) ended() bool {
 	}
 }
 
-// Runner executes a replica's runs, one at a time. Begin, Give and End are called by the goroutine that reads the
+// Runner executes a replica's runs, one at a time. Begin, Deliver and End are called by the goroutine that reads the
 // stream, and do not wait for the machine to stop or start.
 type Runner struct {
 	cfg     Config
@@ -121,7 +121,7 @@ type Runner struct {
 	newest  *run             // the run requested last; nil after End
 	heard   *run             // the run to which the machine's output belongs
 	hushed  replicafsm.RunID // runs up to this ID must stop
-	leave   bool             // End has ended a run since the last call to follow
+	leave   bool             // End has ended a run since the last call to reconcile
 	changed *memory.PageSet
 	written uint64 // a bit for each disk written by the epochs that changed covers
 	closed  bool
@@ -205,7 +205,7 @@ func (r *Runner) Give(frames []checkpoint.Frame) {
 	}
 }
 
-// feed delivers the queued frames to the machine. The caller must hold r.feeding.
+// feed delivers the queued frames to the machine. The caller must hold r.inputMu.
 func (r *Runner) feed(to *run) {
 	for _, f := range to.waiting {
 		r.cfg.Machine.Feed(int(f.NIC), f.Data)
@@ -280,8 +280,8 @@ func (r *Runner) work() {
 	}
 }
 
-// follow brings the machine in line with the latest request. After an error the machine must never run again. The
-// caller must hold r.turn.
+// reconcile brings the machine in line with the latest request. After an error the machine must never run again. The
+// caller must hold r.machineLock.
 func (r *Runner) follow() error {
 	r.mu.Lock()
 	next, leave := r.newest, r.leave

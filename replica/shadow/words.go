@@ -103,7 +103,7 @@ func (r *Runner) saySome() bool {
 	return len(frames) > 0
 }
 
-// stuck and spoiled are the machine's callbacks for problems with the loaded run.
+// stuck and failed are the machine's callbacks for problems with the loaded run.
 func (r *Runner) stuck(why string) { r.report(r.inMachine(), why, false) }
 
 func (r *Runner) spoiled(err error) { r.report(r.inMachine(), err.Error(), true) }

@@ -53,7 +53,7 @@ func (r *Record) beginMove() error {
 	if !r.unclear && base.IsZero() {
 		return nil
 	}
-	r.marked = nil // void would clear it
+	r.marked = nil // invalidate would clear it
 	err := r.void(r.why)
 	if r.marked = marked; err == nil && !base.IsZero() {
 		r.base, r.why, r.moving, r.moved = base, "", true, map[int]bool{}
@@ -97,7 +97,7 @@ func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
 	return r.moving
 }
 
-// rewrite durably writes the whole bitmap in pieces. It holds neither r.mu nor r.laying during I/O.
+// rewrite durably writes the whole bitmap in pieces. It holds neither r.mu nor r.layoutMu during I/O.
 func (r *Record) rewrite(giveWay func()) error {
 	piece := make([]uint64, 0, min(len(r.hot), growSectors*sectorWords))
 	for first := 0; first*sectorWords < len(r.hot); first += growSectors {
@@ -130,7 +130,7 @@ func (r *Record) endMove(err error) error {
 		err = r.writeHeader(r.base, r.area, r.generation)
 	}
 	if err != nil {
-		r.unclear = true // until void has updated the file
+		r.unclear = true // until invalidate has updated the file
 		defer r.heat()
 		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
 	}

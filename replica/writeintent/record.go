@@ -226,15 +226,15 @@ func (r *Record) wish(w run) {
 	r.wishes = append(r.wishes, w)
 }
 
-// runOf returns the regions that cover a range, or false if the range is empty or outside the disk. The caller must
-// hold r.laying.
+// rangeOf returns the regions that cover a byte range, or false if it is empty or outside the disk. The caller must
+// hold r.layoutMu.
 func (r *Record) runOf(disk int, offset, n int64) (run, bool) {
 	size, bits := r.cfg.Sizes[disk], r.first[disk]*64
 	bit := func(at int64) int { return bits + int(at/r.cfg.RegionBytes) }
 	return run{from: bit(offset), to: bit(min(offset+n, size) - 1), end: bit(size - 1)}, n > 0 && offset >= 0 && offset < size
 }
 
-// mark marks runs of regions. The caller must hold r.mu.
+// mark marks ranges of regions. The caller must hold r.mu.
 func (r *Record) mark(runs []run) error {
 	if r.unclear {
 		if err := r.void(r.why); err != nil {
@@ -263,7 +263,7 @@ func (r *Record) mark(runs []run) error {
 	return nil
 }
 
-// addDurably adds runs to r.marked and writes only the affected sectors. On error r.marked is unchanged. The caller
+// addDurably adds ranges to r.marked and writes only the affected sectors. On error r.marked is unchanged. The caller
 // must hold r.mu.
 func (r *Record) addDurably(runs []run) error {
 	before := map[int][]uint64{}
@@ -291,7 +291,7 @@ func (r *Record) addDurably(runs []run) error {
 	return err
 }
 
-// stretch extends a run by the regions that are likely to be written next.
+// extend adds to a range the regions that are likely to be written next.
 func (r *Record) stretch(w run) run {
 	if w.from%64 == 0 || r.marked[(w.from-1)/64]&(1<<((w.from-1)%64)) == 0 {
 		return w
