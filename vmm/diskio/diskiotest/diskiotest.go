@@ -1,4 +1,5 @@
-// Package diskiotest has a disk's file for tests of device models, and a guest that changes its host all the time.
+// Package diskiotest provides an in-memory disk file for tests of device models, and a guest that can move between two
+// hosts at any register access.
 package diskiotest
 
 import (
@@ -13,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 )
 
-// File is an image in memory. It may be larger than its Data: what lies beyond can only be made zero.
+// File is an in-memory disk image. Its size may exceed the length of Data; the range beyond supports only Zero.
 type File struct {
 	mu     sync.Mutex
 	data   []byte
@@ -22,17 +23,19 @@ type File struct {
 	before func(op string) error
 }
 
-// NewFile makes a file that holds data.
+// NewFile returns a File that holds data.
 func NewFile(data []byte) *File { return &File{data: data, size: int64(len(data))} }
 
-// Before has fn called before each "read", "write", "zero" and "sync". It may wait, and its error is the operation's. nil: nothing is called.
+// Before sets a hook that is called before each "read", "write", "zero" and "sync". The hook may block, and an error
+// from it fails the operation. A nil fn removes the hook.
 func (f *File) Before(fn func(op string) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.before = fn
 }
 
-// Hold makes all operations wait until release is called, or the test ends. begun receives each one.
+// Hold blocks all operations until release is called or the test ends. started receives the name of each blocked
+// operation.
 func (f *File) Hold(t testing.TB) (begun <-chan string, release func()) {
 	gate, ops := make(chan struct{}), make(chan string, 4096)
 	f.Before(func(op string) error { ops <- op; <-gate; return nil })
@@ -84,21 +87,21 @@ func (f *File) Size() int64 {
 	return f.size
 }
 
-// Grow makes the file larger.
+// Grow sets the file's size without extending its data.
 func (f *File) Grow(size int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size = size
 }
 
-// Data is a copy of what it holds.
+// Data returns a copy of the file's content.
 func (f *File) Data() []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.data)
 }
 
-// Log is what was done since it was asked last, like "write 512+4096" and "sync 0+0".
+// Log returns the operations since the last call, such as "write 512+4096" and "sync 0+0".
 func (f *File) Log() (log []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,7 +109,7 @@ func (f *File) Log() (log []string) {
 	return log
 }
 
-// Device is a model with a diskio.Queue.
+// Device is a device model that uses a diskio.Queue.
 type Device interface {
 	platform.Stateful
 	platform.Activator
@@ -121,18 +124,19 @@ type Host[D Device] struct {
 	Device D
 }
 
-// Guest runs on one of two hosts, and plays a driver's part.
+// Guest acts as the device's driver, and runs on one of two hosts.
 type Guest[D Device] struct {
 	Host[D]
 	Other Host[D]
-	// Restless has it move before each access to a register.
+	// MoveOnAccess makes the guest move to the other host before each register access.
 	Restless bool
 
 	t   testing.TB
 	bar uint64
 }
 
-// NewGuest makes both hosts, and lets the first one's device begin transfers. Its registers are in that base address register.
+// NewGuest creates both hosts, and enables bus mastering for the first one's device. bar is the index of the BAR that
+// maps the device's registers.
 func NewGuest[D Device](t testing.TB, ram uint64, bar int, device func(host int, p platform.Platform, h *pci.Host) (D, error)) *Guest[D] {
 	t.Helper()
 	g := &Guest[D]{t: t}
@@ -148,7 +152,7 @@ func NewGuest[D Device](t testing.TB, ram uint64, bar int, device func(host int,
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := *h // the two change places
+		first := *h // a move swaps the hosts
 		t.Cleanup(first.Stop)
 	}
 	g.Activate(t, g.Device)
@@ -163,20 +167,20 @@ func (h *Host[D]) Stop() {
 	h.Device.Drain()
 }
 
-// Config is the address of a register in the device's configuration space.
+// Config returns the address of a register in the device's configuration space.
 func (g *Guest[D]) Config(offset uint64) uint64 {
 	return platform.ECAMBase + uint64(g.Device.Slot())<<15 + offset
 }
 
-// Master says whether the device may begin transfers.
+// SetBusMaster enables or disables bus mastering.
 func (g *Guest[D]) Master(on bool) {
 	g.Store(g.Config(4), 2, map[bool]uint64{false: 2, true: 6}[on])
 }
 
-// TakeOver has the other host go on from a checkpoint. The one before may still be at its file.
+// Failover resumes the guest on the other host from a checkpoint. The previous host may still be accessing its file.
 func (g *Guest[D]) TakeOver() { g.t.Helper(); g.move(func() {}) }
 
-// Move is TakeOver for hosts that have the same file.
+// Move is like Failover, but first drains the device, for hosts that share a file.
 func (g *Guest[D]) Move() { g.t.Helper(); g.move(g.Device.Drain) }
 
 func (g *Guest[D]) move(between func()) {
@@ -190,7 +194,7 @@ func (g *Guest[D]) move(between func()) {
 	g.goOn(state)
 }
 
-// Settle has the guest go on from its own state where it is, which is quicker than a move.
+// Reload saves and restores the device on the current host, which is faster than Move.
 func (g *Guest[D]) Settle() {
 	g.t.Helper()
 	g.Stop()
@@ -224,10 +228,10 @@ func (g *Guest[D]) Out32(offset uint64, v uint32) {
 	g.Store(g.bar+offset, 4, uint64(v))
 }
 
-// Address is that of a register.
+// Address returns the guest-physical address of a register.
 func (g *Guest[D]) Address(offset uint64) uint64 { return g.bar + offset }
 
-// Line is the level of the device's interrupt line.
+// Line returns the level of the device's interrupt line.
 func (g *Guest[D]) Line() (high bool) {
 	g.Do(func() { high = g.Lines[platform.PCIInterrupt(g.Device.Slot())] })
 	return high
@@ -242,7 +246,7 @@ func (g *Guest[D]) Get(at uint64, n int) (data []byte) {
 	return data
 }
 
-// Pattern is n bytes of which no two sectors are alike.
+// Pattern returns n bytes of test data in which no two sectors are equal.
 func Pattern(seed byte, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {

@@ -87,7 +87,7 @@ func (a *apic) expire(now uint64) {
 	}
 }
 
-// save returns the registers. A timer interrupt is either requested in them, or has a count left.
+// save returns the registers. A pending timer interrupt appears in them either as requested or as a remaining count.
 func (a *apic) save(now uint64) apicPage {
 	a.expire(now)
 	if a.page[apicCurrentCount].value = 0; a.deadline != 0 {

@@ -43,7 +43,7 @@ func (c *vcpu) Write(addr uint64, size int, v uint64) {
 		c.vm.writeIOAPIC(addr, uint32(v))
 	default:
 		if fd, ok := c.vm.ioEvents[addr]; ok {
-			_, _ = unix.Write(fd, le.AppendUint64(nil, 1)) // fails only if the counter is full, and so signaled
+			_, _ = unix.Write(fd, le.AppendUint64(nil, 1)) // fails only if the counter is full, in which case it is already signaled
 		} else {
 			store(c.exitMMIO(addr, size, write), size, v)
 		}
@@ -67,7 +67,7 @@ const (
 	write
 )
 
-// exitMMIO and exitIO describe an access in struct kvm_run, and return the place for its data.
+// exitMMIO and exitIO describe an access in struct kvm_run, and return the buffer for its data.
 func (c *vcpu) exitMMIO(addr uint64, size int, direction byte) []byte {
 	e := c.exit(exitMMIO)
 	le.PutUint64(e, addr)

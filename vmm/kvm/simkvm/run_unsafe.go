@@ -33,7 +33,7 @@ const (
 // deviceRead is the panic that aborts an instruction until the VMM has supplied the value.
 type deviceRead struct{}
 
-// run is KVM_RUN. The VM is locked.
+// run implements KVM_RUN. The caller holds the VM's lock.
 func (c *vcpu) run() (err error) {
 	fault := memfault.Catch(func() { err = c.execute() })
 	if fault == memfault.None {

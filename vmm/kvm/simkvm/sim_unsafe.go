@@ -1,8 +1,9 @@
-// Package simkvm is a user-space stand-in for /dev/kvm that runs the ledger guest and no other. Package kvm uses it when built with
-// -tags simkvm, so that cluster tests run natively on machines without KVM. Releases never contain it.
+// Package simkvm is a user-space stand-in for /dev/kvm that runs the ledger guest and no other. Package kvm uses it
+// when built with -tags simkvm, so that cluster tests run natively on machines without KVM. Releases never contain it.
 //
-// It implements the ioctls of Documentation/virt/kvm/api.rst that the VMM needs. Only vCPU 0 runs. Interrupts come from MSIs, IOAPIC edges and the
-// x2APIC's one-shot timer; the state of the PIC, PIT and FPU is stored and has no effect. It is no evidence of how KVM behaves.
+// It implements the ioctls of Documentation/virt/kvm/api.rst that the VMM needs. Only vCPU 0 runs. Interrupts come from
+// MSIs, IOAPIC edges and the x2APIC's one-shot timer; the state of the PIC, PIT and FPU is stored and has no effect. It
+// is no evidence of how KVM behaves.
 package simkvm
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// object is what a descriptor stands for: the system, a VM or a vCPU.
+// object is what a descriptor refers to: the system, a VM or a vCPU.
 type object interface {
 	ioctl(r request) (int, error)
 }
@@ -43,7 +44,7 @@ func entries[T any](r request) []T {
 // Open opens the device.
 func Open() (int, error) { return register(system{}) }
 
-// register returns a real descriptor, because callers map that of a vCPU.
+// register allocates a real descriptor for o, because callers mmap a vCPU's descriptor.
 func register(o object) (int, error) {
 	fd, err := unix.MemfdCreate("simkvm", unix.MFD_CLOEXEC)
 	if err == nil {

@@ -58,7 +58,7 @@ type vcpu struct {
 	cpuid     []cpuidEntry
 	msrs      map[uint32]uint64
 	tscOffset uint64
-	stored    map[uint8][]byte // state without effect, by the ioctl that reads it
+	stored    map[uint8][]byte // state that has no effect, keyed by the ioctl that reads it
 
 	shared  []byte // struct kvm_run, then a page for port data
 	exited  bool   // shared describes an exit

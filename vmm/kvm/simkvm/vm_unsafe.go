@@ -84,7 +84,7 @@ type vm struct {
 	pit            [112]byte
 }
 
-// lock takes mu in turn: a running vCPU can't take it again while another thread waits.
+// lock acquires mu fairly: a running vCPU can't reacquire it while another thread is waiting.
 func (m *vm) lock() {
 	m.queue.Lock()
 	m.mu.Lock()
@@ -167,7 +167,7 @@ func (m *vm) dirtyLog(r request) error {
 	return nil
 }
 
-// guestAddress translates an address of this process.
+// guestAddress translates a host virtual address to a guest-physical address.
 func (m *vm) guestAddress(host uintptr) (uint64, bool) {
 	for _, s := range m.slots {
 		if offset := host - uintptr(unsafe.Pointer(unsafe.SliceData(s.memory))); offset < uintptr(len(s.memory)) {

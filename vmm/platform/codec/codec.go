@@ -1,6 +1,6 @@
-// Package codec reads and writes the state of a device: a flat sequence of little-endian
-// integers and counted bytes. Writing is done with encoding/binary's Append functions and the
-// few helpers here; reading goes through Reader, which never panics, whatever the bytes are.
+// Package codec encodes and decodes device state: a flat sequence of little-endian integers and length-prefixed byte
+// strings. Encoders use encoding/binary's Append functions and the helpers here. Decoders use Reader, which never
+// panics, whatever its input.
 package codec
 
 import (
@@ -18,23 +18,23 @@ func AppendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// AppendBytes appends p with its length (32 bits) before it.
+// AppendBytes appends p, prefixed with its 32-bit length.
 func AppendBytes(b, p []byte) []byte {
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(p)))
 	return append(b, p...)
 }
 
-// Reader takes values off a state. After the first failure all further values are zero and Err
-// says what was wrong, so that a decoder checks once, at its end.
+// Reader decodes values from a saved state. After the first error, all reads return zero values and Err returns that
+// error, so that a decoder needs to check only once, at its end.
 type Reader struct {
 	b   []byte
 	err error
 }
 
-// NewReader reads b.
+// NewReader returns a Reader of b.
 func NewReader(b []byte) *Reader { return &Reader{b: b} }
 
-// Failf records an error of the caller's own, a value out of range for example. The first one stays.
+// Failf records an error found by the caller, such as a value out of range. Only the first error is kept.
 func (r *Reader) Failf(format string, args ...any) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: %s", platform.ErrState, fmt.Sprintf(format, args...))
@@ -42,10 +42,10 @@ func (r *Reader) Failf(format string, args ...any) {
 	r.b = nil
 }
 
-// Err is the first failure.
+// Err returns the first error.
 func (r *Reader) Err() error { return r.err }
 
-// Done is the first failure, or an error when bytes are left over.
+// Done is like Err, but also returns an error if unread bytes remain.
 func (r *Reader) Done() error {
 	if r.err == nil && len(r.b) != 0 {
 		r.Failf("%d bytes too many", len(r.b))
@@ -53,7 +53,7 @@ func (r *Reader) Done() error {
 	return r.err
 }
 
-// Take returns the next n bytes, which alias the state, or nil.
+// Take returns the next n bytes, or nil after an error. The result aliases the state.
 func (r *Reader) Take(n int) []byte {
 	if r.err != nil {
 		return nil
@@ -67,10 +67,10 @@ func (r *Reader) Take(n int) []byte {
 	return p
 }
 
-// Fill copies the next len(p) bytes into p.
+// ReadInto copies the next len(p) bytes into p.
 func (r *Reader) Fill(p []byte) { copy(p, r.Take(len(p))) }
 
-// Bytes returns a counted sequence of at most limit bytes; it aliases the state.
+// Bytes reads a length-prefixed byte string of at most limit bytes. The result aliases the state.
 func (r *Reader) Bytes(limit int) []byte {
 	n := r.U32()
 	if uint64(n) > uint64(limit) {
@@ -80,7 +80,7 @@ func (r *Reader) Bytes(limit int) []byte {
 	return r.Take(int(n))
 }
 
-// U8 takes an 8-bit value.
+// U8 reads an 8-bit value.
 func (r *Reader) U8() uint8 {
 	if p := r.Take(1); p != nil {
 		return p[0]
@@ -88,7 +88,7 @@ func (r *Reader) U8() uint8 {
 	return 0
 }
 
-// Bool takes a byte that must be 0 or 1.
+// Bool reads a byte that must be 0 or 1.
 func (r *Reader) Bool() bool {
 	v := r.U8()
 	if v > 1 {
@@ -97,7 +97,7 @@ func (r *Reader) Bool() bool {
 	return v == 1
 }
 
-// U16 takes a 16-bit value.
+// U16 reads a 16-bit value.
 func (r *Reader) U16() uint16 {
 	if p := r.Take(2); p != nil {
 		return binary.LittleEndian.Uint16(p)
@@ -105,7 +105,7 @@ func (r *Reader) U16() uint16 {
 	return 0
 }
 
-// U32 takes a 32-bit value.
+// U32 reads a 32-bit value.
 func (r *Reader) U32() uint32 {
 	if p := r.Take(4); p != nil {
 		return binary.LittleEndian.Uint32(p)
@@ -113,7 +113,7 @@ func (r *Reader) U32() uint32 {
 	return 0
 }
 
-// U64 takes a 64-bit value.
+// U64 reads a 64-bit value.
 func (r *Reader) U64() uint64 {
 	if p := r.Take(8); p != nil {
 		return binary.LittleEndian.Uint64(p)

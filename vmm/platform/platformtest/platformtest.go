@@ -1,5 +1,5 @@
-// Package platformtest is a machine without a CPU, for testing device models: it records what leaves
-// the guest, and plays the guest's part in port I/O and MMIO.
+// Package platformtest provides a machine without a CPU, for testing device models. It records the guest's output, and
+// performs port I/O and MMIO on the guest's behalf.
 package platformtest
 
 import (
@@ -17,10 +17,10 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Patience bounds how long a test waits for what must happen. It is only ever reached by a failure.
+// Timeout limits how long a test waits for an expected event. Only a failing test reaches it.
 const Patience = 20 * time.Second
 
-// Write is a disk write as Output.DiskWritten reported it, or a range as Output.DiskZeroed did.
+// Write is a disk write reported by Output.DiskWritten, or a zeroed range reported by Output.DiskZeroed.
 type Write struct {
 	Disk   int
 	Offset int64
@@ -29,13 +29,13 @@ type Write struct {
 	Unmap  bool
 }
 
-// Apply does the same to an image of the disk.
+// Apply applies w to a disk image.
 func (w Write) Apply(image []byte) {
 	copy(image[w.Offset:], w.Data)
 	clear(image[w.Offset : w.Offset+w.Zeros])
 }
 
-// Frame is a frame as Output.Transmit reported it.
+// Frame is a frame reported by Output.Transmit.
 type Frame struct {
 	NIC  int
 	Data []byte
@@ -51,27 +51,27 @@ type Machine struct {
 
 	notify  map[uint64]*notification
 	polls   map[*poll]bool
-	changed *sync.Cond // something was recorded
+	changed *sync.Cond // signalled by Unlock
 
 	Frames    []Frame
 	Writes    []Write
 	Text      bytes.Buffer // console output
-	AgentText bytes.Buffer // of the agent's channel
+	AgentText bytes.Buffer // output on the guest agent's channel
 	Power     []platform.PowerEvent
 	Lines     map[int]bool // levels of interrupt lines
 	MSIs      []*MSI
-	// Events is all of the above in the order in which it happened, one short word each:
-	// "transmit 0", "write 0 4096+512", "msi 3".
+	// Events lists transmitted frames, disk writes and MSIs in chronological order, such as "transmit 0", "write 0
+	// 4096+512" and "msi 3".
 	Events []string
-	// OnWrite, if set, sees each disk write when it is reported.
+	// OnWrite, if set, is called for each reported disk write.
 	OnWrite func(Write)
-	// DropWrites makes DiskWritten record and keep nothing, as for a guest without a replica.
+	// DropWrites makes DiskWritten discard writes without recording them, as for a guest without a replica.
 	DropWrites bool
 	// NoNotify makes Notify fail, so that notifications arrive as MMIO writes.
 	NoNotify bool
 }
 
-// New makes a machine with size bytes of RAM. It is closed when the test ends.
+// New creates a machine with size bytes of RAM. It is closed when the test ends.
 func New(t testing.TB, size uint64) *Machine {
 	t.Helper()
 	ram, err := memory.New(size)
@@ -155,7 +155,7 @@ func (m *Machine) Notify(addr uint64, fn func()) (platform.Registration, error) 
 	return n, nil
 }
 
-// Notifications is the number of addresses that are registered. The device lock is held.
+// Notifications returns the number of registered addresses. The caller holds the device lock.
 func (m *Machine) Notifications() int { return len(m.notify) }
 
 type poll struct {
@@ -179,11 +179,11 @@ func (m *Machine) Poll(fd int, fn func()) (platform.Registration, error) {
 	return p, nil
 }
 
-// Polling says whether any descriptor is polled. The device lock is held.
+// Polling reports whether any descriptor is being polled. The caller holds the device lock.
 func (m *Machine) Polling() bool { return len(m.polls) > 0 }
 
-// RunPolls calls back for polled descriptors until none of them is readable, and says how often. The
-// device lock is not held.
+// RunPolls runs the callbacks of polled descriptors until none is readable, and returns the number of calls. The caller
+// must not hold the device lock.
 func (m *Machine) RunPolls() int {
 	calls := 0
 	for {
@@ -204,7 +204,7 @@ func (m *Machine) RunPolls() int {
 	}
 }
 
-// MSI is a recorded message source.
+// MSI is an interrupt source that records its calls.
 type MSI struct {
 	m      *Machine
 	Number int
@@ -222,7 +222,7 @@ func (m *Machine) NewMSI() (platform.MSI, error) {
 	return s, nil
 }
 
-// Route implements platform.MSI. Only the LAPIC's range takes messages.
+// Route implements platform.MSI. It accepts only addresses in the LAPIC's range.
 func (s *MSI) Route(addr uint64, data uint32) error {
 	if addr>>20 != platform.LAPICBase>>20 {
 		return fmt.Errorf("no interrupt controller at %#x", addr)
@@ -286,7 +286,7 @@ func (m *Machine) written(w Write) {
 }
 
 func (m *Machine) record(format string, args ...any) {
-	if len(m.Events) < 1<<16 { // fuzzing must not fill the memory
+	if len(m.Events) < 1<<16 { // bound the memory used while fuzzing
 		m.Events = append(m.Events, fmt.Sprintf(format, args...))
 	}
 }
@@ -325,7 +325,7 @@ func (m *Machine) Store(addr uint64, n int, v uint64) {
 	})
 }
 
-// Activate activates what can be activated among parts, as a machine does when it starts.
+// Activate activates each device that implements platform.Activator, as a machine does when it starts.
 func (m *Machine) Activate(t testing.TB, parts ...any) {
 	t.Helper()
 	m.Do(func() {
@@ -339,17 +339,17 @@ func (m *Machine) Activate(t testing.TB, parts ...any) {
 	})
 }
 
-// Save returns the state of a part.
+// Save returns a device's state.
 func (m *Machine) Save(p platform.Stateful) (state []byte) {
 	m.Do(func() { state = p.SaveState(nil) })
 	return state
 }
 
-// Restore restores a part.
+// Restore restores a device's state.
 func (m *Machine) Restore(p platform.Stateful, state []byte) (err error) {
 	m.Do(func() { err = p.RestoreState(p.StateVersion(), state) })
 	return err
 }
 
-// CopyRAM makes m's memory equal to that of another machine of the same size.
+// CopyRAM copies the memory of another machine of the same size to m.
 func (m *Machine) CopyRAM(from *Machine) { copy(m.ram.Bytes(), from.ram.Bytes()) }

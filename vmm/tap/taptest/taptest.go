@@ -1,4 +1,4 @@
-// Package taptest is a tap without a kernel's network behind it, for tests of NICs.
+// Package taptest provides a fake tap device that needs no kernel networking, for tests of NICs.
 package taptest
 
 import (
@@ -12,20 +12,20 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
-// Tap is one end of a pair of packet sockets for each queue, which behave like a tap: a read and a write
-// for each frame, after its header.
+// Tap has a packet socket pair for each queue. Like a tap device, it transfers one frame with its header per read or
+// write.
 type Tap struct {
 	files []*os.File
-	// Far are the other ends: what the network does.
+	// Peers are the network's ends of the socket pairs.
 	Far []*os.File
 
-	// What was asked for last.
+	// The values set last.
 	Offloads tap.Offload
 	Queues   int
-	Err      error // what SetOffloads and SetQueues answer
+	Err      error // returned by SetOffloads and SetQueues
 }
 
-// New makes a tap, which is closed when the test ends.
+// New creates a Tap, which is closed when the test ends.
 func New(t testing.TB, queues int) *Tap {
 	t.Helper()
 	p := &Tap{Queues: queues}
@@ -35,7 +35,7 @@ func New(t testing.TB, queues int) *Tap {
 			t.Fatal(err)
 		}
 		for _, fd := range fds {
-			// A frame may be longer than what a socket holds by default.
+			// A frame may exceed the default socket buffer size.
 			if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 4*platform.MaxFrameBytes); err != nil {
 				t.Fatal(err)
 			}
@@ -52,10 +52,10 @@ func New(t testing.TB, queues int) *Tap {
 	return p
 }
 
-// Files are the near ends.
+// Files returns the NIC's ends of the socket pairs.
 func (p *Tap) Files() []*os.File { return p.files }
 
-// Wire is the descriptor of the first queue's other end, still non-blocking.
+// Wire returns the descriptor of Peers[0], and leaves it non-blocking.
 func (p *Tap) Wire(t testing.TB) (fd int) {
 	raw, err := p.Far[0].SyscallConn()
 	if err == nil {
@@ -67,19 +67,19 @@ func (p *Tap) Wire(t testing.TB) (fd int) {
 	return fd
 }
 
-// SetOffloads notes what is asked for.
+// SetOffloads records o in Offloads.
 func (p *Tap) SetOffloads(o tap.Offload) error {
 	p.Offloads = o
 	return p.Err
 }
 
-// SetQueues notes what is asked for.
+// SetQueues records n in Queues.
 func (p *Tap) SetQueues(n int) error {
 	p.Queues = n
 	return p.Err
 }
 
-// Close closes the near ends.
+// Close closes the NIC's ends of the socket pairs.
 func (p *Tap) Close() error {
 	var err error
 	for _, f := range p.files {
@@ -90,7 +90,7 @@ func (p *Tap) Close() error {
 	return err
 }
 
-// Frame puts the header of a plain frame before an Ethernet frame.
+// Frame prefixes an Ethernet frame with a header that requests no offloads.
 func Frame(p []byte) []byte {
 	return append(make([]byte, platform.FrameHeaderBytes, platform.FrameHeaderBytes+len(p)), p...)
 }

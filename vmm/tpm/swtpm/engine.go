@@ -18,22 +18,23 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm"
 )
 
-// Orders on swtpm's control channel, and the parts of its state (swtpm_ioctls(3)). All numbers are u32, big-endian, and each answer begins
-// with a result.
+// Commands of swtpm's control channel, and the types of its state blobs (swtpm_ioctls(3)). All numbers are big-endian
+// u32, and each response begins with a result code.
 const (
 	orderInit       = 2
-	orderGetState   = 12 // flags, part, offset; the answer goes on with flags, length, length, data
-	orderSetState   = 13 // flags, part, length, data
-	orderBufferSize = 17 // size; the answer goes on with size, least, most
+	orderGetState   = 12 // flags, type, offset; the response continues with flags, length, length, data
+	orderSetState   = 13 // flags, type, length, data
+	orderBufferSize = 17 // size; the response continues with size, minimum, maximum
 
 	partPermanent = 1
 	partVolatile  = 2
 )
 
-// Patience is how long a swtpm may take for a command. Its longest, the making of an RSA key, takes seconds.
+// CommandTimeout limits how long swtpm may take for a command. The slowest, RSA key generation, takes seconds.
 const Patience = time.Minute
 
-// Engine is a tpm.Engine with the swtpm of a TPM launcher. A command at which that dies or hangs is given to a new one, once.
+// Engine implements tpm.Engine with a swtpm process obtained from a TPM launcher. If swtpm dies or hangs during a
+// command, the command is retried once on a new process.
 type Engine struct {
 	launcher *net.UnixConn
 	answers  chan answer
@@ -42,17 +43,18 @@ type Engine struct {
 	healed   func(error)
 
 	mu            sync.Mutex
-	control, data *os.File   // nil: there is no swtpm
-	has           *tpm.State // nil: it has not been given one
+	control, data *os.File   // nil if there is no swtpm
+	has           *tpm.State // the state that swtpm holds; nil if none has been loaded
 }
 
-// answer is the TPM launcher's.
+// launcherReply is a reply from the TPM launcher.
 type answer struct {
 	text  string
 	files []*os.File
 }
 
-// Open takes over a socket that leads to a TPM launcher, and returns when a swtpm answers. healed hears of each one that a new one has stood in for.
+// Open takes ownership of a socket connected to a TPM launcher, and returns once a swtpm responds. onRecovered is
+// called with the original error whenever a command succeeds on its retry.
 func Open(socket *os.File, patience time.Duration, healed func(error)) (*Engine, error) {
 	c, err := connect(socket)
 	if err != nil {
@@ -63,17 +65,17 @@ func Open(socket *os.File, patience time.Duration, healed func(error)) (*Engine,
 	defer e.mu.Unlock()
 	go e.listen()
 	if _, err := e.renew(); err != nil {
-		words, _ := e.renew() // which tell why
+		words, _ := e.renew() // to collect the output that explains the failure
 		e.Close()
 		return nil, withWords(err, words)
 	}
 	return e, nil
 }
 
-// Gone is closed when the TPM launcher has ended: there will be no further swtpm.
+// Gone returns a channel that is closed when the TPM launcher has exited. No swtpm can be started after that.
 func (e *Engine) Gone() <-chan struct{} { return e.gone }
 
-// Close ends TPM launcher and swtpm, and with them a command that is under way.
+// Close terminates the TPM launcher and swtpm, which aborts any command in progress.
 func (e *Engine) Close() { e.launcher.Close() }
 
 func (e *Engine) listen() {
@@ -90,17 +92,17 @@ func (e *Engine) listen() {
 			return
 		}
 		a := answer{text: string(text[:n])}
-		messages, _ := unix.ParseSocketControlMessage(rights[:m]) // without sockets the answer is a refusal
+		messages, _ := unix.ParseSocketControlMessage(rights[:m]) // a reply without sockets counts as a failure
 		for _, message := range messages {
 			fds, _ := unix.ParseUnixRights(&message)
 			for _, fd := range fds {
-				_ = unix.SetNonblock(fd, true) // otherwise no deadline can be set, which is told
+				_ = unix.SetNonblock(fd, true) // on failure, setting a deadline fails and reports the error
 				a.files = append(a.files, os.NewFile(uintptr(fd), "swtpm"))
 			}
 		}
 		select {
 		case e.answers <- a:
-		default: // nobody has asked
+		default: // unsolicited reply
 			return
 		}
 	}
@@ -112,10 +114,10 @@ func (e *Engine) drop() {
 	e.control, e.data, e.has = nil, nil, nil
 }
 
-// renew has a new swtpm take the place of the present one, and returns the last words of that.
+// restart replaces the current swtpm with a new one, and returns the last output of the old one.
 func (e *Engine) renew() (words string, err error) {
 	e.drop()
-	_, _ = e.launcher.Write([]byte{0}) // if it fails, the TPM launcher is gone
+	_, _ = e.launcher.Write([]byte{0}) // fails only if the TPM launcher is gone
 	limit := time.NewTimer(e.patience)
 	defer limit.Stop()
 	var a answer
@@ -158,7 +160,7 @@ func (e *Engine) Execute(from tpm.State, command []byte) (to tpm.State, response
 			}
 			return to, response, nil
 		}
-		words, _ := e.renew() // the next try tells if there is none
+		words, _ := e.renew() // if this fails, the next attempt reports it
 		if err = withWords(err, words); first != nil {
 			return to, nil, err
 		}
@@ -194,7 +196,7 @@ func (e *Engine) try(from tpm.State, command []byte) (to tpm.State, response []b
 	return to, response, nil
 }
 
-// load gives a new swtpm a state, and its power.
+// load loads a state into a new swtpm and powers it on.
 func (e *Engine) load(s tpm.State) error {
 	for i, data := range [][]byte{s.Permanent, s.Volatile} {
 		if len(data) == 0 {
@@ -208,7 +210,7 @@ func (e *Engine) load(s tpm.State) error {
 	return err
 }
 
-// part fetches a part of the state.
+// getStateBlob fetches one blob of the state.
 func (e *Engine) part(which uint32) ([]byte, error) {
 	told, err := e.order(3, nil, orderGetState, 0, which, 0)
 	if err != nil {
@@ -222,7 +224,8 @@ func (e *Engine) part(which uint32) ([]byte, error) {
 	return b, err
 }
 
-// order sends numbers and data on the control channel, and returns so many numbers that follow a good result.
+// controlCommand sends args and data on the control channel. On success it returns the replyFields numbers that follow
+// the result code.
 func (e *Engine) order(answered int, data []byte, numbers ...uint32) ([]uint32, error) {
 	var b []byte
 	for _, n := range numbers {
@@ -242,7 +245,7 @@ func (e *Engine) order(answered int, data []byte, numbers ...uint32) ([]uint32, 
 	return told, binary.Read(e.control, binary.BigEndian, told)
 }
 
-// transmit sends a command, and returns its response.
+// transmit sends a TPM command and returns its response.
 func (e *Engine) transmit(command []byte) ([]byte, error) {
 	if err := e.send(e.data, command); err != nil {
 		return nil, err
@@ -259,7 +262,7 @@ func (e *Engine) transmit(command []byte) ([]byte, error) {
 	return b[:size], err
 }
 
-// send writes a message in one piece, as swtpm needs it, and bounds the wait for its answer.
+// send writes a message with a single write, as swtpm requires, and sets the deadline for its response.
 func (e *Engine) send(to *os.File, message []byte) error {
 	err := to.SetDeadline(time.Now().Add(e.patience))
 	_, failed := to.Write(message)

@@ -1,7 +1,8 @@
-// Package swtpm has the program swtpm carry out the commands of a guest's TPM.
+// Package swtpm executes the commands of a guest's TPM with the swtpm emulator.
 //
-// A guest's process is confined and can't start programs. So it has a TPM launcher beside it (Serve), which starts a new swtpm whenever it is asked,
-// and hands over the two sockets that lead to it. Each swtpm begins empty and is given its state (Engine), so one that dies loses nothing.
+// A data-plane process is confined and cannot execute binaries. It therefore has a helper process, the TPM launcher
+// (Serve), which starts a new swtpm on request and passes back its two sockets. Each swtpm starts empty and is loaded
+// with its state (Engine), so no state is lost if it dies.
 package swtpm
 
 import (
@@ -17,15 +18,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A request is one byte. The answer is one of these bytes and a text.
+// A request is one byte. The reply is one of these bytes, followed by text.
 const (
-	started = 's' // the sockets come along. The text is what the swtpm before has said last
-	refused = 'r' // the text says why
+	started = 's' // the sockets are attached; the text is the previous swtpm's last output
+	refused = 'r' // the text is the error
 
-	maxWords = 400 // bytes of the text
+	maxWords = 400 // including the first byte
 )
 
-// Sockets returns the two ends of a way to a TPM launcher.
+// Sockets returns a socket pair that connects an Engine to a TPM launcher.
 func Sockets() (engine, launcher *os.File, err error) { return pair(unix.SOCK_SEQPACKET) }
 
 func pair(kind int) (a, b *os.File, err error) {
@@ -36,7 +37,7 @@ func pair(kind int) (a, b *os.File, err error) {
 	return os.NewFile(uintptr(fds[0]), "swtpm"), os.NewFile(uintptr(fds[1]), "swtpm"), nil
 }
 
-// connect takes a socket over.
+// connect converts socket to a connection, and closes the file.
 func connect(socket *os.File) (*net.UnixConn, error) {
 	defer socket.Close()
 	c, err := net.FileConn(socket)
@@ -50,8 +51,8 @@ func connect(socket *os.File) (*net.UnixConn, error) {
 	return u, nil
 }
 
-// Serve is the life of a TPM launcher, which ends with the other end of its socket, and takes its swtpm along. ready is called first, and says why
-// there can be no swtpm.
+// Serve is the main loop of a TPM launcher. When the peer closes the socket, it kills its swtpm and returns. ready is
+// called once at the start; if it returns an error, every request fails with that error.
 func Serve(socket *os.File, program string, ready func() error) error {
 	c, err := connect(socket)
 	if err != nil {
@@ -59,13 +60,13 @@ func Serve(socket *os.File, program string, ready func() error) error {
 	}
 	defer c.Close()
 	unfit := ready()
-	runtime.LockOSThread() // a child is killed when the thread ends that has started it
+	runtime.LockOSThread() // Pdeathsig kills a child when the thread that started it exits
 	defer runtime.UnlockOSThread()
 	var now *child
 	defer func() { now.end() }()
 	for {
 		if _, err := c.Read(make([]byte, 1)); err != nil {
-			return nil // the guest's process has ended
+			return nil // the data-plane process has exited
 		}
 		words, err := now.end(), unfit
 		if now = nil; err == nil {
@@ -78,16 +79,16 @@ func Serve(socket *os.File, program string, ready func() error) error {
 			rights = unix.UnixRights(int(now.control.Fd()), int(now.data.Fd()))
 		}
 		if _, _, err := c.WriteMsgUnix([]byte(answer[:min(len(answer), maxWords)]), rights, nil); err != nil {
-			return nil // the same
+			return nil // likewise
 		}
 	}
 }
 
-// child is a swtpm.
+// child is a swtpm process.
 type child struct {
 	cmd           *exec.Cmd
 	dir           string
-	control, data *os.File // the engine's ends
+	control, data *os.File // the Engine's ends of the sockets
 	words         tail
 }
 
@@ -98,7 +99,8 @@ func start(program string) (_ *child, err error) {
 			c.end()
 		}
 	}()
-	// swtpm insists on files for its state, which has the guest's secrets: they stay in memory. A confined TPM launcher has nothing but its own /tmp.
+	// swtpm requires files for its state. They contain the guest's secrets, so they must stay in memory. A confined TPM
+	// launcher has only its private /tmp.
 	if c.dir, err = os.MkdirTemp("/dev/shm", "pollux-tpm-"); err != nil {
 		if c.dir, err = os.MkdirTemp("/tmp", "pollux-tpm-"); err != nil {
 			return nil, fmt.Errorf("create a directory for swtpm: %w", err)
@@ -115,7 +117,7 @@ func start(program string) (_ *child, err error) {
 	defer data.Close()
 	cmd := exec.Command(program, "socket", "--tpm2", "--ctrl", "type=unixio,clientfd=3", "--fd", "4", "--tpmstate", "dir="+c.dir+",mode=0600")
 	cmd.ExtraFiles, cmd.Env = []*os.File{control, data}, []string{"LC_ALL=C"}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.MultiReader(), &c.words, &c.words // pipes: there may be no /dev/null
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.MultiReader(), &c.words, &c.words // use pipes, because /dev/null may not exist
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -124,13 +126,13 @@ func start(program string) (_ *child, err error) {
 	return c, nil
 }
 
-// end kills a swtpm, if there is one, and returns what it has said last.
+// kill terminates swtpm and returns its last output. c may be nil.
 func (c *child) end() string {
 	if c == nil {
 		return ""
 	}
 	if c.cmd != nil {
-		_ = c.cmd.Process.Kill() // it may have ended
+		_ = c.cmd.Process.Kill() // it may have exited already
 		_ = c.cmd.Wait()
 	}
 	c.control.Close()
@@ -139,7 +141,7 @@ func (c *child) end() string {
 	return string(c.words)
 }
 
-// tail keeps the last bytes that are written to it. A guest can make swtpm talk without end.
+// tail keeps the last bytes written to it. A guest can make swtpm produce unlimited output.
 type tail []byte
 
 func (t *tail) Write(p []byte) (int, error) {

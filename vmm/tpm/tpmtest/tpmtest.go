@@ -1,4 +1,5 @@
-// Package tpmtest gives a TPM 2.0 the commands that tests need: those with which BitLocker and its like keep a key (TPM 2.0 Library, part 3).
+// Package tpmtest builds and runs the TPM 2.0 commands that tests need: those that BitLocker and similar software use
+// to seal a key (TPM 2.0 Library, part 3).
 package tpmtest
 
 import (
@@ -11,12 +12,12 @@ import (
 // TPM sends a command and returns its response.
 type TPM func(command []byte) ([]byte, error)
 
-// CodeError is the code of a response that is no success.
+// CodeError is a response code other than success.
 type CodeError uint32
 
 func (c CodeError) Error() string { return fmt.Sprintf("the TPM answers %#x", uint32(c)) }
 
-// Some of them.
+// Response codes.
 const (
 	NotStarted   CodeError = 0x100
 	Failure      CodeError = 0x101
@@ -28,7 +29,7 @@ const (
 const (
 	owner, nobody, password = 0x4000_0001, 0x4000_0007, 0x4000_0009
 	algSHA256, algNull      = 0x0b, 0x10
-	// kept is where a sealed secret stays.
+	// persistentHandle is where the sealed secret is stored.
 	kept = 0x8100_0001
 )
 
@@ -37,7 +38,7 @@ var be = binary.BigEndian
 func u16(n int) []byte    { return be.AppendUint16(nil, uint16(n)) }
 func u32(n uint32) []byte { return be.AppendUint32(nil, n) }
 
-// sized is bytes with their number before them.
+// sized concatenates parts and prefixes their length, as in a TPM2B structure.
 func sized(parts ...[]byte) []byte {
 	b := slices.Concat(parts...)
 	return append(u16(len(b)), b...)
@@ -53,7 +54,7 @@ func selection(pcrs ...int) []byte {
 	return slices.Concat(u32(1), u16(algSHA256), []byte{3}, mask)
 }
 
-// Command puts one together. session authorizes it; 0: it needs none.
+// Command encodes a command. session authorizes it, or is 0 if it needs no authorization.
 func Command(code uint32, handles []byte, session uint32, parameters ...[]byte) []byte {
 	tag, body := 0x8001, slices.Clone(handles)
 	if session != 0 {
@@ -68,7 +69,7 @@ func Command(code uint32, handles []byte, session uint32, parameters ...[]byte) 
 	return slices.Concat(u16(tag), u32(uint32(10+len(body))), u32(code), body)
 }
 
-// Run returns what follows the header of a command's response.
+// Run executes a command and returns its response without the header.
 func (t TPM) Run(command []byte) ([]byte, error) {
 	for {
 		r, err := t(command)
@@ -85,22 +86,22 @@ func (t TPM) Run(command []byte) ([]byte, error) {
 	}
 }
 
-// Startup is the first command after power-on.
+// Startup returns the command that must be sent first after power-on.
 func Startup() []byte { return Command(0x144, nil, 0, u16(0)) }
 
-// Extend is the command that extends a PCR by the digest of a text.
+// Extend returns the command that extends a PCR with the digest of text.
 func Extend(pcr int, text string) []byte {
 	digest := sha256.Sum256([]byte(text))
 	return Command(0x182, u32(uint32(pcr)), password, u32(1), u16(algSHA256), digest[:])
 }
 
-// Extended is what a PCR's value becomes by that.
+// Extended returns the value of a PCR after Extend with text.
 func Extended(value [32]byte, text string) [32]byte {
 	digest := sha256.Sum256([]byte(text))
 	return sha256.Sum256(append(value[:], digest[:]...))
 }
 
-// PCR reads one.
+// PCR reads PCR n.
 func (t TPM) PCR(n int) (value [32]byte, err error) {
 	r, err := t.Run(Command(0x17e, nil, 0, selection(n)))
 	if err != nil {
@@ -109,7 +110,7 @@ func (t TPM) PCR(n int) (value [32]byte, err error) {
 	return [32]byte(r[len(r)-32:]), nil
 }
 
-// Session starts a session that has shown what some PCRs are.
+// Session starts a policy session that is bound to the current values of the PCRs.
 func (t TPM) Session(pcrs ...int) (uint32, error) {
 	const policy = 1
 	r, err := t.Run(Command(0x176, slices.Concat(u32(nobody), u32(nobody)), 0, sized(make([]byte, 16)), sized(), []byte{policy}, u16(algNull), u16(algSHA256)))
@@ -125,7 +126,8 @@ func (t TPM) flush(handle uint32) error {
 	return err
 }
 
-// Seal has the TPM keep a secret for whoever comes with the values that these PCRs have now. Without PCRs it takes a password, the empty one.
+// Seal stores a secret in the TPM, sealed to the current values of the PCRs. Without PCRs it is protected by the empty
+// password.
 func (t TPM) Seal(secret []byte, pcrs ...int) error {
 	const keyedHash, fixed, withPassword = 8, 0x12, 0x40
 	attributes, policy := uint32(fixed|withPassword), []byte(nil)
@@ -154,7 +156,7 @@ func (t TPM) Seal(secret []byte, pcrs ...int) error {
 	return t.flush(be.Uint32(r))
 }
 
-// Unseal returns that secret.
+// Unseal returns the secret stored by Seal.
 func (t TPM) Unseal(pcrs ...int) ([]byte, error) {
 	if len(pcrs) == 0 {
 		return t.UnsealIn(password)
@@ -166,11 +168,11 @@ func (t TPM) Unseal(pcrs ...int) ([]byte, error) {
 	return t.UnsealIn(session)
 }
 
-// UnsealIn returns it by a session, which ends.
+// UnsealIn is like Unseal, but uses the given session and ends it.
 func (t TPM) UnsealIn(session uint32) ([]byte, error) {
 	r, err := t.Run(Command(0x15e, u32(kept), session))
 	if err != nil {
-		_ = t.flush(session) // a password is none
+		_ = t.flush(session) // fails for the password pseudo-session
 		return nil, err
 	}
 	return unsized(r[4:]), nil

@@ -1,5 +1,5 @@
-// Package virtiotest is the driver's side of virtio over PCI, for tests: it finds a device's
-// structures through ECAM, negotiates, and fills virtqueues in guest memory.
+// Package virtiotest implements a virtio-PCI driver for tests. It finds a device's structures through ECAM, negotiates
+// features, and operates virtqueues in guest memory.
 package virtiotest
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 )
 
-// Features that a Driver takes where they are offered (virtio 1.2, section 6).
+// Feature bits that a Driver can accept if the device offers them (virtio 1.2, section 6).
 const (
 	Indirect = 1 << 28
 	EventIdx = 1 << 29
@@ -37,11 +37,11 @@ type Driver struct {
 	multiplier uint64
 	msixAt     uint64
 	vectors    int
-	next       uint64 // where guest memory is free
+	next       uint64 // next free guest address
 }
 
-// Find looks the device in a slot of bus 0 over. Rings and buffers are put into guest memory from
-// memory on.
+// Find probes the device in a slot of bus 0. Rings and buffers are allocated in guest memory, starting at the address
+// memory.
 func Find(t testing.TB, m *platformtest.Machine, slot int, memory uint64) *Driver {
 	t.Helper()
 	d := &Driver{m: m, config: platform.ECAMBase + uint64(slot)<<15, next: memory}
@@ -99,7 +99,7 @@ func (d *Driver) Offered() uint64 {
 	return low | d.Read(4, 4)<<32
 }
 
-// EnableMSIX gives each vector a message of its own and enables MSI-X.
+// EnableMSIX assigns each vector a distinct message and enables MSI-X.
 func (d *Driver) EnableMSIX() {
 	for v := range d.vectors {
 		e := d.MSIXTable + uint64(16*v)
@@ -113,7 +113,7 @@ func (d *Driver) EnableMSIX() {
 // SetMSIXControl writes the MSI-X message control register: bit 15 enables, bit 14 masks.
 func (d *Driver) SetMSIXControl(v uint16) { d.ConfigWrite(d.msixAt+2, 2, uint64(v)) }
 
-// SetMaster says whether the device may touch memory and send messages.
+// SetBusMaster enables or disables bus mastering, which the device needs for DMA and MSIs.
 func (d *Driver) SetMaster(on bool) {
 	const command, master = 0x04, 1 << 2
 	v := d.ConfigRead(command, 2) &^ master
@@ -123,8 +123,8 @@ func (d *Driver) SetMaster(on bool) {
 	d.ConfigWrite(command, 2, v)
 }
 
-// Start resets the device, takes those of the wanted features that it offers, sets all its queues up
-// with vector 1 + number and sets DRIVER_OK.
+// Start resets the device, accepts the wanted features that it offers, sets up each queue i with vector i+1, and sets
+// DRIVER_OK.
 func (d *Driver) Start(t testing.TB, want uint64) {
 	t.Helper()
 	d.SetMaster(true)
@@ -148,7 +148,7 @@ func (d *Driver) Start(t testing.TB, want uint64) {
 		q.Desc, q.Avail, q.Used = d.Alloc(16*uint64(q.Size)), d.Alloc(6+2*uint64(q.Size)), d.Alloc(6+8*uint64(q.Size))
 		d.Write(0x1a, 2, uint64(i+1))
 		d.Write(0x20, 8, q.Desc)
-		d.Write(0x28, 4, q.Avail) // the halves alone
+		d.Write(0x28, 4, q.Avail) // as two 32-bit halves
 		d.Write(0x2c, 4, q.Avail>>32)
 		d.Write(0x30, 8, q.Used)
 		q.doorbell = d.Notify + d.multiplier*d.Read(0x1e, 2)
@@ -198,7 +198,7 @@ type Desc struct {
 	Next  uint16
 }
 
-// Append appends the descriptor as it lies in memory.
+// Append appends the descriptor in its in-memory layout.
 func (d Desc) Append(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint64(b, d.Addr)
 	b = binary.LittleEndian.AppendUint32(b, d.Len)
@@ -206,7 +206,7 @@ func (d Desc) Append(b []byte) []byte {
 	return binary.LittleEndian.AppendUint16(b, d.Next)
 }
 
-// Queue is a virtqueue as its driver sees it.
+// Queue is the driver's view of a virtqueue.
 type Queue struct {
 	d                 *Driver
 	Index             int
@@ -215,7 +215,7 @@ type Queue struct {
 
 	doorbell uint64
 	eventIdx bool
-	free     uint16 // next descriptor to use; a test that wraps around must know what is free
+	free     uint16 // next descriptor to use; a test that wraps around must track which are free
 	avail    uint16
 	seen     uint16
 }
@@ -258,7 +258,7 @@ func (q *Queue) Add(bufs ...Desc) uint16 {
 	return head
 }
 
-// AddIndirect does the same through an indirect table.
+// AddIndirect is like Add, but uses an indirect table.
 func (q *Queue) AddIndirect(bufs ...Desc) uint16 {
 	var table []byte
 	for i, b := range bufs {
@@ -282,15 +282,14 @@ func (q *Queue) Kick() { q.d.m.Store(q.doorbell, 2, uint64(q.Index)) }
 // UsedElem is an element of the used ring.
 type UsedElem struct{ ID, Len uint32 }
 
-// UsedIndex reads the used index; the device lock is held.
+// UsedIndex reads the used index. The caller holds the device lock.
 func (q *Queue) UsedIndex() uint16 {
 	var p [2]byte
 	q.d.m.RAM().Read(q.Used+2, p[:])
 	return binary.LittleEndian.Uint16(p[:])
 }
 
-// Take returns the used elements that have come since the last call, and asks for an interrupt for
-// the next one.
+// Take returns the elements used since the last call, and requests an interrupt for the next one.
 func (q *Queue) Take() (out []UsedElem) {
 	q.d.m.Do(func() {
 		for idx := q.UsedIndex(); q.seen != idx; q.seen++ {
@@ -317,15 +316,14 @@ func (q *Queue) AvailEvent() uint16 {
 	return binary.LittleEndian.Uint16(q.d.Get(q.Used+4+8*uint64(q.Size), 2))
 }
 
-// Wait waits until n elements in all have been used since the queue was set up, and takes the new ones.
+// Wait waits until a total of n elements have been used since the queue was set up, and returns the result of Take.
 func (q *Queue) Wait(t testing.TB, n uint16) []UsedElem {
 	t.Helper()
 	q.d.m.Wait(t, fmt.Sprintf("queue %d to use %d chains", q.Index, n), func() bool { return q.UsedIndex() == n })
 	return q.Take()
 }
 
-// On returns a driver for the same device in another machine, which has the same state: it goes on
-// where d is.
+// CloneOn returns a copy of the driver for another machine, whose device must have the same state.
 func (d *Driver) On(m *platformtest.Machine) *Driver {
 	c := *d
 	c.m = m

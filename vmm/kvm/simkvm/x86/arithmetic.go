@@ -84,7 +84,7 @@ func (c *CPU) logical(o *operand, v uint64) uint64 {
 	return v
 }
 
-// shiftCount is the last operand, masked.
+// shiftCount returns the last operand, masked as a shift count.
 func (c *CPU) shiftCount(in *instruction) uint64 {
 	count := &in.src
 	if in.third.kind != absent {
@@ -122,7 +122,7 @@ func (c *CPU) multiplySigned(in *instruction) {
 	}
 	a, b := in.dst.signed(c.get(&in.src)), in.dst.signed(c.get(factor))
 	high, low := bits.Mul64(uint64(a), uint64(b))
-	high -= uint64(a>>63&b + b>>63&a) // the signed product's
+	high -= uint64(a>>63&b + b>>63&a) // correct the high half for signed operands
 	c.cf = int64(high) != int64(low)>>63 || in.dst.signed(low) != int64(low)
 	c.of = c.cf
 	c.set(&in.dst, low)
@@ -145,7 +145,7 @@ func (c *CPU) multiply(in *instruction) {
 	c.set(&lower, low>>in.dst.unused())
 }
 
-// divide panics where a processor raises #DE.
+// divide panics where a real CPU raises #DE.
 func (c *CPU) divide(in *instruction) {
 	upper, lower := accumulator(in.dst.bits)
 	high, low, divisor := c.get(&upper), c.get(&lower), c.get(&in.dst)

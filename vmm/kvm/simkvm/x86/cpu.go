@@ -1,7 +1,8 @@
 // Package x86 interprets the x86-64 instructions of the ledger guest, for the simulated KVM.
 //
-// It has integer instructions, interrupt gates and privilege changes. It has no paging (linear addresses are physical), no protection
-// checks, no exceptions, no floating point, and neither the parity nor the auxiliary flag. Any other instruction is an error.
+// It has integer instructions, interrupt gates and privilege changes. It has no paging (linear addresses are physical),
+// no protection checks, no exceptions, no floating point, and neither the parity nor the auxiliary flag. Any other
+// instruction is an error.
 package x86
 
 import (
@@ -34,7 +35,7 @@ const (
 	RDI
 )
 
-// CPU is one processor.
+// CPU is the state of one simulated CPU.
 type CPU struct {
 	Bus    Bus
 	R      [16]uint64
@@ -75,8 +76,8 @@ func (c *CPU) SetFlags(f uint64) {
 // Interruptible reports whether interrupts are enabled.
 func (c *CPU) Interruptible() bool { return c.interrupts }
 
-// Run executes up to n instructions. It returns earlier when the CPU halts, returns from an interrupt, or is stopped. It never returns
-// directly after STI, so the interrupt shadow is not part of the saved state.
+// Run executes up to n instructions. It returns earlier when the CPU halts, returns from an interrupt, or is stopped.
+// It never returns directly after STI, so the interrupt shadow is not part of the saved state.
 func (c *CPU) Run(n int) error {
 	for c.Stop = false; ; {
 		b, err := c.fetch()

@@ -22,7 +22,7 @@ type operand struct {
 	value            uint64 // immediate or displacement
 }
 
-// unused is the number of bits in a uint64 above the operand.
+// unused returns the number of bits in a uint64 above the operand.
 func (o *operand) unused() uint8 { return (64 - o.bits) & 63 }
 
 func (o *operand) mask() uint64 { return ^uint64(0) >> o.unused() }

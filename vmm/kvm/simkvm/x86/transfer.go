@@ -61,7 +61,8 @@ func (c *CPU) push(v uint64) {
 	c.R[RSP] -= 8
 }
 
-// repeat executes a part of REP MOVSB or REP STOS, at most to the next page boundary, and stays on the instruction until RCX is zero.
+// repeat executes part of a REP MOVSB or REP STOS, at most to the next page boundary. RIP stays at the instruction
+// until RCX is zero.
 func (c *CPU) repeat(in *instruction) {
 	n, size := c.R[RCX], uint64(1)
 	switch {
@@ -90,7 +91,7 @@ func (c *CPU) repeat(in *instruction) {
 	}
 }
 
-// conditions are indexed by bits 1 to 3 of the opcode. Bit 0 negates.
+// conditions is indexed by bits 1 to 3 of the opcode. Bit 0 negates the condition.
 var conditions = [8]func(*CPU) bool{
 	func(c *CPU) bool { return c.of },
 	func(c *CPU) bool { return c.cf },
