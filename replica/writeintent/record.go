@@ -33,7 +33,7 @@ type Config struct {
 	RegionBytes int64
 	// Identity stays the same as long as the disks are the same files.
 	Identity [16]byte
-	// Last describes the most recent write to any of the disks.
+	// LastWrite describes the most recent write to any of the disks.
 	Last
 	// Exits are times by which every earlier holder of the disks had exited, such as the host's boot time. They shorten
 	// stampSlack.
