@@ -43,7 +43,7 @@ func (c *vcpu) Write(addr uint64, size int, v uint64) {
 		c.vm.writeIOAPIC(addr, uint32(v))
 	default:
 		if fd, ok := c.vm.ioEvents[addr]; ok {
-			_, _ = unix.Write(fd, le.AppendUint64(nil, 1)) // fails only if the counter is full, in which case it is already signaled
+			_, _ = unix.Write(fd, le.AppendUint64(nil, 1)) // fails only if the counter is full, and thus already signaled
 		} else {
 			store(c.exitMMIO(addr, size, write), size, v)
 		}
