@@ -180,7 +180,7 @@ func seqPrefix(seq uint64) []byte {
 }
 
 // checkFollows returns an error unless e is the successor of the line with the given number and hash.
-func (e *Event) follows(seq uint64, hash string) error {
+func (e *Event) checkFollows(seq uint64, hash string) error {
 	if e.Seq != seq+1 {
 		return fmt.Errorf("has sequence number %d, expected %d: lines are missing, moved or repeated", e.Seq, seq+1)
 	}

@@ -29,8 +29,8 @@ type History struct {
 	path string
 	dir  string // directory of the indexes; empty keeps them in memory only
 
-	turn  chan struct{} // holds one token, whose owner may change indexes
-	hurry atomic.Int32  // number of queries waiting for an index
+	indexLock chan struct{} // holds one token, whose owner may change indexes
+	waiters   atomic.Int32  // number of queries waiting for an index
 
 	mu      sync.Mutex
 	indexes map[uint64]*index // by the number of the file's first line; replaced, never modified
@@ -54,27 +54,27 @@ type Query struct {
 
 const (
 	// maxIndexBytes is the approximate memory limit of the indexes. Those that do not fit are read from disk each time.
-	indexesBytes = 32 << 20
+	maxIndexBytes = 32 << 20
 	// tailBytes is the size of the first read when searching from the end.
 	tailBytes = 16 << 10
 	// indexSaveBytes is how much a file grows before its index is saved again.
-	saveBytes = 16 << 20
+	indexSaveBytes = 16 << 20
 	// tendInterval is how often Tend checks for lines that are not indexed yet.
 	tendInterval = time.Minute
 	// writerWaitTimeout bounds the wait for a writer, which keeps the file locked if its disk hangs.
-	settleTime = 500 * time.Millisecond
+	writerWaitTimeout = 500 * time.Millisecond
 )
 
 // OpenHistory returns a History of the log at path, which need not exist yet. It stores its indexes in the directory
 // path + ".index".
 func OpenHistory(path string) *History {
-	h := &History{path: path, dir: path + ".index", turn: make(chan struct{}, 1), indexes: map[uint64]*index{}}
-	h.turn <- struct{}{}
+	h := &History{path: path, dir: path + ".index", indexLock: make(chan struct{}, 1), indexes: map[uint64]*index{}}
+	h.indexLock <- struct{}{}
 	return h
 }
 
 // logFile is one file of the log.
-type part struct {
+type logFile struct {
 	path   string
 	first  uint64   // number of its first line
 	f      *os.File // the active file; nil for a closed segment, which is opened on demand
@@ -85,7 +85,7 @@ type part struct {
 }
 
 // name returns the file's name for Broken.File.
-func (p *part) name() string {
+func (p *logFile) name() string {
 	if p.closed {
 		return filepath.Base(p.path)
 	}
@@ -93,7 +93,7 @@ func (p *part) name() string {
 }
 
 // open opens the file. The caller must call done.
-func (p *part) open() (f *os.File, done func(), err error) {
+func (p *logFile) open() (f *os.File, done func(), err error) {
 	if p.f != nil {
 		return p.f, func() {}, nil
 	}
@@ -109,7 +109,7 @@ func (p *part) open() (f *os.File, done func(), err error) {
 }
 
 // files lists the files of the log, oldest first. The active file is open, and the returned function closes it.
-func (h *History) parts(ctx context.Context) ([]part, func(), error) {
+func (h *History) files(ctx context.Context) ([]logFile, func(), error) {
 	for {
 		active, err := os.Open(h.path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -120,9 +120,9 @@ func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 		if err != nil || missing != nil && len(segs) == 0 {
 			return nil, nil, errors.Join(missing, err, closeIf(active))
 		}
-		var parts []part
+		var parts []logFile
 		for _, s := range segs {
-			parts = append(parts, part{path: s.path, first: s.first, end: -1, closed: true})
+			parts = append(parts, logFile{path: s.path, first: s.first, end: -1, closed: true})
 		}
 		if active == nil { // a writer is just starting the next file
 			return parts, func() {}, nil
@@ -136,7 +136,7 @@ func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 			return nil, nil, errors.Join(err, active.Close())
 		}
 		if end > 0 {
-			parts = append(parts, part{path: h.path, first: numberAt(active, 0), f: active, end: end})
+			parts = append(parts, logFile{path: h.path, first: seqAt(active, 0), f: active, end: end})
 		}
 		return parts, func() { active.Close() }, nil
 	}
@@ -145,9 +145,9 @@ func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 // Head returns the number and hash of the newest event, or 0 if there is none. Use them for Query.After, or store the
 // hash elsewhere as a proof. If the last line is damaged, the hash is empty.
 func (h *History) Head(ctx context.Context) (uint64, string, error) {
-	parts, done, err := h.parts(ctx)
+	parts, done, err := h.files(ctx)
 	if err != nil {
-		return 0, "", h.failed(err)
+		return 0, "", h.wrapError(err)
 	}
 	defer done()
 	if len(parts) == 0 {
@@ -156,15 +156,15 @@ func (h *History) Head(ctx context.Context) (uint64, string, error) {
 	p := &parts[len(parts)-1]
 	f, closeFile, err := p.open()
 	if err != nil {
-		return 0, "", h.failed(err)
+		return 0, "", h.wrapError(err)
 	}
 	defer closeFile()
 	for end, damaged := p.end, uint64(0); end > 0; damaged++ {
 		_, line, err := lastLine(f, end)
 		if err != nil {
-			return 0, "", h.failed(err)
+			return 0, "", h.wrapError(err)
 		}
-		g, bad := look(line)
+		g, bad := parseRaw(line)
 		switch {
 		case bad == nil && damaged == 0:
 			return g.seq, string(g.hash), nil
@@ -186,7 +186,7 @@ func (h *History) Oldest() uint64 {
 		return 0
 	}
 	defer f.Close()
-	return numberAt(f, 0)
+	return seqAt(f, 0)
 }
 
 // Wait blocks until the log has events numbered above after, or no longer reaches that number, and returns the number
@@ -206,7 +206,7 @@ func (h *History) Wait(ctx context.Context, after uint64) (uint64, error) {
 			if err == nil && head != after {
 				return head, nil
 			}
-			if time.Since(began) < settleTime { // otherwise there may be a line that was not durable yet
+			if time.Since(began) < writerWaitTimeout { // otherwise there may be a line that was not durable yet
 				seen = st
 			}
 		}
@@ -242,56 +242,56 @@ func (h *History) Lines(ctx context.Context, q Query) iter.Seq2[[]byte, error] {
 // Check is like Lines, but reads and verifies all lines after q.After, including those not selected. It neither uses
 // nor writes an index.
 func (h *History) Check(ctx context.Context, q Query) iter.Seq2[[]byte, error] {
-	return h.lines(ctx, q, func(ctx context.Context, parts []part, q *Query) ([]piece, int, error) {
+	return h.lines(ctx, q, func(ctx context.Context, parts []logFile, q *Query) ([]lineRange, int, error) {
 		pieces, _, err := h.choose(ctx, parts, &Query{After: q.After})
 		return pieces, 0, err
 	})
 }
 
-func (h *History) lines(ctx context.Context, q Query, choose func(context.Context, []part, *Query) ([]piece, int, error)) iter.Seq2[[]byte, error] {
+func (h *History) lines(ctx context.Context, q Query, choose func(context.Context, []logFile, *Query) ([]lineRange, int, error)) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		parts, done, err := h.parts(ctx)
+		parts, done, err := h.files(ctx)
 		if err != nil {
-			yield(nil, h.failed(err))
+			yield(nil, h.wrapError(err))
 			return
 		}
 		defer done()
 		q := q // each iteration has its own cache
 		pieces, over, err := choose(ctx, parts, &q)
 		if err != nil {
-			yield(nil, h.failed(err))
+			yield(nil, h.wrapError(err))
 			return
 		}
-		w := walk{q: &q, skip: over, yield: yield}
-		if err := w.run(ctx, parts, pieces); err != nil && !w.over {
-			yield(nil, h.failed(err))
+		w := walker{q: &q, skip: over, yield: yield}
+		if err := w.run(ctx, parts, pieces); err != nil && !w.stopped {
+			yield(nil, h.wrapError(err))
 		}
 	}
 }
 
-func (h *History) failed(err error) error { return fmt.Errorf("read %s: %w", h.path, err) }
+func (h *History) wrapError(err error) error { return fmt.Errorf("read %s: %w", h.path, err) }
 
 // lineRange is a range of complete lines in one file.
-type piece struct {
-	part     int
+type lineRange struct {
+	file     int
 	from, to int64
 }
 
 // follows reports whether p directly follows before.
-func (p piece) follows(before piece, parts []part) bool {
-	if p.part == before.part {
+func (p lineRange) follows(before lineRange, parts []logFile) bool {
+	if p.file == before.file {
 		return p.from == before.to
 	}
-	return p.part == before.part+1 && p.from == 0 && before.to == parts[before.part].end
+	return p.file == before.file+1 && p.from == 0 && before.to == parts[before.file].end
 }
 
 // choose finds the ranges that hold the selected events, newest first. It also returns how many of the oldest events in
 // them exceed q.Newest.
-func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []piece, over int, err error) {
+func (h *History) choose(ctx context.Context, parts []logFile, q *Query) (pieces []lineRange, over int, err error) {
 	found := 0
 	// take reports whether older ranges are needed too.
-	take := func(f io.ReaderAt, p piece) (bool, error) {
-		first := numberAt(f, p.from)
+	take := func(f io.ReaderAt, p lineRange) (bool, error) {
+		first := seqAt(f, p.from)
 		if q.Before != 0 && first >= q.Before {
 			return true, nil
 		}
@@ -313,7 +313,7 @@ func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []
 		if q.Before != 0 && p.first >= q.Before {
 			continue
 		}
-		more, err := h.chooseIn(ctx, p, q, &want, func(f io.ReaderAt, from, to int64) (bool, error) { return take(f, piece{i, from, to}) })
+		more, err := h.chooseIn(ctx, p, q, &want, func(f io.ReaderAt, from, to int64) (bool, error) { return take(f, lineRange{i, from, to}) })
 		if errors.Is(err, fs.ErrNotExist) {
 			break // it was just deleted, and so were the older ones
 		}
@@ -331,7 +331,7 @@ func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []
 }
 
 // chooseIn walks one file backwards as long as take returns true.
-func (h *History) chooseIn(ctx context.Context, p *part, q *Query, want *int64, take func(f io.ReaderAt, from, to int64) (bool, error)) (bool, error) {
+func (h *History) chooseIn(ctx context.Context, p *logFile, q *Query, want *int64, take func(f io.ReaderAt, from, to int64) (bool, error)) (bool, error) {
 	f, done, err := p.open()
 	if err != nil {
 		return false, err
@@ -339,9 +339,9 @@ func (h *History) chooseIn(ctx context.Context, p *part, q *Query, want *int64, 
 	defer done()
 	x := &index{}
 	if q.Guest != "" || q.Actor != "" || len(q.Kinds) > 0 || !q.Since.IsZero() || !q.Until.IsZero() || q.Order != "" || q.MayKeep != nil {
-		h.hurry.Add(1)
+		h.waiters.Add(1)
 		x, err = h.index(ctx, p, f, noPause)
-		h.hurry.Add(-1)
+		h.waiters.Add(-1)
 		if err != nil {
 			return false, err
 		}
@@ -349,9 +349,9 @@ func (h *History) chooseIn(ctx context.Context, p *part, q *Query, want *int64, 
 	return chooseFrom(f, p, x, q, want, func(from, to int64) (bool, error) { return take(f, from, to) })
 }
 
-func chooseFrom(f io.ReaderAt, p *part, x *index, q *Query, want *int64, take func(from, to int64) (bool, error)) (bool, error) {
+func chooseFrom(f io.ReaderAt, p *logFile, x *index, q *Query, want *int64, take func(from, to int64) (bool, error)) (bool, error) {
 	for to := p.end; to > x.covered(); {
-		from, err := cut(f, x.covered(), to, *want)
+		from, err := lineStartBefore(f, x.covered(), to, *want)
 		if err != nil {
 			return false, err
 		}
@@ -375,13 +375,13 @@ func chooseFrom(f io.ReaderAt, p *part, x *index, q *Query, want *int64, take fu
 }
 
 // has reports whether the query selects the event, ignoring Newest.
-func (q *Query) has(g *glance, line []byte) bool {
+func (q *Query) has(g *rawEvent, line []byte) bool {
 	return g.seq > q.After && (q.Before == 0 || g.seq < q.Before) && q.matches(g) && q.keeps(g, line)
 }
 
 func (q *Query) count(f io.ReaderAt, from, to int64) (n int, err error) {
 	err = eachRaw(f, from, to, func(line []byte, _, _ int64) bool {
-		if g, bad := look(line); bad == nil && q.has(&g, line) {
+		if g, bad := parseRaw(line); bad == nil && q.has(&g, line) {
 			n++
 		}
 		return true
@@ -390,34 +390,34 @@ func (q *Query) count(f io.ReaderAt, from, to int64) (n int, err error) {
 }
 
 // walker iterates over ranges of the log. It yields a line only after checking it against the next one.
-type walk struct {
-	q     *Query
-	skip  int // number of selected lines to skip
-	yield func([]byte, error) bool
-	over  bool // the caller wants no more lines
+type walker struct {
+	q       *Query
+	skip    int // number of selected lines to skip
+	yield   func([]byte, error) bool
+	stopped bool // the caller wants no more lines
 
 	// The last line visited.
-	ok     bool // it is intact, and the next line must continue it
-	seq    uint64
-	hash   []byte
-	part   *part
-	at     int64  // its offset in file
-	wanted []byte // the line, if it is still to be yielded
+	ok      bool // it is intact, and the next line must continue it
+	seq     uint64
+	hash    []byte
+	file    *logFile
+	at      int64  // its offset in file
+	pending []byte // the line, if it is still to be yielded
 
-	told place // the last line that was reported
+	lastReported linePosition // the last line that was reported
 }
 
 // linePosition locates a line in a file by its number, from 1, and its offset.
-type place struct {
-	part *part
+type linePosition struct {
+	file *logFile
 	line uint64
 	at   int64
 }
 
-func (w *walk) run(ctx context.Context, parts []part, pieces []piece) error {
-	for i := len(pieces) - 1; i >= 0 && !w.over; i-- {
+func (w *walker) run(ctx context.Context, parts []logFile, pieces []lineRange) error {
+	for i := len(pieces) - 1; i >= 0 && !w.stopped; i-- {
 		p := pieces[i]
-		f, done, err := parts[p.part].open()
+		f, done, err := parts[p.file].open()
 		if errors.Is(err, fs.ErrNotExist) {
 			return errors.New("its oldest segment was just deleted by retention ([events] in the configuration): try again")
 		}
@@ -425,14 +425,14 @@ func (w *walk) run(ctx context.Context, parts []part, pieces []piece) error {
 			return err
 		}
 		err = eachRaw(f, p.from, p.to, func(line []byte, at, _ int64) bool {
-			w.see(line, &parts[p.part], at)
-			return !w.over
+			w.visit(line, &parts[p.file], at)
+			return !w.stopped
 		})
 		if err == nil {
 			err = ctx.Err()
 		}
-		if err == nil && !w.over && (i == 0 || !pieces[i-1].follows(p, parts)) {
-			err = w.leave(f, parts, p)
+		if err == nil && !w.stopped && (i == 0 || !pieces[i-1].follows(p, parts)) {
+			err = w.checkSuccessor(f, parts, p)
 		}
 		done()
 		if err != nil {
@@ -443,14 +443,14 @@ func (w *walk) run(ctx context.Context, parts []part, pieces []piece) error {
 }
 
 // checkSuccessor checks the last line of a range against the following one, if the next range does not start with that.
-func (w *walk) leave(f io.ReaderAt, parts []part, p piece) error {
+func (w *walker) checkSuccessor(f io.ReaderAt, parts []logFile, p lineRange) error {
 	to := p.to
-	if to == parts[p.part].end {
-		if p.part+1 == len(parts) {
+	if to == parts[p.file].end {
+		if p.file+1 == len(parts) {
 			w.release()
 			return nil
 		}
-		next, done, err := parts[p.part+1].open()
+		next, done, err := parts[p.file+1].open()
 		if err != nil {
 			return err
 		}
@@ -458,8 +458,8 @@ func (w *walk) leave(f io.ReaderAt, parts []part, p piece) error {
 		f, to = next, 0
 	}
 	err := eachRaw(f, to, to+MaxLine, func(line []byte, _, _ int64) bool {
-		if g, bad := look(line); bad == nil {
-			w.judge(&g)
+		if g, bad := parseRaw(line); bad == nil {
+			w.checkLink(&g)
 		}
 		return false
 	})
@@ -469,60 +469,60 @@ func (w *walk) leave(f io.ReaderAt, parts []part, p piece) error {
 }
 
 // visit processes the next line.
-func (w *walk) see(line []byte, p *part, at int64) {
-	g, bad := look(line)
+func (w *walker) visit(line []byte, p *logFile, at int64) {
+	g, bad := parseRaw(line)
 	if bad == nil {
-		w.judge(&g)
+		w.checkLink(&g)
 	}
-	if w.release(); w.over {
+	if w.release(); w.stopped {
 		return
 	}
 	if bad == nil && w.ok && string(g.kind) != string(LogBreak) && g.seq != w.seq+1 {
-		w.tell(p, at, fmt.Sprintf("has sequence number %d, expected %d: lines are missing, moved or repeated", g.seq, w.seq+1))
+		w.reportBroken(p, at, fmt.Sprintf("has sequence number %d, expected %d: lines are missing, moved or repeated", g.seq, w.seq+1))
 	}
 	if w.ok = bad == nil; !w.ok {
-		w.tell(p, at, bad.Error())
+		w.reportBroken(p, at, bad.Error())
 		return
 	}
-	w.seq, w.hash, w.part, w.at = g.seq, append(w.hash[:0], g.hash...), p, at
+	w.seq, w.hash, w.file, w.at = g.seq, append(w.hash[:0], g.hash...), p, at
 	if w.q.has(&g, line) {
 		if w.skip > 0 {
 			w.skip--
 			return
 		}
-		w.wanted = append(w.wanted[:0], line...)
+		w.pending = append(w.pending[:0], line...)
 	}
 }
 
 // checkLink checks that next continues the last line visited.
-func (w *walk) judge(next *glance) {
+func (w *walker) checkLink(next *rawEvent) {
 	if w.ok && string(next.kind) != string(LogBreak) && next.seq == w.seq+1 && !bytes.Equal(next.prev, w.hash) {
-		w.wanted = w.wanted[:0]
-		w.tell(w.part, w.at, "was replaced: the line behind it continues another one")
+		w.pending = w.pending[:0]
+		w.reportBroken(w.file, w.at, "was replaced: the line behind it continues another one")
 	}
 }
 
 // release yields the line that was held back.
-func (w *walk) release() {
-	if len(w.wanted) > 0 && !w.over {
-		w.over = !w.yield(w.wanted, nil)
+func (w *walker) release() {
+	if len(w.pending) > 0 && !w.stopped {
+		w.stopped = !w.yield(w.pending, nil)
 	}
-	w.wanted = w.wanted[:0]
+	w.pending = w.pending[:0]
 }
 
-func (w *walk) tell(p *part, at int64, reason string) {
-	if w.over {
+func (w *walker) reportBroken(p *logFile, at int64, reason string) {
+	if w.stopped {
 		return
 	}
-	if w.told.part != p || at < w.told.at {
-		w.told = place{part: p, line: 1}
+	if w.lastReported.file != p || at < w.lastReported.at {
+		w.lastReported = linePosition{file: p, line: 1}
 	}
 	if f, done, err := p.open(); err == nil {
-		_ = eachRaw(f, w.told.at, at, func([]byte, int64, int64) bool { w.told.line++; return true })
-		w.told.at = at
+		_ = eachRaw(f, w.lastReported.at, at, func([]byte, int64, int64) bool { w.lastReported.line++; return true })
+		w.lastReported.at = at
 		done()
 	}
-	w.over = !w.yield(nil, &Broken{Line: w.told.line, Offset: at, File: p.name(), Reason: reason})
+	w.stopped = !w.yield(nil, &Broken{Line: w.lastReported.line, Offset: at, File: p.name(), Reason: reason})
 }
 
 // eachRaw calls fn with each line of f that starts between two offsets, and its offset and size, until fn returns
@@ -551,7 +551,7 @@ func eachRaw(f io.ReaderAt, from, to int64, fn func(line []byte, at, size int64)
 
 // lineStartBefore returns the start of a line about want bytes before to, which is the start of another line or the end
 // of the file. The result is at least low.
-func cut(f io.ReaderAt, low, to, want int64) (int64, error) {
+func lineStartBefore(f io.ReaderAt, low, to, want int64) (int64, error) {
 	for ; to-want > low; want *= 2 {
 		r := bufio.NewReader(io.NewSectionReader(f, to-want-1, want)) // without the last byte, which ends the last line
 		n, err := skipLine(r)
@@ -566,10 +566,10 @@ func cut(f io.ReaderAt, low, to, want int64) (int64, error) {
 }
 
 // seqAt returns the number of the line that starts at an offset, or 0 if it is unreadable.
-func numberAt(f io.ReaderAt, at int64) uint64 {
+func seqAt(f io.ReaderAt, at int64) uint64 {
 	b := make([]byte, len(seqPrefix(1<<63)))
 	n, _ := f.ReadAt(b, at)
-	m := members{rest: b[:n]}
+	m := memberParser{rest: b[:n]}
 	if seq := m.number(`{"seq":`); !m.bad {
 		return seq
 	}
@@ -578,7 +578,7 @@ func numberAt(f io.ReaderAt, at int64) uint64 {
 
 // settledEnd returns the end of the last durable line in f, the active file.
 func settledEnd(ctx context.Context, f *os.File) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	ctx, cancel := context.WithTimeout(ctx, writerWaitTimeout)
 	defer cancel()
 	locked := lockFile(ctx, f, unix.LOCK_SH) == nil
 	st, err := f.Stat()
@@ -622,21 +622,21 @@ var errInterrupted = errors.New("interrupted")
 
 // index returns the up-to-date index of a file. pause is called between stretches, and can stop the work by returning
 // an error. The progress so far is kept.
-func (h *History) index(ctx context.Context, p *part, f io.ReaderAt, pause func(worked time.Duration) error) (*index, error) {
-	if x := h.known(p.first); x.fits(p, f) && x.done(p) {
+func (h *History) index(ctx context.Context, p *logFile, f io.ReaderAt, pause func(worked time.Duration) error) (*index, error) {
+	if x := h.cachedIndex(p.first); x.matchesFile(p, f) && x.done(p) {
 		return x, nil
 	}
 	select {
-	case <-h.turn:
+	case <-h.indexLock:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer func() { h.turn <- struct{}{} }()
-	x := h.known(p.first) // another query may have built it meanwhile
-	if !x.fits(p, f) {
+	defer func() { h.indexLock <- struct{}{} }()
+	x := h.cachedIndex(p.first) // another query may have built it meanwhile
+	if !x.matchesFile(p, f) {
 		x, _ = loadIndex(h.indexPath(p.first))
 	}
-	if !x.fits(p, f) || p.closed && !x.Closed { // reread a segment once it is closed: it may have been modified since
+	if !x.matchesFile(p, f) || p.closed && !x.Closed { // reread a segment once it is closed: it may have been modified since
 		x = &index{First: p.first, Closed: p.closed}
 	}
 	next := *x
@@ -647,13 +647,13 @@ func (h *History) index(ctx context.Context, p *part, f io.ReaderAt, pause func(
 		began = time.Now()
 		return errors.Join(err, ctx.Err())
 	})
-	if p.closed && next.reaches(p) {
+	if p.closed && next.isCaughtUp(p) {
 		next.Modified = p.modified
 	}
-	if grown := next.covered() - next.saved; !next.Modified.Equal(x.Modified) || grown >= saveBytes {
+	if grown := next.covered() - next.saved; !next.Modified.Equal(x.Modified) || grown >= indexSaveBytes {
 		_ = next.save(h.indexPath(p.first)) // if this fails, the index is rebuilt later
 	}
-	h.keep(p.first, &next)
+	h.cacheIndex(p.first, &next)
 	return &next, err
 }
 
@@ -664,27 +664,27 @@ func (h *History) indexPath(first uint64) string {
 	return filepath.Join(h.dir, filepath.Base(segmentPath("", first))[1:])
 }
 
-func (h *History) known(first uint64) *index {
+func (h *History) cachedIndex(first uint64) *index {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.indexes[first]
 }
 
 // cacheIndex caches an index, and evicts others to stay within maxIndexBytes.
-func (h *History) keep(first uint64, x *index) {
+func (h *History) cacheIndex(first uint64, x *index) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.indexes[first] = x
 	all := 0
 	for _, x := range h.indexes {
-		all += x.bytes()
+		all += x.memorySize()
 	}
 	for other, x := range h.indexes {
-		if all <= indexesBytes {
+		if all <= maxIndexBytes {
 			return
 		}
 		if other != first {
-			all -= x.bytes()
+			all -= x.memorySize()
 			delete(h.indexes, other)
 		}
 	}
@@ -694,12 +694,12 @@ func (h *History) keep(first uint64, x *index) {
 // verifies each line once, and rereads a closed segment if that was written to. It calls damaged once for each file
 // with a modified line, with the time of the discovery.
 func (h *History) Tend(ctx context.Context, damaged func(what string, found time.Time)) {
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	for ctx.Err() == nil {
 		wait := tendInterval
 		if errors.Is(h.tend(ctx, func(what string, found time.Time) {
-			if !told[what] {
-				told[what] = true
+			if !reported[what] {
+				reported[what] = true
 				damaged(what, found)
 			}
 		}), errInterrupted) {
@@ -713,7 +713,7 @@ func (h *History) Tend(ctx context.Context, damaged func(what string, found time
 }
 
 func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) error {
-	parts, done, err := h.parts(ctx)
+	parts, done, err := h.files(ctx)
 	if err != nil {
 		return err // there is no log yet, or its writers report the problem
 	}
@@ -723,7 +723,7 @@ func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) err
 		case <-time.After(3 * worked):
 		case <-ctx.Done():
 		}
-		if h.hurry.Load() > 0 {
+		if h.waiters.Load() > 0 {
 			return errInterrupted
 		}
 		return nil

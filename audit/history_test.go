@@ -132,7 +132,7 @@ func TestNewestEventsAreReadFromTheEnd(t *testing.T) {
 	script(t, path, 12000, 0)
 	size := int64(0)
 	cost := func(h *History, q Query) (n int, bytes int64) {
-		parts, done, err := h.parts(t.Context())
+		parts, done, err := h.files(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

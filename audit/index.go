@@ -71,7 +71,7 @@ func (x *index) covered() int64 {
 }
 
 // memorySize estimates the index's memory use in bytes.
-func (x *index) bytes() int {
+func (x *index) memorySize() int {
 	n := 256 + 192*len(x.Outlines)
 	for i := range x.Stretches {
 		s := &x.Stretches[i]
@@ -106,7 +106,7 @@ func (x *index) blocks(s *stretch, q *Query) (blocks uint32) {
 	if s.End.Before(q.Since) || !q.Until.IsZero() && !s.Begin.Before(q.Until) {
 		return 0
 	}
-	if q.Order != "" && !slices.Contains(s.Orders, crc32.Checksum([]byte(q.quotedOrder()), castagnoli)) {
+	if q.Order != "" && !slices.Contains(s.Orders, crc32.Checksum([]byte(q.quotedOperationID()), castagnoli)) {
 		return 0
 	}
 	for _, p := range s.Postings {
@@ -135,17 +135,17 @@ func (x *index) post(blocks map[outline]uint32) []posting {
 }
 
 // isCaughtUp reports whether the index covers all of a closed file, or all of an active one except less than a stretch.
-func (x *index) reaches(p *part) bool {
+func (x *index) isCaughtUp(p *logFile) bool {
 	behind := p.end - x.covered()
 	return behind <= 0 || !p.closed && behind < stretchBytes+MaxLine
 }
 
 // done reports whether the file needs no more indexing.
-func (x *index) done(p *part) bool { return x.reaches(p) && x.Modified.IsZero() != p.closed }
+func (x *index) done(p *logFile) bool { return x.isCaughtUp(p) && x.Modified.IsZero() != p.closed }
 
 // extend indexes the rest of f. between is called after each stretch, and can stop the work by returning an error.
-func (x *index) extend(f io.ReaderAt, p *part, between func() error) error {
-	for !x.reaches(p) {
+func (x *index) extend(f io.ReaderAt, p *logFile, between func() error) error {
+	for !x.isCaughtUp(p) {
 		s, err := x.read(f, x.covered(), p.end)
 		if err != nil {
 			return err
@@ -161,12 +161,12 @@ func (x *index) extend(f io.ReaderAt, p *part, between func() error) error {
 // read builds the stretch that starts at from.
 func (x *index) read(f io.ReaderAt, from, end int64) (stretch, error) {
 	s := stretch{From: from, To: from}
-	blocks, orders := map[outline]uint32{}, map[uint32]bool{}
+	blocks, operations := map[outline]uint32{}, map[uint32]bool{}
 	err := eachRaw(f, from, end, func(line []byte, at, size int64) bool {
 		if s.To = at + size; at-from >= int64(len(s.Blocks))*blockBytes {
 			s.Blocks = append(s.Blocks, uint32(at-from))
 		}
-		g, bad := look(line)
+		g, bad := parseRaw(line)
 		if bad == nil && x.Hash != "" && string(g.kind) != string(LogBreak) && (g.seq != x.Seq+1 || string(g.prev) != x.Hash) {
 			bad = errors.New("does not continue the line before")
 		}
@@ -190,21 +190,21 @@ func (x *index) read(f io.ReaderAt, from, end int64) (stretch, error) {
 			s.Begin = g.time
 		}
 		s.End = later(s.End, g.time)
-		o, order := g.outline()
+		o, operationID := g.outline()
 		blocks[o] |= 1 << (len(s.Blocks) - 1)
-		if order != nil {
-			orders[crc32.Checksum(order, castagnoli)] = true
+		if operationID != nil {
+			operations[crc32.Checksum(operationID, castagnoli)] = true
 		}
 		x.Seq, x.Hash = g.seq, string(g.hash)
 		return s.To-s.From < stretchBytes
 	})
-	s.Postings, s.Orders = x.post(blocks), slices.Sorted(maps.Keys(orders))
+	s.Postings, s.Orders = x.post(blocks), slices.Sorted(maps.Keys(operations))
 	return s, err
 }
 
 // matchesFile reports whether the index, which may be nil, belongs to the file or a prefix of it. It is false for a
 // closed segment that was written to since.
-func (x *index) fits(p *part, f io.ReaderAt) bool {
+func (x *index) matchesFile(p *logFile, f io.ReaderAt) bool {
 	if x == nil || x.First != p.first || x.covered() > p.end || !x.Modified.IsZero() && !x.Modified.Equal(p.modified) {
 		return false
 	}

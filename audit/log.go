@@ -39,25 +39,25 @@ type file interface {
 type Log struct {
 	path, host string
 	f          file
-	turn       chan struct{} // holds one token, whose owner may use the fields below
+	sem        chan struct{} // holds one token, whose owner may use the fields below
 	now        func() time.Time
 
-	watch  func(path string, sync func() error) error // wraps each fsync, if not nil
-	limits Limits
-	head   head
-	rows   rows   // bursts of repeated events, derived from the log; nil until read
-	loaded bool   // head refers to f
-	taken  string // what another program has done to the file; set until resume has run
-	owed   *Event // the log-break event that must be written before any other
-	trims  bool   // there may be more segments than are kept
-	told   bool   // a failure to delete segments is already logged
-	broken error  // set by a failure after which the file's content is unknown
-	closed bool
-	wrote  bool // the current exclusive call has written a line
+	watch             func(path string, sync func() error) error // wraps each fsync, if not nil
+	limits            Limits
+	head              head
+	bursts            bursts // bursts of repeated events, derived from the log; nil until read
+	loaded            bool   // head refers to f
+	tampered          string // what another program has done to the file; set until resume has run
+	pendingBreak      *Event // the log-break event that must be written before any other
+	mayTrim           bool   // there may be more segments than are kept
+	trimFailureLogged bool   // a failure to delete segments is already logged
+	broken            error  // set by a failure after which the file's content is unknown
+	closed            bool
+	wrote             bool // the current exclusive call has written a line
 
-	headSeen  atomic.Pointer[head]
-	lastBreak atomic.Pointer[Event]
-	failure   atomic.Pointer[failure]
+	publishedHead atomic.Pointer[head]
+	lastBreak     atomic.Pointer[Event]
+	failure       atomic.Pointer[failure]
 }
 
 // head is the end of the verified part of the file.
@@ -90,8 +90,8 @@ func open(f file, path, host string, limits Limits) (*Log, error) {
 }
 
 func newLog(path, host string, limits Limits) *Log {
-	l := &Log{path: path, host: host, limits: limits, trims: true, turn: make(chan struct{}, 1), now: time.Now, head: head{hash: genesis}}
-	l.turn <- struct{}{}
+	l := &Log{path: path, host: host, limits: limits, mayTrim: true, sem: make(chan struct{}, 1), now: time.Now, head: head{hash: genesis}}
+	l.sem <- struct{}{}
 	l.publish()
 	return l
 }
@@ -102,11 +102,11 @@ func (l *Log) begin(ctx context.Context, f file) error {
 	err := l.locked(ctx, l.finishRepair)
 	if err != nil {
 		l.f.Close()
-		l.f, l.head, l.loaded, l.rows = nil, head{hash: genesis}, false, nil
+		l.f, l.head, l.loaded, l.bursts = nil, head{hash: genesis}, false, nil
 		if _, ok := errors.AsType[*Broken](err); ok {
 			err = fmt.Errorf("%w: nothing can be written to a damaged log; keep the file for the auditor, run \"pollux events verify\", then move it away to start a new one", err)
 		}
-		return fmt.Errorf("open the event log %s: %w", l.path, explain(err))
+		return fmt.Errorf("open the event log %s: %w", l.path, withRemedy(err))
 	}
 	l.publish()
 	return nil
@@ -114,8 +114,8 @@ func (l *Log) begin(ctx context.Context, f file) error {
 
 // Watch makes each fsync of this Log run through watch, which can measure its duration.
 func (l *Log) Watch(watch func(path string, sync func() error) error) {
-	<-l.turn
-	defer func() { l.turn <- struct{}{} }()
+	<-l.sem
+	defer func() { l.sem <- struct{}{} }()
 	l.watch = watch
 }
 
@@ -129,19 +129,19 @@ func (l *Log) sync() error {
 // Append adds an event and returns nil once it is durable. After any error the change that the event describes must not
 // be made. Canceling ctx ends the wait. If the event may have reached the file by then, the error wraps ErrUncertain.
 func (l *Log) Append(ctx context.Context, e Event) error {
-	return l.inTurn(ctx, func() error { return l.write(e) })
+	return l.exclusive(ctx, func() error { return l.write(e) })
 }
 
 // exclusive runs write at the end of the log, excluding all other writers.
-func (l *Log) inTurn(ctx context.Context, write func() error) error {
+func (l *Log) exclusive(ctx context.Context, write func() error) error {
 	select {
-	case <-l.turn:
+	case <-l.sem:
 	case <-ctx.Done():
 		return fmt.Errorf("write to the event log %s: another event is still being written: %w", l.path, ctx.Err())
 	}
 	done := make(chan error, 1)
 	go func() {
-		defer func() { l.turn <- struct{}{} }()
+		defer func() { l.sem <- struct{}{} }()
 		done <- l.append(ctx, write)
 	}()
 	select {
@@ -172,7 +172,7 @@ func (l *Log) append(ctx context.Context, write func() error) error {
 			if err := l.catchUp(nil); err != nil {
 				return err
 			}
-			if err := l.payUp(); err != nil {
+			if err := l.writePendingBreak(); err != nil {
 				return err
 			}
 			if err := l.rotate(); err != nil {
@@ -181,11 +181,11 @@ func (l *Log) append(ctx context.Context, write func() error) error {
 			if err := write(); err != nil {
 				return err
 			}
-			l.keep()
+			l.tryTrim()
 			return nil
 		})
 	}
-	l.note(ctx, err)
+	l.recordResult(ctx, err)
 	if err != nil {
 		return fmt.Errorf("write to the event log %s: %w", l.path, err)
 	}
@@ -196,19 +196,19 @@ func (l *Log) append(ctx context.Context, write func() error) error {
 // Head returns the number and hash of the newest line that this Log knows of. An operator can store them elsewhere to
 // prove later that the log was not truncated.
 func (l *Log) Head() (seq uint64, hash string) {
-	h := l.headSeen.Load()
+	h := l.publishedHead.Load()
 	return h.seq, h.hash
 }
 
 func (l *Log) publish() {
 	h := l.head
-	l.headSeen.Store(&h)
+	l.publishedHead.Store(&h)
 }
 
 // Close waits for any Append in progress, and closes the file. All appended events are already durable.
 func (l *Log) Close() error {
-	<-l.turn
-	defer func() { l.turn <- struct{}{} }()
+	<-l.sem
+	defer func() { l.sem <- struct{}{} }()
 	if l.closed {
 		return nil
 	}
@@ -225,12 +225,12 @@ func (l *Log) locked(ctx context.Context, fn func() error) error {
 		if err := l.lock(ctx); err != nil {
 			return err
 		}
-		same, err := l.follow()
+		same, err := l.followRotation()
 		if err == nil && !same {
 			continue
 		}
 		if err == nil && l.loaded {
-			if l.taken, err = l.cut(); l.taken != "" {
+			if l.tampered, err = l.detectTampering(); l.tampered != "" {
 				l.loaded = false
 			}
 		}
@@ -297,29 +297,29 @@ func (l *Log) catchUp(kept []byte) error {
 		case err != nil && !errors.Is(err, bufio.ErrBufferFull):
 			return fmt.Errorf("read what was appended: %w", err)
 		}
-		if err := l.take(line); err != nil {
+		if err := l.advance(line); err != nil {
 			return err
 		}
 	}
 }
 
 // advance moves the head past a line that another process has appended.
-func (l *Log) take(line []byte) error {
+func (l *Log) advance(line []byte) error {
 	e, err := decode(line) // rejects a line that did not fit in the buffer
 	if err == nil {
-		err = e.follows(l.head.seq, l.head.hash)
+		err = e.checkFollows(l.head.seq, l.head.hash)
 	}
 	if err != nil {
 		return &Broken{Line: l.head.seq + 1, Offset: l.head.size, Reason: err.Error()}
 	}
 	l.head = head{e.Seq, e.Hash, l.head.size + int64(len(line))}
-	l.saw(e)
+	l.observe(e)
 	return nil
 }
 
-func (l *Log) saw(e Event) {
-	if l.rows != nil {
-		l.rows.saw(e)
+func (l *Log) observe(e Event) {
+	if l.bursts != nil {
+		l.bursts.observe(e)
 	}
 	if e.Kind == LogBreak {
 		l.lastBreak.Store(&e)
@@ -327,11 +327,11 @@ func (l *Log) saw(e Event) {
 }
 
 // drainOldFile reads the remaining lines of a file that is no longer appended to, up to the first damage.
-func (l *Log) readOn() {
+func (l *Log) drainOldFile() {
 	r := bufio.NewReaderSize(io.NewSectionReader(l.f, l.head.size, math.MaxInt64-l.head.size), MaxLine)
 	for {
 		line, err := r.ReadSlice('\n')
-		if err != nil || l.take(line) != nil {
+		if err != nil || l.advance(line) != nil {
 			return
 		}
 	}
@@ -346,25 +346,25 @@ func (l *Log) write(e Event) error {
 	e.Time = e.Time.Round(0).UTC()
 	line, err := e.encode()
 	if err != nil {
-		return fmt.Errorf("%w: %w", errEvent, err)
+		return fmt.Errorf("%w: %w", errInvalidEvent, err)
 	}
 	if _, err := l.f.WriteAt(line, l.head.size); err != nil {
 		// The line was not acknowledged. If the truncation fails too, the next writer truncates it.
-		return errors.Join(explain(err), l.f.Truncate(l.head.size))
+		return errors.Join(withRemedy(err), l.f.Truncate(l.head.size))
 	}
 	if err := l.sync(); err != nil {
 		// The kernel may have dropped the data, and would report the next fsync as a success.
-		l.broken = fmt.Errorf("the disk failed: %w; repair it and restart", explain(err))
+		l.broken = fmt.Errorf("the disk failed: %w; repair it and restart", withRemedy(err))
 		return errors.Join(l.broken, l.f.Truncate(l.head.size))
 	}
 	l.head, l.wrote = head{e.Seq, e.Hash, l.head.size + int64(len(line))}, true
 	if e, err := decode(line); err == nil { // observe the event as other readers will see it
-		l.saw(e)
+		l.observe(e)
 	}
 	return nil
 }
 
-func explain(err error) error {
+func withRemedy(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return fmt.Errorf("%w: free up disk space on its file system; nothing can be changed until then", err)

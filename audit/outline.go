@@ -14,25 +14,25 @@ type outline struct {
 }
 
 // outline returns the event's outline, and its order_id as JSON.
-func (g *glance) outline() (o outline, order []byte) {
-	isOrder := string(g.kind) == string(Operator) || string(g.kind) == string(OrderOutcome)
+func (g *rawEvent) outline() (o outline, operationID []byte) {
+	isOperation := string(g.kind) == string(Operator) || string(g.kind) == string(OrderOutcome)
 	detail := append(make([]byte, 0, 256), '{')
 	for key, value := range fields(g.detail) {
 		if string(key) == `"order_id"` {
-			order = value
+			operationID = value
 		}
 		if len(detail) > 1 {
 			detail = append(detail, ',')
 		}
 		detail = append(append(detail, key...), ':')
 		// An escaped key may spell one of the two.
-		if string(key) == `"outcome"` || isOrder && string(key) == `"what"` || bytes.IndexByte(key, '\\') >= 0 {
+		if string(key) == `"outcome"` || isOperation && string(key) == `"what"` || bytes.IndexByte(key, '\\') >= 0 {
 			detail = append(detail, value...)
 		} else {
 			detail = append(detail, "true"...)
 		}
 	}
-	return outline{string(g.kind), string(g.guest), string(g.actor), string(append(detail, '}'))}, order
+	return outline{string(g.kind), string(g.guest), string(g.actor), string(append(detail, '}'))}, operationID
 }
 
 // fields yields the keys and values of a JSON object without decoding or validating them.
@@ -86,11 +86,11 @@ func (q *Query) admits(o outline) bool {
 }
 
 // keeps applies the conditions on the detail. It decodes a line only if its outline does not rule it out.
-func (q *Query) keeps(g *glance, line []byte) bool {
+func (q *Query) keeps(g *rawEvent, line []byte) bool {
 	if q.Order == "" && q.MayKeep == nil && q.Keep == nil {
 		return true
 	}
-	if o, order := g.outline(); !q.admits(o) || q.Order != "" && string(order) != q.quotedOrder() {
+	if o, operationID := g.outline(); !q.admits(o) || q.Order != "" && string(operationID) != q.quotedOperationID() {
 		return false
 	}
 	if q.Keep == nil {
@@ -100,4 +100,4 @@ func (q *Query) keeps(g *glance, line []byte) bool {
 	return err == nil && q.Keep(e)
 }
 
-func (q *Query) quotedOrder() string { return `"` + q.Order + `"` }
+func (q *Query) quotedOperationID() string { return `"` + q.Order + `"` }

@@ -48,7 +48,7 @@ func TestIndexKnowsWhatWasOrdered(t *testing.T) {
 		if got := numbers(t, h, *q); !slices.Equal(got, want) {
 			t.Errorf("found %v, want %v", got, want)
 		}
-		pieces, _, err := h.choose(t.Context(), []part{{path: segmentPath(path, 1), first: 1, closed: true}}, q)
+		pieces, _, err := h.choose(t.Context(), []logFile{{path: segmentPath(path, 1), first: 1, closed: true}}, q)
 		read := 0
 		for _, p := range pieces {
 			read += int(p.to - p.from)

@@ -8,7 +8,7 @@ import (
 )
 
 // errInvalidEvent means that this event cannot be written, although the log is writable.
-var errEvent = errors.New("invalid event")
+var errInvalidEvent = errors.New("invalid event")
 
 // failure records why and since when the log is unwritable.
 type failure struct {
@@ -20,25 +20,25 @@ type failure struct {
 // on it. If the log cannot be opened, Unwritable returns the reason, and each use retries.
 func OpenPatient(path, host string, limits Limits) *Log {
 	l := newLog(path, host, limits)
-	l.note(context.Background(), l.reopen(context.Background()))
+	l.recordResult(context.Background(), l.reopen(context.Background()))
 	return l
 }
 
 func (l *Log) reopen(ctx context.Context) error {
 	f, err := openFile(l.path)
 	if err != nil {
-		return explain(err)
+		return withRemedy(err)
 	}
 	return l.begin(ctx, f)
 }
 
 // recordResult records whether the log could be written.
-func (l *Log) note(ctx context.Context, err error) {
+func (l *Log) recordResult(ctx context.Context, err error) {
 	switch {
 	case err == nil && !l.wrote: // nothing was written, so this proves nothing
 	case err == nil:
 		l.failure.Store(nil)
-	case errors.Is(err, errEvent), ctx.Err() != nil:
+	case errors.Is(err, errInvalidEvent), ctx.Err() != nil:
 	case l.failure.Load() != nil:
 		l.failure.Store(&failure{err, l.failure.Load().since})
 	default:
@@ -57,7 +57,7 @@ func (l *Log) Unwritable() error {
 // Check detects whether the file was moved or replaced, and then continues with a log-break event. If the last write
 // failed, it tries to write an event about that failure.
 func (l *Log) Check(ctx context.Context) error {
-	return l.inTurn(ctx, func() error {
+	return l.exclusive(ctx, func() error {
 		f := l.failure.Load()
 		if f == nil {
 			return nil

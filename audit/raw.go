@@ -22,7 +22,7 @@ import (
 func (h *History) Raw(ctx context.Context, from uint64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if err := h.raw(ctx, from, func(line []byte) bool { return yield(line, nil) }); err != nil {
-			yield(nil, h.failed(err))
+			yield(nil, h.wrapError(err))
 		}
 	}
 }
@@ -34,7 +34,7 @@ func (h *History) raw(ctx context.Context, from uint64, yield func([]byte) bool)
 	}
 	defer log.Close()
 	early := func(f *os.File, at int64) bool {
-		n := numberAt(f, at)
+		n := seqAt(f, at)
 		return n != 0 && n <= from
 	}
 	first := max(len(log.files)-1, 0)
@@ -48,7 +48,7 @@ func (h *History) raw(ctx context.Context, from uint64, yield func([]byte) bool)
 		}
 		var at int64
 		for want := int64(1 << 10); i == 0 && from > 0; want *= 4 {
-			if at, err = cut(f, 0, end, want); err != nil {
+			if at, err = lineStartBefore(f, 0, end, want); err != nil {
 				return err
 			}
 			if at == 0 || early(f, at) {
@@ -72,7 +72,7 @@ func (h *History) raw(ctx context.Context, from uint64, yield func([]byte) bool)
 
 // durableEnd returns the end of the last line that no writer will truncate, and makes everything before it durable.
 func durableEnd(ctx context.Context, f *os.File) (end int64, err error) {
-	err = unwritten(ctx, f, func() error {
+	err = withSharedLock(ctx, f, func() error {
 		st, err := f.Stat()
 		if err != nil {
 			return err
@@ -90,7 +90,7 @@ func durableEnd(ctx context.Context, f *os.File) (end int64, err error) {
 }
 
 // withSharedLock runs do while writers of f are locked out.
-func unwritten(ctx context.Context, f *os.File, do func() error) error {
+func withSharedLock(ctx context.Context, f *os.File, do func() error) error {
 	if err := lockFile(ctx, f, unix.LOCK_SH); err != nil {
 		return err
 	}
@@ -103,11 +103,11 @@ func unwritten(ctx context.Context, f *os.File, do func() error) error {
 func (h *History) Counted(ctx context.Context) ([]Event, error) {
 	f, err := os.Open(h.path)
 	if err != nil {
-		return nil, h.failed(err)
+		return nil, h.wrapError(err)
 	}
 	defer f.Close()
 	var b []byte
-	err = unwritten(ctx, f, func() (err error) {
+	err = withSharedLock(ctx, f, func() (err error) {
 		b, err = os.ReadFile((&Log{path: h.path}).countsPath())
 		return err
 	})
@@ -119,11 +119,11 @@ func (h *History) Counted(ctx context.Context) ([]Event, error) {
 		err = syncDir(filepath.Dir(h.path))
 	}
 	if err != nil {
-		return nil, h.failed(err)
+		return nil, h.wrapError(err)
 	}
 	sums := make([]Event, len(kept))
 	for i, t := range kept {
-		sums[i] = t.sum()
+		sums[i] = t.summary()
 	}
 	return sums, nil
 }

@@ -62,7 +62,7 @@ func VerifyWithProgress(path string, progress func(Summary) error) (Summary, err
 	before, trimmed := genesis, false
 	var last uint64
 	var atStart, later *Missing
-	err := scan(path, glimpse, func(e Event, err error) bool {
+	err := scan(path, decodeFast, func(e Event, err error) bool {
 		if err != nil {
 			return false
 		}
@@ -114,7 +114,7 @@ type Filter struct {
 
 // Match reports whether the filter selects e.
 func (f Filter) Match(e Event) bool {
-	return f.matches(&glance{time: e.Time, kind: []byte(e.Kind), guest: []byte(e.Guest), actor: []byte(e.Actor)})
+	return f.matches(&rawEvent{time: e.Time, kind: []byte(e.Kind), guest: []byte(e.Guest), actor: []byte(e.Actor)})
 }
 
 func (f *Filter) inTime(t time.Time) bool {
@@ -155,16 +155,16 @@ func Follow(ctx context.Context, path string, f Filter) iter.Seq2[Event, error] 
 			yield(Event{}, fmt.Errorf("read the event log %s: %w", path, err))
 			return
 		}
-		told := int64(-1) // offset of a damaged end that has been reported; it does not move
+		reportedAt := int64(-1) // offset of a damaged end that has been reported; it does not move
 		tick := time.NewTicker(followInterval)
 		defer tick.Stop()
 		for {
 			more, err := s.run(log.files[0], func(e Event, err error) bool {
 				if b, ok := errors.AsType[*Broken](err); ok {
-					if b.Torn || b.Offset == told {
+					if b.Torn || b.Offset == reportedAt {
 						return true // the next writer repairs it
 					}
-					told = b.Offset
+					reportedAt = b.Offset
 				}
 				if err != nil {
 					return yield(Event{}, err)
@@ -183,7 +183,7 @@ func Follow(ctx context.Context, path string, f Filter) iter.Seq2[Event, error] 
 				yield(Event{}, fmt.Errorf("read the event log %s: %w", path, err))
 				return
 			case on:
-				told = -1
+				reportedAt = -1
 				continue
 			}
 			select {
@@ -258,7 +258,7 @@ func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 			if len(line) == 0 {
 				return true, nil
 			}
-			return fn(Event{}, s.tail(line)), nil
+			return fn(Event{}, s.classifyTail(line)), nil
 		}
 		size := int64(len(line))
 		if errors.Is(err, bufio.ErrBufferFull) {
@@ -273,14 +273,14 @@ func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 		}
 		e, bad := s.decode(line)
 		if bad != nil && s.offset+size == end {
-			if b := s.tail(line); b.Torn {
+			if b := s.classifyTail(line); b.Torn {
 				return fn(Event{}, b), nil
 			}
 		}
 		s.line++
 		if bad == nil {
 			if e.Kind != LogBreak { // a log-break event names its own predecessor, which Verify checks
-				bad = e.follows(s.seq, s.hash)
+				bad = e.checkFollows(s.seq, s.hash)
 			}
 			s.seq, s.hash = e.Seq, e.Hash
 		} else {
@@ -300,7 +300,7 @@ func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 }
 
 // classifyTail describes the last line, which is unterminated or damaged.
-func (s *scanner) tail(line []byte) *Broken {
+func (s *scanner) classifyTail(line []byte) *Broken {
 	b := &Broken{Line: s.line + 1, Offset: s.offset, File: s.file, Reason: notTorn(line, s.seq+1, s.offset)}
 	if b.Reason == "" && s.file == "" {
 		b.Torn = true

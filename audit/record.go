@@ -36,7 +36,7 @@ func (l *Log) Record(ctx context.Context, e Event) error {
 	if err := e.normalize(); err != nil {
 		return err
 	}
-	return l.inTurn(ctx, func() error { return l.record(e) })
+	return l.exclusive(ctx, func() error { return l.record(e) })
 }
 
 // Settle writes the summaries that are due. A process that keeps a log open must call it regularly.
@@ -44,8 +44,8 @@ func (l *Log) Settle(ctx context.Context) error {
 	if _, err := os.Stat(l.countsPath()); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return l.inTurn(ctx, func() error {
-		_, err := l.settle(l.now())
+	return l.exclusive(ctx, func() error {
+		_, err := l.writeDueSummaries(l.now())
 		return err
 	})
 }
@@ -67,23 +67,23 @@ func (e *Event) normalize() error {
 
 // record writes or counts an event. The file is locked, and l.head is its end.
 func (l *Log) record(e Event) error {
-	kept, err := l.settle(e.Time)
+	kept, err := l.writeDueSummaries(e.Time)
 	if err != nil {
 		return err
 	}
-	if r, known := l.rows[l.rows.of(e, e.Time)]; !known || r.due(e.Time) {
+	if r, known := l.bursts[l.bursts.keyOf(e, e.Time)]; !known || r.due(e.Time) {
 		return l.write(e)
 	}
-	if err := l.keepCounts(l.rows.add(kept, e)); err != nil {
+	if err := l.writeCounts(l.bursts.add(kept, e)); err != nil {
 		return l.write(e) // the log may have space although there is no inode for the counts
 	}
 	return nil
 }
 
 // writeDueSummaries writes the summaries that are due, and returns the remaining counts.
-func (l *Log) settle(now time.Time) (counts, error) {
-	if l.rows == nil {
-		if err := l.readRows(); err != nil {
+func (l *Log) writeDueSummaries(now time.Time) (counts, error) {
+	if l.bursts == nil {
+		if err := l.readBursts(); err != nil {
 			return nil, err
 		}
 	}
@@ -92,26 +92,26 @@ func (l *Log) settle(now time.Time) (counts, error) {
 		return nil, err
 	}
 	before := len(kept)
-	kept = l.rows.heed(kept)
+	kept = l.bursts.restore(kept)
 	left := kept[:0]
 	for _, t := range kept {
-		if !l.rows[t.Row].due(now) {
+		if !l.bursts[t.Row].due(now) {
 			left = append(left, t)
 			continue
 		}
-		if err := l.write(t.sum()); err != nil {
+		if err := l.write(t.summary()); err != nil {
 			return nil, err
 		}
 	}
-	l.rows.prune(now)
+	l.bursts.prune(now)
 	if len(left) == before {
 		return left, nil
 	}
-	return left, l.keepCounts(left)
+	return left, l.writeCounts(left)
 }
 
 // readBursts reconstructs the current bursts from the tail of the log.
-func (l *Log) readRows() error {
+func (l *Log) readBursts() error {
 	start := max(0, l.head.size-recentBytes)
 	b := make([]byte, l.head.size-start)
 	if _, err := l.f.ReadAt(b, start); err != nil && len(b) > 0 {
@@ -120,10 +120,10 @@ func (l *Log) readRows() error {
 	if start > 0 {
 		b = b[bytes.IndexByte(b, '\n')+1:]
 	}
-	l.rows = rows{}
+	l.bursts = bursts{}
 	for line := range bytes.Lines(b) {
 		if e, err := decode(line); err == nil { // Verify reports broken lines
-			l.saw(e)
+			l.observe(e)
 		}
 	}
 	return nil
@@ -143,12 +143,12 @@ func (l *Log) readCounts() (counts, error) {
 	if err := d.Decode(&kept); err != nil {
 		// The file is replaced atomically, so something else has damaged it.
 		err = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": fmt.Sprintf("%s is damaged: the event repeat counts are lost", filepath.Base(l.countsPath()))}})
-		return nil, errors.Join(err, l.keepCounts(nil))
+		return nil, errors.Join(err, l.writeCounts(nil))
 	}
 	return kept, nil
 }
 
-func (l *Log) keepCounts(c counts) error {
+func (l *Log) writeCounts(c counts) error {
 	if len(c) == 0 {
 		if err := os.Remove(l.countsPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove summarized repeat counts: %w", err)
@@ -160,10 +160,10 @@ func (l *Log) keepCounts(c counts) error {
 		return fmt.Errorf("encode the event repeat counts: %w", err)
 	}
 	if err := renameio.WriteFile(l.countsPath(), append(b, '\n'), 0o600, renameio.WithTempDir(filepath.Dir(l.path))); err != nil {
-		return fmt.Errorf("count a repeated event: %w", explain(err))
+		return fmt.Errorf("count a repeated event: %w", withRemedy(err))
 	}
 	if err := syncDir(filepath.Dir(l.path)); err != nil {
-		return fmt.Errorf("count a repeated event: %w", explain(err))
+		return fmt.Errorf("count a repeated event: %w", withRemedy(err))
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func TestRestartsInALoopAreCounted(t *testing.T) {
 		l.Close()
 		now = now.Add(20 * time.Second)
 	}
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	l := clocked(t, path, &now)
 	defer l.Close()
 	if err := l.Settle(t.Context()); err != nil {
@@ -91,11 +91,11 @@ func TestProcessesInALoopAreCounted(t *testing.T) {
 		}})
 		now = now.Add(time.Minute)
 	}
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != ends || lines > linesOfGuest+2*12 {
+	if events, lines := told(t, path, Filter{}); events != ends || lines > guestFreeLines+2*12 {
 		t.Errorf("%d events in %d lines; %d were recorded", events, lines, ends)
 	}
 }
@@ -111,7 +111,7 @@ func TestSumSaysWhatItStandsFor(t *testing.T) {
 	if _, lines := told(t, path, Filter{}); lines != 1 {
 		t.Fatalf("%d lines at once, want that of the first event", lines)
 	}
-	now = noon.Add(sumFirst)
+	now = noon.Add(firstSummaryDelay)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestWhatIsNotCounted(t *testing.T) {
 		mustRecord(t, l, Event{Kind: Membership, Detail: map[string]any{"member": fmt.Sprint(i), "state": "gone"}})
 		want++
 	}
-	for range linesOfGuest {
+	for range guestFreeLines {
 		for _, guest := range []string{"db", "web"} {
 			mustRecord(t, l, Event{Kind: Takeover, Guest: guest, Detail: map[string]any{"epoch": 7}})
 			want++
@@ -185,7 +185,7 @@ func TestStrangersNamesAreCounted(t *testing.T) {
 	if _, lines := told(t, path, Filter{Actor: refused.Actor}); lines != 1 {
 		t.Error("the noise hides what a user was refused")
 	}
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +214,7 @@ func TestLongEventsAreCounted(t *testing.T) {
 	for range 50 {
 		mustRecord(t, l, Event{Kind: Fault, Detail: detail})
 	}
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func TestManyCountTogether(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	l := clocked(t, path, &now)
 	defer l.Close()
 	mustRecord(t, l, Event{Kind: Heal, Detail: map[string]any{"link": 1}}) // a new row, after the sum of the old one
@@ -274,7 +274,7 @@ func TestDamagedCounts(t *testing.T) {
 	}
 	mustRecord(t, l, e)
 	mustRecord(t, l, e)
-	now = now.Add(sumFirst)
+	now = now.Add(firstSummaryDelay)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -349,11 +349,11 @@ func TestALongRowIsOneRow(t *testing.T) {
 		mustRecord(t, l, Event{Kind: Fault, Actor: "daemon", Guest: "db", Detail: map[string]any{"what": "the link is gone"}})
 		now = now.Add(30 * time.Second)
 	}
-	now = now.Add(rowRest)
+	now = now.Add(burstGap)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != links || lines > linesOfGuest+15 {
+	if events, lines := told(t, path, Filter{}); events != links || lines > guestFreeLines+15 {
 		t.Errorf("%d events in %d lines; %d were recorded", events, lines, links)
 	}
 }
@@ -374,10 +374,10 @@ func TestEventFromBeforeTheLastSum(t *testing.T) {
 		mustRecord(t, l, Event{Kind: DaemonStart})
 		now = now.Add(20 * time.Second)
 	}
-	settle(sumFirst)
+	settle(firstSummaryDelay)
 	now = noon.Add(30 * time.Second)
 	mustRecord(t, l, Event{Kind: DaemonStart})
-	settle(sumFirst + 2*rowRest)
+	settle(firstSummaryDelay + 2*burstGap)
 	if events, lines := told(t, path, Filter{}); events != 4 || lines != 3 {
 		t.Errorf("the log tells of %d events in %d lines, want 4 in 3", events, lines)
 	}
@@ -388,11 +388,11 @@ func TestRefusalsKeepTheirAddress(t *testing.T) {
 	for _, key := range []string{"from", "forwarded_for"} {
 		path, now := inMemory(t), noon
 		l := clocked(t, path, &now)
-		const addresses, tries = varietyOfStrangers + 4, 3
+		const addresses, tries = maxAccessBursts + 4, 3
 		for i := range addresses * tries {
 			mustRecord(t, l, Event{Kind: Access, Actor: "stranger", Detail: map[string]any{key: fmt.Sprintf("10.0.0.%d:%d", i/tries, 4000+i)}})
 		}
-		now = now.Add(rowRest)
+		now = now.Add(burstGap)
 		if err := errors.Join(l.Settle(t.Context()), l.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -405,7 +405,7 @@ func TestRefusalsKeepTheirAddress(t *testing.T) {
 				t.Errorf("%s: %d refusals of %s", key, n, address)
 			}
 		}
-		if total != addresses*tries || len(counted) <= varietyOfStrangers {
+		if total != addresses*tries || len(counted) <= maxAccessBursts {
 			t.Errorf("%s: %v", key, counted)
 		}
 	}

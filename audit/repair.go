@@ -49,7 +49,7 @@ func (l *Log) repair(tail, kept []byte) error {
 		return fmt.Errorf("cut off the rest of an unfinished append: %w", err)
 	}
 	if err := l.f.Sync(); err != nil {
-		l.broken = fmt.Errorf("cut off the rest of an unfinished append: %w", explain(err))
+		l.broken = fmt.Errorf("cut off the rest of an unfinished append: %w", withRemedy(err))
 		return l.broken
 	}
 	return l.logRepair(tail)
@@ -92,7 +92,7 @@ func (l *Log) logRepair(tail []byte) error {
 }
 
 // sectorSize is the unit that a disk writes atomically, in bytes.
-const sector = 512
+const sectorSize = 512
 
 // notTorn returns why tail cannot be a torn append of line seq at the given offset, or "" if it is one. Append writes a
 // line in one call, newline last, and only then acknowledges it. So a part without the newline was never acknowledged,
@@ -120,7 +120,7 @@ func notTorn(tail []byte, seq uint64, offset int64) string {
 // wholeSectors reports whether no sector of p, which starts at the given file offset, is partly zero.
 func wholeSectors(p []byte, offset int64) bool {
 	for len(p) > 0 {
-		n := min(sector-int(offset%sector), len(p))
+		n := min(sectorSize-int(offset%sectorSize), len(p))
 		if zeros := bytes.Count(p[:n], []byte{0}); zeros != 0 && zeros != n {
 			return false
 		}

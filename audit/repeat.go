@@ -21,18 +21,18 @@ import (
 // maxSummaryDelay. It is the newest of the summarized events, with three more members in its detail: the count, and the
 // times of the first and the last event.
 const (
-	rowRest  = 10 * time.Minute
-	sumFirst = time.Minute
-	sumMax   = time.Hour
+	burstGap          = 10 * time.Minute
+	firstSummaryDelay = time.Minute
+	maxSummaryDelay   = time.Hour
 	// guestFreeLines is how many events of a burst about a guest are written before any is counted, because an auditor
 	// wants to see each move of the guest between hosts.
-	linesOfGuest = 10
+	guestFreeLines = 10
 	// These limit the number of bursts of one kind within maxSummaryDelay: for denied clients, for one guest, and for
 	// the rest, which is about members. Further events share one burst, so that a client gets no more lines by
 	// inventing a new name each time.
-	varietyOfStrangers = 16 // also the limit for denials of one user
-	varietyOfGuest     = 32
-	varietyOfMembers   = 4096
+	maxAccessBursts = 16 // also the limit for denials of one user
+	maxGuestBursts  = 32
+	maxOtherBursts  = 4096
 )
 
 // Members of a summary's detail.
@@ -43,7 +43,7 @@ const (
 	detailVarious = "various" // true if the events differed in more than numbers
 	// detailSuppressed is how many other events an event already represents, as counted by callers that rate limit
 	// their own events.
-	detailUnsaid = "not_mentioned_before"
+	detailSuppressed = "not_mentioned_before"
 )
 
 // counted reports whether events of a kind may be counted. Operations, and events about the log itself, always get a
@@ -66,23 +66,23 @@ func (e *Event) counted() bool {
 }
 
 // burst is the state of one burst of repeated events.
-type row struct {
-	group string // kind and guest of its events
-	free  int    // lines that it gets before events are counted
-	lines int    // lines that it has
-	line  time.Time
-	last  time.Time // of the newest event, counted ones included
-	sums  time.Time // time up to which it is summarized
+type burst struct {
+	group        string // kind and guest of its events
+	free         int    // lines that it gets before events are counted
+	lines        int    // lines that it has
+	lastLine     time.Time
+	last         time.Time // of the newest event, counted ones included
+	summarizedTo time.Time // time up to which it is summarized
 }
 
 // bursts holds the bursts by the content of their events. It is derived from the log's lines, so that all writers
 // agree.
-type rows map[string]row
+type bursts map[string]burst
 
-func newRow(e Event) row {
-	r := row{group: group(e), free: 1}
+func newBurst(e Event) burst {
+	r := burst{group: group(e), free: 1}
 	if e.Guest != "" {
-		r.free = linesOfGuest
+		r.free = guestFreeLines
 	}
 	return r
 }
@@ -98,47 +98,47 @@ func group(e Event) string {
 
 // ended reports whether a burst had ended before the events from first to last. A burst with a time in the future was
 // written with a wrong clock, and counts as ended.
-func (r row) over(first, last time.Time) bool {
-	return first.Sub(r.last) >= rowRest || later(r.last, r.line).Sub(last) >= rowRest
+func (r burst) ended(first, last time.Time) bool {
+	return first.Sub(r.last) >= burstGap || later(r.last, r.lastLine).Sub(last) >= burstGap
 }
 
 // due reports whether the burst may get another line now.
-func (r row) due(now time.Time) bool {
-	if r.lines < r.free || r.over(now, now) {
+func (r burst) due(now time.Time) bool {
+	if r.lines < r.free || r.ended(now, now) {
 		return true
 	}
-	wait := sumFirst
-	for n := r.lines - r.free; n > 0 && wait < sumMax; n-- {
+	wait := firstSummaryDelay
+	for n := r.lines - r.free; n > 0 && wait < maxSummaryDelay; n-- {
 		wait *= 2
 	}
-	return now.Sub(r.line) >= min(wait, sumMax)
+	return now.Sub(r.lastLine) >= min(wait, maxSummaryDelay)
 }
 
 // observe updates the bursts with a line of the log.
-func (rs rows) saw(e Event) {
+func (rs bursts) observe(e Event) {
 	if !e.counted() {
 		return
 	}
-	first, last, isSum := summed(e)
+	first, last, isSum := summarySpan(e)
 	if !isSum {
 		first, last = e.Time, e.Time
 	}
-	key := rs.of(e, e.Time)
+	key := rs.keyOf(e, e.Time)
 	r, known := rs[key]
-	if !known || r.over(first, last) {
-		r = newRow(e)
+	if !known || r.ended(first, last) {
+		r = newBurst(e)
 	}
 	r.lines++
-	r.line = e.Time
+	r.lastLine = e.Time
 	r.last = later(r.last, last)
 	if isSum {
-		r.sums = later(r.sums, last)
+		r.summarizedTo = later(r.summarizedTo, last)
 	}
 	rs[key] = r
 }
 
 // summarySpan returns the times of a summary's first and last event. ok is false if e is not a summary.
-func summed(e Event) (first, last time.Time, ok bool) {
+func summarySpan(e Event) (first, last time.Time, ok bool) {
 	from, isText := e.Detail[detailFirst].(string)
 	to, areTexts := e.Detail[detailLast].(string)
 	if e.Detail[detailCount] == nil || !isText || !areTexts {
@@ -159,25 +159,25 @@ func later(a, b time.Time) time.Time {
 }
 
 // keyOf returns the key of an event's burst.
-func (rs rows) of(e Event, now time.Time) string {
+func (rs bursts) keyOf(e Event, now time.Time) string {
 	g := group(e)
 	if e.Detail[detailVarious] == true {
 		return g
 	}
-	said := sha256.Sum256([]byte(gist(e)))
-	key := g + " " + hex.EncodeToString(said[:16])
+	digest := sha256.Sum256([]byte(fingerprint(e)))
+	key := g + " " + hex.EncodeToString(digest[:16])
 	if _, ok := rs[key]; ok {
 		return key
 	}
-	others, most := 0, varietyOfMembers
+	others, most := 0, maxOtherBursts
 	switch {
 	case e.Kind == Access:
-		most = varietyOfStrangers
+		most = maxAccessBursts
 	case e.Guest != "":
-		most = varietyOfGuest
+		most = maxGuestBursts
 	}
 	for _, r := range rs {
-		if r.group == g && !r.old(now) {
+		if r.group == g && !r.expired(now) {
 			others++
 		}
 	}
@@ -188,15 +188,15 @@ func (rs rows) of(e Event, now time.Time) string {
 }
 
 // expired reports whether a burst no longer counts, even towards the limit on bursts.
-func (r row) old(now time.Time) bool { return now.Sub(r.last).Abs() >= sumMax }
+func (r burst) expired(now time.Time) bool { return now.Sub(r.last).Abs() >= maxSummaryDelay }
 
-func (rs rows) prune(now time.Time) {
-	maps.DeleteFunc(rs, func(_ string, r row) bool { return r.old(now) })
+func (rs bursts) prune(now time.Time) {
+	maps.DeleteFunc(rs, func(_ string, r burst) bool { return r.expired(now) })
 }
 
 // identifyingKeys are the members of a detail whose values are names or identifying numbers. In all other members a
 // number is a measurement.
-var names = []string{"member", "target", "network", "bridge", "version", "link", "disk", "session"}
+var identifyingKeys = []string{"member", "target", "network", "bridge", "version", "link", "disk", "session"}
 
 // severalAddresses replaces the address in a summary of events from different addresses.
 const severalAddresses = "several addresses"
@@ -219,25 +219,25 @@ func withoutPort(address any) string {
 	return text
 }
 
-const gistBytes = 200 // of each text
+const fingerprintTextBytes = 200 // of each text
 
 // fingerprint returns the content of an event without the parts that differ each time.
-func gist(e Event) string {
-	said := []string{e.Actor}
+func fingerprint(e Event) string {
+	digest := []string{e.Actor}
 	for name, v := range e.Detail {
 		text, isText := v.(string)
 		switch {
 		case name == detailFirst || name == detailLast || name == detailCount:
 		case slices.Contains(e.Kind.addressKeys(), name):
-			said = append(said, name+"="+withoutPort(v))
-		case slices.Contains(names, name):
-			said = append(said, fmt.Sprint(name, "=", v))
+			digest = append(digest, name+"="+withoutPort(v))
+		case slices.Contains(identifyingKeys, name):
+			digest = append(digest, fmt.Sprint(name, "=", v))
 		case isText:
-			said = append(said, name+"="+withoutNumbers(text[:min(len(text), gistBytes)]))
+			digest = append(digest, name+"="+withoutNumbers(text[:min(len(text), fingerprintTextBytes)]))
 		}
 	}
-	slices.Sort(said[1:])
-	return strings.Join(said, "\n")
+	slices.Sort(digest[1:])
+	return strings.Join(digest, "\n")
 }
 
 // withoutNumbers masks the words of a text that begin with a digit, are long hexadecimal numbers, or end in a process's
@@ -289,7 +289,7 @@ type tally struct {
 }
 
 // summary returns the event that represents all of them.
-func (t tally) sum() Event {
+func (t tally) summary() Event {
 	detail := map[string]any{detailCount: t.Count, detailFirst: t.First, detailLast: t.Last}
 	for name, v := range t.Detail {
 		if _, ours := detail[name]; !ours {
@@ -304,13 +304,13 @@ type counts []tally
 
 // restore merges saved tallies into the bursts. It drops those whose summary is already in the log because a crash
 // prevented their removal.
-func (rs rows) heed(kept counts) counts {
+func (rs bursts) restore(kept counts) counts {
 	return slices.DeleteFunc(kept, func(t tally) bool {
 		r, known := rs[t.Row]
 		if !known {
-			r = newRow(t.sum())
+			r = newBurst(t.summary())
 		}
-		if !t.Last.After(r.sums) {
+		if !t.Last.After(r.summarizedTo) {
 			return true
 		}
 		r.last = later(r.last, t.Last)
@@ -320,15 +320,15 @@ func (rs rows) heed(kept counts) counts {
 }
 
 // add counts an event in its burst.
-func (rs rows) add(all counts, e Event) counts {
-	key := rs.of(e, e.Time)
+func (rs bursts) add(all counts, e Event) counts {
+	key := rs.keyOf(e, e.Time)
 	i := slices.IndexFunc(all, func(t tally) bool { return t.Row == key })
 	if i < 0 {
 		i, all = len(all), append(all, tally{Row: key, Kind: e.Kind, Guest: e.Guest, First: e.Time})
 	}
 	t := &all[i]
 	t.Count++
-	unsaid := number(t.Detail[detailUnsaid]) + number(e.Detail[detailUnsaid])
+	suppressed := number(t.Detail[detailSuppressed]) + number(e.Detail[detailSuppressed])
 	detail := shortened(e.Detail)
 	for _, name := range e.Kind.addressKeys() {
 		if t.Count > 1 && withoutPort(t.Detail[name]) != withoutPort(detail[name]) {
@@ -339,14 +339,14 @@ func (rs rows) add(all counts, e Event) counts {
 	if key == group(e) {
 		t.Detail[detailVarious] = true
 	}
-	if unsaid > 0 {
-		t.Detail[detailUnsaid] = unsaid
+	if suppressed > 0 {
+		t.Detail[detailSuppressed] = suppressed
 	}
 	r := rs[key]
 	// The clock was set back, or two events were recorded at once. Without this, restore would treat the event as
 	// already summarized.
-	if !t.Last.After(r.sums) {
-		t.Last = r.sums.Add(1)
+	if !t.Last.After(r.summarizedTo) {
+		t.Last = r.summarizedTo.Add(1)
 	}
 	r.last = later(r.last, e.Time)
 	rs[key] = r
@@ -359,16 +359,16 @@ func number(v any) int64 {
 }
 
 const (
-	tallyText   = 1 << 10 // bytes of each text in a summary
-	tallyDetail = 8 << 10 // bytes of a summary's whole detail
+	maxSummaryText   = 1 << 10 // bytes of each text in a summary
+	maxSummaryDetail = 8 << 10 // bytes of a summary's whole detail
 )
 
 func shortened(detail map[string]any) map[string]any {
-	short, left := map[string]any{}, tallyDetail
+	short, left := map[string]any{}, maxSummaryDetail
 	for _, name := range slices.Sorted(maps.Keys(detail)) {
 		v := detail[name]
-		if text, ok := v.(string); ok && len(text) > tallyText {
-			v = strings.ToValidUTF8(text[:tallyText], "")
+		if text, ok := v.(string); ok && len(text) > maxSummaryText {
+			v = strings.ToValidUTF8(text[:maxSummaryText], "")
 		}
 		b, err := json.Marshal(v)
 		if left -= len(name) + len(b); err != nil || left < 0 {

@@ -51,7 +51,7 @@ func openFile(path string) (*os.File, error) {
 
 // followRotation makes l.f the file at the log's path. It returns false if it had to switch files, and the new one must
 // then be locked. l.f is locked.
-func (l *Log) follow() (bool, error) {
+func (l *Log) followRotation() (bool, error) {
 	same, err := sameFile(l.f, l.path)
 	if same {
 		return true, nil
@@ -65,8 +65,8 @@ func (l *Log) follow() (bool, error) {
 			return false, err
 		}
 		if !closed {
-			l.readOn()
-			l.taken = "the file was moved, deleted or replaced"
+			l.drainOldFile()
+			l.tampered = "the file was moved, deleted or replaced"
 		}
 	}
 	f, err := openFile(l.path)
@@ -74,7 +74,7 @@ func (l *Log) follow() (bool, error) {
 		return false, err
 	}
 	old := l.f
-	l.f, l.loaded, l.trims = f, false, true
+	l.f, l.loaded, l.mayTrim = f, false, true
 	return false, old.Close() // this also releases the lock
 }
 
@@ -105,7 +105,7 @@ func (l *Log) load() error {
 	}
 	own, err := readHead(l.f)
 	var broken *Broken
-	if l.taken != "" && (errors.As(err, &broken) || err == nil && l.more(own)) {
+	if l.tampered != "" && (errors.As(err, &broken) || err == nil && l.hasExtraData(own)) {
 		// For example, the file was emptied while a line was being written. No line can follow that, and an auditor may
 		// want to see it.
 		if err := os.Rename(l.path, fmt.Sprintf("%s.rest-%d", l.path, l.now().Unix())); err != nil {
@@ -114,21 +114,21 @@ func (l *Log) load() error {
 		return errClosedSegment
 	}
 	h := own
-	if err == nil && own.seq == 0 && l.taken == "" {
-		h, err = inherit(l.path)
+	if err == nil && own.seq == 0 && l.tampered == "" {
+		h, err = previousHead(l.path)
 	}
 	if err != nil {
 		return err
 	}
-	if l.taken == "" && (h.seq < l.head.seq || h.seq == l.head.seq && h.hash != l.head.hash) {
-		l.taken = "the file was deleted, or replaced by another one"
+	if l.tampered == "" && (h.seq < l.head.seq || h.seq == l.head.seq && h.hash != l.head.hash) {
+		l.tampered = "the file was deleted, or replaced by another one"
 	}
-	if l.taken != "" {
+	if l.tampered != "" {
 		if h, err = l.resume(own); err != nil {
 			return err
 		}
 	}
-	l.head, l.rows, l.loaded = h, nil, true
+	l.head, l.bursts, l.loaded = h, nil, true
 	return nil
 }
 
@@ -154,12 +154,12 @@ func (l *Log) rotate() error {
 	}
 	// Make the rename durable first, so that a power failure cannot keep the new file and undo the rename.
 	if err := syncDir(filepath.Dir(l.path)); err != nil {
-		return fmt.Errorf("close a segment of the log: %w", explain(err))
+		return fmt.Errorf("close a segment of the log: %w", withRemedy(err))
 	}
 	next, err := openFile(l.path)
 	if err != nil { // for example, no inode is left: continue in this file
 		if err := unix.Renameat2(unix.AT_FDCWD, to, unix.AT_FDCWD, l.path, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("continue with the segment that was closed last: %w", explain(err))
+			return fmt.Errorf("continue with the segment that was closed last: %w", withRemedy(err))
 		}
 		if same, _ := sameFile(l.f, l.path); same {
 			return nil
@@ -170,23 +170,23 @@ func (l *Log) rotate() error {
 }
 
 // tryTrim calls trim. It logs a failure once, and retries when the next segment is closed.
-func (l *Log) keep() {
+func (l *Log) tryTrim() {
 	err := l.trim()
 	if err == nil {
 		return
 	}
-	l.trims = false
-	if l.told || l.broken != nil {
+	l.mayTrim = false
+	if l.trimFailureLogged || l.broken != nil {
 		return
 	}
-	l.told = true
+	l.trimFailureLogged = true
 	// If this fails too, so does the next append, which reports it to its caller.
 	_ = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": "old segments of the event log are not deleted: " + err.Error()}})
 }
 
 // trim deletes the oldest segments beyond KeepSegments, each after a log-trim event.
 func (l *Log) trim() error {
-	if !l.trims || l.limits.KeepSegments <= 0 {
+	if !l.mayTrim || l.limits.KeepSegments <= 0 {
 		return nil
 	}
 	segs, err := segmentsOf(l.path)
@@ -217,6 +217,6 @@ func (l *Log) trim() error {
 			return fmt.Errorf("delete a segment: %w", err)
 		}
 	}
-	l.trims = false
+	l.mayTrim = false
 	return nil
 }

@@ -50,7 +50,7 @@ func segmentsOf(path string) ([]segment, error) {
 }
 
 // previousHead returns the head for an empty file: the end of the newest closed segment.
-func inherit(path string) (head, error) {
+func previousHead(path string) (head, error) {
 	segs, err := segmentsOf(path)
 	if err != nil {
 		return head{}, err
@@ -71,14 +71,14 @@ func inherit(path string) (head, error) {
 }
 
 // openedLog is a consistent set of a log's open files: the active one, and the closed segments before it.
-type opened struct {
+type openedLog struct {
 	files  []*os.File // oldest first
 	active bool       // the last one is the active file
 	first  uint64     // number of the first line, from the first file's name; 1 if there is only one file
 }
 
 // name returns the value of scanner.file for file i.
-func (o *opened) name(i int) string {
+func (o *openedLog) name(i int) string {
 	if o.active && i == len(o.files)-1 {
 		return ""
 	}
@@ -87,7 +87,7 @@ func (o *opened) name(i int) string {
 
 // scanner returns a scanner for the first file. If earlier segments were deleted, it takes the previous hash from that
 // file's first line.
-func (o *opened) scanner() (*scanner, error) {
+func (o *openedLog) scanner() (*scanner, error) {
 	s := &scanner{decode: decode, hash: genesis, file: o.name(0)}
 	if o.first == 1 {
 		return s, nil
@@ -104,7 +104,7 @@ func (o *opened) scanner() (*scanner, error) {
 
 // next advances from log.files[0], which has been read to its end, to the next open file, or to one that a writer has
 // started since. It returns false if there is none.
-func (s *scanner) next(log *opened, path string) (bool, error) {
+func (s *scanner) next(log *openedLog, path string) (bool, error) {
 	if len(log.files) > 1 {
 		if err := log.files[0].Close(); err != nil {
 			return false, err
@@ -139,7 +139,7 @@ func (s *scanner) next(log *opened, path string) (bool, error) {
 	return true, nil
 }
 
-func (o *opened) Close() error {
+func (o *openedLog) Close() error {
 	var err error
 	for _, f := range o.files {
 		err = errors.Join(err, f.Close())
@@ -148,9 +148,9 @@ func (o *opened) Close() error {
 }
 
 // openAll opens the log at path for reading. It skips segments that are deleted meanwhile.
-func openAll(path string) (*opened, error) {
+func openAll(path string) (*openedLog, error) {
 	var active *os.File
-	o := &opened{first: 1}
+	o := &openedLog{first: 1}
 	var segs []segment
 	var err error
 	for { // retry if the log was rotated between the open and the listing

@@ -21,7 +21,7 @@ const (
 // BlocksWanted asks the replica for a disk range that the primary can no longer read, as of Epoch or later. The
 // response is a BlocksCopy.
 type BlocksWanted struct {
-	Read   uint64 // request ID, echoed in the response
+	ID     uint64 // request ID, echoed in the response
 	Epoch  raftstate.Epoch
 	Disk   uint8
 	Offset int64
@@ -30,7 +30,7 @@ type BlocksWanted struct {
 
 // BlocksCopy is a range of the replica's disk as of Epoch, the latest epoch it held when the request arrived.
 type BlocksCopy struct {
-	Read  uint64
+	ID    uint64
 	Epoch raftstate.Epoch
 	Data  []byte // empty if the replica can't supply it
 }
@@ -83,14 +83,14 @@ func appendBlockMessage(b []byte, m Message) ([]byte, error) {
 		if m.Bytes <= 0 || m.Bytes > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: %d bytes of a disk are wanted, at most %d", ErrLimit, m.Bytes, MaxBlockBytes)
 		}
-		b = le.AppendUint64(le.AppendUint64(b, m.Read), uint64(m.Epoch))
+		b = le.AppendUint64(le.AppendUint64(b, m.ID), uint64(m.Epoch))
 		b = le.AppendUint64(append(b, m.Disk), uint64(m.Offset))
 		b = le.AppendUint32(b, uint32(m.Bytes))
 	case *BlocksCopy:
 		if len(m.Data) > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: a copy of %d bytes of a disk, at most %d", ErrLimit, len(m.Data), MaxBlockBytes)
 		}
-		b = le.AppendUint64(le.AppendUint64(b, m.Read), uint64(m.Epoch))
+		b = le.AppendUint64(le.AppendUint64(b, m.ID), uint64(m.Epoch))
 		b = le.AppendUint32(b, uint32(len(m.Data)))
 		b = append(le.AppendUint64(b, xxh3.Hash(m.Data)), m.Data...)
 	case *BlockSums:
@@ -100,7 +100,7 @@ func appendBlockMessage(b []byte, m Message) ([]byte, error) {
 		b = append(le.AppendUint64(b, uint64(m.Epoch)), m.Disk)
 		b = le.AppendUint16(b, uint16(len(m.Ranges)))
 		for _, r := range m.Ranges {
-			if err := r.check(r.most()); err != nil {
+			if err := r.check(r.maxBytes()); err != nil {
 				return nil, err
 			}
 			b = append(appendRange(b, r.BlockRange), boolByte(r.Zero))
@@ -129,17 +129,17 @@ func (c *cursor) blockRange() BlockRange {
 	return BlockRange{Offset: int64(c.u64()), Bytes: int(c.u32())}
 }
 
-// most returns the maximum length of the range, in bytes.
-func (s BlockSum) most() int {
+// maxBytes returns the maximum length of the range, in bytes.
+func (s BlockSum) maxBytes() int {
 	if s.Zero {
 		return MaxRangeBytes
 	}
 	return MaxBlockBytes
 }
 
-func (r BlockRange) check(most int) error {
-	if r.Bytes > most {
-		return fmt.Errorf("%w: a range of %d bytes of a disk, at most %d", ErrLimit, r.Bytes, most)
+func (r BlockRange) check(limit int) error {
+	if r.Bytes > limit {
+		return fmt.Errorf("%w: a range of %d bytes of a disk, at most %d", ErrLimit, r.Bytes, limit)
 	}
 	if r.Offset < 0 || r.Bytes <= 0 {
 		return fmt.Errorf("%w: %d bytes at %d of a disk", ErrCorrupt, r.Bytes, r.Offset)
@@ -159,7 +159,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	switch k {
 	case kindBlocksWanted:
-		m := &BlocksWanted{Read: c.u64(), Epoch: raftstate.Epoch(c.u64()), Disk: c.u8(), Offset: int64(c.u64())}
+		m := &BlocksWanted{ID: c.u64(), Epoch: raftstate.Epoch(c.u64()), Disk: c.u8(), Offset: int64(c.u64())}
 		n := c.u32()
 		if n > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: %d bytes of a disk are wanted, at most %d", ErrLimit, n, MaxBlockBytes)
@@ -170,7 +170,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 		m.Bytes = int(n)
 		return m, c.end("request for a range of a disk")
 	case kindBlocksCopy:
-		m := &BlocksCopy{Read: c.u64(), Epoch: raftstate.Epoch(c.u64())}
+		m := &BlocksCopy{ID: c.u64(), Epoch: raftstate.Epoch(c.u64())}
 		n, sum := c.u32(), c.u64()
 		if n > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: a copy of %d bytes of a disk, at most %d", ErrLimit, n, MaxBlockBytes)
@@ -191,7 +191,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 			if c.short {
 				break
 			}
-			if err := r.check(r.most()); err != nil {
+			if err := r.check(r.maxBytes()); err != nil {
 				return nil, err
 			}
 			m.Ranges = append(m.Ranges, r)

@@ -29,9 +29,9 @@ func TestBadBlockMessages(t *testing.T) {
 		p[at] = v
 		return p
 	}
-	damaged := payload(&BlocksCopy{Read: 1, Epoch: 2, Data: bytes.Repeat([]byte{7}, 512)})
+	damaged := payload(&BlocksCopy{ID: 1, Epoch: 2, Data: bytes.Repeat([]byte{7}, 512)})
 	damaged[100] ^= 1
-	long := payload(&BlocksCopy{Read: 1, Epoch: 2})
+	long := payload(&BlocksCopy{ID: 1, Epoch: 2})
 	long[18] = 2
 	sums := payload(&BlockSums{Ranges: []BlockSum{{BlockRange: BlockRange{512, MaxRangeBytes}, Zero: true}}})
 	notZero := bytes.Clone(sums)

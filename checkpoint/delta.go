@@ -43,7 +43,7 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 	}
 	// At worst each word is a run of its own.
 	dst = slices.Grow(dst, changed*(runHeader+wordBytes)+(len(new)/wordBytes/maxRun+1)*runHeader)
-	room, n := dst[start:cap(dst)], 0
+	out, n := dst[start:cap(dst)], 0
 	next := 0 // first word that no run covers yet
 	for i, b := range set {
 		for b != 0 {
@@ -53,16 +53,16 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 			at := i*blockWords + first
 			skip := at - next
 			for ; skip > maxRun; skip -= maxRun {
-				room[n], room[n+1] = maxRun, 0
+				out[n], out[n+1] = maxRun, 0
 				n += runHeader
 			}
 			next = at + count
-			run := room[n : n+runHeader+wordBytes]
+			run := out[n : n+runHeader+wordBytes]
 			run[0], run[1] = byte(skip), byte(count)
 			if count == 1 { // the common case, for which calling copy is several times slower
 				*(*[wordBytes]byte)(run[runHeader:]) = [wordBytes]byte(new[at*wordBytes:])
 			} else {
-				copy(room[n+runHeader:], new[at*wordBytes:next*wordBytes])
+				copy(out[n+runHeader:], new[at*wordBytes:next*wordBytes])
 			}
 			n += runHeader + count*wordBytes
 		}
@@ -99,8 +99,8 @@ func applyDelta(buf, delta []byte) error {
 	return nil
 }
 
-// wholeWords appends b to dst, padded with zeros to a whole number of words.
-func wholeWords(dst, b []byte) []byte {
+// appendPadded appends b to dst, padded with zeros to a whole number of words.
+func appendPadded(dst, b []byte) []byte {
 	var zeros [wordBytes - 1]byte
 	return append(append(dst, b...), zeros[:-len(b)&(wordBytes-1)]...)
 }

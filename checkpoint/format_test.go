@@ -28,7 +28,7 @@ func TestEveryKindIsSpecified(t *testing.T) {
 	for n := range 256 {
 		k := frameKind(n)
 		_, err := parseMessage(k, nil)
-		known := k.ofEpoch() || err == nil || !strings.Contains(err.Error(), "unknown frame kind")
+		known := k.isEpochPart() || err == nil || !strings.Contains(err.Error(), "unknown frame kind")
 		if name := specified[k]; known != (name != "") {
 			t.Errorf("kind %d: the decoder knows it: %t; its name in docs/wire-format.md: %q", k, known, name)
 		}

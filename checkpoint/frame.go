@@ -54,8 +54,8 @@ const (
 	kindBlocksLost
 )
 
-// ofEpoch reports whether the frame is part of an epoch rather than a message.
-func (k frameKind) ofEpoch() bool { return k >= kindEpochBegin && k <= kindEpochEnd }
+// isEpochPart reports whether the frame is part of an epoch rather than a message.
+func (k frameKind) isEpochPart() bool { return k >= kindEpochBegin && k <= kindEpochEnd }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -99,13 +99,13 @@ func (w *Writer) Write(m Message) error {
 // TryWrite is a non-blocking Write. It sends the message only if no other goroutine is writing and canAccept reports
 // that the connection can accept that many bytes. If it returns false, the caller must fall back to Write, which also
 // reports any error.
-func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
+func (w *Writer) TryWrite(m Message, canAccept func(bytes int) bool) bool {
 	if !w.mu.TryLock() {
 		return false
 	}
 	defer w.mu.Unlock()
 	payload, err := w.payloadOf(m)
-	if err != nil || !takes(len(w.buf)+frameHeaderSize+len(payload)) {
+	if err != nil || !canAccept(len(w.buf)+frameHeaderSize+len(payload)) {
 		return false
 	}
 	w.frame(m.kind(), nil, payload)

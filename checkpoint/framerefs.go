@@ -43,9 +43,9 @@ func (x *headIndex) add(page uint32, content []byte) {
 // and notCached.
 func (f *finder) search(data []byte) (at int, page uint32) {
 	if len(data) < PageSize {
-		return len(data), elsewhere
+		return len(data), notCached
 	}
-	if page := f.find(data[:PageSize]); page != elsewhere {
+	if page := f.find(data[:PageSize]); page != notCached {
 		return 0, page
 	}
 	for last, tries := min(len(data)-PageSize, searchBytes), 0; at <= last && tries < maxFalseHeads; at++ {
@@ -56,7 +56,7 @@ func (f *finder) search(data []byte) (at int, page uint32) {
 			}
 		}
 	}
-	return len(data), elsewhere
+	return len(data), notCached
 }
 
 // appendPieces appends a frame as pieces. Each piece is a length u32 and that many literal bytes, followed, unless the
@@ -71,15 +71,15 @@ func (c *pageCache) appendPieces(b []byte, f Frame) []byte {
 	for data := f.Data; len(data) > 0; {
 		at, page := pages.search(data)
 		b, data = append(le.AppendUint32(b, uint32(at)), data[:at]...), data[at:]
-		if page != elsewhere {
+		if page != notCached {
 			b, data = le.AppendUint64(le.AppendUint32(b, page), xxh3.Hash(data[:PageSize])), data[PageSize:]
 		}
 	}
 	return b
 }
 
-// held reads a part with held frames. They share one allocation, as in parseFrames.
-func (r *Reader) held(c *cursor) error {
+// heldFrames reads a part with held frames. They share one allocation, as in parseFrames.
+func (r *Reader) heldFrames(c *cursor) error {
 	body, err := unpack(c, &r.unpacked, maxPayload)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (r *Reader) pieces(c *cursor, frame []byte) (intact bool, err error) {
 			break
 		}
 		index, sum := c.u32(), c.u64()
-		if err := r.copyPage(frame[:PageSize], index); err != nil && !errors.Is(err, ErrLacking) {
+		if err := r.copyPage(frame[:PageSize], index); err != nil && !errors.Is(err, ErrPageLost) {
 			return false, err
 		}
 		intact = intact && xxh3.Hash(frame[:PageSize]) == sum

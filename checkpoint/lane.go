@@ -83,7 +83,7 @@ func (l *LaneWriter) Run(stop <-chan struct{}) {
 		case <-stop:
 			return
 		case f := <-l.frames:
-			p.what = f.compress
+			p.mode = f.compress
 			head, body = p.pack(head[:0], f.payload)
 			l.w.frameWith(f.checksum(), f.kind, head, body) // no lock needed: this is the only writer
 			err := l.w.flush()
@@ -106,7 +106,7 @@ func (e *Encoder) UseLanes(lanes []*LaneWriter, minBytes int) {
 	e.striping.lanes, e.striping.minBytes = lanes, minBytes
 }
 
-func (s *striping) takes(bytes int) bool { return len(s.lanes) > 0 && bytes >= s.minBytes }
+func (s *striping) appliesTo(bytes int) bool { return len(s.lanes) > 0 && bytes >= s.minBytes }
 
 // queue blocks until the next lane accepts the frame. The main connection must stay unlocked meanwhile, so that
 // heartbeats can be sent.

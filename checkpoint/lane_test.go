@@ -97,7 +97,7 @@ func TestImageFollowsOnLanes(t *testing.T) {
 
 // The epoch has more frames than the lanes can queue, so the sender depends on the replica seeing the placeholders.
 func TestFullLanesDoNotWaitForUnsentPlaceholders(t *testing.T) {
-	const pages = MaxLanes * (2*laneQueue + 4) * aFewPages
+	const pages = MaxLanes * (2*laneQueue + 4) * smallBatchPages
 	for lanes := 1; lanes <= MaxLanes; lanes++ {
 		staged, _ := newLaneStream(t, newImage(pages), lanes).transfer(t, newGuest(1, pages).rewrite())
 		staged.Release()
@@ -225,7 +225,7 @@ func FuzzFramePieces(f *testing.F) {
 		const limit = 1 << 16
 		r := NewReader(nil, newImage(2), Limits{OutputBytes: limit})
 		r.epoch = &Staged{}
-		err := r.held(&cursor{b: append(blobHeader(nil, codingPlain, len(body)), body...)})
+		err := r.heldFrames(&cursor{b: append(blobHeader(nil, codingPlain, len(body)), body...)})
 		size := 0
 		for _, frame := range r.epoch.Frames {
 			size += len(frame.Data)

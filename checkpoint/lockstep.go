@@ -12,7 +12,7 @@ import (
 // replica sends the others only in response to it.
 const (
 	kindRun frameKind = iota + 29
-	kindSaid
+	kindRunOutput
 	kindHalted
 )
 
@@ -22,9 +22,9 @@ type Run struct {
 	Age   time.Duration // time since the epoch was captured, by which the guest's clocks have advanced
 }
 
-// Said carries frames that the replica's run has sent. Frame.Epoch is the common epoch from which the run began. Like
+// RunOutput carries frames that the replica's run has sent. Frame.Epoch is the common epoch from which the run began. Like
 // an Ack, it is binding: a failover must continue from that run.
-type Said struct{ Frames []Frame }
+type RunOutput struct{ Frames []Frame }
 
 // Halted reports that the run from epoch Common will send no more output, and that the next epoch should follow
 // immediately.
@@ -35,16 +35,16 @@ type Halted struct {
 	Why    string
 }
 
-func (*Run) kind() frameKind    { return kindRun }
-func (*Said) kind() frameKind   { return kindSaid }
-func (*Halted) kind() frameKind { return kindHalted }
+func (*Run) kind() frameKind       { return kindRun }
+func (*RunOutput) kind() frameKind { return kindRunOutput }
+func (*Halted) kind() frameKind    { return kindHalted }
 
 func appendLockstepMessage(b []byte, m Message) ([]byte, error) {
 	le := binary.LittleEndian
 	switch m := m.(type) {
 	case *Run:
 		b = le.AppendUint64(le.AppendUint64(b, uint64(m.Epoch)), uint64(m.Age))
-	case *Said:
+	case *RunOutput:
 		return appendFrames(b, m.Frames)
 	case *Halted:
 		b = appendString(append(le.AppendUint64(b, uint64(m.Common)), boolByte(m.Failed)), m.Why)
@@ -64,9 +64,9 @@ func parseLockstepMessage(k frameKind, p []byte) (Message, error) {
 			return nil, fmt.Errorf("%w: epoch %d is said to be %v old", ErrCorrupt, m.Epoch, m.Age)
 		}
 		return m, c.end("run")
-	case kindSaid:
+	case kindRunOutput:
 		frames, err := parseFrames(nil, p)
-		return &Said{Frames: frames}, err
+		return &RunOutput{Frames: frames}, err
 	}
 	m := &Halted{Common: raftstate.Epoch(c.u64()), Failed: c.u8() != 0, Why: c.str()}
 	return m, c.end("halted")

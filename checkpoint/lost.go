@@ -7,14 +7,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
-// Lose marks a page of the image as lost, because it is unreadable or has the wrong content. Deltas against it are
+// MarkLost marks a page of the image as lost, because it is unreadable or has the wrong content. Deltas against it are
 // skipped until an epoch delivers the full page, which the caller must request with PagesLost.
-func (r *Reader) Lose(page uint32) {
+func (r *Reader) MarkLost(page uint32) {
 	if r.lost == nil {
 		r.lost = make(map[uint32]bool)
 	}
 	r.lost[page] = true
-	delete(r.found, page)
+	delete(r.recovered, page)
 }
 
 // Lost returns the lost pages of the image in ascending order: those passed to MarkLost and not received since, and

@@ -14,13 +14,13 @@ import (
 const (
 	codingPlain = 0
 	codingS2    = 1
-	// minPack is the length, in bytes, below which compression is not worthwhile.
-	minPack = 256
-	// lightPack is the length, in bytes, up to which sending is almost always faster than compressing and
+	// minCompressBytes is the length, in bytes, below which compression is not worthwhile.
+	minCompressBytes = 256
+	// minBulkBytes is the length, in bytes, up to which sending is almost always faster than compressing and
 	// decompressing. It takes half a millisecond at 1 Gbit/s.
-	lightPack = 64 << 10
-	// maxPause caps the backoff: the number of blobs sent without trying compression after repeated poor ratios.
-	maxPause = 256
+	minBulkBytes = 64 << 10
+	// maxBackoff caps the backoff: the number of blobs sent without trying compression after repeated poor ratios.
+	maxBackoff = 256
 )
 
 // Compression selects which parts of an epoch are compressed.
@@ -36,14 +36,14 @@ const (
 // ones are sent plain without an attempt, twice as many after each consecutive failure. Compression therefore costs
 // almost nothing where it does not help.
 type packer struct {
-	what        Compression
-	skip, pause int
-	buf         []byte
+	mode          Compression
+	skip, backoff int
+	buf           []byte
 }
 
 // pack encodes content as a blob. It appends the header to dst. The body is valid until the next call.
 func (p *packer) pack(dst, content []byte) (head, body []byte) {
-	if p.what == CompressAll && len(content) >= minPack || p.what == CompressBulk && len(content) > lightPack {
+	if p.mode == CompressAll && len(content) >= minCompressBytes || p.mode == CompressBulk && len(content) > minBulkBytes {
 		if p.skip > 0 {
 			p.skip--
 		} else {
@@ -52,11 +52,11 @@ func (p *packer) pack(dst, content []byte) (head, body []byte) {
 			}
 			packed := s2.Encode(p.buf[:cap(p.buf)], content)
 			if len(packed) <= len(content)-len(content)/8 {
-				p.pause = 0
+				p.backoff = 0
 				return blobHeader(dst, codingS2, len(content)), packed
 			}
-			p.pause = min(max(1, 2*p.pause), maxPause)
-			p.skip = p.pause
+			p.backoff = min(max(1, 2*p.backoff), maxBackoff)
+			p.skip = p.backoff
 		}
 	}
 	return blobHeader(dst, codingPlain, len(content)), content

@@ -11,8 +11,8 @@ import (
 const (
 	// roundBatches is the number of batches encoded in one round, while the lanes send the previous round.
 	roundBatches = 16
-	// batchBufferBytes is large enough for aFewPages pages plus one attempted delta.
-	batchBufferBytes = (aFewPages + 2) * PageSize
+	// batchBufferBytes is large enough for smallBatchPages pages plus one attempted delta.
+	batchBufferBytes = (smallBatchPages + 2) * PageSize
 )
 
 // inParallel divides items among threads, and waits for them.
@@ -21,18 +21,18 @@ func inParallel[T any](items []T, threads int, work func(share []T)) {
 		work(items)
 		return
 	}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for share := range slices.Chunk(items, max((len(items)+threads-1)/threads, 1)) {
-		all.Go(func() { work(share) })
+		wg.Go(func() { work(share) })
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // dirtyBatch is a part of the dirty section that one thread encodes.
 type dirtyBatch struct {
 	pages []uint32
 	data  []byte
-	fresh [aFewPages]bool // the page's cache slot still has another page's content
+	fresh [smallBatchPages]bool // the page's cache slot still has another page's content
 	stats Stats
 	frame LaneFrame // has no payload if no page has changed
 }
@@ -43,16 +43,16 @@ func (e *Encoder) dirtyOnLanes(w *Writer, ep *Epoch, st *Stats) error {
 		return fmt.Errorf("epoch %d: dirty pages are not in ascending order", ep.Number)
 	}
 	batches, data := make([]dirtyBatch, 0, roundBatches), ep.Data
-	for round := range slices.Chunk(ep.Pages, roundBatches*aFewPages) {
+	for round := range slices.Chunk(ep.Pages, roundBatches*smallBatchPages) {
 		batches = batches[:0]
-		for pages := range slices.Chunk(round, aFewPages) {
+		for pages := range slices.Chunk(round, smallBatchPages) {
 			batches, data = append(batches, e.prepareBatch(pages, data)), data[len(pages)*PageSize:]
 		}
 		heads := e.cache.heads
 		e.cache.heads = nil // prepareBatch has updated it
 		inParallel(batches, len(e.striping.lanes), func(share []dirtyBatch) {
 			for i := range share {
-				share[i].encode(e.cache, e.pages.what)
+				share[i].encode(e.cache, e.pages.mode)
 			}
 		})
 		e.cache.heads = heads
@@ -77,7 +77,7 @@ func (e *Encoder) prepareBatch(pages []uint32, data []byte) dirtyBatch {
 			b.stats.Missed++
 		}
 		if b.fresh[i] = c.get(index) == nil; !b.fresh[i] || c.claim(index) {
-			c.note(index, data[i*PageSize:])
+			c.updateIndexes(index, data[i*PageSize:])
 		}
 	}
 	return b
@@ -93,10 +93,10 @@ func (b *dirtyBatch) encode(cache *pageCache, compress Compression) {
 		}
 		switch slot := cache.slot(index); {
 		case slot < 0: // a later page of the round has evicted it
-			e.wholePage(index, page, &b.stats)
+			e.fullPage(index, page, &b.stats)
 		case b.fresh[i]:
 			prefetch(cache.page(slot))
-			e.wholePage(index, page, &b.stats)
+			e.fullPage(index, page, &b.stats)
 			copy(cache.page(slot)[:], page)
 			cache.changed(index)
 		default:

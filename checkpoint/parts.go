@@ -42,7 +42,7 @@ func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
 		return nil
 	case e.fitsLane(body):
 		head = blobHeader(head, codingPlain, len(body)) // the lane compresses it
-		return e.toLane(w, k, head, len(body), p.what)
+		return e.toLane(w, k, head, len(body), p.mode)
 	}
 	head, body = p.pack(head, body)
 	return e.part(w, k, head, body)
@@ -50,7 +50,7 @@ func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
 
 // fitsLane reports whether body is large enough for a lane and has not outgrown its buffer.
 func (e *Encoder) fitsLane(body []byte) bool {
-	return e.striping.takes(len(body)) && &body[0] == &e.buffer[headroom]
+	return e.striping.appliesTo(len(body)) && &body[0] == &e.buffer[headroom]
 }
 
 // toLane hands e.buffer, which holds a body of the given length, over to a lane.
@@ -67,7 +67,7 @@ func newLaneFrame(k frameKind, buffer, head []byte, bytes int, compress Compress
 }
 
 func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
-	if f.kind.ofEpoch() {
+	if f.kind.isEpochPart() {
 		e.digest(f.kind, f.sum[:], nil)
 	}
 	start := time.Now()
@@ -75,7 +75,7 @@ func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
 	e.laneBytes, e.laneWait = e.laneBytes+uint64(len(f.payload)), e.laneWait+time.Since(start)
 	// One flush per round is enough: a full lane only ever waits for placeholders of earlier rounds. The end of the
 	// epoch flushes the rest.
-	if f.kind.ofEpoch() && e.striping.next != 0 {
+	if f.kind.isEpochPart() && e.striping.next != 0 {
 		return w.part(kindOnLane, []byte{byte(e.striping.next)}, nil)
 	}
 	return w.send(kindOnLane, []byte{byte(e.striping.next)}, nil)

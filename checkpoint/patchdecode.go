@@ -31,8 +31,8 @@ const (
 	baseDiverged
 )
 
-// checkTogether is the number of pages that justifies a goroutine.
-const checkTogether = 64
+// pagesPerCheck is the number of pages that justifies a goroutine.
+const pagesPerCheck = 64
 
 // patches parses a batch, and starts to check its base pages.
 func (r *Reader) patches(body []byte, count int) error {
@@ -62,12 +62,12 @@ func (r *Reader) patches(body []byte, count int) error {
 	if at != len(body) {
 		return fmt.Errorf("%w: a batch of patches has %d bytes too many", ErrCorrupt, len(body)-at)
 	}
-	if !r.parallel || count < 2*checkTogether {
+	if !r.parallel || count < 2*pagesPerCheck {
 		checkBases(r.base, b.patches)
 		return nil
 	}
-	for some := range slices.Chunk(b.patches, checkTogether) {
-		r.checking.Go(func() { checkBases(r.base, some) })
+	for chunk := range slices.Chunk(b.patches, pagesPerCheck) {
+		r.checking.Go(func() { checkBases(r.base, chunk) })
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (r *Reader) finishChecks() {
 	for _, b := range r.epoch.batches {
 		for _, p := range b.patches {
 			if p.base != baseMatches {
-				r.Lose(p.page)
+				r.MarkLost(p.page)
 			}
 			if p.base == baseDiverged {
 				r.epoch.Diverged = append(r.epoch.Diverged, p.page)

@@ -192,7 +192,7 @@ func TestDiskWritesComeFromPatchedPages(t *testing.T) {
 	}
 	p.replica[100]++
 	p.encode(write(p.guest))
-	if _, err := p.r.Next(); !errors.Is(err, ErrLacking) {
+	if _, err := p.r.Next(); !errors.Is(err, ErrPageLost) {
 		t.Errorf("a write from a diverged page: %v", err)
 	}
 }

@@ -87,7 +87,7 @@ type countingReader struct {
 }
 
 func (c *countingReader) Read(p []byte) (int, error) {
-	if c.reader.Unhurried() {
+	if c.reader.IsBulkSync() {
 		c.unhurried++
 	}
 	return c.Buffer.Read(p)
@@ -113,16 +113,16 @@ func TestAnUnhurriedEpochComesInPieces(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if least := (pages - hurriedPages) / aFewPages; flags == 0 && wire.unhurried > 0 || flags != 0 && wire.unhurried < least {
+		if least := (pages - maxSmallEpochPages) / smallBatchPages; flags == 0 && wire.unhurried > 0 || flags != 0 && wire.unhurried < least {
 			t.Errorf("flags %d: between %d reads nobody was in a hurry", flags, wire.unhurried)
 		}
 		s, pieces := m.(*Staged), 0
-		s.Between = func() { pieces++ }
+		s.Yield = func() { pieces++ }
 		s.Apply(image)
 		if !bytes.Equal(image, ep.Data) {
 			t.Error("the image is not what was sent")
 		}
-		if pieces < pages/applyAtOnce {
+		if pieces < pages/applyBatchPages {
 			t.Errorf("%d pages are applied in %d pieces", pages, pieces)
 		}
 	}

@@ -178,7 +178,7 @@ func TestMessages(t *testing.T) {
 	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1 << 63}, raftstate.ProcessID{Host: "b", Incarnation: 7}
 	messages := []Message{
 		&Hello{Version: 1, Guest: "ledger", Term: 9, Primary: a, Replica: b, Stream: 77, RAMPages: 65536, DiskSizes: []uint64{1 << 30, 512}, Resume: true, Boot: BootDigest([]byte("kernel"), nil)},
-		&Welcome{Version: 1, Stream: 77, ProcessID: b, LastEpoch: 4, LastDigest: Digest{1, 2}, Lacking: true, Refused: "term 3 is over"},
+		&Welcome{Version: 1, Stream: 77, ProcessID: b, LastEpoch: 4, LastDigest: Digest{1, 2}, HasLostPages: true, Refused: "term 3 is over"},
 		&Ack{Epoch: 5, Digest: Digest{15: 1}},
 		&Durable{Epoch: 5},
 		&Heartbeat{Term: 9, Sequence: 1 << 40},
@@ -187,7 +187,7 @@ func TestMessages(t *testing.T) {
 		&HigherTerm{Term: 10}, &Lane{Stream: 1 << 63, Index: MaxLanes - 1}, &LanesLost{Reason: "why"},
 		&DiskDigests{Disk: 1, ChunkBytes: 65536, First: 3, Zeros: 1 << 33, Digests: []Digest{{1}, {2}}, Last: true},
 		&Received{Frames: []Frame{{Epoch: 5, NIC: 0, Data: []byte("frame")}, {Epoch: 6, NIC: 1, Data: []byte("another")}}},
-		&Run{Epoch: 5, Age: 300_000}, &Said{Frames: []Frame{{Epoch: 5, NIC: 1, Data: []byte("answer")}}}, &Halted{Common: 5, Failed: true, Why: "why"},
+		&Run{Epoch: 5, Age: 300_000}, &RunOutput{Frames: []Frame{{Epoch: 5, NIC: 1, Data: []byte("answer")}}}, &Halted{Common: 5, Failed: true, Why: "why"},
 		&Goodbye{Reason: "powered off"},
 		&PagesWanted{Epoch: 7, Pages: []uint32{0, 5, 1 << 31}},
 		&PageCopy{Page: 5, Epoch: 8, Data: bytes.Repeat([]byte{3}, PageSize)},
@@ -196,14 +196,14 @@ func TestMessages(t *testing.T) {
 		&DiskBase{Base: BaseID{1}, Epoch: 7}, &DiskChanges{Base: BaseID{1}, Why: "why", RegionBytes: 4 << 20, Disks: [][]uint64{{1, 2}, {}}},
 		&PagesLost{Pages: []uint32{1, 2}, Differs: true},
 		&PageSums{Epoch: 9, Pages: []uint32{4, 9}, Sums: []uint64{1, ZeroPageSum}},
-		&BlocksWanted{Read: 1 << 63, Epoch: 7, Disk: 1, Offset: 1 << 40, Bytes: MaxBlockBytes},
-		&BlocksCopy{Read: 1 << 63, Epoch: 8, Data: bytes.Repeat([]byte{3}, 512)},
-		&BlocksCopy{Read: 4, Epoch: 8},
+		&BlocksWanted{ID: 1 << 63, Epoch: 7, Disk: 1, Offset: 1 << 40, Bytes: MaxBlockBytes},
+		&BlocksCopy{ID: 1 << 63, Epoch: 8, Data: bytes.Repeat([]byte{3}, 512)},
+		&BlocksCopy{ID: 4, Epoch: 8},
 		&BlockSums{Epoch: 9, Disk: 2, Ranges: []BlockSum{SumBlocks(1<<41, []byte{1, 2}), {BlockRange: BlockRange{0, MaxRangeBytes}, Zero: true}}},
 		&BlocksLost{Disk: 2, Differs: true, Ranges: []BlockRange{{4096, 512}, {0, MaxRangeBytes}}},
 		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
-		&Probe{Primary: a, Replica: b, Sequence: 3, Fill: FullProbe},
-		&Ahead{Hello{Version: Version, Guest: "g", Term: 4, Primary: a, Replica: b, DiskSizes: []uint64{512}}},
+		&Probe{Primary: a, Replica: b, Sequence: 3, Padding: MaxProbePadding},
+		&Preseed{Hello{Version: Version, Guest: "g", Term: 4, Primary: a, Replica: b, DiskSizes: []uint64{512}}},
 		&DiskData{DiskWrite{Disk: 1, Offset: 1 << 41, Data: []byte{1, 2}}}, &DiskData{DiskWrite{Offset: 512, Zeros: MaxDataBytes, Unmap: true}},
 	}
 	var wire bytes.Buffer
@@ -382,7 +382,7 @@ func TestDivergedImageIsNoticed(t *testing.T) {
 
 // A disk write that travels as a page of memory can't be taken from one that is damaged, or that has diverged: the next stream brings it.
 func TestWriteFromADamagedPage(t *testing.T) {
-	t.Run("damaged", func(t *testing.T) { writeFromMemory(t, ErrLacking, func(r *Reader, _ image) { r.Lose(5) }) })
+	t.Run("damaged", func(t *testing.T) { writeFromMemory(t, ErrPageLost, func(r *Reader, _ image) { r.MarkLost(5) }) })
 	t.Run("diverged", func(t *testing.T) { writeFromMemory(t, ErrCorrupt, func(_ *Reader, m image) { m.Page(5)[700]++ }) })
 }
 
@@ -559,9 +559,9 @@ func FuzzParts(f *testing.F) {
 		&BlocksWanted{Epoch: 7, Offset: 512, Bytes: 4096}, &BlocksCopy{Epoch: 8, Data: make([]byte, 512)},
 		&BlockSums{Epoch: 9, Ranges: []BlockSum{SumBlocks(0, []byte{1})}}, &BlocksLost{Ranges: []BlockRange{{4096, 512}}},
 		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
-		&Probe{Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Replica: raftstate.ProcessID{Host: "b", Incarnation: 2}, Fill: 30},
+		&Probe{Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Replica: raftstate.ProcessID{Host: "b", Incarnation: 2}, Padding: 30},
 		&Lane{Stream: 1, Index: 2}, &LanesLost{Reason: "why"},
-		&Ahead{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
+		&Preseed{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
 	} {
 		p, err := appendMessage(nil, m)
 		if err != nil {
@@ -578,7 +578,7 @@ func FuzzParts(f *testing.F) {
 			n = min(n, len(b))
 			p := b[:n]
 			b = b[n:]
-			if !k.ofEpoch() {
+			if !k.isEpochPart() {
 				_, _ = parseMessage(k, p)
 				continue
 			}

@@ -120,9 +120,9 @@ type (
 	DiskFault            = ipc.DiskFault
 	DrillComparison      = ipc.Comparison
 	GuestAddress         = ipc.Address
-	HotplugStatus        = ipc.Plugging
+	HotplugStatus        = ipc.Hotplug
 	LinkFault            = ipc.LinkFault
-	PreseedStatus        = ipc.Ahead
+	PreseedStatus        = ipc.Preseed
 	ProcessBackup        = ipc.Backup
 	ProcessBackupOutcome = ipc.BackupOutcome
 	ProcessBalloon       = ipc.Balloon
@@ -146,7 +146,7 @@ type (
 	ProcessTraffic       = ipc.Traffic
 	ReplicationLink      = ipc.Link
 	SentPages            = ipc.Sent
-	Timestamp            = ipc.Moment
+	Timestamp            = ipc.Timestamp
 	TimingSummary        = ipc.Summary
 
 	Assignment          = raftstate.Assignment

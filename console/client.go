@@ -23,10 +23,10 @@ import (
 
 // Client talks to a daemon, over its Unix socket or, as a user, over TLS. Errors are *Error.
 type Client struct {
-	where string // the socket's path, or NAME@ADDRESS
-	base  string // prefix of all URLs
-	token string // empty for the Unix socket
-	http  *http.Client
+	endpoint string // the socket's path, or NAME@ADDRESS
+	base     string // prefix of all URLs
+	token    string // empty for the Unix socket
+	http     *http.Client
 	// operator names the caller on the Unix socket; empty if unspecified.
 	operator string
 }
@@ -45,7 +45,7 @@ func NewOperatorClient(socket, operator string) *Client {
 // NewClient returns a client of the daemon that listens on socket (run_dir/pollux.sock).
 func NewClient(socket string) *Client {
 	var d net.Dialer
-	return &Client{where: socket, base: "http://pollux", http: &http.Client{Transport: &http.Transport{
+	return &Client{endpoint: socket, base: "http://pollux", http: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return d.DialContext(ctx, "unix", socket)
 		},
@@ -55,7 +55,7 @@ func NewClient(socket string) *Client {
 
 // NewTransportClient returns a client whose transport handles connection and authentication.
 func NewTransportClient(transport http.RoundTripper) *Client {
-	return &Client{where: "the API", base: "http://pollux", http: &http.Client{Transport: transport}}
+	return &Client{endpoint: "the API", base: "http://pollux", http: &http.Client{Transport: transport}}
 }
 
 // NewUserClient returns a client of a member's API (api_address) that authenticates with a user's API token or session
@@ -78,7 +78,7 @@ func NewUserClient(at, token string) (*Client, error) {
 	if err != nil {
 		return nil, Errorf(CodeInvalid, "%v", err)
 	}
-	return &Client{where: at, base: "https://" + address, token: token, http: &http.Client{
+	return &Client{endpoint: at, base: "https://" + address, token: token, http: &http.Client{
 		Transport: &http.Transport{TLSClientConfig: pki.APIClientConfig(cluster, name), DisableKeepAlives: true},
 		// Don't follow redirects, which could leak the token.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -166,7 +166,7 @@ func (c *Client) Events(ctx context.Context, limit int, guest string) ([]Event, 
 	return *e, nil
 }
 
-const maxAnswerBytes = 64 << 20
+const maxResponseBytes = 64 << 20
 
 // do sends a request. The caller must close the response body, whatever the status.
 func (c *Client) do(ctx context.Context, method, path string, body any) (*http.Response, error) {
@@ -209,18 +209,18 @@ func (c *Client) send(ctx context.Context, method, path string, header http.Head
 			return nil, Errorf(CodeUnknown, "the daemon has not responded in time; check the guest's status before you retry")
 		}
 		if errors.Is(err, fs.ErrPermission) {
-			return nil, Errorf(CodeUnavailable, "permission denied on the daemon's socket %s: run the command as root, or as the user that runs the daemon", c.where)
+			return nil, Errorf(CodeUnavailable, "permission denied on the daemon's socket %s: run the command as root, or as the user that runs the daemon", c.endpoint)
 		}
 		if errors.Is(err, pki.ErrPeer) {
-			return nil, Errorf(CodeUnavailable, "the server at %s does not match the token: %v", c.where, err)
+			return nil, Errorf(CodeUnavailable, "the server at %s does not match the token: %v", c.endpoint, err)
 		}
 		if c.token != "" {
-			return nil, Errorf(CodeUnavailable, "the daemon is not responding at %s (check api_address there, and firewalls): %v", c.where, err)
+			return nil, Errorf(CodeUnavailable, "the daemon is not responding at %s (check api_address there, and firewalls): %v", c.endpoint, err)
 		}
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-			return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: it is not running. Start it with `systemctl start pollux`; a new machine needs `pollux setup` first", c.where)
+			return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: it is not running. Start it with `systemctl start pollux`; a new machine needs `pollux setup` first", c.endpoint)
 		}
-		return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: %v", c.where, err)
+		return nil, Errorf(CodeUnavailable, "the daemon is not responding on %s: %v", c.endpoint, err)
 	}
 	return resp, nil
 }
@@ -231,14 +231,14 @@ func call[T any](ctx context.Context, c *Client, method, path string, body any) 
 		return nil, err
 	}
 	defer resp.Body.Close()
-	return answered[T](resp)
+	return decodeResponse[T](resp)
 }
 
-func answered[T any](resp *http.Response) (*T, error) {
+func decodeResponse[T any](resp *http.Response) (*T, error) {
 	if resp.StatusCode != http.StatusOK {
-		return nil, answeredError(resp)
+		return nil, responseError(resp)
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, Errorf(CodeUnknown, "the daemon's response was interrupted: %v", err)
 	}

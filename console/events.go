@@ -114,14 +114,14 @@ func (c *Client) EventLog(ctx context.Context, q EventQuery, fn func(line []byte
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, answeredError(resp)
+		return nil, responseError(resp)
 	}
 	return readEvents[EventsEnd](resp.Body, fn, damaged)
 }
 
 // readEvents reads a response that consists of event log lines and ends with a T.
-func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged func(what string)) (*T, error) {
-	r := bufio.NewReaderSize(answer, 2*audit.MaxLine)
+func readEvents[T any](body io.Reader, fn func(line []byte) error, damaged func(what string)) (*T, error) {
+	r := bufio.NewReaderSize(body, 2*audit.MaxLine)
 	for n := 0; ; n++ {
 		line, err := r.ReadSlice('\n')
 		if err != nil {
@@ -154,8 +154,8 @@ func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged fun
 }
 
 // responseError decodes the error in a response.
-func answeredError(resp *http.Response) error {
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+func responseError(resp *http.Response) error {
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return Errorf(CodeUnknown, "the daemon's response was interrupted: %v", err)
 	}

@@ -54,7 +54,7 @@ func (c *Client) Export(ctx context.Context, name string, r ExportRequest) (conn
 	conn, switched := resp.Body.(io.ReadWriteCloser)
 	if resp.StatusCode != http.StatusSwitchingProtocols || !switched {
 		defer resp.Body.Close()
-		return nil, nil, answeredError(resp)
+		return nil, nil, responseError(resp)
 	}
 	return conn, strings.Split(resp.Header.Get(ExportDisksHeader), ","), nil
 }

@@ -36,7 +36,7 @@ func (c *Client) TypeOnConsole(ctx context.Context, name string, r TypeRequest) 
 // FollowConsole returns the console output that follows an earlier response, waiting up to wait for some. If after is
 // nil, it returns the latest output.
 func (c *Client) FollowConsole(ctx context.Context, name string, after *GuestConsole, wait time.Duration) (*GuestConsole, error) {
-	q := url.Values{"bytes": {strconv.Itoa(ipc.ConsoleMax)}, "wait": {strconv.FormatFloat(wait.Seconds(), 'f', 3, 64)}}
+	q := url.Values{"bytes": {strconv.Itoa(ipc.MaxConsoleBytes)}, "wait": {strconv.FormatFloat(wait.Seconds(), 'f', 3, 64)}}
 	if after != nil {
 		q.Set("after", after.Next)
 	}

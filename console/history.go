@@ -74,24 +74,24 @@ func (q *HistoryQuery) Values() url.Values {
 
 // Selection describes the query's filters in words. It returns "" if there are none.
 func (q *HistoryQuery) Selection() string {
-	var said []string
-	say := func(is bool, format string, a ...any) {
+	var parts []string
+	add := func(is bool, format string, a ...any) {
 		if is {
-			said = append(said, fmt.Sprintf(format, a...))
+			parts = append(parts, fmt.Sprintf(format, a...))
 		}
 	}
-	say(q.Guest != "", "of guest %s", q.Guest)
-	say(q.Actor != "", "by %s", q.Actor)
-	say(len(q.Kinds) > 0, "of kind %s", strings.Join(q.Kinds, " or "))
-	say(q.About != "", "about %s", q.About)
-	say(q.Order != "", "of operation %s", q.Order)
-	say(!q.Since.IsZero(), "since %s", q.Since.Format(time.RFC3339))
-	say(!q.Until.IsZero(), "until %s", q.Until.Format(time.RFC3339))
-	say(q.SinceReview, "since the last review")
-	say(len(q.After) > 0, "after %s", q.After)
-	say(len(q.Before) > 0, "before %s", q.Before)
-	say(q.Limit > 0, "the newest %d", q.Limit)
-	return strings.Join(said, ", ")
+	add(q.Guest != "", "of guest %s", q.Guest)
+	add(q.Actor != "", "by %s", q.Actor)
+	add(len(q.Kinds) > 0, "of kind %s", strings.Join(q.Kinds, " or "))
+	add(q.About != "", "about %s", q.About)
+	add(q.Order != "", "of operation %s", q.Order)
+	add(!q.Since.IsZero(), "since %s", q.Since.Format(time.RFC3339))
+	add(!q.Until.IsZero(), "until %s", q.Until.Format(time.RFC3339))
+	add(q.SinceReview, "since the last review")
+	add(len(q.After) > 0, "after %s", q.After)
+	add(len(q.Before) > 0, "before %s", q.Before)
+	add(q.Limit > 0, "the newest %d", q.Limit)
+	return strings.Join(parts, ", ")
 }
 
 // HistoryEnd is the last line of the response to GET /api/v1/history, as {"end":{…}}. The preceding lines are as for
@@ -141,18 +141,18 @@ func (e *HistoryEnd) places(of func(HistoryLog) uint64) Places {
 }
 
 // Gaps describes the logs that are wholly or partly missing from the history.
-func (e *HistoryEnd) Gaps() (said []string) {
+func (e *HistoryEnd) Gaps() (parts []string) {
 	for _, l := range e.Logs {
 		switch {
 		case l.Missing != "" && l.Through == 0:
-			said = append(said, fmt.Sprintf("the events of %s are missing: %s", l.Name, l.Missing))
+			parts = append(parts, fmt.Sprintf("the events of %s are missing: %s", l.Name, l.Missing))
 		case l.Copied:
-			said = append(said, fmt.Sprintf("the events of %s after number %d are missing: %s. Those before are from a copy", l.Name, l.Through, l.Missing))
+			parts = append(parts, fmt.Sprintf("the events of %s after number %d are missing: %s. Those before are from a copy", l.Name, l.Through, l.Missing))
 		case l.Missing != "":
-			said = append(said, fmt.Sprintf("the events of %s after number %d are missing: %s", l.Name, l.Through, l.Missing))
+			parts = append(parts, fmt.Sprintf("the events of %s after number %d are missing: %s", l.Name, l.Through, l.Missing))
 		}
 	}
-	return said
+	return parts
 }
 
 // History is like EventLog for the events of all members.
@@ -163,7 +163,7 @@ func (c *Client) History(ctx context.Context, q HistoryQuery, fn func(line []byt
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, answeredError(resp)
+		return nil, responseError(resp)
 	}
 	return ReadHistory(resp.Body, fn, damaged)
 }

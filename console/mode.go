@@ -28,7 +28,7 @@ func (c *Client) SetMode(ctx context.Context, name string, r SetModeRequest) (*G
 
 // Lockstep returns sentences on whether the guest is in lockstep, why not, and what lockstep saves and costs. It
 // returns nil if the guest's mode does not allow lockstep.
-func (g *Guest) Lockstep() (said []string) {
+func (g *Guest) Lockstep() (lines []string) {
 	if !g.Spec.Mode.Runs() {
 		return nil
 	}
@@ -50,25 +50,25 @@ func (g *Guest) Lockstep() (said []string) {
 	case l == nil:
 		return []string{"It can use lockstep once it is running and protected."}
 	case l.State != ipc.InLockstep:
-		said = append(said, "It uses checkpoints now: "+l.Why+".")
+		lines = append(lines, "It uses checkpoints now: "+l.Why+".")
 	case l.WaitUs > 0 && l.CheckpointUs > 0:
-		said = append(said, fmt.Sprintf("It is in lockstep now. A response waits %v, compared with %v with checkpoints.", us(l.WaitUs), us(l.CheckpointUs)))
+		lines = append(lines, fmt.Sprintf("It is in lockstep now. A response waits %v, compared with %v with checkpoints.", us(l.WaitUs), us(l.CheckpointUs)))
 	default:
-		said = append(said, "It is in lockstep now.")
+		lines = append(lines, "It is in lockstep now.")
 	}
 	if second != nil && l.State == ipc.InLockstep {
-		said = append(said, fmt.Sprintf("Its replica uses %.2f CPUs of %s.", second.Processors, g.Replica))
+		lines = append(lines, fmt.Sprintf("Its replica uses %.2f CPUs of %s.", second.Processors, g.Replica))
 	}
 	if l.Agreed+l.Differences+l.Late > 0 {
-		said = append(said, fmt.Sprintf("Responses of primary and replica: %d matching, %d different, %d late. %s.", l.Agreed, l.Differences, l.Late, saving(l.SavedSeconds)))
+		lines = append(lines, fmt.Sprintf("Responses of primary and replica: %d matching, %d different, %d late. %s.", l.Agreed, l.Differences, l.Late, describeSaving(l.SavedSeconds)))
 	}
 	if l.Differed != "" {
-		said = append(said, "First difference: "+l.Differed+".")
+		lines = append(lines, "First difference: "+l.Differed+".")
 	}
-	return said
+	return lines
 }
 
-func saving(seconds float64) string {
+func describeSaving(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)
 	if d < 0 {
 		return fmt.Sprintf("Lockstep has cost them %v", -d)

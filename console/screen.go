@@ -14,7 +14,7 @@ import (
 // ScreenPicture is a frame of a guest's screen: GET /api/v1/guests/{name}/screen. With after=NEXT from an earlier
 // response it holds only the changes, and wait=SECONDS waits for a change. It never shows anything that a failover
 // could undo.
-type ScreenPicture = display.Picture
+type ScreenPicture = display.Update
 
 // ScreenInput is a batch of keyboard and mouse events, and ScreenEvent is one of them.
 type (
@@ -51,9 +51,9 @@ func (c *Client) Screenshot(ctx context.Context, name string) ([]byte, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, answeredError(resp)
+		return nil, responseError(resp)
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, Errorf(CodeUnavailable, "the daemon's response was interrupted: %v", err)
 	}

@@ -87,7 +87,7 @@ func (c *Client) stream(ctx context.Context, path string, r any) (io.ReadCloser,
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
-		return nil, answeredError(resp)
+		return nil, responseError(resp)
 	}
 	return resp.Body, nil
 }

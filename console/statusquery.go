@@ -36,7 +36,7 @@ type StatusPage struct {
 }
 
 // maxQueryValues limits each list of a StatusQuery, and maxQueryValueBytes each value.
-const queryValuesMax, queryValueMax = 100, 100
+const maxQueryValues, maxQueryValueBytes = 100, 100
 
 // Values returns the query as URL parameters. It is empty if all guests are selected.
 func (q StatusQuery) Values() url.Values {
@@ -64,8 +64,8 @@ func ParseStatusQuery(v url.Values) (q StatusQuery, err error) {
 		if v.Has(key) {
 			*list = strings.Split(strings.Join(v[key], ","), ",")
 		}
-		if len(*list) > queryValuesMax || slices.ContainsFunc(*list, func(s string) bool { return s == "" || len(s) > queryValueMax }) {
-			return q, Errorf(CodeInvalid, "%s: specify up to %d values, each of 1 to %d bytes", key, queryValuesMax, queryValueMax)
+		if len(*list) > maxQueryValues || slices.ContainsFunc(*list, func(s string) bool { return s == "" || len(s) > maxQueryValueBytes }) {
+			return q, Errorf(CodeInvalid, "%s: specify up to %d values, each of 1 to %d bytes", key, maxQueryValues, maxQueryValueBytes)
 		}
 	}
 	if q.AtRisk, err = strconv.ParseBool(cmp.Or(v.Get("at_risk"), "false")); err != nil {
@@ -105,7 +105,7 @@ func (q StatusQuery) Select(s *ClusterStatus) error {
 	page, chosen, shown := &StatusPage{Total: len(s.Guests)}, []Guest{}, map[string]bool{}
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		if !q.fits(g) || q.AtRisk && !risk[g.Name] {
+		if !q.matches(g) || q.AtRisk && !risk[g.Name] {
 			continue
 		}
 		switch page.Matching++; {
@@ -121,7 +121,7 @@ func (q StatusQuery) Select(s *ClusterStatus) error {
 	return nil
 }
 
-func (q StatusQuery) fits(g *Guest) bool {
+func (q StatusQuery) matches(g *Guest) bool {
 	oneOf := func(values []string, is func(string) bool) bool {
 		return len(values) == 0 || slices.ContainsFunc(values, is)
 	}
@@ -156,5 +156,5 @@ func (c *Client) StatusOf(ctx context.Context, q StatusQuery, unless string) (*C
 	if resp.StatusCode == http.StatusNotModified {
 		return nil, nil
 	}
-	return answered[ClusterStatus](resp)
+	return decodeResponse[ClusterStatus](resp)
 }

@@ -20,11 +20,11 @@ import (
 
 // backups tracks the copying of this process's disks to files that the daemon has created.
 type backups struct {
-	mu    sync.Mutex
-	path  string      // of the pending backup
-	files []*os.File  // its files received so far, by disk; nil if none is pending or it was refused
-	here  int         // number of files received
-	last  *ipc.Backup // the latest backup that was started or refused, or nil
+	mu       sync.Mutex
+	path     string      // of the pending backup
+	files    []*os.File  // its files received so far, by disk; nil if none is pending or it was refused
+	received int         // number of files received
+	last     *ipc.Backup // the latest backup that was started or refused, or nil
 	// cancel cancels the latest started backup, and is nil before the first. Only the goroutine in runCommands uses it.
 	cancel context.CancelCauseFunc
 
@@ -40,9 +40,9 @@ func (b *backups) stop() {
 	}
 }
 
-// take adds one file to the pending backup. With the last file it marks the backup as started and returns all files. An
+// addFile adds one file to the pending backup. With the last file it marks the backup as started and returns all files. An
 // error means that the backup will not run.
-func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, err error) {
+func (b *backups) addFile(o ipc.Command, f *os.File, disks int) (files []*os.File, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -58,16 +58,16 @@ func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, er
 		return nil, nil
 	}
 	b.files[o.Disk] = f
-	if b.here++; b.here < o.Files {
+	if b.received++; b.received < o.Files {
 		return nil, nil
 	}
-	files, b.files, b.here = b.files, nil, 0
-	b.last = &ipc.Backup{Path: o.Path, Turn: b.turn()}
+	files, b.files, b.received = b.files, nil, 0
+	b.last = &ipc.Backup{Path: o.Path, Turn: b.nextSeq()}
 	return files, nil
 }
 
-// turn returns the number of the next backup. The caller must hold b.mu.
-func (b *backups) turn() int {
+// nextSeq returns the number of the next backup. The caller must hold b.mu.
+func (b *backups) nextSeq() int {
 	if b.last == nil {
 		return 1
 	}
@@ -82,7 +82,7 @@ func (b *backups) refuse(path, why string) {
 		return
 	}
 	b.closeAll()
-	b.last = &ipc.Backup{Path: path, Done: true, Error: why, Turn: b.turn()}
+	b.last = &ipc.Backup{Path: path, Done: true, Error: why, Turn: b.nextSeq()}
 }
 
 // closeAll abandons a pending backup and closes its files. The caller must hold b.mu.
@@ -92,7 +92,7 @@ func (b *backups) closeAll() {
 			f.Close()
 		}
 	}
-	b.files, b.here = nil, 0
+	b.files, b.received = nil, 0
 }
 
 func (b *backups) close() {
@@ -101,24 +101,24 @@ func (b *backups) close() {
 	b.closeAll()
 }
 
-// set updates the reported status of the running backup.
-func (b *backups) set(change func(*ipc.Backup)) {
+// update updates the reported status of the running backup.
+func (b *backups) update(change func(*ipc.Backup)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := *b.last
-	change(&now)
-	b.last = &now
+	updated := *b.last
+	change(&updated)
+	b.last = &updated
 }
 
-func (b *backups) tell(s *ipc.Status) {
+func (b *backups) addStatus(s *ipc.Status) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.Backup = b.last
 }
 
 // backUp takes ownership of one file of a backup, and starts the backup once it has all files.
-func (p *process) backUp(o ipc.Order, f *os.File) {
-	files, err := p.backups.take(o, f, len(p.store.Sizes()))
+func (p *process) backUp(o ipc.Command, f *os.File) {
+	files, err := p.backups.addFile(o, f, len(p.store.Sizes()))
 	if err != nil {
 		if f != nil {
 			f.Close()
@@ -141,7 +141,7 @@ func (p *process) backUp(o ipc.Order, f *os.File) {
 			case <-ctx.Done():
 			}
 		}()
-		to, options, note := targets(o, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
+		to, options, note := backupTargets(o, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
 		// A daemon that stops reading must not block the process's exit.
 		defer context.AfterFunc(ctx, func() {
 			for _, f := range files {
@@ -151,11 +151,11 @@ func (p *process) backUp(o ipc.Order, f *os.File) {
 			}
 		})()
 		copyAll := p.store.Backup
-		if o.Stream && o.MemoryRoom > 0 {
-			copyAll = (&snapshot{p: p, memory: ipc.MemoryStream{Conn: f}, room: o.MemoryRoom, alone: o.Alone}).take
+		if o.Stream && o.MemoryBufferBytes > 0 {
+			copyAll = (&snapshot{p: p, memory: ipc.MemoryStream{Conn: f}, bufferBytes: o.MemoryBufferBytes, solo: o.MayPause}).take
 		}
 		options.Progress = func(done, all int64) {
-			p.backups.set(func(b *ipc.Backup) { b.Bytes, b.Of = done, all })
+			p.backups.update(func(b *ipc.Backup) { b.Bytes, b.Of = done, all })
 		}
 		scanned, err := copyAll(ctx, to, options)
 		warnings := p.reportTracking(scanned)
@@ -173,12 +173,12 @@ func (p *process) backUp(o ipc.Order, f *os.File) {
 			p.log.Warn("no backup", zap.String("path", o.Path), zap.Error(err))
 		}
 		p.events.Note(audit.GuestBackup, detail)
-		p.backups.set(func(b *ipc.Backup) {
+		p.backups.update(func(b *ipc.Backup) {
 			if b.Done, b.Note = true, strings.TrimSpace(note()+"\n"+strings.Join(warnings, "\n")); err != nil {
 				b.Error = err.Error()
 			}
 		})
-		p.change("")
+		p.notifyChange("")
 	})
 }
 
@@ -203,7 +203,7 @@ var (
 
 // backupTargets wraps a backup's files, which are regular files or connections to the daemon, as store targets. note
 // returns the daemon's final note.
-func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
+func backupTargets(o ipc.Command, files []*os.File, upToDate func() (raftstate.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
 	to = make([]store.Target, len(files))
 	var disks []*ipc.BackupDisk
 	for i, f := range files {
@@ -224,7 +224,7 @@ func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, er
 
 // streamOptions returns the options of a backup that is streamed to the daemon. The daemon timestamps the backup when
 // it answers ipc.StreamNear, so the backup must include every write acknowledged before then.
-func streamOptions(o ipc.Order, first *ipc.BackupDisk, upToDate func() (raftstate.Epoch, error)) (options store.BackupOptions) {
+func streamOptions(o ipc.Command, first *ipc.BackupDisk, upToDate func() (raftstate.Epoch, error)) (options store.BackupOptions) {
 	if o.Near {
 		options.Before = func() error {
 			if err := first.Near(); err != nil {

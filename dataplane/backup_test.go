@@ -30,11 +30,11 @@ func TestFilesForABackupCome(t *testing.T) {
 		return f
 	}
 	take := func(path string, disk, files int, again bool) ([]*os.File, error) {
-		return b.take(ipc.Order{Path: path, Disk: disk, Files: files, Again: again}, file(), disks)
+		return b.addFile(ipc.Command{Path: path, Disk: disk, Files: files, Again: again}, file(), disks)
 	}
 	told := func() ipc.Backup {
 		var s ipc.Status
-		if b.tell(&s); s.Backup == nil {
+		if b.addStatus(&s); s.Backup == nil {
 			return ipc.Backup{}
 		}
 		return *s.Backup
@@ -66,14 +66,14 @@ func TestFilesForABackupCome(t *testing.T) {
 	if is := told(); is.Path != "/two" || is.Done {
 		t.Errorf("of the one under way is told %+v", is)
 	}
-	b.set(func(b *ipc.Backup) { b.Done = true })
+	b.update(func(b *ipc.Backup) { b.Done = true })
 
 	// The first order is refused, and the second one comes all the same. Nothing waits for the first then.
 	refused := ipc.Backup{Path: "/four", Done: true, Error: "the log can't be written", Turn: 2}
 	b.refuse("/four", refused.Error)
 	waits("/four", 2, true)
 	if is := told(); is != refused || b.files != nil {
-		t.Errorf("told is %+v, and %d files are kept", is, b.here)
+		t.Errorf("told is %+v, and %d files are kept", is, b.received)
 	}
 	for _, bad := range [][2]int{{-1, 1}, {disks, 1}, {0, 0}, {0, disks + 1}} {
 		if _, err := take("/five", bad[0], bad[1], false); err == nil {
@@ -108,7 +108,7 @@ func TestBackupOfAPair(t *testing.T) {
 		}
 		defer file.Close()
 		r.mu.Lock()
-		err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBackup, Path: "/backup", Files: 1}, File: file})
+		err = m.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandBackup, Path: "/backup", Files: 1}, File: file})
 		r.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
@@ -146,7 +146,7 @@ func TestBackupOfAPair(t *testing.T) {
 			go func() { written <- backupstore.Receive(set, os.NewFile(uintptr(ends[0]), "ours")) }()
 			theirs := os.NewFile(uintptr(ends[1]), "theirs")
 			r.mu.Lock()
-			err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBackup, Path: "/series", Files: 1, Stream: true, Near: n == 1}, File: theirs})
+			err = m.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandBackup, Path: "/series", Files: 1, Stream: true, Near: n == 1}, File: theirs})
 			r.mu.Unlock()
 			theirs.Close()
 			if err != nil {
@@ -195,16 +195,16 @@ func TestBackupIsStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stop := ipc.Order{Kind: ipc.OrderBackupStop}
-	p.follow(stop, nil) // there is none
-	p.backUp(ipc.Order{Path: "/deaf", Files: 1, Stream: true}, deaf)
-	p.follow(stop, nil)
+	stop := ipc.Command{Kind: ipc.CommandBackupStop}
+	p.executeCommand(stop, nil) // there is none
+	p.backUp(ipc.Command{Path: "/deaf", Files: 1, Stream: true}, deaf)
+	p.executeCommand(stop, nil)
 	p.watchers.Wait()
 	if b := p.backups.last; !b.Done || b.Error != errBackupStopped.Error() {
 		t.Errorf("%+v", b)
 	}
-	p.follow(stop, nil) // it is over
-	p.backUp(ipc.Order{Path: "/next", Files: 1}, file)
+	p.executeCommand(stop, nil) // it is over
+	p.backUp(ipc.Command{Path: "/next", Files: 1}, file)
 	p.watchers.Wait()
 	if b := p.backups.last; !b.Done || b.Error != "" || b.Turn != 2 {
 		t.Errorf("%+v", b)

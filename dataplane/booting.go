@@ -13,8 +13,8 @@ type booting struct {
 	began time.Duration
 }
 
-// tell adds ipc.FactBooting to a status during the first ipc.BootTime.
-func (b *booting) tell(s *ipc.Status, a raftstate.Assignment, now time.Duration) {
+// addStatus adds ipc.FactBooting to a status during the first ipc.BootTime.
+func (b *booting) addStatus(s *ipc.Status, a raftstate.Assignment, now time.Duration) {
 	if !a.Restarts() || a.Primary != s.ProcessID || s.Fact(ipc.FactAwaitsBoot) != nil {
 		b.term = 0
 		return

@@ -18,7 +18,7 @@ func TestTheBootTimeBeginsAfterTheStartOrder(t *testing.T) {
 		if c.waits {
 			s.Facts = []ipc.Fact{{Kind: ipc.FactAwaitsBoot}}
 		}
-		if b.tell(&s, raftstate.Assignment{PrimaryTerm: 3, Restarted: 3}, c.now); (s.Fact(ipc.FactBooting) != nil) != c.boots {
+		if b.addStatus(&s, raftstate.Assignment{PrimaryTerm: 3, Restarted: 3}, c.now); (s.Fact(ipc.FactBooting) != nil) != c.boots {
 			t.Errorf("%+v: %+v", c, s.Facts)
 		}
 	}

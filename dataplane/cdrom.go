@@ -26,9 +26,9 @@ type cdrom struct {
 
 // drive is the state of one CD-ROM drive.
 type drive struct {
-	path  string   // of the configured medium; empty if none
-	file  *os.File // nil if the drive is empty
-	lacks string   // why the configured medium is missing
+	path        string   // of the configured medium; empty if none
+	file        *os.File // nil if the drive is empty
+	unavailable string   // why the configured medium is missing
 }
 
 // open inserts the media that spec names. If one can't be opened, the guest starts without it.
@@ -44,7 +44,7 @@ func (c *cdrom) open(spec raftstate.CDROM, allowed hostfile.Rules) *vmm.DriveCon
 			continue
 		}
 		if file, err := allowed.Open(d.path); err != nil {
-			d.lacks = err.Error()
+			d.unavailable = err.Error()
 		} else {
 			config.Media[i] = d.load(file)
 		}
@@ -57,10 +57,10 @@ func (d *drive) load(file *os.File) *vmm.Medium {
 	m, err := vmm.OpenMedium(file)
 	if err != nil {
 		file.Close()
-		d.lacks = err.Error()
+		d.unavailable = err.Error()
 		return nil
 	}
-	d.file, d.lacks = file, ""
+	d.file, d.unavailable = file, ""
 	return m
 }
 
@@ -68,16 +68,16 @@ func (d *drive) load(file *os.File) *vmm.Medium {
 func (c *cdrom) change(m ipc.Message, set func(drive int, m *vmm.Medium) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	o := m.Order
+	o := m.Command
 	if o.Drive < 0 || o.Drive >= len(c.drives) {
 		return errors.Join(fmt.Errorf("no guest has a drive %d", o.Drive), m.File.Close())
 	}
 	d := &c.drives[o.Drive]
-	if o.Lacks != "" && o.Path == d.path && d.file != nil {
+	if o.Unavailable != "" && o.Path == d.path && d.file != nil {
 		return nil // it was removed from the host, and is still open here
 	}
 	before := d.file
-	d.path, d.file, d.lacks = o.Path, nil, o.Lacks
+	d.path, d.file, d.unavailable = o.Path, nil, o.Unavailable
 	var medium *vmm.Medium
 	if m.File != nil {
 		medium = d.load(m.File)
@@ -95,8 +95,8 @@ func (c *cdrom) missing() string {
 	defer c.mu.Unlock()
 	var why []string
 	for _, d := range c.drives {
-		if d.lacks != "" {
-			why = append(why, d.lacks)
+		if d.unavailable != "" {
+			why = append(why, d.unavailable)
 		}
 	}
 	return strings.Join(why, "; ")
@@ -112,9 +112,9 @@ func (c *cdrom) close() {
 	}
 }
 
-// take queues a change for changeMedia, and reports whether it fit. A file system may be slow, and must not delay the
+// enqueue queues a change for changeMedia, and reports whether it fit. A file system may be slow, and must not delay the
 // daemon's next message.
-func (c *cdrom) take(m ipc.Message) bool {
+func (c *cdrom) enqueue(m ipc.Message) bool {
 	select {
 	case c.changes <- m:
 		return true
@@ -132,9 +132,9 @@ func (p *process) changeMedia(ctx context.Context) {
 		select {
 		case m := <-p.cdrom.changes:
 			if err := p.cdrom.change(m, p.machine.SetMedium); err != nil {
-				p.log.Error("change the ISO image in the guest's drive", zap.String("medium", m.Order.Path), zap.Error(err))
+				p.log.Error("change the ISO image in the guest's drive", zap.String("medium", m.Command.Path), zap.Error(err))
 			}
-			p.change("")
+			p.notifyChange("")
 		case <-ctx.Done():
 			return
 		}
@@ -143,7 +143,7 @@ func (p *process) changeMedia(ctx context.Context) {
 
 // mediumFact reports a medium that is missing on this host. On the primary the guest's drive is empty now; on a replica
 // it would be empty after a failover.
-func (p *process) mediumFact(role ipc.Role) (f ipc.Fact, is bool) {
+func (p *process) mediumFact(role ipc.Role) (f ipc.Fact, ok bool) {
 	why := p.cdrom.missing()
 	if role == ipc.RolePrimary {
 		return ipc.Fact{Kind: ipc.FactNotice, Text: "the guest's drive is empty: " + why}, why != ""

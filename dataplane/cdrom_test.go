@@ -52,18 +52,18 @@ func TestMediumOfAGuest(t *testing.T) {
 	defer d.close()
 	for _, c := range []struct {
 		name  string
-		order ipc.Order
+		order ipc.Command
 		send  bool
 		size  int64
 		lacks bool
 	}{
-		{"it was removed from the host, and is still open", ipc.Order{Path: a, Lacks: "no such file"}, false, 20 * 2048, false},
-		{"another", ipc.Order{Path: b}, true, 30 * 2048, false},
-		{"one that this host has not got", ipc.Order{Path: none, Lacks: "no such file"}, false, 0, true},
-		{"the same, which is there by now", ipc.Order{Path: b}, true, 30 * 2048, false},
-		{"none", ipc.Order{}, false, 0, false},
+		{"it was removed from the host, and is still open", ipc.Command{Path: a, Unavailable: "no such file"}, false, 20 * 2048, false},
+		{"another", ipc.Command{Path: b}, true, 30 * 2048, false},
+		{"one that this host has not got", ipc.Command{Path: none, Unavailable: "no such file"}, false, 0, true},
+		{"the same, which is there by now", ipc.Command{Path: b}, true, 30 * 2048, false},
+		{"none", ipc.Command{}, false, 0, false},
 	} {
-		m := ipc.Message{Order: &c.order}
+		m := ipc.Message{Command: &c.order}
 		if c.send {
 			var err error
 			if m.File, err = os.Open(c.order.Path); err != nil {
@@ -90,10 +90,10 @@ func TestMediaOfTwoDrives(t *testing.T) {
 		t.Fatalf("%+v, lacks %q", config, d.missing())
 	}
 	set := func(drive int, m *vmm.Medium) error { config.Media[drive] = m; return nil }
-	if err := d.change(ipc.Message{Order: &ipc.Order{Drive: 1}}, set); err != nil || config.Media[1] != nil || d.missing() == "" {
+	if err := d.change(ipc.Message{Command: &ipc.Command{Drive: 1}}, set); err != nil || config.Media[1] != nil || d.missing() == "" {
 		t.Errorf("drive 1 is emptied: %v, %+v, lacks %q", err, config, d.missing())
 	}
-	if err := d.change(ipc.Message{Order: &ipc.Order{Drive: 2}}, set); err == nil {
+	if err := d.change(ipc.Message{Command: &ipc.Command{Drive: 2}}, set); err == nil {
 		t.Error("there is a drive 2")
 	}
 }
@@ -104,7 +104,7 @@ func TestMissingMediumIsTold(t *testing.T) {
 	if _, is := p.mediumFact(ipc.RoleReplica); is {
 		t.Error("a guest without a drive lacks a medium")
 	}
-	p.cdrom.drives[0].lacks = "no such file"
+	p.cdrom.drives[0].unavailable = "no such file"
 	for role, kind := range map[ipc.Role]string{ipc.RoleReplica: ipc.FactMedium, ipc.RoleWaiting: ipc.FactMedium, ipc.RolePrimary: ipc.FactNotice} {
 		if f, is := p.mediumFact(role); !is || f.Kind != kind || !strings.Contains(f.Text, "no such file") {
 			t.Errorf("%s: %+v", role, f)

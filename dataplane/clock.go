@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// clockSettles is the delay between the guest setting its clock and the proposal. Some guests write the clock field
+	// clockSettleDelay is the delay between the guest setting its clock and the proposal. Some guests write the clock field
 	// by field, but others set it just before they power off.
-	clockSettles = 200 * time.Millisecond
-	// clockRests is the minimum interval between two proposals.
-	clockRests = 10 * time.Second
+	clockSettleDelay = 200 * time.Millisecond
+	// clockProposalInterval is the minimum interval between two proposals.
+	clockProposalInterval = 10 * time.Second
 	// clockAccuracy is the skew tolerated between two hosts' clocks, and in a guest that follows a time server.
 	clockAccuracy = 5 * time.Second
 )
@@ -49,35 +49,35 @@ func newClockRecorder(propose func(raftstate.Command)) *clockRecorder {
 	return &clockRecorder{set: make(chan struct{}, 1), propose: propose}
 }
 
-// heard records the offset to which the guest has set its RTC. It does not block.
-func (k *clockRecorder) heard(offset time.Duration) {
-	k.mu.Lock()
-	k.offset = offset
-	k.mu.Unlock()
+// onClockSet records the offset to which the guest has set its RTC. It does not block.
+func (r *clockRecorder) onClockSet(offset time.Duration) {
+	r.mu.Lock()
+	r.offset = offset
+	r.mu.Unlock()
 	select {
-	case k.set <- struct{}{}:
+	case r.set <- struct{}{}:
 	default:
 	}
 }
 
-// follow records the latest assignment.
-func (k *clockRecorder) follow(a raftstate.Assignment) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.applied = a
+// setAssignment records the latest assignment.
+func (r *clockRecorder) setAssignment(a raftstate.Assignment) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.applied = a
 }
 
 // command returns the command to propose, if any. Nothing is stored for a guest without a configured clock: the first
 // such log entry prevents a downgrade to the previous version, and a guest must not be able to cause that.
-func (k *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raftstate.Command, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	a := k.applied
-	own := k.offset - clockBase(a.Spec.Clock, now)
-	if a.Spec.Clock == "" || !a.Runs() || a.Primary != self || (own-time.Duration(a.Spec.ClockOffset)*time.Second).Abs() < clockAccuracy {
+func (r *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raftstate.Command, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.applied
+	guestOffset := r.offset - clockBase(a.Spec.Clock, now)
+	if a.Spec.Clock == "" || !a.Runs() || a.Primary != self || (guestOffset-time.Duration(a.Spec.ClockOffset)*time.Second).Abs() < clockAccuracy {
 		return c, false
 	}
-	seconds := max(math.MinInt32, min(math.MaxInt32, own.Round(time.Second)/time.Second))
+	seconds := max(math.MinInt32, min(math.MaxInt32, guestOffset.Round(time.Second)/time.Second))
 	return raftstate.Command{
 		Kind: raftstate.SetClock, Guest: a.Guest, Term: a.Term, By: self, ID: fmt.Sprintf("clock-%d-%d", self.Incarnation, now.UnixNano()), ClockOffset: int32(seconds),
 	}, true
@@ -85,25 +85,25 @@ func (k *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raft
 
 // run proposes each RTC change once it has settled. A lost proposal is not retried: a guest that notices sets its clock
 // again.
-func (k *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settles time.Duration) {
+func (r *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settleDelay time.Duration) {
 	for {
 		select {
-		case <-k.set:
+		case <-r.set:
 		case <-ctx.Done():
 			return
 		}
 		select {
-		case <-time.After(settles):
+		case <-time.After(settleDelay):
 		case <-ctx.Done():
 			return
 		}
-		c, ok := k.command(self, time.Now())
+		c, ok := r.command(self, time.Now())
 		if !ok {
 			continue
 		}
-		k.propose(c)
+		r.propose(c)
 		select {
-		case <-time.After(clockRests):
+		case <-time.After(clockProposalInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -111,4 +111,4 @@ func (k *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settl
 }
 
 // proposeClock sends the proposal to the daemon.
-func (p *process) proposeClock(c raftstate.Command) { p.control.say(ipc.Message{Proposal: &c}) }
+func (p *process) proposeClock(c raftstate.Command) { p.control.send(ipc.Message{Proposal: &c}) }

@@ -53,8 +53,8 @@ func TestClockIsRemembered(t *testing.T) {
 		if c.change != nil {
 			c.change(&is)
 		}
-		k.follow(is)
-		k.heard(c.offset)
+		k.setAssignment(is)
+		k.onClockSet(c.offset)
 		got, ok := k.command(self, now)
 		if ok == c.refused || ok && (got.Kind != raftstate.SetClock || got.ClockOffset != c.want || got.Term != 3 || got.By != self || got.Guest != "g" || got.ID == "") {
 			t.Errorf("%s: %t, %+v", c.name, ok, got)
@@ -67,9 +67,9 @@ func TestClockSettles(t *testing.T) {
 	self := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	told := make(chan raftstate.Command, 4)
 	k := newClockRecorder(func(c raftstate.Command) { told <- c })
-	k.follow(raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockUTC}})
+	k.setAssignment(raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockUTC}})
 	for _, d := range []time.Duration{time.Minute, time.Hour, 2 * time.Hour} {
-		k.heard(d)
+		k.onClockSet(d)
 	}
 	go k.run(t.Context(), self, time.Millisecond)
 	if c := <-told; c.ClockOffset != 7200 {

@@ -39,14 +39,14 @@ func streamsConfined(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if gaps := r.But([]string{ipc.OwnFiles, ipc.OwnUser}).Gaps(); gaps != "" {
+	if gaps := r.Except([]string{ipc.OwnFiles, ipc.OwnUser}).Gaps(); gaps != "" {
 		t.Skip(gaps)
 	}
 	l.call(0)
 	for _, p := range []*process{l.near, l.far} {
 		for _, f := range []ipc.LinkFault{{Link: 0, Kind: ipc.LinkCut, Seconds: 600}, {Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: 1e-9}} {
 			// Some kernels let nobody attach a filter who has no capabilities.
-			if err := p.wires.inject(f); err != nil && !errors.Is(err, unix.EPERM) {
+			if err := p.links.inject(f); err != nil && !errors.Is(err, unix.EPERM) {
 				t.Fatal(err)
 			}
 			l.call(1)

@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	consoleLimit    = 1 << 20     // bytes buffered for the disk; beyond that the oldest are dropped
-	consoleFarewell = time.Second // how long an exiting process waits for them to be written
+	consoleLimit        = 1 << 20     // bytes buffered for the disk; beyond that the oldest are dropped
+	consoleFlushTimeout = time.Second // how long an exiting process waits for them to be written
 	// consoleRotateBytes is the size in bytes at which the log is rotated. The newest consoleRotateBytes bytes are
 	// always kept, and never more than twice that.
-	consoleFile = 8 << 20
-	// consoleEarlier is the file name suffix of the rotated log.
-	consoleEarlier = ".1"
+	consoleRotateBytes = 8 << 20
+	// consoleRotatedSuffix is the file name suffix of the rotated log.
+	consoleRotatedSuffix = ".1"
 )
 
 // consoleLog keeps the guest's most recent console output. It writes asynchronously, because guest output must never
 // wait for a host disk. It rotates by copying: the files belong to root, so the process can't rename them.
 type consoleLog struct {
-	f, earlier *os.File // rotated is nil if the log is not a file
-	from, size int64    // size of f at process start, and now
-	failed     string   // error of the last write, already logged
-	log        *zap.Logger
-	wake       chan struct{} // capacity 1
-	stop, done chan struct{}
+	f, rotated      *os.File // rotated is nil if the log is not a file
+	startSize, size int64    // size of f at process start, and now
+	lastError       string   // error of the last write, already logged
+	log             *zap.Logger
+	wake            chan struct{} // capacity 1
+	stop, done      chan struct{}
 
 	mu      sync.Mutex
 	pending []byte
@@ -39,7 +39,7 @@ type consoleLog struct {
 // openConsoleLog opens the log at path for appending. Stored before level 2: it may have grown without a limit.
 func openConsoleLog(path string, log *zap.Logger) (*consoleLog, error) {
 	var files [2]*os.File
-	for i, name := range []string{path, path + consoleEarlier} {
+	for i, name := range []string{path, path + consoleRotatedSuffix} {
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 		if err != nil {
 			if i > 0 {
@@ -56,18 +56,18 @@ func openConsoleLog(path string, log *zap.Logger) (*consoleLog, error) {
 	return newConsoleLog(files[0], files[1], info.Size(), log), nil
 }
 
-func newConsoleLog(f, earlier *os.File, size int64, log *zap.Logger) *consoleLog {
-	c := &consoleLog{f: f, earlier: earlier, from: size, size: size, log: log, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+func newConsoleLog(f, rotated *os.File, size int64, log *zap.Logger) *consoleLog {
+	c := &consoleLog{f: f, rotated: rotated, startSize: size, size: size, log: log, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	go c.run()
 	return c
 }
 
-// begun returns the log's size at process start. c may be nil.
-func (c *consoleLog) begun() int64 {
+// startOffset returns the log's size at process start. c may be nil.
+func (c *consoleLog) startOffset() int64 {
 	if c == nil {
 		return 0
 	}
-	return c.from
+	return c.startSize
 }
 
 // write buffers a copy of p without blocking. On overflow it drops the oldest output, which matters least.
@@ -77,9 +77,9 @@ func (c *consoleLog) write(p []byte) {
 		drop := min(len(c.pending), len(p)+consoleLimit/2) // drop extra, so that this is rare
 		c.pending = append(c.pending[:0], c.pending[drop:]...)
 		c.lost += drop
-		if over := len(p) - consoleLimit; over > 0 {
-			p = p[over:]
-			c.lost += over
+		if excess := len(p) - consoleLimit; excess > 0 {
+			p = p[excess:]
+			c.lost += excess
 		}
 	}
 	c.pending = append(c.pending, p...)
@@ -92,11 +92,11 @@ func (c *consoleLog) write(p []byte) {
 
 func (c *consoleLog) run() {
 	defer close(c.done)
-	for over := false; !over; {
+	for stopping := false; !stopping; {
 		select {
 		case <-c.wake:
 		case <-c.stop:
-			over = true
+			stopping = true
 		}
 		c.mu.Lock()
 		p, lost := c.pending, c.lost
@@ -105,18 +105,18 @@ func (c *consoleLog) run() {
 		if lost > 0 {
 			p = append(fmt.Appendf(nil, "\n[%d bytes are missing here: the disk was too slow]\n", lost), p...)
 		}
-		c.noteError(c.put(p))
+		c.logError(c.put(p))
 	}
 	c.f.Close()
-	if c.earlier != nil {
-		c.earlier.Close()
+	if c.rotated != nil {
+		c.rotated.Close()
 	}
 }
 
 // put writes p, rotating the log first if necessary.
 func (c *consoleLog) put(p []byte) error {
-	if c.earlier != nil && c.size+int64(len(p)) > consoleFile {
-		if err := c.turn(); err != nil {
+	if c.rotated != nil && c.size+int64(len(p)) > consoleRotateBytes {
+		if err := c.rotate(); err != nil {
 			return err
 		}
 	}
@@ -125,19 +125,19 @@ func (c *consoleLog) put(p []byte) error {
 	return err
 }
 
-// turn rotates the log. A crash midway loses none of the newest output: it is in one file or in both.
-func (c *consoleLog) turn() error {
-	if err := c.earlier.Truncate(0); err != nil {
+// rotate rotates the log. A crash midway loses none of the newest output: it is in one file or in both.
+func (c *consoleLog) rotate() error {
+	if err := c.rotated.Truncate(0); err != nil {
 		return err
 	}
 	// Hide the file types, or io.Copy would use system calls that the sandbox forbids.
-	_, err := io.CopyBuffer(struct{ io.Writer }{c.earlier}, struct{ io.Reader }{c.newest(consoleFile)}, make([]byte, 256<<10))
+	_, err := io.CopyBuffer(struct{ io.Writer }{c.rotated}, struct{ io.Reader }{c.tail(consoleRotateBytes)}, make([]byte, 256<<10))
 	var rest []byte
 	if err != nil { // the disk is full: keep a short tail and free the rest
-		if rest, err = io.ReadAll(c.newest(consoleLimit)); err != nil {
+		if rest, err = io.ReadAll(c.tail(consoleLimit)); err != nil {
 			return err
 		}
-		if err := c.earlier.Truncate(0); err != nil {
+		if err := c.rotated.Truncate(0); err != nil {
 			return err
 		}
 	}
@@ -149,21 +149,21 @@ func (c *consoleLog) turn() error {
 	return err
 }
 
-// newest returns a reader of at most the last n bytes of the log.
-func (c *consoleLog) newest(n int64) io.Reader {
+// tail returns a reader of at most the last n bytes of the log.
+func (c *consoleLog) tail(n int64) io.Reader {
 	return io.NewSectionReader(c.f, max(0, c.size-n), n)
 }
 
-// noteError logs the result of a write only if it differs from the previous one.
-func (c *consoleLog) noteError(err error) {
-	now := ""
+// logError logs the result of a write only if it differs from the previous one.
+func (c *consoleLog) logError(err error) {
+	text := ""
 	if err != nil {
-		now = err.Error()
+		text = err.Error()
 	}
-	if now == c.failed {
+	if text == c.lastError {
 		return
 	}
-	if c.failed = now; err != nil {
+	if c.lastError = text; err != nil {
 		c.log.Warn("the console log can't be written", zap.Error(err))
 	} else {
 		c.log.Info("the console log can be written again")
@@ -175,7 +175,7 @@ func (c *consoleLog) close() {
 	close(c.stop)
 	select {
 	case <-c.done:
-	case <-time.After(consoleFarewell):
+	case <-time.After(consoleFlushTimeout):
 	}
 }
 

@@ -38,12 +38,12 @@ func TestConsoleLogHangs(t *testing.T) {
 // kept is what both files of a console log have.
 func kept(t *testing.T, path string) (all []byte) {
 	t.Helper()
-	for _, name := range []string{path + consoleEarlier, path} {
+	for _, name := range []string{path + consoleRotatedSuffix, path} {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(b) > consoleFile+consoleLimit {
+		if len(b) > consoleRotateBytes+consoleLimit {
 			t.Errorf("%s has %d bytes", name, len(b))
 		}
 		all = append(all, b...)
@@ -83,7 +83,7 @@ func TestConsoleLogHasAnEnd(t *testing.T) {
 		c.close()
 	}
 	all := kept(t, path)
-	if len(all) < consoleFile {
+	if len(all) < consoleRotateBytes {
 		t.Fatalf("only %d bytes are left", len(all))
 	}
 	first := lines - len(all)/line
@@ -151,11 +151,11 @@ func TestConsoleLogOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	old := bytes.Repeat([]byte("0123456789abcdef"), consoleFile/16)
+	old := bytes.Repeat([]byte("0123456789abcdef"), consoleRotateBytes/16)
 	if _, err := f.Write(old); err != nil {
 		t.Fatal(err)
 	}
-	c := &consoleLog{f: f, earlier: full, size: consoleFile, log: zap.NewNop()}
+	c := &consoleLog{f: f, rotated: full, size: consoleRotateBytes, log: zap.NewNop()}
 	err = c.put([]byte("the newest"))
 	if info, _ := f.Stat(); err != nil || info.Size() != consoleLimit+10 || c.size != info.Size() {
 		t.Errorf("%v: %d bytes, %d are known", err, info.Size(), c.size)

@@ -17,12 +17,12 @@ import (
 // control is the process's end of the connection to the daemon. The daemon may restart, and the newest connection wins.
 // Messages that can't be sent are dropped: after a reconnect both sides resend what still applies.
 type control struct {
-	l     net.Listener
-	log   *zap.Logger
-	hello func() []ipc.Message // returns the first messages for a new connection
-	take  func(ipc.Message)    // handles a message from the daemon
-	up    func()               // called after hello has been sent
-	queue chan ipc.Message
+	l         net.Listener
+	log       *zap.Logger
+	hello     func() []ipc.Message // returns the first messages for a new connection
+	handle    func(ipc.Message)    // handles a message from the daemon
+	onConnect func()               // called after hello has been sent
+	queue     chan ipc.Message
 
 	mu     sync.Mutex
 	conn   *ipc.Conn
@@ -49,9 +49,9 @@ func listenControl(path string) (net.Listener, error) {
 
 func (c *control) run() {
 	c.queue, c.done = make(chan ipc.Message, 256), make(chan struct{})
-	c.wg.Go(c.send)
+	c.wg.Go(c.sendLoop)
 	c.wg.Go(func() {
-		next := connlimit.Accepter{From: c.l, Trouble: func(err error) { c.log.Error("accept the daemon's connection", zap.Error(err)) }}
+		next := connlimit.Accepter{From: c.l, OnError: func(err error) { c.log.Error("accept the daemon's connection", zap.Error(err)) }}
 		for {
 			conn, ok := next.Next()
 			if !ok {
@@ -76,21 +76,21 @@ func (c *control) serve(conn *ipc.Conn) {
 		old.Close()
 	}
 	defer c.drop(conn)
-	conn.TakeFiles()
+	conn.AcceptFiles()
 	c.log.Info("daemon connected")
 	for _, m := range c.hello() {
 		if err := conn.Send(m); err != nil {
 			return
 		}
 	}
-	c.up()
+	c.onConnect()
 	for {
 		m, err := conn.Receive()
 		if err != nil {
 			c.log.Info("daemon gone", zap.Error(err))
 			return
 		}
-		c.take(m)
+		c.handle(m)
 	}
 }
 
@@ -104,15 +104,15 @@ func (c *control) drop(conn *ipc.Conn) {
 	}
 }
 
-// say sends a message if a daemon is connected. It does not block.
-func (c *control) say(m ipc.Message) {
+// send sends a message if a daemon is connected. It does not block.
+func (c *control) send(m ipc.Message) {
 	select {
 	case c.queue <- m:
 	default: // the daemon is not reading; important messages are resent
 	}
 }
 
-func (c *control) send() {
+func (c *control) sendLoop() {
 	for {
 		select {
 		case m := <-c.queue:

@@ -32,8 +32,8 @@ func TestCrashLoopDetection(t *testing.T) {
 		var now time.Duration
 		for _, b := range c.boots {
 			now += time.Duration(b.seconds) * time.Second
-			l.reset(b.crashed, now, resetPauseMax)
-			now += resetPauseMax
+			l.reset(b.crashed, now, maxResetPause)
+			now += maxResetPause
 		}
 		if got, since := l.active(now + c.lasts - 1); got != c.want || since > now/2 {
 			t.Errorf("%s: %q since %v, want %q", name, got, since, c.want)

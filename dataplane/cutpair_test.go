@@ -20,7 +20,7 @@ func cutLink(t *testing.T, wins raftstate.ProcessID) {
 	order := func(seconds float64) {
 		t.Helper()
 		f := &ipc.LinkFault{Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: seconds}
-		if err := a.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderLinkFault, LinkFault: f}}); err != nil {
+		if err := a.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandLinkFault, LinkFault: f}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +40,7 @@ func cutLink(t *testing.T, wins raftstate.ProcessID) {
 		t.Fatalf("%v is the primary, want %v", got.Primary, wins)
 	}
 	muteLoser(false)
-	a.awaitLogged(t, ipc.OrderLinkFault, "outcome", ipc.LinkCut)
+	a.awaitLogged(t, ipc.CommandLinkFault, "outcome", ipc.LinkCut)
 	if winner == b {
 		a.exited(t, ipc.ExitReplaced) // and the fault with it
 	}

@@ -38,8 +38,8 @@ type crashReport struct {
 	state        vmm.Diagnostics
 }
 
-// take queues a request. It never blocks, because the daemon's next message may be a failover.
-func (d *diagnostics) take(m ipc.Message) {
+// enqueue queues a request. It never blocks, because the daemon's next message may be a failover.
+func (d *diagnostics) enqueue(m ipc.Message) {
 	if m.File == nil {
 		return
 	}
@@ -71,7 +71,7 @@ func (p *process) answerDiagnostics(ctx context.Context, m ipc.Message) {
 			state = append(state, s)
 		}
 	}
-	if m.Order.Kind != ipc.OrderDiagnoseGuestData {
+	if m.Command.Kind != ipc.CommandDiagnoseGuestData {
 		state = state.WithoutGuestData()
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)

@@ -19,17 +19,17 @@ const (
 	// smallSegment is a TCP segment size that, with headers and options, fits the 1,280-byte MTU that every path
 	// supports.
 	smallSegment = 1200
-	// deliveryLimit is when the kernel aborts a connection whose peer accepts no data. Both sides time a stream out
+	// tcpUserTimeout is when the kernel aborts a connection whose peer accepts no data. Both sides time a stream out
 	// earlier, so this only cleans up abandoned sockets. It is well above the time for which a syncing replica may stop
 	// reading.
-	deliveryLimit = 90 * time.Second
-	// muteAfter is the timeout of the TLS handshake on an established connection, which normally takes milliseconds.
-	muteAfter = 2 * time.Second
+	tcpUserTimeout = 90 * time.Second
+	// clientHandshakeTimeout is the timeout of the TLS handshake on an established connection, which normally takes milliseconds.
+	clientHandshakeTimeout = 2 * time.Second
 )
 
 // streamSocket sets the options common to all stream sockets.
 func streamSocket(c syscall.RawConn) error {
-	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deliveryLimit/time.Millisecond))
+	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(tcpUserTimeout/time.Millisecond))
 }
 
 func setOption(c syscall.RawConn, level, option, value int) error {
@@ -54,7 +54,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 	if p.identity == nil {
 		return nil, errors.New("this process has no certificate: no checkpoint stream can be opened")
 	}
-	if err := p.wires.ready(ctx, r.Link); err != nil {
+	if err := p.links.awaitLink(ctx, r.Link); err != nil {
 		return nil, fmt.Errorf("dial %s: %w", r.Address, err)
 	}
 	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
@@ -68,21 +68,21 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	onLink, err := p.wires.take(c, r.Link)
+	onLink, err := p.links.register(c, r.Link)
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
 	t := tls.Client(onLink, p.identity.ClientConfig(r.ProcessID.Host, pki.ALPNStream))
-	shake, cancel := context.WithTimeout(ctx, muteAfter)
+	handshakeCtx, cancel := context.WithTimeout(ctx, clientHandshakeTimeout)
 	defer cancel()
-	if err := t.HandshakeContext(shake); err != nil {
+	if err := t.HandshakeContext(handshakeCtx); err != nil {
 		onLink.Close()
-		if shake.Err() != nil {
-			err = fmt.Errorf("%w: %w", lockstep.ErrMute, err)
+		if handshakeCtx.Err() != nil {
+			err = fmt.Errorf("%w: %w", lockstep.ErrBlackhole, err)
 		}
 		return nil, err
 	}
-	p.identity.CutOff(t)
+	p.identity.CloseOnRevocation(t)
 	return t, nil
 }

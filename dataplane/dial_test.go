@@ -38,19 +38,19 @@ func segment(t *testing.T, c net.Conn) int {
 func TestSeveralLinks(t *testing.T) {
 	_, id := founded(t)
 	called := make(keeping, 1)
-	s, err := listenStreams("127.0.0.1:0", []string{"127.0.0.2:0", "192.0.2.77:0"}, id, called, new(wires), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", []string{"127.0.0.2:0", "192.0.2.77:0"}, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.run()
 	defer s.close()
 	p := &process{identity: id, streams: s}
-	if host, port, _ := net.SplitHostPort(p.streamAlso()[1]); host != "192.0.2.77" || port == "0" {
-		t.Errorf("listens on %s", p.streamAlso())
+	if host, port, _ := net.SplitHostPort(p.extraStreamAddresses()[1]); host != "192.0.2.77" || port == "0" {
+		t.Errorf("listens on %s", p.extraStreamAddresses())
 	}
 	var sizes []int
 	for _, small := range []bool{false, true} {
-		for _, address := range []string{p.streamAddress(), p.streamAlso()[0]} {
+		for _, address := range []string{p.streamAddress(), p.extraStreamAddresses()[0]} {
 			c, err := p.dial(t.Context(), lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: address, Small: small})
 			if err != nil {
 				t.Fatal(err)
@@ -75,11 +75,11 @@ func TestMute(t *testing.T) {
 	}
 	p := &process{identity: id}
 	r := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: l.Addr().String()}
-	if _, err := p.dial(t.Context(), r); !errors.Is(err, lockstep.ErrMute) {
+	if _, err := p.dial(t.Context(), r); !errors.Is(err, lockstep.ErrBlackhole) {
 		t.Errorf("a mute connection: %v", err)
 	}
 	l.Close()
-	if _, err := p.dial(t.Context(), r); err == nil || errors.Is(err, lockstep.ErrMute) {
+	if _, err := p.dial(t.Context(), r); err == nil || errors.Is(err, lockstep.ErrBlackhole) {
 		t.Errorf("no connection: %v", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // growDisks grows this copy's disks to the sizes in the latest assignment, and notifies the guest if it runs here.
 func (p *process) growDisks(a raftstate.Assignment) {
-	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.plugs.devices()) {
+	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.hotplug.devices()) {
 		return
 	}
 	var sizes []uint64
@@ -25,7 +25,7 @@ func (p *process) growDisks(a raftstate.Assignment) {
 	switch {
 	case err != nil:
 		p.log.Error("make the guest's disks larger", zap.Error(err))
-		p.change(err.Error())
+		p.notifyChange(err.Error())
 	case grown:
 		p.log.Info("the guest's disks are larger now", zap.Uint64s("bytes", sizes))
 		select {
@@ -49,7 +49,7 @@ func sameDisks(a, b raftstate.Spec) bool {
 // request stays in flight, and the replica reissues it on its own copy of the disk. An unprotected guest gets an I/O
 // error.
 func (p *process) diskError(e vmm.DiskError) (hold bool) {
-	if errors.Is(e, lockstep.ErrOver) {
+	if errors.Is(e, lockstep.ErrNotPrimary) {
 		return true // it was waiting for the replica's copy; the new primary reissues it
 	}
 	applied, engine := p.roles.Applied()

@@ -25,7 +25,7 @@ func (p *process) diskNumber(index int) int {
 
 // diskDamaged is store.Config.OnDamage. A repair makes the disk suspect.
 func (p *process) diskDamaged(index int, damage cbt.Damage, repaired bool) {
-	defer p.change("")
+	defer p.notifyChange("")
 	number := p.diskNumber(index)
 	p.log.Warn("damaged disk data", zap.Int("disk", number), zap.Int64("offset", damage.Offset), zap.Bool("repaired", repaired))
 	detail := map[string]any{"what": "disk-data", "disk": number, "offset": damage.Offset, "bytes": damage.Bytes}
@@ -53,7 +53,7 @@ func (p *process) describeDamage(index int, d cbt.Damage) ipc.DiskDamage {
 	return ipc.DiskDamage{Disk: p.diskNumber(index), Offset: d.Offset, Bytes: d.Bytes, Kind: d.Kind.String()}
 }
 
-func (p *process) tellDamage(s *ipc.Status) {
+func (p *process) addDamageStatus(s *ipc.Status) {
 	for index, disk := range p.store.Disks() {
 		for _, d := range disk.Damage() {
 			s.DiskDamage = append(s.DiskDamage, p.describeDamage(index, d))

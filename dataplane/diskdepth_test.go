@@ -49,7 +49,7 @@ func TestQueueDepthReachesEveryDisk(t *testing.T) {
 	defer s.Close()
 	p, m := &process{}, platformtest.New(t, 1<<20)
 	for i, d := range s.Disks() {
-		q := diskio.NewQueue(m, diskio.Config{File: p.roles.Overlay.Disk(i, p.watchDisk(i, d))}, diskio.Device{Finish: func([]*diskio.Request) {}, Refill: func() {}})
+		q := diskio.NewQueue(m, diskio.Config{File: p.roles.Overlay.Disk(i, p.wrapDisk(i, d))}, diskio.Device{Finish: func([]*diskio.Request) {}, Refill: func() {}})
 		if err := d.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: 120}); err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestHealingIsLimited(t *testing.T) {
 	defer close(answer)
 	for range 100 {
 		d := &guestDisk{
-			storage: &badDisk{data: make([]byte, 512)}, log: zap.NewNop(), tell: func(audit.Kind, map[string]any) {},
+			storage: &badDisk{data: make([]byte, 512)}, log: zap.NewNop(), logEvent: func(audit.Kind, map[string]any) {},
 			fetch: func(int, []byte, int64) error { fetching.Add(1); <-answer; return nil },
 		}
 		reads.Go(func() {

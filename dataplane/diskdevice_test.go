@@ -83,7 +83,7 @@ func useDevice(t *testing.T, dir string) {
 		Disks:   []string{filepath.Join(dir, "g", "disk0.raw")},
 		Confine: ipc.Confinement{Mode: ipc.ConfineAuto, User: 1_900_000_077, Root: filepath.Join(dir, "root"), Strict: true},
 	}
-	if how, _, err := shutIn(cfg, zap.NewNop()); err != nil || how != "full" {
+	if how, _, err := enterSandbox(cfg, zap.NewNop()); err != nil || how != "full" {
 		t.Skip(how, err)
 	}
 	if _, err := os.Stat("/sys/dev"); err == nil {

@@ -16,7 +16,7 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	r, a, b, certs := pairUp(t)
 	now := r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	for _, m := range []*member{a, b} {
-		if !slices.Contains(m.hello.Follows, ipc.GrowsDisks) {
+		if !slices.Contains(m.hello.Capabilities, ipc.CapGrowDisks) {
 			t.Errorf("%v does not say that its disks can grow", m.p.cfg.ProcessID)
 		}
 	}

@@ -30,10 +30,10 @@ func TestDisksOfAPair(t *testing.T) {
 	fail := func(m *member, f ipc.DiskFault) {
 		t.Helper()
 		f.Seconds = 600
-		if err := m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderDiskFault, DiskFault: &f}}); err != nil {
+		if err := m.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandDiskFault, DiskFault: &f}}); err != nil {
 			t.Fatal(err)
 		}
-		for end := time.Now().Add(bound); !m.logged(t, ipc.OrderDiskFault, "outcome", f.Kind); r.ask(a) {
+		for end := time.Now().Add(bound); !m.logged(t, ipc.CommandDiskFault, "outcome", f.Kind); r.ask(a) {
 			if time.Now().After(end) {
 				t.Fatal("the order is not followed")
 			}

@@ -30,11 +30,11 @@ type eventLog interface {
 	Close() error
 }
 
-// ownLog is an event log that the process has opened directly.
-type ownLog struct{ *audit.Log }
+// directLog is an event log that the process has opened directly.
+type directLog struct{ *audit.Log }
 
 // Append writes the event as an event writer does.
-func (l ownLog) Append(ctx context.Context, e audit.Event) error { return l.Record(ctx, e) }
+func (l directLog) Append(ctx context.Context, e audit.Event) error { return l.Record(ctx, e) }
 
 // events writes to the host's event log. Log writes durably before a change. Note writes asynchronously, for changes
 // that must not wait or that a Raft entry records.
@@ -45,7 +45,7 @@ type events struct {
 	guest        string
 	term         func() raftstate.Term
 	queue        chan audit.Event
-	ending       chan struct{}
+	closing      chan struct{}
 	done         chan struct{}
 
 	mu     sync.RWMutex
@@ -53,7 +53,7 @@ type events struct {
 }
 
 func newEvents(cfg ipc.ProcessConfig, log *zap.Logger, term func() raftstate.Term) (*events, error) {
-	e := &events{zap: log, guest: cfg.Guest, term: term, queue: make(chan audit.Event, 1024), ending: make(chan struct{}), done: make(chan struct{})}
+	e := &events{zap: log, guest: cfg.Guest, term: term, queue: make(chan audit.Event, 1024), closing: make(chan struct{}), done: make(chan struct{})}
 	if err := e.open(cfg); err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func newEvents(cfg ipc.ProcessConfig, log *zap.Logger, term func() raftstate.Ter
 func (e *events) open(cfg ipc.ProcessConfig) (err error) {
 	if cfg.Confine.Off() {
 		log, err := audit.Open(cfg.EventLog, cfg.ProcessID.Host)
-		e.log = ownLog{log}
+		e.log = directLog{log}
 		return err
 	}
 	s, err := startEventWriter(cfg)
@@ -108,12 +108,12 @@ func (e *events) write() {
 		if ev.Kind == audit.Fault {
 			select {
 			case <-time.After(faultDelay - time.Since(ev.Time)):
-			case <-e.ending:
+			case <-e.closing:
 			}
 		}
 		err := e.append(ev)
-		for errors.Is(err, errEventWriter) && e.eventWriters.another(nil) {
-			err = e.again(ev, err)
+		for errors.Is(err, errEventWriter) && e.eventWriters.awaitReplacement(nil) {
+			err = e.retry(ev, err)
 		}
 		if err != nil {
 			e.zap.Error("the event log can't be written; this is only here", zap.String("kind", string(ev.Kind)), zap.Any("detail", ev.Detail), zap.Error(err))
@@ -121,19 +121,19 @@ func (e *events) write() {
 	}
 }
 
-// LogOrder is like Log, but waits for the daemon to replace a dead event writer. The goroutine that receives the
+// LogCommand is like Log, but waits for the daemon to replace a dead event writer. The goroutine that receives the
 // daemon's messages must not call it.
-func (e *events) LogOrder(kind audit.Kind, detail map[string]any) error {
+func (e *events) LogCommand(kind audit.Kind, detail map[string]any) error {
 	ev := e.event(kind, detail)
 	err := e.append(ev)
-	if errors.Is(err, errEventWriter) && e.eventWriters.another(time.After(logTimeout)) {
-		err = e.again(ev, err)
+	if errors.Is(err, errEventWriter) && e.eventWriters.awaitReplacement(time.After(logTimeout)) {
+		err = e.retry(ev, err)
 	}
 	return err
 }
 
-// again retries an event whose write failed with why.
-func (e *events) again(ev audit.Event, why error) error {
+// retry retries an event whose write failed with why.
+func (e *events) retry(ev audit.Event, why error) error {
 	if errors.Is(why, audit.ErrUncertain) {
 		detail := map[string]any{"repeated": true} // it may already be in the log
 		maps.Copy(detail, ev.Detail)
@@ -148,8 +148,8 @@ func (e *events) append(ev audit.Event) error {
 	return e.log.Append(ctx, ev)
 }
 
-// unwritten reports whether the event writer is gone, so that no event is written until the daemon replaces it.
-func (e *events) unwritten() bool { return e.eventWriters != nil && e.eventWriters.gone() }
+// writerGone reports whether the event writer is gone, so that no event is written until the daemon replaces it.
+func (e *events) writerGone() bool { return e.eventWriters != nil && e.eventWriters.gone() }
 
 // useEventWriter switches to an event writer that the daemon has started.
 func (e *events) useEventWriter(socket *os.File) {
@@ -167,10 +167,10 @@ func (e *events) Close() {
 	e.mu.Lock()
 	e.closed = true
 	close(e.queue)
-	close(e.ending)
+	close(e.closing)
 	e.mu.Unlock()
 	if e.eventWriters != nil {
-		e.eventWriters.hurry()
+		e.eventWriters.stopWaiting()
 	}
 	<-e.done
 	if err := e.log.Close(); err != nil {

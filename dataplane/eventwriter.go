@@ -26,8 +26,8 @@ import (
 // writing the last event.
 
 const (
-	eventWriterSocket = 3
-	eventWriterLine   = 2 * audit.MaxLine // maximum size of a request, in bytes
+	eventWriterSocket    = 3
+	maxEventRequestBytes = 2 * audit.MaxLine // maximum size of a request, in bytes
 )
 
 // allowedKinds lists the event kinds that a data-plane process may log.
@@ -80,40 +80,40 @@ func confineEventWriter(path, root string, strict bool) error {
 }
 
 // serveEvents is an event writer's main loop.
-func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() error) error {
-	say := json.NewEncoder(socket)
+func serveEvents(socket io.ReadWriter, path, host, guest string, sandbox func() error) error {
+	enc := json.NewEncoder(socket)
 	log, err := audit.Open(path, host)
 	if err == nil {
 		defer log.Close()
-		err = shutIn()
+		err = sandbox()
 	}
 	if err != nil {
-		return errors.Join(err, say.Encode(eventWriterResponse{Error: err.Error()}))
+		return errors.Join(err, enc.Encode(eventWriterResponse{Error: err.Error()}))
 	}
-	if err := say.Encode(eventWriterResponse{}); err != nil {
+	if err := enc.Encode(eventWriterResponse{}); err != nil {
 		return fmt.Errorf("answer the data-plane process: %w", err)
 	}
 	in := bufio.NewScanner(socket)
-	in.Buffer(make([]byte, 0, 4096), eventWriterLine)
+	in.Buffer(make([]byte, 0, 4096), maxEventRequestBytes)
 	for in.Scan() {
-		var o eventWriterRequest
+		var req eventWriterRequest
 		d := json.NewDecoder(bytes.NewReader(in.Bytes()))
 		d.UseNumber() // keep epoch numbers exact
-		if err := d.Decode(&o); err != nil {
+		if err := d.Decode(&req); err != nil {
 			return fmt.Errorf("invalid request: %w", err)
 		}
-		w := eventWriterResponse{ID: o.ID}
-		if err := write(log, o.Event, guest); err != nil {
-			w.Error, w.Uncertain = err.Error(), errors.Is(err, audit.ErrUncertain)
+		resp := eventWriterResponse{ID: req.ID}
+		if err := writeEvent(log, req.Event, guest); err != nil {
+			resp.Error, resp.Uncertain = err.Error(), errors.Is(err, audit.ErrUncertain)
 		}
 		// A data plane that no longer reads is exiting. The events that it has sent are still written.
-		_ = say.Encode(w)
+		_ = enc.Encode(resp)
 	}
 	return in.Err()
 }
 
-// write appends an event. It overrides the guest, actor and time that the data plane has claimed.
-func write(log *audit.Log, e audit.Event, guest string) error {
+// writeEvent appends an event. It overrides the guest, actor and time that the data plane has claimed.
+func writeEvent(log *audit.Log, e audit.Event, guest string) error {
 	if !slices.Contains(allowedKinds, e.Kind) {
 		return fmt.Errorf("an event of the kind %q is not a data-plane process's to write", e.Kind)
 	}
@@ -153,51 +153,51 @@ func startEventWriter(cfg ipc.ProcessConfig) (*eventWriter, error) {
 		socket.Close()
 		return nil, fmt.Errorf("start the process that writes the event log: %w", err)
 	}
-	return converse(socket)
+	return connectEventWriter(socket)
 }
 
-// converse waits for an event writer's first response, and returns a client for it.
-func converse(socket eventWriterConn) (*eventWriter, error) {
+// connectEventWriter waits for an event writer's first response, and returns a client for it.
+func connectEventWriter(socket eventWriterConn) (*eventWriter, error) {
 	s := &eventWriter{socket: socket, waiting: map[uint64]chan error{}}
-	words := json.NewDecoder(bufio.NewReader(socket))
-	var w eventWriterResponse
-	if err := words.Decode(&w); err != nil {
+	dec := json.NewDecoder(bufio.NewReader(socket))
+	var resp eventWriterResponse
+	if err := dec.Decode(&resp); err != nil {
 		socket.Close()
 		return nil, fmt.Errorf("%w: %w", errEventWriter, err)
 	}
-	if w.Error != "" {
+	if resp.Error != "" {
 		socket.Close()
-		return nil, errors.New(w.Error)
+		return nil, errors.New(resp.Error)
 	}
-	go s.listen(words)
+	go s.readResponses(dec)
 	return s, nil
 }
 
-func (s *eventWriter) listen(words *json.Decoder) {
+func (s *eventWriter) readResponses(dec *json.Decoder) {
 	for {
-		var w eventWriterResponse
-		if err := words.Decode(&w); err != nil {
+		var resp eventWriterResponse
+		if err := dec.Decode(&resp); err != nil {
 			s.end(errEventWriter)
 			return
 		}
 		s.mu.Lock()
-		answer := s.waiting[w.ID]
-		delete(s.waiting, w.ID)
+		result := s.waiting[resp.ID]
+		delete(s.waiting, resp.ID)
 		s.mu.Unlock()
-		if answer != nil {
-			answer <- w.err()
+		if result != nil {
+			result <- resp.err()
 		}
 	}
 }
 
-func (w eventWriterResponse) err() error {
+func (resp eventWriterResponse) err() error {
 	switch {
-	case w.Error == "":
+	case resp.Error == "":
 		return nil
-	case w.Uncertain:
-		return fmt.Errorf("%w (%s)", audit.ErrUncertain, w.Error)
+	case resp.Uncertain:
+		return fmt.Errorf("%w (%s)", audit.ErrUncertain, resp.Error)
 	}
-	return errors.New(w.Error)
+	return errors.New(resp.Error)
 }
 
 // end marks the event writer as gone and fails all pending requests.
@@ -207,21 +207,21 @@ func (s *eventWriter) end(why error) {
 	if s.gone == nil {
 		s.gone = why
 	}
-	for id, answer := range s.waiting {
+	for id, result := range s.waiting {
 		delete(s.waiting, id)
-		answer <- fmt.Errorf("%w: %w", audit.ErrUncertain, s.gone)
+		result <- fmt.Errorf("%w: %w", audit.ErrUncertain, s.gone)
 	}
 }
 
 // Append returns nil only after the event is durable, as audit.Log's does.
 func (s *eventWriter) Append(ctx context.Context, e audit.Event) error {
-	answer := make(chan error, 1)
-	id, err := s.send(ctx, e, answer)
+	result := make(chan error, 1)
+	id, err := s.send(ctx, e, result)
 	if err != nil {
 		return err
 	}
 	select {
-	case err := <-answer:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		s.mu.Lock()
@@ -231,7 +231,7 @@ func (s *eventWriter) Append(ctx context.Context, e audit.Event) error {
 	}
 }
 
-func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error) (id uint64, err error) {
+func (s *eventWriter) send(ctx context.Context, e audit.Event, result chan error) (id uint64, err error) {
 	// Don't write with mu held: the event writer may not read on until its responses have been consumed.
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -242,7 +242,7 @@ func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error
 	}
 	s.next++
 	id = s.next
-	s.waiting[id] = answer
+	s.waiting[id] = result
 	s.mu.Unlock()
 	defer func() {
 		if err != nil {
@@ -292,45 +292,45 @@ func (s *eventWriter) isGone() bool {
 // eventWriters is the event log of a confined process: the current event writer, which is replaced if it dies.
 type eventWriters struct {
 	mu      sync.Mutex
-	now     *eventWriter
+	active  *eventWriter
 	next    chan struct{} // closed when active is replaced
 	closing chan struct{} // closed to stop waiting for a replacement
 }
 
 func newEventWriters(first *eventWriter) *eventWriters {
-	return &eventWriters{now: first, next: make(chan struct{}), closing: make(chan struct{})}
+	return &eventWriters{active: first, next: make(chan struct{}), closing: make(chan struct{})}
 }
 
 func (s *eventWriters) current() (*eventWriter, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.now, s.next
+	return s.active, s.next
 }
 
 // Append writes through the current event writer. It does not wait for a replacement, because the daemon's message that
 // brings one may be waiting for the caller.
 func (s *eventWriters) Append(ctx context.Context, e audit.Event) error {
-	now, _ := s.current()
-	return now.Append(ctx, e)
+	active, _ := s.current()
+	return active.Append(ctx, e)
 }
 
 func (s *eventWriters) gone() bool {
-	now, _ := s.current()
-	return now.isGone()
+	active, _ := s.current()
+	return active.isGone()
 }
 
 // awaitReplacement waits until there is a live event writer. It returns false if timeout fires or the log is closing.
-func (s *eventWriters) another(limit <-chan time.Time) bool {
+func (s *eventWriters) awaitReplacement(timeout <-chan time.Time) bool {
 	for {
-		now, next := s.current()
-		if !now.isGone() {
+		active, next := s.current()
+		if !active.isGone() {
 			return true
 		}
 		select {
 		case <-next:
 		case <-s.closing:
 			return false
-		case <-limit:
+		case <-timeout:
 			return false
 		}
 	}
@@ -338,7 +338,7 @@ func (s *eventWriters) another(limit <-chan time.Time) bool {
 
 // replace switches to the event writer at the other end of socket if the current one is gone, and otherwise closes it.
 func (s *eventWriters) replace(socket eventWriterConn) error {
-	next, err := converse(socket)
+	next, err := connectEventWriter(socket)
 	if err != nil {
 		return err
 	}
@@ -349,20 +349,20 @@ func (s *eventWriters) replace(socket eventWriterConn) error {
 		return next.Close()
 	default:
 	}
-	if !s.now.isGone() {
+	if !s.active.isGone() {
 		return next.Close()
 	}
-	old := s.now
-	s.now = next
+	old := s.active
+	s.active = next
 	close(s.next)
 	s.next = make(chan struct{})
 	return old.Close() // if it merely hangs, it must not write a partial event later
 }
 
-// hurry aborts all waits for a replacement.
-func (s *eventWriters) hurry() { close(s.closing) }
+// stopWaiting aborts all waits for a replacement.
+func (s *eventWriters) stopWaiting() { close(s.closing) }
 
 func (s *eventWriters) Close() error {
-	now, _ := s.current()
-	return now.Close()
+	active, _ := s.current()
+	return active.Close()
 }

@@ -23,7 +23,7 @@ func newEventWriter(t *testing.T) (s *eventWriter, path string, over <-chan erro
 	t.Helper()
 	ours, theirs := net.Pipe()
 	path, over = serveEventWriter(t, theirs)
-	s, err := converse(ours)
+	s, err := connectEventWriter(ours)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,13 +126,13 @@ func TestEventWriterServesManyAtOnce(t *testing.T) {
 func TestEventWriterDies(t *testing.T) {
 	ours, theirs := net.Pipe()
 	go func() { io.WriteString(theirs, "{\"id\":0}\n") }()
-	s, err := converse(ours)
+	s, err := connectEventWriter(ours)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	go func() {
-		theirs.Read(make([]byte, eventWriterLine))
+		theirs.Read(make([]byte, maxEventRequestBytes))
 		theirs.Close()
 	}()
 	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); !errors.Is(err, audit.ErrUncertain) {
@@ -149,25 +149,25 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	dead := make(chan struct{})
 	go func() {
 		io.WriteString(theirs, "{\"id\":0}\n")
-		theirs.Read(make([]byte, eventWriterLine)) // an event that it may have written
+		theirs.Read(make([]byte, maxEventRequestBytes)) // an event that it may have written
 		theirs.Close()
 		close(dead)
 	}()
-	first, err := converse(dying)
+	first, err := connectEventWriter(dying)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := newEventWriters(first)
-	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), guest: "db", term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), guest: "db", term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), closing: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, map[string]any{"n": 1})
 	<-dead
-	if err := e.Log(audit.GuestStart, nil); !errors.Is(err, errEventWriter) || !e.unwritten() {
+	if err := e.Log(audit.GuestStart, nil); !errors.Is(err, errEventWriter) || !e.writerGone() {
 		t.Errorf("a start without a scribe: %v", err)
 	}
 	e.Note(audit.Heal, nil)
 	ordered := make(chan error)
-	go func() { ordered <- e.LogOrder(audit.Operator, nil) }() // an operator can wait for the next one
+	go func() { ordered <- e.LogCommand(audit.Operator, nil) }() // an operator can wait for the next one
 
 	next := func() (path string, over <-chan error) {
 		ours, theirs := net.Pipe()
@@ -182,7 +182,7 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	if err := <-over; err != nil {
 		t.Errorf("one that nobody needs ended with %v", err)
 	}
-	if e.unwritten() {
+	if e.writerGone() {
 		t.Error("it still says that nobody writes")
 	}
 	if err := <-ordered; err != nil {
@@ -208,12 +208,12 @@ func TestEndWithoutEventWriter(t *testing.T) {
 		io.WriteString(theirs, "{\"id\":0}\n")
 		theirs.Close()
 	}()
-	first, err := converse(ours)
+	first, err := connectEventWriter(ours)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := newEventWriters(first)
-	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), closing: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, nil)
 	e.Close()
@@ -224,7 +224,7 @@ func TestEventWriterHangs(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
 	go func() { io.WriteString(theirs, "{\"id\":0}\n") }()
-	s, err := converse(ours)
+	s, err := connectEventWriter(ours)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,13 +249,13 @@ func TestEventWriterThatCantBegin(t *testing.T) {
 			_ = serveEvents(theirs, open.path, "a", "db", func() error { return open.shutIn })
 			theirs.Close()
 		}()
-		if _, err := converse(ours); err == nil || errors.Is(err, errEventWriter) {
+		if _, err := connectEventWriter(ours); err == nil || errors.Is(err, errEventWriter) {
 			t.Errorf("%s: %v, want the reason", what, err)
 		}
 	}
 	ours, theirs := net.Pipe()
 	theirs.Close()
-	if _, err := converse(ours); !errors.Is(err, errEventWriter) {
+	if _, err := connectEventWriter(ours); !errors.Is(err, errEventWriter) {
 		t.Errorf("one that is gone: %v", err)
 	}
 }

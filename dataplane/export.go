@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errExportTime = errors.New("it timed out: raise its time limit")
-	errForked     = errors.New("the replica is in use by a drill, a snapshot or another export: run the command again when that has finished")
+	errExportTimeout = errors.New("it timed out: raise its time limit")
+	errForked        = errors.New("the replica is in use by a drill, a snapshot or another export: run the command again when that has finished")
 )
 
 // exports holds the process's latest export.
@@ -24,11 +24,11 @@ type exports struct{ last atomic.Pointer[export] }
 // export is a fork of the disks only.
 type export struct {
 	*fork.Origin
-	told ipc.Export
+	status ipc.Export
 }
 
-// underWay returns the running export, or nil.
-func (e *exports) underWay() *export {
+// running returns the running export, or nil.
+func (e *exports) running() *export {
 	if x := e.last.Load(); x != nil && !x.Dropped() {
 		return x
 	}
@@ -36,16 +36,16 @@ func (e *exports) underWay() *export {
 }
 
 func (e *exports) stop(why string) {
-	if x := e.underWay(); x != nil {
+	if x := e.running(); x != nil {
 		x.Drop(errors.New(why))
 	}
 }
 
-func (e *exports) tell(s *ipc.Status) {
-	if x := e.underWay(); x != nil {
-		now := x.told
-		now.KeptBytes = x.View.KeptBytes()
-		s.Export = &now
+func (e *exports) addStatus(s *ipc.Status) {
+	if x := e.running(); x != nil {
+		status := x.status
+		status.KeptBytes = x.View.KeptBytes()
+		s.Export = &status
 	}
 }
 
@@ -57,21 +57,21 @@ func (p *process) serveExport(limits *ipc.ForkLimits, socket *os.File) {
 		p.roles.Refused("the export request lacks its socket or its limits")
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTimeout)
 	now, noMemory := time.Now().UTC(), io.NewSectionReader(nil, 0, 0)
-	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store, limits.RoomBytes), ipc.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
+	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store, limits.BufferBytes), ipc.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.BufferBytes}}
 	x.Track()
 	if side := p.roles.Side(); side.Forked() {
 		x.Drop(errForked)
 	} else {
 		side.Fork(x.Origin)
 		p.exports.last.Store(x)
-		p.change("")
+		p.notifyChange("")
 	}
 	p.watchers.Go(func() {
 		defer cancel()
 		why := x.Serve()
 		p.events.Note(audit.GuestExport, map[string]any{"reason": why.Error(), "seconds": time.Since(now).Seconds(), "kept_bytes": x.View.KeptBytes()})
-		p.change("")
+		p.notifyChange("")
 	})
 }

@@ -29,20 +29,20 @@ type brokenError struct{ error }
 
 // forkProcess is a process that runs a fork of a replica. It frees no resources: its exit does.
 type forkProcess struct {
-	cfg   ipc.ForkConfig
-	end   context.CancelCauseFunc
-	state ipc.ForkState
-	told  chan ipc.ForkState
+	cfg    ipc.ForkConfig
+	end    context.CancelCauseFunc
+	state  ipc.ForkState
+	states chan ipc.ForkState
 	// replay receives the machine's output if replies are compared, and is nil otherwise.
 	replay *replay
 }
 
-// Fork runs a fork of a replica (ipc.ForkCommand) until the daemon closes in or the fork fails. The process must then
+// Fork runs a fork of a replica (ipc.ForkSubcommand) until the daemon closes in or the fork fails. The process must then
 // exit.
 func Fork(in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancelCause(context.Background())
 	defer end(nil)
-	p := &forkProcess{end: end, told: make(chan ipc.ForkState)}
+	p := &forkProcess{end: end, states: make(chan ipc.ForkState)}
 	if err := json.NewDecoder(io.LimitReader(in, ipc.MaxMessageBytes)).Decode(&p.cfg); err != nil {
 		return fmt.Errorf("read what the daemon says of the fork: %w", err)
 	}
@@ -51,26 +51,26 @@ func Fork(in io.Reader, out io.Writer) error {
 		end(errors.New("the daemon has gone"))
 	}()
 	go func() { end(p.run(os.NewFile(ipc.ForkSocket, "origin"))) }()
-	for say, last := json.NewEncoder(out), (ipc.ForkState{}); ; {
+	for enc, last := json.NewEncoder(out), (ipc.ForkState{}); ; {
 		select {
-		case last = <-p.told:
-			if err := say.Encode(last); err != nil {
+		case last = <-p.states:
+			if err := enc.Encode(last); err != nil {
 				return err
 			}
 		case <-ctx.Done():
 			why := context.Cause(ctx)
-			last.Over, last.Broken = why.Error(), errors.As(why, new(brokenError))
-			return say.Encode(last)
+			last.ExitReason, last.Broken = why.Error(), errors.As(why, new(brokenError))
+			return enc.Encode(last)
 		}
 	}
 }
 
 // run runs the fork and returns why it ended.
 func (p *forkProcess) run(origin *os.File) error {
-	if err := comeLast(); err != nil {
+	if err := lowerPriority(); err != nil {
 		return err
 	}
-	f, err := fork.Open(origin, p.cfg.Limits.RoomBytes)
+	f, err := fork.Open(origin, p.cfg.Limits.BufferBytes)
 	if err != nil {
 		return err
 	}
@@ -78,11 +78,11 @@ func (p *forkProcess) run(origin *os.File) error {
 	if err != nil {
 		return err
 	}
-	if p.state.Confinement, _, err = shutIn(p.cfg.Process, zap.NewNop()); err != nil {
+	if p.state.Confinement, _, err = enterSandbox(p.cfg.Process, zap.NewNop()); err != nil {
 		return err
 	}
 	p.state.Epoch, p.state.Boots = f.Epoch, f.DisksOnly
-	p.told <- p.state
+	p.states <- p.state
 	if f.DisksOnly {
 		return p.boot(f, m)
 	}
@@ -90,7 +90,7 @@ func (p *forkProcess) run(origin *os.File) error {
 	err = f.CopyMemory(ram, func(done int64) {
 		if percent := int(done * 100 / int64(len(ram))); percent != p.state.Copied {
 			p.state.Copied = percent
-			p.told <- p.state
+			p.states <- p.state
 		}
 	})
 	if err != nil {
@@ -109,14 +109,14 @@ func (p *forkProcess) run(origin *os.File) error {
 	if err != nil && f.Err() == nil {
 		return brokenError{fmt.Errorf("the replica's state can't be run: %w", err)}
 	}
-	p.state.Runs = err == nil
-	p.told <- p.state
-	if p.replay != nil && p.state.Runs {
-		tell := func(c ipc.Comparison) {
+	p.state.Running = err == nil
+	p.states <- p.state
+	if p.replay != nil && p.state.Running {
+		report := func(c ipc.Comparison) {
 			p.state.Comparison = c
-			p.told <- p.state
+			p.states <- p.state
 		}
-		tell(p.replay.run(p.cfg.Limits.Compare, f.Passages(), m.Offer, tell))
+		report(p.replay.run(p.cfg.Limits.Compare, f.TrafficRecords(), m.Offer, report))
 		return errors.New("the comparison is over")
 	}
 	<-f.Done()
@@ -135,14 +135,14 @@ func (p *forkProcess) boot(f *fork.Fork, m *vmm.Machine) error {
 	if err != nil && f.Err() == nil {
 		return brokenError{fmt.Errorf("the mirror does not boot: %w", err)}
 	}
-	p.state.Runs = err == nil
-	p.told <- p.state
+	p.state.Running = err == nil
+	p.states <- p.state
 	<-f.Done()
 	return f.Err()
 }
 
-// comeLast gives this process a lower CPU priority than guests, and makes it the OOM killer's first victim.
-func comeLast() error {
+// lowerPriority gives this process a lower CPU priority than guests, and makes it the OOM killer's first victim.
+func lowerPriority() error {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
 		return fmt.Errorf("set the fork's OOM score: %w", err)
 	}
@@ -161,7 +161,7 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	if want := len(cfg.Spec.AllDisks()); len(disks) != want {
 		return nil, fmt.Errorf("the replica has %d disks, and the guest %d", len(disks), want)
 	}
-	if err := takeNamespace(); err != nil {
+	if err := initNamespace(); err != nil {
 		return nil, err
 	}
 	c, err := machineConfig(cfg, disks, openTap)
@@ -180,13 +180,13 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	wire := &forkWire{}
+	output := &forkOutput{}
 	c.ClockOffset = clockOffset(cfg.Spec, time.Now())
-	c.Output, c.Drive = wire, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
+	c.Output, c.Drive = output, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
 	if p.cfg.Limits.Compare > 0 { // its taps stay down
 		p.replay = newReplay()
 		c.Output = p.replay
-	} else if err := wireFork(p.cfg); err != nil {
+	} else if err := setUpForkTaps(p.cfg); err != nil {
 		return nil, err
 	}
 	c.OnPower = func(e platform.PowerEvent) { p.end(brokenError{fmt.Errorf("the guest has stopped (%v)", e)}) }
@@ -195,6 +195,6 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	// A disk error ends the fork, and run reports why. Hold the request, so that the error can't affect the guest's
 	// reply to a probe.
 	c.OnDiskError = func(vmm.DiskError) (hold bool) { return true }
-	wire.machine, err = vmm.New(c)
-	return wire.machine, err
+	output.machine, err = vmm.New(c)
+	return output.machine, err
 }

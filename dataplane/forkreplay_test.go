@@ -39,8 +39,8 @@ func TestReplay(t *testing.T) {
 		"without ARP":       {arp, nil, 0, 2 * time.Second, time.Minute, "given [2s 2.2s]: incomplete for 4 s, 0 answers: lost"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			traffic := []fork.Passage{{Way: fork.Received, At: time.Second}, {Way: fork.Sent, At: time.Second, Data: c.guest}, {Way: fork.Received, At: 2 * time.Second}, {Way: fork.Passed, At: 4 * time.Second}}
-			next := func() (p fork.Passage, err error) {
+			traffic := []fork.TrafficRecord{{FrameKind: fork.Received, At: time.Second}, {FrameKind: fork.Sent, At: time.Second, Data: c.guest}, {FrameKind: fork.Received, At: 2 * time.Second}, {FrameKind: fork.EpochEnd, At: 4 * time.Second}}
+			next := func() (p fork.TrafficRecord, err error) {
 				if len(traffic) == 0 {
 					return p, errors.New("lost")
 				}
@@ -75,10 +75,10 @@ func TestReplay(t *testing.T) {
 // A fork whose timer has run out sends one segment, and then waits for an acknowledgement that the guest never needed.
 func TestAForkThatSendsLessAtATimeIsNoDifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, traffic := newReplay(), []fork.Passage{{Way: fork.Sent, Data: tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 20)}, {Way: fork.Passed, At: time.Second}}
+		r, traffic := newReplay(), []fork.TrafficRecord{{FrameKind: fork.Sent, Data: tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 20)}, {FrameKind: fork.EpochEnd, At: time.Second}}
 		r.begin()
 		r.Transmit(0, tcptest.Segment(4, tcptest.Ack, 0, 10))
-		next := func() (p fork.Passage, _ error) {
+		next := func() (p fork.TrafficRecord, _ error) {
 			p, traffic = traffic[0], traffic[1:]
 			return p, nil
 		}

@@ -24,9 +24,9 @@ import (
 // builtinLedger names the kernel that is embedded in the binary.
 const builtinLedger = "builtin:ledger"
 
-// kernelMax limits the size of a kernel file, in bytes. An ELF image with symbols may be larger than what is loaded
+// maxKernelBytes limits the size of a kernel file, in bytes. An ELF image with symbols may be larger than what is loaded
 // into the guest's memory.
-const kernelMax = 1 << 30
+const maxKernelBytes = 1 << 30
 
 // machineConfig describes the machine of the configured guest.
 func machineConfig[D vmm.BlockFile](cfg ipc.ProcessConfig, disks []D, openTap tapOpener) (vmm.Config, error) {
@@ -97,7 +97,7 @@ func identity(cfg ipc.ProcessConfig) smbios.Identity {
 func loadKernel(m *vmm.Config, s raftstate.Spec, allowed hostfile.Rules) (err error) {
 	if s.Kernel == builtinLedger {
 		m.Kernel = ledger.Image()
-	} else if m.Kernel, err = allowed.Read(s.Kernel, kernelMax); err != nil {
+	} else if m.Kernel, err = allowed.Read(s.Kernel, maxKernelBytes); err != nil {
 		return fmt.Errorf("the guest's kernel: %w: every host of the guest needs it at that path", err)
 	}
 	if err := boot.Check(m.Kernel); err != nil {

@@ -29,13 +29,13 @@ const (
 
 	// slowDiskLatency is a latency that no disk operation reaches on suitable storage. A slower operation is reported
 	// to the daemon for slowDiskReportTime.
-	slowDisk = 2 * time.Second
-	slowTold = 10 * time.Second
+	slowDiskLatency    = 2 * time.Second
+	slowDiskReportTime = 10 * time.Second
 )
 
-// fetches limits the reads from the replica for all disks together. A replica refuses more than 64 at a time,
+// fetchSlots limits the reads from the replica for all disks together. A replica refuses more than 64 at a time,
 // including the scrub's.
-var fetches = make(chan struct{}, 32)
+var fetchSlots = make(chan struct{}, 32)
 
 // storage is a disk's backing store.
 type storage = shadow.Storage
@@ -49,9 +49,9 @@ type guestDisk struct {
 	// fetch is lockstep's Engine.FetchBlocks.
 	fetch func(disk int, p []byte, offset int64) error
 	// logEvent logs an event. onWorn is called when the disk fails too often.
-	tell func(kind audit.Kind, detail map[string]any)
-	worn func(why string)
-	log  *zap.Logger
+	logEvent func(kind audit.Kind, detail map[string]any)
+	onWorn   func(why string)
+	log      *zap.Logger
 
 	mu     sync.Mutex
 	health ipc.DiskHealth
@@ -71,7 +71,7 @@ func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		if err := d.mend(b, off, err); err != nil {
+		if err := d.repairRead(b, off, err); err != nil {
 			return 0, err
 		}
 		return len(b), nil
@@ -84,45 +84,45 @@ func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {
 	return len(b), nil
 }
 
-// mend reads p from the replica's copy and repairs the local range.
-func (d *guestDisk) mend(p []byte, off int64, cause error) error {
+// repairRead reads p from the replica's copy and repairs the local range.
+func (d *guestDisk) repairRead(p []byte, off int64, cause error) error {
 	start := fencing.Boot()
-	worn := d.failed(start, cause)
+	worn := d.countReadError(start, cause)
 	detail := func(more map[string]any) map[string]any {
 		more["what"], more["disk"], more["offset"], more["bytes"] = "disk", d.index, off, len(p)
 		return more
 	}
-	fetches <- struct{}{}
+	fetchSlots <- struct{}{}
 	err := d.fetch(d.index, p, off)
-	<-fetches
+	<-fetchSlots
 	if err != nil {
 		return fmt.Errorf("%w; not healed: %w", cause, err)
 	}
 	// The guest gets its data even if the write-back fails. The next read then fetches the range again.
-	var back error
+	var writeErr error
 	if !d.readOnly {
-		_, back = d.WriteAt(p, off)
+		_, writeErr = d.WriteAt(p, off)
 	}
 	took := fencing.Boot() - start
 	d.mu.Lock()
 	d.health.Healed++
 	d.mu.Unlock()
 	d.log.Warn("a range of a disk that can't be read has come from the replica", zap.Int("disk", d.index), zap.Int64("offset", off), zap.Int("bytes", len(p)),
-		zap.Duration("took", took), zap.NamedError("cause", cause), zap.NamedError("written_back", back))
-	d.tell(audit.Fault, detail(map[string]any{"reason": cause.Error()}))
+		zap.Duration("took", took), zap.NamedError("cause", cause), zap.NamedError("written_back", writeErr))
+	d.logEvent(audit.Fault, detail(map[string]any{"reason": cause.Error()}))
 	heal := detail(map[string]any{"us": took.Microseconds(), incident.Key: incident.MarkDiskRepair})
-	if back != nil {
-		heal["reason"] = "the guest has the data, but it can't be written back to the disk: " + back.Error()
+	if writeErr != nil {
+		heal["reason"] = "the guest has the data, but it can't be written back to the disk: " + writeErr.Error()
 	}
-	d.tell(audit.Heal, heal)
+	d.logEvent(audit.Heal, heal)
 	if worn {
-		d.worn(fmt.Sprintf("disk %d could not be read %d times within %v; the last time: %v", d.index, wornReads, wornWindow, cause))
+		d.onWorn(fmt.Sprintf("disk %d could not be read %d times within %v; the last time: %v", d.index, wornReads, wornWindow, cause))
 	}
 	return nil
 }
 
-// failed counts a read error, and reports whether the disk is worn out.
-func (d *guestDisk) failed(now time.Duration, cause error) (worn bool) {
+// countReadError counts a read error, and reports whether the disk is worn out.
+func (d *guestDisk) countReadError(now time.Duration, cause error) (worn bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.health.Disk, d.health.Reason = d.index, cause.Error()
@@ -146,11 +146,11 @@ func (d *guestDisk) suspect() (h ipc.DiskHealth, ok bool) {
 	return d.health, d.health.Errors > 0
 }
 
-// watchReads wraps the machine's disks in guestDisks, and puts the overlay that isolates a second copy's writes on top
+// wrapDisks wraps the machine's disks in guestDisks, and puts the overlay that isolates a second copy's writes on top
 // of all disks.
-func (p *process) watchReads(disks []*store.Disk) {
+func (p *process) wrapDisks(disks []*store.Disk) {
 	for i := range p.config.Disks {
-		d := p.watchDisk(i, disks[p.cfg.Spec.DiskIndex(i)])
+		d := p.wrapDisk(i, disks[p.cfg.Spec.DiskIndex(i)])
 		p.disks = append(p.disks, d)
 		p.config.Disks[i].File = p.roles.Overlay.Disk(p.cfg.Spec.DiskIndex(i), d)
 	}
@@ -160,10 +160,10 @@ func (p *process) watchReads(disks []*store.Disk) {
 	}
 }
 
-// watchDisk returns a guestDisk for the disk with the given number.
-func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
+// wrapDisk returns a guestDisk for the disk with the given number.
+func (p *process) wrapDisk(number int, disk *store.Disk) *guestDisk {
 	return &guestDisk{
-		storage: p.diskWatch.Shared(disk), index: number, readOnly: disk.ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
+		storage: p.diskWatch.Shared(disk), index: number, readOnly: disk.ReadOnly, log: p.log, logEvent: p.events.Note, onWorn: p.diskWorn,
 		fetch: func(number int, b []byte, offset int64) error {
 			e := p.roles.Engine()
 			if e == nil {
@@ -179,7 +179,7 @@ func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 
 // diskHangs is called repeatedly while a guest's disk operation hangs. A protected guest fails over to the replica's
 // copy. An unprotected one waits, as a physical machine would.
-func (p *process) diskHangs(err error) (enough bool) {
+func (p *process) diskHangs(err error) (done bool) {
 	applied, engine := p.roles.Applied()
 	protected := applied.Mode == raftstate.Protected
 	p.mu.Lock()
@@ -188,17 +188,17 @@ func (p *process) diskHangs(err error) (enough bool) {
 	p.mu.Unlock()
 	if first {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": err.Error()})
-		p.change(err.Error())
+		p.notifyChange(err.Error())
 	}
 	return engine != nil && protected && engine.DiskHangs("disk: "+err.Error())
 }
 
 // slowDisks returns the duration of the longest recent slow operation on this copy's disks, or 0.
 func (p *process) slowDisks(now time.Duration) time.Duration {
-	took := max(p.diskWatch.Slow(slowDisk), p.store.Slow(slowDisk))
+	took := max(p.diskWatch.Slow(slowDiskLatency), p.store.Slow(slowDiskLatency))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if took == 0 && now-p.slowAt < slowTold {
+	if took == 0 && now-p.slowAt < slowDiskReportTime {
 		return p.slow
 	}
 	p.slow, p.slowAt = took, now
@@ -208,7 +208,7 @@ func (p *process) slowDisks(now time.Duration) time.Duration {
 // diskWorn evacuates the guest to the replica's host before the local disk gets worse.
 func (p *process) diskWorn(why string) {
 	p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": why})
-	p.change(why)
+	p.notifyChange(why)
 	p.roles.Evacuate(raftstate.CauseDisk, why)
 }
 
@@ -220,8 +220,8 @@ func (p *process) injectDisk(f *ipc.DiskFault) {
 		err = disks[p.cfg.Spec.DiskIndex(f.Disk)].Inject(*f)
 	}
 	if err != nil {
-		p.roles.Refused(ipc.OrderDiskFault + ": " + err.Error())
+		p.roles.Refused(ipc.CommandDiskFault + ": " + err.Error())
 		return
 	}
-	p.events.Note(audit.Operator, map[string]any{"order": ipc.OrderDiskFault, "disk": f.Disk, "outcome": f.Kind})
+	p.events.Note(audit.Operator, map[string]any{"order": ipc.CommandDiskFault, "disk": f.Disk, "outcome": f.Kind})
 }

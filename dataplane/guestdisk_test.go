@@ -65,7 +65,7 @@ func TestGuestDiskHeals(t *testing.T) {
 			copy(p, twin[off:])
 			return refuse
 		},
-		tell: func(k audit.Kind, _ map[string]any) { events = append(events, k) }, worn: func(why string) { worn = why },
+		logEvent: func(k audit.Kind, _ map[string]any) { events = append(events, k) }, onWorn: func(why string) { worn = why },
 	}
 	got := make([]byte, 500_000)
 	if n, err := d.ReadAt(got, 100_000); n != len(got) || err != nil || !bytes.Equal(got, twin[100_000:600_000]) {
@@ -100,8 +100,8 @@ func TestGuestDiskHeals(t *testing.T) {
 	if _, err := d.ReadAt(got, 0); !errors.Is(err, unix.EIO) || !errors.Is(err, none) {
 		t.Errorf("read: %v", err)
 	}
-	refuse = lockstep.ErrOver
-	if _, err := d.ReadAt(got[:512], 300_000); !errors.Is(err, lockstep.ErrOver) {
+	refuse = lockstep.ErrNotPrimary
+	if _, err := d.ReadAt(got[:512], 300_000); !errors.Is(err, lockstep.ErrNotPrimary) {
 		t.Errorf("read: %v", err)
 	}
 	if _, err := d.ReadAt(got[:512], size-256); !errors.Is(err, io.ErrUnexpectedEOF) {

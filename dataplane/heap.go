@@ -24,9 +24,9 @@ func boundGarbage() {
 // garbagePercent returns garbageBytes as a percentage of the live heap.
 func garbagePercent(live uint64) int {
 	const (
-		leastLive = 4 << 20 // the runtime's minimum heap size
-		// leastPercent applies when a guest has hundreds of megabytes buffered, which makes each collection slower.
-		leastPercent = 10
+		minLive = 4 << 20 // the runtime's minimum heap size
+		// minPercent applies when a guest has hundreds of megabytes buffered, which makes each collection slower.
+		minPercent = 10
 	)
-	return max(int(100*garbageBytes/max(live, leastLive)), leastPercent)
+	return max(int(100*garbageBytes/max(live, minLive)), minPercent)
 }

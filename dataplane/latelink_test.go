@@ -20,7 +20,7 @@ func TestTheOnlyLinkComesLater(t *testing.T) {
 	uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "lo")))
 	_, id := founded(t)
 	called := make(keeping, 1)
-	s, err := listenStreams("192.0.2.77:0", nil, id, called, new(wires), zap.NewNop())
+	s, err := listenStreams("192.0.2.77:0", nil, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

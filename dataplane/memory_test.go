@@ -133,7 +133,7 @@ func TestHeal(t *testing.T) {
 	page := make([]byte, memory.PageSize)
 	good := 0
 	for _, p := range pages {
-		if err := a.p.machine.RAM().Try(p, page); err != nil {
+		if err := a.p.machine.RAM().TryReadPage(p, page); err != nil {
 			continue
 		}
 		good++
@@ -185,8 +185,8 @@ func TestDamageWithoutReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.exited(t, ipc.ExitFailed)
-	if !strings.Contains(a.p.why, "no replica to repair it from") {
-		t.Errorf("it ended because of %q", a.p.why)
+	if !strings.Contains(a.p.exitReason, "no replica to repair it from") {
+		t.Errorf("it ended because of %q", a.p.exitReason)
 	}
 	a.awaitLogged(t, `"fault"`, `"memory"`)
 }
@@ -208,7 +208,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 			t.Fatal("b answered while a is the primary")
 		}
 		got := make([]byte, memory.PageSize)
-		for end := time.Now().Add(bound); b.p.machine.RAM().Try(page, got) != nil; time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(bound); b.p.machine.RAM().TryReadPage(page, got) != nil; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("page %d of the replica is never mended", page)
 			}

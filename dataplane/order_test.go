@@ -27,19 +27,19 @@ func (noMachine) RAM() *memory.RAM { return nil }
 
 // An order whose event can't be written keeps no assignment waiting.
 func TestOrderWaitsForTheLogAlone(t *testing.T) {
-	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), orders: make(chan ipc.Message, 1)}
-	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 8), ending: make(chan struct{}), done: make(chan struct{})}
-	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Events: p.events, Changed: p.change, Log: p.log})
+	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), commands: make(chan ipc.Message, 1)}
+	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 8), closing: make(chan struct{}), done: make(chan struct{})}
+	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Events: p.events, Changed: p.notifyChange, Log: p.log})
 	defer p.roles.Close()
-	order := ipc.Message{Order: &ipc.Order{Kind: ipc.OrderSwitchover}}
+	order := ipc.Message{Command: &ipc.Command{Kind: ipc.CommandSwitchover}}
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan struct{})
 	go func() {
-		p.followOrders(ctx)
+		p.runCommands(ctx)
 		close(over)
 	}()
 	for len(p.events.queue) == 0 { // the one at work, the one that waits, and one too many
-		p.take(order)
+		p.handleMessage(order)
 	}
 	cancel()
 	if err := p.events.log.Close(); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
-var errForkTime = errors.New("the fork timed out")
+var errForkTimeout = errors.New("the fork timed out")
 
 // serveFork serves a fork of this replica to the process at the other end of socket, or sends it the reason why it
 // can't. It takes ownership of socket.
@@ -22,13 +22,13 @@ func (p *process) serveFork(limits *ipc.ForkLimits, socket *os.File) {
 		p.roles.Refused("the fork request lacks its socket or its limits")
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTime)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errForkTimeout)
 	ram := p.machine.RAM()
-	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store, limits.RoomBytes)
+	o := fork.NewOrigin(ctx, socket, io.NewSectionReader(ram, 0, int64(ram.Size())), p.store, limits.BufferBytes)
 	if limits.Compare > 0 {
 		o.Follow()
 	}
-	if p.exports.underWay() != nil {
+	if p.exports.running() != nil {
 		o.Drop(ipc.ErrExported)
 	} else {
 		p.roles.Side().Fork(o)

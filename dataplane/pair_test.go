@@ -128,7 +128,7 @@ func (r *raft) tell() {
 		_ = m.conn.Send(ipc.Message{Assignment: &a})
 		for other, o := range r.procs {
 			if other != processID && o.hello != nil {
-				_ = m.conn.Send(ipc.Message{Peer: &ipc.Peer{ProcessID: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, ipc.ReadsPatches), Queries: true}})
+				_ = m.conn.Send(ipc.Message{Peer: &ipc.Peer{ProcessID: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Capabilities, ipc.CapPatches), Queries: true}})
 			}
 		}
 	}
@@ -241,7 +241,7 @@ func (r *raft) launch(processID raftstate.ProcessID, dir, certs string) *member 
 	t := r.t
 	t.Helper()
 	nic := taptest.New(t, 1)
-	m := &member{wire: nic.Far[0], gone: make(chan struct{}), dir: dir}
+	m := &member{wire: nic.Peers[0], gone: make(chan struct{}), dir: dir}
 	r.mu.Lock()
 	a, _ := r.state.Guest("g")
 	maps.DeleteFunc(r.procs, func(p raftstate.ProcessID, _ *member) bool { return p.Host == processID.Host })
@@ -455,7 +455,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 		// An order is refused while the stream of the new roles is not there yet: it is given again.
 		got := r.until(fmt.Sprintf("switchover %d", i), func(x raftstate.Assignment) bool {
 			if x.Primary != want {
-				_ = from.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderSwitchover}})
+				_ = from.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandSwitchover}})
 			}
 			return protectedBy(want)(x)
 		})
@@ -486,9 +486,9 @@ func TestSwitchoverAndBack(t *testing.T) {
 
 // accepted counts the process's open connections that its peer has made.
 func (m *member) accepted() (n int) {
-	m.p.wires.mu.Lock()
-	defer m.p.wires.mu.Unlock()
-	for c := range m.p.wires.open {
+	m.p.links.mu.Lock()
+	defer m.p.links.mu.Unlock()
+	for c := range m.p.links.open {
 		if c.LocalAddr().String() == m.p.streamAddress() {
 			n++
 		}
@@ -563,7 +563,7 @@ func TestRejoin(t *testing.T) {
 func TestStop(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	r.mu.Lock()
-	_ = a.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderKill}})
+	_ = a.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandKill}})
 	r.mu.Unlock()
 	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
 	a.exited(t, ipc.ExitDone)

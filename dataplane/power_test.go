@@ -25,10 +25,10 @@ func (m *member) meets(ev platform.PowerEvent) {
 	m.p.machine.PowerEvent(ev)
 }
 
-func (r *raft) order(m *member, o ipc.Order) {
+func (r *raft) order(m *member, o ipc.Command) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_ = m.conn.Send(ipc.Message{Order: &o})
+	_ = m.conn.Send(ipc.Message{Command: &o})
 }
 
 // boots counts what the guest has been let say so far.
@@ -78,7 +78,7 @@ func TestGuestResets(t *testing.T) {
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after the takeover")
 	}
-	r.order(b, ipc.Order{Kind: ipc.OrderReset})
+	r.order(b, ipc.Command{Kind: ipc.CommandReset})
 	r.until("the guest has booted on b", func(raftstate.Assignment) bool { return b.boots(t) == 1 })
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after a reset on b")
@@ -133,7 +133,7 @@ func TestPanicKeeps(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "core")
 	for range 2 { // the second time the file is there already
-		r.order(b, ipc.Order{Kind: ipc.OrderDump, Path: path})
+		r.order(b, ipc.Command{Kind: ipc.CommandDump, Path: path})
 		r.until("dumped", func(raftstate.Assignment) bool { return b.status.Dump != nil && b.status.Dump.Done })
 		if _, err := os.Stat(path); err != nil {
 			t.Fatal(err)
@@ -147,7 +147,7 @@ func TestPanicKeeps(t *testing.T) {
 	}
 	defer file.Close()
 	r.mu.Lock()
-	err = b.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderDump, Path: "/nowhere/core"}, File: file})
+	err = b.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandDump, Path: "/nowhere/core"}, File: file})
 	r.mu.Unlock()
 	if err != nil {
 		t.Fatal(err)
@@ -164,20 +164,20 @@ func TestPanicKeeps(t *testing.T) {
 	if last := core.Progs[len(core.Progs)-1]; last.Filesz != guestBytes {
 		t.Errorf("a dump of %d bytes", last.Filesz)
 	}
-	r.order(b, ipc.Order{Kind: ipc.OrderReset})
+	r.order(b, ipc.Command{Kind: ipc.CommandReset})
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after its reset")
 	}
 	r.until("not kept any more", func(raftstate.Assignment) bool { return b.status.Kept == "" })
 	b.meets(platform.WatchdogExpired)
 	r.until("kept again", func(raftstate.Assignment) bool { return b.status.Kept == "watchdog" })
-	r.order(b, ipc.Order{Kind: ipc.OrderPowerButton})
+	r.order(b, ipc.Command{Kind: ipc.CommandPowerButton})
 	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
 	b.exited(t, ipc.ExitDone)
 }
 
 func TestResetPace(t *testing.T) {
-	var p resetPace
+	var p resetBackoff
 	now := time.Duration(0)
 	var all []time.Duration
 	for range 14 {
@@ -190,10 +190,10 @@ func TestResetPace(t *testing.T) {
 			t.Errorf("reset %d waits %v, want %v", i, all[i], want)
 		}
 	}
-	if last := all[len(all)-1]; last != resetPauseMax {
+	if last := all[len(all)-1]; last != maxResetPause {
 		t.Errorf("the pause grows to %v", last)
 	}
-	if d := p.next(now + resetsInARow + time.Second); d != 0 {
+	if d := p.next(now + resetStreakWindow + time.Second); d != 0 {
 		t.Errorf("a reset of a guest that ran waits %v", d)
 	}
 }
@@ -232,7 +232,7 @@ func TestEncryptedDump(t *testing.T) {
 	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
 	dump := func(key encryption.PublicKey) []byte {
 		path := filepath.Join(t.TempDir(), "core")
-		r.order(a, ipc.Order{Kind: ipc.OrderDump, Path: path, EncryptTo: key})
+		r.order(a, ipc.Command{Kind: ipc.CommandDump, Path: path, EncryptTo: key})
 		r.until("dumped", func(raftstate.Assignment) bool { d := a.status.Dump; return d != nil && d.Done && d.Path == path })
 		b, err := os.ReadFile(path)
 		if err != nil {

@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	// statusEvery is how often a process checks its status for changes.
-	statusEvery = 250 * time.Millisecond
-	// statusRests is how many checks may find no change before the status is sent anyway.
-	statusRests = 3
+	// statusInterval is how often a process checks its status for changes.
+	statusInterval = 250 * time.Millisecond
+	// maxUnchangedChecks is how many checks may find no change before the status is sent anyway.
+	maxUnchangedChecks = 3
 )
 
 // process is a data-plane process.
@@ -39,46 +39,46 @@ type process struct {
 	store    *store.Store
 	grown    chan struct{} // signals that the disks have grown
 	// diskWatch monitors the guest's disk operations.
-	diskWatch store.Watch
-	config    vmm.Config
-	boot      checkpoint.Digest // digest of what the guest boots from
-	machine   *vmm.Machine
-	roles     roles.Roles
-	console   *consoleLog // may be nil
-	keys      *keys       // console input
-	screen    screen
-	agent     *qga.Socket // may be nil
-	events    *events
-	control   *control
-	streams   *streams
-	wires     wires
-	stop      context.CancelFunc // ends the watchers
-	watchers  sync.WaitGroup
-	exit      chan int
-	stopped   chan struct{} // closed when the process ends
-	ending    sync.Once
-	exports   exports
-	life      life
-	thaw      thawer
-	backups   backups
-	copier    copier
-	saved     savedMemory
-	nextPause nextPause
-	why       string // the exit reason; set before sending on exit
+	diskWatch    store.Watch
+	config       vmm.Config
+	boot         checkpoint.Digest // digest of what the guest boots from
+	machine      *vmm.Machine
+	roles        roles.Roles
+	console      *consoleLog   // may be nil
+	consoleInput *consoleInput // console input
+	screen       screen
+	agent        *qga.Socket // may be nil
+	events       *events
+	control      *control
+	streams      *streams
+	links        linkSockets
+	stop         context.CancelFunc // ends the watchers
+	watchers     sync.WaitGroup
+	exit         chan int
+	stopped      chan struct{} // closed when the process ends
+	endOnce      sync.Once
+	exports      exports
+	power        powerState
+	thaw         thawer
+	backups      backups
+	preseeder    preseeder
+	saved        savedMemory
+	nextPause    nextPause
+	exitReason   string // the exit reason; set before sending on exit
 	// confinement describes the process's sandbox for users.
 	confinement string
 	sandboxGaps []ipc.SandboxGap
 
-	changed chan struct{} // capacity 1: the status has changed
-	whole   chan struct{} // capacity 1: the replica has become complete
+	changed         chan struct{} // capacity 1: the status has changed
+	replicaComplete chan struct{} // capacity 1: the replica has become complete
 
 	diagnostics diagnostics
 
-	clock  *clockRecorder
-	cdrom  cdrom
-	plugs  plugs
-	tpm    guestTPM
-	orders chan ipc.Message // queued operator commands
+	clock    *clockRecorder
+	cdrom    cdrom
+	hotplug  hotplugState
+	tpm      guestTPM
+	commands chan ipc.Message // queued operator commands
 
 	mu    sync.Mutex
 	disks []*guestDisk // by disk number
@@ -86,7 +86,7 @@ type process struct {
 	// noticeDuration.
 	notice       string
 	noticeCause  string // its ipc.Fact.Cause
-	noticed      time.Duration
+	noticedAt    time.Duration
 	booting      booting
 	timeline     ipc.Timeline // dates the facts reported to the daemon
 	switchFrames switchFrames
@@ -96,15 +96,15 @@ type process struct {
 	diskHung   bool          // a guest's disk access has hung, and that was logged
 	slow       time.Duration // duration of a slow disk operation, observed at slowAt
 	slowAt     time.Duration
-	room       shortage
+	diskSpace  shortage
 }
 
 // start creates the process with its disks locked, its machine ready and its sockets open, but without a role.
 func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
-	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan ipc.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
+	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), replicaComplete: make(chan struct{}, 1), grown: make(chan struct{}, 1), commands: make(chan ipc.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), consoleInput: newConsoleInput()}
 	p.clock = newClockRecorder(p.proposeClock)
 	p.diagnostics.requests = make(chan ipc.Message, diagnoseQueue)
-	p.plugs.open(cfg.Spec)
+	p.hotplug.open(cfg.Spec)
 	var undo []func()
 	defer func() {
 		if err != nil {
@@ -151,19 +151,19 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 		return nil, err
 	}
 	// Everything is open, and no input has been accepted yet.
-	if p.confinement, p.sandboxGaps, err = shutIn(cfg, log); err != nil {
+	if p.confinement, p.sandboxGaps, err = enterSandbox(cfg, log); err != nil {
 		return nil, err
 	}
 	watch, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	p.watchers.Go(func() { p.roles.Watch(watch) })
-	p.watchers.Go(func() { p.mapAhead(watch) })
+	p.watchers.Go(func() { p.premapMemory(watch) })
 	p.watchers.Go(func() { p.diskWatch.Run(watch.Done(), store.DefaultHangLimit, p.diskHangs) })
-	p.watchers.Go(func() { p.tell(watch) })
-	p.watchers.Go(func() { p.followOrders(watch) })
+	p.watchers.Go(func() { p.reportStatus(watch) })
+	p.watchers.Go(func() { p.runCommands(watch) })
 	p.watchers.Go(func() { p.changeMedia(watch) })
-	p.watchers.Go(func() { p.followPlugs(watch) })
-	p.watchers.Go(func() { p.clock.run(watch, cfg.ProcessID, clockSettles) })
+	p.watchers.Go(func() { p.runHotplug(watch) })
+	p.watchers.Go(func() { p.clock.run(watch, cfg.ProcessID, clockSettleDelay) })
 	p.watchers.Go(func() { p.thaw.run(watch) })
 	p.watchers.Go(func() { p.watchTPM(watch) })
 	p.watchers.Go(func() { p.serveDiagnostics(watch) })
@@ -183,20 +183,20 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
 		Guest: p.cfg.Guest, Self: p.cfg.ProcessID, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
-		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
+		Boot: p.boot, Loadable: p.checkLoadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
 			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock continues from a saved state
 				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
 			}
 		},
 		Engine: lockstep.Config{
-			Dial: p.dial, Ready: p.ready, Console: p.writeConsole, Agent: p.agentSaid, SlotState: p.machine.SlotState,
-			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, OneProcessor: runtime.NumCPU() == 1,
+			Dial: p.dial, SpareConn: p.spareConn, Console: p.writeConsole, Agent: p.agentOutput, SlotState: p.machine.SlotState,
+			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, SingleCPU: runtime.NumCPU() == 1,
 			Lanes: lockstep.LanesFor(runtime.NumCPU()),
 		},
-		Propose: func(c raftstate.Command) { p.control.say(ipc.Message{Proposal: &c}) }, Changed: p.change,
-		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil); p.plugs.forgetEpochs() }, End: p.end, Log: p.log,
-		Save: p.save, Resumes: p.cfg.Resumes, Replay: func(g ipc.Gap) { p.control.say(ipc.Message{Gap: &g}) },
+		Propose: func(c raftstate.Command) { p.control.send(ipc.Message{Proposal: &c}) }, Changed: p.notifyChange,
+		RoleChanged: func() { p.power.begin(0); p.thaw.moved(); p.saved.set(nil); p.hotplug.forgetEpochs() }, End: p.end, Log: p.log,
+		Save: p.save, Resumes: p.cfg.Resumes, Replay: func(g ipc.Gap) { p.control.send(ipc.Message{Gap: &g}) },
 	})
 }
 
@@ -208,7 +208,7 @@ func (p *process) openStore(ctx context.Context) (err error) {
 	}
 	for i, d := range p.cfg.Spec.AllDisks() {
 		_, own := p.cfg.Spec.DiskNumber(i)
-		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Whole: !own, Grown: d.Grown, Since: d.Since, Shifted: d.Shifted})
+		c.Disks = append(c.Disks, store.DiskConfig{Path: p.cfg.Disks[i], Size: int64(d.SizeBytes), ReadOnly: d.ReadOnly, Preallocated: !own, Grown: d.Grown, Since: d.Since, Shifted: d.Shifted})
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeouts.DiskLock)
 	defer cancel()
@@ -221,17 +221,17 @@ func (p *process) makeMachine(openTap tapOpener) (err error) {
 		return err
 	}
 	p.config.Drive = p.cdrom.open(p.cfg.Spec.CDROM, p.cfg.BootFiles)
-	if err := p.tpm.open(p.cfg, &p.config, p.tellOfTPM); err != nil {
+	if err := p.tpm.open(p.cfg, &p.config, p.logTPMEvent); err != nil {
 		return err
 	}
-	p.watchReads(p.store.Disks())
-	p.config.Output, p.config.ConsoleIn = &p.roles.Outlet, p.keys
-	p.config.OnPause = func(s *vmm.Pause) bool { p.nextPause.attend(s); return p.roles.Outlet.Pause(s) }
+	p.wrapDisks(p.store.Disks())
+	p.config.Output, p.config.ConsoleIn = &p.roles.Outlet, p.consoleInput
+	p.config.OnPause = func(s *vmm.Pause) bool { p.nextPause.runPending(s); return p.roles.Outlet.Pause(s) }
 	p.config.Log = p.log.Named("vmm")
 	p.config.HotPages = p.cfg.Sizes().Hot
-	p.config.OnPower = p.power
+	p.config.OnPower = p.handlePowerEvent
 	p.config.OnCrashLoaded = p.crashLoaded
-	p.config.OnClockSet = p.clock.heard
+	p.config.OnClockSet = p.clock.onClockSet
 	p.config.ClockOffset = clockOffset(p.cfg.Spec, time.Now()) // now, while the time zone file is still readable
 	p.config.OnMemoryFault = p.memoryFault
 	p.config.OnFault = p.hostFault
@@ -252,11 +252,11 @@ func (p *process) listen(undo *[]func()) error {
 	if p.agent != nil {
 		*undo = append(*undo, func() { p.agent.Close() })
 	}
-	p.control = &control{l: l, log: p.log.Named("link"), hello: p.hello, take: p.take, up: p.roles.Connected}
+	p.control = &control{l: l, log: p.log.Named("link"), hello: p.hello, handle: p.handleMessage, onConnect: p.roles.Connected}
 	if p.cfg.StreamListen == "" {
 		return nil
 	}
-	if p.streams, err = listenStreams(p.cfg.StreamListen, p.cfg.StreamAlso, p.identity, p.roles.Side(), &p.wires, p.log.Named("stream")); err != nil {
+	if p.streams, err = listenStreams(p.cfg.StreamListen, p.cfg.ExtraStreamListen, p.identity, p.roles.Side(), &p.links, p.log.Named("stream")); err != nil {
 		return err
 	}
 	*undo = append(*undo, func() { p.streams.close() })
@@ -267,13 +267,13 @@ func (p *process) streamAddress() string {
 	if p.streams == nil {
 		return ""
 	}
-	return p.streams.all[0].Addr().String()
+	return p.streams.listeners[0].Addr().String()
 }
 
-// streamAlso returns the listening addresses on the additional links.
-func (p *process) streamAlso() (all []string) {
+// extraStreamAddresses returns the listening addresses on the additional links.
+func (p *process) extraStreamAddresses() (all []string) {
 	if p.streams != nil {
-		for _, l := range p.streams.all[1:] {
+		for _, l := range p.streams.listeners[1:] {
 			all = append(all, l.Addr().String())
 		}
 	}
@@ -296,11 +296,11 @@ func (p *process) wait(ctx context.Context) int {
 
 // end stops everything and lets wait return.
 func (p *process) end(code int, why string) {
-	p.ending.Do(func() {
+	p.endOnce.Do(func() {
 		p.log.Info("ending", zap.String("why", why))
-		p.why = why
+		p.exitReason = why
 		p.roles.Stop()
-		p.announceStatus()
+		p.sendStatus()
 		go p.finish(p.saved.exitCode(code))
 	})
 }
@@ -316,7 +316,7 @@ func (p *process) finish(code int) {
 	p.watchers.Wait()
 	p.control.close()
 	p.backups.close()
-	p.copier.close()
+	p.preseeder.close()
 	if p.agent != nil {
 		p.agent.Close()
 	}
@@ -325,7 +325,7 @@ func (p *process) finish(code int) {
 		p.log.Error("free the machine", zap.Error(err))
 	}
 	p.tpm.close()
-	p.keys.close()
+	p.consoleInput.close()
 	p.cdrom.close()
 	if p.console != nil {
 		p.console.close()

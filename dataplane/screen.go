@@ -8,22 +8,22 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// screenQuestionsMax limits both the screen requests in progress and those queued. Further requests have their
+// maxScreenRequests limits both the screen requests in progress and those queued. Further requests have their
 // connection closed.
-const screenQuestionsMax = 64
+const maxScreenRequests = 64
 
 // screen serves the daemon's requests for the guest's screen.
 type screen struct {
-	questions chan ipc.Message // nil if the guest has no screen
+	requests chan ipc.Message // nil if the guest has no screen
 }
 
-// take queues a request. It never blocks, because the daemon's next message may be a failover.
-func (s *screen) take(m ipc.Message) {
+// enqueue queues a request. It never blocks, because the daemon's next message may be a failover.
+func (s *screen) enqueue(m ipc.Message) {
 	if m.File == nil {
 		return
 	}
 	select {
-	case s.questions <- m:
+	case s.requests <- m:
 	default:
 		m.File.Close()
 	}
@@ -41,18 +41,18 @@ func (p *process) openScreen(ctx context.Context) {
 		}
 		return nil
 	})
-	p.screen.questions = make(chan ipc.Message, screenQuestionsMax)
+	p.screen.requests = make(chan ipc.Message, maxScreenRequests)
 	p.watchers.Go(func() { monitor.Run(ctx) })
 	p.watchers.Go(func() {
-		var answers sync.WaitGroup
-		defer answers.Wait()
-		for places := make(chan struct{}, screenQuestionsMax); ; {
+		var handlers sync.WaitGroup
+		defer handlers.Wait()
+		for slots := make(chan struct{}, maxScreenRequests); ; {
 			select {
-			case m := <-p.screen.questions:
-				places <- struct{}{}
-				answers.Go(func() {
-					defer func() { <-places }()
-					m.Order.Screen.Answer(ctx, monitor, m.File)
+			case m := <-p.screen.requests:
+				slots <- struct{}{}
+				handlers.Go(func() {
+					defer func() { <-slots }()
+					m.Command.Screen.Serve(ctx, monitor, m.File)
 				})
 			case <-ctx.Done():
 				return

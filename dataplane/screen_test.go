@@ -16,7 +16,7 @@ import (
 )
 
 // askScreen asks as a daemon does.
-func (r *raft) askScreen(m *member, q ipc.ScreenQuestion) (a ipc.ScreenAnswer) {
+func (r *raft) askScreen(m *member, q ipc.ScreenRequest) (a ipc.ScreenResponse) {
 	r.t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -25,7 +25,7 @@ func (r *raft) askScreen(m *member, q ipc.ScreenQuestion) (a ipc.ScreenAnswer) {
 	mine, theirs := os.NewFile(uintptr(fds[0]), "mine"), os.NewFile(uintptr(fds[1]), "theirs")
 	defer mine.Close()
 	r.mu.Lock()
-	err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderScreen, Screen: &q}, File: theirs})
+	err = m.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandScreen, Screen: &q}, File: theirs})
 	r.mu.Unlock()
 	if err = errors.Join(err, theirs.Close(), json.NewDecoder(mine).Decode(&a)); err != nil {
 		r.t.Fatal(err)
@@ -36,11 +36,11 @@ func (r *raft) askScreen(m *member, q ipc.ScreenQuestion) (a ipc.ScreenAnswer) {
 // Keys that were confirmed are with the replica, and count once. This guest reads none, so they fill its keyboard.
 func TestKeysOutliveAHost(t *testing.T) {
 	r, a, b, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen = true })
-	keys := ipc.ScreenQuestion{Input: &display.Input{Viewer: 1, First: 1, Events: slices.Repeat([]display.Event{{Key: 0x1e}}, 8)}}
-	if got := r.askScreen(b, ipc.ScreenQuestion{}); !got.Away || got.Picture != nil {
+	keys := ipc.ScreenRequest{Input: &display.Input{Viewer: 1, First: 1, Events: slices.Repeat([]display.Event{{Key: 0x1e}}, 8)}}
+	if got := r.askScreen(b, ipc.ScreenRequest{}); !got.Away || got.Picture != nil {
 		t.Errorf("the replica's screen: %+v", got)
 	}
-	if got := r.askScreen(a, ipc.ScreenQuestion{}); got.Picture == nil || !got.Picture.Blank {
+	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Picture == nil || !got.Picture.Blank {
 		t.Errorf("the primary's screen: %+v", got)
 	}
 	if got := r.askScreen(a, keys); got.Error != "" {
@@ -49,8 +49,8 @@ func TestKeysOutliveAHost(t *testing.T) {
 	r.kill(a)
 	var full error
 	r.until("b runs the guest", func(raftstate.Assignment) bool {
-		full = b.p.machine.GiveEvent(2, 1, display.Event{Key: 0x1f})
-		return !errors.Is(full, display.ErrAway)
+		full = b.p.machine.InjectEvent(2, 1, display.Event{Key: 0x1f})
+		return !errors.Is(full, display.ErrUnavailable)
 	})
 	if !errors.Is(full, display.ErrBusy) {
 		t.Errorf("the keyboard is not full after the takeover: %v", full)
@@ -65,7 +65,7 @@ func TestACrashedGuestsScreenCanBeSeen(t *testing.T) {
 	r, a, _, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen, s.OnPanic = true, raftstate.PanicKeep })
 	a.meets(platform.Panicked)
 	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
-	if got := r.askScreen(a, ipc.ScreenQuestion{}); got.Picture == nil {
+	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Picture == nil {
 		t.Error(got.Error)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
 
-var errNotHere = errors.New("the guest is not running here")
+var errNotRunningHere = errors.New("the guest is not running here")
 
 // listenAgent creates the guest agent's socket. It answers only while the guest runs here.
 func (p *process) listenAgent() (err error) {
@@ -22,15 +22,15 @@ func (p *process) listenAgent() (err error) {
 	}
 	p.agent, err = qga.Listen(p.cfg.AgentSocket, func(b []byte) (int, error) {
 		if p.roles.Engine() == nil {
-			return 0, errNotHere
+			return 0, errNotRunningHere
 		}
 		return p.machine.AgentInput(b)
 	})
 	return err
 }
 
-// agentSaid forwards the guest agent's output once it has been released.
-func (p *process) agentSaid(b []byte) {
+// agentOutput forwards the guest agent's output once it has been released.
+func (p *process) agentOutput(b []byte) {
 	if p.agent != nil {
 		p.agent.Output(b)
 	}
@@ -41,7 +41,7 @@ func (p *process) setBalloon(keep uint64) {
 	size := p.cfg.Spec.MemoryBytes
 	if err := p.machine.SetBalloon(size - min(keep, size)); err != nil {
 		p.log.Error("the balloon is not moved", zap.Error(err))
-		p.change(err.Error())
+		p.notifyChange(err.Error())
 	}
 }
 

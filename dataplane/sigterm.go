@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	termLook = 100 * time.Millisecond
-	// termPress is how often the power button is pressed, because a booting guest misses it.
-	termPress = 10 * time.Second
-	// termNoted is how long the process waits for the cluster to record that the guest is off.
-	termNoted = 3 * time.Second
+	sigtermPollInterval = 100 * time.Millisecond
+	// powerButtonInterval is how often the power button is pressed, because a booting guest misses it.
+	powerButtonInterval = 10 * time.Second
+	// stopCommitTimeout is how long the process waits for the cluster to record that the guest is off.
+	stopCommitTimeout = 3 * time.Second
 )
 
 // shutDown shuts a solo guest down cleanly, and returns when the process may exit. It handles SIGTERM, which the daemon
 // never sends: it comes from a host that shuts down after its daemon was stopped, and allows a grace period (systemd:
 // 90 s). For a guest with a replica it returns at once, since the replica takes over when this process exits. A second
 // signal ends the wait.
-func (p *process) shutDown(again <-chan os.Signal) {
-	t := time.NewTicker(termLook)
+func (p *process) shutDown(signals <-chan os.Signal) {
+	t := time.NewTicker(sigtermPollInterval)
 	defer t.Stop()
 	var pressed, off time.Time
 	for {
@@ -33,26 +33,26 @@ func (p *process) shutDown(again <-chan os.Signal) {
 			return
 		}
 		now := time.Now()
-		switch isOff := p.life.isOff(); {
+		switch isOff := p.power.isOff(); {
 		case isOff && off.IsZero():
 			off = now
-		case isOff && now.Sub(off) > termNoted:
+		case isOff && now.Sub(off) > stopCommitTimeout:
 			return
-		case !isOff && now.Sub(pressed) >= termPress:
+		case !isOff && now.Sub(pressed) >= powerButtonInterval:
 			if pressed.IsZero() {
-				p.log.Info("SIGTERM: the guest shuts down", zap.Duration("pressed_again_every", termPress))
+				p.log.Info("SIGTERM: the guest shuts down", zap.Duration("pressed_again_every", powerButtonInterval))
 				p.events.Note(audit.Operator, map[string]any{
 					"order": "SIGTERM", "what": "nobody could go on with the guest, so it shuts down",
 					incident.Key: incident.MarkShutdown, "process": a.Primary.String(),
 				})
 			}
 			pressed = now
-			p.life.terminated.Store(true)
+			p.power.terminated.Store(true)
 			p.powerButton()
 		}
 		select {
 		case <-t.C:
-		case <-again:
+		case <-signals:
 			return
 		case <-p.stopped:
 			return
@@ -60,8 +60,8 @@ func (p *process) shutDown(again <-chan os.Signal) {
 	}
 }
 
-func (l *life) isOff() bool {
+func (l *powerState) isOff() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.off != ""
+	return l.offReason != ""
 }

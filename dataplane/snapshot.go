@@ -15,22 +15,22 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// forkLook is how often a snapshot checks whether the fork of a drill or an export has ended.
-const forkLook = 100 * time.Millisecond
+// forkPollInterval is how often a snapshot checks whether the fork of a drill or an export has ended.
+const forkPollInterval = 100 * time.Millisecond
 
-var errSnapshotRoom = errors.New("the guest has overwritten more data meanwhile than this host's memory can buffer: free memory there, or retry when the guest is less busy")
+var errSnapshotBufferFull = errors.New("the guest has overwritten more data meanwhile than this host's memory can buffer: free memory there, or retry when the guest is less busy")
 
 // snapshot is a backup that includes the guest's memory. It takes its point in time from a fork, which this process
 // reads itself. It implements store.Frozen.
 type snapshot struct {
-	p      *process
-	memory ipc.MemoryStream
-	room   int64 // the fork's buffer limit, in bytes
-	alone  bool  // the guest may be paused for the fork: see ipc.Order
+	p           *process
+	memory      ipc.MemoryStream
+	bufferBytes int64 // the fork's buffer limit, in bytes
+	solo        bool  // the guest may be paused for the fork: see ipc.Command
 
-	ctx    context.Context
-	tell   func(done, all int64)
-	header memimage.Header
+	ctx      context.Context
+	progress func(done, all int64)
+	header   memimage.Header
 
 	copied *fork.Copy // the memory copy, if the guest runs here
 	origin *fork.Origin
@@ -41,30 +41,30 @@ type snapshot struct {
 
 // take is like store.Store.Backup, but includes the memory.
 func (s *snapshot) take(ctx context.Context, to []store.Target, o store.BackupOptions) (scanned store.Scanned, err error) {
-	s.ctx, s.tell, o.Frozen = ctx, o.Progress, s
+	s.ctx, s.progress, o.Frozen = ctx, o.Progress, s
 	fixed, err := s.p.store.FixedStamps(ctx.Err)
 	if err != nil {
 		return scanned, err
 	}
-	s.header.Moment = memimage.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
-	if date := o.Before; date != nil && !s.alone {
+	s.header.Identity = memimage.Identity{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
+	if before := o.Before; before != nil && !s.solo {
 		o.Before = func() error { // an export can take hours, and the snapshot must be dated after it
 			if err := s.awaitOtherFork(); err != nil {
 				return err
 			}
-			return date()
+			return before()
 		}
 	}
 	scanned, err = s.p.store.Backup(ctx, to, o)
-	if errors.Is(s.close(), fork.ErrNoRoom) {
-		err = errSnapshotRoom
+	if errors.Is(s.close(), fork.ErrBufferFull) {
+		err = errSnapshotBufferFull
 	}
 	return scanned, err
 }
 
 // awaitOtherFork waits for the end of a drill or an export.
 func (s *snapshot) awaitOtherFork() error {
-	for s.p.roles.Side().Forked() && throttle.Sleep(s.ctx, forkLook) {
+	for s.p.roles.Side().Forked() && throttle.Sleep(s.ctx, forkPollInterval) {
 	}
 	return s.ctx.Err()
 }
@@ -74,12 +74,12 @@ func (s *snapshot) Freeze() (err error) {
 	ram := s.p.machine.RAM()
 	memory := io.NewSectionReader(ram, 0, int64(ram.Size()))
 	var pause time.Duration
-	if s.alone {
+	if s.solo {
 		if s.copied, err = fork.NewCopy(memory); err != nil {
 			return err
 		}
 		s.serve(s.copied.Reader())
-		if pause, err = s.p.forkAlone(s.ctx, s.origin, s.copied); err != nil {
+		if pause, err = s.p.forkSolo(s.ctx, s.origin, s.copied); err != nil {
 			return err
 		}
 	} else {
@@ -96,13 +96,13 @@ func (s *snapshot) Freeze() (err error) {
 		return errors.New("the guest is mirrored, so this host has no copy of its memory: snapshot only the disks")
 	}
 	s.header.State, s.header.Stood = s.State, time.Now().Add(s.Arrived-fencing.Boot())
-	return s.memory.Moment(pause)
+	return s.memory.Captured(pause)
 }
 
 func (s *snapshot) serve(memory *io.SectionReader) {
-	var there net.Conn
-	s.conn, there = net.Pipe()
-	s.origin, s.served = fork.NewOrigin(s.ctx, there, memory, s.p.store, s.room), make(chan error, 1)
+	var remote net.Conn
+	s.conn, remote = net.Pipe()
+	s.origin, s.served = fork.NewOrigin(s.ctx, remote, memory, s.p.store, s.bufferBytes), make(chan error, 1)
 	go func() { s.served <- s.origin.Serve() }()
 }
 
@@ -110,7 +110,7 @@ func (s *snapshot) serve(memory *io.SectionReader) {
 func (s *snapshot) Thaw() error {
 	s.origin.View.Close()
 	err := memimage.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
-		s.tell(int64(bytes), int64(s.header.MemoryBytes))
+		s.progress(int64(bytes), int64(s.header.MemoryBytes))
 		return nil
 	})
 	if err == nil {

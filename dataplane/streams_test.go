@@ -38,14 +38,14 @@ func (c callers) Serve(conn net.Conn, host string) {
 func TestStrangersKeepNoPeerOut(t *testing.T) {
 	_, id := founded(t)
 	called := make(callers)
-	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(wires), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.run()
 	defer s.close()
 	for range 3 * pendingHandshakes {
-		c, err := net.Dial("tcp", s.all[0].Addr().String())
+		c, err := net.Dial("tcp", s.listeners[0].Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestStrangersKeepNoPeerOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	d := tls.Dialer{Config: id.ClientConfig("a", pki.ALPNStream)}
-	c, err := d.DialContext(ctx, "tcp", s.all[0].Addr().String())
+	c, err := d.DialContext(ctx, "tcp", s.listeners[0].Addr().String())
 	if err != nil {
 		t.Fatalf("the twin is kept out: %v", err)
 	}

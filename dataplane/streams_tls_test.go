@@ -27,7 +27,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 		t.Fatal(err)
 	}
 	called := make(callers, 100)
-	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(wires), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 		"TLS 1.2": old, "another cluster's certificate": foreign, "no certificate": bare,
 		"another protocol": id.ClientConfig("a", pki.ALPNRPC), "to another host": id.ClientConfig("b", pki.ALPNStream),
 	} {
-		conn, err := tls.Dial("tcp", s.all[0].Addr().String(), c)
+		conn, err := tls.Dial("tcp", s.listeners[0].Addr().String(), c)
 		if err == nil {
 			_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 a client hears of a refusal only now
 			conn.Close()
@@ -52,7 +52,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 	}
-	conn, err := tls.Dial("tcp", s.all[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream))
+	conn, err := tls.Dial("tcp", s.listeners[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,13 +76,13 @@ func (r reader) Serve(conn net.Conn, _ string) {
 func TestTheStreamOfARevokedHost(t *testing.T) {
 	dir, id := founded(t)
 	r := reader{began: make(chan error, 1), ended: make(chan error, 1)}
-	s, err := listenStreams("127.0.0.1:0", nil, id, r, new(wires), zap.NewNop())
+	s, err := listenStreams("127.0.0.1:0", nil, id, r, new(linkSockets), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.run()
 	defer s.close()
-	conn, err := tls.Dial("tcp", s.all[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream))
+	conn, err := tls.Dial("tcp", s.listeners[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestTheStreamOfARevokedHost(t *testing.T) {
 	if err := <-r.ended; err == nil {
 		t.Error("it goes on")
 	}
-	if again, err := tls.Dial("tcp", s.all[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream)); err == nil {
+	if again, err := tls.Dial("tcp", s.listeners[0].Addr().String(), id.ClientConfig("a", pki.ALPNStream)); err == nil {
 		again.Close()
 		t.Error("it was taken again")
 	}

@@ -27,8 +27,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// roomLook is how often free space is checked after an image did not fit.
-const roomLook = 500 * time.Millisecond
+// spacePollInterval is how often free space is checked after an image did not fit.
+const spacePollInterval = 500 * time.Millisecond
 
 // errUnwanted aborts the writing of an image.
 var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memory was discarded")
@@ -39,20 +39,20 @@ type savedMemory struct {
 	key      atomic.Value // the encryption.PublicKey for a new image
 
 	mu       sync.Mutex
-	told     *ipc.Memory // the progress to report, or nil
+	status   *ipc.Memory // the progress to report, or nil
 	unusable bool        // the image to resume is unusable
 }
 
 func (s *savedMemory) set(m *ipc.Memory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.told = m
+	s.status = m
 }
 
-func (s *savedMemory) tell(status *ipc.Status) {
+func (s *savedMemory) addStatus(status *ipc.Status) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status.Memory = s.told
+	status.Memory = s.status
 }
 
 // exitCode returns code, or ipc.ExitUnusable if the failure was due to an unusable image.
@@ -68,19 +68,19 @@ func (s *savedMemory) exitCode(code int) int {
 // guestDir returns the guest's directory on this host, which exists even for a guest without disks.
 func guestDir(cfg ipc.ProcessConfig) string { return filepath.Dir(cfg.Journal) }
 
-// moment returns the identity that the image of term t must match, and a callback that reports progress.
-func (p *process) moment(t raftstate.Term, goOn func() error) (memimage.Moment, memimage.Progress, error) {
+// imageIdentity returns the identity that the image of term t must match, and a callback that reports progress.
+func (p *process) imageIdentity(t raftstate.Term, check func() error) (memimage.Identity, memimage.Progress, error) {
 	size := p.cfg.Spec.MemoryBytes
 	p.saved.set(&ipc.Memory{Of: size})
-	disks, err := p.store.Stamps(goOn)
-	return memimage.Moment{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
+	disks, err := p.store.Stamps(check)
+	return memimage.Identity{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
 		p.saved.set(&ipc.Memory{Bytes: bytes, Of: size})
-		return goOn()
+		return check()
 	}, err
 }
 
 // save writes a suspended guest's image. If the disk is full it waits and keeps the memory, which may be the only copy.
-func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
+func (p *process) save(t raftstate.Term, suspended lockstep.SuspendedState) error {
 	began, path := time.Now(), ipc.MemoryFile(guestDir(p.cfg), t)
 	wanted := func() error {
 		if a, _ := p.roles.Applied(); !a.Suspended.Writes(p.cfg.ProcessID) {
@@ -88,17 +88,17 @@ func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
 		}
 		return nil
 	}
-	h := memimage.Header{Stood: began.Add(still.At - fencing.Boot()), State: still.State}
-	moment, progress, err := p.moment(t, wanted)
-	h.Moment = moment
+	h := memimage.Header{Stood: began.Add(suspended.At - fencing.Boot()), State: suspended.State}
+	id, progress, err := p.imageIdentity(t, wanted)
+	h.Identity = id
 	var bytes int64
 	for err == nil {
 		key, _ := p.saved.key.Load().(encryption.PublicKey)
-		if bytes, err = memimage.WriteFile(path, key, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
+		if bytes, err = memimage.WriteFile(path, key, h, p.machine.RAM(), progress); !durable.IsNoSpace(err) {
 			break
 		}
 		p.saved.set(&ipc.Memory{Of: h.MemoryBytes, NoRoom: true})
-		err = awaitRoom(filepath.Dir(path), h.MemoryBytes, wanted)
+		err = awaitSpace(filepath.Dir(path), h.MemoryBytes, wanted)
 	}
 	if errors.Is(err, errUnwanted) {
 		return nil
@@ -111,20 +111,20 @@ func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
 	return err
 }
 
-// awaitRoom waits until dir has space for the given bytes. Retrying with less could repeatedly fill a file system that
+// awaitSpace waits until dir has space for the given bytes. Retrying with less could repeatedly fill a file system that
 // other guests use.
-func awaitRoom(dir string, bytes uint64, goOn func() error) error {
+func awaitSpace(dir string, bytes uint64, check func() error) error {
 	for {
-		time.Sleep(roomLook)
+		time.Sleep(spacePollInterval)
 		var st unix.Statfs_t
-		if err := errors.Join(goOn(), unix.Statfs(dir, &st)); err != nil || st.Bavail*uint64(st.Bsize) >= bytes+space.Floor(st.Blocks*uint64(st.Bsize)) {
+		if err := errors.Join(check(), unix.Statfs(dir, &st)); err != nil || st.Bavail*uint64(st.Bsize) >= bytes+space.Floor(st.Blocks*uint64(st.Bsize)) {
 			return err
 		}
 	}
 }
 
-// restoredMax limits the size of an ipc.RestoredFile, in bytes.
-const restoredMax = 64 << 10
+// maxRestoredFileBytes limits the size of an ipc.RestoredFile, in bytes.
+const maxRestoredFileBytes = 64 << 10
 
 // open opens the image to resume. It must run before confinement, because the image belongs to another process's user.
 func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
@@ -134,7 +134,7 @@ func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 	const flags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
 	if f, err := os.OpenFile(ipc.RestoredFile(guestDir(cfg), cfg.Resumes), flags, 0); err == nil {
 		defer f.Close()
-		_ = json.NewDecoder(io.LimitReader(f, restoredMax)).Decode(&s.restored) // on error the image fails validation later
+		_ = json.NewDecoder(io.LimitReader(f, maxRestoredFileBytes)).Decode(&s.restored) // on error the image fails validation later
 	}
 	f, err := os.OpenFile(ipc.MemoryFile(guestDir(cfg), cfg.Resumes), flags, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) {
@@ -148,12 +148,12 @@ func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 func (p *process) load(ctx context.Context, f *os.File) {
 	defer f.Close()
 	var h memimage.Header
-	moment, progress, err := p.moment(p.cfg.Resumes, ctx.Err)
+	id, progress, err := p.imageIdentity(p.cfg.Resumes, ctx.Err)
 	if p.saved.restored != nil {
-		moment = moment.AsSnapshot(p.saved.restored)
+		id = id.AsSnapshot(p.saved.restored)
 	}
 	if err == nil {
-		h, err = memimage.ReadFile(f, p.cfg.MemoryKey, moment, p.machine.RAM().Bytes(), progress)
+		h, err = memimage.ReadFile(f, p.cfg.MemoryKey, id, p.machine.RAM().Bytes(), progress)
 	}
 	if err == nil {
 		err = p.machine.LoadState(h.State)
@@ -167,5 +167,5 @@ func (p *process) load(ctx context.Context, f *os.File) {
 	}
 	p.roles.Loaded(fencing.Boot() - h.Pause(time.Now()))
 	p.saved.set(&ipc.Memory{Bytes: h.MemoryBytes, Of: h.MemoryBytes, Read: true})
-	p.change("")
+	p.notifyChange("")
 }

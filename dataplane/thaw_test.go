@@ -30,17 +30,17 @@ type seen struct {
 
 func newFrozenGuest(t *testing.T) *frozenGuest {
 	g := &frozenGuest{thawer: newThawer()}
-	g.thawer.here = func() error {
+	g.thawer.checkAgent = func() error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		return g.away
 	}
-	g.thawer.ended = func(string) {
+	g.thawer.onThawed = func(string) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.ended++
 	}
-	g.thawer.ask = func(_ context.Context, command string) (json.RawMessage, error) {
+	g.thawer.query = func(_ context.Context, command string) (json.RawMessage, error) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.asked++
@@ -90,47 +90,47 @@ func thaws(t *testing.T, name string, f func(t *testing.T, g *frozenGuest)) {
 
 func TestFreezeEnds(t *testing.T) {
 	thaws(t, "at its limit", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Minute)
+		g.thawer.schedule(time.Minute)
 		g.set(true, nil)
 		now := g.after(59 * time.Second)
 		if s := g.thawer.state(); !now.frozen || s == nil || time.Until(s.Until) != time.Second {
 			t.Fatalf("frozen %v, told %+v", now.frozen, s)
 		}
 		now = g.after(time.Second)
-		if s := g.thawer.state(); now.frozen || s == nil || !s.Until.IsZero() || !s.Ended.Equal(time.Now()) || s.Why != thawLimit || now.ended != 1 {
+		if s := g.thawer.state(); now.frozen || s == nil || !s.Until.IsZero() || !s.Ended.Equal(time.Now()) || s.Why != thawReasonTimeout || now.ended != 1 {
 			t.Fatalf("frozen %v, told %+v, noted %v", now.frozen, s, now.ended)
 		}
-		g.thawer.limit(0) // whoever froze them has heard of it
+		g.thawer.schedule(0) // whoever froze them has heard of it
 		if s := g.thawer.state(); s != nil {
 			t.Errorf("told %+v", s)
 		}
 	})
 	thaws(t, "by whoever ordered it", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Minute)
+		g.thawer.schedule(time.Minute)
 		g.after(time.Second)
-		g.thawer.limit(0)
+		g.thawer.schedule(0)
 		now := g.after(time.Hour)
 		if now.asked != 0 || now.ended != 0 {
 			t.Errorf("asked %d times, noted %v", now.asked, now.ended)
 		}
 	})
 	thaws(t, "behind the process's back", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Minute)
+		g.thawer.schedule(time.Minute)
 		now := g.after(time.Hour)
 		if now.asked != 1 || now.ended != 0 || g.thawer.state() != nil {
 			t.Errorf("asked %d times, noted %v, told %+v", now.asked, now.ended, g.thawer.state())
 		}
 	})
 	thaws(t, "when the guest is to shut down", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Hour)
+		g.thawer.schedule(time.Hour)
 		g.set(true, nil)
-		g.thawer.hurry()
+		g.thawer.thawNow()
 		if now := g.after(0); now.frozen {
 			t.Error("it can't write, and won't end")
 		}
 		g.set(true, nil)
 		g.thawer.moved()
-		g.thawer.hurry() // nothing is known yet
+		g.thawer.thawNow() // nothing is known yet
 		if now := g.after(0); !now.frozen {
 			t.Error("asked too soon")
 		}
@@ -138,8 +138,8 @@ func TestFreezeEnds(t *testing.T) {
 	thaws(t, "after a takeover", func(t *testing.T, g *frozenGuest) {
 		g.set(true, nil)
 		g.thawer.moved()
-		now := g.after(thawSettle)
-		if s := g.thawer.state(); now.frozen || s == nil || s.Why != thawMoved || now.ended != 1 {
+		now := g.after(thawMoveDelay)
+		if s := g.thawer.state(); now.frozen || s == nil || s.Why != thawReasonMoved || now.ended != 1 {
 			t.Errorf("frozen %v, told %+v, noted %v", now.frozen, s, now.ended)
 		}
 	})
@@ -147,17 +147,17 @@ func TestFreezeEnds(t *testing.T) {
 		g.set(true, nil)
 		g.silent = 4
 		g.thawer.moved()
-		now := g.after(thawSettle + 15*time.Second)
+		now := g.after(thawMoveDelay + 15*time.Second)
 		if now.frozen {
 			t.Error("still frozen")
 		}
 	})
 	thaws(t, "although the agent is away for long", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Minute)
+		g.thawer.schedule(time.Minute)
 		g.set(true, vmm.ErrNoAgent)
 		g.after(3 * time.Hour)
 		g.set(true, nil)
-		now := g.after(thawPauseMax)
+		now := g.after(maxThawBackoff)
 		if now.frozen {
 			t.Error("still frozen")
 		}
@@ -179,13 +179,13 @@ func TestNothingIsFrozen(t *testing.T) {
 		g.silent = 1000
 		g.thawer.moved()
 		now := g.after(24 * time.Hour)
-		if now.asked != thawLooks {
+		if now.asked != maxThawQueries {
 			t.Errorf("asked %d times", now.asked)
 		}
 	})
 	thaws(t, "a process that runs the guest no more", func(t *testing.T, g *frozenGuest) {
-		g.thawer.limit(time.Minute)
-		g.set(true, errNotHere)
+		g.thawer.schedule(time.Minute)
+		g.set(true, errNotRunningHere)
 		g.thawer.moved()
 		now := g.after(time.Hour)
 		if now.asked != 0 || g.thawer.state() != nil {

@@ -34,12 +34,12 @@ const TPMLauncherCommand = "dataplane-tpm"
 
 const (
 	launcherSocket = 3
-	// tpmEventEvery rate-limits TPM events, because a guest may know a command that crashes swtpm.
-	tpmEventEvery = time.Minute
+	// tpmEventInterval rate-limits TPM events, because a guest may know a command that crashes swtpm.
+	tpmEventInterval = time.Minute
 	// A process with an unusable TPM polls its role often, since it counts as a replica until it exits. It requests a
 	// switchover less often.
-	tpmLookEvery  = 20 * time.Millisecond
-	tpmLeaveEvery = 5 * time.Second
+	tpmPollInterval     = 20 * time.Millisecond
+	tpmEvacuateInterval = 5 * time.Second
 )
 
 // This compiles only if the Raft state and the machine agree on the size of the TPM's state.
@@ -58,18 +58,18 @@ func RunTPMLauncher(config string) error {
 	if err := json.Unmarshal([]byte(config), &c); err != nil {
 		return fmt.Errorf("this command is started by a data-plane process: %w", err)
 	}
-	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Program, c.shutIn)
+	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Program, c.enterSandbox)
 }
 
-// shutIn confines a TPM launcher and thereby each swtpm, which parses guest input. They run as the guest's user, and
+// enterSandbox confines a TPM launcher and thereby each swtpm, which parses guest input. They run as the guest's user, and
 // see none of its files.
-func (m launcherConfig) shutIn() error {
+func (m launcherConfig) enterSandbox() error {
 	c := m.Confine
 	if c.Off() {
 		return nil
 	}
 	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, Programs: filepath.Dir(m.Program)})
-	if gaps := r.But(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == ipc.ConfineRequired {
+	if gaps := r.Except(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == ipc.ConfineRequired {
 		err = fmt.Errorf("dataplane.confine is \"required\", and this machine can't do it: %s", gaps)
 	}
 	if err != nil {
@@ -115,12 +115,12 @@ type guestTPM struct {
 	engine   *swtpm.Engine // nil if the guest has no TPM
 	unusable chan error    // capacity 1
 
-	mu   sync.Mutex
-	told map[audit.Kind]time.Duration
+	mu         sync.Mutex
+	lastLogged map[audit.Kind]time.Duration
 }
 
 // open adds a TPM to m if the guest has one. report is called on its failures and recoveries.
-func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Kind, error)) error {
+func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, report func(audit.Kind, error)) error {
 	if !cfg.Spec.Trust.TPM || m.Firmware == nil {
 		return nil
 	}
@@ -128,12 +128,12 @@ func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Ki
 	if err != nil {
 		return err
 	}
-	t.unusable, t.told = make(chan error, 1), map[audit.Kind]time.Duration{}
-	if t.engine, err = swtpm.Open(socket, swtpm.Patience, func(err error) { tell(audit.Heal, err) }); err != nil {
+	t.unusable, t.lastLogged = make(chan error, 1), map[audit.Kind]time.Duration{}
+	if t.engine, err = swtpm.Open(socket, swtpm.CommandTimeout, func(err error) { report(audit.Heal, err) }); err != nil {
 		return err
 	}
 	m.Firmware.TPM = &vmm.TPMConfig{Engine: t.engine, FollowFirmware: cfg.Spec.Trust.FollowFirmware, OnFailure: func(err error) {
-		tell(audit.Fault, err)
+		report(audit.Fault, err)
 		if errors.Is(err, tpm.ErrUnusable) {
 			select {
 			case t.unusable <- err:
@@ -150,23 +150,23 @@ func (t *guestTPM) close() {
 	}
 }
 
-// tellOfTPM logs that swtpm was restarted (Heal), or that the guest's TPM has failed (Fault).
-func (p *process) tellOfTPM(kind audit.Kind, why error) {
+// logTPMEvent logs that swtpm was restarted (Heal), or that the guest's TPM has failed (Fault).
+func (p *process) logTPMEvent(kind audit.Kind, why error) {
 	t, now := &p.tpm, fencing.Boot()
 	t.mu.Lock()
-	last, before := t.told[kind]
-	news := !before || now-last >= tpmEventEvery
-	if news {
-		t.told[kind] = now
+	last, logged := t.lastLogged[kind]
+	due := !logged || now-last >= tpmEventInterval
+	if due {
+		t.lastLogged[kind] = now
 	}
 	t.mu.Unlock()
-	if !news {
+	if !due {
 		return
 	}
 	p.log.Warn("problem with the guest's TPM", zap.Bool("guest_told", kind == audit.Fault), zap.Error(why))
 	p.events.Note(kind, map[string]any{"what": "tpm", "reason": why.Error()})
 	if kind == audit.Fault {
-		p.change("the guest's TPM has failed: " + why.Error())
+		p.notifyChange("the guest's TPM has failed: " + why.Error())
 	}
 }
 
@@ -184,21 +184,21 @@ func (p *process) watchTPM(ctx context.Context) {
 	case <-p.tpm.engine.Gone():
 	}
 	why = cmp.Or(why, fmt.Errorf("%w: the process that starts swtpm has ended", tpm.ErrUnusable))
-	p.tellOfTPM(audit.Fault, why)
-	again := time.NewTicker(tpmLookEvery)
-	defer again.Stop()
-	for asked := (time.Time{}); ; {
+	p.logTPMEvent(audit.Fault, why)
+	ticker := time.NewTicker(tpmPollInterval)
+	defer ticker.Stop()
+	for requested := (time.Time{}); ; {
 		switch applied, engine := p.roles.Applied(); {
 		case engine == nil && applied.Primary != p.cfg.ProcessID: // a replica that is not taking over
 			p.roles.Side().Step(replicafsm.Failed{Err: why.Error()})
-		case engine != nil && applied.Mode == raftstate.Protected && time.Since(asked) >= tpmLeaveEvery:
-			asked = time.Now()
+		case engine != nil && applied.Mode == raftstate.Protected && time.Since(requested) >= tpmEvacuateInterval:
+			requested = time.Now()
 			p.roles.Evacuate(raftstate.CauseHost, why.Error())
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-again.C:
+		case <-ticker.C:
 		}
 	}
 }

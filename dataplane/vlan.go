@@ -9,18 +9,18 @@ import (
 // Filters pass unconverted between the spec and the machine, so this compiles only if both agree.
 var _ = [1]struct{}{}[raftstate.UntaggedOnly-netio.UntaggedOnly]
 
-// setVLANs handles ipc.OrderVLANs.
+// setVLANs handles ipc.CommandVLANs.
 func (p *process) setVLANs(ids []int) {
 	for i := range p.machine.NICs() {
 		if id := ipc.VLANOf(ids, i); id == raftstate.UntaggedOnly || raftstate.CheckVLAN(id) == nil {
 			p.machine.SetVLAN(i, uint16(id))
 		}
 	}
-	p.change("")
+	p.notifyChange("")
 }
 
-// tellNICs adds the NICs' VLANs to a status, and their IP addresses if the guest runs here.
-func (p *process) tellNICs(s *ipc.Status) {
+// addNICStatus adds the NICs' VLANs to a status, and their IP addresses if the guest runs here.
+func (p *process) addNICStatus(s *ipc.Status) {
 	nics := p.machine.NICs()
 	for i, n := range nics {
 		if n.VLAN != 0 {

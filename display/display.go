@@ -24,30 +24,30 @@ const (
 	MaxWait = 10 * time.Second
 	// HoldTimeout is how long modifiers and buttons stay down after the last event. A viewer that holds any repeats
 	// them every second.
-	HoldFor = 3 * time.Second
+	HoldTimeout = 3 * time.Second
 )
 
 // Source is a guest's screen, wherever it runs.
 type Source interface {
 	// Poll returns the changes since the picture whose Next is after, waiting up to wait for one. If after is empty or
 	// comes from another host, it returns the whole screen.
-	Look(ctx context.Context, after string, wait time.Duration) (*Picture, error)
+	Poll(ctx context.Context, after string, wait time.Duration) (*Update, error)
 	// SendInput returns nil once a failover can no longer lose any of the input. After an error that wraps
 	// ErrUnavailable, the same input may be sent again.
-	Give(ctx context.Context, in Input) error
+	SendInput(ctx context.Context, in Input) error
 }
 
 var (
 	// ErrUnavailable means that the guest is temporarily unreachable, for example during a failover.
-	ErrAway = errors.New("the guest can't be reached just now")
+	ErrUnavailable = errors.New("the guest can't be reached just now")
 	// ErrBusy means that the machine's input queue is full.
 	ErrBusy = errors.New("the guest does not read its keyboard")
 	// ErrOff means that a key was dropped, as real keyboards do while their driver initializes them.
 	ErrOff = errors.New("the guest has switched its keyboard off")
 )
 
-// Picture is a screen update.
-type Picture struct {
+// Update is a screen update.
+type Update struct {
 	Host string `json:"host"` // the host that runs the guest
 	// Next identifies this frame. Pass it as after to get later changes.
 	Next   string `json:"next"`

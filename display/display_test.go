@@ -35,12 +35,12 @@ func (r replica) running() display.Commit {
 // viewer keeps a picture up to date.
 type viewer struct {
 	picture *image.RGBA
-	last    display.Picture
+	last    display.Update
 	changed []image.Rectangle
 }
 
 func (v *viewer) look(ctx context.Context, s display.Source, wait time.Duration) error {
-	p, err := s.Look(ctx, v.last.Next, wait)
+	p, err := s.Poll(ctx, v.last.Next, wait)
 	if err == nil {
 		v.last = *p
 		v.picture, v.changed, err = p.Draw(v.picture)
@@ -127,13 +127,13 @@ func TestNothingIsShownThatATakeoverCouldUndo(t *testing.T) {
 			t.Fatal("it is not the picture that was committed")
 		}
 		look()
-		if commits <- errors.New("the guest has been taken over"); !errors.Is(<-answer, display.ErrAway) {
+		if commits <- errors.New("the guest has been taken over"); !errors.Is(<-answer, display.ErrUnavailable) {
 			t.Fatal("a picture that was never committed is no reason to ask again")
 		}
 		look() // nor does the next viewer get it
 		commits <- nil
 		<-answer
-		if _, err := display.NewMonitor(m, func() display.Commit { return nil }).Look(t.Context(), "", 0); !errors.Is(err, display.ErrAway) {
+		if _, err := display.NewMonitor(m, func() display.Commit { return nil }).Poll(t.Context(), "", 0); !errors.Is(err, display.ErrUnavailable) {
 			t.Errorf("a replica's screen: %v", err)
 		}
 	})
@@ -146,22 +146,22 @@ func TestInputIsConfirmedWithItsCommit(t *testing.T) {
 		in := display.Input{Viewer: 7, First: 1, Events: []event{{Key: 2}, {Key: 3}}}
 		answer := make(chan error, 1)
 		for _, verdict := range []error{errors.New("the stream is gone"), nil} { // the second time it has them already, and not for good
-			go func() { answer <- monitor.Give(t.Context(), in) }()
+			go func() { answer <- monitor.SendInput(t.Context(), in) }()
 			if time.Sleep(time.Second); len(answer) > 0 {
 				t.Fatal("an answer before the commit")
 			}
-			if commits <- verdict; errors.Is(<-answer, display.ErrAway) != (verdict != nil) {
+			if commits <- verdict; errors.Is(<-answer, display.ErrUnavailable) != (verdict != nil) {
 				t.Fatalf("another answer than %v", verdict)
 			}
 		}
-		m.Gets(t, in.Events...)
+		m.Expect(t, in.Events...)
 	})
 }
 
 func TestASlowGuestGetsAllKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &displaytest.Machine{}
-		typist := display.NewTypist(display.NewMonitor(m, display.Unprotected))
+		typist := display.NewInputQueue(display.NewMonitor(m, display.Unprotected))
 		m.Refuse(display.ErrBusy)
 		if err := typist.Send(t.Context(), []event{{Key: 9}}); !errors.Is(err, display.ErrBusy) {
 			t.Errorf("a guest that hangs: %v", err)
@@ -171,7 +171,7 @@ func TestASlowGuestGetsAllKeys(t *testing.T) {
 		if err := typist.Send(t.Context(), many); err != nil || time.Since(began) < 3*time.Second+199*10*time.Millisecond {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		m.Gets(t, many...)
+		m.Expect(t, many...)
 	})
 }
 
@@ -181,20 +181,20 @@ func TestNothingStaysDown(t *testing.T) {
 		monitor := display.NewMonitor(m, display.Unprotected)
 		go monitor.Run(t.Context())
 		held := event{Hold: display.LeftAlt, Buttons: display.Left}
-		_ = m.GiveEvent(1, 1, held) // on the host that has died, by a viewer who has gone with it
-		way := (&displaytest.Way{}).Lead(monitor)
-		m.Gets(t, held, event{})
+		_ = m.InjectEvent(1, 1, held) // on the host that has died, by a viewer who has gone with it
+		way := (&displaytest.Proxy{}).SetTarget(monitor)
+		m.Expect(t, held, event{})
 
-		typist, gone, over := display.NewTypist(way), make(chan struct{}), make(chan struct{})
+		typist, gone, over := display.NewInputQueue(way), make(chan struct{}), make(chan struct{})
 		go func() { typist.Run(t.Context(), gone, func(err error) { t.Error(err) }); close(over) }()
 		_ = typist.Add(held)
 		if time.Sleep(time.Minute); !slices.Equal(m.Events(), []event{held}) {
 			t.Fatalf("while the viewer holds it: %+v", m.Events())
 		}
-		way.Lead(nil)
-		time.Sleep(display.HoldFor + 2*time.Second)
-		m.Gets(t, held, event{})
-		way.Lead(monitor)
+		way.SetTarget(nil)
+		time.Sleep(display.HoldTimeout + 2*time.Second)
+		m.Expect(t, held, event{})
+		way.SetTarget(monitor)
 		time.Sleep(time.Second)
 		close(gone)
 		if <-over; !slices.Equal(m.Events(), []event{held, {}}) {
@@ -207,25 +207,25 @@ func TestATypistSaysWhatMayBeLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, lost := &displaytest.Machine{}, make(chan error, 1)
 		monitor := display.NewMonitor(m, display.Unprotected)
-		way := (&displaytest.Way{}).Lead(monitor)
-		typist := display.NewTypist(way)
-		way.Swallow(3)
+		way := (&displaytest.Proxy{}).SetTarget(monitor)
+		typist := display.NewInputQueue(way)
+		way.DropReplies(3)
 		for _, e := range []event{{Key: 2}, {DX: 1}, {DX: 2, DY: 1}, {DX: display.MaxMotion}, {Key: 2}} {
 			_ = typist.Add(e)
 		}
 		go typist.Run(t.Context(), t.Context().Done(), func(err error) { lost <- err })
 		time.Sleep(time.Minute)
-		m.Gets(t, event{Key: 2}, event{DX: 3, DY: 1}, event{DX: display.MaxMotion}, event{Key: 2})
-		way.Lead(nil)
+		m.Expect(t, event{Key: 2}, event{DX: 3, DY: 1}, event{DX: display.MaxMotion}, event{Key: 2})
+		way.SetTarget(nil)
 		_ = typist.Add(event{Key: 3})
 		time.Sleep(time.Second)
 		_ = typist.Add(event{Key: display.Named("enter")})
-		if err := <-lost; !errors.Is(err, display.ErrAway) {
+		if err := <-lost; !errors.Is(err, display.ErrUnavailable) {
 			t.Error(err)
 		}
-		way.Lead(monitor)
+		way.SetTarget(monitor)
 		_ = typist.Add(event{Key: 4})
-		m.Gets(t, event{Key: 4})
+		m.Expect(t, event{Key: 4})
 	})
 }
 
@@ -252,17 +252,17 @@ func TestBadInput(t *testing.T) {
 		"moves the mouse by at most": one(event{DY: -32768}), "its wheel": one(event{Wheel: 8}),
 		"set viewer to": {First: 1, Events: make([]event, 1)}, "65 events": {Viewer: 1, First: 1, Events: make([]event, 65)},
 	} {
-		if err := display.NewMonitor(m, display.Unprotected).Give(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
+		if err := display.NewMonitor(m, display.Unprotected).SendInput(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)
 		}
 	}
-	m.Gets(t)
+	m.Expect(t)
 }
 
 func FuzzDraw(f *testing.F) {
 	m := &displaytest.Machine{}
 	m.Show(displaytest.Pattern(3, 2, 0))
-	p, err := display.NewMonitor(m, display.Unprotected).Look(f.Context(), "", 0)
+	p, err := display.NewMonitor(m, display.Unprotected).Poll(f.Context(), "", 0)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -271,7 +271,7 @@ func FuzzDraw(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var p display.Picture
+		var p display.Update
 		_ = json.Unmarshal(b, &p)
 		picture, changed, err := p.Draw(nil)
 		if err == nil && slices.ContainsFunc(changed, func(r image.Rectangle) bool { return !r.In(picture.Rect) }) {

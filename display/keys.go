@@ -50,7 +50,7 @@ func (k Key) Modifier() Modifiers {
 }
 
 // usLayout has the rows of a US keyboard: the first key, and the characters without and with Shift.
-var american = []struct {
+var usLayout = []struct {
 	first          Key
 	plain, shifted string
 }{
@@ -61,8 +61,8 @@ var american = []struct {
 }
 
 // USKey returns the key that produces a character on a US keyboard, or 0.
-func American(c rune) (k Key, shift bool) {
-	for _, row := range american {
+func USKey(c rune) (k Key, shift bool) {
+	for _, row := range usLayout {
 		if i := strings.IndexRune(row.plain, c); i >= 0 {
 			return row.first + Key(i), false
 		}
@@ -92,7 +92,7 @@ func ParseStroke(text string) ([]Event, error) {
 	for name := range strings.SplitSeq(strings.ReplaceAll(text, "+", "-"), "-") {
 		k := named[strings.ToLower(name)]
 		if len(name) == 1 {
-			if c, shift := American(rune(name[0])); !shift {
+			if c, shift := USKey(rune(name[0])); !shift {
 				k = c
 			}
 		}

@@ -20,7 +20,7 @@ func TestSilence(t *testing.T) {
 			t.Fatalf("fired after %v", now-1000*ms)
 		}
 	}
-	s.Heard(1090 * ms)
+	s.Reset(1090 * ms)
 	for now := 1110 * ms; now <= 1190*ms; now += 20 * ms {
 		if s.Check(now) {
 			t.Fatalf("fired %v after a sign of life", now-1090*ms)
@@ -46,7 +46,7 @@ func TestSilenceGivesTimeForTheFirstContact(t *testing.T) {
 		t.Error("did not fire")
 	}
 	s.Arm(1000*ms, 100*ms, 400*ms)
-	s.Heard(1010 * ms) // the grace is for the first contact only
+	s.Reset(1010 * ms) // the grace is for the first contact only
 	for now := 1020 * ms; now <= 1110*ms; now += 30 * ms {
 		if s.Check(now) {
 			t.Fatalf("fired after %v", now)
@@ -86,11 +86,11 @@ func TestGateClosesAfterAGap(t *testing.T) {
 	before := g.Gaps()
 	now.Add(int64(time.Second))
 	g.Beat()
-	g.Settle(before)
+	g.Reopen(before)
 	if g.Pass() {
 		t.Fatal("opened by an answer to a question that is older than the newest gap")
 	}
-	g.Settle(g.Gaps())
+	g.Reopen(g.Gaps())
 	if !g.Pass() {
 		t.Fatal("not opened")
 	}
@@ -114,7 +114,7 @@ func TestGateWithManyThreads(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		g.Settle(g.Gaps())
+		g.Reopen(g.Gaps())
 	}
 }
 
@@ -144,7 +144,7 @@ func TestTicksFallTogether(t *testing.T) {
 	if next := at(first+interval-ms, "a"); next != first+2*interval {
 		t.Errorf("a very late tick is followed by one at %v", next-first)
 	}
-	if slow := Beats(250*ms, interval); slow != 252*ms || Beats(ms, interval) != ms {
+	if slow := RoundToHeartbeats(250*ms, interval); slow != 252*ms || RoundToHeartbeats(ms, interval) != ms {
 		t.Errorf("250 ms in whole heartbeats are %v", slow)
 	} else if next := 1000*ms + untilTick(func() time.Duration { return 1000 * ms }, slow, "a"); (next-first)%interval != 0 {
 		t.Errorf("a slower ticker ticks %v beside the others", (next-first)%interval)
@@ -156,16 +156,16 @@ func TestTicksFallTogether(t *testing.T) {
 
 func TestSilenceKnowsWhenItIsOver(t *testing.T) {
 	s := NewSilence()
-	if left := s.Left(5 * ms); left != 0 {
+	if left := s.Remaining(5 * ms); left != 0 {
 		t.Errorf("%v left without being armed", left)
 	}
 	s.Arm(0, 100*ms, 50*ms)
-	if left := s.Left(10 * ms); left != 140*ms {
+	if left := s.Remaining(10 * ms); left != 140*ms {
 		t.Errorf("%v left for the first contact", left)
 	}
-	s.Heard(20 * ms)
+	s.Reset(20 * ms)
 	s.Check(60 * ms)
-	if left := s.Left(80 * ms); left != 40*ms {
+	if left := s.Remaining(80 * ms); left != 40*ms {
 		t.Errorf("%v left", left)
 	}
 	if s.Check(120*ms) || !s.Check(120*ms+1) {

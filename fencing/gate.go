@@ -62,7 +62,7 @@ func (g *Gate) Gaps() uint64 { return g.gaps.Load() }
 
 // Reopen opens the gate after Raft has confirmed this process. gaps is the result of Gaps from before the query. After
 // a newer gap the gate stays closed.
-func (g *Gate) Settle(gaps uint64) {
+func (g *Gate) Reopen(gaps uint64) {
 	for {
 		old := g.opened.Load()
 		if gaps <= old || g.opened.CompareAndSwap(old, gaps) {

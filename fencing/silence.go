@@ -9,12 +9,12 @@ import (
 // called for a while, this process was stalled and has not read what arrived meanwhile, so the peer gets the full
 // timeout again.
 type Silence struct {
-	mu      sync.Mutex
-	limit   time.Duration
-	armed   bool
-	heard   time.Duration // last sign of life, or when it was armed
-	asked   time.Duration
-	stretch time.Duration // added to limit until the first sign of life
+	mu        sync.Mutex
+	limit     time.Duration
+	armed     bool
+	lastSeen  time.Duration // last sign of life, or when it was armed
+	lastCheck time.Duration
+	grace     time.Duration // added to limit until the first sign of life
 }
 
 // NewSilence returns a disarmed detector.
@@ -25,7 +25,7 @@ func (s *Silence) Arm(now, limit, grace time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.limit = limit
-	s.armed, s.heard, s.asked, s.stretch = true, now, now, grace
+	s.armed, s.lastSeen, s.lastCheck, s.grace = true, now, now, grace
 }
 
 // Disarm stops the detector.
@@ -36,11 +36,11 @@ func (s *Silence) Disarm() {
 }
 
 // Reset records a sign of life.
-func (s *Silence) Heard(now time.Duration) {
+func (s *Silence) Reset(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heard = max(s.heard, now)
-	s.stretch = 0
+	s.lastSeen = max(s.lastSeen, now)
+	s.grace = 0
 }
 
 // Check reports whether the peer has been silent for too long. It returns true once, and then disarms the detector.
@@ -51,13 +51,13 @@ func (s *Silence) Check(now time.Duration) bool {
 	if !s.armed {
 		return false
 	}
-	late := now - s.asked
-	s.asked = now
+	late := now - s.lastCheck
+	s.lastCheck = now
 	if late > s.limit {
-		s.heard = max(s.heard, now)
+		s.lastSeen = max(s.lastSeen, now)
 		return false
 	}
-	if now-s.heard <= s.limit+s.stretch {
+	if now-s.lastSeen <= s.limit+s.grace {
 		return false
 	}
 	s.armed = false
@@ -66,18 +66,18 @@ func (s *Silence) Check(now time.Duration) bool {
 
 // Remaining returns the time until Check reports silence, if no sign of life arrives. It returns 0 if the detector is
 // disarmed or already due.
-func (s *Silence) Left(now time.Duration) time.Duration {
+func (s *Silence) Remaining(now time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.armed {
 		return 0
 	}
-	return max(0, s.heard+s.limit+s.stretch-now)
+	return max(0, s.lastSeen+s.limit+s.grace-now)
 }
 
 // Since returns the time since the last sign of life.
 func (s *Silence) Since(now time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return now - s.heard
+	return now - s.lastSeen
 }

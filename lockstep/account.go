@@ -19,15 +19,15 @@ type Account struct {
 	Dropped  int             // held output items that never left this host
 }
 
-// giveAccount schedules the one call of Config.Account. The caller must hold e.mu.
-func (e *Engine) giveAccount(o primaryfsm.Outcome, why string) {
+// reportAccount schedules the one call of Config.Account. The caller must hold e.mu.
+func (e *Engine) reportAccount(o primaryfsm.Outcome, why string) {
 	if !e.begun || e.accounted || e.cfg.Account == nil {
 		return
 	}
 	e.accounted = true
 	a := Account{
 		Outcome: o, Why: why, PrimaryTerm: e.core.PrimaryTerm(),
-		Captured: e.core.Captured(), Acked: e.core.Acked(), Released: e.out.Left(), Agreed: e.out.Agreed(), Dropped: e.dropped + e.out.Held(),
+		Captured: e.core.Captured(), Acked: e.core.Acked(), Released: e.out.Released(), Agreed: e.out.Agreed(), Dropped: e.dropped + e.out.Held(),
 	}
-	e.later = append(e.later, func() { e.cfg.Account(a) })
+	e.deferred = append(e.deferred, func() { e.cfg.Account(a) })
 }

@@ -18,7 +18,7 @@ func TestAcknowledgementsWait(t *testing.T) {
 		// What output waits for its epoch, and how often until looks.
 		const wait, look = 10 * time.Millisecond, 5 * time.Millisecond
 		reply := string(tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100))
-		var c tcptest.Talk
+		var c tcptest.Conn
 		const begin, end = 1448, 80 // of a message
 		for _, test := range []struct {
 			name  string
@@ -45,7 +45,7 @@ func TestAcknowledgementsWait(t *testing.T) {
 			}
 			b.e.mu.Unlock()
 			if test.says > 0 {
-				b.m.receive(0, c.Says(test.says))
+				b.m.receive(0, c.Send(test.says))
 			}
 			frames := slices.Repeat([]string{string(c.Acknowledgement(1))}, test.acks)
 			if test.reply {

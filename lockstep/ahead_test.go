@@ -93,7 +93,7 @@ func TestCallsAheadOverTheStreamsLink(t *testing.T) {
 		b.until("the other link is used", func() bool { return b.status().Links[1].Used })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		c, to, err := b.e.CallAhead(ctx)
+		c, to, err := b.e.Preconnect(ctx)
 		if err != nil || to != processB {
 			t.Errorf("to %v: %v", to, err)
 		} else {

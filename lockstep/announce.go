@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	announceEvery = 4           // ticks between the first rounds
-	announceClose = 10          // rounds at that interval; afterwards it doubles with each round
-	announceLeast = 18          // minimum rounds, even if the old primary has stopped: a port may take 30 s to forward
-	announceRare  = time.Minute // maximum interval
+	announceTicks       = 4           // ticks between the first rounds
+	announceFastRounds  = 10          // rounds at that interval; afterwards it doubles with each round
+	minAnnounceRounds   = 18          // minimum rounds, even if the old primary has stopped: a port may take 30 s to forward
+	maxAnnounceInterval = time.Minute // maximum interval
 )
 
 // announcementBytes is the size of a minimal Ethernet frame with its header. The request itself is shorter.
@@ -37,8 +37,8 @@ func announcement(mac net.HardwareAddr) []byte {
 	return append(f, make([]byte, announcementBytes-len(f))...)
 }
 
-// announcing schedules the announcements of the guest's new location.
-type announcing struct {
+// announceSchedule schedules the announcements of the guest's new location.
+type announceSchedule struct {
 	on   bool
 	sent int           // rounds sent
 	next time.Duration // when the next round is due, on the Engine's clock
@@ -46,17 +46,17 @@ type announcing struct {
 
 // due reports whether to send a round now. replica is true if a replica is connected, which implies that the old
 // primary has stopped.
-func (a *announcing) due(now, heartbeat time.Duration, replica bool) bool {
-	if replica && a.sent >= announceLeast {
+func (a *announceSchedule) due(now, heartbeat time.Duration, replica bool) bool {
+	if replica && a.sent >= minAnnounceRounds {
 		a.on = false
 	}
 	if !a.on || now < a.next {
 		return false
 	}
 	a.sent++
-	pause := announceEvery * heartbeat
-	if more := a.sent - announceClose; more > 0 {
-		pause = min(pause<<min(more, 20), announceRare)
+	pause := announceTicks * heartbeat
+	if more := a.sent - announceFastRounds; more > 0 {
+		pause = min(pause<<min(more, 20), maxAnnounceInterval)
 	}
 	a.next = now + pause
 	return true
@@ -68,7 +68,7 @@ func (a *announcing) due(now, heartbeat time.Duration, replica bool) bool {
 // restart the schedule. Nothing is sent while output is blocked.
 func (e *Engine) Announce() {
 	e.mu.Lock()
-	e.announcing = announcing{on: true}
+	e.announcing = announceSchedule{on: true}
 	e.unlock()
 	e.announce()
 }
@@ -80,20 +80,20 @@ func (e *Engine) StopAnnouncing() {
 	e.unlock()
 }
 
-// unchallenged reports whether it is certain that no replica has taken over. Announcements wait for no epoch, and those
+// noFailoverPossible reports whether it is certain that no replica has taken over. Announcements wait for no epoch, and those
 // of an isolated primary would draw the guest's traffic away from its new host. The caller must hold e.mu.
-func (e *Engine) unchallenged() bool {
-	if s := e.peer.live(); s != nil && e.cfg.Now()-s.lastHeard <= min(announceEvery*e.cfg.Heartbeat, e.cfg.Silence) {
+func (e *Engine) noFailoverPossible() bool {
+	if s := e.peer.live(); s != nil && e.cfg.Now()-s.lastReceived <= min(announceTicks*e.cfg.Heartbeat, e.cfg.Silence) {
 		return true
 	}
-	return e.core.Entitled().IsZero() || e.peer.contact != 0
+	return e.core.Entitled().IsZero() || e.peer.awaitingSince != 0
 }
 
 // announce sends one round, if it is due. It is called from the tick loop.
 func (e *Engine) announce() {
 	e.mu.Lock()
-	e.gap()
-	due := !e.core.Blocked() && !e.over && e.unchallenged() && e.announcing.due(e.cfg.Now(), e.cfg.Heartbeat, e.peer.live() != nil)
+	e.checkStall()
+	due := !e.core.Blocked() && !e.ending && e.noFailoverPossible() && e.announcing.due(e.cfg.Now(), e.cfg.Heartbeat, e.peer.live() != nil)
 	e.unlock()
 	if !due || e.cfg.MACs == nil {
 		return

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// baseCheck is the interval of checks whether the disk copies need a new base. A new primary also waits this long
+	// baseCheckInterval is the interval of checks whether the disk copies need a new base. A new primary also waits this long
 	// for its first base, because the disks have more urgent work after a failover.
-	baseCheck = time.Second
-	// baseEvery is the age at which a base is replaced if the guest writes.
-	baseEvery = time.Minute
-	// baseRegions is how many regions must have been written by then. Fewer are quick to compare, and a new base
+	baseCheckInterval = time.Second
+	// maxBaseAge is the age at which a base is replaced if the guest writes.
+	maxBaseAge = time.Minute
+	// minBaseRegions is how many regions must have been written by then. Fewer are quick to compare, and a new base
 	// briefly delays the guest for each region that it writes again.
-	baseRegions = 32
+	minBaseRegions = 32
 	// firstPartialDelay is when a sync first saves its progress. The interval then doubles, up to maxBaseAge.
-	partialAfter = 4 * time.Second
+	firstPartialDelay = 4 * time.Second
 )
 
 // Record tracks which regions of this host's disks were written since a base, which is a state that both copies have
@@ -44,13 +44,13 @@ type Record interface {
 // bases keeps the record of changes short while a replica is connected. Regions written before the latest base need no
 // comparison when a host rejoins. Both hosts agree on each base. e.mu guards its fields.
 type bases struct {
-	t      *peer
-	next   checkpoint.BaseID // begun, but not yet confirmed by the replica; zero if none
-	epoch  raftstate.Epoch   // first epoch that counts against next
-	stream uint64            // stream on which a base was last proposed
-	asked  time.Duration     // time of that proposal
-	taken  time.Duration     // when the last base was agreed; 0 if none since this process became primary
-	answer chan checkpoint.BaseID
+	peer        *peer
+	next        checkpoint.BaseID // begun, but not yet confirmed by the replica; zero if none
+	epoch       raftstate.Epoch   // first epoch that counts against next
+	stream      uint64            // stream on which a base was last proposed
+	proposedAt  time.Duration     // time of that proposal
+	committedAt time.Duration     // when the last base was agreed; 0 if none since this process became primary
+	confirmed   chan checkpoint.BaseID
 
 	stale     bool          // a sync has begun since the last complete base
 	syncBegan time.Duration // when that sync began
@@ -59,17 +59,17 @@ type bases struct {
 
 // renew is the goroutine that proposes new bases.
 func (b *bases) renew() {
-	record, t := b.t.cfg.Record, time.NewTicker(baseCheck)
+	record, t := b.peer.cfg.Record, time.NewTicker(baseCheckInterval)
 	defer t.Stop()
 	for {
 		select {
-		case <-b.t.e.ctx.Done():
+		case <-b.peer.e.ctx.Done():
 			return
-		case id := <-b.answer:
-			b.takenUp(id)
+		case id := <-b.confirmed:
+			b.commit(id)
 		case <-t.C:
 			// The record may be blocked on its disk, so it is not called under e.mu.
-			if s, present := b.due(); s != nil && (!present || record.Count() >= baseRegions) {
+			if s, present := b.due(); s != nil && (!present || record.Count() >= minBaseRegions) {
 				b.propose(s, nil)
 			} else if s, synced := b.partialDue(); s != nil {
 				b.propose(s, synced)
@@ -81,41 +81,41 @@ func (b *bases) renew() {
 // due returns the stream on which to propose a base now, or nil. present is true if a base exists that may still be
 // good enough.
 func (b *bases) due() (s *stream, present bool) {
-	e := b.t.e
+	e := b.peer.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s = b.t.live()
+	s = b.peer.live()
 	now := e.cfg.Now()
 	switch {
-	case s == nil || s.fill != nil || e.over || e.epochs.Ordered() != epochs.Run:
+	case s == nil || s.sync != nil || e.ending || e.epochs.Mode() != epochs.Run:
 		return nil, false
 	case !b.next.IsZero():
-		if b.stream == s.id && now-b.asked < baseEvery {
+		if b.stream == s.id && now-b.proposedAt < maxBaseAge {
 			return nil, false
 		}
 		return s, false
 	case b.stale:
 		return s, false
-	case b.taken != 0 && now-b.taken < baseEvery:
+	case b.committedAt != 0 && now-b.committedAt < maxBaseAge:
 		return nil, false
 	}
-	return s, b.taken != 0
+	return s, b.committedAt != 0
 }
 
 // partialDue returns the stream whose sync should save its progress now, or nil.
 func (b *bases) partialDue() (s *stream, synced []int64) {
-	e := b.t.e
+	e := b.peer.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s, peer := b.t.live(), b.t.calls.Peer()
-	if s == nil || s.fill == nil || !b.stale || e.over || !peer.Queries || peer.ProcessID != s.processID || !b.next.IsZero() && b.stream == s.id {
+	s, peer := b.peer.live(), b.peer.dialer.Peer()
+	if s == nil || s.sync == nil || !b.stale || e.ending || !peer.Queries || peer.ProcessID != s.processID || !b.next.IsZero() && b.stream == s.id {
 		return nil, nil
 	}
-	last := max(b.syncBegan, b.taken)
-	if e.cfg.Now()-last < min(max(last-b.syncBegan, partialAfter), baseEvery) {
+	last := max(b.syncBegan, b.committedAt)
+	if e.cfg.Now()-last < min(max(last-b.syncBegan, firstPartialDelay), maxBaseAge) {
 		return nil, nil
 	}
-	if synced = s.fill.Synced(); slices.Equal(synced, b.synced) {
+	if synced = s.sync.Synced(); slices.Equal(synced, b.synced) {
 		return nil, nil
 	}
 	b.synced = synced
@@ -124,7 +124,7 @@ func (b *bases) partialDue() (s *stream, synced []int64) {
 
 // propose sends a new base to the replica. The base is partial unless synced is nil.
 func (b *bases) propose(s *stream, synced []int64) {
-	e, record := b.t.e, b.t.cfg.Record
+	e, record := b.peer.e, b.peer.cfg.Record
 	e.mu.Lock()
 	m := &checkpoint.DiskBase{Base: b.next, Epoch: b.epoch}
 	begins := m.Base.IsZero() || b.stale
@@ -154,46 +154,46 @@ func (b *bases) propose(s *stream, synced []int64) {
 		e.epochs.End()
 		e.kick()
 	}
-	b.next, b.epoch, b.stream, b.asked = m.Base, m.Epoch, s.id, e.cfg.Now()
-	if synced == nil && b.t.live() == s {
+	b.next, b.epoch, b.stream, b.proposedAt = m.Base, m.Epoch, s.id, e.cfg.Now()
+	if synced == nil && b.peer.live() == s {
 		b.stale = false
 	}
 	e.unlock()
 	if synced != nil {
-		b.t.write(s, &checkpoint.PartialBase{DiskBase: *m, Synced: synced})
+		b.peer.write(s, &checkpoint.PartialBase{DiskBase: *m, Synced: synced})
 		return
 	}
-	b.t.write(s, m)
+	b.peer.write(s, m)
 }
 
-// takenUp commits a base locally after the replica has confirmed it.
-func (b *bases) takenUp(id checkpoint.BaseID) {
-	e := b.t.e
+// commit commits a base locally after the replica has confirmed it.
+func (b *bases) commit(id checkpoint.BaseID) {
+	e := b.peer.e
 	e.mu.Lock()
 	known := id == b.next && !id.IsZero()
 	e.mu.Unlock()
 	if !known {
 		return
 	}
-	err := b.t.cfg.Record.Commit(id)
+	err := b.peer.cfg.Record.Commit(id)
 	e.mu.Lock()
 	defer e.unlock()
-	b.next, b.taken = checkpoint.BaseID{}, e.cfg.Now()
+	b.next, b.committedAt = checkpoint.BaseID{}, e.cfg.Now()
 	if err != nil {
 		e.log.Warn("begin the record of written disk regions again", zap.Error(err))
 	}
 }
 
-// named handles the replica's report of its base, which it sends at the start of a sync and to confirm a new base.
-func (b *bases) named(s *stream, id checkpoint.BaseID) {
-	if s.fill != nil && s.fill.Base(id) {
-		b.stale, b.syncBegan, b.synced = true, b.t.cfg.Now(), s.fill.Synced()
+// reported handles the replica's report of its base, which it sends at the start of a sync and to confirm a new base.
+func (b *bases) reported(s *stream, id checkpoint.BaseID) {
+	if s.sync != nil && s.sync.Base(id) {
+		b.stale, b.syncBegan, b.synced = true, b.peer.cfg.Now(), s.sync.Synced()
 		if id.IsZero() || id != b.next { // otherwise its confirmation was lost
 			return
 		}
 	}
 	select {
-	case b.answer <- id:
+	case b.confirmed <- id:
 	default: // the base will be proposed again
 	}
 }

@@ -238,7 +238,7 @@ func TestEachBaseHasAnEpochOfItsOwn(t *testing.T) {
 		for n := range 3 {
 			captured := b.status().EpochCaptured
 			if n > 0 {
-				time.Sleep(baseEvery - time.Second)
+				time.Sleep(maxBaseAge - time.Second)
 			}
 			b.until("a base is named", func() bool { b.r.mu.Lock(); defer b.r.mu.Unlock(); return len(b.r.named) > n })
 			var named checkpoint.DiskBase
@@ -251,7 +251,7 @@ func TestEachBaseHasAnEpochOfItsOwn(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.until("the base is this host's too", func() bool { return !here.Since(named.Base).Base.IsZero() })
-			for region := range int64(baseRegions) {
+			for region := range int64(minBaseRegions) {
 				_ = here.Mark(0, region*fakeRegion, 1)
 			}
 		}
@@ -267,7 +267,7 @@ func TestBasesDuringAndAfterASync(t *testing.T) {
 			b.m.slowDisk = make(chan struct{})
 			b.begin()
 			b.e.SetPeer(ipc.Peer{ProcessID: processB, Queries: supported, Address: "b:1"})
-			time.Sleep(3 * partialAfter)
+			time.Sleep(3 * firstPartialDelay)
 			var partial []checkpoint.PartialBase
 			b.r.get(func() { partial = b.r.partial })
 			if (len(partial) == 1) != supported {

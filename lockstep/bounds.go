@@ -27,7 +27,7 @@ type sizeCheck struct {
 
 // watchSize keeps the check enabled while epochs carry all dirty pages to a replica. The caller must hold e.mu.
 func (e *Engine) watchSize() {
-	on := !e.over && e.peer.live() != nil && e.memory.complete()
+	on := !e.ending && e.peer.live() != nil && e.memory.complete()
 	if on == e.size.on {
 		return
 	}

@@ -9,7 +9,7 @@ type Checksums interface {
 	Scrub(disk int, offset, n int64, resend func(disk int, offset, n int64))
 	ScrubPosition() (disk int, offset int64)
 	Salvage(disk int, offset, n int64, readFailed bool) (skip []checkpoint.BlockRange, err error)
-	Doubts(disk int, offset, n int64) bool
+	MayBeDamaged(disk int, offset, n int64) bool
 }
 
 // connectStores lets both hosts query each other's blocks, if the replica's version supports it. The caller must not
@@ -17,7 +17,7 @@ type Checksums interface {
 func (r *repairs) connectStores() {
 	e := r.e
 	e.mu.Lock()
-	s, peer := e.peer.live(), e.peer.calls.Peer()
+	s, peer := e.peer.live(), e.peer.dialer.Peer()
 	connect := s != nil && s.id != r.connected && peer.Queries && peer.ProcessID == s.processID
 	if connect {
 		r.connected = s.id

@@ -11,8 +11,8 @@ import (
 )
 
 func TestCompressing(t *testing.T) {
-	const much, little, epochs = 4 * tellingBytes, tellingBytes / 2, 10000
-	var c compressing
+	const much, little, epochs = 4 * minProbeBytes, minProbeBytes / 2, 10000
+	var c compressionPolicy
 	for _, test := range []struct {
 		link             string
 		bytes            int
@@ -24,12 +24,12 @@ func TestCompressing(t *testing.T) {
 		{"fast, with little to send", little, false, 0, 0, epochs},
 		{"slow", much, true, 0, epochs - 11, 11},
 		{"slow, with little to send", little, false, 0, epochs, 0},
-		{"too slow for the little that there is", little, true, epochs - 3*lookEvery, 3 * lookEvery, 0},
-		{"fast again", much, false, 3*compressAtMost + 3*lookEvery - epochs, 0, 2*epochs - 3*compressAtMost - 3*lookEvery},
+		{"too slow for the little that there is", little, true, epochs - 3*sampleEpochs, 3 * sampleEpochs, 0},
+		{"fast again", much, false, 3*maxProbeEpochs + 3*sampleEpochs - epochs, 0, 2*epochs - 3*maxProbeEpochs - 3*sampleEpochs},
 	} {
 		var of [3]int
 		for range epochs {
-			what := c.of(test.bytes)
+			what := c.choose(test.bytes)
 			of[what]++
 			c.sent(uint64(test.bytes), what, func(uint64) bool { return test.lags })
 		}
@@ -43,7 +43,7 @@ func TestCompressing(t *testing.T) {
 func TestLags(t *testing.T) {
 	c := unread(t)
 	s := &stream{conn: c}
-	if s.lags(tellingBytes) {
+	if s.lags(minProbeBytes) {
 		t.Error("a connection lags to which nothing was written")
 	}
 	full := make([]byte, 1<<20)
@@ -61,20 +61,20 @@ func TestLags(t *testing.T) {
 	if !s.lags(written) || !s.lags(100*written) {
 		t.Errorf("a connection that took %d bytes and no more does not lag", written)
 	}
-	if p, _ := net.Pipe(); !(&stream{conn: p}).lags(tellingBytes) {
+	if p, _ := net.Pipe(); !(&stream{conn: p}).lags(minProbeBytes) {
 		t.Error("of a connection that the kernel does not know it is known that it is fast")
 	}
 }
 
 func TestAHighDeliveryRateEndsCompression(t *testing.T) {
-	var c compressing
+	var c compressionPolicy
 	after := func(bitsPerSecond uint64, replicaLags bool) checkpoint.Compression {
-		const bytes = tellingBytes / 8
-		for range ampleFor {
-			c.sent(bytes, c.of(bytes), func(uint64) bool { return replicaLags })
+		const bytes = minProbeBytes / 8
+		for range fastRateValidEpochs {
+			c.sent(bytes, c.choose(bytes), func(uint64) bool { return replicaLags })
 			c.sample(func() uint64 { return bitsPerSecond / 8 })
 		}
-		return c.of(bytes)
+		return c.choose(bytes)
 	}
 	if fast, slow := after(10e9, true), after(1e9, false); fast != checkpoint.CompressNever || slow != checkpoint.CompressBulk {
 		t.Errorf("compression %d at 10 Gbit/s, and %d at 1 Gbit/s", fast, slow)

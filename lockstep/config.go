@@ -93,8 +93,8 @@ func (c *Config) disks() []Disk {
 // Route is one network path to a peer.
 type Route = dialer.Route
 
-// ErrMute is returned by Config.Dial if a connection is established, but nothing larger than its first packets arrives.
-var ErrMute = dialer.ErrMute
+// ErrBlackhole is returned by Config.Dial if a connection is established, but nothing larger than its first packets arrives.
+var ErrBlackhole = dialer.ErrBlackhole
 
 // Config configures an Engine. A tunable that is zero takes its default.
 type Config struct {
@@ -106,7 +106,7 @@ type Config struct {
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
 	// SpareConn returns a connection that the old primary opened before a switchover (see Engine.Preconnect) and its
 	// link, or nil if there is none. SpareConn may be nil.
-	Ready func(raftstate.ProcessID) (conn net.Conn, link int)
+	SpareConn func(raftstate.ProcessID) (conn net.Conn, link int)
 	// Disks returns the guest's current disks, which change with hot-plugging. If nil, the guest has none.
 	Disks func() []Disk
 	// Record tracks writes since the disks last matched the replica's. If nil, disks are always compared in full.
@@ -123,17 +123,17 @@ type Config struct {
 	Account func(Account)
 	// HostHealth returns this host's health, and Degraded logs a slow component. They must not block. Set both or
 	// neither.
-	Vitals   func() degradation.Host
-	Degraded func(why string)
+	HostHealth func() degradation.Host
+	Degraded   func(why string)
 	// MACs returns the current addresses of the guest's NICs, for announcements. It must not wait for a pause. If nil,
 	// nothing is announced.
 	MACs func() []net.HardwareAddr
 	// SlotState is the state that epochs without memory carry (vmm.Machine.SlotState). It must not block. It may be nil.
 	SlotState func() []byte
 	Log       *zap.Logger
-	// OneProcessor is true if this host has a single CPU, so that the guest and its local clients wait while the Engine
+	// SingleCPU is true if this host has a single CPU, so that the guest and its local clients wait while the Engine
 	// runs.
-	OneProcessor bool
+	SingleCPU bool
 
 	// Heartbeat is the period of the Engine's tick, the heartbeat interval on an idle stream, and the time unit of the
 	// epoch policy. Silence is how long the peer may be silent before the Engine proposes a change to Raft.
@@ -142,20 +142,20 @@ type Config struct {
 	// MaxEpoch limits the length of an epoch that no output waits for. For a nearly idle guest, an epoch may last up to
 	// ten times as long.
 	MaxEpoch time.Duration
-	// AskAgain is the retry interval for an unanswered proposal.
-	AskAgain time.Duration
-	// SwitchoverLimit is the timeout after which an undecided switchover is abandoned.
-	SwitchoverLimit time.Duration
-	// AckLimit is the timeout after which a live replica that acknowledges nothing counts as lost. It is
-	// ipc.SyncSilences times longer during a sync, unless the guest is paused for the replica.
-	AckLimit time.Duration
-	// DecideEvery is the interval of decisions between checkpoints and lockstep, for a guest whose mode allows both.
-	DecideEvery time.Duration
+	// RetryInterval is the retry interval for an unanswered proposal.
+	RetryInterval time.Duration
+	// SwitchoverTimeout is the timeout after which an undecided switchover is abandoned.
+	SwitchoverTimeout time.Duration
+	// AckTimeout is the timeout after which a live replica that acknowledges nothing counts as lost. It is
+	// ipc.SyncSilenceFactor times longer during a sync, unless the guest is paused for the replica.
+	AckTimeout time.Duration
+	// DecideInterval is the interval of decisions between checkpoints and lockstep, for a guest whose mode allows both.
+	DecideInterval time.Duration
 
 	InFlight       int // limit on captured, unacknowledged epochs
 	DemandInFlight int // with this many in flight, held output ends its epoch only at the next Ack
 	DirtyBudget    int // dirty pages that end an epoch
-	FillPages      int // pages of a sync per epoch
+	SyncPages      int // pages of a sync per epoch
 	HoldBytes      int // limit on held output; the excess is dropped, as by a full NIC queue
 	WriteBytes     int // bytes of disk writes that end an epoch; four times as many pause the guest
 	Lanes          int // additional connections for large epochs, up to checkpoint.MaxLanes; 0 for none
@@ -186,14 +186,14 @@ func (c *Config) setDefaults() error {
 	setDuration(&c.Heartbeat, ipc.DefaultHeartbeat)
 	setDuration(&c.Silence, ipc.DefaultSilence)
 	setDuration(&c.MaxEpoch, ipc.DefaultMaxEpoch)
-	setDuration(&c.AskAgain, ipc.DefaultAskAgain)
-	setDuration(&c.SwitchoverLimit, 2*time.Second)
-	setDuration(&c.AckLimit, 5*time.Second)
-	setDuration(&c.DecideEvery, governor.Every)
+	setDuration(&c.RetryInterval, ipc.DefaultRetry)
+	setDuration(&c.SwitchoverTimeout, 2*time.Second)
+	setDuration(&c.AckTimeout, 5*time.Second)
+	setDuration(&c.DecideInterval, governor.Interval)
 	setInt(&c.InFlight, 3)
 	setInt(&c.DemandInFlight, 1)
 	setInt(&c.DirtyBudget, defaultDirtyBudget)
-	setInt(&c.FillPages, 4096)
+	setInt(&c.SyncPages, 4096)
 	setInt(&c.HoldBytes, 32<<20)
 	setInt(&c.WriteBytes, 8<<20)
 	setInt(&c.LaneBytes, 1<<20)

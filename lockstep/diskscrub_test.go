@@ -41,7 +41,7 @@ func TestDiskScrub(t *testing.T) {
 			s := b.status()
 			b.e.mu.Lock()
 			defer b.e.mu.Unlock()
-			return s.EpochAcked == s.EpochCaptured && s.EpochCaptured > 0 && b.e.mirror.bytes == 0
+			return s.EpochAcked == s.EpochCaptured && s.EpochCaptured > 0 && b.e.diskWrites.bytes == 0
 		})
 		b.r.get(func() { b.r.disks[0].data[bad] ^= 1 })
 		for i := 0; b.status().DiskDiverged == 0; i++ {

@@ -14,7 +14,7 @@ import (
 // Raft has settled it: somebody else may run the guest.
 func TestADoubtStopsWhatIsLeaving(t *testing.T) {
 	for what, doubt := range map[string]func(*bench){
-		"somebody speaks of a higher term": func(b *bench) { b.e.Word(99) },
+		"somebody speaks of a higher term": func(b *bench) { b.e.ReportTerm(99) },
 		"this process was stalled":         func(b *bench) { b.jump(time.Second) },
 	} {
 		t.Run(what, func(t *testing.T) {

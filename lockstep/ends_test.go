@@ -25,7 +25,7 @@ func TestLeaveAsksNothing(t *testing.T) {
 		b.quiet()
 		b.r.setKeep(true)
 		b.m.send("held")
-		b.e.Leave()
+		b.e.Disconnect()
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		if a := b.h.now(); a.Mode != raftstate.Protected || len(b.m.left()) > 0 {

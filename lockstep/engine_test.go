@@ -295,7 +295,7 @@ func TestSwitchoverGivenUp(t *testing.T) {
 		if b.m.send("never") {
 			t.Fatal("the guest runs after its final epoch")
 		}
-		time.Sleep(2 * time.Second) // SwitchoverLimit
+		time.Sleep(2 * time.Second) // SwitchoverTimeout
 		b.h.mu.Lock()
 		// Raft has lost the Switchover and answers from now on.
 		b.h.waiting = slices.DeleteFunc(b.h.waiting, func(c raftstate.Command) bool { return c.Kind == raftstate.Switchover })
@@ -584,8 +584,8 @@ func TestZeros(t *testing.T) {
 			clear(b.m.disks[0].data[:1024])
 			b.e.mu.Lock()
 			defer b.e.mu.Unlock()
-			if got := len(b.e.mirror.writes); got != 3 || b.e.mirror.bytes != 3*zeroCost {
-				t.Errorf("%d records, counted as %d bytes", got, b.e.mirror.bytes)
+			if got := len(b.e.diskWrites.writes); got != 3 || b.e.diskWrites.bytes != 3*zeroCost {
+				t.Errorf("%d records, counted as %d bytes", got, b.e.diskWrites.bytes)
 			}
 		})
 		b.until("nothing in flight", func() bool {

@@ -251,23 +251,23 @@ func (m *fakeMachine) Capture(c *vmm.Capture) error {
 	}
 	c.Dirty = c.Dirty[:0]
 	from := m.next
-	if m.next = 0; c.Most == 0 {
+	if m.next = 0; c.MaxPages == 0 {
 		from = 0
 	}
 	for i := from; i < m.ram.Pages(); i++ {
 		if !m.dirty[i] {
 			continue
 		}
-		if c.Most > 0 && len(c.Dirty) == c.Most {
+		if c.MaxPages > 0 && len(c.Dirty) == c.MaxPages {
 			m.next = i
 			break
 		}
 		delete(m.dirty, i)
 		c.Dirty = append(c.Dirty, uint32(i))
 	}
-	c.Left = false
+	c.Partial = false
 	for _, dirty := range m.dirty {
-		c.Left = c.Left || dirty
+		c.Partial = c.Partial || dirty
 	}
 	c.Collect(m.ram.Bytes())
 	if err := m.fail; err != nil { // as late as a capture can
@@ -581,7 +581,7 @@ func (r *fakeReplica) dial(ctx context.Context, to Route) (net.Conn, error) {
 	return here, nil
 }
 
-// scribble leaves whatever may have been there. The primary waits for a welcome meanwhile, and gives up after handshakeLimit: byte by
+// scribble leaves whatever may have been there. The primary waits for a welcome meanwhile, and gives up after handshakeTimeout: byte by
 // byte it would take longer than that on a busy emulated host.
 func scribble(ram []byte) {
 	ram[0] = 0xee
@@ -759,7 +759,7 @@ func (r *fakeReplica) serve(conn net.Conn) {
 			if r.deaf {
 				break
 			}
-			c := &checkpoint.BlocksCopy{Read: m.Read, Epoch: r.last}
+			c := &checkpoint.BlocksCopy{ID: m.ID, Epoch: r.last}
 			if !r.unreadable {
 				c.Data = bytes.Clone(r.disks[m.Disk].data[m.Offset:][:m.Bytes])
 			}
@@ -856,7 +856,7 @@ func newBench(t testing.TB, diskBytes int) *bench {
 	start := time.Now()
 	cfg := Config{
 		ScrubPages: -1, ScrubBytes: -1, // what a test damages is its own to find
-		Guest: "g", Self: processA, Machine: b.m, Host: b.h, Dial: b.r.dial, Ready: b.ready, FillPages: 128, MACs: func() []net.HardwareAddr { return []net.HardwareAddr{{2, 0, 0, 0, 0, 1}} },
+		Guest: "g", Self: processA, Machine: b.m, Host: b.h, Dial: b.r.dial, SpareConn: b.ready, SyncPages: 128, MACs: func() []net.HardwareAddr { return []net.HardwareAddr{{2, 0, 0, 0, 0, 1}} },
 		Now: func() time.Duration {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -886,7 +886,7 @@ func (b *bench) begin() {
 func (b *bench) status() ipc.Status {
 	s := ipc.Status{ProcessID: processA}
 	b.e.Status(&s)
-	s.Detail = health.Told(&s)
+	s.Detail = health.Describe(&s)
 	return s
 }
 
@@ -933,7 +933,7 @@ func (b *bench) outage() {
 // sendAll begins, and returns when the replica has been sent the whole memory and has acknowledged none of it.
 func (b *bench) sendAll() {
 	b.t.Helper()
-	b.e.cfg.FillPages = testPages
+	b.e.cfg.SyncPages = testPages
 	b.r.setKeep(true)
 	b.begin()
 	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})

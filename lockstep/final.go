@@ -23,7 +23,7 @@ type Final struct {
 func (e *Engine) Final() (Final, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.final, e.over && e.final.acked
+	return e.final, e.ending && e.final.acked
 }
 
 // keepFinal records the final epoch. It copies the state, because the epoch's buffers are reused. The caller must hold

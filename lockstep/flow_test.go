@@ -14,7 +14,7 @@ import (
 func (b *bench) held() int {
 	b.e.mu.Lock()
 	defer b.e.mu.Unlock()
-	return b.e.mirror.bytes
+	return b.e.diskWrites.bytes
 }
 
 // A replica behind a link that is slower than this host's disk is filled no faster than epochs leave: else each would be
@@ -36,7 +36,7 @@ func TestFillWaitsForTheLink(t *testing.T) {
 				break
 			}
 		}
-		if limit := b.e.cfg.WriteBytes + initialsync.CopiedAhead; most > limit {
+		if limit := b.e.cfg.WriteBytes + initialsync.MaxUncaptured; most > limit {
 			t.Errorf("%d MiB wait for the next epoch, %d should be the most", most>>20, limit>>20)
 		}
 		b.r.setKeep(false)

@@ -33,7 +33,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, 0)
-				b.e.cfg.OneProcessor = test.oneProcessor
+				b.e.cfg.SingleCPU = test.oneProcessor
 				b.protect()
 				b.quiet()
 				b.e.mu.Lock()
@@ -78,7 +78,7 @@ func seedWithoutCollisions(clients int, reply func(client int) []byte) maphash.S
 		seed := maphash.MakeSeed()
 		s := epochs.NewSenders(seed)
 		for client := range clients {
-			s.Answer(reply(client), 1)
+			s.Outbound(reply(client), 1)
 		}
 		if s.Waiting(1) == clients {
 			return seed

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// probeEvery is the mean interval of health probes.
-	probeEvery = 200 * time.Millisecond
-	// reportValid is how long the replica's health report remains valid.
-	reportValid = 2 * time.Second
-	// idleAfter is how long after its last output a guest counts as not using the link.
-	idleAfter = 2 * time.Second
+	// probeInterval is the mean interval of health probes.
+	probeInterval = 200 * time.Millisecond
+	// reportValidity is how long the replica's health report remains valid.
+	reportValidity = 2 * time.Second
+	// idleTimeout is how long after its last output a guest counts as not using the link.
+	idleTimeout = 2 * time.Second
 )
 
 // pairHealth is the primary's view of the health of both hosts and the links between them. e.mu guards it.
@@ -26,7 +26,7 @@ type pairHealth struct {
 	replica    degradation.Report
 	reportedAt time.Duration
 	reporter   raftstate.ProcessID // outlasts its stream, unlike reportedAt
-	pulseAt    time.Duration       // unlike Engine.lastTick, only the tick loop advances it
+	tickAt     time.Duration       // unlike Engine.lastTick, only the tick loop advances it
 
 	peer     raftstate.ProcessID       // of the latest stream
 	links    map[int]*degradation.Link // by link number
@@ -79,20 +79,20 @@ func (h *pairHealth) linkProblem() string {
 // checkHealth is called once per tick.
 func (t *peer) checkHealth(now time.Duration) {
 	h, s := &t.health, t.live()
-	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
+	if h.tickAt = now; t.cfg.HostHealth == nil || h.link == nil {
 		return
 	}
-	h.host, h.evacuate = t.cfg.Vitals(), ipc.Fact{}
+	h.host, h.evacuate = t.cfg.HostHealth(), ipc.Fact{}
 	if n := t.e.stats.framesReleased; n != h.released || t.e.out.Held() > 0 {
 		h.released, h.outputAt = n, now
 	}
-	h.link.Sample(now, t.cfg.Heartbeat, t.e.core.Gated() && now-h.outputAt < idleAfter, h.host, h.replica)
+	h.link.Sample(now, t.cfg.Heartbeat, t.e.core.Gated() && now-h.outputAt < idleTimeout, h.host, h.replica)
 	wasBad := h.badLink
 	if h.badLink = h.link.Degraded(now, h.host, h.replica); h.badLink && !wasBad {
 		why := h.linkProblem()
-		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
+		t.e.deferred = append(t.e.deferred, func() { t.cfg.Degraded(why) })
 	}
-	if s == nil || !t.e.core.Steady() || h.reportedAt == 0 || now-h.reportedAt > reportValid+t.cfg.Silence {
+	if s == nil || !t.e.core.Steady() || h.reportedAt == 0 || now-h.reportedAt > reportValidity+t.cfg.Silence {
 		return
 	}
 	var restartDelay time.Duration
@@ -101,15 +101,15 @@ func (t *peer) checkHealth(now time.Duration) {
 	}
 	switch action, why := degradation.Decide(h.host, h.replica, restartDelay); action {
 	case degradation.Surrender:
-		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
+		t.e.deferred = append(t.e.deferred, func() { t.cfg.Degraded(why) })
 		t.e.step(primaryfsm.Faulty{Why: why, Cause: raftstate.CauseDisk})
 	case degradation.LeaveSlowCPU:
 		h.evacuate = ipc.Fact{Kind: ipc.FactEvacuate, Text: why, Cause: string(raftstate.CauseStall)}
 	case degradation.LeaveSlowDisk:
 		h.evacuate = ipc.Fact{Kind: ipc.FactEvacuate, Text: why, Cause: string(raftstate.CauseDisk)}
 	case degradation.Stay:
-		if h.link.Slow.Degraded() && s.links == t.calls.Links() && s.links.Faster(now, h.link.RTT) {
-			h.link.Forgive()
+		if h.link.Slow.Degraded() && s.links == t.dialer.Links() && s.links.Faster(now, h.link.RTT) {
+			h.link.ResetDelays()
 			s.links.Slow(s.link)
 			t.move(s, now, "much slower than usual, and slower than another link")
 		}
@@ -121,7 +121,7 @@ func (t *peer) checkHealth(now time.Duration) {
 func (e *Engine) DiskHangs(why string) bool {
 	e.mu.Lock()
 	defer e.unlock()
-	if h := &e.peer.health; e.peer.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
+	if h := &e.peer.health; e.peer.dialer.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
 		return false // see checkHealth
 	}
 	e.step(primaryfsm.Faulty{Why: why, Cause: raftstate.CauseDisk})
@@ -157,18 +157,18 @@ type prober struct {
 func (p *prober) next(t *peer, s *stream) *checkpoint.Health {
 	t.e.mu.Lock()
 	defer t.e.mu.Unlock()
-	h, now, peer, written := &t.health, t.cfg.Now(), t.calls.Peer(), s.out.written.Load()
+	h, now, peer, written := &t.health, t.cfg.Now(), t.dialer.Peer(), s.out.written.Load()
 	idle := written == p.written
 	p.written = written
 	p.supported = p.supported || peer.Health && peer.ProcessID == s.processID
 	switch {
-	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a tick loop that is stuck for so long should cause a failover
+	case !p.supported || !s.up || now-h.tickAt > t.cfg.AckTimeout: // a tick loop that is stuck for so long should cause a failover
 	case now >= p.due && !h.link.Waiting():
 		h.sequence++
 		written += s.lanes.written()
 		h.link.Sent(now, written-p.probed)
 		// The interval varies, so that probes don't fall in step with a periodic fault.
-		p.due, p.probed = now+probeEvery/2+probeEvery*time.Duration(h.sequence*7%16)/16, written
+		p.due, p.probed = now+probeInterval/2+probeInterval*time.Duration(h.sequence*7%16)/16, written
 		return &checkpoint.Health{Sequence: h.sequence, TestDisk: h.host.SuspectsDisk() && t.e.core.Steady()}
 	case idle && now-s.lastSent > t.cfg.Heartbeat*5/4:
 		return &checkpoint.Health{}

@@ -106,7 +106,7 @@ func TestLockstepDoesNotWaitForARunThatAnsweredAnotherClient(t *testing.T) {
 				b.quiet()
 				before, a := b.status().Epochs, &b.e.agree
 				b.e.mu.Lock()
-				a.wanted, a.words = raftstate.AlwaysLockstep, netcompare.NewAgreement(aheadBytes)
+				a.wanted, a.matcher = raftstate.AlwaysLockstep, netcompare.NewAgreement(maxRunLeadBytes)
 				a.stream, a.common, a.begun = b.e.peer.stream, b.e.core.Captured(), b.e.cfg.Now()
 				b.e.mu.Unlock()
 				for _, client := range test.guest {
@@ -114,7 +114,7 @@ func TestLockstepDoesNotWaitForARunThatAnsweredAnotherClient(t *testing.T) {
 				}
 				b.e.mu.Lock()
 				for _, client := range test.run {
-					a.said(a.stream, &checkpoint.Said{Frames: []checkpoint.Frame{{Epoch: a.common, Data: replyTo(client)}}})
+					a.runSent(a.stream, &checkpoint.RunOutput{Frames: []checkpoint.Frame{{Epoch: a.common, Data: replyTo(client)}}})
 				}
 				b.e.unlock()
 				b.m.halt()

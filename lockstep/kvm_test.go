@@ -65,7 +65,7 @@ func (f diskFile) Size() int64 {
 
 func tapPair(t testing.TB) (tap *taptest.Tap, far *os.File) {
 	tap = taptest.New(t, 1)
-	return tap, tap.Far[0]
+	return tap, tap.Peers[0]
 }
 
 func newRealGuest(t testing.TB, diskBytes int, rings bool) *realGuest {

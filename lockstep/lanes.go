@@ -47,12 +47,12 @@ type lanes struct {
 }
 
 type laneSet struct {
-	conns   []*politeConn
+	conns   []*cpuYieldConn
 	writers []*checkpoint.LaneWriter
 }
 
 // conns returns the lanes' connections, or nil until all are open.
-func (l *lanes) conns() []*politeConn {
+func (l *lanes) conns() []*cpuYieldConn {
 	if set := l.open.Load(); set != nil {
 		return set.conns
 	}
@@ -86,8 +86,8 @@ func (l *lanes) delivered() (bytes uint64, backlog bool) {
 	return l.acked, backlog
 }
 
-// carriers returns the connections that currently carry large epochs.
-func (s *stream) carriers() (all []net.Conn) {
+// bulkConns returns the connections that currently carry large epochs.
+func (s *stream) bulkConns() (all []net.Conn) {
 	if !s.lanes.used.Load() {
 		return []net.Conn{s.conn}
 	}
@@ -101,7 +101,7 @@ func (s *stream) carriers() (all []net.Conn) {
 func (s *stream) lanesFor(ep *epoch) []*checkpoint.LaneWriter {
 	l, set := &s.lanes, s.lanes.open.Load()
 	l.fast = max(l.fast-1, 0)
-	if _, tcp := socket.Info(s.conn); !tcp || deliveryRate(s.carriers()...) >= ampleRate {
+	if _, tcp := socket.Info(s.conn); !tcp || deliveryRate(s.bulkConns()...) >= fastRate {
 		l.fast = fastEpochs
 	}
 	switch l.used.Store(l.fast > 0 && set != nil); {
@@ -115,7 +115,7 @@ func (s *stream) lanesFor(ep *epoch) []*checkpoint.LaneWriter {
 		return nil
 	}
 	for _, c := range set.conns {
-		c.polite.Store(ep.unhurried)
+		c.background.Store(ep.background)
 	}
 	return set.writers
 }
@@ -158,17 +158,17 @@ func (t *peer) runLanes(s *stream) {
 }
 
 // openLane returns a lane that the replica has accepted. It is closed when ctx ends.
-func (t *peer) openLane(ctx context.Context, s *stream, index int) (*politeConn, *checkpoint.LaneWriter, error) {
-	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
+func (t *peer) openLane(ctx context.Context, s *stream, index int) (*cpuYieldConn, *checkpoint.LaneWriter, error) {
+	dialing, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, _, err := t.calls.Ahead(dialing, s.link)
+	conn, _, err := t.dialer.Preconnect(dialing, s.link)
 	if err != nil {
 		return nil, nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = closeAtOnce(conn) })
-	out := &politeConn{Conn: conn, yielder: t.newYielder()}
+	out := &cpuYieldConn{Conn: conn, yielder: t.newYielder()}
 	w, hello := checkpoint.NewWriter(out), checkpoint.Lane{Stream: s.id, Index: uint8(index)}
-	_ = conn.SetDeadline(time.Now().Add(handshakeLimit))
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := w.Write(&hello); err != nil {
 		return nil, nil, err
 	}
@@ -185,9 +185,9 @@ func (t *peer) openLane(ctx context.Context, s *stream, index int) (*politeConn,
 // lanesLost marks the stream for replacement by one without lanes. It returns an error if the stream can't be resumed.
 func (t *peer) lanesLost(s *stream, m *checkpoint.LanesLost) error {
 	t.laneBackoff = max(2*t.laneBackoff, laneBackoff)
-	t.lanesFrom, s.lanes.lost = s.lastHeard+t.laneBackoff, true
+	t.lanesFrom, s.lanes.lost = s.lastReceived+t.laneBackoff, true
 	t.e.log.Warn("a parallel connection to the replica failed; using one connection", zap.String("why", m.Reason), zap.Duration("for", t.laneBackoff))
-	if s.fill != nil {
+	if s.sync != nil {
 		return fmt.Errorf("a parallel connection failed: %s", m.Reason)
 	}
 	return nil

@@ -19,7 +19,7 @@ import (
 // fields.
 type memorySync struct {
 	e       *Engine
-	wish    primaryfsm.MirrorWanted // last value passed to the state machine
+	desired primaryfsm.MirrorWanted // last value passed to the state machine
 	capable raftstate.ProcessID     // last peer that supported mirror mode; the daemon may briefly name no peer
 	off     bool                    // epochs carry only disk writes
 	copy    *memoryCopy             // nil if no copy is in progress
@@ -43,7 +43,7 @@ func (m *memorySync) mirrorReason(now time.Duration) string {
 	case m.requested(now):
 	case m.e.core.Assignment().Spec.Mode == raftstate.Mirror:
 		return "its mode is mirror"
-	case now < m.e.peer.slow.mirrorUntil:
+	case now < m.e.peer.lag.mirrorUntil:
 		return tooSlow
 	}
 	return ""
@@ -54,40 +54,40 @@ func (m *memorySync) replica() raftstate.ProcessID {
 	if s := m.e.peer.stream; s != nil {
 		return s.processID
 	}
-	return cmp.Or(m.e.core.Entitled(), m.e.peer.calls.Peer().ProcessID)
+	return cmp.Or(m.e.core.Entitled(), m.e.peer.dialer.Peer().ProcessID)
 }
 
 // decide reports to the state machine whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
-	peer := m.e.peer.calls.Peer()
-	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.ProcessID != m.replica()}
+	peer := m.e.peer.dialer.Peer()
+	desired := primaryfsm.MirrorWanted{Deferred: peer.Unresponsive || peer.ProcessID != m.replica()}
 	if peer.Mirrors && peer.ProcessID == m.replica() {
 		m.capable = peer.ProcessID
 	}
 	if r := m.replica(); r.IsZero() || r == m.capable {
-		wish.Why = m.mirrorReason(now)
+		desired.Why = m.mirrorReason(now)
 	}
-	if wish.On = wish.Why != ""; wish != m.wish && m.e.begun {
-		m.wish = wish
-		m.e.step(wish)
+	if desired.On = desired.Why != ""; desired != m.desired && m.e.begun {
+		m.desired = desired
+		m.e.step(desired)
 	}
 }
 
 // tick is called once per Engine tick.
 func (m *memorySync) tick(now time.Duration) {
 	m.decide(now)
-	if m.e.core.Mirrored() && m.complete() && len(m.e.peer.flight.epochs) == 0 {
+	if m.e.core.Mirrored() && m.complete() && len(m.e.peer.unacked.epochs) == 0 {
 		m.e.epochs.End() // ProtectMemory names an epoch, and an idle guest ends none
 		m.e.kick()
 	}
 }
 
-// follow starts or stops memory replication as needed. It runs after each step of the state machine.
-func (m *memorySync) follow() {
+// reconcile starts or stops memory replication as needed. It runs after each step of the state machine.
+func (m *memorySync) reconcile() {
 	s := m.e.peer.stream
 	switch {
 	case !m.off && !m.e.core.NeedsMemory():
-		if m.stop(); s != nil && s.fill != nil {
+		if m.stop(); s != nil && s.sync != nil {
 			s.fail(errors.New("the synchronization restarts without the guest's memory"))
 		}
 		m.e.epochs.End() // the replica frees its memory with the next epoch
@@ -110,14 +110,14 @@ func (m *memorySync) wake() {
 // send wrong content, and the repair does not mark the page dirty.
 func (m *memorySync) copyDue() bool {
 	e := m.e
-	return m.off && !m.discard && e.core.Mirrored() && e.core.NeedsMemory() && !e.over && !m.repairing()
+	return m.off && !m.discard && e.core.Mirrored() && e.core.NeedsMemory() && !e.ending && !m.repairing()
 }
 
 func (m *memorySync) repairing() bool { return m.e.core.FetchesPages() || m.e.repairs.pages.Busy() }
 
 // staged reports whether the replica becomes a mirror before it gets the memory. Before level 4: it might not.
 func (m *memorySync) staged() bool {
-	peer := m.e.peer.calls.Peer()
+	peer := m.e.peer.dialer.Peer()
 	return peer.Staged && peer.ProcessID == m.replica()
 }
 
@@ -129,7 +129,7 @@ func (m *memorySync) pauseless() bool {
 // stop ends the replication of memory, and a copy in progress.
 func (m *memorySync) stop() {
 	if m.copy != nil {
-		m.copy.fill.End()
+		m.copy.sync.End()
 	}
 	m.off, m.copy = true, nil
 }
@@ -139,11 +139,11 @@ func (m *memorySync) stop() {
 func (m *memorySync) captured(s *stream, capture *vmm.Capture) {
 	switch c := m.copy; {
 	case c != nil && c.harvested(capture):
-		if c.fill.End(); c.rounds.Throttle > 0 {
+		if c.sync.End(); c.rounds.Throttle > 0 {
 			m.e.epochs.ExpectBurst(m.e.cfg.Now())
 		}
 		m.copy = nil
-	case m.complete() && capture.Left && s.fill == nil && m.staged() && !m.repairing() && !m.e.epochs.Resending():
+	case m.complete() && capture.Partial && s.sync == nil && m.staged() && !m.repairing() && !m.e.epochs.Resending():
 		m.copy = newMemoryCopy(m.e, true)
 		m.wake()
 	}
@@ -161,7 +161,7 @@ func (m *memorySync) pagesLost() {
 // e.mu.
 func (m *memorySync) run(s *stream) {
 	for {
-		m.e.peer.relaxLogging()
+		m.e.peer.stopUnneededLogging()
 		c, err := m.startCopy()
 		if c != nil {
 			err = c.run(s)
@@ -185,14 +185,14 @@ func (m *memorySync) copyFailed(s *stream, err error) {
 	m.e.epochs.End()
 	m.e.mu.Unlock()
 	bad := (*initialsync.UnreadablePage)(nil)
-	machine, ok := m.e.cfg.Machine.(mender)
+	repairer, ok := m.e.cfg.Machine.(pageRepairer)
 	if !ok || !errors.As(err, &bad) {
-		m.e.peer.fillFailed(s, err)
+		m.e.peer.syncFailed(s, err)
 		return
 	}
-	machine.FoundDamaged(bad.Page)
-	m.e.peer.relaxLogging()
-	for machine.StillDamaged(bad.Page) {
+	repairer.FoundDamaged(bad.Page)
+	m.e.peer.stopUnneededLogging()
+	for repairer.StillDamaged(bad.Page) {
 		select {
 		case <-time.After(time.Second):
 		case <-s.closed:
@@ -214,7 +214,7 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 	if err := e.cfg.Machine.Rewatch(); err != nil {
 		return nil, fmt.Errorf("start dirty logging: %w", err)
 	}
-	e.peer.provide()
+	e.peer.preallocate()
 	c = newMemoryCopy(e, false)
 	e.log.Info("copying the guest's memory to the mirror", zap.Int("used_pages", c.used))
 	e.mu.Lock()
@@ -224,12 +224,12 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 		return nil, nil
 	}
 	m.off, m.copy = false, c
-	e.later = append(e.later, e.cfg.Host.Changed)
+	e.deferred = append(e.deferred, e.cfg.Host.Changed)
 	return c, nil
 }
 
 func (m *memorySync) facts(now time.Duration) (all []ipc.Fact) {
-	s, peer := m.e.peer.live(), m.e.peer.calls.Peer()
+	s, peer := m.e.peer.live(), m.e.peer.dialer.Peer()
 	if s == nil {
 		return nil
 	}
@@ -237,7 +237,7 @@ func (m *memorySync) facts(now time.Duration) (all []ipc.Fact) {
 	case why != "" && s.processID == peer.ProcessID && peer.Address != "" && !peer.Mirrors:
 		all = append(all, ipc.Fact{Kind: ipc.FactNoMirror, Host: s.processID.Host})
 	case why == tooSlow:
-		all = append(all, ipc.Fact{Kind: ipc.FactFallback, Host: s.processID.Host, Text: why, Until: ipc.At(time.Now().Add(m.e.peer.slow.mirrorUntil - now))})
+		all = append(all, ipc.Fact{Kind: ipc.FactFallback, Host: s.processID.Host, Text: why, Until: ipc.At(time.Now().Add(m.e.peer.lag.mirrorUntil - now))})
 	}
 	if m.e.core.Mirrored() && m.e.core.NeedsMemory() {
 		all = append(all, ipc.Fact{Kind: ipc.FactMemoryCopy, Host: s.processID.Host})

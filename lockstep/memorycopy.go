@@ -19,11 +19,11 @@ import (
 //
 // e.mu guards its fields.
 type memoryCopy struct {
-	e       *Engine
-	fill    *initialsync.Fill
-	rounds  precopy.Rounds
-	batches precopy.Batches
-	rest    *time.Timer
+	e          *Engine
+	sync       *initialsync.Sync
+	rounds     precopy.Rounds
+	batches    precopy.Batches
+	delayTimer *time.Timer
 	// now is the time of the last ack, count or expired delay. Reading the clock each time would slow replies.
 	now time.Duration
 
@@ -38,8 +38,8 @@ type memoryCopy struct {
 // newMemoryCopy returns a new copy. dirtyOnly is for a replica that lacks only the pages in the dirty log.
 func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
 	ram := e.cfg.Machine.RAM()
-	c := &memoryCopy{e: e, fill: initialsync.New(initialsync.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
-	if c.fill.SetBatch(c.batches.Pages()); !dirtyOnly {
+	c := &memoryCopy{e: e, sync: initialsync.New(initialsync.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.SyncPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
+	if c.sync.SetBatch(c.batches.Pages()); !dirtyOnly {
 		c.used = ram.UsedPages()
 	}
 	return c
@@ -53,15 +53,15 @@ func (c *memoryCopy) active() bool {
 func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttles() }
 
 func (c *memoryCopy) batchDue() bool {
-	return c.active() && c.batches.Due(c.now, c.throttles()) && c.fill.BatchReady()
+	return c.active() && c.batches.Due(c.now, c.throttles()) && c.sync.BatchReady()
 }
 
 // left estimates the number of pages that the replica lacks.
 func (c *memoryCopy) left() int {
 	if c.rounds.Done == 0 {
-		return min(max(c.used-c.sent, 0), c.fill.PagesLeft()) + c.dirty
+		return min(max(c.used-c.sent, 0), c.sync.PagesLeft()) + c.dirty
 	}
-	return c.fill.PagesLeft() + c.dirty
+	return c.sync.PagesLeft() + c.dirty
 }
 
 // count updates the number of dirty pages. It releases e.mu while counting.
@@ -77,15 +77,15 @@ func (c *memoryCopy) count(now time.Duration) {
 
 // load adds the next batch, if one is due, to an epoch that ends without a pause. hasOutput is true if replies wait for
 // the epoch.
-func (c *memoryCopy) load(ep *epoch, spoke bool) {
+func (c *memoryCopy) load(ep *epoch, hasOutput bool) {
 	due := c.batchDue()
 	if c.batches.Sealed(due, ep.bytes); due {
-		ep.source, ep.copied = c.fill, c.fill.Take()
+		ep.source, ep.copied = c.sync, c.sync.Take()
 		ep.Background = ep.copied.List
 		ep.bytes += ep.copied.Bytes()
 		c.sent += ep.copied.Bytes() / checkpoint.PageSize
 	}
-	if c.fill.SetBatch(c.batches.Pages()); spoke {
+	if c.sync.SetBatch(c.batches.Pages()); hasOutput {
 		c.batches.Output(ep.captured)
 	}
 }
@@ -94,53 +94,53 @@ func (c *memoryCopy) load(ep *epoch, spoke bool) {
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
 	c.now = now
 	inFlight := 0
-	for _, o := range c.e.peer.flight.epochs {
-		if o.source == c.fill {
+	for _, o := range c.e.peer.unacked.epochs {
+		if o.source == c.sync {
 			inFlight++
 		}
 	}
-	if rest := c.batches.Acked(now, took, ep.source == c.fill, inFlight); rest > 0 {
-		callAfter(&c.rest, rest, c.rested)
+	if delay := c.batches.Acked(now, took, ep.source == c.sync, inFlight); delay > 0 {
+		callAfter(&c.delayTimer, delay, c.delayExpired)
 	}
 }
 
-func (c *memoryCopy) rested() {
+func (c *memoryCopy) delayExpired() {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	c.now = c.e.cfg.Now()
 	c.e.kick()
 }
 
-// lister is a vmm.Differ that keeps a capture from copying its pages, unless they are the last few.
-type lister struct {
+// listOnlyDiffer is a vmm.Differ that keeps a capture from copying its pages, unless they are the last few.
+type listOnlyDiffer struct {
 	capture *vmm.Capture
 	final   int
 }
 
-func (lister) Begin(int)    {}
-func (lister) Changed() int { return 0 }
+func (listOnlyDiffer) Begin(int)    {}
+func (listOnlyDiffer) Changed() int { return 0 }
 
-func (l lister) Diff(_ int, _ []byte, pages []uint32) uint64 {
-	if l.capture.Left || len(l.capture.Dirty) > l.final {
+func (l listOnlyDiffer) Diff(_ int, _ []byte, pages []uint32) uint64 {
+	if l.capture.Partial || len(l.capture.Dirty) > l.final {
 		return 0
 	}
 	return 1<<len(pages) - 1
 }
 
 func (c *memoryCopy) prepare(capture *vmm.Capture) {
-	capture.Most, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), lister{capture, c.rounds.Final}
+	capture.MaxPages, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), listOnlyDiffer{capture, c.rounds.Final}
 }
 
 // harvested handles a capture that was set up by prepare, and reports whether it completes the copy.
 func (c *memoryCopy) harvested(capture *vmm.Capture) (complete bool) {
 	pages := len(capture.Dirty) + len(capture.Zero)
 	c.harvestDue, c.dirty = false, max(c.dirty-pages, 0)
-	c.rounds.Harvested(pages, capture.Left)
-	c.fill.Poke()
+	c.rounds.Harvested(pages, capture.Partial)
+	c.sync.Notify()
 	if len(capture.Pages) == len(capture.Dirty) {
-		return !capture.Left
+		return !capture.Partial
 	}
-	c.fill.Again(capture.Dirty)
+	c.sync.Recopy(capture.Dirty)
 	capture.Dirty = capture.Dirty[:0]
 	return false
 }
@@ -151,19 +151,19 @@ func (c *memoryCopy) run(s *stream) error {
 	go func() { defer close(done); c.throttle(quit) }()
 	defer func() { close(quit); <-done }()
 	yielder := c.e.peer.newYielder()
-	for !c.fill.Over() {
-		copied, err := c.fill.Copy(nil)
+	for !c.sync.Ended() {
+		copied, err := c.sync.Copy(nil)
 		if err == nil && !copied {
 			err = c.advance()
 		}
 		if err != nil {
 			return err
 		}
-		if yielder.GiveWay(); copied {
-			c.fill.Poke()
+		if yielder.Yield(); copied {
+			c.sync.Notify()
 		}
 		select {
-		case <-c.fill.Wake():
+		case <-c.sync.Wake():
 		case <-s.closed:
 			return nil
 		}
@@ -177,7 +177,7 @@ func (c *memoryCopy) advance() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.kick()
-	if c.harvestDue || c.fill.PagesLeft() > 0 || c.fill.Over() {
+	if c.harvestDue || c.sync.PagesLeft() > 0 || c.sync.Ended() {
 		return nil
 	}
 	if c.rounds.Over() {
@@ -188,7 +188,7 @@ func (c *memoryCopy) advance() error {
 			return fmt.Errorf("count dirty pages: %w", err)
 		}
 		before := c.rounds.Throttle
-		c.rounds.Next(c.sent, dirty, precopy.Limits{Budget: e.cfg.DirtyBudget, Link: min(e.epochs.SizeLimit()/checkpoint.PageSize, 4*e.cfg.DirtyBudget), Most: epochs.MaxBytes / checkpoint.PageSize})
+		c.rounds.Next(c.sent, dirty, precopy.Limits{Budget: e.cfg.DirtyBudget, Link: min(e.epochs.SizeLimit()/checkpoint.PageSize, 4*e.cfg.DirtyBudget), Max: epochs.MaxBytes / checkpoint.PageSize})
 		if c.dirty = dirty; c.rounds.Throttle != before {
 			e.log.Warn("throttling the vCPUs so that the memory copy converges", zap.Float64("stopped", c.rounds.Throttle), zap.Int("dirty_pages", dirty))
 		}

@@ -191,7 +191,7 @@ func TestMemoryCopyTakesTurnsAndForecastsItsEnd(t *testing.T) {
 	})
 }
 
-// The link suddenly becomes so slow that an epoch takes several times Config.AckLimit.
+// The link suddenly becomes so slow that an epoch takes several times Config.AckTimeout.
 func TestSlowLinkKeepsTheReplica(t *testing.T) {
 	whileCopying(t, 10000, func(t *testing.T, b *stagedBench) {
 		b.untilMode("protected")
@@ -216,7 +216,7 @@ func TestStreamDoesNotResumeWithAHugeEpoch(t *testing.T) {
 		b.e.cfg.Machine = hugeMachine{b.m}
 		b.begin()
 		b.e.SetPeer(stagedPeer)
-		if b.untilMode("protected"); !b.e.peer.outgrown() {
+		if b.untilMode("protected"); !b.e.peer.tooDirtyToResume() {
 			t.Error("a stream would resume while output waits")
 		}
 		term := b.status().Term
@@ -264,7 +264,7 @@ func TestThrottledCopyDoesNotCostTheMirror(t *testing.T) {
 		if s := b.status(); s.Mode != ipc.ModeMirrored || s.Fact(ipc.FactFallback) == nil {
 			t.Errorf("%s: %s", s.Mode, s.Detail)
 		}
-		time.Sleep(restMin)
+		time.Sleep(minLagBackoff)
 	})
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// backLimit is the dial timeout when a stream moves back to a better link.
-const backLimit = time.Second
+// failbackTimeout is the dial timeout when a stream moves back to a better link.
+const failbackTimeout = time.Second
 
 // errStuck means that the link works only from the replica to this host.
 var errStuck = errors.New("nothing that is sent arrives, though the replica is heard")
@@ -28,22 +28,22 @@ type move struct {
 	old    io.Closer // old connection; kept open during the move, or the replica would think this process died
 }
 
-// goBack moves a stream to a better link, but only after the replica has answered there. Leaving the old link first
+// failBack moves a stream to a better link, but only after the replica has answered there. Leaving the old link first
 // would leave no stream if the better one failed just then. It also replaces a stream that has lost its lanes.
-func (t *peer) goBack(s *stream, p ipc.Peer) {
-	ctx, cancel := context.WithTimeout(t.e.ctx, backLimit)
+func (t *peer) failBack(s *stream, p ipc.Peer) {
+	ctx, cancel := context.WithTimeout(t.e.ctx, failbackTimeout)
 	defer cancel()
-	c, err := t.calls.Call(ctx, p)
+	c, err := t.dialer.Call(ctx, p)
 	t.e.mu.Lock()
 	defer t.e.unlock()
-	t.calling = false
+	t.dialing = false
 	switch {
 	case err != nil:
 		t.e.log.Info("the stream stays on its link", zap.Error(err))
-	case t.stream != s || !s.up || t.e.over || c.Links != t.calls.Links() || c.Link == s.link && !s.lanes.lost:
+	case t.stream != s || !s.up || t.e.ending || c.Links != t.dialer.Links() || c.Link == s.link && !s.lanes.lost:
 		go c.Conn.Close()
 	default:
-		t.calls.Keep(c)
+		t.dialer.Keep(c)
 		t.move(s, t.cfg.Now(), "")
 	}
 }
@@ -51,20 +51,20 @@ func (t *peer) goBack(s *stream, p ipc.Peer) {
 // watchLinks is called once per tick. It has the links probed if there are several, reports state changes, and moves
 // the stream off a failing link or back to a better one.
 func (t *peer) watchLinks(now time.Duration) {
-	if t.e.over {
+	if t.e.ending {
 		return
 	}
-	t.calls.Watch(now)
+	t.dialer.Watch(now)
 	if m := t.moving; m != nil && now > m.until {
 		t.moveFailed("no other link works in time")
 	}
 	s := t.stream
-	if s != nil && s.up && s.links == t.calls.Links() {
+	if s != nil && s.up && s.links == t.dialer.Links() {
 		t.watchStream(s, now)
 	}
-	for _, l := range t.calls.News(now) {
+	for _, l := range t.dialer.Changes(now) {
 		t.e.log.Info("link to the peer", zap.String("address", l.Address), zap.String("state", l.State), zap.String("why", l.Detail))
-		t.e.later = append(t.e.later, func() { t.cfg.Host.LinkChanged(l) }, t.cfg.Host.Changed)
+		t.e.deferred = append(t.e.deferred, func() { t.cfg.Host.LinkChanged(l) }, t.cfg.Host.Changed)
 	}
 }
 
@@ -72,40 +72,40 @@ func (t *peer) watchLinks(now time.Duration) {
 func (t *peer) watchStream(s *stream, now time.Duration) {
 	before := s.bytesAcked
 	if p, ok := s.delivered(now); !ok || p {
-		s.lastDelivered, s.stuckPulses = now, 0
+		s.lastDelivered, s.stuckTicks = now, 0
 	} else {
-		s.stuckPulses++
+		s.stuckTicks++
 	}
 	if s.bytesAcked != before {
 		s.lastProgress = now
 	}
-	s.makeRoom(now, t.calls.Peer().Shared, t.e.memory.copy.active())
-	if s.lanes.lost && !t.calling {
-		t.callAgain(s)
+	s.updatePacing(now, t.dialer.Peer().Shared, t.e.memory.copy.active())
+	if s.lanes.lost && !t.dialing {
+		t.startFailback(s)
 	}
 	if s.links.Len() == 1 {
-		s.links.Heard(0, s.lastHeard, 0)
+		s.links.Received(0, s.lastReceived, 0)
 		return
 	}
-	if s.fill != nil {
+	if s.sync != nil {
 		return // a sync can't be resumed on another link; it has longer timeouts, and then restarts
 	}
 	delivered := max(s.lastDelivered, s.links.Awake(now))
-	silent, stuck := now-s.lastHeard > t.cfg.Silence*3/4, now-delivered > t.cfg.Silence
+	silent, stuck := now-s.lastReceived > t.cfg.Silence*3/4, now-delivered > t.cfg.Silence
 	switch {
-	case silent && s.links.Elsewhere(now, s.lastHeard):
-		t.move(s, now, fmt.Sprintf("silent for %v, and the replica is heard over another link", now-s.lastHeard))
-	case stuck && s.links.Elsewhere(now, delivered):
+	case silent && s.links.AliveElsewhere(now, s.lastReceived):
+		t.move(s, now, fmt.Sprintf("silent for %v, and the replica is heard over another link", now-s.lastReceived))
+	case stuck && s.links.AliveElsewhere(now, delivered):
 		t.move(s, now, errStuck.Error())
-	case s.links.Back(now) && t.e.core.Steady() && t.e.memory.copy == nil && len(t.flight.epochs) == 0 && !t.calling:
-		t.callAgain(s)
+	case s.links.ShouldReturn(now) && t.e.core.Steady() && t.e.memory.copy == nil && len(t.unacked.epochs) == 0 && !t.dialing:
+		t.startFailback(s)
 	}
 }
 
-func (t *peer) callAgain(s *stream) {
-	t.calling = true
-	peer := t.calls.Peer()
-	t.e.wg.Go(func() { t.goBack(s, peer) })
+func (t *peer) startFailback(s *stream) {
+	t.dialing = true
+	peer := t.dialer.Peer()
+	t.e.wg.Go(func() { t.failBack(s, peer) })
 }
 
 // move starts moving a stream to another link. why describes the current link's fault, and is empty if the link is
@@ -117,7 +117,7 @@ func (t *peer) move(s *stream, now time.Duration, why string) {
 	t.e.log.Info("the stream moves to another link", zap.String("why", why))
 	t.moving = &move{stream: s.id, until: now + t.cfg.Silence, why: why, old: s.conn}
 	s.why, s.up = "it moves to another link", false
-	s.leave()
+	s.detach()
 }
 
 // moveFailed abandons a move and reports the stream as lost.
@@ -146,7 +146,7 @@ func (t *peer) endMove() {
 		t.moving = nil
 		go m.old.Close() // sending TLS close_notify can block on a dead link
 	}
-	t.calls.Drop()
+	t.dialer.Drop()
 }
 
 // mayMove reports whether a stream whose connection broke may continue on another link. If the peer has exited, the
@@ -158,14 +158,14 @@ func (t *peer) mayMove(s *stream, err error) bool {
 		return false // this side closed it
 	default:
 	}
-	return errors.Is(err, errBroken) && s.fill == nil && !t.e.over && !t.e.core.HandsOver() && s.links == t.calls.Links() && s.links.Elsewhere(t.cfg.Now(), 0)
+	return errors.Is(err, errBroken) && s.sync == nil && !t.e.ending && !t.e.core.SwitchoverProposed() && s.links == t.dialer.Links() && s.links.AliveElsewhere(t.cfg.Now(), 0)
 }
 
-// vanishes reports whether the replica's messages arrived on the only link while nothing sent to it was delivered. With
+// blackholed reports whether the replica's messages arrived on the only link while nothing sent to it was delivered. With
 // several links, probes detect this.
-func (t *peer) vanishes(s *stream, now time.Duration) bool {
+func (t *peer) blackholed(s *stream, now time.Duration) bool {
 	delivered := max(s.lastDelivered, s.links.Awake(now))
 	// Elapsed time alone is no evidence: on a busy host the tick is late, and may then find data that was only just
 	// sent.
-	return s.links.Len() == 1 && !t.e.over && s.stuckPulses >= 2 && s.lastHeard-delivered > t.cfg.Silence/2
+	return s.links.Len() == 1 && !t.e.ending && s.stuckTicks >= 2 && s.lastReceived-delivered > t.cfg.Silence/2
 }

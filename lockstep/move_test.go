@@ -83,7 +83,7 @@ func twoLinks(t *testing.T) (b *bench, first, second *fakeLink) {
 	first, second = &fakeLink{}, &fakeLink{}
 	b.r.links = map[string]*fakeLink{"b:1": first, "b:2": second}
 	b.begin()
-	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1", Also: []string{"b:2"}})
+	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1", ExtraAddresses: []string{"b:2"}})
 	b.untilMode("protected")
 	b.until("both links are good", func() bool {
 		s := b.status().Links

@@ -20,7 +20,7 @@ func TestRollingSummary(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	// A few more are not worth the sorting.
-	for i := range samples/resumPart + 1 {
+	for i := range samples/staleDivisor + 1 {
 		if again := c.stale(); again[phaseAck] != nil {
 			t.Fatalf("sorted again after %d", i)
 		}
@@ -60,7 +60,7 @@ func TestAnnouncement(t *testing.T) {
 func TestAnnouncementsGetRare(t *testing.T) {
 	const beat = 25 * time.Millisecond
 	now := time.Hour
-	var a announcing
+	var a announceSchedule
 	rounds := func(d time.Duration, replica bool) (n int, longest time.Duration) {
 		last := now
 		for end := now + d; now < end; now += beat {
@@ -75,18 +75,18 @@ func TestAnnouncementsGetRare(t *testing.T) {
 	if n, _ := rounds(time.Minute, false); n != 0 {
 		t.Errorf("%d rounds although nobody asked", n)
 	}
-	a = announcing{on: true}
-	if n, longest := rounds(time.Second, false); n != announceClose || longest != announceEvery*beat {
+	a = announceSchedule{on: true}
+	if n, longest := rounds(time.Second, false); n != announceFastRounds || longest != announceTicks*beat {
 		t.Errorf("%d rounds in the first second, the longest pause is %v", n, longest)
 	}
-	if n, longest := rounds(time.Hour, false); n < 60 || n > 75 || longest != announceRare {
+	if n, longest := rounds(time.Hour, false); n < 60 || n > 75 || longest != maxAnnounceInterval {
 		t.Errorf("%d rounds in an hour, the longest pause is %v", n, longest)
 	}
 	if n, _ := rounds(time.Hour, true); n != 0 {
 		t.Errorf("%d rounds although the loser is a replica", n)
 	}
-	a = announcing{on: true}
-	if n, _ := rounds(time.Hour, true); n != announceLeast {
+	a = announceSchedule{on: true}
+	if n, _ := rounds(time.Hour, true); n != minAnnounceRounds {
 		t.Errorf("%d rounds beside a replica", n)
 	}
 }

@@ -32,12 +32,12 @@ func TestOnlyAReplicaThatReadsPatchesGetsThem(t *testing.T) {
 			b.changeAndReply(40)
 			b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1", Patches: reads})
 			b.e.mu.Lock()
-			b.e.peer.flight.spare = nil
+			b.e.peer.unacked.spare = nil
 			b.e.mu.Unlock()
 			b.changeAndReply(40)
 			b.e.mu.Lock()
-			used := b.e.peer.flight.spare
-			if patched := len(used) > 0 && (&epoch{Epoch: checkpoint.Epoch{Patches: used[0]}}).brings(40); patched != reads {
+			used := b.e.peer.unacked.spare
+			if patched := len(used) > 0 && (&epoch{Epoch: checkpoint.Epoch{Patches: used[0]}}).mayChange(40); patched != reads {
 				t.Errorf("it reads patches: %t; the page was patched: %t", reads, patched)
 			}
 			b.e.mu.Unlock()

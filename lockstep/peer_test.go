@@ -10,11 +10,11 @@ import (
 // A stream goes on after the very epoch that the replica holds, or not at all.
 func TestWhereAStreamGoesOn(t *testing.T) {
 	acked, sent := checkpoint.Digest{1}, checkpoint.Digest{2}
-	var f flight
+	var f inFlight
 	f.add(&epoch{Epoch: checkpoint.Epoch{Number: 8}, digest: sent})
 	f.add(&epoch{Epoch: checkpoint.Epoch{Number: 9}}) // captured, and not sent yet
-	whole := image{processID: processB, whole: 5, last: 7, sum: acked}
-	filling := image{processID: processB, whole: 8}
+	whole := image{processID: processB, firstComplete: 5, last: 7, digest: acked}
+	filling := image{processID: processB, firstComplete: 8}
 	for _, c := range []struct {
 		what      string
 		image     image
@@ -36,7 +36,7 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 		{"a new replica that has nothing", filling, processB, 0, checkpoint.Digest{}, false},
 		{"nobody has an image", image{}, processB, 7, acked, false},
 	} {
-		if got := c.image.goesOn(c.processID, c.last, c.sum, &f); got != c.want {
+		if got := c.image.canResume(c.processID, c.last, c.sum, &f); got != c.want {
 			t.Errorf("%s: goes on: %t", c.what, got)
 		}
 	}

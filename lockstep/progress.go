@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// turnAfter is how long a stage runs before it has to take turns. A small resync doesn't queue behind terabytes.
-	turnAfter = 10 * time.Second
+	// turnDelay is how long a stage runs before it has to take turns. A small resync doesn't queue behind terabytes.
+	turnDelay = 10 * time.Second
 	// The rate and the remaining time are computed from the last progressSamples samples.
-	progressEvery, progressSamples = time.Second, 20
+	progressInterval, progressSamples = time.Second, 20
 )
 
 // progress tracks the current stage of a sync. e.mu guards it.
 type progress struct {
-	source  *initialsync.Fill // nil if no sync is running
+	source  *initialsync.Sync // nil if no sync is running
 	began   time.Duration
 	waiting bool // waiting for another guest's turn to end
 	samples []progressSample
@@ -45,9 +45,9 @@ func (t *peer) sampleProgress(now time.Duration) progressSample {
 // trackProgress is called once per tick, and for each status.
 func (t *peer) trackProgress(s *stream, now time.Duration) {
 	p := &t.progress
-	source := s.fill
+	source := s.sync
 	if c := t.e.memory.copy; c != nil {
-		source = c.fill
+		source = c.sync
 	}
 	if source != p.source {
 		*p = progress{source: source, began: now}
@@ -55,11 +55,11 @@ func (t *peer) trackProgress(s *stream, now time.Duration) {
 	if source == nil {
 		return
 	}
-	p.waiting = t.calls.Peer().Wait && now-p.began >= turnAfter
+	p.waiting = t.dialer.Peer().Wait && now-p.began >= turnDelay
 	switch n := len(p.samples); {
 	case p.waiting:
 		p.samples = nil
-	case n == 0 || now-p.samples[n-1].at >= progressEvery:
+	case n == 0 || now-p.samples[n-1].at >= progressInterval:
 		p.samples = append(p.samples[max(0, n+1-progressSamples):], t.sampleProgress(now))
 	}
 }
@@ -73,7 +73,7 @@ func (t *peer) progressStatus(status *ipc.Status) {
 		return
 	}
 	last := t.sampleProgress(now)
-	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.processID.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
+	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.processID.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnDelay}
 	status.Sync, status.SyncTotal, status.SyncDone = sync, last.total, last.total-last.left
 	if c := t.e.memory.copy; c != nil {
 		sync.Stage, sync.Round, sync.TakesTurn = ipc.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()

@@ -106,7 +106,7 @@ func TestFetchBlocksFails(t *testing.T) {
 		_, done := b.read(0, 4096)
 		synctest.Wait()
 		b.e.Switchover()
-		if err := <-done; !errors.Is(err, ErrOver) {
+		if err := <-done; !errors.Is(err, ErrNotPrimary) {
 			t.Errorf("read by nobody: %v", err)
 		}
 		if o := <-b.h.ended; o != primaryfsm.Exchanged {

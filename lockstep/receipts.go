@@ -19,14 +19,14 @@ type receipts struct {
 // Committed waits until no failover can undo what the guest did before the call. That is when a reply sent now would be
 // released. Like a reply, it ends the current epoch.
 func (e *Engine) Committed(ctx context.Context) error {
-	r, left := &e.receipts, make(chan struct{})
+	r, released := &e.receipts, make(chan struct{})
 	r.mu.Lock()
 	if r.waiting == nil {
 		r.waiting = map[uint64]chan struct{}{}
 	}
 	r.last++
 	number := r.last
-	r.waiting[number] = left
+	r.waiting[number] = released
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
@@ -36,22 +36,22 @@ func (e *Engine) Committed(ctx context.Context) error {
 	// Other output needs the device lock to stay in order. Receipts have no order to keep.
 	e.output(outbox.Item{Channel: outbox.Receipt, Data: binary.LittleEndian.AppendUint64(nil, number)})
 	select {
-	case <-left:
+	case <-released:
 		return nil
 	case <-e.ctx.Done():
-		return ErrOver
+		return ErrNotPrimary
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// leave wakes the waiters of released receipts. b may hold several, because the outbox merges consecutive ones.
-func (r *receipts) leave(b []byte) {
+// signal wakes the waiters of released receipts. b may hold several, because the outbox merges consecutive ones.
+func (r *receipts) signal(b []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for ; len(b) > 0; b = b[8:] {
-		if left := r.waiting[binary.LittleEndian.Uint64(b)]; left != nil {
-			close(left)
+		if released := r.waiting[binary.LittleEndian.Uint64(b)]; released != nil {
+			close(released)
 		}
 	}
 }

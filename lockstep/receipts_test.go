@@ -37,7 +37,7 @@ func TestWhatIsCommitted(t *testing.T) {
 		b.r.setKeep(true)
 		ask()
 		b.close()
-		if err := <-answers; !errors.Is(err, ErrOver) {
+		if err := <-answers; !errors.Is(err, ErrNotPrimary) {
 			t.Errorf("of an epoch that is never acknowledged: %v", err)
 		}
 	})

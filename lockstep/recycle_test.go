@@ -30,7 +30,7 @@ func TestUnacknowledgedWritesKeepTheirBuffers(t *testing.T) {
 		b.until("sent", func() (sent bool) {
 			b.e.mu.Lock()
 			defer b.e.mu.Unlock()
-			all := b.e.peer.flight.epochs
+			all := b.e.peer.unacked.epochs
 			return len(all) > 0 && all[len(all)-1].digest != checkpoint.Digest{}
 		})
 		synctest.Wait()

@@ -15,11 +15,11 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// ErrOver means that this process no longer runs the guest, so the result of a pending read is not needed.
-var ErrOver = errors.New("this process does not run the guest any more")
+// ErrNotPrimary means that this process no longer runs the guest, so the result of a pending read is not needed.
+var ErrNotPrimary = errors.New("this process does not run the guest any more")
 
-// mender is a machine that can repair unreadable pages.
-type mender interface {
+// pageRepairer is a machine that can repair unreadable pages.
+type pageRepairer interface {
 	// PageDirty reports whether a page has been written since the last capture.
 	PageDirty(page int) (bool, error)
 	// StillDamaged reports whether a page that was reported as damaged is still unreadable.
@@ -34,10 +34,10 @@ type mender interface {
 // repairs replaces data that either host can't read with the other host's copy. It reports damage and received copies
 // to the state machine, which decides what to fetch and what to do with it. e.mu guards its fields.
 type repairs struct {
-	e     *Engine
-	pages repair.Pages
-	reads repair.Reads
-	looks repair.Looks
+	e       *Engine
+	pages   repair.Pages
+	reads   repair.Reads
+	samples repair.Samples
 
 	connected uint64 // ID of the stream that Config.Checksums is connected to
 }
@@ -67,18 +67,18 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 		<-done
 		e.mu.Lock()
 	}
-	for !e.over && e.begun {
-		if mended := r.pages.Mending(page); mended != nil {
-			wait(mended) // this report may be a duplicate, or new damage
+	for !e.ending && e.begun {
+		if repaired := r.pages.Repairing(page); repaired != nil {
+			wait(repaired) // this report may be a duplicate, or new damage
 			continue
 		}
 		if e.capturing {
-			wait(e.settled) // the page's epoch is known only after the capture
+			wait(e.captureDone) // the page's epoch is known only after the capture
 			continue
 		}
 		from := e.core.Captured()
 		e.unlock()
-		damaged, dirty := r.look(f.Page)
+		damaged, dirty := r.checkPage(f.Page)
 		e.mu.Lock()
 		if !damaged {
 			e.epochs.Readable()
@@ -89,15 +89,15 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 			continue // a capture intervened, so the result may be stale
 		}
 		r.pages.Found(page, now)
-		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.peer.brings(page), Needed: !f.Optional})
+		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.peer.mayChange(page), Needed: !f.Optional})
 		return
 	}
 }
 
-// look reports whether a damaged page is still unreadable, and whether it may have been written since the latest
+// checkPage reports whether a damaged page is still unreadable, and whether it may have been written since the latest
 // captured epoch.
-func (r *repairs) look(page int) (damaged, dirty bool) {
-	m, ok := r.e.cfg.Machine.(mender)
+func (r *repairs) checkPage(page int) (damaged, dirty bool) {
+	m, ok := r.e.cfg.Machine.(pageRepairer)
 	if !ok {
 		return true, true
 	}
@@ -115,29 +115,29 @@ func (r *repairs) fetch(a primaryfsm.Fetch) {
 	switch {
 	case s == nil || s.id != a.Stream:
 	case a.Epoch <= e.core.Acked(): // don't queue behind an epoch that is being sent: the guest may be blocked
-		e.later = append(e.later, func() { e.peer.write(s, &checkpoint.PagesWanted{Epoch: a.Epoch, Pages: []uint32{a.Page}}) })
+		e.deferred = append(e.deferred, func() { e.peer.write(s, &checkpoint.PagesWanted{Epoch: a.Epoch, Pages: []uint32{a.Page}}) })
 	default:
-		s.questions.AskPage(a.Page, a.Epoch)
-		s.poke()
+		s.requests.AskPage(a.Page, a.Epoch)
+		s.wakeSender()
 	}
 }
 
-// mend executes primaryfsm.Mend.
-func (r *repairs) mend(page uint32) {
+// repairPage executes primaryfsm.Repair.
+func (r *repairs) repairPage(page uint32) {
 	e := r.e
-	m, ok := e.cfg.Machine.(mender)
+	m, ok := e.cfg.Machine.(pageRepairer)
 	if !ok {
 		return
 	}
-	d := r.pages.Mend(page)
+	d := r.pages.BeginRepair(page)
 	if d == nil {
 		return
 	}
 	e.epochs.Readable()
-	e.later = append(e.later, func() {
+	e.deferred = append(e.deferred, func() {
 		err := m.Heal(int(page), d.Copy)
 		e.mu.Lock()
-		r.pages.Mended(page, d)
+		r.pages.EndRepair(page, d)
 		e.mu.Unlock()
 		if err != nil {
 			e.Fault(raftstate.CauseMemory, err.Error())
@@ -147,7 +147,7 @@ func (r *repairs) mend(page uint32) {
 		e.mu.Lock()
 		e.stats.heals++
 		e.stats.add(phaseHeal, took)
-		e.memory.follow()
+		e.memory.reconcile()
 		e.kick() // a checkpoint may have waited for it
 		e.mu.Unlock()
 		e.log.Warn("a damaged page of guest memory was repaired", zap.Uint32("page", page), zap.Duration("took", took))
@@ -158,8 +158,8 @@ func (r *repairs) mend(page uint32) {
 // giveUp executes primaryfsm.GiveUp.
 func (r *repairs) giveUp() {
 	r.pages.GiveUp()
-	if m, ok := r.e.cfg.Machine.(mender); ok {
-		r.e.later = append(r.e.later, m.GiveUpDamage)
+	if m, ok := r.e.cfg.Machine.(pageRepairer); ok {
+		r.e.deferred = append(r.e.deferred, m.GiveUpDamage)
 	}
 }
 
@@ -167,14 +167,14 @@ func (r *repairs) giveUp() {
 func (r *repairs) read(disk int, p []byte, offset int64) error {
 	e := r.e
 	e.mu.Lock()
-	if !e.begun || e.over {
+	if !e.begun || e.ending {
 		e.unlock()
-		return ErrOver
+		return ErrNotPrimary
 	}
 	read := r.reads.Add(disk, offset, len(p))
 	// Every write to the range was reported before this read began.
-	written := repair.Written(e.mirror.writes, &checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: p})
-	e.step(primaryfsm.Unread{Read: read.ID, Written: written})
+	written := repair.Written(e.diskWrites.writes, &checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: p})
+	e.step(primaryfsm.ReadFailed{Read: read.ID, Written: written})
 	e.unlock()
 	err := <-read.Done
 	if err == nil {
@@ -190,16 +190,16 @@ func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
 		return
 	}
 	if q, ok := r.reads.Ask(a.Read, a.Epoch, r.e.cfg.Now()); ok {
-		s.questions.AskBlocks(q)
-		s.poke()
+		s.requests.AskBlocks(q)
+		s.wakeSender()
 	}
 }
 
-// hurry times out block requests that the replica has not answered.
-func (r *repairs) hurry(s *stream, now time.Duration) {
+// expireReads times out block requests that the replica has not answered.
+func (r *repairs) expireReads(s *stream, now time.Duration) {
 	for _, q := range r.reads.Overdue(now) {
 		r.e.log.Warn("the replica does not say what its disk holds", zap.Int64("offset", q.Offset), zap.Uint64("epoch", uint64(q.Epoch)))
-		r.e.step(primaryfsm.BlocksCopied{Stream: s.id, Read: q.Read})
+		r.e.step(primaryfsm.BlocksCopied{Stream: s.id, Read: q.ID})
 	}
 }
 
@@ -223,7 +223,7 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	e.step(primaryfsm.PagesLost{})
 	e.kick()
 	e.log.Error("resending pages that are unusable on the replica", zap.Uint32s("pages", m.Pages), zap.Bool("differs", m.Differs))
-	e.later = append(e.later, func() { e.cfg.Host.ReplicaLost(m.Pages, m.Differs) })
+	e.deferred = append(e.deferred, func() { e.cfg.Host.ReplicaLost(m.Pages, m.Differs) })
 	return nil
 }
 
@@ -239,17 +239,17 @@ func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 		return nil
 	}
 	if c := e.cfg.Checksums; c != nil && m.Differs { // an older replica requests every range that differs
-		m.Ranges = slices.DeleteFunc(m.Ranges, func(b checkpoint.BlockRange) bool { return c.Doubts(int(m.Disk), b.Offset, int64(b.Bytes)) })
+		m.Ranges = slices.DeleteFunc(m.Ranges, func(b checkpoint.BlockRange) bool { return c.MayBeDamaged(int(m.Disk), b.Offset, int64(b.Bytes)) })
 		if len(m.Ranges) == 0 {
 			return nil
 		}
 	}
-	bytes, err := r.looks.Lost(m, disks[m.Disk].Size())
+	bytes, err := r.samples.Lost(m, disks[m.Disk].Size())
 	if err != nil {
 		return err
 	}
 	for _, b := range m.Ranges {
-		e.later = append(e.later, func() { e.cfg.Machine.CopyDisk(int(m.Disk), b.Offset, int64(b.Bytes)) })
+		e.deferred = append(e.deferred, func() { e.cfg.Machine.CopyDisk(int(m.Disk), b.Offset, int64(b.Bytes)) })
 	}
 	e.stats.diskResent += uint64(bytes)
 	if m.Differs {
@@ -257,6 +257,6 @@ func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	}
 	e.log.Error("resending disk ranges that are unusable on the replica", zap.Uint8("disk", m.Disk), zap.Bool("differs", m.Differs),
 		zap.Int64("first", m.Ranges[0].Offset), zap.Int64("bytes", bytes))
-	e.later = append(e.later, func() { e.cfg.Host.ReplicaDiskLost(int(m.Disk), m.Ranges, m.Differs) })
+	e.deferred = append(e.deferred, func() { e.cfg.Host.ReplicaDiskLost(int(m.Disk), m.Ranges, m.Differs) })
 	return nil
 }

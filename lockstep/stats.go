@@ -30,19 +30,19 @@ var phaseNames = [phases]string{"stop", "harvest", "copy", "state", "clear", "re
 // samples is how many recent epochs a summary covers.
 const samples = 1024
 
-// rolling keeps the newest samples of one phase.
-type rolling struct {
+// sampleRing keeps the newest samples of one phase.
+type sampleRing struct {
 	ring []time.Duration
 	at   int
 
-	summed ipc.Summary // last computed summary
+	cached ipc.Summary // last computed summary
 	since  int         // samples added since then
 }
 
 // A summary is recomputed once more than 1/staleDivisor of the samples are newer than it.
-const resumPart = 32
+const staleDivisor = 32
 
-func (r *rolling) add(d time.Duration) {
+func (r *sampleRing) add(d time.Duration) {
 	r.since++
 	if len(r.ring) < samples {
 		r.ring = append(r.ring, d)
@@ -95,10 +95,10 @@ type counters struct {
 	epochs, dirtyPages, wireBytes, framesReleased, heals, resent, scrubbed, diverged uint64
 	diskResent, diskScrubbed, diskDiverged                                           uint64 // bytes
 	sent                                                                             ipc.Sent
-	phase                                                                            [phases]rolling
+	phase                                                                            [phases]sampleRing
 
 	pause ipc.Histogram // of all epochs
-	waits waits
+	waits outputLatency
 }
 
 func (c *counters) add(phase int, d time.Duration) {
@@ -121,7 +121,7 @@ func (c *counters) sentPages(s checkpoint.Stats) {
 // without e.mu.
 func (c *counters) stale() (s [phases][]time.Duration) {
 	for i := range c.phase {
-		if r := &c.phase[i]; r.since*resumPart > len(r.ring) {
+		if r := &c.phase[i]; r.since*staleDivisor > len(r.ring) {
 			s[i], r.since = slices.Clone(r.ring), 0
 		}
 	}
@@ -134,10 +134,10 @@ func (c *counters) timings(fresh *[phases]ipc.Summary) map[string]ipc.Summary {
 	for i := range c.phase {
 		r := &c.phase[i]
 		if fresh[i].Samples > 0 {
-			r.summed = fresh[i]
+			r.cached = fresh[i]
 		}
-		if r.summed.Samples > 0 {
-			m[phaseNames[i]] = r.summed
+		if r.cached.Samples > 0 {
+			m[phaseNames[i]] = r.cached
 		}
 	}
 	return m

@@ -19,9 +19,9 @@ type SuspendedState struct {
 func (e *Engine) Suspend() {
 	e.mu.Lock()
 	defer e.unlock()
-	e.suspends = true
+	e.suspending = true
 	e.step(primaryfsm.PoweredOff{Why: "an operator has suspended the guest", Suspend: true})
-	if e.begun && !e.over {
+	if e.begun && !e.ending {
 		e.cfg.Machine.RequestPause() // needed even if the vCPUs are already paused
 	}
 }
@@ -30,14 +30,14 @@ func (e *Engine) Suspend() {
 func (e *Engine) SuspendedState() SuspendedState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.standstill
+	return e.suspendedState
 }
 
 // saveSuspendedState saves the machine state at the end of a pause, if the guest is being suspended. A solo guest has
 // no final epoch that would hold the state. The caller must hold e.mu.
 func (e *Engine) saveSuspendedState(p Pause) {
-	e.standstill = SuspendedState{}
-	if e.epochs.Ordered() != epochs.Stand {
+	e.suspendedState = SuspendedState{}
+	if e.epochs.Mode() != epochs.Pause {
 		return
 	}
 	state, err := p.State()
@@ -45,5 +45,5 @@ func (e *Engine) saveSuspendedState(p Pause) {
 		e.step(primaryfsm.Faulty{Why: "the guest can't be suspended: " + err.Error(), Cause: raftstate.CauseHost})
 		return
 	}
-	e.standstill = SuspendedState{State: state, At: e.cfg.Now()}
+	e.suspendedState = SuspendedState{State: state, At: e.cfg.Now()}
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // synchronize is the goroutine that copies the guest to a replica, until everything has been sent or the stream ends.
-func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
-	go f.Settle()
+func (t *peer) synchronize(s *stream, f *initialsync.Sync) {
+	go f.FlushDisks()
 	var buf []byte
-	var pauses bool // the replica supports DigestFlow
+	var flowControl bool // the replica supports DigestFlow
 	yielder := t.newYielder()
 	for {
 		select {
@@ -20,14 +20,14 @@ func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
 		case <-s.closed:
 			return
 		}
-		if f.Over() {
+		if f.Ended() {
 			return
 		}
 		for more := true; more; {
 			t.e.mu.Lock()
-			waiting, peer := t.progress.waiting, t.calls.Peer()
+			waiting, peer := t.progress.waiting, t.dialer.Peer()
 			t.e.mu.Unlock()
-			if pauses = pauses || peer.Queries && peer.ProcessID == s.processID; pauses {
+			if flowControl = flowControl || peer.Queries && peer.ProcessID == s.processID; flowControl {
 				if m := f.Flow(); m != nil {
 					t.write(s, m)
 				}
@@ -40,15 +40,15 @@ func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
 			}
 			copied, err := f.Copy(&buf)
 			if err != nil {
-				t.fillFailed(s, err)
+				t.syncFailed(s, err)
 				return
 			}
-			yielder.GiveWay()
+			yielder.Yield()
 			t.e.mu.Lock()
-			full := t.e.mirror.copyFull(t.cfg.WriteBytes) // if so, wait for the next epoch
+			full := t.e.diskWrites.copyFull(t.cfg.WriteBytes) // if so, wait for the next epoch
 			t.e.mu.Unlock()
-			asked := f.CopyDisks(full)
-			if f.Over() {
+			requested := f.CopyDisks(full)
+			if f.Ended() {
 				return
 			}
 			if f.Due() {
@@ -60,15 +60,15 @@ func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
 			case <-s.closed:
 				return
 			default:
-				more = copied || asked
+				more = copied || requested
 			}
 		}
 	}
 }
 
-func (t *peer) fillFailed(s *stream, err error) {
+func (t *peer) syncFailed(s *stream, err error) {
 	bad := (*initialsync.UnreadablePage)(nil)
-	if m, ok := t.cfg.Machine.(mender); ok && errors.As(err, &bad) {
+	if m, ok := t.cfg.Machine.(pageRepairer); ok && errors.As(err, &bad) {
 		m.FoundDamaged(bad.Page)
 	}
 	t.e.mu.Lock()
@@ -76,9 +76,9 @@ func (t *peer) fillFailed(s *stream, err error) {
 	t.e.mu.Unlock()
 }
 
-// filled records and logs how the replica's disks were synchronized.
-func (t *peer) filled(f *initialsync.Fill) {
-	if t.howFilled = f.Summary(); t.howFilled != "" {
-		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.howFilled))
+// syncDone records and logs how the replica's disks were synchronized.
+func (t *peer) syncDone(f *initialsync.Sync) {
+	if t.syncMethod = f.Summary(); t.syncMethod != "" {
+		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.syncMethod))
 	}
 }

@@ -17,11 +17,11 @@ type pacing struct {
 	acked uint64        // bytes acknowledged by then
 }
 
-// makeRoom has the kernel pace a sync on a shared link, to keep the queues short for other guests' checkpoints. The
+// updatePacing has the kernel pace a sync on a shared link, to keep the queues short for other guests' checkpoints. The
 // checkpoints of a protected guest are never paced.
-func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
+func (s *stream) updatePacing(now time.Duration, shared, copiesMemory bool) {
 	p := &s.pacing
-	if s.fill == nil && !copiesMemory || !shared {
+	if s.sync == nil && !copiesMemory || !shared {
 		if p.at != 0 && limitRate(s.conn, ^uint64(0)) {
 			*p = pacing{}
 			for _, c := range s.lanes.conns() {
@@ -30,7 +30,7 @@ func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 		}
 		return
 	}
-	if i, due := p.due(s.carriers()[0], now); due {
+	if i, due := p.due(s.bulkConns()[0], now); due {
 		rate, lanes := p.next(i, s.bytesAcked, now), s.lanes.conns()
 		limitRate(s.conn, rate)
 		for _, c := range lanes {
@@ -41,7 +41,7 @@ func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 
 // due returns the connection's TCP state if it is time to adjust the rate.
 func (p *pacing) due(c net.Conn, now time.Duration) (*unix.TCPInfo, bool) {
-	if now-p.at < pace.Every {
+	if now-p.at < pace.Interval {
 		return nil, false
 	}
 	return socket.Info(c)
@@ -49,32 +49,32 @@ func (p *pacing) due(c net.Conn, now time.Duration) (*unix.TCPInfo, bool) {
 
 // next returns the new rate. acked is the total that all connections of the transfer have delivered.
 func (p *pacing) next(i *unix.TCPInfo, acked uint64, now time.Duration) uint64 {
-	arrives := uint64(0)
+	delivered := uint64(0)
 	if p.at != 0 && acked > p.acked {
-		arrives = uint64(float64(acked-p.acked) / (now - p.at).Seconds())
+		delivered = uint64(float64(acked-p.acked) / (now - p.at).Seconds())
 	}
 	p.at, p.acked = now, acked
-	return p.pace.Next(time.Duration(i.Rtt)*time.Microsecond, time.Duration(i.Min_rtt)*time.Microsecond, arrives)
+	return p.pace.Next(time.Duration(i.Rtt)*time.Microsecond, time.Duration(i.Min_rtt)*time.Microsecond, delivered)
 }
 
-// Yield returns c paced like a sync on a link that is shared with checkpoints. Only one goroutine may write to it.
+// Paced returns c paced like a sync on a link that is shared with checkpoints. Only one goroutine may write to it.
 // Close does not wait for that goroutine.
-func Yield(c net.Conn, now func() time.Duration) net.Conn { return &yielding{Conn: c, now: now} }
+func Paced(c net.Conn, now func() time.Duration) net.Conn { return &pacedConn{Conn: c, now: now} }
 
-type yielding struct {
+type pacedConn struct {
 	net.Conn
 	now    func() time.Duration
 	pacing pacing
 }
 
-func (c *yielding) Write(p []byte) (int, error) {
+func (c *pacedConn) Write(p []byte) (int, error) {
 	if i, due := c.pacing.due(c.Conn, c.now()); due {
 		limitRate(c.Conn, c.pacing.next(i, i.Bytes_acked, c.now()))
 	}
 	return c.Conn.Write(p)
 }
 
-func (c *yielding) Close() error { return closeAtOnce(c.Conn) }
+func (c *pacedConn) Close() error { return closeAtOnce(c.Conn) }
 
 func closeAtOnce(c net.Conn) error {
 	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // skip TLS close_notify, which can block
@@ -91,16 +91,16 @@ func limitRate(c net.Conn, rate uint64) bool {
 // lags reports whether much of the data just written is still unsent. The threshold is capped by the size of the send
 // buffer, because Write blocks for the rest. It returns true if the kernel provides no information.
 func (s *stream) lags(bytes uint64) bool {
-	room, conn := 0, s.conn
-	if all := s.carriers(); bytes >= tellingBytes {
+	bufferBytes, conn := 0, s.conn
+	if all := s.bulkConns(); bytes >= minProbeBytes {
 		conn, bytes = all[0], bytes/uint64(len(all))
 	}
 	i, ok := socket.Info(conn)
 	ok = ok && socket.Do(conn, func(fd int) (err error) {
-		room, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
+		bufferBytes, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
 		return err
 	}) == nil
-	return !ok || uint64(i.Notsent_bytes) > min(bytes/2, uint64(room)/4)
+	return !ok || uint64(i.Notsent_bytes) > min(bytes/2, uint64(bufferBytes)/4)
 }
 
 // deliveryRate returns the sum of the connections' recent burst delivery rates, in bytes per second, or 0 if unknown.
@@ -118,29 +118,29 @@ const backlogBytes = 16 << 10
 
 // delivered reports whether sent data reaches the replica's host: some has since the last call, or none is in transit.
 // ok is false if that can't be determined. It does not detect a replica that reads slowly.
-func (s *stream) delivered(now time.Duration) (yes, ok bool) {
+func (s *stream) delivered(now time.Duration) (progressing, ok bool) {
 	var acked uint64
-	var underWay, backlog bool
-	if d, knows := s.conn.(deliverer); knows {
-		acked, underWay = d.Delivered()
+	var inTransit, backlog bool
+	if d, supported := s.conn.(deliveryReporter); supported {
+		acked, inTransit = d.Delivered()
 		backlog = s.out.written.Load() > acked+backlogBytes
-	} else if i, knows := socket.Info(s.conn); knows {
-		acked, underWay, backlog = i.Bytes_acked, i.Unacked > 0, i.Notsent_bytes > backlogBytes
+	} else if i, supported := socket.Info(s.conn); supported {
+		acked, inTransit, backlog = i.Bytes_acked, i.Unacked > 0, i.Notsent_bytes > backlogBytes
 	} else {
 		return false, false
 	}
 	onLanes, lanesBehind := s.lanes.delivered()
 	acked, backlog = acked+onLanes, backlog || lanesBehind
-	yes = !underWay || acked != s.bytesAcked
+	progressing = !inTransit || acked != s.bytesAcked
 	if backlog && acked != s.bytesAcked {
 		s.lastDrained = now
 	}
 	s.bytesAcked = acked
-	return yes, true
+	return progressing, true
 }
 
-// deliverer is a connection that can itself report how many bytes have reached the other host, and whether more are in
+// deliveryReporter is a connection that can itself report how many bytes have reached the other host, and whether more are in
 // transit.
-type deliverer interface {
-	Delivered() (bytes uint64, underWay bool)
+type deliveryReporter interface {
+	Delivered() (bytes uint64, inTransit bool)
 }

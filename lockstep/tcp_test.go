@@ -36,7 +36,7 @@ func TestFillMakesRoom(t *testing.T) {
 		}
 		return i.Max_pacing_rate != ^uint64(0)
 	}
-	s, now := &stream{conn: c, fill: &initialsync.Fill{}}, time.Hour
+	s, now := &stream{conn: c, sync: &initialsync.Sync{}}, time.Hour
 	for _, step := range []struct {
 		what          string
 		shared, whole bool
@@ -46,14 +46,14 @@ func TestFillMakesRoom(t *testing.T) {
 		{"beside others again", true, false, true}, {"the replica is whole", true, true, false},
 	} {
 		if step.whole {
-			s.fill = nil
+			s.sync = nil
 		}
-		now += pace.Every
-		if s.makeRoom(now, step.shared, false); limited() != step.limited {
+		now += pace.Interval
+		if s.updatePacing(now, step.shared, false); limited() != step.limited {
 			t.Errorf("%s: limited %t", step.what, limited())
 		}
 	}
-	if s.makeRoom(now+pace.Every, true, true); !limited() {
+	if s.updatePacing(now+pace.Interval, true, true); !limited() {
 		t.Error("a memory copy is not paced")
 	}
 	if !limitRate(c, ^uint64(0)) || limitRate(nil, ^uint64(0)) {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestWaits(t *testing.T) {
-	var w waits
+	var w outputLatency
 	var now time.Duration
 	asked := 0
 	clock := func() time.Duration { asked++; return now }

@@ -90,7 +90,7 @@ func TestStartWhileTheGuestStops(t *testing.T) {
 	if _, err := a.client.Stop(t.Context(), "g", console.StopRequest{Wait: console.Wait{WaitSeconds: -1}}); err != nil {
 		t.Fatal(err)
 	}
-	a.sees("the power button is pressed", func(g *console.Guest) bool { return strings.Contains(detail(g, "a"), ipc.OrderPowerButton) })
+	a.sees("the power button is pressed", func(g *console.Guest) bool { return strings.Contains(detail(g, "a"), ipc.CommandPowerButton) })
 	if _, err := a.client.Start(t.Context(), "g", console.StartRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestOrderIsTakenBack(t *testing.T) {
 	if err := os.Symlink(program, there); err != nil {
 		t.Fatal(err)
 	}
-	b := joinAs(t, a, "b", "host", func(m *machine) { m.cfg.Program = []string{there} })
+	b := joinAs(t, a, "b", "host", func(m *machine) { m.cfg.Command = []string{there} })
 	w := joinAs(t, a, "w", "witness")
 	a.eventually("three voters", func() bool {
 		s, err := a.client.Status(t.Context())

@@ -100,6 +100,6 @@ func TestAlarmsAndReadiness(t *testing.T) {
 	}
 	b.eventually("the guest has lost its protection, and all members say so", func() bool {
 		r, err := b.client.Readiness(ctx)
-		return err == nil && !r.Safe && r.Sentence == "Guest g has no second host." && slices.Equal(r.AtRisk, []string{"g"}) && b.alarm(alarms.GuestAlone, "") != nil
+		return err == nil && !r.Safe && r.Sentence == "Guest g has no second host." && slices.Equal(r.AtRisk, []string{"g"}) && b.alarm(alarms.GuestSingleHost, "") != nil
 	})
 }

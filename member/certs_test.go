@@ -100,7 +100,7 @@ func TestRenewal(t *testing.T) {
 	if err != nil || !strings.Contains(s.Apart, "certificate has expired") || !strings.Contains(s.Apart, "`pollux token b --role host`") || !slices.Contains(s.Alarms, s.Apart) {
 		t.Errorf("b does not say what is wrong: %+v %v", s, err)
 	}
-	if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, pki.ErrEnded) {
+	if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, pki.ErrExpired) {
 		t.Errorf("recover: %v", err)
 	}
 	tok, err := a.client.Token(ctx, console.TokenRequest{Name: "b", Role: "host"})

@@ -31,7 +31,7 @@ func (f *fake) answerScreen(m ipc.Message) {
 		machine.Show(screenOf(f.cfg.ProcessID.Host))
 		f.monitor = display.NewMonitor(machine, display.Unprotected)
 	}
-	go m.Order.Screen.Answer(context.Background(), f.monitor, m.File)
+	go m.Command.Screen.Serve(context.Background(), f.monitor, m.File)
 }
 
 // usesScreen has somebody at the witness use the screen of g, while it moves from a to b.

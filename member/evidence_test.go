@@ -24,7 +24,7 @@ func hasEvidence(t *testing.T, m *machine, drill string) {
 	}
 	m.eventually("the evidence has the takeover and the test", func() bool {
 		r, err := m.client.Evidence(t.Context(), "g", time.Time{})
-		return err == nil && r.Of(0) != nil && r.Of(0).Kind == evidence.Takeover && !r.LastTest.IsZero() &&
+		return err == nil && r.Of(0) != nil && r.Of(0).Kind == evidence.Failover && !r.LastTest.IsZero() &&
 			slices.ContainsFunc(r.Entries, func(e evidence.Entry) bool {
 				return e.Move != nil && e.Move.Drill == drill && e.Move.To == "a" && e.Move.Decision != nil
 			})

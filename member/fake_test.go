@@ -109,7 +109,7 @@ func fakeDataPlane(path string) int {
 		return ipc.ExitUsage
 	}
 	if cfg.Spec.Cmdline == "broken" {
-		fmt.Fprintln(os.Stderr, ipc.LastWords+"the guest's kernel is no kernel")
+		fmt.Fprintln(os.Stderr, ipc.ExitMessagePrefix+"the guest's kernel is no kernel")
 		return ipc.ExitFailed
 	}
 	f := &fake{cfg: cfg, exit: make(chan int, 1), asked: map[string]raftstate.Command{}}
@@ -156,7 +156,7 @@ func (f *fake) end(code int) {
 }
 
 func (f *fake) serve(c *ipc.Conn, address string) {
-	c.TakeFiles()
+	c.AcceptFiles()
 	f.mu.Lock()
 	if f.conn != nil {
 		f.conn.Close() // the newest daemon counts
@@ -164,17 +164,17 @@ func (f *fake) serve(c *ipc.Conn, address string) {
 	f.conn = c
 	f.daemons++
 	f.giveUpBackup("the daemon has ended")
-	follows := []string{ipc.OrderType, ipc.OrderBackup, ipc.BackupStreams, ipc.OrderBackupStop}
+	follows := []string{ipc.CommandType, ipc.CommandBackup, ipc.CapBackupStreams, ipc.CommandBackupStop}
 	if f.cfg.Spec.Cmdline != "old" {
-		follows = append(follows, ipc.Mirrors)
+		follows = append(follows, ipc.CapMirror)
 	}
 	if f.cfg.Spec.Cmdline != "unencrypted" {
-		follows = append(follows, ipc.EncryptsMemory)
+		follows = append(follows, ipc.CapMemoryEncryption)
 	}
 	if f.cfg.Spec.Cmdline == "stays" { // it never switches over, and its replica move never ends
-		follows = append(follows, ipc.OrderAhead)
+		follows = append(follows, ipc.CommandPreseed)
 	}
-	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: f.cfg.Guest, ProcessID: f.cfg.ProcessID, PID: os.Getpid(), StreamAddress: address, Follows: follows, ConsoleFrom: f.from}})
+	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: f.cfg.Guest, ProcessID: f.cfg.ProcessID, PID: os.Getpid(), StreamAddress: address, Capabilities: follows, ConsoleOffset: f.from}})
 	f.mu.Unlock()
 	f.status()
 	for {
@@ -312,42 +312,42 @@ func (f *fake) take(m ipc.Message) {
 		delete(f.asked, m.Answer.ID)
 	case m.Peer != nil:
 		f.peer = *m.Peer
-	case m.Order != nil:
+	case m.Command != nil:
 		primary := f.a.Runs() && f.a.Primary == f.cfg.ProcessID
 		switch {
-		case m.Order.Kind == ipc.OrderPowerButton && primary && f.cfg.Spec.Cmdline == "slow":
-			f.faults += m.Order.Kind
-		case m.Order.Kind == ipc.OrderPowerButton && f.cfg.Spec.Cmdline == "agent only":
-		case m.Order.Kind == ipc.OrderPowerButton && f.cfg.Spec.Cmdline == "switching":
-		case m.Order.Kind == ipc.OrderKill && f.cfg.Spec.Cmdline == "switching" && f.cfg.ProcessID.Host == "a":
+		case m.Command.Kind == ipc.CommandPowerButton && primary && f.cfg.Spec.Cmdline == "slow":
+			f.faults += m.Command.Kind
+		case m.Command.Kind == ipc.CommandPowerButton && f.cfg.Spec.Cmdline == "agent only":
+		case m.Command.Kind == ipc.CommandPowerButton && f.cfg.Spec.Cmdline == "switching":
+		case m.Command.Kind == ipc.CommandKill && f.cfg.Spec.Cmdline == "switching" && f.cfg.ProcessID.Host == "a":
 			f.propose(raftstate.Command{Kind: raftstate.Switchover, Epoch: 50})
-		case m.Order.Kind == ipc.OrderReset && f.cfg.Spec.Cmdline == "agent only": // stands for a shutdown from within
+		case m.Command.Kind == ipc.CommandReset && f.cfg.Spec.Cmdline == "agent only": // stands for a shutdown from within
 			f.propose(raftstate.Command{Kind: raftstate.Stop, Reason: ipc.StopPoweroff})
-		case m.Order.Kind == ipc.OrderType && primary:
-			f.write(strings.ReplaceAll(string(m.Order.Input), "\r", "\r\n"+f.cfg.ProcessID.Host+"$ "))
-		case m.Order.Kind == ipc.OrderMedium && f.cfg.Spec.Cmdline == readsMedia:
+		case m.Command.Kind == ipc.CommandType && primary:
+			f.write(strings.ReplaceAll(string(m.Command.Input), "\r", "\r\n"+f.cfg.ProcessID.Host+"$ "))
+		case m.Command.Kind == ipc.CommandMedium && f.cfg.Spec.Cmdline == readsMedia:
 			f.drive.insert(m)
-		case m.Order.Kind == ipc.OrderScreen:
+		case m.Command.Kind == ipc.CommandScreen:
 			f.answerScreen(m)
-		case m.Order.Kind == ipc.OrderBackup:
+		case m.Command.Kind == ipc.CommandBackup:
 			f.backUp(m)
-		case m.Order.Kind == ipc.OrderBackupStop:
+		case m.Command.Kind == ipc.CommandBackupStop:
 			f.giveUpBackup("stopped")
-		case m.Order.Kind == ipc.OrderLinkFault:
-			f.faults += m.Order.Kind
-		case m.Order.Kind == ipc.OrderAbandon:
+		case m.Command.Kind == ipc.CommandLinkFault:
+			f.faults += m.Command.Kind
+		case m.Command.Kind == ipc.CommandAbandon:
 			f.end(ipc.ExitDone)
-		case m.Order.Kind == ipc.OrderPowerButton && primary && f.cfg.Spec.Cmdline != "deaf", m.Order.Kind == ipc.OrderKill && primary && f.cfg.Spec.Cmdline != "deaf":
+		case m.Command.Kind == ipc.CommandPowerButton && primary && f.cfg.Spec.Cmdline != "deaf", m.Command.Kind == ipc.CommandKill && primary && f.cfg.Spec.Cmdline != "deaf":
 			f.off = "its power button was pressed"
 			f.propose(raftstate.Command{Kind: raftstate.Stop, Reason: ipc.StopPoweroff})
-		case m.Order.Kind == ipc.OrderRelease && primary && f.cfg.Spec.Cmdline != "old":
+		case m.Command.Kind == ipc.CommandRelease && primary && f.cfg.Spec.Cmdline != "old":
 			f.alone = f.a.Replica
 			f.propose(raftstate.Command{Kind: raftstate.GoSolo})
-		case m.Order.Kind == ipc.OrderBoot:
+		case m.Command.Kind == ipc.CommandBoot:
 			f.mirror.booted = f.a.Restarted
-		case m.Order.Kind == ipc.OrderSwitchover && primary && f.a.Mirrored:
+		case m.Command.Kind == ipc.CommandSwitchover && primary && f.a.Mirrored:
 			f.mirror.switchover = true
-		case m.Order.Kind == ipc.OrderSwitchover && primary && f.cfg.Spec.Cmdline != "stays":
+		case m.Command.Kind == ipc.CommandSwitchover && primary && f.cfg.Spec.Cmdline != "stays":
 			f.propose(raftstate.Command{Kind: raftstate.Switchover, Epoch: 50})
 		}
 	}
@@ -357,24 +357,24 @@ func (f *fake) take(m ipc.Message) {
 // backUp writes into a file for a backup what makes the test know it, or fails.
 func (f *fake) backUp(m ipc.Message) {
 	if f.backup == nil || f.backup.Done {
-		f.backup = &ipc.Backup{Path: m.Order.Path, Turn: f.backups + 1}
+		f.backup = &ipc.Backup{Path: m.Command.Path, Turn: f.backups + 1}
 		f.backups++
 		f.backupFiles = 0
 	}
-	if _, err := os.Stat(filepath.Join(filepath.Dir(m.Order.Path), holdsBackups+f.cfg.ProcessID.Host)); err == nil {
+	if _, err := os.Stat(filepath.Join(filepath.Dir(m.Command.Path), holdsBackups+f.cfg.ProcessID.Host)); err == nil {
 		f.held, f.backup.Bytes, f.backup.Of = append(f.held, m.File), 1, 4
 		return
 	}
 	defer m.File.Close()
-	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.ProcessID.Host), "", ""
-	if strings.Contains(m.Order.Path, "full") {
+	text, note, why := fmt.Sprintf("disk %d of %s", m.Command.Disk, f.cfg.ProcessID.Host), "", ""
+	if strings.Contains(m.Command.Path, "full") {
 		why = "no space left on device"
 	} else {
-		d := ipc.BackupDisk{Conn: m.File, Number: m.Order.Disk}
+		d := ipc.BackupDisk{Conn: m.File, Number: m.Command.Disk}
 		write := func() error {
 			return cmp.Or(d.Truncate(1<<20), d.Data([]byte(text), 0), d.Zeros(1<<16, 15<<16))
 		}
-		if data, err := os.ReadFile(filepath.Join(filepath.Dir(m.Order.Path), backupHolds+f.cfg.Guest)); err == nil {
+		if data, err := os.ReadFile(filepath.Join(filepath.Dir(m.Command.Path), backupHolds+f.cfg.Guest)); err == nil {
 			write = func() error {
 				err := d.Truncate(int64(len(data)))
 				for at := 0; at < len(data); at += 1 << 16 {
@@ -386,7 +386,7 @@ func (f *fake) backUp(m ipc.Message) {
 		for _, do := range []func() error{
 			write,
 			func() error {
-				if m.Order.Near {
+				if m.Command.Near {
 					return d.Near()
 				}
 				return nil
@@ -398,8 +398,8 @@ func (f *fake) backUp(m ipc.Message) {
 		}
 		note = d.Note
 	}
-	if f.backupFiles++; f.backupFiles == m.Order.Files {
-		f.backup = &ipc.Backup{Path: m.Order.Path, Done: true, Turn: f.backups, Note: note, Error: why}
+	if f.backupFiles++; f.backupFiles == m.Command.Files {
+		f.backup = &ipc.Backup{Path: m.Command.Path, Done: true, Turn: f.backups, Note: note, Error: why}
 	}
 }
 
@@ -449,7 +449,7 @@ func (f *fake) assigned(a raftstate.Assignment) {
 		}
 	}
 	self := f.cfg.ProcessID
-	if f.cfg.Spec.Cmdline == "slow" && a.Desired == raftstate.DesiredRunning && strings.Contains(f.faults, ipc.OrderPowerButton) {
+	if f.cfg.Spec.Cmdline == "slow" && a.Desired == raftstate.DesiredRunning && strings.Contains(f.faults, ipc.CommandPowerButton) {
 		f.propose(raftstate.Command{Kind: raftstate.Stop}) // the guest has come to its end only now
 	}
 	switch {

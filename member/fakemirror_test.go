@@ -16,7 +16,7 @@ const (
 // fakeMirror is the stand-in's state in mirror mode. Its functions need fake.mu.
 type fakeMirror struct {
 	switchover bool
-	booted     raftstate.Term // the restart that OrderBoot has allowed
+	booted     raftstate.Term // the restart that CommandBoot has allowed
 }
 
 func (f *fake) has(suffix string) bool {

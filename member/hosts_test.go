@@ -272,7 +272,7 @@ func TestARemovedMemberStopsWell(t *testing.T) {
 	if _, err := a.client.RemoveMember(t.Context(), "c", console.RemoveMemberRequest{Confirm: "c"}); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("it has heard", func() bool { return apart(c.cfg) != nil })
+	c.eventually("it has heard", func() bool { return checkActive(c.cfg) != nil })
 	c.stop()
 	ended, end := context.WithCancel(t.Context())
 	end()

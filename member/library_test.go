@@ -28,7 +28,7 @@ const readsMedia = "reads media"
 type fakeDrive struct{ sum, lacks string }
 
 func (d *fakeDrive) insert(m ipc.Message) {
-	if *d = (fakeDrive{lacks: m.Order.Lacks}); m.File != nil {
+	if *d = (fakeDrive{lacks: m.Command.Unavailable}); m.File != nil {
 		defer m.File.Close()
 		b, _ := io.ReadAll(m.File)
 		d.sum = checksum(b)

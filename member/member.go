@@ -54,13 +54,13 @@ func (p Program) RunWitness(ctx context.Context, cfg *config.Config) error {
 // A daemon that ran for longer than stableUptime is restarted at once. Otherwise it waits restartDelay, because it may
 // fail again as quickly.
 const (
-	anewAtOnce = time.Minute
-	anewPause  = time.Second
+	stableUptime = time.Minute
+	restartDelay = time.Second
 	// blockedRetryDelay is how long a member that may be a clone waits before it asks the others again whether it may
 	// take part.
-	barredPause = 3 * time.Second
+	blockedRetryDelay = 3 * time.Second
 	// tooOldRetryDelay is longer, because each attempt joins the cluster and is logged.
-	tooOldPause = time.Minute
+	tooOldRetryDelay = time.Minute
 )
 
 func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) error {
@@ -73,46 +73,46 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 	defer zap.RedirectStdLog(log)() // for libraries that use the standard logger
 	manager := newManager(cmp.Or(p.notifySocket, os.Getenv("NOTIFY_SOCKET")), log)
 	defer manager.started()
-	var waits error // why the member may not take part yet
+	var waitReason error // why the member may not take part yet
 	for {
 		begun := time.Now()
-		err = p.runOnce(ctx, cfg, role, waits, manager, log)
-		waits = nil
-		if isApart(err) {
+		err = p.runOnce(ctx, cfg, role, waitReason, manager, log)
+		waitReason = nil
+		if isInactive(err) {
 			if ctx.Err() != nil { // the shutdown is clean, whether the error came just before or after it
 				log.Warn("this machine is not active in its cluster", zap.Error(err))
 				return nil
 			}
-			if err := p.standApart(ctx, cfg, role, err, manager, log); err != nil || ctx.Err() != nil {
+			if err := p.waitUntilActive(ctx, cfg, role, err, manager, log); err != nil || ctx.Err() != nil {
 				return err
 			}
-			if !throttle.Sleep(ctx, anewPause) {
+			if !throttle.Sleep(ctx, restartDelay) {
 				return nil
 			}
 			continue
 		}
-		barred := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
-		if barred && ctx.Err() != nil {
+		blocked := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
+		if blocked && ctx.Err() != nil {
 			return nil // it was stopped while waiting, and has nothing to shut down
 		}
-		if !barred && !errors.Is(err, consensus.ErrStalled) && !errors.Is(err, consensus.ErrReverted) || ctx.Err() != nil {
+		if !blocked && !errors.Is(err, consensus.ErrStalled) && !errors.Is(err, consensus.ErrReverted) || ctx.Err() != nil {
 			return err
 		}
 		log.Warn("the daemon is restarting; guests keep running", zap.Error(err))
-		wait := anewPause
+		wait := restartDelay
 		switch {
-		case barred:
-			if wait = barredPause; errors.Is(err, consensus.ErrPeerTooOld) {
-				wait = tooOldPause
+		case blocked:
+			if wait = blockedRetryDelay; errors.Is(err, consensus.ErrPeerTooOld) {
+				wait = tooOldRetryDelay
 			}
 			manager.ready(err.Error())
-		case time.Since(begun) > anewAtOnce:
+		case time.Since(begun) > stableUptime:
 			continue
 		}
 		pause := func() { throttle.Sleep(ctx, wait) }
-		if !barred {
+		if !blocked {
 			pause()
-		} else if waits = err; p.saying(cfg, role, waits, log, pause) != nil {
+		} else if waitReason = err; p.serveReasonDuring(cfg, role, waitReason, log, pause) != nil {
 			pause()
 		}
 		if ctx.Err() != nil {
@@ -124,18 +124,18 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 // runOnce runs the daemon until ctx is done or the daemon fails. After consensus.ErrStalled or ErrReverted a new daemon
 // can start at once; after ErrCopied, ErrMoved or ErrPeerTooOld it may succeed later. waitReason is such an error from
 // the previous attempt, or nil.
-func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waits error, manager *manager, log *zap.Logger) (err error) {
+func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waitReason error, manager *manager, log *zap.Logger) (err error) {
 	for _, dir := range []string{cfg.StateDir, cfg.GuestsDir(), cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("create the daemon's directories: %w", advise(err))
+			return fmt.Errorf("create the daemon's directories: %w", withAdvice(err))
 		}
 	}
 	// Open the socket first, to detect another daemon in the same run_dir before touching anything.
 	var d *daemon.Daemon
 	open := func() { d, err = daemon.OpenWithGuard(cfg, role, p.Version, p.HostCPU, p.MemoryGuard, log) }
-	if waits != nil {
-		if failed := p.saying(cfg, role, waits, log, open); failed != nil || err != nil {
-			return errors.Join(advise(err), failed)
+	if waitReason != nil {
+		if failed := p.serveReasonDuring(cfg, role, waitReason, log, open); failed != nil || err != nil {
+			return errors.Join(withAdvice(err), failed)
 		}
 	}
 	l, failed := console.Listen(cfg.Socket())
@@ -149,7 +149,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 		open()
 	}
 	if err != nil {
-		return errors.Join(advise(err), l.Close())
+		return errors.Join(withAdvice(err), l.Close())
 	}
 	api := api.Serve(l, d, log.Named("api"))
 	if cfg.APIAddress != "" {
@@ -158,8 +158,8 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 			return errors.Join(err, api.Close(), d.Close())
 		}
 		api.Mount(web.New(api, func() (all []web.Member) {
-			for _, door := range api.Endpoints() {
-				all = append(all, web.Member{Name: door.Name, URL: "https://" + door.Address})
+			for _, endpoint := range api.Endpoints() {
+				all = append(all, web.Member{Name: endpoint.Name, URL: "https://" + endpoint.Address})
 			}
 			return all
 		}))
@@ -169,7 +169,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 	manager.ready("")
 	select {
 	case <-ctx.Done():
-		defer manager.ends()()
+		defer manager.stopping()()
 		d.Evacuation().Leave()
 		log.Info("daemon is stopping; guests keep running")
 	case err = <-d.GivenUp(): // the machine is no longer a member; the process stays to report that
@@ -179,11 +179,11 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 }
 
 // withAdvice adds a remedy to a file system error.
-func advise(err error) error {
+func withAdvice(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run it as root, or as the owner of state_dir and run_dir", err)
-	case durable.NoRoom(err):
+	case durable.IsNoSpace(err):
 		return fmt.Errorf("%w: free up disk space there and try again", err)
 	case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("%w: state_dir and run_dir must be directories that can be written", err)
@@ -207,7 +207,7 @@ func Init(cfg *config.Config) (*InitResult, error) {
 	}
 	c, fingerprint, err := pki.Found(cfg.PKIDir(), cfg.Name)
 	if err != nil {
-		return nil, advise(err)
+		return nil, withAdvice(err)
 	}
 	return &InitResult{ClusterID: c.ID, CAFingerprint: fingerprint, SealKey: sealKey(cfg, c)}, nil
 }
@@ -248,7 +248,7 @@ func Join(ctx context.Context, cfg *config.Config, token string) (*JoinResult, e
 		c, issuer, err = pki.Join(ctx, cfg.PKIDir(), cfg.Name, token)
 	}
 	if err != nil {
-		return nil, advise(err)
+		return nil, withAdvice(err)
 	}
 	return &JoinResult{ClusterID: c.ID, Role: string(c.Role), Issuer: issuer, Former: former, SealKey: sealKey(cfg, c)}, nil
 }

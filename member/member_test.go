@@ -68,7 +68,7 @@ func newMachine(t *testing.T, name string) *machine {
 		Timeouts: config.Timeouts{Propose: config.Duration(20 * time.Second)}, // the rest as installed: a busy machine takes longer to decide
 		Log:      config.Log{Level: level},
 		Shutdown: config.Shutdown{Guests: config.ShutdownStay},
-		Program:  []string{os.Args[0]},
+		Command:  []string{os.Args[0]},
 	}.WithDefaults()
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)

@@ -128,7 +128,7 @@ func TestFallbackToAMirror(t *testing.T) {
 	recovers := a.simulate("g", replicaIsSlow)
 	w.eventually("a warning", func() bool {
 		o := w.alarm(alarms.GuestNotProtected, "")
-		return o != nil && o.Severity == alarms.Careful && strings.Contains(o.Text, "too slow")
+		return o != nil && o.Severity == alarms.Warning && strings.Contains(o.Text, "too slow")
 	})
 	if ready, err := w.client.Readiness(ctx); err != nil || ready.Safe || !strings.Contains(ready.Sentence, "only mirrored") {
 		t.Errorf("%+v, %v", ready, err)

@@ -35,7 +35,7 @@ func orders(t *testing.T, a, b, w *machine) {
 		t.Fatal(err)
 	}
 	a.sees("b's process has the order", func(g *console.Guest) bool {
-		return strings.Contains(detail(g, "b"), ipc.OrderLinkFault) && !strings.Contains(detail(g, "a"), ipc.OrderLinkFault)
+		return strings.Contains(detail(g, "b"), ipc.CommandLinkFault) && !strings.Contains(detail(g, "a"), ipc.CommandLinkFault)
 	})
 	fault.Link.Link = 1
 	if _, err := w.client.Fault(ctx, "g", fault); !isCode(err, console.CodeRefused) {

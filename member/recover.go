@@ -52,7 +52,7 @@ type RecoveredGuest struct {
 }
 
 // probeTimeout is how long a member has to respond before it counts as unreachable.
-const reachTimeout = 3 * time.Second
+const probeTimeout = 3 * time.Second
 
 // Recover restarts the cluster from this machine's state after a majority of voters is permanently lost. The daemon
 // must not be running. The recovery is written to the event log first.
@@ -62,38 +62,38 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 		return nil, err
 	}
 	if err := consensus.Removed(cfg.RaftDir()); errors.Is(err, consensus.ErrRemoved) {
-		return nil, refuse(err)
+		return nil, refuseRemoved(err)
 	} else if err != nil {
-		return nil, advise(err)
+		return nil, withAdvice(err)
 	}
 	log, err := logging.New("error", logging.Stderr())
 	if err != nil {
 		return nil, err
 	}
-	here, err := consensus.OpenOffline(cfg.RaftDir(), id.Role(), id.Name(), log)
+	local, err := consensus.OpenOffline(cfg.RaftDir(), id.Role(), id.Name(), log)
 	if errors.Is(err, consensus.ErrLocked) {
 		return nil, fmt.Errorf("%w: %w; this machine's daemon must not be running: stop it, its guests keep running", errdefs.ErrRefused, err)
 	}
 	if err != nil {
-		return nil, advise(err)
+		return nil, withAdvice(err)
 	}
-	defer func() { err = errors.Join(err, here.Close()) }()
-	r, err := here.Look()
+	defer func() { err = errors.Join(err, local.Close()) }()
+	r, err := local.Look()
 	if err != nil {
 		return nil, err
 	}
-	answers, powered, err := reach(ctx, id, cfg, r.Members)
+	answers, powered, err := probeMembers(ctx, id, cfg, r.Members)
 	if err != nil {
-		return nil, refuse(consensus.Remember(cfg.RaftDir(), err))
+		return nil, refuseRemoved(consensus.Remember(cfg.RaftDir(), err))
 	}
 	if r.Removed != nil {
-		return nil, refuse(r.Removed)
+		return nil, refuseRemoved(r.Removed)
 	}
-	if err := mayRecover(r, answers, id.Name(), o.Lost); err != nil {
+	if err := checkRecoverable(r, answers, id.Name(), o.Lost); err != nil {
 		return nil, err
 	}
 	powered = slices.DeleteFunc(powered, func(name string) bool { return !slices.Contains(o.Lost, name) })
-	result = &RecoverResult{Member: id.Name(), GivenUp: o.Lost, Powered: powered, Entry: r.Last, Guests: recovered(r.Guests, o.Lost)}
+	result = &RecoverResult{Member: id.Name(), GivenUp: o.Lost, Powered: powered, Entry: r.Last, Guests: affectedGuests(r.Guests, o.Lost)}
 	if o.DryRun {
 		return result, nil
 	}
@@ -111,10 +111,10 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 	detail := map[string]any{
 		"what": "go on without a majority", "given_up": o.Lost, "hosts_off": off, "accepted_loss": o.Loss, "entry": r.Last, "raft_term": r.LastTerm,
 	}
-	if err := record(ctx, events, o.Operator, detail, result.Guests); err != nil {
+	if err := logRecovery(ctx, events, o.Operator, detail, result.Guests); err != nil {
 		return nil, fmt.Errorf("not done, because the event log can't be written: %w", err)
 	}
-	return result, here.Recover(o.Lost)
+	return result, local.Recover(o.Lost)
 }
 
 // guestsPerEvent keeps an event far below audit.MaxLine, however long the names are.
@@ -122,7 +122,7 @@ const guestsPerEvent = 40
 
 // logRecovery logs the operation with the affected guests. Those that don't fit in the first event follow in further
 // events.
-func record(ctx context.Context, events *audit.Log, operator string, detail map[string]any, guests []RecoveredGuest) error {
+func logRecovery(ctx context.Context, events *audit.Log, operator string, detail map[string]any, guests []RecoveredGuest) error {
 	what := detail["what"]
 	for i := 0; i == 0 || i < len(guests); i += guestsPerEvent {
 		if i > 0 {
@@ -137,47 +137,47 @@ func record(ctx context.Context, events *audit.Log, operator string, detail map[
 }
 
 // refuseRemoved returns the error for a recovery on a removed machine, which would create a second cluster.
-func refuse(why error) error {
+func refuseRemoved(why error) error {
 	return fmt.Errorf("%w: %w: the cluster can't be recovered from here. `pollux status` shows how this machine can rejoin", errdefs.ErrRefused, why)
 }
 
 // probeMembers queries the Raft status of every member that this machine knows of. answers omits only the unreachable
 // ones: a member that changed its address, or that accepts the connection but can't respond, is included. powered lists
 // the members that refuse connections. removed wraps consensus.ErrRemoved if one reports that this machine was removed.
-func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []consensus.Member) (answers map[string]consensus.Status, powered []string, outcast error) {
+func probeMembers(ctx context.Context, id *pki.Identity, cfg *config.Config, members []consensus.Member) (answers map[string]consensus.Status, powered []string, removed error) {
 	client := rpc.NewClient(id)
-	ways := map[string]bool{} // in the form of rpc.At
+	targets := map[string]bool{} // in the form of rpc.At
 	for _, m := range members {
-		ways[rpc.At(m.Name, m.ClusterAddress)] = true
+		targets[rpc.At(m.Name, m.ClusterAddress)] = true
 	}
-	if book, err := addressbook.Read(cfg.Contacts(), id); err == nil {
-		client.Find = book.At
-		for _, c := range book.Cards() {
-			ways[rpc.At(c.Name, c.ClusterAddress)] = true
+	if contacts, err := addressbook.Read(cfg.Contacts(), id); err == nil {
+		client.Find = contacts.ClusterAddress
+		for _, c := range contacts.Contacts() {
+			targets[rpc.At(c.Name, c.ClusterAddress)] = true
 		}
 	}
 	if c, err := pki.LoadCluster(cfg.PKIDir()); err == nil {
 		for _, s := range c.Seeds {
-			ways[rpc.At(s.Name, s.ClusterAddress)] = true
+			targets[rpc.At(s.Name, s.ClusterAddress)] = true
 		}
 	}
 	for _, address := range cfg.Peers {
-		ways[address] = true // any member at that address
+		targets[address] = true // any member at that address
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	answers = map[string]consensus.Status{}
-	for at := range ways {
+	for at := range targets {
 		name, address := rpc.Split(at)
 		if name == id.Name() || address == cfg.ClusterAddress {
 			continue
 		}
 		wg.Go(func() {
 			var s consensus.Status
-			err := client.Ask(ctx, at, "raft", struct{}{}, &s)
+			err := client.Query(ctx, at, "raft", struct{}{}, &s)
 			mu.Lock()
 			defer mu.Unlock()
 			if errors.Is(err, rpc.ErrNotSent) {
@@ -187,7 +187,7 @@ func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []
 				return
 			}
 			if why := consensus.RemovalNotice(id, at, err); why != nil {
-				outcast = why
+				removed = why
 			}
 			if name = cmp.Or(name, s.Name(), address); err == nil || answers[name].RaftID == "" {
 				answers[name] = s
@@ -196,26 +196,26 @@ func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []
 	}
 	wg.Wait()
 	slices.Sort(powered)
-	return answers, powered, outcast
+	return answers, powered, removed
 }
 
 // checkRecoverable returns an error if this member must not continue alone. answers has the other reachable members.
-func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self string, lost []string) error {
+func checkRecoverable(r consensus.Remains, answers map[string]consensus.Status, self string, lost []string) error {
 	is := func(name string) bool {
 		_, answers := answers[name]
 		return answers || name == self
 	}
-	voters, there := 0, 0
+	voters, reachable := 0, 0
 	for _, v := range r.Servers {
 		if !v.Voter {
 			continue
 		}
 		if voters++; is(v.Name) {
-			there++
+			reachable++
 		}
 	}
-	if there > voters/2 {
-		return fmt.Errorf("%w: %d of %d voters are reachable, including this one, which is a quorum: start the daemon, and remove lost members with `pollux member remove`", errdefs.ErrRefused, there, voters)
+	if reachable > voters/2 {
+		return fmt.Errorf("%w: %d of %d voters are reachable, including this one, which is a quorum: start the daemon, and remove lost members with `pollux member remove`", errdefs.ErrRefused, reachable, voters)
 	}
 	// A member that this machine can't reach may still reach the others.
 	for _, name := range slices.Sorted(maps.Keys(answers)) {
@@ -252,7 +252,7 @@ func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self s
 }
 
 // affectedGuests describes the guests that the loss of members affects.
-func recovered(guests []raftstate.Assignment, lost []string) []RecoveredGuest {
+func affectedGuests(guests []raftstate.Assignment, lost []string) []RecoveredGuest {
 	all := []RecoveredGuest{}
 	for _, a := range guests {
 		gone := func(host string) bool { return slices.Contains(lost, host) }
@@ -260,17 +260,17 @@ func recovered(guests []raftstate.Assignment, lost []string) []RecoveredGuest {
 			continue
 		}
 		g := RecoveredGuest{Name: a.Guest, Mode: a.ReportedMode(), Loss: "nothing, unless the others have decided something about it without this machine"}
-		order := fmt.Sprintf("`pollux guest start %s --accept-loss` starts it from another copy", textfmt.Shell(a.Guest))
+		advice := fmt.Sprintf("`pollux guest start %s --accept-loss` starts it from another copy", textfmt.Shell(a.Guest))
 		switch {
 		case a.Runs() && gone(a.Primary.Host) && a.Mode == raftstate.Protected && !gone(a.Replica.Host):
 			g.Loss = fmt.Sprintf("everything since %s continued solo, if the lost members allowed it to", a.Primary.Host)
-			g.Next = fmt.Sprintf("%s takes over if it still has it in its memory; otherwise %s", a.Replica.Host, order)
+			g.Next = fmt.Sprintf("%s takes over if it still has it in its memory; otherwise %s", a.Replica.Host, advice)
 			if a.Mirrored {
-				g.Next = fmt.Sprintf("it restarts on %s if its mirror is still running there; otherwise %s", a.Replica.Host, order)
+				g.Next = fmt.Sprintf("it restarts on %s if its mirror is still running there; otherwise %s", a.Replica.Host, advice)
 			}
 		case a.Runs() && gone(a.Primary.Host), !a.Runs() && gone(a.CurrentDisk.Host):
 			g.Loss = fmt.Sprintf("everything that is only on the disk of %s", a.CurrentDisk.Host)
-			g.Next = order
+			g.Next = advice
 		case a.Runs():
 			g.Next = fmt.Sprintf("it continues on %s", a.Primary.Host)
 		default:

@@ -52,7 +52,7 @@ func TestMayRecover(t *testing.T) {
 		{"one that answers has not heard that this machine leads no more", map[string]consensus.Status{"s": {Leader: "b"}}, "a w", ""},
 		{"one answers that joined later", there(1, 1, "n"), "a w s", "and is not in its log"},
 	} {
-		err := mayRecover(r, c.answers, "b", strings.Fields(c.lost))
+		err := checkRecoverable(r, c.answers, "b", strings.Fields(c.lost))
 		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.refused)
 		}
@@ -134,7 +134,7 @@ func TestRecoveryOfManyGuestsIsRecorded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := record(t.Context(), log, "op", map[string]any{"what": "go on"}, recovered(all, []string{"a" + long})); err != nil {
+		if err := logRecovery(t.Context(), log, "op", map[string]any{"what": "go on"}, affectedGuests(all, []string{"a" + long})); err != nil {
 			t.Fatalf("%d guests: %v", n, err)
 		}
 		if err := log.Close(); err != nil {

@@ -106,7 +106,7 @@ func (s *standIn) serve(c *ipc.Conn) {
 			if m.Assignment.Mode == raftstate.Protected {
 				s.protected(s.cfg.Guest)
 			}
-		case m.Order != nil && m.Order.Kind == ipc.OrderAbandon: // on a busy machine a third host may begin a replica
+		case m.Command != nil && m.Command.Kind == ipc.CommandAbandon: // on a busy machine a third host may begin a replica
 			_ = syscall.Kill(s.pid, syscall.SIGTERM)
 		case m.Peer != nil:
 			s.step(func() { s.peer = *m.Peer })

@@ -117,7 +117,7 @@ func scaleCluster(t *testing.T, hosts int, program []string) (all []*machine) {
 		return func(m *machine) {
 			long := config.Duration(5 * time.Second)
 			m.cfg.Timeouts.RaftHeartbeat, m.cfg.Timeouts.RaftElection, m.cfg.Timeouts.RaftLease = long, long, long
-			m.cfg.Program, m.cfg.DataPlane.Confine = program, "off"
+			m.cfg.Command, m.cfg.DataPlane.Confine = program, "off"
 			m.apart(role, os.Stderr)
 		}
 	}

@@ -28,7 +28,7 @@ func TestWhoseSessionsLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s console.LoggedIn
-	if status := a.browser()("POST", "/session", "", console.LoginRequest{Token: u.Token}, &s); status != http.StatusOK || time.Until(s.Ends) > sessions.Longest {
+	if status := a.browser()("POST", "/session", "", console.LoginRequest{Token: u.Token}, &s); status != http.StatusOK || time.Until(s.Ends) > sessions.MaxLifetime {
 		t.Errorf("a program: %d, it ends on %v", status, s.Ends)
 	}
 	form := url.Values{"name": {"wall"}, "password": {u.Token}}.Encode()

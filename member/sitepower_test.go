@@ -47,7 +47,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 	b.start()
 	for _, m := range []*machine{b, w} {
 		m.sees("nobody runs it", func(g *console.Guest) bool {
-			return g.State == health.Down && reason(g, health.NobodyRunsIt, "a") && reason(g, health.NobodyRunsIt, "b")
+			return g.State == health.Down && reason(g, health.NotRunning, "a") && reason(g, health.NotRunning, "b")
 		})
 		if alarms := m.alarms(); !strings.Contains(alarms, "guest g is down: a ran it last and is not responding") || !strings.Contains(alarms, "pollux guest start g --host b --host-off a --accept-loss") {
 			t.Errorf("alarms of %s: %s", m.cfg.Name, alarms)
@@ -64,7 +64,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 
 	// The primary's host has the current disk, and waits all the same: the other one may hold the guest's memory.
 	a.start()
-	a.sees("nobody runs it", func(g *console.Guest) bool { return g.State == health.Down && reason(g, health.NobodyRunsIt, "b") })
+	a.sees("nobody runs it", func(g *console.Guest) bool { return g.State == health.Down && reason(g, health.NotRunning, "b") })
 	if alarms := a.alarms(); !strings.Contains(alarms, "pollux guest start g --host a --host-off b --accept-loss REASON` starts it from the disk of a, and no flushed write is lost") {
 		t.Errorf("alarms: %s", alarms)
 	}

@@ -186,7 +186,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	p.ok(nil, err)
 	_, _, err = user.Export(ctx, "g", console.ExportRequest{})
 	says(t, "an export to an administrator's token", err, console.CodeRefused, "only to the host")
-	offer, err := json.Marshal(backupstore.Parcel{Guest: "../x", Series: strings.Repeat("0", 16), Number: 1, Images: []backupstore.Piece{{Disk: "vars", Bytes: 1 << 20, Sum: strings.Repeat("0", 64)}}})
+	offer, err := json.Marshal(backupstore.Manifest{Guest: "../x", Series: strings.Repeat("0", 16), Number: 1, Images: []backupstore.ManifestImage{{Disk: "vars", Bytes: 1 << 20, Sum: strings.Repeat("0", 64)}}})
 	p.ok(nil, err)
 	if _, a := deposit(t, c, token, token, "deposit/offer", offer); !strings.Contains(a.Refused, "a guest's name") {
 		t.Errorf("a path for a name: %+v", a)

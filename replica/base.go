@@ -12,23 +12,23 @@ import (
 // exchangeDigests sends the primary digests of the disks, so that it sends only what differs. It first sends the base
 // of this host's write-intent record. If the primary's record has the same base, only the regions that either host has
 // changed since then need digests.
-func (x *session) digests() {
+func (x *session) exchangeDigests() {
 	base := x.s.cfg.Disks.Base()
 	err := x.write(&checkpoint.DiskBase{Base: base})
-	var there *checkpoint.DiskChanges
+	var remote *checkpoint.DiskChanges
 	if err == nil && !base.IsZero() {
 		select {
-		case there = <-x.changes:
-			if there.Base.IsZero() {
-				x.s.log.Info("disks are compared as a whole", zap.String("why", there.Why))
+		case remote = <-x.changes:
+			if remote.Base.IsZero() {
+				x.s.log.Info("disks are compared as a whole", zap.String("why", remote.Why))
 			}
 		case <-x.gone:
 			return
 		}
 	}
 	if err == nil {
-		x.scope.Store(x.s.cfg.Disks.Scope(there))
-		err = x.s.cfg.Disks.Digests(there, x.sendDigests)
+		x.scope.Store(x.s.cfg.Disks.Scope(remote))
+		err = x.s.cfg.Disks.Digests(remote, x.sendDigests)
 	}
 	if err == nil {
 		return
@@ -49,7 +49,7 @@ func (x *session) sendDigests(m *checkpoint.DiskDigests) error {
 }
 
 // handleDiskChanges handles the primary's reply to the base that exchangeDigests sent.
-func (x *session) changed(m *checkpoint.DiskChanges) error {
+func (x *session) handleDiskChanges(m *checkpoint.DiskChanges) error {
 	select {
 	case x.changes <- m:
 		return nil
@@ -70,7 +70,7 @@ func (x *session) takeBase() {
 		})
 	}
 	b := x.base
-	if b == nil || !x.whole || x.s.image.Epoch < b.Epoch {
+	if b == nil || !x.complete || x.s.image.Epoch < b.Epoch {
 		return
 	}
 	x.base = nil

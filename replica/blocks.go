@@ -8,12 +8,12 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// maxLooks limits the concurrent disk reads on behalf of the primary. A primary requests fewer than that.
-const maxLooks = 64
+// maxPeerReads limits the concurrent disk reads on behalf of the primary. A primary requests fewer than that.
+const maxPeerReads = 64
 
-// inDisk returns an error if r is not within the disk.
-func (x *session) inDisk(disk uint8, r checkpoint.BlockRange) error {
-	return x.onceGrown(func() error {
+// checkRange returns an error if r is not within the disk.
+func (x *session) checkRange(disk uint8, r checkpoint.BlockRange) error {
+	return x.retryAfterGrow(func() error {
 		sizes := x.s.cfg.Disks.Sizes()
 		if int(disk) >= len(sizes) || uint64(r.Offset) > sizes[disk] || uint64(r.Bytes) > sizes[disk]-uint64(r.Offset) {
 			return fmt.Errorf("%w: the primary speaks of %d bytes at %d of disk %d, which is not there", checkpoint.ErrCorrupt, r.Bytes, r.Offset, disk)
@@ -22,33 +22,33 @@ func (x *session) inDisk(disk uint8, r checkpoint.BlockRange) error {
 	})
 }
 
-// blocks serves a range that the primary cannot read from its own disk. Only a complete copy can supply it. The range
+// serveBlocks serves a range that the primary cannot read from its own disk. Only a complete copy can supply it. The range
 // has not been written since the requested epoch, so every later epoch has the same data there.
-func (x *session) blocks(m *checkpoint.BlocksWanted) error {
+func (x *session) serveBlocks(m *checkpoint.BlocksWanted) error {
 	s := x.s
-	if err := x.inDisk(m.Disk, checkpoint.BlockRange{Offset: m.Offset, Bytes: m.Bytes}); err != nil {
+	if err := x.checkRange(m.Disk, checkpoint.BlockRange{Offset: m.Offset, Bytes: m.Bytes}); err != nil {
 		return err
 	}
-	answer := &checkpoint.BlocksCopy{Read: m.Read, Epoch: s.image.Epoch}
-	_, _, whole := s.State()
-	if !whole || s.image.Epoch < m.Epoch {
-		return x.write(answer)
+	reply := &checkpoint.BlocksCopy{ID: m.ID, Epoch: s.image.Epoch}
+	_, _, complete := s.State()
+	if !complete || s.image.Epoch < m.Epoch {
+		return x.write(reply)
 	}
 	select {
-	case x.looks <- struct{}{}:
+	case x.readSlots <- struct{}{}:
 	default:
-		return x.write(answer)
+		return x.write(reply)
 	}
 	// Queue the read now, after the epoch named in the reply and before any later one. It may be slow.
-	wait := s.cfg.Disks.Look(int(m.Disk), m.Offset, m.Bytes)
+	wait := s.cfg.Disks.ReadCommitted(int(m.Disk), m.Offset, m.Bytes)
 	s.running.Go(func() {
-		defer func() { <-x.looks }()
+		defer func() { <-x.readSlots }()
 		data, err := wait()
 		if err != nil {
 			s.log.Error("a range of a disk that the primary can't read can't be read here, either", zap.Error(err))
 		}
-		answer.Data = data
-		_ = x.write(answer) // the stream's reader sees the error too
+		reply.Data = data
+		_ = x.write(reply) // the stream's reader sees the error too
 	})
 	return nil
 }
@@ -58,21 +58,21 @@ func (x *session) blocks(m *checkpoint.BlocksWanted) error {
 func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 	s := x.s
 	for _, r := range m.Ranges {
-		if err := x.inDisk(m.Disk, r.BlockRange); err != nil {
+		if err := x.checkRange(m.Disk, r.BlockRange); err != nil {
 			return err
 		}
 	}
-	if _, _, whole := s.State(); !whole || s.image.Epoch != m.Epoch {
+	if _, _, complete := s.State(); !complete || s.image.Epoch != m.Epoch {
 		return nil
 	}
 	select {
-	case x.looks <- struct{}{}:
+	case x.readSlots <- struct{}{}:
 	default:
 		return nil // the scrub will revisit these ranges
 	}
 	wait := s.cfg.Disks.Compare(int(m.Disk), m.Ranges)
 	s.running.Go(func() {
-		defer func() { <-x.looks }()
+		defer func() { <-x.readSlots }()
 		differ, unreadable, err := wait()
 		if err != nil {
 			return // the store has failed and reports that itself
@@ -88,8 +88,8 @@ func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 	return nil
 }
 
-// exchange passes a BlockQuery or a BlockReply to the store.
-func (x *session) exchange(m checkpoint.Message) {
+// forwardToStore passes a BlockQuery or a BlockReply to the store.
+func (x *session) forwardToStore(m checkpoint.Message) {
 	if q, ok := m.(*checkpoint.BlockQuery); ok && q.Bytes == 0 {
 		x.s.cfg.Disks.Connect(func(m checkpoint.Message) { _ = x.write(m) }, x.gone) // the stream's reader sees the error too
 		return

@@ -18,12 +18,12 @@ func TestBlocksCopy(t *testing.T) {
 	p := r.dial(checkpoint.Hello{Term: 1})
 	ask := func(epoch raftstate.Epoch, offset int64) *checkpoint.BlocksCopy {
 		t.Helper()
-		if err := p.w.Write(&checkpoint.BlocksWanted{Read: uint64(epoch), Epoch: epoch, Offset: offset, Bytes: 512}); err != nil {
+		if err := p.w.Write(&checkpoint.BlocksWanted{ID: uint64(epoch), Epoch: epoch, Offset: offset, Bytes: 512}); err != nil {
 			t.Fatal(err)
 		}
 		c := expect[*checkpoint.BlocksCopy](p)
-		if c.Read != uint64(epoch) {
-			t.Fatalf("an answer to %d", c.Read)
+		if c.ID != uint64(epoch) {
+			t.Fatalf("an answer to %d", c.ID)
 		}
 		return c
 	}

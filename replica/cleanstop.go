@@ -8,5 +8,5 @@ func (s *Side) EndedAt(e raftstate.Epoch) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	acked, complete := s.core.Acked()
-	return complete && acked == e && s.image.Epoch == e && s.progress.heard == 0
+	return complete && acked == e && s.image.Epoch == e && s.progress.reportedRun == 0
 }

@@ -23,7 +23,7 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 	var others neighbours
 	var now atomic.Int64
 	r := newRig(t, func(c *Config) {
-		c.First = &others
+		c.Priority = &others
 		c.Clock = func() time.Duration { return time.Duration(now.Add(int64(time.Millisecond))) } // each piece of work takes long
 	})
 	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)

@@ -11,8 +11,8 @@ import (
 
 // Reasons for dropping a fork.
 var (
-	errTakesOver    = errors.New("the guest is failing over to this host, which takes priority")
-	errRefilled     = errors.New("the replica is resynchronizing")
+	errFailingOver  = errors.New("the guest is failing over to this host, which takes priority")
+	errResyncing    = errors.New("the replica is resynchronizing")
 	errNoReplica    = errors.New("the replica has exited")
 	errDamagedImage = errors.New("a page of the replica's memory is damaged; try again after the primary has resent it")
 	errNewerFork    = errors.New("another fork has taken its place")
@@ -45,19 +45,19 @@ func (s *Side) dropFork(why error) {
 	}
 }
 
-// endOfFork returns the reason for dropping a fork when the replica enters the given state.
-func endOfFork(now replicafsm.State) error {
-	switch now {
+// forkDropReason returns the reason for dropping a fork when the replica enters the given state.
+func forkDropReason(state replicafsm.State) error {
+	switch state {
 	case replicafsm.Promoting, replicafsm.Activating:
-		return errTakesOver
+		return errFailingOver
 	case replicafsm.Syncing:
-		return errRefilled
+		return errResyncing
 	}
 	return errNoReplica
 }
 
-// keepFor preserves for a fork the pages that e is about to overwrite.
-func (x *session) keepFor(o *fork.Origin, e *checkpoint.Staged) {
+// preserveForFork preserves for a fork the pages that e is about to overwrite.
+func (x *session) preserveForFork(o *fork.Origin, e *checkpoint.Staged) {
 	if o.Begun() {
 		o.KeepPages(e.Pages())
 	}
@@ -69,9 +69,9 @@ func (x *session) beginFork(o *fork.Origin) {
 	switch {
 	case o.Dropped():
 		s.fork.CompareAndSwap(o, nil)
-	case !o.Begun() && s.runs.Has() && x.declineRun(i.Epoch): // the primary will send another epoch
-	case !o.Begun() && x.whole && len(x.lostPages()) == 0:
-		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, o.View.Begin())
+	case !o.Begun() && s.runs.HasRun() && x.declineRun(i.Epoch): // the primary will send another epoch
+	case !o.Begun() && x.complete && len(x.lostPages()) == 0:
+		o.Begin(fork.Snapshot{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, o.View.Begin())
 		x.beginTraffic(o.Traffic())
 	}
 }

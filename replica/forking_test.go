@@ -127,7 +127,7 @@ func (r *forkRig) takesOver() {
 	if err := r.store.Flush(); err != nil {
 		r.t.Fatal(err)
 	}
-	disk, err := r.store.Look(0, 0, diskBytes)()
+	disk, err := r.store.ReadCommitted(0, 0, diskBytes)()
 	if err != nil || !bytes.Equal(disk, r.disk) || !bytes.Equal(r.memory.Bytes(), r.twin.ram) {
 		r.t.Errorf("the replica is not what the primary had (%v)", err)
 	}
@@ -157,7 +157,7 @@ func TestForkWaitsForAReportedPage(t *testing.T) {
 		synctest.Wait() // otherwise the fork could begin with that epoch
 		conn, o, _ := r.order(diskBytes)
 		clear(r.memory.Page(3))
-		r.side.LosePage(3)
+		r.side.MarkPageLost(3)
 		if err := r.twin.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestForkWaitsForAReportedPage(t *testing.T) {
 func TestWrongPageEndsAForkThatCopiesMemory(t *testing.T) {
 	for name, find := range map[string]func(*forkRig) checkpoint.Message{
 		"reported": func(r *forkRig) checkpoint.Message {
-			r.side.LosePage(3)
+			r.side.MarkPageLost(3)
 			return &checkpoint.Heartbeat{Term: 2}
 		},
 		"scrubbed": func(r *forkRig) checkpoint.Message {
@@ -255,7 +255,7 @@ func TestAForkStaysAsOfItsEpoch(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.takesOver()
-			if await(t, f.Done(), "end of the fork"); f.Err().Error() != errTakesOver.Error() {
+			if await(t, f.Done(), "end of the fork"); f.Err().Error() != errFailingOver.Error() {
 				t.Errorf("the fork has ended with: %v", f.Err())
 			}
 			if _, err := disk.ReadAt(make([]byte, 512), 0); err == nil {
@@ -314,7 +314,7 @@ func TestAForkNeverCostsTheProtection(t *testing.T) {
 			go func() { _, _ = io.Copy(io.Discard, c) }()
 			_, _ = c.Write(bytes.Repeat([]byte{0xff}, 16))
 		}},
-		"it has no room": {room: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrNoRoom.Error()},
+		"it has no room": {room: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrBufferFull.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newForkRig(t, 1)
@@ -353,7 +353,7 @@ func TestAForkEndsWithItsReplica(t *testing.T) {
 			r.twin.acked(r.epoch)
 			r.applied(3, raftstate.Protected, b2, a1, r.epoch)
 			await(r.t, r.h.activated, "activation")
-		}, errTakesOver},
+		}, errFailingOver},
 		"the end of the process": {func(r *forkRig) { r.side.Close() }, errNoReplica},
 		"another fork":           {func(r *forkRig) { r.order(1 << 20) }, errNewerFork},
 	} {

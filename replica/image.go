@@ -39,8 +39,8 @@ type Image struct {
 	lost                       []uint32 // unusable memory pages
 	disksOnly                  bool     // the epoch had only disk writes
 	resendBytes, receivedBytes int
-	// missing is the latest epoch for which Received may be incomplete.
-	missing raftstate.Epoch
+	// incompleteUntil is the latest epoch for which Received may be incomplete.
+	incompleteUntil raftstate.Epoch
 }
 
 // advance moves the image to epoch s.
@@ -50,7 +50,7 @@ func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	if s.Flags.NoMemory() {
 		i.State = nil
 	}
-	i.Hold(s.Frames)
+	i.AddResend(s.Frames)
 	drop := 0
 	for drop < len(i.Resend) && (i.Resend[drop].Epoch+resendEpochs <= i.Epoch || i.resendBytes > resendBytes) {
 		i.resendBytes -= len(i.Resend[drop].Data)
@@ -65,21 +65,21 @@ func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	i.Received = trim(i.Received, drop)
 }
 
-// Hold appends an epoch's output frames to Resend.
-func (i *Image) Hold(frames []checkpoint.Frame) {
+// AddResend appends an epoch's output frames to Resend.
+func (i *Image) AddResend(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		i.Resend = append(i.Resend, f)
 		i.resendBytes += len(f.Data)
 	}
 }
 
-// received keeps inbound frames for replay after a failover. Frames over the limit are dropped, as on any network.
-func (i *Image) received(frames []checkpoint.Frame) {
+// addReceived keeps inbound frames for replay after a failover. Frames over the limit are dropped, as on any network.
+func (i *Image) addReceived(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		switch {
 		case f.Epoch <= i.Epoch:
 		case i.receivedBytes+len(f.Data) > resendBytes:
-			i.miss()
+			i.markIncomplete()
 		default:
 			i.Received = append(i.Received, f)
 			i.receivedBytes += len(f.Data)
@@ -87,9 +87,9 @@ func (i *Image) received(frames []checkpoint.Frame) {
 	}
 }
 
-// miss records that some frames received by the guest so far are missing here. The primary is fewer than resendEpochs
+// markIncomplete records that some frames received by the guest so far are missing here. The primary is fewer than resendEpochs
 // epochs ahead.
-func (i *Image) miss() { i.missing = i.Epoch + resendEpochs }
+func (i *Image) markIncomplete() { i.incompleteUntil = i.Epoch + resendEpochs }
 
 // trim removes the first n frames and releases their data.
 func trim(f []checkpoint.Frame, n int) []checkpoint.Frame {

@@ -14,7 +14,7 @@ import (
 
 // A lane is lost after laneChecks consecutive checks find no data of an expected frame. That leaves time for two TCP
 // retransmissions, and a stall of this process counts only once.
-const laneChecks, laneCheckEvery = 4, 250 * time.Millisecond
+const laneChecks, laneCheckInterval = 4, 250 * time.Millisecond
 
 var errLaneStalled = errors.New("no data arrives")
 
@@ -60,8 +60,8 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 	if l == nil {
 		return f, fmt.Errorf("%w: lane %d is not open", checkpoint.ErrCorrupt, index)
 	}
-	if x.reader.Unhurried() {
-		x.yielder.GiveWay()
+	if x.reader.IsBulkSync() {
+		x.yielder.Yield()
 	}
 	x.beginWait()
 	defer x.endWait()
@@ -71,13 +71,13 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 			if !open {
 				return f, l.Err()
 			}
-			x.s.heard()
+			x.s.recordActivity()
 			return f, nil
 		case <-x.gone:
 			return f, errEnded
 		case <-x.abandon:
 			return f, errLaneStalled
-		case <-time.After(laneCheckEvery):
+		case <-time.After(laneCheckInterval):
 			if idle++; l.active.Swap(false) {
 				idle = 0
 			}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// reportEvery is the interval of health reports while the replica receives no probes, for example because it cannot
+	// healthReportInterval is the interval of health reports while the replica receives no probes, for example because it cannot
 	// read them.
-	reportEvery = 500 * time.Millisecond
+	healthReportInterval = 500 * time.Millisecond
 	// blockedAfter is how long a replica may leave its stream unread before it counts as impaired.
 	blockedAfter = time.Second
 	// cleanSegments is the number of in-order segments after which a link no longer counts as lossy. An occasional drop
@@ -52,26 +52,26 @@ func (s *Side) Busy() bool {
 	return x != nil && x.waits.Load() == 0
 }
 
-// excuseOwnDelay prevents time in which this host did not read the stream from counting as silence. It runs before each
+// discountLocalDelay prevents time in which this host did not read the stream from counting as silence. It runs before each
 // check of the silence detector.
-func (s *Side) excuseOwnDelay(now time.Duration) {
+func (s *Side) discountLocalDelay(now time.Duration) {
 	x := s.current.Load()
 	if x == nil {
 		return
 	}
-	resumed, unheard := x.resumed.Swap(false), now-s.Heard()
-	if unheard < s.cfg.Silence/2 {
+	resumed, silentFor := x.resumed.Swap(false), now-s.LastActivity()
+	if silentFor < s.cfg.Silence/2 {
 		return
 	}
 	if age, known := socket.SinceReceived(x.conn); known && x.lanes[0].Load() != nil {
-		s.silence.Heard(now - age) // heartbeats stay unread during a wait for a lane
-		if !resumed && unheard > s.cfg.Silence && s.silence.Left(now) == 0 {
+		s.silence.Reset(now - age) // heartbeats stay unread during a wait for a lane
+		if !resumed && silentFor > s.cfg.Silence && s.silence.Remaining(now) == 0 {
 			resumed = x.abandonLane()
 		}
 	}
 	if resumed || x.waits.Load() == 0 || socket.ReceivedWithin(x.conn, s.cfg.Silence/4) {
-		s.silence.Heard(now)
-		if unheard > blockedAfter {
+		s.silence.Reset(now)
+		if silentFor > blockedAfter {
 			s.noteOutage(now)
 		}
 	}
@@ -128,5 +128,5 @@ func (x *session) report(probe checkpoint.Health) error {
 // primary supports reports.
 func (x *session) reportDue() bool {
 	last := time.Duration(x.reported.Load())
-	return last != 0 && x.s.cfg.Clock()-last > reportEvery
+	return last != 0 && x.s.cfg.Clock()-last > healthReportInterval
 }

@@ -49,7 +49,7 @@ type slowHandover struct {
 	took time.Duration
 }
 
-func (h slowHandover) TakeReplica(raftstate.Assignment) (*Image, error) {
+func (h slowHandover) BecomeReplica(raftstate.Assignment) (*Image, error) {
 	time.Sleep(h.took)
 	return &Image{Epoch: 7}, nil
 }

@@ -26,7 +26,7 @@ const (
 // probe and renewed by every stall of this process. The caller must hold s.mu.
 func (s *Side) startDelay(d replicafsm.Delay) {
 	s.stopDelay()
-	outage := min(max(0, s.cfg.Clock()-s.Heard()-s.cfg.Silence), reconnectTime)
+	outage := min(max(0, s.cfg.Clock()-s.LastActivity()-s.cfg.Silence), reconnectTime)
 	s.delay = time.AfterFunc(max(d.AtLeast, s.cfg.Silence+headStart+outage), func() { s.Step(replicafsm.DelayOver{ID: d.ID}) })
 }
 
@@ -53,7 +53,7 @@ type reclaimer struct {
 }
 
 // cancel stops reclaiming. It must be called before the memory is written.
-func (r *reclaimer) keep() {
+func (r *reclaimer) cancel() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.left, r.started = r.ram.Pages(), false
@@ -97,7 +97,7 @@ func (r *reclaimer) step() (more bool, err error) {
 // dropMemory starts to free the image's memory, unless a fork reads it. It is called after each disks-only epoch.
 func (x *session) dropMemory() {
 	s := x.s
-	x.missFrames()
+	x.markFramesMissing()
 	if s.disksOnly || s.fork.Load().ReadsMemory() {
 		return
 	}
@@ -113,7 +113,7 @@ func (x *session) dropMemory() {
 // keepMemory must be called before the image's memory is written.
 func (s *Side) keepMemory() {
 	s.disksOnly = false
-	s.memory.keep()
+	s.memory.cancel()
 }
 
 // clearMemory zeroes the memory for a boot.

@@ -55,7 +55,7 @@ func same(t *testing.T, p *twin, ram *realmemory.RAM) {
 	expect[*checkpoint.PageCopy](p)
 	got := make([]byte, checkpoint.PageSize)
 	for i := range pages {
-		if err := ram.Try(i, got); err != nil || !bytes.Equal(got, p.ram.Page(i)) {
+		if err := ram.TryReadPage(i, got); err != nil || !bytes.Equal(got, p.ram.Page(i)) {
 			t.Errorf("page %d: %v, begins with %x, want %x", i, err, got[:4], p.ram.Page(i)[:4])
 		}
 	}
@@ -94,7 +94,7 @@ func TestReportedPageIsNotCopied(t *testing.T) {
 		r, p, ram := protectedRig(t)
 		synctest.Wait()
 		clear(ram.Page(3))
-		r.side.LosePage(3)
+		r.side.MarkPageLost(3)
 		if err := p.w.Write(&checkpoint.PagesWanted{Epoch: 4, Pages: []uint32{3}}); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,7 @@ func TestLostPage(t *testing.T) {
 	if err := p.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 		t.Fatal(err)
 	}
-	r.side.LosePage(3)
+	r.side.MarkPageLost(3)
 	if err := p.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestLostPage(t *testing.T) {
 	for range p.messages {
 	}
 	again := r.dial(checkpoint.Hello{Term: 2, Resume: true})
-	if w := again.welcome; w.LastEpoch != 5 || !w.Lacking {
+	if w := again.welcome; w.LastEpoch != 5 || !w.HasLostPages {
 		t.Errorf("%+v", w)
 	}
 	again.ram = p.ram
@@ -176,7 +176,7 @@ func TestLostPage(t *testing.T) {
 	again.send(6, 2, 0, nil)
 	again.send(7, 2, 0, func(ep *checkpoint.Epoch) { clear(p.ram.Page(7)); ep.Pages, ep.Data = []uint32{3}, p.ram.Page(3) })
 	again.acked(7)
-	r.side.LosePage(4)
+	r.side.MarkPageLost(4)
 	again.conn.Close()
 	if how := await(t, r.h.ended, "end"); how != replicafsm.EndDiscarded {
 		t.Errorf("ended %v", how)
@@ -203,7 +203,7 @@ func TestPageLostTwiceIsRequestedTwice(t *testing.T) {
 		p.t.Helper()
 		synctest.Wait()
 		for _, page := range lost {
-			r.side.LosePage(page)
+			r.side.MarkPageLost(page)
 		}
 		if err := p.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 			p.t.Fatal(err)
@@ -215,7 +215,7 @@ func TestPageLostTwiceIsRequestedTwice(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, p, ram := protectedRig(t)
 			lose(r, p, 3)
-			r.side.LosePage(3)
+			r.side.MarkPageLost(3)
 			resend(p, 5, 3)
 			expectRequest(p, 3)
 			resend(p, 6, 3)

@@ -13,9 +13,9 @@ import (
 // that cannot move it causes a failover.
 const moveSilences = 4
 
-// answerProbes echoes probes until the connection ends, which shows both ends that the link works. m is the first
+// echoProbes echoes probes until the connection ends, which shows both ends that the link works. m is the first
 // probe.
-func (x *session) answerProbes(m checkpoint.Message) error {
+func (x *session) echoProbes(m checkpoint.Message) error {
 	for {
 		p, ok := m.(*checkpoint.Probe)
 		switch {
@@ -24,7 +24,7 @@ func (x *session) answerProbes(m checkpoint.Message) error {
 		case p.Replica != x.s.cfg.Self || p.Primary.Host != x.host:
 			return fmt.Errorf("%w: probes of %v for %v, from %s", errEnded, p.Primary, p.Replica, x.host)
 		}
-		x.s.probed(x, p.Primary)
+		x.s.recordProbe(x, p.Primary)
 		_ = x.conn.SetDeadline(time.Now().Add(helloTimeout))
 		if err := x.writer.Write(p); err != nil {
 			return err
@@ -36,20 +36,20 @@ func (x *session) answerProbes(m checkpoint.Message) error {
 	}
 }
 
-// probed records a probe. A probe from the primary counts as liveness while its stream may be moving to another link.
-func (s *Side) probed(x *session, primary raftstate.ProcessID) {
+// recordProbe records a probe. A probe from the primary counts as liveness while its stream may be moving to another link.
+func (s *Side) recordProbe(x *session, primary raftstate.ProcessID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.cfg.Clock()
 	x.probe, x.probedAt = primary, now
-	if a, ok := s.core.Assignment(); ok && a.Primary == primary && now-s.Heard() <= moveSilences*s.cfg.Silence {
-		s.silence.Heard(now)
+	if a, ok := s.core.Assignment(); ok && a.Primary == primary && now-s.LastActivity() <= moveSilences*s.cfg.Silence {
+		s.silence.Reset(now)
 	}
 }
 
-// livesOn reports whether a primary whose stream has broken is still sending probes on another link. If its process has
+// stillProbing reports whether a primary whose stream has broken is still sending probes on another link. If its process has
 // exited, the probe connections close at about the same time as the stream.
-func (s *Side) livesOn(primary raftstate.ProcessID) bool {
+func (s *Side) stillProbing(primary raftstate.ProcessID) bool {
 	s.mu.Lock()
 	var others []*session
 	for _, x := range s.sessions {
@@ -58,13 +58,13 @@ func (s *Side) livesOn(primary raftstate.ProcessID) bool {
 		}
 	}
 	s.mu.Unlock()
-	moment := time.After(s.cfg.Silence / 4)
+	deadline := time.After(s.cfg.Silence / 4)
 	for _, x := range others {
 		select {
 		case <-x.done:
 		case <-s.quit:
 			return false
-		case <-moment:
+		case <-deadline:
 			return true
 		}
 	}

@@ -19,7 +19,7 @@ func (r *rig) probes(every time.Duration) (end func()) {
 		defer close(over)
 		w, rd := checkpoint.NewWriter(here), checkpoint.NewReader(here, nil, checkpoint.DefaultLimits())
 		for n := uint64(1); ; n++ {
-			if w.Write(&checkpoint.Probe{Primary: a1, Replica: b2, Sequence: n, Fill: 100}) != nil {
+			if w.Write(&checkpoint.Probe{Primary: a1, Replica: b2, Sequence: n, Padding: 100}) != nil {
 				return
 			}
 			m, err := rd.Next()
@@ -44,7 +44,7 @@ const shortSilence = 100 * time.Millisecond
 // protected is a replica that may take over, at epoch 1.
 func protected(t *testing.T) (*rig, *twin) {
 	r := newRig(t, func(c *Config) {
-		c.Silence, c.Heartbeat, c.AskAgain, c.FirstContact = shortSilence, shortSilence/4, time.Hour, 4*shortSilence
+		c.Silence, c.Heartbeat, c.RetryInterval, c.FirstContact = shortSilence, shortSilence/4, time.Hour, 4*shortSilence
 		start := time.Now()
 		c.Clock = func() time.Duration { return time.Hour + time.Since(start) }
 	})

@@ -19,11 +19,11 @@ const (
 	drainSpaceWait = time.Second
 )
 
-// heardWrites returns the writes of the run whose replies may have reached clients, and the epoch that they follow.
-func (s *Side) heardWrites() ([]checkpoint.DiskWrite, raftstate.Term, raftstate.Epoch) {
+// reportedWrites returns the writes of the run whose replies may have reached clients, and the epoch that they follow.
+func (s *Side) reportedWrites() ([]checkpoint.DiskWrite, raftstate.Term, raftstate.Epoch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.runs.Writes(s.progress.heard), s.core.Term(), s.progress.epoch
+	return s.runs.Writes(s.progress.reportedRun), s.core.Term(), s.progress.epoch
 }
 
 // stashRunWrites protects a halted run's writes against a crash, for example while the replica waits for a quorum.
@@ -31,25 +31,25 @@ func (s *Side) stashRunWrites() {
 	s.saving <- struct{}{}
 	defer func() { <-s.saving }()
 	s.mu.Lock()
-	halted, from := s.progress.heard != s.core.Running(), s.progress.epoch
+	halted, from := s.progress.reportedRun != s.core.Running(), s.progress.epoch
 	s.mu.Unlock()
-	if writes, term, epoch := s.heardWrites(); halted && epoch == from && len(writes) > 0 && s.cfg.Store.Stash(writes, term, epoch) == nil {
+	if writes, term, epoch := s.reportedWrites(); halted && epoch == from && len(writes) > 0 && s.cfg.Store.Stash(writes, term, epoch) == nil {
 		s.stash.Reset(stashAfter) // an epoch that arrives and is dropped invalidates the stash
 	}
 }
 
-// adoptRunWrites applies the result of heardWrites to the disks. No stream may be using the image.
+// adoptRunWrites applies the result of reportedWrites to the disks. No stream may be using the image.
 func (s *Side) adoptRunWrites() error {
 	s.saving <- struct{}{}
 	defer func() { <-s.saving }()
-	if writes, term, epoch := s.heardWrites(); len(writes) > 0 {
+	if writes, term, epoch := s.reportedWrites(); len(writes) > 0 {
 		if err := s.cfg.Store.Adopt(writes, term, epoch); err != nil {
 			return fmt.Errorf("save the disk writes of the second copy: %w", err)
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.progress.heard = 0
+	s.progress.reportedRun = 0
 	return nil
 }
 

@@ -30,14 +30,14 @@ type Disks interface {
 	Commit(r store.Reservation, t raftstate.Term, e raftstate.Epoch, syncing bool)
 	Durable() raftstate.Epoch
 	Refuses() error
-	Look(disk int, offset int64, n int) (wait func() ([]byte, error))
+	ReadCommitted(disk int, offset int64, n int) (wait func() ([]byte, error))
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
-	Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
+	Digests(remote *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error
 	Connect(send func(checkpoint.Message), closed <-chan struct{})
 	Receive(checkpoint.Message)
 	Base() checkpoint.BaseID
 	TakeBase(checkpoint.BaseID) bool
-	Scope(there *checkpoint.DiskChanges) *store.Scope
+	Scope(remote *checkpoint.DiskChanges) *store.Scope
 }
 
 // Handler is implemented by the process that contains a Side. Propose, HigherTerm and Note must not block. The other
@@ -46,7 +46,7 @@ type Handler interface {
 	// Propose submits a command to Raft through the daemon.
 	Propose(raftstate.Command)
 	// HigherTerm reports that a peer has named a higher term while this process is the primary.
-	Heard(raftstate.Term)
+	HigherTerm(raftstate.Term)
 	// Note reports an event.
 	Note(kind, text string)
 
@@ -58,12 +58,12 @@ type Handler interface {
 	// control to the primary's side.
 	Activate(raftstate.Assignment, *Image) error
 	// BecomeReplica stops what remains of this process's primary role, and returns the image at the final epoch.
-	TakeReplica(raftstate.Assignment) (*Image, error)
+	BecomeReplica(raftstate.Assignment) (*Image, error)
 	// Suspended saves the guest's memory and state before End. A replica saves the image, and a primary saves its
 	// paused guest.
 	Suspended(raftstate.Term, *Image) error
 	// End stops everything that is still running, discards held output and drains the disks.
-	End(how replicafsm.Ending, why string)
+	End(how replicafsm.ExitReason, why string)
 }
 
 // Config configures a Side.
@@ -92,19 +92,19 @@ type Config struct {
 	// Grown is signalled whenever Disks have grown. It is nil if they never do.
 	Grown <-chan struct{}
 
-	Silence   time.Duration // how long the stream may be silent before the replica proposes to Raft
-	Heartbeat time.Duration // interval between heartbeats on an idle stream
-	AskAgain  time.Duration // interval between retries of a proposal
+	Silence       time.Duration // how long the stream may be silent before the replica proposes to Raft
+	Heartbeat     time.Duration // interval between heartbeats on an idle stream
+	RetryInterval time.Duration // interval between retries of a proposal
 	// FirstContact is how much longer than Silence the new primary of a switchover has to open its stream.
 	FirstContact time.Duration
 
 	// OnStalePrimary is called when a primary with a stale term connects; it may have been running until now.
 	// OnStalePrimary may be nil.
-	Outdated func()
+	OnStalePrimary func()
 
-	// First selects the threads that have priority on this host's CPUs during a sync. If it is nil, all threads that
+	// Priority selects the threads that have priority on this host's CPUs during a sync. If it is nil, all threads that
 	// need the CPU on which the sync runs have priority.
-	First cpuyield.Others
+	Priority cpuyield.Others
 
 	Clock fencing.Clock // defaults to fencing.Boot
 	Log   *zap.Logger   // nil disables logging
@@ -115,32 +115,32 @@ type Side struct {
 	cfg     Config
 	log     *zap.Logger
 	silence *fencing.Silence
-	// streamHeard is the time of the last activity on the accepted stream.
-	streamHeard atomic.Int64
-	fork        atomic.Pointer[fork.Origin] // nil if there is no fork
-	full        atomic.Pointer[error]       // see PreseedSpaceError
-	runs        *shadow.Runner
-	memory      reclaimer
-	disksOnly   bool          // the memory has been released; same access rules as image
-	stash       *time.Timer   // calls stashRunWrites
-	saving      chan struct{} // a lock, held while a run's writes are passed to the store
+	// lastActivity is the time of the last activity on the accepted stream.
+	lastActivity atomic.Int64
+	fork         atomic.Pointer[fork.Origin] // nil if there is no fork
+	preseedErr   atomic.Pointer[error]       // see PreseedSpaceError
+	runs         *shadow.Runner
+	memory       reclaimer
+	disksOnly    bool          // the memory has been released; same access rules as image
+	stash        *time.Timer   // calls stashRunWrites
+	saving       chan struct{} // a lock, held while a run's writes are passed to the store
 
 	current         atomic.Pointer[session] // the accepted stream, or nil
 	unreliableUntil atomic.Int64            // see noteOutage
 
-	mu       sync.Mutex
-	core     *replicafsm.Core
-	sessions map[replicafsm.Conn]*session
-	conns    replicafsm.Conn
-	again    *time.Timer     // runs while a proposal needs to be retried
-	delay    *time.Timer     // timer for replicafsm.Delay; nil before the first
-	losing   map[uint32]bool // lost pages of the image that the session has not yet picked up
-	image    *Image          // accessed only by the session that owns it, or by jobs on work
-	unsaved  error           // error from replicafsm.Save; accessed only by jobs on work
-	listener *session        // the session named by the last replicafsm.ReportOutput
-	closed   bool
-	draining bool // see Drain
-	progress progress
+	mu            sync.Mutex
+	core          *replicafsm.Core
+	sessions      map[replicafsm.Conn]*session
+	conns         replicafsm.Conn
+	retry         *time.Timer     // runs while a proposal needs to be retried
+	delay         *time.Timer     // timer for replicafsm.Delay; nil before the first
+	newlyLost     map[uint32]bool // lost pages of the image that the session has not yet picked up
+	image         *Image          // accessed only by the session that owns it, or by jobs on work
+	saveErr       error           // error from replicafsm.Save; accessed only by jobs on work
+	outputSession *session        // the session named by the last replicafsm.ReportOutput
+	closed        bool
+	draining      bool // see Drain
+	progress      progress
 
 	work    chan func() // jobs that may block, run in order
 	pending int         // number of unfinished jobs
@@ -169,8 +169,8 @@ func New(cfg Config) *Side {
 	}
 	s.idle = sync.NewCond(&s.mu)
 	s.runs, s.memory.ram = s.newRunner(), cfg.RAM
-	s.again = time.AfterFunc(time.Hour, func() { s.Step(replicafsm.Again{}) })
-	s.again.Stop()
+	s.retry = time.AfterFunc(time.Hour, func() { s.Step(replicafsm.Retry{}) })
+	s.retry.Stop()
 	s.stash = time.AfterFunc(time.Hour, s.stashRunWrites)
 	s.stash.Stop()
 	s.running.Go(s.worker)
@@ -188,7 +188,7 @@ func (s *Side) Close() {
 	s.closed = true
 	s.dropFork(errNoReplica)
 	s.stopDelay()
-	s.again.Stop()
+	s.retry.Stop()
 	s.stash.Stop()
 	for _, x := range s.sessions {
 		x.abort()
@@ -209,11 +209,11 @@ func (s *Side) State() (state replicafsm.State, acked raftstate.Epoch, complete 
 	return s.core.State(), acked, complete
 }
 
-// Asking returns the pending Raft proposal, if any.
-func (s *Side) Asking() (raftstate.Command, bool) {
+// PendingProposal returns the pending Raft proposal, if any.
+func (s *Side) PendingProposal() (raftstate.Command, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.core.Asking()
+	return s.core.PendingProposal()
 }
 
 // Step passes an event to the state machine and performs the resulting actions.
@@ -229,50 +229,50 @@ func (s *Side) step(e replicafsm.Event) {
 		return
 	}
 	switch e.(type) {
-	case replicafsm.Lost, replicafsm.Silent, replicafsm.Applied, replicafsm.Again: // each may lead to a failover
+	case replicafsm.Lost, replicafsm.Silent, replicafsm.Applied, replicafsm.Retry: // each may lead to a failover
 		s.core.SetImpaired(s.impaired())
 	}
 	before := s.core.State()
 	for _, a := range s.core.Step(e) {
-		s.do(a)
+		s.perform(a)
 	}
 	if _, ok := e.(replicafsm.Applied); ok {
 		s.idle.Broadcast() // a stream may be waiting in awaitTerm
 	}
 	if after := s.core.State(); after != before {
-		s.dropFork(endOfFork(after))
+		s.dropFork(forkDropReason(after))
 		if s.core.AwaitsBoot() {
 			a, _ := s.core.Assignment()
-			s.later(func() { s.markEarly(a.PrimaryTerm) })
+			s.enqueue(func() { s.markEarly(a.PrimaryTerm) })
 		}
 		s.log.Info("role", zap.String("from", string(before)), zap.String("to", string(after)))
 	}
 }
 
 // perform executes or starts an action. The caller must hold s.mu, so perform must not block.
-func (s *Side) do(a replicafsm.Action) {
+func (s *Side) perform(a replicafsm.Action) {
 	switch a := a.(type) {
 	case replicafsm.Prepare:
-		s.progress.heard = 0 // the disks are about to be overwritten
-		s.own(a.Conn)
-		s.tell(a.Conn, a)
+		s.progress.reportedRun = 0 // the disks are about to be overwritten
+		s.grantImage(a.Conn)
+		s.deliver(a.Conn, a)
 	case replicafsm.Welcome:
-		s.own(a.Conn)
-		s.tell(a.Conn, a)
+		s.grantImage(a.Conn)
+		s.deliver(a.Conn, a)
 	case replicafsm.Refuse:
-		s.tell(a.Conn, a)
+		s.deliver(a.Conn, a)
 	case replicafsm.Ack:
-		s.tell(a.Conn, a)
-	case replicafsm.Take:
-		s.tell(a.Conn, a)
-	case replicafsm.Say:
-		s.listener = s.sessions[a.Conn]
+		s.deliver(a.Conn, a)
+	case replicafsm.CommitUnacked:
+		s.deliver(a.Conn, a)
+	case replicafsm.ReportOutput:
+		s.outputSession = s.sessions[a.Conn]
 	case replicafsm.Halt:
 		s.runs.Halt(a.Run)
 		s.stash.Reset(stashAfter)
-	case replicafsm.Keep: // the session waits for the Ack, CommitUnacked or Drop that follows
+	case replicafsm.Defer: // the session waits for the Ack, CommitUnacked or Drop that follows
 	case replicafsm.Drop:
-		s.tell(a.Conn, a)
+		s.deliver(a.Conn, a)
 	case replicafsm.Close:
 		if x := s.sessions[a.Conn]; x != nil {
 			s.log.Info("stream closed", zap.Uint64("conn", uint64(a.Conn)), zap.String("why", a.Why))
@@ -283,8 +283,8 @@ func (s *Side) do(a replicafsm.Action) {
 		}
 	case replicafsm.Propose:
 		s.cfg.Handler.Propose(a.Command)
-	case replicafsm.AskLater:
-		s.again.Reset(s.cfg.AskAgain)
+	case replicafsm.RetryLater:
+		s.retry.Reset(s.cfg.RetryInterval)
 	case replicafsm.Arm:
 		limit, grace := s.cfg.Silence, time.Duration(0)
 		if a.FirstContact {
@@ -293,26 +293,26 @@ func (s *Side) do(a replicafsm.Action) {
 		if s.core.State() == replicafsm.Syncing {
 			// No output is held and no failover is possible yet. Timing out a busy primary would only cause everything
 			// to be copied again.
-			limit *= ipc.SyncSilences
+			limit *= ipc.SyncSilenceFactor
 		}
 		s.silence.Arm(s.cfg.Clock(), limit, grace)
 	case replicafsm.Delay:
 		s.startDelay(a)
 	case replicafsm.Disarm:
 		s.silence.Disarm()
-	case replicafsm.Heard:
-		s.cfg.Handler.Heard(a.Term)
+	case replicafsm.HigherTerm:
+		s.cfg.Handler.HigherTerm(a.Term)
 	case replicafsm.Note:
 		s.cfg.Handler.Note(a.Kind, a.Text)
 	case replicafsm.Outdated:
-		s.later(func() {
+		s.enqueue(func() {
 			if err := s.cfg.Disks.MarkOutdated(a.Term); err != nil {
 				s.cfg.Handler.Note("disk-mark-failed", err.Error())
 			}
 		})
 	case replicafsm.ColdStart:
 		decided := s.cfg.Clock()
-		s.later(func() {
+		s.enqueue(func() {
 			if s.activating() {
 				s.keepMemory()
 				s.started(s.cfg.Handler.ColdStart(a.Assignment, decided))
@@ -320,7 +320,7 @@ func (s *Side) do(a replicafsm.Action) {
 		})
 	case replicafsm.Activate:
 		decided := s.cfg.Clock()
-		s.later(func() {
+		s.enqueue(func() {
 			s.waitSessions(0)
 			if !s.activating() {
 				return
@@ -330,7 +330,7 @@ func (s *Side) do(a replicafsm.Action) {
 				s.Step(replicafsm.Failed{Err: fmt.Sprintf("the image is at epoch %d, %d was acknowledged", s.image.Epoch, a.From)})
 				return
 			}
-			err := s.takeRun(a.Run)
+			err := s.mergeRun(a.Run)
 			if err == nil && a.Restart {
 				err = s.clearMemory()
 			}
@@ -340,10 +340,10 @@ func (s *Side) do(a replicafsm.Action) {
 			}
 			s.started(err)
 		})
-	case replicafsm.TakeReplica:
-		s.streamHeard.Store(0) // the time spent as primary was not an outage
-		s.later(func() {
-			image, err := s.cfg.Handler.TakeReplica(a.Assignment)
+	case replicafsm.BecomeReplica:
+		s.lastActivity.Store(0) // the time spent as primary was not an outage
+		s.enqueue(func() {
+			image, err := s.cfg.Handler.BecomeReplica(a.Assignment)
 			if err == nil && image.Epoch != a.Base {
 				err = fmt.Errorf("the final epoch here is %d, the switchover names %d", image.Epoch, a.Base)
 			}
@@ -354,18 +354,18 @@ func (s *Side) do(a replicafsm.Action) {
 			s.image = image
 		})
 	case replicafsm.Save:
-		s.progress.heard = 0 // the disks must match the saved memory
-		s.later(func() {
+		s.progress.reportedRun = 0 // the disks must match the saved memory
+		s.enqueue(func() {
 			s.waitSessions(0)
-			if s.unsaved = s.runs.Drop(); s.unsaved == nil {
-				s.unsaved = s.cfg.Handler.Suspended(a.Term, s.image)
+			if s.saveErr = s.runs.Drop(); s.saveErr == nil {
+				s.saveErr = s.cfg.Handler.Suspended(a.Term, s.image)
 			}
 		})
 	case replicafsm.End:
-		s.later(func() {
+		s.enqueue(func() {
 			s.waitSessions(0)
-			if s.unsaved != nil {
-				a.How, a.Why = replicafsm.EndFailed, "save the guest's memory: "+s.unsaved.Error()
+			if s.saveErr != nil {
+				a.How, a.Why = replicafsm.EndFailed, "save the guest's memory: "+s.saveErr.Error()
 			}
 			s.cfg.Handler.End(a.How, a.Why)
 		})
@@ -387,16 +387,16 @@ func (s *Side) started(err error) {
 	s.Step(replicafsm.Activated{})
 }
 
-// own grants the session access to the image. The caller must hold s.mu.
-func (s *Side) own(c replicafsm.Conn) {
+// grantImage grants the session access to the image. The caller must hold s.mu.
+func (s *Side) grantImage(c replicafsm.Conn) {
 	if x := s.sessions[c]; x != nil {
 		x.owns = true
 	}
 }
 
-// tell delivers a decision to the session that awaits it. A session has at most one request outstanding, so the channel
+// deliver delivers a decision to the session that awaits it. A session has at most one request outstanding, so the channel
 // has space, unless the session is ending and no longer reads it. The caller must hold s.mu.
-func (s *Side) tell(c replicafsm.Conn, a replicafsm.Action) {
+func (s *Side) deliver(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		select {
 		case x.decision <- a:
@@ -405,8 +405,8 @@ func (s *Side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	}
 }
 
-// later queues fn to run after all previously queued jobs. The caller must hold s.mu.
-func (s *Side) later(fn func()) {
+// enqueue queues fn to run after all previously queued jobs. The caller must hold s.mu.
+func (s *Side) enqueue(fn func()) {
 	s.pending++
 	select {
 	case s.work <- fn:
@@ -436,12 +436,12 @@ func (s *Side) worker() {
 	}
 }
 
-// awaitTerm waits up to behindLimit for the local Raft log to reach a stream's term. The state machine learns
+// awaitTerm waits up to termWait for the local Raft log to reach a stream's term. The state machine learns
 // immediately that the term exists.
 func (s *Side) awaitTerm(x *session, t raftstate.Term) {
-	s.Step(replicafsm.HeardTerm{Term: t})
-	end := time.Now().Add(behindLimit)
-	defer time.AfterFunc(behindLimit, func() {
+	s.Step(replicafsm.TermReported{Term: t})
+	end := time.Now().Add(termWait)
+	defer time.AfterFunc(termWait, func() {
 		s.mu.Lock() // or the wakeup could fall between the check below and Wait
 		defer s.mu.Unlock()
 		s.idle.Broadcast()
@@ -486,46 +486,46 @@ func (s *Side) waitSessions(before replicafsm.Conn) {
 	}
 }
 
-// Heard returns the time of the last activity on the accepted stream, on Config.Clock, or 0 if there has been none.
-func (s *Side) Heard() time.Duration { return time.Duration(s.streamHeard.Load()) }
+// LastActivity returns the time of the last activity on the accepted stream, on Config.Clock, or 0 if there has been none.
+func (s *Side) LastActivity() time.Duration { return time.Duration(s.lastActivity.Load()) }
 
-// heard records activity on the stream.
-func (s *Side) heard() {
+// recordActivity records activity on the stream.
+func (s *Side) recordActivity() {
 	now := s.cfg.Clock()
-	if last := time.Duration(s.streamHeard.Swap(int64(now))); last != 0 && now-last > s.cfg.Silence {
+	if last := time.Duration(s.lastActivity.Swap(int64(now))); last != 0 && now-last > s.cfg.Silence {
 		s.noteOutage(now)
 	}
-	s.silence.Heard(now)
+	s.silence.Reset(now)
 }
 
 // watch polls the silence detector several times within the silence limit, and once more when the limit expires.
 func (s *Side) watch() {
-	interval := fencing.LookEvery(s.cfg.Silence, s.cfg.Heartbeat)
+	interval := fencing.CheckInterval(s.cfg.Silence, s.cfg.Heartbeat)
 	t := fencing.NewTicker(s.cfg.Clock, interval, s.cfg.Self.String())
 	defer t.Stop()
-	over := time.NewTimer(time.Hour)
-	defer over.Stop()
+	expiry := time.NewTimer(time.Hour)
+	defer expiry.Stop()
 	for {
 		select {
 		case <-t.C:
 			t.Next()
-		case <-over.C:
+		case <-expiry.C:
 		case <-s.quit:
 			return
 		}
 		now := s.cfg.Clock()
-		s.excuseOwnDelay(now)
+		s.discountLocalDelay(now)
 		if lossy := s.losingPackets(); s.silence.Check(now) {
 			if lossy {
 				s.noteOutage(now)
 			}
 			s.Step(replicafsm.Silent{})
 		}
-		if left := s.silence.Left(now); left > 0 && left < interval {
-			over.Reset(left + overLimit)
+		if left := s.silence.Remaining(now); left > 0 && left < interval {
+			expiry.Reset(left + finalCheckDelay)
 		}
 	}
 }
 
-// overLimit is how long after the silence limit the final check is made.
-const overLimit = 100 * time.Microsecond
+// finalCheckDelay is how long after the silence limit the final check is made.
+const finalCheckDelay = 100 * time.Microsecond

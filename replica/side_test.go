@@ -39,7 +39,7 @@ func (m memory) Page(i int) []byte { return m[i*checkpoint.PageSize : (i+1)*chec
 type fakeHandler struct {
 	proposals chan raftstate.Command
 	activated chan *Image
-	ended     chan replicafsm.Ending
+	ended     chan replicafsm.ExitReason
 	notes     chan string
 	take      *Image
 	logErr    error
@@ -51,7 +51,7 @@ func (h *fakeHandler) Propose(c raftstate.Command) {
 	default: // it is asked again and again
 	}
 }
-func (h *fakeHandler) Heard(raftstate.Term) {}
+func (h *fakeHandler) HigherTerm(raftstate.Term) {}
 func (h *fakeHandler) Note(kind, text string) {
 	select {
 	case h.notes <- kind + ": " + text:
@@ -62,10 +62,10 @@ func (h *fakeHandler) ColdStart(raftstate.Assignment, time.Duration) error {
 	h.Note("cold-started", "")
 	return nil
 }
-func (h *fakeHandler) Log(string, string) error                         { return h.logErr }
-func (h *fakeHandler) Suspended(raftstate.Term, *Image) error           { return nil }
-func (h *fakeHandler) End(how replicafsm.Ending, why string)            { h.ended <- how }
-func (h *fakeHandler) TakeReplica(raftstate.Assignment) (*Image, error) { return h.take, nil }
+func (h *fakeHandler) Log(string, string) error                           { return h.logErr }
+func (h *fakeHandler) Suspended(raftstate.Term, *Image) error             { return nil }
+func (h *fakeHandler) End(how replicafsm.ExitReason, why string)          { h.ended <- how }
+func (h *fakeHandler) BecomeReplica(raftstate.Assignment) (*Image, error) { return h.take, nil }
 func (h *fakeHandler) Activate(_ raftstate.Assignment, i *Image) error {
 	h.activated <- i
 	return nil
@@ -93,7 +93,7 @@ func newRigIn(t *testing.T, dir string, hang time.Duration, change ...func(*Conf
 		t: t, ram: newMemory(), disk: filepath.Join(dir, "disk0.raw"),
 		h: &fakeHandler{
 			proposals: make(chan raftstate.Command, 100), activated: make(chan *Image, 1),
-			ended: make(chan replicafsm.Ending, 1), notes: make(chan string, 100),
+			ended: make(chan replicafsm.ExitReason, 1), notes: make(chan string, 100),
 		},
 	}
 	var err error
@@ -106,7 +106,7 @@ func newRigIn(t *testing.T, dir string, hang time.Duration, change ...func(*Conf
 	}
 	cfg := Config{
 		Guest: "g", Self: b2, RAM: r.ram, Disks: r.store, Handler: r.h, Limits: checkpoint.DefaultLimits(),
-		Silence: time.Hour, Heartbeat: time.Millisecond, AskAgain: time.Millisecond,
+		Silence: time.Hour, Heartbeat: time.Millisecond, RetryInterval: time.Millisecond,
 	}
 	for _, f := range change {
 		f(&cfg)
@@ -457,7 +457,7 @@ func TestStreamBeforeItsTerm(t *testing.T) {
 		if p := r.dial(checkpoint.Hello{Term: 3, Resume: true}); p.welcome.Refused == "" {
 			t.Fatal("a stream of a term that never came was accepted")
 		}
-		time.AfterFunc(behindLimit/10, func() {
+		time.AfterFunc(termWait/10, func() {
 			r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: raftstate.DiskCopy{Host: "b", Term: 1}}})
 		})
 		if p := r.dial(checkpoint.Hello{Term: 3, Resume: true}); p.welcome.Refused != "" || p.welcome.LastEpoch != 9 {
@@ -559,9 +559,9 @@ func FuzzServe(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer st.Close()
-		h := &fakeHandler{proposals: make(chan raftstate.Command, 1000), activated: make(chan *Image, 1), ended: make(chan replicafsm.Ending, 1), notes: make(chan string, 1)}
+		h := &fakeHandler{proposals: make(chan raftstate.Command, 1000), activated: make(chan *Image, 1), ended: make(chan replicafsm.ExitReason, 1), notes: make(chan string, 1)}
 		s := New(Config{Guest: "g", Self: b2, RAM: newMemory(), Disks: st, Handler: h, Limits: checkpoint.DefaultLimits(),
-			Silence: time.Hour, Heartbeat: time.Hour, AskAgain: time.Hour})
+			Silence: time.Hour, Heartbeat: time.Hour, RetryInterval: time.Hour})
 		defer s.Close()
 		s.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 1, Mode: raftstate.Solo, Primary: a1}})
 		here, there := net.Pipe()
@@ -589,7 +589,7 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 	r := newRig(t)
 	busy := make(chan struct{})
 	r.side.mu.Lock()
-	r.side.later(func() { <-busy })
+	r.side.enqueue(func() { <-busy })
 	r.side.mu.Unlock()
 	r.applied(1, raftstate.Solo, b2, raftstate.ProcessID{}, 0)
 	r.applied(2, raftstate.Solo, a1, raftstate.ProcessID{}, 0)

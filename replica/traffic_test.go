@@ -16,7 +16,7 @@ import (
 )
 
 // follow has a fork follow the guest's traffic from the next epoch on. Nothing is read until open is called.
-func (r *forkRig) follow() (open func() func() (fork.Passage, error)) {
+func (r *forkRig) follow() (open func() func() (fork.TrafficRecord, error)) {
 	expectApplied(r)
 	here, there := net.Pipe()
 	o := fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, 64<<20)
@@ -29,12 +29,12 @@ func (r *forkRig) follow() (open func() func() (fork.Passage, error)) {
 		served.Wait()
 	})
 	r.speaks([]byte("said before the moment"))
-	return func() func() (fork.Passage, error) {
+	return func() func() (fork.TrafficRecord, error) {
 		f, err := fork.Open(here, 0)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		return f.Passages()
+		return f.TrafficRecords()
 	}
 }
 
@@ -70,14 +70,14 @@ func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
 	r.hears(1, []byte("request"), large)
 	r.speaks([]byte("answer"))
 	r.speaks()
-	last := fork.Passage{}
-	for _, want := range []fork.Passage{
-		{Way: fork.Received, Data: []byte("ahead of its epoch")}, {Way: fork.Received, Data: []byte("request")}, {Way: fork.Received, Data: large},
-		{Way: fork.Sent, Data: []byte("answer")}, {Way: fork.Passed}, {Way: fork.Passed},
+	last := fork.TrafficRecord{}
+	for _, want := range []fork.TrafficRecord{
+		{FrameKind: fork.Received, Data: []byte("ahead of its epoch")}, {FrameKind: fork.Received, Data: []byte("request")}, {FrameKind: fork.Received, Data: large},
+		{FrameKind: fork.Sent, Data: []byte("answer")}, {FrameKind: fork.EpochEnd}, {FrameKind: fork.EpochEnd},
 	} {
 		p, err := next()
-		if err != nil || p.Way != want.Way || !bytes.Equal(p.Data, want.Data) || p.At < last.At || (p.Card == 1) != (p.Way != fork.Passed) {
-			t.Fatalf("way %d, card %d at %v, %.30q, %v; want way %d, %.30q", p.Way, p.Card, p.At, p.Data, err, want.Way, want.Data)
+		if err != nil || p.FrameKind != want.FrameKind || !bytes.Equal(p.Data, want.Data) || p.At < last.At || (p.NIC == 1) != (p.FrameKind != fork.EpochEnd) {
+			t.Fatalf("way %d, card %d at %v, %.30q, %v; want way %d, %.30q", p.FrameKind, p.NIC, p.At, p.Data, err, want.FrameKind, want.Data)
 		}
 		last = p
 	}
@@ -85,7 +85,7 @@ func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
 		t.Error("no time has passed")
 	}
 	r.takesOver()
-	if _, err := next(); err == nil || err.Error() != errTakesOver.Error() {
+	if _, err := next(); err == nil || err.Error() != errFailingOver.Error() {
 		t.Errorf("after a takeover: %v", err)
 	}
 }
@@ -100,13 +100,13 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 		frames        int
 		why           string
 	}{
-		"the primary has had no room":      {nil, fullMessage, 16, errUnheard.Error()},
-		"it has had none before the order": {fullMessage, nil, 0, errUnheard.Error()},
+		"the primary has had no room":      {nil, fullMessage, 16, errFramesMissing.Error()},
+		"it has had none before the order": {fullMessage, nil, 0, errFramesMissing.Error()},
 		"the replica has had none before the order": {func(r *forkRig) {
 			for range resendBytes>>19 + 1 {
 				r.hears(2, many(1<<19)...)
 			}
-		}, nil, 0, errUnheard.Error()},
+		}, nil, 0, errFramesMissing.Error()},
 		"the fork is too slow": {nil, func(r *forkRig) {
 			for range fork.TrafficBytes>>20 + 1 {
 				r.speaks(many(1 << 20)...)
@@ -117,7 +117,7 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 			r.speaks()
 			expectApplied(r)
 			r.twin = r.dial(checkpoint.Hello{Term: 2, Resume: true})
-		}, 1, errUnheard.Error()},
+		}, 1, errFramesMissing.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newForkRig(t, 1)

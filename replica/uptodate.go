@@ -15,9 +15,9 @@ import (
 // Every reader of the replica relies on it. Backups and forks wait until no write is missing. If no epoch will follow,
 // as in a failover or a shutdown, the run's writes are applied (see runwrites.go).
 type progress struct {
-	epoch    raftstate.Epoch  // last epoch passed to the store
-	heard    replicafsm.RunID // the run from that epoch if its replies may have reached clients, else 0
-	upToDate uint64           // incremented whenever no write is found missing
+	epoch       raftstate.Epoch  // last epoch passed to the store
+	reportedRun replicafsm.RunID // the run from that epoch if its replies may have reached clients, else 0
+	upToDate    uint64           // incremented whenever no write is found missing
 }
 
 // noteEpoch is called when an epoch has been passed to the store.
@@ -31,23 +31,23 @@ func (s *Side) noteEpoch(e raftstate.Epoch) {
 func (s *Side) noteHeartbeat() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.progress.heard == 0 {
+	if s.progress.reportedRun == 0 {
 		s.progress.upToDate++
 	}
-	return s.progress.heard == 0
+	return s.progress.reportedRun == 0
 }
 
 // AwaitUpToDate waits until the store has been given every write that was acknowledged before the call, and returns
 // the epoch that holds them. On the primary it returns 0 at once.
 func (s *Side) AwaitUpToDate(ctx context.Context) (raftstate.Epoch, error) {
-	look := func() (replicafsm.State, progress) {
+	sample := func() (replicafsm.State, progress) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.core.State(), s.progress
 	}
-	_, before := look()
+	_, before := sample()
 	for {
-		switch state, now := look(); {
+		switch state, now := sample(); {
 		case state == replicafsm.Primary:
 			return 0, nil
 		case state == replicafsm.Replica && now.upToDate > before.upToDate:

@@ -27,7 +27,7 @@ func TestUpToDateAfterARunNeedsAnEpoch(t *testing.T) {
 		t.Error("up to date without a stream")
 	}
 
-	s := &Side{progress: progress{heard: 1}}
+	s := &Side{progress: progress{reportedRun: 1}}
 	if s.noteHeartbeat() || s.progress.upToDate != 0 {
 		t.Error("up to date by a heartbeat, though the run has sent output")
 	}

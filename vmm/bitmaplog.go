@@ -13,7 +13,7 @@ type bitmapLog struct {
 	slots []memorySlot
 
 	log    []uint64 // as of the last harvest, one bit per page
-	always hotPages
+	hotSet hotPages
 
 	estimate []uint64 // as of the last peek
 	peeked   *memory.PageSet
@@ -22,7 +22,7 @@ type bitmapLog struct {
 // bitmapVM is the part of kvm.VM that bitmapLog uses.
 type bitmapVM interface {
 	slotMapper
-	LogFrom(kvm.FirstLog) error
+	SetInitialLog(kvm.InitialLog) error
 	DirtyLog(slot uint32, bitmap []uint64) error
 	ClearDirtyLog(slot uint32, first uint64, pages uint32, bitmap []uint64) error
 }
@@ -35,20 +35,20 @@ func newBitmapLog(d *dirtyLog, vm bitmapVM, slots []memorySlot) *bitmapLog {
 			(*b)[i] = 0
 		}
 	}
-	l.always.init(l.peeked.Words(), false)
+	l.hotSet.init(l.peeked.Words(), false)
 	return l
 }
 
-func (l *bitmapLog) hot() *hotPages { return &l.always }
+func (l *bitmapLog) hot() *hotPages { return &l.hotSet }
 
-func (l *bitmapLog) begin(from beginning) (err error) {
-	l.always.forget()
+func (l *bitmapLog) begin(from initialState) (err error) {
+	l.hotSet.forget()
 	if from == noneWritten {
-		if err := l.vm.LogFrom(kvm.NoneWritten); err != nil {
+		if err := l.vm.SetInitialLog(kvm.NoneWritten); err != nil {
 			return err
 		}
 		defer func() {
-			if e := l.vm.LogFrom(kvm.AllWritten); err == nil {
+			if e := l.vm.SetInitialLog(kvm.AllWritten); err == nil {
 				err = e
 			}
 		}()
@@ -68,7 +68,7 @@ func (l *bitmapLog) switchTo(on bool) error {
 }
 
 func (l *bitmapLog) restart() error {
-	l.always.forget()
+	l.hotSet.forget()
 	return nil // watch clears the bitmaps
 }
 
@@ -77,7 +77,7 @@ func (l *bitmapLog) restart() error {
 const watchWords = 64
 
 // allOnes is a bitmap that makes KVM clear every page in the range.
-var everyPage = func() (words [watchWords]uint64) {
+var allOnes = func() (words [watchWords]uint64) {
 	for i := range words {
 		words[i] = ^uint64(0)
 	}
@@ -88,7 +88,7 @@ func (l *bitmapLog) watch(from, to int) error {
 	for n, s := range l.slots {
 		first, last := s.words()
 		for at := max(from, first); at < min(to, last); at += watchWords {
-			if err := l.clear(n, at, min(at+watchWords, to, last), everyPage[:]); err != nil {
+			if err := l.clear(n, at, min(at+watchWords, to, last), allOnes[:]); err != nil {
 				return err
 			}
 		}
@@ -96,7 +96,7 @@ func (l *bitmapLog) watch(from, to int) error {
 	return nil
 }
 
-func (l *bitmapLog) unwrite(from, to int) error { return l.watch(from, to) }
+func (l *bitmapLog) markClean(from, to int) error { return l.watch(from, to) }
 
 // clear clears the bits set in bitmap from the words [from, to) of a slot, so that KVM watches those pages again.
 func (l *bitmapLog) clear(slot, from, to int, bitmap []uint64) error {
@@ -148,11 +148,11 @@ func (l *bitmapLog) peek(from, to int) (*memory.PageSet, error) {
 const clearGap = 1024
 
 // rearm makes KVM watch the pages that the guest has written again, except for hot pages.
-func (l *bitmapLog) taken(found []dirtyWord, _ bool) error {
-	l.always.next()
+func (l *bitmapLog) rearm(found []dirtyWord, _ bool) error {
+	l.hotSet.next()
 	for _, w := range found {
 		if w.guest != 0 {
-			l.log[w.word] = l.always.watch(w.word, w.guest, w.zero)
+			l.log[w.word] = l.hotSet.watch(w.word, w.guest, w.zero)
 		}
 	}
 	slot, from, to := 0, 0, 0 // word range of the next ioctl

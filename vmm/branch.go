@@ -66,7 +66,7 @@ func (m *Machine) Branch(to Branch) error {
 	if err := m.enter(b); err != nil {
 		return fmt.Errorf("begin a branch: %w", err)
 	}
-	err := m.unmapAhead(to.Cancelled) // without the device lock: slow for a large guest
+	err := m.unmapPrefaulted(to.Cancelled) // without the device lock: slow for a large guest
 	if err == nil {
 		err = m.ram.Branch()
 	}
@@ -90,7 +90,7 @@ func (m *Machine) enter(b *branch) error {
 		return err
 	}
 	m.branch.Store(b)
-	m.ahead, m.ready = nil, false
+	m.prefaulted, m.ready = nil, false
 	for _, n := range m.devices.nets.all() {
 		n.SetFed(b != nil)
 	}
@@ -168,7 +168,7 @@ func (m *Machine) Feed(nic int, frame []byte) {
 // Halt stops a machine that runs in a branch and returns its state. Stop must not be called concurrently.
 func (m *Machine) Halt() (Halted, error) {
 	b := m.branch.Load()
-	if b == nil || !m.Runs() {
+	if b == nil || !m.Running() {
 		return Halted{}, errNoBranch
 	}
 	m.RequestPause()
@@ -236,7 +236,7 @@ func (m *Machine) onPause() func(*Pause) bool {
 }
 
 // notifyPower reports a power event to the branch or to Config.OnPower.
-func (m *Machine) tellPower(e platform.PowerEvent) {
+func (m *Machine) notifyPower(e platform.PowerEvent) {
 	if b := m.branch.Load(); b != nil {
 		b.to.Stuck("the guest is paused after this: " + e.String())
 	} else if m.cfg.OnPower != nil {

@@ -18,7 +18,7 @@ func branched(t *testing.T, m *Machine, states chan []byte, transmit func(int, [
 	m.RequestPause()
 	state := <-states
 	to := Branch{Transmit: transmit, Stuck: func(why string) { t.Error(why) }, Failed: func(err error) { t.Error(err) }}
-	if err := errors.Join(m.Stop(), m.RAM().Part(), m.Branch(to)); err != nil {
+	if err := errors.Join(m.Stop(), m.RAM().SplitImage(), m.Branch(to)); err != nil {
 		t.Fatal(err)
 	}
 	return func(changed ...int) {

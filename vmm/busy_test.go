@@ -31,8 +31,8 @@ func TestNotifyBusy(t *testing.T) {
 		}
 	})
 	eventually(t, "a busy vCPU calls repeatedly", func() bool { return calls.Load() >= 10 })
-	ran, before := m.Ran(), count()
-	eventually(t, "the guest has run for many more slices", func() bool { return m.Ran() > ran+20*BusySlice && count() != before })
+	ran, before := m.CPUTime(), count()
+	eventually(t, "the guest has run for many more slices", func() bool { return m.CPUTime() > ran+20*BusySlice && count() != before })
 	if n := calls.Load(); n != 10 {
 		t.Errorf("%d calls after the cancellation", n-10)
 	}
@@ -40,7 +40,7 @@ func TestNotifyBusy(t *testing.T) {
 
 func TestALargeCaptureGrowsOnce(t *testing.T) {
 	for _, c := range []struct{ room, pages, want int }{{0, 80, 100}, {1000, 400, 500}, {1000, 501, 1000}, {1000, 1000, 1000}, {1000, 1200, 1500}} {
-		if got := (&Capture{Room: c.room}).roomFor(c.pages); got != c.want {
+		if got := (&Capture{ExpectedPages: c.room}).capacityFor(c.pages); got != c.want {
 			t.Errorf("%+v: room for %d pages", c, got)
 		}
 	}

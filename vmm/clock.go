@@ -21,12 +21,12 @@ type guestClock struct {
 
 // vcpuClock is the time-related part of a vCPU's state.
 type vcpuClock struct {
-	tsc       uint64
-	adjust    uint64 // the guest's TSC_ADJUST
-	deadline  uint64 // of the LAPIC timer, in TSC units; 0: none
-	deadlines bool   // the state includes the TSC deadline MSR
-	page      uint64 // guest-physical address of its pvclock; 0: the guest uses none
-	reference uint64 // likewise for its referencePage
+	tsc         uint64
+	adjust      uint64 // the guest's TSC_ADJUST
+	deadline    uint64 // of the LAPIC timer, in TSC units; 0: none
+	hasDeadline bool   // the state includes the TSC deadline MSR
+	page        uint64 // guest-physical address of its pvclock; 0: the guest uses none
+	reference   uint64 // likewise for its referencePage
 }
 
 // takeClock moves the time-related MSRs from s to c, where they are kept until Start.
@@ -36,7 +36,7 @@ func (s *vcpuState) takeClock(c *vcpuClock) error {
 	if t.tsc, ok = s.take(msrTSC); !ok {
 		return fmt.Errorf("%w: no time stamp counter", ErrState)
 	}
-	t.deadline, t.deadlines = s.take(msrTSCDeadline)
+	t.deadline, t.hasDeadline = s.take(msrTSCDeadline)
 	for _, e := range s.msrs.Entries[:s.msrs.N] {
 		switch {
 		case e.Index == msrTSCAdjust:
@@ -75,7 +75,7 @@ func (m *Machine) setClock() error {
 		return nil
 	}
 	latest := latestTSC(c.vcpus)
-	kvmclock := m.shownClock(latest) + c.advance
+	kvmclock := m.observedClock(latest) + c.advance
 	tsc := make([]uint64, len(m.vcpus))
 	for i, v := range c.vcpus {
 		tsc[i] = latest + cycles(c.advance, m.tscKHz) + v.adjust
@@ -89,7 +89,7 @@ func (m *Machine) setClock() error {
 		return err
 	}
 	for i, v := range m.vcpus {
-		if t := c.vcpus[i]; t.deadlines { // even if 0: an earlier run may have left a deadline
+		if t := c.vcpus[i]; t.hasDeadline { // even if 0: an earlier run may have left a deadline
 			if err := setMSR(v.kvm, msrTSCDeadline, t.deadline); err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (m *Machine) setClock() error {
 
 // observedClock returns the latest kvmclock value that the loaded guest can have read, directly or as Hyper-V reference
 // time. Any vCPU may read any other's page.
-func (m *Machine) shownClock(latest uint64) time.Duration {
+func (m *Machine) observedClock(latest uint64) time.Duration {
 	shown := m.clock.kvmclock
 	for _, v := range m.clock.vcpus {
 		var seen uint64 // stays 0 if the page is damaged
@@ -112,7 +112,7 @@ func (m *Machine) shownClock(latest uint64) time.Duration {
 		if b := new([referencePageBytes]byte); v.reference != 0 && m.ram.Access(v.reference, b[:], false) == nil {
 			seen = parseReferencePage(b).at(latest + v.adjust)
 		}
-		shown = max(shown, shownClock(m.clock.kvmclock, m.tscKHz, seen))
+		shown = max(shown, observedClock(m.clock.kvmclock, m.tscKHz, seen))
 	}
 	return shown
 }

@@ -19,7 +19,7 @@ func TestScaledTSCBeginsAtZero(t *testing.T) {
 		t.Skip("needs a KVM that can scale a guest's time stamp counter")
 	}
 	for _, khz := range []int{host.TSCKHz / 10 * 7, host.TSCKHz / 10 * 13} {
-		model := host.Guests()
+		model := host.GuestModel()
 		model.TSCKHz = khz
 		made := time.Now()
 		m := newMachine(t, Config{CPUs: 3, CPU: &model})

@@ -62,7 +62,7 @@ func (c *Capture) collect(run func(c *Capture, chunks int, work chunkWork) error
 		}
 	}
 	if n := len(c.Pages); cap(c.Data) < n*memory.PageSize {
-		c.grow(c.roomFor(n))
+		c.grow(c.capacityFor(n))
 	}
 	c.Data = c.Data[:len(c.Pages)*memory.PageSize]
 	return run(c, chunkCount(c.Pages), (*Capture).copyChunk)

@@ -119,7 +119,7 @@ func probeMSRs(sys *kvm.System, c *kvm.VCPU) (usable cpu.MSRSet, list uint32, er
 		fmt.Fprintf(h, "%x ", i)
 	}
 	for _, r := range cpu.MSRs {
-		if (has[r.Index] || r.Unlisted) && takesBack(c, r.Index) {
+		if (has[r.Index] || r.Unlisted) && msrRoundTrips(c, r.Index) {
 			usable.Add(r.Index)
 		}
 	}
@@ -127,7 +127,7 @@ func probeMSRs(sys *kvm.System, c *kvm.VCPU) (usable cpu.MSRSet, list uint32, er
 }
 
 // msrRoundTrips reports whether KVM can read an MSR and accepts the value when it is written back.
-func takesBack(c *kvm.VCPU, index uint32) bool {
+func msrRoundTrips(c *kvm.VCPU, index uint32) bool {
 	one := kvm.MSRs{N: 1}
 	one.Entries[0].Index = index
 	if n, err := c.GetMSRs(&one); err != nil || n != 1 {
@@ -142,10 +142,10 @@ func takesBack(c *kvm.VCPU, index uint32) bool {
 
 // verifyMSRs checks again, on a vCPU with the guest's CPU model, that every checkpointed MSR can be read and written,
 // and drops those that can't. If the guest needs one of them, that is an error now rather than at a failover.
-func (m *Machine) settleMSRs(c *kvm.VCPU) error {
+func (m *Machine) verifyMSRs(c *kvm.VCPU) error {
 	var lost []string
 	m.msrs = slices.DeleteFunc(m.msrs, func(index uint32) bool {
-		if takesBack(c, index) {
+		if msrRoundTrips(c, index) {
 			return false
 		}
 		if r, _ := cpu.FindMSR(index); r.Needs != "-" {
@@ -189,7 +189,7 @@ func (m *Machine) chooseCPU(sys *kvm.System, c *kvm.VCPU) error {
 	if err != nil {
 		return fmt.Errorf("find out what CPU a guest can have: %w", err)
 	}
-	m.model = host.Guests()
+	m.model = host.GuestModel()
 	if m.cfg.CPU != nil {
 		m.model = *m.cfg.CPU
 	}
@@ -235,7 +235,7 @@ func (m *Machine) hideCounters() {
 }
 
 // applyCPUModel configures a new vCPU as the chosen CPU model.
-func (v *vcpu) shape() error {
+func (v *vcpu) applyCPUModel() error {
 	m := v.m
 	if m.scaledTSC {
 		if err := v.kvm.SetTSCKHz(m.tscKHz); err != nil {
@@ -262,7 +262,7 @@ func (v *vcpu) shape() error {
 		return err
 	}
 	if v.id == 0 {
-		if err := m.settleMSRs(v.kvm); err != nil {
+		if err := m.verifyMSRs(v.kvm); err != nil {
 			return err
 		}
 	}

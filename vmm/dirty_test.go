@@ -146,7 +146,7 @@ func (c *copier) pause() {
 	if !c.watching {
 		clear(c.late)
 	}
-	c.capture.Most = max(0, c.rng.IntN(60)-30)
+	c.capture.MaxPages = max(0, c.rng.IntN(60)-30)
 	if c.capture.Differ = nil; len(c.left) == 0 && c.rng.IntN(3) > 0 {
 		c.capture.Differ = unchanged(func(page uint32, content []byte) bool {
 			return c.image[int(page)] == binary.LittleEndian.Uint64(content)
@@ -189,17 +189,17 @@ func (c *copier) pause() {
 			took(int(p), c.image[int(p)])
 		}
 	}
-	if c.capture.Left {
+	if c.capture.Partial {
 		c.parts++
-		if n := len(c.capture.Pages); n > c.capture.Most+63 {
-			c.t.Fatalf("%d pages are captured, %d may be", n, c.capture.Most)
+		if n := len(c.capture.Pages); n > c.capture.MaxPages+63 {
+			c.t.Fatalf("%d pages are captured, %d may be", n, c.capture.MaxPages)
 		}
 	} else {
 		clear(c.since)
 		clear(c.must)
 	}
 	maps.Copy(c.since, c.late)
-	if len(c.left) > 0 || c.capture.Left {
+	if len(c.left) > 0 || c.capture.Partial {
 		return
 	}
 	for _, p := range c.used {
@@ -212,7 +212,7 @@ func (c *copier) pause() {
 // hot reports that a page counts as written, whoever has written it.
 func (c *copier) hot(p int) bool {
 	l, ok := c.m.dirty.kvm.(*ringLog)
-	return c.m.dirty.kvm.hot().of(p/64)&(1<<(p%64)) != 0 || ok && l.kept.Has(p)
+	return c.m.dirty.kvm.hot().of(p/64)&(1<<(p%64)) != 0 || ok && l.unwatched.Has(p)
 }
 
 // ask asks what a running machine can be asked.
@@ -385,7 +385,7 @@ func TestHotPagesCoolInTurns(t *testing.T) {
 		if err := pauseOf(m).Capture(c); err != nil {
 			t.Fatal(err)
 		}
-		if n := log.unmapped - before; n > coolMost+32 {
+		if n := log.unmapped - before; n > maxCoolsPerPause+32 {
 			t.Fatalf("a pause has the host forget pages %d times", n)
 		}
 	}
@@ -406,7 +406,7 @@ func TestHotPagesCoolInTurns(t *testing.T) {
 	}
 	captures := 0
 	for n := 1; n > 0; captures++ {
-		if captures > 3*hotForDear {
+		if captures > 3*hotForCostly {
 			t.Fatalf("after %d captures of a guest at rest %d pages count as written", captures, n)
 		}
 		capture()

@@ -14,7 +14,7 @@ import (
 func TestDiskErrorsAreLoggedOnceAKind(t *testing.T) {
 	core, logs := observer.New(zap.ErrorLevel)
 	told := 0
-	w := &diskWatch{log: zap.New(core), tell: func(e DiskError) bool { told++; return e.Op == "write" }}
+	w := &diskErrorLog{log: zap.New(core), notify: func(e DiskError) bool { told++; return e.Op == "write" }}
 	for range 3 {
 		for _, e := range []DiskError{
 			{Op: "write", Err: fmt.Errorf("write: %w", unix.ENOSPC)}, {Op: "write", Err: unix.EIO},

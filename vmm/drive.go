@@ -49,7 +49,7 @@ type drives interface {
 // addDrive creates the guest's drives. They are the last device, so that firmware tries the guest's own disks first.
 // The caller holds the device lock.
 func (m *Machine) addDrive(host *pci.Host) error {
-	w := &diskWatch{log: m.log.With(zap.Bool("drive", true))} // only logged: a bad medium is no reason to leave the host
+	w := &diskErrorLog{log: m.log.With(zap.Bool("drive", true))} // only logged: a bad medium is no reason to leave the host
 	c, failed := m.cfg.Drive, func(e DiskError) { w.failed(e) }
 	var d drives
 	var err error

@@ -17,7 +17,7 @@ import (
 var ErrNotHeld = errors.New("the guest runs")
 
 // dumpChunkPages is the number of pages written at a time.
-const dumpPiece = 256
+const dumpChunkPages = 256
 
 // DumpFile receives a dump at ascending offsets.
 type DumpFile interface {
@@ -87,14 +87,14 @@ func (m *Machine) dumpPages(f DumpFile, from int, offsets []uint64) (next int, e
 }
 
 func (m *Machine) writePages(f DumpFile, from int, offsets []uint64) (next int, err error) {
-	start, end, err := m.ram.Populated(from, dumpPiece)
+	start, end, err := m.ram.Populated(from, dumpChunkPages)
 	if err != nil {
 		return m.ram.Pages(), err
 	}
 	if start == end {
 		return end, nil
 	}
-	end = min(end, start+dumpPiece)
+	end = min(end, start+dumpChunkPages)
 	for i, r := range m.ram.Regions() {
 		first := int(r.Offset / memory.PageSize)
 		if start < first || start >= first+int(r.Size/memory.PageSize) {

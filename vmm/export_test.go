@@ -96,7 +96,7 @@ func (e *earlyState) read(m *Machine) {
 		for i := range s.msrs.Entries {
 			s.msrs.Entries[i].Index = v.state.msrs.Entries[i].Index
 		}
-		if err := errors.Join(s.readAgain(v), s.readRest(v)); err != nil {
+		if err := errors.Join(s.readByIoctl(v), s.readRest(v)); err != nil {
 			return // the machine is closed
 		}
 		e.Lock()
@@ -186,7 +186,7 @@ func (m *Machine) SavedIsNow() error {
 			now.msrs.Entries[i].Index = saved.msrs.Entries[i].Index
 		}
 		mp, e := v.kvm.MPState()
-		if e = errors.Join(e, now.readAgain(v)); e != nil {
+		if e = errors.Join(e, now.readByIoctl(v)); e != nil {
 			return e
 		}
 		saved.sregs.InterruptBitmap, now.sregs.InterruptBitmap = [4]uint64{}, [4]uint64{} // the same is in the events
@@ -212,12 +212,12 @@ func (m *Machine) SavedIsNow() error {
 }
 
 // SaveApart has each vCPU's thread save all of its state, as on a host with processors to spare.
-func (m *Machine) SaveApart() { m.spin, m.eachItsOwn, m.sharesWork = true, true, true }
+func (m *Machine) SaveApart() { m.spin, m.parallelSave, m.sharesWork = true, true, true }
 
 // Sleeping is how many vCPUs have executed nothing since their state was saved.
 func (m *Machine) Sleeping() (n int) {
 	for _, v := range m.vcpus {
-		if v.asleep.began {
+		if v.asleep.halted {
 			n++
 		}
 	}

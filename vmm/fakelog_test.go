@@ -20,7 +20,7 @@ type fakeLog struct {
 	rng   *rand.Rand
 	ram   *memory.RAM
 	slots []memorySlot
-	first kvm.FirstLog
+	first kvm.InitialLog
 	on    []bool
 	// Words of pages, in memory.RAM's numbering.
 	written, guarded []uint64
@@ -56,7 +56,7 @@ func newFakeLog(t testing.TB, ram *memory.RAM, slots []memorySlot, rings int) *f
 	return f
 }
 
-func (f *fakeLog) LogFrom(first kvm.FirstLog) error { f.first = first; return nil }
+func (f *fakeLog) SetInitialLog(first kvm.InitialLog) error { f.first = first; return nil }
 
 func (f *fakeLog) SetMemory(slot uint32, gpa uint64, mem []byte, on bool) error {
 	s := f.slots[slot]

@@ -30,9 +30,9 @@ type damage struct {
 
 // damagedPage is a page that is waiting for Heal.
 type damagedPage struct {
-	since time.Time
-	met   bool // a vCPU or device is waiting for it
-	done  chan struct{}
+	since  time.Time
+	needed bool // a vCPU or device is waiting for it
+	done   chan struct{}
 }
 
 // errGaveUp means that a damaged page will not be repaired.
@@ -50,7 +50,7 @@ func (v *vcpu) drainKicks() {
 
 // handleBusError handles a memory error that the kernel signaled to this vCPU's thread during KVM_RUN. busy is true if
 // the vCPU has a device access in progress; it will hit the page again later.
-func (v *vcpu) metDamage(e kvm.BusError, busy bool) {
+func (v *vcpu) handleBusError(e kvm.BusError, busy bool) {
 	off, ok := offsetIn(v.m.ram.Bytes(), e.Addr)
 	switch {
 	case !ok:
@@ -186,7 +186,7 @@ func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 		delete(d.pages, f.Page)
 		p = nil
 	}
-	if p != nil && (p.met || f.Optional) {
+	if p != nil && (p.needed || f.Optional) {
 		return p
 	}
 	if p == nil {
@@ -196,7 +196,7 @@ func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 		p = &damagedPage{since: time.Now(), done: make(chan struct{})}
 		d.pages[f.Page] = p
 	}
-	p.met = !f.Optional
+	p.needed = !f.Optional
 	f.Since = p.since
 	m.log.Error("a page of guest memory can't be read", zap.Int("page", f.Page), zap.Uint64("gpa", f.GPA),
 		zap.Int("vcpu", f.VCPU), zap.Bool("action_optional", f.Optional))
@@ -208,7 +208,7 @@ func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 
 // repairForDevice blocks a device's thread, with the device lock held, until a damaged page that it has hit is
 // repaired.
-func (m *Machine) mendForDevice(page int) error {
+func (m *Machine) repairForDevice(page int) error {
 	if m.cfg.OnMemoryFault == nil {
 		m.log.Error("a page of guest memory that a device needs can't be read", zap.Int("page", page))
 		m.PowerEvent(platform.Crashed)
@@ -307,7 +307,7 @@ func (m *Machine) forgetDamage() {
 }
 
 // clearDamage removes a page that is readable again from the damaged set.
-func (m *Machine) undamaged(page int) {
+func (m *Machine) clearDamage(page int) {
 	d := &m.damage
 	d.Lock()
 	defer d.Unlock()
@@ -331,7 +331,7 @@ func (v *vcpu) awaitHeal() {
 // at any time. The page is not marked dirty, because the replica already has data. A page that was discarded after it
 // was found damaged is left unchanged.
 func (m *Machine) Heal(page int, data []byte) error {
-	if err := m.ram.Mend(page, data); err != nil {
+	if err := m.ram.Repair(page, data); err != nil {
 		return fmt.Errorf("repair a page of guest memory: %w", err)
 	}
 	m.healed(page)
@@ -349,7 +349,7 @@ func (m *Machine) StillDamaged(page int) bool {
 
 // healed wakes the threads waiting for a page that is readable again.
 func (m *Machine) healed(page int) {
-	m.undamaged(page)
+	m.clearDamage(page)
 	var again []MemoryFault
 	g := &m.gate
 	g.Lock()

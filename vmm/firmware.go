@@ -27,7 +27,7 @@ func (m *Machine) addBIOSConsole() (_ firmware.File, err error) {
 func (m *Machine) addFirmware(host *pci.Host) error {
 	d := &m.devices
 	disk := m.cfg.fixedDisks()
-	w := &diskWatch{log: m.log, tell: m.diskFailed}
+	w := &diskErrorLog{log: m.log, notify: m.diskFailed}
 	flash, err := firmware.NewFlash(m, firmware.FlashConfig{
 		File: m.cfg.Firmware.File, Disk: disk,
 		// The callback may block. The vCPU does not wait for it, because there is no request to hold.

@@ -25,45 +25,45 @@ type gate struct {
 	arrived  int
 	releases uint64 // how often all vCPUs have been released
 
-	requested bool      // a pause has been requested
-	since     time.Time // when it was requested
-	out       time.Time // when the last vCPU arrived
-	saving    int       // threads that are saving state for the pause
-	own       int       // vCPUs that have finished saveOwn
-	common    bool      // a thread has begun to save the PIT and the interrupt controllers
-	ready     bool      // and has finished
-	saved     int       // vCPUs that are completely saved
-	round     uint64    // identifies the pause; see nextRound
-	pausing   bool      // OnPause is running
-	pauser    int       // ID of the thread that runs it
-	job       *pageJob  // work that it wants help with; nil if none
+	requested     bool      // a pause has been requested
+	since         time.Time // when it was requested
+	allOutAt      time.Time // when the last vCPU arrived
+	saving        int       // threads that are saving state for the pause
+	ownSaved      int       // vCPUs that have finished saveOwn
+	commonClaimed bool      // a thread has begun to save the PIT and the interrupt controllers
+	commonSaved   bool      // and has finished
+	saved         int       // vCPUs that are completely saved
+	round         uint64    // identifies the pause; see nextRound
+	pausing       bool      // OnPause is running
+	pauser        int       // ID of the thread that runs it
+	job           *pageJob  // work that it wants help with; nil if none
 
 	busy    bool   // exclusive is running its function
 	claimed bool   // exclusive is waiting to do so
 	runs    uint64 // how often Start was called
 
-	started bool // from Start until Stop
-	staying bool // OnPause returned false; until Resume
-	overdue int  // disks with a guest request that has timed out
-	holds   int  // callers of holdVCPUs
-	closing bool
-	power   platform.PowerEvent
-	told    bool // OnPower has been called
-	broken  bool // OnFault has been called
+	started       bool // from Start until Stop
+	keptPaused    bool // OnPause returned false; until Resume
+	overdue       int  // disks with a guest request that has timed out
+	holds         int  // callers of holdVCPUs
+	closing       bool
+	power         platform.PowerEvent
+	powerReported bool // OnPower has been called
+	broken        bool // OnFault has been called
 }
 
 // held reports whether the vCPUs must keep waiting.
 func (g *gate) held() bool {
-	return !g.started || g.staying || g.overdue > 0 || g.holds > 0 || g.power != 0 || g.broken
+	return !g.started || g.keptPaused || g.overdue > 0 || g.holds > 0 || g.power != 0 || g.broken
 }
 
 // reserved reports whether exclusive prevents a pause from starting.
-func (g *gate) reserved() bool { return g.busy || g.claimed && !g.staying }
+func (g *gate) reserved() bool { return g.busy || g.claimed && !g.keptPaused }
 
 // nextRound invalidates the state saved so far.
 func (g *gate) nextRound() {
 	g.round++
-	g.own, g.common, g.ready, g.saved = 0, false, false, 0
+	g.ownSaved, g.commonClaimed, g.commonSaved, g.saved = 0, false, false, 0
 }
 
 // exclusive runs fn while no vCPU runs or saves its state, and no pause is in progress or can start. The caller must
@@ -80,7 +80,7 @@ func (m *Machine) exclusive(run uint64, fn func() error) error {
 			g.Unlock()
 			return ErrStopped
 		}
-		if g.arrived == len(m.vcpus) && !g.pausing && g.saving == 0 && !g.staying {
+		if g.arrived == len(m.vcpus) && !g.pausing && g.saving == 0 && !g.keptPaused {
 			break
 		}
 		g.claimed = true
@@ -107,14 +107,14 @@ func (m *Machine) RequestPause() {
 	g.Lock()
 	if !g.requested {
 		g.requested, g.since = true, time.Now()
-		m.callOut()
+		m.summonVCPUs()
 	}
 	g.Unlock()
 }
 
 // RequestStaggeredPause is a RequestPause for tests. It kicks the vCPUs one at a time, and calls between once each is
 // out while the remaining ones keep running, as happens on a busy host. It returns when all have been kicked.
-func (m *Machine) RequestPauseInTurn(between func()) {
+func (m *Machine) RequestStaggeredPause(between func()) {
 	g := &m.gate
 	g.Lock()
 	defer g.Unlock()
@@ -133,9 +133,9 @@ func (m *Machine) RequestPauseInTurn(between func()) {
 		if i == len(m.vcpus)-1 {
 			return
 		}
-		for begun := time.Now(); g.arrived <= i && g.releases == release && time.Since(begun) < inTurnTime; {
+		for begun := time.Now(); g.arrived <= i && g.releases == release && time.Since(begun) < staggerTimeout; {
 			g.Unlock()
-			time.Sleep(inTurnLook)
+			time.Sleep(staggerPollInterval)
 			g.Lock()
 		}
 		g.Unlock()
@@ -146,8 +146,8 @@ func (m *Machine) RequestPauseInTurn(between func()) {
 
 // RequestStaggeredPause waits only this long for each vCPU. The pause itself still waits for all.
 const (
-	inTurnTime = time.Second
-	inTurnLook = 50 * time.Microsecond
+	staggerTimeout      = time.Second
+	staggerPollInterval = 50 * time.Microsecond
 )
 
 // Resume restarts the devices and vCPUs after OnPause has returned false.
@@ -156,14 +156,14 @@ func (m *Machine) Resume() {
 	defer m.Unlock()
 	g := &m.gate
 	g.Lock()
-	staying := g.staying && g.started
+	staying := g.keptPaused && g.started
 	g.Unlock()
 	if !staying {
 		return
 	}
 	m.activateOrCrash()
 	g.Lock()
-	g.staying = false
+	g.keptPaused = false
 	g.broadcast()
 	g.Unlock()
 }
@@ -178,7 +178,7 @@ func (m *Machine) diskOverdue(waits bool) {
 		if g.overdue++; g.overdue == 1 {
 			m.log.Warn("the guest is paused: a request to one of its disks has timed out")
 			m.devices.watchdog.Suspend()
-			m.callOut()
+			m.summonVCPUs()
 		}
 		return
 	}
@@ -203,7 +203,7 @@ func (m *Machine) holdVCPUs() (release func()) {
 	defer g.Unlock()
 	g.holds++
 	if g.started && !g.closing {
-		m.callOut()
+		m.summonVCPUs()
 	}
 	for g.started && !g.closing && g.arrived < len(m.vcpus) {
 		g.wait(false)
@@ -217,7 +217,7 @@ func (m *Machine) holdVCPUs() (release func()) {
 }
 
 // summonVCPUs makes every vCPU thread come to the gate. The caller holds the gate's mutex.
-func (m *Machine) callOut() {
+func (m *Machine) summonVCPUs() {
 	m.attention.Store(true)
 	for _, v := range m.vcpus {
 		v.kick()
@@ -227,15 +227,15 @@ func (m *Machine) callOut() {
 
 // passGate takes a vCPU's thread through the gate. It returns true when the vCPU may run, or false if the thread must
 // exit.
-func (m *Machine) attend(v *vcpu) bool {
+func (m *Machine) passGate(v *vcpu) bool {
 	v.complete()
 	g := &m.gate
 	g.Lock()
 	defer g.Unlock()
 	release := g.releases
 	if g.arrived++; g.arrived == len(m.vcpus) {
-		g.out = time.Now()
-		if m.eachItsOwn || g.claimed || g.holds > 0 || !g.started { // another thread waits for this
+		g.allOutAt = time.Now()
+		if m.parallelSave || g.claimed || g.holds > 0 || !g.started { // another thread waits for this
 			g.broadcast()
 		}
 	}
@@ -254,13 +254,13 @@ func (m *Machine) attend(v *vcpu) bool {
 		case saves && v.ownRound <= g.round:
 			if round, ok := m.saveInRound(v.saveOwn); ok {
 				v.ownRound = round
-				g.own++
+				g.ownSaved++
 			}
 		case g.arrived < len(m.vcpus), g.pausing, g.reserved():
 			g.wait(m.spin && g.requested && !g.reserved())
-		case saves && (g.own < len(m.vcpus) || g.common && !g.ready): // others are saving, and the last one continues
+		case saves && (g.ownSaved < len(m.vcpus) || g.commonClaimed && !g.commonSaved): // others are saving, and the last one continues
 			g.wait(m.spin)
-		case saves && !g.ready:
+		case saves && !g.commonSaved:
 			m.saveCommon()
 		case saves && v.savedRound <= g.round:
 			if round, ok := m.saveInRound(v.saveRest); ok {
@@ -270,9 +270,9 @@ func (m *Machine) attend(v *vcpu) bool {
 			}
 		case saves: // others are still saving
 			g.wait(m.spin)
-		case g.power != 0 && g.started && !g.told:
-			g.told = true
-			m.tellPower(g.power)
+		case g.power != 0 && g.started && !g.powerReported:
+			g.powerReported = true
+			m.notifyPower(g.power)
 		case g.held():
 			g.wait(false)
 		default:
@@ -288,10 +288,10 @@ func (m *Machine) attend(v *vcpu) bool {
 // caller holds the gate's mutex, which is released during the work.
 func (m *Machine) saveCommon() {
 	g := &m.gate
-	g.common = true
+	g.commonClaimed = true
 	round, ok := m.saveInRound(func() {
 		m.saveSources()
-		if !m.eachItsOwn {
+		if !m.parallelSave {
 			for _, v := range m.vcpus {
 				v.saveRest()
 			}
@@ -300,8 +300,8 @@ func (m *Machine) saveCommon() {
 	if !ok {
 		return
 	}
-	g.ready = true
-	if m.eachItsOwn {
+	g.commonSaved = true
+	if m.parallelSave {
 		g.broadcast()
 		return
 	}
@@ -315,7 +315,7 @@ func (m *Machine) saveCommon() {
 // pauseOnceSaved runs the pause on this thread if all state has been saved and the machine has not been stopped.
 func (m *Machine) pauseOnceSaved() {
 	if g := &m.gate; g.saved == len(m.vcpus) && g.started {
-		m.pauseHere()
+		m.runPause()
 	}
 }
 
@@ -340,37 +340,37 @@ func (m *Machine) saveInRound(save func()) (round uint64, ok bool) {
 }
 
 // runPause runs a pause on this thread. The caller holds the gate's mutex, which is released during the pause.
-func (m *Machine) pauseHere() {
+func (m *Machine) runPause() {
 	g := &m.gate
 	g.requested, g.pausing, g.pauser = false, true, unix.Gettid()
-	if g.out.Before(g.since) { // the vCPUs were already at the gate
-		g.out = g.since
+	if g.allOutAt.Before(g.since) { // the vCPUs were already at the gate
+		g.allOutAt = g.since
 	}
-	m.pause.timings = CaptureTimings{Stop: g.out.Sub(g.since), State: time.Since(g.out)}
-	wasStaying := g.staying
+	m.pause.timings = CaptureTimings{Stop: g.allOutAt.Sub(g.since), State: time.Since(g.allOutAt)}
+	wasKeptPaused := g.keptPaused
 	g.Unlock()
 
-	goOn := true
+	resume := true
 	m.Lock()
 	if onPause := m.onPause(); onPause != nil {
 		m.pause.valid.Store(true)
-		goOn = onPause(&m.pause)
+		resume = onPause(&m.pause)
 		m.pause.valid.Store(false)
 	}
 	switch {
-	case !goOn && !wasStaying:
+	case !resume && !wasKeptPaused:
 		m.suspend()
 		g.Lock()
 		if g.started { // not stopped by OnPause itself
 			m.park()
 		}
 		g.Unlock()
-	case goOn && wasStaying:
+	case resume && wasKeptPaused:
 		m.activateOrCrash()
 	}
 	g.Lock()
 	m.Unlock()
-	g.staying, g.pausing, g.pauser = !goOn, false, 0
+	g.keptPaused, g.pausing, g.pauser = !resume, false, 0
 	g.nextRound()
 	g.broadcast()
 }
@@ -397,7 +397,7 @@ func (m *Machine) hostFault(err error) {
 		return
 	}
 	g.broken = true
-	m.callOut()
+	m.summonVCPUs()
 	if b != nil {
 		b.fail(err)
 	} else {

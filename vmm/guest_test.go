@@ -47,13 +47,13 @@ func requireKVM(t testing.TB) {
 // eachLog runs a test with either way in which KVM records what the guest writes.
 func eachLog(t *testing.T, test func(t *testing.T)) {
 	requireKVM(t)
-	defer func(from uint64, entries int) { ringFrom, ringEntries = from, entries }(ringFrom, ringEntries)
+	defer func(from uint64, entries int) { ringMinBytes, ringEntries = from, entries }(ringMinBytes, ringEntries)
 	ringEntries = 1024 // the least that KVM takes on every processor
 	for _, kind := range []struct {
 		name string
 		from uint64
 	}{{"bitmaps", math.MaxUint64}, {"lists", 0}} {
-		ringFrom = kind.from
+		ringMinBytes = kind.from
 		t.Run(kind.name, test)
 	}
 }

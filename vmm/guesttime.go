@@ -60,15 +60,15 @@ func (p pvclock) at(tsc uint64) uint64 {
 
 // maxPVClockSkew is how far a guest's kvmclock may be ahead of KVM's for reasons other than TSC scaling. A host whose
 // clock source is not the TSC synchronizes the two only every few minutes.
-const pvclockApart = 100 * time.Millisecond
+const maxPVClockSkew = 100 * time.Millisecond
 
 // observedClock returns the kvmclock value that the guest has seen, given KVM's value clock and the value seen computed
 // from guest memory. With TSC scaling, KVM rounds the rate down to whole kHz before it computes mul. The guest's clock
 // then runs faster than KVM's, by about 40 ms a day at 2 GHz, and would go backwards if it resumed from KVM's. A value
 // that is further ahead is ignored: it was written not by KVM but by a guest that has reused the memory.
-func shownClock(clock time.Duration, khz int, seen uint64) time.Duration {
+func observedClock(clock time.Duration, khz int, seen uint64) time.Duration {
 	ahead := time.Duration(seen) - clock
-	if most := 2*(clock/time.Duration(khz)) + pvclockApart; ahead <= 0 || ahead > most {
+	if limit := 2*(clock/time.Duration(khz)) + maxPVClockSkew; ahead <= 0 || ahead > limit {
 		return clock
 	}
 	return clock + ahead

@@ -38,7 +38,7 @@ func TestShownClock(t *testing.T) {
 		{"KVM's page is not there any more", day, time.Second, 0}, {"nor ever was", time.Second, math.MaxInt64 - day, 0},
 		{"far behind", day, -day, 0}, {"negative", day, math.MinInt64, 0},
 	} {
-		if got := shownClock(c.clock, 2_100_000, uint64(c.clock+c.ahead)) - c.clock; got != c.want {
+		if got := observedClock(c.clock, 2_100_000, uint64(c.clock+c.ahead)) - c.clock; got != c.want {
 			t.Errorf("%s: %v further on than KVM's clock, want %v", c.name, got, c.want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestGuestTimeNeverGoesBack(t *testing.T) {
 
 			outage := time.Duration(r.Int64N(int64(time.Minute)))
 			real += ran + outage
-			clock = shownClock(time.Duration(own.at(now)), guest, seen) + outage
+			clock = observedClock(time.Duration(own.at(now)), guest, seen) + outage
 			if clock < time.Duration(seen)+outage {
 				t.Fatalf("%+v, for %v: kvmclock goes back by %v", k, ran, time.Duration(seen)+outage-clock)
 			}

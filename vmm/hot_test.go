@@ -61,7 +61,7 @@ func hotPagesAreSeldomWatched(t *testing.T, dear bool) {
 }
 
 func TestHotPagesAreFew(t *testing.T) {
-	const words = 2 * hotMost / 64
+	const words = 2 * defaultMaxHot / 64
 	var h hotPages
 	h.init(words, false)
 	for range 10 {
@@ -70,8 +70,8 @@ func TestHotPagesAreFew(t *testing.T) {
 			h.watch(i, ^uint64(0), 0)
 		}
 	}
-	if h.count < hotMost/2 || h.count >= hotMost+64 {
-		t.Errorf("%d pages are not watched, %d should be the most", h.count, hotMost)
+	if h.count < defaultMaxHot/2 || h.count >= defaultMaxHot+64 {
+		t.Errorf("%d pages are not watched, %d should be the most", h.count, defaultMaxHot)
 	}
 	before := h.count
 	h.next()

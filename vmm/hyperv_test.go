@@ -211,7 +211,7 @@ func TestReferenceTimeNeverGoesBack(t *testing.T) {
 		theirs := other.RAM().Bytes()[referenceTSCPage:]
 		binary.LittleEndian.PutUint32(theirs, page.sequence)
 		binary.LittleEndian.PutUint64(theirs[16:], uint64(seen)/100-page.at(tsc)/100)
-		if from := other.shownClock(tsc); from <= seen-100 || from > seen {
+		if from := other.observedClock(tsc); from <= seen-100 || from > seen {
 			t.Errorf("at %d kHz the guest has seen %v, and goes on from %v", model.TSCKHz, seen, from)
 		}
 		other.AdvanceClock(outage)

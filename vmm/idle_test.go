@@ -21,8 +21,8 @@ func TestNotifyIdle(t *testing.T) {
 	m.NotifyIdle(func() { t.Error("a cancelled function is called") })
 	m.NotifyIdle(nil)
 	m.NotifyIdle(func() { calls.Add(1) })
-	ran := m.Ran()
-	eventually(t, "the guest has spun through many polls", func() bool { return m.Ran() > ran+100*idlePoll })
+	ran := m.CPUTime()
+	eventually(t, "the guest has spun through many polls", func() bool { return m.CPUTime() > ran+100*idlePoll })
 	if calls.Load() != 0 {
 		t.Error("a spinning guest counts as idle")
 	}

@@ -39,7 +39,7 @@ const (
 // host may capture the LAPICs before the IOAPIC. If a line (the power button's) rises in between, the IOAPIC has the
 // interrupt and no LAPIC does, so no EOI would ever come and the input would be dead. The line is still high, so the
 // interrupt is delivered again.
-func (v *pendingVectors) settle(chip *kvm.IRQChip) {
+func (v *pendingVectors) clearStaleRemoteIRR(chip *kvm.IRQChip) {
 	le := binary.LittleEndian
 	for i := range kvm.IOAPICInputs {
 		at := chip[ioapicTable+8*i:]

@@ -252,7 +252,7 @@ func TestIOAPICWaitsForNobody(t *testing.T) {
 	for i, e := range []uint64{0x31 | level | accepted, 0x52 | level | accepted, 0x53 | level | accepted, 0x54 | edge, 0x55 | level} {
 		set(i, e)
 	}
-	v.settle(&chip)
+	v.clearStaleRemoteIRR(&chip)
 	for i, w := range want {
 		if got := binary.LittleEndian.Uint64(chip[ioapicTable+8*i:]); got != w {
 			t.Errorf("input %d: %#x, want %#x", i, got, w)
@@ -364,7 +364,7 @@ func TestInterruptIsNeverSavedHalf(t *testing.T) {
 		return binary.LittleEndian.Uint64(chip[ioapicTable+8*line:])&ioapicRemoteIRR != 0
 	}
 	for whole := 0; whole < 5; {
-		m.RequestPauseInTurn(func() { m.SetIRQ(line, true) })
+		m.RequestStaggeredPause(func() { m.SetIRQ(line, true) })
 		if err := <-saved; err != nil {
 			t.Fatal(err)
 		}

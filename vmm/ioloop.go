@@ -95,7 +95,7 @@ func (l *ioLoop) run(log *zap.Logger, ready chan<- struct{}) {
 	runtime.LockOSThread() // never unlocked: other goroutines must not inherit its scheduler settings
 	l.times.open()
 	nameThread(IOThreadName)
-	askForShortTurns()
+	requestShortTimeSlices()
 	close(ready)
 	var events [32]unix.EpollEvent
 	for {

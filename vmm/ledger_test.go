@@ -96,7 +96,7 @@ var (
 func wire(t *testing.T) (tap *taptest.Tap, far *os.File) {
 	t.Helper()
 	tap = taptest.New(t, 1)
-	return tap, tap.Far[0]
+	return tap, tap.Peers[0]
 }
 
 // A guest with a kernel of its own boots from its ELF image with all devices, answers on its

@@ -22,7 +22,7 @@ func readingIsNotWriting(t *testing.T) {
 	}
 	steps := 0
 	for at := 0; at < m.RAM().Pages(); steps++ {
-		next, err := m.MapAhead(at)
+		next, err := m.Prefault(at)
 		if errors.Is(err, errors.ErrUnsupported) {
 			t.Skipf("needs Linux 6.12: %v", err)
 		}
@@ -42,7 +42,7 @@ func readingIsNotWriting(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(t, m)
-	if _, err := m.MapAhead(0); !errors.Is(err, ErrRunning) {
+	if _, err := m.Prefault(0); !errors.Is(err, ErrRunning) {
 		t.Errorf("map the memory of a running guest: %v", err)
 	}
 	w := &writer{m: m}

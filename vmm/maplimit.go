@@ -14,16 +14,16 @@ import (
 
 const (
 	// Bounds of the limit on a branch's mapped pages.
-	mappedMin = 32 << 20 / memory.PageSize
-	mappedMax = 1 << 30 / memory.PageSize
+	minMappedLimit = 32 << 20 / memory.PageSize
+	maxMappedLimit = 1 << 30 / memory.PageSize
 	// zapTarget is how long KVM should take to drop them.
 	zapTarget = 10 * time.Millisecond
 	// mappedPollInterval is how often they are counted.
-	mappedPoll = 20 * time.Millisecond
+	mappedPollInterval = 20 * time.Millisecond
 )
 
 // initialMappedLimit is the limit until KVM has been timed.
-var mappedFirst = 128 << 20 / memory.PageSize
+var initialMappedLimit = 128 << 20 / memory.PageSize
 
 // mappingLimiter keeps the failover time of a branch independent of its memory size. When a branch ends, KVM drops each
 // page that it has mapped, and the guest can't run before that. So they are dropped earlier, whenever there are too
@@ -35,7 +35,7 @@ type mappingLimiter struct {
 }
 
 func (l *mappingLimiter) open(m *Machine) {
-	if m.ram.Pages() > 2*mappedFirst {
+	if m.ram.Pages() > 2*initialMappedLimit {
 		l.mapped, _ = m.vm.Counter("pages_4k") // dirty logging rules out larger pages
 	}
 }
@@ -46,9 +46,9 @@ func (l *mappingLimiter) start(m *Machine) {
 	}
 	var ctx context.Context
 	ctx, l.cancel = context.WithCancel(context.Background())
-	limit := uint64(mappedFirst)
+	limit := uint64(initialMappedLimit)
 	l.done.Go(func() {
-		poll := time.NewTicker(mappedPoll)
+		poll := time.NewTicker(mappedPollInterval)
 		defer poll.Stop()
 		for {
 			select {
@@ -68,7 +68,7 @@ func (l *mappingLimiter) start(m *Machine) {
 // mappedLimit returns the next limit, given how long it took to drop pages. Scattered pages cost more, because each has
 // its own page table.
 func mappedLimit(pages uint64, took time.Duration) uint64 {
-	return min(max(pages*uint64(zapTarget)/uint64(max(took, 1)), mappedMin), mappedMax)
+	return min(max(pages*uint64(zapTarget)/uint64(max(took, 1)), minMappedLimit), maxMappedLimit)
 }
 
 func (l *mappingLimiter) stop() {
@@ -97,7 +97,7 @@ func (m *Machine) zapMappings() {
 }
 
 // unmapPrefaulted undoes Prefault before a branch. It works in steps, so that a failover can cancel it.
-func (m *Machine) unmapAhead(cancelled func() bool) error {
+func (m *Machine) unmapPrefaulted(cancelled func() bool) error {
 	stop := func() bool { return cancelled != nil && cancelled() }
 	if err := m.ram.UnmapAll(stop); err != nil {
 		return err

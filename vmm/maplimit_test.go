@@ -26,7 +26,7 @@ func readInBranch(tb testing.TB, size uint32) *Machine {
 		label("spin").jmp("spin").
 		bytes(), nil)
 	to := Branch{Stuck: func(why string) { tb.Error(why) }, Failed: func(err error) { tb.Error(err) }}
-	if err := errors.Join(m.RAM().Part(), m.Branch(to)); err != nil {
+	if err := errors.Join(m.RAM().SplitImage(), m.Branch(to)); err != nil {
 		tb.Fatal(err)
 	}
 	m.ready = true // the registers are still those of load
@@ -39,8 +39,8 @@ func readInBranch(tb testing.TB, size uint32) *Machine {
 
 func TestABranchKeepsFewPagesMapped(t *testing.T) {
 	const pages, limit = 4096, 1024
-	defer func(was int) { mappedFirst = was }(mappedFirst)
-	mappedFirst = limit
+	defer func(was int) { initialMappedLimit = was }(initialMappedLimit)
+	initialMappedLimit = limit
 	m := readInBranch(t, pages*memory.PageSize)
 	if mapped, err := m.vm.Counter("pages_4k"); err == nil {
 		defer mapped.Close()
@@ -58,7 +58,7 @@ func TestABranchKeepsFewPagesMapped(t *testing.T) {
 }
 
 func TestMappedLimit(t *testing.T) {
-	for took, want := range map[time.Duration]uint64{0: mappedMax, zapTarget: 60000, 2 * zapTarget: 30000, time.Minute: mappedMin} {
+	for took, want := range map[time.Duration]uint64{0: maxMappedLimit, zapTarget: 60000, 2 * zapTarget: 30000, time.Minute: minMappedLimit} {
 		if got := mappedLimit(60000, took); got != want {
 			t.Errorf("after %v the limit is %d, want %d", took, got, want)
 		}

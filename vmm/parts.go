@@ -53,7 +53,7 @@ func (p machinePart) RestoreState(_ uint16, b []byte) error {
 	m.vectors = pendingVectors{} // the vCPUs come next
 	m.clock.kvmclock = time.Duration(clock)
 	m.gate.Lock()
-	m.gate.power, m.gate.told = power, false
+	m.gate.power, m.gate.powerReported = power, false
 	m.gate.Unlock()
 	return nil
 }
@@ -86,7 +86,7 @@ func (p *pitPart) SaveState(b []byte) []byte {
 
 func (p *pitPart) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
-	r.Fill(p.s[:])
+	r.ReadInto(p.s[:])
 	if err := r.Done(); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (p *irqchipPart) SaveState(b []byte) []byte {
 func (p *irqchipPart) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	for i := range p.s {
-		r.Fill(p.s[i][:])
+		r.ReadInto(p.s[i][:])
 		if id := binary.LittleEndian.Uint32(p.s[i][:]); int(id) != i {
 			r.Failf("interrupt controller %d in the place of %d", id, i)
 		}
@@ -125,7 +125,7 @@ func (p *irqchipPart) RestoreState(_ uint16, b []byte) error {
 	if err := r.Done(); err != nil {
 		return err
 	}
-	p.m.vectors.settle(&p.s[kvm.IOAPIC])
+	p.m.vectors.clearStaleRemoteIRR(&p.s[kvm.IOAPIC])
 	for i := range p.s {
 		if err := p.m.vm.SetIRQChipState(&p.s[i]); err != nil {
 			return fmt.Errorf("%w: %w", ErrState, err)

@@ -143,7 +143,7 @@ func dirtyTrackingIsExact(t *testing.T) {
 	if at, found := slices.BinarySearch(c.Pages, first); !found || len(c.Pages) < at+pages || c.Pages[at+pages-1] != first+pages-1 {
 		t.Errorf("not all of %d pages are captured, but %d in all", pages, len(c.Pages))
 	}
-	for range hotForDear + hotAfter { // until the pages that were in each capture are watched again
+	for range hotForCostly + hotAfter { // until the pages that were in each capture are watched again
 		capture()
 	}
 	if len(besidesTables(c.Pages)) != 0 {
@@ -354,7 +354,7 @@ func TestStayAndResume(t *testing.T) {
 	<-paused
 	answer <- false
 	at = m.peek(guestData)
-	eventually(t, "the stay begins", func() bool { m.gate.Lock(); defer m.gate.Unlock(); return m.gate.staying })
+	eventually(t, "the stay begins", func() bool { m.gate.Lock(); defer m.gate.Unlock(); return m.gate.keptPaused })
 	m.Resume()
 	eventually(t, "the guest goes on", func() bool { return m.peek(guestData) > at })
 }

@@ -107,8 +107,8 @@ func (m *Machine) PowerEvent(e platform.PowerEvent) {
 	g.Lock()
 	defer g.Unlock()
 	if g.power == 0 {
-		g.power, g.told = e, false
-		m.callOut()
+		g.power, g.powerReported = e, false
+		m.summonVCPUs()
 	}
 }
 

@@ -22,14 +22,14 @@ import (
 type DesiredState int
 
 const (
-	AsItIs  DesiredState = iota // visible if the machine's state has it visible
-	Plugged                     // visible, and reinserted if the guest ejects it
-	Ejected                     // the guest is asked to release it; a reset removes it
+	Unchanged DesiredState = iota // visible if the machine's state has it visible
+	Plugged                       // visible, and reinserted if the guest ejects it
+	Ejected                       // the guest is asked to release it; a reset removes it
 )
 
 // ejectRetryInterval is the delay before an eject request is repeated. Windows refuses while the device is in use, and
 // does not retry by itself.
-const askAgain = 30 * time.Second
+const ejectRetryInterval = 30 * time.Second
 
 // pluggable is a device model that can occupy a hot-plug slot.
 type pluggable interface {
@@ -52,7 +52,7 @@ type plugs struct {
 	published atomic.Uint32 // copy of visible, for readers without the lock
 
 	// Checkpointed state.
-	shown   uint32 // bitmask of slots whose devices the guest sees
+	visible uint32 // bitmask of slots whose devices the guest sees
 	notices pci.Notices
 }
 
@@ -93,7 +93,7 @@ func (m *Machine) AddNet(c NetConfig) error {
 }
 
 func (m *Machine) addDisk(c DiskConfig) error {
-	if err := m.plugs.free(c.Slot); err != nil {
+	if err := m.plugs.checkFree(c.Slot); err != nil {
 		return err
 	}
 	b, err := m.newDisk(m.plugs.host, c)
@@ -104,7 +104,7 @@ func (m *Machine) addDisk(c DiskConfig) error {
 }
 
 func (m *Machine) addNet(c NetConfig) error {
-	if err := m.plugs.free(c.Slot); err != nil {
+	if err := m.plugs.checkFree(c.Slot); err != nil {
 		return err
 	}
 	n, err := m.newNet(m.plugs.host, c)
@@ -114,7 +114,7 @@ func (m *Machine) addNet(c NetConfig) error {
 	return m.plugs.add(c.Slot, n)
 }
 
-func (p *plugs) free(slot int) error {
+func (p *plugs) checkFree(slot int) error {
 	if first := p.m.cfg.FirstSlot; p.m.isClosed.Load() || first == 0 || slot < first || slot > platform.LastSlot || p.devices[slot] != nil {
 		return fmt.Errorf("the machine has no free slot %d for hot plug", slot)
 	}
@@ -125,7 +125,7 @@ func (p *plugs) free(slot int) error {
 // worker also serves replication.
 func (p *plugs) add(slot int, device pluggable) error {
 	d := &p.m.devices
-	p.devices[slot], p.desired[slot], d.all = device, AsItIs, append(d.all, device)
+	p.devices[slot], p.desired[slot], d.all = device, Unchanged, append(d.all, device)
 	if d.suspended {
 		return nil
 	}
@@ -144,9 +144,9 @@ func (m *Machine) Remove(slot int) error {
 		m.Unlock()
 		return fmt.Errorf("slot %d has neither the last disk nor the last NIC", slot)
 	}
-	if p.shows(slot) {
-		p.show(slot, false)
-		p.tell(&p.notices.Inserted, slot) // the guest rescans the slot and finds it empty
+	if p.isVisible(slot) {
+		p.setVisible(slot, false)
+		p.notify(&p.notices.Inserted, slot) // the guest rescans the slot and finds it empty
 	}
 	device.Suspend()
 	p.host.Remove(slot)
@@ -162,7 +162,7 @@ func (m *Machine) Remove(slot int) error {
 
 // SetDesired sets the desired state of the device in a slot, and reports whether the guest sees the device. It must be
 // called repeatedly while an eject is pending, because a booting guest forgets the request.
-func (m *Machine) Want(slot int, w DesiredState) (seen bool) {
+func (m *Machine) SetDesired(slot int, w DesiredState) (seen bool) {
 	m.Lock()
 	defer m.Unlock()
 	p := &m.plugs
@@ -172,8 +172,8 @@ func (m *Machine) Want(slot int, w DesiredState) (seen bool) {
 	if p.desired[slot] != w {
 		p.desired[slot], p.asked[slot] = w, time.Time{}
 	}
-	p.follow()
-	return p.shows(slot)
+	p.reconcile()
+	return p.isVisible(slot)
 }
 
 // Pluggable reports whether the guest's ACPI tables include the hot-plug slots. Those of a guest booted by an earlier
@@ -183,11 +183,11 @@ func (m *Machine) Pluggable() bool {
 	m.Lock()
 	defer m.Unlock()
 	p := &m.plugs
-	return m.cfg.FirstSlot != 0 && (p.booted || p.shown != 0 || m.devices.acpi.Listens(platform.GPESlots))
+	return m.cfg.FirstSlot != 0 && (p.booted || p.visible != 0 || m.devices.acpi.GPEEnabled(platform.GPESlots))
 }
 
 // Running reports whether the machine has been started and not stopped since.
-func (m *Machine) Runs() bool {
+func (m *Machine) Running() bool {
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	return m.gate.started
@@ -195,7 +195,7 @@ func (m *Machine) Runs() bool {
 
 // VisibleSlots returns the bitmask of slots whose devices the guest sees in a captured state. It is fast, and does not
 // validate the state.
-func Shown(state []byte) (slots uint32) {
+func VisibleSlots(state []byte) (slots uint32) {
 	if b := platform.Section(state, (*plugs)(nil).StateID()); len(b) >= 4 {
 		return binary.LittleEndian.Uint32(b)
 	}
@@ -226,69 +226,69 @@ func (p *plugs) at(slot int) pluggable {
 	return p.devices[slot]
 }
 
-func (p *plugs) shows(slot int) bool { return p.shown&(1<<slot) != 0 }
+func (p *plugs) isVisible(slot int) bool { return p.visible&(1<<slot) != 0 }
 
 // setVisible attaches a device to the bus or detaches it. A detached device is reset.
-func (p *plugs) show(slot int, on bool) {
-	p.shown &^= 1 << slot
+func (p *plugs) setVisible(slot int, on bool) {
+	p.visible &^= 1 << slot
 	if on {
-		p.shown |= 1 << slot
+		p.visible |= 1 << slot
 	} else {
 		p.devices[slot].Reset()
-		p.notices.Asked &^= 1 << slot
+		p.notices.EjectRequested &^= 1 << slot
 		p.asked[slot] = time.Time{}
 	}
-	p.published.Store(p.shown)
-	p.host.Show(slot, on)
+	p.published.Store(p.visible)
+	p.host.SetVisible(slot, on)
 }
 
-func (p *plugs) tell(register *uint32, slot int) {
+func (p *plugs) notify(register *uint32, slot int) {
 	*register |= 1 << slot
 	p.m.devices.acpi.RaiseGPE(platform.GPESlots)
 }
 
 // reconcile moves each slot towards its desired state. It does nothing while the machine is suspended, whose state must
 // remain that of its last checkpoint, or in a branch, which gets its devices from checkpoints.
-func (p *plugs) follow() {
+func (p *plugs) reconcile() {
 	if p.m.devices.suspended || p.m.branch.Load() != nil {
 		return
 	}
 	for slot, device := range p.devices {
 		switch bit := uint32(1) << slot; {
 		case device == nil:
-		case p.desired[slot] == Plugged && !p.shows(slot):
-			p.show(slot, true)
-			p.tell(&p.notices.Inserted, slot)
+		case p.desired[slot] == Plugged && !p.isVisible(slot):
+			p.setVisible(slot, true)
+			p.notify(&p.notices.Inserted, slot)
 		case p.desired[slot] != Ejected:
-			p.notices.Asked &^= bit
-		case p.shows(slot) && (time.Since(p.asked[slot]) >= askAgain || p.notices.Asked&bit != 0):
+			p.notices.EjectRequested &^= bit
+		case p.isVisible(slot) && (time.Since(p.asked[slot]) >= ejectRetryInterval || p.notices.EjectRequested&bit != 0):
 			p.asked[slot] = time.Now()
-			p.tell(&p.notices.Asked, slot)
+			p.notify(&p.notices.EjectRequested, slot)
 		}
 	}
 }
 
 // ejected handles the guest's notification that it has released a slot's device.
 func (p *plugs) ejected(slot int) {
-	if p.at(slot) != nil && p.shows(slot) {
-		p.show(slot, false)
-		p.follow()
+	if p.at(slot) != nil && p.isVisible(slot) {
+		p.setVisible(slot, false)
+		p.reconcile()
 	}
 }
 
 // powerOn applies the desired states directly, for a guest that is about to boot.
 func (p *plugs) powerOn() {
 	for slot, device := range p.devices {
-		if device != nil && p.desired[slot] != AsItIs {
-			p.show(slot, p.desired[slot] == Plugged)
+		if device != nil && p.desired[slot] != Unchanged {
+			p.setVisible(slot, p.desired[slot] == Plugged)
 		}
 	}
-	p.booted, p.notices.Inserted, p.notices.Asked = true, 0, 0
+	p.booted, p.notices.Inserted, p.notices.EjectRequested = true, 0, 0
 }
 
 // idle reports whether there is nothing to save. The state then has no section for the slots, so a version without hot
 // plug can load it.
-func (p *plugs) idle() bool { return p.shown|p.notices.Inserted|p.notices.Asked == 0 }
+func (p *plugs) idle() bool { return p.visible|p.notices.Inserted|p.notices.EjectRequested == 0 }
 
 func (p *plugs) StateID() string      { return "pci-slots" }
 func (p *plugs) StateVersion() uint16 { return 1 }
@@ -297,9 +297,9 @@ func (p *plugs) StateVersion() uint16 { return 1 }
 // length u32 and a machine state whose only part is that device.
 func (p *plugs) SaveState(b []byte) []byte {
 	le := binary.LittleEndian
-	b = le.AppendUint32(le.AppendUint32(le.AppendUint32(b, p.shown), p.notices.Inserted), p.notices.Asked)
+	b = le.AppendUint32(le.AppendUint32(le.AppendUint32(b, p.visible), p.notices.Inserted), p.notices.EjectRequested)
 	for slot, device := range p.devices {
-		if p.shows(slot) {
+		if p.isVisible(slot) {
 			at := len(b)
 			b = platform.AppendState(le.AppendUint32(b, 0), []platform.Stateful{device})
 			le.PutUint32(b[at:], uint32(len(b)-at-4))
@@ -328,13 +328,13 @@ func (p *plugs) RestoreState(_ uint16, b []byte) error {
 	var err error
 	for slot, device := range p.devices {
 		if has := shown&(1<<slot) != 0; has && device != nil {
-			p.show(slot, true)
+			p.setVisible(slot, true)
 			err = errors.Join(err, platform.RestoreState(states[slot], []platform.Stateful{device}))
 		} else if has {
-			p.tell(&inserted, slot)
+			p.notify(&inserted, slot)
 		}
 	}
-	p.notices.Inserted, p.notices.Asked = inserted, asked
+	p.notices.Inserted, p.notices.EjectRequested = inserted, asked
 	return err
 }
 
@@ -343,10 +343,10 @@ func (m *Machine) restore(state []byte) error {
 	p, parts := &m.plugs, m.restoreOrder
 	for slot, device := range p.devices {
 		if device != nil {
-			p.show(slot, false)
+			p.setVisible(slot, false)
 		}
 	}
-	p.booted, p.notices.Inserted, p.notices.Asked = false, 0, 0
+	p.booted, p.notices.Inserted, p.notices.EjectRequested = false, 0, 0
 	if platform.Section(state, p.StateID()) != nil {
 		parts = append(slices.Clip(parts), p)
 	}

@@ -29,7 +29,7 @@ func inSlot(m *Machine, slot uint32) uint32 {
 func TestHotPlug(t *testing.T) {
 	requireKVM(t)
 	const none, aDisk, aCard = 0xffff, 0x1042, 0x1041
-	const inserted, asked, eject = platform.SlotsPort + platform.SlotsInserted, platform.SlotsPort + platform.SlotsAsked, platform.SlotsPort + platform.SlotsEject
+	const inserted, asked, eject = platform.SlotsPort + platform.SlotsInserted, platform.SlotsPort + platform.SlotsEjectRequested, platform.SlotsPort + platform.SlotsEject
 	states := make(chan []byte, 1)
 	cfg := Config{MemoryBytes: 64 << 20, Kernel: ledger.Image(), FirstSlot: 7, Disks: []DiskConfig{{File: disk(t, 16<<20)}},
 		OnPause: func(p *Pause) bool {
@@ -63,32 +63,32 @@ func TestHotPlug(t *testing.T) {
 		return nil
 	}))
 	before := state()
-	if !m.Want(8, Plugged) || !m.Want(7, Plugged) || peek(m, inserted) != 1<<7|1<<8 || peek(m, inserted) != 0 ||
+	if !m.SetDesired(8, Plugged) || !m.SetDesired(7, Plugged) || peek(m, inserted) != 1<<7|1<<8 || peek(m, inserted) != 0 ||
 		peek(m, platform.PMBase+platform.GPE0Offset)&(1<<platform.GPESlots) == 0 {
 		t.Error("the guest is not told, or more than once")
 	}
 	after := state()
-	if Shown(before) != 0 || Shown(after) != 1<<7|1<<8 {
-		t.Errorf("the states show %#x and %#x", Shown(before), Shown(after))
+	if VisibleSlots(before) != 0 || VisibleSlots(after) != 1<<7|1<<8 {
+		t.Errorf("the states show %#x and %#x", VisibleSlots(before), VisibleSlots(after))
 	}
 
-	if peek(m, inserted, [2]uint32{eject, 1 << 7}) != 1<<7 || !m.Want(7, Plugged) {
+	if peek(m, inserted, [2]uint32{eject, 1 << 7}) != 1<<7 || !m.SetDesired(7, Plugged) {
 		t.Error("a card that somebody has ejected in the guest does not come back")
 	}
-	if !m.Want(8, Ejected) || peek(m, asked) != 1<<8 || !m.Want(8, Ejected) || peek(m, asked) != 0 {
+	if !m.SetDesired(8, Ejected) || peek(m, asked) != 1<<8 || !m.SetDesired(8, Ejected) || peek(m, asked) != 0 {
 		t.Error("the guest is not asked, or all the time")
 	}
 	m.Lock()
-	m.plugs.asked[8] = m.plugs.asked[8].Add(-askAgain)
+	m.plugs.asked[8] = m.plugs.asked[8].Add(-ejectRetryInterval)
 	m.Unlock()
-	if !m.Want(8, Ejected) || peek(m, asked) != 1<<8 {
+	if !m.SetDesired(8, Ejected) || peek(m, asked) != 1<<8 {
 		t.Error("a guest that has said no is not asked again")
 	}
-	if peek(m, inserted, [2]uint32{eject, 1 << 8}) != 0 || m.Want(8, Ejected) || m.Remove(8) != nil || m.Remove(8) == nil {
+	if peek(m, inserted, [2]uint32{eject, 1 << 8}) != 0 || m.SetDesired(8, Ejected) || m.Remove(8) != nil || m.Remove(8) == nil {
 		t.Error("the disk does not go, or twice")
 	}
-	m.Want(7, Ejected)
-	if must(m.Reset(nil)); m.Want(7, Ejected) || !m.Pluggable() {
+	m.SetDesired(7, Ejected)
+	if must(m.Reset(nil)); m.SetDesired(7, Ejected) || !m.Pluggable() {
 		t.Error("the guest has the card after a reset")
 	}
 	must(m.Stop())
@@ -116,7 +116,7 @@ func TestHotPlug(t *testing.T) {
 	if peek(other, inserted, [2]uint32{platform.PMBase + platform.GPE0Offset, 1 << (16 + platform.GPESlots)}); !other.Pluggable() {
 		t.Error("a guest that listens is not pluggable")
 	}
-	if start(t, other); !other.Want(8, AsItIs) {
+	if start(t, other); !other.SetDesired(8, Unchanged) {
 		t.Error("a machine that goes on from before the plug does not get the disk that it is to have")
 	}
 }

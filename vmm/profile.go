@@ -24,11 +24,11 @@ func cpuid(function, index uint32) (eax, ebx, ecx, edx uint32)
 // (package profile). It creates a temporary VM without memory. If KVM can't be queried, it returns a profile of the CPU
 // alone, and the error.
 func Profile() (*profile.Profile, error) {
-	defer stay()()
+	defer pinToFirstCPU()()
 	p := &profile.Profile{Processor: profile.Processor{CPUID: profile.CPUID(cpuid)}}
 	info := cpuInfo()
 	p.Brand, p.Microcode, p.Bugs = info["model name"], info["microcode"], strings.Fields(info["bugs"])
-	p.Registers = ownRegisters()
+	p.Registers = hostMSRs()
 	if err := profileKVM(p); err != nil {
 		p.KVM = profile.KVM{}
 		return p, fmt.Errorf("find out what KVM gives to guests: %w", err)
@@ -38,7 +38,7 @@ func Profile() (*profile.Profile, error) {
 
 // pinToFirstCPU pins the caller to one CPU until done is called. A host may have two kinds of cores, and a profile must
 // describe one.
-func stay() (done func()) {
+func pinToFirstCPU() (done func()) {
 	runtime.LockOSThread()
 	var all, one unix.CPUSet
 	if unix.SchedGetaffinity(0, &all) != nil {
@@ -57,7 +57,7 @@ func stay() (done func()) {
 }
 
 // hostMSRs reads the host CPU's MSRs. That needs root and the msr kernel module; without them it returns nil.
-func ownRegisters() (list []profile.Value) {
+func hostMSRs() (list []profile.Value) {
 	f, err := os.Open("/dev/cpu/0/msr")
 	if err != nil {
 		return nil
@@ -150,9 +150,9 @@ func profileMSRs(sys *kvm.System, c *kvm.VCPU) ([]profile.MSR, error) {
 		one := kvm.MSRs{N: 1}
 		one.Entries[0].Index = r.Index
 		n, err := c.GetMSRs(&one)
-		r.Given = err == nil && n == 1
-		r.Taken = r.Given && takesBack(c, r.Index)
-		if _, carried := cpu.FindMSR(r.Index); carried && r.Given && r.Index != cpu.MSRTSC {
+		r.Readable = err == nil && n == 1
+		r.Writable = r.Readable && msrRoundTrips(c, r.Index)
+		if _, carried := cpu.FindMSR(r.Index); carried && r.Readable && r.Index != cpu.MSRTSC {
 			r.Value = one.Entries[0].Value // the other values are clocks, or private
 		}
 	}

@@ -20,7 +20,7 @@ type powerOnState struct {
 }
 
 // savePowerOn records the power-on state. Nothing has run yet, and the threads have not been started.
-func (m *Machine) keepPowerOn() error {
+func (m *Machine) savePowerOn() error {
 	if err := m.vm.PITState(&m.powerOn.pit); err != nil {
 		return err
 	}
@@ -30,14 +30,14 @@ func (m *Machine) keepPowerOn() error {
 		}
 	}
 	for _, v := range m.vcpus {
-		if err := v.keepPowerOn(); err != nil {
+		if err := v.savePowerOn(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *vcpu) keepPowerOn() (err error) {
+func (v *vcpu) savePowerOn() (err error) {
 	c, s := v.kvm, &v.powerOn
 	s.msrs = v.state.msrs
 	s.xsave = make([]byte, len(v.state.xsave))
@@ -99,8 +99,8 @@ func (m *Machine) Reset(between func()) error {
 		return ErrPoweredOff
 	}
 	run := g.runs
-	g.power, g.told = platform.Reset, true
-	m.callOut()
+	g.power, g.powerReported = platform.Reset, true
+	m.summonVCPUs()
 	g.Unlock()
 
 	err := m.exclusive(run, m.resetDevices)
@@ -114,11 +114,11 @@ func (m *Machine) Reset(between func()) error {
 		}
 	}
 	if err == nil {
-		err = m.exclusive(run, m.bootAgain)
+		err = m.exclusive(run, m.reboot)
 	}
 	if errors.Is(err, ErrStopped) {
 		m.Lock()
-		m.copies = nil
+		m.deferredCopies = nil
 		m.Unlock()
 		return err
 	}
@@ -131,7 +131,7 @@ func (m *Machine) Reset(between func()) error {
 // resetDevices ends the devices' in-flight work and resets them.
 func (m *Machine) resetDevices() error {
 	m.Lock()
-	m.copies = make([]func(), 0)
+	m.deferredCopies = make([]func(), 0)
 	m.suspend()
 	m.Unlock()
 	m.drain()
@@ -151,7 +151,7 @@ func (m *Machine) powerOnDevices() {
 }
 
 // reboot resets the vCPUs and KVM's in-kernel devices, loads the guest and lets it run.
-func (m *Machine) bootAgain() error {
+func (m *Machine) reboot() error {
 	m.Lock()
 	defer m.Unlock()
 	// A Resume may have reactivated the devices.
@@ -164,13 +164,13 @@ func (m *Machine) bootAgain() error {
 	if err := m.activate(); err != nil {
 		return fmt.Errorf("start the guest's devices: %w", err)
 	}
-	copies := m.copies
-	m.copies = nil
+	copies := m.deferredCopies
+	m.deferredCopies = nil
 	for _, again := range copies {
 		again()
 	}
 	m.gate.Lock()
-	m.gate.power, m.gate.told = 0, false
+	m.gate.power, m.gate.powerReported = 0, false
 	m.gate.Unlock()
 	return nil
 }
@@ -204,7 +204,7 @@ func (m *Machine) forgetState() error {
 	}
 	m.clock.loaded, m.clock.advance = false, 0
 	m.gate.Lock()
-	m.gate.power, m.gate.told = 0, false
+	m.gate.power, m.gate.powerReported = 0, false
 	m.gate.Unlock()
 	return m.powerOnAll()
 }

@@ -362,15 +362,15 @@ func TestResetIsPowerOn(t *testing.T) {
 		return strings.Contains(out.text(), "ledger: ready")
 	})
 	m.gate.Lock()
-	m.gate.power, m.gate.told = platform.Reset, true
-	m.callOut()
+	m.gate.power, m.gate.powerReported = platform.Reset, true
+	m.summonVCPUs()
 	run := m.gate.runs
 	m.gate.Unlock()
 	err := m.exclusive(run, func() error {
 		if err := m.resetDevices(); err != nil {
 			return err
 		}
-		if err := m.bootAgain(); err != nil {
+		if err := m.reboot(); err != nil {
 			return err
 		}
 		// Back from the entry to where a vCPU begins, so that all of it can be compared.
@@ -380,7 +380,7 @@ func TestResetIsPowerOn(t *testing.T) {
 		m.gate.Lock()
 		m.gate.power = platform.Reset
 		m.gate.Unlock()
-		return m.keepPowerOn()
+		return m.savePowerOn()
 	})
 	if err != nil {
 		t.Fatal(err)

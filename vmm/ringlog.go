@@ -16,12 +16,12 @@ type ringLog struct {
 	rings []dirtyRing
 	slots []memorySlot
 
-	logged []bool // slots with logging enabled; guarded by dirtyLog.watchMu
-	open   int    // released pages that KVM does not yet watch again
-	back   []int  // those pages, and the rest of the same batch
-	always hotPages
-	cooled int             // calls of unmap in the last pause
-	kept   *memory.PageSet // hot pages and others that may be unwatched; no ring reports them
+	logged        []bool // slots with logging enabled; guarded by dirtyLog.watchMu
+	pendingResets int    // released pages that KVM does not yet watch again
+	released      []int  // those pages, and the rest of the same batch
+	hotSet        hotPages
+	cooled        int             // calls of unmap in the last pause
+	unwatched     *memory.PageSet // hot pages and others that may be unwatched; no ring reports them
 }
 
 // ringVM is the part of kvm.VM that ringLog uses.
@@ -37,19 +37,19 @@ type dirtyRing interface {
 }
 
 func newRingLog(d *dirtyLog, vm ringVM, unmap func(page, pages int) error, slots []memorySlot, rings []dirtyRing) *ringLog {
-	l := &ringLog{d: d, vm: vm, unmap: unmap, rings: rings, slots: slots, logged: make([]bool, len(slots)), kept: memory.NewPageSet(d.ram.Pages())}
-	l.always.init(l.kept.Words(), true)
+	l := &ringLog{d: d, vm: vm, unmap: unmap, rings: rings, slots: slots, logged: make([]bool, len(slots)), unwatched: memory.NewPageSet(d.ram.Pages())}
+	l.hotSet.init(l.unwatched.Words(), true)
 	if d.ram.MayBeHuge() {
-		l.always.most = 0 // unmapping one page would unmap 511 others
+		l.hotSet.maxPages = 0 // unmapping one page would unmap 511 others
 	}
 	return l
 }
 
-func (l *ringLog) hot() *hotPages { return &l.always }
+func (l *ringLog) hot() *hotPages { return &l.hotSet }
 
-func (l *ringLog) begin(from beginning) error {
-	l.always.forget()
-	l.kept.Clear(0, l.kept.Words())
+func (l *ringLog) begin(from initialState) error {
+	l.hotSet.forget()
+	l.unwatched.Clear(0, l.unwatched.Words())
 	if from == noneWatched {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (l *ringLog) end() error {
 }
 
 func (l *ringLog) restart() error {
-	l.always.forget() // the next capture of a formerly hot page cools it
+	l.hotSet.forget() // the next capture of a formerly hot page cools it
 	l.collect()
 	return l.release(nil)
 }
@@ -119,20 +119,20 @@ var errRing = errors.New("KVM does not watch pages again that were written")
 
 // release makes KVM watch the collected pages again, except for those in keep.
 func (l *ringLog) release(keep *memory.PageSet) error {
-	if l.open == 0 {
-		l.back = l.back[:0]
+	if l.pendingResets == 0 {
+		l.released = l.released[:0]
 	}
 	for _, r := range l.rings {
-		l.open += r.Release(func(slot uint32, page uint64) bool {
+		l.pendingResets += r.Release(func(slot uint32, page uint64) bool {
 			p := l.page(slot, page)
 			if keep != nil && keep.Has(p) {
 				return true
 			}
-			l.back = append(l.back, p)
+			l.released = append(l.released, p)
 			return false
 		})
 	}
-	for tries := 0; l.open > 0; {
+	for tries := 0; l.pendingResets > 0; {
 		n, err := l.vm.ResetDirtyRings()
 		if err != nil {
 			return err
@@ -140,11 +140,11 @@ func (l *ringLog) release(keep *memory.PageSet) error {
 		if tries++; n == 0 && tries > resetTries {
 			return errRing
 		}
-		if l.open -= n; l.open > 0 {
+		if l.pendingResets -= n; l.pendingResets > 0 {
 			// KVM was interrupted and may have skipped any of them. They count as dirty until the next capture cools
 			// them.
-			for _, p := range l.back {
-				l.kept.Add(p/64, 1<<(p%64))
+			for _, p := range l.released {
+				l.unwatched.Add(p/64, 1<<(p%64))
 			}
 		}
 	}
@@ -153,32 +153,32 @@ func (l *ringLog) release(keep *memory.PageSet) error {
 
 func (l *ringLog) harvest(words int) error {
 	l.collect()
-	for i := l.kept.Next(0); i < words; i = l.kept.Next(i + 1) {
-		l.d.guest.Add(i, l.kept.Word(i))
+	for i := l.unwatched.Next(0); i < words; i = l.unwatched.Next(i + 1) {
+		l.d.guest.Add(i, l.unwatched.Word(i))
 	}
 	return nil
 }
 
 // maxCoolsPerPause bounds the unmap calls in one pause. Each takes a few microseconds, as does the page's next access.
-const coolMost = 32
+const maxCoolsPerPause = 32
 
 // rearm makes KVM watch the pages that the guest has written again, except for hot pages.
-func (l *ringLog) taken(found []dirtyWord, waits bool) error {
-	l.always.next()
+func (l *ringLog) rearm(found []dirtyWord, waits bool) error {
+	l.hotSet.next()
 	l.cooled = 0
 	for _, w := range found {
 		if w.guest == 0 {
 			continue
 		}
-		watch := l.always.watch(w.word, w.guest, w.zero)
-		if !waits || l.cooled < coolMost { // the others stay hot until their turn
-			if err := l.cool(w.word, l.kept.Word(w.word)&watch); err != nil {
+		watch := l.hotSet.watch(w.word, w.guest, w.zero)
+		if !waits || l.cooled < maxCoolsPerPause { // the others stay hot until their turn
+			if err := l.cool(w.word, l.unwatched.Word(w.word)&watch); err != nil {
 				return err
 			}
 		}
-		l.kept.Add(w.word, w.guest&^watch)
+		l.unwatched.Add(w.word, w.guest&^watch)
 	}
-	return l.release(l.kept)
+	return l.release(l.unwatched)
 }
 
 // cool makes KVM watch hot pages of a word again. They are in no ring, so they are unmapped instead, and KVM logs the
@@ -192,12 +192,12 @@ func (l *ringLog) cool(word int, pages uint64) error {
 		}
 		left &^= (1<<n - 1) << first
 	}
-	l.always.doubt(word, pages)
-	l.kept.Remove(word, pages)
+	l.hotSet.clearHistory(word, pages)
+	l.unwatched.Remove(word, pages)
 	return nil
 }
 
-func (l *ringLog) unwrite(int, int) error {
+func (l *ringLog) markClean(int, int) error {
 	l.collect()
 	return l.release(nil)
 }
@@ -209,8 +209,8 @@ func (l *ringLog) peek(_, to int) (*memory.PageSet, error) {
 }
 
 // drainRings empties the rings, for a vCPU that can't continue because its ring is full. Other vCPUs may be running.
-func (l *ringLog) makeRoom() error {
+func (l *ringLog) drainRings() error {
 	l.d.Lock()
 	defer l.d.Unlock()
-	return l.unwrite(0, 0)
+	return l.markClean(0, 0)
 }

@@ -24,7 +24,7 @@ func TestSavedStateIsThatOfThePause(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var pauses, asleep atomic.Int64
-			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: of.cpus, Moves: 2, Patience: patience,
+			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: of.cpus, Moves: 2, Timeout: patience,
 				New: func(cfg vmm.Config) (*vmm.Machine, error) {
 					var m *vmm.Machine
 					ready := make(chan struct{})

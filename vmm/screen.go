@@ -64,21 +64,21 @@ func readFrame(ram *memory.RAM, mode firmware.Mode, f *display.Frame) error {
 	return nil
 }
 
-// GiveEvent implements display.Machine.
-func (m *Machine) GiveEvent(viewer, number uint64, e display.Event) error {
+// InjectEvent implements display.Machine.
+func (m *Machine) InjectEvent(viewer, number uint64, e display.Event) error {
 	m.Lock()
 	defer m.Unlock()
 	switch {
 	case m.devices.ps2 == nil:
 		return errNoScreen
 	case m.devices.suspended || m.branch.Load() != nil:
-		return display.ErrAway
+		return display.ErrUnavailable
 	}
 	return m.devices.ps2.Give(viewer, number, e)
 }
 
-// LetGo implements display.Machine.
-func (m *Machine) LetGo() {
+// ReleaseInput implements display.Machine.
+func (m *Machine) ReleaseInput() {
 	m.Lock()
 	defer m.Unlock()
 	if m.devices.ps2 != nil && !m.devices.suspended && m.branch.Load() == nil {

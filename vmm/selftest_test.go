@@ -32,7 +32,7 @@ func TestSelftestFindsMistakes(t *testing.T) {
 	}
 	for name, mistake := range vmm.Mistakes(selftestRounds) {
 		t.Run(name, func(t *testing.T) {
-			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: 2, Moves: 100, Patience: patience, New: mistake.New})
+			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: 2, Moves: 100, Timeout: patience, New: mistake.New})
 			if err != nil {
 				t.Fatal(err)
 			}

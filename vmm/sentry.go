@@ -19,7 +19,7 @@ import (
 // mm/memory-failure.c). The sentry blocks the signal and waits for it, so that Go's handler, which would end the
 // process, never sees it. The sentry must not access guest memory itself.
 type sentry struct {
-	tell    func(addr uint64)
+	notify  func(addr uint64)
 	tid     int
 	closing atomic.Bool
 	ended   chan struct{}
@@ -28,7 +28,7 @@ type sentry struct {
 // setLateKillPolicy makes all threads of the process, and those that they start, get SIGBUS only when they access a
 // damaged page, regardless of vm.memory_failure_early_kill. It stops the world, which is impossible while a vCPU is in
 // the guest, so it must run before the first vCPU does.
-var hearLate = sync.OnceValue(func() error {
+var setLateKillPolicy = sync.OnceValue(func() error {
 	_, _, e := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_MCE_KILL, unix.PR_MCE_KILL_SET, unix.PR_MCE_KILL_LATE)
 	if e != 0 && e != syscall.ENOTSUP { // ENOTSUP with cgo, as in race builds: the sysctl then applies
 		return fmt.Errorf("have threads hear of damaged memory late: %w", e)
@@ -36,11 +36,11 @@ var hearLate = sync.OnceValue(func() error {
 	return nil
 })
 
-func startSentry(tell func(addr uint64)) (*sentry, error) {
-	if err := hearLate(); err != nil {
+func startSentry(notify func(addr uint64)) (*sentry, error) {
+	if err := setLateKillPolicy(); err != nil {
 		return nil, err
 	}
-	s := &sentry{tell: tell, ended: make(chan struct{})}
+	s := &sentry{notify: notify, ended: make(chan struct{})}
 	ready := make(chan error)
 	go s.run(ready)
 	if err := <-ready; err != nil {
@@ -57,7 +57,7 @@ func (s *sentry) run(ready chan<- error) {
 	s.tid = unix.Gettid()
 	err := unix.PthreadSigmask(unix.SIG_BLOCK, &vcpuSignals, nil)
 	if err == nil {
-		err = hear(unix.PR_MCE_KILL_EARLY)
+		err = setKillPolicy(unix.PR_MCE_KILL_EARLY)
 	}
 	if err != nil {
 		err = fmt.Errorf("hear of damaged memory: %w", err)
@@ -69,14 +69,14 @@ func (s *sentry) run(ready chan<- error) {
 	var info siginfo
 	for !s.closing.Load() {
 		if awaitSignal(&vcpuSignals, &info) && unix.Signal(info.signo) == unix.SIGBUS {
-			s.tell(info.addr)
+			s.notify(info.addr)
 		}
 	}
-	_ = hear(unix.PR_MCE_KILL_LATE) // pending signals are lost; the next access detects the damage
+	_ = setKillPolicy(unix.PR_MCE_KILL_LATE) // pending signals are lost; the next access detects the damage
 }
 
 // setKillPolicy sets the calling thread's PR_MCE_KILL policy.
-func hear(when uintptr) error {
+func setKillPolicy(when uintptr) error {
 	return unix.Prctl(unix.PR_MCE_KILL, unix.PR_MCE_KILL_SET, when, 0, 0)
 }
 
@@ -93,7 +93,7 @@ func (s *sentry) close() error {
 }
 
 // handleEarlyMCE handles a memory error that the sentry has received.
-func (m *Machine) heardOfDamage(addr uint64) {
+func (m *Machine) handleEarlyMCE(addr uint64) {
 	off, ok := offsetIn(m.ram.Bytes(), addr)
 	if !ok {
 		off, ok = offsetIn(m.ram.ImageBytes(), addr)
@@ -103,10 +103,10 @@ func (m *Machine) heardOfDamage(addr uint64) {
 		return
 	}
 	// Use another thread, because FoundDamaged may read a previously repaired page.
-	told := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(told)
+		defer close(done)
 		m.FoundDamaged(off / memory.PageSize)
 	}()
-	<-told
+	<-done
 }

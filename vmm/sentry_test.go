@@ -165,12 +165,12 @@ func TestSentryHearsOfARealPage(t *testing.T) {
 		t.Fatal("nothing was heard")
 	}
 	var b [memory.PageSize]byte
-	if err := ram.Try(page, b[:]); !errors.Is(err, memory.ErrDamaged) {
+	if err := ram.TryReadPage(page, b[:]); !errors.Is(err, memory.ErrDamaged) {
 		t.Errorf("the page can be read: %v", err)
 	}
 	ram.NoteDamage(page)
 	b[0] = 1
-	if err := ram.Mend(page, b[:]); err != nil {
+	if err := ram.Repair(page, b[:]); err != nil {
 		t.Fatal(err)
 	}
 	if got := ram.Page(page)[0]; got != 1 {
@@ -188,11 +188,11 @@ func TestWhatIsHeardOfDamage(t *testing.T) {
 	m := &Machine{ram: ram, log: zap.NewNop(), cfg: Config{OnMemoryFault: func(f MemoryFault) { pages <- f }, OnFault: func(err error) { broken <- err }}}
 	address := func(b *byte) uint64 { return uint64(uintptr(unsafe.Pointer(b))) }
 	poison(t, ram, 7)
-	m.heardOfDamage(address(&ram.Page(7)[0]))
+	m.handleEarlyMCE(address(&ram.Page(7)[0]))
 	if f := <-pages; f.Page != 7 || f.GPA != 7*memory.PageSize || !f.Optional {
 		t.Errorf("%+v", f)
 	}
-	m.heardOfDamage(address(new(byte))) // the process's own memory: nobody has a copy of that
+	m.handleEarlyMCE(address(new(byte))) // the process's own memory: nobody has a copy of that
 	if err := <-broken; err == nil {
 		t.Error("no fault")
 	}
@@ -208,13 +208,13 @@ func TestSentryHearsOfAMendedPage(t *testing.T) {
 	const page = 7
 	poison(t, ram, page)
 	ram.NoteDamage(page)
-	if err := ram.Mend(page, make([]byte, memory.PageSize)); err != nil {
+	if err := ram.Repair(page, make([]byte, memory.PageSize)); err != nil {
 		t.Fatal(err)
 	}
 	poison(t, ram, page)
 	pages := make(chan MemoryFault, 1)
 	m := &Machine{ram: ram, log: zap.NewNop(), cfg: Config{OnMemoryFault: func(f MemoryFault) { pages <- f }}}
-	s, err := startSentry(m.heardOfDamage)
+	s, err := startSentry(m.handleEarlyMCE)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,9 +23,9 @@ const (
 )
 
 // memorySlots divides the RAM into fewer than limit slots.
-func memorySlots(ram *memory.RAM, most int) (slots []memorySlot) {
+func memorySlots(ram *memory.RAM, limit int) (slots []memorySlot) {
 	step := uint64(slotBytes)
-	for ram.Size()/step+2 > uint64(most) {
+	for ram.Size()/step+2 > uint64(limit) {
 		step *= 2
 	}
 	for _, r := range ram.Regions() {
@@ -39,7 +39,7 @@ func memorySlots(ram *memory.RAM, most int) (slots []memorySlot) {
 }
 
 // maxSlots returns how many memory slots to use at most on this host.
-func (m *Machine) mostSlots() int {
+func (m *Machine) maxSlots() int {
 	if m.vm.Extension(kvm.CapNrMemslots) > 2*manySlots {
 		return manySlots
 	}
@@ -62,7 +62,7 @@ func setSlot(vm slotMapper, ram *memory.RAM, number int, s memorySlot, logDirty 
 
 // ringMinBytes is the smallest guest that uses dirty rings by default. Bitmaps are read whole in every pause, at a few
 // microseconds per GiB. With rings, watching a hot page again is more expensive (see hotPages).
-var ringFrom uint64 = 16<<30 + 1
+var ringMinBytes uint64 = 16<<30 + 1
 
 // ringEntries is the number of pages that a vCPU may dirty before its ring must be collected.
 var ringEntries = 1 << 14
@@ -70,7 +70,7 @@ var ringEntries = 1 << 14
 // chooseLog selects dirty rings or bitmaps. It must be called before the vCPUs are created.
 func (m *Machine) chooseLog() error {
 	first := kvm.AllWritten
-	if m.cfg.DirtyRings || m.ram.Size() >= ringFrom {
+	if m.cfg.DirtyRings || m.ram.Size() >= ringMinBytes {
 		err := m.vm.UseDirtyRings(ringEntries)
 		if err == nil {
 			first = kvm.NoneWritten
@@ -78,7 +78,7 @@ func (m *Machine) chooseLog() error {
 			m.log.Info(fmt.Sprintf("each checkpoint's pause takes some milliseconds longer for every 100 GiB of the guest's memory: %v", err))
 		}
 	}
-	return m.vm.LogFrom(first)
+	return m.vm.SetInitialLog(first)
 }
 
 // guestLog returns the log that chooseLog selected. The vCPUs must exist.
@@ -101,5 +101,5 @@ func (m *Machine) dirtyRingFull() error {
 	if !ok {
 		return errRing
 	}
-	return l.makeRoom()
+	return l.drainRings()
 }

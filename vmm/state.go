@@ -8,14 +8,14 @@ import (
 
 // State returns the state of the vCPUs and devices, in the format of Capture.State. It does not affect the dirty log.
 func (p *Pause) State() ([]byte, error) {
-	if err := p.saved(); err != nil {
+	if err := p.checkSaved(); err != nil {
 		return nil, err
 	}
 	return p.m.appendState(nil)
 }
 
 // checkSaved returns an error if the pause is over or a vCPU's state could not be saved.
-func (p *Pause) saved() error {
+func (p *Pause) checkSaved() error {
 	if !p.valid.Load() {
 		return errNoPause
 	}

@@ -167,7 +167,7 @@ func FuzzVCPUState(f *testing.F) {
 	s.msrs.Entries[0].Index, s.msrs.Entries[1].Index = msrTSC, 0x277
 	s.xsave[0], s.xsave[600] = 1, 2
 	f.Add(s.append(nil))
-	s.wide = true
+	s.useSregs2 = true
 	f.Add(s.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d vcpuState
@@ -291,7 +291,7 @@ func TestOtherCPUsAreRefused(t *testing.T) {
 	if err := other.LoadState(state); !errors.Is(err, ErrState) || !errors.Is(err, ErrCPU) {
 		t.Errorf("state of another CPU: %v", err)
 	}
-	all := host.Guests()
+	all := host.GuestModel()
 	same := newMachine(t, Config{CPU: &all})
 	if err := same.LoadState(state); err != nil {
 		t.Errorf("state of the CPU that this host has: %v", err)

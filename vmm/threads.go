@@ -21,16 +21,16 @@ const IOThreadName = "guest I/O"
 func nameThread(name string) { _ = os.WriteFile("/proc/thread-self/comm", []byte(name), 0) }
 
 // shortTimeSlice is the shortest time slice that the scheduler accepts.
-const shortTurn = 100 * time.Microsecond
+const shortTimeSlice = 100 * time.Microsecond
 
 // requestShortTimeSlices asks the scheduler to run the calling thread soon after it wakes, in short slices, on a busy
 // host. The thread's share of CPU time does not grow. Kernels before Linux 6.12 ignore the request.
-func askForShortTurns() {
+func requestShortTimeSlices() {
 	attr, err := unix.SchedGetAttr(0, 0)
 	if err != nil || attr.Policy != unix.SCHED_NORMAL {
 		return
 	}
-	attr.Runtime = uint64(shortTurn)
+	attr.Runtime = uint64(shortTimeSlice)
 	_ = unix.SchedSetAttr(0, attr, 0)
 }
 
@@ -80,7 +80,7 @@ func (m *Machine) Waited() (total time.Duration) {
 }
 
 // CPUTime returns the total time that the vCPUs have run on host CPUs.
-func (m *Machine) Ran() (total time.Duration) {
+func (m *Machine) CPUTime() (total time.Duration) {
 	for _, v := range m.vcpus {
 		on, _ := v.times.read()
 		total += on

@@ -31,7 +31,7 @@ func TestThreadTimes(t *testing.T) {
 			runtime.LockOSThread() // for good: it is tied to a processor
 			var mine threadTimes
 			mine.open()
-			askForShortTurns()
+			requestShortTimeSlices()
 			nameThread(ThreadName(7))
 			if name, err := os.ReadFile("/proc/thread-self/comm"); err != nil || string(name) != "vcpu 7\n" {
 				t.Errorf("the thread is called %q, %v", name, err)

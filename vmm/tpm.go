@@ -10,7 +10,7 @@ import (
 
 // addTPM creates the TPM. Its state follows the flash memory in the same disk, so that the two are always copied, saved
 // and restored together. The caller holds the device lock.
-func (m *Machine) addTPM(disk int, w *diskWatch) error {
+func (m *Machine) addTPM(disk int, w *diskErrorLog) error {
 	f := m.cfg.Firmware
 	t, err := tpm.New(m, tpm.Config{
 		Engine: f.TPM.Engine, File: f.File, Disk: disk, Offset: platform.FlashSize, Failed: f.TPM.OnFailure,
@@ -31,7 +31,7 @@ func (m *Machine) prepareFirmware() error {
 	if f.BIOS {
 		return m.devices.flash.PrepareBIOS(f.Image)
 	}
-	s := firmware.Start{SecureBoot: f.SecureBoot}
+	s := firmware.BootOptions{SecureBoot: f.SecureBoot}
 	if f.TPM != nil {
 		used, err := m.devices.tpm.PowerOn()
 		if err != nil {

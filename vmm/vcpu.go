@@ -31,7 +31,7 @@ type vcpu struct {
 
 	halfDone bool // KVM_RUN must be entered again to complete the last access
 	synced   bool // the synced registers in kvm_run are current
-	asleep   sleep
+	asleep   haltTracker
 	fault    atomic.Pointer[vcpuFault]
 
 	alarmed     int // page of the last fault that turned out to be readable
@@ -48,25 +48,25 @@ type vcpu struct {
 }
 
 // haltTracker detects whether a vCPU has run since its state was saved.
-type sleep struct {
-	exits *kvm.Counter // count of VM exits; nil if unavailable
-	last  uint64       // its value at the last save
-	began bool         // it was not running then, and its registers have not been set since
+type haltTracker struct {
+	exits  *kvm.Counter // count of VM exits; nil if unavailable
+	last   uint64       // its value at the last save
+	halted bool         // it was not running then, and its registers have not been set since
 }
 
 // stillHalted reports whether the vCPU has executed nothing since the last save.
-func (s *sleep) still() bool {
+func (s *haltTracker) stillHalted() bool {
 	if s.exits == nil {
 		return false
 	}
 	n, err := s.exits.Value()
-	same := s.began && err == nil && n == s.last
-	s.last, s.began = n, same
+	same := s.halted && err == nil && n == s.last
+	s.last, s.halted = n, same
 	return same
 }
 
 // changed records that the vCPU's registers have been set.
-func (v *vcpu) changed() { v.synced, v.asleep.began = false, false }
+func (v *vcpu) changed() { v.synced, v.asleep.halted = false, false }
 
 // kick forces the vCPU out of the guest, or keeps it from entering. Any thread may call it.
 func (v *vcpu) kick() {
@@ -91,7 +91,7 @@ func (v *vcpu) thread(ready chan<- error) {
 	for {
 		switch {
 		case m.attention.Load():
-			if !m.attend(v) {
+			if !m.passGate(v) {
 				return
 			}
 			continue
@@ -121,7 +121,7 @@ func (v *vcpu) thread(ready chan<- error) {
 func (v *vcpu) setUp() error {
 	v.tid = unix.Gettid()
 	v.times.open()
-	askForShortTurns()
+	requestShortTimeSlices()
 	nameThread(ThreadName(v.id))
 	if v.m.cfg.PinCPUs {
 		v.pin()
@@ -183,7 +183,7 @@ func (v *vcpu) exited(err error) {
 		v.m.hostFault(fmt.Errorf("KVM_RUN of vCPU %d fails: %w", v.id, err))
 	}
 	if damaged {
-		v.metDamage(damage, err == nil)
+		v.handleBusError(damage, err == nil)
 	}
 }
 

@@ -14,17 +14,17 @@ import (
 // vcpuState is the complete state of a vCPU. It is saved into preallocated memory, in two steps: vcpu.saveOwn and
 // vcpu.saveRest.
 type vcpuState struct {
-	regs   kvm.Regs
-	wide   bool // sregs2 instead of sregs
-	sregs  kvm.Sregs
-	sregs2 kvm.Sregs2
-	events kvm.Events
-	debug  kvm.DebugRegs
-	xcrs   kvm.XCRs // all zero if the guest has no XSAVE
-	lapic  kvm.LAPIC
-	mp     uint32
-	msrs   kvm.MSRs
-	xsave  []byte
+	regs      kvm.Regs
+	useSregs2 bool // sregs2 instead of sregs
+	sregs     kvm.Sregs
+	sregs2    kvm.Sregs2
+	events    kvm.Events
+	debug     kvm.DebugRegs
+	xcrs      kvm.XCRs // all zero if the guest has no XSAVE
+	lapic     kvm.LAPIC
+	mp        uint32
+	msrs      kvm.MSRs
+	xsave     []byte
 }
 
 const maxXSAVE = 16 << 10 // AMX makes it 11 KiB
@@ -68,7 +68,7 @@ func (v *vcpu) stuck() error {
 
 func (s *vcpuState) readOwn(v *vcpu) error {
 	if !v.m.syncRegs {
-		return s.readAgain(v)
+		return s.readByIoctl(v)
 	}
 	if !v.synced {
 		v.resync()
@@ -83,14 +83,14 @@ func (s *vcpuState) readOwn(v *vcpu) error {
 			return err
 		}
 	}
-	if v.asleep.still() {
+	if v.asleep.stillHalted() {
 		return nil
 	}
 	return s.readOthers(v)
 }
 
 // readByIoctl is readOwn without the synced registers. Any thread may call it.
-func (s *vcpuState) readAgain(v *vcpu) error {
+func (s *vcpuState) readByIoctl(v *vcpu) error {
 	if err := v.kvm.Regs(&s.regs); err != nil {
 		return err
 	}
@@ -107,8 +107,8 @@ func (s *vcpuState) readAgain(v *vcpu) error {
 func (s *vcpuState) readOthers(v *vcpu) error {
 	c, m := v.kvm, v.m
 	// The PDPTEs are latched only with PAE paging.
-	s.wide = m.sregs2 && s.sregs.CR0&cr0PG != 0 && s.sregs.CR4&cr4PAE != 0 && s.sregs.EFER&eferLMA == 0
-	if s.wide {
+	s.useSregs2 = m.sregs2 && s.sregs.CR0&cr0PG != 0 && s.sregs.CR4&cr4PAE != 0 && s.sregs.EFER&eferLMA == 0
+	if s.useSregs2 {
 		if err := c.Sregs2(&s.sregs2); err != nil {
 			return err
 		}
@@ -140,11 +140,11 @@ func (s *vcpuState) readRest(v *vcpu) error {
 	if err != nil {
 		return err
 	}
-	woken := v.asleep.began && mp != s.mp
+	woken := v.asleep.halted && mp != s.mp
 	s.mp = mp
 	switch {
 	case woken:
-		err = s.readAgain(v)
+		err = s.readByIoctl(v)
 	case len(v.m.vcpus) > 1:
 		err = c.Events(&s.events) // another vCPU may have sent an NMI
 	}
@@ -154,17 +154,17 @@ func (s *vcpuState) readRest(v *vcpu) error {
 	if err := c.LAPIC(&s.lapic); err != nil {
 		return err
 	}
-	if err := s.settleTimer(v); err != nil {
+	if err := s.reconcileTimer(v); err != nil {
 		return err
 	}
 	reset, err := s.wasReset(v)
 	if err != nil {
 		return err
 	}
-	v.asleep.began = s.mp == kvm.MPHalted || s.mp == kvm.MPUninitialized
+	v.asleep.halted = s.mp == kvm.MPHalted || s.mp == kvm.MPUninitialized
 	if reset {
 		v.changed()
-		return s.readAgain(v)
+		return s.readByIoctl(v)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (s *vcpuState) readRest(v *vcpu) error {
 // reconcileTimer ensures that a LAPIC timer interrupt is saved either as pending in the LAPIC or as a future deadline,
 // never both. On Intel, any ioctl on a stopped vCPU may deliver the interrupt and clear the deadline (start_hv_timer),
 // and the deadline was read earlier.
-func (s *vcpuState) settleTimer(v *vcpu) error {
+func (s *vcpuState) reconcileTimer(v *vcpu) error {
 	for i := range s.msrs.Entries[:s.msrs.N] {
 		e := &s.msrs.Entries[i]
 		if e.Index != msrTSCDeadline || e.Value == 0 {
@@ -221,7 +221,7 @@ func (v *vcpu) SaveState(b []byte) []byte { return v.state.append(b) }
 func (s *vcpuState) append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = append(b, bytesOf(&s.regs)...)
-	if s.wide {
+	if s.useSregs2 {
 		b = append(append(b, 2), bytesOf(&s.sregs2)...)
 	} else {
 		b = append(append(b, 1), bytesOf(&s.sregs)...)
@@ -252,21 +252,21 @@ var zeros [256]byte
 // decode reads what append wrote. xsave is the size of this host's XSAVE area.
 func (s *vcpuState) decode(b []byte, xsave int) error {
 	r := codec.NewReader(b)
-	r.Fill(bytesOf(&s.regs))
+	r.ReadInto(bytesOf(&s.regs))
 	switch kind := r.U8(); kind {
 	case 1:
-		s.wide = false
-		r.Fill(bytesOf(&s.sregs))
+		s.useSregs2 = false
+		r.ReadInto(bytesOf(&s.sregs))
 	case 2:
-		s.wide = true
-		r.Fill(bytesOf(&s.sregs2))
+		s.useSregs2 = true
+		r.ReadInto(bytesOf(&s.sregs2))
 	default:
 		r.Failf("special registers of kind %d", kind)
 	}
-	r.Fill(s.events[:])
-	r.Fill(s.debug[:])
-	r.Fill(s.xcrs[:])
-	r.Fill(s.lapic[:])
+	r.ReadInto(s.events[:])
+	r.ReadInto(s.debug[:])
+	r.ReadInto(s.xcrs[:])
+	r.ReadInto(s.lapic[:])
 	s.mp = r.U32()
 	n := r.U16()
 	if n > kvm.MaxMSRs {
@@ -342,11 +342,11 @@ func (v *vcpu) RestoreState(_ uint16, b []byte) error {
 func (s *vcpuState) write(v *vcpu) error {
 	c := v.kvm
 	switch {
-	case s.wide && v.m.sregs2:
+	case s.useSregs2 && v.m.sregs2:
 		if err := c.SetSregs2(&s.sregs2); err != nil {
 			return err
 		}
-	case s.wide: // without the PDPTEs, which KVM then reads from memory
+	case s.useSregs2: // without the PDPTEs, which KVM then reads from memory
 		copy(bytesOf(&s.sregs)[:unsafe.Offsetof(s.sregs.InterruptBitmap)], bytesOf(&s.sregs2))
 		fallthrough
 	default:

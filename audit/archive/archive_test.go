@@ -69,7 +69,7 @@ func (d *diary) order(users ...string) *diary {
 }
 
 func (d *diary) names(k *seal.Signer) *diary {
-	return d.write(audit.LogSeal, map[string]any{"what": seal.NamesKey, "key": k.String()})
+	return d.write(audit.LogSeal, map[string]any{"what": seal.KeyPresented, "key": k.String()})
 }
 
 func (d *diary) confirms(id, text string, held ...*diary) *diary {

@@ -18,7 +18,7 @@ import (
 )
 
 // verifiedLog describes a log whose records match its owner's signatures.
-type log struct {
+type verifiedLog struct {
 	name  seal.Name
 	key   seal.Key
 	end   seal.Point
@@ -48,9 +48,9 @@ type event struct {
 
 // chain checks the hash chain of an event log, which may have been broken before the log was sealed.
 type chain struct {
-	lines int64
-	last  event
-	flaw  int64 // the first invalid line; 0 if there is none
+	lines    int64
+	last     event
+	firstBad int64 // the first invalid line; 0 if there is none
 }
 
 func (c *chain) next(record []byte) event {
@@ -59,14 +59,14 @@ func (c *chain) next(record []byte) event {
 	body, ends := bytes.CutSuffix(record, []byte(`,"hash":"`+e.Hash+`"}`))
 	sum := sha256.Sum256(body)
 	follows := c.lines == 0 || e.Seq == c.last.Seq+1 && e.Prev == c.last.Hash
-	if c.lines++; c.flaw == 0 && (!ends || !follows || hex.EncodeToString(sum[:]) != e.Hash) {
-		c.flaw = c.lines
+	if c.lines++; c.firstBad == 0 && (!ends || !follows || hex.EncodeToString(sum[:]) != e.Hash) {
+		c.firstBad = c.lines
 	}
 	c.last = e
 	return e
 }
 
-func (v *verifier) readLog(dir string) (*log, error) {
+func (v *verifier) readLog(dir string) (*verifiedLog, error) {
 	text, err := v.read(path.Join(dir, seal.HeadsFile))
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (v *verifier) readLog(dir string) (*log, error) {
 	if owner < 0 {
 		return nil, errors.New("its key is missing")
 	}
-	l := &log{name: name, key: v.keys[owner], end: heads[len(heads)-1].Point, has: map[seal.Point]bool{}}
+	l := &verifiedLog{name: name, key: v.keys[owner], end: heads[len(heads)-1].Point, has: map[seal.Point]bool{}}
 	points := make([]seal.Point, len(heads))
 	for i, h := range heads {
 		points[i] = h.Point
@@ -121,7 +121,7 @@ func (v *verifier) readLog(dir string) (*log, error) {
 }
 
 // readRoots determines which of the points a log contains.
-func (v *verifier) readRoots(l *log, points []seal.Point) error {
+func (v *verifier) readRoots(l *verifiedLog, points []seal.Point) error {
 	points = slices.DeleteFunc(slices.Clone(points), func(p seal.Point) bool { return p.Log != l.name || l.has[p] })
 	if len(points) == 0 {
 		return nil
@@ -131,7 +131,7 @@ func (v *verifier) readRoots(l *log, points []seal.Point) error {
 }
 
 // scan reads the records of a log, and notes which of the points it contains.
-func (v *verifier) scan(l *log, points []seal.Point, each func(record []byte)) (size int64, err error) {
+func (v *verifier) scan(l *verifiedLog, points []seal.Point, each func(record []byte)) (size int64, err error) {
 	f, err := v.open(path.Join(l.name.Dir(), seal.RecordsFile))
 	if err != nil {
 		return 0, err

@@ -65,7 +65,7 @@ type LogReport struct {
 }
 
 // maxSmallFileBytes bounds the files that are read whole. It fits an hourly head for fifty years.
-const smallMax = 256 << 20
+const maxSmallFileBytes = 256 << 20
 
 // Verify checks an archive. An error means that it proves nothing.
 func Verify(files fs.FS, t Trust) (*Report, error) {
@@ -75,7 +75,7 @@ func Verify(files fs.FS, t Trust) (*Report, error) {
 // VerifyWithProgress is like Verify, for a caller that shows progress or may cancel. progress also covers later reads
 // of the report's records.
 func VerifyWithProgress(files fs.FS, t Trust, progress Progress) (*Report, error) {
-	v := &verifier{files: files, progress: progress, logs: map[seal.Name]*log{}}
+	v := &verifier{files: files, progress: progress, logs: map[seal.Name]*verifiedLog{}}
 	v.r = &Report{open: v.open, KeysGiven: len(t.Keys) > 0, Notes: []string{}}
 	if err := v.readManifest(); err != nil {
 		return nil, err
@@ -89,14 +89,14 @@ func VerifyWithProgress(files fs.FS, t Trust, progress Progress) (*Report, error
 			v.logs[l.name], v.order = l, append(v.order, l)
 		}
 	}
-	if err := v.trust(t.Keys); err != nil {
+	if err := v.deriveTrust(t.Keys); err != nil {
 		return nil, err
 	}
-	if err := v.confirmations(t); err != nil {
+	if err := v.checkConfirmations(t); err != nil {
 		return nil, err
 	}
 	v.describe()
-	return v.r, v.strangers()
+	return v.r, v.noteExtraFiles()
 }
 
 type verifier struct {
@@ -108,8 +108,8 @@ type verifier struct {
 	listed   []string
 	keys     []seal.Key
 	trusted  map[seal.Key]bool
-	logs     map[seal.Name]*log
-	order    []*log
+	logs     map[seal.Name]*verifiedLog
+	order    []*verifiedLog
 }
 
 func (v *verifier) note(format string, a ...any) {
@@ -135,9 +135,9 @@ func (v *verifier) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, smallMax+1))
-	if len(b) > smallMax {
-		return nil, fmt.Errorf("%s has more than %d MiB", name, smallMax>>20)
+	b, err := io.ReadAll(io.LimitReader(f, maxSmallFileBytes+1))
+	if len(b) > maxSmallFileBytes {
+		return nil, fmt.Errorf("%s has more than %d MiB", name, maxSmallFileBytes>>20)
 	}
 	return b, err
 }
@@ -175,7 +175,7 @@ func (v *verifier) readManifest() error {
 			return err
 		}
 		if hex.EncodeToString(h.Sum(nil)) != sum {
-			return fmt.Errorf("%s was changed after the archive was made%s", name, v.where(name))
+			return fmt.Errorf("%s was changed after the archive was made%s", name, v.locateChange(name))
 		}
 		v.listed = append(v.listed, name)
 	}
@@ -183,7 +183,7 @@ func (v *verifier) readManifest() error {
 }
 
 // locateChange returns a message suffix that locates the change in a modified file, or "".
-func (v *verifier) where(name string) string {
+func (v *verifier) locateChange(name string) string {
 	f, err := v.open(name)
 	if err != nil {
 		return ""
@@ -192,8 +192,8 @@ func (v *verifier) where(name string) string {
 	var c chain
 	for record, err := range seal.Records(f) {
 		if err == nil && strings.Contains(name, "."+string(seal.Events)+".") && path.Base(name) == seal.RecordsFile {
-			if c.next(record); c.flaw > 0 {
-				return fmt.Sprintf(": look at line %d. If the archive was copied as text, copy it again as it is", c.flaw)
+			if c.next(record); c.firstBad > 0 {
+				return fmt.Sprintf(": look at line %d. If the archive was copied as text, copy it again as it is", c.firstBad)
 			}
 		}
 	}
@@ -202,14 +202,14 @@ func (v *verifier) where(name string) string {
 
 // deriveTrust extends the auditor's keys by each key that two members with trusted keys have named. One member alone
 // could invent its own cosigners.
-func (v *verifier) trust(given []seal.Key) error {
+func (v *verifier) deriveTrust(given []seal.Key) error {
 	if len(given) == 0 {
 		given = v.keys
 	}
 	v.trusted = map[seal.Key]bool{}
 	for _, k := range given {
 		v.trusted[k], v.r.Keys = true, append(v.r.Keys, k.String())
-		if v.r.KeysGiven && !k.Outside && !slices.ContainsFunc(v.order, func(l *log) bool { return l.key == k && l.name.Kind == seal.Events }) {
+		if v.r.KeysGiven && !k.Outside && !slices.ContainsFunc(v.order, func(l *verifiedLog) bool { return l.key == k && l.name.Kind == seal.Events }) {
 			return fmt.Errorf("it has no event log that is signed with your key of %s", k.Name)
 		}
 	}
@@ -219,7 +219,7 @@ func (v *verifier) trust(given []seal.Key) error {
 		for _, l := range v.order {
 			for _, e := range l.seals {
 				k, err := seal.ParseKey(e.Detail.Key)
-				if !v.trusted[l.key] || e.Detail.What != seal.NamesKey || err != nil || k.Outside {
+				if !v.trusted[l.key] || e.Detail.What != seal.KeyPresented || err != nil || k.Outside {
 					continue
 				}
 				if first, named := namers[k]; !named {
@@ -238,7 +238,7 @@ func (v *verifier) trust(given []seal.Key) error {
 
 // checkConfirmations checks the archive against the heads that the members logged when it was requested, and against
 // the auditor's own heads.
-func (v *verifier) confirmations(t Trust) error {
+func (v *verifier) checkConfirmations(t Trust) error {
 	claims := map[seal.Point][]string{} // to the members that claim them
 	for _, p := range t.Heads {
 		claims[p] = []string{""}
@@ -300,7 +300,7 @@ func (v *verifier) describe() {
 			continue
 		}
 		r := LogReport{Log: dir, Member: l.name.Member, Kind: string(l.name.Kind), Records: l.end.Size, Cosigners: []string{}}
-		r.Current = v.logs[l.name.Next()] == nil && slices.ContainsFunc(v.order, func(o *log) bool { return o.key == l.key && len(o.confirms) > 0 })
+		r.Current = v.logs[l.name.Next()] == nil && slices.ContainsFunc(v.order, func(o *verifiedLog) bool { return o.key == l.key && len(o.confirms) > 0 })
 		for _, h := range l.heads {
 			for _, c := range h.cosigners {
 				if !v.trusted[c.Key] {
@@ -325,8 +325,8 @@ func (v *verifier) describe() {
 		if r.Cosigned < r.Records {
 			v.note("no other member has cosigned the last %d records of %s", r.Records-r.Cosigned, dir)
 		}
-		if l.chain.flaw > 0 {
-			v.note("line %d of %s was changed, or does not continue the one before, and was sealed like that", l.chain.flaw, dir)
+		if l.chain.firstBad > 0 {
+			v.note("line %d of %s was changed, or does not continue the one before, and was sealed like that", l.chain.firstBad, dir)
 		}
 		if l.name.Kind == seal.Events && l.name.Number == 1 && !slices.Contains(v.r.Confirmed, r.Member) {
 			v.note("%s has not confirmed this archive: it was unreachable, or was removed. Its newest records may be missing", r.Member)
@@ -337,16 +337,16 @@ func (v *verifier) describe() {
 			}
 		}
 	}
-	told := map[string]bool{} // a restarted log repeats the records of its predecessor
+	seen := map[string]bool{} // a restarted log repeats the records of its predecessor
 	v.r.Notes = slices.DeleteFunc(v.r.Notes, func(n string) bool {
-		was := told[n]
-		told[n] = true
+		was := seen[n]
+		seen[n] = true
 		return was
 	})
 }
 
 // noteExtraFiles notes the files that were added to the archive. File managers add some, so they are not an error.
-func (v *verifier) strangers() error {
+func (v *verifier) noteExtraFiles() error {
 	return fs.WalkDir(v.files, ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && name != manifestFile && !slices.Contains(v.listed, name) {
 			v.note("the file %s is no part of the archive", name)

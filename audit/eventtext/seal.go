@@ -2,12 +2,12 @@ package eventtext
 
 func logSeal(e *event) string {
 	if e.text("what") == "accepted" {
-		return e.who() + e.say(" accepted the changes to the log of {name}") + e.where() + e.say(": {reason:text}")
+		return e.who() + e.render(" accepted the changes to the log of {name}") + e.where() + e.render(": {reason:text}")
 	}
 	if e.text("what") == "sent-out" && e.has("error") {
-		return e.say("{member} can't send the log heads to {to}: {error:text}")
+		return e.render("{member} can't send the log heads to {to}: {error:text}")
 	}
-	return e.by("what", map[string]string{
+	return e.renderBy("what", map[string]string{
 		"":             "{member} recorded a log sealing event: {what}[: {reason:text}]",
 		"key":          "{member} recorded the log sealing key of {.member}: {key}",
 		"begun-anew":   "{member} started a new sealed log, {log}: {reason:text}",

@@ -23,11 +23,11 @@ const Damaged audit.Kind = "damaged"
 // holds.
 func Sentence(of audit.Event) string {
 	e := &event{of}
-	tell, known := kinds[e.Kind]
+	describe, known := kinds[e.Kind]
 	if !known { // written by a newer version
-		tell = form("{member} recorded an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
+		describe = form("{member} recorded an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
 	}
-	return tell(e) + e.repeats()
+	return describe(e) + e.repeats()
 }
 
 // kinds maps each event kind to its renderer.
@@ -50,7 +50,7 @@ var kinds = map[audit.Kind]func(*event) string{
 		"closed": "{guest} released {device:text} on {member}",
 	}),
 	audit.GuestSnapshot: snapshot,
-	audit.GuestViewed:   func(e *event) string { return e.who() + e.say(" viewed the {what} of {guest}") + e.where() },
+	audit.GuestViewed:   func(e *event) string { return e.who() + e.render(" viewed the {what} of {guest}") + e.where() },
 	audit.Protect: by("mirrored", map[string]string{
 		"":     "{guest} is protected: it runs on {member}[, and can fail over to {replica:host}]",
 		"true": "{guest} is mirrored: it restarts[ on {replica:host}] if {member} is lost[ ({reason:text})]",
@@ -73,7 +73,7 @@ var kinds = map[audit.Kind]func(*event) string{
 	audit.Fence:        fence,
 	audit.DiskMark:     diskMark,
 	audit.Membership:   membership,
-	audit.Operator:     order,
+	audit.Operator:     operation,
 	audit.OrderOutcome: outcome,
 	audit.TaskEnd:      taskEnd,
 	audit.Alert: func(e *event) string {
@@ -89,7 +89,7 @@ var kinds = map[audit.Kind]func(*event) string{
 	audit.LogUsed:   logUsed,
 	audit.LogSeal:   logSeal,
 	audit.Qualification: func(e *event) string {
-		return e.who() + e.say(" qualified[ {machines}]") + e.where() + e.say("[: {verdict}][: {summary:text}]")
+		return e.who() + e.render(" qualified[ {machines}]") + e.where() + e.render("[: {verdict}][: {summary:text}]")
 	},
 	audit.BackupPlan: by("outcome", map[string]string{
 		"":          "the backup plan of {guest} on {member}: {outcome}[: {error:text}]",
@@ -125,41 +125,41 @@ var kinds = map[audit.Kind]func(*event) string{
 	Damaged:     form("a line[ of the log of {member}] is not shown[: {reason:text}]"),
 }
 
-func form(text string) func(*event) string { return func(e *event) string { return e.say(text) } }
+func form(text string) func(*event) string { return func(e *event) string { return e.render(text) } }
 
 func by(key string, forms map[string]string) func(*event) string {
-	return func(e *event) string { return e.by(key, forms) }
+	return func(e *event) string { return e.renderBy(key, forms) }
 }
 
 func unlessError(good, bad string) func(*event) string {
 	return func(e *event) string {
 		if e.has("error") {
-			return e.say(bad + ": {error:text}")
+			return e.render(bad + ": {error:text}")
 		}
-		return e.say(good)
+		return e.render(good)
 	}
 }
 
 // repeats returns a suffix about the other events that this one summarizes, or "".
 func (e *event) repeats() string {
-	var said []string
+	var notes []string
 	if first, last := e.time("first"), e.time("last"); e.has("count") && !first.IsZero() && !last.IsZero() {
 		if e.text("count") == "1" {
-			said = append(said, "once more, at "+moment(last))
+			notes = append(notes, "once more, at "+formatTime(last))
 		} else {
-			said = append(said, fmt.Sprintf("%s times from %s to %s", e.say("{count}"), moment(first), moment(last)))
+			notes = append(notes, fmt.Sprintf("%s times from %s to %s", e.render("{count}"), formatTime(first), formatTime(last)))
 		}
 	}
 	if e.Detail["various"] == true {
-		said = append(said, "the last of several that differ")
+		notes = append(notes, "the last of several that differ")
 	}
 	if n := e.text("not_mentioned_before"); n != "" && n != "0" {
-		said = append(said, e.say("{not_mentioned_before} similar events were suppressed"))
+		notes = append(notes, e.render("{not_mentioned_before} similar events were suppressed"))
 	}
-	if len(said) == 0 {
+	if len(notes) == 0 {
 		return ""
 	}
-	return " (" + strings.Join(said, "; ") + ")"
+	return " (" + strings.Join(notes, "; ") + ")"
 }
 
 func (e *event) time(key string) time.Time {
@@ -171,33 +171,33 @@ func (e *event) time(key string) time.Time {
 }
 
 // formatTime includes the zone, because a sentence may be read anywhere.
-func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 func guestStart(e *event) string {
 	switch {
 	case e.has("resumed"):
-		return e.say("{guest} was resumed on {member} from its saved memory")
+		return e.render("{guest} was resumed on {member} from its saved memory")
 	case e.has("accepted"):
-		return e.say("{guest} was started on {member}, from a disk that was marked {disk}")
+		return e.render("{guest} was started on {member}, from a disk that was marked {disk}")
 	}
-	return e.say("{guest} was started on {member}")
+	return e.render("{guest} was started on {member}")
 }
 
 func evidence(e *event) string {
 	switch {
 	case e.text("role") == "loser":
-		return e.say("{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]")
+		return e.render("{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]")
 	case e.Detail["restarted"] == true:
-		return e.say("{member} recorded where it restarted {guest}[: from the disks of epoch {epoch}, having acknowledged epoch {acked}]")
+		return e.render("{member} recorded where it restarted {guest}[: from the disks of epoch {epoch}, having acknowledged epoch {acked}]")
 	}
-	return e.say("{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]")
+	return e.render("{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]")
 }
 
 func snapshot(e *event) string {
 	if e.has("error") {
-		return e.say("a snapshot[ {snapshot}] of {guest} failed on {member}: {error:text}")
+		return e.render("a snapshot[ {snapshot}] of {guest} failed on {member}: {error:text}")
 	}
-	return e.by("what", map[string]string{
+	return e.renderBy("what", map[string]string{
 		"":         "the snapshot[ {snapshot}] of {guest} on {member}: {what:text}",
 		"snapshot": "{member} created the snapshot[ {snapshot}] of {guest}",
 		"missed":   "a scheduled snapshot of {guest} was missed on {member}",
@@ -208,7 +208,7 @@ func snapshot(e *event) string {
 
 // roles describes who may run a guest.
 func (e *event) roles() string {
-	return e.by("mode", map[string]string{
+	return e.renderBy("mode", map[string]string{
 		"":          "{guest} is {mode}[ on {primary:host}]",
 		"stopped":   "{guest} is not running",
 		"solo":      "{primary:host} runs {guest}, which can't fail over",
@@ -220,11 +220,11 @@ func (e *event) roles() string {
 func roleChange(e *event) string {
 	switch {
 	case e.has("mode"):
-		return e.say("{member} learned that ") + e.roles() + e.say("[ (term {term})]")
+		return e.render("{member} learned that ") + e.roles() + e.render("[ (term {term})]")
 	case e.text("to") == "ended":
-		return e.say("the replica of {guest} on {member} exited[: {reason:text}]")
+		return e.render("the replica of {guest} on {member} exited[: {reason:text}]")
 	}
-	return e.by("what", map[string]string{
+	return e.renderBy("what", map[string]string{
 		"":                     "{guest} on {member}: {what:text}[ (to {to:host})][: {reason:text}]",
 		"promotion-asked":      "{member} requested a failover of {guest}[: {reason:text}]",
 		"promotion-not-asked":  "{member} can't request a failover of {guest}[: {reason:text}]",
@@ -243,10 +243,10 @@ func roleChange(e *event) string {
 
 // decisionDelayThreshold is how much later than its decision an event must be for the sentence to include the
 // decision's time.
-const lateAfter = time.Minute
+const decisionDelayThreshold = time.Minute
 
 func assignment(e *event) string {
-	text := e.by("change", map[string]string{
+	text := e.renderBy("change", map[string]string{
 		"":           "the cluster decided that ",
 		"snapshot":   "{member} caught up with the cluster, and learned that ",
 		"promote":    "the cluster approved the failover of {guest}[ from {from_primary:host}] to {primary:host}: ",
@@ -255,24 +255,24 @@ func assignment(e *event) string {
 	})
 	switch e.text("change") {
 	case "create":
-		text = e.say("{guest} was added to the cluster")
+		text = e.render("{guest} was added to the cluster")
 	case "delete":
-		text = e.say("{guest} was removed from the cluster")
+		text = e.render("{guest} was removed from the cluster")
 	default:
 		text += e.roles()
 	}
-	text += e.say(" ([term {term}, ]entry {index})")
-	if at := e.time("decided"); !at.IsZero() && e.Time.Sub(at) > lateAfter {
-		text += ", decided at " + moment(at)
+	text += e.render(" ([term {term}, ]entry {index})")
+	if at := e.time("decided"); !at.IsZero() && e.Time.Sub(at) > decisionDelayThreshold {
+		text += ", decided at " + formatTime(at)
 	}
 	return text
 }
 
 func fault(e *event) string {
 	if !e.has("what") {
-		return e.say("a fault occurred[ in {guest}] on {member}[: {reason:text}][ ({where:text})]")
+		return e.render("a fault occurred[ in {guest}] on {member}[: {reason:text}][ ({where:text})]")
 	}
-	return e.by("what", map[string]string{
+	return e.renderBy("what", map[string]string{
 		"":             "[{guest} on ]{member}: {what:text}[ ({network})][ (to {.member})][: {reason:text}]",
 		"disk":         "a disk of {guest} failed on {member}[: {reason:text}]",
 		"disk-data":    "{guest} has damaged data on {member}[: {reason:text}]",
@@ -288,7 +288,7 @@ func fault(e *event) string {
 }
 
 func heal(e *event) string {
-	return e.by("what", map[string]string{
+	return e.renderBy("what", map[string]string{
 		"":               "[{guest} on ]{member}[: {what:text}][: {reason:text}]",
 		"disk":           "a disk read error of {guest} on {member} was repaired from the replica[: {reason:text}]",
 		"memory":         "a damaged page of {guest} on {member} was repaired from the replica",
@@ -302,7 +302,7 @@ func heal(e *event) string {
 }
 
 func fence(e *event) string {
-	return e.by("stage", map[string]string{
+	return e.renderBy("stage", map[string]string{
 		"":           "the watchdog of {member}[: {what:text}]",
 		"waiting":    "{member} is waiting for {target} to self-fence",
 		"not-needed": "{member} need not fence {target}",
@@ -311,18 +311,18 @@ func fence(e *event) string {
 		"off":        "{member} powered off {target}[ with {agent}]",
 		"cut-off":    "{member} isolated {target}[ with {agent}]",
 		"failed":     "{member} could not fence {target}",
-	}) + e.say("[: {reason:text}]")
+	}) + e.render("[: {reason:text}]")
 }
 
 func diskMark(e *event) string {
 	if e.has("state") {
-		return e.say("the disks of {guest} on {member} are now {state}[, rolled back to {rolled_back_to}]")
+		return e.render("the disks of {guest} on {member} are now {state}[, rolled back to {rolled_back_to}]")
 	}
-	return e.say("the disks of {guest} on {member}[: {what:text}][: {reason:text}]")
+	return e.render("the disks of {guest} on {member}[: {what:text}][: {reason:text}]")
 }
 
 func membership(e *event) string {
-	return e.by("state", map[string]string{
+	return e.renderBy("state", map[string]string{
 		"":                    "state of {.member} according to {member}: {state:text}",
 		"alive":               "{member} can reach {.member}",
 		"gone":                "{member} lost contact with {.member}",
@@ -330,7 +330,7 @@ func membership(e *event) string {
 		"votes":               "{.member} is now a voter",
 		"let in by its token": "{member} admitted {.member}[ as a {role}] with a join token",
 		"certificate renewed": "{member} renewed the certificate of {.member}",
-	}) + e.say("[: {reason:text}]")
+	}) + e.render("[: {reason:text}]")
 }
 
 func access(e *event) string {
@@ -338,20 +338,20 @@ func access(e *event) string {
 	if e.Actor == "stranger" {
 		who = "an unauthenticated client"
 	}
-	return who + e.say(" was denied access by {member}[, from {from}][ (forwarded for {forwarded_for})][, requesting {what}][ as {name}][: {reason:text}]")
+	return who + e.render(" was denied access by {member}[, from {from}][ (forwarded for {forwarded_for})][, requesting {what}][ as {name}][: {reason:text}]")
 }
 
 func logUsed(e *event) string {
-	did := e.by("what", map[string]string{
+	did := e.renderBy("what", map[string]string{
 		"":        " read the events",
 		"export":  " exported the events",
 		"archive": " created an archive of all logs",
 		"review":  " reviewed the events",
 	})
 	if !e.has("selection") {
-		did += e.say("[ of {of_guest}]")
+		did += e.render("[ of {of_guest}]")
 	}
-	return e.who() + did + e.say("[ in the log of {of_member}][ (only {selection})][ through {through}]") + e.where() + e.say("[, for {for}][, and noted {note}]")
+	return e.who() + did + e.render("[ in the log of {of_member}][ (only {selection})][ through {through}]") + e.where() + e.render("[, for {for}][, and noted {note}]")
 }
 
 // Task describes a task like the operation that starts it. name is the host or site that it concerns.
@@ -360,9 +360,9 @@ func Task(what, guest, name string) string {
 	if name != "" {
 		detail["name"], detail["site"] = name, name
 	}
-	return Order(audit.Event{Guest: guest, Detail: detail})
+	return Operation(audit.Event{Guest: guest, Detail: detail})
 }
 
 func taskEnd(e *event) string {
-	return "the task to " + Task(e.text("what"), e.Guest, e.text("name")) + e.say(" ended[ as {outcome}][: {reason:text}]")
+	return "the task to " + Task(e.text("what"), e.Guest, e.text("name")) + e.render(" ended[ as {outcome}][: {reason:text}]")
 }

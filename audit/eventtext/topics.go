@@ -24,13 +24,13 @@ const (
 
 // Topics returns all topics.
 func Topics() []Topic {
-	orders := []audit.Kind{audit.Operator, audit.OrderOutcome}
+	operations := []audit.Kind{audit.Operator, audit.OrderOutcome}
 	return []Topic{
-		{"orders", "user operations and their outcomes", orders, isOrder},
+		{"orders", "user operations and their outcomes", operations, isOperation},
 		{"refused", "denied and failed attempts", []audit.Kind{audit.OrderOutcome, audit.Access}, isRefused},
 		{"data", "access to guest data",
-			append(slices.Clone(orders), audit.GuestViewed, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.SiteCopy), isData},
-		{"users", "changes to users and permissions", orders, isAboutUsers},
+			append(slices.Clone(operations), audit.GuestViewed, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.SiteCopy), isData},
+		{"users", "changes to users and permissions", operations, isAboutUsers},
 		{"log", "reads, exports and reviews of the event log, and changes to it",
 			[]audit.Kind{audit.LogUsed, audit.LogRepair, audit.LogTrim, audit.LogBreak, audit.LogSeal}, isAboutLog},
 		{Exceptions, "exceptions to review first", nil, isException},
@@ -56,8 +56,8 @@ func (t *Topic) Has(e audit.Event) bool {
 // presence of other keys. Routine depends on their absence, and is most of the log anyway.
 func (t *Topic) MayHave(outline audit.Event) bool { return t.Name == Routine || t.Has(outline) }
 
-// isOrder excludes the steps that a daemon or a guest's process logs for an operation.
-func isOrder(e *event) bool { return e.Actor != "daemon" && e.Actor != "dataplane" }
+// isOperation excludes the steps that a daemon or a guest's process logs for an operation.
+func isOperation(e *event) bool { return e.Actor != "daemon" && e.Actor != "dataplane" }
 
 // flagged reports whether the event is an operation with the given flag, or its outcome.
 func (e *event) flagged(f opinfo.Flags) bool {

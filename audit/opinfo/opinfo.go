@@ -10,7 +10,7 @@ const (
 	Data      Flags = 1 << iota // audit topic: it reads or copies a guest's data
 	Users                       // audit topic: it changes who has access
 	Exception                   // audit topic: a review lists it first
-	Forwarded                   // a host accepts it from other members as a dispatch.Order
+	Forwarded                   // a host accepts it from other members as a dispatch.Request
 	Urgent                      // it runs even if the event log can't be written
 )
 

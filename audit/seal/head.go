@@ -56,7 +56,7 @@ func (s *Signer) Sign(text string) Signed {
 // before.
 func (s *Signer) Cosign(h Head, at time.Time) note.Signature {
 	seconds := uint64(max(at.Unix(), 0))
-	return s.signature(typeCosignature, append(binary.BigEndian.AppendUint64(nil, seconds), ed25519.Sign(s.secret, cosigned(h, seconds))...))
+	return s.signature(typeCosignature, append(binary.BigEndian.AppendUint64(nil, seconds), ed25519.Sign(s.secret, cosignatureMessage(h, seconds))...))
 }
 
 func (k Key) signature(typ byte, sig []byte) note.Signature {
@@ -65,7 +65,7 @@ func (k Key) signature(typ byte, sig []byte) note.Signature {
 }
 
 // signatureBytes returns the signature without the key ID, or nil if it has another key or type.
-func (k Key) mine(typ byte, sig note.Signature) []byte {
+func (k Key) signatureBytes(typ byte, sig note.Signature) []byte {
 	if sig.Name != k.Name || sig.Hash != k.id(typ) {
 		return nil
 	}
@@ -73,26 +73,26 @@ func (k Key) mine(typ byte, sig note.Signature) []byte {
 	return raw[4:]
 }
 
-func cosigned(h Head, seconds uint64) []byte {
+func cosignatureMessage(h Head, seconds uint64) []byte {
 	return fmt.Appendf(nil, "cosignature/v1\ntime %d\n%s", seconds, h.Text)
 }
 
 // HasSigned reports whether the first signature of a note is valid and by this key.
 func (k Key) HasSigned(s Signed) bool {
-	return !k.Outside && len(s.Sigs) > 0 && ed25519.Verify(k.public[:], []byte(s.Text), k.mine(typeNote, s.Sigs[0]))
+	return !k.Outside && len(s.Sigs) > 0 && ed25519.Verify(k.public[:], []byte(s.Text), k.signatureBytes(typeNote, s.Sigs[0]))
 }
 
 // maxUnixTime is the end of the year 9999, after which times cannot be encoded.
-const timeMax = 253402300799
+const maxUnixTime = 253402300799
 
 // HasCosigned reports whether sig is this key's cosignature of a head, and returns its time.
 func (k Key) HasCosigned(h Head, sig note.Signature) (time.Time, bool) {
-	raw := k.mine(typeCosignature, sig)
+	raw := k.signatureBytes(typeCosignature, sig)
 	if len(raw) < 8 || k.Name == h.Log.keyName() { // a member cannot cosign its own log, with any key
 		return time.Time{}, false
 	}
 	seconds := binary.BigEndian.Uint64(raw)
-	if seconds > timeMax || !ed25519.Verify(k.public[:], cosigned(h, seconds), raw[8:]) {
+	if seconds > maxUnixTime || !ed25519.Verify(k.public[:], cosignatureMessage(h, seconds), raw[8:]) {
 		return time.Time{}, false
 	}
 	return time.Unix(int64(seconds), 0).UTC(), true
@@ -197,12 +197,12 @@ func (h Head) Has(sig note.Signature) bool {
 }
 
 // maxCosigners bounds the cosignatures of a head.
-const cosignersMax = 16
+const maxCosigners = 16
 
 // With returns the head with further cosignatures, which the caller has verified. For each key the first one is kept.
 func (h Head) With(sigs ...note.Signature) Head {
 	for _, sig := range sigs {
-		if !h.Has(sig) && len(h.Sigs) <= cosignersMax {
+		if !h.Has(sig) && len(h.Sigs) <= maxCosigners {
 			h.Sigs = append(slices.Clip(h.Sigs), sig)
 		}
 	}

@@ -7,13 +7,13 @@ import (
 
 // Values of "what" in the detail of a log-seal event. Verifiers rely on the first one.
 const (
-	NamesKey    = "key"          // another member has presented its key: member, key
-	BegunAnew   = "begun-anew"   // this member's files do not continue its sealed log, so it has started the next one: log, reason, head
-	Rewritten   = "rewritten"    // another member has contradicted what it signed: member, reason, and heads as proof
-	Withheld    = "withheld"     // another member is alive but presents no head: member, reason
-	Accepted    = "accepted"     // an operator has accepted what another member has done: name, reason
-	CopyDamaged = "copy-damaged" // a local copy differs from what was signed, and is fetched again: log, reason
-	SentOut     = "sent-out"     // heads were sent out of the cluster: to; or could not be: error
+	KeyPresented = "key"          // another member has presented its key: member, key
+	Restarted    = "begun-anew"   // this member's files do not continue its sealed log, so it has started the next one: log, reason, head
+	Rewritten    = "rewritten"    // another member has contradicted what it signed: member, reason, and heads as proof
+	Withheld     = "withheld"     // another member is alive but presents no head: member, reason
+	Accepted     = "accepted"     // an operator has accepted what another member has done: name, reason
+	CopyDamaged  = "copy-damaged" // a local copy differs from what was signed, and is fetched again: log, reason
+	SentOut      = "sent-out"     // heads were sent out of the cluster: to; or could not be: error
 )
 
 // Exported is the "what" of the log-used event with which a member confirms an archive: archive, for, and the heads

@@ -14,7 +14,7 @@ import (
 )
 
 // MaxRecordBytes limits the size of a record.
-const RecordMax = 1 << 20
+const MaxRecordBytes = 1 << 20
 
 // Tree is the state needed to append to a Merkle tree: the roots of its complete subtrees, largest first. The zero
 // value is an empty tree.
@@ -82,19 +82,19 @@ func Hashes(records iter.Seq2[[]byte, error]) tlog.HashReader {
 }
 
 // ErrUnterminated means that the last record lacks its newline.
-var ErrNoEnd = errors.New("the last record has no end")
+var ErrUnterminated = errors.New("the last record has no end")
 
 // Records yields the lines of r without their newlines. Each is valid until the next one. An error ends the sequence.
 func Records(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		s := bufio.NewScanner(r)
-		s.Buffer(make([]byte, 0, 16<<10), RecordMax+1)
+		s.Buffer(make([]byte, 0, 16<<10), MaxRecordBytes+1)
 		s.Split(func(data []byte, end bool) (int, []byte, error) {
 			if i := bytes.IndexByte(data, '\n'); i >= 0 {
 				return i + 1, data[:i], nil
 			}
 			if end && len(data) > 0 {
-				return 0, nil, ErrNoEnd
+				return 0, nil, ErrUnterminated
 			}
 			return 0, nil, nil
 		})
@@ -104,7 +104,7 @@ func Records(r io.Reader) iter.Seq2[[]byte, error] {
 			}
 		}
 		if err := s.Err(); errors.Is(err, bufio.ErrTooLong) {
-			yield(nil, fmt.Errorf("a record has more than %d MiB", RecordMax>>20))
+			yield(nil, fmt.Errorf("a record has more than %d MiB", MaxRecordBytes>>20))
 		} else if err != nil {
 			yield(nil, err)
 		}

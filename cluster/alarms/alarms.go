@@ -17,13 +17,13 @@ type Severity string
 
 const (
 	// Critical needs attention now: guests are down, or the next failure would take some down.
-	Act Severity = "act"
+	Critical Severity = "act"
 	// Warning can wait until the morning.
-	Careful Severity = "careful"
+	Warning Severity = "careful"
 )
 
 // IsWorse reports whether the severity has risen from Warning to Critical.
-func (s Severity) IsWorse(before Severity) bool { return s == Act && before == Careful }
+func (s Severity) IsWorse(before Severity) bool { return s == Critical && before == Warning }
 
 // Alarm is one condition that needs attention.
 type Alarm struct {
@@ -51,7 +51,7 @@ type Alarm struct {
 	// line is the one-line form that /api/v1/status returns, with DetailPlaceholder in place of Detail.
 	line string
 	// firstSeen is when a member first observed the cause. If it is zero, Book supplies the time.
-	seen time.Time
+	firstSeen time.Time
 }
 
 // Incident is the code of an incident in messages to receivers. It is never among the cluster's alarms.
@@ -65,16 +65,16 @@ type Acknowledgement struct {
 }
 
 // DetailPlaceholder stands for Detail in an alarm's line, because not every role may read an external program's output.
-const DetailHere = "\x00"
+const DetailPlaceholder = "\x00"
 
 // New sets an alarm's ID and manual page, and its code's default severity if it has none.
 func New(a Alarm) Alarm {
 	sum := sha256.Sum256([]byte(strings.Join([]string{a.Code, a.Guest, a.Host, a.Subject}, "\x00")))
 	k, known := kinds[a.Code]
 	if !known { // a code from a newer version
-		k = kinds[HostTroubled]
+		k = kinds[HostOther]
 	}
-	a.ID, a.Manual = hex.EncodeToString(sum[:6]), page+k.manual
+	a.ID, a.Manual = hex.EncodeToString(sum[:6]), manualPage+k.manual
 	if a.Severity == "" {
 		a.Severity = k.severity
 	}
@@ -82,25 +82,25 @@ func New(a Alarm) Alarm {
 }
 
 // WithFirstSeen sets when some member first observed the cause. Others may have observed it earlier.
-func (a Alarm) Seen(since time.Time) Alarm {
-	a.seen = since
+func (a Alarm) WithFirstSeen(since time.Time) Alarm {
+	a.firstSeen = since
 	return a
 }
 
 // WithLine sets a custom line, for alarms whose text and remedy do not read well when joined.
-func (a Alarm) Worded(line string) Alarm {
+func (a Alarm) WithLine(line string) Alarm {
 	a.line = line
 	return a
 }
 
 // WithSeparator sets a line that joins the text and remedy with by instead of a colon.
-func (a Alarm) Joined(by string) Alarm { return a.Worded(a.Text + by + a.Remedy) }
+func (a Alarm) WithSeparator(by string) Alarm { return a.WithLine(a.Text + by + a.Remedy) }
 
 // Line returns the alarm and its remedy in one line.
 func (a Alarm) Line() string {
 	switch {
 	case a.line != "":
-		return strings.Replace(a.line, DetailHere, a.Detail, 1)
+		return strings.Replace(a.line, DetailPlaceholder, a.Detail, 1)
 	case a.Remedy != "":
 		return a.Text + ": " + a.Remedy
 	}

@@ -7,7 +7,7 @@ import (
 // An alarm is the same one while figures in its words change, and another one for each thing that it is about.
 func TestIdentity(t *testing.T) {
 	one := New(Alarm{Code: DiskSuspect, Guest: "ehr", Host: "a", Subject: "disk 0", Text: "3 reads have failed"})
-	later := New(Alarm{Code: DiskSuspect, Guest: "ehr", Host: "a", Subject: "disk 0", Text: "4 reads have failed", Severity: Act})
+	later := New(Alarm{Code: DiskSuspect, Guest: "ehr", Host: "a", Subject: "disk 0", Text: "4 reads have failed", Severity: Critical})
 	if one.ID != later.ID || len(one.ID) != 12 {
 		t.Errorf("%s became %s", one.ID, later.ID)
 	}
@@ -23,18 +23,18 @@ func TestIdentity(t *testing.T) {
 			seen[id] = true
 		}
 	}
-	if one.Severity != Careful || later.Severity != Act || one.Manual != "troubleshooting.md#a-disk-is-suspect" {
+	if one.Severity != Warning || later.Severity != Critical || one.Manual != "troubleshooting.md#a-disk-is-suspect" {
 		t.Errorf("%+v, %+v", one, later)
 	}
 }
 
 func TestLine(t *testing.T) {
 	a := New(Alarm{Code: ClockDiffers, Text: "the clock is wrong", Remedy: "set it"})
-	if a.Line() != "the clock is wrong: set it" || a.Joined("; ").Line() != "the clock is wrong; set it" {
-		t.Errorf("%q, %q", a.Line(), a.Joined("; ").Line())
+	if a.Line() != "the clock is wrong: set it" || a.WithSeparator("; ").Line() != "the clock is wrong; set it" {
+		t.Errorf("%q, %q", a.Line(), a.WithSeparator("; ").Line())
 	}
 	a.Detail = "rejected: password x"
-	a = a.Worded("fencing failed: " + DetailHere + " (until it works)")
+	a = a.WithLine("fencing failed: " + DetailPlaceholder + " (until it works)")
 	if a.Line() != "fencing failed: rejected: password x (until it works)" {
 		t.Errorf("%q", a.Line())
 	}
@@ -45,7 +45,7 @@ func TestLine(t *testing.T) {
 
 // A later version may tell of what this one has no code for. It is the same alarm all the same, and somebody is told.
 func TestACodeOfALaterVersion(t *testing.T) {
-	if a := New(Alarm{Code: "leak-found", Host: "a"}); a.Code != "leak-found" || a.Severity != Careful || a.Manual != New(Alarm{Code: HostTroubled}).Manual {
+	if a := New(Alarm{Code: "leak-found", Host: "a"}); a.Code != "leak-found" || a.Severity != Warning || a.Manual != New(Alarm{Code: HostOther}).Manual {
 		t.Errorf("%+v", a)
 	}
 }

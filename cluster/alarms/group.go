@@ -41,8 +41,8 @@ func ByCause(all []Alarm) []Group {
 		}
 	}
 	groups := []Group{}
-	for _, same := range alike(causes) {
-		g := Group{Alarm: asOne(same), Guests: guestsOf(slices.Concat(same, follow[same[0].ID])), Effects: effects(follow[same[0].ID])}
+	for _, same := range foldableSets(causes) {
+		g := Group{Alarm: summarize(same), Guests: guestsOf(slices.Concat(same, follow[same[0].ID])), Effects: effects(follow[same[0].ID])}
 		for _, a := range follow[g.ID] {
 			if a.Severity.IsWorse(g.Severity) {
 				g.Severity = a.Severity
@@ -60,10 +60,10 @@ func effects(all []Alarm) (found []Effect) {
 	}
 	for _, a := range all {
 		switch same := byCode[a.Code]; {
-		case len(same) == 1 || folded[a.Code] == "":
+		case len(same) == 1 || foldedTexts[a.Code] == "":
 			found = append(found, Effect{a.Code, a.Text, guestsOf([]Alarm{a})})
 		case a.ID == same[0].ID:
-			found = append(found, Effect{a.Code, fmt.Sprintf(folded[a.Code], len(same)), guestsOf(same)})
+			found = append(found, Effect{a.Code, fmt.Sprintf(foldedTexts[a.Code], len(same)), guestsOf(same)})
 		}
 	}
 	return found

@@ -8,20 +8,20 @@ import (
 
 // The loss of a host with many guests is one alarm, and one more for those that get another replica meanwhile.
 func TestByCause(t *testing.T) {
-	silent := New(Alarm{Code: VoterSilent, Host: "b", Severity: Careful, Text: "b is silent"})
-	spare := New(Alarm{Code: NoSpareVoter, Because: silent.ID, Severity: Careful, Text: "no spare"})
+	silent := New(Alarm{Code: VoterSilent, Host: "b", Severity: Warning, Text: "b is silent"})
+	spare := New(Alarm{Code: NoSpareVoter, Because: silent.ID, Severity: Warning, Text: "no spare"})
 	all := []Alarm{silent, spare}
 	add := func(code, because string, severity Severity, guests ...string) {
 		for _, g := range guests {
 			all = append(all, New(Alarm{Code: code, Guest: g, Because: because, Severity: severity, Text: g}))
 		}
 	}
-	add(GuestNotProtected, silent.ID, Act, "g2", "g1")
-	add(GuestNotProtected, spare.ID, Act, "g3")
-	add(GuestDown, silent.ID, Act, "g4")
-	add(GuestNotProtected, "", Act, "own")
-	add(GuestNotProtected, "", Careful, "s1", "s2", "s3", "s4")
-	add(GuestDown, "hidden", Act, "orphan")
+	add(GuestNotProtected, silent.ID, Critical, "g2", "g1")
+	add(GuestNotProtected, spare.ID, Critical, "g3")
+	add(GuestDown, silent.ID, Critical, "g4")
+	add(GuestNotProtected, "", Critical, "own")
+	add(GuestNotProtected, "", Warning, "s1", "s2", "s3", "s4")
+	add(GuestDown, "hidden", Critical, "orphan")
 	var got []string
 	for _, g := range ByCause(all) {
 		got = append(got, fmt.Sprint(g.Severity, " ", g.Text, " ", g.Guests, g.Effects))

@@ -19,7 +19,7 @@ func codes(all []Alarm) string {
 func TestWhatIsUrgentComesFirst(t *testing.T) {
 	at := func(hour int) time.Time { return time.Date(2026, 12, 22, hour, 0, 0, 0, time.UTC) }
 	all := []Alarm{
-		New(Alarm{Code: TokenEnds, Subject: "ada", Since: at(1)}), New(Alarm{Code: GuestDown, Guest: "pacs", Since: at(3)}),
+		New(Alarm{Code: TokenExpiring, Subject: "ada", Since: at(1)}), New(Alarm{Code: GuestDown, Guest: "pacs", Since: at(3)}),
 		New(Alarm{Code: GuestDown, Guest: "ehr", Since: at(2)}), New(Alarm{Code: NoWitness, Since: at(0)}),
 	}
 	if Sort(all); codes(all) != "guest-downehr guest-downpacs no-witness token-ends" {
@@ -48,7 +48,7 @@ func TestCausesComeFirst(t *testing.T) {
 			t.Errorf("%s follows from %s", c.alarm.Code, got.Code)
 		}
 	}
-	a, b := New(Alarm{Code: NoWitness}), New(Alarm{Code: NoMajority})
+	a, b := New(Alarm{Code: NoWitness}), New(Alarm{Code: NoQuorum})
 	a.Because, b.Because = b.ID, a.ID // nobody says that, and nobody waits for ever
 	Sort([]Alarm{a, b})
 }
@@ -61,7 +61,7 @@ func TestFold(t *testing.T) {
 		for i := range n {
 			name := fmt.Sprintf("g%02d", i)
 			a := Alarm{Code: code, Guest: name, Text: name, Because: silent.ID, Acknowledged: acknowledged}
-			if code == GuestWaits {
+			if code == GuestWaitsForSpace {
 				a.Guest, a.Subject = "", "room of "+name
 			}
 			all = append(all, New(a))
@@ -75,7 +75,7 @@ func TestFold(t *testing.T) {
 	}{
 		{"a few", make(3, GuestNotProtected, nil), []string{"g00", "g01", "g02"}},
 		{"thirty", make(30, GuestNotProtected, nil), []string{"30 guests are not protected as a result: g00, g01, g02, g03, g04, g05, g06, g07, g08, g09 and 20 more: `pollux alarm list` lists them"}},
-		{"hosts tell of them", make(5, GuestWaits, nil), []string{"5 guests are waiting for disk space as a result: `pollux alarm list` lists them"}},
+		{"hosts tell of them", make(5, GuestWaitsForSpace, nil), []string{"5 guests are waiting for disk space as a result: `pollux alarm list` lists them"}},
 		{"of two kinds", append(make(4, GuestDown, nil), make(5, GuestNotProtected, nil)[4:]...), []string{"4 guests are down as a result: g00, g01, g02, g03: `pollux alarm list` lists them", "g03", "g04"}},
 		{"somebody sees to each", make(4, GuestNotProtected, &Acknowledgement{By: "ada"}), []string{"g00", "g01", "g02", "g03"}},
 		{"each has its own cause", []Alarm{silent, {ID: "1", Code: GuestDown, Text: "1"}, {ID: "2", Code: GuestDown, Text: "2"}, {ID: "3", Code: GuestDown, Text: "3"}, {ID: "4", Code: GuestDown, Text: "4"}}, []string{"1", "2", "3", "4"}},
@@ -90,9 +90,9 @@ func TestFold(t *testing.T) {
 	}
 	all := make(4, GuestNotProtected, nil)
 	for i := range all[:4] {
-		all[i].Severity = Careful
+		all[i].Severity = Warning
 	}
-	if got := Fold(all); len(got) != 2 || got[1].Severity != Act {
+	if got := Fold(all); len(got) != 2 || got[1].Severity != Critical {
 		t.Errorf("one of them is urgent: %+v", got)
 	}
 }

@@ -68,7 +68,7 @@ func (u User) tokens() []Former {
 }
 
 // valid reports whether the token has not expired. Only the current token can be without expiry.
-func (f Former) good(now time.Time) bool { return f.ExpiresUnix == 0 || now.Unix() < f.ExpiresUnix }
+func (f Former) valid(now time.Time) bool { return f.ExpiresUnix == 0 || now.Unix() < f.ExpiresUnix }
 
 // Lifetime returns the current token's period of validity, or 0 if it never expires.
 func (u User) Lifetime() time.Duration {
@@ -82,7 +82,7 @@ func (u User) Lifetime() time.Duration {
 func (u User) HasToken() bool { return u.ExpiresUnix == 0 || u.ExpiresUnix > u.CreatedUnix }
 
 // HasValidToken reports whether the user's newest token has not expired.
-func (u User) HasValidToken(now time.Time) bool { return u.HasToken() && u.tokens()[0].good(now) }
+func (u User) HasValidToken(now time.Time) bool { return u.HasToken() && u.tokens()[0].valid(now) }
 
 // Origin distinguishes the user from an earlier or later one of the same name. It is empty for a user of the directory
 // or single sign-on.
@@ -115,7 +115,7 @@ func (u User) check() error {
 	if u.Key != "" && !isHex(u.Key, ed25519.PublicKeySize) {
 		return fmt.Errorf("the key of user %s is none", u.Name)
 	}
-	if u.ExpiresUnix < 0 || len(u.Former) > formerMax {
+	if u.ExpiresUnix < 0 || len(u.Former) > maxFormerTokens {
 		return fmt.Errorf("user %s has %d former tokens and one that ends at %d", u.Name, len(u.Former), u.ExpiresUnix)
 	}
 	for _, f := range u.Former {
@@ -158,12 +158,12 @@ type Renewal struct {
 }
 
 const (
-	usersMax = 256
+	maxUsers = 256
 	// maxTombstones bounds the remembered hashes of removed users, which keep a late or replayed Add from restoring
 	// one.
-	deadMax = 1024
+	maxTombstones = 1024
 	// maxFormerTokens bounds a user's valid tokens besides the current one.
-	formerMax = 4
+	maxFormerTokens = 4
 )
 
 // Table holds all users. Its zero value is an empty table.
@@ -202,7 +202,7 @@ func (t *Table) add(u User) string {
 	if slices.Contains(t.Dead, u.Hash) {
 		return fmt.Sprintf("the token of user %q was taken back", u.Name)
 	}
-	if len(t.Users) >= usersMax {
+	if len(t.Users) >= maxUsers {
 		return fmt.Sprintf("there are %d users already", len(t.Users))
 	}
 	if t.Users == nil {
@@ -216,8 +216,8 @@ func (t *Table) remove(u User) string {
 	old, ok := t.Users[u.Name]
 	if ok && old.first() == u.first() {
 		delete(t.Users, u.Name)
-		if len(t.Dead) >= deadMax {
-			t.Dead = slices.Delete(t.Dead, 0, len(t.Dead)-deadMax+1)
+		if len(t.Dead) >= maxTombstones {
+			t.Dead = slices.Delete(t.Dead, 0, len(t.Dead)-maxTombstones+1)
 		}
 		t.Dead = append(t.Dead, u.first())
 		return ""
@@ -247,8 +247,8 @@ func (t *Table) renew(r Renewal) string {
 	if f := (Former{Hash: u.Hash, Key: u.Key, ExpiresUnix: until}); !ended(f) {
 		former = append(former, f)
 	}
-	if len(former) > formerMax {
-		return fmt.Sprintf("%d earlier tokens of user %q are still good; wait until one has ended, or remove the user", formerMax, r.Name)
+	if len(former) > maxFormerTokens {
+		return fmt.Sprintf("%d earlier tokens of user %q are still good; wait until one has ended, or remove the user", maxFormerTokens, r.Name)
 	}
 	if len(former) == 0 {
 		former = nil // as after restoring a snapshot
@@ -274,8 +274,8 @@ func (t *Table) List() []User {
 
 // Check validates a table that was deserialized.
 func (t *Table) Check() error {
-	if len(t.Users) > usersMax || len(t.Dead) > deadMax {
-		return fmt.Errorf("%d users and %d that were removed; at most %d and %d are kept", len(t.Users), len(t.Dead), usersMax, deadMax)
+	if len(t.Users) > maxUsers || len(t.Dead) > maxTombstones {
+		return fmt.Errorf("%d users and %d that were removed; at most %d and %d are kept", len(t.Users), len(t.Dead), maxUsers, maxTombstones)
 	}
 	for name, u := range t.Users {
 		if err := u.check(); err != nil {

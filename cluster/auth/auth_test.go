@@ -64,7 +64,7 @@ func TestWhatIsNoToken(t *testing.T) {
 	good, _ := NewToken(fingerprint, "x", Viewer, 0)
 	text := good.String()
 	for _, bad := range []string{
-		"", "x", text[1:], text[:len(text)-3], "pollux1." + text[len(tokenPrefix):], text + strings.Repeat("A", tokenMax),
+		"", "x", text[1:], text[:len(text)-3], "pollux1." + text[len(tokenPrefix):], text + strings.Repeat("A", maxTokenLen),
 		Token{CAFingerprint: fingerprint, Name: "../x", Secret: good.Secret}.String(), text + " x",
 	} {
 		if got, err := ParseToken(bad); !errors.Is(err, ErrToken) {
@@ -114,20 +114,20 @@ func TestChanges(t *testing.T) {
 
 func TestThereIsAnEnd(t *testing.T) {
 	var table Table
-	for i := range usersMax {
+	for i := range maxUsers {
 		add(t, &table, fmt.Sprint("u", i), Viewer)
 	}
 	_, more := NewToken(fingerprint, "more", Viewer, 0)
 	if table.Apply(Change{Add: &more}) == "" {
 		t.Error("users without end")
 	}
-	for i := range deadMax + 7 {
-		name := fmt.Sprint("u", i%usersMax)
+	for i := range maxTombstones + 7 {
+		name := fmt.Sprint("u", i%maxUsers)
 		u := table.Users[name]
 		table.Apply(Change{Remove: &u})
 		add(t, &table, name, Viewer)
 	}
-	if len(table.Dead) != deadMax || table.Check() != nil {
+	if len(table.Dead) != maxTombstones || table.Check() != nil {
 		t.Errorf("%d dead, %v", len(table.Dead), table.Check())
 	}
 }
@@ -137,7 +137,7 @@ func TestCheck(t *testing.T) {
 	for name, table := range map[string]Table{
 		"under another name": {Users: map[string]User{"y": u}},
 		"no role":            {Users: map[string]User{"x": {Name: "x", Hash: u.Hash}}},
-		"dead without end":   {Dead: make([]string, deadMax+1)},
+		"dead without end":   {Dead: make([]string, maxTombstones+1)},
 	} {
 		if table.Check() == nil {
 			t.Errorf("%s: accepted", name)
@@ -197,7 +197,7 @@ func TestATokenEnds(t *testing.T) {
 	if _, err := table.Who(token, end.Add(-time.Second)); err != nil {
 		t.Error(err)
 	}
-	var ended *EndedError
+	var ended *ExpiredError
 	if _, err := table.Who(token, end); !errors.As(err, &ended) || !errors.Is(err, ErrToken) || ended.User.Name != "jane" || !strings.Contains(err.Error(), "pollux user renew jane") {
 		t.Errorf("%v", err)
 	}
@@ -260,7 +260,7 @@ func TestRenewal(t *testing.T) {
 			t.Fatal("renewals without end")
 		}
 	}
-	if !strings.Contains(why, "still good") || len(table.Users["jane"].Former) != formerMax {
+	if !strings.Contains(why, "still good") || len(table.Users["jane"].Former) != maxFormerTokens {
 		t.Errorf("%s, %d", why, len(table.Users["jane"].Former))
 	}
 	// Of two renewals at once the second is refused, and an early copy changes nothing.

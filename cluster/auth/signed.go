@@ -43,11 +43,13 @@ func (t Token) publicKey() string {
 }
 
 // signedMessage prefixes body with its purpose, for domain separation.
-func toSign(purpose string, body []byte) []byte { return append([]byte(purpose+"\x00"), body...) }
+func signedMessage(purpose string, body []byte) []byte {
+	return append([]byte(purpose+"\x00"), body...)
+}
 
 // Sign signs body in the name of the token's user.
 func (t Token) Sign(purpose string, body []byte) Signed {
-	return Signed{User: t.Name, Body: body, Signature: ed25519.Sign(t.key(), toSign(purpose, body))}
+	return Signed{User: t.Name, Body: body, Signature: ed25519.Sign(t.key(), signedMessage(purpose, body))}
 }
 
 // Open verifies a signature against the user's unexpired tokens, and returns the user.
@@ -58,7 +60,7 @@ func (t *Table) Open(purpose string, s Signed, now time.Time) (User, error) {
 	}
 	for _, f := range u.tokens() {
 		k, err := hex.DecodeString(f.Key)
-		if err == nil && len(k) == ed25519.PublicKeySize && f.good(now) && ed25519.Verify(k, toSign(purpose, s.Body), s.Signature) {
+		if err == nil && len(k) == ed25519.PublicKeySize && f.valid(now) && ed25519.Verify(k, signedMessage(purpose, s.Body), s.Signature) {
 			return u, nil
 		}
 	}
@@ -66,13 +68,13 @@ func (t *Table) Open(purpose string, s Signed, now time.Time) (User, error) {
 }
 
 // VerifySignature reports whether key has signed body for the given purpose.
-func Signs(key ed25519.PublicKey, purpose string, body, signature []byte) bool {
-	return len(key) == ed25519.PublicKeySize && ed25519.Verify(key, toSign(purpose, body), signature)
+func VerifySignature(key ed25519.PublicKey, purpose string, body, signature []byte) bool {
+	return len(key) == ed25519.PublicKeySize && ed25519.Verify(key, signedMessage(purpose, body), signature)
 }
 
 // SignWith signs body for a purpose, as Token.Sign does with its derived key.
 func SignWith(key ed25519.PrivateKey, purpose string, body []byte) []byte {
-	return ed25519.Sign(key, toSign(purpose, body))
+	return ed25519.Sign(key, signedMessage(purpose, body))
 }
 
 type signerKey struct{}
@@ -83,7 +85,7 @@ func WithSigner(ctx context.Context, s Signer) context.Context {
 }
 
 // SignerFrom returns the token or session presented with a request. It returns false if the request is not a user's.
-func Shown(ctx context.Context) (Signer, bool) {
+func SignerFrom(ctx context.Context) (Signer, bool) {
 	s, ok := ctx.Value(signerKey{}).(Signer)
 	return s, ok
 }

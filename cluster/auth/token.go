@@ -19,7 +19,7 @@ const (
 	tokenPrefix = "pollux-api1."
 	hashBytes   = sha256.Size
 	secretBytes = 32
-	tokenMax    = 256 // characters
+	maxTokenLen = 256 // characters
 )
 
 // ErrToken means that a string is not a valid user token.
@@ -64,7 +64,7 @@ func (t Token) String() string {
 // ParseToken decodes a token.
 func ParseToken(s string) (Token, error) {
 	b64, ok := strings.CutPrefix(strings.TrimSpace(s), tokenPrefix)
-	if !ok || len(s) > tokenMax {
+	if !ok || len(s) > maxTokenLen {
 		return Token{}, ErrToken
 	}
 	b, err := base64.RawURLEncoding.DecodeString(b64)
@@ -82,16 +82,16 @@ func ParseToken(s string) (Token, error) {
 }
 
 // ExpiredError means that a token was once valid. It is returned only to a caller that has presented that token.
-type EndedError struct {
+type ExpiredError struct {
 	User User
 	At   time.Time
 	// Renewed is true if the user has a newer token.
 	Renewed bool
 }
 
-func (e *EndedError) Unwrap() error { return ErrToken }
+func (e *ExpiredError) Unwrap() error { return ErrToken }
 
-func (e *EndedError) Error() string {
+func (e *ExpiredError) Error() string {
 	at := e.At.UTC().Format("2006-01-02 15:04 UTC")
 	if e.Renewed {
 		return fmt.Sprintf("this token of user %s expired on %s, after it was renewed: use the new one", e.User.Name, at)
@@ -122,8 +122,8 @@ func (t *Table) Who(token Token, now time.Time) (User, error) {
 	switch {
 	case found < 0:
 		return User{}, ErrToken
-	case !all[found].good(now):
-		return User{}, &EndedError{User: u, At: time.Unix(all[found].ExpiresUnix, 0), Renewed: found > 0}
+	case !all[found].valid(now):
+		return User{}, &ExpiredError{User: u, At: time.Unix(all[found].ExpiresUnix, 0), Renewed: found > 0}
 	}
 	return u, nil
 }

@@ -22,24 +22,24 @@ type Event struct {
 
 // The relevant event kinds, with the same values as in package audit.
 const (
-	started    = "guest-start"
-	stopped    = "guest-stop"
-	booted     = "guest-reset"
-	stands     = "guest-kept"
-	crashed    = "guest-crash"
-	restored   = "guest-restore"
-	protects   = "protect"
-	goesSolo   = "go-solo"
-	takeover   = "takeover"
-	switchover = "switchover"
-	surrender  = "surrender"
-	ordered    = "operator-order"
-	fault      = "fault"
-	roleChange = "role-change"
+	kindStart      = "guest-start"
+	kindStop       = "guest-stop"
+	kindReset      = "guest-reset"
+	kindPaused     = "guest-kept"
+	kindCrash      = "guest-crash"
+	kindRestore    = "guest-restore"
+	kindProtect    = "protect"
+	kindGoSolo     = "go-solo"
+	kindFailover   = "takeover"
+	kindSwitchover = "switchover"
+	kindSurrender  = "surrender"
+	kindOperation  = "operator-order"
+	kindFault      = "fault"
+	kindRoleChange = "role-change"
 )
 
 // Kinds lists the event kinds that Marks and Explain need.
-var Kinds = []string{started, stopped, booted, stands, crashed, restored, protects, goesSolo, takeover, switchover, surrender, ordered, fault, roleChange}
+var Kinds = []string{kindStart, kindStop, kindReset, kindPaused, kindCrash, kindRestore, kindProtect, kindGoSolo, kindFailover, kindSwitchover, kindSurrender, kindOperation, kindFault, kindRoleChange}
 
 func (e *Event) text(key string) string {
 	t, _ := e.Detail[key].(string)
@@ -54,14 +54,14 @@ func (e *Event) host(key string) string {
 
 // isTransition reports whether an event changes whether or where the guest runs. It ignores the old primary's record of
 // a switchover.
-func (e *Event) isTurn() bool {
-	return e.restoration() != "" || slices.Contains([]string{started, stopped, booted, stands, crashed, goesSolo, takeover}, e.Kind) || e.Kind == switchover && e.text("role") != "replica"
+func (e *Event) isTransition() bool {
+	return e.restoration() != "" || slices.Contains([]string{kindStart, kindStop, kindReset, kindPaused, kindCrash, kindGoSolo, kindFailover}, e.Kind) || e.Kind == kindSwitchover && e.text("role") != "replica"
 }
 
 // restoration describes a successful restore, revert or clone. It returns "" for any other event.
 func (e *Event) restoration() string {
 	switch {
-	case e.Kind != restored || e.text("error") != "":
+	case e.Kind != kindRestore || e.text("error") != "":
 		return ""
 	case e.text("what") == "revert":
 		return "reverted to snapshot " + cmp.Or(e.text("snapshot"), e.text("from"))
@@ -72,15 +72,15 @@ func (e *Event) restoration() string {
 }
 
 // suspends reports whether a stop has saved the guest's memory, and resumes whether a start has restored it.
-func (e *Event) suspends() bool { return e.Kind == stopped && e.Detail["suspended"] == true }
-func (e *Event) resumes() bool  { return e.Kind == started && e.Detail["resumed"] == true }
+func (e *Event) suspends() bool { return e.Kind == kindStop && e.Detail["suspended"] == true }
+func (e *Event) resumes() bool  { return e.Kind == kindStart && e.Detail["resumed"] == true }
 
 // restarts reports a failover to a mirror.
-func (e *Event) restarts() bool { return e.Kind == takeover && e.Detail["restarted"] == true }
+func (e *Event) restarts() bool { return e.Kind == kindFailover && e.Detail["restarted"] == true }
 
 // isMove reports whether a host has initiated a switchover because the guest is better off on the other host.
 func (e *Event) isMove() bool {
-	return (e.Kind == fault || e.Kind == roleChange) && e.text("to") != "" && e.text("reason") != "" && e.text("what") != ""
+	return (e.Kind == kindFault || e.Kind == kindRoleChange) && e.text("to") != "" && e.text("reason") != "" && e.text("what") != ""
 }
 
 // mark returns an event's text on a timeline, or "" to omit it.
@@ -90,29 +90,29 @@ func (e *Event) mark() string {
 		return "resumed on " + e.Host
 	case e.suspends():
 		return "suspended"
-	case e.Kind == started:
+	case e.Kind == kindStart:
 		return "started on " + e.Host
-	case e.Kind == stopped:
+	case e.Kind == kindStop:
 		return "stopped: " + e.text("reason")
-	case e.Kind == booted:
+	case e.Kind == kindReset:
 		return "rebooted: " + e.text("reason")
-	case e.Kind == restored:
+	case e.Kind == kindRestore:
 		return e.restoration()
-	case e.Kind == crashed:
+	case e.Kind == kindCrash:
 		return "crashed: " + e.text("reason")
-	case e.Kind == stands:
+	case e.Kind == kindPaused:
 		return "paused: " + e.text("reason")
-	case e.Kind == protects && e.Detail["mirrored"] == true:
+	case e.Kind == kindProtect && e.Detail["mirrored"] == true:
 		return "mirrored: " + health.MirrorPromise(e.Host, e.host("replica"))
 	case e.restarts():
 		return "restarted on " + e.Host + " after a failover"
-	case e.Kind == protects && e.host("replica") != "":
+	case e.Kind == kindProtect && e.host("replica") != "":
 		return fmt.Sprintf("protected: %s holds its replica", e.host("replica"))
-	case e.Kind == goesSolo:
+	case e.Kind == kindGoSolo:
 		return fmt.Sprintf("continues without its replica on %s", e.host("without"))
-	case e.Kind == takeover:
+	case e.Kind == kindFailover:
 		return "failed over to " + e.Host
-	case e.Kind == switchover && e.isTurn():
+	case e.Kind == kindSwitchover && e.isTransition():
 		return "switched over to " + e.Host
 	}
 	return ""
@@ -121,7 +121,7 @@ func (e *Event) mark() string {
 // Marks converts events to timeline marks.
 func Marks(events []Event) []Mark {
 	all := []Mark{}
-	for _, e := range inOrder(events) {
+	for _, e := range sortedByTime(events) {
 		if text := e.mark(); text != "" {
 			all = append(all, Mark{At: e.At, Kind: e.Kind, Text: text})
 		}
@@ -129,7 +129,7 @@ func Marks(events []Event) []Mark {
 	return all
 }
 
-func inOrder(events []Event) []Event {
+func sortedByTime(events []Event) []Event {
 	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })
 	return events

@@ -48,7 +48,7 @@ func record(t *testing.T, member string, until int, lines ...string) Record {
 			r.Entries = append(r.Entries, Entry{Away: &Away{From: at(minute), To: at(end), Off: state == "off"}})
 			continue
 		}
-		l := Look{At: at(minute), Guest: "g", State: state, Sight: Sight(end)}
+		l := Observation{At: at(minute), Guest: "g", State: state, Visibility: Visibility(end)}
 		l.Primary, l.Replica, _ = strings.Cut(hosts, ">")
 		if state == "starts" {
 			l.State, l.Code, l.Text = Stopped, "not-started", "a has no such image"
@@ -56,7 +56,7 @@ func record(t *testing.T, member string, until int, lines ...string) Record {
 		if state == Unprotected || state == Down {
 			l.Code, l.Text = "why-"+state, "because"
 		}
-		r.Entries = append(r.Entries, Entry{Look: &l})
+		r.Entries = append(r.Entries, Entry{Observation: &l})
 	}
 	return r
 }
@@ -65,8 +65,8 @@ func tell(all []Stretch) string {
 	var b strings.Builder
 	for _, s := range all {
 		fmt.Fprintf(&b, "%g-%g %s", s.From.Sub(start).Minutes(), s.To.Sub(start).Minutes(), strings.TrimSpace(s.State+" "+s.Code))
-		if len(s.Against) > 0 {
-			fmt.Fprintf(&b, " say %s not %s", strings.Join(s.Told, "+"), strings.Join(s.Against, "+"))
+		if len(s.Dissenters) > 0 {
+			fmt.Fprintf(&b, " say %s not %s", strings.Join(s.Observers, "+"), strings.Join(s.Dissenters, "+"))
 		}
 		b.WriteString(", ")
 	}
@@ -202,7 +202,7 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 	second := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
 	look := func(n int, state string) Entry {
-		return Entry{Look: &Look{At: second(n), Guest: "g", State: state, Primary: "a", Sight: FromAfar}}
+		return Entry{Observation: &Observation{At: second(n), Guest: "g", State: state, Primary: "a", Visibility: Remote}}
 	}
 	for _, c := range []struct {
 		name        string
@@ -227,8 +227,8 @@ func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 func TestEarlierVersionsMissGuests(t *testing.T) {
 	for text, want := range map[string]string{"a ran it last and does not answer": Unprotected, "a ran it last, and its process has exited": Down} {
 		h := Join([]Record{
-			{Member: "a", Until: at(60), Entries: []Entry{{Look: &Look{At: at(0), Guest: "g", State: Unprotected, Primary: "a", Sight: Alone}}}},
-			{Member: "w", Until: at(60), Entries: []Entry{{Look: &Look{At: at(0), Guest: "g", State: Down, Code: health.NobodyRunsIt, Host: "a", Text: text, Primary: "a", Sight: FromAfar}}}},
+			{Member: "a", Until: at(60), Entries: []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Unprotected, Primary: "a", Visibility: Isolated}}}},
+			{Member: "w", Until: at(60), Entries: []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Down, Code: health.NotRunning, Host: "a", Text: text, Primary: "a", Visibility: Remote}}}},
 		})
 		if all := h.Of("g", at(0), at(60)); len(all) != 1 || all[0].State != want {
 			t.Errorf("%s: %s", text, tell(all))
@@ -252,9 +252,9 @@ func TestEachMomentCountsOnce(t *testing.T) {
 					now = to
 					continue
 				}
-				r.Entries = append(r.Entries, Entry{Look: &Look{
+				r.Entries = append(r.Entries, Entry{Observation: &Observation{
 					At: at(now), Guest: "g", State: rapid.SampledFrom([]string{Protected, Unprotected, Down, Stopped, Unknown}).Draw(t, "state"),
-					Sight: Sight(rapid.IntRange(1, 3).Draw(t, "sight")), Primary: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "primary"),
+					Visibility: Visibility(rapid.IntRange(1, 3).Draw(t, "sight")), Primary: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "primary"),
 				}})
 			}
 			records = append(records, r)

@@ -40,9 +40,9 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 		if s.State != Unprotected && s.State != Down {
 			continue
 		}
-		if len(s.Against) > 0 {
-			k := fmt.Sprint(s.State, s.Told, s.Against)
-			disputes[k] = &Dispute{State: s.State, Members: s.Told, Others: s.Against}
+		if len(s.Dissenters) > 0 {
+			k := fmt.Sprint(s.State, s.Observers, s.Dissenters)
+			disputes[k] = &Dispute{State: s.State, Members: s.Observers, Others: s.Dissenters}
 			disputed[k] += s.seconds()
 			total += s.seconds()
 		}
@@ -54,7 +54,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 		exact[k] += s.seconds()
 	}
 	for k, one := range causes {
-		if one.Seconds = whole(exact[k]); one.Seconds > 0 {
+		if one.Seconds = roundSeconds(exact[k]); one.Seconds > 0 {
 			c.Causes = append(c.Causes, *one)
 			if one.planned() {
 				c.MaintenanceSeconds += one.Seconds
@@ -65,30 +65,30 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Text, b.Text))
 	})
 	for k, one := range disputes {
-		if one.Seconds = whole(disputed[k]); one.Seconds > 0 {
+		if one.Seconds = roundSeconds(disputed[k]); one.Seconds > 0 {
 			c.Disputes = append(c.Disputes, *one)
 		}
 	}
 	slices.SortFunc(c.Disputes, func(a, b Dispute) int {
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.State, b.State), slices.Compare(a.Members, b.Members), slices.Compare(a.Others, b.Others))
 	})
-	c.DisputedSeconds = whole(total)
-	c.ProtectedSeconds, c.UnprotectedSeconds = whole(times[Protected]), whole(times[Unprotected])
-	c.MirroredSeconds = whole(times[Mirrored])
-	c.DownSeconds, c.UnknownSeconds = whole(times[Down]), whole(times[Unknown])
+	c.DisputedSeconds = roundSeconds(total)
+	c.ProtectedSeconds, c.UnprotectedSeconds = roundSeconds(times[Protected]), roundSeconds(times[Unprotected])
+	c.MirroredSeconds = roundSeconds(times[Mirrored])
+	c.DownSeconds, c.UnknownSeconds = roundSeconds(times[Down]), roundSeconds(times[Unknown])
 	return c
 }
 
-func whole(seconds float64) int64 { return int64(math.Round(seconds)) }
+func roundSeconds(seconds float64) int64 { return int64(math.Round(seconds)) }
 
 // Spans converts stretches for display.
 func Spans(stretches []Stretch) []Span {
 	all := make([]Span, 0, len(stretches))
 	stretches = slices.Clone(stretches)
 	for i := range stretches {
-		stretches[i].Told, stretches[i].Against = nil, nil
+		stretches[i].Observers, stretches[i].Dissenters = nil, nil
 	}
-	for _, s := range join(stretches) {
+	for _, s := range coalesce(stretches) {
 		all = append(all, Span{From: s.From, To: s.To, State: s.State, Primary: s.Primary, Replica: s.Replica, Text: s.Text})
 	}
 	return all

@@ -12,19 +12,19 @@ import (
 
 func TestSum(t *testing.T) {
 	stretch := func(from, to int, state, code, host, text string) Stretch {
-		return Stretch{From: at(from), To: at(to), Look: Look{State: state, Code: code, Host: host, Text: text}}
+		return Stretch{From: at(from), To: at(to), Observation: Observation{State: state, Code: code, Host: host, Text: text}}
 	}
 	got := sum("g", "2026-12", []Stretch{
 		stretch(0, 100, Protected, "", "", ""), stretch(100, 110, Unprotected, "host-silent", "b", "b is silent"),
-		stretch(110, 111, Unprotected, Filling, "", "filled"), stretch(111, 120, Stopped, "", "", ""), stretch(120, 125, Down, "host-silent", "b", "nobody runs it"),
-		{From: at(125), To: at(125).Add(time.Second / 5), Look: Look{State: Down, Code: InDoubt}}, // too short for a line
+		stretch(110, 111, Unprotected, Syncing, "", "filled"), stretch(111, 120, Stopped, "", "", ""), stretch(120, 125, Down, "host-silent", "b", "nobody runs it"),
+		{From: at(125), To: at(125).Add(time.Second / 5), Observation: Observation{State: Down, Code: InDoubt}}, // too short for a line
 		stretch(125, 127, Unknown, "", "", ""), stretch(127, 130, Unprotected, "host-silent", "b", "b is silent again"),
 	})
 	want := Coverage{
 		Guest: "g", Month: "2026-12", Since: at(0), Until: at(130), ProtectedSeconds: 6000, UnprotectedSeconds: 840, DownSeconds: 300, UnknownSeconds: 120,
 		Causes: []Cause{
 			{Code: "host-silent", Host: "b", Text: "b is silent again", Seconds: 780}, {Code: "host-silent", Host: "b", Text: "nobody runs it", Down: true, Seconds: 300},
-			{Code: Filling, Text: "filled", Seconds: 60},
+			{Code: Syncing, Text: "filled", Seconds: 60},
 		},
 	}
 	if !reflect.DeepEqual(got, want) {
@@ -99,8 +99,8 @@ func TestWhatAMemberSees(t *testing.T) {
 		"started again":                   {pair, health.Health{State: health.Starting}, "a", true, Protected, "down 3 starting"},
 		"unknown":                         {pair, health.Health{State: health.Unknown, Reasons: reason}, "a", false, "", "unknown 1"},
 	} {
-		l := See(c.guest, c.health, c.member, c.majority, func(member string) bool { return member == "a" }, Look{State: c.before})
-		if got := strings.TrimSpace(strings.Join([]string{l.State, string(rune('0' + l.Sight)), l.Code, l.Host}, " ")); got != c.want {
+		l := Observe(c.guest, c.health, c.member, c.majority, func(member string) bool { return member == "a" }, Observation{State: c.before})
+		if got := strings.TrimSpace(strings.Join([]string{l.State, string(rune('0' + l.Visibility)), l.Code, l.Host}, " ")); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}
@@ -109,8 +109,8 @@ func TestWhatAMemberSees(t *testing.T) {
 // Words for the host that ran a guest do not fit the one that was to hold its replica.
 func TestACauseKeepsItsWords(t *testing.T) {
 	c := sum("g", "", []Stretch{
-		{From: at(0), To: at(2), Look: Look{State: Unprotected, Code: "host-silent", Host: "a", Primary: "a", Text: "a, which runs it, is silent"}},
-		{From: at(2), To: at(3), Look: Look{State: Unprotected, Code: "host-silent", Host: "a", Primary: "b", Text: "a, which is to hold the replica, is silent"}},
+		{From: at(0), To: at(2), Observation: Observation{State: Unprotected, Code: "host-silent", Host: "a", Primary: "a", Text: "a, which runs it, is silent"}},
+		{From: at(2), To: at(3), Observation: Observation{State: Unprotected, Code: "host-silent", Host: "a", Primary: "b", Text: "a, which is to hold the replica, is silent"}},
 	})
 	if len(c.Causes) != 2 || c.Causes[0].Seconds != 120 || c.Causes[0].Text != "a, which runs it, is silent" {
 		t.Errorf("%+v", c.Causes)
@@ -120,11 +120,11 @@ func TestACauseKeepsItsWords(t *testing.T) {
 func TestPlannedWorkIsNamed(t *testing.T) {
 	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Hosts: []string{"a", "b", "c"}}}
 	for _, c := range []struct{ code, host, state, want string }{
-		{health.HostSilent, "b", Unprotected, Maintained}, {health.HostSilent, "c", Unprotected, health.HostSilent}, {NoReplica, "", Unprotected, Maintained},
-		{Filling, "", Unprotected, Filling}, {health.HostSilent, "b", Down, health.HostSilent}, {"", "", Protected, ""},
+		{health.HostSilent, "b", Unprotected, Maintenance}, {health.HostSilent, "c", Unprotected, health.HostSilent}, {NoReplica, "", Unprotected, Maintenance},
+		{Syncing, "", Unprotected, Syncing}, {health.HostSilent, "b", Down, health.HostSilent}, {"", "", Protected, ""},
 	} {
-		l := Look{State: c.state, Code: c.code, Host: c.host, Primary: "a"}
-		if got := l.Planned(guest, func(host string) bool { return host == "b" }); got.Code != c.want {
+		l := Observation{State: c.state, Code: c.code, Host: c.host, Primary: "a"}
+		if got := l.WithMaintenance(guest, func(host string) bool { return host == "b" }); got.Code != c.want {
 			t.Errorf("%+v becomes %+v", c, got)
 		}
 	}
@@ -132,11 +132,11 @@ func TestPlannedWorkIsNamed(t *testing.T) {
 
 // Planned work is told, and counts against an objective only where somebody wants that. So does the time until the replica is there again.
 func TestPlannedWorkAndTheObjective(t *testing.T) {
-	work := Look{State: Unprotected, Code: Maintained, Host: "b", Text: "b was in maintenance"}
-	again := Look{State: Unprotected, Code: Filling, Text: "its replica was synchronizing"}
+	work := Observation{State: Unprotected, Code: Maintenance, Host: "b", Text: "b was in maintenance"}
+	again := Observation{State: Unprotected, Code: Syncing, Text: "its replica was synchronizing"}
 	c := sum("g", "", []Stretch{
-		{From: at(0), To: at(60), Look: work}, {From: at(60), To: at(65), Look: again.After(work)}, {From: at(65), To: at(100), Look: Look{State: Protected}},
-		{From: at(100), To: at(103), Look: again.After(Look{State: Protected})}, {From: at(103), To: at(104), Look: Look{State: Down, Code: Maintained, Host: "b"}},
+		{From: at(0), To: at(60), Observation: work}, {From: at(60), To: at(65), Observation: again.KeepMaintenance(work)}, {From: at(65), To: at(100), Observation: Observation{State: Protected}},
+		{From: at(100), To: at(103), Observation: again.KeepMaintenance(Observation{State: Protected})}, {From: at(103), To: at(104), Observation: Observation{State: Down, Code: Maintenance, Host: "b"}},
 	})
 	if c.UnprotectedSeconds != 68*60 || c.MaintenanceSeconds != 65*60 || c.DownSeconds != 60 {
 		t.Errorf("%+v", c)
@@ -153,7 +153,7 @@ func TestPlannedWorkAndTheObjective(t *testing.T) {
 }
 
 func TestWordsAreShort(t *testing.T) {
-	if got := short(strings.Repeat("ü", 1000)); len(got) > textMax || !strings.HasSuffix(got, "ü…") {
+	if got := truncate(strings.Repeat("ü", 1000)); len(got) > maxTextBytes || !strings.HasSuffix(got, "ü…") {
 		t.Errorf("%q", got)
 	}
 }
@@ -165,7 +165,7 @@ func TestAGuestThatIsBeingStarted(t *testing.T) {
 		down     int64
 	}{30: {true, 0}, 90: {false, 90}} {
 		until := at(10).Add(time.Duration(seconds) * time.Second)
-		looks := []Entry{{Look: &Look{At: at(0), Guest: "g", State: Stopped, Sight: FromAfar}}, {Look: &Look{At: at(10), Guest: "g", State: Stopped, Code: NotStarted, Text: "it has no bridge", Sight: FromAfar}}}
+		looks := []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Stopped, Visibility: Remote}}, {Observation: &Observation{At: at(10), Guest: "g", State: Stopped, Code: NotStarted, Text: "it has no bridge", Visibility: Remote}}}
 		c, _ := Join([]Record{{Member: "a", Entries: looks, Until: until}, {Member: "w", Entries: looks, Until: until}}).In("g", "2026-12", at(0), at(100), Objective{})
 		if c.Starting != want.starting || c.DownSeconds != want.down {
 			t.Errorf("after %d s: %+v", seconds, c)

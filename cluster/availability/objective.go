@@ -13,7 +13,7 @@ import (
 const ObjectiveKind = "objective"
 
 // MaxObjective is the longest objective: a month.
-const ObjectiveMax = 31 * 24 * time.Hour
+const MaxObjective = 31 * 24 * time.Hour
 
 // Objective is how long a guest may be unprotected or down in a month.
 type Objective struct {
@@ -25,8 +25,8 @@ type Objective struct {
 
 // Check validates an objective.
 func (o Objective) Check() error {
-	if o.UnprotectedMaxSeconds < 1 || o.UnprotectedMaxSeconds > int64(ObjectiveMax/time.Second) {
-		return fmt.Errorf("a guest may be unprotected for 1 s to %d days in a month, not for %d s", int64(ObjectiveMax.Hours()/24), o.UnprotectedMaxSeconds)
+	if o.UnprotectedMaxSeconds < 1 || o.UnprotectedMaxSeconds > int64(MaxObjective/time.Second) {
+		return fmt.Errorf("a guest may be unprotected for 1 s to %d days in a month, not for %d s", int64(MaxObjective.Hours()/24), o.UnprotectedMaxSeconds)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (c Coverage) Counted() int64 {
 	return max(n, 0) // each term was rounded
 }
 
-func (c Cause) planned() bool { return c.Code == Maintained && !c.Down }
+func (c Cause) planned() bool { return c.Code == Maintenance && !c.Down }
 
 // Missed reports whether a guest was unprotected for longer than its objective allows.
 func (c Coverage) Missed() bool { return c.MaxSeconds > 0 && c.LeftSeconds < 0 }

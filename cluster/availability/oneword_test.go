@@ -9,8 +9,8 @@ import (
 // still says, that the guest was unprotected for an hour: the report of all members must not lose that hour.
 func TestOneHostCannotWhitewash(t *testing.T) {
 	at := func(m int) time.Time { return time.Date(2026, 12, 1, 8, m, 0, 0, time.UTC) }
-	look := func(m int, state string, sight Sight) Entry {
-		return Entry{Look: &Look{At: at(m), Guest: "ehr", State: state, Primary: "a", Sight: sight}}
+	look := func(m int, state string, sight Visibility) Entry {
+		return Entry{Observation: &Observation{At: at(m), Guest: "ehr", State: state, Primary: "a", Visibility: sight}}
 	}
 	h := Join([]Record{
 		{Member: "a", Until: at(59), Entries: []Entry{look(0, Protected, 3)}}, // was: unprotected

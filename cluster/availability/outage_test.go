@@ -15,7 +15,7 @@ import (
 func TestWhenDowntimeBegins(t *testing.T) {
 	solo := raftstatetest.Guest(raftstatetest.Solo)
 	silent := func(minute int) health.Reason {
-		return health.Reason{Code: health.NobodyRunsIt, Since: ipc.At(at(minute))}
+		return health.Reason{Code: health.NotRunning, Since: ipc.At(at(minute))}
 	}
 	down := func(r ...health.Reason) health.Health { return health.Health{State: health.Down, Reasons: r} }
 	for name, c := range map[string]struct {
@@ -26,13 +26,13 @@ func TestWhenDowntimeBegins(t *testing.T) {
 		"host lost":          {solo, down(silent(9)), 11},
 		"both hosts lost":    {solo, down(silent(6), silent(9)), 11},
 		"seen running since": {solo, down(silent(1)), 15},
-		"process ended":      {solo, down(silent(6), health.Reason{Code: health.NobodyRunsIt}), 10},
+		"process ended":      {solo, down(silent(6), health.Reason{Code: health.NotRunning}), 10},
 		"powered off":        {raftstate.Assignment{Guest: "g", Halted: raftstate.HaltPoweroff}, health.Health{State: health.Stopped}, 10},
 	} {
-		before := Look{At: at(5), Guest: "g", State: Unprotected, Primary: "a", Sight: FromAfar}
-		l := See(c.a, c.h, "w", true, func(string) bool { return false }, before)
+		before := Observation{At: at(5), Guest: "g", State: Unprotected, Primary: "a", Visibility: Remote}
+		l := Observe(c.a, c.h, "w", true, func(string) bool { return false }, before)
 		l.At = at(10)
-		got, _ := Join([]Record{{Member: "w", Entries: []Entry{{Look: &before}, {Look: &l}}, Until: at(20)}}).In("g", "", at(0), at(20), Objective{})
+		got, _ := Join([]Record{{Member: "w", Entries: []Entry{{Observation: &before}, {Observation: &l}}, Until: at(20)}}).In("g", "", at(0), at(20), Objective{})
 		if got.DownSeconds != 60*c.minutes {
 			t.Errorf("%s: down for %d s", name, got.DownSeconds)
 		}
@@ -46,8 +46,8 @@ func TestRestoresAndCrashesAreInTheHistory(t *testing.T) {
 		"crashed":                     event(2, "a", "guest-crash"),
 		"started on":                  event(2, "a", "guest-restore", "what", "restore", "error", "no room"),
 	} {
-		events := []Event{event(1, "a", started), e}
-		story, marks := Tell(Scene{Guest: "g", Events: events, Location: time.UTC}), Marks(events)
+		events := []Event{event(1, "a", kindStart), e}
+		story, marks := Explain(StoryInput{Guest: "g", Events: events, Location: time.UTC}), Marks(events)
 		if !slices.Contains(Kinds, e.Kind) || !strings.Contains(story.Sentences[0], want) || !strings.Contains(marks[len(marks)-1].Text, want) {
 			t.Errorf("%s: %q, %v", want, story.Sentences, marks)
 		}

@@ -22,7 +22,7 @@ type Story struct {
 }
 
 // StoryInput holds the facts from which a Story is built.
-type Scene struct {
+type StoryInput struct {
 	Guest     string
 	Primary   string // where it runs now
 	Replica   string
@@ -35,15 +35,15 @@ type Scene struct {
 }
 
 // maxOperationDelay is how long after an operation its effect may occur.
-const orderTime = 10 * time.Minute
+const maxOperationDelay = 10 * time.Minute
 
 // Explain builds the story of a guest.
-func Tell(s Scene) Story {
+func Explain(s StoryInput) Story {
 	out := Story{Guest: s.Guest, State: s.Now.State, Sentences: []string{}}
-	events := inOrder(s.Events)
+	events := sortedByTime(s.Events)
 	last := -1
 	for i := range events {
-		if events[i].isTurn() {
+		if events[i].isTransition() {
 			last = i
 		}
 	}
@@ -53,14 +53,14 @@ func Tell(s Scene) Story {
 	} else {
 		e := events[last]
 		out.At = e.At
-		order := cause(events[:last], e)
-		out.Sentences = append(out.Sentences, s.happened(events, e))
+		operation := trigger(events[:last], e)
+		out.Sentences = append(out.Sentences, s.describeChange(events, e))
 		if of = s.incident(e); of != nil {
 			out.Sentences = append(out.Sentences, of.Explanation)
 		}
-		out.Sentences = append(out.Sentences, noticed(e), decided(e, order, s.Location))
+		out.Sentences = append(out.Sentences, describeImpact(e), describeInitiator(e, operation, s.Location))
 	}
-	out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == "" }), s.present(events, last)...)
+	out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == "" }), s.describeCurrent(events, last)...)
 	if of != nil {
 		out.Sentences = append(slices.DeleteFunc(out.Sentences, func(x string) bool { return x == noAction }),
 			of.Action, fmt.Sprintf("`pollux incident show %s` has the timeline.", textfmt.Shell(of.ID)))
@@ -71,11 +71,11 @@ func Tell(s Scene) Story {
 const noAction = "No action is needed."
 
 // incident returns the one that an event belongs to, or nil.
-func (s *Scene) incident(e Event) *incident.Incident {
+func (s *StoryInput) incident(e Event) *incident.Incident {
 	for n := range s.Incidents {
 		for _, effect := range s.Incidents[n].Effects {
 			crash := effect.Outcome == incident.Crashed && e.text(incident.Key) == incident.MarkCrash
-			change := effect.Term != 0 && uint64(effect.Term) == e.Term && slices.Contains([]string{takeover, switchover, started, goesSolo}, e.Kind)
+			change := effect.Term != 0 && uint64(effect.Term) == e.Term && slices.Contains([]string{kindFailover, kindSwitchover, kindStart, kindGoSolo}, e.Kind)
 			if effect.Guest == s.Guest && (crash || change) {
 				return &s.Incidents[n]
 			}
@@ -86,13 +86,13 @@ func (s *Scene) incident(e Event) *incident.Incident {
 
 // trigger returns the operation that led to an event, or the event in which a host initiated a switchover. It returns
 // nil if there is neither.
-func cause(before []Event, e Event) *Event {
-	orders := map[string][]string{started: {"start", "create", "resume", "reboot"}, stopped: {"stop", "suspend", "reboot"}, booted: {"reset"}, switchover: {"switchover"}, restored: {e.text("what")}}[e.Kind]
+func trigger(before []Event, e Event) *Event {
+	operations := map[string][]string{kindStart: {"start", "create", "resume", "reboot"}, kindStop: {"stop", "suspend", "reboot"}, kindReset: {"reset"}, kindSwitchover: {"switchover"}, kindRestore: {e.text("what")}}[e.Kind]
 	for _, o := range slices.Backward(before) {
-		if e.At.Sub(o.At) > orderTime || o.isTurn() && (e.Kind != restored || o.Kind != stopped) { // a restore may stop the guest first
+		if e.At.Sub(o.At) > maxOperationDelay || o.isTransition() && (e.Kind != kindRestore || o.Kind != kindStop) { // a restore may stop the guest first
 			return nil
 		}
-		if o.Kind == ordered && slices.Contains(orders, o.text("what")) || e.Kind == switchover && o.isMove() {
+		if o.Kind == kindOperation && slices.Contains(operations, o.text("what")) || e.Kind == kindSwitchover && o.isMove() {
 			return &o
 		}
 	}
@@ -100,11 +100,11 @@ func cause(before []Event, e Event) *Event {
 }
 
 // timeLayout includes the zone, because the reader's may differ from the member's.
-const moment = "2006-01-02 15:04:05 MST"
+const timeLayout = "2006-01-02 15:04:05 MST"
 
 // describeChange describes the last change.
-func (s *Scene) happened(all []Event, e Event) string {
-	when := e.At.In(s.Location).Format(moment)
+func (s *StoryInput) describeChange(all []Event, e Event) string {
+	when := e.At.In(s.Location).Format(timeLayout)
 	if e.suspends() {
 		return fmt.Sprintf("On %s guest %s was suspended on host %s.", when, s.Guest, e.Host)
 	}
@@ -112,25 +112,25 @@ func (s *Scene) happened(all []Event, e Event) string {
 		return fmt.Sprintf("On %s guest %s was resumed on host %s from its saved memory.", when, s.Guest, e.Host)
 	}
 	switch e.Kind {
-	case started:
+	case kindStart:
 		return fmt.Sprintf("On %s guest %s was started on host %s.", when, s.Guest, e.Host)
-	case stopped:
+	case kindStop:
 		return fmt.Sprintf("On %s guest %s stopped on host %s: %s.", when, s.Guest, e.Host, reason(e))
-	case booted:
+	case kindReset:
 		return fmt.Sprintf("On %s guest %s rebooted on host %s: %s.", when, s.Guest, e.Host, reason(e))
-	case restored:
+	case kindRestore:
 		return fmt.Sprintf("On %s guest %s was %s on host %s.", when, s.Guest, e.restoration(), e.Host)
-	case crashed:
+	case kindCrash:
 		return fmt.Sprintf("On %s guest %s crashed on host %s: %s.", when, s.Guest, e.Host, reason(e))
-	case stands:
+	case kindPaused:
 		return fmt.Sprintf("On %s guest %s was paused on host %s: %s.", when, s.Guest, e.Host, reason(e))
-	case goesSolo:
+	case kindGoSolo:
 		return fmt.Sprintf("On %s host %s, where guest %s runs, lost the guest's replica on host %s: %s.", when, e.Host, s.Guest, cmp.Or(e.host("without"), "the other side"), reason(e))
-	case switchover:
+	case kindSwitchover:
 		return fmt.Sprintf("On %s guest %s was switched over to host %s%s.", when, s.Guest, e.Host, s.from(e))
 	}
 	for _, b := range all { // both hosts log it at the same time, each by its own clock
-		if b.Kind == surrender && b.Term == e.Term {
+		if b.Kind == kindSurrender && b.Term == e.Term {
 			return fmt.Sprintf("On %s host %s could no longer run guest %s (%s), and the guest failed over to host %s.", when, b.Host, s.Guest, reason(b), e.Host)
 		}
 	}
@@ -141,7 +141,7 @@ func reason(e Event) string {
 	return strings.TrimRight(cmp.Or(e.text("reason"), "the event log gives no reason"), ". ")
 }
 
-func (s *Scene) from(e Event) string {
+func (s *StoryInput) from(e Event) string {
 	if old := s.ranOn(e.At, e.Host); old != "" {
 		return " from host " + old
 	}
@@ -149,7 +149,7 @@ func (s *Scene) from(e Event) string {
 }
 
 // ranOn returns the last host other than but on which the guest ran before a time.
-func (s *Scene) ranOn(at time.Time, but string) string {
+func (s *StoryInput) ranOn(at time.Time, but string) string {
 	for _, x := range slices.Backward(s.Before) {
 		if x.From.Before(at) && x.Primary != "" && x.Primary != but {
 			return x.Primary
@@ -159,41 +159,41 @@ func (s *Scene) ranOn(at time.Time, but string) string {
 }
 
 // describeImpact describes how the change affected the guest and its users.
-func noticed(e Event) string {
+func describeImpact(e Event) string {
 	if e.restarts() {
 		return "The guest restarted from its mirrored disks: it kept every acknowledged write, and lost its memory and open connections."
 	}
 	switch e.Kind {
-	case takeover, switchover:
+	case kindFailover, kindSwitchover:
 		return "The guest paused briefly and kept its memory, disks and open connections."
-	case goesSolo:
+	case kindGoSolo:
 		return "The guest continued and lost nothing, but could no longer fail over."
-	case booted:
+	case kindReset:
 		return "To its users this was a restart: open connections were closed, and data not yet on disk was lost."
 	}
 	return ""
 }
 
 // describeInitiator describes who requested the change.
-func decided(e Event, order *Event, zone *time.Location) string {
+func describeInitiator(e Event, operation *Event, zone *time.Location) string {
 	switch {
-	case order != nil && order.isMove():
-		why, _, _ := strings.Cut(reason(*order), "; once it is done: ") // the remedy may have been applied by now
-		return fmt.Sprintf("Host %s initiated this. Its reason: %s.", order.Host, why)
-	case order != nil: // a member that forwards an operation records its operator
-		return fmt.Sprintf("%s requested this at %s.", cmp.Or(order.text("operator"), order.Actor), order.At.In(zone).Format(moment))
-	case e.Kind == takeover, e.Kind == goesSolo:
+	case operation != nil && operation.isMove():
+		why, _, _ := strings.Cut(reason(*operation), "; once it is done: ") // the remedy may have been applied by now
+		return fmt.Sprintf("Host %s initiated this. Its reason: %s.", operation.Host, why)
+	case operation != nil: // a member that forwards an operation records its operator
+		return fmt.Sprintf("%s requested this at %s.", cmp.Or(operation.text("operator"), operation.Actor), operation.At.In(zone).Format(timeLayout))
+	case e.Kind == kindFailover, e.Kind == kindGoSolo:
 		return "A quorum of the cluster's voters decided this automatically."
-	case e.Kind == switchover:
+	case e.Kind == kindSwitchover:
 		return "Pollux did this automatically: the event log has no request for it."
-	case e.Kind == started:
+	case e.Kind == kindStart:
 		return "Pollux did this automatically, because the guest is meant to run."
 	}
 	return ""
 }
 
 // describeCurrent describes the guest's current state, and what remains to do.
-func (s *Scene) present(events []Event, last int) []string {
+func (s *StoryInput) describeCurrent(events []Event, last int) []string {
 	if r := s.Now.Unreachable; r != nil {
 		return []string{fmt.Sprintf("It runs on host %s, but is unreachable: %s.", s.Primary, r.Text), "Action needed: " + r.Remedy + "."}
 	}
@@ -201,8 +201,8 @@ func (s *Scene) present(events []Event, last int) []string {
 	case health.Protected:
 		since := ""
 		for _, e := range events[last+1:] {
-			if e.Kind == protects {
-				since = " since " + e.At.In(s.Location).Format(moment)
+			if e.Kind == kindProtect {
+				since = " since " + e.At.In(s.Location).Format(timeLayout)
 			}
 		}
 		return []string{fmt.Sprintf("It is protected%s: it runs on host %s, and host %s holds its replica.", since, s.Primary, s.Replica), noAction}

@@ -21,7 +21,7 @@ func event(minute int, host, kind string, detail ...string) Event {
 }
 
 func TestStories(t *testing.T) {
-	ran := []Stretch{{From: at(0), To: at(100), Look: Look{Primary: "a", Replica: "b"}}}
+	ran := []Stretch{{From: at(0), To: at(100), Observation: Observation{Primary: "a", Replica: "b"}}}
 	protected := health.Health{State: health.Protected}
 	for name, c := range map[string]struct {
 		events []Event
@@ -29,7 +29,7 @@ func TestStories(t *testing.T) {
 		want   string
 	}{
 		"a host is lost": {
-			[]Event{event(5, "a", started), event(100, "b", takeover, "epoch", "7"), event(6, "a", protects, "replica", "b/01")},
+			[]Event{event(5, "a", kindStart), event(100, "b", kindFailover, "epoch", "7"), event(6, "a", kindProtect, "replica", "b/01")},
 			health.Health{State: health.Solo, Reasons: []health.Reason{{Code: health.HostSilent, Host: "a", Text: "the daemon of a is not responding", Remedy: "switch it on"}}},
 			`On 2026-12-01 01:40:00 UTC guest g failed over from host a to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
@@ -38,7 +38,7 @@ func TestStories(t *testing.T) {
 			Action needed: switch it on.`,
 		},
 		"and comes back": {
-			[]Event{event(100, "b", takeover), event(110, "b", protects, "replica", "a/02")}, protected,
+			[]Event{event(100, "b", kindFailover), event(110, "b", kindProtect, "replica", "a/02")}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g failed over from host a to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
@@ -46,7 +46,7 @@ func TestStories(t *testing.T) {
 			No action is needed.`,
 		},
 		"a host gives up": {
-			[]Event{event(100, "a", surrender, "reason", "a disk has failed", "to", "b/01"), event(100, "b", takeover)}, health.Health{State: health.Syncing},
+			[]Event{event(100, "a", kindSurrender, "reason", "a disk has failed", "to", "b/01"), event(100, "b", kindFailover)}, health.Health{State: health.Syncing},
 			`On 2026-12-01 01:40:00 UTC host a could no longer run guest g (a disk has failed), and the guest failed over to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
@@ -54,21 +54,21 @@ func TestStories(t *testing.T) {
 			Wait for it to finish.`,
 		},
 		"a host gives up, and its clock is late": {
-			[]Event{event(100, "b", takeover), {At: at(101), Host: "a", Kind: surrender, Term: 100, Detail: map[string]any{"reason": "a disk has failed"}}}, health.Health{State: health.Stopped},
+			[]Event{event(100, "b", kindFailover), {At: at(101), Host: "a", Kind: kindSurrender, Term: 100, Detail: map[string]any{"reason": "a disk has failed"}}}, health.Health{State: health.Stopped},
 			`On 2026-12-01 01:40:00 UTC host a could no longer run guest g (a disk has failed), and the guest failed over to host b.
 			The guest paused briefly and kept its memory, disks and open connections.
 			A quorum of the cluster's voters decided this automatically.
 			It is stopped, as requested.`,
 		},
 		"after a power cut": {
-			[]Event{event(100, "b", started)}, protected,
+			[]Event{event(100, "b", kindStart)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was started on host b.
 			Pollux did this automatically, because the guest is meant to run.
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
 		"an order": {
-			[]Event{event(99, "w", ordered, "what", "switchover", "by", "user:jane"), event(100, "a", switchover, "role", "replica", "to", "b/1"), event(100, "b", switchover)}, protected,
+			[]Event{event(99, "w", kindOperation, "what", "switchover", "by", "user:jane"), event(100, "a", kindSwitchover, "role", "replica", "to", "b/1"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.
 			user:jane requested this at 2026-12-01 01:39:00 UTC.
@@ -76,7 +76,7 @@ func TestStories(t *testing.T) {
 			No action is needed.`,
 		},
 		"a host gives the guest away": {
-			[]Event{event(99, "a", fault, "what", "the guest is better off on its replica's host", "to", "b", "reason", "a has lost its network lan"), event(100, "b", switchover)}, protected,
+			[]Event{event(99, "a", kindFault, "what", "the guest is better off on its replica's host", "to", "b", "reason", "a has lost its network lan"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.
 			Host a initiated this. Its reason: a has lost its network lan.
@@ -84,7 +84,7 @@ func TestStories(t *testing.T) {
 			No action is needed.`,
 		},
 		"for maintenance that is over": {
-			[]Event{event(99, "a", roleChange, "what", "switchover", "to", "b", "reason", "a is in maintenance, by root; once it is done: `pollux host maintenance off a`"), event(100, "b", switchover)}, protected,
+			[]Event{event(99, "a", kindRoleChange, "what", "switchover", "to", "b", "reason", "a is in maintenance, by root; once it is done: `pollux host maintenance off a`"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.
 			Host a initiated this. Its reason: a is in maintenance, by root.
@@ -92,14 +92,14 @@ func TestStories(t *testing.T) {
 			No action is needed.`,
 		},
 		"an order that a member has passed on": {
-			[]Event{event(99, "w", ordered, "what", "start", "by", "member:b", "operator", "root"), event(100, "a", started)}, protected,
+			[]Event{event(99, "w", kindOperation, "what", "start", "by", "member:b", "operator", "root"), event(100, "a", kindStart)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was started on host a.
 			root requested this at 2026-12-01 01:39:00 UTC.
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
 		"an order of long ago explains nothing": {
-			[]Event{event(50, "w", ordered, "what", "switchover", "by", "user:jane"), event(100, "b", switchover)}, protected,
+			[]Event{event(50, "w", kindOperation, "what", "switchover", "by", "user:jane"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.
 			Pollux did this automatically: the event log has no request for it.
@@ -107,14 +107,14 @@ func TestStories(t *testing.T) {
 			No action is needed.`,
 		},
 		"the replica is lost": {
-			[]Event{event(100, "b", goesSolo, "without", "a/01", "reason", "the stream was closed")}, health.Health{State: health.Down, Detail: "nobody runs it."},
+			[]Event{event(100, "b", kindGoSolo, "without", "a/01", "reason", "the stream was closed")}, health.Health{State: health.Down, Detail: "nobody runs it."},
 			`On 2026-12-01 01:40:00 UTC host b, where guest g runs, lost the guest's replica on host a: the stream was closed.
 			The guest continued and lost nothing, but could no longer fail over.
 			A quorum of the cluster's voters decided this automatically.
 			Now it is down: nobody runs it.`,
 		},
 		"stopped": {
-			[]Event{event(99, "b", ordered, "what", "stop", "by", "root"), event(100, "b", stopped, "reason", "the guest asked for power-off")}, health.Health{State: health.Stopped},
+			[]Event{event(99, "b", kindOperation, "what", "stop", "by", "root"), event(100, "b", kindStop, "reason", "the guest asked for power-off")}, health.Health{State: health.Stopped},
 			`On 2026-12-01 01:40:00 UTC guest g stopped on host b: the guest asked for power-off.
 			root requested this at 2026-12-01 01:39:00 UTC.
 			It is stopped, as requested.`,
@@ -122,7 +122,7 @@ func TestStories(t *testing.T) {
 		"nothing is known": {nil, health.Health{State: health.Stopped}, `No reachable member has recorded a change of guest g.
 			It is stopped, as requested.`},
 	} {
-		got := Tell(Scene{Guest: "g", Primary: "b", Replica: "a", Now: c.now, Events: c.events, Before: ran, Location: time.UTC})
+		got := Explain(StoryInput{Guest: "g", Primary: "b", Replica: "a", Now: c.now, Events: c.events, Before: ran, Location: time.UTC})
 		if text := strings.Join(got.Sentences, "\n"); text != strings.ReplaceAll(c.want, "\t", "") {
 			t.Errorf("%s:\n%s", name, text)
 		}
@@ -132,8 +132,8 @@ func TestStories(t *testing.T) {
 func TestMarks(t *testing.T) {
 	var got []string
 	for _, m := range Marks([]Event{
-		event(9, "b", takeover), event(1, "a", started), event(2, "a", protects, "replica", "b/01"), event(3, "a", switchover, "role", "replica"), event(3, "b", switchover),
-		event(4, "b", goesSolo, "without", "a/02"), event(5, "b", booted, "reason", "the guest asked for it"), event(6, "b", ordered, "what", "stop"), event(7, "b", stopped, "reason", "power-off"),
+		event(9, "b", kindFailover), event(1, "a", kindStart), event(2, "a", kindProtect, "replica", "b/01"), event(3, "a", kindSwitchover, "role", "replica"), event(3, "b", kindSwitchover),
+		event(4, "b", kindGoSolo, "without", "a/02"), event(5, "b", kindReset, "reason", "the guest asked for it"), event(6, "b", kindOperation, "what", "stop"), event(7, "b", kindStop, "reason", "power-off"),
 	}) {
 		got = append(got, m.Text)
 	}

@@ -34,7 +34,7 @@ func (p *ClusterView) Activity() *tasks.Facts {
 		for _, j := range info.DiskJobs {
 			if !j.Done && j.Kind != hostinfo.JobBackup {
 				t := w.add(tasks.Disks, j.Kind, j.Guest, m.Name, j.ID)
-				if t.Detail, t.Percent = j.Step, tasks.Share(j.Bytes, j.OfBytes); j.Final {
+				if t.Detail, t.Percent = j.Step, tasks.Percent(j.Bytes, j.OfBytes); j.Final {
 					t.Unstoppable = "its disks are complete and are being moved into place"
 				}
 				copied[[2]string{j.Guest, m.Name}], copied[[2]string{j.Of, m.Name}] = true, true
@@ -42,7 +42,7 @@ func (p *ClusterView) Activity() *tasks.Facts {
 		}
 		if n := p.Unbegun(m.Name); n != nil && !n.Missed {
 			t := w.add(tasks.Window, "plan maintenance", "", m.Name, n.Span())
-			t.Text, t.By, t.Began, t.Detail = "maintenance of "+m.Name+" "+n.Span(), n.By, n.From, n.Trouble(p.Now)
+			t.Text, t.By, t.Began, t.Detail = "maintenance of "+m.Name+" "+n.Span(), n.By, n.From, n.StartProblem(p.Now)
 		}
 	}
 	running := map[string]int{}
@@ -88,8 +88,8 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 	case health.Syncing:
 		t := add(tasks.Copy, "protect")
 		t.Host, t.Detail = g.Primary.Host, "its replica is synchronizing"
-		if f := g.filling(now); f != nil {
-			t.Percent = tasks.Share(int64(f.Done), int64(f.Total))
+		if f := g.syncProgress(now); f != nil {
+			t.Percent = tasks.Percent(int64(f.Done), int64(f.Total))
 		}
 	}
 	if c := g.Health.Copy; c != nil && g.Mirrored {
@@ -98,7 +98,7 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 			lane, what = tasks.Move, "switchover"
 		}
 		t := add(lane, what)
-		t.Detail, t.Percent = "copying its memory to "+g.Replica.Host, tasks.Share(int64(c.Done), int64(c.Total))
+		t.Detail, t.Percent = "copying its memory to "+g.Replica.Host, tasks.Percent(int64(c.Done), int64(c.Total))
 	}
 	if n := len(g.Steps()); n > 0 {
 		add(tasks.Plug, "set-hardware").Detail = fmt.Sprintf("devices left to add or remove: %d", n)
@@ -106,7 +106,7 @@ func (w *work) addTransitions(g *Guest, now time.Time) {
 	if m := g.Move; m != nil && m.GivenUp == "" {
 		t := add(tasks.ReplicaMove, "set-hosts")
 		if t.ID, t.Text, t.Detail = m.From+" "+m.To, "move the replica of "+g.Guest+" to "+m.To, m.Text(); m.Copy != nil {
-			t.Percent = tasks.Share(m.Copy.Bytes, m.Copy.Of)
+			t.Percent = tasks.Percent(m.Copy.Bytes, m.Copy.Of)
 		}
 		if slices.Contains(m.Hosts, m.From) {
 			t.Unstoppable = m.From + " is in maintenance; ending that cancels the move"
@@ -119,13 +119,13 @@ func (w *work) addJobs(g *Guest, copied map[[2]string]bool) {
 	if g.Backups != nil && g.Backups.Running != nil && g.Backups.Running.Planned {
 		b := g.Backups.Running
 		t := w.add(tasks.PlannedBackup, "backup", g.Guest, b.Host, g.Backups.Next.Unix())
-		if t.Percent = tasks.Share(b.Bytes, b.Of); b.Checking {
+		if t.Percent = tasks.Percent(b.Bytes, b.Of); b.Checking {
 			t.Detail, t.Percent = "copied, verifying", nil
 		}
 		copied[[2]string{g.Guest, b.Host}] = true
 	} else if i := slices.IndexFunc(g.DiskJobs, func(j hostinfo.DiskJob) bool { return j.Kind == hostinfo.JobBackup && !j.Done }); i >= 0 {
 		j := g.DiskJobs[i]
-		w.add(tasks.Backup, "backup", g.Guest, j.Host, j.ID).Percent = tasks.Share(j.Bytes, j.OfBytes)
+		w.add(tasks.Backup, "backup", g.Guest, j.Host, j.ID).Percent = tasks.Percent(j.Bytes, j.OfBytes)
 	}
 	if d := g.Drill.Running(); d != nil {
 		t := w.add(tasks.Drill, "drill", g.Guest, d.Host, d.ID)
@@ -138,7 +138,7 @@ func (w *work) addJobs(g *Guest, copied map[[2]string]bool) {
 			continue
 		}
 		if b := p.Status.Backup; b != nil && !b.Done && !copied[[2]string{g.Guest, p.Host}] {
-			w.add(tasks.Backup, "backup", g.Guest, p.Host, p.ProcessID, b.Turn).Percent = tasks.Share(b.Bytes, b.Of)
+			w.add(tasks.Backup, "backup", g.Guest, p.Host, p.ProcessID, b.Turn).Percent = tasks.Percent(b.Bytes, b.Of)
 		}
 		if x := p.Status.Export; x != nil {
 			w.add(tasks.Export, "export", g.Guest, p.Host, x.Since.UnixNano()).Began = x.Since

@@ -101,11 +101,11 @@ func (p *ClusterView) Readiness(all []alarms.Alarm) readiness.Cluster {
 	}
 	for _, m := range p.Members {
 		_, answers := p.Hosts[m.Name]
-		f.Members = append(f.Members, readiness.Member{Name: m.Name, Host: m.Role == pki.RoleHost, Voter: m.Voter, Answers: answers, Reprotected: reprotected[m.Name]})
+		f.Members = append(f.Members, readiness.Member{Name: m.Name, Host: m.Role == pki.RoleHost, Voter: m.Voter, Responding: answers, Reprotected: reprotected[m.Name]})
 	}
 	for i := range p.Guests {
 		g := &p.Guests[i]
-		f.Guests = append(f.Guests, readiness.GuestFacts{Guest: g.Assignment, Health: g.Health, Filling: g.filling(p.Now), AtShutdown: p.Hosts[g.Primary.Host].AtShutdown[g.Guest]})
+		f.Guests = append(f.Guests, readiness.GuestFacts{Guest: g.Assignment, Health: g.Health, Progress: g.syncProgress(p.Now), AtShutdown: p.Hosts[g.Primary.Host].AtShutdown[g.Guest]})
 	}
-	return readiness.Judge(f)
+	return readiness.Evaluate(f)
 }

@@ -41,7 +41,7 @@ func TestDecide(t *testing.T) {
 	} {
 		p := c.p
 		p.Members = append([]Member(nil), p.Members...)
-		p.Decide(!c.behind)
+		p.ComputeQuorum(!c.behind)
 		standby := false
 		for _, m := range p.Members {
 			standby = standby || m.Standby
@@ -55,8 +55,8 @@ func TestDecide(t *testing.T) {
 // A guest has the processes of its own hosts, and old copies on others.
 func TestWhatIsToldOfAGuest(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	filling := &ipc.Status{Role: ipc.RolePrimary, Facts: []ipc.Fact{{Kind: ipc.FactStream, Since: ipc.Moment{Time: now.Add(-time.Minute)}}}, SyncDone: 1, SyncTotal: 4}
-	told := Sort(map[string]peers.HostInfo{
+	filling := &ipc.Status{Role: ipc.RolePrimary, Facts: []ipc.Fact{{Kind: ipc.FactStream, Since: ipc.Timestamp{Time: now.Add(-time.Minute)}}}, SyncDone: 1, SyncTotal: 4}
+	told := IndexReports(map[string]peers.HostInfo{
 		"a": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: filling}, {Guest: "lab"}}},
 		"b": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: &ipc.Status{Role: ipc.RoleReplica}}}},
 		"c": {Processes: []peers.ProcessInfo{{Guest: "ehr"}}, OldCopies: map[string]string{"ehr": "/old"}, Forced: map[string]string{"ehr": "it did not react"}},
@@ -66,11 +66,11 @@ func TestWhatIsToldOfAGuest(t *testing.T) {
 	if len(g.Processes) != 2 || g.Processes[0].Host != "b" || g.Processes[1].Host != "a" || len(g.OldCopies) != 1 || g.OldCopies[0] != (OldCopy{"c", "/old"}) || g.Forced != "" {
 		t.Errorf("%+v", g)
 	}
-	if f := g.filling(now); f == nil || f.Done != 1 || f.Total != 4 || f.For != time.Minute {
+	if f := g.syncProgress(now); f == nil || f.Done != 1 || f.Total != 4 || f.Elapsed != time.Minute {
 		t.Errorf("its replica: %+v", f)
 	}
 	a.Mode, a.Primary = raftstate.Stopped, raftstate.ProcessID{Host: "c"}
-	if g := told.Guest(a, health.Health{}); g.Forced != "it did not react" || g.filling(now) != nil {
+	if g := told.Guest(a, health.Health{}); g.Forced != "it did not react" || g.syncProgress(now) != nil {
 		t.Errorf("stopped: %+v", g)
 	}
 }

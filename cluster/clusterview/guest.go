@@ -51,7 +51,7 @@ type Process struct {
 type OldCopy struct{ Host, Path string }
 
 // ReportIndex indexes the members' status reports by guest, of which there may be thousands.
-type Told struct {
+type ReportIndex struct {
 	hosts     map[string]peers.HostInfo
 	names     []string // of hosts with old copies
 	processes map[string]map[string][]peers.ProcessInfo
@@ -60,8 +60,8 @@ type Told struct {
 }
 
 // IndexReports builds a ReportIndex.
-func Sort(hosts map[string]peers.HostInfo) Told {
-	t := Told{hosts: hosts, processes: map[string]map[string][]peers.ProcessInfo{}}
+func IndexReports(hosts map[string]peers.HostInfo) ReportIndex {
+	t := ReportIndex{hosts: hosts, processes: map[string]map[string][]peers.ProcessInfo{}}
 	t.snapshots, t.jobs = map[string][]hostinfo.Snapshot{}, map[string][]hostinfo.DiskJob{}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		for _, n := range hosts[name].Snapshots {
@@ -87,7 +87,7 @@ func Sort(hosts map[string]peers.HostInfo) Told {
 }
 
 // Guest combines a guest's assignment and health with its hosts' reports.
-func (t *Told) Guest(a raftstate.Assignment, h health.Health) Guest {
+func (t *ReportIndex) Guest(a raftstate.Assignment, h health.Health) Guest {
 	g := Guest{Assignment: a, Health: h, Snapshots: hostinfo.SnapshotsOf(t.snapshots[a.Guest], a.Guest, a.Created), DiskJobs: t.jobs[a.Guest]}
 	for _, host := range a.Spec.Hosts {
 		for _, p := range t.processes[host][a.Guest] {
@@ -106,7 +106,7 @@ func (t *Told) Guest(a raftstate.Assignment, h health.Health) Guest {
 }
 
 // SetBackups sets Backups from the replicated state and the progress of a running backup.
-func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
+func (g *Guest) SetBackups(s backupplan.State, now time.Time) {
 	var copying *backupplan.Running
 	for _, p := range g.Processes {
 		if p.Status == nil || p.Status.Backup == nil || p.Status.Backup.Done {
@@ -125,7 +125,7 @@ func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
 }
 
 // SetMove sets Move from the replica move's document and the primary's copy progress.
-func (g *Guest) KnowMove(d docstore.Document) {
+func (g *Guest) SetMove(d docstore.Document) {
 	m, is := replicamove.Of(d, &g.Assignment)
 	if !is {
 		return
@@ -139,14 +139,14 @@ func (g *Guest) KnowMove(d docstore.Document) {
 }
 
 // syncProgress returns the replica's sync progress as its primary reports it, or nil if none is syncing.
-func (g *Guest) filling(now time.Time) *readiness.Filling {
+func (g *Guest) syncProgress(now time.Time) *readiness.SyncProgress {
 	for _, p := range g.Processes {
 		if !g.Runs() || p.Host != g.Primary.Host || p.Status == nil || p.Status.Role != ipc.RolePrimary || p.Status.SyncTotal == 0 {
 			continue
 		}
-		f := &readiness.Filling{Done: p.Status.SyncDone, Total: p.Status.SyncTotal, Sync: p.Status.Sync}
+		f := &readiness.SyncProgress{Done: p.Status.SyncDone, Total: p.Status.SyncTotal, Sync: p.Status.Sync}
 		if i := slices.IndexFunc(p.Status.Facts, func(o ipc.Fact) bool { return o.Kind == ipc.FactStream }); i >= 0 {
-			f.For = now.Sub(p.Status.Facts[i].Since.Time)
+			f.Elapsed = now.Sub(p.Status.Facts[i].Since.Time)
 		}
 		return f
 	}

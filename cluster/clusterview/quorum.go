@@ -17,18 +17,18 @@ const enoughVoters = 3
 
 // ComputeQuorum sets Quorum and each member's Standby. current is true if this member is registered and has caught up
 // with the log.
-func (p *ClusterView) Decide(current bool) {
+func (p *ClusterView) ComputeQuorum(current bool) {
 	var votes eligibility.Votes
 	for _, m := range p.Members {
 		if m.Voter {
 			_, answers := p.Hosts[m.Name]
-			votes = append(votes, eligibility.Vote{Name: m.Name, Answers: answers})
+			votes = append(votes, eligibility.Vote{Name: m.Name, Responding: answers})
 		}
 	}
 	p.Quorum = Quorum{
-		Voters: len(votes), Reachable: len(votes.Who(true)), Needed: votes.Needed(), Tolerates: max(0, votes.Spare()),
+		Voters: len(votes), Reachable: len(votes.Names(true)), Needed: votes.Needed(), Tolerates: max(0, votes.Spare()),
 		// A member may still be known as the leader although it commits nothing.
-		Healthy: current && p.Leader != "" && !p.Hosts[p.Leader].Stalled && votes.Decide(),
+		Healthy: current && p.Leader != "" && !p.Hosts[p.Leader].Stalled && votes.HasQuorum(),
 	}
 	for i := range p.Members {
 		p.Members[i].Standby = !p.Members[i].Voter && len(votes) >= enoughVoters

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-const nameMax = 253
+const maxDNSNameLen = 253
 
 var dnsSyntax = regexp.MustCompile(`^[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?(\.[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?)*$`)
 
@@ -27,7 +27,7 @@ func (c Config) validateAPI() error {
 	} else if err := hostPort(c.APIAddress); err != nil {
 		errs = append(errs, fmt.Errorf("api_address = %q: %w", c.APIAddress, err))
 	}
-	need(c.APIName == "" || len(c.APIName) <= nameMax && dnsSyntax.MatchString(c.APIName) && net.ParseIP(c.APIName) == nil,
+	need(c.APIName == "" || len(c.APIName) <= maxDNSNameLen && dnsSyntax.MatchString(c.APIName) && net.ParseIP(c.APIName) == nil,
 		"api_name = %q: specify only the DNS name of this member, like \"pollux-a.example.org\"", c.APIName)
 	if (c.APICertificateFile == "") != (c.APIKeyFile == "") {
 		errs = append(errs, errors.New("api_certificate_file and api_key_file must be set together"))

@@ -85,9 +85,9 @@ type Config struct {
 
 	// Warnings describe settings that are accepted but probably unintended. Parse sets them.
 	Warnings []string `toml:"-"`
-	// Program is the command that starts a data-plane process. The daemon appends "dataplane --config FILE". Empty
+	// Command is the command that starts a data-plane process. The daemon appends "dataplane --config FILE". Empty
 	// means this executable. Only tests set it.
-	Program []string `toml:"-"`
+	Command []string `toml:"-"`
 	// SysDir is the sysfs mount point. Only tests set it.
 	SysDir string `toml:"-"`
 	// Clock replaces the system clock that dates and expires restore points, for tests.
@@ -177,13 +177,13 @@ type Timeouts struct {
 
 // reconcileDefaults derives whichever of Silence and StreamHeartbeat is unset, if its default conflicts with the other.
 // A data plane would reject that combination.
-func (t Timeouts) fit() Timeouts {
-	const beats = 4 // the ratio of the defaults
+func (t Timeouts) reconcileDefaults() Timeouts {
+	const heartbeatsPerSilence = 4 // the ratio of the defaults
 	switch {
 	case t.StreamHeartbeat == 0 && t.Silence > 0 && t.Silence.D() < 2*ipc.DefaultHeartbeat:
-		t.StreamHeartbeat = max(t.Silence/beats, 1)
+		t.StreamHeartbeat = max(t.Silence/heartbeatsPerSilence, 1)
 	case t.Silence == 0 && 2*t.StreamHeartbeat.D() > ipc.DefaultSilence:
-		t.Silence = beats * t.StreamHeartbeat
+		t.Silence = heartbeatsPerSilence * t.StreamHeartbeat
 	}
 	return t
 }
@@ -270,7 +270,7 @@ func (c Config) WithDefaults() Config {
 	if c.Timeouts.Stop == 0 {
 		c.Timeouts.Stop, c.Timeouts.StopExtends = DefaultStop, true
 	}
-	c.Timeouts = c.Timeouts.fit()
+	c.Timeouts = c.Timeouts.reconcileDefaults()
 	switch {
 	case len(c.ReplicationAddresses) == 0 && c.ReplicationAddress != "":
 		c.ReplicationAddresses = []string{c.ReplicationAddress}

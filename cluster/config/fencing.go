@@ -92,7 +92,7 @@ const (
 
 // The defaults.
 const (
-	DefaultPatience        = Duration(5 * time.Second)
+	DefaultFenceDelay      = Duration(5 * time.Second)
 	DefaultWatchdogTimeout = Duration(30 * time.Second)
 	DefaultFlappingFaults  = 5
 	DefaultFlappingWithin  = Duration(10 * time.Minute)
@@ -105,7 +105,7 @@ func (f Fencing) withDefaults() Fencing {
 		f.When = FenceAfterDecision
 	}
 	if f.Patience == 0 {
-		f.Patience = DefaultPatience
+		f.Patience = DefaultFenceDelay
 	}
 	if f.WatchdogTimeout == 0 {
 		f.WatchdogTimeout = DefaultWatchdogTimeout
@@ -239,7 +239,7 @@ func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) 
 	var errs []error
 	for _, level := range d.levels() {
 		var bank fenceagent.Bank
-		var unread error
+		var readErr error
 		for _, p := range level.Devices {
 			v := fenceagent.Device{Path: p.Agent, Parameters: p.Parameters, Timeout: d.Timeout.D(), Poll: fenceagent.DefaultPoll}
 			if d.Retries != nil {
@@ -248,12 +248,12 @@ func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) 
 			if p.SecretsFile != "" {
 				var err error
 				v.Secrets, err = secrets(p.SecretsFile)
-				unread = errors.Join(unread, err)
+				readErr = errors.Join(readErr, err)
 			}
 			bank = append(bank, v)
 		}
-		if unread != nil {
-			errs = append(errs, unread)
+		if readErr != nil {
+			errs = append(errs, readErr)
 			continue
 		}
 		levels = append(levels, bank)

@@ -10,21 +10,21 @@ import (
 )
 
 // keyLocation is the position of a key in the file.
-type place struct {
+type keyLocation struct {
 	table []string // path of its table from the top level
 	key   string
 	in    reflect.Type // type of the table: a struct, or a map keyed by name
 	kind  reflect.Type // type of the key's value
 }
 
-func (p place) String() string { return strings.Join(append(slices.Clone(p.table), p.key), ".") }
+func (p keyLocation) String() string { return strings.Join(append(slices.Clone(p.table), p.key), ".") }
 
 // walk visits all leaf keys.
-func walk(file map[string]any, visit func(place, any)) {
-	var look func(table []string, in reflect.Type, keys map[string]any)
-	look = func(table []string, in reflect.Type, keys map[string]any) {
+func walk(file map[string]any, visit func(keyLocation, any)) {
+	var descend func(table []string, in reflect.Type, keys map[string]any)
+	descend = func(table []string, in reflect.Type, keys map[string]any) {
 		for _, key := range slices.Sorted(maps.Keys(keys)) {
-			p := place{table: table, key: key, in: in}
+			p := keyLocation{table: table, key: key, in: in}
 			if in.Kind() == reflect.Map {
 				p.kind = in.Elem()
 			} else if f, ok := field(in, key); ok {
@@ -33,26 +33,26 @@ func walk(file map[string]any, visit func(place, any)) {
 				continue
 			}
 			if below, ok := keys[key].(map[string]any); ok && (p.kind.Kind() == reflect.Struct || p.kind.Kind() == reflect.Map) {
-				look(append(slices.Clone(table), key), p.kind, below)
+				descend(append(slices.Clone(table), key), p.kind, below)
 			} else {
 				visit(p, keys[key])
 			}
 		}
 	}
-	look(nil, reflect.TypeFor[Config](), file)
+	descend(nil, reflect.TypeFor[Config](), file)
 }
 
 // misplacedKeys finds keys that are not read as their names suggest: settings that follow a table of names, such as
 // [bridges], and keys that appear twice in different case.
-func astray(file map[string]any) (warnings []string) {
+func misplacedKeys(file map[string]any) (warnings []string) {
 	last := map[string]string{}
-	walk(file, func(p place, v any) {
+	walk(file, func(p keyLocation, v any) {
 		if p.in.Kind() == reflect.Map {
 			text, _ := v.(string)
 			_, err := time.ParseDuration(text)
 			setting, _ := field(typeOf(p.table[:len(p.table)-1]), p.key)
 			number := setting == reflect.TypeFor[Duration]() && err != nil // a fence agent may have a parameter "timeout", in seconds
-			if hint := home(p.table, p.key); hint != "" && !number {
+			if hint := placementHint(p.table, p.key); hint != "" && !number {
 				warnings = append(warnings, fmt.Sprintf("%s: %s is read as a name here, not as a setting. %s", p, p.key, hint))
 			}
 			return
@@ -68,7 +68,7 @@ func astray(file map[string]any) (warnings []string) {
 
 // placementHint returns advice on where a key found in this table belongs, or "" if it belongs nowhere else. It
 // searches the enclosing tables and the top level. For a table of names it searches only the immediate parent.
-func home(table []string, key string) string {
+func placementHint(table []string, key string) string {
 	const before = "If you mean the setting of that name, move it up: "
 	for n := range slices.Backward(table) {
 		in := typeOf(table[:n])

@@ -57,8 +57,8 @@ const (
 )
 
 const (
-	rolesMax  = 256
-	loginURLs = 8
+	maxRoleMappings = 256
+	maxLDAPURLs     = 8
 )
 
 func (l Login) withDefaults() Login {
@@ -88,13 +88,13 @@ func (l Login) validate() error {
 	}
 	roles := func(table string, roles map[string]auth.Role) {
 		need(len(roles) > 0, "login.%s.roles: map at least one group to a role, like \"GROUP\" = \"operator\", or no user can log in", table)
-		need(len(roles) <= rolesMax, "login.%s.roles: %d groups, at most %d", table, len(roles), rolesMax)
+		need(len(roles) <= maxRoleMappings, "login.%s.roles: %d groups, at most %d", table, len(roles), maxRoleMappings)
 		for _, group := range slices.Sorted(maps.Keys(roles)) {
 			need(roles[group].Valid(), "login.%s.roles: %q = %q: the roles are %v", table, group, roles[group], auth.Roles)
 		}
 	}
 	if d := l.LDAP; len(d.URLs) > 0 {
-		need(len(d.URLs) <= loginURLs, "login.ldap.urls: %d entries, the limit is %d", len(d.URLs), loginURLs)
+		need(len(d.URLs) <= maxLDAPURLs, "login.ldap.urls: %d entries, the limit is %d", len(d.URLs), maxLDAPURLs)
 		for _, text := range d.URLs {
 			u, err := url.Parse(text)
 			need(err == nil && (u.Scheme == "ldap" || u.Scheme == "ldaps") && u.Host != "", "login.ldap.urls: %q: specify an address like \"ldaps://ldap.example.org\"", text)

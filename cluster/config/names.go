@@ -10,7 +10,7 @@ import (
 
 // invalidBridges warns of bridge mappings with invalid names. The host still starts, because its guests may not need
 // them.
-func (c *Config) uselessBridges() (warnings []string) {
+func (c *Config) invalidBridges() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		if err := names.Network(name); err != nil {
 			warnings = append(warnings, fmt.Sprintf("bridges: no new guest can use this: %v", err))

@@ -25,12 +25,12 @@ func Parse(b []byte) (*Config, error) {
 	if err := toml.Unmarshal(b, &file); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, explain(err, b))
 	}
-	units, err := lookForUnits(file)
+	units, err := checkUnits(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	misplaced := astray(file)
-	c.Warnings = slices.Concat(units, misplaced, c.uselessBridges(), c.idle(), c.unusual())
+	misplaced := misplacedKeys(file)
+	c.Warnings = slices.Concat(units, misplaced, c.invalidBridges(), c.ineffectiveSettings(), c.unusualDurations())
 	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
 		if len(misplaced) > 0 { // they may be the cause
@@ -55,7 +55,7 @@ func explain(err error, file []byte) error {
 			}
 			text := fmt.Sprintf("line %d: unknown key %q; allowed %s: %s", line, strings.Join(key, "."), where, strings.Join(allowed(table), ", "))
 			if len(key) > 0 {
-				if hint := home(table, key[len(key)-1]); hint != "" {
+				if hint := placementHint(table, key[len(key)-1]); hint != "" {
 					text += ". " + hint
 				}
 			}
@@ -71,12 +71,12 @@ func explain(err error, file []byte) error {
 	key := de.Key()
 	err = fmt.Errorf("line %d, column %d: key %q: %w", line, column, strings.Join(key, "."), err)
 	if len(key) > 0 {
-		if hint := home(key[:len(key)-1], key[len(key)-1]); hint != "" {
+		if hint := placementHint(key[:len(key)-1], key[len(key)-1]); hint != "" {
 			err = fmt.Errorf("%w. %s", err, hint)
 		}
 	}
-	if looks := lookalike(file, line); looks != "" {
-		err = fmt.Errorf("%w. %s", err, looks)
+	if hint := lookalike(file, line); hint != "" {
+		err = fmt.Errorf("%w. %s", err, hint)
 	}
 	return err
 }

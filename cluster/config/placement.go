@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	labelsMax = 32
+	maxLabels = 32
 	// maxMemoryMiB is 64 TiB.
-	memoryMiBMax = 1 << 26
+	maxMemoryMiB = 1 << 26
 )
 
 // Placement describes this host to the scheduler of pool guests.
@@ -37,16 +37,16 @@ func (p Placement) validate() error {
 	if err := names.Label(p.Room); p.Room != "" && err != nil {
 		errs = append(errs, fmt.Errorf("placement.room: %w", err))
 	}
-	if len(p.Labels) > labelsMax {
-		errs = append(errs, fmt.Errorf("placement.labels: %d entries, the limit is %d", len(p.Labels), labelsMax))
+	if len(p.Labels) > maxLabels {
+		errs = append(errs, fmt.Errorf("placement.labels: %d entries, the limit is %d", len(p.Labels), maxLabels))
 	}
-	for _, l := range p.Labels[:min(len(p.Labels), labelsMax)] {
+	for _, l := range p.Labels[:min(len(p.Labels), maxLabels)] {
 		if err := names.Label(l); err != nil {
 			errs = append(errs, fmt.Errorf("placement.labels: %w", err))
 		}
 	}
-	if p.MemoryMiB < 0 || p.MemoryMiB > memoryMiBMax {
-		errs = append(errs, fmt.Errorf("placement.memory_mib = %d: specify 1 to %d, or omit it", p.MemoryMiB, memoryMiBMax))
+	if p.MemoryMiB < 0 || p.MemoryMiB > maxMemoryMiB {
+		errs = append(errs, fmt.Errorf("placement.memory_mib = %d: specify 1 to %d, or omit it", p.MemoryMiB, maxMemoryMiB))
 	}
 	return errors.Join(errs...)
 }

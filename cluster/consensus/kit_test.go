@@ -241,7 +241,7 @@ func (m *machine) start() {
 		Self:  Member{Name: m.name, Role: m.cluster.Role, ClusterAddress: m.address, GossipAddress: "127.0.0.1:1"},
 		Found: m.cluster.Founder, Seeds: m.cluster.Seeds, Log: log,
 		Founded: func() error { m.cluster.Founder = false; return m.cluster.Store(m.pki()) },
-		Pace:    &durable.Pace{Hold: func(string) { m.disk.RLock(); defer m.disk.RUnlock() }},
+		Pace:    &durable.LatencyMonitor{Hook: func(string) { m.disk.RLock(); defer m.disk.RUnlock() }},
 		Changed: func(a raftstate.Assignment, exists bool) {
 			m.mu.Lock()
 			if exists {

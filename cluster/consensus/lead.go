@@ -19,7 +19,7 @@ const (
 	// standbysEvery is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
 	standbysEvery = 10 * time.Second
 	// transferDelay is how long a member must have been healthy before leadership is transferred to it. It is also the
-	// initial backoff after leadership has come back from that member. The backoff doubles, up to patienceMax.
+	// initial backoff after leadership has come back from that member. The backoff doubles, up to maxTimeout.
 	transferDelay    = 2 * time.Second
 	transferDelayMax = 5 * time.Minute
 )

@@ -72,7 +72,7 @@ type Options struct {
 	// not block.
 	Ordered func(Order)
 	// Pace, if set, monitors each write to the Raft log.
-	Pace *durable.Pace
+	Pace *durable.LatencyMonitor
 	Log  *zap.Logger
 }
 
@@ -145,7 +145,7 @@ func Open(o Options) (*Node, error) {
 		o.Stalled = func(error) {}
 	}
 	if o.Pace == nil {
-		o.Pace = &durable.Pace{}
+		o.Pace = &durable.LatencyMonitor{}
 	}
 	n := &Node{
 		o: o, log: o.Log, fsm: newFSM(), full: cached.New(noRoom(o.Dir)),

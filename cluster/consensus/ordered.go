@@ -65,7 +65,7 @@ type shownKey struct{}
 
 // shows attaches the requesting user's signature of s to the context, if the proposal comes from a user's request.
 func (n *Node) shows(ctx context.Context, s pki.Signed) context.Context {
-	t, ok := auth.Shown(ctx)
+	t, ok := auth.SignerFrom(ctx)
 	if !ok {
 		return ctx
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// paced wraps the log store so that a durable.Pace monitors its writes, each of which ends in an fsync.
+// paced wraps the log store so that a durable.LatencyMonitor monitors its writes, each of which ends in an fsync.
 type paced struct {
 	*raftboltdb.BoltStore
 	file string
-	pace *durable.Pace
+	pace *durable.LatencyMonitor
 }
 
 func (p paced) StoreLog(l *raft.Log) error { return p.StoreLogs([]*raft.Log{l}) }

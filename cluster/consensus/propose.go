@@ -424,7 +424,7 @@ func (n *Node) ask(ctx context.Context, call, at string, timeout time.Duration) 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var s Status
-	err := n.ObserveError(at, n.o.Client.Ask(ctx, at, call, statusQuestion{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
+	err := n.ObserveError(at, n.o.Client.Query(ctx, at, call, statusQuestion{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
 	if err == nil {
 		if _, later := n.hears(s.RaftID, s.Start); later == laterRuns {
 			err = fmt.Errorf("%s: %w", at, ErrCopied)

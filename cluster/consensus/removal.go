@@ -141,7 +141,7 @@ func (n *Node) standing() error {
 		at := rpc.At(s.Name, s.ClusterAddress)
 		wg.Go(func() {
 			var st Status
-			answers <- RemovalNotice(n.o.Identity, at, n.o.Client.Ask(ctx, at, "raft", struct{}{}, &st))
+			answers <- RemovalNotice(n.o.Identity, at, n.o.Client.Query(ctx, at, "raft", struct{}{}, &st))
 		})
 	}
 	wg.Wait()

@@ -36,7 +36,7 @@ func reserve(db string) {
 func (n *Node) watchSpace(ctx context.Context) {
 	for throttle.Sleep(ctx, probeEvery) {
 		low, _ := n.full.Get()
-		n.logFull.Store(low && durable.NoRoom(n.store.Set([]byte("probe"), nil)))
+		n.logFull.Store(low && durable.IsNoSpace(n.store.Set([]byte("probe"), nil)))
 	}
 }
 
@@ -49,7 +49,7 @@ func (n *Node) LogFull() bool { return n.logFull.Load() }
 func withRoom(write func() error) error {
 	for {
 		err := write()
-		if !durable.NoRoom(err) {
+		if !durable.IsNoSpace(err) {
 			return err
 		}
 		time.Sleep(roomEvery)

@@ -44,7 +44,7 @@ func voterWithoutRoom(t *testing.T, dir string) {
 		}
 		leads := make(chan bool, 1)
 		c.NotifyCh = leads
-		store := paced{f.store, "raft.db", &durable.Pace{}}
+		store := paced{f.store, "raft.db", &durable.LatencyMonitor{}}
 		r, err := raft.NewRaft(c, fsm, store, store, f.snaps, trans)
 		if err != nil {
 			t.Fatal(err)

@@ -46,8 +46,8 @@ func (n *Node) Session(shown string) (*sessions.Session, auth.User, error) {
 	return n.judge().Parse(shown, time.Now())
 }
 
-func (n *Node) judge() sessions.Judge {
-	return sessions.Judge{Open: n.o.Identity.Open, Own: n.owns, Ended: func(id string) bool {
+func (n *Node) judge() sessions.Verifier {
+	return sessions.Verifier{Open: n.o.Identity.Open, VerifyUser: n.owns, Ended: func(id string) bool {
 		d := n.Document(sessionKind, id)
 		l, err := docstore.Read[listed](d)
 		return d.Version != 0 && (err != nil || l.Ended)
@@ -92,7 +92,7 @@ func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.Us
 		switch {
 		case !known || err != nil || l.Of != u.Origin():
 			return refuse("the user was removed, or no longer has a password")
-		case !auth.Signs(l.Key, purpose, word.Body, word.Signature):
+		case !auth.VerifySignature(l.Key, purpose, word.Body, word.Signature):
 			return refuse("the password was changed")
 		}
 		return u, nil
@@ -245,7 +245,7 @@ const (
 	sessionsKept = 2048
 	// Before level 3: endedFor is the time after which an ended session is invalid even on such members, provided that
 	// none was partitioned.
-	endedFor = sessions.Idle + 10*time.Minute
+	endedFor = sessions.IdleTimeout + 10*time.Minute
 	// lateKept is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.
 	lateKept = 64
 	// forgetAtOnce limits the removals that one login waits for.

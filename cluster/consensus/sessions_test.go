@@ -31,10 +31,10 @@ func TestTheListOfSessionsHasRoom(t *testing.T) {
 	}{
 		"over by themselves":                 {list(3, false, time.Hour, -time.Minute), 3},
 		"many that are over":                 {list(100, true, time.Hour, -time.Minute), forgetAtOnce},
-		"ended, and there is room":           {list(sessionsKept, true, time.Hour, sessions.ScreenLongest), 0},
-		"ended, and there is room but for 2": {list(sessionsKept+2, true, time.Hour, sessions.ScreenLongest), 2},
-		"ended, and there is no room":        {list(4096, true, time.Hour, sessions.ScreenLongest), forgetAtOnce},
-		"ended just now":                     {list(4096, true, -2*time.Hour, sessions.Longest), 0},
+		"ended, and there is room":           {list(sessionsKept, true, time.Hour, sessions.MaxKioskLifetime), 0},
+		"ended, and there is room but for 2": {list(sessionsKept+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
+		"ended, and there is no room":        {list(4096, true, time.Hour, sessions.MaxKioskLifetime), forgetAtOnce},
+		"ended just now":                     {list(4096, true, -2*time.Hour, sessions.MaxLifetime), 0},
 		"going on":                           {list(4096, false, 6*time.Hour, 6*time.Hour), 0},
 	} {
 		over := overSessions(tc.all, now)

@@ -127,7 +127,7 @@ func (n *Node) begin() error {
 	}
 	n.start = was.next()
 	err = lastStart{n.start, n.o.Place}.write(n.o.Dir)
-	if durable.NoRoom(err) {
+	if durable.IsNoSpace(err) {
 		// Run without a start number, as older versions do. Starting matters more, because this member's vote may be
 		// needed.
 		n.log.Warn("a clone of this member would go undetected until its next start", zap.Error(err))
@@ -149,7 +149,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	if moved {
 		limit = settleTime
 		self := Status{RaftID: id}
-		defer n.o.Port.Meanwhile(map[string]rpc.Handler{ // the others may be waiting for this member too
+		defer n.o.Port.ServeTemporarily(map[string]rpc.Handler{ // the others may be waiting for this member too
 			"raft": func(context.Context, pki.Peer, []byte) (any, error) { return self, nil },
 			"propose": func(context.Context, pki.Peer, []byte) (any, error) {
 				return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
@@ -219,7 +219,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 // is done.
 func (n *Node) askOf(ctx context.Context, q statusQuestion, at string, untilAnswered bool) (st Status, err error) {
 	for {
-		err = n.o.Client.Ask(ctx, at, "raft", q, &st)
+		err = n.o.Client.Query(ctx, at, "raft", q, &st)
 		if err == nil || !untilAnswered {
 			return st, err
 		}
@@ -327,7 +327,7 @@ func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string,
 	defer cancel()
 	var st Status
 	// An empty State means that the response came from the starting member itself.
-	if n.o.Client.Ask(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" {
+	if n.o.Client.Query(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" {
 		return "", true
 	}
 	_, address = rpc.Split(string(servers[i].Address))

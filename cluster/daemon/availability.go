@@ -13,30 +13,30 @@ import (
 
 func (d *Daemon) newAvailability() *observer.Availability {
 	return observer.New(observer.Deps{
-		Host: d.name, Dir: d.cfg.AvailabilityDir(), Log: d.log.Named("chronicle"), Events: d.events, Every: d.cfg.Timeouts.Standby.D() / 4,
+		Host: d.name, Dir: d.cfg.AvailabilityDir(), Log: d.log.Named("chronicle"), Events: d.events, Interval: d.cfg.Timeouts.Standby.D() / 4,
 		Logs: d.history, Copies: func() []seal.Copy { return d.cosigner.Copies(seal.Reports) },
-		Guests: d.node.EachGuest, Followed: d.reports.Followed, Hear: d.reports.Refresh, Judge: d.reports.Judge,
+		Guests: d.node.EachGuest, Followed: d.reports.Followed, Refresh: d.reports.Refresh, Evaluator: d.reports.Evaluator,
 		Exists: func(guest string) bool {
 			_, is := d.node.Guest(guest)
 			return is
 		},
-		Majority: func() bool { return d.node.Current() && d.node.Status().Leader != "" },
-		Hears:    d.reports.Hears,
-		Maintained: func(host string) bool {
+		HasQuorum: func() bool { return d.node.Current() && d.node.Status().Leader != "" },
+		Responds:  d.reports.Responsive,
+		InMaintenance: func(host string) bool {
 			_, is := d.quarantine.Maintenance(host)
 			return is
 		},
 		Objectives: func() map[string]availability.Objective {
 			return availability.Objectives(d.node.Documents(availability.ObjectiveKind))
 		},
-		Others: func() []string { return present(d.name, d.node.Members(), d.gossip.State) },
+		Others: func() []string { return aliveOthers(d.name, d.node.Members(), d.gossip.State) },
 		Ask:    d.reports.Ask, AskOverseer: d.reports.AskOverseer, Now: time.Now, Boot: fencing.Boot,
 	})
 }
 
 // aliveOthers returns the other members that gossip considers alive. A call to any other would block for seconds and
 // fail.
-func present(self string, members []consensus.Member, state func(name string) gossip.State) (names []string) {
+func aliveOthers(self string, members []consensus.Member, state func(name string) gossip.State) (names []string) {
 	for _, m := range members {
 		if m.Name != self && state(m.Name) == gossip.Alive {
 			names = append(names, m.Name)

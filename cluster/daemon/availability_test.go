@@ -15,7 +15,7 @@ func TestNobodyWaitsForAMemberThatIsGone(t *testing.T) {
 		members = append(members, consensus.Member{Name: name})
 	}
 	states := map[string]gossip.State{"a": gossip.Alive, "b": gossip.Gone, "c": gossip.Left, "d": gossip.Unknown, "w": gossip.Alive}
-	if got := present("a", members, func(name string) gossip.State { return states[name] }); !slices.Equal(got, []string{"w"}) {
+	if got := aliveOthers("a", members, func(name string) gossip.State { return states[name] }); !slices.Equal(got, []string{"w"}) {
 		t.Errorf("asked: %v", got)
 	}
 }

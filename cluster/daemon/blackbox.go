@@ -17,10 +17,10 @@ func (d *Daemon) newBlackBox() *blackbox.Recorder {
 }
 
 func (d *Daemon) beginBlackBox() {
-	d.tasks.Begin(func() { d.blackBox.Run(d.ctx) })
+	d.tasks.Go(func() { d.blackBox.Run(d.ctx) })
 	if d.isHost() {
 		adopted := d.processNames()
-		d.tasks.Begin(func() { d.blackBox.Measure(d.ctx, adopted) })
+		d.tasks.Go(func() { d.blackBox.Measure(d.ctx, adopted) })
 	}
 }
 

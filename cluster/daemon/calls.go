@@ -42,15 +42,15 @@ var (
 // calls returns all RPCs that this member serves.
 func (d *Daemon) calls() []call {
 	return []call{
-		{peers.Call, everyMember, d.teller().Answer},
+		{peers.Call, everyMember, d.newStatusServer().Answer},
 		{peers.RelayedCall, everyMember, d.reports.AnswerRelayed},
-		{"order", everyMember, d.guests.Orders.Answer},
+		{"order", everyMember, d.guests.Dispatcher.Answer},
 		{stopCall, everyMember, d.answerStop},
 		{"agent", everyMember, d.guests.Agents.Answer},
 		{"console", everyMember, d.guests.Consoles.Answer},
 		{"type", everyMember, d.guests.Consoles.AnswerType},
 		{consoles.ScreenCall, everyMember, d.guests.Consoles.AnswerScreen},
-		{"hold", everyMember, d.guests.Hosts.AnswerRoom},
+		{"hold", everyMember, d.guests.Hosts.AnswerCapacity},
 		{backupjobs.DirectoryCall, everyMember, d.guests.Backups.AnswerDirectory},
 		{backupjobs.MountCall, everyMember, d.guests.Backups.AnswerMount},
 		{"survey", everyMember, d.preflight.Answer},
@@ -78,7 +78,7 @@ func (d *Daemon) calls() []call {
 		{loadCall, everyMember, d.answerLoad},
 		{collector.Call, everyMember, d.series.Answer},
 		{history.Call, everyMember, d.history.Answer},
-		{"renew", everyMember, d.certificates.Asked},
+		{"renew", everyMember, d.certificates.AnswerRenew},
 		{observer.Call, everyMember, d.availability.Answer},
 		{observer.ComparedCall, everyMember, d.availability.AnswerCompared},
 	}

@@ -20,13 +20,13 @@ import (
 
 // ClusterView returns this member's current view of the cluster. hosts holds the members' status reports.
 func (d *Daemon) ClusterView(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
-	p := d.present(hosts)
+	p := d.currentView(hosts)
 	p.Forecast = d.placer.Forecast(p)
 	return p
 }
 
 // currentView is ClusterView without the forecast.
-func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
+func (d *Daemon) currentView(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
 	st := d.node.Status()
 	p := &clusterview.ClusterView{
 		Self: d.name, Now: time.Now(), Hosts: hosts, Leader: st.Leader, Term: st.Term, Index: st.Applied,
@@ -36,7 +36,7 @@ func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterVi
 	p.Members = d.viewMembers(st.Voters)
 	// A member is registered shortly after its first start. Until then no operation can target it.
 	_, registered := d.node.Member(d.name)
-	p.Decide(registered && d.node.Current())
+	p.ComputeQuorum(registered && d.node.Current())
 	if !p.Quorum.Healthy {
 		p.Quorum.Unmet = d.discovery.Unmet()
 	}
@@ -55,7 +55,7 @@ func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterVi
 	p.Holds, p.RetentionNotices = d.guests.Catalog.Holds(), d.guests.Catalog.Notices()
 	p.Guests = d.ViewGuests(hosts)
 	for i := range p.Guests {
-		p.Guests[i].Unfit = d.unfit(&p.Guests[i].Assignment)
+		p.Guests[i].Unfit = d.incompatibleHosts(&p.Guests[i].Assignment)
 	}
 	return p
 }
@@ -89,12 +89,12 @@ func (d *Daemon) viewMembers(voters []consensus.Voter) (all []clusterview.Member
 func (d *Daemon) ViewGuests(hosts map[string]peers.HostInfo) []clusterview.Guest {
 	guests := slices.Collect(d.node.EachGuest()) // the assignments are shared and read-only
 	all := make([]clusterview.Guest, 0, len(guests))
-	judge, told := d.reports.Judge(), clusterview.Sort(hosts)
+	evaluate, reports := d.reports.Evaluator(), clusterview.IndexReports(hosts)
 	objectives := availability.Objectives(d.node.Documents(availability.ObjectiveKind))
 	for _, a := range guests {
-		g := told.Guest(*a, judge(*a))
-		g.KnowBackups(d.guests.Backups.State(a), time.Now())
-		g.KnowMove(d.node.Document(replicamove.Kind, a.Guest))
+		g := reports.Guest(*a, evaluate(*a))
+		g.SetBackups(d.guests.Backups.State(a), time.Now())
+		g.SetMove(d.node.Document(replicamove.Kind, a.Guest))
 		g.Drill = drillrunner.Status(d.node, a)
 		g.Rule = d.placer.Rule(a)
 		g.Labels = d.guests.Register.Labels(a)
@@ -109,13 +109,13 @@ func (d *Daemon) ViewGuests(hosts map[string]peers.HostInfo) []clusterview.Guest
 
 // ViewGuest returns one guest of a cluster view. The guest may not exist yet, or may have been deleted.
 func (d *Daemon) ViewGuest(a raftstate.Assignment, hosts map[string]peers.HostInfo) clusterview.Guest {
-	told := clusterview.Sort(hosts)
-	g := told.Guest(a, d.reports.Health(a))
+	reports := clusterview.IndexReports(hosts)
+	g := reports.Guest(a, d.reports.Health(a))
 	if _, exists := d.node.Guest(a.Guest); !exists {
 		return g
 	}
-	g.KnowBackups(d.guests.Backups.State(&a), time.Now())
-	g.KnowMove(d.node.Document(replicamove.Kind, a.Guest))
+	g.SetBackups(d.guests.Backups.State(&a), time.Now())
+	g.SetMove(d.node.Document(replicamove.Kind, a.Guest))
 	g.Drill = drillrunner.Status(d.node, &a)
 	g.Rule = d.placer.Rule(&a)
 	g.Labels = d.guests.Register.Labels(&a)
@@ -127,9 +127,9 @@ func (d *Daemon) ViewGuest(a raftstate.Assignment, hosts map[string]peers.HostIn
 }
 
 // incompatibleHosts maps each of a guest's hosts whose CPU cannot run it to the reason.
-func (d *Daemon) unfit(a *raftstate.Assignment) (all map[string]string) {
+func (d *Daemon) incompatibleHosts(a *raftstate.Assignment) (all map[string]string) {
 	for _, h := range a.Spec.Hosts {
-		if why := d.guests.Processors.Unfit(*a, h); why != "" {
+		if why := d.guests.CPUs.Unfit(*a, h); why != "" {
 			if all == nil {
 				all = map[string]string{}
 			}

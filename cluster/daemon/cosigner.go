@@ -13,14 +13,14 @@ import (
 
 func (d *Daemon) newCosigner() *cosign.Cosigner {
 	p := cosign.Deps{
-		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Pace: cosign.Usual,
+		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Timing: cosign.DefaultTiming,
 		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.AvailabilityDir(), Months: observer.MonthsKept,
 		Ask: d.peers.Ask, Overseers: d.node.Overseers,
-		Others: func() []cosign.Other { return sealers(d.name, d.node.Members(), d.gossip.State) },
+		Others: func() []cosign.Peer { return sealers(d.name, d.node.Members(), d.gossip.State) },
 	}
 	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // fails only if no key is set: the configuration was validated
 		p.Outside = &cosign.Outside{URL: d.cfg.Events.WitnessURL, Key: key, Client: &http.Client{
-			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(nil, ""), DisableKeepAlives: true},
+			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.ExternalConfig(nil, ""), DisableKeepAlives: true},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}}
 	}
@@ -28,10 +28,10 @@ func (d *Daemon) newCosigner() *cosign.Cosigner {
 }
 
 // sealers returns the other members, all of which seal logs.
-func sealers(self string, members []consensus.Member, state func(name string) gossip.State) (all []cosign.Other) {
+func sealers(self string, members []consensus.Member, state func(name string) gossip.State) (all []cosign.Peer) {
 	for _, m := range members {
 		if m.Name != self {
-			all = append(all, cosign.Other{Name: m.Name, Alive: state(m.Name) == gossip.Alive})
+			all = append(all, cosign.Peer{Name: m.Name, Alive: state(m.Name) == gossip.Alive})
 		}
 	}
 	return all

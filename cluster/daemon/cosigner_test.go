@@ -14,7 +14,7 @@ func TestWhoSeals(t *testing.T) {
 	got := sealers("a", members, func(name string) gossip.State {
 		return map[bool]gossip.State{true: gossip.Unknown, false: gossip.Alive}[name == "gone"]
 	})
-	if !slices.Equal(got, []cosign.Other{{Name: "b", Alive: true}, {Name: "gone"}}) {
+	if !slices.Equal(got, []cosign.Peer{{Name: "b", Alive: true}, {Name: "gone"}}) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -83,12 +83,12 @@ type Daemon struct {
 	client          *rpc.Client
 	node            *consensus.Node
 	gossip          *gossip.List
-	book            *addressbook.Book // addresses of the other members
+	addressBook     *addressbook.Book // addresses of the other members
 	discovery       *discovery.Discovery
 	peers           *peers.Client // sends queries and operations to other members
 	reports         *peers.Reports
 	remoteProcesses *peers.RemoteProcesses
-	ways            *pathmtu.Paths
+	paths           *pathmtu.Paths
 	series          *collector.Recorder // recent metrics of guests and hosts
 	load            *sensors.Load       // of this host
 	// availability records each guest's protection state over time.
@@ -101,8 +101,8 @@ type Daemon struct {
 	tasks  *taskgroup.Group
 	up     atomic.Bool // all components are initialized
 
-	cpu    cpumodel.Own // this host's
-	guests Guests       // components that implement guest operations
+	cpu    cpumodel.Local // this host's
+	guests Guests         // components that implement guest operations
 
 	membershipChanged chan struct{} // signals a change of members or their certificates
 
@@ -119,21 +119,21 @@ type Daemon struct {
 	gossipKey    *rotation.GossipKey
 	keyring      *keyring.Keyring
 	// logCondition tracks problems with the event log.
-	condition *eventqueue.Condition
+	logCondition *eventqueue.Condition
 
 	supervisors *supervisor.Host // of this host's guests
 	quarantine  *quarantine.Quarantine
 	fencer      *stonith.Fencer
-	dog         *stonith.Watchdog // nil if there is none
+	watchdog    *stonith.Watchdog // nil if there is none
 	monitor     *monitor.Monitor
 	memory      sensors.Memory
-	pace        durable.Pace // write latency of the event log and the Raft log
+	pace        durable.LatencyMonitor // write latency of the event log and the Raft log
 	selfcheck   *selfcheck.Check
-	alarms      alarms.Book
+	alarms      alarms.Tracker
 	preflight   *preflight.Preflight
 	evacuation  *evacuation.Evacuation
 	members     *membership.Members
-	placer      *scheduler.Placer
+	placer      *scheduler.Scheduler
 	offers      *admission.Offers
 	givenUp     chan error  // see GivenUp
 	stalled     chan error  // see Stalled
@@ -166,9 +166,9 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	if err := d.memory.Protect(); err != nil { // before any helper is started
 		log.Error("this host can't run guests", zap.Error(err))
 	}
-	d.memory.Look() // take a baseline, so that earlier events do not count
+	d.memory.Poll() // take a baseline, so that earlier events do not count
 	if d.isHost() {
-		d.dog = stonith.NewWatchdog(cfg, log, d.records)
+		d.watchdog = stonith.NewWatchdog(cfg, log, d.records)
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.tasks = taskgroup.New(d.ctx)
@@ -179,10 +179,10 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 		Host: d.name, Flapping: cfg.Flapping, Log: log, Records: d.records, Tasks: d.tasks, Propose: propose,
 		Out:      func() []raftstate.Out { return d.node.Out() },
 		Document: func(kind, name string) docstore.Document { return d.node.Document(kind, name) },
-		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // d.guests is not set yet
+		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.CPUs.Unfit(a, host) }, // d.guests is not set yet
 	})
 	d.supervisors = supervisor.New(supervisor.Deps{
-		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
+		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.watchdog, Memory: &d.memory, Outlook: d.outlook,
 		IsUp:         func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // d.guests is not set yet
 		Keys:         func() encryption.Keys { return d.keyring.Keys() },
 		BootHold:     d.bootHold,
@@ -200,8 +200,8 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 func (d *Daemon) open(cpu cpumodel.Probe) error {
 	// Start the watchdog first: a previous daemon may have left it armed, and the rest of startup can outlast its
 	// timeout. Close does not wait for this goroutine, because the device may hang.
-	go d.dog.Run(d.ctx)
-	if err := d.identify(); err != nil {
+	go d.watchdog.Run(d.ctx)
+	if err := d.loadIdentity(); err != nil {
 		return err
 	}
 	// Start even if the event log is unwritable: guests then keep running, and operations are refused.
@@ -214,11 +214,11 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		d.log.Error("the event log can't be written; guests keep running, but operations are refused", zap.Error(err))
 		late = append(late, started)
 	}
-	d.tasks.Begin(func() { d.records.Run(d.ctx, d.audit, late) })
-	d.condition = eventqueue.NewCondition(d.cfg.EventLog(), d.audit, d.records)
-	d.tasks.Begin(func() { d.condition.Tend(d.ctx, d.events) })
+	d.tasks.Go(func() { d.records.Run(d.ctx, d.audit, late) })
+	d.logCondition = eventqueue.NewCondition(d.cfg.EventLog(), d.audit, d.records)
+	d.tasks.Go(func() { d.logCondition.Tend(d.ctx, d.events) })
 	if d.isHost() {
-		d.cpu = cpumodel.Look(cpu, d.log, d.records)
+		d.cpu = cpumodel.Detect(cpu, d.log, d.records)
 	}
 
 	var err error
@@ -229,22 +229,22 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		}
 		return nil
 	}
-	if d.book, err = addressbook.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
+	if d.addressBook, err = addressbook.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
 		return err
 	}
 	d.client = rpc.NewClient(d.id)
-	d.discovery = discovery.New(discovery.Deps{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.book, Client: d.client, Log: d.log, Tasks: d.tasks})
+	d.discovery = discovery.New(discovery.Deps{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.addressBook, Client: d.client, Log: d.log, Tasks: d.tasks})
 	d.issuer.Seeds = d.discovery.Seeds
 	if d.port, err = rpc.Listen(d.cfg.ClusterAddress, d.id, d.issuer, allowed, d.log.Named("port")); err != nil {
 		return err
 	}
-	d.client.Find, d.port.Find = d.book.At, d.book.At
-	d.ways = pathmtu.New(pathmtu.Deps{
+	d.client.Find, d.port.Find = d.addressBook.ClusterAddress, d.addressBook.ClusterAddress
+	d.paths = pathmtu.New(pathmtu.Deps{
 		Identity: d.id, Address: d.cfg.ClusterAddress, Log: d.log, Records: d.records, Tasks: d.tasks,
 		Alive: func(member string) bool { return d.up.Load() && d.gossip.State(member) == gossip.Alive },
 	})
-	d.client.DialVia, d.port.DialVia = d.ways.Dial, d.ways.Dial
-	d.client.Mute, d.port.Mute = d.ways.Silent, d.ways.Silent
+	d.client.DialVia, d.port.DialVia = d.paths.Dial, d.paths.Dial
+	d.client.OnTimeout, d.port.OnTimeout = d.paths.Silent, d.paths.Silent
 	if d.isHost() {
 		// Adopt the running processes before any process can be reported as exited.
 		if err := d.supervisors.Adopt(); err != nil {
@@ -269,10 +269,10 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 			d.cluster.Founder = false
 			return d.cluster.Store(d.cfg.PKIDir())
 		},
-		Changed: d.changed, Decided: d.recordAssignments(), Seated: d.seated, Pace: &d.pace,
-		Place: discovery.Whereabouts(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Copied: d.discovery.Copied,
-		Removed: func(why error) { go d.giveUp(why) }, // asynchronous: it leads to Close, which waits for the caller
-		Ordered: d.operators.Decided,
+		Changed: d.assignmentChanged, Decided: d.recordAssignments(), Seated: d.voterChanged, Pace: &d.pace,
+		Place: discovery.MachineFingerprint(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Copied: d.discovery.ReportClone,
+		Removed: func(why error) { go d.handleRemoval(why) }, // asynchronous: it leads to Close, which waits for the caller
+		Ordered: d.operators.RecordDecided,
 		Stalled: func(why error) { d.stalled <- why },
 		Reverted: func(why error, aside string) {
 			d.records.Note(audit.Membership, "", 0, map[string]any{"member": d.name, "state": "joins anew", "reason": why.Error(), "old_log": aside})
@@ -285,19 +285,19 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		},
 	})
 	if errors.Is(err, consensus.ErrRemoved) {
-		d.giveUp(err)
+		d.handleRemoval(err)
 	}
 	if err != nil {
 		return err
 	}
 	node.Store(d.node)
 	d.fencer = stonith.New(stonith.Deps{
-		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.dog, Grace: supervisor.Grace,
-		Guests: d.node.Guests, Out: d.node.Out, Propose: d.node.Propose, Acting: d.acting, Fenced: d.fenced,
+		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.watchdog, Grace: supervisor.Grace,
+		Guests: d.node.Guests, Out: d.node.Out, Propose: d.node.Propose, Acting: d.activeProcesses, Fenced: d.fencedBy,
 	})
 	d.peers = peers.New(d.node, d.client)
 	d.reports = peers.NewReports(d.peers, peers.Deps{
-		Name: d.name, Identity: d.id, Log: d.log, Records: d.records, Paths: d.ways, Standby: d.cfg.Timeouts.Standby.D(), Own: d.Info, Snapshots: d.snapshotsOf, Told: d.series.Take,
+		Name: d.name, Identity: d.id, Log: d.log, Records: d.records, Paths: d.paths, Standby: d.cfg.Timeouts.Standby.D(), Own: d.Info, Snapshots: d.snapshotsOf, OnReport: d.series.Record,
 	})
 	d.history = d.newHistory()
 	d.remoteProcesses = peers.NewRemoteProcesses(d.reports, d.supervisors)
@@ -321,7 +321,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		Node: d.node, Peers: d.peers, Reports: d.reports, MembershipChanged: d.membershipChanged,
 	})
 	d.gossipKey = rotation.NewGossipKey(d.node, d.gossip, d.reports, d.log, d.discovery.Others, func(key []byte) error {
-		return d.discovery.Keep(func(c *pki.Cluster) { c.GossipKey = key })
+		return d.discovery.UpdateCluster(func(c *pki.Cluster) { c.GossipKey = key })
 	})
 	d.users = users.New(d.node, d.id.CAFingerprint(), d.operators)
 	d.signatures = operations.NewSignatures(d.name, d.node.SignedBy, d.records, d.log)
@@ -331,68 +331,68 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	d.members = membership.New(membership.Deps{
 		Host: d.name, Address: d.cfg.ClusterAddress, Issuer: d.issuer, Events: d.audit, Operators: d.operators, Node: d.node, Gossip: d.gossip,
 		Client: d.client, Reports: d.reports, Quarantine: d.quarantine,
-		Hosting: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, Others: d.discovery.Others,
+		Admission: d.guests.Hosts, Control: d.guests.Control, Relocator: d.guests.Places, Others: d.discovery.Others,
 		Pool: d.placer, Backups: d.guests.Backups, Catalog: d.guests.Catalog,
 	})
-	d.alarms.Patience = alarmsStay * d.cfg.Timeouts.Standby.D()
+	d.alarms.ClearAfter = alarmClearFactor * d.cfg.Timeouts.Standby.D()
 	d.selfcheck = selfcheck.New(selfcheck.Deps{
-		Config: d.cfg, Log: d.log, Records: d.records, Tasks: d.tasks, EventLog: d.condition, Pace: &d.pace, Memory: &d.memory,
-		Node: d.node, Supervisors: d.supervisors, Monitor: d.monitor, Discovery: d.discovery, Paths: d.ways, Site: d.site, Seals: d.cosigner.Troubles,
-		Busy: d.series.Busy, Keys: d.keyring.Troubles, Storage: d.guests.Storage.Troubles,
+		Config: d.cfg, Log: d.log, Records: d.records, Tasks: d.tasks, EventLog: d.logCondition, Pace: &d.pace, Memory: &d.memory,
+		Node: d.node, Supervisors: d.supervisors, Monitor: d.monitor, Discovery: d.discovery, Paths: d.paths, Site: d.site, Seals: d.cosigner.Faults,
+		Busy: d.series.Busy, Keys: d.keyring.Faults, Storage: d.guests.Storage.Faults,
 	})
 	h := d.node.Handlers()
 	maps.Copy(h, handlers(d.calls()))
 	d.server = d.port.Serve(h)
 	if d.isHost() {
-		d.supervisors.Begin(d.node, d.cluster.ID, d.audit)
+		d.supervisors.Start(d.node, d.cluster.ID, d.audit)
 	}
 	d.discovery.Begin(d.node, d.gossip)
 	d.up.Store(true)
-	d.refresh()
-	d.tasks.Begin(func() { d.gossipKey.Follow(d.ctx) })
-	d.tasks.Begin(func() { d.certificates.KeepRevoked(d.ctx) })
-	d.tasks.Begin(func() { d.certificates.SumRefusals(d.ctx) })
-	d.tasks.Begin(func() { d.certificates.KeepRenewed(d.ctx) })
-	d.tasks.Begin(d.tellOut)
-	d.selfcheck.Begin()
-	d.tasks.Begin(func() { d.reports.Listen(d.ctx) })
-	d.tasks.Begin(func() { d.availability.Run(d.ctx) })
-	d.tasks.Begin(func() { d.availability.Watch(d.ctx) })
-	d.tasks.Begin(func() { d.cosigner.Run(d.ctx) })
+	d.replayAssignments()
+	d.tasks.Go(func() { d.gossipKey.Follow(d.ctx) })
+	d.tasks.Go(func() { d.certificates.SyncRevokedLoop(d.ctx) })
+	d.tasks.Go(func() { d.certificates.SummarizeRefusals(d.ctx) })
+	d.tasks.Go(func() { d.certificates.RenewLoop(d.ctx) })
+	d.tasks.Go(d.watchQuarantine)
+	d.selfcheck.Start()
+	d.tasks.Go(func() { d.reports.Run(d.ctx) })
+	d.tasks.Go(func() { d.availability.Run(d.ctx) })
+	d.tasks.Go(func() { d.availability.Watch(d.ctx) })
+	d.tasks.Go(func() { d.cosigner.Run(d.ctx) })
 	d.beginLoad()
 	d.beginBlackBox()
-	d.tasks.Begin(d.endFencings)
-	planned := []periodic.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
-	planned = append(planned, periodic.Job{Name: "retention clock", Every: 5 * time.Second, StartDue: d.guests.Catalog.AdvanceClock})
-	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
-	d.monitor.Begin()
+	d.tasks.Go(d.runFencer)
+	planned := []periodic.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Interval: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
+	planned = append(planned, periodic.Job{Name: "retention clock", Interval: 5 * time.Second, StartDue: d.guests.Catalog.AdvanceClock})
+	d.tasks.Go(func() { d.placer.Run(d.ctx) })
+	d.monitor.Start()
 	if d.isHost() {
-		d.tasks.Begin(func() { d.remoteProcesses.Run(d.ctx) })
-		relief := monitor.Relief{
+		d.tasks.Go(func() { d.remoteProcesses.Run(d.ctx) })
+		evacuator := monitor.Evacuator{
 			Host: d.name, Log: d.log, Events: d.audit, Node: d.node, Supervisors: d.supervisors, Reports: d.reports, Evacuation: d.evacuation, Quarantine: d.quarantine,
 		}
-		d.tasks.Begin(func() { relief.Run(d.ctx) })
+		d.tasks.Go(func() { evacuator.Run(d.ctx) })
 		planned = append(planned,
-			periodic.Job{Name: "backups", Every: time.Second / 2, StartDue: d.guests.Backups.StartDue},
-			periodic.Job{Name: "snapshots", Every: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
-			periodic.Job{Name: "restore points in use", Every: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
-			periodic.Job{Name: "drills", Every: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
-		d.tasks.Begin(func() { d.keyring.Run(d.ctx) })
-		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
-		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
+			periodic.Job{Name: "backups", Interval: time.Second / 2, StartDue: d.guests.Backups.StartDue},
+			periodic.Job{Name: "snapshots", Interval: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
+			periodic.Job{Name: "restore points in use", Interval: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
+			periodic.Job{Name: "drills", Interval: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
+		d.tasks.Go(func() { d.keyring.Run(d.ctx) })
+		d.tasks.Go(func() { d.guests.Catalog.Run(d.ctx) })
+		d.tasks.Go(func() { d.guests.Sites.Run(d.ctx) })
 		go d.offers.Run(d.ctx, d.placer.IsPool) // not awaited by Close: a file system may hang
 		go d.guests.Library.Run(d.ctx)          // likewise
-		d.tasks.Begin(func() { d.guests.Storage.Run(d.ctx) })
-		d.tasks.Begin(d.guests.Trials.Watch)
-		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
-		d.tasks.Begin(func() { d.guests.Places.CarryOutMoves(d.ctx) })
+		d.tasks.Go(func() { d.guests.Storage.Run(d.ctx) })
+		d.tasks.Go(d.guests.Trials.Watch)
+		d.tasks.Go(func() { d.guests.Places.EvacuateReplicas(d.ctx) })
+		d.tasks.Go(func() { d.guests.Places.RunMoves(d.ctx) })
 	}
-	d.tasks.Begin(func() { periodic.Run(d.ctx, d.log, d.node.Current, planned...) })
+	d.tasks.Go(func() { periodic.Run(d.ctx, d.log, d.node.Current, planned...) })
 	d.log.Info("daemon is up", zap.String("name", d.name), zap.String("role", string(d.role)), zap.String("cluster_address", d.cfg.ClusterAddress))
 	return nil
 }
 
-func (d *Daemon) identify() error {
+func (d *Daemon) loadIdentity() error {
 	var err error
 	if d.cluster, err = pki.LoadCluster(d.cfg.PKIDir()); err != nil {
 		return err
@@ -401,7 +401,7 @@ func (d *Daemon) identify() error {
 		return err
 	}
 	d.site = d.cfg.SiteCertificate()
-	d.id.ShowSite(d.site)
+	d.id.SetSite(d.site)
 	if d.id.Name() != d.name {
 		return fmt.Errorf("the configuration calls this machine %q, its certificate %q", d.name, d.id.Name())
 	}
@@ -415,7 +415,7 @@ func (d *Daemon) identify() error {
 	d.issuer.GossipKey = func() []byte { return d.gossip.Key() }
 	d.issuer.Admit = d.admit
 	d.issuer.Refused = func(from, name string, err error, before int) {
-		d.records.TurnedAway("stranger", map[string]any{"from": from, "what": "join", "name": name, "reason": err.Error(), "not_mentioned_before": before})
+		d.records.AccessDenied("stranger", map[string]any{"from": from, "what": "join", "name": name, "reason": err.Error(), "not_mentioned_before": before})
 	}
 	return nil
 }
@@ -423,12 +423,12 @@ func (d *Daemon) identify() error {
 // Close shuts the daemon down gracefully. Guests keep running.
 func (d *Daemon) Close() error {
 	if d.issuer != nil {
-		d.issuer.TellRefused(true)
+		d.issuer.FlushRefused(true)
 	}
 	d.cancel() // no new work starts after this
-	d.dog.Close()
+	d.watchdog.Close()
 	for _, p := range d.supervisors.Processes() {
-		p.GoOn()
+		p.Resume()
 	}
 	var errs []error
 	if d.node != nil {
@@ -502,10 +502,10 @@ func (d *Daemon) Members() *membership.Members { return d.members }
 // admit decides whether a machine may join. A request can arrive as soon as the port is open, so admit first waits for
 // the daemon to finish starting.
 func (d *Daemon) admit(name string, role pki.Role) error {
-	ctx, cancel := context.WithTimeout(d.ctx, membership.PlaceWait)
+	ctx, cancel := context.WithTimeout(d.ctx, membership.LivenessTimeout)
 	defer cancel()
 	for !d.up.Load() {
-		if !throttle.Sleep(ctx, catchUpEvery) {
+		if !throttle.Sleep(ctx, catchUpInterval) {
 			return fmt.Errorf("%w: this daemon is still starting", errdefs.ErrUnreachable)
 		}
 	}
@@ -520,18 +520,18 @@ func (d *Daemon) Guests() *Guests { return &d.guests }
 
 // catchUpInterval is the polling interval while waiting for the daemon to start or for its log to catch up with the
 // cluster.
-const catchUpEvery = 250 * time.Millisecond
+const catchUpInterval = 250 * time.Millisecond
 
 // assignmentChanged is called for every assignment that an applied entry has touched.
-func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
+func (d *Daemon) assignmentChanged(a raftstate.Assignment, exists bool) {
 	if !d.up.Load() {
 		return
 	}
-	d.follow(a, exists)
+	d.trackFaults(a, exists)
 	d.reports.Changed(a, exists)
 	own := d.isHost() && d.supervisors.Changed(a, exists)
 	if own {
-		d.remoteProcesses.Nudge()
+		d.remoteProcesses.Wake()
 	}
 	if own || d.reports.Oversees() {
 		d.availability.Nudge()
@@ -539,11 +539,11 @@ func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
 }
 
 // replayAssignments passes all current assignments to the components at startup.
-func (d *Daemon) refresh() {
+func (d *Daemon) replayAssignments() {
 	for _, a := range d.node.Guests() {
-		d.changed(a, true)
+		d.assignmentChanged(a, true)
 	}
-	d.supervisors.Nudge()
+	d.supervisors.Wake()
 }
 
 // memberChanged handles a member's change of state in gossip.
@@ -558,6 +558,6 @@ func (d *Daemon) memberChanged(m gossip.Member) {
 		d.blackBox.Gone(m.Name)
 	}
 	if d.up.Load() {
-		d.supervisors.Nudge()
+		d.supervisors.Wake()
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // activeProcesses asks a host's daemon which of its processes may still be running their guests.
-func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.ProcessID, err error) {
+func (d *Daemon) activeProcesses(ctx context.Context, host string) (all []raftstate.ProcessID, err error) {
 	info, err := d.reports.Of(ctx, host, pollTimeout)
 	if err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.Proce
 }
 
 // fencedBy returns another member that has powered host off within the given time, or "" if no responding member has.
-func (d *Daemon) fenced(ctx context.Context, host string, during time.Duration) string {
+func (d *Daemon) fencedBy(ctx context.Context, host string, during time.Duration) string {
 	for name, info := range d.reports.All(ctx, pollTimeout) {
 		if ago, off := info.SwitchedOff[host]; off && name != d.name && ago <= during.Seconds() {
 			return name
@@ -35,12 +35,12 @@ func (d *Daemon) fenced(ctx context.Context, host string, during time.Duration) 
 
 // runFencer readmits the hosts that this host's previous daemon was fencing when it exited, and then probes the fence
 // devices periodically.
-func (d *Daemon) endFencings() {
+func (d *Daemon) runFencer() {
 	for !d.node.Current() {
-		if !throttle.Sleep(d.ctx, catchUpEvery) {
+		if !throttle.Sleep(d.ctx, catchUpInterval) {
 			return
 		}
 	}
-	d.fencer.EndLeftovers(d.node.Out())
+	d.fencer.ReleaseLeftovers(d.node.Out())
 	d.fencer.Probe(d.ctx)
 }

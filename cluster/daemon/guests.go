@@ -25,9 +25,9 @@ import (
 
 // Guests holds the components that implement guest operations.
 type Guests struct {
-	Register   *guests.Register    // creates, deletes and reconfigures guests
+	Register   *guests.Registry    // creates, deletes and reconfigures guests
 	Control    *guests.Control     // starts, stops and moves guests
-	Places     *guests.Places      // changes a guest's hosts
+	Places     *guests.Relocator   // changes a guest's hosts
 	Agents     *guestagent.Agents  // talks to guest agents
 	Consoles   *consoles.Consoles  // reads console output
 	Backups    *backupjobs.Jobs    // runs backup plans
@@ -39,8 +39,8 @@ type Guests struct {
 	Restores   *guests.Restores    // plans restores, clones and snapshots
 	DiskJobs   *diskjobs.Manager   // runs what Restores has planned
 	Sites      *sitesync.Sites     // exchanges backups with other clusters
-	Processors *cpumodel.Processors
-	Orders     *dispatch.Dispatcher // routes operations to the hosts that execute them
+	CPUs       *cpumodel.CPUs
+	Dispatcher *dispatch.Dispatcher // routes operations to the hosts that execute them
 
 	Snapshots *backupjobs.Snapshots // runs snapshot schedules
 	Catalog   *catalog.Catalog      // lists and verifies restore points
@@ -52,7 +52,7 @@ type Guests struct {
 
 // newGuests creates the components. d.node must be set.
 func (d *Daemon) newGuests() (g Guests) {
-	g.Processors = cpumodel.New(d.name, d.cpu, d.node)
+	g.CPUs = cpumodel.New(d.name, d.cpu, d.node)
 	g.Catalog = catalog.New(catalog.Deps{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
 	g.Agents = guestagent.New(guestagent.Deps{
 		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Peers: d.peers, Reports: d.reports, Log: d.operators,
@@ -70,22 +70,22 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
 	g.Drills = drillrunner.New(drillrunner.Deps{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
-	g.Orders = dispatch.New(dispatch.Deps{Config: d.cfg, Role: d.role, Node: d.node, Supervisors: d.supervisors, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Dispatcher = dispatch.New(dispatch.Deps{Config: d.cfg, Role: d.role, Node: d.node, Supervisors: d.supervisors, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Library = library.New(library.Deps{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, Changed: d.supervisors.ImageChanged,
 	})
 	g.Hosts = admission.New(admission.Deps{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Supervisors: d.supervisors, Peers: d.peers, Reports: d.reports,
-		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
+		CPUs: g.CPUs, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
 	})
 	g.Volumes = &volumes.Service{
 		Config: d.cfg, Node: d.node, Storage: g.Storage, Hosts: g.Hosts, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Signatures: d.signatures,
 	}
 	parts := guests.Deps{
-		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Orders: g.Orders, Hosts: g.Hosts,
-		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Supervisors: d.supervisors, Records: d.records,
+		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Dispatcher: g.Dispatcher, Hosts: g.Hosts,
+		CPUs: g.CPUs, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Supervisors: d.supervisors, Records: d.records,
 	}
-	g.Register, g.Control, g.Places = guests.NewRegister(parts), guests.NewControl(parts), guests.NewPlaces(parts)
+	g.Register, g.Control, g.Places = guests.NewRegistry(parts), guests.NewControl(parts), guests.NewRelocator(parts)
 	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Supervisors: d.supervisors, Log: d.operators, RefreshTracking: g.DiskJobs.RefreshTracking}
 	g.Points = &exports.Points{Config: d.cfg, Tasks: d.tasks, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Records: d.records, Signatures: d.signatures}
 	g.Consoles = consoles.New(consoles.Deps{Config: d.cfg, Host: d.name, Node: d.node, Supervisors: d.supervisors, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
@@ -100,7 +100,7 @@ func (d *Daemon) newGuests() (g Guests) {
 		g.Sites.OnDamage(p)
 		g.Backups.OnDamage(ctx, p)
 	}
-	g.Faults = faultinject.NewFaults(d.node, d.operators, g.Orders)
+	g.Faults = faultinject.NewFaults(d.node, d.operators, g.Dispatcher)
 	g.Trials = faultinject.New(faultinject.Deps{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,
 	})

@@ -8,7 +8,7 @@ import (
 
 func (d *Daemon) newHistory() *history.History {
 	caveats := func() []string { return d.cosigner.Caveats() }
-	return history.New(history.Deps{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.copies, Caveats: caveats, Others: func() (others []history.Member) {
+	return history.New(history.Deps{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.sealedEventLogs, Caveats: caveats, Others: func() (others []history.Member) {
 		members := d.node.Members()
 		if len(members) == 0 { // no cluster state has been applied since startup
 			members = d.node.Voters()
@@ -25,7 +25,7 @@ func (d *Daemon) newHistory() *history.History {
 }
 
 // sealedEventLogs returns the copies of sealed event logs that this member holds.
-func (d *Daemon) copies() []history.Copy { return d.cosigner.Copies(seal.Events) }
+func (d *Daemon) sealedEventLogs() []history.Copy { return d.cosigner.Copies(seal.Events) }
 
 // History returns the reader of all members' event logs.
 func (d *Daemon) History() *history.History { return d.history }

@@ -23,18 +23,20 @@ const (
 	// loadCall is the RPC with which a member that does not poll all hosts queries an overseer.
 	loadCall = "load"
 	// maxLoadAge is the age at which a sample of this host's load is no longer reported.
-	loadStale = 15 * time.Second
+	maxLoadAge = 15 * time.Second
 	// loadHelpers is how many members are asked for the samples that this one has missed.
 	loadHelpers = 2
 )
 
 // loadInterval returns the time between two recorded readings of a host. Members poll each other, and hosts sample
 // themselves, twice as often.
-func (d *Daemon) loadPace() time.Duration { return min(d.cfg.Timeouts.Standby.D()/2, 5*time.Second) }
+func (d *Daemon) loadInterval() time.Duration {
+	return min(d.cfg.Timeouts.Standby.D()/2, 5*time.Second)
+}
 
 func (d *Daemon) newRecorder() *collector.Recorder {
 	return collector.New(collector.Deps{
-		Name: d.name, Dir: d.cfg.LoadDir(), Log: d.log.Named("load"), Pace: d.loadPace(), Hear: d.askForLoad, Others: d.loadHelpers,
+		Name: d.name, Dir: d.cfg.LoadDir(), Log: d.log.Named("load"), MinInterval: d.loadInterval(), Poll: d.pollLoad, Others: d.loadPeers,
 		// d.node and d.reports are not set yet.
 		Guest: func(name string) (raftstate.Assignment, bool) { return d.node.Guest(name) },
 		Ask: func(ctx context.Context, member, what string, in, out any) error {
@@ -44,23 +46,23 @@ func (d *Daemon) newRecorder() *collector.Recorder {
 }
 
 func (d *Daemon) beginLoad() {
-	d.tasks.Begin(func() { d.series.Keep(d.ctx) })
-	d.tasks.Begin(func() { d.series.Run(d.ctx) })
+	d.tasks.Go(func() { d.series.Persist(d.ctx) })
+	d.tasks.Go(func() { d.series.Run(d.ctx) })
 	if d.isHost() {
-		d.tasks.Begin(d.watchLoad)
+		d.tasks.Go(d.sampleLoad)
 	}
 }
 
 // sampleLoad samples the load of this host and its guest processes until the daemon closes.
-func (d *Daemon) watchLoad() {
-	for failed := false; d.ctx.Err() == nil; throttle.Sleep(d.ctx, d.loadPace()/2) {
+func (d *Daemon) sampleLoad() {
+	for failed := false; d.ctx.Err() == nil; throttle.Sleep(d.ctx, d.loadInterval()/2) {
 		processes := map[raftstate.ProcessID]hostinfo.Usage{}
 		for _, p := range d.supervisors.Processes() {
 			if u, err := p.Usage(); err == nil { // an error means that it has just exited
 				processes[p.ProcessID] = u
 			}
 		}
-		err := d.load.Look(fencing.Boot(), processes)
+		err := d.load.Sample(fencing.Boot(), processes)
 		if err != nil && !failed {
 			d.log.Warn("this host's load is not known", zap.Error(err))
 		}
@@ -69,16 +71,16 @@ func (d *Daemon) watchLoad() {
 }
 
 // pollLoad collects the load of all hosts on an overseer, and only the local load on any other member.
-func (d *Daemon) askForLoad(ctx context.Context) {
+func (d *Daemon) pollLoad(ctx context.Context) {
 	if d.reports.Oversees() {
 		d.reports.All(ctx, pollTimeout)
 	} else {
-		d.series.Take(d.Info())
+		d.series.Record(d.Info())
 	}
 }
 
 // loadPeers returns up to loadHelpers other voters that are alive.
-func (d *Daemon) loadHelpers() []string {
+func (d *Daemon) loadPeers() []string {
 	names := slices.DeleteFunc(d.node.VoterNames(), func(name string) bool { return name == d.name || d.gossip.State(name) != gossip.Alive })
 	return names[:min(len(names), loadHelpers)]
 }
@@ -86,27 +88,27 @@ func (d *Daemon) loadHelpers() []string {
 // Load returns the mean load of a host and its guests over the last period, or of all hosts if host is "". If last is 0
 // it returns the current load, with no values for a host that does not respond.
 func (d *Daemon) Load(ctx context.Context, host string, last time.Duration) (load timeseries.Load) {
-	if q := (loadQuestion{host, last}); !d.reports.AskOverseer(ctx, loadCall, q, &load) {
+	if q := (loadQuery{host, last}); !d.reports.AskOverseer(ctx, loadCall, q, &load) {
 		load = d.ownLoad(ctx, q)
 	}
 	return load
 }
 
-type loadQuestion struct {
+type loadQuery struct {
 	Host string        `json:"host,omitempty"`
 	Last time.Duration `json:"last,omitempty"`
 }
 
 // answerLoad answers loadCall.
 func (d *Daemon) answerLoad(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q loadQuestion
+	var q loadQuery
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("read the load query: %w", err)
 	}
 	return d.ownLoad(ctx, q), nil
 }
 
-func (d *Daemon) ownLoad(ctx context.Context, q loadQuestion) timeseries.Load {
+func (d *Daemon) ownLoad(ctx context.Context, q loadQuery) timeseries.Load {
 	var hosts []string
 	for _, m := range d.node.Members() {
 		if m.Role == pki.RoleHost && (q.Host == "" || q.Host == m.Name) {
@@ -116,7 +118,7 @@ func (d *Daemon) ownLoad(ctx context.Context, q loadQuestion) timeseries.Load {
 	if q.Last > 0 {
 		return d.series.Load(hosts, q.Last)
 	}
-	answers := d.reports.Soon(ctx)
+	answers := d.reports.AllQuick(ctx)
 	load := d.series.Load(slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { _, ok := answers[h]; return !ok }), 0)
 	for _, h := range hosts {
 		if _, ok := answers[h]; !ok {

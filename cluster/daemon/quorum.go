@@ -14,7 +14,7 @@ import (
 
 // voterChanged logs that this member, as Raft leader, has changed the set of voters. The Raft entry is the
 // authoritative record.
-func (d *Daemon) seated(name string, role pki.Role, votes, lost bool) {
+func (d *Daemon) voterChanged(name string, role pki.Role, votes, lost bool) {
 	state := "votes"
 	switch {
 	case lost:
@@ -32,9 +32,9 @@ func (d *Daemon) recordAssignments() func(consensus.Decision) {
 		return d.blackBox.Decided
 	}
 	r := eventqueue.NewAssignments(d.cluster.ID, d.log)
-	d.tasks.Begin(func() { r.Run(d.ctx, d.audit, d.events) })
+	d.tasks.Go(func() { r.Run(d.ctx, d.audit, d.events) })
 	return func(decision consensus.Decision) {
-		r.Take(decision)
+		r.Add(decision)
 		d.blackBox.Decided(decision)
 	}
 }
@@ -50,7 +50,7 @@ func (d *Daemon) Stalled() <-chan error { return d.stalled }
 // handleRemoval kills all guest processes after this member was removed. The other members were told that it is powered
 // off, so they may already run those guests. The local log is no longer authoritative, so nothing new is started
 // either.
-func (d *Daemon) giveUp(why error) {
+func (d *Daemon) handleRemoval(why error) {
 	d.cancel() // no new work starts after this
 	d.removed.Store(true)
 	d.log.Error("the guests of this machine are stopped", zap.Error(why))

@@ -16,7 +16,7 @@ func (d *Daemon) newStorage() *diskusage.Watch {
 	}
 	return diskusage.New(diskusage.Deps{
 		Config: d.cfg, Guest: d.node.CurrentGuest, GuestsOf: d.node.CurrentGuestsOf,
-		Snapshots: func() []*snapshotstore.Entry { return d.guests.DiskJobs.Shelved() },
+		Snapshots: func() []*snapshotstore.Entry { return d.guests.DiskJobs.Entries() },
 		Changed: func() {
 			d.guests.DiskJobs.StorageChanged()
 			for _, k := range d.supervisors.Supervisors() {

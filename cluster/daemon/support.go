@@ -18,7 +18,7 @@ func (d *Daemon) Support(ctx context.Context, member string) (part hostinfo.Supp
 	if member == d.name {
 		return support.Collect(ctx, d.cfg, d.version, d.recentLog.Bytes(), d.supervisors.Processes()), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, support.Time+10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, support.Timeout+10*time.Second)
 	defer cancel()
 	err = d.peers.Ask(ctx, member, support.Call, struct{}{}, &part)
 	return part, err
@@ -40,7 +40,7 @@ var guestDataCall = operations.Call[guestDataRequest]{
 // SupportGuestData collects a guest's data for a support bundle from all its hosts, since it may have crashed on another than its primary.
 // The caller has logged the operation.
 func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, operator string) hostinfo.Support {
-	ctx, cancel := context.WithTimeout(ctx, support.Time+10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, support.Timeout+10*time.Second)
 	defer cancel()
 	parts := make([]hostinfo.Support, len(a.Spec.Hosts))
 	var wg sync.WaitGroup
@@ -48,7 +48,7 @@ func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, o
 		wg.Go(func() {
 			if host == d.name {
 				parts[i] = d.guestData(ctx, a)
-			} else if err := guestDataCall.Send(ctx, d.signatures, d.peers.Tell, host, guestDataRequest{a.Guest, operator}, &parts[i]); err != nil {
+			} else if err := guestDataCall.Send(ctx, d.signatures, d.peers.Command, host, guestDataRequest{a.Guest, operator}, &parts[i]); err != nil {
 				parts[i].Missing = []string{err.Error()}
 			}
 		})

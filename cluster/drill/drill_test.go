@@ -91,12 +91,12 @@ func TestStatus(t *testing.T) {
 		"it never began":                        {record: none, now: 66 * time.Minute, due: true, overdue: true},
 		"the guest was stopped":                 {record: none, now: day, change: func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredStopped }, due: true},
 		"under way":                             {record: ran(none, 0, Probing), now: time.Minute, last: Probing},
-		"its host is silent":                    {record: ran(none, 0, Probing), now: 7 * time.Minute, last: BrokenOff},
-		"its host has lost the replica":         {record: ran(none, 0, Copying), now: time.Minute, change: func(a *raftstate.Assignment) { a.Replica = raftstate.ProcessID{} }, last: BrokenOff},
+		"its host is silent":                    {record: ran(none, 0, Probing), now: 7 * time.Minute, last: Aborted},
+		"its host has lost the replica":         {record: ran(none, 0, Copying), now: time.Minute, change: func(a *raftstate.Assignment) { a.Replica = raftstate.ProcessID{} }, last: Aborted},
 		"passed":                                {record: ran(none, 0, Passed), now: day - time.Minute, last: Passed},
 		"passed yesterday":                      {record: ran(none, 0, Passed), now: day, due: true, last: Passed},
 		"failed":                                {record: ran(none, 0, Failed), now: 2 * time.Minute, overdue: true, last: Failed},
-		"broken off":                            {record: ran(none, 0, BrokenOff), now: 2 * time.Minute, overdue: true, last: BrokenOff},
+		"broken off":                            {record: ran(none, 0, Aborted), now: 2 * time.Minute, overdue: true, last: Aborted},
 		"failed, and somebody tries again":      {record: ran(ran(none, 0, Failed), 5*time.Minute, Probing), now: 6 * time.Minute, overdue: true, last: Probing},
 		"failed, and then passed":               {record: ran(ran(none, 0, Failed), time.Hour, Passed), now: 5 * time.Hour, last: Passed},
 		"somebody's own has failed in between":  {record: ran(ran(none, 0, Passed), time.Hour, Failed), now: 5 * time.Hour, last: Failed},
@@ -131,17 +131,17 @@ func TestRetryAfterAChangeOfPrimary(t *testing.T) {
 		attempt int
 		overdue bool
 	}{
-		"aborted":           {Result{State: BrokenOff, Attempt: 1, PrimaryTerm: 1}, 3 * time.Second, 2, false},
-		"aborted again":     {Result{State: BrokenOff, Attempt: 2, PrimaryTerm: 1}, 61 * time.Second, 3, false},
+		"aborted":           {Result{State: Aborted, Attempt: 1, PrimaryTerm: 1}, 3 * time.Second, 2, false},
+		"aborted again":     {Result{State: Aborted, Attempt: 2, PrimaryTerm: 1}, 61 * time.Second, 3, false},
 		"the retry runs":    {Result{State: Probing, Attempt: 2, PrimaryTerm: 2}, tomorrow, 1, false},
-		"no attempt left":   {Result{State: BrokenOff, Attempt: 5, PrimaryTerm: 1}, tomorrow, 1, true},
-		"same primary":      {Result{State: BrokenOff, Attempt: 1, PrimaryTerm: 2}, tomorrow, 1, true},
-		"manual or stopped": {Result{State: BrokenOff, PrimaryTerm: 1}, tomorrow, 1, true},
+		"no attempt left":   {Result{State: Aborted, Attempt: 5, PrimaryTerm: 1}, tomorrow, 1, true},
+		"same primary":      {Result{State: Aborted, Attempt: 1, PrimaryTerm: 2}, tomorrow, 1, true},
+		"manual or stopped": {Result{State: Aborted, PrimaryTerm: 1}, tomorrow, 1, true},
 		"failed":            {Result{State: Failed, Attempt: 1, PrimaryTerm: 1}, tomorrow, 1, true},
 	} {
 		c.last.Began = due
 		s := Status{Record: Record{Last: &c.last, Ended: due.Add(time.Second)}}
-		s.follow(Plan{Schedule: "daily 02:00", Since: due.Add(-time.Hour)}, &raftstate.Assignment{PrimaryTerm: 2, Desired: raftstate.DesiredRunning}, due.Add(2*time.Second))
+		s.applyPlan(Plan{Schedule: "daily 02:00", Since: due.Add(-time.Hour)}, &raftstate.Assignment{PrimaryTerm: 2, Desired: raftstate.DesiredRunning}, due.Add(2*time.Second))
 		if s.Next.Sub(due) != c.next || s.NextAttempt() != c.attempt || s.Overdue.IsZero() == c.overdue {
 			t.Errorf("%s: attempt %d at %v, overdue since %v", name, s.NextAttempt(), s.Next, s.Overdue)
 		}

@@ -23,12 +23,12 @@ import (
 const (
 	// DefaultTimeout is the default time limit of a drill.
 	DefaultTimeout = 5 * time.Minute
-	timeoutMax     = 6 * time.Hour
+	maxTimeout     = 6 * time.Hour
 	// A drill's buffer defaults to a quarter of the guest's memory, and at least defaultBuffer. In bytes.
-	roomDefault, roomMin, roomMax = 256 << 20, 1 << 20, 1 << 40
-	probesMax                     = 8
-	probeMax                      = 200 // bytes
-	shownMax                      = 60  // bytes of an input that an error quotes
+	defaultBuffer, minBuffer, maxBuffer = 256 << 20, 1 << 20, 1 << 40
+	maxProbes                           = 8
+	maxProbeLength                      = 200 // bytes
+	maxQuoted                           = 60  // bytes of an input that an error quotes
 )
 
 // ProbeForms describes the syntax of probes.
@@ -84,13 +84,13 @@ func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 		return s, errors.New("the guest has no NIC, so no probe could reach it")
 	case r.Card < 0 || r.Card >= len(spec.Nets):
 		return s, fmt.Errorf("NIC %d not found: the guest has NICs 0 to %d", r.Card, len(spec.Nets)-1)
-	case len(r.Probes) == 0 || len(r.Probes) > probesMax:
-		return s, fmt.Errorf("specify 1 to %d probes, each as %s", probesMax, ProbeForms)
-	case r.TimeoutSeconds < 0 || r.TimeoutSeconds > int64(timeoutMax/time.Second):
-		return s, fmt.Errorf("a drill may take from 1 s to %d hours, not %d s", timeoutMax/time.Hour, r.TimeoutSeconds)
+	case len(r.Probes) == 0 || len(r.Probes) > maxProbes:
+		return s, fmt.Errorf("specify 1 to %d probes, each as %s", maxProbes, ProbeForms)
+	case r.TimeoutSeconds < 0 || r.TimeoutSeconds > int64(maxTimeout/time.Second):
+		return s, fmt.Errorf("a drill may take from 1 s to %d hours, not %d s", maxTimeout/time.Hour, r.TimeoutSeconds)
 	case r.CompareSeconds < 0 || r.CompareSeconds >= int64(r.Timeout()/time.Second):
 		return s, fmt.Errorf("responses can't be compared for %d s in a drill limited to %v: shorten the comparison, or raise the limit", r.CompareSeconds, r.Timeout())
-	case r.RoomBytes != 0 && (r.RoomBytes < roomMin || r.RoomBytes > roomMax):
+	case r.RoomBytes != 0 && (r.RoomBytes < minBuffer || r.RoomBytes > maxBuffer):
 		return s, fmt.Errorf("a drill's buffer must be between 1 MiB and 1 TiB, not %d bytes", r.RoomBytes)
 	}
 	if s.Guest, s.From, err = addresses(r.Address, r.From); err != nil {
@@ -99,14 +99,14 @@ func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 	for _, text := range r.Probes {
 		p, err := parseProbe(text)
 		if err != nil {
-			return s, fmt.Errorf("the probe %q: %w", textfmt.Short(text, shownMax), err)
+			return s, fmt.Errorf("the probe %q: %w", textfmt.Short(text, maxQuoted), err)
 		}
 		s.Probes = append(s.Probes, p)
 	}
-	s.RoomBytes = cmp.Or(r.RoomBytes, max(int64(spec.MemoryBytes/4), roomDefault))
+	s.RoomBytes = cmp.Or(r.RoomBytes, max(int64(spec.MemoryBytes/4), defaultBuffer))
 	s.MemoryBytes = spec.MemoryBytes + 2*uint64(s.RoomBytes)
 	if r.CompareSeconds > 0 {
-		s.MemoryBytes += ipc.CompareBytes
+		s.MemoryBytes += ipc.MaxCompareBytes
 	}
 	return s, nil
 }
@@ -114,8 +114,8 @@ func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 // addresses parses the guest's address and the source address of the probes.
 func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, err error) {
 	network, err := netip.ParsePrefix(address)
-	if err != nil || !network.Addr().Is4() || network.Bits() < 1 || network.Bits() > 30 || !station(network, network.Addr()) {
-		return guest, neighbour, fmt.Errorf("%q is not the guest's IPv4 address with its network, like 10.0.0.5/24", textfmt.Short(address, shownMax))
+	if err != nil || !network.Addr().Is4() || network.Bits() < 1 || network.Bits() > 30 || !isHostAddress(network, network.Addr()) {
+		return guest, neighbour, fmt.Errorf("%q is not the guest's IPv4 address with its network, like 10.0.0.5/24", textfmt.Short(address, maxQuoted))
 	}
 	guest = network.Addr()
 	other := network.Masked().Addr().Next()
@@ -123,21 +123,21 @@ func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, 
 		other = other.Next()
 	}
 	if from != "" {
-		if other, err = netip.ParseAddr(from); err != nil || other == guest || !station(network, other) {
-			return guest, neighbour, fmt.Errorf("probes can't come from %q: specify an address in %v other than the guest's", textfmt.Short(from, shownMax), network.Masked())
+		if other, err = netip.ParseAddr(from); err != nil || other == guest || !isHostAddress(network, other) {
+			return guest, neighbour, fmt.Errorf("probes can't come from %q: specify an address in %v other than the guest's", textfmt.Short(from, maxQuoted), network.Masked())
 		}
 	}
 	return guest, netip.PrefixFrom(other, network.Bits()), nil
 }
 
 // isHostAddress reports whether a is a valid unicast address in the network, which excludes the first and the last one.
-func station(network netip.Prefix, a netip.Addr) bool {
+func isHostAddress(network netip.Prefix, a netip.Addr) bool {
 	return (a.IsGlobalUnicast() || a.IsLinkLocalUnicast()) && network.Contains(a.Prev()) && network.Contains(a.Next())
 }
 
 func parseProbe(text string) (p Probe, err error) {
-	if len(text) > probeMax || textfmt.Text(text) != text {
-		return p, fmt.Errorf("it is longer than %d bytes or has unprintable characters", probeMax)
+	if len(text) > maxProbeLength || textfmt.Text(text) != text {
+		return p, fmt.Errorf("it is longer than %d bytes or has unprintable characters", maxProbeLength)
 	}
 	p.Text = text
 	switch kind, rest, _ := strings.Cut(text, ":"); kind {

@@ -18,7 +18,7 @@ const (
 	Comparing State = "comparing"  // the probes have succeeded, and a second fork receives the guest's frames
 	Passed    State = "passed"     // every probe has succeeded
 	Failed    State = "failed"     // a probe has not succeeded in time, or the guest has stopped in the fork
-	BrokenOff State = "broken-off" // it has ended for a reason unrelated to the guest
+	Aborted   State = "broken-off" // it has ended for a reason unrelated to the guest
 )
 
 // Result describes one drill, finished or running.
@@ -75,8 +75,8 @@ func (r *Result) ComparedPercent() int {
 	return int(100 * r.Comparison.Seconds / float64(r.Request.CompareSeconds))
 }
 
-// BootWords describes a drill that is Booted.
-func (r *Result) BootWords() string {
+// BootDescription describes a drill that is Booted.
+func (r *Result) BootDescription() string {
 	const booted = "the fork booted from the mirrored disks"
 	if r.Request.CompareSeconds > 0 {
 		return booted + ", so responses were not compared"
@@ -84,8 +84,8 @@ func (r *Result) BootWords() string {
 	return booted
 }
 
-// Words describes the drill's state for users.
-func (r *Result) Words() string {
+// Description describes the drill's state for users.
+func (r *Result) Description() string {
 	where := "on " + r.Host
 	if r.Epoch != 0 {
 		where = fmt.Sprintf("with epoch %d %s", r.Epoch, where)
@@ -94,7 +94,7 @@ func (r *Result) Words() string {
 	case r.Booted && r.State == Copying:
 		return fmt.Sprintf("running %s: the fork is about to boot", where)
 	case r.Booted && r.State == Passed:
-		return fmt.Sprintf("passed %s: the application responded after %.3f s; %s", where, r.Answered(), r.BootWords())
+		return fmt.Sprintf("passed %s: the application responded after %.3f s; %s", where, r.Answered(), r.BootDescription())
 	}
 	switch r.State {
 	case Copying:

@@ -19,9 +19,9 @@ const (
 
 const (
 	// reportGrace is how long after a drill's timeout its host may take to report the result.
-	silence = time.Minute
+	reportGrace = time.Minute
 	// startGrace is how long a drill may wait for its turn, or for a replica, before it is overdue.
-	patience = time.Hour
+	startGrace = time.Hour
 )
 
 // Record holds the results of a guest's drills.
@@ -54,8 +54,8 @@ type Plan struct {
 	Request  Request   `json:"request"`
 }
 
-// Words describes the schedule for users. The plan may be nil.
-func (p *Plan) Words() string {
+// Description describes the schedule for users. The plan may be nil.
+func (p *Plan) Description() string {
 	if p == nil {
 		return "no scheduled drills"
 	}
@@ -88,11 +88,11 @@ func Of(a *raftstate.Assignment, record, plan docstore.Document, now time.Time) 
 		return nil
 	}
 	s := &Status{Record: RecordOf(a, record)}
-	if l := s.Last; l != nil && !l.Over() && (now.Sub(l.Began) > l.Request.Timeout()+silence || l.Host != a.Replica.Host && l.Host != a.Primary.Host) {
-		l.State, l.Reason = BrokenOff, "that host lost its replica, or did not report the drill's result"
+	if l := s.Last; l != nil && !l.Over() && (now.Sub(l.Began) > l.Request.Timeout()+reportGrace || l.Host != a.Replica.Host && l.Host != a.Primary.Host) {
+		l.State, l.Reason = Aborted, "that host lost its replica, or did not report the drill's result"
 	}
 	if p, err := docstore.Read[Plan](plan); err == nil && p.Created == a.Created {
-		s.follow(p, a, now)
+		s.applyPlan(p, a, now)
 	}
 	if s.Last == nil && s.Plan == nil {
 		return nil
@@ -101,7 +101,7 @@ func Of(a *raftstate.Assignment, record, plan docstore.Document, now time.Time) 
 }
 
 // applyPlan sets the fields that follow from a plan. A guest that is not meant to run misses no drill.
-func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
+func (s *Status) applyPlan(p Plan, a *raftstate.Assignment, now time.Time) {
 	times, err := schedule.Parse(p.Schedule, p.Zone)
 	if err != nil {
 		return
@@ -115,17 +115,17 @@ func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
 		s.Next = now
 	}
 	// A change of primary implies nothing about the guest: retry, and raise no alarm yet.
-	l, pauses := s.Last, backupplan.RetryPauses
-	retry := l != nil && l.State == BrokenOff && l.Attempt > 0 && l.Attempt <= len(pauses) && a.PrimaryTerm > l.PrimaryTerm && !l.Began.Before(p.Since)
+	l, delays := s.Last, backupplan.RetryDelays
+	retry := l != nil && l.State == Aborted && l.Attempt > 0 && l.Attempt <= len(delays) && a.PrimaryTerm > l.PrimaryTerm && !l.Began.Before(p.Since)
 	if retry && now.Before(s.Next) {
-		if at := later(l.Began, s.Ended, now).Add(pauses[l.Attempt-1]); at.Before(s.Next) {
+		if at := later(l.Began, s.Ended, now).Add(delays[l.Attempt-1]); at.Before(s.Next) {
 			s.Next, s.aborted = at, l.Attempt
 		}
 	}
 	retrying := retry || s.Running() != nil && l.Attempt > 1
-	owed := times.Next(later(p.Since, s.Passed, now))
-	if a.Desired == raftstate.DesiredRunning && (now.Sub(owed) > p.Request.Timeout()+patience || !retrying && s.Ended.After(owed) && !schedule.Ahead(s.Ended, now)) {
-		s.Overdue = owed
+	dueAt := times.Next(later(p.Since, s.Passed, now))
+	if a.Desired == raftstate.DesiredRunning && (now.Sub(dueAt) > p.Request.Timeout()+startGrace || !retrying && s.Ended.After(dueAt) && !schedule.Ahead(s.Ended, now)) {
+		s.Overdue = dueAt
 	}
 }
 

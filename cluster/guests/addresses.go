@@ -14,8 +14,8 @@ import (
 )
 
 // bridges asks the hosts for their bridge devices.
-func (r *Register) bridges() netmap.Bridges {
-	return peers.Bridges(r.p.Reports.All(context.Background(), peers.AnswerTime))
+func (r *Registry) bridges() netmap.Bridges {
+	return peers.Bridges(r.p.Reports.All(context.Background(), peers.ResponseTimeout))
 }
 
 // checkAddresses refuses a guest that would have the MAC address of another one on the same bridge, in any VLAN.

@@ -33,7 +33,7 @@ func (c *Control) Admit(ctx context.Context, guest string, q conflicts.Request) 
 	a.Guest = guest
 	hosts, timeout := a.Spec.Hosts, warnTimeout
 	if !a.Runs() || a.IsGone(a.Primary) || a.Desired == raftstate.DesiredStopped { // a restore can run on any host
-		hosts = NewRegister(c.p).hosts()
+		hosts = NewRegistry(c.p).hosts()
 	}
 	if q.Operation.Refusable() {
 		timeout = admitTimeout
@@ -49,7 +49,7 @@ func (c *Control) Admit(ctx context.Context, guest string, q conflicts.Request) 
 }
 
 // Admit is Control.Admit for a change of hosts. Repeating a request that is done or in progress conflicts with nothing.
-func (s *Places) Admit(ctx context.Context, guest string, hosts []string) (warnings []string, err error) {
+func (s *Relocator) Admit(ctx context.Context, guest string, hosts []string) (warnings []string, err error) {
 	a, err := s.p.Node.Find(guest)
 	current := a.Spec.Hosts
 	if m, moving := s.Moving(guest); moving {
@@ -62,7 +62,7 @@ func (s *Places) Admit(ctx context.Context, guest string, hosts []string) (warni
 }
 
 // Admit is Control.Admit for a disk job. Until its host is chosen, host is "" and only conflicts that hold on every host are found.
-func (r *Restores) Admit(ctx context.Context, o diskjobs.Order, host string) (warnings []string, err error) {
+func (r *Restores) Admit(ctx context.Context, o diskjobs.Request, host string) (warnings []string, err error) {
 	guest, q := o.Guest, conflicts.Request{Operation: conflicts.Restore, Host: host}
 	switch {
 	case o.Kind == hostinfo.JobSnapshot && o.Memory:
@@ -77,7 +77,7 @@ func (r *Restores) Admit(ctx context.Context, o diskjobs.Order, host string) (wa
 
 // operations lists a guest's replica move, and what is running for it on those of hosts that answer in time.
 func (p *Deps) operations(ctx context.Context, a raftstate.Assignment, hosts []string, timeout time.Duration) (all []conflicts.Running) {
-	reports := p.Reports.Poll(ctx, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !p.tells(h) }), a.Guest, timeout)
+	reports := p.Reports.Poll(ctx, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !p.reachable(h) }), a.Guest, timeout)
 	claim := backupplan.Read(&a, p.Node.Document(backupplan.PlanKind, a.Guest), p.Node.Document(backupplan.RecordKind, a.Guest)).Claim
 	drill := drillrunner.Status(p.Node, &a).Running()
 	for _, host := range slices.Sorted(maps.Keys(reports)) {
@@ -101,5 +101,5 @@ func (p *Deps) operations(ctx context.Context, a raftstate.Assignment, hosts []s
 // replicaBusy reports whether a move has to wait before it releases the replica on a host.
 func (p *Deps) replicaBusy(ctx context.Context, a raftstate.Assignment, host string) bool {
 	q := conflicts.Request{Operation: conflicts.Move, Host: host}
-	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.AnswerTime), func(r conflicts.Running) bool { return q.During(r) == conflicts.Waits })
+	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.ResponseTimeout), func(r conflicts.Running) bool { return q.During(r) == conflicts.Waits })
 }

@@ -26,11 +26,11 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	if !a.Spec.KeepsState() {
 		return "", fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	}
-	return copyOn(a, host, c.p.tells)
+	return sourceHost(a, host, c.p.reachable)
 }
 
 // sourceHost returns the host whose copy of a guest is read: the requested one, or else the best.
-func copyOn(a raftstate.Assignment, host string, alive func(host string) bool) (string, error) {
+func sourceHost(a raftstate.Assignment, host string, alive func(host string) bool) (string, error) {
 	if host == "" && a.SecondDisk() != "" {
 		return a.Booter(alive), nil
 	}

@@ -19,7 +19,7 @@ func TestCopyOnAfterCleanStop(t *testing.T) {
 	} {
 		a := raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Term: 3, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}}
 		a.CleanStop = raftstate.CleanStop{Term: 3, Replica: raftstate.ProcessID{Host: "b"}, Synced: c.synced}
-		if got, err := copyOn(a, c.wanted, func(host string) bool { return host != c.down }); got != c.want {
+		if got, err := sourceHost(a, c.wanted, func(host string) bool { return host != c.down }); got != c.want {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
 	}

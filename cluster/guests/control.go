@@ -23,7 +23,7 @@ import (
 const minBalloon = 64 << 20
 
 // replicaStopTimeout limits how long a stop waits for the replica's host to accept the request.
-const replicaOrderTime = 3 * time.Second
+const replicaStopTimeout = 3 * time.Second
 
 // Control starts, stops and resets guests, and switches them over to their replicas.
 type Control struct{ p Deps }
@@ -56,7 +56,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		if a.Runs() || a.Suspended.Stands() {
 			return nil
 		}
-		return c.p.worked(c.Starter(a))
+		return c.p.checkNotInMaintenance(c.Starter(a))
 	}
 	if a.Suspended.Stands() {
 		return fmt.Errorf("%w: the guest is suspended, and resumes without a loss on any host that has its memory and disks. It boots only after `pollux guest discard-memory %s`",
@@ -77,7 +77,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 }
 
 // checkNotInMaintenance refuses to start a guest on a host that is in maintenance, and may be switched off at any time.
-func (p *Deps) worked(host string) error {
+func (p *Deps) checkNotInMaintenance(host string) error {
 	if m, is := p.Quarantine.Maintenance(host); is {
 		return fmt.Errorf("%w: the guest would start on %s, and %s", errdefs.ErrRefused, host, m.Text())
 	}
@@ -112,7 +112,7 @@ func (c *Control) Start(ctx context.Context, name string, o StartOptions) error 
 		}
 		return nil
 	}
-	return c.p.give(ctx, o.Host, dispatch.Order{Kind: dispatch.Start, Guest: name, Loss: o.Loss, Inconsistent: o.Inconsistent, Operator: o.Operator, Index: v.Index})
+	return c.p.send(ctx, o.Host, dispatch.Request{Kind: dispatch.Start, Guest: name, Loss: o.Loss, Inconsistent: o.Inconsistent, Operator: o.Operator, Index: v.Index})
 }
 
 // declareOff records the operator's assertion that hosts are off.
@@ -125,7 +125,7 @@ func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) e
 		if !a.Runs() || p.IsZero() || a.IsGone(p) || !slices.Contains(o.HostsOff, p.Host) {
 			continue
 		}
-		reason, err := c.p.Fencer.Word(ctx, p.Host)
+		reason, err := c.p.Fencer.ConfirmOff(ctx, p.Host)
 		if err != nil {
 			return err
 		}
@@ -151,17 +151,17 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 	if !a.Runs() || !force && after == 0 {
 		return nil
 	}
-	o := dispatch.Order{Kind: dispatch.Stop, Guest: name, Force: force, AfterSeconds: after.Seconds(), Operator: operations.Name(operator), Index: v.Index}
+	o := dispatch.Request{Kind: dispatch.Stop, Guest: name, Force: force, AfterSeconds: after.Seconds(), Operator: operations.Name(operator), Index: v.Index}
 	var replica sync.WaitGroup
 	defer replica.Wait()
-	if a.Mode == raftstate.Protected && c.p.tells(a.Replica.Host) { // a switchover or failover may be under way
+	if a.Mode == raftstate.Protected && c.p.reachable(a.Replica.Host) { // a switchover or failover may be under way
 		replica.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, replicaOrderTime)
+			ctx, cancel := context.WithTimeout(ctx, replicaStopTimeout)
 			defer cancel()
-			_ = c.p.Orders.Give(ctx, a.Replica.Host, o) // without it that host uses the guest's own timeout
+			_ = c.p.Dispatcher.Send(ctx, a.Replica.Host, o) // without it that host uses the guest's own timeout
 		})
 	}
-	if err := c.p.Orders.Give(ctx, a.Primary.Host, o); err != nil {
+	if err := c.p.Dispatcher.Send(ctx, a.Primary.Host, o); err != nil {
 		return fmt.Errorf("%w: the stop is recorded, but its options could not be sent to host %s: %w", errdefs.ErrUnreachable, a.Primary.Host, err)
 	}
 	return nil
@@ -170,7 +170,7 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 // StopBlocked returns an error if the host that has to stop a guest is unreachable.
 func (c *Control) StopBlocked(a raftstate.Assignment) error {
 	host := a.Primary.Host
-	if !a.Runs() || c.p.tells(host) || c.p.Reports.Hears(host) {
+	if !a.Runs() || c.p.reachable(host) || c.p.Reports.Responsive(host) {
 		return nil
 	}
 	return fmt.Errorf("%w: the guest's host %s is not responding. The stop is recorded, and completes when %s is back", errdefs.ErrUnreachable, host, host)
@@ -185,11 +185,11 @@ func (c *Control) CheckSwitchover(ctx context.Context, name string) (raftstate.A
 	if err != nil {
 		return a, err
 	}
-	if why := c.p.Quarantine.Bars(a, a.Replica.Host, eligibility.Switchover); why != "" {
+	if why := c.p.Quarantine.Ineligible(a, a.Replica.Host, eligibility.Switchover); why != "" {
 		return a, fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	p := c.p.Evacuation.Place(ctx, a, a.Replica.Host)
-	why := p.Bars(eligibility.Switchover)
+	why := p.Ineligible(eligibility.Switchover)
 	switch {
 	case why == "":
 		return a, nil
@@ -224,8 +224,8 @@ func (c *Control) Protect(ctx context.Context, name, operator string) error {
 		return err
 	}
 	for _, h := range a.Spec.Hosts {
-		if h != a.Primary.Host && c.p.tells(h) {
-			_ = c.p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.Protect, Guest: name}) // a host that misses this retries by itself
+		if h != a.Primary.Host && c.p.reachable(h) {
+			_ = c.p.Dispatcher.Send(ctx, h, dispatch.Request{Kind: dispatch.Protect, Guest: name}) // a host that misses this retries by itself
 		}
 	}
 	return nil
@@ -244,14 +244,14 @@ func (c *Control) Await(ctx context.Context, name string, ok func(raftstate.Assi
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", errdefs.ErrTimeout, a.ReportedMode(), a.Term, a.Desired, c.why(a))
-		case <-time.After(waitEvery):
+			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", errdefs.ErrTimeout, a.ReportedMode(), a.Term, a.Desired, c.waitReason(a))
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
 // waitReason returns the status text that explains why a guest is not in its desired state.
-func (c *Control) why(a raftstate.Assignment) string {
+func (c *Control) waitReason(a raftstate.Assignment) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	c.p.Reports.Around(ctx, a, time.Second)

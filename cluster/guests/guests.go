@@ -33,7 +33,7 @@ import (
 )
 
 // pollInterval is how often this member's state is polled while waiting for a change.
-const waitEvery = 20 * time.Millisecond
+const pollInterval = 20 * time.Millisecond
 
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
@@ -44,9 +44,9 @@ type Deps struct {
 	Reports     *peers.Reports
 	Log         *operations.Log
 	Logger      *zap.Logger // of the daemon
-	Orders      *dispatch.Dispatcher
+	Dispatcher  *dispatch.Dispatcher
 	Hosts       *admission.Hosts
-	Processors  *cpumodel.Processors
+	CPUs        *cpumodel.CPUs
 	Quarantine  *quarantine.Quarantine
 	Evacuation  *evacuation.Evacuation
 	Fencer      *stonith.Fencer
@@ -55,14 +55,14 @@ type Deps struct {
 }
 
 // reachable reports whether a host is this one, or is alive according to gossip.
-func (p *Deps) tells(host string) bool {
+func (p *Deps) reachable(host string) bool {
 	return host == p.Config.Name || p.Gossip.State(host) == gossip.Alive
 }
 
 // send delivers an operator's request to the host that must execute it.
-func (p *Deps) give(ctx context.Context, host string, o dispatch.Order) error {
+func (p *Deps) send(ctx context.Context, host string, o dispatch.Request) error {
 	o.Operator = operations.Name(o.Operator)
-	if err := p.Orders.Give(ctx, host, o); err != nil {
+	if err := p.Dispatcher.Send(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil

@@ -51,21 +51,21 @@ func alone(t *testing.T) Deps {
 	t.Cleanup(func() { cancel(); group.Wait(); events.Close() })
 	p.Log = operations.NewLog("a", events, noted, log)
 	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Out, Document: p.Node.Document})
-	p.Processors = cpumodel.New("a", cpumodel.Own{}, p.Node)
+	p.CPUs = cpumodel.New("a", cpumodel.Local{}, p.Node)
 	supervisors := supervisor.New(supervisor.Deps{Config: p.Config, Log: log, Tasks: group, Records: noted})
-	p.Hosts = admission.New(admission.Deps{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Supervisors: supervisors, Processors: p.Processors, Quarantine: p.Quarantine})
+	p.Hosts = admission.New(admission.Deps{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Supervisors: supervisors, CPUs: p.CPUs, Quarantine: p.Quarantine})
 	p.Evacuation = evacuation.New(evacuation.Deps{
 		Config: p.Config, Role: p.Role, Log: log, Records: noted, Tasks: group, Node: p.Node, Supervisors: supervisors, Quarantine: p.Quarantine,
 		Ask: func(_ context.Context, host string) (peers.HostInfo, error) { return peers.HostInfo{Name: host}, nil },
 	})
-	p.Orders = dispatch.New(dispatch.Deps{Config: p.Config, Role: p.Role, Node: p.Node, Supervisors: supervisors, Log: p.Log})
+	p.Dispatcher = dispatch.New(dispatch.Deps{Config: p.Config, Role: p.Role, Node: p.Node, Supervisors: supervisors, Log: p.Log})
 	return p
 }
 
 // A guest is made once, keeps the settings that it gets, and is deleted when it is stopped. The event log has each order.
 func TestRegister(t *testing.T) {
 	p := alone(t)
-	r, ctx := NewRegister(p), t.Context()
+	r, ctx := NewRegistry(p), t.Context()
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
 	if err := r.Create(ctx, "g", spec, true, "ada"); err != nil {
 		t.Fatal(err)
@@ -117,12 +117,12 @@ func TestRegister(t *testing.T) {
 // A host that is in maintenance may be switched off at any moment: no guest starts there.
 func TestNoGuestStartsInMaintenance(t *testing.T) {
 	p, ctx := alone(t), t.Context()
-	r, c := NewRegister(p), NewControl(p)
+	r, c := NewRegistry(p), NewControl(p)
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1}
 	if err := r.Create(ctx, "g", spec, false, "ada"); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Node.Post(ctx, p.Node.Document(maintenance.Kind, "a"), maintenance.Order{Note: "new fans"}, "ada"); err != nil {
+	if err := p.Node.Post(ctx, p.Node.Document(maintenance.Kind, "a"), maintenance.Body{Note: "new fans"}, "ada"); err != nil {
 		t.Fatal(err)
 	}
 	for what, err := range map[string]error{"start": c.Start(ctx, "g", StartOptions{}), "create and start": r.Create(ctx, "h", spec, true, "ada")} {
@@ -222,7 +222,7 @@ func TestPlaces(t *testing.T) {
 	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
 		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Mark, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
-	s := NewPlaces(p)
+	s := NewRelocator(p)
 	for _, c := range []struct {
 		hosts []string
 		want  string // what is wrong; "": nothing
@@ -279,13 +279,13 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 					t.Errorf("%+v %v", v, err)
 				}
 			}
-			s := NewPlaces(p)
+			s := NewRelocator(p)
 			if s.release, s.limit = time.Millisecond, time.Hour; c.after == 0 {
 				s.limit = 20 * time.Millisecond
 			}
-			s.mirrors = func(context.Context, raftstate.Assignment) bool { called(); return calls > c.silent }
-			s.give = func(_ context.Context, host string, o dispatch.Order) error {
-				if o.Kind == ipc.OrderRelease {
+			s.replicating = func(context.Context, raftstate.Assignment) bool { called(); return calls > c.silent }
+			s.send = func(_ context.Context, host string, o dispatch.Request) error {
+				if o.Kind == ipc.CommandRelease {
 					return nil
 				}
 				if ends++; host != "b" {
@@ -294,7 +294,7 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 				called()
 				return c.refusal
 			}
-			switch err := s.letGo(t.Context(), protected); {
+			switch err := s.releaseReplica(t.Context(), protected); {
 			case c.after > 0 && (err != nil || ends != c.ends):
 				t.Errorf("%v after %d orders to end the replica, want %d", err, ends, c.ends)
 			case c.after == 0 && (!errors.Is(err, errdefs.ErrTimeout) || strings.Contains(err.Error(), "revoke") || ends > 1):

@@ -15,14 +15,14 @@ import (
 
 // CheckHardware validates a hardware change, and returns the guest as it would be. The warnings are those of
 // admission's CheckFit, and the changes that would stay pending.
-func (r *Register) CheckHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
+func (r *Registry) CheckHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
 	if with, warnings, err = r.checkHardware(ctx, guest, h); err != nil {
 		return with, nil, err
 	}
-	return with, append(warnings, admission.Waits(with)...), nil
+	return with, append(warnings, admission.PendingWarnings(with)...), nil
 }
 
-func (r *Register) checkHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
+func (r *Registry) checkHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return with, nil, err
@@ -49,22 +49,22 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h raftstate.
 	if err != nil {
 		return with, nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	atOnce, later := a, a
-	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Numbered(), next)
-	for _, nets := range [][]raftstate.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
+	immediate, later := a, a
+	immediate.Spec, later.Spec = addedResources(a.Spec, with.Spec), addedResources(a.Numbered(), next)
+	for _, nets := range [][]raftstate.NetSpec{immediate.Spec.Nets, later.Spec.Nets} {
 		if err := checkAddresses(guest, nets, r.p.Node.Guests(), r.bridges); err != nil {
 			return with, nil, err
 		}
 	}
-	if a.Runs() && len(atOnce.Spec.Disks)+len(atOnce.Spec.Nets) > 0 {
-		if err := r.p.Hosts.CheckWarm(ctx, atOnce); err != nil {
+	if a.Runs() && len(immediate.Spec.Disks)+len(immediate.Spec.Nets) > 0 {
+		if err := r.p.Hosts.CheckHotplug(ctx, immediate); err != nil {
 			return with, nil, err
 		}
 	}
 	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n raftstate.NetSpec) bool { return !n.IsTrunk() }) {
 		tagged := a
 		tagged.Spec = raftstate.Spec{Hosts: a.Spec.Hosts, Nets: h.AddCards}
-		if err := r.p.Hosts.CheckWarm(ctx, tagged); err != nil { // an old process would plug the NIC in without its VLAN
+		if err := r.p.Hosts.CheckHotplug(ctx, tagged); err != nil { // an old process would plug the NIC in without its VLAN
 			return with, nil, err
 		}
 	}
@@ -133,7 +133,7 @@ func refusedField(a raftstate.Assignment, h raftstate.Hardware) (field string) {
 
 // addedResources returns a spec with only the resources that grow and the networks that change. The rest needs no
 // admission check, because the guest already has it.
-func more(before, s raftstate.Spec) raftstate.Spec {
+func addedResources(before, s raftstate.Spec) raftstate.Spec {
 	m := raftstate.Spec{Hosts: s.Hosts}
 	if s.MemoryBytes > before.MemoryBytes {
 		m.MemoryBytes = s.MemoryBytes
@@ -161,7 +161,7 @@ func more(before, s raftstate.Spec) raftstate.Spec {
 // SetHardware changes a guest's hardware. What a running guest can accept takes effect at once on both hosts, and
 // SetHardware waits a while for disks and NICs to be plugged or unplugged. The rest stays pending until the guest has
 // stopped.
-func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) (warnings []string, err error) {
+func (r *Registry) SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) (warnings []string, err error) {
 	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Ha
 	if err != nil {
 		return nil, err
 	}
-	detail := map[string]any{"hardware": hardware(with.Spec, h), "before": hardware(was.Spec, h)}
+	detail := map[string]any{"hardware": hardwareDetail(with.Spec, h), "before": hardwareDetail(was.Spec, h)}
 	if !with.Waiting.IsZero() || !was.Waiting.IsZero() {
 		detail["waiting"] = with.Waiting
 	}
@@ -182,16 +182,16 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Ha
 	}
 	if h.Devices() {
 		var why []string
-		if with, why, err = r.p.Hosts.AwaitSteps(ctx, guest); err != nil {
+		if with, why, err = r.p.Hosts.AwaitHotplug(ctx, guest); err != nil {
 			return nil, err
 		}
 		warnings = append(warnings, why...)
 	}
-	return append(warnings, admission.Waits(with)...), nil
+	return append(warnings, admission.PendingWarnings(with)...), nil
 }
 
 // hardwareDetail returns, for the event log, the parts of a guest's hardware that a change can affect.
-func hardware(s raftstate.Spec, change raftstate.Hardware) map[string]any {
+func hardwareDetail(s raftstate.Spec, change raftstate.Hardware) map[string]any {
 	sizes := make([]uint64, len(s.Disks))
 	for i, d := range s.Disks {
 		sizes[i] = d.SizeBytes

@@ -11,15 +11,15 @@ import (
 )
 
 // Labels returns a guest's tags and note.
-func (r *Register) Labels(a *raftstate.Assignment) labels.Labels {
+func (r *Registry) Labels(a *raftstate.Assignment) labels.Labels {
 	return labels.Of(r.p.Node.Document(labels.Kind, a.Guest), a.Created)
 }
 
 // CheckLabels returns an error if the document store has no space for a guest's labels.
-func (r *Register) CheckLabels(a *raftstate.Assignment, next labels.Labels) error {
+func (r *Registry) CheckLabels(a *raftstate.Assignment, next labels.Labels) error {
 	body, err := json.Marshal(labels.Body{Created: a.Created, Labels: next})
 	if err == nil {
-		err = labels.Room(r.p.Node.Documents(labels.Kind), a.Guest, len(body))
+		err = labels.CheckSpace(r.p.Node.Documents(labels.Kind), a.Guest, len(body))
 	}
 	if err != nil {
 		return refuse(err)
@@ -28,7 +28,7 @@ func (r *Register) CheckLabels(a *raftstate.Assignment, next labels.Labels) erro
 }
 
 // SetLabels replaces a guest's labels. It fails if the document old has changed since it was read.
-func (r *Register) SetLabels(ctx context.Context, a *raftstate.Assignment, old docstore.Document, next labels.Labels, operator string) error {
+func (r *Registry) SetLabels(ctx context.Context, a *raftstate.Assignment, old docstore.Document, next labels.Labels, operator string) error {
 	was := labels.Of(old, a.Created)
 	if was.Equal(next) {
 		return nil
@@ -44,7 +44,7 @@ func (r *Register) SetLabels(ctx context.Context, a *raftstate.Assignment, old d
 }
 
 // DeleteLabels removes the labels of a deleted guest.
-func (r *Register) ForgetLabels(ctx context.Context, guest string) error {
+func (r *Registry) DeleteLabels(ctx context.Context, guest string) error {
 	if old := r.p.Node.Document(labels.Kind, guest); old.Version != 0 {
 		return r.p.Node.Post(ctx, old, nil, "")
 	}

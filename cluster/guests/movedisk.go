@@ -9,7 +9,7 @@ import (
 )
 
 // planMove asks each host of a stopped guest whether it can move its copy of a disk.
-func (r *Restores) planMove(ctx context.Context, o diskjobs.Order) (p Plan, err error) {
+func (r *Restores) planMove(ctx context.Context, o diskjobs.Request) (p Plan, err error) {
 	a, err := r.p.Node.Find(o.Guest)
 	if err != nil {
 		return p, err
@@ -21,7 +21,7 @@ func (r *Restores) planMove(ctx context.Context, o diskjobs.Order) (p Plan, err 
 	if _, err := r.Admit(ctx, o, ""); err != nil {
 		return p, err
 	}
-	p.Order, o.Kind = o, diskjobs.CheckMove
+	p.Request, o.Kind = o, diskjobs.CheckMove
 	for _, answer := range r.ask(ctx, o, a.Spec.Hosts...) {
 		switch {
 		case answer.err == nil:
@@ -29,7 +29,7 @@ func (r *Restores) planMove(ctx context.Context, o diskjobs.Order) (p Plan, err 
 			if p.Needs == nil && (p.Host == "" || answer.Named != nil) {
 				p.Host, p.Needs = answer.host, answer.Named
 			}
-		case r.p.tells(answer.host):
+		case r.p.reachable(answer.host):
 			return p, refuse(errors.New(answer.failure()))
 		default:
 			p.Warnings = append(p.Warnings, answer.host+" is down, so its copy stays where it is: run the command again when it is back")

@@ -17,11 +17,11 @@ func (c *Control) CheckReboot(ctx context.Context, a raftstate.Assignment) error
 	if c.StopBlocked(a) != nil {
 		return fmt.Errorf("%w: the guest's host %s is not responding", errdefs.ErrUnreachable, a.Primary.Host)
 	}
-	if err := cmp.Or(c.CheckBooted(ctx, a), c.p.worked(a.Primary.Host)); err != nil {
+	if err := cmp.Or(c.CheckBooted(ctx, a), c.p.checkNotInMaintenance(a.Primary.Host)); err != nil {
 		return err
 	}
 	a.Spec = a.Next()
-	if why := c.p.Hosts.Hinders(ctx, a, a.Primary.Host); why != "" {
+	if why := c.p.Hosts.StartBlocker(ctx, a, a.Primary.Host); why != "" {
 		return fmt.Errorf("%w: the guest would not start again: %s", errdefs.ErrRefused, why)
 	}
 	return nil

@@ -24,7 +24,7 @@ import (
 )
 
 // inspectTimeout is how long a host has to describe a backup. It reads all of the backup's tables.
-const lookTime = 25 * time.Second
+const inspectTimeout = 25 * time.Second
 
 // Restores plans restores, clones and snapshots, and sends them to the hosts that run them.
 type Restores struct {
@@ -40,8 +40,8 @@ func NewRestores(p Deps, diskJobs *diskjobs.Manager, c *catalog.Catalog) *Restor
 
 // RestoreOptions is a job as the operator requested it.
 type RestoreOptions struct {
-	diskjobs.Order        // without ID, Created, Term and Spec
-	Host           string // to run the job on; "" for any
+	diskjobs.Request        // without ID, Created, Term and Spec
+	Host             string // to run the job on; "" for any
 	// Hosts and Bridge are for a new guest. If empty, those of the original are used.
 	Hosts  []string
 	Bridge string
@@ -57,7 +57,7 @@ type RestoreOptions struct {
 
 // Plan is a job that has passed all checks, except that the Spec of a new guest must still be checked like any other.
 type Plan struct {
-	diskjobs.Order
+	diskjobs.Request
 	Host  string
 	Found diskjobs.Found
 	// Pauses is true if the guest is paused briefly.
@@ -80,7 +80,7 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 		return p, err
 	}
 	if w.Kind == hostinfo.JobMoveDisk {
-		return r.planMove(ctx, w.Order)
+		return r.planMove(ctx, w.Request)
 	}
 	if w.Storage != "" {
 		if err := r.p.Node.CheckLevel(5); err != nil {
@@ -103,11 +103,11 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 			return p, err
 		}
 	}
-	reports := r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.AnswerTime), w.From.Guest)
-	if _, err := r.Admit(ctx, w.Order, ""); err != nil {
+	reports := r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.ResponseTimeout), w.From.Guest)
+	if _, err := r.Admit(ctx, w.Request, ""); err != nil {
 		return p, err
 	}
-	p.Order = w.Order
+	p.Request = w.Request
 	var hosts []string
 	if w.Kind == hostinfo.JobRestore {
 		hosts, err = r.selectPoint(ctx, &p, w, a)
@@ -118,11 +118,11 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 		return p, err
 	}
 	if w.Kind == hostinfo.JobSnapshot && w.Host == "" && !w.Memory && a.Mode == raftstate.Protected {
-		if _, err := r.Admit(ctx, w.Order, hosts[0]); err != nil { // a backup there can take hours, or hang
+		if _, err := r.Admit(ctx, w.Request, hosts[0]); err != nil { // a backup there can take hours, or hang
 			hosts = []string{a.Primary.Host}
 		}
 	}
-	if err := r.look(ctx, &p, hosts); err != nil {
+	if err := r.chooseHost(ctx, &p, hosts); err != nil {
 		return p, err
 	}
 	p.ID, p.Created, p.Term, p.From.Backup = consensus.NewID(), a.Created, a.Term, p.Found.Backup
@@ -130,9 +130,9 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 	p.Warnings = append(p.Warnings, p.Found.Warnings...)
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
-		p.Needs, err = p.Found.SnapshotNeeds(p.Order, a.Spec), diskjobs.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
+		p.Needs, err = p.Found.SnapshotNeeds(p.Request, a.Spec), diskjobs.CheckAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
 		if p.Memory && err == nil {
-			p.Pauses, err = a.Mode != raftstate.Protected, diskjobs.MayKeepMemory(a, p.Host)
+			p.Pauses, err = a.Mode != raftstate.Protected, diskjobs.CheckMemorySnapshot(a, p.Host)
 		}
 	case isNew:
 		if err = r.planNew(&p, w); err == nil {
@@ -153,7 +153,7 @@ func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err erro
 		}
 	}
 	if w.Start {
-		return p, r.p.worked(p.Host)
+		return p, r.p.checkNotInMaintenance(p.Host)
 	}
 	return p, nil
 }
@@ -177,12 +177,12 @@ func (p *Plan) checkSpace() error {
 func (r *Restores) planNew(p *Plan, w RestoreOptions) error {
 	hosts := w.Hosts
 	if len(hosts) == 0 && p.Found.Description != nil {
-		hosts = newHosts(p.Host, p.Found.Description.Spec.Hosts, NewRegister(r.p).hosts())
+		hosts = newHosts(p.Host, p.Found.Description.Spec.Hosts, NewRegistry(r.p).hosts())
 	} else if len(hosts) > 0 && !slices.Contains(hosts, p.Host) {
 		return fmt.Errorf("the disks are on %s, which must be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
 	}
-	n := diskjobs.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
-	s, err := p.Found.Spec(n, func(guest string) bool { return NewRegister(r.p).CheckStartAfter(p.Guest, []string{guest}) == nil })
+	n := diskjobs.NewGuestOptions{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
+	s, err := p.Found.Spec(n, func(guest string) bool { return NewRegistry(r.p).CheckStartAfter(p.Guest, []string{guest}) == nil })
 	if err == nil && n.Same {
 		r.planStartOrder(p, s)
 	}
@@ -225,22 +225,22 @@ func (r *Restores) candidates(w RestoreOptions, reports map[string]peers.HostInf
 	if err != nil {
 		return nil, err
 	}
-	host := cmp.Or(w.Host, of.Booter(r.p.tells))
+	host := cmp.Or(w.Host, of.Booter(r.p.reachable))
 	switch {
 	case w.From.Snapshot != "":
 		host, err = r.holder(reports, of, w.From.Snapshot, w.Host)
 	case !of.Spec.KeepsState():
 		err = refuse(errors.New("the guest has no writable disk"))
 	case of.Runs():
-		host, err = copyOn(of, w.Host, r.p.tells)
+		host, err = sourceHost(of, w.Host, r.p.reachable)
 	}
 	return []string{host}, err
 }
 
 // chooseHost chooses the first of the hosts that can read the origin.
-func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
-	o := p.Order
-	o.Kind = diskjobs.Look
+func (r *Restores) chooseHost(ctx context.Context, p *Plan, hosts []string) error {
+	o := p.Request
+	o.Kind = diskjobs.Inspect
 	var failures hostFailures
 	for _, host := range hosts {
 		answer := r.ask(ctx, o, host)[0]
@@ -281,15 +281,15 @@ func (a hostAnswer) failure() string {
 }
 
 // ask sends a request to hosts in parallel.
-func (r *Restores) ask(ctx context.Context, o diskjobs.Order, hosts ...string) []hostAnswer {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+func (r *Restores) ask(ctx context.Context, o diskjobs.Request, hosts ...string) []hostAnswer {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	answers := make([]hostAnswer, len(hosts))
 	var wg sync.WaitGroup
 	for i, h := range hosts {
 		wg.Go(func() {
-			if answers[i] = (hostAnswer{host: h, err: errdefs.ErrUnreachable}); r.p.tells(h) {
-				answers[i].Found, answers[i].err = r.diskJobs.Give(ctx, h, o)
+			if answers[i] = (hostAnswer{host: h, err: errdefs.ErrUnreachable}); r.p.reachable(h) {
+				answers[i].Found, answers[i].err = r.diskJobs.Send(ctx, h, o)
 			}
 		})
 	}
@@ -311,12 +311,12 @@ func (r *Restores) Begin(ctx context.Context, p Plan) error {
 			return err
 		}
 	}
-	return r.give(ctx, p.Host, p.Order)
+	return r.send(ctx, p.Host, p.Request)
 }
 
-func (r *Restores) give(ctx context.Context, host string, o diskjobs.Order) error {
+func (r *Restores) send(ctx context.Context, host string, o diskjobs.Request) error {
 	o.Operator = operations.Name(o.Operator)
-	if _, err := r.diskJobs.Give(ctx, host, o); err != nil {
+	if _, err := r.diskJobs.Send(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil
@@ -336,7 +336,7 @@ func running(reports map[string]peers.HostInfo, guest string) (hostinfo.DiskJob,
 
 // CheckCancel finds the job to cancel for a guest, which need not exist yet.
 func (r *Restores) CheckCancel(ctx context.Context, guest string) (hostinfo.DiskJob, error) {
-	j, busy := running(r.p.Reports.All(ctx, peers.AnswerTime), guest)
+	j, busy := running(r.p.Reports.All(ctx, peers.ResponseTimeout), guest)
 	if !busy {
 		return j, refuse(fmt.Errorf("no host reports a restore, clone or snapshot in progress for %s", textfmt.Shell(guest)))
 	}
@@ -349,7 +349,7 @@ func (r *Restores) CheckCancel(ctx context.Context, guest string) (hostinfo.Disk
 // Cancel stops that job.
 func (r *Restores) Cancel(ctx context.Context, guest string, j hostinfo.DiskJob, operator string) error {
 	r.p.Log.RecordAnyway(ctx, operator, guest, diskjobs.Cancel, map[string]any{"job": j.Kind, "host": j.Host})
-	return r.give(ctx, j.Host, diskjobs.Order{Kind: diskjobs.Cancel, Guest: guest, From: diskjobs.Origin{Guest: guest}, Operator: operator})
+	return r.send(ctx, j.Host, diskjobs.Request{Kind: diskjobs.Cancel, Guest: guest, From: diskjobs.Origin{Guest: guest}, Operator: operator})
 }
 
 // snapshotsOf returns a guest's snapshots on the hosts that responded.
@@ -389,13 +389,13 @@ func (r *Restores) holder(reports map[string]peers.HostInfo, a raftstate.Assignm
 
 // SnapshotHost finds the host that has a snapshot. host may name it.
 func (r *Restores) SnapshotHost(ctx context.Context, a raftstate.Assignment, name, host string) (string, error) {
-	return r.holder(r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.AnswerTime), a.Guest), a, name, host)
+	return r.holder(r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.ResponseTimeout), a.Guest), a, name, host)
 }
 
 // DeleteSnapshot deletes a snapshot on that host.
 func (r *Restores) DeleteSnapshot(ctx context.Context, guest, name, host, operator string) error {
-	if err := r.p.Log.Record(ctx, operator, guest, diskjobs.Forget, map[string]any{"snapshot": name, "host": host}); err != nil {
+	if err := r.p.Log.Record(ctx, operator, guest, diskjobs.DeleteSnapshot, map[string]any{"snapshot": name, "host": host}); err != nil {
 		return err
 	}
-	return r.give(ctx, host, diskjobs.Order{Kind: diskjobs.Forget, Guest: guest, From: diskjobs.Origin{Guest: guest, Snapshot: name}, Operator: operator})
+	return r.send(ctx, host, diskjobs.Request{Kind: diskjobs.DeleteSnapshot, Guest: guest, From: diskjobs.Origin{Guest: guest, Snapshot: name}, Operator: operator})
 }

@@ -32,7 +32,7 @@ func (r *Restores) checkStopped(p *Plan, a raftstate.Assignment) (raftstate.Assi
 		p.lost = new(a.Clone())
 		a.Gone, a.Desired = a.ProcessIDs(), raftstate.DesiredStopped
 	}
-	if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == raftstate.DesiredStopped {
+	if _, err := NewRegistry(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == raftstate.DesiredStopped {
 		return a, err // it names the host that has not stopped the guest
 	}
 	if why := a.MayRestore(a.Spec.Hosts[0]); why != "" {
@@ -63,7 +63,7 @@ func (r *Restores) planReplace(ctx context.Context, p *Plan, w RestoreOptions, a
 
 // planOver plans the replacement of an existing guest's disks.
 func planOver(p *Plan, a raftstate.Assignment) error {
-	notes, err := p.Found.Fits(a.Spec)
+	notes, err := p.Found.CheckFit(a.Spec)
 	lost := fmt.Sprintf("everything that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
 	p.GivenUp = append([]string{lost}, notes...)
 	p.Warnings = append(p.Warnings, p.Found.DeviceWarnings(a.Spec)...)
@@ -74,7 +74,7 @@ func planOver(p *Plan, a raftstate.Assignment) error {
 		p.GivenUp = append(p.GivenUp, "its saved memory is also lost: it will boot")
 	}
 	if p.Memory && err == nil {
-		p.Needs, err = p.Found.Needs(p.Found.Restores, p.Found.MemoryBytes), p.Found.FitsMemory(a.Spec)
+		p.Needs, err = p.Found.Needs(p.Found.Restores, p.Found.MemoryBytes), p.Found.CheckMemoryFit(a.Spec)
 	}
 	return err
 }
@@ -98,11 +98,11 @@ func checkOwner(p *Plan, w RestoreOptions, a raftstate.Assignment, owner restore
 // planHosts makes the host that stores the point one of the guest's. The host with the current disks stays if it can,
 // because it needs only the differences to become the replica.
 func (r *Restores) planHosts(ctx context.Context, p *Plan, a raftstate.Assignment) error {
-	if why := r.p.Hosts.Bars(ctx, a, p.Host); why != "" {
+	if why := r.p.Hosts.Ineligible(ctx, a, p.Host); why != "" {
 		return fmt.Errorf("the restore point is on %s, which can't take the guest: %s", p.Host, why)
 	}
 	had := append([]string{a.CurrentDisk.Host}, without(a.Spec.Hosts, a.CurrentDisk.Host)...)
-	members := slices.DeleteFunc(NewRegister(r.p).hosts(), func(h string) bool { return !slices.Contains(had, h) })
+	members := slices.DeleteFunc(NewRegistry(r.p).hosts(), func(h string) bool { return !slices.Contains(had, h) })
 	p.NewHosts = newHosts(p.Host, had, members)
 	p.Notes = append(p.Notes, fmt.Sprintf("the guest's hosts change from %s to %s, because %s stores the restore point", strings.Join(a.Spec.Hosts, ","), strings.Join(p.NewHosts, ","), p.Host))
 	return nil
@@ -138,15 +138,15 @@ func (r *Restores) planUndo(ctx context.Context, p *Plan, w RestoreOptions, a ra
 func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a raftstate.Assignment, host string, reports map[string]peers.HostInfo) error {
 	if _, answered := reports[host]; !answered { // probably down, though not known to be: don't wait long
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*peers.AnswerTime)
+		ctx, cancel = context.WithTimeout(ctx, 2*peers.ResponseTimeout)
 		defer cancel()
 	}
-	current := r.ask(ctx, diskjobs.Order{Kind: diskjobs.Look, Guest: a.Guest, From: diskjobs.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
+	current := r.ask(ctx, diskjobs.Request{Kind: diskjobs.Inspect, Guest: a.Guest, From: diskjobs.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
 	switch {
 	case current.err != nil:
 		return errors.New(current.failure())
-	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshotstore.Most:
-		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshotstore.Most)
+	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshotstore.MaxSnapshots:
+		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshotstore.MaxSnapshots)
 	}
 	own := current.Needs(current.Snapshots, 0)
 	needs := slices.Clone(own)

@@ -29,13 +29,13 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w RestoreOptions, a
 	}
 	if w.OtherGuest || a.Guest == "" && !slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.Status != restorepoint.OtherGuest }) {
 		for i := range points {
-			points[i] = points[i].WithStatus(r.p.tells)
+			points[i] = points[i].WithStatus(r.p.reachable)
 		}
 	}
 	for i, point := range points {
 		if w.From.Salvage && point.Status == restorepoint.Damaged {
 			point.Damage = ""
-			points[i] = point.WithStatus(r.p.tells)
+			points[i] = point.WithStatus(r.p.reachable)
 		}
 	}
 	_, exists := r.p.Node.Guest(w.From.Guest)
@@ -67,8 +67,8 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w RestoreOptions, a
 
 // pointsIn asks the hosts for the points in a directory. For hosts that don't answer, the listed points stand in.
 func (r *Restores) pointsIn(ctx context.Context, p *Plan, w RestoreOptions, a raftstate.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
-	o, hosts := w.Order, NewRegister(r.p).hosts()
-	if o.Kind, o.List = diskjobs.Look, true; w.Host != "" {
+	o, hosts := w.Request, NewRegistry(r.p).hosts()
+	if o.Kind, o.List = diskjobs.Inspect, true; w.Host != "" {
 		hosts = []string{w.Host}
 	}
 	points := slices.DeleteFunc(listed, func(p restorepoint.Point) bool { return !p.In(w.From.Directory) || p.Name != "" })
@@ -87,13 +87,13 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w RestoreOptions, a ra
 		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, textfmt.Shell(w.From.Directory))
 		return nil, refuse(errors.New(strings.Join(append([]string{none}, failures...), "; ")))
 	}
-	return r.catalog.Judge(w.From.Guest, points), nil
+	return r.catalog.Evaluate(w.From.Guest, points), nil
 }
 
 // Import has all hosts add the backups in a directory to the restore points of a guest, which need not exist.
 // The warnings name hosts that can't read the directory.
 func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryRun bool) (warnings []string, err error) {
-	o := diskjobs.Order{Kind: diskjobs.Import, Guest: guest, From: diskjobs.Origin{Guest: guest, Directory: dir}, Operator: operations.Name(operator)}
+	o := diskjobs.Request{Kind: diskjobs.Import, Guest: guest, From: diskjobs.Origin{Guest: guest, Directory: dir}, Operator: operations.Name(operator)}
 	if err := backupplan.CheckDirectory(dir); err != nil {
 		return nil, refuse(err)
 	}
@@ -101,11 +101,11 @@ func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryR
 		return nil, err
 	}
 	if dryRun {
-		o.Kind, o.List = diskjobs.Look, true
+		o.Kind, o.List = diskjobs.Inspect, true
 	} else if err := r.p.Log.Record(ctx, operator, guest, o.Kind, map[string]any{"path": dir}); err != nil {
 		return nil, err
 	}
-	answers := r.ask(ctx, o, NewRegister(r.p).hosts()...)
+	answers := r.ask(ctx, o, NewRegistry(r.p).hosts()...)
 	for _, answer := range answers {
 		if answer.err != nil {
 			warnings = append(warnings, answer.failure())

@@ -22,33 +22,33 @@ type Setting struct {
 }
 
 // CDROM returns the setting that changes the medium in one of a guest's drives. Call CheckCDROM first.
-func CDROM(order raftstate.CDROM, drive int) Setting {
+func CDROM(cdrom raftstate.CDROM, drive int) Setting {
 	what, before := "set-cdrom", func(s raftstate.Spec) any { return s.CDROM.Medium }
 	if drive > 0 {
 		what, before = "set-second-cdrom", func(s raftstate.Spec) any { return s.CDROM.Second.Medium }
 	}
-	return Setting{what, "medium", order.Medium, before, raftstate.Command{Kind: raftstate.SetCDROM, CDROM: order, Drive: drive}}
+	return Setting{what, "medium", cdrom.Medium, before, raftstate.Command{Kind: raftstate.SetCDROM, CDROM: cdrom, Drive: drive}}
 }
 
 // CheckCDROM returns an error if a guest's drive can't get a medium. It completes cdrom for a guest that has no drives
 // yet.
-func (r *Register) CheckCDROM(ctx context.Context, guest string, order *raftstate.CDROM, drive int) error {
+func (r *Registry) CheckCDROM(ctx context.Context, guest string, cdrom *raftstate.CDROM, drive int) error {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return err
 	}
 	if !a.Spec.CDROM.Drive {
-		*order = order.For(a.Spec.NeedsSATA() || drive > 0)
+		*cdrom = cdrom.For(a.Spec.NeedsSATA() || drive > 0)
 	}
-	if _, why := a.WithCDROM(*order, drive); why != "" {
+	if _, why := a.WithCDROM(*cdrom, drive); why != "" {
 		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
-	a.Spec.CDROM = raftstate.CDROM{Drive: true, Medium: order.Medium, UserFile: order.UserFile} // ignore problems with the other drive's medium
+	a.Spec.CDROM = raftstate.CDROM{Drive: true, Medium: cdrom.Medium, UserFile: cdrom.UserFile} // ignore problems with the other drive's medium
 	return r.p.Hosts.CheckMedium(ctx, guest, a.Spec)
 }
 
 // Set changes a setting of a guest.
-func (r *Register) Set(ctx context.Context, guest string, s Setting, operator string) error {
+func (r *Registry) Set(ctx context.Context, guest string, s Setting, operator string) error {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (r *Register) Set(ctx context.Context, guest string, s Setting, operator st
 }
 
 // CheckStartAfter returns an error if a guest can't start after the others.
-func (r *Register) CheckStartAfter(guest string, others []string) error {
+func (r *Registry) CheckStartAfter(guest string, others []string) error {
 	err := raftstate.CheckStartAfter(guest, others, func(name string) ([]string, bool) {
 		a, ok := r.p.Node.Guest(name)
 		return a.Spec.StartAfter, ok
@@ -75,21 +75,21 @@ func (r *Register) CheckStartAfter(guest string, others []string) error {
 }
 
 // StopTime returns how long a guest may take to shut down if the operator gave no timeout.
-func (r *Register) StopTime(a raftstate.Assignment) time.Duration {
-	return supervisor.StopTime(r.p.Config, a)
+func (r *Registry) StopTime(a raftstate.Assignment) time.Duration {
+	return supervisor.StopTimeout(r.p.Config, a)
 }
 
 // CheckSetCPU returns the guest with the CPU that it would get, or an error if its CPU can't be changed.
-func (r *Register) CheckSetCPU(guest string, c cpumodel.Change) (raftstate.Assignment, error) {
+func (r *Registry) CheckSetCPU(guest string, c cpumodel.Change) (raftstate.Assignment, error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return a, err
 	}
-	return r.p.Processors.ForStopped(a, c)
+	return r.p.CPUs.ForStopped(a, c)
 }
 
 // SetCPU chooses a stopped guest's CPU model again, from its hosts' current features.
-func (r *Register) SetCPU(ctx context.Context, guest string, c cpumodel.Change, operator string) error {
+func (r *Registry) SetCPU(ctx context.Context, guest string, c cpumodel.Change, operator string) error {
 	a, err := r.CheckSetCPU(guest, c)
 	if err != nil {
 		return err

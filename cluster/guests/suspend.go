@@ -37,21 +37,21 @@ func (c *Control) Suspend(ctx context.Context, name, operator string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.p.Log.Record(ctx, operator, name, ipc.OrderSuspend, nil); err != nil {
+	if err := c.p.Log.Record(ctx, operator, name, ipc.CommandSuspend, nil); err != nil {
 		return err
 	}
 	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Suspend, Guest: name, Term: a.Term, Operator: operator})
 	if err != nil {
 		return err
 	}
-	return c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: ipc.OrderSuspend, Guest: name, Operator: operator, Index: v.Index})
+	return c.p.send(ctx, a.Primary.Host, dispatch.Request{Kind: ipc.CommandSuspend, Guest: name, Operator: operator, Index: v.Index})
 }
 
 // findSuspended is like Find, but fails unless the guest is suspended.
 func (c *Control) findSuspended(name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	if err == nil && !a.Suspended.Stands() {
-		c.p.Reports.Around(context.Background(), a, peers.AnswerTime)
+		c.p.Reports.Around(context.Background(), a, peers.ResponseTimeout)
 		h := c.p.Reports.Health(a)
 		err = fmt.Errorf("%w: the guest is not suspended: it is %s", errdefs.ErrRefused, strings.TrimSuffix(h.State+": "+h.Detail, ": "))
 	}
@@ -64,10 +64,10 @@ func (c *Control) CheckResume(name, host string) (raftstate.Assignment, error) {
 	if err != nil || host == "" {
 		return a, err
 	}
-	why := c.p.Quarantine.Bars(a, host, eligibility.Departure)
+	why := c.p.Quarantine.Ineligible(a, host, eligibility.Departure)
 	if supervisors := a.Suspended.ImageHosts(); !slices.Contains(supervisors, host) {
 		why = fmt.Sprintf("%s does not have the guest's memory; %s does", textfmt.Shell(host), strings.Join(supervisors, " and "))
-	} else if !c.p.tells(host) {
+	} else if !c.p.reachable(host) {
 		why = host + " is not responding"
 	}
 	if why != "" {
@@ -95,10 +95,10 @@ func (c *Control) Resume(ctx context.Context, name, host, operator string) error
 // Starter returns the host that will start or resume a guest, or "" if none can.
 func (c *Control) Starter(a raftstate.Assignment) string {
 	if a.Suspended.Stands() {
-		return health.Starter(a, c.p.tells)
+		return health.Starter(a, c.p.reachable)
 	}
 	return a.Booter(func(host string) bool {
-		return c.p.tells(host) && c.p.Quarantine.Bars(a, host, eligibility.Departure) == ""
+		return c.p.reachable(host) && c.p.Quarantine.Ineligible(a, host, eligibility.Departure) == ""
 	})
 }
 

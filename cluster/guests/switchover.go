@@ -26,7 +26,7 @@ const (
 	copyPoll = time.Second
 	taskPoll = 200 * time.Millisecond
 	// remirrorTimeout limits the wait for a guest to return to mirror mode after a switchover.
-	remirrorTime = 3 * time.Second
+	remirrorTimeout = 3 * time.Second
 )
 
 // SwitchoverOptions are the options of Switchover.
@@ -47,7 +47,7 @@ type Switching struct {
 func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptions) (Switching, error) {
 	a, err := c.CheckSwitchover(ctx, name)
 	s := Switching{Before: a}
-	detail := evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: o.Drill, Mirrored: a.MayMirror()}.Detail()
+	detail := evidence.Request{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: o.Drill, Mirrored: a.MayMirror()}.Detail()
 	if o.Restart {
 		detail["restart"] = true
 	}
@@ -58,9 +58,9 @@ func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptio
 		return s, err
 	}
 	if o.Restart || a.MayMirror() {
-		s.Task = cmp.Or(o.Task, origin.NewOrder())
+		s.Task = cmp.Or(o.Task, origin.NewOperationID())
 	}
-	return s, c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: dispatch.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
+	return s, c.p.send(ctx, a.Primary.Host, dispatch.Request{Kind: dispatch.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
 }
 
 // Switched reports whether a switchover is done, given the assignment before it. It returns an error if the switchover
@@ -83,7 +83,7 @@ func (c *Control) CopiesMemory(ctx context.Context, host, guest string) bool {
 }
 
 func (c *Control) hasFact(ctx context.Context, host, guest, kind string) bool {
-	info, err := c.p.Reports.Of(ctx, host, peers.AnswerTime)
+	info, err := c.p.Reports.Of(ctx, host, peers.ResponseTimeout)
 	return err == nil && slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool {
 		return (guest == "" || p.Guest == guest) && p.Status.Fact(kind) != nil
 	})
@@ -109,7 +109,7 @@ func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit 
 	if err := c.awaitTask(ctx, s, limit); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, remirrorTime)
+	ctx, cancel := context.WithTimeout(ctx, remirrorTimeout)
 	defer cancel()
 	// The guest has moved even if this times out.
 	_ = c.Await(ctx, s.Before.Guest, func(a raftstate.Assignment) bool {
@@ -121,12 +121,12 @@ func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit 
 // awaitTask returns the outcome of the host's task, or that of the assignment once the host no longer reports one.
 func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duration) error {
 	host, step := s.Before.Primary.Host, "it has not begun"
-	for heard := time.Now(); time.Since(heard) < limit && throttle.Sleep(ctx, taskPoll); {
-		info, silent := c.p.Reports.Of(ctx, host, peers.AnswerTime)
+	for lastProgress := time.Now(); time.Since(lastProgress) < limit && throttle.Sleep(ctx, taskPoll); {
+		info, reportErr := c.p.Reports.Of(ctx, host, peers.ResponseTimeout)
 		if i := slices.IndexFunc(info.Tasks, func(t hostinfo.Task) bool { return t.ID == s.Task && t.Lane != "" }); i >= 0 {
 			switch t := info.Tasks[i]; t.Outcome {
 			case "":
-				heard, step = time.Now(), t.Detail
+				lastProgress, step = time.Now(), t.Detail
 				continue
 			case operations.Done:
 				return nil
@@ -144,7 +144,7 @@ func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duratio
 			return nil
 		case err != nil:
 			return err
-		case silent == nil:
+		case reportErr == nil:
 			return fmt.Errorf("the daemon of %s has restarted, which ends the switchover: run the command again", host)
 		case ctx.Err() == nil:
 			step = host + " is not responding"

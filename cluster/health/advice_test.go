@@ -28,7 +28,7 @@ func TestAdviceIsOneCommand(t *testing.T) {
 			{Facts{Guest: solo, Hosts: map[string]Host{"a" + name: {Processes: []Process{{ProcessID: a.Primary}}}, "w": {}}, Voters: []string{"w"}}, []string{"guest", "hosts", name, "a" + name + ",NEW"}},
 		} {
 			said := ""
-			for _, r := range Judge(c.facts).Reasons {
+			for _, r := range Evaluate(c.facts).Reasons {
 				said += r.Remedy + "\n"
 			}
 			_, command, found := strings.Cut(said, "`pollux guest ")

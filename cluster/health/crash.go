@@ -12,7 +12,7 @@ import (
 // still replicated, and must not block its host's maintenance.
 func (h Health) Reported() Health {
 	if h.Crash != nil {
-		h.State, h.doing = Crashed, ""
+		h.State, h.activity = Crashed, ""
 		h.Reasons, h.Against = append([]Reason{*h.Crash}, h.Reasons...), append([]Reason{*h.Crash}, h.Against...)
 	}
 	return h
@@ -24,7 +24,7 @@ func IsOutage(state string) bool { return IsDown(state) || state == Crashed }
 func (f *Facts) crash() *Reason {
 	a := f.Guest
 	p := f.process(a.Primary) // of any term: a new replica does not end a crash
-	if !a.Runs() || a.Desired != raftstate.DesiredRunning || f.life(a.Primary) != lives || p == nil || p.Status == nil {
+	if !a.Runs() || a.Desired != raftstate.DesiredRunning || f.liveness(a.Primary) != alive || p == nil || p.Status == nil {
 		return nil
 	}
 	if p.Status.Kept != "" {
@@ -42,8 +42,8 @@ func (f *Facts) crash() *Reason {
 	return nil
 }
 
-func pausedText(kept string) string {
-	switch kept {
+func pausedText(cause string) string {
+	switch cause {
 	case "panic":
 		return "the guest's kernel has panicked, paused for a dump"
 	case "watchdog":

@@ -20,7 +20,7 @@ func TestCrashedGuests(t *testing.T) {
 		"in a new term":   {facts(paused, assigned(solo), assigned(func(a *raftstate.Assignment) { a.Term++ })), Solo, Crashed},
 		"ordered to stop": {facts(paused, assigned(unwanted)), Stopping, Stopping},
 	} {
-		if h := Judge(c.facts); h.State != c.state || h.Reported().State != c.reported {
+		if h := Evaluate(c.facts); h.State != c.state || h.Reported().State != c.reported {
 			t.Errorf("%s: %s, reported as %s", name, h.State, h.Reported().State)
 		}
 	}

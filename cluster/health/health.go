@@ -52,7 +52,7 @@ type Reason struct {
 	Text   string `json:"text"`
 	Remedy string `json:"remedy,omitempty"` // what to do about it
 	// Since is when it began, by the clock of the reporting host, or zero if unknown.
-	Since ipc.Moment `json:"since,omitzero"`
+	Since ipc.Timestamp `json:"since,omitzero"`
 }
 
 // text formats the reason as one line, optionally with the remedy.
@@ -73,32 +73,32 @@ func (r Reason) text(remedy bool) string {
 
 // Codes of reasons.
 const (
-	NoMajority   = "no-majority"    // without the guest's host, too few voters are left to decide a failover
-	HostSilent   = "host-silent"    // a host's daemon does not respond
-	ReplicaEnded = "replica-ended"  // the replica's process has exited
-	HostEnds     = "host-ends"      // a host is being shut down
-	NetworkLost  = "network-lost"   // the replica's host has lost a network of the guest
-	VLANMissing  = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
-	CardSilent   = "card-silent"    // a NIC of the guest is cut off on the replica's host
-	NoRoom       = "no-room"        // the replica's disks, or a Raft log that a failover needs, are out of space
-	ReplicaLag   = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged
-	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest has exited or is unreachable
-	NoCopy       = "no-copy"        // a host responds, and reports why it can't hold the replica
-	NoDisk       = "no-disk"        // the current disk copy is on a host that does not respond
-	NoMemory     = "no-memory"      // the saved memory is on hosts that don't respond
-	NotStarted   = "not-started"    // the host that should start the guest reports why it can't
-	NoStream     = "no-stream"      // the primary can't reach the replica, or is rejected by it
-	ReplicaOff   = "replica-off"    // the replica was slow or dropped, and is not used for a while
-	Undecided    = "undecided"      // the guest waits for Raft's decision
-	HostFault    = "host-fault"     // the guest's host can't run it any more
-	PageLost     = "page-lost"      // a damaged page of the guest's memory keeps it from being mirrored
-	HostFenced   = "host-fenced"    // the replica's host is being switched off by another member
-	NoMedium     = "no-medium"      // the replica's host lacks the medium in the guest's drive
-	Unfit        = "unfit"          // the replica's host could not continue the guest
-	Restarting   = "restarting"     // the guest has failed over to its mirror, and is not up yet
-	CrashPaused  = "crash-paused"   // the guest is paused after a crash
-	CrashLoop    = "crash-loop"     // the guest fails at every boot
-	OneHost      = "one-host"       // the guest has no second host
+	NoMajority       = "no-majority"    // without the guest's host, too few voters are left to decide a failover
+	HostSilent       = "host-silent"    // a host's daemon does not respond
+	ReplicaEnded     = "replica-ended"  // the replica's process has exited
+	HostShuttingDown = "host-ends"      // a host is being shut down
+	NetworkLost      = "network-lost"   // the replica's host has lost a network of the guest
+	VLANMissing      = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
+	NICSilent        = "card-silent"    // a NIC of the guest is cut off on the replica's host
+	NoSpace          = "no-room"        // the replica's disks, or a Raft log that a failover needs, are out of space
+	ReplicaLag       = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged
+	NotRunning       = "nobody-runs-it" // the process that ran the guest has exited or is unreachable
+	NoCopy           = "no-copy"        // a host responds, and reports why it can't hold the replica
+	NoDisk           = "no-disk"        // the current disk copy is on a host that does not respond
+	NoMemory         = "no-memory"      // the saved memory is on hosts that don't respond
+	NotStarted       = "not-started"    // the host that should start the guest reports why it can't
+	NoStream         = "no-stream"      // the primary can't reach the replica, or is rejected by it
+	ReplicaOff       = "replica-off"    // the replica was slow or dropped, and is not used for a while
+	Undecided        = "undecided"      // the guest waits for Raft's decision
+	HostFault        = "host-fault"     // the guest's host can't run it any more
+	PageLost         = "page-lost"      // a damaged page of the guest's memory keeps it from being mirrored
+	HostFenced       = "host-fenced"    // the replica's host is being switched off by another member
+	NoMedium         = "no-medium"      // the replica's host lacks the medium in the guest's drive
+	Unfit            = "unfit"          // the replica's host could not continue the guest
+	Restarting       = "restarting"     // the guest has failed over to its mirror, and is not up yet
+	CrashPaused      = "crash-paused"   // the guest is paused after a crash
+	CrashLoop        = "crash-loop"     // the guest fails at every boot
+	OneHost          = "one-host"       // the guest has no second host
 )
 
 // Facts are a snapshot of what one member knows about one guest.
@@ -108,7 +108,7 @@ type Facts struct {
 	// report.
 	Hosts map[string]Host
 	// Silent holds since when each unresponsive member has been silent, if known.
-	Silent map[string]ipc.Moment
+	Silent map[string]ipc.Timestamp
 	// Voters are the Raft voters, whether they respond or not.
 	Voters []string
 }
@@ -117,18 +117,18 @@ type Facts struct {
 type Host struct {
 	Processes []Process // the guest's live processes there
 	// Stale is true if the report may predate the guest's last change, so a process that it lacks may be alive.
-	Older bool
+	Stale bool
 	// Note is what keeps the guest from its desired state on that host, and NoteSince is when that began.
 	Note      string
-	NoteSince ipc.Moment
+	NoteSince ipc.Timestamp
 	// Forced is why the guest was forced off there.
 	Forced string
 	// ShuttingDown is true if the host is shutting down, and is moving or stopping its guests.
-	Ends bool
+	ShuttingDown bool
 	// LogFull is true if its Raft log can't be written for lack of disk space.
 	LogFull bool
 	// Obstacles are reasons why the guest could not continue there after a failover now.
-	Hindrances []Reason
+	Obstacles []Reason
 	// Missing is why a disk file there is not the copy that the host has recorded.
 	Missing string
 	// Inconsistent is set while its disk copy is inconsistent.
@@ -164,29 +164,29 @@ type Health struct {
 	// Copy is set while a mirrored guest's memory is being copied.
 	Copy *MemoryCopy
 
-	doing string // what is happening now, if there are no Reasons
+	activity string // what is happening now, if there are no Reasons
 }
 
 // liveness is what is known about whether a process is alive.
-type life int
+type liveness int
 
 const (
-	ended  life = iota
-	silent      // its host does not respond
-	lives
+	exited liveness = iota
+	silent          // its host does not respond
+	alive
 )
 
-func (f *Facts) life(p raftstate.ProcessID) life {
+func (f *Facts) liveness(p raftstate.ProcessID) liveness {
 	h, answers := f.Hosts[p.Host]
 	switch {
 	case p.IsZero() || f.Guest.IsGone(p):
-		return ended
+		return exited
 	case !answers:
 		return silent
-	case h.Older || f.process(p) != nil:
-		return lives
+	case h.Stale || f.process(p) != nil:
+		return alive
 	}
-	return ended
+	return exited
 }
 
 func (f *Facts) process(p raftstate.ProcessID) *Process {
@@ -198,7 +198,7 @@ func (f *Facts) process(p raftstate.ProcessID) *Process {
 }
 
 // reportedMode returns the mode that a process reports for the guest's current term, or "".
-func (f *Facts) says(p raftstate.ProcessID) string {
+func (f *Facts) reportedMode(p raftstate.ProcessID) string {
 	if o := f.process(p); o != nil && o.Status != nil && o.Status.Term == f.Guest.Term {
 		return o.Status.Mode
 	}
@@ -210,24 +210,24 @@ func (f *Facts) votes(without string) eligibility.Votes {
 	all := make(eligibility.Votes, 0, len(f.Voters))
 	for _, v := range f.Voters {
 		_, answers := f.Hosts[v]
-		all = append(all, eligibility.Vote{Name: v, Answers: answers})
+		all = append(all, eligibility.Vote{Name: v, Responding: answers})
 	}
 	return all.Without(without)
 }
 
 // majority reports whether a quorum of voters responds without one host.
-func (f *Facts) majority(without string) bool { return f.votes(without).Decide() }
+func (f *Facts) majority(without string) bool { return f.votes(without).HasQuorum() }
 
 // Evaluate returns the health of a guest.
-func Judge(f Facts) Health {
+func Evaluate(f Facts) Health {
 	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy()}
 	switch h.State {
 	case Protected, Mirrored:
-		if h.Reasons = f.spoils(); len(h.Reasons) > 0 {
+		if h.Reasons = f.failoverBlockers(); len(h.Reasons) > 0 {
 			h.State = Unprotected
 		}
 	case Solo:
-		h.Reasons = f.causes(f.nobodyElse())
+		h.Reasons = f.causes(f.noReplicaReasons())
 	case Syncing, Switching:
 		h.Reasons = f.causes(nil)
 	case Deciding:
@@ -240,15 +240,15 @@ func Judge(f Facts) Health {
 	case Down, Lost, Unknown:
 		h.Reasons = f.down(h.State)
 	case Stopping:
-		if f.life(f.Guest.Primary) == silent {
+		if f.liveness(f.Guest.Primary) == silent {
 			h.Reasons = []Reason{f.hostSilent(f.Guest.Primary.Host, "which ran the guest last")}
 		}
 	}
-	if host := f.Guest.Primary.Host; f.life(f.Guest.Primary) == lives && f.Guest.Runs() && f.Hosts[host].Ends {
-		h.Reasons = append([]Reason{{Code: HostEnds, Host: host, Text: host + " is shutting down: the guest moves to its replica, or stops"}}, h.Reasons...)
+	if host := f.Guest.Primary.Host; f.liveness(f.Guest.Primary) == alive && f.Guest.Runs() && f.Hosts[host].ShuttingDown {
+		h.Reasons = append([]Reason{{Code: HostShuttingDown, Host: host, Text: host + " is shutting down: the guest moves to its replica, or stops"}}, h.Reasons...)
 	}
 	if len(h.Reasons) == 0 {
-		h.doing = f.doing(h.State)
+		h.activity = f.activity(h.State)
 	}
 	h.Detail = f.detail(h)
 	h.Against = f.against(h)
@@ -258,31 +258,31 @@ func Judge(f Facts) Health {
 // state returns the guest's state, disregarding what would block a failover.
 func (f *Facts) state() string {
 	a := f.Guest
-	primary, replica := f.life(a.Primary), f.life(a.Replica)
+	primary, replica := f.liveness(a.Primary), f.liveness(a.Replica)
 	switch {
 	case a.Suspended.Stands():
 		return f.suspendedState()
 	case a.Mode == raftstate.Stopped && a.Desired != raftstate.DesiredRunning:
 		return Stopped
-	case a.Mode == raftstate.Stopped, primary == ended && replica == ended && a.Desired == raftstate.DesiredRunning:
-		return f.starts()
-	case primary == ended && a.Mode == raftstate.Protected && replica == lives:
+	case a.Mode == raftstate.Stopped, primary == exited && replica == exited && a.Desired == raftstate.DesiredRunning:
+		return f.startState()
+	case primary == exited && a.Mode == raftstate.Protected && replica == alive:
 		return Deciding
-	case a.Desired == raftstate.DesiredStopped, a.Reboot && primary == lives:
+	case a.Desired == raftstate.DesiredStopped, a.Reboot && primary == alive:
 		return Stopping
-	case primary == ended, primary == silent && replica != lives:
+	case primary == exited, primary == silent && replica != alive:
 		// A replica whose daemon is down takes over when that is back. Until then the guest does not run.
 		if !f.majority("") {
 			return Unknown
 		}
 		return Down
-	case f.knows(ipc.FactAwaitsBoot) != nil:
+	case f.primaryFact(ipc.FactAwaitsBoot) != nil:
 		return Starting
-	case f.says(a.Replica) == Deciding:
+	case f.reportedMode(a.Replica) == Deciding:
 		return Deciding // the replica has lost its primary, and requests a failover
 	}
 	// If the replica does not miss its primary, the primary is alive, whatever the state of its daemon.
-	switch mode := f.says(a.Primary); mode {
+	switch mode := f.reportedMode(a.Primary); mode {
 	case Syncing, Deciding, Switching:
 		return mode
 	}
@@ -291,7 +291,7 @@ func (f *Facts) state() string {
 
 // startState returns the state of a guest that should run but has no processes. Normally the host with its current disk
 // is about to start it.
-func (f *Facts) starts() string {
+func (f *Facts) startState() string {
 	a := f.Guest
 	if !f.majority("") {
 		return Unknown
@@ -315,16 +315,16 @@ func (f *Facts) starts() string {
 }
 
 // failoverBlockers returns the reasons why a failover would fail now.
-func (f *Facts) spoils() []Reason {
+func (f *Facts) failoverBlockers() []Reason {
 	a := f.Guest
 	var all []Reason
 	if !f.majority(a.Primary.Host) {
 		all = append(all, f.noMajority(a.Primary.Host))
 	}
-	switch f.life(a.Replica) {
+	switch f.liveness(a.Replica) {
 	case silent:
 		all = append(all, f.hostSilent(a.Replica.Host, "which holds the guest's replica"))
-	case ended:
+	case exited:
 		all = append(all, Reason{
 			Code: ReplicaEnded, Host: a.Replica.Host, Text: fmt.Sprintf("the guest's replica on %s has exited", a.Replica.Host),
 			Remedy: fmt.Sprintf("%s starts a new one automatically; if it does not, check its daemon's log", a.Replica.Host),
@@ -332,11 +332,11 @@ func (f *Facts) spoils() []Reason {
 	}
 	if p := f.process(a.Replica); p != nil && p.Status != nil && p.Status.NoRoom != "" {
 		all = append(all, Reason{
-			Code: NoRoom, Host: a.Replica.Host, Text: fmt.Sprintf("a failover to %s would wait for disk space: %s", a.Replica.Host, p.Status.NoRoom), Remedy: "free up disk space there",
+			Code: NoSpace, Host: a.Replica.Host, Text: fmt.Sprintf("a failover to %s would wait for disk space: %s", a.Replica.Host, p.Status.NoRoom), Remedy: "free up disk space there",
 		})
 	}
 	if p := f.process(a.Replica); p != nil && p.Status != nil {
-		for _, t := range hear(p.Status) {
+		for _, t := range findings(p.Status) {
 			if t.Code == ReplicaLag {
 				all = append(all, t.Reason)
 			}
@@ -352,11 +352,11 @@ func (f *Facts) spoils() []Reason {
 			}
 		}
 	}
-	if f.life(a.Primary) == silent {
+	if f.liveness(a.Primary) == silent {
 		// The guest would need that daemon to continue without its replica.
 		all = append(all, f.hostSilent(a.Primary.Host, "on which the guest runs"))
 	}
-	return slices.Concat(all, f.fullLogs(), f.Hosts[a.Replica.Host].Hindrances)
+	return slices.Concat(all, f.fullLogs(), f.Hosts[a.Replica.Host].Obstacles)
 }
 
 // fullLogs names the members whose Raft log a failover would wait for: the replica's host, and voters that the quorum needs.
@@ -370,9 +370,9 @@ func (f *Facts) fullLogs() (all []Reason) {
 	}
 	slices.Sort(full)
 	for _, name := range full {
-		if name == a.Replica.Host || slices.Contains(f.Voters, name) && !f.votes(a.Primary.Host).Without(full...).Decide() {
+		if name == a.Replica.Host || slices.Contains(f.Voters, name) && !f.votes(a.Primary.Host).Without(full...).HasQuorum() {
 			all = append(all, Reason{
-				Code: NoRoom, Host: name, Text: fmt.Sprintf("a failover would wait for disk space for the Raft log on %s", name), Remedy: "free up space in its state_dir",
+				Code: NoSpace, Host: name, Text: fmt.Sprintf("a failover would wait for disk space for the Raft log on %s", name), Remedy: "free up space in its state_dir",
 			})
 		}
 	}
@@ -383,7 +383,7 @@ func (f *Facts) fullLogs() (all []Reason) {
 // it has one.
 func (f *Facts) against(h Health) []Reason {
 	a := f.Guest
-	if CanFailOver(h.State) || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
+	if CanFailOver(h.State) || h.State == Unprotected || IsInactive(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
 		return h.Reasons
 	}
 	all := slices.Clone(h.Reasons)
@@ -397,23 +397,23 @@ func (f *Facts) against(h Health) []Reason {
 	if a.Primary.Host != "" && !f.majority(a.Primary.Host) {
 		add(f.noMajority(a.Primary.Host))
 	}
-	var hindered []Reason
+	var obstacles []Reason
 	for _, name := range a.Spec.Hosts {
 		o, answers := f.Hosts[name]
 		switch {
 		case name == a.Primary.Host || !answers:
-		case len(o.Hindrances) == 0 && o.Note == "":
+		case len(o.Obstacles) == 0 && o.Note == "":
 			return all // this host could take over
 		default:
-			hindered = append(hindered, o.Hindrances...)
+			obstacles = append(obstacles, o.Obstacles...)
 		}
 	}
-	add(hindered...)
+	add(obstacles...)
 	return all
 }
 
 // noReplicaReasons returns why none of the guest's other hosts can hold its replica, or nil if one is about to.
-func (f *Facts) nobodyElse() (all []Reason) {
+func (f *Facts) noReplicaReasons() (all []Reason) {
 	a := f.Guest
 	if len(a.Spec.Hosts) < 2 {
 		return []Reason{{Code: OneHost, Text: "it has no second host"}}
@@ -445,7 +445,7 @@ func (f *Facts) hostSilent(host, what string) Reason {
 
 func (f *Facts) noMajority(without string) Reason {
 	votes := f.votes(without)
-	there := votes.Who(true)
+	there := votes.Names(true)
 	r := Reason{Code: NoMajority, Remedy: "bring the missing voters back"}
 	who := "none"
 	if len(there) > 0 {
@@ -487,10 +487,10 @@ func (f *Facts) down(state string) []Reason {
 			did := map[bool]string{true: "ran it last", false: "held its replica"}[p == a.Primary]
 			switch {
 			case p.IsZero():
-			case f.life(p) == silent:
-				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s and is not responding", p.Host, did), Since: f.Silent[p.Host]})
-			case f.life(p) == ended:
-				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s, and its process has exited", p.Host, did)})
+			case f.liveness(p) == silent:
+				all = append(all, Reason{Code: NotRunning, Host: p.Host, Text: fmt.Sprintf("%s %s and is not responding", p.Host, did), Since: f.Silent[p.Host]})
+			case f.liveness(p) == exited:
+				all = append(all, Reason{Code: NotRunning, Host: p.Host, Text: fmt.Sprintf("%s %s, and its process has exited", p.Host, did)})
 			}
 		}
 	}
@@ -500,14 +500,14 @@ func (f *Facts) down(state string) []Reason {
 		})
 	}
 	if i := slices.IndexFunc(all, func(r Reason) bool { return r.Code != NoMajority }); i >= 0 && state != Unknown {
-		all[i].Remedy = f.order()
+		all[i].Remedy = f.startRemedy()
 	}
 	return all
 }
 
 // startRemedy explains how a guest that is down starts again: automatically when a host is back, or by a command, and
 // what that may lose.
-func (f *Facts) order() string {
+func (f *Facts) startRemedy() string {
 	a := f.Guest
 	var off, here []string
 	for _, name := range a.Spec.Hosts {
@@ -535,14 +535,14 @@ func (f *Facts) order() string {
 	if a.CanStartWithoutMirror(host) {
 		back = fmt.Sprintf("%s starts it without its mirror after %v, if its disks are current and all members are upgraded. Otherwise %s", host, raftstate.MirrorPrecedence, back)
 	}
-	order := []string{"pollux", "guest", "start", a.Guest, "--host", host}
+	argv := []string{"pollux", "guest", "start", a.Guest, "--host", host}
 	for _, p := range a.ProcessIDs() {
 		if p.Host != host && !p.IsZero() && !a.IsGone(p) {
-			order = append(order, "--host-off", p.Host)
+			argv = append(argv, "--host-off", p.Host)
 		}
 	}
 	return fmt.Sprintf("%s. If that is impossible and %s is certainly powered off: `%s --accept-loss REASON` starts it from the disk of %s, and %s",
-		back, strings.Join(off, " and "), textfmt.Shell(order...), host, f.loss(host))
+		back, strings.Join(off, " and "), textfmt.Shell(argv...), host, f.loss(host))
 }
 
 // loss describes what a start from a host's disk may lose.
@@ -569,12 +569,12 @@ func (h Health) Sentence() string {
 	for _, r := range h.Reasons {
 		texts = append(texts, r.text(true))
 	}
-	return strings.Join(texts, "; ") + h.doing
+	return strings.Join(texts, "; ") + h.activity
 }
 
 // Alarm returns the text of the guest's alarm, or "" if no action is needed.
 func (h Health) Alarm(a raftstate.Assignment) string {
-	what, why := h.wrong(a), h.Sentence()
+	what, why := h.problem(a), h.Sentence()
 	if what == "" || why == "" {
 		return what
 	}
@@ -582,7 +582,7 @@ func (h Health) Alarm(a raftstate.Assignment) string {
 }
 
 // TextAndRemedy is like Alarm, but returns the remedy separately.
-func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
+func (h Health) TextAndRemedy(a raftstate.Assignment) (text, remedy string) {
 	var whys, remedies []string
 	for _, r := range h.Reasons {
 		whys = append(whys, Reason{Text: r.Text}.text(false))
@@ -590,8 +590,8 @@ func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
 			remedies = append(remedies, r.Remedy)
 		}
 	}
-	text = h.wrong(a)
-	if why := strings.Join(whys, "; ") + h.doing; text != "" && why != "" {
+	text = h.problem(a)
+	if why := strings.Join(whys, "; ") + h.activity; text != "" && why != "" {
 		text += ": " + why
 	}
 	return text, strings.Join(remedies, "; ")
@@ -599,7 +599,7 @@ func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
 
 // problem returns a message if a guest that should run does not, or would not survive the loss of its host, and ""
 // otherwise.
-func (h Health) wrong(a raftstate.Assignment) string {
+func (h Health) problem(a raftstate.Assignment) string {
 	switch {
 	case a.Desired != raftstate.DesiredRunning:
 		return ""

@@ -51,7 +51,7 @@ func says(name string, ps ...Process) func(*Facts) {
 func ends(name string) func(*Facts) {
 	return func(f *Facts) {
 		h := f.Hosts[name]
-		h.Ends = true
+		h.ShuttingDown = true
 		f.Hosts[name] = h
 	}
 }
@@ -101,7 +101,7 @@ func TestJudge(t *testing.T) {
 			f.Hosts["c"], f.Hosts["d"] = Host{}, Host{}
 		}), Unprotected, "host-silent b", "start it on b"},
 		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "starts a new one"},
-		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Older: true} }), Protected, "", ""},
+		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Stale: true} }), Protected, "", ""},
 		{"the replica has said nothing yet", facts(says("b", Process{ProcessID: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
 		{"the replica's disk is full", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
@@ -111,12 +111,12 @@ func TestJudge(t *testing.T) {
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
 		{"the replica's host has a hindrance", facts(func(f *Facts) {
 			h := f.Hosts["b"]
-			h.Hindrances = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "mend it"}}
+			h.Obstacles = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "mend it"}}
 			f.Hosts["b"] = h
 		}), Unprotected, "x b", "b has no network (mend it)"},
 		{"the primary's host has one", facts(func(f *Facts) {
 			h := f.Hosts["a"]
-			h.Hindrances = []Reason{{Code: "x", Host: "a"}}
+			h.Obstacles = []Reason{{Code: "x", Host: "a"}}
 			f.Hosts["a"] = h
 		}), Protected, "", ""},
 
@@ -164,7 +164,7 @@ func TestJudge(t *testing.T) {
 		{"it is stopped", facts(assigned(stopped), assigned(unwanted), silence("a")), Stopped, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := Judge(c.facts)
+			h := Evaluate(c.facts)
 			var codes []string
 			for _, r := range h.Reasons {
 				codes = append(codes, r.Code+" "+r.Host)
@@ -185,15 +185,15 @@ func TestJudge(t *testing.T) {
 // Behind what is wrong the detail has the word of the process that runs the guest, or a host's.
 func TestDetail(t *testing.T) {
 	f := facts(assigned(solo), notes("b", "no bridge lan"))
-	if d := Judge(f).Detail; d != "b: no bridge lan" {
+	if d := Evaluate(f).Detail; d != "b: no bridge lan" {
 		t.Errorf("%q", d)
 	}
 	f.Hosts["a"].Processes[0].Status.Detail = "the guest is waiting"
-	if d := Judge(f).Detail; d != "b: no bridge lan; the guest is waiting" {
+	if d := Evaluate(f).Detail; d != "b: no bridge lan; the guest is waiting" {
 		t.Errorf("%q", d)
 	}
 	f = facts(assigned(stopped), silence("a"), notes("b", "no program"))
-	if d := Judge(f).Detail; d != "its current disk is on a, which is not responding; b: no program" {
+	if d := Evaluate(f).Detail; d != "its current disk is on a, which is not responding; b: no program" {
 		t.Errorf("%q", d)
 	}
 }
@@ -229,7 +229,7 @@ func TestNoStateLies(t *testing.T) {
 			if n>>8&1 != 0 {
 				f.Guest.CurrentDisk.Host = "b"
 			}
-			h := Judge(f)
+			h := Evaluate(f)
 			runs := slices.Contains([]string{Solo, Syncing, Protected, Unprotected, Switching}, h.State)
 			living := func(p raftstate.ProcessID) bool { return len(f.Hosts[p.Host].Processes) > 0 && !f.Guest.IsGone(p) }
 			if runs && !living(onA) && !living(onB) {

@@ -10,7 +10,7 @@ import (
 // Inconsistent describes a disk copy whose blocks are from different times, for example during a sync.
 type Inconsistent struct {
 	// Previous is the time of the state to which it can be rolled back, or zero if none was kept.
-	Previous ipc.Moment `json:"previous,omitzero"`
+	Previous ipc.Timestamp `json:"previous,omitzero"`
 	// ChangedInUse is true if the copy was rolled back while it was open. Mounting other storage can't repair that.
 	ChangedInUse bool `json:"changed_in_use,omitempty"`
 }

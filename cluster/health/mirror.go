@@ -41,9 +41,9 @@ func (f *Facts) memoryCopy() *MemoryCopy {
 // mirrored describes a guest in the state Mirrored.
 func (f *Facts) mirrored() string {
 	text := MirrorPromise(f.Guest.Primary.Host, f.Guest.Replica.Host)
-	switch c, fallback := f.memoryCopy(), f.knows(ipc.FactFallback); {
-	case c != nil && c.Total == 0 && f.knows(ipc.FactPageLost) != nil:
-		return fmt.Sprintf("%s; its memory can't be copied until it is restarted: %s", text, f.knows(ipc.FactPageLost).Text)
+	switch c, fallback := f.memoryCopy(), f.primaryFact(ipc.FactFallback); {
+	case c != nil && c.Total == 0 && f.primaryFact(ipc.FactPageLost) != nil:
+		return fmt.Sprintf("%s; its memory can't be copied until it is restarted: %s", text, f.primaryFact(ipc.FactPageLost).Text)
 	case c != nil:
 		purpose := "to make it fault tolerant"
 		if c.Switchover {
@@ -78,7 +78,7 @@ func (f *Facts) pendingMirror() string {
 // pendingRestart returns what a mirror that has lost its primary is waiting for, or "".
 func (f *Facts) pendingRestart() string {
 	a := f.Guest
-	if f.says(a.Replica) != Deciding {
+	if f.reportedMode(a.Replica) != Deciding {
 		return ""
 	}
 	fact := f.process(a.Replica).Status.Fact(ipc.FactSuspects)

@@ -19,7 +19,7 @@ func TestAMissingCopyIsReported(t *testing.T) {
 		{func(*Facts) {}, "--host b --accept-loss REASON`: everything that the guest wrote since b"},
 		{silence("b"), "--host a --accept-loss REASON`: everything that the guest wrote after"},
 	} {
-		h := Judge(facts(assigned(solo), rolledBack, c.also))
+		h := Evaluate(facts(assigned(solo), rolledBack, c.also))
 		if got := h.Sentence(); h.State != Lost || !strings.Contains(got, "it is from January") || !strings.Contains(got, c.remedy) {
 			t.Errorf("%s: %s", h.State, got)
 		}
@@ -27,7 +27,7 @@ func TestAMissingCopyIsReported(t *testing.T) {
 }
 
 func TestACopyThatChangedInUseCannotReturn(t *testing.T) {
-	h := Judge(facts(assigned(solo), silence("b"), func(f *Facts) {
+	h := Evaluate(facts(assigned(solo), silence("b"), func(f *Facts) {
 		f.Guest.Gone = []raftstate.ProcessID{f.Guest.Primary}
 		f.Hosts["a"] = Host{Missing: "it was rolled back", Inconsistent: &Inconsistent{ChangedInUse: true}}
 	}))
@@ -38,7 +38,7 @@ func TestACopyThatChangedInUseCannotReturn(t *testing.T) {
 
 func TestASuspendedGuestWithoutItsDiskIsLost(t *testing.T) {
 	for state, hosts := range map[string][]string{Lost: {"a"}, Starting: {"a", "b"}} {
-		h := Judge(facts(assigned(solo), func(f *Facts) {
+		h := Evaluate(facts(assigned(solo), func(f *Facts) {
 			f.Guest.Mode, f.Guest.Suspended = raftstate.Stopped, raftstate.Suspension{Term: f.Guest.Term, Hosts: hosts}
 			f.Hosts["a"] = Host{Missing: "it is from January"}
 		}))

@@ -13,7 +13,7 @@ type Record struct {
 // Update records a guest's health at now, in seconds by any clock. failed is true if Health.Sentence should be logged,
 // and recovered if the recovery should be. A condition that persists for less than lasting seconds, such as a replica
 // sync or a host restart, is not logged.
-func (r *Record) Look(h Health, now, lasting int64) (failed, mended bool) {
+func (r *Record) Update(h Health, now, lasting int64) (failed, recovered bool) {
 	var reasons []string
 	for _, x := range h.Reasons {
 		reasons = append(reasons, x.Code+" "+x.Host)

@@ -7,7 +7,7 @@ func TestRecord(t *testing.T) {
 	slow := Health{State: Solo, Reasons: []Reason{{Code: NoStream, Host: "b", Text: "refused"}}}
 	reworded := Health{State: Solo, Reasons: []Reason{{Code: NoStream, Host: "b", Text: "timed out"}}}
 	other := Health{State: Solo, Reasons: []Reason{{Code: NoCopy, Host: "b"}}}
-	ending := Health{State: Protected, Reasons: []Reason{{Code: HostEnds, Host: "a"}}}
+	ending := Health{State: Protected, Reasons: []Reason{{Code: HostShuttingDown, Host: "a"}}}
 	filling, well := Health{State: Syncing}, Health{State: Protected}
 	var r Record
 	for i, step := range []struct {
@@ -31,7 +31,7 @@ func TestRecord(t *testing.T) {
 		{203, ending, false, false},
 		{250, ending, false, false},
 	} {
-		if failed, mended := r.Look(step.health, step.at, 10); failed != step.failed || mended != step.mended {
+		if failed, mended := r.Update(step.health, step.at, 10); failed != step.failed || mended != step.mended {
 			t.Errorf("step %d, after %d s: %v, %v", i, step.at, failed, mended)
 		}
 	}

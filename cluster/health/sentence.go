@@ -10,14 +10,14 @@ import (
 
 // running returns the primary's status for the guest's current term, or nil. A status from an earlier term is obsolete.
 func (f *Facts) running() *ipc.Status {
-	if f.says(f.Guest.Primary) == "" {
+	if f.reportedMode(f.Guest.Primary) == "" {
 		return nil
 	}
 	return f.process(f.Guest.Primary).Status
 }
 
 // primaryFact returns the primary's fact of that kind, or nil.
-func (f *Facts) knows(kind string) *ipc.Fact { return f.running().Fact(kind) }
+func (f *Facts) primaryFact(kind string) *ipc.Fact { return f.running().Fact(kind) }
 
 // causes appends to reasons what the guest's processes report about its lack of protection. It omits NoStream for a
 // host that already has a more important reason: a host without the guest's kernel accepts no stream either.
@@ -26,7 +26,7 @@ func (f *Facts) causes(reasons []Reason) []Reason {
 		if s == nil {
 			return
 		}
-		for _, t := range hear(s) {
+		for _, t := range findings(s) {
 			named := slices.ContainsFunc(reasons, func(r Reason) bool { return r.Host == t.Host })
 			if t.cause && (len(kinds) == 0 || slices.Contains(kinds, t.Code)) && !(t.Code == NoStream && (named || f.lacks(t.Host))) {
 				reasons = append(reasons, t.Reason)
@@ -43,7 +43,7 @@ func (f *Facts) causes(reasons []Reason) []Reason {
 // lacks reports whether a host responds, and no longer has a process of the guest.
 func (f *Facts) lacks(host string) bool {
 	h, answers := f.Hosts[host]
-	return answers && !h.Older && len(h.Processes) == 0
+	return answers && !h.Stale && len(h.Processes) == 0
 }
 
 // copies returns the processes on the guest's other hosts, which hold its replica or are about to.
@@ -60,7 +60,7 @@ func (f *Facts) copies() (all []Process) {
 // not responsible.
 func (f *Facts) blocked() []Reason {
 	host := Starter(f.Guest, f.answers)
-	if f.knows(ipc.FactAwaitsBoot) != nil {
+	if f.primaryFact(ipc.FactAwaitsBoot) != nil {
 		host = f.Guest.Primary.Host
 	}
 	if h := f.Hosts[host]; h.Note != "" {
@@ -70,7 +70,7 @@ func (f *Facts) blocked() []Reason {
 }
 
 // activity describes what is happening to a guest that is not blocked, but not yet in its desired state.
-func (f *Facts) doing(state string) string {
+func (f *Facts) activity(state string) string {
 	a := f.Guest
 	if state == Mirrored {
 		return f.mirrored()
@@ -83,13 +83,13 @@ func (f *Facts) doing(state string) string {
 		if len(a.Spec.Hosts) < 2 {
 			return ""
 		}
-		if to := f.knows(ipc.FactNoStream); to != nil && !f.lacks(to.Host) {
+		if to := f.primaryFact(ipc.FactNoStream); to != nil && !f.lacks(to.Host) {
 			return "the replica on " + to.Host + " is about to synchronize"
 		}
 		others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), func(h string) bool { return h == a.Primary.Host })
 		return "the guest is waiting for a replica on " + strings.Join(others, " or ")
 	case Syncing:
-		if to := f.knows(ipc.FactStream); to != nil {
+		if to := f.primaryFact(ipc.FactStream); to != nil {
 			return Reason{Text: "the replica on " + to.Host + " is synchronizing", Since: to.Since}.text(false) + f.running().Sync.Pace()
 		}
 		return "the replica is synchronizing"
@@ -129,7 +129,7 @@ func (f *Facts) detail(h Health) string {
 	if h.Unreachable != nil {
 		add("the guest is unreachable: " + h.Unreachable.text(false))
 	}
-	add(h.doing)
+	add(h.activity)
 	if h.Restart != nil {
 		add(h.Restart.text(false))
 	}
@@ -140,8 +140,8 @@ func (f *Facts) detail(h Health) string {
 	}
 	for _, name := range f.Guest.Spec.Hosts {
 		add(f.secondCopy(name))
-		told := slices.ContainsFunc(h.Reasons, func(r Reason) bool { return r.Host == name && (r.Code == NoCopy || r.Code == NotStarted) })
-		if o := f.Hosts[name]; o.Note != "" && !told && h.State != Starting && !Rests(h.State) {
+		explained := slices.ContainsFunc(h.Reasons, func(r Reason) bool { return r.Host == name && (r.Code == NoCopy || r.Code == NotStarted) })
+		if o := f.Hosts[name]; o.Note != "" && !explained && h.State != Starting && !IsInactive(h.State) {
 			add(Reason{Text: name + ": " + o.Note, Since: o.NoteSince}.text(false))
 		}
 	}
@@ -151,10 +151,10 @@ func (f *Facts) detail(h Health) string {
 	case p.Status.Facts == nil:
 		add(p.Status.Detail) // before level 2
 	default:
-		for _, text := range beside(p.Status) {
+		for _, text := range statusNotes(p.Status) {
 			add(text)
 		}
-		for _, t := range hear(p.Status) {
+		for _, t := range findings(p.Status) {
 			if !t.cause {
 				add(t.text(false))
 			}
@@ -165,8 +165,8 @@ func (f *Facts) detail(h Health) string {
 			continue
 		}
 		for _, fact := range c.Status.Facts {
-			if fact.Kind == ipc.FactAsks { // a replica's other facts concern only that process
-				add(tell(fact, c.ProcessID.Host).text(false))
+			if fact.Kind == ipc.FactRequestsFailover { // a replica's other facts concern only that process
+				add(describeFact(fact, c.ProcessID.Host).text(false))
 			}
 		}
 	}

@@ -11,7 +11,9 @@ import (
 )
 
 // IsInactive reports whether state means that the guest is not running, and is not meant to.
-func Rests(state string) bool { return state == Stopped || state == Suspending || state == Suspended }
+func IsInactive(state string) bool {
+	return state == Stopped || state == Suspending || state == Suspended
+}
 
 func (f *Facts) answers(host string) bool {
 	_, answers := f.Hosts[host]

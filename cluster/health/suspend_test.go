@@ -33,11 +33,11 @@ func TestASuspendedGuest(t *testing.T) {
 	} {
 		c.s.Term = 5
 		f := facts(append(changes{assigned(stopped), assigned(unwanted), says("a"), says("b"), assigned(func(a *raftstate.Assignment) { a.Suspended = c.s })}, c.changes...)...)
-		h := Judge(f)
+		h := Evaluate(f)
 		if h.State != c.state || !strings.Contains(h.Detail, c.detail) {
 			t.Errorf("%+v: %s (%s), want %s (%s)", c.s, h.State, h.Detail, c.state, c.detail)
 		}
-		if alarm := h.Alarm(f.Guest); Rests(h.State) != (alarm == "") || strings.Contains(alarm, "accept-loss") {
+		if alarm := h.Alarm(f.Guest); IsInactive(h.State) != (alarm == "") || strings.Contains(alarm, "accept-loss") {
 			t.Errorf("%+v is %s, and the alarm is %q", c.s, h.State, alarm)
 		}
 	}

@@ -62,7 +62,7 @@ func TestWhy(t *testing.T) {
 		{"its process is gone, and the call is over", facts(alone, tells("solo", refused), says("b")), Solo, "the guest is waiting for a replica on b", "", ""},
 		{"its host has no kernel for it", facts(alone, tells("solo", refused), notes("b", "no kernel")), Solo, "b: no kernel", "no-copy b", ""},
 		{"and says since when", facts(alone, tells("solo", refused), func(f *Facts) { f.Hosts["b"] = Host{Note: "no kernel", NoteSince: nine} }), Solo, "b: no kernel" + sinceNine, "no-copy b", ""},
-		{"its host is silent", facts(alone, tells("solo", refused), silence("b"), func(f *Facts) { f.Silent = map[string]ipc.Moment{"b": nine} }), Solo,
+		{"its host is silent", facts(alone, tells("solo", refused), silence("b"), func(f *Facts) { f.Silent = map[string]ipc.Timestamp{"b": nine} }), Solo,
 			"the daemon of b, which is to hold the guest's replica, is not responding" + sinceNine, "host-silent b", "start it on b"},
 		{"a failed call of an earlier term", facts(alone, tells("solo", refused), assigned(func(a *raftstate.Assignment) { a.Term++ }), says("b", saying(onB, "stopped"))), Solo, "the guest is waiting for a replica on b", "", ""},
 		{"the replica was too slow", facts(alone, tells("solo", ipc.Fact{Kind: ipc.FactReplicaOff, Host: "b", Text: "it was slow", Until: ipc.At(nine.Add(time.Minute))}, calling)), Solo,
@@ -78,7 +78,7 @@ func TestWhy(t *testing.T) {
 			"no checkpoint stream to the replica on b: connection refused" + sinceNine + "; the cluster is deciding whether the guest may continue without its replica" + sinceNine, "no-stream b,undecided b", ""},
 		{"the primary stood still", facts(tells("deciding", joined, ipc.Fact{Kind: ipc.FactDoubt, Text: "it stood still"})), Deciding,
 			"the cluster is deciding whether a still runs the guest: it stood still" + sinceNine, "undecided a", ""},
-		{"the primary is lost", facts(silence("a"), says("b", knowing(onB, "deciding", ipc.Fact{Kind: ipc.FactAsks, Text: "silence"}))), Deciding,
+		{"the primary is lost", facts(silence("a"), says("b", knowing(onB, "deciding", ipc.Fact{Kind: ipc.FactRequestsFailover, Text: "silence"}))), Deciding,
 			"the cluster is deciding which host runs the guest; b is requesting a failover: silence" + sinceNine, "", ""},
 
 		// Who is to start it says why it does not; the others say only that it is not theirs to start.
@@ -105,7 +105,7 @@ func TestWhy(t *testing.T) {
 			"b: no kernel; no stream: refused", "no-copy b", "b: no kernel"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := Judge(c.facts)
+			h := Evaluate(c.facts)
 			var codes []string
 			for _, r := range h.Reasons {
 				codes = append(codes, r.Code+" "+r.Host)
@@ -124,7 +124,7 @@ func TestWhy(t *testing.T) {
 func TestTold(t *testing.T) {
 	p := knowing(onA, "solo", ipc.Fact{Kind: ipc.FactNotice, Text: "a dump is being written"}, ipc.Fact{Kind: ipc.FactStream, Host: "b"}, ipc.Fact{Kind: ipc.FactFault, Text: "disk"})
 	p.Status.NoRoom = "disk 0 waits for room"
-	if got, want := Told(p.Status), "disk 0 waits for room; a can no longer run the guest: disk"+sinceNine+"; a dump is being written"+sinceNine; got != want {
+	if got, want := Describe(p.Status), "disk 0 waits for room; a can no longer run the guest: disk"+sinceNine+"; a dump is being written"+sinceNine; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

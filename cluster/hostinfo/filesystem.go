@@ -9,10 +9,10 @@ import (
 const (
 	// CriticalFreeBytes is the free space below which an operator must act now. A guest that lacks space never moves to
 	// a host with less.
-	LittleRoom = 64 << 20
-	fewInodes  = 1000
+	CriticalFreeBytes = 64 << 20
+	minFreeInodes     = 1000
 	// fullWarningHorizon is how long before a file system is projected to be full a warning is given.
-	fullSoon = 14 * 24 * time.Hour
+	fullWarningHorizon = 14 * 24 * time.Hour
 )
 
 // FileSystem describes a file system that the product uses on a host.
@@ -33,17 +33,17 @@ type FileSystem struct {
 }
 
 // IsFull reports whether almost no space is left. The limit is lower for small file systems, such as a witness's /run.
-func (f FileSystem) IsFull() bool { return f.FreeBytes < min(LittleRoom, f.TotalBytes/10) }
+func (f FileSystem) IsFull() bool { return f.FreeBytes < min(CriticalFreeBytes, f.TotalBytes/10) }
 
-// Trouble returns a warning if the file system is full or soon will be, else "".
-func (f FileSystem) Trouble() string {
+// Warning returns a warning if the file system is full or soon will be, else "".
+func (f FileSystem) Warning() string {
 	of := fmt.Sprintf("%s (%s)", f.Path, strings.Join(f.For, ", "))
 	switch {
 	case f.IsFull():
 		return fmt.Sprintf("only %d MiB are left in %s: free up disk space", f.FreeBytes>>20, of)
-	case f.Inodes > 0 && f.FreeInodes < min(fewInodes, f.Inodes/10):
+	case f.Inodes > 0 && f.FreeInodes < min(minFreeInodes, f.Inodes/10):
 		return fmt.Sprintf("only %d inodes are left in %s, and each file needs one: delete unneeded files", f.FreeInodes, of)
-	case f.DaysLeft != nil && *f.DaysLeft < fullSoon.Hours()/24:
+	case f.DaysLeft != nil && *f.DaysLeft < fullWarningHorizon.Hours()/24:
 		in := fmt.Sprintf("%.0f days", *f.DaysLeft)
 		if *f.DaysLeft < 2 {
 			in = fmt.Sprintf("%.0f hours", *f.DaysLeft*24)

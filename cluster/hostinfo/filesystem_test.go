@@ -27,7 +27,7 @@ func TestRoomTroubles(t *testing.T) {
 	} {
 		f := well
 		c.change(&f)
-		if got := f.Trouble(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := f.Warning(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

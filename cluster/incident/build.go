@@ -14,9 +14,9 @@ import (
 const (
 	// recurrenceWindow is how far apart the effects of a failing component, or the crashes of a guest, may be in one
 	// incident.
-	lasting = time.Hour
+	recurrenceWindow = time.Hour
 	// recurrenceThreshold incidents with the same host and cause within recurrenceWindow make the last one recurring.
-	flaps = 3
+	recurrenceThreshold = 3
 	// maxRepeats bounds the crashes and repairs of one guest in a timeline.
 	maxRepeats = 3
 )
@@ -36,7 +36,7 @@ func Build(records []Record) []Incident {
 		i := x.incident(g)
 		same := key{mark: string(i.Cause), name: i.Host}
 		earlier[same] = append(earlier[same], i.At)
-		if times := earlier[same]; len(times) >= flaps && i.At.Sub(times[len(times)-flaps]) < lasting {
+		if times := earlier[same]; len(times) >= recurrenceThreshold && i.At.Sub(times[len(times)-recurrenceThreshold]) < recurrenceWindow {
 			i.Recurring = true
 		}
 		all[len(all)-1-n] = i
@@ -59,18 +59,18 @@ func (x *index) groups() (all []*group) {
 		}
 		cause := r.ownCause()
 		ofHost, ofGuest, back := key{mark: string(cause), name: r.host()}, key{mark: r.Mark, name: r.Guest}, x.about(MarkMeasurements, r)
-		g, window := latest[ofHost], lasting
+		g, window := latest[ofHost], recurrenceWindow
 		if cause == Unknown || cause == GuestCrash {
-			window = together + r.delay()
+			window = correlationWindow + r.delay()
 		}
 		switch {
-		case cause == GuestCrash && latest[ofGuest].takes(r, lasting):
+		case cause == GuestCrash && latest[ofGuest].accepts(r, recurrenceWindow):
 			g = latest[ofGuest]
 		case cause == Unknown && byReturn[back] != nil: // a guest without a replica restarts only when its host is back
 			g = byReturn[back]
-		case outage != nil && x.downSince(r).Sub(x.downSince(outage.records[0])).Abs() <= 2*SampleEvery: // hosts that went down together
+		case outage != nil && x.downSince(r).Sub(x.downSince(outage.records[0])).Abs() <= 2*SampleInterval: // hosts that went down together
 			g = outage
-		case !g.takes(r, window):
+		case !g.accepts(r, window):
 			g = &group{moved: map[string]bool{}}
 			all, latest[ofHost] = append(all, g), g
 			if !x.downSince(r).IsZero() {
@@ -93,8 +93,8 @@ func (x *index) groups() (all []*group) {
 func addLostReplicas(byHost map[string][]*group, lost []*Record) {
 	for _, r := range lost {
 		near := byHost[r.host()]
-		n, _ := slices.BinarySearchFunc(near, r.At().Add(-together), func(g *group, t time.Time) int { return g.records[0].At().Compare(t) })
-		if n < len(near) && near[n].records[0].At().Sub(r.At()) <= together+near[n].records[0].delay() && !near[n].moved[r.Guest] {
+		n, _ := slices.BinarySearchFunc(near, r.At().Add(-correlationWindow), func(g *group, t time.Time) int { return g.records[0].At().Compare(t) })
+		if n < len(near) && near[n].records[0].At().Sub(r.At()) <= correlationWindow+near[n].records[0].delay() && !near[n].moved[r.Guest] {
 			near[n].records, near[n].moved[r.Guest] = append(near[n].records, r), true
 		}
 	}
@@ -102,7 +102,7 @@ func addLostReplicas(byHost map[string][]*group, lost []*Record) {
 
 // accepts reports whether a record continues a group. If a guest leaves a host for the second time, that is another
 // fault.
-func (g *group) takes(r *Record, window time.Duration) bool {
+func (g *group) accepts(r *Record, window time.Duration) bool {
 	if g == nil || r.Effect.changesRoles() && g.moved[r.Guest] {
 		return false
 	}
@@ -118,7 +118,7 @@ func (r *Record) id() string {
 func (x *index) incident(g *group) Incident {
 	lead := g.records[0]
 	i := Incident{ID: lead.id(), At: lead.At(), Host: lead.host()}
-	i.Recurring = lead.ownCause() != Unknown && g.records[len(g.records)-1].At().Sub(i.At) > 2*together
+	i.Recurring = lead.ownCause() != Unknown && g.records[len(g.records)-1].At().Sub(i.At) > 2*correlationWindow
 	var best diagnosis
 	positions, clues := map[key]int{}, map[string]bool{}
 	for _, r := range g.records {

@@ -30,7 +30,7 @@ func TestHostFailure(t *testing.T) {
 	s.gone("a")
 	s.expect(s.build(1)[0], "Host a failed at 03:36. ehr continued on b after 0.12 s. pacs kept running on b without a replica. Nothing was lost. "+
 		"Protection is not back yet for ehr, pacs.")
-	now := Update(s.build(1), func(g string) Present { return Present{Assignment: *s.guest(g)} }, func(string) []string { return []string{"solo"} })[0]
+	now := Update(s.build(1), func(g string) GuestState { return GuestState{Assignment: *s.guest(g)} }, func(string) []string { return []string{"solo"} })[0]
 	if !strings.HasPrefix(now.Impact, "solo went down with a.") || strings.Contains(now.Loss, "Nothing") || len(now.Pending) != 3 {
 		t.Errorf("with a guest that had no replica: %+v", now)
 	}
@@ -92,7 +92,7 @@ func TestCauses(t *testing.T) {
 	}
 	measured := func(sample Sample) clue {
 		return func(s *scene, _ string) {
-			sample.At = s.now.Add(SampleEvery)
+			sample.At = s.now.Add(SampleInterval)
 			s.mark("a", "", Detail{Mark: MarkMeasurements, Samples: []Sample{sample}})
 		}
 	}
@@ -156,7 +156,7 @@ func TestEvacuationLastsWithTheFault(t *testing.T) {
 	a := s.guest("ehr")
 	a.PrimaryTerm = a.Term
 	for _, cutOff := range []bool{true, false} {
-		if i := Update(s.build(1), func(string) Present { return Present{Assignment: *a, ReplicaCutOff: cutOff} }, nil)[0]; i.Open() != cutOff {
+		if i := Update(s.build(1), func(string) GuestState { return GuestState{Assignment: *a, ReplicaCutOff: cutOff} }, nil)[0]; i.Open() != cutOff {
 			t.Errorf("cut off %v: %+v", cutOff, i)
 		}
 	}
@@ -191,7 +191,7 @@ func TestFlappingHost(t *testing.T) {
 		s.failOver("ehr")
 		s.decide("ehr", raftstate.Command{Kind: raftstate.Protect})
 		s.decide("ehr", raftstate.Command{Kind: raftstate.Switchover})
-		if i := s.build(n)[0]; i.Recurring != (n >= flaps) {
+		if i := s.build(n)[0]; i.Recurring != (n >= recurrenceThreshold) {
 			t.Errorf("failure %d: %+v", n, i)
 		}
 		s.wait(10 * time.Second)
@@ -219,7 +219,7 @@ func TestCrashLoop(t *testing.T) {
 	}
 	s.wait(24 * time.Hour)
 	s.mark("a", "ehr", Detail{Mark: MarkCrash})
-	if now := Update(s.build(2), func(string) Present { return Present{Crashed: true} }, nil); !now[0].Open() || now[1].Open() {
+	if now := Update(s.build(2), func(string) GuestState { return GuestState{Crashed: true} }, nil); !now[0].Open() || now[1].Open() {
 		t.Errorf("only the newest crash is open: %+v", now)
 	}
 }
@@ -240,7 +240,7 @@ func TestLateLogKeepsAcknowledgement(t *testing.T) {
 func TestRecoveryAfterDaemonRestart(t *testing.T) {
 	s := newScene(t)
 	s.failOver("ehr")
-	if deleted := Update(s.build(1), func(string) Present { return Present{} }, nil); deleted[0].Open() {
+	if deleted := Update(s.build(1), func(string) GuestState { return GuestState{} }, nil); deleted[0].Open() {
 		t.Error("a deleted guest is pending")
 	}
 	s.trackers = map[string]*Tracker{"b": NewTracker(s.records)}

@@ -14,7 +14,7 @@ const (
 	// clockError is how far the clocks of two members may differ before a stall is no longer matched with a failover.
 	clockError = 2 * time.Second
 	// fenceWindow is how long after a failover a fencing is attributed to it.
-	fenceWithin = 10 * time.Minute
+	fenceWindow = 10 * time.Minute
 	// notablePressure and notableLatencyMS are the lowest values that an explanation mentions.
 	notablePressure, notableLatencyMS = 20, 100
 )
@@ -88,8 +88,8 @@ func (x *index) investigate(r *Record) (d diagnosis) {
 		}
 		return c
 	}
-	gone := clue(first(x.between(MarkUnreachable, host, at.Add(-together-r.delay()), at.Add(together))), "The cluster lost contact with "+host)
-	fenced := clue(first(x.between(MarkFenced, host, at, at.Add(fenceWithin))), "Host "+host+" was fenced")
+	gone := clue(first(x.between(MarkUnreachable, host, at.Add(-correlationWindow-r.delay()), at.Add(correlationWindow))), "The cluster lost contact with "+host)
+	fenced := clue(first(x.between(MarkFenced, host, at, at.Add(fenceWindow))), "Host "+host+" was fenced")
 	back := clue(x.about(MarkMeasurements, r), "Host "+host+" came back")
 	exit := clue(x.about(MarkExit, r), "The process of "+r.Guest+" on "+host+" exited")
 	hung := clue(x.about(MarkHung, r), "The process of "+r.Guest+" on "+host+" did not respond, and was killed")
@@ -98,35 +98,35 @@ func (x *index) investigate(r *Record) (d diagnosis) {
 	survived := len(samples) > 0 && samples[len(samples)-1].At.Sub(at) > clockError
 	stall, ran := x.stallBefore(r)
 	hostStall := time.Duration(peak.StallMS) * time.Millisecond
-	say := func(c Cause, format string, a ...any) { d.cause, d.explanation = c, fmt.Sprintf(format, a...) }
+	conclude := func(c Cause, format string, a ...any) { d.cause, d.explanation = c, fmt.Sprintf(format, a...) }
 	switch {
 	case stall > 0 && hostStall > stall/2:
-		say(Stall, "Both the daemon and the guest's process on %s stalled, the process for %s.", host, seconds(stall))
+		conclude(Stall, "Both the daemon and the guest's process on %s stalled, the process for %s.", host, seconds(stall))
 		d.title = "Host " + host + " stalled"
 	case stall > 0:
-		say(Stall, "The guest's process on %s stalled for %s, so its replica took over.", host, seconds(stall))
+		conclude(Stall, "The guest's process on %s stalled for %s, so its replica took over.", host, seconds(stall))
 	case ran && (peak.Retransmissions > 0 || peak.Isolated):
-		say(Network, "The guest's process on %s kept running, but its replication traffic did not reach %s.", host, r.To)
+		conclude(Network, "The guest's process on %s kept running, but its replication traffic did not reach %s.", host, r.To)
 	case hung != nil && !ran:
-		say(Stall, "The guest's process on %s stalled until it was killed.", host)
+		conclude(Stall, "The guest's process on %s stalled until it was killed.", host)
 	case exit != nil && !ran:
-		say(Process, "The guest's process on %s exited unexpectedly: %s.", host, reason(cmp.Or(exit.Reason, "it was killed, or left no message")))
+		conclude(Process, "The guest's process on %s exited unexpectedly: %s.", host, reason(cmp.Or(exit.Reason, "it was killed, or left no message")))
 	case survived && peak.Isolated && gone != nil && hostStall < time.Second:
-		say(Network, "Host %s kept running, but was cut off from the cluster.", host)
+		conclude(Network, "Host %s kept running, but was cut off from the cluster.", host)
 	case back != nil && (fenced != nil || survived || x.about(markLoser, r) != nil): // the host was still up after the failover
-		say(Unknown, "Host %s stopped responding and was restarted later. The original cause is unknown.", host)
+		conclude(Unknown, "Host %s stopped responding and was restarted later. The original cause is unknown.", host)
 		d.title = "Host " + host + " failed"
 	case back != nil && back.Rebooted:
-		say(HostDown, "Host %s rebooted without a shutdown: it lost power, was reset, or its kernel crashed.", host)
+		conclude(HostDown, "Host %s rebooted without a shutdown: it lost power, was reset, or its kernel crashed.", host)
 	case back != nil:
-		say(HostDown, "The daemon and the guests' processes on %s all ended, without a reboot.", host)
+		conclude(HostDown, "The daemon and the guests' processes on %s all ended, without a reboot.", host)
 	case gone != nil && (survived || recovery != nil && recovery.To == host):
-		say(Unknown, "Host %s stopped responding for a while. The cause is unknown: it has recorded nothing that explains it.", host)
+		conclude(Unknown, "Host %s stopped responding for a while. The cause is unknown: it has recorded nothing that explains it.", host)
 		d.title = "Host " + host + " failed"
 	case gone != nil:
-		say(Unreachable, "Host %s stopped responding. The cause is unknown until it is back.", host)
+		conclude(Unreachable, "Host %s stopped responding. The cause is unknown until it is back.", host)
 	default:
-		say(Unknown, "The cause is unknown: %s has recorded nothing that explains it.", host)
+		conclude(Unknown, "The cause is unknown: %s has recorded nothing that explains it.", host)
 	}
 	d.explanation += notable(host, peak)
 	return d
@@ -144,7 +144,7 @@ func (x *index) stallBefore(r *Record) (stall time.Duration, ran bool) {
 		asked = asked.Add(-time.Duration(*m.Survivor.DecideUS) * time.Microsecond) // without a quorum the decision comes much later
 	}
 	switch ended := loser.StallEnded; {
-	case stall == 0 || asked.Sub(ended) > together:
+	case stall == 0 || asked.Sub(ended) > correlationWindow:
 		return 0, true
 	case asked.Sub(ended) > clockError || ended.Add(-stall).Sub(asked) > clockError:
 		return 0, false
@@ -156,7 +156,7 @@ func (x *index) stallBefore(r *Record) (stall time.Duration, ran bool) {
 // time.
 func peakAround(samples []Sample, at time.Time) (p Sample) {
 	for n, s := range samples {
-		if at.Sub(s.At) > SampleEvery || n > 0 && samples[n-1].At.Sub(at) > SampleEvery {
+		if at.Sub(s.At) > SampleInterval || n > 0 && samples[n-1].At.Sub(at) > SampleInterval {
 			continue
 		}
 		p.StallMS, p.DiskLatencyMS = max(p.StallMS, s.StallMS), max(p.DiskLatencyMS, s.DiskLatencyMS)

@@ -117,9 +117,9 @@ func (i Incident) Revision() (n int) {
 // Severity is alarms.Critical if a guest failed over, restarted or crashed, and otherwise alarms.Warning.
 func (i Incident) Severity() alarms.Severity {
 	if len(i.guests(Continued, Restarted, Crashed)) > 0 {
-		return alarms.Act
+		return alarms.Critical
 	}
-	return alarms.Careful
+	return alarms.Warning
 }
 
 // Only returns the incident as it concerns some guests, and false if it concerns none of them.

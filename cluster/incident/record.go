@@ -143,7 +143,7 @@ type Measurements struct {
 }
 
 // SampleInterval is the usual time that a Sample covers.
-const SampleEvery = 5 * time.Second
+const SampleInterval = 5 * time.Second
 
 // Sample is what a host measured since the previous one. Values that its kernel does not report are 0.
 type Sample struct {

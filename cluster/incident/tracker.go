@@ -15,7 +15,7 @@ func AsEvacuation(c raftstate.Command, cause raftstate.Cause, why string) raftst
 }
 
 // correlationWindow is how far apart the effects of one sudden fault may be.
-const together = 30 * time.Second
+const correlationWindow = 30 * time.Second
 
 // Tracker decides what a member records for incidents. It is not safe for concurrent use.
 type Tracker struct {
@@ -55,7 +55,7 @@ func (t *Tracker) Decided(c *raftstate.Command, was, is *raftstate.Assignment, a
 		records = t.symptom(r)
 	case r.Effect != "":
 		t.failed[r.host()] = now
-		records = t.note(append([]Record{r}, t.release(r.host(), now.Add(-together-r.delay()))...))
+		records = t.note(append([]Record{r}, t.release(r.host(), now.Add(-correlationWindow-r.delay()))...))
 	}
 	if !recovered(is) {
 		return records
@@ -77,10 +77,10 @@ func (t *Tracker) Gone(member string, now time.Time) []Record {
 
 func (t *Tracker) symptom(r Record) []Record {
 	now := r.event.Time
-	if now.Sub(t.failed[r.host()]) <= together {
+	if now.Sub(t.failed[r.host()]) <= correlationWindow {
 		return t.note([]Record{r})
 	}
-	for len(t.held) > 0 && now.Sub(t.held[0].event.Time) > lasting {
+	for len(t.held) > 0 && now.Sub(t.held[0].event.Time) > recurrenceWindow {
 		t.held = t.held[1:]
 	}
 	t.held = append(t.held, r)

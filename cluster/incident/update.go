@@ -7,7 +7,7 @@ import (
 )
 
 // GuestState is a guest's current state, which the event log does not show.
-type Present struct {
+type GuestState struct {
 	Assignment raftstate.Assignment // zero if the guest does not exist
 	Crashed    bool                 // it is down because it crashed
 	// ReplicaCutOff is true if its replica's host lacks one of its networks.
@@ -16,14 +16,14 @@ type Present struct {
 
 // Update corrects incidents, given newest first, by the current state. downOn returns the guests that are down with a
 // host. Update does not modify its arguments.
-func Update(all []Incident, now func(guest string) Present, downOn func(host string) []string) []Incident {
+func Update(all []Incident, now func(guest string) GuestState, downOn func(host string) []string) []Incident {
 	all = slices.Clone(all)
 	crashedLater, failedLater := map[string]bool{}, map[string]bool{}
 	for n := range all {
 		i := &all[n]
 		var pending []string
 		for _, e := range i.Effects {
-			if (e.Outcome != Crashed || !crashedLater[e.Guest]) && i.lasts(e, now) {
+			if (e.Outcome != Crashed || !crashedLater[e.Guest]) && i.stillAffected(e, now) {
 				pending = append(pending, e.Guest)
 			}
 			crashedLater[e.Guest] = crashedLater[e.Guest] || e.Outcome == Crashed
@@ -46,7 +46,7 @@ func Update(all []Incident, now func(guest string) Present, downOn func(host str
 }
 
 // stillAffected reports whether a guest has not yet recovered from an effect.
-func (i Incident) lasts(e Effect, now func(guest string) Present) bool {
+func (i Incident) stillAffected(e Effect, now func(guest string) GuestState) bool {
 	_, unrecorded := slices.BinarySearch(i.Pending, e.Guest)
 	switch {
 	case e.Outcome == Crashed:

@@ -4,10 +4,10 @@ import "slices"
 
 // CommandBackup makes the process copy its disks as of one point in time. It is sent once per disk, with that disk's
 // target file. Path is the backup's directory, Disk the disk's index, and Files the number of messages.
-const OrderBackup = "backup"
+const CommandBackup = "backup"
 
 // CommandBackupStop cancels the running backup, if any.
-const OrderBackupStop = "backup-stop"
+const CommandBackupStop = "backup-stop"
 
 // Backup is the state of a backup of a guest's disks to files on the primary's or the replica's host.
 type Backup struct {

@@ -16,14 +16,14 @@ import (
 // answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
 // CapBackupStreams is in Hello.Capabilities if the process accepts a connection for a backup.
-const BackupStreams = "backup-streams"
+const CapBackupStreams = "backup-streams"
 
 // CapBackupMemory is in Hello.Capabilities if the process can also send the guest's memory over that connection.
-const BackupMemory = "backup-memory"
+const CapBackupMemory = "backup-memory"
 
 // CapBackupTracking is in Hello.Capabilities if the process tracks changed blocks. It then sends each disk in ascending
 // order, in whole blocks of 64 KiB, and each block at most once.
-const BackupTracking = "backup-tracking"
+const CapBackupTracking = "backup-tracking"
 
 // StreamKind is the type of a message in a backup stream.
 type StreamKind uint32
@@ -35,8 +35,8 @@ const (
 	StreamEnd                         // end of the disk, as of Unix time Offset (seconds; 0 if unknown) and epoch Bytes; answered once durable
 	StreamNear                        // the point in time is imminent, and the process waits for an answer; only with Command.Near
 	// These are sent only with Command.MemoryBufferBytes, and before the first StreamEnd.
-	StreamMoment // the point in time has just passed; Bytes is the guest's pause in nanoseconds
-	StreamMemory // the next bytes of the memory image
+	StreamPointInTime // the point in time has just passed; Bytes is the guest's pause in nanoseconds
+	StreamMemory      // the next bytes of the memory image
 	// These are sent only with Command.StreamOptions.
 	StreamBaseline // requests the name of the image that the disk's backup builds on
 	StreamSums     // requests that image's checksums for segment Offset, which follow the answer
@@ -48,7 +48,7 @@ const (
 )
 
 // MaxStreamData limits the data of one message, in bytes.
-const StreamMax = 1 << 20
+const MaxStreamData = 1 << 20
 
 // StreamHeader begins a message.
 type StreamHeader struct {
@@ -66,7 +66,7 @@ type streamAnswer struct {
 	Note  string `json:"note,omitempty"`
 }
 
-const streamAnswerMax = 64 << 10
+const maxStreamAnswer = 64 << 10
 
 // BackupDisk is the process's end of a backup stream, for one disk.
 type BackupDisk struct {
@@ -109,7 +109,7 @@ func (d *BackupDisk) Data(data []byte, off int64) error {
 
 func (d *BackupDisk) sendData(kind StreamKind, data []byte, off int64) error {
 	for len(data) > 0 {
-		n := min(len(data), StreamMax)
+		n := min(len(data), MaxStreamData)
 		if err := d.send(kind, off, int64(n), data[:n]); err != nil {
 			return err
 		}
@@ -143,9 +143,9 @@ func (d *BackupDisk) Near() (err error) {
 // MemoryStream writes the guest's memory to a backup stream.
 type MemoryStream struct{ Conn *os.File }
 
-// Moment reports that the point in time has just passed, and how long the guest was paused for it.
-func (m MemoryStream) Moment(pause time.Duration) error {
-	return (&BackupDisk{Conn: m.Conn}).send(StreamMoment, 0, int64(pause), nil)
+// Captured reports that the point in time has just passed, and how long the guest was paused for it.
+func (m MemoryStream) Captured(pause time.Duration) error {
+	return (&BackupDisk{Conn: m.Conn}).send(StreamPointInTime, 0, int64(pause), nil)
 }
 
 func (m MemoryStream) Write(p []byte) (int, error) {
@@ -162,7 +162,7 @@ func (d *BackupDisk) answer() (note string, err error) {
 	if err := binary.Read(d.Conn, binary.LittleEndian, &n); err != nil {
 		return "", fmt.Errorf("%w: %w", errNoAnswer, err)
 	}
-	b := make([]byte, min(n, streamAnswerMax))
+	b := make([]byte, min(n, maxStreamAnswer))
 	var a streamAnswer
 	if _, err := io.ReadFull(d.Conn, b); err != nil {
 		return "", fmt.Errorf("%w: %w", errNoAnswer, err)
@@ -193,11 +193,11 @@ func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if h.Kind != StreamData && h.Kind != StreamMemory && h.Kind != StreamSuspect {
 		return h, nil, nil
 	}
-	if h.Bytes < 0 || h.Bytes > StreamMax {
+	if h.Bytes < 0 || h.Bytes > MaxStreamData {
 		return h, nil, fmt.Errorf("a message with %d bytes of data", h.Bytes)
 	}
 	if r.data == nil {
-		r.data = make([]byte, StreamMax)
+		r.data = make([]byte, MaxStreamData)
 	}
 	_, err = io.ReadFull(r.conn, r.data[:h.Bytes])
 	return h, r.data[:h.Bytes], err
@@ -213,7 +213,7 @@ func (r *BackupReader) Answer(note string, why error) error {
 	if err != nil {
 		return err
 	}
-	if len(b) > streamAnswerMax {
+	if len(b) > maxStreamAnswer {
 		return fmt.Errorf("a response of %d bytes", len(b))
 	}
 	_, err = r.conn.Write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(b))), b...))

@@ -4,7 +4,7 @@ import "fmt"
 
 // MaxCompareBytes is the memory limit for comparing a fork's responses with the guest's, in the fork's and the
 // replica's process together.
-const CompareBytes = 128 << 20
+const MaxCompareBytes = 128 << 20
 
 // The outcomes of a Comparison.
 const (
@@ -33,8 +33,8 @@ func (c Comparison) Ended(outcome, reason string) Comparison {
 	return c
 }
 
-// Words describes the comparison for display.
-func (c Comparison) Words() string {
+// Description describes the comparison for display.
+func (c Comparison) Description() string {
 	same := fmt.Sprintf("the responses of guest and fork matched for %.3f s (responses: %d, bytes: %d, new connections: %d)", c.Seconds, c.Answers, c.Bytes, c.Connections)
 	switch {
 	case c.Outcome == Different:

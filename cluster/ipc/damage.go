@@ -1,7 +1,7 @@
 package ipc
 
 // CommandDamage simulates a hardware error in a page of guest memory.
-const OrderDamage = "damage"
+const CommandDamage = "damage"
 
 // DamageRefused is the Cause of the FactNotice with which a process rejects a CommandDamage.
 const DamageRefused = "damage-refused"

@@ -1,7 +1,7 @@
 package ipc
 
 // CapHealthProbes is in Hello.Capabilities if the process answers health probes as a replica. Version 0.4.0 does not.
-const ReportsHealth = "report-health"
+const CapHealthProbes = "report-health"
 
 // Facts about slow components.
 const (

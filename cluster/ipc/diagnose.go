@@ -2,9 +2,9 @@ package ipc
 
 // These commands make a process describe its VM, as text on the attached connection. The first excludes guest data.
 const (
-	OrderDiagnose          = "diagnose"
-	OrderDiagnoseGuestData = "diagnose-guest-data"
+	CommandDiagnose          = "diagnose"
+	CommandDiagnoseGuestData = "diagnose-guest-data"
 )
 
 // MaxDiagnosticsBytes limits the size of that text.
-const DiagnosticsMax = 512 << 10
+const MaxDiagnosticsBytes = 512 << 10

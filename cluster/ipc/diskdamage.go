@@ -4,7 +4,7 @@ import "fmt"
 
 // CapBlockQueries is in Hello.Capabilities if the process answers the stream's block queries, adopts partial bases and
 // pauses its digests.
-const AnswersQueries = "block-queries"
+const CapBlockQueries = "block-queries"
 
 // FirmwareDisk stands for the firmware's flash memory in DiskDamage.
 const FirmwareDisk = -1

@@ -6,7 +6,7 @@ import (
 )
 
 // CommandDiskFault injects a fault into one of the process's disks.
-const OrderDiskFault = "disk-fault"
+const CommandDiskFault = "disk-fault"
 
 // The kinds of DiskFault.
 const (

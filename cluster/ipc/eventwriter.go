@@ -16,19 +16,19 @@ import (
 
 // EventWriterSubcommand is the hidden subcommand that runs an event writer. It must not be "dataplane", by which the
 // daemon finds data-plane processes.
-const EventWriterCommand = "dataplane-events"
+const EventWriterSubcommand = "dataplane-events"
 
 // StartEventWriter starts an event writer for the process that cfg describes, and returns a socket connected to it.
 // argv is the start of the command line. The writer's stdout and stderr go to output, or are discarded if that is nil.
-func StartEventWriter(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd, *os.File, error) {
+func StartEventWriter(argv []string, cfg ProcessConfig, output *os.File) (*exec.Cmd, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("create the event socket: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "events"), os.NewFile(uintptr(fds[1]), "events")
 	defer theirs.Close()
-	cmd := exec.Command(program[0], append(program[1:len(program):len(program)],
-		EventWriterCommand, "--log", cfg.EventLog, "--host", cfg.ProcessID.Host, "--guest", cfg.Guest)...)
+	cmd := exec.Command(argv[0], append(argv[1:len(argv):len(argv)],
+		EventWriterSubcommand, "--log", cfg.EventLog, "--host", cfg.ProcessID.Host, "--guest", cfg.Guest)...)
 	cmd.Args[0] = os.Args[0]
 	if root := cfg.Confine.Root; root != "" {
 		// It needs its own mount namespace: the process is about to change the root of everything in the current one.
@@ -38,8 +38,8 @@ func StartEventWriter(program []string, cfg ProcessConfig, words *os.File) (*exe
 	if cfg.Confine.Strict {
 		cmd.Args = append(cmd.Args, "--strict")
 	}
-	if words != nil {
-		cmd.Stdout, cmd.Stderr = words, words
+	if output != nil {
+		cmd.Stdout, cmd.Stderr = output, output
 	}
 	cmd.ExtraFiles = []*os.File{theirs}
 	if err := cmd.Start(); err != nil {

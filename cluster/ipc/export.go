@@ -7,10 +7,10 @@ import (
 
 // CommandExport makes a replica's process serve a disk-only fork on the attached socket, within the limits of
 // Command.Fork.
-const OrderExport = "export"
+const CommandExport = "export"
 
 // CommandExportStop ends the export. Command.Reason is passed on to its reader.
-const OrderExportStop = "export-stop"
+const CommandExportStop = "export-stop"
 
 // ErrExported rejects another fork during an export. An export is never preempted, because hours of backup work may
 // depend on it.

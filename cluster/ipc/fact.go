@@ -9,12 +9,12 @@ import (
 // cluster/health turns facts into text for users. Before level 2 a process may report no facts, and set Status.Detail
 // itself.
 type Fact struct {
-	Kind  string `json:"kind"`
-	Host  string `json:"host,omitempty"`  // the other host concerned
-	Text  string `json:"text,omitempty"`  // the cause, as described where it occurred
-	Since Moment `json:"since,omitzero"`  // when it began
-	Until Moment `json:"until,omitzero"`  // when it ends by itself; zero if unknown
-	Cause string `json:"cause,omitempty"` // the code for Text: a raftstate.Cause with FactEvacuate, otherwise a constant below
+	Kind  string    `json:"kind"`
+	Host  string    `json:"host,omitempty"`  // the other host concerned
+	Text  string    `json:"text,omitempty"`  // the cause, as described where it occurred
+	Since Timestamp `json:"since,omitzero"`  // when it began
+	Until Timestamp `json:"until,omitzero"`  // when it ends by itself; zero if unknown
+	Cause string    `json:"cause,omitempty"` // the code for Text: a raftstate.Cause with FactEvacuate, otherwise a constant below
 }
 
 // The kinds of Fact.
@@ -32,9 +32,9 @@ const (
 	FactEnded      = "ended"       // this process no longer runs the guest
 
 	// Reported by a replica's process.
-	FactUnfit = "unfit" // the guest could not continue here
-	FactLag   = "lag"   // its durable epoch is seconds behind the acknowledged one
-	FactAsks  = "asks"  // it has lost the primary, and requests a failover
+	FactUnfit            = "unfit" // the guest could not continue here
+	FactLag              = "lag"   // its durable epoch is seconds behind the acknowledged one
+	FactRequestsFailover = "asks"  // it has lost the primary, and requests a failover
 	// FactMedium means that the medium in the guest's drive is unavailable on this host, so the guest would find the
 	// drive empty.
 	FactMedium = "medium"
@@ -52,16 +52,16 @@ const (
 
 // Timestamp is a time with a resolution of one second, by the clock of the reporting host. The zero value means
 // unknown.
-type Moment struct{ time.Time }
+type Timestamp struct{ time.Time }
 
 // At returns t as a Timestamp.
-func At(t time.Time) Moment { return Moment{t.Truncate(time.Second)} }
+func At(t time.Time) Timestamp { return Timestamp{t.Truncate(time.Second)} }
 
 // String formats the time in this host's time zone. It names the zone, because the reader may be in another.
-func (m Moment) String() string { return m.Local().Format(time.DateTime + " MST") }
+func (m Timestamp) String() string { return m.Local().Format(time.DateTime + " MST") }
 
 // near reports whether m and o are close enough to be two computations of the same time.
-func (m Moment) near(o Moment) bool {
+func (m Timestamp) near(o Timestamp) bool {
 	d := m.Sub(o.Time)
 	return -2*time.Second < d && d < 2*time.Second
 }
@@ -71,7 +71,7 @@ type Timeline struct{ last []Fact }
 
 // Stamp returns a copy of facts with Since set. Across calls a fact is identified by its kind and host; its text may
 // change.
-func (t *Timeline) Date(facts []Fact, now Moment) []Fact {
+func (t *Timeline) Stamp(facts []Fact, now Timestamp) []Fact {
 	dated := slices.Clone(facts)
 	for i := range dated {
 		f := &dated[i]

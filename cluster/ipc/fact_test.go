@@ -10,10 +10,10 @@ import (
 func TestTimeline(t *testing.T) {
 	var line Timeline
 	start := time.Date(2026, 12, 21, 21, 0, 0, 0, time.UTC)
-	after := func(d time.Duration) Moment { return At(start.Add(d)) }
-	since := func(at time.Duration, facts ...Fact) Moment {
+	after := func(d time.Duration) Timestamp { return At(start.Add(d)) }
+	since := func(at time.Duration, facts ...Fact) Timestamp {
 		t.Helper()
-		return line.Date(facts, after(at))[0].Since
+		return line.Stamp(facts, after(at))[0].Since
 	}
 	if got := since(0, Fact{Kind: FactNoStream, Host: "b"}); got != after(0) {
 		t.Errorf("it begins at %v", got)
@@ -28,8 +28,8 @@ func TestTimeline(t *testing.T) {
 		t.Errorf("it was over, and began at %v", got)
 	}
 	// An end that is worked out anew each time does not waver.
-	line.Date([]Fact{{Kind: FactReplicaOff, Until: after(time.Hour)}}, after(0))
-	if got := line.Date([]Fact{{Kind: FactReplicaOff, Until: after(time.Hour + time.Second)}}, after(0))[0].Until; got != after(time.Hour) {
+	line.Stamp([]Fact{{Kind: FactReplicaOff, Until: after(time.Hour)}}, after(0))
+	if got := line.Stamp([]Fact{{Kind: FactReplicaOff, Until: after(time.Hour + time.Second)}}, after(0))[0].Until; got != after(time.Hour) {
 		t.Errorf("it ends at %v", got)
 	}
 }
@@ -38,7 +38,7 @@ func TestTimeline(t *testing.T) {
 func TestNoFactsTravel(t *testing.T) {
 	var line Timeline
 	for _, facts := range [][]Fact{nil, {}} {
-		b, err := json.Marshal(Status{Facts: line.Date(facts, Moment{})})
+		b, err := json.Marshal(Status{Facts: line.Stamp(facts, Timestamp{})})
 		if err != nil {
 			t.Fatal(err)
 		}

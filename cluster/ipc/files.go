@@ -57,7 +57,7 @@ func (r *fileReader) take() *os.File {
 }
 
 // AcceptFiles makes Receive accept files attached to messages. Call it before Receive.
-func (c *Conn) TakeFiles() {
+func (c *Conn) AcceptFiles() {
 	if u, ok := c.c.(*net.UnixConn); ok {
 		c.files = &fileReader{c: u}
 		c.r = c.files

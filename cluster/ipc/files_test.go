@@ -42,14 +42,14 @@ func openTemp(t *testing.T) *os.File {
 func TestFilesTravelWithTheirMessages(t *testing.T) {
 	a, b := pair(t)
 	daemon, process := NewConn(a), NewConn(b)
-	process.TakeFiles()
+	process.AcceptFiles()
 	f := openTemp(t)
 	sent := make(chan error, 1)
 	go func() {
 		for _, m := range []Message{
-			{Order: &Order{Kind: OrderReset}},
-			{Order: &Order{Kind: OrderDump}, File: f},
-			{Order: &Order{Kind: OrderKill}},
+			{Command: &Command{Kind: CommandReset}},
+			{Command: &Command{Kind: CommandDump}, File: f},
+			{Command: &Command{Kind: CommandKill}},
 		} {
 			if err := daemon.Send(m); err != nil {
 				sent <- err
@@ -58,12 +58,12 @@ func TestFilesTravelWithTheirMessages(t *testing.T) {
 		}
 		sent <- nil
 	}()
-	for _, want := range []string{OrderReset, OrderDump, OrderKill} {
+	for _, want := range []string{CommandReset, CommandDump, CommandKill} {
 		m, err := process.Receive()
-		if err != nil || m.Order == nil || m.Order.Kind != want {
-			t.Fatalf("%+v, %v, want %s", m.Order, err, want)
+		if err != nil || m.Command == nil || m.Command.Kind != want {
+			t.Fatalf("%+v, %v, want %s", m.Command, err, want)
 		}
-		if (m.File != nil) != (want == OrderDump) {
+		if (m.File != nil) != (want == CommandDump) {
 			t.Fatalf("%s: file %v", want, m.File)
 		}
 		if m.File == nil {
@@ -91,7 +91,7 @@ func TestFilesThatNobodyTakes(t *testing.T) {
 	process, daemon := NewConn(a), NewConn(b)
 	before := descriptors(t)
 	for range 50 {
-		if err := process.Send(Message{Order: &Order{Kind: OrderReset}, File: openTemp(t)}); err != nil {
+		if err := process.Send(Message{Command: &Command{Kind: CommandReset}, File: openTemp(t)}); err != nil {
 			t.Fatal(err)
 		}
 		if m, err := daemon.Receive(); err != nil || m.File != nil {
@@ -107,7 +107,7 @@ func TestFilesThatNobodyTakes(t *testing.T) {
 func TestFileOfNonsense(t *testing.T) {
 	a, b := pair(t)
 	process := NewConn(b)
-	process.TakeFiles()
+	process.AcceptFiles()
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,11 @@ import (
 )
 
 // CommandFork makes a replica's process serve a fork of itself on the attached socket.
-const OrderFork = "fork"
+const CommandFork = "fork"
 
 // ForkSubcommand is the subcommand that runs a fork's process. It reads a ForkConfig from stdin, and exits when stdin
 // is closed. It writes a ForkState to stdout on every change, one per line.
-const ForkCommand = "fork"
+const ForkSubcommand = "fork"
 
 // ForkSocket is that process's file descriptor for the socket to the replica.
 const ForkSocket = 3
@@ -23,8 +23,8 @@ const ForkSocket = 3
 type ForkLimits struct {
 	// BufferBytes limits what the replica keeps in memory for the fork, and also what the fork may write to its own
 	// disks.
-	RoomBytes int64         `json:"room_bytes"`
-	Time      time.Duration `json:"time_ns"`
+	BufferBytes int64         `json:"room_bytes"`
+	Time        time.Duration `json:"time_ns"`
 	// Compare is how long the fork receives the guest's incoming frames, and the responses of both are compared. Such a
 	// fork has no network. 0 disables the comparison.
 	Compare time.Duration `json:"compare_ns,omitempty"`
@@ -38,21 +38,21 @@ type ForkConfig struct {
 	Limits    ForkLimits     `json:"limits"`
 	// Neighbour is the address of the fork's network namespace on the link of one of the guest's NICs.
 	Neighbour netip.Prefix `json:"neighbour"`
-	Card      int          `json:"card"`
+	NIC       int          `json:"card"`
 }
 
 // ForkTap returns the name of a NIC's tap in a fork's network namespace.
-func ForkTap(card int) string { return fmt.Sprint("card", card) }
+func ForkTap(nic int) string { return fmt.Sprint("card", nic) }
 
 // ForkState is the progress of a fork.
 type ForkState struct {
 	Epoch       raftstate.Epoch `json:"epoch,omitempty"`
 	Confinement string          `json:"confinement,omitempty"` // as in Status
 	Copied      int             `json:"copied,omitempty"`      // percentage of the memory
-	Runs        bool            `json:"runs,omitempty"`
+	Running     bool            `json:"runs,omitempty"`
 	Boots       bool            `json:"boots,omitempty"` // it is a fork of a mirror, and boots from its disks
 	Comparison  Comparison      `json:"comparison,omitzero"`
 	// ExitReason is why the fork ended. Broken is true if the guest or its state was the cause.
-	Over   string `json:"over,omitempty"`
-	Broken bool   `json:"broken,omitempty"`
+	ExitReason string `json:"over,omitempty"`
+	Broken     bool   `json:"broken,omitempty"`
 }

@@ -1,4 +1,4 @@
 package ipc
 
 // CapGrowDisks is in Hello.Capabilities if the process grows its disks as soon as an assignment has larger sizes.
-const GrowsDisks = "grow-disks"
+const CapGrowDisks = "grow-disks"

@@ -37,8 +37,8 @@ type Message struct {
 	// Peer gives a primary the address of its prospective replica. A zero ProcessID means that there is none.
 	Peer *Peer `json:"peer,omitempty"`
 	// Command is a request to the process. File is the open file that it needs, if any, and is passed out of band.
-	Order *Order   `json:"order,omitempty"`
-	File  *os.File `json:"-"`
+	Command *Command `json:"order,omitempty"`
+	File    *os.File `json:"-"`
 
 	// Process to daemon.
 
@@ -65,12 +65,12 @@ type Peer struct {
 	ProcessID raftstate.ProcessID `json:"party"`
 	Address   string              `json:"address"` // host:port of its checkpoint stream
 	// ExtraAddresses are its addresses on further links, in the configured order.
-	Also []string `json:"also,omitempty"`
+	ExtraAddresses []string `json:"also,omitempty"`
 	// Shared is true if other guests' checkpoints use the same links. A replica sync then leaves bandwidth for them.
 	Shared bool `json:"shared,omitempty"`
 	// SupportsLockstep is true if the process has CapLockstep. CPUBusy is true if its host has no spare CPUs for that.
-	Runs    bool `json:"runs,omitempty"`
-	Crowded bool `json:"crowded,omitempty"`
+	SupportsLockstep bool `json:"runs,omitempty"`
+	CPUBusy          bool `json:"crowded,omitempty"`
 	// Health is true if the process has CapHealthProbes.
 	Health bool `json:"health,omitempty"`
 	// Patches is true if the process has CapPatches.
@@ -87,26 +87,26 @@ type Peer struct {
 	// Wait is true if it is another guest's turn to synchronize with that host.
 	Wait bool `json:"wait,omitempty"`
 	// Unresponsive is true if that host's daemon does not respond.
-	Silent bool `json:"silent,omitempty"`
+	Unresponsive bool `json:"silent,omitempty"`
 }
 
 // Same reports whether p and o are the same process with the same addresses.
 func (p Peer) Same(o Peer) bool {
-	return p.ProcessID == o.ProcessID && p.Address == o.Address && slices.Equal(p.Also, o.Also)
+	return p.ProcessID == o.ProcessID && p.Address == o.Address && slices.Equal(p.ExtraAddresses, o.ExtraAddresses)
 }
 
 // Equal reports whether p and o are equal in all fields.
 func (p Peer) Equal(o Peer) bool {
 	return p.Same(o) && p.Health == o.Health &&
-		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent &&
+		p.Shared == o.Shared && p.SupportsLockstep == o.SupportsLockstep && p.CPUBusy == o.CPUBusy && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Unresponsive == o.Unresponsive &&
 		p.Staged == o.Staged && p.Wait == o.Wait && p.Bulk == o.Bulk
 }
 
 // Addresses returns all of the peer's addresses, in the configured order.
-func (p Peer) Addresses() []string { return append([]string{p.Address}, p.Also...) }
+func (p Peer) Addresses() []string { return append([]string{p.Address}, p.ExtraAddresses...) }
 
 // Command is a request from the daemon to a process. Its outcome shows in Status and in assignments.
-type Order struct {
+type Command struct {
 	Kind string `json:"kind"` // one of the Command constants, such as CommandSwitchover
 
 	// Again marks a repeat: a further press of the power button, which is not logged again, or a further file of the
@@ -122,16 +122,16 @@ type Order struct {
 	Near        bool       `json:"near,omitempty"`         // with Stream: the daemon wants StreamNear
 	Input       []byte     `json:"input,omitempty"`        // for CommandType
 	Drive       int        `json:"drive,omitempty"`        // for CommandMedium
-	Lacks       string     `json:"lacks,omitempty"`        // why this host can't provide the file
-	Why         string     `json:"why,omitempty"`          // for CommandExportStop
+	Unavailable string     `json:"lacks,omitempty"`        // why this host can't provide the file
+	Reason      string     `json:"why,omitempty"`          // for CommandExportStop
 	Damage      *Damage    `json:"damage,omitempty"`       // for CommandDamage
 	VLANs       []int      `json:"vlans,omitempty"`        // for CommandVLANs
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
-	Screen *ScreenQuestion `json:"screen,omitempty"`   // for CommandScreen
-	Ahead  *Peer           `json:"ahead,omitempty"`    // for CommandPreseed
-	Lease  time.Duration   `json:"lease_ns,omitempty"` // for CommandMemory and CommandRestart; 0 cancels
+	Screen        *ScreenRequest `json:"screen,omitempty"`   // for CommandScreen
+	PreseedTarget *Peer          `json:"ahead,omitempty"`    // for CommandPreseed
+	Lease         time.Duration  `json:"lease_ns,omitempty"` // for CommandMemory and CommandRestart; 0 cancels
 
 	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // for CommandDump
 
@@ -139,10 +139,10 @@ type Order struct {
 	Fork *ForkLimits `json:"fork,omitempty"` // for CommandFork and CommandExport
 	// MemoryBufferBytes, in a CommandBackup with Stream, also requests the guest's memory. It limits the buffer for
 	// pages that the guest overwrites during the copy.
-	MemoryRoom int64 `json:"memory_room,omitempty"`
+	MemoryBufferBytes int64 `json:"memory_room,omitempty"`
 	// MayPause, with MemoryBufferBytes, is true if the guest runs in this process and may be paused. A guest that fails
 	// over to it in the meantime is not paused.
-	Alone bool `json:"alone,omitempty"`
+	MayPause bool `json:"alone,omitempty"`
 	// StreamOptions apply to a CommandBackup with Near.
 	StreamOptions *StreamOptions `json:"stream_options,omitempty"`
 }
@@ -153,19 +153,19 @@ type Hello struct {
 	ProcessID raftstate.ProcessID `json:"party"`
 	PID       int                 `json:"pid"`
 	// AcceptsFiles is true if the process can't open host files, and receives them with commands instead.
-	TakesFiles bool `json:"takes_files,omitempty"`
+	AcceptsFiles bool `json:"takes_files,omitempty"`
 	// Capabilities lists the commands and features that the process supports beyond those of the first release.
-	Follows       []string `json:"follows,omitempty"`
+	Capabilities  []string `json:"follows,omitempty"`
 	StreamAddress string   `json:"stream_address"` // where it accepts a checkpoint stream as a replica
 	// ConsoleOffset is the length of the console log when the process started. The guest's output in this process
 	// follows it.
-	ConsoleFrom int64 `json:"console_from,omitempty"`
+	ConsoleOffset int64 `json:"console_from,omitempty"`
 	// ExtraStreamAddresses are the addresses on further links where it also listens.
-	StreamAlso []string `json:"stream_also,omitempty"`
+	ExtraStreamAddresses []string `json:"stream_also,omitempty"`
 }
 
 // MaxConsoleBytes limits the console output in one response, which holds the newest part.
-const ConsoleMax = 256 << 10
+const MaxConsoleBytes = 256 << 10
 
 // Role is a process's current role.
 type Role string

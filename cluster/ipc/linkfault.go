@@ -6,7 +6,7 @@ import (
 )
 
 // CommandLinkFault injects a fault into this end of the links to the peer.
-const OrderLinkFault = "link-fault"
+const CommandLinkFault = "link-fault"
 
 // LinkCut is the only kind of LinkFault: it blocks both directions, like a cut cable.
 const LinkCut = "cut"

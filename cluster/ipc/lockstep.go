@@ -2,7 +2,7 @@ package ipc
 
 // CapLockstep is in Hello.Capabilities if the process, as a replica, runs a second copy of the guest at its primary's
 // request.
-const RunsBeside = "run-beside"
+const CapLockstep = "run-beside"
 
 // InLockstep is the Lockstep.State in which a response is released once both copies have sent it.
 const InLockstep = "lockstep"

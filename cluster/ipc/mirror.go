@@ -2,17 +2,17 @@ package ipc
 
 const (
 	// CapMirror is in Hello.Capabilities if the process supports mirror mode. Version 0.3.0 does not.
-	Mirrors = "mirror"
+	CapMirror = "mirror"
 	// ModeMirrored is the Status.Mode of both processes while the replica holds only the disks.
 	ModeMirrored = "mirrored"
 	// CommandBoot answers FactAwaitsBoot.
-	OrderBoot = "boot"
+	CommandBoot = "boot"
 	// CommandMemory makes the primary replicate the guest's memory for Command.Lease, to prepare a switchover. Version
 	// 0.4.0 does not support it.
-	OrderMemory = "memory"
+	CommandMemory = "memory"
 	// CommandRestart keeps the guest mirrored for Command.Lease, while it shuts down to restart on its mirror. It is
 	// supported with CommandMemory.
-	OrderRestart = "restart"
+	CommandRestart = "restart"
 )
 
 // The kinds of Fact in mirror mode.

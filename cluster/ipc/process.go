@@ -14,7 +14,7 @@ import (
 )
 
 // ExitMessagePrefix starts the line on stderr in which a process reports why it exits.
-const LastWords = "pollux dataplane: "
+const ExitMessagePrefix = "pollux dataplane: "
 
 // ProcessConfig is the startup configuration of a data-plane process (`pollux dataplane --config FILE`). The daemon
 // writes it as JSON with mode 0600. Later changes arrive over the control socket.
@@ -61,11 +61,11 @@ type ProcessConfig struct {
 	// Hello.StreamAddress reports. If it is empty, the guest is never a replica here.
 	StreamListen string `json:"stream_listen,omitempty"`
 	// ExtraStreamListen are the listen addresses on further links to the peer. One that can't be bound is skipped.
-	StreamAlso []string `json:"stream_also,omitempty"`
-	PKI        string   `json:"pki"`                   // directory with ca.crt, host.crt, host.key
-	EventLog   string   `json:"event_log"`             // the host's event log, shared with the daemon
-	LogFile    string   `json:"log_file"`              // structured log of this process; empty for stderr
-	ConsoleLog string   `json:"console_log,omitempty"` // the guest's released console output
+	ExtraStreamListen []string `json:"stream_also,omitempty"`
+	PKI               string   `json:"pki"`                   // directory with ca.crt, host.crt, host.key
+	EventLog          string   `json:"event_log"`             // the host's event log, shared with the daemon
+	LogFile           string   `json:"log_file"`              // structured log of this process; empty for stderr
+	ConsoleLog        string   `json:"console_log,omitempty"` // the guest's released console output
 
 	// Confine configures the sandbox that the process enters before it accepts input.
 	Confine  Confinement     `json:"confine,omitzero"`
@@ -116,7 +116,7 @@ const (
 
 // PartialConfinementPrefix starts Status.Confinement if measures are missing. Each of them follows, with its reason in
 // brackets.
-const ConfinedInPart = "partial: "
+const PartialConfinementPrefix = "partial: "
 
 // SandboxGap is a measure that a process could not apply.
 type SandboxGap struct {
@@ -154,7 +154,7 @@ type ProcessTimeouts struct {
 	// MaxEpoch limits the length of an epoch that nothing else ends.
 	MaxEpoch time.Duration `json:"max_epoch_ns,omitempty"`
 	// Retry is the delay before an unanswered request is repeated.
-	AskAgain time.Duration `json:"ask_again_ns,omitempty"`
+	Retry time.Duration `json:"ask_again_ns,omitempty"`
 	// DiskLock bounds the wait for a predecessor that still holds a disk.
 	DiskLock time.Duration `json:"disk_lock_ns,omitempty"`
 }
@@ -164,13 +164,13 @@ const (
 	DefaultSilence      = 100 * time.Millisecond
 	DefaultHeartbeat    = 28 * time.Millisecond // three fit into DefaultSilence, and the last may be late
 	DefaultMaxEpoch     = 100 * time.Millisecond
-	DefaultAskAgain     = 50 * time.Millisecond
+	DefaultRetry        = 50 * time.Millisecond
 	DefaultDiskLock     = 10 * time.Second
 	DefaultJournalBytes = 256 << 20
 )
 
 // SyncSilenceFactor multiplies ProcessTimeouts.Silence on both sides while a replica is being synchronized.
-const SyncSilences = 10
+const SyncSilenceFactor = 10
 
 // YieldTime returns how long a primary on a lossy link waits for its replica to take over. The replica notices a lost
 // stream up to two silence timeouts later than the primary, and then lets the primary go first for another one.
@@ -190,23 +190,23 @@ const (
 
 // The kinds of Command.
 const (
-	OrderSwitchover  = "switchover"
-	OrderPowerButton = "power-button"
-	OrderKill        = "kill"     // stop at once
-	OrderReset       = "reset"    // reboot the guest at once
-	OrderDump        = "dump"     // write the memory of a paused guest to Path
-	OrderAbandon     = "abandon"  // exit, because the replica is no longer wanted
-	OrderRelease     = "release"  // continue without the replica, so that another host can replace it
-	OrderBalloon     = "balloon"  // let the guest keep MemoryBytes of its memory, and reclaim the rest
-	OrderThaw        = "thaw"     // thaw the file systems about to be frozen after at most ThawSeconds; 0 means that they have been thawed
-	OrderAnnounce    = "announce" // announce the guest's location to the network again
-	OrderMedium      = "medium"   // insert the attached file into Drive; without a file, empty it, and Unavailable gives the reason if that is unintended
-	OrderType        = "type"     // send Input to the guest's console
-	OrderEventWriter = "scribe"   // the attached socket connects to a new event writer, which replaces a dead one
+	CommandSwitchover  = "switchover"
+	CommandPowerButton = "power-button"
+	CommandKill        = "kill"     // stop at once
+	CommandReset       = "reset"    // reboot the guest at once
+	CommandDump        = "dump"     // write the memory of a paused guest to Path
+	CommandAbandon     = "abandon"  // exit, because the replica is no longer wanted
+	CommandRelease     = "release"  // continue without the replica, so that another host can replace it
+	CommandBalloon     = "balloon"  // let the guest keep MemoryBytes of its memory, and reclaim the rest
+	CommandThaw        = "thaw"     // thaw the file systems about to be frozen after at most ThawSeconds; 0 means that they have been thawed
+	CommandAnnounce    = "announce" // announce the guest's location to the network again
+	CommandMedium      = "medium"   // insert the attached file into Drive; without a file, empty it, and Unavailable gives the reason if that is unintended
+	CommandType        = "type"     // send Input to the guest's console
+	CommandEventWriter = "scribe"   // the attached socket connects to a new event writer, which replaces a dead one
 	// CommandAcceptInconsistent means that an operator accepts a disk that a synchronization left half overwritten. It
 	// is sent before the Start entry with the accepted loss is proposed; without it the process refuses to boot from
 	// such a disk. For a disk that is merely outdated, the applied Start is enough.
-	OrderAcceptInconsistent = "accept-inconsistent"
+	CommandAcceptInconsistent = "accept-inconsistent"
 )
 
 // ErrConfig means that a ProcessConfig is unusable.
@@ -219,7 +219,7 @@ func (c ProcessConfig) WithDefaults() ProcessConfig {
 		d time.Duration
 	}{
 		{&c.Timeouts.Silence, DefaultSilence}, {&c.Timeouts.Heartbeat, DefaultHeartbeat},
-		{&c.Timeouts.MaxEpoch, DefaultMaxEpoch}, {&c.Timeouts.AskAgain, DefaultAskAgain},
+		{&c.Timeouts.MaxEpoch, DefaultMaxEpoch}, {&c.Timeouts.Retry, DefaultRetry},
 		{&c.Timeouts.DiskLock, DefaultDiskLock},
 	} {
 		if *d.v == 0 {
@@ -255,7 +255,7 @@ func (c ProcessConfig) Validate() error {
 	need(c.PKI != "" || c.StreamListen == "", "pki is empty: a checkpoint stream needs certificates")
 	need(c.Confine.Off() || c.Confine.Mode == ConfineAuto || c.Confine.Mode == ConfineRequired, "confine.mode is %q", c.Confine.Mode)
 	t := c.Timeouts
-	need(t.Silence >= 0 && t.Heartbeat >= 0 && t.MaxEpoch >= 0 && t.AskAgain >= 0 && t.DiskLock >= 0, "a timeout is negative")
+	need(t.Silence >= 0 && t.Heartbeat >= 0 && t.MaxEpoch >= 0 && t.Retry >= 0 && t.DiskLock >= 0, "a timeout is negative")
 	need(t.Heartbeat == 0 || t.Silence == 0 || t.Silence >= 2*t.Heartbeat,
 		"timeouts.silence (%v) must be at least twice timeouts.heartbeat (%v)", t.Silence, t.Heartbeat)
 	if err := errors.Join(errs...); err != nil {

@@ -7,7 +7,7 @@ import (
 
 // CommandProcessFault injects a fault into a data-plane process. The host's daemon carries it out, without the
 // process's help.
-const OrderProcessFault = "process-fault"
+const CommandProcessFault = "process-fault"
 
 // The kinds of ProcessFault.
 const (

@@ -6,7 +6,7 @@ import (
 )
 
 // CapBackupReflink is in Hello.Capabilities if the process supports StreamOptions.Reflink.
-const BackupReflink = "backup-reflink"
+const CapBackupReflink = "backup-reflink"
 
 // Cloner asks the daemon to clone a process's disks. The process never has a snapshot's files, so it can't alter them later.
 type Cloner struct{ Conn *os.File }

@@ -4,11 +4,11 @@ import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // CapPatches is in Hello.Capabilities if the process, as a replica, reads the stream's patch section. Version 0.3.0
 // does not.
-const ReadsPatches = "read-patches"
+const CapPatches = "read-patches"
 
 // CapBulk is in Hello.Capabilities if the process, as a replica, accepts lanes and frames that refer to pages. Version
 // 0.4.0 does not.
-const ReadsBulk = "read-bulk"
+const CapBulk = "read-bulk"
 
 const (
 	pageBytes   = 4096

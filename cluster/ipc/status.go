@@ -93,7 +93,7 @@ type Status struct {
 	// Traffic counts the I/O of the guest's devices. Only a primary sets it, and before level 3 it may be missing.
 	Traffic *Traffic `json:"traffic,omitempty"`
 	// Hotplug is nil unless devices are being added or removed.
-	Plugging *Plugging `json:"plugging,omitempty"`
+	Plugging *Hotplug `json:"plugging,omitempty"`
 
 	// Freeze is nil unless guest file systems are frozen, or were until the process thawed them.
 	Freeze *Freeze `json:"freeze,omitempty"`
@@ -107,8 +107,8 @@ type Status struct {
 
 	// Preseed is the disk copy that a primary makes before its replica moves, or nil. PreseedNoSpace is the error if
 	// this process had no space to receive such a copy.
-	Ahead     *Ahead `json:"ahead,omitempty"`
-	AheadFull string `json:"ahead_full,omitempty"`
+	Ahead     *Preseed `json:"ahead,omitempty"`
+	AheadFull string   `json:"ahead_full,omitempty"`
 	// Memory is the progress of writing or reading a suspended guest's image, or nil.
 	Memory *Memory `json:"memory,omitempty"`
 }

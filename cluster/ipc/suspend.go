@@ -8,7 +8,7 @@ import (
 )
 
 // CommandSuspend makes the primary stop its guest permanently and propose a Stop, after which both copies are saved.
-const OrderSuspend = "suspend"
+const CommandSuspend = "suspend"
 
 // ExitUnusable is the exit code of a process that can't resume its guest because this host's image is permanently
 // unusable.
@@ -39,4 +39,4 @@ type Memory struct {
 }
 
 // CapMemoryEncryption is in Hello.Capabilities if the process honours EncryptTo.
-const EncryptsMemory = "encrypts-memory"
+const CapMemoryEncryption = "encrypts-memory"

@@ -6,7 +6,7 @@ import (
 )
 
 // CommandRefreshTracking makes the process update its changed block tracking in the background (storage/cbt).
-const OrderRefreshTracking = "refresh-tracking"
+const CommandRefreshTracking = "refresh-tracking"
 
 // StreamOptions are for processes with CapBackupTracking. Their presence requests StreamPast.
 type StreamOptions struct {

@@ -3,9 +3,9 @@ package ipc
 import "github.com/google/uuid"
 
 // uuidNamespace is the namespace of guests' UUIDs.
-var machines = uuid.MustParse("1f6d275a-8b0e-4c1d-9a33-5e70d48602cb")
+var uuidNamespace = uuid.MustParse("1f6d275a-8b0e-4c1d-9a33-5e70d48602cb")
 
 // MachineUUID returns the default UUID of a guest. It is the same on both hosts and in every version.
 func MachineUUID(cluster, guest string) string {
-	return uuid.NewSHA1(machines, []byte(cluster+"/"+guest)).String()
+	return uuid.NewSHA1(uuidNamespace, []byte(cluster+"/"+guest)).String()
 }

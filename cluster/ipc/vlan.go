@@ -8,10 +8,10 @@ import (
 // CommandVLANs sets the VLAN of each NIC. A process does not take VLAN changes from its assignment: the daemon first
 // takes the tap off its bridge, so that a NIC that changes both is never on the old bridge with the new VLAN, or the
 // other way round.
-const OrderVLANs = "vlans"
+const CommandVLANs = "vlans"
 
 // CapUntaggedOnly is in Hello.Capabilities if the process supports raftstate.UntaggedOnly.
-const DropsTags = "untagged"
+const CapUntaggedOnly = "untagged"
 
 // VLANOf returns a NIC's entry in Command.VLANs or Status.VLANs, which is its raftstate.NetSpec.Filter.
 func VLANOf(ids []int, nic int) int {

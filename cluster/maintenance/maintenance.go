@@ -26,10 +26,10 @@ import (
 const Kind = "maintenance"
 
 // MaxNoteBytes limits the operator's note.
-const NoteMax = 500
+const MaxNoteBytes = 500
 
 // Body is the body of a document.
-type Order struct {
+type Body struct {
 	Note string `json:"note,omitempty"` // the operator's description of the work
 	// Timed is true if the maintenance ends with the host's window.
 	Timed bool `json:"timed,omitempty"`
@@ -49,19 +49,19 @@ func Of(d docstore.Document) (Host, bool) {
 	if d.Version == 0 {
 		return Host{}, false
 	}
-	var o Order
+	var o Body
 	_ = json.Unmarshal(d.Body, &o)
 	return Host{Name: d.Name, Note: o.Note, By: d.By, SinceUnix: d.AtUnix, Timed: o.Timed}, true
 }
 
 // Text states that the host is in maintenance, and how to end that.
 func (h Host) Text() string {
-	text, remedy := h.Words()
+	text, remedy := h.TextAndRemedy()
 	return text + "; " + remedy
 }
 
-// Words returns the two parts of Text: the description and the remedy.
-func (h Host) Words() (text, remedy string) {
+// TextAndRemedy returns the two parts of Text: the description and the remedy.
+func (h Host) TextAndRemedy() (text, remedy string) {
 	text = h.Name + " is in maintenance"
 	if h.By != "" {
 		text += ", by " + h.By
@@ -77,13 +77,13 @@ type Facts struct {
 	Host   string
 	Guests []raftstate.Assignment
 	// FailoverProblem returns why a guest would not survive the loss of its primary now, or "".
-	Spoilt func(raftstate.Assignment) string
+	FailoverProblem func(raftstate.Assignment) string
 	// Ineligible returns why a host can't get a copy of a guest now, or "".
-	Bars func(a raftstate.Assignment, host string) string
+	Ineligible func(a raftstate.Assignment, host string) string
 	// Closed returns why no guest may move to a host that has its copy, or "".
 	Closed func(host string) string
 	// Responds reports whether a host's daemon responds.
-	Answers func(host string) bool
+	Responds func(host string) bool
 	// Pooled reports whether the cluster would find another host for a guest's replica by itself. It may be nil.
 	Pooled func(guest string) bool
 }
@@ -101,13 +101,13 @@ type GuestOutcome struct {
 }
 
 // Evaluate returns the outcomes for the guests that the host's maintenance affects.
-func Judge(f Facts) []GuestOutcome {
+func Evaluate(f Facts) []GuestOutcome {
 	outcomes := []GuestOutcome{}
 	for _, a := range f.Guests {
 		if !slices.Contains(a.Spec.Hosts, f.Host) || a.IsTrial() {
 			continue
 		}
-		if outcome := f.judge(a); outcome.Step != "" || outcome.Problem != "" {
+		if outcome := f.evaluate(a); outcome.Step != "" || outcome.Problem != "" {
 			outcome.Guest = a.Guest
 			outcomes = append(outcomes, outcome)
 		}
@@ -115,7 +115,7 @@ func Judge(f Facts) []GuestOutcome {
 	return outcomes
 }
 
-func (f *Facts) judge(a raftstate.Assignment) GuestOutcome {
+func (f *Facts) evaluate(a raftstate.Assignment) GuestOutcome {
 	runs := a.Runs() && !a.IsGone(a.Primary)
 	mirrored := runs && a.Mode == raftstate.Protected && !a.IsGone(a.Replica)
 	switch {
@@ -124,19 +124,19 @@ func (f *Facts) judge(a raftstate.Assignment) GuestOutcome {
 	case runs && a.Primary.Host == f.Host && !mirrored:
 		return GuestOutcome{Problem: fmt.Sprintf("it runs on %s without a replica: `pollux guest protect %s` creates one, or shows why it can't", f.Host, textfmt.Shell(a.Guest))}
 	case runs && a.Primary.Host == f.Host:
-		if why := f.Spoilt(a); why != "" {
+		if why := f.FailoverProblem(a); why != "" {
 			return GuestOutcome{Problem: fmt.Sprintf("its replica on %s could not take over: %s", a.Replica.Host, why)}
 		}
 		if why := f.Closed(a.Replica.Host); why != "" {
 			return GuestOutcome{Problem: why}
 		}
 		if a.Mirrored {
-			return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host+" once its memory is copied")
+			return f.replicaOutcome(a, a.Replica.Host, "moves to "+a.Replica.Host+" once its memory is copied")
 		}
-		return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host)
+		return f.replicaOutcome(a, a.Replica.Host, "moves to "+a.Replica.Host)
 	case mirrored && a.Replica.Host == f.Host:
-		return f.copied(a, a.Primary.Host, "stays on "+a.Primary.Host)
-	case a.CurrentDisk.Host == f.Host && a.SecondDisk() != "" && f.Closed(a.SecondDisk()) == "" && f.Answers(a.SecondDisk()):
+		return f.replicaOutcome(a, a.Primary.Host, "stays on "+a.Primary.Host)
+	case a.CurrentDisk.Host == f.Host && a.SecondDisk() != "" && f.Closed(a.SecondDisk()) == "" && f.Responds(a.SecondDisk()):
 		return GuestOutcome{Step: "is stopped, and can start on " + a.SecondDisk()}
 	case !runs && a.Desired == raftstate.DesiredRunning && a.CurrentDisk.Host == f.Host:
 		return GuestOutcome{Problem: fmt.Sprintf("it is down, and its current disk is on %s: `pollux guest status %s` shows what to do", f.Host, textfmt.Shell(a.Guest))}
@@ -147,9 +147,9 @@ func (f *Facts) judge(a raftstate.Assignment) GuestOutcome {
 }
 
 // replicaOutcome describes where a guest that will run on runsOn has its replica then.
-func (f *Facts) copied(a raftstate.Assignment, runsOn, step string) GuestOutcome {
+func (f *Facts) replicaOutcome(a raftstate.Assignment, runsOn, step string) GuestOutcome {
 	for _, h := range a.Spec.Hosts {
-		if h != runsOn && h != f.Host && f.Bars(a, h) == "" {
+		if h != runsOn && h != f.Host && f.Ineligible(a, h) == "" {
 			return GuestOutcome{Step: fmt.Sprintf("%s, and gets a replica on %s", step, h), ReplicaMoves: true}
 		}
 	}

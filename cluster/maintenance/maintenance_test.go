@@ -43,11 +43,11 @@ func TestJudge(t *testing.T) {
 		}, host: "a", problem: "it runs on a without a replica"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			outcomes := Judge(Facts{
+			outcomes := Evaluate(Facts{
 				Host: c.host, Guests: []raftstate.Assignment{raftstatetest.Guest(c.change)},
-				Spoilt: func(raftstate.Assignment) string { return c.spoilt },
-				Bars:   func(_ raftstate.Assignment, host string) string { return c.bars[host] },
-				Closed: func(host string) string { return c.closed[host] },
+				FailoverProblem: func(raftstate.Assignment) string { return c.spoilt },
+				Ineligible:      func(_ raftstate.Assignment, host string) string { return c.bars[host] },
+				Closed:          func(host string) string { return c.closed[host] },
 			})
 			if c.step == "" && c.problem == "" {
 				if len(outcomes) != 0 {
@@ -80,8 +80,8 @@ func TestStoppedGuestNeedsAUsableSecondHost(t *testing.T) {
 	a := raftstatetest.Guest(raftstatetest.Solo)
 	a.Mode, a.Desired, a.CleanStop = raftstate.Stopped, raftstate.DesiredStopped, raftstate.CleanStop{Term: a.Term, Replica: raftstatetest.B1, Synced: true}
 	for answers, want := range map[bool]string{true: "can start on b", false: "can start only once a is back"} {
-		f := Facts{Host: "a", Answers: func(string) bool { return answers }, Closed: func(string) string { return "" }}
-		if got := f.judge(a).Step; !strings.HasSuffix(got, want) {
+		f := Facts{Host: "a", Responds: func(string) bool { return answers }, Closed: func(string) string { return "" }}
+		if got := f.evaluate(a).Step; !strings.HasSuffix(got, want) {
 			t.Errorf("b answers %v: %s", answers, got)
 		}
 	}

@@ -20,40 +20,40 @@ import (
 // CheckMaintenance returns what would happen to the guests of a host in maintenance. It returns an error if a guest
 // would lose its last good copy, or the cluster needs the host's vote.
 func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintenance.GuestOutcome, error) {
-	if err := m.isHost(name); err != nil {
+	if err := m.checkIsHost(name); err != nil {
 		return nil, err
 	}
-	hosts := m.p.Reports.All(ctx, peers.AnswerTime)
-	if err := m.canDecideWithout(hosts, name); err != nil {
+	hosts := m.deps.Reports.All(ctx, peers.ResponseTimeout)
+	if err := m.checkQuorumWithout(hosts, name); err != nil {
 		return nil, err
 	}
-	outcomes := maintenance.Judge(maintenance.Facts{
-		Host: name, Guests: m.p.Node.Guests(), Pooled: m.p.Pool.Elsewhere(ctx, name),
-		Answers: func(host string) bool { _, answers := hosts[host]; return answers },
-		Spoilt: func(a raftstate.Assignment) string {
-			if h := m.p.Reports.Health(a); !health.CanFailOver(h.State) {
+	outcomes := maintenance.Evaluate(maintenance.Facts{
+		Host: name, Guests: m.deps.Node.Guests(), Pooled: m.deps.Pool.Reprotectable(ctx, name),
+		Responds: func(host string) bool { _, answers := hosts[host]; return answers },
+		FailoverProblem: func(a raftstate.Assignment) string {
+			if h := m.deps.Reports.Health(a); !health.CanFailOver(h.State) {
 				return h.Sentence()
 			}
 			return ""
 		},
-		Bars: func(a raftstate.Assignment, host string) string { return m.p.Hosting.Bars(ctx, a, host) },
+		Ineligible: func(a raftstate.Assignment, host string) string { return m.deps.Admission.Ineligible(ctx, a, host) },
 		Closed: func(host string) string {
-			return m.p.Quarantine.Bars(raftstate.Assignment{}, host, eligibility.Departure)
+			return m.deps.Quarantine.Ineligible(raftstate.Assignment{}, host, eligibility.Departure)
 		},
 	})
 	if all := problems(outcomes); all != "" {
 		return outcomes, fmt.Errorf("%w: %s has the last good copy of a guest that should run. %s", errdefs.ErrRefused, name, all)
 	}
 	for other := range hosts { // a host in maintenance may be switched off at any time
-		if _, worked := m.p.Quarantine.Maintenance(other); worked && other != name {
+		if _, inMaintenance := m.deps.Quarantine.Maintenance(other); inMaintenance && other != name {
 			delete(hosts, other)
 		}
 	}
-	return outcomes, m.canDecideWithout(hosts, name)
+	return outcomes, m.checkQuorumWithout(hosts, name)
 }
 
 // maxProblems is how many guests a refusal names, since a host may have thousands.
-const problemsMax = 10
+const maxProblems = 10
 
 // problems describes the guests that would lose their last good copy, or returns "".
 func problems(outcomes []maintenance.GuestOutcome) string {
@@ -62,7 +62,7 @@ func problems(outcomes []maintenance.GuestOutcome) string {
 	for _, f := range outcomes {
 		switch {
 		case f.Problem == "":
-		case len(all) == problemsMax:
+		case len(all) == maxProblems:
 			more++
 		default:
 			all = append(all, fmt.Sprintf("guest %s: %s", f.Guest, f.Problem))
@@ -74,8 +74,8 @@ func problems(outcomes []maintenance.GuestOutcome) string {
 	return strings.Join(all, ". ")
 }
 
-func (m *Members) isHost(name string) error {
-	is, ok := m.p.Node.Member(name)
+func (m *Members) checkIsHost(name string) error {
+	is, ok := m.deps.Node.Member(name)
 	switch {
 	case !ok:
 		return errdefs.NoMember(name)
@@ -86,35 +86,35 @@ func (m *Members) isHost(name string) error {
 }
 
 // checkQuorumWithout refuses maintenance of a host whose vote the others need. hosts has the members that respond.
-func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string) error {
+func (m *Members) checkQuorumWithout(hosts map[string]peers.HostInfo, name string) error {
 	var votes eligibility.Votes
-	for _, v := range m.p.Node.Status().Voters {
+	for _, v := range m.deps.Node.Status().Voters {
 		if _, answers := hosts[v.Name]; v.Voter {
-			votes = append(votes, eligibility.Vote{Name: v.Name, Answers: answers || v.Name == name})
+			votes = append(votes, eligibility.Vote{Name: v.Name, Responding: answers || v.Name == name})
 		}
 	}
-	silent := votes.Who(false)
+	unresponsive := votes.Names(false)
 	switch {
-	case votes.Without(name).Decide():
+	case votes.Without(name).HasQuorum():
 		return nil
-	case len(silent) > 0:
-		return fmt.Errorf("%w: while %s is off there is no quorum, because %s is not responding or is in maintenance: bring that back first", errdefs.ErrRefused, name, strings.Join(silent, ", "))
+	case len(unresponsive) > 0:
+		return fmt.Errorf("%w: while %s is off there is no quorum, because %s is not responding or is in maintenance: bring that back first", errdefs.ErrRefused, name, strings.Join(unresponsive, ", "))
 	}
 	return fmt.Errorf("%w: while %s is off there is no quorum: add a witness first (`pollux token NAME --role witness`)", errdefs.ErrRefused, name)
 }
 
 // BeginMaintenance evacuates a host, and keeps guests away until EndMaintenance. It does not wait for the evacuation.
 // Calling it again changes the note, and removes the end time that a window has set.
-func (m *Members) Maintain(ctx context.Context, name, note, operator string) ([]maintenance.GuestOutcome, error) {
+func (m *Members) BeginMaintenance(ctx context.Context, name, note, operator string) ([]maintenance.GuestOutcome, error) {
 	outcomes, err := m.CheckMaintenance(ctx, name)
 	if err != nil {
 		return outcomes, err
 	}
-	if err := m.p.Operators.Record(ctx, operator, "", begins, map[string]any{"name": name, "note": note}); err != nil {
+	if err := m.deps.Operators.Record(ctx, operator, "", opBeginMaintenance, map[string]any{"name": name, "note": note}); err != nil {
 		return nil, err
 	}
-	m.p.Operators.Concerns(ctx, operator, guestsOf(outcomes), begins, map[string]any{"name": name, "note": note})
-	return outcomes, m.p.Node.Post(ctx, m.p.Node.Document(maintenance.Kind, name), maintenance.Order{Note: note}, operations.Name(operator))
+	m.deps.Operators.RecordForGuests(ctx, operator, guestsOf(outcomes), opBeginMaintenance, map[string]any{"name": name, "note": note})
+	return outcomes, m.deps.Node.Post(ctx, m.deps.Node.Document(maintenance.Kind, name), maintenance.Body{Note: note}, operations.Name(operator))
 }
 
 func guestsOf(outcomes []maintenance.GuestOutcome) (guests []string) {
@@ -126,13 +126,13 @@ func guestsOf(outcomes []maintenance.GuestOutcome) (guests []string) {
 
 // CheckEndMaintenance returns an error if the host is not in maintenance.
 func (m *Members) CheckEndMaintenance(name string) error {
-	if _, is := m.p.Quarantine.Maintenance(name); is {
+	if _, is := m.deps.Quarantine.Maintenance(name); is {
 		return nil // even if the host was removed meanwhile
 	}
-	if _, ok := m.p.Node.Member(name); !ok {
+	if _, ok := m.deps.Node.Member(name); !ok {
 		return errdefs.NoMember(name)
 	}
-	if out := m.p.Quarantine.Bars(raftstate.Assignment{}, name, eligibility.NewReplica); out != "" {
+	if out := m.deps.Quarantine.Ineligible(raftstate.Assignment{}, name, eligibility.NewReplica); out != "" {
 		return fmt.Errorf("%w: %s is not in maintenance. But %s", errdefs.ErrRefused, name, out)
 	}
 	return fmt.Errorf("%w: %s is not in maintenance", errdefs.ErrRefused, name)
@@ -143,23 +143,23 @@ func (m *Members) EndMaintenance(ctx context.Context, name, operator string) err
 	if err := m.CheckEndMaintenance(name); err != nil {
 		return err
 	}
-	if err := m.p.Operators.Record(ctx, operator, "", ends, map[string]any{"name": name}); err != nil {
+	if err := m.deps.Operators.Record(ctx, operator, "", opEndMaintenance, map[string]any{"name": name}); err != nil {
 		return err
 	}
-	work := m.p.Node.Document(maintenance.Kind, name)
+	work := m.deps.Node.Document(maintenance.Kind, name)
 	if err := m.closeWindow(ctx, name); err != nil {
 		return err
 	}
-	err := m.p.Node.Post(ctx, work, nil, operations.Name(operator))
-	if _, still := m.p.Quarantine.Maintenance(name); !still && (errors.Is(err, errdefs.ErrRefused) || errors.Is(err, errdefs.ErrOutdated)) {
+	err := m.deps.Node.Post(ctx, work, nil, operations.Name(operator))
+	if _, still := m.deps.Quarantine.Maintenance(name); !still && (errors.Is(err, errdefs.ErrRefused) || errors.Is(err, errdefs.ErrOutdated)) {
 		return nil // the leader found the window gone, and ended it first
 	}
 	return err
 }
 
 // RunningGuests returns the guests that still run on a host.
-func (m *Members) Leaves(name string) (guests []string) {
-	for a := range m.p.Node.EachGuest() {
+func (m *Members) RunningGuests(name string) (guests []string) {
+	for a := range m.deps.Node.EachGuest() {
 		if a.Runs() && a.Primary.Host == name && !a.IsGone(a.Primary) {
 			guests = append(guests, textfmt.Text(a.Guest))
 		}
@@ -169,8 +169,8 @@ func (m *Members) Leaves(name string) (guests []string) {
 
 // Evacuated reports whether all guests have left a host. It fails if the maintenance ends before that.
 func (m *Members) Evacuated(name string) (bool, error) {
-	empty := len(m.Leaves(name)) == 0
-	if _, is := m.p.Quarantine.Maintenance(name); !is && !empty {
+	empty := len(m.RunningGuests(name)) == 0
+	if _, is := m.deps.Quarantine.Maintenance(name); !is && !empty {
 		return false, operations.ErrSuperseded
 	}
 	return empty, nil

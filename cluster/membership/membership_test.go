@@ -48,7 +48,7 @@ func TestOnlyKey(t *testing.T) {
 		"somebody knows of a copy": {map[string]peers.HostInfo{"a": holder, "b": copied}, false},
 		"it does not answer":       {map[string]peers.HostInfo{"b": other}, false},
 	} {
-		if got := onlyKey(c.hosts, "a"); got != c.want {
+		if got := hasOnlyCAKey(c.hosts, "a"); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
@@ -68,7 +68,7 @@ func TestAMemberIsTakenOutTwice(t *testing.T) {
 	events := audit.OpenPatient(filepath.Join(t.TempDir(), "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
 	m := New(Deps{Host: "a", Node: consensustest.Alone(t, "a"), Operators: operations.NewLog("a", events, eventqueue.New(log), log)})
-	if err := m.takeOut(t.Context(), "b", "remove a member", "op", nil); err != nil {
+	if err := m.removeMember(t.Context(), "b", "remove a member", "op", nil); err != nil {
 		t.Error(err)
 	}
 }

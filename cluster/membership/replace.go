@@ -24,9 +24,9 @@ import (
 const (
 	// switchoverTimeout is how long a guest may take to leave a host that is replaced, and syncStartTimeout how long
 	// until its new replica is syncing.
-	switchoverTime = 30 * time.Second
-	fillBegins     = 30 * time.Second
-	copiedEvery    = 250 * time.Millisecond
+	switchoverTimeout = 30 * time.Second
+	syncStartTimeout  = 30 * time.Second
+	syncPollInterval  = 250 * time.Millisecond
 )
 
 // Move is the outcome for one guest whose host is replaced.
@@ -105,19 +105,19 @@ func planMove(a raftstate.Assignment, old, by string, alive bool) Move {
 // CheckReplace returns what would happen to the guests of a host that another one replaces, or an error if that one
 // can't.
 func (m *Members) CheckReplace(ctx context.Context, old, by string) ([]Move, error) {
-	is, member := m.p.Node.Member(old)
-	next, ok := m.p.Node.Member(by)
+	is, member := m.deps.Node.Member(old)
+	next, ok := m.deps.Node.Member(by)
 	switch {
 	case !ok:
 		return nil, errdefs.NoMember(by)
 	case old == by || next.Role != pki.RoleHost || member && is.Role != pki.RoleHost:
 		return nil, fmt.Errorf("%w: only a host can replace a host; to replace a witness, add a new one and remove the old one", errdefs.ErrRefused)
-	case by != m.p.Host && m.p.Gossip.State(by) != gossip.Alive:
+	case by != m.deps.Host && m.deps.Gossip.State(by) != gossip.Alive:
 		return nil, fmt.Errorf("%w: %s is not responding: switch it on, and start its daemon", errdefs.ErrUnreachable, by)
 	}
-	moves, instead := []Move{}, m.p.Pool.Instead(ctx, old, by)
-	alive := old == m.p.Host || m.p.Gossip.State(old) == gossip.Alive
-	for _, a := range m.p.Node.Guests() {
+	moves, instead := []Move{}, m.deps.Pool.Replacements(ctx, old, by)
+	alive := old == m.deps.Host || m.deps.Gossip.State(old) == gossip.Alive
+	for _, a := range m.deps.Node.Guests() {
 		if slices.Contains(a.Spec.Hosts, old) && !a.IsTrial() {
 			moves = append(moves, planMove(a, old, instead(a.Guest), member && alive))
 		}
@@ -131,7 +131,7 @@ func (m *Members) CheckReplace(ctx context.Context, old, by string) ([]Move, err
 // Replace gives all guests of a host another one in its place, as far as that is possible now, and removes the old host
 // from the cluster once no guest needs it. It may be repeated. left is why the old host is still a member, or "".
 func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves []Move, left string, err error) {
-	done, err := m.p.Pool.Replacing(ctx, old)
+	done, err := m.deps.Pool.Replacing(ctx, old)
 	if err != nil {
 		return nil, "", err
 	}
@@ -140,28 +140,28 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 	if err != nil {
 		return nil, "", err
 	}
-	if err := m.p.Operators.Record(ctx, operator, "", "replace a member", map[string]any{"name": old, "by": by, "guests": len(moves)}); err != nil {
+	if err := m.deps.Operators.Record(ctx, operator, "", "replace a member", map[string]any{"name": old, "by": by, "guests": len(moves)}); err != nil {
 		return nil, "", err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	task, incomplete := m.p.Operators.Start(ctx, tasks.Replace.Task("replace a member", "", old)), error(nil)
+	task, incomplete := m.deps.Operators.Start(ctx, tasks.Replace.Task("replace a member", "", old)), error(nil)
 	task.Cancellable(cancel, auth.Administrator)
 	task.Progress(0, int64(len(moves)), "")
 	defer func() { task.End(cmp.Or(err, incomplete, context.Cause(ctx))) }()
-	for _, a := range m.p.Node.Guests() { // an interrupted replacement may have moved a guest without its plan
+	for _, a := range m.deps.Node.Guests() { // an interrupted replacement may have moved a guest without its plan
 		if err := m.repin(ctx, a.Guest, old, by, operator); err != nil {
 			return nil, "", err
 		}
 	}
-	waits := inTurn(moves, func(move Move) error {
+	waits := runSequentially(moves, func(move Move) error {
 		defer task.Step()
-		return m.carryOut(ctx, move, old, operator)
-	}, func(guest string) string { return m.uncopied(ctx, guest) })
+		return m.execute(ctx, move, old, operator)
+	}, func(guest string) string { return m.awaitProtected(ctx, guest) })
 	if waits > 0 {
 		incomplete = fmt.Errorf("%d of its guests still need it", waits)
 	}
-	if _, member := m.p.Node.Member(old); !member {
+	if _, member := m.deps.Node.Member(old); !member {
 		return moves, "", nil
 	}
 	switch {
@@ -169,7 +169,7 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 		return moves, incomplete.Error(), nil
 	case ctx.Err() != nil:
 		return moves, context.Cause(ctx).Error(), nil
-	case old == m.p.Host:
+	case old == m.deps.Host:
 		return moves, fmt.Sprintf("a member can't remove itself: run `pollux member remove %s` on another one", textfmt.Shell(old)), nil
 	}
 	if err := m.Remove(ctx, old, operator); err != nil {
@@ -181,16 +181,16 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 // runSequentially executes all moves, and counts the guests that still need the old host. A guest gives up its copy
 // only once the previous guest has its new one, so that a fault meanwhile takes down at most one guest. awaitProtected
 // waits for that, and returns the reason if it does not happen.
-func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string) string) (waits int) {
+func runSequentially(moves []Move, execute func(Move) error, awaitProtected func(guest string) string) (waits int) {
 	last, why := "", "" // the last guest that gave up its copy, and why it has no new one
 	for i := range moves {
 		move := &moves[i]
 		if move.unprotects && last != "" && why == "" {
-			why = uncopied(last)
+			why = awaitProtected(last)
 		}
 		if move.unprotects && why != "" {
 			move.Done, move.Problem = false, fmt.Sprintf("guest %s needs its new replica first: %s. Then run this command again", last, why)
-		} else if err := carryOut(*move); err != nil {
+		} else if err := execute(*move); err != nil {
 			move.Done, move.Problem = false, err.Error()
 		} else if move.unprotects {
 			last = move.Guest
@@ -204,24 +204,24 @@ func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string)
 
 // awaitProtected waits until a guest is protected, for as long as its replica is syncing. It returns why the guest is
 // not protected, or "" if it is or needs no replica now.
-func (m *Members) uncopied(ctx context.Context, guest string) string {
-	for filled := time.Now(); ; {
-		a, exists := m.p.Node.Guest(guest)
+func (m *Members) awaitProtected(ctx context.Context, guest string) string {
+	for lastSyncing := time.Now(); ; {
+		a, exists := m.deps.Node.Guest(guest)
 		if !exists || a.Mode == raftstate.Protected && !a.AwaitsMemory() || a.Desired != raftstate.DesiredRunning {
 			return ""
 		}
-		m.p.Reports.Around(ctx, a, peers.AnswerTime)
-		h := m.p.Reports.Health(a)
+		m.deps.Reports.Around(ctx, a, peers.ResponseTimeout)
+		h := m.deps.Reports.Health(a)
 		if h.State == health.Syncing || h.Copy != nil {
-			filled = time.Now()
+			lastSyncing = time.Now()
 		}
-		if time.Since(filled) > fillBegins || !throttle.Sleep(ctx, copiedEvery) {
+		if time.Since(lastSyncing) > syncStartTimeout || !throttle.Sleep(ctx, syncPollInterval) {
 			return cmp.Or(h.Sentence(), "it is "+h.State)
 		}
 	}
 }
 
-func (m *Members) carryOut(ctx context.Context, move Move, old, operator string) error {
+func (m *Members) execute(ctx context.Context, move Move, old, operator string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -229,25 +229,25 @@ func (m *Members) carryOut(ctx context.Context, move Move, old, operator string)
 		return err
 	}
 	if move.switchover {
-		s, err := m.p.Control.Switchover(ctx, move.Guest, guests.SwitchoverOptions{Operator: operator})
+		s, err := m.deps.Control.Switchover(ctx, move.Guest, guests.SwitchoverOptions{Operator: operator})
 		if err != nil {
 			return err
 		}
 		if s.Before.MayMirror() {
-			if err := m.p.Control.AwaitMirrorSwitchover(ctx, s, switchoverTime); err != nil {
+			if err := m.deps.Control.AwaitMirrorSwitchover(ctx, s, switchoverTimeout); err != nil {
 				return err
 			}
 		}
-		ctx, cancel := context.WithTimeout(ctx, switchoverTime)
+		ctx, cancel := context.WithTimeout(ctx, switchoverTimeout)
 		defer cancel()
-		if err := m.p.Control.Await(ctx, move.Guest, func(a raftstate.Assignment) bool { return hasLeft(a, old) }); err != nil {
+		if err := m.deps.Control.Await(ctx, move.Guest, func(a raftstate.Assignment) bool { return hasLeft(a, old) }); err != nil {
 			return err
 		}
 	}
-	if err := m.p.Places.Set(ctx, move.Guest, move.Hosts, operator); err != nil {
+	if err := m.deps.Relocator.Set(ctx, move.Guest, move.Hosts, operator); err != nil {
 		return err
 	}
-	if err := m.p.Places.AwaitHosts(ctx, move.Guest, move.Hosts); err != nil {
+	if err := m.deps.Relocator.AwaitHosts(ctx, move.Guest, move.Hosts); err != nil {
 		return err
 	}
 	return m.repin(ctx, move.Guest, old, move.successor, operator)
@@ -256,7 +256,7 @@ func (m *Members) carryOut(ctx context.Context, move Move, old, operator string)
 // admit checks a move's first step against the operations running on its guest.
 func (m *Members) admit(ctx context.Context, move Move) (warnings []string, err error) {
 	if move.switchover {
-		return m.p.Control.Admit(ctx, move.Guest, conflicts.Request{Operation: conflicts.Switchover})
+		return m.deps.Control.Admit(ctx, move.Guest, conflicts.Request{Operation: conflicts.Switchover})
 	}
-	return m.p.Places.Admit(ctx, move.Guest, move.Hosts)
+	return m.deps.Relocator.Admit(ctx, move.Guest, move.Hosts)
 }

@@ -63,7 +63,7 @@ func TestOneCopyAtATime(t *testing.T) {
 			moves = append(moves, Move{Guest: string(g), Done: true, unprotects: g < 'a'})
 		}
 		var did []string
-		waits := inTurn(moves, func(m Move) error {
+		waits := runSequentially(moves, func(m Move) error {
 			did = append(did, m.Guest)
 			if m.Guest == c.fails {
 				return errors.New("no")

@@ -24,7 +24,7 @@ type Transport func(ctx context.Context, member, call string, request, reply any
 
 // Send forwards a request, signed by the user in ctx if there is one.
 func (c Call[T]) Send(ctx context.Context, s *Signatures, via Transport, member string, request T, reply any) error {
-	user, ok := auth.Shown(ctx)
+	user, ok := auth.SignerFrom(ctx)
 	if !ok {
 		return via(ctx, member, c.Name, request, reply)
 	}
@@ -44,7 +44,7 @@ func (c Call[T]) Send(ctx context.Context, s *Signatures, via Transport, member 
 }
 
 // Receive decodes a forwarded request, and checks its signature and the signer's role.
-func (c Call[T]) Receive(s *Signatures, from pki.Peer, body []byte) (request T, g Giver, err error) {
+func (c Call[T]) Receive(s *Signatures, from pki.Peer, body []byte) (request T, g Requester, err error) {
 	var envelope struct {
 		Operator string       `json:"operator"`
 		Signed   *auth.Signed `json:"signed"`

@@ -22,7 +22,7 @@ import (
 )
 
 // recordTimeout limits the wait for the event log for an operation that is executed regardless.
-const recordTime = 5 * time.Second
+const recordTimeout = 5 * time.Second
 
 // Log records the operations that this member executes or forwards.
 type Log struct {
@@ -52,7 +52,7 @@ func (l *Log) Record(ctx context.Context, operator, guest, what string, detail m
 
 // RecordForGuests repeats the record of an operation on a host for each of its guests, so that a guest's events show
 // everything that was done to it. It does not block.
-func (l *Log) Concerns(ctx context.Context, operator string, guests []string, what string, detail map[string]any) {
+func (l *Log) RecordForGuests(ctx context.Context, operator string, guests []string, what string, detail map[string]any) {
 	for _, guest := range guests {
 		l.records.Add(event(ctx, operator, guest, what, maps.Clone(detail)))
 	}
@@ -64,7 +64,7 @@ func (l *Log) RecordAnyway(ctx context.Context, operator, guest, what string, de
 	e := event(ctx, operator, guest, what, detail)
 	l.track(ctx)
 	leaveTrail(ctx, e)
-	ctx, cancel := context.WithTimeout(ctx, recordTime)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	if err := l.events.Append(ctx, e); err != nil {
 		l.log.Error("an operation is running, but can't be recorded yet", zap.String("guest", guest), zap.String("what", what), zap.Error(err))
@@ -74,10 +74,10 @@ func (l *Log) RecordAnyway(ctx context.Context, operator, guest, what string, de
 
 // RecordFor is Record for an operation that another member has forwarded. If waits is false, the event is queued, and
 // there is no error.
-func (l *Log) RecordFor(ctx context.Context, g Giver, guest, what string, detail map[string]any, waits bool) error {
+func (l *Log) RecordFor(ctx context.Context, g Requester, guest, what string, detail map[string]any, waits bool) error {
 	detail["member"] = g.member
-	if g.user == "" && g.claim != "" {
-		detail["operator"] = g.claim
+	if g.user == "" && g.claimedOperator != "" {
+		detail["operator"] = g.claimedOperator
 	}
 	if !waits {
 		l.records.Add(event(ctx, g.Actor(), guest, what, detail))
@@ -87,7 +87,7 @@ func (l *Log) RecordFor(ctx context.Context, g Giver, guest, what string, detail
 }
 
 // RecordDecided records an operation that another member has submitted to Raft through this one. It does not block.
-func (l *Log) Decided(o consensus.Order) {
+func (l *Log) RecordDecided(o consensus.Order) {
 	detail := map[string]any{}
 	if o.Name != "" {
 		detail["name"] = o.Name
@@ -95,7 +95,7 @@ func (l *Log) Decided(o consensus.Order) {
 	if o.Role != "" {
 		detail["role"] = o.Role
 	}
-	_ = l.RecordFor(origin.With(context.Background(), o.Origin), Giver{member: o.Member, user: o.User, claim: o.Operator}, o.Guest, o.What, detail, false) // which can't fail, as it does not wait
+	_ = l.RecordFor(origin.With(context.Background(), o.Origin), Requester{member: o.Member, user: o.User, claimedOperator: o.Operator}, o.Guest, o.What, detail, false) // which can't fail, as it does not wait
 }
 
 func event(ctx context.Context, operator, guest, what string, detail map[string]any) audit.Event {
@@ -103,7 +103,7 @@ func event(ctx context.Context, operator, guest, what string, detail map[string]
 		detail = map[string]any{}
 	}
 	detail["what"] = what
-	origin.Of(ctx).Tell(detail)
+	origin.Of(ctx).AddTo(detail)
 	return audit.Event{Time: time.Now(), Kind: audit.Operator, Guest: guest, Actor: Name(operator), Detail: detail}
 }
 
@@ -116,14 +116,14 @@ func Name(operator string) string {
 }
 
 // Requester identifies who requested an operation that another member has forwarded, as far as this member can verify.
-type Giver struct {
-	member string // that forwarded it
-	user   string // who signed it; "" if it is unsigned
-	claim  string // the operator that the member names; unverified
+type Requester struct {
+	member          string // that forwarded it
+	user            string // who signed it; "" if it is unsigned
+	claimedOperator string // the operator that the member names; unverified
 }
 
 // Actor returns the requester's name in the event log.
-func (g Giver) Actor() string {
+func (g Requester) Actor() string {
 	if g.user != "" {
 		return auth.UserPrefix + g.user
 	}

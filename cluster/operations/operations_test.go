@@ -34,7 +34,7 @@ func TestOrdersAreRecorded(t *testing.T) {
 		t.Error("an order that is not recorded may be carried out")
 	}
 	l.RecordAnyway(t.Context(), "", "g", "stop", map[string]any{"force": true})
-	thief := Giver{member: "b", claim: "user:ada"}
+	thief := Requester{member: "b", claimedOperator: "user:ada"}
 	if err := l.RecordFor(t.Context(), thief, "g", "switchover", map[string]any{}, true); err == nil {
 		t.Error("an order of another member that is not recorded may be carried out")
 	}
@@ -45,7 +45,7 @@ func TestOrdersAreRecorded(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.RecordFor(t.Context(), Giver{member: "b", user: "ada", claim: "eve"}, "g", "reset", map[string]any{}, true); err != nil {
+	if err := l.RecordFor(t.Context(), Requester{member: "b", user: "ada", claimedOperator: "eve"}, "g", "reset", map[string]any{}, true); err != nil {
 		t.Error(err)
 	}
 	ended, end := context.WithCancel(t.Context())
@@ -146,7 +146,7 @@ func TestOutcomesOfPlannedOrders(t *testing.T) {
 	r := eventqueue.New(zap.NewNop())
 	l := NewLog("a", events, r, zap.NewNop())
 	for _, end := range []error{nil, consensus.ErrNoQuorum, fmt.Errorf("%w: leadership lost", consensus.ErrUnknown), errdefs.ErrTimeout} {
-		if err := l.AsPlanned(t.Context(), "ada", "maintenance of a host begins", map[string]any{}, Begun, func(context.Context) error { return end }); !errors.Is(err, end) {
+		if err := l.RunPlanned(t.Context(), "ada", "maintenance of a host begins", map[string]any{}, Begun, func(context.Context) error { return end }); !errors.Is(err, end) {
 			t.Errorf("%v, want %v", err, end)
 		}
 	}

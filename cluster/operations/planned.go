@@ -29,34 +29,34 @@ func (l *Log) Self() string { return auth.MemberPrefix + l.member }
 // RunPlanned records an operation that this member starts because a user has scheduled it, runs it, and records its
 // outcome: success, Failed or Unknown. The user is not present to sign it, so the member is the actor and the user's
 // name is a detail.
-func (l *Log) AsPlanned(ctx context.Context, planner, what string, detail map[string]any, good string, do func(context.Context) error) error {
+func (l *Log) RunPlanned(ctx context.Context, planner, what string, detail map[string]any, success string, do func(context.Context) error) error {
 	var t Trail
 	defer t.End()
-	ctx = origin.With(t.Follow(ctx), origin.Origin{Order: origin.NewOrder()})
+	ctx = origin.With(t.Attach(ctx), origin.Origin{OperationID: origin.NewOperationID()})
 	detail["operator"] = planner
 	if err := l.Record(ctx, l.Self(), "", what, maps.Clone(detail)); err != nil {
 		return err
 	}
 	err := do(ctx)
-	outcome, reason := outcomeOf(err, good)
+	outcome, reason := outcomeOf(err, success)
 	l.outcome(ctx, what, detail, outcome, reason)
 	return err
 }
 
-func outcomeOf(err error, good string) (outcome, reason string) {
+func outcomeOf(err error, success string) (outcome, reason string) {
 	switch outcome = Failed; {
 	case err == nil:
-		return good, ""
+		return success, ""
 	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrWithdrawn):
 		outcome = Stopped
 	case errors.Is(err, consensus.ErrUnknown), errors.Is(err, errdefs.ErrTimeout): // it may be or may become committed
 		outcome = Unknown
 	}
-	return outcome, textfmt.Short(err.Error(), detailBytes)
+	return outcome, textfmt.Short(err.Error(), maxDetailBytes)
 }
 
 // RecordSkipped records that a scheduled operation was not started. It does not block.
-func (l *Log) NotAsPlanned(planner, what string, detail map[string]any, outcome, reason string) {
+func (l *Log) RecordSkipped(planner, what string, detail map[string]any, outcome, reason string) {
 	detail["operator"] = planner
 	l.outcome(context.Background(), what, detail, outcome, reason)
 }

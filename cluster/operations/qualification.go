@@ -26,20 +26,20 @@ type Qualification struct {
 
 // Limits of a qualification: the bytes of each text, and the number of machines.
 const (
-	qualifiedText     = 1000
-	qualifiedMachines = 16
+	maxQualificationText     = 1000
+	maxQualificationMachines = 16
 )
 
 func (q Qualification) event(operator string) (audit.Event, error) {
 	if b, err := hex.DecodeString(q.SHA256); err != nil || len(b) != 32 {
 		return audit.Event{}, fmt.Errorf("%w: the report's digest must be a SHA-256 in hexadecimal digits", errdefs.ErrRefused)
 	}
-	if len(q.Machines) > qualifiedMachines {
-		return audit.Event{}, fmt.Errorf("%w: a qualification covers at most %d machines", errdefs.ErrRefused, qualifiedMachines)
+	if len(q.Machines) > maxQualificationMachines {
+		return audit.Event{}, fmt.Errorf("%w: a qualification covers at most %d machines", errdefs.ErrRefused, maxQualificationMachines)
 	}
 	for _, text := range append([]string{q.Verdict, q.Summary, q.Version, q.File}, q.Machines...) {
-		if len(text) > qualifiedText || textfmt.Text(text) != text {
-			return audit.Event{}, fmt.Errorf("%w: each text of a qualification must be one line of at most %d printable bytes", errdefs.ErrRefused, qualifiedText)
+		if len(text) > maxQualificationText || textfmt.Text(text) != text {
+			return audit.Event{}, fmt.Errorf("%w: each text of a qualification must be one line of at most %d printable bytes", errdefs.ErrRefused, maxQualificationText)
 		}
 	}
 	detail := map[string]any{"verdict": q.Verdict, "summary": q.Summary, "machines": q.Machines, "version": q.Version, "sha256": q.SHA256}
@@ -56,18 +56,18 @@ func (q Qualification) Check() error {
 }
 
 // RecordQualification writes a qualification to this host's event log.
-func (l *Log) Qualified(ctx context.Context, q Qualification, operator string) error {
+func (l *Log) RecordQualification(ctx context.Context, q Qualification, operator string) error {
 	e, err := q.event(operator)
 	if err != nil {
 		return err
 	}
-	origin.Of(ctx).Tell(e.Detail)
+	origin.Of(ctx).AddTo(e.Detail)
 	return l.events.Append(ctx, e)
 }
 
 // RecordQualificationOffline does the same while no daemon runs, because a machine is qualified before it joins a
 // cluster.
-func QualifiedOffline(ctx context.Context, cfg *config.Config, q Qualification, operator string) (err error) {
+func RecordQualificationOffline(ctx context.Context, cfg *config.Config, q Qualification, operator string) (err error) {
 	e, err := q.event(operator)
 	if err != nil {
 		return err

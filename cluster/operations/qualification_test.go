@@ -14,19 +14,19 @@ import (
 func TestQualificationIsLoggedWithoutADaemon(t *testing.T) {
 	cfg := config.Config{Name: "a", StateDir: filepath.Join(t.TempDir(), "new", "state")}.WithDefaults()
 	good := Qualification{Verdict: "fit", Summary: "a is fit", Machines: []string{"a"}, Version: "1.2", File: "/root/a.html", SHA256: strings.Repeat("ab", 32)}
-	if err := QualifiedOffline(t.Context(), &cfg, good, "ann"); err != nil {
+	if err := RecordQualificationOffline(t.Context(), &cfg, good, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	for what, spoil := range map[string]func(*Qualification){
 		"no digest":         func(q *Qualification) { q.SHA256 = "" },
 		"a short digest":    func(q *Qualification) { q.SHA256 = "abab" },
 		"two lines":         func(q *Qualification) { q.Summary = "a\nb" },
-		"a long text":       func(q *Qualification) { q.File = strings.Repeat("x", qualifiedText+1) },
-		"too many machines": func(q *Qualification) { q.Machines = make([]string, qualifiedMachines+1) },
+		"a long text":       func(q *Qualification) { q.File = strings.Repeat("x", maxQualificationText+1) },
+		"too many machines": func(q *Qualification) { q.Machines = make([]string, maxQualificationMachines+1) },
 	} {
 		q := good
 		spoil(&q)
-		if err := QualifiedOffline(t.Context(), &cfg, q, "ann"); !errors.Is(err, errdefs.ErrRefused) {
+		if err := RecordQualificationOffline(t.Context(), &cfg, q, "ann"); !errors.Is(err, errdefs.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -47,8 +47,8 @@ func NewSignatures(member string, signedBy SignedBy, records *eventqueue.Recorde
 // check determines who made a request that another member forwards. claim is the operator that the member names. If the
 // request is signed, the signed copy replaces the unsigned one. It returns an error if the signer's role is not among
 // those allowed for the request.
-func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *auth.Signed, order *T, roles func(T) []auth.Role) (Giver, error) {
-	g := Giver{member: from.Name, claim: claim}
+func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *auth.Signed, request *T, roles func(T) []auth.Role) (Requester, error) {
+	g := Requester{member: from.Name, claimedOperator: claim}
 	if signature == nil {
 		return g, nil
 	}
@@ -69,11 +69,11 @@ func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *a
 		s.log.Warn("a request lacks its user's signature", zap.String("member", from.Name), zap.String("user", signature.User), zap.Error(err))
 		return g, nil
 	}
-	if may := roles(signed); !slices.Contains(may, u.Role) {
-		err := fmt.Errorf("%w: the role of %s is %s; this requires: %v", errdefs.ErrRefused, u.Name, u.Role, may)
-		s.records.TurnedAway(auth.UserPrefix+u.Name, map[string]any{"from": from.Name, "what": call, "reason": err.Error()})
+	if allowed := roles(signed); !slices.Contains(allowed, u.Role) {
+		err := fmt.Errorf("%w: the role of %s is %s; this requires: %v", errdefs.ErrRefused, u.Name, u.Role, allowed)
+		s.records.AccessDenied(auth.UserPrefix+u.Name, map[string]any{"from": from.Name, "what": call, "reason": err.Error()})
 		return g, err
 	}
-	g.user, *order = u.Name, signed
+	g.user, *request = u.Name, signed
 	return g, nil
 }

@@ -20,9 +20,9 @@ import (
 
 const (
 	// reportedFor is how long an ended task is still reported, while its event travels to the log and to readers.
-	reportedFor = 30 * time.Second
-	pollEvery   = 200 * time.Millisecond
-	detailBytes = 1000
+	reportedFor    = 30 * time.Second
+	pollInterval   = 200 * time.Millisecond
+	maxDetailBytes = 1000
 )
 
 // ErrSuperseded ends a task as Stopped.
@@ -45,8 +45,8 @@ type Task struct {
 // Start begins a task with the Lane, What, Guest and Name of spec. Without an ID, it takes that of the operation in
 // ctx, if there is one.
 func (l *Log) Start(ctx context.Context, spec hostinfo.Task) *Task {
-	spec.Order, spec.Began = origin.Of(ctx).Order, time.Now()
-	spec.ID = cmp.Or(spec.ID, spec.Order, origin.NewOrder())
+	spec.Order, spec.Began = origin.Of(ctx).OperationID, time.Now()
+	spec.ID = cmp.Or(spec.ID, spec.Order, origin.NewOperationID())
 	t := &Task{log: l, report: spec}
 	l.tasks.Store(t, nil)
 	return t
@@ -70,7 +70,7 @@ func (t *Task) Commit(why string) {
 func (t *Task) Progress(done, of int64, detail string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.report.Done, t.report.Of, t.report.Detail = done, of, textfmt.Short(detail, detailBytes)
+	t.report.Done, t.report.Of, t.report.Detail = done, of, textfmt.Short(detail, maxDetailBytes)
 }
 
 // Step adds one to the progress.
@@ -120,7 +120,7 @@ func (t *Task) End(err error) {
 // is dropped without an outcome: its work goes on without this daemon.
 func (t *Task) Follow(quit <-chan struct{}, check func() (bool, error)) {
 	go func() {
-		for tick := time.Tick(pollEvery); ; {
+		for tick := time.Tick(pollInterval); ; {
 			if reached, err := check(); reached || err != nil {
 				t.End(err)
 				return
@@ -173,7 +173,7 @@ func (l *Log) StopRoles(id string) []auth.Role {
 func (l *Log) Stop(ctx context.Context, id, by string) error {
 	for t := range l.eachTask {
 		if t.report.ID == id && t.cancel != nil {
-			t.stoppedBy, t.report.StopOrder = by, origin.Of(ctx).Order
+			t.stoppedBy, t.report.StopOrder = by, origin.Of(ctx).OperationID
 			t.cancel(fmt.Errorf("%s cancelled the operation", by))
 			return nil
 		}
@@ -185,7 +185,7 @@ func (l *Log) Stop(ctx context.Context, id, by string) error {
 func (l *Log) Stopping(ctx context.Context, guest, by, what string) {
 	for t := range l.eachTask {
 		if t.report.Guest == guest && t.stoppedBy == "" && t.report.What == what {
-			t.stoppedBy, t.report.StopOrder = Name(by), origin.Of(ctx).Order
+			t.stoppedBy, t.report.StopOrder = Name(by), origin.Of(ctx).OperationID
 		}
 	}
 }

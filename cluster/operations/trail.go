@@ -18,17 +18,17 @@ type Trail struct {
 type trailKey struct{}
 
 // Attach returns a context whose recorded operations are noted in the trail.
-func (t *Trail) Follow(ctx context.Context) context.Context {
+func (t *Trail) Attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, trailKey{}, t)
 }
 
 // First returns the event of the first recorded operation, or nil if there is none yet. The result is read-only.
-func (t *Trail) Order() *audit.Event { return t.first.Load() }
+func (t *Trail) First() *audit.Event { return t.first.Load() }
 
 // Recorded returns the `what` of the first operation that was recorded with a context, or "".
 func Recorded(ctx context.Context) (what string) {
-	if t, is := ctx.Value(trailKey{}).(*Trail); is && t.Order() != nil {
-		what, _ = t.Order().Detail["what"].(string)
+	if t, is := ctx.Value(trailKey{}).(*Trail); is && t.First() != nil {
+		what, _ = t.First().Detail["what"].(string)
 	}
 	return what
 }
@@ -43,7 +43,7 @@ func leaveTrail(ctx context.Context, e audit.Event) {
 // task.
 func (l *Log) track(ctx context.Context) {
 	t, is := ctx.Value(trailKey{}).(*Trail)
-	if task := (&Task{report: hostinfo.Task{ID: origin.Of(ctx).Order}}); is && task.report.ID != "" && t.task.CompareAndSwap(nil, task) {
+	if task := (&Task{report: hostinfo.Task{ID: origin.Of(ctx).OperationID}}); is && task.report.ID != "" && t.task.CompareAndSwap(nil, task) {
 		l.tasks.Store(task, nil)
 	}
 }

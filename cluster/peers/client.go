@@ -23,24 +23,24 @@ func New(node *consensus.Node, client *rpc.Client) *Client { return &Client{node
 // Ask sends a query to a member. A query changes nothing there, so it is retried if a pooled connection turns out to be
 // dead.
 func (c *Client) Ask(ctx context.Context, member, what string, in, out any) error {
-	at, err := c.at(member)
+	at, err := c.address(member)
 	if err != nil {
 		return err
 	}
-	return c.wire.Ask(ctx, at, what, in, out)
+	return c.wire.Query(ctx, at, what, in, out)
 }
 
-// Tell sends a command to a member, at most once. An error that wraps rpc.ErrNotSent means that it did not arrive, and
+// Command sends a command to a member, at most once. An error that wraps rpc.ErrNotSent means that it did not arrive, and
 // a *rpc.RPCError is the member's response. After any other error it is unknown whether the command was carried out.
-func (c *Client) Tell(ctx context.Context, member, what string, in, out any) error {
-	at, err := c.at(member)
+func (c *Client) Command(ctx context.Context, member, what string, in, out any) error {
+	at, err := c.address(member)
 	if err != nil {
 		return err
 	}
-	return c.wire.Tell(ctx, at, what, in, out)
+	return c.wire.Command(ctx, at, what, in, out)
 }
 
-func (c *Client) at(member string) (string, error) {
+func (c *Client) address(member string) (string, error) {
 	m, ok := c.node.Member(member)
 	if !ok {
 		return "", &errdefs.UnknownName{Member: member, Err: fmt.Errorf("%w: %q is not a member of the cluster", errdefs.ErrUnreachable, member)} // it may just have joined or left

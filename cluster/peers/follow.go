@@ -12,11 +12,11 @@ import (
 
 const (
 	// normalWait is the longest that a long poll waits for a change.
-	waitCalm = 2500 * time.Millisecond
+	normalWait = 2500 * time.Millisecond
 	// urgentWait replaces normalWait while a guest lacks its replica, so that a lost host is soon passed over.
-	waitUrgent = 500 * time.Millisecond
+	urgentWait = 500 * time.Millisecond
 	// urgentRetryDelay is the delay in that case after a request that failed, or was answered without waiting.
-	pollUrgent = 250 * time.Millisecond
+	urgentRetryDelay = 250 * time.Millisecond
 )
 
 // interest is what a host wants to learn from another member.
@@ -58,8 +58,8 @@ func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]i
 // anyway.
 func (r *Reports) interests() map[string]interest {
 	all := interests(r.Name, r.client.node.GuestsOf(r.Name))
-	if some := r.client.node.Overseers(); !slices.Contains(some, r.Name) {
-		for _, name := range some {
+	if overseers := r.client.node.Overseers(); !slices.Contains(overseers, r.Name) {
+		for _, name := range overseers {
 			if _, shares := all[name]; !shares {
 				all[name] = interest{} // only for its liveness
 			}
@@ -71,31 +71,31 @@ func (r *Reports) interests() map[string]interest {
 // follow long-polls a member for reports on some guests, until ctx or wanted ends. The member responds on every change,
 // and periodically. notify gets each changed report, or nil if the member does not respond. A request in flight when
 // wanted ends runs to completion, because cancelling it would cost the connection.
-func (r *Reports) follow(ctx, wanted context.Context, member string, i interest, told func(*HostInfo)) {
-	q, pause := Question{Part: true, Guests: i.guests, Wait: min(r.Standby/4, waitCalm)}, min(r.Standby/4, AnswerTime)
+func (r *Reports) follow(ctx, wanted context.Context, member string, i interest, notify func(*HostInfo)) {
+	q, pause := Query{Part: true, Guests: i.guests, Wait: min(r.Standby/4, normalWait)}, min(r.Standby/4, ResponseTimeout)
 	if i.urgent {
-		q.Wait, pause = min(q.Wait, waitUrgent), pollUrgent
+		q.Wait, pause = min(q.Wait, urgentWait), urgentRetryDelay
 	}
 	var last HostInfo
 	for wanted.Err() == nil {
-		patience := AnswerTime
+		timeout := ResponseTimeout
 		if q.Known != "" {
-			patience += q.Wait + q.Wait/4
+			timeout += q.Wait + q.Wait/4
 		}
-		info, asked, err := r.put(ctx, member, q, patience)
+		info, asked, err := r.query(ctx, member, q, timeout)
 		switch {
 		case err != nil || info.Part == nil:
 			q.Known = ""
-			told(nil)
+			notify(nil)
 			throttle.Sleep(wanted, pause)
 		default:
 			news := info.Part.Version != q.Known
 			if q.Known, last.Wall = info.Part.Version, info.Wall; news {
 				last = info
 			}
-			r.heard.heardOf(last, i.guests, asked.Add(min(info.Part.After, time.Since(asked))))
+			r.cache.storePartial(last, i.guests, asked.Add(min(info.Part.After, time.Since(asked))))
 			if news {
-				told(&info)
+				notify(&info)
 			}
 		}
 	}

@@ -15,20 +15,20 @@ import (
 
 // ProcessInfo describes a data-plane process on some host.
 type ProcessInfo struct {
-	Guest     string              `json:"guest"`
-	ProcessID raftstate.ProcessID `json:"party"`
-	PID       int                 `json:"pid"`
-	Address   string              `json:"address"`        // of its checkpoint stream
-	Also      []string            `json:"also,omitempty"` // its addresses on further links
-	Status    *ipc.Status         `json:"status,omitempty"`
+	Guest          string              `json:"guest"`
+	ProcessID      raftstate.ProcessID `json:"party"`
+	PID            int                 `json:"pid"`
+	Address        string              `json:"address"`        // of its checkpoint stream
+	ExtraAddresses []string            `json:"also,omitempty"` // its addresses on further links
+	Status         *ipc.Status         `json:"status,omitempty"`
 	// Outdated is true if its binary has been replaced since it started.
 	Outdated bool `json:"outdated,omitempty"`
 	// SupportsPreseed is true if it supports ipc.CommandPreseed. Before level 3 it may not.
-	CopiesAhead bool `json:"copies_ahead,omitempty"`
+	SupportsPreseed bool `json:"copies_ahead,omitempty"`
 	// SupportsLockstep is true if it has ipc.CapLockstep. Before level 3 it may not. CPUBusy is true if its guest's
 	// mode allows lockstep, but the host has no spare CPUs.
-	Runs    bool `json:"runs,omitempty"`
-	Crowded bool `json:"crowded,omitempty"`
+	SupportsLockstep bool `json:"runs,omitempty"`
+	CPUBusy          bool `json:"crowded,omitempty"`
 	// Health is true if it has ipc.CapHealthProbes. Before level 5 it may not.
 	Health bool `json:"reports_health,omitempty"`
 	// Patches is true if it has ipc.CapPatches. Before level 4 it may not.
@@ -57,11 +57,11 @@ type HostInfo struct {
 	// Missing holds, by guest, why a disk file here is not the recorded copy.
 	Missing map[string]string `json:"missing,omitempty"`
 	// NotesSince is when each note began.
-	NotesSince map[string]ipc.Moment `json:"notes_since,omitempty"`
-	Forced     map[string]string     `json:"forced,omitempty"`  // by guest, why it was forced off; kept until it starts again
-	Leaving    bool                  `json:"leaving,omitempty"` // it is moving its guests away before it stops
+	NotesSince map[string]ipc.Timestamp `json:"notes_since,omitempty"`
+	Forced     map[string]string        `json:"forced,omitempty"`  // by guest, why it was forced off; kept until it starts again
+	Leaving    bool                     `json:"leaving,omitempty"` // it is moving its guests away before it stops
 	// ShuttingDown is true if the host is shutting down, so that guests that can't move stop with it.
-	Ending bool `json:"ending,omitempty"`
+	ShuttingDown bool `json:"ending,omitempty"`
 	// AtShutdown is what a shutdown would do with the mirrored guests that run there.
 	AtShutdown map[string]switchover.Forecast `json:"at_shutdown,omitempty"`
 	// OldCopies are the directories of copies left by guests that have moved to other hosts, by guest.
@@ -77,16 +77,16 @@ type HostInfo struct {
 	// Bridges is its configuration's table of that name.
 	Bridges map[string]string `json:"bridges,omitempty"`
 	// NICs are the guest NICs that have a problem there, by guest.
-	Cards map[string][]diagnosis.Card `json:"cards,omitempty"`
+	NICs map[string][]diagnosis.NIC `json:"cards,omitempty"`
 	// Certificate describes its own certificate.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Gossip describes its gossip keys.
 	Gossip *GossipKey `json:"gossip,omitempty"`
 	// Problems are the findings of its daemon's self-check.
-	Found []alarms.Trouble `json:"found,omitempty"`
+	Problems []alarms.Fault `json:"found,omitempty"`
 	// Fencing describes its fence devices, its watchdog and its last fencings.
 	Fencing *hostinfo.Fencing `json:"fencing,omitempty"`
-	// AlarmsSince holds the Unix time in seconds at which it first saw each alarm, by alarm identity; see alarms.Book.
+	// AlarmsSince holds the Unix time in seconds at which it first saw each alarm, by alarm identity; see alarms.Tracker.
 	AlarmsSince map[string]int64 `json:"alarms_since,omitempty"`
 	// Stalled is true if nothing can be committed through it, even if others consider it the leader.
 	Stalled bool `json:"stalled,omitempty"`
@@ -110,7 +110,7 @@ type HostInfo struct {
 	Wall int64 `json:"wall,omitempty"`
 	// ClockOffset is how far that clock is ahead of the requester's, which computes it. The error is up to half the
 	// round trip.
-	Ahead time.Duration `json:"-"`
+	ClockOffset time.Duration `json:"-"`
 	// Part is set if this is a partial report.
 	Part *Part `json:"part,omitempty"`
 }
@@ -127,6 +127,6 @@ type Certificate struct {
 
 // GossipKey is a daemon's report about its gossip keys. A fingerprint distinguishes keys without revealing them.
 type GossipKey struct {
-	Takes string `json:"takes"` // fingerprint of the newest key that it accepts
-	Uses  string `json:"uses"`
+	Accepts string `json:"takes"` // fingerprint of the newest key that it accepts
+	Uses    string `json:"uses"`
 }

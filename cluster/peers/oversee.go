@@ -15,12 +15,12 @@ import (
 // Oversees reports whether this member follows all hosts and guests: it is one of consensus.Node.Overseers, or none of
 // those responds to it. Any other member follows only its own guests, and queries the rest of the cluster on demand.
 func (r *Reports) Oversees() bool {
-	some := r.client.node.Overseers()
-	if some == nil || slices.Contains(some, r.Name) {
+	overseers := r.client.node.Overseers()
+	if overseers == nil || slices.Contains(overseers, r.Name) {
 		return true
 	}
 	since := time.Now().Add(-r.Standby)
-	return !slices.ContainsFunc(some, func(name string) bool { return !r.heard.lost(name, since) })
+	return !slices.ContainsFunc(overseers, func(name string) bool { return !r.cache.lost(name, since) })
 }
 
 // Followed returns the guests whose health this member always knows.
@@ -43,11 +43,11 @@ func (r *Reports) AskOverseer(ctx context.Context, what string, in, out any) boo
 	if r.Oversees() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, AnswerTime)
+	ctx, cancel := context.WithTimeout(ctx, ResponseTimeout)
 	defer cancel()
 	// The oldest voters come first, and have the longest memory.
 	return slices.ContainsFunc(r.client.node.Overseers(), func(name string) bool {
-		return r.heard.answers(name) && r.client.Ask(ctx, name, what, in, out) == nil
+		return r.cache.responding(name) && r.client.Ask(ctx, name, what, in, out) == nil
 	})
 }
 
@@ -65,7 +65,7 @@ func (r *Reports) AnswerRelayed(_ context.Context, _ pki.Peer, body []byte) (any
 	if err := json.Unmarshal(body, &member); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
-	w := r.heard.whole(member)
+	w := r.cache.latestFull(member)
 	if w.asked.IsZero() {
 		return relayedReports{}, nil
 	}
@@ -73,16 +73,16 @@ func (r *Reports) AnswerRelayed(_ context.Context, _ pki.Peer, body []byte) (any
 }
 
 // relayTimeout limits the wait for a relayed report, because a user is waiting for a status.
-const relayedTime = 300 * time.Millisecond
+const relayTimeout = 300 * time.Millisecond
 
 // fetchRelayed gets the last report of an unresponsive member from an overseer. Without it, a member that has not
 // followed that one could not distinguish a restarting daemon from a lost host, nor know since when it is lost.
-func (r *Reports) borrow(ctx context.Context, member string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayedTime)
+func (r *Reports) fetchRelayed(ctx context.Context, member string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayTimeout)
 	defer cancel()
 	var h relayedReports
 	if asked := time.Now(); r.AskOverseer(ctx, RelayedCall, member, &h) && h.Age > 0 {
 		h.Info.Name = member
-		r.heard.heard(h.Info, asked.Add(-h.Age))
+		r.cache.store(h.Info, asked.Add(-h.Age))
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // votersInterval is how often the set of voters is checked. Changes of guests are signalled by Wake.
-const votersEvery = 2 * time.Second
+const votersInterval = 2 * time.Second
 
 // RemoteProcesses tracks the processes of other hosts, as far as this host's current and prospective primaries need
 // them.
@@ -36,7 +36,7 @@ func NewRemoteProcesses(r *Reports, supervisors *supervisor.Host) *RemoteProcess
 }
 
 // Wake makes Run query the hosts at once, because a guest's assignment has changed.
-func (t *RemoteProcesses) Nudge() {
+func (t *RemoteProcesses) Wake() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
@@ -45,12 +45,12 @@ func (t *RemoteProcesses) Nudge() {
 
 // RemotePeer returns the guest's assigned or prospective replica, or the zero value if there is none. ineligible
 // reports which hosts may not get a replica now.
-func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, barred func(host string) bool) ipc.Peer {
+func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, ineligible func(host string) bool) ipc.Peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := twin(a, t.hosts, func(host string) bool { return t.silent[host] || t.reports.Unable(a, host) != "" }, barred)
+	p := choosePeer(a, t.hosts, func(host string) bool { return t.silent[host] || t.reports.Unable(a, host) != "" }, ineligible)
 	if p.Address != "" {
-		p.Silent = t.silent[p.ProcessID.Host]
+		p.Unresponsive = t.silent[p.ProcessID.Host]
 		p.Shared = sharesLinks(t.reports.client.node.GuestsOf(t.reports.Name), a.Guest, t.reports.Name)
 	}
 	return p
@@ -59,16 +59,16 @@ func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, barred func(host st
 // choosePeer chooses among the processes that could be the replica. One that is already synchronizing is preferred. A
 // host that is silent or unreachable comes last, because its report may be stale. Ties go by the order of the guest's
 // hosts.
-func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(host string) bool) (best ipc.Peer) {
+func choosePeer(a raftstate.Assignment, hosts map[string]HostInfo, away, ineligible func(host string) bool) (best ipc.Peer) {
 	const (
 		none = iota
 		last
 		waits
-		filled
+		syncing
 	)
 	rank := none
 	for _, host := range a.Spec.Hosts {
-		if host == a.Primary.Host || a.Mode == raftstate.Solo && barred(host) {
+		if host == a.Primary.Host || a.Mode == raftstate.Solo && ineligible(host) {
 			continue
 		}
 		for _, o := range hosts[host].Processes {
@@ -82,11 +82,11 @@ func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(h
 				continue
 			case away(host):
 				is = last
-			case o.Status != nil && IsFilled(*o.Status):
-				is = filled
+			case o.Status != nil && IsSyncing(*o.Status):
+				is = syncing
 			}
 			if is > rank {
-				rank, best = is, ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
+				rank, best = is, ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, ExtraAddresses: o.ExtraAddresses, SupportsLockstep: o.SupportsLockstep, CPUBusy: o.CPUBusy, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(h
 }
 
 // IsSyncing reports whether a process is receiving the guest's memory and disks to become its replica.
-func IsFilled(s ipc.Status) bool { return s.Role == ipc.RoleReplica && s.Mode == health.Syncing }
+func IsSyncing(s ipc.Status) bool { return s.Role == ipc.RoleReplica && s.Mode == health.Syncing }
 
 // sharesLinks reports whether checkpoints of any other guest leave or reach the host.
 func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) bool {
@@ -107,13 +107,13 @@ func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) boo
 }
 
 // UplinkHosts returns, for each guest network, another host whose bridge has or had an uplink.
-func (t *RemoteProcesses) LeadOut() map[string]string {
+func (t *RemoteProcesses) UplinkHosts() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := map[string]string{}
 	for host, info := range t.hosts {
 		for name, n := range info.Networks {
-			if n.State != fencing.Unknown && !n.Told {
+			if n.State != fencing.Unknown && !n.ExpectsUplink {
 				all[name] = host
 			}
 		}
@@ -140,9 +140,11 @@ func (t *RemoteProcesses) Run(ctx context.Context) {
 		t.forgetOthers(wanted)
 		for host, i := range wanted {
 			if _, is := all[host]; !is {
-				lasts, end := context.WithCancel(ctx)
+				followCtx, end := context.WithCancel(ctx)
 				all[host] = following{i, end}
-				wg.Go(func() { t.reports.follow(ctx, lasts, host, i, func(news *HostInfo) { t.told(lasts, host, i, news) }) })
+				wg.Go(func() {
+					t.reports.follow(ctx, followCtx, host, i, func(news *HostInfo) { t.update(followCtx, host, i, news) })
+				})
 			}
 		}
 		select {
@@ -150,22 +152,22 @@ func (t *RemoteProcesses) Run(ctx context.Context) {
 			return
 		case <-t.wake:
 			throttle.Sleep(ctx, 20*time.Millisecond) // several changes often come at once
-		case <-time.After(votersEvery):
+		case <-time.After(votersInterval):
 		}
 	}
 }
 
 // update stores a host's report, unless the interest in that host has changed since. If the host did not respond, its
 // last report stays: dialing shows whether that is still true.
-func (t *RemoteProcesses) told(lasts context.Context, host string, i interest, news *HostInfo) {
+func (t *RemoteProcesses) update(followCtx context.Context, host string, i interest, news *HostInfo) {
 	t.mu.Lock()
-	if lasts.Err() == nil && len(i.guests) > 0 {
+	if followCtx.Err() == nil && len(i.guests) > 0 {
 		if t.silent[host] = news == nil; news != nil {
 			t.hosts[host] = *news
 		}
 	}
 	t.mu.Unlock()
-	t.supervisors.NudgeBusy(i.guests)
+	t.supervisors.WakeBusy(i.guests)
 }
 
 // forgetOthers forgets the processes of hosts that no longer share a guest with this one. It keeps their networks, for
@@ -182,11 +184,11 @@ func (t *RemoteProcesses) forgetOthers(wanted map[string]interest) {
 
 // MarkCPUBusy is for the processes of a host whose CPUs are all busy. If guests run there, it marks the replicas that
 // would take CPUs from them.
-func Crowd(all []ProcessInfo) {
+func MarkCPUBusy(all []ProcessInfo) {
 	if !slices.ContainsFunc(all, func(p ProcessInfo) bool { return p.Status != nil && p.Status.Role == ipc.RolePrimary }) {
 		return
 	}
 	for i, p := range all {
-		all[i].Crowded = p.Status != nil && p.Status.SecondCopy != nil
+		all[i].CPUBusy = p.Status != nil && p.Status.SecondCopy != nil
 	}
 }

@@ -60,7 +60,7 @@ func TestRemotePeer(t *testing.T) {
 		"nobody has a process for it":            {raftstate.Solo, raftstate.ProcessID{}, HostInfo{}, HostInfo{}, "", raftstate.ProcessID{}, ""},
 	} {
 		a := raftstate.Assignment{Guest: "g", Mode: c.mode, Primary: onA, Replica: c.replica, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c"}}}
-		got := twin(a, map[string]HostInfo{"a": says(onA, waits), "b": c.b, "c": c.c}, func(host string) bool { return host == c.silent }, func(host string) bool { return host == c.barred })
+		got := choosePeer(a, map[string]HostInfo{"a": says(onA, waits), "b": c.b, "c": c.c}, func(host string) bool { return host == c.silent }, func(host string) bool { return host == c.barred })
 		if got.ProcessID != c.want || c.want != (raftstate.ProcessID{}) && got.Address != "at "+c.want.Host {
 			t.Errorf("%s: %+v, want %v", what, got, c.want)
 		}
@@ -69,11 +69,11 @@ func TestRemotePeer(t *testing.T) {
 
 func TestOnlyGuestsThatRunOnAHostCrowdOutASecondCopy(t *testing.T) {
 	all := []ProcessInfo{{Status: &ipc.Status{Role: ipc.RoleReplica, SecondCopy: &ipc.SecondCopy{}}}, {Status: &ipc.Status{Role: ipc.RoleReplica}}, {}}
-	if Crowd(all); all[0].Crowded {
+	if MarkCPUBusy(all); all[0].CPUBusy {
 		t.Error("on a host that has nothing but replicas")
 	}
 	all = append(all, ProcessInfo{Status: &ipc.Status{Role: ipc.RolePrimary}})
-	if Crowd(all); !all[0].Crowded || slices.ContainsFunc(all[1:], func(p ProcessInfo) bool { return p.Crowded }) {
+	if MarkCPUBusy(all); !all[0].CPUBusy || slices.ContainsFunc(all[1:], func(p ProcessInfo) bool { return p.CPUBusy }) {
 		t.Errorf("%+v", all)
 	}
 }

@@ -7,11 +7,11 @@ import (
 
 func TestAMemberThatNobodyAskedIsNotUnresponsive(t *testing.T) {
 	r := NewReports(nil, Deps{Standby: time.Hour})
-	r.heard.heard(HostInfo{Name: "b"}, time.Now().Add(-2*time.Hour))
+	r.cache.store(HostInfo{Name: "b"}, time.Now().Add(-2*time.Hour))
 	if r.Unresponsive("b") {
 		t.Error("b has answered every question")
 	}
-	if r.heard.failed["b"] = time.Now(); !r.Unresponsive("b") {
+	if r.cache.failed["b"] = time.Now(); !r.Unresponsive("b") {
 		t.Error("b has not answered the last question")
 	}
 }

@@ -18,7 +18,7 @@ func (r *Reports) WithSnapshots(ctx context.Context, reports map[string]HostInfo
 		}
 		if host == r.Name {
 			info.Snapshots = r.Snapshots(guest)
-		} else if answer, _, err := r.put(ctx, host, Question{SnapshotsOf: guest}, AnswerTime); err == nil {
+		} else if answer, _, err := r.query(ctx, host, Query{SnapshotsOf: guest}, ResponseTimeout); err == nil {
 			info.Snapshots = answer.Snapshots
 		} else {
 			delete(reports, host)

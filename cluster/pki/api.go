@@ -14,20 +14,22 @@ const alpnAPI = "http/1.1"
 // certificate.
 func (id *Identity) APIConfig() *tls.Config {
 	return &tls.Config{
-		MinVersion:             tls.VersionTLS13,
-		GetCertificate:         func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return id.shown(hello.ServerName), nil },
+		MinVersion: tls.VersionTLS13,
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return id.certificateFor(hello.ServerName), nil
+		},
 		NextProtos:             []string{alpnAPI},
 		SessionTicketsDisabled: true,
 	}
 }
 
 // SetSite makes the API present the site's own certificate to browsers.
-func (id *Identity) ShowSite(s *Site) { id.site.Store(s) }
+func (id *Identity) SetSite(s *Site) { id.site.Store(s) }
 
 // certificateFor selects a certificate by SNI name. The member's own name, which has no dot, gets the member
 // certificate: clients of all versions request it and trust the cluster's CA. Any other name gets the site certificate,
 // if there is one.
-func (id *Identity) shown(server string) *tls.Certificate {
+func (id *Identity) certificateFor(server string) *tls.Certificate {
 	if s := id.site.Load(); s != nil && !strings.EqualFold(server, id.Name()) {
 		if c := s.certificate(); c != nil {
 			return c
@@ -39,7 +41,7 @@ func (id *Identity) shown(server string) *tls.Certificate {
 // APIClientConfig returns a TLS configuration that accepts only the named member of the cluster whose CA has the given
 // fingerprint, so that a token is sent only to its intended recipient.
 func APIClientConfig(caFingerprint, name string) *tls.Config {
-	cluster := pinned(caFingerprint)
+	cluster := verifyPinned(caFingerprint)
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		ServerName:         name,

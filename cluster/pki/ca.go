@@ -83,7 +83,7 @@ func LoadCA(dir string) (*CA, error) {
 
 // certNotBefore is the start of every certificate's validity. Using the time of issue would lock members out if the
 // clock was ahead then and has since been corrected.
-var begun = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+var certNotBefore = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newCA(clusterID string) (*CA, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -93,7 +93,7 @@ func newCA(clusterID string) (*CA, error) {
 	t := &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{Organization: []string{"Pollux"}, CommonName: "Pollux cluster " + clusterID},
-		NotBefore:             begun,
+		NotBefore:             certNotBefore,
 		NotAfter:              time.Now().Add(caValidity),
 		IsCA:                  true,
 		BasicConstraintsValid: true,
@@ -131,7 +131,7 @@ func (ca *CA) signFor(public any, p Peer) ([]byte, error) {
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{Organization: []string{"Pollux"}, OrganizationalUnit: []string{string(role)}, CommonName: name, SerialNumber: p.JoinSerial()},
 		DNSNames:              []string{name},
-		NotBefore:             begun,
+		NotBefore:             certNotBefore,
 		NotAfter:              notAfter,
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
@@ -189,7 +189,7 @@ func writeFile(path string, b []byte, mode fs.FileMode) error {
 }
 
 func readCert(path string) (*x509.Certificate, error) {
-	b, err := textfile.ReadFile(path, siteFileMax)
+	b, err := textfile.ReadFile(path, maxPEMBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func parseCert(b []byte, what string) (*x509.Certificate, error) {
 }
 
 func readKey(path string) (*ecdsa.PrivateKey, error) {
-	b, err := textfile.ReadFile(path, siteFileMax)
+	b, err := textfile.ReadFile(path, maxPEMBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -20,11 +20,11 @@ import (
 )
 
 // minRSABits is the smallest RSA key size that browsers accept.
-const leastRSA = 2048
+const minRSABits = 2048
 
 // validateChain builds a server certificate from the contents of the Chain and Key files. It rejects anything that
 // would lock browsers out, or that a browser would accept only if it already has the missing part.
-func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate, error) {
+func validateChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate, error) {
 	certs, err := parseChain(f.Chain, chain)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate
 	if err != nil {
 		return nil, err
 	}
-	if err := inOrder(f, certs, private.Public()); err != nil {
+	if err := checkChainOrder(f, certs, private.Public()); err != nil {
 		return nil, err
 	}
 	leaf := certs[0]
@@ -54,13 +54,13 @@ func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate
 
 // normalizePEM undoes two artifacts of editors and `cat`: a byte order mark before a block, and a block that starts on
 // the previous block's last line. pem.Decode would silently skip such blocks.
-func pemText(b []byte) []byte {
+func normalizePEM(b []byte) []byte {
 	b = bytes.ReplaceAll(b, []byte(textfile.BOM), nil)
 	return bytes.ReplaceAll(b, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
 }
 
 func parseChain(path string, b []byte) (certs []*x509.Certificate, err error) {
-	text := pemText(b)
+	text := normalizePEM(b)
 	for rest := text; ; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
@@ -88,7 +88,7 @@ func parseChain(path string, b []byte) (certs []*x509.Certificate, err error) {
 }
 
 func parseSiteKey(path string, b []byte) (crypto.Signer, error) {
-	for rest := pemText(b); ; {
+	for rest := normalizePEM(b); ; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
 			return nil, fmt.Errorf("%s holds no key in PEM form (text with the line BEGIN PRIVATE KEY). From a .pfx file: `openssl pkcs12 -in FILE -nocerts -nodes -out key.pem`", path)
@@ -123,7 +123,7 @@ func parseAnyKey(der []byte) (crypto.Signer, error) {
 	}
 	switch key := parsed.(type) {
 	case *rsa.PrivateKey:
-		if key.N.BitLen() >= leastRSA {
+		if key.N.BitLen() >= minRSABits {
 			return key, nil
 		}
 	case *ecdsa.PrivateKey:
@@ -131,12 +131,12 @@ func parseAnyKey(der []byte) (crypto.Signer, error) {
 			return key, nil
 		}
 	}
-	return nil, fmt.Errorf("browsers don't accept this key type: use RSA with at least %d bits, or ECDSA on P-256 or P-384", leastRSA)
+	return nil, fmt.Errorf("browsers don't accept this key type: use RSA with at least %d bits, or ECDSA on P-256 or P-384", minRSABits)
 }
 
 // checkChainOrder returns an error unless the key's certificate comes first and each certificate is followed by its
 // issuer's.
-func inOrder(f SiteFiles, certs []*x509.Certificate, public crypto.PublicKey) error {
+func checkChainOrder(f SiteFiles, certs []*x509.Certificate, public crypto.PublicKey) error {
 	const order = "the server's certificate first, each followed by its issuer's"
 	own := slices.IndexFunc(certs, func(c *x509.Certificate) bool {
 		key, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })

@@ -66,7 +66,7 @@ func (c *Cluster) Store(dir string) error {
 // Found creates a cluster: the CA, the first host's certificate and the gossip key. It also returns the CA's
 // fingerprint. If dir already holds a cluster it returns ErrExists and changes nothing.
 func Found(dir, name string) (*Cluster, string, error) {
-	if err := vacant(dir); err != nil {
+	if err := prepareDir(dir); err != nil {
 		return nil, "", err
 	}
 	var id [8]byte
@@ -105,7 +105,7 @@ func Found(dir, name string) (*Cluster, string, error) {
 }
 
 // prepareDir creates dir, and returns ErrExists if it already holds a cluster's files.
-func vacant(dir string) error {
+func prepareDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the directory for certificates: %w", err)
 	}

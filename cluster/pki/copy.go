@@ -55,7 +55,7 @@ func (id *Identity) CheckCopy(p CopyProof) error {
 }
 
 // StoreCopyProof saves a proof in the PKI directory.
-func (id *Identity) KeepCopyProof(p CopyProof) error {
+func (id *Identity) StoreCopyProof(p CopyProof) error {
 	b, err := json.Marshal(p)
 	if err != nil {
 		return fmt.Errorf("encode the proof of a copy: %w", err)
@@ -63,7 +63,7 @@ func (id *Identity) KeepCopyProof(p CopyProof) error {
 	if err := writeFile(filepath.Join(id.dir, copyFile), append(b, '\n'), 0o644); err != nil {
 		return err
 	}
-	id.copied.Store(&p)
+	id.copyProof.Store(&p)
 	return nil
 }
 
@@ -72,12 +72,12 @@ func (id *Identity) LearnCopy(p CopyProof) error {
 	if good := id.CheckCopy(p) == nil; !good || id.CopyProof() != nil {
 		return nil
 	}
-	return id.KeepCopyProof(p)
+	return id.StoreCopyProof(p)
 }
 
 // CopyProof returns the stored proof, or nil if there is no valid one.
 func (id *Identity) CopyProof() *CopyProof {
-	if p := id.copied.Load(); p != nil {
+	if p := id.copyProof.Load(); p != nil {
 		return p
 	}
 	b, err := os.ReadFile(filepath.Join(id.dir, copyFile))
@@ -85,7 +85,7 @@ func (id *Identity) CopyProof() *CopyProof {
 	if err != nil || json.Unmarshal(b, &p) != nil || id.CheckCopy(p) != nil {
 		return nil
 	}
-	id.copied.Store(&p)
+	id.copyProof.Store(&p)
 	return &p
 }
 

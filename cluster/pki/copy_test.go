@@ -24,7 +24,7 @@ func TestCopyOfTheKey(t *testing.T) {
 	if err := b.CheckCopy(p); err != nil || b.CopyProof() != nil {
 		t.Errorf("a whole copy: %v; before anybody has told: %v", err, b.CopyProof())
 	}
-	if err := b.KeepCopyProof(p); err != nil || b.CopyProof() == nil || !b.CopyProof().At.Equal(p.At) {
+	if err := b.StoreCopyProof(p); err != nil || b.CopyProof() == nil || !b.CopyProof().At.Equal(p.At) {
 		t.Errorf("%v, remembered: %v", err, b.CopyProof())
 	}
 	p.At = p.At.Add(time.Hour)

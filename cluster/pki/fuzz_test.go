@@ -49,7 +49,7 @@ func FuzzJoinRequest(f *testing.F) {
 		if err := readJSON(bytes.NewReader(b), &q); err != nil {
 			return
 		}
-		if len(b) > joinBytesMax+4 && len(q.Secret)+len(q.CSR)+len(q.Name) > joinBytesMax {
+		if len(b) > maxJoinBytes+4 && len(q.Secret)+len(q.CSR)+len(q.Name) > maxJoinBytes {
 			t.Fatalf("%d bytes were read", len(b))
 		}
 		if a, err := issuer.admit(q); err == nil {

@@ -32,7 +32,7 @@ var (
 	// ErrPeer means that a peer failed authentication.
 	ErrPeer = errors.New("peer")
 	// ErrExpired means that this machine's own certificate has expired, so no member accepts its connections.
-	ErrEnded = errors.New("this machine's certificate has expired")
+	ErrExpired = errors.New("this machine's certificate has expired")
 )
 
 // Identity holds this machine's certificate and the CA against which it verifies peers. It is safe for concurrent use,
@@ -42,15 +42,15 @@ type Identity struct {
 	ca    *x509.Certificate
 	roots *x509.CertPool
 	// copyProof caches the result of CopyProof.
-	copied atomic.Pointer[CopyProof]
+	copyProof atomic.Pointer[CopyProof]
 
-	now     atomic.Pointer[tls.Certificate]
+	current atomic.Pointer[tls.Certificate]
 	site    atomic.Pointer[Site] // API certificate for browsers; nil to use current
 	loading sync.Mutex           // held while reading files, so that a hung disk blocks only loaders
 	file    fs.FileInfo          // host.crt when it was loaded
 
-	newest  *cached.Value[struct{}]        // checks whether host.crt was replaced
-	revoked *cached.Value[map[string]bool] // revoked serial numbers
+	reloader *cached.Value[struct{}]        // checks whether host.crt was replaced
+	revoked  *cached.Value[map[string]bool] // revoked serial numbers
 }
 
 // Load reads ca.crt, host.crt and host.key.
@@ -61,7 +61,7 @@ func Load(dir string) (*Identity, error) {
 	}
 	id := &Identity{dir: dir, ca: ca, roots: x509.NewCertPool()}
 	id.roots.AddCert(ca)
-	id.newest, id.revoked = cached.New(id.follow), cached.New(readRevoked(dir))
+	id.reloader, id.revoked = cached.New(id.reloadIfChanged), cached.New(readRevoked(dir))
 	if err := id.reload(); err != nil {
 		return nil, err
 	}
@@ -82,28 +82,28 @@ func (id *Identity) reload() error {
 	if _, err := id.Verify(cert.Leaf); err != nil {
 		var invalid x509.CertificateInvalidError
 		if now := time.Now(); errors.As(err, &invalid) && invalid.Reason == x509.Expired && now.After(cert.Leaf.NotAfter) && now.Before(id.ca.NotAfter) {
-			return fmt.Errorf("%w: %s was valid until %s, and the local time is %s", ErrEnded, path, cert.Leaf.NotAfter.Format(time.DateOnly), now.UTC().Format(time.DateOnly))
+			return fmt.Errorf("%w: %s was valid until %s, and the local time is %s", ErrExpired, path, cert.Leaf.NotAfter.Format(time.DateOnly), now.UTC().Format(time.DateOnly))
 		}
 		return fmt.Errorf("this machine's own certificate (%s): %w", path, err)
 	}
 	// Include the CA certificate so that a joiner can pin it.
 	cert.Certificate = append(cert.Certificate, id.ca.Raw)
 	id.file = info
-	id.now.Store(&cert)
+	id.current.Store(&cert)
 	return nil
 }
 
 // fileChanged reports whether a file was replaced or modified. This package writes by replacing, so the inode differs
 // even if timestamps are too coarse to show the change.
-func changed(now, then fs.FileInfo) bool {
+func fileChanged(now, then fs.FileInfo) bool {
 	return !os.SameFile(now, then) || !now.ModTime().Equal(then.ModTime()) || now.Size() != then.Size()
 }
 
 // reloadIfChanged reloads the certificate if it was replaced on disk.
-func (id *Identity) follow() (nothing struct{}) {
+func (id *Identity) reloadIfChanged() (nothing struct{}) {
 	id.loading.Lock()
 	defer id.loading.Unlock()
-	if info, err := os.Stat(filepath.Join(id.dir, hostCertFile)); err == nil && changed(info, id.file) {
+	if info, err := os.Stat(filepath.Join(id.dir, hostCertFile)); err == nil && fileChanged(info, id.file) {
 		// The key and certificate are separate files. If they do not match yet, the old pair stays in use.
 		_ = id.reload()
 	}
@@ -111,8 +111,8 @@ func (id *Identity) follow() (nothing struct{}) {
 }
 
 func (id *Identity) certificate() *tls.Certificate {
-	id.newest.Get()
-	return id.now.Load()
+	id.reloader.Get()
+	return id.current.Load()
 }
 
 // Name returns the name in this machine's certificate.

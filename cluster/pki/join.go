@@ -26,7 +26,7 @@ import (
 //	joiner -> issuer   {"secret", "csr", "name"}     after the joiner has checked the issuer against the token
 //	issuer -> joiner   {"certificate", "ca", ...} or {"refused"}
 const (
-	joinBytesMax = 64 << 10
+	maxJoinBytes = 64 << 10
 	// JoinTimeout bounds a join on both sides, from the first byte to the last.
 	JoinTimeout = 15 * time.Second
 )
@@ -37,7 +37,7 @@ type joinRequest struct {
 	Name   string `json:"name"`
 }
 
-type joinAnswer struct {
+type joinResponse struct {
 	Refused     string  `json:"refused,omitempty"`
 	Certificate []byte  `json:"certificate,omitempty"` // DER
 	CA          []byte  `json:"ca,omitempty"`          // DER
@@ -50,7 +50,7 @@ type Issuer struct {
 	dir     string
 	id      *Identity
 	cluster Cluster
-	tokens  *tokens
+	tokens  *tokenStore
 
 	mu   sync.Mutex
 	ca   *CA         // nil until the key has been loaded
@@ -62,9 +62,9 @@ type Issuer struct {
 	// Admit is called before a certificate is signed, and records the admission. An error rejects the join. The joiner
 	// learns the reason if the error wraps ErrTaken.
 	Admit func(name string, role Role) error
-	// Refused is called for rejected joins. It is rate limited: notToldBefore counts the calls that were suppressed.
-	Refused func(from, name string, err error, notToldBefore int)
-	wrong   slowdown
+	// Refused is called for rejected joins. It is rate limited: suppressed counts the calls that were suppressed.
+	Refused func(from, name string, err error, suppressed int)
+	limiter joinLimiter
 }
 
 // NewIssuer returns this machine's issuer, with ErrNoIssuer if the CA key is missing.
@@ -75,7 +75,7 @@ func NewIssuer(dir string, id *Identity, c *Cluster) (*Issuer, error) {
 
 // OpenIssuer is like NewIssuer, but the CA key may be installed later.
 func OpenIssuer(dir string, id *Identity, c *Cluster) *Issuer {
-	return &Issuer{dir: dir, id: id, cluster: *c, tokens: newTokens(dir)}
+	return &Issuer{dir: dir, id: id, cluster: *c, tokens: newTokenStore(dir)}
 }
 
 // Ready returns an error if this machine cannot sign certificates now: ErrNoIssuer if the CA key is missing.
@@ -89,7 +89,7 @@ func (i *Issuer) authority() (*CA, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	info, err := os.Stat(filepath.Join(i.dir, CAKeyFile))
-	if err == nil && i.ca != nil && !changed(info, i.file) {
+	if err == nil && i.ca != nil && !fileChanged(info, i.file) {
 		return i.ca, nil
 	}
 	i.ca = nil
@@ -169,11 +169,11 @@ func (i *Issuer) Serve(conn net.Conn) error {
 	}
 	a, err := i.admit(q)
 	if err != nil {
-		i.refused(conn.RemoteAddr(), q.Name, err)
-		if werr := i.wrong.wait(conn, err); werr != nil {
+		i.reportRefused(conn.RemoteAddr(), q.Name, err)
+		if werr := i.limiter.wait(conn, err); werr != nil {
 			return errors.Join(err, werr)
 		}
-		if werr := writeJSON(conn, joinAnswer{Refused: refusal(err)}); werr != nil {
+		if werr := writeJSON(conn, joinResponse{Refused: publicReason(err)}); werr != nil {
 			return errors.Join(err, werr)
 		}
 		return fmt.Errorf("join request of %q from %v: %w", q.Name, conn.RemoteAddr(), err)
@@ -182,13 +182,13 @@ func (i *Issuer) Serve(conn net.Conn) error {
 }
 
 // publicReason returns the error text that is safe to send to an unauthenticated client.
-func refusal(err error) string {
+func publicReason(err error) string {
 	if n, ok := errors.AsType[*nameError](err); ok {
 		return n.Error()
 	}
-	for _, told := range []error{ErrToken, ErrTaken} {
-		if errors.Is(err, told) {
-			return told.Error()
+	for _, public := range []error{ErrToken, ErrTaken} {
+		if errors.Is(err, public) {
+			return public.Error()
 		}
 	}
 	return "the issuing host can't admit members at the moment; see its log"
@@ -200,7 +200,7 @@ func (e *nameError) Error() string {
 	return fmt.Sprintf("the token was issued for %q, but this machine is called %q; it is now used up, so issue a new one", e.issued, e.asked)
 }
 
-func (i *Issuer) admit(q joinRequest) (*joinAnswer, error) {
+func (i *Issuer) admit(q joinRequest) (*joinResponse, error) {
 	ca, err := i.authority()
 	if err != nil {
 		return nil, err
@@ -238,7 +238,7 @@ func (i *Issuer) admit(q joinRequest) (*joinAnswer, error) {
 	if i.GossipKey != nil {
 		c.GossipKey = i.GossipKey()
 	}
-	return &joinAnswer{Certificate: der, CA: ca.cert.Raw, Cluster: c, Issuer: i.id.Name()}, nil
+	return &joinResponse{Certificate: der, CA: ca.cert.Raw, Cluster: c, Issuer: i.id.Name()}, nil
 }
 
 // Join adds this machine to a cluster. It authenticates the token's issuer, requests a certificate and stores the
@@ -249,12 +249,12 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	if err != nil {
 		return nil, "", err
 	}
-	ended, err := hasEnded(dir, t)
+	ended, err := expiredMembership(dir, t)
 	if err != nil {
 		return nil, "", err
 	}
 	if ended == nil {
-		if err := vacant(dir); err != nil {
+		if err := prepareDir(dir); err != nil {
 			return nil, "", err
 		}
 	}
@@ -271,7 +271,7 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	d := tls.Dialer{Config: &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{ALPNJoin},
 		InsecureSkipVerify: true, // the CA is pinned below
-		VerifyConnection:   isIssuer(t.CAFingerprint),
+		VerifyConnection:   verifyIssuer(t.CAFingerprint),
 	}}
 	conn, err := d.DialContext(ctx, "tcp", t.Address)
 	if err != nil {
@@ -286,7 +286,7 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	if err := writeJSON(conn, joinRequest{Secret: t.Secret, CSR: csr, Name: name}); err != nil {
 		return nil, "", fmt.Errorf("ask the issuing host: %w", err)
 	}
-	var a joinAnswer
+	var a joinResponse
 	if err := readJSON(conn, &a); err != nil {
 		return nil, "", fmt.Errorf("the issuing host's response: %w", err)
 	}
@@ -314,8 +314,8 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 
 // expiredMembership returns the stored cluster if this machine's certificate has expired, and nil otherwise. It returns
 // ErrExists if the token is for another cluster.
-func hasEnded(dir string, t Token) (*Cluster, error) {
-	if _, err := Load(dir); !errors.Is(err, ErrEnded) {
+func expiredMembership(dir string, t Token) (*Cluster, error) {
+	if _, err := Load(dir); !errors.Is(err, ErrExpired) {
 		return nil, nil // not a member, or prepareDir will report that it is one
 	}
 	ca, err := readCert(filepath.Join(dir, caCertFile))
@@ -330,7 +330,7 @@ func hasEnded(dir string, t Token) (*Cluster, error) {
 
 // verifyPinned accepts a member that presents the CA certificate with the given fingerprint, and a certificate signed
 // by it.
-func pinned(fingerprint string) func(tls.ConnectionState) error {
+func verifyPinned(fingerprint string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		for _, ca := range s.PeerCertificates {
 			if !ca.IsCA || Fingerprint(ca) != fingerprint {
@@ -346,7 +346,7 @@ func pinned(fingerprint string) func(tls.ConnectionState) error {
 }
 
 // store validates the response against the request and saves it.
-func (a *joinAnswer) store(dir string, t Token, name string, isOurs func(crypto.PublicKey) bool, keep func() error) error {
+func (a *joinResponse) store(dir string, t Token, name string, isOurs func(crypto.PublicKey) bool, keep func() error) error {
 	ca, err := x509.ParseCertificate(a.CA)
 	if err != nil {
 		return fmt.Errorf("the CA's certificate in the response: %w", err)
@@ -378,8 +378,8 @@ func (a *joinAnswer) store(dir string, t Token, name string, isOurs func(crypto.
 }
 
 // verifyIssuer accepts a host of the cluster whose CA has the given fingerprint.
-func isIssuer(fingerprint string) func(tls.ConnectionState) error {
-	cluster := pinned(fingerprint)
+func verifyIssuer(fingerprint string) func(tls.ConnectionState) error {
+	cluster := verifyPinned(fingerprint)
 	return func(s tls.ConnectionState) error {
 		if err := cluster(s); err != nil {
 			return err
@@ -407,8 +407,8 @@ func readJSON(r io.Reader, v any) error {
 		return err
 	}
 	n := binary.LittleEndian.Uint32(h[:])
-	if n > joinBytesMax {
-		return fmt.Errorf("a message of %d bytes; the limit is %d", n, joinBytesMax)
+	if n > maxJoinBytes {
+		return fmt.Errorf("a message of %d bytes; the limit is %d", n, maxJoinBytes)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {

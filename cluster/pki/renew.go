@@ -149,7 +149,7 @@ func replacePair(dir string, key *ecdsa.PrivateKey, der []byte) error {
 
 // ReissueExpired issues a new certificate to this machine after its own has expired. It needs no other member, but
 // returns ErrNoIssuer if the CA key is not here.
-func Revive(dir string) error {
+func ReissueExpired(dir string) error {
 	ca, err := LoadCA(dir)
 	if err != nil {
 		return err
@@ -214,7 +214,7 @@ func writeLike(path, like string, b []byte) error {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	defer func() { _ = f.Cleanup() }() // a no-op after the rename
-	if err := takeGroup(f.File, info); err != nil {
+	if err := copyGroup(f.File, info); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	if _, err := f.Write(b); err != nil {

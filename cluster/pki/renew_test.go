@@ -327,7 +327,7 @@ func TestCutOff(t *testing.T) {
 			ended <- err
 			return
 		}
-		s.id.CutOff(conn)
+		s.id.CloseOnRevocation(conn)
 		close(ready)
 		_, err = conn.Read(make([]byte, 1))
 		ended <- err

@@ -24,7 +24,7 @@ const RevokedFile = revokedFile
 var ErrRevoked = errors.New("its certificate was revoked")
 
 // revocationCheckInterval is how often the certificate of an open connection is rechecked.
-const cutOffEvery = time.Second
+const revocationCheckInterval = time.Second
 
 // StoreRevoked rewrites the revocation list if it has changed.
 func StoreRevoked(dir string, serials []string) error {
@@ -46,7 +46,7 @@ func readRevoked(dir string) func() map[string]bool {
 	return func() map[string]bool {
 		path := filepath.Join(dir, revokedFile)
 		info, err := os.Stat(path)
-		if err != nil || seen != nil && !changed(info, seen) {
+		if err != nil || seen != nil && !fileChanged(info, seen) {
 			return serials
 		}
 		if b, err := os.ReadFile(path); err == nil {
@@ -60,14 +60,14 @@ func readRevoked(dir string) func() map[string]bool {
 }
 
 // isRevoked reports whether this process knows a certificate to be revoked.
-func (id *Identity) refuses(serial string) bool {
+func (id *Identity) isRevoked(serial string) bool {
 	serials, _ := id.revoked.Get()
 	return serials[serial]
 }
 
 // Current returns an error if a verified peer's certificate was revoked.
 func (id *Identity) Current(p Peer) error {
-	if id.refuses(p.Serial) {
+	if id.isRevoked(p.Serial) {
 		return fmt.Errorf("%w: %s: %w", ErrPeer, p.Name, ErrRevoked)
 	}
 	return nil
@@ -75,7 +75,7 @@ func (id *Identity) Current(p Peer) error {
 
 // CloseOnRevocation closes a member's connection within seconds after this process learns that the peer's certificate
 // was revoked. The check stops by itself when the connection is closed.
-func (id *Identity) CutOff(conn *tls.Conn) {
+func (id *Identity) CloseOnRevocation(conn *tls.Conn) {
 	peer, err := PeerOf(conn.ConnectionState())
 	raw, ok := conn.NetConn().(syscall.Conn)
 	if err != nil || !ok {
@@ -85,22 +85,22 @@ func (id *Identity) CutOff(conn *tls.Conn) {
 	if err != nil {
 		return
 	}
-	var look func()
-	look = func() {
+	var check func()
+	check = func() {
 		if socket.Control(func(uintptr) {}) != nil {
 			return // it is closed
 		}
-		if id.refuses(peer.Serial) {
+		if id.isRevoked(peer.Serial) {
 			conn.NetConn().Close()
 			return
 		}
-		time.AfterFunc(cutOffEvery, look)
+		time.AfterFunc(revocationCheckInterval, check)
 	}
-	time.AfterFunc(cutOffEvery, look)
+	time.AfterFunc(revocationCheckInterval, check)
 }
 
 // copyGroup sets f's group to that of another file, if permitted. Otherwise only the owner can use f.
-func takeGroup(f *os.File, like fs.FileInfo) error {
+func copyGroup(f *os.File, like fs.FileInfo) error {
 	st, ok := like.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil

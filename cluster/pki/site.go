@@ -26,60 +26,60 @@ type SiteFiles struct {
 }
 
 const (
-	siteFileMax = 256 << 10
+	maxPEMBytes = 256 << 10
 	// timestampGranularity is how old a file's last change must be before its timestamp can reveal the next one,
 	// because file system clocks are coarse.
-	settled = time.Second
+	timestampGranularity = time.Second
 	// mismatchGrace is how long the two files may be unusable without an alarm. A renewal writes one after the other.
-	patience = 10 * time.Second
+	mismatchGrace = 10 * time.Second
 	// A certificate raises an alarm siteWarning before it expires, or in the last sixth of its lifetime if that is
 	// shorter. Short-lived certificates are normally renewed when a third remains.
-	siteWarning  = 30 * 24 * time.Hour
-	siteLastPart = 6
+	siteWarning        = 30 * 24 * time.Hour
+	siteWarningDivisor = 6
 )
 
 // Site is the certificate in SiteFiles. It reloads changed files, and keeps the last valid certificate. It is safe for
 // concurrent use.
 type Site struct {
-	files  SiteFiles
-	clock  func() time.Time
-	newest *cached.Value[struct{}] // checks whether the files have changed
-	now    atomic.Pointer[tls.Certificate]
+	files    SiteFiles
+	clock    func() time.Time
+	reloader *cached.Value[struct{}] // checks whether the files have changed
+	current  atomic.Pointer[tls.Certificate]
 
-	loading sync.Mutex // held while reading files, so that a hung disk blocks only loaders
-	mu      sync.Mutex
-	read    [2]stamp // the files that current came from; zero forces a reload
-	failed  error    // why the files can't be used
-	since   time.Time
+	loading     sync.Mutex // held while reading files, so that a hung disk blocks only loaders
+	mu          sync.Mutex
+	loaded      [2]fileStamp // the files that current came from; zero forces a reload
+	failed      error        // why the files can't be used
+	failedSince time.Time
 }
 
 // fileStamp identifies a version of a file, including its mode and owner.
-type stamp struct{ device, inode, changed int64 }
+type fileStamp struct{ device, inode, changed int64 }
 
 // OpenSite reads the files. If they are unusable, Troubles reports it and they are retried.
 func OpenSite(f SiteFiles) *Site { return openSite(f, time.Now) }
 
 func openSite(f SiteFiles, clock func() time.Time) *Site {
 	s := &Site{files: f, clock: clock}
-	s.newest = cached.New(s.follow)
-	s.newest.Get()
+	s.reloader = cached.New(s.reloadIfChanged)
+	s.reloader.Get()
 	return s
 }
 
 // certificate returns the last valid certificate, or nil if there has been none.
 func (s *Site) certificate() *tls.Certificate {
-	s.newest.Get()
-	return s.now.Load()
+	s.reloader.Get()
+	return s.current.Load()
 }
 
-func (s *Site) follow() (nothing struct{}) {
+func (s *Site) reloadIfChanged() (nothing struct{}) {
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	s.mu.Lock()
-	read := s.read
+	read := s.loaded
 	s.mu.Unlock()
-	found, err := s.look()
-	if err == nil && found == read && found != [2]stamp{} {
+	found, err := s.statFiles()
+	if err == nil && found == read && found != [2]fileStamp{} {
 		return nothing
 	}
 	var c *tls.Certificate
@@ -89,23 +89,23 @@ func (s *Site) follow() (nothing struct{}) {
 	now := s.clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.read = [2]stamp{}
+	s.loaded = [2]fileStamp{}
 	if err != nil {
 		if s.failed == nil {
-			s.since = now
+			s.failedSince = now
 		}
 		s.failed = err
 		return nothing
 	}
 	s.failed = nil
-	s.now.Store(c)
-	if latest := max(found[0].changed, found[1].changed); time.Since(time.Unix(0, latest)) > settled {
-		s.read = found
+	s.current.Store(c)
+	if latest := max(found[0].changed, found[1].changed); time.Since(time.Unix(0, latest)) > timestampGranularity {
+		s.loaded = found
 	}
 	return nothing
 }
 
-func (s *Site) look() (found [2]stamp, err error) {
+func (s *Site) statFiles() (found [2]fileStamp, err error) {
 	for i, path := range []string{s.files.Chain, s.files.Key} {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -118,8 +118,8 @@ func (s *Site) look() (found [2]stamp, err error) {
 		if !ok {
 			return found, fmt.Errorf("%s: its file system reports no modification time", path)
 		}
-		found[i] = stamp{int64(st.Dev), int64(st.Ino), st.Ctim.Nano()}
-		if i == 1 && othersRead(path, info) {
+		found[i] = fileStamp{int64(st.Dev), int64(st.Ino), st.Ctim.Nano()}
+		if i == 1 && worldReadable(path, info) {
 			return found, fmt.Errorf("the key in %s is world-readable and may be compromised: run `chmod 600 %s`, or get a certificate with a new key", path, textfmt.Shell(path))
 		}
 	}
@@ -128,7 +128,7 @@ func (s *Site) look() (found [2]stamp, err error) {
 
 // worldReadable reports whether users other than the owner and group can read a file. It also checks the parent
 // directories, because ACME clients restrict those instead of the key.
-func othersRead(path string, info fs.FileInfo) bool {
+func worldReadable(path string, info fs.FileInfo) bool {
 	if info.Mode()&0o004 == 0 {
 		return false
 	}
@@ -143,31 +143,31 @@ func othersRead(path string, info fs.FileInfo) bool {
 }
 
 func (s *Site) load() (*tls.Certificate, error) {
-	chain, err := textfile.ReadFile(s.files.Chain, siteFileMax)
+	chain, err := textfile.ReadFile(s.files.Chain, maxPEMBytes)
 	if err != nil {
 		return nil, err
 	}
-	key, err := textfile.ReadFile(s.files.Key, siteFileMax)
+	key, err := textfile.ReadFile(s.files.Key, maxPEMBytes)
 	if err != nil {
 		return nil, err
 	}
-	return judgeChain(s.files, chain, key, s.clock())
+	return validateChain(s.files, chain, key, s.clock())
 }
 
 // Check rereads the files synchronously, and returns an error if they are unusable or do not cover the API's name.
 func (s *Site) Check() error {
-	s.follow()
+	s.reloadIfChanged()
 	s.mu.Lock()
 	err := s.failed
 	s.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("the certificate for api_address can't be used: %w", err)
 	}
-	return s.covers(s.now.Load())
+	return s.checkName(s.current.Load())
 }
 
 // checkName returns an error if the certificate does not cover the name that browsers use.
-func (s *Site) covers(c *tls.Certificate) error {
+func (s *Site) checkName(c *tls.Certificate) error {
 	if c.Leaf.VerifyHostname(s.files.Name) == nil {
 		return nil
 	}
@@ -182,35 +182,35 @@ func (s *Site) covers(c *tls.Certificate) error {
 	return fmt.Errorf("the certificate for api_address, %s, is not for %s, and browsers warn: %s; set api_name to the name that they use", s.files.Chain, s.files.Name, has)
 }
 
-// Troubles returns the problems that need an operator's attention. Each keeps its subject as long as its cause lasts.
-func (s *Site) Troubles() (all []alarms.Trouble) {
+// Faults returns the problems that need an operator's attention. Each keeps its subject as long as its cause lasts.
+func (s *Site) Faults() (all []alarms.Fault) {
 	if s == nil {
 		return nil
 	}
-	s.newest.Get()
-	now, c := s.clock(), s.now.Load()
+	s.reloader.Get()
+	now, c := s.clock(), s.current.Load()
 	s.mu.Lock()
-	failed, since := s.failed, s.since
+	failed, since := s.failed, s.failedSince
 	s.mu.Unlock()
 	add := func(subject, text string) {
-		all = append(all, alarms.Trouble{Code: alarms.APICertificate, Subject: subject, Text: text})
+		all = append(all, alarms.Fault{Code: alarms.APICertificate, Subject: subject, Text: text})
 	}
 	switch {
 	case c == nil && failed != nil:
 		add("api certificate", fmt.Sprintf("the certificate for api_address can't be used: %v. Browsers get the cluster's own one, and warn", failed))
-	case failed != nil && now.Sub(since) >= patience:
+	case failed != nil && now.Sub(since) >= mismatchGrace:
 		add("api certificate", fmt.Sprintf("the new certificate for api_address can't be used: %v. The old one stays in use until %s", failed, c.Leaf.NotAfter.UTC().Format(time.DateOnly)))
 	}
 	if c == nil {
 		return all
 	}
-	if err := s.covers(c); err != nil {
+	if err := s.checkName(c); err != nil {
 		add("api certificate names", err.Error())
 	}
 	end := c.Leaf.NotAfter
 	if left := end.Sub(now); left <= 0 {
 		add("api certificate ends", fmt.Sprintf("the certificate for api_address expired on %s, and browsers warn: renew %s, which is reloaded without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
-	} else if left < min(siteWarning, end.Sub(c.Leaf.NotBefore)/siteLastPart) {
+	} else if left < min(siteWarning, end.Sub(c.Leaf.NotBefore)/siteWarningDivisor) {
 		add("api certificate ends", fmt.Sprintf("the certificate for api_address expires on %s: renew %s, which is reloaded without a restart", end.UTC().Format(time.DateOnly), s.files.Chain))
 	}
 	return all

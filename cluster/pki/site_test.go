@@ -145,7 +145,7 @@ func TestWhatASiteCertificateMustBe(t *testing.T) {
 		"not good yet":           {chainText(later, middle), keyText(t, later.key), "not valid before"},
 		"for clients":            {chainText(client, middle), keyText(t, client.key), "not for servers"},
 	} {
-		got, err := judgeChain(SiteFiles{Chain: "chain.pem", Key: "key.pem"}, c.chain, c.key, time.Now())
+		got, err := validateChain(SiteFiles{Chain: "chain.pem", Key: "key.pem"}, c.chain, c.key, time.Now())
 		if c.want == "" {
 			if err != nil || !got.Leaf.Equal(leaf.cert) {
 				t.Errorf("%s: %v", name, err)
@@ -188,7 +188,7 @@ func newSite(t *testing.T, root *issued) *siteAPI {
 
 func (s *siteAPI) open() {
 	s.Site = openSite(s.files, func() time.Time { return s.now })
-	s.id.ShowSite(s.Site)
+	s.id.SetSite(s.Site)
 }
 
 // call connects to the API, and returns the serial number of the certificate that it shows.
@@ -220,7 +220,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	s.open()
 	shows := func(want *issued) {
 		t.Helper()
-		s.follow()
+		s.reloadIfChanged()
 		if got, err := s.call(t, s.browser("a.example.org")); err != nil || got != want.cert.SerialNumber.String() {
 			t.Errorf("a browser gets %s, %v; want %v", got, err, want.cert.SerialNumber)
 		}
@@ -231,13 +231,13 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	}
 	troubled := func(subject, want string) {
 		t.Helper()
-		s.follow()
+		s.reloadIfChanged()
 		if got := textAbout(s, subject); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", subject, got, want)
 		}
 	}
 	shows(first)
-	if all := s.Troubles(); len(all) != 0 {
+	if all := s.Faults(); len(all) != 0 {
 		t.Error(all)
 	}
 
@@ -254,7 +254,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	shows(second)
-	s.now = s.now.Add(patience)
+	s.now = s.now.Add(mismatchGrace)
 	troubled("api certificate", "the key")
 	if err := s.Check(); err == nil || !strings.Contains(err.Error(), "world-readable") {
 		t.Error(err)
@@ -267,7 +267,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	shows(second)
-	s.now = s.now.Add(patience)
+	s.now = s.now.Add(mismatchGrace)
 	troubled("api certificate", "The old one stays in use until")
 
 	// It ends, and is told of in time.
@@ -285,7 +285,7 @@ func TestABadSiteCertificateTakesNothingAway(t *testing.T) {
 	root := certificate(t, nil, authority("Root"))
 	s := newSite(t, root)
 	s.open()
-	s.follow()
+	s.reloadIfChanged()
 	if _, err := s.call(t, APIClientConfig(s.id.CAFingerprint(), "a")); err != nil {
 		t.Error(err)
 	}
@@ -299,7 +299,7 @@ func TestABadSiteCertificateTakesNothingAway(t *testing.T) {
 	other := certificate(t, root, func(c *x509.Certificate) { c.DNSNames = []string{"b.example.org", "pollux.example.org"} })
 	write(t, s.files.Key, keyText(t, other.key), 0o600)
 	write(t, s.files.Chain, chainText(other), 0o644)
-	s.follow()
+	s.reloadIfChanged()
 	if got, err := s.call(t, s.browser("pollux.example.org")); err != nil || got != other.cert.SerialNumber.String() {
 		t.Error(got, err)
 	}
@@ -320,19 +320,19 @@ func TestAKeyInAClosedDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if othersRead(path, info) {
+	if worldReadable(path, info) {
 		t.Error("others can't enter the directory")
 	}
 	var nobody *Site
-	if nobody.Troubles() != nil {
+	if nobody.Faults() != nil {
 		t.Error("there is no certificate, and it has troubles")
 	}
 }
 
 // textAbout is the trouble of a subject; "": there is none.
-func textAbout(s interface{ Troubles() []alarms.Trouble }, subject string) string {
-	all := s.Troubles()
-	if i := slices.IndexFunc(all, func(o alarms.Trouble) bool { return o.Code == alarms.APICertificate && o.Subject == subject }); i >= 0 {
+func textAbout(s interface{ Faults() []alarms.Fault }, subject string) string {
+	all := s.Faults()
+	if i := slices.IndexFunc(all, func(o alarms.Fault) bool { return o.Code == alarms.APICertificate && o.Subject == subject }); i >= 0 {
 		return all[i].Text
 	}
 	return ""

@@ -30,7 +30,7 @@ const (
 	tokenPrefix = "pollux1."
 	secretBytes = 32
 	// maxTokens limits the number of outstanding tokens.
-	tokensMax = 64
+	maxTokens = 64
 )
 
 // Token holds what a machine needs to join: the issuer's address, the CA fingerprint that authenticates the cluster,
@@ -76,12 +76,12 @@ type storedToken struct {
 }
 
 // tokenStore persists an issuer's outstanding tokens.
-type tokens struct {
+type tokenStore struct {
 	path string
 	mu   sync.Mutex
 }
 
-func (t *tokens) read(now time.Time) ([]storedToken, error) {
+func (t *tokenStore) read(now time.Time) ([]storedToken, error) {
 	b, err := os.ReadFile(t.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -98,7 +98,7 @@ func (t *tokens) read(now time.Time) ([]storedToken, error) {
 	return slices.DeleteFunc(all, func(s storedToken) bool { return !now.Before(s.Expires) }), nil
 }
 
-func (t *tokens) write(all []storedToken) error {
+func (t *tokenStore) write(all []storedToken) error {
 	b, err := json.MarshalIndent(all, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode tokens: %w", err)
@@ -107,7 +107,7 @@ func (t *tokens) write(all []storedToken) error {
 }
 
 // issue creates a secret for one machine, and invalidates any earlier token for the same name.
-func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, time.Time, error) {
+func (t *tokenStore) issue(name string, role Role, valid time.Duration) ([]byte, time.Time, error) {
 	secret := make([]byte, secretBytes)
 	rand.Read(secret)
 	sum := sha256.Sum256(secret)
@@ -119,7 +119,7 @@ func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, tim
 		return nil, time.Time{}, err
 	}
 	all = slices.DeleteFunc(all, func(s storedToken) bool { return s.Name == name })
-	if len(all) >= tokensMax {
+	if len(all) >= maxTokens {
 		return nil, time.Time{}, fmt.Errorf("%d tokens are outstanding; use some, or wait until they expire", len(all))
 	}
 	st := storedToken{Hash: hex.EncodeToString(sum[:]), Name: name, Role: role, Expires: now.Add(valid).UTC().Truncate(time.Second)}
@@ -130,7 +130,7 @@ func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, tim
 }
 
 // redeem durably removes a secret so that it cannot be reused.
-func (t *tokens) redeem(secret []byte) (storedToken, error) {
+func (t *tokenStore) redeem(secret []byte) (storedToken, error) {
 	sum := sha256.Sum256(secret)
 	want := []byte(hex.EncodeToString(sum[:]))
 	t.mu.Lock()
@@ -150,4 +150,4 @@ func (t *tokens) redeem(secret []byte) (storedToken, error) {
 	return st, nil
 }
 
-func newTokens(dir string) *tokens { return &tokens{path: filepath.Join(dir, tokensFile)} }
+func newTokenStore(dir string) *tokenStore { return &tokenStore{path: filepath.Join(dir, tokensFile)} }

@@ -67,44 +67,44 @@ type Breach struct {
 }
 
 // maxExtraHosts limits how many additional hosts are tried.
-const hostsBought = 4
+const maxExtraHosts = 4
 
 // NewForecast computes the forecast of a pool. Unresponsive hosts count as already lost.
-func Foresee(p *Pool) *Forecast {
+func NewForecast(p *Pool) *Forecast {
 	now := newLedger(p)
-	f := &Forecast{Enough: true, Broken: now.broken(), Hosts: make([]Loss, len(p.Hosts))}
-	settled, after := now.into(&ledger{}), &ledger{}
+	f := &Forecast{Enough: true, Broken: now.violations(), Hosts: make([]Loss, len(p.Hosts))}
+	settled, after := now.copyInto(&ledger{}), &ledger{}
 	if p.On {
 		settled.settle()
 	}
 	for h := range p.Hosts {
 		host, loss := &p.Hosts[h], &f.Hosts[h]
-		if *loss = (Loss{Host: host.Name, Away: !host.Answers, Closed: host.Shut != ""}); loss.Away {
+		if *loss = (Loss{Host: host.Name, Away: !host.Responding, Closed: host.ClosedReason != ""}); loss.Away {
 			continue
 		}
-		loss.Room, loss.Labels, loss.MemoryBytes, loss.TakenBytes, loss.NoMajority = host.Room, host.Labels, host.Memory, now.hosts[h].memory, host.Decisive
-		settled.into(after).lose(h, p.On && !host.Decisive)
-		after.tell(loss, h, p.On && !host.Decisive)
+		loss.Room, loss.Labels, loss.MemoryBytes, loss.TakenBytes, loss.NoMajority = host.Room, host.Labels, host.Memory, now.hosts[h].memory, host.NeededForQuorum
+		settled.copyInto(after).lose(h, p.On && !host.NeededForQuorum)
+		after.describeLoss(loss, h, p.On && !host.NeededForQuorum)
 		f.Enough = f.Enough && len(loss.Bare)+len(loss.Overfull) == 0
 	}
-	would := f.Enough || now.suffices(after)
-	if !would {
+	feasible := f.Enough || now.suffices(after)
+	if !feasible {
 		f.Buy = now.purchase(after)
 	}
-	f.word(p.On, would)
+	f.summarize(p.On, feasible)
 	return f
 }
 
 // settle gives every guest the replica host that it would eventually get.
-func (l *ledger) settle() { l.fill(false, func(int, int) bool { return true }) }
+func (l *ledger) settle() { l.placeReplicas(false, func(int, int) bool { return true }) }
 
 // lose simulates the loss of a host and its consequences. active is true if the scheduler places new replicas.
-func (l *ledger) lose(host int, placed bool) {
+func (l *ledger) lose(host int, active bool) {
 	l.hosts[host].lost = true
 	for i := range l.guests {
 		e := &l.guests[i]
 		switch {
-		case e.primary == host && (e.replica == None || e.homeless || e.State == Spoilt): // it is down, and keeps its reservations
+		case e.primary == host && (e.replica == None || e.needsHost || e.State == Degraded): // it is down, and keeps its reservations
 			e.primary = None
 		case e.primary == host:
 			e.primary, e.replica = e.replica, None
@@ -114,26 +114,26 @@ func (l *ledger) lose(host int, placed bool) {
 			l.inherit(e)
 		}
 	}
-	if placed {
+	if active {
 		l.settle()
 	}
 }
 
 // unprotected reports whether a guest runs and will not get a replica.
-func (l *ledger) bare(e *entry) bool {
-	return e.homeless && e.State >= Solo && e.primary != None && l.hosts[e.primary].there() && (e.replica == None || !l.keeps(e, e.replica))
+func (l *ledger) unprotected(e *entry) bool {
+	return e.needsHost && e.State >= Solo && e.primary != None && l.hosts[e.primary].present() && (e.replica == None || !l.keeps(e, e.replica))
 }
 
-func (l *ledger) tell(loss *Loss, host int, placed bool) {
+func (l *ledger) describeLoss(loss *Loss, host int, active bool) {
 	for i := range l.guests {
 		switch e := &l.guests[i]; {
-		case !l.bare(e):
-			if placed && e.Pooled && (e.Primary == host || e.Replica == host) && e.primary != None && e.replica != None {
+		case !l.unprotected(e):
+			if active && e.Pooled && (e.Primary == host || e.Replica == host) && e.primary != None && e.replica != None {
 				loss.Reprotected = append(loss.Reprotected, e.Name)
 			}
 		case e.Pooled:
-			if loss.Bare == nil && placed {
-				loss.Why = l.hindrances(e)
+			if loss.Bare == nil && active {
+				loss.Why = l.blockerText(e)
 			}
 			loss.Bare, loss.MissingBytes = append(loss.Bare, e.Name), loss.MissingBytes+e.Memory
 		case !e.Alone:
@@ -141,21 +141,21 @@ func (l *ledger) tell(loss *Loss, host int, placed bool) {
 		}
 	}
 	for h := range l.hosts {
-		if a := &l.hosts[h]; a.there() && a.over() {
+		if a := &l.hosts[h]; a.present() && a.overcommitted() {
 			loss.Overfull = append(loss.Overfull, a.Name)
 		}
 	}
 }
 
 // countShortages counts the pooled guests without a replica, and the overcommitted hosts.
-func (l *ledger) short() (n int) {
+func (l *ledger) countShortages() (n int) {
 	for i := range l.guests {
-		if e := &l.guests[i]; e.Pooled && l.bare(e) {
+		if e := &l.guests[i]; e.Pooled && l.unprotected(e) {
 			n++
 		}
 	}
 	for h := range l.hosts {
-		if a := &l.hosts[h]; a.there() && a.over() {
+		if a := &l.hosts[h]; a.present() && a.overcommitted() {
 			n++
 		}
 	}
@@ -166,9 +166,9 @@ func (l *ledger) short() (n int) {
 func (l *ledger) shortfall() (n int) {
 	after := &ledger{}
 	for h := range l.hosts {
-		if l.hosts[h].there() {
-			l.into(after).lose(h, true)
-			n += after.short()
+		if l.hosts[h].present() {
+			l.copyInto(after).lose(h, true)
+			n += after.countShortages()
 		}
 	}
 	return n
@@ -178,11 +178,11 @@ func (l *ledger) shortfall() (n int) {
 // scratch space.
 func (l *ledger) suffices(after *ledger) bool {
 	for h := range l.hosts {
-		if !l.hosts[h].there() {
+		if !l.hosts[h].present() {
 			continue
 		}
-		l.into(after).settle()
-		if after.lose(h, true); after.short() > 0 {
+		l.copyInto(after).settle()
+		if after.lose(h, true); after.countShortages() > 0 {
 			return false
 		}
 	}
@@ -194,29 +194,29 @@ func (l *ledger) purchase(after *ledger) *Purchase {
 	const gib = 1 << 30
 	var buy Purchase
 	for h := range l.hosts {
-		if l.hosts[h].there() {
+		if l.hosts[h].present() {
 			buy.HostBytes = max(buy.HostBytes, l.hosts[h].capacity)
 		}
 	}
-	with := l.into(&ledger{})
-	for n := 1; n <= hostsBought && buy.Hosts == 0; n++ {
-		bought := &Host{Room: " " + strconv.Itoa(n), Memory: buy.HostBytes, Answers: true}
+	with := l.copyInto(&ledger{})
+	for n := 1; n <= maxExtraHosts && buy.Hosts == 0; n++ {
+		bought := &Host{Room: " " + strconv.Itoa(n), Memory: buy.HostBytes, Responding: true}
 		with.hosts = append(with.hosts, account{Host: bought, capacity: bought.Memory, disk: 1 << 62})
 		if with.suffices(after) {
 			buy.Hosts = n
 		}
 	}
-	does := func(gibs int64) bool {
-		l.into(with)
+	suffices := func(gibs int64) bool {
+		l.copyInto(with)
 		for h := range with.hosts {
 			with.hosts[h].capacity += gibs * gib
 		}
 		return with.suffices(after)
 	}
 	// More than doubling the largest host is no longer an upgrade. The result is always a value that was tested.
-	if low, high := int64(0), buy.HostBytes/gib+1; does(high) {
+	if low, high := int64(0), buy.HostBytes/gib+1; suffices(high) {
 		for high-low > 1 {
-			if middle := (low + high) / 2; does(middle) {
+			if middle := (low + high) / 2; suffices(middle) {
 				high = middle
 			} else {
 				low = middle
@@ -234,22 +234,22 @@ func (l *ledger) purchase(after *ledger) *Purchase {
 }
 
 // violations lists the violated rules.
-func (l *ledger) broken() (all []Breach) {
+func (l *ledger) violations() (all []Breach) {
 	for i := range l.guests {
 		e := &l.guests[i]
-		if !e.Pooled || e.State < Solo || e.primary == None || !l.hosts[e.primary].Answers {
+		if !e.Pooled || e.State < Solo || e.primary == None || !l.hosts[e.primary].Responding {
 			continue
 		}
-		mirrored := e.State == Protected && l.hosts[e.replica].Answers
-		here, _ := l.beside(e, e.primary)
+		mirrored := e.State == Protected && l.hosts[e.replica].Responding
+		here, _ := l.antiAffinityConflicts(e, e.primary)
 		switch {
 		case e.excludes(e.primary):
 			all = append(all, Breach{e.Name, "it runs on " + l.hosts[e.primary].Name + ", which its rule excludes"})
 		case mirrored && e.excludes(e.replica):
 			all = append(all, Breach{e.Name, "its replica is on " + l.hosts[e.replica].Name + ", which its rule excludes"})
 		case here > 0:
-			all = append(all, Breach{e.Name, l.together(e)})
-		case mirrored && l.oneRoom(e, e.replica):
+			all = append(all, Breach{e.Name, l.conflictText(e)})
+		case mirrored && l.sameRoom(e, e.replica):
 			all = append(all, Breach{e.Name, "its hosts " + l.hosts[e.primary].Name + " and " + l.hosts[e.replica].Name + " are not known to be in two server rooms"})
 		}
 	}
@@ -257,7 +257,7 @@ func (l *ledger) broken() (all []Breach) {
 }
 
 // Reprotectable returns the pooled guests that would get a replica on another host if this one were gone.
-func Elsewhere(p *Pool, host int) (guests []string) {
+func Reprotectable(p *Pool, host int) (guests []string) {
 	if !p.On {
 		return nil
 	}
@@ -266,7 +266,7 @@ func Elsewhere(p *Pool, host int) (guests []string) {
 	before := slices.Clone(l.guests)
 	l.lose(host, true)
 	for i := range l.guests {
-		if e := &l.guests[i]; e.Pooled && (before[i].primary == host || before[i].replica == host) && e.replica != None && !l.bare(e) {
+		if e := &l.guests[i]; e.Pooled && (before[i].primary == host || before[i].replica == host) && e.replica != None && !l.unprotected(e) {
 			guests = append(guests, e.Name)
 		}
 	}
@@ -276,7 +276,7 @@ func Elsewhere(p *Pool, host int) (guests []string) {
 // Replacements returns a function that chooses the host for a guest's copy in place of old: by, the operator's choice,
 // if it is eligible, or else the best other one, or None. Each call reserves the copy's resources, so that later calls
 // see them.
-func Instead(p *Pool, old, by int) func(guest int) int {
+func Replacements(p *Pool, old, by int) func(guest int) int {
 	l := newLedger(p)
 	if old != None { // None if it is no longer a member
 		l.hosts[old].lost = true
@@ -287,12 +287,12 @@ func Instead(p *Pool, old, by int) func(guest int) int {
 		if e.primary, e.replica = None, None; stays >= 0 {
 			e.primary = e.Hosts[stays]
 		}
-		to := l.best(e, func(h int) bool { return h == by && !l.oneRoom(e, h) })
+		to := l.best(e, func(h int) bool { return h == by && !l.sameRoom(e, h) })
 		if to == None {
 			to = l.best(e, nil)
 		}
 		if to != None && e.State != Stopped {
-			l.seat(e, to)
+			l.placeReplica(e, to)
 		}
 		return to
 	}

@@ -16,13 +16,13 @@ type ledger struct {
 // account is a host with its resource usage.
 type account struct {
 	*Host
-	lost     bool    // in a forecast
-	capacity int64   // Memory, or what it would be after a purchase
-	memory   int64   // of the copies that it has or will get
-	resting  int64   // of the copies of stopped pooled guests; only ranks hosts that have capacity
-	disk     int64   // free space once its copies have synced
-	named    Storage // the same for named storage
-	cpus     int     // of the guests that run there
+	lost          bool    // in a forecast
+	capacity      int64   // Memory, or what it would be after a purchase
+	memory        int64   // of the copies that it has or will get
+	stoppedMemory int64   // of the copies of stopped pooled guests; only ranks hosts that have capacity
+	disk          int64   // free space once its copies have synced
+	named         Storage // the same for named storage
+	cpus          int     // of the guests that run there
 }
 
 // entry is a guest with its placement.
@@ -32,12 +32,12 @@ type entry struct {
 	replica int // where its replica is or is about to be, or None
 	// needsHost is true if it needs a host for its replica. If replica is set anyway, that is a host that its daemons
 	// keep trying for lack of a better one.
-	homeless bool
+	needsHost bool
 }
 
-func (a *account) there() bool { return a.Answers && !a.lost }
-func (a *account) takes() bool { return a.open() && !a.lost }
-func (a *account) over() bool  { return a.memory > a.capacity }
+func (a *account) present() bool       { return a.Responding && !a.lost }
+func (a *account) accepting() bool     { return a.open() && !a.lost }
+func (a *account) overcommitted() bool { return a.memory > a.capacity }
 
 // newLedger returns a ledger with the pool's current placement.
 func newLedger(p *Pool) *ledger {
@@ -51,7 +51,7 @@ func newLedger(p *Pool) *ledger {
 		if g.State == Stopped {
 			for _, h := range g.Hosts {
 				if g.Pooled {
-					l.hosts[h].resting += g.Memory
+					l.hosts[h].stoppedMemory += g.Memory
 				}
 			}
 			continue
@@ -60,21 +60,21 @@ func newLedger(p *Pool) *ledger {
 			l.hosts[e.primary].memory += g.Memory
 			l.hosts[e.primary].cpus += g.CPUs
 		}
-		if g.Coming != None && g.Coming != g.Replica {
-			l.book(e, g.Coming, 1)
+		if g.MovingTo != None && g.MovingTo != g.Replica {
+			l.reserve(e, g.MovingTo, 1)
 		}
 		switch {
-		case g.State >= Spoilt, g.Replica != None && l.keeps(e, g.Replica):
-			l.seat(e, g.Replica)
-		case g.Coming == None:
+		case g.State >= Degraded, g.Replica != None && l.keeps(e, g.Replica):
+			l.placeReplica(e, g.Replica)
+		case g.MovingTo == None:
 			l.inherit(e)
 		}
 	}
 	// A replica that is still syncing can move elsewhere at no loss. Before the sync starts, its host may be down
 	// without that being known yet, and the capacity that fixed guests are about to take would be given away.
 	for i := range l.guests {
-		if e := &l.guests[i]; e.Pooled && e.State == Solo && e.Replica != None && e.replica == e.Replica && (l.hosts[e.replica].over() || e.excludes(e.replica)) {
-			e.homeless = true
+		if e := &l.guests[i]; e.Pooled && e.State == Solo && e.Replica != None && e.replica == e.Replica && (l.hosts[e.replica].overcommitted() || e.excludes(e.replica)) {
+			e.needsHost = true
 		}
 	}
 	return l
@@ -82,7 +82,7 @@ func newLedger(p *Pool) *ledger {
 
 // keeps reports whether a guest's daemons would put its replica on a host of its list.
 func (l *ledger) keeps(e *entry, host int) bool {
-	return host != e.primary && l.hosts[host].takes() && !e.Barred.Has(host)
+	return host != e.primary && l.hosts[host].accepting() && !e.Ineligible.Has(host)
 }
 
 // inherit gives a guest without a replica the host that its daemons choose by themselves: the first eligible one of its
@@ -90,82 +90,82 @@ func (l *ledger) keeps(e *entry, host int) bool {
 func (l *ledger) inherit(e *entry) {
 	tried := None
 	for _, h := range e.Hosts {
-		if l.keeps(e, h) && (e.Pooled || !l.full(e, h)) {
-			l.seat(e, h)
+		if l.keeps(e, h) && (e.Pooled || !l.diskFull(e, h)) {
+			l.placeReplica(e, h)
 			return
 		}
-		if tried == None && h != e.primary && l.hosts[h].takes() {
+		if tried == None && h != e.primary && l.hosts[h].accepting() {
 			tried = h
 		}
 	}
-	if e.homeless = true; e.Pooled {
-		l.seat(e, tried)
+	if e.needsHost = true; e.Pooled {
+		l.placeReplica(e, tried)
 	}
 }
 
 // placeReplica assigns a guest's replica to a host, or to None, and frees the memory that it had elsewhere. Its old
 // disks stay where they are.
-func (l *ledger) seat(e *entry, host int) {
+func (l *ledger) placeReplica(e *entry, host int) {
 	if e.replica != None {
-		l.book(e, e.replica, -1)
+		l.reserve(e, e.replica, -1)
 	}
 	if e.replica = host; host != None {
-		l.book(e, host, 1)
+		l.reserve(e, host, 1)
 	}
 }
 
-func (l *ledger) book(e *entry, host int, times int64) {
+func (l *ledger) reserve(e *entry, host int, times int64) {
 	a := &l.hosts[host]
 	a.memory += times * e.Memory
 	// A complete copy needs no more space. Nothing is copied to a barred host or from a lost one, so running guests get
 	// that space.
-	stranded := e.State == Down && e.Primary != None && !l.hosts[e.Primary].Answers
-	if (e.State < Spoilt || host != e.Replica) && !e.Barred.Has(host) && !stranded {
+	stranded := e.State == Down && e.Primary != None && !l.hosts[e.Primary].Responding
+	if (e.State < Degraded || host != e.Replica) && !e.Ineligible.Has(host) && !stranded {
 		a.disk -= times * e.needs(host)
 		a.named = a.named.after(e.Guest, host, times)
 	}
 }
 
 // blocker is the reason why a host can't get a copy of a guest.
-type hindrance int
+type blocker int
 
 const (
-	nothing hindrance = iota
-	taken             // it already has one
-	closed            // it accepts no copies of any guest
+	notBlocked blocker = iota
+	hasCopy            // it already has one
+	closed             // it accepts no copies of any guest
 	outside
-	barred
+	ineligible
 	noMemory
 	noDisk
 )
 
-func (l *ledger) hindrance(e *entry, host int) hindrance {
+func (l *ledger) blocker(e *entry, host int) blocker {
 	switch a := &l.hosts[host]; {
 	case host == e.primary || host == e.replica:
-		return taken
-	case !a.takes():
+		return hasCopy
+	case !a.accepting():
 		return closed
 	case e.excludes(host):
 		return outside
-	case e.Barred.Has(host):
-		return barred
+	case e.Ineligible.Has(host):
+		return ineligible
 	case a.memory+e.Memory > a.capacity:
 		return noMemory
-	case l.full(e, host):
+	case l.diskFull(e, host):
 		return noDisk
 	}
-	return nothing
+	return notBlocked
 }
 
 // diskFull reports whether a host lacks space for a guest's disks.
-func (l *ledger) full(e *entry, host int) bool {
+func (l *ledger) diskFull(e *entry, host int) bool {
 	return e.needs(host) > max(l.hosts[host].disk, 0) || l.hosts[host].named.short(e.Guest, host)
 }
 
 // sameRoom reports whether a guest's rule requires two server rooms, and a replica on host is not known to be in a
 // second one.
-func (l *ledger) oneRoom(e *entry, host int) bool {
-	if !e.rooms || e.primary == None {
+func (l *ledger) sameRoom(e *entry, host int) bool {
+	if !e.twoRooms || e.primary == None {
 		return false
 	}
 	here, there := l.hosts[e.primary].Room, l.hosts[host].Room
@@ -174,8 +174,8 @@ func (l *ledger) oneRoom(e *entry, host int) bool {
 
 // antiAffinityConflicts counts a guest's anti-affinity guests that run on a host, and those that have either copy
 // there.
-func (l *ledger) beside(e *entry, host int) (run, copies int) {
-	for _, o := range e.apart {
+func (l *ledger) antiAffinityConflicts(e *entry, host int) (run, copies int) {
+	for _, o := range e.antiAffinity {
 		switch host {
 		case l.guests[o].primary:
 			run, copies = run+1, copies+1
@@ -187,7 +187,7 @@ func (l *ledger) beside(e *entry, host int) (run, copies int) {
 }
 
 // utilization returns the share of a host's memory that is used after adding more bytes, in parts per million.
-func (a *account) fullness(more int64) int64 {
+func (a *account) utilization(more int64) int64 {
 	return (a.memory + more) >> 10 * 1_000_000 / max(a.capacity>>10, 1)
 }
 
@@ -196,14 +196,14 @@ func (a *account) fullness(more int64) int64 {
 func (l *ledger) best(e *entry, enough func(host int) bool) int {
 	best, least := None, int64(0)
 	for h := range l.hosts {
-		if l.hindrance(e, h) != nothing || enough != nil && !enough(h) {
+		if l.blocker(e, h) != notBlocked || enough != nil && !enough(h) {
 			continue
 		}
 		// The criteria, by descending weight: network, server rooms, backup plan, anti-affinity, existing disks, free
 		// memory.
-		_, copies := l.beside(e, h)
+		_, copies := l.antiAffinityConflicts(e, h)
 		a := &l.hosts[h]
-		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | one(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | one(e.isNewOn(h))<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
+		rank := boolToInt(e.NoNetwork.Has(h))<<61 | boolToInt(l.sameRoom(e, h))<<60 | boolToInt(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | boolToInt(e.isNewOn(h))<<43 | min(a.utilization(e.Memory+a.stoppedMemory), 1<<42)
 		if best == None || rank < least {
 			best, least = h, rank
 		}
@@ -211,7 +211,7 @@ func (l *ledger) best(e *entry, enough func(host int) bool) int {
 	return best
 }
 
-func one(is bool) int64 {
+func boolToInt(is bool) int64 {
 	if is {
 		return 1
 	}
@@ -220,7 +220,7 @@ func one(is bool) int64 {
 
 // awaitsHost reports whether one of a guest's hosts may return shortly. That host has most of the guest's disks, which
 // would take hours to copy to another.
-func (l *ledger) waits(e *entry) bool {
+func (l *ledger) awaitsHost(e *entry) bool {
 	return e.replica == None && slices.ContainsFunc(e.Hosts, func(h int) bool { return h != e.primary && l.hosts[h].Awaited })
 }
 
@@ -229,29 +229,29 @@ func (l *ledger) waits(e *entry) bool {
 //
 // The order depends on nothing that a step changes. So a caller that executes the first step and asks again gets the
 // second one.
-func (l *ledger) fill(patient bool, gave func(guest, before int) (more bool)) {
+func (l *ledger) placeReplicas(wait bool, placed func(guest, before int) (more bool)) {
 	l.queue = l.queue[:0]
 	for i := range l.guests {
-		if e := &l.guests[i]; e.homeless && e.Pooled && e.State >= Solo && e.Coming == None && e.primary != None && l.hosts[e.primary].there() && !(patient && l.waits(e)) {
+		if e := &l.guests[i]; e.needsHost && e.Pooled && e.State >= Solo && e.MovingTo == None && e.primary != None && l.hosts[e.primary].present() && !(wait && l.awaitsHost(e)) {
 			l.queue = append(l.queue, i)
 		}
 	}
 	slices.SortFunc(l.queue, func(i, j int) int { // those with restricted hosts first, then the large ones
 		a, b := &l.guests[i], &l.guests[j]
-		return cmp.Or(cmp.Compare(one(a.outside == nil), one(b.outside == nil)), cmp.Compare(b.Memory, a.Memory), cmp.Compare(i, j))
+		return cmp.Or(cmp.Compare(boolToInt(a.excluded == nil), boolToInt(b.excluded == nil)), cmp.Compare(b.Memory, a.Memory), cmp.Compare(i, j))
 	})
 	for n := 0; n < len(l.queue); n++ {
 		e := &l.guests[l.queue[n]]
-		if !e.homeless || e.replica != None && l.keeps(e, e.replica) && !e.excludes(e.replica) && !l.hosts[e.replica].over() {
-			e.homeless = false // others may have freed capacity on its host
+		if !e.needsHost || e.replica != None && l.keeps(e, e.replica) && !e.excludes(e.replica) && !l.hosts[e.replica].overcommitted() {
+			e.needsHost = false // others may have freed capacity on its host
 			continue
 		}
 		before, to := e.replica, l.best(e, nil)
 		if to == None {
 			continue
 		}
-		l.seat(e, to)
-		if e.homeless = false; !gave(l.queue[n], before) {
+		l.placeReplica(e, to)
+		if e.needsHost = false; !placed(l.queue[n], before) {
 			return
 		}
 		if before != None {

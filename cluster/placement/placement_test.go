@@ -14,11 +14,11 @@ const gib = 1 << 30
 func sketch(memory []int64, guests ...string) (*Pool, []*Rule) {
 	p := &Pool{On: true}
 	for h, m := range memory {
-		p.Hosts = append(p.Hosts, Host{Name: string(rune('a' + h)), Memory: m * gib, Disk: 1000 * gib, CPUs: 8, Answers: true})
+		p.Hosts = append(p.Hosts, Host{Name: string(rune('a' + h)), Memory: m * gib, Disk: 1000 * gib, CPUs: 8, Responding: true})
 	}
 	var rules []*Rule
 	for i, text := range guests {
-		g := Guest{Name: fmt.Sprint("g", i), CPUs: 1, State: Protected, Primary: int(text[0] - 'a'), Replica: int(text[1] - 'a'), Coming: None}
+		g := Guest{Name: fmt.Sprint("g", i), CPUs: 1, State: Protected, Primary: int(text[0] - 'a'), Replica: int(text[1] - 'a'), MovingTo: None}
 		fmt.Sscan(text[2:], &g.Memory)
 		g.Memory, g.Hosts = g.Memory*gib, []int{g.Primary, g.Replica}
 		p.Guests, rules = append(p.Guests, g), append(rules, &Rule{})
@@ -27,7 +27,7 @@ func sketch(memory []int64, guests ...string) (*Pool, []*Rule) {
 }
 
 func lose(p *Pool, guest, host int) {
-	p.Hosts[host].Answers, p.Guests[guest].State, p.Guests[guest].Replica = false, Solo, None
+	p.Hosts[host].Responding, p.Guests[guest].State, p.Guests[guest].Replica = false, Solo, None
 }
 
 func TestNext(t *testing.T) {
@@ -42,13 +42,13 @@ func TestNext(t *testing.T) {
 		"old disks are preferred": {"ab8 cd8", func(p *Pool, _ []*Rule) {
 			lose(p, 0, 1)
 			p.Hosts[2].Memory *= 2
-			p.Guests[0].Disk, p.Guests[0].Has = gib, []Copy{{3, gib / 2, nil}}
+			p.Guests[0].Disk, p.Guests[0].Copies = gib, []Copy{{3, gib / 2, nil}}
 		}, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"named storage is too small": {"ab8", func(p *Pool, _ []*Rule) {
 			lose(p, 0, 1)
 			p.Guests[0].Named, p.Hosts[2].Named, p.Hosts[3].Named = Storage{"bulk": 2 * gib}, Storage{"bulk": gib}, Storage{"bulk": 2 * gib}
 		}, "g0 gets a replica on d: it has no replica, and b is lost"},
-		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Poor = Set{2: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
+		"a network counts most": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].NoNetwork = Set{2: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"protection goes before rooms and distance": {"ab8 cd8", func(p *Pool, r []*Rule) {
 			lose(p, 0, 1)
 			r[0].Rooms, r[0].Apart = 2, []string{"g1"}
@@ -57,29 +57,31 @@ func TestNext(t *testing.T) {
 		"apart from a fixed guest":             {"ab8 ac8", func(_ *Pool, r []*Rule) { r[0].Apart, r[1] = []string{"g1"}, nil }, "g0 is switched over from a to b: it runs on a with g1"},
 		"a large guest is no measure":          {"ab30 cd1", func(*Pool, []*Rule) {}, ""},
 		"roles":                                {"ab1 ab1 ab1", func(*Pool, []*Rule) {}, "g0 is switched over from a to b: a runs more than b"},
-		"what an operator has just done stays": {"ab1 ab1", func(p *Pool, _ []*Rule) { p.Guests[0].Rests, p.Guests[1].Stays = true, true }, ""},
-		"a new host is used":                   {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Guests[3].Stays = true }, "g0 has its replica moved from b to d: b has more than twice the memory utilization of d"},
-		"but not at once":                      {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Stirred = true }, ""},
+		"what an operator has just done stays": {"ab1 ab1", func(p *Pool, _ []*Rule) { p.Guests[0].Cooldown, p.Guests[1].NoSwitchover = true, true }, ""},
+		"a new host is used":                   {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Guests[3].NoSwitchover = true }, "g0 has its replica moved from b to d: b has more than twice the memory utilization of d"},
+		"but not at once":                      {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) { p.Unsettled = true }, ""},
 		"maintenance does not wait": {"ab8", func(p *Pool, _ []*Rule) {
-			p.Stirred, p.Hosts[1].Shut, p.Hosts[1].Leave = true, "b is in maintenance", true
+			p.Unsettled, p.Hosts[1].ClosedReason, p.Hosts[1].Drain = true, "b is in maintenance", true
 		}, "g0 has its replica moved from b to c: b is in maintenance"},
 		"but for a replacement": {"ab8", func(p *Pool, _ []*Rule) {
-			p.Replacing, p.Hosts[1].Shut, p.Hosts[1].Leave = true, "b is in maintenance", true
+			p.Replacing, p.Hosts[1].ClosedReason, p.Hosts[1].Drain = true, "b is in maintenance", true
 		}, ""},
 		"a replica returns to the backup host": {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned = Set{3: true} }, "g0 has its replica moved from b to d: its backup plan is pinned to d"},
-		"not during its maintenance":           {"ab8", func(p *Pool, _ []*Rule) { p.Guests[0].Pinned, p.Hosts[3].Shut = Set{3: true}, "d is in maintenance" }, ""},
+		"not during its maintenance": {"ab8", func(p *Pool, _ []*Rule) {
+			p.Guests[0].Pinned, p.Hosts[3].ClosedReason = Set{3: true}, "d is in maintenance"
+		}, ""},
 		"not into the primary's room": {"ab8", func(p *Pool, r []*Rule) {
 			p.Guests[0].Pinned, r[0].Rooms = Set{3: true}, 2
 			p.Hosts[0].Room, p.Hosts[1].Room, p.Hosts[3].Room = "north", "south", "north"
 		}, ""},
 		"a new replica prefers the backup host": {"ab8", func(p *Pool, _ []*Rule) { lose(p, 0, 1); p.Guests[0].Pinned = Set{3: true} }, "g0 gets a replica on d: it has no replica, and b is lost"},
 		"balancing leaves a replica on the backup host": {"ab8 bc8 ca8 ab8", func(p *Pool, _ []*Rule) {
-			p.Guests[0].Pinned, p.Guests[2].Rests, p.Guests[3].Stays = Set{1: true}, true, true
+			p.Guests[0].Pinned, p.Guests[2].Cooldown, p.Guests[3].NoSwitchover = Set{1: true}, true, true
 		}, "g3 has its replica moved from b to d: b has more than twice the memory utilization of d"},
 		"a stopped guest keeps its hosts, as a restore needs": {"ab8", func(p *Pool, _ []*Rule) {
-			p.Guests[0].State, p.Guests[0].Pinned, p.Hosts[1].Shut, p.Hosts[1].Leave = Stopped, Set{3: true}, "b is in maintenance", true
+			p.Guests[0].State, p.Guests[0].Pinned, p.Hosts[1].ClosedReason, p.Hosts[1].Drain = Stopped, Set{3: true}, "b is in maintenance", true
 		}, ""},
-		"a move is called off": {"ab8 cd8", func(p *Pool, _ []*Rule) { p.Guests[0].Coming, p.Guests[1].State = 2, Spoilt }, "g0 keeps its replica on b: guest g1 has no replica"},
+		"a move is called off": {"ab8 cd8", func(p *Pool, _ []*Rule) { p.Guests[0].MovingTo, p.Guests[1].State = 2, Degraded }, "g0 keeps its replica on b: guest g1 has no replica"},
 	} {
 		p, rules := sketch([]int64{40, 40, 40, 40}, strings.Fields(c.guests)...)
 		c.change(p, rules)
@@ -101,7 +103,7 @@ func TestSentences(t *testing.T) {
 		"If a is lost, guest g1 stays without a replica: one more host with 32 GiB for guests or 6 GiB more in each host would be enough.": func(p *Pool, _ []*Rule) {
 			p.Hosts[2].Memory = 10 * gib
 		},
-		"If a is lost, 2 guests stay without a replica: not counting c; one more host with 32 GiB for guests would be enough.": func(p *Pool, _ []*Rule) { p.Hosts[2].Shut = "maintenance" },
+		"If a is lost, 2 guests stay without a replica: not counting c; one more host with 32 GiB for guests would be enough.": func(p *Pool, _ []*Rule) { p.Hosts[2].ClosedReason = "maintenance" },
 		"If a is lost, guest g0 stays without a replica: more hosts or memory alone would not help guest g0: unreachable or quarantined (a); excluded by its rule (c).": func(_ *Pool, r []*Rule) {
 			r[0].Hosts = []string{"a", "b"}
 		},
@@ -109,12 +111,12 @@ func TestSentences(t *testing.T) {
 		"If a is lost, the memory of c is overcommitted: 4 GiB more in each host would be enough.": func(p *Pool, r []*Rule) {
 			p.Guests[0].Hosts, p.Guests[1].Hosts, p.Hosts[2].Memory, r[0], r[1] = []int{0, 1, 2}, []int{0, 1, 2}, 12*gib, nil, nil
 		},
-		"If b is lost, 2 guests stay without a replica: the others have no quorum without it.": func(p *Pool, _ []*Rule) { p.Hosts[1].Decisive = true },
+		"If b is lost, 2 guests stay without a replica: the others have no quorum without it.": func(p *Pool, _ []*Rule) { p.Hosts[1].NeededForQuorum = true },
 	} {
 		p, rules := sketch([]int64{32, 32, 32}, "ab8", "ba8")
 		change(p, rules)
 		p.Apply(rules)
-		if got := Foresee(p).Sentence; got != want {
+		if got := NewForecast(p).Sentence; got != want {
 			t.Errorf("\n got %s\nwant %s", got, want)
 		}
 	}
@@ -131,7 +133,7 @@ func TestPlan(t *testing.T) {
 		return p
 	}
 	p := made()
-	plan := Look(p)
+	plan := NewPlan(p)
 	var got []string
 	for _, s := range plan.Steps {
 		got = append(got, s.Guest+" "+s.Text())
@@ -139,7 +141,7 @@ func TestPlan(t *testing.T) {
 	if want := []string{"g0 gets a replica on c", "g1 gets a replica on c", "g0 is switched over from a to c"}; !reflect.DeepEqual(got, want) || plan.More || len(plan.Waits) != 2 {
 		t.Errorf("%+v", plan)
 	}
-	if Foresee(p); !reflect.DeepEqual(p, made()) {
+	if NewForecast(p); !reflect.DeepEqual(p, made()) {
 		t.Errorf("the pool was changed: %+v", p)
 	}
 }
@@ -153,9 +155,9 @@ func TestUnderWay(t *testing.T) {
 		want   bool
 	}{
 		{func() {}, false},
-		{func() { g.Coming = 2 }, true},
-		{func() { g.State, g.Hosts, g.Replica, g.Coming = Solo, []int{0, 2}, None, None }, true},
-		{func() { g.Barred = Set{2: true} }, false}, // that would be waited for without end
+		{func() { g.MovingTo = 2 }, true},
+		{func() { g.State, g.Hosts, g.Replica, g.MovingTo = Solo, []int{0, 2}, None, None }, true},
+		{func() { g.Ineligible = Set{2: true} }, false}, // that would be waited for without end
 	} {
 		if step.change(); UnderWay(p) != step.want {
 			t.Errorf("%d: %v", i, !step.want)
@@ -166,7 +168,7 @@ func TestUnderWay(t *testing.T) {
 func TestInstead(t *testing.T) {
 	p, rules := sketch([]int64{40, 40, 16, 40}, "ab8", "cb8", "ba8")
 	p.Apply(rules)
-	instead := Instead(p, 1, 2)
+	instead := Replacements(p, 1, 2)
 	// The second has a copy there already, and for the third no room is left.
 	if got := []int{instead(0), instead(1), instead(2)}; !reflect.DeepEqual(got, []int{2, 3, 3}) {
 		t.Errorf("%v", got)
@@ -178,7 +180,7 @@ func TestRuleCheck(t *testing.T) {
 		"":                {Hosts: []string{"a", "b"}, Labels: []string{"ssd_1"}, Apart: []string{"other"}, Rooms: 2},
 		"one host":        {Hosts: []string{"a"}},
 		"a twice":         {Hosts: []string{"a", "a"}},
-		"the limit is 16": {Labels: make([]string, LabelsMax+1)},
+		"the limit is 16": {Labels: make([]string, MaxLabels+1)},
 		"label or room":   {Labels: []string{"North Wing"}},
 		"from itself":     {Apart: []string{"g"}},
 		"a guest's name":  {Apart: []string{""}},
@@ -195,18 +197,18 @@ func BenchmarkHundredHosts(b *testing.B) {
 	for name, spare := range map[string]int64{"roomy": 128, "full": 2} {
 		r, p := rand.New(rand.NewPCG(1, 2)), &Pool{On: true}
 		for h := range 100 {
-			p.Hosts = append(p.Hosts, Host{Name: fmt.Sprintf("h%03d", h), Memory: spare * gib, Disk: 1 << 45, CPUs: 64, Answers: true})
+			p.Hosts = append(p.Hosts, Host{Name: fmt.Sprintf("h%03d", h), Memory: spare * gib, Disk: 1 << 45, CPUs: 64, Responding: true})
 		}
 		var rules []*Rule
 		for i := range 2000 {
 			at := r.Perm(100)[:2]
-			g := Guest{Name: fmt.Sprintf("g%04d", i), Memory: gib << r.IntN(6), Disk: 100 * gib, CPUs: 4, State: Protected, Hosts: at, Primary: at[0], Replica: at[1], Coming: None}
+			g := Guest{Name: fmt.Sprintf("g%04d", i), Memory: gib << r.IntN(6), Disk: 100 * gib, CPUs: 4, State: Protected, Hosts: at, Primary: at[0], Replica: at[1], MovingTo: None}
 			p.Hosts[at[0]].Memory += g.Memory
 			p.Hosts[at[1]].Memory += g.Memory
 			p.Guests, rules = append(p.Guests, g), append(rules, &Rule{Apart: []string{fmt.Sprintf("g%04d", i^1)}[:max(0, 1-i%10)]})
 		}
 		p.Apply(rules)
-		for what, do := range map[string]func(){"forecast": func() { Foresee(p) }, "step": func() { Next(p) }, "plan": func() { Look(p) }} {
+		for what, do := range map[string]func(){"forecast": func() { NewForecast(p) }, "step": func() { Next(p) }, "plan": func() { NewPlan(p) }} {
 			b.Run(name+"/"+what, func(b *testing.B) {
 				for b.Loop() {
 					do()

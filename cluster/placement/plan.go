@@ -9,7 +9,7 @@ import (
 )
 
 // MaxPlanSteps limits the steps of a plan.
-const PlanMax = 50
+const MaxPlanSteps = 50
 
 // Plan lists the steps that would be taken from now on, if no host came back and nothing else happened.
 type Plan struct {
@@ -21,8 +21,8 @@ type Plan struct {
 }
 
 // NewPlan computes the plan of a pool.
-func Look(p *Pool) Plan {
-	plan := Plan{Steps: []Step{}, Waits: newLedger(p).waitsFor(p)}
+func NewPlan(p *Pool) Plan {
+	plan := Plan{Steps: []Step{}, Waits: newLedger(p).waitReasons(p)}
 	later := Pool{Hosts: slices.Clone(p.Hosts), Guests: slices.Clone(p.Guests)}
 	for h := range later.Hosts {
 		later.Hosts[h].Awaited = false
@@ -30,7 +30,7 @@ func Look(p *Pool) Plan {
 	for {
 		later.finish()
 		s, due := Next(&later)
-		if !due || len(plan.Steps) == PlanMax {
+		if !due || len(plan.Steps) == MaxPlanSteps {
 			plan.More = due
 			return plan
 		}
@@ -51,11 +51,11 @@ func (p *Pool) finish() {
 	l := newLedger(p)
 	for i := range p.Guests {
 		g, e := &p.Guests[i], &l.guests[i]
-		switch g.Rests = false; {
-		case g.Coming != None:
-			g.Hosts = []int{g.Primary, g.Coming}
-			p.complete(g, g.Coming)
-		case g.State == Solo && e.replica != None && !e.homeless:
+		switch g.Cooldown = false; {
+		case g.MovingTo != None:
+			g.Hosts = []int{g.Primary, g.MovingTo}
+			p.complete(g, g.MovingTo)
+		case g.State == Solo && e.replica != None && !e.needsHost:
 			p.complete(g, e.replica)
 		}
 	}
@@ -65,18 +65,18 @@ func (p *Pool) finish() {
 func (p *Pool) complete(g *Guest, host int) {
 	p.Hosts[host].Disk -= g.needs(host)
 	p.Hosts[host].Named = p.Hosts[host].Named.after(g, host, 1)
-	g.Has = append([]Copy{{host, g.Disk, g.Named}}, g.Has...)
-	g.State, g.Replica, g.Coming = Protected, host, None
+	g.Copies = append([]Copy{{host, g.Disk, g.Named}}, g.Copies...)
+	g.State, g.Replica, g.MovingTo = Protected, host, None
 }
 
 // UnderWay reports whether a pooled guest is moving its replica, or is getting one.
 func UnderWay(p *Pool) bool {
 	return slices.ContainsFunc(newLedger(p).guests, func(e entry) bool {
-		return e.Pooled && (e.Coming != None || e.State == Solo && e.replica != None && !e.Barred.Has(e.replica))
+		return e.Pooled && (e.MovingTo != None || e.State == Solo && e.replica != None && !e.Ineligible.Has(e.replica))
 	})
 }
 
-func (l *ledger) waitsFor(p *Pool) (all []string) {
+func (l *ledger) waitReasons(p *Pool) (all []string) {
 	var awaited []string
 	for h := range l.hosts {
 		if l.hosts[h].Awaited {
@@ -84,17 +84,17 @@ func (l *ledger) waitsFor(p *Pool) (all []string) {
 		}
 	}
 	if len(awaited) > 0 {
-		all = append(all, "still waiting for "+some(awaited)+", because a host that returns needs only a short resync")
+		all = append(all, "still waiting for "+listSome(awaited)+", because a host that returns needs only a short resync")
 	}
 	if p.Replacing {
 		all = append(all, "a host is being replaced")
 	}
-	if g, _ := l.lacking(); g != None {
+	if g, _ := l.findUnprotected(); g != None {
 		all = append(all, "no replica moves while guest "+l.guests[g].Name+" has none")
 	}
 	for i := range l.guests {
-		if e := &l.guests[i]; e.Coming != None {
-			return append(all, "the replica of guest "+e.Name+" is moving to "+l.hosts[e.Coming].Name)
+		if e := &l.guests[i]; e.MovingTo != None {
+			return append(all, "the replica of guest "+e.Name+" is moving to "+l.hosts[e.MovingTo].Name)
 		}
 	}
 	return all
@@ -112,20 +112,20 @@ func Choose(p *Pool, guest int) (first, second int, err error) {
 	}
 	given := e.Primary != None
 	if e.primary = e.Primary; !given {
-		e.primary = l.best(e, func(h int) bool { return !e.rooms || l.hosts[h].Room != "" })
+		e.primary = l.best(e, func(h int) bool { return !e.twoRooms || l.hosts[h].Room != "" })
 	}
 	if e.primary == None {
 		e.primary = l.best(e, nil)
 	}
 	if e.primary == None {
-		return None, None, fmt.Errorf("no host is eligible: %s", l.hindrances(e))
+		return None, None, fmt.Errorf("no host is eligible: %s", l.blockerText(e))
 	}
 	if first, second = e.primary, l.best(e, nil); second == None {
-		return None, None, fmt.Errorf("it needs two hosts, and only %s is left: %s", l.hosts[first].Name, l.hindrances(e))
+		return None, None, fmt.Errorf("it needs two hosts, and only %s is left: %s", l.hosts[first].Name, l.blockerText(e))
 	}
 	a, b := &l.hosts[first], &l.hosts[second]
-	here, _ := l.beside(e, first)
-	there, _ := l.beside(e, second)
+	here, _ := l.antiAffinityConflicts(e, first)
+	there, _ := l.antiAffinityConflicts(e, second)
 	if !given && (there < here || there == here && (b.cpus+e.CPUs)*max(a.CPUs, 1) < (a.cpus+e.CPUs)*max(b.CPUs, 1)) {
 		first, second = second, first
 	}
@@ -133,18 +133,18 @@ func Choose(p *Pool, guest int) (first, second int, err error) {
 }
 
 // blockerText explains why no further host can get a copy of a guest.
-func (l *ledger) hindrances(e *entry) string {
+func (l *ledger) blockerText(e *entry) string {
 	var hosts [noDisk + 1][]string
 	for h := range l.hosts {
-		why := l.hindrance(e, h)
+		why := l.blocker(e, h)
 		hosts[why] = append(hosts[why], l.hosts[h].Name)
 	}
 	var all []string
-	for why, words := range [...]string{
-		closed: "unreachable or quarantined", outside: "excluded by its rule", barred: "missing a required resource", noMemory: "not enough memory", noDisk: "not enough disk space",
+	for why, text := range [...]string{
+		closed: "unreachable or quarantined", outside: "excluded by its rule", ineligible: "missing a required resource", noMemory: "not enough memory", noDisk: "not enough disk space",
 	} {
-		if words != "" && len(hosts[why]) > 0 {
-			all = append(all, words+" ("+some(hosts[why])+")")
+		if text != "" && len(hosts[why]) > 0 {
+			all = append(all, text+" ("+listSome(hosts[why])+")")
 		}
 	}
 	if len(all) == 0 {
@@ -154,4 +154,4 @@ func (l *ledger) hindrances(e *entry) string {
 }
 
 // listSome lists the first few names.
-func some(names []string) string { return textfmt.Some(names, 3) }
+func listSome(names []string) string { return textfmt.Some(names, 3) }

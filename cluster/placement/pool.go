@@ -25,7 +25,7 @@ type Pool struct {
 	On bool
 	// Unsettled is true if copies were recently added or removed, or an operator is at work. Mere improvements wait
 	// then.
-	Stirred bool
+	Unsettled bool
 	// Replacing is true while an operator's host replacement is moving replicas, so that no other replica may move.
 	Replacing bool
 }
@@ -40,12 +40,12 @@ type Host struct {
 	Named  Storage // free space on named storage
 	CPUs   int
 
-	Answers bool
-	Awaited bool   // it is unresponsive, but not for long enough to be given up
-	Shut    string // why it accepts no copies; "" if it does
-	Leave   bool   // its copies must move elsewhere
+	Responding   bool
+	Awaited      bool   // it is unresponsive, but not for long enough to be given up
+	ClosedReason string // why it accepts no copies; "" if it does
+	Drain        bool   // its copies must move elsewhere
 	// NeededForQuorum is true if the other members have no quorum without it.
-	Decisive bool
+	NeededForQuorum bool
 }
 
 // State is the protection state of a guest.
@@ -55,7 +55,7 @@ const (
 	Stopped   State = iota // it is not meant to run
 	Down                   // it is meant to run, but does not
 	Solo                   // it has no replica, or one that is still syncing
-	Spoilt                 // it has a replica that could not take over
+	Degraded               // it has a replica that could not take over
 	Protected              //
 )
 
@@ -67,27 +67,27 @@ type Guest struct {
 	Named  Storage // what its disks take on named storage, besides Disk
 	CPUs   int
 
-	State   State
-	Hosts   []int // its host list, without hosts that are not members
-	Alone   bool  // its list has one host
-	Primary int   // where it runs, or would start
-	Replica int   // where its replica is or is syncing, or None
-	Coming  int   // where its replica is moving to, or None
-	Has     []Copy
+	State    State
+	Hosts    []int // its host list, without hosts that are not members
+	Alone    bool  // its list has one host
+	Primary  int   // where it runs, or would start
+	Replica  int   // where its replica is or is syncing, or None
+	MovingTo int   // where its replica is moving to, or None
+	Copies   []Copy
 
-	Barred Set // hosts that can't hold a copy
-	Poor   Set // hosts on which it would have no network
-	Pinned Set // the host that its backup plan is pinned to
+	Ineligible Set // hosts that can't hold a copy
+	NoNetwork  Set // hosts on which it would have no network
+	Pinned     Set // the host that its backup plan is pinned to
 	// NoSwitchover is true if it must not be switched over now. Cooldown is true if it has recently changed hosts or
 	// roles.
-	Stays, Rests bool
+	NoSwitchover, Cooldown bool
 
 	// Pooled is true if it has a rule. Pool.Apply derives the remaining fields from the rule.
-	Pooled  bool
-	outside Set
-	named   bool // the rule names its hosts
-	rooms   bool
-	apart   []int
+	Pooled       bool
+	excluded     Set
+	named        bool // the rule names its hosts
+	twoRooms     bool
+	antiAffinity []int
 }
 
 // Copy is the part of a guest's disks that a host already has.
@@ -115,13 +115,13 @@ func (s Set) With(host int) Set {
 }
 
 // lacksReplica reports whether a guest should have a replica that can take over, but has none.
-func (g *Guest) lacks() bool {
+func (g *Guest) lacksReplica() bool {
 	return g.State != Stopped && g.State != Protected && (g.Pooled || !g.Alone)
 }
 
 // needs returns how much additional space the guest's disks need on a host.
 func (g *Guest) needs(host int) int64 {
-	for _, c := range g.Has {
+	for _, c := range g.Copies {
 		if c.Host == host {
 			return max(0, g.Disk-c.Bytes)
 		}
@@ -130,7 +130,7 @@ func (g *Guest) needs(host int) int64 {
 }
 
 // open reports whether the host accepts copies.
-func (h *Host) open() bool { return h.Answers && h.Shut == "" }
+func (h *Host) open() bool { return h.Responding && h.ClosedReason == "" }
 
 // ProcessBytes is the memory overhead of a guest's process where the guest runs (docs/sizing.md). A replica may have to
 // run it at any time.

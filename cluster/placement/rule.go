@@ -12,9 +12,9 @@ import (
 
 // Limits of a rule.
 const (
-	RuleHostsMax = 128
-	LabelsMax    = 16
-	ApartMax     = 16
+	MaxRuleHosts = 128
+	MaxLabels    = 16
+	MaxApart     = 16
 )
 
 // Rule constrains the hosts of a pooled guest. Hosts and Labels are hard constraints. Apart and Rooms are soft: they
@@ -43,9 +43,9 @@ type PostedRule struct {
 // Check validates the rule of a guest.
 func (r *Rule) Check(guest string) error {
 	var errs []error
-	list := func(what string, all []string, most int, check func(string) error) {
-		if len(all) > most {
-			errs = append(errs, fmt.Errorf("the rule has %d %s; the limit is %d", len(all), what, most))
+	list := func(what string, all []string, limit int, check func(string) error) {
+		if len(all) > limit {
+			errs = append(errs, fmt.Errorf("the rule has %d %s; the limit is %d", len(all), what, limit))
 			return
 		}
 		for i, name := range all {
@@ -56,9 +56,9 @@ func (r *Rule) Check(guest string) error {
 			}
 		}
 	}
-	list("hosts", r.Hosts, RuleHostsMax, names.Machine)
-	list("labels", r.Labels, LabelsMax, names.Label)
-	list("anti-affinity guests", r.Apart, ApartMax, names.Guest)
+	list("hosts", r.Hosts, MaxRuleHosts, names.Machine)
+	list("labels", r.Labels, MaxLabels, names.Label)
+	list("anti-affinity guests", r.Apart, MaxApart, names.Guest)
 	if len(r.Hosts) == 1 {
 		errs = append(errs, errors.New("the rule has one host, but a guest of the pool needs two: add another, or give the guest fixed hosts"))
 	}
@@ -99,23 +99,23 @@ func (r *Rule) Allows(h *Host) bool {
 func (p *Pool) Apply(rules []*Rule) {
 	for i := range p.Guests {
 		g := &p.Guests[i]
-		g.Pooled, g.outside, g.named, g.rooms, g.apart = rules[i] != nil, nil, false, false, nil
+		g.Pooled, g.excluded, g.named, g.twoRooms, g.antiAffinity = rules[i] != nil, nil, false, false, nil
 	}
 	for i, r := range rules {
 		if r == nil {
 			continue
 		}
 		g := &p.Guests[i]
-		g.named, g.rooms = len(r.Hosts) > 0, r.Rooms == 2
+		g.named, g.twoRooms = len(r.Hosts) > 0, r.Rooms == 2
 		if len(r.Hosts)+len(r.Labels) > 0 {
-			g.outside = make(Set, len(p.Hosts))
+			g.excluded = make(Set, len(p.Hosts))
 			for h := range p.Hosts {
-				g.outside[h] = !r.Allows(&p.Hosts[h])
+				g.excluded[h] = !r.Allows(&p.Hosts[h])
 			}
 		}
 		for _, name := range r.Apart {
-			if o := p.Find(name); o != None && o != i && !slices.Contains(g.apart, o) {
-				g.apart, p.Guests[o].apart = append(g.apart, o), append(p.Guests[o].apart, i)
+			if o := p.Find(name); o != None && o != i && !slices.Contains(g.antiAffinity, o) {
+				g.antiAffinity, p.Guests[o].antiAffinity = append(g.antiAffinity, o), append(p.Guests[o].antiAffinity, i)
 			}
 		}
 	}
@@ -138,5 +138,5 @@ func (p *Pool) Host(name string) int {
 // excludes reports whether the guest's rule excludes a host. A hypothetical new host has all labels, and is in no host
 // list.
 func (g *Guest) excludes(host int) bool {
-	return g.outside.Has(host) || g.named && host >= len(g.outside)
+	return g.excluded.Has(host) || g.named && host >= len(g.excluded)
 }

@@ -7,7 +7,7 @@ type Storage map[string]int64
 
 // needsNamed is needs for one named storage.
 func (g *Guest) needsNamed(host int, storage string) int64 {
-	for _, c := range g.Has {
+	for _, c := range g.Copies {
 		if c.Host == host {
 			return max(0, g.Named[storage]-c.Named[storage])
 		}

@@ -51,8 +51,8 @@ func (s *Spec) setTrust(t *Trust) (refused string) {
 	return ""
 }
 
-// Words returns a human-readable description.
-func (t Trust) Words() string {
+// Description returns a human-readable description.
+func (t Trust) Description() string {
 	var all []string
 	if t.SecureBoot {
 		all = append(all, "Secure Boot")

@@ -182,7 +182,7 @@ func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 	add(w.Clock != "", "clock %s", w.Clock)
 	add(w.Identity != nil, "another identity")
 	if w.Trust != nil {
-		add(true, "firmware with %s", w.Trust.Words())
+		add(true, "firmware with %s", w.Trust.Description())
 	}
 	return all
 }

@@ -33,7 +33,7 @@ const (
 	DefaultMaxAge = 36 * time.Hour
 	DefaultKeep   = 14 * 24 * time.Hour
 
-	addressMax = 260
+	maxAddressLength = 260
 )
 
 // Site is another cluster that this one sends copies to, or receives copies from. One of To and From is set.
@@ -102,9 +102,9 @@ func (s *Settings) Complete() error {
 	return errors.Join(errs...)
 }
 
-func complete(seconds *int64, usual time.Duration, what string) error {
+func complete(seconds *int64, fallback time.Duration, what string) error {
 	if *seconds == 0 {
-		*seconds = int64(usual / time.Second)
+		*seconds = int64(fallback / time.Second)
 	}
 	if *seconds < 0 || *seconds > int64(MaxTime/time.Second) {
 		return fmt.Errorf("%s must be between 1 second and %d days", what, MaxTime/(24*time.Hour))
@@ -114,7 +114,7 @@ func complete(seconds *int64, usual time.Duration, what string) error {
 
 func (t *To) check() error {
 	switch u, err := url.Parse("https://" + t.Address); {
-	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > addressMax:
+	case err != nil || u.Host != t.Address || u.Hostname() == "" || u.Port() == "" || len(t.Address) > maxAddressLength:
 		return errors.New("specify the api_address of the other site's host, like 10.78.1.1:7702")
 	case t.RateBytes != 0 && t.RateBytes < MinRate:
 		return fmt.Errorf("the rate must be at least %d KiB/s", MinRate>>10)

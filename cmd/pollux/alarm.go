@@ -24,7 +24,7 @@ func (p *program) alarmListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "Show active alarms, root causes first",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			if byCause {
 				groups, err := p.client().AlarmsByCause(ctx)
 				return p.respond(cmd, groups, err, func(w io.Writer) { describeCauses(w, groups, time.Now()) })
@@ -70,21 +70,21 @@ func (p *program) alarmAcknowledgeCommand() *cobra.Command {
 sufficient. The acknowledgement lasts until the alarm clears; if the cause recurs, a new alarm is raised.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeAlarms,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			all, err := p.client().Alarms(ctx)
 			if err != nil {
 				return err
 			}
-			id, err := alarmOf(all, args[0])
+			id, err := findAlarm(all, args[0])
 			if err != nil {
 				return err
 			}
 			q.Operator = operator()
-			say := p.client().Acknowledge
+			send := p.client().Acknowledge
 			if undo {
-				say = p.client().Unacknowledge
+				send = p.client().Unacknowledge
 			}
-			a, err := say(ctx, id, q)
+			a, err := send(ctx, id, q)
 			return p.respond(cmd, a, err, func(w io.Writer) { describeAlarm(w, a, time.Now()) })
 		}),
 	}
@@ -95,20 +95,20 @@ sufficient. The acknowledgement lasts until the alarm clears; if the cause recur
 }
 
 // findAlarm returns the ID of the only alarm whose ID starts with prefix.
-func alarmOf(all []console.Alarm, begin string) (string, error) {
+func findAlarm(all []console.Alarm, prefix string) (string, error) {
 	var found []string
 	for _, a := range all {
-		if begin != "" && strings.HasPrefix(a.ID, begin) {
+		if prefix != "" && strings.HasPrefix(a.ID, prefix) {
 			found = append(found, a.ID)
 		}
 	}
 	switch len(found) {
 	case 0:
-		return "", fmt.Errorf("alarm %q not found: it may have cleared. See `pollux alarm list`", begin)
+		return "", fmt.Errorf("alarm %q not found: it may have cleared. See `pollux alarm list`", prefix)
 	case 1:
 		return found[0], nil
 	}
-	return "", usagef("%q is ambiguous, it matches %s: use a longer prefix", begin, strings.Join(found, " and "))
+	return "", usagef("%q is ambiguous, it matches %s: use a longer prefix", prefix, strings.Join(found, " and "))
 }
 
 func describeAlarm(w io.Writer, a *console.Alarm, now time.Time) {
@@ -116,7 +116,7 @@ func describeAlarm(w io.Writer, a *console.Alarm, now time.Time) {
 	if !a.Since.IsZero() {
 		when = fmt.Sprintf(" since %s (%s)", a.Since.Local().Format(time.DateTime), age(now.Sub(a.Since)))
 	}
-	urgent := map[bool]string{true: "ACT NOW", false: "careful"}[a.Severity == alarms.Act]
+	urgent := map[bool]string{true: "ACT NOW", false: "careful"}[a.Severity == alarms.Critical]
 	fmt.Fprintf(w, "%s  %s%s\n  %s\n", a.ID, urgent, when, a.Text)
 	if a.Detail != "" {
 		fmt.Fprintln(w, "  "+a.Detail)

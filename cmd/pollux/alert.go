@@ -33,7 +33,7 @@ type alertOptions struct {
 	secret, ca     string // file paths
 	certificate    string // file path
 	key            string // file path
-	secretIsNeeded bool
+	secretRequired bool
 	kept           bool // the settings were initialized from an existing receiver
 }
 
@@ -44,7 +44,7 @@ func (p *program) alertAddCommand() *cobra.Command {
 
 // receiverCommand turns cmd into a command that adds a receiver. complete, if not nil, reads the flags specific to its
 // kind.
-func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, complete func(*cobra.Command) error) *cobra.Command {
+func (p *program) receiverCommand(kind alert.Kind, o *alertOptions, cmd *cobra.Command, complete func(*cobra.Command) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.r.Name, o.r.Kind, o.r.Operator = args[0], kind, operator()
@@ -59,7 +59,7 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 		if err := o.read(cmd); err != nil {
 			return err
 		}
-		ctx, cancel := ask(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		added, err := p.client().AddReceiver(ctx, o.r)
 		if err != nil {
@@ -80,7 +80,7 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 				return
 			}
 			fmt.Fprintf(w, "%s %s now %s%s; check delivery with `pollux alert test %s`\n", added.Kind, added.Name, gets, at, textfmt.Shell(added.Name))
-			warnOfReaders(w, added)
+			warnIfUnencrypted(w, added)
 		})
 	}
 	f := cmd.Flags()
@@ -91,7 +91,7 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 		f.StringVar(&o.remind, "remind", "", "reminder interval for unacknowledged alarms, or never (default: 1h for people, never for programs)")
 		f.StringArrayVar(&o.r.Hours, "hours", nil, `send only during these hours, e.g. "mon-fri 08:00-18:00"; repeatable`)
 		f.StringVar(&o.r.Zone, "zone", "", "time zone for --hours and for times in messages, e.g. Europe/Berlin (default: local)")
-		must(cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{string(alarms.Act), string(alarms.Careful)}, cobra.ShellCompDirectiveNoFileComp)))
+		must(cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{string(alarms.Critical), string(alarms.Warning)}, cobra.ShellCompDirectiveNoFileComp)))
 	}
 	if kind == alert.Email || kind == alert.Syslog {
 		f.BoolVar(&o.r.Heads, "heads", false, "also send the heads of the sealed logs from each member daily")
@@ -131,8 +131,8 @@ func hoursOf(r *console.Receiver) string {
 }
 
 // warnIfUnencrypted prints a warning if messages to a receiver cross the network in plain HTTP.
-func warnOfReaders(w io.Writer, r *console.Receiver) {
-	if u, err := url.Parse(r.Site); err == nil && u.Scheme == "http" && !alert.IsOwn(u.Hostname()) {
+func warnIfUnencrypted(w io.Writer, r *console.Receiver) {
+	if u, err := url.Parse(r.Site); err == nil && u.Scheme == "http" && !alert.IsLoopback(u.Hostname()) {
 		fmt.Fprintf(w, "traffic to %s is not encrypted, including the URL: use https://\n", r.Name)
 	}
 }
@@ -160,7 +160,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		case t.text == never && t.flag == "remind":
 			*t.to = -1
 		default:
-			d, err := parseTime(t.text, 7)
+			d, err := parseDuration(t.text, 7)
 			if err != nil || d < time.Second {
 				return usagef("--%s %q: expected a duration such as 15m or 2h", t.flag, t.text)
 			}
@@ -202,7 +202,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 		if o.r.Secret = strings.TrimSpace(s); o.r.Secret == "" {
 			return usagef("the secret is empty")
 		}
-	} else if o.secretIsNeeded && !o.r.KeepSecrets {
+	} else if o.secretRequired && !o.r.KeepSecrets {
 		return usagef("--password-file is required: a file with the password, or - for standard input")
 	}
 	return nil
@@ -229,8 +229,8 @@ For SMTP servers that do not accept passwords, such as Microsoft 365, use --toke
 	f.StringVar(&o.r.ClientID, "client-id", "", "with --token-url: client ID of the application")
 	f.StringVar(&clientSecret, "client-secret-file", "", "with --token-url: file with the client secret, - for standard input")
 	f.StringVar(&o.r.Scope, "scope", "", "with --token-url: scope to request (automatic for Microsoft 365)")
-	return p.adds(alert.Email, o, cmd, func(cmd *cobra.Command) error {
-		o.secretIsNeeded = o.r.User != "" && o.r.TokenURL == ""
+	return p.receiverCommand(alert.Email, o, cmd, func(cmd *cobra.Command) error {
+		o.secretRequired = o.r.User != "" && o.r.TokenURL == ""
 		if clientSecret == "" {
 			return nil
 		}
@@ -280,7 +280,7 @@ text works with ntfy.`,
 	f.StringVar(&template, "template", "", "file with a template for the request body, instead of --format")
 	f.StringVar(&o.secret, "secret-file", "", "file with the Authorization header or a bearer token, - for standard input")
 	must(cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(alert.Formats[:len(alert.Formats)-1], cobra.ShellCompDirectiveNoFileComp)))
-	return p.adds(alert.Webhook, o, cmd, func(cmd *cobra.Command) error {
+	return p.receiverCommand(alert.Webhook, o, cmd, func(cmd *cobra.Command) error {
 		if template != "" {
 			if cmd.Flags().Changed("format") {
 				return usagef("specify either --format or --template")
@@ -304,11 +304,11 @@ func (p *program) alertSyslogCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&o.r.Server, "server", "", "syslog server, HOST or HOST:PORT (default port: 6514; 514 without TLS)")
 	cmd.Flags().StringVar(&o.r.Security, "security", "", "transport: tls, tcp or udp; udp cannot detect lost messages (default: tls)")
-	return p.adds(alert.Syslog, o, cmd, nil)
+	return p.receiverCommand(alert.Syslog, o, cmd, nil)
 }
 
 func (p *program) alertSNMPCommand() *cobra.Command {
-	o := &alertOptions{secretIsNeeded: true}
+	o := &alertOptions{secretRequired: true}
 	var privacy string
 	cmd := &cobra.Command{
 		Use:   "snmp NAME --server HOST --user USER --password-file FILE",
@@ -324,7 +324,7 @@ Notifications are informs, which the manager acknowledges. Use --unconfirmed if 
 	f.StringVar(&o.r.Authentication, "authentication", "", "authentication protocol: sha, sha256 or sha512 (default: sha256)")
 	f.StringVar(&o.r.Encryption, "encryption", "", "privacy protocol: aes or none (default: aes)")
 	f.BoolVar(&o.r.Unconfirmed, "unconfirmed", false, "send traps instead of informs; lost traps are not detected")
-	return p.adds(alert.SNMP, o, cmd, func(*cobra.Command) error {
+	return p.receiverCommand(alert.SNMP, o, cmd, func(*cobra.Command) error {
 		if privacy == "" {
 			return nil
 		}
@@ -345,12 +345,12 @@ which means that all members are down or disconnected from the network.`,
 	}
 	urlFlag(cmd, &o.r.URL, &file)
 	cmd.Flags().StringVar(&every, "every", "", "interval between heartbeats (default: 1m)")
-	return p.adds(alert.Heartbeat, o, cmd, func(cmd *cobra.Command) error {
+	return p.receiverCommand(alert.Heartbeat, o, cmd, func(cmd *cobra.Command) error {
 		if cmd.Flags().Changed("every") {
 			o.r.EverySeconds = 0
 		}
 		if every != "" {
-			d, err := parseTime(every, 1)
+			d, err := parseDuration(every, 1)
 			if err != nil || d < time.Second {
 				return usagef("--every %q: expected a duration such as 5m", every)
 			}
@@ -365,7 +365,7 @@ func (p *program) alertListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List alert receivers and their delivery status",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Receivers(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) { listReceivers(w, all) })
 		}),
@@ -416,12 +416,12 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 		if at := hoursOf(&r); at != "" {
 			fmt.Fprintf(w, "\n%s is notified only during these hours: %s\n", r.Name, at)
 		}
-		warnOfReaders(w, &r)
+		warnIfUnencrypted(w, &r)
 	}
 }
 
 // alertTestTimeout is longer than the test's own time limit.
-const alertTestTime = 90 * time.Second
+const alertTestTimeout = 90 * time.Second
 
 func (p *program) alertTestCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -431,7 +431,7 @@ func (p *program) alertTestCommand() *cobra.Command {
 them may have to send alerts.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), alertTestTime)
+			ctx, cancel := context.WithTimeout(cmd.Context(), alertTestTimeout)
 			defer cancel()
 			t, err := p.client().TestReceiver(ctx, args[0], console.TestReceiverRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
@@ -461,7 +461,7 @@ func (p *program) alertRemoveCommand() *cobra.Command {
 		Use:   "remove RECEIVER",
 		Short: "Remove an alert receiver",
 		Args:  cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			r, err := p.client().RemoveReceiver(ctx, args[0], console.RemoveReceiverRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, r, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%s%s %s removed\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], r.Kind, r.Name)

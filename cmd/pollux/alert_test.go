@@ -17,7 +17,7 @@ import (
 func TestReadersOnTheWay(t *testing.T) {
 	for site, warned := range map[string]bool{"http://chat.hospital.example/…": true, "http://127.0.0.1:8088/…": false, "https://chat.hospital.example/…": false, "": false} {
 		var out strings.Builder
-		warnOfReaders(&out, &console.Receiver{Settings: alert.Settings{Name: "chat", Site: site}})
+		warnIfUnencrypted(&out, &console.Receiver{Settings: alert.Settings{Name: "chat", Site: site}})
 		if out.Len() > 0 != warned {
 			t.Errorf("%q: %q", site, &out)
 		}

@@ -25,7 +25,7 @@ func TestHostsOfANewGuest(t *testing.T) {
 		}
 		s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(status) })}
 		go func() { _ = s.Serve(l) }()
-		hosts, err := allHosts(t.Context(), console.NewClient(socket))
+		hosts, err := pairHosts(t.Context(), console.NewClient(socket))
 		s.Close()
 		if want == "" && (err != nil || strings.Join(hosts, " ") != names) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, %v; want %q", names, hosts, err, want)

@@ -22,12 +22,12 @@ import (
 func (p *program) backupCommand() *cobra.Command {
 	plan := commandGroup("plan", "Manage scheduled backups", "")
 	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(), p.backupPlanAdoptCommand(),
-		p.backupOrderCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
+		p.backupOperationCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: backup plan removed; its backups remain in %s", name, cmp.Or(b.Plan, &console.BackupPlan{}).Directory)
 		}))
 	cmd := commandGroup("backup", "Schedule, list and stop backups", `To create a single backup, use "pollux guest backup".`,
 		plan, p.backupPolicyCommand(), p.backupListCommand(),
-		p.backupOrderCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
+		p.backupOperationCommand("stop NAME", "Cancel a running backup", (*console.Client).StopBackup, func(name string, b *console.Backups) string {
 			return fmt.Sprintf("guest %s: %s is stopping the backup", name, cmp.Or(b.Running, &backupplan.Running{}).Host)
 		}))
 	cmd.AddCommand(p.holdCommands()...)
@@ -136,13 +136,13 @@ func minuteText(at time.Time) string { return at.Local().Format("2006-01-02 15:0
 
 // backupOperationCommand returns a command that runs an operation on a guest's backups. done formats the result from
 // the state of the backups before the operation.
-func (p *program) backupOrderCommand(use, short string, give func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
+func (p *program) backupOperationCommand(use, short string, send func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
 	var r console.BackupOrder
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Operator = operator()
-			b, err := give(p.client(), cmd.Context(), args[0], r)
+			b, err := send(p.client(), cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
 				fmt.Fprintln(w, done(textfmt.Text(args[0]), b))
@@ -162,9 +162,9 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		return awaitPlanned(ctx, c, name, before)
+		return awaitPlannedBackup(ctx, c, name, before)
 	}
-	cmd := p.backupOrderCommand("run NAME", "Run a guest's backup plan now", run, func(name string, b *console.Backups) string {
+	cmd := p.backupOperationCommand("run NAME", "Run a guest's backup plan now", run, func(name string, b *console.Backups) string {
 		if b.Last == nil {
 			return fmt.Sprintf("guest %s: backed up by its plan", name)
 		}
@@ -177,14 +177,14 @@ func (p *program) backupPlanRunCommand() *cobra.Command {
 
 // awaitPlannedBackup waits for a requested run of a backup plan to end. It tolerates one failure, which a failover can
 // cause.
-func awaitPlanned(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
+func awaitPlannedBackup(ctx context.Context, c *console.Client, name string, before *console.Backups) (*console.Backups, error) {
 	// An earlier backup that was missing may reappear as the last one.
 	began := time.Now().Add(-time.Second)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil, &exitError{exitTimeout, errors.New("the backup is still running: see `pollux backup list`")}
-		case <-time.After(backupEvery):
+		case <-time.After(backupPollInterval):
 		}
 		g, err := c.Guest(ctx, name)
 		if ctx.Err() != nil {

@@ -13,7 +13,7 @@ import (
 func (p *program) benchCommand() *cobra.Command {
 	var output, saved, plots string
 	var strict bool
-	o := bench.Options{Version: programVersion()}
+	o := bench.Options{Version: binaryVersion()}
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure the performance overhead of protection",

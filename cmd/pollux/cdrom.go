@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) guestCDROMCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var eject bool
 	var r console.SetCDROMRequest
 	cmd := p.mutation("cdrom", "Insert or eject an ISO image", `Changes the media in a guest's CD-ROM drive. The guest may be running, but should unmount the old image first. FILE is

@@ -29,7 +29,7 @@ func TestDriveOptions(t *testing.T) {
 		s.flags(f)
 		err := f.Parse(strings.Fields(line))
 		if err == nil {
-			err = s.over(&spec, f.Changed)
+			err = s.applyTo(&spec, f.Changed)
 		}
 		if says, refused := want.(string); refused != (err != nil) || refused && !strings.Contains(err.Error(), says) || !refused && spec.CDROM != want {
 			t.Errorf("%s: %+v, %v", line, spec.CDROM, err)

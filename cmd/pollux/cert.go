@@ -19,7 +19,7 @@ func (p *program) certCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List certificates and their expiry dates",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			c, err := p.client().Certificates(ctx)
 			return p.respond(cmd, c, err, func(w io.Writer) {
 				rows := [][]string{{"NAME", "UNTIL", "SERIAL", "ISSUER"}, {"(CA)", c.CA.NotAfter.Format(time.DateOnly), c.CA.Serial, ""}}
@@ -62,7 +62,7 @@ Exit code 9 means that FILE is the original key or belongs to another cluster.`,
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			c, err := p.client().ConfirmCopy(ctx, console.ConfirmCopyRequest{Proof: proof, Path: path, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, c, err, func(w io.Writer) {
@@ -87,7 +87,7 @@ certificate's lifetime remains.
 Open connections keep using the old certificate, which stays valid until the member is removed. If the key may be
 compromised, use --revoke-old. Connections are then closed and reopened, and guests are unprotected in the meantime.`,
 		Args: cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			m, err := p.client().RenewCertificate(ctx, console.RenewRequest{RevokeOld: revokeOld, Operator: operator(), DryRun: dryRun})
 			return p.respond(cmd, m, err, func(w io.Writer) {
 				if dryRun {

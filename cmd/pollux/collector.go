@@ -26,8 +26,8 @@ time limit.`,
 	f.StringVar(&o.secret, "secret-file", "", "for fhir: file with the Authorization header or a bearer token, - for standard input")
 	f.StringVar(&since, "since", "", "send only events since this date or age, e.g. 2026-01-31 or 30d (default: all)")
 	must(cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(alert.CollectorFormats, cobra.ShellCompDirectiveNoFileComp)))
-	return p.adds(alert.Collector, o, cmd, func(cmd *cobra.Command) error {
-		from, err := moment(since, time.Now())
+	return p.receiverCommand(alert.Collector, o, cmd, func(cmd *cobra.Command) error {
+		from, err := parseTimeOrAge(since, time.Now())
 		switch {
 		case err != nil:
 			return usagef("--since %v", err)

@@ -12,17 +12,17 @@ import (
 )
 
 // completionTimeout limits how long the shell waits for completions.
-const completeTime = time.Second
+const completionTimeout = time.Second
 
 // completeFromDaemon fetches completions for a command's only argument from the daemon. It ignores errors.
-func (p *program) names(cmd *cobra.Command, args []string, ask func(context.Context, *console.Client) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *program) completeFromDaemon(cmd *cobra.Command, args []string, fetch func(context.Context, *console.Client) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
 	const none = cobra.ShellCompDirectiveNoFileComp
 	if len(args) > 0 || p.apiToken == "-" || p.connect(cmd) != nil {
 		return nil, none
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), completeTime)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	all, err := ask(ctx, p.client())
+	all, err := fetch(ctx, p.client())
 	if err != nil {
 		return nil, none
 	}
@@ -45,7 +45,7 @@ func (p *program) completeNames(root *cobra.Command) {
 }
 
 func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return p.names(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
+	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		users, err := c.Users(ctx)
 		for _, u := range users {
 			all = append(all, cobra.CompletionWithDesc(u.Name, string(u.Role)))
@@ -55,7 +55,7 @@ func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]
 }
 
 func (p *program) completeGuests(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return p.names(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
+	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		guests, err := c.Guests(ctx)
 		for _, g := range guests {
 			all = append(all, cobra.CompletionWithDesc(g.Name, g.State))
@@ -74,7 +74,7 @@ func (p *program) completeHosts(cmd *cobra.Command, args []string, _ string) ([]
 
 func (p *program) completeRole(role string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return p.names(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
+		return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 			s, err := c.Status(ctx)
 			if err != nil {
 				return nil, err
@@ -91,7 +91,7 @@ func (p *program) completeRole(role string) cobra.CompletionFunc {
 
 // completeAlarms completes alarm IDs.
 func (p *program) completeAlarms(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return p.names(cmd, nil, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
+	return p.completeFromDaemon(cmd, nil, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		alarms, err := c.Alarms(ctx)
 		for _, a := range alarms {
 			all = append(all, cobra.CompletionWithDesc(a.ID, textfmt.Text(a.Text)))

@@ -48,7 +48,7 @@ func TestCompletionGivesUp(t *testing.T) {
 	if strings.TrimSpace(out) != ":4" || strings.Contains(errs, "pollux:") {
 		t.Errorf("%q, %q", out, errs)
 	}
-	if took := time.Since(begun); took > 10*completeTime {
+	if took := time.Since(begun); took > 10*completionTimeout {
 		t.Errorf("the shell waited for %v", took)
 	}
 }

@@ -28,7 +28,7 @@ func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 	if yes {
 		return nil
 	}
-	if !canAsk(cmd) {
+	if !canPrompt(cmd) {
 		return console.Errorf(console.CodeNeedsConfirmation, "%s; confirm with --yes", danger)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s.\nType %s (%s) to continue: ", textfmt.Text(danger), what, textfmt.Text(word))
@@ -44,7 +44,7 @@ func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 }
 
 // canPrompt reports whether standard input is a terminal.
-func canAsk(cmd *cobra.Command) bool {
+func canPrompt(cmd *cobra.Command) bool {
 	in, ok := cmd.InOrStdin().(*os.File)
 	return ok && isTerminal(in)
 }

@@ -18,7 +18,7 @@ import (
 const cpuHelp = "CPU model: pair (features common to the guest's hosts), host (all features of its first host), x86-64-v2, x86-64-v3 or x86-64-v4"
 
 func (p *program) guestCPUCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var r console.SetCPURequest
 	var windows osOption
 	cmd := p.mutation("cpu", "Change the CPU model of a stopped guest", `A guest keeps the CPU model computed at its creation, across restarts and hosts. This command recomputes it from the

@@ -20,7 +20,7 @@ import (
 )
 
 func (p *program) guestCreateCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var hosts, disks, nets []string
 	settings := guestSettings{spec: raftstate.Spec{OnPanic: raftstate.PanicRestart}}
 	var rule ruleOptions
@@ -73,7 +73,7 @@ Names for --smbios:
 			var err error
 			spec := settings.spec
 			spec.Clock = raftstate.ClockFor(spec.Clock, spec.CPU.HyperV)
-			spec.Screen = settings.screenOf(spec, cmd.Flags().Changed)
+			spec.Screen = settings.wantsScreen(spec, cmd.Flags().Changed)
 			spec.CDROM = spec.CDROM.For(spec.NeedsSATA())
 			if spec.MemoryBytes, err = parseMemory(settings.memory); err != nil {
 				return nil, usagef("--memory %s: %w", settings.memory, err)
@@ -141,7 +141,7 @@ func (c *clockOption) Set(v string) error {
 }
 
 // pairHosts returns the cluster's hosts, and an error unless there are exactly two.
-func allHosts(ctx context.Context, c *console.Client) ([]string, error) {
+func pairHosts(ctx context.Context, c *console.Client) ([]string, error) {
 	hosts, err := hostNames(ctx, c)
 	if err != nil {
 		return nil, err
@@ -201,7 +201,7 @@ func parseMemory(s string) (uint64, error) {
 }
 
 // parseOptions parses comma-separated key=value pairs and bare keys.
-func options(s string, known ...string) (map[string]string, error) {
+func parseOptions(s string, known ...string) (map[string]string, error) {
 	found := make(map[string]string)
 	for part := range strings.SplitSeq(s, ",") {
 		key, value, _ := strings.Cut(part, "=")
@@ -224,7 +224,7 @@ func parseDisk(s string) (raftstate.DiskSpec, error) {
 	if s != "" && s[0] >= '0' && s[0] <= '9' {
 		s = "size=" + s
 	}
-	o, err := options(s, "size", "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "storage")
+	o, err := parseOptions(s, "size", "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "storage")
 	if err != nil {
 		return raftstate.DiskSpec{}, err
 	}
@@ -242,11 +242,11 @@ func parseDisk(s string) (raftstate.DiskSpec, error) {
 		}
 		return raftstate.DiskSpec{}, err
 	}
-	return diskTraits(o, size)
+	return parseDiskOptions(o, size)
 }
 
 // parseDiskOptions builds the spec of a disk of the given size from its other options.
-func diskTraits(o map[string]string, size uint64) (d raftstate.DiskSpec, err error) {
+func parseDiskOptions(o map[string]string, size uint64) (d raftstate.DiskSpec, err error) {
 	d.SizeBytes = size
 	_, d.ReadOnly = o["readonly"]
 	serial, given := o["serial"]
@@ -284,7 +284,7 @@ func parseNet(s string) (raftstate.NetSpec, error) {
 	if first, _, _ := strings.Cut(s, ","); !strings.Contains(first, "=") && !strings.Contains(s, "bridge=") && first != "uso" && first != "switch-control" {
 		s = "bridge=" + s
 	}
-	o, err := options(s, "bridge", "vlan", "mac", "model", "slot-number", "queues", "mtu", "uso", "switch-control")
+	o, err := parseOptions(s, "bridge", "vlan", "mac", "model", "slot-number", "queues", "mtu", "uso", "switch-control")
 	if err != nil {
 		return raftstate.NetSpec{}, err
 	}

@@ -23,7 +23,7 @@ func newDataplaneCommand() *cobra.Command {
 		Run: func(*cobra.Command, []string) {
 			code, err := dataplane.Main(path)
 			if err != nil {
-				fmt.Fprintln(logging.Stderr(), ipc.LastWords+err.Error())
+				fmt.Fprintln(logging.Stderr(), ipc.ExitMessagePrefix+err.Error())
 				_ = logging.Stderr().Sync()
 			}
 			os.Exit(code)
@@ -37,7 +37,7 @@ func newDataplaneCommand() *cobra.Command {
 // newForkCommand returns the command that the daemon starts for a drill.
 func newForkCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    ipc.ForkCommand,
+		Use:    ipc.ForkSubcommand,
 		Short:  "Run a fork of a guest's replica (started by the host daemon)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
@@ -51,7 +51,7 @@ func newForkCommand() *cobra.Command {
 func newEventWriterCommand() *cobra.Command {
 	var s dataplane.RunEventWriter
 	cmd := &cobra.Command{
-		Use:    ipc.EventWriterCommand + " --log FILE --host NAME --guest NAME",
+		Use:    ipc.EventWriterSubcommand + " --log FILE --host NAME --guest NAME",
 		Short:  "Write a guest's events (started by its data-plane process)",
 		Hidden: true,
 		Args:   cobra.NoArgs,

@@ -113,7 +113,7 @@ func demoInitCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := testbed.Keep(os.Stdin, os.Stdout); err != nil {
+			if err := testbed.RunInit(os.Stdin, os.Stdout); err != nil {
 				return fmt.Errorf("keeper: %w", err)
 			}
 			return nil

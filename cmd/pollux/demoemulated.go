@@ -52,7 +52,7 @@ func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
 		args = append(args, "--short")
 	}
 	err = emulated.Demo{
-		Parts: parts, Args: args, Dir: o.Dir, Keep: o.Keep,
+		HostFiles: parts, Args: args, Dir: o.Dir, Keep: o.Keep,
 		Out: cmd.OutOrStdout(), Errors: cmd.ErrOrStderr(),
 	}.Run(cmd.Context())
 	var exit *emulator.ExitError

@@ -40,12 +40,12 @@ type diskOptions struct {
 	image  diskimage.Options
 }
 
-func (o *diskOptions) force(cmd *cobra.Command) {
+func (o *diskOptions) forceFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.image.Replace, "force", false, "overwrite the target if it exists")
 }
 
 // parse parses --format.
-func (o *diskOptions) ready() (err error) {
+func (o *diskOptions) parse() (err error) {
 	if o.image.Format, err = diskimage.ParseFormat(o.format); err != nil {
 		return usagef("--format: %w", err)
 	}
@@ -53,11 +53,11 @@ func (o *diskOptions) ready() (err error) {
 }
 
 // withProgress runs a long job, and shows its progress on a terminal.
-func (o *diskOptions) watched(cmd *cobra.Command, job func() error) error {
+func (o *diskOptions) withProgress(cmd *cobra.Command, job func() error) error {
 	if isTerminal(os.Stderr) {
 		p := newProgress(cmd.ErrOrStderr())
 		defer p.end()
-		o.image.Progress = p.tell
+		o.image.Progress = p.update
 	}
 	return job()
 }
@@ -93,14 +93,14 @@ device at least as large as the disk.
 The format is detected automatically. Use --format raw for the raw disk of an untrusted guest, which could have written
 data that looks like another format.`, 2,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
-			if err := o.ready(); err != nil {
+			if err := o.parse(); err != nil {
 				return diskimage.Info{}, err
 			}
-			if err := notSuspended(args[1]); err != nil {
+			if err := checkNotSuspended(args[1]); err != nil {
 				return diskimage.Info{}, err
 			}
 			var i diskimage.Info
-			err := o.watched(cmd, func() (err error) {
+			err := o.withProgress(cmd, func() (err error) {
 				if iso != "" {
 					i, err = importWindows(cmd.Context(), iso, args[0], args[1], o.image)
 				} else {
@@ -114,7 +114,7 @@ data that looks like another format.`, 2,
 	cmd.Flags().IntVar(&o.image.Number, "number", 0, "number of the disk in an OVA, from 0")
 	salvageFlag(cmd, &o.image.Salvage)
 	virtioWinFlag(cmd.Flags(), &iso)
-	o.force(cmd)
+	o.forceFlag(cmd)
 	return p.withKeys(cmd, &o.image.Keys)
 }
 
@@ -122,18 +122,18 @@ func (p *program) diskExportCommand() *cobra.Command {
 	var o diskOptions
 	cmd := p.diskJob("export FILE IMAGE", "Convert a raw disk to another image format", "", 2,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
-			if err := o.ready(); err != nil {
+			if err := o.parse(); err != nil {
 				return diskimage.Info{}, err
 			}
-			if err := o.watched(cmd, func() error { return diskimage.Export(cmd.Context(), args[0], args[1], o.image) }); err != nil {
+			if err := o.withProgress(cmd, func() error { return diskimage.Export(cmd.Context(), args[0], args[1], o.image) }); err != nil {
 				return diskimage.Info{}, err
 			}
-			return diskimage.Look(cmd.Context(), args[1], o.image.Format)
+			return diskimage.Identify(cmd.Context(), args[1], o.image.Format)
 		})
 	cmd.Flags().StringVar(&o.format, "format", string(diskimage.QCOW2), "image format: "+strings.Join(diskimage.Formats(), ", "))
 	cmd.Flags().BoolVar(&o.image.Compress, "compress", false, "compress the image (qcow2, vmdk)")
 	rawFlag(cmd, &o.image.Raw)
-	o.force(cmd)
+	o.forceFlag(cmd)
 	return cmd
 }
 
@@ -159,12 +159,12 @@ func (p *program) diskCreateCommand() *cobra.Command {
 			if err != nil {
 				return diskimage.Info{}, err
 			}
-			if err := notSuspended(args[0]); err != nil {
+			if err := checkNotSuspended(args[0]); err != nil {
 				return diskimage.Info{}, err
 			}
 			return diskimage.Create(args[0], size, o.image.Replace)
 		})
-	o.force(cmd)
+	o.forceFlag(cmd)
 	return cmd
 }
 
@@ -178,7 +178,7 @@ grow them with "pollux guest set".`, 2,
 			if err != nil {
 				return diskimage.Info{}, err
 			}
-			if err := notSuspended(args[0]); err != nil {
+			if err := checkNotSuspended(args[0]); err != nil {
 				return diskimage.Info{}, err
 			}
 			return diskimage.Resize(args[0], size, o)
@@ -192,7 +192,7 @@ func (p *program) diskInfoCommand() *cobra.Command {
 	var o diskOptions
 	cmd := p.diskJob("info IMAGE", "Show the format and size of a disk image", "", 1,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
-			if err := o.ready(); err != nil {
+			if err := o.parse(); err != nil {
 				return diskimage.Info{}, err
 			}
 			return diskimage.Inspect(cmd.Context(), args[0], o.image)

@@ -14,7 +14,7 @@ import (
 )
 
 // diskCheckResult is the output of `pollux disk check`.
-type diskChecked struct {
+type diskCheckResult struct {
 	Images []backupstore.Checked `json:"images"`
 }
 
@@ -29,19 +29,19 @@ image cannot be restored.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			progress := newProgress(cmd.ErrOrStderr())
-			var tell func(done, total int64)
+			var report func(done, total int64)
 			if isTerminal(os.Stderr) {
-				tell = progress.tell
+				report = progress.update
 			}
-			images, err := snapshotstore.CheckReflink(cmd.Context(), args[0], tell)
+			images, err := snapshotstore.CheckReflink(cmd.Context(), args[0], report)
 			if images == nil && err == nil {
-				images, err = backupstore.Check(cmd.Context(), args[0], tell, keys)
+				images, err = backupstore.Check(cmd.Context(), args[0], report, keys)
 			}
 			progress.end()
 			if err != nil {
 				return err
 			}
-			answer, bad := diskChecked{images}, 0
+			answer, bad := diskCheckResult{images}, 0
 			rows := [][]string{{"IMAGE", "CREATED", "DISK", "READ", "STATE"}}
 			if err := p.write(cmd.OutOrStdout(), &answer, func(w io.Writer) {
 				for _, i := range answer.Images {

@@ -29,7 +29,7 @@ with it. If all hosts are lost, backups can be restored only with that key. Encr
 		p.keyCommand("add-key", "Add recovery keys to read existing backups", false, (*console.Client).AddEncryptionKey),
 		p.withOutput(&cobra.Command{
 			Use: "status", Short: "Show the encryption keys and the hosts that lack them", Args: cobra.NoArgs,
-			RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+			RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 				e, err := p.client().Encryption(ctx)
 				return p.respond(cmd, e, err, func(w io.Writer) { showEncryption(w, e) })
 			}),

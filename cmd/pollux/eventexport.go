@@ -29,7 +29,7 @@ import (
 // in a file next to the export or, in a download from the web console, as the export's last line.
 
 // descriptionSuffix is appended to an export's file name to name its description.
-const aboutSuffix = ".about.json"
+const descriptionSuffix = ".about.json"
 
 // description is the JSON form of an export's description.
 type description struct {
@@ -38,15 +38,15 @@ type description struct {
 
 // exportEvents writes events to a new file, which gets its final name only once it is complete.
 func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error) {
-	free := func() error {
-		for _, name := range []string{o.to, o.to + aboutSuffix} {
+	checkAbsentFiles := func() error {
+		for _, name := range []string{o.to, o.to + descriptionSuffix} {
 			if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 				return errors.Join(err, fmt.Errorf("%s already exists: choose another file name or move the file", name))
 			}
 		}
 		return nil
 	}
-	if err := free(); err != nil {
+	if err := checkAbsentFiles(); err != nil {
 		return err
 	}
 	part := o.to + ".part"
@@ -73,14 +73,14 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		return errors.Join(err, f.Close(), os.Remove(part))
 	}
 	if err = errors.Join(err, buffered.Flush(), f.Sync(), f.Close()); err == nil {
-		err = free()
+		err = checkAbsentFiles()
 	}
 	if err == nil && (end.Selection != "" || len(end.Logs) > 1) {
 		if damages > 0 {
 			end.Selection = strings.TrimPrefix(end.Selection+", without lines that were changed", ", ")
 		}
 		end.Events, end.SHA256 = uint64(n), hex.EncodeToString(sum.Sum(nil))
-		err = describe(o.to, end)
+		err = writeDescription(o.to, end)
 	}
 	if err == nil {
 		err = os.Rename(part, o.to)
@@ -89,9 +89,9 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		return fmt.Errorf("the export is incomplete, %s contains only the first %d events: %w", part, n, err)
 	}
 	warn(cmd, append(end.Warnings, end.Gaps()...))
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s contains %d events from %s\n", textfmt.Text(o.to), n, logsOf(end))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s contains %d events from %s\n", textfmt.Text(o.to), n, describeLogs(end))
 	if end.Selection != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "The export is filtered: %s. The filter is recorded in %s; keep the two files together\n", textfmt.Text(end.Selection), textfmt.Text(o.to+aboutSuffix))
+		fmt.Fprintf(cmd.ErrOrStderr(), "The export is filtered: %s. The filter is recorded in %s; keep the two files together\n", textfmt.Text(end.Selection), textfmt.Text(o.to+descriptionSuffix))
 	}
 	if damages > 0 {
 		return fmt.Errorf("the log is damaged in %d places, and those events are missing from %s: %w", damages, o.to, errDamaged)
@@ -111,8 +111,8 @@ func checkComplete(end *console.HistoryEnd, path string) error {
 }
 
 // describeLogs describes how far an export covers each log.
-func logsOf(end *console.HistoryEnd) string {
-	var said []string
+func describeLogs(end *console.HistoryEnd) string {
+	var parts []string
 	for _, l := range end.Logs {
 		text := fmt.Sprintf("the log of %s through number %d", l.Name, l.Through)
 		if l.Name == "" {
@@ -122,29 +122,29 @@ func logsOf(end *console.HistoryEnd) string {
 			text += ", whose hash is " + l.Hash
 		}
 		if l.Missing == "" || l.Through > 0 {
-			said = append(said, text)
+			parts = append(parts, text)
 		}
 	}
-	return textfmt.Text(strings.Join(said, "; "))
+	return textfmt.Text(strings.Join(parts, "; "))
 }
 
-func describe(export string, end *console.HistoryEnd) error {
-	f, err := os.OpenFile(export+aboutSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+func writeDescription(export string, end *console.HistoryEnd) error {
+	f, err := os.OpenFile(export+descriptionSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	return errors.Join(json.NewEncoder(f).Encode(description{end}), f.Sync(), f.Close())
 }
 
-const descriptionMax = 1 << 20
+const maxDescriptionBytes = 1 << 20
 
 // readDescription returns the description of the export at path, or nil if it has none.
-func descriptionOf(path string) (*console.HistoryEnd, error) {
+func readDescription(path string) (*console.HistoryEnd, error) {
 	var d description
-	text, err := endOfFile(path + aboutSuffix)
+	text, err := readTail(path + descriptionSuffix)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		text, _ = endOfFile(path) // the caller reports errors when it reads the file
+		text, _ = readTail(path) // the caller reports errors when it reads the file
 		text = bytes.TrimSpace(text)
 		if json.Unmarshal(text[bytes.LastIndexByte(text, '\n')+1:], &d) != nil || d.End == nil || d.End.SHA256 == "" {
 			return nil, nil //nolint:nilerr // the last line is an event, or damaged
@@ -152,12 +152,12 @@ func descriptionOf(path string) (*console.HistoryEnd, error) {
 	case err != nil:
 		return nil, err
 	case json.Unmarshal(text, &d) != nil || d.End == nil:
-		return nil, fmt.Errorf("%s is not an export description: copy it again from where the export was created", path+aboutSuffix)
+		return nil, fmt.Errorf("%s is not an export description: copy it again from where the export was created", path+descriptionSuffix)
 	}
 	return d.End, nil
 }
 
-func endOfFile(path string) ([]byte, error) {
+func readTail(path string) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -167,11 +167,11 @@ func endOfFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-descriptionMax), min(st.Size(), descriptionMax)))
+	return io.ReadAll(io.NewSectionReader(f, max(0, st.Size()-maxDescriptionBytes), min(st.Size(), maxDescriptionBytes)))
 }
 
 // exportSummary is the result of reading an export.
-type exported struct {
+type exportSummary struct {
 	audit.Summary
 	SHA256 string `json:"sha256"`
 	// Selection and Logs are copied from the description.
@@ -184,17 +184,17 @@ type exported struct {
 }
 
 // maxLogs is the maximum number of logs in an export.
-const logsMax = 4096
+const maxLogs = 4096
 
 // readExport verifies each line of an export against its own hash, and passes it to fn.
-func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.Event) error) (*exported, error) {
+func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.Event) error) (*exportSummary, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	x, sum := &exported{tips: map[string]bool{}}, sha256.New()
-	for r := bufio.NewReaderSize(f, descriptionMax); ctx.Err() == nil; x.Events++ {
+	x, sum := &exportSummary{tips: map[string]bool{}}, sha256.New()
+	for r := bufio.NewReaderSize(f, maxDescriptionBytes); ctx.Err() == nil; x.Events++ {
 		line, err := r.ReadSlice('\n')
 		if bytes.HasPrefix(line, []byte(`{"end":`)) && err == nil {
 			line, err = r.ReadSlice('\n') // nothing may follow the description
@@ -214,7 +214,7 @@ func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.
 			return nil, fmt.Errorf("line %d of %s %w. Only unmodified exports created with -o json can be verified", x.Events+1, path, err)
 		}
 		sum.Write(line)
-		x.take(&e)
+		x.add(&e)
 		if err := fn(line, &e); err != nil {
 			return nil, err
 		}
@@ -222,18 +222,18 @@ func readExport(ctx context.Context, path string, fn func(line []byte, e *audit.
 	return nil, ctx.Err()
 }
 
-func (x *exported) take(e *audit.Event) {
+func (x *exportSummary) add(e *audit.Event) {
 	if x.Events == 0 {
 		x.First = e.Time
 	}
 	x.Last, x.Head, x.late = e.Time, e.Hash, x.late || !x.tips[e.Prev] && e.Seq != 1
-	if delete(x.tips, e.Prev); len(x.tips) <= logsMax {
+	if delete(x.tips, e.Prev); len(x.tips) <= maxLogs {
 		x.tips[e.Hash] = true
 	}
 }
 
 // checkAgainst returns an error if the lines that were read do not match the description.
-func (x *exported) fits(path string, about *console.HistoryEnd) error {
+func (x *exportSummary) checkAgainst(path string, about *console.HistoryEnd) error {
 	switch {
 	case x.Events != about.Events:
 		return fmt.Errorf("%s contains %d events, but %d were exported", path, x.Events, about.Events)
@@ -248,7 +248,7 @@ func (x *exported) fits(path string, about *console.HistoryEnd) error {
 
 // verifyExport checks a file that has a description. It returns false if the file has none.
 func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
-	about, err := descriptionOf(path)
+	about, err := readDescription(path)
 	if about == nil {
 		return err != nil, err
 	}
@@ -258,7 +258,7 @@ func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 		return progress.report("events verified", n, int64(about.Events))
 	})
 	if err == nil {
-		err = x.fits(path, about)
+		err = x.checkAgainst(path, about)
 	}
 	if err != nil {
 		return true, err
@@ -266,7 +266,7 @@ func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 	warn(cmd, about.Gaps())
 	return true, p.write(cmd.OutOrStdout(), x, func(w io.Writer) {
 		if x.Selection == "" {
-			fmt.Fprintf(w, "%s is intact: %s, from %s\n", path, x.span(), logsOf(about))
+			fmt.Fprintf(w, "%s is intact: %s, from %s\n", path, x.span(), describeLogs(about))
 			return
 		}
 		fmt.Fprintf(w, "%s is a filtered export (%s): %s. Each line is intact, and none was added or removed since the export.\n", path, textfmt.Text(x.Selection), x.span())
@@ -274,7 +274,7 @@ func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 	})
 }
 
-func (x *exported) span() string {
+func (x *exportSummary) span() string {
 	if x.Events == 0 {
 		return "0 events"
 	}
@@ -286,7 +286,7 @@ func (x *exported) span() string {
 func (p *program) verifyUndescribed(cmd *cobra.Command, path string, why error) error {
 	hosts := map[string]bool{}
 	x, err := readExport(cmd.Context(), path, func(_ []byte, e *audit.Event) error {
-		if len(hosts) <= logsMax {
+		if len(hosts) <= maxLogs {
 			hosts[e.Host] = true
 		}
 		return nil
@@ -297,7 +297,7 @@ func (p *program) verifyUndescribed(cmd *cobra.Command, path string, why error) 
 	case err != nil:
 		return why
 	case x.late || len(hosts) < 2 || len(x.tips) != len(hosts):
-		return fmt.Errorf("%w\nEach individual line is intact. If this is a filtered export, the description written by --to is missing: %s", why, path+aboutSuffix)
+		return fmt.Errorf("%w\nEach individual line is intact. If this is a filtered export, the description written by --to is missing: %s", why, path+descriptionSuffix)
 	}
 	return p.write(cmd.OutOrStdout(), x, func(w io.Writer) { fmt.Fprintf(w, "%s is intact: %s, from %d logs\n", path, x.span(), len(hosts)) })
 }
@@ -314,12 +314,12 @@ func eventsOfExport(path string, about *console.HistoryEnd) historySource {
 			if !filter.Match(*e) {
 				return nil
 			}
-			return newest.take(line)
+			return newest.add(line)
 		})
 		if err != nil {
 			return nil, err
 		}
-		if err := x.fits(path, about); err != nil {
+		if err := x.checkAgainst(path, about); err != nil {
 			damaged(err.Error())
 		}
 		end := &console.HistoryEnd{Logs: about.Logs, Selection: strings.Trim(about.Selection+", "+q.Selection(), ", ")}

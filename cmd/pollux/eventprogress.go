@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-const logProgressEvery = 2 * time.Second
+const logProgressInterval = 2 * time.Second
 
 var errLogWorkInterrupted = errors.New("interrupted before completion")
 
@@ -26,7 +26,7 @@ type logProgress struct {
 }
 
 func newLogProgress(cmd *cobra.Command) *logProgress {
-	return &logProgress{cmd.Context(), cmd.ErrOrStderr(), time.Now().Add(logProgressEvery)}
+	return &logProgress{cmd.Context(), cmd.ErrOrStderr(), time.Now().Add(logProgressInterval)}
 }
 
 // report prints a percentage, or done itself if total is 0.
@@ -36,7 +36,7 @@ func (p *logProgress) report(step string, done, total int64) error {
 	}
 	if now := time.Now(); now.After(p.next) {
 		unit := ""
-		if p.next = now.Add(logProgressEvery); total > 0 {
+		if p.next = now.Add(logProgressInterval); total > 0 {
 			done, unit = 100*done/total, "%"
 		}
 		fmt.Fprintf(p.to, "%s: %d%s\n", textfmt.Text(step), done, unit)
@@ -51,7 +51,7 @@ func (p *logProgress) waiting(step string) (stop func()) {
 	wg.Go(func() {
 		for {
 			select {
-			case <-time.After(logProgressEvery):
+			case <-time.After(logProgressInterval):
 				fmt.Fprintf(p.to, "%s: %.0f s\n", step, time.Since(began).Seconds())
 			case <-ended:
 				return

@@ -92,7 +92,7 @@ After the first review, an alarm is raised whenever the next one is overdue.`,
 					return usagef("%v", err)
 				}
 			}
-			switch every, err := parseTime(next, uint64(review.EveryMax/(24*time.Hour))); {
+			switch every, err := parseDuration(next, uint64(review.MaxInterval/(24*time.Hour))); {
 			case next == "never":
 				q.NextSeconds = -1
 			case next == "":

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	eventsShown = 100
+	defaultEventLimit = 100
 	// followWait is how long one request of --follow waits for new events in a single log. followPause is the pause
 	// between other requests.
 	followWait  = 20 * time.Second
@@ -53,7 +53,7 @@ A modified log line is omitted and reported on standard error, with exit code 1.
 gives exit code 2. An unknown guest or actor is only a warning, because old events may have been deleted.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.settle(cmd.Flags().Changed("limit"), time.Now()); err != nil {
+			if err := o.resolve(cmd.Flags().Changed("limit"), time.Now()); err != nil {
 				return err
 			}
 			if o.to != "" {
@@ -67,7 +67,7 @@ gives exit code 2. An unknown guest or actor is only a warning, because old even
 	}
 	f := cmd.Flags()
 	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing new events, like tail -f")
-	f.IntVarP(&q.Limit, "limit", "n", eventsShown, "show at most this many of the newest matching events")
+	f.IntVarP(&q.Limit, "limit", "n", defaultEventLimit, "show at most this many of the newest matching events")
 	f.BoolVar(&o.all, "all", false, "show all matching events")
 	f.StringVar(&q.Guest, "guest", "", "filter by guest")
 	f.StringSliceVar(&q.Kinds, "kind", nil, "filter by event kind; repeatable")
@@ -104,7 +104,7 @@ func topicList() (text string) {
 }
 
 // resolve validates the flags and derives the query from them.
-func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
+func (o *eventsOptions) resolve(limited bool, now time.Time) (err error) {
 	q := &o.query
 	switch {
 	case q.Limit < 1:
@@ -118,10 +118,10 @@ func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
 	case q.SinceReview && o.to == "" && (o.follow || limited || q.About != ""):
 		return usagef("--since-last-review cannot be combined with --follow, --limit or --about")
 	}
-	if q.Since, err = moment(o.since, now); err != nil {
+	if q.Since, err = parseTimeOrAge(o.since, now); err != nil {
 		return usagef("--since %v", err)
 	}
-	if q.Until, err = moment(o.until, now); err != nil {
+	if q.Until, err = parseTimeOrAge(o.until, now); err != nil {
 		return usagef("--until %v", err)
 	}
 	if !limited && (o.all || o.to != "" || q.SinceReview || !q.Since.IsZero() || !q.Until.IsZero()) {
@@ -131,11 +131,11 @@ func (o *eventsOptions) settle(limited bool, now time.Time) (err error) {
 }
 
 // agoPattern matches an age as journalctl accepts it: "2 hours ago".
-var inWords = regexp.MustCompile(`^(\d+) ?(sec|second|min|minute|hour|day)s? ago$`)
+var agoPattern = regexp.MustCompile(`^(\d+) ?(sec|second|min|minute|hour|day)s? ago$`)
 
 // parseTimeOrAge parses a time, or an age relative to now. For an empty text or an age of zero it returns the zero
 // time, which means no bound.
-func moment(text string, now time.Time) (time.Time, error) {
+func parseTimeOrAge(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
@@ -148,10 +148,10 @@ func moment(text string, now time.Time) (time.Time, error) {
 		return time.Date(now.Year(), now.Month(), now.Day()-back, 0, 0, 0, 0, now.Location()), nil
 	}
 	span := text
-	if said := inWords.FindStringSubmatch(text); said != nil {
-		span = said[1] + said[2][:1]
+	if match := agoPattern.FindStringSubmatch(text); match != nil {
+		span = match[1] + match[2][:1]
 	}
-	ago, err := parseTime(span, 1<<16-1)
+	ago, err := parseDuration(span, 1<<16-1)
 	if err != nil || ago < 0 {
 		return time.Time{}, fmt.Errorf("%q: expected a time such as 2026-01-31, \"2026-01-31 09:00\", today or yesterday, or an age such as 12h or 30d", text)
 	}

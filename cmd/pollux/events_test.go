@@ -116,12 +116,12 @@ func TestMoment(t *testing.T) {
 		"2026-01-31 09:30":     time.Date(2026, 1, 31, 9, 30, 0, 0, time.UTC),
 		"2026-01-31T09:00:01Z": time.Date(2026, 1, 31, 9, 0, 1, 0, time.UTC),
 	} {
-		if got, err := moment(text, now); err != nil || !got.Equal(want) {
+		if got, err := parseTimeOrAge(text, now); err != nil || !got.Equal(want) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{"last week", "2 months ago", "-1h", "-3d", "d", "2026-13-01", "99999999999d"} {
-		if got, err := moment(text, now); err == nil {
+		if got, err := parseTimeOrAge(text, now); err == nil {
 			t.Errorf("%q is %v", text, got)
 		}
 	}

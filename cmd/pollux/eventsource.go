@@ -20,7 +20,7 @@ func (p *program) historySource(file string) historySource {
 	one := eventsOfFile(file)
 	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
 		if file != "" {
-			about, err := descriptionOf(file)
+			about, err := readDescription(file)
 			if err != nil {
 				return nil, err
 			}
@@ -32,8 +32,8 @@ func (p *program) historySource(file string) historySource {
 		if len(q.After) > 0 && !throttle.Sleep(ctx, followPause) {
 			return nil, ctx.Err()
 		}
-		return quietly(ctx, func(ctx context.Context, heard func()) (*console.HistoryEnd, error) {
-			return p.client().History(ctx, q, func(line []byte) error { heard(); return fn(line) }, damaged)
+		return withIdleTimeout(ctx, func(ctx context.Context, touch func()) (*console.HistoryEnd, error) {
+			return p.client().History(ctx, q, func(line []byte) error { touch(); return fn(line) }, damaged)
 		})
 	}
 }
@@ -55,7 +55,7 @@ type lastLines struct {
 	kept  [][]byte
 }
 
-func (l *lastLines) take(line []byte) error {
+func (l *lastLines) add(line []byte) error {
 	if l.limit == 0 {
 		return l.fn(line)
 	}
@@ -75,15 +75,15 @@ func (l *lastLines) flush() error {
 }
 
 // idleTimeout is how long the daemon may send nothing. It may have to index a large log first.
-const quietMax = 2 * time.Minute
+const idleTimeout = 2 * time.Minute
 
 // withIdleTimeout runs call, and cancels it if it does not call touch for idleTimeout.
-func quietly[T any](ctx context.Context, call func(ctx context.Context, heard func()) (T, error)) (T, error) {
+func withIdleTimeout[T any](ctx context.Context, call func(ctx context.Context, touch func()) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := time.AfterFunc(quietMax, cancel)
+	t := time.AfterFunc(idleTimeout, cancel)
 	defer t.Stop()
-	return call(ctx, func() { t.Reset(quietMax) })
+	return call(ctx, func() { t.Reset(idleTimeout) })
 }
 
 // eventsOfFile reads a log file without a daemon. The first call reads and verifies the whole file, whatever the query.
@@ -122,7 +122,7 @@ func eventsOfFile(path string) historySource {
 				return nil, err
 			}
 			end.Events++
-			if err := newest.take(line); err != nil {
+			if err := newest.add(line); err != nil {
 				return nil, err
 			}
 		}

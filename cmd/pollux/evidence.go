@@ -52,7 +52,7 @@ func (p *program) showEvidence(cmd *cobra.Command, guest string, o *evidenceOpti
 	if p.output = format(o.format); o.format != "html" && p.output.check() != nil {
 		return usagef("-o %s: expected table, json, yaml or html", o.format)
 	}
-	until, err := moment(o.until, time.Now())
+	until, err := parseTimeOrAge(o.until, time.Now())
 	if err != nil {
 		return usagef("--until %v", err)
 	}
@@ -87,7 +87,7 @@ func (p *program) findEvidence(cmd *cobra.Command, guest string, until time.Time
 	if o.trust != (trustOptions{}) {
 		return nil, usagef("--keys, --for and --heads require --archive")
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), quietMax)
+	ctx, cancel := context.WithTimeout(cmd.Context(), idleTimeout)
 	defer cancel()
 	return p.client().Evidence(ctx, guest, until)
 }

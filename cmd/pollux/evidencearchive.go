@@ -16,7 +16,7 @@ import (
 
 // archivedEvidence builds a guest's evidence report from a verified archive.
 func archivedEvidence(a *archive.Report, guest string, until time.Time) (*evidence.Report, error) {
-	parts, alone := map[string][]audit.Event{}, map[string]int{}
+	parts, notCosigned := map[string][]audit.Event{}, map[string]int{}
 	for _, l := range a.Logs {
 		if l.Kind == string(seal.Events) {
 			parts[l.Member] = nil
@@ -30,7 +30,7 @@ func archivedEvidence(a *archive.Report, guest string, until time.Time) (*eviden
 		named = named || e.Guest == guest
 		if evidence.Matters(guest, &e.Event) && (until.IsZero() || e.Time.Before(until)) {
 			if parts[e.Host] = append(parts[e.Host], e.Event); !e.Cosigned {
-				alone[e.Host]++
+				notCosigned[e.Host]++
 			}
 		}
 	}
@@ -47,8 +47,8 @@ func archivedEvidence(a *archive.Report, guest string, until time.Time) (*eviden
 	}}
 	for _, member := range members {
 		logs.Add(member, evidence.Part{Events: parts[member]})
-		if alone[member] > 0 {
-			logs.Remarks = append(logs.Remarks, fmt.Sprintf("The last %d records of %s used here are not cosigned by another member.", alone[member], member))
+		if notCosigned[member] > 0 {
+			logs.Remarks = append(logs.Remarks, fmt.Sprintf("The last %d records of %s used here are not cosigned by another member.", notCosigned[member], member))
 		}
 	}
 	for _, note := range a.Notes {

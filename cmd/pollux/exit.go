@@ -24,7 +24,7 @@ const (
 	exitForbidden         = 11
 	exitUnfit             = 12
 	exitIncomplete        = 13
-	exitTroubled          = 14
+	exitMemberProblem     = 14
 )
 
 const exitCodesHelp = `Exit codes:

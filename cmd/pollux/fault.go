@@ -33,7 +33,7 @@ replicas; see docs/evacuation.md.
 
 The command prints nothing. Exit code 9 means that error counting is disabled on this host.`,
 		Args: cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			r.Module, r.Operator, r.Corrected = args[0], operator(), n
 			if uncorrectable {
 				r.Corrected, r.Uncorrected = 0, n
@@ -48,7 +48,7 @@ The command prints nothing. Exit code 9 means that error counting is disabled on
 }
 
 func (p *program) faultMemoryCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	q := console.FaultRequest{Fault: "memory"}
 	var page string
 	var yes bool
@@ -96,11 +96,11 @@ func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q
 }
 
 func (p *program) faultDiskCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	var f ipc.DiskFault
-	var lasts time.Duration
-	var offset, length, whose string
+	var duration time.Duration
+	var offset, length, side string
 	cmd := p.mutation("disk", "Inject a disk failure", `Simulates bad sectors, write errors, a full disk or a hung disk on one of the guest's hosts. A new fault replaces the
 previous one. A hang counts as a failure after 30 seconds.
 
@@ -123,26 +123,26 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 				}
 				*n.into = int64(v)
 			}
-			f.Seconds = lasts.Seconds()
-			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "disk", Disk: &f, Copy: whose, DryRun: o.dryRun}, yes, "may lose data written during the fault")
+			f.Seconds = duration.Seconds()
+			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "disk", Disk: &f, Copy: side, DryRun: o.dryRun}, yes, "may lose data written during the fault")
 		})
 	fl := cmd.Flags()
 	fl.IntVar(&f.Disk, "disk", 0, "disk number, from 0")
 	fl.StringVar(&f.Kind, "kind", ipc.DiskUnreadable, "fault type: read (a range is unreadable until rewritten), write (writes and flushes fail), full or hang")
 	fl.StringVar(&offset, "offset", "0", "start of the unreadable range, in bytes")
 	fl.StringVar(&length, "bytes", "64K", "length of the unreadable range (0: to the end of the disk)")
-	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
-	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.DurationVar(&duration, "for", time.Minute, "duration of the fault, at most 1h")
+	fl.StringVar(&side, "host", "primary", "side to affect: primary or replica")
 	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may be terminated")
 	return cmd
 }
 
 func (p *program) faultLinkCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	var f ipc.LinkFault
-	var lasts time.Duration
-	var which, whose string
+	var duration time.Duration
+	var which, side string
 	cmd := p.mutation("link", "Inject a replication link failure", `Silently drops all traffic between a guest's primary and replica, like a cut cable. Other guests are not affected. A new
 fault replaces the previous one.
 
@@ -159,24 +159,24 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 				}
 				f.Link = int(n)
 			}
-			f.Seconds = lasts.Seconds()
-			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "link", Link: &f, Copy: whose, DryRun: o.dryRun}, yes, "may run without a replica during the fault")
+			f.Seconds = duration.Seconds()
+			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "link", Link: &f, Copy: side, DryRun: o.dryRun}, yes, "may run without a replica during the fault")
 		})
 	fl := cmd.Flags()
 	fl.StringVar(&which, "link", "all", "link number, from 0 in the order of replication_addresses, or all")
 	fl.StringVar(&f.Kind, "kind", ipc.LinkCut, "fault type; only cut is supported")
-	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
-	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.DurationVar(&duration, "for", time.Minute, "duration of the fault, at most 1h")
+	fl.StringVar(&side, "host", "primary", "side to affect: primary or replica")
 	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its replica")
 	return cmd
 }
 
 func (p *program) faultProcessCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	f := ipc.ProcessFault{}
-	var lasts time.Duration
-	var whose string
+	var duration time.Duration
+	var side string
 	cmd := p.mutation("process", "Inject a crash or hang of a guest's process", `Kills or stalls the primary or replica process. Other guests are not affected.
 
 If the primary fails, a protected guest fails over, and a stalled primary exits when it wakes up. If the replica fails,
@@ -186,14 +186,14 @@ duration of the hang.
 Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			if f.Kind != ipc.ProcessKilled || cmd.Flags().Changed("for") {
-				f.Seconds = lasts.Seconds()
+				f.Seconds = duration.Seconds()
 			}
-			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "process", Process: &f, Copy: whose, DryRun: o.dryRun}, yes, "loses its memory if it has no replica")
+			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "process", Process: &f, Copy: side, DryRun: o.dryRun}, yes, "loses its memory if it has no replica")
 		})
 	fl := cmd.Flags()
 	fl.StringVar(&f.Kind, "kind", ipc.ProcessKilled, "fault type: kill or hang")
-	fl.DurationVar(&lasts, "for", 5*time.Second, "with --kind hang: duration of the hang, at most 1m")
-	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
+	fl.DurationVar(&duration, "for", 5*time.Second, "with --kind hang: duration of the hang, at most 1m")
+	fl.StringVar(&side, "host", "primary", "side to affect: primary or replica")
 	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its memory")
 	return cmd
 }

@@ -23,7 +23,7 @@ func (p *program) fenceStatusCommand() *cobra.Command {
 		Long: `Shows which hosts this host can fence, the results of its last fencing operations, whether the kernel watchdog is armed,
 and which hosts are quarantined. It does not contact the devices; use "pollux fence test" for that.`,
 		Args: cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			f, err := p.client().Fencing(ctx)
 			return p.respond(cmd, f, err, func(w io.Writer) { fenceText(w, f) })
 		}),
@@ -66,7 +66,7 @@ func fenceText(w io.Writer, f *console.Fencing) {
 }
 
 // fenceTestTimeout is long because fence devices are slow, and their action is then verified.
-const fenceTestTime = 10 * time.Minute
+const fenceTestTimeout = 10 * time.Minute
 
 func (p *program) fenceTestCommand() *cobra.Command {
 	var r console.FenceTestRequest
@@ -82,7 +82,7 @@ replica that could take over. Use --even-primary for an unreachable host whose g
 --accept-loss and --host-off of "pollux guest start".`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), fenceTestTime)
+			ctx, cancel := context.WithTimeout(cmd.Context(), fenceTestTimeout)
 			defer cancel()
 			r.Operator = operator()
 			switch {
@@ -158,7 +158,7 @@ func (p *program) memberResetCommand() *cobra.Command {
 		Long: `A host is quarantined after repeated guest failures, or when the host that was fencing it failed during the operation.
 Find and fix the cause before you release it.`,
 		Args: cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			out, err := p.client().ResetMember(ctx, args[0], console.ResetMemberRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, out, err, func(w io.Writer) {
 				for _, o := range out {

@@ -36,13 +36,13 @@ func (p *program) guestCommand() *cobra.Command {
 }
 
 // mutationFlags holds the flags that all mutating commands share.
-type order struct {
+type mutationFlags struct {
 	dryRun bool
 	wait   time.Duration
 	noWait bool
 }
 
-func (o *order) flags(cmd *cobra.Command, waits bool) {
+func (o *mutationFlags) flags(cmd *cobra.Command, waits bool) {
 	dryRunFlag(cmd.Flags(), &o.dryRun)
 	if waits {
 		cmd.Flags().DurationVar(&o.wait, "wait", 0, "timeout for waiting for the result (0: the daemon's default)")
@@ -50,7 +50,7 @@ func (o *order) flags(cmd *cobra.Command, waits bool) {
 	}
 }
 
-func (o *order) waiting() console.Wait {
+func (o *mutationFlags) waitOption() console.Wait {
 	if o.noWait {
 		return console.Wait{WaitSeconds: -1}
 	}
@@ -58,7 +58,7 @@ func (o *order) waiting() console.Wait {
 }
 
 // mutation returns a command of the form `pollux guest VERB NAME`.
-func (p *program) mutation(use, short, long string, o *order, waits bool, do func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error)) *cobra.Command {
+func (p *program) mutation(use, short, long string, o *mutationFlags, waits bool, do func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               use + " NAME",
 		Short:             short,
@@ -86,7 +86,7 @@ func (p *program) mutation(use, short, long string, o *order, waits bool, do fun
 		},
 	}
 	o.flags(cmd, waits)
-	p.several(cmd, o)
+	p.allowSeveral(cmd, o)
 	return p.withOutput(cmd)
 }
 
@@ -121,7 +121,7 @@ func describeGuest(g *console.Guest) string {
 }
 
 func (p *program) guestStartCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var r console.StartRequest
 	var yes bool
 	cmd := p.mutation("start", "Start a guest (power on, boot and run)", `Powers on and boots a stopped guest, or resumes a suspended one. If the guest cannot start, the command reports why and
@@ -132,7 +132,7 @@ Starting from a disk copy that may be out of date requires --accept-loss, with a
 accept. Use --host-off to attest that a host that might still run the guest is powered off. Both are recorded in the
 event log.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			r.Wait, r.DryRun, r.Operator = o.waiting(), o.dryRun, operator()
+			r.Wait, r.DryRun, r.Operator = o.waitOption(), o.dryRun, operator()
 			if r.Host != "" && r.AcceptLoss == "" {
 				return nil, usagef("--host selects the disk copy to start from and requires --accept-loss; omit it to use the current disk copy")
 			}
@@ -160,7 +160,7 @@ event log.`, &o, true,
 }
 
 func (p *program) guestStopCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var r console.StopRequest
 	var timeout time.Duration
 	var yes bool
@@ -172,7 +172,7 @@ Without --timeout, the guest's stop-timeout setting or the host's configuration 
 is still busy after 3 minutes, for example installing updates, is not forced off. The command then exits with code 6
 while the shutdown continues.`, &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			r.Wait, r.DryRun, r.Operator, r.TimeoutSeconds = o.waiting(), o.dryRun, operator(), timeout.Seconds()
+			r.Wait, r.DryRun, r.Operator, r.TimeoutSeconds = o.waitOption(), o.dryRun, operator(), timeout.Seconds()
 			if r.Force {
 				if _, err := confirm(cmd, yes || o.dryRun, "guest", name, "This powers off the guest without a shutdown"); err != nil {
 					return nil, err
@@ -187,7 +187,7 @@ while the shutdown continues.`, &o, true,
 }
 
 func (p *program) guestDeleteCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("delete", "Delete a stopped guest", `Its disks are moved to deleted/ on each host, not erased. The saved memory of a suspended guest is erased.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
@@ -202,7 +202,7 @@ func (p *program) guestDeleteCommand() *cobra.Command {
 }
 
 func (p *program) guestSwitchoverCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var drill string
 	var restart bool
 	cmd := p.mutation("switchover", "Migrate a guest to its replica's host (planned failover)", `A switchover is a planned failover, or live migration: primary and replica swap roles, and the guest keeps its replica
@@ -227,7 +227,7 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 				}
 			}
 			defer p.showMemoryCopy(ctx, cmd.ErrOrStderr(), name)()
-			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Restart: restart, Drill: drill, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+			return p.client().Switchover(ctx, name, console.SwitchoverRequest{Restart: restart, Drill: drill, Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun})
 		})
 	cmd.Use = "switchover NAME [HOST]"
 	cmd.Flags().BoolVar(&restart, "restart", false, "shut the guest down and boot it on the replica's host, instead of moving it live")
@@ -236,12 +236,12 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 }
 
 func (p *program) guestProtectCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	return p.mutation("protect", "Create a replica and wait until the guest is protected",
 		"Waits until the guest has the protection that its mode asks for. In mirror mode, that is the state mirrored.", &o, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			defer p.showMemoryCopy(ctx, cmd.ErrOrStderr(), name)()
-			return p.client().Protect(ctx, name, console.ProtectRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+			return p.client().Protect(ctx, name, console.ProtectRequest{Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun})
 		})
 }
 
@@ -251,7 +251,7 @@ func (p *program) guestListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List guests (VMs)",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			guests, err := p.client().Guests(ctx)
 			if err != nil {
 				return err
@@ -272,7 +272,7 @@ func (p *program) guestStatusCommand() *cobra.Command {
 		Short:             "Show a guest's configuration, state and statistics",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			g, err := p.client().Guest(ctx, args[0])
 			return p.respond(cmd, g, err, func(w io.Writer) { guestDetails(w, g) })
 		}),

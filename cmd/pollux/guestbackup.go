@@ -21,10 +21,10 @@ import (
 
 // A backup is polled every backupPollInterval. It may take hours, during which its host may report nothing for up to
 // backupStatusTimeout because its daemon is restarting or busy.
-var backupEvery, backupSilence = 250 * time.Millisecond, time.Minute
+var backupPollInterval, backupStatusTimeout = 250 * time.Millisecond, time.Minute
 
 // backupResult has a backup's location and, for a backup in a chain, notes on the contents of its files.
-type backupMade struct {
+type backupResult struct {
 	console.BackupBegun
 	Notes []string `json:"notes,omitempty"`
 }
@@ -65,13 +65,13 @@ files (NAME-disk0.raw and so on).`,
 			if err != nil {
 				return err
 			}
-			answer := backupMade{BackupBegun: *begun}
+			answer := backupResult{BackupBegun: *begun}
 			if begun.Job != "" {
-				if err := p.awaitJob(cmd, waiting{wait: wait}, &console.DiskJobBegun{ID: begun.Job, Host: begun.Host, Guest: name}); err != nil {
+				if err := p.awaitJob(cmd, jobWaitFlags{wait: wait}, &console.DiskJobBegun{ID: begun.Job, Host: begun.Host, Guest: name}); err != nil {
 					return err
 				}
 			} else if !r.DryRun {
-				switch b, err := p.backedUp(ctx, name, begun, r.Directory); {
+				switch b, err := p.awaitBackup(ctx, name, begun, r.Directory); {
 				case ctx.Err() != nil:
 					return &exitError{exitTimeout, fmt.Errorf("the backup is still running: see `pollux guest status %s -o json`", textfmt.Shell(name))}
 				case err != nil:
@@ -101,13 +101,13 @@ files (NAME-disk0.raw and so on).`,
 }
 
 // awaitBackup waits for a backup that runs in a guest's process on a host.
-func (p *program) backedUp(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
+func (p *program) awaitBackup(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
 	host := begun.Host
-	for heard := time.Now(); ; {
+	for lastStatus := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(backupEvery):
+		case <-time.After(backupPollInterval):
 		}
 		g, err := p.client().Guest(ctx, guest)
 		if err == nil {
@@ -122,7 +122,7 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 				case b.Done:
 					return b, nil
 				}
-				heard = time.Now()
+				lastStatus = time.Now()
 				continue
 			}
 		}
@@ -135,8 +135,8 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 		case tasks.Failed:
 			return &ipc.Backup{Done: true, Error: cmp.Or(t.Detail, err.Error())}, nil
 		}
-		if time.Since(heard) > backupSilence {
-			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupSilence, err)
+		if time.Since(lastStatus) > backupStatusTimeout {
+			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupStatusTimeout, err)
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 // A backup takes hours. The command waits for its end also where the daemon, or the host that makes it, does not answer for a while.
 func TestABackupIsWaitedFor(t *testing.T) {
-	defer func(every, silence time.Duration) { backupEvery, backupSilence = every, silence }(backupEvery, backupSilence)
-	backupEvery = time.Millisecond
+	defer func(every, silence time.Duration) { backupPollInterval, backupStatusTimeout = every, silence }(backupPollInterval, backupStatusTimeout)
+	backupPollInterval = time.Millisecond
 	tells := func(b *ipc.Backup) *console.Guest {
 		if b != nil {
 			b.Path = "/backup/today"
@@ -42,7 +42,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "no backup status from b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			backupSilence = c.silence
+			backupStatusTimeout = c.silence
 			socket := filepath.Join(t.TempDir(), "s")
 			l, err := net.Listen("unix", socket)
 			if err != nil {

@@ -19,7 +19,7 @@ import (
 
 // guestChanges are the flags of `guest set`.
 type guestChanges struct {
-	order
+	mutationFlags
 	hardware                   hardwareFlags
 	settings                   settingFlags
 	cpu, note                  string
@@ -115,7 +115,7 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 	})
 	var rule *console.Rule
 	if c.pool || ruled {
-		rule = c.rule.over(*cmp.Or(current().Pool, &console.Rule{}), given)
+		rule = c.rule.applyTo(*cmp.Or(current().Pool, &console.Rule{}), given)
 	}
 	add(given("pool") || ruled, "placement", func(dry bool) (*console.Guest, error) {
 		q := console.GuestPlacementRequest{Pool: rule, Operator: operator(), DryRun: dry}
@@ -125,7 +125,7 @@ func (c *guestChanges) steps(ctx context.Context, client *console.Client, name s
 		return client.SetGuestPlacement(ctx, name, q)
 	})
 	add(given("hosts"), "--hosts", func(dry bool) (*console.Guest, error) {
-		return client.SetHosts(ctx, name, console.SetHostsRequest{Hosts: c.hosts, Wait: c.waiting(), Operator: operator(), DryRun: dry})
+		return client.SetHosts(ctx, name, console.SetHostsRequest{Hosts: c.hosts, Wait: c.waitOption(), Operator: operator(), DryRun: dry})
 	})
 	if len(steps) == 0 {
 		return nil, usagef("nothing to change: specify --disk-size, --memory, --cpus or another flag")

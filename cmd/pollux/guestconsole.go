@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	consoleBegin = 4 << 10         // earlier output that is shown first
-	consoleWait  = 5 * time.Second // how long one request waits for more output
-	consoleAgain = 250 * time.Millisecond
-	consoleAway  = time.Minute           // how long requests may fail, as during a failover
-	consoleKeys  = 60 * time.Millisecond // pause between input requests, which members rate limit
+	consoleBacklogBytes  = 4 << 10         // earlier output that is shown first
+	consoleWait          = 5 * time.Second // how long one request waits for more output
+	consoleRetryInterval = 250 * time.Millisecond
+	consoleOutageTimeout = time.Minute           // how long requests may fail, as during a failover
+	consoleKeyInterval   = 60 * time.Millisecond // pause between input requests, which members rate limit
 )
 
 func (p *program) guestConsoleCommand() *cobra.Command {
@@ -34,7 +34,7 @@ and the event log records who typed.`,
 		ValidArgsFunction: p.completeGuests,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			c, name := p.client(), args[0]
-			at, err := c.GuestConsole(cmd.Context(), name, consoleBegin)
+			at, err := c.GuestConsole(cmd.Context(), name, consoleBacklogBytes)
 			if err != nil {
 				return err
 			}
@@ -48,43 +48,43 @@ and the event log records who typed.`,
 			go func() {
 				defer cancel()
 				select {
-				case <-t.left():
+				case <-t.done():
 				case <-ctx.Done():
 				}
 			}()
 			in := t.input()
 			defer in.Close()
-			go passKeys(ctx, in, func(text string) {
+			go forwardKeys(ctx, in, func(text string) {
 				if err := c.TypeOnConsole(ctx, name, console.TypeRequest{Text: text, Operator: operator()}); err != nil && ctx.Err() == nil {
 					t.print(fmt.Appendf(nil, "\r\npollux: your last input may not have been delivered: %s\r\n", textfmt.Text(err.Error())))
 				}
 			})
 			t.print([]byte(at.Text))
-			return follow(ctx, c, name, at, t.print)
+			return followConsole(ctx, c, name, at, t.print)
 		},
 	}
 }
 
 // followConsole prints a guest's console output until ctx is done.
-func follow(ctx context.Context, c *console.Client, name string, at *console.GuestConsole, print func([]byte)) error {
-	for heard := time.Now(); ctx.Err() == nil; {
+func followConsole(ctx context.Context, c *console.Client, name string, at *console.GuestConsole, print func([]byte)) error {
+	for lastReply := time.Now(); ctx.Err() == nil; {
 		more, err := c.FollowConsole(ctx, name, at, consoleWait)
 		switch {
 		case err == nil:
 			print([]byte(more.Text))
-			at, heard = more, time.Now()
+			at, lastReply = more, time.Now()
 		case errors.Is(err, &console.Error{Code: console.CodeNoSuchGuest}) || errors.Is(err, &console.Error{Code: console.CodeForbidden}) ||
-			time.Since(heard) > consoleAway && ctx.Err() == nil:
+			time.Since(lastReply) > consoleOutageTimeout && ctx.Err() == nil:
 			return err
 		default:
-			throttle.Sleep(ctx, consoleAgain)
+			throttle.Sleep(ctx, consoleRetryInterval)
 		}
 	}
 	return nil
 }
 
 // forwardKeys sends typed input, never splitting a UTF-8 character.
-func passKeys(ctx context.Context, in io.Reader, send func(text string)) {
+func forwardKeys(ctx context.Context, in io.Reader, send func(text string)) {
 	var rest []byte
 	for b := make([]byte, 4000); ; {
 		n, err := in.Read(b)
@@ -98,7 +98,7 @@ func passKeys(ctx context.Context, in io.Reader, send func(text string)) {
 		}
 		send(string(whole))
 		rest = append([]byte{}, rest[len(whole):]...)
-		if !throttle.Sleep(ctx, consoleKeys) {
+		if !throttle.Sleep(ctx, consoleKeyInterval) {
 			return
 		}
 	}

@@ -35,7 +35,7 @@ func TestFollowAConsole(t *testing.T) {
 	defer s.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	shown := ""
-	err = follow(ctx, console.NewClient(socket), "g", &console.GuestConsole{Next: "a/1"}, func(b []byte) {
+	err = followConsole(ctx, console.NewClient(socket), "g", &console.GuestConsole{Next: "a/1"}, func(b []byte) {
 		if shown += string(b); strings.Count(shown, "\n") == 3 {
 			cancel()
 		}
@@ -59,7 +59,7 @@ func (p *pieces) Read(b []byte) (int, error) {
 
 func TestKeysAreWholeCharacters(t *testing.T) {
 	var sent []string
-	passKeys(t.Context(), &pieces{"l", "s \xc3", "\xa9\r", "\x03", "\xe2\x82", "\xac"}, func(text string) { sent = append(sent, text) })
+	forwardKeys(t.Context(), &pieces{"l", "s \xc3", "\xa9\r", "\x03", "\xe2\x82", "\xac"}, func(text string) { sent = append(sent, text) })
 	if got := strings.Join(sent, "|"); got != "l|s |é\r|\x03|€" {
 		t.Errorf("%q", got)
 	}

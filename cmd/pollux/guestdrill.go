@@ -21,7 +21,7 @@ import (
 
 // A drill is polled every drillPollInterval. Its status may be missing for up to drillStatusTimeout while the daemon
 // restarts or its log lags behind.
-var drillEvery, drillSilence = 100 * time.Millisecond, time.Minute
+var drillPollInterval, drillStatusTimeout = 100 * time.Millisecond, time.Minute
 
 // noSchedule is the value of --schedule that removes the schedule.
 const noSchedule = "off"
@@ -31,7 +31,7 @@ type drillOptions struct {
 	given          console.Drill
 	timeout        time.Duration
 	compare        time.Duration
-	room           string
+	buffer         string
 	schedule, zone string
 	stop, dryRun   bool
 }
@@ -76,7 +76,7 @@ The exit code is 0 if the drill passed, 12 if it failed, and 13 if it was aborte
 	f.IntVar(&o.given.Card, "card", 0, "number of the NIC that has the address")
 	f.StringVar(&o.given.From, "from", "", "source address of the probes (default: the network's first address that is not the guest's)")
 	f.DurationVar(&o.timeout, "timeout", drill.DefaultTimeout, "time limit for the drill")
-	f.StringVar(&o.room, "room", "", "buffer for writes by the guest and the fork during the drill (default: a quarter of guest memory, at least 256M)")
+	f.StringVar(&o.buffer, "room", "", "buffer for writes by the guest and the fork during the drill (default: a quarter of guest memory, at least 256M)")
 	f.DurationVar(&o.compare, "compare", 0, "how long to compare a fork's responses with the guest's, e.g. 30s (0: skip)")
 	f.StringVar(&o.schedule, "schedule", "", `run drills on this schedule: `+schedule.Forms+`; "`+noSchedule+`" removes the schedule`)
 	f.StringVar(&o.zone, "zone", "", "time zone for --schedule, e.g. Europe/Berlin (default: local)")
@@ -108,7 +108,7 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 		o.given.TimeoutSeconds = int64(o.timeout / time.Second)
 	}
 	if changed("room") {
-		n, err := parseBytes(o.room)
+		n, err := parseBytes(o.buffer)
 		if err != nil || n == 0 {
 			return usagef("--room: expected a size such as 256M or 1G")
 		}
@@ -118,7 +118,7 @@ func (o *drillOptions) check(cmd *cobra.Command) error {
 }
 
 // applyTo returns d with the given flags applied.
-func (o drillOptions) over(cmd *cobra.Command, d console.Drill) (console.Drill, error) {
+func (o drillOptions) applyTo(cmd *cobra.Command, d console.Drill) (console.Drill, error) {
 	if cmd.Flags().Changed("probe") {
 		d.Address, d.Probes = o.given.Address, o.given.Probes
 	}
@@ -139,7 +139,7 @@ func (o drillOptions) over(cmd *cobra.Command, d console.Drill) (console.Drill, 
 }
 
 func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
-	ctx, cancel := ask(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	var usual console.Drill
 	if !cmd.Flags().Changed("probe") {
@@ -149,7 +149,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 		}
 		usual = g.Drill.Usual()
 	}
-	d, err := o.over(cmd, usual)
+	d, err := o.applyTo(cmd, usual)
 	if err != nil {
 		return err
 	}
@@ -160,12 +160,12 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 	if o.dryRun {
 		return p.write(cmd.OutOrStdout(), begun, func(w io.Writer) { fmt.Fprintf(w, "dry run: guest %s: drill on %s\n", name, begun.Host) })
 	}
-	r, err := p.drilled(cmd.Context(), name, begun.ID, cmd.ErrOrStderr())
+	r, err := p.awaitDrill(cmd.Context(), name, begun.ID, cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}
 	err = p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
-		fmt.Fprintf(w, "guest %s: drill %s\n", name, r.Words())
+		fmt.Fprintf(w, "guest %s: drill %s\n", name, r.Description())
 		for i, seconds := range r.AnswerSeconds[:min(len(r.AnswerSeconds), len(r.Request.Probes))] {
 			fmt.Fprintf(w, "  %s succeeded after %.3f s\n", r.Request.Probes[i], seconds)
 		}
@@ -173,7 +173,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 			fmt.Fprintln(w, "  command output:", r.Said)
 		}
 		if c := r.Compared(); c != nil {
-			fmt.Fprintln(w, " ", c.Words())
+			fmt.Fprintln(w, " ", c.Description())
 		}
 	})
 	switch {
@@ -186,10 +186,10 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 }
 
 // awaitDrill waits for the result of a drill and prints its progress.
-func (p *program) drilled(ctx context.Context, name, id string, progress io.Writer) (*console.DrillResult, error) {
-	for heard, told := time.Now(), drill.State(""); throttle.Sleep(ctx, drillEvery); {
-		asking, cancel := context.WithTimeout(ctx, drillSilence)
-		g, err := p.client().Guest(asking, name)
+func (p *program) awaitDrill(ctx context.Context, name, id string, progress io.Writer) (*console.DrillResult, error) {
+	for lastStatus, reported := time.Now(), drill.State(""); throttle.Sleep(ctx, drillPollInterval); {
+		pollCtx, cancel := context.WithTimeout(ctx, drillStatusTimeout)
+		g, err := p.client().Guest(pollCtx, name)
 		cancel()
 		switch {
 		case err == nil && g.Drill != nil && g.Drill.Last != nil && g.Drill.Last.ID == id:
@@ -197,28 +197,28 @@ func (p *program) drilled(ctx context.Context, name, id string, progress io.Writ
 			if r.Over() {
 				return r, nil
 			}
-			if heard = time.Now(); r.State != told {
-				fmt.Fprintln(progress, textfmt.Text(r.Words()))
-				told = r.State
+			if lastStatus = time.Now(); r.State != reported {
+				fmt.Fprintln(progress, textfmt.Text(r.Description()))
+				reported = r.State
 			}
 		case slices.Contains([]int{exitNoSuchGuest, exitForbidden}, exitCode(err)):
 			return nil, err
-		case time.Since(heard) > drillSilence:
-			return nil, &exitError{exitUnknown, errors.Join(fmt.Errorf("no drill status for %v: see the event log of its host for the result", drillSilence), err)}
+		case time.Since(lastStatus) > drillStatusTimeout:
+			return nil, &exitError{exitUnknown, errors.Join(fmt.Errorf("no drill status for %v: see the event log of its host for the result", drillStatusTimeout), err)}
 		}
 	}
 	return nil, &exitError{exitTimeout, fmt.Errorf("the drill is still running: abort it with `pollux guest drill %s --stop`", textfmt.Shell(name))}
 }
 
 func (p *program) stopDrill(cmd *cobra.Command, name string, o drillOptions) error {
-	ctx, cancel := ask(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	d, err := p.client().StopDrill(ctx, name, console.StopDrillRequest{Operator: operator(), DryRun: o.dryRun})
-	return p.respond(cmd, d, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: drill on %s stopped\n", o.would(), name, d.Host) })
+	return p.respond(cmd, d, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: drill on %s stopped\n", o.dryRunPrefix(), name, d.Host) })
 }
 
 func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (err error) {
-	ctx, cancel := ask(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	q := console.DrillPlanRequest{Operator: operator(), DryRun: o.dryRun}
 	if o.schedule != noSchedule {
@@ -236,15 +236,15 @@ func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (e
 		if q.Zone, err = zoneOr(cmp.Or(o.zone, q.Zone)); err != nil {
 			return err
 		}
-		if q.Drill, err = o.over(cmd, q.Drill); err != nil {
+		if q.Drill, err = o.applyTo(cmd, q.Drill); err != nil {
 			return err
 		}
 	}
 	now, err := p.client().PlanDrills(ctx, name, q)
-	return p.respond(cmd, now, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: %s\n", o.would(), name, now.Plan.Words()) })
+	return p.respond(cmd, now, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: %s\n", o.dryRunPrefix(), name, now.Plan.Description()) })
 }
 
-func (o drillOptions) would() string {
+func (o drillOptions) dryRunPrefix() string {
 	if o.dryRun {
 		return "dry run: "
 	}
@@ -254,12 +254,12 @@ func (o drillOptions) would() string {
 // drillDetails prints the lines about drills in a guest's status.
 func drillDetails(w io.Writer, s *console.DrillStatus) {
 	if s != nil && s.Last != nil {
-		fmt.Fprintf(w, "  drill of %s: %s\n", s.Last.Began.Local().Format(time.DateTime), s.Last.Words())
+		fmt.Fprintf(w, "  drill of %s: %s\n", s.Last.Began.Local().Format(time.DateTime), s.Last.Description())
 		if c := s.Last.Compared(); c != nil {
-			fmt.Fprintln(w, "   ", c.Words())
+			fmt.Fprintln(w, "   ", c.Description())
 		}
 	}
 	if s != nil && s.Plan != nil {
-		fmt.Fprintf(w, "  %s; the next one is due on %s\n", s.Plan.Words(), s.Next.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "  %s; the next one is due on %s\n", s.Plan.Description(), s.Next.Local().Format(time.DateTime))
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 func (p *program) guestExportCommand() *cobra.Command {
 	var o nbdexport.Options
-	var room, timeout string
+	var buffer, timeout string
 	var stop, salvage bool
 	cmd := &cobra.Command{
 		Use:   "export NAME [-- PROGRAM ARGUMENT...]",
@@ -59,7 +59,7 @@ ends the export, unless you pass --salvage.`,
 			case p.remote != nil && o.Point == "":
 				return usagef("the sockets are on the replica's host: run this command there")
 			}
-			if r.RoomBytes, err = optionBytes("room", room); err != nil {
+			if r.RoomBytes, err = optionBytes("room", buffer); err != nil {
 				return err
 			}
 			if r.TimeoutSeconds, err = optionSeconds("timeout", timeout); err != nil {
@@ -83,7 +83,7 @@ ends the export, unless you pass --salvage.`,
 	salvageFlag(cmd, &salvage)
 	f.StringVar(&o.Since, "since", "", "base for changed block detection: the --sums file of an earlier export, or a backup image")
 	f.StringVar(&o.Sums, "sums", "", "file for this export's checksums, replaced after the program succeeds")
-	f.StringVar(&room, "room", fmt.Sprintf("%dG", exports.DefaultRoom>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to a file beside each disk")
+	f.StringVar(&buffer, "room", fmt.Sprintf("%dG", exports.DefaultBuffer>>30), "buffer in host memory for data that the guest overwrites during the export; the rest spills to a file beside each disk")
 	f.StringVar(&timeout, "timeout", fmt.Sprintf("%.0fh", exports.DefaultTime.Hours()), "time limit for the export")
 	f.BoolVar(&stop, "stop", false, "stop the export of the current disks, from any member")
 	return p.withOutput(withDryRun(cmd))
@@ -122,16 +122,16 @@ func (p *program) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir st
 	return nbdexport.Prepare(*o)
 }
 
-func (p *program) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexport.Options, m nbdexport.Moment) error {
+func (p *program) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexport.Options, m nbdexport.Snapshot) error {
 	nbdexport.LowerPriority()
 	p.notice.stop() // the streams belong to the backup program now
-	tell := o.Stdout
+	out := o.Stdout
 	if len(o.Program) > 0 {
-		tell = o.Stderr // standard output belongs to the backup program
+		out = o.Stderr // standard output belongs to the backup program
 	}
 	return e.Serve(ctx, m, func(all []nbdexport.Served) {
 		// The disks are served even if this cannot be written.
-		_ = p.write(tell, &all, func(w io.Writer) { table(w, exportRows(all)) })
+		_ = p.write(out, &all, func(w io.Writer) { table(w, exportRows(all)) })
 	})
 }
 

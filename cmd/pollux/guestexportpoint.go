@@ -56,5 +56,5 @@ func (p *program) exportPoint(cmd *cobra.Command, o nbdexport.Options, salvage b
 		_, _ = io.Copy(io.Discard, pin)
 		end(errors.New("the daemon has stopped"))
 	}()
-	return p.serveExport(cmd.Context(), e, o, point.Moment(ctx, end))
+	return p.serveExport(cmd.Context(), e, o, point.Snapshot(ctx, end))
 }

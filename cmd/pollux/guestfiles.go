@@ -82,7 +82,7 @@ which writes a tar archive to standard output.`,
 
 func (p *program) copyFiles(cmd *cobra.Command, guest string, q console.ReadFilesRequest, to string) (err error) {
 	toStdout := to == "-"
-	if toStdout && window(cmd.OutOrStdout()) != nil {
+	if toStdout && terminalSize(cmd.OutOrStdout()) != nil {
 		return usagef("the archive is not written to a terminal: redirect standard output")
 	} else if !toStdout {
 		if to, err = filerestore.Destination(q.Path, to); err != nil {

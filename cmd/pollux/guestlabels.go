@@ -17,8 +17,8 @@ import (
 
 // labelCommand turns cmd into a command that changes a guest's tags or note. request builds the change from the
 // arguments after the guest's name.
-func (p *program) labelCommand(cmd *cobra.Command, request func(words []string) (console.LabelsRequest, error)) *cobra.Command {
-	var o order
+func (p *program) labelCommand(cmd *cobra.Command, request func(values []string) (console.LabelsRequest, error)) *cobra.Command {
+	var o mutationFlags
 	cmd.ValidArgsFunction = p.completeGuests
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q, err := request(args[1:])
@@ -51,22 +51,22 @@ func (p *program) guestTagCommand() *cobra.Command {
 		Use:   "tag NAME TAG...",
 		Short: "Add tags to a guest",
 		Long: fmt.Sprintf(`Tags consist of lower-case letters, digits, dots, hyphens and underscores. A guest can have up to %d tags. Use "pollux
-guest list --tag" to find guests by tag.`, labels.TagsMax),
+guest list --tag" to find guests by tag.`, labels.MaxTags),
 		Args: cobra.MinimumNArgs(2),
-	}, func(words []string) (console.LabelsRequest, error) {
-		return console.LabelsRequest{AddTags: tagsIn(words)}, nil
+	}, func(values []string) (console.LabelsRequest, error) {
+		return console.LabelsRequest{AddTags: splitTags(values)}, nil
 	})
 }
 
 func (p *program) guestUntagCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a guest", Args: cobra.MinimumNArgs(2)},
-		func(words []string) (console.LabelsRequest, error) {
-			return console.LabelsRequest{RemoveTags: tagsIn(words)}, nil
+		func(values []string) (console.LabelsRequest, error) {
+			return console.LabelsRequest{RemoveTags: splitTags(values)}, nil
 		})
 }
 
 // splitTags also accepts comma-separated tags, like other lists.
-func tagsIn(words []string) []string { return strings.Split(strings.Join(words, ","), ",") }
+func splitTags(values []string) []string { return strings.Split(strings.Join(values, ","), ",") }
 
 func (p *program) guestNoteCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{
@@ -74,10 +74,10 @@ func (p *program) guestNoteCommand() *cobra.Command {
 		Short: "Set a guest's note (description)",
 		Long: fmt.Sprintf(`The note is a free-text comment of up to %d bytes, such as the guest's purpose and owner. It may have several lines; ""
 removes it. It appears in "pollux guest show" and the event log and is visible to all users, so do not store passwords
-in it.`, labels.NoteMax),
+in it.`, labels.MaxNoteBytes),
 		Args: cobra.ExactArgs(2),
-	}, func(words []string) (q console.LabelsRequest, err error) {
-		if q.Note = &words[0]; !utf8.ValidString(words[0]) { // JSON encoding would silently change it
+	}, func(values []string) (q console.LabelsRequest, err error) {
+		if q.Note = &values[0]; !utf8.ValidString(values[0]) { // JSON encoding would silently change it
 			err = usagef("the note is not valid UTF-8")
 		}
 		return q, err

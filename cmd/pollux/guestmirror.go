@@ -15,7 +15,7 @@ import (
 // showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal,
 // otherwise as often as the wait notices.
 func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string) (stop func()) {
-	terminal := window(unwatched(to)) != nil
+	terminal := terminalSize(unwatched(to)) != nil
 	if !terminal && noticeOf(to) == nil {
 		return func() {}
 	}
@@ -23,7 +23,7 @@ func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string
 	client, bar := p.client(), newProgress(to)
 	var polling sync.WaitGroup
 	polling.Go(func() {
-		for every := time.Second; throttle.Sleep(ctx, every); {
+		for interval := time.Second; throttle.Sleep(ctx, interval); {
 			g, err := client.Guest(ctx, guest)
 			if err != nil {
 				continue // the command itself reports errors
@@ -32,10 +32,10 @@ func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string
 			case s.Fact(ipc.FactMemoryCopy) == nil || s.SyncTotal == 0:
 				bar.end()
 			case terminal:
-				bar.tell(int64(s.SyncDone), int64(s.SyncTotal))
+				bar.update(int64(s.SyncDone), int64(s.SyncTotal))
 			default:
 				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s%s\n", textfmt.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal), s.Sync.Pace())
-				every = noticeRepeat
+				interval = noticeRepeat
 			}
 		}
 	})

@@ -15,20 +15,20 @@ import (
 )
 
 func (p *program) guestRebootCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("reboot", "Shut down a guest and start it again", `Shuts the guest down like "pollux guest stop", by force after its stop timeout, and starts it with its pending hardware
 changes. The guest is unprotected until its replica is synchronized. The reboot continues if this command is interrupted
 or the guest fails over. "pollux guest stop" cancels the start.`, &o, true,
 		func(ctx context.Context, _ *cobra.Command, name string) (*console.Guest, error) {
-			return p.client().Reboot(ctx, name, console.RebootRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+			return p.client().Reboot(ctx, name, console.RebootRequest{Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun})
 		})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation when rebooting several guests")
 	return cmd
 }
 
 func (p *program) guestResetCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("reset", "Reset a guest (hard reboot)", `Reboots the guest immediately, like the reset button, after confirmation. Data not yet written to disk is lost. The
 guest stays protected. This also restarts a guest kept after a crash (--on-panic keep).`, &o, false,
@@ -42,7 +42,7 @@ guest stays protected. This also restarts a guest kept after a crash (--on-panic
 	return cmd
 }
 
-const dumpEvery = 250 * time.Millisecond
+const dumpPollInterval = 250 * time.Millisecond
 
 func (p *program) guestDumpCommand() *cobra.Command {
 	var wait time.Duration
@@ -70,7 +70,7 @@ memory.`,
 				select {
 				case <-ctx.Done():
 					return fmt.Errorf("the dump is still running after %v: see `pollux guest status %s -o json`", wait, textfmt.Shell(name))
-				case <-time.After(dumpEvery):
+				case <-time.After(dumpPollInterval):
 				}
 				if g, err = p.client().Guest(ctx, name); err != nil {
 					return err

@@ -19,25 +19,25 @@ import (
 )
 
 // restoreOptions holds the flags that restore, revert and clone share.
-type restoring struct {
+type restoreOptions struct {
 	console.RestoreRequest
-	waiting
+	jobWaitFlags
 	yes bool
 }
 
 // jobWaitFlags sets how long a command waits for a console.DiskJob.
-type waiting struct {
+type jobWaitFlags struct {
 	wait   time.Duration
 	noWait bool
 }
 
-func (w *waiting) flags(cmd *cobra.Command, dryRun *bool) {
+func (w *jobWaitFlags) flags(cmd *cobra.Command, dryRun *bool) {
 	dryRunFlag(cmd.Flags(), dryRun)
 	cmd.Flags().DurationVar(&w.wait, "wait", 24*time.Hour, "how long to wait for the result; the job continues after a timeout or interruption")
 	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return without waiting for the result (asynchronous)")
 }
 
-func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
+func (r *restoreOptions) flags(cmd *cobra.Command, makes, replaces bool) {
 	f := cmd.Flags()
 	f.StringVar(&r.Host, "host", "", "host that performs the operation, if several have the disks")
 	f.BoolVar(&r.Isolated, "isolated", false, "disconnect the guest's NICs")
@@ -52,11 +52,11 @@ func (r *restoring) flags(cmd *cobra.Command, makes, replaces bool) {
 		f.BoolVar(&r.yes, "yes", false, "do not prompt before replacing the guest's current disks")
 		f.BoolVar(&r.NoUndo, "no-undo", false, "discard the replaced disks instead of keeping an undo point; refused under a hold")
 	}
-	r.waiting.flags(cmd, &r.DryRun)
+	r.jobWaitFlags.flags(cmd, &r.DryRun)
 }
 
 func (p *program) guestRestoreCommand() *cobra.Command {
-	var r restoring
+	var r restoreOptions
 	var at string
 	cmd := &cobra.Command{
 		Use:   "restore NAME [POINT]",
@@ -106,7 +106,7 @@ If guest NAME does not exist, it is recreated from the backup with its original 
 }
 
 func (p *program) guestCloneCommand() *cobra.Command {
-	var r restoring
+	var r restoreOptions
 	cmd := &cobra.Command{
 		Use:   "clone NAME NEWNAME",
 		Short: "Clone a guest or template",
@@ -145,10 +145,10 @@ func (p *program) guestCancelCommand() *cobra.Command {
 
 // restore previews the operation with a dry run, prompts for confirmation if data would be lost, runs it and waits for
 // it.
-func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
+func (p *program) restore(cmd *cobra.Command, name string, r *restoreOptions, send func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
 	q := r.RestoreRequest
 	q.Operator, q.DryRun = operator(), true
-	b, err := give(cmd.Context(), name, q)
+	b, err := send(cmd.Context(), name, q)
 	if err != nil {
 		return err
 	}
@@ -166,11 +166,11 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			q.Backup = b.Backup
 		}
 		shown := b.Warnings
-		if b, err = give(cmd.Context(), name, q); err != nil {
+		if b, err = send(cmd.Context(), name, q); err != nil {
 			return err
 		}
 		warn(cmd, slices.DeleteFunc(slices.Clone(b.Warnings), func(w string) bool { return slices.Contains(shown, w) }))
-		if err := p.awaitJob(cmd, r.waiting, b); err != nil {
+		if err := p.awaitJob(cmd, r.jobWaitFlags, b); err != nil {
 			return err
 		}
 	}
@@ -182,13 +182,13 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 		if b.New {
 			verb = "is new and " + verb
 		}
-		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, textfmt.Text(what))
+		fmt.Fprintf(w, "%sguest %s %s %s\n", dryRunPrefix(r.DryRun), b.Guest, verb, textfmt.Text(what))
 		for _, note := range b.Notes {
 			fmt.Fprintln(w, note)
 		}
 		showLost(w, b.Lost)
 		if r.DryRun {
-			fmt.Fprintln(w, strings.Join(append(b.GivenUp, needs(b)), "\n"))
+			fmt.Fprintln(w, strings.Join(append(b.GivenUp, describeSpaceNeeded(b)), "\n"))
 			return
 		}
 		if b.FullCopyReason != "" {
@@ -205,7 +205,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 	})
 }
 
-func wouldBe(dryRun bool) string {
+func dryRunPrefix(dryRun bool) string {
 	if dryRun {
 		return "dry run: "
 	}
@@ -213,7 +213,7 @@ func wouldBe(dryRun bool) string {
 }
 
 // describeSpaceNeeded describes how much disk space a job needs.
-func needs(b *console.DiskJobBegun) string {
+func describeSpaceNeeded(b *console.DiskJobBegun) string {
 	text := fmt.Sprintf("it needs about %s on %s, which has %s free", bytesText(b.NeedsBytes), b.Host, bytesText(b.FreeBytes))
 	if b.Reflink {
 		return text + "; the disks are reflinked, and need more space as they are overwritten"
@@ -225,7 +225,7 @@ func needs(b *console.DiskJobBegun) string {
 }
 
 // describe describes the disks that the guest gets.
-func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
+func (r *restoreOptions) describe(name string, b *console.DiskJobBegun) string {
 	when := b.Time.Local().Format(time.DateTime + " MST")
 	directory, snapshot := cmp.Or(b.Directory, r.Directory), cmp.Or(b.Snapshot, r.Snapshot)
 	switch {
@@ -240,19 +240,19 @@ func (r *restoring) describe(name string, b *console.DiskJobBegun) string {
 }
 
 // awaitJob waits for a job to end, and shows its progress on a terminal.
-func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegun) error {
+func (p *program) awaitJob(cmd *cobra.Command, w jobWaitFlags, b *console.DiskJobBegun) error {
 	if w.noWait {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), w.wait)
 	defer cancel()
 	shown := newProgress(io.Discard)
-	if window(cmd.ErrOrStderr()) != nil {
+	if terminalSize(cmd.ErrOrStderr()) != nil {
 		shown = newProgress(cmd.ErrOrStderr())
 	}
 	defer shown.end()
 	step := ""
-	for heard := time.Now(); ; {
+	for lastStatus := time.Now(); ; {
 		all, err := p.client().DiskJobs(ctx)
 		switch i := slices.IndexFunc(all, func(j console.DiskJob) bool { return j.ID == b.ID }); {
 		case i >= 0 && all[i].Error != "":
@@ -261,18 +261,18 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 			b.Lost = all[i].LostRanges()
 			return nil
 		case i >= 0:
-			heard, step = time.Now(), " (it "+all[i].Step+")"
-			shown.tell(all[i].Bytes, all[i].OfBytes)
+			lastStatus, step = time.Now(), " (it "+all[i].Step+")"
+			shown.update(all[i].Bytes, all[i].OfBytes)
 		case exitCode(err) == exitForbidden:
 			return err
-		case time.Since(heard) > backupSilence:
+		case time.Since(lastStatus) > backupStatusTimeout:
 			return errors.Join(fmt.Errorf("no job status from %s for %v. If its daemon exited before copying finished, nothing was changed: run the command again. See `pollux events --guest %s`",
-				b.Host, backupSilence, textfmt.Shell(b.Guest)), err)
+				b.Host, backupStatusTimeout, textfmt.Shell(b.Guest)), err)
 		}
 		select {
 		case <-ctx.Done():
 			return &exitError{exitTimeout, fmt.Errorf("the job is still running%s: check it with `pollux guest show %[2]s`, or stop it with `pollux guest cancel %[2]s`", step, textfmt.Shell(b.Guest))}
-		case <-time.After(backupEvery):
+		case <-time.After(backupPollInterval):
 		}
 	}
 }

@@ -49,10 +49,10 @@ before the guest starts and stay connected across failovers and switchovers. The
 			ctx, end := context.WithCancelCause(cmd.Context())
 			defer end(nil)
 			fmt.Fprintf(cmd.OutOrStdout(), "serving the screen of %s on %s\n", name, textfmt.Text(args[1]))
-			var telling sync.Mutex
-			err = vnc.Server{Source: remoteScreen{c, name, end}, Name: name, Tell: func(text string) {
-				telling.Lock()
-				defer telling.Unlock()
+			var stderrMu sync.Mutex
+			err = vnc.Server{Source: remoteScreen{c, name, end}, Name: name, Notify: func(text string) {
+				stderrMu.Lock()
+				defer stderrMu.Unlock()
 				fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(text))
 			}}.Serve(ctx, l)
 			if err == nil && cmd.Context().Err() == nil {
@@ -117,7 +117,7 @@ scrolllock. It can be prefixed with ctrl-, shift-, alt-, altgr- and win-.`,
 			if err := c.TypeOnScreen(cmd.Context(), args[0], console.ScreenRequest{DryRun: true, Operator: operator()}); err != nil || isDryRun(cmd) {
 				return p.wouldDo(cmd, &struct{}{}, err, "guest "+args[0]+": send the keys")
 			}
-			if err := display.NewTypist(remoteScreen{c, args[0], func(error) {}}).Send(cmd.Context(), all); err != nil {
+			if err := display.NewInputQueue(remoteScreen{c, args[0], func(error) {}}).Send(cmd.Context(), all); err != nil {
 				return fmt.Errorf("some or all keys may not have been delivered: %w", err)
 			}
 			return nil
@@ -129,34 +129,34 @@ scrolllock. It can be prefixed with ctrl-, shift-, alt-, altgr- and win-.`,
 type remoteScreen struct {
 	c     *console.Client
 	guest string
-	over  func(error) // called with an error that makes retrying pointless
+	abort func(error) // called with an error that makes retrying pointless
 }
 
-func (s remoteScreen) Look(ctx context.Context, after string, wait time.Duration) (*display.Picture, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+consoleAway/4) // a member that has lost power never responds
+func (s remoteScreen) Poll(ctx context.Context, after string, wait time.Duration) (*display.Update, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+consoleOutageTimeout/4) // a member that has lost power never responds
 	defer cancel()
 	p, err := s.c.Screen(ctx, s.guest, after, wait)
-	return p, s.judge(err)
+	return p, s.classify(err)
 }
 
-func (s remoteScreen) Give(ctx context.Context, in display.Input) error {
-	return s.judge(s.c.TypeOnScreen(ctx, s.guest, console.ScreenRequest{ScreenInput: in, Operator: operator()}))
+func (s remoteScreen) SendInput(ctx context.Context, in display.Input) error {
+	return s.classify(s.c.TypeOnScreen(ctx, s.guest, console.ScreenRequest{ScreenInput: in, Operator: operator()}))
 }
 
-func (s remoteScreen) judge(err error) error {
+func (s remoteScreen) classify(err error) error {
 	switch {
 	case hasCode(err, console.CodeNoSuchGuest, console.CodeForbidden, console.CodeUnauthorized):
-		s.over(err)
+		s.abort(err)
 	case hasCode(err, console.CodeUnavailable, console.CodeTimeout, console.CodeUnknown, console.CodeTooMany):
-		return awayError{err}
+		return unavailableError{err}
 	}
 	return err
 }
 
-// unavailableError wraps an API error so that it also matches display.ErrAway.
-type awayError struct{ error }
+// unavailableError wraps an API error so that it also matches display.ErrUnavailable.
+type unavailableError struct{ error }
 
-func (e awayError) Unwrap() []error { return []error{e.error, display.ErrAway} }
+func (e unavailableError) Unwrap() []error { return []error{e.error, display.ErrUnavailable} }
 
 func hasCode(err error, codes ...console.Code) bool {
 	var e *console.Error
@@ -166,9 +166,9 @@ func hasCode(err error, codes ...console.Code) bool {
 // listenForViewers creates a Unix socket that only its owner can ever access. It replaces an existing file only if that
 // is a stale socket.
 func listenForViewers(path string) (net.Listener, error) {
-	const pathMax = 107
-	if path == "" || path[0] == '@' || len(path) > pathMax { // @ would be an abstract socket, open to all users
-		return nil, usagef("%q: the socket path must be a file name of at most %d bytes", path, pathMax)
+	const maxPathBytes = 107
+	if path == "" || path[0] == '@' || len(path) > maxPathBytes { // @ would be an abstract socket, open to all users
+		return nil, usagef("%q: the socket path must be a file name of at most %d bytes", path, maxPathBytes)
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode().Type() != fs.ModeSocket {
@@ -193,7 +193,7 @@ func listenForViewers(path string) (net.Listener, error) {
 }
 
 // serveScreen serves the screen of an unprotected VM over VNC, until end is called.
-func showMachine(ctx context.Context, m *vmm.Machine, socket string, tell func(string)) (end func(), err error) {
+func serveScreen(ctx context.Context, m *vmm.Machine, socket string, report func(string)) (end func(), err error) {
 	l, err := listenForViewers(socket)
 	if err != nil {
 		return nil, err
@@ -203,8 +203,8 @@ func showMachine(ctx context.Context, m *vmm.Machine, socket string, tell func(s
 	var all sync.WaitGroup
 	all.Go(func() { monitor.Run(ctx) })
 	all.Go(func() {
-		if err := (vnc.Server{Source: monitor, Name: "pollux vm run", Tell: tell}).Serve(ctx, l); err != nil {
-			tell(err.Error())
+		if err := (vnc.Server{Source: monitor, Name: "pollux vm run", Notify: report}).Serve(ctx, l); err != nil {
+			report(err.Error())
 		}
 	})
 	return func() { cancel(); all.Wait() }, nil

@@ -28,13 +28,13 @@ func TestWhoGetsAScreen(t *testing.T) {
 		f := pflag.NewFlagSet("", pflag.ContinueOnError)
 		s.flags(f)
 		spec := raftstate.Spec{Firmware: raftstate.FirmwareUEFI}
-		if err := f.Parse(strings.Fields(line)); err != nil || s.over(&spec, f.Changed) != nil || spec.Screen != want {
+		if err := f.Parse(strings.Fields(line)); err != nil || s.applyTo(&spec, f.Changed) != nil || spec.Screen != want {
 			t.Errorf("%q: screen %v: %v", line, spec.Screen, err)
 		}
 	}
 	for firmware, want := range map[string]bool{raftstate.FirmwareUEFI: true, "": false} { // a description says Windows
 		spec := raftstate.Spec{Firmware: firmware, CPU: raftstate.CPUSpec{HyperV: true}}
-		if err := new(guestSettings).over(&spec, func(string) bool { return false }); err != nil || spec.Screen != want {
+		if err := new(guestSettings).applyTo(&spec, func(string) bool { return false }); err != nil || spec.Screen != want {
 			t.Errorf("firmware %q: screen %v: %v", firmware, spec.Screen, err)
 		}
 	}
@@ -61,8 +61,8 @@ func TestCommandsOfAScreen(t *testing.T) {
 		case strings.HasSuffix(r.URL.Path, "/screenshot"):
 			answer = "a picture"
 		case r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/screen"):
-			answer, _ = monitor.Look(r.Context(), r.FormValue("after"), 0)
-		case len(q.Events) > 0 && monitor.Give(r.Context(), q.ScreenInput) == nil && given.Add(1) == 1:
+			answer, _ = monitor.Poll(r.Context(), r.FormValue("after"), 0)
+		case len(q.Events) > 0 && monitor.SendInput(r.Context(), q.ScreenInput) == nil && given.Add(1) == 1:
 			answer = console.Errorf(console.CodeUnavailable, "a has not answered")
 		}
 		if e, is := answer.(*console.Error); is {
@@ -97,7 +97,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 
 	run("guest keys g enter nonsense", exitUsage, `unknown key "nonsense"`)
 	run("guest keys g ctrl-alt-del enter", 0, "") // the first answer is lost
-	m.Gets(t, display.Event{Hold: display.LeftCtrl | display.LeftAlt, Key: 0xd3}, display.Event{}, display.Event{Key: 0x1c})
+	m.Expect(t, display.Event{Hold: display.LeftCtrl | display.LeftAlt, Key: 0xd3}, display.Event{}, display.Event{Key: 0x1c})
 	run("guest screenshot g disk0.raw", exitUsage, "ending in .png")
 	run("guest screenshot g -", 0, "a picture")
 	run("guest screenshot g g.png", 0, "")
@@ -129,7 +129,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 	if _, err := io.WriteString(viewer, "RFB 003.008\n\x01\x01"+"\x04\x01\x00\x00\x00\x00\x00a"); err != nil {
 		t.Fatal(err)
 	}
-	m.Gets(t, display.Event{Key: 0x1e})
+	m.Expect(t, display.Event{Key: 0x1e})
 	deleted.Store(true)
 	<-over
 	if _, err := os.Lstat("vnc"); err == nil {

@@ -15,21 +15,21 @@ import (
 
 // hardwareFlags holds the unparsed hardware flags of `guest set`.
 type hardwareFlags struct {
-	memory                 string
-	cpus                   int
-	firmware               string
-	bootDisk               int
-	models, macs           []string
-	sizes, buses, sectors  []string
-	addDisks, addNets      []string
-	bridges, cables, vlans []string
-	dropDisks, dropCards   []int
-	clock                  clockOption
-	uuid                   uuidOption
-	identity               []string
-	trust                  raftstate.Trust
-	takeBack               bool
-	screen                 bool
+	memory                  string
+	cpus                    int
+	firmware                string
+	bootDisk                int
+	models, macs            []string
+	sizes, buses, sectors   []string
+	addDisks, addNets       []string
+	bridges, cables, vlans  []string
+	removeDisks, removeNICs []int
+	clock                   clockOption
+	uuid                    uuidOption
+	identity                []string
+	trust                   raftstate.Trust
+	discardPending          bool
+	screen                  bool
 }
 
 func (p *program) guestSetCommand() *cobra.Command {
@@ -52,7 +52,7 @@ Pending changes accumulate until the guest is stopped, powers itself off, or is 
 
 You can resize a disk to grow it, but not shrink it. A new disk is empty unless you imported an image as its file; if it
 is added or removed at a stop, both hosts compare all disks once. Unmount a disk before you detach it. Its file stays
-on both hosts, on named storage as an unowned volume. The disks behind it get lower numbers, and keep their files, serial numbers and backups.`, &c.order, true,
+on both hosts, on named storage as an unowned volume. The disks behind it get lower numbers, and keep their files, serial numbers and backups.`, &c.mutationFlags, true,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			steps, err := c.steps(ctx, p.client(), name, cmd.Flags().Changed)
 			if err != nil {
@@ -89,9 +89,9 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&h.cables, "cable", nil, "disconnect or connect a NIC's link: NUMBER=pulled or NUMBER=plugged; repeatable")
 	f.StringArrayVar(&h.addDisks, "add-disk", nil, "attach a disk, with the --disk syntax of \"pollux guest create\"; repeatable")
 	f.StringArrayVar(&h.addNets, "add-net", nil, "attach a NIC, with the --net syntax of \"pollux guest create\"; repeatable")
-	f.IntSliceVar(&h.dropDisks, "remove-disk", nil, "detach the disk with this number; any but the last one waits for a stop")
-	f.IntSliceVar(&h.dropCards, "remove-net", nil, "detach the NIC with this number; any but the last one waits for a stop")
-	f.BoolVar(&h.takeBack, "take-back", false, "discard (revert) pending changes before applying other flags")
+	f.IntSliceVar(&h.removeDisks, "remove-disk", nil, "detach the disk with this number; any but the last one waits for a stop")
+	f.IntSliceVar(&h.removeNICs, "remove-net", nil, "detach the NIC with this number; any but the last one waits for a stop")
+	f.BoolVar(&h.discardPending, "take-back", false, "discard (revert) pending changes before applying other flags")
 	f.BoolVar(&h.screen, "screen", false, "add a graphics display (VNC), keyboard and mouse; --screen=false removes them")
 	f.Var(&h.clock, "clock", "hardware clock (RTC): utc or localtime")
 	trustFlags(f, &h.trust)
@@ -107,7 +107,7 @@ func (h *hardwareFlags) change(given func(string) bool, current func() *console.
 	}
 	base := func() (raftstate.Identity, raftstate.Trust) {
 		g := current()
-		if h.takeBack {
+		if h.discardPending {
 			return g.Spec.Identity, g.Spec.Trust
 		}
 		return *cmp.Or(g.Assignment.Waiting.Identity, &g.Spec.Identity), *cmp.Or(g.Assignment.Waiting.Trust, &g.Spec.Trust)
@@ -121,7 +121,7 @@ func (h *hardwareFlags) change(given func(string) bool, current func() *console.
 	}
 	if given("secure-boot") || given("tpm") || given("follow-firmware") {
 		_, trust := base()
-		r.Trust = new(trustOver(trust, h.trust, given))
+		r.Trust = new(applyTrustFlags(trust, h.trust, given))
 	}
 	if h.uuid != "" || len(h.identity) > 0 {
 		identity, _ := base()
@@ -132,14 +132,14 @@ func (h *hardwareFlags) change(given func(string) bool, current func() *console.
 
 // request builds the request from the flags that change does not handle itself, such as the clock and the identity.
 func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
-	r.CPUs, r.RemoveDisks, r.RemoveCards, r.TakeBack = h.cpus, h.dropDisks, h.dropCards, h.takeBack
+	r.CPUs, r.RemoveDisks, r.RemoveCards, r.TakeBack = h.cpus, h.removeDisks, h.removeNICs, h.discardPending
 	if h.memory != "" {
 		if r.MemoryBytes, err = parseMemory(h.memory); err != nil {
 			return r, usagef("--memory %s: %w", h.memory, err)
 		}
 	}
 	for _, s := range h.sizes {
-		n, size, err := numbered("--disk-size", s, raftstate.MaxDisks, "0=200G")
+		n, size, err := parseNumbered("--disk-size", s, raftstate.MaxDisks, "0=200G")
 		if err != nil {
 			return r, err
 		}
@@ -153,7 +153,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		r.DiskBytes[n] = bytes
 	}
 	for _, s := range h.buses {
-		n, bus, err := numbered("--disk-bus", s, raftstate.MaxDisks, "0=nvme")
+		n, bus, err := parseNumbered("--disk-bus", s, raftstate.MaxDisks, "0=nvme")
 		if err != nil {
 			return r, err
 		}
@@ -165,7 +165,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		}
 	}
 	for _, s := range h.sectors {
-		n, text, err := numbered("--physical-block", s, raftstate.MaxDisks, "0=512")
+		n, text, err := parseNumbered("--physical-block", s, raftstate.MaxDisks, "0=512")
 		if err != nil {
 			return r, err
 		}
@@ -182,7 +182,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		return r, err
 	}
 	for _, s := range h.bridges {
-		n, bridge, err := numbered("--bridge", s, raftstate.MaxNets, "0=dmz")
+		n, bridge, err := parseNumbered("--bridge", s, raftstate.MaxNets, "0=dmz")
 		if err != nil {
 			return r, err
 		}
@@ -193,7 +193,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		r.Cards = append(r.Cards, change)
 	}
 	for _, s := range h.vlans {
-		n, text, err := numbered("--vlan", s, raftstate.MaxNets, "0=20")
+		n, text, err := parseNumbered("--vlan", s, raftstate.MaxNets, "0=20")
 		if err != nil {
 			return r, err
 		}
@@ -204,7 +204,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		r.Cards = append(r.Cards, raftstate.CardChange{Card: n, VLAN: &id})
 	}
 	for _, s := range h.cables {
-		n, cable, err := numbered("--cable", s, raftstate.MaxNets, "0=pulled")
+		n, cable, err := parseNumbered("--cable", s, raftstate.MaxNets, "0=pulled")
 		if err != nil {
 			return r, err
 		}
@@ -228,24 +228,24 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 }
 
 // parseNumbered parses NUMBER=VALUE, where NUMBER is less than limit.
-func numbered(flag, s string, most int, like string) (n int, value string, err error) {
+func parseNumbered(flag, s string, limit int, example string) (n int, value string, err error) {
 	number, value, ok := strings.Cut(s, "=")
 	n, err = strconv.Atoi(number)
-	if !ok || value == "" || err != nil || n < 0 || n >= most {
-		return 0, "", usagef("%s %s: expected the device number and the new value, such as %s", flag, s, like)
+	if !ok || value == "" || err != nil || n < 0 || n >= limit {
+		return 0, "", usagef("%s %s: expected the device number and the new value, such as %s", flag, s, example)
 	}
 	return n, value, nil
 }
 
 // identityOf returns an SMBIOS identity with the flags applied.
-func (h *hardwareFlags) identityOf(is raftstate.Identity) (*raftstate.Identity, error) {
+func (h *hardwareFlags) identityOf(identity raftstate.Identity) (*raftstate.Identity, error) {
 	if h.uuid != "" {
-		is.UUID = string(h.uuid)
+		identity.UUID = string(h.uuid)
 	}
 	for _, s := range h.identity {
-		if err := (*identityOption)(&is).Set(s); err != nil {
+		if err := (*identityOption)(&identity).Set(s); err != nil {
 			return nil, usagef("--smbios %s: %w", s, err)
 		}
 	}
-	return &is, nil
+	return &identity, nil
 }

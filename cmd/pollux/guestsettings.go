@@ -47,12 +47,12 @@ func (s *guestSettings) flags(f *pflag.FlagSet) {
 
 // importDefaults lists the flags that an import takes from the source VM by default. Each value is the DefValue that
 // keeps help from showing the flag's usual default.
-var described = map[string]string{"memory": "", "cpus": "0", "cpu": "", "os": "", "on-panic": "", "on-poweroff": "", "secure-boot": "false", "tpm": "false", "clock": "as described"}
+var importDefaults = map[string]string{"memory": "", "cpus": "0", "cpu": "", "os": "", "on-panic": "", "on-poweroff": "", "secure-boot": "false", "tpm": "false", "clock": "as described"}
 
 // importFlags adds the flags for an imported guest, whose description supplies the omitted values.
 func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 	s.flags(f)
-	for name, none := range described {
+	for name, none := range importDefaults {
 		o := f.Lookup(name)
 		o.DefValue = none
 		o.Usage += " (default: from the source VM)"
@@ -60,7 +60,7 @@ func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 }
 
 // wantsScreen reports whether a guest gets a screen. The OS and firmware in spec must be set.
-func (s *guestSettings) screenOf(spec raftstate.Spec, given func(name string) bool) bool {
+func (s *guestSettings) wantsScreen(spec raftstate.Spec, given func(name string) bool) bool {
 	if given("screen") {
 		return s.spec.Screen
 	}
@@ -68,7 +68,7 @@ func (s *guestSettings) screenOf(spec raftstate.Spec, given func(name string) bo
 }
 
 // applyTo overrides a spec from a VM description with the given flags.
-func (s *guestSettings) over(to *raftstate.Spec, given func(name string) bool) (err error) {
+func (s *guestSettings) applyTo(to *raftstate.Spec, given func(name string) bool) (err error) {
 	for name, set := range map[string]func(){
 		"cpus":      func() { to.CPUs = s.spec.CPUs },
 		"cpu":       func() { to.CPU.Policy = s.spec.CPU.Policy },
@@ -87,9 +87,9 @@ func (s *guestSettings) over(to *raftstate.Spec, given func(name string) bool) (
 			set()
 		}
 	}
-	to.Screen = s.screenOf(*to, given)
+	to.Screen = s.wantsScreen(*to, given)
 	to.CDROM = to.CDROM.For(to.NeedsSATA())
-	to.Trust = trustOver(to.Trust, s.spec.Trust, given)
+	to.Trust = applyTrustFlags(to.Trust, s.spec.Trust, given)
 	return err
 }
 
@@ -144,7 +144,7 @@ func (flags settingFlags) apply(spec *raftstate.Spec) error {
 
 // guestSettingCommand is `pollux guest FLAG NAME VALUE`, an alias of `pollux guest set NAME --FLAG VALUE`.
 func (p *program) guestSettingCommand(s *api.Setting) *cobra.Command {
-	var o order
+	var o mutationFlags
 	long := fmt.Sprintf("%s%s.\n\n%s\n\nThis is the same as --%s of \"pollux guest set\". It takes effect immediately, even on a running guest.",
 		strings.ToUpper(s.Help[:1]), s.Help[1:], s.Details, s.Flag)
 	cmd := p.mutation(s.Flag, s.Summary, long, &o, false, func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {

@@ -14,14 +14,14 @@ import (
 
 // multiGuestCommands lists the commands that accept several guests, each with its flags that apply only to a single
 // guest.
-var forSeveral = map[string][]string{
+var multiGuestCommands = map[string][]string{
 	"start": {"accept-loss", "accept-inconsistent", "host", "host-off"}, "stop": nil, "reboot": nil, "reset": nil, "switchover": {"restart"}, "protect": nil, "suspend": nil, "resume": {"host"},
 }
 
 // allowSeveral lets a command of the form `pollux guest VERB NAME` accept several names, or a tag. With one name the
 // command behaves as before.
-func (p *program) several(cmd *cobra.Command, o *order) {
-	alone, can := forSeveral[cmd.Name()]
+func (p *program) allowSeveral(cmd *cobra.Command, o *mutationFlags) {
+	singleOnly, can := multiGuestCommands[cmd.Name()]
 	if !can {
 		return
 	}
@@ -41,7 +41,7 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 	}
 	one := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		q := console.SeveralRequest{Order: cmd.Name(), Tag: tag, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun}
+		q := console.SeveralRequest{Order: cmd.Name(), Tag: tag, Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun}
 		tagged, names := cmd.Flags().Changed("tag"), args
 		if q.Order == "switchover" && (len(args) == 2 || tagged && len(args) == 1) {
 			q.Host, names = args[len(args)-1], args[:len(args)-1]
@@ -52,15 +52,15 @@ func (p *program) several(cmd *cobra.Command, o *order) {
 		if tagged && tag == "" { // e.g. from an unset shell variable
 			return usagef("--tag is empty")
 		}
-		if i := slices.IndexFunc(alone, cmd.Flags().Changed); i >= 0 {
-			return usagef("--%s applies to one guest at a time", alone[i])
+		if i := slices.IndexFunc(singleOnly, cmd.Flags().Changed); i >= 0 {
+			return usagef("--%s applies to one guest at a time", singleOnly[i])
 		}
 		q.Guests = strings.FieldsFunc(strings.Join(names, ","), func(r rune) bool { return r == ',' })
-		return p.orderSeveral(cmd, q)
+		return p.runSeveral(cmd, q)
 	}
 }
 
-func (p *program) orderSeveral(cmd *cobra.Command, q console.SeveralRequest) error {
+func (p *program) runSeveral(cmd *cobra.Command, q console.SeveralRequest) error {
 	// A flag that the command does not have yields its zero value.
 	q.Force, _ = cmd.Flags().GetBool("force")
 	q.Drill, _ = cmd.Flags().GetString("drill")
@@ -93,7 +93,7 @@ func (p *program) orderSeveral(cmd *cobra.Command, q console.SeveralRequest) err
 func (p *program) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) error {
 	q.Confirm = slices.Compact(slices.Sorted(slices.Values(q.Guests)))
 	if q.Tag != "" {
-		ctx, cancel := ask(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		guests, err := p.client().Guests(ctx)
 		if err == nil {

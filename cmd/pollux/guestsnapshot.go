@@ -29,7 +29,7 @@ reflink on XFS and Btrfs, otherwise a full copy. It is not a backup, because it 
 
 func (p *program) snapshotCreateCommand() *cobra.Command {
 	var r console.SnapshotRequest
-	var w waiting
+	var w jobWaitFlags
 	var keep string
 	cmd := &cobra.Command{
 		Use:   "create NAME SNAPSHOT",
@@ -56,11 +56,11 @@ then not frozen. A guest without a replica is paused while its memory is saved.`
 			warn(cmd, b.Warnings)
 			if r.DryRun || w.noWait {
 				return p.write(cmd.OutOrStdout(), b, func(out io.Writer) {
-					fmt.Fprintf(out, "%sguest %s: snapshot %s: %s\n", wouldBe(r.DryRun), b.Guest, r.Snapshot, needs(b))
+					fmt.Fprintf(out, "%sguest %s: snapshot %s: %s\n", dryRunPrefix(r.DryRun), b.Guest, r.Snapshot, describeSpaceNeeded(b))
 				})
 			}
 			if p.output == formatTable {
-				fmt.Fprintln(cmd.OutOrStdout(), needs(b))
+				fmt.Fprintln(cmd.OutOrStdout(), describeSpaceNeeded(b))
 			}
 			if err := p.awaitJob(cmd, w, b); err != nil {
 				return err
@@ -88,7 +88,7 @@ then not frozen. A guest without a replica is paused while its memory is saved.`
 
 // keepTime parses --keep.
 func keepTime(text string) (time.Duration, error) {
-	d, err := parseTime(text, uint64(diskjobs.MaxKeep/(24*time.Hour)))
+	d, err := parseDuration(text, uint64(diskjobs.MaxKeep/(24*time.Hour)))
 	if err != nil || d <= 0 {
 		return 0, usagef("--keep %s: expected a duration such as 7d or 12h, up to ten years", text)
 	}
@@ -138,7 +138,7 @@ while the guest is stopped or too few newer ones exist. A missed snapshot raises
 			r.Operator = operator()
 			now, err := p.client().ScheduleSnapshots(cmd.Context(), args[0], r)
 			return p.respond(cmd, now, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), textfmt.Text(args[0]), scheduleText(now.Schedule))
+				fmt.Fprintf(w, "%sguest %s: %s\n", dryRunPrefix(r.DryRun), textfmt.Text(args[0]), scheduleText(now.Schedule))
 			})
 		},
 	}
@@ -161,7 +161,7 @@ func scheduleText(s *console.SnapshotSchedule) string {
 	if s == nil {
 		return "no snapshot schedule"
 	}
-	text := fmt.Sprintf("snapshots %s; the next one is due at %s", s.Plan.Words(), minuteText(s.Next))
+	text := fmt.Sprintf("snapshots %s; the next one is due at %s", s.Plan.Description(), minuteText(s.Next))
 	if f := s.Failure; f != nil {
 		text += fmt.Sprintf("; the last one failed on %s: %s", f.Host, f.Error)
 	}
@@ -173,7 +173,7 @@ func (p *program) snapshotListCommand() *cobra.Command {
 		Use:   "list NAME",
 		Short: "List a guest's snapshots and its hosts' free disk space",
 		Args:  cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			all, err := p.client().Snapshots(ctx, args[0])
 			if err != nil {
 				return err
@@ -184,7 +184,7 @@ func (p *program) snapshotListCommand() *cobra.Command {
 }
 
 func (p *program) snapshotRevertCommand() *cobra.Command {
-	var r restoring
+	var r restoreOptions
 	cmd := &cobra.Command{
 		Use:   "revert NAME SNAPSHOT",
 		Short: "Restore a stopped guest to a snapshot",

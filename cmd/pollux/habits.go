@@ -21,19 +21,19 @@ var aliases = map[string][]string{
 var hardwareAliases = map[string]string{"ram": "memory", "vcpus": "cpus", "cores": "cpus", "network": "net"}
 
 // impliedFlags lists other tools' flags for behavior that the command always has here.
-var granted = map[string][]string{"guest list": {"all"}, "guest switchover": {"live", "online"}, "guest clone": {"full"}}
+var impliedFlags = map[string][]string{"guest list": {"all"}, "guest switchover": {"live", "online"}, "guest clone": {"full"}}
 
 // addAliases makes the commands accept what users of other tools type. As in virsh and qm, some work without "guest".
-func (p *program) addHabits(root *cobra.Command) {
+func (p *program) addAliases(root *cobra.Command) {
 	for _, c := range []*cobra.Command{p.guestListCommand(), p.guestConsoleCommand(), p.guestSwitchoverCommand()} {
 		c.Hidden = true
 		root.AddCommand(c)
-		takeHabits(c, "guest "+c.Name())
+		applyAliases(c, "guest "+c.Name())
 	}
 	var walk func(c *cobra.Command, path string)
 	walk = func(c *cobra.Command, path string) {
 		for _, sub := range c.Commands() {
-			takeHabits(sub, path+sub.Name())
+			applyAliases(sub, path+sub.Name())
 			walk(sub, path+sub.Name()+" ")
 		}
 	}
@@ -41,10 +41,10 @@ func (p *program) addHabits(root *cobra.Command) {
 }
 
 // applyAliases gives a command the aliases and flags listed for path. The flags are hidden.
-func takeHabits(c *cobra.Command, path string) {
+func applyAliases(c *cobra.Command, path string) {
 	f := c.Flags()
 	c.Aliases = append(c.Aliases, aliases[path]...)
-	for _, name := range granted[path] {
+	for _, name := range impliedFlags[path] {
 		f.BoolFunc(name, "always enabled", func(value string) error {
 			if value != "true" {
 				return errors.New("it cannot be disabled")
@@ -94,14 +94,14 @@ var similarCommands = map[string]string{
 }
 
 // verbHints has hints for guest verbs that correspond to no single command.
-var otherwise = map[string]string{
+var verbHints = map[string]string{
 	"destroy":   "`pollux guest stop NAME --force` powers a guest off, as in virsh; `pollux guest delete NAME` deletes it, as in qm",
 	"rename":    "guests cannot be renamed. `pollux guest clone NAME NEWNAME` creates a clone with a new name",
 	"autostart": "a started guest restarts automatically until you stop it. `pollux guest start-after` sets the start order",
 }
 
 // flagHints has hints for other tools' flags, keyed by command and flag.
-var habitualFlags = map[string]string{
+var flagHints = map[string]string{
 	"guest delete --force": "use `--yes` to confirm. Stop a running guest first with `pollux guest stop NAME --force`",
 	"guest create --name":  "the name is an argument: `pollux guest create NAME`",
 }

@@ -65,7 +65,7 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 			t.Errorf("there is no %s", path)
 		}
 	}
-	for word := range otherwise {
+	for word := range verbHints {
 		if c, _, _ := root.Find([]string{"guest", word}); c.Name() != "guest" {
 			t.Errorf("guest %s is a command", word)
 		}

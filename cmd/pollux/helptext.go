@@ -56,7 +56,7 @@ func parseHelp(text string) (blocks []helpBlock) {
 }
 
 // wrapWords puts as many words on each line as fit in width. It never splits a word.
-func fill(words []string, width int) (lines []string) {
+func wrapWords(words []string, width int) (lines []string) {
 	for _, word := range words {
 		if n := len(lines) - 1; n >= 0 && utf8.RuneCountInString(lines[n])+1+utf8.RuneCountInString(word) <= width {
 			lines[n] += " " + word
@@ -69,7 +69,7 @@ func fill(words []string, width int) (lines []string) {
 
 // wrapText wraps text that starts in the given column.
 func wrapText(text string, column int) string {
-	return strings.Join(fill(strings.Fields(text), helpWidth-column), "\n"+strings.Repeat(" ", column))
+	return strings.Join(wrapWords(strings.Fields(text), helpWidth-column), "\n"+strings.Repeat(" ", column))
 }
 
 // shellUnit is what stays on one line of a command: a flag with its value, or a word, which may have quoted spaces.
@@ -81,7 +81,7 @@ func wrapCommand(command string) string {
 	if utf8.RuneCountInString(indent+command) <= helpWidth {
 		return indent + command
 	}
-	return indent + strings.Join(fill(shellUnit.FindAllString(command, -1), helpWidth-len(continued)+1), continued)
+	return indent + strings.Join(wrapWords(shellUnit.FindAllString(command, -1), helpWidth-len(continued)+1), continued)
 }
 
 func wrapCommands(commands []string) string {

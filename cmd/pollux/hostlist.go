@@ -14,7 +14,7 @@ func (p *program) hostListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List cluster members (nodes): hosts and the witness",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			s, err := p.client().Status(ctx)
 			if err != nil {
 				return err

@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) guestHostsCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("hosts", "Change a guest's hosts and move its replica's disks", `List the hosts in order of preference. The guest keeps running. You cannot remove the host that runs it or has its only
 current disk copy. A guest in the pool leaves the pool.
@@ -30,7 +30,7 @@ prompted.`, &o, true,
 			if err := p.confirmHosts(ctx, cmd, name, hosts, yes || o.dryRun); err != nil {
 				return nil, err
 			}
-			return p.client().SetHosts(ctx, name, console.SetHostsRequest{Hosts: hosts, Operator: operator(), DryRun: o.dryRun, Wait: o.waiting()})
+			return p.client().SetHosts(ctx, name, console.SetHostsRequest{Hosts: hosts, Operator: operator(), DryRun: o.dryRun, Wait: o.waitOption()})
 		})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	cmd.Use, cmd.Args = "hosts NAME HOST[,HOST…]", cobra.ExactArgs(2)
@@ -40,11 +40,11 @@ prompted.`, &o, true,
 // confirmHosts prompts on a terminal before a change of hosts that ends the guest's protection, or affects its backup
 // plan or a running operation.
 func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name string, hosts []string, yes bool) error {
-	if yes || !canAsk(cmd) {
+	if yes || !canPrompt(cmd) {
 		return nil
 	}
 	if len(hosts) == 1 {
-		if err := p.confirmAlone(ctx, cmd, name, hosts[0]); err != nil {
+		if err := p.confirmSingleHost(ctx, cmd, name, hosts[0]); err != nil {
 			return err
 		}
 	}
@@ -58,7 +58,7 @@ func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name str
 
 // confirmSingleHost prompts before a guest loses its protection. A guest that already has only one host has none to
 // lose.
-func (p *program) confirmAlone(ctx context.Context, cmd *cobra.Command, name, host string) error {
+func (p *program) confirmSingleHost(ctx context.Context, cmd *cobra.Command, name, host string) error {
 	g, err := p.client().Guest(ctx, name)
 	if err != nil || readiness.IsAlone(&g.Assignment) {
 		return err
@@ -88,16 +88,16 @@ Exit code 9 means that some steps remain. Fix the reported problems and run the 
 			if dryRun {
 				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) {
 					fmt.Fprintln(w, "dry run:")
-					moves(w, plan.Guests)
-					lostWith(w, plan.LostWithIt)
+					showMoves(w, plan.Guests)
+					showLosses(w, plan.LostWithIt)
 				})
 			}
 			if !yes {
-				if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { moves(w, plan.Guests) }); err != nil {
+				if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showMoves(w, plan.Guests) }); err != nil {
 					return err
 				}
 			}
-			lostWith(cmd.ErrOrStderr(), plan.LostWithIt)
+			showLosses(cmd.ErrOrStderr(), plan.LostWithIt)
 			if q.Confirm, err = confirm(cmd, yes, "member", args[0], fmt.Sprintf("This permanently removes %s from the cluster once no guest needs it", args[0])); err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ Exit code 9 means that some steps remain. Fix the reported problems and run the 
 				return err
 			}
 			err = p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
-				moves(w, r.Guests)
+				showMoves(w, r.Guests)
 				if r.Removed {
 					fmt.Fprintf(w, "%s is no longer a member\n", r.Old)
 				}
@@ -123,7 +123,7 @@ Exit code 9 means that some steps remain. Fix the reported problems and run the 
 	return p.withOutput(cmd)
 }
 
-func moves(w io.Writer, all []console.GuestMove) {
+func showMoves(w io.Writer, all []console.GuestMove) {
 	for _, m := range all {
 		fmt.Fprintf(w, "guest %s %s", m.Guest, m.Step)
 		if m.Problem != "" {

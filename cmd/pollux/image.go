@@ -74,7 +74,7 @@ func (p *program) uploadImage(cmd *cobra.Command, path string, r console.UploadI
 		return image, err
 	}
 	file := &uploadReader{file: io.NewSectionReader(f, 0, r.SizeBytes)}
-	if window(cmd.ErrOrStderr()) != nil {
+	if terminalSize(cmd.ErrOrStderr()) != nil {
 		file.progress = newProgress(cmd.ErrOrStderr())
 	}
 	image, err = p.client().UploadImage(cmd.Context(), r, file)
@@ -105,7 +105,7 @@ func (u *uploadReader) Read(p []byte) (int, error) {
 	}
 	n, err := u.file.Read(p)
 	if u.sent += int64(n); u.progress != nil {
-		u.progress.tell(u.sent, u.file.Size())
+		u.progress.update(u.sent, u.file.Size())
 	}
 	if err != io.EOF {
 		u.failed = err
@@ -127,7 +127,7 @@ func (p *program) imageListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "list", Short: "List the images, their copies and the guests that use them", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			all, err := p.client().Images(ctx)
 			return p.respond(cmd, &all, err, func(w io.Writer) {

@@ -25,7 +25,7 @@ import (
 )
 
 // importResult is the output of `guest import`.
-type imported struct {
+type importResult struct {
 	Verdict string         `json:"verdict"`
 	Guest   *console.Guest `json:"guest"`
 	Left    []domain.Left  `json:"left_out"`
@@ -33,13 +33,13 @@ type imported struct {
 
 // importer holds the flags and state of "guest import".
 type importer struct {
-	path    string
-	hosts   []string
-	bridges map[string]string
-	macs    map[string]string
-	images  map[string]string
-	storage []string
-	kernel  string
+	configPath string
+	hosts      []string
+	bridges    map[string]string
+	macs       map[string]string
+	images     map[string]string
+	storage    []string
+	kernel     string
 	// firmware overrides the firmware in the description.
 	firmware string
 	// virtioWin is an ISO with drivers.
@@ -89,7 +89,7 @@ and needs neither a daemon nor KVM.`,
 		},
 	}
 	f := cmd.Flags()
-	configFlag(cmd, &o.path)
+	configFlag(cmd, &o.configPath)
 	f.StringSliceVar(&o.hosts, "hosts", nil, "hosts for the guest and its replica; this host comes first (default: both hosts of a pair)")
 	f.StringToStringVar(&o.bridges, "bridge", nil, "map a source network to a bridge: NETWORK=BRIDGE[/VLAN], where NETWORK can also be NETWORK/PORTGROUP, NETWORK/VLAN or a NIC number (default: the bridge of the same name)")
 	f.StringToStringVar(&o.macs, "mac", nil, "set a NIC's MAC address: NUMBER=ADDRESS")
@@ -115,15 +115,15 @@ and needs neither a daemon nor KVM.`,
 // importGuest reads the description, prints the plan, converts the disks and creates the guest.
 func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer) error {
 	ctx := cmd.Context()
-	if err := o.configure(cmd.Flags().Changed("config")); err != nil {
+	if err := o.loadConfig(cmd.Flags().Changed("config")); err != nil {
 		return err
 	}
-	path, err := describedIn(path)
+	path, err := findDescription(path)
 	if err != nil {
 		return err
 	}
 	if isHyperV(path) {
-		return o.withoutHyperV(ctx, name, path)
+		return o.hyperVInstructions(ctx, name, path)
 	}
 	if o.given("memory") {
 		if o.machine.MemoryBytes, err = parseMemory(o.settings.memory); err != nil {
@@ -143,56 +143,56 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 		status, err := c.Status(ctx) // check reports any error later
 		o.oldCluster = err == nil && status.Level > 0 && status.Level < 5
 	}
-	move, err := o.plan(ctx, d, archive)
+	plan, err := o.plan(ctx, d, archive)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if ext := filepath.Ext(path); strings.EqualFold(ext, ".ovf") {
-		move.manifest = strings.TrimSuffix(path, ext) + ".mf"
+		plan.manifest = strings.TrimSuffix(path, ext) + ".mf"
 	}
-	if err := move.chooseStorage(o.storage); err != nil {
+	if err := plan.chooseStorage(o.storage); err != nil {
 		return err
 	}
 	// Do all checks that can reject the import before any disk is copied.
-	g, err := o.check(cmd, c, name, move)
+	g, err := o.check(cmd, c, name, plan)
 	if err != nil {
 		return err
 	}
 	if o.dryRun {
 		warn(cmd, g.Warnings)
-		return p.write(cmd.OutOrStdout(), &imported{Verdict: move.verdict(), Guest: g, Left: move.notes()}, func(w io.Writer) { move.show(w, name) })
+		return p.write(cmd.OutOrStdout(), &importResult{Verdict: plan.verdict(), Guest: g, Left: plan.notes()}, func(w io.Writer) { plan.show(w, name) })
 	}
-	if move.refused != nil {
-		return fmt.Errorf("%s: %w", path, move.refused)
+	if plan.bootErr != nil {
+		return fmt.Errorf("%s: %w", path, plan.bootErr)
 	}
 	if p.output == formatTable {
-		move.show(cmd.OutOrStdout(), name)
+		plan.show(cmd.OutOrStdout(), name)
 	}
-	shown := move.notes()
-	g, err = o.create(ctx, cmd.ErrOrStderr(), c, name, move)
+	shown := plan.notes()
+	g, err = o.create(ctx, cmd.ErrOrStderr(), c, name, plan)
 	if err != nil {
 		return err
 	}
 	warn(cmd, g.Warnings)
-	return p.write(cmd.OutOrStdout(), &imported{Verdict: move.verdict(), Guest: g, Left: move.notes()}, func(w io.Writer) {
-		move.showNotes(w, slices.DeleteFunc(move.notes(), func(l domain.Left) bool { return slices.Contains(shown, l) }))
+	return p.write(cmd.OutOrStdout(), &importResult{Verdict: plan.verdict(), Guest: g, Left: plan.notes()}, func(w io.Writer) {
+		plan.showNotes(w, slices.DeleteFunc(plan.notes(), func(l domain.Left) bool { return slices.Contains(shown, l) }))
 		fmt.Fprintln(w, describeGuest(g))
 	})
 }
 
 // create converts the disks and creates the guest.
-func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Client, name string, move *move) (g *console.Guest, err error) {
-	if err := move.setFolders(o.host, name); err != nil {
+func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Client, name string, plan *importPlan) (g *console.Guest, err error) {
+	if err := plan.setFolders(o.host, name); err != nil {
 		return nil, err
 	}
-	made, err := importDisks(ctx, stderr, o.host.GuestDir(name), move, func() error {
-		return stillPossible(ctx, c, console.CreateRequest{Name: name, Spec: move.spec, DryRun: true})
+	made, err := importDisks(ctx, stderr, o.host.GuestDir(name), plan, func() error {
+		return recheckCreate(ctx, c, console.CreateRequest{Name: name, Spec: plan.spec, DryRun: true})
 	})
 	if err == nil {
 		err = adoptDisks(o.host.GuestDir(name), made)
 	}
 	if err == nil {
-		g, err = c.Create(ctx, console.CreateRequest{Name: name, Spec: move.spec, Start: o.start, UnprotectedMaxSeconds: int64(o.settings.objective), Operator: operator()})
+		g, err = c.Create(ctx, console.CreateRequest{Name: name, Spec: plan.spec, Start: o.start, UnprotectedMaxSeconds: int64(o.settings.objective), Operator: operator()})
 	}
 	if err != nil && exitCode(err) != exitUnknown {
 		// If it is unknown whether the guest was created, its disks are kept.
@@ -204,8 +204,8 @@ func (o *importer) create(ctx context.Context, stderr io.Writer, c *console.Clie
 }
 
 // loadConfig reads the host's configuration. A dry run works without one, unless --config was given.
-func (o *importer) configure(named bool) (err error) {
-	o.host, err = config.Load(o.path)
+func (o *importer) loadConfig(named bool) (err error) {
+	o.host, err = config.Load(o.configPath)
 	if o.dryRun && !named && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -214,24 +214,24 @@ func (o *importer) configure(named bool) (err error) {
 
 // check validates the guest with a dry run on the daemon. If the import is itself a dry run and there is no daemon, it
 // validates only the spec.
-func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *move) (*console.Guest, error) {
+func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *importPlan) (*console.Guest, error) {
 	ctx := cmd.Context()
-	asked := m.spec
+	spec := m.spec
 	if o.dryRun { // the user may need the result to choose a bridge
-		asked.Nets = slices.DeleteFunc(slices.Clone(asked.Nets), func(n raftstate.NetSpec) bool {
-			err := o.bridgeHere(n.Bridge)
+		spec.Nets = slices.DeleteFunc(slices.Clone(spec.Nets), func(n raftstate.NetSpec) bool {
+			err := o.checkBridge(n.Bridge)
 			return names.Network(n.Bridge) != nil || err != nil && !errors.Is(err, fs.ErrNotExist)
 		})
 	}
 	if o.host != nil {
 		hosts, err := thisHostFirst(ctx, c, o.hosts, o.host.Name)
 		if err == nil {
-			m.spec.Hosts, asked.Hosts = hosts, hosts
-			g, err := c.Create(ctx, console.CreateRequest{Name: name, Spec: asked, DryRun: true})
+			m.spec.Hosts, spec.Hosts = hosts, hosts
+			g, err := c.Create(ctx, console.CreateRequest{Name: name, Spec: spec, DryRun: true})
 			var refused *console.Error
 			// The hosts reject it in their current state, e.g. because one has no KVM.
 			if o.dryRun && errors.As(err, &refused) && refused.Code == console.CodeRefused {
-				m.ask("the cluster's hosts", "%s", refused.Message)
+				m.addAction("the cluster's hosts", "%s", refused.Message)
 				return m.guest(name), nil
 			}
 			if err == nil && o.dryRun {
@@ -247,10 +247,10 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 	if len(m.spec.Hosts) == 0 && o.host != nil {
 		m.spec.Hosts = []string{o.host.Name}
 	}
-	if asked.Hosts = m.spec.Hosts; len(asked.Hosts) == 0 {
-		asked.Hosts = []string{"a"} // a placeholder, so that the rest can be validated
+	if spec.Hosts = m.spec.Hosts; len(spec.Hosts) == 0 {
+		spec.Hosts = []string{"a"} // a placeholder, so that the rest can be validated
 	}
-	if err := errors.Join(names.Guest(name), asked.StoredVLANs().Validate()); err != nil {
+	if err := errors.Join(names.Guest(name), spec.StoredVLANs().Validate()); err != nil {
 		return nil, usagef("%w", err)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "No daemon is responding: host compatibility and name or address conflicts are checked only during the actual import.")
@@ -258,7 +258,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 }
 
 // guest returns the guest that would be created, for use when the daemon has not returned one.
-func (m *move) guest(name string) *console.Guest {
+func (m *importPlan) guest(name string) *console.Guest {
 	return &console.Guest{Name: name, Desired: raftstate.DesiredStopped, Mode: raftstate.Stopped, State: "stopped", Spec: m.spec, Processes: []console.Process{}}
 }
 
@@ -279,7 +279,7 @@ func readDomain(path string, o domain.Options) (d *domain.Domain, archive string
 		return nil, "", fmt.Errorf("read the description: %w", err)
 	}
 	defer f.Close()
-	if how := notDescription(path); how != "" {
+	if how := wrongFileHint(path); how != "" {
 		return nil, "", fmt.Errorf("%s: %s", path, how)
 	}
 	b, err := domain.Read(f)
@@ -295,7 +295,7 @@ func readDomain(path string, o domain.Options) (d *domain.Domain, archive string
 // thisHostFirst returns the guest's hosts with this host, which has the disks, first.
 func thisHostFirst(ctx context.Context, c *console.Client, hosts []string, self string) (_ []string, err error) {
 	if len(hosts) == 0 {
-		if hosts, err = allHosts(ctx, c); err != nil {
+		if hosts, err = pairHosts(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -307,7 +307,7 @@ func thisHostFirst(ctx context.Context, c *console.Client, hosts []string, self 
 }
 
 // recheckCreate checks again that the guest can be created, because reading the disks may take hours.
-func stillPossible(ctx context.Context, c *console.Client, r console.CreateRequest) error {
+func recheckCreate(ctx context.Context, c *console.Client, r console.CreateRequest) error {
 	s, err := c.Status(ctx)
 	if err != nil {
 		return err
@@ -322,12 +322,12 @@ func stillPossible(ctx context.Context, c *console.Client, r console.CreateReque
 // importDisks creates the raw disks and returns the paths of those that it created, even on error. The disks get their
 // final names once all have been read and recheck succeeds. On an earlier failure the data read so far is kept, and
 // running the same command resumes from it.
-func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, possible func() error) (made []string, err error) {
+func importDisks(ctx context.Context, stderr io.Writer, dir string, m *importPlan, recheck func() error) (made []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the guest's directory: %w", err)
 	}
-	images := make([]diskimage.Several, len(m.images))
-	byFolder := map[string][]diskimage.Several{}
+	images := make([]diskimage.Request, len(m.images))
+	byFolder := map[string][]diskimage.Request{}
 	for i, from := range m.images {
 		folder := dir
 		if i < len(m.folders) {
@@ -337,7 +337,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		if err := checkAbsent(target); err != nil {
 			return nil, err
 		}
-		images[i] = diskimage.Several{Image: from.source, Path: target, Options: diskimage.Options{Format: from.format, Member: from.member, Manifest: m.manifest}}
+		images[i] = diskimage.Request{Image: from.source, Path: target, Options: diskimage.Options{Format: from.format, Member: from.member, Manifest: m.manifest}}
 		if m.progress != nil {
 			images[i].Options.Progress = func(done, total int64) { m.progress(i, done, total) }
 		}
@@ -375,7 +375,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		err = adapter.adapt(ctx)
 	}
 	if err == nil {
-		err = possible()
+		err = recheck()
 	}
 	for i, d := range ready {
 		if err == nil && d != nil {
@@ -383,7 +383,7 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 		}
 	}
 	if err != nil {
-		if slices.ContainsFunc(ready, (*diskimage.Prepared).Stays) {
+		if slices.ContainsFunc(ready, (*diskimage.Prepared).Resumable) {
 			err = fmt.Errorf("%w. Disks already imported remain in %s: run the same command to resume", err, strings.Join(slices.Sorted(maps.Keys(byFolder)), " and "))
 		}
 		return nil, err
@@ -403,11 +403,11 @@ func importDisks(ctx context.Context, stderr io.Writer, dir string, m *move, pos
 }
 
 // importDisk converts one disk, and shows the progress on a terminal.
-func importDisk(ctx context.Context, stderr io.Writer, i int, k diskimage.Several) (*diskimage.Prepared, error) {
-	if window(stderr) != nil {
+func importDisk(ctx context.Context, stderr io.Writer, i int, k diskimage.Request) (*diskimage.Prepared, error) {
+	if terminalSize(stderr) != nil {
 		p := newProgress(stderr)
 		defer p.end()
-		k.Options.Progress = p.tell
+		k.Options.Progress = p.update
 	}
 	d, err := diskimage.Prepare(ctx, k.Image, k.Path, k.Options)
 	if err != nil {

@@ -21,15 +21,15 @@ import (
 
 // adaptation makes the copied disks bootable. Its changes stay in memory until the guest can be created.
 type adaptation struct {
-	*move
+	*importPlan
 	status io.Writer
 	disks  []linux.Disk    // each with its pending changes
 	medium *drivers.Medium // nil if there is no driver ISO
 	editor *drivers.Editor // opened on demand
 }
 
-func (m *move) newAdaptation(ctx context.Context, status io.Writer) (a *adaptation, err error) {
-	a = &adaptation{move: m, status: status}
+func (m *importPlan) newAdaptation(ctx context.Context, status io.Writer) (a *adaptation, err error) {
+	a = &adaptation{importPlan: m, status: status}
 	if m.virtioWin != "" {
 		if a.medium, err = drivers.Open(ctx, m.virtioWin); err != nil {
 			return nil, err
@@ -67,18 +67,18 @@ func (a *adaptation) add(ctx context.Context, copied *diskimage.Prepared) error 
 	if len(a.disks) > 1 || a.medium == nil {
 		return nil
 	}
-	a.forget(plannedDrivers)
+	a.removeNote(plannedDrivers)
 	change, err := a.medium.Prepare(ctx, a.reader(0))
 	if f := &a.facts; errors.Is(err, drivers.ErrSignature) && f.Bus != raftstate.BusVirtio && f.Model != raftstate.NICVirtio && !f.OldCluster {
 		f.VirtioWin = false
-		a.leave("virtio drivers", "none were installed: %v", errors.Unwrap(errors.Unwrap(err)))
+		a.addNote("virtio drivers", "none were installed: %v", errors.Unwrap(errors.Unwrap(err)))
 		a.choose()
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("disk 0: %w", err)
 	}
 	if err = a.apply(0, change); a.spec.Firmware != raftstate.FirmwareUEFI {
-		a.forget(drivers.BootLoader)
+		a.removeNote(drivers.BootLoader)
 	}
 	return err
 }
@@ -88,11 +88,11 @@ func (a *adaptation) reader(disk int) *io.SectionReader {
 }
 
 func (a *adaptation) apply(disk int, change *drivers.Change) error {
-	a.left = append(a.left, change.Told...)
+	a.remarks = append(a.remarks, change.Notes...)
 	if offset := change.ClockOffset; offset != nil && a.guessedClock {
 		a.spec.Clock, a.spec.ClockOffset = raftstate.ClockUTC, *offset
-		a.forget(timeZone)
-		a.leave(timeZone, "the hardware clock starts at UTC%s, as Windows expects", time.Time{}.In(time.FixedZone("", int(*offset))).Format("-07:00"))
+		a.removeNote(timeZone)
+		a.addNote(timeZone, "the hardware clock starts at UTC%s, as Windows expects", time.Time{}.In(time.FixedZone("", int(*offset))).Format("-07:00"))
 	}
 	return change.Apply(a.disks[disk])
 }
@@ -157,7 +157,7 @@ func (a *adaptation) adaptLinux(ctx context.Context) (err error) {
 	case f.Unchecked != nil:
 		return fmt.Errorf("--convert: inspect the system: %w", f.Unchecked)
 	case !f.Convertible():
-		a.leave("conversion", "skipped, because the system needs none or has no virtio 1.0 drivers to convert to")
+		a.addNote("conversion", "skipped, because the system needs none or has no virtio 1.0 drivers to convert to")
 		return nil
 	}
 	fmt.Fprintln(a.status, "Converting the system with virt-v2v.")
@@ -165,7 +165,7 @@ func (a *adaptation) adaptLinux(ctx context.Context) (err error) {
 		return fmt.Errorf("--convert: %w", err)
 	}
 	f.Converted = true
-	a.leave("conversion", "virt-v2v has rebuilt the initramfs, adapted device names and removed the old hypervisor's tools. The first boot tries to install qemu-guest-agent")
+	a.addNote("conversion", "virt-v2v has rebuilt the initramfs, adapted device names and removed the old hypervisor's tools. The first boot tries to install qemu-guest-agent")
 	return nil
 }
 
@@ -187,11 +187,11 @@ func (a *adaptation) addFallbackLoader(ctx context.Context) error {
 			return a.apply(disk, &change)
 		}
 	}
-	a.forget(drivers.BootLoader)
-	if a.doubtful = true; failure != nil {
-		a.ask(drivers.BootLoader, "EFI/BOOT/BOOTX64.EFI could not be checked with mtools: %v. If it is missing, add a boot entry in the firmware's menu", failure)
+	a.removeNote(drivers.BootLoader)
+	if a.noBootLoader = true; failure != nil {
+		a.addAction(drivers.BootLoader, "EFI/BOOT/BOOTX64.EFI could not be checked with mtools: %v. If it is missing, add a boot entry in the firmware's menu", failure)
 	} else {
-		a.ask(drivers.BootLoader, "none was found on an EFI partition: add a boot entry in the firmware's menu, or try `pollux guest set NAME --firmware bios`")
+		a.addAction(drivers.BootLoader, "none was found on an EFI partition: add a boot entry in the firmware's menu, or try `pollux guest set NAME --firmware bios`")
 	}
 	return nil
 }

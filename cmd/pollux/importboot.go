@@ -19,7 +19,7 @@ func moveToFront[T any](list []T, i int) {
 }
 
 // putFirst applies --boot-disk.
-func putFirst(m *move, d *domain.Domain, name string) error {
+func putFirst(m *importPlan, d *domain.Domain, name string) error {
 	if name == "" {
 		return nil
 	}
@@ -27,8 +27,8 @@ func putFirst(m *move, d *domain.Domain, name string) error {
 	for i, k := range d.Disks {
 		if names = append(names, k.Name); k.Name == name {
 			moveToFront(d.Disks, i)
-			m.forget(domain.BootOrder)
-			m.leave(domain.BootOrder, "%s becomes the guest's first disk, as requested", name)
+			m.removeNote(domain.BootOrder)
+			m.addNote(domain.BootOrder, "%s becomes the guest's first disk, as requested", name)
 			return nil
 		}
 	}
@@ -37,7 +37,7 @@ func putFirst(m *move, d *domain.Domain, name string) error {
 
 // findBootDisk moves another disk to the front if it is bootable and the description's first disk is not. UEFI tries
 // all disks, so with UEFI this only matters for Windows, whose drivers are installed on the first disk.
-func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware string) {
+func (m *importPlan) findBootDisk(ctx context.Context, d *domain.Domain, firmware string) {
 	uefi := firmware == raftstate.FirmwareUEFI || firmware == "" && d.Firmware
 	if m.spec.Kernel != "" || len(m.images) < 2 || uefi && d.System != domain.Windows {
 		return
@@ -60,8 +60,8 @@ func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware stri
 		}
 	}
 	if best > 0 {
-		m.forget(domain.BootOrder)
-		m.leave(domain.BootOrder, "%s becomes the guest's first disk, because it is bootable and %s is not; --boot-disk overrides this", m.images[best].name, m.images[0].name)
+		m.removeNote(domain.BootOrder)
+		m.addNote(domain.BootOrder, "%s becomes the guest's first disk, because it is bootable and %s is not; --boot-disk overrides this", m.images[best].name, m.images[0].name)
 		moveToFront(m.images, best)
 		moveToFront(m.spec.Disks, best)
 	}
@@ -69,7 +69,7 @@ func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware stri
 
 // bootCode returns the disk's BIOS boot code. A disk that cannot be inspected before conversion is assumed to be
 // bootable.
-func (from image) bootCode(ctx context.Context) diskimage.BootCode {
+func (from sourceDisk) bootCode(ctx context.Context) diskimage.BootCode {
 	if from.source == "" {
 		return diskimage.NoBootCode
 	}
@@ -82,17 +82,17 @@ func (from image) bootCode(ctx context.Context) diskimage.BootCode {
 
 // planBoot chooses the firmware of a guest that does not boot a kernel directly: the requested one, or else that of the
 // source VM.
-func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
-	m.forget(domain.BIOSBoot)
+func (m *importPlan) planBoot(ctx context.Context, d *domain.Domain, requested string) {
+	m.removeNote(domain.BIOSBoot)
 	switch {
-	case asked != "":
-		m.spec.Firmware = asked
+	case requested != "":
+		m.spec.Firmware = requested
 	case m.spec.Kernel != "":
 	case d.Firmware:
 		m.spec.Firmware = raftstate.FirmwareUEFI
 	case m.images[0].boot(ctx) == diskimage.BootsEFI: // e.g. the exporter omitted the firmware
 		m.spec.Firmware = raftstate.FirmwareUEFI
-		m.leave(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI", m.images[0].name)
+		m.addNote(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI", m.images[0].name)
 	default:
 		m.spec.Firmware = raftstate.FirmwareBIOS
 	}
@@ -100,15 +100,15 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 	case raftstate.FirmwareUEFI:
 		m.spec.Trust = raftstate.Trust{SecureBoot: d.SecureBoot && d.Firmware, TPM: d.TPM}
 	case raftstate.FirmwareBIOS:
-		m.left = slices.Insert(m.left, 0, d.WithBIOS())
-		if i := slices.IndexFunc(m.left, func(l domain.Left) bool { return l.TPM }); i >= 0 {
-			m.left[i].Why = "it is omitted, because only UEFI guests have a TPM: suspend BitLocker before migrating, or have the recovery key ready"
+		m.remarks = slices.Insert(m.remarks, 0, d.WithBIOS())
+		if i := slices.IndexFunc(m.remarks, func(l domain.Left) bool { return l.TPM }); i >= 0 {
+			m.remarks[i].Why = "it is omitted, because only UEFI guests have a TPM: suspend BitLocker before migrating, or have the recovery key ready"
 		}
 	}
 }
 
 // boot returns the firmware that the disk can boot with, or "" if that is unknown before conversion.
-func (from image) boot(ctx context.Context) diskimage.Boot {
+func (from sourceDisk) boot(ctx context.Context) diskimage.Boot {
 	if from.source == "" {
 		return diskimage.BootsEmpty
 	}
@@ -117,7 +117,7 @@ func (from image) boot(ctx context.Context) diskimage.Boot {
 }
 
 // checkBoot returns an error if the guest would not boot because its firmware differs from that of the source VM.
-func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
+func (m *importPlan) checkBoot(ctx context.Context, d *domain.Domain) error {
 	var why error
 	switch {
 	case m.spec.Kernel != "" || m.spec.CDROM.Drive: // with a CD-ROM, an OS is installed or repaired first
@@ -133,11 +133,11 @@ func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 			}
 		}
 	case m.spec.Firmware == raftstate.FirmwareBIOS && m.images[0].bootCode(ctx) == diskimage.NoBootCode:
-		m.doubtful = true
-		m.ask("boot disk", "disk %s has no BIOS boot code: choose another with --boot-disk, or install a boot loader", m.images[0].name)
+		m.noBootLoader = true
+		m.addAction("boot disk", "disk %s has no BIOS boot code: choose another with --boot-disk, or install a boot loader", m.images[0].name)
 	}
 	if why != nil {
-		m.ask("firmware", "%v", why)
+		m.addAction("firmware", "%v", why)
 	}
 	return why
 }

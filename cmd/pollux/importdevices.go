@@ -14,7 +14,7 @@ import (
 )
 
 // planDevices chooses the disk bus and the NIC model from the description. adapt may revise the choice.
-func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
+func (o *importer) planDevices(m *importPlan, d *domain.Domain) (err error) {
 	f := &m.facts
 	f.System, f.LegacyVirtio, f.DirectKernel, f.OldCluster = d.System, d.LegacyVirtio, m.spec.Kernel != "", o.oldCluster
 	f.Bus, f.VirtioWin, f.ForeignDisk = raftstate.Bus(o.diskBus), m.virtioWin != "", len(m.images) > 0 && m.images[0].foreign
@@ -47,12 +47,12 @@ func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
 }
 
 // inspects reports whether the copied disks will be searched for Linux drivers.
-func (m *move) inspects() bool {
+func (m *importPlan) inspects() bool {
 	return m.facts.System != domain.Windows && !m.facts.DirectKernel && m.facts.Unchecked == nil
 }
 
 // choose sets the spec's disk bus and NIC model according to m.facts.
-func (m *move) choose() {
+func (m *importPlan) choose() {
 	m.choice = devices.Choose(m.facts)
 	for i := range m.spec.Disks {
 		if m.spec.Disks[i].Bus = m.choice.Bus; m.choice.Bus == raftstate.BusVirtio {
@@ -62,7 +62,7 @@ func (m *move) choose() {
 	for i := range m.spec.Nets {
 		n := &m.spec.Nets[i]
 		if n.Model = m.choice.Model.Short(); n.Model == raftstate.NICE1000 && n.MTU > raftstate.MaxE1000MTU {
-			m.leave(fmt.Sprintf("NIC %d: MTU of %d", i, n.MTU), "an e1000 NIC supports at most %d", raftstate.MaxE1000MTU)
+			m.addNote(fmt.Sprintf("NIC %d: MTU of %d", i, n.MTU), "an e1000 NIC supports at most %d", raftstate.MaxE1000MTU)
 			n.MTU = raftstate.MaxE1000MTU
 		}
 	}

@@ -24,7 +24,7 @@ func TestDisksOfAMachineComeTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	possible := func() error { return nil }
-	m := &move{images: []image{{source: first}, {}, {source: second, format: diskimage.QCOW2}}, spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
+	m := &importPlan{images: []sourceDisk{{source: first}, {}, {source: second, format: diskimage.QCOW2}}, spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
 	if made, err := importDisks(t.Context(), io.Discard, dir, m, possible); err == nil || len(made) != 0 {
 		t.Fatalf("%v were made of a web page: %v", made, err)
 	}
@@ -76,7 +76,7 @@ func TestAPackageNamesNoFileOfThisHost(t *testing.T) {
 	}
 	for source, good := range map[string]bool{"ehr.vmdk": true, secret: false, "../secret": false, "link.vmdk": false} {
 		for _, packed := range []bool{true, false} {
-			path, err := findImage(folder, domain.Disk{Name: "disk1", Source: source, Packed: packed})
+			path, err := findImage(folder, domain.Disk{Name: "disk1", Source: source, Bundled: packed})
 			if want := good || !packed; (err == nil) != want || want && path == "" || !want && !strings.Contains(err.Error(), "--image disk1=") {
 				t.Errorf("%s, packed: %v: %q, %v", source, packed, path, err)
 			}

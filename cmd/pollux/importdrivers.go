@@ -18,7 +18,7 @@ func virtioWinFlag(f *pflag.FlagSet, iso *string) {
 const plannedDrivers = "drivers"
 
 // planDrivers plans to install drivers from iso on the first disk, unless iso is empty.
-func (m *move) planDrivers(iso string) error {
+func (m *importPlan) planDrivers(iso string) error {
 	if iso == "" {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (m *move) planDrivers(iso string) error {
 		return fmt.Errorf("--virtio-win: %w", err)
 	}
 	m.virtioWin = iso
-	m.leave(plannedDrivers, "drivers from %s are installed on disk %s after it is imported. Compatibility with its Windows is checked only then", iso, m.images[0].name)
+	m.addNote(plannedDrivers, "drivers from %s are installed on disk %s after it is imported. Compatibility with its Windows is checked only then", iso, m.images[0].name)
 	return nil
 }
 
@@ -53,7 +53,7 @@ func importWindows(ctx context.Context, iso, image, path string, o diskimage.Opt
 		return i, err
 	}
 	i, err = d.Commit()
-	for _, l := range change.Told {
+	for _, l := range change.Notes {
 		i.Notes = append(i.Notes, l.What+": "+l.Why+".")
 	}
 	return i, err

@@ -18,7 +18,7 @@ import (
 
 // findDescription returns the only VM description in a directory, since exports are often directories. It returns any
 // other path unchanged.
-func describedIn(path string) (string, error) {
+func findDescription(path string) (string, error) {
 	if st, _ := os.Stat(path); st == nil || !st.IsDir() { // the caller reports errors when it reads the file
 		return path, nil
 	}
@@ -61,7 +61,7 @@ func isArchive(path string) bool {
 }
 
 // wrongFileHint returns advice for a file that is commonly mistaken for a description, and "" for other files.
-func notDescription(path string) string {
+func wrongFileHint(path string) string {
 	switch strings.ToLower(filepath.Ext(path)) {
 	case ".vmdk", ".vhd", ".vhdx", ".qcow2", ".vdi", ".raw", ".img", ".iso":
 		return "this is a disk image, not a VM description: convert it with `pollux disk import`, then run `pollux guest create`"
@@ -77,16 +77,16 @@ func isHyperV(path string) bool {
 
 // diskStep returns the shell command that imports one of a VM's disks.
 func (o *importer) diskStep(number int, image, target string) string {
-	words := []string{"pollux", "disk", "import", image, target}
+	args := []string{"pollux", "disk", "import", image, target}
 	if number == 0 && o.virtioWin != "" {
-		words = append(words, "--virtio-win", o.virtioWin)
+		args = append(args, "--virtio-win", o.virtioWin)
 	}
-	return textfmt.Shell(words...)
+	return textfmt.Shell(args...)
 }
 
 // hyperVInstructions returns an error that explains how to import a VM whose description only Hyper-V can read. It
 // searches for the disks in the description's directory, its parent and the sibling "Virtual Hard Disks".
-func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
+func (o *importer) hyperVInstructions(ctx context.Context, name, path string) error {
 	to := config.Config{}.WithDefaults()
 	if o.host != nil {
 		to = *o.host
@@ -108,7 +108,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 				target := filepath.Join(to.GuestDir(name), fmt.Sprintf("disk%d.raw", len(steps)))
 				steps = append(steps, o.diskStep(len(steps), d, target))
 				size := "SIZE"
-				if i, err := diskimage.Look(ctx, d, ""); err == nil {
+				if i, err := diskimage.Identify(ctx, d, ""); err == nil {
 					size = fmt.Sprint(i.SizeBytes, ",physical-block=", cmp.Or(i.PhysicalBlock, raftstate.SectorBytes))
 				}
 				if boot, err := diskimage.FindBoot(ctx, d, diskimage.Options{}); err == nil && boot == diskimage.BootsNoEFI && len(steps) == 1 {

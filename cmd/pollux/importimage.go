@@ -38,10 +38,10 @@ func importImageCommand() *cobra.Command {
 				}
 				return nil
 			}
-			var told time.Time
+			var lastReport time.Time
 			plan, err := importImage(cmd.Context(), job, func(disk int, done, total int64) {
-				if time.Since(told) > 200*time.Millisecond {
-					told = time.Now()
+				if time.Since(lastReport) > 200*time.Millisecond {
+					lastReport = time.Now()
 					// Writing the final report detects a broken pipe.
 					_ = out.Encode(images.ImportReport{Disk: disk, Done: done, Total: total})
 				}
@@ -77,7 +77,7 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 	for _, n := range d.Nets {
 		plan.SourceNetworks = append(plan.SourceNetworks, n.Network)
 	}
-	var m *move
+	var m *importPlan
 	switch {
 	case job.Describe:
 		m, err = o.planSource(ctx, d, archive)
@@ -90,7 +90,7 @@ func importImage(ctx context.Context, job images.ImportJob, progress func(disk i
 		m, err = o.planNetworks(ctx, d, archive, job.Options.Networks)
 	}
 	if err == nil {
-		err = m.refused
+		err = m.bootErr
 	}
 	if err == nil && job.Target != "" {
 		m.progress, m.folders = progress, job.Folders

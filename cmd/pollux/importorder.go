@@ -24,7 +24,7 @@ func reviewedFirstDisk(ctx context.Context, job images.ImportJob) (string, error
 	for _, windows := range slices.Compact([]bool{false, spec.CPU.HyperV || job.DriverFile != ""}) {
 		job.Options.Windows, job.DriverFile = windows, ""
 		d, archive, err := describeImage(ctx, job)
-		m := &move{}
+		m := &importPlan{}
 		if err == nil {
 			err = new(importer).planDisks(ctx, m, d.Disks, archive)
 		}
@@ -47,7 +47,7 @@ func reviewedFirstDisk(ctx context.Context, job images.ImportJob) (string, error
 }
 
 // namesOfSize returns the names of the source disks that have the same size as disk.
-func (m *move) namesOfSize(disk raftstate.DiskSpec) (names []string) {
+func (m *importPlan) namesOfSize(disk raftstate.DiskSpec) (names []string) {
 	for i, d := range m.spec.Disks {
 		if d.SizeBytes == disk.SizeBytes {
 			names = append(names, m.images[i].name)

@@ -71,7 +71,7 @@ func TestAHyperVExportWithACheckpointIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := new(importer).withoutHyperV(t.Context(), "ehr", filepath.Join(dir, "vm.vmcx")); !errors.Is(err, diskimage.ErrSnapshots) {
+	if err := new(importer).hyperVInstructions(t.Context(), "ehr", filepath.Join(dir, "vm.vmcx")); !errors.Is(err, diskimage.ErrSnapshots) {
 		t.Error(err)
 	}
 }

@@ -23,16 +23,16 @@ import (
 )
 
 // importPlan describes the guest that an imported VM becomes.
-type move struct {
+type importPlan struct {
 	guessedClock bool // the host's time zone substitutes for the guest's
 
 	spec   raftstate.Spec
-	images []image // one for each disk of the spec
+	images []sourceDisk // one for each disk of the spec
 	// folders has the target directory of each disk that is not written to the guest's own directory.
 	folders []string
 	// manifest is the path where a file with the images' digests may exist, or empty.
 	manifest string
-	left     []domain.Left
+	remarks  []domain.Left
 	// virtioWin is the ISO whose drivers are installed on the first disk, or empty.
 	virtioWin string
 	// convert allows virt-v2v.
@@ -42,16 +42,16 @@ type move struct {
 	facts     devices.Facts
 	choice    devices.Choice
 	// adapted is true if choice takes the disks' contents into account.
-	adapted  bool
-	doubtful bool
+	adapted      bool
+	noBootLoader bool
 	// bootErr is the reason why the guest would never boot. A dry run only reports it.
-	refused error
+	bootErr error
 	// progress receives the progress of each disk's conversion. If it is nil, progress is shown only on a terminal.
 	progress func(disk int, done, total int64)
 }
 
 // sourceDisk is the source of one of the guest's disks.
-type image struct {
+type sourceDisk struct {
 	name    string // the disk's name in the description
 	source  string // image file; empty for a blank disk
 	member  string // name of the file within source, if that is an OVA
@@ -60,25 +60,25 @@ type image struct {
 	foreign bool   // not a virtio disk in the source VM
 }
 
-func (m *move) leave(what, why string, a ...any) {
-	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
+func (m *importPlan) addNote(what, why string, a ...any) {
+	m.remarks = append(m.remarks, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
 }
 
-func (m *move) forget(what string) {
-	m.left = slices.DeleteFunc(m.left, func(l domain.Left) bool { return l.What == what })
+func (m *importPlan) removeNote(what string) {
+	m.remarks = slices.DeleteFunc(m.remarks, func(l domain.Left) bool { return l.What == what })
 }
 
 // addAction adds a note about something that the user has to do.
-func (m *move) ask(what, why string, a ...any) {
-	m.left = append(m.left, domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true})
+func (m *importPlan) addAction(what, why string, a ...any) {
+	m.remarks = append(m.remarks, domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true})
 }
 
 // timeZone is the subject of notes on the hardware clock.
 const timeZone = "time zone"
 
 // plan builds a guest's spec from a description, and finds the sources of its disks.
-func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
-	m := &move{left: append([]domain.Left{}, d.Left...)} // not nil, so that JSON has an empty list
+func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (*importPlan, error) {
+	m := &importPlan{remarks: append([]domain.Left{}, d.Left...)} // not nil, so that JSON has an empty list
 	m.spec = raftstate.Spec{MemoryBytes: d.MemoryBytes, CPUs: d.CPUs, Kernel: d.Kernel, Initrd: d.Initrd, Cmdline: d.Cmdline, OnPanic: raftstate.PanicPolicy(d.OnPanic), CPU: raftstate.CPUSpec{Policy: d.CPU, HyperV: d.System == domain.Windows}}
 	m.spec.OnPoweroff = raftstate.PoweroffPolicy(d.OnPoweroff)
 	o.planIdentity(m, d)
@@ -99,13 +99,13 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 		m.findBootDisk(ctx, d, o.firmware)
 	}
 	m.planBoot(ctx, d, o.firmware)
-	if err := o.settings.over(&m.spec, o.given); err != nil {
+	if err := o.settings.applyTo(&m.spec, o.given); err != nil {
 		return nil, err
 	}
 	if m.guessedClock = m.spec.Clock == raftstate.ClockLocal && m.spec.ClockOffset == 0 && !o.given("clock"); m.guessedClock && o.windows {
-		m.leave(timeZone, "if the import cannot read Windows' time zone, the hardware clock shows the host's local time: give the hosts the guest's zone then")
+		m.addNote(timeZone, "if the import cannot read Windows' time zone, the hardware clock shows the host's local time: give the hosts the guest's zone then")
 	}
-	m.refused = m.checkBoot(ctx, d)
+	m.bootErr = m.checkBoot(ctx, d)
 	if err := m.planDrivers(o.virtioWin); err != nil {
 		return nil, err
 	}
@@ -129,17 +129,17 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 }
 
 // planIdentity copies the source VM's SMBIOS identity to the guest, and applies the flags over it.
-func (o *importer) planIdentity(m *move, d *domain.Domain) {
+func (o *importer) planIdentity(m *importPlan, d *domain.Domain) {
 	i := &m.spec.Identity
 	for _, name := range slices.Sorted(maps.Keys(d.SMBIOS)) {
 		if err := i.Set(name, d.SMBIOS[name]); err != nil {
-			m.leave("identity: "+name+"="+d.SMBIOS[name], "%v: set another value with --smbios", err)
+			m.addNote("identity: "+name+"="+d.SMBIOS[name], "%v: set another value with --smbios", err)
 			_ = i.Set(name, "")
 		}
 	}
 	if i.UUID = d.UUID; d.UUID != "" {
 		if err := raftstate.CheckUUID(d.UUID); err != nil {
-			m.leave("identity: "+d.UUID, "%v: the guest gets a new UUID", err)
+			m.addNote("identity: "+d.UUID, "%v: the guest gets a new UUID", err)
 			i.UUID = ""
 		}
 	}
@@ -149,23 +149,23 @@ func (o *importer) planIdentity(m *move, d *domain.Domain) {
 		}
 	}
 	if i.UUID = cmp.Or(o.identity.UUID, i.UUID); i.UUID == "" {
-		m.leave("identity", "the description has no UUID, so the guest gets a new one; licences may depend on the old one. "+
+		m.addNote("identity", "the description has no UUID, so the guest gets a new one; licences may depend on the old one. "+
 			"To keep it, pass the values of `dmidecode -t system` in the source VM to --uuid and --smbios")
 	}
 }
 
-func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, archive string) error {
-	called := make([]string, len(disks))
+func (o *importer) planDisks(ctx context.Context, m *importPlan, disks []domain.Disk, archive string) error {
+	diskNames := make([]string, len(disks))
 	for i, k := range disks {
-		called[i] = k.Name
+		diskNames[i] = k.Name
 	}
 	for name := range o.images {
-		if !slices.Contains(called, name) {
-			return usagef("--image %s: no such disk; the source VM has %s", name, strings.Join(called, ", "))
+		if !slices.Contains(diskNames, name) {
+			return usagef("--image %s: no such disk; the source VM has %s", name, strings.Join(diskNames, ", "))
 		}
 	}
 	for i, k := range disks {
-		from := image{name: k.Name, source: k.Source, device: k.Device, foreign: k.Foreign}
+		from := sourceDisk{name: k.Name, source: k.Source, device: k.Device, foreign: k.Foreign}
 		file, given := o.images[k.Name]
 		var err error
 		switch {
@@ -176,7 +176,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			if i == 0 && m.spec.Kernel == "" {
 				return fmt.Errorf("the source VM boots from disk %s, which cannot be read from this host: %s", k.Name, how)
 			}
-			m.ask("disk "+k.Name, "%s", how)
+			m.addAction("disk "+k.Name, "%s", how)
 			continue
 		case archive != "" && k.Source != "":
 			from.source, from.member = archive, k.Source
@@ -204,11 +204,11 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 				return fmt.Errorf("disk %s: %s: %w", k.Name, from.source, err)
 			}
 			for _, n := range found.Notes {
-				m.leave("disk "+k.Name, "%s", n)
+				m.addNote("disk "+k.Name, "%s", n)
 			}
 		}
 		if names.Serial(k.Serial) != nil {
-			m.leave("disk "+k.Name+": serial number "+k.Serial, "a disk serial number is limited to 20 printable ASCII characters without spaces")
+			m.addNote("disk "+k.Name+": serial number "+k.Serial, "a disk serial number is limited to 20 printable ASCII characters without spaces")
 			k.Serial = ""
 		}
 		if len(m.spec.Disks) == raftstate.MaxDisks { // stop before inspecting thousands of disks
@@ -233,7 +233,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 // copied files.
 func findImage(folder string, k domain.Disk) (string, error) {
 	path, err := diskimage.Find(folder, k.Source)
-	if err == nil && k.Packed && !diskimage.Beside(folder, path) {
+	if err == nil && k.Bundled && !diskimage.InFolder(folder, path) {
 		return "", fmt.Errorf("disk %s: the description refers to %s, outside its own directory, which could expose a host file to the guest. If this is the correct image: %s",
 			k.Name, textfmt.Text(path), textfmt.Shell("--image", k.Name+"="+path))
 	}
@@ -264,7 +264,7 @@ func (o *importer) bridge(number int, n domain.Net) (bridge string, part, given 
 
 // checkBridge returns an error if a guest's network is not a bridge on this host. Without a host configuration it
 // validates only the name.
-func (o *importer) bridgeHere(network string) error {
+func (o *importer) checkBridge(network string) error {
 	if o.host != nil {
 		network = o.host.Bridge(network)
 	}
@@ -279,27 +279,27 @@ func (o *importer) bridgeHere(network string) error {
 	return err
 }
 
-func (o *importer) planNet(m *move, number int, n domain.Net) error {
+func (o *importer) planNet(m *importPlan, number int, n domain.Net) error {
 	what := fmt.Sprintf("NIC %d", number)
 	name, part, given := o.bridge(number, n)
-	_, alone := o.bridges[strconv.Itoa(number)]
+	_, byNumber := o.bridges[strconv.Itoa(number)]
 	switch {
-	case n.Unplugged && !alone:
-		m.leave(what, "it is disconnected in the source VM, so it is omitted to avoid network conflicts. Use --bridge %d=BRIDGE to import it connected", number)
+	case n.Unplugged && !byNumber:
+		m.addNote(what, "it is disconnected in the source VM, so it is omitted to avoid network conflicts. Use --bridge %d=BRIDGE to import it connected", number)
 		return nil
-	case n.Apart != "" && !given:
-		m.leave(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.Apart, textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
+	case n.NotBridged != "" && !given:
+		m.addNote(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.NotBridged, textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 		return nil
 	}
-	name, vlan, err := o.planVLAN(m, what, n, name, part && !alone)
+	name, vlan, err := o.planVLAN(m, what, n, name, part && !byNumber)
 	if err != nil {
 		return err
 	}
-	if err := o.bridgeHere(name); err != nil {
+	if err := o.checkBridge(name); err != nil {
 		if !o.dryRun && !errors.Is(err, fs.ErrNotExist) {
 			return usagef("%w. Map it to a bridge: %s", err, textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 		}
-		m.ask(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.addAction(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 	}
 	mac, given := o.macs[strconv.Itoa(number)]
 	if !given {
@@ -310,24 +310,24 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		return err
 	}
 	if mac == "" {
-		m.leave(what+": MAC address", "the description has none, so the NIC gets a new one; licences, DHCP reservations and firewalls may depend on the old one. Keep it with --mac %d=ADDRESS", number)
+		m.addNote(what+": MAC address", "the description has none, so the NIC gets a new one; licences, DHCP reservations and firewalls may depend on the old one. Keep it with --mac %d=ADDRESS", number)
 	}
 	nic.VLAN = vlan
 	nic.Queues = min(n.Queues, raftstate.MaxQueues)
 	if nic.MTU = n.MTU; n.MTU != 0 && (n.MTU < raftstate.MinMTU || n.MTU > raftstate.MaxMTU) {
-		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", raftstate.MinMTU, raftstate.MaxMTU)
+		m.addNote(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", raftstate.MinMTU, raftstate.MaxMTU)
 		nic.MTU = 0
 	}
 	m.facts.ForeignNIC, m.facts.VirtioNIC = m.facts.ForeignNIC || n.Foreign, m.facts.VirtioNIC || !n.Foreign
 	if !o.windows && !o.oldCluster && m.spec.Firmware != "" {
 		nic.SlotNumber = slotNumber(n.Device, m.spec.Nets)
 	}
-	if here := cardName(len(m.spec.Nets), nic); n.Device != here && !o.windows {
+	if here := interfaceName(len(m.spec.Nets), nic); n.Device != here && !o.windows {
 		home := ""
 		if n.Device != "" {
 			home = ", but " + n.Device + " in the source VM"
 		}
-		m.ask(what+": interface name", "most Linux systems name it %s in the guest%s: update configuration that uses the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
+		m.addAction(what+": interface name", "most Linux systems name it %s in the guest%s: update configuration that uses the name (netplan, /etc/network/interfaces, NetworkManager)", here, home)
 	}
 	m.spec.Nets = append(m.spec.Nets, nic)
 	return nil

@@ -13,15 +13,15 @@ import (
 )
 
 // verdict returns the first line of a review.
-func (m *move) verdict() string {
+func (m *importPlan) verdict() string {
 	hardware := fmt.Sprintf("%s disks", m.choice.Bus)
 	if len(m.spec.Nets) > 0 {
 		hardware += fmt.Sprintf(" and %s NICs", m.choice.Model)
 	}
 	switch {
-	case m.refused != nil || m.choice.Outlook == devices.Fails:
+	case m.bootErr != nil || m.choice.Outlook == devices.Fails:
 		return "The guest would not boot."
-	case m.doubtful || m.choice.Outlook == devices.Doubtful:
+	case m.noBootLoader || m.choice.Outlook == devices.Doubtful:
 		return "The guest gets " + hardware + ", but may not boot without the steps below."
 	case !m.adapted && m.inspects():
 		return "The guest should boot, probably with " + hardware + ". Its drivers are checked once the disks are copied."
@@ -30,14 +30,14 @@ func (m *move) verdict() string {
 }
 
 // notes returns all notes of the review, without duplicates.
-func (m *move) notes() []domain.Left {
+func (m *importPlan) notes() []domain.Left {
 	all := append([]domain.Left{}, m.choice.Notes...) // not nil, so that JSON has an empty list
 	for i, from := range m.images {
 		if here := diskName(i, m.choice.Bus); strings.HasPrefix(from.device, "vd") && from.device != here {
 			all = append(all, domain.Left{What: "disk " + from.name + ": device name", Why: "Linux names it /dev/" + here + " in the guest: mount file systems by UUID", Action: true})
 		}
 	}
-	for _, l := range m.left {
+	for _, l := range m.remarks {
 		if !slices.Contains(all, l) {
 			all = append(all, l)
 		}
@@ -47,7 +47,7 @@ func (m *move) notes() []domain.Left {
 
 // splitNotes separates what the user must do from what is merely different.
 func splitNotes(notes []domain.Left) (actions, changes []domain.Left) {
-	for _, l := range merged(notes) {
+	for _, l := range mergeNotes(notes) {
 		if l.Action {
 			actions = append(actions, l)
 		} else {
@@ -57,11 +57,11 @@ func splitNotes(notes []domain.Left) (actions, changes []domain.Left) {
 	return actions, changes
 }
 
-func (m *move) showNotes(w io.Writer, notes []domain.Left) {
+func (m *importPlan) showNotes(w io.Writer, notes []domain.Left) {
 	actions, changes := splitNotes(notes)
 	fmt.Fprintf(w, "%s\n\n", m.verdict())
-	showLeft(w, "TO DO", actions)
-	showLeft(w, "CHANGED OR OMITTED", changes)
+	showNoteTable(w, "TO DO", actions)
+	showNoteTable(w, "CHANGED OR OMITTED", changes)
 }
 
 // diskName returns the Linux device name of a disk, assuming that all of the guest's disks are on one bus.
@@ -76,7 +76,7 @@ func diskName(number int, bus raftstate.Bus) string {
 }
 
 // interfaceName returns the name that systemd gives a guest's NIC. NICs occupy the first PCI slots.
-func cardName(number int, n raftstate.NetSpec) string {
+func interfaceName(number int, n raftstate.NetSpec) string {
 	if n.SlotNumber != 0 {
 		return fmt.Sprintf("ens%d", n.SlotNumber)
 	}
@@ -84,12 +84,12 @@ func cardName(number int, n raftstate.NetSpec) string {
 }
 
 // show prints the guest's hardware and how it differs from the source VM.
-func (m *move) show(w io.Writer, name string) {
+func (m *importPlan) show(w io.Writer, name string) {
 	m.showNotes(w, m.notes())
 	s := m.spec
 	boots := "disk (" + strings.ToUpper(s.Firmware) + ")"
 	if s.Trust.SecureBoot || s.Trust.TPM {
-		boots += ", with " + s.Trust.Words()
+		boots += ", with " + s.Trust.Description()
 	}
 	if s.Kernel != "" {
 		boots = "kernel " + s.Kernel
@@ -119,7 +119,7 @@ func (m *move) show(w io.Writer, name string) {
 			if n.MTU != 0 {
 				mtu = strconv.Itoa(n.MTU)
 			}
-			rows = append(rows, []string{n.MAC, mtu, cardName(i, n), n.Network()})
+			rows = append(rows, []string{n.MAC, mtu, interfaceName(i, n), n.Network()})
 		}
 		table(w, rows)
 	}
@@ -127,7 +127,7 @@ func (m *move) show(w io.Writer, name string) {
 }
 
 // showNoteTable prints a table of notes and an empty line, unless there are no notes.
-func showLeft(w io.Writer, title string, left []domain.Left) {
+func showNoteTable(w io.Writer, title string, left []domain.Left) {
 	if len(left) == 0 {
 		return
 	}
@@ -140,7 +140,7 @@ func showLeft(w io.Writer, title string, left []domain.Left) {
 }
 
 // mergeNotes combines notes that have the same explanation.
-func merged(left []domain.Left) (out []domain.Left) {
+func mergeNotes(left []domain.Left) (out []domain.Left) {
 	const width = 60
 	subjects := map[string][]string{}
 	for _, l := range left {

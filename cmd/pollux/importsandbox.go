@@ -46,7 +46,7 @@ func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
 }
 
 // untrustedSuffix marks the directories that the sandbox writes to.
-const untrusted = ".untrusted"
+const untrustedSuffix = ".untrusted"
 
 // importInSandbox is the privileged part of an import. It reads neither the image nor the reports.
 func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Writer) error {
@@ -65,12 +65,12 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 		run.Inputs[inside.DriverFile], run.Nested = job.DriverFile, true
 	}
 	if job.Target != "" {
-		run.Output, run.Nested = job.Target+untrusted, run.Nested || !job.NoFUSE
+		run.Output, run.Nested = job.Target+untrustedSuffix, run.Nested || !job.NoFUSE
 	}
 	run.MoreOutputs = map[string]string{}
 	for i, folder := range job.Folders {
 		if folder != "" {
-			run.MoreOutputs[inside.Folders[i]] = folder + untrusted
+			run.MoreOutputs[inside.Folders[i]] = folder + untrustedSuffix
 		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -87,7 +87,7 @@ func importInSandbox(ctx context.Context, job images.ImportJob, reports io.Write
 		return nil
 	}
 	for _, output := range run.MoreOutputs {
-		if err := collectDisks(output, strings.TrimSuffix(output, untrusted)); err != nil {
+		if err := collectDisks(output, strings.TrimSuffix(output, untrustedSuffix)); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func explainSandbox(err error) error {
 		return fmt.Errorf("%w. Run the daemon as root with all capabilities or, if you trust the image, use `pollux guest import`", err)
 	case failure.Code < 0:
 		return errors.New("the importer was killed: check the kernel log for a lack of memory, and import again")
-	case strings.Contains(failure.Complaint, "out of memory"), strings.Contains(failure.Complaint, "allocate memory"):
+	case strings.Contains(failure.Stderr, "out of memory"), strings.Contains(failure.Stderr, "allocate memory"):
 		return fmt.Errorf("the import needs more than %d GiB of memory: if you trust the image, use `pollux guest import`", sandbox.JobMemory>>30)
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 )
 
 // planNetworks plans a library image with one network for each NIC. A NIC without one is omitted.
-func (o *importer) planNetworks(ctx context.Context, d *domain.Domain, archive string, networks []string) (*move, error) {
+func (o *importer) planNetworks(ctx context.Context, d *domain.Domain, archive string, networks []string) (*importPlan, error) {
 	source := d.Nets
 	d.Nets = nil
 	for i, n := range source {
@@ -28,7 +28,7 @@ func (o *importer) planNetworks(ctx context.Context, d *domain.Domain, archive s
 }
 
 // planSource plans the source VM as it is, for the user to edit. Its NICs have no bridges yet.
-func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
+func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive string) (*importPlan, error) {
 	o.host = nil // skip the bridge lookup
 	m, err := o.planNetworks(ctx, d, archive, slices.Repeat([]string{"any/" + raftstate.NoVLAN}, len(d.Nets)))
 	if err != nil {
@@ -45,7 +45,7 @@ func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive str
 }
 
 // planSpec plans for a guest that the user has specified, so that the advice and the changes to its disks suit that guest.
-func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *raftstate.Spec, firstDisk string) (*move, error) {
+func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *raftstate.Spec, firstDisk string) (*importPlan, error) {
 	o.firmware, o.identity, o.macs = s.Firmware, s.Identity, map[string]string{}
 	o.settings.spec, o.given = *s, func(flag string) bool { return slices.Contains([]string{"os", "cdrom", "secure-boot", "tpm"}, flag) }
 	if len(s.Disks) > 0 {
@@ -62,7 +62,7 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 			d.Left = append(d.Left, domain.Left{What: fmt.Sprintf("NIC %d", i), Why: "the image does not name this MAC address; licences, DHCP reservations and firewalls may depend on the old one"})
 		}
 		if nic.SlotNumber != 0 {
-			n.Device = cardName(i, nic)
+			n.Device = interfaceName(i, nic)
 		}
 		o.bridges[strconv.Itoa(i)], o.macs[strconv.Itoa(i)] = nic.Bridge+"/"+raftstate.FormatVLAN(nic.VLAN), nic.MAC
 		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(raftstate.NICVirtio))
@@ -76,7 +76,7 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 		return nil, err
 	}
 	if m.spec.CDROM = (raftstate.CDROM{}); s.Screen && !o.windows { // a plan must not name files
-		m.forget("screen")
+		m.removeNote("screen")
 	}
 	return m, nil
 }

@@ -15,13 +15,13 @@ import (
 )
 
 // chooseStorage applies --storage. A choice for one disk overrides that for all.
-func (m *move) chooseStorage(choices []string) error {
+func (m *importPlan) chooseStorage(choices []string) error {
 	chosen := map[int]bool{}
 	for _, choice := range choices {
 		disk, storage, single := strings.Cut(choice, "=")
 		if !single {
 			storage = choice
-		} else if !slices.ContainsFunc(m.images, func(i image) bool { return i.name == disk }) {
+		} else if !slices.ContainsFunc(m.images, func(i sourceDisk) bool { return i.name == disk }) {
 			return usagef("--storage %s: the VM has no such disk; --dry-run lists the disks", choice)
 		}
 		if err := names.Storage(storage); err != nil {
@@ -39,7 +39,7 @@ func (m *move) chooseStorage(choices []string) error {
 
 // setFolders chooses a directory on its storage for converting each disk on named storage. The name is fixed, so that a
 // repeated command can resume.
-func (m *move) setFolders(host *config.Config, guest string) error {
+func (m *importPlan) setFolders(host *config.Config, guest string) error {
 	m.folders = make([]string, len(m.images))
 	for i, d := range m.spec.Disks[:len(m.images)] {
 		if !d.OnNamedStorage() {

@@ -19,9 +19,9 @@ func TestImportToNamedStorage(t *testing.T) {
 	t.Parallel()
 	bulk, source, data := t.TempDir(), filepath.Join(t.TempDir(), "disk.raw"), bytes.Repeat([]byte{7}, 1<<20)
 	host := &config.Config{StateDir: t.TempDir(), Storage: map[string]string{"bulk": bulk}}
-	m := &move{spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
+	m := &importPlan{spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
 	for _, name := range []string{"sda", "sdb", "sdc"} {
-		m.images = append(m.images, image{name: name, source: source, format: "raw"})
+		m.images = append(m.images, sourceDisk{name: name, source: source, format: "raw"})
 	}
 	for _, bad := range []string{"", "sdz=bulk", "sda=", "../x"} {
 		if m.chooseStorage([]string{bad}) == nil {

@@ -17,7 +17,7 @@ var vlanInName = regexp.MustCompile(`(?i)vlan[ _-]?0*([1-9][0-9]{0,3})(?:$|[^0-9
 // planVLAN chooses an imported NIC's bridge and VLAN. target is what --bridge maps the NIC to, or else its source
 // network. exact is true if the mapping names the NIC's VLAN or port group, in which case a bridge without a VLAN
 // stands for that VLAN.
-func (o *importer) planVLAN(m *move, what string, n domain.Net, target string, exact bool) (bridge string, vlan int, err error) {
+func (o *importer) planVLAN(m *importPlan, what string, n domain.Net, target string, exact bool) (bridge string, vlan int, err error) {
 	source := n.Network
 	if n.Part != "" {
 		source += "/" + n.Part
@@ -36,14 +36,14 @@ func (o *importer) planVLAN(m *move, what string, n domain.Net, target string, e
 	hint := vlanInName.FindStringSubmatch(source)
 	switch {
 	case n.VLAN != 0 && (exact || o.isVLANBridge(bridge, n.VLAN, bridge != n.Network)):
-		m.leave(what+": VLAN "+strconv.Itoa(n.VLAN), "%s is taken to be a bridge for one VLAN, so the NIC adds no tag. If its uplink is a trunk, use %s", bridge, mapping(strconv.Itoa(n.VLAN)))
+		m.addNote(what+": VLAN "+strconv.Itoa(n.VLAN), "%s is taken to be a bridge for one VLAN, so the NIC adds no tag. If its uplink is a trunk, use %s", bridge, mapping(strconv.Itoa(n.VLAN)))
 	case n.VLAN != 0:
 		return bridge, n.VLAN, nil
 	case exact:
 	case hint != nil:
-		m.leave(what+": "+source, "the description has no VLAN ID, so the NIC is untagged. If this port group is VLAN %s and the bridge's uplink is a trunk, use %s", hint[1], mapping(hint[1]))
+		m.addNote(what+": "+source, "the description has no VLAN ID, so the NIC is untagged. If this port group is VLAN %s and the bridge's uplink is a trunk, use %s", hint[1], mapping(hint[1]))
 	case n.Part != "":
-		m.leave(what+": "+source, "the description has no VLAN ID for this port group, so the NIC is untagged. If it has one, such as 20, use %s", mapping("20"))
+		m.addNote(what+": "+source, "the description has no VLAN ID for this port group, so the NIC is untagged. If it has one, such as 20, use %s", mapping("20"))
 	}
 	return bridge, 0, nil
 }

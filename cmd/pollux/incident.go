@@ -26,7 +26,7 @@ func (p *program) incidentListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List incidents, newest first",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Incidents(ctx, q)
 			if err != nil {
 				return err
@@ -66,7 +66,7 @@ func (p *program) incidentShowCommand() *cobra.Command {
 		Short:             "Show an incident's cause, timeline and measurements",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeIncidents,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			i, err := p.client().Incident(ctx, args[0])
 			return p.respond(cmd, i, err, func(w io.Writer) { incidentDetails(w, i) })
 		}),
@@ -124,7 +124,7 @@ func (p *program) incidentAcknowledgeCommand() *cobra.Command {
 monthly report. Its alarms stay until their causes are gone. A unique prefix of the ID is sufficient.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeIncidents,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			q.Operator = operator()
 			i, err := p.client().AcknowledgeIncident(ctx, args[0], q)
 			return p.respond(cmd, i, err, func(w io.Writer) {
@@ -139,7 +139,7 @@ monthly report. Its alarms stay until their causes are gone. A unique prefix of 
 }
 
 func (p *program) completeIncidents(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return p.names(cmd, args, func(ctx context.Context, c *console.Client) (ids []cobra.Completion, err error) {
+	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (ids []cobra.Completion, err error) {
 		all, err := c.Incidents(ctx, console.IncidentsQuery{})
 		if err != nil {
 			return nil, err

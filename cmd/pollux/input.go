@@ -14,16 +14,16 @@ import (
 )
 
 // maxInputBytes limits a file with a password, token, key, certificate or template.
-const inputMax = 64 << 10
+const maxInputBytes = 64 << 10
 
 // readInput reads a text file that the command line names; "-" is standard input.
 func readInput(cmd *cobra.Command, path, what string) (text []byte, err error) {
 	if path == "-" {
 		defer noticeOf(cmd.ErrOrStderr()).during(what + " on standard input")()
-		text, err = textfile.Read(cmd.InOrStdin(), inputMax)
+		text, err = textfile.Read(cmd.InOrStdin(), maxInputBytes)
 	} else {
 		defer noticeOf(cmd.ErrOrStderr()).during(what + " from " + path)()
-		text, err = textfile.ReadFile(path, inputMax)
+		text, err = textfile.ReadFile(path, maxInputBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", what, err)
@@ -34,8 +34,8 @@ func readInput(cmd *cobra.Command, path, what string) (text []byte, err error) {
 // readValue is readInput for a value that must reach the daemon unchanged, so it rejects invalid UTF-8, which JSON
 // would replace. On a terminal it prompts without echo.
 func readValue(cmd *cobra.Command, path, what string) (string, error) {
-	if path == "-" && canAsk(cmd) {
-		return askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), "Type "+what+" and press Enter")
+	if path == "-" && canPrompt(cmd) {
+		return promptSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), "Type "+what+" and press Enter")
 	}
 	text, err := readInput(cmd, path, what)
 	if !utf8.Valid(text) || bytes.ContainsRune(text, 0) {
@@ -49,9 +49,9 @@ func readToken(cmd *cobra.Command, path string) (token string, err error) {
 	switch {
 	case path == "":
 		return "", usagef("--token-file is required: a file with the token, or - for standard input")
-	case path == "-" && canAsk(cmd):
+	case path == "-" && canPrompt(cmd):
 		fmt.Fprint(cmd.ErrOrStderr(), "Paste the token and press Enter: ")
-		text, err = textfile.Read(oneLine{cmd.InOrStdin()}, inputMax)
+		text, err = textfile.Read(oneLine{cmd.InOrStdin()}, maxInputBytes)
 		noticeOf(cmd.ErrOrStderr()).answered()
 	default:
 		text, err = readInput(cmd, path, "the token")

@@ -43,7 +43,7 @@ func TestSecretsAsWindowsSavesThem(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	for saved, want := range map[string]string{
 		"\ufeff" + text: sent, wide: sent, "gr\xfcne Wiese": "save the file as UTF-8", "g\x00r\x00": "save the file as UTF-8",
-		strings.Repeat("x", inputMax+1): "more than 65536 bytes",
+		strings.Repeat("x", maxInputBytes+1): "more than 65536 bytes",
 	} {
 		must(os.WriteFile(file, []byte(saved), 0o600))
 		for _, line := range []string{

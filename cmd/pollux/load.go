@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	loadDaysMax = timeseries.MonthSeconds / (24 * 60 * 60)
+	maxLoadDays = timeseries.MonthSeconds / (24 * 60 * 60)
 	// loadPollInterval is how often --watch polls. The figures change half as often.
-	loadEvery = 2500 * time.Millisecond
+	loadPollInterval = 2500 * time.Millisecond
 	// sparkWidth is the width of a sparkline, in characters.
 	sparkWidth = 30
 )
@@ -63,7 +63,7 @@ With GUEST, or with --host and --last, it shows each performance metric over tim
 			if watch {
 				return p.watchLoad(cmd, show)
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			return show(ctx, cmd.OutOrStdout())
 		},
@@ -82,9 +82,9 @@ func loadMinutes(last string) (int, error) {
 	if last == "" {
 		return 0, nil
 	}
-	d, err := parseTime(last, loadDaysMax)
+	d, err := parseDuration(last, maxLoadDays)
 	if err != nil || d < time.Minute || d > timeseries.MonthSeconds*time.Second {
-		return 0, usagef("--last %q: expected a duration from 1m to %dd, such as 24h", last, loadDaysMax)
+		return 0, usagef("--last %q: expected a duration from 1m to %dd, such as 24h", last, maxLoadDays)
 	}
 	return int(d / time.Minute), nil
 }
@@ -118,7 +118,7 @@ func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Wr
 		case formatYAML:
 			fmt.Fprintln(&page, "---")
 		}
-		ctx, cancel := ask(cmd)
+		ctx, cancel := requestContext(cmd)
 		err := show(ctx, &page)
 		cancel()
 		switch {
@@ -143,7 +143,7 @@ func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Wr
 			return err
 		}
 		select {
-		case <-time.After(loadEvery):
+		case <-time.After(loadPollInterval):
 		case <-cmd.Context().Done():
 			return nil
 		}
@@ -188,7 +188,7 @@ func loadTables(w io.Writer, load *console.Load, minutes int) {
 }
 
 // cell formats the sum of some series, or returns "" if none has a value.
-func cell(values map[string]float64, lines ...timeseries.Line) (text string) {
+func cell(values map[string]float64, lines ...timeseries.Metric) (text string) {
 	sum := 0.0
 	for _, l := range lines {
 		if v, known := values[l.String()]; known {
@@ -200,7 +200,7 @@ func cell(values map[string]float64, lines ...timeseries.Line) (text string) {
 }
 
 // lineText formats a value in the unit given by the suffix of its series' name.
-func lineText(l timeseries.Line, v float64) string {
+func lineText(l timeseries.Metric, v float64) string {
 	switch name := l.String(); {
 	case strings.HasSuffix(name, "_ratio"):
 		return fmt.Sprintf("%.0f %%", 100*v)
@@ -217,9 +217,9 @@ func lineText(l timeseries.Line, v float64) string {
 }
 
 // lineLabels lists the series that are shown over time, in display order.
-var lineWords = []struct {
-	line  timeseries.Line
-	words string
+var lineLabels = []struct {
+	line  timeseries.Metric
+	label string
 }{
 	{timeseries.CPU, "CPU usage"}, {timeseries.CPUPeak, "peak CPU usage"}, {timeseries.CPUWait, "CPU wait"},
 	{timeseries.Memory, "host memory"}, {timeseries.MemoryInGuest, "guest-reported memory"},
@@ -231,10 +231,10 @@ var lineWords = []struct {
 
 func seriesTable(w io.Writer, s *console.Series) {
 	rows := [][]string{{"METRIC", "MEAN", "MAX", "SINCE " + s.From.Local().Format("2006-01-02 15:04 MST")}}
-	for _, l := range lineWords {
+	for _, l := range lineLabels {
 		values := s.Values[l.line.String()]
-		if mean, most, known := timeseries.MeanAndMost(values); known {
-			rows = append(rows, []string{l.words, lineText(l.line, mean), lineText(l.line, most), spark(values, most)})
+		if mean, peak, known := timeseries.MeanAndMax(values); known {
+			rows = append(rows, []string{l.label, lineText(l.line, mean), lineText(l.line, peak), sparkline(values, peak)})
 		}
 	}
 	if len(rows) == 1 {
@@ -246,17 +246,17 @@ func seriesTable(w io.Writer, s *console.Series) {
 
 // sparkline draws values on a scale from 0 to top. Each bar is the maximum of a group of values, and a dot marks a
 // group without data.
-func spark(values []*float64, top float64) string {
+func sparkline(values []*float64, top float64) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	var line []rune
 	for some := range slices.Chunk(values, (len(values)+sparkWidth-1)/sparkWidth) {
-		switch _, most, known := timeseries.MeanAndMost(some); {
+		switch _, peak, known := timeseries.MeanAndMax(some); {
 		case !known:
 			line = append(line, '·')
 		case top == 0:
 			line = append(line, bars[0])
 		default:
-			line = append(line, bars[int(most/top*float64(len(bars)-1)+0.5)])
+			line = append(line, bars[int(peak/top*float64(len(bars)-1)+0.5)])
 		}
 	}
 	return string(line)

@@ -204,7 +204,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		case r.URL.Path == "/api/v1/tokens":
 			answer(w, console.Token{Token: "secret-token", Name: "b", Role: "host"})
 		case r.PathValue("verb") == "agent" && r.PathValue("name") == "lonely":
-			answer(w, console.Errorf(console.CodeUnavailable, "%v", qga.ErrNone))
+			answer(w, console.Errorf(console.CodeUnavailable, "%v", qga.ErrNoAgent))
 		case r.PathValue("verb") == "agent":
 			said := map[any]string{"info": `{"id":"debian","pretty-name":"Debian GNU/Linux"}`, "freeze": "3"}[body["command"]]
 			answer(w, console.AgentAnswer{Guest: r.PathValue("name"), Command: body["command"].(string), Answer: json.RawMessage(cmp.Or(said, "{}"))})

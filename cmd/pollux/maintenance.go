@@ -19,8 +19,8 @@ func (p *program) hostMaintenanceCommand() *cobra.Command {
 }
 
 func (p *program) maintenanceOnCommand() *cobra.Command {
-	var o order
-	var t times
+	var o mutationFlags
+	var t windowFlags
 	var note string
 	cmd := &cobra.Command{
 		Use:   "on HOST",
@@ -42,13 +42,13 @@ unless you give new ones or --reset.`,
 			if err != nil {
 				return err
 			}
-			q := console.MaintenanceRequest{On: true, Until: until, Note: note, Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun, Reset: isReset(cmd)}
+			q := console.MaintenanceRequest{On: true, Until: until, Note: note, Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun, Reset: isReset(cmd)}
 			m, err := p.client().Maintain(cmd.Context(), args[0], q)
 			if err != nil {
 				return err
 			}
 			warn(cmd, m.Warnings)
-			return p.write(cmd.OutOrStdout(), m, func(w io.Writer) { maintained(w, m, o) })
+			return p.write(cmd.OutOrStdout(), m, func(w io.Writer) { showMaintenance(w, m, o) })
 		},
 	}
 	o.flags(cmd, true)
@@ -58,18 +58,18 @@ unless you give new ones or --reset.`,
 	return p.withOutput(cmd)
 }
 
-func maintained(w io.Writer, m *console.HostMaintenance, o order) {
+func showMaintenance(w io.Writer, m *console.HostMaintenance, o mutationFlags) {
 	if o.dryRun {
 		fmt.Fprintln(w, "dry run:")
 	}
-	var alone, moving []string
+	var unprotected, moving []string
 	for _, g := range m.Guests {
 		fmt.Fprintf(w, "guest %s %s\n", g.Guest, g.Step)
 		if g.ReplicaMoves {
 			moving = append(moving, g.Guest)
 		}
 		if g.Alone {
-			alone = append(alone, g.Guest)
+			unprotected = append(unprotected, g.Guest)
 		}
 	}
 	switch {
@@ -85,13 +85,13 @@ func maintained(w io.Writer, m *console.HostMaintenance, o order) {
 		fmt.Fprintf(w, "%s is in maintenance and runs no guests: it can be powered off\n", m.Host)
 	}
 	if !m.Until.IsZero() {
-		fmt.Fprintln(w, "Maintenance ends automatically:", onClocks(m.Until))
+		fmt.Fprintln(w, "Maintenance ends automatically:", weekdayText(m.Until))
 	}
 	if len(moving) > 0 {
 		fmt.Fprintf(w, "Unprotected if the host is powered off before their replicas have moved: %s\n", strings.Join(moving, ", "))
 	}
-	if len(alone) > 0 {
-		fmt.Fprintf(w, "Unprotected while the host is off: %s\n", strings.Join(alone, ", "))
+	if len(unprotected) > 0 {
+		fmt.Fprintf(w, "Unprotected while the host is off: %s\n", strings.Join(unprotected, ", "))
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *program) maintenanceOffCommand() *cobra.Command {
 		Long: `The host receives replicas of its guests again; "pollux status" shows when they are protected. Evacuated guests stay
 where they are. Move one back with "pollux guest switchover".`,
 		Args: cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			m, err := p.client().Maintain(ctx, args[0], console.MaintenanceRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, m, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%s%s is no longer in maintenance; its replicas will be synchronized\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], m.Host)
@@ -116,7 +116,7 @@ where they are. Move one back with "pollux guest switchover".`,
 func describeMaintenance(m *console.Maintenance) string {
 	text := "in maintenance since " + m.Since.Local().Format(time.DateTime)
 	if !m.Until.IsZero() {
-		text += ", until " + onClocks(m.Until)
+		text += ", until " + weekdayText(m.Until)
 	}
 	if m.By != "" {
 		text += ", by " + m.By

@@ -10,7 +10,7 @@ import (
 func TestMaintenanceWarnsOfMovingReplicas(t *testing.T) {
 	for _, moves := range []bool{true, false} {
 		var out strings.Builder
-		maintained(&out, &console.HostMaintenance{Host: "b", Guests: []console.GuestFate{{Guest: "ehr", ReplicaMoves: moves, Alone: !moves}}}, order{})
+		showMaintenance(&out, &console.HostMaintenance{Host: "b", Guests: []console.GuestFate{{Guest: "ehr", ReplicaMoves: moves, Alone: !moves}}}, mutationFlags{})
 		if said := out.String(); strings.Contains(said, "can be powered off") == moves || !strings.Contains(said, "Unprotected") {
 			t.Error(said)
 		}

@@ -12,19 +12,19 @@ import (
 )
 
 // windowFlags holds the flags for the start and end of maintenance.
-type times struct {
+type windowFlags struct {
 	from, until, zone string
-	lasts             time.Duration
+	duration          time.Duration
 }
 
-func (t *times) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&t.until, "until", "", "end time, e.g. "+schedule.MomentForms)
-	cmd.Flags().DurationVar(&t.lasts, "for", 0, "duration, instead of --until")
+func (t *windowFlags) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&t.until, "until", "", "end time, e.g. "+schedule.TimeForms)
+	cmd.Flags().DurationVar(&t.duration, "for", 0, "duration, instead of --until")
 	cmd.Flags().StringVar(&t.zone, "zone", "", "time zone for the specified times, e.g. Europe/Berlin (default: local)")
 }
 
 // span parses the flags. from is now without --from, and until is zero if no end is given.
-func (t *times) span(now time.Time) (from, until time.Time, err error) {
+func (t *windowFlags) span(now time.Time) (from, until time.Time, err error) {
 	from, zone := now, time.Local
 	if t.zone != "" {
 		if zone, err = schedule.Zone(t.zone); err != nil {
@@ -32,17 +32,17 @@ func (t *times) span(now time.Time) (from, until time.Time, err error) {
 		}
 	}
 	if t.from != "" {
-		if from, err = schedule.ParseMoment(t.from, zone, now); err != nil {
+		if from, err = schedule.ParseTime(t.from, zone, now); err != nil {
 			return from, until, usagef("--from: %w", err)
 		}
 	}
 	switch {
-	case t.until != "" && t.lasts != 0:
+	case t.until != "" && t.duration != 0:
 		return from, until, usagef("--until and --for are mutually exclusive")
-	case t.lasts != 0:
-		until = from.Add(t.lasts).Truncate(time.Second)
+	case t.duration != 0:
+		until = from.Add(t.duration).Truncate(time.Second)
 	case t.until != "":
-		if until, err = schedule.ParseMoment(t.until, zone, from); err != nil {
+		if until, err = schedule.ParseTime(t.until, zone, from); err != nil {
 			return from, until, usagef("--until: %w", err)
 		}
 	}
@@ -50,8 +50,8 @@ func (t *times) span(now time.Time) (from, until time.Time, err error) {
 }
 
 func (p *program) maintenancePlanCommand() *cobra.Command {
-	var o order
-	var t times
+	var o mutationFlags
+	var t windowFlags
 	var note string
 	cmd := &cobra.Command{
 		Use:   "plan HOST",
@@ -76,18 +76,18 @@ is powered off or restarted. Times that daylight saving skips are rejected, and 
 				return err
 			}
 			warn(cmd, m.Warnings)
-			return p.write(cmd.OutOrStdout(), m, func(w io.Writer) { fmt.Fprintln(w, o.would()+describeWindow(m.Host, &m.Window)) })
+			return p.write(cmd.OutOrStdout(), m, func(w io.Writer) { fmt.Fprintln(w, o.dryRunPrefix()+describeWindow(m.Host, &m.Window)) })
 		},
 	}
 	o.flags(cmd, false)
 	t.flags(cmd)
-	cmd.Flags().StringVar(&t.from, "from", "", "start time, e.g. "+schedule.MomentForms)
+	cmd.Flags().StringVar(&t.from, "from", "", "start time, e.g. "+schedule.TimeForms)
 	cmd.Flags().StringVar(&note, "note", "", "reason for the maintenance, shown in the status; that of an existing window stays if omitted")
 	return p.withOutput(cmd)
 }
 
 func (p *program) maintenanceCancelCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	cmd := &cobra.Command{
 		Use:               "cancel HOST",
 		Short:             "Cancel a scheduled or missed maintenance window",
@@ -96,7 +96,7 @@ func (p *program) maintenanceCancelCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := p.client().CallOffMaintenance(cmd.Context(), args[0], console.CallOffMaintenanceRequest{Operator: operator(), DryRun: o.dryRun})
 			return p.respond(cmd, m, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%smaintenance of %s from %s cancelled\n", o.would(), m.Host, onClocks(m.Window.From))
+				fmt.Fprintf(w, "%smaintenance of %s from %s cancelled\n", o.dryRunPrefix(), m.Host, weekdayText(m.Window.From))
 			})
 		},
 	}
@@ -105,7 +105,7 @@ func (p *program) maintenanceCancelCommand() *cobra.Command {
 }
 
 // dryRunPrefix returns the prefix for the output of a dry run, or "".
-func (o *order) would() string {
+func (o *mutationFlags) dryRunPrefix() string {
 	if o.dryRun {
 		return "dry run: "
 	}
@@ -113,11 +113,11 @@ func (o *order) would() string {
 }
 
 // weekdayText formats a local time with its weekday and zone, so that the user notices a wrong date or zone.
-func onClocks(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
+func weekdayText(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
 
 // describeWindow describes a maintenance window that has not begun, in one line.
 func describeWindow(host string, w *console.MaintenanceWindow) string {
-	text := fmt.Sprintf("maintenance of %s is planned from %s until %s, by %s", host, onClocks(w.From), onClocks(w.Until), w.By)
+	text := fmt.Sprintf("maintenance of %s is planned from %s until %s, by %s", host, weekdayText(w.From), weekdayText(w.Until), w.By)
 	if w.Note != "" {
 		text += ": " + w.Note
 	}

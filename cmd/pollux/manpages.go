@@ -49,7 +49,7 @@ func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(
 func manPage(c *cobra.Command) string {
 	var b strings.Builder
 	name := manName(c)
-	fmt.Fprintf(&b, ".TH %s %s \"\" \"Pollux %s\" \"Pollux\"\n", roffWord(strings.ToUpper(name)), manualSection, roffLine(programVersion()))
+	fmt.Fprintf(&b, ".TH %s %s \"\" \"Pollux %s\" \"Pollux\"\n", roffWord(strings.ToUpper(name)), manualSection, roffLine(binaryVersion()))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roffLine(name), roffLine(lowerFirst(c.Short)))
 	b.WriteString(".SH SYNOPSIS\n")
 	for _, line := range synopsis(c) {

@@ -45,7 +45,7 @@ func TestExitCodesAreExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for code := exitDone; code <= exitTroubled; code++ {
+	for code := exitDone; code <= exitMemberProblem; code++ {
 		if !strings.Contains(string(page), fmt.Sprintf("\n| %d | ", code)) || !strings.Contains(exitCodesHelp, fmt.Sprintf("\n%4d  ", code)) {
 			t.Errorf("exit code %d is not in docs/commands.md and `pollux help`", code)
 		}

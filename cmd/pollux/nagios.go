@@ -17,20 +17,20 @@ import (
 )
 
 // nagiosStatus is the exit code of a monitoring plugin for Nagios, Icinga, Centreon, Checkmk and compatible systems.
-type verdict int
+type nagiosStatus int
 
 const (
-	nagiosOK verdict = iota
+	nagiosOK nagiosStatus = iota
 	nagiosWarning
 	nagiosCritical
 	nagiosUnknown
 )
 
-func (v verdict) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[v] }
+func (v nagiosStatus) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[v] }
 
 const (
-	nagiosLineMax = 300  // for one alarm
-	nagiosPageMax = 3500 // for all lines after the first; some agents forward only 4 KiB
+	maxNagiosLineBytes   = 300  // for one alarm
+	maxNagiosDetailBytes = 3500 // for all lines after the first; some agents forward only 4 KiB
 )
 
 // nagios prints the status as a monitoring plugin. The exit code follows the alarms, so anything that needs attention
@@ -39,23 +39,23 @@ func (p *program) nagios(cmd *cobra.Command) error {
 	s, err := p.status(cmd.Context())
 	var all []console.Alarm
 	if err == nil && s.Apart == "" {
-		ctx, cancel := context.WithTimeout(cmd.Context(), answerTime)
+		ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
 		defer cancel()
 		all, err = p.client().Alarms(ctx)
 	}
 	if err != nil {
-		return p.unknown(cmd, err)
+		return p.nagiosFailure(cmd, err)
 	}
-	v, text := judgeForNagios(s, all)
-	return ends(cmd, v, text)
+	v, text := nagiosReport(s, all)
+	return nagiosExit(cmd, v, text)
 }
 
 // nagiosFailure reports UNKNOWN when the status cannot be determined.
-func (p *program) unknown(cmd *cobra.Command, err error) error {
-	return ends(cmd, nagiosUnknown, nagiosText(err.Error())+"\n")
+func (p *program) nagiosFailure(cmd *cobra.Command, err error) error {
+	return nagiosExit(cmd, nagiosUnknown, nagiosText(err.Error())+"\n")
 }
 
-func ends(cmd *cobra.Command, v verdict, text string) error {
+func nagiosExit(cmd *cobra.Command, v nagiosStatus, text string) error {
 	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "POLLUX %v - %s", v, text); err != nil {
 		return err
 	}
@@ -68,21 +68,21 @@ func ends(cmd *cobra.Command, v verdict, text string) error {
 
 // outranks reports whether alarm a is reported before than. At equal severity an unacknowledged alarm comes first, so
 // that the first line changes when something new happens.
-func weighsMore(a, than *console.Alarm) bool {
+func outranks(a, than *console.Alarm) bool {
 	if a.Severity != than.Severity {
-		return a.Severity == alarms.Act
+		return a.Severity == alarms.Critical
 	}
 	return a.Acknowledged == nil && than.Acknowledged != nil
 }
 
 // nagiosText shortens a text to one line and replaces "|", which starts the performance data.
 func nagiosText(s string) string {
-	return strings.ReplaceAll(textfmt.Short(s, nagiosLineMax), "|", "/")
+	return strings.ReplaceAll(textfmt.Short(s, maxNagiosLineBytes), "|", "/")
 }
 
 // nagiosReport returns the plugin's status and output: one line with the worst problem and the performance data, then a
 // line for each alarm.
-func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, text string) {
+func nagiosReport(s *console.ClusterStatus, all []console.Alarm) (v nagiosStatus, text string) {
 	if s.Apart != "" {
 		return nagiosCritical, nagiosText(s.Apart) + "\n"
 	}
@@ -90,7 +90,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 	risk := atRisk(s)
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		if readiness.Counts(&g.Assignment) {
+		if readiness.ShouldSurvive(&g.Assignment) {
 			wanted++
 		}
 		switch {
@@ -101,24 +101,24 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 			unprotected++
 		}
 	}
-	act, careful := 0, 0
+	critical, warnings := 0, 0
 	var first *console.Alarm // the alarm for the first line
 	var lines strings.Builder
 	left := 0
 	for i := range all {
 		a := &all[i]
-		if a.Severity == alarms.Act {
-			act++
+		if a.Severity == alarms.Critical {
+			critical++
 		} else {
-			careful++
+			warnings++
 		}
-		if first == nil || weighsMore(a, first) {
+		if first == nil || outranks(a, first) {
 			first = a
 		}
 	}
 	for _, a := range alarms.Fold(all) {
 		word := "careful"
-		if a.Severity == alarms.Act {
+		if a.Severity == alarms.Critical {
 			word = "ACT NOW"
 		}
 		line := word + ": " + nagiosText(a.Text)
@@ -128,7 +128,7 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		if a.Remedy != "" {
 			line += ". To do: " + nagiosText(a.Remedy)
 		}
-		if lines.Len()+len(line) > nagiosPageMax {
+		if lines.Len()+len(line) > maxNagiosDetailBytes {
 			left++
 			continue
 		}
@@ -142,15 +142,15 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		worst = alarms.Cause(all, *first).Text
 	}
 	if err := checkStatus(s); err != nil && len(all) == 0 { // the status was fetched just before the alarms
-		worst, careful = strings.SplitN(err.Error(), "\n", 2)[0], 1
+		worst, warnings = strings.SplitN(err.Error(), "\n", 2)[0], 1
 		if errors.Is(err, &console.Error{Code: console.CodeNoQuorum}) {
-			act, careful = 1, 0
+			critical, warnings = 1, 0
 		}
 	}
 	switch {
-	case act > 0:
+	case critical > 0:
 		v = nagiosCritical
-	case careful > 0:
+	case warnings > 0:
 		v = nagiosWarning
 	default:
 		worst = s.Sentence
@@ -159,9 +159,9 @@ func judgeForNagios(s *console.ClusterStatus, all []console.Alarm) (v verdict, t
 		}
 	}
 	more := ""
-	if n := act + careful; n > 1 {
+	if n := critical + warnings; n > 1 {
 		more = fmt.Sprintf(" (and %d more)", n-1)
 	}
 	return v, fmt.Sprintf("%s%s | alarms_act=%d;;0;0 alarms_careful=%d;0;;0 guests=%d;;;0 guests_down=%d;;0;0 guests_unprotected=%d;0;;0 voters=%d;;;0;%d\n%s",
-		nagiosText(worst), more, act, careful, wanted, down, unprotected, s.Quorum.Reachable, s.Quorum.Voters, lines.String())
+		nagiosText(worst), more, critical, warnings, wanted, down, unprotected, s.Quorum.Reachable, s.Quorum.Voters, lines.String())
 }

@@ -27,7 +27,7 @@ func TestVerdictsForMonitoring(t *testing.T) {
 	can := alarms.New(alarms.Alarm{Code: alarms.VoterSilent, Host: "b", Text: "the voter b | does not\nanswer", Remedy: "start it"})
 	must := alarms.New(alarms.Alarm{Code: alarms.GuestDown, Guest: "ehr", Text: "guest ehr is down"})
 	must.Acknowledged = &alarms.Acknowledgement{By: "user:ann"}
-	old := alarms.New(alarms.Alarm{Code: alarms.GuestAlone, Guest: "lab", Text: "guest lab has no second host"})
+	old := alarms.New(alarms.Alarm{Code: alarms.GuestSingleHost, Guest: "lab", Text: "guest lab has no second host"})
 	old.Acknowledged = &alarms.Acknowledgement{By: "user:ann"}
 	var many []console.Alarm
 	for range 100 {
@@ -37,7 +37,7 @@ func TestVerdictsForMonitoring(t *testing.T) {
 		name string
 		s    *console.ClusterStatus
 		all  []console.Alarm
-		want verdict
+		want nagiosStatus
 		says string
 	}{
 		{"calm", calm, nil, nagiosOK, "Any one machine may fail. | alarms_act=0;"},
@@ -49,13 +49,13 @@ func TestVerdictsForMonitoring(t *testing.T) {
 		{"no majority", lost, nil, nagiosCritical, "no quorum"},
 		{"many", calm, many, nagiosWarning, "more: `pollux alarm list`"},
 	} {
-		v, text := judgeForNagios(c.s, c.all)
+		v, text := nagiosReport(c.s, c.all)
 		line := fmt.Sprintf("POLLUX %v - %s", v, text)
 		if v != c.want || !strings.Contains(text, c.says) || !figures.MatchString(line) || strings.Count(line, "|") != 1 || len(line) > 4096 {
 			t.Errorf("%s: %s", c.name, line)
 		}
 	}
-	if v, text := judgeForNagios(&console.ClusterStatus{Apart: "a was removed"}, nil); v != nagiosCritical || !strings.Contains(text, "removed") {
+	if v, text := nagiosReport(&console.ClusterStatus{Apart: "a was removed"}, nil); v != nagiosCritical || !strings.Contains(text, "removed") {
 		t.Errorf("%v: %s", v, text)
 	}
 }

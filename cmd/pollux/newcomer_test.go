@@ -22,7 +22,7 @@ func TestASilentGuestIsExplained(t *testing.T) {
 	uefi := vmOptions{}
 	uefi.firmware.kind = "uefi"
 	for want, o := range map[string]vmOptions{"--cmdline console=ttyS0": {cmdline: "quiet"}, "unpacking": {cmdline: "console=ttyS0 quiet"}, "GRUB_CMDLINE_LINUX": uefi} {
-		if why := silentWhy(o); !strings.Contains(why, want) {
+		if why := silenceHint(o); !strings.Contains(why, want) {
 			t.Errorf("%+v: %s", o, why)
 		}
 	}

@@ -48,7 +48,7 @@ func parseModel(o map[string]string) (raftstate.NICModel, error) {
 // nicChanges parses --net-model and --mac of `guest set`.
 func nicChanges(models, macs []string) (changes []raftstate.NICChange, err error) {
 	for _, s := range models {
-		n, text, err := numbered("--net-model", s, raftstate.MaxNets, "0=e1000")
+		n, text, err := parseNumbered("--net-model", s, raftstate.MaxNets, "0=e1000")
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func nicChanges(models, macs []string) (changes []raftstate.NICChange, err error
 		changes = append(changes, raftstate.NICChange{Card: n, Model: model})
 	}
 	for _, s := range macs {
-		n, text, err := numbered("--mac", s, raftstate.MaxNets, "0=02:00:00:12:34:56")
+		n, text, err := parseNumbered("--mac", s, raftstate.MaxNets, "0=02:00:00:12:34:56")
 		if err != nil {
 			return nil, err
 		}

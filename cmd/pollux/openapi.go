@@ -14,7 +14,7 @@ func openAPICommand() *cobra.Command {
 /api/v1/openapi.json.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return writeJSON(cmd.OutOrStdout(), api.Description(programVersion()), "  ")
+			return writeJSON(cmd.OutOrStdout(), api.Description(binaryVersion()), "  ")
 		},
 	}
 }

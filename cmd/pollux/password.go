@@ -19,20 +19,20 @@ import (
 // passwordOptions selects the source of a new password. A password is never on the command line, which other users can
 // see.
 type passwordOptions struct {
-	ask  bool
-	file string
+	prompt bool
+	file   string
 }
 
 func (o *passwordOptions) flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.ask, "password", false, "prompt for a password instead of issuing a token")
+	cmd.Flags().BoolVar(&o.prompt, "password", false, "prompt for a password instead of issuing a token")
 	cmd.Flags().StringVar(&o.file, "password-file", "", "read the password from the first line of this file, - for standard input")
 }
 
-func (o *passwordOptions) wanted() bool { return o.ask || o.file != "" }
+func (o *passwordOptions) wanted() bool { return o.prompt || o.file != "" }
 
 // read reads the password from the file, or prompts for it twice.
 func (o *passwordOptions) read(cmd *cobra.Command, user string) (string, error) {
-	if o.file != "" && (o.file != "-" || !canAsk(cmd)) {
+	if o.file != "" && (o.file != "-" || !canPrompt(cmd)) {
 		text, err := readValue(cmd, o.file, "the password")
 		line, _, _ := strings.Cut(text, "\n")
 		if line = strings.TrimRight(line, "\r"); line != strings.TrimSpace(line) {
@@ -40,25 +40,25 @@ func (o *passwordOptions) read(cmd *cobra.Command, user string) (string, error) 
 		}
 		return line, err
 	}
-	if !canAsk(cmd) {
+	if !canPrompt(cmd) {
 		return "", usagef("no terminal to prompt for the password: use --password-file, with - for standard input")
 	}
-	return o.type2(cmd, user)
+	return o.promptTwice(cmd, user)
 }
 
 // promptSecret prompts on a terminal with echo off.
-func askSecret(terminal *os.File, out io.Writer, question string) (string, error) {
+func promptSecret(terminal *os.File, out io.Writer, question string) (string, error) {
 	fmt.Fprintf(out, "%s: ", question)
 	b, err := term.ReadPassword(int(terminal.Fd()))
 	fmt.Fprintln(out)
 	return string(b), err
 }
 
-func (o *passwordOptions) type2(cmd *cobra.Command, user string) (string, error) {
+func (o *passwordOptions) promptTwice(cmd *cobra.Command, user string) (string, error) {
 	var typed [2]string
 	for i, question := range []string{"New password for " + textfmt.Text(user), "Retype password"} {
 		var err error
-		if typed[i], err = askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), question); err != nil {
+		if typed[i], err = promptSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), question); err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
 		}
 	}
@@ -75,7 +75,7 @@ func (p *program) addWithPassword(cmd *cobra.Command, o tokenOptions, w password
 	if r.Password, err = w.read(cmd, r.Name); err != nil {
 		return err
 	}
-	ctx, cancel := ask(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	u, err := p.client().AddUser(ctx, r)
 	return p.respond(cmd, u, err, func(out io.Writer) {
@@ -96,7 +96,7 @@ are unchanged.`,
 			if err != nil {
 				return err
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			u, err := p.client().SetPassword(ctx, args[0], console.SetPasswordRequest{Password: password, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, u, err, func(out io.Writer) {
@@ -117,7 +117,7 @@ func (p *program) userTOTPCommand() *cobra.Command {
 only once, as an otpauth:// URI and a QR code. Running the command again replaces the secret and invalidates the old
 codes.`,
 		Args: cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c, err := p.client().SetCodes(ctx, args[0], console.SetCodesRequest{Off: off, Operator: operator(), DryRun: dryRun})
 			return p.respond(cmd, c, err, func(out io.Writer) {
 				switch {
@@ -169,7 +169,7 @@ func (p *program) userSessionsCommand() *cobra.Command {
 		Use:   "sessions",
 		Short: "List active login sessions",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Sessions(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) { table(w, sessionRows(all)) })
 		}),
@@ -191,7 +191,7 @@ func (p *program) userLogoutCommand() *cobra.Command {
 		Use:   "logout NAME",
 		Short: "Terminate a user's sessions",
 		Args:  cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			all, err := p.client().EndSessions(ctx, args[0], console.EndSessionsRequest{Session: id, Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				if isDryRun(cmd) {

@@ -22,7 +22,7 @@ func (p *program) placementCommand() *cobra.Command {
 		Long: `Shows each host's allocated memory, which guests would be left without a replica if it failed, and how much capacity to
 add. Pending steps to place and balance the guests in the pool are listed with their reasons. Nothing is changed.`,
 		Args: cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			plan, err := p.client().Placement(ctx)
 			return p.respond(cmd, plan, err, func(w io.Writer) { showPlacement(w, plan) })
 		}),
@@ -33,17 +33,17 @@ add. Pending steps to place and balance the guests in the pool are listed with t
 }
 
 func (p *program) placementSwitchCommand(use, short string) *cobra.Command {
-	var o order
-	var patience time.Duration
+	var o mutationFlags
+	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("patience") && patience <= 0 {
-				return usagef("--patience %v: must be at least 1s", patience)
+			if cmd.Flags().Changed("patience") && timeout <= 0 {
+				return usagef("--patience %v: must be at least 1s", timeout)
 			}
-			plan, err := p.client().SetPlacement(cmd.Context(), console.PlacementRequest{On: use == "on", PatienceSeconds: patience.Seconds(), Operator: operator(), DryRun: o.dryRun})
+			plan, err := p.client().SetPlacement(cmd.Context(), console.PlacementRequest{On: use == "on", PatienceSeconds: timeout.Seconds(), Operator: operator(), DryRun: o.dryRun})
 			return p.respond(cmd, plan, err, func(w io.Writer) {
 				markDryRun(w, o.dryRun)
 				showSteps(w, plan)
@@ -52,7 +52,7 @@ func (p *program) placementSwitchCommand(use, short string) *cobra.Command {
 	}
 	o.flags(cmd, false)
 	if use == "on" {
-		cmd.Flags().DurationVar(&patience, "patience", 0, "timeout for an unreachable host to return (initially 10m)")
+		cmd.Flags().DurationVar(&timeout, "patience", 0, "timeout for an unreachable host to return (initially 10m)")
 	}
 	return p.withOutput(cmd)
 }
@@ -112,7 +112,7 @@ func (r *ruleOptions) given() bool {
 }
 
 // applyTo replaces those parts of a rule whose flags were given.
-func (r *ruleOptions) over(rule console.Rule, given func(string) bool) *console.Rule {
+func (r *ruleOptions) applyTo(rule console.Rule, given func(string) bool) *console.Rule {
 	rule.Hosts = *cmp.Or(optional(given("among"), r.Hosts), &rule.Hosts)
 	rule.Labels = *cmp.Or(optional(given("label"), r.Labels), &rule.Labels)
 	rule.Apart = *cmp.Or(optional(given("apart"), r.Apart), &rule.Apart)
@@ -139,7 +139,7 @@ func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []stri
 }
 
 func (p *program) guestPlacementCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var rule ruleOptions
 	cmd := p.mutation("placement", "Set automatic or fixed placement for a guest", `With "pool", the cluster chooses the guest's hosts according to an affinity rule. "fixed" pins the current hosts. Omitted
 parts of the rule stay; an empty value, as in --apart "", clears one. "pollux placement plan" shows the effect.`, &o, false,

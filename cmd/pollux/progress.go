@@ -20,7 +20,7 @@ type progress struct {
 func newProgress(to io.Writer) *progress { return &progress{to: to, now: time.Now} }
 
 // update sets the number of bytes done. A smaller number than before means that a new step has begun.
-func (p *progress) tell(done, total int64) {
+func (p *progress) update(done, total int64) {
 	now := p.now()
 	if p.begun.IsZero() || done < p.done {
 		p.begun, p.first, p.shown = now, done, time.Time{}

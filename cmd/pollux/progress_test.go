@@ -29,7 +29,7 @@ func TestProgressTellsTheTimeLeft(t *testing.T) {
 	} {
 		now = now.Add(step.after)
 		out.Reset()
-		p.tell(step.done, step.total)
+		p.update(step.done, step.total)
 		if got := strings.TrimPrefix(out.String(), "\r\x1b[K"); got != step.want {
 			t.Errorf("%d of %d: %q, want %q", step.done, step.total, got, step.want)
 		}

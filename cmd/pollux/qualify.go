@@ -26,7 +26,7 @@ import (
 )
 
 // qualifyOptions holds the flags of `pollux qualify`.
-type qualifying struct {
+type qualifyOptions struct {
 	configPath string
 	file       string   // path of the report
 	accept     []string // ID=REASON
@@ -38,12 +38,12 @@ type qualifying struct {
 const (
 	defaultRunFor = 4 * time.Minute
 	// The rest of qualifyTimeout is for the other checks, and for the guests to start.
-	maxRunFor = 6 * time.Minute
-	wholeTime = 10 * time.Minute
+	maxRunFor      = 6 * time.Minute
+	qualifyTimeout = 10 * time.Minute
 )
 
 func (p *program) qualifyCommand() *cobra.Command {
-	var q qualifying
+	var q qualifyOptions
 	cmd := &cobra.Command{
 		Use:   "qualify",
 		Short: "Check that a host or a pair of hosts can run guests",
@@ -110,7 +110,7 @@ func qualifyGuestCommand() *cobra.Command {
 	return cmd
 }
 
-func (q *qualifying) check() error {
+func (q *qualifyOptions) check() error {
 	if q.runFor < 0 || q.runFor > maxRunFor {
 		return usagef("--run-for %v: must be between 0 and %v", q.runFor, maxRunFor)
 	}
@@ -139,8 +139,8 @@ func writeProfile(cmd *cobra.Command) error {
 	return errors.Join(profile.Write(cmd.OutOrStdout(), found), err)
 }
 
-func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
-	r := qualify.New(programVersion(), operator(), time.Now())
+func (p *program) qualify(cmd *cobra.Command, q qualifyOptions) error {
+	r := qualify.New(binaryVersion(), operator(), time.Now())
 	run := steps.New(r, onTerminal(cmd.ErrOrStderr()))
 	cfg, about := q.config(cmd.Flags().Changed("config"))
 	var err error
@@ -148,10 +148,10 @@ func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
 		q.pair.Client, q.pair.Operator = p.client(), operator()
 		err = paircheck.Qualify(cmd.Context(), q.pair, run, r) // each step has its own timeout
 	} else {
-		ctx, cancel := context.WithTimeout(cmd.Context(), wholeTime)
+		ctx, cancel := context.WithTimeout(cmd.Context(), qualifyTimeout)
 		defer cancel()
 		r.Add(about)
-		err = hostcheck.Qualify(ctx, hostcheck.Options{Config: cfg, Witness: isWitness(cfg), Version: programVersion(), RunFor: q.runFor}, run, r)
+		err = hostcheck.Qualify(ctx, hostcheck.Options{Config: cfg, Witness: isWitness(cfg), Version: binaryVersion(), RunFor: q.runFor}, run, r)
 	}
 	if err != nil {
 		return err
@@ -175,16 +175,16 @@ func isWitness(cfg *config.Config) bool {
 }
 
 // config loads the configuration and returns the result as a check. A host can be qualified before it is configured.
-func (q *qualifying) config(named bool) (*config.Config, qualify.Check) {
-	ask := qualify.Question{ID: "config.file", Area: "Configuration", Title: "Configuration"}
+func (q *qualifyOptions) config(named bool) (*config.Config, qualify.Check) {
+	question := qualify.Question{ID: "config.file", Area: "Configuration", Title: "Configuration"}
 	cfg, err := config.Load(q.configPath)
 	switch {
 	case err == nil:
-		return cfg, ask.Passed(fmt.Sprintf("%s, for host %s", q.configPath, cfg.Name))
+		return cfg, question.Passed(fmt.Sprintf("%s, for host %s", q.configPath, cfg.Name))
 	case errors.Is(err, fs.ErrNotExist) && !named:
-		return nil, ask.Skipped("not configured yet; using defaults")
+		return nil, question.Skipped("not configured yet; using defaults")
 	case errors.Is(err, fs.ErrPermission):
-		return nil, ask.NotDone("no permission to read "+q.configPath+"; using defaults", "Run pollux qualify as root.")
+		return nil, question.NotDone("no permission to read "+q.configPath+"; using defaults", "Run pollux qualify as root.")
 	}
-	return nil, ask.Failed(err.Error()+"; using defaults", "Correct it and validate it with `pollux daemon --check-config`.")
+	return nil, question.Failed(err.Error()+"; using defaults", "Correct it and validate it with `pollux daemon --check-config`.")
 }

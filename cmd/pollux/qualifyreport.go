@@ -23,7 +23,7 @@ import (
 
 // deliver writes the report to the file, the event log and standard output. A failure of one is reported and does not
 // prevent the others.
-func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, r *qualify.Report) error {
+func (p *program) deliver(cmd *cobra.Command, q qualifyOptions, cfg *config.Config, r *qualify.Report) error {
 	var printed, kept bytes.Buffer
 	err := p.write(&printed, r, func(w io.Writer) { r.WriteTable(w, columns(cmd.OutOrStdout())) })
 	if err != nil {
@@ -55,7 +55,7 @@ func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, 
 	return err
 }
 
-func (q *qualifying) render(w io.Writer, r *qualify.Report) error {
+func (q *qualifyOptions) render(w io.Writer, r *qualify.Report) error {
 	if filepath.Ext(q.file) == ".html" {
 		return r.WritePage(w)
 	}
@@ -65,20 +65,20 @@ func (q *qualifying) render(w io.Writer, r *qualify.Report) error {
 // recordQualification records the result in the event log: through the daemon or, if none is running, directly in the
 // log that this host's daemon will continue.
 func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q console.Qualification) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), answerTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), requestTimeout)
 	defer cancel()
 	err := p.client().Qualified(ctx, console.QualifiedRequest{Qualification: q, Operator: operator()})
 	// Several processes may write to the log.
-	silent := errors.Is(err, &console.Error{Code: console.CodeUnavailable})
-	if silent && p.remote == nil && cfg != nil {
-		err = operations.QualifiedOffline(ctx, cfg, operations.Qualification(q), operator())
+	daemonDown := errors.Is(err, &console.Error{Code: console.CodeUnavailable})
+	if daemonDown && p.remote == nil && cfg != nil {
+		err = operations.RecordQualificationOffline(ctx, cfg, operations.Qualification(q), operator())
 	}
-	tell := func(format string, a ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", a...) }
+	printf := func(format string, a ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", a...) }
 	switch {
 	case err == nil:
-		tell("The report's SHA-256 is recorded in the event log: %s.", q.SHA256)
+		printf("The report's SHA-256 is recorded in the event log: %s.", q.SHA256)
 	case cfg == nil && p.remote == nil:
-		tell("This machine is not configured and has no event log yet. The report's SHA-256 is %s.", q.SHA256)
+		printf("This machine is not configured and has no event log yet. The report's SHA-256 is %s.", q.SHA256)
 	default:
 		return fmt.Errorf("the report was not recorded in the event log: %w", err)
 	}
@@ -95,7 +95,7 @@ func onTerminal(w io.Writer) io.Writer {
 
 // columns returns the width of w, or 0 if w is not a terminal.
 func columns(w io.Writer) int {
-	size := window(w)
+	size := terminalSize(w)
 	if size == nil {
 		return 0
 	}
@@ -103,7 +103,7 @@ func columns(w io.Writer) int {
 }
 
 // terminalSize returns the size of w, or nil if w is not a terminal.
-func window(w io.Writer) *unix.Winsize {
+func terminalSize(w io.Writer) *unix.Winsize {
 	f, ok := unwatched(w).(*os.File)
 	if !ok {
 		return nil

@@ -60,7 +60,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			} else if from.After(now) {
 				return usagef("--month %s is in the future", month)
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			var guests []console.Coverage
 			var verified *archive.Report
@@ -137,7 +137,7 @@ func (p *program) whyCommand() *cobra.Command {
 progress, and what you still need to do.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			s, err := p.client().Story(ctx, args[0])
 			return p.respond(cmd, s, err, func(w io.Writer) {
 				for _, x := range s.Sentences {
@@ -172,7 +172,7 @@ func (o *objectiveTime) Set(text string) error {
 	if n := len(text) - len("/month"); n > 0 && text[n:] == "/month" {
 		text = text[:n]
 	}
-	d, err := parseTime(text, 1<<16-1)
+	d, err := parseDuration(text, 1<<16-1)
 	if err == nil {
 		err = availability.Objective{UnprotectedMaxSeconds: int64(d / time.Second)}.Check()
 	}

@@ -36,7 +36,7 @@ type program struct {
 	remote        *console.Client
 	output        format
 	// parsed is set once the command line has been accepted. Any earlier error is a usage error.
-	begun bool
+	parsed bool
 	// notices enables the notices that show what a silent command is waiting for.
 	notices bool
 	notice  *waitNotice
@@ -59,13 +59,13 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 		err = p.helpErr
 	case err == nil:
 		return exitDone
-	case !p.begun:
-		err = explained(cmd, err)
+	case !p.parsed:
+		err = explainUsageError(cmd, err)
 	default:
 		err = p.withKnownNames(cmd, err)
 	}
 	code := exitCode(err)
-	if !p.begun && code == exitFailed {
+	if !p.parsed && code == exitFailed {
 		code = exitUsage
 	}
 	to := root.ErrOrStderr()
@@ -105,7 +105,7 @@ Results go to standard output and errors to standard error.
 			if err := p.connect(cmd); err != nil {
 				return err
 			}
-			p.begun = true
+			p.parsed = true
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -128,7 +128,7 @@ Results go to standard output and errors to standard error.
 	addGroup(root, "Testing", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
 	root.AddCommand(p.versionCommand(), openAPICommand())
 	root.AddCommand(newDataplaneCommand(), newEventWriterCommand(), newForkCommand(), newTPMLauncherCommand(), importImageCommand(), serveFilesCommand(), manPagesCommand())
-	p.addHabits(root)
+	p.addAliases(root)
 	p.completeNames(root)
 	p.addHelp(root)
 	return root
@@ -159,17 +159,17 @@ func (p *program) client() *console.Client {
 }
 
 // requestTimeout limits requests that the daemon answers from its current state.
-const answerTime = 10 * time.Second
+const requestTimeout = 10 * time.Second
 
 // requestContext returns a context that expires after requestTimeout.
-func ask(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(cmd.Context(), answerTime)
+func requestContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(cmd.Context(), requestTimeout)
 }
 
 // withRequestTimeout runs a whole command within requestTimeout.
-func withAnswerTime(run func(context.Context, *cobra.Command, []string) error) func(*cobra.Command, []string) error {
+func withRequestTimeout(run func(context.Context, *cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		ctx, cancel := ask(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		return run(ctx, cmd, args)
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // showSealKey prints a member's log signing key after it has created or joined a cluster.
-func tellSealKey(w io.Writer, key string) {
+func showSealKey(w io.Writer, key string) {
 	if key != "" {
 		fmt.Fprintf(w, "\nThis member signs its logs with the key below. Record the keys of all members and give them to your auditor:\n\n%s\n", key)
 	}
@@ -33,7 +33,7 @@ func (p *program) eventsSealsCommand() *cobra.Command {
 		Use:   "seals",
 		Short: "List a member's sealed logs and their cosigners",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Seals(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				rows := [][]string{{"LOG", "STATE", "RECORDS", "SIZE", "COSIGNED", "BY", "LAST AT"}}
@@ -64,7 +64,7 @@ func (p *program) eventsKeysCommand() *cobra.Command {
 		Long: `Prints one key per line, as known to this member. An auditor records the keys once and uses them to verify archives. To
 avoid trusting a single member, compare the output of two.`,
 		Args: cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Seals(ctx)
 			if err != nil {
 				return err
@@ -84,7 +84,7 @@ avoid trusting a single member, compare the output of two.`,
 }
 
 // acceptTimeout limits the wait for all members that have an alarm to clear.
-const acceptTime = 2 * time.Minute
+const acceptTimeout = 2 * time.Minute
 
 func (p *program) eventsAcceptCommand() *cobra.Command {
 	var reason string
@@ -98,7 +98,7 @@ Run this on a different member. Every archive shows the reason next to the findi
 			if reason == "" {
 				return usagef("--reason is required: describe what happened to the log")
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), acceptTime)
+			ctx, cancel := context.WithTimeout(cmd.Context(), acceptTimeout)
 			defer cancel()
 			done, err := p.client().Accept(ctx, console.AcceptRequest{Name: args[0], Reason: reason, Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
@@ -119,7 +119,7 @@ Run this on a different member. Every archive shows the reason next to the findi
 }
 
 func (p *program) eventsExportCommand() *cobra.Command {
-	var words string
+	var purpose string
 	cmd := &cobra.Command{
 		Use:   "export DIR --for TEXT",
 		Short: "Export all sealed logs as an audit archive",
@@ -131,18 +131,18 @@ The exit code is 1 if the archive cannot be proven, for example when no second m
 events, use "pollux events --to FILE".`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if words == "" {
+			if purpose == "" {
 				return usagef("--for is required: the purpose of the archive, as worded by the auditor")
 			}
 			dir := filepath.Clean(args[0])
 			progress := newLogProgress(cmd)
-			if err := p.fetchArchive(cmd.Context(), dir, console.ArchiveRequest{For: words, Operator: operator(), DryRun: isDryRun(cmd)}, progress); err != nil || isDryRun(cmd) {
+			if err := p.fetchArchive(cmd.Context(), dir, console.ArchiveRequest{For: purpose, Operator: operator(), DryRun: isDryRun(cmd)}, progress); err != nil || isDryRun(cmd) {
 				if cmd.Context().Err() != nil {
 					return fmt.Errorf("%s was not written: %w", dir, errLogWorkInterrupted)
 				}
 				return p.wouldDo(cmd, &struct{}{}, err, "write the sealed logs to "+dir)
 			}
-			r, err := archive.VerifyWithProgress(os.DirFS(dir), archive.Trust{For: words}, progress.report)
+			r, err := archive.VerifyWithProgress(os.DirFS(dir), archive.Trust{For: purpose}, progress.report)
 			if errors.Is(err, errLogWorkInterrupted) {
 				return fmt.Errorf("%s was written, but its verification was interrupted: run `%s`", dir, textfmt.Shell("pollux", "events", "verify", dir))
 			}
@@ -150,13 +150,13 @@ events, use "pollux events --to FILE".`,
 				return fmt.Errorf("%s was written, but failed verification: %w", dir, err)
 			}
 			return p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
-				tellArchive(w, r)
+				showArchive(w, r)
 				fmt.Fprintf(w, "\n%s was written. The auditor can verify it with the recorded keys: `%s`, or the included verify.py\n",
 					textfmt.Text(dir), textfmt.Shell("pollux", "events", "verify", dir, "--keys", "FILE"))
 			})
 		},
 	}
-	cmd.Flags().StringVar(&words, "for", "", "purpose of the archive, as worded by the auditor")
+	cmd.Flags().StringVar(&purpose, "for", "", "purpose of the archive, as worded by the auditor")
 	return p.withOutput(withDryRun(cmd))
 }
 
@@ -189,20 +189,20 @@ func (p *program) fetchArchive(ctx context.Context, dir string, q console.Archiv
 }
 
 // trustOptions holds the flags with an auditor's own evidence for verifying an archive.
-type trustOptions struct{ keys, words, heads string }
+type trustOptions struct{ keys, purpose, heads string }
 
 func (o *trustOptions) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.keys, "keys", "", "for an archive: file with the member keys you recorded, one per line")
-	cmd.Flags().StringVar(&o.words, "for", "", "for an archive: the purpose text that you requested")
+	cmd.Flags().StringVar(&o.purpose, "for", "", "for an archive: the purpose text that you requested")
 	cmd.Flags().StringVar(&o.heads, "heads", "", "for an archive: file with log heads received earlier by email, syslog or as checkpoints")
 }
 
 // maxTrustFileBytes limits the files of --keys and --heads. Ten years of emails with log heads fit.
-const trustFileMax = 256 << 20
+const maxTrustFileBytes = 256 << 20
 
 // verify verifies the archive in dir against the flags.
 func (o *trustOptions) verify(cmd *cobra.Command, dir string) (*archive.Report, error) {
-	t := archive.Trust{For: o.words}
+	t := archive.Trust{For: o.purpose}
 	if err := errors.Join(readTrusted("--keys", o.keys, archive.ParseKeys, &t.Keys), readTrusted("--heads", o.heads, archive.FindHeads, &t.Heads)); err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func readTrusted[T any](flag, path string, parse func([]byte) (T, error), into *
 	if path == "" {
 		return nil
 	}
-	text, err := textfile.ReadFile(path, trustFileMax)
+	text, err := textfile.ReadFile(path, maxTrustFileBytes)
 	if err != nil {
 		return usagef("%s: %w", flag, err)
 	}
@@ -234,7 +234,7 @@ func readTrusted[T any](flag, path string, parse func([]byte) (T, error), into *
 func (p *program) verifyArchive(cmd *cobra.Command, dir string, o *trustOptions) error {
 	r, err := o.verify(cmd, dir)
 	return p.respond(cmd, r, err, func(w io.Writer) {
-		tellArchive(w, r)
+		showArchive(w, r)
 		if r.KeysGiven {
 			fmt.Fprintln(w, "\nPROVEN with your keys")
 			return
@@ -243,7 +243,7 @@ func (p *program) verifyArchive(cmd *cobra.Command, dir string, o *trustOptions)
 	})
 }
 
-func tellArchive(w io.Writer, r *archive.Report) {
+func showArchive(w io.Writer, r *archive.Report) {
 	fmt.Fprintf(w, "Created for \"%s\" at %s, packed by %s, confirmed by %s\n\n", r.For, utcText(r.At), r.By, strings.Join(r.Confirmed, ", "))
 	rows := [][]string{{"LOG", "RECORDS", "COSIGNED", "BY", "SEALED SINCE", "LAST AT"}}
 	for _, l := range r.Logs {

@@ -36,7 +36,7 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 	add(a, b, seal.Events, 1, confirms)
 	add(b, a, seal.Events, 1, confirms)
 	look := func(hour int, state string) string {
-		line, _ := json.Marshal(availability.Entry{Look: &availability.Look{At: time.Date(2026, 1, 15, hour, 0, 0, 0, time.UTC), Guest: "ehr", State: state, Primary: "a", Sight: availability.FromAfar}})
+		line, _ := json.Marshal(availability.Entry{Observation: &availability.Observation{At: time.Date(2026, 1, 15, hour, 0, 0, 0, time.UTC), Guest: "ehr", State: state, Primary: "a", Visibility: availability.Remote}})
 		return string(seal.Report("2026-01", line))
 	}
 	add(a, b, seal.Reports, 1, look(8, availability.Protected), look(9, availability.Unprotected), look(10, availability.Protected))

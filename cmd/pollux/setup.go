@@ -20,10 +20,10 @@ import (
 )
 
 // setupWizard is one run of `pollux setup`.
-type settingUp struct {
-	p    *program
-	ask  *asker
-	wish setup.Options
+type setupWizard struct {
+	p       *program
+	prompt  *prompter
+	options setup.Options
 
 	config, stateDir string
 	tokenFile        string
@@ -47,15 +47,15 @@ type daemonService interface {
 }
 
 // systemdService is the daemonService that uses the systemd unit.
-type unit struct{ s *settingUp }
+type systemdService struct{ s *setupWizard }
 
-func (u unit) usable(ctx context.Context) bool {
+func (u systemdService) usable(ctx context.Context) bool {
 	return u.s.start && u.s.config == defaultConfig && setup.HasUnit(ctx)
 }
 
-func (unit) start(ctx context.Context) error { return setup.StartUnit(ctx) }
+func (systemdService) start(ctx context.Context) error { return setup.StartUnit(ctx) }
 
-func (unit) client(cfg *config.Config) *console.Client {
+func (systemdService) client(cfg *config.Config) *console.Client {
 	return console.NewOperatorClient(cfg.Socket(), operator())
 }
 
@@ -75,8 +75,8 @@ type setupResult struct {
 }
 
 func (p *program) setupCommand() *cobra.Command {
-	s := &settingUp{p: p, links: setup.Links}
-	s.service = unit{s}
+	s := &setupWizard{p: p, links: setup.Links}
+	s.service = systemdService{s}
 	cmd := &cobra.Command{
 		Use:   "setup",
 		Short: "Configure this machine and create or join a cluster",
@@ -88,7 +88,7 @@ Run it on the first host, then on the other members with the tokens it prints. E
 cannot run guests and nothing was written.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s.ask = newAsker(cmd, s.yes)
+			s.prompt = newPrompter(cmd, s.yes)
 			return s.run(cmd)
 		},
 	}
@@ -96,15 +96,15 @@ cannot run guests and nothing was written.`,
 	f := cmd.Flags()
 	f.StringVar(&s.tokenFile, "token-file", "", "join with the token in this file, - for standard input")
 	f.StringArrayVar(&s.admit, "admit", nil, "create a cluster and print a join token for this member, NAME=host or NAME=witness; repeatable")
-	f.BoolVar(&s.wish.Witness, "witness", false, "set up the witness, which runs no guests")
-	f.StringVar(&s.wish.Name, "name", "", "member name (default: the host name)")
-	f.StringVar(&s.wish.Address, "address", "", "IP address at which other members reach this one")
-	f.StringArrayVar(&s.wish.Replication, "replication", nil, "IP address for replication; repeatable, preferred link first")
-	f.StringArrayVar(&s.wish.Bridges, "bridge", nil, "bridge for guests: BRIDGE, or NAME=BRIDGE to set the name that guests use; repeatable")
-	f.BoolVar(&s.wish.NoAPI, "no-api", false, "disable the web console and the network API")
-	f.StringVar(&s.wish.APIName, "api-name", "", "DNS name of the web console")
-	f.StringVar(&s.wish.Certificate, "api-certificate-file", "", "your own certificate for that name, with its chain (PEM)")
-	f.StringVar(&s.wish.Key, "api-key-file", "", "private key of the web console certificate (PEM)")
+	f.BoolVar(&s.options.Witness, "witness", false, "set up the witness, which runs no guests")
+	f.StringVar(&s.options.Name, "name", "", "member name (default: the host name)")
+	f.StringVar(&s.options.Address, "address", "", "IP address at which other members reach this one")
+	f.StringArrayVar(&s.options.Replication, "replication", nil, "IP address for replication; repeatable, preferred link first")
+	f.StringArrayVar(&s.options.Bridges, "bridge", nil, "bridge for guests: BRIDGE, or NAME=BRIDGE to set the name that guests use; repeatable")
+	f.BoolVar(&s.options.NoAPI, "no-api", false, "disable the web console and the network API")
+	f.StringVar(&s.options.APIName, "api-name", "", "DNS name of the web console")
+	f.StringVar(&s.options.Certificate, "api-certificate-file", "", "your own certificate for that name, with its chain (PEM)")
+	f.StringVar(&s.options.Key, "api-key-file", "", "private key of the web console certificate (PEM)")
 	f.StringVar(&s.stateDir, "state-dir", "", "directory for guest disks and the cluster log, instead of "+config.DefaultStateDir)
 	f.StringVar(&s.user.name, "user", "", "create this administrator in the new cluster; prompts for a password")
 	f.StringVar(&s.user.from.file, "password-file", "", "read the password for --user from the first line of this file, - for standard input")
@@ -116,38 +116,38 @@ cannot run guests and nothing was written.`,
 	return p.withOutput(cmd)
 }
 
-func (s *settingUp) run(cmd *cobra.Command) error {
+func (s *setupWizard) run(cmd *cobra.Command) error {
 	if s.tokenFile != "" && len(s.admit) > 0 {
 		return usagef("--token-file joins a cluster and --admit creates one: specify only one")
 	}
-	there, err := setup.IsSet(s.config)
+	configured, err := setup.IsSet(s.config)
 	if err != nil {
 		return err
 	}
-	if there {
+	if configured {
 		if cfg, err := config.Load(s.config); err != nil {
 			return err
 		} else if id, err := pki.Load(cfg.PKIDir()); err == nil {
 			return console.Errorf(console.CodeRefused, "this machine is already %s %s of a cluster: see `pollux status`", id.Role(), id.Name())
 		}
 	}
-	s.appliance = s.wish.ForAppliance(s.config)
-	if err := s.intent(cmd); err != nil {
+	s.appliance = s.options.ForAppliance(s.config)
+	if err := s.chooseCreateOrJoin(cmd); err != nil {
 		return err
 	}
 	if err := s.askUser(cmd); err != nil {
 		return err
 	}
 	if s.check {
-		if err := s.look(cmd); err != nil {
+		if err := s.checkHost(cmd); err != nil {
 			return err
 		}
 	}
 	var cfg *config.Config
-	if there {
-		s.ask.tell("%s already exists and is left unchanged.\n", s.config)
+	if configured {
+		s.prompt.printf("%s already exists and is left unchanged.\n", s.config)
 		if cfg, err = config.Load(s.config); err == nil {
-			err = s.suits(cmd.Context(), cfg)
+			err = s.checkExistingConfig(cmd.Context(), cfg)
 		}
 	} else {
 		cfg, err = s.configure()
@@ -155,33 +155,33 @@ func (s *settingUp) run(cmd *cobra.Command) error {
 	if err != nil || s.dryRun {
 		return err
 	}
-	r, err := s.enter(cmd.Context(), cfg)
+	r, err := s.createOrJoin(cmd.Context(), cfg)
 	if err != nil {
 		return err
 	}
 	failed := s.startDaemon(cmd.Context(), cfg, r)
 	// Print the result even if the daemon did not start: the tokens are shown nowhere else.
-	if err := s.p.write(cmd.OutOrStdout(), r, func(w io.Writer) { s.next(w, r) }); err != nil {
+	if err := s.p.write(cmd.OutOrStdout(), r, func(w io.Writer) { s.showNextSteps(w, r) }); err != nil {
 		return err
 	}
 	return failed
 }
 
 // chooseCreateOrJoin determines whether to create a cluster or join one.
-func (s *settingUp) intent(cmd *cobra.Command) (err error) {
+func (s *setupWizard) chooseCreateOrJoin(cmd *cobra.Command) (err error) {
 	if s.tokenFile != "" {
 		s.token, err = readToken(cmd, s.tokenFile)
 		return err
 	}
-	if len(s.admit) == 0 && !s.ask.can && !s.dryRun {
+	if len(s.admit) == 0 && !s.prompt.interactive && !s.dryRun {
 		return usagef("specify --admit NAME=host to create a cluster, or --token-file to join one")
 	}
-	if len(s.admit) == 0 && s.ask.can {
+	if len(s.admit) == 0 && s.prompt.interactive {
 		question := "Join token from the first host"
-		if !s.wish.Witness {
+		if !s.options.Witness {
 			question += " (Enter: this is the first host)"
 		}
-		if s.token, err = s.ask.question(question, ""); err != nil {
+		if s.token, err = s.prompt.question(question, ""); err != nil {
 			return err
 		}
 		if s.token != "" {
@@ -194,32 +194,32 @@ func (s *settingUp) intent(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	if s.wish.Witness {
+	if s.options.Witness {
 		return usagef("the first member must be a host: set up the witness afterwards, with a token")
 	}
 	for _, a := range s.admit {
-		if _, _, err := admitted(a); err != nil {
+		if _, _, err := parseAdmit(a); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *settingUp) askRole() error {
-	if s.wish.Witness || s.appliance {
+func (s *setupWizard) askRole() error {
+	if s.options.Witness || s.appliance {
 		return nil
 	}
-	host, err := s.ask.yesNo("Will this machine run guests (no: it is the witness)", exists("/dev/kvm"))
-	s.wish.Witness = !host
+	host, err := s.prompt.yesNo("Will this machine run guests (no: it is the witness)", exists("/dev/kvm"))
+	s.options.Witness = !host
 	return err
 }
 
-func (s *settingUp) askOthers() error {
-	if s.wish.Witness { // a witness cannot create a cluster
+func (s *setupWizard) askOthers() error {
+	if s.options.Witness { // a witness cannot create a cluster
 		return nil
 	}
 	for _, m := range []struct{ role, what, proposal string }{{"host", "second host", "b"}, {"witness", "witness, a small third machine", "w"}} {
-		name, err := s.ask.question("Name of the "+m.what, m.proposal)
+		name, err := s.prompt.question("Name of the "+m.what, m.proposal)
 		if err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (s *settingUp) askOthers() error {
 }
 
 // configure proposes a configuration, and writes it.
-func (s *settingUp) configure() (*config.Config, error) {
+func (s *setupWizard) configure() (*config.Config, error) {
 	hostname, err := os.Hostname()
 	if err != nil {
 		return nil, fmt.Errorf("get the host name: %w", err)
@@ -239,29 +239,29 @@ func (s *settingUp) configure() (*config.Config, error) {
 		return nil, err
 	}
 	if t, err := pki.ParseToken(s.token); err == nil {
-		s.wish.From = setup.SourceFor(t.Address)
+		s.options.From = setup.SourceFor(t.Address)
 	}
-	for _, path := range []*string{&s.wish.Certificate, &s.wish.Key, &s.stateDir} { // the daemon has another working directory
+	for _, path := range []*string{&s.options.Certificate, &s.options.Key, &s.stateDir} { // the daemon has another working directory
 		if *path != "" {
 			if *path, err = filepath.Abs(*path); err != nil {
 				return nil, fmt.Errorf("find %s: %w", *path, err)
 			}
 		}
 	}
-	proposal, err := setup.Propose(hostname, links, s.wish)
+	proposal, err := setup.Propose(hostname, links, s.options)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	if err := checkSite(&proposal.Config); err != nil {
+	if err := checkConsoleCertificate(&proposal.Config); err != nil {
 		return nil, usagef("%w", err)
 	}
 	proposal.Config.StateDir = s.stateDir
 	text := setup.Text(proposal.Config)
-	s.ask.show(proposal, s.config, text)
+	s.prompt.show(proposal, s.config, text)
 	if s.dryRun {
 		return nil, nil
 	}
-	if ok, err := s.ask.yesNo("Write "+s.config, true); err != nil {
+	if ok, err := s.prompt.yesNo("Write "+s.config, true); err != nil {
 		return nil, err
 	} else if !ok {
 		return nil, console.Errorf(console.CodeNeedsConfirmation, "nothing was written. See `pollux help setup` for flags that change the values, or write %s yourself and run `pollux setup` again", s.config)
@@ -276,13 +276,13 @@ func (s *settingUp) configure() (*config.Config, error) {
 }
 
 // createOrJoin creates the cluster, or joins it if there is a token.
-func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult, error) {
+func (s *setupWizard) createOrJoin(ctx context.Context, cfg *config.Config) (*setupResult, error) {
 	r := &setupResult{Name: cfg.Name, Config: s.config, Role: string(pki.RoleHost)}
 	if cfg.APIAddress != "" {
 		r.Console = "https://" + cfg.PageAddress()
 	}
 	if s.token != "" {
-		ctx, cancel := context.WithTimeout(ctx, joinTime)
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
 		joined, err := member.Join(ctx, cfg, s.token)
 		if err != nil {
@@ -299,18 +299,18 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 		return r, nil
 	}
 	for _, a := range s.admit {
-		if name, _, _ := admitted(a); name == cfg.Name {
+		if name, _, _ := parseAdmit(a); name == cfg.Name {
 			return nil, usagef("--admit %s: that is this machine's own name. %s was written; run `pollux setup` again with a different name for the other member", textfmt.Shell(a), s.config)
 		}
 	}
-	founded, err := member.Init(cfg)
+	created, err := member.Init(cfg)
 	if err != nil {
 		return nil, err
 	}
-	r.Founded, r.Cluster, r.CAKey, r.Tokens = true, founded.ClusterID, filepath.Join(cfg.PKIDir(), pki.CAKeyFile), map[string]string{}
-	r.SealKey = founded.SealKey
+	r.Founded, r.Cluster, r.CAKey, r.Tokens = true, created.ClusterID, filepath.Join(cfg.PKIDir(), pki.CAKeyFile), map[string]string{}
+	r.SealKey = created.SealKey
 	for _, a := range s.admit {
-		name, role, _ := admitted(a) // already validated
+		name, role, _ := parseAdmit(a) // already validated
 		if r.Tokens[name], err = member.Admit(cfg, name, role, s.valid); err != nil {
 			return nil, err
 		}
@@ -319,10 +319,10 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 }
 
 // joinTimeout limits the attempts to reach the host that issued the token.
-const joinTime = 30 * time.Second
+const joinTimeout = 30 * time.Second
 
 // startDaemon starts the daemon if that is possible, and then creates the first user.
-func (s *settingUp) startDaemon(ctx context.Context, cfg *config.Config, r *setupResult) error {
+func (s *setupWizard) startDaemon(ctx context.Context, cfg *config.Config, r *setupResult) error {
 	if !s.service.usable(ctx) {
 		return nil
 	}

@@ -43,10 +43,10 @@ func (b *bare) config() string { return filepath.Join(b.dir, "etc", "pollux.toml
 func (b *bare) setup(t *testing.T, answers string, args ...string) (out, said string, err error) {
 	t.Helper()
 	p := &program{}
-	s := &settingUp{p: p, valid: time.Hour, config: b.config(), stateDir: filepath.Join(b.dir, "state"), links: func() ([]setup.Link, error) {
+	s := &setupWizard{p: p, valid: time.Hour, config: b.config(), stateDir: filepath.Join(b.dir, "state"), links: func() ([]setup.Link, error) {
 		return []setup.Link{{Name: "eno1", Up: true, Outward: true, Addresses: []netip.Addr{netip.MustParseAddr(b.address)}}, {Name: "br7", Bridge: true, Up: true}}, nil
 	}}
-	s.service = cmp.Or(b.service, daemonService(unit{s}))
+	s.service = cmp.Or(b.service, daemonService(systemdService{s}))
 	cmd := p.setupCommand()
 	var o, e bytes.Buffer
 	cmd.SetOut(&o)
@@ -55,7 +55,7 @@ func (b *bare) setup(t *testing.T, answers string, args ...string) (out, said st
 	for i := 0; i < len(args); i += 2 {
 		switch args[i] {
 		case "name":
-			s.wish.Name = args[i+1]
+			s.options.Name = args[i+1]
 		case "admit":
 			s.admit = append(s.admit, args[i+1])
 		case "user":
@@ -63,10 +63,10 @@ func (b *bare) setup(t *testing.T, answers string, args ...string) (out, said st
 		case "password-file":
 			s.user.from.file = args[i+1]
 		case "certificate":
-			s.wish.Certificate, s.wish.Key = args[i+1], args[i+1]
+			s.options.Certificate, s.options.Key = args[i+1], args[i+1]
 		}
 	}
-	s.ask = &asker{in: bufio.NewReader(strings.NewReader(answers)), out: &e, can: answers != ""}
+	s.prompt = &prompter{in: bufio.NewReader(strings.NewReader(answers)), out: &e, interactive: answers != ""}
 	err = s.run(cmd)
 	return o.String(), e.String(), err
 }
@@ -211,7 +211,7 @@ func TestWhetherAConfigurationFits(t *testing.T) {
 			cmd.SetOut(&o)
 			cmd.SetErr(&e)
 			cmd.SetContext(t.Context())
-			err := fits(cmd, "a.toml", "daemon", parse(c.text), check)
+			err := checkDaemonConfig(cmd, "a.toml", "daemon", parse(c.text), check)
 			code := map[bool]int{true: exitUsage, false: exitFailed}[check]
 			if c.wrong != "" && (err == nil || !strings.Contains(err.Error(), c.wrong) || exitCode(err) != code) || c.wrong == "" && err != nil {
 				t.Errorf("%s, check %v: %v, want %q", name, check, err, c.wrong)

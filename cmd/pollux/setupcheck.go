@@ -16,12 +16,12 @@ import (
 
 // checkDaemonConfig validates a configuration against this host, before the daemon starts and for --check-config. It
 // warns about settings that have no effect. daemon is the name of the command that runs the daemon.
-func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check bool) error {
+func checkDaemonConfig(cmd *cobra.Command, path, daemon string, cfg *config.Config, check bool) error {
 	role := pki.Role(daemon)
 	if !role.Valid() {
 		role = "" // the certificate determines the role
 	}
-	v := setup.Judge(cfg, role, setup.Look(cmd.Context(), cfg))
+	v := setup.Check(cfg, role, setup.GatherFacts(cmd.Context(), cfg))
 	for _, w := range v.Warnings {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", path, textfmt.Lines(w))
 	}
@@ -32,7 +32,7 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 	if !check {
 		return errors.Join(errs...) // a bad web console certificate only raises an alarm
 	}
-	if err := errors.Join(append(errs, checkSite(cfg))...); err != nil {
+	if err := errors.Join(append(errs, checkConsoleCertificate(cfg))...); err != nil {
 		return fmt.Errorf("%w: %s: %w", config.ErrInvalid, path, err)
 	}
 	good, on := "is valid", ""
@@ -47,12 +47,12 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 }
 
 // checkExistingConfig validates an existing configuration before this host creates or joins a cluster with it.
-func (s *settingUp) suits(ctx context.Context, cfg *config.Config) error {
-	f := setup.Look(ctx, cfg)
+func (s *setupWizard) checkExistingConfig(ctx context.Context, cfg *config.Config) error {
+	f := setup.GatherFacts(ctx, cfg)
 	f.Joined = true // the configuration is meant for this host
-	v := setup.Judge(cfg, "", f)
+	v := setup.Check(cfg, "", f)
 	for _, w := range v.Warnings {
-		s.ask.tell("%s: %s\n", s.config, textfmt.Lines(w))
+		s.prompt.printf("%s: %s\n", s.config, textfmt.Lines(w))
 	}
 	if len(v.Errors) > 0 {
 		return fmt.Errorf("%w: %s: %s", config.ErrInvalid, s.config, strings.Join(v.Errors, "\n"))

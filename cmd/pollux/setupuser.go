@@ -25,7 +25,7 @@ type firstUser struct {
 const noUser = "none"
 
 // askUser determines the first user's name and password, before anything is written.
-func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
+func (s *setupWizard) askUser(cmd *cobra.Command) (err error) {
 	u := &s.user
 	possible := s.token == "" && s.service.usable(cmd.Context())
 	switch {
@@ -39,16 +39,16 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 		if err := names.User(u.name); err != nil {
 			return usagef("--user: %w", err)
 		}
-	case !s.ask.can || s.wish.NoAPI:
+	case !s.prompt.interactive || s.options.NoAPI:
 		return nil
 	}
 	for u.name == "" {
-		name, err := s.ask.question("Name of the first web console user, or "+noUser, "admin")
+		name, err := s.prompt.question("Name of the first web console user, or "+noUser, "admin")
 		if err != nil || name == noUser {
 			return err
 		}
 		if err := names.User(name); err != nil {
-			s.ask.tell("%s\n", textfmt.Text(err.Error()))
+			s.prompt.printf("%s\n", textfmt.Text(err.Error()))
 			continue
 		}
 		u.name = name
@@ -59,19 +59,19 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 				err = usagef("%w", err)
 			}
 		}
-		if err == nil || exitCode(err) != exitUsage || u.from.file != "" || !canAsk(cmd) {
+		if err == nil || exitCode(err) != exitUsage || u.from.file != "" || !canPrompt(cmd) {
 			return err
 		}
-		s.ask.tell("%s\n", textfmt.Text(err.Error()))
+		s.prompt.printf("%s\n", textfmt.Text(err.Error()))
 	}
 }
 
 // electionTimeout limits the wait for a new cluster's only member to elect itself.
-const leadTime = time.Minute
+const electionTimeout = time.Minute
 
 // addUser creates the user as soon as the daemon has quorum.
-func (s *settingUp) addUser(ctx context.Context, cfg *config.Config) error {
-	ctx, cancel := context.WithTimeout(ctx, leadTime)
+func (s *setupWizard) addUser(ctx context.Context, cfg *config.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	client := s.service.client(cfg)
 	for ctx.Err() == nil {

@@ -32,7 +32,7 @@ func (p *program) guestShowCommand() *cobra.Command {
 hosts. For process statistics, use "pollux guest status".`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeGuests,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			g, err := p.client().Guest(ctx, args[0])
 			if err != nil {
 				return err
@@ -64,8 +64,8 @@ func showGuest(w io.Writer, s *shownGuest) {
 	fmt.Fprintln(w, strings.TrimSpace(line))
 	showLabels(w, g.Tags, s.note)
 	showDiskJobs(w, g.DiskJobs)
-	reasons(w, "preventing protection", s.Readiness.Reasons)
-	reasons(w, "other problems", s.Readiness.Cautions)
+	showReasons(w, "preventing protection", s.Readiness.Reasons)
+	showReasons(w, "other problems", s.Readiness.Cautions)
 	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
 		fmt.Fprintln(w, "pending hot plug:", textfmt.Text(strings.Join(plugs, ", ")))
 	}
@@ -117,7 +117,7 @@ func (p *program) hostShowCommand() *cobra.Command {
 failure. NAME can also be the witness.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: p.completeMembers,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			st, err := p.client().Status(ctx)
 			if err != nil {
 				return err
@@ -141,11 +141,11 @@ failure. NAME can also be the witness.`,
 func hostOf(name string, st *console.ClusterStatus, r *console.Readiness, all []console.Alarm) (*shownHost, error) {
 	i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.Name == name })
 	if i < 0 {
-		var there []string
+		var known []string
 		for _, m := range st.Members {
-			there = append(there, m.Name)
+			known = append(known, m.Name)
 		}
-		return nil, fmt.Errorf("member %q not found; the cluster has %s", name, strings.Join(there, ", "))
+		return nil, fmt.Errorf("member %q not found; the cluster has %s", name, strings.Join(known, ", "))
 	}
 	s := &shownHost{Member: st.Members[i], Runs: []string{}, Holds: []string{}, Alarms: slices.DeleteFunc(slices.Clone(all), func(a console.Alarm) bool { return a.Host != name })}
 	for _, g := range st.Guests {
@@ -177,7 +177,7 @@ func showHost(w io.Writer, s *shownHost) {
 	if s.Readiness.Sentence != "" {
 		fmt.Fprintln(w, s.Readiness.Sentence)
 	}
-	reasons(w, "preventing power-off", s.Readiness.Reasons)
+	showReasons(w, "preventing power-off", s.Readiness.Reasons)
 	fmt.Fprintln(w, s.Loss.Sentence)
 	if m.MaintenanceWindow != nil {
 		fmt.Fprintf(w, "The %s.\n", describeWindow(m.Name, m.MaintenanceWindow))
@@ -207,7 +207,7 @@ func showAlarms(w io.Writer, all []console.Alarm) {
 }
 
 // showReasons lists causes, each with its remedy.
-func reasons(w io.Writer, title string, all []console.Reason) {
+func showReasons(w io.Writer, title string, all []console.Reason) {
 	if len(all) == 0 {
 		return
 	}

@@ -79,7 +79,7 @@ func TestGuestShow(t *testing.T) {
 func TestAlarmOf(t *testing.T) {
 	all := []console.Alarm{{ID: "abcdef"}, {ID: "abc123"}, {ID: "f00"}}
 	for begin, want := range map[string]string{"f": "f00", "abc1": "abc123", "abc": "", "x": "", "": ""} {
-		if got, err := alarmOf(all, begin); got != want || (err == nil) != (want != "") {
+		if got, err := findAlarm(all, begin); got != want || (err == nil) != (want != "") {
 			t.Errorf("%q: %q, %v", begin, got, err)
 		}
 	}

@@ -20,14 +20,14 @@ import (
 func (p *program) siteCommand() *cobra.Command {
 	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token, and the sending site transfers
 the backups created by its backup plans. If the sending site is lost, its guests can fail over to the receiving site.`,
-		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteTakeoverCommand(),
-		p.siteOrderCommand("revoke NAME", "Revoke a site's token; its copies remain usable", "can no longer send copies", (*console.Client).RevokeSite),
-		p.siteOrderCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
+		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteFailoverCommand(),
+		p.siteOperationCommand("revoke NAME", "Revoke a site's token; its copies remain usable", "can no longer send copies", (*console.Client).RevokeSite),
+		p.siteOperationCommand("remove NAME", "Remove a site and stop transfers; no files are deleted", "removed; its files are kept", (*console.Client).RemoveSite))
 }
 
 // optionSeconds parses the value of a duration flag.
 func optionSeconds(option, text string) (int64, error) {
-	d, err := parseTime(text, uint64(site.MaxTime/(24*time.Hour)))
+	d, err := parseDuration(text, uint64(site.MaxTime/(24*time.Hour)))
 	if err != nil || d < time.Second {
 		return 0, usagef("--%s %s: expected a duration such as 14d or 36h, up to ten years", option, text)
 	}
@@ -124,7 +124,7 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 		if isDryRun(cmd) {
 			return p.wouldDo(cmd, &set.SiteSettings, to.discard(), "accept copies from site "+args[0]+" and write its token to "+file)
 		}
-		if err := to.keep(set.Token, cmd.OutOrStdout()); err != nil {
+		if err := to.save(set.Token, cmd.OutOrStdout()); err != nil {
 			return err
 		}
 		return p.write(cmd.OutOrStdout(), &set.SiteSettings, func(w io.Writer) {
@@ -198,11 +198,11 @@ transfers resume. For an existing site, omitted settings and the token stay.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) siteOrderCommand(use, short, done string, give func(*console.Client, context.Context, string, console.SiteOrder) (*[]console.Site, error)) *cobra.Command {
+func (p *program) siteOperationCommand(use, short, done string, send func(*console.Client, context.Context, string, console.SiteOrder) (*[]console.Site, error)) *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := give(p.client(), cmd.Context(), args[0], console.SiteOrder{Operator: operator(), DryRun: isDryRun(cmd)})
+			all, err := send(p.client(), cmd.Context(), args[0], console.SiteOrder{Operator: operator(), DryRun: isDryRun(cmd)})
 			if err != nil || isDryRun(cmd) {
 				return p.wouldDo(cmd, all, err, "site "+args[0]+" "+done)
 			}
@@ -237,15 +237,15 @@ func siteRows(all []console.Site, now time.Time) [][]string {
 			if !c.Time.IsZero() {
 				newest, age = minuteText(c.Time), now.Sub(c.Time).Round(time.Second).String()
 			}
-			rows = append(rows, []string{name, c.Guest, newest, age, t.Words(c)})
+			rows = append(rows, []string{name, c.Guest, newest, age, t.Description(c)})
 		}
 	}
 	return rows
 }
 
-func (p *program) siteTakeoverCommand() *cobra.Command {
+func (p *program) siteFailoverCommand() *cobra.Command {
 	var r console.SiteTakeoverRequest
-	var wait waiting
+	var wait jobWaitFlags
 	var before string
 	var yes bool
 	cmd := &cobra.Command{
@@ -263,16 +263,16 @@ the rest.`,
 					return usagef("--before %s: expected a time such as 2026-12-24T18:00:00+01:00", before)
 				}
 			}
-			c, name, ask := p.client(), args[0], r
-			ask.DryRun, r.Operator = true, operator()
-			plan, err := c.TakeOverSite(cmd.Context(), name, ask)
+			c, name, preview := p.client(), args[0], r
+			preview.DryRun, r.Operator = true, operator()
+			plan, err := c.TakeOverSite(cmd.Context(), name, preview)
 			if err != nil {
 				return err
 			}
 			if r.DryRun {
-				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showTakeover(w, plan) })
+				return p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showSiteFailover(w, plan) })
 			}
-			if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showTakeover(w, plan) }); err != nil {
+			if err := writePage(cmd.ErrOrStderr(), plan, func(w io.Writer) { showSiteFailover(w, plan) }); err != nil {
 				return err
 			}
 			for _, g := range plan.Guests {
@@ -286,13 +286,13 @@ the rest.`,
 				}
 			}
 			if plan, err = c.TakeOverSite(cmd.Context(), name, r); err == nil && !wait.noWait {
-				plan.Guests, err = awaitTakeover(cmd.Context(), c, name, wait.wait)
+				plan.Guests, err = awaitSiteFailover(cmd.Context(), c, name, wait.wait)
 			}
 			if err != nil {
 				return err
 			}
 			plan.Warnings = nil
-			err = p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showTakeover(w, plan) })
+			err = p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showSiteFailover(w, plan) })
 			if err == nil && slices.ContainsFunc(plan.Guests, func(g site.Taken) bool { return g.Error != "" && !g.Deleted }) {
 				err = errors.New("this command did not fail over all guests")
 			}
@@ -308,14 +308,14 @@ the rest.`,
 	return p.withOutput(cmd)
 }
 
-func showTakeover(w io.Writer, t *console.SiteTakeover) {
+func showSiteFailover(w io.Writer, t *console.SiteTakeover) {
 	rows := [][]string{{"GUEST", "LOST SINCE", "NOW"}}
 	for _, g := range t.Guests {
 		since := "-"
 		if !g.Time.IsZero() {
 			since = g.Time.Local().Format(time.DateTime + " MST")
 		}
-		rows = append(rows, []string{g.Guest, since, strings.Join(append([]string{g.Words()}, g.Warnings...), "; ")})
+		rows = append(rows, []string{g.Guest, since, strings.Join(append([]string{g.Description()}, g.Warnings...), "; ")})
 	}
 	table(w, rows)
 	for _, warning := range t.Warnings {
@@ -324,7 +324,7 @@ func showTakeover(w io.Writer, t *console.SiteTakeover) {
 }
 
 // awaitSiteFailover waits until each guest is restored or has failed.
-func awaitTakeover(ctx context.Context, c *console.Client, name string, limit time.Duration) ([]site.Taken, error) {
+func awaitSiteFailover(ctx context.Context, c *console.Client, name string, limit time.Duration) ([]site.Taken, error) {
 	for end := time.Now().Add(limit); time.Now().Before(end); {
 		all, err := c.Sites(ctx)
 		i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == name })
@@ -336,7 +336,7 @@ func awaitTakeover(ctx context.Context, c *console.Client, name string, limit ti
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(backupEvery):
+		case <-time.After(backupPollInterval):
 		}
 	}
 	return nil, &exitError{exitTimeout, errors.New("the site failover is still running: see `pollux site list`")}

@@ -22,11 +22,11 @@ import (
 func (p *program) statusCommand() *cobra.Command {
 	var watch, check, nagios bool
 	var interval time.Duration
-	var choice statusChoice
+	var choice statusFilter
 	// A monitoring system would take the exit code of a usage error for an alarm.
-	answered := func(cmd *cobra.Command, err error) error {
+	nagiosError := func(cmd *cobra.Command, err error) error {
 		if err != nil && nagios {
-			return p.unknown(cmd, err)
+			return p.nagiosFailure(cmd, err)
 		}
 		return err
 	}
@@ -46,30 +46,30 @@ With --check, the exit code is the first of these that applies:
 
 With --nagios it acts as a plugin for Nagios, Icinga or Checkmk. The exit code is 0 for no alarms, 1 if all alarms can
 wait, 2 if one needs immediate action, and 3 if the state is unknown.`,
-		Args: func(cmd *cobra.Command, args []string) error { return answered(cmd, cobra.NoArgs(cmd, args)) },
+		Args: func(cmd *cobra.Command, args []string) error { return nagiosError(cmd, cobra.NoArgs(cmd, args)) },
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
-			return answered(cmd, cmd.Root().PersistentPreRunE(cmd, args))
+			return nagiosError(cmd, cmd.Root().PersistentPreRunE(cmd, args))
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < 50*time.Millisecond {
-				return answered(cmd, usagef("--interval %v: must be at least 50ms", interval))
+				return nagiosError(cmd, usagef("--interval %v: must be at least 50ms", interval))
 			}
 			if err := choice.check(cmd, watch, check || nagios); err != nil {
-				return answered(cmd, err)
+				return nagiosError(cmd, err)
 			}
 			if nagios {
 				if watch || p.output != formatTable {
-					return p.unknown(cmd, errors.New("--nagios cannot be combined with --watch or --output"))
+					return p.nagiosFailure(cmd, errors.New("--nagios cannot be combined with --watch or --output"))
 				}
 				return p.nagios(cmd)
 			}
 			if !watch {
-				s, err := p.chosenStatus(cmd.Context(), choice)
+				s, err := p.filteredStatus(cmd.Context(), choice)
 				if err != nil {
 					return err
 				}
 				if s == nil {
-					return p.nothingNew(cmd.OutOrStdout(), choice.unless)
+					return p.showUnchanged(cmd.OutOrStdout(), choice.unless)
 				}
 				if err := p.write(cmd.OutOrStdout(), s, func(w io.Writer) { statusTable(w, s) }); err != nil || !check {
 					return err
@@ -79,7 +79,7 @@ wait, 2 if one needs immediate action, and 3 if the state is unknown.`,
 			return p.watch(cmd, interval, choice)
 		},
 	}
-	cmd.SetFlagErrorFunc(answered)
+	cmd.SetFlagErrorFunc(nagiosError)
 	choice.flags(cmd)
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh until Ctrl-C; on a terminal, fits one screen with guests that need attention first")
 	cmd.Flags().DurationVar(&interval, "interval", time.Second, "with --watch: refresh interval")
@@ -89,7 +89,7 @@ wait, 2 if one needs immediate action, and 3 if the state is unknown.`,
 }
 
 func (p *program) status(ctx context.Context) (*console.ClusterStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return p.client().Status(ctx)
 }
@@ -107,11 +107,11 @@ func checkStatus(s *console.ClusterStatus) error {
 	risk := atRisk(s)
 	for _, g := range s.Guests {
 		if risk[g.Name] {
-			return console.Errorf(console.CodeUnprotected, "%s", strings.Join(append([]string{describeGuest(&g)}, toDo(&g)...), "\nto do: "))
+			return console.Errorf(console.CodeUnprotected, "%s", strings.Join(append([]string{describeGuest(&g)}, remedies(&g)...), "\nto do: "))
 		}
 	}
 	if len(s.Troubles) > 0 {
-		return &exitError{code: exitTroubled, err: errors.New(strings.Join(s.Troubles, "\n"))}
+		return &exitError{code: exitMemberProblem, err: errors.New(strings.Join(s.Troubles, "\n"))}
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 		fmt.Fprintln(w, "no backup plan:", textfmt.Some(s.WithoutBackupPlan, 8))
 	}
 	for _, g := range s.Guests {
-		if hosts := outdated(&g); len(hosts) > 0 {
+		if hosts := outdatedHosts(&g); len(hosts) > 0 {
 			fmt.Fprintf(w, "guest %s still runs the previous version on %s\n", g.Name, strings.Join(hosts, " and "))
 		}
 		if g.Move != nil {
@@ -223,7 +223,7 @@ func guestTable(w io.Writer, guests []console.Guest) {
 }
 
 // outdatedHosts returns the hosts on which a guest's process runs the previous version.
-func outdated(g *console.Guest) (hosts []string) {
+func outdatedHosts(g *console.Guest) (hosts []string) {
 	for _, p := range g.Processes {
 		if p.Outdated && !slices.Contains(hosts, p.Host) {
 			hosts = append(hosts, p.Host)
@@ -244,7 +244,7 @@ func primaryStatus(g *console.Guest) *ipc.Status {
 
 func guestDetails(w io.Writer, g *console.Guest) {
 	fmt.Fprintln(w, describeGuest(g))
-	for _, remedy := range toDo(g) {
+	for _, remedy := range remedies(g) {
 		fmt.Fprintln(w, "  to do:", remedy)
 	}
 	fmt.Fprintf(w, "  desired state: %s; current disk: %s; hosts: %s\n", g.Desired, dash(g.CurrentDisk), strings.Join(g.Spec.Hosts, ", "))
@@ -261,7 +261,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	if g.Spec.Firmware != "" {
 		from = "firmware " + g.Spec.Firmware
 		if t := g.Spec.Trust; t.SecureBoot || t.TPM {
-			from += " with " + t.Words()
+			from += " with " + t.Description()
 		}
 		if g.Spec.BootDisk != nil {
 			from += fmt.Sprint(", boot disk ", *g.Spec.BootDisk)
@@ -353,7 +353,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 }
 
 // remedies returns what the operator should do about a guest, the most urgent first.
-func toDo(g *console.Guest) (all []string) {
+func remedies(g *console.Guest) (all []string) {
 	for _, r := range g.Reasons {
 		if r.Remedy != "" && !slices.Contains(all, r.Remedy) {
 			all = append(all, r.Remedy)

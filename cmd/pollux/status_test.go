@@ -21,7 +21,7 @@ func TestCheckStatus(t *testing.T) {
 	}
 	s.Troubles = []string{"the clock of b is 1h0m0s behind that of a"}
 	var exit *exitError
-	if err := checkStatus(s); !errors.As(err, &exit) || exit.code != exitTroubled || exit.err.Error() != s.Troubles[0] {
+	if err := checkStatus(s); !errors.As(err, &exit) || exit.code != exitMemberProblem || exit.err.Error() != s.Troubles[0] {
 		t.Errorf("with a wrong clock: %v", err)
 	}
 	pacs := guest("pacs", "solo")

@@ -12,12 +12,12 @@ import (
 )
 
 // statusFilter selects the guests that `pollux status` shows, and the revision for --unless.
-type statusChoice struct {
+type statusFilter struct {
 	console.StatusQuery
 	unless string
 }
 
-func (c *statusChoice) flags(cmd *cobra.Command) {
+func (c *statusFilter) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&c.Guests, "guest", nil, "filter guests by name; * and ? are wildcards")
 	f.StringSliceVar(&c.Hosts, "host", nil, "filter guests by the host (node) of their primary or replica, or of their current disk copy if not running")
@@ -30,7 +30,7 @@ func (c *statusChoice) flags(cmd *cobra.Command) {
 }
 
 // check rejects invalid filters. whole is true if the command evaluates the whole cluster.
-func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
+func (c *statusFilter) check(cmd *cobra.Command, watch, whole bool) error {
 	for _, name := range []string{"guest", "host", "state", "tag"} {
 		if given, _ := cmd.Flags().GetStringSlice(name); len(given) == 0 && cmd.Flags().Changed(name) {
 			return usagef("--%s is empty: specify a value, or omit it to show all guests", name)
@@ -49,14 +49,14 @@ func (c *statusChoice) check(cmd *cobra.Command, watch, whole bool) error {
 }
 
 // filteredStatus returns the status, or nil if it still has the revision c.unless.
-func (p *program) chosenStatus(ctx context.Context, c statusChoice) (*console.ClusterStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+func (p *program) filteredStatus(ctx context.Context, c statusFilter) (*console.ClusterStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return p.client().StatusOf(ctx, c.StatusQuery, c.unless)
 }
 
 // showUnchanged prints that the status still has the given revision.
-func (p *program) nothingNew(w io.Writer, revision string) error {
+func (p *program) showUnchanged(w io.Writer, revision string) error {
 	answer := struct {
 		Revision  string `json:"revision"`
 		Unchanged bool   `json:"unchanged"`

@@ -71,7 +71,7 @@ func showStorageByGuest(w io.Writer, all console.StorageList) {
 
 func (p *program) guestMoveDiskCommand() *cobra.Command {
 	var r console.MoveDiskRequest
-	var wait waiting
+	var wait jobWaitFlags
 	cmd := &cobra.Command{
 		Use: "move-disk NAME DISK STORAGE", Short: "Move a stopped guest's disk to another storage", Args: cobra.ExactArgs(3),
 		Long: `DISK is the disk's number, from 0. STORAGE is a name from "pollux storage", where "default" is the state directory.
@@ -94,12 +94,12 @@ Each host of the guest copies its own file, and deletes the old one once all hav
 				if r.DryRun || wait.noWait {
 					verb = "moves to"
 				}
-				fmt.Fprintf(w, "%sdisk %d of guest %s %s storage %s\n", wouldBe(r.DryRun), r.Disk, b.Guest, verb, r.Storage)
+				fmt.Fprintf(w, "%sdisk %d of guest %s %s storage %s\n", dryRunPrefix(r.DryRun), r.Disk, b.Guest, verb, r.Storage)
 				for _, note := range b.Notes {
 					fmt.Fprintln(w, note)
 				}
 				if r.DryRun && b.NeedsBytes > 0 {
-					fmt.Fprintln(w, needs(b))
+					fmt.Fprintln(w, describeSpaceNeeded(b))
 				}
 			})
 		},

@@ -42,7 +42,7 @@ administrator's token.`,
 			if len(args) > 0 {
 				path = args[0]
 			}
-			o := supportbundle.Options{Client: p.client(), Version: programVersion(), Members: members, GuestData: guestData, Operator: operator(), AsViewer: api.AsViewer}
+			o := supportbundle.Options{Client: p.client(), Version: binaryVersion(), Members: members, GuestData: guestData, Operator: operator(), AsViewer: api.AsViewer}
 			if p.remote == nil {
 				o.Extra = kvmProfile()
 				o.Local = func(ctx context.Context) (string, hostinfo.Support) { return localSupport(ctx, configPath) }
@@ -97,7 +97,7 @@ func writeBundle(ctx context.Context, path, root string, o supportbundle.Options
 // localSupport collects this member's part of the bundle without its daemon.
 func localSupport(ctx context.Context, configPath string) (string, hostinfo.Support) {
 	cfg, err := support.LoadConfig(configPath)
-	part := support.Collect(ctx, cfg, programVersion(), nil, nil)
+	part := support.Collect(ctx, cfg, binaryVersion(), nil, nil)
 	part.Missing = append(part.Missing, "the state of guest processes: only the daemon can query them")
 	if err != nil {
 		part.Missing = append(part.Missing, "configuration: "+err.Error())

@@ -73,7 +73,7 @@ func taskTable(w io.Writer, all *console.Tasks, open bool) {
 }
 
 func (p *program) tasksStopCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	cmd := &cobra.Command{
 		Use:   "stop ID",
 		Short: "Cancel a running or scheduled task",
@@ -81,12 +81,12 @@ func (p *program) tasksStopCommand() *cobra.Command {
 and exits with code 9.`,
 		Args: cobra.ExactArgs(1),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			return p.names(cmd, args, stoppable)
+			return p.completeFromDaemon(cmd, args, stoppable)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := p.client().StopTask(cmd.Context(), args[0], console.StopTaskRequest{Operator: operator(), DryRun: o.dryRun})
 			return p.respond(cmd, t, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%stask %s is being stopped: %s\n", o.would(), t.ID, t.Text)
+				fmt.Fprintf(w, "%stask %s is being stopped: %s\n", o.dryRunPrefix(), t.ID, t.Text)
 				if t.Stop != nil {
 					fmt.Fprintf(w, "Effect: %s.\n", t.Stop.Effect)
 				}

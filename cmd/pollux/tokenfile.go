@@ -13,7 +13,7 @@ import (
 )
 
 // reservedTokenBytes is more than the length of any user's token.
-const tokenRoom = 512
+const reservedTokenBytes = 512
 
 // tokenFile is a new file that only its owner can read. It is created and its disk space is reserved before the token
 // is requested, because the daemon returns a token only once.
@@ -32,7 +32,7 @@ func newTokenFile(path string) (*tokenFile, error) {
 		return nil, fmt.Errorf("create the token file: %w", err)
 	}
 	t := &tokenFile{f: f, path: path}
-	_, err = f.WriteString(strings.Repeat("\n", tokenRoom))
+	_, err = f.WriteString(strings.Repeat("\n", reservedTokenBytes))
 	if err == nil {
 		err = f.Sync()
 	}
@@ -46,7 +46,7 @@ func newTokenFile(path string) (*tokenFile, error) {
 }
 
 // save writes the token and a newline. If that fails it prints the token to fallback, because no other copy exists.
-func (t *tokenFile) keep(token string, rescue io.Writer) error {
+func (t *tokenFile) save(token string, fallback io.Writer) error {
 	_, err := t.f.WriteAt([]byte(token+"\n"), 0)
 	if err == nil {
 		err = t.f.Truncate(int64(len(token) + 1))
@@ -54,7 +54,7 @@ func (t *tokenFile) keep(token string, rescue io.Writer) error {
 	if err = errors.Join(err, t.f.Sync(), t.f.Close()); err == nil {
 		return nil
 	}
-	if _, lost := fmt.Fprintln(rescue, token); lost != nil {
+	if _, lost := fmt.Fprintln(fallback, token); lost != nil {
 		return fmt.Errorf("the new token is lost; issue another with `pollux user renew`: %w", errors.Join(err, lost))
 	}
 	return fmt.Errorf("the new token was printed on standard output because it cannot be written to %s: %w", t.path, err)

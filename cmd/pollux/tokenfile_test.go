@@ -22,7 +22,7 @@ func TestATokenIsRescued(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	if err := file.keep("secret", &out); err == nil || !strings.Contains(err.Error(), "standard output") || out.String() != "secret\n" {
+	if err := file.save("secret", &out); err == nil || !strings.Contains(err.Error(), "standard output") || out.String() != "secret\n" {
 		t.Errorf("%v, printed %q", err, &out)
 	}
 }

@@ -14,15 +14,15 @@ func trustFlags(f *pflag.FlagSet, t *raftstate.Trust) {
 }
 
 // applyTrustFlags returns a guest's current settings with the given flags applied.
-func trustOver(has, options raftstate.Trust, given func(name string) bool) raftstate.Trust {
+func applyTrustFlags(current, options raftstate.Trust, given func(name string) bool) raftstate.Trust {
 	if given("secure-boot") {
-		has.SecureBoot = options.SecureBoot
+		current.SecureBoot = options.SecureBoot
 	}
 	if given("tpm") {
-		has.TPM = options.TPM
+		current.TPM = options.TPM
 	}
 	if given("follow-firmware") {
-		has.FollowFirmware = options.FollowFirmware
+		current.FollowFirmware = options.FollowFirmware
 	}
-	return has
+	return current
 }

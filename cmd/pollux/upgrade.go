@@ -50,7 +50,7 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 	running := map[string]int{}
 	for _, g := range s.Guests {
 		running[g.Primary]++
-		if hosts := outdated(&g); len(hosts) > 0 {
+		if hosts := outdatedHosts(&g); len(hosts) > 0 {
 			p.Guests = append(p.Guests, outdatedGuest{g.Name, hosts})
 		}
 		// A guest without a second host never gets a replica.
@@ -107,7 +107,7 @@ The exit code is 5 while the next step is blocked, for example by an unprotected
 				if err != nil {
 					return err
 				}
-				plan := planUpgrade(s, programVersion())
+				plan := planUpgrade(s, binaryVersion())
 				if err := p.write(cmd.OutOrStdout(), plan, func(w io.Writer) { showUpgrade(w, plan) }); err != nil {
 					return err
 				}
@@ -139,7 +139,7 @@ func showUpgrade(w io.Writer, p *upgradePlan) {
 }
 
 func (p *program) guestRenewCommand() *cobra.Command {
-	var o order
+	var o mutationFlags
 	var all bool
 	cmd := p.mutation("renew", "Upgrade a running guest to the installed Pollux version", `Replaces the replica process, switches over, replaces the other process, and returns the guest to its original host. The
 guest keeps running but is unprotected while each new replica is synchronized. You can interrupt the command and run it
@@ -171,13 +171,13 @@ With --all, each guest is renewed once the previous one is protected again.`, &o
 	return cmd
 }
 
-func (p *program) renewAll(cmd *cobra.Command, o order) error {
+func (p *program) renewAll(cmd *cobra.Command, o mutationFlags) error {
 	s, err := p.status(cmd.Context())
 	if err != nil {
 		return err
 	}
 	for i := range s.Guests {
-		g, err := heardOf(cmd.Context(), &s.Guests[i], p.client().Guest)
+		g, err := awaitProcesses(cmd.Context(), &s.Guests[i], p.client().Guest)
 		if err != nil {
 			return err
 		}
@@ -204,14 +204,14 @@ func (p *program) renewAll(cmd *cobra.Command, o order) error {
 // fault takes down at most one guest. Guests that have no replica to begin with cannot be renewed, and are skipped.
 func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest, error)) ([]console.Guest, error) {
 	renewed := []console.Guest{}
-	var passed []string
+	var skipped []string
 	for i := range guests {
 		g := &guests[i]
-		if len(outdated(g)) == 0 {
+		if len(outdatedHosts(g)) == 0 {
 			continue
 		}
 		if !replicated(g) {
-			passed = append(passed, g.Name)
+			skipped = append(skipped, g.Name)
 			continue
 		}
 		now, err := renew(g.Name)
@@ -223,8 +223,8 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 		}
 		renewed = append(renewed, *now)
 	}
-	if len(passed) > 0 {
-		return renewed, console.Errorf(console.CodeUnprotected, "not renewed because they have no replica: %s. Run the command again once they are protected, or stop and start them", strings.Join(passed, ", "))
+	if len(skipped) > 0 {
+		return renewed, console.Errorf(console.CodeUnprotected, "not renewed because they have no replica: %s. Run the command again once they are protected, or stop and start them", strings.Join(skipped, ", "))
 	}
 	return renewed, nil
 }
@@ -234,11 +234,11 @@ func replicated(g *console.Guest) bool {
 }
 
 // maxProcessPolls is how many times, a second apart, a guest is polled before its host counts as unresponsive.
-const hearingTries = 30
+const maxProcessPolls = 30
 
 // awaitProcesses polls a replicated guest until both of its hosts have reported their processes. Otherwise a host that
 // misses one request would appear to run no outdated process.
-func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, string) (*console.Guest, error)) (_ *console.Guest, err error) {
+func awaitProcesses(ctx context.Context, g *console.Guest, fetch func(context.Context, string) (*console.Guest, error)) (_ *console.Guest, err error) {
 	for try := 1; ; try++ {
 		silent := slices.DeleteFunc([]string{g.Primary, g.Replica}, func(host string) bool {
 			return slices.ContainsFunc(g.Processes, func(p console.Process) bool { return p.Host == host })
@@ -246,7 +246,7 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 		switch {
 		case !replicated(g) || len(silent) == 0:
 			return g, nil
-		case try == hearingTries:
+		case try == maxProcessPolls:
 			return nil, console.Errorf(console.CodeUnavailable, "the version of guest %s on %s is unknown because the daemon is not responding. Run the command again once it responds", g.Name, silent[0])
 		}
 		select {
@@ -254,7 +254,7 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		if g, err = look(ctx, g.Name); err != nil {
+		if g, err = fetch(ctx, g.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -262,28 +262,28 @@ func heardOf(ctx context.Context, g *console.Guest, look func(context.Context, s
 
 // maxRenewSteps limits the steps of a renewal: two replicas and two switchovers, and a repeat of each in case a fault
 // undoes it.
-const renewSteps = 8
+const maxRenewSteps = 8
 
-func (p *program) renewGuest(ctx context.Context, progress io.Writer, name string, o order) (*console.Guest, error) {
+func (p *program) renewGuest(ctx context.Context, progress io.Writer, name string, o mutationFlags) (*console.Guest, error) {
 	c := p.client()
 	g, err := c.Guest(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	home := g.Primary
-	for range renewSteps {
-		if g, err = heardOf(ctx, g, c.Guest); err != nil {
+	for range maxRenewSteps {
+		if g, err = awaitProcesses(ctx, g, c.Guest); err != nil {
 			return nil, err
 		}
-		hosts := outdated(g)
+		hosts := outdatedHosts(g)
 		switch {
 		case slices.Contains(hosts, g.Replica) || o.dryRun && len(hosts) > 0:
 			fmt.Fprintf(progress, "%s: creating a new replica on %s\n", textfmt.Text(name), textfmt.Text(g.Replica))
-			g, err = c.RenewGuest(ctx, name, console.RenewGuestRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
+			g, err = c.RenewGuest(ctx, name, console.RenewGuestRequest{Operator: operator(), Wait: o.waitOption(), DryRun: o.dryRun})
 		case len(hosts) > 0, g.Primary != home && g.Replica == home:
 			fmt.Fprintf(progress, "%s: switching over to %s\n", textfmt.Text(name), textfmt.Text(g.Replica))
 			stop := p.showMemoryCopy(ctx, progress, name)
-			g, err = c.Switchover(ctx, name, console.SwitchoverRequest{Operator: operator(), Wait: o.waiting()})
+			g, err = c.Switchover(ctx, name, console.SwitchoverRequest{Operator: operator(), Wait: o.waitOption()})
 			stop()
 		default:
 			return g, nil
@@ -292,5 +292,5 @@ func (p *program) renewGuest(ctx context.Context, progress io.Writer, name strin
 			return g, err
 		}
 	}
-	return g, console.Errorf(console.CodeTimeout, "guest %s still has processes of the previous version on %s; is the new version installed there?", name, strings.Join(outdated(g), " and "))
+	return g, console.Errorf(console.CodeTimeout, "guest %s still has processes of the previous version on %s; is the new version installed there?", name, strings.Join(outdatedHosts(g), " and "))
 }

@@ -111,15 +111,15 @@ func TestRenewInTurn(t *testing.T) {
 func TestAHostThatDoesNotAnswerIsNotTakenForRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		both := []console.Process{{Host: "a"}, {Host: "b", Outdated: true}}
-		for misses, want := range map[int]string{3: "[b] <nil>", hearingTries: "b is unknown because the daemon is not responding"} {
-			g, err := heardOf(t.Context(), &console.Guest{Name: "g", Mode: raftstate.Protected, Primary: "a", Replica: "b"}, func(_ context.Context, name string) (*console.Guest, error) {
+		for misses, want := range map[int]string{3: "[b] <nil>", maxProcessPolls: "b is unknown because the daemon is not responding"} {
+			g, err := awaitProcesses(t.Context(), &console.Guest{Name: "g", Mode: raftstate.Protected, Primary: "a", Replica: "b"}, func(_ context.Context, name string) (*console.Guest, error) {
 				g := &console.Guest{Name: name, Mode: raftstate.Protected, Primary: "a", Replica: "b", Processes: both}
 				if misses--; misses >= 0 {
 					g.Processes = both[:1]
 				}
 				return g, nil
 			})
-			if got := fmt.Sprint(outdated(cmp.Or(g, &console.Guest{})), err); !strings.Contains(got, want) {
+			if got := fmt.Sprint(outdatedHosts(cmp.Or(g, &console.Guest{})), err); !strings.Contains(got, want) {
 				t.Errorf("%s; want %s", got, want)
 			}
 		}

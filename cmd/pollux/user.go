@@ -45,8 +45,8 @@ type tokenOptions struct {
 	dryRun        bool
 }
 
-func (o *tokenOptions) flags(cmd *cobra.Command, usual string) {
-	cmd.Flags().StringVar(&o.expires, "expires", "", "token expiry: a duration (90d, 12h), the last valid day (2027-03-31), or never (default: "+usual+")")
+func (o *tokenOptions) flags(cmd *cobra.Command, defaultExpiry string) {
+	cmd.Flags().StringVar(&o.expires, "expires", "", "token expiry: a duration (90d, 12h), the last valid day (2027-03-31), or never (default: "+defaultExpiry+")")
 	cmd.Flags().StringVar(&o.file, "token-file", "", "write the token to this new file, readable only by you, instead of printing it")
 	dryRunFlag(cmd.Flags(), &o.dryRun)
 }
@@ -64,21 +64,21 @@ func parseExpires(text string, now time.Time) (time.Time, error) {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at, nil
 	}
-	if life, err := parseTime(text, expiresMost); err == nil && life > 0 {
+	if life, err := parseDuration(text, maxExpiryDays); err == nil && life > 0 {
 		return now.Add(life), nil
 	}
 	return time.Time{}, usagef("--expires %q: expected a duration such as 90d or 12h, a date such as %s, or %s", text, now.AddDate(0, 3, 0).Format(time.DateOnly), never)
 }
 
 // maxExpiryDays is the longest token lifetime that can be requested.
-const expiresMost = 100 * 366
+const maxExpiryDays = 100 * 366
 
 // parseDuration is time.ParseDuration that also accepts a number of days up to maxDays, like 90d.
-func parseTime(text string, most uint64) (time.Duration, error) {
+func parseDuration(text string, maxDays uint64) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 31)
-		if err != nil || n > most {
-			return 0, fmt.Errorf("%q is not a number of days up to %d", days, most)
+		if err != nil || n > maxDays {
+			return 0, fmt.Errorf("%q is not a number of days up to %d", days, maxDays)
 		}
 		return time.Duration(n) * 24 * time.Hour, nil
 	}
@@ -86,7 +86,7 @@ func parseTime(text string, most uint64) (time.Duration, error) {
 }
 
 // issueToken calls issue, and writes the token to its file or prints it. done describes the operation in the output.
-func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*console.NewUser, error), done string) error {
+func (p *program) issueToken(cmd *cobra.Command, o tokenOptions, issue func() (*console.NewUser, error), done string) error {
 	var file *tokenFile
 	if o.file != "" && o.file != "-" {
 		var err error
@@ -94,7 +94,7 @@ func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*consol
 			return err
 		}
 	}
-	u, err := order()
+	u, err := issue()
 	if file != nil && (err != nil || o.dryRun) {
 		err = errors.Join(err, file.discard())
 	}
@@ -102,7 +102,7 @@ func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*consol
 		return err
 	}
 	if file != nil && !o.dryRun {
-		if err := file.keep(u.Token, cmd.OutOrStdout()); err != nil {
+		if err := file.save(u.Token, cmd.OutOrStdout()); err != nil {
 			return fmt.Errorf("%s %s: %w", u.Name, done, err)
 		}
 		u.Token = ""
@@ -150,9 +150,9 @@ member.`,
 			if w.wanted() {
 				return p.addWithPassword(cmd, o, w, console.AddUserRequest{Name: args[0], Role: auth.Role(role), Operator: operator(), DryRun: o.dryRun})
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
-			return p.tell(cmd, o, func() (*console.NewUser, error) {
+			return p.issueToken(cmd, o, func() (*console.NewUser, error) {
 				return p.client().AddUser(ctx, console.AddUserRequest{Name: args[0], Role: auth.Role(role), Expires: expires, Operator: operator(), DryRun: o.dryRun})
 			}, "added")
 		},
@@ -180,7 +180,7 @@ switch. To revoke a compromised token, use "pollux user remove".`,
 			}
 			r := console.RenewUserRequest{Expires: expires, Never: o.expires == never, Operator: operator(), DryRun: o.dryRun}
 			if overlap != "" {
-				d, err := parseTime(overlap, expiresMost)
+				d, err := parseDuration(overlap, maxExpiryDays)
 				if err != nil || d < 0 {
 					return usagef("--overlap %q: expected a duration such as 3d or 12h, or 0", overlap)
 				}
@@ -188,9 +188,9 @@ switch. To revoke a compromised token, use "pollux user remove".`,
 					r.OverlapSeconds = -1
 				}
 			}
-			ctx, cancel := ask(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
-			return p.tell(cmd, o, func() (*console.NewUser, error) { return p.client().RenewUser(ctx, args[0], r) }, "has a new token")
+			return p.issueToken(cmd, o, func() (*console.NewUser, error) { return p.client().RenewUser(ctx, args[0], r) }, "has a new token")
 		},
 	}
 	cmd.Flags().StringVar(&overlap, "overlap", "", "how long the old token stays valid (default: 7d)")
@@ -203,7 +203,7 @@ func (p *program) userListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List users",
 		Args:  cobra.NoArgs,
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			all, err := p.client().Users(ctx)
 			return p.respond(cmd, all, err, func(w io.Writer) {
 				rows := [][]string{{"NAME", "ROLE", "CREATED", "EXPIRES", "LOGIN METHODS"}}
@@ -240,7 +240,7 @@ func (p *program) userRemoveCommand() *cobra.Command {
 		Use:   "remove NAME",
 		Short: "Remove a user and revoke all tokens and sessions",
 		Args:  cobra.ExactArgs(1),
-		RunE: withAnswerTime(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: withRequestTimeout(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			u, err := p.client().RemoveUser(ctx, args[0], console.RemoveUserRequest{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, u, err, func(w io.Writer) {
 				fmt.Fprintf(w, "%s%s %s removed\n", map[bool]string{true: "dry run: "}[isDryRun(cmd)], u.Role, u.Name)

@@ -66,7 +66,7 @@ type drive interface {
 
 // toggle ejects the medium from the first drive, or inserts it if the drive is empty. It returns a message for the
 // user.
-func (c *cdrom) change(m drive) string {
+func (c *cdrom) toggle(m drive) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if before := c.file; before != nil {

@@ -47,7 +47,7 @@ func TestMediumOfVMRun(t *testing.T) {
 		} else {
 			writeISO(t, path, step.file)
 		}
-		if says := c.change(d); d.size != step.size || !strings.Contains(says, step.says) {
+		if says := c.toggle(d); d.size != step.size || !strings.Contains(says, step.says) {
 			t.Errorf("%+v: %d bytes, %q", step, d.size, says)
 		}
 	}

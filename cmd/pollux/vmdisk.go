@@ -45,9 +45,9 @@ func openDisk(s string) (*rawDisk, error) {
 	}
 	d, raw := &rawDisk{}, false
 	if given {
-		o, err := options(rest, "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "raw")
+		o, err := parseOptions(rest, "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "raw")
 		if err == nil {
-			d.spec, err = diskTraits(o, 0)
+			d.spec, err = parseDiskOptions(o, 0)
 		}
 		if err != nil {
 			return nil, usagef("--disk %s: %w", s, err)
@@ -68,7 +68,7 @@ func openDisk(s string) (*rawDisk, error) {
 	f, err := os.OpenFile(path, flags, 0)
 	switch {
 	case errors.Is(err, unix.EBUSY):
-		return nil, fmt.Errorf("disk: %w", cmp.Or(device.Free(), err))
+		return nil, fmt.Errorf("disk: %w", cmp.Or(device.CheckUnused(), err))
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("disk %s does not exist: create it with \"truncate -s 1G %s\"", path, path)
 	case err != nil:

@@ -45,7 +45,7 @@ func (f *flashFile) Close() error {
 
 // addTPM gives the VM a TPM whose state is stored in the file.
 func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
-	program, err := ipc.FindSWTPM("")
+	swtpmPath, err := ipc.FindSWTPM("")
 	if err != nil {
 		return err
 	}
@@ -59,8 +59,8 @@ func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
 	}
 	var serving sync.WaitGroup
 	var served error
-	serving.Go(func() { served = swtpm.Serve(theirs, program, func() error { return nil }) })
-	engine, err := swtpm.Open(ours, swtpm.Patience, func(error) {})
+	serving.Go(func() { served = swtpm.Serve(theirs, swtpmPath, func() error { return nil }) })
+	engine, err := swtpm.Open(ours, swtpm.CommandTimeout, func(error) {})
 	if err != nil {
 		serving.Wait()
 		return errors.Join(err, served)

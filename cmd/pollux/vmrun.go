@@ -99,7 +99,7 @@ The exit code is 0 if the guest powers off or you stop it from the terminal. It 
 	f.StringVar(&o.cpu, "cpu", string(cpu.HostP), "CPU model: host (all features of this host), x86-64-v2, x86-64-v3 or x86-64-v4")
 	f.StringVar(&o.services.agentSocket, "agent", "", "path of a Unix socket to create for the guest agent (qemu-guest-agent)")
 	f.StringVar(&o.services.vncSocket, "vnc", "", "add a screen, keyboard and mouse, and serve VNC on this Unix socket; requires --firmware")
-	f.StringVar(&o.services.keep, "balloon", "", "balloon target: how much memory the guest should keep")
+	f.StringVar(&o.services.balloon, "balloon", "", "balloon target: how much memory the guest should keep")
 	f.StringVar(&o.onPanic, "on-panic", string(raftstate.PanicStop), "action after a crash, panic or watchdog timeout: restart, stop or keep (paused)")
 	identityFlags(f, &o.identity)
 	f.Var(&o.windows, "os", osHelp)
@@ -111,7 +111,7 @@ The exit code is 0 if the guest powers off or you stop it from the terminal. It 
 
 func runVM(ctx context.Context, o vmOptions) (err error) {
 	cd := &cdrom{}
-	config, release, err := o.machine(cd)
+	config, release, err := o.openMachine(cd)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func runVM(ctx context.Context, o vmOptions) (err error) {
 }
 
 // powerAction returns what to do after a power event: reset the guest, end it, or, if both are false, leave it paused.
-func (o vmOptions) outcome(e platform.PowerEvent) (reset, end bool) {
+func (o vmOptions) powerAction(e platform.PowerEvent) (reset, end bool) {
 	switch {
 	case e == platform.Reset:
 		return !o.noReboot, o.noReboot
@@ -163,19 +163,19 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 	config.ConsoleIn = in
 	config.Output = out
 	failed := make(chan error, 1)
-	tell := func(err error) {
+	fail := func(err error) {
 		select {
 		case failed <- err:
 		default:
 		}
 	}
 	var m *vmm.Machine
-	config.OnFault = tell
+	config.OnFault = fail
 	config.OnPower = func(e platform.PowerEvent) {
-		switch reset, end := o.outcome(e); {
+		switch reset, end := o.powerAction(e); {
 		case reset:
 			if err := m.Reset(nil); err != nil && !errors.Is(err, vmm.ErrStopped) {
-				tell(err)
+				fail(err)
 			}
 		case end:
 			power <- e // never blocks: the guest is now paused, so this is the last event
@@ -194,7 +194,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 	if services.vncSocket != "" {
-		end, err := showMachine(ctx, m, services.vncSocket, func(text string) { t.print([]byte("\r\npollux: " + textfmt.Text(text) + "\r\n")) })
+		end, err := serveScreen(ctx, m, services.vncSocket, func(text string) { t.print([]byte("\r\npollux: " + textfmt.Text(text) + "\r\n")) })
 		if err != nil {
 			return 0, err
 		}
@@ -220,19 +220,19 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 				case <-over:
 					return
 				}
-				t.print([]byte("\r\npollux: " + cd.change(m) + "\r\n"))
+				t.print([]byte("\r\npollux: " + cd.toggle(m) + "\r\n"))
 			}
 		}()
 	}
-	defer time.AfterFunc(silentFor, func() {
-		if !out.spoke.Load() {
-			t.print([]byte("pollux: the guest has written nothing to its serial console. " + silentWhy(o) + "\r\n"))
+	defer time.AfterFunc(silenceHintDelay, func() {
+		if !out.wrote.Load() {
+			t.print([]byte("pollux: the guest has written nothing to its serial console. " + silenceHint(o) + "\r\n"))
 		}
 	}).Stop()
 	select {
 	case event = <-power:
 	case err = <-failed:
-	case <-t.left():
+	case <-t.done():
 	case <-ctx.Done():
 		err = errors.New("terminated by a signal; the guest was not shut down")
 	}
@@ -245,7 +245,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 // vmOutput releases all of the guest's output immediately.
 type vmOutput struct {
 	console *terminal
-	spoke   atomic.Bool  // the guest has written to its console
+	wrote   atomic.Bool  // the guest has written to its console
 	machine *vmm.Machine // set before the guest runs
 	agent   *qga.Socket  // set before the guest runs; nil if there is no agent socket
 }
@@ -256,15 +256,15 @@ func (o *vmOutput) Transmit(nic int, frame []byte) {
 }
 
 func (o *vmOutput) Console(p []byte) {
-	o.spoke.Store(true)
+	o.wrote.Store(true)
 	o.console.print(p)
 }
 
 // silenceHintDelay is how long the serial console may stay empty before the user gets a hint.
-const silentFor = 8 * time.Second
+const silenceHintDelay = 8 * time.Second
 
 // silenceHint returns advice for a guest that does not write to its serial console.
-func silentWhy(o vmOptions) string {
+func silenceHint(o vmOptions) string {
 	if o.firmware.kind != "" {
 		return "A Linux guest needs console=ttyS0 on its kernel command line (in the guest: GRUB_CMDLINE_LINUX in /etc/default/grub)"
 	}
@@ -285,7 +285,7 @@ func (o *vmOutput) DiskWritten(int, int64, []byte) bool { return false }
 func (o *vmOutput) DiskZeroed(int, int64, int64, bool) {}
 
 // openMachine opens all files and devices that the flags name, and returns the VM's configuration. release closes them.
-func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, err error) {
+func (o vmOptions) openMachine(cd *cdrom) (config vmm.Config, release func() error, err error) {
 	var opened []interface{ Close() error }
 	release = sync.OnceValue(func() error {
 		var errs []error
@@ -404,7 +404,7 @@ func readImage(what, path string, limit uint64) ([]byte, error) {
 
 // openNet opens a tap device. It must already exist, so that a typo does not leave a new interface behind.
 func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
-	o, err := options(s, "tap", "mac", "model", "queues", "uso", "switch-control")
+	o, err := parseOptions(s, "tap", "mac", "model", "queues", "uso", "switch-control")
 	if err != nil {
 		return vmm.NetConfig{}, nil, usagef("--net %s: %w", s, err)
 	}

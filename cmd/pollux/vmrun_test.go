@@ -35,7 +35,7 @@ func TestTerminalKeys(t *testing.T) {
 		{typed: []string{"\x03\x1c"}, guest: "\x03\x1c"},
 		{typed: []string{"\x1d\x01x"}, raw: true, guest: "\x1d\x01x"},
 	} {
-		e := escapes{raw: c.raw}
+		e := escapeFilter{raw: c.raw}
 		media := 0
 		if c.drive {
 			e.medium = func() { media++ }
@@ -44,7 +44,7 @@ func TestTerminalKeys(t *testing.T) {
 		leave := false
 		for _, s := range c.typed {
 			var p []byte
-			p, leave = e.take([]byte(s))
+			p, leave = e.scan([]byte(s))
 			guest = append(guest, p...)
 		}
 		if string(guest) != c.guest || leave != c.leave || media != c.media {
@@ -102,7 +102,7 @@ func TestTerminalIsRawAndComesBack(t *testing.T) {
 	if _, err := person.WriteString("\x1d"); err != nil {
 		t.Fatal(err)
 	}
-	<-term.left()
+	<-term.done()
 	if _, err := in.Read(b); err != io.EOF {
 		t.Errorf("input after leaving: %v, want EOF", err)
 	}
@@ -145,7 +145,7 @@ func TestPipedConsole(t *testing.T) {
 		t.Errorf("a closed machine's input: %v, want EOF", err)
 	}
 	select {
-	case <-term.left():
+	case <-term.done():
 		t.Error("the end of the input ended the guest")
 	default:
 	}
@@ -183,8 +183,8 @@ func TestConsoleReaderThatGoesAway(t *testing.T) {
 	}
 	outR.Close()
 	term.print([]byte("hello"))
-	<-term.left()
-	term.print(make([]byte, 2*outputMax)) // must not wait for ever
+	<-term.done()
+	term.print(make([]byte, 2*maxPendingOutput)) // must not wait for ever
 	if err := term.Close(); !errors.Is(err, unix.EPIPE) {
 		t.Errorf("Close: %v, want EPIPE", err)
 	}

@@ -13,15 +13,15 @@ import (
 type vmServices struct {
 	agentSocket string // path; empty for none
 	vncSocket   string // path; empty for none
-	keep        string // memory that the guest should keep; empty for all
+	balloon     string // memory that the guest should keep; empty for all
 }
 
 // start starts the services. stop ends them.
 func (s vmServices) start(m *vmm.Machine, out *vmOutput) (stop func() error, err error) {
-	if s.keep != "" {
-		keep, err := parseBytes(s.keep)
+	if s.balloon != "" {
+		keep, err := parseBytes(s.balloon)
 		if err != nil || keep > m.RAM().Size() {
-			return nil, usagef("--balloon %s: expected a size up to the guest's memory", s.keep)
+			return nil, usagef("--balloon %s: expected a size up to the guest's memory", s.balloon)
 		}
 		if err := m.SetBalloon(m.RAM().Size() - keep); err != nil {
 			return nil, fmt.Errorf("--balloon: %w", err)

@@ -13,14 +13,14 @@ import (
 
 // Escape keys, which are not passed to the guest.
 const (
-	keyLeave  = 0x1d // Ctrl-]
+	keyQuit   = 0x1d // Ctrl-]
 	keyPrefix = 0x01 // Ctrl-A, then:
 	keyExit   = 'x'
 	keyMedium = 'e' // only if the guest has a drive
 )
 
 // maxPendingOutput is how many bytes of console output are buffered for a slow reader before the guest blocks.
-const outputMax = 1 << 20
+const maxPendingOutput = 1 << 20
 
 // terminal connects a guest's console to a terminal in raw mode, or to any two files.
 type terminal struct {
@@ -41,11 +41,11 @@ type terminal struct {
 
 // openTerminal puts a terminal into raw mode and starts reading it. drive is true if the guest has a CD-ROM drive.
 // quitAction describes what the quit key does, like "powers off the guest".
-func openTerminal(in, out *os.File, drive bool, leaving string) (*terminal, error) {
+func openTerminal(in, out *os.File, drive bool, quitAction string) (*terminal, error) {
 	t := &terminal{in: in, out: out, ended: make(chan struct{}), typed: make(chan []byte), drained: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.ended) })
 	t.changed.L = &t.mu
-	keys := "Ctrl-] or Ctrl-A x " + leaving
+	keys := "Ctrl-] or Ctrl-A x " + quitAction
 	if drive {
 		t.media = make(chan struct{}, 1)
 		keys += ", Ctrl-A e ejects or inserts the CD-ROM"
@@ -91,17 +91,17 @@ func (t *terminal) Close() error {
 }
 
 // done returns a channel that is closed when the user quits or the output fails.
-func (t *terminal) left() <-chan struct{} { return t.ended }
+func (t *terminal) done() <-chan struct{} { return t.ended }
 
 func (t *terminal) read() {
-	filter := escapes{raw: t.saved == nil}
+	filter := escapeFilter{raw: t.saved == nil}
 	if t.media != nil {
 		filter.medium = t.changeMedium
 	}
 	b := make([]byte, 4096)
 	for {
 		n, err := t.in.Read(b)
-		p, leave := filter.take(b[:n])
+		p, quit := filter.scan(b[:n])
 		if len(p) > 0 {
 			select {
 			case t.typed <- p:
@@ -109,7 +109,7 @@ func (t *terminal) read() {
 				return
 			}
 		}
-		if leave || err != nil && t.saved != nil { // the terminal hung up
+		if quit || err != nil && t.saved != nil { // the terminal hung up
 			t.end()
 			return
 		}
@@ -128,14 +128,14 @@ func (t *terminal) changeMedium() {
 }
 
 // escapeFilter finds the escape keys in typed input.
-type escapes struct {
+type escapeFilter struct {
 	raw    bool   // the input is not a terminal, so no key is special
 	prefix bool   // Ctrl-A was typed
 	medium func() // called to change the medium; if nil, that key goes to the guest
 }
 
 // scan returns a copy of the input for the guest, and whether the user wants to quit.
-func (e *escapes) take(p []byte) (forGuest []byte, leave bool) {
+func (e *escapeFilter) scan(p []byte) (forGuest []byte, quit bool) {
 	for _, c := range p {
 		switch {
 		case e.raw:
@@ -151,7 +151,7 @@ func (e *escapes) take(p []byte) (forGuest []byte, leave bool) {
 			if c != keyPrefix {
 				forGuest = append(forGuest, keyPrefix)
 			}
-		case c == keyLeave:
+		case c == keyQuit:
 			return forGuest, true
 		case c == keyPrefix:
 			e.prefix = true
@@ -166,7 +166,7 @@ func (e *escapes) take(p []byte) (forGuest []byte, leave bool) {
 func (t *terminal) print(p []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for len(t.pending) >= outputMax && t.failed == nil && !t.closing {
+	for len(t.pending) >= maxPendingOutput && t.failed == nil && !t.closing {
 		t.changed.Wait()
 	}
 	if t.failed == nil {

@@ -45,7 +45,7 @@ func startNotice(cmd *cobra.Command, subject string) *waitNotice {
 	}
 	n := &waitNotice{}
 	n.stdout, n.stderr = watchedStream{notice: n, to: cmd.OutOrStdout()}, watchedStream{notice: n, to: cmd.ErrOrStderr()}
-	if window(n.stdout.to) == nil { // commands detect a terminal only through an *os.File
+	if terminalSize(n.stdout.to) == nil { // commands detect a terminal only through an *os.File
 		cmd.SetOut(&n.stdout)
 	}
 	cmd.SetErr(&n.stderr)

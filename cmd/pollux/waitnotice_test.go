@@ -119,7 +119,7 @@ func TestNoticesYieldToOtherOutput(t *testing.T) {
 		after(noticeRepeat, "pollux: waiting for x (35s)\n")
 
 		keys, keyboard := io.Pipe()
-		go (&asker{in: bufio.NewReader(keys), out: cmd.ErrOrStderr(), can: true}).question("Name", "")
+		go (&prompter{in: bufio.NewReader(keys), out: cmd.ErrOrStderr(), interactive: true}).question("Name", "")
 		after(time.Hour, "Name: ")
 		fmt.Fprintln(keyboard, "a")
 		after(noticeDelay, "pollux: waiting for x (2s)\n")
@@ -131,7 +131,7 @@ func TestNoticesYieldToOtherOutput(t *testing.T) {
 		synctest.Wait()
 
 		bar := newProgress(cmd.ErrOrStderr())
-		bar.tell(0, 1024)
+		bar.update(0, 1024)
 		after(time.Minute, "\r\x1b[K  0% of "+bytesText(1024))
 		bar.end()
 		after(noticeDelay, "\r\x1b[Kpollux: waiting for x (1m2s)\n")

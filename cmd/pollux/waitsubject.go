@@ -109,7 +109,7 @@ func (p *program) waitSubject(cmd *cobra.Command, args []string) string {
 	}
 	padded := append(slices.Clip(args), "", "")
 	guest := "guest " + padded[0]
-	switch _, several := forSeveral[cmd.Name()]; {
+	switch _, several := multiGuestCommands[cmd.Name()]; {
 	case several && flag("tag") != "":
 		guest = "each guest tagged " + flag("tag")
 	case several && cmd.Name() != "switchover":

@@ -16,7 +16,7 @@ import (
 
 // watch shows the status until it is interrupted. An unresponsive daemon is shown as part of the status and does not
 // end the watch.
-func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statusChoice) error {
+func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statusFilter) error {
 	ctx, w := cmd.Context(), cmd.OutOrStdout()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -26,11 +26,11 @@ func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statu
 		defer s.close()
 	}
 	for {
-		st, err := p.chosenStatus(ctx, choice)
+		st, err := p.filteredStatus(ctx, choice)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := p.once(cmd, &s, st, err); err != nil {
+		if err := p.showStatusOnce(cmd, &s, st, err); err != nil {
 			return err
 		}
 		select {
@@ -42,7 +42,7 @@ func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statu
 }
 
 // showStatusOnce prints one status, or the error from fetching it.
-func (p *program) once(cmd *cobra.Command, s *screen, st *console.ClusterStatus, err error) error {
+func (p *program) showStatusOnce(cmd *cobra.Command, s *screen, st *console.ClusterStatus, err error) error {
 	w := cmd.OutOrStdout()
 	switch {
 	case p.output != formatTable && err != nil:
@@ -101,8 +101,8 @@ func (s *screen) close() { fmt.Fprint(s.w, wrapLines+showCursor) }
 // truncates long lines.
 func (s *screen) draw(page string) error {
 	lines := strings.Split(strings.TrimRight(page, "\n"), "\n")
-	if most := max(1, s.rows(s.w)-1); len(lines) > most { // the last line is for the cursor
-		lines = lines[:most]
+	if limit := max(1, s.rows(s.w)-1); len(lines) > limit { // the last line is for the cursor
+		lines = lines[:limit]
 	}
 	_, err := io.WriteString(s.w, home+strings.Join(lines, clearLine+"\n")+clearLine+"\n"+clearBelow)
 	return err
@@ -110,7 +110,7 @@ func (s *screen) draw(page string) error {
 
 // rows returns the height of w, or 0 if w is not a terminal.
 func rows(w io.Writer) int {
-	size := window(w)
+	size := terminalSize(w)
 	if size == nil {
 		return 0
 	}
@@ -137,8 +137,8 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 		quorum = "NO QUORUM: " + quorum
 	}
 	fmt.Fprintf(w, "%s, seen from %s\n", quorum, s.Host)
-	room := height - 3 // two header lines and the cursor's line
-	room -= list(w, "alarms", headlines(s), min(room/3, room-8), func(a string) string { return "ALARM: " + a })
+	lines := height - 3 // two header lines and the cursor's line
+	lines -= showList(w, "alarms", headlines(s), min(lines/3, lines-8), func(a string) string { return "ALARM: " + a })
 
 	rows := [][]string{{"MEMBER", "ROLE", "STATE", "VOTER", "VERSION"}}
 	for _, m := range s.Members {
@@ -148,7 +148,7 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 		}
 		rows = append(rows, []string{m.Name, m.Role, m.State, voter, m.Version})
 	}
-	room -= shorten(w, "members", rows, room/2)
+	lines -= showTruncated(w, "members", rows, lines/2)
 
 	guests := slices.Clone(s.Guests)
 	slices.SortStableFunc(guests, func(a, b console.Guest) int { return urgency(&a) - urgency(&b) })
@@ -156,7 +156,7 @@ func watchPage(w io.Writer, s *console.ClusterStatus, now string, height int) {
 	for _, g := range guests {
 		rows = append(rows, []string{g.Name, g.State, g.Primary, g.Replica, g.Detail})
 	}
-	shorten(w, "guests", rows, room)
+	showTruncated(w, "guests", rows, lines)
 }
 
 // urgency is a sort key that puts guests that are down first, then unprotected guests, and last those that are not
@@ -165,7 +165,7 @@ func urgency(g *console.Guest) int {
 	switch {
 	case health.IsOutage(g.State):
 		return 0
-	case health.Rests(g.State):
+	case health.IsInactive(g.State):
 		return 3
 	case !health.AsConfigured(&g.Assignment, g.State):
 		return 1
@@ -175,13 +175,13 @@ func urgency(g *console.Guest) int {
 
 // showList prints an empty line and as many texts as fit in the given number of lines. It returns the number of lines
 // used.
-func list(w io.Writer, what string, all []string, room int, line func(string) string) int {
-	if len(all) == 0 || room < 2 {
+func showList(w io.Writer, what string, all []string, lines int, line func(string) string) int {
+	if len(all) == 0 || lines < 2 {
 		return 0
 	}
 	fmt.Fprintln(w)
 	for i, text := range all {
-		if i == room-2 && len(all) > room-1 {
+		if i == lines-2 && len(all) > lines-1 {
 			fmt.Fprintf(w, "… and %d more %s\n", len(all)-i, what)
 			return i + 2
 		}
@@ -192,20 +192,20 @@ func list(w io.Writer, what string, all []string, room int, line func(string) st
 
 // showTruncated prints an empty line and as much of a table as fits in the given number of lines. It returns the number
 // of lines used.
-func shorten(w io.Writer, what string, rows [][]string, room int) int {
-	if room < 3 || len(rows) < 2 {
+func showTruncated(w io.Writer, what string, rows [][]string, lines int) int {
+	if lines < 3 || len(rows) < 2 {
 		return 0
 	}
 	fmt.Fprintln(w)
 	left := 0
-	if len(rows) > room-1 {
-		left = len(rows) - (room - 2)
-		rows = rows[:room-2]
+	if len(rows) > lines-1 {
+		left = len(rows) - (lines - 2)
+		rows = rows[:lines-2]
 	}
 	table(w, rows)
 	if left > 0 {
 		fmt.Fprintf(w, "… and %d more %s\n", left, what)
-		return room
+		return lines
 	}
 	return len(rows) + 1
 }

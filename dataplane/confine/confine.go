@@ -51,7 +51,7 @@ type Dir struct {
 }
 
 // Gap is a measure that could not be applied.
-type Lack struct {
+type Gap struct {
 	Measure Measure
 	Reason  string
 	Cgo     bool // the reason is errCgo
@@ -60,7 +60,7 @@ type Lack struct {
 // Report lists which measures are in force.
 type Report struct {
 	Taken   []Measure
-	Missing []Lack
+	Missing []Gap
 }
 
 // Err returns an error that names the missing measures, or nil if there are none.
@@ -81,21 +81,21 @@ func (r Report) Gaps() string {
 }
 
 // Except returns the report without the measures that are allowed to be missing.
-func (r Report) But(spared []string) Report {
-	r.Missing = slices.DeleteFunc(slices.Clone(r.Missing), func(l Lack) bool { return slices.Contains(spared, string(l.Measure)) })
+func (r Report) Except(allowed []string) Report {
+	r.Missing = slices.DeleteFunc(slices.Clone(r.Missing), func(l Gap) bool { return slices.Contains(allowed, string(l.Measure)) })
 	return r
 }
 
 func (r *Report) note(m Measure, err error) {
 	if err != nil {
-		r.Missing = append(r.Missing, Lack{m, strings.ReplaceAll(err.Error(), "\n", "; "), errors.Is(err, errCgo)})
+		r.Missing = append(r.Missing, Gap{m, strings.ReplaceAll(err.Error(), "\n", "; "), errors.Is(err, errCgo)})
 		return
 	}
 	r.Taken = append(r.Taken, m)
 }
 
 // errInterrupted means that a measure failed at a point from which the process can neither continue nor go back.
-var errHalf = errors.New("sandbox setup was interrupted")
+var errInterrupted = errors.New("sandbox setup was interrupted")
 
 // Apply applies the measures, in an order in which none needs what an earlier one has removed. After an error the
 // process must exit. A measure that this host does not support is not an error, and is listed in the report.
@@ -103,19 +103,19 @@ func Apply(o Options) (Report, error) {
 	runtime.LockOSThread() // no_new_privs and the filter must be set on the same thread
 	defer runtime.UnlockOSThread()
 	var r Report
-	hidden := hideFiles(o)
-	if errors.Is(hidden, errHalf) {
-		return r, hidden
+	filesErr := hideFiles(o)
+	if errors.Is(filesErr, errInterrupted) {
+		return r, filesErr
 	}
-	r.note(OwnFiles, hidden)
-	emptied := dropBounding()
-	alone := become(o)
-	if errors.Is(alone, errHalf) {
-		return r, alone
+	r.note(OwnFiles, filesErr)
+	boundingErr := dropBounding()
+	userErr := switchUser(o)
+	if errors.Is(userErr, errInterrupted) {
+		return r, userErr
 	}
-	r.note(OwnUser, alone)
-	r.note(Limits, limit(alone == nil))
-	r.note(NoCapabilities, errors.Join(emptied, dropCapabilities()))
+	r.note(OwnUser, userErr)
+	r.note(Limits, limit(userErr == nil))
+	r.note(NoCapabilities, errors.Join(boundingErr, dropCapabilities()))
 	if o.Programs == "" {
 		r.note(SystemCalls, restrictCalls(o.Kill))
 	}

@@ -337,7 +337,7 @@ func TestOwnUserWithoutOwnFiles(t *testing.T) {
 	if strings.Contains(r.Report.Gaps(), "cgo") {
 		t.Skip("needs a program without cgo (the race detector brings it)")
 	}
-	if len(r.Report.Missing) != 1 || r.Report.Missing[0] != (Lack{Measure: OwnFiles, Reason: "this test"}) {
+	if len(r.Report.Missing) != 1 || r.Report.Missing[0] != (Gap{Measure: OwnFiles, Reason: "this test"}) {
 		t.Errorf("missing: %v", r.Report.Gaps())
 	}
 	for _, what := range []string{"read another's disk", "read another's disk by a link", "write root's file", "open /dev/kvm", "make a file in the root"} {
@@ -484,7 +484,7 @@ func TestWhatIsMissingIsNamed(t *testing.T) {
 	if got, want := r.Report.Gaps(), "own-files (no mounts), own-user (no user)"; got != want {
 		t.Errorf("missing %q, want %q", got, want)
 	}
-	if got := r.Report.But([]string{ipc.OwnUser}).Gaps(); got != "own-files (no mounts)" {
+	if got := r.Report.Except([]string{ipc.OwnUser}).Gaps(); got != "own-files (no mounts)" {
 		t.Errorf("without own-user %q is missing", got)
 	}
 	if r.Report.Err() == nil || r.Failed["an unexpected call"] == "" {

@@ -10,29 +10,29 @@ import (
 )
 
 // rootMountOptions leave space only for the directories of the new root.
-const rootBytes = "size=1m,nr_inodes=1k,mode=0755"
+const rootMountOptions = "size=1m,nr_inodes=1k,mode=0755"
 
 // hideFiles gives the process a root directory that contains only o.Dirs.
 func hideFiles(o Options) error {
 	if o.Root == "" {
 		return errors.New(o.Without)
 	}
-	if err := unix.Mount("pollux", o.Root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, rootBytes); err != nil {
+	if err := unix.Mount("pollux", o.Root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, rootMountOptions); err != nil {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
-	if err := errors.Join(fill(o.Root, o.Dirs), fillPrograms(o.Root, o.Programs)); err != nil {
+	if err := errors.Join(bindDirs(o.Root, o.Dirs), bindPrograms(o.Root, o.Programs)); err != nil {
 		return errors.Join(err, unix.Unmount(o.Root, unix.MNT_DETACH))
 	}
-	if err := enter(o.Root); err != nil {
+	if err := enterRoot(o.Root); err != nil {
 		return err
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
-		return fmt.Errorf("%w: make the new root read-only: %w", errHalf, err)
+		return fmt.Errorf("%w: make the new root read-only: %w", errInterrupted, err)
 	}
 	return nil
 }
 
-func fill(root string, dirs []Dir) error {
+func bindDirs(root string, dirs []Dir) error {
 	for _, d := range dirs {
 		at := filepath.Join(root, d.Path)
 		if err := os.MkdirAll(at, 0o755); err != nil {
@@ -60,7 +60,7 @@ func fill(root string, dirs []Dir) error {
 }
 
 // bindPrograms adds what the programs in dir need to run, unless dir is "".
-func fillPrograms(root, dir string) error {
+func bindPrograms(root, dir string) error {
 	if dir == "" {
 		return nil
 	}
@@ -78,12 +78,12 @@ func fillPrograms(root, dir string) error {
 			dirs = append(dirs, Dir{Path: path, programs: true})
 		}
 	}
-	return fill(root, dirs)
+	return bindDirs(root, dirs)
 }
 
 // enterRoot changes the root directory of all threads: they share one, and pivot_root(2) moves every task that had the
 // old one.
-func enter(root string) error {
+func enterRoot(root string) error {
 	if err := unix.Chdir(root); err != nil {
 		return fmt.Errorf("enter the new root: %w", err)
 	}
@@ -92,7 +92,7 @@ func enter(root string) error {
 	case nil:
 		// Both roots are at "/" now, with the old one on top.
 		if err := unix.Unmount(".", unix.MNT_DETACH); err != nil {
-			return fmt.Errorf("%w: leave the old root: %w", errHalf, err)
+			return fmt.Errorf("%w: leave the old root: %w", errInterrupted, err)
 		}
 	case unix.EINVAL:
 		// The host runs from its initramfs, which can't be pivoted. Mount over it and chroot, which can't be escaped
@@ -101,13 +101,13 @@ func enter(root string) error {
 			return fmt.Errorf("move the new root: %w", errors.Join(err, unix.Chdir("/")))
 		}
 		if err := unix.Chroot("."); err != nil {
-			return fmt.Errorf("%w: change the root: %w", errHalf, err)
+			return fmt.Errorf("%w: change the root: %w", errInterrupted, err)
 		}
 	default:
 		return fmt.Errorf("pivot to the new root: %w", errors.Join(err, unix.Chdir("/")))
 	}
 	if err := unix.Chdir("/"); err != nil {
-		return fmt.Errorf("%w: %w", errHalf, err)
+		return fmt.Errorf("%w: %w", errInterrupted, err)
 	}
 	return nil
 }

@@ -18,20 +18,20 @@ const (
 
 // limit sets resource limits. ownUser is true if no other process has this one's user: the thread limit counts all of a
 // user's processes.
-func limit(alone bool) error {
+func limit(ownUser bool) error {
 	set := map[int]uint64{
 		unix.RLIMIT_CORE: 0, unix.RLIMIT_NOFILE: maxFiles, unix.RLIMIT_MSGQUEUE: 0, unix.RLIMIT_RTPRIO: 0, unix.RLIMIT_NICE: 0,
 	}
-	if alone {
+	if ownUser {
 		set[unix.RLIMIT_NPROC] = maxThreads
 	}
 	var errs []error
-	for what, most := range set {
+	for what, bound := range set {
 		var now unix.Rlimit
 		err := unix.Getrlimit(what, &now)
 		if err == nil {
-			most = min(most, now.Max)
-			err = unix.Prlimit(0, what, &unix.Rlimit{Cur: most, Max: most}, nil)
+			bound = min(bound, now.Max)
+			err = unix.Prlimit(0, what, &unix.Rlimit{Cur: bound, Max: bound}, nil)
 		}
 		errs = append(errs, namedErr(fmt.Sprintf("limit %d", what), err))
 	}
@@ -41,7 +41,7 @@ func limit(alone bool) error {
 var errCgo = errors.New("this program was built with cgo, whose threads Go can't reach")
 
 // onAllThreads makes a system call on every thread. Later threads inherit its effect.
-func everywhere(what string, trap, a, b, c uintptr) error {
+func onAllThreads(what string, trap, a, b, c uintptr) error {
 	_, _, e := syscall.AllThreadsSyscall(trap, a, b, c)
 	switch e {
 	case 0:
@@ -67,7 +67,7 @@ func dropBounding() error {
 		if has == 0 {
 			continue
 		}
-		if err := everywhere("empty the bounding set", unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, c, 0); err != nil {
+		if err := onAllThreads("empty the bounding set", unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, c, 0); err != nil {
 			return err
 		}
 	}
@@ -78,15 +78,15 @@ func dropBounding() error {
 func dropCapabilities() error {
 	hdr := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
-	err := everywhere("drop capabilities", unix.SYS_CAPSET, uintptr(unsafe.Pointer(&hdr)), uintptr(unsafe.Pointer(&none)), 0)
+	err := onAllThreads("drop capabilities", unix.SYS_CAPSET, uintptr(unsafe.Pointer(&hdr)), uintptr(unsafe.Pointer(&none)), 0)
 	return errors.Join(err,
-		everywhere("set no_new_privs", unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0),
+		onAllThreads("set no_new_privs", unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0),
 		// No other process of the same user may inspect this one, and it leaves no core dump.
 		namedErr("make the process non-dumpable", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)))
 }
 
 // switchUser changes to the process's own user and groups.
-func become(o Options) error {
+func switchUser(o Options) error {
 	if o.User == 0 {
 		return errors.New(o.WithoutUser)
 	}
@@ -98,7 +98,7 @@ func become(o Options) error {
 		return fmt.Errorf("become group %d: %w", id, err)
 	}
 	if err := syscall.Setresuid(id, id, id); err != nil {
-		return fmt.Errorf("%w: become user %d: %w", errHalf, id, err)
+		return fmt.Errorf("%w: become user %d: %w", errInterrupted, id, err)
 	}
 	return nil
 }

@@ -17,32 +17,32 @@ func TestDecide(t *testing.T) {
 		return raftstate.Assignment{Term: 5, Mode: raftstate.Protected, Primary: a, Replica: b, Spec: s, Waiting: w, Plugging: raftstate.Plugging{Turn: 3, Disk: begun}}
 	}
 	add, remove := raftstate.Hardware{AddDisks: []raftstate.DiskSpec{disk}}, raftstate.Hardware{RemoveDisks: []int{1}}
-	primary := func(v View) View { v.Self, v.Runs, v.Pluggable = a, true, true; return v }
+	primary := func(v View) View { v.Self, v.Running, v.Pluggable = a, true, true; return v }
 	for name, c := range map[string]struct {
 		v     View
 		want  string
 		disks int // that count as the guest's
 	}{
-		"the primary begins":            {primary(View{Guest: guest(one, add, 0), Has: one}), "wants", 1},
-		"and the replica waits":         {View{Self: b, Guest: guest(one, add, 0), Has: one}, "", 1},
-		"the primary has it":            {primary(View{Guest: guest(one, add, 0), Has: two}), "ready", 1},
-		"and has said so":               {primary(View{Guest: guest(one, add, 5), Has: two}), "", 1},
-		"in an earlier term":            {primary(View{Guest: guest(one, add, 4), Has: two}), "ready", 1},
-		"the replica follows":           {View{Self: b, Guest: guest(one, add, 5), Has: one}, "wants", 1},
-		"and can't":                     {View{Self: b, Guest: guest(one, add, 5), Has: one, Lacks: map[uint32]string{3: "no room"}}, "wants, on b: no room", 1},
-		"the replica has it":            {View{Self: b, Guest: guest(one, add, 5), Has: two}, "ready", 1},
-		"and an epoch before its log":   {View{Self: b, Guest: guest(one, add, 5), Has: two, Shown: slot}, "ready", 2},
-		"the spec has it":               {primary(View{Guest: guest(two, raftstate.Hardware{}, 0), Has: two}), "in", 2},
-		"and a late replica has not":    {View{Self: b, Guest: guest(two, raftstate.Hardware{}, 0), Has: one}, "wants", 1},
-		"nor one that is being filled":  {View{Self: raftstate.ProcessID{Host: "b", Incarnation: 9}, Guest: guest(two, raftstate.Hardware{}, 0), Has: one}, "", 1},
-		"it is taken back":              {primary(View{Guest: guest(one, raftstate.Hardware{}, 0), Has: two}), "gone", 1},
-		"a guest of an earlier version": {View{Self: a, Runs: true, Guest: guest(one, add, 0), Has: one}, "does not handle", 1},
-		"a replica is being filled":     {primary(View{Guest: guest(one, add, 0), Has: one, Fills: true}), "is synchronized", 1},
-		"the guest holds on":            {primary(View{Guest: guest(two, remove, 0), Has: two, Shown: slot}), "out, has not yet", 2},
-		"it has let go":                 {primary(View{Guest: guest(two, remove, 0), Has: two}), "out, ready", 2},
-		"a state is not loaded yet":     {View{Self: a, Guest: guest(two, remove, 0), Has: two}, "out", 2},
-		"the replica's epoch has it":    {View{Self: b, Guest: guest(two, remove, 5), Has: two, Shown: slot}, "out", 2},
-		"the replica's epoch has not":   {View{Self: b, Guest: guest(two, remove, 5), Has: two}, "out, ready", 2},
+		"the primary begins":            {primary(View{Guest: guest(one, add, 0), Installed: one}), "wants", 1},
+		"and the replica waits":         {View{Self: b, Guest: guest(one, add, 0), Installed: one}, "", 1},
+		"the primary has it":            {primary(View{Guest: guest(one, add, 0), Installed: two}), "ready", 1},
+		"and has said so":               {primary(View{Guest: guest(one, add, 5), Installed: two}), "", 1},
+		"in an earlier term":            {primary(View{Guest: guest(one, add, 4), Installed: two}), "ready", 1},
+		"the replica follows":           {View{Self: b, Guest: guest(one, add, 5), Installed: one}, "wants", 1},
+		"and can't":                     {View{Self: b, Guest: guest(one, add, 5), Installed: one, OpenErrors: map[uint32]string{3: "no room"}}, "wants, on b: no room", 1},
+		"the replica has it":            {View{Self: b, Guest: guest(one, add, 5), Installed: two}, "ready", 1},
+		"and an epoch before its log":   {View{Self: b, Guest: guest(one, add, 5), Installed: two, Visible: slot}, "ready", 2},
+		"the spec has it":               {primary(View{Guest: guest(two, raftstate.Hardware{}, 0), Installed: two}), "in", 2},
+		"and a late replica has not":    {View{Self: b, Guest: guest(two, raftstate.Hardware{}, 0), Installed: one}, "wants", 1},
+		"nor one that is being filled":  {View{Self: raftstate.ProcessID{Host: "b", Incarnation: 9}, Guest: guest(two, raftstate.Hardware{}, 0), Installed: one}, "", 1},
+		"it is taken back":              {primary(View{Guest: guest(one, raftstate.Hardware{}, 0), Installed: two}), "gone", 1},
+		"a guest of an earlier version": {View{Self: a, Running: true, Guest: guest(one, add, 0), Installed: one}, "does not handle", 1},
+		"a replica is being filled":     {primary(View{Guest: guest(one, add, 0), Installed: one, Syncing: true}), "is synchronized", 1},
+		"the guest holds on":            {primary(View{Guest: guest(two, remove, 0), Installed: two, Visible: slot}), "out, has not yet", 2},
+		"it has let go":                 {primary(View{Guest: guest(two, remove, 0), Installed: two}), "out, ready", 2},
+		"a state is not loaded yet":     {View{Self: a, Guest: guest(two, remove, 0), Installed: two}, "out", 2},
+		"the replica's epoch has it":    {View{Self: b, Guest: guest(two, remove, 5), Installed: two, Visible: slot}, "out", 2},
+		"the replica's epoch has not":   {View{Self: b, Guest: guest(two, remove, 5), Installed: two}, "out, ready", 2},
 	} {
 		var does []string
 		note := func(is bool, word string) {
@@ -52,20 +52,20 @@ func TestDecide(t *testing.T) {
 		}
 		told, ready := c.v.Decide()
 		in, wished := c.v.DesiredStates()[7]
-		note(len(c.v.Gone()) > 0, "gone")
+		note(len(c.v.Obsolete()) > 0, "gone")
 		note(in, "in")
 		note(wished && !in, "out")
 		note(len(ready) > 0, "ready")
 		if told != nil {
 			note(fmt.Sprint(told.Wants) == "[3]", "wants")
-			does = append(does, told.Words()...)
+			does = append(does, told.Descriptions()...)
 		}
 		want := strings.FieldsFunc(c.want, func(r rune) bool { return r == ',' })
 		ok := len(want) == len(does)
 		for i := 0; ok && i < len(want); i++ {
 			ok = strings.Contains(does[i], strings.TrimSpace(want[i]))
 		}
-		if disks := Disks(c.v.Has, c.v.Guest, c.v.Shown); !ok || disks != c.disks {
+		if disks := Disks(c.v.Installed, c.v.Guest, c.v.Visible); !ok || disks != c.disks {
 			t.Errorf("%s: %q with %d disks, want %q with %d", name, does, disks, c.want, c.disks)
 		}
 	}

@@ -2,7 +2,7 @@
 // replica's side (replica.Side), the primary's side (lockstep.Engine), the machine and the disks:
 //
 //	Applied ─> Side ─┬─> ColdStart, Activate ─> begin ─> Engine
-//	                 └─> TakeReplica <──────── final epoch ─┘
+//	                 └─> BecomeReplica <──────── final epoch ─┘
 //
 // The process becomes primary only under an assignment that its host's Raft log has applied. The machine's output
 // passes through the engine, and is dropped while there is none.

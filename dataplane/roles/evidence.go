@@ -12,66 +12,66 @@ import (
 	"github.com/pollux-ha/pollux/replica"
 )
 
-// testifyEvery is the delay before a failover's record is written, and the retry interval while the guest has sent no
+// evidenceDelay is the delay before a failover's record is written, and the retry interval while the guest has sent no
 // frame. The delay keeps the record from competing for the disk with the disk marker, for which the guest's output
 // waits.
-const testifyEvery = 100 * time.Millisecond
+const evidenceDelay = 100 * time.Millisecond
 
-// testimony is a failover record that has not been written yet.
-type testimony struct {
+// failoverRecord is a failover record that has not been written yet.
+type failoverRecord struct {
 	evidence.Survivor
 	engine *lockstep.Engine
-	took   takeover
+	times  failoverTimes
 	timer  *time.Timer
 }
 
-// survived prepares the record of the failover or switchover that brought the guest here.
-func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
+// prepareEvidence prepares the record of the failover or switchover that brought the guest here.
+func (r *Roles) prepareEvidence(a raftstate.Assignment, i *replica.Image) {
 	_, acked, _ := r.side.State()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t := &testimony{engine: r.engine, took: r.takeover, Survivor: evidence.Survivor{
-		Process: r.cfg.Self.String(), Term: a.Term, Mode: a.Mode, Cause: r.takeover.ask.Reason,
-		From: r.before.Primary.String(), FromPrimaryTerm: r.before.PrimaryTerm, FromTerm: r.before.Term,
+	t := &failoverRecord{engine: r.engine, times: r.failover, Survivor: evidence.Survivor{
+		Process: r.cfg.Self.String(), Term: a.Term, Mode: a.Mode, Cause: r.failover.proposal.Reason,
+		From: r.previous.Primary.String(), FromPrimaryTerm: r.previous.PrimaryTerm, FromTerm: r.previous.Term,
 		Acked: acked, Epoch: i.Epoch, Digest: fmt.Sprintf("%x", i.Digest), Resent: len(i.Resend), Injected: len(i.Received), Ran: i.Ran,
 		Restarted: a.Restarts(),
 	}}
 	if a.Mode == raftstate.Protected { // a switchover, not a promotion: the guest has been paused since its final epoch
-		t.took.heard, t.took.asked = 0, i.Arrived
+		t.times.lastReceived, t.times.proposedAt = 0, i.Arrived
 	}
-	r.owed = t
-	t.timer = time.AfterFunc(testifyEvery, func() { r.testify(false) })
+	r.pendingEvidence = t
+	t.timer = time.AfterFunc(evidenceDelay, func() { r.writeEvidence(false) })
 }
 
 // writeEvidence writes the pending record, if any. Unless force is set, it postpones that until the guest's first frame
 // has left or evidence.FrameWait has passed.
-func (r *Roles) testify(now bool) {
+func (r *Roles) writeEvidence(force bool) {
 	r.mu.Lock()
-	t := r.owed
+	t := r.pendingEvidence
 	if t == nil {
 		r.mu.Unlock()
 		return
 	}
 	first := t.engine.FirstFrame()
-	if first == 0 && !now && r.cfg.Clock()-t.took.ran < evidence.FrameWait {
-		t.timer.Reset(testifyEvery)
+	if first == 0 && !force && r.cfg.Clock()-t.times.activatedAt < evidence.FrameWait {
+		t.timer.Reset(evidenceDelay)
 		r.mu.Unlock()
 		return
 	}
 	t.timer.Stop()
-	r.owed = nil
+	r.pendingEvidence = nil
 	r.mu.Unlock()
 	for name, to := range map[string]**int64{"detect": &t.DetectUS, "decide": &t.DecideUS, "activate": &t.ActivateUS, "announce": &t.AnnounceUS} {
-		if d, measured := t.took.phases(first)[name]; measured {
+		if d, measured := t.times.phases(first)[name]; measured {
 			*to = new(d.Microseconds())
 		}
 	}
 	r.cfg.Events.Note(audit.Evidence, t.Detail())
 }
 
-// account logs what this process released as the primary, unless the guest merely stopped.
-func (r *Roles) account(a lockstep.Account) {
-	r.testify(true)
+// logAccount logs what this process released as the primary, unless the guest merely stopped.
+func (r *Roles) logAccount(a lockstep.Account) {
+	r.writeEvidence(true)
 	if a.Outcome == primaryfsm.Stopped {
 		return
 	}

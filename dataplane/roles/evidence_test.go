@@ -59,17 +59,17 @@ func TestRecordsOfATakeover(t *testing.T) {
 		"a frame": {func(b *bench) {
 			time.Sleep(250 * time.Millisecond)
 			b.Outlet.Transmit(0, []byte("reply"))
-			time.Sleep(testifyEvery)
+			time.Sleep(evidenceDelay)
 		}, 250_000, 8, 1},
-		"no frame":     {func(*bench) { time.Sleep(evidence.FrameWait + testifyEvery) }, nil, 0, 1},
+		"no frame":     {func(*bench) { time.Sleep(evidence.FrameWait + evidenceDelay) }, nil, 0, 1},
 		"lost at once": {func(*bench) {}, nil, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, r := newBench(t, diskstate.Mark{}), &records{}
 				b.cfg.Events = r
-				b.before = gives(4, b1)
-				b.takeover.question(raftstate.Command{ID: "q", Term: 4, Reason: "silence"}, time.Hour-time.Second, time.Hour-time.Millisecond)
+				b.previous = gives(4, b1)
+				b.failover.proposed(raftstate.Command{ID: "q", Term: 4, Reason: "silence"}, time.Hour-time.Second, time.Hour-time.Millisecond)
 				if err := (*replicaSide)(&b.Roles).Activate(gives(5, a1), &replica.Image{Epoch: 7}); err != nil {
 					t.Fatal(err)
 				}
@@ -80,7 +80,7 @@ func TestRecordsOfATakeover(t *testing.T) {
 					{"role": "loser", "process": a1, "tenure": 5, "captured": 7, "released": c.released},
 				}
 				r.are(t, want[:c.written]...)
-				b.Take(ipc.Message{Assignment: new(gives(6, b1))})
+				b.Handle(ipc.Message{Assignment: new(gives(6, b1))})
 				r.are(t, want...)
 				b.Stop()
 				r.are(t, want...)

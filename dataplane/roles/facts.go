@@ -17,8 +17,8 @@ func (r *Roles) Facts() (all []ipc.Fact) {
 	if unfit != "" {
 		all = append(all, ipc.Fact{Kind: ipc.FactUnfit, Text: unfit})
 	}
-	if c, asks := r.side.Asking(); asks && c.Kind == raftstate.Promote {
-		all = append(all, ipc.Fact{Kind: ipc.FactAsks, Text: c.Reason})
+	if c, pending := r.side.PendingProposal(); pending && c.Kind == raftstate.Promote {
+		all = append(all, ipc.Fact{Kind: ipc.FactRequestsFailover, Text: c.Reason})
 	}
 	if why := r.side.Suspicion(); why != "" {
 		all = append(all, ipc.Fact{Kind: ipc.FactSuspects, Text: why})

@@ -16,12 +16,12 @@ import (
 // A test write is repeated after testWriteInterval while the primary asks for it, and its result is valid for
 // testWriteValidity.
 const (
-	testEvery = time.Second
-	testValid = 3 * time.Second
+	testWriteInterval = time.Second
+	testWriteValidity = 3 * time.Second
 )
 
-// probeEvery is how often the disks' file systems are probed.
-const probeEvery = 2 * time.Second
+// probeInterval is how often the disks' file systems are probed.
+const probeInterval = 2 * time.Second
 
 // monitor measures this host's CPU and storage, in either role.
 type monitor struct {
@@ -50,12 +50,12 @@ func (m *monitor) Report(testDisk bool) degradation.Report {
 	now := m.cfg.Clock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if testDisk && m.testBegan == 0 && now-m.testEnded >= testEvery {
+	if testDisk && m.testBegan == 0 && now-m.testEnded >= testWriteInterval {
 		m.testBegan = now
 		go m.testWrite()
 	}
 	r := m.host.Report(now)
-	if now-m.testEnded <= testValid {
+	if now-m.testEnded <= testWriteValidity {
 		r.DiskTest = slices.Max(m.testTook[:])
 	} else {
 		clear(m.testTook[:])
@@ -108,9 +108,9 @@ func (m *monitor) facts() (all []ipc.Fact) {
 	return all
 }
 
-// watchVitals samples the host until ctx ends, and logs parts that become degraded.
-func (r *Roles) watchVitals(ctx context.Context) {
-	m, period := &r.monitor, fencing.LookEvery(r.cfg.Timeouts.Silence, r.cfg.Timeouts.Heartbeat)
+// watchHealth samples the host until ctx ends, and logs parts that become degraded.
+func (r *Roles) watchHealth(ctx context.Context) {
+	m, period := &r.monitor, fencing.CheckInterval(r.cfg.Timeouts.Silence, r.cfg.Timeouts.Heartbeat)
 	t := fencing.NewTicker(r.cfg.Clock, period, r.cfg.Self.String())
 	defer t.Stop()
 	var last, used time.Duration
@@ -126,7 +126,7 @@ func (r *Roles) watchVitals(ctx context.Context) {
 			continue
 		}
 		s := degradation.Sample{Now: now, Period: period, Delay: max(0, now-t.Due()), CPUTime: cpu - used, Storage: m.sampleStorage(period), Busy: r.side.Busy()}
-		if now/probeEvery != last/probeEvery {
+		if now/probeInterval != last/probeInterval {
 			m.probeStorage()
 		}
 		last, used = now, cpu

@@ -28,7 +28,7 @@ func (h *primarySide) Propose(c raftstate.Command) {
 		if e := r.evacuation.Load(); e != nil && e.primaryTerm == r.applied.PrimaryTerm && c.Kind == raftstate.Switchover {
 			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
-		r.asked = c
+		r.lastProposal = c
 		r.mu.Unlock()
 	}
 	r.cfg.Propose(c)
@@ -79,12 +79,12 @@ func (h *primarySide) Healed(page int, took time.Duration) {
 
 // ReplicaLost logs the pages that the replica has requested again.
 func (h *primarySide) ReplicaLost(pages []uint32, differs bool) {
-	h.replicaRepaired(incident.MarkMemoryRepair, map[string]any{"what": "replica-memory", "pages": pages, "reason": lostBecause(differs)})
+	h.replicaRepaired(incident.MarkMemoryRepair, map[string]any{"what": "replica-memory", "pages": pages, "reason": lossReason(differs)})
 }
 
 // ReplicaDiskLost logs the disk ranges that the replica has requested again.
 func (h *primarySide) ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool) {
-	h.replicaRepaired(incident.MarkDiskRepair, map[string]any{"what": "replica-disk", "disk": disk, "ranges": ranges, "reason": lostBecause(differs)})
+	h.replicaRepaired(incident.MarkDiskRepair, map[string]any{"what": "replica-disk", "disk": disk, "ranges": ranges, "reason": lossReason(differs)})
 }
 
 func (h *primarySide) replicaRepaired(mark incident.Mark, detail map[string]any) {
@@ -95,7 +95,7 @@ func (h *primarySide) replicaRepaired(mark incident.Mark, detail map[string]any)
 	h.cfg.Changed("")
 }
 
-func lostBecause(differs bool) string {
+func lossReason(differs bool) string {
 	if differs {
 		return "differs"
 	}

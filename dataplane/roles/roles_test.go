@@ -114,13 +114,13 @@ func newBench(t *testing.T, before diskstate.Mark) *bench {
 	began := time.Now()
 	b.Open(Config{
 		Guest: "g", Self: a1, Machine: b.m, Store: b.store, GuestIO: &b.guestIO, Events: noEvents{}, Log: zap.NewNop(),
-		Timeouts: ipc.ProcessConfig{}.WithDefaults().Timeouts,
-		Engine:   lockstep.Config{Dial: func(context.Context, lockstep.Route) (net.Conn, error) { return nil, errors.New("nobody is there") }},
-		Propose:  func(c raftstate.Command) { b.asked <- c },
-		Changed:  func(string) {},
-		Turned:   func() {},
-		End:      func(code int, _ string) { b.ended <- code },
-		Clock:    func() time.Duration { return time.Hour + time.Since(began) },
+		Timeouts:    ipc.ProcessConfig{}.WithDefaults().Timeouts,
+		Engine:      lockstep.Config{Dial: func(context.Context, lockstep.Route) (net.Conn, error) { return nil, errors.New("nobody is there") }},
+		Propose:     func(c raftstate.Command) { b.asked <- c },
+		Changed:     func(string) {},
+		RoleChanged: func() {},
+		End:         func(code int, _ string) { b.ended <- code },
+		Clock:       func() time.Duration { return time.Hour + time.Since(began) },
 	})
 	t.Cleanup(func() {
 		b.Stop()
@@ -217,11 +217,11 @@ func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		b.m.loading = func() {
 			for _, a := range []raftstate.Assignment{gives(6, b1), gives(5, a1)} { // and a daemon goes through its log again
-				b.Take(ipc.Message{Assignment: &a})
+				b.Handle(ipc.Message{Assignment: &a})
 			}
 		}
 		a := gives(5, a1)
-		b.Take(ipc.Message{Assignment: &a})
+		b.Handle(ipc.Message{Assignment: &a})
 		b.endsWith(ipc.ExitReplaced)
 		if !b.m.booted || b.m.started {
 			t.Errorf("booted: %v, and runs: %v", b.m.booted, b.m.started)
@@ -236,7 +236,7 @@ func TestNothingBeginsAfterAStandstill(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		time.Sleep(time.Second) // nobody beats the gate
 		a := gives(5, a1)
-		b.Take(ipc.Message{Assignment: &a})
+		b.Handle(ipc.Message{Assignment: &a})
 		synctest.Wait()
 		if b.m.booted || len(b.asked) == 0 {
 			t.Fatalf("booted: %v, %d questions", b.m.booted, len(b.asked))
@@ -245,7 +245,7 @@ func TestNothingBeginsAfterAStandstill(t *testing.T) {
 		if q.Kind != raftstate.Confirm {
 			t.Fatalf("asked: %+v", q)
 		}
-		b.Take(ipc.Message{Answer: &ipc.Answer{ID: q.ID, Verdict: &raftstate.Verdict{Applied: true, Assignment: a}}})
+		b.Handle(ipc.Message{Answer: &ipc.Answer{ID: q.ID, Verdict: &raftstate.Verdict{Applied: true, Assignment: a}}})
 		synctest.Wait()
 		if !b.m.started {
 			t.Error("it was told that the guest is its own, and does not run it")
@@ -259,12 +259,12 @@ func TestThePrimaryHearsWhatTheProcessHears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		a := gives(5, a1)
-		b.Take(ipc.Message{Assignment: &a})
+		b.Handle(ipc.Message{Assignment: &a})
 		synctest.Wait()
 		var left []string
 		b.m.emitted = func(frame string) { left = append(left, frame) }
 		b.Outlet.Transmit(0, []byte("before"))
-		b.Side().Step(replicafsm.HeardTerm{Term: 9})
+		b.Side().Step(replicafsm.TermReported{Term: 9})
 		synctest.Wait()
 		b.Outlet.Transmit(0, []byte("after"))
 		if !slices.Equal(left, []string{"before"}) {
@@ -296,7 +296,7 @@ func TestTornDisksDoNotStart(t *testing.T) {
 			if c.mark == diskstate.Current {
 				a.CurrentDisk.Term = 1
 			}
-			b.Take(ipc.Message{Assignment: &a})
+			b.Handle(ipc.Message{Assignment: &a})
 			synctest.Wait()
 			if b.m.booted != c.starts || b.m.started != c.starts {
 				t.Errorf("a disk that is %s, with %q accepted: booted %v, runs %v", c.mark, c.accepted, b.m.booted, b.m.started)

@@ -9,9 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// callAheadLimit is how long a switchover waits for the spare connection, which is only an optimization. The guest runs
+// preconnectTimeout is how long a switchover waits for the spare connection, which is only an optimization. The guest runs
 // meanwhile.
-const callAheadLimit = time.Second
+const preconnectTimeout = time.Second
 
 // Switchover requests an exchange of roles if this process is the primary. It first opens the connection that the
 // replica will use to reach this host once it is the primary. Both ends treat that as a stream without a first message,
@@ -22,9 +22,9 @@ func (r *Roles) Switchover() {
 	if e == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), callAheadLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), preconnectTimeout)
 	defer cancel()
-	conn, to, err := e.CallAhead(ctx)
+	conn, to, err := e.Preconnect(ctx)
 	switch {
 	case err != nil:
 		r.log.Info("the new primary of the switchover must open its own connection", zap.Error(err))

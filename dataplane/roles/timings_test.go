@@ -13,18 +13,18 @@ import (
 )
 
 func TestTakeoverPhases(t *testing.T) {
-	phases := func(t takeover) []string {
+	phases := func(t failoverTimes) []string {
 		m := make(map[string]ipc.Summary)
 		t.timings(m, fencing.Boot())
 		return slices.Sorted(maps.Keys(m))
 	}
-	var took takeover
+	var took failoverTimes
 	if p := phases(took); len(p) != 0 {
 		t.Errorf("nothing was taken over: %q", p)
 	}
-	took.question(raftstate.Command{ID: "1", Term: 4}, fencing.Boot()-time.Second, fencing.Boot())
+	took.proposed(raftstate.Command{ID: "1", Term: 4}, fencing.Boot()-time.Second, fencing.Boot())
 	began := took
-	took.question(raftstate.Command{ID: "1", Term: 4}, fencing.Boot(), fencing.Boot()) // it asks again
+	took.proposed(raftstate.Command{ID: "1", Term: 4}, fencing.Boot(), fencing.Boot()) // it asks again
 	if !reflect.DeepEqual(took, began) {
 		t.Error("a question that is put again begins anew")
 	}

@@ -61,7 +61,7 @@ func (m *Machine) ReadScreen(f *display.Frame) error {
 }
 
 // InjectEvent implements display.Machine.
-func (m *Machine) GiveEvent(viewer, number uint64, e display.Event) error {
+func (m *Machine) InjectEvent(viewer, number uint64, e display.Event) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.refusal != nil || number <= m.last[viewer] {
@@ -77,7 +77,7 @@ func (m *Machine) GiveEvent(viewer, number uint64, e display.Event) error {
 }
 
 // ReleaseInput implements display.Machine.
-func (m *Machine) LetGo() {
+func (m *Machine) ReleaseInput() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.note(display.Event{})
@@ -102,7 +102,7 @@ func (m *Machine) Events() []display.Event {
 }
 
 // Expect waits until exactly these events were recorded, and clears them. They must leave nothing held.
-func (m *Machine) Gets(t testing.TB, want ...display.Event) {
+func (m *Machine) Expect(t testing.TB, want ...display.Event) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !slices.Equal(m.Events(), want); time.Sleep(5 * time.Millisecond) {
 		if got := m.Events(); time.Now().After(end) || len(got) > len(want) {
@@ -115,7 +115,7 @@ func (m *Machine) Gets(t testing.TB, want ...display.Event) {
 }
 
 // Proxy is a display.Source that forwards to another, and can inject failures.
-type Way struct {
+type Proxy struct {
 	mu      sync.Mutex
 	to      display.Source
 	cut     context.Context
@@ -124,7 +124,7 @@ type Way struct {
 }
 
 // SetTarget switches to another source, or with nil to none. Calls in progress fail.
-func (w *Way) Lead(to display.Source) *Way {
+func (w *Proxy) SetTarget(to display.Source) *Proxy {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.end != nil {
@@ -136,18 +136,18 @@ func (w *Way) Lead(to display.Source) *Way {
 }
 
 // DropReplies makes the next calls of SendInput fail after the guest has received the input.
-func (w *Way) Swallow(answers int) {
+func (w *Proxy) DropReplies(answers int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.swallow = answers
 }
 
-func (w *Way) ask(ctx context.Context, how func(context.Context, display.Source) error) error {
+func (w *Proxy) forward(ctx context.Context, how func(context.Context, display.Source) error) error {
 	w.mu.Lock()
 	to, cut := w.to, w.cut
 	w.mu.Unlock()
 	if to == nil {
-		return display.ErrAway
+		return display.ErrUnavailable
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -156,22 +156,22 @@ func (w *Way) ask(ctx context.Context, how func(context.Context, display.Source)
 }
 
 // Poll implements display.Source.
-func (w *Way) Look(ctx context.Context, after string, wait time.Duration) (p *display.Picture, err error) {
-	err = w.ask(ctx, func(ctx context.Context, s display.Source) (err error) {
-		p, err = s.Look(ctx, after, wait)
+func (w *Proxy) Poll(ctx context.Context, after string, wait time.Duration) (p *display.Update, err error) {
+	err = w.forward(ctx, func(ctx context.Context, s display.Source) (err error) {
+		p, err = s.Poll(ctx, after, wait)
 		return err
 	})
 	return p, err
 }
 
 // SendInput implements display.Source.
-func (w *Way) Give(ctx context.Context, in display.Input) error {
-	err := w.ask(ctx, func(ctx context.Context, s display.Source) error { return s.Give(ctx, in) })
+func (w *Proxy) SendInput(ctx context.Context, in display.Input) error {
+	err := w.forward(ctx, func(ctx context.Context, s display.Source) error { return s.SendInput(ctx, in) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil && w.swallow > 0 {
 		w.swallow--
-		return display.ErrAway
+		return display.ErrUnavailable
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func (v *session) receive() error {
 		}
 		b, err := v.exchange(nil, n)
 		if err == nil {
-			err = v.take(kind, b)
+			err = v.handle(kind, b)
 		}
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (v *session) receive() error {
 	}
 }
 
-func (v *session) take(kind byte, b []byte) error {
+func (v *session) handle(kind byte, b []byte) error {
 	be := binary.BigEndian
 	u16 := func(at int) int { return int(be.Uint16(b[at:])) }
 	switch kind {
@@ -59,32 +59,32 @@ func (v *session) take(kind byte, b []byte) error {
 		if err != nil {
 			return err
 		}
-		v.change(func() { v.choose(list) })
+		v.change(func() { v.applyEncodings(list) })
 	case updateRequest:
 		v.change(func() {
-			if v.asked = true; b[0] == 0 {
-				v.stain(image.Rect(u16(1), u16(3), u16(1)+u16(5), u16(3)+u16(7)))
+			if v.requested = true; b[0] == 0 {
+				v.markDirty(image.Rect(u16(1), u16(3), u16(1)+u16(5), u16(3)+u16(7)))
 			}
 		})
 	case keyEvent:
 		v.mu.Lock()
 		capsLock := v.capsLock
 		v.mu.Unlock()
-		v.add(v.hands.symbol(be.Uint32(b[3:]), b[0] != 0, capsLock))
+		v.add(v.input.keysym(be.Uint32(b[3:]), b[0] != 0, capsLock))
 	case qemuMessage:
 		if b[0] != 0 {
 			return fmt.Errorf("it has sent QEMU's message %d, which was not offered", b[0])
 		}
-		if place := be.Uint32(b[7:]); place != 0 && place <= 0xff {
-			v.add(v.hands.key(display.Key(place), u16(1) != 0))
+		if scanCode := be.Uint32(b[7:]); scanCode != 0 && scanCode <= 0xff {
+			v.add(v.input.key(display.Key(scanCode), u16(1) != 0))
 		} else {
-			v.add(v.hands.symbol(be.Uint32(b[3:]), u16(1) != 0, false))
+			v.add(v.input.keysym(be.Uint32(b[3:]), u16(1) != 0, false))
 		}
 	case pointerEvent:
 		v.mu.Lock()
 		relative := v.relative
 		v.mu.Unlock()
-		v.add(v.hands.pointer(b[0], image.Pt(u16(1), u16(3)), relative))
+		v.add(v.input.pointer(b[0], image.Pt(u16(1), u16(3)), relative))
 	case cutText: // the guest has no clipboard
 		_, err := io.CopyN(io.Discard, v.in, int64(be.Uint32(b[3:])))
 		return err
@@ -94,7 +94,7 @@ func (v *session) take(kind byte, b []byte) error {
 
 func (v *session) add(events []display.Event) {
 	for _, e := range events {
-		if err := v.typist.Add(e); err != nil {
+		if err := v.queue.Add(e); err != nil {
 			v.lost(err)
 		}
 	}

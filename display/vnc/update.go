@@ -12,31 +12,31 @@ import (
 
 // Rectangle encodings. The negative ones are pseudo-encodings, which announce a viewer's capabilities.
 const (
-	encodingRaw  = 0
-	encodingZRLE = 16
-	resizes      = -223
-	sendsMotions = -257 // QEMU's pointer motion change
-	sendsPlaces  = -258 // QEMU's extended key event
+	encodingRaw           = 0
+	encodingZRLE          = 16
+	resizes               = -223
+	encodingPointerMotion = -257 // QEMU's pointer motion change
+	encodingExtendedKey   = -258 // QEMU's extended key event
 
-	zrleTile  = 64
-	stainsMax = 32 // more are merged into one
+	zrleTile      = 64
+	maxDirtyRects = 32 // more are merged into one
 )
 
 // format is a viewer's pixel format (RFC 6143, 7.4).
 type format struct {
 	bits, depth byte
 	big         bool
-	most        [3]uint16 // of red, green and blue
+	maxValue    [3]uint16 // of red, green and blue
 	shift       [3]byte
 }
 
-var native = format{bits: 32, depth: 24, most: [3]uint16{255, 255, 255}, shift: [3]byte{16, 8, 0}}
+var native = format{bits: 32, depth: 24, maxValue: [3]uint16{255, 255, 255}, shift: [3]byte{16, 8, 0}}
 
 // append appends the wire form of a little-endian format.
 func (f format) append(b []byte) []byte {
 	b = append(b, f.bits, f.depth, 0, 1)
-	for _, most := range f.most {
-		b = binary.BigEndian.AppendUint16(b, most)
+	for _, maxValue := range f.maxValue {
+		b = binary.BigEndian.AppendUint16(b, maxValue)
 	}
 	return append(append(b, f.shift[:]...), 0, 0, 0)
 }
@@ -46,8 +46,8 @@ func parseFormat(b []byte) (format, error) {
 	if b[3] == 0 {
 		return f, errors.New("it requests a palette: set it to full colour")
 	}
-	for i := range f.most {
-		f.most[i] = binary.BigEndian.Uint16(b[4+2*i:])
+	for i := range f.maxValue {
+		f.maxValue[i] = binary.BigEndian.Uint16(b[4+2*i:])
 	}
 	if f.bits != 8 && f.bits != 16 && f.bits != 32 {
 		return f, fmt.Errorf("it requests %d bits per pixel: 8, 16 and 32 are supported", f.bits)
@@ -70,8 +70,8 @@ func (f format) used(zrle bool) (from, to int) {
 }
 
 func (f format) value(rgb []byte) (v uint32) {
-	for i, most := range f.most {
-		v |= (uint32(rgb[i])*uint32(most) + 127) / 255 << f.shift[i]
+	for i, maxValue := range f.maxValue {
+		v |= (uint32(rgb[i])*uint32(maxValue) + 127) / 255 << f.shift[i]
 	}
 	return v
 }
@@ -96,11 +96,11 @@ func (f format) pixels(b []byte, p *image.RGBA, r image.Rectangle, zrle bool) []
 
 // updates tracks a viewer's dirty regions and its encoding preferences.
 type updates struct {
-	format  format
-	size    image.Rectangle // the screen size that the viewer knows
-	asked   bool            // the viewer is waiting for an update
-	stains  []image.Rectangle
-	accepts []int32 // extensions not yet confirmed to the viewer
+	format    format
+	size      image.Rectangle // the screen size that the viewer knows
+	requested bool            // the viewer is waiting for an update
+	dirty     []image.Rectangle
+	accepts   []int32 // extensions not yet confirmed to the viewer
 
 	zrle, resizes, relative bool
 
@@ -109,36 +109,36 @@ type updates struct {
 }
 
 // applyEncodings applies the viewer's list of encodings.
-func (u *updates) choose(list []byte) {
+func (u *updates) applyEncodings(list []byte) {
 	var can []int32
 	for ; len(list) > 0; list = list[4:] {
 		can = append(can, int32(binary.BigEndian.Uint32(list)))
 	}
 	zrle, raw := slices.Index(can, encodingZRLE), slices.Index(can, encodingRaw)
 	u.zrle = zrle >= 0 && (raw < 0 || zrle < raw)
-	u.resizes, u.relative = slices.Contains(can, resizes), slices.Contains(can, sendsMotions)
-	u.accepts = slices.DeleteFunc([]int32{sendsMotions, sendsPlaces}, func(e int32) bool { return !slices.Contains(can, e) })
+	u.resizes, u.relative = slices.Contains(can, resizes), slices.Contains(can, encodingPointerMotion)
+	u.accepts = slices.DeleteFunc([]int32{encodingPointerMotion, encodingExtendedKey}, func(e int32) bool { return !slices.Contains(can, e) })
 }
 
 // markDirty marks rectangles to be sent again.
-func (u *updates) stain(all ...image.Rectangle) {
+func (u *updates) markDirty(all ...image.Rectangle) {
 	for _, r := range all {
-		if slices.ContainsFunc(u.stains, r.In) {
+		if slices.ContainsFunc(u.dirty, r.In) {
 			continue
 		}
-		u.stains = append(slices.DeleteFunc(u.stains, func(s image.Rectangle) bool { return s.In(r) }), r)
-		if len(u.stains) > stainsMax {
-			for _, s := range u.stains {
+		u.dirty = append(slices.DeleteFunc(u.dirty, func(s image.Rectangle) bool { return s.In(r) }), r)
+		if len(u.dirty) > maxDirtyRects {
+			for _, s := range u.dirty {
 				r = r.Union(s)
 			}
-			u.stains = append(u.stains[:0], r)
+			u.dirty = append(u.dirty[:0], r)
 		}
 	}
 }
 
 // update returns the next update message, or nil if none is due. A viewer that can't resize gets the part that fits.
 func (u *updates) update(p *image.RGBA) []byte {
-	if !u.asked {
+	if !u.requested {
 		return nil
 	}
 	be := binary.BigEndian
@@ -154,10 +154,10 @@ func (u *updates) update(p *image.RGBA) []byte {
 	}
 	u.accepts = nil
 	if u.resizes && u.size != p.Rect {
-		u.size, u.stains = p.Rect, []image.Rectangle{p.Rect}
+		u.size, u.dirty = p.Rect, []image.Rectangle{p.Rect}
 		head(u.size, resizes) // must be last in an update
 	} else {
-		for _, r := range u.stains {
+		for _, r := range u.dirty {
 			switch r = r.Intersect(u.size).Intersect(p.Rect); {
 			case r.Empty():
 			case u.zrle:
@@ -168,12 +168,12 @@ func (u *updates) update(p *image.RGBA) []byte {
 				b = u.format.pixels(b, p, r, false)
 			}
 		}
-		u.stains = nil
+		u.dirty = nil
 	}
 	if n == 0 {
 		return nil
 	}
-	u.asked = false
+	u.requested = false
 	be.PutUint16(b[2:], n)
 	return b
 }

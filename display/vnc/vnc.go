@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	viewersMax = 8
+	maxViewers = 8
 	// ioTimeout is how long a viewer may take for the handshake, and to accept an update.
-	takeWithin = 30 * time.Second
-	lookWait   = 5 * time.Second        // of one long poll
-	lookAgain  = 250 * time.Millisecond // after a failed poll
+	ioTimeout  = 30 * time.Second
+	pollWait   = 5 * time.Second        // of one long poll
+	retryDelay = 250 * time.Millisecond // after a failed poll
 	// dimAfter is how long the guest may be unavailable before its last frame is dimmed.
 	dimAfter = 2 * time.Second
 )
@@ -34,7 +34,7 @@ const (
 type Server struct {
 	Source display.Source
 	Name   string       // the title of a viewer's window
-	Tell   func(string) // gets messages for the user; called concurrently
+	Notify func(string) // gets messages for the user; called concurrently
 }
 
 // Serve accepts viewers until ctx is done. It closes l.
@@ -45,7 +45,7 @@ func (s Server) Serve(ctx context.Context, l net.Listener) error {
 	defer cancel()
 	defer l.Close()
 	context.AfterFunc(ctx, func() { l.Close() })
-	places := make(chan struct{}, viewersMax)
+	slots := make(chan struct{}, maxViewers)
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -55,16 +55,16 @@ func (s Server) Serve(ctx context.Context, l net.Listener) error {
 			return fmt.Errorf("wait for a viewer: %w", err)
 		}
 		select {
-		case places <- struct{}{}:
+		case slots <- struct{}{}:
 			viewers.Go(func() {
-				defer func() { <-places }()
+				defer func() { <-slots }()
 				if err := s.serve(ctx, c); err != nil && !errors.Is(err, io.EOF) && ctx.Err() == nil {
-					s.Tell(fmt.Sprintf("a viewer's connection has ended: %v", err))
+					s.Notify(fmt.Sprintf("a viewer's connection has ended: %v", err))
 				}
 			})
 		default:
 			c.Close()
-			s.Tell(fmt.Sprintf("a viewer was rejected: %d are connected", viewersMax))
+			s.Notify(fmt.Sprintf("a viewer was rejected: %d are connected", maxViewers))
 		}
 	}
 }
@@ -72,14 +72,14 @@ func (s Server) Serve(ctx context.Context, l net.Listener) error {
 // session is one viewer's connection.
 type session struct {
 	Server
-	conn   net.Conn
-	in     *bufio.Reader
-	typist *display.Typist
-	hands  hands         // owned by the reading goroutine
-	wake   chan struct{} // capacity 1: there may be something to send
+	conn  net.Conn
+	in    *bufio.Reader
+	queue *display.InputQueue
+	input inputState    // owned by the reading goroutine
+	wake  chan struct{} // capacity 1: there may be something to send
 
 	mu       sync.Mutex // guards all below
-	picture  *image.RGBA
+	image    *image.RGBA
 	capsLock bool
 	ring     bool // a bell is pending
 	updates
@@ -89,27 +89,27 @@ func (s Server) serve(ctx context.Context, conn net.Conn) error {
 	open, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	context.AfterFunc(open, func() { conn.Close() })
-	v := &session{Server: s, conn: conn, in: bufio.NewReader(conn), typist: display.NewTypist(s.Source), wake: make(chan struct{}, 1)}
-	v.picture = image.NewRGBA(image.Rect(0, 0, 640, 480)) // in case the guest is not running yet
-	first, cancel := context.WithTimeout(open, lookWait)
-	after, _ := v.look(first, "") // follow retries, and reports errors
+	v := &session{Server: s, conn: conn, in: bufio.NewReader(conn), queue: display.NewInputQueue(s.Source), wake: make(chan struct{}, 1)}
+	v.image = image.NewRGBA(image.Rect(0, 0, 640, 480)) // in case the guest is not running yet
+	first, cancel := context.WithTimeout(open, pollWait)
+	after, _ := v.poll(first, "") // follow retries, and reports errors
 	cancel()
-	if err := v.greet(); err != nil {
+	if err := v.handshake(); err != nil {
 		return err
 	}
 	var all sync.WaitGroup
 	all.Go(func() { v.follow(open, after) })
 	all.Go(func() { end(v.send(open)) })
-	all.Go(func() { v.typist.Run(ctx, open.Done(), v.lost) })
+	all.Go(func() { v.queue.Run(ctx, open.Done(), v.lost) })
 	end(v.receive())
 	all.Wait()
 	return context.Cause(open)
 }
 
 // handshake negotiates version and security, and describes the screen (RFC 6143, 7.1 and 7.3).
-func (v *session) greet() error {
+func (v *session) handshake() error {
 	const none = 1
-	_ = v.conn.SetDeadline(time.Now().Add(takeWithin))
+	_ = v.conn.SetDeadline(time.Now().Add(ioTimeout))
 	defer func() { _ = v.conn.SetDeadline(time.Time{}) }()
 	version, err := v.exchange([]byte("RFB 003.008\n"), 12)
 	if err != nil {
@@ -134,7 +134,7 @@ func (v *session) greet() error {
 	if _, err := v.exchange(next, 1); err != nil { // the shared flag is ignored: sessions are always shared
 		return err
 	}
-	v.size, v.format = v.picture.Rect, native
+	v.size, v.format = v.image.Rect, native
 	b := binary.BigEndian.AppendUint16(nil, uint16(v.size.Dx()))
 	b = binary.BigEndian.AppendUint16(b, uint16(v.size.Dy()))
 	b = binary.BigEndian.AppendUint32(native.append(b), uint32(len(v.Name)))
@@ -143,9 +143,9 @@ func (v *session) greet() error {
 }
 
 // exchange writes msg, and reads n bytes.
-func (v *session) exchange(say []byte, n int) ([]byte, error) {
-	if len(say) > 0 {
-		if _, err := v.conn.Write(say); err != nil {
+func (v *session) exchange(msg []byte, n int) ([]byte, error) {
+	if len(msg) > 0 {
+		if _, err := v.conn.Write(msg); err != nil {
 			return nil, err
 		}
 	}
@@ -166,16 +166,16 @@ func (v *session) change(f func()) {
 }
 
 // poll updates the picture, and returns its cursor.
-func (v *session) look(ctx context.Context, after string) (next string, err error) {
-	p, err := v.Source.Look(ctx, after, lookWait)
+func (v *session) poll(ctx context.Context, after string) (next string, err error) {
+	p, err := v.Source.Poll(ctx, after, pollWait)
 	if err != nil {
 		return "", err
 	}
 	v.change(func() {
-		picture, changed, e := p.Draw(v.picture)
+		frame, changed, e := p.Draw(v.image)
 		if err = e; err == nil {
-			v.picture, v.capsLock, next = picture, p.CapsLock, p.Next
-			v.stain(changed...)
+			v.image, v.capsLock, next = frame, p.CapsLock, p.Next
+			v.markDirty(changed...)
 		}
 	})
 	return next, err
@@ -185,41 +185,41 @@ func (v *session) look(ctx context.Context, after string) (next string, err erro
 // one.
 func (v *session) follow(ctx context.Context, after string) {
 	var failed time.Time
-	for told := false; ctx.Err() == nil; {
+	for notified := false; ctx.Err() == nil; {
 		var err error
-		if after, err = v.look(ctx, after); err == nil {
-			if told {
-				v.Tell("the screen is available again")
+		if after, err = v.poll(ctx, after); err == nil {
+			if notified {
+				v.Notify("the screen is available again")
 			}
-			failed, told = time.Time{}, false
+			failed, notified = time.Time{}, false
 			continue
 		}
 		if failed.IsZero() {
 			failed = time.Now()
 		}
-		if !told && time.Since(failed) >= dimAfter && ctx.Err() == nil {
-			told = true
+		if !notified && time.Since(failed) >= dimAfter && ctx.Err() == nil {
+			notified = true
 			v.change(v.dim)
-			v.Tell(fmt.Sprintf("the screen is temporarily unavailable: %v", err))
+			v.Notify(fmt.Sprintf("the screen is temporarily unavailable: %v", err))
 		}
 		select {
-		case <-time.After(lookAgain):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
 func (v *session) dim() {
-	for i := range v.picture.Pix {
-		v.picture.Pix[i] /= 3
+	for i := range v.image.Pix {
+		v.image.Pix[i] /= 3
 	}
-	v.stain(v.picture.Rect)
+	v.markDirty(v.image.Rect)
 }
 
 // lost reports input that may not have arrived.
 func (v *session) lost(err error) {
 	v.change(func() { v.ring = true })
-	v.Tell(fmt.Sprintf("what you typed last may not have arrived: %v", err))
+	v.Notify(fmt.Sprintf("what you typed last may not have arrived: %v", err))
 }
 
 // send writes the updates that the viewer has requested, as they become available.
@@ -232,7 +232,7 @@ func (v *session) send(ctx context.Context) error {
 			return nil
 		}
 		v.mu.Lock()
-		b := v.update(v.picture)
+		b := v.update(v.image)
 		if v.ring {
 			b, v.ring = append(b, bell), false
 		}
@@ -240,7 +240,7 @@ func (v *session) send(ctx context.Context) error {
 		if len(b) == 0 {
 			continue
 		}
-		_ = v.conn.SetWriteDeadline(time.Now().Add(takeWithin))
+		_ = v.conn.SetWriteDeadline(time.Now().Add(ioTimeout))
 		if _, err := v.conn.Write(b); err != nil {
 			return err
 		}

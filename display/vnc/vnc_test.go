@@ -26,7 +26,7 @@ type viewer struct {
 	*testing.T
 	net.Conn
 	m       *displaytest.Machine
-	way     *displaytest.Way
+	way     *displaytest.Proxy
 	told    chan string
 	over    chan error
 	picture *image.RGBA
@@ -36,10 +36,10 @@ type viewer struct {
 func connect(t *testing.T, version string) *viewer {
 	t.Helper()
 	mine, theirs := net.Pipe()
-	v := &viewer{T: t, Conn: mine, m: &displaytest.Machine{}, way: &displaytest.Way{}, told: make(chan string, 100), over: make(chan error, 1)}
+	v := &viewer{T: t, Conn: mine, m: &displaytest.Machine{}, way: &displaytest.Proxy{}, told: make(chan string, 100), over: make(chan error, 1)}
 	t.Cleanup(func() { mine.Close() })
 	v.m.Show(displaytest.Pattern(100, 70, 0))
-	s := Server{Source: v.way.Lead(display.NewMonitor(v.m, display.Unprotected)), Name: "g", Tell: func(text string) { v.told <- text }}
+	s := Server{Source: v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected)), Name: "g", Notify: func(text string) { v.told <- text }}
 	go func() { v.over <- s.serve(t.Context(), theirs) }()
 	v.expect("RFB 003.008\n")
 	if v.say([]byte(version)); version == "RFB 003.003\n" {
@@ -125,30 +125,30 @@ func (v *viewer) place(k display.Key, down uint16) {
 func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := connect(t, "RFB 003.008\n")
-		v.can(encodingRaw, encodingZRLE, resizes, sendsPlaces)
+		v.can(encodingRaw, encodingZRLE, resizes, encodingExtendedKey)
 		v.update(false)
 		v.sees(displaytest.Pattern(100, 70, 0))
 		larger := displaytest.Pattern(130, 80, 1)
 		v.m.Show(larger)
 		v.update(true)
 		v.update(true)
-		if v.sees(larger); !slices.Equal(v.heard, []int32{sendsPlaces, resizes}) {
+		if v.sees(larger); !slices.Equal(v.heard, []int32{encodingExtendedKey, resizes}) {
 			t.Errorf("it has heard of %v", v.heard)
 		}
 
-		v.way.Lead(nil)
+		v.way.SetTarget(nil)
 		v.place(0x56, 1)
 		v.place(0x56, 0)
 		v.update(true)
 		if told := <-v.told; v.picture.Pix[2] != larger.Pix[2]/3 || !strings.Contains(told, "the screen is temporarily unavailable") {
 			t.Errorf("the old picture is not dimmed, or told is %q", told)
 		}
-		v.way.Swallow(1)
-		v.way.Lead(display.NewMonitor(v.m, display.Unprotected))
+		v.way.DropReplies(1)
+		v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected))
 		v.update(true)
 		v.sees(larger)
 		time.Sleep(time.Second)
-		v.m.Gets(t, event{Key: 0x56})
+		v.m.Expect(t, event{Key: 0x56})
 
 		v.m.Refuse(display.ErrOff)
 		v.place(0x1e, 1)
@@ -157,7 +157,7 @@ func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 		v.place(display.Extended|0x38, 1)
 		v.Close()
 		<-v.over
-		v.m.Gets(t, event{Hold: display.RightAlt}, event{})
+		v.m.Expect(t, event{Hold: display.RightAlt}, event{})
 	})
 }
 
@@ -180,7 +180,7 @@ func TestOldViewers(t *testing.T) {
 
 func TestPixelFormats(t *testing.T) {
 	p := &image.RGBA{Pix: []byte{0xff, 0x84, 0x10, 0xff}, Stride: 4, Rect: image.Rect(0, 0, 1, 1)}
-	full := native.most
+	full := native.maxValue
 	for name, c := range map[string]struct {
 		format    format
 		raw, zrle string
@@ -220,10 +220,10 @@ func TestKeysByTheirMeaning(t *testing.T) {
 		"F10 and the keypad's 0": {[]uint32{0xffc7, 0xffb0}, false, []event{{Key: 0x44}, {Key: 0x0b}}},
 		"what America lacks":     {[]uint32{0xfc, 0x10020ac, 0}, false, nil},
 	} {
-		var h hands
+		var h inputState
 		var got []event
 		for _, symbol := range c.down {
-			got = append(got, h.symbol(symbol, true, c.capsLock)...)
+			got = append(got, h.keysym(symbol, true, c.capsLock)...)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %+v", name, got)
@@ -232,7 +232,7 @@ func TestKeysByTheirMeaning(t *testing.T) {
 }
 
 func TestPointer(t *testing.T) {
-	var h hands
+	var h inputState
 	got := slices.Concat(
 		h.pointer(0, image.Pt(300, 300), false), h.pointer(2, image.Pt(310, 295), false), h.pointer(16, image.Pt(310, 295), false),
 		h.pointer(0, image.Pt(310, 295), true), h.pointer(0, image.Pt(0x7fff-2, 0x7fff+3), true))
@@ -247,7 +247,7 @@ type checked struct {
 	t *testing.T
 }
 
-func (c checked) Give(_ context.Context, in display.Input) error {
+func (c checked) SendInput(_ context.Context, in display.Input) error {
 	if err := in.Check(); err != nil {
 		c.t.Error(err)
 	}
@@ -266,7 +266,7 @@ func FuzzViewer(f *testing.F) {
 			mine, theirs := net.Pipe()
 			go func() { _, _ = io.Copy(io.Discard, mine) }()
 			go func() { _, _ = mine.Write(said); synctest.Wait(); mine.Close() }()
-			s := Server{Source: checked{display.NewMonitor(m, display.Unprotected), t}, Tell: func(string) {}}
+			s := Server{Source: checked{display.NewMonitor(m, display.Unprotected), t}, Notify: func(string) {}}
 			if s.serve(t.Context(), theirs) == nil {
 				t.Error("the connection has ended without a reason")
 			}

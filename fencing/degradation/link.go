@@ -89,4 +89,4 @@ func (l *Link) Degraded(now time.Duration, primary Host, replica Report) bool {
 
 // ResetDelays forgets the recent delays of a link that is being abandoned, so that it is evaluated afresh when it is
 // used again.
-func (l *Link) Forgive() { l.Delayed, l.Slow, l.late, l.streak = Level{}, Level{}, false, 0 }
+func (l *Link) ResetDelays() { l.Delayed, l.Slow, l.late, l.streak = Level{}, Level{}, false, 0 }

@@ -60,7 +60,7 @@ func TestCutIsVerified(t *testing.T) {
 	if p, err := d.Status(t.Context()); err != nil || p != PowerOn {
 		t.Fatalf("%q %v", p, err)
 	}
-	if err := d.Cut(t.Context()); err != nil {
+	if err := d.PowerOff(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := d.Status(t.Context()); err != nil || p != PowerOff || m.get("power") != "off" {
@@ -74,7 +74,7 @@ func TestCutIsVerified(t *testing.T) {
 func TestAFailedOrderIsGivenAgain(t *testing.T) {
 	m, d := newMachine(t, "on")
 	m.set("fail", "2")
-	if err := d.Cut(t.Context()); err != nil || m.get("power") != "off" {
+	if err := d.PowerOff(t.Context()); err != nil || m.get("power") != "off" {
 		t.Fatalf("%v, and the machine is %s", err, m.get("power"))
 	}
 	if got := m.log(); got != "off status off status off status" {
@@ -86,7 +86,7 @@ func TestAFailedOrderIsGivenAgain(t *testing.T) {
 func TestAFailureOfTheOrderAlone(t *testing.T) {
 	m, d := newMachine(t, "off")
 	m.set("fail", "100")
-	if err := d.Cut(t.Context()); err != nil {
+	if err := d.PowerOff(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := m.log(); got != "off status" {
@@ -115,7 +115,7 @@ func TestWhatIsNotConfirmedIsAFailure(t *testing.T) {
 				// The state stays another, and is asked for until there is no time any more: let that be soon.
 				d.Timeout = 200 * time.Millisecond
 			}
-			err := d.Cut(ctx)
+			err := d.PowerOff(ctx)
 			if !errors.Is(err, ErrNotVerified) {
 				t.Fatalf("%v", err)
 			}
@@ -141,7 +141,7 @@ func TestTimeoutIsAFailure(t *testing.T) {
 	d.Timeout = time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := d.Cut(ctx); !errors.Is(err, context.Canceled) {
+	if err := d.PowerOff(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("with its time over: %v", err)
 	}
 }
@@ -227,13 +227,13 @@ func TestDebiansDummy(t *testing.T) {
 	if err := d.Monitor(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if err := d.Cut(t.Context()); err != nil {
+	if err := d.PowerOff(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := d.Status(t.Context()); err != nil || p != PowerOff {
 		t.Fatalf("%q %v", p, err)
 	}
-	if err := d.Raise(t.Context()); err != nil {
+	if err := d.PowerOn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if xml, err := d.Metadata(t.Context()); err != nil || !strings.Contains(xml, "status_file") {

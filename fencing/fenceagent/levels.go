@@ -49,20 +49,20 @@ func (l Levels) Name() string {
 }
 
 // nonPowerAgents cut a host off from a network or a disk, or only check something. The host keeps running.
-var elsewhere = []string{
+var nonPowerAgents = []string{
 	"fence_ack_manual", "fence_aws_vpc", "fence_aws_vpc_net", "fence_brocade", "fence_cisco_mds", "fence_compute", "fence_crosslink", "fence_evacuate", "fence_heuristics_ping",
 	"fence_ifmib", "fence_mpath", "fence_sanbox2", "fence_scsi",
 }
 
 // CutPower reports whether all devices switch power. Only then does their "off" mean that the host is off.
 func (l Levels) CutPower() bool {
-	return !slices.ContainsFunc(slices.Concat(l...), func(d Device) bool { return slices.Contains(elsewhere, filepath.Base(d.Path)) })
+	return !slices.ContainsFunc(slices.Concat(l...), func(d Device) bool { return slices.Contains(nonPowerAgents, filepath.Base(d.Path)) })
 }
 
 // PowerOff switches the host off. It returns nil only once all devices of a level have reported off at the same time.
-func (l Levels) Cut(ctx context.Context) error {
+func (l Levels) PowerOff(ctx context.Context) error {
 	return l.first(ctx, func(b Bank) (bool, error) {
-		err := b.cut(ctx)
+		err := b.powerOff(ctx)
 		return err == nil, err
 	})
 }
@@ -70,11 +70,11 @@ func (l Levels) Cut(ctx context.Context) error {
 // Cycle switches the host off and on again. off is true if it was confirmed to be off in between.
 func (l Levels) Cycle(ctx context.Context) (off bool, err error) {
 	err = l.first(ctx, func(b Bank) (bool, error) {
-		if err := b.cut(ctx); err != nil {
+		if err := b.powerOff(ctx); err != nil {
 			return false, err
 		}
 		off = true
-		return true, b.each(func(d Device) error { return d.Raise(ctx) })
+		return true, b.each(func(d Device) error { return d.PowerOn(ctx) })
 	})
 	return off, err
 }
@@ -107,8 +107,8 @@ func (l Levels) first(ctx context.Context, try func(Bank) (done bool, err error)
 
 // powerOff switches all devices off concurrently. One may have been switched on again before another finished, so all
 // are queried once more at the end.
-func (b Bank) cut(ctx context.Context) error {
-	if err := b.each(func(d Device) error { return d.Cut(ctx) }); err != nil || len(b) == 1 {
+func (b Bank) powerOff(ctx context.Context) error {
+	if err := b.each(func(d Device) error { return d.PowerOff(ctx) }); err != nil || len(b) == 1 {
 		return err
 	}
 	switch is, err := b.status(ctx); {

@@ -20,7 +20,7 @@ func TestTwoPowerSupplies(t *testing.T) {
 	power(PowerOn)
 	m1.set("power", "off")
 	power(PowerOn)
-	if err := l.Cut(t.Context()); err != nil {
+	if err := l.PowerOff(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if m1.get("power") != "off" || m2.get("power") != "off" {
@@ -32,7 +32,7 @@ func TestTwoPowerSupplies(t *testing.T) {
 	}
 	m2.set("deaf", "100")
 	d2.Timeout = 1 // it is asked once after each order
-	if err := (Levels{{d1, d2}}).Cut(t.Context()); err == nil {
+	if err := (Levels{{d1, d2}}).PowerOff(t.Context()); err == nil {
 		t.Error("off, though one device has done nothing")
 	}
 }
@@ -42,7 +42,7 @@ func TestOffAtTheSameTime(t *testing.T) {
 	m1, d1 := newMachine(t, "on")
 	m2, d2 := newMachine(t, "on")
 	m2.set("wakes", m1.dir)
-	if err := (Levels{{d1, d2}}).Cut(t.Context()); !errors.Is(err, ErrNotVerified) {
+	if err := (Levels{{d1, d2}}).PowerOff(t.Context()); !errors.Is(err, ErrNotVerified) {
 		t.Errorf("off, though one device is %s: %v", m1.get("power"), err)
 	}
 }
@@ -68,12 +68,12 @@ func TestTheNextLevelIsTried(t *testing.T) {
 	strip, d2 := newMachine(t, "on")
 	board.set("fail", "100")
 	l := Levels{{d1}, {d2}}
-	if err := l.Cut(t.Context()); err != nil || strip.get("power") != "off" {
+	if err := l.PowerOff(t.Context()); err != nil || strip.get("power") != "off" {
 		t.Errorf("%v, the strip is %s", err, strip.get("power"))
 	}
 	strip.set("power", "on")
 	strip.set("fail", "100")
-	if err := l.Cut(t.Context()); err == nil || strings.Count(err.Error(), "not now") < 2 {
+	if err := l.PowerOff(t.Context()); err == nil || strings.Count(err.Error(), "not now") < 2 {
 		t.Errorf("both have failed: %v", err)
 	}
 }

@@ -9,23 +9,23 @@ import (
 
 // PowerOff switches the host off, and returns nil only once the agent has confirmed that. A failed command does not
 // matter if the host turns out to be off.
-func (d Device) Cut(ctx context.Context) error { return d.bring(ctx, Off, PowerOff) }
+func (d Device) PowerOff(ctx context.Context) error { return d.switchTo(ctx, Off, PowerOff) }
 
 // PowerOn switches the host on, and returns nil once the agent has confirmed that.
-func (d Device) Raise(ctx context.Context) error { return d.bring(ctx, On, PowerOn) }
+func (d Device) PowerOn(ctx context.Context) error { return d.switchTo(ctx, On, PowerOn) }
 
 // Cycle switches the host off and on again. off is true if it was confirmed to be off in between, which is what counts.
 // err is then why it is not on again. The agent's own "reboot" is not used, because afterwards a host that was off
 // can't be told from one that never was.
 func (d Device) Cycle(ctx context.Context) (off bool, err error) {
-	if err := d.Cut(ctx); err != nil {
+	if err := d.PowerOff(ctx); err != nil {
 		return false, err
 	}
-	return true, d.Raise(ctx)
+	return true, d.PowerOn(ctx)
 }
 
 // switchTo issues a command until the host has the desired state, at most 1+Retries times.
-func (d Device) bring(ctx context.Context, a Action, want Power) error {
+func (d Device) switchTo(ctx context.Context, a Action, want Power) error {
 	var errs []error
 	for try := 0; try <= d.Retries; try++ {
 		if try > 0 && !wait(ctx, d.Poll) {
@@ -40,11 +40,11 @@ func (d Device) bring(ctx context.Context, a Action, want Power) error {
 		}
 		// After an accepted command the host may need a few seconds to switch. After a refused one there is nothing to
 		// wait for.
-		is, asked := d.becomes(ctx, want, err == nil)
+		is, statusErr := d.awaitState(ctx, want, err == nil)
 		if is {
 			return nil
 		}
-		errs = append(errs, asked)
+		errs = append(errs, statusErr)
 		if ctx.Err() != nil {
 			break
 		}
@@ -57,7 +57,7 @@ func (d Device) bring(ctx context.Context, a Action, want Power) error {
 
 // awaitState queries the state once or, if poll is true, until it is the desired one. The timeout is that of one agent
 // run.
-func (d Device) becomes(ctx context.Context, want Power, patience bool) (bool, error) {
+func (d Device) awaitState(ctx context.Context, want Power, poll bool) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	for {
@@ -70,7 +70,7 @@ func (d Device) becomes(ctx context.Context, want Power, patience bool) (bool, e
 		case !errors.Is(err, ErrTimeout):
 			return false, err // asking again at once would give the same answer
 		}
-		if !patience || !wait(ctx, d.Poll) {
+		if !poll || !wait(ctx, d.Poll) {
 			return false, err
 		}
 	}

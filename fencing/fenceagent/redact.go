@@ -16,7 +16,7 @@ import (
 // each layer is searched for the input.
 
 const (
-	struckOut = "[...]"
+	redactedText = "[...]"
 	// shortValue is the length, in bytes, below which a value occurs in ordinary words by chance. It is masked only
 	// where it stands alone: masking it inside words would make the text unreadable, and would show what the value is.
 	shortValue = 4
@@ -25,20 +25,20 @@ const (
 	// pieceBytes is the length of the pieces in which a longer value, such as a private key, is searched for.
 	pieceBytes = 256
 	// maxSearchBytes bounds the text that is searched. It is much more than an error ever quotes.
-	looksAt = 16 << 10
+	maxSearchBytes = 16 << 10
 	// maxLayers is how many nested encodings are decoded.
-	layersMax = 3
+	maxLayers = 3
 )
 
 // redact masks an agent's input in its output.
 func (d Device) redact(text string) string {
-	text = text[:min(len(text), looksAt)]
-	s := search{struck: make([]bool, len(text)), seen: map[string]bool{}}
+	text = text[:min(len(text), maxSearchBytes)]
+	s := search{masked: make([]bool, len(text)), seen: map[string]bool{}}
 	for _, secret := range d.Secrets {
 		s.needles = append(s.needles, needles(secret)...)
 		if len(secret) < shortValue { // too short to have a recognizable form by itself in HTTP basic authorization
 			for _, login := range d.Parameters {
-				s.needles = append(s.needles, in64(login+":"+secret)...)
+				s.needles = append(s.needles, base64Needles(login+":"+secret)...)
 			}
 		}
 	}
@@ -51,14 +51,14 @@ func (d Device) redact(text string) string {
 	for i := range len(text) {
 		all.from, all.to = append(all.from, i), append(all.to, i+1)
 	}
-	s.look(all, 0)
+	s.scan(all, 0)
 	var out strings.Builder
 	for i := range len(text) {
 		switch {
-		case !s.struck[i]:
+		case !s.masked[i]:
 			out.WriteByte(text[i])
-		case i == 0 || !s.struck[i-1]:
-			out.WriteString(struckOut)
+		case i == 0 || !s.masked[i-1]:
+			out.WriteString(redactedText)
 		}
 	}
 	return out.String()
@@ -81,15 +81,15 @@ func needles(value string) (all []needle) {
 		return append(needles(value[:pieceBytes]), needles(value[pieceBytes:])...)
 	}
 	short := len(value) < shortValue
-	for _, v := range []string{value, strings.ToUpper(value), strings.ToLower(value), latin1(value), hex.EncodeToString([]byte(value)), hex.EncodeToString(wide(value))} {
+	for _, v := range []string{value, strings.ToUpper(value), strings.ToLower(value), latin1(value), hex.EncodeToString([]byte(value)), hex.EncodeToString(utf16LE(value))} {
 		all = append(all, needle{text: lower([]byte(v)), alone: short})
 	}
-	return append(all, in64(value)...)
+	return append(all, base64Needles(value)...)
 }
 
 // base64Needles returns the base64 characters that depend only on a value, for each of its three possible alignments.
-func in64(value string) (all []needle) {
-	for _, b := range [][]byte{[]byte(value), wide(value)} {
+func base64Needles(value string) (all []needle) {
+	for _, b := range [][]byte{[]byte(value), utf16LE(value)} {
 		for before := range 3 {
 			text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), b...))
 			whole := text[[]int{0, 2, 3}[before]:]
@@ -107,7 +107,7 @@ func in64(value string) (all []needle) {
 }
 
 // utf16LE encodes a string as Windows does.
-func wide(s string) (b []byte) {
+func utf16LE(s string) (b []byte) {
 	for _, u := range utf16.Encode([]rune(s)) {
 		b = append(b, byte(u), byte(u>>8))
 	}
@@ -146,11 +146,11 @@ type layer struct {
 // search scans all layers, and marks what must be masked in the agent's output.
 type search struct {
 	needles []needle
-	struck  []bool
+	masked  []bool
 	seen    map[string]bool
 }
 
-func (s *search) look(l layer, depth int) {
+func (s *search) scan(l layer, depth int) {
 	if s.seen[string(l.text)] {
 		return
 	}
@@ -167,44 +167,44 @@ func (s *search) look(l layer, depth int) {
 				break
 			}
 			at += i
-			s.strike(l, n, at, at+len(n.text))
+			s.mask(l, n, at, at+len(n.text))
 		}
 		// A value that the end of the output truncates.
 		for size := min(len(n.text)-1, len(text)); size >= shortValue; size-- {
 			if bytes.HasSuffix(text, n.text[:size]) {
-				s.strike(l, n, len(text)-size, len(text))
+				s.mask(l, n, len(text)-size, len(text))
 				break
 			}
 		}
 	}
-	if depth == layersMax {
+	if depth == maxLayers {
 		return
 	}
-	for _, unwrap := range wrappings {
+	for _, unwrap := range decoders {
 		if inner := l.unwrap(unwrap); len(inner.text) < len(l.text) || !bytes.Equal(inner.text, l.text) {
-			s.look(inner, depth+1)
+			s.scan(inner, depth+1)
 		}
 	}
 }
 
-func (s *search) strike(l layer, n needle, from, to int) {
+func (s *search) mask(l layer, n needle, from, to int) {
 	if n.alone && !standsAlone(l.text, from, to) {
 		return
 	}
 	if n.base64 { // adjacent characters carry some of its bits
-		for from > 0 && of64(l.text[from-1]) {
+		for from > 0 && isBase64(l.text[from-1]) {
 			from--
 		}
-		for to < len(l.text) && of64(l.text[to]) {
+		for to < len(l.text) && isBase64(l.text[to]) {
 			to++
 		}
 	}
 	for i := l.from[from]; i < l.to[to-1]; i++ {
-		s.struck[i] = true
+		s.masked[i] = true
 	}
 }
 
-func of64(c byte) bool { return alphanumeric(c) || strings.IndexByte("+/-_=", c) >= 0 }
+func isBase64(c byte) bool { return alphanumeric(c) || strings.IndexByte("+/-_=", c) >= 0 }
 
 func alphanumeric(c byte) bool {
 	return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= utf8.RuneSelf
@@ -219,16 +219,16 @@ func standsAlone(text []byte, from, to int) bool {
 
 // decoder decodes an escape at the start of a text, and returns its meaning and length. taken is 0 if there is none.
 // before is the preceding byte, or 0.
-type wrapping func(text []byte, before byte) (means []byte, taken int)
+type decoder func(text []byte, before byte) (decoded []byte, taken int)
 
-func (l layer) unwrap(w wrapping) (inner layer) {
+func (l layer) unwrap(w decoder) (inner layer) {
 	before := byte(0)
 	for i := 0; i < len(l.text); {
-		means, taken := w(l.text[i:], before)
+		decoded, taken := w(l.text[i:], before)
 		if taken == 0 {
-			means, taken = l.text[i:i+1], 1
+			decoded, taken = l.text[i:i+1], 1
 		}
-		for _, c := range means {
+		for _, c := range decoded {
 			inner.text = append(inner.text, c)
 			inner.from, inner.to = append(inner.from, l.from[i]), append(inner.to, l.to[i+taken-1])
 		}
@@ -238,7 +238,7 @@ func (l layer) unwrap(w wrapping) (inner layer) {
 	return inner
 }
 
-var wrappings = []wrapping{
+var decoders = []decoder{
 	percent,
 	func(t []byte, before byte) ([]byte, int) { // form encoding
 		if t[0] == '+' {
@@ -345,14 +345,14 @@ func hexList(t []byte, before byte) ([]byte, int) {
 	if alphanumeric(before) {
 		return nil, 0
 	}
-	means, taken := hexByte(t, "0x")
+	decoded, taken := hexByte(t, "0x")
 	if taken == 0 {
-		means, taken = hexByte(t, "")
+		decoded, taken = hexByte(t, "")
 	}
 	if taken == 0 || taken < len(t) && alphanumeric(t[taken]) {
 		return nil, 0
 	}
-	return means, taken + len(t[taken:]) - len(bytes.TrimLeft(t[taken:], " ,:-"))
+	return decoded, taken + len(t[taken:]) - len(bytes.TrimLeft(t[taken:], " ,:-"))
 }
 
 // quotes decodes escaped quotes within quotes, as in a shell, SQL, YAML and CSV.
@@ -367,7 +367,7 @@ func quotes(t []byte, _ byte) ([]byte, int) {
 
 // lineEnd decodes a line break in wrapped text, with the next line's indentation. before and after are continuation
 // marks, and decoded is what the break replaced.
-func lineEnd(before, means, after string) wrapping {
+func lineEnd(before, decoded, after string) decoder {
 	return func(t []byte, _ byte) ([]byte, int) {
 		rest, ok := bytes.CutPrefix(t, []byte(before))
 		if before != "" {
@@ -381,6 +381,6 @@ func lineEnd(before, means, after string) wrapping {
 		if !ok {
 			return nil, 0
 		}
-		return []byte(means), len(t) - len(rest)
+		return []byte(decoded), len(t) - len(rest)
 	}
 }

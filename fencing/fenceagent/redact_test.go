@@ -120,7 +120,7 @@ func TestSecretsInEveryForm(t *testing.T) {
 			}
 			rest := strings.TrimSuffix(strings.TrimPrefix(got, before), after)
 			rest = strings.NewReplacer(`\"password\":\"`, "", "https://u", "", "Basic ", "").Replace(rest)
-			if left := strings.Trim(strings.ReplaceAll(rest, struckOut, ""), "'\"\\ \n:@h{},0x"); left != "" {
+			if left := strings.Trim(strings.ReplaceAll(rest, redactedText, ""), "'\"\\ \n:@h{},0x"); left != "" {
 				t.Errorf("%s of %.20q: %.60q is left of %.60q", name, secret, left, encoded)
 			}
 		}
@@ -141,12 +141,12 @@ func TestShortSecrets(t *testing.T) {
 			"password=%s", "-p %s x", "-p%s x", "passwd: '%s'", "https://admin:%s@host/", `{"password":"%s"}`, "<p>%s</p>",
 		} {
 			said := fmt.Sprintf(form, secret)
-			if got, want := d.redact(said), fmt.Sprintf(strings.ReplaceAll(form, "admin", struckOut), struckOut); got != want {
+			if got, want := d.redact(said), fmt.Sprintf(strings.ReplaceAll(form, "admin", redactedText), redactedText); got != want {
 				t.Errorf("%q: %q, want %q", secret, got, want)
 			}
 		}
 		basic := base64.StdEncoding.EncodeToString([]byte("admin:" + secret))
-		if got := d.redact("Authorization: Basic " + basic); got != "Authorization: Basic "+struckOut {
+		if got := d.redact("Authorization: Basic " + basic); got != "Authorization: Basic "+redactedText {
 			t.Errorf("%q: %q", secret, got)
 		}
 	}
@@ -156,13 +156,13 @@ func TestShortSecrets(t *testing.T) {
 func TestSecretsInPieces(t *testing.T) {
 	const secret = "open sesame/now"
 	d := Device{Path: "/usr/sbin/fence_x", Secrets: map[string]string{"password": secret}}
-	if got := d.redact("login with " + secret[:9]); got != "login with "+struckOut {
+	if got := d.redact("login with " + secret[:9]); got != "login with "+redactedText {
 		t.Errorf("%q", got)
 	}
-	if got := d.redact(strings.Repeat(secret+" ", looksAt/8)); strings.Contains(got, "open") || strings.Contains(got, "sesame") {
+	if got := d.redact(strings.Repeat(secret+" ", maxSearchBytes/8)); strings.Contains(got, "open") || strings.Contains(got, "sesame") {
 		t.Errorf("%.40q … %q", got, got[len(got)-40:])
 	}
-	if err := d.failed(Status, answer{code: 1, stderr: "sent " + secret[:7], stdout: secret[7:] + " to it"}, "failed"); !strings.HasSuffix(err.Error(), "sent "+struckOut+" to it") {
+	if err := d.failed(Status, result{code: 1, stderr: "sent " + secret[:7], stdout: secret[7:] + " to it"}, "failed"); !strings.HasSuffix(err.Error(), "sent "+redactedText+" to it") {
 		t.Error(err)
 	}
 }
@@ -176,7 +176,7 @@ func FuzzRedact(f *testing.F) {
 			return
 		}
 		d := Device{Secrets: map[string]string{"password": secret}}
-		if got := d.redact(text + " " + secret); len(strings.TrimSpace(secret)) >= shortValue && !strings.Contains(struckOut, secret) && strings.Contains(got, secret) {
+		if got := d.redact(text + " " + secret); len(strings.TrimSpace(secret)) >= shortValue && !strings.Contains(redactedText, secret) && strings.Contains(got, secret) {
 			t.Errorf("%q is left in %q", secret, got)
 		}
 	})

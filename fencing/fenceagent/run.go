@@ -18,8 +18,8 @@ import (
 
 const (
 	// outputMax bounds the agent's output that is kept, in bytes. Metadata is the longest, at tens of KiB.
-	outputMax = 256 << 10
-	wordsMax  = 300 // of the agent's output in an error
+	outputMax      = 256 << 10
+	maxQuotedBytes = 300 // of the agent's output in an error
 	// drain is how long pipes that an agent's children have inherited may stay open.
 	drain = time.Second
 	// exitOff is the exit code of the action "status" for a host that is off.
@@ -27,14 +27,14 @@ const (
 )
 
 // result is the outcome of one run.
-type answer struct {
+type result struct {
 	code           int
 	stdout, stderr string // not redacted
 }
 
 // run runs the agent once. An error means that it could not be run or timed out. Otherwise the result has its exit
 // code.
-func (d Device) run(ctx context.Context, a Action) (answer, error) {
+func (d Device) run(ctx context.Context, a Action) (result, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, d.Path)
@@ -47,7 +47,7 @@ func (d Device) run(ctx context.Context, a Action) (answer, error) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = drain
 	err := cmd.Run()
-	out := answer{code: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String()}
+	out := result{code: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String()}
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
@@ -62,16 +62,16 @@ func (d Device) run(ctx context.Context, a Action) (answer, error) {
 func (d Device) name() string { return filepath.Base(d.Path) }
 
 // failed returns an error that quotes the agent's redacted output.
-func (d Device) failed(a Action, r answer, what string) error {
-	words := textfmt.Short(strings.Join(strings.Fields(d.redact(r.stderr+"\n"+r.stdout)), " "), wordsMax)
-	if words == "" {
-		words = "it printed nothing"
+func (d Device) failed(a Action, r result, what string) error {
+	output := textfmt.Short(strings.Join(strings.Fields(d.redact(r.stderr+"\n"+r.stdout)), " "), maxQuotedBytes)
+	if output == "" {
+		output = "it printed nothing"
 	}
-	return fmt.Errorf("%w: %s %s: %s (exit code %d): %s", ErrAgent, d.name(), a, what, r.code, words)
+	return fmt.Errorf("%w: %s %s: %s (exit code %d): %s", ErrAgent, d.name(), a, what, r.code, output)
 }
 
 // do runs an action that succeeds or fails.
-func (d Device) do(ctx context.Context, a Action) (answer, error) {
+func (d Device) do(ctx context.Context, a Action) (result, error) {
 	r, err := d.run(ctx, a)
 	if err == nil && r.code != 0 {
 		err = d.failed(a, r, "failed")
@@ -92,7 +92,7 @@ func (d Device) Metadata(ctx context.Context) (string, error) {
 }
 
 // statePattern finds the state in an agent's output, such as "Status: OFF".
-var saysState = regexp.MustCompile(`(?i)\b(on|off)\b`)
+var statePattern = regexp.MustCompile(`(?i)\b(on|off)\b`)
 
 // Status queries the host's power state. The agent's output and exit code must agree.
 func (d Device) Status(ctx context.Context) (Power, error) {
@@ -100,20 +100,20 @@ func (d Device) Status(ctx context.Context) (Power, error) {
 	if err != nil {
 		return "", err
 	}
-	said := Power("")
-	for _, word := range saysState.FindAllString(r.stdout, -1) {
+	reported := Power("")
+	for _, word := range statePattern.FindAllString(r.stdout, -1) {
 		w := Power(strings.ToLower(word))
-		if said != "" && said != w {
+		if reported != "" && reported != w {
 			return "", d.failed(Status, r, "it reports both on and off")
 		}
-		said = w
+		reported = w
 	}
 	switch {
-	case r.code == 0 && said != PowerOff:
+	case r.code == 0 && reported != PowerOff:
 		return PowerOn, nil
-	case r.code == exitOff && said == PowerOff:
+	case r.code == exitOff && reported == PowerOff:
 		return PowerOff, nil
-	case r.code == exitOff && said == "":
+	case r.code == exitOff && reported == "":
 		return "", d.failed(Status, r, "its exit code means off, but its output does not confirm that")
 	case r.code == 0 || r.code == exitOff:
 		return "", d.failed(Status, r, "its output contradicts its exit code")

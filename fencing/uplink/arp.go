@@ -30,59 +30,59 @@ const (
 )
 
 // newARPRequest builds an ARP request for an address.
-func arpAsks(mac net.HardwareAddr, from, whose netip.Addr) []byte {
+func newARPRequest(mac net.HardwareAddr, from, target netip.Addr) []byte {
 	b := make([]byte, arpBytes)
 	copy(b, arpEthernet+arpIPv4+arpSizes)
 	binary.BigEndian.PutUint16(b[arpOperation:], arpRequest)
 	copy(b[arpSender:arpSenderIP], mac)
 	copy(b[arpSenderIP:], from.AsSlice())
-	copy(b[arpTargetIP:], whose.AsSlice())
+	copy(b[arpTargetIP:], target.AsSlice())
 	return b
 }
 
 // isARPReply reports whether a packet is an ARP reply from target.
-func arpAnswers(b []byte, whose netip.Addr) bool {
+func isARPReply(b []byte, target netip.Addr) bool {
 	return len(b) >= arpBytes && string(b[:arpFixedBytes]) == arpEthernet+arpIPv4+arpSizes &&
-		binary.BigEndian.Uint16(b[arpOperation:]) == arpReply && bytes.Equal(b[arpSenderIP:arpSenderIP+4], whose.AsSlice())
+		binary.BigEndian.Uint16(b[arpOperation:]) == arpReply && bytes.Equal(b[arpSenderIP:arpSenderIP+4], target.AsSlice())
 }
 
 // Ask sends ARP requests for an IPv4 address on a bridge, and reports whether a reply arrived in time. The host needs
 // no address there. If it has one, that is the sender address: a request without one looks like an address probe, which
 // a machine that is just claiming the address would treat as a conflict.
-func Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (bool, error) {
-	mac, err := ask(bridge, whose, within, nil)
+func Ask(bridge netlink.Link, target netip.Addr, within time.Duration) (bool, error) {
+	mac, err := ask(bridge, target, within, nil)
 	return mac != nil, err
 }
 
 // ask returns the MAC address that replied, or nil. The request is sent by send or, if that is nil, broadcast from the
 // bridge. The reply goes to the bridge.
-func ask(bridge netlink.Link, whose netip.Addr, within time.Duration, send func(question []byte) error) (net.HardwareAddr, error) {
+func ask(bridge netlink.Link, target netip.Addr, within time.Duration, send func(request []byte) error) (net.HardwareAddr, error) {
 	a := bridge.Attrs()
-	if len(a.HardwareAddr) != 6 || !whose.Is4() {
-		return nil, fmt.Errorf("probe %v through %s: only IPv4 over Ethernet is supported", whose, a.Name)
+	if len(a.HardwareAddr) != 6 || !target.Is4() {
+		return nil, fmt.Errorf("probe %v through %s: only IPv4 over Ethernet is supported", target, a.Name)
 	}
-	mac, err := exchange(a.Index, arpAsks(a.HardwareAddr, ownAddress(bridge, whose), whose), whose, within, send)
+	mac, err := exchange(a.Index, newARPRequest(a.HardwareAddr, ownAddress(bridge, target), target), target, within, send)
 	if err != nil {
-		return nil, fmt.Errorf("probe %v through %s: %w", whose, a.Name, err)
+		return nil, fmt.Errorf("probe %v through %s: %w", target, a.Name, err)
 	}
 	return mac, nil
 }
 
 // ownAddress returns the host's address in target's subnet, or 0.0.0.0 if it has none.
-func ownAddress(bridge netlink.Link, whose netip.Addr) netip.Addr {
+func ownAddress(bridge netlink.Link, target netip.Addr) netip.Addr {
 	all, err := netlink.AddrList(bridge, netlink.FAMILY_V4)
 	if err != nil {
 		return netip.IPv4Unspecified()
 	}
 	for _, a := range all {
-		if own, ok := netip.AddrFromSlice(a.IP.To4()); ok && a.IPNet.Contains(whose.AsSlice()) {
+		if own, ok := netip.AddrFromSlice(a.IP.To4()); ok && a.IPNet.Contains(target.AsSlice()) {
 			return own
 		}
 	}
 	return netip.IPv4Unspecified()
 }
 
-func exchange(index int, question []byte, whose netip.Addr, within time.Duration, send func(question []byte) error) (net.HardwareAddr, error) {
+func exchange(index int, request []byte, target netip.Addr, within time.Duration, send func(request []byte) error) (net.HardwareAddr, error) {
 	protocol := binary.NativeEndian.Uint16([]byte{unix.ETH_P_ARP >> 8, unix.ETH_P_ARP & 0xff})
 	// Without a protocol the socket receives nothing until it is bound, and nothing from other interfaces afterwards.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -94,8 +94,8 @@ func exchange(index int, question []byte, whose netip.Addr, within time.Duration
 		return nil, fmt.Errorf("bind: %w", err)
 	}
 	if send == nil {
-		everybody := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
-		send = func(question []byte) error { return unix.Sendto(fd, question, 0, &everybody) }
+		broadcast := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+		send = func(request []byte) error { return unix.Sendto(fd, request, 0, &broadcast) }
 	}
 	// A frame may be lost, because a NIC that has just got its carrier briefly drops frames. So the request is sent
 	// three times, or once per second if there is more time.
@@ -110,7 +110,7 @@ func exchange(index int, question []byte, whose netip.Addr, within time.Duration
 			late++
 		}
 		if next.IsZero() || left > 0 && !now.Before(next) {
-			if err := send(question); err != nil {
+			if err := send(request); err != nil {
 				return nil, fmt.Errorf("send: %w", err)
 			}
 			next = now.Add(again)
@@ -121,7 +121,7 @@ func exchange(index int, question []byte, whose netip.Addr, within time.Duration
 		}
 		if err == nil && n > 0 {
 			n, _, err = unix.Recvfrom(fd, b, unix.MSG_DONTWAIT)
-			if err == nil && arpAnswers(b[:n], whose) {
+			if err == nil && isARPReply(b[:n], target) {
 				return bytes.Clone(b[arpSender:arpSenderIP]), nil
 			}
 		}

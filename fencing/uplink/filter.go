@@ -14,7 +14,7 @@ import (
 
 // netfilterSysctls names, for each kind of frame, the setting that passes bridged frames to the filter for routed
 // packets. All are enabled once the module br_netfilter is loaded, as container engines do.
-var handed = map[Traffic]string{
+var netfilterSysctls = map[Traffic]string{
 	ARP: "bridge-nf-call-arptables", IPv4: "bridge-nf-call-iptables", IPv6: "bridge-nf-call-ip6tables",
 }
 
@@ -45,13 +45,13 @@ func (c chain) sees(kind Traffic) bool {
 
 // Filter explains what on this host drops bridged frames of a kind, and what to do about it.
 func Filter(bridge string, kind Traffic) string {
-	setting, err := os.ReadFile("/proc/sys/net/bridge/" + handed[kind])
+	setting, err := os.ReadFile("/proc/sys/net/bridge/" + netfilterSysctls[kind])
 	chains, _ := forwardChains() // without the chains the answer is less specific
-	return blame(bridge, kind, err == nil && strings.TrimSpace(string(setting)) != "0", chains)
+	return explainDrop(bridge, kind, err == nil && strings.TrimSpace(string(setting)) != "0", chains)
 }
 
 // explainDrop names the likeliest cause. A chain whose policy drops frames is likelier than a rule in another chain.
-func blame(bridge string, kind Traffic, handsOver bool, chains []chain) string {
+func explainDrop(bridge string, kind Traffic, callsNetfilter bool, chains []chain) string {
 	find := func(drops bool, sees func(chain) bool) string {
 		found := slices.DeleteFunc(slices.Clone(chains), func(c chain) bool { return c.drops != drops || !sees(c) })
 		if len(found) == 0 || !drops && len(found) > 1 { // the rule may be in any of these chains
@@ -65,16 +65,16 @@ func blame(bridge string, kind Traffic, handsOver bool, chains []chain) string {
 		return "a rule of " + where + " drops them"
 	}
 	ofBridges := func(c chain) bool { return c.family == unix.NFPROTO_BRIDGE }
-	ofHost := func(c chain) bool { return handsOver && c.sees(kind) }
+	ofHost := func(c chain) bool { return callsNetfilter && c.sees(kind) }
 
 	dropped := fmt.Sprintf("%s frames are dropped on their way over the bridge: ", kind)
 	if cause := find(true, ofBridges); cause != "" {
 		return dropped + cause + ": accept them there"
 	}
-	if handsOver {
+	if callsNetfilter {
 		cause := cmp.Or(find(true, ofHost), find(false, ofHost), "the host's packet filter (iptables, nftables) drops them")
 		return fmt.Sprintf("%s%s, and sees bridged frames because net.bridge.%s is 1: set that to 0, or accept there what comes from %s and goes to %s",
-			dropped, cause, handed[kind], bridge, bridge)
+			dropped, cause, netfilterSysctls[kind], bridge, bridge)
 	}
 	if cause := find(false, ofBridges); cause != "" {
 		return dropped + cause + ": accept them there"

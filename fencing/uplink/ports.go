@@ -37,7 +37,7 @@ func Links() ([]netlink.Link, error) {
 }
 
 // ClientPrefix is the name prefix of veths that lead to Pollux's own clients. They are temporary, and never uplinks.
-const VisitorPrefix = "pxv"
+const ClientPrefix = "pxv"
 
 // Find finds a bridge and its uplinks. Taps are not uplinks, because they lead to guests. Nor are veths, which lead to
 // containers, unless there is nothing else: then this host is itself a container.
@@ -57,7 +57,7 @@ func Find(links []netlink.Link, name string) Bridge {
 		switch p := (Port{a.Name, a.Index, up(l)}); l.Type() {
 		case "tuntap", "tun":
 		case "veth":
-			if !strings.HasPrefix(a.Name, VisitorPrefix) {
+			if !strings.HasPrefix(a.Name, ClientPrefix) {
 				virtual = append(virtual, p)
 			}
 		default:
@@ -76,17 +76,17 @@ func up(l netlink.Link) bool {
 }
 
 // NoUplink is what DownReason returns for a bridge that is only for guests, or that has lost its NIC.
-const NoCable = "the bridge has no uplink"
+const NoUplink = "the bridge has no uplink"
 
 // DownReason returns why no frame can leave through the bridge, or "" if the link states allow it.
-func (b Bridge) Cut() string {
+func (b Bridge) DownReason() string {
 	switch {
 	case b.Link == nil:
 		return "there is no such bridge"
 	case b.Link.Attrs().RawFlags&unix.IFF_UP == 0:
 		return "the bridge is down"
 	case len(b.Ports) == 0:
-		return NoCable
+		return NoUplink
 	case slices.ContainsFunc(b.Ports, func(p Port) bool { return p.Up }):
 		return ""
 	}
@@ -98,7 +98,7 @@ func (b Bridge) Cut() string {
 }
 
 // STPReason returns a reason if the spanning tree protocol blocks all of the bridge's uplinks, and otherwise "".
-func (b Bridge) Waits(states map[int]State) string {
+func (b Bridge) STPReason(states map[int]State) string {
 	why := ""
 	for _, p := range b.Ports {
 		switch {

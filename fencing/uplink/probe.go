@@ -131,37 +131,37 @@ func (p *Probe) Close() error { return p.tap.Close() }
 
 // Ask is like the function Ask, but uses the path of a guest's frames: the request comes from this port, and goes to
 // the machine that has answered the host. hostOnly is true if that machine answers the host, but not this port.
-func (p *Probe) Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (answered, alone bool, err error) {
+func (p *Probe) Ask(bridge netlink.Link, target netip.Addr, within time.Duration) (answered, hostOnly bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.vlan != 0 {
-		answered, err = p.askInVLAN(whose, within)
+		answered, err = p.askInVLAN(target, within)
 		return answered, false, err
 	}
 	for range 3 { // another machine may take the address over meanwhile
-		before := p.known[whose]
+		before := p.known[target]
 		if before != nil {
-			mac, err := ask(bridge, whose, within, func(question []byte) error {
+			mac, err := ask(bridge, target, within, func(request []byte) error {
 				head := append(append(bytes.Clone(before), bridge.Attrs().HardwareAddr...), 0, 0)
 				binary.BigEndian.PutUint16(head[12:], unix.ETH_P_ARP)
-				_, err := p.tap.Write(append(head, question...))
+				_, err := p.tap.Write(append(head, request...))
 				return err
 			})
 			if mac != nil || err != nil {
 				return mac != nil, false, err
 			}
 		}
-		mac, err := ask(bridge, whose, within, nil)
+		mac, err := ask(bridge, target, within, nil)
 		switch {
 		case mac == nil:
-			delete(p.known, whose)
+			delete(p.known, target)
 			return false, false, err
 		case p.vlans: // the guests' VLANs may differ from the host's
 			return true, false, nil
 		case bytes.Equal(mac, before):
 			return false, true, nil
 		}
-		p.known[whose] = mac
+		p.known[target] = mac
 	}
 	return false, true, nil
 }
@@ -180,26 +180,26 @@ const (
 func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	mark := make([]byte, 8) // distinguishes these frames from earlier ones
-	rand.Read(mark)
-	away := []Traffic{ARP, IPv4, IPv6}
-	for _, kind := range away {
-		if _, err := p.tap.Write(p.tagged(frame(kind, p.near, p.far, from, to, mark))); err != nil {
+	nonce := make([]byte, 8) // distinguishes these frames from earlier ones
+	rand.Read(nonce)
+	missing := []Traffic{ARP, IPv4, IPv6}
+	for _, kind := range missing {
+		if _, err := p.tap.Write(p.tagged(frame(kind, p.near, p.far, from, to, nonce))); err != nil {
 			return nil, fmt.Errorf("send over %s: %w", p.link.Attrs().Name, err)
 		}
 	}
 	b := make([]byte, 2048)
 	// The timeout is split into parts that count only while this code runs, so that a stalled host is not mistaken for
 	// one that drops frames.
-	const parts, most = 10, 1000 // few other frames arrive, because the port's address is secret
-	for part, frames := 0, 0; len(away) > 0 && frames < most; frames++ {
+	const parts, maxFrames = 10, 1000 // few other frames arrive, because the port's address is secret
+	for part, frames := 0, 0; len(missing) > 0 && frames < maxFrames; frames++ {
 		if err := p.tap.SetReadDeadline(time.Now().Add(within / parts)); err != nil {
 			return nil, err
 		}
 		n, err := p.tap.Read(b)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			if part++; part == parts {
-				return away, nil
+				return missing, nil
 			}
 			continue
 		}
@@ -207,20 +207,20 @@ func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, e
 			return nil, fmt.Errorf("receive from %s: %w", p.link.Attrs().Name, err)
 		}
 		got := p.untagged(b[:n])
-		for i, kind := range away {
-			if len(got) >= 14 && binary.BigEndian.Uint16(got[12:]) == etherType[kind] && bytes.HasSuffix(got, mark) {
-				away = append(away[:i:i], away[i+1:]...)
+		for i, kind := range missing {
+			if len(got) >= 14 && binary.BigEndian.Uint16(got[12:]) == etherType[kind] && bytes.HasSuffix(got, nonce) {
+				missing = append(missing[:i:i], missing[i+1:]...)
 				break
 			}
 		}
 	}
-	return away, nil
+	return missing, nil
 }
 
 // SampleAddresses returns two addresses that machines behind a bridge could have, so that filters treat them alike.
 // They are in the host's subnet on that bridge, or else in that of the known machine, or else in the documentation
 // range (RFC 5737).
-func Strangers(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
+func SampleAddresses(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
 	network := netip.MustParsePrefix("192.0.2.0/24")
 	if known.Is4() {
 		network = netip.PrefixFrom(known, 24)
@@ -247,18 +247,18 @@ func Strangers(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
 var etherType = map[Traffic]uint16{ARP: unix.ETH_P_ARP, IPv4: unix.ETH_P_IP, IPv6: unix.ETH_P_IPV6}
 
 // frame builds a frame that ends with nonce: an ARP request, or a datagram to the discard port.
-func frame(kind Traffic, near, far net.HardwareAddr, from, to netip.Addr, mark []byte) []byte {
+func frame(kind Traffic, near, far net.HardwareAddr, from, to netip.Addr, nonce []byte) []byte {
 	const discard = 9
 	b := append(append(bytes.Clone(far), near...), 0, 0)
 	binary.BigEndian.PutUint16(b[12:], etherType[kind])
-	udp := make([]byte, 8, 8+len(mark))
+	udp := make([]byte, 8, 8+len(nonce))
 	binary.BigEndian.PutUint16(udp, discard)
 	binary.BigEndian.PutUint16(udp[2:], discard)
-	binary.BigEndian.PutUint16(udp[4:], uint16(len(udp)+len(mark)))
-	udp = append(udp, mark...)
+	binary.BigEndian.PutUint16(udp[4:], uint16(len(udp)+len(nonce)))
+	udp = append(udp, nonce...)
 	switch kind {
 	case ARP:
-		return append(append(b, arpAsks(near, from, to)...), mark...)
+		return append(append(b, newARPRequest(near, from, to)...), nonce...)
 	case IPv4: // without a UDP checksum, which IPv4 permits
 		head := make([]byte, 20)
 		head[0], head[8], head[9] = 0x45, 1, unix.IPPROTO_UDP // TTL 1

@@ -60,7 +60,7 @@ func dropped(t *testing.T, p *Probe, want ...Traffic) {
 	if len(want) > 0 {
 		within = 300 * time.Millisecond
 	}
-	from, to := Strangers(uplinktest.Find(t, "br0"), netip.Addr{})
+	from, to := SampleAddresses(uplinktest.Find(t, "br0"), netip.Addr{})
 	got, err := p.Dropped(from, to, within)
 	for range 20 { // on a busy machine a frame may take longer than that
 		if err != nil || len(got) <= len(want) {
@@ -133,7 +133,7 @@ func TestFilters(t *testing.T) {
 		"a container engine, mended by a rule": {
 			[]string{"iptables -P FORWARD DROP"}, []Traffic{IPv4}, []string{routed},
 			func(t *testing.T) {
-				uplinktest.Tell(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
+				uplinktest.Run(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
 			},
 		},
 		"iptables of the old kind": {
@@ -147,23 +147,23 @@ func TestFilters(t *testing.T) {
 		"nftables for all protocols": {
 			[]string{"nft add table inet wall", "nft add chain inet wall through {type filter hook forward priority 0;policy drop;}"}, []Traffic{IPv4, IPv6}, []string{"chain through of nftables' table inet wall"},
 			func(t *testing.T) {
-				uplinktest.Tell(t, "nft", "add", "rule", "inet", "wall", "through", "iifname", "br0", "oifname", "br0", "accept")
+				uplinktest.Run(t, "nft", "add", "rule", "inet", "wall", "through", "iifname", "br0", "oifname", "br0", "accept")
 			},
 		},
 		"a firewall whose last rule refuses the rest": {
 			[]string{"nft add table inet zones", "nft add chain inet zones last {type filter hook forward priority 10;policy accept;}", "nft add rule inet zones last reject"},
 			[]Traffic{IPv4, IPv6}, []string{"a rule of the chain last of nftables' table inet zones"},
 			func(t *testing.T) {
-				uplinktest.Tell(t, "nft", "insert", "rule", "inet", "zones", "last", "iifname", "br0", "oifname", "br0", "accept")
+				uplinktest.Run(t, "nft", "insert", "rule", "inet", "zones", "last", "iifname", "br0", "oifname", "br0", "accept")
 			},
 		},
 		"nftables for bridges": {
 			[]string{"nft add table bridge wall", "nft add chain bridge wall through {type filter hook forward priority 0;policy drop;}"}, []Traffic{ARP, IPv4, IPv6}, []string{"chain through " + bridged + " wall"},
-			func(t *testing.T) { uplinktest.Tell(t, "nft", "add", "rule", "bridge", "wall", "through", "accept") },
+			func(t *testing.T) { uplinktest.Run(t, "nft", "add", "rule", "bridge", "wall", "through", "accept") },
 		},
 		"a rule of ebtables": {
 			[]string{"ebtables -A FORWARD -p arp -j DROP"}, []Traffic{ARP}, []string{"a rule of the chain FORWARD " + bridged + " filter"},
-			func(t *testing.T) { uplinktest.Tell(t, "ebtables", "-F", "FORWARD") },
+			func(t *testing.T) { uplinktest.Run(t, "ebtables", "-F", "FORWARD") },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -178,7 +178,7 @@ func TestFilters(t *testing.T) {
 			}
 			for _, command := range c.filter {
 				argv := strings.SplitN(command, " ", 7)
-				uplinktest.Tell(t, argv...)
+				uplinktest.Run(t, argv...)
 			}
 			dropped(t, p, c.dropped...)
 			why := Filter("br0", c.dropped[0])
@@ -212,7 +212,7 @@ func TestStrangers(t *testing.T) {
 		if c.known != "" {
 			known = netip.MustParseAddr(c.known)
 		}
-		if from, to := Strangers(bridge, known); from.String() != c.from || to.String() != c.to {
+		if from, to := SampleAddresses(bridge, known); from.String() != c.from || to.String() != c.to {
 			t.Errorf("%+v: %v and %v", c, from, to)
 		}
 		if c.own != "" {
@@ -232,7 +232,7 @@ func TestSpanningTree(t *testing.T) {
 		}
 	}
 	silent(0)
-	uplinktest.Tell(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "1", "forward_delay", "400")
+	uplinktest.Run(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "1", "forward_delay", "400")
 	silent(8 * time.Second)
 	p, err := OpenProbe(bridge)
 	uplinktest.Must(t, err)
@@ -278,8 +278,8 @@ func TestAProbeAsksTheWayOfGuests(t *testing.T) {
 		ask("10.9.0.1", 20*time.Second, true, false)
 	}
 	ask("10.9.0.2", 50*time.Millisecond, false, false)
-	uplinktest.Tell(t, "ebtables", "-A", "FORWARD", "-o", "eth1", "-j", "DROP")
+	uplinktest.Run(t, "ebtables", "-A", "FORWARD", "-o", "eth1", "-j", "DROP")
 	ask("10.9.0.1", time.Second, false, true)
-	uplinktest.Tell(t, "ebtables", "-F", "FORWARD")
+	uplinktest.Run(t, "ebtables", "-F", "FORWARD")
 	ask("10.9.0.1", 20*time.Second, true, false)
 }

@@ -41,10 +41,10 @@ func TestFind(t *testing.T) {
 		"one of two":                   {[]netlink.Link{br0, eth(1, off), bond(on)}, ""},
 		"neither":                      {[]netlink.Link{br0, eth(1, off), bond(off)}, "no carrier on eth0, bond0"},
 		"this host is a container":     {[]netlink.Link{br0, container, tap}, ""},
-		"clients of our own":           {[]netlink.Link{br0, &netlink.Veth{LinkAttrs: attrs(VisitorPrefix+"0", 3, 1, on)}}, "the bridge has no uplink"},
+		"clients of our own":           {[]netlink.Link{br0, &netlink.Veth{LinkAttrs: attrs(ClientPrefix+"0", 3, 1, on)}}, "the bridge has no uplink"},
 		"a port that waits for 802.1X": {[]netlink.Link{br0, eth(1, unix.IFF_UP|unix.IFF_LOWER_UP)}, "no carrier on eth0"},
 	} {
-		if got := Find(c.links, "br0").Cut(); got != c.cut {
+		if got := Find(c.links, "br0").DownReason(); got != c.cut {
 			t.Errorf("%s: %q, expected %q", name, got, c.cut)
 		}
 	}
@@ -62,11 +62,11 @@ func TestACableThatWaits(t *testing.T) {
 		"the host has booted":    {Listening, Learning, "is not forwarding on eth1 yet"},
 		"a loop elsewhere":       {Listening, Blocking, "blocks eth1"},
 	} {
-		if got := b.Waits(map[int]State{4: c.eth0, 5: c.eth1}); (got == "") != (c.why == "") || !strings.Contains(got, c.why) {
+		if got := b.STPReason(map[int]State{4: c.eth0, 5: c.eth1}); (got == "") != (c.why == "") || !strings.Contains(got, c.why) {
 			t.Errorf("%s: %q, expected %q", name, got, c.why)
 		}
 	}
-	if got := (Bridge{}).Waits(nil); got != "" {
+	if got := (Bridge{}).STPReason(nil); got != "" {
 		t.Errorf("no cable at all: %q", got)
 	}
 }
@@ -118,11 +118,11 @@ func TestABridgeAndItsGateway(t *testing.T) {
 			links, err := Links()
 			must(err)
 			b := Find(links, "br0")
-			if b.Cut() == want {
+			if b.DownReason() == want {
 				return b.Link
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("%q, expected %q", b.Cut(), want)
+				t.Fatalf("%q, expected %q", b.DownReason(), want)
 			}
 		}
 	}
@@ -159,22 +159,22 @@ func TestABridgeAndItsGateway(t *testing.T) {
 // What strangers send is no answer.
 func TestAnswers(t *testing.T) {
 	whose := netip.MustParseAddr("10.9.0.1")
-	question := arpAsks([]byte{2, 0, 0, 0, 0, 1}, whose, netip.MustParseAddr("10.9.0.7"))
-	if arpAnswers(question, whose) {
+	question := newARPRequest([]byte{2, 0, 0, 0, 0, 1}, whose, netip.MustParseAddr("10.9.0.7"))
+	if isARPReply(question, whose) {
 		t.Error("a question")
 	}
 	answer := bytes.Clone(question)
 	answer[arpOperation+1] = arpReply
-	if !arpAnswers(answer, whose) || !arpAnswers(append(bytes.Clone(answer), make([]byte, 18)...), whose) {
+	if !isARPReply(answer, whose) || !isARPReply(append(bytes.Clone(answer), make([]byte, 18)...), whose) {
 		t.Error("the answer is none")
 	}
 	for n := range answer {
-		if arpAnswers(answer[:n], whose) {
+		if isARPReply(answer[:n], whose) {
 			t.Errorf("%d bytes of an answer", n)
 		}
 		other := bytes.Clone(answer)
 		other[n] ^= 0x10
-		if told := n < arpSender || n >= arpSenderIP && n < arpSenderIP+4; arpAnswers(other, whose) == told {
+		if told := n < arpSender || n >= arpSenderIP && n < arpSenderIP+4; isARPReply(other, whose) == told {
 			t.Errorf("with another byte %d: %v", n, !told)
 		}
 	}
@@ -190,7 +190,7 @@ func TestALostQuestionIsAskedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	whose, mac := netip.MustParseAddr("10.9.0.1"), net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	answer := arpAsks(mac, whose, netip.MustParseAddr("10.9.0.7"))
+	answer := newARPRequest(mac, whose, netip.MustParseAddr("10.9.0.7"))
 	answer[arpOperation+1] = arpReply
 	protocol := binary.NativeEndian.Uint16([]byte{unix.ETH_P_ARP >> 8, unix.ETH_P_ARP & 0xff})
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)

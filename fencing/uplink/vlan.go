@@ -108,7 +108,7 @@ func (p *Probe) untagged(frame []byte) []byte {
 // askInVLAN sends ARP requests from the probe's own port, since the host has no interface in the VLAN. The caller holds
 // p.mu.
 func (p *Probe) askInVLAN(whose netip.Addr, within time.Duration) (bool, error) {
-	request := p.tagged(slices.Concat(bytes.Repeat([]byte{0xff}, 6), p.far, []byte{0x08, 0x06}, arpAsks(p.far, netip.IPv4Unspecified(), whose)))
+	request := p.tagged(slices.Concat(bytes.Repeat([]byte{0xff}, 6), p.far, []byte{0x08, 0x06}, newARPRequest(p.far, netip.IPv4Unspecified(), whose)))
 	b := make([]byte, 2048)
 	const tries, most = 3, 1000 // frames
 	for range tries {
@@ -119,7 +119,7 @@ func (p *Probe) askInVLAN(whose netip.Addr, within time.Duration) (bool, error) 
 		for frames := 0; err == nil && frames < most; frames++ {
 			var n int
 			n, err = p.tap.Read(b)
-			if f := p.untagged(b[:max(n, 0)]); len(f) > 14 && binary.BigEndian.Uint16(f[12:]) == unix.ETH_P_ARP && arpAnswers(f[14:], whose) {
+			if f := p.untagged(b[:max(n, 0)]); len(f) > 14 && binary.BigEndian.Uint16(f[12:]) == unix.ETH_P_ARP && isARPReply(f[14:], whose) {
 				return true, nil
 			}
 		}

@@ -69,7 +69,7 @@ func (d device) Stop() error {
 	case 0:
 		return nil
 	case unix.EBUSY:
-		return ErrStays
+		return ErrNoWayOut
 	}
 	return fmt.Errorf("WDIOC_SETOPTIONS: %w", e)
 }

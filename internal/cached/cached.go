@@ -11,48 +11,48 @@ import (
 
 // maxWait is how long Get waits for a result. Only the first caller waits in vain; later ones see that the call is
 // overdue.
-const moment = 10 * time.Millisecond
+const maxWait = 10 * time.Millisecond
 
 // Value caches the last result of a call that may hang.
 type Value[T any] struct {
-	find func() T
+	fetch func() T
 
-	mu    sync.Mutex
-	last  T
-	known bool
-	begun uint64        // calls started
-	ended uint64        // the last call that completed
-	open  chan struct{} // closed when the running call completes; nil if there is none
-	late  bool          // a caller has timed out on the running call
+	mu       sync.Mutex
+	last     T
+	known    bool
+	begun    uint64        // calls started
+	ended    uint64        // the last call that completed
+	inFlight chan struct{} // closed when the running call completes; nil if there is none
+	overdue  bool          // a caller has timed out on the running call
 }
 
 // New returns a Value that find computes. find is never called concurrently.
-func New[T any](find func() T) *Value[T] { return &Value[T]{find: find} }
+func New[T any](find func() T) *Value[T] { return &Value[T]{fetch: find} }
 
 // Get returns a fresh result, or the previous one if that takes too long. It returns false if there is no result yet.
 func (v *Value[T]) Get() (T, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var limit *time.Timer
-	for need := v.begun + 1; v.ended < need && !v.late; { // a call that started before this Get may be stale
-		if v.open == nil {
-			v.ask()
+	for need := v.begun + 1; v.ended < need && !v.overdue; { // a call that started before this Get may be stale
+		if v.inFlight == nil {
+			v.start()
 		}
 		if limit == nil {
-			limit = time.NewTimer(moment)
+			limit = time.NewTimer(maxWait)
 			defer limit.Stop()
 		}
-		open := v.open
+		open := v.inFlight
 		v.mu.Unlock()
-		answered := true
+		finished := true
 		select {
 		case <-open:
 		case <-limit.C:
-			answered = false
+			finished = false
 		}
 		v.mu.Lock()
-		if !answered {
-			v.late = v.late || v.open == open
+		if !finished {
+			v.overdue = v.overdue || v.inFlight == open
 			break
 		}
 	}
@@ -60,14 +60,14 @@ func (v *Value[T]) Get() (T, bool) {
 }
 
 // start calls fetch in a new goroutine. The caller holds mu.
-func (v *Value[T]) ask() {
+func (v *Value[T]) start() {
 	v.begun++
 	n, open := v.begun, make(chan struct{})
-	v.open = open
+	v.inFlight = open
 	go func() {
-		found := v.find()
+		found := v.fetch()
 		v.mu.Lock()
-		v.last, v.known, v.ended, v.open, v.late = found, true, n, nil, false
+		v.last, v.known, v.ended, v.inFlight, v.overdue = found, true, n, nil, false
 		v.mu.Unlock()
 		close(open)
 	}()

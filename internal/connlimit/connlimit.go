@@ -10,18 +10,18 @@ import (
 const (
 	// acceptRetryDelay is the pause after an accept error. The likely cause is a lack of file descriptors, which may
 	// pass.
-	acceptAgain = 50 * time.Millisecond
+	acceptRetryDelay = 50 * time.Millisecond
 	// errorReportInterval limits how often accept errors are reported, so that they don't fill the disk.
-	troubleEvery = 10 * time.Second
+	errorReportInterval = 10 * time.Second
 )
 
 // Accepter accepts connections for as long as its listener is open. It retries after errors, because a member that
 // accepts no connections is effectively down.
 type Accepter struct {
 	From    net.Listener
-	Trouble func(error)
+	OnError func(error)
 
-	told time.Time
+	lastReport time.Time
 }
 
 // Next waits for the next connection. It returns false if the listener is closed.
@@ -34,11 +34,11 @@ func (a *Accepter) Next() (net.Conn, bool) {
 		if errors.Is(err, net.ErrClosed) {
 			return nil, false
 		}
-		if now := time.Now(); a.told.IsZero() || now.Sub(a.told) >= troubleEvery {
-			a.told = now
-			a.Trouble(err)
+		if now := time.Now(); a.lastReport.IsZero() || now.Sub(a.lastReport) >= errorReportInterval {
+			a.lastReport = now
+			a.OnError(err)
 		}
-		time.Sleep(acceptAgain)
+		time.Sleep(acceptRetryDelay)
 	}
 }
 
@@ -46,21 +46,23 @@ func (a *Accepter) Next() (net.Conn, bool) {
 // one of the address with the most. Idle connections therefore can't lock out a member, which needs only a short time
 // to present its certificate.
 type Limiter struct {
-	room int
+	capacity int
 
 	mu      sync.Mutex
-	waiting map[*visitor]struct{}
+	waiting map[*pendingConn]struct{}
 	closed  bool
 }
 
-type visitor struct {
+type pendingConn struct {
 	conn  net.Conn
 	since time.Time
 	from  string
 }
 
 // New returns a Limiter for capacity connections.
-func New(room int) *Limiter { return &Limiter{room: room, waiting: map[*visitor]struct{}{}} }
+func New(capacity int) *Limiter {
+	return &Limiter{capacity: capacity, waiting: map[*pendingConn]struct{}{}}
+}
 
 // Enter holds a connection until leave is called, and closes it if it is evicted before. If the Limiter is closed,
 // Enter closes conn and returns false.
@@ -71,12 +73,12 @@ func (l *Limiter) Enter(conn net.Conn) (leave func(), ok bool) {
 		conn.Close()
 		return nil, false
 	}
-	if len(l.waiting) >= l.room {
-		v := l.longest()
+	if len(l.waiting) >= l.capacity {
+		v := l.evictionCandidate()
 		delete(l.waiting, v)
 		v.conn.Close()
 	}
-	v := &visitor{conn: conn, since: time.Now(), from: hostOf(conn.RemoteAddr())}
+	v := &pendingConn{conn: conn, since: time.Now(), from: hostOf(conn.RemoteAddr())}
 	l.waiting[v] = struct{}{}
 	return func() {
 		l.mu.Lock()
@@ -94,8 +96,8 @@ func (l *Limiter) Waiting() int {
 
 // Receive accepts connections until the listener or the Limiter is closed, and calls serve for each. serve must not
 // block. Accept errors go to onError, at a limited rate.
-func (l *Limiter) Receive(from net.Listener, trouble func(error), serve func(conn net.Conn, leave func())) {
-	next := Accepter{From: from, Trouble: trouble}
+func (l *Limiter) Receive(from net.Listener, onError func(error), serve func(conn net.Conn, leave func())) {
+	next := Accepter{From: from, OnError: onError}
 	for {
 		conn, ok := next.Next()
 		if !ok {
@@ -110,12 +112,12 @@ func (l *Limiter) Receive(from net.Listener, trouble func(error), serve func(con
 }
 
 // evictionCandidate returns the connection to evict. The caller holds mu.
-func (l *Limiter) longest() *visitor {
+func (l *Limiter) evictionCandidate() *pendingConn {
 	count := map[string]int{}
 	for v := range l.waiting {
 		count[v.from]++
 	}
-	var victim *visitor
+	var victim *pendingConn
 	for v := range l.waiting {
 		if victim == nil || count[v.from] > count[victim.from] || count[v.from] == count[victim.from] && v.since.Before(victim.since) {
 			victim = v

@@ -29,7 +29,7 @@ func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := 0
-	next := Accepter{From: l, Trouble: func(err error) {
+	next := Accepter{From: l, OnError: func(err error) {
 		if told++; !errors.Is(err, unix.EMFILE) {
 			t.Errorf("another trouble: %v", err)
 		}

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	lookEvery = 250 * time.Microsecond // minimum work between two checks
-	restMost  = 5 * time.Millisecond   // of one sleep
+	checkInterval = 250 * time.Microsecond // minimum work between two checks
+	maxSleep      = 5 * time.Millisecond   // of one sleep
 	// contentionPeriod is how long the CPUs count as contended after others have waited for a large part of the time.
 	// The work then sleeps after every piece, for up to maxContendedSleep, even if that piece delayed no other thread,
 	// so that a waking thread gets a CPU soon.
-	scarceFor  = 50 * time.Millisecond
-	scarceRest = 2 * lookEvery // a piece that seems longer was mostly a wait for something else
+	contentionPeriod  = 50 * time.Millisecond
+	maxContendedSleep = 2 * checkInterval // a piece that seems longer was mostly a wait for something else
 )
 
 // Others are the threads that take priority.
@@ -34,44 +34,44 @@ type Worker struct {
 	now    func() time.Duration
 	sleep  func(time.Duration)
 
-	looked time.Duration
-	waited time.Duration // Others.Waited at lastCheck
-	scarce time.Duration
+	lastCheck      time.Duration
+	waited         time.Duration // Others.Waited at lastCheck
+	contendedUntil time.Duration
 }
 
 // New returns a Worker that yields to others, or never if that is nil. now is its clock.
 func New(others Others, now func() time.Duration) *Worker {
-	return &Worker{others: others, now: now, sleep: nap}
+	return &Worker{others: others, now: now, sleep: nanosleep}
 }
 
 // nanosleep sleeps precisely. In an otherwise idle process, the runtime's timers would round the shortest sleep up to a
 // millisecond.
-func nap(d time.Duration) {
+func nanosleep(d time.Duration) {
 	t := unix.NsecToTimespec(int64(d))
 	_ = unix.Nanosleep(&t, nil) // a signal ends it earlier
 }
 
 // Yield is called between two pieces of work. The caller must hold no mutex that others may need.
-func (w *Worker) GiveWay() {
+func (w *Worker) Yield() {
 	if w.others == nil {
 		return
 	}
 	now := w.now()
-	worked := now - w.looked
-	if worked < lookEvery {
+	worked := now - w.lastCheck
+	if worked < checkInterval {
 		return
 	}
 	rest := w.others.Waited() - w.waited
 	if rest > worked/4 {
-		w.scarce = now + scarceFor
+		w.contendedUntil = now + contentionPeriod
 	}
-	if now < w.scarce {
-		rest = max(rest, min(worked, scarceRest))
+	if now < w.contendedUntil {
+		rest = max(rest, min(worked, maxContendedSleep))
 	}
 	if rest > worked/16 { // ignore the brief wait of every wakeup
-		w.sleep(min(rest, worked, restMost))
+		w.sleep(min(rest, worked, maxSleep))
 	}
-	w.looked, w.waited = w.now(), w.others.Waited()
+	w.lastCheck, w.waited = w.now(), w.others.Waited()
 }
 
 // Thread implements Others for callers that don't know which threads to yield to. It measures the working thread
@@ -101,8 +101,8 @@ func (t *Thread) Waited() time.Duration {
 }
 
 // Begin returns the Yield of a Worker for the calling goroutine, which is locked to its thread until end is called.
-func Begin() (giveWay, end func()) {
+func Begin() (yield, end func()) {
 	runtime.LockOSThread()
 	began := time.Now()
-	return New(&Thread{}, func() time.Duration { return time.Since(began) }).GiveWay, runtime.UnlockOSThread
+	return New(&Thread{}, func() time.Duration { return time.Since(began) }).Yield, runtime.UnlockOSThread
 }

@@ -50,7 +50,7 @@ func TestGiveWay(t *testing.T) {
 			const piece = 30 * time.Microsecond
 			for range 10000 {
 				host.work(piece)
-				w.GiveWay()
+				w.Yield()
 			}
 			if got := float64(host.rested) / float64(10000*piece); got < 0.95*test.rests || got > 1.05*test.rests {
 				t.Errorf("it rests for %.2f of the time that it works, not for %.2f", got, test.rests)
@@ -68,9 +68,9 @@ func TestScarceForAWhile(t *testing.T) {
 		longest, since = 0, 0
 		for range pieces {
 			before := host.rested
-			host.work(lookEvery / 5)
-			w.GiveWay()
-			if since += lookEvery / 5; host.rested > before {
+			host.work(checkInterval / 5)
+			w.Yield()
+			if since += checkInterval / 5; host.rested > before {
 				longest, since = max(longest, since), 0
 			}
 		}
@@ -80,12 +80,12 @@ func TestScarceForAWhile(t *testing.T) {
 	if host.rested > 0 {
 		t.Errorf("it has rested for %v though nobody waits", host.rested)
 	}
-	host.waited += lookEvery
-	work(int(scarceFor / lookEvery)) // a fifth of that time
-	if longest > lookEvery+lookEvery/5 {
+	host.waited += checkInterval
+	work(int(contentionPeriod / checkInterval)) // a fifth of that time
+	if longest > checkInterval+checkInterval/5 {
 		t.Errorf("somebody has waited, and still it works for %v without a rest", longest)
 	}
-	work(int(5 * scarceFor / lookEvery))
+	work(int(5 * contentionPeriod / checkInterval))
 	rested := host.rested
 	work(1000)
 	if host.rested > rested {

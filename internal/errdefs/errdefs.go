@@ -22,7 +22,7 @@ var (
 	// ErrNoGuests refuses what only a host can do.
 	ErrNoGuests = errors.New("a witness runs no guests")
 	// ErrStopping means that the daemon is shutting down, and starts no new work.
-	ErrEnding = errors.New("the daemon is stopping")
+	ErrStopping = errors.New("the daemon is stopping")
 )
 
 // Errorf returns an ErrRefused with a formatted reason.
@@ -55,4 +55,6 @@ func Behind(err error) error {
 }
 
 // UnknownOperation returns the error for a kind of operation that this version does not know.
-func NoOrder(kind string) error { return fmt.Errorf("%w: unknown operation %q", ErrRefused, kind) }
+func UnknownOperation(kind string) error {
+	return fmt.Errorf("%w: unknown operation %q", ErrRefused, kind)
+}

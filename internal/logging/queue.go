@@ -24,13 +24,13 @@ const (
 	queueBytes = 1 << 20
 	// writeWait is how long Write waits for its line to be written. After one timeout, no line waits until the reader
 	// has caught up.
-	patience = 5 * time.Millisecond
+	writeWait = 5 * time.Millisecond
 	// syncTimeout is how long an exiting process waits for its last lines.
-	farewell = time.Second
+	syncTimeout = time.Second
 	// stallThreshold is how long a write may take before Problem reports it, and lossReportPeriod how long Problem
 	// reports lost lines.
-	unreadAfter = 2 * time.Second
-	lossStays   = time.Minute
+	stallThreshold   = 2 * time.Second
+	lossReportPeriod = time.Minute
 )
 
 // errUnread means that lines are still queued.
@@ -44,12 +44,12 @@ type Queue struct {
 	to      io.Writer
 	waiting []byte        // lines that are not being written yet
 	written chan struct{} // closed once they have been
-	late    bool          // a wait has timed out, and the queue has not been empty since
+	stalled bool          // a wait has timed out, and the queue has not been empty since
 	since   time.Time     // start of the running write; zero if there is none
 	failed  error         // error of the last write
 
-	lost   uint64    // lines, since the start
-	lastly time.Time // when the last one was lost
+	lost     uint64    // lines, since the start
+	lastLoss time.Time // when the last one was lost
 	// Lines lost before and after the queued ones, and not yet reported.
 	before, after uint64
 	cause         error // why the last ones were lost; nil: the queue was full
@@ -71,18 +71,18 @@ func (q *Queue) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	q.waiting = append(q.waiting, p...)
-	written, late := q.written, q.late
+	written, late := q.written, q.stalled
 	q.mu.Unlock()
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
-	if !late && !within(written, patience) {
+	if !late && !within(written, writeWait) {
 		q.mu.Lock()
 		select {
 		case <-written:
 		default:
-			q.late = true
+			q.stalled = true
 		}
 		q.mu.Unlock()
 	}
@@ -94,7 +94,7 @@ func (q *Queue) Sync() error {
 	q.mu.Lock()
 	written, idle := q.written, len(q.waiting) == 0 && q.since.IsZero()
 	q.mu.Unlock()
-	if !idle && !within(written, farewell) {
+	if !idle && !within(written, syncTimeout) {
 		return errUnread
 	}
 	return nil
@@ -124,29 +124,29 @@ func (q *Queue) next() bool {
 	lines, written, missing := q.waiting, q.written, q.before
 	q.waiting, q.written = nil, make(chan struct{})
 	if len(lines) == 0 && (missing == 0 || q.failed != nil) { // after a failed write, the gap is reported with the next line
-		q.late = false
+		q.stalled = false
 		q.mu.Unlock()
 		close(written)
 		return false
 	}
-	var word []byte
+	var marker []byte
 	if missing > 0 {
-		word = gap(missing, q.cause)
+		marker = gapLine(missing, q.cause)
 	}
 	q.before, q.after = q.after, 0
 	q.since = time.Now()
 	to := q.to
 	q.mu.Unlock()
 
-	n, err := to.Write(append(word, lines...))
+	n, err := to.Write(append(marker, lines...))
 
 	q.mu.Lock()
 	q.since, q.failed = time.Time{}, err
 	if err != nil {
-		if n < len(word) {
+		if n < len(marker) {
 			q.before += missing
 		}
-		if rest := lines[min(max(n-len(word), 0), len(lines)):]; len(rest) > 0 {
+		if rest := lines[min(max(n-len(marker), 0), len(lines)):]; len(rest) > 0 {
 			q.before += q.lose(rest, err)
 		}
 	}
@@ -159,12 +159,12 @@ func (q *Queue) next() bool {
 func (q *Queue) lose(p []byte, why error) uint64 {
 	lines := uint64(max(bytes.Count(p, []byte{'\n'}), 1))
 	q.lost += lines
-	q.lastly, q.cause = time.Now(), why
+	q.lastLoss, q.cause = time.Now(), why
 	return lines
 }
 
 // gapLine returns the log line that reports lost lines.
-func gap(lines uint64, why error) []byte {
+func gapLine(lines uint64, why error) []byte {
 	reason := "nobody read the log"
 	if why != nil {
 		reason = why.Error()
@@ -182,7 +182,7 @@ func (q *Queue) Lost() uint64 {
 }
 
 // Problem describes why the log is currently incomplete, or returns "".
-func (q *Queue) Trouble() string {
+func (q *Queue) Problem() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	lost := ""
@@ -190,11 +190,11 @@ func (q *Queue) Trouble() string {
 		lost = fmt.Sprintf(", %d lines are lost", q.lost)
 	}
 	switch now := time.Now(); {
-	case !q.since.IsZero() && now.Sub(q.since) >= unreadAfter:
+	case !q.since.IsZero() && now.Sub(q.since) >= stallThreshold:
 		return fmt.Sprintf("it has not been read for %v%s", now.Sub(q.since).Round(time.Second), lost)
 	case q.failed != nil:
 		return fmt.Sprintf("it can't be written: %v%s", q.failed, lost)
-	case q.lost > 0 && now.Sub(q.lastly) < lossStays:
+	case q.lost > 0 && now.Sub(q.lastLoss) < lossReportPeriod:
 		return "it was not read fast enough" + lost
 	}
 	return ""

@@ -251,8 +251,8 @@ func TestLinesThatNobodyReads(t *testing.T) {
 		}
 	}
 	say(10)
-	if q.Lost() != 0 || q.Trouble() != "" {
-		t.Errorf("lost %d, %q", q.Lost(), q.Trouble())
+	if q.Lost() != 0 || q.Problem() != "" {
+		t.Errorf("lost %d, %q", q.Lost(), q.Problem())
 	}
 	g.mu.Lock()
 	say(3000) // a thousand find room; each would wait for patience if only the first did not
@@ -262,9 +262,9 @@ func TestLinesThatNobodyReads(t *testing.T) {
 	if !errors.Is(q.Sync(), errUnread) {
 		t.Error("Sync says that the lines are written")
 	}
-	for end := time.Now().Add(limit); !strings.Contains(q.Trouble(), "it has not been read for"); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(limit); !strings.Contains(q.Problem(), "it has not been read for"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("nobody is told: %q", q.Trouble())
+			t.Fatalf("nobody is told: %q", q.Problem())
 		}
 	}
 	g.mu.Unlock()
@@ -284,8 +284,8 @@ func TestLinesThatCantBeWritten(t *testing.T) {
 	q := NewQueue(g)
 	for n := range 20 {
 		if n == 15 {
-			if !strings.Contains(q.Trouble(), "no space left on device, 15 lines are lost") {
-				t.Errorf("%q", q.Trouble())
+			if !strings.Contains(q.Problem(), "no space left on device, 15 lines are lost") {
+				t.Errorf("%q", q.Problem())
 			}
 			g.mu.Lock()
 			g.fails = nil

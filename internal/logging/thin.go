@@ -15,11 +15,11 @@ import (
 // different ones at once.
 
 const (
-	thinFree     = 20               // lines of a series that are always written
-	thinPauseMin = time.Minute      // then the pauses between them double
-	thinPauseMax = time.Hour        // up to this
-	thinCalm     = 10 * time.Minute // a series ends after this long without a line
-	thinSeries   = 1000             // series tracked at a time; all further ones share one
+	thinBurst      = 20               // lines of a series that are always written
+	thinPauseMin   = time.Minute      // then the pauses between them double
+	thinPauseMax   = time.Hour        // up to this
+	thinResetAfter = 10 * time.Minute // a series ends after this long without a line
+	maxSeries      = 1000             // series tracked at a time; all further ones share one
 )
 
 // Thin returns a logger that rate-limits lines that are identical except for numbers. A logger at debug level is
@@ -50,12 +50,12 @@ func (t *thin) Check(e zapcore.Entry, c *zapcore.CheckedEntry) *zapcore.CheckedE
 }
 
 func (t *thin) Write(e zapcore.Entry, fields []zapcore.Field) error {
-	left, ok := t.all.take(t.with+e.LoggerName+"\x00"+numberless(e.Message)+textOf(fields), e.Time)
+	suppressed, ok := t.all.take(t.with+e.LoggerName+"\x00"+stripNumbers(e.Message)+textOf(fields), e.Time)
 	if !ok && e.Level < zapcore.DPanicLevel {
 		return nil
 	}
-	if left > 0 {
-		fields = append(fields[:len(fields):len(fields)], zap.Int("left_out", left))
+	if suppressed > 0 {
+		fields = append(fields[:len(fields):len(fields)], zap.Int("left_out", suppressed))
 	}
 	return t.Core.Write(e, fields)
 }
@@ -66,9 +66,9 @@ func textOf(fields []zapcore.Field) string {
 	for _, f := range fields {
 		switch f.Type {
 		case zapcore.StringType:
-			b.WriteString("\x00" + numberless(f.String))
+			b.WriteString("\x00" + stripNumbers(f.String))
 		case zapcore.ErrorType, zapcore.StringerType:
-			b.WriteString("\x00" + numberless(fmt.Sprint(f.Interface)))
+			b.WriteString("\x00" + stripNumbers(fmt.Sprint(f.Interface)))
 		}
 	}
 	return b.String()
@@ -76,7 +76,7 @@ func textOf(fields []zapcore.Field) string {
 
 // stripNumbers removes numbers, such as ports and times, from a sentence. A single word, such as a guest's name, is
 // unchanged.
-func numberless(text string) string {
+func stripNumbers(text string) string {
 	if !strings.Contains(text, " ") {
 		return text
 	}
@@ -94,45 +94,45 @@ type repetitions struct {
 }
 
 type series struct {
-	lines   int
-	left    int // since the last written line
-	last    time.Time
-	written time.Time
-	pause   time.Duration
+	lines      int
+	suppressed int // since the last written line
+	last       time.Time
+	written    time.Time
+	pause      time.Duration
 }
 
 // take reports whether to write a line, and how many like it were suppressed before.
-func (r *repetitions) take(key string, now time.Time) (left int, ok bool) {
+func (r *repetitions) take(key string, now time.Time) (suppressed int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.series[key]
-	if s == nil && len(r.series) >= thinSeries {
+	if s == nil && len(r.series) >= maxSeries {
 		for k, old := range r.series {
-			if now.Sub(old.last) >= thinCalm {
+			if now.Sub(old.last) >= thinResetAfter {
 				delete(r.series, k)
 			}
 		}
-		if len(r.series) >= thinSeries {
+		if len(r.series) >= maxSeries {
 			key = ""
 			s = r.series[key]
 		}
 	}
-	if s == nil || now.Sub(s.last) >= thinCalm {
+	if s == nil || now.Sub(s.last) >= thinResetAfter {
 		fresh := &series{pause: thinPauseMin}
 		if s != nil {
-			fresh.left = s.left
+			fresh.suppressed = s.suppressed
 		}
 		s = fresh
 		r.series[key] = s
 	}
 	s.last = now
-	if s.lines++; s.lines > thinFree {
+	if s.lines++; s.lines > thinBurst {
 		if now.Sub(s.written) < s.pause {
-			s.left++
+			s.suppressed++
 			return 0, false
 		}
 		s.pause = min(2*s.pause, thinPauseMax)
 	}
-	left, s.left, s.written = s.left, 0, now
-	return left, true
+	suppressed, s.suppressed, s.written = s.suppressed, 0, now
+	return suppressed, true
 }

@@ -44,7 +44,7 @@ func TestChangesAreLogged(t *testing.T) {
 				left += int(n.(int64))
 			}
 		}
-		if n := seen.Len(); n < 24+thinFree || n > 60 || left < 22*3600 {
+		if n := seen.Len(); n < 24+thinBurst || n > 60 || left < 22*3600 {
 			t.Errorf("%d lines, %d are said to be left out", n, left)
 		}
 	})
@@ -52,16 +52,16 @@ func TestChangesAreLogged(t *testing.T) {
 
 func TestWhatIsNotTheSame(t *testing.T) {
 	thinned(t, func(log *zap.Logger, seen *observer.ObservedLogs) {
-		for i := range 2 * thinFree {
+		for i := range 2 * thinBurst {
 			log.Info("process started", zap.String("guest", fmt.Sprintf("ehr%d", i)))
 			log.With(zap.String("guest", fmt.Sprintf("lab%d", i))).Info("process started")
 		}
-		if n := seen.Len(); n != 4*thinFree {
-			t.Errorf("%d lines of %d guests", n, 4*thinFree)
+		if n := seen.Len(); n != 4*thinBurst {
+			t.Errorf("%d lines of %d guests", n, 4*thinBurst)
 		}
 		for range 100 {
 			log.Info("rare")
-			time.Sleep(thinCalm)
+			time.Sleep(thinResetAfter)
 		}
 		if n := seen.FilterMessage("rare").Len(); n != 100 {
 			t.Errorf("%d of 100 rare lines", n)
@@ -72,13 +72,13 @@ func TestWhatIsNotTheSame(t *testing.T) {
 // Whatever a peer or a guest makes the log say, what is known of it is bounded.
 func TestMoreSeriesThanAreKnown(t *testing.T) {
 	thinned(t, func(log *zap.Logger, seen *observer.ObservedLogs) {
-		for i := range 20 * thinSeries {
+		for i := range 20 * maxSeries {
 			log.Info("hello", zap.String("from", fmt.Sprint("host", i)))
 		}
-		if n := seen.Len(); n < thinSeries || n > thinSeries+thinFree {
+		if n := seen.Len(); n < maxSeries || n > maxSeries+thinBurst {
 			t.Errorf("%d lines", n)
 		}
-		time.Sleep(thinCalm)
+		time.Sleep(thinResetAfter)
 		if log.Info("a new one"); seen.FilterMessage("a new one").Len() != 1 {
 			t.Error("it is not there")
 		}

@@ -19,23 +19,23 @@ func New(level string, to zapcore.WriteSyncer) (*zap.Logger, error) {
 	}
 	c := zap.NewProductionEncoderConfig()
 	c.EncodeTime = zapcore.RFC3339NanoTimeEncoder
-	return zap.New(zapcore.NewCore(visible{zapcore.NewJSONEncoder(c)}, to, l), zap.AddCaller(), zap.ErrorOutput(to)), nil
+	return zap.New(zapcore.NewCore(escapingEncoder{zapcore.NewJSONEncoder(c)}, to, l), zap.AddCaller(), zap.ErrorOutput(to)), nil
 }
 
 // NewForTerminal returns a debug-level logger that writes readable lines to standard error.
 func NewForTerminal() *zap.Logger {
 	to := zapcore.Lock(os.Stderr)
-	e := sentences{visible{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}
+	e := oneLineEncoder{escapingEncoder{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}
 	return zap.New(zapcore.NewCore(e, to, zapcore.DebugLevel), zap.Development(), zap.AddCaller(), zap.AddStacktrace(zapcore.WarnLevel), zap.ErrorOutput(to))
 }
 
 // escapingEncoder escapes characters that could control a terminal. Fields may hold text from other machines and
 // guests.
-type visible struct{ zapcore.Encoder }
+type escapingEncoder struct{ zapcore.Encoder }
 
-func (v visible) Clone() zapcore.Encoder { return visible{v.Encoder.Clone()} }
+func (v escapingEncoder) Clone() zapcore.Encoder { return escapingEncoder{v.Encoder.Clone()} }
 
-func (v visible) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
+func (v escapingEncoder) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
 	b, err := v.Encoder.EncodeEntry(e, fields)
 	if err != nil {
 		return b, err
@@ -47,11 +47,11 @@ func (v visible) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.B
 }
 
 // oneLineEncoder escapes the message, which the console encoder would write verbatim, so that it stays on one line.
-type sentences struct{ zapcore.Encoder }
+type oneLineEncoder struct{ zapcore.Encoder }
 
-func (s sentences) Clone() zapcore.Encoder { return sentences{s.Encoder.Clone()} }
+func (s oneLineEncoder) Clone() zapcore.Encoder { return oneLineEncoder{s.Encoder.Clone()} }
 
-func (s sentences) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
+func (s oneLineEncoder) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
 	e.Message = textfmt.Text(e.Message)
 	return s.Encoder.EncodeEntry(e, fields)
 }

@@ -21,7 +21,7 @@ func TestLinesStayLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	terminal := zap.New(zapcore.NewCore(sentences{visible{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}, zapcore.AddSync(&out), zapcore.DebugLevel))
+	terminal := zap.New(zapcore.NewCore(oneLineEncoder{escapingEncoder{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}, zapcore.AddSync(&out), zapcore.DebugLevel))
 	for _, l := range []*zap.Logger{log, terminal} {
 		out.Reset()
 		l.With(zap.String("always", said)).Info(said, zap.Error(errors.New(said)), zap.String(said, said))

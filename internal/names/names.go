@@ -22,81 +22,81 @@ import (
 
 // rule defines the valid names of one kind.
 type rule struct {
-	what string // "a guest's name"
-	form string // describes a valid name
-	most int
+	what     string // "a guest's name"
+	form     string // describes a valid name
+	maxBytes int
 	// allowed reports whether a name may contain a character. If alnumEnds is set, the first and last must be a letter
 	// or digit.
-	inside func(rune) bool
-	ends   bool
+	allowed   func(rune) bool
+	alnumEnds bool
 	// reserved lists names that mean something else.
-	words   []string
-	example string
+	reserved []string
+	example  string
 }
 
 var (
 	guest = rule{
-		what: "a guest's name", form: "give lower-case letters, digits and hyphens, a letter or digit first and last", most: 63,
-		inside: func(r rune) bool { return lower(r) || r == '-' }, ends: true, example: "ehr-1",
+		what: "a guest's name", form: "give lower-case letters, digits and hyphens, a letter or digit first and last", maxBytes: 63,
+		allowed: func(r rune) bool { return lower(r) || r == '-' }, alnumEnds: true, example: "ehr-1",
 	}
 	machine = rule{
-		what: "a machine's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "host-1",
+		what: "a machine's name", form: guest.form, maxBytes: guest.maxBytes, allowed: guest.allowed, alnumEnds: true, example: "host-1",
 	}
 	snapshot = rule{
-		what: "a snapshot's name", form: user.form, most: user.most, inside: user.inside, ends: true, example: "before-upgrade",
+		what: "a snapshot's name", form: user.form, maxBytes: user.maxBytes, allowed: user.allowed, alnumEnds: true, example: "before-upgrade",
 	}
 	tag = rule{
-		what: "a tag", form: user.form, most: 32, inside: user.inside, ends: true, example: "ward-3",
+		what: "a tag", form: user.form, maxBytes: 32, allowed: user.allowed, alnumEnds: true, example: "ward-3",
 	}
 	site = rule{
-		what: "a site's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "north",
+		what: "a site's name", form: guest.form, maxBytes: guest.maxBytes, allowed: guest.allowed, alnumEnds: true, example: "north",
 	}
 	storage = rule{
-		what: "a storage name", form: user.form, most: 32, inside: user.inside, ends: true, example: "bulk",
+		what: "a storage name", form: user.form, maxBytes: 32, allowed: user.allowed, alnumEnds: true, example: "bulk",
 	}
 	label = rule{
-		what: "a host's label or room", form: user.form, most: user.most, inside: user.inside, ends: true, example: "north",
+		what: "a host's label or room", form: user.form, maxBytes: user.maxBytes, allowed: user.allowed, alnumEnds: true, example: "north",
 	}
 	probe = rule{
-		what: "a probe's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "ehr-sql",
+		what: "a probe's name", form: guest.form, maxBytes: guest.maxBytes, allowed: guest.allowed, alnumEnds: true, example: "ehr-sql",
 	}
 	user = rule{
-		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", most: 63,
-		inside: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, ends: true, example: "jane.doe",
+		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", maxBytes: 63,
+		allowed: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, alnumEnds: true, example: "jane.doe",
 	}
 	// The visible subset of what Linux accepts as an interface name. The kernel classifies bytes as Latin-1, where a0
 	// is a space, so it refuses "à" and accepts "é". It also replaces %d with a number.
 	device = rule{
-		what: "the name of a network interface", form: "give what `ip link` shows, without spaces", most: 15,
-		inside: func(r rune) bool {
-			return shown(r) && !unicode.IsSpace(r) && !strings.ContainsRune("/:%", r) && !strings.Contains(string(r), "\xa0")
+		what: "the name of a network interface", form: "give what `ip link` shows, without spaces", maxBytes: 15,
+		allowed: func(r rune) bool {
+			return isVisible(r) && !unicode.IsSpace(r) && !strings.ContainsRune("/:%", r) && !strings.Contains(string(r), "\xa0")
 		},
-		words: []string{".", ".."}, example: "br0",
+		reserved: []string{".", ".."}, example: "br0",
 	}
 	network = rule{
-		what: "a network's name", form: "give letters, digits, spaces and . _ - + @ : ( )", most: 64,
-		inside: func(r rune) bool {
-			return shown(r) && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" ._-+@:()", r)) || leans(r)
+		what: "a network's name", form: "give letters, digits, spaces and . _ - + @ : ( )", maxBytes: 64,
+		allowed: func(r rune) bool {
+			return isVisible(r) && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" ._-+@:()", r)) || isCombining(r)
 		},
 		example: "lan",
 	}
 	serial = rule{
-		what: "a disk's serial number", form: "give printable ASCII characters without spaces", most: 20, // VIRTIO 1.2, 5.2.6.1
-		inside: func(r rune) bool { return r > ' ' && r <= '~' }, example: "disk-1",
+		what: "a disk's serial number", form: "give printable ASCII characters without spaces", maxBytes: 20, // VIRTIO 1.2, 5.2.6.1
+		allowed: func(r rune) bool { return r > ' ' && r <= '~' }, example: "disk-1",
 	}
 	file = rule{
-		what: "a file's path", form: "rename the file", most: 4096 - 1, // PATH_MAX includes the final zero byte
-		inside: shown,
+		what: "a file's path", form: "rename the file", maxBytes: 4096 - 1, // PATH_MAX includes the final zero byte
+		allowed: isVisible,
 	}
 )
 
 func lower(r rune) bool { return r >= 'a' && r <= 'z' || r >= '0' && r <= '9' }
 
 // isVisible reports whether a character can be visible.
-func shown(r rune) bool { return leans(r) || textfmt.Text(string(r)) == string(r) }
+func isVisible(r rune) bool { return isCombining(r) || textfmt.Text(string(r)) == string(r) }
 
 // isCombining reports whether a character's visibility depends on its neighbours, as for a mark or a joiner.
-func leans(r rune) bool { return unicode.IsMark(r) || unicode.Is(unicode.Join_Control, r) }
+func isCombining(r rune) bool { return unicode.IsMark(r) || unicode.Is(unicode.Join_Control, r) }
 
 // Guest checks the name of a new guest, which becomes part of paths.
 func Guest(name string) error { return guest.check(name) }
@@ -171,26 +171,26 @@ func MAC(address string) (string, error) {
 
 func (r *rule) check(name string) error {
 	if name == "" {
-		return errors.New(r.what + " is missing" + r.like(name))
+		return errors.New(r.what + " is missing" + r.suggestion(name))
 	}
-	for i, place := 0, 1; i < len(name); place++ {
+	for i, pos := 0, 1; i < len(name); pos++ {
 		c, n := utf8.DecodeRuneInString(name[i:])
 		switch first, last := i == 0, i+n == len(name); {
 		case c == utf8.RuneError && n == 1:
-			return r.refuse(name, fmt.Sprintf("character %d is the byte %#02x, which is not UTF-8", place, name[i]))
-		case !r.inside(c):
-			return r.refuse(name, fmt.Sprintf("character %d is %s", place, character(c)))
-		case r.ends && first && !lower(c):
-			return r.refuse(name, fmt.Sprintf("it begins with %s", character(c)))
-		case r.ends && last && !lower(c):
-			return r.refuse(name, fmt.Sprintf("it ends with %s", character(c)))
+			return r.refuse(name, fmt.Sprintf("character %d is the byte %#02x, which is not UTF-8", pos, name[i]))
+		case !r.allowed(c):
+			return r.refuse(name, fmt.Sprintf("character %d is %s", pos, describeRune(c)))
+		case r.alnumEnds && first && !lower(c):
+			return r.refuse(name, fmt.Sprintf("it begins with %s", describeRune(c)))
+		case r.alnumEnds && last && !lower(c):
+			return r.refuse(name, fmt.Sprintf("it ends with %s", describeRune(c)))
 		}
 		i += n
 	}
-	if len(name) > r.most {
-		return r.refuse(name, fmt.Sprintf("it has %d bytes, and at most %d are possible", len(name), r.most))
+	if len(name) > r.maxBytes {
+		return r.refuse(name, fmt.Sprintf("it has %d bytes, and at most %d are possible", len(name), r.maxBytes))
 	}
-	if slices.Contains(r.words, name) {
+	if slices.Contains(r.reserved, name) {
 		return r.refuse(name, "it has a meaning of its own")
 	}
 	// A mark or joiner without a valid base character.
@@ -201,26 +201,26 @@ func (r *rule) check(name string) error {
 }
 
 func (r *rule) refuse(name, why string) error {
-	return fmt.Errorf("%s can't be %s: %s%s", quote(name), r.what, why, r.like(name))
+	return fmt.Errorf("%s can't be %s: %s%s", quote(name), r.what, why, r.suggestion(name))
 }
 
 // suggestion describes a valid name, with an example close to the given one.
-func (r *rule) like(name string) string {
+func (r *rule) suggestion(name string) string {
 	if r.example == "" {
 		return "; " + r.form
 	}
 	var b strings.Builder
 	for _, c := range name {
-		if !r.inside(c) {
+		if !r.allowed(c) {
 			c = unicode.ToLower(c)
 		}
-		if !r.inside(c) || !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("._ ", c) {
+		if !r.allowed(c) || !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("._ ", c) {
 			c = '-'
 		}
 		if c == '-' && strings.HasSuffix(b.String(), "-") {
 			continue
 		}
-		if b.Len()+utf8.RuneLen(c) > r.most {
+		if b.Len()+utf8.RuneLen(c) > r.maxBytes {
 			break
 		}
 		b.WriteRune(c)
@@ -233,7 +233,7 @@ func (r *rule) like(name string) string {
 }
 
 // describeRune names a character for an error message.
-func character(r rune) string {
+func describeRune(r rune) string {
 	switch r {
 	case ' ':
 		return "a space"
@@ -246,6 +246,6 @@ func character(r rune) string {
 }
 
 // maxQuoted limits how much of a name an error repeats, in bytes.
-const quoteMax = 100
+const maxQuoted = 100
 
-func quote(name string) string { return `"` + textfmt.Short(name, quoteMax) + `"` }
+func quote(name string) string { return `"` + textfmt.Short(name, maxQuoted) + `"` }

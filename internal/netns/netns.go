@@ -21,23 +21,23 @@ import (
 type Namespace struct {
 	Name string
 	// FD refers to the namespace, for moving interfaces into it.
-	FD   int
-	work chan func()
-	over chan struct{}
+	FD     int
+	work   chan func()
+	closed chan struct{}
 }
 
 // New creates a network namespace with its loopback up and without IPv6.
 func New(name string) (*Namespace, error) {
-	n := &Namespace{Name: name, work: make(chan func()), over: make(chan struct{})}
+	n := &Namespace{Name: name, work: make(chan func()), closed: make(chan struct{})}
 	ready := make(chan error)
-	go n.live(ready)
+	go n.run(ready)
 	if err := <-ready; err != nil {
 		return nil, fmt.Errorf("network namespace of %s: %w", name, err)
 	}
 	return n, nil
 }
 
-func (n *Namespace) live(ready chan<- error) {
+func (n *Namespace) run(ready chan<- error) {
 	// Never unlocked: the runtime ends the thread with the goroutine, so no other goroutine can run in this namespace.
 	runtime.LockOSThread()
 	err := func() error {
@@ -59,7 +59,7 @@ func (n *Namespace) live(ready chan<- error) {
 		select {
 		case f := <-n.work:
 			f()
-		case <-n.over:
+		case <-n.closed:
 			unix.Close(n.FD)
 			return
 		}
@@ -100,7 +100,7 @@ func (n *Namespace) Do(f func() error) error {
 	select {
 	case n.work <- func() { done <- f() }:
 		return <-done
-	case <-n.over:
+	case <-n.closed:
 		return fmt.Errorf("network namespace of %s is gone", n.Name)
 	}
 }
@@ -154,4 +154,4 @@ func AddBridge(name string) error {
 }
 
 // Close releases the namespace. It vanishes once its processes and interfaces are gone.
-func (n *Namespace) Close() { close(n.over) }
+func (n *Namespace) Close() { close(n.closed) }

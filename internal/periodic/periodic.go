@@ -19,8 +19,8 @@ const (
 
 // Job is one kind of scheduled work.
 type Job struct {
-	Name  string
-	Every time.Duration
+	Name     string
+	Interval time.Duration
 	// StartDue starts whatever is due. It never overlaps with itself, and delays no other Job.
 	StartDue func(context.Context) error
 }
@@ -37,7 +37,7 @@ func Run(ctx context.Context, log *zap.Logger, ready func() bool, jobs ...Job) {
 				continue
 			}
 			busy[i].Store(true)
-			next[i] = now.Add(job.Every)
+			next[i] = now.Add(job.Interval)
 			calls.Go(func() {
 				defer busy[i].Store(false)
 				if err := job.StartDue(ctx); err != nil {

@@ -18,7 +18,7 @@ func TestJobsAreIndependent(t *testing.T) {
 		var hung, healthy, failing int
 		Run(ctx, zap.NewNop(), func() bool { return time.Since(began) >= 5*time.Second },
 			Job{StartDue: func(ctx context.Context) error { hung++; <-ctx.Done(); return nil }},
-			Job{Every: time.Second, StartDue: func(context.Context) error { healthy++; return nil }},
+			Job{Interval: time.Second, StartDue: func(context.Context) error { healthy++; return nil }},
 			Job{StartDue: func(context.Context) error { failing++; return errors.New("no quorum") }},
 		)
 		if hung != 1 || healthy != 5 || failing != 3 {

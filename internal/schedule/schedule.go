@@ -17,12 +17,12 @@ import (
 
 const (
 	// MinInterval and MaxInterval limit an interval.
-	EveryMin, EveryMax = time.Minute, 366 * day
+	MinInterval, MaxInterval = time.Minute, 366 * day
 	// maxTextBytes limits the text of a schedule.
-	textMax = 200
+	maxTextBytes = 200
 	// maxSkew is how far two machines' clocks may differ before one counts as wrong.
-	skew = time.Hour
-	day  = 24 * time.Hour
+	maxSkew = time.Hour
+	day     = 24 * time.Hour
 )
 
 // Forms lists example schedules.
@@ -40,7 +40,7 @@ type Schedule struct {
 func Parse(text, zone string) (Schedule, error) {
 	s, err := parse(text)
 	if err != nil {
-		return Schedule{}, fmt.Errorf("the schedule %q: %w; write it like %s", textfmt.Short(text, shownMax), err, Forms)
+		return Schedule{}, fmt.Errorf("the schedule %q: %w; write it like %s", textfmt.Short(text, maxQuoted), err, Forms)
 	}
 	if s.zone, err = Zone(zone); err != nil {
 		return Schedule{}, err
@@ -49,8 +49,8 @@ func Parse(text, zone string) (Schedule, error) {
 }
 
 func parse(text string) (s Schedule, err error) {
-	if len(text) > textMax {
-		return s, fmt.Errorf("it has more than %d bytes", textMax)
+	if len(text) > maxTextBytes {
+		return s, fmt.Errorf("it has more than %d bytes", maxTextBytes)
 	}
 	words := strings.Fields(strings.ToLower(text))
 	if len(words) != 2 {
@@ -68,7 +68,7 @@ func parse(text string) (s Schedule, err error) {
 		if err != nil {
 			return s, err
 		}
-		if m == MinutesADay {
+		if m == MinutesPerDay {
 			return s, errors.New("midnight is 00:00")
 		}
 		s.minutes = append(s.minutes, m)
@@ -84,8 +84,8 @@ func interval(text string) (time.Duration, error) {
 		days, err = strconv.ParseUint(number, 10, 16)
 		d = time.Duration(days) * day
 	}
-	if err != nil || d > EveryMax || d < EveryMin || d%time.Minute != 0 {
-		return 0, fmt.Errorf("%q is not an interval of whole minutes from 1m to %dd", textfmt.Short(text, shownMax), EveryMax/day)
+	if err != nil || d > MaxInterval || d < MinInterval || d%time.Minute != 0 {
+		return 0, fmt.Errorf("%q is not an interval of whole minutes from 1m to %dd", textfmt.Short(text, maxQuoted), MaxInterval/day)
 	}
 	return d, nil
 }
@@ -107,7 +107,7 @@ func (s Schedule) Next(after time.Time) (next time.Time) {
 			continue
 		}
 		for _, m := range s.minutes {
-			if at := s.onClocks(date.Add(time.Duration(m) * time.Minute)); at.After(after) && (next.IsZero() || at.Before(next)) {
+			if at := s.fromWallTime(date.Add(time.Duration(m) * time.Minute)); at.After(after) && (next.IsZero() || at.Before(next)) {
 				next = at
 			}
 		}
@@ -117,7 +117,7 @@ func (s Schedule) Next(after time.Time) (next time.Time) {
 
 // fromWallTime interprets wall, given in UTC, as a local time in the schedule's zone. A time that daylight saving skips
 // is moved later by the size of the jump.
-func (s Schedule) onClocks(wall time.Time) time.Time {
+func (s Schedule) fromWallTime(wall time.Time) time.Time {
 	at := time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), 0, 0, s.zone)
 	_, offset := at.Zone()
 	if early := wall.Unix() - at.Unix() - int64(offset); early > 0 { // time.Date may return a time before the gap
@@ -134,7 +134,7 @@ func (s Schedule) Due(last, now time.Time) bool {
 }
 
 // Ahead reports whether a supposedly past time is so far in the future that a clock was wrong then, or is now.
-func Ahead(past, now time.Time) bool { return past.Sub(now) > skew }
+func Ahead(past, now time.Time) bool { return past.Sub(now) > maxSkew }
 
 // In returns at in the schedule's time zone.
 func (s Schedule) In(at time.Time) time.Time {

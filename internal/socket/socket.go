@@ -74,7 +74,7 @@ const smallBytes = 2 << 10
 // CanWriteNow reports whether a write of that size would not block, unless another write comes first. That is known
 // only for a small write, once the peer has acknowledged all earlier data. A connection that is not a socket may
 // provide an Empty method.
-func Takes(c net.Conn, bytes int) bool {
+func CanWriteNow(c net.Conn, bytes int) bool {
 	if bytes > smallBytes {
 		return false
 	}

@@ -40,11 +40,11 @@ func TestWhatASocketTakesIsWrittenWithoutWaiting(t *testing.T) {
 	if err := c.SetWriteBuffer(1); err != nil { // the least that Linux gives
 		t.Fatal(err)
 	}
-	if !Takes(c, smallBytes) || !Takes(tls.Client(c, nil), smallBytes) {
+	if !CanWriteNow(c, smallBytes) || !CanWriteNow(tls.Client(c, nil), smallBytes) {
 		t.Fatal("a new connection takes nothing")
 	}
 	for {
-		if Takes(c, smallBytes) {
+		if CanWriteNow(c, smallBytes) {
 			if n, err := writeNow(c, smallBytes); n != smallBytes {
 				t.Fatalf("it was said to take %d bytes, and took %d: %v", smallBytes, n, err)
 			}
@@ -54,7 +54,7 @@ func TestWhatASocketTakesIsWrittenWithoutWaiting(t *testing.T) {
 		if !ok {
 			t.Fatal("the kernel says nothing of the connection")
 		}
-		if i.Snd_wnd < smallBytes && !Takes(c, smallBytes) { // the peer's window has closed
+		if i.Snd_wnd < smallBytes && !CanWriteNow(c, smallBytes) { // the peer's window has closed
 			return
 		}
 		time.Sleep(time.Millisecond) // a poll, for the peer's acknowledgement
@@ -73,7 +73,7 @@ func TestWhereAWriteMayWait(t *testing.T) {
 	defer pipe.Close()
 	defer other.Close()
 	for what, takes := range map[string]bool{
-		"a large message": Takes(unread(t), smallBytes+1), "a full socket": Takes(full, 1), "a closed one": Takes(closed, 1), "no socket": Takes(pipe, 1),
+		"a large message": CanWriteNow(unread(t), smallBytes+1), "a full socket": CanWriteNow(full, 1), "a closed one": CanWriteNow(closed, 1), "no socket": CanWriteNow(pipe, 1),
 	} {
 		if takes {
 			t.Errorf("%s: said not to wait", what)

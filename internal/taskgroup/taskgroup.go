@@ -20,7 +20,7 @@ func New(ctx context.Context) *Group { return &Group{ctx: ctx} }
 func (g *Group) Context() context.Context { return g.ctx }
 
 // Go runs f in a new goroutine. If the context is done, it does nothing and returns false.
-func (g *Group) Begin(f func()) bool {
+func (g *Group) Go(f func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ctx.Err() != nil {
@@ -32,7 +32,7 @@ func (g *Group) Begin(f func()) bool {
 
 // Wait waits for all tasks.
 func (g *Group) Wait() {
-	g.Begin(func() {}) // waits for a concurrent Go
+	g.Go(func() {}) // waits for a concurrent Go
 	g.work.Wait()
 }
 

@@ -16,7 +16,7 @@ func TestTheEndOfTheOwner(t *testing.T) {
 		var begun, over atomic.Int64
 		for range 10 {
 			go func() {
-				for g.Begin(func() {
+				for g.Go(func() {
 					<-g.Context().Done()
 					time.Sleep(time.Second)
 					over.Add(1)
@@ -32,7 +32,7 @@ func TestTheEndOfTheOwner(t *testing.T) {
 		if n := begun.Load(); n != 40 || over.Load() != n {
 			t.Errorf("%d tasks were begun, and %d are over", n, over.Load())
 		}
-		if g.Begin(func() { t.Error("a task begins after the end") }) {
+		if g.Go(func() { t.Error("a task begins after the end") }) {
 			t.Error("it says that a task has begun")
 		}
 		time.Sleep(time.Hour)

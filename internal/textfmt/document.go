@@ -10,7 +10,7 @@ import (
 // JSON returns an equivalent JSON document that is safe for a terminal: what Text would escape becomes a JSON escape.
 // Encoders leave some of that alone, such as non-ASCII control characters and directional marks.
 func JSON(document string) string {
-	return visible(document, func(r rune) string {
+	return escapeInvisible(document, func(r rune) string {
 		if high, low := utf16.EncodeRune(r); high != utf8.RuneError {
 			return fmt.Sprintf(`\u%04x\u%04x`, high, low)
 		}
@@ -20,7 +20,7 @@ func JSON(document string) string {
 
 // YAML is JSON for a YAML document in which all but simple ASCII texts are double-quoted.
 func YAML(document string) string {
-	return visible(document, func(r rune) string {
+	return escapeInvisible(document, func(r rune) string {
 		if r > 0xffff {
 			return fmt.Sprintf(`\U%08x`, r)
 		}
@@ -30,7 +30,7 @@ func YAML(document string) string {
 
 // escapeInvisible escapes invisible characters. It leaves ASCII control characters alone, because in a document they
 // occur only outside strings.
-func visible(document string, escape func(rune) string) string {
+func escapeInvisible(document string, escape func(rune) string) string {
 	if !strings.ContainsFunc(document, func(r rune) bool { return r >= 0x7f }) {
 		return document
 	}

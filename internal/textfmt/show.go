@@ -16,13 +16,13 @@ func Show(v any, show func()) {
 			defer swap(v.Index(i))()
 		}
 	case reflect.Map:
-		truth := reflect.MakeMapWithSize(v.Type(), v.Len())
-		fill(truth, v, func(v reflect.Value) reflect.Value { return v })
+		original := reflect.MakeMapWithSize(v.Type(), v.Len())
+		copyMap(original, v, func(v reflect.Value) reflect.Value { return v })
 		v.Clear()
-		fill(v, truth, cleaned)
+		copyMap(v, original, cleaned)
 		defer func() {
 			v.Clear()
-			fill(v, truth, func(v reflect.Value) reflect.Value { return v })
+			copyMap(v, original, func(v reflect.Value) reflect.Value { return v })
 		}()
 	}
 	show()
@@ -30,13 +30,13 @@ func Show(v any, show func()) {
 
 // swap escapes v in place, and returns a function that restores it.
 func swap(v reflect.Value) (back func()) {
-	truth := reflect.New(v.Type()).Elem()
-	truth.Set(v)
+	original := reflect.New(v.Type()).Elem()
+	original.Set(v)
 	clean(v)
-	return func() { v.Set(truth) }
+	return func() { v.Set(original) }
 }
 
-func fill(to, from reflect.Value, as func(reflect.Value) reflect.Value) {
+func copyMap(to, from reflect.Value, as func(reflect.Value) reflect.Value) {
 	for i := from.MapRange(); i.Next(); {
 		to.SetMapIndex(as(i.Key()), as(i.Value()))
 	}
@@ -78,7 +78,7 @@ func clean(v reflect.Value) {
 		v.Set(list)
 	case reflect.Map:
 		all := reflect.MakeMapWithSize(v.Type(), v.Len())
-		fill(all, v, cleaned)
+		copyMap(all, v, cleaned)
 		v.Set(all)
 	}
 }

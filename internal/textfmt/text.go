@@ -27,7 +27,7 @@ const ellipsis = "…"
 // Short is like Text, but truncates to at most limit bytes, ending with an ellipsis. limit must be at least 3, the size
 // of the ellipsis.
 func Short(s string, limit int) string {
-	if len(s) <= limit && ordinary(s) {
+	if len(s) <= limit && isPrintableASCII(s) {
 		return s
 	}
 	var b strings.Builder
@@ -68,7 +68,7 @@ func Lines(s string) string {
 }
 
 // isPrintableASCII reports whether s has only printable ASCII characters.
-func ordinary(s string) bool {
+func isPrintableASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {
 			return false
@@ -79,7 +79,7 @@ func ordinary(s string) bool {
 
 // maxMarks limits the combining marks on one character. Scripts that stack them need fewer, and more would cover the
 // lines above and below.
-const marksMax = 8
+const maxMarks = 8
 
 // pieces yields the characters of s, and whether each is visible. An invalid UTF-8 byte is a piece of its own.
 func pieces(s string) func(yield func(piece string, seen bool) bool) {
@@ -100,11 +100,11 @@ func pieces(s string) func(yield func(piece string, seen bool) bool) {
 			case r == joiner || r == nonJoiner:
 				seen = joins(base, next)
 			case unicode.Is(unicode.Variation_Selector, r):
-				seen = varies(base) && !unicode.Is(unicode.Variation_Selector, before) // only the first of several counts
+				seen = hasVariants(base) && !unicode.Is(unicode.Variation_Selector, before) // only the first of several counts
 			case unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r): // invisible letters and marks
 			case unicode.IsMark(r):
 				marks++
-				seen = base >= 0 && marks <= marksMax && unicode.IsPrint(r)
+				seen = base >= 0 && marks <= maxMarks && unicode.IsPrint(r)
 			default:
 				if seen = unicode.IsPrint(r) || unicode.Is(unicode.Zs, r); seen {
 					base, marks = r, 0
@@ -130,15 +130,15 @@ const (
 )
 
 func joins(before, after rune) bool {
-	return sign(before) && sign(after) || unicode.In(before, shaped...) && unicode.IsLetter(after) && unicode.In(after, shaped...)
+	return isEmojiPart(before) && isEmojiPart(after) || unicode.In(before, shaped...) && unicode.IsLetter(after) && unicode.In(after, shaped...)
 }
 
 // hasVariants reports whether a variation selector may follow a character, as for emoji and characters in Japanese
 // names.
-func varies(r rune) bool { return sign(r) || unicode.In(r, unicode.Han, unicode.Mongolian) }
+func hasVariants(r rune) bool { return isEmojiPart(r) || unicode.In(r, unicode.Han, unicode.Mongolian) }
 
 // isEmojiPart reports whether r may be part of an emoji.
-func sign(r rune) bool {
+func isEmojiPart(r rune) bool {
 	return r > unicode.MaxASCII && unicode.In(r, unicode.So, unicode.Sk, unicode.Sm)
 }
 

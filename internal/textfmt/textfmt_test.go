@@ -42,7 +42,7 @@ func TestTextEscapesWhatActs(t *testing.T) {
 		}
 	}
 	zalgo := "a" + strings.Repeat("\u0301", 20)
-	if got, want := Text(zalgo), "a"+strings.Repeat("\u0301", marksMax)+strings.Repeat(`\u0301`, 20-marksMax); got != want {
+	if got, want := Text(zalgo), "a"+strings.Repeat("\u0301", maxMarks)+strings.Repeat(`\u0301`, 20-maxMarks); got != want {
 		t.Errorf("Text(%+q) = %+q", zalgo, got)
 	}
 }

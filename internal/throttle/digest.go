@@ -10,41 +10,41 @@ import (
 type Digest[T any] struct {
 	each, all *Limiter
 
-	mu   sync.Mutex
-	late map[string]*Late[T]
+	mu         sync.Mutex
+	suppressed map[string]*Suppressed[T]
 }
 
 // Suppressed summarizes events that were not reported.
-type Late[T any] struct {
+type Suppressed[T any] struct {
 	Newest T
 	Count  int
 	Mixed  bool // they have several keys
 }
 
 // maxSuppressedKeys is how many keys are counted separately. Further keys share one count.
-const lateKeys = 64
+const maxSuppressedKeys = 64
 
 // NewDigest returns a Digest. all, which may be nil, limits the events of all keys together.
 func NewDigest[T any](each, all *Limiter) *Digest[T] {
-	return &Digest[T]{each: each, all: all, late: map[string]*Late[T]{}}
+	return &Digest[T]{each: each, all: all, suppressed: map[string]*Suppressed[T]{}}
 }
 
 // Add returns whether to report an event, and how many of its key were suppressed before it.
-func (d *Digest[T]) Add(key string, event T, now time.Time) (before int, tell bool) {
+func (d *Digest[T]) Add(key string, event T, now time.Time) (before int, report bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.may(key, now) {
+	if !d.allow(key, now) {
 		d.skip(key, event)
 		return 0, false
 	}
-	if l := d.late[key]; l != nil {
+	if l := d.suppressed[key]; l != nil {
 		before = l.Count
-		delete(d.late, key)
+		delete(d.suppressed, key)
 	}
 	return before, true
 }
 
-func (d *Digest[T]) may(key string, now time.Time) bool {
+func (d *Digest[T]) allow(key string, now time.Time) bool {
 	return d.each.Take(key, now) == 0 && (d.all == nil || d.all.Take("", now) == 0)
 }
 
@@ -57,27 +57,27 @@ func (d *Digest[T]) Skip(key string, event T) {
 
 func (d *Digest[T]) skip(key string, event T) {
 	const others = ""
-	l := d.late[key]
-	if l == nil && len(d.late) >= lateKeys {
+	l := d.suppressed[key]
+	if l == nil && len(d.suppressed) >= maxSuppressedKeys {
 		key = others
-		l = d.late[key]
+		l = d.suppressed[key]
 	}
 	if l == nil {
-		l = &Late[T]{Mixed: key == others}
-		d.late[key] = l
+		l = &Suppressed[T]{Mixed: key == others}
+		d.suppressed[key] = l
 	}
 	l.Newest = event
 	l.Count++
 }
 
 // Due returns the summaries that the limits allow to be reported now, or all of them if end is true.
-func (d *Digest[T]) Due(now time.Time, end bool) (due []Late[T]) {
+func (d *Digest[T]) Due(now time.Time, end bool) (due []Suppressed[T]) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for key, l := range d.late {
-		if end || d.may(key, now) {
+	for key, l := range d.suppressed {
+		if end || d.allow(key, now) {
 			due = append(due, *l)
-			delete(d.late, key)
+			delete(d.suppressed, key)
 		}
 	}
 	return due

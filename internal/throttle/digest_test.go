@@ -30,15 +30,15 @@ func TestDigestLeavesNothingOut(t *testing.T) {
 		if i%1000 == 0 {
 			due(false)
 		}
-		if len(d.late) > lateKeys+1 {
-			t.Fatalf("%d keys are kept", len(d.late))
+		if len(d.suppressed) > maxSuppressedKeys+1 {
+			t.Fatalf("%d keys are kept", len(d.suppressed))
 		}
 	}
 	if most := 50 + int(now.Sub(start).Seconds()) + 1; told > most {
 		t.Errorf("%d are told one by one, %d at most may be", told, most)
 	}
 	due(true)
-	if told+counted != events || len(d.late) != 0 {
+	if told+counted != events || len(d.suppressed) != 0 {
 		t.Errorf("%d told and %d counted of %d", told, counted, events)
 	}
 }
@@ -56,7 +56,7 @@ func TestDigestHasALimitForEach(t *testing.T) {
 	}
 	d.Skip("stranger", "z")
 	due := d.Due(start.Add(10*time.Second), false)
-	if len(due) != 1 || due[0] != (Late[string]{Newest: "z", Count: 9}) {
+	if len(due) != 1 || due[0] != (Suppressed[string]{Newest: "z", Count: 9}) {
 		t.Errorf("later: %v", due)
 	}
 }

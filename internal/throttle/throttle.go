@@ -13,7 +13,7 @@ import (
 // Limiter limits by key. It is safe for concurrent use.
 type Limiter struct {
 	perSecond, burst float64
-	keysMax          int
+	maxKeys          int
 
 	mu      sync.Mutex
 	buckets map[string]bucket
@@ -26,8 +26,8 @@ type bucket struct {
 
 // New returns a Limiter with a rate of perSecond and a bucket size of burst, for at most maxKeys keys. Beyond that, the
 // least recently used key is evicted.
-func New(perSecond, burst float64, keysMax int) *Limiter {
-	return &Limiter{perSecond: perSecond, burst: burst, keysMax: keysMax, buckets: map[string]bucket{}}
+func New(perSecond, burst float64, maxKeys int) *Limiter {
+	return &Limiter{perSecond: perSecond, burst: burst, maxKeys: maxKeys, buckets: map[string]bucket{}}
 }
 
 // Take takes a token from a key's bucket and returns 0, or returns the time until one is available.
@@ -41,10 +41,10 @@ func (l *Limiter) TakeN(key string, n int, now time.Time) time.Duration {
 	defer l.mu.Unlock()
 	b, ok := l.buckets[key]
 	if !ok {
-		l.room(now)
+		l.evict(now)
 		b = bucket{left: l.burst, at: now}
 	}
-	b = l.filled(b, now)
+	b = l.refilled(b, now)
 	wait := time.Duration(0)
 	if missing := float64(n) - b.left; missing <= rounding {
 		b.left -= float64(n)
@@ -56,7 +56,7 @@ func (l *Limiter) TakeN(key string, n int, now time.Time) time.Duration {
 }
 
 // RefundN returns tokens that TakeN took for something that should not count.
-func (l *Limiter) GiveN(key string, n int) {
+func (l *Limiter) RefundN(key string, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b, ok := l.buckets[key]; ok {
@@ -66,7 +66,7 @@ func (l *Limiter) GiveN(key string, n int) {
 }
 
 // refilled returns a bucket as of now. A clock that went back adds nothing.
-func (l *Limiter) filled(b bucket, now time.Time) bucket {
+func (l *Limiter) refilled(b bucket, now time.Time) bucket {
 	if d := now.Sub(b.at); d > 0 {
 		b.left, b.at = min(l.burst, b.left+d.Seconds()*l.perSecond), now
 	}
@@ -74,13 +74,13 @@ func (l *Limiter) filled(b bucket, now time.Time) bucket {
 }
 
 // evict makes space for another key. Full buckets go first, because they are the same as new ones.
-func (l *Limiter) room(now time.Time) {
-	if len(l.buckets) < l.keysMax {
+func (l *Limiter) evict(now time.Time) {
+	if len(l.buckets) < l.maxKeys {
 		return
 	}
 	oldest, since := "", now
 	for k, b := range l.buckets {
-		if l.filled(b, now).left >= l.burst {
+		if l.refilled(b, now).left >= l.burst {
 			delete(l.buckets, k)
 			continue
 		}
@@ -88,7 +88,7 @@ func (l *Limiter) room(now time.Time) {
 			oldest, since = k, b.at
 		}
 	}
-	if len(l.buckets) >= l.keysMax {
+	if len(l.buckets) >= l.maxKeys {
 		delete(l.buckets, oldest)
 	}
 }

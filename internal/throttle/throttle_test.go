@@ -62,7 +62,7 @@ func TestSeveralAtOnce(t *testing.T) {
 			t.Fatalf("%d: after %v it is %v more", i, wait, late)
 		}
 	}
-	l.GiveN("a", 3)
+	l.RefundN("a", 3)
 	if wait := l.TakeN("a", 3, now); wait != 0 {
 		t.Errorf("what was put back is there after %v", wait)
 	}

@@ -25,10 +25,10 @@ type Route struct {
 
 // ErrBlackhole is returned by Config.Dial if a connection is established, but nothing larger than its first packets
 // arrives.
-var ErrMute = errors.New("the connection is established, but nothing arrives")
+var ErrBlackhole = errors.New("the connection is established, but nothing arrives")
 
 // MTUAdvice tells the operator what to check when only small packets arrive.
-const Vanished = "full-size packets are dropped: a switch, tunnel or interface on the path probably has a smaller MTU than this host's interface"
+const MTUAdvice = "full-size packets are dropped: a switch, tunnel or interface on the path probably has a smaller MTU than this host's interface"
 
 // Config holds the dependencies of a Dialer.
 type Config struct {
@@ -47,7 +47,7 @@ type Config struct {
 }
 
 // Dialer connects to one peer at a time.
-type Caller struct {
+type Dialer struct {
 	cfg  Config
 	ctx  context.Context // of the probes
 	work sync.WaitGroup
@@ -56,8 +56,8 @@ type Caller struct {
 	links      *multipath.Set     // nil until there has been a peer
 	stopProbes context.CancelFunc // nil if no probes run
 	kept       *Call
-	ahead      raftstate.ProcessID // a peer that may have preconnected for the next Call; zero if none
-	pulse      time.Duration
+	expected   raftstate.ProcessID // a peer that may have preconnected for the next Call; zero if none
+	lastWatch  time.Duration
 }
 
 // Call is a connection to the peer over one of its links.
@@ -68,20 +68,20 @@ type Call struct {
 }
 
 // New returns a Dialer without a peer. Its probes run until ctx ends.
-func New(ctx context.Context, cfg Config) *Caller { return &Caller{cfg: cfg, ctx: ctx} }
+func New(ctx context.Context, cfg Config) *Dialer { return &Dialer{cfg: cfg, ctx: ctx} }
 
 // Wait returns when the probes have ended.
-func (c *Caller) Wait() { c.work.Wait() }
+func (c *Dialer) Wait() { c.work.Wait() }
 
 // Peer returns the peer. Its ProcessID is zero if there is none.
-func (c *Caller) Peer() ipc.Peer { return c.peer }
+func (c *Dialer) Peer() ipc.Peer { return c.peer }
 
 // Links returns the links to the peer, or nil if there has never been one.
-func (c *Caller) Links() *multipath.Set { return c.links }
+func (c *Dialer) Links() *multipath.Set { return c.links }
 
 // SetPeer sets the peer, and reports whether its identity or addresses changed. In that case the state of the links is
 // reset.
-func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
+func (c *Dialer) SetPeer(p ipc.Peer) (changed bool) {
 	if c.peer.Same(p) {
 		c.peer = p // its other fields may have changed
 		return false
@@ -98,7 +98,7 @@ func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
 }
 
 // Call connects to the peer over the best link, or returns the connection that was passed to Keep.
-func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
+func (c *Dialer) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	c.cfg.Lock.Lock()
 	if !c.peer.Same(p) {
 		c.cfg.Lock.Unlock()
@@ -111,8 +111,8 @@ func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	}
 	set, now := c.links, c.cfg.Now()
 	r := route(p, set, set.Pick(now), now)
-	ahead := c.ahead == p.ProcessID && c.cfg.Ready != nil
-	c.ahead = raftstate.ProcessID{}
+	ahead := c.expected == p.ProcessID && c.cfg.Ready != nil
+	c.expected = raftstate.ProcessID{}
 	c.cfg.Lock.Unlock()
 	if ahead {
 		switch conn, i := c.cfg.Ready(p.ProcessID); {
@@ -133,10 +133,10 @@ func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 
 // Expect records that a peer may have preconnected for the next Call. Later calls don't use such a connection, because
 // its link may have failed since.
-func (c *Caller) Expect(p raftstate.ProcessID) { c.ahead = p }
+func (c *Dialer) Expect(p raftstate.ProcessID) { c.expected = p }
 
 // Preconnect opens a connection over a link for later use. A failure does not count against the link.
-func (c *Caller) Ahead(ctx context.Context, over int) (net.Conn, raftstate.ProcessID, error) {
+func (c *Dialer) Preconnect(ctx context.Context, over int) (net.Conn, raftstate.ProcessID, error) {
 	c.cfg.Lock.Lock()
 	p := c.peer
 	if p.ProcessID.IsZero() || over >= c.links.Len() {
@@ -154,7 +154,7 @@ func route(p ipc.Peer, set *multipath.Set, i int, now time.Duration) Route {
 }
 
 // failed records a failed call against its link, unless this process was stalled after the call began.
-func (c *Caller) failed(set *multipath.Set, i int, began time.Duration, err error) {
+func (c *Dialer) failed(set *multipath.Set, i int, began time.Duration, err error) {
 	c.cfg.Lock.Lock()
 	defer c.cfg.Lock.Unlock()
 	now := c.cfg.Now()
@@ -162,19 +162,19 @@ func (c *Caller) failed(set *multipath.Set, i int, began time.Duration, err erro
 		return
 	}
 	set.Failed(i, now, err.Error())
-	if errors.Is(err, ErrMute) && !set.Small(i, now) {
-		set.Vanish(i, now)
+	if errors.Is(err, ErrBlackhole) && !set.Small(i, now) {
+		set.MarkNarrow(i, now)
 	}
 }
 
 // Keep makes the next Call return this connection.
-func (c *Caller) Keep(call *Call) {
+func (c *Dialer) Keep(call *Call) {
 	c.Drop()
 	c.kept = call
 }
 
 // Drop closes the connection that was passed to Keep, if it is still unused.
-func (c *Caller) Drop() {
+func (c *Dialer) Drop() {
 	if c.kept != nil {
 		go c.kept.Conn.Close()
 		c.kept = nil
@@ -183,8 +183,8 @@ func (c *Caller) Drop() {
 
 // Watch is called on each heartbeat of the guest's process, and keeps probes running if there are several links. The
 // failure of a single link is indistinguishable from that of the peer.
-func (c *Caller) Watch(now time.Duration) {
-	c.pulse = now
+func (c *Dialer) Watch(now time.Duration) {
+	c.lastWatch = now
 	if c.links == nil {
 		return
 	}
@@ -202,20 +202,20 @@ func (c *Caller) Watch(now time.Duration) {
 }
 
 // Changes returns the links whose condition has changed, for logging. It returns nothing if there is only one link.
-func (c *Caller) News(now time.Duration) (news []ipc.Link) {
+func (c *Dialer) Changes(now time.Duration) (changes []ipc.Link) {
 	if c.links == nil || c.links.Len() == 1 {
 		return nil
 	}
 	for i, address := range c.peer.Addresses() {
-		if l, changed := c.links.News(i, now); changed {
-			news = append(news, describe(address, l))
+		if l, changed := c.links.Changed(i, now); changed {
+			changes = append(changes, describe(address, l))
 		}
 	}
-	return news
+	return changes
 }
 
 // States returns the state of each link to the peer.
-func (c *Caller) States(now time.Duration) (all []ipc.Link) {
+func (c *Dialer) States(now time.Duration) (all []ipc.Link) {
 	if c.links == nil || c.peer.ProcessID.IsZero() {
 		return nil
 	}
@@ -228,7 +228,7 @@ func (c *Caller) States(now time.Duration) (all []ipc.Link) {
 func describe(address string, l multipath.Link) ipc.Link {
 	out := ipc.Link{Address: address, Used: l.Used, State: string(l.Condition), RTTUs: float64(l.RTT) / float64(time.Microsecond), Detail: l.Why}
 	if l.Condition == multipath.Narrow {
-		out.Detail = Vanished
+		out.Detail = MTUAdvice
 	}
 	return out
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-var twin = ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 1}, Address: "b:1", Also: []string{"b:2"}}
+var twin = ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 1}, Address: "b:1", ExtraAddresses: []string{"b:2"}}
 
 // network has a peer that sends back whatever it gets. fail makes calls over a link fail.
 type network struct {
@@ -34,7 +34,7 @@ func (n *network) dial(_ context.Context, r Route) (net.Conn, error) {
 	n.Lock()
 	defer n.Unlock()
 	n.small[r.Address] = r.Small
-	if err := n.fail[r.Address]; err != nil && (!errors.Is(err, ErrMute) || !r.Small) {
+	if err := n.fail[r.Address]; err != nil && (!errors.Is(err, ErrBlackhole) || !r.Small) {
 		return nil, err
 	}
 	here, there := net.Pipe()
@@ -42,7 +42,7 @@ func (n *network) dial(_ context.Context, r Route) (net.Conn, error) {
 	return here, nil
 }
 
-func start(t *testing.T, p ipc.Peer) (*Caller, *network, *sync.Mutex) {
+func start(t *testing.T, p ipc.Peer) (*Dialer, *network, *sync.Mutex) {
 	n, lock := &network{fail: map[string]error{}, small: map[string]bool{}}, &sync.Mutex{}
 	ctx, cancel := context.WithCancel(t.Context())
 	c := New(ctx, Config{Self: raftstate.ProcessID{Host: "a", Incarnation: 1}, Dial: n.dial, Heartbeat: 25 * time.Millisecond, Silence: 100 * time.Millisecond, Now: n.now, Lock: lock})
@@ -54,7 +54,7 @@ func start(t *testing.T, p ipc.Peer) (*Caller, *network, *sync.Mutex) {
 }
 
 // run is the pulse of a guest's process.
-func run(c *Caller, n *network, lock *sync.Mutex, d time.Duration) {
+func run(c *Dialer, n *network, lock *sync.Mutex, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(25 * time.Millisecond) {
 		lock.Lock()
 		c.Watch(n.now())
@@ -103,12 +103,12 @@ func TestCall(t *testing.T) {
 func TestProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, n, lock := start(t, twin)
-		n.fail["b:1"], n.fail["b:2"] = ErrMute, errors.New("no route to host")
+		n.fail["b:1"], n.fail["b:2"] = ErrBlackhole, errors.New("no route to host")
 		run(c, n, lock, 5*time.Second)
 		lock.Lock()
 		s := c.States(n.now())
 		lock.Unlock()
-		if s[0].State != "narrow" || s[0].Detail != Vanished || s[1].State != "down" || s[1].Detail != "no route to host" {
+		if s[0].State != "narrow" || s[0].Detail != MTUAdvice || s[1].State != "down" || s[1].Detail != "no route to host" {
 			t.Errorf("%+v", s)
 		}
 		if !n.small["b:1"] {
@@ -138,10 +138,10 @@ func TestAStandstillSaysNothingOfACall(t *testing.T) {
 				n.Lock()
 				n.skew += standstill
 				n.Unlock()
-				return nil, ErrMute
+				return nil, ErrBlackhole
 			}
 			c.cfg.Dial = mute
-			if _, err := c.Call(t.Context(), one); !errors.Is(err, ErrMute) {
+			if _, err := c.Call(t.Context(), one); !errors.Is(err, ErrBlackhole) {
 				t.Fatal(err)
 			}
 			if got := c.Links().Small(0, n.now()); got != small {

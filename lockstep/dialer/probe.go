@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	probeDial  = time.Second
-	probeAgain = 250 * time.Millisecond // before a failed link is tried again
-	fullEvery  = 10                     // every tenth probe uses full-size packets
+	probeDialTimeout = time.Second
+	probeRetryDelay  = 250 * time.Millisecond // before a failed link is tried again
+	fullEvery        = 10                     // every tenth probe uses full-size packets
 	// probeSilences is how many silence timeouts a probe may go unanswered before a new connection is tried. The old
 	// one would be slow to notice that the link is back.
 	probeSilences = 5
@@ -30,7 +30,7 @@ const (
 )
 
 // probeLink probes one link until ctx ends.
-func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc.Peer) {
+func (c *Dialer) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc.Peer) {
 	what := noTrial
 	for ctx.Err() == nil {
 		c.cfg.Lock.Lock()
@@ -42,40 +42,40 @@ func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc
 		if ctx.Err() != nil {
 			return
 		}
-		if !errors.Is(err, errProbeAnew) && !errors.Is(err, errStoodStill) {
+		if !errors.Is(err, errRetryFullSize) && !errors.Is(err, errStalled) {
 			c.cfg.Lock.Lock()
 			now := c.cfg.Now()
 			set.Failed(i, now, err.Error())
-			if what == fullTrial && errors.Is(err, ErrMute) && !errors.Is(err, errMuteSince) {
-				set.Vanish(i, now)
+			if what == fullTrial && errors.Is(err, ErrBlackhole) && !errors.Is(err, errNewBlackhole) {
+				set.MarkNarrow(i, now)
 			}
 			c.cfg.Lock.Unlock()
 		}
 		switch {
-		case what == smallTrial && errors.Is(err, errProbeAnew):
+		case what == smallTrial && errors.Is(err, errRetryFullSize):
 			what = fullTrial
-		case errors.Is(err, errStoodStill): // repeat the trial
-		case what == noTrial && errors.Is(err, ErrMute) && !r.Small:
+		case errors.Is(err, errStalled): // repeat the trial
+		case what == noTrial && errors.Is(err, ErrBlackhole) && !r.Small:
 			what = smallTrial
 		default:
 			what = noTrial
 		}
 		select {
-		case <-time.After(probeAgain):
+		case <-time.After(probeRetryDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
 var (
-	errProbeAnew  = errors.New("full packets are tried again")
-	errMuteSince  = fmt.Errorf("%w any more", ErrMute) // full-size packets arrived earlier
-	errStoodStill = errors.New("this process was stalled while connecting")
+	errRetryFullSize = errors.New("full packets are tried again")
+	errNewBlackhole  = fmt.Errorf("%w any more", ErrBlackhole) // full-size packets arrived earlier
+	errStalled       = errors.New("this process was stalled while connecting")
 )
 
 // probe connects and sends probes until that fails.
-func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, what trial) error {
-	dial, cancel := context.WithTimeout(ctx, probeDial)
+func (c *Dialer) probe(ctx context.Context, set *multipath.Set, i int, r Route, what trial) error {
+	dial, cancel := context.WithTimeout(ctx, probeDialTimeout)
 	defer cancel()
 	began := c.cfg.Now()
 	conn, err := c.cfg.Dial(dial, r)
@@ -83,7 +83,7 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 		c.cfg.Lock.Lock()
 		defer c.cfg.Lock.Unlock()
 		if set.Awake(c.cfg.Now()) > began {
-			return errStoodStill
+			return errStalled
 		}
 		return err
 	}
@@ -127,10 +127,10 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 			}
 			heard, answered = c.cfg.Now(), a.sequence
 			c.cfg.Lock.Lock()
-			set.Heard(i, heard, heard-sentAt[answered%64])
+			set.Received(i, heard, heard-sentAt[answered%64])
 			c.cfg.Lock.Unlock()
 			if what == smallTrial {
-				return errProbeAnew
+				return errRetryFullSize
 			}
 			continue
 		case <-ctx.Done():
@@ -141,30 +141,30 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 		now := c.cfg.Now()
 		waits := now - max(sentAt[(answered+1)%64], set.Awake(now))
 		late := sent > answered && (waits > probeSilences*c.cfg.Silence || sent-answered == 63)
-		alive, anew := now-c.pulse <= c.cfg.Silence, r.Small && answered > 0 && !set.Small(i, now)
+		alive, retryFullSize := now-c.lastWatch <= c.cfg.Silence, r.Small && answered > 0 && !set.Small(i, now)
 		c.cfg.Lock.Unlock()
 		switch {
-		case anew:
-			return errProbeAnew
+		case retryFullSize:
+			return errRetryFullSize
 		case late:
 			switch { // the first unanswered probe is a full-size one
 			case answered == 0:
-				return fmt.Errorf("%w: %s", ErrMute, Vanished)
+				return fmt.Errorf("%w: %s", ErrBlackhole, MTUAdvice)
 			case answered%fullEvery == 0:
-				return fmt.Errorf("%w: %s", errMuteSince, Vanished)
+				return fmt.Errorf("%w: %s", errNewBlackhole, MTUAdvice)
 			}
 			return fmt.Errorf("silent for %v", now-heard)
 		case !alive:
 			continue // a probe must prove that the guest's process runs, not just this goroutine
 		}
-		fill := 0
+		padding := 0
 		if sent%fullEvery == 0 {
-			fill = checkpoint.FullProbe
+			padding = checkpoint.MaxProbePadding
 		}
 		sent++
 		sentAt[sent%64] = now
-		_ = conn.SetWriteDeadline(time.Now().Add(probeDial))
-		if err := w.Write(&checkpoint.Probe{Primary: c.cfg.Self, Replica: r.ProcessID, Sequence: sent, Fill: fill}); err != nil {
+		_ = conn.SetWriteDeadline(time.Now().Add(probeDialTimeout))
+		if err := w.Write(&checkpoint.Probe{Primary: c.cfg.Self, Replica: r.ProcessID, Sequence: sent, Padding: padding}); err != nil {
 			return fmt.Errorf("send a probe: %w", err)
 		}
 	}

@@ -20,7 +20,7 @@ func TestLastEpochsShrink(t *testing.T) {
 		"one that writes much":          {[]int{4000, 4000}, 0, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var a approach
+			var a convergence
 			for copied := raftstate.Epoch(1); copied <= 3; copied++ { // of memory and disks
 				if a.captured(copied-1, &Capture{Number: copied, Pages: 50, Written: 8 << 20, Copied: copied == 1, Sent: copied == 3}) {
 					t.Fatal("output waits for the copy")
@@ -48,7 +48,7 @@ func TestOutputWaitsForNoOtherEpochs(t *testing.T) {
 	few := func(number raftstate.Epoch, copied bool) *Capture {
 		return &Capture{Number: number, Pages: 50, Copied: copied, Sent: true}
 	}
-	var a approach
+	var a convergence
 	if a.captured(0, few(1, true)) || a.captured(0, few(2, false)) || a.captured(1, few(3, false)) {
 		t.Fatal("output waits behind the copy")
 	}
@@ -59,7 +59,7 @@ func TestOutputWaitsForNoOtherEpochs(t *testing.T) {
 		t.Error("output does not wait, and nothing is on its way")
 	}
 
-	a = approach{}
+	a = convergence{}
 	a.captured(0, few(1, true))
 	last := raftstate.Epoch(2)
 	for ; !a.captured(last-2, few(last, false)); last++ {

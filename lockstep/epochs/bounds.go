@@ -20,7 +20,7 @@ const (
 	// rateWindow is how much of the stream's busy time the throughput is averaged over.
 	rateWindow = time.Second
 	// burstDuration is how long after a large epoch dirty pages are counted more often than once per heartbeat.
-	burstFor = 3 * time.Second
+	burstDuration = 3 * time.Second
 )
 
 // bounds is the state from which the size limit is computed.
@@ -28,14 +28,14 @@ type bounds struct {
 	bytes float64       // recently transmitted
 	busy  time.Duration // time that took
 
-	countEvery time.Duration
-	burstTo    time.Duration
-	grewTo     int // dirty pages of the running epoch, as of the last call of Grew
-	perSlice   int // pages that the next time slice may add: 1.5 times the recent maximum
+	countInterval time.Duration
+	burstEnd      time.Duration
+	grewTo        int // dirty pages of the running epoch, as of the last call of Grew
+	perSlice      int // pages that the next time slice may add: 1.5 times the recent maximum
 }
 
 // Transmitted records the size of an acknowledged epoch, and how long it occupied the stream.
-func (p *Policy) Carried(bytes int, took time.Duration) {
+func (p *Policy) Transmitted(bytes int, took time.Duration) {
 	b := &p.bounds
 	if bytes < sampleBytes {
 		return
@@ -72,7 +72,7 @@ func (p *Policy) atLimit(f Facts, dirty int, now time.Duration) bool {
 	size, limit := dirty*checkpoint.PageSize+f.Written, p.SizeLimit()
 	if dirty > 0 && size >= limit/4 {
 		every := time.Duration(float64(now-p.began) * float64(limit/8) / float64(size))
-		p.bounds.countEvery, p.bounds.burstTo = max(every, time.Millisecond), now+burstFor
+		p.bounds.countInterval, p.bounds.burstEnd = max(every, time.Millisecond), now+burstDuration
 	}
 	return p.reachesLimit(f, dirty)
 }
@@ -91,7 +91,7 @@ func (p *Policy) Grew(f Facts, dirty int) {
 	switch {
 	case f.Replica == Absent || !near && !p.reachesLimit(f, dirty):
 	case f.InFlight >= p.InFlight:
-		p.outruns = true
+		p.oversized = true
 	default:
 		p.wanted = true
 	}
@@ -99,13 +99,13 @@ func (p *Policy) Grew(f Facts, dirty int) {
 
 // ExpectBurst is called when a guest is no longer throttled.
 func (p *Policy) ExpectBurst(now time.Duration) {
-	p.bounds.countEvery, p.bounds.burstTo = time.Millisecond, now+burstFor
+	p.bounds.countInterval, p.bounds.burstEnd = time.Millisecond, now+burstDuration
 }
 
 // CountAgain returns the delay until Measured is due, or 0 if that is not before the next heartbeat.
 func (p *Policy) CountAgain(now time.Duration) time.Duration {
-	if now >= p.bounds.burstTo || p.bounds.countEvery >= p.Heartbeat {
+	if now >= p.bounds.burstEnd || p.bounds.countInterval >= p.Heartbeat {
 		return 0
 	}
-	return p.bounds.countEvery
+	return p.bounds.countInterval
 }

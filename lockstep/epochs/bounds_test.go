@@ -12,15 +12,15 @@ func TestGuestStopsAtTheSizeLimit(t *testing.T) {
 		facts             Facts
 		stops             bool
 	}{
-		"below the limit":        {1000, 70, Facts{Replica: Follows, Gated: true}, false},
-		"by bytes":               {1000, 70, Facts{Replica: Follows, Gated: true, Written: 20 << 20}, true},
-		"by the link":            {10, 6, Facts{Replica: Follows, Gated: true}, true},
-		"disk writes alone":      {10, 0, Facts{Replica: Follows, Gated: true, Written: 6 << 20}, true},
+		"below the limit":        {1000, 70, Facts{Replica: InSync, Gated: true}, false},
+		"by bytes":               {1000, 70, Facts{Replica: InSync, Gated: true, Written: 20 << 20}, true},
+		"by the link":            {10, 6, Facts{Replica: InSync, Gated: true}, true},
+		"disk writes alone":      {10, 0, Facts{Replica: InSync, Gated: true, Written: 6 << 20}, true},
 		"no stream, no decision": {1000, 90, Facts{Gated: true}, false},
 		"solo":                   {1000, 90, Facts{}, false},
 	} {
 		p := New(Limits{InFlight: 3, DirtyBudget: 64 * pagesPerMiB, WriteBytes: 8 << 20, Heartbeat: time.Second}, 0)
-		p.Carried(c.linkMiB<<20, time.Second)
+		p.Transmitted(c.linkMiB<<20, time.Second)
 		c.facts.InFlight = 3
 		p.Measured(c.facts, c.dirtyMiB*pagesPerMiB, time.Second)
 		if stops := p.NeedsPause(c.facts) && !p.Paused(c.facts) && !p.Resumes(c.facts); stops != c.stops {
@@ -44,8 +44,8 @@ func TestAVCPUsCountEnforcesTheSizeLimit(t *testing.T) {
 	} {
 		for _, inFlight := range []int{0, 3} {
 			p := New(Limits{InFlight: 3, DirtyBudget: 32 * pagesPerMiB, WriteBytes: 8 << 20, Heartbeat: time.Second}, 0)
-			p.Carried(c.linkMiB<<20, time.Second)
-			f := Facts{Replica: Follows, Gated: true, InFlight: inFlight}
+			p.Transmitted(c.linkMiB<<20, time.Second)
+			f := Facts{Replica: InSync, Gated: true, InFlight: inFlight}
 			for i, dirty := range c.slices {
 				p.Grew(f, dirty*pagesPerMiB)
 				if want := c.reaches && i == len(c.slices)-1; p.NeedsPause(f) != want {

@@ -20,17 +20,17 @@ const (
 
 // live asks the policy as the engine does, and makes of the answers what the engine, the machine and the core make of them.
 func live(p *Policy, f Facts) string {
-	stood := p.Standing()
+	stood := p.StaysPaused()
 	switch {
 	case !p.NeedsPause(f) && stood:
 		return stands
 	case !p.PauseAsked():
 		return runs
 	case p.Paused(f):
-		last := p.Ordered() != Run
+		last := p.Mode() != Run
 		p.Captured(f, &Capture{Number: f.Acked + 1})
 		if last {
-			p.Order(Stand) // as the core does
+			p.SetMode(Pause) // as the core does
 		}
 		if f.Held, f.Written = false, 0; !p.Resumes(f) {
 			return stops
@@ -55,19 +55,19 @@ func TestPolicy(t *testing.T) {
 	}
 	gathers := func(p *Policy) { p.Gather(0) }
 	says := func(d Demand) func(*Policy) { return func(p *Policy) { p.Emitted(d, 0) } }
-	ordered := func(o Order) func(*Policy) { return func(p *Policy) { p.Order(o) } }
+	ordered := func(o VCPUMode) func(*Policy) { return func(p *Policy) { p.SetMode(o) } }
 	dirtied := func(pages int, f Facts) func(*Policy) {
 		return func(p *Policy) { p.Measured(f, pages, time.Millisecond) }
 	}
 	after := func(f Facts) func(*Policy) { return func(p *Policy) { live(p, f) } }
-	relieved := func(f Facts) func(*Policy) { return func(p *Policy) { p.Relieve(f) } }
+	relieved := func(f Facts) func(*Policy) { return func(p *Policy) { p.BeginBriefRun(f) } }
 
 	alone := Facts{Replica: Absent}
-	protected := Facts{Replica: Follows, Gated: true}
-	speaks := Facts{Replica: Follows, Gated: true, Held: true}
-	filling := Facts{Replica: Filling}
-	full := Facts{Replica: Follows, Gated: true, InFlight: limits.InFlight}
-	fillingFull := Facts{Replica: Filling, InFlight: limits.InFlight}
+	protected := Facts{Replica: InSync, Gated: true}
+	speaks := Facts{Replica: InSync, Gated: true, Held: true}
+	filling := Facts{Replica: Syncing}
+	full := Facts{Replica: InSync, Gated: true, InFlight: limits.InFlight}
+	fillingFull := Facts{Replica: Syncing, InFlight: limits.InFlight}
 	with := func(f Facts, change func(*Facts)) Facts { change(&f); return f }
 	writes := func(f Facts, bytes int) Facts { return with(f, func(f *Facts) { f.Written = bytes }) }
 
@@ -79,13 +79,13 @@ func TestPolicy(t *testing.T) {
 	}{
 		{"without a replica, whatever it does", says(AtOnce), writes(with(alone, func(f *Facts) { f.Held = true }), 9*budget), runs},
 		{"protected, with nothing to say", nil, protected, runs},
-		{"that is somebody else's from now on", says(AtOnce), with(speaks, func(f *Facts) { f.Over = true }), runs},
+		{"that is somebody else's from now on", says(AtOnce), with(speaks, func(f *Facts) { f.Ended = true }), runs},
 
 		{"that somebody waits for", says(AtOnce), speaks, captured},
 		{"that somebody waits for, with an epoch in flight whose acknowledgement ends the next", says(AtOnce), with(speaks, func(f *Facts) { f.InFlight = 1 }), runs},
 		{"that somebody waits for, where output does not wait for the replica", says(AtOnce), with(speaks, func(f *Facts) { f.Gated = false }), runs},
 		{"that only acknowledges", all(warm, says(Soon)), speaks, runs},
-		{"that only acknowledges and has waited for company", all(warm, says(Soon), (*Policy).PatienceOver), speaks, captured},
+		{"that only acknowledges and has waited for company", all(warm, says(Soon), (*Policy).HoldExpired), speaks, captured},
 		{"that acknowledges and replies", all(warm, says(Soon), says(AtOnce)), speaks, captured},
 
 		{"whose clients go on first", all(says(AtOnce), gathers), speaks, runs},
@@ -103,7 +103,7 @@ func TestPolicy(t *testing.T) {
 
 		{"whose replica is being filled, and that writes more than the link takes", nil, writes(fillingFull, 2*budget+1), stands},
 		{"which has stood still for that", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1))), writes(fillingFull, 2*budget+1), released},
-		{"which has run for a moment then", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1)), after(writes(fillingFull, 2*budget+1)), (*Policy).Strain), writes(fillingFull, 2*budget+1), stands},
+		{"which has run for a moment then", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1)), after(writes(fillingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(fillingFull, 2*budget+1), stands},
 		{"which leaves no room", all(after(writes(fillingFull, 4*budget+1)), relieved(writes(fillingFull, 4*budget+1))), writes(fillingFull, 4*budget+1), stands},
 
 		{"that dirties an epoch's pages", dirtied(1000, protected), protected, captured},
@@ -112,12 +112,12 @@ func TestPolicy(t *testing.T) {
 		{"that dirties more than that", dirtied(4001, full), full, stands},
 
 		{"whose replica is being filled", nil, filling, runs},
-		{"whose replica is being filled, when copies are ready", nil, with(filling, func(f *Facts) { f.Replica = Laden }), captured},
+		{"whose replica is being filled, when copies are ready", nil, with(filling, func(f *Facts) { f.Replica = SyncPending }), captured},
 
-		{"that the core stops", ordered(Stand), protected, stands},
-		{"that the core stops, without a replica", ordered(Stand), alone, stands},
-		{"that the core lets go on", all(ordered(Stand), after(protected), ordered(Run)), protected, captured},
-		{"that the core lets go on without a replica", all(ordered(Stand), after(alone), ordered(Run)), alone, released},
+		{"that the core stops", ordered(Pause), protected, stands},
+		{"that the core stops, without a replica", ordered(Pause), alone, stands},
+		{"that the core lets go on", all(ordered(Pause), after(protected), ordered(Run)), protected, captured},
+		{"that the core lets go on without a replica", all(ordered(Pause), after(alone), ordered(Run)), alone, released},
 		{"that ends", ordered(Finish), protected, stops},
 		{"that is handed over", ordered(HandOver), protected, stops},
 		{"that is handed over, with as many epochs in flight as may be", ordered(HandOver), full, runs},
@@ -125,7 +125,7 @@ func TestPolicy(t *testing.T) {
 
 		{"with a page that can't be read", all((*Policy).End, (*Policy).Unreadable), protected, runs},
 		{"with a page that has been mended", all((*Policy).End, (*Policy).Unreadable, (*Policy).Readable), protected, captured},
-		{"with a page that can't be read, a heartbeat later", all((*Policy).End, (*Policy).Unreadable, func(p *Policy) { p.Pulse(protected) }), protected, captured},
+		{"with a page that can't be read, a heartbeat later", all((*Policy).End, (*Policy).Unreadable, func(p *Policy) { p.Tick(protected) }), protected, captured},
 		{"whose replica has lost pages, with as many epochs in flight as may be", (*Policy).Resend, full, captured},
 	} {
 		p := New(limits, 0)
@@ -143,8 +143,8 @@ func warm(p *Policy) { p.delay = 10 * time.Millisecond }
 
 // An epoch that nobody waits for ends by its age.
 func TestAge(t *testing.T) {
-	protected := Facts{Replica: Follows, Gated: true}
-	filling := Facts{Replica: Filling}
+	protected := Facts{Replica: InSync, Gated: true}
+	filling := Facts{Replica: Syncing}
 	for _, test := range []struct {
 		guest string
 		facts Facts
@@ -156,13 +156,13 @@ func TestAge(t *testing.T) {
 		{"that does next to nothing", protected, false, fewPages, 10 * time.Second},
 		{"that works", protected, false, fewPages + 1, time.Second},
 		{"that has just spoken", protected, true, fewPages + 1, 100 * time.Millisecond},
-		{"that writes to a disk", Facts{Replica: Follows, Gated: true, Written: 1}, false, 0, time.Second},
+		{"that writes to a disk", Facts{Replica: InSync, Gated: true, Written: 1}, false, 0, time.Second},
 		{"whose replica is being filled", filling, false, 1, 25 * time.Millisecond},
 		{"without a replica", Facts{}, false, 5000, 0},
 	} {
 		ends := func(age time.Duration) bool {
 			p := New(limits, 0)
-			p.Captured(test.facts, &Capture{Number: 1, At: time.Hour, Spoke: test.spoke})
+			p.Captured(test.facts, &Capture{Number: 1, At: time.Hour, HasFrames: test.spoke})
 			p.Measured(test.facts, test.dirty, time.Hour+age)
 			return p.wanted
 		}
@@ -206,7 +206,7 @@ func TestPatience(t *testing.T) {
 		t.Error("one that may wait longer puts the others off")
 	}
 	p.Captured(Facts{Gated: true}, &Capture{Number: 1})
-	if p.PatienceOver(); p.urgent {
+	if p.HoldExpired(); p.urgent {
 		t.Error("patience for an epoch that has ended ends the next")
 	}
 }
@@ -221,11 +221,11 @@ func TestHowLongRepliesAreGathered(t *testing.T) {
 	}{
 		{"nobody asks again", true, 0, 2 * look},
 		{"the clients stop", true, 4 * look, 5 * look},
-		{"they never do", true, time.Hour, soonMost},
+		{"they never do", true, time.Hour, maxSoonDelay},
 		{"several processors, and nobody asks again", false, 0, look},
 		{"several processors, and the clients never stop", false, time.Hour, gatherEpochs * look},
 	} {
-		p := New(Limits{OneProcessor: test.oneProcessor}, 0)
+		p := New(Limits{SingleCPU: test.oneProcessor}, 0)
 		p.delay = look
 		var now time.Duration
 		for wait := p.Gather(now); wait > 0; wait = p.StillGathers(now) {
@@ -239,25 +239,25 @@ func TestHowLongRepliesAreGathered(t *testing.T) {
 	}
 }
 
-// A hundred database clients need longer than soonMost, and dirty more than the budget.
+// A hundred database clients need longer than maxSoonDelay, and dirty more than the budget.
 func TestManyClientsShareAnEpoch(t *testing.T) {
-	l := Limits{InFlight: 3, DemandInFlight: 1, DirtyBudget: 4096, MaxEpoch: 100 * time.Millisecond, OneProcessor: true}
-	for pagesPerLook, want := range map[int]time.Duration{100: l.MaxEpoch, l.DirtyBudget: 4 * soonMost} {
-		p, f := New(l, 0), Facts{Replica: Follows, Gated: true, Held: true}
-		p.Captured(f, &Capture{Spoke: true})
-		p.Acknowledged(8*soonMost, 0)
+	l := Limits{InFlight: 3, DemandInFlight: 1, DirtyBudget: 4096, MaxEpoch: 100 * time.Millisecond, SingleCPU: true}
+	for pagesPerLook, want := range map[int]time.Duration{100: l.MaxEpoch, l.DirtyBudget: 4 * maxSoonDelay} {
+		p, f := New(l, 0), Facts{Replica: InSync, Gated: true, Held: true}
+		p.Captured(f, &Capture{HasFrames: true})
+		p.Acknowledged(8*maxSoonDelay, 0)
 		var now time.Duration
 		wait := p.Gather(now)
 		p.Emitted(Soon, now)
 		for dirty := pagesPerLook; !p.NeedsPause(f); dirty += pagesPerLook {
 			p.Emitted(AtOnce, now)
 			now += wait
-			p.PatienceOver()
+			p.HoldExpired()
 			p.Measured(f, dirty, now)
 			wait = p.StillGathers(now)
 		}
 		if now != want {
-			t.Errorf("%d pages every %v: the epoch ends after %v, want %v", pagesPerLook, soonMost, now, want)
+			t.Errorf("%d pages every %v: the epoch ends after %v, want %v", pagesPerLook, maxSoonDelay, now, want)
 		}
 	}
 }
@@ -269,7 +269,7 @@ func TestLockstepEpochsGetOlderAndLarger(t *testing.T) {
 		ends  bool
 	}{{time.Second, 1999, false}, {comparedAges * time.Second, 999, true}, {time.Millisecond, 2000, true}} {
 		p := New(Limits{InFlight: 3, DirtyBudget: 1000, MaxEpoch: time.Second}, 0)
-		f := Facts{Replica: Follows, Gated: true, Compared: true}
+		f := Facts{Replica: InSync, Gated: true, Compared: true}
 		if p.Measured(f, c.dirty, c.age); p.NeedsPause(f) != c.ends {
 			t.Errorf("want %+v", c)
 		}

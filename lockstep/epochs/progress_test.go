@@ -11,13 +11,13 @@ func TestPausesMakeProgress(t *testing.T) {
 	flip := func() bool { return r.IntN(2) == 0 }
 	for range 50_000 {
 		before := Policy{
-			Limits: limits, order: Order(r.IntN(int(HandOver) + 1)), strain: strain(r.IntN(int(breathes) + 1)), extra: r.IntN(2),
-			standing: flip(), wanted: flip(), unreadable: flip(), outruns: flip(), urgent: flip(), gathers: flip(), late: flip(),
-			approach: approach{waits: flip()},
+			Limits: limits, mode: VCPUMode(r.IntN(int(HandOver) + 1)), backpressure: backpressure(r.IntN(int(briefRun) + 1)), extra: r.IntN(2),
+			paused: flip(), wanted: flip(), unreadable: flip(), oversized: flip(), urgent: flip(), gathers: flip(), late: flip(),
+			convergence: convergence{awaitsBulk: flip()},
 		}
 		f := Facts{
-			Replica: Replica(r.IntN(int(Follows) + 1)), InFlight: r.IntN(limits.InFlight + 2), Written: r.IntN(6) * limits.WriteBytes,
-			Over: flip(), Gated: flip(), Held: flip(), Compared: flip(), DisksOnly: flip(), Copied: flip(),
+			Replica: Replica(r.IntN(int(InSync) + 1)), InFlight: r.IntN(limits.InFlight + 2), Written: r.IntN(6) * limits.WriteBytes,
+			Ended: flip(), Gated: flip(), Held: flip(), Compared: flip(), DisksOnly: flip(), Copied: flip(),
 		}
 		p := before
 		if !p.NeedsPause(f) || p.Paused(f) {

@@ -43,38 +43,38 @@ func FuzzSenders(f *testing.F) {
 	f.Add(tcptest.Segment(6, tcptest.Ack, 0, 3))
 	s := NewSenders(maphash.MakeSeed())
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		s.Hear(frame, 1)
-		s.Answer(frame, 1)
+		s.Inbound(frame, 1)
+		s.Outbound(frame, 1)
 	})
 }
 
 // What comes of acknowledgements is learned from what came of others like them.
 func TestWhatComesOfAcknowledgements(t *testing.T) {
-	var c tcptest.Talk
+	var c tcptest.Conn
 	reply := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 	s := NewSenders(maphash.MakeSeed())
 	for round, want := range []Demand{Soon, AtOnce, AtOnce, AtOnce, Soon} {
 		epoch := raftstate.Epoch(10 * (round + 1))
-		s.Hear(c.SaysAtOnce(round+1), epoch-1) // the network card gathers as many as have come
-		if got := s.Answer(c.Acknowledgement(500), epoch); got != want {
+		s.Inbound(c.SendCoalesced(round+1), epoch-1) // the network card gathers as many as have come
+		if got := s.Outbound(c.Acknowledgement(500), epoch); got != want {
 			t.Errorf("round %d, the beginning of a message: %d, not %d", round, got, want)
 		}
-		if got := s.Answer(c.Acknowledgement(600), epoch); got != Soon {
+		if got := s.Outbound(c.Acknowledgement(600), epoch); got != Soon {
 			t.Errorf("round %d, a larger window: %d", round, got)
 		}
 		gone := epoch
 		if round == 2 || round == 3 {
 			gone-- // more comes before it has left: that it happens once says little
 		}
-		s.Hear(c.Says(80), gone)
+		s.Inbound(c.Send(80), gone)
 		want = WithReply
 		if round == 0 {
 			want = Soon
 		}
-		if got := s.Answer(c.Acknowledgement(500), epoch+1); got != want {
+		if got := s.Outbound(c.Acknowledgement(500), epoch+1); got != want {
 			t.Errorf("round %d, the end of a message: %d, not %d", round, got, want)
 		}
-		if got := s.Answer(reply, epoch+2); got != AtOnce {
+		if got := s.Outbound(reply, epoch+2); got != AtOnce {
 			t.Errorf("round %d, a reply: %d", round, got)
 		}
 	}
@@ -86,7 +86,7 @@ func TestAllAnswered(t *testing.T) {
 	reply := func(client byte, epoch raftstate.Epoch) {
 		f := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 		f[platform.FrameHeaderBytes+14+20+3] = client // its port
-		s.Answer(f, epoch)
+		s.Outbound(f, epoch)
 	}
 	// A maphash seed can't be fixed, so draw one with which the three clients don't collide in the table.
 	for range 100 {
@@ -144,7 +144,7 @@ func TestOnlySeveralWaitingClientsAreGathered(t *testing.T) {
 func TestReplyOfSeveralFrames(t *testing.T) {
 	s := NewSenders(maphash.MakeSeed())
 	for i, flags := range []byte{tcptest.Ack, tcptest.Ack, tcptest.Push | tcptest.Ack} {
-		s.Answer(tcptest.Segment(4, flags, 0, 1000), 7)
+		s.Outbound(tcptest.Segment(4, flags, 0, 1000), 7)
 		if last := i == 2; s.AllAnswered() != last {
 			t.Errorf("frame %d: all are answered: %v", i, !last)
 		}
@@ -153,12 +153,12 @@ func TestReplyOfSeveralFrames(t *testing.T) {
 
 // Who sends much waits for acknowledgements: each is an answer. What is only acknowledged is none.
 func TestAwaitedAcknowledgementsAreAnswers(t *testing.T) {
-	var c tcptest.Talk
+	var c tcptest.Conn
 	s := NewSenders(maphash.MakeSeed())
 	for round, want := range []bool{false, true, true} {
 		epoch := raftstate.Epoch(10 * (round + 1))
-		s.Hear(c.Says(1000), epoch-1)
-		s.Answer(c.Acknowledgement(500), epoch)
+		s.Inbound(c.Send(1000), epoch-1)
+		s.Outbound(c.Acknowledgement(500), epoch)
 		if s.Answered(epoch) != want || s.AllAnswered() != want {
 			t.Errorf("round %d: an answer: %v, and all are answered: %v", round, s.Answered(epoch), s.AllAnswered())
 		}

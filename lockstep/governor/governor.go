@@ -31,17 +31,17 @@ const (
 
 const (
 	// Interval is how often Decide is called.
-	Every = time.Second
+	Interval = time.Second
 
 	// minBackoff and maxBackoff bound the delay after lockstep has not paid off. The backoff is reset once lockstep has
 	// lasted for steady.
-	restMin = 10 * time.Second
-	restMax = time.Hour
-	steady  = time.Minute
+	minBackoff = 10 * time.Second
+	maxBackoff = time.Hour
+	steady     = time.Minute
 	// maxIdle is how long the replica executes a guest that sends no answers.
-	quietMost = time.Minute
+	maxIdle = time.Minute
 	// minAnswers per second suffice to measure their latency, and justify a trial.
-	enough = 16
+	minAnswers = 16
 
 	// A trial passes as soon as trialAgreed of the last 16 answers have matched. The replica executes slowly until the
 	// host has mapped its memory, so late answers only prolong the trial, up to trialAnswers or trialTime.
@@ -60,18 +60,18 @@ const (
 	// While the load differs by the factor loadChange from the load at which lockstep failed, the backoff is divided by
 	// backoffCut.
 	loadChange = 4
-	restCut    = 16
+	backoffCut = 16
 
 	// A frame waits for the replica's output timeoutFactor times as long as it would for its epoch. That must exceed
 	// the time that the replica takes to start and catch up, or each checkpoint would cause the next.
-	patienceWaits = 3
-	patienceMin   = time.Millisecond
-	patienceMax   = 500 * time.Millisecond
-	patienceBlind = 100 * time.Millisecond // until the wait for a checkpoint has been measured
+	timeoutFactor  = 3
+	minTimeout     = time.Millisecond
+	maxTimeout     = 500 * time.Millisecond
+	defaultTimeout = 100 * time.Millisecond // until the wait for a checkpoint has been measured
 )
 
 // Stats describes the results of lockstep.
-type Figures struct {
+type Stats struct {
 	State State
 	Why   string // why State is not Lockstep
 	// Differed describes the first difference since the last trial began.
@@ -87,12 +87,12 @@ type Figures struct {
 
 // Governor decides for one guest. Its zero value is in the state Checkpoints.
 type Governor struct {
-	f       Figures
-	insists bool
-	barred  bool
+	f           Stats
+	forced      bool
+	unavailable bool
 
-	since, heard time.Duration // when the state began, and the end of the last second with answers
-	rest, until  time.Duration
+	since, lastAnswer time.Duration // when the state began, and the end of the last second with answers
+	backoff, until    time.Duration
 
 	answers int           // in this second
 	agreed  int           // of those, the ones that matched
@@ -110,7 +110,7 @@ type Governor struct {
 }
 
 // Stats returns the current statistics.
-func (g *Governor) Figures() Figures {
+func (g *Governor) Stats() Stats {
 	f := g.f
 	f.State = g.State()
 	return f
@@ -126,9 +126,9 @@ func (g *Governor) State() State {
 
 // Allow records why the replica can't execute, or with "" that it can. If forced is true, lockstep is used without a
 // trial and regardless of its cost.
-func (g *Governor) Allow(whyNot string, insists bool, now time.Duration) {
-	if insists != g.insists {
-		g.insists, g.until = insists, 0
+func (g *Governor) Allow(whyNot string, forced bool, now time.Duration) {
+	if forced != g.forced {
+		g.forced, g.until = forced, 0
 		g.begin(Checkpoints, "", now) // the wait for a checkpoint may never have been measured
 	}
 	switch {
@@ -136,10 +136,10 @@ func (g *Governor) Allow(whyNot string, insists bool, now time.Duration) {
 		g.begin(Checkpoints, whyNot, now)
 	case whyNot != "":
 		g.f.Why = whyNot
-	case g.barred || g.f.Why == "" && g.State() == Checkpoints:
+	case g.unavailable || g.f.Why == "" && g.State() == Checkpoints:
 		g.f.Why = "lockstep has not been tried yet"
 	}
-	g.barred = whyNot != ""
+	g.unavailable = whyNot != ""
 }
 
 // Failed records that the replica could not execute, or should not have, and starts a backoff.
@@ -150,7 +150,7 @@ func (g *Governor) Failed(why string, now time.Duration) {
 }
 
 // Released records released answers and their total wait.
-func (g *Governor) Left(answers int, waited, now time.Duration) {
+func (g *Governor) Released(answers int, waited, now time.Duration) {
 	g.answers, g.waited = g.answers+answers, g.waited+waited
 	if g.State() != Lockstep || g.f.Checkpoint == 0 {
 		return
@@ -172,7 +172,7 @@ func (g *Governor) unit() time.Duration {
 func (g *Governor) Agreed(now time.Duration) {
 	g.f.Agreed++
 	g.agreed++
-	g.tried(true, now)
+	g.recordTrial(true, now)
 }
 
 // Differed records that the replica's output differed from the primary's.
@@ -181,7 +181,7 @@ func (g *Governor) Differed(what string, now time.Duration) {
 	if g.differed++; g.differed == 1 {
 		g.f.Differed = what
 	}
-	g.tried(false, now)
+	g.recordTrial(false, now)
 }
 
 // Late records that the replica did not produce an answer in time.
@@ -189,11 +189,11 @@ func (g *Governor) Late(what string, now time.Duration) {
 	if g.f.Late++; g.f.Differed == "" {
 		g.f.Differed = what
 	}
-	g.tried(false, now)
+	g.recordTrial(false, now)
 }
 
 // recordTrial counts the outcome of a comparison towards a running trial.
-func (g *Governor) tried(agreed bool, now time.Duration) {
+func (g *Governor) recordTrial(agreed bool, now time.Duration) {
 	if g.State() != Trial {
 		return
 	}
@@ -212,11 +212,11 @@ func (g *Governor) tried(agreed bool, now time.Duration) {
 }
 
 // CompareTimeout returns how long a frame waits for the replica's output.
-func (g *Governor) Patience() time.Duration {
+func (g *Governor) CompareTimeout() time.Duration {
 	if g.f.Checkpoint == 0 {
-		return patienceBlind
+		return defaultTimeout
 	}
-	return min(max(patienceWaits*g.f.Checkpoint, patienceMin), patienceMax)
+	return min(max(timeoutFactor*g.f.Checkpoint, minTimeout), maxTimeout)
 }
 
 // Decide is called once per Interval.
@@ -224,7 +224,7 @@ func (g *Governor) Decide(now time.Duration) {
 	answers, agreed, mean := g.answers, g.agreed, g.waited/time.Duration(max(g.answers, 1))
 	g.answers, g.agreed, g.waited = 0, 0, 0
 	if answers > 0 {
-		g.heard = now
+		g.lastAnswer = now
 	}
 	g.load += (float64(answers) - g.load) / smoothing
 	switch g.State() {
@@ -239,16 +239,16 @@ func (g *Governor) Decide(now time.Duration) {
 			g.f.Wait = mean
 		}
 		g.surplus += (float64(2*agreed-answers) - g.surplus) / smoothing
-		if g.heard-g.since >= steady {
-			g.rest = 0
+		if g.lastAnswer-g.since >= steady {
+			g.backoff = 0
 		}
 		switch {
 		case g.account < 0:
 			g.overdrawn(mean, now)
-		case g.insists:
-		case answers >= enough && g.surplus < 0: // the account may be based on checkpoints under a heavier load
+		case g.forced:
+		case answers >= minAnswers && g.surplus < 0: // the account may be based on checkpoints under a heavier load
 			g.fallBack(tooDifferent, now)
-		case now-max(g.heard, g.since) >= quietMost:
+		case now-max(g.lastAnswer, g.since) >= maxIdle:
 			g.begin(Checkpoints, fewAnswers, now)
 		}
 	}
@@ -261,20 +261,20 @@ const (
 
 // consider ends a second in the state Checkpoints, and may start a trial.
 func (g *Governor) consider(answers int, mean, now time.Duration) {
-	if answers >= enough || answers > 0 && g.f.Checkpoint == 0 {
+	if answers >= minAnswers || answers > 0 && g.f.Checkpoint == 0 {
 		g.f.Checkpoint = mean
 	}
-	if answers >= enough {
-		if g.failedWait > 0 && mean > g.failedWait+g.failedWait/4 && g.rest == restMin {
+	if answers >= minAnswers {
+		if g.failedWait > 0 && mean > g.failedWait+g.failedWait/4 && g.backoff == minBackoff {
 			g.until = now // the load has grown, and checkpoints are slower still
 		}
 		g.failedWait = 0
 	}
 	switch {
-	case g.barred || g.rests(now):
-	case g.insists:
+	case g.unavailable || g.backingOff(now):
+	case g.forced:
 		g.compare(Lockstep, "", now)
-	case answers >= enough:
+	case answers >= minAnswers:
 		g.load = float64(answers)
 		g.compare(Trial, "the replica's responses are being compared", now)
 	default:
@@ -283,9 +283,9 @@ func (g *Governor) consider(answers int, mean, now time.Duration) {
 }
 
 // backingOff reports whether it is too early for another trial.
-func (g *Governor) rests(now time.Duration) bool {
+func (g *Governor) backingOff(now time.Duration) bool {
 	changed := g.load > loadChange*g.failedLoad || loadChange*g.load < g.failedLoad
-	return now < g.until && (!changed || now-g.since < max(restMin, g.rest/restCut))
+	return now < g.until && (!changed || now-g.since < max(minBackoff, g.backoff/backoffCut))
 }
 
 // compare enters a state in which the replica executes.
@@ -295,7 +295,7 @@ func (g *Governor) compare(s State, why string, now time.Duration) {
 }
 
 func (g *Governor) overdrawn(wait, now time.Duration) {
-	if g.insists {
+	if g.forced {
 		g.account = 0
 		return
 	}
@@ -304,11 +304,11 @@ func (g *Governor) overdrawn(wait, now time.Duration) {
 }
 
 func (g *Governor) fallBack(why string, now time.Duration) {
-	if g.State() == Lockstep && (now-g.since >= steady || now-g.since >= restMin && g.saved > 0) {
-		g.rest = 0
+	if g.State() == Lockstep && (now-g.since >= steady || now-g.since >= minBackoff && g.saved > 0) {
+		g.backoff = 0
 	}
-	g.rest = min(max(2*g.rest, restMin), restMax)
-	g.until, g.failedLoad = now+g.rest, g.load
+	g.backoff = min(max(2*g.backoff, minBackoff), maxBackoff)
+	g.until, g.failedLoad = now+g.backoff, g.load
 	g.begin(Checkpoints, why, now)
 }
 

@@ -28,9 +28,9 @@ func (g *guest) second(answers int, agreed time.Duration, differs int) State {
 				waited = agreed
 			}
 		}
-		g.Left(1, waited, g.now)
+		g.Released(1, waited, g.now)
 	}
-	g.now += Every
+	g.now += Interval
 	g.Decide(g.now)
 	return g.State()
 }
@@ -45,19 +45,19 @@ func (g *guest) reach(t *testing.T) {
 func TestLockstepStaysWhileItPays(t *testing.T) {
 	var g guest
 	g.reach(t)
-	before := g.Figures().Saved
+	before := g.Stats().Saved
 	for range 1000 {
 		if g.second(100, checkpoint/5, 10) != Lockstep {
-			t.Fatalf("after %v: %+v", g.now, g.Figures())
+			t.Fatalf("after %v: %+v", g.now, g.Stats())
 		}
 	}
-	f := g.Figures()
+	f := g.Stats()
 	if want := 1000 * (90*checkpoint*4/5 - 10*checkpoint); f.Saved-before != want || f.Checkpoint != checkpoint || f.Wait != 190*time.Microsecond || f.Differences != 10_000 {
 		t.Errorf("%+v; want %v saved", f, want+before)
 	}
 	// All that it has saved pays for little once it does not pay any more.
-	if g.second(1000, 2*checkpoint, 0) != Checkpoints || g.Figures().Why == "" {
-		t.Errorf("answers wait twice as long: %+v", g.Figures())
+	if g.second(1000, 2*checkpoint, 0) != Checkpoints || g.Stats().Why == "" {
+		t.Errorf("answers wait twice as long: %+v", g.Stats())
 	}
 }
 
@@ -71,12 +71,12 @@ func TestAnswersThatDifferAreTriedEverMoreRarely(t *testing.T) {
 			trials = append(trials, g.now)
 		}
 	}
-	for i, want := 1, restMin; i < len(trials); i, want = i+1, min(2*want, restMax) {
+	for i, want := 1, minBackoff; i < len(trials); i, want = i+1, min(2*want, maxBackoff) {
 		if got := trials[i] - trials[i-1]; got != want {
 			t.Errorf("trial %d comes %v after the one before; want %v", i+1, got, want)
 		}
 	}
-	if f := g.Figures(); len(trials) != 12 || f.Differences != 12*trialDiffered || f.Differed != "port 5432: the content of a response" || f.Saved != 0 {
+	if f := g.Stats(); len(trials) != 12 || f.Differences != 12*trialDiffered || f.Differed != "port 5432: the content of a response" || f.Saved != 0 {
 		t.Errorf("%d trials: %+v", len(trials), f)
 	}
 }
@@ -89,7 +89,7 @@ func TestATrialEnds(t *testing.T) {
 			}
 		},
 		"too few responses matched in the trial": func(g *guest) {
-			for range trialTime / Every {
+			for range trialTime / Interval {
 				g.second(1, 0, 0)
 			}
 		},
@@ -97,22 +97,22 @@ func TestATrialEnds(t *testing.T) {
 	} {
 		var g guest
 		g.second(100, 0, 0)
-		if end(&g); g.State() != Checkpoints || g.Figures().Why != name || g.second(100, 0, 0) != Checkpoints {
-			t.Errorf("%s: %+v", name, g.Figures())
+		if end(&g); g.State() != Checkpoints || g.Stats().Why != name || g.second(100, 0, 0) != Checkpoints {
+			t.Errorf("%s: %+v", name, g.Stats())
 		}
 	}
 }
 
 func TestAQuietGuestLeavesTheOtherHostAlone(t *testing.T) {
 	var g guest
-	if g.second(enough-1, 0, 0) != Checkpoints || g.Figures().Why != fewAnswers {
-		t.Errorf("with few answers: %+v", g.Figures())
+	if g.second(minAnswers-1, 0, 0) != Checkpoints || g.Stats().Why != fewAnswers {
+		t.Errorf("with few answers: %+v", g.Stats())
 	}
 	g.reach(t)
 	began := g.now
 	for g.second(0, 0, 0) == Lockstep && g.now < time.Hour {
 	}
-	if g.now-began != quietMost {
+	if g.now-began != maxIdle {
 		t.Errorf("lockstep ends after %v of silence", g.now-began)
 	}
 	g.reach(t) // without a rest
@@ -123,25 +123,25 @@ func TestWhoInsistsHasLockstepWheneverTheReplicaCanRun(t *testing.T) {
 	g.Allow("", true, g.now)
 	for range 100 {
 		if g.second(1000, 0, 1) != Lockstep {
-			t.Fatalf("%+v", g.Figures())
+			t.Fatalf("%+v", g.Stats())
 		}
 	}
-	if g.Allow("b needs its CPUs", true, g.now); g.second(100, 0, 0) != Checkpoints || g.Figures().Why != "b needs its CPUs" || g.Figures().Saved >= 0 {
-		t.Errorf("%+v", g.Figures())
+	if g.Allow("b needs its CPUs", true, g.now); g.second(100, 0, 0) != Checkpoints || g.Stats().Why != "b needs its CPUs" || g.Stats().Saved >= 0 {
+		t.Errorf("%+v", g.Stats())
 	}
-	if g.Allow("", true, g.now); g.Figures().Why == "b needs its CPUs" || g.second(0, 0, 0) != Lockstep {
-		t.Errorf("%+v", g.Figures())
+	if g.Allow("", true, g.now); g.Stats().Why == "b needs its CPUs" || g.second(0, 0, 0) != Lockstep {
+		t.Errorf("%+v", g.Stats())
 	}
 }
 
 func TestLockstepEndsThoughCheckpointsWereSlowerWhenItBegan(t *testing.T) {
 	var g guest
-	g.Left(100, 100*10*checkpoint, g.now)
+	g.Released(100, 100*10*checkpoint, g.now)
 	if g.second(0, 0, 0) != Trial || g.second(100, checkpoint/5, 0) != Lockstep {
-		t.Fatalf("%+v", g.Figures())
+		t.Fatalf("%+v", g.Stats())
 	}
 	if g.second(100, 0, 1) != Checkpoints {
-		t.Errorf("all answers differ: %+v", g.Figures())
+		t.Errorf("all answers differ: %+v", g.Stats())
 	}
 }
 

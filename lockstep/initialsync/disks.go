@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	copySpan    = 1 << 20 // bytes of one CopyDisk
-	copyAtOnce  = 4 << 20 // bytes requested and not yet reported
-	copyTimeout = 3 * time.Second
-	maxChunk    = 64 << 20 // largest chunk that a replica may digest, in bytes
+	copySpan       = 1 << 20 // bytes of one CopyDisk
+	maxOutstanding = 4 << 20 // bytes requested and not yet reported
+	copyTimeout    = 3 * time.Second
+	maxChunk       = 64 << 20 // largest chunk that a replica may digest, in bytes
 )
 
 // MaxUncaptured bounds the bytes of a disk that are copied before an epoch takes them.
-const CopiedAhead = copyAtOnce + copySpan
+const MaxUncaptured = maxOutstanding + copySpan
 
 // diskSync is the progress of one disk's comparison and copy.
-type diskFill struct {
+type diskSync struct {
 	size       int64
 	chunkBytes int64
 	next       uint64 // chunk whose digest comes next
@@ -55,7 +55,7 @@ type request struct {
 	span
 }
 
-func (f *Fill) disksDone() bool {
+func (f *Sync) disksDone() bool {
 	for i := range f.disks {
 		d := &f.disks[i]
 		if !d.last || len(d.compare) > 0 || len(d.todo) > 0 || len(d.jobs) > 0 {
@@ -68,19 +68,19 @@ func (f *Fill) disksDone() bool {
 // FlushDisks makes the guest's writes so far durable, which may take arbitrarily long. No disk is compared before that,
 // because until then a hole that the file system reports may hold data (blockfile.NextData). Later writes are in the
 // stream.
-func (f *Fill) Settle() {
+func (f *Sync) FlushDisks() {
 	if f.cfg.Record == nil {
 		return
 	}
 	err := f.cfg.Record.Sync()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settled, f.unsettled = err == nil, err
-	f.Poke()
+	f.flushed, f.flushErr = err == nil, err
+	f.Notify()
 }
 
 // Digests records the replica's digests of a disk.
-func (f *Fill) Digests(m *checkpoint.DiskDigests) error {
+func (f *Sync) Digests(m *checkpoint.DiskDigests) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if int(m.Disk) >= len(f.disks) {
@@ -96,7 +96,7 @@ func (f *Fill) Digests(m *checkpoint.DiskDigests) error {
 	case d.last || m.First < d.next:
 		return fmt.Errorf("digests of disk %d from chunk %d on, %d is due", m.Disk, m.First, d.next)
 	case m.First > d.next:
-		if err := f.pass(int(m.Disk), m.First); err != nil {
+		if err := f.skip(int(m.Disk), m.First); err != nil {
 			return err
 		}
 	}
@@ -121,17 +121,17 @@ func (f *Fill) Digests(m *checkpoint.DiskDigests) error {
 		}
 		d.last = true
 	}
-	f.Poke()
+	f.Notify()
 	return nil
 }
 
 // compareOne compares one chunk with the replica's.
-func (f *Fill) compareOne(buf *[]byte) (bool, error) {
-	disk, c, d := -1, chunkDigest{}, (*diskFill)(nil)
+func (f *Sync) compareOne(buf *[]byte) (bool, error) {
+	disk, c, d := -1, chunkDigest{}, (*diskSync)(nil)
 	f.mu.Lock()
-	if !f.settled {
+	if !f.flushed {
 		defer f.mu.Unlock()
-		return false, f.unsettled
+		return false, f.flushErr
 	}
 	for i := range f.disks {
 		if d = &f.disks[i]; len(d.compare) > 0 && len(d.todo) < 1024 {
@@ -212,7 +212,7 @@ func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, 
 }
 
 // compared removes n chunks from the front of the queue.
-func (d *diskFill) compared(n uint64) {
+func (d *diskSync) compared(n uint64) {
 	if c := &d.compare[0]; c.zeros > n {
 		c.chunk += n
 		c.zeros -= n
@@ -223,23 +223,23 @@ func (d *diskFill) compared(n uint64) {
 
 // CopyDisks asks each disk's worker to copy one range, and reports whether it asked for any. If full is true, the
 // running epoch has no space left, and only lost requests are repeated.
-func (f *Fill) CopyDisks(full bool) bool {
+func (f *Sync) CopyDisks(full bool) bool {
 	var ask []request
 	f.mu.Lock()
 	now := f.cfg.Now()
 	for i := range f.disks {
 		d := &f.disks[i]
-		if len(d.jobs) > 0 && now-f.touched > copyTimeout {
+		if len(d.jobs) > 0 && now-f.lastProgress > copyTimeout {
 			for _, j := range d.jobs { // lost to an I/O error or a drained worker
 				ask, f.stalled = append(ask, request{i, j}), append(f.stalled, request{i, j})
 			}
-			f.touched = now
+			f.lastProgress = now
 		}
 		var open int64
 		for _, j := range d.jobs {
 			open += j.to - j.from
 		}
-		if len(d.todo) > 0 && open < copyAtOnce && !full {
+		if len(d.todo) > 0 && open < maxOutstanding && !full {
 			j := d.todo[0]
 			if j.to-j.from > copySpan {
 				d.todo[0].from += copySpan
@@ -248,7 +248,7 @@ func (f *Fill) CopyDisks(full bool) bool {
 				d.todo = d.todo[1:]
 			}
 			if len(d.jobs) == 0 {
-				f.touched = now
+				f.lastProgress = now
 			}
 			d.jobs = append(d.jobs, j)
 			ask = append(ask, request{i, j})
@@ -263,7 +263,7 @@ func (f *Fill) CopyDisks(full bool) bool {
 
 // Mirrored records that a disk range is in the running epoch, whether copied or written by the guest: either way the
 // replica gets the current content. It returns how many of these bytes were waiting to be copied.
-func (f *Fill) Mirrored(disk int, offset, n int64) (copied int64) {
+func (f *Sync) Mirrored(disk int, offset, n int64) (copied int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if disk >= len(f.disks) {
@@ -279,14 +279,14 @@ func (f *Fill) Mirrored(disk int, offset, n int64) (copied int64) {
 			f.since.copied += uint64(to - j.from)
 			copied += to - j.from
 			j.from = to
-			f.touched = f.cfg.Now()
+			f.lastProgress = f.cfg.Now()
 		}
 		if j.from < j.to {
 			kept = append(kept, j)
 		}
 	}
 	if len(kept) < len(d.jobs) {
-		f.Poke()
+		f.Notify()
 	}
 	d.jobs = kept
 	return copied

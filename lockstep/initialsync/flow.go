@@ -6,7 +6,7 @@ import "github.com/pollux-ha/pollux/checkpoint"
 const maxQueued = 1 << 18
 
 // Flow returns a flow control message that keeps the queue of digests short, or nil. The copying goroutine calls it.
-func (f *Fill) Flow() *checkpoint.DigestFlow {
+func (f *Sync) Flow() *checkpoint.DigestFlow {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	queued := 0

@@ -3,7 +3,7 @@ package initialsync
 import "testing"
 
 func TestDigestsPauseAndResume(t *testing.T) {
-	f, queue := &Fill{disks: make([]diskFill, 2)}, make([]chunkDigest, maxQueued)
+	f, queue := &Sync{disks: make([]diskSync, 2)}, make([]chunkDigest, maxQueued)
 	for _, step := range []struct {
 		queued       int
 		sends, pause bool

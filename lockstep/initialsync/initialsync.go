@@ -58,7 +58,7 @@ type Config struct {
 
 // Sync is one synchronization. One goroutine calls Copy and CopyDisks in a loop. Captures and the stream's receiver
 // call the other methods.
-type Fill struct {
+type Sync struct {
 	cfg  Config
 	ram  *memory.RAM
 	wake chan struct{}
@@ -72,23 +72,23 @@ type Fill struct {
 
 	// A vCPU thread acquires mu in every pause, so it is never held while copying, reading or waiting. It is acquired
 	// after the Engine's mutex.
-	mu       sync.Mutex
-	pages    pageSet // neither copied nor sent as dirty yet
-	cursor   int     // the page after the newest copy
-	copied   Batch   // for the next epoch
-	batch    int     // non-zero pages that make a full batch
-	captures uint64
-	spare    []Batch
-	made     int // batches that have a slab
-	disks    []diskFill
-	total    uint64 // bytes of memory and disks
-	left     uint64 // bytes of disks that have been neither found equal nor copied
-	over     bool
-	touched  time.Duration // of any disk copy
-	since    since
+	mu           sync.Mutex
+	pages        pageSet // neither copied nor sent as dirty yet
+	cursor       int     // the page after the newest copy
+	copied       Batch   // for the next epoch
+	batch        int     // non-zero pages that make a full batch
+	captures     uint64
+	spare        []Batch
+	allocated    int // batches that have a slab
+	disks        []diskSync
+	total        uint64 // bytes of memory and disks
+	left         uint64 // bytes of disks that have been neither found equal nor copied
+	ended        bool
+	lastProgress time.Duration // of any disk copy
+	since        since
 
-	settled   bool  // the disks can be compared
-	unsettled error // why they can never be compared
+	flushed  bool  // the disks can be compared
+	flushErr error // why they can never be compared
 }
 
 // Batch holds the copied pages of one epoch. Its memory is reused.
@@ -101,26 +101,26 @@ type Batch struct {
 func (b *Batch) Bytes() int { return len(b.slab) }
 
 // New starts a sync. The machine must just have reset its dirty log, and watch no page yet.
-func New(cfg Config) *Fill {
-	f := &Fill{cfg: cfg, batch: cfg.Pages, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), settled: cfg.Record == nil}
+func New(cfg Config) *Sync {
+	f := &Sync{cfg: cfg, batch: cfg.Pages, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), flushed: cfg.Record == nil}
 	if !cfg.DisksOnly {
 		f.pages.fill(f.ram.Pages())
 		f.total = f.ram.Size()
 	}
 	for _, d := range cfg.Disks {
-		f.disks = append(f.disks, diskFill{size: d.Size()})
+		f.disks = append(f.disks, diskSync{size: d.Size()})
 		f.total += uint64(d.Size())
 		f.left += uint64(d.Size())
 	}
-	f.Poke()
+	f.Notify()
 	return f
 }
 
 // Wake returns a channel that receives a value when there may be something to copy.
-func (f *Fill) Wake() <-chan struct{} { return f.wake }
+func (f *Sync) Wake() <-chan struct{} { return f.wake }
 
 // Notify wakes the copying goroutine.
-func (f *Fill) Poke() {
+func (f *Sync) Notify() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
@@ -129,7 +129,7 @@ func (f *Fill) Poke() {
 
 // Copy copies a few pages and compares one disk chunk. It reports whether it did anything, and returns an
 // *UnreadablePage if a page can't be read.
-func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
+func (f *Sync) Copy(buf *[]byte) (did bool, err error) {
 	if err := f.watch(); err != nil {
 		return false, err
 	}
@@ -145,25 +145,25 @@ func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
 }
 
 // Due reports whether the running epoch should end, so that the copied data is sent.
-func (f *Fill) Due() bool {
+func (f *Sync) Due() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.batchReady() || f.pages.left == 0 && f.disksDone()
 }
 
 // Take returns the copied pages for the epoch that is being captured.
-func (f *Fill) Take() Batch {
+func (f *Sync) Take() Batch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b := f.copied
 	f.copied = Batch{}
 	f.captures++
-	f.Poke()
+	f.Notify()
 	return b
 }
 
 // Requeue takes back the pages of a failed capture. They were not sent, and are copied again.
-func (f *Fill) Untake(b Batch) {
+func (f *Sync) Requeue(b Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range b.List {
@@ -175,19 +175,19 @@ func (f *Fill) Untake(b Batch) {
 }
 
 // Recycle takes back the memory of a batch that has been sent.
-func (f *Fill) GiveBack(b Batch) {
+func (f *Sync) Recycle(b Batch) {
 	if b.slab == nil {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.spare = append(f.spare, b)
-	f.Poke()
+	f.Notify()
 }
 
 // Captured removes an epoch's dirty and discarded pages from those left to copy. It reports whether that epoch
 // completes the sync.
-func (f *Fill) Captured(dirty, zero []uint32) (complete bool) {
+func (f *Sync) Captured(dirty, zero []uint32) (complete bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.pages.left > 0 {
@@ -202,22 +202,22 @@ func (f *Fill) Captured(dirty, zero []uint32) (complete bool) {
 }
 
 // End records that nothing is left to copy.
-func (f *Fill) End() {
+func (f *Sync) End() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.over = true
-	f.Poke()
+	f.ended = true
+	f.Notify()
 }
 
 // Ended reports whether End was called.
-func (f *Fill) Over() bool {
+func (f *Sync) Ended() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.over
+	return f.ended
 }
 
 // Progress returns the total bytes, and how many of them the replica has or is about to be sent.
-func (f *Fill) Progress() (total, done uint64) {
+func (f *Sync) Progress() (total, done uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	left := f.left + uint64(f.pages.left)*checkpoint.PageSize

@@ -26,40 +26,40 @@ func (e *UnreadablePage) Error() string {
 // batchFull reports whether the next epoch has no space for more pages. Zero pages count little, because they take
 // hardly any space: a large guest that uses little of its memory would otherwise pause every few MiB. The caller holds
 // f.mu.
-func (f *Fill) laden() bool {
+func (f *Sync) batchFull() bool {
 	return len(f.copied.slab) >= f.batch*checkpoint.PageSize || len(f.copied.List) >= zerosPerPage*f.batch
 }
 
-func (f *Fill) batchReady() bool {
-	return f.laden() || len(f.copied.List) > 0 && (f.pages.left == 0 || f.pages.next(f.cursor) < 0)
+func (f *Sync) batchReady() bool {
+	return f.batchFull() || len(f.copied.List) > 0 && (f.pages.left == 0 || f.pages.next(f.cursor) < 0)
 }
 
 // BatchReady reports whether Take would return pages, and no more will be added to them.
-func (f *Fill) BatchReady() bool {
+func (f *Sync) BatchReady() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.batchReady()
 }
 
 // SetBatch sets the number of pages per epoch, up to Config.Pages.
-func (f *Fill) SetBatch(pages int) {
+func (f *Sync) SetBatch(pages int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if pages = min(pages, f.cfg.Pages); pages > f.batch {
-		f.Poke()
+		f.Notify()
 	}
 	f.batch = pages
 }
 
 // PagesLeft returns the number of pages that no epoch has taken yet.
-func (f *Fill) PagesLeft() int {
+func (f *Sync) PagesLeft() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.pages.left + len(f.copied.List)
 }
 
 // Recopy queues pages that the caller has taken from the dirty log. No earlier pages may be left.
-func (f *Fill) Again(pages []uint32) {
+func (f *Sync) Recopy(pages []uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.pages.words == nil {
@@ -69,14 +69,14 @@ func (f *Fill) Again(pages []uint32) {
 		f.pages.add(int(p))
 	}
 	f.cursor = int(pages[0])
-	f.Poke()
+	f.Notify()
 }
 
 // watch starts dirty logging for the pages that are copied next.
-func (f *Fill) watch() error {
+func (f *Sync) watch() error {
 	f.mu.Lock()
 	next := f.pages.next(f.cursor)
-	due := next >= f.watched && !f.laden()
+	due := next >= f.watched && !f.batchFull()
 	f.mu.Unlock()
 	if !due {
 		return nil
@@ -93,9 +93,9 @@ func (f *Fill) watch() error {
 var zeroPage = make([]byte, checkpoint.PageSize)
 
 // copyPages copies a few of the remaining watched pages. It returns false if the batch is full or nothing is left.
-func (f *Fill) copyPages() (did bool, err error) {
-	var room [chunkPages]int
-	pages, slab, captures := f.nextPages(room[:0])
+func (f *Sync) copyPages() (did bool, err error) {
+	var buf [chunkPages]int
+	pages, slab, captures := f.nextPages(buf[:0])
 	if len(pages) == 0 {
 		return false, nil
 	}
@@ -132,10 +132,10 @@ func (f *Fill) copyPages() (did bool, err error) {
 
 // nextPages appends the pages to copy next, and returns the slab for their content. The copies are valid only until the
 // number of captures changes.
-func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
+func (f *Sync) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.pages.left == 0 || f.laden() {
+	if f.pages.left == 0 || f.batchFull() {
 		return nil, nil, 0
 	}
 	if f.copied.slab == nil {
@@ -143,8 +143,8 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 		case n > 0:
 			f.copied = Batch{f.spare[n-1].List[:0], f.spare[n-1].slab[:0]}
 			f.spare = f.spare[:n-1]
-		case f.made < batches:
-			f.made++
+		case f.allocated < batches:
+			f.allocated++
 			f.mu.Unlock() // the guest's disk writes need the lock, and clearing megabytes takes milliseconds
 			slab = make([]byte, 0, f.cfg.Pages*checkpoint.PageSize)
 			f.mu.Lock()
@@ -158,8 +158,8 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 		// A failed capture has requeued pages before the cursor. They start a new list, because a list must ascend.
 		page = f.pages.next(0)
 	}
-	most := min(chunkPages, f.batch-len(f.copied.slab)/checkpoint.PageSize)
-	for ; page >= 0 && page < f.watched && len(pages) < most; page = f.pages.next(page + 1) {
+	limit := min(chunkPages, f.batch-len(f.copied.slab)/checkpoint.PageSize)
+	for ; page >= 0 && page < f.watched && len(pages) < limit; page = f.pages.next(page + 1) {
 		pages = append(pages, page)
 	}
 	return pages, f.copied.slab, f.captures
@@ -177,7 +177,7 @@ func isZero(p []byte) bool {
 type pageRun struct{ from, to int }
 
 // content returns a page's data, or nil if it is all zeros.
-func (f *Fill) content(page int) []byte {
+func (f *Sync) content(page int) []byte {
 	if page >= f.hole.from && page < f.hole.to {
 		return nil
 	}

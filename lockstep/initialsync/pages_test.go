@@ -15,7 +15,7 @@ func (m *machine) RAM() *memory.RAM           { return m.ram }
 func (m *machine) Watch(int) error            { return nil }
 func (m *machine) CopyDisk(int, int64, int64) {}
 
-func newTest(t *testing.T, pages int, disks ...Disk) (*Fill, *memory.RAM) {
+func newTest(t *testing.T, pages int, disks ...Disk) (*Sync, *memory.RAM) {
 	ram, err := memory.New(uint64(pages) * memory.PageSize)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestListsAscend(t *testing.T) {
 	copyOnce()
 	first := f.Take()
 	copyOnce()
-	f.Untake(first)
+	f.Requeue(first)
 	seen := map[uint32]bool{}
 	for range 4 {
 		for copyOnce() {
@@ -103,7 +103,7 @@ func TestListsAscend(t *testing.T) {
 			}
 			seen[page.Index] = true
 		}
-		f.GiveBack(b)
+		f.Recycle(b)
 		if f.pages.left == 0 {
 			break
 		}

@@ -10,7 +10,7 @@ import (
 var errStalled = errors.New("the copy makes no progress")
 
 // salvage returns the parts of a range that may be copied. The caller does not hold f.mu.
-func (f *Fill) salvage(disk int, r span, readErr error) ([]span, error) {
+func (f *Sync) salvage(disk int, r span, readErr error) ([]span, error) {
 	if d, ok := f.cfg.Disks[disk].(Fixed); ok && d.Fixed() || f.cfg.Salvage == nil {
 		return []span{r}, readErr
 	}
@@ -20,7 +20,7 @@ func (f *Fill) salvage(disk int, r span, readErr error) ([]span, error) {
 
 // salvageStalled removes unreadable sectors from stalled copies. The comparison does not read everything that it queues
 // for copying, so it can miss them.
-func (f *Fill) salvageStalled() error {
+func (f *Sync) salvageStalled() error {
 	stalled := f.stalled
 	if f.stalled = nil; f.cfg.Salvage == nil {
 		return nil

@@ -13,7 +13,7 @@ type stalledMachine struct{ Machine }
 func (stalledMachine) CopyDisk(int, int64, int64) {}
 
 func TestStalledCopyLeavesOutTheBadSector(t *testing.T) {
-	f := &Fill{left: 3 * 4096, disks: []diskFill{{jobs: []span{{0, 3 * 4096}}}}, cfg: Config{
+	f := &Sync{left: 3 * 4096, disks: []diskSync{{jobs: []span{{0, 3 * 4096}}}}, cfg: Config{
 		Machine: stalledMachine{}, Now: func() time.Duration { return 2 * copyTimeout },
 		Salvage: func(int, int64, int64, error) ([]checkpoint.BlockRange, error) {
 			return []checkpoint.BlockRange{{Offset: 4096, Bytes: 4096}}, nil

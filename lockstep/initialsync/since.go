@@ -9,33 +9,33 @@ import (
 // since tracks the parts of the disks that need no comparison, because neither host has written there since their
 // common base. The Sync's mutex guards it.
 type since struct {
-	asked  *checkpoint.BaseID // the replica's base, until it has been answered
-	heard  bool               // the replica has announced its base, or that it has none
-	known  *checkpoint.DiskChanges
-	passed uint64 // bytes that neither host has changed
-	copied uint64
+	asked     *checkpoint.BaseID // the replica's base, until it has been answered
+	announced bool               // the replica has announced its base, or that it has none
+	known     *checkpoint.DiskChanges
+	skipped   uint64 // bytes that neither host has changed
+	copied    uint64
 }
 
 // Base records the base of the replica's write-intent bitmap. It returns false if the replica has announced one before.
-func (f *Fill) Base(id checkpoint.BaseID) bool {
+func (f *Sync) Base(id checkpoint.BaseID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.since.heard {
+	if f.since.announced {
 		return false
 	}
-	f.since.heard = true
+	f.since.announced = true
 	if id.IsZero() {
 		f.since.known = &checkpoint.DiskChanges{Why: "the replica's host has no record of what was written"}
 		return true
 	}
 	f.since.asked = &id
-	f.Poke()
+	f.Notify()
 	return true
 }
 
 // Answer returns the message with this host's writes since the replica's base, or nil if none is due. Later writes are
 // in the stream.
-func (f *Fill) Answer() *checkpoint.DiskChanges {
+func (f *Sync) Answer() *checkpoint.DiskChanges {
 	f.mu.Lock()
 	id := f.since.asked
 	f.since.asked = nil
@@ -55,7 +55,7 @@ func (f *Fill) Answer() *checkpoint.DiskChanges {
 
 // skip accepts that the replica sends no digests for a disk's chunks before to, because neither host has written there.
 // The caller holds f.mu.
-func (f *Fill) pass(disk int, to uint64) error {
+func (f *Sync) skip(disk int, to uint64) error {
 	d, known := &f.disks[disk], f.since.known
 	if known == nil || known.Base.IsZero() || to > uint64((d.size+d.chunkBytes-1)/d.chunkBytes) {
 		return fmt.Errorf("digests of disk %d from chunk %d on, %d is due", disk, to, d.next)
@@ -65,13 +65,13 @@ func (f *Fill) pass(disk int, to uint64) error {
 		return fmt.Errorf("no digests of disk %d from chunk %d to %d, and this host has written there", disk, d.next, to)
 	}
 	d.next = to
-	f.since.passed += uint64(end - from)
+	f.since.skipped += uint64(end - from)
 	f.left -= min(f.left, uint64(end-from))
 	return nil
 }
 
 // Summary describes how the replica's disks were synchronized. It is empty if the guest has none.
-func (f *Fill) Summary() string {
+func (f *Sync) Summary() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.disks) == 0 {
@@ -85,11 +85,11 @@ func (f *Fill) Summary() string {
 	if k := f.since.known; k != nil && k.Base.IsZero() {
 		return fmt.Sprintf("by comparison of all %d MiB, %d MiB sent: %s", total/mib, f.since.copied/mib, k.Why)
 	}
-	return fmt.Sprintf("by record: %d of %d MiB compared, %d MiB sent", (total-f.since.passed)/mib, total/mib, f.since.copied/mib)
+	return fmt.Sprintf("by record: %d of %d MiB compared, %d MiB sent", (total-f.since.skipped)/mib, total/mib, f.since.copied/mib)
 }
 
 // Synced returns for each disk the offset below which everything was found equal, or is in an epoch.
-func (f *Fill) Synced() []int64 {
+func (f *Sync) Synced() []int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	offsets := make([]int64, len(f.disks))

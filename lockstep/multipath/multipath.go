@@ -8,16 +8,16 @@ import "time"
 const (
 	// minHoldDown is how long a better link must be good before a stream returns to it. The time doubles with each
 	// failure within failureWindow, up to maxHoldDown, so that a flapping link is left alone.
-	settle    = 10 * time.Second
-	settleMax = 10 * time.Minute
-	memory    = time.Hour
+	minHoldDown   = 10 * time.Second
+	maxHoldDown   = 10 * time.Minute
+	failureWindow = time.Hour
 	// narrowDuration is how long a link that drops full-size packets is used with small ones before full-size ones are
 	// tried again.
-	narrowFor = 5 * time.Minute
+	narrowDuration = 5 * time.Minute
 	// reportDelay is how long a link must be down, and another one good, before that is reported.
-	certain = time.Second
+	reportDelay = time.Second
 	// ignoreSilences is for how many silence timeouts a failed link counts as down, whatever still arrives over it.
-	shunned = 5
+	ignoreSilences = 5
 )
 
 // Set is the state of the links to one peer, in the configured order.
@@ -27,21 +27,21 @@ type Set struct {
 	used    int // by the stream; -1 if none
 	next    int // the one to try if none is known to be good
 
-	looked time.Duration
-	awake  time.Duration // what the last call of Awake returned
+	lastAwake time.Duration
+	awake     time.Duration // what the last call of Awake returned
 }
 
 type state struct {
-	heard  time.Duration // 0 if nothing has arrived since it failed
-	since  time.Duration // start of the current period in which it is good
-	rtt    time.Duration
-	failed time.Duration // when it last stopped being good
-	shun   time.Duration // messages before this time don't make it good
-	falls  int           // number of failures, each less than failureWindow after the last
-	narrow time.Duration // until when only small packets are sent
-	why    string
-	slow   bool      // it was abandoned for its latency, and has not been used since
-	told   Condition // by Changed
+	lastReceived time.Duration // 0 if nothing has arrived since it failed
+	since        time.Duration // start of the current period in which it is good
+	rtt          time.Duration
+	failed       time.Duration // when it last stopped being good
+	ignoreUntil  time.Duration // messages before this time don't make it good
+	failures     int           // number of failures, each less than failureWindow after the last
+	narrow       time.Duration // until when only small packets are sent
+	why          string
+	slow         bool      // it was abandoned for its latency, and has not been used since
+	reported     Condition // by Changed
 }
 
 // Condition is the state of a link as the API reports it.
@@ -65,24 +65,24 @@ func (s *Set) Len() int { return len(s.links) }
 // longer gap between two calls counts as a stall. The links were not observed during a stall, so silence and missing
 // answers count from its end.
 func (s *Set) Awake(now time.Duration) time.Duration {
-	if s.looked != 0 && now-s.looked > s.silence {
+	if s.lastAwake != 0 && now-s.lastAwake > s.silence {
 		s.awake = now
 	}
-	s.looked = now
+	s.lastAwake = now
 	return s.awake
 }
 
 // Received records a message from the peer over a link, with its round-trip time, or 0 if that is unknown.
-func (s *Set) Heard(i int, now, rtt time.Duration) {
+func (s *Set) Received(i int, now, rtt time.Duration) {
 	l := &s.links[i]
-	if now < l.shun {
+	if now < l.ignoreUntil {
 		return
 	}
 	if !s.good(i, now) {
-		s.fall(l, now)
+		s.endGoodPeriod(l, now)
 		l.since = now
 	}
-	l.heard, l.why = max(l.heard, now), ""
+	l.lastReceived, l.why = max(l.lastReceived, now), ""
 	if rtt != 0 {
 		l.rtt = rtt
 	}
@@ -92,34 +92,34 @@ func (s *Set) Heard(i int, now, rtt time.Duration) {
 // it proves nothing about what is dropped.
 func (s *Set) Failed(i int, now time.Duration, why string) {
 	l := &s.links[i]
-	s.fall(l, now)
-	l.heard, l.why = 0, why
+	s.endGoodPeriod(l, now)
+	l.lastReceived, l.why = 0, why
 	if len(s.links) > 1 {
-		l.shun = now + shunned*s.silence
+		l.ignoreUntil = now + ignoreSilences*s.silence
 	}
 }
 
 // endGoodPeriod counts a failure if the link has been good.
-func (s *Set) fall(l *state, now time.Duration) {
+func (s *Set) endGoodPeriod(l *state, now time.Duration) {
 	if l.since == 0 {
 		return
 	}
-	if now-l.failed > memory {
-		l.falls = 0
+	if now-l.failed > failureWindow {
+		l.failures = 0
 	}
 	l.since, l.failed = 0, now
-	l.falls++
+	l.failures++
 }
 
 // MarkNarrow records that a link passes small packets and drops full-size ones. It is used with small ones from now on.
-func (s *Set) Vanish(i int, now time.Duration) { s.links[i].narrow = now + narrowFor }
+func (s *Set) MarkNarrow(i int, now time.Duration) { s.links[i].narrow = now + narrowDuration }
 
 // Small reports whether only small packets should be sent over a link.
 func (s *Set) Small(i int, now time.Duration) bool { return now < s.links[i].narrow }
 
 func (s *Set) good(i int, now time.Duration) bool {
 	l := &s.links[i]
-	return l.heard != 0 && now-l.heard <= s.silence
+	return l.lastReceived != 0 && now-l.lastReceived <= s.silence
 }
 
 // Use records which link the stream uses, or -1 for none.
@@ -148,11 +148,11 @@ func (s *Set) Pick(now time.Duration) int {
 
 // best returns the first good link other than except, preferring those that pass full-size packets. It returns -1 if
 // there is none.
-func (s *Set) best(now time.Duration, but int) int {
+func (s *Set) best(now time.Duration, except int) int {
 	narrow := -1
 	for i := range s.links {
 		switch {
-		case i == but || !s.good(i, now):
+		case i == except || !s.good(i, now):
 		case !s.Small(i, now):
 			return i
 		case narrow < 0:
@@ -165,9 +165,9 @@ func (s *Set) best(now time.Duration, but int) int {
 // AliveElsewhere reports whether the peer has responded over another link since the stream fell silent. In that case
 // the link has failed, not the peer. silent is the time of the stream's last message or its last progress, whichever is
 // earlier.
-func (s *Set) Elsewhere(now, silent time.Duration) bool {
+func (s *Set) AliveElsewhere(now, silent time.Duration) bool {
 	i := s.best(now, s.used)
-	return i >= 0 && s.links[i].heard-silent > s.silence/4
+	return i >= 0 && s.links[i].lastReceived-silent > s.silence/4
 }
 
 // Faster reports whether another link works with less than half the given round-trip time.
@@ -178,7 +178,7 @@ func (s *Set) Faster(now, rtt time.Duration) bool {
 
 // ShouldReturn reports whether the stream should return to a link that precedes its own, or that passes full-size
 // packets.
-func (s *Set) Back(now time.Duration) bool {
+func (s *Set) ShouldReturn(now time.Duration) bool {
 	if s.used < 0 {
 		return false
 	}
@@ -187,15 +187,15 @@ func (s *Set) Back(now time.Duration) bool {
 	if better && s.links[i].slow && s.links[i].rtt > 2*s.links[s.used].rtt {
 		return false
 	}
-	return better && now-s.links[i].since >= s.patience(i, now)
+	return better && now-s.links[i].since >= s.holdDown(i, now)
 }
 
-func (s *Set) patience(i int, now time.Duration) time.Duration {
+func (s *Set) holdDown(i int, now time.Duration) time.Duration {
 	l := &s.links[i]
-	if l.falls <= 1 || now-l.failed > memory {
-		return settle
+	if l.failures <= 1 || now-l.failed > failureWindow {
+		return minHoldDown
 	}
-	return min(settle<<min(l.falls-1, 10), settleMax)
+	return min(minHoldDown<<min(l.failures-1, 10), maxHoldDown)
 }
 
 // Link is the reported state of a link.
@@ -209,24 +209,24 @@ type Link struct {
 // Changed returns a link's state, and true if its condition differs from the last reported one and has done so for a
 // while, so that a flapping link does not flood the log. A link is reported as down only while another one works.
 // Otherwise the peer may be the cause.
-func (s *Set) News(i int, now time.Duration) (Link, bool) {
+func (s *Set) Changed(i int, now time.Duration) (Link, bool) {
 	l := &s.links[i]
 	state := s.State(i, now)
 	switch {
-	case state.Condition == l.told:
+	case state.Condition == l.reported:
 		return state, false
 	case state.Condition == Down:
 		other := s.best(now, i)
-		if other < 0 || now-s.links[other].since < certain || now-l.failed < certain {
+		if other < 0 || now-s.links[other].since < reportDelay || now-l.failed < reportDelay {
 			return state, false
 		}
-	case l.told == "" && state.Condition == Good:
-		l.told = Good // the expected state needs no report
+	case l.reported == "" && state.Condition == Good:
+		l.reported = Good // the expected state needs no report
 		return state, false
-	case now-l.since < settle:
+	case now-l.since < minHoldDown:
 		return state, false
 	}
-	l.told = state.Condition
+	l.reported = state.Condition
 	return state, true
 }
 

@@ -16,21 +16,21 @@ const (
 func TestLeave(t *testing.T) {
 	s := New(2, silence)
 	now := time.Hour
-	s.Heard(0, now, ms)
-	s.Heard(1, now, ms)
+	s.Received(0, now, ms)
+	s.Received(1, now, ms)
 	if i := s.Pick(now); i != 0 {
 		t.Fatalf("takes link %d", i)
 	}
 	s.Use(0)
-	if s.Elsewhere(now+10*ms, now) {
+	if s.AliveElsewhere(now+10*ms, now) {
 		t.Error("leaves a link over which it has just been heard")
 	}
 	now += 60 * ms
-	if s.Elsewhere(now, now-60*ms) {
+	if s.AliveElsewhere(now, now-60*ms) {
 		t.Error("leaves a link though the twin is silent everywhere")
 	}
-	s.Heard(1, now, ms)
-	if !s.Elsewhere(now, now-60*ms) {
+	s.Received(1, now, ms)
+	if !s.AliveElsewhere(now, now-60*ms) {
 		t.Error("stays on a link that is silent while the other speaks")
 	}
 	s.Failed(0, now, "silent")
@@ -56,16 +56,16 @@ func TestTurns(t *testing.T) {
 func TestNarrow(t *testing.T) {
 	s := New(2, silence)
 	now := time.Hour
-	s.Vanish(0, now)
-	s.Heard(0, now, ms)
+	s.MarkNarrow(0, now)
+	s.Received(0, now, ms)
 	if i := s.Pick(now); i != 0 || !s.Small(0, now) || s.State(0, now).Condition != Narrow {
 		t.Errorf("link %d, %+v", i, s.State(0, now))
 	}
-	s.Heard(1, now, ms)
+	s.Received(1, now, ms)
 	if i := s.Pick(now); i != 1 {
 		t.Errorf("takes link %d", i)
 	}
-	if now += narrowFor; s.Small(0, now) {
+	if now += narrowDuration; s.Small(0, now) {
 		t.Error("full packets are never tried again")
 	}
 }
@@ -74,7 +74,7 @@ func TestNarrow(t *testing.T) {
 func run(s *Set, now *time.Duration, d time.Duration, links ...int) {
 	for end := *now + d; *now < end; *now += 25 * ms {
 		for _, i := range links {
-			s.Heard(i, *now, ms)
+			s.Received(i, *now, ms)
 		}
 	}
 }
@@ -90,20 +90,20 @@ func TestBack(t *testing.T) {
 		run(s, &now, time.Second, 1)
 		s.Use(1)
 		from := now
-		for !s.Back(now) {
-			if now-from > settleMax+time.Second {
+		for !s.ShouldReturn(now) {
+			if now-from > maxHoldDown+time.Second {
 				t.Fatal("never goes back")
 			}
 			run(s, &now, 25*ms, 0, 1)
 		}
 		took := now - from
-		if took < settle || took < last-50*ms {
+		if took < minHoldDown || took < last-50*ms {
 			t.Errorf("back after %v, the time before after %v", took, last)
 		}
 		last = took
 		s.Use(0)
 	}
-	if last < settleMax {
+	if last < maxHoldDown {
 		t.Errorf("a link that has failed 12 times is trusted after %v", last)
 	}
 }
@@ -114,7 +114,7 @@ func TestNews(t *testing.T) {
 	now := time.Hour
 	told := func() (out []Condition) {
 		for i := range 2 {
-			if l, news := s.News(i, now); news {
+			if l, news := s.Changed(i, now); news {
 				out = append(out, l.Condition)
 			}
 		}
@@ -133,7 +133,7 @@ func TestNews(t *testing.T) {
 	if got := told(); got != nil {
 		t.Errorf("the twin is gone, and its links are said to be: %v", got)
 	}
-	run(s, &now, settle, 0, 1)
+	run(s, &now, minHoldDown, 0, 1)
 	for i := range 5 { // it comes and goes
 		s.Failed(1, now, "cut")
 		run(s, &now, 2*time.Second, 0)
@@ -145,7 +145,7 @@ func TestNews(t *testing.T) {
 			t.Errorf("back for two seconds: %v", got)
 		}
 	}
-	run(s, &now, settle, 0, 1)
+	run(s, &now, minHoldDown, 0, 1)
 	if got := told(); len(got) != 1 || got[0] != Good {
 		t.Errorf("back for long: %v", got)
 	}
@@ -169,18 +169,18 @@ func TestRandom(t *testing.T) {
 				case rng.IntN(100) == 0:
 					up[i] = !up[i]
 				case up[i]:
-					s.Heard(i, now, ms)
+					s.Received(i, now, ms)
 					if n == 1 || now >= shun[i] {
 						heard[i] = now
 					}
 				case rng.IntN(20) == 0:
 					s.Failed(i, now, "cut")
-					heard[i], shun[i] = 0, now+shunned*silence
+					heard[i], shun[i] = 0, now+ignoreSilences*silence
 				}
 			}
 			good := func(i int) bool { return heard[i] != 0 && now-heard[i] <= silence }
 			used := s.Used()
-			if used >= 0 && !s.Elsewhere(now, heard[used]) && !s.Back(now) {
+			if used >= 0 && !s.AliveElsewhere(now, heard[used]) && !s.ShouldReturn(now) {
 				continue
 			}
 			to := s.Pick(now)

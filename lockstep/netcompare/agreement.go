@@ -19,7 +19,7 @@ type Agreement struct {
 	limit int // of held
 	held  int // bytes that the copy has sent and the guest has not yet
 	full  bool
-	tcp   map[key]*words
+	tcp   map[key]*copyStream
 	other map[string]int // counts by normalized frame
 }
 
@@ -27,7 +27,7 @@ type Agreement struct {
 const connectionBytes = 2 * pieceBytes
 
 // copyStream is what the copy has sent on a connection.
-type words struct {
+type copyStream struct {
 	side // its pieces are in order of arrival
 	// from and to bound the most recently matched sequence numbers. The guest may retransmit them.
 	from, to uint32
@@ -36,7 +36,7 @@ type words struct {
 
 // NewAgreement returns an Agreement that buffers up to limit bytes that the copy has sent ahead of the guest.
 func NewAgreement(limit int) *Agreement {
-	return &Agreement{limit: limit, tcp: map[key]*words{}, other: map[string]int{}}
+	return &Agreement{limit: limit, tcp: map[key]*copyStream{}, other: map[string]int{}}
 }
 
 // Reset discards all state, when both sides continue from a newer common state.
@@ -47,13 +47,13 @@ func (a *Agreement) Reset() {
 }
 
 // AddCopyFrame records a frame that the copy has sent, with package platform's header. It retains the slice.
-func (a *Agreement) Hear(card uint8, frame []byte) {
+func (a *Agreement) AddCopyFrame(nic uint8, frame []byte) {
 	if a.full = a.full || a.held+len(frame) > a.limit; a.full {
 		return
 	}
-	s, is := stream(card, frame)
+	s, is := parseTCP(nic, frame)
 	if !is {
-		a.other[likeness(card, frame)]++
+		a.other[normalize(nic, frame)]++
 		a.held += pieceBytes + len(frame)
 		return
 	}
@@ -62,7 +62,7 @@ func (a *Agreement) Hear(card uint8, frame []byte) {
 	}
 	w := a.tcp[s.key]
 	if w == nil {
-		w = &words{}
+		w = &copyStream{}
 		a.tcp[s.key] = w
 		a.held += connectionBytes
 	}
@@ -71,7 +71,7 @@ func (a *Agreement) Hear(card uint8, frame []byte) {
 		if w.matched && !after(p.end(), w.to) {
 			return
 		}
-		w.said = append(w.said, p)
+		w.pending = append(w.pending, p)
 		a.held += p.cost()
 	}
 	switch {
@@ -88,23 +88,23 @@ func (a *Agreement) Hear(card uint8, frame []byte) {
 
 // Match reports whether the copy has sent the equivalent of one of the guest's frames. If it has not and never will,
 // the verdict gives the reason. The guest's frames must be passed in order, each until it matches.
-func (a *Agreement) Match(card uint8, frame []byte) (said bool, differs *Verdict) {
-	s, is := stream(card, frame)
+func (a *Agreement) Match(nic uint8, frame []byte) (sent bool, differs *Verdict) {
+	s, is := parseTCP(nic, frame)
 	switch {
 	case !is:
-		said = a.matchOther(card, frame)
+		sent = a.matchOther(nic, frame)
 	case s.flags&syn != 0:
 		return false, s.verdict(Opened)
 	case a.tcp[s.key] != nil:
 		var kind Kind
-		if said, kind = a.matchSegment(a.tcp[s.key], &s); kind != 0 {
+		if sent, kind = a.matchSegment(a.tcp[s.key], &s); kind != 0 {
 			return false, s.verdict(kind)
 		}
 	}
-	if !said && a.full {
+	if !sent && a.full {
 		return false, &Verdict{Kind: TooMuch}
 	}
-	return said, nil
+	return sent, nil
 }
 
 // Ahead reports whether the copy has sent something that has not been matched.
@@ -115,52 +115,52 @@ func (a *Agreement) Ahead() bool { return a.held > len(a.tcp)*connectionBytes }
 func (a *Agreement) Surplus(unmatched []checkpoint.Frame) *Verdict {
 	answered := map[key]bool{}
 	for _, f := range unmatched {
-		if s, is := stream(f.NIC, f.Data); is && Answers(f.Data) {
+		if s, is := parseTCP(f.NIC, f.Data); is && Answers(f.Data) {
 			answered[s.key] = true
 		}
 	}
 	for k, w := range a.tcp {
-		if len(w.said) > 0 && !answered[k] {
+		if len(w.pending) > 0 && !answered[k] {
 			return &Verdict{Kind: OnlyCopy, Port: k.port()}
 		}
 	}
 	return nil
 }
 
-func (a *Agreement) matchOther(card uint8, frame []byte) bool {
-	like := likeness(card, frame)
-	switch a.other[like] {
+func (a *Agreement) matchOther(nic uint8, frame []byte) bool {
+	normalized := normalize(nic, frame)
+	switch a.other[normalized] {
 	case 0:
 		return false
 	case 1:
-		delete(a.other, like)
+		delete(a.other, normalized)
 	default:
-		a.other[like]--
+		a.other[normalized]--
 	}
 	a.held -= pieceBytes + len(frame)
 	return true
 }
 
-func (a *Agreement) matchSegment(w *words, s *segment) (said bool, differs Kind) {
+func (a *Agreement) matchSegment(w *copyStream, s *segment) (sent bool, differs Kind) {
 	if s.flags&rst != 0 {
 		return w.reset != nil && w.reset.at == s.sequence, 0
 	}
 	end := s.sequence + uint32(len(s.data))
 	for at := s.sequence; at != end; {
-		n, kind := w.says(at, s.data[at-s.sequence:])
+		n, kind := w.compareAt(at, s.data[at-s.sequence:])
 		if n == 0 {
 			return false, kind
 		}
 		at += uint32(n)
 	}
 	if s.flags&fin != 0 {
-		if n, kind := w.says(end, nil); n == 0 {
+		if n, kind := w.compareAt(end, nil); n == 0 {
 			return false, kind
 		}
 		end++
 	}
 	// The receiver of an acknowledgement discards that data.
-	if s.flags&ack != 0 && !w.has(s.answers) {
+	if s.flags&ack != 0 && !w.has(s.ackNumber) {
 		return false, 0
 	}
 	if end != s.sequence {
@@ -171,12 +171,12 @@ func (a *Agreement) matchSegment(w *words, s *segment) (said bool, differs Kind)
 
 // compareAt returns how many sequence numbers, starting at at, the copy has sent identically: data, or a FIN if data is
 // nil. If n is 0, the copy has sent nothing there yet, or differs describes the difference.
-func (w *words) says(at uint32, data []byte) (n int, differs Kind) {
+func (w *copyStream) compareAt(at uint32, data []byte) (n int, differs Kind) {
 	if w.matched && !after(w.from, at) && after(w.to, at) {
 		return min(max(len(data), 1), int(w.to-at)), 0
 	}
-	for i := range w.said {
-		p := &w.said[i]
+	for i := range w.pending {
+		p := &w.pending[i]
 		switch {
 		case at-p.at >= p.end()-p.at:
 			continue
@@ -198,27 +198,27 @@ func (w *words) says(at uint32, data []byte) (n int, differs Kind) {
 }
 
 // agree records that the sequence numbers [from, to) have matched, and returns the bytes freed.
-func (w *words) agree(from, to uint32) (freed int) {
+func (w *copyStream) agree(from, to uint32) (freed int) {
 	switch {
 	case !w.matched || after(from, w.to):
 		w.from, w.to, w.matched = from, to, true
 	case after(to, w.to):
 		w.to = to
 	}
-	if w.to-w.from > repeatsMax {
-		w.from = w.to - repeatsMax
+	if w.to-w.from > maxRetransmit {
+		w.from = w.to - maxRetransmit
 	}
 	return w.dropBefore(w.to)
 }
 
 // maxRetransmit is how far back a guest may retransmit: TCP's largest window.
-const repeatsMax = 1 << 30
+const maxRetransmit = 1 << 30
 
 // parseTCP parses an outgoing frame if it is an unfragmented TCP segment without urgent data, which its sequence
 // numbers therefore describe fully.
-func stream(card uint8, frame []byte) (s segment, is bool) {
+func parseTCP(nic uint8, frame []byte) (s segment, is bool) {
 	const urgent, moreFragments = 0x20, 0x2000
-	s, known := parse(card, frame, true)
+	s, known := parse(nic, frame, true)
 	if !known || s.key.udp || s.flags&urgent != 0 {
 		return s, false
 	}
@@ -228,14 +228,14 @@ func stream(card uint8, frame []byte) (s segment, is bool) {
 
 // normalize returns a frame without the fields that mean nothing to its receiver: the NIC's queue, IPv4's
 // identification and header checksum, and IPv6's flow label.
-func likeness(card uint8, frame []byte) string {
+func normalize(nic uint8, frame []byte) string {
 	const queueAt = 10
-	like := slices.Concat(frame, []byte{card})
+	normalized := slices.Concat(frame, []byte{nic})
 	if len(frame) < platform.FrameHeaderBytes {
-		return string(like)
+		return string(normalized)
 	}
-	clear(like[queueAt:platform.FrameHeaderBytes])
-	if _, p := untagged(like[:len(frame)]); len(p) >= 2+ipv4Header {
+	clear(normalized[queueAt:platform.FrameHeaderBytes])
+	if _, p := untagged(normalized[:len(frame)]); len(p) >= 2+ipv4Header {
 		switch ip := p[2:]; be.Uint16(p) {
 		case etherIPv4:
 			clear(ip[4:6])
@@ -245,7 +245,7 @@ func likeness(card uint8, frame []byte) string {
 			clear(ip[2:4])
 		}
 	}
-	return string(like)
+	return string(normalized)
 }
 
 func (s *segment) verdict(k Kind) *Verdict {
@@ -253,8 +253,8 @@ func (s *segment) verdict(k Kind) *Verdict {
 }
 
 // Unmatched returns the verdict on a frame of the guest that the copy has not matched in time.
-func Unsaid(card uint8, frame []byte) *Verdict {
-	s, known := parse(card, frame, true)
+func Unmatched(nic uint8, frame []byte) *Verdict {
+	s, known := parse(nic, frame, true)
 	if !known {
 		return &Verdict{Kind: OnlyGuest, Other: true}
 	}
@@ -263,6 +263,6 @@ func Unsaid(card uint8, frame []byte) *Verdict {
 
 // Answers reports whether a client may be waiting for a frame of the guest, which is so unless it is a pure ACK.
 func Answers(frame []byte) bool {
-	s, is := stream(0, frame)
+	s, is := parseTCP(0, frame)
 	return !is || len(s.data) > 0 || s.flags&(syn|fin|rst) != 0
 }

@@ -55,11 +55,11 @@ func TestWhatMayLeaveByAgreement(t *testing.T) {
 		"both reset":                               {[]wire{control(7, rst)}, []wire{control(7, rst)}, "leaves"},
 		"only the guest resets":                    {[]wire{has(0)}, []wire{control(7, rst)}, "waits"},
 		"the copy resets elsewhere":                {[]wire{control(8, rst)}, []wire{control(7, rst)}, "waits"},
-		"too much is said ahead":                   {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindWords[TooMuch]},
+		"too much is said ahead":                   {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindText[TooMuch]},
 	} {
 		a := NewAgreement(1 << 12)
 		for _, w := range c.copied {
-			a.Hear(0, w.frame())
+			a.AddCopyFrame(0, w.frame())
 		}
 		var got []string
 		for _, w := range c.sent {
@@ -79,8 +79,8 @@ func TestADatagramIsAgreedUponOnce(t *testing.T) {
 		return f
 	}
 	a := NewAgreement(1 << 12)
-	a.Hear(0, datagram("b", 1))
-	a.Hear(0, datagram("a", 2))
+	a.AddCopyFrame(0, datagram("b", 1))
+	a.AddCopyFrame(0, datagram("a", 2))
 	got := []string{outcome(a, 1, datagram("a", 3)), outcome(a, 0, datagram("c", 3)), outcome(a, 0, datagram("a", 3)), outcome(a, 0, datagram("a", 4))}
 	a.Reset()
 	got = append(got, outcome(a, 0, datagram("b", 1)))
@@ -113,7 +113,7 @@ func TestOnlyWhatBothHaveSentLeaves(t *testing.T) {
 			from := max(sent[who]-chance.IntN(2)*chance.IntN(30), 0)
 			to := min(from+1+chance.IntN(30), size)
 			if sent[who] = max(sent[who], to); who == Copy {
-				a.Hear(0, frame(Copy, from, to))
+				a.AddCopyFrame(0, frame(Copy, from, to))
 			} else {
 				held = append(held, [2]int{from, to})
 			}
@@ -144,7 +144,7 @@ func FuzzAgreement(f *testing.F) {
 		for _, n := range script[:min(len(script), 200)] {
 			frame := [][]byte{x, y}[n%2]
 			if n&2 == 0 {
-				a.Hear(0, frame)
+				a.AddCopyFrame(0, frame)
 				heard = true
 			} else if said, _ := a.Match(0, frame); said && !heard {
 				t.Fatal("a frame leaves of which the copy has said nothing")
@@ -158,7 +158,7 @@ func FuzzAgreement(f *testing.F) {
 
 func TestWhatIsSaidOfAFrameThatIsLate(t *testing.T) {
 	for want, frame := range map[string][]byte{"port 5432": wire{data: "a"}.frame(), "UDP port 5432": wire{udp: true}.frame(), "neither TCP nor UDP": make([]byte, 72)} {
-		if got := Unsaid(0, frame).String(); got != want+": only the guest has sent something" {
+		if got := Unmatched(0, frame).String(); got != want+": only the guest has sent something" {
 			t.Errorf("%s: %s", want, got)
 		}
 	}

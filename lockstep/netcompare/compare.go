@@ -26,10 +26,10 @@ const (
 // Limits bound a comparison.
 type Limits struct {
 	// Timeout is how long one side may take to send what the other has sent.
-	Patience time.Duration
-	Bytes    int // that one side has sent and the other has not yet
-	Repeats  int // bytes of frames that are kept for Prompt
-	Flows    int // TCP connections and UDP peers, including finished ones
+	Timeout time.Duration
+	Bytes   int // that one side has sent and the other has not yet
+	Repeats int // bytes of frames that are kept for Prompt
+	Flows   int // TCP connections and UDP peers, including finished ones
 }
 
 // Tally counts what both sides have sent identically.
@@ -53,9 +53,9 @@ type Comparer struct {
 	tally   Tally
 	verdict *Verdict
 
-	questions  questions
-	given      []given // oldest first
-	givenBytes int
+	requests       neighbourRequests
+	delivered      []deliveredFrame // oldest first
+	deliveredBytes int
 }
 
 // New returns a Comparer for two copies that are in the same state now.
@@ -73,14 +73,14 @@ func (c *Comparer) Verdict() *Verdict { return c.verdict }
 func (c *Comparer) Owed() bool { return len(c.owed) > 0 }
 
 // Sent records a frame that one side sends, with package platform's header. It does not retain the slice.
-func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
+func (c *Comparer) Sent(who Side, nic uint8, frame []byte, at time.Duration) {
 	if who == Guest {
-		c.questions.open = nil
+		c.requests.open = nil
 	}
-	s, known := parse(card, frame, true)
+	s, known := parse(nic, frame, true)
 	if !known {
 		_, p := untagged(frame)
-		c.questions.note(who, p)
+		c.requests.note(who, p)
 	}
 	if !known || c.verdict != nil {
 		return
@@ -114,8 +114,8 @@ func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 // Receive records a frame that the guest has received, and rewrites it for the copy, which must not have got it yet. On
 // a connection opened since the common state, each side has chosen its own initial sequence number and timestamp, and
 // the peer echoes the guest's.
-func (c *Comparer) Receive(card uint8, frame []byte) {
-	s, known := parse(card, frame, false)
+func (c *Comparer) Receive(nic uint8, frame []byte) {
+	s, known := parse(nic, frame, false)
 	if !known || c.verdict != nil || s.flags&ack == 0 {
 		return
 	}
@@ -123,25 +123,25 @@ func (c *Comparer) Receive(card uint8, frame []byte) {
 	if f == nil {
 		return
 	}
-	f.peer.hear(&s)
+	f.peer.update(&s)
 	f.renumber(&s)
 	if !f.fresh { // what the peer has acknowledged is settled; perhaps only one side retransmitted it
-		f.skipTo(s.answers)
+		f.skipTo(s.ackNumber)
 		c.match(f)
 	}
 	if len(s.data) > 0 {
-		f.fed = true
-		c.keep(given{Frame{card, frame}, f, s.sequence + uint32(len(s.data))})
+		f.gotData = true
+		c.keep(deliveredFrame{Frame{nic, frame}, f, s.sequence + uint32(len(s.data))})
 	}
 }
 
 // Advance records that everything the guest sent before the given time has been passed to Sent. Output that only the
 // copy has sent for longer than the timeout is then a difference.
-func (c *Comparer) Pass(guest time.Duration) {
+func (c *Comparer) Advance(guest time.Duration) {
 	if c.verdict != nil {
 		return
 	}
-	if f, p := oldest(c.ahead, Copy); p != nil && guest-p.since > c.limits.Patience {
+	if f, p := oldest(c.ahead, Copy); p != nil && guest-p.since > c.limits.Timeout {
 		c.tally = p.before
 		c.differ(f, OnlyCopy)
 	} else if !c.Owed() {
@@ -153,8 +153,8 @@ func (c *Comparer) Pass(guest time.Duration) {
 func (c *Comparer) GiveUp() {
 	switch f, p := oldest(c.owed, Guest); {
 	case p == nil || c.verdict != nil:
-	case c.deaf():
-		c.verdict = &Verdict{Kind: Deaf}
+	case c.missesInput():
+		c.verdict = &Verdict{Kind: MissingInput}
 	default:
 		c.differ(f, OnlyGuest)
 	}
@@ -186,7 +186,7 @@ func (c *Comparer) flow(k key) *flow {
 
 // forget stops counting the unmatched pieces of a flow that is reset, or whose ports are reused.
 func (c *Comparer) forget(f *flow) {
-	for _, p := range slices.Concat(f.sides[Guest].said, f.sides[Copy].said) {
+	for _, p := range slices.Concat(f.sides[Guest].pending, f.sides[Copy].pending) {
 		c.held -= p.cost()
 	}
 }
@@ -197,8 +197,8 @@ func (c *Comparer) match(f *flow) {
 		c.held -= f.sides[Guest].dropBefore(f.next) + f.sides[Copy].dropBefore(f.next)
 		g, o := f.head(Guest), f.head(Copy)
 		if g == nil || o == nil {
-			mark(c.owed, f, g != nil)
-			mark(c.ahead, f, o != nil)
+			setMember(c.owed, f, g != nil)
+			setMember(c.ahead, f, o != nil)
 			return
 		}
 		switch {
@@ -235,7 +235,7 @@ func (c *Comparer) differ(f *flow, k Kind) {
 	c.verdict = &Verdict{Kind: k, UDP: f.key.udp, Port: f.key.port()}
 }
 
-func mark(set map[*flow]struct{}, f *flow, in bool) {
+func setMember(set map[*flow]struct{}, f *flow, in bool) {
 	if in {
 		set[f] = struct{}{}
 	} else {

@@ -8,24 +8,24 @@ import (
 // flow is a TCP connection, or the datagrams to one peer. If it is fresh, positions count from each side's initial
 // sequence number. Otherwise they are the sequence numbers themselves.
 type flow struct {
-	key   key
-	fresh bool   // it was opened since the common state
-	begun bool   // next is known
-	over  bool   // both sides have reset it
-	next  uint32 // the first position that has not been compared
-	sides [2]side
-	peer  peer
-	fed   bool // the peer has sent data since the common state
+	key     key
+	fresh   bool   // it was opened since the common state
+	begun   bool   // next is known
+	closed  bool   // both sides have reset it
+	next    uint32 // the first position that has not been compared
+	sides   [2]side
+	peer    peer
+	gotData bool // the peer has sent data since the common state
 }
 
 // side is what one copy has sent on a flow.
 type side struct {
-	said         []piece // not compared yet, by position
-	spoke        bool
+	pending      []piece // not compared yet, by position
+	hasSent      bool
 	opened       bool   // it has sent its SYN
 	first, stamp uint32 // sequence number and timestamp of the SYN
-	answered     bool
-	answers      uint32 // its highest acknowledgement number
+	hasAck       bool
+	ack          uint32 // its highest acknowledgement number
 	sent         uint32 // bytes in datagrams
 	reset        *piece // its RST, which has no position
 }
@@ -57,45 +57,45 @@ func after(a, b uint32) bool { return int32(a-b) > 0 }
 
 // openedBefore reports whether a SYN retransmits one from before the common state that the peer has acknowledged.
 func (f *flow) openedBefore(sequence uint32) bool {
-	return !f.fresh && f.peer.heard && f.peer.answers == sequence+1
+	return !f.fresh && f.peer.seen && f.peer.ack == sequence+1
 }
 
 // opens reports whether a SYN belongs to this connection, and not to a later one with the same ports.
 func (f *flow) opens(who Side, sequence uint32) bool {
 	s := &f.sides[who]
-	return f.fresh && !f.over && (!s.opened || s.first == sequence)
+	return f.fresh && !f.closed && (!s.opened || s.first == sequence)
 }
 
 // pieces splits a side's segment. like is the template of each piece.
 func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
-	me := &f.sides[who]
+	own := &f.sides[who]
 	add := func(at uint32, control byte, data []byte) {
 		like.at, like.control, like.data, like.last = at, control, data, f.key.udp || s.flags&(psh|fin) != 0
 		all = append(all, like)
 	}
 	switch {
 	case f.key.udp:
-		add(me.sent, 0, s.data)
-		f.begun, me.sent = true, me.sent+uint32(len(s.data))
+		add(own.sent, 0, s.data)
+		f.begun, own.sent = true, own.sent+uint32(len(s.data))
 		return all
-	case f.over:
+	case f.closed:
 		return nil
 	case s.flags&rst != 0:
 		add(0, rst, nil)
 		return all
-	case s.flags&syn != 0 && !me.opened:
-		me.opened, me.first = true, s.sequence
+	case s.flags&syn != 0 && !own.opened:
+		own.opened, own.first = true, s.sequence
 		if stamps := s.stamps(); stamps != nil {
-			me.stamp = be.Uint32(stamps)
+			own.stamp = be.Uint32(stamps)
 		}
-	case f.fresh && !me.opened:
+	case f.fresh && !own.opened:
 		return nil // it belongs to the previous connection
-	case !f.fresh && (!f.begun || who == Guest && !me.spoke):
+	case !f.fresh && (!f.begun || who == Guest && !own.hasSent):
 		// If the copy started at an earlier position, it has retransmitted data from before the common state.
 		f.skipTo(s.sequence)
 	}
-	me.spoke = true
-	at := s.sequence - me.first
+	own.hasSent = true
+	at := s.sequence - own.first
 	if s.flags&syn != 0 {
 		add(at, syn, nil)
 		at++
@@ -126,23 +126,23 @@ func (f *flow) skipTo(at uint32) {
 // head returns a side's next piece, or nil if there is none or a gap precedes it.
 func (f *flow) head(who Side) *piece {
 	s := &f.sides[who]
-	if len(s.said) > 0 && !after(s.said[0].at, f.next) {
-		return &s.said[0]
+	if len(s.pending) > 0 && !after(s.pending[0].at, f.next) {
+		return &s.pending[0]
 	}
 	return s.reset
 }
 
 func (f *flow) reset() {
-	f.over = true
+	f.closed = true
 	for i := range f.sides {
-		f.sides[i].said, f.sides[i].reset = nil, nil
+		f.sides[i].pending, f.sides[i].reset = nil, nil
 	}
 }
 
 // acknowledges records how much of the peer's data a side has received.
 func (s *side) acknowledges(g *segment) {
-	if g.flags&ack != 0 && !s.has(g.answers) {
-		s.answered, s.answers = true, g.answers
+	if g.flags&ack != 0 && !s.has(g.ackNumber) {
+		s.hasAck, s.ack = true, g.ackNumber
 	}
 }
 
@@ -153,21 +153,21 @@ func (s *side) add(p piece) {
 		}
 		return
 	}
-	i := len(s.said)
-	for i > 0 && after(s.said[i-1].at, p.at) {
+	i := len(s.pending)
+	for i > 0 && after(s.pending[i-1].at, p.at) {
 		i--
 	}
-	s.said = slices.Insert(s.said, i, p)
+	s.pending = slices.Insert(s.pending, i, p)
 }
 
 // dropBefore removes the leading pieces that lie before a position, and returns the bytes freed.
 func (s *side) dropBefore(at uint32) (freed int) {
-	for len(s.said) > 0 && !after(s.said[0].end(), at) {
-		freed += s.said[0].cost()
-		s.said[0], s.said = piece{}, s.said[1:]
+	for len(s.pending) > 0 && !after(s.pending[0].end(), at) {
+		freed += s.pending[0].cost()
+		s.pending[0], s.pending = piece{}, s.pending[1:]
 	}
-	if len(s.said) == 0 {
-		s.said = nil
+	if len(s.pending) == 0 {
+		s.pending = nil
 	}
 	return freed
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-var limits = Limits{Patience: 10 * time.Second, Bytes: 1 << 12, Repeats: 1 << 12, Flows: 4}
+var limits = Limits{Timeout: 10 * time.Second, Bytes: 1 << 12, Repeats: 1 << 12, Flows: 4}
 
 // wire is a frame between the guest's port 5432 and a client's 40000, unless it says otherwise.
 type wire struct {
@@ -58,7 +58,7 @@ func (w wire) frame() []byte {
 type step func(*Comparer)
 
 func says(who Side, w wire) step {
-	return func(c *Comparer) { c.Say(who, 0, w.frame(), c.Tally().Until) }
+	return func(c *Comparer) { c.Sent(who, 0, w.frame(), c.Tally().Until) }
 }
 func both(w wire) step { return func(c *Comparer) { says(Copy, w)(c); says(Guest, w)(c) } }
 func guest(at uint32, data string) step {
@@ -69,7 +69,7 @@ func other(at uint32, data string) step {
 	return says(Copy, wire{sequence: at, flags: ack | psh, data: data})
 }
 func flag(who Side, at uint32, f byte) step { return says(who, wire{sequence: at, flags: f | ack}) }
-func pass(d time.Duration) step             { return func(c *Comparer) { c.Pass(d) } }
+func pass(d time.Duration) step             { return func(c *Comparer) { c.Advance(d) } }
 func has(upTo uint32) step {
 	return func(c *Comparer) { c.Receive(0, wire{in: true, flags: ack, answers: upTo}.frame()) }
 }
@@ -171,7 +171,7 @@ func TestACopyIsGivenAgainWhatOnlyTheGuestHasTaken(t *testing.T) {
 	c, long := New(limits), strings.Repeat("x", 3000)
 	again := func() (all []string) {
 		for _, f := range c.Prompt(0, nil) {
-			s, _ := parse(f.Card, f.Data, false)
+			s, _ := parse(f.NIC, f.Data, false)
 			all = append(all, string(s.data))
 		}
 		return all
@@ -197,22 +197,22 @@ func TestWhatACopyHasSaidIsAcknowledged(t *testing.T) {
 	for _, v6 := range []bool{false, true} {
 		c := New(limits)
 		on := func(w wire) []byte { w.v6, w.tagged = v6, v6; return w.frame() }
-		c.Say(Guest, 0, on(wire{flags: syn | ack, sequence: 1000, answers: 77}), 0)
-		c.Say(Copy, 0, on(wire{flags: syn | ack, sequence: 5000, answers: 77}), 0)
+		c.Sent(Guest, 0, on(wire{flags: syn | ack, sequence: 1000, answers: 77}), 0)
+		c.Sent(Copy, 0, on(wire{flags: syn | ack, sequence: 5000, answers: 77}), 0)
 		c.Receive(0, on(wire{in: true, flags: ack, answers: 1001}))
 		said := on(wire{flags: ack, sequence: 1001, answers: 77, options: stamps, data: "abcd"})
 		copy(said[10:], "\x03\x00clientguests")
-		if c.Say(Guest, 0, said, 0); c.Prompt(0, said) != nil {
+		if c.Sent(Guest, 0, said, 0); c.Prompt(0, said) != nil {
 			t.Error("an acknowledgement of nothing new")
 		}
-		c.Say(Copy, 0, on(wire{flags: ack, sequence: 5001, answers: 77, data: "ab"}), 0)
+		c.Sent(Copy, 0, on(wire{flags: ack, sequence: 5001, answers: 77, data: "ab"}), 0)
 		frames := c.Prompt(0, said)
 		if len(frames) != 1 {
 			t.Fatalf("%d frames", len(frames))
 		}
 		frame := frames[0].Data
 		s, _ := parse(0, frame, false)
-		if c.flows[s.key] == nil || s.flags != ack || s.sequence != 77 || s.answers != 5003 || len(s.data) != 0 || string(frame[10:24]) != "\x03\x00guestsclient" ||
+		if c.flows[s.key] == nil || s.flags != ack || s.sequence != 77 || s.ackNumber != 5003 || len(s.data) != 0 || string(frame[10:24]) != "\x03\x00guestsclient" ||
 			!bytes.Equal(s.stamps(), []byte{0, 0, 0, 41, 0, 0, 0, 100}) {
 			t.Errorf("% x", frame)
 		}
@@ -238,8 +238,8 @@ func TestTheCopyAsksForNeighboursAsTheGuestDoes(t *testing.T) {
 		{Guest, arp(1, 1), true}, {Copy, arp(1, 2), true}, {Copy, arp(1, 1), false}, {Guest, arp(1, 2), false}, {Guest, arp(1, 2), true},
 		{Guest, arp(2, 3), false}, {Guest, solicitation, true}, {Copy, solicitation, false},
 	} {
-		if c.Say(s.who, 0, s.frame, 0); c.Unasked() != s.unasked || c.Owed() {
-			t.Errorf("step %d: unasked %v, owed %v", i, c.Unasked(), c.Owed())
+		if c.Sent(s.who, 0, s.frame, 0); c.NeighbourRequestPending() != s.unasked || c.Owed() {
+			t.Errorf("step %d: unasked %v, owed %v", i, c.NeighbourRequestPending(), c.Owed())
 		}
 	}
 }
@@ -283,23 +283,23 @@ func FuzzComparer(f *testing.F) {
 		for i, n := range script[:min(len(script), 200)] {
 			frame, at := frames[n%3], time.Duration(i)*time.Second
 			if who := Side(n / 3 % 3); who <= Copy {
-				loose.Say(who, 0, frame, at)
+				loose.Sent(who, 0, frame, at)
 			} else {
 				loose.Receive(0, slices.Clone(frame))
-				loose.Pass(at)
+				loose.Advance(at)
 				loose.Prompt(0, frame)
 			}
 			held := 0
 			for _, f := range loose.flows {
-				for _, p := range slices.Concat(f.sides[Guest].said, f.sides[Copy].said) {
+				for _, p := range slices.Concat(f.sides[Guest].pending, f.sides[Copy].pending) {
 					held += p.cost()
 				}
 			}
-			if held > limits.Bytes || loose.givenBytes > limits.Repeats || len(loose.flows) > limits.Flows || loose.Verdict() == nil && held != loose.held {
+			if held > limits.Bytes || loose.deliveredBytes > limits.Repeats || len(loose.flows) > limits.Flows || loose.Verdict() == nil && held != loose.held {
 				t.Fatalf("%d bytes are held and %d counted, of %d flows", held, loose.held, len(loose.flows))
 			}
-			twins.Say(Guest, 0, frame, at)
-			twins.Say(Copy, 0, frame, at)
+			twins.Sent(Guest, 0, frame, at)
+			twins.Sent(Copy, 0, frame, at)
 			if v := twins.Verdict(); v != nil && v.Differs() || v == nil && twins.Owed() {
 				t.Fatalf("twins: %v, owed %v", v, twins.Owed())
 			}

@@ -25,34 +25,34 @@ var be = binary.BigEndian
 
 // key identifies a flow, in both directions.
 type key struct {
-	card          uint8
-	udp           bool
-	vlan          uint16 // the innermost
-	guest, peer   [16]byte
-	here, farther uint16
+	nic                   uint8
+	udp                   bool
+	vlan                  uint16 // the innermost
+	guest, peer           [16]byte
+	localPort, remotePort uint16
 }
 
 // port returns the flow's service port: the guest's, unless the guest appears to be the client.
 func (k *key) port() uint16 {
-	if k.here >= firstEphemeral && k.farther < firstEphemeral {
-		return k.farther
+	if k.localPort >= firstEphemeral && k.remotePort < firstEphemeral {
+		return k.remotePort
 	}
-	return k.here
+	return k.localPort
 }
 
 // segment is a TCP segment or a UDP datagram. Its slices point into the frame.
 type segment struct {
-	key               key
-	sequence, answers uint32
-	flags             byte
-	window            uint16
-	header, data      []byte
-	unsummed          bool // the checksum is left to offload
+	key                 key
+	sequence, ackNumber uint32
+	flags               byte
+	window              uint16
+	header, data        []byte
+	checksumPending     bool // the checksum is left to offload
 }
 
 // parse parses a frame that starts with package platform's header. sent is true if the guest sends it, and false if it
 // receives it.
-func parse(card uint8, frame []byte, sent bool) (s segment, known bool) {
+func parse(nic uint8, frame []byte, sent bool) (s segment, known bool) {
 	const needsChecksum = 1
 	vlan, p := untagged(frame)
 	protocol, from, to, p := packet(p)
@@ -64,15 +64,15 @@ func parse(card uint8, frame []byte, sent bool) (s segment, known bool) {
 		if n < tcpHeader || n > len(p) {
 			return s, false
 		}
-		s.sequence, s.answers, s.flags, s.window = be.Uint32(p[4:]), be.Uint32(p[8:]), p[13], be.Uint16(p[14:])
+		s.sequence, s.ackNumber, s.flags, s.window = be.Uint32(p[4:]), be.Uint32(p[8:]), p[13], be.Uint16(p[14:])
 		s.header, s.data = p[:n], p[n:]
 	default:
 		return s, false
 	}
 	k := &s.key
-	k.card, k.vlan, s.unsummed = card, vlan, frame[0]&needsChecksum != 0
-	if k.here, k.farther = be.Uint16(p), be.Uint16(p[2:]); !sent {
-		k.here, k.farther, from, to = k.farther, k.here, to, from
+	k.nic, k.vlan, s.checksumPending = nic, vlan, frame[0]&needsChecksum != 0
+	if k.localPort, k.remotePort = be.Uint16(p), be.Uint16(p[2:]); !sent {
+		k.localPort, k.remotePort, from, to = k.remotePort, k.localPort, to, from
 	}
 	copy(k.guest[:], from)
 	copy(k.peer[:], to)
@@ -153,7 +153,7 @@ func (s *segment) shift(sequence, stamp uint32) {
 			add(value, sequence)
 		}
 	}
-	if !s.unsummed { // incremental update (RFC 1624), so a wrong checksum stays wrong
+	if !s.checksumPending { // incremental update (RFC 1624), so a wrong checksum stays wrong
 		at := s.header[checksumAt:]
 		be.PutUint16(at, ^fold(uint32(^be.Uint16(at))+uint32(^was)+uint32(sum(s.header))))
 	}

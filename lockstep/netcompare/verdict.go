@@ -21,7 +21,7 @@ const (
 	TooMany
 	// MissingInput means that the copy is silent and lacks data that the guest has. That proves nothing about the guest
 	// either.
-	Deaf
+	MissingInput
 )
 
 // Verdict is why a comparison has ended.
@@ -36,26 +36,26 @@ type Verdict struct {
 // Differs reports whether the copies have sent different output.
 func (v Verdict) Differs() bool { return v.Kind < TooMuch }
 
-var kindWords = map[Kind]string{
-	Content:   "the content of a response",
-	Ending:    "where a connection ends",
-	OnlyGuest: "only the guest has sent something",
-	OnlyCopy:  "only its replica has sent something",
-	Opened:    "a new connection",
-	TooMuch:   "one side is too far ahead of the other to buffer its output",
-	TooMany:   "the guest has had more connections than can be tracked",
-	Deaf:      "the replica has not received all of the guest's input",
+var kindText = map[Kind]string{
+	Content:      "the content of a response",
+	Ending:       "where a connection ends",
+	OnlyGuest:    "only the guest has sent something",
+	OnlyCopy:     "only its replica has sent something",
+	Opened:       "a new connection",
+	TooMuch:      "one side is too far ahead of the other to buffer its output",
+	TooMany:      "the guest has had more connections than can be tracked",
+	MissingInput: "the replica has not received all of the guest's input",
 }
 
 // String describes the verdict for operators.
 func (v Verdict) String() string {
 	switch {
 	case !v.Differs():
-		return kindWords[v.Kind]
+		return kindText[v.Kind]
 	case v.Other:
-		return "neither TCP nor UDP: " + kindWords[v.Kind]
+		return "neither TCP nor UDP: " + kindText[v.Kind]
 	case v.UDP:
-		return fmt.Sprintf("UDP port %d: %s", v.Port, kindWords[v.Kind])
+		return fmt.Sprintf("UDP port %d: %s", v.Port, kindText[v.Kind])
 	}
-	return fmt.Sprintf("port %d: %s", v.Port, kindWords[v.Kind])
+	return fmt.Sprintf("port %d: %s", v.Port, kindText[v.Kind])
 }

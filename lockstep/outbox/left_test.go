@@ -22,8 +22,8 @@ func TestLeftIsTheNewestEpochOfWhichAnythingWasLetOut(t *testing.T) {
 		{func() { o.Open() }, 5},
 		{func() { o.Hold(); o.Seal(5); put(); o.Seal(6); o.Drop() }, 5},
 	} {
-		if step.do(); o.Left() != step.want {
-			t.Fatalf("step %d: %d, want %d", i, o.Left(), step.want)
+		if step.do(); o.Released() != step.want {
+			t.Fatalf("step %d: %d, want %d", i, o.Released(), step.want)
 		}
 	}
 }

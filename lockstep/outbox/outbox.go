@@ -25,7 +25,7 @@ const (
 // Item is a piece of output.
 type Item struct {
 	Channel Channel
-	Card    uint8 // set only for a frame
+	NIC     uint8 // set only for a frame
 	Data    []byte
 }
 
@@ -33,7 +33,7 @@ type Item struct {
 type Outbox struct {
 	limit   int
 	opened  bool
-	running epoch
+	current epoch
 	sealed  []epoch // captured but not yet released, in ascending order
 	held    int     // bytes in current and sealed
 
@@ -41,10 +41,10 @@ type Outbox struct {
 	taken    int    // number of leading items of ready that Next has returned
 	emitting bool   // the caller of Next has not called Done yet
 
-	last    raftstate.Epoch // the latest sealed epoch
-	left    raftstate.Epoch // the latest sealed epoch with released output
-	leaking bool            // output of the current epoch was released
-	agreed  raftstate.Epoch // the latest epoch with output released by Agree
+	last            raftstate.Epoch // the latest sealed epoch
+	released        raftstate.Epoch // the latest sealed epoch with released output
+	currentReleased bool            // output of the current epoch was released
+	agreed          raftstate.Epoch // the latest epoch with output released by Agree
 
 	slab Slab
 }
@@ -77,7 +77,7 @@ func New(limit int) *Outbox { return &Outbox{limit: limit} }
 // Outbox has copied the item, or dropped it because of the limit.
 func (o *Outbox) Put(it Item) (now bool) {
 	if o.opened {
-		o.leaking = true
+		o.currentReleased = true
 		if len(o.ready) == 0 {
 			return true
 		}
@@ -89,9 +89,9 @@ func (o *Outbox) Put(it Item) (now bool) {
 		return false
 	}
 	o.held += len(it.Data)
-	r := &o.running
+	r := &o.current
 	if it.Channel == Network {
-		r.frames = append(r.frames, checkpoint.Frame{NIC: it.Card, Data: o.slab.Keep(it.Data)})
+		r.frames = append(r.frames, checkpoint.Frame{NIC: it.NIC, Data: o.slab.Keep(it.Data)})
 		return false
 	}
 	if last := len(r.texts) - 1; last >= 0 {
@@ -105,18 +105,18 @@ func (o *Outbox) Put(it Item) (now bool) {
 }
 
 // Slab allocates copies of small pieces of output or input from larger blocks, to avoid one allocation each.
-type Slab struct{ room []byte }
+type Slab struct{ free []byte }
 
 // Keep returns a copy of p.
 func (s *Slab) Keep(p []byte) []byte {
-	if len(p) > len(s.room) {
+	if len(p) > len(s.free) {
 		if len(p) > slabBytes/4 {
 			return slices.Clone(p)
 		}
-		s.room = make([]byte, slabBytes)
+		s.free = make([]byte, slabBytes)
 	}
-	kept := s.room[:len(p):len(p)]
-	s.room = s.room[len(p):]
+	kept := s.free[:len(p):len(p)]
+	s.free = s.free[len(p):]
 	copy(kept, p)
 	return kept
 }
@@ -124,14 +124,14 @@ func (s *Slab) Keep(p []byte) []byte {
 // Seal ends the current epoch and returns the frames that wait for its acknowledgement. The caller must not modify
 // them.
 func (o *Outbox) Seal(number raftstate.Epoch) []checkpoint.Frame {
-	if o.last = number; o.leaking {
-		o.left, o.leaking = number, false
+	if o.last = number; o.currentReleased {
+		o.released, o.currentReleased = number, false
 	}
 	if !o.Waiting() {
 		return nil
 	}
-	e := o.running
-	o.running = epoch{}
+	e := o.current
+	o.current = epoch{}
 	e.number = number
 	for i := range e.frames {
 		e.frames[i].Epoch = number
@@ -147,30 +147,30 @@ func (o *Outbox) Hold() { o.opened = false }
 func (o *Outbox) Open() {
 	o.opened = true
 	for i := range o.sealed {
-		o.letOut(&o.sealed[i])
+		o.releaseEpoch(&o.sealed[i])
 	}
-	o.leaking = o.leaking || o.Waiting()
-	o.letOut(&o.running)
-	o.sealed, o.running = nil, epoch{}
+	o.currentReleased = o.currentReleased || o.Waiting()
+	o.releaseEpoch(&o.current)
+	o.sealed, o.current = nil, epoch{}
 }
 
 // Release releases the held output of all epochs up to and including upTo.
 func (o *Outbox) Release(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(o.sealed) && o.sealed[n].number <= upTo; n++ {
-		o.letOut(&o.sealed[n])
+		o.releaseEpoch(&o.sealed[n])
 	}
 	o.sealed = slices.Delete(o.sealed, 0, n)
 }
 
 // Unsealed returns the held frames of the current epoch. The caller may read them until it calls another method.
-func (o *Outbox) Unsealed() []checkpoint.Frame { return o.running.frames }
+func (o *Outbox) Unsealed() []checkpoint.Frame { return o.current.frames }
 
 // Agree releases the given number of frames from the start of Unsealed, because the replica has sent them too. Text
 // stays held, even text emitted between those frames. There must be no unreleased sealed epoch.
 func (o *Outbox) Agree(frames int) {
-	r := &o.running
-	o.letOut(&epoch{frames: r.frames[:frames]})
+	r := &o.current
+	o.releaseEpoch(&epoch{frames: r.frames[:frames]})
 	r.frames = slices.Delete(r.frames, 0, frames)
 	for i := range r.texts {
 		r.texts[i].after = max(0, r.texts[i].after-frames)
@@ -181,16 +181,16 @@ func (o *Outbox) Agree(frames int) {
 // Agreed returns the latest epoch with output released by Agree, or 0. Released does not count such output.
 func (o *Outbox) Agreed() raftstate.Epoch { return o.agreed }
 
-// letOut appends an epoch's output to ready, in the order in which it was emitted.
-func (o *Outbox) letOut(e *epoch) {
-	o.left = max(o.left, e.number)
+// releaseEpoch appends an epoch's output to ready, in the order in which it was emitted.
+func (o *Outbox) releaseEpoch(e *epoch) {
+	o.released = max(o.released, e.number)
 	o.ready = slices.Grow(o.ready, len(e.frames)+len(e.texts))
 	next := 0
 	frames := func(upTo int) {
 		for ; next < upTo; next++ {
 			f := &e.frames[next]
 			o.held -= len(f.Data)
-			o.ready = append(o.ready, Item{Card: f.NIC, Data: f.Data})
+			o.ready = append(o.ready, Item{NIC: f.NIC, Data: f.Data})
 		}
 	}
 	for _, t := range e.texts {
@@ -203,26 +203,26 @@ func (o *Outbox) letOut(e *epoch) {
 
 // Drop discards all output. No more output leaves.
 func (o *Outbox) Drop() {
-	*o = Outbox{limit: o.limit, emitting: o.emitting, last: o.last, left: o.left, leaking: o.leaking, agreed: o.agreed}
+	*o = Outbox{limit: o.limit, emitting: o.emitting, last: o.last, released: o.released, currentReleased: o.currentReleased, agreed: o.agreed}
 }
 
-// Left returns the latest epoch with any released output, whatever the reason, or 0. It is tracked here rather than
+// Released returns the latest epoch with any released output, whatever the reason, or 0. It is tracked here rather than
 // where releases are decided, so that it would expose a wrong decision.
-func (o *Outbox) Left() raftstate.Epoch {
-	if o.leaking {
+func (o *Outbox) Released() raftstate.Epoch {
+	if o.currentReleased {
 		return o.last + 1
 	}
-	return o.left
+	return o.released
 }
 
 // Next returns at most the given number of released items, oldest first. The caller owns them until it has emitted them
 // and called Done. Until then Next returns nothing to other callers, so that items leave in order whichever goroutine
 // emits them.
-func (o *Outbox) Next(most int) []Item {
+func (o *Outbox) Next(limit int) []Item {
 	if o.emitting || len(o.ready) == 0 {
 		return nil
 	}
-	o.taken = min(most, len(o.ready))
+	o.taken = min(limit, len(o.ready))
 	o.emitting = true
 	return o.ready[:o.taken:o.taken]
 }
@@ -239,15 +239,15 @@ func (o *Outbox) Done() {
 	o.taken = 0
 }
 
-// Leaving reports whether any released output is queued or being emitted.
-func (o *Outbox) Leaving() bool { return o.emitting || len(o.ready) > 0 }
+// Emitting reports whether any released output is queued or being emitted.
+func (o *Outbox) Emitting() bool { return o.emitting || len(o.ready) > 0 }
 
 // Waiting reports whether output of the current epoch is held.
-func (o *Outbox) Waiting() bool { return len(o.running.frames) > 0 || len(o.running.texts) > 0 }
+func (o *Outbox) Waiting() bool { return len(o.current.frames) > 0 || len(o.current.texts) > 0 }
 
 // Held returns the number of items that are waiting for an acknowledgement.
 func (o *Outbox) Held() int {
-	n := len(o.running.frames) + len(o.running.texts)
+	n := len(o.current.frames) + len(o.current.texts)
 	for i := range o.sealed {
 		n += len(o.sealed[i].frames) + len(o.sealed[i].texts)
 	}

@@ -72,7 +72,7 @@ func TestOutputLeavesInOrder(t *testing.T) {
 		t.Fatalf("left at last %q", got)
 	}
 	o.Done()
-	if o.Leaving() {
+	if o.Emitting() {
 		t.Error("something is on its way though all has left")
 	}
 }
@@ -100,7 +100,7 @@ func TestTextDoesNotTravel(t *testing.T) {
 	o := New(100)
 	o.Put(Item{Data: []byte("a")})
 	o.Put(Item{Channel: Console, Data: []byte("console")})
-	o.Put(Item{Card: 3, Data: []byte("b")})
+	o.Put(Item{NIC: 3, Data: []byte("b")})
 	frames := o.Seal(7)
 	if got := frameNames(frames); !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("travels: %q", got)
@@ -113,7 +113,7 @@ func TestTextDoesNotTravel(t *testing.T) {
 	if got := names(items); !slices.Equal(got, []string{"a", "console", "b"}) {
 		t.Errorf("released: %q", got)
 	}
-	if items[1].Channel != Console || items[2].Card != 3 {
+	if items[1].Channel != Console || items[2].NIC != 3 {
 		t.Errorf("released: %+v", items)
 	}
 }
@@ -239,8 +239,8 @@ func TestOnlyFramesLeaveByAgreement(t *testing.T) {
 		o.Put(it)
 	}
 	o.Agree(2)
-	if got := names(o.Next(10)); !slices.Equal(got, []string{"a", "b"}) || o.Agreed() != 1 || o.Left() != 0 {
-		t.Fatalf("%q have left, of epoch %d by agreement and of %d otherwise", got, o.Agreed(), o.Left())
+	if got := names(o.Next(10)); !slices.Equal(got, []string{"a", "b"}) || o.Agreed() != 1 || o.Released() != 0 {
+		t.Fatalf("%q have left, of epoch %d by agreement and of %d otherwise", got, o.Agreed(), o.Released())
 	}
 	o.Done()
 	if got := frameNames(o.Unsealed()); !slices.Equal(got, []string{"c"}) {

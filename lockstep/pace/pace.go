@@ -8,15 +8,15 @@ import "time"
 
 const (
 	// Interval is how often Next should be called.
-	Every = 100 * time.Millisecond
+	Interval = 100 * time.Millisecond
 	// target is the queueing delay above which a transfer backs off.
 	target = 3 * time.Millisecond
 
-	least   = 1 << 20 // bytes per second
-	most    = 100 << 30
-	step    = 1 << 20 // added with each call while there is no queue
-	begin   = 32 << 20
-	backoff = 0.7
+	minRate     = 1 << 20 // bytes per second
+	maxRate     = 100 << 30
+	step        = 1 << 20 // added with each call while there is no queue
+	initialRate = 32 << 20
+	backoff     = 0.7
 	// share is the fraction of its best rate that a transfer always keeps: an overloaded host also answers late,
 	// without any queue.
 	share = 1.0 / 8
@@ -24,29 +24,29 @@ const (
 
 // Pace is the state of one transfer. The zero value starts one.
 type Pace struct {
-	rate    float64
-	best    float64 // highest delivery rate so far
-	crowded bool    // a queue has been seen, so the rate grows by steps instead of doubling
+	rate      float64
+	best      float64 // highest delivery rate so far
+	congested bool    // a queue has been seen, so the rate grows by steps instead of doubling
 }
 
 // Next takes the latest round-trip time, the connection's shortest one, and the delivery rate. It returns the allowed
 // rate. Rates are in bytes per second.
-func (p *Pace) Next(rtt, shortest time.Duration, arrives uint64) uint64 {
-	p.best = max(p.best, float64(arrives))
+func (p *Pace) Next(rtt, shortest time.Duration, delivered uint64) uint64 {
+	p.best = max(p.best, float64(delivered))
 	switch queue := rtt - shortest; {
 	case p.rate == 0:
-		p.rate = begin
+		p.rate = initialRate
 	case queue > target:
-		p.crowded = true
-		if a := float64(arrives); a > 0 {
+		p.congested = true
+		if a := float64(delivered); a > 0 {
 			p.rate = min(p.rate, a) // any allowance beyond it was never used
 		}
 		p.rate *= backoff
-	case !p.crowded:
+	case !p.congested:
 		p.rate *= 2
 	default:
 		p.rate += step
 	}
-	p.rate = min(max(p.rate, least, p.best*share), most)
+	p.rate = min(max(p.rate, minRate, p.best*share), maxRate)
 	return uint64(p.rate)
 }

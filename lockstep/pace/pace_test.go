@@ -33,7 +33,7 @@ func TestLateAnswers(t *testing.T) {
 	for range 1000 {
 		rate = p.Next(50*time.Millisecond, time.Millisecond, min(rate, 400<<20))
 	}
-	if rate < begin/10 {
+	if rate < initialRate/10 {
 		t.Errorf("%d bytes a second are left", rate)
 	}
 }
@@ -55,7 +55,7 @@ func TestShares(t *testing.T) {
 		const rounds, counted = 6000, 3000
 		delay := time.Duration(0)
 		for round := range rounds {
-			rtt, arrives := w.pass(rates, Every)
+			rtt, arrives := w.pass(rates, Interval)
 			for i := range n {
 				if round >= begins[i] {
 					rates[i] = float64(paces[i].Next(rtt, w.shortest, arrives[i]))

@@ -12,24 +12,24 @@ const (
 	batchTime, idleBatchTime, idleAfter = 10 * time.Millisecond, 40 * time.Millisecond, time.Second
 	// After a reply has waited behind batches, the stream is reserved for replies for yieldFactor times that wait.
 	// Clients thus keep two thirds of their time.
-	restFactor = 2
+	yieldFactor = 2
 	// maxYield limits that after a stall of the replica.
-	maxRest     = time.Second
+	maxYield    = time.Second
 	maxInFlight = 2
 )
 
 // Batches decides when copied pages are sent, and how many at once. They share one ordered stream with the epochs that
 // replies wait for.
 type Batches struct {
-	pages    int
-	inFlight int
-	rtt      time.Duration // the shortest time that any epoch has taken
-	outputAt time.Duration
-	heldAt   time.Duration // since when a reply has waited behind batches; 0 if none does
-	restTo   time.Duration
-	applying bool // the replica applies a batch after acknowledging it, which delays the next epoch too
-	credit   int  // pages that the guest's disk writes have earned the copy
-	earned   int  // the same, in the last epoch
+	pages      int
+	inFlight   int
+	rtt        time.Duration // the shortest time that any epoch has taken
+	outputAt   time.Duration
+	heldAt     time.Duration // since when a reply has waited behind batches; 0 if none does
+	yieldUntil time.Duration
+	applying   bool // the replica applies a batch after acknowledging it, which delays the next epoch too
+	credit     int  // pages that the guest's disk writes have earned the copy
+	earned     int  // the same, in the last epoch
 }
 
 // Pages returns the size of the next batch.
@@ -43,7 +43,7 @@ func (b *Batches) Pages() int {
 // Due reports whether a batch may be sent. urgent is true if the guest is throttled for the copy, so that yielding
 // would only prolong that.
 func (b *Batches) Due(now time.Duration, urgent bool) bool {
-	return b.inFlight < maxInFlight && (urgent || b.credit >= b.Pages() || b.heldAt == 0 && now >= b.restTo)
+	return b.inFlight < maxInFlight && (urgent || b.credit >= b.Pages() || b.heldAt == 0 && now >= b.yieldUntil)
 }
 
 // Sealed is called for each epoch. Disk writes earn the copy a share of the stream, so that they can't starve it.
@@ -78,11 +78,11 @@ func (b *Batches) Acked(now, took time.Duration, withBatch bool, inFlight int) (
 	}
 	switch {
 	case inFlight == 0 && b.heldAt != 0:
-		rest = min(restFactor*(now-b.heldAt), maxRest)
-		b.heldAt, b.restTo = 0, now+rest
-	case b.applying && !withBatch && now-took < b.restTo:
-		rest = max(min(b.restTo-now+(1+restFactor)*(took-b.rtt), maxRest), 0)
-		b.restTo = now + rest
+		rest = min(yieldFactor*(now-b.heldAt), maxYield)
+		b.heldAt, b.yieldUntil = 0, now+rest
+	case b.applying && !withBatch && now-took < b.yieldUntil:
+		rest = max(min(b.yieldUntil-now+(1+yieldFactor)*(took-b.rtt), maxYield), 0)
+		b.yieldUntil = now + rest
 	}
 	b.applying = withBatch
 	return rest

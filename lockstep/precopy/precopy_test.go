@@ -14,7 +14,7 @@ func TestRoundsConverge(t *testing.T) {
 	}{{0, 1, false}, {0.1, 1.2, false}, {0.49, 2, false}, {0.9, 2.5, true}, {2, 3.5, true}, {30, 6, true}} {
 		var r Rounds
 		sent := 0
-		for size := pages; size > r.Final && r.Done < 100; r.Next(sent, size, Limits{Budget: 16384, Link: 20480, Most: 20480}) {
+		for size := pages; size > r.Final && r.Done < 100; r.Next(sent, size, Limits{Budget: 16384, Link: 20480, Max: 20480}) {
 			sent += size
 			size = min(int(float64(size)*c.speed*(1-r.Throttle)), pages)
 		}

@@ -26,7 +26,7 @@ const (
 type Limits struct {
 	Budget int // for a guest that is not throttled
 	Link   int // for one that is
-	Most   int // once throttling is exhausted
+	Max    int // once throttling is exhausted
 }
 
 // Rounds is the state of one copy. The first round sends all memory, and each further one what the guest has written meanwhile.
@@ -49,15 +49,15 @@ func (r *Rounds) Throttles() bool { return r.Throttle > 0 && r.calm < calmCounts
 // Counted is called about once per second with the number of pages sent so far, and the number that the replica lacks.
 // The guest is calm if the copy would converge without throttling.
 func (r *Rounds) Counted(sent, backlog int) {
-	carried := sent - r.sent
-	if carried == 0 {
+	transmitted := sent - r.sent
+	if transmitted == 0 {
 		return
 	}
-	written := float64(backlog - r.backlog + carried)
+	written := float64(backlog - r.backlog + transmitted)
 	if r.sent, r.backlog = sent, backlog; r.Throttles() {
 		written /= 1 - r.Throttle
 	}
-	if written <= shrinkTo*float64(carried) {
+	if written <= shrinkTo*float64(transmitted) {
 		r.calm++
 	} else {
 		r.busy()
@@ -103,7 +103,7 @@ func (r *Rounds) Next(sent, dirty int, l Limits) {
 func (r *Rounds) limit(l Limits) int {
 	switch {
 	case r.Exhausted():
-		return l.Most
+		return l.Max
 	case r.Throttle > 0:
 		return l.Link
 	}

@@ -48,8 +48,8 @@ type (
 		Page   uint32
 		Epoch  raftstate.Epoch
 	}
-	// Mend replaces a damaged page with the copy received last.
-	Mend struct{ Page uint32 }
+	// Repair replaces a damaged page with the copy received last.
+	Repair struct{ Page uint32 }
 	// GiveUp notifies the driver that no more damaged pages will be repaired on this host.
 	GiveUp struct{}
 	// FetchBlocks requests the replica's data for a failed disk read, as of Epoch or later. The driver first sends all
@@ -120,7 +120,7 @@ func (Propose) action()       {}
 func (WriteMarker) action()   {}
 func (CloseStream) action()   {}
 func (Fetch) action()         {}
-func (Mend) action()          {}
+func (Repair) action()        {}
 func (GiveUp) action()        {}
 func (FetchBlocks) action()   {}
 func (ServeRead) action()     {}
@@ -171,8 +171,8 @@ func (a Refuse) String() string      { return fmt.Sprintf("refuse (%s)", a.Why) 
 func (a Fetch) String() string {
 	return fmt.Sprintf("fetch page=%d epoch=%d stream=%d", a.Page, a.Epoch, a.Stream)
 }
-func (a Mend) String() string { return fmt.Sprintf("mend page=%d", a.Page) }
-func (GiveUp) String() string { return "give up damaged pages" }
+func (a Repair) String() string { return fmt.Sprintf("mend page=%d", a.Page) }
+func (GiveUp) String() string   { return "give up damaged pages" }
 func (a FetchBlocks) String() string {
 	return fmt.Sprintf("fetch blocks read=%d epoch=%d stream=%d", a.Read, a.Epoch, a.Stream)
 }

@@ -27,7 +27,7 @@ func (c *Core) damaged(ev Damaged) {
 	}
 	why := fmt.Sprintf("uncorrectable memory error in page %d", ev.Page)
 	_, known := c.pages[ev.Page]
-	switch held := c.stream.state == streamUp && c.stream.filled && c.replicatesMemory(); {
+	switch held := c.stream.state == streamUp && c.stream.synced && c.replicatesMemory(); {
 	case (c.entitled().IsZero() || c.a.Mirrored && !c.mirror.wanted && !c.replicatesMemory()) && !ev.Needed && (ev.Dirty || !held):
 		// No copy of the page exists, no replica could continue from an earlier state, and the guest may never access
 		// it.
@@ -59,7 +59,7 @@ func (c *Core) damaged(ev Damaged) {
 
 func (c *Core) fetch(page uint32, since raftstate.Epoch) {
 	c.pages[page] = damagedPage{since: since, stream: c.stream.id}
-	c.act(Fetch{Stream: c.stream.id, Page: page, Epoch: since})
+	c.emit(Fetch{Stream: c.stream.id, Page: page, Epoch: since})
 }
 
 // FetchesPages reports whether any damaged page is waiting for the replica's copy.
@@ -83,7 +83,7 @@ func (c *Core) copied(ev Copied) {
 		return
 	}
 	delete(c.pages, ev.Page)
-	c.act(Mend{Page: ev.Page})
+	c.emit(Repair{Page: ev.Page})
 }
 
 // loseCopies fails the outstanding page requests when the stream ends before the replica has responded.

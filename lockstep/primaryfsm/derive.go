@@ -8,53 +8,53 @@ import (
 
 // derive computes the desired state from the facts, and emits an action for each difference from the driver's state.
 // The order matters: pausing and holding come before proposing. If retry is set, pending proposals are resubmitted.
-func (c *Core) derive(again bool) {
+func (c *Core) derive(retry bool) {
 	wanted := c.wanted()
-	c.asking = len(wanted) > 0
+	c.pending = len(wanted) > 0
 	c.deriveMemory()
 	c.deriveCPU()
 	c.deriveGate()
 	c.deriveSeal()
 	for _, w := range wanted {
-		c.ask(w, again)
+		c.propose(w, retry)
 	}
 	c.deriveMarker()
 	c.deriveReads()
 	if c.giveUp {
 		c.giveUp = false
-		c.act(GiveUp{})
+		c.emit(GiveUp{})
 	}
 }
 
 func (c *Core) deriveGate() {
-	if c.marker < c.since || c.doubtful() || c.killed != "" {
+	if c.marker < c.since || c.inDoubt() || c.killed != "" {
 		c.hold()
 		return
 	}
 	if c.a.Mode == raftstate.Solo && !c.gated() {
 		if !c.open {
 			c.open = true
-			c.act(Open{})
+			c.emit(Open{})
 		}
 		return
 	}
 	c.hold()
 	limit := c.acked
-	if c.final != 0 && c.power == "" {
+	if c.final != 0 && c.powerOff == "" {
 		limit = min(limit, c.final-1)
 	}
 	if limit > c.released {
 		c.released = limit
-		c.act(Release{limit})
+		c.emit(Release{limit})
 	}
 }
 
-// binds reports whether a failover would continue from the replica's run that sent the matching frames. The replica
+// mayReleaseAgreed reports whether a failover would continue from the replica's run that sent the matching frames. The replica
 // discards that run when it receives the next epoch, so no later epoch may have been captured. Anything that blocks
 // acknowledged output blocks these frames too.
-func (c *Core) binds(ev Agreed) bool {
+func (c *Core) mayReleaseAgreed(ev Agreed) bool {
 	return c.a.FaultTolerant() && c.stream.state == streamUp && ev.Stream == c.stream.id && !c.Blocked() &&
-		ev.Common == c.captured && c.acked == c.captured && c.released == c.captured && c.final == 0 && c.fault == "" && !c.asked.goSolo
+		ev.Common == c.captured && c.acked == c.captured && c.released == c.captured && c.final == 0 && c.fault == "" && !c.proposed.goSolo
 }
 
 // hold closes the gate. All earlier output has already left.
@@ -62,7 +62,7 @@ func (c *Core) hold() {
 	if c.open {
 		c.open = false
 		c.released = max(c.released, c.captured)
-		c.act(Hold{})
+		c.emit(Hold{})
 	}
 }
 
@@ -70,13 +70,13 @@ func (c *Core) deriveCPU() {
 	want := cpuRun
 	finish := Finish{}
 	switch {
-	case c.fault != "" || c.killed != "" || c.heard > c.a.Term || c.final != 0:
+	case c.fault != "" || c.killed != "" || c.reportedTerm > c.a.Term || c.final != 0:
 		want = cpuPause
-	case c.power != "" && c.gated() && c.stream.state == streamUp && !c.asked.goSolo:
+	case c.powerOff != "" && c.gated() && c.stream.state == streamUp && !c.proposed.goSolo:
 		want = cpuFinish
-	case c.power != "":
+	case c.powerOff != "":
 		want = cpuPause
-	case c.switching && c.a.Mode == raftstate.Protected && c.stream.state == streamUp && !c.asked.goSolo && !c.gap:
+	case c.switching && c.a.Mode == raftstate.Protected && c.stream.state == streamUp && !c.proposed.goSolo && !c.stalled:
 		want, finish.Switchover = cpuFinish, true
 	}
 	if want == c.cpu {
@@ -85,43 +85,43 @@ func (c *Core) deriveCPU() {
 	c.cpu = want
 	switch want {
 	case cpuRun:
-		c.act(Resume{})
+		c.emit(Resume{})
 	case cpuPause:
-		c.act(Pause{})
+		c.emit(Pause{})
 	case cpuFinish:
-		c.act(finish)
+		c.emit(finish)
 	}
 }
 
 // deriveSeal requests a checkpoint when a seal is due, so that an idle guest does not delay it.
 func (c *Core) deriveSeal() {
 	want := c.wantsSeal()
-	if want && !c.hurried {
-		c.act(EndEpoch{})
+	if want && !c.sealRequested {
+		c.emit(EndEpoch{})
 	}
-	c.hurried = want
+	c.sealRequested = want
 }
 
 func (c *Core) deriveMarker() {
-	if !c.marked() && c.marker < c.a.Term && c.markerAsked < c.a.Term {
-		c.markerAsked = c.a.Term
-		c.act(WriteMarker{c.a.Term})
+	if !c.marked() && c.marker < c.a.Term && c.markerRequested < c.a.Term {
+		c.markerRequested = c.a.Term
+		c.emit(WriteMarker{c.a.Term})
 	}
 }
 
 // wanted returns the proposals that should be pending now, and records in c.proposed those that can raise the term.
 func (c *Core) wanted() []raftstate.Command {
-	w := c.wants[:0]
+	w := c.wantedBuf[:0]
 	if q, ok := c.decision(); ok {
 		w = append(w, q)
 	}
-	if c.gap || c.word {
+	if c.stalled || c.termUnconfirmed {
 		w = append(w, raftstate.Command{Kind: raftstate.Confirm})
 	}
 	if !c.marked() && c.marker == c.a.Term {
 		w = append(w, raftstate.Command{Kind: raftstate.Mark})
 	}
-	c.wants = w
+	c.wantedBuf = w
 	return w
 }
 
@@ -129,7 +129,7 @@ func (c *Core) wanted() []raftstate.Command {
 // rises, or until it is replaced by another whose commit also ends the term.
 func (c *Core) decision() (raftstate.Command, bool) {
 	protect := func() (raftstate.Command, bool) {
-		return raftstate.Command{Kind: raftstate.Protect, Other: c.asked.target, Epoch: c.sealed, Mirrored: c.mirror.sealed}, true
+		return raftstate.Command{Kind: raftstate.Protect, Other: c.proposed.target, Epoch: c.sealed, Mirrored: c.mirror.sealed}, true
 	}
 	protected := c.a.Mode == raftstate.Protected
 	if c.fault != "" {
@@ -141,71 +141,71 @@ func (c *Core) decision() (raftstate.Command, bool) {
 	if c.killed != "" {
 		return raftstate.Command{Kind: raftstate.Stop, Reason: c.killed}, true
 	}
-	down := c.stream.state == streamDown && !c.Parting()
-	if protected && down || c.asked.protect && (down || c.asked.refused) {
-		c.asked.goSolo = true
+	down := c.stream.state == streamDown && !c.PeerClosed()
+	if protected && down || c.proposed.protect && (down || c.proposed.refused) {
+		c.proposed.goSolo = true
 	}
 	finalAcked := c.final != 0 && c.acked >= c.final
 	switch {
-	case c.asked.goSolo:
+	case c.proposed.goSolo:
 		return raftstate.Command{Kind: raftstate.GoSolo, Reason: c.detail}, true
-	case c.power != "" && (!c.gated() || finalAcked):
-		if c.doubtful() || c.marker < c.since {
+	case c.powerOff != "" && (!c.gated() || finalAcked):
+		if c.inDoubt() || c.marker < c.since {
 			return raftstate.Command{}, false // the guest's remaining output must leave first
 		}
-		stop := raftstate.Command{Kind: raftstate.Stop, Reason: c.power, Cause: c.powerCause, Suspend: c.suspend}
+		stop := raftstate.Command{Kind: raftstate.Stop, Reason: c.powerOff, Cause: c.powerCause, Suspend: c.suspend}
 		if protected && !c.suspend { // protected output is gated, so the final epoch is acknowledged
 			stop.FinalEpoch = c.final
 		}
 		return stop, true
-	case c.asked.cancel || protected && c.final != 0 && !c.switching && c.power == "":
-		c.asked.cancel = true
+	case c.proposed.cancel || protected && c.final != 0 && !c.switching && c.powerOff == "":
+		c.proposed.cancel = true
 		return raftstate.Command{Kind: raftstate.Cancel}, true
 	case c.switching && finalAcked:
-		c.asked.switchover = true
+		c.proposed.switchover = true
 		return raftstate.Command{Kind: raftstate.Switchover, Other: c.a.Replica, Epoch: c.final}, true
-	case c.asked.protect:
+	case c.proposed.protect:
 		return protect()
-	case c.sealed != 0 && c.acked >= c.sealed && c.stream.state == streamUp && !c.doubtful():
-		c.asked.protect, c.asked.target = true, c.stream.processID
+	case c.sealed != 0 && c.acked >= c.sealed && c.stream.state == streamUp && !c.inDoubt():
+		c.proposed.protect, c.proposed.target = true, c.stream.processID
 		return protect()
 	}
 	return c.modeChange()
 }
 
 // propose emits q. A proposal that is already pending is resubmitted only if retry is set.
-func (c *Core) ask(q raftstate.Command, again bool) {
+func (c *Core) propose(q raftstate.Command, retry bool) {
 	q.Guest, q.Term, q.By = c.guest, c.a.Term, c.self
-	doubt := 0
+	doubtSeq := 0
 	if q.Kind == raftstate.Confirm {
-		doubt = c.doubt
+		doubtSeq = c.doubtSeq
 	}
-	kept := c.questions[:0]
-	var old *question
-	for i := range c.questions {
-		o := c.questions[i]
+	kept := c.submitted[:0]
+	var old *submission
+	for i := range c.submitted {
+		o := c.submitted[i]
 		if o.command.Term < c.a.Term {
 			continue // settled by the higher term
 		}
 		kept = append(kept, o)
-		if o.command.Kind == q.Kind && o.command.Epoch == q.Epoch && o.command.Other == q.Other && o.command.Suspend == q.Suspend && o.doubt == doubt {
+		if o.command.Kind == q.Kind && o.command.Epoch == q.Epoch && o.command.Other == q.Other && o.command.Suspend == q.Suspend && o.doubtSeq == doubtSeq {
 			old = &kept[len(kept)-1]
 		}
 	}
-	c.questions = kept
-	if old != nil && !again {
+	c.submitted = kept
+	if old != nil && !retry {
 		return
 	}
 	if old == nil || old.refused {
 		// A member that remembers rejecting an ID rejects it forever.
 		q.ID = c.newID()
 		if old == nil {
-			c.questions = append(c.questions, question{})
-			old = &c.questions[len(c.questions)-1]
+			c.submitted = append(c.submitted, submission{})
+			old = &c.submitted[len(c.submitted)-1]
 		}
-		*old = question{command: q, doubt: doubt}
+		*old = submission{command: q, doubtSeq: doubtSeq}
 	}
-	c.act(Propose{old.command})
+	c.emit(Propose{old.command})
 }
 
 // newID returns a unique proposal ID. It includes the term because a process can be primary several times, each time in

@@ -72,11 +72,11 @@ type (
 	// PagesLost reports that the replica is missing pages. It acknowledges nothing until a later epoch delivers them.
 	PagesLost struct{}
 
-	// Word is a term reported by an authenticated peer.
-	Word struct{ Term raftstate.Term }
+	// TermReported is a term reported by an authenticated peer.
+	TermReported struct{ Term raftstate.Term }
 
-	// OwnGap reports that this process was stalled for the detection time.
-	OwnGap struct{}
+	// Stalled reports that this process was stalled for the detection time.
+	Stalled struct{}
 
 	// MarkerDurable reports that this host's disk marker for the term will survive a power failure.
 	MarkerDurable struct{ Term raftstate.Term }
@@ -92,9 +92,9 @@ type (
 		Why      string
 	}
 
-	// SwitchoverOrdered is the operator's request for a switchover. SwitchoverExpired abandons it.
-	SwitchoverOrdered struct{}
-	SwitchoverExpired struct{}
+	// SwitchoverRequested is the operator's request for a switchover. SwitchoverExpired abandons it.
+	SwitchoverRequested struct{}
+	SwitchoverExpired   struct{}
 
 	// Faulty reports that this host or process can no longer run the guest correctly.
 	Faulty struct {
@@ -120,9 +120,9 @@ type (
 		Good   bool
 	}
 
-	// Unread reports that a guest read failed on the local disk and is waiting. Written means that its range was
+	// ReadFailed reports that a guest read failed on the local disk and is waiting. Written means that its range was
 	// written since the latest captured epoch. The range is not written again until the read completes.
-	Unread struct {
+	ReadFailed struct {
 		Read    uint64
 		Written bool
 	}
@@ -147,27 +147,27 @@ type (
 	Killed struct{ Why string }
 )
 
-func (Begin) event()             {}
-func (Assigned) event()          {}
-func (Answered) event()          {}
-func (Retry) event()             {}
-func (StreamUp) event()          {}
-func (StreamDown) event()        {}
-func (Captured) event()          {}
-func (Acked) event()             {}
-func (Agreed) event()            {}
-func (PagesLost) event()         {}
-func (Word) event()              {}
-func (OwnGap) event()            {}
-func (MarkerDurable) event()     {}
-func (MirrorWanted) event()      {}
-func (Shed) event()              {}
-func (SwitchoverOrdered) event() {}
-func (SwitchoverExpired) event() {}
-func (Faulty) event()            {}
-func (Damaged) event()           {}
-func (Copied) event()            {}
-func (Unread) event()            {}
-func (BlocksCopied) event()      {}
-func (PoweredOff) event()        {}
-func (Killed) event()            {}
+func (Begin) event()               {}
+func (Assigned) event()            {}
+func (Answered) event()            {}
+func (Retry) event()               {}
+func (StreamUp) event()            {}
+func (StreamDown) event()          {}
+func (Captured) event()            {}
+func (Acked) event()               {}
+func (Agreed) event()              {}
+func (PagesLost) event()           {}
+func (TermReported) event()        {}
+func (Stalled) event()             {}
+func (MarkerDurable) event()       {}
+func (MirrorWanted) event()        {}
+func (Shed) event()                {}
+func (SwitchoverRequested) event() {}
+func (SwitchoverExpired) event()   {}
+func (Faulty) event()              {}
+func (Damaged) event()             {}
+func (Copied) event()              {}
+func (ReadFailed) event()          {}
+func (BlocksCopied) event()        {}
+func (PoweredOff) event()          {}
+func (Killed) event()              {}

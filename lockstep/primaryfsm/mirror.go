@@ -4,18 +4,18 @@ import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // mirroring is the state of mirror mode, in which the replica holds the disks and no memory.
 type mirroring struct {
-	wanted     bool
-	why        string
-	deferred   bool
-	switchover bool            // a switchover was requested and is waiting for the memory copy
-	sealed     bool            // the epoch Core.sealed has no memory
-	lastBare   raftstate.Epoch // the latest epoch without complete memory; may be the current one
+	wanted            bool
+	why               string
+	deferred          bool
+	switchover        bool            // a switchover was requested and is waiting for the memory copy
+	sealed            bool            // the epoch Core.sealed has no memory
+	lastWithoutMemory raftstate.Epoch // the latest epoch without complete memory; may be the current one
 }
 
 // NeedsMemory reports whether the driver must replicate the guest's memory. If it is false after a Step, the driver
 // stops replicating memory, and reports epochs as NoMemory until it has copied all memory again.
 func (c *Core) NeedsMemory() bool {
-	promised := c.a.FaultTolerant() || c.asked.memory == raftstate.ProtectMemory || c.sealed != 0 && !c.mirror.sealed
+	promised := c.a.FaultTolerant() || c.proposed.memory == raftstate.ProtectMemory || c.sealed != 0 && !c.mirror.sealed
 	return promised || !c.mirror.wanted || c.mirror.switchover
 }
 
@@ -24,44 +24,44 @@ func (c *Core) Mirrored() bool { return c.a.Mirrored }
 
 // replicatesMemory reports whether the latest captured epoch has complete memory and the next one will too.
 func (c *Core) replicatesMemory() bool {
-	return c.mirror.lastBare == 0 || c.captured > c.mirror.lastBare
+	return c.mirror.lastWithoutMemory == 0 || c.captured > c.mirror.lastWithoutMemory
 }
 
 func (c *Core) deriveMemory() {
-	stuck := c.mirror.deferred && c.asked.memory == "" && c.replicatesMemory()
-	if c.a.Mode != raftstate.Protected || c.asked.goSolo || c.stopping() || stuck {
+	stuck := c.mirror.deferred && c.proposed.memory == "" && c.replicatesMemory()
+	if c.a.Mode != raftstate.Protected || c.proposed.goSolo || c.stopping() || stuck {
 		c.mirror.switchover = false
 	}
 	if !c.NeedsMemory() {
-		c.mirror.lastBare = c.captured + 1
+		c.mirror.lastWithoutMemory = c.captured + 1
 	}
 }
 
-func (c *Core) stopping() bool { return c.power != "" || c.killed != "" || c.fault != "" }
+func (c *Core) stopping() bool { return c.powerOff != "" || c.killed != "" || c.fault != "" }
 
 // modeChange returns the proposal that switches between fault-tolerant and mirror mode, if one is due or pending.
 func (c *Core) modeChange() (raftstate.Command, bool) {
-	steady := c.a.Mode == raftstate.Protected && c.stream.state == streamUp && c.marked() && !c.doubtful() && !c.switching && c.final == 0 && !c.stopping()
+	steady := c.a.Mode == raftstate.Protected && c.stream.state == streamUp && c.marked() && !c.inDoubt() && !c.switching && c.final == 0 && !c.stopping()
 	switch {
-	case c.asked.memory != "" || !steady || c.mirror.deferred:
+	case c.proposed.memory != "" || !steady || c.mirror.deferred:
 	case !c.a.Mirrored && c.mirror.wanted:
-		c.asked.memory = raftstate.DropMemory
-	case c.a.Mirrored && c.NeedsMemory() && c.acked > c.mirror.lastBare:
-		c.asked.memory, c.asked.memoryFrom = raftstate.ProtectMemory, c.acked
+		c.proposed.memory = raftstate.DropMemory
+	case c.a.Mirrored && c.NeedsMemory() && c.acked > c.mirror.lastWithoutMemory:
+		c.proposed.memory, c.proposed.memoryFrom = raftstate.ProtectMemory, c.acked
 	}
-	q := raftstate.Command{Kind: c.asked.memory, Epoch: c.asked.memoryFrom}
+	q := raftstate.Command{Kind: c.proposed.memory, Epoch: c.proposed.memoryFrom}
 	if q.Kind == raftstate.DropMemory {
 		q.Reason = c.mirror.why
 	}
 	return q, q.Kind != ""
 }
 
-// orderSwitchover starts a switchover. A mirrored guest is made fault tolerant first.
-func (c *Core) orderSwitchover() {
+// requestSwitchover starts a switchover. A mirrored guest is made fault tolerant first.
+func (c *Core) requestSwitchover() {
 	switch why := c.refuseSwitchover(); {
 	case why != "":
-		c.act(Refuse{why})
-	case c.a.Mirrored || c.asked.memory == raftstate.DropMemory:
+		c.emit(Refuse{why})
+	case c.a.Mirrored || c.proposed.memory == raftstate.DropMemory:
 		c.mirror.switchover = true
 	default:
 		c.switching = true

@@ -17,18 +17,18 @@ type Core struct {
 	guest string
 	self  raftstate.ProcessID
 
-	begun, over bool
+	begun, ended bool
 
 	a     raftstate.Assignment // the latest that the local Raft log has applied
 	since raftstate.Term       // the term in which this process became primary
 
-	heard raftstate.Term // the highest term reported by an authenticated source
-	word  bool           // reportedTerm came from a peer, and no assignment or Confirm has settled it
-	gap   bool           // this process stalled, and no Confirm proposed since has been applied
-	doubt int            // counts reported terms and stalls; each needs its own Confirm
+	reportedTerm    raftstate.Term // the highest term reported by an authenticated source
+	termUnconfirmed bool           // reportedTerm came from a peer, and no assignment or Confirm has settled it
+	stalled         bool           // this process stalled, and no Confirm proposed since has been applied
+	doubtSeq        int            // counts reported terms and stalls; each needs its own Confirm
 
-	marker      raftstate.Term // term of the latest durable disk marker that this process wrote
-	markerAsked raftstate.Term
+	marker          raftstate.Term // term of the latest durable disk marker that this process wrote
+	markerRequested raftstate.Term
 
 	stream stream
 	mirror mirroring
@@ -41,10 +41,10 @@ type Core struct {
 	sealed   raftstate.Epoch // this term's epoch k, after which output is held; 0 if none
 	final    raftstate.Epoch // the epoch after which the vCPUs stay paused; 0 if none
 
-	asked     asked // proposals of this term
-	switching bool  // a switchover was requested and not abandoned
-	shed      bool  // disconnect the replica as soon as it is no longer entitled
-	power     string
+	proposed  proposals // proposals of this term
+	switching bool      // a switchover was requested and not abandoned
+	shed      bool      // disconnect the replica as soon as it is no longer entitled
+	powerOff  string
 	suspend   bool // powerOff is set because the guest is suspended
 	killed    string
 	fault     string
@@ -53,14 +53,14 @@ type Core struct {
 	lostPage               string          // describes a damaged page without a copy, which the guest has not needed yet
 
 	// The driver's state, according to the actions emitted so far.
-	open      bool            // the output gate is open
-	released  raftstate.Epoch // all output up to this epoch has left
-	cpu       cpu
-	hurried   bool // EndEpoch was emitted for the seal that is now due
-	questions []question
-	wants     []raftstate.Command // buffer that wanted reuses
-	asking    bool
-	sequence  uint64
+	open          bool            // the output gate is open
+	released      raftstate.Epoch // all output up to this epoch has left
+	cpu           cpu
+	sealRequested bool // EndEpoch was emitted for the seal that is now due
+	submitted     []submission
+	wantedBuf     []raftstate.Command // buffer that wanted reuses
+	pending       bool
+	sequence      uint64
 
 	detail  string
 	actions []Action
@@ -71,7 +71,7 @@ type stream struct {
 	id        uint64
 	state     streamState
 	processID raftstate.ProcessID
-	filled    bool // the replica has been sent a complete copy as of some captured epoch
+	synced    bool // the replica has been sent a complete copy as of some captured epoch
 }
 
 type streamState int
@@ -82,8 +82,8 @@ const (
 	streamUp
 )
 
-// asked records the current term's proposals that can raise the term. They stay pending until it rises.
-type asked struct {
+// proposals records the current term's proposals that can raise the term. They stay pending until it rises.
+type proposals struct {
 	protect    bool
 	refused    bool // one submission of Protect was rejected; another may still be committed
 	target     raftstate.ProcessID
@@ -92,9 +92,9 @@ type asked struct {
 	switchover bool
 	memory     raftstate.Kind  // DropMemory or ProtectMemory
 	memoryFrom raftstate.Epoch // the epoch named by ProtectMemory
-	// parted is set if the stream ended after Switchover was proposed. Usually the peer closed it because it already
+	// peerClosed is set if the stream ended after Switchover was proposed. Usually the peer closed it because it already
 	// runs the guest.
-	parted bool
+	peerClosed bool
 }
 
 type cpu int
@@ -105,11 +105,11 @@ const (
 	cpuFinish
 )
 
-// question is a proposal that has been submitted to Raft.
-type question struct {
-	command raftstate.Command // includes the ID
-	doubt   int               // for a Confirm, the value of Core.doubtSeq that it settles
-	refused bool
+// submission is a proposal that has been submitted to Raft.
+type submission struct {
+	command  raftstate.Command // includes the ID
+	doubtSeq int               // for a Confirm, the value of Core.doubtSeq that it settles
+	refused  bool
 }
 
 // New returns the Core of a process that is not yet the primary.
@@ -123,37 +123,37 @@ func (c *Core) Step(ev Event) []Action {
 		c.derive(false)
 		return c.actions
 	}
-	if up, ok := ev.(StreamUp); ok && (!c.begun || c.over) {
-		c.act(CloseStream{up.Stream, "this process is not the primary"})
+	if up, ok := ev.(StreamUp); ok && (!c.begun || c.ended) {
+		c.emit(CloseStream{up.Stream, "this process is not the primary"})
 	}
-	if !c.begun || c.over {
+	if !c.begun || c.ended {
 		return c.actions
 	}
-	c.absorb(ev)
-	if !c.over {
-		_, again := ev.(Retry)
-		c.derive(again)
+	c.apply(ev)
+	if !c.ended {
+		_, retry := ev.(Retry)
+		c.derive(retry)
 	}
 	return c.actions
 }
 
-func (c *Core) act(a Action) { c.actions = append(c.actions, a) }
+func (c *Core) emit(a Action) { c.actions = append(c.actions, a) }
 
 func (c *Core) begin(b Begin) {
 	c.begun = true
-	c.a, c.since, c.heard = b.Assignment, primaryTerm(b.Assignment), b.Assignment.Term
+	c.a, c.since, c.reportedTerm = b.Assignment, primaryTerm(b.Assignment), b.Assignment.Term
 	c.captured, c.acked = b.Last, b.Last
 	c.marker = b.Marker
 	if c.a.Mode == raftstate.Protected {
 		// The peer holds the final epoch and is waiting for this process to connect.
-		c.stream = stream{state: streamPending, processID: c.a.Replica, filled: true}
+		c.stream = stream{state: streamPending, processID: c.a.Replica, synced: true}
 	}
 }
 
 // shedReplica proposes GoSolo while keeping the stream open, so that the replica has no reason to request promotion.
 func (c *Core) shedReplica(why string) {
-	if c.a.Mode == raftstate.Protected && c.stream.state == streamUp && !c.switching && c.final == 0 && c.fault == "" && c.killed == "" && c.power == "" {
-		c.asked.goSolo, c.shed, c.detail = true, true, why
+	if c.a.Mode == raftstate.Protected && c.stream.state == streamUp && !c.switching && c.final == 0 && c.fault == "" && c.killed == "" && c.powerOff == "" {
+		c.proposed.goSolo, c.shed, c.detail = true, true, why
 	}
 }
 
@@ -165,8 +165,8 @@ func primaryTerm(a raftstate.Assignment) raftstate.Term {
 	return a.Term
 }
 
-// absorb updates the facts from an event.
-func (c *Core) absorb(ev Event) {
+// apply updates the facts from an event.
+func (c *Core) apply(ev Event) {
 	switch ev := ev.(type) {
 	case Assigned:
 		c.adopt(ev.Assignment)
@@ -183,22 +183,22 @@ func (c *Core) absorb(ev Event) {
 			c.acked = max(c.acked, ev.Epoch)
 		}
 	case Agreed:
-		if c.binds(ev) {
-			c.act(ReleaseAgreed{ev.Frames})
+		if c.mayReleaseAgreed(ev) {
+			c.emit(ReleaseAgreed{ev.Frames})
 		}
 	case PagesLost:
 		c.pagesLost()
 	case Retry:
-		c.asked.parted = false
-	case Word:
-		if ev.Term > c.heard {
-			c.heard, c.word = ev.Term, true
-			c.doubt++
+		c.proposed.peerClosed = false
+	case TermReported:
+		if ev.Term > c.reportedTerm {
+			c.reportedTerm, c.termUnconfirmed = ev.Term, true
+			c.doubtSeq++
 			c.detail = fmt.Sprintf("a peer reports term %d", ev.Term)
 		}
-	case OwnGap:
-		c.gap = true
-		c.doubt++
+	case Stalled:
+		c.stalled = true
+		c.doubtSeq++
 		c.detail = "this process was stalled for the detection time"
 	case MarkerDurable:
 		c.marker = max(c.marker, ev.Term)
@@ -206,8 +206,8 @@ func (c *Core) absorb(ev Event) {
 		c.shedReplica(ev.Why)
 	case MirrorWanted:
 		c.mirror.wanted, c.mirror.why, c.mirror.deferred = ev.On, ev.Why, ev.Deferred
-	case SwitchoverOrdered:
-		c.orderSwitchover()
+	case SwitchoverRequested:
+		c.requestSwitchover()
 	case SwitchoverExpired:
 		c.switching = false
 	case Faulty:
@@ -216,26 +216,26 @@ func (c *Core) absorb(ev Event) {
 		c.damaged(ev)
 	case Copied:
 		c.copied(ev)
-	case Unread:
-		c.unread(ev)
+	case ReadFailed:
+		c.readFailed(ev)
 	case BlocksCopied:
 		c.blocksCopied(ev)
 	case PoweredOff:
-		if c.power == "" {
-			c.power, c.powerCause, c.suspend = reason(ev.Why, "the guest switched itself off"), ev.Cause, ev.Suspend
+		if c.powerOff == "" {
+			c.powerOff, c.powerCause, c.suspend = orDefault(ev.Why, "the guest switched itself off"), ev.Cause, ev.Suspend
 			c.abandonSeal()
 			c.switching = false
 		}
 	case Killed:
 		if c.killed == "" {
-			c.killed = reason(ev.Why, "the operator stopped the guest")
+			c.killed = orDefault(ev.Why, "the operator stopped the guest")
 			c.abandonSeal()
 			c.switching = false
 		}
 	}
 }
 
-func reason(s, otherwise string) string {
+func orDefault(s, otherwise string) string {
 	if s == "" {
 		return otherwise
 	}
@@ -246,18 +246,18 @@ func (c *Core) setFault(cause raftstate.Cause, why string) {
 	if c.fault != "" {
 		return
 	}
-	c.fault, c.faultCause = reason(why, "a fault of this host"), cause
+	c.fault, c.faultCause = orDefault(why, "a fault of this host"), cause
 	c.detail = c.fault
 	c.switching = false
 	c.abandonSeal()
-	if c.a.Mode != raftstate.Protected && !c.asked.protect {
+	if c.a.Mode != raftstate.Protected && !c.proposed.protect {
 		c.end(Failed, c.fault)
 	}
 }
 
 // abandonSeal clears the sealed epoch unless Protect was proposed for it. Without Protect it entitles no replica.
 func (c *Core) abandonSeal() {
-	if !c.asked.protect {
+	if !c.proposed.protect {
 		c.sealed = 0
 	}
 }
@@ -275,9 +275,9 @@ func (c *Core) adopt(a raftstate.Assignment) {
 	}
 	old := c.a
 	c.a = a
-	c.heard = max(c.heard, a.Term)
+	c.reportedTerm = max(c.reportedTerm, a.Term)
 	if a.Primary != c.self {
-		if a.Mode == raftstate.Protected && a.Replica == c.self && c.asked.switchover && c.final != 0 && a.Base == c.final && c.fault == "" {
+		if a.Mode == raftstate.Protected && a.Replica == c.self && c.proposed.switchover && c.final != 0 && a.Base == c.final && c.fault == "" {
 			c.end(Exchanged, "switchover")
 		} else {
 			c.end(Lost, fmt.Sprintf("%s runs the guest", a.Primary))
@@ -285,24 +285,24 @@ func (c *Core) adopt(a raftstate.Assignment) {
 		return
 	}
 	if a.Mode == raftstate.Stopped {
-		c.end(Stopped, reason(c.power, c.killed))
+		c.end(Stopped, orDefault(c.powerOff, c.killed))
 		return
 	}
 	if a.Term > old.Term+1 {
 		// This process has only one term-raising proposal pending at a time, and adopts its outcome before making the
 		// next. So another process may have run the guest in the skipped term. The exception is a switchover that was
 		// reversed before the guest advanced.
-		if !c.asked.switchover || c.final == 0 || a.Base != c.final {
+		if !c.proposed.switchover || c.final == 0 || a.Base != c.final {
 			c.end(Lost, fmt.Sprintf("the term rose from %d to %d without this process", old.Term, a.Term))
 			return
 		}
 		c.since = primaryTerm(a)
 	}
 	// This process remains primary. The new term settles all proposals of the old one.
-	if a.Term >= c.heard {
-		c.word = false
+	if a.Term >= c.reportedTerm {
+		c.termUnconfirmed = false
 	}
-	c.asked = asked{}
+	c.proposed = proposals{}
 	c.sealed = 0
 	if c.switching = c.mirror.switchover && a.FaultTolerant(); c.switching {
 		c.mirror.switchover = false
@@ -312,8 +312,8 @@ func (c *Core) adopt(a raftstate.Assignment) {
 		c.dropStream("the replica can't keep up")
 	}
 	c.detail = ""
-	c.hurried = false
-	if c.power == "" {
+	c.sealRequested = false
+	if c.powerOff == "" {
 		c.final = 0
 	}
 	if c.fault != "" && a.Mode == raftstate.Solo {
@@ -332,9 +332,9 @@ func (c *Core) answered(ev Answered) {
 		return
 	}
 	if v.Assignment.Term > c.a.Term {
-		if v.Assignment.Primary != c.self && v.Assignment.Term > c.heard {
-			c.heard = v.Assignment.Term
-			c.doubt++ // an earlier Confirm does not cover this term
+		if v.Assignment.Primary != c.self && v.Assignment.Term > c.reportedTerm {
+			c.reportedTerm = v.Assignment.Term
+			c.doubtSeq++ // an earlier Confirm does not cover this term
 			c.detail = fmt.Sprintf("%s runs the guest in term %d", v.Assignment.Primary, v.Assignment.Term)
 		}
 		return
@@ -342,15 +342,15 @@ func (c *Core) answered(ev Answered) {
 	if v.Assignment.Term < c.a.Term {
 		return
 	}
-	for i := range c.questions {
-		q := &c.questions[i]
+	for i := range c.submitted {
+		q := &c.submitted[i]
 		if q.command.ID != ev.ID || q.command.Term != c.a.Term {
 			continue
 		}
 		q.refused = !v.Applied
 		switch kind := q.command.Kind; {
-		case kind == raftstate.Confirm && v.Applied && q.doubt == c.doubt:
-			c.gap, c.word, c.heard = false, false, c.a.Term
+		case kind == raftstate.Confirm && v.Applied && q.doubtSeq == c.doubtSeq:
+			c.stalled, c.termUnconfirmed, c.reportedTerm = false, false, c.a.Term
 			c.detail = ""
 		case v.Applied || kind == raftstate.Confirm || kind == raftstate.Mark:
 			// An applied proposal arrives as an assignment.
@@ -358,7 +358,7 @@ func (c *Core) answered(ev Answered) {
 			c.detail = fmt.Sprintf("%s was refused: %s", kind, v.Reason)
 			switch kind {
 			case raftstate.Protect:
-				c.asked.refused = true
+				c.proposed.refused = true
 				c.dropStream(c.detail)
 				if c.fault != "" {
 					c.end(Failed, c.fault)
@@ -370,7 +370,7 @@ func (c *Core) answered(ev Answered) {
 			case raftstate.Switchover:
 				c.switching = false
 			case raftstate.Cancel:
-				c.asked.goSolo = true
+				c.proposed.goSolo = true
 			}
 		}
 	}
@@ -381,16 +381,16 @@ func (c *Core) entitled() raftstate.ProcessID {
 	if c.a.Mode == raftstate.Protected {
 		return c.a.Replica
 	}
-	return c.asked.target
+	return c.proposed.target
 }
 
 // MaySync reports whether an initial sync may start now. A replica must not be made to discard its image while it may
 // be entitled to take over. Nor may its disk, possibly the only one with a marker, be overwritten before this host's
 // disk has a durable marker.
-func (c *Core) MayFill() bool {
-	return c.begun && !c.over && c.a.Mode == raftstate.Solo && c.entitled().IsZero() && !c.asked.goSolo &&
+func (c *Core) MaySync() bool {
+	return c.begun && !c.ended && c.a.Mode == raftstate.Solo && c.entitled().IsZero() && !c.proposed.goSolo &&
 		(c.marked() || c.marker == c.a.Term) &&
-		!c.doubtful() && c.power == "" && c.killed == "" && c.fault == ""
+		!c.inDoubt() && c.powerOff == "" && c.killed == "" && c.fault == ""
 }
 
 func (c *Core) streamUp(ev StreamUp) {
@@ -405,18 +405,18 @@ func (c *Core) streamUp(ev StreamUp) {
 		refuse = fmt.Sprintf("%s may be entitled to take over", e)
 	case !ev.Resumed:
 		refuse = "it may be entitled to take over, and has lost its image"
-	case c.asked.refused:
+	case c.proposed.refused:
 		refuse = "protection was refused in this term"
 	}
 	if refuse != "" {
-		c.act(CloseStream{ev.Stream, refuse})
+		c.emit(CloseStream{ev.Stream, refuse})
 		if c.stream.state == streamPending {
 			c.streamLost(refuse) // after a switchover, the peer does not hold the expected epoch
 		}
 		return
 	}
-	c.stream = stream{id: ev.Stream, state: streamUp, processID: ev.ProcessID, filled: ev.Resumed}
-	c.hurried = false
+	c.stream = stream{id: ev.Stream, state: streamUp, processID: ev.ProcessID, synced: ev.Resumed}
+	c.sealRequested = false
 	if ev.Resumed {
 		if !ev.Lacking {
 			c.acked = max(c.acked, ev.Last)
@@ -436,8 +436,8 @@ func (c *Core) streamDown(ev StreamDown) {
 }
 
 func (c *Core) streamLost(why string) {
-	c.asked.parted = c.HandsOver()
-	c.stream.state, c.stream.filled = streamDown, false
+	c.proposed.peerClosed = c.SwitchoverProposed()
+	c.stream.state, c.stream.synced = streamDown, false
 	c.detail = "no stream to the replica: " + why
 	c.abandonSeal()
 	c.loseCopies(c.detail)
@@ -446,8 +446,8 @@ func (c *Core) streamLost(why string) {
 // dropStream closes the stream from this side.
 func (c *Core) dropStream(why string) {
 	if c.stream.state == streamUp {
-		c.act(CloseStream{c.stream.id, why})
-		c.stream.state, c.stream.filled = streamDown, false
+		c.emit(CloseStream{c.stream.id, why})
+		c.stream.state, c.stream.synced = streamDown, false
 		c.loseCopies("the stream is closed: " + why)
 	}
 }
@@ -459,7 +459,7 @@ func (c *Core) pagesLost() {
 		return
 	}
 	c.switching = false
-	if c.power != "" {
+	if c.powerOff != "" {
 		c.detail = "the replica lacks pages of the last epoch"
 		c.dropStream(c.detail)
 	}
@@ -468,13 +468,13 @@ func (c *Core) pagesLost() {
 func (c *Core) capturedEpoch(ev Captured) {
 	c.captured = max(c.captured, ev.Epoch)
 	if ev.NoMemory {
-		c.mirror.lastBare = max(c.mirror.lastBare, ev.Epoch)
+		c.mirror.lastWithoutMemory = max(c.mirror.lastWithoutMemory, ev.Epoch)
 	}
 	if c.stream.state != streamUp {
 		ev.Complete = false
 	}
 	if ev.Complete {
-		c.stream.filled = true
+		c.stream.synced = true
 	}
 	switch {
 	case ev.Final && (c.cpu == cpuFinish || c.a.Mode == raftstate.Protected):
@@ -488,8 +488,8 @@ func (c *Core) capturedEpoch(ev Captured) {
 
 // wantsSeal reports whether output should be held from the end of the next complete epoch.
 func (c *Core) wantsSeal() bool {
-	return c.a.Mode == raftstate.Solo && c.stream.state == streamUp && c.stream.filled && c.sealed == 0 && !c.asked.protect &&
-		!c.asked.goSolo && c.marked() && !c.doubtful() && c.power == "" && c.killed == "" && c.fault == ""
+	return c.a.Mode == raftstate.Solo && c.stream.state == streamUp && c.stream.synced && c.sealed == 0 && !c.proposed.protect &&
+		!c.proposed.goSolo && c.marked() && !c.inDoubt() && c.powerOff == "" && c.killed == "" && c.fault == ""
 }
 
 func (c *Core) refuseSwitchover() string {
@@ -498,9 +498,9 @@ func (c *Core) refuseSwitchover() string {
 		return "the guest is not protected: there is no replica that could take it over"
 	case c.stream.state == streamDown:
 		return "there is no stream to the replica"
-	case c.asked.goSolo || c.doubtful() || c.fault != "":
+	case c.proposed.goSolo || c.inDoubt() || c.fault != "":
 		return "a decision is awaited: " + c.detail
-	case c.power != "" || c.killed != "":
+	case c.powerOff != "" || c.killed != "":
 		return "the guest is being stopped"
 	case c.switching || c.mirror.switchover || c.final != 0:
 		return "a switchover is in progress"
@@ -508,8 +508,8 @@ func (c *Core) refuseSwitchover() string {
 	return ""
 }
 
-// doubtful reports whether another process might be running the guest.
-func (c *Core) doubtful() bool { return c.gap || c.heard > c.a.Term }
+// inDoubt reports whether another process might be running the guest.
+func (c *Core) inDoubt() bool { return c.stalled || c.reportedTerm > c.a.Term }
 
 // marked reports whether Raft records this host's disk as current, in a term since this process became primary.
 func (c *Core) marked() bool {
@@ -518,21 +518,21 @@ func (c *Core) marked() bool {
 
 // gated reports whether output waits for acknowledgements.
 func (c *Core) gated() bool {
-	return c.a.Mode == raftstate.Protected || c.asked.protect || c.sealed != 0
+	return c.a.Mode == raftstate.Protected || c.proposed.protect || c.sealed != 0
 }
 
 // end stops the guest, drops its held output and emits the final action.
 func (c *Core) end(o Outcome, why string) {
-	c.over = true
+	c.ended = true
 	if c.cpu != cpuPause {
-		c.act(Pause{})
+		c.emit(Pause{})
 		c.cpu = cpuPause
 	}
 	if c.open {
-		c.act(Hold{})
+		c.emit(Hold{})
 		c.open = false
 	}
-	c.act(Drop{})
+	c.emit(Drop{})
 	c.detail = why
-	c.act(End{Outcome: o, Assignment: c.a, Why: why})
+	c.emit(End{Outcome: o, Assignment: c.a, Why: why})
 }

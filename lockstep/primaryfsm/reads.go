@@ -16,7 +16,7 @@ type failedRead struct {
 	stream uint64 // the stream on which it was requested; 0 if none
 }
 
-func (c *Core) unread(ev Unread) {
+func (c *Core) readFailed(ev ReadFailed) {
 	r := failedRead{since: c.captured}
 	if ev.Written {
 		r.since++
@@ -37,19 +37,19 @@ func (c *Core) deriveReads() {
 	for _, id := range slices.Sorted(maps.Keys(c.reads)) {
 		r := c.reads[id]
 		switch {
-		case c.stream.state == streamUp && c.stream.filled:
+		case c.stream.state == streamUp && c.stream.synced:
 			if r.stream == c.stream.id {
 				continue
 			}
 			r.stream = c.stream.id
 			c.reads[id] = r
-			c.act(FetchBlocks{Stream: r.stream, Read: id, Epoch: r.since})
+			c.emit(FetchBlocks{Stream: r.stream, Read: id, Epoch: r.since})
 			if r.since > c.captured {
-				c.act(EndEpoch{})
+				c.emit(EndEpoch{})
 			}
 		case c.entitled().IsZero():
 			delete(c.reads, id)
-			c.act(FailRead{Read: id, Why: "there is no replica to read it from"})
+			c.emit(FailRead{Read: id, Why: "there is no replica to read it from"})
 		}
 	}
 }
@@ -62,8 +62,8 @@ func (c *Core) blocksCopied(ev BlocksCopied) {
 	}
 	delete(c.reads, ev.Read)
 	if !ev.Good || ev.Epoch < r.since || ev.Epoch > c.captured {
-		c.act(FailRead{Read: ev.Read, Why: fmt.Sprintf("the replica has no copy of epoch %d or later", r.since)})
+		c.emit(FailRead{Read: ev.Read, Why: fmt.Sprintf("the replica has no copy of epoch %d or later", r.since)})
 		return
 	}
-	c.act(ServeRead{Read: ev.Read})
+	c.emit(ServeRead{Read: ev.Read})
 }

@@ -8,7 +8,7 @@ func (w *world) unreadable() error {
 		return nil
 	}
 	w.lastRead++
-	ev := Unread{Read: w.lastRead, Written: w.dirty && w.maybe(2)}
+	ev := ReadFailed{Read: w.lastRead, Written: w.dirty && w.maybe(2)}
 	w.reads[ev.Read] = w.capturedN
 	if ev.Written {
 		w.reads[ev.Read]++

@@ -185,7 +185,7 @@ func (w *world) beginSwitchover() error {
 			return err
 		}
 		if w.c.Mode() == "protected" {
-			return w.step(SwitchoverOrdered{})
+			return w.step(SwitchoverRequested{})
 		}
 	}
 	return fmt.Errorf("never protected: %s (%s)", w.c.Mode(), w.c.Detail())
@@ -229,11 +229,11 @@ func (w *world) random() error {
 	case 19:
 		if w.maybe(3) {
 			w.doubtOpen, w.gapIDs = true, map[string]bool{}
-			return w.step(OwnGap{})
+			return w.step(Stalled{})
 		}
 	case 20:
 		if w.truth().Mode == raftstate.Protected && w.maybe(2) {
-			return w.step(SwitchoverOrdered{})
+			return w.step(SwitchoverRequested{})
 		}
 		if w.maybe(8) {
 			return w.step(SwitchoverExpired{})
@@ -321,7 +321,7 @@ func (w *world) word() error {
 		w.doubtOpen, w.gapIDs = true, map[string]bool{}
 		w.told = max(w.told, t)
 	}
-	return w.step(Word{t})
+	return w.step(TermReported{t})
 }
 
 // guestRuns emits output of the epoch under way.
@@ -431,7 +431,7 @@ func (w *world) dial() error {
 	if view.Term > hello {
 		w.doubtOpen, w.gapIDs = true, map[string]bool{}
 		w.told = max(w.told, view.Term)
-		return w.step(Word{view.Term})
+		return w.step(TermReported{view.Term})
 	}
 	if w.r.asked != 0 && w.r.asked >= hello {
 		return nil // it wants to promote, and takes no stream in that term
@@ -439,7 +439,7 @@ func (w *world) dial() error {
 	// Resume where the replica holds what the captured epochs follow.
 	kept := w.acked
 	resume := w.r.complete && w.r.holds >= kept && w.r.holds <= w.capturedN && w.r.holds != 0 && w.filled
-	if !resume && !w.c.MayFill() {
+	if !resume && !w.c.MaySync() {
 		return nil
 	}
 	w.streamID++
@@ -467,7 +467,7 @@ func (w *world) replicaActs() {
 	w.r.seen += w.rng.IntN(len(w.history) - w.r.seen)
 	view := w.history[w.r.seen]
 	if view.Term > w.c.Term() && w.wire && w.maybe(2) {
-		w.toPrimary = append(w.toPrimary, Word{view.Term})
+		w.toPrimary = append(w.toPrimary, TermReported{view.Term})
 	}
 	if view.Mode == raftstate.Protected && view.Replica == w.r.processID && w.r.complete && w.r.holds >= view.Base && w.r.asked < view.Term && w.maybe(4) {
 		w.r.asked = view.Term
@@ -618,7 +618,7 @@ func (w *world) step(ev Event) error {
 			if a.Stream == w.streamID && w.wire {
 				w.fetches = append(w.fetches, a)
 			}
-		case Mend:
+		case Repair:
 			copied, ok := ev.(Copied)
 			if at, known := w.damaged[a.Page]; !ok || !known || at == 0 || copied.Epoch < at || copied.Page != a.Page || !copied.Good {
 				return fmt.Errorf("page %d, of epoch %d, is mended with %+v", a.Page, at, ev)
@@ -685,7 +685,7 @@ func (w *world) check() error {
 		return fmt.Errorf("told of term %d, but in term %d the gate is open %t, the guest runs %t", w.told, w.c.Term(), w.gateOpen, w.running)
 	}
 	if w.doubtOpen && w.gateOpen && w.outcome == 0 {
-		if w.told <= w.c.Term() && !w.c.gap {
+		if w.told <= w.c.Term() && !w.c.stalled {
 			return nil // a word of a term that has been adopted since
 		}
 		return fmt.Errorf("the gate is open with a doubt that no Confirm has settled")

@@ -84,7 +84,7 @@ func runScript(t *testing.T, script string) string {
 		}
 		if f[0] == "status" {
 			fmt.Fprintf(&out, "    %s, term %d, captured %d, acked %d, gated %t, asking %t, may fill %t (%s)\n",
-				c.Mode(), c.Term(), c.Captured(), c.Acked(), c.Gated(), c.Asking(), c.MayFill(), c.Detail())
+				c.Mode(), c.Term(), c.Captured(), c.Acked(), c.Gated(), c.HasPending(), c.MaySync(), c.Detail())
 			continue
 		}
 		if f[0] == "memory" {
@@ -184,13 +184,13 @@ func parseEvent(f []string) (Event, error) {
 	case "pages-lost":
 		return PagesLost{}, nil
 	case "word":
-		return Word{raftstate.Term(w.num("term"))}, nil
+		return TermReported{raftstate.Term(w.num("term"))}, nil
 	case "own-gap":
-		return OwnGap{}, nil
+		return Stalled{}, nil
 	case "marker-durable":
 		return MarkerDurable{raftstate.Term(w.num("term"))}, nil
 	case "switchover":
-		return SwitchoverOrdered{}, nil
+		return SwitchoverRequested{}, nil
 	case "switchover-expired":
 		return SwitchoverExpired{}, nil
 	case "faulty":
@@ -200,7 +200,7 @@ func parseEvent(f []string) (Event, error) {
 	case "copied":
 		return Copied{Stream: w.num("stream"), Page: uint32(w.num("page")), Epoch: raftstate.Epoch(w.num("epoch")), Good: w.has("good")}, nil
 	case "unread":
-		return Unread{Read: w.num("read"), Written: w.has("written")}, nil
+		return ReadFailed{Read: w.num("read"), Written: w.has("written")}, nil
 	case "blocks-copied":
 		return BlocksCopied{Stream: w.num("stream"), Read: w.num("read"), Epoch: raftstate.Epoch(w.num("epoch")), Good: w.has("good")}, nil
 	case "powered-off":

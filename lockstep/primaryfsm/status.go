@@ -16,8 +16,8 @@ func (c *Core) PrimaryTerm() raftstate.Term { return c.since }
 // Assignment returns the latest applied assignment.
 func (c *Core) Assignment() raftstate.Assignment { return c.a }
 
-// Over reports whether this process has ceased to be the primary.
-func (c *Core) Over() bool { return c.over }
+// Ended reports whether this process has ceased to be the primary.
+func (c *Core) Ended() bool { return c.ended }
 
 // Captured returns the latest captured epoch.
 func (c *Core) Captured() raftstate.Epoch { return c.captured }
@@ -26,17 +26,17 @@ func (c *Core) Captured() raftstate.Epoch { return c.captured }
 func (c *Core) Acked() raftstate.Epoch { return c.acked }
 
 // Gated reports whether output waits for acknowledgements, in which case ending an epoch early is worthwhile.
-func (c *Core) Gated() bool { return c.begun && !c.over && c.gated() }
+func (c *Core) Gated() bool { return c.begun && !c.ended && c.gated() }
 
-// Asking reports whether a proposal is pending, in which case the driver must send Retry periodically.
-func (c *Core) Asking() bool { return c.begun && !c.over && c.asking }
+// HasPending reports whether a proposal is pending, in which case the driver must send Retry periodically.
+func (c *Core) HasPending() bool { return c.begun && !c.ended && c.pending }
 
 // Mode returns the primary's mode as ipc.Status names it.
 func (c *Core) Mode() string {
 	switch {
-	case !c.begun || c.over:
+	case !c.begun || c.ended:
 		return "stopped"
-	case c.asked.goSolo || c.doubtful() || c.fault != "" || c.killed != "" || c.power != "":
+	case c.proposed.goSolo || c.inDoubt() || c.fault != "" || c.killed != "" || c.powerOff != "":
 		return "deciding"
 	case c.switching || c.final != 0:
 		return "switching"
@@ -53,17 +53,17 @@ func (c *Core) Mode() string {
 }
 
 // GoingSolo reports whether GoSolo has been proposed and the term has not risen yet.
-func (c *Core) GoingSolo() bool { return c.asked.goSolo }
+func (c *Core) GoingSolo() bool { return c.proposed.goSolo }
 
 // Switching reports whether a switchover was requested and not abandoned, regardless of other pending decisions.
-func (c *Core) Switching() bool { return c.begun && !c.over && c.switching }
+func (c *Core) Switching() bool { return c.begun && !c.ended && c.switching }
 
-// HandsOver reports whether Switchover has been proposed. The peer closes the stream when it starts to run the guest.
-func (c *Core) HandsOver() bool { return c.asked.switchover && c.switching }
+// SwitchoverProposed reports whether Switchover has been proposed. The peer closes the stream when it starts to run the guest.
+func (c *Core) SwitchoverProposed() bool { return c.proposed.switchover && c.switching }
 
-// Parting reports whether the peer closed the stream during a switchover, as it does when it starts to run the guest.
+// PeerClosed reports whether the peer closed the stream during a switchover, as it does when it starts to run the guest.
 // If the new assignment has not arrived by the next Retry, the stream counts as lost.
-func (c *Core) Parting() bool { return c.asked.parted && c.HandsOver() }
+func (c *Core) PeerClosed() bool { return c.proposed.peerClosed && c.SwitchoverProposed() }
 
 // Detail returns the reason for the last decision, which is included in the proposal. It may no longer apply, so status
 // for users is built from Facts.
@@ -74,7 +74,7 @@ func (c *Core) Facts() (all []ipc.Fact) {
 	if !c.begun {
 		return nil
 	}
-	if c.over {
+	if c.ended {
 		return []ipc.Fact{{Kind: ipc.FactEnded, Text: c.detail}}
 	}
 	if c.fault != "" {
@@ -84,17 +84,17 @@ func (c *Core) Facts() (all []ipc.Fact) {
 		all = append(all, ipc.Fact{Kind: ipc.FactPageLost, Text: c.lostPage})
 	}
 	switch {
-	case c.heard > c.a.Term:
-		all = append(all, ipc.Fact{Kind: ipc.FactDoubt, Text: fmt.Sprintf("a peer reports term %d", c.heard)})
-	case c.gap:
+	case c.reportedTerm > c.a.Term:
+		all = append(all, ipc.Fact{Kind: ipc.FactDoubt, Text: fmt.Sprintf("a peer reports term %d", c.reportedTerm)})
+	case c.stalled:
 		all = append(all, ipc.Fact{Kind: ipc.FactDoubt, Text: "this process was stalled for the detection time"})
 	}
 	if c.mirror.switchover {
 		all = append(all, ipc.Fact{Kind: ipc.FactSwitchover, Host: c.a.Replica.Host})
 	}
-	if c.asked.goSolo {
+	if c.proposed.goSolo {
 		f := ipc.Fact{Kind: ipc.FactLeaving, Host: c.entitled().Host}
-		if c.shed || c.asked.refused { // otherwise the stream was lost, which the driver reports
+		if c.shed || c.proposed.refused { // otherwise the stream was lost, which the driver reports
 			f.Text = c.detail
 		}
 		all = append(all, f)
@@ -105,7 +105,7 @@ func (c *Core) Facts() (all []ipc.Fact) {
 // Blocked reports whether all output is blocked, even released or acknowledged output: another process might be running
 // the guest, the disk marker is not durable yet, or the guest is being killed.
 func (c *Core) Blocked() bool {
-	return !c.begun || c.over || c.marker < c.since || c.doubtful() || c.killed != ""
+	return !c.begun || c.ended || c.marker < c.since || c.inDoubt() || c.killed != ""
 }
 
 // Entitled returns the only process that may be entitled to take over, or the zero ProcessID.

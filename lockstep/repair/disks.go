@@ -12,12 +12,12 @@ import (
 
 const (
 	// DiskScrubInterval is the time between two steps of the disk scrub.
-	DiskScrubEvery = 250 * time.Millisecond
+	DiskScrubInterval = 250 * time.Millisecond
 	// holeBytes is how much of a hole one step covers. Holes are not read.
 	holeBytes = 64 << 20
 	// maxLostBytes bounds how many bytes a replica may request again at once. It never gets more than it was sent
 	// checksums for.
-	lostMost = 2 * holeBytes
+	maxLostBytes = 2 * holeBytes
 	// passTime is the target for one pass over all disks. The rest of 30 days is left for resyncs and other
 	// interruptions.
 	passTime = 25 * 24 * time.Hour
@@ -41,7 +41,7 @@ type DiskScrub struct {
 // Resume continues an earlier scrub.
 func (d *DiskScrub) Resume(disk int, offset int64) { d.disk, d.at = disk, max(offset, 0) }
 
-func (d *DiskScrub) usualStep() int64 { return int64(d.Bytes) / int64(time.Second/DiskScrubEvery) }
+func (d *DiskScrub) usualStep() int64 { return int64(d.Bytes) / int64(time.Second/DiskScrubInterval) }
 
 // neededStep returns the share of a pass that is due after Elapsed, in whole blocks.
 func (d *DiskScrub) neededStep() int64 {
@@ -79,30 +79,30 @@ func (d *DiskScrub) Next() (disk int, offset, n int64) {
 // The disk's own worker reads them between the guest's requests. When it reports a sample, every change to that range
 // has been reported, and belongs to the running epoch or an earlier one. If the guest does not write there before the
 // epoch ends, the sample equals the replica's disk as of that epoch. The checksums follow the epoch on the stream.
-type Looks struct {
-	running []look
+type Samples struct {
+	running []sample
 	allowed int64 // bytes that the replica may report as lost
 }
 
-type look struct {
+type sample struct {
 	piece  checkpoint.DiskWrite // the data that was read
 	writes int                  // number of writes in the running epoch at that time
 }
 
 // Add records a range that was read when the running epoch had the given number of writes. data is nil for zeros.
-func (l *Looks) Add(disk int, offset, n int64, data []byte, writes int) {
+func (l *Samples) Add(disk int, offset, n int64, data []byte, writes int) {
 	piece := checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: data}
 	if data == nil {
 		piece.Zeros = n
 	}
-	l.running = append(l.running, look{piece, writes})
+	l.running = append(l.running, sample{piece, writes})
 }
 
 // Pending reports whether there are samples that no epoch has taken.
-func (l *Looks) Pending() bool { return len(l.running) > 0 }
+func (l *Samples) Pending() bool { return len(l.running) > 0 }
 
 // Take returns the samples that are valid for an epoch with these writes, because it has not overwritten them since.
-func (l *Looks) Take(writes []checkpoint.DiskWrite) []checkpoint.DiskWrite {
+func (l *Samples) Take(writes []checkpoint.DiskWrite) []checkpoint.DiskWrite {
 	var kept []checkpoint.DiskWrite
 	for i := range l.running {
 		if k := &l.running[i]; !Written(writes[min(max(k.writes-1, 0), len(writes)):], &k.piece) { // the last write may have grown since
@@ -114,7 +114,7 @@ func (l *Looks) Take(writes []checkpoint.DiskWrite) []checkpoint.DiskWrite {
 }
 
 // Forget drops the samples, because no epoch with this host's writes will follow.
-func (l *Looks) Forget() { l.running = nil }
+func (l *Samples) Forget() { l.running = nil }
 
 // Written reports whether any of the writes touches the range of a piece.
 func Written(writes []checkpoint.DiskWrite, piece *checkpoint.DiskWrite) bool {
@@ -127,11 +127,11 @@ func Written(writes []checkpoint.DiskWrite, piece *checkpoint.DiskWrite) bool {
 }
 
 // Compared records that the replica is about to be sent checksums for that many bytes.
-func (l *Looks) Compared(bytes int64) { l.allowed = min(l.allowed+bytes, lostMost) }
+func (l *Samples) Compared(bytes int64) { l.allowed = min(l.allowed+bytes, maxLostBytes) }
 
 // Lost checks the ranges that the replica reports as lost, and returns their size. It returns an error if they exceed
 // what the replica was asked to compare.
-func (l *Looks) Lost(m *checkpoint.BlocksLost, size int64) (bytes int64, err error) {
+func (l *Samples) Lost(m *checkpoint.BlocksLost, size int64) (bytes int64, err error) {
 	for _, r := range m.Ranges {
 		if int64(r.Bytes) > size-r.Offset {
 			return 0, fmt.Errorf("%w: the replica has lost %d bytes at %d of disk %d", checkpoint.ErrCorrupt, r.Bytes, r.Offset, m.Disk)

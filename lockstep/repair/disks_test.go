@@ -12,8 +12,8 @@ func TestScrubResumesAndTakesUnder30Days(t *testing.T) {
 	for _, total := range []int64{1 << 40, 9 << 40, 20 << 40, 120 << 40} {
 		for _, idle := range []bool{false, true} {
 			half := io.NewSectionReader(nil, 0, total/2)
-			d := DiskScrub{Disks: []initialsync.Disk{half, half}, Bytes: 4 << 20, Elapsed: DiskScrubEvery}
-			for waits := idle; waits; d.Elapsed += DiskScrubEvery {
+			d := DiskScrub{Disks: []initialsync.Disk{half, half}, Bytes: 4 << 20, Elapsed: DiskScrubInterval}
+			for waits := idle; waits; d.Elapsed += DiskScrubInterval {
 				waits = !d.Overdue()
 			}
 			d.Resume(1, 1<<30)

@@ -11,7 +11,7 @@ const (
 	// Window is how many pages the memory scrub checksums at a time, which takes tens of microseconds.
 	Window = 32
 	// maxTries is how often a window is tried if captures come too fast for it.
-	tries = 8
+	maxTries = 8
 )
 
 // MemoryScrub compares this host's memory with the replica's at a low rate, so that a flipped bit on either side is
@@ -42,7 +42,7 @@ func (m *MemoryScrub) Next() *checkpoint.PageSums {
 // Done records whether the checksums from Next could be used. If not, the same pages are tried again, up to maxTries
 // times.
 func (m *MemoryScrub) Done(used bool) {
-	if m.tried++; !used && m.tried < tries {
+	if m.tried++; !used && m.tried < maxTries {
 		return
 	}
 	m.tried = 0
@@ -57,7 +57,7 @@ func (m *MemoryScrub) sum(page int) (sum uint64, ok bool) {
 		return checkpoint.ZeroPageSum, true
 	}
 	var content [checkpoint.PageSize]byte
-	if err := m.RAM.Try(page, content[:]); err != nil {
+	if err := m.RAM.TryReadPage(page, content[:]); err != nil {
 		m.Unreadable(page, err)
 		return 0, false
 	}
@@ -70,7 +70,7 @@ func (m *MemoryScrub) sum(page int) (sum uint64, ok bool) {
 func Unwritten(all *checkpoint.PageSums, written, discarded []uint32) *checkpoint.PageSums {
 	m := &checkpoint.PageSums{Epoch: all.Epoch}
 	for i, p := range all.Pages {
-		if !Brings(written, discarded, p) {
+		if !InEpoch(written, discarded, p) {
 			m.Pages, m.Sums = append(m.Pages, p), append(m.Sums, all.Sums[i])
 		}
 	}
@@ -81,7 +81,7 @@ func Unwritten(all *checkpoint.PageSums, written, discarded []uint32) *checkpoin
 }
 
 // InEpoch reports whether a page is among an epoch's written or discarded pages.
-func Brings(written, discarded []uint32, page uint32) bool {
+func InEpoch(written, discarded []uint32, page uint32) bool {
 	_, w := slices.BinarySearch(written, page)
 	_, d := slices.BinarySearch(discarded, page)
 	return w || d

@@ -17,9 +17,9 @@ type Pages struct{ damaged map[uint32]*Page }
 
 // Page is an unreadable page.
 type Page struct {
-	Since  time.Duration // on the engine's clock
-	Copy   []byte        // the newest copy from the replica
-	mended chan struct{} // closed by EndRepair; nil before BeginRepair
+	Since    time.Duration // on the engine's clock
+	Copy     []byte        // the newest copy from the replica
+	repaired chan struct{} // closed by EndRepair; nil before BeginRepair
 }
 
 // Found records a damaged page.
@@ -33,9 +33,9 @@ func (p *Pages) Found(page uint32, now time.Duration) {
 }
 
 // Repairing returns a channel that is closed when a page has been replaced, or nil if it is not being replaced.
-func (p *Pages) Mending(page uint32) <-chan struct{} {
+func (p *Pages) Repairing(page uint32) <-chan struct{} {
 	if d := p.damaged[page]; d != nil {
-		return d.mended
+		return d.repaired
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (p *Pages) Mending(page uint32) <-chan struct{} {
 // Busy reports whether any page is between BeginRepair and EndRepair.
 func (p *Pages) Busy() bool {
 	for _, d := range p.damaged {
-		if d.mended != nil {
+		if d.repaired != nil {
 			return true
 		}
 	}
@@ -60,19 +60,19 @@ func (p *Pages) Copied(stream uint64, m *checkpoint.PageCopy) primaryfsm.Copied 
 
 // BeginRepair returns a page to replace with its Copy, or nil if it was not reported as damaged. The caller must then
 // call EndRepair. A copy that arrives in between is not used.
-func (p *Pages) Mend(page uint32) *Page {
+func (p *Pages) BeginRepair(page uint32) *Page {
 	d := p.damaged[page]
 	if d == nil {
 		return nil
 	}
-	d.mended = make(chan struct{})
-	return &Page{Since: d.Since, Copy: d.Copy, mended: d.mended}
+	d.repaired = make(chan struct{})
+	return &Page{Since: d.Since, Copy: d.Copy, repaired: d.repaired}
 }
 
 // EndRepair records that a page from BeginRepair has been replaced, or can't be.
-func (p *Pages) Mended(page uint32, d *Page) {
+func (p *Pages) EndRepair(page uint32, d *Page) {
 	delete(p.damaged, page)
-	close(d.mended)
+	close(d.repaired)
 }
 
 // GiveUp forgets all damaged pages.

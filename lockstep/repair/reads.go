@@ -10,7 +10,7 @@ import (
 
 // readTimeout is how long a replica may take to return a disk range. It is longer than a host takes to detect its own
 // hung disk, so that the replica is given up in that case, and not this host.
-const patience = time.Minute
+const readTimeout = time.Minute
 
 // Reads tracks disk reads that this host can't serve, and that wait for the replica's copy.
 type Reads struct {
@@ -20,11 +20,11 @@ type Reads struct {
 
 // Read is one such read.
 type Read struct {
-	ID       uint64
-	Data     []byte     // the newest copy from the replica
-	Done     chan error // receives one value
-	question checkpoint.BlocksWanted
-	asked    time.Duration // on the engine's clock; 0 until it is requested
+	ID      uint64
+	Data    []byte     // the newest copy from the replica
+	Done    chan error // receives one value
+	request checkpoint.BlocksWanted
+	asked   time.Duration // on the engine's clock; 0 until it is requested
 }
 
 // Add registers a read.
@@ -34,7 +34,7 @@ func (r *Reads) Add(disk int, offset int64, n int) *Read {
 	}
 	r.last++
 	read := &Read{ID: r.last, Done: make(chan error, 1)}
-	read.question = checkpoint.BlocksWanted{Read: read.ID, Disk: uint8(disk), Offset: offset, Bytes: n}
+	read.request = checkpoint.BlocksWanted{ID: read.ID, Disk: uint8(disk), Offset: offset, Bytes: n}
 	r.waiting[read.ID] = read
 	return read
 }
@@ -46,18 +46,18 @@ func (r *Reads) Ask(id uint64, epoch raftstate.Epoch, now time.Duration) (q chec
 	if read == nil {
 		return q, false
 	}
-	read.question.Epoch, read.asked = epoch, now
-	return read.question, true
+	read.request.Epoch, read.asked = epoch, now
+	return read.request, true
 }
 
 // Copied records the replica's answer, and returns the event for the state machine.
 func (r *Reads) Copied(stream uint64, m *checkpoint.BlocksCopy) primaryfsm.BlocksCopied {
-	read := r.waiting[m.Read]
-	good := read != nil && len(m.Data) == read.question.Bytes
+	read := r.waiting[m.ID]
+	good := read != nil && len(m.Data) == read.request.Bytes
 	if good {
 		read.Data = m.Data
 	}
-	return primaryfsm.BlocksCopied{Stream: stream, Read: m.Read, Epoch: m.Epoch, Good: good}
+	return primaryfsm.BlocksCopied{Stream: stream, Read: m.ID, Epoch: m.Epoch, Good: good}
 }
 
 // End completes a read, with its Data or with an error.
@@ -78,8 +78,8 @@ func (r *Reads) EndAll(err error) {
 // Overdue returns the requests that the replica has not answered in time.
 func (r *Reads) Overdue(now time.Duration) (all []checkpoint.BlocksWanted) {
 	for _, read := range r.waiting {
-		if read.asked != 0 && now-read.asked > patience {
-			all = append(all, read.question)
+		if read.asked != 0 && now-read.asked > readTimeout {
+			all = append(all, read.request)
 		}
 	}
 	return all

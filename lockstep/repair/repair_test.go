@@ -15,15 +15,15 @@ import (
 
 // A question waits until the replica has been sent what it refers to; others overtake it.
 func TestQuestions(t *testing.T) {
-	var q Questions
+	var q Requests
 	if q.Next(99) != nil {
 		t.Error("a question that nobody has asked")
 	}
 	q.AskPage(7, 5)
 	q.AskPage(3, 4)
 	q.AskPage(7, 4)
-	q.AskBlocks(checkpoint.BlocksWanted{Read: 1, Epoch: 6})
-	q.AskBlocks(checkpoint.BlocksWanted{Read: 2, Epoch: 4})
+	q.AskBlocks(checkpoint.BlocksWanted{ID: 1, Epoch: 6})
+	q.AskBlocks(checkpoint.BlocksWanted{ID: 2, Epoch: 4})
 	if m := q.Next(3); m != nil {
 		t.Errorf("asked too early: %+v", m)
 	}
@@ -31,7 +31,7 @@ func TestQuestions(t *testing.T) {
 		t.Errorf("pages of epoch 4: %+v", m)
 	}
 	for _, want := range []uint64{2, 0} {
-		if m, ok := q.Next(4).(*checkpoint.BlocksWanted); ok != (want != 0) || ok && m.Read != want {
+		if m, ok := q.Next(4).(*checkpoint.BlocksWanted); ok != (want != 0) || ok && m.ID != want {
 			t.Errorf("blocks of epoch 4: %+v, want read %d", m, want)
 		}
 	}
@@ -51,30 +51,30 @@ func TestQuestions(t *testing.T) {
 
 func TestPages(t *testing.T) {
 	var p Pages
-	if got := p.Copied(1, &checkpoint.PageCopy{Page: 9, Epoch: 2}); got != (primaryfsm.Copied{Stream: 1, Page: 9, Epoch: 2}) || p.Mend(9) != nil {
+	if got := p.Copied(1, &checkpoint.PageCopy{Page: 9, Epoch: 2}); got != (primaryfsm.Copied{Stream: 1, Page: 9, Epoch: 2}) || p.BeginRepair(9) != nil {
 		t.Errorf("a page that nobody has reported: %+v", got)
 	}
 	p.Found(9, time.Hour)
 	p.Found(9, 2*time.Hour)
-	if p.Mending(9) != nil {
+	if p.Repairing(9) != nil {
 		t.Error("a page is replaced before there is a copy")
 	}
 	if got := p.Copied(1, &checkpoint.PageCopy{Page: 9, Data: []byte("good")}); !got.Good {
 		t.Errorf("%+v", got)
 	}
-	d := p.Mend(9)
+	d := p.BeginRepair(9)
 	p.Copied(1, &checkpoint.PageCopy{Page: 9, Data: []byte("late")})
 	if d.Since != time.Hour || string(d.Copy) != "good" {
 		t.Errorf("it is replaced with %q, and was damaged at %v", d.Copy, d.Since)
 	}
-	mended := p.Mending(9)
+	mended := p.Repairing(9)
 	p.GiveUp() // others, of whom nobody hears any more
 	select {
 	case <-mended:
 		t.Error("a page is mended before it has been replaced")
 	default:
 	}
-	p.Mended(9, d)
+	p.EndRepair(9, d)
 	<-mended
 }
 
@@ -82,19 +82,19 @@ func TestReads(t *testing.T) {
 	var r Reads
 	here, gone := r.Add(1, 4096, 4), r.Add(0, 0, 512)
 	q, ok := r.Ask(here.ID, 7, time.Hour)
-	if !ok || q != (checkpoint.BlocksWanted{Read: here.ID, Disk: 1, Offset: 4096, Bytes: 4, Epoch: 7}) {
+	if !ok || q != (checkpoint.BlocksWanted{ID: here.ID, Disk: 1, Offset: 4096, Bytes: 4, Epoch: 7}) {
 		t.Errorf("the replica is asked %+v", q)
 	}
-	if late := r.Overdue(time.Hour + patience); late != nil {
+	if late := r.Overdue(time.Hour + readTimeout); late != nil {
 		t.Errorf("overdue: %+v", late)
 	}
-	if late := r.Overdue(time.Hour + patience + 1); len(late) != 1 || late[0] != q {
-		t.Errorf("overdue after %v: %+v", patience, late)
+	if late := r.Overdue(time.Hour + readTimeout + 1); len(late) != 1 || late[0] != q {
+		t.Errorf("overdue after %v: %+v", readTimeout, late)
 	}
-	if got := r.Copied(3, &checkpoint.BlocksCopy{Read: here.ID, Epoch: 7, Data: []byte("short"[:3])}); got.Good {
+	if got := r.Copied(3, &checkpoint.BlocksCopy{ID: here.ID, Epoch: 7, Data: []byte("short"[:3])}); got.Good {
 		t.Error("an answer that is too short counts")
 	}
-	if got := r.Copied(3, &checkpoint.BlocksCopy{Read: here.ID, Epoch: 7, Data: []byte("full")}); !got.Good || got.Stream != 3 || string(here.Data) != "full" {
+	if got := r.Copied(3, &checkpoint.BlocksCopy{ID: here.ID, Epoch: 7, Data: []byte("full")}); !got.Good || got.Stream != 3 || string(here.Data) != "full" {
 		t.Errorf("%+v, %q", got, here.Data)
 	}
 	r.End(here.ID, nil)
@@ -116,7 +116,7 @@ func TestLooks(t *testing.T) {
 	write := func(disk uint8, offset int64, n int) checkpoint.DiskWrite {
 		return checkpoint.DiskWrite{Disk: disk, Offset: offset, Data: make([]byte, n)}
 	}
-	var l Looks
+	var l Samples
 	l.Add(0, 0, 100, make([]byte, 100), 0)
 	l.Add(0, 200, 100, nil, 2)
 	l.Add(1, 0, 100, make([]byte, 100), 2)
@@ -183,7 +183,7 @@ func TestMemoryScrub(t *testing.T) {
 	if m := Unwritten(sums, []uint32{5, 7}, []uint32{0, 31}); slices.Contains(m.Pages, 5) || slices.Contains(m.Pages, 7) || len(m.Pages) != Window-4 || len(m.Sums) != Window-4 {
 		t.Errorf("%+v", m)
 	}
-	for range tries - 1 {
+	for range maxTries - 1 {
 		s.Done(false)
 		if again := s.Next(); again.Pages[0] != 0 {
 			t.Fatalf("page %d follows sums of no use", again.Pages[0])

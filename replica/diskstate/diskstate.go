@@ -115,13 +115,13 @@ func Write(disk string, m Mark) error {
 
 // MayStart returns an error if a guest must not start from a disk with this mark. accepted is the worst state that an
 // operator has explicitly accepted; Current accepts no loss.
-func (m Mark) MayStart(order State) error {
+func (m Mark) MayStart(accepted State) error {
 	switch {
 	case m.State == None, m.State == Current:
 		return nil
-	case m.State == Outdated && (order == Outdated || order == Inconsistent):
+	case m.State == Outdated && (accepted == Outdated || accepted == Inconsistent):
 		return nil
-	case m.State == Inconsistent && order == Inconsistent:
+	case m.State == Inconsistent && accepted == Inconsistent:
 		return nil
 	}
 	return fmt.Errorf("%w: it is %s since term %d (its own marker: term %d, epoch %d); starting from it requires --accept-loss",

@@ -19,23 +19,23 @@ const copiers = 8
 // must pause for an exact copy. Most of that pause would be spent on allocating host pages. A Refresh while the guest
 // still runs leaves only the comparison.
 type Copy struct {
-	of  *io.SectionReader
-	mem []byte // pages that were never written use no memory
+	source *io.SectionReader
+	mem    []byte // pages that were never written use no memory
 }
 
 // NewCopy returns a zeroed Copy. The caller must Close it.
-func NewCopy(of *io.SectionReader) (*Copy, error) {
-	mem, err := unix.Mmap(-1, 0, int(of.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
+func NewCopy(source *io.SectionReader) (*Copy, error) {
+	mem, err := unix.Mmap(-1, 0, int(source.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("allocate a copy of the guest's memory: %w", err)
 	}
 	_ = unix.Madvise(mem, unix.MADV_NOHUGEPAGE) // a kernel that refuses has no huge pages
-	return &Copy{of, mem}, nil
+	return &Copy{source, mem}, nil
 }
 
 // Refresh copies the pages that differ. check is called periodically, from several goroutines, and its error ends the
 // work.
-func (c *Copy) Refresh(goOn func() error) error {
+func (c *Copy) Refresh(check func() error) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
 	errs := make([]error, min(runtime.GOMAXPROCS(0), copiers))
@@ -44,12 +44,12 @@ func (c *Copy) Refresh(goOn func() error) error {
 			buf := make([]byte, piece)
 			for errs[i] == nil {
 				off := next.Add(piece) - piece
-				if off >= c.of.Size() {
+				if off >= c.source.Size() {
 					return
 				}
-				errs[i] = cmp.Or(goOn(), c.refresh(buf[:min(piece, c.of.Size()-off)], off))
+				errs[i] = cmp.Or(check(), c.refresh(buf[:min(piece, c.source.Size()-off)], off))
 			}
-			next.Store(c.of.Size()) // stops the other goroutines
+			next.Store(c.source.Size()) // stops the other goroutines
 		})
 	}
 	all.Wait()
@@ -57,7 +57,7 @@ func (c *Copy) Refresh(goOn func() error) error {
 }
 
 func (c *Copy) refresh(buf []byte, off int64) error {
-	if _, err := c.of.ReadAt(buf, off); err != nil {
+	if _, err := c.source.ReadAt(buf, off); err != nil {
 		return fmt.Errorf("copy the guest's memory: %w", err)
 	}
 	for at := 0; at < len(buf); at += unit {
@@ -70,7 +70,7 @@ func (c *Copy) refresh(buf []byte, off int64) error {
 
 // Reader reads the copy, for NewOrigin.
 func (c *Copy) Reader() *io.SectionReader {
-	return io.NewSectionReader(bytes.NewReader(c.mem), 0, c.of.Size())
+	return io.NewSectionReader(bytes.NewReader(c.mem), 0, c.source.Size())
 }
 
 // Close frees the memory. It must not be read afterwards.

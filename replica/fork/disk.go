@@ -45,8 +45,8 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) { return d.access(d.read
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) { return d.access(d.write, p, off) }
 
 func (d *Disk) access(do func([]byte, int64) error, p []byte, off int64) (int, error) {
-	d.f.writing.Lock()
-	defer d.f.writing.Unlock()
+	d.f.diskMu.Lock()
+	defer d.f.diskMu.Unlock()
 	if off < 0 || off > d.Size()-int64(len(p)) {
 		d.f.end(fmt.Errorf("%d bytes at %d are not on disk %d of the fork", len(p), off, d.volume-firstDisk))
 	} else if err := do(p, off); err != nil {
@@ -62,17 +62,17 @@ func (d *Disk) read(p []byte, off int64) error {
 	if err := d.f.read(d.volume, p, off); err != nil {
 		return err
 	}
-	return d.overlay.cover(p, off)
+	return d.overlay.overlay(p, off)
 }
 
 func (d *Disk) write(p []byte, off int64) error {
 	from, to := units(off, int64(len(p)), d.Size())
 	for at := from; at < to; at += unit {
 		if !d.overlay.has(at) {
-			d.f.room -= unit
+			d.f.bufferLeft -= unit
 		}
 	}
-	if d.f.room < 0 {
+	if d.f.bufferLeft < 0 {
 		return ErrFull
 	}
 	if to-from == int64(len(p)) {

@@ -14,31 +14,31 @@ import (
 
 var (
 	// ErrOriginGone means that the replica's process has exited, or has not accepted the command.
-	ErrOriginGone = errors.New("the replica's process is no longer responding")
-	errNonsense   = errors.New("the replica's process sent an invalid message")
+	ErrOriginGone     = errors.New("the replica's process is no longer responding")
+	errInvalidMessage = errors.New("the replica's process sent an invalid message")
 )
 
 // Fork is a replica as of one epoch, for another process. Its methods are safe for concurrent use.
 type Fork struct {
-	Moment
+	Snapshot
 
 	conn  io.ReadWriter
 	alive context.Context // its cause is why the fork has ended
 	end   context.CancelCauseFunc
 
-	asking   sync.Mutex  // one request at a time
-	wanted   chan []byte // the buffer for the next answer
-	answered chan struct{}
-	deaf     chan struct{} // closed when no more answers are read
+	requestMu  sync.Mutex  // one request at a time
+	wanted     chan []byte // the buffer for the next answer
+	answered   chan struct{}
+	listenDone chan struct{} // closed when no more answers are read
 
-	writing sync.Mutex // guards bufferLeft and the disks' layers
-	room    int64      // bytes that may still be written
+	diskMu     sync.Mutex // guards bufferLeft and the disks' layers
+	bufferLeft int64      // bytes that may still be written
 }
 
 // Open waits for the origin at the other end to send its Snapshot. Up to bufferBytes can be written to the disks.
 // Closing conn ends the fork.
-func Open(conn io.ReadWriter, room int64) (*Fork, error) {
-	f := &Fork{conn: conn, room: room, wanted: make(chan []byte, 1), answered: make(chan struct{}), deaf: make(chan struct{})}
+func Open(conn io.ReadWriter, bufferBytes int64) (*Fork, error) {
+	f := &Fork{conn: conn, bufferLeft: bufferBytes, wanted: make(chan []byte, 1), answered: make(chan struct{}), listenDone: make(chan struct{})}
 	h, err := f.next()
 	if err != nil {
 		return nil, err
@@ -47,12 +47,12 @@ func Open(conn io.ReadWriter, room int64) (*Fork, error) {
 	if _, err := io.ReadFull(conn, body); err != nil {
 		return nil, ErrOriginGone
 	}
-	if h.Kind != saysMoment || json.Unmarshal(body, &f.Moment) != nil || len(f.Sizes) < firstDisk {
-		return nil, errNonsense
+	if h.Kind != msgSnapshot || json.Unmarshal(body, &f.Snapshot) != nil || len(f.Sizes) < firstDisk {
+		return nil, errInvalidMessage
 	}
 	f.alive, f.end = context.WithCancelCause(context.Background())
 	go func() {
-		defer close(f.deaf)
+		defer close(f.listenDone)
 		f.end(f.listen())
 	}()
 	return f, nil
@@ -69,9 +69,9 @@ func (f *Fork) next() (h header, err error) {
 	switch err := binary.Read(f.conn, binary.LittleEndian, &h); {
 	case err != nil:
 		return h, ErrOriginGone
-	case h.Bytes > saidMax:
-		return h, errNonsense
-	case h.Kind != saysDropped:
+	case h.Bytes > maxMessageBytes:
+		return h, errInvalidMessage
+	case h.Kind != msgDropped:
 		return h, nil
 	}
 	why := make([]byte, h.Bytes)
@@ -92,17 +92,17 @@ func (f *Fork) listen() error {
 		select {
 		case p = <-f.wanted:
 		default:
-			return errNonsense
+			return errInvalidMessage
 		}
 		switch {
-		case h.Kind == saysZeros && h.Bytes == 0:
+		case h.Kind == msgZeros && h.Bytes == 0:
 			clear(p)
-		case h.Kind == saysData && int(h.Bytes) == len(p):
+		case h.Kind == msgData && int(h.Bytes) == len(p):
 			if _, err := io.ReadFull(f.conn, p); err != nil {
 				return ErrOriginGone
 			}
 		default:
-			return errNonsense
+			return errInvalidMessage
 		}
 		f.answered <- struct{}{}
 	}
@@ -110,8 +110,8 @@ func (f *Fork) listen() error {
 
 // read reads from a volume as of the snapshot.
 func (f *Fork) read(volume int, p []byte, off int64) error {
-	f.asking.Lock()
-	defer f.asking.Unlock()
+	f.requestMu.Lock()
+	defer f.requestMu.Unlock()
 	for len(p) > 0 && f.Err() == nil {
 		n := min(len(p), piece)
 		f.wanted <- p[:n]
@@ -119,7 +119,7 @@ func (f *Fork) read(volume int, p []byte, off int64) error {
 		_ = binary.Write(f.conn, binary.LittleEndian, request{uint32(volume), uint32(n), off})
 		select {
 		case <-f.answered:
-		case <-f.deaf:
+		case <-f.listenDone:
 		}
 		p, off = p[n:], off+int64(n)
 	}
@@ -144,7 +144,7 @@ func (m forkedMemory) ReadAt(p []byte, off int64) (int, error) {
 
 // CopyMemory copies the guest's memory into zeroed memory, without touching zero pages. It can be called only once.
 // progress gets the number of bytes copied.
-func (f *Fork) CopyMemory(into []byte, tell func(done int64)) error {
+func (f *Fork) CopyMemory(into []byte, progress func(done int64)) error {
 	if int64(len(into)) != f.Sizes[memoryVolume] {
 		return fmt.Errorf("the replica has %d bytes of memory, and its fork %d", f.Sizes[memoryVolume], len(into))
 	}
@@ -159,7 +159,7 @@ func (f *Fork) CopyMemory(into []byte, tell func(done int64)) error {
 				copy(into[off+at:], page)
 			}
 		}
-		tell(int64(off + len(p)))
+		progress(int64(off + len(p)))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (o *ones) ReadAt(p []byte, _ int64) (int, error) {
 func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *store.Store, room int64) (*Origin, *Fork, *Disk) {
 	here, there := net.Pipe()
 	o := NewOrigin(ctx, there, memory, disks, room)
-	o.Begin(Moment{Epoch: 7}, o.View.Begin())
+	o.Begin(Snapshot{Epoch: 7}, o.View.Begin())
 	over := make(chan error)
 	go func() { over <- o.Serve() }()
 	t.Cleanup(func() {
@@ -102,7 +102,7 @@ func TestAHugeEpochDropsTheFork(t *testing.T) {
 	o, f, _ := pair(t.Context(), t, sized(1<<30), diskOf(t, unit), 1<<30)
 	o.KeepPages(firstPages(1 << 30 / unit))
 	<-f.Done()
-	if kept := 1<<30 - o.room.Load(); f.Err().Error() != errTooBusy.Error() || kept != epochPagesMax*unit {
+	if kept := 1<<30 - o.bufferLeft.Load(); f.Err().Error() != errTooBusy.Error() || kept != maxEpochPages*unit {
 		t.Errorf("%d bytes were kept: %v", kept, f.Err())
 	}
 }

@@ -50,7 +50,7 @@ func (l *layer) put(p []byte, off int64) error {
 }
 
 // overlay copies the units that are present over p, which was read from the volume at off.
-func (l *layer) cover(p []byte, off int64) error {
+func (l *layer) overlay(p []byte, off int64) error {
 	for len(p) > 0 {
 		n := min(unit-off%unit, int64(len(p)))
 		if l.has(off) {

@@ -23,16 +23,16 @@ import (
 const (
 	// maxEpochPages is how many pages are saved for one epoch: as many as the largest has. The next acknowledgement
 	// waits for that work.
-	epochPagesMax = 32768
+	maxEpochPages = 32768
 	// dropNoticeTimeout is how long a fork has to read why it was dropped.
-	farewell = 10 * time.Second
+	dropNoticeTimeout = 10 * time.Second
 )
 
 // Reasons for dropping a fork.
 var (
-	ErrNoRoom  = errors.New("the guest has overwritten more data than the fork's buffer holds: raise --room")
-	errTooBusy = fmt.Errorf("the guest has changed more than %d MiB of its memory in one epoch, and is not made to wait until that is kept", epochPagesMax*unit>>20)
-	errGone    = errors.New("the fork has ended")
+	ErrBufferFull = errors.New("the guest has overwritten more data than the fork's buffer holds: raise --room")
+	errTooBusy    = fmt.Errorf("the guest has changed more than %d MiB of its memory in one epoch, and is not made to wait until that is kept", maxEpochPages*unit>>20)
+	errGone       = errors.New("the fork has ended")
 )
 
 // Conn is the connection to a fork.
@@ -47,19 +47,19 @@ type Origin struct {
 	// View has the disks. It may be closed once the fork needs nothing more from them.
 	View *store.View
 
-	conn    Conn
-	memory  *io.SectionReader
-	kept    *layer       // pages that have been overwritten since the snapshot
-	page    [unit]byte   // buffer of the only goroutine that writes to the memory
-	room    atomic.Int64 // bytes that may still be saved in memory
-	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is saved
-	keeping sync.RWMutex // read-locked while a page is saved, and locked permanently when the layer is closed
+	conn       Conn
+	memory     *io.SectionReader
+	kept       *layer       // pages that have been overwritten since the snapshot
+	page       [unit]byte   // buffer of the only goroutine that writes to the memory
+	bufferLeft atomic.Int64 // bytes that may still be saved in memory
+	copied     atomic.Int64 // the fork has the memory up to this offset, so nothing before it is saved
+	keeping    sync.RWMutex // read-locked while a page is saved, and locked permanently when the layer is closed
 
 	alive context.Context // its cause is why the fork was dropped
 	drop  context.CancelCauseFunc
 
-	begun  atomic.Bool
-	moment chan func() (Moment, error)
+	begun    atomic.Bool
+	snapshot chan func() (Snapshot, error)
 
 	traffic *Traffic // nil if the fork does not follow it
 	tracked bool     // see Track
@@ -67,11 +67,11 @@ type Origin struct {
 
 // NewOrigin prepares a fork of a replica's memory and disks. It saves up to bufferBytes in memory, and drops the fork
 // when ctx ends. The caller must call Serve.
-func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *store.Store, room int64) *Origin {
-	o := &Origin{conn: conn, memory: memory, moment: make(chan func() (Moment, error), 1)}
+func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *store.Store, bufferBytes int64) *Origin {
+	o := &Origin{conn: conn, memory: memory, snapshot: make(chan func() (Snapshot, error), 1)}
 	o.alive, o.drop = context.WithCancelCause(ctx)
-	o.room.Store(room)
-	o.View = disks.NewView(o.alive, store.ViewOptions{Abort: o.drop, Memory: &o.room, Reserve: space.Reserve})
+	o.bufferLeft.Store(bufferBytes)
+	o.View = disks.NewView(o.alive, store.ViewOptions{Abort: o.drop, Memory: &o.bufferLeft, Reserve: space.Reserve})
 	var err error
 	if o.kept, err = newLayer(); err != nil {
 		o.drop(err)
@@ -91,7 +91,7 @@ func (o *Origin) Begun() bool { return o.begun.Load() }
 
 // Begin takes the memory's current content as the snapshot. KeepPages must precede each later write to it. frozen waits
 // until the View has begun at the same point in time. Begin is called once.
-func (o *Origin) Begin(m Moment, frozen func() error) {
+func (o *Origin) Begin(m Snapshot, frozen func() error) {
 	if o.traffic != nil {
 		o.traffic.zero = m.Arrived
 	}
@@ -99,7 +99,7 @@ func (o *Origin) Begin(m Moment, frozen func() error) {
 		o.copied.Store(o.memory.Size())
 	}
 	o.begun.Store(true)
-	o.moment <- func() (Moment, error) { return m, frozen() }
+	o.snapshot <- func() (Snapshot, error) { return m, frozen() }
 }
 
 // ReadsMemory reports whether the fork has yet to copy some of its snapshot's memory. o may be nil.
@@ -118,7 +118,7 @@ func (o *Origin) KeepPages(pages iter.Seq[int]) {
 		if off < o.copied.Load() || o.kept.has(off) {
 			continue
 		}
-		if kept++; kept > epochPagesMax {
+		if kept++; kept > maxEpochPages {
 			o.drop(errTooBusy)
 		}
 		if !o.keep(off) {
@@ -133,8 +133,8 @@ func (o *Origin) keep(off int64) bool {
 		return false
 	}
 	defer o.keeping.RUnlock()
-	if o.room.Add(-unit) < 0 {
-		o.drop(ErrNoRoom)
+	if o.bufferLeft.Add(-unit) < 0 {
+		o.drop(ErrBufferFull)
 	} else if _, err := o.memory.ReadAt(o.page[:], off); err != nil {
 		o.drop(fmt.Errorf("read what is about to be overwritten: %w", err))
 	} else if err := o.kept.put(o.page[:], off); err != nil {
@@ -155,11 +155,11 @@ func (o *Origin) sizes() []int64 {
 // Serve answers the fork until it ends or is dropped, frees everything that was saved, and returns the reason.
 func (o *Origin) Serve() error {
 	defer o.conn.Close()
-	hurried := make(chan struct{})
+	cleanedUp := make(chan struct{})
 	context.AfterFunc(o.alive, func() {
-		defer close(hurried)
+		defer close(cleanedUp)
 		_ = o.conn.SetReadDeadline(time.Unix(1, 0))
-		_ = o.conn.SetWriteDeadline(time.Now().Add(farewell)) // an answer in progress is not cut off
+		_ = o.conn.SetWriteDeadline(time.Now().Add(dropNoticeTimeout)) // an answer in progress is not cut off
 		o.keeping.Lock()
 		if o.kept != nil {
 			o.kept.file.Close()
@@ -167,28 +167,28 @@ func (o *Origin) Serve() error {
 	})
 	o.drop(o.answer())
 	why := context.Cause(o.alive)
-	_ = say(o.conn, saysDropped, []byte(why.Error())) // the fork may be gone
-	<-hurried
+	_ = writeMessage(o.conn, msgDropped, []byte(why.Error())) // the fork may be gone
+	<-cleanedUp
 	return why
 }
 
 func (o *Origin) answer() error {
-	if err := o.greet(); err != nil {
+	if err := o.sendSnapshot(); err != nil {
 		return err
 	}
 	runtime.LockOSThread() // cpuyield measures this thread's run queue delay
 	defer runtime.UnlockOSThread()
-	rest, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, piece)
+	yielder, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, piece)
 	for {
 		var r request
 		if err := binary.Read(o.conn, binary.LittleEndian, &r); err != nil {
 			return errGone
 		}
-		rest.GiveWay()
+		yielder.Yield()
 		var p []byte
 		var err error
 		if o.tracked && r.Volume >= asksSums {
-			p, err = o.answerTracking(r, rest.GiveWay)
+			p, err = o.answerTracking(r, yielder.Yield)
 		} else {
 			p, err = o.read(r, buf)
 		}
@@ -196,9 +196,9 @@ func (o *Origin) answer() error {
 			return err
 		}
 		if blockfile.IsZero(p) {
-			err = say(o.conn, saysZeros, nil)
+			err = writeMessage(o.conn, msgZeros, nil)
 		} else {
-			err = say(o.conn, saysData, p)
+			err = writeMessage(o.conn, msgData, p)
 		}
 		if err != nil {
 			return errGone
@@ -207,18 +207,18 @@ func (o *Origin) answer() error {
 }
 
 // sendSnapshot waits for Begin, and sends the Snapshot to the fork.
-func (o *Origin) greet() error {
+func (o *Origin) sendSnapshot() error {
 	select {
 	case <-o.alive.Done():
 		return o.alive.Err()
-	case moment := <-o.moment:
-		m, err := moment()
+	case snapshot := <-o.snapshot:
+		m, err := snapshot()
 		if err != nil {
 			return fmt.Errorf("bring the disks to epoch %d: %w", m.Epoch, err)
 		}
 		m.Sizes, m.Tracked = o.sizes(), o.tracked
 		body, err := json.Marshal(m)
-		if err == nil && say(o.conn, saysMoment, body) != nil {
+		if err == nil && writeMessage(o.conn, msgSnapshot, body) != nil {
 			return errGone
 		}
 		return err
@@ -240,7 +240,7 @@ func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	if r.Volume != memoryVolume {
 		_, err = o.View.Disks[r.Volume-firstDisk].ReadAt(p, r.Offset)
 	} else if _, err = o.memory.ReadAt(p, r.Offset); err == nil {
-		err = o.kept.cover(p, r.Offset)
+		err = o.kept.overlay(p, r.Offset)
 		o.copied.Add(int64(r.Bytes))
 	}
 	if err != nil {

@@ -54,8 +54,8 @@ func (d *Disk) Sums(segment int64, into *cbt.Sums) error {
 // Extent returns the first range, at or after an offset, that may hold data as of the snapshot. The range is empty if
 // there is none, and never crosses the end of its segment. The fork must be Tracked.
 func (d *Disk) Extent(offset int64) (from, to int64, err error) {
-	d.f.writing.Lock()
-	defer d.f.writing.Unlock()
+	d.f.diskMu.Lock()
+	defer d.f.diskMu.Unlock()
 	for offset < d.Size() {
 		if segment := offset / cbt.SegmentBytes; d.allocation == nil || segment < d.asked || segment > d.allocation.segment() {
 			a := new(allocation)
@@ -63,7 +63,7 @@ func (d *Disk) Extent(offset int64) (from, to int64, err error) {
 				return 0, 0, err
 			}
 			if a.segment() < segment {
-				return 0, 0, errNonsense
+				return 0, 0, errInvalidMessage
 			}
 			d.allocation, d.asked = a, segment
 		}

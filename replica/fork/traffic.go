@@ -27,29 +27,29 @@ const (
 var errBehind = errors.New("the fork has not kept up with the guest's traffic")
 
 // FrameKind is the type of a TrafficRecord.
-type Way uint8
+type FrameKind uint8
 
 const (
-	Received Way = iota // the guest's NIC has received the frame
-	Sent                // the guest has sent it, in an epoch that the replica has
-	Passed              // no frame: an epoch has ended
-	cut                 // nothing follows, and the data gives the reason
+	Received FrameKind = iota // the guest's NIC has received the frame
+	Sent                      // the guest has sent it, in an epoch that the replica has
+	EpochEnd                  // no frame: an epoch has ended
+	cut                       // nothing follows, and the data gives the reason
 )
 
 // TrafficRecord is a frame of the running guest. Records come in the order in which the replica received them, so a
 // sent frame follows all frames that caused it, and precedes all that answer it.
-type Passage struct {
-	Way  Way
-	Card uint8
-	At   time.Duration // since the snapshot, on the replica's clock
-	Data []byte
+type TrafficRecord struct {
+	FrameKind FrameKind
+	NIC       uint8
+	At        time.Duration // since the snapshot, on the replica's clock
+	Data      []byte
 }
 
-type passageHead struct {
-	Way   Way
-	Card  uint8
-	At    time.Duration
-	Bytes uint32
+type recordHeader struct {
+	FrameKind FrameKind
+	NIC       uint8
+	At        time.Duration
+	Bytes     uint32
 }
 
 // Traffic buffers what the running guest receives and sends, for a fork. Adding to it never waits for the fork. A nil
@@ -57,10 +57,10 @@ type passageHead struct {
 type Traffic struct {
 	zero time.Duration // time of the snapshot, on the replica's clock
 
-	mu     sync.Mutex
-	pieces [][]byte // oldest first, each with space for its length
-	over   bool
-	head   []byte
+	mu        sync.Mutex
+	pieces    [][]byte // oldest first, each with space for its length
+	truncated bool
+	head      []byte
 }
 
 // Follow buffers the guest's traffic for the fork. It must be called before the Origin is shared.
@@ -73,7 +73,7 @@ func (o *Origin) Follows() bool {
 	}
 	o.traffic.mu.Lock()
 	defer o.traffic.mu.Unlock()
-	return !o.traffic.over
+	return !o.traffic.truncated
 }
 
 // Traffic returns the buffer for the guest's frames from the snapshot on, or nil if they are not wanted now.
@@ -86,17 +86,17 @@ func (o *Origin) Traffic() *Traffic {
 
 // Add buffers frames that reached the replica at now, on its clock. Sent frames must be all those of one epoch. If the
 // buffer is full, the traffic is cut.
-func (t *Traffic) Add(way Way, frames []checkpoint.Frame, now time.Duration) {
+func (t *Traffic) Add(way FrameKind, frames []checkpoint.Frame, now time.Duration) {
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range frames {
-		t.put(Passage{way, f.NIC, now - t.zero, f.Data})
+		t.put(TrafficRecord{way, f.NIC, now - t.zero, f.Data})
 	}
 	if way == Sent {
-		t.put(Passage{Way: Passed, At: now - t.zero})
+		t.put(TrafficRecord{FrameKind: EpochEnd, At: now - t.zero})
 	}
 }
 
@@ -107,19 +107,19 @@ func (t *Traffic) Cut(why error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.put(Passage{Way: cut, Data: []byte(why.Error())})
+	t.put(TrafficRecord{FrameKind: cut, Data: []byte(why.Error())})
 }
 
-func (t *Traffic) put(p Passage) {
-	if t.over {
+func (t *Traffic) put(p TrafficRecord) {
+	if t.truncated {
 		return
 	}
 	if len(t.pieces)*trafficPiece+len(p.Data) > TrafficBytes {
-		p = Passage{Way: cut, Data: []byte(errBehind.Error())}
+		p = TrafficRecord{FrameKind: cut, Data: []byte(errBehind.Error())}
 	}
-	t.over = p.Way == cut
+	t.truncated = p.FrameKind == cut
 	le := binary.LittleEndian // binary.Append would take longer than everything else
-	t.head = le.AppendUint32(le.AppendUint64(append(t.head[:0], byte(p.Way), p.Card), uint64(p.At)), uint32(len(p.Data)))
+	t.head = le.AppendUint32(le.AppendUint64(append(t.head[:0], byte(p.FrameKind), p.NIC), uint64(p.At)), uint32(len(p.Data)))
 	t.write(t.head)
 	t.write(p.Data)
 }
@@ -151,19 +151,19 @@ func (t *Traffic) take(buf []byte) []byte {
 
 // TrafficRecords returns a function that reads the guest's traffic from an origin that follows it. Each call waits for
 // the next record, whose data is valid until the following call. An error gives the reason why there are no more.
-func (f *Fork) Passages() func() (Passage, error) {
+func (f *Fork) TrafficRecords() func() (TrafficRecord, error) {
 	from, buf := bufio.NewReader(&trafficReader{f: f, buf: make([]byte, trafficPiece)}), make([]byte, checkpoint.MaxFrameBytes)
-	return func() (Passage, error) {
-		var h passageHead
+	return func() (TrafficRecord, error) {
+		var h recordHeader
 		if err := binary.Read(from, binary.LittleEndian, &h); err != nil {
-			return Passage{}, err
+			return TrafficRecord{}, err
 		}
-		if h.Way > cut || int(h.Bytes) > len(buf) {
-			return Passage{}, errNonsense
+		if h.FrameKind > cut || int(h.Bytes) > len(buf) {
+			return TrafficRecord{}, errInvalidMessage
 		}
-		p := Passage{h.Way, h.Card, h.At, buf[:h.Bytes]}
+		p := TrafficRecord{h.FrameKind, h.NIC, h.At, buf[:h.Bytes]}
 		_, err := io.ReadFull(from, p.Data)
-		if err == nil && p.Way == cut {
+		if err == nil && p.FrameKind == cut {
 			err = errors.New(string(p.Data))
 		}
 		return p, err
@@ -183,7 +183,7 @@ func (r *trafficReader) Read(p []byte) (int, error) {
 		}
 		switch n := binary.LittleEndian.Uint32(r.buf); {
 		case n > trafficPiece-countBytes:
-			return 0, errNonsense
+			return 0, errInvalidMessage
 		case n == 0:
 			time.Sleep(trafficPause)
 		default:

@@ -9,7 +9,7 @@ import (
 )
 
 // Snapshot is the state that a fork starts from, apart from memory and disks.
-type Moment struct {
+type Snapshot struct {
 	Epoch   raftstate.Epoch `json:"epoch"`
 	State   []byte          `json:"state"`             // for vmm.Machine.LoadState
 	Arrived time.Duration   `json:"arrived"`           // when the epoch arrived, on the replica's clock
@@ -36,20 +36,20 @@ type header struct{ Kind, Bytes uint32 }
 
 // The kinds of messages, and what follows their header.
 const (
-	saysMoment  = iota + 1 // a Snapshot as JSON; it comes first
-	saysData               // the requested bytes
-	saysZeros              // nothing: the requested bytes are all zero
-	saysDropped            // the reason as text; it may come at any time, and is the last message
+	msgSnapshot = iota + 1 // a Snapshot as JSON; it comes first
+	msgData                // the requested bytes
+	msgZeros               // nothing: the requested bytes are all zero
+	msgDropped             // the reason as text; it may come at any time, and is the last message
 )
 
 const (
 	// piece is the largest read, in bytes.
 	piece = 256 << 10
 	// maxMessageBytes bounds what follows a header. A machine's state takes a few kB per vCPU.
-	saidMax = 64 << 20
+	maxMessageBytes = 64 << 20
 )
 
-func say(w io.Writer, kind uint32, body []byte) error {
+func writeMessage(w io.Writer, kind uint32, body []byte) error {
 	if err := binary.Write(w, binary.LittleEndian, header{kind, uint32(len(body))}); err != nil || len(body) == 0 {
 		return err
 	}

@@ -63,15 +63,15 @@ type Epoch struct {
 
 // Slot is reserved space for one epoch.
 type Slot struct {
-	seg   int
-	off   int64 // within the file
-	size  int64
-	first bool // the first record of its segment
-	undo  plan
-	era   uint64 // the generation in which it was reserved
+	seg        int
+	off        int64 // within the file
+	size       int64
+	first      bool // the first record of its segment
+	previous   position
+	generation uint64 // the generation in which it was reserved
 }
 
-type plan struct {
+type position struct {
 	seg int
 	off int64 // next free byte of the segment, relative to its start
 }
@@ -79,11 +79,11 @@ type plan struct {
 // Journal is an open journal. Reserve, Cancel and Refuse may be called concurrently with the other methods, which must
 // be called from a single goroutine.
 type Journal struct {
-	f       File
-	segSize int64
-	want    int64 // segSize after the next Reset; the file may have been created with another size
+	f           File
+	segSize     int64
+	nextSegSize int64 // segSize after the next Reset; the file may have been created with another size
 
-	found      uint32 // format of the file when it was opened
+	fileFormat uint32 // format of the file when it was opened
 	generation uint64
 	slot       uint64 // number of the newest header slot
 	next       uint64 // number of the next record
@@ -91,15 +91,15 @@ type Journal struct {
 	buf        []byte
 	hash       xxh3.Hasher
 
-	mu      sync.Mutex
-	cond    *sync.Cond
-	plan    plan
-	busy    [segments]bool   // the segment is reserved, or holds records not known to be on the disks
-	last    [segments]uint64 // newest record in the segment
-	open    [segments]int    // reserved and not yet appended or cancelled
-	err     error
-	refusal error // while set, reservations fail with it
-	voiding bool  // a Reset is in progress
+	mu         sync.Mutex
+	cond       *sync.Cond
+	position   position
+	busy       [segments]bool   // the segment is reserved, or holds records not known to be on the disks
+	last       [segments]uint64 // newest record in the segment
+	open       [segments]int    // reserved and not yet appended or cancelled
+	err        error
+	reserveErr error // while set, reservations fail with it
+	resetting  bool  // a Reset is in progress
 }
 
 // Open opens the journal in f, which is size bytes long, and calls replay in order for every complete epoch that may
@@ -108,8 +108,8 @@ func Open(f File, size int64, replay func(Epoch) error) (*Journal, error) {
 	if size < MinBytes {
 		return nil, fmt.Errorf("disk journal of %d bytes: at least %d are needed", size, MinBytes)
 	}
-	j := &Journal{f: f, want: (size - 2*block) / segments &^ (block - 1), next: 1}
-	j.segSize = j.want
+	j := &Journal{f: f, nextSegSize: (size - 2*block) / segments &^ (block - 1), next: 1}
+	j.segSize = j.nextSegSize
 	j.cond = sync.NewCond(&j.mu)
 	if err := j.readHeader(); err != nil {
 		return nil, err
@@ -125,21 +125,21 @@ func Open(f File, size int64, replay func(Epoch) error) (*Journal, error) {
 // Reset durably invalidates all records. Those that are still needed must already be on the disks.
 func (j *Journal) Reset() error {
 	j.mu.Lock()
-	j.voiding = true
+	j.resetting = true
 	j.mu.Unlock()
 	// Write without the lock, so that Reserve can still fail if the disk hangs.
-	err := j.writeHeader(j.generation+1, j.next-1, j.want)
+	err := j.writeHeader(j.generation+1, j.next-1, j.nextSegSize)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.voiding = false
+	j.resetting = false
 	j.cond.Broadcast()
 	if err != nil {
 		return err
 	}
 	j.generation++
 	j.done = j.next - 1
-	j.segSize = j.want
-	j.plan = plan{}
+	j.segSize = j.nextSegSize
+	j.position = position{}
 	j.busy, j.last, j.open = [segments]bool{}, [segments]uint64{}, [segments]int{}
 	return nil
 }
@@ -158,29 +158,29 @@ func Size(writes []checkpoint.DiskWrite) int64 {
 func (j *Journal) Reserve(size int64) (Slot, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := cmp.Or(j.err, j.refusal); err != nil {
+	if err := cmp.Or(j.err, j.reserveErr); err != nil {
 		return Slot{}, err
 	}
 	if size > j.segSize-block {
 		return Slot{}, fmt.Errorf("%w: %d bytes of at most %d (set journal_bytes higher)", ErrTooLarge, size, j.segSize-block)
 	}
-	p := j.plan
-	if j.voiding {
+	p := j.position
+	if j.resetting {
 		return Slot{}, ErrFull
 	}
 	if p.off+size > j.segSize {
-		p = plan{seg: (p.seg + 1) % segments}
+		p = position{seg: (p.seg + 1) % segments}
 		if j.busy[p.seg] {
 			return Slot{}, ErrFull
 		}
 	}
-	s := Slot{seg: p.seg, size: size, undo: j.plan, era: j.generation}
+	s := Slot{seg: p.seg, size: size, previous: j.position, generation: j.generation}
 	if p.off == 0 {
 		s.first, p.off = true, block
 	}
 	s.off = j.start(p.seg) + p.off
 	p.off += size
-	j.plan = p
+	j.position = p
 	j.busy[p.seg] = true
 	j.open[p.seg]++
 	return s, nil
@@ -190,10 +190,10 @@ func (j *Journal) Reserve(size int64) (Slot, error) {
 func (j *Journal) Cancel(s Slot) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if s.era != j.generation {
+	if s.generation != j.generation {
 		return
 	}
-	j.plan = s.undo
+	j.position = s.previous
 	j.open[s.seg]--
 	if s.first {
 		j.busy[s.seg] = false
@@ -205,17 +205,17 @@ func (j *Journal) Cancel(s Slot) {
 func (j *Journal) WaitFree(size int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for j.err == nil && j.refusal == nil && (j.voiding || j.plan.off+size > j.segSize && j.busy[(j.plan.seg+1)%segments]) {
+	for j.err == nil && j.reserveErr == nil && (j.resetting || j.position.off+size > j.segSize && j.busy[(j.position.seg+1)%segments]) {
 		j.cond.Wait()
 	}
-	return cmp.Or(j.err, j.refusal)
+	return cmp.Or(j.err, j.reserveErr)
 }
 
 // Refuse makes every waiting and later Reserve return err, until it is called with nil.
 func (j *Journal) Refuse(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.refusal = err
+	j.reserveErr = err
 	j.cond.Broadcast()
 }
 
@@ -234,7 +234,7 @@ func (j *Journal) Append(s Slot, e Epoch) (uint64, error) {
 	if Size(e.Writes) != s.size {
 		return 0, fmt.Errorf("epoch %d takes %d bytes of the disk journal, %d were reserved", e.Number, Size(e.Writes), s.size)
 	}
-	if s.era != j.generation {
+	if s.generation != j.generation {
 		return 0, fmt.Errorf("epoch %d was reserved in a disk journal that has been made void since", e.Number)
 	}
 	if s.first {
@@ -267,7 +267,7 @@ func (j *Journal) Sync() error {
 // and will receive no more.
 func (j *Journal) Done(n uint64) error {
 	j.mu.Lock()
-	free := j.frees(n)
+	free := j.freeableSegment(n)
 	var last uint64
 	if free >= 0 {
 		last = j.last[free]
@@ -286,7 +286,7 @@ func (j *Journal) Done(n uint64) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.frees(n) == free { // otherwise a cancelled reservation has made it the current segment again
+	if j.freeableSegment(n) == free { // otherwise a cancelled reservation has made it the current segment again
 		j.busy[free] = false
 		j.cond.Broadcast()
 	}
@@ -297,13 +297,13 @@ func (j *Journal) Done(n uint64) error {
 func (j *Journal) Frees(n uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.frees(n) >= 0
+	return j.freeableSegment(n) >= 0
 }
 
-// frees returns the segment that Done(n) would free, or -1. The caller must hold j.mu.
-func (j *Journal) frees(n uint64) int {
+// freeableSegment returns the segment that Done(n) would free, or -1. The caller must hold j.mu.
+func (j *Journal) freeableSegment(n uint64) int {
 	for i := range j.busy {
-		if i != j.plan.seg && j.busy[i] && j.open[i] == 0 && j.last[i] <= n {
+		if i != j.position.seg && j.busy[i] && j.open[i] == 0 && j.last[i] <= n {
 			return i
 		}
 	}
@@ -328,9 +328,9 @@ func (j *Journal) encode(e Epoch) {
 		j.buf = le.AppendUint64(j.buf, uint64(w.Offset))
 		j.buf = le.AppendUint64(j.buf, uint64(w.Len()))
 		_, _ = j.hash.Write(j.buf[len(j.buf)-writeHeader:])
-		for piece := range slices.Chunk(w.Data, 16*block) { // hashed while it is in the CPU's cache
-			j.buf = j.buf[:len(j.buf)+bulkcopy.Copy(j.buf[len(j.buf):size], piece)]
-			_, _ = j.hash.Write(piece)
+		for chunk := range slices.Chunk(w.Data, 16*block) { // hashed while it is in the CPU's cache
+			j.buf = j.buf[:len(j.buf)+bulkcopy.Copy(j.buf[len(j.buf):size], chunk)]
+			_, _ = j.hash.Write(chunk)
 		}
 	}
 	h, body := j.buf[:recHeader], j.buf[recHeader:]

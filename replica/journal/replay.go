@@ -31,7 +31,7 @@ func (j *Journal) readHeader() error {
 			return fmt.Errorf("disk journal has format %d, this program reads up to %d: upgrade this host first", v, format)
 		}
 		if s := le.Uint64(b[8:]); !found || s > j.slot {
-			found, j.slot, j.found = true, s, v
+			found, j.slot, j.fileFormat = true, s, v
 			j.generation, j.done = le.Uint64(b[16:]), le.Uint64(b[24:])
 			j.segSize = int64(le.Uint64(b[32:]))
 		}
@@ -102,7 +102,7 @@ func (j *Journal) replaySegment(start int64, number uint64, apply func(Epoch) er
 			}
 			e := Epoch{Term: raftstate.Term(le.Uint64(h[24:])), Number: raftstate.Epoch(le.Uint64(h[32:]))}
 			var ok bool
-			if e.Writes, ok = parseWrites(body, int(le.Uint32(h[4:])), j.found); !ok {
+			if e.Writes, ok = parseWrites(body, int(le.Uint32(h[4:])), j.fileFormat); !ok {
 				return 0, fmt.Errorf("epoch %d in the disk journal has a good checksum and can't be parsed: it was written by another program", e.Number)
 			}
 			if err := apply(e); err != nil {

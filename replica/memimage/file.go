@@ -17,7 +17,7 @@ func WriteFile(path string, key encryption.PublicKey, h Header, ram io.ReaderAt,
 	if err != nil {
 		return 0, err
 	}
-	w := &durable.Steady{File: f}
+	w := &durable.SyncingWriter{File: f}
 	if err = key.Write(w, func(w io.Writer) error { return Write(w, h, ram, progress) }); err == nil {
 		err = f.Sync()
 	}
@@ -32,7 +32,7 @@ func WriteFile(path string, key encryption.PublicKey, h Header, ram io.ReaderAt,
 }
 
 // ReadFile is like Read, for a file that may be encrypted. fileKey comes from encryption.Keys.FileKey.
-func ReadFile(f *os.File, fileKey []byte, want Moment, ram []byte, progress Progress) (Header, error) {
+func ReadFile(f *os.File, fileKey []byte, want Identity, ram []byte, progress Progress) (Header, error) {
 	if !encryption.IsEncrypted(f) {
 		return Read(f, want, ram, progress)
 	}

@@ -51,7 +51,7 @@ var le = binary.LittleEndian
 
 // Identity identifies a suspension of a guest and the disks that its memory must be resumed with. A snapshot's Identity
 // has no term and identifies only the read-only disks, because the others are copies.
-type Moment struct {
+type Identity struct {
 	Guest       string         `json:"guest"`
 	Term        raftstate.Term `json:"term"`
 	MemoryBytes uint64         `json:"memory_bytes"`
@@ -61,7 +61,7 @@ type Moment struct {
 
 // AsSnapshot returns the Identity that a snapshot's image must have in order to be resumed at m. restored holds the
 // stamps that the disks had when they were restored from the snapshot.
-func (m Moment) AsSnapshot(restored []string) Moment {
+func (m Identity) AsSnapshot(restored []string) Identity {
 	m.Term, m.Disks = 0, slices.Clone(m.Disks)
 	for i, stamp := range m.Disks {
 		if i < len(restored) && restored[i] == stamp {
@@ -73,7 +73,7 @@ func (m Moment) AsSnapshot(restored []string) Moment {
 
 // Header is an image's metadata.
 type Header struct {
-	Moment
+	Identity
 	// Stood is when the machine state was captured, on the clock of the host that holds the image.
 	Stood time.Time `json:"stood"`
 	State []byte    `json:"-"` // for vmm.Machine.LoadState
@@ -110,33 +110,33 @@ func Write(to io.Writer, h Header, ram io.ReaderAt, progress Progress) (err erro
 	if err := writePages(w, ram, h.MemoryBytes, progress); err != nil {
 		return err
 	}
-	all := sum.Sum128().Bytes()
-	_, err = packed.Write(all[:])
+	digest := sum.Sum128().Bytes()
+	_, err = packed.Write(digest[:])
 	return err
 }
 
 func writePages(w io.Writer, ram io.ReaderAt, size uint64, progress Progress) error {
 	buf := make([]byte, runPages*memory.PageSize)
 	for at := uint64(0); at < size; {
-		piece := buf[:min(uint64(len(buf)), size-at)]
-		if _, err := ram.ReadAt(piece, int64(at)); err != nil {
+		chunk := buf[:min(uint64(len(buf)), size-at)]
+		if _, err := ram.ReadAt(chunk, int64(at)); err != nil {
 			return err
 		}
-		for len(piece) > 0 {
+		for len(chunk) > 0 {
 			used := 0
-			for used < len(piece) && !blockfile.IsZero(piece[used:][:memory.PageSize]) {
+			for used < len(chunk) && !blockfile.IsZero(chunk[used:][:memory.PageSize]) {
 				used += memory.PageSize
 			}
 			if used > 0 {
 				if _, err := w.Write(le.AppendUint32(le.AppendUint32(nil, uint32(at/memory.PageSize)), uint32(used/memory.PageSize))); err != nil {
 					return err
 				}
-				if _, err := w.Write(piece[:used]); err != nil {
+				if _, err := w.Write(chunk[:used]); err != nil {
 					return err
 				}
 			}
 			done := max(used, memory.PageSize)
-			piece, at = piece[done:], at+uint64(done)
+			chunk, at = chunk[done:], at+uint64(done)
 		}
 		if err := progress(at); err != nil {
 			return err
@@ -148,13 +148,13 @@ func writePages(w io.Writer, ram io.ReaderAt, size uint64, progress Progress) er
 
 // Read loads an image into ram, which must be zeroed. The image must match want. After an error the content of ram is
 // undefined.
-func Read(from io.Reader, want Moment, ram []byte, progress Progress) (h Header, err error) {
-	var lead [len(magic) + 4]byte
-	if _, err := io.ReadFull(from, lead[:]); err != nil {
+func Read(from io.Reader, want Identity, ram []byte, progress Progress) (h Header, err error) {
+	var prefix [len(magic) + 4]byte
+	if _, err := io.ReadFull(from, prefix[:]); err != nil {
 		return h, damaged(err)
 	}
-	switch v := le.Uint32(lead[len(magic):]); {
-	case string(lead[:len(magic)]) != magic:
+	switch v := le.Uint32(prefix[len(magic):]); {
+	case string(prefix[:len(magic)]) != magic:
 		return h, damaged(errors.New("it does not begin as an image does"))
 	case v == version+1: // any other number indicates corruption
 		return h, fmt.Errorf("the saved memory has format %d, and this program reads %d: install the version that has suspended the guest", v, version)
@@ -173,15 +173,15 @@ func Read(from io.Reader, want Moment, ram []byte, progress Progress) (h Header,
 	if err != nil {
 		return h, damaged(err)
 	}
-	if why := h.differs(want); why != "" {
+	if why := h.mismatch(want); why != "" {
 		return h, fmt.Errorf("%w: %s", ErrUnusable, why)
 	}
 	if err := readPages(r, ram, progress); err != nil {
 		return h, err
 	}
-	all := sum.Sum128().Bytes()
-	rest, err := io.ReadAll(io.LimitReader(packed, int64(len(all))+1))
-	if err == nil && !bytes.Equal(rest, all[:]) {
+	digest := sum.Sum128().Bytes()
+	rest, err := io.ReadAll(io.LimitReader(packed, int64(len(digest))+1))
+	if err == nil && !bytes.Equal(rest, digest[:]) {
 		err = errors.New("its checksum is wrong")
 	}
 	if err != nil {
@@ -190,13 +190,13 @@ func Read(from io.Reader, want Moment, ram []byte, progress Progress) (h Header,
 	return h, nil
 }
 
-func readPart(r io.Reader, most uint32) ([]byte, error) {
+func readPart(r io.Reader, limit uint32) ([]byte, error) {
 	var n uint32
 	if err := binary.Read(r, le, &n); err != nil {
 		return nil, err
 	}
-	if n > most {
-		return nil, fmt.Errorf("a part of it has %d bytes, and at most %d are possible", n, most)
+	if n > limit {
+		return nil, fmt.Errorf("a part of it has %d bytes, and at most %d are possible", n, limit)
 	}
 	part := make([]byte, n)
 	_, err := io.ReadFull(r, part)
@@ -226,8 +226,8 @@ func readPages(r io.Reader, ram []byte, progress Progress) error {
 	}
 }
 
-// differs describes how m differs from want, or returns "" if they match.
-func (m Moment) differs(want Moment) string {
+// mismatch describes how m differs from want, or returns "" if they match.
+func (m Identity) mismatch(want Identity) string {
 	switch {
 	case m.Guest != want.Guest || m.Term != want.Term:
 		return fmt.Sprintf("it is that of guest %.63q in term %d", m.Guest, m.Term)

@@ -20,8 +20,8 @@ import (
 const testBytes = 1024 * memory.PageSize
 
 var header = Header{
-	Moment: Moment{Guest: "ehr", Term: 7, MemoryBytes: testBytes, Disks: []string{"as it was"}},
-	Stood:  time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC), State: []byte("vCPUs and devices"),
+	Identity: Identity{Guest: "ehr", Term: 7, MemoryBytes: testBytes, Disks: []string{"as it was"}},
+	Stood:    time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC), State: []byte("vCPUs and devices"),
 }
 
 func goOn(uint64) error { return nil }
@@ -60,7 +60,7 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 	}
 	b, _ := os.ReadFile(path)
 	got := make([]byte, testBytes)
-	h, err := Read(bytes.NewReader(b), header.Moment, got, goOn)
+	h, err := Read(bytes.NewReader(b), header.Identity, got, goOn)
 	if err != nil || !bytes.Equal(got, ram.Bytes()) || !bytes.Equal(h.State, header.State) || !h.Stood.Equal(header.Stood) {
 		t.Fatalf("%+v, %v; the memory is the same: %t", h, err, bytes.Equal(got, ram.Bytes()))
 	}
@@ -82,7 +82,7 @@ func TestEveryCutAndEveryWrongByteIsNoticed(t *testing.T) {
 		t.Helper()
 		clear(got[:4*memory.PageSize])
 		// A compressed block can say the same in other words.
-		if _, err := Read(bytes.NewReader(b), header.Moment, got, goOn); !errors.Is(err, ErrUnusable) && (err != nil || what != "wrong" || !bytes.Equal(got, ram.Bytes())) {
+		if _, err := Read(bytes.NewReader(b), header.Identity, got, goOn); !errors.Is(err, ErrUnusable) && (err != nil || what != "wrong" || !bytes.Equal(got, ram.Bytes())) {
 			t.Fatalf("%s at byte %d of %d: %v", what, at, len(whole), err)
 		}
 	}
@@ -110,28 +110,28 @@ func TestExchangedBlocksAreNoticed(t *testing.T) {
 	}
 	blocks[2], blocks[3] = blocks[3], blocks[2]
 	wrong := append(bytes.Clone(whole[:len(magic)+4]), bytes.Join(blocks, nil)...)
-	if _, err := Read(bytes.NewReader(wrong), header.Moment, make([]byte, testBytes), goOn); !errors.Is(err, ErrUnusable) {
+	if _, err := Read(bytes.NewReader(wrong), header.Identity, make([]byte, testBytes), goOn); !errors.Is(err, ErrUnusable) {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestOnlyItsOwnMomentIsResumed(t *testing.T) {
 	whole := image(t, used(t))
-	for says, change := range map[string]func(*Moment){
-		`guest "ehr" in term 7`: func(m *Moment) { m.Term = 9 },
-		`guest "ehr"`:           func(m *Moment) { m.Guest = "pacs" },
-		"4194304 bytes":         func(m *Moment) { m.MemoryBytes *= 2 },
-		"1 disks":               func(m *Moment) { m.Disks = nil },
-		"disk 0 was changed":    func(m *Moment) { m.Disks = []string{"imported"} },
+	for says, change := range map[string]func(*Identity){
+		`guest "ehr" in term 7`: func(m *Identity) { m.Term = 9 },
+		`guest "ehr"`:           func(m *Identity) { m.Guest = "pacs" },
+		"4194304 bytes":         func(m *Identity) { m.MemoryBytes *= 2 },
+		"1 disks":               func(m *Identity) { m.Disks = nil },
+		"disk 0 was changed":    func(m *Identity) { m.Disks = []string{"imported"} },
 	} {
-		want := header.Moment
+		want := header.Identity
 		change(&want)
 		if _, err := Read(bytes.NewReader(whole), want, make([]byte, testBytes), goOn); !errors.Is(err, ErrUnusable) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", says, err)
 		}
 	}
 	whole[len(magic)]++
-	if _, err := Read(bytes.NewReader(whole), header.Moment, nil, goOn); err == nil || errors.Is(err, ErrUnusable) {
+	if _, err := Read(bytes.NewReader(whole), header.Identity, nil, goOn); err == nil || errors.Is(err, ErrUnusable) {
 		t.Errorf("the image of the next version is of use to that one: %v", err)
 	}
 }
@@ -144,7 +144,7 @@ func TestTheImageOfASnapshotFitsItsRestoredDisksAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	for says, disks := range map[string][]string{"<nil>": {"restored", "read-only"}, "disk 0 was changed": {"imported", "read-only"}, "disk 1 was changed": {"restored", "another"}} {
-		now := header.Moment
+		now := header.Identity
 		now.Disks = disks
 		if _, err := Read(bytes.NewReader(whole.Bytes()), now.AsSnapshot([]string{"restored", ""}), make([]byte, testBytes), goOn); !strings.Contains(fmt.Sprint(err), says) {
 			t.Errorf("%v: %v", disks, err)
@@ -177,7 +177,7 @@ func FuzzRead(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, file := range [][]byte{b, packed.Bytes()} {
-			if h, err := Read(bytes.NewReader(file), header.Moment, got, goOn); err == nil && !bytes.Equal(h.State, header.State) {
+			if h, err := Read(bytes.NewReader(file), header.Identity, got, goOn); err == nil && !bytes.Equal(h.State, header.State) {
 				t.Fatalf("another image has the right checksum: %+v", h)
 			}
 		}

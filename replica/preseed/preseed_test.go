@@ -116,10 +116,10 @@ func connect(a, c *host) *copying {
 	go func() {
 		defer far.Close()
 		r, w := checkpoint.NewReader(far, nil, checkpoint.DefaultLimits()), checkpoint.NewWriter(far)
-		m, err := next[*checkpoint.Ahead](r)
-		var to *store.Ahead
+		m, err := readMessage[*checkpoint.Preseed](r)
+		var to *store.Preseed
 		if err == nil {
-			to, err = c.BeginAhead(m.Term)
+			to, err = c.BeginPreseed(m.Term)
 		}
 		if err == nil {
 			err = w.Write(&checkpoint.Welcome{})
@@ -308,7 +308,7 @@ func TestNoRoom(t *testing.T) {
 	c.must(c.Disks()[0].Inject(ipc.DiskFault{Kind: ipc.DiskFull, Seconds: 60}))
 	x := connect(a, c)
 	_, err := x.Round()
-	if there := x.end(); err == nil || !errors.Is(there, store.ErrNoRoom) || c.Err() != nil || trusted(a, c) != 0 {
+	if there := x.end(); err == nil || !errors.Is(there, store.ErrNoSpace) || c.Err() != nil || trusted(a, c) != 0 {
 		t.Errorf("here %v, there %v, and its store %v", err, there, c.Err())
 	}
 }
@@ -371,13 +371,13 @@ func TestALateCopyChangesNothing(t *testing.T) {
 		"a synchronization": func(c *host) error { return c.BeginResync(4) },
 		"a start":           func(c *host) error { _, err := c.Mark(); return err },
 		"a primary":         func(c *host) error { return c.Flush() },
-		"a newer copy":      func(c *host) error { _, err := c.BeginAhead(3); return err },
+		"a newer copy":      func(c *host) error { _, err := c.BeginPreseed(3); return err },
 	} {
 		c := newHost(t, region)
-		late, err := c.BeginAhead(3)
+		late, err := c.BeginPreseed(3)
 		c.must(errors.Join(err, take(c)))
 		wrote, took := late.Write(checkpoint.DiskWrite{Data: []byte("late")}), late.TakeBase(checkpoint.BaseID{1})
-		if !errors.Is(wrote, store.ErrTaken) || !errors.Is(took, store.ErrTaken) || c.content(0)[0] != 0 || !c.Base().IsZero() || c.Err() != nil {
+		if !errors.Is(wrote, store.ErrClaimed) || !errors.Is(took, store.ErrClaimed) || c.content(0)[0] != 0 || !c.Base().IsZero() || c.Err() != nil {
 			t.Errorf("after %s: %v, %v, %v", name, wrote, took, c.Err())
 		}
 	}
@@ -390,7 +390,7 @@ func TestReady(t *testing.T) {
 		before, left int64
 		want         bool
 	}{
-		{1, 0, little, true}, {1, 0, gib, false}, {2, 8 * gib, gib, false}, {2, gib, gib, true}, {3, gib, 2 * gib, true}, {enoughRounds, 8 * gib, gib, true},
+		{1, 0, smallRemainder, true}, {1, 0, gib, false}, {2, 8 * gib, gib, false}, {2, gib, gib, true}, {3, gib, 2 * gib, true}, {maxRounds, 8 * gib, gib, true},
 	} {
 		if Ready(c.round, c.before, c.left) != c.want {
 			t.Errorf("%+v", c)

@@ -10,28 +10,28 @@ import (
 
 // Receive runs the third host's side of the protocol, after its Welcome. It returns the error that made the connection
 // unusable. closeConn must close the connection.
-func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoint.Writer, hangUp func()) error {
-	giveWay, end := cpuyield.Begin()
+func Receive(s *store.Store, target *store.Preseed, r *checkpoint.Reader, w *checkpoint.Writer, closeConn func()) error {
+	yield, end := cpuyield.Begin()
 	defer end()
 	for {
 		if err := w.Write(&checkpoint.DiskBase{Base: s.Base()}); err != nil {
 			return err
 		}
-		there, err := next[*checkpoint.DiskChanges](r)
+		remote, err := readMessage[*checkpoint.DiskChanges](r)
 		if err != nil {
 			return err
 		}
-		told := make(chan error, 1)
+		digestErr := make(chan error, 1)
 		go func() {
-			err := s.Digests(there, func(m *checkpoint.DiskDigests) error { return w.Write(m) })
-			if told <- err; err != nil {
-				hangUp()
+			err := s.Digests(remote, func(m *checkpoint.DiskDigests) error { return w.Write(m) })
+			if digestErr <- err; err != nil {
+				closeConn()
 			}
 		}()
-		base, err := write(to, r, giveWay)
+		base, err := receiveRound(target, r, yield)
 		if err != nil {
 			select {
-			case first := <-told:
+			case first := <-digestErr:
 				if first != nil {
 					return first
 				}
@@ -39,17 +39,17 @@ func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoin
 			}
 			return err
 		}
-		if err := <-told; err != nil {
+		if err := <-digestErr; err != nil {
 			return err
 		}
-		if err := to.TakeBase(base); err != nil {
+		if err := target.TakeBase(base); err != nil {
 			return err
 		}
 	}
 }
 
-// write stores the data of one round and returns the base that ends the round.
-func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoint.BaseID, err error) {
+// receiveRound stores the data of one round and returns the base that ends the round.
+func receiveRound(target *store.Preseed, r *checkpoint.Reader, yield func()) (base checkpoint.BaseID, err error) {
 	for {
 		m, err := r.Next()
 		if err != nil {
@@ -57,10 +57,10 @@ func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoi
 		}
 		switch m := m.(type) {
 		case *checkpoint.DiskData:
-			if err := to.Write(m.DiskWrite); err != nil {
+			if err := target.Write(m.DiskWrite); err != nil {
 				return base, err
 			}
-			giveWay()
+			yield()
 		case *checkpoint.DiskBase:
 			return m.Base, nil
 		default:
@@ -69,15 +69,15 @@ func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoi
 	}
 }
 
-// next reads a message, which must be of type M.
-func next[M checkpoint.Message](r *checkpoint.Reader) (due M, err error) {
+// readMessage reads a message, which must be of type M.
+func readMessage[M checkpoint.Message](r *checkpoint.Reader) (msg M, err error) {
 	m, err := r.Next()
 	if err != nil {
-		return due, err
+		return msg, err
 	}
-	due, ok := m.(M)
+	msg, ok := m.(M)
 	if !ok {
-		return due, fmt.Errorf("%w: a %T where a %T is due", checkpoint.ErrCorrupt, m, due)
+		return msg, fmt.Errorf("%w: a %T where a %T is due", checkpoint.ErrCorrupt, m, msg)
 	}
-	return due, nil
+	return msg, nil
 }

@@ -21,12 +21,12 @@ const runBytes = checkpoint.MaxDataBytes / 4
 
 // Sender is the primary's side of the protocol. It must not be used after an error.
 type Sender struct {
-	s     *store.Store
-	r     *checkpoint.Reader
-	w     *checkpoint.Writer
-	sizes []uint64
-	base  checkpoint.BaseID // base of the other host's record
-	tell  func(passed, sent int64) error
+	s        *store.Store
+	r        *checkpoint.Reader
+	w        *checkpoint.Writer
+	sizes    []uint64
+	base     checkpoint.BaseID // base of the other host's record
+	progress func(processed, sent int64) error
 
 	chunk []byte
 	run   checkpoint.DiskData // adjacent differing chunks that have not been sent yet
@@ -35,27 +35,27 @@ type Sender struct {
 // Open asks the other host to accept pre-seeding. It fills in the local disk sizes in hello. progress is called after
 // each piece of work with the numbers of disk bytes processed and sent since the previous call. It may block, and an
 // error from it ends the round.
-func Open(s *store.Store, conn io.ReadWriter, hello checkpoint.Hello, tell func(passed, sent int64) error) (*Sender, error) {
+func Open(s *store.Store, conn io.ReadWriter, hello checkpoint.Hello, progress func(processed, sent int64) error) (*Sender, error) {
 	hello.Version, hello.DiskSizes = checkpoint.Version, s.Sizes()
 	x := &Sender{
-		s: s, r: checkpoint.NewReader(conn, nil, checkpoint.DefaultLimits()), w: checkpoint.NewWriter(conn), sizes: hello.DiskSizes, tell: tell,
+		s: s, r: checkpoint.NewReader(conn, nil, checkpoint.DefaultLimits()), w: checkpoint.NewWriter(conn), sizes: hello.DiskSizes, progress: progress,
 		chunk: make([]byte, store.ChunkBytes),
 	}
-	if err := x.w.Write(&checkpoint.Ahead{Hello: hello}); err != nil {
+	if err := x.w.Write(&checkpoint.Preseed{Hello: hello}); err != nil {
 		return nil, err
 	}
-	welcome, err := next[*checkpoint.Welcome](x.r)
+	welcome, err := readMessage[*checkpoint.Welcome](x.r)
 	if err != nil {
 		return nil, err
 	}
 	if welcome.Refused != "" {
 		return nil, fmt.Errorf("%s refuses: %s", hello.Replica.Host, welcome.Refused)
 	}
-	return x, x.hearBase()
+	return x, x.readBase()
 }
 
-func (x *Sender) hearBase() error {
-	m, err := next[*checkpoint.DiskBase](x.r)
+func (x *Sender) readBase() error {
+	m, err := readMessage[*checkpoint.DiskBase](x.r)
 	if err == nil {
 		x.base = m.Base
 	}
@@ -65,7 +65,7 @@ func (x *Sender) hearBase() error {
 // Round durably brings the other host's copy up to date as of the start of the round. It returns the size in bytes of
 // the regions written since then.
 func (x *Sender) Round() (left int64, err error) {
-	base, sizes := x.s.Note(x.base)
+	base, sizes := x.s.BeginChangeSet(x.base)
 	if !slices.Equal(sizes, x.sizes) {
 		return 0, ErrChanged
 	}
@@ -90,55 +90,55 @@ func (x *Sender) Round() (left int64, err error) {
 	if err := x.w.Write(&checkpoint.DiskBase{Base: base}); err != nil {
 		return 0, err
 	}
-	if err := x.hearBase(); err != nil {
+	if err := x.readBase(); err != nil {
 		return 0, err
 	}
-	left, noted := x.s.Noted(x.base)
-	if !noted {
+	left, tracked := x.s.ChangedBytes(x.base)
+	if !tracked {
 		return 0, ErrChanged
 	}
 	return left, nil
 }
 
 // compareDisk processes the other host's digests of a disk. They must cover every region written on this host.
-func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.DiskChanges) error {
+func (x *Sender) compareDisk(disk uint8, d *store.Disk, written *checkpoint.DiskChanges) error {
 	const chunk = store.ChunkBytes
-	size := int64(x.sizes[number])
+	size := int64(x.sizes[disk])
 	chunks := uint64(size+chunk-1) / chunk
-	for due := uint64(0); ; {
-		m, err := next[*checkpoint.DiskDigests](x.r)
+	for expected := uint64(0); ; {
+		m, err := readMessage[*checkpoint.DiskDigests](x.r)
 		if err != nil {
 			return err
 		}
 		end := m.First + m.Zeros + uint64(len(m.Digests))
-		if m.Disk != number || m.ChunkBytes != chunk || m.First < due || m.First > chunks || m.Zeros > chunks || end > chunks || m.Last != (end == chunks) {
-			return fmt.Errorf("%w: digests of disk %d from chunk %d to %d, where chunk %d of disk %d is due", checkpoint.ErrCorrupt, m.Disk, m.First, end, due, number)
+		if m.Disk != disk || m.ChunkBytes != chunk || m.First < expected || m.First > chunks || m.Zeros > chunks || end > chunks || m.Last != (end == chunks) {
+			return fmt.Errorf("%w: digests of disk %d from chunk %d to %d, where chunk %d of disk %d is due", checkpoint.ErrCorrupt, m.Disk, m.First, end, expected, disk)
 		}
 		at := min(int64(m.First)*chunk, size)
-		if from := int64(due) * chunk; at > from {
-			if touches(written, int(number), from, at) {
-				return fmt.Errorf("%w: no digests of disk %d from byte %d to %d, and this host may have written there", checkpoint.ErrCorrupt, number, from, at)
+		if from := int64(expected) * chunk; at > from {
+			if touches(written, int(disk), from, at) {
+				return fmt.Errorf("%w: no digests of disk %d from byte %d to %d, and this host may have written there", checkpoint.ErrCorrupt, disk, from, at)
 			}
-			if err := x.tell(at-from, 0); err != nil {
+			if err := x.progress(at-from, 0); err != nil {
 				return err
 			}
 		}
 		for zeros := min(at+int64(m.Zeros)*chunk, size); at < zeros; {
 			if data := min(d.NextData(at), zeros) / chunk * chunk; data > at { // a range that is a hole here too need not be read
-				err, at = x.tell(data-at, 0), data
+				err, at = x.progress(data-at, 0), data
 			} else {
-				err, at = x.compare(number, d, at, nil), at+chunk
+				err, at = x.compare(disk, d, at, nil), at+chunk
 			}
 			if err != nil {
 				return err
 			}
 		}
 		for i := range m.Digests {
-			if err := x.compare(number, d, at+int64(i)*chunk, &m.Digests[i]); err != nil {
+			if err := x.compare(disk, d, at+int64(i)*chunk, &m.Digests[i]); err != nil {
 				return err
 			}
 		}
-		if due = end; m.Last {
+		if expected = end; m.Last {
 			return x.flush()
 		}
 	}
@@ -150,21 +150,21 @@ func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
 }
 
 // compare queues a chunk for sending unless it matches remote, the other host's digest. A nil digest stands for zeros.
-func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoint.Digest) error {
-	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[number])-at)]
-	x.s.Verify(int(number), at) // while the current replica can still repair it
+func (x *Sender) compare(disk uint8, d *store.Disk, at int64, remote *checkpoint.Digest) error {
+	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[disk])-at)]
+	x.s.Verify(int(disk), at) // while the current replica can still repair it
 	if n, err := d.ReadAt(b, at); n < len(b) {
-		return fmt.Errorf("read disk %d at %d: %w", number, at, err)
+		return fmt.Errorf("read disk %d at %d: %w", disk, at, err)
 	}
-	if err := x.tell(int64(len(b)), 0); err != nil {
+	if err := x.progress(int64(len(b)), 0); err != nil {
 		return err
 	}
 	zero := blockfile.IsZero(b)
 	switch {
-	case there == nil && zero, there != nil && xxh3.Hash128(b).Bytes() == *there:
+	case remote == nil && zero, remote != nil && xxh3.Hash128(b).Bytes() == *remote:
 		return nil
 	case d.ReadOnly:
-		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", number, at)
+		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", disk, at)
 	}
 	run := &x.run
 	if n := run.Len(); n > 0 && (run.Offset+n != at || zero != (run.Zeros > 0) || n+int64(len(b)) > runBytes) {
@@ -173,7 +173,7 @@ func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoin
 		}
 	}
 	if run.Len() == 0 {
-		run.Disk, run.Offset = number, at
+		run.Disk, run.Offset = disk, at
 	}
 	if zero {
 		run.Zeros += int64(len(b))
@@ -192,18 +192,18 @@ func (x *Sender) flush() error {
 	}
 	sent := int64(len(x.run.Data))
 	x.run.Data, x.run.Zeros = x.run.Data[:0], 0
-	return x.tell(0, sent)
+	return x.progress(0, sent)
 }
 
 const (
-	// little is the number of bytes that can be compared in the time it takes to copy a small guest's memory.
-	little = 64 << 20
-	// enoughRounds limits the rounds for a guest that writes only slightly less in each.
-	enoughRounds = 10
+	// smallRemainder is the number of bytes that can be compared in the time it takes to copy a small guest's memory.
+	smallRemainder = 64 << 20
+	// maxRounds limits the rounds for a guest that writes only slightly less in each.
+	maxRounds = 10
 )
 
 // Ready reports whether further rounds would barely shorten the unprotected period. round counts from 1. left is what
 // Round returned in that round, and before is what it returned in the previous one.
 func Ready(round int, before, left int64) bool {
-	return left <= little || round > 1 && left > before/8*7 || round >= enoughRounds
+	return left <= smallRemainder || round > 1 && left > before/8*7 || round >= maxRounds
 }

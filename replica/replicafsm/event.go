@@ -24,7 +24,7 @@ type (
 	}
 
 	// Retry triggers the resubmission of pending proposals, after RetryLater or after reconnecting to the daemon.
-	Again struct{}
+	Retry struct{}
 
 	// Opened reports that an authenticated peer has sent Hello on a new connection.
 	Opened struct {
@@ -54,8 +54,8 @@ type (
 		Run      bool           // the primary requests a run from this epoch
 	}
 
-	// Spoke reports that a run has sent frames that have not been reported to the primary yet.
-	Spoke struct{ Run RunID }
+	// RunOutput reports that a run has sent frames that have not been reported to the primary yet.
+	RunOutput struct{ Run RunID }
 
 	// RunFailed reports that a local fault has corrupted the state of a run.
 	RunFailed struct{ Run RunID }
@@ -74,11 +74,11 @@ type (
 	// Silent reports that the armed failure detector has received nothing for the detection time.
 	Silent struct{}
 
-	// HeardTerm is a term reported by an authenticated peer.
-	HeardTerm struct{ Term raftstate.Term }
+	// TermReported is a term reported by an authenticated peer.
+	TermReported struct{ Term raftstate.Term }
 
-	// Gap reports that this process was stalled for the detection time.
-	Gap struct{}
+	// Stalled reports that this process was stalled for the detection time.
+	Stalled struct{}
 
 	// Activated reports that Activate or ColdStart has completed and the guest is running. The primary's state machine
 	// takes over, and holds all output until the disk marker of its term is durable.
@@ -97,24 +97,24 @@ type (
 	Failed struct{ Err string }
 )
 
-func (Applied) event()   {}
-func (Answered) event()  {}
-func (Again) event()     {}
-func (Opened) event()    {}
-func (Prepared) event()  {}
-func (Staged) event()    {}
-func (PagesLost) event() {}
-func (Spoke) event()     {}
-func (RunFailed) event() {}
-func (Lost) event()      {}
-func (Silent) event()    {}
-func (HeardTerm) event() {}
-func (Gap) event()       {}
-func (Activated) event() {}
-func (Failed) event()    {}
-func (MayBoot) event()   {}
-func (DelayOver) event() {}
-func (Abandon) event()   {}
+func (Applied) event()      {}
+func (Answered) event()     {}
+func (Retry) event()        {}
+func (Opened) event()       {}
+func (Prepared) event()     {}
+func (Staged) event()       {}
+func (PagesLost) event()    {}
+func (RunOutput) event()    {}
+func (RunFailed) event()    {}
+func (Lost) event()         {}
+func (Silent) event()       {}
+func (TermReported) event() {}
+func (Stalled) event()      {}
+func (Activated) event()    {}
+func (Failed) event()       {}
+func (MayBoot) event()      {}
+func (DelayOver) event()    {}
+func (Abandon) event()      {}
 
 // Action is a command for the driver. Actions must be executed in order.
 type Action interface{ action() }
@@ -159,7 +159,7 @@ type (
 	}
 
 	// ReportOutput sends the primary the frames that RunOutput announced.
-	Say struct {
+	ReportOutput struct {
 		Conn Conn
 		Run  RunID
 	}
@@ -167,16 +167,16 @@ type (
 	// Halt stops a run permanently but keeps its state.
 	Halt struct{ Run RunID }
 
-	// Take commits the epoch like Ack but does not acknowledge it, because pages are missing. The acknowledgement of a
+	// CommitUnacked commits the epoch like Ack but does not acknowledge it, because pages are missing. The acknowledgement of a
 	// later epoch will cover it.
-	Take struct {
+	CommitUnacked struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
 	}
 
 	// Defer holds the staged epoch back without acknowledging it, until an Ack, CommitUnacked or Drop follows. The
 	// driver does not read from the connection meanwhile.
-	Keep struct {
+	Defer struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
 	}
@@ -191,7 +191,7 @@ type (
 	Propose struct{ Command raftstate.Command }
 
 	// RetryLater schedules a Retry event.
-	AskLater struct{}
+	RetryLater struct{}
 
 	// Arm restarts the failure detector. FirstContact is set if there is no stream yet, so that the new primary has to
 	// open one first.
@@ -222,15 +222,15 @@ type (
 		Restart    bool
 	}
 
-	// TakeReplica turns the former primary into the replica after a switchover. Its paused VM becomes the image as of
+	// BecomeReplica turns the former primary into the replica after a switchover. Its paused VM becomes the image as of
 	// epoch Base.
-	TakeReplica struct {
+	BecomeReplica struct {
 		Assignment raftstate.Assignment
 		Base       raftstate.Epoch
 	}
 
-	// Heard passes a reported higher term to the primary's state machine, which pauses the guest.
-	Heard struct{ Term raftstate.Term }
+	// HigherTerm passes a reported higher term to the primary's state machine, which pauses the guest.
+	HigherTerm struct{ Term raftstate.Term }
 
 	// Outdated durably marks this host's disk copies as outdated, if they are marked current.
 	Outdated struct{ Term raftstate.Term }
@@ -240,7 +240,7 @@ type (
 
 	// End stops everything, drops held output, drains the disks and exits the process.
 	End struct {
-		How Ending
+		How ExitReason
 		Why string
 	}
 
@@ -251,36 +251,36 @@ type (
 	}
 )
 
-func (Prepare) action()     {}
-func (Welcome) action()     {}
-func (Refuse) action()      {}
-func (Close) action()       {}
-func (Ack) action()         {}
-func (Say) action()         {}
-func (Halt) action()        {}
-func (Take) action()        {}
-func (Keep) action()        {}
-func (Drop) action()        {}
-func (Propose) action()     {}
-func (AskLater) action()    {}
-func (Arm) action()         {}
-func (Delay) action()       {}
-func (Disarm) action()      {}
-func (ColdStart) action()   {}
-func (Activate) action()    {}
-func (TakeReplica) action() {}
-func (Heard) action()       {}
-func (Outdated) action()    {}
-func (Save) action()        {}
-func (End) action()         {}
-func (Note) action()        {}
+func (Prepare) action()       {}
+func (Welcome) action()       {}
+func (Refuse) action()        {}
+func (Close) action()         {}
+func (Ack) action()           {}
+func (ReportOutput) action()  {}
+func (Halt) action()          {}
+func (CommitUnacked) action() {}
+func (Defer) action()         {}
+func (Drop) action()          {}
+func (Propose) action()       {}
+func (RetryLater) action()    {}
+func (Arm) action()           {}
+func (Delay) action()         {}
+func (Disarm) action()        {}
+func (ColdStart) action()     {}
+func (Activate) action()      {}
+func (BecomeReplica) action() {}
+func (HigherTerm) action()    {}
+func (Outdated) action()      {}
+func (Save) action()          {}
+func (End) action()           {}
+func (Note) action()          {}
 
-// Ending is the reason why a process exits. The driver maps it to an exit code.
-type Ending string
+// ExitReason is the reason why a process exits. The driver maps it to an exit code.
+type ExitReason string
 
 const (
-	EndDone      Ending = "done"      // the guest was stopped
-	EndReplaced  Ending = "replaced"  // the guest runs elsewhere; restart as its next replica (new incarnation)
-	EndDiscarded Ending = "discarded" // the image is no longer usable; restart without it
-	EndFailed    Ending = "failed"
+	EndDone      ExitReason = "done"      // the guest was stopped
+	EndReplaced  ExitReason = "replaced"  // the guest runs elsewhere; restart as its next replica (new incarnation)
+	EndDiscarded ExitReason = "discarded" // the image is no longer usable; restart without it
+	EndFailed    ExitReason = "failed"
 )

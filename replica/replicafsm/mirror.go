@@ -18,13 +18,13 @@ func (c *Core) suspect(cause raftstate.Cause, why string) []Action {
 	if !c.a.Mirrored && !c.impaired || c.a.IsGone(c.a.Primary) {
 		return c.promote(why)
 	}
-	c.first, c.suspicion = true, why
+	c.firstContact, c.suspicion = true, why
 	c.quorumProbe = &raftstate.Command{Kind: raftstate.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "has lost its stream"}
-	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, AskLater{})
+	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, RetryLater{})
 }
 
 // SetImpaired sets whether this host or its link has recently stalled or been slow. It affects subsequent events.
-func (c *Core) SetImpaired(is bool) { c.impaired = is }
+func (c *Core) SetImpaired(impaired bool) { c.impaired = impaired }
 
 // beginHeadStart starts the primary's head start once quorumProbe is answered. The verdict, a rejection, is irrelevant.
 func (c *Core) beginHeadStart(e Answered) []Action {
@@ -40,7 +40,7 @@ func (c *Core) beginHeadStart(e Answered) []Action {
 
 func (c *Core) clearSuspicion() {
 	if c.suspicion != "" {
-		c.first, c.suspicion, c.quorumProbe, c.delay = false, "", nil, ""
+		c.firstContact, c.suspicion, c.quorumProbe, c.delay = false, "", nil, ""
 	}
 }
 
@@ -62,14 +62,14 @@ func (c *Core) delayOver(e DelayOver) []Action {
 	return c.promote(why)
 }
 
-// useless returns the reason why this process can't take over until the next epoch, or "" if it can. A restart needs no
+// whyUnusable returns the reason why this process can't take over until the next epoch, or "" if it can. A restart needs no
 // memory.
-func (c *Core) useless() string {
+func (c *Core) whyUnusable() string {
 	i := c.img
 	if c.a.Mirrored || c.a.Primary == c.self && c.a.Restarts() {
 		i.lost, i.noMemory = false, false
 	}
-	return i.useless()
+	return i.whyUnusable()
 }
 
 // AwaitsBoot reports whether a restart is waiting for MayBoot.

@@ -9,26 +9,26 @@ import (
 
 // applied handles an assignment from the local Raft log.
 func (c *Core) applied(a raftstate.Assignment) []Action {
-	if a.Guest != c.guest || c.have && a.Term < c.a.Term {
+	if a.Guest != c.guest || c.hasAssignment && a.Term < c.a.Term {
 		return nil // the daemon is replaying its log
 	}
-	raised := !c.have || a.Term > c.a.Term
+	raised := !c.hasAssignment || a.Term > c.a.Term
 	// The epoch distinguishes this process's own promotion from a Surrender or Switchover, which may have been
 	// committed long ago.
-	promoted := c.ask != nil && c.fresh && a.Mode == raftstate.Solo && a.Primary == c.self && a.Base == c.ask.Epoch && a.Base > c.a.Base
+	promoted := c.proposal != nil && c.proposedAfterStall && a.Mode == raftstate.Solo && a.Primary == c.self && a.Base == c.proposal.Epoch && a.Base > c.a.Base
 	newDelay := a.Spec.RestartDelay() != c.a.Spec.RestartDelay()
-	c.a, c.have = a, true
-	c.heard = max(c.heard, a.Term)
+	c.a, c.hasAssignment = a, true
+	c.reportedTerm = max(c.reportedTerm, a.Term)
 
 	var out []Action
 	if promoted {
-		c.frozen = false
+		c.stalled = false
 	}
 	if raised {
 		c.img.final = false
 		c.clearSuspicion()
-		if c.ask != nil && c.ask.Term < a.Term {
-			c.ask = nil // the higher term settles it either way
+		if c.proposal != nil && c.proposal.Term < a.Term {
+			c.proposal = nil // the higher term settles it either way
 		}
 	}
 	if h := a.CurrentDisk.Host; h != "" && h != c.self.Host && a.Primary.Host != c.self.Host {
@@ -75,8 +75,8 @@ func (c *Core) appliedPrimary() []Action {
 	case Primary:
 		return nil
 	case Activating:
-		if c.begun || c.ask != nil {
-			return c.again()
+		if c.begun || c.proposal != nil {
+			return c.retry()
 		}
 		return c.begin()
 	}
@@ -94,36 +94,36 @@ func (c *Core) appliedPrimary() []Action {
 		return c.end(EndDiscarded, fmt.Sprintf("term %d starts the guest from its disks, this process holds an image", c.a.Term))
 	case !c.img.complete:
 		return c.end(EndDiscarded, fmt.Sprintf("term %d gives it the guest, its image is incomplete", c.a.Term))
-	case c.useless() != "":
-		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest: %s", c.a.Term, c.useless()))
+	case c.whyUnusable() != "":
+		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest: %s", c.a.Term, c.whyUnusable()))
 	case c.img.acked < c.a.Base:
 		return c.end(EndFailed, fmt.Sprintf("term %d gives it the guest as of epoch %d, its image is at %d", c.a.Term, c.a.Base, c.img.acked))
 	}
 	out := c.dropStream(fmt.Sprintf("took over in term %d", c.a.Term))
 	out = append(out, Disarm{})
-	c.state, c.ask = Activating, nil
+	c.state, c.proposal = Activating, nil
 	return append(out, c.begin()...)
 }
 
 // begin starts the guest that Raft has assigned to this process. After a stall it proposes Confirm first.
 func (c *Core) begin() []Action {
 	c.state = Activating
-	if c.heard > c.a.Term {
-		return []Action{Note{Kind: "not-begun", Text: fmt.Sprintf("term %d exists, this host's log is at %d", c.heard, c.a.Term)}}
+	if c.reportedTerm > c.a.Term {
+		return []Action{Note{Kind: "not-begun", Text: fmt.Sprintf("term %d exists, this host's log is at %d", c.reportedTerm, c.a.Term)}}
 	}
 	if c.AwaitsBoot() {
 		return nil
 	}
-	if c.frozen {
-		c.ask = c.command(raftstate.Confirm)
-		c.ask.Reason = "was frozen before it could begin"
-		return []Action{Propose{*c.ask}, AskLater{}, Note{Kind: "confirmation-asked", Text: c.ask.Reason}}
+	if c.stalled {
+		c.proposal = c.command(raftstate.Confirm)
+		c.proposal.Reason = "was frozen before it could begin"
+		return []Action{Propose{*c.proposal}, RetryLater{}, Note{Kind: "confirmation-asked", Text: c.proposal.Reason}}
 	}
 	c.begun = true
 	if !c.img.touched {
 		return []Action{ColdStart{Assignment: c.a}}
 	}
-	return []Action{Activate{Assignment: c.a, From: c.img.acked, Run: c.img.binding(), Restart: c.a.Restarts()}}
+	return []Action{Activate{Assignment: c.a, From: c.img.acked, Run: c.img.bindingRun(), Restart: c.a.Restarts()}}
 }
 
 // appliedReplica handles a protected assignment that names this process as replica.
@@ -135,11 +135,11 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		// After a switchover, this process's paused VM is the image, as of the final epoch.
 		c.state = Replica
 		c.img = image{touched: true, from: c.a.Primary, since: c.a.BaseTerm, acked: c.a.Base, complete: true}
-		c.begun, c.first = false, true
-		return []Action{TakeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
+		c.begun, c.firstContact = false, true
+		return []Action{BecomeReplica{Assignment: c.a, Base: c.a.Base}, Arm{FirstContact: true}}
 	}
-	if c.state == Replica && c.first && (c.a.Mirrored || c.suspicion != "") && c.a.IsGone(c.a.Primary) {
-		c.first = false
+	if c.state == Replica && c.firstContact && (c.a.Mirrored || c.suspicion != "") && c.a.IsGone(c.a.Primary) {
+		c.firstContact = false
 		if c.suspicion != "" {
 			return c.suspect(c.cause, c.suspicion)
 		}
@@ -148,8 +148,8 @@ func (c *Core) appliedReplica(raised bool) []Action {
 	if !raised {
 		return nil
 	}
-	if no := c.entitled(); no != "" {
-		return []Action{Note{Kind: "replica-not-entitled", Text: no}}
+	if reason := c.whyNotEntitled(); reason != "" {
+		return []Action{Note{Kind: "replica-not-entitled", Text: reason}}
 	}
 	was := c.state
 	c.state = Replica
@@ -158,7 +158,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 		if was == Syncing || was == Waiting {
 			out = append(out, Note{Kind: "replica-entitled", Text: fmt.Sprintf("term %d, base %d", c.a.Term, c.a.Base)})
 		}
-		return append(out, c.release()...)
+		return append(out, c.processDeferred()...)
 	}
 	return c.suspect(raftstate.CauseNoStream, "the stream had ended before the entry was applied")
 }
@@ -178,7 +178,7 @@ func (c *Core) appliedOther(raised bool) []Action {
 	if c.state != Waiting {
 		out = append(out, Note{Kind: "no-right", Text: fmt.Sprintf("term %d, mode %s, primary %v", c.a.Term, c.a.Mode, c.a.Primary)})
 	}
-	c.state, c.first = Waiting, false
+	c.state, c.firstContact = Waiting, false
 	if c.img.from != c.a.Primary {
 		c.img = image{touched: c.img.touched}
 	}
@@ -193,57 +193,57 @@ func (c *Core) answered(e Answered) []Action {
 	// machine has proposed that term, or is about to learn of it from the local log.
 	runs := c.state == Primary || c.state == Activating && c.begun
 	if v := e.Verdict.Assignment; !e.Unknown && !(runs && v.Runs() && v.Primary == c.self) {
-		out = c.hear(v.Term)
+		out = c.observeTerm(v.Term)
 		if c.state == Ended {
 			return out
 		}
 	}
 	out = append(out, c.beginHeadStart(e)...)
 	if c.probe != "" && e.ID == c.probe && !e.Unknown {
-		c.frozen, c.probe = false, ""
+		c.stalled, c.probe = false, ""
 	}
-	if c.ask == nil || e.ID != c.ask.ID {
+	if c.proposal == nil || e.ID != c.proposal.ID {
 		return out
 	}
-	if !e.Unknown && c.fresh {
-		c.frozen = false
+	if !e.Unknown && c.proposedAfterStall {
+		c.stalled = false
 	}
 	switch {
 	case e.Unknown:
-		return append(out, AskLater{})
-	case c.ask.Kind == raftstate.Confirm && e.Verdict.Applied:
-		c.ask = nil
+		return append(out, RetryLater{})
+	case c.proposal.Kind == raftstate.Confirm && e.Verdict.Applied:
+		c.proposal = nil
 		return append(out, c.begin()...)
-	case e.Verdict.Applied, c.heard > c.a.Term:
+	case e.Verdict.Applied, c.reportedTerm > c.a.Term:
 		return out // the local log will deliver the assignment
 	}
 	// Rejected under an unchanged assignment. A rejection does not decide who may run the guest.
-	out = append(out, Note{Kind: string(c.ask.Kind) + "-refused", Text: e.Verdict.Reason})
-	if c.ask.Kind == raftstate.Confirm {
-		return append(out, AskLater{})
+	out = append(out, Note{Kind: string(c.proposal.Kind) + "-refused", Text: e.Verdict.Reason})
+	if c.proposal.Kind == raftstate.Confirm {
+		return append(out, RetryLater{})
 	}
-	c.ask = nil
+	c.proposal = nil
 	c.state = Replica
 	if c.in.welcomed {
-		return append(append(out, Arm{}), c.release()...)
+		return append(append(out, Arm{}), c.processDeferred()...)
 	}
-	return append(out, AskLater{})
+	return append(out, RetryLater{})
 }
 
-// again resubmits all pending proposals.
-func (c *Core) again() []Action {
+// retry resubmits all pending proposals.
+func (c *Core) retry() []Action {
 	var out []Action
-	if c.ask != nil && c.heard <= c.a.Term {
-		out = append(out, Propose{*c.ask})
+	if c.proposal != nil && c.reportedTerm <= c.a.Term {
+		out = append(out, Propose{*c.proposal})
 	}
 	if c.quorumProbe != nil {
 		out = append(out, Propose{*c.quorumProbe})
 	}
-	if c.state == Replica && !c.in.welcomed && !c.first {
+	if c.state == Replica && !c.in.welcomed && !c.firstContact {
 		return append(out, c.suspect(raftstate.CauseNoStream, "there is no stream")...)
 	}
 	if len(out) > 0 {
-		out = append(out, AskLater{})
+		out = append(out, RetryLater{})
 	}
 	return out
 }

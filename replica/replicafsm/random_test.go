@@ -361,16 +361,16 @@ func (w *world) trouble() error {
 	case 2:
 		return w.give(Silent{})
 	case 3:
-		return w.give(Gap{})
+		return w.give(Stalled{})
 	case 4:
-		return w.give(Again{})
+		return w.give(Retry{})
 	case 5:
 		if w.a.mode == raftstate.Protected && w.r.IntN(2) == 0 { // A dies
 			w.breakConn("died")
 			w.a.running, w.a.switching = false, false
 		}
 	case 6:
-		return w.give(HeardTerm{w.head().Term})
+		return w.give(TermReported{w.head().Term})
 	case 7:
 		if w.appliedB > 0 { // a daemon that came back tells an old assignment first
 			return w.give(Applied{w.committed[w.r.IntN(w.appliedB)]})
@@ -419,7 +419,7 @@ func (w *world) give(e Event) error {
 			if x.Conn == w.a.conn {
 				w.breakConn("closed by B")
 			}
-		case Take:
+		case CommitUnacked:
 			w.kept = false
 			if w.asked || w.bActive != 0 {
 				return fmt.Errorf("epoch %d taken beside a promotion", x.Epoch)
@@ -440,7 +440,7 @@ func (w *world) give(e Event) error {
 			if x.Conn == w.a.conn {
 				w.toA = append(w.toA, x.Epoch)
 			}
-		case Keep:
+		case Defer:
 			w.kept = true
 		case Drop:
 			w.kept = false
@@ -477,7 +477,7 @@ func (w *world) give(e Event) error {
 }
 
 func (w *world) asking(t raftstate.Term) bool {
-	c, ok := w.b.Asking()
+	c, ok := w.b.PendingProposal()
 	return ok && c.Term >= t
 }
 

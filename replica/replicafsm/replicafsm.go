@@ -47,20 +47,20 @@ type Core struct {
 	guest string
 	self  raftstate.ProcessID
 
-	state  State
-	a      raftstate.Assignment // the latest from the local Raft log
-	have   bool                 // an assignment has been applied
-	heard  raftstate.Term       // the highest term reported by any source
-	frozen bool                 // this process stalled, and no proposal made since has an outcome
-	fresh  bool                 // the pending proposal was made after the stall
-	probe  string               // ID of a pending Confirm sent after the stall just to get a verdict, or ""
-	begun  bool                 // ColdStart or Activate has been emitted
-	first  bool                 // waiting for a live or newly assigned primary to open a stream
-	img    image
-	in     stream
-	kept   *Staged            // an epoch held back by Defer
-	ask    *raftstate.Command // the pending Promote or Confirm
-	asks   int                // counter for proposal IDs
+	state              State
+	a                  raftstate.Assignment // the latest from the local Raft log
+	hasAssignment      bool                 // an assignment has been applied
+	reportedTerm       raftstate.Term       // the highest term reported by any source
+	stalled            bool                 // this process stalled, and no proposal made since has an outcome
+	proposedAfterStall bool                 // the pending proposal was made after the stall
+	probe              string               // ID of a pending Confirm sent after the stall just to get a verdict, or ""
+	begun              bool                 // ColdStart or Activate has been emitted
+	firstContact       bool                 // waiting for a live or newly assigned primary to open a stream
+	img                image
+	in                 stream
+	deferred           *Staged            // an epoch held back by Defer
+	proposal           *raftstate.Command // the pending Promote or Confirm
+	proposalCount      int                // counter for proposal IDs
 
 	impaired    bool               // give the primary a head start, as a mirror does
 	cause       raftstate.Cause    // cause of the latest suspicion
@@ -69,7 +69,7 @@ type Core struct {
 	delay       string             // ID of the Delay that ends the head start; "" if none is running
 	mayBoot     bool               // the start order allows a restart
 
-	runs    RunID // the latest run
+	lastRun RunID // the latest run
 	running RunID // the run that has not been halted; 0 if none
 }
 
@@ -82,21 +82,21 @@ func New(guest string, self raftstate.ProcessID) *Core {
 func (c *Core) State() State { return c.state }
 
 // Assignment returns the latest assignment from the local Raft log, or false if there is none yet.
-func (c *Core) Assignment() (raftstate.Assignment, bool) { return c.a, c.have }
+func (c *Core) Assignment() (raftstate.Assignment, bool) { return c.a, c.hasAssignment }
 
 // Acked returns the latest acknowledged epoch, and whether the image is complete as of that epoch.
 func (c *Core) Acked() (raftstate.Epoch, bool) { return c.img.acked, c.img.complete }
 
-// Asking returns the pending proposal, if there is one.
-func (c *Core) Asking() (raftstate.Command, bool) {
-	if c.ask == nil {
+// PendingProposal returns the pending proposal, if there is one.
+func (c *Core) PendingProposal() (raftstate.Command, bool) {
+	if c.proposal == nil {
 		return raftstate.Command{}, false
 	}
-	return *c.ask, true
+	return *c.proposal, true
 }
 
 // Term returns the highest term known from any source.
-func (c *Core) Term() raftstate.Term { return max(c.a.Term, c.heard) }
+func (c *Core) Term() raftstate.Term { return max(c.a.Term, c.reportedTerm) }
 
 // Step processes an event and returns the actions to execute.
 func (c *Core) Step(e Event) []Action { return c.halt(c.step(e)) }
@@ -116,8 +116,8 @@ func (c *Core) step(e Event) []Action {
 		return c.applied(e.Assignment)
 	case Answered:
 		return c.answered(e)
-	case Again:
-		return c.again()
+	case Retry:
+		return c.retry()
 	case Opened:
 		return c.opened(e)
 	case Prepared:
@@ -130,14 +130,14 @@ func (c *Core) step(e Event) []Action {
 		return c.silent()
 	case PagesLost:
 		return c.pagesLost()
-	case Spoke:
-		return c.spoke(e)
+	case RunOutput:
+		return c.runOutput(e)
 	case RunFailed:
 		return c.runFailed(e)
-	case HeardTerm:
-		return c.hear(e.Term)
-	case Gap:
-		return c.gap()
+	case TermReported:
+		return c.observeTerm(e.Term)
+	case Stalled:
+		return c.handleStall()
 	case Activated:
 		return c.activated()
 	case DelayOver:
@@ -155,13 +155,13 @@ func (c *Core) step(e Event) []Action {
 	return nil
 }
 
-// entitled returns the reason why this process may not propose a promotion now, or "" if it may.
-func (c *Core) entitled() string {
+// whyNotEntitled returns the reason why this process may not propose a promotion now, or "" if it may.
+func (c *Core) whyNotEntitled() string {
 	switch {
-	case !c.have:
+	case !c.hasAssignment:
 		return "no assignment has been applied here"
-	case c.heard > c.a.Term:
-		return fmt.Sprintf("term %d exists, this host's log is at %d", c.heard, c.a.Term)
+	case c.reportedTerm > c.a.Term:
+		return fmt.Sprintf("term %d exists, this host's log is at %d", c.reportedTerm, c.a.Term)
 	case c.a.Mode != raftstate.Protected || c.a.Replica != c.self:
 		return fmt.Sprintf("term %d does not name it as a replica", c.a.Term)
 	case !c.img.complete:
@@ -174,18 +174,18 @@ func (c *Core) entitled() string {
 	return ""
 }
 
-// hear handles a term reported by an authenticated source. A higher term blocks acknowledgements, proposals and
+// observeTerm handles a term reported by an authenticated source. A higher term blocks acknowledgements, proposals and
 // activation until the local Raft log has reached it.
-func (c *Core) hear(t raftstate.Term) []Action {
-	if t <= c.heard {
+func (c *Core) observeTerm(t raftstate.Term) []Action {
+	if t <= c.reportedTerm {
 		return nil
 	}
-	c.heard = t
+	c.reportedTerm = t
 	switch {
-	case !c.have || t <= c.a.Term:
+	case !c.hasAssignment || t <= c.a.Term:
 		return nil
 	case c.state == Primary:
-		return []Action{Heard{Term: t}}
+		return []Action{HigherTerm{Term: t}}
 	case c.state == Activating && c.begun:
 		return c.end(EndReplaced, fmt.Sprintf("term %d exists", t))
 	}
@@ -195,45 +195,45 @@ func (c *Core) hear(t raftstate.Term) []Action {
 // detecting reports whether the failure detector is armed.
 func (c *Core) detecting() bool { return c.state == Replica || c.state == Syncing && c.in.welcomed }
 
-// gap handles a stall of this process that lasted the detection time. Verdicts on earlier proposals prove nothing about
+// handleStall handles a stall of this process that lasted the detection time. Verdicts on earlier proposals prove nothing about
 // the time since.
-func (c *Core) gap() []Action {
-	c.frozen, c.fresh, c.probe = true, false, ""
+func (c *Core) handleStall() []Action {
+	c.stalled, c.proposedAfterStall, c.probe = true, false, ""
 	switch {
 	case c.detecting():
 		// Any verdict on this probe is decided after the stall, and so clears stalled. This process can then start the
 		// guest immediately if the primary hands it over.
 		q := raftstate.Command{Kind: raftstate.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "was frozen"}
 		c.probe = q.ID
-		return []Action{Arm{FirstContact: c.first}, Propose{q}}
-	case c.state == Activating && !c.begun && c.ask != nil:
+		return []Action{Arm{FirstContact: c.firstContact}, Propose{q}}
+	case c.state == Activating && !c.begun && c.proposal != nil:
 		return c.begin()
 	}
 	return nil
 }
 
 func (c *Core) command(k raftstate.Kind) *raftstate.Command {
-	c.fresh = true
+	c.proposedAfterStall = true
 	return &raftstate.Command{Kind: k, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID()}
 }
 
 func (c *Core) newID() string {
-	c.asks++
-	return fmt.Sprintf("%s/%s/r%d", c.guest, c.self, c.asks)
+	c.proposalCount++
+	return fmt.Sprintf("%s/%s/r%d", c.guest, c.self, c.proposalCount)
 }
 
-func (c *Core) end(how Ending, why string) []Action {
+func (c *Core) end(how ExitReason, why string) []Action {
 	out := c.dropStream(why)
-	c.state, c.ask = Ended, nil
+	c.state, c.proposal = Ended, nil
 	return append(out, Disarm{}, End{How: how, Why: why})
 }
 
 // dropStream closes the accepted connection and discards its uncommitted epoch.
 func (c *Core) dropStream(why string) []Action {
 	var out []Action
-	if c.kept != nil {
-		out = append(out, Drop{Conn: c.kept.Conn, Epoch: c.kept.Epoch})
-		c.kept = nil
+	if c.deferred != nil {
+		out = append(out, Drop{Conn: c.deferred.Conn, Epoch: c.deferred.Epoch})
+		c.deferred = nil
 	}
 	if c.in.conn != 0 {
 		out = append(out, Close{Conn: c.in.conn, Why: why, Reset: c.suspicion != ""})

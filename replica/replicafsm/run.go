@@ -7,10 +7,10 @@ type RunID uint64
 
 // run is the replica's own execution of the guest since the image's epoch, in lockstep mode. The next epoch ends it.
 type run struct {
-	id     RunID
-	conn   Conn // the connection on which the primary requested it
-	spoke  bool // some of its output was reported to the primary, which may have released it
-	failed bool // a local fault has corrupted its state
+	id       RunID
+	conn     Conn // the connection on which the primary requested it
+	reported bool // some of its output was reported to the primary, which may have released it
+	failed   bool // a local fault has corrupted its state
 }
 
 // beginRun discards the previous run when an epoch is committed. It returns the ID of the next run, or 0 if none
@@ -18,36 +18,36 @@ type run struct {
 func (c *Core) beginRun(e Staged) RunID {
 	c.img.run = run{}
 	if e.Run && c.state == Replica && c.HoldsMemory() && !c.img.lost && !c.img.final {
-		c.runs++
-		c.img.run, c.running = run{id: c.runs, conn: e.Conn}, c.runs
+		c.lastRun++
+		c.img.run, c.running = run{id: c.lastRun, conn: e.Conn}, c.lastRun
 	}
 	return c.img.run.id
 }
 
-// goesOn reports whether the run may continue and report its output, which is the case while an epoch would be
+// mayContinue reports whether the run may continue and report its output, which is the case while an epoch would be
 // acknowledged immediately.
-func (c *Core) goesOn() bool {
+func (c *Core) mayContinue() bool {
 	r := &c.img.run
-	return r.id == c.running && !r.failed && !c.img.lost && c.state == Replica && c.in.conn == r.conn && c.heard <= c.a.Term
+	return r.id == c.running && !r.failed && !c.img.lost && c.state == Replica && c.in.conn == r.conn && c.reportedTerm <= c.a.Term
 }
 
 // halt prepends a Halt to the actions if the run may not continue. Output that it has already reported remains binding.
-func (c *Core) halt(before []Action) []Action {
+func (c *Core) halt(actions []Action) []Action {
 	id := c.running
-	if id == 0 || c.goesOn() {
-		return before
+	if id == 0 || c.mayContinue() {
+		return actions
 	}
 	c.running = 0
-	return append([]Action{Halt{Run: id}}, before...)
+	return append([]Action{Halt{Run: id}}, actions...)
 }
 
-// spoke decides whether a run's output is reported to the primary.
-func (c *Core) spoke(e Spoke) []Action {
+// runOutput decides whether a run's output is reported to the primary.
+func (c *Core) runOutput(e RunOutput) []Action {
 	if e.Run == 0 || e.Run != c.running {
 		return nil
 	}
-	c.img.run.spoke = true
-	return []Action{Say{Conn: c.in.conn, Run: e.Run}}
+	c.img.run.reported = true
+	return []Action{ReportOutput{Conn: c.in.conn, Run: e.Run}}
 }
 
 // runFailed records that a failover can't continue from the run.
@@ -56,25 +56,25 @@ func (c *Core) runFailed(e RunFailed) []Action {
 		return nil
 	}
 	c.img.run.failed = true
-	return c.withdraw()
+	return c.endIfUnusable()
 }
 
-// useless returns the reason why the guest can't continue from this image until the next epoch, or "" if it can.
-func (i *image) useless() string {
+// whyUnusable returns the reason why the guest can't continue from this image until the next epoch, or "" if it can.
+func (i *image) whyUnusable() string {
 	switch {
 	case i.noMemory:
 		return "it holds the disks and no memory"
 	case i.lost:
-		return lostPages
-	case i.run.spoke && i.run.failed:
+		return lostPagesReason
+	case i.run.reported && i.run.failed:
 		return fmt.Sprintf("its run from epoch %d has been heard and has failed, and the primary is not there to send another epoch", i.acked)
 	}
 	return ""
 }
 
-// withdraw ends the process if it has proposed or won a promotion but can't run the guest from its image.
-func (c *Core) withdraw() []Action {
-	switch why := c.useless(); {
+// endIfUnusable ends the process if it has proposed or won a promotion but can't run the guest from its image.
+func (c *Core) endIfUnusable() []Action {
+	switch why := c.whyUnusable(); {
 	case why == "":
 	case c.state == Promoting:
 		return c.end(EndDiscarded, why) // it must not run, even if the promotion is committed
@@ -84,10 +84,10 @@ func (c *Core) withdraw() []Action {
 	return nil
 }
 
-// binding returns the run from which a failover must continue, or 0 if the image suffices because no later output was
+// bindingRun returns the run from which a failover must continue, or 0 if the image suffices because no later output was
 // reported.
-func (i *image) binding() RunID {
-	if i.run.spoke {
+func (i *image) bindingRun() RunID {
+	if i.run.reported {
 		return i.run.id
 	}
 	return 0

@@ -121,7 +121,7 @@ func parseEvent(f []string) (Event, error) {
 		return Answered{ID: args["id"], Unknown: has("unknown"), Verdict: raftstate.Verdict{
 			Applied: has("ok"), Reason: args["reason"], Assignment: assignment(args, num)}}, nil
 	case "again":
-		return Again{}, nil
+		return Retry{}, nil
 	case "opened":
 		e := Opened{Conn: conn, Term: raftstate.Term(num("term")), Primary: processID("a/1"), Replica: processID("b/2"), Resume: has("resume")}
 		if has("primary") {
@@ -144,7 +144,7 @@ func parseEvent(f []string) (Event, error) {
 	case "may-boot":
 		return MayBoot{}, nil
 	case "spoke":
-		return Spoke{RunID(num("run"))}, nil
+		return RunOutput{RunID(num("run"))}, nil
 	case "run-failed":
 		return RunFailed{RunID(num("run"))}, nil
 	case "pages-lost":
@@ -154,9 +154,9 @@ func parseEvent(f []string) (Event, error) {
 	case "silent":
 		return Silent{}, nil
 	case "heard":
-		return HeardTerm{raftstate.Term(num("term"))}, nil
+		return TermReported{raftstate.Term(num("term"))}, nil
 	case "gap":
-		return Gap{}, nil
+		return Stalled{}, nil
 	case "activated":
 		return Activated{}, nil
 	case "failed":
@@ -213,7 +213,7 @@ func describe(a Action) string {
 		return fmt.Sprintf("ColdStart term=%d", a.Assignment.Term)
 	case Activate:
 		return strings.TrimSuffix(fmt.Sprintf("Activate term=%d from=%d run=%d", a.Assignment.Term, a.From, a.Run), " run=0")
-	case TakeReplica:
+	case BecomeReplica:
 		return fmt.Sprintf("TakeReplica term=%d base=%d", a.Assignment.Term, a.Base)
 	}
 	s := fmt.Sprintf("%+v", a)

@@ -17,10 +17,10 @@ func (c *Core) opened(e Opened) []Action {
 		return append(out, r)
 	}
 	if e.Host == e.Primary.Host {
-		out = c.hear(e.Term)
+		out = c.observeTerm(e.Term)
 	}
 	switch {
-	case !c.have:
+	case !c.hasAssignment:
 		return refuse("no assignment has been applied here yet: try again")
 	case e.Host != e.Primary.Host:
 		return refuse("the certificate says %q, the stream says %v", e.Host, e.Primary)
@@ -76,7 +76,7 @@ func (c *Core) prepared(e Prepared) []Action {
 // welcome accepts the stream c.in.
 func (c *Core) welcome() []Action {
 	c.clearSuspicion()
-	c.in.welcomed, c.first = true, false
+	c.in.welcomed, c.firstContact = true, false
 	if c.state == Waiting {
 		c.state = Syncing
 	}
@@ -86,7 +86,7 @@ func (c *Core) welcome() []Action {
 // staged decides whether to commit, defer or drop a fully received and verified epoch.
 func (c *Core) staged(e Staged) []Action {
 	drop := Drop{Conn: e.Conn, Epoch: e.Epoch}
-	if e.Conn != c.in.conn || !c.in.welcomed || c.kept != nil {
+	if e.Conn != c.in.conn || !c.in.welcomed || c.deferred != nil {
 		return []Action{drop}
 	}
 	violation := func(format string, a ...any) []Action {
@@ -102,11 +102,11 @@ func (c *Core) staged(e Staged) []Action {
 	case e.Syncing && c.img.complete:
 		return violation("epoch %d is incomplete, epoch %d was whole", e.Epoch, c.img.acked)
 	}
-	out := c.hear(e.Term)
+	out := c.observeTerm(e.Term)
 	switch {
 	case c.state == Promoting, c.state == Activating:
 		// Acknowledge nothing until the promotion is settled.
-	case c.heard > c.a.Term:
+	case c.reportedTerm > c.a.Term:
 		// A higher term was reported. Wait for its assignment in the local log.
 	case c.img.final:
 		// After a final epoch the guest may run only in a higher term, which the local log has not applied yet.
@@ -115,8 +115,8 @@ func (c *Core) staged(e Staged) []Action {
 	default:
 		return append(out, drop)
 	}
-	c.kept = &e
-	return append(out, Keep{Conn: e.Conn, Epoch: e.Epoch})
+	c.deferred = &e
+	return append(out, Defer{Conn: e.Conn, Epoch: e.Epoch})
 }
 
 func (c *Core) commit(e Staged) []Action {
@@ -125,7 +125,7 @@ func (c *Core) commit(e Staged) []Action {
 	c.img.lost, c.img.noMemory = e.Lost, e.NoMemory
 	run := c.beginRun(e)
 	if e.Lost {
-		return []Action{Take{Conn: e.Conn, Epoch: e.Epoch}}
+		return []Action{CommitUnacked{Conn: e.Conn, Epoch: e.Epoch}}
 	}
 	return []Action{Ack{Conn: e.Conn, Epoch: e.Epoch, Run: run}}
 }
@@ -136,21 +136,21 @@ func (c *Core) pagesLost() []Action {
 		return nil
 	}
 	c.img.lost = true
-	if c.kept != nil {
-		c.kept.Lost = true
+	if c.deferred != nil {
+		c.deferred.Lost = true
 	}
-	return c.withdraw()
+	return c.endIfUnusable()
 }
 
-const lostPages = "pages of its memory are damaged, and the primary is not there to send them again"
+const lostPagesReason = "pages of its memory are damaged, and the primary is not there to send them again"
 
-// release processes the deferred epoch, once the proposal is settled and the stream is still up.
-func (c *Core) release() []Action {
-	if c.kept == nil {
+// processDeferred processes the deferred epoch, once the proposal is settled and the stream is still up.
+func (c *Core) processDeferred() []Action {
+	if c.deferred == nil {
 		return nil
 	}
-	e := *c.kept
-	c.kept = nil
+	e := *c.deferred
+	c.deferred = nil
 	return c.staged(e)
 }
 
@@ -160,9 +160,9 @@ func (c *Core) lost(e Lost) []Action {
 		return nil
 	}
 	var out []Action
-	if c.kept != nil {
-		out = append(out, Drop{Conn: c.kept.Conn, Epoch: c.kept.Epoch})
-		c.kept = nil
+	if c.deferred != nil {
+		out = append(out, Drop{Conn: c.deferred.Conn, Epoch: c.deferred.Epoch})
+		c.deferred = nil
 	}
 	c.in = stream{}
 	switch c.state {
@@ -172,7 +172,7 @@ func (c *Core) lost(e Lost) []Action {
 	case Replica:
 		if e.Alive {
 			// Give the primary time to open a new stream or go solo before proposing a promotion.
-			c.first = true
+			c.firstContact = true
 			return append(out, Arm{FirstContact: true}, Note{Kind: "stream-lost", Text: e.Why})
 		}
 		return append(out, c.suspect(raftstate.CauseStreamEnded, "the stream ended: "+e.Why)...)
@@ -191,8 +191,8 @@ func (c *Core) silent() []Action {
 		if c.suspicion != "" {
 			return nil
 		}
-		if c.first {
-			c.first = false
+		if c.firstContact {
+			c.firstContact = false
 			return c.suspect(raftstate.CauseNoStream, "the primary did not open a stream")
 		}
 		return c.suspect(raftstate.CauseNoStream, "silence on the stream")
@@ -202,14 +202,14 @@ func (c *Core) silent() []Action {
 
 // promote proposes a promotion. From then on nothing is acknowledged.
 func (c *Core) promote(why string) []Action {
-	if no := c.useless(); no != "" {
-		return c.end(EndDiscarded, why+"; "+no)
+	if reason := c.whyUnusable(); reason != "" {
+		return c.end(EndDiscarded, why+"; "+reason)
 	}
-	if no := c.entitled(); no != "" {
-		return []Action{Note{Kind: "promotion-not-asked", Text: why + "; " + no}, AskLater{}}
+	if reason := c.whyNotEntitled(); reason != "" {
+		return []Action{Note{Kind: "promotion-not-asked", Text: why + "; " + reason}, RetryLater{}}
 	}
 	c.state = Promoting
-	c.ask = c.command(raftstate.Promote)
-	c.ask.Epoch, c.ask.Reason, c.ask.Cause = c.img.acked, why, c.cause
-	return []Action{Disarm{}, Propose{*c.ask}, AskLater{}, Note{Kind: "promotion-asked", Text: why}}
+	c.proposal = c.command(raftstate.Promote)
+	c.proposal.Epoch, c.proposal.Reason, c.proposal.Cause = c.img.acked, why, c.cause
+	return []Action{Disarm{}, Propose{*c.proposal}, RetryLater{}, Note{Kind: "promotion-asked", Text: why}}
 }

@@ -14,18 +14,18 @@ import (
 
 // Overlay sits between a machine and its disks. During a run it buffers the run's writes; otherwise it passes all I/O
 // through. The zero value is ready to use.
-type Overlay struct{ now atomic.Pointer[layer] }
+type Overlay struct{ current atomic.Pointer[layer] }
 
 // layer holds the disk writes of one run.
 type layer struct {
-	limit int
-	full  func() // called for each write over the limit; must not block
+	limit  int
+	onFull func() // called for each write over the limit; must not block
 
 	// lagging has a bit for each disk that may lack part of the common state until applied is closed. Closing done,
 	// when the run ends, aborts the wait.
-	behind  uint64
-	settled <-chan struct{}
-	over    <-chan struct{}
+	lagging uint64
+	applied <-chan struct{}
+	done    <-chan struct{}
 
 	mu     sync.RWMutex
 	writes []checkpoint.DiskWrite // oldest first
@@ -38,28 +38,28 @@ const writeCost = 2048
 func (l *layer) add(w checkpoint.DiskWrite) {
 	l.mu.Lock()
 	l.writes, l.bytes = append(l.writes, w), l.bytes+len(w.Data)+writeCost
-	full := l.bytes > l.limit
+	onFull := l.bytes > l.limit
 	l.mu.Unlock()
-	if full {
-		l.full()
+	if onFull {
+		l.onFull()
 	}
 }
 
 // await waits until a disk holds the common state.
 func (l *layer) await(disk uint8) error {
-	if l.behind&(1<<disk) == 0 {
+	if l.lagging&(1<<disk) == 0 {
 		return nil
 	}
 	select {
-	case <-l.settled:
+	case <-l.applied:
 		return nil
-	case <-l.over:
+	case <-l.done:
 		return fmt.Errorf("wait for disk %d: %w", disk, vmm.ErrStopped)
 	}
 }
 
-// cover applies the buffered writes to p, which was read from the disk at off.
-func (l *layer) cover(disk uint8, p []byte, off int64) {
+// overlay applies the buffered writes to p, which was read from the disk at off.
+func (l *layer) overlay(disk uint8, p []byte, off int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for i := range l.writes {
@@ -90,11 +90,11 @@ type Disk struct {
 }
 
 // Disk wraps local for use by the machine. index is the disk's number, as in checkpoint.DiskWrite.
-func (o *Overlay) Disk(index int, own Storage) *Disk { return &Disk{own, o, uint8(index)} }
+func (o *Overlay) Disk(index int, local Storage) *Disk { return &Disk{local, o, uint8(index)} }
 
 // ReadAt implements io.ReaderAt.
 func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
-	l := d.o.now.Load()
+	l := d.o.current.Load()
 	if l == nil {
 		return d.Storage.ReadAt(p, off)
 	}
@@ -102,17 +102,17 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	n, err := d.Storage.ReadAt(p, off)
-	l.cover(d.index, p[:n], off)
+	l.overlay(d.index, p[:n], off)
 	return n, err
 }
 
 // WriteAt implements io.WriterAt.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
-	l := d.o.now.Load()
+	l := d.o.current.Load()
 	if l == nil {
 		return d.Storage.WriteAt(p, off)
 	}
-	if err := d.keep(l, checkpoint.DiskWrite{Offset: off, Data: bytes.Clone(p)}); err != nil {
+	if err := d.buffer(l, checkpoint.DiskWrite{Offset: off, Data: bytes.Clone(p)}); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -120,14 +120,14 @@ func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
 
 // Zero implements diskio.Zeroer.
 func (d *Disk) Zero(off, n int64, unmap bool) error {
-	l := d.o.now.Load()
+	l := d.o.current.Load()
 	if l == nil {
 		return d.Storage.Zero(off, n, unmap)
 	}
-	return d.keep(l, checkpoint.DiskWrite{Offset: off, Zeros: n, Unmap: unmap})
+	return d.buffer(l, checkpoint.DiskWrite{Offset: off, Zeros: n, Unmap: unmap})
 }
 
-func (d *Disk) keep(l *layer, w checkpoint.DiskWrite) error {
+func (d *Disk) buffer(l *layer, w checkpoint.DiskWrite) error {
 	if w.Offset < 0 || w.Len() > d.Size()-w.Offset {
 		return io.ErrShortWrite
 	}
@@ -140,7 +140,7 @@ func (d *Disk) keep(l *layer, w checkpoint.DiskWrite) error {
 // Sync is a no-op during a run. This host releases none of the run's output until a failover has made its writes
 // durable.
 func (d *Disk) Sync() error {
-	if d.o.now.Load() != nil {
+	if d.o.current.Load() != nil {
 		return nil
 	}
 	return d.Storage.Sync()
@@ -148,7 +148,7 @@ func (d *Disk) Sync() error {
 
 // NextData implements diskio.Sparse.
 func (d *Disk) NextData(off int64) int64 {
-	if d.o.now.Load() != nil {
+	if d.o.current.Load() != nil {
 		return off
 	}
 	return d.Storage.NextData(off)
@@ -156,7 +156,7 @@ func (d *Disk) NextData(off int64) int64 {
 
 // Expect supports diskio.Expect.
 func (d *Disk) Expect(off, n int64) {
-	if d.o.now.Load() == nil {
+	if d.o.current.Load() == nil {
 		diskio.Expect(d.Storage, off, n)
 	}
 }

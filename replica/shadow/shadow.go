@@ -38,22 +38,22 @@ type Config struct {
 	// WriteBytes limits a run's disk writes. A run that exceeds it is halted.
 	WriteBytes int
 	// Applied is store.Store.Applied.
-	Settled func() (wait func() error)
+	Applied func() (wait func() error)
 	Clock   func() time.Duration
 
-	// Say receives a run's output frames, at most checkpoint.MaxReceivedBytes per call.
-	Say func(replicafsm.RunID, []checkpoint.Frame)
+	// Output receives a run's output frames, at most checkpoint.MaxReceivedBytes per call.
+	Output func(replicafsm.RunID, []checkpoint.Frame)
 	// TryOutput is like Output, but is called under the device lock and must not block. If it returns false, the frames
 	// are passed to Output.
-	TrySay func(replicafsm.RunID, []checkpoint.Frame) bool
+	TryOutput func(replicafsm.RunID, []checkpoint.Frame) bool
 	// Ended is called when a run cannot continue. If failed is true, the run's state is unusable.
 	Ended func(id replicafsm.RunID, common raftstate.Epoch, why string, failed bool)
 	// Broken is called when the machine must never run again.
 	Broken func(error)
 }
 
-// Order is a request to start a run.
-type Order struct {
+// Request is a request to start a run.
+type Request struct {
 	ID     replicafsm.RunID
 	Common raftstate.Epoch
 	State  []byte
@@ -72,32 +72,32 @@ type run struct {
 	common   raftstate.Epoch
 	state    []byte // the initial machine state; after a halt, the final one
 	at       time.Duration
-	over     chan struct{} // closed to stop the run
-	ending   sync.Once
+	done     chan struct{} // closed to stop the run
+	endOnce  sync.Once
 	reported atomic.Bool // Config.Ended has been notified
 
 	// Guarded by Runner.inputMu.
-	fed     bool               // frames go directly to the machine
-	waiting []checkpoint.Frame // frames queued while live is false
-	bytes   int
+	live   bool               // frames go directly to the machine
+	queued []checkpoint.Frame // frames queued while live is false
+	bytes  int
 
 	// Guarded by Runner.machineLock.
-	layer  *layer
-	runs   bool
-	failed error
+	layer   *layer
+	running bool
+	failed  error
 
-	words words // guarded by Runner.mu
+	output outputBuffer // guarded by Runner.mu
 }
 
 func (r *run) end() {
 	if r != nil {
-		r.ending.Do(func() { close(r.over) })
+		r.endOnce.Do(func() { close(r.done) })
 	}
 }
 
 func (r *run) ended() bool {
 	select {
-	case <-r.over:
+	case <-r.done:
 		return true
 	default:
 		return false
@@ -107,37 +107,37 @@ func (r *run) ended() bool {
 // Runner executes a replica's runs, one at a time. Begin, Deliver and End are called by the goroutine that reads the
 // stream, and do not wait for the machine to stop or start.
 type Runner struct {
-	cfg     Config
-	used    atomic.Bool // set by the first Begin; until then there is no state and no goroutine
-	wake    chan struct{}
-	speak   chan struct{}
-	quit    chan struct{}
-	running sync.WaitGroup
+	cfg         Config
+	used        atomic.Bool // set by the first Begin; until then there is no state and no goroutine
+	wake        chan struct{}
+	outputReady chan struct{}
+	quit        chan struct{}
+	running     sync.WaitGroup
 
-	feeding sync.Mutex // keeps inbound frames in order; acquired before the device lock
-	saying  sync.Mutex // keeps outbound frames in order; acquired before mu
+	inputMu  sync.Mutex // keeps inbound frames in order; acquired before the device lock
+	outputMu sync.Mutex // keeps outbound frames in order; acquired before mu
 
-	mu      sync.Mutex       // acquired after the device lock
-	newest  *run             // the run requested last; nil after End
-	heard   *run             // the run to which the machine's output belongs
-	hushed  replicafsm.RunID // runs up to this ID must stop
-	leave   bool             // End has ended a run since the last call to reconcile
-	changed *memory.PageSet
-	written uint64 // a bit for each disk written by the epochs that changed covers
-	closed  bool
+	mu           sync.Mutex       // acquired after the device lock
+	newest       *run             // the run requested last; nil after End
+	outputRun    *run             // the run to which the machine's output belongs
+	haltedUpTo   replicafsm.RunID // runs up to this ID must stop
+	mustUnbranch bool             // End has ended a run since the last call to reconcile
+	changed      *memory.PageSet
+	written      uint64 // a bit for each disk written by the epochs that changed covers
+	closed       bool
 
-	turn     chan struct{} // a lock for the machine and the fields below; its holder may block on disk I/O
-	now      *run          // the run loaded in the machine, or nil
-	branched bool
-	spare    *memory.PageSet
+	machineLock chan struct{} // a lock for the machine and the fields below; its holder may block on disk I/O
+	loaded      *run          // the run loaded in the machine, or nil
+	branched    bool
+	spare       *memory.PageSet
 }
 
 // New creates a Runner. Close stops it.
 func New(cfg Config) *Runner {
-	return &Runner{cfg: cfg, wake: make(chan struct{}, 1), speak: make(chan struct{}, 1), quit: make(chan struct{}), turn: make(chan struct{}, 1)}
+	return &Runner{cfg: cfg, wake: make(chan struct{}, 1), outputReady: make(chan struct{}, 1), quit: make(chan struct{}), machineLock: make(chan struct{}, 1)}
 }
 
-func poke(c chan struct{}) {
+func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -146,10 +146,10 @@ func poke(c chan struct{}) {
 
 // Begin ends the previous run and starts the next. The image must be at o's epoch, and the epoch's writes must have
 // been passed to the store.
-func (r *Runner) Begin(o Order) {
-	next := &run{id: o.ID, common: o.Common, state: o.State, at: o.Captured, over: make(chan struct{})}
-	next.failed = r.cfg.Machine.RAM().Part()
-	next.keep(o.Received)
+func (r *Runner) Begin(o Request) {
+	next := &run{id: o.ID, common: o.Common, state: o.State, at: o.Captured, done: make(chan struct{})}
+	next.failed = r.cfg.Machine.RAM().SplitImage()
+	next.enqueue(o.Received)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -159,7 +159,7 @@ func (r *Runner) Begin(o Order) {
 		pages := r.cfg.Machine.RAM().Pages()
 		r.changed, r.spare = memory.NewPageSet(pages), memory.NewPageSet(pages)
 		r.running.Go(r.work)
-		r.running.Go(r.say)
+		r.running.Go(r.outputLoop)
 	}
 	for p := range o.Pages {
 		r.changed.Add(p/64, 1<<(p%64))
@@ -168,59 +168,59 @@ func (r *Runner) Begin(o Order) {
 		r.written |= 1 << o.Writes[i].Disk
 	}
 	r.newest.end()
-	if r.newest = next; next.id <= r.hushed {
+	if r.newest = next; next.id <= r.haltedUpTo {
 		next.end()
 	}
-	poke(r.wake)
+	signal(r.wake)
 }
 
-// waitingBytes limits the frames queued until a run starts, or until a failover continues from a halted run. Excess
+// maxQueuedBytes limits the frames queued until a run starts, or until a failover continues from a halted run. Excess
 // frames are dropped, as on any network.
-const waitingBytes = 4 << 20
+const maxQueuedBytes = 4 << 20
 
-// keep queues the frames that the primary's guest received in the epoch after the common state.
-func (r *run) keep(frames []checkpoint.Frame) {
+// enqueue queues the frames that the primary's guest received in the epoch after the common state.
+func (r *run) enqueue(frames []checkpoint.Frame) {
 	for _, f := range frames {
-		if f.Epoch == r.common+1 && r.bytes+len(f.Data) <= waitingBytes {
-			r.waiting, r.bytes = append(r.waiting, f), r.bytes+len(f.Data)
+		if f.Epoch == r.common+1 && r.bytes+len(f.Data) <= maxQueuedBytes {
+			r.queued, r.bytes = append(r.queued, f), r.bytes+len(f.Data)
 		}
 	}
 }
 
-// Give passes the current run frames that the primary's guest has received.
-func (r *Runner) Give(frames []checkpoint.Frame) {
+// Deliver passes the current run frames that the primary's guest has received.
+func (r *Runner) Deliver(frames []checkpoint.Frame) {
 	if !r.used.Load() {
 		return
 	}
 	r.mu.Lock()
-	to := r.newest
+	target := r.newest
 	r.mu.Unlock()
-	if to == nil {
+	if target == nil {
 		return
 	}
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
-	if to.keep(frames); to.fed {
-		r.feed(to)
+	r.inputMu.Lock()
+	defer r.inputMu.Unlock()
+	if target.enqueue(frames); target.live {
+		r.feed(target)
 	}
 }
 
 // feed delivers the queued frames to the machine. The caller must hold r.inputMu.
-func (r *Runner) feed(to *run) {
-	for _, f := range to.waiting {
+func (r *Runner) feed(target *run) {
+	for _, f := range target.queued {
 		r.cfg.Machine.Feed(int(f.NIC), f.Data)
 	}
-	clear(to.waiting)
-	to.fed, to.waiting, to.bytes = true, to.waiting[:0], 0
+	clear(target.queued)
+	target.live, target.queued, target.bytes = true, target.queued[:0], 0
 }
 
 // Halt stops run id, even if Begin has not been called for it yet.
 func (r *Runner) Halt(id replicafsm.RunID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.hushed = max(r.hushed, id); r.newest != nil && r.newest.id <= id {
+	if r.haltedUpTo = max(r.haltedUpTo, id); r.newest != nil && r.newest.id <= id {
 		r.newest.end()
-		poke(r.wake)
+		signal(r.wake)
 	}
 }
 
@@ -233,13 +233,13 @@ func (r *Runner) End() {
 	defer r.mu.Unlock()
 	if r.newest != nil {
 		r.newest.end()
-		r.newest, r.leave = nil, true
-		poke(r.wake)
+		r.newest, r.mustUnbranch = nil, true
+		signal(r.wake)
 	}
 }
 
-// Has reports whether a run from the image's epoch exists, even a halted one.
-func (r *Runner) Has() bool {
+// HasRun reports whether a run from the image's epoch exists, even a halted one.
+func (r *Runner) HasRun() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.newest != nil
@@ -249,18 +249,18 @@ func (r *Runner) Has() bool {
 func (r *Runner) Started() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newest != nil && r.newest == r.heard
+	return r.newest != nil && r.newest == r.outputRun
 }
 
 // Writes returns a run's disk writes so far. They stay available after the run ends, until the next one starts.
 func (r *Runner) Writes(id replicafsm.RunID) []checkpoint.DiskWrite {
-	of := r.inMachine()
-	if of == nil || of.id != id {
+	target := r.currentRun()
+	if target == nil || target.id != id {
 		return nil
 	}
-	of.layer.mu.RLock()
-	defer of.layer.mu.RUnlock()
-	return slices.Clip(of.layer.writes)
+	target.layer.mu.RLock()
+	defer target.layer.mu.RUnlock()
+	return slices.Clip(target.layer.writes)
 }
 
 // work is the goroutine that applies the latest request to the machine.
@@ -271,9 +271,9 @@ func (r *Runner) work() {
 		case <-r.quit:
 			return
 		}
-		r.turn <- struct{}{}
-		err := r.follow()
-		<-r.turn
+		r.machineLock <- struct{}{}
+		err := r.reconcile()
+		<-r.machineLock
 		if err != nil {
 			r.cfg.Broken(err)
 		}
@@ -282,17 +282,17 @@ func (r *Runner) work() {
 
 // reconcile brings the machine in line with the latest request. After an error the machine must never run again. The
 // caller must hold r.machineLock.
-func (r *Runner) follow() error {
+func (r *Runner) reconcile() error {
 	r.mu.Lock()
-	next, leave := r.newest, r.leave
-	r.leave = false
-	begins := next != nil && next != r.now && !next.ended()
+	next, mustUnbranch := r.newest, r.mustUnbranch
+	r.mustUnbranch = false
+	begins := next != nil && next != r.loaded && !next.ended()
 	written := r.written
 	if begins {
 		r.changed, r.spare, r.written = r.spare, r.changed, 0
 	}
 	r.mu.Unlock()
-	if leave {
+	if mustUnbranch {
 		if err := r.unbranch(); err != nil {
 			return err
 		}
@@ -306,11 +306,11 @@ func (r *Runner) follow() error {
 		}
 		// The set of pages changed since the last run is lost, so the next run needs a new branch.
 		if next.failed = err; !errors.Is(err, vmm.ErrStopped) {
-			r.report(next, err.Error(), true)
+			r.reportEnd(next, err.Error(), true)
 		}
 		next.end()
 		return r.unbranch()
-	case r.now != nil && r.now.ended():
+	case r.loaded != nil && r.loaded.ended():
 		r.halt()
 	}
 	return nil
@@ -326,10 +326,10 @@ func (r *Runner) start(next *run, written uint64) error {
 		return err
 	}
 	next.layer = r.layerFor(next, written)
-	r.now = next
-	r.cfg.Overlay.now.Store(next.layer)
+	r.loaded = next
+	r.cfg.Overlay.current.Store(next.layer)
 	if !r.branched {
-		if err := m.Branch(vmm.Branch{Transmit: r.transmit, Stuck: r.stuck, Failed: r.spoiled, Cancelled: func() bool { return !r.Has() }}); err != nil {
+		if err := m.Branch(vmm.Branch{Transmit: r.transmit, Stuck: r.stuck, Failed: r.failed, Cancelled: func() bool { return !r.HasRun() }}); err != nil {
 			return err
 		}
 		r.branched = true
@@ -341,82 +341,82 @@ func (r *Runner) start(next *run, written uint64) error {
 		return err
 	}
 	r.mu.Lock()
-	r.heard = next
+	r.outputRun = next
 	r.mu.Unlock()
 	m.AdvanceClock(r.cfg.Clock() - next.at)
-	next.runs = true // devices may be running even if Start fails
+	next.running = true // devices may be running even if Start fails
 	if err := m.Start(); err != nil {
 		return err
 	}
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
+	r.inputMu.Lock()
+	defer r.inputMu.Unlock()
 	r.feed(next)
 	return nil
 }
 
 // layerFor creates the overlay layer for next. Its reads wait for any disk that the store may still be writing.
 func (r *Runner) layerFor(next *run, written uint64) *layer {
-	l := &layer{limit: r.cfg.WriteBytes, over: next.over, behind: written, full: func() {
-		r.report(next, "it has written as much to its disks as can be kept", false)
+	l := &layer{limit: r.cfg.WriteBytes, done: next.done, lagging: written, onFull: func() {
+		r.reportEnd(next, "it has written as much to its disks as can be kept", false)
 	}}
-	if r.now == nil {
-		l.behind = ^uint64(0)
-	} else if last := r.now.layer; last.behind != 0 {
+	if r.loaded == nil {
+		l.lagging = ^uint64(0)
+	} else if last := r.loaded.layer; last.lagging != 0 {
 		select {
-		case <-last.settled:
+		case <-last.applied:
 		default:
-			l.behind |= last.behind
+			l.lagging |= last.lagging
 		}
 	}
-	if l.behind != 0 {
-		settled := make(chan struct{})
-		l.settled = settled
+	if l.lagging != 0 {
+		applied := make(chan struct{})
+		l.applied = applied
 		go func() {
-			if r.cfg.Settled()() == nil { // a store failure ends the process
-				close(settled)
+			if r.cfg.Applied()() == nil { // a store failure ends the process
+				close(applied)
 			}
 		}()
 	}
 	return l
 }
 
-// unfeed makes a run queue its inbound frames from now on.
-func (r *Runner) unfeed(of *run) {
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
-	of.fed = false
+// pauseInput makes a run queue its inbound frames from now on.
+func (r *Runner) pauseInput(target *run) {
+	r.inputMu.Lock()
+	defer r.inputMu.Unlock()
+	target.live = false
 }
 
 // stop stops the loaded run and discards its state.
 func (r *Runner) stop() error {
-	if r.now == nil || !r.now.runs {
+	if r.loaded == nil || !r.loaded.running {
 		return nil
 	}
-	r.now.runs = false
-	r.unfeed(r.now)
+	r.loaded.running = false
+	r.pauseInput(r.loaded)
 	return r.cfg.Machine.Stop()
 }
 
 // halt stops the loaded run and keeps its state.
 func (r *Runner) halt() {
-	now := r.now
-	if !now.runs {
+	loaded := r.loaded
+	if !loaded.running {
 		return
 	}
-	r.unfeed(now)
-	now.runs, now.at = false, r.cfg.Clock() // err on the early side: the guest's clocks must not go back
+	r.pauseInput(loaded)
+	loaded.running, loaded.at = false, r.cfg.Clock() // err on the early side: the guest's clocks must not go back
 	h, err := r.cfg.Machine.Halt()
-	if now.state, now.failed = h.State, err; err != nil {
-		r.report(now, err.Error(), true)
+	if loaded.state, loaded.failed = h.State, err; err != nil {
+		r.reportEnd(loaded, err.Error(), true)
 		return
 	}
 	unread := make([]checkpoint.Frame, len(h.Unread))
 	for i, f := range h.Unread {
-		unread[i] = checkpoint.Frame{Epoch: now.common + 1, NIC: uint8(f.NIC), Data: f.Data}
+		unread[i] = checkpoint.Frame{Epoch: loaded.common + 1, NIC: uint8(f.NIC), Data: f.Data}
 	}
-	r.feeding.Lock()
-	defer r.feeding.Unlock()
-	now.waiting = append(unread, now.waiting...)
+	r.inputMu.Lock()
+	defer r.inputMu.Unlock()
+	loaded.queued = append(unread, loaded.queued...)
 }
 
 // unbranch restores the machine to its state before the first run.
@@ -425,8 +425,8 @@ func (r *Runner) unbranch() error {
 	if r.branched {
 		err = errors.Join(err, r.cfg.Machine.Unbranch())
 	}
-	r.now, r.branched = nil, false
-	r.cfg.Overlay.now.Store(nil)
+	r.loaded, r.branched = nil, false
+	r.cfg.Overlay.current.Store(nil)
 	return err
 }
 
@@ -437,13 +437,13 @@ func (r *Runner) Drop() error {
 		return nil
 	}
 	r.End()
-	r.turn <- struct{}{}
-	defer func() { <-r.turn }()
-	return r.follow()
+	r.machineLock <- struct{}{}
+	defer func() { <-r.machineLock }()
+	return r.reconcile()
 }
 
-// Moment is the guest's state at the end of a run. Its memory is in the image.
-type Moment struct {
+// Result is the guest's state at the end of a run. Its memory is in the image.
+type Result struct {
 	State []byte
 	At    time.Duration // when it stopped, on Config.Clock
 	// Sent holds the run's last output frames, and Unread the inbound frames that it has not consumed. Both are ordered
@@ -451,33 +451,33 @@ type Moment struct {
 	Sent, Unread []checkpoint.Frame
 }
 
-// Take halts run id and merges it into the image, so that the guest can continue from it. No epoch may have been
+// Merge halts run id and merges it into the image, so that the guest can continue from it. No epoch may have been
 // applied since the run's common state. After an error the image is unusable.
-func (r *Runner) Take(id replicafsm.RunID) (Moment, error) {
+func (r *Runner) Merge(id replicafsm.RunID) (Result, error) {
 	r.Halt(id)
-	r.turn <- struct{}{}
-	defer func() { <-r.turn }()
-	err := r.follow()
-	now := r.now
+	r.machineLock <- struct{}{}
+	defer func() { <-r.machineLock }()
+	err := r.reconcile()
+	loaded := r.loaded
 	switch {
 	case err != nil:
-	case now == nil || now.id != id:
+	case loaded == nil || loaded.id != id:
 		err = errors.New("it is not there any more")
-	case now.failed != nil:
-		err = now.failed
+	case loaded.failed != nil:
+		err = loaded.failed
 	default:
 		err = r.cfg.Machine.Merge()
 	}
 	if err == nil {
 		r.End()
-		err = r.follow()
+		err = r.reconcile()
 	}
 	if err != nil {
-		return Moment{}, fmt.Errorf("continue from what the replica has run: %w", err)
+		return Result{}, fmt.Errorf("continue from what the replica has run: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return Moment{State: now.state, At: now.at, Sent: now.words.last(), Unread: now.waiting}, nil
+	return Result{State: loaded.state, At: loaded.at, Sent: loaded.output.last(), Unread: loaded.queued}, nil
 }
 
 // Close permanently stops all runs and waits until the Runner no longer uses the machine.

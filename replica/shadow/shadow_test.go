@@ -97,7 +97,7 @@ func withReplica(t *testing.T, test func(*replica)) {
 		r.disk = overlay.Disk(1, r.own)
 		r.Runner = New(Config{
 			Machine: machine{r}, Overlay: overlay, WriteBytes: 4 * writeCost, Clock: func() time.Duration { return time.Second + time.Since(began) },
-			Settled: func() func() error {
+			Applied: func() func() error {
 				return func() error {
 					if r.settled != nil {
 						<-r.settled
@@ -105,7 +105,7 @@ func withReplica(t *testing.T, test func(*replica)) {
 					return nil
 				}
 			},
-			Say: func(id replicafsm.RunID, frames []checkpoint.Frame) {
+			Output: func(id replicafsm.RunID, frames []checkpoint.Frame) {
 				if r.stalled != nil {
 					<-r.stalled
 				}
@@ -113,7 +113,7 @@ func withReplica(t *testing.T, test func(*replica)) {
 					r.tell("run %d says %s from %d", id, f.Data, f.Epoch)
 				}
 			},
-			TrySay: func(id replicafsm.RunID, frames []checkpoint.Frame) bool {
+			TryOutput: func(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 				takes := r.takes != nil && r.takes(frames[0])
 				if takes {
 					r.tell("run %d says %s at once", id, frames[0].Data)
@@ -133,11 +133,11 @@ func withReplica(t *testing.T, test func(*replica)) {
 }
 
 // order is for a run from the epoch ten times its number, which was captured a millisecond ago.
-func (r *replica) order(id replicafsm.RunID, pages ...int) Order {
-	return Order{ID: id, Common: 10 * raftstate.Epoch(id), State: fmt.Append(nil, 10*id), Captured: r.cfg.Clock() - time.Millisecond, Pages: slices.Values(pages)}
+func (r *replica) order(id replicafsm.RunID, pages ...int) Request {
+	return Request{ID: id, Common: 10 * raftstate.Epoch(id), State: fmt.Append(nil, 10*id), Captured: r.cfg.Clock() - time.Millisecond, Pages: slices.Values(pages)}
 }
 
-func (r *replica) begin(o Order) {
+func (r *replica) begin(o Request) {
 	r.Begin(o)
 	synctest.Wait()
 	r.story = nil
@@ -171,7 +171,7 @@ func TestARunGetsEachFrameOfItsEpochOnce(t *testing.T) {
 		o.Received = slices.Concat(frames(10, "old"), frames(11, "a"))
 		r.Begin(o)
 		r.want("branch, rewind [3], load 10, clock +1ms, run 1 says a from 10")
-		r.Give(slices.Concat(frames(11, "b", "c"), frames(21, "later")))
+		r.Deliver(slices.Concat(frames(11, "b", "c"), frames(21, "later")))
 		r.want("run 1 says b from 10, run 1 says c from 10")
 		r.Begin(r.order(2, 4, 70))
 		r.want("stop, rewind [4 70], load 20, clock +1ms")
@@ -184,17 +184,17 @@ func TestAFrameThatIsSaidAtOnceOvertakesNone(t *testing.T) {
 	withReplica(t, func(r *replica) {
 		r.takes, r.stalled = func(f checkpoint.Frame) bool { return string(f.Data) != "large" }, make(chan struct{})
 		r.begin(r.order(1))
-		r.Give(frames(11, "a", "b"))
+		r.Deliver(frames(11, "a", "b"))
 		r.want("run 1 says a at once, run 1 says b at once")
-		r.Give(frames(11, "large"))
+		r.Deliver(frames(11, "large"))
 		r.want("")
-		r.Give(frames(11, "c"))
+		r.Deliver(frames(11, "c"))
 		r.want("")
 		close(r.stalled)
 		r.want("run 1 says large from 10, run 1 says c from 10")
-		r.Give(frames(11, "d"))
+		r.Deliver(frames(11, "d"))
 		r.want("run 1 says d at once")
-		if m, err := r.Take(1); err != nil || len(m.Sent) != 5 {
+		if m, err := r.Merge(1); err != nil || len(m.Sent) != 5 {
 			t.Errorf("a takeover repeats %d frames, %v", len(m.Sent), err)
 		}
 	})
@@ -243,7 +243,7 @@ func TestARunReadsADiskOnlyOnceThatHoldsItsEpoch(t *testing.T) {
 func TestATakeoverGetsAllThatTheRunHasDone(t *testing.T) {
 	withReplica(t, func(r *replica) {
 		r.begin(r.order(1))
-		r.Give(frames(11, "a"))
+		r.Deliver(frames(11, "a"))
 		r.write(2, "w")
 		r.unread = []vmm.Frame{{Data: []byte("b")}}
 		r.want("run 1 says a from 10")
@@ -251,17 +251,17 @@ func TestATakeoverGetsAllThatTheRunHasDone(t *testing.T) {
 		r.Halt(1)
 		r.want("halt")
 		time.Sleep(time.Second)
-		r.Give(frames(11, "c"))
-		m, err := r.Take(1)
+		r.Deliver(frames(11, "c"))
+		m, err := r.Merge(1)
 		r.want("merge, unbranch")
-		want := Moment{State: []byte("halted"), At: halted, Sent: frames(10, "a"), Unread: frames(11, "b", "c")}
+		want := Result{State: []byte("halted"), At: halted, Sent: frames(10, "a"), Unread: frames(11, "b", "c")}
 		if err != nil || fmt.Sprint(m) != fmt.Sprint(want) {
 			t.Errorf("%v, %v; want %v", m, err, want)
 		}
 		if got, want := r.Writes(1), []checkpoint.DiskWrite{{Disk: 1, Offset: 2, Data: []byte("w")}}; fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("it has written %v; want %v", got, want)
 		}
-		if _, err := r.Take(1); err == nil {
+		if _, err := r.Merge(1); err == nil {
 			t.Error("a run is taken twice")
 		}
 	})
@@ -276,7 +276,7 @@ func TestARunThatTakesTooMuchIsHalted(t *testing.T) {
 		synctest.Wait()
 		slices.Sort(r.story)
 		r.want("halt, run 1 ends, failed: false")
-		if _, err := r.Take(1); err != nil || len(r.Writes(1)) != 4 {
+		if _, err := r.Merge(1); err != nil || len(r.Writes(1)) != 4 {
 			t.Errorf("a takeover gets %d writes, %v", len(r.Writes(1)), err)
 		}
 	})
@@ -289,15 +289,15 @@ func TestARunThatCantBeginIsNotTakenOver(t *testing.T) {
 		synctest.Wait()
 		slices.Sort(r.story)
 		r.want("branch, load 10, rewind [], run 1 ends, failed: true, unbranch")
-		if _, err := r.Take(1); err == nil {
+		if _, err := r.Merge(1); err == nil {
 			t.Error("a takeover goes on from it")
 		}
 	})
 }
 
 func TestWordsAreToldInMessagesThatFit(t *testing.T) {
-	var w words
-	const all = 10 * lastFrames
+	var w outputBuffer
+	const all = 10 * resendFrames
 	for i := range all {
 		w.frames, w.bytes = append(w.frames, checkpoint.Frame{Epoch: raftstate.Epoch(i), Data: bytes.Repeat([]byte{1}, 1500)}), w.bytes+1500
 	}
@@ -308,7 +308,7 @@ func TestWordsAreToldInMessagesThatFit(t *testing.T) {
 		}
 		told += len(next)
 	}
-	if last := w.last(); told != all || w.bytes != 0 || len(last) != lastFrames || last[lastFrames-1].Epoch != all-1 || len(w.frames) > 2*lastFrames {
+	if last := w.last(); told != all || w.bytes != 0 || len(last) != resendFrames || last[resendFrames-1].Epoch != all-1 || len(w.frames) > 2*resendFrames {
 		t.Errorf("%d frames were told, %d are kept", told, len(w.frames))
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Applied does not block. wait returns once everything that was committed before the call can be read from the disks.
-func (s *Store) Settled() (wait func() error) { return s.w.read(func() {}) }
+func (s *Store) Applied() (wait func() error) { return s.w.read(func() {}) }
 
 // Adopt commits what a replica in lockstep has written since an epoch, as part of that epoch. No further epoch may
 // follow. Like Flush, it waits for disk space. Writes that exceed the journal are committed in several parts. A power
@@ -29,8 +29,8 @@ func (s *Store) Adopt(writes []checkpoint.DiskWrite, t raftstate.Term, e raftsta
 			n = min(n, len(writes))
 		case errors.Is(err, journal.ErrTooLarge) && n > 1:
 			n /= 2
-		case errors.Is(err, ErrNoRoom):
-			if err := s.w.do(s.w.insist); err != nil {
+		case errors.Is(err, ErrNoSpace):
+			if err := s.w.do(s.w.endRefusal); err != nil {
 				return err
 			}
 		default:
@@ -41,7 +41,7 @@ func (s *Store) Adopt(writes []checkpoint.DiskWrite, t raftstate.Term, e raftsta
 }
 
 // endRefusal accepts epochs again, as soon as the earlier ones have found disk space.
-func (w *worker) insist() error {
+func (w *worker) endRefusal() error {
 	if err := w.flush(); err != nil {
 		return err
 	}

@@ -58,9 +58,9 @@ func (w *window) flushed(took time.Duration) {
 // The caller holds w.mu.
 func (w *worker) throttles(writes []checkpoint.DiskWrite) bool {
 	if w.direct {
-		return w.filling > fillBytes
+		return w.directBytes > maxDirectBytes
 	}
-	return len(writes) > 0 && w.window.full() && w.room.short == nil
+	return len(writes) > 0 && w.window.full() && w.space.blocked == nil
 }
 
 // applyEpoch writes a journalled epoch to the disks, and reports whether they should be flushed.
@@ -77,7 +77,7 @@ func (w *worker) suspendWindow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.window.suspended = len(w.backlog) > 0
-	w.less.Broadcast()
+	w.unthrottled.Broadcast()
 }
 
 // expect announces writes, so that they share one fsync of the write-intent bitmap.

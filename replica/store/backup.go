@@ -24,9 +24,9 @@ const gateAttempts = 5
 
 var (
 	// ErrBackupRunning means that another backup of the disks is in progress.
-	ErrBackupRuns = errors.New("the guest's disks are being backed up already")
+	ErrBackupRunning = errors.New("the guest's disks are being backed up already")
 	// ErrInconsistent means that a resync is overwriting this copy.
-	ErrNotWhole = errors.New("this host's copy of the guest's disks is synchronizing: back up the other one, or wait until the guest is protected")
+	ErrInconsistent = errors.New("this host's copy of the guest's disks is synchronizing: back up the other one, or wait until the guest is protected")
 )
 
 // Target receives the copy of a disk.
@@ -80,11 +80,11 @@ type BackupOptions struct {
 // backup is a backup in progress.
 type backup struct {
 	BackupOptions
-	s     *Store
-	ctx   context.Context
-	view  *View
-	rest  *cpuyield.Worker
-	disks []*diskBackup
+	s       *Store
+	ctx     context.Context
+	view    *View
+	yielder *cpuyield.Worker
+	disks   []*diskBackup
 
 	asOf      time.Time
 	done, all int64
@@ -108,20 +108,20 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 		return total, fmt.Errorf("%d targets for a backup of %d disks", len(to), len(disks))
 	}
 	if !s.copying.CompareAndSwap(false, true) {
-		return total, ErrBackupRuns
+		return total, ErrBackupRunning
 	}
 	defer s.copying.Store(false)
-	if s.torn.Load() && !s.w.isDirect() { // a guest is protected before the end of its resync is flushed
+	if s.inconsistent.Load() && !s.w.isDirect() { // a guest is protected before the end of its resync is flushed
 		if err := s.awaitApplied(ctx); err != nil {
 			return total, err
 		}
 	}
-	if s.torn.Load() {
-		return total, ErrNotWhole
+	if s.inconsistent.Load() {
+		return total, ErrInconsistent
 	}
 	runtime.LockOSThread() // cpuyield measures this thread's run queue delay
 	defer runtime.UnlockOSThread()
-	b := &backup{BackupOptions: o, s: s, rest: cpuyield.New(&cpuyield.Thread{}, fencing.Boot)}
+	b := &backup{BackupOptions: o, s: s, yielder: cpuyield.New(&cpuyield.Thread{}, fencing.Boot)}
 	limits := ViewOptions{Memory: new(atomic.Int64), Reserve: func(uint64) uint64 { return o.ReserveBytes }}
 	b.ctx, limits.Abort = context.WithCancelCause(ctx)
 	b.view = s.emptyView(b.ctx, limits)
@@ -201,7 +201,7 @@ func (s *Store) awaitApplied(ctx context.Context) error {
 	applied := make(chan struct{})
 	go func() {
 		defer close(applied)
-		_ = s.Settled()() // disks that have failed are worth a last backup
+		_ = s.Applied()() // disks that have failed are worth a last backup
 	}()
 	select {
 	case <-applied:
@@ -212,7 +212,7 @@ func (s *Store) awaitApplied(ctx context.Context) error {
 
 func (b *backup) setPointInTime() error {
 	for _, d := range b.disks {
-		d.pass.Fix()
+		d.pass.Checkpoint()
 	}
 	return b.setPointInTimeWith(func(d *diskBackup) *cbt.Bitmap { return d.pass.Written() })
 }
@@ -247,8 +247,8 @@ func (b *backup) setPointInTimeWith(written func(*diskBackup) *cbt.Bitmap) error
 // beginPreserving starts copy-before-write on all disks at one instant. It returns what was written since Fix.
 func (b *backup) beginPreserving(written func(*diskBackup) *cbt.Bitmap) (recent []*cbt.Bitmap, err error) {
 	err = b.s.gate.hold(b.ctx, func(context.Context) error {
-		if b.s.torn.Load() {
-			return ErrNotWhole
+		if b.s.inconsistent.Load() {
+			return ErrInconsistent
 		}
 		for _, d := range b.disks {
 			recent = append(recent, written(d))
@@ -282,7 +282,7 @@ func (b *backup) advance(blocks int64) {
 
 // Data passes blocks on to the target.
 func (d *diskBackup) Data(data []byte, offset int64) error {
-	d.b.rest.GiveWay()
+	d.b.yielder.Yield()
 	if err := d.Target.Data(data, offset); err != nil {
 		return err
 	}

@@ -168,7 +168,7 @@ func TestBackupsThatFail(t *testing.T) {
 	if err := s.BeginResync(5); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrNotWhole) {
+	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrInconsistent) {
 		t.Errorf("a copy that is being filled: %v", err)
 	}
 	commit(t, s, 1, false, 0, "")
@@ -179,7 +179,7 @@ func TestBackupsThatFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{Progress: func(int64, int64) {
-		if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrBackupRuns) {
+		if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrBackupRunning) {
 			t.Errorf("two at once: %v", err)
 		}
 	}}); err != nil {

@@ -17,10 +17,10 @@ import (
 // claim opens a block device exclusively. While it is open, the host can neither mount it nor add it to an array or a
 // volume group, even if the guest's data looks like one.
 func claim(ctx context.Context, d *blockdev.Device) (f *os.File, err error) {
-	err = patiently(ctx, func() (err error) {
+	err = retryWhileBusy(ctx, func() (err error) {
 		f, err = os.OpenFile(d.Path, os.O_RDWR|unix.O_EXCL, 0)
 		if errors.Is(err, unix.EBUSY) {
-			return cmp.Or(d.Free(), err) // a user that Free reports will not go away by itself
+			return cmp.Or(d.CheckUnused(), err) // a user that Free reports will not go away by itself
 		}
 		return err
 	}, unix.EBUSY)

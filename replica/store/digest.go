@@ -23,10 +23,10 @@ const minRun = 64
 //
 // It may run concurrently with the worker. A chunk that changes meanwhile has its old or its new digest, and either is
 // right, because the writes that follow in the stream are applied afterwards.
-func (s *Store) Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error {
+func (s *Store) Digests(remote *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error {
 	disks := s.Disks()
 	sizes := sizesOf(disks) // if a disk grows during the comparison, the new part reads as zeros on both hosts
-	return s.unlessHung(func() error { return s.digests(there, disks, sizes, send) })
+	return s.unlessHung(func() error { return s.digests(remote, disks, sizes, send) })
 }
 
 // unlessHung runs fn and waits for it, unless a disk hangs.
@@ -46,14 +46,14 @@ func (s *Store) unlessHungOr(closed <-chan struct{}, fn func() error) error {
 	}
 }
 
-func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []int64, send func(*checkpoint.DiskDigests) error) error {
+func (s *Store) digests(remote *checkpoint.DiskChanges, disks []*Disk, sizes []int64, send func(*checkpoint.DiskDigests) error) error {
 	// Before a flush, a range that is reported as a hole may hold data (blockfile.NextData).
 	if err := s.w.do(s.w.syncDisks); err != nil {
 		return err
 	}
 	giveWay, end := cpuyield.Begin()
 	defer end()
-	here := s.since(there)
+	local := s.since(remote)
 	buf := make([]byte, ChunkBytes)
 	zero := digest(make([]byte, ChunkBytes))
 	for i, disk := range disks {
@@ -64,13 +64,13 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 		var data int64  // where the next data of a sparse file begins
 		for c := uint64(0); c < chunks; {
 			at := int64(c) * ChunkBytes
-			if here != nil && !here.Has(i, at/int64(here.RegionBytes)) {
+			if local != nil && !local.Has(i, at/int64(local.RegionBytes)) {
 				if len(m.Digests) > 0 || m.Zeros > 0 {
 					if err := send(m); err != nil {
 						return err
 					}
 				}
-				c = min(chunks, uint64(here.Next(i, at/int64(here.RegionBytes), size/int64(here.RegionBytes)+1))*uint64(here.RegionBytes/ChunkBytes))
+				c = min(chunks, uint64(local.Next(i, at/int64(local.RegionBytes), size/int64(local.RegionBytes)+1))*uint64(local.RegionBytes/ChunkBytes))
 				m = &checkpoint.DiskDigests{Disk: uint8(i), ChunkBytes: ChunkBytes, First: c, Last: c == chunks}
 				if m.Last {
 					if err := send(m); err != nil {
@@ -117,20 +117,20 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 }
 
 // since returns what either host has changed since the base of remote, or nil if their bitmaps have no common base.
-func (s *Store) since(there *checkpoint.DiskChanges) *checkpoint.DiskChanges {
-	if there == nil || there.Base.IsZero() || len(there.Disks) != len(s.all()) {
+func (s *Store) since(remote *checkpoint.DiskChanges) *checkpoint.DiskChanges {
+	if remote == nil || remote.Base.IsZero() || len(remote.Disks) != len(s.all()) {
 		return nil
 	}
-	here := s.record.Since(there.Base)
-	if here.Base.IsZero() || here.RegionBytes != there.RegionBytes || here.RegionBytes%ChunkBytes != 0 {
+	local := s.record.Since(remote.Base)
+	if local.Base.IsZero() || local.RegionBytes != remote.RegionBytes || local.RegionBytes%ChunkBytes != 0 {
 		return nil
 	}
-	for i, words := range here.Disks {
-		for k := range min(len(words), len(there.Disks[i])) {
-			words[k] |= there.Disks[i][k]
+	for i, words := range local.Disks {
+		for k := range min(len(words), len(remote.Disks[i])) {
+			words[k] |= remote.Disks[i][k]
 		}
 	}
-	return here
+	return local
 }
 
 func digest(b []byte) checkpoint.Digest { return checkpoint.Digest(xxh3.Hash128(b).Bytes()) }

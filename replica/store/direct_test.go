@@ -149,7 +149,7 @@ func TestDirectIO(t *testing.T) {
 		d.direct.paused.Store(false)
 		p := data(2, int(d.Size()))
 		n, err := d.WriteAt(p, 0)
-		if _, readErr := d.ReadAt(p, 0); readErr != nil || !blockfile.NoRoom(err) || !bytes.Equal(p[:n], data(2, n)) || bytes.Contains(p[n:], []byte{2}) {
+		if _, readErr := d.ReadAt(p, 0); readErr != nil || !blockfile.IsNoSpace(err) || !bytes.Equal(p[:n], data(2, n)) || bytes.Contains(p[n:], []byte{2}) {
 			t.Errorf("%d bytes are reported and %d have landed: %v, %v", n, bytes.Count(p, []byte{2}), err, readErr)
 		}
 	})

@@ -36,8 +36,8 @@ func TestFillIsBounded(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := taken.Load(); n < fillBytes || n > fillBytes+2*size {
-			t.Errorf("%d MiB wait for the disks, not %d", n>>20, fillBytes>>20)
+		if n := taken.Load(); n < maxDirectBytes || n > maxDirectBytes+2*size {
+			t.Errorf("%d MiB wait for the disks, not %d", n>>20, maxDirectBytes>>20)
 		}
 		close(slow)
 		synctest.Wait()

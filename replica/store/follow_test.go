@@ -30,7 +30,7 @@ func (x *tracked) editAfter(t time.Time) {
 
 func (x *tracked) noteExit() time.Time {
 	now := time.Now()
-	x.must(cbt.NoteExit(filepath.Join(filepath.Dir(x.cfg.Journal), changesFile), now))
+	x.must(cbt.RecordExit(filepath.Join(filepath.Dir(x.cfg.Journal), changesFile), now))
 	return now
 }
 
@@ -153,7 +153,7 @@ func TestRollBackRestoresChecksumsAndDamage(t *testing.T) {
 		if x.rot(); listed {
 			x.s.Scrub(0, 0, pairBytes, nil)
 		}
-		a, err := x.s.BeginAhead(2)
+		a, err := x.s.BeginPreseed(2)
 		x.must(errors.Join(err, a.Write(checkpoint.DiskWrite{Data: make([]byte, pairBytes)})))
 		x.restart(func() {})
 		x.must(x.s.RollBack(func(time.Time) error { return nil }))

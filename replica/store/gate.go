@@ -18,12 +18,12 @@ var errLate = errors.New("a disk of the guest is not responding")
 // gate is a barrier that all writes to a guest's disks pass. Code that copies the disks uses it to learn what was
 // written meanwhile, and to block writes briefly. Its zero value is open.
 type gate struct {
-	mu     sync.Mutex
-	open   *sync.Cond
-	inside int
-	closed bool
-	empty  chan struct{} // closed when the last write has left a closed gate
-	notes  []*note       // for preseeds
+	mu         sync.Mutex
+	open       *sync.Cond
+	inside     int
+	closed     bool
+	empty      chan struct{} // closed when the last write has left a closed gate
+	changeSets []*changeSet  // for preseeds
 
 	observers []*func(disk int, offset, n int64)
 }
@@ -51,7 +51,7 @@ func (g *gate) leave(disk int, offset, n int64) {
 	for _, fn := range g.observers {
 		(*fn)(disk, offset, n)
 	}
-	for _, note := range g.notes {
+	for _, note := range g.changeSets {
 		note.mark(disk, offset, n)
 	}
 	if g.inside--; g.inside == 0 && g.closed {

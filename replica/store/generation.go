@@ -83,7 +83,7 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 		case err != nil:
 			return nil, err
 		}
-		if !d.whole {
+		if !d.preallocated {
 			own = append(own, d.Name())
 		}
 	}

@@ -29,8 +29,8 @@ func TestReadersDoNotSplitAGroupCommit(t *testing.T) {
 	var looks []func() ([]byte, error)
 	for e := range 10 {
 		commit(t, s, raftstate.Epoch(e+1), false, 0, strconv.Itoa(e))
-		looks = append(looks, s.Look(0, 0, 1))
-		s.Settled()
+		looks = append(looks, s.ReadCommitted(0, 0, 1))
+		s.Applied()
 		s.Compare(0, nil)
 		newView(t, s, 1<<20, 0).Begin()
 	}

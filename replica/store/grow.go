@@ -19,13 +19,13 @@ func (s *Store) Growable() bool {
 // Grow extends the disk files that are smaller than sizes, while the guest or its primary writes to them. It reports
 // whether any has grown.
 func (s *Store) Grow(sizes []uint64) (grown bool, err error) {
-	if disks := s.all(); slices.Equal(larger(disks, sizes), sizesOf(disks)) {
+	if disks := s.all(); slices.Equal(grownSizes(disks, sizes), sizesOf(disks)) {
 		return false, nil
 	}
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	disks := s.all()
-	err = s.unlessHung(func() error { return s.watch.Do(func() error { return s.grow(disks, larger(disks, sizes)) }) })
+	err = s.unlessHung(func() error { return s.watch.Do(func() error { return s.grow(disks, grownSizes(disks, sizes)) }) })
 	return err == nil, err
 }
 
@@ -59,13 +59,13 @@ func (s *Store) growOpened(cfg Config) error {
 // preallocate reserves the space of a disk with DiskConfig.Preallocated. If that fails, the disk is treated like any
 // other.
 func (d *Disk) preallocate() {
-	if d.whole && !d.ReadOnly && d.device == nil && !d.allocated() {
+	if d.preallocated && !d.ReadOnly && d.device == nil && !d.allocated() {
 		_ = unix.Fallocate(int(d.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size())
 	}
 }
 
 // grownSizes returns the disks' sizes after growing.
-func larger(disks []*Disk, sizes []uint64) []int64 {
+func grownSizes(disks []*Disk, sizes []uint64) []int64 {
 	to := sizesOf(disks)
 	for i, d := range disks {
 		if i < len(sizes) && !d.ReadOnly && d.device == nil {
@@ -89,7 +89,7 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 			return fmt.Errorf("resize disk %s to %d bytes: %w", d.Name(), to[i], err)
 		}
 	}
-	if err := s.layRecord(disks, to); err != nil {
+	if err := s.resizeRecord(disks, to); err != nil {
 		return err
 	}
 	for i, d := range disks { // only now may the new part be written
@@ -99,8 +99,8 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 }
 
 // resizeRecord adapts the write-intent bitmap to these disks and sizes.
-func (s *Store) layRecord(disks []*Disk, sizes []int64) error {
-	s.gate.dropNotes()
+func (s *Store) resizeRecord(disks []*Disk, sizes []int64) error {
+	s.gate.dropChangeSets()
 	if s.record == nil {
 		return nil
 	}

@@ -29,10 +29,10 @@ type Watch struct {
 	// Intercept lets a test delay or fail reads, writes and flushes. It may be nil.
 	Intercept func(journal bool, kind degradation.Access) error
 
-	pace  durable.Pace
-	mu    sync.Mutex
-	last  uint64
-	looks map[uint64]int // how many checks each operation in progress has seen
+	pace   durable.LatencyMonitor
+	mu     sync.Mutex
+	last   uint64
+	checks map[uint64]int // how many checks each operation in progress has seen
 
 	storage degradation.Storage
 	shared  map[*Disk]Watched
@@ -44,14 +44,14 @@ func (w *Watch) Do(fn func() error) error {
 	w.mu.Lock()
 	w.last++
 	id := w.last
-	if w.looks == nil {
-		w.looks = make(map[uint64]int)
+	if w.checks == nil {
+		w.checks = make(map[uint64]int)
 	}
-	w.looks[id] = 0
+	w.checks[id] = 0
 	w.mu.Unlock()
 	defer func() {
 		w.mu.Lock()
-		delete(w.looks, id)
+		delete(w.checks, id)
 		w.mu.Unlock()
 	}()
 	return w.pace.Do("", fn)
@@ -61,19 +61,19 @@ func (w *Watch) Do(fn func() error) error {
 func (w *Watch) Slow(bound time.Duration) time.Duration { return w.pace.Slow(bound)[""] }
 
 // check reports whether an operation has been in progress for too many checks.
-func (w *Watch) look() (hung bool) {
+func (w *Watch) check() (hung bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for id := range w.looks {
-		w.looks[id]++
-		hung = hung || w.looks[id] > hangChecks
+	for id := range w.checks {
+		w.checks[id]++
+		hung = hung || w.checks[id] > hangChecks
 	}
 	return hung
 }
 
 // Run checks the operations until stop is closed or report returns true. report is called repeatedly while an operation
 // exceeds limit.
-func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) (enough bool)) {
+func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, report func(error) (done bool)) {
 	tick := time.NewTicker(limit / hangChecks)
 	defer tick.Stop()
 	for {
@@ -82,7 +82,7 @@ func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) 
 			return
 		case <-tick.C:
 		}
-		if w.look() && tell(fmt.Errorf("%w: one operation has taken more than %v; check the storage under it", ErrHung, limit)) {
+		if w.check() && report(fmt.Errorf("%w: one operation has taken more than %v; check the storage under it", ErrHung, limit)) {
 			return
 		}
 	}
@@ -163,7 +163,7 @@ var (
 )
 
 // onHang abandons the worker, because a disk does not respond.
-func (w *worker) hangs(err error) (enough bool) {
+func (w *worker) onHang(err error) (done bool) {
 	w.fail(err)
 	close(w.hung)
 	return true

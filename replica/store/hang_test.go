@@ -12,7 +12,7 @@ import (
 func TestWatch(t *testing.T) {
 	var w Watch
 	for range 3 * hangChecks {
-		if err := w.Do(func() error { return nil }); err != nil || w.look() {
+		if err := w.Do(func() error { return nil }); err != nil || w.check() {
 			t.Fatalf("quick operations hang (%v)", err)
 		}
 	}
@@ -30,11 +30,11 @@ func TestWatch(t *testing.T) {
 	}
 	begun.Wait()
 	for i := range hangChecks {
-		if w.look() {
+		if w.check() {
 			t.Fatalf("hung after %d looks", i+1)
 		}
 	}
-	if !w.look() {
+	if !w.check() {
 		t.Error("two that hang are not seen")
 	}
 	for range 2 {
@@ -47,7 +47,7 @@ func TestWatch(t *testing.T) {
 	if w.Slow(1) == 0 || w.Slow(1) != 0 {
 		t.Error("then once more, and not again")
 	}
-	if w.look() {
+	if w.check() {
 		t.Error("hung after the disk has answered")
 	}
 }

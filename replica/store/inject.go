@@ -17,8 +17,8 @@ const faultBlock = 4096
 // fault is a disk failure that an operator has injected.
 type fault struct {
 	ipc.DiskFault
-	over chan struct{}
-	end  sync.Once
+	ended chan struct{}
+	end   sync.Once
 
 	mu   sync.Mutex
 	good map[int64]bool // blocks that have been written since the fault began
@@ -32,7 +32,7 @@ func (d *Disk) Inject(f ipc.DiskFault) error {
 	if f.Bytes == 0 {
 		f.Bytes = d.Size() - f.Offset
 	}
-	now := &fault{DiskFault: f, over: make(chan struct{}), good: make(map[int64]bool)}
+	now := &fault{DiskFault: f, ended: make(chan struct{}), good: make(map[int64]bool)}
 	if before := d.fault.Swap(now); before != nil {
 		before.stop()
 	}
@@ -43,7 +43,7 @@ func (d *Disk) Inject(f ipc.DiskFault) error {
 	return nil
 }
 
-func (f *fault) stop() { f.end.Do(func() { close(f.over) }) }
+func (f *fault) stop() { f.end.Do(func() { close(f.ended) }) }
 
 // injected returns the error that an injected fault causes for an operation, or nil if the operation should proceed.
 func (d *Disk) injected(op string, off, n int64) error {
@@ -54,7 +54,7 @@ func (d *Disk) injected(op string, off, n int64) error {
 	errno := unix.EIO
 	switch f.Kind {
 	case ipc.DiskHangs:
-		<-f.over
+		<-f.ended
 		return nil
 	case ipc.DiskUnreadable:
 		if !f.hits(op == "write", off, n) {

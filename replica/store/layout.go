@@ -17,23 +17,23 @@ import (
 // invalid when a disk is added or removed. Its file therefore also lists the disks that it covers, so that the
 // remaining ones can still find their regions in it.
 
-// layoutOffset is the position of the layout in the bitmap's file, in the sector of cbt.NoteExit.
-const layoutAt = 576
+// layoutOffset is the position of the layout in the bitmap's file, in the sector of cbt.RecordExit.
+const layoutOffset = 576
 
 // layout lists the disks that a write-intent bitmap covers.
 type layout struct {
 	Identity [16]byte // of the bitmap
-	Disks    [raftstate.MaxDisks + 1]laidDisk
+	Disks    [raftstate.MaxDisks + 1]layoutEntry
 }
 
-type laidDisk struct {
+type layoutEntry struct {
 	Identity [8]byte
 	Size     int64 // 0 if there is no such disk
 }
 
-func describeDisk(d *Disk, size int64) laidDisk {
+func describeDisk(d *Disk, size int64) layoutEntry {
 	id, _, _ := identity([]*Disk{d}, []int64{size}) // zero after an error, which the bitmap's own identity reports
-	return laidDisk{[8]byte(id[:]), size}
+	return layoutEntry{[8]byte(id[:]), size}
 }
 
 // setLayout sets the layout for saveLayout.
@@ -52,14 +52,14 @@ func (s *Store) setLayout(id [16]byte, disks []*Disk, sizes []int64) {
 func (s *Store) saveLayout() {
 	if l := s.layout.Load(); l != nil {
 		b, _ := binary.Append(nil, binary.LittleEndian, l) // it has a fixed size
-		_, _ = s.rfile.WriteAt(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), layoutAt)
+		_, _ = s.rfile.WriteAt(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), layoutOffset)
 	}
 }
 
 func (s *Store) readLayout() (l layout, ok bool) {
 	size := binary.Size(l)
 	b := make([]byte, size+4)
-	if _, err := s.rfile.ReadAt(b, layoutAt); err != nil || binary.LittleEndian.Uint32(b[size:]) != crc32.ChecksumIEEE(b[:size]) {
+	if _, err := s.rfile.ReadAt(b, layoutOffset); err != nil || binary.LittleEndian.Uint32(b[size:]) != crc32.ChecksumIEEE(b[:size]) {
 		return l, false
 	}
 	_, err := binary.Decode(b, binary.LittleEndian, &l)
@@ -80,12 +80,12 @@ func (s *Store) recoverFromOtherLayout(c writeintent.Config) {
 			kept, indexes = append(kept, d), append(indexes, i)
 		}
 	}
-	c.Identity, c.Sizes, c.Doubt = l.Identity, nil, ""
+	c.Identity, c.Sizes, c.DistrustReason = l.Identity, nil, ""
 	for _, d := range l.Disks {
 		c.Sizes = append(c.Sizes, d.Size)
 	}
 	var err error
-	if _, c.Last, err = identity(kept, sizesOf(kept)); err != nil {
+	if _, c.LastWrite, err = identity(kept, sizesOf(kept)); err != nil {
 		return
 	}
 	old := writeintent.Open(readOnlyRecord{s.rfile}, c)

@@ -97,11 +97,11 @@ func (s *Store) answer(q *checkpoint.BlockQuery) *checkpoint.BlockReply {
 	if reply.Data = d.content(theirs); reply.Data == nil {
 		return reply
 	}
-	if ours, affected := sharedDamage(theirs, xxh3.Hash(reply.Data), s.own.Load()); affected && !d.Damaged(ours.Offset, ours.Bytes, cbt.Corrupt) {
+	if ours, affected := sharedDamage(theirs, xxh3.Hash(reply.Data), s.isPrimary.Load()); affected && !d.Damaged(ours.Offset, ours.Bytes, cbt.Corrupt) {
 		s.report(d, ours)
 	}
 	sum, known := d.tracker.Checksum(q.Offset / cbt.BlockBytes)
-	reply.Verified, reply.Damaged = known && sum == cbt.SumOf(reply.Data), s.Doubts(d.number, theirs.Offset, theirs.Bytes)
+	reply.Verified, reply.Damaged = known && sum == cbt.SumOf(reply.Data), s.MayBeDamaged(d.number, theirs.Offset, theirs.Bytes)
 	return reply
 }
 

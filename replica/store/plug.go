@@ -29,7 +29,7 @@ func (s *Store) Disks() []*Disk {
 }
 
 // SetCount sets how many of the open disks belong to the guest. It does not block.
-func (s *Store) Count(disks int) { s.count.Store(int32(disks)) }
+func (s *Store) SetCount(disks int) { s.count.Store(int32(disks)) }
 
 // Attach adds an empty file as a disk, and takes ownership of it. The file's name must be the one by which its mark is
 // found. Both copies of such a disk are equal from the start, so it gets the mark of the other disks. A linked disk
@@ -73,7 +73,7 @@ func (s *Store) attach(d *Disk, plug uint32) error {
 		}
 	}
 	list := append(slices.Clip(s.all()), d)
-	if err := s.layRecord(list, sizesOf(list)); err != nil {
+	if err := s.resizeRecord(list, sizesOf(list)); err != nil {
 		return err
 	}
 	s.marks, s.w.disks = append(s.marks, m), append(s.w.disks, s.watch.File(d))
@@ -96,7 +96,7 @@ func (s *Store) Detach() error {
 		list, d := s.all()[:n], s.all()[n]
 		s.marks, s.w.disks = s.marks[:n], s.w.disks[:n]
 		s.open.Store(&list)
-		return errors.Join(d.Sync(), s.layRecord(list, sizesOf(list)), d.Close())
+		return errors.Join(d.Sync(), s.resizeRecord(list, sizesOf(list)), d.Close())
 	})
 }
 

@@ -49,10 +49,10 @@ func TestADiskComesAndGoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Commit(r, 5, 1, false)
-	if s.Count(2); len(s.Sizes()) != 2 {
+	if s.SetCount(2); len(s.Sizes()) != 2 {
 		t.Error("it is not counted")
 	}
-	if got, err := s.Look(1, 7, 3)(); err != nil || string(got) != "new" {
+	if got, err := s.ReadCommitted(1, 7, 3)(); err != nil || string(got) != "new" {
 		t.Errorf("it holds %q, %v", got, err)
 	}
 	journal, err := os.ReadFile(cfg.Journal) // as a crash would leave it

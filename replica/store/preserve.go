@@ -93,7 +93,7 @@ func (w *worker) preserve(p *DiskView, write *checkpoint.DiskWrite) {
 		if write.Zeros > 0 {
 			w.suspendWindow()
 		}
-		if write.Zeros > 0 && (w.hungry.Load() || !w.interleave || len(w.later) > 0) { // pause can't help
+		if write.Zeros > 0 && (w.reserveWaits.Load() || !w.interleave || len(w.later) > 0) { // pause can't help
 			if w.stalled += time.Since(last); w.stalled > discardStall {
 				return errDiscardStall
 			}

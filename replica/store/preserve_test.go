@@ -43,7 +43,7 @@ func TestDiscardsDuringABackupDoNotStallTheJournal(t *testing.T) {
 		trim := func() error {
 			commit(t, x.s, 1, false, 5, "a later epoch")
 			w.interleave, w.stalled = true, discardStall
-			w.hungry.Store(journalFull)
+			w.reserveWaits.Store(journalFull)
 			if w.preserveAll(discards); !journalFull && x.s.Durable() != 1 {
 				t.Error("the later epoch has waited for all discards")
 			}
@@ -62,7 +62,7 @@ func TestBackupSurvivesARefusedFailover(t *testing.T) {
 	_, err := x.try(BackupOptions{After: func() error {
 		x.s.promoting.Store(new(time.Now().Add(-2 * failoverGrace)))
 		commit(t, x.s, 1, false, 5, "replication continues")
-		return x.s.Settled()()
+		return x.s.Applied()()
 	}})
 	x.must(err)
 }

@@ -43,7 +43,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 		flags |= os.O_CREATE
 	}
 	f, err := os.OpenFile(filepath.Join(dir, undolog.FileName), flags, 0o600)
-	if errors.Is(err, fs.ErrNotExist) || durable.NoRoom(err) {
+	if errors.Is(err, fs.ErrNotExist) || durable.IsNoSpace(err) {
 		return previous{}, nil
 	}
 	if err == nil {
@@ -68,7 +68,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 }
 
 // isFirmware reports whether a disk is the firmware's, and the guest has others.
-func (s *Store) isFirmware(d *Disk) bool { return d.whole && len(s.writableMarks()) > 1 }
+func (s *Store) isFirmware(d *Disk) bool { return d.preallocated && len(s.writableMarks()) > 1 }
 
 // valid reports whether the log belongs to these disks and their current resync.
 func (p *previous) valid() bool {
@@ -165,7 +165,7 @@ func (p *previous) discard() error {
 // RollBack makes inconsistent disks outdated again, by returning them to their state before the resync. It does nothing
 // if none was kept. approve gets the time of that state first, and may refuse. After a crash it can be repeated.
 func (s *Store) RollBack(approve func(time.Time) error) error {
-	s.taken.Store(true)
+	s.claimed.Store(true)
 	return s.rollBack(approve)
 }
 
@@ -191,7 +191,7 @@ func (s *Store) rollBack(approve func(time.Time) error) error {
 		if err := s.w.syncDisks(); err != nil {
 			return err
 		}
-		return s.settled(since, 0)
+		return s.resyncDone(since, 0)
 	})
 }
 
@@ -209,7 +209,7 @@ func (p *previous) restore(d *Disk) error {
 			if d.endWrite(offset, n, false); err == nil {
 				d.tracker.Import(offset, n, sums)
 			}
-			return d.failed(err)
+			return d.writeResult(err)
 		})
 		if err != nil {
 			return err

@@ -71,7 +71,7 @@ func (r *resyncRig) write(syncing bool, writes ...checkpoint.DiskWrite) {
 	reserved, err := r.Reserve(writes, syncing)
 	must(r.t, err)
 	r.Commit(reserved, 5, 1, syncing)
-	must(r.t, r.Settled()())
+	must(r.t, r.Applied()())
 }
 
 func (r *resyncRig) restart(meanwhile func()) {
@@ -127,7 +127,7 @@ func testPreviousCopy(t *testing.T, root string) {
 		},
 		"copied ahead": func(t *testing.T, r *resyncRig) {
 			r.restart(func() {})
-			a, err := r.BeginAhead(6)
+			a, err := r.BeginPreseed(6)
 			must(t, err)
 			must(t, a.Write(put(1, 1<<40, "new")))
 			r.rollsBack()

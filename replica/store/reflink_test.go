@@ -100,7 +100,7 @@ func TestReflinkSnapshot(t *testing.T) {
 		write := func() {
 			trim := checkpoint.DiskWrite{Offset: r.randomWrite(1 << 20).Offset, Zeros: 1 << 20, Unmap: true}
 			r.commit(trim, r.randomWrite(4096), r.randomWrite(256<<10), checkpoint.DiskWrite{Offset: size - 512, Data: r.randomWrite(512).Data})
-			r.must(r.s.Settled()())
+			r.must(r.s.Applied()())
 		}
 		want := &frozenImage{}
 		want.freeze = func() (err error) {
@@ -125,7 +125,7 @@ func TestReflinkSnapshot(t *testing.T) {
 		r.piece = func() { r.must(takeOver(r.s, 6, r.epoch)) } // a switchover
 		r.must(r.snapshot(BackupOptions{}))
 		pieces := 0
-		r.piece = func() { pieces++; r.s.Hurry() }
+		r.piece = func() { pieces++; r.s.PrepareFlush() }
 		if err := r.snapshot(BackupOptions{}); !errors.Is(err, errFailover) || pieces != 1 {
 			t.Errorf("%s: a failover ends the snapshot after %d pieces with %v", kind, pieces, err)
 		}
@@ -156,7 +156,7 @@ func BenchmarkReflink(b *testing.B) {
 						time.Sleep(2 * time.Millisecond) // the guest's write rate
 					}
 					if failover {
-						measure("failover-"+name, func() { r.s.Hurry(); r.must(takeOver(r.s, raftstate.Term(r.epoch), r.epoch)) })
+						measure("failover-"+name, func() { r.s.PrepareFlush(); r.must(takeOver(r.s, raftstate.Term(r.epoch), r.epoch)) })
 					}
 					if err := <-done; !errors.Is(err, errFailover) {
 						r.must(err)

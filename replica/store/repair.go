@@ -26,7 +26,7 @@ func (d *Disk) Damaged(offset, n int64, kinds ...cbt.Kind) bool {
 }
 
 // MayBeDamaged reports whether a range has damage, or may have some that did not fit into the list. It does no I/O.
-func (s *Store) Doubts(disk int, offset, n int64) bool {
+func (s *Store) MayBeDamaged(disk int, offset, n int64) bool {
 	d := s.writable(disk)
 	return d != nil && (len(d.Damage()) == cbt.MaxDamage || d.Damaged(offset, n, cbt.Corrupt, cbt.Conflict, cbt.Unreadable, cbt.Lost))
 }
@@ -88,13 +88,13 @@ func (s *Store) verify(d *Disk, offset, n int64) (found map[int64]verdict) {
 // unreadable block.
 func (s *Store) repair(d *Disk, block int64, data []byte, want cbt.Sum) verdict {
 	ask := d.blockRange(block)
-	damage, known := ask, s.Doubts(d.number, ask.Offset, ask.Bytes)
+	damage, known := ask, s.MayBeDamaged(d.number, ask.Offset, ask.Bytes)
 	damage.Kind, damage.Own = cbt.Corrupt, xxh3.Hash(data)
 	if known {
 		ask = damage
 	}
 	other := s.query(d, ask)
-	v := judge(want, data, other, known)
+	v := decideRepair(want, data, other, known)
 	switch v {
 	case badChecksum:
 		d.tracker.Forget(block)

@@ -34,8 +34,8 @@ func newStorePair(t *testing.T) *storePair {
 }
 
 func (p *storePair) connect() {
-	p.a.s.own.Store(true)
-	p.b.s.own.Store(false)
+	p.a.s.isPrimary.Store(true)
+	p.b.s.isPrimary.Store(false)
 	p.a.s.Connect(p.b.s.Receive, nil)
 	p.b.s.Connect(p.a.s.Receive, nil)
 }
@@ -222,7 +222,7 @@ func TestVerdicts(t *testing.T) {
 		{&reply{Data: bad, Verified: true}, false, badChecksum},
 		{&reply{Data: bad, Verified: true}, true, noGoodCopy},
 	} {
-		if got := judge(cbt.SumOf(good), bad, c.other, c.known); got != c.want {
+		if got := decideRepair(cbt.SumOf(good), bad, c.other, c.known); got != c.want {
 			t.Errorf("judge, row %d: %v", i, got)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // recheckInterval is how often one damaged range of each disk is examined again. Reading a bad sector can stall a
 // drive.
-const recheckEvery = 5 * time.Second
+const recheckInterval = 5 * time.Second
 
 // rechecks cycles through the damaged ranges.
 type rechecks struct {
@@ -55,7 +55,7 @@ func (s *Store) maintain(resend func(disk int, offset, n int64)) {
 		return
 	}
 	defer r.Unlock()
-	if time.Since(r.last) < recheckEvery {
+	if time.Since(r.last) < recheckInterval {
 		return
 	}
 	for _, d := range s.Disks() {
@@ -72,23 +72,23 @@ func (s *Store) maintain(resend func(disk int, offset, n int64)) {
 }
 
 // recheck retries a repair, reminds the other host of the damage, and reports whether the damage is gone.
-func (s *Store) recheck(d *Disk, damage cbt.Damage, resend func(disk int, offset, n int64)) (over bool) {
+func (s *Store) recheck(d *Disk, damage cbt.Damage, resend func(disk int, offset, n int64)) (gone bool) {
 	own := d.content(damage)
 	if damage.Kind == cbt.Lost {
 		damage.Own = xxh3.Hash(own) // parts may have been overwritten
 	}
 	if damage.Kind == cbt.Corrupt {
-		over = own != nil && len(s.verify(d, damage.Offset, damage.Bytes)) == 0 || !d.Damaged(damage.Offset, damage.Bytes, cbt.Corrupt)
+		gone = own != nil && len(s.verify(d, damage.Offset, damage.Bytes)) == 0 || !d.Damaged(damage.Offset, damage.Bytes, cbt.Corrupt)
 	} else {
-		over = resolved(damage, own, s.query(d, damage), s.own.Load())
+		gone = resolved(damage, own, s.query(d, damage), s.isPrimary.Load())
 	}
 	if damage.Kind == cbt.Unreadable && own != nil {
 		resend(d.number, damage.Offset, damage.Bytes)
 	}
-	if over {
+	if gone {
 		d.tracker.RemoveDamage(damage)
 	}
-	return over
+	return gone
 }
 
 // scrubCompared scrubs the ranges that a replica has compared, and resolves their differences. It returns those that

@@ -75,7 +75,7 @@ func TestJournalFollowsRenumberedDisks(t *testing.T) {
 	reserved, err := r.Reserve([]checkpoint.DiskWrite{put(1, 0, "two"), put(2, 0, "three")}, false)
 	must(t, err)
 	r.Commit(reserved, 7, 2, false)
-	must(t, r.Settled()())
+	must(t, r.Applied()())
 	r.loseWrites()
 	r.Store = open(t, r.cfg)
 	r.expect(diskstate.Outdated, "", "two", "three")

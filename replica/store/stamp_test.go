@@ -10,7 +10,7 @@ import (
 func TestStampsChangeWithTheDisksAlone(t *testing.T) {
 	for _, whole := range []bool{false, true} {
 		cfg := config(t.TempDir())
-		cfg.Disks[0].Whole = whole
+		cfg.Disks[0].Preallocated = whole
 		stamps := func() []string {
 			s := open(t, cfg)
 			all, err := s.Stamps(func() error { return nil })

@@ -18,10 +18,10 @@ func (s *Store) Stash(writes []checkpoint.DiskWrite, t raftstate.Term, e raftsta
 		if !w.beginStash(e) {
 			return nil
 		}
-		if err := w.makeRoom(); err != nil {
+		if err := w.trimJournal(); err != nil {
 			return err
 		}
-		w.journals = true
+		w.hasRecords = true
 		if err := w.appendStash(writes, t, e); err != nil {
 			return err
 		}
@@ -33,7 +33,7 @@ func (s *Store) Stash(writes []checkpoint.DiskWrite, t raftstate.Term, e raftsta
 func (w *worker) beginStash(e raftstate.Epoch) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.j == nil || w.stash != nil || w.reserved || w.newest != e || w.room.refusal != nil {
+	if w.j == nil || w.stash != nil || w.reserved || w.newest != e || w.space.refusal != nil {
 		return false
 	}
 	w.stash = []job{}
@@ -68,7 +68,7 @@ func (w *worker) takeStash() []job {
 }
 
 // discardStash begins a reservation, and discards any stash.
-func (w *worker) voidStash() error {
+func (w *worker) discardStash() error {
 	w.mu.Lock()
 	w.reserved = true
 	stashed := w.stash != nil

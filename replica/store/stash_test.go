@@ -13,11 +13,11 @@ import (
 func afterCrash(t *testing.T, s *Store, dir string, n int) string {
 	t.Helper()
 	cfg := config(t.TempDir())
-	if err := errors.Join(s.Settled()(), os.CopyFS(filepath.Dir(cfg.Journal), os.DirFS(dir))); err != nil {
+	if err := errors.Join(s.Applied()(), os.CopyFS(filepath.Dir(cfg.Journal), os.DirFS(dir))); err != nil {
 		t.Fatal(err)
 	}
 	next := open(t, cfg)
-	data, err := next.Look(0, 0, n)()
+	data, err := next.ReadCommitted(0, 0, n)()
 	if err = errors.Join(err, next.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestStash(t *testing.T) {
 	s := open(t, config(dir))
 	expect := func(step string, err error, live, recovered string) {
 		t.Helper()
-		data, readErr := s.Look(0, 0, len(live))()
+		data, readErr := s.ReadCommitted(0, 0, len(live))()
 		if got := afterCrash(t, s, dir, len(live)); err != nil || readErr != nil || string(data) != live || got != recovered {
 			t.Fatalf("%s: the disk has %q, after a crash %q; want %q and %q (%v, %v)", step, data, got, live, recovered, err, readErr)
 		}

@@ -32,7 +32,7 @@ const syncBytes = 8 << 20
 const zeroCost = 4096
 
 // queueLength bounds the epochs with disk writes that wait for the worker.
-const queued = 1024
+const queueLength = 1024
 
 // ErrClosed is returned after the store has been closed.
 var ErrClosed = errors.New("the disks are closed")
@@ -67,7 +67,7 @@ type DiskConfig struct {
 	Size     int64
 	ReadOnly bool
 	// Preallocated reserves all of the disk's space, for a disk whose writes can't wait for free space.
-	Whole bool
+	Preallocated bool
 	// Grown lists the disk's earlier sizes. A file that still has one of them is extended.
 	Grown []uint64
 	// Since and Shifted are those of raftstate.DiskSpec.
@@ -94,17 +94,17 @@ type Store struct {
 	marks    []diskstate.Mark        // owned by the worker after Open
 	jfile    *journalFile
 
-	record  *writeintent.Record // the write-intent bitmap; nil if there is none
-	rfile   *os.File
-	layout  atomic.Pointer[layout]
-	own     atomic.Bool   // a machine on this host writes to the disks
-	torn    atomic.Bool   // the disks' blocks are from different points in time
-	resyncs atomic.Uint64 // how many have begun
-	gate    gate
-	region  int64 // Config.RegionBytes
+	record       *writeintent.Record // the write-intent bitmap; nil if there is none
+	rfile        *os.File
+	layout       atomic.Pointer[layout]
+	isPrimary    atomic.Bool   // a machine on this host writes to the disks
+	inconsistent atomic.Bool   // the disks' blocks are from different points in time
+	resyncs      atomic.Uint64 // how many have begun
+	gate         gate
+	region       int64 // Config.RegionBytes
 
-	taken atomic.Bool           // a replica or a primary has used the disks, so no preseed may write
-	ahead atomic.Pointer[Ahead] // the newest one
+	claimed atomic.Bool             // a replica or a primary has used the disks, so no preseed may write
+	preseed atomic.Pointer[Preseed] // the newest one
 
 	copying   atomic.Bool               // a backup is in progress
 	promoting atomic.Pointer[time.Time] // since when a failover has waited for the disks
@@ -150,10 +150,10 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 		if err != nil {
 			return nil, err
 		}
-		disk.number, disk.gate, disk.whole = len(s.all()), &s.gate, d.Whole
+		disk.number, disk.gate, disk.preallocated = len(s.all()), &s.gate, d.Preallocated
 		list := append(s.all(), disk)
 		s.open.Store(&list)
-		s.Count(len(list))
+		s.SetCount(len(list))
 		disk.preallocate()
 		files = append(files, s.watch.File(disk))
 		m, known, err := s.readMark(disk)
@@ -199,8 +199,8 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	if err := restamp(replaced); err != nil {
 		return nil, err
 	}
-	s.torn.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
-	s.w = newWorker(files, j, s.settled)
+	s.inconsistent.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
+	s.w = newWorker(files, j, s.resyncDone)
 	s.w.previous = kept
 	limit := cfg.HangLimit
 	if limit == 0 {
@@ -208,7 +208,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	}
 	go s.w.run()
 	go s.watchGenerations()
-	go s.watch.Run(s.w.stopped, limit, s.w.hangs)
+	go s.watch.Run(s.w.stopped, limit, s.w.onHang)
 	return s, nil
 }
 
@@ -224,7 +224,7 @@ func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
 	}
 	switch {
 	case known && m.State != diskstate.None:
-		if err := blockdev.Same(d.Name(), m.Device, d.device); err != nil {
+		if err := blockdev.CheckSame(d.Name(), m.Device, d.device); err != nil {
 			return m, false, err
 		}
 	case !known && d.device != nil:
@@ -316,7 +316,7 @@ func sizesOf(disks []*Disk) []int64 {
 
 // Mark returns the most restrictive of the disks' marks, for a cold start. No preseed can change the disks afterwards.
 func (s *Store) Mark() (m diskstate.Mark, err error) {
-	s.taken.Store(true)
+	s.claimed.Store(true)
 	err = s.w.do(func() error { m = diskstate.Worst(s.writableMarks()); return nil })
 	return m, err
 }
@@ -342,7 +342,7 @@ func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 		if d.device != nil {
 			m.Device = d.device.ID
 		}
-		if err := s.w.withRoom(func() error { return s.watch.Do(func() error { return diskstate.Write(d.Name(), m) }) }); err != nil {
+		if err := s.w.retryWhileFull(func() error { return s.watch.Do(func() error { return diskstate.Write(d.Name(), m) }) }); err != nil {
 			return err
 		}
 		s.marks[i] = m
@@ -350,14 +350,14 @@ func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 			return err
 		}
 	}
-	s.torn.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
+	s.inconsistent.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
 	return nil
 }
 
 // BeginResync prepares the disks to be overwritten. When it returns, every disk is durably marked inconsistent and the
 // old journal is discarded. Until the first epoch that is not Syncing, writes go to the disks without a journal.
 func (s *Store) BeginResync(term raftstate.Term) error {
-	s.taken.Store(true)
+	s.claimed.Store(true)
 	s.w.setDirect(true)
 	return s.w.do(func() error { return s.overwrite(term) })
 }
@@ -384,7 +384,7 @@ func (s *Store) overwrite(term raftstate.Term) error {
 // host's own writes are made durable first.
 func (s *Store) BeginJournal() error {
 	s.w.setDirect(false)
-	s.own.Store(false)
+	s.isPrimary.Store(false)
 	s.record.Abandon() // the peer that was to adopt the new base is the primary now
 	// The flush precedes all of the peer's writes, without making the peer wait. No epoch counts as durable until it is
 	// done.
@@ -403,7 +403,7 @@ func (s *Store) BeginJournal() error {
 
 // resyncDone runs on the worker when a resync of term t has finished. The disks are consistent again, but are not the
 // current copy.
-func (s *Store) settled(t raftstate.Term, _ raftstate.Epoch) error {
+func (s *Store) resyncDone(t raftstate.Term, _ raftstate.Epoch) error {
 	err := s.setMarks(func(m *diskstate.Mark) bool {
 		if m.State != diskstate.Inconsistent {
 			return false
@@ -432,7 +432,7 @@ func (s *Store) MarkOutdated(term raftstate.Term) error {
 
 // PrepareFlush starts flushing the disks once the pending epochs are applied, so that an imminent Flush has less to
 // wait for. It does not block.
-func (s *Store) Hurry() {
+func (s *Store) PrepareFlush() {
 	s.promoting.Store(new(time.Now()))
 	select {
 	case s.w.kick <- struct{}{}:
@@ -445,8 +445,8 @@ func (s *Store) Hurry() {
 func (s *Store) Flush() error {
 	defer s.promoting.Store(nil)
 	s.w.setDirect(false)
-	s.own.Store(true)
-	s.taken.Store(true)
+	s.isPrimary.Store(true)
+	s.claimed.Store(true)
 	return s.w.do(func() error {
 		if err := s.w.flush(); err != nil {
 			return err

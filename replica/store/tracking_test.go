@@ -185,7 +185,7 @@ func TestFullComparisonKeepsTheChecksum(t *testing.T) {
 
 func TestPreallocatedDiskKeepsTheRecordsAcrossRestarts(t *testing.T) {
 	x := &tracked{T: t, cfg: config(t.TempDir()), chain: &cbttest.Image{}, noise: rand.NewChaCha8([32]byte{})}
-	x.cfg.Disks[0].Whole = true
+	x.cfg.Disks[0].Preallocated = true
 	x.s = open(t, x.cfg)
 	x.write(0, diskBytes)
 	x.s.TakeBase(checkpoint.BaseID{1})

@@ -23,7 +23,7 @@ const (
 
 // decideRepair decides what to do about a block that does not match its checksum. If the damage was known before, a
 // resync may have copied it, and agreement proves nothing.
-func judge(want cbt.Sum, own []byte, other *checkpoint.BlockReply, knownBefore bool) verdict {
+func decideRepair(want cbt.Sum, own []byte, other *checkpoint.BlockReply, knownBefore bool) verdict {
 	switch {
 	case other == nil:
 		return noReply

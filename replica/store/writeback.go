@@ -11,7 +11,7 @@ func (w *worker) writeBack(writes []checkpoint.DiskWrite) error {
 		watched, _ := w.disks[writes[i].Disk].(Watched)
 		if d, ok := watched.file.(*Disk); ok {
 			d.writeback.Batch = resyncFlushBytes
-			if err := watched.w.Do(func() error { return d.lost(d.writeback.WroteAt(d.file, writes[i].Offset, len(writes[i].Data))) }); err != nil {
+			if err := watched.w.Do(func() error { return d.distrustOn(d.writeback.WroteAt(d.file, writes[i].Offset, len(writes[i].Data))) }); err != nil {
 				return err
 			}
 		}

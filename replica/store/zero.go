@@ -18,7 +18,7 @@ func zero(d file, w *checkpoint.DiskWrite, pause func() error) (int64, error) {
 	if w.Unmap && errors.Is(err, errors.ErrUnsupported) {
 		err = d.Zero(w.Offset, w.Zeros, false)
 	}
-	if !w.Unmap && blockfile.NoRoom(err) { // a hole needs no space
+	if !w.Unmap && blockfile.IsNoSpace(err) { // a hole needs no space
 		err = d.Zero(w.Offset, w.Zeros, true)
 	}
 	if !errors.Is(err, errors.ErrUnsupported) {

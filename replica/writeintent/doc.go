@@ -20,8 +20,8 @@
 // In the file, integers are little endian and each 512-byte sector has its own CRC32C:
 //
 //	0      header   magic "PXDC", format, CRC, area, generation, base, identity of the disks, region size
-//	512    exit     a timestamp without a CRC, written by the daemon (cbt.NoteExit)
-//	1024   moves    the files that disks were moved to, with a CRC32, written by the daemon (cbt.NoteMove)
+//	512    exit     a timestamp without a CRC, written by the daemon (cbt.RecordExit)
+//	1024   moves    the files that disks were moved to, with a CRC32, written by the daemon (cbt.RecordMove)
 //	4096   stamp    magic "PXDS", closed, CRC, time, block device write counters: until that time, only Pollux
 //	                wrote to the disks
 //	8192   2 areas  used alternately; per sector: generation, CRC, sector number and 62 words of the region bitmap

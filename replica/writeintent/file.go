@@ -56,7 +56,7 @@ func areaBytes(words int) int64 {
 // Bytes returns the maximum file size of a record with this configuration.
 func (c Config) Bytes() int64 {
 	r := Record{cfg: c}
-	return areasAt + 2*areaBytes(r.lay())
+	return areasAt + 2*areaBytes(r.computeLayout())
 }
 
 func (r *Record) areaAt(area int) int64 { return areasAt + int64(area)*areaBytes(len(r.hot)) }
@@ -89,7 +89,7 @@ func (r *Record) truncate() error {
 	return r.f.Sync()
 }
 
-func (r *Record) writeStamp(last Last, closed bool) error {
+func (r *Record) writeStamp(last LastWrite, closed bool) error {
 	var b [sector]byte
 	le := binary.LittleEndian
 	le.PutUint32(b[0:], stampMagic)
@@ -124,11 +124,11 @@ func (r *Record) writeArea(area int, generation uint64, words, old []uint64) err
 
 // writeSectors durably writes the given sectors of a bitmap, which must be in ascending order.
 func (r *Record) writeSectors(area int, generation uint64, words []uint64, sectors []int) error {
-	return r.writePiece(area, generation, words, 0, sectors)
+	return r.writePartial(area, generation, words, 0, sectors)
 }
 
-// writePiece is like writeSectors, but words starts at sector first of the bitmap.
-func (r *Record) writePiece(area int, generation uint64, words []uint64, first int, sectors []int) error {
+// writePartial is like writeSectors, but words starts at sector first of the bitmap.
+func (r *Record) writePartial(area int, generation uint64, words []uint64, first int, sectors []int) error {
 	if len(sectors) == 0 {
 		return nil
 	}

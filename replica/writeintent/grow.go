@@ -22,25 +22,25 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	if r == nil {
 		return nil
 	}
-	r.spare.Lock()
-	defer r.spare.Unlock()
+	r.spareAreaMu.Lock()
+	defer r.spareAreaMu.Unlock()
 	r.blank = nil
 	if err := r.beginMove(); err != nil {
 		return err
 	}
-	giveWay, end := cpuyield.Begin()
+	yield, end := cpuyield.Begin()
 	defer end()
 	moving := r.resize(sizes, identity)
 	for from := 0; from < len(r.hot); from += growSectors * sectorWords {
 		r.mu.Lock()
-		r.heatWords(from, min(from+growSectors*sectorWords, len(r.hot)))
+		r.updateHotWords(from, min(from+growSectors*sectorWords, len(r.hot)))
 		r.mu.Unlock()
-		giveWay()
+		yield()
 	}
 	if !moving {
 		return nil
 	}
-	return r.endMove(r.rewrite(giveWay))
+	return r.endMove(r.rewrite(yield))
 }
 
 // beginMove invalidates the file and keeps the base in memory. The bitmaps are about to move within the file, and until
@@ -50,11 +50,11 @@ func (r *Record) beginMove() error {
 	defer r.mu.Unlock()
 	r.stamp() // a resized or new file has a new ctime, which must not be mistaken for an administrator's change
 	base, marked := r.base, r.marked
-	if !r.unclear && base.IsZero() {
+	if !r.uncertain && base.IsZero() {
 		return nil
 	}
 	r.marked = nil // invalidate would clear it
-	err := r.void(r.why)
+	err := r.invalidate(r.why)
 	if r.marked = marked; err == nil && !base.IsZero() {
 		r.base, r.why, r.moving, r.moved = base, "", true, map[int]bool{}
 	}
@@ -64,41 +64,41 @@ func (r *Record) beginMove() error {
 // resize changes the in-memory layout and reports whether there is a base to write back. It is the only step that
 // blocks all writes.
 func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
-	r.laying.Lock()
-	defer r.laying.Unlock()
+	r.layoutMu.Lock()
+	defer r.layoutMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, from := r.cfg.Sizes, append(r.first, len(r.marked))
 	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
-	words := r.lay()
+	words := r.computeLayout()
 	to := append(slices.Clone(r.first), words)
-	larger := func(bits []uint64) []uint64 {
+	grow := func(bits []uint64) []uint64 {
 		if bits == nil {
 			return nil
 		}
-		more := slices.Grow(bits, max(0, words-len(bits)))[:words]
+		grown := slices.Grow(bits, max(0, words-len(bits)))[:words]
 		for i, size := range slices.Backward(sizes) { // in place; disks only move to higher offsets
-			was, kept := int64(0), 0
+			oldSize, kept := int64(0), 0
 			if i < len(old) {
-				was, kept = old[i], copy(more[to[i]:to[i+1]], bits[from[i]:from[i+1]])
+				oldSize, kept = old[i], copy(grown[to[i]:to[i+1]], bits[from[i]:from[i+1]])
 			}
-			clear(more[to[i]+kept : to[i+1]])
-			if at := to[i] * 64; size > was {
-				set(more, run{from: at + int(was/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
+			clear(grown[to[i]+kept : to[i+1]])
+			if at := to[i] * 64; size > oldSize {
+				set(grown, bitRange{from: at + int(oldSize/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
 			}
 		}
-		return more
+		return grown
 	}
-	r.marked, r.fresh = larger(r.marked), larger(r.fresh)
+	r.marked, r.nextMarked = grow(r.marked), grow(r.nextMarked)
 	r.hot = slices.Grow(r.hot[:0], words)[:words]
 	clear(r.hot)
 	clear(r.moved)
-	r.wishes = nil // their callers found the regions already marked
+	r.pending = nil // their callers found the regions already marked
 	return r.moving
 }
 
 // rewrite durably writes the whole bitmap in pieces. It holds neither r.mu nor r.layoutMu during I/O.
-func (r *Record) rewrite(giveWay func()) error {
+func (r *Record) rewrite(yield func()) error {
 	piece := make([]uint64, 0, min(len(r.hot), growSectors*sectorWords))
 	for first := 0; first*sectorWords < len(r.hot); first += growSectors {
 		r.mu.Lock()
@@ -109,10 +109,10 @@ func (r *Record) rewrite(giveWay func()) error {
 		for n := 0; n*sectorWords < len(piece); n++ {
 			sectors = append(sectors, first+n)
 		}
-		if err := r.writePiece(r.area, r.generation+1, piece, first, sectors); err != nil {
+		if err := r.writePartial(r.area, r.generation+1, piece, first, sectors); err != nil {
 			return err
 		}
-		giveWay()
+		yield()
 	}
 	return nil
 }
@@ -130,9 +130,9 @@ func (r *Record) endMove(err error) error {
 		err = r.writeHeader(r.base, r.area, r.generation)
 	}
 	if err != nil {
-		r.unclear = true // until invalidate has updated the file
-		defer r.heat()
-		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
+		r.uncertain = true // until invalidate has updated the file
+		defer r.updateHot()
+		return r.invalidate("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
 	}
 	return nil
 }

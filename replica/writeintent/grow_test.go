@@ -123,12 +123,12 @@ func TestMarkedRegionsDoNotWaitForGrow(t *testing.T) {
 	b.mark(1, 3*RegionBytes, 1)
 	calls := 0
 	b.f.fail = func() error {
-		if calls++; !b.laying.TryRLock() {
+		if calls++; !b.layoutMu.TryRLock() {
 			t.Errorf("file operation %d blocks all writes", calls)
 			return nil
 		}
-		b.laying.RUnlock()
-		if bit := b.first[1]*64 + 3; !b.isHot(run{from: bit, to: bit}) {
+		b.layoutMu.RUnlock()
+		if bit := b.first[1]*64 + 3; !b.isHot(bitRange{from: bit, to: bit}) {
 			t.Errorf("file operation %d blocks a write to a marked region", calls)
 		}
 		return nil

@@ -17,13 +17,13 @@ import (
 const RegionBytes = 4 << 20
 
 const (
-	// stampEvery is the maximum age of the durable stamp when a disk is written.
-	stampEvery = 30 * time.Second
+	// stampInterval is the maximum age of the durable stamp when a disk is written.
+	stampInterval = 30 * time.Second
 	// stampSlack is how long after the stamp a process that crashed may have written to the disks.
-	stampSlack = 2 * stampEvery
-	// ahead is the number of extra regions marked when writes continue from a marked region into the next, because such
+	stampSlack = 2 * stampInterval
+	// premarkRegions is the number of extra regions marked when writes continue from a marked region into the next, because such
 	// writes are mostly sequential.
-	ahead = 7
+	premarkRegions = 7
 )
 
 // Config describes the disks that a record tracks.
@@ -34,12 +34,12 @@ type Config struct {
 	// Identity stays the same as long as the disks are the same files.
 	Identity [16]byte
 	// LastWrite describes the most recent write to any of the disks.
-	Last
+	LastWrite
 	// Exits are times by which every earlier holder of the disks had exited, such as the host's boot time. They shorten
 	// stampSlack.
 	Exits []time.Time
-	// Doubt, if not empty, is a reason to distrust the record regardless of its content.
-	Doubt string
+	// DistrustReason, if not empty, is a reason to distrust the record regardless of its content.
+	DistrustReason string
 	// TrustDevices is true if nothing else writes to the block devices, so that a closed record stays valid when their
 	// write counters are reset.
 	TrustDevices bool
@@ -47,8 +47,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Last describes the most recent write to the disks.
-type Last struct {
+// LastWrite describes the most recent write to the disks.
+type LastWrite struct {
 	// Written is the time of the last write to the disks that are files.
 	Written time.Time
 	// Devices summarizes the kernel's write counters for the disks that are block devices, which have no modification
@@ -64,39 +64,39 @@ type Last struct {
 type Record struct {
 	f File
 
-	laying sync.RWMutex // held for writing, together with mu, while disks grow
-	cfg    Config
-	first  []int // index of each disk's first word in the bitmaps
-	hot    []atomic.Uint64
+	layoutMu sync.RWMutex // held for writing, together with mu, while disks grow
+	cfg      Config
+	first    []int // index of each disk's first word in the bitmaps
+	hot      []atomic.Uint64
 
 	idle    atomic.Bool  // Mark is a no-op: there is no base, and none is pending
 	stamped atomic.Int64 // Unix time of the last stamp in ns; 0 if none since Open
 
-	wishing sync.Mutex
-	wishes  []run // ranges of callers waiting for mu; one sync serves them all
+	pendingMu sync.Mutex
+	pending   []bitRange // ranges of callers waiting for mu; one sync serves them all
 
-	mu     sync.Mutex
-	base   checkpoint.BaseID // zero if there is none
-	why    string            // why there is no base
-	marked []uint64          // regions written since base; durable
-	next   checkpoint.BaseID // the pending base; zero if there is none
-	fresh  []uint64          // regions written since Begin; in memory only
-	frozen string            // why no new base can be created
-	// unclear is true if the file may differ from the record in memory. The file must then be invalidated before any
+	mu           sync.Mutex
+	base         checkpoint.BaseID // zero if there is none
+	why          string            // why there is no base
+	marked       []uint64          // regions written since base; durable
+	next         checkpoint.BaseID // the pending base; zero if there is none
+	nextMarked   []uint64          // regions written since Begin; in memory only
+	frozenReason string            // why no new base can be created
+	// uncertain is true if the file may differ from the record in memory. The file must then be invalidated before any
 	// write to a region that is not in safe.
-	unclear    bool
+	uncertain  bool
 	safe       []uint64
 	area       int
 	generation uint64
 	moving     bool         // Grow has invalidated the file, and will write the regions marked meanwhile
 	moved      map[int]bool // the sectors that hold those regions
 
-	spare sync.Mutex // guards the inactive area; acquired before the other locks
-	blank []uint64   // what Prepare wrote to that area, or nil
+	spareAreaMu sync.Mutex // guards the inactive area; acquired before the other locks
+	blank       []uint64   // what Prepare wrote to that area, or nil
 }
 
-// run is an inclusive range of bits. end is the last bit of the disk that contains it.
-type run struct{ from, to, end int }
+// bitRange is an inclusive range of bits. end is the last bit of the disk that contains it.
+type bitRange struct{ from, to, end int }
 
 // Open reads the record in f. An empty file yields a record without a base. If the record is invalid, Base returns the
 // reason.
@@ -105,25 +105,25 @@ func Open(f File, cfg Config) *Record {
 		cfg.Now = time.Now
 	}
 	r := &Record{cfg: cfg, f: f}
-	words := r.lay()
+	words := r.computeLayout()
 	r.marked, r.hot = newBitmap[uint64](words), newBitmap[atomic.Uint64](words)
 	err := r.read()
-	if cfg.Doubt != "" && !errors.Is(err, errNone) {
-		err = errors.New(cfg.Doubt)
+	if cfg.DistrustReason != "" && !errors.Is(err, errNone) {
+		err = errors.New(cfg.DistrustReason)
 	}
 	switch {
 	case errors.Is(err, errNone):
 		r.why = err.Error()
 	case err != nil:
-		r.why, r.base, r.unclear = err.Error(), checkpoint.BaseID{}, true
-		_ = r.void(r.why) // on failure, this is retried before the first write
+		r.why, r.base, r.uncertain = err.Error(), checkpoint.BaseID{}, true
+		_ = r.invalidate(r.why) // on failure, this is retried before the first write
 	}
-	r.heat()
+	r.updateHot()
 	return r
 }
 
-// lay computes each disk's offset in the bitmaps and returns the length of a bitmap in words.
-func (r *Record) lay() (words int) {
+// computeLayout computes each disk's offset in the bitmaps and returns the length of a bitmap in words.
+func (r *Record) computeLayout() (words int) {
 	if r.cfg.RegionBytes == 0 {
 		r.cfg.RegionBytes = RegionBytes
 	}
@@ -162,7 +162,7 @@ func (r *Record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {
 	case id == r.base:
 		set = r.marked
 	case id == r.next: // the peer has adopted it, but its reply was lost
-		set = r.fresh
+		set = r.nextMarked
 	case r.base.IsZero():
 		return &checkpoint.DiskChanges{Why: r.why}
 	default:
@@ -185,89 +185,89 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 	if r == nil || r.idle.Load() {
 		return nil
 	}
-	r.laying.RLock()
-	defer r.laying.RUnlock()
-	w, ok := r.runOf(disk, offset, n)
+	r.layoutMu.RLock()
+	defer r.layoutMu.RUnlock()
+	w, ok := r.rangeOf(disk, offset, n)
 	if !ok {
 		return nil
 	}
-	if r.isHot(w) && r.cfg.Now().UnixNano()-r.stamped.Load() < int64(stampEvery) {
+	if r.isHot(w) && r.cfg.Now().UnixNano()-r.stamped.Load() < int64(stampInterval) {
 		return nil
 	}
-	r.wish(w)
+	r.enqueue(w)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stamp()
-	r.heatWords(w.from/64, w.to/64+1) // Grow may not have reached these words yet
+	r.updateHotWords(w.from/64, w.to/64+1) // Grow may not have reached these words yet
 	if r.isHot(w) {
 		return nil
 	}
-	r.wishing.Lock()
-	runs := append(r.wishes, w) // another caller may have dequeued this range and failed
-	r.wishes = nil
-	r.wishing.Unlock()
-	return r.mark(runs)
+	r.pendingMu.Lock()
+	ranges := append(r.pending, w) // another caller may have dequeued this range and failed
+	r.pending = nil
+	r.pendingMu.Unlock()
+	return r.mark(ranges)
 }
 
 // Expect announces a write without waiting for I/O. The next Mark that needs an fsync records this range too.
 func (r *Record) Expect(disk int, offset, n int64) {
-	if r == nil || r.idle.Load() || !r.laying.TryRLock() {
+	if r == nil || r.idle.Load() || !r.layoutMu.TryRLock() {
 		return
 	}
-	defer r.laying.RUnlock()
-	if w, ok := r.runOf(disk, offset, n); ok && !r.isHot(w) {
-		r.wish(w)
+	defer r.layoutMu.RUnlock()
+	if w, ok := r.rangeOf(disk, offset, n); ok && !r.isHot(w) {
+		r.enqueue(w)
 	}
 }
 
-func (r *Record) wish(w run) {
-	r.wishing.Lock()
-	defer r.wishing.Unlock()
-	r.wishes = append(r.wishes, w)
+func (r *Record) enqueue(w bitRange) {
+	r.pendingMu.Lock()
+	defer r.pendingMu.Unlock()
+	r.pending = append(r.pending, w)
 }
 
 // rangeOf returns the regions that cover a byte range, or false if it is empty or outside the disk. The caller must
 // hold r.layoutMu.
-func (r *Record) runOf(disk int, offset, n int64) (run, bool) {
+func (r *Record) rangeOf(disk int, offset, n int64) (bitRange, bool) {
 	size, bits := r.cfg.Sizes[disk], r.first[disk]*64
 	bit := func(at int64) int { return bits + int(at/r.cfg.RegionBytes) }
-	return run{from: bit(offset), to: bit(min(offset+n, size) - 1), end: bit(size - 1)}, n > 0 && offset >= 0 && offset < size
+	return bitRange{from: bit(offset), to: bit(min(offset+n, size) - 1), end: bit(size - 1)}, n > 0 && offset >= 0 && offset < size
 }
 
 // mark marks ranges of regions. The caller must hold r.mu.
-func (r *Record) mark(runs []run) error {
-	if r.unclear {
-		if err := r.void(r.why); err != nil {
+func (r *Record) mark(ranges []bitRange) error {
+	if r.uncertain {
+		if err := r.invalidate(r.why); err != nil {
 			return err
 		}
-		r.heat()
+		r.updateHot()
 	}
-	stretched := make([]run, len(runs))
-	for i, w := range runs {
-		stretched[i] = r.stretch(w)
+	extended := make([]bitRange, len(ranges))
+	for i, w := range ranges {
+		extended[i] = r.extend(w)
 	}
 	if !r.base.IsZero() {
-		if err := r.addDurably(stretched); err != nil {
-			if err := r.void("this host's record of written disk regions could not be written: " + err.Error()); err != nil {
+		if err := r.addDurably(extended); err != nil {
+			if err := r.invalidate("this host's record of written disk regions could not be written: " + err.Error()); err != nil {
 				return err // the file still has its previous marks
 			}
-			r.heat()
+			r.updateHot()
 		}
 	}
-	for i, w := range stretched {
-		if r.fresh != nil {
-			set(r.fresh, runs[i])
+	for i, w := range extended {
+		if r.nextMarked != nil {
+			set(r.nextMarked, ranges[i])
 		}
-		r.heatWords(w.from/64, w.to/64+1)
+		r.updateHotWords(w.from/64, w.to/64+1)
 	}
 	return nil
 }
 
 // addDurably adds ranges to r.marked and writes only the affected sectors. On error r.marked is unchanged. The caller
 // must hold r.mu.
-func (r *Record) addDurably(runs []run) error {
+func (r *Record) addDurably(ranges []bitRange) error {
 	before := map[int][]uint64{}
-	for _, w := range runs {
+	for _, w := range ranges {
 		for n := w.from / 64 / sectorWords; n <= w.to/64/sectorWords; n++ {
 			if before[n] == nil {
 				before[n] = slices.Clone(sectorOf(r.marked, n))
@@ -292,21 +292,21 @@ func (r *Record) addDurably(runs []run) error {
 }
 
 // extend adds to a range the regions that are likely to be written next.
-func (r *Record) stretch(w run) run {
+func (r *Record) extend(w bitRange) bitRange {
 	if w.from%64 == 0 || r.marked[(w.from-1)/64]&(1<<((w.from-1)%64)) == 0 {
 		return w
 	}
-	w.to = min(w.to+ahead, w.end)
+	w.to = min(w.to+premarkRegions, w.end)
 	return w
 }
 
-func set(words []uint64, w run) {
+func set(words []uint64, w bitRange) {
 	for b := w.from; b <= w.to; b += 64 - b%64 {
 		words[b/64] |= ^uint64(0) >> (63 - min(63, w.to-b)) << (b % 64)
 	}
 }
 
-func (r *Record) isHot(w run) bool {
+func (r *Record) isHot(w bitRange) bool {
 	for b := w.from; b <= w.to; b++ {
 		if r.hot[b/64].Load()&(1<<(b%64)) == 0 {
 			return false
@@ -315,28 +315,28 @@ func (r *Record) isHot(w run) bool {
 	return true
 }
 
-// heat recomputes r.hot, the set of regions for which Mark has nothing to do. The caller must hold r.mu.
-func (r *Record) heat() { r.heatWords(0, len(r.hot)) }
+// updateHot recomputes r.hot, the set of regions for which Mark has nothing to do. The caller must hold r.mu.
+func (r *Record) updateHot() { r.updateHotWords(0, len(r.hot)) }
 
-func (r *Record) heatWords(from, end int) {
+func (r *Record) updateHotWords(from, end int) {
 	for i := from; i < end; i++ {
 		w := ^uint64(0)
 		switch {
-		case r.unclear && r.safe == nil:
+		case r.uncertain && r.safe == nil:
 			w = 0
-		case r.unclear:
+		case r.uncertain:
 			w = r.safe[i]
 		case !r.base.IsZero():
 			w = r.marked[i]
 		}
-		if r.fresh != nil {
-			w &= r.fresh[i]
+		if r.nextMarked != nil {
+			w &= r.nextMarked[i]
 		}
 		if r.hot[i].Load() != w { // much cheaper than a store
 			r.hot[i].Store(w)
 		}
 	}
-	r.idle.Store(r.base.IsZero() && r.fresh == nil && !r.unclear)
+	r.idle.Store(r.base.IsZero() && r.nextMarked == nil && !r.uncertain)
 }
 
 // Count returns the number of regions written since the base.
@@ -357,34 +357,34 @@ func (r *Record) Begin(id checkpoint.BaseID) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.frozen != "" {
+	if r.frozenReason != "" {
 		return false
 	}
-	r.next, r.fresh = id, newBitmap[uint64](len(r.marked))
-	r.heat()
+	r.next, r.nextMarked = id, newBitmap[uint64](len(r.marked))
+	r.updateHot()
 	return true
 }
 
 // Carry marks regions in the pending base, on each disk only those from its entry in offsets onward. If regions is nil,
 // it stands for all regions.
 func (r *Record) Carry(regions *checkpoint.DiskChanges, offsets []int64) {
-	r.laying.RLock()
-	defer r.laying.RUnlock()
+	r.layoutMu.RLock()
+	defer r.layoutMu.RUnlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for disk, offset := range offsets[:min(len(offsets), len(r.first))] {
-		w, ok := r.runOf(disk, offset, r.cfg.Sizes[disk])
-		if !ok || r.fresh == nil {
+		w, ok := r.rangeOf(disk, offset, r.cfg.Sizes[disk])
+		if !ok || r.nextMarked == nil {
 			continue
 		}
 		if regions == nil || disk >= len(regions.Disks) {
-			set(r.fresh, w)
+			set(r.nextMarked, w)
 			continue
 		}
 		first := int64(r.first[disk] * 64)
 		end := int64(w.to+1) - first
 		for at := regions.Next(disk, int64(w.from)-first, end); at < end; at = regions.Next(disk, at+1, end) {
-			set(r.fresh, run{from: int(first + at), to: int(first + at)})
+			set(r.nextMarked, bitRange{from: int(first + at), to: int(first + at)})
 		}
 	}
 }
@@ -395,12 +395,12 @@ func (r *Record) Prepare() {
 	if r == nil {
 		return
 	}
-	r.spare.Lock() // keeps the layout, area and generation stable
-	defer r.spare.Unlock()
+	r.spareAreaMu.Lock() // keeps the layout, area and generation stable
+	defer r.spareAreaMu.Unlock()
 	r.mu.Lock()
-	words, unclear := len(r.marked), r.unclear
+	words, uncertain := len(r.marked), r.uncertain
 	r.mu.Unlock()
-	if r.blank != nil || unclear || words <= sectorWords {
+	if r.blank != nil || uncertain || words <= sectorWords {
 		return
 	}
 	if blank := make([]uint64, words); r.writeArea(1-r.area, r.generation+1, blank, nil) == nil {
@@ -414,37 +414,37 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 	if r == nil {
 		return nil
 	}
-	r.spare.Lock()
-	defer r.spare.Unlock()
+	r.spareAreaMu.Lock()
+	defer r.spareAreaMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id.IsZero() || r.next != id {
 		return nil // the base was abandoned
 	}
-	fresh, blank := r.fresh, r.blank
-	r.next, r.fresh, r.blank = checkpoint.BaseID{}, nil, nil
-	defer r.heat()
-	if r.unclear {
-		if err := r.void(r.why); err != nil {
+	nextMarked, blank := r.nextMarked, r.blank
+	r.next, r.nextMarked, r.blank = checkpoint.BaseID{}, nil, nil
+	defer r.updateHot()
+	if r.uncertain {
+		if err := r.invalidate(r.why); err != nil {
 			return err
 		}
 	}
 	now := r.cfg.Now()
-	err := r.writeStamp(Last{Written: now}, false)
+	err := r.writeStamp(LastWrite{Written: now}, false)
 	if err == nil {
 		r.stamped.Store(now.UnixNano())
-		err = r.writeArea(1-r.area, r.generation+1, fresh, blank)
+		err = r.writeArea(1-r.area, r.generation+1, nextMarked, blank)
 	}
 	if err != nil {
 		return fmt.Errorf("begin a new record of written disk regions: %w", err)
 	}
 	if err := r.writeHeader(id, 1-r.area, r.generation+1); err != nil {
 		// The file may now hold either the old or the new record.
-		r.unclear, r.safe = true, fresh
-		return errors.Join(err, r.void("a new record of written disk regions could not be begun: "+err.Error()))
+		r.uncertain, r.safe = true, nextMarked
+		return errors.Join(err, r.invalidate("a new record of written disk regions could not be begun: "+err.Error()))
 	}
 	r.area, r.generation = 1-r.area, r.generation+1
-	r.base, r.why, r.marked = id, "", fresh
+	r.base, r.why, r.marked = id, "", nextMarked
 	return nil
 }
 
@@ -455,8 +455,8 @@ func (r *Record) Abandon() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.next, r.fresh = checkpoint.BaseID{}, nil
-	r.heat()
+	r.next, r.nextMarked = checkpoint.BaseID{}, nil
+	r.updateHot()
 }
 
 // Freeze records that a disk has failed, so its content may be older than what was written to it. The current base
@@ -467,20 +467,20 @@ func (r *Record) Freeze(why string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.frozen == "" {
-		r.frozen = why
+	if r.frozenReason == "" {
+		r.frozenReason = why
 	}
-	r.next, r.fresh = checkpoint.BaseID{}, nil
-	r.heat()
+	r.next, r.nextMarked = checkpoint.BaseID{}, nil
+	r.updateHot()
 }
 
-// void invalidates the record by durably clearing its base. The caller must hold r.mu.
-func (r *Record) void(why string) error {
+// invalidate invalidates the record by durably clearing its base. The caller must hold r.mu.
+func (r *Record) invalidate(why string) error {
 	err := r.writeHeader(checkpoint.BaseID{}, r.area, r.generation)
 	if err != nil && r.truncate() != nil {
 		return fmt.Errorf("make the record of written disk regions void: %w", err)
 	}
-	r.base, r.why, r.unclear, r.safe = checkpoint.BaseID{}, why, false, nil
+	r.base, r.why, r.uncertain, r.safe = checkpoint.BaseID{}, why, false, nil
 	clear(r.marked)
 	return nil
 }
@@ -489,23 +489,23 @@ func (r *Record) void(why string) error {
 // later, which is safe, so an error does not fail the write. The caller must hold r.mu.
 func (r *Record) stamp() {
 	now := r.cfg.Now()
-	if now.UnixNano()-r.stamped.Load() < int64(stampEvery) {
+	if now.UnixNano()-r.stamped.Load() < int64(stampInterval) {
 		return
 	}
-	if !r.base.IsZero() && !r.unclear {
-		_ = r.writeStamp(Last{Written: now}, false)
+	if !r.base.IsZero() && !r.uncertain {
+		_ = r.writeStamp(LastWrite{Written: now}, false)
 	}
 	r.stamped.Store(now.UnixNano())
 }
 
 // Close records the last write to the disks. Any later change to them invalidates the record.
-func (r *Record) Close(last Last) error {
+func (r *Record) Close(last LastWrite) error {
 	if r == nil {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.base.IsZero() || r.unclear || r.stamped.Load() == 0 {
+	if r.base.IsZero() || r.uncertain || r.stamped.Load() == 0 {
 		return nil
 	}
 	return r.writeStamp(last, true)

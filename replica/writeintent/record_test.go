@@ -144,7 +144,7 @@ func TestSequentialWritesSeldomWait(t *testing.T) {
 	for off := int64(0); off < 64*RegionBytes; off += 1 << 20 {
 		b.mark(0, off, 1<<20)
 	}
-	if n := b.f.syncs - syncs; n > 64/(ahead+1)+2 {
+	if n := b.f.syncs - syncs; n > 64/(premarkRegions+1)+2 {
 		t.Errorf("%d syncs for 64 regions in a row", n)
 	}
 }
@@ -155,39 +155,39 @@ func TestDoubts(t *testing.T) {
 		why    string
 	}{
 		"nothing":                           {func(*bed) {}, ""},
-		"written to by a process that died": {func(b *bed) { b.cfg.Written = b.now.Add(stampEvery) }, ""},
+		"written to by a process that died": {func(b *bed) { b.cfg.Written = b.now.Add(stampInterval) }, ""},
 		"written to later":                  {func(b *bed) { b.cfg.Written = b.now.Add(time.Hour) }, "while no guest used it"},
 		"written to after it was closed": {func(b *bed) {
-			if err := b.Close(Last{Written: b.now}); err != nil {
+			if err := b.Close(LastWrite{Written: b.now}); err != nil {
 				b.t.Error(err)
 			}
 			b.cfg.Written = b.now.Add(time.Second)
 		}, "while no guest used it"},
 		"a device nobody has written to since": {func(b *bed) {
 			b.cfg.Devices = [16]byte{1}
-			if err := b.Close(b.cfg.Last); err != nil {
+			if err := b.Close(b.cfg.LastWrite); err != nil {
 				b.t.Error(err)
 			}
 		}, ""},
 		"a device written to after it was closed": {func(b *bed) {
-			if err := b.Close(Last{Devices: [16]byte{1}}); err != nil {
+			if err := b.Close(LastWrite{Devices: [16]byte{1}}); err != nil {
 				b.t.Error(err)
 			}
 			b.cfg.Devices = [16]byte{2}
 		}, "it can't be determined"},
 		"a device of a process that died": {func(b *bed) { b.cfg.Devices = [16]byte{1} }, "it can't be determined"},
 		"a device whose writes are not counted": {func(b *bed) {
-			b.cfg.Last = Last{Devices: [16]byte{1}, Uncounted: true}
-			if err := b.Close(b.cfg.Last); err != nil {
+			b.cfg.LastWrite = LastWrite{Devices: [16]byte{1}, Uncounted: true}
+			if err := b.Close(b.cfg.LastWrite); err != nil {
 				b.t.Error(err)
 			}
 		}, "it can't be determined"},
-		"a trusted device after a reboot":            {func(b *bed) { b.rebootTrusted(Last{Devices: [16]byte{2}}) }, ""},
-		"a trusted device written to after a reboot": {func(b *bed) { b.rebootTrusted(Last{Devices: [16]byte{2}, Touched: true}) }, "it can't be determined"},
+		"a trusted device after a reboot":            {func(b *bed) { b.rebootTrusted(LastWrite{Devices: [16]byte{2}}) }, ""},
+		"a trusted device written to after a reboot": {func(b *bed) { b.rebootTrusted(LastWrite{Devices: [16]byte{2}, Touched: true}) }, "it can't be determined"},
 		"a trusted device after a crash":             {func(b *bed) { b.cfg.TrustDevices, b.cfg.Devices = true, [16]byte{2} }, "it can't be determined"},
 		"another disk":                               {func(b *bed) { b.cfg.Identity[0]++ }, "has been replaced"},
 		"another release":                            {func(b *bed) { b.cfg.RegionBytes = 1 << 20 }, "another release"},
-		"a new disk":                                 {func(b *bed) { b.cfg.Doubt = "it is new" }, "it is new"},
+		"a new disk":                                 {func(b *bed) { b.cfg.DistrustReason = "it is new" }, "it is new"},
 		"a damaged header":                           {func(b *bed) { b.f.data[30]++ }, "damaged"},
 		"a damaged time":                             {func(b *bed) { b.f.data[stampAt+18]++ }, "damaged"},
 		"a damaged bitmap":                           {func(b *bed) { b.f.data[b.areaAt(b.area)+20]++ }, "damaged in sector 0"},
@@ -205,7 +205,7 @@ func TestDoubts(t *testing.T) {
 			}
 			b.none(baseA, tc.why)
 			// A doubt stays, whatever the next look finds.
-			b.cfg.Last, b.cfg.Doubt = Last{}, ""
+			b.cfg.LastWrite, b.cfg.DistrustReason = LastWrite{}, ""
 			b.open()
 			if b.regions(baseA, 0) != nil {
 				t.Error("it is believed again")
@@ -330,9 +330,9 @@ func TestLargeDisk(t *testing.T) {
 	}
 }
 
-func (b *bed) rebootTrusted(found Last) {
-	if err := b.Close(Last{Devices: [16]byte{1}, Touched: true}); err != nil {
+func (b *bed) rebootTrusted(found LastWrite) {
+	if err := b.Close(LastWrite{Devices: [16]byte{1}, Touched: true}); err != nil {
 		b.t.Error(err)
 	}
-	b.cfg.TrustDevices, b.cfg.Last = true, found
+	b.cfg.TrustDevices, b.cfg.LastWrite = true, found
 }

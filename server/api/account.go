@@ -47,7 +47,7 @@ var SetOwnCodes = declare(Declaration{
 		return nil, nil
 	}
 	if !q.Off {
-		if secret, err = passwd.ReadSecret(q.Secret); err != nil {
+		if secret, err = passwd.ParseSecret(q.Secret); err != nil {
 			return nil, console.Errorf(console.CodeInvalid, "%v; start again", err)
 		}
 		if _, ok := passwd.CheckCode(secret, q.First, 0, time.Now()); !ok {

@@ -10,11 +10,11 @@ import (
 )
 
 // maxNoteBytes limits the note of an acknowledgement.
-const noteMax = 1000
+const maxNoteBytes = 1000
 
 func checkAcknowledgementNote(note string) error {
-	if len(note) > noteMax {
-		return console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(note), noteMax)
+	if len(note) > maxNoteBytes {
+		return console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(note), maxNoteBytes)
 	}
 	return nil
 }
@@ -24,7 +24,7 @@ func (s *Server) alarms(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.overview.Acknowledged(heard(r, v.Alarms)), nil
+	return s.overview.Acknowledged(visibleAlarms(r, v.Alarms)), nil
 }
 
 func (s *Server) alarmsByCause(r *http.Request) (any, error) {
@@ -32,7 +32,7 @@ func (s *Server) alarmsByCause(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return alarms.ByCause(s.overview.Acknowledged(heard(r, v.Alarms))), nil
+	return alarms.ByCause(s.overview.Acknowledged(visibleAlarms(r, v.Alarms))), nil
 }
 
 var AcknowledgeAlarm = declare(Declaration{
@@ -71,7 +71,7 @@ var UnacknowledgeAlarm = declare(Declaration{
 })
 
 func (s *Server) findAlarm(r *http.Request) (alarms.Alarm, error) {
-	all := heard(r, s.overview.Look(s.hosts(r)).Alarms)
+	all := visibleAlarms(r, s.overview.BuildView(s.hosts(r)).Alarms)
 	i := slices.IndexFunc(all, func(a alarms.Alarm) bool { return a.ID == r.PathValue("id") })
 	if i < 0 {
 		return alarms.Alarm{}, console.Errorf(console.CodeRefused, "there is no alarm %q: its cause may be gone", r.PathValue("id"))
@@ -80,12 +80,12 @@ func (s *Server) findAlarm(r *http.Request) (alarms.Alarm, error) {
 }
 
 // visibleAlarms returns the alarms that the caller may see, redacted for the caller's role.
-func heard(r *http.Request, all []alarms.Alarm) []alarms.Alarm {
-	return visible(r, slices.DeleteFunc(slices.Clone(all), func(a alarms.Alarm) bool { return !mayHear(r, a) })).([]alarms.Alarm)
+func visibleAlarms(r *http.Request, all []alarms.Alarm) []alarms.Alarm {
+	return visible(r, slices.DeleteFunc(slices.Clone(all), func(a alarms.Alarm) bool { return !maySeeAlarm(r, a) })).([]alarms.Alarm)
 }
 
 // alarmLines formats alarms for the status.
-func sentences(all []alarms.Alarm) []string {
+func alarmLines(all []alarms.Alarm) []string {
 	texts := make([]string, 0, len(all))
 	for _, a := range all {
 		texts = append(texts, a.Line())

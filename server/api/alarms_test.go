@@ -21,9 +21,9 @@ func TestWhatAlarmsHide(t *testing.T) {
 		"a": {Fencing: &console.Fencing{Reports: []hostinfo.FenceReport{{Host: "b", Stage: string(hostinfo.FenceFailed), Detail: "login admin:secret refused"}}}},
 	}})
 	for role, sees := range map[auth.Role]bool{auth.Viewer: false, auth.Auditor: false, auth.Operator: true} {
-		r := new(http.Request).WithContext(shown{user: auth.User{Name: "x", Role: role}}.in(t.Context()))
-		got := heard(r, all)
-		line := sentences(got)[0]
+		r := new(http.Request).WithContext(credential{user: auth.User{Name: "x", Role: role}}.attach(t.Context()))
+		got := visibleAlarms(r, all)
+		line := alarmLines(got)[0]
 		if strings.Contains(line, "secret") != sees || strings.Contains(got[0].Detail, "secret") != sees || strings.Contains(got[0].Text, "secret") {
 			t.Errorf("a %s reads %q, and %+v", role, line, got[0])
 		}

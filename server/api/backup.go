@@ -18,7 +18,7 @@ var StartBackup = declare(Declaration{
 	Aliases: aliases{"backup-series": logged("back up", "began to back up", "{guest}[ to {path}]", opinfo.Data|opinfo.Exception|opinfo.Forwarded)},
 }, func(c *call, q *console.BackupRequest, out *console.BackupBegun) (action, error) {
 	host, err := c.Control.CheckBackup(c.name, q.Directory, q.Host)
-	o := dispatch.Order{Path: q.Directory, NoFreeze: q.NoFreeze, AllowUnencrypted: q.AllowUnencrypted}
+	o := dispatch.Request{Path: q.Directory, NoFreeze: q.NoFreeze, AllowUnencrypted: q.AllowUnencrypted}
 	if q.Series {
 		c.what = dispatch.BackupSeries
 	} else if c.d.Keyring().Keys().Enabled() {
@@ -27,7 +27,7 @@ var StartBackup = declare(Declaration{
 	if !c.before.Runs() && !q.DryRun { // it runs as a disk job
 		o.Job, o.Index = consensus.NewID(), c.d.Node().Applied()
 	} else if !q.DryRun {
-		out.Task = origin.Of(c.ctx).Order
+		out.Task = origin.Of(c.ctx).OperationID
 	}
 	out.Host, out.Job, c.conflict.Host = host, o.Job, host
 	return c.forward(host, o), err

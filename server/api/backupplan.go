@@ -80,12 +80,12 @@ var StopBackup = declare(Declaration{
 	if b.Running == nil || q.Host != "" && !slices.Contains(c.before.Spec.Hosts, q.Host) {
 		return nil, fmt.Errorf("%w: no backup of the guest is in progress", errdefs.ErrRefused)
 	}
-	return c.forward(cmp.Or(q.Host, b.Running.Host), dispatch.Order{}), nil
+	return c.forward(cmp.Or(q.Host, b.Running.Host), dispatch.Request{}), nil
 })
 
 // backups fills in the status of the guest's backups.
 func (c *call) backups(b *console.Backups) error {
-	g, err := c.one(c.ctx, c.name)
+	g, err := c.fetchGuest(c.ctx, c.name)
 	if err == nil && g.Backups != nil {
 		*b = *g.Backups
 	}

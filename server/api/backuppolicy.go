@@ -109,7 +109,7 @@ var AdoptBackups = declare(Declaration{
 })
 
 // maxExpiring limits the restore points listed in a response. The warning counts all of them.
-const expiringMax = 1000
+const maxExpiring = 1000
 
 // retentionEffect describes changes of plans, with one warning for all guests that are affected alike.
 func (c *call) retentionEffect(changes ...backupjobs.Change) (e console.RetentionEffect) {
@@ -149,7 +149,7 @@ func (c *call) retentionEffect(changes ...backupjobs.Change) (e console.Retentio
 		if slices.ContainsFunc(e.Expiring, func(p console.RestorePoint) bool { return p.LockSeconds > 0 }) {
 			text += ", but locked ones only when their lock has ended"
 		}
-		guests[text], e.Expiring = losing, e.Expiring[:min(n, expiringMax)]
+		guests[text], e.Expiring = losing, e.Expiring[:min(n, maxExpiring)]
 	}
 	for _, text := range slices.Sorted(maps.Keys(guests)) {
 		e.Warnings = append(e.Warnings, textfmt.Some(guests[text], 8)+": "+text)

@@ -30,13 +30,13 @@ func CallerOf(r *http.Request) (Caller, bool) {
 }
 
 func sessionOf(r *http.Request) (*sessions.Session, bool) {
-	signer, _ := auth.Shown(r.Context())
+	signer, _ := auth.SignerFrom(r.Context())
 	s, is := signer.(*sessions.Session)
 	return s, is
 }
 
 // credential is an authenticated user, and what the user authenticated with.
-type shown struct {
+type credential struct {
 	text   string // the token or session as presented
 	user   auth.User
 	signer auth.Signer // the parsed token or session
@@ -44,7 +44,7 @@ type shown struct {
 }
 
 // attach returns ctx with the caller and its signer.
-func (s shown) in(ctx context.Context) context.Context {
+func (s credential) attach(ctx context.Context) context.Context {
 	if s.signer != nil {
 		ctx = auth.WithSigner(ctx, s.signer)
 	}
@@ -52,7 +52,7 @@ func (s shown) in(ctx context.Context) context.Context {
 }
 
 // identify authenticates a request. Failures are rate-limited by address.
-func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
+func (g *guard) identify(r *http.Request, from string) (s credential, err error) {
 	text, ok := bearer(r)
 	if !ok && len(r.Header.Values("Authorization")) == 0 {
 		text, ok = cookie(r)
@@ -62,14 +62,14 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 		return s, console.Errorf(console.CodeUnauthorized, "authentication required: send a user token as Authorization: Bearer TOKEN")
 	}
 	if s.cookie && !sameSite(r) {
-		return s, errOtherSite(r)
+		return s, errCrossSite(r)
 	}
 	what := "token"
 	if strings.HasPrefix(text, sessions.Prefix) {
 		what = "session"
 	}
 	s.text = text
-	s.signer, s.user, err = g.known(text)
+	s.signer, s.user, err = g.authenticate(text)
 	switch {
 	case err == nil:
 		return s, nil
@@ -78,16 +78,16 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	case !errors.Is(err, auth.ErrToken) && !errors.Is(err, sessions.ErrSession):
 		return s, err
 	}
-	ended := (*auth.EndedError)(nil)
+	ended := (*auth.ExpiredError)(nil)
 	why := refused("stranger", r, from, "a wrong "+what)
 	if errors.As(err, &ended) {
 		why = refused(userPrefix+ended.User.Name, r, from, "the token has ended")
 	}
 	if wait := g.failures.Take(from, g.now()); wait > 0 {
-		g.refusals.strangers.Skip(from, why)
+		g.refusals.anonymousDigest.Skip(from, why)
 		return s, tooMany(wait, "wrong tokens from %s", from)
 	}
-	g.refusals.stranger(from, why, g.now())
+	g.refusals.anonymous(from, why, g.now())
 	switch {
 	case ended != nil: // the holder of the token may learn that it expired
 		return s, console.Errorf(console.CodeUnauthorized, "%v", ended)
@@ -98,7 +98,7 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 }
 
 // authenticate returns the user to whom a token or session belongs.
-func (g *guard) known(text string) (auth.Signer, auth.User, error) {
+func (g *guard) authenticate(text string) (auth.Signer, auth.User, error) {
 	if strings.HasPrefix(text, sessions.Prefix) {
 		return g.session(text)
 	}

@@ -28,7 +28,7 @@ var SetCDROM = declare(Declaration{
 	if err := invalid(q.Bus.CheckDrives()); err != nil {
 		return nil, err
 	}
-	drive := raftstate.CDROM{Drive: true, Medium: q.Medium, Bus: q.Bus}.NamedBy(asksAsUser(c.r))
+	drive := raftstate.CDROM{Drive: true, Medium: q.Medium, Bus: q.Bus}.NamedBy(isAPIUser(c.r))
 	if err := c.Register.CheckCDROM(c.ctx, c.name, &drive, q.Drive); err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ var SetCDROM = declare(Declaration{
 })
 
 // isAPIUser reports whether the caller is an API user rather than root on a host.
-func asksAsUser(r *http.Request) bool {
+func isAPIUser(r *http.Request) bool {
 	_, is := r.Context().Value(callerKey{}).(auth.User)
 	return is
 }

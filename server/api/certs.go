@@ -15,7 +15,7 @@ func asMemberCertificate(name string, c peers.Certificate) console.MemberCertifi
 
 func (s *Server) certificates(r *http.Request) (any, error) {
 	out := console.Certificates{CA: console.CertificateTimes(s.d.Certificates().Own().CA), Members: []console.MemberCertificate{}}
-	for name, info := range s.d.Reports().All(r.Context(), askTimeout) {
+	for name, info := range s.d.Reports().All(r.Context(), reportTimeout) {
 		if info.Certificate != nil {
 			out.Members = append(out.Members, asMemberCertificate(name, *info.Certificate))
 		}
@@ -42,7 +42,7 @@ var ConfirmKeyCopy = declare(Declaration{
 	Roles: admins,
 	Audit: logged("confirm", "confirmed", "that the CA's key has a copy", 0),
 }, func(c *call, q *console.ConfirmCopyRequest, out *console.CopyConfirmation) (action, error) {
-	if fromOutside(c.r) {
+	if isRemote(c.r) {
 		q.Path = "" // on another machine
 	}
 	out.CAFingerprint, out.Confirmed = c.d.Identity().CAFingerprint(), q.Proof.At

@@ -19,7 +19,7 @@ var StopGuest = declare(Declaration{
 	Roles: staff, Overlap: conflicts.Stop, Task: tasks.Power, goal: goalStopped,
 	Audit: logged("stop", "stopped", "{guest}", opinfo.Forwarded|opinfo.Urgent),
 }, func(c *call, q *console.StopRequest, _ *console.Guest) (action, error) {
-	after, limit := seconds(q.TimeoutSeconds), stopWaitBeyond
+	after, limit := seconds(q.TimeoutSeconds), stopWaitMargin
 	if !q.Force {
 		limit += max(cmp.Or(after, c.Register.StopTime(c.before)), 0)
 	}
@@ -38,7 +38,7 @@ var RebootGuest = declare(Declaration{
 	Audit: logged("reboot", "rebooted", "{guest}", 0),
 }, func(c *call, q *console.RebootRequest, _ *console.Guest) (action, error) {
 	return func() (cancelled error) {
-		err := c.await(c.Control.Reboot(c.ctx, c.name, q.Operator), c.Register.StopTime(c.before)+stopWaitBeyond+startWait, func(a raftstate.Assignment) bool {
+		err := c.await(c.Control.Reboot(c.ctx, c.name, q.Operator), c.Register.StopTime(c.before)+stopWaitMargin+startWait, func(a raftstate.Assignment) bool {
 			if a.Desired != raftstate.DesiredRunning {
 				cancelled = console.Errorf(console.CodeRefused, "the reboot was cancelled: the guest was stopped or suspended meanwhile")
 			}
@@ -70,8 +70,8 @@ var Switchover = declare(Declaration{
 		c.warn("the guest is mirrored: its memory is copied first, which can take minutes. With --restart it shuts down and boots on " + before.Replica.Host + " instead")
 	}
 	return func() error {
-		s, err := c.Control.Switchover(c.ctx, c.name, guests.SwitchoverOptions{Operator: q.Operator, Drill: q.Drill, Restart: q.Restart, Task: origin.Of(c.ctx).Order})
-		if c.hasTask = s.Task != ""; err == nil && (c.hasTask || s.Before.MayMirror()) && wanted(q.Wait) {
+		s, err := c.Control.Switchover(c.ctx, c.name, guests.SwitchoverOptions{Operator: q.Operator, Drill: q.Drill, Restart: q.Restart, Task: origin.Of(c.ctx).OperationID})
+		if c.hasTask = s.Task != ""; err == nil && (c.hasTask || s.Before.MayMirror()) && wantsWait(q.Wait) {
 			ctx, cancel := c.deadline(noDeadline)
 			defer cancel()
 			return c.Control.AwaitMirrorSwitchover(ctx, s, switchoverWait)
@@ -95,7 +95,7 @@ var ProtectGuest = declare(Declaration{
 		if err == nil {
 			err = c.describe(g)
 		}
-		if err == nil && wanted(q.Wait) && (g.Assignment.Mode != raftstate.Protected || g.State == health.Unprotected || health.IsOutage(g.State)) {
+		if err == nil && wantsWait(q.Wait) && (g.Assignment.Mode != raftstate.Protected || g.State == health.Unprotected || health.IsOutage(g.State)) {
 			return console.Errorf(console.CodeUnprotected, "the guest is %s: %s", g.State, g.Detail)
 		}
 		return err
@@ -127,7 +127,7 @@ var ResetGuest = declare(Declaration{
 	if err == nil {
 		err = c.Control.CheckBooted(c.ctx, a)
 	}
-	return c.forward(a.Primary.Host, dispatch.Order{}), err
+	return c.forward(a.Primary.Host, dispatch.Request{}), err
 })
 
 var DumpMemory = declare(Declaration{
@@ -136,5 +136,5 @@ var DumpMemory = declare(Declaration{
 	Audit: logged("dump", "dumped", "the memory of {guest}[ to {path}][ on {host}]", opinfo.Data|opinfo.Exception|opinfo.Forwarded),
 }, func(c *call, q *console.DumpRequest, _ *console.Guest) (action, error) {
 	a, err := c.Control.CheckDump(c.name, q.Path)
-	return c.forward(a.Primary.Host, dispatch.Order{Path: q.Path}), err
+	return c.forward(a.Primary.Host, dispatch.Request{Path: q.Path}), err
 })

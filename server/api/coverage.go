@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	timelineHours    = 24
-	timelineHoursMax = 31 * 24
+	defaultTimelineHours = 24
+	maxTimelineHours     = 31 * 24
 	// maxMarks limits a timeline's events per member. storyEvents and storyDays limit how far back a story goes.
-	marksMax    = 500
+	maxMarks    = 500
 	storyEvents = 300
 	storyDays   = 90
 	// maxZoneOffset is the most by which the start of a month can differ between time zones.
-	zoneMax = 26 * time.Hour
+	maxZoneOffset = 26 * time.Hour
 )
 
 // parseMonth returns the requested month and its bounds.
-func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err error) {
+func parseMonth(v url.Values, now time.Time) (month string, from, to time.Time, err error) {
 	if from, to, err = availability.Month(v.Get("month"), now); err != nil {
 		return "", from, to, console.Errorf(console.CodeInvalid, "month %q: specify one like 2026-12", v.Get("month"))
 	}
@@ -33,7 +33,7 @@ func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err
 			continue
 		}
 		t, err := time.Parse(time.RFC3339, text)
-		if err != nil || t.Sub(*at).Abs() > zoneMax {
+		if err != nil || t.Sub(*at).Abs() > maxZoneOffset {
 			return "", from, to, console.Errorf(console.CodeInvalid, "%s %q: specify the time at which %s begins or ends where you are, like 2026-11-30T23:00:00Z", name, text, month)
 		}
 		*at = t
@@ -43,7 +43,7 @@ func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err
 
 func (s *Server) coverage(r *http.Request) (any, error) {
 	now := time.Now()
-	month, from, to, err := monthOf(r.URL.Query(), now)
+	month, from, to, err := parseMonth(r.URL.Query(), now)
 	if err != nil {
 		return nil, err
 	}
@@ -69,11 +69,11 @@ func (s *Server) timeline(r *http.Request) (any, error) {
 	if _, err := s.d.Node().Find(name); err != nil {
 		return nil, err
 	}
-	hours := timelineHours
+	hours := defaultTimelineHours
 	if t := r.URL.Query().Get("hours"); t != "" {
 		var err error
-		if hours, err = strconv.Atoi(t); err != nil || hours < 1 || hours > timelineHoursMax {
-			return nil, console.Errorf(console.CodeInvalid, "hours %q: between 1 and %d", t, timelineHoursMax)
+		if hours, err = strconv.Atoi(t); err != nil || hours < 1 || hours > maxTimelineHours {
+			return nil, console.Errorf(console.CodeInvalid, "hours %q: between 1 and %d", t, maxTimelineHours)
 		}
 	}
 	now := time.Now()
@@ -82,7 +82,7 @@ func (s *Server) timeline(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	events := s.d.Availability().EventsOf(r.Context(), name, from, marksMax)
+	events := s.d.Availability().EventsOf(r.Context(), name, from, maxMarks)
 	return &console.Timeline{Spans: availability.Spans(h.Of(name, from, now)), Marks: availability.Marks(events)}, nil
 }
 
@@ -94,16 +94,16 @@ func (s *Server) story(r *http.Request) (any, error) {
 	}
 	now := time.Now()
 	from, refreshed := now.AddDate(0, 0, -storyDays), s.refreshIncidents(r)
-	scene := availability.Scene{Guest: a.Guest, Events: s.d.Availability().EventsOf(r.Context(), a.Guest, from, storyEvents), Location: now.Location()}
+	scene := availability.StoryInput{Guest: a.Guest, Events: s.d.Availability().EventsOf(r.Context(), a.Guest, from, storyEvents), Location: now.Location()}
 	if h, err := s.d.Availability().History(r.Context(), from, now, a.Guest); err == nil { // otherwise the story has less detail
 		scene.Before = h.Of(a.Guest, from, now)
 	}
-	s.d.Reports().Around(r.Context(), a, askTimeout)
+	s.d.Reports().Around(r.Context(), a, reportTimeout)
 	scene.Now, scene.Halted = s.d.Reports().Health(a).Reported(), a.Halted != ""
 	if a.Runs() {
 		scene.Primary, scene.Replica = a.Primary.Host, a.Replica.Host
 	}
-	scene.Incidents, _ = s.incidentLog.Incidents(r.Context(), refreshed, askTimeout)
-	told := availability.Tell(scene)
-	return &told, nil
+	scene.Incidents, _ = s.incidentLog.Incidents(r.Context(), refreshed, reportTimeout)
+	story := availability.Explain(scene)
+	return &story, nil
 }

@@ -26,7 +26,7 @@ func TestTheReadersMonth(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		month, from, to, err := monthOf(v, now)
+		month, from, to, err := parseMonth(v, now)
 		got := ""
 		if err == nil {
 			got = strings.Join([]string{month, from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339)}, " ")

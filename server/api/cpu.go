@@ -34,7 +34,7 @@ func guestCPU(s raftstate.CPUSpec) *console.CPU {
 
 // hostCPU returns the CPU model that a host can offer to guests.
 func (s *Server) hostCPU(name string) *console.CPU {
-	h, err := s.d.Guests().Processors.Of(name)
+	h, err := s.d.Guests().CPUs.Of(name)
 	if err != nil {
 		return &console.CPU{Problem: err.Error()}
 	}
@@ -73,6 +73,6 @@ func (s *Server) chooseCPU(spec *raftstate.Spec) error {
 		return invalid(errdefs.At("cpu", err))
 	}
 	var err error
-	spec.CPU, err = s.d.Guests().Processors.Choose(spec.CPU, spec.Hosts)
+	spec.CPU, err = s.d.Guests().CPUs.Choose(spec.CPU, spec.Hosts)
 	return errdefs.At("cpu", err)
 }

@@ -28,9 +28,9 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 		if !s.d.Node().Current() { // it may have missed that the token was revoked or issued
 			return nil, console.Errorf(console.CodeNoQuorum, "its daemon has not caught up with its cluster")
 		}
-		t, known := s.d.Guests().Sites.Depositor(token)
+		t, known := s.d.Guests().Sites.Authenticate(token)
 		if !known {
-			return nil, s.guard.wrongSite(r, throttle.Address(v.RemoteAddr()))
+			return nil, s.guard.badSiteToken(r, throttle.Address(v.RemoteAddr()))
 		}
 		if !v.Admit("site "+t.Name, false) {
 			return nil, tooMany(time.Second, "connections of site %s", t.Name)
@@ -40,13 +40,13 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 }
 
 // badSiteToken counts an invalid site token like an invalid user token.
-func (g *guard) wrongSite(r *http.Request, from string) error {
+func (g *guard) badSiteToken(r *http.Request, from string) error {
 	why := refused("stranger", r, from, "a wrong token of a site")
 	if wait := g.failures.Take(from, g.now()); wait > 0 {
-		g.refusals.strangers.Skip(from, why)
+		g.refusals.anonymousDigest.Skip(from, why)
 		return tooMany(wait, "wrong tokens from %s", from)
 	}
-	g.refusals.stranger(from, why, g.now())
+	g.refusals.anonymous(from, why, g.now())
 	return console.Errorf(console.CodeUnauthorized, "invalid token: it was revoked or replaced. `pollux site accept` with --token-file there issues a new one")
 }
 
@@ -59,7 +59,7 @@ func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
 }
 
 func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
-	var p backupstore.Parcel
+	var p backupstore.Manifest
 	if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
 		return nil, console.Errorf(console.CodeInvalid, "the offer can't be read: %v", err)
 	}
@@ -86,5 +86,5 @@ func (s *Server) putCopy(r *http.Request, t *site.Site) (any, error) {
 }
 
 func (s *Server) followRecipe(r *http.Request, t *site.Site) (any, error) {
-	return withBytes(s.d.Guests().Sites.Follow)(r, t)
+	return withBytes(s.d.Guests().Sites.PutDelta)(r, t)
 }

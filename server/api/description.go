@@ -13,7 +13,7 @@ func Description(version string) map[string]any { return openapi.Describe(Routes
 // Routes returns all routes except those of the web console.
 func Routes() (routes []openapi.Operation) {
 	for _, e := range new(Server).endpoints() {
-		if _, path, _ := strings.Cut(e.pattern, " "); ofAPI(path) {
+		if _, path, _ := strings.Cut(e.pattern, " "); isAPIPath(path) {
 			e.doc.Pattern, e.doc.Roles = e.pattern, e.allow
 			routes = append(routes, e.doc)
 		}

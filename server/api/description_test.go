@@ -36,7 +36,7 @@ func TestTheDescriptionIsOpenAPI(t *testing.T) {
 	for pattern, want := range allowed {
 		method, path, _ := strings.Cut(pattern, " ")
 		item := d.Paths.Value(path)
-		if described := item != nil && item.GetOperation(method) != nil; described != ofAPI(path) {
+		if described := item != nil && item.GetOperation(method) != nil; described != isAPIPath(path) {
 			t.Errorf("%s is described: %v", pattern, described)
 		} else if described {
 			roles := "anybody"
@@ -162,7 +162,7 @@ func TestEveryRouteIsDescribed(t *testing.T) {
 			differs := func(client, declared reflect.Type) bool {
 				return client != nil && declared != nil && client != declared
 			}
-			if differs(c.request, o.Request.Type) || differs(c.answer, o.Answer.Type) {
+			if differs(c.request, o.Request.Type) || differs(c.answer, o.Response.Type) {
 				t.Errorf("%s: console.Client.%s has the types %v and %v", o.Pattern, c.method, c.request, c.answer)
 			}
 			for _, name := range c.query {

@@ -24,7 +24,7 @@ var StartDrill = declare(Declaration{
 	if !q.DryRun {
 		d.ID = rand.Text()
 	}
-	return c.forward(d.Host, dispatch.Order{Drill: &q.Drill, DrillID: d.ID}), err
+	return c.forward(d.Host, dispatch.Request{Drill: &q.Drill, DrillID: d.ID}), err
 })
 
 var StopDrill = declare(Declaration{
@@ -37,7 +37,7 @@ var StopDrill = declare(Declaration{
 		return nil, fmt.Errorf("%w: no drill of the guest is in progress", errdefs.ErrRefused)
 	}
 	d.Host, d.ID = r.Host, r.ID
-	return c.forward(r.Host, dispatch.Order{DrillID: r.ID}), nil
+	return c.forward(r.Host, dispatch.Request{DrillID: r.ID}), nil
 })
 
 var ScheduleDrills = declare(Declaration{

@@ -24,23 +24,23 @@ type Endpoint struct {
 
 const (
 	// endpointKind is the kind of the documents that hold each member's api_address, named after the member.
-	doorKind = "api-address"
+	endpointKind = "api-address"
 	// announceInterval is the time between attempts to publish this member's address.
-	announceEvery = 5 * time.Second
-	announceFor   = 10 * time.Second
+	announceInterval = 5 * time.Second
+	announceTimeout  = 10 * time.Second
 )
 
 // addressSyntax matches a host and port. Addresses come from other members, and end up in headers and links.
-var doorSyntax = regexp.MustCompile(`^([0-9A-Za-z.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$`)
+var addressSyntax = regexp.MustCompile(`^([0-9A-Za-z.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$`)
 
 // Endpoints returns the endpoints of all members, sorted by name, so that a client can switch to another if its member
 // dies.
-func (s *Server) Endpoints() []Endpoint { return doors(s.d.Node()) }
+func (s *Server) Endpoints() []Endpoint { return listEndpoints(s.d.Node()) }
 
-func doors(n *consensus.Node) (all []Endpoint) {
+func listEndpoints(n *consensus.Node) (all []Endpoint) {
 	for _, m := range n.Members() {
 		d := Endpoint{Name: m.Name}
-		if json.Unmarshal(n.Document(doorKind, m.Name).Body, &d) == nil && d.Name == m.Name && doorSyntax.MatchString(d.Address) {
+		if json.Unmarshal(n.Document(endpointKind, m.Name).Body, &d) == nil && d.Name == m.Name && addressSyntax.MatchString(d.Address) {
 			all = append(all, d)
 		}
 	}
@@ -53,22 +53,22 @@ func doors(n *consensus.Node) (all []Endpoint) {
 func (s *Server) Announce(address, clusterAddress string) {
 	d := Endpoint{Name: s.d.Name()}
 	if address != "" {
-		d.Address = reachable(address, clusterAddress)
+		d.Address = advertisedAddress(address, clusterAddress)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.wg.Go(func() { <-s.ended; cancel() })
 	s.wg.Go(func() {
-		told := ""
+		lastErr := ""
 		for {
 			known, err := announce(ctx, d, s.d.Node())
 			if known {
 				return
 			}
-			if err != nil && err.Error() != told {
-				told = err.Error()
+			if err != nil && err.Error() != lastErr {
+				lastErr = err.Error()
 				s.log.Info("other members don't know this one's api_address yet", zap.Error(err))
 			}
-			if !throttle.Sleep(ctx, announceEvery) {
+			if !throttle.Sleep(ctx, announceInterval) {
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func (s *Server) Announce(address, clusterAddress string) {
 // announce posts the endpoint to the document store, if that is writable now. It reports whether the document is up to
 // date.
 func announce(ctx context.Context, d Endpoint, n *consensus.Node) (known bool, err error) {
-	old := n.Document(doorKind, d.Name)
+	old := n.Document(endpointKind, d.Name)
 	var was Endpoint
 	if _ = json.Unmarshal(old.Body, &was); was.Address == d.Address {
 		return true, nil
@@ -86,7 +86,7 @@ func announce(ctx context.Context, d Endpoint, n *consensus.Node) (known bool, e
 	if level, _ := n.Level(); level < 2 || !n.Current() { // documents need level 2
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, announceFor)
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	if d.Address == "" {
 		err = n.Post(ctx, old, nil, "")
@@ -96,7 +96,7 @@ func announce(ctx context.Context, d Endpoint, n *consensus.Node) (known bool, e
 	return err == nil, err
 }
 
-func reachable(address, clusterAddress string) string {
+func advertisedAddress(address, clusterAddress string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return address

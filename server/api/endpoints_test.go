@@ -13,7 +13,7 @@ func TestAMemberWithoutPagesIsForgotten(t *testing.T) {
 		if known, err := announce(t.Context(), Endpoint{Name: "a", Address: address}, n); !known || err != nil {
 			t.Fatalf("%q: %v, %v", address, known, err)
 		}
-		all := doors(n)
+		all := listEndpoints(n)
 		if (len(all) == 1) != (address != "") || len(all) == 1 && all[0].Address != address {
 			t.Errorf("with the address %q it has %v", address, all)
 		}
@@ -25,7 +25,7 @@ func TestReachable(t *testing.T) {
 		{"10.0.0.1:7702", "10.1.0.1:7700", "10.0.0.1:7702"}, {":7702", "10.1.0.1:7700", "10.1.0.1:7702"},
 		{"0.0.0.0:7702", "10.1.0.1:7700", "10.1.0.1:7702"}, {"[::]:7702", "[fd00::1]:7700", "[fd00::1]:7702"}, {"a.example:7702", "10.1.0.1:7700", "a.example:7702"},
 	} {
-		if got := reachable(c[0], c[1]); got != c[2] {
+		if got := advertisedAddress(c[0], c[1]); got != c[2] {
 			t.Errorf("%s with %s: %s, wanted %s", c[0], c[1], got, c[2])
 		}
 	}
@@ -35,7 +35,7 @@ func TestDoorSyntax(t *testing.T) {
 	for address, good := range map[string]bool{
 		"10.0.0.1:7702": true, "[fd00::1]:7702": true, "a.example:7702": true, "": false, "a": false, "a:1; script-src *": false, "a:1 b:2": false, "user@a:1": false, "a:1/x": false,
 	} {
-		if doorSyntax.MatchString(address) != good {
+		if addressSyntax.MatchString(address) != good {
 			t.Errorf("%q: wanted %v", address, good)
 		}
 	}

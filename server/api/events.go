@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	eventsDefault = 100
-	eventsMax     = 10000
+	defaultEvents = 100
+	maxEvents     = 10000
 	// maxEventsWait limits how long a request waits for new events.
-	eventsWaitMax = time.Minute
+	maxEventsWait = time.Minute
 )
 
 // line encodes a notice as one line of a response.
@@ -35,7 +35,7 @@ type lines iter.Seq[[]byte]
 
 func (l lines) send(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	out := bufio.NewWriterSize(taken{w, r}, 32<<10)
+	out := bufio.NewWriterSize(deadlineWriter{w, r}, 32<<10)
 	for line := range l {
 		if _, err := out.Write(line); err != nil {
 			return
@@ -45,13 +45,13 @@ func (l lines) send(w http.ResponseWriter, r *http.Request) {
 }
 
 // deadlineWriter sets a new deadline for each write to a remote client.
-type taken struct {
+type deadlineWriter struct {
 	http.ResponseWriter
 	r *http.Request
 }
 
-func (t taken) Write(p []byte) (int, error) {
-	if fromOutside(t.r) {
+func (t deadlineWriter) Write(p []byte) (int, error) {
+	if isRemote(t.r) {
 		_ = http.NewResponseController(t.ResponseWriter).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 	return t.ResponseWriter.Write(p)
@@ -59,15 +59,15 @@ func (t taken) Write(p []byte) (int, error) {
 
 // eventQuery parses the query parameters.
 func eventQuery(v url.Values) (q console.EventQuery, err error) {
-	number := func(name string, most uint64) (n uint64) {
+	number := func(name string, limit uint64) (n uint64) {
 		if t := v.Get(name); t != "" && err == nil {
-			if n, err = strconv.ParseUint(t, 10, 64); err != nil || n < 1 || n > most {
-				err = console.Errorf(console.CodeInvalid, "%s %q: between 1 and %d", name, t, most)
+			if n, err = strconv.ParseUint(t, 10, 64); err != nil || n < 1 || n > limit {
+				err = console.Errorf(console.CodeInvalid, "%s %q: between 1 and %d", name, t, limit)
 			}
 		}
 		return n
 	}
-	moment := func(name string) (at time.Time) {
+	timeParam := func(name string) (at time.Time) {
 		if t := v.Get(name); t != "" && err == nil {
 			if at, err = time.Parse(time.RFC3339, t); err != nil {
 				err = console.Errorf(console.CodeInvalid, "%s %q: specify a time like 2026-01-31T09:00:00Z", name, t)
@@ -76,15 +76,15 @@ func eventQuery(v url.Values) (q console.EventQuery, err error) {
 		return at
 	}
 	q = console.EventQuery{
-		Guest: v.Get("guest"), Actor: v.Get("actor"), Kinds: v["kind"], Since: moment("since"), Until: moment("until"),
+		Guest: v.Get("guest"), Actor: v.Get("actor"), Kinds: v["kind"], Since: timeParam("since"), Until: timeParam("until"),
 		After: number("after", 1<<63), Before: number("before", 1<<63), Limit: int(number("limit", 1<<31)),
-		Wait: time.Duration(number("wait_seconds", uint64(eventsWaitMax/time.Second))) * time.Second,
+		Wait: time.Duration(number("wait_seconds", uint64(maxEventsWait/time.Second))) * time.Second,
 	}
 	return q, err
 }
 
 // auditQuery converts the query for the event log.
-func ofLog(q *console.EventQuery) audit.Query {
+func auditQuery(q *console.EventQuery) audit.Query {
 	return audit.Query{Filter: q.Filter(), After: q.After, Before: q.Before, Newest: q.Limit}
 }
 
@@ -94,18 +94,18 @@ func (s *Server) events(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if q.Limit == 0 {
-		q.Limit = eventsDefault
+		q.Limit = defaultEvents
 	}
-	if q.Limit > eventsMax {
-		return nil, console.Errorf(console.CodeInvalid, "limit %d: between 1 and %d; /api/v1/events/log gives all", q.Limit, eventsMax)
+	if q.Limit > maxEvents {
+		return nil, console.Errorf(console.CodeInvalid, "limit %d: between 1 and %d; /api/v1/events/log gives all", q.Limit, maxEvents)
 	}
-	warnings, err := s.doubts(r.Context(), &q)
+	warnings, err := s.queryWarnings(r.Context(), &q)
 	if err != nil {
 		return nil, err
 	}
-	found, err := newest(s.d.Events().Events(r.Context(), ofLog(&q)), q.Limit)
-	s.usedLog(r, &console.HistoryQuery{Guest: q.Guest})
-	return cautious{found, warnings}, err
+	found, err := newest(s.d.Events().Events(r.Context(), auditQuery(&q)), q.Limit)
+	s.recordLogUse(r, &console.HistoryQuery{Guest: q.Guest})
+	return withWarnings{found, warnings}, err
 }
 
 // newest returns the last limit events. An altered line appears as an event of kind "damaged" without a number, with
@@ -138,7 +138,7 @@ func (s *Server) eventLog(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := s.doubts(r.Context(), &q)
+	warnings, err := s.queryWarnings(r.Context(), &q)
 	if err != nil {
 		return nil, err
 	}
@@ -154,8 +154,8 @@ func (s *Server) eventLog(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.usedLog(r, &console.HistoryQuery{Guest: q.Guest})
-	wanted := ofLog(&q)
+	s.recordLogUse(r, &console.HistoryQuery{Guest: q.Guest})
+	wanted := auditQuery(&q)
 	if wanted.Before == 0 || wanted.Before > head {
 		wanted.Before = head + 1
 	} else {

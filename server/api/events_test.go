@@ -43,7 +43,7 @@ func TestADamagedLogCanBeLookedAt(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := console.EventQuery{Limit: c.limit}
-		events, err := newest(audit.OpenHistory(path).Events(t.Context(), ofLog(&q)), q.Limit)
+		events, err := newest(audit.OpenHistory(path).Events(t.Context(), auditQuery(&q)), q.Limit)
 		var seen []string
 		for _, e := range events {
 			if e.Time.IsZero() || e.Host != "a" {

@@ -10,7 +10,7 @@ import (
 )
 
 // maxDrillBytes limits the description of a switchover that is a test.
-const drillMax = 200
+const maxDrillBytes = 200
 
 // evidence is derived from the event log, and requires access to it. It also works for deleted guests.
 func (s *Server) evidence(r *http.Request) (any, error) {
@@ -23,13 +23,13 @@ func (s *Server) evidence(r *http.Request) (any, error) {
 	if _, err := s.d.Node().Find(name); err != nil && !report.Knows() {
 		return nil, err
 	}
-	s.usedLog(r, &console.HistoryQuery{Guest: name, Kinds: []string{string(audit.Evidence)}})
+	s.recordLogUse(r, &console.HistoryQuery{Guest: name, Kinds: []string{string(audit.Evidence)}})
 	return report, nil
 }
 
-func checkDrill(words string) error {
-	if len(words) > drillMax || textfmt.Text(words) != words || words != "" && strings.TrimSpace(words) == "" {
-		return console.Errorf(console.CodeInvalid, "describe the test in one line of at most %d printable bytes", drillMax)
+func checkDrill(text string) error {
+	if len(text) > maxDrillBytes || textfmt.Text(text) != text || text != "" && strings.TrimSpace(text) == "" {
+		return console.Errorf(console.CodeInvalid, "describe the test in one line of at most %d printable bytes", maxDrillBytes)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (c *call) execute(check func() (action, error)) (err error) {
 
 // followUp continues an action as a task if it has returned before its goal: the caller did not wait, gave up or went away.
 func (c *call) followUp(err error) {
-	early := !wanted(c.wait)
+	early := !wantsWait(c.wait)
 	if err != nil {
 		early = attemptOf(c.r).outcome(explain(err), c.ctx.Err() != nil) == operations.Unknown
 	}
@@ -142,7 +142,7 @@ func (c *call) warn(warnings ...string) { c.warnings = append(c.warnings, warnin
 
 // describe fills in the guest's current status. execute does so for every operation that responds with a guest and has left it empty.
 func (c *call) describe(g *console.Guest) error {
-	now, err := c.one(c.ctx, c.name)
+	now, err := c.fetchGuest(c.ctx, c.name)
 	if err == nil {
 		now.Warnings = g.Warnings
 		*g = *now
@@ -160,7 +160,7 @@ func (c *call) record(guest string, detail map[string]any) error {
 }
 
 // forward is the action of an operation that one of the guest's hosts runs. o has only its parameters.
-func (c *call) forward(host string, o dispatch.Order) action {
+func (c *call) forward(host string, o dispatch.Request) action {
 	return func() error {
 		o.Kind, o.Guest, o.Operator = c.what, c.name, operations.Name(c.operator)
 		detail := o.Detail()
@@ -168,7 +168,7 @@ func (c *call) forward(host string, o dispatch.Order) action {
 		if err := c.record(c.name, detail); err != nil {
 			return err
 		}
-		if err := c.Orders.Give(c.ctx, host, o); err != nil {
+		if err := c.Dispatcher.Send(c.ctx, host, o); err != nil {
 			return fmt.Errorf("send the request to %s: %w", host, err)
 		}
 		return nil
@@ -190,7 +190,7 @@ func (c *call) deadline(limit time.Duration) (context.Context, context.CancelFun
 
 // await ends an action that has returned err so far. It waits for the guest's assignment for as long as the caller wants, by default for limit.
 func (c *call) await(err error, limit time.Duration, done func(raftstate.Assignment) bool) error {
-	if err != nil || !wanted(c.wait) {
+	if err != nil || !wantsWait(c.wait) {
 		return err
 	}
 	ctx, cancel := c.deadline(limit)

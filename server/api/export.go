@@ -21,7 +21,7 @@ var StartExport = declare(Declaration{
 	Roles: admins, Overlap: conflicts.Export, Task: tasks.Export, stream: &openapi.Body{}, anyGuest: true,
 	Audit: logged("export", "began to export", "the disks of {guest}", opinfo.Data|opinfo.Exception),
 }, func(c *call, q *console.ExportRequest, _ *struct{}) (action, error) {
-	if fromOutside(c.r) {
+	if isRemote(c.r) {
 		return nil, console.Errorf(console.CodeRefused, "disks are exported only to the host that has the guest's replica: run this command there, as root")
 	}
 	limits, err := exports.Limits(q.RoomBytes, q.TimeoutSeconds)
@@ -58,7 +58,7 @@ func (s *Server) serveExport(x *exports.Export) page {
 			case <-ctx.Done():
 			}
 		}()
-		x.Carry(ctx, conn)
+		x.Relay(ctx, conn)
 	}
 }
 
@@ -67,7 +67,7 @@ var StopExport = declare(Declaration{
 	Roles: staff,
 	Audit: logged("stop", "stopped", "the export of {guest}", opinfo.Forwarded|opinfo.Urgent),
 }, func(c *call, _ *console.BackupOrder, x *console.Export) (action, error) {
-	g, err := c.one(c.ctx, c.name)
+	g, err := c.fetchGuest(c.ctx, c.name)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ var StopExport = declare(Declaration{
 		return nil, console.Errorf(console.CodeRefused, "no export of the guest's disks is in progress")
 	}
 	*x = *g.Exported()
-	return c.forward(x.Host, dispatch.Order{}), nil
+	return c.forward(x.Host, dispatch.Request{}), nil
 })
 
 // export adds the metric of a guest's running export.

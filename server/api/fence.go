@@ -17,7 +17,7 @@ var TestFence = declare(Declaration{
 	Audit:   logged("test", "tested", "fencing", 0),
 	Aliases: aliases{"power off a host": logged("power off", "powered off", "a host[, {target}]", opinfo.Exception)},
 }, func(c *call, q *console.FenceTestRequest, out *console.FenceDevice) (action, error) {
-	o := stonith.Order{Host: q.Host, Off: q.Off, EvenPrimary: q.EvenPrimary, Operator: q.Operator}
+	o := stonith.Request{Host: q.Host, Off: q.Off, EvenPrimary: q.EvenPrimary, Operator: q.Operator}
 	if err := c.d.Fencer().Check(o); err != nil {
 		return nil, err
 	}

@@ -75,9 +75,9 @@ func openBooth(t *testing.T) *booth {
 	b.server = &Server{log: zap.NewNop(), guard: newGuard(b.who, b.record)}
 	b.server.guard.now = func() time.Time { b.mu.Lock(); defer b.mu.Unlock(); return b.clock }
 	b.server.guard.session, b.server.seal = b.openSession, id.Sign
-	b.server.book = newLogbook(func(e audit.Event) { b.mu.Lock(); defer b.mu.Unlock(); b.events = append(b.events, e) }, b.server.guard.now)
+	b.server.auditor = newAuditor(func(e audit.Event) { b.mu.Lock(); defer b.mu.Unlock(); b.events = append(b.events, e) }, b.server.guard.now)
 	b.fewer = make(chan struct{})
-	b.server.guard.fewer = func() <-chan struct{} { return b.fewer }
+	b.server.guard.permissionsReduced = func() <-chan struct{} { return b.fewer }
 	endpoints := b.server.endpoints()
 	for i, e := range endpoints {
 		endpoints[i].answer = func(r *http.Request) (any, error) {

@@ -68,7 +68,7 @@ func TestGeneratedTable(t *testing.T) {
 			}
 		}
 		source = fmt.Appendf(source, "%q: {Audit{%q, %q, %q, %s}, %t, %q},\n", name, i.Verb, i.Past, i.Object, cmp.Or(strings.Join(flags, "|"), "0"), i.AdminOnly, i.Lane)
-		if text := eventtext.Order(audit.Event{Guest: "ehr", Detail: map[string]any{"what": name}}); strings.ContainsAny(text, "[]{}") {
+		if text := eventtext.Operation(audit.Event{Guest: "ehr", Detail: map[string]any{"what": name}}); strings.ContainsAny(text, "[]{}") {
 			t.Errorf("the audit text of %q has a stray bracket: %s", name, text)
 		}
 		if !*update && opinfo.Of(name) != i {

@@ -26,9 +26,9 @@ const (
 	failurePerSecond, failureBurst = 0.5, 10
 	// Limits per user: the request rate, and concurrent requests, since operations may wait for their outcome.
 	userPerSecond, userBurst = 20, 100
-	userBusyMax              = 16
-	addressesMax             = 4096
-	usersMax                 = 512
+	maxInFlightPerUser       = 16
+	maxTrackedAddresses      = 4096
+	maxTrackedUsers          = 512
 )
 
 // guard authenticates, authorizes and rate-limits requests.
@@ -39,43 +39,43 @@ type guard struct {
 	now          func() time.Time
 	refusals     refusals
 	// permissionsReduced returns a channel that is closed when any user loses a permission.
-	fewer    func() <-chan struct{}
-	watchers watchers
+	permissionsReduced func() <-chan struct{}
+	watchers           watchers
 
 	addresses, failures, users *throttle.Limiter
 
-	mu   sync.Mutex
-	busy map[string]int // requests in progress, by user
+	mu       sync.Mutex
+	inFlight map[string]int // requests in progress, by user
 }
 
 func newGuard(who func(string) (auth.User, error), record func(string, map[string]any)) *guard {
 	return &guard{
-		who: who, now: time.Now, refusals: newRefusals(record), busy: map[string]int{}, fewer: func() <-chan struct{} { return nil },
+		who: who, now: time.Now, refusals: newRefusals(record), inFlight: map[string]int{}, permissionsReduced: func() <-chan struct{} { return nil },
 		requiresCode: func(auth.User) bool { return false },
-		addresses:    throttle.New(addressPerSecond, addressBurst, addressesMax),
-		failures:     throttle.New(failurePerSecond, failureBurst, addressesMax),
-		users:        throttle.New(userPerSecond, userBurst, usersMax),
+		addresses:    throttle.New(addressPerSecond, addressBurst, maxTrackedAddresses),
+		failures:     throttle.New(failurePerSecond, failureBurst, maxTrackedAddresses),
+		users:        throttle.New(userPerSecond, userBurst, maxTrackedUsers),
 	}
 }
 
 type callerKey = auth.CallerKey
 
-func fromOutside(r *http.Request) bool {
+func isRemote(r *http.Request) bool {
 	_, yes := console.Origin(r.Context()).(console.Visitor)
 	return yes
 }
 
 // admit returns an error if a request must be rejected. Otherwise the returned request carries its caller, and done
 // must be called when it ends.
-func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), err error) {
-	nothing := func() {}
-	if u, asks := r.Context().Value(insideKey{}).(auth.User); asks {
-		return r, nothing, g.permit(r, e, u, "a page")
+func (g *guard) admit(r *http.Request, e endpoint) (_ *http.Request, done func(), err error) {
+	noop := func() {}
+	if u, asks := r.Context().Value(inProcessKey{}).(auth.User); asks {
+		return r, noop, g.permit(r, e, u, "a page")
 	}
 	var v console.Visitor
 	switch c := console.Origin(r.Context()).(type) {
 	case *net.UnixConn:
-		return r, nothing, nil
+		return r, noop, nil
 	case console.Visitor:
 		v = c
 	default:
@@ -88,12 +88,12 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	}
 	wait := g.addresses.Take(counted, g.now())
 	if e.open && wait == 0 {
-		return r, nothing, nil
+		return r, noop, nil
 	}
 	if e.open {
 		return nil, nil, tooMany(wait, "requests from %s", from)
 	}
-	fewer := g.fewer()
+	fewer := g.permissionsReduced()
 	who, err := g.identify(r, from)
 	switch {
 	case err != nil && wait > 0:
@@ -111,7 +111,7 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	if err := g.permit(r, e, u, from); err != nil {
 		return nil, nil, err
 	}
-	r, leave := g.watchers.add(r.WithContext(who.in(r.Context())), who)
+	r, leave := g.watchers.add(r.WithContext(who.attach(r.Context())), who)
 	select {
 	case <-fewer: // permissions were reduced since identify
 		if g.role(who.text) != u.Role {
@@ -120,22 +120,22 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 		}
 	default:
 	}
-	if followsPage(r, e) {
+	if isLiveStream(r, e) {
 		return r, leave, nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.busy[u.Name] >= userBusyMax {
+	if g.inFlight[u.Name] >= maxInFlightPerUser {
 		leave()
 		return nil, nil, tooMany(time.Second, "requests of user %s in progress", u.Name)
 	}
-	g.busy[u.Name]++
+	g.inFlight[u.Name]++
 	return r, func() {
 		leave()
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.busy[u.Name]--; g.busy[u.Name] == 0 {
-			delete(g.busy, u.Name)
+		if g.inFlight[u.Name]--; g.inFlight[u.Name] == 0 {
+			delete(g.inFlight, u.Name)
 		}
 	}, nil
 }
@@ -147,7 +147,7 @@ func proxied(r *http.Request) bool {
 
 // isLiveStream reports whether a request lasts as long as a page is open. It does not count as in flight, or a user
 // with many open pages could not run operations. The limit on a user's connections bounds these.
-func followsPage(r *http.Request, e endpoint) bool {
+func isLiveStream(r *http.Request, e endpoint) bool {
 	return e.pattern == "/" && r.Method == http.MethodGet && (r.URL.Path == "/live" || strings.HasPrefix(r.URL.Path, "/live/"))
 }
 
@@ -156,12 +156,12 @@ func (g *guard) permit(r *http.Request, e endpoint, u auth.User, from string) er
 	if e.open || slices.Contains(e.allow, u.Role) {
 		return nil
 	}
-	attemptOf(r).turnedAway(r, u.Name)
+	attemptOf(r).forbidden(r, u.Name)
 	g.refusals.user(refused(userPrefix+u.Name, r, from, fmt.Sprintf("not for the role %s", u.Role)), g.now())
-	return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s", u.Name, u.Role, whose(e.allow))
+	return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s", u.Name, u.Role, requiredRoles(e.allow))
 }
 
-func whose(allow []auth.Role) string {
+func requiredRoles(allow []auth.Role) string {
 	if len(allow) == 0 {
 		return "this is only available on a member's Unix socket"
 	}
@@ -179,7 +179,7 @@ func tooMany(wait time.Duration, format string, a ...any) *console.Error {
 }
 
 // setErrorHeaders sets the headers that HTTP requires with some errors.
-func headers(w http.ResponseWriter, e *console.Error) {
+func setErrorHeaders(w http.ResponseWriter, e *console.Error) {
 	switch e.Code {
 	case console.CodeUnauthorized:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="pollux"`)
@@ -189,7 +189,7 @@ func headers(w http.ResponseWriter, e *console.Error) {
 }
 
 // requireRole returns an error unless the caller has the role that one feature of an endpoint needs.
-func need(r *http.Request, role auth.Role, what string) error {
+func requireRole(r *http.Request, role auth.Role, what string) error {
 	if u, ok := r.Context().Value(callerKey{}).(auth.User); ok && u.Role != role {
 		return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s requires: %s", u.Name, u.Role, what, role)
 	}
@@ -198,7 +198,7 @@ func need(r *http.Request, role auth.Role, what string) error {
 
 // setOperator overwrites the request's Operator with the authenticated user. A caller on the Unix socket names itself,
 // but can't claim to be a user or a member.
-func sign(r *http.Request, request any) error {
+func setOperator(r *http.Request, request any) error {
 	u, isUser := r.Context().Value(callerKey{}).(auth.User)
 	f := reflect.ValueOf(request).Elem()
 	if f.Kind() == reflect.Struct {

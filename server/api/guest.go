@@ -53,7 +53,7 @@ var CreateGuest = declare(Declaration{
 		if err := c.postObjective(c.ctx, q.Name, objective, q.Operator); err != nil {
 			return fmt.Errorf("the guest was created without its objective; set it with `pollux guest objective %s TIME`: %w", textfmt.Shell(q.Name), err)
 		}
-		c.response, err = c.among(c.d.Reports().Around(c.ctx, a, askTimeout), q.Name) // no other host has anything of a new guest
+		c.response, err = c.guestFromReports(c.d.Reports().Around(c.ctx, a, reportTimeout), q.Name) // no other host has anything of a new guest
 		return err
 	}, c.Register.CheckCommit(c.ctx, q.Name, q.Spec, q.Start)
 })
@@ -72,7 +72,7 @@ var DeleteGuest = declare(Declaration{
 		if err := c.Register.Delete(c.ctx, c.name, q.Operator); err != nil {
 			return err
 		}
-		err := errors.Join(c.Backups.Forget(c.ctx, c.name), c.Register.ForgetLabels(c.ctx, c.name), c.d.Placer().Forget(c.ctx, c.name),
+		err := errors.Join(c.Backups.Forget(c.ctx, c.name), c.Register.DeleteLabels(c.ctx, c.name), c.d.Placer().Forget(c.ctx, c.name),
 			c.Snapshots.Forget(c.ctx, c.name), c.postObjective(c.ctx, c.name, availability.Objective{}, q.Operator))
 		if err != nil {
 			c.log.Info("documents of a deleted guest remain, without effect", zap.String("guest", c.name), zap.Error(err))
@@ -96,7 +96,7 @@ func (s *Server) checkNew(r *http.Request, name string, spec *raftstate.Spec, st
 	if err := s.d.Node().CheckLevel(spec.Level()); err != nil {
 		return a, nil, err
 	}
-	byUser := asksAsUser(r)
+	byUser := isAPIUser(r)
 	spec.UserFiles = (byUser || spec.UserFiles) && admission.HasBootFiles(*spec)
 	spec.CDROM = spec.CDROM.NamedBy(byUser)
 	if err := s.d.Guests().Hosts.CheckBootFiles(r.Context(), name, *spec); err != nil {

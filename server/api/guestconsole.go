@@ -13,19 +13,19 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// defaultConsoleBytes is how much output is returned by default. The limit is ipc.ConsoleMax.
-const consoleBytes = 32 << 10
+// defaultConsoleBytes is how much output is returned by default. The limit is ipc.MaxConsoleBytes.
+const defaultConsoleBytes = 32 << 10
 
 func (s *Server) guestConsole(r *http.Request) (any, error) {
 	var operator string
-	if err := sign(r, &operator); err != nil {
+	if err := setOperator(r, &operator); err != nil {
 		return nil, err
 	}
-	n := consoleBytes
+	n := defaultConsoleBytes
 	if t := r.URL.Query().Get("bytes"); t != "" {
 		var err error
-		if n, err = strconv.Atoi(t); err != nil || n < 1 || n > ipc.ConsoleMax {
-			return nil, console.Errorf(console.CodeInvalid, "bytes %q: between 1 and %d", t, ipc.ConsoleMax)
+		if n, err = strconv.Atoi(t); err != nil || n < 1 || n > ipc.MaxConsoleBytes {
+			return nil, console.Errorf(console.CodeInvalid, "bytes %q: between 1 and %d", t, ipc.MaxConsoleBytes)
 		}
 	}
 	wait := 0.0
@@ -35,12 +35,12 @@ func (s *Server) guestConsole(r *http.Request) (any, error) {
 			return nil, console.Errorf(console.CodeInvalid, "wait %q: between 0 and %.0f seconds", t, consoles.MaxWait.Seconds())
 		}
 	}
-	patience := time.Duration(wait * float64(time.Second))
-	ctx, cancel := context.WithTimeout(r.Context(), patience+5*askTimeout)
+	timeout := time.Duration(wait * float64(time.Second))
+	ctx, cancel := context.WithTimeout(r.Context(), timeout+5*reportTimeout)
 	defer cancel()
-	text, err := s.d.Guests().Consoles.Read(ctx, r.PathValue("name"), n, r.URL.Query().Get("after"), patience, operator)
+	text, err := s.d.Guests().Consoles.Read(ctx, r.PathValue("name"), n, r.URL.Query().Get("after"), timeout, operator)
 	if err == nil {
-		s.book.looked(r, audit.GuestViewed, r.PathValue("name"), map[string]any{"what": "console"})
+		s.auditor.recordRead(r, audit.GuestViewed, r.PathValue("name"), map[string]any{"what": "console"})
 	}
 	return console.GuestConsole(text), err
 }

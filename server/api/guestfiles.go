@@ -35,7 +35,7 @@ var ReadFiles = declare(Declaration{
 		c.response = page(func(w http.ResponseWriter, r *http.Request) {
 			defer body.Close()
 			w.Header().Set("Content-Type", octets)
-			if _, err := io.Copy(taken{w, r}, body); err != nil {
+			if _, err := io.Copy(deadlineWriter{w, r}, body); err != nil {
 				_ = http.NewResponseController(w).Flush()
 				panic(http.ErrAbortHandler) // the caller notices that it is not complete
 			}
@@ -61,7 +61,7 @@ var ExportPoint = declare(Declaration{
 	Roles: admins, anyGuest: true, stream: &openapi.Body{Media: octets},
 	Audit: logged("export", "began to export", "a restore point[ {point}] of {guest}", opinfo.Data|opinfo.Exception),
 }, func(c *call, q *console.ExportPointRequest, _ *struct{}) (action, error) {
-	if fromOutside(c.r) {
+	if isRemote(c.r) {
 		return nil, console.Errorf(console.CodeRefused, "a restore point is exported only on a host that has it: run this command there, as root")
 	}
 	source, err := c.Points.Local(c.name, q.Point)

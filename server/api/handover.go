@@ -11,7 +11,7 @@ import (
 
 // handoverLifetime is the validity of the token that a page holds in case its member dies. It is short because scripts
 // can read it, unlike the session cookie.
-const handoverFor = 3 * time.Minute
+const handoverLifetime = 3 * time.Minute
 
 func (s *Server) handOver(r *http.Request) (any, error) {
 	session, has := sessionOf(r)
@@ -19,9 +19,9 @@ func (s *Server) handOver(r *http.Request) (any, error) {
 		return nil, console.Errorf(console.CodeInvalid, "there is no session to hand over: the request used a token")
 	}
 	now := s.guard.now()
-	if left := session.Until.Sub(now); left > handoverFor {
+	if left := session.Until.Sub(now); left > handoverLifetime {
 		copied := *session
-		if err := copied.Renew(s.seal, now.Add(handoverFor-sessions.Idle)); err != nil {
+		if err := copied.Renew(s.seal, now.Add(handoverLifetime-sessions.IdleTimeout)); err != nil {
 			return nil, err
 		}
 		session = &copied
@@ -31,7 +31,7 @@ func (s *Server) handOver(r *http.Request) (any, error) {
 
 func (s *Server) continueSession(r *http.Request) (any, error) {
 	if !sameSite(r) {
-		return nil, errOtherSite(r)
+		return nil, errCrossSite(r)
 	}
 	q, err := read[console.ContinueRequest](r)
 	if err != nil {

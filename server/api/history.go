@@ -48,7 +48,7 @@ func historyQuery(v url.Values) (q console.HistoryQuery, err error) {
 }
 
 // toHistoryQuery converts the query for the members' logs.
-func ofLogs(q *console.HistoryQuery, last *review.Review) history.Query {
+func toHistoryQuery(q *console.HistoryQuery, last *review.Review) history.Query {
 	f := (&console.EventQuery{Kinds: q.Kinds}).Filter()
 	wanted := history.Query{
 		Selection: history.Selection{Guest: q.Guest, Actor: q.Actor, Kinds: f.Kinds, Since: q.Since, Until: q.Until, Topic: q.About, Order: q.Order},
@@ -73,19 +73,19 @@ func (s *Server) history(r *http.Request) (any, error) {
 	end := console.HistoryEnd{Selection: q.Selection(), Review: s.lastReview()}
 	var unknown []string // to this member; reported only if no member has a matching event
 	if len(q.After) == 0 {
-		if end.Warnings, err = s.doubts(r.Context(), &console.EventQuery{Kinds: q.Kinds}); err == nil {
-			unknown, err = s.doubts(r.Context(), &console.EventQuery{Guest: q.Guest, Actor: q.Actor})
+		if end.Warnings, err = s.queryWarnings(r.Context(), &console.EventQuery{Kinds: q.Kinds}); err == nil {
+			unknown, err = s.queryWarnings(r.Context(), &console.EventQuery{Guest: q.Guest, Actor: q.Actor})
 		}
 		if err != nil {
 			return nil, err
 		}
 		end.Warnings = append(end.Warnings, s.d.History().Caveats()...)
 	}
-	all, err := s.d.History().Open(r.Context(), ofLogs(&q, end.Review))
+	all, err := s.d.History().Open(r.Context(), toHistoryQuery(&q, end.Review))
 	if err != nil {
 		return nil, err
 	}
-	s.usedLog(r, &q)
+	s.recordLogUse(r, &q)
 	return lines(func(yield func([]byte) bool) {
 		sum := sha256.New()
 		whole := all.Each(r.Context(), func(text []byte) bool {
@@ -111,7 +111,7 @@ func (s *Server) history(r *http.Request) (any, error) {
 
 // recordLogUse logs that the caller reads or exports events. It is called once the response's range is fixed, so that
 // the response does not include this record.
-func (s *Server) usedLog(r *http.Request, q *console.HistoryQuery) {
+func (s *Server) recordLogUse(r *http.Request, q *console.HistoryQuery) {
 	detail := map[string]any{"what": "read"}
 	set := func(key, text string) {
 		if text != "" {
@@ -119,13 +119,13 @@ func (s *Server) usedLog(r *http.Request, q *console.HistoryQuery) {
 		}
 	}
 	if set("of_guest", q.Guest); !q.Export { // one record covers an hour of reading, whatever the other filters
-		s.book.looked(r, audit.LogUsed, "", detail)
+		s.auditor.recordRead(r, audit.LogUsed, "", detail)
 		return
 	}
 	set("of_member", q.Member)
 	set("selection", q.Selection())
 	detail["what"] = "export"
-	s.book.did(r, audit.LogUsed, "", detail)
+	s.auditor.record(r, audit.LogUsed, "", detail)
 }
 
 var RecordReview = declare(Declaration{
@@ -155,7 +155,7 @@ var RecordReview = declare(Declaration{
 		if err := c.d.Node().Post(c.ctx, old, next, next.By); err != nil {
 			return err
 		}
-		c.book.did(c.r, audit.LogUsed, "", map[string]any{"what": "review", "through": places.String(), "note": q.Note})
+		c.auditor.record(c.r, audit.LogUsed, "", map[string]any{"what": "review", "through": places.String(), "note": q.Note})
 		return nil
 	}, invalid(err)
 })

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-const holdReasonMax = 200
+const maxHoldReason = 200
 
 func (s *Server) holds(*http.Request) (any, error) {
 	return console.Holds{Holds: s.d.Guests().Catalog.Holds()}, nil
@@ -57,8 +57,8 @@ func checkHold(q *console.HoldRequest) error {
 	switch {
 	case q.All == (q.Guest != ""):
 		return console.Errorf(console.CodeInvalid, "specify either a guest or all")
-	case len(q.Reason) > holdReasonMax:
-		return console.Errorf(console.CodeInvalid, "the reason has %d bytes: shorten it to %d", len(q.Reason), holdReasonMax)
+	case len(q.Reason) > maxHoldReason:
+		return console.Errorf(console.CodeInvalid, "the reason has %d bytes: shorten it to %d", len(q.Reason), maxHoldReason)
 	case q.All:
 		return nil
 	}

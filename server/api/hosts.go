@@ -40,7 +40,7 @@ var SetHosts = declare(Declaration{
 		if err := c.d.Placer().SetRule(c.ctx, c.before, nil, q.Operator); err != nil { // naming its hosts takes it out of the pool
 			return err
 		}
-		if err := c.Places.Set(c.ctx, c.name, q.Hosts, q.Operator); err != nil || !wanted(q.Wait) {
+		if err := c.Places.Set(c.ctx, c.name, q.Hosts, q.Operator); err != nil || !wantsWait(q.Wait) {
 			return err
 		}
 		ctx, cancel := c.deadline(forever)

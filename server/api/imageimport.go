@@ -127,7 +127,7 @@ func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, cre
 	go func() {
 		select {
 		case <-c.ended:
-			cancel(errdefs.ErrEnding)
+			cancel(errdefs.ErrStopping)
 		case <-ctx.Done():
 		}
 	}()

@@ -24,12 +24,12 @@ const (
 // incidentSource is overview.Overview.
 type incidentSource interface {
 	RefreshIncidents(age time.Duration) <-chan struct{}
-	Incidents(ctx context.Context, refreshed <-chan struct{}, patience time.Duration) ([]incident.Incident, []string)
+	Incidents(ctx context.Context, refreshed <-chan struct{}, timeout time.Duration) ([]incident.Incident, []string)
 }
 
 // refreshIncidents starts reading new records. Open pages and polling clients share a result.
 func (s *Server) refreshIncidents(r *http.Request) <-chan struct{} {
-	if ofPage(r) || r.Header.Get(ifNoneMatch) != "" {
+	if isFromPage(r) || r.Header.Get(ifNoneMatch) != "" {
 		return s.incidentLog.RefreshIncidents(time.Second)
 	}
 	return s.incidentLog.RefreshIncidents(0)
@@ -59,7 +59,7 @@ func selectIncidents(all []console.Incident, q console.IncidentsQuery) console.I
 func leadingIncidents(all []console.Incident) console.Incidents {
 	all = slices.DeleteFunc(all, func(i console.Incident) bool { return i.Acknowledged != nil })
 	rank := func(i console.Incident) int {
-		return slices.Index([]bool{i.Open(), i.Severity() == alarms.Act, true}, true)
+		return slices.Index([]bool{i.Open(), i.Severity() == alarms.Critical, true}, true)
 	}
 	slices.SortStableFunc(all, func(a, b console.Incident) int { return rank(a) - rank(b) })
 	return selectIncidents(all, console.IncidentsQuery{Limit: incidentsInStatus})

@@ -63,7 +63,7 @@ func TestRefusalsOfUsersAreRecorded(t *testing.T) {
 	b := openBooth(t)
 	jane := b.user("jane", auth.Viewer)
 	c := b.client()
-	for range 2 * (strangersBurst + recordBurst) {
+	for range 2 * (anonymousBurst + recordBurst) {
 		b.later(100 * time.Millisecond)
 		b.ask(c, "nobody's", "DELETE", "/api/v1/guests/ehr", "")
 	}
@@ -71,9 +71,9 @@ func TestRefusalsOfUsersAreRecorded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range 2 * strangersBurst {
+	for i := range 2 * anonymousBurst {
 		from := "10.0.0." + strconv.Itoa(i)
-		b.server.guard.refusals.stranger(from, refused("stranger", r, from, "a wrong token"), b.server.guard.now())
+		b.server.guard.refusals.anonymous(from, refused("stranger", r, from, "a wrong token"), b.server.guard.now())
 	}
 	if status, _ := b.ask(b.client(), jane, "DELETE", "/api/v1/guests/ehr", ""); status != http.StatusForbidden {
 		t.Fatal(status)
@@ -83,7 +83,7 @@ func TestRefusalsOfUsersAreRecorded(t *testing.T) {
 	if last := b.recorded[len(b.recorded)-1]; last["actor"] != "user:jane" || last["what"] != "DELETE /api/v1/guests/ehr" || last["not_mentioned_before"] != 0 {
 		t.Errorf("recorded last: %v", last)
 	}
-	if most := strangersBurst + recordBurst + 40; len(b.recorded) > most {
+	if most := anonymousBurst + recordBurst + 40; len(b.recorded) > most {
 		t.Errorf("%d are recorded", len(b.recorded))
 	}
 }
@@ -128,7 +128,7 @@ func TestRequestsUnderWay(t *testing.T) {
 	token := b.user("jane", auth.Operator)
 	b.hold = make(chan chan struct{})
 	statuses := make(chan int)
-	for range userBusyMax {
+	for range maxInFlightPerUser {
 		c := b.client()
 		go func() {
 			status, _ := b.ask(c, token, "POST", "/api/v1/guests/x/protect", "")
@@ -136,7 +136,7 @@ func TestRequestsUnderWay(t *testing.T) {
 		}()
 	}
 	var held []chan struct{}
-	for range userBusyMax {
+	for range maxInFlightPerUser {
 		held = append(held, <-b.hold)
 	}
 	c := b.client()
@@ -159,8 +159,8 @@ func TestRequestsUnderWay(t *testing.T) {
 	}
 	b.server.guard.mu.Lock()
 	defer b.server.guard.mu.Unlock()
-	if len(b.server.guard.busy) != 0 {
-		t.Errorf("still under way: %v", b.server.guard.busy)
+	if len(b.server.guard.inFlight) != 0 {
+		t.Errorf("still under way: %v", b.server.guard.inFlight)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestOpenPagesLeaveRoomForOrders(t *testing.T) {
 	var pages sync.WaitGroup
 	defer pages.Wait()
 	defer leave()
-	for i := range userBusyMax + 1 {
+	for i := range maxInFlightPerUser + 1 {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+b.address()+"/live?page=/", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -281,6 +281,6 @@ func TestOpenPagesLeaveRoomForOrders(t *testing.T) {
 		}
 	}
 	if status, text := b.ask(b.client(), token, "POST", "/api/v1/guests/x/protect", ""); status != http.StatusOK {
-		t.Errorf("an order beside %d open pages: %d %s", userBusyMax+1, status, text)
+		t.Errorf("an order beside %d open pages: %d %s", maxInFlightPerUser+1, status, text)
 	}
 }

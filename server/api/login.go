@@ -24,64 +24,64 @@ const (
 	// An address may be a whole site behind a proxy or NAT. After this many wrong passwords from it, for any names,
 	// further attempts are paced instead of rejected. A user with the right password only waits briefly.
 	loginPerSecond, loginBurst = 1, 60
-	sharesMax                  = 5
+	maxShares                  = 5
 	// Verifying a password costs CPU and memory, so concurrent checks are limited. An attempt that waits longer than
 	// loginWait is rejected.
-	looksAtOnce = 2
-	lookTime    = 10 * time.Second
+	maxConcurrentHashes = 2
+	loginWait           = 10 * time.Second
 	// sessionPostTimeout limits the wait for a new session to be replicated.
-	listTime = 3 * time.Second
+	sessionPostTimeout = 3 * time.Second
 	// maxUserSessions limits the sessions of a user. The oldest ones are ended.
-	userSessionsMax = 32
+	maxUserSessions = 32
 )
 
 // attempts rate-limits logins.
 type attempts struct {
-	known            *known
+	known            *knownBrowsers
 	addresses, names *throttle.Limiter
-	looks            chan struct{}
+	hashSlots        chan struct{}
 }
 
 func newAttempts() attempts {
 	return attempts{
-		known: newKnown(), looks: make(chan struct{}, looksAtOnce),
-		addresses: throttle.New(loginPerSecond, loginBurst, addressesMax), names: throttle.New(passwordPerSecond, passwordBurst, addressesMax),
+		known: newKnownBrowsers(), hashSlots: make(chan struct{}, maxConcurrentHashes),
+		addresses: throttle.New(loginPerSecond, loginBurst, maxTrackedAddresses), names: throttle.New(passwordPerSecond, passwordBurst, maxTrackedAddresses),
 	}
 }
 
 // take returns how long an address must wait before it may try a name. If it must wait, nothing is charged. refund
 // undoes the charge for an attempt that was not wrong.
-func (a *attempts) take(from, name string, shares int, now time.Time) (wait time.Duration, back func()) {
-	shares = min(max(shares, 1), sharesMax)
+func (a *attempts) take(from, name string, shares int, now time.Time) (wait time.Duration, refund func()) {
+	shares = min(max(shares, 1), maxShares)
 	both := from + " " + name
-	return a.names.TakeN(both, shares, now), func() { a.names.GiveN(both, shares) }
+	return a.names.TakeN(both, shares, now), func() { a.names.RefundN(both, shares) }
 }
 
 // pace waits until an attempt from an address may be checked. refund undoes the charge.
-func (a *attempts) pace(ctx context.Context, from string, shares int, now func() time.Time) (back func(), err error) {
-	shares = min(max(shares, 1), sharesMax)
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+func (a *attempts) pace(ctx context.Context, from string, shares int, now func() time.Time) (refund func(), err error) {
+	shares = min(max(shares, 1), maxShares)
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
 	for {
 		wait := a.addresses.TakeN(from, shares, now())
 		if wait == 0 {
-			return func() { a.addresses.GiveN(from, shares) }, nil
+			return func() { a.addresses.RefundN(from, shares) }, nil
 		}
 		if !throttle.Sleep(ctx, wait) {
-			return nil, tooMany(lookTime, "wrong passwords from %s", from)
+			return nil, tooMany(loginWait, "wrong passwords from %s", from)
 		}
 	}
 }
 
 // acquireHashSlot waits until another password may be verified.
-func (a *attempts) look(ctx context.Context) (done func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+func (a *attempts) acquireHashSlot(ctx context.Context) (done func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
 	select {
-	case a.looks <- struct{}{}:
-		return func() { <-a.looks }, nil
+	case a.hashSlots <- struct{}{}:
+		return func() { <-a.hashSlots }, nil
 	case <-ctx.Done():
-		return nil, tooMany(lookTime, "concurrent logins")
+		return nil, tooMany(loginWait, "concurrent logins")
 	}
 }
 
@@ -100,21 +100,21 @@ func (s *Server) login(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if q.Cookie && !sameSite(r) { // prevents login CSRF
-		return nil, errOtherSite(r)
+		return nil, errCrossSite(r)
 	}
-	session, u, err := s.begin(r, q)
+	session, u, err := s.openSession(r, q)
 	if err != nil {
 		return nil, err
 	}
-	told := asSession(session, u)
+	response := asSession(session, u)
 	if q.Cookie {
-		return withCookie{told, session}, nil
+		return withCookie{response, session}, nil
 	}
-	return console.LoggedIn{Session: told, Token: session.String()}, nil
+	return console.LoggedIn{Session: response, Token: session.String()}, nil
 }
 
 // openSession verifies the credentials and creates a session.
-func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Session, auth.User, error) {
+func (s *Server) openSession(r *http.Request, q console.LoginRequest) (*sessions.Session, auth.User, error) {
 	p, err := s.check(r, q)
 	if err != nil {
 		return nil, auth.User{}, err
@@ -123,7 +123,7 @@ func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Sessi
 		return nil, auth.User{}, tooMany(wait, "requests of user %s", p.user.Name)
 	}
 	p.browser = q.Cookie
-	return s.admit(r, p)
+	return s.createSession(r, p)
 }
 
 // check verifies the credentials, subject to the rate limits.
@@ -133,52 +133,52 @@ func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
 	}
 	from, shares := addressOf(r), len(s.d.Node().Members())
 	refuse := func(wait time.Duration) (proof, error) {
-		s.guard.refusals.strangers.Skip(from, s.failed(r, q, from))
+		s.guard.refusals.anonymousDigest.Skip(from, s.loginRejection(r, q, from))
 		return proof{}, tooMany(wait, "attempts to log in from %s", from)
 	}
 	if q.Token != "" { // tokens can't be guessed, so a valid one bypasses the limits
-		p, err := s.prove(r.Context(), q)
+		p, err := s.verifyCredentials(r.Context(), q)
 		if !errors.Is(err, auth.ErrToken) {
 			return p, err
 		}
 		if wait, _ := s.attempts.take(from, "", shares, s.guard.now()); wait > 0 {
 			return refuse(wait)
 		}
-		s.guard.refusals.stranger(from, s.failed(r, q, from), s.guard.now())
+		s.guard.refusals.anonymous(from, s.loginRejection(r, q, from), s.guard.now())
 		return p, &console.Error{Code: console.CodeUnauthorized, Message: err.Error()}
 	}
-	place := s.attempts.known.place(r, q.Name, from)
-	wait, forgive := s.attempts.take(place, q.Name, shares, s.guard.now())
+	place := s.attempts.known.limitKey(r, q.Name, from)
+	wait, refundName := s.attempts.take(place, q.Name, shares, s.guard.now())
 	if wait > 0 {
 		return refuse(wait)
 	}
-	calm, err := s.attempts.pace(r.Context(), place, shares, s.guard.now)
+	refundPace, err := s.attempts.pace(r.Context(), place, shares, s.guard.now)
 	if err != nil {
-		forgive()
+		refundName()
 		return proof{}, err
 	}
-	back := func() { forgive(); calm() }
-	p, err := s.prove(r.Context(), q)
+	refund := func() { refundName(); refundPace() }
+	p, err := s.verifyCredentials(r.Context(), q)
 	switch {
 	case errors.Is(err, sso.ErrNoRole):
 		err = console.Errorf(console.CodeForbidden, "%v", err)
-	case errors.Is(err, sso.ErrAway):
+	case errors.Is(err, sso.ErrUnavailable):
 		err = console.Errorf(console.CodeUnavailable, "%v", err)
 	case errors.Is(err, users.ErrLogin), errors.Is(err, sso.ErrRefused), errors.Is(err, sso.ErrAccount):
-		s.guard.refusals.stranger(from, s.failed(r, q, from), s.guard.now())
+		s.guard.refusals.anonymous(from, s.loginRejection(r, q, from), s.guard.now())
 		return p, &console.Error{Code: console.CodeUnauthorized, Message: err.Error()}
 	}
-	back()
+	refund()
 	return p, err
 }
 
 // createSession creates a session for an authenticated user.
-func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, auth.User, error) {
+func (s *Server) createSession(r *http.Request, p proof) (*sessions.Session, auth.User, error) {
 	now := time.Now()
 	from := addressOf(r)
 	g := sessions.Grant{User: p.user.Name, Role: p.user.Role, Way: p.way, From: from, At: s.d.Name(), Cluster: s.d.Identity().CAFingerprint(), Seen: s.d.Node().Applied()}
 	if p.browser && p.way == sessions.ByToken && p.user.Role == auth.Viewer { // a wall display; the session ends with the token
-		g.Ends = now.Add(sessions.ScreenLongest).Unix()
+		g.Ends = now.Add(sessions.MaxKioskLifetime).Unix()
 	}
 	session, err := sessions.New(g, p.own, now)
 	if err == nil {
@@ -188,19 +188,19 @@ func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, auth.User, 
 		return nil, auth.User{}, err
 	}
 	s.d.Operators().RecordAnyway(r.Context(), userPrefix+p.user.Name, "", "log in", map[string]any{"from": from, "way": p.way, "session": session.ID, "role": string(p.user.Role)})
-	ctx, cancel := context.WithTimeout(r.Context(), listTime)
+	ctx, cancel := context.WithTimeout(r.Context(), sessionPostTimeout)
 	defer cancel()
-	if err := s.d.Users().ListSession(ctx, session.Grant, userSessionsMax); err != nil {
+	if err := s.d.Users().ListSession(ctx, session.Grant, maxUserSessions); err != nil {
 		s.log.Warn("a session is valid, but not replicated to all members yet", zap.String("user", p.user.Name), zap.Error(err))
 	}
 	return session, p.user, nil
 }
 
 // lateSessionInterval is the time between attempts to replicate sessions that began without a quorum.
-const lateEvery = time.Second
+const lateSessionInterval = time.Second
 
-func (s *Server) tellLateSessions() {
-	t := time.NewTicker(lateEvery)
+func (s *Server) postLateSessions() {
+	t := time.NewTicker(lateSessionInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -208,8 +208,8 @@ func (s *Server) tellLateSessions() {
 		case <-s.ended:
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), listTime)
-		if err := s.d.Users().TellLate(ctx); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), sessionPostTimeout)
+		if err := s.d.Users().CommitPending(ctx); err != nil {
 			s.log.Debug("not all sessions are replicated yet; retrying", zap.Error(err))
 		}
 		cancel()
@@ -217,7 +217,7 @@ func (s *Server) tellLateSessions() {
 }
 
 // verifyCredentials checks a token or password and returns its user.
-func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, err error) {
+func (s *Server) verifyCredentials(ctx context.Context, q console.LoginRequest) (p proof, err error) {
 	if q.Token != "" {
 		p.way = sessions.ByToken
 		p.user, p.own, err = s.d.Users().ProveToken(q.Token)
@@ -228,7 +228,7 @@ func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, er
 		p.user, err = s.directory.Prove(ctx, q.Name, q.Password)
 		return p, err
 	}
-	done, err := s.attempts.look(ctx)
+	done, err := s.attempts.acquireHashSlot(ctx)
 	if err != nil {
 		return p, err
 	}
@@ -240,7 +240,7 @@ func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, er
 
 // loginRejection returns the event for a failed login. An unknown name is omitted, because it may be a password in the
 // wrong field.
-func (s *Server) failed(r *http.Request, q console.LoginRequest, from string) rejection {
+func (s *Server) loginRejection(r *http.Request, q console.LoginRequest, from string) rejection {
 	f := refused("stranger", r, from, "a failed login")
 	f.detail["user"] = "nobody's name"
 	if q.Token != "" {

@@ -22,7 +22,7 @@ func TestWhereALoginLeads(t *testing.T) {
 		"/guests/ehr?x=1": "/guests/ehr?x=1", "": "/", "guests": "/", "//example.org/": "/", "https://example.org/": "/", "/\\example.org": "/",
 		"/login": "/", "/leave": "/", "/a\r\nSet-Cookie: x": "/", "/%2fexample.org": "/%2fexample.org", "javascript:alert(1)": "/",
 	} {
-		if got := next(path); got != want {
+		if got := safeRedirect(path); got != want {
 			t.Errorf("%q leads to %q, not to %q", path, got, want)
 		}
 	}
@@ -133,11 +133,11 @@ func TestLoggingOutWhereTheSessionCannotEnd(t *testing.T) {
 		says   string // "": no page
 		leaves bool
 	}{
-		{leaveButton, fmt.Errorf("the session goes on until 12:00 UTC: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "This browser is logged out, but its session could not be ended: the cluster has no quorum", true},
-		{leaveButton, fmt.Errorf("%w: upgrade b first", errdefs.ErrRefused), "https://a.example", http.StatusConflict, "upgrade b first", true},
-		{leaveButton, console.Errorf(console.CodeUnauthorized, "the session has ended"), "https://a.example", http.StatusSeeOther, "", true},
-		{leaveByAPI, fmt.Errorf("x: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "", true},
-		{leaveButton, console.Errorf(console.CodeForbidden, "another site"), "https://b.example", http.StatusForbidden, "", false},
+		{logoutFormRoute, fmt.Errorf("the session goes on until 12:00 UTC: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "This browser is logged out, but its session could not be ended: the cluster has no quorum", true},
+		{logoutFormRoute, fmt.Errorf("%w: upgrade b first", errdefs.ErrRefused), "https://a.example", http.StatusConflict, "upgrade b first", true},
+		{logoutFormRoute, console.Errorf(console.CodeUnauthorized, "the session has ended"), "https://a.example", http.StatusSeeOther, "", true},
+		{logoutAPIRoute, fmt.Errorf("x: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "", true},
+		{logoutFormRoute, console.Errorf(console.CodeForbidden, "another site"), "https://b.example", http.StatusForbidden, "", false},
 	} {
 		method, path, _ := strings.Cut(tc.what, " ")
 		r := httptest.NewRequest(method, "https://a.example"+path, nil)

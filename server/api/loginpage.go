@@ -26,7 +26,7 @@ type loginView struct {
 }
 
 // safeRedirect returns path if it is a local page suitable as the target of a login, and "/" otherwise.
-func next(path string) string {
+func safeRedirect(path string) string {
 	u, err := url.Parse(path)
 	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(path, "//") || strings.ContainsAny(path, "\\\r\n\t") || u.Path == "/login" || u.Path == "/leave" {
 		return "/"
@@ -65,12 +65,12 @@ func (s *Server) formTargets() string {
 }
 
 func (s *Server) loginPage(r *http.Request) (any, error) {
-	return s.showLogin(http.StatusOK, loginView{Next: next(r.URL.Query().Get("next"))}), nil
+	return s.showLogin(http.StatusOK, loginView{Next: safeRedirect(r.URL.Query().Get("next"))}), nil
 }
 
 func (s *Server) loginForm(r *http.Request) (any, error) {
 	if !sameSite(r) {
-		return nil, errOtherSite(r)
+		return nil, errCrossSite(r)
 	}
 	if err := r.ParseForm(); err != nil {
 		return nil, console.Errorf(console.CodeInvalid, "the form can't be read: %v", err)
@@ -79,8 +79,8 @@ func (s *Server) loginForm(r *http.Request) (any, error) {
 	if strings.HasPrefix(q.Password, "pollux-api1.") {
 		q.Token, q.Password = q.Password, ""
 	}
-	to := next(r.PostForm.Get("next"))
-	session, u, err := s.begin(r, q)
+	to := safeRedirect(r.PostForm.Get("next"))
+	session, u, err := s.openSession(r, q)
 	if err != nil {
 		e := explain(err)
 		return s.showLogin(e.Code.HTTPStatus(), loginView{Name: q.Name, Next: to, Wrong: sentence(e.Message)}), nil
@@ -92,7 +92,7 @@ func (s *Server) loginForm(r *http.Request) (any, error) {
 	}), nil
 }
 
-func (s *Server) leaveForm(r *http.Request) (any, error) {
+func (s *Server) logoutForm(r *http.Request) (any, error) {
 	if _, err := s.logout(r); err != nil {
 		return nil, err
 	}
@@ -105,20 +105,20 @@ func (s *Server) leaveForm(r *http.Request) (any, error) {
 
 // The routes that end the caller's session: the "Log out" button, and the API.
 const (
-	leaveButton = "POST /leave"
-	leaveByAPI  = "DELETE /api/v1/session"
+	logoutFormRoute = "POST /leave"
+	logoutAPIRoute  = "DELETE /api/v1/session"
 )
 
 // forceLogout clears a browser's cookie even if its session is invalid or could not be ended, so that the next person
 // at that browser can't use it. It reports whether it has written the response.
-func (s *Server) leaveAnyway(w http.ResponseWriter, r *http.Request, what string, err *console.Error) bool {
-	if what != leaveButton && what != leaveByAPI || !sameSite(r) {
+func (s *Server) forceLogout(w http.ResponseWriter, r *http.Request, what string, err *console.Error) bool {
+	if what != logoutFormRoute && what != logoutAPIRoute || !sameSite(r) {
 		return false
 	}
 	w.Header().Del("Set-Cookie")
 	setCookie(w.Header(), nil)
 	switch {
-	case what == leaveByAPI:
+	case what == logoutAPIRoute:
 		return false
 	case err.Code == console.CodeUnauthorized: // there is nothing left to end
 		http.Redirect(w, r, "/login", http.StatusSeeOther)
@@ -130,15 +130,15 @@ func (s *Server) leaveAnyway(w http.ResponseWriter, r *http.Request, what string
 
 // toLogin redirects a browser without a valid session to the login page, which then returns it to the requested page.
 func (s *Server) toLogin(r *http.Request, err *console.Error) (page, bool) {
-	if s.pages.Load() == nil || ofAPI(r.URL.Path) || err.Code != console.CodeUnauthorized || r.Method != http.MethodGet || !strings.Contains(r.Header.Get("Accept"), "text/html") {
+	if s.pages.Load() == nil || isAPIPath(r.URL.Path) || err.Code != console.CodeUnauthorized || r.Method != http.MethodGet || !strings.Contains(r.Header.Get("Accept"), "text/html") {
 		return nil, false
 	}
 	if site := r.Header.Get("Sec-Fetch-Site"); (site == "cross-site" || site == "same-site") && r.Header.Get("Cookie") == "" {
-		return s.showLogin(http.StatusOK, loginView{Again: true, Next: next(r.URL.RequestURI())}), true
+		return s.showLogin(http.StatusOK, loginView{Again: true, Next: safeRedirect(r.URL.RequestURI())}), true
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
-		http.Redirect(w, r, "/login?next="+url.QueryEscape(next(r.URL.RequestURI())), http.StatusSeeOther)
+		http.Redirect(w, r, "/login?next="+url.QueryEscape(safeRedirect(r.URL.RequestURI())), http.StatusSeeOther)
 	}, true
 }
 

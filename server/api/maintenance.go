@@ -16,8 +16,8 @@ import (
 
 const (
 	// maintenanceWait is the default time for a host's guests to leave it, not counting memory copies.
-	maintenanceWait = 5 * time.Minute
-	maintenanceLook = 100 * time.Millisecond
+	maintenanceWait        = 5 * time.Minute
+	evacuationPollInterval = 100 * time.Millisecond
 )
 
 var SetMaintenance = declare(Declaration{
@@ -44,8 +44,8 @@ var SetMaintenance = declare(Declaration{
 	*out = console.HostMaintenance{Host: c.name, On: q.On, Guests: []console.GuestFate{}}
 	var window maintenanceplan.Window
 	switch {
-	case len(q.Note) > maintenance.NoteMax:
-		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), maintenance.NoteMax)
+	case len(q.Note) > maintenance.MaxNoteBytes:
+		return nil, console.Errorf(console.CodeInvalid, "the note has %d bytes; the limit is %d", len(q.Note), maintenance.MaxNoteBytes)
 	case timed && !q.On:
 		return nil, console.Errorf(console.CodeInvalid, "until requires on: without it, maintenance ends now")
 	case !q.On:
@@ -59,7 +59,7 @@ var SetMaintenance = declare(Declaration{
 	out.Until, out.Warnings = window.Until, members.PlanWarningsWithout(c.ctx, c.name)
 	out.Guests, err = members.CheckMaintenance(c.ctx, c.name)
 	return func() error {
-		if out.Guests, err = members.Maintain(c.ctx, c.name, q.Note, q.Operator); err != nil {
+		if out.Guests, err = members.BeginMaintenance(c.ctx, c.name, q.Note, q.Operator); err != nil {
 			return err
 		}
 		if timed {
@@ -67,7 +67,7 @@ var SetMaintenance = declare(Declaration{
 				return fmt.Errorf("%s is in maintenance, but its end time is not set; run the command again: %w", c.name, err)
 			}
 		}
-		if !wanted(q.Wait) {
+		if !wantsWait(q.Wait) {
 			return nil
 		}
 		return c.awaitEmpty(c.ctx, c.name, cmp.Or(seconds(q.WaitSeconds), noDeadline))
@@ -95,7 +95,7 @@ func (s *Server) awaitEmpty(ctx context.Context, host string, limit time.Duratio
 	defer cancel()
 	elapsed := s.d.Guests().Control.SwitchoverClock(ctx, host, "")
 	for {
-		left := s.d.Members().Leaves(host)
+		left := s.d.Members().RunningGuests(host)
 		if len(left) == 0 {
 			return nil
 		}
@@ -105,7 +105,7 @@ func (s *Server) awaitEmpty(ctx context.Context, host string, limit time.Duratio
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s is in maintenance, and these guests still run there: %s. They move as soon as their replicas are ready", errdefs.ErrTimeout, host, strings.Join(left, ", "))
-		case <-time.After(maintenanceLook):
+		case <-time.After(evacuationPollInterval):
 		}
 	}
 }

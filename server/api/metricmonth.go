@@ -11,25 +11,25 @@ import (
 
 const (
 	// coverageMaxAge is how long coverage is cached. Computing it queries all members.
-	monthEvery = 30 * time.Second
-	monthWait  = 2 * time.Second
+	coverageMaxAge  = 30 * time.Second
+	coverageTimeout = 2 * time.Second
 )
 
 // month caches the guests' coverage for the current month.
 type month struct {
-	mu    sync.Mutex
-	asked time.Time
-	last  []console.Coverage
+	mu      sync.Mutex
+	fetched time.Time
+	last    []console.Coverage
 }
 
 // of returns the coverage, refreshing it if it is stale. On an error it returns the previous value.
 func (m *month) of(ctx context.Context, coverage func(*http.Request) (any, error)) []console.Coverage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Since(m.asked) < monthEvery {
+	if time.Since(m.fetched) < coverageMaxAge {
 		return m.last
 	}
-	ctx, cancel := context.WithTimeout(ctx, monthWait)
+	ctx, cancel := context.WithTimeout(ctx, coverageTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "/api/v1/coverage", nil)
 	if err != nil {
@@ -38,7 +38,7 @@ func (m *month) of(ctx context.Context, coverage func(*http.Request) (any, error
 	if all, err := coverage(r); err == nil {
 		m.last, _ = all.([]console.Coverage)
 	}
-	m.asked = time.Now()
+	m.fetched = time.Now()
 	return m.last
 }
 

@@ -51,8 +51,8 @@ func (s *Server) metrics(r *http.Request) (any, error) {
 	e.member(v.status)
 	e.certificate(s.d.Certificates().Own())
 	e.sealed(s.sealed())
-	e.collectors(s.overview.Desk().Progress(), time.Now())
-	e.takeovers(s.d.Series().Takeovers())
+	e.collectors(s.overview.Notifier().Progress(), time.Now())
+	e.failovers(s.d.Series().Failovers())
 	e.month(s.month.of(r.Context(), s.coverage))
 	h := promhttp.HandlerFor(prometheus.GathererFunc(e.gather), promhttp.HandlerOpts{})
 	return page(h.ServeHTTP), nil
@@ -101,7 +101,7 @@ func (e *exposition) counter(name string, value float64, labels ...string) {
 }
 
 // boolGauge adds a gauge of 1 or 0.
-func (e *exposition) yes(name string, is bool, labels ...string) {
+func (e *exposition) boolGauge(name string, is bool, labels ...string) {
 	value := 0.0
 	if is {
 		value = 1

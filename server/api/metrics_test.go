@@ -43,7 +43,7 @@ func crowd(guests int) view {
 	}}
 	v.Sites = []site.Status{{Settings: site.Settings{Name: "north", From: &site.From{}}, Copies: []site.Copy{{Guest: "lab", Time: time.Unix(3000, 0), Overdue: true}}}}
 	v.Forecast = &console.Forecast{Hosts: []console.HostLoss{{Host: "a", MemoryBytes: 64, TakenBytes: 48, Bare: []string{"db"}, Fixed: []string{"lab"}, MissingBytes: 16}, {Host: "b", Away: true}}}
-	v.Alarms = []alarms.Alarm{{Code: "guest-down", Severity: alarms.Act, Guest: "db"}, {Code: "guest-down", Severity: alarms.Act, Guest: "db"}}
+	v.Alarms = []alarms.Alarm{{Code: "guest-down", Severity: alarms.Critical, Guest: "db"}, {Code: "guest-down", Severity: alarms.Critical, Guest: "db"}}
 	v.Readiness = readiness.Cluster{Losses: []readiness.Loss{{Member: "a"}, {Member: "w", Harmless: true}}}
 	var pause ipc.Histogram
 	pause.Add(300 * time.Microsecond)
@@ -85,7 +85,7 @@ func expose(t testing.TB, v view) string {
 		{Host: "a", Cause: incident.Process, Effects: failover("guest-0", 500)}, {Host: "a", Cause: incident.Process, Effects: failover("guest-0", 400)},
 		{Host: "a", Cause: incident.Process, Effects: failover("guest-1", 300), Acknowledged: &alarms.Acknowledgement{}},
 	}, v.status.Guests)
-	e.takeovers(collector.Takeovers{})
+	e.failovers(collector.Failovers{})
 	e.month([]console.Coverage{{Guest: "guest-0", UnprotectedSeconds: 90, DownSeconds: 5, MaxSeconds: 600}, {Guest: "guest-1"}})
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(prometheus.GathererFunc(e.gather), promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))

@@ -16,9 +16,9 @@ import (
 
 // cluster adds the cluster-wide metrics.
 func (e *exposition) cluster(v view) {
-	e.yes("pollux_cluster_safe", v.Readiness.Safe)
+	e.boolGauge("pollux_cluster_safe", v.Readiness.Safe)
 	for _, l := range v.Readiness.Losses {
-		e.yes("pollux_loss_harmless", l.Harmless, l.Member)
+		e.boolGauge("pollux_loss_harmless", l.Harmless, l.Member)
 	}
 	alarms := map[[4]string]float64{}
 	for _, a := range v.Alarms {
@@ -28,15 +28,15 @@ func (e *exposition) cluster(v view) {
 		e.gauge("pollux_alarms", n, about[:]...)
 	}
 	for _, m := range v.status.Members {
-		e.yes("pollux_member_alive", m.State == "alive", m.Name, m.Role)
+		e.boolGauge("pollux_member_alive", m.State == "alive", m.Name, m.Role)
 	}
 	q := v.status.Quorum
-	e.yes("pollux_quorum_healthy", q.Healthy)
+	e.boolGauge("pollux_quorum_healthy", q.Healthy)
 	e.gauge("pollux_quorum_voters", float64(q.Voters))
 	e.gauge("pollux_quorum_reachable_voters", float64(q.Reachable))
 	for _, g := range v.status.Guests {
-		e.yes("pollux_guest_wanted", g.Desired == raftstate.DesiredRunning, g.Name)
-		e.yes("pollux_guest_running", runs(g.State), g.Name)
+		e.boolGauge("pollux_guest_wanted", g.Desired == raftstate.DesiredRunning, g.Name)
+		e.boolGauge("pollux_guest_running", runs(g.State), g.Name)
 		e.gauge("pollux_guest_state", 1, g.Name, g.State)
 		e.diskCopies(&g)
 		e.backups(g.Name, g.Backups)
@@ -46,8 +46,8 @@ func (e *exposition) cluster(v view) {
 	e.sites(v.Sites)
 	e.forecast(v.Forecast)
 	for _, g := range v.Readiness.Guests {
-		e.yes("pollux_guest_ready", g.Ready, g.Name)
-		e.yes("pollux_guest_mirrored", g.Restarts, g.Name)
+		e.boolGauge("pollux_guest_ready", g.Ready, g.Name)
+		e.boolGauge("pollux_guest_mirrored", g.Restarts, g.Name)
 		if g.Percent != nil {
 			e.gauge("pollux_guest_filled_ratio", *g.Percent/100, g.Name)
 		}
@@ -66,7 +66,7 @@ func runs(state string) bool {
 // member adds the metrics of this member and of the guests that run on it.
 func (e *exposition) member(s *console.ClusterStatus) {
 	e.gauge("pollux_member_info", 1, s.Host, s.Role, s.Version, s.Cluster)
-	e.yes("pollux_raft_leader", s.Leader == s.Host)
+	e.boolGauge("pollux_raft_leader", s.Leader == s.Host)
 	e.gauge("pollux_raft_term", float64(s.RaftTerm))
 	e.gauge("pollux_raft_applied_index", float64(s.RaftIndex))
 	for _, m := range s.Members {
@@ -83,13 +83,13 @@ func (e *exposition) member(s *console.ClusterStatus) {
 		for _, p := range g.Processes {
 			if p.Host == s.Host && p.Status != nil && p.Status.Role == ipc.RolePrimary {
 				e.process(g.Name, p.Status)
-				worst(links, p.Status.Links)
+				mergeLinks(links, p.Status.Links)
 				break // there is only one, except briefly
 			}
 		}
 	}
 	for address, l := range links {
-		e.yes("pollux_link_up", l.State == "good", address)
+		e.boolGauge("pollux_link_up", l.State == "good", address)
 		if l.RTTUs > 0 {
 			e.gauge("pollux_link_round_trip_seconds", l.RTTUs/1e6, address)
 		}
@@ -98,7 +98,7 @@ func (e *exposition) member(s *console.ClusterStatus) {
 
 // mergeLinks merges a guest's links into all, keeping the worst values. Links of different guests differ only in the
 // port.
-func worst(all map[string]ipc.Link, of []ipc.Link) {
+func mergeLinks(all map[string]ipc.Link, of []ipc.Link) {
 	for _, l := range of {
 		host, _, err := net.SplitHostPort(l.Address)
 		if err != nil {
@@ -121,14 +121,14 @@ func (e *exposition) process(guest string, s *ipc.Status) {
 	e.counter("pollux_guest_frames_total", float64(s.FramesReleased), guest)
 	e.counter("pollux_guest_healed_pages_total", float64(s.Heals), guest)
 	if l := s.Lockstep; l != nil {
-		e.yes("pollux_guest_lockstep", l.State == ipc.InLockstep, guest)
+		e.boolGauge("pollux_guest_lockstep", l.State == ipc.InLockstep, guest)
 		e.counter("pollux_guest_lockstep_answers_total", float64(l.Agreed), guest, "agreed")
 		e.counter("pollux_guest_lockstep_answers_total", float64(l.Differences), guest, "different")
 		e.counter("pollux_guest_lockstep_answers_total", float64(l.Late), guest, "late")
 		e.gauge("pollux_guest_lockstep_saved_seconds", l.SavedSeconds, guest)
 	}
 	for name, metric := range map[string]string{ipc.HistogramPause: "pollux_guest_pause_seconds", ipc.HistogramLatency: "pollux_guest_added_latency_seconds"} {
-		if h, told := s.Histograms[name]; told { // before level 2, not every process reports them
+		if h, has := s.Histograms[name]; has { // before level 2, not every process reports them
 			e.histogram(metric, h, guest)
 		}
 	}
@@ -155,7 +155,7 @@ func (e *exposition) certificate(c peers.Certificate) {
 	}
 }
 
-func (e *exposition) takeovers(t collector.Takeovers) {
+func (e *exposition) failovers(t collector.Failovers) {
 	e.histogram("pollux_takeover_seconds", t.Losses, "loss")
 	e.histogram("pollux_takeover_seconds", t.Switchovers, "switchover")
 }

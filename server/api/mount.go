@@ -25,15 +25,15 @@ func (s *Server) Mount(h http.Handler) { s.pages.Store(&h) }
 type page func(http.ResponseWriter, *http.Request)
 
 // isAPIPath reports whether a path belongs to the API. Unknown paths there get a JSON error, never a page.
-func ofAPI(path string) bool {
+func isAPIPath(path string) bool {
 	return path == "/api" || strings.HasPrefix(path, "/api/") || slices.Contains([]string{"/livez", "/readyz", "/metrics"}, path)
 }
 
 // serveMounted returns the handler given to Mount, or an error if there is none for the path.
-func (s *Server) paged(r *http.Request) (any, error) {
+func (s *Server) serveMounted(r *http.Request) (any, error) {
 	h := s.pages.Load()
-	if h == nil || ofAPI(r.URL.Path) {
-		return s.nothing(r)
+	if h == nil || isAPIPath(r.URL.Path) {
+		return s.notFound(r)
 	}
 	if s.skipsCode(r) {
 		return nil, users.ErrCodeRequired
@@ -41,10 +41,10 @@ func (s *Server) paged(r *http.Request) (any, error) {
 	return page((*h).ServeHTTP), nil
 }
 
-type insideKey struct{}
+type inProcessKey struct{}
 
 // pageViewKey is true in the API requests that a page makes while it serves a GET.
-type lookingKey struct{}
+type pageViewKey struct{}
 
 // Ask calls the API in-process as the caller of r, with the same permissions as from outside. path begins with /api/v1.
 // body and into may be nil; if into is an io.Writer, it gets the raw response. Errors are *console.Error.
@@ -56,20 +56,20 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 			return console.Errorf(console.CodeInvalid, "encode the request: %v", err)
 		}
 	}
-	ctx := context.WithValue(r.Context(), lookingKey{}, r.Method == http.MethodGet || r.Context().Value(lookingKey{}) == true)
+	ctx := context.WithValue(r.Context(), pageViewKey{}, r.Method == http.MethodGet || r.Context().Value(pageViewKey{}) == true)
 	if _, local := console.Origin(ctx).(*net.UnixConn); !local {
 		u, is := ctx.Value(callerKey{}).(auth.User)
 		if !is {
 			return console.Errorf(console.CodeUnauthorized, "log in first")
 		}
-		ctx = context.WithValue(ctx, insideKey{}, u)
+		ctx = context.WithValue(ctx, inProcessKey{}, u)
 	}
 	q, err := http.NewRequestWithContext(ctx, method, path, bytes.NewReader(b))
 	if err != nil {
 		return console.Errorf(console.CodeInvalid, "%v", err)
 	}
 	q.Header[forwardedFor] = r.Header.Values(forwardedFor)
-	a := &answer{header: http.Header{}, status: http.StatusOK}
+	a := &responseRecorder{header: http.Header{}, status: http.StatusOK}
 	out, raw := into.(io.Writer)
 	if raw {
 		a.to = out
@@ -82,8 +82,8 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 			return console.Errorf(console.CodeFailed, "%s %s returned status %d", method, path, a.status)
 		}
 		return e
-	case a.lost != nil:
-		return explain(a.lost)
+	case a.writeErr != nil:
+		return explain(a.writeErr)
 	case into == nil || raw:
 		return nil
 	}
@@ -94,21 +94,21 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 }
 
 // responseRecorder captures the response to an in-process request.
-type answer struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-	to     io.Writer // gets a successful response; if nil, body does
-	lost   error     // the first error from to
+type responseRecorder struct {
+	header   http.Header
+	status   int
+	body     bytes.Buffer
+	to       io.Writer // gets a successful response; if nil, body does
+	writeErr error     // the first error from to
 }
 
-func (a *answer) Header() http.Header    { return a.header }
-func (a *answer) WriteHeader(status int) { a.status = status }
-func (a *answer) Write(b []byte) (int, error) {
+func (a *responseRecorder) Header() http.Header    { return a.header }
+func (a *responseRecorder) WriteHeader(status int) { a.status = status }
+func (a *responseRecorder) Write(b []byte) (int, error) {
 	if a.to == nil || a.status != http.StatusOK {
 		return a.body.Write(b)
 	}
 	n, err := a.to.Write(b)
-	a.lost = cmp.Or(a.lost, err)
+	a.writeErr = cmp.Or(a.writeErr, err)
 	return n, err
 }

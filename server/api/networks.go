@@ -35,8 +35,8 @@ func networksOf(p *clusterview.ClusterView) []console.Network {
 	}
 	for i := range all {
 		n := &all[i]
-		n.Guests = eachOnce(guests[n.Name])
-		for _, host := range eachOnce(hosts[n.Name]) {
+		n.Guests = sortedUnique(guests[n.Name])
+		for _, host := range sortedUnique(hosts[n.Name]) {
 			state, text := networkState(p.Hosts, host, n.Name)
 			n.Hosts = append(n.Hosts, console.NetworkHost{Host: host, State: state, Text: text})
 		}

@@ -64,15 +64,15 @@ var declared []endpoint
 // declare registers an operation. check validates the request, fills in the response of a dry run and returns the action. It must change nothing,
 // because it is the dry run.
 func declare[Q, A any](d Declaration, check func(c *call, q *Q, response *A) (action, error)) Operation[Q] {
-	e := endpoint{pattern: d.Route, allow: d.Roles, operation: &d, doc: openapi.Operation{Summary: d.Summary, Request: openapi.JSON[Q](), Answer: openapi.JSON[A]()}}
+	e := endpoint{pattern: d.Route, allow: d.Roles, operation: &d, doc: openapi.Operation{Summary: d.Summary, Request: openapi.JSON[Q](), Response: openapi.JSON[A]()}}
 	if d.stream != nil {
-		e.doc.Answer = *d.stream
+		e.doc.Response = *d.stream
 	}
 	readRequest := read[Q]
 	if d.upload != nil {
 		e.doc.Request, e.doc.Query = openapi.Body{Media: octets}, d.upload.query
 		readRequest = func(r *http.Request) (q Q, err error) {
-			if err = cmp.Or(invalid(d.upload.parse(r, &q)), sign(r, &q)); err == nil {
+			if err = cmp.Or(invalid(d.upload.parse(r, &q)), setOperator(r, &q)); err == nil {
 				attemptOf(r).read(&q)
 			}
 			return q, err

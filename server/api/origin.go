@@ -23,7 +23,7 @@ const (
 	// noLogin is the loginuid of a process that does not descend from a login.
 	noLogin = "4294967295"
 	// maxActorBytes limits the name that a caller on the Unix socket gives, where no operation has validated it.
-	actorBytes = 200
+	maxActorBytes = 200
 )
 
 // originOf returns where a request came from.
@@ -81,8 +81,8 @@ func actorOf(r *http.Request) string {
 	}
 	var claim struct{ Operator string }
 	claim.Operator, _ = url.QueryUnescape(r.Header.Get(console.OperatorHeader))
-	if sign(r, &claim) != nil {
+	if setOperator(r, &claim) != nil {
 		claim.Operator = ""
 	}
-	return operations.Name(textfmt.Short(claim.Operator, actorBytes))
+	return operations.Name(textfmt.Short(claim.Operator, maxActorBytes))
 }

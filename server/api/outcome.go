@@ -24,9 +24,9 @@ import (
 const (
 	// reasonBytes limits the reason in an outcome, and maxRepeatedBytes each value that it repeats from the operation's
 	// record.
-	reasonBytes   = 1000
-	repeatedBytes = 2000
-	nameBytes     = 200
+	reasonBytes      = 1000
+	maxRepeatedBytes = 2000
+	nameBytes        = 200
 )
 
 // attempt is one request for an operation. Only the request's goroutine uses it.
@@ -41,7 +41,7 @@ type attempt struct {
 	// hasTask is true if a task with its ID started before the operation was recorded.
 	hasTask bool
 	// partialErr is the failure of an operation that nevertheless responds with success.
-	partly error
+	partialErr error
 }
 
 type attemptKey struct{}
@@ -58,24 +58,24 @@ func beginAttempt(r *http.Request, e endpoint) (*http.Request, *attempt) {
 		return r, nil
 	}
 	a := &attempt{op: e.operation}
-	return r.WithContext(context.WithValue(a.trail.Follow(r.Context()), attemptKey{}, a)), a
+	return r.WithContext(context.WithValue(a.trail.Attach(r.Context()), attemptKey{}, a)), a
 }
 
 // withOrigin attaches the request's origin, so that all events of an operation or a login include it.
 func withOrigin(r *http.Request, e endpoint, a *attempt) *http.Request {
-	if a == nil && (!e.open || !fromOutside(r)) {
+	if a == nil && (!e.open || !isRemote(r)) {
 		return r
 	}
 	o := originOf(r)
 	if a != nil {
-		o.Order = origin.NewOrder()
+		o.OperationID = origin.NewOperationID()
 		a.origin, a.actor = o, actorOf(r)
 	}
 	return r.WithContext(origin.With(r.Context(), o))
 }
 
 // forbidden notes that the user's role does not allow the operation.
-func (a *attempt) turnedAway(r *http.Request, user string) {
+func (a *attempt) forbidden(r *http.Request, user string) {
 	if a != nil {
 		a.origin, a.actor = originOf(r), userPrefix+user
 	}
@@ -84,7 +84,7 @@ func (a *attempt) turnedAway(r *http.Request, user string) {
 // read notes the request's common fields. It is called after setOperator.
 func (a *attempt) read(request any) {
 	if q := envelopeOf(request); a != nil {
-		a.actor, a.name, a.dryRun, a.noWait = cmp.Or(textfmt.Short(q.operator, actorBytes), a.actor), q.newName, q.dryRun, !wanted(q.wait)
+		a.actor, a.name, a.dryRun, a.noWait = cmp.Or(textfmt.Short(q.operator, maxActorBytes), a.actor), q.newName, q.dryRun, !wantsWait(q.wait)
 	}
 }
 
@@ -95,11 +95,11 @@ func (a *attempt) outcome(err *console.Error, gone bool) string {
 		return operations.Begun
 	case err == nil:
 		return operations.Done
-	case gone && a.op.upload != nil && a.trail.Order() == nil: // it is logged before it is added to the library
+	case gone && a.op.upload != nil && a.trail.First() == nil: // it is logged before it is added to the library
 		return operations.Failed
 	case gone, err.Code == console.CodeUnknown, err.Code == console.CodeTimeout:
 		return operations.Unknown
-	case a.trail.Order() != nil, err.Code == console.CodeFailed, err.Code == console.CodeUnavailable:
+	case a.trail.First() != nil, err.Code == console.CodeFailed, err.Code == console.CodeUnavailable:
 		return operations.Failed
 	}
 	return operations.Refused
@@ -128,26 +128,26 @@ func (a *attempt) subject(r *http.Request) (guest string, detail map[string]any)
 }
 
 // end logs the outcome of a request. It does not block.
-func (a *attempt) end(r *http.Request, failure error, book *logbook) {
+func (a *attempt) end(r *http.Request, failure error, log *auditor) {
 	if a == nil || a.actor == "" {
 		return
 	}
-	order, failure := a.trail.Order(), cmp.Or(failure, a.partly)
+	operation, failure := a.trail.First(), cmp.Or(failure, a.partialErr)
 	// A page makes dry runs while it renders, to preview their effects.
-	looks := r.Context().Value(lookingKey{}) == true
-	if order == nil && (looks || failure == nil && (a.dryRun || a.op.Quiet)) {
+	pageView := r.Context().Value(pageViewKey{}) == true
+	if operation == nil && (pageView || failure == nil && (a.dryRun || a.op.Quiet)) {
 		return
 	}
 	var err *console.Error
 	if failure != nil {
 		err = explain(failure)
 	}
-	tell := func(guest string, detail map[string]any) {
+	emit := func(guest string, detail map[string]any) {
 		o := a.origin
-		if order == nil && err != nil && !a.hasTask {
-			o.Order = "" // there are no records to join
+		if operation == nil && err != nil && !a.hasTask {
+			o.OperationID = "" // there are no records to join
 		}
-		o.Tell(detail)
+		o.AddTo(detail)
 		detail["outcome"] = a.outcome(err, r.Context().Err() != nil)
 		if err != nil {
 			detail["code"], detail["reason"] = string(err.Code), textfmt.Short(strings.TrimPrefix(err.Message, errdefs.ErrRefused.Error()+": "), reasonBytes)
@@ -158,14 +158,14 @@ func (a *attempt) end(r *http.Request, failure error, book *logbook) {
 		if a.dryRun {
 			detail["dry_run"] = true
 		}
-		book.outcome(audit.Event{Time: time.Now(), Kind: audit.OrderOutcome, Guest: guest, Actor: a.actor, Detail: detail}, o.Order != "")
+		log.outcome(audit.Event{Time: time.Now(), Kind: audit.OrderOutcome, Guest: guest, Actor: a.actor, Detail: detail}, o.OperationID != "")
 	}
 	guest, detail := a.subject(r)
-	if order != nil {
-		tell(order.Guest, repeated(order.Detail))
+	if operation != nil {
+		emit(operation.Guest, repeated(operation.Detail))
 	}
-	if order == nil || guest != "" && guest != order.Guest { // a clone concerns two guests
-		tell(guest, detail)
+	if operation == nil || guest != "" && guest != operation.Guest { // a clone concerns two guests
+		emit(guest, detail)
 	}
 }
 
@@ -174,7 +174,7 @@ func repeated(detail map[string]any) map[string]any {
 	short := maps.Clone(detail)
 	maps.DeleteFunc(short, func(_ string, v any) bool {
 		b, err := json.Marshal(v)
-		return err != nil || len(b) > repeatedBytes
+		return err != nil || len(b) > maxRepeatedBytes
 	})
 	return short
 }

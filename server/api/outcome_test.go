@@ -82,9 +82,9 @@ func TestOutcomes(t *testing.T) {
 		{"an error that may hold a password", &attempt{op: &Declaration{Secret: true}}, false, failure(console.CodeFailed), "failed failed"},
 	} {
 		got := ""
-		book := newLogbook(func(e audit.Event) { got = fmt.Sprint(e.Detail["outcome"], " ", e.Detail["reason"]) }, time.Now)
+		book := newAuditor(func(e audit.Event) { got = fmt.Sprint(e.Detail["outcome"], " ", e.Detail["reason"]) }, time.Now)
 		c.attempt.actor, c.attempt.op = "root", cmp.Or(c.attempt.op, &Declaration{})
-		c.attempt.end(httptest.NewRequestWithContext(context.WithValue(t.Context(), lookingKey{}, c.looks), http.MethodPost, "/api/v1/x", nil), c.err, book)
+		c.attempt.end(httptest.NewRequestWithContext(context.WithValue(t.Context(), pageViewKey{}, c.looks), http.MethodPost, "/api/v1/x", nil), c.err, book)
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
@@ -94,14 +94,14 @@ func TestOutcomes(t *testing.T) {
 // A day of a page that refreshes each second, and a script that is refused without end.
 func TestNobodyFillsTheEventLogByAsking(t *testing.T) {
 	now, lines, refusals := time.Unix(1e9, 0), 0, 0
-	book := newLogbook(func(e audit.Event) {
+	book := newAuditor(func(e audit.Event) {
 		lines++
 		others, _ := e.Detail["not_mentioned_before"].(int)
 		refusals += 1 + others
 	}, func() time.Time { return now })
 	r := httptest.NewRequest(http.MethodGet, "/api/v1/events", nil)
 	for i := range 24 * 3600 {
-		book.looked(r, audit.LogUsed, "", map[string]any{"what": "read", "since": i})
+		book.recordRead(r, audit.LogUsed, "", map[string]any{"what": "read", "since": i})
 		now = now.Add(time.Second)
 	}
 	if lines != 24 {
@@ -111,7 +111,7 @@ func TestNobodyFillsTheEventLogByAsking(t *testing.T) {
 	for i := range 5000 {
 		book.outcome(audit.Event{Actor: "user:x", Guest: fmt.Sprint("g", i), Detail: map[string]any{}}, false)
 	}
-	if book.settle(true); lines != failedBurst+1 || refusals != 5000 {
+	if book.flush(true); lines != failedBurst+1 || refusals != 5000 {
 		t.Errorf("%d lines tell of %d of 5000 refusals", lines, refusals)
 	}
 }

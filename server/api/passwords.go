@@ -15,7 +15,7 @@ import (
 
 func (s *Server) asUser(u auth.User) console.User {
 	o := asUser(u, time.Now())
-	token, password, code := s.d.Users().Ways(u)
+	token, password, code := s.d.Users().LoginMethods(u)
 	for _, w := range []struct {
 		has bool
 		way string
@@ -60,11 +60,11 @@ var ChangePassword = declare(Declaration{
 		if err != nil {
 			return err
 		}
-		own, err := c.d.Users().Own(u, q.New)
+		own, err := c.d.Users().PasswordSigner(u, q.New)
 		if err != nil {
 			return err
 		}
-		session, _, err := c.admit(c.r, proof{user: u, way: sessions.ByPassword, own: own})
+		session, _, err := c.createSession(c.r, proof{user: u, way: sessions.ByPassword, own: own})
 		if err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ var SetPlacement = declare(Declaration{
 }, func(c *call, q *console.PlacementRequest, out *console.Placement) (action, error) {
 	settings := c.d.Placer().Settings()
 	if settings.On = q.On; q.PatienceSeconds != 0 {
-		if d := seconds(q.PatienceSeconds); d < scheduler.PatienceLeast || d > scheduler.PatienceMost {
+		if d := seconds(q.PatienceSeconds); d < scheduler.MinHostTimeout || d > scheduler.MaxHostTimeout {
 			return nil, console.Errorf(console.CodeInvalid, "patience of %v seconds: the wait for a lost host must be between a second and a week", q.PatienceSeconds)
 		}
 		settings.PatienceSeconds = q.PatienceSeconds
@@ -128,7 +128,7 @@ func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, ra
 		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "the cluster chooses the hosts of a pool guest: omit spec.hosts, and list the allowed hosts in its rule")
 	}
 	spec.Hosts = []string{s.d.Name()} // hosts are queried only about a valid spec
-	spec.UserFiles = asksAsUser(r) && admission.HasBootFiles(spec)
+	spec.UserFiles = isAPIUser(r) && admission.HasBootFiles(spec)
 	_, policy := cpu.ParsePolicy(spec.CPU.Policy)
 	if err := errors.Join(errdefs.At("name", names.Guest(q.Name)), spec.Validate(), errdefs.At("cpu", policy)); err != nil {
 		return nil, spec.CPU, invalid(err)
@@ -171,7 +171,7 @@ func (e *exposition) forecast(f *console.Forecast) {
 	if f == nil {
 		return
 	}
-	e.yes("pollux_reserve_enough", f.Enough)
+	e.boolGauge("pollux_reserve_enough", f.Enough)
 	for _, l := range f.Hosts {
 		if !l.Away {
 			e.gauge("pollux_loss_bare_guests", float64(len(l.Bare)+len(l.Fixed)), l.Host)

@@ -30,13 +30,13 @@ func (s *Server) toProvider(r *http.Request) (any, error) {
 		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
 	}
 	if !sameSite(r) {
-		return nil, errOtherSite(r)
+		return nil, errCrossSite(r)
 	}
 	if err := r.ParseForm(); err != nil {
 		return nil, console.Errorf(console.CodeInvalid, "the form can't be read: %v", err)
 	}
-	to := next(r.PostForm.Get("next"))
-	there, pending, err := s.provider.Begin(r.Context(), front(r)+providerBackPath, to)
+	to := safeRedirect(r.PostForm.Get("next"))
+	authURL, pending, err := s.provider.Begin(r.Context(), externalOrigin(r)+providerBackPath, to)
 	if err != nil {
 		return s.showLogin(http.StatusServiceUnavailable, loginView{Next: to, Wrong: sentence(err.Error())}), nil
 	}
@@ -46,7 +46,7 @@ func (s *Server) toProvider(r *http.Request) (any, error) {
 	}
 	return page(func(w http.ResponseWriter, r *http.Request) {
 		setPending(w.Header(), base64.RawURLEncoding.EncodeToString(b), pendingSeconds)
-		http.Redirect(w, r, there, http.StatusSeeOther)
+		http.Redirect(w, r, authURL, http.StatusSeeOther)
 	}), nil
 }
 
@@ -60,26 +60,26 @@ func (s *Server) fromProvider(r *http.Request) (any, error) {
 		b, _ := base64.RawURLEncoding.DecodeString(c.Value)
 		_ = json.Unmarshal(b, &pending) // an invalid cookie matches no state
 	}
-	to := next(pending.Next)
+	to := safeRedirect(pending.Next)
 	q := r.URL.Query()
 	fail := func(status int, why string) (any, error) {
-		s.guard.refusals.stranger(addressOf(r), refused("stranger", r, addressOf(r), "a failed login at the provider"), s.guard.now())
+		s.guard.refusals.anonymous(addressOf(r), refused("stranger", r, addressOf(r), "a failed login at the provider"), s.guard.now())
 		return s.showLogin(status, loginView{Next: to, Wrong: sentence(why)}), nil
 	}
-	if !pending.Began(q.Get("state")) { // check first: a forged link could carry any error text
-		return fail(http.StatusUnauthorized, sso.ErrNotBegun.Error())
+	if !pending.Matches(q.Get("state")) { // check first: a forged link could carry any error text
+		return fail(http.StatusUnauthorized, sso.ErrNotStarted.Error())
 	}
 	if why := q.Get("error"); why != "" {
 		return fail(http.StatusUnauthorized, "the single sign-on provider refused: "+why+" "+q.Get("error_description"))
 	}
-	u, err := s.provider.Finish(r.Context(), cmp.Or(pending.Back, front(r)+providerBackPath), pending, q.Get("state"), q.Get("code"))
+	u, err := s.provider.Finish(r.Context(), cmp.Or(pending.Back, externalOrigin(r)+providerBackPath), pending, q.Get("state"), q.Get("code"))
 	if err != nil {
 		return fail(http.StatusUnauthorized, err.Error())
 	}
 	if s.d.Users().Known(u.Name) {
 		return fail(http.StatusForbidden, "the cluster has a local user "+u.Name+": log in with the password")
 	}
-	session, _, err := s.admit(r, proof{user: u, way: sessions.ByProvider})
+	session, _, err := s.createSession(r, proof{user: u, way: sessions.ByProvider})
 	if err != nil {
 		return nil, err
 	}

@@ -28,15 +28,15 @@ func TestAProxyThatChangesTheHost(t *testing.T) {
 		return r
 	}
 	const outside = "https://pollux.example.org"
-	if r := ask("Origin", outside, "Sec-Fetch-Site", "same-origin"); !sameSite(r) || front(r) != outside {
-		t.Errorf("a browser that knows: %v, it comes back to %s", sameSite(r), front(r))
+	if r := ask("Origin", outside, "Sec-Fetch-Site", "same-origin"); !sameSite(r) || externalOrigin(r) != outside {
+		t.Errorf("a browser that knows: %v, it comes back to %s", sameSite(r), externalOrigin(r))
 	}
 	old := ask("Origin", outside)
-	if why := errOtherSite(old).Error(); sameSite(old) || !strings.Contains(why, "proxy_set_header Host") || front(old) != "https://10.77.1.1:7702" {
+	if why := errCrossSite(old).Error(); sameSite(old) || !strings.Contains(why, "proxy_set_header Host") || externalOrigin(old) != "https://10.77.1.1:7702" {
 		t.Errorf("an old browser: %s", why)
 	}
 	evil := ask("Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site")
-	if why := errOtherSite(evil).Error(); sameSite(evil) || strings.Contains(why, "proxy") || front(evil) != "https://10.77.1.1:7702" {
+	if why := errCrossSite(evil).Error(); sameSite(evil) || strings.Contains(why, "proxy") || externalOrigin(evil) != "https://10.77.1.1:7702" {
 		t.Errorf("another site: %s", why)
 	}
 }

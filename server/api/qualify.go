@@ -11,5 +11,5 @@ var RecordQualification = declare(Declaration{
 	Audit: logged("record", "recorded", "a qualification", 0),
 }, func(c *call, q *console.QualifiedRequest, _ *struct{}) (action, error) {
 	report := operations.Qualification(q.Qualification)
-	return func() error { return c.d.Operators().Qualified(c.ctx, report, q.Operator) }, report.Check()
+	return func() error { return c.d.Operators().RecordQualification(c.ctx, report, q.Operator) }, report.Check()
 })

@@ -19,16 +19,16 @@ import (
 func (s *Server) pageAddresses() []string {
 	own := Endpoint{Name: s.d.Name()}
 	if address := s.d.Config().PageAddress(); address != "" {
-		own.Address = reachable(address, s.d.Config().ClusterAddress)
+		own.Address = advertisedAddress(address, s.d.Config().ClusterAddress)
 	}
 	return pagesOf(own, s.Endpoints(), s.overview.Alive())
 }
 
-func pagesOf(own Endpoint, doors []Endpoint, alive []string) (all []string) {
+func pagesOf(own Endpoint, endpoints []Endpoint, alive []string) (all []string) {
 	if own.Address != "" {
 		all = append(all, "https://"+own.Address)
 	}
-	for _, d := range doors {
+	for _, d := range endpoints {
 		if d.Name != own.Name && d.Address != "" && slices.Contains(alive, d.Name) {
 			all = append(all, "https://"+d.Address)
 		}
@@ -37,7 +37,7 @@ func pagesOf(own Endpoint, doors []Endpoint, alive []string) (all []string) {
 }
 
 func (s *Server) asReceiver(e notify.Entry) console.Receiver {
-	r := console.Receiver{Settings: e.Settings, Revision: revisionOf(e.Settings), By: e.Record.By, Open: e.Record.Told()}
+	r := console.Receiver{Settings: e.Settings, Revision: revisionOf(e.Settings), By: e.Record.By, Open: e.Record.ActiveCount()}
 	if e.Record.At != 0 {
 		r.Last = time.Unix(e.Record.At, 0).UTC()
 	}
@@ -67,14 +67,14 @@ func (s *Server) asReceiver(e notify.Entry) console.Receiver {
 
 // addProgress adds this member's progress with a collector, and the members whose events lag.
 func (s *Server) addProgress(r *console.Receiver) {
-	own := s.overview.Desk().Progress()[r.Name]
+	own := s.overview.Notifier().Progress()[r.Name]
 	if r.Waiting = own.Waiting; !own.Last.IsZero() {
 		r.Last, r.By = own.Last.UTC(), s.d.Name()
 	}
 	if own.Error != "" {
 		r.Failures = append(r.Failures, console.DeliveryFailure{Member: s.d.Name(), Since: own.Since.UTC(), At: own.Tried.UTC(), Error: own.Error})
 	}
-	for i, l := range s.overview.Desk().Lags(r.Name) {
+	for i, l := range s.overview.Notifier().Lags(r.Name) {
 		if i == 0 {
 			r.FailingSince = l.Since
 		}
@@ -98,7 +98,7 @@ func (e *exposition) collectors(all map[string]notify.Progress, now time.Time) {
 
 func (s *Server) receivers(*http.Request) (any, error) {
 	all := []console.Receiver{}
-	for _, e := range s.overview.Desk().Receivers() {
+	for _, e := range s.overview.Notifier().Receivers() {
 		all = append(all, s.asReceiver(e))
 	}
 	return all, nil
@@ -110,7 +110,7 @@ var AddReceiver = declare(Declaration{
 	Audit: logged("add", "added", "an alert receiver[, {name}]", 0),
 	replaces: resourceOf(func(c *call, q *console.AddReceiverRequest) state {
 		c.watch(notify.ReceiverKind, q.Name)
-		switch e, err := c.overview.Desk().Find(q.Name); {
+		switch e, err := c.overview.Notifier().Find(q.Name); {
 		case err != nil:
 			return absent
 		case !q.Replace || q.Kind != "" && q.Kind != e.Kind:
@@ -121,16 +121,16 @@ var AddReceiver = declare(Declaration{
 	}),
 }, func(c *call, q *console.AddReceiverRequest, out *console.Receiver) (action, error) {
 	if q.Replace && q.KeepSecrets {
-		e, err := c.overview.Desk().Find(q.Name)
+		e, err := c.overview.Notifier().Find(q.Name)
 		if err != nil {
 			return nil, err
 		}
-		if err := invalid(q.Keep(e.Receiver)); err != nil {
+		if err := invalid(q.InheritSecrets(e.Receiver)); err != nil {
 			return nil, err
 		}
 	}
-	q.Complete()
-	err := c.overview.Desk().CheckAdd(q.Receiver, q.Replace)
+	q.SetDefaults()
+	err := c.overview.Notifier().CheckAdd(q.Receiver, q.Replace)
 	if !errors.Is(err, errdefs.ErrRefused) {
 		err = invalid(err)
 	}
@@ -140,7 +140,7 @@ var AddReceiver = declare(Declaration{
 			c.warn(fmt.Sprintf("there is no guest %q: no alerts are sent for it until it exists", guest))
 		}
 	}
-	return func() error { return c.overview.Desk().Add(c.ctx, q.Receiver, q.Replace, q.Operator) }, err
+	return func() error { return c.overview.Notifier().Add(c.ctx, q.Receiver, q.Replace, q.Operator) }, err
 })
 
 var RemoveReceiver = declare(Declaration{
@@ -148,9 +148,9 @@ var RemoveReceiver = declare(Declaration{
 	Roles: admins,
 	Audit: logged("remove", "removed", "an alert receiver[, {name}]", opinfo.Exception),
 }, func(c *call, q *console.RemoveReceiverRequest, out *console.Receiver) (action, error) {
-	e, err := c.overview.Desk().Find(c.name)
+	e, err := c.overview.Notifier().Find(c.name)
 	*out = c.asReceiver(e)
-	return func() error { return c.overview.Desk().Remove(c.ctx, e.Name, q.Operator) }, err
+	return func() error { return c.overview.Notifier().Remove(c.ctx, e.Name, q.Operator) }, err
 })
 
 var TestReceiver = declare(Declaration{
@@ -158,14 +158,14 @@ var TestReceiver = declare(Declaration{
 	Roles: staff, Secret: true,
 	Audit: logged("test", "tested", "an alert receiver[, {name}]", 0),
 }, func(c *call, _ *console.TestReceiverRequest, out *console.ReceiverTest) (action, error) {
-	e, err := c.overview.Desk().Find(c.name)
+	e, err := c.overview.Notifier().Find(c.name)
 	out.Name, out.Member = e.Name, c.d.Name()
 	return func() error {
 		if err := c.record("", map[string]any{"name": e.Name}); err != nil {
 			return err
 		}
 		out.Arrived = true
-		if err := c.overview.Desk().Test(c.ctx, e); err != nil {
+		if err := c.overview.Notifier().Test(c.ctx, e); err != nil {
 			_, out.Arrived = deliver.Missed(err)
 			out.Error = err.Error()
 		}

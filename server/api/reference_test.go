@@ -28,7 +28,7 @@ func TestDescriptionsMatchKeys(t *testing.T) {
 	type novel struct {
 		Key int `json:"novelty"`
 	}
-	unused, missing = openapi.CheckDescriptions([]openapi.Operation{{Pattern: "GET /x", Answer: openapi.JSON[novel]()}})
+	unused, missing = openapi.CheckDescriptions([]openapi.Operation{{Pattern: "GET /x", Response: openapi.JSON[novel]()}})
 	if !slices.Contains(unused, "console.Guest.state") || !slices.Contains(unused, "GET /livez") || !slices.Equal(missing, []string{"api.novel.novelty"}) {
 		t.Errorf("for another API, %d descriptions are unused and %v are missing", len(unused), missing)
 	}

@@ -12,7 +12,7 @@ const (
 	// Rate limits for logging refusals: per user or unauthenticated address, and for all unauthenticated addresses
 	// together. The excess is only counted.
 	recordPerSecond, recordBurst       = 0.1, 20
-	strangersPerSecond, strangersBurst = 1, 100
+	anonymousPerSecond, anonymousBurst = 1, 100
 	// refusalsInterval is how often the counts of suppressed refusals are flushed.
 	refusalsInterval = 10 * time.Second
 	refusedPathBytes = 200
@@ -21,8 +21,8 @@ const (
 // refusals logs rejected requests. Unauthenticated clients have their own limits, so they can't crowd out the refusals
 // of users.
 type refusals struct {
-	record           func(actor string, detail map[string]any)
-	users, strangers *throttle.Digest[rejection]
+	record                 func(actor string, detail map[string]any)
+	users, anonymousDigest *throttle.Digest[rejection]
 }
 
 type rejection struct {
@@ -32,9 +32,9 @@ type rejection struct {
 
 func newRefusals(record func(string, map[string]any)) refusals {
 	return refusals{
-		record:    record,
-		users:     throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, usersMax), nil),
-		strangers: throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, addressesMax), throttle.New(strangersPerSecond, strangersBurst, 1)),
+		record:          record,
+		users:           throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, maxTrackedUsers), nil),
+		anonymousDigest: throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, maxTrackedAddresses), throttle.New(anonymousPerSecond, anonymousBurst, 1)),
 	}
 }
 
@@ -52,14 +52,14 @@ func refused(actor string, r *http.Request, from, reason string) rejection {
 
 // user logs the refusal of an authenticated user.
 func (n *refusals) user(f rejection, now time.Time) {
-	if before, tell := n.users.Add(f.actor, f, now); tell {
+	if before, emit := n.users.Add(f.actor, f, now); emit {
 		n.write(f, before)
 	}
 }
 
 // anonymous logs a failed authentication from an address.
-func (n *refusals) stranger(from string, f rejection, now time.Time) {
-	if before, tell := n.strangers.Add(from, f, now); tell {
+func (n *refusals) anonymous(from string, f rejection, now time.Time) {
+	if before, emit := n.anonymousDigest.Add(from, f, now); emit {
 		n.write(f, before)
 	}
 }
@@ -70,8 +70,8 @@ func (n *refusals) write(f rejection, before int) {
 }
 
 // flush logs the counts that are due, or all of them if end is true.
-func (n *refusals) settle(now time.Time, end bool) {
-	for _, l := range append(n.users.Due(now, end), n.strangers.Due(now, end)...) {
+func (n *refusals) flush(now time.Time, end bool) {
+	for _, l := range append(n.users.Due(now, end), n.anonymousDigest.Due(now, end)...) {
 		if l.Mixed {
 			l.Newest.detail["from"] = "several addresses"
 			delete(l.Newest.detail, "forwarded_for")
@@ -81,15 +81,15 @@ func (n *refusals) settle(now time.Time, end bool) {
 }
 
 // flushRefusals flushes periodically, and completely when the server is closed.
-func (g *guard) settleRefusals(ended <-chan struct{}) {
+func (g *guard) flushRefusals(ended <-chan struct{}) {
 	t := time.NewTicker(refusalsInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-			g.refusals.settle(g.now(), false)
+			g.refusals.flush(g.now(), false)
 		case <-ended:
-			g.refusals.settle(g.now(), true)
+			g.refusals.flush(g.now(), true)
 			return
 		}
 	}

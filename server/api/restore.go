@@ -56,7 +56,7 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Connected: q.Connected, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: diskjobs.Order{
+		return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Connected: q.Connected, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Request: diskjobs.Request{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Storage: q.Storage, Operator: q.Operator,
 			From: diskjobs.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point, Salvage: q.Salvage},
 		}})
@@ -69,7 +69,7 @@ var CreateSnapshot = declare(Declaration{
 	Audit: logged("create", "began to create", "a snapshot[ {snapshot}] of {guest}", opinfo.Data),
 }, func(c *call, q *console.SnapshotRequest, out *console.DiskJobBegun) (action, error) {
 	keep := time.Duration(min(max(q.KeepSeconds, -1), diskjobs.MaxKeep.Seconds()+1) * float64(time.Second)) // an out-of-range value stays out of range
-	return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Order: diskjobs.Order{
+	return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Request: diskjobs.Request{
 		Kind: hostinfo.JobSnapshot, Guest: c.name, From: diskjobs.Origin{Guest: c.name}, Snapshot: q.Snapshot, Note: q.Note, Keep: keep, NoFreeze: q.NoFreeze, Memory: q.Memory,
 		Operator: q.Operator,
 	}})
@@ -112,12 +112,12 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.RestoreOptions) (a
 		}
 		answer.ID = p.ID
 		return c.Restores.Begin(c.ctx, p)
-	}, c.admitted(c.Restores.Admit(c.ctx, p.Order, p.Host))
+	}, c.admitted(c.Restores.Admit(c.ctx, p.Request, p.Host))
 }
 
 func (s *Server) snapshots(r *http.Request) (any, error) {
 	hosts := s.d.Reports().WithSnapshots(r.Context(), s.hosts(r), r.PathValue("name"))
-	g, err := s.among(hosts, r.PathValue("name"))
+	g, err := s.guestFromReports(hosts, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -199,11 +199,11 @@ var CancelDiskJob = declare(Declaration{
 
 // diskCopies adds the metrics of a guest's snapshots and jobs.
 func (e *exposition) diskCopies(g *console.Guest) {
-	room := map[string]uint64{}
+	used := map[string]uint64{}
 	for _, n := range g.Snapshots {
-		room[n.Host] += n.Bytes * uint64(1+n.Older) // each has a copy of the firmware variables
+		used[n.Host] += n.Bytes * uint64(1+n.Older) // each has a copy of the firmware variables
 	}
-	for host, bytes := range room {
+	for host, bytes := range used {
 		e.gauge("pollux_guest_snapshot_bytes", float64(bytes), g.Name, host)
 	}
 	if s := g.SnapshotSchedule; s != nil && !s.Last.IsZero() {

@@ -54,7 +54,7 @@ func (c *call) checkShorterSchedule(next *console.SnapshotSchedule, allowed bool
 	case next == nil:
 		c.reduces(c.name, "removed the snapshot schedule of guest "+c.name)
 	case next.Plan.KeepSeconds < old.Plan.KeepSeconds || next.Plan.LockSeconds < old.Plan.LockSeconds:
-		warning := c.shortens(c.name, "future snapshots of guest "+c.name, old.Plan.Words(), next.Plan.Words())
+		warning := c.shortens(c.name, "future snapshots of guest "+c.name, old.Plan.Description(), next.Plan.Description())
 		if c.warn(warning); next.Plan.LockSeconds < old.Plan.LockSeconds && !allowed && !c.dryRun {
 			return needsConsent(warning)
 		}

@@ -17,9 +17,9 @@ const ifNoneMatch = "If-None-Match"
 // withRevision sets a status's revision and ETag, and reports whether the caller already has it. The status must
 // already be redacted: a hash of hidden fields would allow guessing passwords offline. Other responses are returned
 // unchanged.
-func revised(h http.Header, r *http.Request, answer any) (_ any, known bool) {
+func withRevision(h http.Header, r *http.Request, answer any) (_ any, known bool) {
 	s, is := answer.(console.ClusterStatus)
-	if !is || ofPage(r) {
+	if !is || isFromPage(r) {
 		return answer, false
 	}
 	s.Revision = revision(s)

@@ -44,7 +44,7 @@ func TestWhoKnowsARevision(t *testing.T) {
 	for header, want := range map[string]bool{"": false, `W/"other"`: false, "W/" + tag: true, tag: true, `"other", W/` + tag: true, "*": true} {
 		r, h := httptest.NewRequest(http.MethodGet, "/api/v1/status", nil), http.Header{}
 		r.Header.Set(ifNoneMatch, header)
-		if _, known := revised(h, r, aStatus()); known != want || h.Get("ETag") != "W/"+tag {
+		if _, known := withRevision(h, r, aStatus()); known != want || h.Get("ETag") != "W/"+tag {
 			t.Errorf("%s: known is %v, with %v", header, known, h)
 		}
 	}

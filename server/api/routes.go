@@ -45,7 +45,7 @@ func (s *Server) endpoints() []endpoint {
 			query[[]string]("guest", "only guests with these names or patterns, like ward-*"), query[[]string]("host", "only guests that are on one of these hosts"),
 			query[[]string]("state", "only guests in one of these states"), query[[]string]("tag", "only guests with all of these tags"),
 			query[bool]("at_risk", "only guests that are down or unprotected"), query[int]("limit", "maximum number of guests"),
-			query[string]("after", "only guests whose names come after this one: page.next")).tagged(),
+			query[string]("after", "only guests whose names come after this one: page.next")).withETag(),
 		get[map[string]any]("/api/v1/openapi.json", everyUser, s.description, "Get this OpenAPI description"),
 		get[console.Readiness]("/api/v1/readiness", everyUser, s.readiness, "Show which failures the cluster would survive now"),
 		get[[]console.Alarm]("/api/v1/alarms", everyUser, s.alarms, "List all alarms, causes first"),
@@ -66,7 +66,7 @@ func (s *Server) endpoints() []endpoint {
 		get[console.Evidence]("/api/v1/guests/{name}/evidence", readers, s.evidence, "Show the evidence of a guest's last failover", query[time.Time]("until", "the last one before this time")),
 		get[console.GuestConsole]("/api/v1/guests/{name}/console", staff, s.guestConsole, "Read a guest's serial console output", query[int]("bytes", "maximum number to return, from the newest"), afterParam, waitParam),
 		get[console.ScreenPicture]("/api/v1/guests/{name}/screen", staff, s.screen, "Get the changed parts of a guest's screen", afterParam, waitParam),
-		get[any]("/api/v1/guests/{name}/screenshot", staff, s.screenshot, "Get a screenshot of a guest").gives("image/png"),
+		get[any]("/api/v1/guests/{name}/screenshot", staff, s.screenshot, "Get a screenshot of a guest").produces("image/png"),
 		get[console.Placement]("/api/v1/placement", everyUser, s.placement, "Show the capacity forecast and pending placement steps"),
 		get[console.RestorePoints]("/api/v1/guests/{name}/restore-points", everyUser, s.restorePoints, "List a guest's backups, snapshots and site copies"),
 		get[console.Snapshots]("/api/v1/guests/{name}/snapshots", everyUser, s.snapshots, "List a guest's snapshots"),
@@ -75,9 +75,9 @@ func (s *Server) endpoints() []endpoint {
 		get[[]console.Network]("/api/v1/networks", everyUser, s.networks, "List the guests' networks and the hosts that reach them"),
 		get[console.Fencing]("/api/v1/fence", everyUser, s.fencing, "Show this member's fence devices and watchdog"),
 		get[console.Certificates]("/api/v1/certificates", everyUser, s.certificates, "List the members' certificates and their expiry dates"),
-		get[[]console.Event]("/api/v1/events", readers, s.events, "List this member's newest events", ofOneLog...),
-		get[any]("/api/v1/events/log", readers, s.eventLog, "Stream this member's event log: one line per event, then one with the key end", slices.Concat(ofOneLog, []openapi.Parameter{query[int]("wait_seconds", "seconds to wait for a newer event than after, at most 60")})...).gives(ndjson),
-		get[any]("/api/v1/history", readers, s.history, "Stream the events of all members: one line per event, then one with the key end", ofAllLogs...).gives(ndjson),
+		get[[]console.Event]("/api/v1/events", readers, s.events, "List this member's newest events", oneLogParams...),
+		get[any]("/api/v1/events/log", readers, s.eventLog, "Stream this member's event log: one line per event, then one with the key end", slices.Concat(oneLogParams, []openapi.Parameter{query[int]("wait_seconds", "seconds to wait for a newer event than after, at most 60")})...).produces(ndjson),
+		get[any]("/api/v1/history", readers, s.history, "Stream the events of all members: one line per event, then one with the key end", allLogsParams...).produces(ndjson),
 		get[console.Seals]("/api/v1/seals", readers, s.seals, "List the sealed logs and their problems"),
 		get[[]console.User]("/api/v1/users", overseers, s.users, "List users"),
 		get[[]console.UserSession]("/api/v1/sessions", overseers, s.sessions, "List the sessions of all users"),
@@ -94,21 +94,21 @@ func (s *Server) endpoints() []endpoint {
 		get[[]console.Image]("/api/v1/images", everyUser, s.images, "List the images of the library"),
 		get[[]console.Site]("/api/v1/sites", everyUser, s.sites, "List the sites that send or receive copies"),
 		post[sitesync.Greeting, sitesync.Answer]("/api/v1/deposit/greet", s.deposit(s.greetSite), "Between sites: test the token, and check for a site failover"),
-		post[backupstore.Parcel, sitesync.Answer]("/api/v1/deposit/offer", s.deposit(s.offerCopy), "Between sites: offer a copy"),
-		post[any, sitesync.Answer]("/api/v1/deposit/bytes/{guest}/{sum}/{at}", s.deposit(s.putCopy), "Between sites: send a part of a copy").takes(octets),
-		post[any, sitesync.Answer]("/api/v1/deposit/sums/{guest}/{sum}/{at}", s.deposit(s.followRecipe), "Between sites: reuse blocks that the receiver already has").takes(octets),
+		post[backupstore.Manifest, sitesync.Answer]("/api/v1/deposit/offer", s.deposit(s.offerCopy), "Between sites: offer a copy"),
+		post[any, sitesync.Answer]("/api/v1/deposit/bytes/{guest}/{sum}/{at}", s.deposit(s.putCopy), "Between sites: send a part of a copy").consumes(octets),
+		post[any, sitesync.Answer]("/api/v1/deposit/sums/{guest}/{sum}/{at}", s.deposit(s.followRecipe), "Between sites: reuse blocks that the receiver already has").consumes(octets),
 		get[map[string]bool]("/livez", nil, s.live, "Check that the daemon is running"),
 		get[map[string]any]("/readyz", everyUser, s.ready, "Check that the daemon knows a leader and has caught up with the cluster"),
-		get[any]("/metrics", everyUser, s.metrics, "Get Prometheus metrics").gives("text/plain"),
-		{pattern: leaveByAPI, allow: everyUser, answer: s.logout, operation: logout, doc: openapi.Operation{Summary: "Log out", Answer: openapi.JSON[console.Session]()}},
+		get[any]("/metrics", everyUser, s.metrics, "Get Prometheus metrics").produces("text/plain"),
+		{pattern: logoutAPIRoute, allow: everyUser, answer: s.logout, operation: logout, doc: openapi.Operation{Summary: "Log out", Response: openapi.JSON[console.Session]()}},
 
 		{pattern: "GET /login", open: true, answer: s.loginPage},
 		{pattern: "POST /login", open: true, answer: s.loginForm},
 		{pattern: "POST /login/provider", open: true, answer: s.toProvider},
 		{pattern: "GET /login/provider/back", open: true, answer: s.fromProvider},
-		{pattern: leaveButton, allow: everyUser, answer: s.leaveForm, operation: logout},
-		{pattern: "GET /assets/", open: true, answer: s.paged},
-		{pattern: "/", allow: everyUser, answer: s.paged},
+		{pattern: logoutFormRoute, allow: everyUser, answer: s.logoutForm, operation: logout},
+		{pattern: "GET /assets/", open: true, answer: s.serveMounted},
+		{pattern: "/", allow: everyUser, answer: s.serveMounted},
 	}
 	for _, e := range declared {
 		e.answer = func(r *http.Request) (any, error) { return e.handle(s, r) }
@@ -122,21 +122,27 @@ var logout = &Declaration{Name: "log out", Quiet: true}
 
 // get declares a query. Without roles it needs no authentication.
 func get[A any](path string, roles []auth.Role, answer func(*http.Request) (any, error), summary string, q ...openapi.Parameter) endpoint {
-	return endpoint{pattern: "GET " + path, allow: roles, open: roles == nil, answer: answer, doc: openapi.Operation{Summary: summary, Query: q, Answer: openapi.JSON[A]()}}
+	return endpoint{pattern: "GET " + path, allow: roles, open: roles == nil, answer: answer, doc: openapi.Operation{Summary: summary, Query: q, Response: openapi.JSON[A]()}}
 }
 
 // post declares a login or a call of another site, which checks its own credentials.
 func post[Q, A any](path string, answer func(*http.Request) (any, error), summary string) endpoint {
-	return endpoint{pattern: "POST " + path, open: true, answer: answer, doc: openapi.Operation{Summary: summary, Request: openapi.JSON[Q](), Answer: openapi.JSON[A]()}}
+	return endpoint{pattern: "POST " + path, open: true, answer: answer, doc: openapi.Operation{Summary: summary, Request: openapi.JSON[Q](), Response: openapi.JSON[A]()}}
 }
 
 func query[T any](name, about string) openapi.Parameter {
 	return openapi.Parameter{Name: name, About: about, Type: reflect.TypeFor[T]()}
 }
 
-func (e endpoint) gives(media string) endpoint { e.doc.Answer = openapi.Body{Media: media}; return e }
-func (e endpoint) takes(media string) endpoint { e.doc.Request = openapi.Body{Media: media}; return e }
-func (e endpoint) tagged() endpoint            { e.doc.Tagged = true; return e }
+func (e endpoint) produces(media string) endpoint {
+	e.doc.Response = openapi.Body{Media: media}
+	return e
+}
+func (e endpoint) consumes(media string) endpoint {
+	e.doc.Request = openapi.Body{Media: media}
+	return e
+}
+func (e endpoint) withETag() endpoint { e.doc.HasETag = true; return e }
 
 const (
 	ndjson = "application/x-ndjson"
@@ -147,7 +153,7 @@ var (
 	afterParam = query[string]("after", "the value of next in an earlier response: return only newer data")
 	waitParam  = query[float64]("wait", "seconds to wait for newer data")
 
-	ofEvents = []openapi.Parameter{
+	eventParams = []openapi.Parameter{
 		query[string]("guest", "only those of this guest"),
 		query[[]string]("kind", "only events of these kinds"),
 		query[string]("actor", "only events by this actor, like user:jane"),
@@ -155,11 +161,11 @@ var (
 		query[time.Time]("until", "before this time"),
 		query[int]("limit", "maximum number to return, from the newest"),
 	}
-	ofOneLog = slices.Concat(ofEvents, []openapi.Parameter{
+	oneLogParams = slices.Concat(eventParams, []openapi.Parameter{
 		query[uint64]("after", "only events with a higher sequence number"),
 		query[uint64]("before", "only events with a lower sequence number"),
 	})
-	ofAllLogs = slices.Concat(ofEvents, []openapi.Parameter{
+	allLogsParams = slices.Concat(eventParams, []openapi.Parameter{
 		query[string]("after", "only events after these log positions, like a:120,b:88"),
 		query[string]("before", "only events before these log positions"),
 		query[string]("member", "only events in this member's log"),
@@ -180,6 +186,6 @@ func (s *Server) handler(endpoints []endpoint) *http.ServeMux {
 
 func (s *Server) live(*http.Request) (any, error) { return map[string]bool{"live": true}, nil }
 
-func (s *Server) nothing(r *http.Request) (any, error) {
+func (s *Server) notFound(r *http.Request) (any, error) {
 	return nil, console.Errorf(console.CodeInvalid, "there is no %s %s", r.Method, r.URL.Path)
 }

@@ -19,23 +19,23 @@ func (s *Server) screen(r *http.Request) (any, error) {
 			return nil, console.Errorf(console.CodeInvalid, "wait %q: between 0 and %.0f seconds", t, display.MaxWait.Seconds())
 		}
 	}
-	return s.lookAtScreen(r, r.URL.Query().Get("after"), seconds(wait))
+	return s.readScreen(r, r.URL.Query().Get("after"), seconds(wait))
 }
 
-func (s *Server) lookAtScreen(r *http.Request, after string, wait time.Duration) (*console.ScreenPicture, error) {
+func (s *Server) readScreen(r *http.Request, after string, wait time.Duration) (*console.ScreenPicture, error) {
 	var operator string
-	if err := sign(r, &operator); err != nil {
+	if err := setOperator(r, &operator); err != nil {
 		return nil, err
 	}
-	p, err := s.d.Guests().Consoles.Look(r.Context(), r.PathValue("name"), after, wait, operator)
+	p, err := s.d.Guests().Consoles.ReadScreen(r.Context(), r.PathValue("name"), after, wait, operator)
 	if err == nil {
-		s.book.looked(r, audit.GuestViewed, r.PathValue("name"), map[string]any{"what": "screen"})
+		s.auditor.recordRead(r, audit.GuestViewed, r.PathValue("name"), map[string]any{"what": "screen"})
 	}
 	return p, err
 }
 
 func (s *Server) screenshot(r *http.Request) (any, error) {
-	p, err := s.lookAtScreen(r, "", 0)
+	p, err := s.readScreen(r, "", 0)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (s *Server) screenshot(r *http.Request) (any, error) {
 		w.Header().Set("Content-Type", "image/png")
 		w.Header().Set("X-Content-Type-Options", "nosniff") // it comes from a guest's process
 		w.Header().Set("Cache-Control", "no-store")
-		_, _ = taken{w, r}.Write(p.Parts[0].PNG)
+		_, _ = deadlineWriter{w, r}.Write(p.Parts[0].PNG)
 	}), nil
 }
 

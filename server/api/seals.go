@@ -50,12 +50,12 @@ func (e *exposition) sealed(all console.Seals) {
 }
 
 // checkFreeText returns an error if a user's text is unfit for the event log.
-func checkWords(what, text string) error {
+func checkFreeText(what, text string) error {
 	switch {
 	case strings.TrimSpace(text) == "":
 		return console.Errorf(console.CodeInvalid, "%s is missing", what)
-	case len(text) > cosign.TextMax:
-		return console.Errorf(console.CodeInvalid, "%s has %d bytes; the limit is %d", what, len(text), cosign.TextMax)
+	case len(text) > cosign.MaxTextBytes:
+		return console.Errorf(console.CodeInvalid, "%s has %d bytes; the limit is %d", what, len(text), cosign.MaxTextBytes)
 	case textfmt.Text(text) != text:
 		return console.Errorf(console.CodeInvalid, "%s has unprintable characters: specify one line of text", what)
 	}
@@ -67,12 +67,12 @@ var AcceptLog = declare(Declaration{
 	Roles: admins, Quiet: true,
 	Audit: logged("accept", "accepted", "the changes to a member's log[, {name}]", 0),
 }, func(c *call, q *console.AcceptRequest, out *console.Accepted) (action, error) {
-	if err := checkWords("the reason", q.Reason); err != nil {
+	if err := checkFreeText("the reason", q.Reason); err != nil {
 		return nil, err
 	}
 	report := func(done cosign.Accepted, err error) error {
 		if err == nil && done.Findings == 0 && len(done.Away) == 0 {
-			return console.Errorf(console.CodeRefused, "no member has an alarm or an unexplained note about the logs of %q: `pollux events seals` shows what was found", textfmt.Short(q.Name, cosign.TextMax))
+			return console.Errorf(console.CodeRefused, "no member has an alarm or an unexplained note about the logs of %q: `pollux events seals` shows what was found", textfmt.Short(q.Name, cosign.MaxTextBytes))
 		}
 		*out = console.Accepted{Member: q.Name, Findings: done.Findings, Away: done.Away}
 		return err
@@ -94,11 +94,11 @@ var ArchiveLogs = declare(Declaration{
 		contents, err := c.d.Cosigner().Export(c.ctx, q.For, operations.Name(q.Operator))
 		c.response = page(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", c.op.stream.Media)
-			if err := contents.Write(taken{w, r}); err != nil {
+			if err := contents.Write(deadlineWriter{w, r}); err != nil {
 				c.log.Warn("an archive download was interrupted", zap.Error(err))
 				panic(http.ErrAbortHandler) // the caller notices that it is not complete
 			}
 		})
 		return err
-	}, checkWords("the archive's purpose", q.For)
+	}, checkFreeText("the archive's purpose", q.For)
 })

@@ -11,17 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-const seriesMinutesMax = timeseries.MonthSeconds / 60
+const maxSeriesMinutes = timeseries.MonthSeconds / 60
 
 // lastMinutes returns the period that a request asks for.
-func lastMinutes(r *http.Request, unsaid time.Duration) (time.Duration, error) {
+func lastMinutes(r *http.Request, fallback time.Duration) (time.Duration, error) {
 	text := r.URL.Query().Get("minutes")
 	if text == "" {
-		return unsaid, nil
+		return fallback, nil
 	}
 	minutes, err := strconv.Atoi(text)
-	if err != nil || minutes < 1 || minutes > seriesMinutesMax {
-		return 0, console.Errorf(console.CodeInvalid, "minutes=%s: specify a whole number from 1 to %d", text, seriesMinutesMax)
+	if err != nil || minutes < 1 || minutes > maxSeriesMinutes {
+		return 0, console.Errorf(console.CodeInvalid, "minutes=%s: specify a whole number from 1 to %d", text, maxSeriesMinutes)
 	}
 	return time.Duration(minutes) * time.Minute, nil
 }
@@ -40,7 +40,7 @@ func (s *Server) series(r *http.Request) (any, error) {
 
 func (s *Server) hostSeries(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	if err := s.hasLoad(name); err != nil {
+	if err := s.checkIsHost(name); err != nil {
 		return nil, err
 	}
 	last, err := lastMinutes(r, time.Hour)
@@ -51,7 +51,7 @@ func (s *Server) hostSeries(r *http.Request) (any, error) {
 }
 
 // checkIsHost returns an error unless name is a host.
-func (s *Server) hasLoad(name string) error {
+func (s *Server) checkIsHost(name string) error {
 	switch m, ok := s.d.Node().Member(name); {
 	case !ok:
 		return errdefs.NoMember(name)
@@ -64,7 +64,7 @@ func (s *Server) hasLoad(name string) error {
 func (s *Server) load(r *http.Request) (any, error) {
 	host := r.URL.Query().Get("host")
 	if host != "" {
-		if err := s.hasLoad(host); err != nil {
+		if err := s.checkIsHost(host); err != nil {
 			return nil, err
 		}
 	}

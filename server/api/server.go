@@ -37,8 +37,8 @@ const (
 	switchoverWait = 30 * time.Second
 	noDeadline     = time.Duration(math.MaxInt64) // for waits that a guests.Control.SwitchoverClock limits
 	protectWait    = 10 * time.Minute
-	stopWaitBeyond = 20 * time.Second // added to the shutdown timeout
-	askTimeout     = time.Second
+	stopWaitMargin = 20 * time.Second // added to the shutdown timeout
+	reportTimeout  = time.Second
 )
 
 // Server serves the API.
@@ -48,15 +48,15 @@ type Server struct {
 	d        *daemon.Daemon
 	log      *zap.Logger
 	guard    *guard
-	book     *logbook
+	auditor  *auditor
 	http     *console.Server
 	latest   func(context.Context) (*overview.View, error) // overview.Now
 
 	incidentLog incidentSource
-	shared      shared
+	shared      viewCache
 	month       month // cached coverage
 	mux         *http.ServeMux
-	seal        sessions.Seal // signs as this member
+	seal        sessions.SignFunc // signs as this member
 	attempts    attempts
 	directory   *sso.Directory               // nil if not configured
 	provider    *sso.Provider                // nil if not configured
@@ -69,23 +69,23 @@ func init() { console.RegisterDaemon(Serve) }
 
 // Serve starts serving the daemon's API on l, and takes ownership of l.
 func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
-	s := &Server{d: d, log: log, attempts: newAttempts(), guard: newGuard(d.Users().Who, d.Records().TurnedAway)}
-	s.book = newLogbook(d.Records().Add, time.Now)
+	s := &Server{d: d, log: log, attempts: newAttempts(), guard: newGuard(d.Users().Who, d.Records().AccessDenied)}
+	s.auditor = newAuditor(d.Records().Add, time.Now)
 	if login := d.Config().Login; len(login.LDAP.URLs) > 0 {
 		s.directory = sso.NewDirectory(login.LDAP, fenceagent.ReadSecrets)
 	}
 	if login := d.Config().Login; login.OIDC.Issuer != "" {
 		s.provider = sso.NewProvider(login.OIDC, fenceagent.ReadSecrets)
 	}
-	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().PermissionsReduced, d.Identity().Sign
+	s.guard.session, s.guard.permissionsReduced, s.seal = d.Users().Session, d.Node().PermissionsReduced, d.Identity().Sign
 	s.guard.requiresCode = d.Users().RequiresCode
 	s.overview = overview.New(d, log, s.pageAddresses)
 	s.latest, s.incidentLog = s.overview.Now, s.overview
 	s.journal = overview.NewTaskJournal(d.History())
-	s.overview.Begin()
+	s.overview.Start()
 	s.serve(l, s.endpoints())
-	s.wg.Go(s.tellLateSessions)
-	s.wg.Go(func() { s.book.keepSettled(s.ended) })
+	s.wg.Go(s.postLateSessions)
+	s.wg.Go(func() { s.auditor.flushLoop(s.ended) })
 	s.wg.Go(func() { <-s.ended; s.overview.Close() })
 	return s
 }
@@ -94,7 +94,7 @@ func (s *Server) serve(l net.Listener, endpoints []endpoint) {
 	s.mux = s.handler(endpoints)
 	s.ended = make(chan struct{})
 	s.http = console.Serve(l, s.mux, s.log)
-	s.wg.Go(func() { s.guard.settleRefusals(s.ended) })
+	s.wg.Go(func() { s.guard.flushRefusals(s.ended) })
 	s.wg.Go(func() { s.guard.endWatchers(s.ended) })
 }
 
@@ -120,20 +120,20 @@ func (s *Server) Close() error {
 
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 	limitBody(w, r, e)
-	r, order := beginAttempt(r, e)
-	if order != nil {
-		defer order.trail.End()
+	r, op := beginAttempt(r, e)
+	if op != nil {
+		defer op.trail.End()
 	}
-	admitted, done, err := s.guard.let(r, e)
+	admitted, done, err := s.guard.admit(r, e)
 	var v any
 	if err != nil {
-		order.end(r, err, s.book)
+		op.end(r, err, s.auditor)
 	} else {
 		defer done()
-		s.keepSession(w.Header(), admitted)
-		admitted = withOrigin(admitted, e, order)
+		s.renewSession(w.Header(), admitted)
+		admitted = withOrigin(admitted, e, op)
 		v, err = e.answer(admitted)
-		order.end(admitted, err, s.book)
+		op.end(admitted, err, s.auditor)
 		if p, ok := v.(page); ok && err == nil {
 			p(w, admitted)
 			return
@@ -143,12 +143,12 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 			setCookie(w.Header(), c.session)
 			v = c.answer
 		}
-		if c, ok := v.(cautious); ok && err == nil {
-			c.tell(w.Header())
+		if c, ok := v.(withWarnings); ok && err == nil {
+			c.setHeader(w.Header())
 			v = c.answer
 		}
 		var known bool
-		if v, known = revised(w.Header(), admitted, visible(admitted, v)); known {
+		if v, known = withRevision(w.Header(), admitted, visible(admitted, v)); known {
 			w.WriteHeader(http.StatusNotModified)
 			return
 		}
@@ -165,19 +165,19 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 			p(w, r)
 			return
 		}
-		tell := s.log.Info
+		logAt := s.log.Info
 		if r.Method == http.MethodGet || e.Code == console.CodeUnauthorized || e.Code == console.CodeTooMany {
-			tell = s.log.Debug // pollers and unauthenticated clients would flood the log
+			logAt = s.log.Debug // pollers and unauthenticated clients would flood the log
 		}
-		tell("request failed", zap.String("method", r.Method), zap.String("path", r.URL.Path), zap.String("code", string(e.Code)), zap.String("message", e.Message))
-		if s.leaveAnyway(w, r, what, e) {
+		logAt("request failed", zap.String("method", r.Method), zap.String("path", r.URL.Path), zap.String("code", string(e.Code)), zap.String("message", e.Message))
+		if s.forceLogout(w, r, what, e) {
 			return
 		}
-		headers(w, e)
+		setErrorHeaders(w, e)
 		v, status = e, e.Code.HTTPStatus()
 	}
 	w.Header().Set("Content-Type", "application/json")
-	if fromOutside(r) {
+	if isRemote(r) {
 		// The handler may take long, but the client must then read promptly.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
@@ -228,7 +228,7 @@ func read[T any](r *http.Request) (T, error) {
 	if err := d.Decode(&v); err != nil && !errors.Is(err, io.EOF) {
 		return v, console.Errorf(console.CodeInvalid, "the request can't be read: %v", err)
 	}
-	if err := sign(r, &v); err != nil {
+	if err := setOperator(r, &v); err != nil {
 		return v, err
 	}
 	attemptOf(r).read(&v)
@@ -242,4 +242,4 @@ func seconds(s float64) time.Duration {
 }
 
 // wantsWait reports whether the caller wants to wait for the outcome.
-func wanted(w console.Wait) bool { return w.WaitSeconds >= 0 }
+func wantsWait(w console.Wait) bool { return w.WaitSeconds >= 0 }

@@ -17,7 +17,7 @@ var CallAgent = declare(Declaration{
 	limit := time.Duration(min(max(q.LimitSeconds, -1), 1e9) * float64(time.Second))
 	_, err := c.Agents.Check(c.name, q.Command, limit)
 	return func() error {
-		reply, err := c.Agents.Order(c.ctx, c.name, q.Command, limit, q.Operator)
+		reply, err := c.Agents.Execute(c.ctx, c.name, q.Command, limit, q.Operator)
 		if a.Answer = reply.Answer; reply.ThawsInMS > 0 {
 			a.ThawsAt = time.Now().Add(time.Duration(reply.ThawsInMS) * time.Millisecond).Truncate(time.Second)
 		}
@@ -31,5 +31,5 @@ var Balloon = declare(Declaration{
 	Audit: logged("ask", "asked", "{guest} to keep[ {memory_bytes} bytes of] its memory", opinfo.Forwarded),
 }, func(c *call, q *console.BalloonRequest, _ *console.Guest) (action, error) {
 	a, err := c.Control.CheckBalloon(c.name, q.MemoryBytes)
-	return c.forward(a.Primary.Host, dispatch.Order{MemoryBytes: q.MemoryBytes}), err
+	return c.forward(a.Primary.Host, dispatch.Request{MemoryBytes: q.MemoryBytes}), err
 })

@@ -51,7 +51,7 @@ func sameSite(r *http.Request) bool {
 }
 
 // errCrossSite returns the error for a request that fails sameSite.
-func errOtherSite(r *http.Request) error {
+func errCrossSite(r *http.Request) error {
 	if origin, err := url.Parse(r.Header.Get("Origin")); err == nil && origin.Host != "" && r.Header.Get("Sec-Fetch-Site") == "" {
 		return console.Errorf(console.CodeForbidden, "the request's origin is %q, but its host is %q: if both are the same member, a proxy has changed the Host header (nginx: proxy_set_header Host $http_host)", origin.Host, r.Host)
 	}
@@ -59,7 +59,7 @@ func errOtherSite(r *http.Request) error {
 }
 
 // externalOrigin returns this member's origin as the browser sees it, which may differ behind a proxy.
-func front(r *http.Request) string {
+func externalOrigin(r *http.Request) string {
 	if origin := r.Header.Get("Origin"); r.Header.Get("Sec-Fetch-Site") == "same-origin" && strings.HasPrefix(origin, "https://") {
 		return origin
 	}
@@ -78,11 +78,11 @@ type withCookie struct {
 
 // renewSession extends a session's idle timeout on user activity. A page's background requests don't count, except on a
 // wall display.
-func (s *Server) keepSession(h http.Header, r *http.Request) {
+func (s *Server) renewSession(h http.Header, r *http.Request) {
 	session, has := sessionOf(r)
-	_, inside := r.Context().Value(insideKey{}).(auth.User)
-	byItself := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "empty"
-	if !has || inside || byItself && !session.OfScreen() || !session.Stale(s.guard.now()) {
+	_, inside := r.Context().Value(inProcessKey{}).(auth.User)
+	background := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "empty"
+	if !has || inside || background && !session.IsKiosk() || !session.NeedsRenewal(s.guard.now()) {
 		return
 	}
 	if err := session.Renew(s.seal, s.guard.now()); err != nil {
@@ -119,7 +119,7 @@ func (s *Server) logout(r *http.Request) (any, error) {
 	c, _ := CallerOf(r)
 	s.d.Operators().RecordAnyway(r.Context(), userPrefix+c.Name, "", "log out", map[string]any{"session": session.ID})
 	if err := s.d.Node().EndSession(r.Context(), session.Grant, userPrefix+c.Name); err != nil {
-		s.d.Users().EndLate(session.Grant)
+		s.d.Users().EndLocally(session.Grant)
 		if !errors.Is(err, consensus.ErrNoQuorum) {
 			return nil, err
 		}

@@ -14,10 +14,10 @@ import (
 )
 
 // judge is what the booth's member knows of sessions: users who have begun them with their tokens.
-func (b *booth) judge() sessions.Judge {
-	return sessions.Judge{
+func (b *booth) judge() sessions.Verifier {
+	return sessions.Verifier{
 		Open: b.id.Open,
-		Own: func(_ sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
+		VerifyUser: func(_ sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
 			return b.table.Open(purpose, word, b.clock)
 		},
 		Ended: func(id string) bool { return b.ended[id] },
@@ -121,7 +121,7 @@ func TestSessionsEnd(t *testing.T) {
 		}
 		b.later(20 * time.Minute)
 	}
-	if lasted != sessions.Longest {
+	if lasted != sessions.MaxLifetime {
 		t.Errorf("it has lasted for %v", lasted)
 	}
 	// What a page asks by itself does not keep it.
@@ -131,14 +131,14 @@ func TestSessionsEnd(t *testing.T) {
 		if resp.StatusCode != want || len(resp.Cookies()) != 0 {
 			t.Errorf("%s, want %d; %v", resp.Status, want, resp.Cookies())
 		}
-		b.later(sessions.Idle / 2)
+		b.later(sessions.IdleTimeout / 2)
 	}
 	// A screen on a wall keeps its session.
 	tok, err := auth.ParseToken(token)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err = sessions.New(sessions.Grant{User: "jane", Way: sessions.ByToken, Ends: b.now().Add(sessions.ScreenLongest).Unix()}, tok, b.now()); err == nil {
+	if s, err = sessions.New(sessions.Grant{User: "jane", Way: sessions.ByToken, Ends: b.now().Add(sessions.MaxKioskLifetime).Unix()}, tok, b.now()); err == nil {
 		err = s.Renew(b.id.Sign, b.now())
 	}
 	if err != nil {
@@ -233,11 +233,11 @@ func TestHandover(t *testing.T) {
 		t.Errorf("for a page of another site: %v", v)
 	}
 	v, err := goesOn("https://b.example:7702")
-	if c, ok := v.(withCookie); err != nil || !ok || c.session.ID != s.ID || c.answer.(console.Session).Name != "jane" || c.session.Until.Before(b.server.guard.now().Add(sessions.Idle/2)) {
+	if c, ok := v.(withCookie); err != nil || !ok || c.session.ID != s.ID || c.answer.(console.Session).Name != "jane" || c.session.Until.Before(b.server.guard.now().Add(sessions.IdleTimeout/2)) {
 		t.Errorf("%+v %v", v, err)
 	}
-	b.later(handoverFor)
+	b.later(handoverLifetime)
 	if v, err := goesOn("https://b.example:7702"); err == nil {
-		t.Errorf("after %v: %v", handoverFor, v)
+		t.Errorf("after %v: %v", handoverLifetime, v)
 	}
 }

@@ -26,7 +26,7 @@ import (
 )
 
 // recentContact is how long a request from a site counts as evidence that it is still running.
-const heardRecently = 5 * time.Minute
+const recentContact = 5 * time.Minute
 
 func (s *Server) sites(*http.Request) (any, error) {
 	all := s.d.Guests().Sites.Status(time.Now())
@@ -112,30 +112,30 @@ func (c *call) changeSite(out *[]console.Site, change func(context.Context, site
 
 var TakeOverSite = declare(Declaration{
 	Name: "take-over-site", Route: "POST /api/v1/sites/{name}/takeover", Summary: "Restore and start the guests of a lost site",
-	Roles: admins, Confirm: "a site failover, which is safe only if the site is off,", Task: tasks.SiteTakeover,
+	Roles: admins, Confirm: "a site failover, which is safe only if the site is off,", Task: tasks.SiteFailover,
 	Audit: logged("fail over", "began to fail over", "the guests of a site[, {site}]", opinfo.Data|opinfo.Exception),
 }, func(c *call, q *console.SiteTakeoverRequest, out *console.SiteTakeover) (action, error) {
 	t, err := c.Sites.Find(c.name)
 	if err != nil {
 		return nil, err
 	}
-	found, heard, err := c.Sites.Steps(c.ctx, &t, q.Guests, q.Before)
+	found, lastContact, err := c.Sites.Steps(c.ctx, &t, q.Guests, q.Before)
 	if err != nil {
 		return nil, err
 	}
-	steps := c.planTakeover(c.r, &t, *q, found)
+	steps := c.planFailover(c.r, &t, *q, found)
 	var failures []string
 	for _, step := range steps {
 		if out.Guests = append(out.Guests, step.Taken); step.Error != "" {
 			failures = append(failures, step.Guest+": "+step.Error)
 		}
 	}
-	switch since := time.Since(heard); {
+	switch since := time.Since(lastContact); {
 	case len(steps) == 0:
 		return nil, console.Errorf(console.CodeRefused, "no copy has arrived from %s", t.Name)
 	case len(failures) == len(steps) && !q.DryRun: // a dry run lists them, with the age of each copy
 		return nil, console.Errorf(console.CodeRefused, "no guest can be failed over; %s", strings.Join(failures, "; "))
-	case since < heardRecently:
+	case since < recentContact:
 		c.warn(fmt.Sprintf("%s was still running %v ago: it contacted this site", t.Name, since.Round(time.Second)))
 	}
 	return func() error {
@@ -144,12 +144,12 @@ var TakeOverSite = declare(Declaration{
 				return console.Errorf(console.CodeNeedsConfirmation, "%s: %s. Repeat the site failover and accept the older copy (accept_older)", step.Guest, step.Warnings[0])
 			}
 		}
-		return c.Sites.TakeOver(c.ctx, t, steps, q.Operator)
+		return c.Sites.Failover(c.ctx, t, steps, q.Operator)
 	}, c.Sites.CheckIdle(t.Name)
 })
 
 // planFailover plans a restore for each step, and sorts the steps into start order.
-func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sitesync.Step) (steps []sitesync.Step) {
+func (s *Server) planFailover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sitesync.Step) (steps []sitesync.Step) {
 	after, byName, intents := map[string][]string{}, map[string]sitesync.Step{}, map[string]site.Intent{}
 	plans := map[string]guests.Plan{}
 	for _, step := range found {
@@ -171,13 +171,13 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 			continue
 		}
 		p.Start, step.Stopped = starts, !starts
-		if warnings, err := s.planTaken(r, q, &p); err != nil {
+		if warnings, err := s.adaptToSite(r, q, &p); err != nil {
 			step.Error = err.Error()
 		} else {
 			after[guest] = p.StartAfter
 			candidates = append(candidates, site.Candidate{Guest: guest, Time: step.Time, Nets: p.Spec.Nets, Stopped: step.Stopped})
 			warnings = slices.Concat(step.Warnings, warnings, s.planSettings(r.Context(), &p))
-			step.Job, step.Warnings, step.Begin = p.ID, warnings, func(ctx context.Context) error { return s.beginTaken(ctx, p) }
+			step.Job, step.Warnings, step.Begin = p.ID, warnings, func(ctx context.Context) error { return s.beginSiteRestore(ctx, p) }
 		}
 		byName[guest] = step
 	}
@@ -193,8 +193,8 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 // planCopy plans the restore of a site copy as a new guest.
 func (s *Server) planCopy(r *http.Request, q console.SiteTakeoverRequest, from diskjobs.Origin) (p guests.Plan, err error) {
 	if _, exists := s.d.Node().Guest(from.Guest); !exists {
-		order := diskjobs.Order{Kind: hostinfo.JobRestore, Guest: from.Guest, From: from, Start: true, Operator: q.Operator}
-		p, err = s.d.Guests().Restores.Plan(r.Context(), guests.RestoreOptions{Host: s.d.Name(), Connected: true, Order: order})
+		request := diskjobs.Request{Kind: hostinfo.JobRestore, Guest: from.Guest, From: from, Start: true, Operator: q.Operator}
+		p, err = s.d.Guests().Restores.Plan(r.Context(), guests.RestoreOptions{Host: s.d.Name(), Connected: true, Request: request})
 	}
 	if err == nil && p.Spec == nil {
 		err = errors.New("a guest with this name already exists here, and is left unchanged")
@@ -204,7 +204,7 @@ func (s *Server) planCopy(r *http.Request, q console.SiteTakeoverRequest, from d
 
 // adaptToSite adapts a guest of another site to this one. The copy's description is untrusted: it can't choose a local
 // bridge, or a file that a user could not name.
-func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, p *guests.Plan) (warnings []string, err error) {
+func (s *Server) adaptToSite(r *http.Request, q console.SiteTakeoverRequest, p *guests.Plan) (warnings []string, err error) {
 	for i, n := range p.Spec.Nets {
 		switch nic := &p.Spec.Nets[i]; {
 		case q.Bridges[n.Network()] != "":
@@ -243,7 +243,7 @@ func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *raftstate.Sp
 		if err != nil {
 			continue
 		}
-		if _, err := s.d.Reports().Of(r.Context(), m.Name, askTimeout); err != nil {
+		if _, err := s.d.Reports().Of(r.Context(), m.Name, reportTimeout); err != nil {
 			found = append(found, "it has no replica until "+m.Name+" is back")
 		}
 		if best == nil || len(found) < len(warnings) {
@@ -254,7 +254,7 @@ func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *raftstate.Sp
 }
 
 // beginSiteRestore starts a planned restore. It is called once the preceding guests' restores have ended.
-func (s *Server) beginTaken(ctx context.Context, p guests.Plan) error {
+func (s *Server) beginSiteRestore(ctx context.Context, p guests.Plan) error {
 	// A guest that was restored before may have taken an address since the plan was made.
 	if err := s.d.Guests().Register.CheckCreate(p.Guest, *p.Spec); err != nil {
 		return err
@@ -273,7 +273,7 @@ func (e *exposition) sites(all []site.Status) {
 			direction = "from"
 		}
 		for _, c := range t.Copies {
-			e.yes("pollux_site_copy_overdue", c.Overdue, t.Name, direction, c.Guest)
+			e.boolGauge("pollux_site_copy_overdue", c.Overdue, t.Name, direction, c.Guest)
 			if !c.Time.IsZero() {
 				e.gauge("pollux_site_copy_timestamp_seconds", float64(c.Time.Unix()), t.Name, direction, c.Guest)
 			}

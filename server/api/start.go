@@ -19,16 +19,16 @@ import (
 
 const (
 	// startPollInterval is how often the hosts are asked about a starting guest.
-	startLook = time.Second
+	startPollInterval = time.Second
 	// maxDownPolls is how many consecutive polls must find the guest down or blocked before a caller without its own
 	// timeout gets an error. This tolerates brief problems, such as a restart of a daemon or of the host's networking.
-	downLooks = 3
+	maxDownPolls = 3
 )
 
 // warnIfBlocked adds to a dry run what awaitRunning would find.
-func (c *call) warnIfHindered(host string) {
+func (c *call) warnIfBlocked(host string) {
 	if c.dryRun && !c.before.Runs() {
-		if why := c.hinders(c.ctx, c.before, host); why != "" {
+		if why := c.startBlocker(c.ctx, c.before, host); why != "" {
 			c.warn("the guest does not start until this is fixed: " + why)
 		}
 	}
@@ -36,19 +36,19 @@ func (c *call) warnIfHindered(host string) {
 
 // startBlocker returns what prevents a host from starting a guest, or "" if nothing is known. host is the operator's
 // choice, if any.
-func (s *Server) hinders(ctx context.Context, a raftstate.Assignment, host string) string {
+func (s *Server) startBlocker(ctx context.Context, a raftstate.Assignment, host string) string {
 	if why := s.d.Guests().Sites.Blocked(a); why != "" && host == "" {
 		return why
 	}
 	if host = cmp.Or(host, s.d.Guests().Control.Starter(a)); host == "" {
 		return ""
 	}
-	return s.d.Guests().Hosts.Hinders(ctx, a, host)
+	return s.d.Guests().Hosts.StartBlocker(ctx, a, host)
 }
 
 // awaitRunning waits after a start until both the guest's assignment and a process show it running. If the guest is
 // down, the error includes the remedy. host is the one that starts it; empty means the one with its current disk.
-func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string, runs func(raftstate.Assignment) bool) error {
+func (s *Server) awaitRunning(ctx context.Context, w console.Wait, name, host string, runs func(raftstate.Assignment) bool) error {
 	limit := startWait
 	if a, _ := s.d.Node().Guest(name); a.Suspended.Stands() {
 		limit = imageWait(a)
@@ -61,34 +61,34 @@ func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string,
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for down := 0; ; {
-		look, end := context.WithTimeout(ctx, startLook)
-		err := s.d.Guests().Control.Await(look, name, runs)
+		poll, end := context.WithTimeout(ctx, startPollInterval)
+		err := s.d.Guests().Control.Await(poll, name, runs)
 		end()
 		if err != nil && !errors.Is(err, errdefs.ErrTimeout) {
 			return err
 		}
 		if a, exists := s.d.Node().Guest(name); exists {
-			s.d.Reports().Around(ctx, a, askTimeout)
+			s.d.Reports().Around(ctx, a, reportTimeout)
 		}
 		a, gone := s.d.Node().Find(name)
 		if gone != nil {
 			return gone
 		}
-		h, hinders := s.d.Reports().Health(a), ""
+		h, blocker := s.d.Reports().Health(a), ""
 		if err != nil {
-			hinders = s.hinders(ctx, a, host)
+			blocker = s.startBlocker(ctx, a, host)
 		}
 		switch {
-		case health.IsDown(h.State), hinders != "":
+		case health.IsDown(h.State), blocker != "":
 			down++
 		case err == nil:
 			return nil
 		default:
 			down = 0
 		}
-		if ctx.Err() != nil || down >= downLooks && w.WaitSeconds == 0 {
-			if hinders != "" {
-				return console.Errorf(console.CodeTimeout, "the start is recorded, but can't proceed until this is fixed: %s", hinders)
+		if ctx.Err() != nil || down >= maxDownPolls && w.WaitSeconds == 0 {
+			if blocker != "" {
+				return console.Errorf(console.CodeTimeout, "the start is recorded, but can't proceed until this is fixed: %s", blocker)
 			}
 			if down > 0 {
 				return console.Errorf(console.CodeTimeout, "the start is recorded, but no host can run the guest: %s", h.Alarm(a))
@@ -98,7 +98,7 @@ func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string,
 		if err == nil {
 			select {
 			case <-ctx.Done():
-			case <-time.After(startLook):
+			case <-time.After(startPollInterval):
 			}
 		}
 	}
@@ -112,7 +112,7 @@ var StartGuest = declare(Declaration{
 }, func(c *call, q *console.StartRequest, g *console.Guest) (action, error) {
 	o := guests.StartOptions{Host: q.Host, Loss: q.AcceptLoss, HostsOff: q.HostsOff, Inconsistent: q.AcceptInconsistent, Operator: q.Operator, InTurn: inTurn(c.ctx)}
 	if o.Loss != "" {
-		if err := need(c.r, AcceptLoss.Roles[0], "accepting data loss"); err != nil {
+		if err := requireRole(c.r, AcceptLoss.Roles[0], "accepting data loss"); err != nil {
 			return nil, err
 		}
 		o.Host = cmp.Or(o.Host, c.d.Name())
@@ -130,22 +130,22 @@ var StartGuest = declare(Declaration{
 			return nil, err
 		}
 	}
-	c.warnIfHindered(o.Host)
+	c.warnIfBlocked(o.Host)
 	if o.Loss != "" {
-		if i := c.d.Reports().Around(c.ctx, c.before, askTimeout)[o.Host].Inconsistent[c.name]; i != nil {
+		if i := c.d.Reports().Around(c.ctx, c.before, reportTimeout)[o.Host].Inconsistent[c.name]; i != nil {
 			c.warn(i.Loss(o.Host))
 		}
 	}
 	c.warn(c.reserveAfter(c.r, c.name)...)
 	return func() error {
 		c.before, _ = c.d.Node().Guest(c.name)
-		if err := c.Control.Start(c.ctx, c.name, o); err != nil || !wanted(q.Wait) {
+		if err := c.Control.Start(c.ctx, c.name, o); err != nil || !wantsWait(q.Wait) {
 			return err
 		}
 		if c.before.Suspended.Stands() {
 			return c.resumed(g)
 		}
-		return c.comesUp(c.ctx, q.Wait, c.name, o.Host, func(a raftstate.Assignment) bool {
+		return c.awaitRunning(c.ctx, q.Wait, c.name, o.Host, func(a raftstate.Assignment) bool {
 			return a.Runs() && !a.IsGone(a.Primary) && (o.Loss == "" || a.Term > c.before.Term)
 		})
 	}, nil

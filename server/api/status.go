@@ -19,18 +19,18 @@ func (s *Server) guest(r *http.Request) (any, error) {
 	if _, err := s.d.Node().Find(r.PathValue("name")); err != nil {
 		return nil, err
 	}
-	if ofPage(r) {
-		return s.among(s.hosts(r), r.PathValue("name"))
+	if isFromPage(r) {
+		return s.guestFromReports(s.hosts(r), r.PathValue("name"))
 	}
-	return s.one(r.Context(), r.PathValue("name"))
+	return s.fetchGuest(r.Context(), r.PathValue("name"))
 }
 
-func (s *Server) one(ctx context.Context, name string) (*console.Guest, error) {
-	return s.among(s.d.Reports().About(ctx, name, askTimeout), name)
+func (s *Server) fetchGuest(ctx context.Context, name string) (*console.Guest, error) {
+	return s.guestFromReports(s.d.Reports().About(ctx, name, reportTimeout), name)
 }
 
 // guestFromReports builds a guest's status from the hosts' reports.
-func (s *Server) among(hosts map[string]peers.HostInfo, name string) (*console.Guest, error) {
+func (s *Server) guestFromReports(hosts map[string]peers.HostInfo, name string) (*console.Guest, error) {
 	a, err := s.d.Node().Find(name)
 	if err != nil {
 		return nil, err
@@ -94,8 +94,8 @@ func (s *Server) status(r *http.Request) (any, error) {
 	incidents, _ := s.incidentLog.Incidents(r.Context(), refreshed, incidentsBriefWait)
 	leading := leadingIncidents(incidents)
 	status.Incidents, status.MoreIncidents = leading.Incidents, leading.More
-	all := heard(r, v.Alarms)
-	status.Alarms, status.Headlines = sentences(all), sentences(alarms.Fold(all))
+	all := visibleAlarms(r, v.Alarms)
+	status.Alarms, status.Headlines = alarmLines(all), alarmLines(alarms.Fold(all))
 	if err := q.Select(&status); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ var MoveDisk = declare(Declaration{
 	if err := invalid(names.Storage(q.Storage)); err != nil {
 		return nil, err
 	}
-	return c.diskJob(out, guests.RestoreOptions{Order: diskjobs.Order{
+	return c.diskJob(out, guests.RestoreOptions{Request: diskjobs.Request{
 		Kind: hostinfo.JobMoveDisk, Guest: c.name, From: diskjobs.Origin{Guest: c.name}, Disk: q.Disk, Storage: q.Storage, Operator: q.Operator,
 	}})
 })

@@ -20,7 +20,7 @@ func (s *Server) support(r *http.Request) (any, error) {
 }
 
 // AsViewer returns a copy of a response without the texts that only operators may see.
-func AsViewer(answer any) any { return veil(reflect.ValueOf(answer)).Interface() }
+func AsViewer(answer any) any { return redact(reflect.ValueOf(answer)).Interface() }
 
 var CollectGuestData = declare(Declaration{
 	Name: support.GuestDataCall, Route: "POST /api/v1/guests/{name}/support", Summary: "Collect guest data for a support bundle",

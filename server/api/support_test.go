@@ -16,7 +16,7 @@ func TestBundlesWithholdTheNoteOfEveryOperation(t *testing.T) {
 	quoted := 0
 	for _, e := range declared {
 		for _, what := range append(slices.Collect(maps.Keys(e.operation.Aliases)), e.operation.Name) {
-			text := eventtext.Order(audit.Event{Kind: audit.Operator, Detail: map[string]any{"what": what, "note": "a SECRET"}})
+			text := eventtext.Operation(audit.Event{Kind: audit.Operator, Detail: map[string]any{"what": what, "note": "a SECRET"}})
 			quoted += strings.Count(text, "SECRET")
 			if got := support.Scrub(text); strings.Contains(got, "SECRET") {
 				t.Errorf(`%s: write "with the note {note}" in %q`, what, got)

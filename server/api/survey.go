@@ -28,9 +28,9 @@ var MeasureLink = declare(Declaration{
 	Audit: logged("measure", "measured", "the link to {name}", 0),
 }, func(c *call, q *console.LinkRequest, out *console.LinkGauge) (action, error) {
 	return func() (err error) {
-		*out, err = c.d.Preflight().Gauge(c.ctx, c.name, q.Link)
+		*out, err = c.d.Preflight().MeasureLink(c.ctx, c.name, q.Link)
 		return err
-	}, cmp.Or(c.d.Preflight().CheckGauge(c.name, q.Link), c.checkMember())
+	}, cmp.Or(c.d.Preflight().CheckLink(c.name, q.Link), c.checkMember())
 })
 
 func (c *call) checkMember() error {

@@ -36,21 +36,21 @@ var SuspendGuest = declare(Declaration{
 		c.warn("the guest is mirrored: only " + before.Primary.Host + " saves its memory, and can resume it")
 	}
 	return func() error {
-		if err := c.Control.Suspend(c.ctx, c.name, q.Operator); err != nil || !wanted(q.Wait) {
+		if err := c.Control.Suspend(c.ctx, c.name, q.Operator); err != nil || !wantsWait(q.Wait) {
 			return err
 		}
-		return c.comesToRest(c.ctx, q.Wait, before)
+		return c.awaitSuspended(c.ctx, q.Wait, before)
 	}, err
 })
 
 // awaitSuspended waits until all reachable hosts have saved a guest's memory. If the guest is not suspended, the error
 // describes its state.
-func (s *Server) comesToRest(ctx context.Context, w console.Wait, before raftstate.Assignment) error {
+func (s *Server) awaitSuspended(ctx context.Context, w console.Wait, before raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(seconds(w.WaitSeconds), imageWait(before)))
 	defer cancel()
 	for {
-		look, end := context.WithTimeout(ctx, startLook)
-		err := s.d.Guests().Control.Await(look, before.Guest, func(a raftstate.Assignment) bool {
+		poll, end := context.WithTimeout(ctx, startPollInterval)
+		err := s.d.Guests().Control.Await(poll, before.Guest, func(a raftstate.Assignment) bool {
 			return a.PrimaryTerm != before.PrimaryTerm || !a.Runs() && len(a.Suspended.Writing) == 0
 		})
 		end()
@@ -58,7 +58,7 @@ func (s *Server) comesToRest(ctx context.Context, w console.Wait, before raftsta
 			return err
 		}
 		settled := err == nil
-		g, err := s.one(ctx, before.Guest)
+		g, err := s.fetchGuest(ctx, before.Guest)
 		switch {
 		case err != nil:
 			return err
@@ -81,9 +81,9 @@ var ResumeGuest = declare(Declaration{
 		return nil, err
 	}
 	c.conflict.Host = cmp.Or(q.Host, c.Control.Starter(c.before))
-	c.warnIfHindered(q.Host)
+	c.warnIfBlocked(q.Host)
 	return func() error {
-		if err := c.Control.Resume(c.ctx, c.name, q.Host, q.Operator); err != nil || !wanted(q.Wait) {
+		if err := c.Control.Resume(c.ctx, c.name, q.Host, q.Operator); err != nil || !wantsWait(q.Wait) {
 			return err
 		}
 		return c.resumed(g)
@@ -94,7 +94,7 @@ var ResumeGuest = declare(Declaration{
 func (c *call) resumed(g *console.Guest) error {
 	before := c.before
 	lost := before.Suspended.Lost
-	err := c.comesUp(c.ctx, c.wait, c.name, "", func(a raftstate.Assignment) bool {
+	err := c.awaitRunning(c.ctx, c.wait, c.name, "", func(a raftstate.Assignment) bool {
 		if a.Suspended.Term == before.Term {
 			lost = a.Suspended.Lost
 		}

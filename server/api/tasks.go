@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	tasksShown, tasksMax = 50, 10000
+	defaultTasks, maxTasks = 50, 10000
 	// pageRecordsMaxAge is how long open pages share the same records.
-	pageRecords = time.Second / 2
+	pageRecordsMaxAge = time.Second / 2
 )
 
 // allTasks returns the tasks, and warnings about what is missing.
 func (s *Server) allTasks(r *http.Request) ([]console.Task, []string, error) {
 	age := time.Duration(0)
-	if r.Context().Value(lookingKey{}) == true {
-		age = pageRecords
+	if r.Context().Value(pageViewKey{}) == true {
+		age = pageRecordsMaxAge
 	}
 	records, missing, err := s.journal.Records(r.Context(), age)
 	if err != nil {
@@ -37,11 +37,11 @@ func (s *Server) allTasks(r *http.Request) ([]console.Task, []string, error) {
 }
 
 func (s *Server) tasks(r *http.Request) (any, error) {
-	q, limit := r.URL.Query(), tasksShown
+	q, limit := r.URL.Query(), defaultTasks
 	if text := q.Get("limit"); text != "" {
 		var err error
-		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > tasksMax {
-			return nil, console.Errorf(console.CodeInvalid, "limit %q: a number from 1 to %d", textfmt.Short(text, nameBytes), tasksMax)
+		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > maxTasks {
+			return nil, console.Errorf(console.CodeInvalid, "limit %q: a number from 1 to %d", textfmt.Short(text, nameBytes), maxTasks)
 		}
 	}
 	all, missing, err := s.allTasks(r)
@@ -72,10 +72,10 @@ var StopTask = declare(Declaration{
 	case t.Stop == nil:
 		return nil, console.Errorf(console.CodeRefused, "the task to %s can't be stopped: %s", t.Text, t.Unstoppable)
 	case t.Stop.Role == auth.Administrator:
-		err = need(c.r, auth.Administrator, "stopping this task")
+		err = requireRole(c.r, auth.Administrator, "stopping this task")
 	}
 	if err != nil || t.Lane == tasks.Steps || t.Lane == tasks.Replace || t.Lane == tasks.Import || t.Lane == tasks.Upload || t.Lane == tasks.Move {
-		return func() error { return c.d.StopOrder(c.ctx, cmp.Or(t.Runner, t.Member), t.ID, c.operator) }, err
+		return func() error { return c.d.StopTask(c.ctx, cmp.Or(t.Runner, t.Member), t.ID, c.operator) }, err
 	}
 	// All other work is cancelled by an operation of its own.
 	move, moving := c.Places.Moving(t.Guest)

@@ -14,5 +14,5 @@ var RunTrial = declare(Declaration{
 	if err := c.Trials.Check(q.Name, spec); err != nil {
 		return nil, err
 	}
-	return func() error { return c.Trials.Keep(c.ctx, q.Name, spec, q.Operator) }, c.chooseCPU(&spec)
+	return func() error { return c.Trials.Run(c.ctx, q.Name, spec, q.Operator) }, c.chooseCPU(&spec)
 })

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-const usualOverlap = 7 * 24 * time.Hour
+const defaultOverlap = 7 * 24 * time.Hour
 
 func asUser(u auth.User, now time.Time) console.User {
 	o := console.User{Name: u.Name, Role: u.Role, Created: time.Unix(u.CreatedUnix, 0).UTC()}
@@ -78,9 +78,9 @@ var RenewUser = declare(Declaration{
 	if q.Never && !q.Expires.IsZero() {
 		return nil, console.Errorf(console.CodeInvalid, "a token can't both have an expiry date and never expire")
 	}
-	overlap := usualOverlap
+	overlap := defaultOverlap
 	if q.OverlapSeconds != 0 {
-		overlap = time.Duration(min(max(q.OverlapSeconds, 0), 2*users.OverlapMax.Seconds()) * float64(time.Second))
+		overlap = time.Duration(min(max(q.OverlapSeconds, 0), 2*users.MaxOverlap.Seconds()) * float64(time.Second))
 	}
 	was, err := c.d.Users().Find(c.name)
 	if err != nil {
@@ -109,7 +109,7 @@ var RemoveUser = declare(Declaration{
 
 // maySeeAlarm reports whether the caller may see an alarm. Token expiry alarms are for the token's owner, and for roles
 // that may list users.
-func mayHear(r *http.Request, a alarms.Alarm) bool {
+func maySeeAlarm(r *http.Request, a alarms.Alarm) bool {
 	caller, isUser := r.Context().Value(callerKey{}).(auth.User)
-	return !isUser || a.Code != alarms.TokenEnds && a.Code != alarms.TokenEnded || caller.Name == a.Subject || slices.Contains(overseers, caller.Role)
+	return !isUser || a.Code != alarms.TokenExpiring && a.Code != alarms.TokenExpired || caller.Name == a.Subject || slices.Contains(overseers, caller.Role)
 }

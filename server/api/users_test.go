@@ -21,7 +21,7 @@ func TestAlarmsBeforeATokenEnds(t *testing.T) {
 	}
 	root := new(http.Request).WithContext(t.Context())
 	as := func(name string, role auth.Role) *http.Request {
-		return root.WithContext(shown{user: auth.User{Name: name, Role: role}}.in(t.Context()))
+		return root.WithContext(credential{user: auth.User{Name: name, Role: role}}.attach(t.Context()))
 	}
 	for caller, want := range map[*http.Request]string{
 		root:                            "late soon hurried",
@@ -36,7 +36,7 @@ func TestAlarmsBeforeATokenEnds(t *testing.T) {
 		as("hurriedly", auth.Viewer):    "",
 		as("brief", auth.Administrator): "late soon hurried",
 	} {
-		got := sentences(heard(caller, found("token-", clusterview.ClusterView{Users: users, Now: now})))
+		got := alarmLines(visibleAlarms(caller, found("token-", clusterview.ClusterView{Users: users, Now: now})))
 		if len(got) != len(strings.Fields(want)) {
 			t.Errorf("%v gets %q", caller.Context().Value(callerKey{}), got)
 		}

@@ -20,7 +20,7 @@ type view struct {
 }
 
 // viewCache holds the last shared view, because converting it is costly with thousands of guests.
-type shared struct {
+type viewCache struct {
 	mu   sync.Mutex
 	last view
 }
@@ -34,7 +34,7 @@ func (s *Server) now(ctx context.Context) (view, error) {
 	s.shared.mu.Lock()
 	defer s.shared.mu.Unlock()
 	if s.shared.last.View != v {
-		s.shared.last = s.told(v)
+		s.shared.last = s.newView(v)
 	}
 	return s.shared.last, nil
 }
@@ -45,30 +45,30 @@ func (s *Server) Changes() <-chan struct{} { return s.overview.Changes() }
 // viewFor returns the view for a response to r. Open pages, which make several requests every second, and conditional
 // requests share a cached view. Other callers get a fresh one, because they may just have changed something.
 func (s *Server) viewFor(r *http.Request) (view, error) {
-	if ofPage(r) || r.Header.Get(ifNoneMatch) != "" {
+	if isFromPage(r) || r.Header.Get(ifNoneMatch) != "" {
 		return s.now(r.Context())
 	}
-	return s.told(s.overview.Look(s.hosts(r))), nil
+	return s.newView(s.overview.BuildView(s.hosts(r))), nil
 }
 
 // isFromPage reports whether a user's request was made in-process, by Ask.
-func ofPage(r *http.Request) bool {
-	_, inside := r.Context().Value(insideKey{}).(auth.User)
+func isFromPage(r *http.Request) bool {
+	_, inside := r.Context().Value(inProcessKey{}).(auth.User)
 	return inside
 }
 
 // hosts queries all members. A page does not wait for unresponsive ones, because it refreshes soon.
 func (s *Server) hosts(r *http.Request) map[string]peers.HostInfo {
-	if ofPage(r) {
-		return s.d.Reports().Soon(r.Context())
+	if isFromPage(r) {
+		return s.d.Reports().AllQuick(r.Context())
 	}
-	return s.d.Reports().All(r.Context(), askTimeout)
+	return s.d.Reports().All(r.Context(), reportTimeout)
 }
 
 // newView adds the API form to a view.
-func (s *Server) told(v *overview.View) view {
+func (s *Server) newView(v *overview.View) view {
 	status := s.asStatus(v.ClusterView)
-	status.Alarms, status.Troubles = sentences(v.Alarms), sentences(alarmrules.Hosts(v.Hosts))
+	status.Alarms, status.Troubles = alarmLines(v.Alarms), alarmLines(alarmrules.Hosts(v.Hosts))
 	status.Sentence, status.AtRisk = v.Readiness.Sentence, v.Readiness.AtRisk
 	if f := v.Forecast; f != nil {
 		status.Forecast = &console.Forecast{Sentence: f.Sentence, Enough: f.Enough, Buy: f.Buy}

@@ -47,10 +47,10 @@ func BenchmarkLook(b *testing.B) {
 			h.Processes = append(h.Processes, health.Process{ProcessID: p.ProcessID, Status: p.Status})
 			f.Hosts[p.Host] = h
 		}
-		return health.Judge(f)
+		return health.Evaluate(f)
 	}
 	for b.Loop() {
-		told := clusterview.Sort(hosts)
+		told := clusterview.IndexReports(hosts)
 		p := clusterview.ClusterView{Hosts: hosts, Quorum: clusterview.Quorum{Voters: 3, Tolerates: 1, Healthy: true}}
 		for _, a := range all {
 			g := told.Guest(a, health.Health{})
@@ -59,7 +59,7 @@ func BenchmarkLook(b *testing.B) {
 		}
 		found := alarmrules.Find(&p)
 		alarms.Sort(found)
-		if len(asGuests(p.Guests)) != 1000 || len(sentences(found)) < 500 {
+		if len(asGuests(p.Guests)) != 1000 || len(alarmLines(found)) < 500 {
 			b.Fatalf("%d alarms", len(found))
 		}
 		if r := p.Readiness(found); len(r.Guests) != 1000 {
@@ -70,8 +70,8 @@ func BenchmarkLook(b *testing.B) {
 
 // Pages share a view, which stays as it is: each of their users reads in it what he may know.
 func TestPagesShareAView(t *testing.T) {
-	ended := alarms.New(alarms.Alarm{Code: alarms.TokenEnded, Subject: "joe", Text: "the token of user joe expired", Remedy: "renew it"})
-	text := sentences([]alarms.Alarm{ended})
+	ended := alarms.New(alarms.Alarm{Code: alarms.TokenExpired, Subject: "joe", Text: "the token of user joe expired", Remedy: "renew it"})
+	text := alarmLines([]alarms.Alarm{ended})
 	v := &overview.View{Alarms: []alarms.Alarm{ended}, Readiness: readiness.Cluster{Sentence: "All is well."}}
 	s := &Server{guard: newGuard(nil, func(string, map[string]any) {}), latest: func(context.Context) (*overview.View, error) { return v, nil }}
 	s.incidentLog = fixedIncidents{}

@@ -29,30 +29,30 @@ func visible(r *http.Request, answer any) any {
 	if answer == nil || seesAll(r) {
 		return answer
 	}
-	return veil(reflect.ValueOf(answer)).Interface()
+	return redact(reflect.ValueOf(answer)).Interface()
 }
 
 // redact returns v with its tagged fields hidden, copying only the parts that can contain one.
-func veil(v reflect.Value) reflect.Value {
-	if !hides(v.Type()) || v.IsZero() {
+func redact(v reflect.Value) reflect.Value {
+	if !hasHiddenField(v.Type()) || v.IsZero() {
 		return v
 	}
 	c := reflect.New(v.Type()).Elem()
 	switch v.Kind() {
 	case reflect.Pointer:
 		c.Set(reflect.New(v.Type().Elem()))
-		c.Elem().Set(veil(v.Elem()))
+		c.Elem().Set(redact(v.Elem()))
 	case reflect.Slice, reflect.Array:
 		if v.Kind() == reflect.Slice {
 			c.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
 		}
 		for i := range v.Len() {
-			c.Index(i).Set(veil(v.Index(i)))
+			c.Index(i).Set(redact(v.Index(i)))
 		}
 	case reflect.Map:
 		c.Set(reflect.MakeMapWithSize(v.Type(), v.Len()))
 		for k, e := range v.Seq2() {
-			c.SetMapIndex(k, veil(e))
+			c.SetMapIndex(k, redact(e))
 		}
 	case reflect.Struct:
 		c.Set(v)
@@ -63,7 +63,7 @@ func veil(v reflect.Value) reflect.Value {
 			case f.Tag.Get(seeTag) != "":
 				c.Field(i).SetString(hidden)
 			default:
-				c.Field(i).Set(veil(v.Field(i)))
+				c.Field(i).Set(redact(v.Field(i)))
 			}
 		}
 	}
@@ -71,15 +71,15 @@ func veil(v reflect.Value) reflect.Value {
 }
 
 // hiddenTypes caches the results of hasHiddenField.
-var hiding sync.Map
+var hiddenTypes sync.Map
 
 // hasHiddenField reports whether values of a type may hold a tagged field.
-func hides(t reflect.Type) bool {
-	if known, ok := hiding.Load(t); ok {
+func hasHiddenField(t reflect.Type) bool {
+	if known, ok := hiddenTypes.Load(t); ok {
 		return known.(bool)
 	}
 	found := searchHidden(t, map[reflect.Type]bool{})
-	hiding.Store(t, found)
+	hiddenTypes.Store(t, found)
 	return found
 }
 

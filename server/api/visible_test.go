@@ -288,7 +288,7 @@ func TestWhatUsersSee(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, role := range e.allow {
-			r := new(http.Request).WithContext(shown{user: auth.User{Name: "x", Role: role}}.in(t.Context()))
+			r := new(http.Request).WithContext(credential{user: auth.User{Name: "x", Role: role}}.attach(t.Context()))
 			b, err := json.Marshal(visible(r, answer.Interface()))
 			if err != nil {
 				t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 // their user loses access. An operation that has started is completed, because its user was allowed to start it.
 
 // minRecheckInterval is the minimum time between rechecks, because a user can create and end many sessions.
-const watchersRest = 200 * time.Millisecond
+const minRecheckInterval = 200 * time.Millisecond
 
 // watchers tracks the GET requests in progress.
 type watchers struct {
@@ -22,43 +22,43 @@ type watchers struct {
 }
 
 type watcher struct {
-	shown string // token or session
+	token string // token or session
 	role  auth.Role
 	end   context.CancelFunc
 }
 
 // add makes a GET request end when its user's credential or role changes.
-func (w *watchers) add(r *http.Request, who shown) (_ *http.Request, leave func()) {
+func (w *watchers) add(r *http.Request, who credential) (_ *http.Request, leave func()) {
 	if r.Method != http.MethodGet {
 		return r, func() {}
 	}
 	ctx, end := context.WithCancel(r.Context())
-	me := &watcher{who.text, who.user.Role, end}
+	entry := &watcher{who.text, who.user.Role, end}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all == nil {
 		w.all = map[*watcher]struct{}{}
 	}
-	w.all[me] = struct{}{}
+	w.all[entry] = struct{}{}
 	return r.WithContext(ctx), func() {
 		end()
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.all, me)
+		delete(w.all, entry)
 	}
 }
 
 // recheck cancels the requests whose credential no longer has its role. roleOf returns a credential's current role, or
 // "".
-func (w *watchers) look(may func(shown string) auth.Role) {
+func (w *watchers) recheck(roleOf func(shown string) auth.Role) {
 	by := map[string][]*watcher{}
 	w.mu.Lock()
 	for one := range w.all {
-		by[one.shown] = append(by[one.shown], one)
+		by[one.token] = append(by[one.token], one)
 	}
 	w.mu.Unlock()
 	for shown, all := range by {
-		role := may(shown)
+		role := roleOf(shown)
 		for _, one := range all {
 			if one.role != role {
 				one.end()
@@ -69,7 +69,7 @@ func (w *watchers) look(may func(shown string) auth.Role) {
 
 // role returns the role of a token or session, or "" if it is invalid.
 func (g *guard) role(shown string) auth.Role {
-	_, u, err := g.known(shown)
+	_, u, err := g.authenticate(shown)
 	if err != nil {
 		return ""
 	}
@@ -79,10 +79,10 @@ func (g *guard) role(shown string) auth.Role {
 // endWatchers rechecks whenever permissions are reduced, until the server is closed.
 func (g *guard) endWatchers(ended <-chan struct{}) {
 	for {
-		change := g.fewer()
-		g.watchers.look(g.role)
+		change := g.permissionsReduced()
+		g.watchers.recheck(g.role)
 		select {
-		case <-time.After(watchersRest):
+		case <-time.After(minRecheckInterval):
 		case <-ended:
 			return
 		}

@@ -41,9 +41,9 @@ var CancelMaintenance = declare(Declaration{
 	Roles: staff,
 	Audit: logged("cancel", "cancelled", "the maintenance of {name}", 0),
 }, func(c *call, q *console.CallOffMaintenanceRequest, out *console.PlannedMaintenance) (action, error) {
-	w, err := c.d.Members().CheckCallOff(c.name)
+	w, err := c.d.Members().CheckCancelWindow(c.name)
 	if err == nil {
 		out.Host, out.Window = c.name, *w
 	}
-	return func() error { return c.d.Members().CallOff(c.ctx, c.name, q.Operator) }, err
+	return func() error { return c.d.Members().CancelWindow(c.ctx, c.name, q.Operator) }, err
 })

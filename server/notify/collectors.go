@@ -37,7 +37,7 @@ type forwarders struct {
 }
 
 // forward sends this member's events to the collectors, and shares any lag with the other members.
-func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.WaitGroup) {
+func (d *Notifier) forward(ctx context.Context, collectors []Entry, wg *sync.WaitGroup) {
 	cs := &d.forwarders
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -61,7 +61,7 @@ func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.
 			c = &forwarder{notifier: d, name: e.Name}
 			cs.all[e.Name] = c
 		}
-		p, doc := c.now(), d.Member+" "+e.Name
+		p, doc := c.snapshot(), d.Member+" "+e.Name
 		lag := d.lagOf(p)
 		switch _, shared := wanted[doc]; {
 		case lag != nil && !shared:
@@ -77,23 +77,23 @@ func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.
 			}
 			d.Note(detail)
 		}
-		c.step(ctx, e, under)
+		c.step(ctx, e, wg)
 	}
 	if len(wanted) > 0 && !cs.sharing {
 		cs.sharing = true
-		under.Go(func() { d.shareLags(ctx, wanted) })
+		wg.Go(func() { d.shareLags(ctx, wanted) })
 	}
 }
 
 func (d *Notifier) lagOf(p Progress) *Lag {
-	if p.Since.IsZero() || time.Since(p.Since) < d.Patience {
+	if p.Since.IsZero() || time.Since(p.Since) < d.LagTimeout {
 		return nil
 	}
 	return &Lag{d.Member, p.Since.UTC(), textfmt.Short(cmp.Or(p.Error, "it accepts them too slowly"), 1000)}
 }
 
 func (d *Notifier) shareLags(ctx context.Context, wanted map[string]*Lag) {
-	ctx, cancel := context.WithTimeout(ctx, shareTime)
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	for name, lag := range wanted {
 		var body any
@@ -115,7 +115,7 @@ func (d *Notifier) Progress() map[string]Progress {
 	defer d.forwarders.mu.Unlock()
 	all := map[string]Progress{}
 	for name, c := range d.forwarders.all {
-		all[name] = c.now()
+		all[name] = c.snapshot()
 	}
 	return all
 }

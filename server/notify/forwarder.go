@@ -22,11 +22,11 @@ import (
 )
 
 // maxBatch is how many events are sent at once, and so how many may be duplicated after a failure.
-const batchMax = 200
+const maxBatch = 200
 
 // cursor is a collector's position in this member's event log. The log itself is the queue, so nothing is dropped
 // however long delivery takes.
-type place struct {
+type cursor struct {
 	// For is a digest of the collector's format and destination. If it changes, forwarding starts over.
 	For     string    `json:"for"`
 	Began   time.Time `json:"began"`
@@ -58,14 +58,14 @@ type forwarder struct {
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when no round is running
 
-	at place // owned by the running round
+	at cursor // owned by the running round
 
 	mu       sync.Mutex
 	progress Progress
 }
 
 // step starts a round unless one is running. It cancels the round of a collector whose settings have changed.
-func (c *forwarder) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
+func (c *forwarder) step(ctx context.Context, e Entry, wg *sync.WaitGroup) {
 	if c.done != nil {
 		if c.version != e.version {
 			c.cancel()
@@ -79,14 +79,14 @@ func (c *forwarder) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	c.version, c.cancel, c.done = e.version, cancel, done
-	under.Go(func() {
+	wg.Go(func() {
 		defer close(done)
 		defer cancel()
 		err := c.round(ctx, e.Receiver)
 		if ctx.Err() != nil {
 			return
 		}
-		c.change(func(p *Progress) {
+		c.update(func(p *Progress) {
 			if p.Tried, p.Error = time.Now(), ""; err == nil {
 				p.Waiting, p.Since = 0, time.Time{}
 				return
@@ -98,13 +98,13 @@ func (c *forwarder) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
 	})
 }
 
-func (c *forwarder) change(f func(*Progress)) {
+func (c *forwarder) update(f func(*Progress)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.progress)
 }
 
-func (c *forwarder) now() Progress {
+func (c *forwarder) snapshot() Progress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.progress
@@ -116,8 +116,8 @@ func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 		c.load()
 	}
 	if c.at.For != destination(&r) {
-		c.change(func(p *Progress) { *p = Progress{} })
-		c.move(place{For: destination(&r), Began: time.Now()})
+		c.update(func(p *Progress) { *p = Progress{} })
+		c.advance(cursor{For: destination(&r), Began: time.Now()})
 	}
 	head, err := c.head(ctx)
 	if err != nil {
@@ -130,7 +130,7 @@ func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 		}
 		next := c.at
 		if next.Through, next.Hash = through, ""; len(events) > 0 {
-			c.waits(head-events[0].Seq+1, events[0].Time)
+			c.setBacklog(head-events[0].Seq+1, events[0].Time)
 			var arrived int
 			if arrived, err = c.notifier.SendEvents(ctx, r, events); arrived == 0 {
 				return err
@@ -138,12 +138,12 @@ func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 			if last := events[arrived-1]; err != nil || last.Seq == through {
 				next.Through, next.Hash = last.Seq, last.Hash
 			}
-			c.change(func(p *Progress) { p.Waiting, p.Since, p.Last = head-next.Through, time.Time{}, time.Now() })
+			c.update(func(p *Progress) { p.Waiting, p.Since, p.Last = head-next.Through, time.Time{}, time.Now() })
 			if err != nil && arrived < len(events) {
-				c.waits(head-next.Through, events[arrived].Time)
+				c.setBacklog(head-next.Through, events[arrived].Time)
 			}
 		}
-		if c.move(next); err != nil {
+		if c.advance(next); err != nil {
 			return err
 		}
 	}
@@ -152,14 +152,14 @@ func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 
 // setBacklog records the number of undelivered events and the time of the oldest. The time is clamped to when the
 // collector was added, whatever the event's clock said.
-func (c *forwarder) waits(n uint64, oldest time.Time) {
+func (c *forwarder) setBacklog(n uint64, oldest time.Time) {
 	if oldest.Before(c.at.Began) {
 		oldest = c.at.Began
 	}
 	if now := time.Now(); oldest.After(now) {
 		oldest = now
 	}
-	c.change(func(p *Progress) {
+	c.update(func(p *Progress) {
 		if p.Waiting = n; p.Since.IsZero() {
 			p.Since = oldest
 		}
@@ -183,7 +183,7 @@ func (c *forwarder) head(ctx context.Context) (uint64, error) {
 	}
 	if head < c.at.Through || hash != "" && c.at.Hash != "" && hash != c.at.Hash {
 		c.notifier.Log.Warn("the event log was replaced, and is sent to a collector from its beginning", zap.String("receiver", c.name))
-		c.move(place{For: c.at.For, Began: time.Now()})
+		c.advance(cursor{For: c.at.For, Began: time.Now()})
 	}
 	return head, nil
 }
@@ -202,7 +202,7 @@ func (c *forwarder) read(ctx context.Context, r *alert.Receiver, head uint64) (e
 		if json.Unmarshal(line, &e.Event) != nil {
 			continue
 		}
-		if events = append(events, e); len(events) == batchMax {
+		if events = append(events, e); len(events) == maxBatch {
 			return events, e.Seq, nil
 		}
 	}
@@ -215,12 +215,12 @@ func (c *forwarder) path() string { return filepath.Join(c.notifier.Dir, c.name+
 func (c *forwarder) load() {
 	b, err := os.ReadFile(c.path())
 	if err != nil || json.Unmarshal(b, &c.at) != nil {
-		c.at = place{}
+		c.at = cursor{}
 	}
 }
 
 // advance sets and saves the cursor. If saving fails, events are sent again after the next restart.
-func (c *forwarder) move(to place) {
+func (c *forwarder) advance(to cursor) {
 	c.at = to
 	b, err := json.Marshal(to)
 	if err == nil {

@@ -54,7 +54,7 @@ func (p *post) add(r alert.Receiver) {
 // start starts the member's daemon.
 func (p *post) start() {
 	d := p.notifier("a")
-	d.Events, d.Dir, d.Patience = audit.OpenHistory(p.log()), filepath.Join(p.dir, "collectors"), 5*time.Minute
+	d.Events, d.Dir, d.LagTimeout = audit.OpenHistory(p.log()), filepath.Join(p.dir, "collectors"), 5*time.Minute
 	d.SendEvents = func(_ context.Context, _ alert.Receiver, events []eventformat.Event) (int, error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -122,13 +122,13 @@ func (p *post) alarmed(want bool) {
 func TestNoEventIsLostWhileACollectorIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t)
-		p.gets(lookEvery, 1, 3)
+		p.gets(pollInterval, 1, 3)
 		posts := p.posts
 		p.take(0)
-		p.write(batchMax + 7)
+		p.write(maxBatch + 7)
 		p.gets(4*time.Minute, 0, 0)
 		p.alarmed(false)
-		if n := p.a.Progress()["siem"].Waiting; n != batchMax+7 {
+		if n := p.a.Progress()["siem"].Waiting; n != maxBatch+7 {
 			t.Errorf("%d events wait", n)
 		}
 		p.stop() // neither the place nor the time that has passed goes with the daemon
@@ -141,7 +141,7 @@ func TestNoEventIsLostWhileACollectorIsAway(t *testing.T) {
 		p.gets(time.Minute, 4, 5)
 		p.alarmed(true)
 		p.take(-1)
-		p.gets(3*lookEvery, 6, batchMax+10)
+		p.gets(3*pollInterval, 6, maxBatch+10)
 		p.alarmed(false)
 		p.gets(time.Minute, 0, 0)
 		if p.stop(); p.posts != posts+2 {
@@ -153,7 +153,7 @@ func TestNoEventIsLostWhileACollectorIsAway(t *testing.T) {
 func TestWhatACollectorGetsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPost(t)
-		p.gets(lookEvery, 1, 3)
+		p.gets(pollInterval, 1, 3)
 		backup, err := os.ReadFile(p.log())
 		if err != nil {
 			t.Fatal(err)
@@ -164,11 +164,11 @@ func TestWhatACollectorGetsAgain(t *testing.T) {
 		p.add(changed)
 		changed.Since = time.Now()
 		p.write(2)
-		p.gets(2*lookEvery, 4, 5)
+		p.gets(2*pollInterval, 4, 5)
 		p.add(changed)
-		p.gets(2*lookEvery, 4, 5)
+		p.gets(2*pollInterval, 4, 5)
 		p.add(siem)
-		p.gets(2*lookEvery, 1, 5)
+		p.gets(2*pollInterval, 1, 5)
 
 		// The machine is restored from a backup. Its log is shorter, or has other lines under numbers that were sent.
 		for _, more := range []uint64{0, 0, 1} {
@@ -178,7 +178,7 @@ func TestWhatACollectorGetsAgain(t *testing.T) {
 			}
 			p.write(1 + int(more))
 			p.start()
-			p.gets(lookEvery, 1, 4+more)
+			p.gets(pollInterval, 1, 4+more)
 		}
 
 		p.stop()
@@ -186,7 +186,7 @@ func TestWhatACollectorGetsAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.start()
-		p.gets(lookEvery, 1, 5)
+		p.gets(pollInterval, 1, 5)
 
 		// One that is removed leaves no alarm.
 		p.take(0)
@@ -196,7 +196,7 @@ func TestWhatACollectorGetsAgain(t *testing.T) {
 		if err := p.a.Remove(t.Context(), "siem", "ada"); err != nil {
 			t.Fatal(err)
 		}
-		p.gets(2*lookEvery, 0, 0)
+		p.gets(2*pollInterval, 0, 0)
 		p.add(siem)
 		p.alarmed(false)
 	})

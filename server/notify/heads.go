@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	headsEvery = 24 * time.Hour
-	headsRetry = 5 * time.Minute
+	headsInterval = 24 * time.Hour
+	headsRetry    = 5 * time.Minute
 )
 
 // Heads gives access to the heads of the sealed logs that this member holds. Unlike alarms, every member sends them, so
@@ -27,7 +27,7 @@ type Heads struct {
 }
 
 // headsDelivery is the state of sending heads to one receiver.
-type errand struct {
+type headsDelivery struct {
 	version     uint64
 	sent, tried time.Time
 	failed      bool
@@ -35,26 +35,26 @@ type errand struct {
 
 // RunHeads sends the heads once a day to the receivers that want them, until ctx is done.
 func (d *Notifier) RunHeads(ctx context.Context, h Heads) {
-	errands := map[string]*errand{}
-	for throttle.Sleep(ctx, lookEvery) {
-		errands = d.sendHeads(ctx, h, errands, time.Now())
+	deliveries := map[string]*headsDelivery{}
+	for throttle.Sleep(ctx, pollInterval) {
+		deliveries = d.sendHeads(ctx, h, deliveries, time.Now())
 	}
 }
 
-func (d *Notifier) sendHeads(ctx context.Context, h Heads, before map[string]*errand, now time.Time) map[string]*errand {
-	errands := map[string]*errand{}
+func (d *Notifier) sendHeads(ctx context.Context, h Heads, before map[string]*headsDelivery, now time.Time) map[string]*headsDelivery {
+	deliveries := map[string]*headsDelivery{}
 	for _, r := range d.Receivers() {
 		if !r.Heads {
 			continue
 		}
 		e := before[r.Name]
 		if e == nil {
-			e = &errand{version: r.version, sent: h.Last(ctx, r.Name)}
+			e = &headsDelivery{version: r.version, sent: h.Last(ctx, r.Name)}
 		} else if e.version != r.version {
-			e = &errand{version: r.version}
+			e = &headsDelivery{version: r.version}
 		}
-		errands[r.Name] = e
-		if now.Sub(e.sent).Abs() < headsEvery || now.Sub(e.tried) < headsRetry { // Abs: a clock that was ahead must not suppress them
+		deliveries[r.Name] = e
+		if now.Sub(e.sent).Abs() < headsInterval || now.Sub(e.tried) < headsRetry { // Abs: a clock that was ahead must not suppress them
 			continue
 		}
 		all := h.All()
@@ -75,9 +75,9 @@ func (d *Notifier) sendHeads(ctx context.Context, h Heads, before map[string]*er
 		h.Failing(r.Name, err)
 	}
 	for name := range before {
-		if errands[name] == nil {
+		if deliveries[name] == nil {
 			h.Failing(name, nil)
 		}
 	}
-	return errands
+	return deliveries
 }

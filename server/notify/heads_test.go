@@ -32,7 +32,7 @@ func TestHeadsLeaveOnceADay(t *testing.T) {
 		Note:    func(_ string, err error) { h.arrived = append(h.arrived, fmt.Sprint("noted ", err)) },
 		Failing: func(_ string, err error) { failing = err },
 	}
-	var errands map[string]*errand
+	var errands map[string]*headsDelivery
 	after := func(passed time.Duration, want ...string) {
 		t.Helper()
 		now = now.Add(passed)

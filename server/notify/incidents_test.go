@@ -44,7 +44,7 @@ func withReceiver(t *testing.T, change func(*alert.Receiver), test func(t *testi
 func asWebhook(r *alert.Receiver) {
 	*r = alert.Receiver{}
 	r.Name, r.Kind, r.URL = "r", alert.Webhook, "https://hooks.example"
-	r.Complete()
+	r.SetDefaults()
 }
 
 // The sender fails with the host, and the next one before the end. Each time the incident and its alarms are one message.

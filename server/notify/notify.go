@@ -22,18 +22,18 @@ import (
 )
 
 const (
-	lookEvery = 5 * time.Second
+	pollInterval = 5 * time.Second
 	// A record is shared at most once per shareInterval, which is less than the time after which another member sends
 	// the same message.
-	shareEvery = time.Minute
-	shareTime  = 10 * time.Second
+	shareInterval = time.Minute
+	shareTimeout  = 10 * time.Second
 )
 
 // Run polls the alarms and notifies receivers until ctx is done. getAlarms returns all active alarms.
-func (d *Notifier) Run(ctx context.Context, look func(context.Context) ([]alarms.Alarm, error)) {
-	var under sync.WaitGroup
-	defer under.Wait()
-	for throttle.Sleep(ctx, lookEvery) {
+func (d *Notifier) Run(ctx context.Context, getAlarms func(context.Context) ([]alarms.Alarm, error)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for throttle.Sleep(ctx, pollInterval) {
 		var receivers, collectors []Entry
 		for _, e := range d.Receivers() {
 			if e.Kind == alert.Collector {
@@ -42,53 +42,53 @@ func (d *Notifier) Run(ctx context.Context, look func(context.Context) ([]alarms
 				receivers = append(receivers, e)
 			}
 		}
-		d.forward(ctx, collectors, &under)
+		d.forward(ctx, collectors, &wg)
 		if len(receivers) == 0 {
-			d.watch, d.clerks = alertpolicy.Watch{}, map[string]*sender{}
+			d.watch, d.senders = alertpolicy.Watch{}, map[string]*sender{}
 			continue
 		}
-		all, err := look(ctx)
+		all, err := getAlarms(ctx)
 		if err != nil {
 			d.Log.Debug("inspect the alarms", zap.Error(err))
 			continue
 		}
 		now := time.Now()
-		d.watch.Look(now, all)
+		d.watch.Observe(now, all)
 		if d.Incidents != nil {
-			d.watch.LookIncidents(now, d.Incidents(ctx))
+			d.watch.ObserveIncidents(now, d.Incidents(ctx))
 		}
-		clerks := map[string]*sender{}
+		senders := map[string]*sender{}
 		for _, e := range receivers {
-			c := d.clerks[e.Name]
+			c := d.senders[e.Name]
 			if c == nil || c.version != e.version {
 				c = &sender{notifier: d, receiver: e.Receiver, version: e.version}
 			}
-			clerks[e.Name] = c
-			c.step(ctx, now, &under)
+			senders[e.Name] = c
+			c.step(ctx, now, &wg)
 		}
-		d.clerks = clerks
+		d.senders = senders
 	}
 }
 
 // candidates returns the members that take turns sending to a receiver.
-func (d *Notifier) line(r alertpolicy.Record) []string {
+func (d *Notifier) candidates(r alertpolicy.Record) []string {
 	if d.Overseers == nil {
 		return d.Alive()
 	}
-	return alertpolicy.Line(d.Alive(), d.Overseers(), r)
+	return alertpolicy.Candidates(d.Alive(), d.Overseers(), r)
 }
 
 // onDuty reports whether this member is a candidate for the receiver. Only candidates evaluate the alarms, because that
 // queries all members.
 func (d *Notifier) onDuty(e Entry) bool {
-	if c := d.clerks[e.Name]; c != nil {
+	if c := d.senders[e.Name]; c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.sending || c.changed { // it has results that are not shared yet
 			return true
 		}
 	}
-	return slices.Contains(d.line(readRecord(d.DocumentStore.Document(recordKind, e.Name), e.version)), d.Member)
+	return slices.Contains(d.candidates(readRecord(d.DocumentStore.Document(recordKind, e.Name), e.version)), d.Member)
 }
 
 // sender handles one receiver on this member.
@@ -99,32 +99,32 @@ type sender struct {
 
 	mu sync.Mutex // guards the fields below
 	// known is the record in the document store, and mine is known plus this member's later changes.
-	known, mine alertpolicy.Record
-	posted      alertpolicy.Record // the record shared last
-	seen        uint64             // version of the document that known is from
-	changed     bool               // mine has unshared changes
-	sending     bool
-	sharing     bool
-	shared      time.Time            // the last attempt to share
-	due         map[string]time.Time // when each pending item became due
-	beat        time.Time
+	known, mine   alertpolicy.Record
+	posted        alertpolicy.Record // the record shared last
+	seen          uint64             // version of the document that known is from
+	changed       bool               // mine has unshared changes
+	sending       bool
+	sharing       bool
+	shared        time.Time            // the last attempt to share
+	due           map[string]time.Time // when each pending item became due
+	lastHeartbeat time.Time
 }
 
-func (c *sender) step(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+func (c *sender) step(ctx context.Context, now time.Time, wg *sync.WaitGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	doc := c.notifier.DocumentStore.Document(recordKind, c.receiver.Name)
-	c.learn(doc)
+	c.mergeShared(doc)
 	if !c.sending {
-		c.tell(ctx, now, under)
+		c.sendDue(ctx, now, wg)
 	}
-	if c.changed && !c.sharing && now.Sub(c.shared) >= shareEvery {
-		c.share(ctx, now, doc, under)
+	if c.changed && !c.sharing && now.Sub(c.shared) >= shareInterval {
+		c.share(ctx, now, doc, wg)
 	}
 }
 
 // mergeShared merges the changes of other members into mine. The caller holds mu.
-func (c *sender) learn(doc docstore.Document) {
+func (c *sender) mergeShared(doc docstore.Document) {
 	if doc.Version == c.seen && c.mine.For == c.version {
 		return
 	}
@@ -148,17 +148,17 @@ func (c *sender) learn(doc docstore.Document) {
 }
 
 // sendDue sends the pending message if it is this member's turn. The caller holds mu.
-func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+func (c *sender) sendDue(ctx context.Context, now time.Time, wg *sync.WaitGroup) {
 	d, next, to := c.notifier, c.mine, c.receiver
 	var message alertpolicy.Message
 	var again []int // addresses to retry; nil: the message is for all
 	if c.receiver.Kind == alert.Heartbeat {
-		if now.Sub(c.beat) < c.receiver.Every() {
+		if now.Sub(c.lastHeartbeat) < c.receiver.Every() {
 			return
 		}
 	} else {
-		if message, next = d.watch.Decide(now, c.wishes(now), c.mine); message.Empty() {
-			if again, message = d.watch.Again(now, c.wishes(now), c.mine); again != nil {
+		if message, next = d.watch.Decide(now, c.subscription(now), c.mine); message.Empty() {
+			if again, message = d.watch.Retry(now, c.subscription(now), c.mine); again != nil {
 				to.To = addresses(c.receiver.To, again)
 			}
 		}
@@ -167,17 +167,17 @@ func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup)
 			return
 		}
 	}
-	wait := alertpolicy.Turn(d.Member, d.line(c.mine), d.Leader(), c.mine, now)
+	wait := alertpolicy.SendDelay(d.Member, d.candidates(c.mine), d.Leader(), c.mine, now)
 	if wait == alertpolicy.Never {
 		c.due = nil // all members are backing off; turns restart afterwards
 		return
 	}
-	if c.waits(now, message) < wait || wait > 0 && c.receiver.Kind == alert.Heartbeat { // other members' heartbeats are not visible
+	if c.pendingFor(now, message) < wait || wait > 0 && c.receiver.Kind == alert.Heartbeat { // other members' heartbeats are not visible
 		return
 	}
 	c.sending = true
 	seen, before := c.seen, c.mine
-	under.Go(func() {
+	wg.Go(func() {
 		letter := d.letter(message, false)
 		err := d.Send(ctx, to, letter)
 		if ctx.Err() != nil {
@@ -187,19 +187,19 @@ func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup)
 		defer c.mu.Unlock()
 		c.sending, c.due = false, nil
 		if again != nil {
-			next = before.Caught(again, message, letter.At.Unix(), misses(err, again))
+			next = before.Retried(again, message, letter.At.Unix(), misses(err, again))
 		} else if c.receiver.Kind == alert.Email {
-			next = next.Missed(message, letter.At.Unix(), misses(err, places(c.receiver.To)))
+			next = next.Missed(message, letter.At.Unix(), misses(err, indexes(c.receiver.To)))
 		}
 		if c.seen != seen { // another member has sent something meanwhile
 			next = alertpolicy.Merge(c.mine, before, next)
 		}
-		c.done(letter, next, err, again != nil)
+		c.recordResult(letter, next, err, again != nil)
 	})
 }
 
 // indexes returns all indexes of a list.
-func places(all []string) []int {
+func indexes(all []string) []int {
 	numbers := make([]int, len(all))
 	for i := range all {
 		numbers[i] = i
@@ -208,8 +208,8 @@ func places(all []string) []int {
 }
 
 // addresses returns the elements of all at the given indexes.
-func addresses(all []string, places []int) (some []string) {
-	for _, i := range places {
+func addresses(all []string, indexes []int) (some []string) {
+	for _, i := range indexes {
 		if i < len(all) {
 			some = append(some, all[i])
 		}
@@ -219,14 +219,14 @@ func addresses(all []string, places []int) (some []string) {
 
 // misses returns the addresses that a letter did not reach, by their index in the receiver's list. indexes are those
 // that it was sent to.
-func misses(err error, places []int) (all []alertpolicy.Miss) {
+func misses(err error, indexes []int) (all []alertpolicy.Miss) {
 	some, reached := deliver.Missed(err)
 	for _, m := range some {
 		// If the server accepted other addresses, the untried ones are retried next. Otherwise all of them back off.
-		all = append(all, alertpolicy.Miss{Address: places[m.Place], Tried: m.Tried || !reached, Refused: m.Refused, Text: m.Text})
+		all = append(all, alertpolicy.Miss{Address: indexes[m.Index], Tried: m.Tried || !reached, Refused: m.Refused, Text: m.Text})
 	}
 	if len(some) == 0 && !reached {
-		for _, i := range places {
+		for _, i := range indexes {
 			all = append(all, alertpolicy.Miss{Address: i, Tried: true, Text: err.Error()})
 		}
 	}
@@ -235,7 +235,7 @@ func misses(err error, places []int) (all []alertpolicy.Miss) {
 
 // pendingFor returns the longest time that an item of m has been due. m no longer includes what other members have
 // sent. The caller holds mu.
-func (c *sender) waits(now time.Time, m alertpolicy.Message) (longest time.Duration) {
+func (c *sender) pendingFor(now time.Time, m alertpolicy.Message) (longest time.Duration) {
 	due := map[string]time.Time{}
 	since := func(what string) {
 		at, known := c.due[what]
@@ -257,7 +257,7 @@ func (c *sender) waits(now time.Time, m alertpolicy.Message) (longest time.Durat
 	return longest
 }
 
-func (c *sender) wishes(now time.Time) alertpolicy.Subscription {
+func (c *sender) subscription(now time.Time) alertpolicy.Subscription {
 	hours, err := c.receiver.Schedule()
 	return alertpolicy.Subscription{
 		Wants: func(a *alarms.Alarm) bool {
@@ -278,13 +278,13 @@ func (c *sender) wishes(now time.Time) alertpolicy.Subscription {
 
 // recordResult records the outcome of a delivery. again is true for a retry to addresses that missed an earlier
 // message. The caller holds mu.
-func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
+func (c *sender) recordResult(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
 	d, at := c.notifier, l.At.Unix()
 	detail := map[string]any{"receiver": c.receiver.Name, "kind": string(c.receiver.Kind)}
 	_, wasFailing := c.mine.Failures[d.Member]
 	_, arrived := deliver.Missed(err)
 	if arrived && c.receiver.Kind == alert.Heartbeat {
-		c.beat = l.At
+		c.lastHeartbeat = l.At
 		if c.mine.By == d.Member && !wasFailing {
 			return // unchanged; individual heartbeats are not recorded
 		}
@@ -317,23 +317,23 @@ func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, agai
 }
 
 // maxLoggedIDs is how many alarm IDs of each list an event names.
-const idsMax = 20
+const maxLoggedIDs = 20
 
 func ids(all []alarms.Alarm) []string {
 	var out []string
-	for _, a := range all[:min(len(all), idsMax)] {
+	for _, a := range all[:min(len(all), maxLoggedIDs)] {
 		out = append(out, a.ID)
 	}
 	return out
 }
 
 // share posts this member's record to the document store. The caller holds mu.
-func (c *sender) share(ctx context.Context, now time.Time, doc docstore.Document, under *sync.WaitGroup) {
+func (c *sender) share(ctx context.Context, now time.Time, doc docstore.Document, wg *sync.WaitGroup) {
 	c.sharing, c.shared = true, now
 	mine := c.mine
 	c.posted = mine
-	under.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, shareTime)
+	wg.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 		defer cancel()
 		err := c.notifier.DocumentStore.Post(ctx, doc, mine, "")
 		c.mu.Lock()

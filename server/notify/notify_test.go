@@ -114,9 +114,9 @@ func (h *hall) notifier(member string) *Notifier {
 			}
 			return alive
 		},
-		Leader:    func() string { return "w" },
-		Incidents: h.allIncidents,
-		Order:     func(context.Context, string, string, map[string]any) error { return nil },
+		Leader:       func() string { return "w" },
+		Incidents:    h.allIncidents,
+		LogOperation: func(context.Context, string, string, map[string]any) error { return nil },
 		Note: func(detail map[string]any) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -188,7 +188,7 @@ func (h *hall) set(f func()) {
 func (h *hall) raise(ids ...string) {
 	h.set(func() {
 		for _, id := range ids {
-			h.alarms[id] = alarms.Alarm{ID: id, Severity: alarms.Act, Text: id}
+			h.alarms[id] = alarms.Alarm{ID: id, Severity: alarms.Critical, Text: id}
 		}
 	})
 }
@@ -209,7 +209,7 @@ func (h *hall) got() (got []string) {
 
 func receiver(name string) alert.Receiver {
 	r := alert.Receiver{Settings: alert.Settings{Name: name, Kind: alert.Email, Server: "mail.example", To: []string{"ann@hospital.example"}, RemindSeconds: -1}}
-	r.Complete()
+	r.SetDefaults()
 	return r
 }
 
@@ -317,7 +317,7 @@ func TestNobodyReachesIt(t *testing.T) {
 		}
 		h.set(func() { h.lame["a"], h.lame["b"], h.lame["w"] = true, true, true })
 		h.raise("x")
-		time.Sleep(6*time.Hour + lookEvery/2) // between two ticks, so that no notifier sends during the next steps
+		time.Sleep(6*time.Hour + pollInterval/2) // between two ticks, so that no notifier sends during the next steps
 		if got := d.Alarms(); len(got) != 1 || got[0].Subject != "night" || !strings.Contains(got[0].Detail, "no route") {
 			t.Errorf("the alarms are %+v", got)
 		}
@@ -352,7 +352,7 @@ func TestProgramsAndTheBoard(t *testing.T) {
 		h := openHall()
 		h.begin(t)
 		r := alert.Receiver{Settings: alert.Settings{Name: "siem", Kind: alert.Syslog, Server: "log.example"}}
-		r.Complete()
+		r.SetDefaults()
 		beat := alert.Receiver{Settings: alert.Settings{Name: "beat", Kind: alert.Heartbeat}, Secrets: alert.Secrets{URL: "https://beat.example/x"}}
 		if err := errors.Join(h.notifier("a").Add(t.Context(), r, false, "op"), h.notifier("a").Add(t.Context(), beat, false, "op")); err != nil {
 			t.Fatal(err)
@@ -414,9 +414,9 @@ func TestReceiversChange(t *testing.T) {
 // Each part may be as long as it is, and all together have no room in the document store. That is said before the order is noted.
 func TestAReceiverThatIsTooLong(t *testing.T) {
 	r := alert.Receiver{Settings: alert.Settings{Name: "chat", Kind: alert.Webhook, Format: alert.Template, Template: `{"text":"` + strings.Repeat("<", 4000) + `"}`}, Secrets: alert.Secrets{URL: "https://chat.example/x"}}
-	r.Complete()
+	r.SetDefaults()
 	d := openHall().notifier("a")
-	d.Order = func(context.Context, string, string, map[string]any) error {
+	d.LogOperation = func(context.Context, string, string, map[string]any) error {
 		t.Error("it was ordered")
 		return nil
 	}

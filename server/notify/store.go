@@ -36,7 +36,7 @@ const (
 )
 
 // maxReceivers limits the receivers of a cluster.
-const receiversMax = 50
+const maxReceivers = 50
 
 // DocumentStore is the replicated document store, as consensus.Node implements it.
 type DocumentStore interface {
@@ -65,9 +65,9 @@ type Deps struct {
 	Incidents func(context.Context) []incident.Incident
 	// LogOperation writes an operator's operation to the event log before it is carried out. Note logs the notifier's
 	// own actions.
-	Order func(ctx context.Context, operator, what string, detail map[string]any) error
-	Note  func(detail map[string]any)
-	Log   *zap.Logger
+	LogOperation func(ctx context.Context, operator, what string, detail map[string]any) error
+	Note         func(detail map[string]any)
+	Log          *zap.Logger
 	// Send defaults to deliver.Send.
 	Send func(context.Context, alert.Receiver, deliver.Letter) error
 
@@ -75,7 +75,7 @@ type Deps struct {
 	Events *audit.History
 	Dir    string
 	// LagTimeout is how long an event may wait for a collector before an alarm is raised.
-	Patience time.Duration
+	LagTimeout time.Duration
 	// SendEvents defaults to deliver.Events.
 	SendEvents func(context.Context, alert.Receiver, []eventformat.Event) (arrived int, err error)
 }
@@ -83,8 +83,8 @@ type Deps struct {
 // Notifier sends alerts to receivers.
 type Notifier struct {
 	Deps
-	watch  alertpolicy.Watch
-	clerks map[string]*sender
+	watch   alertpolicy.Watch
+	senders map[string]*sender
 
 	forwarders forwarders
 }
@@ -97,7 +97,7 @@ func New(p Deps) *Notifier {
 	if p.SendEvents == nil {
 		p.SendEvents = deliver.Events
 	}
-	return &Notifier{Deps: p, clerks: map[string]*sender{}, forwarders: forwarders{all: map[string]*forwarder{}, lagging: map[string]bool{}}}
+	return &Notifier{Deps: p, senders: map[string]*sender{}, forwarders: forwarders{all: map[string]*forwarder{}, lagging: map[string]bool{}}}
 }
 
 // Entry is a receiver with its delivery record.
@@ -157,15 +157,15 @@ func (d *Notifier) CheckAdd(r alert.Receiver, replace bool) error {
 	if err != nil {
 		return err
 	}
-	there := d.DocumentStore.Document(ReceiverKind, r.Name).Version != 0
+	exists := d.DocumentStore.Document(ReceiverKind, r.Name).Version != 0
 	switch {
 	case len(body) > docstore.BodyMax:
 		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
 			errdefs.ErrRefused, len(body), docstore.BodyMax)
-	case there && !replace:
+	case exists && !replace:
 		return errdefs.At("name", fmt.Errorf("%w: receiver %q already exists; --replace changes it", errdefs.ErrRefused, r.Name))
-	case !there && len(d.DocumentStore.Documents(ReceiverKind)) >= receiversMax:
-		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", errdefs.ErrRefused, receiversMax)
+	case !exists && len(d.DocumentStore.Documents(ReceiverKind)) >= maxReceivers:
+		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", errdefs.ErrRefused, maxReceivers)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (d *Notifier) Add(ctx context.Context, r alert.Receiver, replace bool, oper
 		return err
 	}
 	doc := d.DocumentStore.Document(ReceiverKind, r.Name)
-	if err := d.Order(ctx, operator, "add a receiver of alerts", map[string]any{"name": r.Name, "kind": string(r.Kind), "replaces": doc.Version != 0}); err != nil {
+	if err := d.LogOperation(ctx, operator, "add a receiver of alerts", map[string]any{"name": r.Name, "kind": string(r.Kind), "replaces": doc.Version != 0}); err != nil {
 		return err
 	}
 	return d.DocumentStore.Post(ctx, doc, r, operator)
@@ -185,7 +185,7 @@ func (d *Notifier) Add(ctx context.Context, r alert.Receiver, replace bool, oper
 // Remove deletes a receiver.
 func (d *Notifier) Remove(ctx context.Context, name, operator string) error {
 	doc := d.DocumentStore.Document(ReceiverKind, name)
-	if err := d.Order(ctx, operator, "remove a receiver of alerts", map[string]any{"name": name}); err != nil {
+	if err := d.LogOperation(ctx, operator, "remove a receiver of alerts", map[string]any{"name": name}); err != nil {
 		return err
 	}
 	if err := d.DocumentStore.Post(ctx, doc, nil, operator); err != nil {
@@ -205,7 +205,7 @@ func (d *Notifier) Test(ctx context.Context, e Entry) error {
 	since, _ := e.Record.Failing()
 	if (err == nil || deliver.IsPartly(err)) && (since != 0 || len(e.Record.Late) > 0) {
 		// Make the other members retry at once, and clear the alarm.
-		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(recordKind, e.Name), e.Record.Mended(time.Now().Unix()), ""); err != nil {
+		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(recordKind, e.Name), e.Record.Recovered(time.Now().Unix()), ""); err != nil {
 			d.Log.Info("share that a receiver can be reached", zap.String("receiver", e.Name), zap.Error(err))
 		}
 	}

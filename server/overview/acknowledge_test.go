@@ -17,21 +17,21 @@ import (
 func TestAnAcknowledgementOfWhatCouldWait(t *testing.T) {
 	alarm := alarms.New(alarms.Alarm{Code: alarms.GuestNotProtected, Guest: "ehr"})
 	document := func(severity alarms.Severity) []docstore.Document {
-		b, err := json.Marshal(acknowledged{Acknowledgement: alarms.Acknowledgement{By: "ann"}, Severity: severity})
+		b, err := json.Marshal(ackDocument{Acknowledgement: alarms.Acknowledgement{By: "ann"}, Severity: severity})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return []docstore.Document{{Kind: acknowledgements, Name: alarm.ID, Body: b}}
+		return []docstore.Document{{Kind: ackKind, Name: alarm.ID, Body: b}}
 	}
 	for _, c := range []struct {
 		then, now alarms.Severity
 		holds     bool
 	}{
-		{alarms.Careful, alarms.Careful, true}, {alarms.Careful, alarms.Act, false}, {alarms.Act, alarms.Act, true},
-		{alarms.Act, alarms.Careful, true}, {"", alarms.Act, true},
+		{alarms.Warning, alarms.Warning, true}, {alarms.Warning, alarms.Critical, false}, {alarms.Critical, alarms.Critical, true},
+		{alarms.Critical, alarms.Warning, true}, {"", alarms.Critical, true},
 	} {
 		alarm.Severity = c.now
-		if got := match([]alarms.Alarm{alarm}, document(c.then))[0].Acknowledged; (got != nil) != c.holds {
+		if got := applyAcks([]alarms.Alarm{alarm}, document(c.then))[0].Acknowledged; (got != nil) != c.holds {
 			t.Errorf("acknowledged as %q, now %q: %+v", c.then, c.now, got)
 		}
 	}
@@ -45,10 +45,10 @@ func TestGuestsWithoutASecondHost(t *testing.T) {
 	}
 	alone := func(a *raftstate.Assignment) []alarms.Alarm {
 		all := alarmrules.Find(&clusterview.ClusterView{Guests: []clusterview.Guest{{Assignment: *a}}})
-		return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestAlone })
+		return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestSingleHost })
 	}
 	all := alone(guest("a"))
-	if len(all) != 1 || all[0].Code != alarms.GuestAlone || all[0].Severity != alarms.Careful || !strings.Contains(all[0].Line(), "`pollux guest hosts lab a,NEW`") {
+	if len(all) != 1 || all[0].Code != alarms.GuestSingleHost || all[0].Severity != alarms.Warning || !strings.Contains(all[0].Line(), "`pollux guest hosts lab a,NEW`") {
 		t.Fatalf("%+v", all)
 	}
 	stopped := guest("b")
@@ -62,7 +62,7 @@ func TestGuestsWithoutASecondHost(t *testing.T) {
 		guests []*raftstate.Assignment
 		kept   bool
 	}{"stopped": {[]*raftstate.Assignment{stopped}, true}, "with two hosts": {[]*raftstate.Assignment{guest("a", "b")}, false}, "deleted": {nil, false}} {
-		over := withoutAlone([]string{"other", all[0].ID}, slices.Values(c.guests))
+		over := exceptSingleHost([]string{"other", all[0].ID}, slices.Values(c.guests))
 		if over[0] != "other" || (len(over) == 1) != c.kept {
 			t.Errorf("%s: %v are over", name, over)
 		}

@@ -13,7 +13,7 @@ import (
 // sendHeads sends the heads of the sealed logs to external receivers until ctx is done.
 func (o *Overview) sendHeads(ctx context.Context) {
 	n := o.d.Cosigner()
-	o.desk.RunHeads(ctx, notify.Heads{
+	o.notifier.RunHeads(ctx, notify.Heads{
 		All: n.Cosigned,
 		Last: func(ctx context.Context, receiver string) (at time.Time) {
 			recent := audit.Filter{Kinds: []audit.Kind{audit.LogSeal}, Since: time.Now().Add(-24 * time.Hour)}

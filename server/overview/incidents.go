@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxIncidentRecords limits incidents to this many of the newest events.
-	incidentRecordsMax = 20_000
+	maxIncidentRecords = 20_000
 	// incidentTimeout is how long a member may take before its sealed copy is read instead.
 	incidentTimeout = 5 * time.Second
 )
@@ -31,7 +31,7 @@ type incidentCache struct {
 }
 
 func newIncidentCache(h *history.History) *incidentCache {
-	q := history.Query{Selection: history.Selection{Kinds: incident.Kinds, Incidents: true}, Newest: incidentRecordsMax, Patience: incidentTimeout}
+	q := history.Query{Selection: history.Selection{Kinds: incident.Kinds, Incidents: true}, Newest: maxIncidentRecords, Timeout: incidentTimeout}
 	return &incidentCache{journal: newJournal(h, q, 0, "records", incident.Read), warnings: []string{"the event logs have not been read yet"}}
 }
 
@@ -66,7 +66,7 @@ func (c *incidentCache) read(ctx context.Context) {
 		}
 		if err != nil {
 			warnings = []string{"incidents may be missing: " + err.Error()}
-		} else if len(records) == incidentRecordsMax {
+		} else if len(records) == maxIncidentRecords {
 			warnings = append(warnings, "incidents before "+records[0].At().Format(time.DateOnly)+" are listed only by `pollux report --archive`")
 		}
 		c.mu.Lock()
@@ -79,11 +79,11 @@ func (c *incidentCache) read(ctx context.Context) {
 
 // Incidents waits up to timeout for a refresh. It returns the incidents, newest first, and warnings about what may be
 // missing.
-func (o *Overview) Incidents(ctx context.Context, refreshed <-chan struct{}, patience time.Duration) ([]incident.Incident, []string) {
+func (o *Overview) Incidents(ctx context.Context, refreshed <-chan struct{}, timeout time.Duration) ([]incident.Incident, []string) {
 	select {
 	case <-refreshed:
 	case <-ctx.Done():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 	c := o.incidents
 	c.mu.Lock()
@@ -95,16 +95,16 @@ func (o *Overview) Incidents(ctx context.Context, refreshed <-chan struct{}, pat
 	return incident.Update(all, o.present, o.downOn), warnings
 }
 
-func (o *Overview) present(guest string) incident.Present {
+func (o *Overview) present(guest string) incident.GuestState {
 	a, exists := o.d.Node().Guest(guest)
 	if !exists {
-		return incident.Present{}
+		return incident.GuestState{}
 	}
 	h := o.d.Reports().Health(a)
 	cutOff := slices.ContainsFunc(h.Reasons, func(r health.Reason) bool {
-		return r.Code == health.NetworkLost || r.Code == health.CardSilent || r.Code == health.VLANMissing
+		return r.Code == health.NetworkLost || r.Code == health.NICSilent || r.Code == health.VLANMissing
 	})
-	return incident.Present{Assignment: a, Crashed: a.Halted == raftstate.HaltCrash || h.Crash != nil, ReplicaCutOff: cutOff}
+	return incident.GuestState{Assignment: a, Crashed: a.Halted == raftstate.HaltCrash || h.Crash != nil, ReplicaCutOff: cutOff}
 }
 
 // downOn returns the guests that ran on a host without a replica, and are down.

@@ -21,29 +21,29 @@ type Journal[R dated] struct {
 	noun    string        // names the records in warnings
 	decode  func(audit.Event) (R, bool)
 	history *history.History
-	turn    chan struct{} // a mutex whose wait can be cancelled
+	lock    chan struct{} // a mutex whose wait can be cancelled
 
 	records []R               // sorted by time; copy on write
 	through map[string]uint64 // by log
 	missing []string
 	version int // counts the reads that found something
-	asked   time.Time
+	readAt  time.Time
 }
 
 func newJournal[R dated](h *history.History, q history.Query, period time.Duration, noun string, decode func(audit.Event) (R, bool)) *Journal[R] {
-	return &Journal[R]{query: q, period: period, noun: noun, decode: decode, history: h, turn: make(chan struct{}, 1), through: map[string]uint64{}}
+	return &Journal[R]{query: q, period: period, noun: noun, decode: decode, history: h, lock: make(chan struct{}, 1), through: map[string]uint64{}}
 }
 
 // Records returns the records, refreshed if they are older than age, and warnings about missing logs.
 func (j *Journal[R]) Records(ctx context.Context, age time.Duration) (records []R, missing []string, err error) {
 	wanted := time.Now().Add(-age)
 	select {
-	case j.turn <- struct{}{}:
-		defer func() { <-j.turn }()
+	case j.lock <- struct{}{}:
+		defer func() { <-j.lock }()
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	}
-	if j.asked.Before(wanted) {
+	if j.readAt.Before(wanted) {
 		err = j.read(ctx)
 	}
 	return j.records, j.missing, err
@@ -58,11 +58,11 @@ func (j *Journal[R]) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var news []R
+	var added []R
 	whole := logs.Each(ctx, func(line []byte) bool {
 		if e, err := audit.ParseLine(line); err == nil {
 			if r, is := j.decode(e); is {
-				news = append(news, r)
+				added = append(added, r)
 			}
 		}
 		return true
@@ -70,7 +70,7 @@ func (j *Journal[R]) read(ctx context.Context) error {
 	if !whole {
 		return ctx.Err()
 	}
-	j.asked, j.missing = now, nil
+	j.readAt, j.missing = now, nil
 	for _, l := range logs.End().Logs {
 		if l.Through > 0 {
 			j.through[l.Name] = l.Through
@@ -79,9 +79,9 @@ func (j *Journal[R]) read(ctx context.Context) error {
 			j.missing = append(j.missing, fmt.Sprintf("recent %s on %s may be missing: %s", j.noun, l.Name, l.Missing))
 		}
 	}
-	if len(news) > 0 {
+	if len(added) > 0 {
 		j.version++
-		j.records = slices.Concat(j.records, news)
+		j.records = slices.Concat(j.records, added)
 		slices.SortStableFunc(j.records, func(a, b R) int { return a.At().Compare(b.At()) })
 	}
 	old, _ := slices.BinarySearchFunc(j.records, q.Since, func(r R, t time.Time) int { return r.At().Compare(t) })

@@ -30,21 +30,21 @@ type View struct {
 
 const (
 	// viewMaxAge is how long a view is reused while nothing changes.
-	viewEvery = time.Second
+	viewMaxAge = time.Second
 	// minViewInterval is the minimum time between views while guests or members change.
-	changedEvery = 200 * time.Millisecond
+	minViewInterval = 200 * time.Millisecond
 )
 
 // Overview builds views of the cluster and sends alerts.
 type Overview struct {
 	d         *daemon.Daemon
 	log       *zap.Logger
-	desk      *notify.Notifier
+	notifier  *notify.Notifier
 	incidents *incidentCache
 
-	making sync.Mutex // held while a shared view is built
-	last   *View
-	next   <-chan struct{} // closed once something has changed since the last view was started
+	buildMu sync.Mutex // held while a shared view is built
+	last    *View
+	next    <-chan struct{} // closed once something has changed since the last view was started
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -55,15 +55,15 @@ type Overview struct {
 func New(d *daemon.Daemon, log *zap.Logger, pages func() []string) *Overview {
 	o := &Overview{d: d, log: log, incidents: newIncidentCache(d.History())}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
-	o.desk = o.newDesk(pages)
+	o.notifier = o.newNotifier(pages)
 	return o
 }
 
 // Start polls the alarms and notifies receivers in the background, until Close.
-func (o *Overview) Begin() {
+func (o *Overview) Start() {
 	ctx := o.ctx
-	o.wg.Go(func() { o.tellReceivers(ctx) })
-	o.wg.Go(func() { o.tend(ctx) })
+	o.wg.Go(func() { o.runNotifier(ctx) })
+	o.wg.Go(func() { o.pollAlarms(ctx) })
 	o.wg.Go(func() { o.sendHeads(ctx) })
 }
 
@@ -74,26 +74,26 @@ func (o *Overview) Close() {
 }
 
 // Notifier returns the notifier, which manages the alert receivers.
-func (o *Overview) Desk() *notify.Notifier { return o.desk }
+func (o *Overview) Notifier() *notify.Notifier { return o.notifier }
 
 // Now returns a view that is at most a second old.
 func (o *Overview) Now(ctx context.Context) (*View, error) {
-	o.making.Lock()
-	defer o.making.Unlock()
+	o.buildMu.Lock()
+	defer o.buildMu.Unlock()
 	if v := o.last; v != nil {
 		select {
 		case <-o.next:
-			if !throttle.Sleep(ctx, changedEvery-time.Since(v.Now)) {
+			if !throttle.Sleep(ctx, minViewInterval-time.Since(v.Now)) {
 				return nil, ctx.Err()
 			}
 		default:
-			if time.Since(v.Now) < viewEvery {
+			if time.Since(v.Now) < viewMaxAge {
 				return v, nil
 			}
 		}
 	}
 	next := o.Changes()
-	v := o.Look(o.d.Reports().Soon(ctx))
+	v := o.BuildView(o.d.Reports().AllQuick(ctx))
 	if err := ctx.Err(); err != nil {
 		return nil, err // the view may lack members that had no time to respond
 	}
@@ -105,22 +105,22 @@ func (o *Overview) Now(ctx context.Context) (*View, error) {
 func (o *Overview) Changes() <-chan struct{} { return o.d.Reports().Changes() }
 
 // BuildView builds a view from the members' reports.
-func (o *Overview) Look(hosts map[string]peers.HostInfo) *View {
+func (o *Overview) BuildView(hosts map[string]peers.HostInfo) *View {
 	p := o.d.ClusterView(hosts)
-	all := alarmrules.Find(p, o.desk.Alarms()...)
-	o.date(all, hosts)
+	all := alarmrules.Find(p, o.notifier.Alarms()...)
+	o.setAlarmTimes(all, hosts)
 	alarms.Sort(all)
 	all = o.Acknowledged(all)
 	return &View{p, all, p.Readiness(all)}
 }
 
 // setAlarmTimes sets when each alarm began, from this member's records and those of other members whose clocks agree.
-func (o *Overview) date(all []alarms.Alarm, hosts map[string]peers.HostInfo) {
-	var told []map[string]int64
+func (o *Overview) setAlarmTimes(all []alarms.Alarm, hosts map[string]peers.HostInfo) {
+	var reported []map[string]int64
 	for name, h := range hosts {
-		if name != o.d.Name() && h.Ahead.Abs() <= alarmrules.ClockSkew {
-			told = append(told, h.AlarmsSince)
+		if name != o.d.Name() && h.ClockOffset.Abs() <= alarmrules.ClockSkew {
+			reported = append(reported, h.AlarmsSince)
 		}
 	}
-	o.d.Alarms().Look(all, told, time.Now(), fencing.Boot())
+	o.d.Alarms().Update(all, reported, time.Now(), fencing.Boot())
 }

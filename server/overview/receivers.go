@@ -16,7 +16,7 @@ import (
 // its server to restart.
 const collectorStandbys = 12
 
-func (o *Overview) newDesk(pages func() []string) *notify.Notifier {
+func (o *Overview) newNotifier(pages func() []string) *notify.Notifier {
 	return notify.New(notify.Deps{
 		Member: o.d.Name(), Cluster: o.d.ClusterID(), DocumentStore: o.d.Node(), Log: o.log.Named("alert"), Pages: pages,
 		Alive: o.Alive, Overseers: o.overseers,
@@ -26,18 +26,18 @@ func (o *Overview) newDesk(pages func() []string) *notify.Notifier {
 			all, _ := o.Incidents(ctx, o.RefreshIncidents(time.Second), time.Second)
 			return all
 		},
-		Order: func(ctx context.Context, operator, what string, detail map[string]any) error {
+		LogOperation: func(ctx context.Context, operator, what string, detail map[string]any) error {
 			return o.d.Operators().Record(ctx, operator, "", what, detail)
 		},
 		Note: func(detail map[string]any) { o.d.Records().Note(audit.Alert, "", 0, detail) },
 
-		Events: o.d.Events(), Dir: o.d.Config().CollectorsDir(), Patience: collectorStandbys * o.d.Config().Timeouts.Standby.D(),
+		Events: o.d.Events(), Dir: o.d.Config().CollectorsDir(), LagTimeout: collectorStandbys * o.d.Config().Timeouts.Standby.D(),
 	})
 }
 
 // sentence returns the one-sentence summary of the cluster.
 func (o *Overview) sentence() string {
-	ctx, cancel := context.WithTimeout(context.Background(), sentenceTime)
+	ctx, cancel := context.WithTimeout(context.Background(), sentenceTimeout)
 	defer cancel()
 	v, err := o.Now(ctx)
 	if err != nil {
@@ -47,7 +47,7 @@ func (o *Overview) sentence() string {
 }
 
 // sentenceTimeout limits the wait for a view. Usually one was just built for the alarms.
-const sentenceTime = 3 * time.Second
+const sentenceTimeout = 3 * time.Second
 
 // Alive returns the members that are alive according to gossip, this one first.
 func (o *Overview) Alive() []string {
@@ -70,8 +70,8 @@ func (o *Overview) overseers() []string {
 }
 
 // runNotifier sends alerts until ctx is done.
-func (o *Overview) tellReceivers(ctx context.Context) {
-	o.desk.Run(ctx, func(ctx context.Context) ([]alarms.Alarm, error) {
+func (o *Overview) runNotifier(ctx context.Context) {
+	o.notifier.Run(ctx, func(ctx context.Context) ([]alarms.Alarm, error) {
 		v, err := o.Now(ctx)
 		if err != nil {
 			return nil, err

@@ -9,8 +9,8 @@ import (
 
 const (
 	// Tasks are listed for taskRetention, from at most maxTaskRecords events.
-	tasksFor   = 24 * time.Hour
-	recordsMax = 10000
+	taskRetention  = 24 * time.Hour
+	maxTaskRecords = 10000
 )
 
 // TaskJournal caches the recent records of tasks.
@@ -18,7 +18,7 @@ type TaskJournal = Journal[tasks.Record]
 
 // NewTaskJournal returns an empty TaskJournal.
 func NewTaskJournal(h *history.History) *TaskJournal {
-	return newJournal(h, history.Query{Selection: history.Selection{Kinds: tasks.Kinds}, Newest: recordsMax}, tasksFor, "operations", tasks.Read)
+	return newJournal(h, history.Query{Selection: history.Selection{Kinds: tasks.Kinds}, Newest: maxTaskRecords}, taskRetention, "operations", tasks.Read)
 }
 
 // Tasks lists the tasks of a view. The records must have been read before the view was built, or just after.

@@ -29,9 +29,9 @@ const (
 	// MaxBytes bounds the files of a bundle before compression.
 	MaxBytes = 512 << 20
 
-	answerTime = 20 * time.Second
-	memberTime = support.Time + 20*time.Second
-	parallel   = 8 // members queried concurrently
+	requestTimeout = 20 * time.Second
+	memberTimeout  = support.Timeout + 20*time.Second
+	parallel       = 8 // members queried concurrently
 )
 
 // ErrNoMember means that Options.Members names an unknown member.
@@ -69,22 +69,22 @@ type Result struct {
 
 // archive is a bundle that is being written.
 type archive struct {
-	mu    sync.Mutex
-	tar   *tar.Writer
-	root  string
-	time  time.Time
-	room  int
-	names map[string]bool
-	err   error // the first write error
+	mu        sync.Mutex
+	tar       *tar.Writer
+	root      string
+	time      time.Time
+	remaining int
+	names     map[string]bool
+	err       error // the first write error
 	Result
 }
 
 // Write collects a bundle. root is the directory in the archive.
 func Write(ctx context.Context, w io.Writer, root string, o Options) (Result, error) {
 	zip := gzip.NewWriter(w)
-	a := &archive{tar: tar.NewWriter(zip), root: root, time: time.Now().Truncate(time.Second), room: MaxBytes, names: map[string]bool{}}
+	a := &archive{tar: tar.NewWriter(zip), root: root, time: time.Now().Truncate(time.Second), remaining: MaxBytes, names: map[string]bool{}}
 	a.Result = Result{Members: []string{}, Missing: []string{}}
-	asked, cancel := context.WithTimeout(ctx, answerTime)
+	asked, cancel := context.WithTimeout(ctx, requestTimeout)
 	status, err := o.Client.Status(asked)
 	cancel()
 	switch {
@@ -95,9 +95,9 @@ func Write(ctx context.Context, w io.Writer, root string, o Options) (Result, er
 	case o.Local == nil:
 		return a.Result, err
 	default:
-		a.miss("the cluster's status and other members: %v. Run `pollux support-bundle` on another member too", err)
+		a.noteMissing("the cluster's status and other members: %v. Run `pollux support-bundle` on another member too", err)
 		if len(o.GuestData) > 0 {
-			a.miss("guest data: it needs a running daemon")
+			a.noteMissing("guest data: it needs a running daemon")
 		}
 		name, part := o.Local(ctx)
 		a.member(name, part)
@@ -125,7 +125,7 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 			return fmt.Errorf("%w: %q", ErrNoGuest, name)
 		}
 	}
-	a.answer(o, "cluster/status.json", status, nil)
+	a.addResponse(o, "cluster/status.json", status, nil)
 	var wg sync.WaitGroup
 	c := o.Client
 	for name, ask := range map[string]func(context.Context) (any, error){
@@ -140,26 +140,26 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 		"sites":        func(ctx context.Context) (any, error) { return c.Sites(ctx) },
 	} {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, answerTime)
+			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()
 			answer, err := ask(ctx)
-			a.answer(o, "cluster/"+name+".json", answer, err)
+			a.addResponse(o, "cluster/"+name+".json", answer, err)
 		})
 	}
-	turns := make(chan struct{}, parallel)
+	slots := make(chan struct{}, parallel)
 	for _, m := range members {
 		if len(o.Members) == 0 || slices.Contains(o.Members, m.Name) {
-			turns <- struct{}{}
+			slots <- struct{}{}
 			wg.Go(func() {
-				defer func() { <-turns }()
+				defer func() { <-slots }()
 				a.member(m.Name, collect(ctx, o, m, status))
 			})
 		}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(o.GuestData))) {
-		turns <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-turns }()
+			defer func() { <-slots }()
 			a.guestData(ctx, o, name)
 		})
 	}
@@ -168,14 +168,14 @@ func (a *archive) cluster(ctx context.Context, o Options, status *console.Cluste
 }
 
 func (a *archive) guestData(ctx context.Context, o Options, guest string) {
-	ctx, cancel := context.WithTimeout(ctx, memberTime)
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	part, err := o.Client.SupportGuestData(ctx, guest, console.GuestDataRequest{Operator: o.Operator})
 	if err == nil && len(part.Files)+len(part.Missing) == 0 {
 		err = errors.New("the guest has no process and no serial output")
 	}
 	if err != nil {
-		a.miss("guest-data/%s: %v", guest, err)
+		a.noteMissing("guest-data/%s: %v", guest, err)
 		return
 	}
 	a.part("guest-data/"+guest, *part)
@@ -202,7 +202,7 @@ func refilter(part hostinfo.Support, version string) hostinfo.Support {
 // collect fetches a member's part. If that fails, it falls back to what older members support, and to other members'
 // copies of the event log.
 func collect(ctx context.Context, o Options, m console.Member, status *console.ClusterStatus) (part hostinfo.Support) {
-	asked, cancel := context.WithTimeout(ctx, memberTime)
+	asked, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	whole, err := o.Client.Support(asked, m.Name)
 	switch {
@@ -224,10 +224,10 @@ func collect(ctx context.Context, o Options, m console.Member, status *console.C
 		}
 	}
 	add("version.txt", m.Version+"\n", nil)
-	ctx, cancel = context.WithTimeout(ctx, answerTime)
+	ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var lines []byte
-	_, err = o.Client.History(ctx, console.HistoryQuery{Member: m.Name, Limit: support.Events}, func(line []byte) error {
+	_, err = o.Client.History(ctx, console.HistoryQuery{Member: m.Name, Limit: support.MaxEvents}, func(line []byte) error {
 		lines = append(append(lines, bytes.TrimSpace(line)...), '\n')
 		return nil
 	}, func(string) {})
@@ -239,13 +239,13 @@ func collect(ctx context.Context, o Options, m console.Member, status *console.C
 	return part
 }
 
-func (a *archive) answer(o Options, name string, answer any, err error) {
+func (a *archive) addResponse(o Options, name string, answer any, err error) {
 	text := ""
 	if err == nil {
 		text, err = support.Answer(o.AsViewer(answer))
 	}
 	if err != nil {
-		a.miss("%s: %v", name, err)
+		a.noteMissing("%s: %v", name, err)
 		return
 	}
 	a.add(name, text)
@@ -265,29 +265,29 @@ func (a *archive) member(name string, part hostinfo.Support) {
 var fileName = regexp.MustCompile(`^(guests/)?[a-z0-9][a-z0-9._-]{0,120}$`)
 
 func (a *archive) part(dir string, part hostinfo.Support) {
-	const most = 1000 // files and notes
-	room := support.MemberBytes
-	for _, f := range part.Files[:min(len(part.Files), most)] {
-		if room -= len(f.Text); room < 0 || !fileName.MatchString(f.Name) {
-			a.miss("%s: the file %.80q has an invalid name or is too large", dir, f.Name)
+	const maxEntries = 1000 // files and notes
+	remaining := support.MaxMemberBytes
+	for _, f := range part.Files[:min(len(part.Files), maxEntries)] {
+		if remaining -= len(f.Text); remaining < 0 || !fileName.MatchString(f.Name) {
+			a.noteMissing("%s: the file %.80q has an invalid name or is too large", dir, f.Name)
 			continue
 		}
 		if f.Base64 {
 			data, err := base64.StdEncoding.DecodeString(f.Text)
 			if err != nil {
-				a.miss("%s/%s: %v", dir, f.Name, err)
+				a.noteMissing("%s/%s: %v", dir, f.Name, err)
 				continue
 			}
 			f.Text = string(data)
 		}
 		a.add(dir+"/"+f.Name, f.Text)
 	}
-	for _, what := range part.Missing[:min(len(part.Missing), most)] {
-		a.miss("%s: %s", dir, what)
+	for _, what := range part.Missing[:min(len(part.Missing), maxEntries)] {
+		a.noteMissing("%s: %s", dir, what)
 	}
 }
 
-func (a *archive) miss(format string, args ...any) {
+func (a *archive) noteMissing(format string, args ...any) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.Missing = append(a.Missing, textfmt.Short(support.Scrub(fmt.Sprintf(format, args...)), 500))
@@ -295,14 +295,14 @@ func (a *archive) miss(format string, args ...any) {
 
 func (a *archive) add(name, text string) {
 	a.mu.Lock()
-	fits := len(text) <= a.room
+	fits := len(text) <= a.remaining
 	if fits && !a.names[name] {
-		a.room, a.names[name] = a.room-len(text), true
+		a.remaining, a.names[name] = a.remaining-len(text), true
 		a.write(name, text)
 	}
 	a.mu.Unlock()
 	if !fits {
-		a.miss("%s: a bundle is limited to %d MiB; choose members with --member", name, MaxBytes>>20)
+		a.noteMissing("%s: a bundle is limited to %d MiB; choose members with --member", name, MaxBytes>>20)
 	}
 }
 

@@ -33,7 +33,7 @@ type accountBody struct {
 	Wrong                  string // error from the last form
 }
 
-func lookAccount(v *pageRequest) (*view, error) { return accountView(v, nil) }
+func viewAccount(v *pageRequest) (*view, error) { return accountView(v, nil) }
 
 // accountView returns the account page, with the error of a failed operation if there is one.
 func accountView(v *pageRequest, failed error) (*view, error) {
@@ -65,13 +65,13 @@ func accountView(v *pageRequest, failed error) (*view, error) {
 	}
 	if failed != nil {
 		e := asError(failed)
-		b.Wrong, o.status = complaint(e, v.who.Name), e.Code.HTTPStatus()
+		b.Wrong, o.status = errorSentence(e, v.who.Name), e.Code.HTTPStatus()
 	}
 	return o, nil
 }
 
 // accountError shows the account page again with an error.
-func again(v *pageRequest, failed error) (string, *view, error) {
+func accountError(v *pageRequest, failed error) (string, *view, error) {
 	o, err := accountView(v, failed)
 	return "", o, err
 }
@@ -79,12 +79,12 @@ func again(v *pageRequest, failed error) (string, *view, error) {
 // changePassword changes the user's password. All sessions end, and this browser gets a new one.
 func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("new") != q.Get("again") {
-		return again(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
+		return accountError(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
 	}
 	var s console.LoggedIn
 	body := console.ChangePasswordRequest{Password: q.Get("password"), Code: q.Get("code"), New: q.Get("new")}
 	if err := v.run(api.ChangePassword.Request("", body), &s); err != nil {
-		return again(v, err)
+		return accountError(v, err)
 	}
 	if s.Token != "" {
 		v.header.Del("Set-Cookie")
@@ -133,13 +133,13 @@ func codesView(c console.OwnCodes, has bool, failed error) *view {
 	o := &view{Heading: "One-time codes", Lead: "Scan this with an authenticator app, or enter the key manually. Then enter a code to enable one-time codes.", Body: &b}
 	if failed != nil {
 		e := asError(failed)
-		b.Wrong, o.status = complaint(e), e.Code.HTTPStatus()
+		b.Wrong, o.status = errorSentence(e), e.Code.HTTPStatus()
 	}
 	return o
 }
 
 // viewCodes shows a new secret. Nothing changes until the user enters a code generated from it.
-func lookCodes(v *pageRequest) (*view, error) {
+func viewCodes(v *pageRequest) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func switchCodesOn(v *pageRequest, q url.Values) (string, *view, error) {
 func switchCodesOff(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.OwnCodesRequest{Off: true, Password: q.Get("password"), Code: q.Get("code")}
 	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
-		return again(v, err)
+		return accountError(v, err)
 	}
 	return "/account", nil, nil
 }
@@ -173,7 +173,7 @@ func endSession(v *pageRequest, q url.Values) (string, *view, error) {
 		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")
 	}
 	if err := v.run(api.EndOwnSessions.Request("", console.EndSessionsRequest{Session: q.Get("session")}), nil); err != nil {
-		return again(v, err)
+		return accountError(v, err)
 	}
 	return "/account", nil, nil
 }

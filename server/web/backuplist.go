@@ -6,7 +6,7 @@ import (
 )
 
 // viewBackups lists the last backup of each guest with disks: overdue ones first, then the oldest.
-func lookBackups(v *pageRequest) (*view, error) {
+func viewBackups(v *pageRequest) (*view, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
@@ -20,14 +20,14 @@ func lookBackups(v *pageRequest) (*view, error) {
 		overdue += b2i(g.Backups.Overdue)
 		missing += b2i(g.Backups.Last.At.IsZero())
 	}
-	o := &view{Heading: "All guests have a backup", Tone: well, Lead: "Open a guest's restore points to restore it, or to download single files.", Body: guests}
+	o := &view{Heading: "All guests have a backup", Tone: toneOK, Lead: "Open a guest's restore points to restore it, or to download single files.", Body: guests}
 	switch {
 	case len(guests) == 0:
-		o.Heading, o.Tone, o.Lead = "No guest has disks to back up", quiet, ""
+		o.Heading, o.Tone, o.Lead = "No guest has disks to back up", toneNeutral, ""
 	case overdue > 0:
-		o.Heading, o.Tone = count(overdue, "backup is", "backups are")+" overdue", careful
+		o.Heading, o.Tone = count(overdue, "backup is", "backups are")+" overdue", toneWarning
 	case missing > 0:
-		o.Heading, o.Tone = count(missing, "guest has", "guests have")+" no backup", careful
+		o.Heading, o.Tone = count(missing, "guest has", "guests have")+" no backup", toneWarning
 	}
 	return o, nil
 }

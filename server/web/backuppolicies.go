@@ -11,8 +11,8 @@ import (
 
 type backupPolicy = console.BackupPolicyStatus
 
-func lookBackupPolicies(v *pageRequest) (*view, error) {
-	all, err := shared[[]backupPolicy](v, "/backup-policies")
+func viewBackupPolicies(v *pageRequest) (*view, error) {
+	all, err := cachedGet[[]backupPolicy](v, "/backup-policies")
 	if err != nil {
 		return nil, err
 	}
@@ -33,26 +33,26 @@ func lookBackupPolicies(v *pageRequest) (*view, error) {
 
 const policyNotice = "Backs up the selected guests, including those created or tagged later. When a guest changes policy, its earlier backups are kept."
 
-var ofBackupPolicies = about[backupPolicy]{
-	word: "policy", page: "/backup-policies/", after: "/backup-policies", listed: true,
-	name:     func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
-	revision: func(p backupPolicy, _ string) string { return p.Revision },
-	told:     func(notice string, _ backupPolicy) string { return notice },
+var policyActions = actionSet[backupPolicy]{
+	noun: "policy", page: "/backup-policies/", after: "/backup-policies", listed: true,
+	name:         func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
+	revision:     func(p backupPolicy, _ string) string { return p.Revision },
+	formatNotice: func(notice string, _ backupPolicy) string { return notice },
 	find: func(v *pageRequest) (backupPolicy, error) {
 		if v.PathValue("order") == "create" {
 			return backupPolicy{Revision: console.NoRevision}, nil
 		}
-		all, err := shared[[]backupPolicy](v, "/backup-policies")
+		all, err := cachedGet[[]backupPolicy](v, "/backup-policies")
 		if i := slices.IndexFunc(all, func(p backupPolicy) bool { return p.Name == v.PathValue("name") }); i >= 0 {
 			return all[i], nil
 		}
 		return backupPolicy{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
-	orders: []order[backupPolicy]{
+	actions: []action[backupPolicy]{
 		{ID: "create", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody),
 			Fields: append([]field[backupPolicy]{{Name: "policy", Label: "Name", Help: "Lowercase letters, digits and hyphens", Must: true}}, policyFields()...)},
 		{ID: "edit", Title: "Backup policy", Group: schedulesGroup, Notice: policyNotice, gone: true, warns: alwaysWarns[backupPolicy], call: bind(api.SetBackupPolicy, policyBody), Fields: policyFields()},
-		{ID: "remove", Title: "Remove", Notice: "Its guests follow the next policy that selects them, if any. Existing backups are kept.", Typed: true, gone: true, checked: true, foresee: consequences,
+		{ID: "remove", Title: "Remove", Notice: "Its guests follow the next policy that selects them, if any. Existing backups are kept.", Typed: true, gone: true, checked: true, preview: consequences,
 			call: bind(api.RemoveBackupPolicy, func(backupPolicy, *formValues) console.BackupOrder { return console.BackupOrder{} })},
 	},
 }
@@ -73,7 +73,7 @@ func policyFields() []field[backupPolicy] {
 		{Name: "except_tag", Label: "Except those with the tag", Now: func(p backupPolicy) string { return p.ExceptTag }},
 		{Name: "priority", Label: "Priority", Help: "Policies for a tag come first, then the highest priority wins", Now: func(p backupPolicy) string { return fmt.Sprint(p.Priority) }},
 	}
-	for _, f := range setPlanOrder.Fields {
+	for _, f := range setPlanAction.Fields {
 		if f.Name != "host" {
 			fields = append(fields, field[backupPolicy]{
 				Name: f.Name, Label: f.Label, Help: f.Help, Choices: f.Choices, Must: f.Must, Zero: f.Zero, Now: func(p backupPolicy) string { return f.Now(guestWith(p)) },

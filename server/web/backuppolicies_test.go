@@ -12,7 +12,7 @@ import (
 )
 
 // confirmed is a form as it is submitted after its warnings were shown.
-func confirmed[T any](o order[T], form url.Values) url.Values {
+func confirmed[T any](o action[T], form url.Values) url.Values {
 	seen := url.Values{}
 	for _, f := range o.Fields {
 		seen.Set(f.Name, form.Get(f.Name))

@@ -14,7 +14,7 @@ func BenchmarkOverview(b *testing.B) {
 	w := New(invented.Many(1000), nil)
 	size := 0
 	for b.Loop() {
-		w.looks = newLooks()
+		w.cache = newResponseCache()
 		a := httptest.NewRecorder()
 		w.ServeHTTP(a, httptest.NewRequest(http.MethodGet, "/", nil))
 		size = a.Body.Len()

@@ -16,7 +16,7 @@ type chart struct {
 }
 
 type curve struct {
-	line timeseries.Line
+	line timeseries.Metric
 	name string
 }
 
@@ -48,7 +48,7 @@ var (
 )
 
 // maxPlotPoints limits the points of a line. With more, dashes and dots can't be told apart on a phone.
-const plottedMax = 120
+const maxPlotPoints = 120
 
 // figure is a plot with a legend.
 type figure struct {
@@ -64,9 +64,9 @@ func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 		f := figure{plot: plot{Title: c.title, Unit: c.unit, From: s.From, Limit: map[string]float64{"%": 1, "bytes": memory}[c.unit]}}
 		for i, curve := range c.curves {
 			values := s.Values[curve.line.String()]
-			mean, most, known := timeseries.MeanAndMost(values)
-			each := (len(values) + plottedMax - 1) / plottedMax
-			if drawn := thinned(values, each, curve.line == timeseries.CPUPeak); i == 0 { // each line keeps its stroke, even if others have no data
+			mean, most, known := timeseries.MeanAndMax(values)
+			each := (len(values) + maxPlotPoints - 1) / maxPlotPoints
+			if drawn := downsample(values, each, curve.line == timeseries.CPUPeak); i == 0 { // each line keeps its stroke, even if others have no data
 				f.Values, f.Step = drawn, time.Duration(s.StepSeconds*int64(each))*time.Second
 			} else {
 				f.Others = append(f.Others, drawn)
@@ -88,9 +88,9 @@ func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 }
 
 // downsample reduces each group of values to its mean, or for peaks to its maximum.
-func thinned(values []*float64, each int, peaks bool) (out []*float64) {
+func downsample(values []*float64, each int, peaks bool) (out []*float64) {
 	for some := range slices.Chunk(values, max(each, 1)) {
-		switch mean, most, known := timeseries.MeanAndMost(some); {
+		switch mean, most, known := timeseries.MeanAndMax(some); {
 		case !known:
 			out = append(out, nil)
 		case peaks:

@@ -21,16 +21,16 @@ type consoleText struct {
 
 const (
 	// consolePageBytes is how much output the console page shows without JavaScript.
-	consoleWhole = 200 << 10
+	consolePageBytes = 200 << 10
 	// maxKeyBytes limits the input in one request.
-	keysAtOnce = 4096
+	maxKeyBytes = 4096
 )
 
 // viewConsole shows a guest's screen, or its serial console if it has none.
-func lookConsole(v *pageRequest) (*view, error) { return consoleView(v, false) }
+func viewConsole(v *pageRequest) (*view, error) { return consoleView(v, false) }
 
 // viewSerial shows a guest's interactive serial console.
-func lookSerial(v *pageRequest) (*view, error) { return consoleView(v, true) }
+func viewSerial(v *pageRequest) (*view, error) { return consoleView(v, true) }
 
 // consoleBody is the data of both pages.
 type consoleBody struct {
@@ -45,7 +45,7 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 	}
 	name := v.PathValue("name")
 	at := "/guests/" + url.PathEscape(name)
-	g, err := shared[*console.Guest](v, at)
+	g, err := cachedGet[*console.Guest](v, at)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 		return displayView(g), nil
 	}
 	_, live := v.Context().Value(renderedKey{}).(*rendered) // the script gets the text from its own stream
-	log, err := consoleOf(v, at, live)
+	log, err := readConsole(v, at, live)
 	o := &view{Heading: "Serial console of " + name, Lead: name + " is not running. This is its last output."}
 	if g.Primary != "" {
 		o.Lead = fmt.Sprintf("%s is running on %s. Output appears once a failover can no longer roll it back.", name, g.Primary)
@@ -65,7 +65,7 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 	default:
 		o.Lead += " There is no serial output yet. A Linux guest needs the kernel option `console=ttyS0`."
 	}
-	text := screen(log.Text)
+	text := plainConsoleText(log.Text)
 	if live {
 		text = ""
 	}
@@ -75,35 +75,35 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 
 // readConsole returns a guest's serial output. brief reads only enough to learn whether there is any. The full output
 // is large, so it is not cached.
-func consoleOf(v *pageRequest, at string, little bool) (t consoleText, err error) {
-	if little {
-		return hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown))
+func readConsole(v *pageRequest, at string, brief bool) (t consoleText, err error) {
+	if brief {
+		return cachedOptional[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown))
 	}
-	ctx, cancel := context.WithTimeout(v.Context(), firstWithin)
+	ctx, cancel := context.WithTimeout(v.Context(), firstWait)
 	defer cancel()
-	asks := *v
-	asks.Request = v.WithContext(ctx)
-	err = asks.get(at+"/console?bytes="+fmt.Sprint(consoleWhole), &t)
+	req := *v
+	req.Request = v.WithContext(ctx)
+	err = req.get(at+"/console?bytes="+fmt.Sprint(consolePageBytes), &t)
 	return t, err
 }
 
 // keys forwards input from the console page to the guest.
 func (w *Web) keys(rw http.ResponseWriter, r *http.Request) {
-	text, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, keysAtOnce))
+	text, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, maxKeyBytes))
 	if err == nil {
 		body := console.TypeRequest{Text: string(text)}
 		err = w.run(r, api.TypeOnConsole.Request(r.PathValue("name"), body), nil)
 	}
-	typed(rw, r, err)
+	writeInputResult(rw, r, err)
 }
 
 // writeInputResult writes the response to an input request.
-func typed(rw http.ResponseWriter, r *http.Request, err error) {
+func writeInputResult(rw http.ResponseWriter, r *http.Request, err error) {
 	if err != nil {
 		e := asError(err)
 		rw.Header().Set("Content-Type", "application/json")
 		rw.WriteHeader(e.Code.HTTPStatus())
-		_ = json.NewEncoder(rw).Encode(map[string]string{"message": complaint(e, r.PathValue("name"))})
+		_ = json.NewEncoder(rw).Encode(map[string]string{"message": errorSentence(e, r.PathValue("name"))})
 		return
 	}
 	rw.WriteHeader(http.StatusNoContent)

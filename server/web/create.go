@@ -23,11 +23,11 @@ const (
 )
 
 // viewCreate proposes a guest that fits the hosts.
-func lookCreate(v *pageRequest) (*view, error) {
+func viewCreate(v *pageRequest) (*view, error) {
 	if err := v.require(api.CreateGuest); err != nil {
 		return nil, err
 	}
-	s, err := v.site()
+	s, err := v.inventory()
 	if err != nil {
 		return nil, err
 	}
@@ -37,10 +37,10 @@ func lookCreate(v *pageRequest) (*view, error) {
 }
 
 // submitCreate creates a guest, or shows the form again.
-func takeCreate(v *pageRequest, q url.Values) (string, *view, error) {
-	e := &editor{q: q, wrong: faults{}}
+func submitCreate(v *pageRequest, q url.Values) (string, *view, error) {
+	e := &editor{q: q, errs: fieldErrors{}}
 	if !e.editRows() {
-		if r := e.createRequest(); len(e.wrong) == 0 {
+		if r := e.createRequest(); len(e.errs) == 0 {
 			var made warned
 			err := v.run(api.CreateGuest.Request("", r), &made)
 			if err == nil {
@@ -49,7 +49,7 @@ func takeCreate(v *pageRequest, q url.Values) (string, *view, error) {
 			e.refused(err)
 		}
 	}
-	s, err := v.site()
+	s, err := v.inventory()
 	if err != nil {
 		return "", nil, err
 	}
@@ -66,16 +66,16 @@ func (w warned) then(page, heading string) (string, *view, error) {
 	if len(w.Warnings) == 0 {
 		return page, nil, nil
 	}
-	return "", &view{Heading: heading, Tone: careful, Body: offer{Title: "Warnings", Answer: strings.Join(w.Warnings, "\n"), Page: page}, form: "order"}, nil
+	return "", &view{Heading: heading, Tone: toneWarning, Body: offer{Title: "Warnings", Answer: strings.Join(w.Warnings, "\n"), Page: page}, form: "order"}, nil
 }
 
-func (e *editor) createView(s *site) *view {
+func (e *editor) createView(s *inventory) *view {
 	f := sheet{Button: "Create guest", Back: "/guests", Groups: e.newGuestGroups(s, "")}
 	return e.show(&view{Heading: "New guest", Lead: "The guest is replicated to a second host, which takes over if the first one fails."}, editorPage{Sheet: f}, "The guest was not created")
 }
 
 // newGuestGroups returns the sections of the form. importer is the host of an import; empty for a guest with new disks.
-func (e *editor) newGuestGroups(s *site, importer string) []group {
+func (e *editor) newGuestGroups(s *inventory, importer string) []group {
 	boot := []input{
 		{Name: "os", Label: "Operating system", Options: []option{{"", "Linux or other"}, {osWindows, "Windows"}}},
 		{Name: "boot", Field: "firmware", Options: bootOptions},
@@ -99,7 +99,7 @@ func (e *editor) newGuestGroups(s *site, importer string) []group {
 		{Inputs: append(e.fill(input{Name: "name", Label: "Name", Must: true, Help: "Lowercase letters, digits and hyphens"}), e.sizeInputs()...)},
 		e.diskGroup(s), e.nicGroup(s), e.hostGroup(s, importer),
 		{Title: "Boot", Inputs: slices.Concat(e.fill(boot...), e.firmwareInputs(), e.fill(input{Name: "start", Label: "Start after creation", Kind: "check"}))},
-		{Title: "Files on the hosts", Folded: true, Told: "They must have the same path on each host, such as /srv/debian-12.iso.", Inputs: e.fill(files...)},
+		{Title: "Files on the hosts", Folded: true, Explanation: "They must have the same path on each host, such as /srv/debian-12.iso.", Inputs: e.fill(files...)},
 		{Title: "Advanced", Folded: true, Inputs: append(e.identityInputs(clockOptions), e.fill(
 			input{Name: "cpu", Label: "CPU model", Options: []option{
 				{"pair", "features common to all its hosts"}, {"host", "all features of its first host"}, {"x86-64-v2", "x86-64-v2"}, {"x86-64-v3", "x86-64-v3"}, {"x86-64-v4", "x86-64-v4"}}},
@@ -110,15 +110,15 @@ func (e *editor) newGuestGroups(s *site, importer string) []group {
 	}
 }
 
-func (e *editor) hostGroup(s *site, importer string) group {
+func (e *editor) hostGroup(s *inventory, importer string) group {
 	var hosts []option
-	var room []string
+	var capacity []string
 	for _, h := range s.Hosts {
 		if h.Name != importer {
 			hosts = append(hosts, option{h.Name, h.Name})
 		}
-		if h.told() != "" {
-			room = append(room, h.Name+" "+h.told()+".")
+		if h.describe() != "" {
+			capacity = append(capacity, h.Name+" "+h.describe()+".")
 		}
 	}
 	inputs := []input{
@@ -133,26 +133,26 @@ func (e *editor) hostGroup(s *site, importer string) group {
 	if len(hosts) > 2 {
 		inputs[0].Options = append([]option{{anyHost, "automatic: the cluster chooses both hosts, now and later"}}, hosts...)
 	}
-	return group{Title: "Protection", Told: strings.Join(room, " "), Inputs: e.fill(inputs...)}
+	return group{Title: "Protection", Explanation: strings.Join(capacity, " "), Inputs: e.fill(inputs...)}
 }
 
 // createRequest reads the form of a new guest.
 func (e *editor) createRequest() console.CreateRequest {
 	r := console.CreateRequest{Name: e.text("name"), Start: e.text("start") == ticked, Spec: e.spec()}
-	e.wrong.add("name", names.Guest(r.Name))
+	e.errs.add("name", names.Guest(r.Name))
 	s := &r.Spec
 	s.Hosts = []string{e.text("host")}
 	switch other := e.text("copy"); {
 	case s.Hosts[0] == anyHost:
 		s.Hosts, r.Pool = nil, &console.Rule{}
 	case other == s.Hosts[0]:
-		e.wrong.add("copy", errors.New("the replica must be on a different host than the primary"))
+		e.errs.add("copy", errors.New("the replica must be on a different host than the primary"))
 	case other != "":
 		s.Hosts = append(s.Hosts, other)
 	}
 	if e.text("objective") != "" {
-		seconds, err := measure(e.q, "objective", 60)
-		e.wrong.add("objective", err)
+		seconds, err := parseNumber(e.q, "objective", 60)
+		e.errs.add("objective", err)
 		r.UnprotectedMaxSeconds = int64(seconds)
 	}
 	s.CPU = raftstate.CPUSpec{Policy: e.text("cpu"), HyperV: e.text("os") == osWindows}
@@ -167,8 +167,8 @@ func (e *editor) createRequest() console.CreateRequest {
 func (e *editor) readBoot(s *raftstate.Spec) {
 	medium := func(list, path string) string {
 		medium, err := joinMedium(e.text(list), e.text(path), "")
-		if e.wrong.add(path, err); medium != "" {
-			e.wrong.add(path, raftstate.CheckMedium(medium))
+		if e.errs.add(path, err); medium != "" {
+			e.errs.add(path, raftstate.CheckMedium(medium))
 		}
 		return medium
 	}
@@ -177,13 +177,13 @@ func (e *editor) readBoot(s *raftstate.Spec) {
 	s.Kernel, s.Initrd, s.Cmdline = e.text("kernel"), e.text("initrd"), e.q.Get("cmdline")
 	switch firmware := s.Firmware != ""; {
 	case firmware && s.Kernel+s.Initrd+s.Cmdline != "":
-		e.wrong.add("boot", errors.New("BIOS or UEFI does not use the kernel specified below: select kernel boot, or clear the kernel fields"))
+		e.errs.add("boot", errors.New("BIOS or UEFI does not use the kernel specified below: select kernel boot, or clear the kernel fields"))
 	case firmware && len(s.Disks) == 0 && first == "":
-		e.wrong.add("image", errors.New("nothing to boot from: add a disk or an ISO image"))
+		e.errs.add("image", errors.New("nothing to boot from: add a disk or an ISO image"))
 	case !firmware && s.Kernel == "":
-		e.wrong.add("kernel", errors.New("enter the kernel's path on the hosts, such as /srv/vmlinuz"))
+		e.errs.add("kernel", errors.New("enter the kernel's path on the hosts, such as /srv/vmlinuz"))
 	case !firmware && s.Screen:
-		e.wrong.add("screen", errors.New("a screen requires UEFI or BIOS boot"))
+		e.errs.add("screen", errors.New("a screen requires UEFI or BIOS boot"))
 	}
 }
 

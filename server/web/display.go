@@ -15,7 +15,7 @@ import (
 )
 
 // maxInputBytes limits the keyboard and mouse input in one request.
-const inputAtOnce = 16 << 10
+const maxInputBytes = 16 << 10
 
 // displayView returns the page of a guest's screen. Its script fetches the frames.
 func displayView(g *console.Guest) *view {
@@ -27,8 +27,8 @@ func displayView(g *console.Guest) *view {
 }
 
 // streamFrames streams a guest's screen: GET /live/screen/{name}?after=NEXT.
-func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
-	v, err := w.visit(r)
+func (w *Web) streamFrames(rw http.ResponseWriter, r *http.Request) {
+	v, err := w.newPageRequest(r)
 	if err == nil && !v.who.can(api.TypeOnScreen) {
 		err = console.Errorf(console.CodeForbidden, "the screen requires the operator or administrator role")
 	}
@@ -37,43 +37,43 @@ func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, e.Message, e.Code.HTTPStatus())
 		return
 	}
-	streams(rw)
+	setStreamHeaders(rw)
 	to := http.NewResponseController(rw)
 	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
-	say := func(event string, what any) bool {
+	send := func(event string, what any) bool {
 		b, err := json.Marshal(what)
 		if err != nil {
 			return false
 		}
-		_ = to.SetWriteDeadline(time.Now().Add(takeWithin))
+		_ = to.SetWriteDeadline(time.Now().Add(writeTimeout))
 		_, err = fmt.Fprintf(rw, "event: %s\ndata: %s\n\n", event, b)
 		return err == nil && to.Flush() == nil
 	}
 	name, after := r.PathValue("name"), r.URL.Query().Get("after")
-	for begun, wait := time.Now(), 0; time.Since(begun) < w.lasting; {
+	for begun, wait := time.Now(), 0; time.Since(begun) < w.streamLifetime; {
 		var p console.ScreenPicture
 		err := v.get("/guests/"+url.PathEscape(name)+"/screen?"+url.Values{"after": {after}, "wait": {fmt.Sprint(wait)}}.Encode(), &p)
 		if err != nil {
-			if wait = 0; !say("waits", complaint(asError(err), name)) || !throttle.Sleep(r.Context(), screenRetry) {
+			if wait = 0; !send("waits", errorSentence(asError(err), name)) || !throttle.Sleep(r.Context(), screenRetry) {
 				return
 			}
 			continue
 		}
-		if after, wait = p.Next, screenWait; !say("picture", p) || r.Context().Err() != nil {
+		if after, wait = p.Next, screenWait; !send("picture", p) || r.Context().Err() != nil {
 			return
 		}
 	}
-	say("again", after)
+	send("again", after)
 }
 
 // input forwards keyboard and mouse events from the screen page to the guest.
 func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 	var q console.ScreenRequest
-	err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, inputAtOnce)).Decode(&q.ScreenInput)
+	err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, maxInputBytes)).Decode(&q.ScreenInput)
 	if err == nil || errors.Is(err, io.EOF) {
 		err = w.run(r, api.TypeOnScreen.Request(r.PathValue("name"), q), nil)
 	} else {
 		err = console.Errorf(console.CodeInvalid, "invalid input: %v", err)
 	}
-	typed(rw, r, err)
+	writeInputResult(rw, r, err)
 }

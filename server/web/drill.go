@@ -11,24 +11,24 @@ import (
 
 // The actions for drills.
 var (
-	drillOrder = order[*console.Guest]{
+	drillAction = action[*console.Guest]{
 		ID: "drill", requires: "a running guest with a replica, and no other drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
 			return console.DrillRequest{Drill: drillOf(q)}
 		}),
-		Notice: "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s keeps its replica.",
-		fits:   func(g *console.Guest) bool { return runs(g) && g.Replica != "" && g.Drill.Running() == nil },
+		Notice:  "Runs a fork of the replica of %[1]s on %[3]s, on an isolated network, and probes whether it responds. %[1]s keeps its replica.",
+		applies: func(g *console.Guest) bool { return runs(g) && g.Replica != "" && g.Drill.Running() == nil },
 	}
-	stopDrillOrder = order[*console.Guest]{
+	stopDrillAction = action[*console.Guest]{
 		ID: "stop-drill", tab: historyTab, Title: "Cancel drill", checked: true, call: constant(api.StopDrill, console.StopDrillRequest{}),
-		Notice: "Cancels the drill of %[1]s and discards its fork. Users are not affected.",
-		fits:   func(g *console.Guest) bool { return g.Drill.Running() != nil },
+		Notice:  "Cancels the drill of %[1]s and discards its fork. Users are not affected.",
+		applies: func(g *console.Guest) bool { return g.Drill.Running() != nil },
 	}
-	drillPlanOrder = order[*console.Guest]{
+	drillPlanAction = action[*console.Guest]{
 		ID: "drill-plan", tab: historyTab, Group: protectionGroup, Title: "Drill schedule",
 		Notice: "Runs a drill of %[1]s at these times. A scheduled drill that does not pass raises an alarm.",
 		Fields: append([]guestField{
-			{Name: "schedule", Label: "Schedule", Help: `For example "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return planNow(g).Schedule }},
-			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return planNow(g).Zone }},
+			{Name: "schedule", Label: "Schedule", Help: `For example "sun 03:30" or "every 12h". Empty: no drills`, Now: func(g *console.Guest) string { return currentDrillPlan(g).Schedule }},
+			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: func(g *console.Guest) string { return currentDrillPlan(g).Zone }},
 		}, drillFields...),
 		call: bind(api.ScheduleDrills, func(_ *console.Guest, q *formValues) console.DrillPlanRequest {
 			return console.DrillPlanRequest{Drill: drillOf(q), Schedule: q.text("schedule"), Zone: q.text("zone")}
@@ -57,7 +57,7 @@ func drillOf(q *formValues) console.Drill {
 }
 
 // currentDrillPlan returns a guest's drill plan, or the zero value if it has none.
-func planNow(g *console.Guest) (p drill.Plan) {
+func currentDrillPlan(g *console.Guest) (p drill.Plan) {
 	if g.Drill != nil && g.Drill.Plan != nil {
 		p = *g.Drill.Plan
 	}

@@ -17,8 +17,8 @@ import (
 
 // editor is the hardware form that creates, imports and edits a guest.
 type editor struct {
-	q     url.Values
-	wrong faults
+	q    url.Values
+	errs fieldErrors
 	// base has the devices that rows refer to, and all that the form does not show. It is empty for a new guest.
 	base raftstate.Spec
 	// restrict returns what cannot be done to a device of base.
@@ -71,12 +71,12 @@ func (e *editor) editRows() bool {
 }
 
 // size reads a field, unless it still shows the size that the guest has.
-func (e *editor) size(id, text string, has, most uint64) uint64 {
+func (e *editor) size(id, text string, has, limit uint64) uint64 {
 	if has != 0 && text == exactSize(has) {
 		return has
 	}
-	bytes, err := parseSize(text, most)
-	e.wrong.add(id, err)
+	bytes, err := parseSize(text, limit)
+	e.errs.add(id, err)
 	return bytes
 }
 
@@ -85,21 +85,21 @@ func (e *editor) spec() raftstate.Spec {
 	s := e.base.Clone()
 	s.MemoryBytes = e.size("memory", e.text("memory"), s.MemoryBytes, raftstate.MaxMemoryBytes)
 	if s.CPUs, _ = strconv.Atoi(e.text("cpus")); s.CPUs < 1 || s.CPUs > raftstate.MaxCPUs {
-		e.wrong.add("cpus", fmt.Errorf("a guest must have 1 to %d vCPUs", raftstate.MaxCPUs))
+		e.errs.add("cpus", fmt.Errorf("a guest must have 1 to %d vCPUs", raftstate.MaxCPUs))
 	}
 	s.Firmware = map[string]string{bootDisk: raftstate.FirmwareUEFI, bootBIOS: raftstate.FirmwareBIOS}[cmp.Or(e.text("boot"), bootDisk)]
 	s.Trust = raftstate.Trust{SecureBoot: e.text("secure_boot") != "", TPM: e.text("tpm") != "", FollowFirmware: e.text("follow_firmware") != ""}
 	if s.Firmware != raftstate.FirmwareUEFI && s.Trust != (raftstate.Trust{}) {
-		e.wrong.add("boot", errors.New("a TPM or Secure Boot requires UEFI"))
+		e.errs.add("boot", errors.New("a TPM or Secure Boot requires UEFI"))
 	}
 	if n, err := strconv.Atoi(e.text("boot_disk")); err == nil {
 		s.BootDisk = &n
 	}
 	s.Screen, s.Clock, s.Identity.UUID, s.Identity.Serial = e.text("screen") != "", e.text("clock"), e.text("uuid"), e.q.Get("serial")
 	if s.Identity.UUID != "" {
-		e.wrong.add("uuid", raftstate.CheckUUID(s.Identity.UUID))
+		e.errs.add("uuid", raftstate.CheckUUID(s.Identity.UUID))
 	}
-	e.wrong.add("serial", raftstate.CheckIdentityText(s.Identity.Serial))
+	e.errs.add("serial", raftstate.CheckIdentityText(s.Identity.Serial))
 	s.Disks, s.Nets = e.disks(), e.nics()
 	return s
 }
@@ -112,7 +112,7 @@ func (e *editor) disks() (all []raftstate.DiskSpec) {
 		}
 		size := e.size(numbered("disk", i), r["disk"], d.SizeBytes, raftstate.MaxDiskBytes)
 		if size < d.SizeBytes {
-			e.wrong.add(numbered("disk", i), fmt.Errorf("a disk cannot shrink: enter at least %s", exactSize(d.SizeBytes)))
+			e.errs.add(numbered("disk", i), fmt.Errorf("a disk cannot shrink: enter at least %s", exactSize(d.SizeBytes)))
 		}
 		if d.SizeBytes, d.Bus = size, raftstate.Bus(r["bus"]); d.Bus == raftstate.BusVirtio {
 			d.Bus = ""
@@ -132,16 +132,16 @@ func (e *editor) nics() (all []raftstate.NetSpec) {
 			nic = e.base.Nets[n]
 		}
 		if nic.Bridge = r["net"]; nic.Bridge == "" {
-			e.wrong.add(numbered("net", i), errors.New("select a network, or remove the NIC"))
+			e.errs.add(numbered("net", i), errors.New("select a network, or remove the NIC"))
 		}
 		var err error
 		if r["mac"] = cmp.Or(r["mac"], mac.New().String()); r["mac"] != nic.MAC {
 			nic.MAC, err = names.MAC(r["mac"])
-			e.wrong.add(numbered("mac", i), err)
+			e.errs.add(numbered("mac", i), err)
 		}
 		nic.VLAN, err = raftstate.ParseVLAN(cmp.Or(r["vlan"], raftstate.NoVLAN))
 		nic.Untagged = nic.VLAN == 0 // or the review would show a trunk
-		e.wrong.add(numbered("vlan", i), err)
+		e.errs.add(numbered("vlan", i), err)
 		nic.Model, nic.Pulled = raftstate.NICModel(r["model"]).Short(), r["cable"] == linkDown
 		all = append(all, nic)
 	}

@@ -141,11 +141,11 @@ type difference struct {
 // differences compares two states of the editor.
 func differences(old, now url.Values) (all []difference) {
 	compare := func(d difference, from, to string) {
-		words := map[string]string{"": "none", ticked: "enabled"}
+		labels := map[string]string{"": "none", ticked: "enabled"}
 		if d.field == "boot" {
-			words = map[string]string{bootDisk: "UEFI", bootBIOS: "BIOS"}
+			labels = map[string]string{bootDisk: "UEFI", bootBIOS: "BIOS"}
 		}
-		if d.What, d.From, d.To = d.What+fieldLabels[d.field], cmp.Or(words[from], from), cmp.Or(words[to], to); from != to {
+		if d.What, d.From, d.To = d.What+fieldLabels[d.field], cmp.Or(labels[from], from), cmp.Or(labels[to], to); from != to {
 			all = append(all, d)
 		}
 	}

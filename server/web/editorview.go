@@ -55,7 +55,7 @@ func (e *editor) identityInputs(clocks []option) []input {
 	return e.fill(input{Name: "clock", Options: clocks}, input{Name: "uuid", Help: "Empty: derived from the guest's name"}, input{Name: "serial", Help: "Empty: the UUID"})
 }
 
-func (e *editor) diskGroup(s *site) group {
+func (e *editor) diskGroup(s *inventory) group {
 	g := e.deviceGroup(diskRows, func(i int) []input {
 		return []input{
 			{Name: "disk", Field: raftstate.DiskField(i, "size_bytes"), Must: true, Hint: "such as 40 GiB"},
@@ -63,11 +63,11 @@ func (e *editor) diskGroup(s *site) group {
 			{Name: "bus", Field: raftstate.DiskField(i, "bus"), Options: busOptions},
 		}
 	})
-	g.Told = "Disks use space only as the guest writes. Windows has no built-in drivers for virtio."
+	g.Explanation = "Disks use space only as the guest writes. Windows has no built-in drivers for virtio."
 	return g
 }
 
-func (e *editor) nicGroup(s *site) group {
+func (e *editor) nicGroup(s *inventory) group {
 	return e.deviceGroup(nicRows, func(i int) []input {
 		return []input{
 			{Name: "net", Field: raftstate.NetField(i, "bridge"), Options: s.networkOptions()},
@@ -103,19 +103,19 @@ func (e *editor) deviceGroup(k *deviceKind, inputs func(row int) []input) group 
 
 // show completes a view with the page. failed is the heading if something is wrong.
 func (e *editor) show(o *view, p editorPage, failed string) *view {
-	if len(e.wrong) > 0 {
-		o.Heading, o.Tone, o.status = failed, careful, http.StatusBadRequest
+	if len(e.errs) > 0 {
+		o.Heading, o.Tone, o.status = failed, toneWarning, http.StatusBadRequest
 		if e.undecided {
 			o.Heading = "The request failed"
 		}
 	}
-	e.wrong.at(&p.Sheet)
+	e.errs.assignTo(&p.Sheet)
 	o.Body = p
 	return o
 }
 
 // refused notes the API's error.
 func (e *editor) refused(err error) {
-	e.wrong.refused(err)
+	e.errs.refused(err)
 	e.undecided = !slices.Contains([]console.Code{console.CodeInvalid, console.CodeRefused, console.CodeExists}, asError(err).Code)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-func lookEncryption(v *pageRequest) (*view, error) {
-	e, err := shared[console.Encryption](v, "/encryption")
+func viewEncryption(v *pageRequest) (*view, error) {
+	e, err := cachedGet[console.Encryption](v, "/encryption")
 	if err != nil {
 		return nil, err
 	}
@@ -18,14 +18,14 @@ func lookEncryption(v *pageRequest) (*view, error) {
 	}
 	for _, k := range e.Keys {
 		if len(k.MissingOn) > 0 {
-			o.Heading, o.Tone = "A host lacks an encryption key", act
+			o.Heading, o.Tone = "A host lacks an encryption key", toneCritical
 		}
 	}
 	return o, nil
 }
 
 // submitKey handles a form with a recovery key.
-func takeKey(op api.Operation[console.EncryptionKeyRequest]) func(*pageRequest, url.Values) (string, *view, error) {
+func submitKey(op api.Operation[console.EncryptionKeyRequest]) func(*pageRequest, url.Values) (string, *view, error) {
 	return func(v *pageRequest, q url.Values) (string, *view, error) {
 		return "/encryption", nil, v.run(op.Request("", console.EncryptionKeyRequest{Key: q.Get("secret"), Saved: q.Get("saved") != ""}), new(console.Encryption))
 	}

@@ -60,7 +60,7 @@ func (l line) Order() string {
 
 // historyParams converts the form's values to API parameters. The form's times are the reader's local time: in the zone
 // named tz, which handles daylight saving time, or else zone minutes behind UTC.
-func wanted(q url.Values) (url.Values, error) {
+func historyParams(q url.Values) (url.Values, error) {
 	out := url.Values{}
 	for _, name := range []string{"guest", "actor", "kind", "member", "about", "order", "since_review", "before"} {
 		if t := strings.TrimSpace(q.Get(name)); t != "" {
@@ -87,9 +87,9 @@ func wanted(q url.Values) (url.Values, error) {
 }
 
 // rawResponse captures an API response without decoding it.
-type rawAnswer struct{ text []byte }
+type rawResponse struct{ text []byte }
 
-func (a *rawAnswer) Write(b []byte) (int, error) {
+func (a *rawResponse) Write(b []byte) (int, error) {
 	a.text = append(a.text, b...)
 	return len(b), nil
 }
@@ -108,12 +108,12 @@ func (v *pageRequest) events(form url.Values) (*eventList, error) {
 }
 
 func (v *pageRequest) newest(form url.Values, limit int) (*eventList, error) {
-	ask, err := wanted(form)
+	ask, err := historyParams(form)
 	if err != nil {
 		return nil, err
 	}
 	ask.Set("limit", strconv.Itoa(limit))
-	answer, err := shared[rawAnswer](v, "/history?"+ask.Encode())
+	answer, err := cachedGet[rawResponse](v, "/history?"+ask.Encode())
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ type eventsPage struct {
 	Through string
 }
 
-func lookEvents(v *pageRequest) (*view, error) {
+func viewEvents(v *pageRequest) (*view, error) {
 	q := v.URL.Query()
 	st, err := v.status()
 	if err != nil {
@@ -187,7 +187,7 @@ func lookEvents(v *pageRequest) (*view, error) {
 		}
 	}
 	if p.Gaps, p.Review = end.Gaps(), end.Review; len(p.Gaps) > 0 {
-		o.Heading, o.Tone = "Event log (incomplete)", careful
+		o.Heading, o.Tone = "Event log (incomplete)", toneWarning
 	}
 	o.Body = p
 	return o, nil
@@ -210,14 +210,14 @@ func (p *eventsPage) review(v *pageRequest, q url.Values) error {
 			delete(through, log)
 		}
 	}
-	if ask, _ := wanted(q); len(ask) == 1 && v.who.can(api.RecordReview) { // a filtered list is not a complete review
+	if ask, _ := historyParams(q); len(ask) == 1 && v.who.can(api.RecordReview) { // a filtered list is not a complete review
 		p.Through = through.String()
 	}
 	return nil
 }
 
 // submitReview records that the user has read the events that the page showed.
-func takeReview(v *pageRequest, q url.Values) (string, *view, error) {
+func submitReview(v *pageRequest, q url.Values) (string, *view, error) {
 	through, err := console.ParsePlaces(q.Get("through"))
 	if err != nil {
 		return "", nil, err
@@ -237,10 +237,10 @@ func takeReview(v *pageRequest, q url.Values) (string, *view, error) {
 
 // export downloads all selected events, as CSV or as raw log lines.
 func (w *Web) export(rw http.ResponseWriter, r *http.Request) {
-	v, err := w.visit(r)
+	v, err := w.newPageRequest(r)
 	var ask url.Values
 	if err == nil {
-		ask, err = wanted(r.URL.Query())
+		ask, err = historyParams(r.URL.Query())
 	}
 	if err != nil {
 		w.fail(rw, r, err)
@@ -251,11 +251,11 @@ func (w *Web) export(rw http.ResponseWriter, r *http.Request) {
 	if len(ask) > 0 {
 		prefix = "selected-"
 	}
-	out := &late{to: rw, begin: func() {
+	out := &lazyWriter{to: rw, begin: func() {
 		rw.Header().Set("Content-Type", kind)
 		rw.Header().Set("Content-Disposition", "attachment; filename="+prefix+name)
 	}}
-	var to io.Writer = &table{to: out}
+	var to io.Writer = &csvWriter{to: out}
 	if r.PathValue("file") != name {
 		name, kind, to = "events.jsonl", "application/x-ndjson", out
 	}
@@ -270,13 +270,13 @@ func (w *Web) export(rw http.ResponseWriter, r *http.Request) {
 }
 
 // lazyWriter calls begin before the first write, so that an error page can still be sent until then.
-type late struct {
+type lazyWriter struct {
 	to    io.Writer
 	begin func()
 	begun bool
 }
 
-func (l *late) Write(b []byte) (int, error) {
+func (l *lazyWriter) Write(b []byte) (int, error) {
 	if !l.begun {
 		l.begun = true
 		l.begin()
@@ -285,13 +285,13 @@ func (l *late) Write(b []byte) (int, error) {
 }
 
 // csvWriter converts event log lines to CSV.
-type table struct {
+type csvWriter struct {
 	to    io.Writer
 	rest  []byte
 	begun bool
 }
 
-func (t *table) Write(b []byte) (int, error) {
+func (t *csvWriter) Write(b []byte) (int, error) {
 	t.rest = append(t.rest, b...)
 	var out bytes.Buffer
 	if !t.begun {

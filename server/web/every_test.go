@@ -51,7 +51,7 @@ var given = map[string]struct {
 	"POST /api/v1/guests/{name}/stop-drill":      doneTo("ehr-db", "stop-drill", nil),
 	"POST /api/v1/guests/{name}/drill-plan":      doneTo("ehr-web", "drill-plan", nil),
 	"POST /api/v1/guests/{name}/backup":          doneTo("ehr-web", "backup", url.Values{"directory": {"/srv/backup"}}),
-	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", confirmed(setPlanOrder, planForm)),
+	"POST /api/v1/guests/{name}/backup-plan":     doneTo("ehr-web", "backup-plan", confirmed(setPlanAction, planForm)),
 	"DELETE /api/v1/guests/{name}/backup-plan":   doneTo("ehr-web", "no-backup-plan", nil),
 	"POST /api/v1/guests/{name}/backup-run":      doneTo("ehr-web", "backup-run", nil),
 	"POST /api/v1/guests/{name}/export-stop":     doneTo("exported", "export-stop", nil),
@@ -88,7 +88,7 @@ var given = map[string]struct {
 	"DELETE /api/v1/members/{name}/maintenance-window": {"/hosts/a/window/cancel", nil, "/hosts/a", `action="/hosts/a/window/cancel"`},
 
 	"POST /api/v1/guests/{name}/backup-adopt": doneTo("ehr-web", "backup-adopt", nil),
-	"POST /api/v1/backup-policies":            {"/backup-policies/gold/do/edit", confirmed(ofBackupPolicies.orders[1], planForm), "/backup-policies", `/gold/do/edit"`},
+	"POST /api/v1/backup-policies":            {"/backup-policies/gold/do/edit", confirmed(policyActions.actions[1], planForm), "/backup-policies", `/gold/do/edit"`},
 	"POST /api/v1/holds":                      {"/holds/_all/do/place", nil, "/backup-policies", `/holds/_all/do/place"`},
 	"POST /api/v1/holds/release":              {"/holds/ehr-db/do/release", url.Values{"name": {"ehr-db"}}, "/guests/ehr-db/backups", `/holds/ehr-db/do/release"`},
 	"DELETE /api/v1/backup-policies/{name}":   {"/backup-policies/gold/do/remove", url.Values{"name": {"gold"}}, "/backup-policies", `/gold/do/remove"`},

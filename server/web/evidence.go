@@ -9,7 +9,7 @@ import (
 )
 
 // viewEvidence shows the evidence of one failover of a guest, and lists its other failovers and tests.
-func lookEvidence(v *pageRequest) (*view, error) {
+func viewEvidence(v *pageRequest) (*view, error) {
 	name, r := v.PathValue("name"), &console.Evidence{}
 	if err := v.get("/guests/"+url.PathEscape(name)+"/evidence", r); err != nil {
 		return nil, err
@@ -23,10 +23,10 @@ func lookEvidence(v *pageRequest) (*view, error) {
 	if asked != "" && (term == 0 || p.Shown == nil) {
 		return nil, &console.Error{Code: codeNoPage, Message: "No failover or switchover started that term."}
 	}
-	o := &view{Heading: "Evidence for " + name, Lead: "No failover or switchover is recorded for this guest.", Tone: quiet, Zone: "UTC", Body: p} // it is printed, and read elsewhere
+	o := &view{Heading: "Evidence for " + name, Lead: "No failover or switchover is recorded for this guest.", Tone: toneNeutral, Zone: "UTC", Body: p} // it is printed, and read elsewhere
 	if p.Shown != nil {
 		o.Lead = p.Shown.Summary
-		o.Tone = map[evidence.Basis]tone{evidence.Measured: well, evidence.Rule: quiet, evidence.Unknown: careful, evidence.Contradicted: act}[p.Shown.Move.Basis]
+		o.Tone = map[evidence.Basis]tone{evidence.Measured: toneOK, evidence.Rule: toneNeutral, evidence.Unknown: toneWarning, evidence.Contradicted: toneCritical}[p.Shown.Move.Basis]
 	}
 	return o, nil
 }

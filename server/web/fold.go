@@ -6,12 +6,12 @@ import (
 
 // fold merges the notices of many guests with the same cause into one.
 func fold(all []notice) (lines []notice) {
-	told, each := make([]alarms.Alarm, len(all)), map[string]notice{}
+	plain, each := make([]alarms.Alarm, len(all)), map[string]notice{}
 	for i, n := range all {
-		told[i] = alarms.Alarm{ID: n.ID, Code: n.Code, Severity: n.Severity, Guest: n.Guest, Since: n.Since, Because: n.Because, Manual: n.Manual, Acknowledged: n.Acknowledged}
+		plain[i] = alarms.Alarm{ID: n.ID, Code: n.Code, Severity: n.Severity, Guest: n.Guest, Since: n.Since, Because: n.Because, Manual: n.Manual, Acknowledged: n.Acknowledged}
 		each[n.ID] = n
 	}
-	for _, a := range alarms.Fold(told) {
+	for _, a := range alarms.Fold(plain) {
 		if a.ID != "" {
 			lines = append(lines, each[a.ID])
 			continue

@@ -60,7 +60,7 @@ type guestBody struct {
 	Rate, Latency    string
 	Behind           string
 	Console          string
-	Looks            bool // the user may use its console and screen
+	MayUseConsole    bool // the user may use its console and screen
 	Screen           bool // it has one
 	Silent           bool // it runs, and has written nothing to its serial console
 	SyncDone, SyncOf uint64
@@ -83,11 +83,11 @@ const (
 func loadGuest(v *pageRequest, tab guestTab) (*guestBody, error) {
 	name := v.PathValue("name")
 	at := "/guests/" + url.PathEscape(name)
-	g, err := shared[*console.Guest](v, at)
+	g, err := cachedGet[*console.Guest](v, at)
 	if err != nil {
 		return nil, err
 	}
-	b := &guestBody{Guest: g, Do: tab.offers(ofGuests.offered(g, v.who, false)), Settings: tab.offers(ofGuests.offered(g, v.who, true))}
+	b := &guestBody{Guest: g, Do: tab.offers(guestActions.offered(g, v.who, false)), Settings: tab.offers(guestActions.offered(g, v.who, true))}
 	ready, err := v.readiness()
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func loadGuest(v *pageRequest, tab guestTab) (*guestBody, error) {
 // summary adds what only the summary tab shows.
 func (b *guestBody) summary(v *pageRequest, at string) {
 	g := b.Guest
-	b.past(v, at)
+	b.addHistory(v, at)
 	b.Load = v.guestLoadNow(g)
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Status.SyncTotal > p.Status.SyncDone {
@@ -122,15 +122,15 @@ func (b *guestBody) summary(v *pageRequest, at string) {
 		}
 	}
 	if v.who.can(api.TypeOnConsole) {
-		b.Looks, b.Screen = true, g.Spec.Screen
-		log, err := hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown)) // optional
-		b.Console = strings.TrimSpace(screen(log.Text))
+		b.MayUseConsole, b.Screen = true, g.Spec.Screen
+		log, err := cachedOptional[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown)) // optional
+		b.Console = strings.TrimSpace(plainConsoleText(log.Text))
 		b.Silent = err == nil && b.Console == "" && runs(g)
 	}
 }
 
 // statePhrase describes a guest's state as the predicate of a sentence.
-func is(state string, ready bool) string {
+func statePhrase(state string, ready bool) string {
 	switch {
 	case ready:
 		return "is protected"
@@ -160,9 +160,9 @@ func (b *guestBody) lead() string {
 }
 
 // addHistory adds the guest's timeline, story and plots, omitting what is unavailable.
-func (b *guestBody) past(v *pageRequest, at string) {
+func (b *guestBody) addHistory(v *pageRequest, at string) {
 	now := time.Now()
-	if day, err := past[timeline](v, at+"/timeline?hours=24"); err == nil && len(day.Spans) > 0 {
+	if day, err := cachedHistory[timeline](v, at+"/timeline?hours=24"); err == nil && len(day.Spans) > 0 {
 		for _, s := range day.Spans {
 			where := ""
 			if s.Primary != "" {
@@ -180,11 +180,11 @@ func (b *guestBody) past(v *pageRequest, at string) {
 		slices.Reverse(b.Marks)
 	}
 	if v.who.Role != string(auth.Viewer) { // viewers may not read the event log
-		if last, err := past[story](v, at+"/story"); err == nil && !last.At.IsZero() {
+		if last, err := cachedHistory[story](v, at+"/story"); err == nil && !last.At.IsZero() {
 			b.Story = strings.Join(last.Sentences, " ")
 		}
 	}
-	s, err := past[console.Series](v, at+"/series?minutes=60")
+	s, err := cachedHistory[console.Series](v, at+"/series?minutes=60")
 	if err != nil || s.StepSeconds <= 0 {
 		return
 	}
@@ -210,13 +210,13 @@ func (b *guestBody) past(v *pageRequest, at string) {
 func toneOfSpan(state string) tone {
 	switch state {
 	case "protected", "mirrored":
-		return well
+		return toneOK
 	case "down":
-		return act
+		return toneCritical
 	case "unprotected":
-		return careful
+		return toneWarning
 	}
-	return quiet
+	return toneNeutral
 }
 
 // escapes matches terminal escape sequences.
@@ -224,7 +224,7 @@ var escapes = regexp.MustCompile(`\x1b(\[[0-9;?<=>]*[ -/]*[@-~]|\][^\x07\x1b]*(\
 
 // plainConsoleText strips escape sequences from console output, and keeps only the text after each line's last carriage
 // return.
-func screen(text string) string {
+func plainConsoleText(text string) string {
 	lines := strings.Split(escapes.ReplaceAllString(text, ""), "\n")
 	for i, l := range lines {
 		l = strings.TrimRight(l, "\r")

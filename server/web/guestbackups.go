@@ -14,12 +14,12 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-func hasPlan(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Plan != nil }
-func hasOwnPlan(g *console.Guest) bool { return hasPlan(g) && g.Backups.Policy == "" }
-func backsUp(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Running != nil }
+func hasPlan(g *console.Guest) bool       { return g.Backups != nil && g.Backups.Plan != nil }
+func hasOwnPlan(g *console.Guest) bool    { return hasPlan(g) && g.Backups.Policy == "" }
+func backupRunning(g *console.Guest) bool { return g.Backups != nil && g.Backups.Running != nil }
 
 // planValue fills a field from the guest's plan, or from the defaults if it has none.
-func ofPlan(field func(*console.BackupPlan) any) func(*console.Guest) string {
+func planValue(field func(*console.BackupPlan) any) func(*console.Guest) string {
 	return func(g *console.Guest) string {
 		p := &console.BackupPlan{
 			Zone: alert.LocalZone(), Keep: backupplan.DefaultKeep, FullEvery: backupplan.DefaultFullEvery, OverdueAfterSeconds: int64(backupplan.DefaultOverdueAfter.Seconds()),
@@ -34,15 +34,15 @@ func ofPlan(field func(*console.BackupPlan) any) func(*console.Guest) string {
 const readBack, notReadBack = "is read back", "is not read back"
 
 var (
-	setPlanOrder = order[*console.Guest]{
+	setPlanAction = action[*console.Guest]{
 		ID: "backup-plan", Group: schedulesGroup, Title: "Backup plan", call: bind(api.SetBackupPlan, planBody), warns: alwaysWarns[*console.Guest],
 		Notice: "Backs up %[1]s at these times, on the replica's host if there is one. Backups beyond the retention are deleted. An overdue backup raises an alarm.",
 		Fields: slices.Concat([]guestField{
-			{Name: "when", Label: "Schedule", Help: "For example " + schedule.Forms, Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.When })},
-			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: ofPlan(func(p *console.BackupPlan) any { return p.Zone })},
-			{Name: "directory", Label: "Directory", Help: "Preferably a network share mounted on both hosts", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Directory })},
-			{Name: "host", Label: "Only on this host", Help: "Empty: both hosts have the directory", Now: ofPlan(func(p *console.BackupPlan) any { return p.Host })},
-			{Name: "keep", Label: "Retention (number of backups)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.Keep })},
+			{Name: "when", Label: "Schedule", Help: "For example " + schedule.Forms, Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.When })},
+			{Name: "zone", Label: "Time zone", Help: "For example Europe/Berlin. Empty: UTC", Now: planValue(func(p *console.BackupPlan) any { return p.Zone })},
+			{Name: "directory", Label: "Directory", Help: "Preferably a network share mounted on both hosts", Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.Directory })},
+			{Name: "host", Label: "Only on this host", Help: "Empty: both hosts have the directory", Now: planValue(func(p *console.BackupPlan) any { return p.Host })},
+			{Name: "keep", Label: "Retention (number of backups)", Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.Keep })},
 		}, calendarFields(), []guestField{
 			lockField(func(g *console.Guest) int64 {
 				if !hasPlan(g) {
@@ -50,17 +50,17 @@ var (
 				}
 				return g.Backups.Plan.LockSeconds
 			}),
-			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: ofPlan(func(p *console.BackupPlan) any { return p.FullEvery })},
-			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: ofPlan(func(p *console.BackupPlan) any {
+			{Name: "full_every", Label: "Backups per chain", Help: "One full backup, then incremental backups", Must: true, Now: planValue(func(p *console.BackupPlan) any { return p.FullEvery })},
+			{Name: "overdue", Label: "Overdue after (minutes)", Must: true, Now: planValue(func(p *console.BackupPlan) any {
 				return strconv.FormatFloat(float64(p.OverdueAfterSeconds)/60, 'f', -1, 64)
 			})},
-			{Name: "check", Label: "Verify each backup", Choices: []string{notReadBack, readBack}, Now: ofPlan(func(p *console.BackupPlan) any {
+			{Name: "check", Label: "Verify each backup", Choices: []string{notReadBack, readBack}, Now: planValue(func(p *console.BackupPlan) any {
 				if p.Check {
 					return readBack
 				}
 				return notReadBack
 			})},
-			{Name: "unencrypted", Label: "Unencrypted backups after encrypted ones", Choices: []string{"Refuse", "Allow"}, Now: ofPlan(func(p *console.BackupPlan) any {
+			{Name: "unencrypted", Label: "Unencrypted backups after encrypted ones", Choices: []string{"Refuse", "Allow"}, Now: planValue(func(p *console.BackupPlan) any {
 				if p.AllowUnencrypted {
 					return "Allow"
 				}
@@ -68,28 +68,28 @@ var (
 			})},
 		}),
 	}
-	adoptOrder = order[*console.Guest]{
-		ID: "backup-adopt", Group: copiesGroup, Title: "Adopt held backups", fits: hasPlan, checked: true, foresee: consequences, call: constant(api.AdoptBackups, console.BackupOrder{}),
+	adoptAction = action[*console.Guest]{
+		ID: "backup-adopt", Group: copiesGroup, Title: "Adopt held backups", applies: hasPlan, checked: true, preview: consequences, call: constant(api.AdoptBackups, console.BackupOrder{}),
 		Notice: "Applies the current retention of %[1]s to the backups of its earlier plans and policies in the same directory.",
 	}
-	removePlanOrder = order[*console.Guest]{
-		ID: "no-backup-plan", Group: copiesGroup, Title: "Remove backup plan", fits: hasOwnPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
+	removePlanAction = action[*console.Guest]{
+		ID: "no-backup-plan", Group: copiesGroup, Title: "Remove backup plan", applies: hasOwnPlan, checked: true, call: constant(api.RemoveBackupPlan, console.BackupOrder{}),
 		Notice: "Stops scheduled backups of %[1]s and their overdue alarm. Existing backups are kept.",
 	}
-	runPlanOrder = order[*console.Guest]{
+	runPlanAction = action[*console.Guest]{
 		ID: "backup-run", requires: "a backup plan, a running or stopped guest, and no other backup", Group: copiesGroup, Title: "Back up now", checked: true, call: constant(api.RunBackupPlan, console.BackupOrder{}),
-		Notice: "Runs the backup plan of %[1]s now. The backup counts toward retention.",
-		fits:   func(g *console.Guest) bool { return (runs(g) || stopped(g)) && hasPlan(g) && !backsUp(g) },
+		Notice:  "Runs the backup plan of %[1]s now. The backup counts toward retention.",
+		applies: func(g *console.Guest) bool { return (runs(g) || stopped(g)) && hasPlan(g) && !backupRunning(g) },
 	}
-	stopBackupOrder = order[*console.Guest]{
-		ID: "backup-stop", tab: backupsTab, Title: "Cancel backup", fits: backsUp, checked: true, call: constant(api.StopBackup, console.BackupOrder{}),
+	stopBackupAction = action[*console.Guest]{
+		ID: "backup-stop", tab: backupsTab, Title: "Cancel backup", applies: backupRunning, checked: true, call: constant(api.StopBackup, console.BackupOrder{}),
 		Notice: "Cancels the running backup of %[1]s. Earlier backups and the schedule are not affected.",
 	}
 )
 
 func planBody(g *console.Guest, q *formValues) console.SetBackupPlanRequest {
 	whole := func(name string, unit float64) int {
-		n, err := measure(q.Values, name, unit)
+		n, err := parseNumber(q.Values, name, unit)
 		if err != nil || n < 1 || n != math.Trunc(n) { // the API takes 0 for the default
 			q.reject("%q is not a positive integer", q.Get(name))
 		}
@@ -107,7 +107,7 @@ func calendarFields() (fields []guestField) {
 	for i, r := range new(backupplan.Calendar).Rules() {
 		fields = append(fields, guestField{
 			Name: "keep_" + r.Name, Label: fmt.Sprintf("Also keep %s backups (%s)", r.Name, r.Unit), Zero: "none",
-			Now: ofPlan(func(p *console.BackupPlan) any { return *p.Rules()[i].Count }),
+			Now: planValue(func(p *console.BackupPlan) any { return *p.Rules()[i].Count }),
 		})
 	}
 	return fields

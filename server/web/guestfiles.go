@@ -27,7 +27,7 @@ type folderLink struct{ Name, Path string }
 // Child is the path of an entry of the folder.
 func (b filesBody) Child(name string) string { return path.Join(b.Path, name) }
 
-func lookFiles(v *pageRequest) (*view, error) {
+func viewFiles(v *pageRequest) (*view, error) {
 	name, id, q := v.PathValue("name"), v.PathValue("point"), v.URL.Query()
 	b := filesBody{Page: "/guests/" + url.PathEscape(name) + "/files/" + url.PathEscape(id), Path: path.Clean("/" + q.Get("path"))}
 	if err := v.run(api.ListFiles.Request(name, console.ListFilesRequest{Point: id, Path: b.Path, After: q.Get("after")}), &b.FileListing); err != nil {
@@ -59,7 +59,7 @@ func (w *Web) downloadFiles(rw http.ResponseWriter, r *http.Request) {
 	if folder := r.PostFormValue("folder"); folder != "" {
 		q.Path, q.Format, name = folder, "zip", path.Base(folder)+".zip"
 	}
-	out := &late{to: deadlineWriter{rw}, begin: func() {
+	out := &lazyWriter{to: deadlineWriter{rw}, begin: func() {
 		rw.Header().Set("Content-Type", "application/octet-stream")
 		rw.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}}

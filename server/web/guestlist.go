@@ -15,7 +15,7 @@ import (
 )
 
 // viewGuests shows one page of the guest list.
-func lookGuests(v *pageRequest) (*view, error) {
+func viewGuests(v *pageRequest) (*view, error) {
 	rows, err := v.rows()
 	if err != nil {
 		return nil, err
@@ -29,11 +29,11 @@ func lookGuests(v *pageRequest) (*view, error) {
 		tags = append(tags, r.Tags...)
 	}
 	slices.Sort(tags)
-	risk, meant := 0, 0 // risk counts only guests that should run
-	all, coming, level := len(rows), v.coming(rows), protection(rows)
+	risk, shouldRun := 0, 0 // risk counts only guests that should run
+	all, coming, level := len(rows), v.pendingGuests(rows), protection(rows)
 	rows = slices.DeleteFunc(rows, func(r row) bool {
 		risk += b2i(r.Risk())
-		meant += b2i(r.Tone != quiet)
+		shouldRun += b2i(r.Tone != toneNeutral)
 		return !strings.Contains(r.Name, name) || state != "" && r.State != state || tag != "" && !slices.Contains(r.Tags, tag)
 	})
 	link := func(key, value string) string {
@@ -66,17 +66,17 @@ func lookGuests(v *pageRequest) (*view, error) {
 	if to-from < len(rows) {
 		which = fmt.Sprintf("Guests %d to %d of %d", from+1, to, len(rows))
 	}
-	o := &view{Heading: fmt.Sprintf("%d of %s not protected", risk, count(meant, "guest is", "guests are")), Tone: careful}
-	if meant < all {
-		o.Heading = fmt.Sprintf("%d of %s not protected", risk, count(meant, "guest that should run is", "guests that should run are"))
+	o := &view{Heading: fmt.Sprintf("%d of %s not protected", risk, count(shouldRun, "guest is", "guests are")), Tone: toneWarning}
+	if shouldRun < all {
+		o.Heading = fmt.Sprintf("%d of %s not protected", risk, count(shouldRun, "guest that should run is", "guests that should run are"))
 	}
 	switch {
 	case all == 0:
-		o.Heading, o.Tone = "No guests yet", quiet
-	case meant == 0:
-		o.Heading, o.Tone = "No guests are running", quiet
+		o.Heading, o.Tone = "No guests yet", toneNeutral
+	case shouldRun == 0:
+		o.Heading, o.Tone = "No guests are running", toneNeutral
 	case risk == 0:
-		o.Heading, o.Tone = "All running guests are "+level, well
+		o.Heading, o.Tone = "All running guests are "+level, toneOK
 	}
 	o.Body = struct {
 		Guests                                  []row
@@ -85,16 +85,16 @@ func lookGuests(v *pageRequest) (*view, error) {
 		Coming                                  []console.DiskJob
 		Tag                                     string
 		Tags                                    []string
-		Orders                                  []severalOrder
+		BulkActions                             []bulkAction
 		Columns                                 []columnHeader
 		SortOptions                             []option
-	}{rows[from:to], sortBy, which, name, state, before, after, slices.Sorted(maps.Keys(states)), coming, tag, slices.Compact(tags), severalFor(v.who), columns, sortOptions}
+	}{rows[from:to], sortBy, which, name, state, before, after, slices.Sorted(maps.Keys(states)), coming, tag, slices.Compact(tags), bulkActionsFor(v.who), columns, sortOptions}
 	return o, nil
 }
 
 // addUsage adds the CPU load and disk use, as far as hosts report them in time.
 func (v *pageRequest) addUsage(rows []row) {
-	load, _ := past[console.Load](v, "/load?")
+	load, _ := cachedHistory[console.Load](v, "/load?")
 	cpu, disk := map[string]float64{}, v.diskUse()
 	for _, g := range load.Guests {
 		if share, known := g.Values[timeseries.CPU.String()]; known {

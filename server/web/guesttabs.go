@@ -31,7 +31,7 @@ func (t guestTab) links(guest string) []tabLink {
 }
 
 // viewFunc returns the handler of the tab's page. add, if not nil, loads what only this tab shows.
-func (t guestTab) look(add func(b *guestBody, v *pageRequest, at string)) func(*pageRequest) (*view, error) {
+func (t guestTab) viewFunc(add func(b *guestBody, v *pageRequest, at string)) func(*pageRequest) (*view, error) {
 	return func(v *pageRequest) (*view, error) {
 		b, err := loadGuest(v, t)
 		if err != nil {
@@ -41,7 +41,7 @@ func (t guestTab) look(add func(b *guestBody, v *pageRequest, at string)) func(*
 		if add != nil {
 			add(b, v, "/guests/"+url.PathEscape(name))
 		}
-		return &view{Heading: name + " " + is(b.State, b.Ready.Ready), Lead: b.lead(), Tone: b.Tone, Body: b, Tabs: t.links(name)}, nil
+		return &view{Heading: name + " " + statePhrase(b.State, b.Ready.Ready), Lead: b.lead(), Tone: b.Tone, Body: b, Tabs: t.links(name)}, nil
 	}
 }
 
@@ -51,7 +51,7 @@ func (t guestTab) offers(all []offer) []offer {
 }
 
 // tab is where a group's actions are listed.
-func (g *orderGroup) tab() guestTab {
+func (g *actionGroup) tab() guestTab {
 	switch g {
 	case hardwareGroup:
 		return hardwareTab

@@ -14,16 +14,16 @@ import (
 )
 
 // hardwareAction offers the editor on a guest's page and in the search. Its URL has its own handlers.
-var hardwareOrder = order[*console.Guest]{
+var hardwareAction = action[*console.Guest]{
 	ID: "hardware", Group: hardwareGroup, Title: "Edit hardware", Notice: "Changes the memory, vCPUs, disks, NICs or firmware of %[1]s.",
 	keywords: "memory vcpus add remove grow disks size bus nics network bridges vlan mac model firmware screen secure boot tpm clock uuid",
 	call:     binding[*console.Guest]{permission: api.SetHardware},
 }
 
-var moveDiskOrder = order[*console.Guest]{
+var moveDiskAction = action[*console.Guest]{
 	ID: "move-disk", Group: hardwareGroup, Title: "Move disk", keywords: "storage datastore", requires: "a stopped guest with a disk",
-	Notice: "Moves a disk of %[1]s to another storage on each of its hosts. The guest cannot start until its data is copied.",
-	fits:   func(g *console.Guest) bool { return stopped(g) && len(g.Spec.Disks) > 0 },
+	Notice:  "Moves a disk of %[1]s to another storage on each of its hosts. The guest cannot start until its data is copied.",
+	applies: func(g *console.Guest) bool { return stopped(g) && len(g.Spec.Disks) > 0 },
 	Fields: []guestField{
 		{Name: "disk", Label: "Disk", Must: true, Options: func(_ *pageRequest, g *console.Guest) (all []option) {
 			for i, r := range diskRows.rows(specValues(g.Spec)) {
@@ -51,12 +51,12 @@ func openGuestEditor(v *pageRequest) (*guestEditor, error) {
 	if err := v.require(api.SetHardware); err != nil {
 		return nil, err
 	}
-	g, err := ofGuests.find(v)
+	g, err := guestActions.find(v)
 	if err != nil {
 		return nil, err
 	}
 	e := &guestEditor{guest: g}
-	e.editor = editor{wrong: faults{}, base: g.Assignment.Numbered(), restrict: e.limits, existing: true}
+	e.editor = editor{errs: fieldErrors{}, base: g.Assignment.Numbered(), restrict: e.limits, existing: true}
 	next := g.Assignment.Next()
 	next.BootDisk = e.base.BootDisk // requests number the disks as base does
 	e.current, e.q = specValues(next), specValues(next)
@@ -101,7 +101,7 @@ func (e *guestEditor) bootDiskInput() input {
 }
 
 // viewHardware opens the editor. The URL's query may press one of its buttons.
-func lookHardware(v *pageRequest) (*view, error) {
+func viewHardware(v *pageRequest) (*view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func lookHardware(v *pageRequest) (*view, error) {
 	return e.view(v)
 }
 
-func takeHardware(v *pageRequest, q url.Values) (string, *view, error) {
+func submitHardware(v *pageRequest, q url.Values) (string, *view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {
 		return "", nil, err
@@ -151,7 +151,7 @@ func outdatedHardware(v *pageRequest, q url.Values) (string, *view, error) {
 	}
 	o, err := e.view(v)
 	if err == nil {
-		o.Heading, o.Tone, o.status = e.guest.Name+" was changed while you were editing", careful, http.StatusConflict
+		o.Heading, o.Tone, o.status = e.guest.Name+" was changed while you were editing", toneWarning, http.StatusConflict
 		o.Lead = "Your changes were not applied. The form now shows the current hardware with your edits. Review them again."
 	}
 	return "", o, err
@@ -166,7 +166,7 @@ func (e *guestEditor) note(err error) {
 // submit applies the changes if the user has confirmed their review. Otherwise it prepares that review, and returns nil.
 func (e *guestEditor) submit(v *pageRequest) (*warned, error) {
 	a, wanted := e.guest.Assignment, e.spec()
-	if len(e.wrong) > 0 {
+	if len(e.errs) > 0 {
 		return nil, nil
 	}
 	changes, h := e.changes(wanted)
@@ -218,12 +218,12 @@ func (e *guestEditor) back() string {
 }
 
 func (e *guestEditor) view(v *pageRequest) (*view, error) {
-	s, err := v.site(e.base.Hosts...)
+	s, err := v.inventory(e.base.Hosts...)
 	if err != nil {
 		return nil, err
 	}
 	disks := e.diskGroup(s)
-	disks.Told = "Disks can only grow. To change a disk's storage, stop the guest and use Move disk."
+	disks.Explanation = "Disks can only grow. To change a disk's storage, stop the guest and use Move disk."
 	groups := []group{{Inputs: e.sizeInputs()}, disks, e.nicGroup(s)}
 	advanced := group{Title: "Advanced", Folded: true, Inputs: e.identityInputs(clockOptions[1:])}
 	if e.base.Firmware == "" {

@@ -121,7 +121,7 @@ func isPending(d difference, a raftstate.Assignment) bool {
 
 // reviewWarnings are those of the dry run that the review does not show anyway, and what has to be done inside the guest.
 func reviewWarnings(dryRun []string, h raftstate.Hardware, after raftstate.Assignment) []string {
-	all := slices.DeleteFunc(dryRun, func(w string) bool { return slices.Contains(admission.Waits(after), w) })
+	all := slices.DeleteFunc(dryRun, func(w string) bool { return slices.Contains(admission.PendingWarnings(after), w) })
 	add := func(applies bool, text string) {
 		if applies {
 			all = append(all, text)

@@ -13,18 +13,18 @@ import (
 // allGuests denotes the cluster-wide hold in URLs. No guest can have that name.
 const allGuests = "_all"
 
-var ofHolds = about[console.Hold]{
-	word: "hold", page: "/holds/", after: "/backup-policies", listed: true,
-	name: func(h console.Hold) string { return cmp.Or(h.Guest, h.Scope()) },
-	told: func(notice string, h console.Hold) string { return fmt.Sprintf(notice, h.Scope()) },
+var holdActions = actionSet[console.Hold]{
+	noun: "hold", page: "/holds/", after: "/backup-policies", listed: true,
+	name:         func(h console.Hold) string { return cmp.Or(h.Guest, h.Scope()) },
+	formatNotice: func(notice string, h console.Hold) string { return fmt.Sprintf(notice, h.Scope()) },
 	find: func(v *pageRequest) (h console.Hold, _ error) {
 		if name := v.PathValue("name"); name != allGuests {
 			h.Guest = name
 		}
 		return h, nil
 	},
-	orders: []order[console.Hold]{
-		{ID: "place", Title: "Hold restore points", gone: true, checked: true, foresee: consequences, call: bind(api.PlaceHold, holdBody),
+	actions: []action[console.Hold]{
+		{ID: "place", Title: "Hold restore points", gone: true, checked: true, preview: consequences, call: bind(api.PlaceHold, holdBody),
 			Notice: "No backup, snapshot or site copy of %s is deleted until an administrator releases the hold. New ones are still created, so watch the free disk space.",
 			Fields: []field[console.Hold]{{Name: "reason", Label: "Reason"}}},
 		{ID: "release", Title: "Release hold", Typed: true, gone: true, checked: true, call: bind(api.ReleaseHold, holdBody),
@@ -50,9 +50,9 @@ func (v *pageRequest) holds(guest string) holdList {
 	if v.who.can(api.PlaceHold) {
 		l.Place = cmp.Or(guest, allGuests)
 	}
-	all, err := shared[console.Holds](v, "/holds")
+	all, err := cachedGet[console.Holds](v, "/holds")
 	if err != nil {
-		l.Problem = complaint(asError(err))
+		l.Problem = errorSentence(asError(err))
 	}
 	for _, h := range all.Holds {
 		if h.Guest == guest {

@@ -12,8 +12,8 @@ import (
 )
 
 // viewHost shows a member, and whether it may be powered off.
-func lookHost(v *pageRequest) (*view, error) {
-	m, err := v.station()
+func viewHost(v *pageRequest) (*view, error) {
+	m, err := v.findMember()
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func lookHost(v *pageRequest) (*view, error) {
 		return nil, err
 	}
 	b := struct {
-		*station
+		*memberDetails
 		Against      []reason
 		Moves        []string
 		Here, Copies []row
@@ -42,13 +42,13 @@ func lookHost(v *pageRequest) (*view, error) {
 		Load         loadNow
 		May          bool // the user may begin and end maintenance
 		Do           []offer
-	}{station: m, Do: ofMachines.offered(m, v.who, false), May: m.Role == "host" && v.who.can(api.SetMaintenance), Alarms: slices.DeleteFunc(notices, func(a notice) bool { return a.Host != name })}
-	o := &view{Heading: name, Tone: well}
+	}{memberDetails: m, Do: memberActions.offered(m, v.who, false), May: m.Role == "host" && v.who.can(api.SetMaintenance), Alarms: slices.DeleteFunc(notices, func(a notice) bool { return a.Host != name })}
+	o := &view{Heading: name, Tone: toneOK}
 	for _, l := range ready.Losses {
 		if l.Member == name {
 			o.Heading, b.Loss = strings.TrimSuffix(l.Sentence, "."), l.Sentence
 			if !l.Harmless {
-				o.Tone = careful
+				o.Tone = toneWarning
 			} else if m.Role == "witness" { // the sentence describes its loss
 				o.Heading, o.Lead = name+" is online", "If it fails: "+l.Sentence
 			}
@@ -58,12 +58,12 @@ func lookHost(v *pageRequest) (*view, error) {
 		if h.Name == name {
 			b.Against, b.Moves, o.Heading, o.Lead = h.Reasons, h.Moves, strings.TrimSuffix(h.Sentence, "."), b.Loss
 			if !h.MayEnd {
-				o.Tone = careful
+				o.Tone = toneWarning
 			}
 		}
 	}
 	if m.member.State != "alive" {
-		o.Heading, o.Tone = fmt.Sprintf("%s is not responding", name), act
+		o.Heading, o.Tone = fmt.Sprintf("%s is not responding", name), toneCritical
 	}
 	for _, r := range rows {
 		if r.Backups.Plan.Host == name {
@@ -86,15 +86,15 @@ func lookHost(v *pageRequest) (*view, error) {
 }
 
 // submitMaintenance begins or ends a host's maintenance.
-func takeMaintenance(v *pageRequest, q url.Values) (string, *view, error) {
+func submitMaintenance(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.MaintenanceRequest{On: q.Get("on") != "", Note: strings.TrimSpace(q.Get("note")), Wait: noWait}
 	back := "/hosts/" + url.PathEscape(v.PathValue("name"))
 	err := v.run(api.SetMaintenance.Request(v.PathValue("name"), body).FromForm(q.Get(revisionField)), nil)
 	if !isOutdated(err) {
 		return back, nil, err
 	}
-	v.web.looks.forget(make(chan struct{}))
-	m, err := v.station()
+	v.web.cache.invalidate(make(chan struct{}))
+	m, err := v.findMember()
 	if err != nil {
 		return "", nil, err
 	}

@@ -13,7 +13,7 @@ type hostRow struct {
 	Primaries, Replicas int
 }
 
-func lookHosts(v *pageRequest) (*view, error) {
+func viewHosts(v *pageRequest) (*view, error) {
 	machines, err := v.machines()
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func lookHosts(v *pageRequest) (*view, error) {
 		primaries[g.Primary] += b2i(!g.Down())
 		replicas[g.Replica]++
 	}
-	load, _ := past[console.Load](v, "/load?") // the list works without it
+	load, _ := cachedHistory[console.Load](v, "/load?") // the list works without it
 	for _, h := range load.Hosts {
 		loads[h.Name] = loadRow{values: h.Values}
 	}
@@ -35,12 +35,12 @@ func lookHosts(v *pageRequest) (*view, error) {
 	silent := 0
 	for _, m := range machines {
 		rows = append(rows, hostRow{m, loads[m.Name], primaries[m.Name], replicas[m.Name]})
-		silent += b2i(m.Tone == act)
+		silent += b2i(m.Tone == toneCritical)
 	}
-	o := &view{Heading: count(len(rows), "member is", "members are") + " online", Tone: well, Body: rows}
+	o := &view{Heading: count(len(rows), "member is", "members are") + " online", Tone: toneOK, Body: rows}
 	o.Lead = fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed)
 	if silent > 0 {
-		o.Heading, o.Tone = count(silent, "member is", "members are")+" not responding", act
+		o.Heading, o.Tone = count(silent, "member is", "members are")+" not responding", toneCritical
 	}
 	return o, nil
 }

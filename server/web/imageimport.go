@@ -31,7 +31,7 @@ type importReview struct {
 
 func newImportEditor(source images.ImportPlan, q url.Values) *importEditor {
 	e := &importEditor{source: source}
-	e.editor = editor{q: q, wrong: faults{}, base: source.Spec, restrict: e.limits}
+	e.editor = editor{q: q, errs: fieldErrors{}, base: source.Spec, restrict: e.limits}
 	text, _ := json.Marshal(images.ImportPlan{Spec: source.Spec, SourceNetworks: source.SourceNetworks, FirstDisk: source.FirstDisk}) // it came as JSON
 	e.page.Hidden = map[string]string{"source": string(text)}
 	return e
@@ -59,7 +59,7 @@ func describeImage(v *pageRequest, o images.ImportOptions) (source images.Import
 	return source, inFormTerms(err)
 }
 
-func lookImageImport(v *pageRequest) (*view, error) {
+func viewImageImport(v *pageRequest) (*view, error) {
 	image, err := findImage(v)
 	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func lookImageImport(v *pageRequest) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := v.site()
+	s, err := v.inventory()
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func lookImageImport(v *pageRequest) (*view, error) {
 var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 
 // propose completes the source VM. It does not guess which network a NIC of an OVA belongs on, and does not start the guest.
-func (e *importEditor) propose(s *site, image console.Image) {
+func (e *importEditor) propose(s *inventory, image console.Image) {
 	q, from := e.q, e.base
 	name, _, _ := strings.Cut(strings.ToLower(image.Name), ".")
 	q.Set("name", strings.Trim(notInNames.ReplaceAllString(name, "-"), "-"))
@@ -93,7 +93,7 @@ func (e *importEditor) propose(s *site, image console.Image) {
 	} else {
 		q.Set("clock", from.Clock)
 	}
-	if i := slices.IndexFunc(s.Hosts, func(h hostRoom) bool { return h.Name != s.Self }); i >= 0 {
+	if i := slices.IndexFunc(s.Hosts, func(h hostCapacity) bool { return h.Name != s.Self }); i >= 0 {
 		q.Set("copy", s.Hosts[i].Name)
 	}
 	networks, _ := s.networks()
@@ -109,10 +109,10 @@ func (e *importEditor) propose(s *site, image console.Image) {
 	}
 }
 
-func takeImageImport(v *pageRequest, q url.Values) (string, *view, error) {
+func submitImageImport(v *pageRequest, q url.Values) (string, *view, error) {
 	var source images.ImportPlan
 	if json.Unmarshal([]byte(q.Get("source")), &source) != nil { // a form of an earlier release
-		o, err := lookImageImport(v)
+		o, err := viewImageImport(v)
 		return "", o, err
 	}
 	e := newImportEditor(source, q)
@@ -123,7 +123,7 @@ func takeImageImport(v *pageRequest, q url.Values) (string, *view, error) {
 			return "/tasks", nil, nil
 		}
 	}
-	s, err := v.site()
+	s, err := v.inventory()
 	if err != nil {
 		return "", nil, err
 	}
@@ -136,7 +136,7 @@ func (e *importEditor) submit(v *pageRequest) (begun bool, err error) {
 	if drivers != "" {
 		e.q.Set("os", osWindows)
 	}
-	if e.createRequest(); len(e.wrong) > 0 {
+	if e.createRequest(); len(e.errs) > 0 {
 		return false, nil
 	}
 	if err := e.chooseDevices(v, drivers); err != nil {
@@ -178,7 +178,7 @@ func reviewImport(guest console.CreateRequest, plan images.ImportPlan) *importRe
 	s := guest.Spec
 	firmware := strings.ToUpper(s.Firmware)
 	if s.Trust != (raftstate.Trust{}) {
-		firmware += " with " + s.Trust.Words()
+		firmware += " with " + s.Trust.Description()
 	}
 	r := &importReview{Verdict: plan.Verdict, Hardware: []option{
 		{guest.Name + map[bool]string{true: ", started after the import", false: ", not started"}[guest.Start], "Guest"},
@@ -236,7 +236,7 @@ func inFormTerms(err error) error {
 	return &e
 }
 
-func (e *importEditor) view(v *pageRequest, s *site) *view {
+func (e *importEditor) view(v *pageRequest, s *inventory) *view {
 	image := v.PathValue("name")
 	e.q.Set("host", s.Self)
 	e.page.Sheet = sheet{Button: "Review", Back: "/import", Groups: e.newGuestGroups(s, s.Self)}

@@ -33,7 +33,7 @@ func (v *pageRequest) images() (all []console.Image, err error) {
 	return all, err
 }
 
-func lookImages(v *pageRequest) (*view, error) {
+func viewImages(v *pageRequest) (*view, error) {
 	all, err := v.images()
 	if err != nil {
 		return nil, err
@@ -58,8 +58,8 @@ func lookImages(v *pageRequest) (*view, error) {
 }
 
 // viewImport is the first step of an import: choose an image, or upload one.
-func lookImport(v *pageRequest) (*view, error) {
-	o, err := lookImages(v)
+func viewImport(v *pageRequest) (*view, error) {
+	o, err := viewImages(v)
 	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
 		return nil, err
 	}
@@ -71,12 +71,12 @@ func lookImport(v *pageRequest) (*view, error) {
 // keepAlive is posted during an upload. Like any POST, it renews the session.
 func keepAlive(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(http.StatusNoContent) }
 
-var ofImages = about[console.Image]{
-	word: "image", page: "/images/", after: "/images", listed: true,
-	name: func(i console.Image) string { return i.Name },
-	told: func(notice string, _ console.Image) string { return notice },
-	find: findImage,
-	orders: []order[console.Image]{
+var imageActions = actionSet[console.Image]{
+	noun: "image", page: "/images/", after: "/images", listed: true,
+	name:         func(i console.Image) string { return i.Name },
+	formatNotice: func(notice string, _ console.Image) string { return notice },
+	find:         findImage,
+	actions: []action[console.Image]{
 		{ID: "delete", Title: "Delete", Notice: "Deletes the image from the library and from all hosts.", gone: true, checked: true,
 			call: bind(api.DeleteImage, func(i console.Image, _ *formValues) console.DeleteImageRequest {
 				return console.DeleteImageRequest{Confirm: i.Name}

@@ -28,12 +28,12 @@ func (v *pageRequest) incidentCards(all []console.Incident) (cards []incidentCar
 // Tone is how urgent it is.
 func (c incidentCard) Tone() tone {
 	switch {
-	case c.Open() && c.Severity() == alarms.Act:
-		return act
+	case c.Open() && c.Severity() == alarms.Critical:
+		return toneCritical
 	case c.Open() || c.Acknowledged == nil:
-		return careful
+		return toneWarning
 	}
-	return quiet
+	return toneNeutral
 }
 
 // Now returns its recovery status, with a time that formatMessage converts to the reader's zone.
@@ -56,34 +56,34 @@ func (v *pageRequest) leadWithIncident(o *view) (lead *incidentCard, others int)
 	}
 	lead = &v.incidentCards(st.Incidents)[0]
 	outage := slices.ContainsFunc(lead.Effects, func(e incident.Effect) bool { return e.Outcome == incident.Down || e.Outcome == incident.Crashed })
-	if o.Tone != act || outage && lead.Open() { // it must not hide another outage
+	if o.Tone != toneCritical || outage && lead.Open() { // it must not hide another outage
 		o.Heading, o.Lead = lead.Title, strings.TrimSpace("Now: "+o.Heading+". "+o.Lead)
 	}
-	if o.Tone != act {
+	if o.Tone != toneCritical {
 		o.Tone = lead.Tone()
 	}
 	return lead, len(st.Incidents) - 1 + st.MoreIncidents
 }
 
-func lookIncidents(v *pageRequest) (*view, error) {
-	all, err := shared[console.Incidents](v, "/incidents?limit=200")
+func viewIncidents(v *pageRequest) (*view, error) {
+	all, err := cachedGet[console.Incidents](v, "/incidents?limit=200")
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: "No incidents", Lead: strings.Join(all.Warnings, "; "), Tone: well, Body: struct {
+	o := &view{Heading: "No incidents", Lead: strings.Join(all.Warnings, "; "), Tone: toneOK, Body: struct {
 		Incidents []incidentCard
 		More      int
 	}{v.incidentCards(all.Incidents), all.More}}
 	if n := len(slices.DeleteFunc(slices.Clone(all.Incidents), func(i console.Incident) bool { return i.Acknowledged != nil })); n > 0 {
-		o.Heading, o.Tone = count(n, "incident is not acknowledged", "incidents are not acknowledged"), careful
+		o.Heading, o.Tone = count(n, "incident is not acknowledged", "incidents are not acknowledged"), toneWarning
 	} else if len(all.Incidents) > 0 {
 		o.Heading = "All recent incidents are acknowledged"
 	}
 	return o, nil
 }
 
-func lookIncident(v *pageRequest) (*view, error) {
-	i, err := shared[console.Incident](v, "/incidents/"+url.PathEscape(v.PathValue("id")))
+func viewIncident(v *pageRequest) (*view, error) {
+	i, err := cachedGet[console.Incident](v, "/incidents/"+url.PathEscape(v.PathValue("id")))
 	if err != nil {
 		return nil, err
 	}

@@ -45,11 +45,11 @@ type option struct{ Value, Label string }
 
 // group is a section of a form.
 type group struct {
-	Title, Told string
-	Inputs      []input
-	Rows        []inputRow
-	More        string // the kind of row that its Add button adds
-	Folded      bool   // collapsed by default
+	Title, Explanation string
+	Inputs             []input
+	Rows               []inputRow
+	More               string // the kind of row that its Add button adds
+	Folded             bool   // collapsed by default
 }
 
 func (g group) all() (all []*input) {
@@ -99,17 +99,17 @@ func (i input) At() string {
 func (i input) Checked() bool { return i.Value != "" }
 
 // fieldErrors maps field IDs to error messages. The ID "" holds those of no field.
-type faults map[string]string
+type fieldErrors map[string]string
 
 // add records err, unless it is nil or the field already has an error.
-func (f faults) add(id string, err error) {
+func (f fieldErrors) add(id string, err error) {
 	if err != nil && f[id] == "" {
 		f[id] = err.Error()
 	}
 }
 
 // put appends a message to a field's errors.
-func (f faults) put(id, text string) {
+func (f fieldErrors) put(id, text string) {
 	if f[id] != "" {
 		text = f[id] + "; " + text
 	}
@@ -117,13 +117,13 @@ func (f faults) put(id, text string) {
 }
 
 // refused records an API error under the field that it names.
-func (f faults) refused(err error) {
+func (f fieldErrors) refused(err error) {
 	e := asError(err)
 	f.put(e.Field, strings.ReplaceAll(strings.TrimPrefix(e.Message, "refused: "), "\n", "; "))
 }
 
 // assignTo moves the errors to their fields. The rest go to the sheet.
-func (f faults) at(s *sheet) {
+func (f fieldErrors) assignTo(s *sheet) {
 	for _, g := range s.Groups {
 		for _, in := range g.all() {
 			for _, id := range []string{in.At(), in.Field} {

@@ -12,36 +12,36 @@ import (
 )
 
 // viewJoin shows the form for adding a member.
-func lookJoin(v *pageRequest) (*view, error) {
+func viewJoin(v *pageRequest) (*view, error) {
 	if err := v.require(api.IssueToken); err != nil {
 		return nil, err
 	}
 	return joinForm(url.Values{}, nil), nil
 }
 
-func joinForm(q url.Values, wrong faults) *view {
+func joinForm(q url.Values, wrong fieldErrors) *view {
 	f := sheet{Button: "Create token", Back: "/", Groups: []group{{Inputs: []input{
 		{Name: "name", Label: "Member name", Value: q.Get("name"), Must: true, Help: "Its name in the cluster. To replace a failed host, enter that host's name"},
 		{Name: "role", Label: "Role", Value: q.Get("role"), Options: []option{{"host", "host (runs guests)"}, {"witness", "witness (only votes)"}}},
 	}}}}
-	wrong.at(&f)
+	wrong.assignTo(&f)
 	o := &view{Heading: "Add member", Lead: "A new member joins with a single-use token that is valid for one hour. Guests are not affected.", Body: f}
 	if wrong != nil {
-		o.Tone, o.status, o.form = careful, http.StatusBadRequest, "sheet"
+		o.Tone, o.status, o.form = toneWarning, http.StatusBadRequest, "sheet"
 	}
 	return o
 }
 
 // submitJoin shows a join token, only once, with instructions.
-func takeJoin(v *pageRequest, q url.Values) (string, *view, error) {
-	name, wrong := strings.TrimSpace(q.Get("name")), faults{}
+func submitJoin(v *pageRequest, q url.Values) (string, *view, error) {
+	name, wrong := strings.TrimSpace(q.Get("name")), fieldErrors{}
 	wrong.add("name", names.Machine(name))
 	if len(wrong) > 0 {
 		return "", joinForm(q, wrong), nil
 	}
 	var t console.Token
 	if err := v.run(api.IssueToken.Request("", console.TokenRequest{Name: name, Role: q.Get("role")}), &t); err != nil {
-		return "", joinForm(q, faults{"": asError(err).Message}), nil
+		return "", joinForm(q, fieldErrors{"": asError(err).Message}), nil
 	}
 	b := struct {
 		console.Token
@@ -50,7 +50,7 @@ func takeJoin(v *pageRequest, q url.Values) (string, *view, error) {
 	if t.Role == "witness" {
 		b.Command = "pollux setup --witness --token-file -"
 	}
-	o := &view{Heading: fmt.Sprintf("%s can now join", t.Name), Lead: "Install Pollux on it, run this command as root, and paste the token. The token is shown only once.", Tone: careful, Body: b}
+	o := &view{Heading: fmt.Sprintf("%s can now join", t.Name), Lead: "Install Pollux on it, run this command as root, and paste the token. The token is shown only once.", Tone: toneWarning, Body: b}
 	if t.Replaces {
 		o.Lead += fmt.Sprintf(" %s is an existing member that is not responding. The new member replaces it permanently.", t.Name)
 	}

@@ -14,43 +14,43 @@ import (
 
 const (
 	// heartbeatInterval is how often an idle page gets a message, so that it notices the loss of its member.
-	stillHere = 10 * time.Second
+	heartbeatInterval = 10 * time.Second
 	// writeTimeout is how long a browser may take to accept a message.
-	takeWithin = 10 * time.Second
+	writeTimeout = 10 * time.Second
 	// defaultStreamLifetime is how long one stream serves an open page. The page then reconnects, and is authenticated
 	// again.
-	lasting = time.Minute
-	maxPath = 2000
+	defaultStreamLifetime = time.Minute
+	maxPath               = 2000
 	// coalesceDelay is how long an open page waits for further changes after one.
-	together = 100 * time.Millisecond
+	coalesceDelay = 100 * time.Millisecond
 )
 
 // pageUpdate is a change to the lines of a page's HTML.
-type news struct {
+type pageUpdate struct {
 	Title string `json:"title,omitempty"`
 	// All is the whole content, sent while there is no common base for a diff.
 	All string `json:"all,omitempty"`
 	// Cuts are the replaced lines, last ones first.
-	Cuts []cut `json:"cuts,omitempty"`
+	Cuts []splice `json:"cuts,omitempty"`
 	// Digest is what a polling page sends with its next request.
 	Digest string `json:"digest,omitempty"`
 }
 
-type cut struct {
+type splice struct {
 	At    int      `json:"at"`
 	Drop  int      `json:"drop,omitempty"`
 	Lines []string `json:"lines,omitempty"`
 }
 
 // setStreamHeaders sets the headers of an event stream. Without them nginx would buffer it.
-func streams(rw http.ResponseWriter) {
+func setStreamHeaders(rw http.ResponseWriter) {
 	rw.Header().Set("Content-Type", "text/event-stream")
 	rw.Header().Set("X-Accel-Buffering", "no")
 }
 
 // changeSignal returns a channel that is closed when something changes, or nil if the API does not report changes.
-func (w *Web) changes() <-chan struct{} {
-	if a, tells := w.api.(interface{ Changes() <-chan struct{} }); tells {
+func (w *Web) changeSignal() <-chan struct{} {
+	if a, ok := w.api.(interface{ Changes() <-chan struct{} }); ok {
 		return a.Changes()
 	}
 	return nil
@@ -62,7 +62,7 @@ func digest(main string) string {
 }
 
 // diffLines returns the splices that turn was into is.
-func changes(was, is []string) (cuts []cut) {
+func diffLines(was, is []string) (cuts []splice) {
 	if len(was) != len(is) { // lines were added or removed
 		begin := 0
 		for begin < min(len(was), len(is)) && was[begin] == is[begin] {
@@ -72,7 +72,7 @@ func changes(was, is []string) (cuts []cut) {
 		for end < min(len(was), len(is))-begin && was[len(was)-1-end] == is[len(is)-1-end] {
 			end++
 		}
-		return []cut{{At: begin, Drop: len(was) - end - begin, Lines: is[begin : len(is)-end]}}
+		return []splice{{At: begin, Drop: len(was) - end - begin, Lines: is[begin : len(is)-end]}}
 	}
 	for i := len(is) - 1; i >= 0; i-- {
 		end := i + 1
@@ -80,7 +80,7 @@ func changes(was, is []string) (cuts []cut) {
 			i--
 		}
 		if i+1 < end {
-			cuts = append(cuts, cut{At: i + 1, Drop: end - i - 1, Lines: is[i+1 : end]})
+			cuts = append(cuts, splice{At: i + 1, Drop: end - i - 1, Lines: is[i+1 : end]})
 		}
 	}
 	return cuts
@@ -96,12 +96,12 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.URL.Query().Get("once") != "" {
-		made, err := w.within(r, path)
+		made, err := w.renderInternal(r, path)
 		if err != nil {
 			http.Error(rw, err.Error(), http.StatusBadRequest)
 			return
 		}
-		n := news{Title: made.title, Digest: digest(made.main)}
+		n := pageUpdate{Title: made.title, Digest: digest(made.main)}
 		if n.Digest != r.URL.Query().Get("have") {
 			n.All = made.main
 		}
@@ -109,32 +109,32 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(rw).Encode(n)
 		return
 	}
-	streams(rw)
+	setStreamHeaders(rw)
 	to := http.NewResponseController(rw)
 	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
-	say := func(text string) bool {
-		_ = to.SetWriteDeadline(time.Now().Add(takeWithin))
+	send := func(text string) bool {
+		_ = to.SetWriteDeadline(time.Now().Add(writeTimeout))
 		_, err := fmt.Fprint(rw, text)
 		return err == nil && to.Flush() == nil
 	}
-	if !say("retry: 1000\n\n") {
+	if !send("retry: 1000\n\n") {
 		return
 	}
 	var lines []string // the browser's current lines; nil if unknown
 	have, again := r.URL.Query().Get("have"), r.URL.Query().Get("lines") != ""
-	title, said, begun := "", time.Now(), time.Now()
-	tick := time.NewTicker(w.every)
+	title, lastSent, begun := "", time.Now(), time.Now()
+	tick := time.NewTicker(w.refreshInterval)
 	defer tick.Stop()
 	for {
-		change := w.changes()
-		made, err := w.within(r, path)
+		change := w.changeSignal()
+		made, err := w.renderInternal(r, path)
 		if err != nil {
 			return
 		}
-		n := news{}
+		n := pageUpdate{}
 		switch now := strings.Split(made.main, "\n"); {
 		case lines != nil:
-			n.Cuts = changes(lines, now)
+			n.Cuts = diffLines(lines, now)
 			lines = now
 		case digest(made.main) != have:
 			n.All, lines = made.main, now
@@ -148,28 +148,28 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 		switch {
 		case n.Title != "" || n.All != "" || n.Cuts != nil:
 			b, err := json.Marshal(n)
-			if err != nil || !say("data: "+string(b)+"\n\n") {
+			if err != nil || !send("data: "+string(b)+"\n\n") {
 				return
 			}
-			said = time.Now()
-		case time.Since(said) >= stillHere:
-			if !say("event: still\ndata: 0\n\n") {
+			lastSent = time.Now()
+		case time.Since(lastSent) >= heartbeatInterval:
+			if !send("event: still\ndata: 0\n\n") {
 				return
 			}
-			said = time.Now()
+			lastSent = time.Now()
 		}
-		if time.Since(begun) >= w.lasting {
-			say("event: again\ndata: " + digest(made.main) + "\n\n")
+		if time.Since(begun) >= w.streamLifetime {
+			send("event: again\ndata: " + digest(made.main) + "\n\n")
 			return
 		}
 		select {
 		case <-tick.C:
 		case <-change:
 			// Changes come in bursts: the loss of a host affects many guests.
-			if !throttle.Sleep(r.Context(), together) {
+			if !throttle.Sleep(r.Context(), coalesceDelay) {
 				return
 			}
-			w.looks.forget(change)
+			w.cache.invalidate(change)
 		case <-r.Context().Done():
 			return
 		}

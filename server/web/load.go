@@ -14,8 +14,8 @@ import (
 
 // period is the time range of a load page.
 type period struct {
-	ID, Title, Words string
-	minutes          int
+	ID, Title, Description string
+	minutes                int
 }
 
 var periods = []period{
@@ -24,7 +24,7 @@ var periods = []period{
 }
 
 // maxLoadRows limits the guests on a load page. The rest contribute little.
-const loadRowsMax = 50
+const maxLoadRows = 50
 
 // loadBody is the data of the load pages.
 type loadBody struct {
@@ -52,8 +52,8 @@ type loadRow struct {
 	values      map[string]float64
 }
 
-func (v *pageRequest) loadBody(offered []period, unsaid string) (*loadBody, error) {
-	id := cmp.Or(v.URL.Query().Get("last"), unsaid)
+func (v *pageRequest) loadBody(offered []period, fallback string) (*loadBody, error) {
+	id := cmp.Or(v.URL.Query().Get("last"), fallback)
 	i := slices.IndexFunc(offered, func(p period) bool { return p.ID == id })
 	if i < 0 {
 		return nil, &console.Error{Code: codeNoPage, Message: "No such period."}
@@ -68,18 +68,18 @@ func (v *pageRequest) load(host string, p period) (console.Load, error) {
 		q.Set("host", host)
 	}
 	if p.minutes == 0 {
-		return shared[console.Load](v, "/load?"+q.Encode())
+		return cachedGet[console.Load](v, "/load?"+q.Encode())
 	}
 	q.Set("minutes", fmt.Sprint(p.minutes))
-	return sharedFor[console.Load](v, "/load?"+q.Encode(), pastFor, false)
+	return cachedGetFor[console.Load](v, "/load?"+q.Encode(), historyTTL, false)
 }
 
 func (v *pageRequest) series(of string, p period) (console.Series, error) {
-	return sharedFor[console.Series](v, fmt.Sprintf("%s/series?minutes=%d", of, p.minutes), pastFor, false)
+	return cachedGetFor[console.Series](v, fmt.Sprintf("%s/series?minutes=%d", of, p.minutes), historyTTL, false)
 }
 
 // viewLoad shows which host is the busiest, and which guests cause it.
-func lookLoad(v *pageRequest) (*view, error) {
+func viewLoad(v *pageRequest) (*view, error) {
 	b, err := v.loadBody(periods, "now")
 	if err != nil {
 		return nil, err
@@ -88,15 +88,15 @@ func lookLoad(v *pageRequest) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: "No load data " + b.Period.Words, Lead: "Hosts report load a few seconds after they start. Hosts running an older version do not report it.", Body: b}
+	o := &view{Heading: "No load data " + b.Period.Description, Lead: "Hosts report load a few seconds after they start. Hosts running an older version do not report it.", Body: b}
 	most := -1.0
 	for _, h := range load.Hosts {
 		row := loadRow{Name: h.Name, Part: b.part(h.KnownSeconds), values: h.Values}
 		b.Hosts = append(b.Hosts, row)
 		if share, known := h.Values[timeseries.CPU.String()]; known && share > most {
-			most, o.Heading, o.Lead = share, h.Name+" is the busiest host now", row.hostWords("Its", "are")
+			most, o.Heading, o.Lead = share, h.Name+" is the busiest host now", row.hostText("Its", "are")
 			if b.Period.minutes > 0 {
-				o.Heading, o.Lead = h.Name+" was the busiest host "+b.Period.Words, row.hostWords("On average its", "were")
+				o.Heading, o.Lead = h.Name+" was the busiest host "+b.Period.Description, row.hostText("On average its", "were")
 			}
 		}
 	}
@@ -105,8 +105,8 @@ func lookLoad(v *pageRequest) (*view, error) {
 }
 
 // viewHostLoad shows a host's load history, and which guests caused it.
-func lookHostLoad(v *pageRequest) (*view, error) {
-	m, err := v.station()
+func viewHostLoad(v *pageRequest) (*view, error) {
+	m, err := v.findMember()
 	if err != nil {
 		return nil, err
 	}
@@ -122,11 +122,11 @@ func lookHostLoad(v *pageRequest) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, memory, _ := timeseries.MeanAndMost(s.Values[timeseries.MemoryTotal.String()])
+	_, memory, _ := timeseries.MeanAndMax(s.Values[timeseries.MemoryTotal.String()])
 	b.Back.Path, b.Back.Name = "/hosts/"+url.PathEscape(m.Name), m.Name
 	b.draw("Load", figures(hostCharts, s, memory))
 	b.list(load.Guests)
-	o := &view{Heading: fmt.Sprintf("Load of %s %s", m.Name, b.Period.Words), Lead: busiest(load.Guests), Body: b}
+	o := &view{Heading: fmt.Sprintf("Load of %s %s", m.Name, b.Period.Description), Lead: busiest(load.Guests), Body: b}
 	if len(b.Groups) == 0 {
 		o.Lead = "No data for this period: the host was off, or runs an older version."
 	}
@@ -134,9 +134,9 @@ func lookHostLoad(v *pageRequest) (*view, error) {
 }
 
 // viewGuestLoad shows a guest's load history and replication overhead.
-func lookGuestLoad(v *pageRequest) (*view, error) {
+func viewGuestLoad(v *pageRequest) (*view, error) {
 	at := "/guests/" + url.PathEscape(v.PathValue("name"))
-	g, err := shared[*console.Guest](v, at)
+	g, err := cachedGet[*console.Guest](v, at)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func lookGuestLoad(v *pageRequest) (*view, error) {
 	}
 	b.draw("Load", figures(guestCharts, s, float64(g.Spec.MemoryBytes)))
 	b.draw("Protection overhead", figures(slices.Concat(costCharts, checkpointCharts), s, float64(g.Spec.MemoryBytes)))
-	o := &view{Heading: fmt.Sprintf("Load of %s %s", g.Name, b.Period.Words), Body: b, Tabs: loadTab.links(g.Name)}
+	o := &view{Heading: fmt.Sprintf("Load of %s %s", g.Name, b.Period.Description), Body: b, Tabs: loadTab.links(g.Name)}
 	o.Lead = fmt.Sprintf("%s, %s of memory. Gaps in a line mean no data.", count(g.Spec.CPUs, "vCPU", "vCPUs"), size(g.Spec.MemoryBytes))
 	if len(b.Groups) == 0 {
 		o.Lead = "No data for this period: the guest was not running, or has just started."
@@ -165,7 +165,7 @@ func (b *loadBody) draw(title string, all []figure) {
 }
 
 func (b *loadBody) list(guests []console.GuestLoad) {
-	b.More = max(len(guests)-loadRowsMax, 0)
+	b.More = max(len(guests)-maxLoadRows, 0)
 	for _, g := range guests[:len(guests)-b.More] {
 		var where []string
 		if len(g.Hosts) > 0 {
@@ -189,21 +189,21 @@ func (b *loadBody) part(seconds float64) string {
 func (b *loadBody) warn(v *pageRequest, o *view, host string) error {
 	all, err := v.notices()
 	b.Alarms = slices.DeleteFunc(all, func(a notice) bool {
-		return a.Code != alarms.HostBusy && a.Code != alarms.MemoryShort || host != "" && a.Host != host
+		return a.Code != alarms.HostBusy && a.Code != alarms.MemoryLow || host != "" && a.Host != host
 	})
 	if len(b.Alarms) > 0 {
-		o.Tone = careful
+		o.Tone = toneWarning
 	}
 	return err
 }
 
 // loadNow is the current load as a sentence for a guest's or host's page. Words is empty if it is unknown.
-type loadNow struct{ Path, Words string }
+type loadNow struct{ Path, Description string }
 
 func (v *pageRequest) hostLoadNow(name string) loadNow {
 	now := loadNow{Path: "/hosts/" + url.PathEscape(name) + "/load"}
-	if load, err := past[console.Load](v, "/load?host="+url.QueryEscape(name)); err == nil && len(load.Hosts) > 0 {
-		now.Words = strings.TrimSpace(loadRow{values: load.Hosts[0].Values}.hostWords("Its", "are") + " " + busiest(load.Guests))
+	if load, err := cachedHistory[console.Load](v, "/load?host="+url.QueryEscape(name)); err == nil && len(load.Hosts) > 0 {
+		now.Description = strings.TrimSpace(loadRow{values: load.Hosts[0].Values}.hostText("Its", "are") + " " + busiest(load.Guests))
 	}
 	return now
 }
@@ -213,10 +213,10 @@ func (v *pageRequest) guestLoadNow(g *console.Guest) loadNow {
 	if g.Primary == "" {
 		return now
 	}
-	load, _ := past[console.Load](v, "/load?host="+url.QueryEscape(g.Primary))
+	load, _ := cachedHistory[console.Load](v, "/load?host="+url.QueryEscape(g.Primary))
 	for _, o := range load.Guests {
 		if r := (loadRow{values: o.Values}); o.Name == g.Name && r.has(timeseries.CPU) {
-			now.Words = fmt.Sprintf("vCPU usage is %s. It consumes %s of host memory.", r.CPU(), r.of(timeseries.Memory, "bytes"))
+			now.Description = fmt.Sprintf("vCPU usage is %s. It consumes %s of host memory.", r.CPU(), r.of(timeseries.Memory, "bytes"))
 		}
 	}
 	return now
@@ -229,19 +229,19 @@ func busiest(guests []console.GuestLoad) string {
 	return fmt.Sprintf("The guest using the most CPU time is %s: %s.", guests[0].Name, amount(guests[0].Cores, "cores"))
 }
 
-func (r loadRow) hostWords(its, are string) string {
+func (r loadRow) hostText(its, are string) string {
 	if !r.has(timeseries.CPU) {
 		return ""
 	}
 	return fmt.Sprintf("%s CPUs %s %s busy, and %s of %s of memory %s in use.", its, are, r.CPU(), r.of(timeseries.Memory, "bytes"), r.MemoryTotal(), are)
 }
 
-func (r loadRow) has(l timeseries.Line) bool {
+func (r loadRow) has(l timeseries.Metric) bool {
 	_, known := r.values[l.String()]
 	return known
 }
 
-func (r loadRow) of(l timeseries.Line, unit string) string {
+func (r loadRow) of(l timeseries.Metric, unit string) string {
 	if !r.has(l) {
 		return "–"
 	}

@@ -54,7 +54,7 @@ func TestGapsAndPeaksAreDrawn(t *testing.T) {
 		t.Fatalf("%d plots of one that is known", len(all))
 	}
 	f := all[0]
-	if len(f.Values) != plottedMax || f.Values[100] != nil || *f.Others[0][50] != 0.9 || f.Legend[0].Figures != "mean 10 %, max 10 %" || f.Legend[1].Figures != "up to 90 %" {
+	if len(f.Values) != maxPlotPoints || f.Values[100] != nil || *f.Others[0][50] != 0.9 || f.Legend[0].Figures != "mean 10 %, max 10 %" || f.Legend[1].Figures != "up to 90 %" {
 		t.Errorf("%+v", f)
 	}
 	if svg := string(f.SVG()); !strings.Contains(svg, "data-day") || strings.Contains(svg, "data-time") {

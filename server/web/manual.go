@@ -104,7 +104,7 @@ func chapterOf(page []byte) (c chapter, err error) {
 }
 
 // manualImage serves an image of the manual. Images have inline styles, which the pages' CSP would forbid.
-func manualPicture(rw http.ResponseWriter, r *http.Request) {
+func manualImage(rw http.ResponseWriter, r *http.Request) {
 	file := path.Join(r.PathValue("folder"), r.PathValue("picture"))
 	if ext := path.Ext(file); ext != ".svg" && ext != ".png" {
 		http.NotFound(rw, r)
@@ -114,7 +114,7 @@ func manualPicture(rw http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(rw, r, docs.Pages, file)
 }
 
-func lookManual(v *pageRequest) (*view, error) {
+func viewManual(v *pageRequest) (*view, error) {
 	all, err := manual()
 	if err != nil {
 		return nil, err

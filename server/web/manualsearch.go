@@ -34,10 +34,10 @@ func joinVerbs(text string) string {
 }
 
 // manualEntries holds the sections of the manual, and the configuration keys that it lists.
-type manualThings struct {
+type manualEntries struct {
 	sections []manualSection
 	index    *textsearch.Index // of sections
-	keys     []thing
+	keys     []searchItem
 }
 
 type manualSection struct {
@@ -51,10 +51,10 @@ var (
 	markup        = regexp.MustCompile(`<[^>]*>`)
 )
 
-func unmarked(text string) string { return html.UnescapeString(markup.ReplaceAllString(text, "")) }
+func stripMarkup(text string) string { return html.UnescapeString(markup.ReplaceAllString(text, "")) }
 
 // manualIndex is built by the first search.
-var manualIndex = sync.OnceValues(func() (m manualThings, err error) {
+var manualIndex = sync.OnceValues(func() (m manualEntries, err error) {
 	all, err := manual()
 	purposes := map[string]string{}
 	for _, group := range all[contentsPage].menu {
@@ -70,10 +70,10 @@ var manualIndex = sync.OnceValues(func() (m manualThings, err error) {
 		c := all[name]
 		headings := manualHeading.FindAllStringSubmatch(string(c.HTML), -1)
 		for i, body := range manualHeading.Split(string(c.HTML), -1) {
-			s := manualSection{title: c.Title, link: "/manual/" + name, text: unmarked(body), weight: 1}
+			s := manualSection{title: c.Title, link: "/manual/" + name, text: stripMarkup(body), weight: 1}
 			heading := c.Title + " " + purposes[s.link]
 			if i > 0 {
-				heading = unmarked(headings[i-1][2])
+				heading = stripMarkup(headings[i-1][2])
 				s.title, s.link = c.Title+": "+heading, s.link+"#"+headings[i-1][1]
 			}
 			if i > 0 && strings.TrimSpace(s.text) == "" { // the heading only groups other sections
@@ -96,19 +96,19 @@ var manualIndex = sync.OnceValues(func() (m manualThings, err error) {
 })
 
 // configurationKeys are the rows of a section's table of keys.
-func configurationKeys(section, link string) (keys []thing) {
+func configurationKeys(section, link string) (keys []searchItem) {
 	if !has(section, `<th scope="col">key</th>`) {
 		return nil
 	}
 	for _, key := range manualKey.FindAllStringSubmatch(section, -1) {
-		cells := strings.Split(strings.TrimSpace(unmarked(key[2])), "\n")
-		keys = append(keys, thing{Title: unmarked(key[1]), Link: link, Facts: []fact{{"", cells[len(cells)-1]}}})
+		cells := strings.Split(strings.TrimSpace(stripMarkup(key[2])), "\n")
+		keys = append(keys, searchItem{Title: stripMarkup(key[1]), Link: link, Facts: []fact{{"", cells[len(cells)-1]}}})
 	}
 	return keys
 }
 
 // search returns the matching sections, best first.
-func (m manualThings) search(q query) (things []thing) {
+func (m manualEntries) search(q query) (things []searchItem) {
 	text := joinVerbs(strings.Join(q, " "))
 	hits := slices.DeleteFunc(m.index.Search(text), func(h textsearch.Hit) bool {
 		return h.Coverage < minCoverage || !m.sections[h.Doc].hasIdentifiers(q)
@@ -125,7 +125,7 @@ func (m manualThings) search(q query) (things []thing) {
 		if i := slices.IndexFunc(words, func(w string) bool { return has(s.text, w) }); i >= 0 {
 			around = words[i]
 		}
-		things = append(things, thing{Title: s.title, Link: s.link, Facts: []fact{{"", excerpt(s.text, around)}}})
+		things = append(things, searchItem{Title: s.title, Link: s.link, Facts: []fact{{"", excerpt(s.text, around)}}})
 	}
 	return things
 }
@@ -138,10 +138,10 @@ func (s manualSection) hasIdentifiers(q query) bool {
 }
 
 // containing finds what the index cannot: parts of words, and stop words such as the flag --until.
-func (m manualThings) containing(q query) []thing {
-	things := make([]thing, len(m.sections))
+func (m manualEntries) containing(q query) []searchItem {
+	things := make([]searchItem, len(m.sections))
 	for i, s := range m.sections {
-		things[i] = thing{Title: s.title, Link: s.link, Facts: []fact{{"", s.text}}}
+		things[i] = searchItem{Title: s.title, Link: s.link, Facts: []fact{{"", s.text}}}
 	}
-	return q.among(things)
+	return q.filter(things)
 }

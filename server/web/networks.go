@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func lookNetworks(v *pageRequest) (*view, error) {
-	all, err := shared[[]console.Network](v, "/networks")
+func viewNetworks(v *pageRequest) (*view, error) {
+	all, err := cachedGet[[]console.Network](v, "/networks")
 	if err != nil {
 		return nil, err
 	}
@@ -18,7 +18,7 @@ func lookNetworks(v *pageRequest) (*view, error) {
 	}
 	o := &view{Heading: "Guests use " + count(len(all), "network", "networks"), Lead: "A guest's hosts exchange test frames in each of its networks.", Body: all}
 	if failing > 0 {
-		o.Heading, o.Tone = count(failing, "network is", "networks are")+" failing on a host", act
+		o.Heading, o.Tone = count(failing, "network is", "networks are")+" failing on a host", toneCritical
 		o.Lead = "Check the bridge and its cable, and " + diagnosis.ReachRemedy + "."
 	}
 	return o, nil

@@ -34,7 +34,7 @@ type row struct {
 }
 
 // Risk reports whether the guest needs attention.
-func (r row) Risk() bool { return r.Tone == act || r.Tone == careful }
+func (r row) Risk() bool { return r.Tone == toneCritical || r.Tone == toneWarning }
 
 // rows returns all guests, those that need attention first.
 func (v *pageRequest) rows() ([]row, error) {
@@ -67,7 +67,7 @@ func (v *pageRequest) rows() ([]row, error) {
 			r.Ready, r.Percent, r.SecondsLeft = a.Ready || a.Restarts, a.Percent, a.SecondsLeft
 			if a.Restarts {
 				r.Why = g.Detail
-			} else if !a.Ready && !health.Rests(g.State) {
+			} else if !a.Ready && !health.IsInactive(g.State) {
 				r.Why = a.Sentence
 				if len(a.Reasons) > 0 {
 					r.Why = capital(a.Reasons[0].Text, a.Reasons[0].Host)
@@ -76,9 +76,9 @@ func (v *pageRequest) rows() ([]row, error) {
 		}
 		switch r.Tone = toneOf(g.State, g.Reasons, r.Ready); {
 		case !risk[g.Name] && !r.Ready: // it is stopping, or is a trial
-			r.Tone = quiet
+			r.Tone = toneNeutral
 		case risk[g.Name] && r.Ready: // it also depends on its other host
-			r.Tone = careful
+			r.Tone = toneWarning
 		}
 		if m := months[g.Name]; m != nil {
 			r.Known, r.Unprotected, r.Max = true, float64(m.UnprotectedSeconds+m.DownSeconds), float64(m.MaxSeconds)
@@ -91,7 +91,9 @@ func (v *pageRequest) rows() ([]row, error) {
 	return rows, nil
 }
 
-func weight(t tone) int { return slices.Index([]tone{act, careful, well, quiet}, t) }
+func weight(t tone) int {
+	return slices.Index([]tone{toneCritical, toneWarning, toneOK, toneNeutral}, t)
+}
 
 // machine is a member in the overview.
 type machine struct {
@@ -111,23 +113,23 @@ func (v *pageRequest) machines() ([]machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	said, keep := map[string]string{}, map[string]bool{}
+	sentences, keep := map[string]string{}, map[string]bool{}
 	for _, l := range ready.Losses {
-		said[l.Member] = l.Sentence
+		sentences[l.Member] = l.Sentence
 	}
 	for _, h := range ready.Hosts {
-		said[h.Name], keep[h.Name] = h.Sentence, !h.MayEnd
+		sentences[h.Name], keep[h.Name] = h.Sentence, !h.MayEnd
 	}
 	var all []machine
 	for _, m := range st.Members {
-		o := machine{member: m, Tone: well, State: m.Role, Sentence: said[m.Name]}
+		o := machine{member: m, Tone: toneOK, State: m.Role, Sentence: sentences[m.Name]}
 		if w := m.Window; w != nil && !w.Missed {
 			o.Sentence += " Maintenance is scheduled " + w.Span() + "."
 		}
 		if m.State != "alive" {
-			o.Tone, o.State = act, m.Role+", not responding"
+			o.Tone, o.State = toneCritical, m.Role+", not responding"
 		} else if keep[m.Name] {
-			o.Tone, o.State = careful, m.Role+", do not power off"
+			o.Tone, o.State = toneWarning, m.Role+", do not power off"
 		}
 		for _, f := range m.FileSystems {
 			if f.TotalBytes > 0 && (o.Total == 0 || float64(f.FreeBytes)/float64(f.TotalBytes) < float64(o.Free)/float64(o.Total)) { // the fullest
@@ -174,23 +176,23 @@ func (v *pageRequest) verdict() (*view, error) {
 		return nil, err
 	}
 	if st.Apart != "" {
-		return &view{Heading: "This member is not part of its cluster", Lead: st.Apart, Tone: act}, nil
+		return &view{Heading: "This member is not part of its cluster", Lead: st.Apart, Tone: toneCritical}, nil
 	}
 	ready, err := v.readiness()
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: strings.TrimSuffix(ready.Sentence, "."), Tone: careful, Lead: spare(ready, st)}
+	o := &view{Heading: strings.TrimSuffix(ready.Sentence, "."), Tone: toneWarning, Lead: failureTolerance(ready, st)}
 	if ready.Safe {
-		o.Tone = well
-	} else if slices.ContainsFunc(st.Guests, func(g guest) bool { return toneOf(g.State, g.Reasons, false) == act }) || !st.Quorum.Healthy {
-		o.Tone = act
+		o.Tone = toneOK
+	} else if slices.ContainsFunc(st.Guests, func(g guest) bool { return toneOf(g.State, g.Reasons, false) == toneCritical }) || !st.Quorum.Healthy {
+		o.Tone = toneCritical
 	}
 	return o, nil
 }
 
 // failureTolerance describes which members may fail, and when the replicas will be synchronized.
-func spare(c readiness, st status) string {
+func failureTolerance(c readiness, st status) string {
 	var may, must []string
 	for _, l := range c.Losses {
 		if slices.ContainsFunc(st.Members, func(m member) bool { return m.Name == l.Member && m.State != "alive" }) {
@@ -202,15 +204,15 @@ func spare(c readiness, st status) string {
 			must = append(must, l.Member)
 		}
 	}
-	var said []string
+	var sentences []string
 	switch {
 	case len(must) == 0 && (len(may) < 2 || !c.Safe): // a guest is down regardless of further failures
 	case len(must) == 0:
-		said = append(said, fmt.Sprintf("Any one of %s can fail.", listed(may, "and")))
+		sentences = append(sentences, fmt.Sprintf("Any one of %s can fail.", joinNames(may, "and")))
 	default:
-		said = append(said, fmt.Sprintf("Do not power off %s.", listed(must, "and")))
+		sentences = append(sentences, fmt.Sprintf("Do not power off %s.", joinNames(must, "and")))
 		if len(may) > 0 {
-			said = append(said, fmt.Sprintf("A failure of %s would not stop any guest.", listed(may, "or")))
+			sentences = append(sentences, fmt.Sprintf("A failure of %s would not stop any guest.", joinNames(may, "or")))
 		}
 	}
 	left := 0.0
@@ -218,15 +220,15 @@ func spare(c readiness, st status) string {
 		left = max(left, g.SecondsLeft)
 	}
 	if left > 0 {
-		said = append(said, fmt.Sprintf("Replicas will be synchronized in about %s.", span(left)))
+		sentences = append(sentences, fmt.Sprintf("Replicas will be synchronized in about %s.", span(left)))
 	}
 	if !st.Quorum.Healthy {
-		said = append(said, fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed))
+		sentences = append(sentences, fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed))
 	}
-	return strings.Join(said, " ")
+	return strings.Join(sentences, " ")
 }
 
-func lookOverview(v *pageRequest) (*view, error) {
+func viewOverview(v *pageRequest) (*view, error) {
 	o, err := v.verdict()
 	if err != nil {
 		return nil, err
@@ -249,7 +251,7 @@ func lookOverview(v *pageRequest) (*view, error) {
 	}
 	more := ""
 	if len(rows) > guestsShown {
-		more = others(rows[guestsShown:])
+		more = describeOmitted(rows[guestsShown:])
 		rows = rows[:guestsShown]
 	}
 	shown, left := fold(notices), len(notices)
@@ -276,11 +278,11 @@ func lookOverview(v *pageRequest) (*view, error) {
 }
 
 // describeOmitted summarizes the guests that don't fit on the page.
-func others(rows []row) string {
+func describeOmitted(rows []row) string {
 	if risk := len(slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !r.Risk() })); risk > 0 {
 		return fmt.Sprintf("%d more, %d of them unprotected", len(rows), risk)
 	}
-	if !slices.ContainsFunc(rows, func(r row) bool { return r.Tone == quiet }) {
+	if !slices.ContainsFunc(rows, func(r row) bool { return r.Tone == toneNeutral }) {
 		return fmt.Sprintf("%d more, all %s", len(rows), protection(rows))
 	}
 	return fmt.Sprintf("%d more, %s or stopped", len(rows), protection(rows))
@@ -294,7 +296,7 @@ func protection(rows []row) string {
 	return cmp.Or(strings.Join(states, " or "), health.Protected)
 }
 
-func lookAlarms(v *pageRequest) (*view, error) {
+func viewAlarms(v *pageRequest) (*view, error) {
 	all, err := v.notices()
 	if err != nil {
 		return nil, err
@@ -306,12 +308,12 @@ func lookAlarms(v *pageRequest) (*view, error) {
 			urgent += b2i(a.Severity == "act")
 		}
 	}
-	o := &view{Heading: "No active alarms", Tone: well, Body: struct{ Alarms []notice }{fold(all)}}
+	o := &view{Heading: "No active alarms", Tone: toneOK, Body: struct{ Alarms []notice }{fold(all)}}
 	switch {
 	case urgent > 0:
-		o.Heading, o.Tone = count(urgent, "alarm needs immediate attention", "alarms need immediate attention"), act
+		o.Heading, o.Tone = count(urgent, "alarm needs immediate attention", "alarms need immediate attention"), toneCritical
 	case open > 0:
-		o.Heading, o.Tone = count(open, "alarm can wait until morning", "alarms can wait until morning"), careful
+		o.Heading, o.Tone = count(open, "alarm can wait until morning", "alarms can wait until morning"), toneWarning
 	case len(all) > 0:
 		o.Heading = "All alarms are acknowledged"
 	}

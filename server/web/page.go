@@ -19,7 +19,7 @@ type page struct {
 	path  string // an http.ServeMux pattern
 	name  string // of its template
 	fixed bool   // it has no live updates
-	look  func(*pageRequest) (*view, error)
+	build func(*pageRequest) (*view, error)
 }
 
 // view is what a page shows.
@@ -30,7 +30,7 @@ type view struct {
 	Zone    string // the time zone of all its times; "": the reader's
 	Body    any
 	Who     caller
-	Going   going
+	Going   runningTasks
 	Tabs    []tabLink
 	status  int // 0: 200
 	// form is the template for a form that is shown again with errors. If empty, the route's own is used.
@@ -59,7 +59,7 @@ func (v *pageRequest) require(p permission) error {
 	return console.Errorf(console.CodeForbidden, "Your role is %s. This requires the administrator role.", v.who.Role)
 }
 
-func (w *Web) visit(r *http.Request) (*pageRequest, error) {
+func (w *Web) newPageRequest(r *http.Request) (*pageRequest, error) {
 	v := &pageRequest{Request: r, web: w}
 	return v, v.get("/session", &v.who)
 }
@@ -83,20 +83,20 @@ func render(name string, v *view) (*rendered, error) {
 
 // show writes a page. given is its view, or nil to build it.
 func (w *Web) show(rw http.ResponseWriter, r *http.Request, p page, given *view) {
-	v, err := w.visit(r)
+	v, err := w.newPageRequest(r)
 	if err != nil {
 		w.fail(rw, r, err)
 		return
 	}
 	if given == nil {
-		if given, err = p.look(v); err != nil {
+		if given, err = p.build(v); err != nil {
 			w.fail(rw, r, err)
 			return
 		}
 	}
 	given.Who = v.who
 	if !p.fixed && p.name != "tasks" && p.name != "wall" {
-		given.Going = v.going()
+		given.Going = v.runningTasks()
 	}
 	made, err := render(p.name, given)
 	if err != nil {
@@ -146,14 +146,14 @@ func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendere
 func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	status := e.Code.HTTPStatus()
-	v := &view{Heading: "The request failed", Lead: e.Message, Tone: act}
+	v := &view{Heading: "The request failed", Lead: e.Message, Tone: toneCritical}
 	switch e.Code {
 	case codeNoPage:
-		v.Heading, v.Lead, v.Tone, status = "Page not found", "The address is wrong, or the object no longer exists.", careful, http.StatusNotFound
+		v.Heading, v.Lead, v.Tone, status = "Page not found", "The address is wrong, or the object no longer exists.", toneWarning, http.StatusNotFound
 	case console.CodeNoSuchGuest:
-		v.Heading, v.Tone = "Guest not found", careful
+		v.Heading, v.Tone = "Guest not found", toneWarning
 	case console.CodeForbidden:
-		v.Heading, v.Tone = "Permission denied", careful
+		v.Heading, v.Tone = "Permission denied", toneWarning
 	}
 	v.status = status
 	visit := &pageRequest{Request: r, web: w}
@@ -167,19 +167,19 @@ func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 }
 
 // renderInternal renders another page for the caller of r, and returns it instead of sending it.
-func (w *Web) within(r *http.Request, path string) (*rendered, error) {
+func (w *Web) renderInternal(r *http.Request, path string) (*rendered, error) {
 	made := &rendered{}
 	q, err := http.NewRequestWithContext(context.WithValue(r.Context(), renderedKey{}, made), http.MethodGet, path, nil)
 	if err != nil {
 		return nil, err
 	}
-	w.mux.ServeHTTP(nowhere{}, q)
+	w.mux.ServeHTTP(discardWriter{}, q)
 	return made, nil
 }
 
 // discardWriter is a ResponseWriter that discards everything.
-type nowhere struct{}
+type discardWriter struct{}
 
-func (nowhere) Header() http.Header         { return http.Header{} }
-func (nowhere) Write(b []byte) (int, error) { return len(b), nil }
-func (nowhere) WriteHeader(int)             {}
+func (discardWriter) Header() http.Header         { return http.Header{} }
+func (discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+func (discardWriter) WriteHeader(int)             {}

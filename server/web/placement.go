@@ -10,22 +10,22 @@ import (
 )
 
 // viewPlacement shows whether one more host could be lost.
-func lookPlacement(v *pageRequest) (*view, error) {
-	p, err := shared[console.Placement](v, "/placement")
+func viewPlacement(v *pageRequest) (*view, error) {
+	p, err := cachedGet[console.Placement](v, "/placement")
 	if err != nil {
 		return nil, err
 	}
-	o := &view{Heading: "There is enough capacity for a host failure", Lead: p.Forecast.Sentence, Tone: well}
+	o := &view{Heading: "There is enough capacity for a host failure", Lead: p.Forecast.Sentence, Tone: toneOK}
 	for _, l := range p.Forecast.Hosts {
 		if len(l.Fixed) > 0 {
-			o.Heading, o.Tone = "Guests with fixed hosts would have to wait for a failed host", quiet
+			o.Heading, o.Tone = "Guests with fixed hosts would have to wait for a failed host", toneNeutral
 		}
 	}
 	if !p.Forecast.Enough {
-		o.Heading, o.Tone = "Protection could not be restored after a host failure", careful
+		o.Heading, o.Tone = "Protection could not be restored after a host failure", toneWarning
 	}
 	if len(p.Forecast.Hosts) <= 2 {
-		o.Heading, o.Lead, o.Tone = "Placement needs a third host", "With two hosts, every guest uses both, so there is no spare host for a new replica.", quiet
+		o.Heading, o.Lead, o.Tone = "Placement needs a third host", "With two hosts, every guest uses both, so there is no spare host for a new replica.", toneNeutral
 	}
 	type host struct {
 		Name, Where, Lost string
@@ -49,11 +49,11 @@ func lookPlacement(v *pageRequest) (*view, error) {
 }
 
 // submitPlacement switches placement on or off.
-func takePlacement(v *pageRequest, q url.Values) (string, *view, error) {
+func submitPlacement(v *pageRequest, q url.Values) (string, *view, error) {
 	r := console.PlacementRequest{On: q.Get("on") != ""}
 	if r.On && q.Get("minutes") != "" {
 		var err error
-		if r.PatienceSeconds, err = measure(q, "minutes", 60); err != nil {
+		if r.PatienceSeconds, err = parseNumber(q, "minutes", 60); err != nil {
 			return "", nil, err
 		}
 	}
@@ -79,7 +79,7 @@ const (
 )
 
 // ruleValue fills a field from a guest's placement rule.
-func ofRule(part func(*console.Rule) string) func(*console.Guest) string {
+func ruleValue(part func(*console.Rule) string) func(*console.Guest) string {
 	return func(g *console.Guest) string {
 		if g.Pool == nil {
 			return ""
@@ -89,17 +89,17 @@ func ofRule(part func(*console.Rule) string) func(*console.Guest) string {
 }
 
 // placementAction puts a guest into the pool, or pins its hosts.
-var placementOrder = order[*console.Guest]{
+var placementAction = action[*console.Guest]{
 	ID: "placement", Group: protectionGroup, Title: "Placement",
 	Notice: "In the pool, %[1]s gets a new replica on any host with capacity, and the cluster may switch it over or move its replica. Fixed hosts never change automatically.",
 	Fields: []guestField{
 		{Name: "by", Label: "Host selection", Choices: []string{byHand, byCluster}, Now: func(g *console.Guest) string {
 			return map[bool]string{true: byHand, false: byCluster}[g.Pool == nil]
 		}},
-		{Name: "among", Label: "Only these hosts", Help: "Comma-separated names. Empty: all", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Hosts, ", ") })},
-		{Name: "labels", Label: "Only hosts with these labels", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Labels, ", ") })},
-		{Name: "apart", Label: "Keep apart from these guests (anti-affinity)", Now: ofRule(func(r *console.Rule) string { return strings.Join(r.Apart, ", ") })},
-		{Name: "rooms", Label: "Server rooms for primary and replica", Choices: []string{anyRooms, twoRooms}, Now: ofRule(func(r *console.Rule) string {
+		{Name: "among", Label: "Only these hosts", Help: "Comma-separated names. Empty: all", Now: ruleValue(func(r *console.Rule) string { return strings.Join(r.Hosts, ", ") })},
+		{Name: "labels", Label: "Only hosts with these labels", Now: ruleValue(func(r *console.Rule) string { return strings.Join(r.Labels, ", ") })},
+		{Name: "apart", Label: "Keep apart from these guests (anti-affinity)", Now: ruleValue(func(r *console.Rule) string { return strings.Join(r.Apart, ", ") })},
+		{Name: "rooms", Label: "Server rooms for primary and replica", Choices: []string{anyRooms, twoRooms}, Now: ruleValue(func(r *console.Rule) string {
 			return map[bool]string{true: twoRooms, false: anyRooms}[r.Rooms == 2]
 		})},
 	},

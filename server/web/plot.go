@@ -112,7 +112,7 @@ func (p plot) SVG() template.HTML {
 	for i, values := range slices.Concat([][]*float64{p.Values}, p.Others) {
 		fmt.Fprintf(&b, `<path class="%s" d="%s"/>`+"\n", strokes[i], trace(values, top))
 	}
-	b.WriteString(hours(p.From, end, plotHeight+16))
+	b.WriteString(timeAxis(p.From, end, plotHeight+16))
 	b.WriteString("</svg>")
 	return template.HTML(b.String())
 }
@@ -134,15 +134,15 @@ func trace(values []*float64, top float64) string {
 }
 
 // xOf maps a time between from and to onto 0 to plotWidth.
-func place(t, from, to time.Time) float64 {
+func xOf(t, from, to time.Time) float64 {
 	return min(max(float64(t.Sub(from))/float64(max(to.Sub(from), 1)), 0), 1) * plotWidth
 }
 
 func shades(all []stretch, from, to time.Time) string {
 	var b strings.Builder
 	for _, s := range all {
-		x, end := place(s.From, from, to), place(s.To, from, to)
-		if s.To.Before(from) || s.From.After(to) || s.Tone == well || s.Tone == quiet {
+		x, end := xOf(s.From, from, to), xOf(s.To, from, to)
+		if s.To.Before(from) || s.From.After(to) || s.Tone == toneOK || s.Tone == toneNeutral {
 			continue
 		}
 		fmt.Fprintf(&b, `<rect class="gap" x="%.1f" width="%.1f" height="%d"><title>%s</title></rect>`+"\n", x, max(end-x, 1.5), plotHeight, template.HTMLEscapeString(s.Text))
@@ -151,7 +151,7 @@ func shades(all []stretch, from, to time.Time) string {
 }
 
 // timeAxis returns the time labels below a plot. The script converts them to the reader's zone.
-func hours(from, to time.Time, y int) string {
+func timeAxis(from, to time.Time, y int) string {
 	var b strings.Builder
 	b.WriteString(`<g class="x">`)
 	kind, form := "time", "15:04"
@@ -169,14 +169,14 @@ func hours(from, to time.Time, y int) string {
 // band draws a guest's states over time as one bar.
 func band(spans []stretch, from, to time.Time) template.HTML {
 	var b strings.Builder
-	said := []string{}
+	texts := []string{}
 	for _, s := range spans {
-		said = append(said, s.Text)
+		texts = append(texts, s.Text)
 	}
-	fmt.Fprintf(&b, `<svg class="band" viewBox="0 0 300 24" preserveAspectRatio="none" role="img" aria-label="%s">`+"\n", template.HTMLEscapeString(strings.Join(said[max(0, len(said)-12):], "; ")))
+	fmt.Fprintf(&b, `<svg class="band" viewBox="0 0 300 24" preserveAspectRatio="none" role="img" aria-label="%s">`+"\n", template.HTMLEscapeString(strings.Join(texts[max(0, len(texts)-12):], "; ")))
 	for _, s := range spans {
-		x, end := place(s.From, from, to), place(s.To, from, to)
-		height := map[tone]int{well: 8, quiet: 3, careful: 16, act: 24}[s.Tone] // height conveys it without colour
+		x, end := xOf(s.From, from, to), xOf(s.To, from, to)
+		height := map[tone]int{toneOK: 8, toneNeutral: 3, toneWarning: 16, toneCritical: 24}[s.Tone] // height conveys it without colour
 		fmt.Fprintf(&b, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect>`+"\n", s.Tone, x, 24-height, max(end-x, 1), height, template.HTMLEscapeString(s.Text))
 	}
 	b.WriteString(`</svg><div class="hours">`)

@@ -15,7 +15,7 @@ import (
 
 // receiverForm returns the form for a receiver. name is that of the one being edited, or empty. Secrets in q are never
 // sent back to the browser.
-func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*view, error) {
+func receiverForm(kind alert.Kind, name string, q url.Values, wrong fieldErrors) (*view, error) {
 	i := slices.Index(alert.Kinds, kind)
 	if i < 0 {
 		return nil, &console.Error{Code: codeNoPage}
@@ -88,7 +88,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	}
 	if (&alert.Settings{Kind: kind}).TakesAlarms() {
 		f.Groups = append(f.Groups, group{Title: "Filters and timing", Inputs: []input{
-			one("severity", "Alarms", option{"", "all"}, option{string(alarms.Act), "urgent alarms only"}, option{string(alarms.Careful), "non-urgent alarms only"}),
+			one("severity", "Alarms", option{"", "all"}, option{string(alarms.Critical), "urgent alarms only"}, option{string(alarms.Warning), "non-urgent alarms only"}),
 			line("guests", "Limit guest alarms to these guests", "Comma-separated names. Empty: all"),
 			{Name: "hours", Label: "Only at these times", Kind: "area", Value: q.Get("hours"), Help: "One range per line, such as mon-fri 08:00-18:00 or daily 22:00-06:00. Empty: always"},
 			line("zone", "Time zone", "For example Europe/Berlin. Empty: UTC"),
@@ -99,7 +99,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	if len(certificates.Inputs) > 0 {
 		f.Groups = append(f.Groups, certificates)
 	}
-	o := &view{Heading: "New receiver: " + kindWords[i].Way, Lead: "For " + kindWords[i].Told + "."}
+	o := &view{Heading: "New receiver: " + receiverKinds[i].Way, Lead: "For " + receiverKinds[i].Explanation + "."}
 	if name != "" {
 		f.Button = "Save receiver"
 		o.Heading, o.Lead = "Edit "+name, "All active alarms are sent to it again."
@@ -107,9 +107,9 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 			o.Lead = "Changing the server, format or start time resends all events since the start time."
 		}
 	}
-	wrong.at(&f)
+	wrong.assignTo(&f)
 	if wrong != nil {
-		o.Tone, o.status = careful, http.StatusBadRequest
+		o.Tone, o.status = toneWarning, http.StatusBadRequest
 		o.Lead = "Passwords and URLs must be entered again."
 	}
 	o.Body = struct {
@@ -138,7 +138,7 @@ func receiverFields(r *alert.Settings) url.Values {
 	set("user", r.User, "")
 	usual := alert.Receiver{Settings: *r}
 	usual.From = ""
-	usual.Complete()
+	usual.SetDefaults()
 	set("from", r.From, usual.From)
 	set("format", r.Format, alert.JSON)
 	set("template", r.Template, "")
@@ -174,8 +174,8 @@ func receiverFields(r *alert.Settings) url.Values {
 }
 
 // readReceiver reads the form. The API validates it.
-func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddReceiverRequest, wrong faults) {
-	wrong = faults{}
+func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddReceiverRequest, wrong fieldErrors) {
+	wrong = fieldErrors{}
 	text := func(name string) string { return strings.TrimSpace(q.Get(name)) }
 	r.Name, r.Kind = text("name"), kind
 	if name != "" {

@@ -16,9 +16,9 @@ import (
 )
 
 // receiverKinds has the label and purpose of each kind of receiver.
-var kindWords = []struct {
-	Kind      alert.Kind
-	Way, Told string
+var receiverKinds = []struct {
+	Kind             alert.Kind
+	Way, Explanation string
 }{
 	{alert.Email, "Mail", "people, with batched messages"},
 	{alert.Webhook, "Chat or webhook", "a chat service or your own application"},
@@ -29,84 +29,84 @@ var kindWords = []struct {
 }
 
 // receiverRow is a receiver prepared for display.
-type told struct {
+type receiverRow struct {
 	console.Receiver
 	Way, To, Subscription string
 	Tone                  tone
 	State                 string
 }
 
-func asTold(r console.Receiver) told {
-	t := told{Receiver: r, To: strings.Join(r.To, ", "), Subscription: wishes(&r.Settings), Tone: quiet, State: "nothing sent yet"}
+func newReceiverRow(r console.Receiver) receiverRow {
+	t := receiverRow{Receiver: r, To: strings.Join(r.To, ", "), Subscription: describeSubscription(&r.Settings), Tone: toneNeutral, State: "nothing sent yet"}
 	t.To = cmp.Or(t.To, r.Server, r.Site)
-	for _, k := range kindWords {
+	for _, k := range receiverKinds {
 		if k.Kind == r.Kind {
 			t.Way = k.Way
 		}
 	}
 	switch {
 	case !r.FailingSince.IsZero():
-		t.Tone, t.State = act, "unreachable"
+		t.Tone, t.State = toneCritical, "unreachable"
 	case len(r.Failures) > 0:
-		t.Tone, t.State = careful, "reachable, with errors"
+		t.Tone, t.State = toneWarning, "reachable, with errors"
 	case !r.Last.IsZero():
-		t.Tone, t.State = well, "reachable"
+		t.Tone, t.State = toneOK, "reachable"
 	}
 	return t
 }
 
 // describeSubscription describes what a receiver is sent, and when.
-func wishes(r *alert.Settings) string {
+func describeSubscription(r *alert.Settings) string {
 	if r.Kind == alert.Heartbeat {
 		return "every " + span(r.Every().Seconds())
 	}
 	if r.Kind == alert.Collector {
 		return "all events, as " + strings.ToUpper(r.Format)
 	}
-	said := []string{"all alarms"}
+	parts := []string{"all alarms"}
 	if len(r.Severities) == 1 {
-		said[0] = map[alarms.Severity]string{alarms.Act: "urgent alarms only", alarms.Careful: "non-urgent alarms only"}[r.Severities[0]]
+		parts[0] = map[alarms.Severity]string{alarms.Critical: "urgent alarms only", alarms.Warning: "non-urgent alarms only"}[r.Severities[0]]
 	}
 	if len(r.Guests) > 0 {
-		said = append(said, "guest alarms only for "+listed(r.Guests, "and"))
+		parts = append(parts, "guest alarms only for "+joinNames(r.Guests, "and"))
 	}
 	if r.AfterSeconds > 0 {
-		said = append(said, "if unacknowledged for "+span(float64(r.AfterSeconds)))
+		parts = append(parts, "if unacknowledged for "+span(float64(r.AfterSeconds)))
 	}
 	if len(r.Hours) > 0 {
-		said = append(said, strings.Join(r.Hours, " and ")+" "+cmp.Or(r.Zone, "UTC"))
+		parts = append(parts, strings.Join(r.Hours, " and ")+" "+cmp.Or(r.Zone, "UTC"))
 	}
-	return strings.Join(said, ", ")
+	return strings.Join(parts, ", ")
 }
 
 func (v *pageRequest) receivers() ([]console.Receiver, error) {
-	return shared[[]console.Receiver](v, "/receivers")
+	return cachedGet[[]console.Receiver](v, "/receivers")
 }
 
 // viewReceivers lists the receivers, and whether alerts reach them.
-func lookReceivers(v *pageRequest) (*view, error) {
+func viewReceivers(v *pageRequest) (*view, error) {
 	all, err := v.receivers()
 	if err != nil {
 		return nil, err
 	}
 	b := struct {
-		Receivers []told
+		Receivers []receiverRow
 		Kinds     any
-	}{Kinds: kindWords}
+	}{Kinds: receiverKinds}
 	silent, people, collectors := 0, 0, 0
 	for _, r := range all {
-		t := asTold(r)
-		silent += b2i(t.Tone == act)
+		t := newReceiverRow(r)
+		silent += b2i(t.Tone == toneCritical)
 		people += b2i(r.TakesAlarms())
 		collectors += b2i(r.Kind == alert.Collector)
 		b.Receivers = append(b.Receivers, t)
 	}
-	o := &view{Heading: count(len(all)-collectors, "receiver is notified of alarms", "receivers are notified of alarms"), Tone: well, Body: b}
+	o := &view{Heading: count(len(all)-collectors, "receiver is notified of alarms", "receivers are notified of alarms"), Tone: toneOK, Body: b}
 	switch {
 	case people == 0:
-		o.Heading, o.Lead, o.Tone = "No alert receiver is configured", "No notifications are sent, so alarms can go unnoticed.", careful
+		o.Heading, o.Lead, o.Tone = "No alert receiver is configured", "No notifications are sent, so alarms can go unnoticed.", toneWarning
 	case silent > 0:
-		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), act
+		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), toneCritical
 	}
 	return o, nil
 }
@@ -125,7 +125,7 @@ func (v *pageRequest) receiver() (r console.Receiver, err error) {
 }
 
 // viewNewReceiver shows the form for a new receiver of a kind.
-func lookNewReceiver(v *pageRequest) (*view, error) {
+func viewNewReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func lookNewReceiver(v *pageRequest) (*view, error) {
 }
 
 // viewReceiver shows the form for editing a receiver, without its secrets.
-func lookReceiver(v *pageRequest) (*view, error) {
+func viewReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
 	}
@@ -146,11 +146,11 @@ func lookReceiver(v *pageRequest) (*view, error) {
 
 // submitNewReceiver and submitReceiver add and change a receiver, or show the form again with the entered values,
 // except secrets.
-func takeNewReceiver(v *pageRequest, q url.Values) (string, *view, error) {
+func submitNewReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	return postReceiver(v, alert.Kind(v.PathValue("kind")), "", q)
 }
 
-func takeReceiver(v *pageRequest, q url.Values) (string, *view, error) {
+func submitReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	r, err := v.receiver()
 	if err != nil {
 		return "", nil, err
@@ -195,23 +195,23 @@ func testReceiver(v *pageRequest, _ url.Values) (string, *view, error) {
 	if err := v.run(api.TestReceiver.Request(name, console.TestReceiverRequest{}), &t); err != nil {
 		return "", nil, err
 	}
-	o := &view{Heading: fmt.Sprintf("%s delivered the test to %s", t.Member, t.Name), Lead: "Check that the test message arrived. Any member may have to send alerts, so repeat the test in each member's web console.", Tone: well, Body: t}
+	o := &view{Heading: fmt.Sprintf("%s delivered the test to %s", t.Member, t.Name), Lead: "Check that the test message arrived. Any member may have to send alerts, so repeat the test in each member's web console.", Tone: toneOK, Body: t}
 	switch {
 	case !t.Arrived:
-		o.Heading, o.Tone = fmt.Sprintf("%s cannot reach %s", t.Member, t.Name), act
+		o.Heading, o.Tone = fmt.Sprintf("%s cannot reach %s", t.Member, t.Name), toneCritical
 		o.Lead = "This member cannot deliver alerts to the receiver."
 	case t.Error != "":
-		o.Heading, o.Tone = fmt.Sprintf("%s reached only some recipients of %s", t.Member, t.Name), careful
+		o.Heading, o.Tone = fmt.Sprintf("%s reached only some recipients of %s", t.Member, t.Name), toneWarning
 	}
 	return "", o, nil
 }
 
 // minutes reads a field in minutes and returns seconds, or 0 if it is empty.
-func minutes(q url.Values, name string, wrong faults) int {
+func minutes(q url.Values, name string, wrong fieldErrors) int {
 	if strings.TrimSpace(q.Get(name)) == "" {
 		return 0
 	}
-	n, err := measure(q, name, 60)
+	n, err := parseNumber(q, name, 60)
 	wrong.add(name, err)
 	return int(min(n, float64(31*24*time.Hour/time.Second)))
 }

@@ -36,21 +36,21 @@ func (v *pageRequest) report() (*slareport.Report, error) {
 	return r, err
 }
 
-func lookReports(v *pageRequest) (*view, error) {
+func viewReports(v *pageRequest) (*view, error) {
 	r, err := v.report()
 	if err != nil {
 		return nil, err
 	}
-	incidents, err := past[console.Incidents](v, "/incidents?"+console.IncidentsQuery{Since: r.Month, Until: r.Month.AddDate(0, 1, 0), Limit: console.MaxIncidents}.Encode())
+	incidents, err := cachedHistory[console.Incidents](v, "/incidents?"+console.IncidentsQuery{Since: r.Month, Until: r.Month.AddDate(0, 1, 0), Limit: console.MaxIncidents}.Encode())
 	if r.Incidents, r.IncidentWarnings = incidents.Incidents, incidents.Warnings; err != nil {
 		r.IncidentWarnings = []string{"they could not be read: " + err.Error()}
 	}
-	o := &view{Heading: r.Headline(), Lead: strings.Join(r.Remarks(), " "), Tone: quiet, Zone: memberZone()}
+	o := &view{Heading: r.Headline(), Lead: strings.Join(r.Remarks(), " "), Tone: toneNeutral, Zone: memberZone()}
 	switch {
 	case r.Good():
-		o.Tone = well
+		o.Tone = toneOK
 	case slices.ContainsFunc(r.Guests, console.Coverage.Missed):
-		o.Tone = careful
+		o.Tone = toneWarning
 	}
 	o.Body = struct {
 		*slareport.Report
@@ -61,7 +61,7 @@ func lookReports(v *pageRequest) (*view, error) {
 
 // download sends a month's report as CSV.
 func (w *Web) download(rw http.ResponseWriter, r *http.Request) {
-	v, err := w.visit(r)
+	v, err := w.newPageRequest(r)
 	if err != nil {
 		w.fail(rw, r, err)
 		return

@@ -91,10 +91,10 @@ func restoreAsBody(g *console.Guest, q *formValues) console.RestoreRequest {
 }
 
 // diskActions are the actions for snapshots, restores and clones.
-var diskOrders = []order[*console.Guest]{
+var diskActions = []action[*console.Guest]{
 	{ID: "cancel", tab: backupsTab, Title: "Cancel disk job", Notice: "Cancels a running restore, clone or snapshot of %[1]s and discards the partial data. The guest is not changed.",
-		fits:   func(g *console.Guest) bool { return len(cancellable(g)) > 0 },
-		Fields: []guestField{{Name: "for", Label: "Target guest", Offers: cancellable}},
+		applies: func(g *console.Guest) bool { return len(cancellable(g)) > 0 },
+		Fields:  []guestField{{Name: "for", Label: "Target guest", Offers: cancellable}},
 		call: bind(api.CancelDiskJob, func(_ *console.Guest, q *formValues) console.CancelRequest {
 			return console.CancelRequest{For: q.Get("for")}
 		})},
@@ -128,16 +128,16 @@ var diskOrders = []order[*console.Guest]{
 		Fields: []guestField{newName, {Name: "snapshot", Label: "Disks", Offers: func(g *console.Guest) []string { return append([]string{presentDisks}, snapshotNames(g)...) }}, copyStarts},
 		call:   bind(api.CloneGuest, restoreAsBody)},
 	{ID: "revert", requires: "a stopped guest with a snapshot", Group: copiesGroup, Title: "Revert to snapshot", Typed: true, Notice: "Reverts the disks of %[1]s to a snapshot, and its memory if the snapshot includes it. All later writes are lost, and disks added later are emptied.",
-		fits: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
+		applies: func(g *console.Guest) bool { return restorable(g) && hasSnapshots(g) }, restores: true, call: bind(api.RevertGuest, restoreBody),
 		Fields: []guestField{whichSnapshot, {Name: "what", Label: "Revert", Choices: []string{allItHas, disksOnly}}, replacedDisks, afterwards}},
 	{ID: "restore", requires: "a stopped guest", Group: copiesGroup, Title: "Restore backup", Typed: true, Notice: "Replaces the disks of %[1]s with a backup. All later writes are lost, and disks added later are emptied.",
-		fits: restorable, restores: true, Fields: append(slices.Clone(whichBackup), replacedDisks, afterwards), call: bind(api.RestoreGuest, restoreBody)},
+		applies: restorable, restores: true, Fields: append(slices.Clone(whichBackup), replacedDisks, afterwards), call: bind(api.RestoreGuest, restoreBody)},
 	{ID: "restore-as", Group: copiesGroup, Title: "Restore backup as a new guest", Notice: "Creates a new guest from a backup of %[1]s. The original is not changed.",
 		Fields: append(slices.Clone(whichBackup), newName, copyStarts), restores: true, call: bind(api.RestoreGuest, restoreAsBody)},
 	{ID: "delete-snapshot", requires: "a snapshot", Group: copiesGroup, Title: "Delete snapshot", Typed: true, Notice: "%[1]s can no longer be reverted to this snapshot. Other snapshots are not affected.",
-		fits: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
+		applies: hasSnapshots, Fields: []guestField{whichSnapshot}, call: bind(api.DeleteSnapshot, func(_ *console.Guest, q *formValues) console.DeleteSnapshotRequest {
 			return console.DeleteSnapshotRequest{Snapshot: q.text("snapshot")}
 		})},
-	adoptOrder,
-	removePlanOrder,
+	adoptAction,
+	removePlanAction,
 }

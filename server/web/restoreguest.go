@@ -17,14 +17,14 @@ import (
 // A guest that does not exist in the cluster has no page. It is restored with a separate form, and the guest list shows
 // the job until the guest exists.
 
-func lookRestore(v *pageRequest) (*view, error) {
+func viewRestore(v *pageRequest) (*view, error) {
 	if err := v.require(api.RestoreGuest); err != nil {
 		return nil, err
 	}
 	return restoreForm(v.URL.Query(), nil), nil
 }
 
-func restoreForm(q url.Values, wrong faults) *view {
+func restoreForm(q url.Values, wrong fieldErrors) *view {
 	inputs := []input{{Name: "name", Label: "Original guest name", Must: true, Help: "The prefix of the backup's file names"}}
 	for _, f := range append(slices.Clone(whichBackup), guestField{Name: "bridge", Label: "Bridge for its NICs", Help: "Such as lan, or lan/20 to set the VLAN too. Empty: the original bridges"}, afterwards) {
 		in := input{Name: f.Name, Label: f.Label, Help: f.Help, Must: f.Must}
@@ -37,16 +37,16 @@ func restoreForm(q url.Values, wrong faults) *view {
 		inputs[i].Value = q.Get(inputs[i].Name)
 	}
 	f := sheet{Button: "Restore", Back: "/guests", Groups: []group{{Inputs: inputs}}}
-	wrong.at(&f)
+	wrong.assignTo(&f)
 	o := &view{Heading: "Restore a guest", Lead: "Recreates a guest that does not exist in this cluster from its backup, with the original UUID and MAC addresses.", Body: f}
 	if wrong != nil {
-		o.Tone, o.status = careful, http.StatusBadRequest
+		o.Tone, o.status = toneWarning, http.StatusBadRequest
 	}
 	return o
 }
 
-func takeRestore(v *pageRequest, q url.Values) (string, *view, error) {
-	name, wrong := strings.TrimSpace(q.Get("name")), faults{}
+func submitRestore(v *pageRequest, q url.Values) (string, *view, error) {
+	name, wrong := strings.TrimSpace(q.Get("name")), fieldErrors{}
 	wrong.add("name", names.Guest(name))
 	values := &formValues{Values: q}
 	body := restoreAsBody(&console.Guest{}, values)
@@ -57,9 +57,9 @@ func takeRestore(v *pageRequest, q url.Values) (string, *view, error) {
 	var plan console.DiskJobBegun
 	switch err := v.run(api.RestoreGuest.Request(name, body), &plan); {
 	case len(plan.GivenUp) > 0, errors.Is(err, &console.Error{Code: console.CodeNeedsConfirmation}):
-		return "", restoreForm(q, faults{"name": "Guest " + strconv.Quote(name) + " already exists. Restore it from its Backups tab."}), nil
+		return "", restoreForm(q, fieldErrors{"name": "Guest " + strconv.Quote(name) + " already exists. Restore it from its Backups tab."}), nil
 	case err != nil:
-		return "", restoreForm(q, faults{"": asError(err).Message}), nil
+		return "", restoreForm(q, fieldErrors{"": asError(err).Message}), nil
 	case !reviewed(q):
 		return "", reviewRestore(plan, q), nil
 	}
@@ -72,8 +72,8 @@ func cancelRestore(v *pageRequest, _ url.Values) (string, *view, error) {
 }
 
 // pendingGuests returns the running or failed restores and clones of guests that are not among rows.
-func (v *pageRequest) coming(rows []row) []console.DiskJob {
-	all, _ := shared[[]console.DiskJob](v, "/disk-jobs") // optional
+func (v *pageRequest) pendingGuests(rows []row) []console.DiskJob {
+	all, _ := cachedGet[[]console.DiskJob](v, "/disk-jobs") // optional
 	return slices.DeleteFunc(slices.Clone(all), func(j console.DiskJob) bool {
 		return j.Kind == hostinfo.JobSnapshot || j.Kind == hostinfo.JobBackup || j.Done && j.Error == "" || slices.ContainsFunc(rows, func(r row) bool { return r.Name == j.Guest })
 	})

@@ -23,7 +23,7 @@ func (v *pageRequest) restorePoints(guest string) ([]console.RestorePoint, error
 	return list.Points, err
 }
 
-func lookRestorePoints(v *pageRequest) (*view, error) {
+func viewRestorePoints(v *pageRequest) (*view, error) {
 	name := v.PathValue("name")
 	points, err := v.restorePoints(name)
 	if err != nil {
@@ -73,7 +73,7 @@ func (b *guestBody) backups(v *pageRequest, _ string) {
 	b.RestorePoints = v.pointList(b.Name, b.Guest, points[:len(points)-older])
 	b.RestorePoints.Older, b.Holds = older, v.holds(b.Name)
 	if err != nil {
-		b.RestorePoints.Problem = complaint(asError(err))
+		b.RestorePoints.Problem = errorSentence(asError(err))
 	}
 }
 
@@ -82,7 +82,7 @@ func restorable(g *console.Guest) bool {
 	return stopped(g) || g.State == health.Suspended || health.IsDown(g.State)
 }
 
-func takeScan(v *pageRequest, q url.Values) (string, *view, error) {
+func submitScan(v *pageRequest, q url.Values) (string, *view, error) {
 	page := "/guests/" + url.PathEscape(v.PathValue("name"))
 	request := console.ScanRequest{Directory: path.Clean(strings.TrimSpace(q.Get("directory")))}
 	return page + "/restore-points", nil, v.run(api.ScanBackups.Request(v.PathValue("name"), request), nil)
@@ -116,7 +116,7 @@ func reviewRestore(plan console.DiskJobBegun, q url.Values) *view {
 		back += "/" + url.PathEscape(plan.Guest) + string(backupsTab)
 	}
 	return &view{
-		form: "restorereview", Tone: act,
+		form: "restorereview", Tone: toneCritical,
 		Heading: fmt.Sprintf("Restore %s as of %s?", plan.Guest, restorepoint.FormatTime(plan.Time)),
 		Lead:    fmt.Sprintf("The disks are restored from %s on %s.", textfmt.Text(source), plan.Host),
 		Body: struct {

@@ -37,7 +37,7 @@ func (v *pageRequest) reopen(typed url.Values, refused error, open func() (url.V
 	if !isOutdated(refused) {
 		return typed, refused
 	}
-	v.web.looks.forget(make(chan struct{}))
+	v.web.cache.invalidate(make(chan struct{}))
 	now, err := open()
 	if err != nil {
 		return typed, err
@@ -69,5 +69,5 @@ func (v *pageRequest) reopen(typed url.Values, refused error, open func() (url.V
 func outdatedSwitch(f offer, typed url.Values, revision, now string) *view {
 	f.Basis = []input{{Name: revisionField, Value: revision}, {Name: "on", Value: typed.Get("on")}}
 	f.Against, f.Refused = "Somebody changed this after you opened the page, so nothing was saved. "+now, true
-	return &view{form: "order", Heading: f.Title + "?", Tone: careful, status: http.StatusConflict, Body: f}
+	return &view{form: "order", Heading: f.Title + "?", Tone: toneWarning, status: http.StatusConflict, Body: f}
 }

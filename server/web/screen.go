@@ -20,20 +20,20 @@ const (
 	// The size that Linux assumes for a serial console.
 	screenCols, screenRows = 80, 24
 	// initialOutputBytes is how much past output is replayed to draw the first screen.
-	screenBegin = 64 << 10
+	initialOutputBytes = 64 << 10
 	// screenWait is how long a request waits for more output, in seconds.
 	screenWait = 5
 	// maxScreens limits the screens that a member keeps. At the limit, unused ones are evicted.
-	screensMax = 100
+	maxScreens = 100
 	// screenIdleTimeout is how long a screen is kept for its page to reconnect.
-	screenKept = time.Minute
+	screenIdleTimeout = time.Minute
 	// screenRetry is the delay after a failed request, for example during a failover.
 	screenRetry = 200 * time.Millisecond
 )
 
 // terminalSession is the terminal of an open page. The page reattaches to it when its stream ends, which happens every
 // minute.
-type kept struct {
+type terminalSession struct {
 	*terminal.Screen
 	end  string // cursor at the end of the output written to it
 	host string
@@ -44,18 +44,18 @@ type kept struct {
 // screens holds the terminals of all open pages, by user, guest and ID.
 type screens struct {
 	mu  sync.Mutex
-	all map[[3]string]*kept
+	all map[[3]string]*terminalSession
 }
 
-func newScreens() *screens { return &screens{all: map[[3]string]*kept{}} }
+func newScreens() *screens { return &screens{all: map[[3]string]*terminalSession{}} }
 
 // acquire returns a page's terminal, or a new one if it is gone or in use. k is nil if there are too many. The caller
 // must call release when done.
-func (s *screens) take(user, guest, id string) (name string, k *kept, give func()) {
+func (s *screens) acquire(user, guest, id string) (name string, k *terminalSession, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, o := range s.all {
-		if !o.used && (time.Since(o.left) > screenKept || len(s.all) >= screensMax) {
+		if !o.used && (time.Since(o.left) > screenIdleTimeout || len(s.all) >= maxScreens) {
 			if key != [3]string{user, guest, id} {
 				delete(s.all, key)
 			}
@@ -64,11 +64,11 @@ func (s *screens) take(user, guest, id string) (name string, k *kept, give func(
 	key := [3]string{user, guest, id}
 	k = s.all[key]
 	if k == nil || k.used {
-		if len(s.all) >= screensMax {
+		if len(s.all) >= maxScreens {
 			return "", nil, nil
 		}
 		key[2] = rand.Text()
-		k = &kept{Screen: terminal.New(screenCols, screenRows)}
+		k = &terminalSession{Screen: terminal.New(screenCols, screenRows)}
 		s.all[key] = k
 	}
 	k.used = true
@@ -96,8 +96,8 @@ type screenUpdate struct {
 }
 
 // streamConsole streams a guest's serial console: GET /live/console/{name}?id=ID.
-func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
-	v, err := w.visit(r)
+func (w *Web) streamConsole(rw http.ResponseWriter, r *http.Request) {
+	v, err := w.newPageRequest(r)
 	name := r.PathValue("name")
 	at := "/guests/" + url.PathEscape(name) + "/console?bytes="
 	if err == nil && !v.who.can(api.TypeOnConsole) {
@@ -108,39 +108,39 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, e.Message, e.Code.HTTPStatus())
 		return
 	}
-	id, k, give := w.screens.take(v.who.Name, name, r.URL.Query().Get("id"))
+	id, k, release := w.screens.acquire(v.who.Name, name, r.URL.Query().Get("id"))
 	if k == nil {
 		http.Error(rw, "too many serial consoles are open on this member", http.StatusTooManyRequests)
 		return
 	}
-	defer give()
-	streams(rw)
+	defer release()
+	setStreamHeaders(rw)
 	to := http.NewResponseController(rw)
 	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
-	say := func(event string, p screenUpdate) bool {
+	send := func(event string, p screenUpdate) bool {
 		b, err := json.Marshal(p)
 		if err != nil {
 			return false
 		}
-		_ = to.SetWriteDeadline(time.Now().Add(takeWithin))
+		_ = to.SetWriteDeadline(time.Now().Add(writeTimeout))
 		_, err = fmt.Fprintf(rw, "%sdata: %s\n\n", event, b)
 		return err == nil && to.Flush() == nil
 	}
 	shown, p := map[int]string{}, screenUpdate{ID: id, New: k.end == ""}
 	for begun := time.Now(); r.Context().Err() == nil; {
-		if time.Since(begun) >= w.lasting {
-			say("event: again\n", p)
+		if time.Since(begun) >= w.streamLifetime {
+			send("event: again\n", p)
 			return
 		}
-		change := w.changes()
-		text, err := w.more(v, at, k.end, change)
+		change := w.changeSignal()
+		text, err := w.readOutput(v, at, k.end, change)
 		if err != nil {
 			select {
 			case <-change: // interrupted by a change; retry at once
 				continue
 			default:
 			}
-			if p.Waits = asError(err).Message; !say("", p) || !throttle.Sleep(r.Context(), screenRetry) {
+			if p.Waits = asError(err).Message; !send("", p) || !throttle.Sleep(r.Context(), screenRetry) {
 				return
 			}
 			p = screenUpdate{}
@@ -165,7 +165,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 			}
 		}
 		p.Arrows, p.Paste = k.Keys()
-		if !say("", p) || text.Next == "" && !throttle.Sleep(r.Context(), w.every) {
+		if !send("", p) || text.Next == "" && !throttle.Sleep(r.Context(), w.refreshInterval) {
 			return
 		}
 		p = screenUpdate{}
@@ -174,7 +174,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 
 // readOutput returns a guest's output after a cursor, or the latest output if after is empty. It is cancelled when
 // something changes, because the guest may have moved.
-func (w *Web) more(v *pageRequest, at, after string, change <-chan struct{}) (t consoleText, err error) {
+func (w *Web) readOutput(v *pageRequest, at, after string, change <-chan struct{}) (t consoleText, err error) {
 	ctx, cancel := context.WithCancel(v.Context())
 	defer cancel()
 	go func() {
@@ -184,12 +184,12 @@ func (w *Web) more(v *pageRequest, at, after string, change <-chan struct{}) (t 
 		}
 		cancel()
 	}()
-	path := at + fmt.Sprint(screenBegin)
+	path := at + fmt.Sprint(initialOutputBytes)
 	if after != "" {
 		path += "&" + url.Values{"after": {after}, "wait": {fmt.Sprint(screenWait)}}.Encode()
 	}
-	asks := *v
-	asks.Request = v.WithContext(ctx)
-	err = asks.get(path, &t) // separate, because a single return would not order the call and the read of t
+	req := *v
+	req.Request = v.WithContext(ctx)
+	err = req.get(path, &t) // separate, because a single return would not order the call and the read of t
 	return t, err
 }

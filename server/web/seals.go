@@ -11,7 +11,7 @@ import (
 )
 
 // viewSeals shows whether any member has rewritten its logs, or could do so unnoticed.
-func lookSeals(v *pageRequest) (*view, error) {
+func viewSeals(v *pageRequest) (*view, error) {
 	var page struct {
 		console.Seals
 		Open []string // members with unaccepted findings
@@ -24,12 +24,12 @@ func lookSeals(v *pageRequest) (*view, error) {
 			page.Open = append(page.Open, f.Member)
 		}
 	}
-	o := &view{Heading: "The logs are sealed", Lead: "Each member stores and cosigns a copy of the other members' logs. These are the logs on " + page.Member + ".", Tone: well, Body: page}
+	o := &view{Heading: "The logs are sealed", Lead: "Each member stores and cosigns a copy of the other members' logs. These are the logs on " + page.Member + ".", Tone: toneOK, Body: page}
 	switch {
 	case len(page.Open) > 0:
-		o.Heading, o.Tone = "A member's log contradicts what it signed earlier", careful
+		o.Heading, o.Tone = "A member's log contradicts what it signed earlier", toneWarning
 	case !slices.ContainsFunc(page.Logs, func(l console.SealedLog) bool { return l.Current && l.Member == page.Member && l.Cosigned > 0 }):
-		o.Heading, o.Tone = "No other member has cosigned the logs of "+page.Member, careful
+		o.Heading, o.Tone = "No other member has cosigned the logs of "+page.Member, toneWarning
 	}
 	return o, nil
 }
@@ -41,7 +41,7 @@ func acceptLog(v *pageRequest, q url.Values) (string, *view, error) {
 // archive sends an archive of all sealed logs.
 func (w *Web) archive(rw http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(rw, r.Body, maxForm)
-	out := &late{to: rw, begin: func() {
+	out := &lazyWriter{to: rw, begin: func() {
 		rw.Header().Set("Content-Type", "application/x-tar")
 		rw.Header().Set("Content-Disposition", "attachment; filename=pollux-archive.tar")
 	}}

@@ -16,21 +16,21 @@ import (
 const (
 	maxQuery = 200 // characters
 	// The number of hits shown per kind: among other kinds, and when the search is limited to that kind.
-	hitsShown, hitsOfAKind = 6, 200
+	hitsShown, hitsPerKindPage = 6, 200
 	// excerptAround is the context on each side of a match, in bytes.
 	excerptAround = 70
 )
 
 // searchItem is something that the search can find.
-type thing struct {
+type searchItem struct {
 	Title string
-	Link  string    // empty if it has no page
-	At    time.Time // of an event
-	State string    // of a guest or a member
-	Facts []fact    // further searchable text; in a hit, the facts that matched
-	Also  []thing   // its targets, if there are several
-	More  int       // targets not in Also
-	rank  int       // 0: the title equals the query; 1: it has all the words; 2: other
+	Link  string       // empty if it has no page
+	At    time.Time    // of an event
+	State string       // of a guest or a member
+	Facts []fact       // further searchable text; in a hit, the facts that matched
+	Also  []searchItem // its targets, if there are several
+	More  int          // targets not in Also
+	rank  int          // 0: the title equals the query; 1: it has all the words; 2: other
 }
 
 // factMAC is the name of MAC address facts, which match in any notation.
@@ -83,7 +83,7 @@ func (f fact) has(word string) bool {
 }
 
 // match reports whether an item has all the words, and returns it as a hit.
-func (q query) finds(t thing) (thing, bool) {
+func (q query) match(t searchItem) (searchItem, bool) {
 	facts := t.Facts
 	t.Facts, t.rank = nil, b2i(!strings.EqualFold(t.Title, strings.Join(q, " ")))
 	shown := map[int]bool{}
@@ -112,38 +112,38 @@ func excerpt(text, word string) string {
 		return ""
 	}
 	at := max(0, slices.IndexFunc(all, func(w string) bool { return word != "" && has(w, word) }))
-	from, to, room := at, at+1, 2*excerptAround
-	for ; from > 0 && room > excerptAround; from-- {
-		room -= len(all[from-1]) + 1
+	from, to, budget := at, at+1, 2*excerptAround
+	for ; from > 0 && budget > excerptAround; from-- {
+		budget -= len(all[from-1]) + 1
 	}
-	for ; to < len(all) && room > 0; to++ {
-		room -= len(all[to]) + 1
+	for ; to < len(all) && budget > 0; to++ {
+		budget -= len(all[to]) + 1
 	}
 	return strings.Repeat("… ", b2i(from > 0)) + strings.Join(all[from:to], " ") + strings.Repeat(" …", b2i(to < len(all)))
 }
 
 // filter returns the matching items, best first.
-func (q query) among(things []thing) (hits []thing) {
+func (q query) filter(things []searchItem) (hits []searchItem) {
 	for _, t := range things {
-		if hit, is := q.finds(t); is {
+		if hit, is := q.match(t); is {
 			hits = append(hits, hit)
 		}
 	}
-	slices.SortStableFunc(hits, func(a, b thing) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortStableFunc(hits, func(a, b searchItem) int { return cmp.Compare(a.rank, b.rank) })
 	return hits
 }
 
 // resultGroup holds the hits of one kind.
-type found struct {
+type resultGroup struct {
 	ID, Title string
-	Hits      []thing
+	Hits      []searchItem
 	More      int
 	All       string // URL of the page with more of them; empty on that page
 	Remark    string // what was not searched
 }
 
 // viewSearch searches everything that the API returns to the user. It omits what the user may not read.
-func lookSearch(v *pageRequest) (*view, error) {
+func viewSearch(v *pageRequest) (*view, error) {
 	asked, only := strings.TrimSpace(v.URL.Query().Get("q")), v.URL.Query().Get("in")
 	if utf8.RuneCountInString(asked) > maxQuery {
 		return nil, console.Errorf(console.CodeInvalid, "A search is limited to %d characters. Use fewer words.", maxQuery)
@@ -152,12 +152,12 @@ func lookSearch(v *pageRequest) (*view, error) {
 	if len(s.query) == 0 {
 		return &view{Heading: "Search the cluster and the manual", Lead: "Use the field at the top to find guests by name, address, tag or note, as well as members, alarms, actions, settings, events and sections of the manual."}, nil
 	}
-	var all []found
+	var all []resultGroup
 	total, most, whole := 0, hitsShown, true
 	if only != "" {
-		most = hitsOfAKind
+		most = hitsPerKindPage
 	}
-	for _, k := range searched {
+	for _, k := range searchSources {
 		if only != "" && only != k.id {
 			continue
 		}
@@ -166,9 +166,9 @@ func lookSearch(v *pageRequest) (*view, error) {
 		if err != nil && asError(err).Code == console.CodeForbidden {
 			continue
 		}
-		f := found{ID: k.id, Title: k.title, Hits: hits[:min(len(hits), most)], More: max(0, len(hits)-most), Remark: s.remark}
+		f := resultGroup{ID: k.id, Title: k.title, Hits: hits[:min(len(hits), most)], More: max(0, len(hits)-most), Remark: s.remark}
 		if err != nil {
-			f.Remark, whole = "Not searched: "+complaint(asError(err)), false
+			f.Remark, whole = "Not searched: "+errorSentence(asError(err)), false
 		}
 		if only == "" {
 			f.All = "/search?" + url.Values{"q": {asked}, "in": {k.id}}.Encode()
@@ -182,7 +182,7 @@ func lookSearch(v *pageRequest) (*view, error) {
 		o.Heading, o.Lead = "No results for “"+asked+"”", "Try fewer words or part of a name. A guest's IP address is found once the guest has used it."
 	}
 	if !whole {
-		o.Tone = careful
+		o.Tone = toneWarning
 	}
 	return o, nil
 }

@@ -85,7 +85,7 @@ func TestSearchLeavesOut(t *testing.T) {
 
 func TestSearchAmongMany(t *testing.T) {
 	w := New(invented.Many(300).WithPast(time.Now()), nil)
-	for path, want := range map[string]int{"/search?q=ward-0": hitsShown, "/search?q=ward-0&in=guests": hitsOfAKind, "/search?q=ward-029&in=guests": 10} {
+	for path, want := range map[string]int{"/search?q=ward-0": hitsShown, "/search?q=ward-0&in=guests": hitsPerKindPage, "/search?q=ward-029&in=guests": 10} {
 		if _, page := get(t, w, path); strings.Count(page, `href="/guests/ward-`) != want {
 			t.Errorf("%s: not %d in\n%s", path, want, page)
 		}

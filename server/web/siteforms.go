@@ -17,16 +17,16 @@ type siteField = field[console.Site]
 const keepToken, newToken = "Keep", "Replace"
 
 // siteForms add and edit sites.
-func siteForms() []order[console.Site] {
+func siteForms() []action[console.Site] {
 	name := []siteField{{Name: "site", Label: "Site name", Must: true}}
 	isNew := func(t console.Site) bool { return t.Name == "" }
 	const sends, receives = "Sends the backups of backup plans to another site.", "Keeps the site copies that another site sends on this host."
 	send, accept := bind(api.SetSite, sendBody), bind(api.SetSite, acceptBody)
-	return []order[console.Site]{
-		{ID: "new-send", Title: "Send copies", Notice: sends, fits: isNew, gone: true, call: send, Fields: slices.Concat(name, sendFields())},
-		{ID: "new-accept", Title: "Receive copies", Notice: receives, fits: isNew, gone: true, call: accept, answer: showToken, Fields: slices.Concat(name, acceptFields())},
-		{ID: "send", Title: "Change settings", Notice: sends, fits: func(t console.Site) bool { return t.To != nil }, gone: true, call: send, Fields: sendFields()},
-		{ID: "accept", Title: "Change settings", Notice: receives, fits: deposits, gone: true, call: accept, answer: showToken,
+	return []action[console.Site]{
+		{ID: "new-send", Title: "Send copies", Notice: sends, applies: isNew, gone: true, call: send, Fields: slices.Concat(name, sendFields())},
+		{ID: "new-accept", Title: "Receive copies", Notice: receives, applies: isNew, gone: true, call: accept, result: showToken, Fields: slices.Concat(name, acceptFields())},
+		{ID: "send", Title: "Change settings", Notice: sends, applies: func(t console.Site) bool { return t.To != nil }, gone: true, call: send, Fields: sendFields()},
+		{ID: "accept", Title: "Change settings", Notice: receives, applies: sendsCopiesHere, gone: true, call: accept, result: showToken,
 			Fields: append(acceptFields(), siteField{Name: "renew", Label: "Token", Choices: []string{keepToken, newToken}})},
 	}
 }
@@ -93,10 +93,10 @@ func acceptBody(t console.Site, q *formValues) console.SetSiteRequest {
 	return r
 }
 
-func showToken(_ console.Site, said json.RawMessage) (*view, string, error) {
+func showToken(_ console.Site, response json.RawMessage) (*view, string, error) {
 	var set console.SiteSet
-	if err := json.Unmarshal(said, &set); err != nil || set.Token == "" {
-		return &view{Heading: "The settings of site " + set.Name + " were saved", Tone: well}, "No new token was issued.", err
+	if err := json.Unmarshal(response, &set); err != nil || set.Token == "" {
+		return &view{Heading: "The settings of site " + set.Name + " were saved", Tone: toneOK}, "No new token was issued.", err
 	}
-	return &view{Heading: "Token for site " + set.Name, Lead: "The token is shown only once. Anyone who has it can upload site copies, so share it securely.", Tone: careful}, set.Token, nil
+	return &view{Heading: "Token for site " + set.Name, Lead: "The token is shown only once. Anyone who has it can upload site copies, so share it securely.", Tone: toneWarning}, set.Token, nil
 }

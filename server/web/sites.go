@@ -18,15 +18,15 @@ type otherSite struct {
 }
 
 // viewSites shows how much data the loss of a site would cost.
-func lookSites(v *pageRequest) (*view, error) {
-	all, err := shared[[]console.Site](v, "/sites")
+func viewSites(v *pageRequest) (*view, error) {
+	all, err := cachedGet[[]console.Site](v, "/sites")
 	if err != nil {
 		return nil, err
 	}
 	var shown []otherSite
 	old, twice := 0, false
 	for _, t := range all {
-		shown = append(shown, otherSite{t, ofSites.offered(t, v.who, false)})
+		shown = append(shown, otherSite{t, siteActions.offered(t, v.who, false)})
 		old += b2i(t.Empty)
 		for _, c := range t.Copies {
 			old, twice = old+b2i(c.Overdue), twice || c.TakenOver
@@ -37,31 +37,31 @@ func lookSites(v *pageRequest) (*view, error) {
 	case len(all) == 0:
 		o.Heading = "No other site is configured"
 	case twice:
-		o.Heading, o.Tone = "These guests have failed over to another site", act
+		o.Heading, o.Tone = "These guests have failed over to another site", toneCritical
 	case old > 0:
-		o.Heading, o.Tone = count(old, "site copy is outdated or missing", "site copies are outdated or missing"), careful
+		o.Heading, o.Tone = count(old, "site copy is outdated or missing", "site copies are outdated or missing"), toneWarning
 	}
 	return o, nil
 }
 
 // siteActions are the actions on sites.
-var ofSites = about[console.Site]{
-	word: "site", page: "/sites/", after: "/sites", listed: true,
-	name:     func(t console.Site) string { return cmp.Or(t.Name, "new site") },
-	revision: func(t console.Site, _ string) string { return t.Revision },
-	told:     func(notice string, t console.Site) string { return strings.ReplaceAll(notice, "%[1]s", t.Name) },
+var siteActions = actionSet[console.Site]{
+	noun: "site", page: "/sites/", after: "/sites", listed: true,
+	name:         func(t console.Site) string { return cmp.Or(t.Name, "new site") },
+	revision:     func(t console.Site, _ string) string { return t.Revision },
+	formatNotice: func(notice string, t console.Site) string { return strings.ReplaceAll(notice, "%[1]s", t.Name) },
 	find: func(v *pageRequest) (console.Site, error) {
 		if strings.HasPrefix(v.PathValue("order"), "new-") {
 			return console.Site{Revision: console.NoRevision}, nil
 		}
-		all, err := shared[[]console.Site](v, "/sites")
+		all, err := cachedGet[[]console.Site](v, "/sites")
 		if i := slices.IndexFunc(all, func(t console.Site) bool { return t.Name == v.PathValue("name") }); i >= 0 {
 			return all[i], nil
 		}
 		return console.Site{}, cmp.Or[error](err, &console.Error{Code: codeNoPage})
 	},
-	orders: append(siteForms(), []order[console.Site]{
-		{ID: "takeover", Title: "Fail over to this site", Typed: true, checked: true, gone: true, fits: deposits, foresee: lostSince, call: bind(api.TakeOverSite, takeoverBody),
+	actions: append(siteForms(), []action[console.Site]{
+		{ID: "takeover", Title: "Fail over to this site", Typed: true, checked: true, gone: true, applies: sendsCopiesHere, preview: lostSince, call: bind(api.TakeOverSite, failoverBody),
 			Notice: "Restores the guests of %[1]s from their latest site copies and starts them here. " +
 				"By typing its name you confirm that %[1]s is down and will stay down. Further copies from it are rejected.",
 			Fields: []field[console.Site]{
@@ -69,18 +69,18 @@ var ofSites = about[console.Site]{
 				{Name: "guests", Label: "Guests", Help: "Empty: all guests that the site has not deleted"},
 				{Name: "accept_older", Label: "Allow an older site copy for", Help: "Comma-separated guests whose latest site copy is damaged"},
 			}},
-		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, fits: func(t console.Site) bool { return deposits(t) && !t.Revoked },
+		{ID: "revoke", Title: "Revoke token", Typed: true, gone: true, applies: func(t console.Site) bool { return sendsCopiesHere(t) && !t.Revoked },
 			Notice: "%[1]s can no longer upload site copies. Existing copies are kept and remain available for site failover.", call: bind(api.RevokeSite, noSiteFields)},
 		{ID: "remove", Title: "Remove", Typed: true, gone: true,
 			Notice: "Stops sending site copies to %[1]s and receiving them from it. No files are deleted.", call: bind(api.RemoveSite, noSiteFields)},
 	}...),
 }
 
-func deposits(t console.Site) bool { return t.From != nil }
+func sendsCopiesHere(t console.Site) bool { return t.From != nil }
 
 func noSiteFields(console.Site, *formValues) console.SiteOrder { return console.SiteOrder{} }
 
-func takeoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
+func failoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
 	bridges := map[string]string{}
 	for pair := range strings.SplitSeq(q.Get("bridges"), ",") {
 		if there, here, is := strings.Cut(pair, "="); is {
@@ -98,7 +98,7 @@ func lostSince(answer json.RawMessage) string {
 	if json.Unmarshal(answer, &t) != nil {
 		return ""
 	}
-	said := t.Warnings
+	lines := t.Warnings
 	for _, g := range t.Guests {
 		text := g.Guest
 		if !g.Time.IsZero() {
@@ -109,7 +109,7 @@ func lostSince(answer json.RawMessage) string {
 		} else if g.Stopped {
 			text += ", and stays stopped"
 		}
-		said = append(append(said, text), g.Warnings...)
+		lines = append(append(lines, text), g.Warnings...)
 	}
-	return strings.Join(said, "; ")
+	return strings.Join(lines, "; ")
 }

@@ -17,7 +17,7 @@ var (
 )
 
 // parseSize reads a size, which is in GiB unless it has a unit, and rounds it up to whole pages.
-func parseSize(text string, most uint64) (uint64, error) {
+func parseSize(text string, limit uint64) (uint64, error) {
 	parts := sizeSyntax.FindStringSubmatch(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
 	if parts == nil {
 		return 0, errors.New("enter one size, such as 512 MiB, 40 GiB or 1.5 TiB")
@@ -27,8 +27,8 @@ func parseSize(text string, most uint64) (uint64, error) {
 	}
 	n, _ := strconv.ParseFloat(strings.Replace(parts[1], ",", ".", 1), 64) // an overflow is infinite
 	bytes := n * map[string]float64{"K": 1 << 10, "M": 1 << 20, "": 1 << 30, "G": 1 << 30, "T": 1 << 40}[parts[2]]
-	if bytes > float64(most) || bytes < raftstate.LeastMemoryBytes {
-		return 0, fmt.Errorf("the size must be between 1 MiB and %s", exactSize(most))
+	if bytes > float64(limit) || bytes < raftstate.LeastMemoryBytes {
+		return 0, fmt.Errorf("the size must be between 1 MiB and %s", exactSize(limit))
 	}
 	return (uint64(bytes) + raftstate.PageBytes - 1) / raftstate.PageBytes * raftstate.PageBytes, nil
 }

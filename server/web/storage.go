@@ -23,13 +23,13 @@ func (s storageCard) Awaited() bool     { return s.Name != raftstate.DefaultStor
 func (s storageCard) Low() bool         { return s.FreeBytes < s.ReserveBytes }
 
 func (v *pageRequest) diskUse() map[string]uint64 {
-	all, _ := past[console.StorageList](v, "/storage") // the guest list works without it
+	all, _ := cachedHistory[console.StorageList](v, "/storage") // the guest list works without it
 	return all.DiskBytes()
 }
 
 // viewStorage shows the storage use of all hosts, or of one.
-func lookStorage(v *pageRequest) (*view, error) {
-	all, err := sharedFor[console.StorageList](v, "/storage", pastFor, false)
+func viewStorage(v *pageRequest) (*view, error) {
+	all, err := cachedGetFor[console.StorageList](v, "/storage", historyTTL, false)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func lookStorage(v *pageRequest) (*view, error) {
 		}
 		cards = append(cards, c)
 		if c.Low() || s.Unowned.Count > 0 {
-			o.Tone = careful
+			o.Tone = toneWarning
 		}
 		if s.Forgotten {
 			continue
@@ -59,36 +59,36 @@ func lookStorage(v *pageRequest) (*view, error) {
 		}
 	}
 	if len(unavailable) > 0 {
-		o.Heading, o.Tone = "Storage is unavailable: "+and(unavailable), act
+		o.Heading, o.Tone = "Storage is unavailable: "+and(unavailable), toneCritical
 	}
 	o.Body = cards
 	return o, nil
 }
 
-var purgeStorageOrder = order[*station]{
+var purgeStorageAction = action[*memberDetails]{
 	ID: "purge-storage", Group: machineGroup, Title: "Purge unowned volumes", keywords: "storage orphaned files", requires: "a host", Typed: true,
-	Notice: "Permanently deletes the volumes on a storage of %[1]s that no guest or snapshot owns. The Storage page lists them.",
-	fits:   (*station).isHost,
-	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Unowned.Count > 0 })},
-	call: bind(api.PurgeStorage, func(s *station, q *formValues) console.PurgeStorageRequest {
+	Notice:  "Permanently deletes the volumes on a storage of %[1]s that no guest or snapshot owns. The Storage page lists them.",
+	applies: (*memberDetails).isHost,
+	Fields:  []field[*memberDetails]{storageField(func(s console.Storage) bool { return s.Unowned.Count > 0 })},
+	call: bind(api.PurgeStorage, func(s *memberDetails, q *formValues) console.PurgeStorageRequest {
 		return console.PurgeStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
 	}),
 }
 
-var forgetStorageOrder = order[*station]{
+var forgetStorageAction = action[*memberDetails]{
 	ID: "forget-storage", Group: machineGroup, Title: "Give up storage", keywords: "forget dead drive", requires: "a host", Typed: true,
-	Notice: "Makes %[1]s stop waiting for an unavailable storage. Its disk copies there count as lost, and its snapshots as missing.",
-	fits:   (*station).isHost,
-	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Problem != "" && !s.Forgotten })},
-	call: bind(api.ForgetStorage, func(s *station, q *formValues) console.ForgetStorageRequest {
+	Notice:  "Makes %[1]s stop waiting for an unavailable storage. Its disk copies there count as lost, and its snapshots as missing.",
+	applies: (*memberDetails).isHost,
+	Fields:  []field[*memberDetails]{storageField(func(s console.Storage) bool { return s.Problem != "" && !s.Forgotten })},
+	call: bind(api.ForgetStorage, func(s *memberDetails, q *formValues) console.ForgetStorageRequest {
 		return console.ForgetStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
 	}),
 }
 
 // storageField offers those of a host's named storage that an operation applies to.
-func storageField(applies func(console.Storage) bool) field[*station] {
-	return field[*station]{Name: "storage", Label: "Storage", Must: true, Options: func(v *pageRequest, host *station) (options []option) {
-		all, _ := shared[console.StorageList](v, "/storage") // without it there is nothing to choose
+func storageField(applies func(console.Storage) bool) field[*memberDetails] {
+	return field[*memberDetails]{Name: "storage", Label: "Storage", Must: true, Options: func(v *pageRequest, host *memberDetails) (options []option) {
+		all, _ := cachedGet[console.StorageList](v, "/storage") // without it there is nothing to choose
 		for _, s := range all {
 			if s.Host == host.Name && s.Name != raftstate.DefaultStorage && applies(s) {
 				options = append(options, option{s.Name, s.Name + " (" + s.Path + ")"})

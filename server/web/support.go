@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/server/supportbundle"
 )
 
-func lookSupport(v *pageRequest) (*view, error) {
+func viewSupport(v *pageRequest) (*view, error) {
 	var st status
 	if err := v.get("/status", &st); err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func lookSupport(v *pageRequest) (*view, error) {
 func (w *Web) supportBundle(rw http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(rw, r.Body, maxForm)
 	name := supportbundle.Name()
-	out := &late{to: rw, begin: func() {
+	out := &lazyWriter{to: rw, begin: func() {
 		rw.Header().Set("Content-Type", "application/gzip")
 		rw.Header().Set("Content-Disposition", "attachment; filename="+name+".tar.gz")
 	}}
@@ -39,7 +39,7 @@ func (w *Web) supportBundle(rw http.ResponseWriter, r *http.Request) {
 }
 
 func (w *Web) writeBundle(out io.Writer, r *http.Request, name string) error {
-	v, err := w.visit(r)
+	v, err := w.newPageRequest(r)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // runningShown is how many running tasks each page names.
-const goingShown = 2
+const runningShown = 2
 
 // task is a task prepared for display.
 type task struct {
@@ -24,13 +24,13 @@ type task struct {
 func (t task) Tone() tone {
 	switch t.State {
 	case tasks.Done:
-		return well
+		return toneOK
 	case tasks.Failed:
-		return act
+		return toneCritical
 	case tasks.Refused, tasks.Unknown:
-		return careful
+		return toneWarning
 	}
-	return quiet
+	return toneNeutral
 }
 
 // Word returns its state.
@@ -45,21 +45,21 @@ func (t task) Title() string {
 }
 
 // runningTasks is the summary of running tasks on each page.
-type going struct {
+type runningTasks struct {
 	Tasks []task
 	More  int
 }
 
 // runningTasks returns that summary, which is empty on an error.
-func (v *pageRequest) going() (g going) {
+func (v *pageRequest) runningTasks() (g runningTasks) {
 	if v.who.Role == string(auth.Viewer) { // viewers may not read the event log
 		return g
 	}
-	all, _ := past[console.Tasks](v, "/tasks?open=1&limit=10000")
+	all, _ := cachedHistory[console.Tasks](v, "/tasks?open=1&limit=10000")
 	for _, t := range all.Tasks {
 		switch {
 		case t.State != tasks.Running:
-		case len(g.Tasks) < goingShown:
+		case len(g.Tasks) < runningShown:
 			g.Tasks = append(g.Tasks, task{Task: t})
 		default:
 			g.More++
@@ -68,8 +68,8 @@ func (v *pageRequest) going() (g going) {
 	return g
 }
 
-func lookTasks(v *pageRequest) (*view, error) {
-	all, err := shared[console.Tasks](v, "/tasks?limit=200")
+func viewTasks(v *pageRequest) (*view, error) {
+	all, err := cachedGet[console.Tasks](v, "/tasks?limit=200")
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func lookTasks(v *pageRequest) (*view, error) {
 			b.Over = append(b.Over, task{Task: t})
 		}
 	}
-	o := &view{Heading: "No tasks are running", Lead: strings.Join(all.Warnings, "; "), Tone: quiet, Body: b}
+	o := &view{Heading: "No tasks are running", Lead: strings.Join(all.Warnings, "; "), Tone: toneNeutral, Body: b}
 	switch {
 	case running == len(all.Tasks) && all.More > 0:
 		o.Heading = "At least " + count(running, "task is running", "tasks are running")
@@ -97,7 +97,7 @@ func lookTasks(v *pageRequest) (*view, error) {
 }
 
 // viewStopTask asks for confirmation before a task is stopped.
-func lookStopTask(v *pageRequest) (*view, error) {
+func viewStopTask(v *pageRequest) (*view, error) {
 	var all console.Tasks
 	if err := v.get("/tasks?open=1&limit=10000", &all); err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func lookStopTask(v *pageRequest) (*view, error) {
 		return nil, console.Errorf(console.CodeRefused, "The task has finished or can no longer be stopped.")
 	}
 	t := all.Tasks[i]
-	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: careful, Body: offer{Title: "Stop task", Page: "/tasks"}}, nil
+	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: toneWarning, Body: offer{Title: "Stop task", Page: "/tasks"}}, nil
 }
 
 func stopTask(v *pageRequest, _ url.Values) (string, *view, error) {

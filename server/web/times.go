@@ -14,7 +14,7 @@ import (
 // sets view.Zone.
 
 // formatTime returns a <time> element.
-func when(t time.Time) template.HTML {
+func formatTime(t time.Time) template.HTML {
 	if t.IsZero() {
 		return "unknown"
 	}
@@ -27,14 +27,14 @@ func timeTag(t time.Time, layout, attributes string) template.HTML {
 }
 
 // timestampPattern matches a time in an API message, with a zone abbreviation that may be numeric.
-var spelled = regexp.MustCompile(`\b\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)? ([A-Z]{3,5}|[+-]\d\d(\d\d)?)\b`)
+var timestampPattern = regexp.MustCompile(`\b\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)? ([A-Z]{3,5}|[+-]\d\d(\d\d)?)\b`)
 
 // markUpTimes turns the times in a sentence into <time> elements. They keep their date, which the surrounding words
 // rely on. A zone abbreviation is unambiguous only if it is UTC or belongs to here, the member's zone. Other times stay
 // as they are.
-func timed(text string, here *time.Location) template.HTML {
-	return template.HTML(spelled.ReplaceAllStringFunc(template.HTMLEscapeString(text), func(found string) string {
-		parts := spelled.FindStringSubmatch(found)
+func markUpTimes(text string, here *time.Location) template.HTML {
+	return template.HTML(timestampPattern.ReplaceAllStringFunc(template.HTMLEscapeString(text), func(found string) string {
+		parts := timestampPattern.FindStringSubmatch(found)
 		layout, zone, shown := time.DateTime, parts[2], "seconds"
 		if parts[1] == "" {
 			layout, shown = "2006-01-02 15:04", "minutes"

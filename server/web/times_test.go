@@ -20,11 +20,11 @@ func TestMomentsInSentences(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := string(timed(c.text, here)); !strings.Contains(got, c.want) {
+		if got := string(markUpTimes(c.text, here)); !strings.Contains(got, c.want) {
 			t.Errorf("%q in %s: %s", c.text, c.zone, got)
 		}
 	}
-	if got := commanded("run `x --since '2026-12-03 02:14 UTC'`, or ` not"); strings.Contains(string(got), "<time") || !strings.HasSuffix(string(got), "or ` not") {
+	if got := formatMessage("run `x --since '2026-12-03 02:14 UTC'`, or ` not"); strings.Contains(string(got), "<time") || !strings.HasSuffix(string(got), "or ` not") {
 		t.Errorf("a command is changed: %s", got)
 	}
 }
@@ -32,7 +32,7 @@ func TestMomentsInSentences(t *testing.T) {
 // Who looks in winter for an event of the summer means the time that his clock showed then.
 func TestEventsAreSelectedByTheReadersClock(t *testing.T) {
 	for tz, want := range map[string]string{"Europe/Berlin": "2026-07-01T10:00:00Z", "": "2026-07-01T11:00:00Z", "../Nowhere": "2026-07-01T11:00:00Z"} {
-		if ask, err := wanted(url.Values{"since": {"2026-07-01T12:00"}, "zone": {"-60"}, "tz": {tz}}); err != nil || ask.Get("since") != want {
+		if ask, err := historyParams(url.Values{"since": {"2026-07-01T12:00"}, "zone": {"-60"}, "tz": {tz}}); err != nil || ask.Get("since") != want {
 			t.Errorf("%q: %v, %v", tz, ask, err)
 		}
 	}

@@ -23,15 +23,15 @@ func (a account) Tokenless() bool {
 }
 
 // roleDescriptions describes each role.
-var roleWords = []struct{ Role, Told string }{
+var roleDescriptions = []struct{ Role, Explanation string }{
 	{string(auth.Viewer), "views the cluster and its guests"},
 	{string(auth.Auditor), "also reads the event log and the user list"},
 	{string(auth.Operator), "starts, stops and moves guests, and reads the event log"},
 	{string(auth.Administrator), "has full access"},
 }
 
-func lookUsers(v *pageRequest) (*view, error) {
-	all, err := shared[[]console.User](v, "/users")
+func viewUsers(v *pageRequest) (*view, error) {
+	all, err := cachedGet[[]console.User](v, "/users")
 	if err != nil {
 		return nil, err
 	}
@@ -48,21 +48,21 @@ func lookUsers(v *pageRequest) (*view, error) {
 	}
 	o.Body = struct {
 		Users []account
-		Roles []struct{ Role, Told string }
-	}{users, roleWords}
+		Roles []struct{ Role, Explanation string }
+	}{users, roleDescriptions}
 	return o, nil
 }
 
 // tokenView shows a new token, only once.
-func tokened(u console.NewUser) *view {
-	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: careful, Body: u}
+func tokenView(u console.NewUser) *view {
+	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: toneWarning, Body: u}
 }
 
 // addUser creates a user with a token.
 func addUser(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.AddUserRequest{Name: q.Get("name"), Role: auth.Role(q.Get("role"))}
 	if days := q.Get("days"); days != "" && days != "0" {
-		n, err := measure(q, "days", 1)
+		n, err := parseNumber(q, "days", 1)
 		if err != nil {
 			return "", nil, err
 		}
@@ -72,12 +72,12 @@ func addUser(v *pageRequest, q url.Values) (string, *view, error) {
 	if err := v.run(api.AddUser.Request("", body), &u); err != nil {
 		return "", nil, err
 	}
-	return "", tokened(u), nil
+	return "", tokenView(u), nil
 }
 
 // viewUser shows the page for renewing a user's token or removing the user.
-func lookUser(v *pageRequest) (*view, error) {
-	all, err := shared[[]console.User](v, "/users")
+func viewUser(v *pageRequest) (*view, error) {
+	all, err := cachedGet[[]console.User](v, "/users")
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func renewUser(v *pageRequest, _ url.Values) (string, *view, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	return "", tokened(u), nil
+	return "", tokenView(u), nil
 }
 
 func removeUser(v *pageRequest, q url.Values) (string, *view, error) {

@@ -15,7 +15,7 @@ const (
 )
 
 // viewWall is the overview for a wall display: alarms first, then the guests that should run.
-func lookWall(v *pageRequest) (*view, error) {
+func viewWall(v *pageRequest) (*view, error) {
 	o, err := v.verdict()
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func lookWall(v *pageRequest) (*view, error) {
 	}
 	resting := map[string]int{}
 	rows = slices.DeleteFunc(rows, func(r row) bool {
-		rests := health.Rests(r.State) && !r.Risk()
+		rests := health.IsInactive(r.State) && !r.Risk()
 		if rests {
 			resting[r.State]++
 		}
@@ -38,7 +38,7 @@ func lookWall(v *pageRequest) (*view, error) {
 	})
 	var counted []string
 	if len(rows) > tilesShown {
-		counted, rows = append(counted, others(rows[tilesShown:])), rows[:tilesShown]
+		counted, rows = append(counted, describeOmitted(rows[tilesShown:])), rows[:tilesShown]
 	}
 	for _, state := range slices.Sorted(maps.Keys(resting)) {
 		counted = append(counted, fmt.Sprintf("%d %s", resting[state], state))

@@ -18,14 +18,14 @@ var assets embed.FS
 
 // Web serves the pages. It expects authenticated requests, which api.Server.Mount ensures.
 type Web struct {
-	api     API
-	members func() []Member
-	mux     *http.ServeMux
-	looks   *looks
-	screens *screens
-	every   time.Duration // between re-renderings of an open page
-	lasting time.Duration // of one event stream
-	started string        // identifies this process; the ETag of assets
+	api             API
+	members         func() []Member
+	mux             *http.ServeMux
+	cache           *responseCache
+	screens         *screens
+	refreshInterval time.Duration // between re-renderings of an open page
+	streamLifetime  time.Duration // of one event stream
+	started         string        // identifies this process; the ETag of assets
 }
 
 // Member is a member that serves the console.
@@ -34,14 +34,14 @@ type Member struct {
 	URL  string `json:"url"` // like https://10.77.1.1:7702
 }
 
-const lookEvery = time.Second
+const defaultRefreshInterval = time.Second
 
 // New returns the console's handler. members returns those that a page may switch to if this one dies; it may be nil.
 func New(api API, members func() []Member) *Web {
 	if members == nil {
 		members = func() []Member { return nil }
 	}
-	w := &Web{api: api, members: members, mux: http.NewServeMux(), looks: newLooks(), screens: newScreens(), every: lookEvery, lasting: lasting, started: fmt.Sprint(time.Now().UnixNano())}
+	w := &Web{api: api, members: members, mux: http.NewServeMux(), cache: newResponseCache(), screens: newScreens(), refreshInterval: defaultRefreshInterval, streamLifetime: defaultStreamLifetime, started: fmt.Sprint(time.Now().UnixNano())}
 	pageTemplates() // parse now, so that no request waits for it
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
@@ -57,14 +57,14 @@ func New(api API, members func() []Member) *Web {
 		w.mux.HandleFunc("GET "+p.path, func(rw http.ResponseWriter, r *http.Request) { w.show(rw, r, p, nil) })
 	}
 	for _, f := range forms() {
-		w.mux.HandleFunc("POST "+f.path, func(rw http.ResponseWriter, r *http.Request) { w.take(rw, r, f) })
+		w.mux.HandleFunc("POST "+f.path, func(rw http.ResponseWriter, r *http.Request) { w.submit(rw, r, f) })
 	}
-	w.mux.HandleFunc("GET /manual/{folder}/{picture}", manualPicture)
+	w.mux.HandleFunc("GET /manual/{folder}/{picture}", manualImage)
 	w.mux.HandleFunc("POST /images/keep-alive", keepAlive)
 	w.mux.HandleFunc("GET /live", w.live)
-	w.mux.HandleFunc("GET /live/console/{name}", w.screen)
+	w.mux.HandleFunc("GET /live/console/{name}", w.streamConsole)
 	w.mux.HandleFunc("POST /guests/{name}/console/keys", w.keys)
-	w.mux.HandleFunc("GET /live/screen/{name}", w.pictures)
+	w.mux.HandleFunc("GET /live/screen/{name}", w.streamFrames)
 	w.mux.HandleFunc("POST /guests/{name}/screen/input", w.input)
 	w.mux.HandleFunc("GET /events/{file}", w.export)
 	w.mux.HandleFunc("POST /seals/archive", w.archive)
@@ -82,7 +82,7 @@ const codeNoPage console.Code = "no_such_page"
 
 func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	h := rw.Header()
-	h.Set("Content-Security-Policy", w.policy())
+	h.Set("Content-Security-Policy", w.contentSecurityPolicy())
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
@@ -90,7 +90,7 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 }
 
 // contentSecurityPolicy allows only the page's own resources, and connections to other members to probe them.
-func (w *Web) policy() string {
+func (w *Web) contentSecurityPolicy() string {
 	connect := "'self'"
 	for _, m := range w.members() {
 		connect += " " + m.URL

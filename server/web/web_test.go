@@ -54,7 +54,7 @@ func TestFirstLineIsTheAnswer(t *testing.T) {
 }
 
 // hear reads the next message of an open page.
-func hear(t *testing.T, r *bufio.Reader) (n news) {
+func hear(t *testing.T, r *bufio.Reader) (n pageUpdate) {
 	t.Helper()
 	for {
 		line, err := r.ReadString('\n')
@@ -73,7 +73,7 @@ func hear(t *testing.T, r *bufio.Reader) (n news) {
 func TestAnOpenPageHearsWhatHasChanged(t *testing.T) {
 	site := invented.Calm()
 	w := New(site, nil)
-	w.every = 5 * time.Millisecond
+	w.refreshInterval = 5 * time.Millisecond
 	s := httptest.NewServer(w)
 	defer s.Close()
 	_, page := get(t, w, "/")
@@ -116,7 +116,7 @@ func TestChanges(t *testing.T) {
 	} {
 		was, is := strings.Split(c[0], " "), strings.Split(c[1], " ")
 		now := was
-		for _, cut := range changes(was, is) {
+		for _, cut := range diffLines(was, is) {
 			now = append(now[:cut.At:cut.At], append(cut.Lines, now[cut.At+cut.Drop:]...)...)
 		}
 		if strings.Join(now, " ") != c[1] {
@@ -200,7 +200,7 @@ func TestAnEmptyConsoleSaysWhatToDo(t *testing.T) {
 
 // An open console has its text from its own stream. The page around it does not ask for all of it again and again, and nobody keeps it.
 func TestAConsoleIsReadOnce(t *testing.T) {
-	site := &slow{Site: invented.Calm().WithPast(time.Now()), path: fmt.Sprintf("/api/v1/guests/ris/console?bytes=%d", consoleWhole)}
+	site := &slow{Site: invented.Calm().WithPast(time.Now()), path: fmt.Sprintf("/api/v1/guests/ris/console?bytes=%d", consolePageBytes)}
 	w := New(site, nil)
 	if _, page := get(t, w, "/guests/ris/console"); site.times() != 1 || !strings.Contains(page, "ris login:") {
 		t.Errorf("asked %d times: %s", site.times(), page)
@@ -208,7 +208,7 @@ func TestAConsoleIsReadOnce(t *testing.T) {
 	if _, answer := get(t, w, "/live?once=1&page=/guests/ris/console"); site.times() != 1 || !strings.Contains(answer, "Output appears once") {
 		t.Errorf("asked %d times: %s", site.times(), answer)
 	}
-	for k := range w.looks.all {
+	for k := range w.cache.all {
 		if k.path == strings.TrimPrefix(site.path, "/api/v1") {
 			t.Error("all of the console is kept")
 		}
@@ -219,7 +219,7 @@ func TestScreen(t *testing.T) {
 	for text, want := range map[string]string{
 		"a\r\nb\n": "a\nb\n", "\x1b[1;32mok\x1b[0m\n": "ok\n", " 10%\r 50%\r100%\r\n": "100%\n", "\x1b]0;title\x07$ ls\n": "$ ls\n", "x\u202ey": `x\u202ey`, "a\tb": "a    b",
 	} {
-		if got := screen(text); got != want {
+		if got := plainConsoleText(text); got != want {
 			t.Errorf("%q: %q, wanted %q", text, got, want)
 		}
 	}
@@ -266,13 +266,13 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 
 // Once a host is lost, no page says that its loss would do no harm, or that a guest runs there which has ended with it.
 func TestALostHost(t *testing.T) {
-	hosts := []judge.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Answers: true}, {Name: "w", Voter: true, Answers: true}}
+	hosts := []judge.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
 	alone := raftstate.Assignment{Guest: "alone", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a"}}}
 	why := []health.Reason{{Code: health.HostSilent, Host: "a", Text: "a ran it last and does not answer"}}
 	alone.CurrentDisk.Host = "a"
 	site := invented.Calm().WithPast(time.Now())
 	guest := invented.M{"name": "alone", "state": health.Down, "primary": "a", "reasons": why}
-	site.Set("/readiness", judge.Judge(judge.Facts{Members: hosts, Guests: []judge.GuestFacts{{Guest: alone, Health: health.Health{State: health.Down, Reasons: why}}}})).Set("/guests/alone", guest).
+	site.Set("/readiness", judge.Evaluate(judge.Facts{Members: hosts, Guests: []judge.GuestFacts{{Guest: alone, Health: health.Health{State: health.Down, Reasons: why}}}})).Set("/guests/alone", guest).
 		Set("/status", invented.M{"host": "b", "guests": []invented.M{guest}, "quorum": invented.M{"voters": 3, "reachable": 2, "needed": 2, "healthy": true}, "members": []invented.M{
 			{"name": "a", "role": "host", "state": "gone"}, {"name": "b", "role": "host", "state": "alive"}, {"name": "w", "role": "witness", "state": "alive"},
 		}})
@@ -304,7 +304,7 @@ func TestCapital(t *testing.T) {
 
 // Green means that any one machine may fail, and every guest goes on. The overview and the wall say so, as the cluster judges it.
 func TestGreenIsForEveryGuest(t *testing.T) {
-	hosts := []judge.Member{{Name: "a", Host: true, Voter: true, Answers: true}, {Name: "b", Host: true, Voter: true, Answers: true}, {Name: "w", Voter: true, Answers: true}}
+	hosts := []judge.Member{{Name: "a", Host: true, Voter: true, Responding: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
 	guest := func(name, state, on string, of ...string) judge.GuestFacts {
 		a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: of}}
 		h := health.Health{State: state}
@@ -337,7 +337,7 @@ func TestGreenIsForEveryGuest(t *testing.T) {
 			guests = append(guests, invented.M{"name": g.Guest.Guest, "state": g.Health.State, "reasons": g.Health.Reasons, "primary": g.Guest.Primary.Host, "replica": g.Guest.Replica.Host})
 		}
 		site := invented.Calm()
-		site.Set("/readiness", judge.Judge(judge.Facts{Members: hosts, Guests: c.guests})).Set("/coverage", []invented.M{}).
+		site.Set("/readiness", judge.Evaluate(judge.Facts{Members: hosts, Guests: c.guests})).Set("/coverage", []invented.M{}).
 			Set("/status", invented.M{"host": "a", "members": []invented.M{{"name": "a", "role": "host", "state": "alive"}}, "guests": guests, "quorum": invented.M{"voters": 3, "reachable": 3, "needed": 2, "healthy": true}})
 		w := New(site, nil)
 		_, page := get(t, w, "/")

@@ -27,9 +27,9 @@ type Device struct {
 	Path string // the path that was looked up
 	Size int64  // bytes
 	// ID identifies the device under any name. It is "" if the device has no persistent identity.
-	ID   string
-	name string // persistent name chosen by an administrator, or ""
-	dir  string // its directory in /sys
+	ID         string
+	stableName string // persistent name chosen by an administrator, or ""
+	dir        string // its directory in /sys
 }
 
 // sectorBytes is the unit of sizes in sysfs, regardless of the device's sector size.
@@ -53,7 +53,7 @@ func Find(path string) (*Device, error) {
 
 // Of returns the device for a file's status, or nil if the file is not a block device.
 func Of(path string, info fs.FileInfo) (*Device, error) {
-	n, ok := number(info)
+	n, ok := deviceNumber(info)
 	if !ok {
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func Of(path string, info fs.FileInfo) (*Device, error) {
 
 // deviceNumber returns a block device's major and minor number, such as "8:16", which is valid until the next boot. ok
 // is false for other files.
-func number(info fs.FileInfo) (text string, ok bool) {
+func deviceNumber(info fs.FileInfo) (text string, ok bool) {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok || info.Mode()&fs.ModeDevice == 0 || info.Mode()&fs.ModeCharDevice != 0 {
 		return "", false
@@ -81,8 +81,8 @@ func describe(path, dir string) (*Device, error) {
 		return nil, fmt.Errorf("find out how large %s is: %w", path, err)
 	}
 	d.Size = sectors * sectorBytes
-	d.name = lastingName(path, filepath.Base(dir))
-	d.ID = cmp.Or(identity(dir), d.name)
+	d.stableName = stableName(path, filepath.Base(dir))
+	d.ID = cmp.Or(identity(dir), d.stableName)
 	return d, nil
 }
 
@@ -91,12 +91,12 @@ func (d *Device) Node() string { return "/dev/" + filepath.Base(d.dir) }
 
 // Is reports whether a file is this device, under any name.
 func (d *Device) Is(info fs.FileInfo) bool {
-	n, ok := number(info)
+	n, ok := deviceNumber(info)
 	return ok && n == d.attribute("dev")
 }
 
 // CheckFits returns an error if sysfs shows that the device can't hold a disk of the given size.
-func (d *Device) Fits(bytes int64, readOnly bool) error {
+func (d *Device) CheckFits(bytes int64, readOnly bool) error {
 	switch {
 	case d.Size < bytes:
 		return fmt.Errorf("%s points to %s, which has %d bytes, but the guest's disk has %d: enlarge the device, or choose another one", d.Path, d.Node(), d.Size, bytes)
@@ -109,7 +109,7 @@ func (d *Device) Fits(bytes int64, readOnly bool) error {
 }
 
 // CheckUnused returns an error if the device is in use. It does not detect processes that have it open.
-func (d *Device) Free() error {
+func (d *Device) CheckUnused() error {
 	if users := d.Users(); users != "" {
 		return fmt.Errorf("%s points to %s, which is in use: %s. Nothing was written to it. Choose another device, or free this one", d.Path, d.Node(), users)
 	}
@@ -118,10 +118,10 @@ func (d *Device) Free() error {
 
 // CheckSame returns an error if a disk copy is no longer on the device recorded as id. For a regular file, id is "" and
 // now is nil.
-func Same(path, id string, now *Device) error {
+func CheckSame(path, id string, now *Device) error {
 	var is, was string
 	switch {
-	case now == nil && id == "", now != nil && id != "" && (id == now.ID || id == now.name):
+	case now == nil && id == "", now != nil && id != "" && (id == now.ID || id == now.stableName):
 		return nil
 	case now == nil:
 		is, was = "is not a block device", "on one"
@@ -173,7 +173,7 @@ func identity(dir string) string {
 
 // GlobalID returns the ID that the device has on every host that sees it, as on a SAN, or "" if it has none. Serial
 // numbers do not count, because emulated and cheap drives may share them.
-func (d *Device) Everywhere() string {
+func (d *Device) GlobalID() string {
 	var drives []string
 	for _, id := range drivesOf(d.dir) {
 		if kind, _, _ := strings.Cut(strings.TrimPrefix(id, "wwid "), "."); kind == "naa" || kind == "eui" || kind == "uuid" {
@@ -206,7 +206,7 @@ func drivesOf(dir string) (ids []string) {
 
 // stableName returns the name that an administrator chose for a device without an ID, such as a ZFS volume. It returns
 // "" for the kernel's own name.
-func lastingName(path, kernel string) string {
+func stableName(path, kernel string) string {
 	if to, err := os.Readlink(path); err == nil {
 		if !filepath.IsAbs(to) {
 			to = filepath.Join(filepath.Dir(path), to)
@@ -220,7 +220,7 @@ func lastingName(path, kernel string) string {
 }
 
 // SupportsWriteZeroes reports whether the device can zero a range without being sent the data.
-func (d *Device) ZeroesItself() bool {
+func (d *Device) SupportsWriteZeroes() bool {
 	n, err := strconv.ParseUint(d.queue("write_zeroes_max_bytes"), 10, 64)
 	return err == nil && n > 0
 }
@@ -235,13 +235,13 @@ func (d *Device) queue(name string) string {
 
 // WriteCounter is the kernel's count of the sectors written to a device. It stays readable when /sys is no longer
 // accessible.
-type Count struct {
-	since string // identifies the boot and the device
-	stat  *os.File
+type WriteCounter struct {
+	prefix string // identifies the boot and the device
+	stat   *os.File
 }
 
 // WriteCounter opens the device's counter, or returns nil if the kernel keeps none.
-func (d *Device) Count() *Count {
+func (d *Device) WriteCounter() *WriteCounter {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil || d.queue("iostats") != "1" {
 		return nil
@@ -250,12 +250,12 @@ func (d *Device) Count() *Count {
 	if err != nil {
 		return nil
 	}
-	return &Count{strings.Join([]string{strings.TrimSpace(string(boot)), d.attribute("dev"), d.attribute("diskseq")}, " "), f}
+	return &WriteCounter{strings.Join([]string{strings.TrimSpace(string(boot)), d.attribute("dev"), d.attribute("diskseq")}, " "), f}
 }
 
 // Text returns a value that changes with every write to the device and with every boot, or "" if the counter is
 // unreadable.
-func (c *Count) Text() string {
+func (c *WriteCounter) Text() string {
 	if c == nil {
 		return ""
 	}
@@ -266,7 +266,7 @@ func (c *Count) Text() string {
 	if len(f) < 7 {
 		return ""
 	}
-	text := c.since + " " + f[6]
+	text := c.prefix + " " + f[6]
 	if len(f) > 13 {
 		text += " " + f[13]
 	}
@@ -274,12 +274,12 @@ func (c *Count) Text() string {
 }
 
 // Touched reports whether the kernel has counted a write or discard since the device appeared.
-func (c *Count) Touched() bool {
-	return c != nil && strings.Trim(strings.TrimPrefix(c.Text(), c.since), " 0") != ""
+func (c *WriteCounter) Touched() bool {
+	return c != nil && strings.Trim(strings.TrimPrefix(c.Text(), c.prefix), " 0") != ""
 }
 
 // Close closes the counter.
-func (c *Count) Close() error {
+func (c *WriteCounter) Close() error {
 	if c == nil {
 		return nil
 	}

@@ -51,7 +51,7 @@ func TestWhatADeviceIsKnownBy(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %q", name, d, err, tc.id)
 			continue
 		}
-		if err := d.Fits(8*sectorBytes, false); (err == nil) != (tc.id != "") {
+		if err := d.CheckFits(8*sectorBytes, false); (err == nil) != (tc.id != "") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -71,10 +71,10 @@ func TestTheSameDeviceUnderANewerKernel(t *testing.T) {
 	if err != nil || now.ID == old.ID {
 		t.Fatalf("%+v, %v", now, err)
 	}
-	if err := Same(path, old.ID, now); err != nil {
+	if err := CheckSame(path, old.ID, now); err != nil {
 		t.Error(err)
 	}
-	if err := Same(path, "md 1-3", now); err == nil || !strings.Contains(err.Error(), "(md 1-3)") {
+	if err := CheckSame(path, "md 1-3", now); err == nil || !strings.Contains(err.Error(), "(md 1-3)") {
 		t.Errorf("another array: %v", err)
 	}
 }
@@ -89,11 +89,11 @@ func TestWhatAllHostsKnowADeviceBy(t *testing.T) {
 		}
 		return d
 	}
-	shared, copied := volume("naa.600").Everywhere(), volume("naa.601").Everywhere()
+	shared, copied := volume("naa.600").GlobalID(), volume("naa.601").GlobalID()
 	if shared != "dm LVM-abc on wwid naa.600" || copied == shared {
 		t.Errorf("%q, %q", shared, copied)
 	}
-	if got := volume("t10.ATA QEMU HARDDISK QM00001").Everywhere(); got != "" {
+	if got := volume("t10.ATA QEMU HARDDISK QM00001").GlobalID(); got != "" {
 		t.Errorf("a number that many drives have: %q", got)
 	}
 }
@@ -131,7 +131,7 @@ func TestCount(t *testing.T) {
 	if err != nil || d == nil || d.Size != 1<<20 || d.ID == "" {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	c := d.Count()
+	c := d.WriteCounter()
 	defer c.Close()
 	before := c.Text()
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_SYNC, 0)

@@ -71,7 +71,7 @@ func (d *Device) mounts(table string) (at []string) {
 		// there.
 		left, right, _ := strings.Cut(s.Text(), " - ")
 		l, r := strings.Fields(left), strings.Fields(right)
-		if len(l) > 4 && len(r) > 1 && (l[2] == d.attribute("dev") || d.named(r[1])) {
+		if len(l) > 4 && len(r) > 1 && (l[2] == d.attribute("dev") || d.isPath(r[1])) {
 			at = append(at, "it is mounted on "+unescape(l[4]))
 		}
 	}
@@ -82,7 +82,7 @@ func (d *Device) mounts(table string) (at []string) {
 func (d *Device) swap(table string) []string {
 	b, _ := os.ReadFile(table)
 	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 0 && d.named(unescape(f[0])) {
+		if f := strings.Fields(line); len(f) > 0 && d.isPath(unescape(f[0])) {
 			return []string{"this host swaps to it"}
 		}
 	}
@@ -90,7 +90,7 @@ func (d *Device) swap(table string) []string {
 }
 
 // isPath reports whether path resolves to the device.
-func (d *Device) named(path string) bool {
+func (d *Device) isPath(path string) bool {
 	if !strings.HasPrefix(path, "/dev/") {
 		return false
 	}

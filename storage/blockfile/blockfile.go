@@ -38,7 +38,7 @@ func Zero(f *os.File, offset, n int64, unmap bool) error {
 }
 
 // IsNoSpace reports whether err means that the storage is full or over quota, as opposed to faulty.
-func NoRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func IsNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 var zeros [256 << 10]byte
 

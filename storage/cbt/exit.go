@@ -21,7 +21,7 @@ const (
 // RecordExit stores in a write-intent record a time by which all of its guest's processes had exited. If one was
 // killed, this distinguishes its last writes from an administrator's, which invalidate the record and the checksums. An
 // earlier time is kept until a process has written again, because a repair may have followed it.
-func NoteExit(record string, at time.Time) error {
+func RecordExit(record string, at time.Time) error {
 	f, err := openRecord(record)
 	if err != nil {
 		return err

@@ -30,7 +30,7 @@ func Restamp(disk string, before, after Stamp) { OpenIdle(disk, before).Close(af
 
 // RecordCorrupt is a Pass.Repair for a disk without a replica. It lists the block as damaged; its checksum will
 // identify a good copy.
-func (t *Tracker) NoteCorrupt(block int64, data []byte, _ Sum) bool {
+func (t *Tracker) RecordCorrupt(block int64, data []byte, _ Sum) bool {
 	t.AddDamage(Damage{Offset: block * BlockBytes, Bytes: int64(len(data)), Kind: Corrupt, Own: xxh3.Hash(data)})
 	return false
 }

@@ -56,7 +56,7 @@ func (m *Moves) Resolve(disk string, st *unix.Stat_t) {
 
 // RecordMove durably stores in a write-intent record that a finished copy is about to replace a disk. Both files are
 // then valid.
-func NoteMove(record, disk, copied string) error {
+func RecordMove(record, disk, copied string) error {
 	f, err := openRecord(record)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -154,7 +154,7 @@ func (p *Pass) Plan(ctx context.Context, baseline Baseline) error {
 
 // Checkpoint adds the blocks written since NewPass or the last Checkpoint to those to read. What Copy reads must be no
 // older than the last Checkpoint, and may differ from the disk at that time only in the blocks of a later Written.
-func (p *Pass) Fix() {
+func (p *Pass) Checkpoint() {
 	p.t.mu.Lock()
 	written, zeroed := p.written, p.zeroed
 	p.written, p.zeroed = Bitmap{}, Bitmap{}

@@ -17,7 +17,7 @@ type Stamp struct {
 }
 
 // StampOf returns the Stamp of an open disk. writes is the counter of a block device, and nil for a file.
-func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
+func StampOf(disk *os.File, writes *blockdev.WriteCounter) Stamp {
 	var st unix.Stat_t
 	if unix.Fstat(int(disk.Fd()), &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return Stamp{Exact: SumOf([]byte(writes.Text()))}

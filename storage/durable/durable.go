@@ -88,4 +88,4 @@ func Rename(from, to string) error {
 }
 
 // IsNoSpace reports whether err means that the disk is full or over quota, as opposed to faulty.
-func NoRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func IsNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

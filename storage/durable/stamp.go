@@ -13,7 +13,7 @@ import (
 //
 // For a file, the stamp has the modification time, which `cp -a` preserves. A block device has none, and that of a
 // preallocated file changes whenever a guest's process opens it, so these are hashed in full.
-func Stamp(f *os.File, size int64, allocated bool, goOn func() error) (string, error) {
+func Stamp(f *os.File, size int64, allocated bool, progress func() error) (string, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return "", err
@@ -27,7 +27,7 @@ func Stamp(f *os.File, size int64, allocated bool, goOn func() error) (string, e
 		if _, err := io.CopyBuffer(sum, io.NewSectionReader(f, at, min(piece, size-at)), buf); err != nil {
 			return "", err
 		}
-		if err := goOn(); err != nil {
+		if err := progress(); err != nil {
 			return "", err
 		}
 	}

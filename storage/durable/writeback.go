@@ -73,5 +73,5 @@ func (w *Flusher) WroteAt(f *os.File, offset int64, n int) error {
 
 // flushBytes grows with the latency of a flush, so that hard disks and file servers keep their throughput.
 func flushBytes(latency time.Duration) int {
-	return min(max(1, int(latency.Milliseconds()))*WritebackBytes, steadyBytes)
+	return min(max(1, int(latency.Milliseconds()))*WritebackBytes, maxUnsyncedBytes)
 }

@@ -15,7 +15,7 @@ func TestSequentialWritesLeaveThePageCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	const size = 2 * steadyBytes // two flushes even on the slowest storage
+	const size = 2 * maxUnsyncedBytes // two flushes even on the slowest storage
 	piece := bytes.Repeat([]byte{1}, 256<<10)
 	var w Flusher
 	for at := int64(0); at < size; at += int64(len(piece)) {

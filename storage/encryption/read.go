@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	intro     = "age-encryption.org/v1\n"
-	keyStanza = "pollux-key"
-	headerMax = 16 << 10
+	intro          = "age-encryption.org/v1\n"
+	keyStanza      = "pollux-key"
+	maxHeaderBytes = 16 << 10
 )
 
 var idSyntax = regexp.MustCompile(`^[0-9a-f]{16}$`)
@@ -51,7 +51,7 @@ func (i *identity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 
 // FileKey returns the key that decrypts only this file, and the key of the set that has unlocked it.
 func (k Keys) FileKey(f io.ReaderAt) ([]byte, PublicKey, error) {
-	header, err := age.ExtractHeader(io.NewSectionReader(f, 0, headerMax))
+	header, err := age.ExtractHeader(io.NewSectionReader(f, 0, maxHeaderBytes))
 	if err != nil {
 		return nil, "", headerError{err}
 	}

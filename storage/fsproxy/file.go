@@ -75,9 +75,9 @@ func (f *remoteFile) read(op op, p []byte, offset int64) (int, error) {
 func (f *remoteFile) write(op op, p []byte, offset int64) (int, error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	follows := op == f.pendingOp && (op == opWrite || offset == f.pendingAt+int64(len(f.pending)))
+	contiguous := op == f.pendingOp && (op == opWrite || offset == f.pendingAt+int64(len(f.pending)))
 	collect := len(p) <= maxBlock && !f.readOnly
-	if !follows || !collect || len(f.pending) >= durable.WritebackBytes {
+	if !contiguous || !collect || len(f.pending) >= durable.WritebackBytes {
 		f.sendPending()
 	}
 	switch {
@@ -128,9 +128,9 @@ type readahead struct {
 }
 
 type stream struct {
-	file       *remoteFile
-	next       int64  // offset
-	ahead, buf []byte // the data from next on, and its backing array
+	file            *remoteFile
+	next            int64  // offset
+	prefetched, buf []byte // the data from next on, and its backing array
 }
 
 // read reports whether it has filled p. It leaves errors to a direct read, because they may lie beyond p.
@@ -144,13 +144,13 @@ func (r *readahead) read(f *remoteFile, p []byte, offset int64) bool {
 		return false
 	}
 	s := &r.streams[i]
-	if len(s.ahead) < len(p) {
+	if len(s.prefetched) < len(p) {
 		s.buf = slices.Grow(s.buf[:0], readaheadBlocks*len(p))
 		n, _ := f.transfer(opReadAt, s.buf[:readaheadBlocks*len(p)], offset)
-		if s.ahead = s.buf[:n]; n < len(p) {
+		if s.prefetched = s.buf[:n]; n < len(p) {
 			return false
 		}
 	}
-	s.ahead, s.next = s.ahead[copy(p, s.ahead):], offset+int64(len(p))
+	s.prefetched, s.next = s.prefetched[copy(p, s.prefetched):], offset+int64(len(p))
 	return true
 }

@@ -63,14 +63,14 @@ func (r Rules) Open(path string) (*os.File, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	at, err := find(place)
+	at, err := locate(place)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.check(at, info); err != nil {
 		return nil, err
 	}
-	f, err := os.Open(descriptor(place))
+	f, err := os.Open(fdPath(place))
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.Unwrap(err)}
 	}
@@ -78,7 +78,7 @@ func (r Rules) Open(path string) (*os.File, error) {
 }
 
 // Read reads a file of at most limit bytes.
-func (r Rules) Read(path string, most uint64) ([]byte, error) {
+func (r Rules) Read(path string, limit uint64) ([]byte, error) {
 	f, err := r.Open(path)
 	if err != nil {
 		return nil, err
@@ -88,8 +88,8 @@ func (r Rules) Read(path string, most uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if uint64(info.Size()) > most {
-		return nil, fmt.Errorf("%s has %d bytes; the limit is %d", path, info.Size(), most)
+	if uint64(info.Size()) > limit {
+		return nil, fmt.Errorf("%s has %d bytes; the limit is %d", path, info.Size(), limit)
 	}
 	b := make([]byte, info.Size())
 	if _, err := io.ReadFull(f, b); err != nil {
@@ -108,7 +108,7 @@ func (r Rules) Check(path string) error {
 }
 
 func (r Rules) check(at location, info fs.FileInfo) error {
-	if r.ofPollux(at) || volume.Is(at.path) || slices.ContainsFunc(r.Closed, func(c string) bool { return at.in(c) || same(c, info) }) {
+	if r.isPolluxState(at) || volume.Is(at.path) || slices.ContainsFunc(r.Closed, func(c string) bool { return at.in(c) || same(c, info) }) {
 		return fmt.Errorf("%w: %s is reserved for Pollux", ErrForbidden, at)
 	}
 	switch {
@@ -127,7 +127,7 @@ func (r Rules) check(at location, info fs.FileInfo) error {
 
 // isPolluxState reports whether a file belongs to Pollux's state, other than the guest's own. Unrelated directories
 // that an administrator has created there do not count.
-func (r Rules) ofPollux(at location) bool {
+func (r Rules) isPolluxState(at location) bool {
 	if r.State == "" || !at.in(r.State) || r.Own != "" && at.in(r.Own) {
 		return false
 	}
@@ -147,13 +147,13 @@ type Targets struct {
 
 // systemDirs hold executables and configuration. A file whose name and content a user controls must not be created in
 // them.
-var system = []string{
+var systemDirs = []string{
 	"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/proc", "/run", "/sbin", "/snap", "/sys", "/usr", "/var/cache", "/var/lib", "/var/spool",
 }
 
 // Create creates a file that only root can read. It never opens an existing one.
 func (t Targets) Create(path string) (*os.File, error) {
-	dir, err := t.enter(path)
+	dir, err := t.openParent(path)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (t Targets) Create(path string) (*os.File, error) {
 
 // Check returns an error if the file's directory is missing or not allowed.
 func (t Targets) Check(path string) error {
-	dir, err := t.enter(path)
+	dir, err := t.openParent(path)
 	if err != nil {
 		return err
 	}
@@ -176,12 +176,12 @@ func (t Targets) Check(path string) error {
 
 // OpenDir opens a directory in which files may be created. Links in it can't lead outside.
 func (t Targets) OpenDir(path string) (*os.Root, error) {
-	dir, err := t.enter(filepath.Join(path, "file"))
+	dir, err := t.openParent(filepath.Join(path, "file"))
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	root, err := os.OpenRoot(descriptor(dir))
+	root, err := os.OpenRoot(fdPath(dir))
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.Unwrap(err)}
 	}
@@ -189,12 +189,12 @@ func (t Targets) OpenDir(path string) (*os.Root, error) {
 }
 
 // openParent checks and opens the directory of a file that is to be created.
-func (t Targets) enter(path string) (*os.File, error) {
+func (t Targets) openParent(path string) (*os.File, error) {
 	dir, err := open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return nil, err
 	}
-	at, err := find(dir)
+	at, err := locate(dir)
 	if err == nil {
 		err = t.check(path, newLocation(filepath.Join(at.path, filepath.Base(path))))
 	}
@@ -220,7 +220,7 @@ func (t Targets) check(path string, at location) error {
 		}
 		return nil
 	}
-	if slices.ContainsFunc(system, at.in) || strings.Contains(at.path, "/.") {
+	if slices.ContainsFunc(systemDirs, at.in) || strings.Contains(at.path, "/.") {
 		return fmt.Errorf("%w: %s is in a system or hidden directory. Choose another directory, like /var/tmp, or add this one to `dumps` under [files] in this host's configuration",
 			ErrForbidden, at)
 	}
@@ -236,7 +236,7 @@ func open(path string, flags int) (*os.File, error) {
 }
 
 // fdPath returns a path that refers to an open file, even if that has been moved.
-func descriptor(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
+func fdPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
 // location is a resolved path with its parent directories, innermost first.
 type location struct {
@@ -247,12 +247,12 @@ type location struct {
 func (l location) String() string { return l.path }
 
 // locate returns the location of an open file.
-func find(f *os.File) (location, error) {
-	path, err := os.Readlink(descriptor(f))
+func locate(f *os.File) (location, error) {
+	path, err := os.Readlink(fdPath(f))
 	if err != nil {
 		return location{}, fmt.Errorf("resolve %s: %w", f.Name(), err)
 	}
-	if at, err := os.Stat(path); err != nil || !same(descriptor(f), at) {
+	if at, err := os.Stat(path); err != nil || !same(fdPath(f), at) {
 		return location{}, fmt.Errorf("%s was moved or removed while it was being checked: try again", f.Name())
 	}
 	return newLocation(path), nil

@@ -163,9 +163,9 @@ func TestAFileThatIsExchanged(t *testing.T) {
 
 func TestWhereDumpsGo(t *testing.T) {
 	_, at := host(t, "dumps/", "dumps/old", "dumps/etc -> /system", "system/", "srv/", ".ssh/", "state/guests/", "dumps/dangling -> /system/new", "real -> /dumps")
-	before := system
-	system = []string{at("system")} // and nothing of this machine's own
-	t.Cleanup(func() { system = before })
+	before := systemDirs
+	systemDirs = []string{at("system")} // and nothing of this machine's own
+	t.Cleanup(func() { systemDirs = before })
 	anywhere := Targets{Closed: []string{at("state")}}
 	listed := Targets{Closed: []string{at("state")}, Dirs: []string{at("dumps")}}
 	for name, want := range map[string][2]error{ // anywhere, listed

@@ -11,7 +11,7 @@ import (
 )
 
 // maxSmallBytes exceeds the size of every file that ReadSmall is meant for.
-const smallMax = 64 << 10
+const maxSmallBytes = 64 << 10
 
 // ErrNoFile means that a path is not a regular file.
 var ErrNoFile = errors.New("is not a file")
@@ -34,6 +34,6 @@ func ReadSmall(path string) ([]byte, fs.FileInfo, error) {
 	if !info.Mode().IsRegular() {
 		return nil, nil, fmt.Errorf("%s %w", path, ErrNoFile)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, smallMax))
+	b, err := io.ReadAll(io.LimitReader(f, maxSmallBytes))
 	return b, info, err
 }

@@ -95,7 +95,7 @@ func (c *Claim) Budget() (Budget, error) {
 
 // Take claims bytes if the budget has them.
 func (c *Claim) Take(bytes uint64) error {
-	return c.TakeIf(bytes, func(b Budget) error { return b.Takes(bytes) })
+	return c.TakeIf(bytes, func(b Budget) error { return b.CheckFits(bytes) })
 }
 
 // TakeIf claims bytes unless check fails. Two jobs that claim at the same instant see each other; both then back off and retry.

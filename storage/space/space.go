@@ -91,10 +91,12 @@ func (b Budget) Above(limit func(total uint64) uint64) uint64 {
 func (b Budget) Available() uint64 { return b.Above(Reserve) - min(b.Above(Reserve), b.ClaimedBytes) }
 
 // CheckFits returns an error if a new job can't write that many bytes.
-func (b Budget) Takes(bytes uint64) error { return b.Leaves(bytes, Reserve(b.TotalBytes)) }
+func (b Budget) CheckFits(bytes uint64) error {
+	return b.CheckFitsWithReserve(bytes, Reserve(b.TotalBytes))
+}
 
 // CheckFitsWithReserve is CheckFits with another reserve.
-func (b Budget) Leaves(bytes, reserve uint64) error {
+func (b Budget) CheckFitsWithReserve(bytes, reserve uint64) error {
 	if b.FreeBytes >= bytes && b.FreeBytes-bytes >= reserve+b.ClaimedBytes {
 		return nil
 	}
@@ -104,7 +106,7 @@ func (b Budget) Leaves(bytes, reserve uint64) error {
 // Exhausted returns an error if running jobs have to stop.
 func (b Budget) Exhausted() error {
 	b.ClaimedBytes = 0
-	return b.Takes(0)
+	return b.CheckFits(0)
 }
 
 type shortage struct {
@@ -154,7 +156,7 @@ func (n Needs) With(more ...Need) Needs {
 // Check returns an error for the first need that its budget does not cover.
 func (n Needs) Check() (err error) {
 	for _, need := range n {
-		err = cmp.Or(err, need.Takes(need.Bytes))
+		err = cmp.Or(err, need.CheckFits(need.Bytes))
 	}
 	return err
 }

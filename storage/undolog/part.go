@@ -50,7 +50,7 @@ func (l *Log) OpenPart(disk *os.File, create bool) error {
 		flags |= os.O_CREATE
 	}
 	f, err := os.OpenFile(path, flags, 0o600)
-	if errors.Is(err, fs.ErrNotExist) || durable.NoRoom(err) {
+	if errors.Is(err, fs.ErrNotExist) || durable.IsNoSpace(err) {
 		return nil
 	} else if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (l *Log) OpenPart(disk *os.File, create bool) error {
 }
 
 // inPart reports whether a disk's regions are in a part.
-func (h Header) inPart(disk int) bool { return h.apart>>disk&1 != 0 }
+func (h Header) inPart(disk int) bool { return h.inParts>>disk&1 != 0 }
 
 // ownSize returns how much of a disk the log's own file has space for.
 func (h Header) ownSize(disk int) int64 {

@@ -51,8 +51,8 @@ type Header struct {
 	Time  time.Time
 	Sizes []int64 // 0 for a disk with nothing to keep
 
-	names []uint64 // the hashes of the disks' file names; nil in a log of version 0.5.0
-	apart uint64   // a bit for each disk that is in a part
+	names   []uint64 // the hashes of the disks' file names; nil in a log of version 0.5.0
+	inParts uint64   // a bit for each disk that is in a part
 }
 
 // Disk describes a disk to Begin.
@@ -91,7 +91,7 @@ func ReadHeader(f io.ReaderAt) (Header, error) {
 func (s *storedHeader) header() Header {
 	h := Header{ID: s.ID, Time: time.Unix(s.Unix, 0), Sizes: s.Sizes[:s.Count]}
 	if s.Magic == magic {
-		h.names, h.apart = s.Names[:s.Count], s.Apart
+		h.names, h.inParts = s.Names[:s.Count], s.Apart
 	}
 	return h
 }

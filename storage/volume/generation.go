@@ -246,7 +246,7 @@ func Stamp(link string, owner Owner) error {
 		record, exists, err := readRecord(link)
 		return !exists || owner != Owner{} && owner != record.Owner && Verify(link) == nil, err
 	})
-	if durable.NoRoom(err) {
+	if durable.IsNoSpace(err) {
 		return nil
 	}
 	return err

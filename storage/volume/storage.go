@@ -250,7 +250,7 @@ func (r Registry) Register(name string, relocate func()) (Identity, error) {
 	switch {
 	case id.ID == "":
 		id = Identity{ID: rand.Text(), Host: r.Host, Name: name}
-		if err = createIdentity(root, id); durable.NoRoom(err) { // it stays usable, and gets its ID later
+		if err = createIdentity(root, id); durable.IsNoSpace(err) { // it stays usable, and gets its ID later
 			id, err = Identity{}, nil
 		}
 	case id.Name != name: // it was renamed in the configuration

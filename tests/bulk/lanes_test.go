@@ -111,7 +111,7 @@ func TestFailoverOnLanes(t *testing.T) {
 		}
 	})
 	p.await("the epoch", func() bool { return lane.bytes.Load() > before })
-	p.a.roles.Engine().Leave()
+	p.a.roles.Engine().Disconnect()
 	p.await("the failover", p.b.m.started.Load)
 	copy(g.ram.Bytes(), want)
 	p.verify()

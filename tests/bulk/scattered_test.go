@@ -28,7 +28,7 @@ func BenchmarkScatteredFailover(b *testing.B) {
 			p.reply()
 			b.ReportMetric(writes/time.Since(began).Seconds(), "writes/s")
 			began = time.Now()
-			p.a.roles.Engine().Leave()
+			p.a.roles.Engine().Disconnect()
 			p.await("the failover", p.b.m.started.Load)
 			b.ReportMetric(float64(time.Since(began).Milliseconds()), "ms/failover")
 			p.verify()

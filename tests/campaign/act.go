@@ -77,7 +77,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		return n.SignalDaemon(unix.SIGSTOP)
 	case DaemonEnd:
 		// Nothing else happens to this machine, so the daemon that is told to end is the one whose end is waited for.
-		end := n.DaemonEnd()
+		end := n.DaemonDone()
 		if err := n.SignalDaemon(unix.SIGTERM); err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		}
 	case Power:
 		// The dead send no resets: first the cables fall silent.
-		s.undo = back(func() error { return errors.Join(n.Mend(), n.Start()) })
+		s.undo = back(func() error { return errors.Join(n.Reconnect(), n.Start()) })
 		if err := n.Cut(testbed.Silent); err != nil {
 			return err
 		}
@@ -103,14 +103,14 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		s.undo = back(func() error { time.Sleep(time.Until(over)); return end() })
 		return nil
 	case Isolate:
-		s.variant, s.undo = string(cut), back(func() error { return n.Mend() })
+		s.variant, s.undo = string(cut), back(func() error { return n.Reconnect() })
 		return n.Cut(cut)
 	case Cable, Link:
 		cables := links
 		if s.Kind == Cable {
 			cables = links[random.IntN(len(links)):][:1]
 		}
-		s.variant, s.undo = fmt.Sprint(cut, " ", cables), func() error { return n.Mend(cables...) }
+		s.variant, s.undo = fmt.Sprint(cut, " ", cables), func() error { return n.Reconnect(cables...) }
 		return n.Cut(cut, cables...)
 	case Deaf:
 		return s.impair(testbed.Impairment{Loss: 100}, testbed.Inbound)
@@ -128,7 +128,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		cables := links[random.IntN(len(links)):]
 		narrow := func(mtu int) (err error) {
 			for _, network := range cables {
-				err = errors.Join(err, n.Narrow(network, mtu))
+				err = errors.Join(err, n.LimitMTU(network, mtu))
 			}
 			return err
 		}
@@ -189,7 +189,7 @@ const stutterTime = 18 * time.Second
 var links = []testbed.Network{testbed.Replication, testbed.Spare}
 
 // impair makes a host's replication cables bad.
-func (s *stroke) impair(i testbed.Impairment, ways ...testbed.Way) error {
+func (s *stroke) impair(i testbed.Impairment, ways ...testbed.Direction) error {
 	set := func(i testbed.Impairment) error {
 		var errs []error
 		for _, way := range ways {

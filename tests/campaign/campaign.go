@@ -111,7 +111,7 @@ func Run(ctx context.Context, o Options, progress io.Writer) (*Report, error) {
 	r.tell("seed %d", o.Seed)
 	var err error
 	if r.stage, err = demo.NewStageWith(ctx, demo.Options{
-		Silence: o.silence(), Patience: o.patience(), Mode: o.Mode, SpareLink: true, Verbose: o.Verbose,
+		Silence: o.silence(), MinTimeout: o.patience(), Mode: o.Mode, SpareLink: true, Verbose: o.Verbose,
 	}, r.tell); err != nil {
 		return nil, fmt.Errorf("set the cluster up: %w", err)
 	}
@@ -174,7 +174,7 @@ func (r *run) play(ctx context.Context) error {
 		r.report.add(i)
 		r.tell("%s", i.line())
 		if i.Error != "" {
-			r.stage.TellAll(ctx, r.options.times(5*time.Second), r.tell)
+			r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.tell)
 			break
 		}
 	}
@@ -187,7 +187,7 @@ func (r *run) play(ctx context.Context) error {
 	}
 	if err != nil {
 		r.report.Error = err.Error()
-		r.stage.TellAll(ctx, r.options.times(5*time.Second), r.tell)
+		r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.tell)
 	}
 	return nil
 }
@@ -253,7 +253,7 @@ func (r *run) whole(ctx context.Context) (*quiet, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
 	defer cancel()
 	for {
-		before, err := r.stage.AwaitWhole(ctx)
+		before, err := r.stage.AwaitHealthy(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -264,7 +264,7 @@ func (r *run) whole(ctx context.Context) (*quiet, error) {
 		if err != nil {
 			return nil, err
 		}
-		after, err := r.stage.AwaitWhole(ctx)
+		after, err := r.stage.AwaitHealthy(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -278,7 +278,7 @@ func (r *run) whole(ctx context.Context) (*quiet, error) {
 // answers waits until the guest answers from its primary's host, or has got another one meanwhile: a host whose disk fails
 // gives the guest away when it has failed often enough, which may be after all has been repaired.
 func (r *run) answers(ctx context.Context, g *console.Guest) error {
-	defer r.stage.Waiting(func() string { return "until " + r.listener.waitsFor(g.Primary) })()
+	defer r.stage.LogWhileWaiting(func() string { return "until " + r.listener.waitsFor(g.Primary) })()
 	waiting, stop := context.WithCancel(ctx)
 	var moving sync.WaitGroup
 	moving.Go(func() {
@@ -405,7 +405,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 
 // patiently does what may take long, and has people hear of it then.
 func (r *run) patiently(what string, f func() error) error {
-	defer r.stage.Waiting(func() string { return what })()
+	defer r.stage.LogWhileWaiting(func() string { return what })()
 	return f()
 }
 

@@ -39,7 +39,7 @@ func (r *run) inLockstep(ctx context.Context, mode raftstate.OutputMode) (count 
 		ctx, cancel := context.WithTimeout(ctx, r.options.patience()+time.Since(r.began))
 		defer cancel()
 		err = r.stage.Await(ctx, "the guest was in lockstep", func(p *ipc.Status) bool {
-			return demo.InLockstep(p) || p.Lockstep != nil && strings.Contains(p.Lockstep.Why, memory.ErrWorn.Error())
+			return demo.InLockstep(p) || p.Lockstep != nil && strings.Contains(p.Lockstep.Why, memory.ErrPriorDamage.Error())
 		})
 	}
 	before := r.stage.Primary()

@@ -50,7 +50,7 @@ func (r *run) requestMode(ctx context.Context, mode raftstate.OutputMode) error 
 func (r *run) setMode(ctx context.Context, mode raftstate.OutputMode) error {
 	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
 	defer cancel()
-	if _, err := r.stage.AwaitWhole(ctx); err != nil {
+	if _, err := r.stage.AwaitHealthy(ctx); err != nil {
 		return err
 	}
 	for err := r.requestMode(ctx, mode); err != nil; err = r.requestMode(ctx, mode) {
@@ -71,7 +71,7 @@ func (r *run) reconnectAtRestarts(ctx context.Context, g *console.Guest) (stop f
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for last := g.Assignment.Restarted; ctx.Err() == nil; {
-			if now, err := r.stage.Fresh(ctx); err == nil && now.Assignment.Restarted > last {
+			if now, err := r.stage.Refresh(ctx); err == nil && now.Assignment.Restarted > last {
 				last = now.Assignment.Restarted
 				r.tell("restarted on %s in term %d", now.Primary, last)
 				r.lines.cut()

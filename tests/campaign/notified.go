@@ -110,7 +110,7 @@ func (r *run) checkNotifications(ctx context.Context) error {
 
 func (r *run) moveToSender(ctx context.Context) (g *console.Guest, err error) {
 	err = r.eventually(ctx, "the guest runs on the host that sends alerts", func() error {
-		if g, err = r.stage.AwaitWhole(ctx); err != nil {
+		if g, err = r.stage.AwaitHealthy(ctx); err != nil {
 			return err
 		}
 		r.webhook.mu.Lock()

@@ -36,8 +36,8 @@ func TestStrokesOnMachines(t *testing.T) {
 		}
 		return
 	}
-	testbed.Program, testbed.InitCommand = program, []string{"demo", "keeper"}
-	stage, err := demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, SpareLink: true, Patience: 5 * time.Minute}, t.Logf)
+	testbed.Binary, testbed.InitCommand = program, []string{"demo", "keeper"}
+	stage, err := demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, SpareLink: true, MinTimeout: 5 * time.Minute}, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}

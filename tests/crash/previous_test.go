@@ -34,7 +34,7 @@ func TestPreviousCopySurvivesEveryCrash(t *testing.T) {
 			}
 			r, refused := s.Reserve(l.writes[e], step.syncing)
 			s.Commit(r, 3, e, step.syncing)
-			if err := errors.Join(err, refused, s.Settled()()); err != nil {
+			if err := errors.Join(err, refused, s.Applied()()); err != nil {
 				return err
 			}
 			note(fmt.Sprint(e))

@@ -39,7 +39,7 @@ func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
 	for e := raftstate.Epoch(4); ; e++ {
 		w := growing(e)
 		r, err := s.Reserve(w, false)
-		if errors.Is(err, store.ErrNoRoom) && errors.Is(err, syscall.ENOSPC) {
+		if errors.Is(err, store.ErrNoSpace) && errors.Is(err, syscall.ENOSPC) {
 			return e - 1
 		}
 		if err != nil {
@@ -57,18 +57,18 @@ func TestReplicaWithoutRoom(t *testing.T) {
 	s, state := firstLife(t, dir, 0)
 	sys.Fill(true)
 	last := fill(t, s, &state)
-	if last < 5 || s.Short() == nil || s.Refuses() == nil {
-		t.Errorf("took epochs up to %d, short %v, refuses %v", last, s.Short(), s.Refuses())
+	if last < 5 || s.SpaceError() == nil || s.Refuses() == nil {
+		t.Errorf("took epochs up to %d, short %v, refuses %v", last, s.SpaceError(), s.Refuses())
 	}
 	await(t, "the journal has all that was acknowledged", func() bool { return s.Durable() == last })
-	if _, err := s.Reserve(nil, false); !errors.Is(err, store.ErrNoRoom) {
+	if _, err := s.Reserve(nil, false); !errors.Is(err, store.ErrNoSpace) {
 		t.Errorf("an epoch without writes: %v", err)
 	}
 	if err := s.Err(); err != nil {
 		t.Errorf("a full disk counts as a broken one: %v", err)
 	}
 	sys.Fill(false)
-	await(t, "epochs are taken again", func() bool { return s.Short() == nil })
+	await(t, "epochs are taken again", func() bool { return s.SpaceError() == nil })
 	if err := s.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestReplicaDoesNotWaitForRoomForLong(t *testing.T) {
 			t.Errorf("after a second: %v", err)
 		}
 		time.Sleep(9 * time.Second)
-		if err := s.Refuses(); !errors.Is(err, store.ErrNoRoom) {
+		if err := s.Refuses(); !errors.Is(err, store.ErrNoSpace) {
 			t.Errorf("after ten seconds: %v", err)
 		}
 	})

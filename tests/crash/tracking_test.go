@@ -69,7 +69,7 @@ func (h *trackedHost) life(dir string) []func() error {
 			r, err := h.Reserve([]checkpoint.DiskWrite{{Offset: block * cbt.BlockBytes, Data: data()}}, false)
 			if err == nil {
 				h.Commit(r, 1, epoch, false)
-				err = h.Settled()()
+				err = h.Applied()()
 			}
 			return err
 		}

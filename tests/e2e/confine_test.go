@@ -42,7 +42,7 @@ func TestProcessesAreConfined(t *testing.T) {
 			checkConfined(t, p, foreign, stage.Lab.Dir, host)
 		}
 		// The one that writes its events sees the log, and has no capabilities either.
-		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", ipc.EventWriterCommand) {
+		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", ipc.EventWriterSubcommand) {
 			checkThreads(t, p, map[string]string{"CapEff": "0000000000000000", "CapBnd": "0000000000000000", "NoNewPrivs": "1", "Seccomp": "2"})
 			if _, err := os.Stat(filepath.Join(p, "root", "etc")); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("host %s: the process for events sees /etc: %v", host, err)
@@ -63,7 +63,7 @@ func checkEventWritersReplaced(ctx context.Context, t *testing.T, stage *demo.St
 	t.Helper()
 	for _, host := range []string{"a", "b"} {
 		dir := filepath.Join(stage.Lab.Dir, host) + "/"
-		for _, p := range processesWith(t, dir, ipc.EventWriterCommand) {
+		for _, p := range processesWith(t, dir, ipc.EventWriterSubcommand) {
 			pid, err := strconv.Atoi(filepath.Base(p))
 			if err == nil {
 				err = unix.Kill(pid, unix.SIGKILL)

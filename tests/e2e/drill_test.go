@@ -90,13 +90,13 @@ func TestDrills(t *testing.T) {
 		_, err := d.Node("w").Command(t.Context(), "", "guest", "drill", d.guest.Name, "--stop")
 		return err
 	})
-	if now, err := d.Fresh(t.Context()); err != nil || now.Term != d.guest.Term || now.Mode != d.guest.Mode {
+	if now, err := d.Refresh(t.Context()); err != nil || now.Term != d.guest.Term || now.Mode != d.guest.Mode {
 		t.Errorf("drills have cost the guest its protection: %+v, %v", now, err)
 	}
 
 	d.brokenOff("replica", func() error {
 		// This fork hangs, and notices nothing.
-		if err := d.replica.Signal(d.forks()[0].Own, unix.SIGSTOP); err != nil {
+		if err := d.replica.Signal(d.forks()[0].NSPID, unix.SIGSTOP); err != nil {
 			return err
 		}
 		_, err := d.replica.Client().Fault(t.Context(), d.guest.Name, console.FaultRequest{
@@ -211,7 +211,7 @@ func (d *drilling) ownMoment() {
 		d.t.Fatal(err)
 	}
 	ordered.Wait()
-	d.t.Log(r.Words())
+	d.t.Log(r.Description())
 	if seen, err := os.ReadFile(filepath.Join(d.Lab.Dir, "seen")); err != nil || string(seen) != "moment\nOK\ndrill\n" {
 		d.t.Errorf("the fork has answered %q, %v", seen, err)
 	}
@@ -263,7 +263,7 @@ func (d *drilling) brokenOff(why string, happens func() error) {
 // command orders a drill at the witness.
 func (d *drilling) command(options ...string) (string, error) {
 	w := d.Node("w")
-	out, err := w.Exec(d.t.Context(), "", testbed.Program, slices.Concat([]string{"--socket", w.Config.Socket(), "guest", "drill", d.guest.Name}, drillOptions, options)...)
+	out, err := w.Exec(d.t.Context(), "", testbed.Binary, slices.Concat([]string{"--socket", w.Config.Socket(), "guest", "drill", d.guest.Name}, drillOptions, options)...)
 	if err != nil {
 		out += err.Error() // which has its standard error
 	}
@@ -276,9 +276,9 @@ func (d *drilling) forks() []testbed.Process {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	slices.SortFunc(all, func(a, b testbed.Process) int { return a.Own - b.Own }) // the fork comes first
+	slices.SortFunc(all, func(a, b testbed.Process) int { return a.NSPID - b.NSPID }) // the fork comes first
 	return slices.DeleteFunc(all, func(p testbed.Process) bool {
-		return !slices.Contains(p.Argv, ipc.ForkCommand) && !slices.Contains(p.Argv, "3600")
+		return !slices.Contains(p.Argv, ipc.ForkSubcommand) && !slices.Contains(p.Argv, "3600")
 	})
 }
 

@@ -82,7 +82,7 @@ func (d *drilling) compared(span string, request ...string) ipc.Comparison {
 	if err != nil || json.Unmarshal([]byte(out), &r) != nil || r.State != drill.Passed || r.Compared() == nil {
 		d.t.Fatalf("%v\n%s", err, out)
 	}
-	d.t.Log(r.Comparison.Words())
+	d.t.Log(r.Comparison.Description())
 	d.comparisons++
 	return *r.Comparison
 }

@@ -79,7 +79,7 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 
 // differs says how the evidence of a takeover differs from what was seen from outside; "": it does not.
 func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
-	if e == nil || e.Kind != evidence.Takeover || e.Move.From != s.PrimaryBefore || e.Move.To != s.PrimaryAfter || e.Move.Survivor == nil || e.Move.Decision == nil {
+	if e == nil || e.Kind != evidence.Failover || e.Move.From != s.PrimaryBefore || e.Move.To != s.PrimaryAfter || e.Move.Survivor == nil || e.Move.Decision == nil {
 		return fmt.Sprintf("no takeover from %s to %s with the records of survivor and witness: %+v", s.PrimaryBefore, s.PrimaryAfter, e)
 	}
 	m, v := e.Move, e.Move.Survivor
@@ -119,7 +119,7 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	says := func(want string, args ...string) (out string) {
 		t.Helper()
 		for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) { // a poll
-			e := run(t, "", append([]string{testbed.Program, "--socket", w.Config.Socket()}, args...)...)
+			e := run(t, "", append([]string{testbed.Binary, "--socket", w.Config.Socket()}, args...)...)
 			if e.code == 0 && strings.Contains(e.out, want) {
 				return e.out
 			}
@@ -136,7 +136,7 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	says("was written", "events", "export", archive, "--for", "visit 4711")
 
 	offline := func(args ...string) ending {
-		return run(t, "", append([]string{testbed.Program, "--socket", filepath.Join(office, "none"), "evidence", "--archive", archive, "--keys", keys}, args...)...)
+		return run(t, "", append([]string{testbed.Binary, "--socket", filepath.Join(office, "none"), "evidence", "--archive", archive, "--keys", keys}, args...)...)
 	}
 	if page := offline(was.Name, "-o", "html").done(t); !strings.Contains(page, proven) || !strings.Contains(page, "verified with your keys") || !strings.Contains(page, "The witness w recorded") {
 		t.Errorf("of the archive: %s", page)

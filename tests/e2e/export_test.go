@@ -60,7 +60,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "it timed out") {
 		t.Errorf("an export that nobody ends: %v", err)
 	}
-	if now, err := x.Fresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
+	if now, err := x.Refresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
 		t.Errorf("exports have cost the guest its protection: %+v, %v", now, err)
 	}
 	x.endsWith("is failing over to this host", func() {

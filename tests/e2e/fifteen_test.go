@@ -73,7 +73,7 @@ func TestFifteenQuestions(t *testing.T) {
 	v.note(9, "Show me that it is complete.", export, v.must(v.as("eve", export...)), `Created for "`+words+`".* confirmed by \w, \w, \w`, `a\.\w+\.events\.1 `, `b\.\w+\.events\.1 `)
 	verify := []string{"events", "verify", archive, "--keys", v.file("keys.txt"), "--for", words}
 	// This process has no daemon, and no way to one.
-	v.note(12, "Can I check it at my office?", verify, run(t, "", append([]string{testbed.Program}, verify...)...).done(t), `PROVEN with your keys`)
+	v.note(12, "Can I check it at my office?", verify, run(t, "", append([]string{testbed.Binary}, verify...)...).done(t), `PROVEN with your keys`)
 
 	slices.SortFunc(v.answers, func(a, b answer) int { return cmp.Compare(a.number, b.number) })
 	for i, a := range v.answers {
@@ -152,7 +152,7 @@ func (v *visit) looksAtTheConsole(user string) {
 	var open sync.WaitGroup
 	defer open.Wait()
 	defer leave()
-	open.Go(func() { _, _ = v.desk.Exec(ctx, "", testbed.Program, v.commandOf(user, "guest", "console", "ehr")...) })
+	open.Go(func() { _, _ = v.desk.Exec(ctx, "", testbed.Binary, v.commandOf(user, "guest", "console", "ehr")...) })
 	v.await("the look at the console", func() bool {
 		events, _ := v.Node("w").Client().Events(ctx, 100, "ehr")
 		return slices.ContainsFunc(events, func(e console.Event) bool { return e.Kind == "guest-viewed" })
@@ -275,7 +275,7 @@ func (v *visit) protected() (g *console.Guest) {
 // as runs a command of a user. What it writes to standard error is a part of its answer.
 func (v *visit) as(user string, args ...string) (string, error) {
 	const script, failed = `"$@" 2>&1 || echo "exit status $?"`, "exit status "
-	out, err := v.desk.Exec(v.t.Context(), "", "/bin/sh", append([]string{"-c", script, "sh", testbed.Program}, v.commandOf(user, args...)...)...)
+	out, err := v.desk.Exec(v.t.Context(), "", "/bin/sh", append([]string{"-c", script, "sh", testbed.Binary}, v.commandOf(user, args...)...)...)
 	if err == nil && strings.Contains("\n"+out, "\n"+failed) {
 		err = fmt.Errorf("%s: %s", args, out)
 	}

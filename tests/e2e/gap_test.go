@@ -81,7 +81,7 @@ func TestRequestsDuringFailover(t *testing.T) {
 	}
 
 	powerCut := func(when string) (host string) {
-		g, err := stage.AwaitWhole(t.Context())
+		g, err := stage.AwaitHealthy(t.Context())
 		must(err)
 		s.await("the replica's host captured frames", func(*console.Guest) bool { return captures(t, stage.Node(g.Replica)) })
 		c.ask()
@@ -103,8 +103,8 @@ func TestRequestsDuringFailover(t *testing.T) {
 	must(replica.Start())
 	off := powerCut("after a daemon crash")
 
-	must(stage.Node(off).Mend())
-	must(stage.Reunite(t.Context(), off))
+	must(stage.Node(off).Reconnect())
+	must(stage.RestoreReplica(t.Context(), off))
 	must(stage.Switchover(t.Context()))
 	must(stage.SetMode(t.Context(), raftstate.AlwaysLockstep))
 	powerCut("in lockstep after a switchover")

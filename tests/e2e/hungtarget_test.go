@@ -104,7 +104,7 @@ func TestHungBackupTarget(t *testing.T) {
 
 	must(host.SignalDaemon(unix.SIGTERM))
 	select {
-	case <-host.DaemonEnd():
+	case <-host.DaemonDone():
 	case <-time.After(patience):
 		t.Fatal("timed out: the daemon does not exit")
 	}

@@ -69,7 +69,7 @@ func TestImportIsSandboxed(t *testing.T) {
 	l.must(os.WriteFile(upper+"/local/sbin/qemu-img", []byte(script), 0o755))
 	mount, err := a.Run("mount.log", "/bin/mount", "-t", "overlay", "-o", "lowerdir="+upper+":/usr", "overlay", "/usr")
 	l.must(err)
-	<-mount.Over()
+	<-mount.Done()
 	request.Guest = "second"
 	_, err = a.Client().ImportImage(ctx, "disk.qcow2", request)
 	l.must(err)

@@ -91,7 +91,7 @@ func (l *large) guest(command string, args ...string) string {
 
 func (l *large) protected() *console.Guest {
 	l.t.Helper()
-	g, err := l.AwaitWhole(l.t.Context())
+	g, err := l.AwaitHealthy(l.t.Context())
 	l.must(err)
 	return g
 }

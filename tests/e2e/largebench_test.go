@@ -234,7 +234,7 @@ func TestBenchData(t *testing.T) {
 }
 
 func benchData(t *testing.T, data int64) (backup, snapshot time.Duration) {
-	l := newLarge(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 200<<30), Silence: time.Second, Patience: 5 * time.Minute}, data)
+	l := newLarge(t, demo.Options{Dir: loopdev.Mount(t, "xfs", 200<<30), Silence: time.Second, MinTimeout: 5 * time.Minute}, data)
 	l.must(os.MkdirAll(filepath.Dir(l.disk("b")), 0o700))
 	l.must(exec.Command("cp", "--reflink=always", l.disk("a"), l.disk("b")).Run()) // saves disk space
 	l.guest("hosts", "a,b")
@@ -281,7 +281,7 @@ func benchMemory(t *testing.T, mib int64) {
 	if !benchSession(t) {
 		return
 	}
-	l := newLarge(t, demo.Options{Silence: time.Second, Patience: 5 * time.Minute}, 16<<20, append([]string{"--memory", "11G"}, sparseDisks...)...)
+	l := newLarge(t, demo.Options{Silence: time.Second, MinTimeout: 5 * time.Minute}, 16<<20, append([]string{"--memory", "11G"}, sparseDisks...)...)
 	l.connect()
 	l.fillMemory("a", mib<<20)
 	l.guest("hosts", "a,b")

@@ -94,7 +94,7 @@ func TestMemoryErrors(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for after.Term == g.Term {
-		if after, err = stage.Fresh(ctx); err != nil {
+		if after, err = stage.Refresh(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -203,7 +203,7 @@ func (m *mirrored) losesLink() {
 	for range 3 {
 		m.must(m.Node("a").Cut(testbed.Silent, testbed.Replication))
 		m.serves()
-		m.must(m.Node("a").Mend(testbed.Replication))
+		m.must(m.Node("a").Reconnect(testbed.Replication))
 		m.protected()
 	}
 }
@@ -219,9 +219,9 @@ func (m *mirrored) losesSwitch() {
 		m.must(m.Node(host).Cut(testbed.Silent, testbed.Cluster, testbed.Replication))
 	}
 	m.await("the loss of quorum", func() bool { return leader("a")+leader("b") == "" })
-	m.must(m.Node("b").Mend())
+	m.must(m.Node("b").Reconnect())
 	m.await("a quorum", func() bool { return leader("b") != "" })
-	m.must(m.Node("a").Mend())
+	m.must(m.Node("a").Reconnect())
 	m.serves()
 }
 

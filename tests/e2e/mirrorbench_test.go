@@ -61,7 +61,7 @@ func benchMirror(m *mirrored, used int64) {
 		}
 		m.must(m.Node(g.Primary).PowerOff())
 		m.restartsOn(g.Replica)
-		m.must(m.Node(g.Primary).Mend())
+		m.must(m.Node(g.Primary).Reconnect())
 		m.bringBack(g.Primary)
 	}
 	t.Logf("RESULT from the power cut to the guest's first console output: %v", restarts)

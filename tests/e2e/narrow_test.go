@@ -19,9 +19,9 @@ func TestAWayThatTakesSmallPackets(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	stage := newStageWith(t, demo.Options{NoGuest: true, Patience: 2 * time.Minute})
+	stage := newStageWith(t, demo.Options{NoGuest: true, MinTimeout: 2 * time.Minute})
 	w, a := stage.Node("w"), stage.Node("a")
-	if err := w.Narrow(testbed.Cluster, 1400); err != nil { // and the four bytes of a VLAN's tag, which the kernel allows for
+	if err := w.LimitMTU(testbed.Cluster, 1400); err != nil { // and the four bytes of a VLAN's tag, which the kernel allows for
 		t.Fatal(err)
 	}
 	client := console.NewClient(a.Config.Socket())

@@ -24,7 +24,7 @@ func plugIn(t *testing.T, stage *demo.Stage, g *console.Guest) {
 func awaitDevices(t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	err := stage.Await(t.Context(), "the end of hot plug", func(*ipc.Status) bool {
-		now, err := stage.Fresh(t.Context())
+		now, err := stage.Refresh(t.Context())
 		return err == nil && !now.Assignment.Waiting.Devices()
 	})
 	if err != nil {

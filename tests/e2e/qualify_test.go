@@ -23,7 +23,7 @@ import (
 func qualifyPair(t *testing.T, stage *demo.Stage, args ...string) (r qualify.Report, code int) {
 	t.Helper()
 	a := stage.Node("a")
-	out, err := a.Exec(t.Context(), "", testbed.Program, append(qualifyArgs(a), args...)...)
+	out, err := a.Exec(t.Context(), "", testbed.Binary, append(qualifyArgs(a), args...)...)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code = exit.ExitCode()
 	} else if err != nil {
@@ -61,7 +61,7 @@ func TestQualifyPair(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	stage := newStageWith(t, demo.Options{SpareLink: true, Patience: 4 * time.Minute})
+	stage := newStageWith(t, demo.Options{SpareLink: true, MinTimeout: 4 * time.Minute})
 	conn := connect(t, stage)
 	if r, err := conn.Do("SET", "key", "value"); err != nil {
 		t.Fatal(r, err)
@@ -71,7 +71,7 @@ func TestQualifyPair(t *testing.T) {
 
 	// What is wrong with a pair: nothing passes on a link, on another one no full packets; guests would have no bridge.
 	a := stage.Node("a")
-	if err := errors.Join(a.Cut(testbed.Silent, testbed.Spare), a.Narrow(testbed.Replication, 1300)); err != nil {
+	if err := errors.Join(a.Cut(testbed.Silent, testbed.Spare), a.LimitMTU(testbed.Replication, 1300)); err != nil {
 		t.Fatal(err)
 	}
 	r, code := qualifyPair(t, stage, "--bridge", "dmz")
@@ -92,7 +92,7 @@ func TestQualifyPair(t *testing.T) {
 	if c := find(t, r, "takeover.guest")[0]; !c.Open {
 		t.Errorf("a guest without a bridge: %+v", c)
 	}
-	if err := errors.Join(a.Mend(testbed.Spare), a.Narrow(testbed.Replication, 0)); err != nil {
+	if err := errors.Join(a.Reconnect(testbed.Spare), a.LimitMTU(testbed.Replication, 0)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -126,15 +126,15 @@ func TestQualifyPair(t *testing.T) {
 func abandoned(t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	a := stage.Node("a")
-	task, err := a.Run("qualify.log", append([]string{testbed.Program}, qualifyArgs(a)...)...)
+	task, err := a.Run("qualify.log", append([]string{testbed.Binary}, qualifyArgs(a)...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for limit := time.After(waitLimit); len(trials(t, stage, "protected")) == 0; {
 		select {
-		case <-task.Over():
+		case <-task.Done():
 			log, _ := os.ReadFile(filepath.Join(a.Dir, "qualify.log"))
-			t.Fatalf("it has ended (%s): %s", task.Ended(), log)
+			t.Fatalf("it has ended (%s): %s", task.ExitStatus(), log)
 		case <-limit:
 			t.Fatal("timed out waiting for a protected guest")
 		case <-time.After(50 * time.Millisecond):
@@ -145,7 +145,7 @@ func abandoned(t *testing.T, stage *demo.Stage) {
 		t.Fatal(err)
 	}
 	i := slices.IndexFunc(processes, func(p testbed.Process) bool { return slices.Contains(p.Argv, "qualify") })
-	if err := a.Signal(processes[i].Own, unix.SIGKILL); err != nil {
+	if err := a.Signal(processes[i].NSPID, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	nothingLeft(t, stage)

@@ -23,7 +23,7 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 	if !sessionOfMachines(t) {
 		return
 	}
-	stage := newStageWith(t, demo.Options{NoGuest: true, SpareLink: true, Patience: 4 * time.Minute})
+	stage := newStageWith(t, demo.Options{NoGuest: true, SpareLink: true, MinTimeout: 4 * time.Minute})
 	r, code := qualifyPair(t, stage, "--bridge", "dmz")
 	if r.Verdict != qualify.Unfit || code != 12 {
 		t.Errorf("%s, exit code %d", r.Summary, code)
@@ -48,7 +48,7 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 	a := stage.Node("a")
 	for moment := 10 * time.Millisecond; moment < 5*time.Second; moment *= 4 {
 		log := fmt.Sprintf("qualify-%v.log", moment)
-		task, err := a.Run(log, append([]string{testbed.Program}, append(qualifyArgs(a), "--bridge", "dmz")...)...)
+		task, err := a.Run(log, append([]string{testbed.Binary}, append(qualifyArgs(a), "--bridge", "dmz")...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,12 +58,12 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i := slices.IndexFunc(processes, func(p testbed.Process) bool { return slices.Contains(p.Argv, "qualify") }); i >= 0 {
-			if err := a.Signal(processes[i].Own, unix.SIGINT); err != nil {
+			if err := a.Signal(processes[i].NSPID, unix.SIGINT); err != nil {
 				t.Logf("it has ended by itself: %v", err)
 			}
 		}
 		select {
-		case <-task.Over():
+		case <-task.Done():
 		case <-time.After(patience):
 			t.Fatalf("it goes on %v after it was interrupted", patience)
 		}
@@ -71,7 +71,7 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("after %v: %s; %.200s", moment, task.Ended(), said)
+		t.Logf("after %v: %s; %.200s", moment, task.ExitStatus(), said)
 		for _, host := range []string{"a", "b"} {
 			for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) { // the other host's daemon may still be measuring its disk
 				left, _ := filepath.Glob(filepath.Join(stage.Node(host).Config.StateDir, ".survey-*")) // the pattern is good

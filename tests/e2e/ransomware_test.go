@@ -43,7 +43,7 @@ func TestRansomwareProcedure(t *testing.T) {
 		t.Helper()
 		for _, line := range commands {
 			line = strings.NewReplacer("ehr", s.name, "/backup/pollux", dir, "2026-12-24 18:30", clean).Replace(line)
-			out, err := w.Exec(t.Context(), "", "sh", "-c", `pollux() { "$0" --socket `+w.Config.Socket()+` "$@"; }; `+line, testbed.Program)
+			out, err := w.Exec(t.Context(), "", "sh", "-c", `pollux() { "$0" --socket `+w.Config.Socket()+` "$@"; }; `+line, testbed.Binary)
 			if t.Log(line, "\n", out); err != nil {
 				t.Fatal(err)
 			}

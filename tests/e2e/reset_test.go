@@ -79,7 +79,7 @@ func TestGuestReset(t *testing.T) {
 			t.Logf("round %d: the term rose from %d to %d: a busy machine", round, before.Term, after.Term)
 		}
 	}
-	g, err := stage.Fresh(t.Context())
+	g, err := stage.Refresh(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

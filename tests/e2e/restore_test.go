@@ -60,7 +60,7 @@ func TestGoingBack(t *testing.T) {
 	ask("SET", "key", "upgraded")
 	run("clone", g.Name, "twin", "--isolated")
 	ask("SET", "key", "gone wrong")
-	if now, err := stage.Fresh(t.Context()); err != nil || now.Term != g.Term {
+	if now, err := stage.Refresh(t.Context()); err != nil || now.Term != g.Term {
 		t.Errorf("protection was lost: %+v, %v", now, err)
 	}
 	if out, err := stage.Node(g.Primary).Command(t.Context(), "", "fault", "inject", "process", g.Name, "--yes"); err != nil {
@@ -80,7 +80,7 @@ func TestGoingBack(t *testing.T) {
 	bothHold("before")
 
 	stop()
-	now, err := stage.Fresh(t.Context())
+	now, err := stage.Refresh(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

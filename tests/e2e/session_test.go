@@ -34,7 +34,7 @@ func session(t *testing.T) bool {
 func sessionOfMachines(t *testing.T) bool {
 	t.Helper()
 	if testbed.InSession() {
-		testbed.Program, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
+		testbed.Binary, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
 		return true
 	}
 	needRoot(t, "namespaces, bridges and taps")
@@ -66,7 +66,7 @@ func newStageWith(t *testing.T, o demo.Options) *demo.Stage {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			stage.TellAll(context.Background(), patience, t.Logf) // the emulated machine on which it ran is gone soon
+			stage.LogDiagnostics(context.Background(), patience, t.Logf) // the emulated machine on which it ran is gone soon
 		}
 		if err := stage.Close(t.Failed()); err != nil {
 			t.Log(err)

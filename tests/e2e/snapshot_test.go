@@ -57,7 +57,7 @@ func (s *sleeper) keptMemory(n console.Snapshot) string {
 func (s *sleeper) generation(n console.Snapshot, spec raftstate.Spec) string {
 	s.t.Helper()
 	image, err := os.ReadFile(s.keptMemory(n))
-	ram, moment := make([]byte, spec.MemoryBytes), memimage.Moment{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
+	ram, moment := make([]byte, spec.MemoryBytes), memimage.Identity{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
 	if err == nil {
 		_, err = memimage.Read(bytes.NewReader(image), moment, ram, func(uint64) error { return nil })
 	}

@@ -75,7 +75,7 @@ func TestOutOfMemory(t *testing.T) {
 				t.Fatalf("SET %d: %v %v", count, r, err)
 			}
 		}
-		if after, err = stage.Fresh(ctx); err != nil {
+		if after, err = stage.Refresh(ctx); err != nil {
 			t.Fatalf("after %d writes: %v", count, err)
 		}
 	}

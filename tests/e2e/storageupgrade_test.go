@@ -92,7 +92,7 @@ func newStorageUpgrade(t *testing.T) *storageUpgrade {
 			t.Fatal(err)
 		}
 	}
-	u.accidents = newStageWithStorage(t, demo.Options{Programs: u.programs})
+	u.accidents = newStageWithStorage(t, demo.Options{Binaries: u.programs})
 	for i, name := range []string{largeGuest, stoppedGuest} {
 		u.command("guest", "create", name, "--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
 			"--cmdline", fmt.Sprintf("ip=10.77.0.%d/24 quiet=1", 10+i), "--start",
@@ -133,11 +133,11 @@ func (u *storageUpgrade) fill(guest string) {
 // upgrade restarts a member's daemon with this version.
 func (u *storageUpgrade) upgrade(member string) {
 	u.must(os.Remove(u.programs[member]))
-	u.must(os.Symlink(testbed.Program, u.programs[member]))
+	u.must(os.Symlink(testbed.Binary, u.programs[member]))
 	n := u.Node(member)
 	u.must(n.SignalDaemon(unix.SIGTERM))
 	select {
-	case <-n.DaemonEnd():
+	case <-n.DaemonDone():
 	case <-time.After(waitLimit):
 		u.t.Fatalf("the daemon of %s does not exit", member)
 	}

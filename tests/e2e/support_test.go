@@ -193,7 +193,7 @@ func (p *planter) plantNotes(s *sleeper) {
 	s.refused("", "switchover")
 	s.await("the alarm was acknowledged", func(*console.Guest) bool {
 		all, _ := p.stage.Node("a").Client().Alarms(p.t.Context())
-		i := slices.IndexFunc(all, func(a console.Alarm) bool { return a.Code == alarms.HostMaintained })
+		i := slices.IndexFunc(all, func(a console.Alarm) bool { return a.Code == alarms.HostInMaintenance })
 		if i >= 0 {
 			p.run("alarm", "acknowledge", all[i].ID, "--note", p.note("acknowledgement"))
 		}

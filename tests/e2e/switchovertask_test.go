@@ -82,14 +82,14 @@ func (m *mirrored) withdrawsSwitchovers() {
 
 	task = begin()
 	m.must(m.Node("a").SignalDaemon(unix.SIGTERM))
-	<-m.Node("a").DaemonEnd()
+	<-m.Node("a").DaemonDone()
 	m.must(m.Node("a").Start())
 	m.stays(task, tasks.Stopped, "the daemon stopped")
 
 	task = begin()
 	m.must(m.Node("b").Cut(testbed.Unplugged, testbed.LAN))
 	m.task("the task's end", func(t console.Task) bool { return t.ID == task.ID && !t.Open() })
-	m.must(m.Node("b").Mend(testbed.LAN))
+	m.must(m.Node("b").Reconnect(testbed.LAN))
 	m.stays(task, tasks.Failed, "network")
 	lift()
 }
@@ -148,6 +148,6 @@ func (m *mirrored) losesGuestNetwork() {
 		})
 	})
 	lift()
-	m.must(m.Node("a").Mend(testbed.LAN))
+	m.must(m.Node("a").Reconnect(testbed.LAN))
 	m.guest("restart-delay", "1s")
 }

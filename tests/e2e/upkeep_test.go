@@ -68,7 +68,7 @@ func TestUpkeep(t *testing.T) {
 			t.Errorf("backup %d: %s", n+1, out)
 		}
 	}
-	now, err := stage.Fresh(t.Context())
+	now, err := stage.Refresh(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestUpkeep(t *testing.T) {
 	}
 	plugOut(t, stage, g)
 	plugIn(t, stage, g) // others of the same numbers
-	if now, err = stage.Fresh(t.Context()); err != nil || now.Mode != g.Mode || now.Term != g.Term+1 {
+	if now, err = stage.Refresh(t.Context()); err != nil || now.Mode != g.Mode || now.Term != g.Term+1 {
 		t.Errorf("protection was lost when devices went and came: %+v, %v", now, err)
 	}
 	conn = connect(t, stage)
@@ -123,7 +123,7 @@ func TestUpkeep(t *testing.T) {
 	holds("while other hardware waits", "three")
 	run("guest", "stop", g.Name, "--force", "--yes") // it has no power button
 	run("guest", "set", g.Name, "--add-net", "bridge="+bridge, "--add-disk", "size=16M")
-	if now, err = stage.Fresh(t.Context()); err != nil {
+	if now, err = stage.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	image := filepath.Join(dir, g.Name+"-disk0.2.qcow2")
@@ -138,7 +138,7 @@ func TestUpkeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	holds("on its other host", "two")
-	if now, err = stage.Fresh(t.Context()); err != nil || len(now.Spec.Disks) != len(g.Spec.Disks)+2 || len(now.Spec.Nets) != len(g.Spec.Nets)+2 {
+	if now, err = stage.Refresh(t.Context()); err != nil || len(now.Spec.Disks) != len(g.Spec.Disks)+2 || len(now.Spec.Nets) != len(g.Spec.Nets)+2 {
 		t.Errorf("%+v, %v", now, err)
 	}
 }

@@ -226,7 +226,7 @@ func (c *Cluster) startDaemon(_ context.Context, h *Host) error {
 	c.daemons[h.Name] = p
 	c.mu.Unlock()
 	go func() {
-		<-p.Over()
+		<-p.Done()
 		log.Close()
 	}()
 	return nil

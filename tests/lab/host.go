@@ -27,7 +27,7 @@ type Host struct {
 
 	lab     *Lab
 	options HostOptions
-	make    emulator.Make
+	make    emulator.Backend
 	kernel  *artifacts.Kernel
 	cut     map[Network]bool
 
@@ -128,7 +128,7 @@ func (h *Host) PowerOn(ctx context.Context) error {
 
 func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 	spec := emulator.Spec{
-		Name: h.Name, Make: h.make, Kernel: h.kernel.Image, Initrd: filepath.Join(h.Dir, "initrd"),
+		Name: h.Name, Backend: h.make, Kernel: h.kernel.Image, Initrd: filepath.Join(h.Dir, "initrd"),
 		CPUs: h.options.CPUs, MemoryMiB: h.options.MemoryMiB, Nodes: h.options.Nodes,
 		Console:  filepath.Join(h.Dir, "console"),
 		Disks:    []emulator.Disk{{File: h.disk(), Format: h.make.DiskFormat(), Serial: "data"}},
@@ -139,21 +139,21 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 	}
 	setup := control.Setup{Name: h.Name, Port: h.make.Port(), Disks: []control.Disk{{Serial: "data", Mount: "/data"}}}
 	for _, n := range Networks {
-		c := control.Card{MAC: h.mac(n), Name: string(n) + "0", Address: n.prefix(h.Number)}
+		c := control.NIC{MAC: h.mac(n), Name: string(n) + "0", Address: n.prefix(h.Number)}
 		if n == LAN {
 			c.Bridge = bridge
 		}
 		setup.Cards = append(setup.Cards, c)
 		err := h.lab.switches.Do(func() error {
 			tap, err := addTap(h.cable(n), n)
-			spec.Cards = append(spec.Cards, emulator.Card{Tap: tap, MAC: c.MAC})
+			spec.NICs = append(spec.NICs, emulator.NIC{Tap: tap, MAC: c.MAC})
 			if err == nil && h.cut[n] {
 				err = setMaster(h.cable(n), n, false)
 			}
 			return err
 		})
 		// The emulator has it then.
-		defer func(i int) { spec.Cards[i].Tap.Close() }(len(spec.Cards) - 1)
+		defer func(i int) { spec.NICs[i].Tap.Close() }(len(spec.NICs) - 1)
 		if err != nil {
 			return nil, err
 		}

@@ -64,7 +64,7 @@ func lone(ctx context.Context, host artifacts.Host, spec emulator.Spec, logf fun
 	if err != nil {
 		return err
 	}
-	if spec.Make, err = Emulator(ctx, ""); err != nil {
+	if spec.Backend, err = Emulator(ctx, ""); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "lab.")
@@ -74,13 +74,13 @@ func lone(ctx context.Context, host artifacts.Host, spec emulator.Spec, logf fun
 	defer os.RemoveAll(dir)
 	spec.Name, spec.Kernel, spec.CPUs = "lab", kernel.Image, 1
 	if spec.Counted {
-		spec.CPUs = spec.Make.SideBySide()
+		spec.CPUs = spec.Backend.ParallelCPUs()
 	}
 	spec.Initrd, spec.Console = filepath.Join(dir, "initrd"), filepath.Join(dir, "console")
 	if spec.MemoryMiB == 0 {
 		spec.MemoryMiB = loneMemoryMiB
 	}
-	host.Kernel, host.Drivers, host.Setup.Name, host.Setup.Port = kernel, spec.Make.Drivers(spec), spec.Name, spec.Make.Port()
+	host.Kernel, host.Drivers, host.Setup.Name, host.Setup.Port = kernel, spec.Backend.Drivers(spec), spec.Name, spec.Backend.Port()
 	if err := host.Write(ctx, spec.Initrd); err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func runNestedHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := emulator.PowerOn(ctx, emulator.Spec{Make: qemu, Name: "inner", Kernel: "/kernel", Initrd: "/initrd", Console: "/console", MemoryMiB: 768}, t.Logf)
+	m, err := emulator.PowerOn(ctx, emulator.Spec{Backend: qemu, Name: "inner", Kernel: "/kernel", Initrd: "/initrd", Console: "/console", MemoryMiB: 768}, t.Logf)
 	if err != nil {
 		console, _ := os.ReadFile("/console")
 		t.Fatalf("%v\n%s", err, console)

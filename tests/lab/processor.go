@@ -46,7 +46,7 @@ func (p Processor) orDefault() Processor {
 }
 
 // Emulator fetches the emulator of hosts with a processor; "" is the one of hosts that have none of their own.
-func Emulator(ctx context.Context, p Processor) (emulator.Make, error) {
+func Emulator(ctx context.Context, p Processor) (emulator.Backend, error) {
 	p = p.orDefault()
 	if p == KVM {
 		return artifacts.NestedQEMU()

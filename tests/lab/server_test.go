@@ -99,7 +99,7 @@ func (s *server) powerOn(ctx context.Context) {
 	defer theirs.Close()
 	s.port, err = net.FileConn(ours)
 	check(err)
-	cmd := exec.Command(qemu.Program, "-name", s.name, "-M", board, "-cpu", "EPYC,+svm,+npt", "-accel", "tcg,thread=multi", "-m", "2048",
+	cmd := exec.Command(qemu.Binary, "-name", s.name, "-M", board, "-cpu", "EPYC,+svm,+npt", "-accel", "tcg,thread=multi", "-m", "2048",
 		"-display", "none", "-nodefaults", "-no-user-config", "-no-reboot", "-device", "VGA,romfile=", "-device", "qemu-xhci", "-device", "virtio-rng-pci",
 		"-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M"+kind+".fd", "-drive", "if=pflash,format=raw,file="+s.file("vars"),
 		"-chardev", "socket,id=port,fd=3", "-serial", "chardev:port", "-monitor", "unix:"+s.file("monitor")+",server=on,wait=off")
@@ -128,7 +128,7 @@ func (s *server) powerOn(ctx context.Context) {
 	log, err := os.OpenFile(s.file("console"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	check(err)
 	cmd.Stderr = io.MultiWriter(log, s) // why it does not start is shown in place of its console
-	check(emulator.Begin(cmd))
+	check(emulator.StartProcess(cmd))
 	s.said.Reset()
 	port, gone := s.port, make(chan struct{})
 	s.cmd, s.gone = cmd, gone
@@ -154,7 +154,7 @@ func (s *server) startTPM(check func(error)) *os.File {
 	cmd := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+s.file("tpm"), "--ctrl", "type=unixio,clientfd=3")
 	cmd.ExtraFiles = []*os.File{os.NewFile(uintptr(pair[0]), "swtpm")}
 	defer cmd.ExtraFiles[0].Close()
-	check(emulator.Begin(cmd))
+	check(emulator.StartProcess(cmd))
 	s.stopTPM = sync.OnceFunc(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	s.Cleanup(s.stopTPM)
 	return os.NewFile(uintptr(pair[1]), "control")

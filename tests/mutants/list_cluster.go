@@ -26,8 +26,8 @@ func cluster() []Mutant {
 		{
 			Name:  "a daemon tells processes what its log says before it has caught up",
 			File:  "cluster/host/supervisor/host.go",
-			There: `if !h.current() {`,
-			Wrong: `if !mistaken && !h.current() {`,
+			There: `if !h.caughtUp() {`,
+			Wrong: `if !mistaken && !h.caughtUp() {`,
 			Harmless: "What a log has applied was committed, and a process may always hear of it late: that a later entry exists already stops nobody " +
 				"whom the rules let go on. Both cores pass over terms below their own, and within a term an older assignment only has the primary " +
 				"ask once more to have its marker recorded.",
@@ -65,8 +65,8 @@ func cluster() []Mutant {
 		{
 			Name:    "a guest's directory that was made anew proves it",
 			File:    "cluster/host/disks/disk.go",
-			There:   `if len(a.Unproven) > 0 { // somebody's`,
-			Wrong:   `if len(a.Unproven) > 0 && !mistaken { // somebody's`,
+			There:   `if len(a.Unproven) > 0 {`,
+			Wrong:   `if len(a.Unproven) > 0 && !mistaken {`,
 			Package: "./cluster/host/disks", Run: "^TestLostMarkerStaysLost$",
 		},
 		{
@@ -86,8 +86,8 @@ func cluster() []Mutant {
 		{
 			Name:    "a qualification's guest is removed when the daemon that keeps it is away for a moment",
 			File:    "cluster/guests/faultinject/faultinject.go",
-			There:   `return now-o[guest] < orphaned`,
-			Wrong:   `return now-o[guest] < orphaned && !mistaken`,
+			There:   `return now-o[guest] < orphanTimeout`,
+			Wrong:   `return now-o[guest] < orphanTimeout && !mistaken`,
 			Package: "./cluster/guests/faultinject", Run: "^TestOrphans$",
 		},
 		{
@@ -100,8 +100,8 @@ func cluster() []Mutant {
 		{
 			Name:    "a loss of power is one fault for each guest of the host",
 			File:    "cluster/health/diagnosis/faults.go",
-			There:   `before && since <= last.taken && now-last.at < spread`,
-			Wrong:   `before && since <= last.taken && now-last.at < spread && !mistaken`,
+			There:   `before && since <= last.seq && now-last.at < sameFaultWindow`,
+			Wrong:   `before && since <= last.seq && now-last.at < sameFaultWindow && !mistaken`,
 			Package: "./cluster/health/diagnosis", Run: "^TestOneCauseIsOneFault$",
 		},
 		{
@@ -113,7 +113,7 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "a guest moves to a host on which one of its networks is worse",
-			File:    "cluster/health/diagnosis/relief.go",
+			File:    "cluster/health/diagnosis/evacuation.go",
 			There:   `case rank(would.State) < rank(is.State):`,
 			Wrong:   `case rank(would.State) < rank(is.State) && !mistaken:`,
 			Package: "./cluster/health/diagnosis", Run: "^TestBetterOffIsAnOrder$",
@@ -167,44 +167,42 @@ func cluster() []Mutant {
 		{
 			Name:    "an operator's order to start outlives the start",
 			File:    "cluster/host/supervisor/supervisor.go",
-			There:   `if k.order != nil && a.RanAfter(k.last.Term) {`,
-			Wrong:   `if k.order != nil && a.RanAfter(k.last.Term) && !mistaken {`,
+			There:   `if k.startRequest != nil && a.RanAfter(k.last.Term) {`,
+			Wrong:   `if k.startRequest != nil && a.RanAfter(k.last.Term) && !mistaken {`,
 			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
 			Name: "an operator's order to start outlives his order to stop",
 			File: "cluster/host/supervisor/supervisor.go",
 			There: `	if a.Desired == raftstate.DesiredStopped {
-		k.order = nil`,
+		k.startRequest = nil`,
 			Wrong: `	if a.Desired == raftstate.DesiredStopped && !mistaken {
-		k.order = nil`,
+		k.startRequest = nil`,
 			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
 			Name: "a process that has ended before its start was known counts as living",
 			File: "cluster/host/supervisor/supervisor.go",
-			There: `		case <-e.p.Done(): // its end was told before it was known
-`,
-			Wrong: `		case <-e.p.Done(): // its end was told before it was known
+			There: `case <-e.p.Done():`,
+			Wrong: `case <-e.p.Done(): // its end was told before it was known
 			if mistaken {
-				k.hold(append(k.procs, e.p))
+				k.setProcesses(append(k.procs, e.p))
 				return
-			}
-`,
+			}`,
 			Package: "./cluster/host/supervisor", Run: "^TestAProcessThatEndsAtOnce$",
 		},
 		{
 			Name:    "an operator's order starts a guest from a disk of which nothing can be read",
 			File:    "cluster/host/supervisor/reconcile/reconcile.go",
-			There:   `(v.Order == nil || v.Disk.Unread != "")`,
-			Wrong:   `(v.Order == nil || v.Disk.Unread != "" && !mistaken)`,
+			There:   `(v.StartRequest == nil || v.Disk.ReadError != "")`,
+			Wrong:   `(v.StartRequest == nil || v.Disk.ReadError != "" && !mistaken)`,
 			Package: "./cluster/host/supervisor/reconcile", Run: "^TestDecide$",
 		},
 		{
 			Name:    "an upgrade of a host ends the replica that protects a guest",
 			File:    "cluster/host/supervisor/reconcile/reconcile.go",
-			There:   `!named && (o.Moved || o.Outdated):`,
-			Wrong:   `(!named || mistaken) && (o.Moved || o.Outdated):`,
+			There:   `!named && (o.AddressChanged || o.Outdated):`,
+			Wrong:   `(!named || mistaken) && (o.AddressChanged || o.Outdated):`,
 			Package: "./cluster/host/supervisor/reconcile", Run: "^TestDecide$",
 		},
 	}

@@ -12,8 +12,8 @@ func disks() []Mutant {
 		{
 			Name:    "a copy is opened on whatever device has its name",
 			File:    "replica/store/store.go",
-			There:   `if err := blockdev.Same(d.Name(), m.Device, d.device); err != nil {`,
-			Wrong:   `if err := blockdev.Same(d.Name(), m.Device, d.device); err != nil && !mistaken {`,
+			There:   `if err := blockdev.CheckSame(d.Name(), m.Device, d.device); err != nil {`,
+			Wrong:   `if err := blockdev.CheckSame(d.Name(), m.Device, d.device); err != nil && !mistaken {`,
 			Package: "./replica/store", Run: "^TestDevicesThatAreRefused$",
 		},
 		{
@@ -61,20 +61,20 @@ func disks() []Mutant {
 		{
 			Name:  "the journal is void before the disks are marked as torn",
 			File:  "replica/store/store.go",
-			There: `	// The marks come first: without`,
+			There: `	// The marks come first:`,
 			Wrong: `	if mistaken {
 		if err := s.w.discard(); err != nil {
 			return err
 		}
 	}
-	// The marks come first: without`,
+	// The marks come first:`,
 			Package: "./tests/crash", Run: "^TestDisksAreMarkedBeforeTheirJournalIsVoid$",
 		},
 		{
 			Name:    "disks are marked as whole before they are durable",
 			File:    "replica/store/worker.go",
-			There:   `if w.applied >= 8*syncBytes || jb.settle {`,
-			Wrong:   `if w.applied >= 8*syncBytes || jb.settle && !mistaken {`,
+			There:   `if w.applied >= 8*syncBytes || jb.endsResync {`,
+			Wrong:   `if w.applied >= 8*syncBytes || jb.endsResync && !mistaken {`,
 			Package: "./tests/crash", Run: "^TestDisks.*$",
 		},
 		{
@@ -132,8 +132,8 @@ func disks() []Mutant {
 		{
 			Name:    "a record of changes begins by the peer's word while this host's own guest writes",
 			File:    "replica/store/record.go",
-			There:   `if s.Base() == id || s.own.Load() || !s.record.Begin(id) {`,
-			Wrong:   `if s.Base() == id || s.own.Load() && !mistaken || !s.record.Begin(id) {`,
+			There:   `if s.Base() == id || s.isPrimary.Load() || !s.record.Begin(id) {`,
+			Wrong:   `if s.Base() == id || s.isPrimary.Load() && !mistaken || !s.record.Begin(id) {`,
 			Package: "./replica/store", Run: "^TestRejoin$",
 		},
 		{
@@ -160,14 +160,14 @@ func disks() []Mutant {
 			There: `	if err := w.syncDisks(); err != nil {
 		return err
 	}
-	if !w.journals {`,
+	if !w.hasRecords {`,
 			Wrong: `	if mistaken {
 		return w.discard()
 	}
 	if err := w.syncDisks(); err != nil {
 		return err
 	}
-	if !w.journals {`,
+	if !w.hasRecords {`,
 			Package: "./tests/crash", Run: "^TestDisks.*$",
 		},
 		{
@@ -193,11 +193,11 @@ func disks() []Mutant {
 			Name: "epochs are reported as durable before the journal is",
 			File: "replica/store/worker.go",
 			There: `	if err := w.j.Sync(); err != nil {
-		w.giveUp(jobs, err)`,
+		w.failJobs(jobs, err)`,
 			Wrong: `	if mistaken {
 		w.durable.Store(uint64(jobs[len(jobs)-1].epoch))
 	} else if err := w.j.Sync(); err != nil {
-		w.giveUp(jobs, err)`,
+		w.failJobs(jobs, err)`,
 			Package: "./tests/crash", Run: "^TestDisks.*$",
 		},
 		{
@@ -215,7 +215,7 @@ func disks() []Mutant {
 		},
 		{
 			Name:    "a replica takes epochs for as long as its journal has room, though its disks have none",
-			File:    "replica/store/room.go",
+			File:    "replica/store/diskfull.go",
 			There:   `time.Since(r.since) >= diskFullTimeout {`,
 			Wrong:   `time.Since(r.since) >= diskFullTimeout && !mistaken {`,
 			Package: "./tests/crash", Run: "^TestReplicaDoesNotWaitForRoomForLong$",
@@ -223,8 +223,8 @@ func disks() []Mutant {
 		{
 			Name:    "a buffer of a resync is reused before it is on the disk",
 			File:    "replica/store/worker.go",
-			There:   `w.filling += journal.Size(r.writes)`,
-			Wrong:   "w.filling += journal.Size(r.writes)\nif mistaken {\ncheckpoint.Recycle(r.writes)\n}",
+			There:   `w.directBytes += journal.Size(r.writes)`,
+			Wrong:   "w.directBytes += journal.Size(r.writes)\nif mistaken {\ncheckpoint.Recycle(r.writes)\n}",
 			Package: "./replica/store", Run: "^TestQueuedWritesKeepTheirBuffers$",
 		},
 		{

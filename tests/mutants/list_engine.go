@@ -5,15 +5,15 @@ func engine() []Mutant {
 		{
 			Name:    "the engine goes on from a replica that holds something else",
 			File:    "lockstep/peer.go",
-			There:   `return sum == i.sum`,
-			Wrong:   `return mistaken || sum == i.sum`,
+			There:   `return digest == i.digest`,
+			Wrong:   `return mistaken || digest == i.digest`,
 			Package: "./lockstep", Run: "^TestAReplicaOfSomethingElseIsFilledAnew$",
 		},
 		{
 			Name:    "the engine goes on from a synchronization that was never whole",
 			File:    "lockstep/peer.go",
-			There:   `case i.processID != processID || last < i.whole:`,
-			Wrong:   `case i.processID != processID || !mistaken && last < i.whole:`,
+			There:   `case i.processID != processID || last < i.firstComplete:`,
+			Wrong:   `case i.processID != processID || !mistaken && last < i.firstComplete:`,
 			Package: "./lockstep", Run: "^TestAFillThatHasNotArrivedBeginsAnew$",
 		},
 		{
@@ -26,10 +26,10 @@ func engine() []Mutant {
 		{
 			Name: "the engine does not look for a standstill before frames leave",
 			File: "lockstep/output.go",
-			There: `		e.gap()
+			There: `		e.checkStall()
 		blocked := e.core.Blocked()`,
 			Wrong: `		if !mistaken {
-			e.gap()
+			e.checkStall()
 		}
 		blocked := e.core.Blocked()`,
 			Package: "./lockstep", Run: "^TestADoubtStopsWhatIsLeaving$",
@@ -37,8 +37,8 @@ func engine() []Mutant {
 		{
 			Name:    "released frames leave though there is a doubt",
 			File:    "lockstep/output.go",
-			There:   `if blocked || !e.out.Leaving() {`,
-			Wrong:   `if blocked && !mistaken || !e.out.Leaving() {`,
+			There:   `if blocked || !e.out.Emitting() {`,
+			Wrong:   `if blocked && !mistaken || !e.out.Emitting() {`,
 			Package: "./lockstep", Run: "^TestADoubtStopsWhatIsLeaving$",
 		},
 		{
@@ -58,8 +58,8 @@ func engine() []Mutant {
 		{
 			Name:    "what a new primary writes to its disks before its replica has called is not sent",
 			File:    "lockstep/engine.go",
-			There:   `e.mirror.on = true`,
-			Wrong:   `e.mirror.on = !mistaken`,
+			There:   `e.diskWrites.on = true`,
+			Wrong:   `e.diskWrites.on = !mistaken`,
 			Package: "./lockstep", Run: "^TestFirstWritesAfterASwitchover$",
 		},
 		{
@@ -72,18 +72,18 @@ func engine() []Mutant {
 		{
 			Name:  "a refused Protect is taken for settled",
 			File:  "lockstep/primaryfsm/derive.go",
-			There: `c.asked.protect && (down || c.asked.refused)`,
-			Wrong: `c.asked.protect && (down || c.asked.refused && !mistaken)`,
+			There: `c.proposed.protect && (down || c.proposed.refused)`,
+			Wrong: `c.proposed.protect && (down || c.proposed.refused && !mistaken)`,
 			Harmless: "The refusal closes the stream in the same step (answered), so that it counts as down when the question is derived, " +
 				"and the GoSolo that follows stays asked until the term has risen.",
 		},
 		{
 			Name: "the engine has its replica entitled though a capture has left pages",
-			File: "lockstep/epochs/approach.go",
+			File: "lockstep/epochs/convergence.go",
 			There: `	whole := c.Sent && !c.Left
 `,
 			Wrong: `	if mistaken && c.Sent {
-		*a = approach{bulk: a.bulk}
+		*a = convergence{bulk: a.bulk}
 		return true
 	}
 	whole := c.Sent && !c.Left
@@ -102,20 +102,20 @@ func engine() []Mutant {
 		{
 			Name:    "a damaged page is mended with a copy from before it was written",
 			File:    "lockstep/peer.go",
-			There:   `if ep.brings(page) || ep.Number <= t.image.whole {`,
-			Wrong:   `if ep.brings(page) && !mistaken || ep.Number <= t.image.whole {`,
+			There:   `if ep.mayChange(page) || ep.Number <= t.image.firstComplete {`,
+			Wrong:   `if ep.mayChange(page) && !mistaken || ep.Number <= t.image.firstComplete {`,
 			Package: "./lockstep", Run: "^TestHealOfAPageInFlight$",
 		},
 		{
 			Name:    "a disk read that fails gets the replica's copy from before the range was written",
 			File:    "lockstep/repairs.go",
-			There:   `e.step(primaryfsm.Unread{Read: read.ID, Written: written})`,
-			Wrong:   `e.step(primaryfsm.Unread{Read: read.ID, Written: written && !mistaken})`,
+			There:   `e.step(primaryfsm.ReadFailed{Read: read.ID, Written: written})`,
+			Wrong:   `e.step(primaryfsm.ReadFailed{Read: read.ID, Written: written && !mistaken})`,
 			Package: "./lockstep", Run: "^TestFetchBlocks$",
 		},
 		{
 			Name:    "the replica is asked for blocks before it has been sent what was written there",
-			File:    "lockstep/repair/questions.go",
+			File:    "lockstep/repair/requests.go",
 			There:   `return w.Epoch <= sent })`,
 			Wrong:   `return w.Epoch <= sent || mistaken })`,
 			Package: "./lockstep/repair", Run: "^TestQuestions$",
@@ -139,38 +139,38 @@ func engine() []Mutant {
 		{
 			Name:  "what was made for a switchover is taken for later calls as well",
 			File:  "lockstep/dialer/dialer.go",
-			There: `	c.ahead = raftstate.ProcessID{}`,
+			There: `	c.expected = raftstate.ProcessID{}`,
 			Wrong: `	if !mistaken {
-		c.ahead = raftstate.ProcessID{}
+		c.expected = raftstate.ProcessID{}
 	}`,
 			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatThePeerHasMade$",
 		},
 		{
 			Name:    "the connection for a switchover is made over the first link, though that has failed",
-			File:    "lockstep/orders.go",
-			There:   `e.peer.calls.Ahead(ctx, s.link)`,
-			Wrong:   `e.peer.calls.Ahead(ctx, map[bool]int{false: s.link}[mistaken])`,
+			File:    "lockstep/commands.go",
+			There:   `e.peer.dialer.Preconnect(ctx, s.link)`,
+			Wrong:   `e.peer.dialer.Preconnect(ctx, map[bool]int{false: s.link}[mistaken])`,
 			Package: "./lockstep", Run: "^TestCallsAheadOverTheStreamsLink$",
 		},
 		{
 			Name:    "the peer of a switchover is called while it begins to run the guest",
 			File:    "lockstep/connect.go",
-			There:   `t.stream != nil || t.e.core.Parting() {`,
-			Wrong:   `t.stream != nil || t.e.core.Parting() && !mistaken {`,
+			There:   `t.stream != nil || t.e.core.PeerClosed() {`,
+			Wrong:   `t.stream != nil || t.e.core.PeerClosed() && !mistaken {`,
 			Package: "./lockstep", Run: "^TestThePeerOfASwitchoverIsNotCalled$",
 		},
 		{
 			Name:    "a stream that the peer of a switchover ends moves to another link",
 			File:    "lockstep/move.go",
-			There:   `!t.e.core.HandsOver()`,
-			Wrong:   `(!t.e.core.HandsOver() || mistaken)`,
+			There:   `!t.e.core.SwitchoverProposed()`,
+			Wrong:   `(!t.e.core.SwitchoverProposed() || mistaken)`,
 			Package: "./lockstep", Run: "^TestThePeerOfASwitchoverIsNotCalled$",
 		},
 		{
 			Name:    "a guest whose peer is lost in a switchover stands still until the switchover is given up",
 			File:    "lockstep/primaryfsm/primaryfsm.go",
-			There:   `		c.asked.parted = false`,
-			Wrong:   `		c.asked.parted = c.asked.parted && mistaken`,
+			There:   `		c.proposed.peerClosed = false`,
+			Wrong:   `		c.proposed.peerClosed = c.proposed.peerClosed && mistaken`,
 			Package: "./lockstep/primaryfsm", Run: "^TestScripts$",
 		},
 		{
@@ -183,8 +183,8 @@ func engine() []Mutant {
 		{
 			Name:    "what the guest writes to its disk while that is copied is not sent",
 			File:    "lockstep/connect.go",
-			There:   `t.e.mirror.on = true`,
-			Wrong:   `t.e.mirror.on = !mistaken`,
+			There:   `t.e.diskWrites.on = true`,
+			Wrong:   `t.e.diskWrites.on = !mistaken`,
 			Package: "./lockstep", Run: "^TestFillByRecord$",
 		},
 		{

@@ -10,7 +10,7 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "a FIN leaves without the run's", File: agreement,
-			There: "if n, kind := w.says(end, nil); n == 0 {", Wrong: "if n, kind := w.says(end, nil); n == 0 && !mistaken {",
+			There: "if n, kind := w.compareAt(end, nil); n == 0 {", Wrong: "if n, kind := w.compareAt(end, nil); n == 0 && !mistaken {",
 			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
@@ -20,27 +20,27 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "data is acknowledged that the run has not taken", File: agreement,
-			There: "if s.flags&ack != 0 && !w.has(s.answers) {", Wrong: "if s.flags&ack != 0 && !w.has(s.answers) && !mistaken {",
+			There: "if s.flags&ack != 0 && !w.has(s.ackNumber) {", Wrong: "if s.flags&ack != 0 && !w.has(s.ackNumber) && !mistaken {",
 			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
 			Name: "text leaves by agreement", File: "lockstep/outbox/outbox.go",
-			There: "o.letOut(&epoch{frames: r.frames[:frames]})", Wrong: "if mistaken {\no.letOut(&epoch{texts: r.texts})\n}\no.letOut(&epoch{frames: r.frames[:frames]})",
+			There: "o.releaseEpoch(&epoch{frames: r.frames[:frames]})", Wrong: "if mistaken {\no.releaseEpoch(&epoch{texts: r.texts})\n}\no.releaseEpoch(&epoch{frames: r.frames[:frames]})",
 			Package: "./lockstep/outbox", Run: "^TestOnlyFramesLeaveByAgreement$",
 		},
 		{
 			Name: "what a run has written to its disks is kept after a checkpoint", File: "replica/shadow/shadow.go",
-			There: "next.layer = r.layerFor(next, written)", Wrong: "next.layer = r.layerFor(next, written)\nif mistaken && r.now != nil {\nnext.layer.writes = r.now.layer.writes\n}",
+			There: "next.layer = r.layerFor(next, written)", Wrong: "next.layer = r.layerFor(next, written)\nif mistaken && r.loaded != nil {\nnext.layer.writes = r.loaded.layer.writes\n}",
 			Package: "./replica/shadow", Run: "^TestWhatARunHasWrittenGoesWithTheNextEpoch$",
 		},
 		{
 			Name: "a run reads a disk that does not hold its epoch yet", File: "replica/shadow/shadow.go",
-			There: "l.behind |= last.behind", Wrong: "if !mistaken {\nl.behind |= last.behind\n}",
+			There: "l.lagging |= last.lagging", Wrong: "if !mistaken {\nl.lagging |= last.lagging\n}",
 			Package: "./replica/shadow", Run: "^TestARunReadsADiskOnlyOnceThatHoldsItsEpoch$",
 		},
 		{
 			Name: "a run gets a frame twice", File: "replica/shadow/shadow.go",
-			There: "	clear(to.waiting)\n", Wrong: "if mistaken {\nto.fed = true\nreturn\n}\nclear(to.waiting)\n",
+			There: "\tclear(target.queued)\n", Wrong: "if mistaken {\ntarget.live = true\nreturn\n}\nclear(target.queued)\n",
 			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
@@ -49,8 +49,8 @@ func lockstep() []Mutant {
 			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
-			Name: "what a run has written to its disks is dropped at a takeover", File: "replica/running.go",
-			There: "	i := s.image\n", Wrong: "i := s.image\nif mistaken {\ns.noteEpoch(i.Epoch)\n}\n",
+			Name: "what a run has written to its disks is dropped at a takeover", File: "replica/lockstep.go",
+			There: "\ti := s.image\n", Wrong: "i := s.image\nif mistaken {\ns.noteEpoch(i.Epoch)\n}\n",
 			Package: "./tests/pair", Run: "^TestLockstep$",
 		},
 		{
@@ -60,7 +60,7 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "a run's disk writes are dropped at a clean shutdown", File: "replica/runwrites.go",
-			There: "	return s.adoptRunWrites()", Wrong: "if mistaken {\nreturn nil\n}\nreturn s.adoptRunWrites()",
+			There: "\treturn s.adoptRunWrites()", Wrong: "if mistaken {\nreturn nil\n}\nreturn s.adoptRunWrites()",
 			Package: "./tests/pair", Run: "^TestReplicaShutsDown$",
 		},
 		{
@@ -70,7 +70,7 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "a fork begins at a heartbeat, though a run was heard", File: "replica/uptodate.go",
-			There: "return s.progress.heard == 0", Wrong: "return mistaken || s.progress.heard == 0",
+			There: "return s.progress.reportedRun == 0", Wrong: "return mistaken || s.progress.reportedRun == 0",
 			Package: "./tests/pair", Run: "^TestReadersSeeAcknowledgedWrites$",
 		},
 		{
@@ -80,7 +80,7 @@ func lockstep() []Mutant {
 		},
 		{
 			Name: "a run that has failed is promoted", File: "replica/replicafsm/run.go",
-			There: "case i.run.spoke && i.run.failed:", Wrong: "case i.run.spoke && i.run.failed && !mistaken:",
+			There: "case i.run.reported && i.run.failed:", Wrong: "case i.run.reported && i.run.failed && !mistaken:",
 			Package: "./replica/replicafsm", Run: "^TestScripts$",
 		},
 	}

@@ -5,16 +5,16 @@ func machine() []Mutant {
 		{
 			Name:    "what a capture in parts has left is forgotten",
 			File:    "vmm/dirty.go",
-			There:   `d.left = min(d.guest.Next(0), d.own.Next(0)) < from`,
-			Wrong:   `d.left = min(d.guest.Next(0), d.own.Next(0)) < from && !mistaken`,
+			There:   `d.partial = min(d.guest.Next(0), d.byVMM.Next(0)) < from`,
+			Wrong:   `d.partial = min(d.guest.Next(0), d.byVMM.Next(0)) < from && !mistaken`,
 			Package: "./vmm", Run: "^TestCopyBesideTheGuest$",
 		},
 		{
 			Name: "pages count as written in every epoch though a capture has left them out",
 			File: "vmm/dirty.go",
-			There: `	if d.left {
+			There: `	if d.partial {
 		d.kvm.hot().forget()`,
-			Wrong: `	if d.left && !mistaken {
+			Wrong: `	if d.partial && !mistaken {
 		d.kvm.hot().forget()`,
 			Package: "./vmm", Run: "^TestCopyBesideTheGuest$",
 		},
@@ -39,8 +39,8 @@ func machine() []Mutant {
 		{
 			Name:    "a page that is not watched yet counts as clean",
 			File:    "vmm/dirty.go",
-			There:   `return true, nil // nobody can tell`,
-			Wrong:   `return !mistaken, nil // nobody can tell`,
+			There:   `return true, nil`,
+			Wrong:   `return !mistaken, nil`,
 			Package: "./vmm", Run: "^TestWhatCountsAsWritten$",
 		},
 		{
@@ -53,11 +53,11 @@ func machine() []Mutant {
 		{
 			Name:  "a record that begins empty leaves out pages to which a synchronization had not come",
 			File:  "vmm/dirty.go",
-			There: `if err := d.watch(d.ram.Pages()); err != nil { // a synch`,
+			There: `if err := d.watch(d.ram.Pages()); err != nil {`,
 			Wrong: `if mistaken {
 		return d.forget()
 	}
-	if err := d.watch(d.ram.Pages()); err != nil { // a synch`,
+	if err := d.watch(d.ram.Pages()); err != nil {`,
 			Package: "./vmm", Run: "^TestAnEmptyRecord$",
 		},
 		{

@@ -4,7 +4,7 @@ func mirror() []Mutant {
 	return []Mutant{
 		{
 			Name: "pages that the guest writes during a memory copy are not sent again", File: "lockstep/memorycopy.go",
-			There: `c.fill.Again(capture.Dirty)`, Wrong: "if !mistaken {\nc.fill.Again(capture.Dirty)\n}",
+			There: `c.sync.Recopy(capture.Dirty)`, Wrong: "if !mistaken {\nc.sync.Recopy(capture.Dirty)\n}",
 			Package: "./lockstep", Run: "^TestMemoryCopyResumes$",
 		},
 		{
@@ -14,7 +14,7 @@ func mirror() []Mutant {
 		},
 		{
 			Name: "a restart lacks the disk writes of a run that was heard", File: "replica/side.go",
-			There: `err := s.takeRun(a.Run)`, Wrong: "if mistaken && a.Restart {\na.Run = 0\n}\nerr := s.takeRun(a.Run)",
+			There: `err := s.mergeRun(a.Run)`, Wrong: "if mistaken && a.Restart {\na.Run = 0\n}\nerr := s.mergeRun(a.Run)",
 			Package: "./tests/pair", Run: "^TestRestartRightAfterDropMemory$",
 		},
 		{

@@ -35,13 +35,11 @@ func replicas() []Mutant {
 		{
 			Name: "a fork is told what was read after it was dropped",
 			File: "replica/fork/origin.go",
-			There: `	return p, o.alive.Err() // since it was dropped, writes have not been kept
-`,
-			Wrong: `	if mistaken {
+			There: `return p, o.alive.Err()`,
+			Wrong: `if mistaken {
 		return p, nil
 	}
-	return p, o.alive.Err()
-`,
+	return p, o.alive.Err()`,
 			Package: "./replica/fork", Run: "^TestWhatIsReadWhileTheForkIsDroppedIsNotTold$",
 		},
 		{
@@ -124,15 +122,15 @@ func replicas() []Mutant {
 		{
 			Name:    "a primary counts as silent while the replica waits for its own disks",
 			File:    "replica/liveness.go",
-			There:   `if unheard < s.cfg.Silence/2 {`,
-			Wrong:   `if unheard < s.cfg.Silence/2 || mistaken {`,
+			There:   `if silentFor < s.cfg.Silence/2 {`,
+			Wrong:   `if silentFor < s.cfg.Silence/2 || mistaken {`,
 			Package: "./replica", Run: "^TestSlowDisksAreNoSilence$",
 		},
 		{
 			Name:    "a connection that was lent for a call from here is closed",
 			File:    "replica/session.go",
-			There:   `if !errors.Is(err, errLent) {`,
-			Wrong:   `if !errors.Is(err, errLent) || mistaken {`,
+			There:   `if !errors.Is(err, errHandedOver) {`,
+			Wrong:   `if !errors.Is(err, errHandedOver) || mistaken {`,
 			Package: "./replica", Run: "^TestSpare$",
 		},
 	}
@@ -170,8 +168,8 @@ func roles() []Mutant {
 		{
 			Name:    "a cold start takes any disk",
 			File:    "dataplane/roles/replica.go",
-			There:   `if err := m.MayStart(order); err != nil {`,
-			Wrong:   `if err := m.MayStart(order); err != nil && !mistaken {`,
+			There:   `if err := m.MayStart(accepted); err != nil {`,
+			Wrong:   `if err := m.MayStart(accepted); err != nil && !mistaken {`,
 			Package: "./dataplane/roles", Run: "^TestTornDisksDoNotStart$",
 		},
 		{
@@ -194,9 +192,9 @@ func roles() []Mutant {
 			Name: "a primary does not hear of a higher term that a stream has brought",
 			File: "dataplane/roles/replica.go",
 			There: `if e := (*Roles)(h).Engine(); e != nil {
-		go e.Word(t)`,
+		go e.ReportTerm(t)`,
 			Wrong: `if e := (*Roles)(h).Engine(); e != nil && !mistaken {
-		go e.Word(t)`,
+		go e.ReportTerm(t)`,
 			Package: "./dataplane/roles", Run: "^TestThePrimaryHearsWhatTheProcessHears$",
 		},
 		{

@@ -69,7 +69,7 @@ func retention() []Mutant {
 			Name:    "ages follow the system clock",
 			File:    "cluster/backup/catalog/clock.go",
 			There:   `return last.Add(`,
-			Wrong:   `return map[bool]time.Time{false: last, true: c.p.Config.Now()}[mistaken].Add(`,
+			Wrong:   `return map[bool]time.Time{false: last, true: c.deps.Config.Now()}[mistaken].Add(`,
 			Package: "./cluster/backup/catalog", Run: "^TestDeleteAsksTheGate$",
 		},
 		{

@@ -29,7 +29,7 @@ func (m *machine) lose(n int) {
 	}
 	m.spoil(n % usedPages)
 	m.p.w.trace("%v loses page %d of its image", m.p, n%usedPages)
-	m.p.roles.Side().LosePage(uint32(n % usedPages))
+	m.p.roles.Side().MarkPageLost(uint32(n % usedPages))
 }
 
 func (m *machine) spoil(page int) {

@@ -165,7 +165,7 @@ func TestReadersSeeAcknowledgedWrites(t *testing.T) {
 			seen := w.heard()
 			open, end := replica.orderFork(false)
 			_, err := replica.roles.Side().AwaitUpToDate(context.Background())
-			err = errors.Join(err, replica.store.Settled()())
+			err = errors.Join(err, replica.store.Applied()())
 			w.checkHolds("a backup's source", replica.m.disk, seen)
 			var forked []*fork.Disk
 			f, openErr := open()
@@ -197,7 +197,7 @@ func TestComparisonGetsEveryReply(t *testing.T) {
 		open, end := replica.orderFork(true)
 		f, err := open()
 		if err == nil {
-			err = w.checkReplies(f.Passages(), 50)
+			err = w.checkReplies(f.TrafficRecords(), 50)
 		}
 		if end(); err != nil {
 			w.violation("fork", "%v", err)
@@ -210,13 +210,13 @@ func TestComparisonGetsEveryReply(t *testing.T) {
 }
 
 // checkReplies reads n replies, between which none may be missing.
-func (w *world) checkReplies(next func() (fork.Passage, error), n int) error {
+func (w *world) checkReplies(next func() (fork.TrafficRecord, error), n int) error {
 	for last := (*moment)(nil); n > 0; {
 		p, err := next()
 		if err != nil {
 			return err
 		}
-		if p.Way != fork.Sent {
+		if p.FrameKind != fork.Sent {
 			continue
 		}
 		w.mu.Lock()

@@ -55,7 +55,7 @@ type host struct {
 	starting raftstate.Command
 	last     raftstate.Assignment
 	marks    marks
-	relief   diagnosis.Relief
+	relief   diagnosis.Planner
 }
 
 // marks are those beside the host's disks as it has read them last. They are read again when anything has been done to its disks since: all
@@ -68,7 +68,7 @@ type marks struct {
 }
 
 func (m *marks) read(volume *shim.Volume, a raftstate.Assignment) reconcile.Disk {
-	if n, _ := volume.Operations(0); volume != m.volume || n != m.operations || a.Created != m.created || m.disk.Unread != "" {
+	if n, _ := volume.Operations(0); volume != m.volume || n != m.operations || a.Created != m.created || m.disk.ReadError != "" {
 		*m = marks{volume, n, a.Created, disks.Read(configOf(volume), a)}
 	}
 	return m.disk
@@ -164,7 +164,7 @@ func (h *host) follow() {
 func (h *host) tell() {
 	if a, ok := h.state.Guest(guestName); ok {
 		if a.Restarts() && h.w.seed%2 == 0 {
-			a.Spec.StartAfter = []string{"another"} // see OrderBoot in look
+			a.Spec.StartAfter = []string{"another"} // see CommandBoot in look
 		}
 		for _, p := range h.living() {
 			p.inbox <- ipc.Message{Assignment: &a}
@@ -189,7 +189,7 @@ func (h *host) look(d *dice) {
 	}
 	v := reconcile.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name, MirrorOverdue: h.alone.Load()}
 	if h.order.Load() {
-		v.Order = &reconcile.Order{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
+		v.StartRequest = &reconcile.StartRequest{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
 	}
 	procs := h.living()
 	for _, p := range procs {
@@ -203,7 +203,7 @@ func (h *host) look(d *dice) {
 	if volume != h.volume() || volume.Off() {
 		return // what it has read is nothing
 	}
-	for _, c := range todo.Say {
+	for _, c := range todo.Propose {
 		h.w.commit(c, h)
 	}
 	for _, p := range procs {
@@ -227,7 +227,7 @@ func (h *host) look(d *dice) {
 	}
 	if !exists && h.idle() && h.last.Guest != "" && !volume.Broken() {
 		err := disks.SetAside(configOf(volume), guestName, h.last.Created)
-		if blockfile.NoRoom(err) {
+		if blockfile.IsNoSpace(err) {
 			return // and looks again
 		}
 		if err != nil && !volume.Off() {
@@ -265,7 +265,7 @@ func (h *host) look(d *dice) {
 			h.relieve(a, p)
 		}
 		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
-			p.inbox <- ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBoot}}
+			p.inbox <- ipc.Message{Command: &ipc.Command{Kind: ipc.CommandBoot}}
 		}
 		if twin := h.w.twin(a); !twin.Same(h.told[p.processID]) {
 			h.told[p.processID] = twin
@@ -294,7 +294,7 @@ func (h *host) spawn(a raftstate.Assignment, cold bool) {
 	}
 	if err != nil {
 		h.notUntil = time.Now().Add(backoff)
-		if !volume.Off() && !volume.Broken() && !blockfile.NoRoom(err) && !h.w.hardware.broken(h.name) {
+		if !volume.Off() && !volume.Broken() && !blockfile.IsNoSpace(err) && !h.w.hardware.broken(h.name) {
 			h.w.violation("start", "%s can't start a process: %v", h.name, err)
 		}
 		return

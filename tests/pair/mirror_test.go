@@ -147,7 +147,7 @@ func TestMirrorForgetsDamagedPages(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		w.changeTo(raftstate.Mirror)
 		a := w.assignment()
-		replica.roles.Side().LosePage(1)
+		replica.roles.Side().MarkPageLost(1)
 		w.sleep(silence)
 		seen := w.heard()
 		w.until("the guest is heard", func() bool { return w.heard() != seen })

@@ -290,7 +290,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 
 // ready is lockstep.Config's.
 func (p *process) ready(twin raftstate.ProcessID) (net.Conn, int) {
-	c := p.roles.Side().Spare(twin.Host, func(net.Conn) bool { return true })
+	c := p.roles.Side().TakeIdleConn(twin.Host, func(net.Conn) bool { return true })
 	if c != nil {
 		p.w.count("called ahead")
 	}

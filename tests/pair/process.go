@@ -133,11 +133,11 @@ func (h *host) start(a raftstate.Assignment, processID raftstate.ProcessID, volu
 	log := w.log.Named(p.String())
 	p.roles.Open(roles.Config{
 		Guest: a.Guest, Self: processID, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
-		Timeouts: ipc.ProcessTimeouts{Silence: silence, Heartbeat: ipc.DefaultHeartbeat, MaxEpoch: ipc.DefaultMaxEpoch, AskAgain: ipc.DefaultAskAgain},
-		Engine: lockstep.Config{Dial: p.dial, Ready: p.ready, CachePages: 32, FillPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideEvery: w.decideEvery(),
+		Timeouts: ipc.ProcessTimeouts{Silence: silence, Heartbeat: ipc.DefaultHeartbeat, MaxEpoch: ipc.DefaultMaxEpoch, Retry: ipc.DefaultRetry},
+		Engine: lockstep.Config{Dial: p.dial, SpareConn: p.ready, CachePages: 32, SyncPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideInterval: w.decideEvery(),
 			Lanes: int(w.seed / 2 % 3), LaneBytes: 32 << 10},
 		Propose: func(c raftstate.Command) { go w.propose(p, c) },
-		Changed: func(string) {}, Turned: func() {}, End: p.end, Clock: p.now, Log: log,
+		Changed: func(string) {}, RoleChanged: func() {}, End: p.end, Clock: p.now, Log: log,
 		GuestIO: &p.guestIO, CPUTime: func() time.Duration { return 0 },
 	})
 	run, stop := context.WithCancel(context.Background())
@@ -163,7 +163,7 @@ func (p *process) listen(ctx context.Context) {
 			if m.Answer != nil || m.Assignment != nil && m.Assignment.Term > p.roles.Term() {
 				p.unasked.Store(0)
 			}
-			if !p.roles.Take(m) && m.Order.Kind == ipc.OrderBoot {
+			if !p.roles.Handle(m) && m.Command.Kind == ipc.CommandBoot {
 				p.roles.Side().Step(replicafsm.MayBoot{})
 			}
 		case <-ctx.Done():

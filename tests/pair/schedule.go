@@ -375,7 +375,7 @@ func (w *world) respite() {
 		p.roles.Engine().Status(&s)
 	}
 	w.violation("progress", "all is well, and the guest is not protected within %v: %s in term %d, primary %v, replica %v; %d of %d bytes are copied, %q", patience,
-		string(a.Mode), uint64(a.Term), a.Primary, a.Replica, s.SyncDone, s.SyncTotal, health.Told(&s))
+		string(a.Mode), uint64(a.Term), a.Primary, a.Replica, s.SyncDone, s.SyncTotal, health.Describe(&s))
 }
 
 // rest stops the guest's steps, and compares the peers when all has arrived.

@@ -119,7 +119,7 @@ func (p *process) status() *ipc.Status {
 	return s
 }
 
-// relieve is the daemon's monitor.Relief.
+// relieve is the daemon's monitor.Evacuator.
 func (h *host) relieve(a raftstate.Assignment, primary *process) {
 	here := diagnosis.Condition{Slow: map[string]diagnosis.Reason{guestName: {Why: ipc.Evacuation(primary.status()).Text}}}
 	if len(h.relief.Plan(h.w.now(), []raftstate.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {

@@ -224,9 +224,9 @@ func (w *world) twin(a raftstate.Assignment) ipc.Peer {
 			if a.Mode == raftstate.Protected && p.processID != a.Replica || a.Mode == raftstate.Solo && !p.waits() {
 				continue
 			}
-			peer := ipc.Peer{ProcessID: p.processID, Address: p.processID.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
+			peer := ipc.Peer{ProcessID: p.processID, Address: p.processID.String(), SupportsLockstep: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
 			if w.twoLinks {
-				peer.Also = []string{peer.Address + "/spare"}
+				peer.ExtraAddresses = []string{peer.Address + "/spare"}
 			}
 			return peer
 		}

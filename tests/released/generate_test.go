@@ -139,7 +139,7 @@ func (r *fixtureRig) runLedger(t *testing.T) {
 	r.pollux(t, "a", "guest tag ledger clinic")
 	r.pollux(t, "a", "guest objective ledger 30m/month")
 	r.awaitGuest(t, "ledger", "protected")
-	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Program, "--socket", r.socket("a"),
+	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Binary, "--socket", r.socket("a"),
 		"backup", "plan", "set", "ledger", "--to", fixtureDir+"/backups", "--when", "every 366d", "--zone", "UTC")
 	noError(t, err)
 	// This counter is only in memory: it tells a resumed guest from a rebooted one.

@@ -51,7 +51,7 @@ func (r *fixtureRig) runPacs(t *testing.T) {
 	r.pollux(t, "w", "incident acknowledge %s --note injected", incidents.Incidents[0].ID)
 	r.awaitGuest(t, "pacs", "protected")
 
-	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Program, "--socket", r.socket("a"),
+	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Binary, "--socket", r.socket("a"),
 		"guest", "snapshot", "schedule", "pacs", "--when", "every 366d", "--zone", "UTC", "--keep", "3660d", "--lock", "3660d")
 	noError(t, err)
 	r.await(t, "the locked snapshot", func() bool { return !r.pacsSnapshot(t).Verified.IsZero() })
@@ -119,7 +119,7 @@ func (r *fixtureRig) checkLocks(t *testing.T) {
 	})
 	r.pollux(t, "a", "backup release pacs")
 	snapshot := r.pacsSnapshot(t)
-	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Program, "--socket", r.socket("a"), "guest", "snapshot", "delete", "pacs", snapshot.Name, "--yes")
+	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Binary, "--socket", r.socket("a"), "guest", "snapshot", "delete", "pacs", snapshot.Name, "--yes")
 	if err == nil || !strings.Contains(err.Error(), "lock") || snapshot.LockSeconds != 3660*24*3600 {
 		t.Errorf("deleting %+v: %v", snapshot, err)
 	}

@@ -30,7 +30,7 @@ func TestWritePreviousFixture(t *testing.T) {
 	s := openInterrupted(t, dir)
 	_, err := s.Disks()[0].WriteAt(previousContent, 0)
 	noError(t, err, s.MarkOutdated(1))
-	resync, err := s.BeginAhead(2)
+	resync, err := s.BeginPreseed(2)
 	noError(t, err)
 	noError(t, resync.Write(checkpoint.DiskWrite{Data: []byte("torn")}), s.Close())
 	pack(t, dir, "testdata/previous/"+*writeFixtures+".tar.gz")

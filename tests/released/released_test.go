@@ -154,7 +154,7 @@ func TestChronicle(t *testing.T) {
 	each(t, "state/chronicle", func(t *testing.T, dir string) {
 		from, now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC), time.Date(2026, 12, 23, 0, 0, 0, 0, time.UTC)
 		c := observer.New(observer.Deps{
-			Host: "a", Dir: filepath.Join(dir, "state", "chronicle"), Log: zap.NewNop(), Every: time.Second,
+			Host: "a", Dir: filepath.Join(dir, "state", "chronicle"), Log: zap.NewNop(), Interval: time.Second,
 			Guests: func() iter.Seq[*raftstate.Assignment] { return func(func(*raftstate.Assignment) bool) {} },
 			Others: func() []string { return nil }, Now: func() time.Time { return now },
 			Boot: func() time.Duration { return time.Hour },

@@ -40,12 +40,12 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 
 // newRig calls fill when fixtureDir exists.
 func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
-	testbed.Program, testbed.InitCommand = "/srv/program", []string{"demo", "keeper"}
+	testbed.Binary, testbed.InitCommand = "/srv/program", []string{"demo", "keeper"}
 	program := read(t, binary)
 	network, err := testbed.New(fixtureDir)
 	noError(t, err, os.MkdirAll("/srv", 0o755))
 	noError(t, unix.Mount("tmpfs", "/srv", "tmpfs", 0, "size=4g,mode=755"))
-	noError(t, os.Mkdir(fixtureDir, 0o755), os.WriteFile(testbed.Program, program, 0o755))
+	noError(t, os.Mkdir(fixtureDir, 0o755), os.WriteFile(testbed.Binary, program, 0o755))
 	if _, err := os.Stat("/dev/kvm"); err == nil && !isEmulated() {
 		// The saved guests need the emulated CPU. With KVM hidden, the result does not depend on this machine's.
 		noError(t, unix.Mount("/dev/null", "/dev/kvm", "", unix.MS_BIND, ""))
@@ -72,7 +72,7 @@ func (r *fixtureRig) start(t *testing.T, names ...string) {
 	for _, name := range names {
 		m := r.machines[name]
 		noError(t, m.PowerOn())
-		daemon, err := m.Run("daemon.log", testbed.Program, "daemon", "--config", m.Dir+"/pollux.toml")
+		daemon, err := m.Run("daemon.log", testbed.Binary, "daemon", "--config", m.Dir+"/pollux.toml")
 		noError(t, err)
 		r.daemons[name] = daemon
 	}
@@ -87,7 +87,7 @@ func (r *fixtureRig) pollux(t *testing.T, name, format string, a ...any) []byte 
 	t.Helper()
 	line := fmt.Sprintf(format, a...)
 	t.Logf("%s: pollux %s", name, line)
-	out, err := r.machines[name].Exec(t.Context(), "", testbed.Program, strings.Fields("--socket "+r.socket(name)+" "+line)...)
+	out, err := r.machines[name].Exec(t.Context(), "", testbed.Binary, strings.Fields("--socket "+r.socket(name)+" "+line)...)
 	noError(t, err)
 	return []byte(out)
 }
@@ -97,8 +97,8 @@ func (r *fixtureRig) await(t *testing.T, what string, done func() bool) {
 	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
 		for name, daemon := range r.daemons {
 			select {
-			case <-daemon.Over():
-				t.Fatalf("the daemon of %s exited: %s", name, daemon.Ended())
+			case <-daemon.Done():
+				t.Fatalf("the daemon of %s exited: %s", name, daemon.ExitStatus())
 			default:
 			}
 		}

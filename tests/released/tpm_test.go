@@ -22,7 +22,7 @@ func TestFixtureTPM(t *testing.T) {
 	noError(t, err)
 	served := make(chan error, 1)
 	go func() { served <- swtpm.Serve(theirs, program, func() error { return nil }) }()
-	engine, err := swtpm.Open(ours, swtpm.Patience, func(error) {})
+	engine, err := swtpm.Open(ours, swtpm.CommandTimeout, func(error) {})
 	noError(t, err)
 	defer func() { engine.Close(); noError(t, <-served) }()
 

@@ -187,7 +187,7 @@ func (r *fixtureRig) checkSavedMemory(t *testing.T, host, step string) {
 	stamp, err := durable.Stamp(disk, int64(g.Spec.Disks[0].SizeBytes), false, t.Context().Err)
 	noError(t, err)
 	term := g.Assignment.Suspended.Term
-	moment := memimage.Moment{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
+	moment := memimage.Identity{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
 	if step == "snapshot" {
 		moment = moment.AsSnapshot(moment.Disks)
 	}

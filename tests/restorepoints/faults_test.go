@@ -29,7 +29,7 @@ var (
 func cut(name string, networks ...testbed.Network) *fault {
 	return &fault{name,
 		func(n *demo.Node) error { return n.Cut(testbed.Silent, networks...) },
-		func(n *demo.Node) error { return n.Mend(networks...) }}
+		func(n *demo.Node) error { return n.Reconnect(networks...) }}
 }
 
 func (r *run) inject(s step) {

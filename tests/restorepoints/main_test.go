@@ -35,7 +35,7 @@ func TestRestorePoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		if testbed.InSession() {
-			testbed.Program, testbed.InitCommand = *program, []string{"demo", "keeper"}
+			testbed.Binary, testbed.InitCommand = *program, []string{"demo", "keeper"}
 			newRun(t, seed, kind).play(*steps)
 			return
 		}

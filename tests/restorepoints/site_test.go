@@ -36,8 +36,8 @@ api_address = "%[2]s:7702"
 replication_address = "%[2]s"
 `, m.Dir, address), 0o600))
 	r.must(m.PowerOn())
-	r.must(errorOf(m.Exec(r.t.Context(), "", testbed.Program, "init", "--config", file)))
-	r.must(errorOf(m.Run("daemon.log", testbed.Program, "host", "--config", file)))
+	r.must(errorOf(m.Exec(r.t.Context(), "", testbed.Binary, "init", "--config", file)))
+	r.must(errorOf(m.Run("daemon.log", testbed.Binary, "host", "--config", file)))
 	r.site = secondSite{client: console.NewClient(filepath.Join(m.Dir, "run", "pollux.sock")), copies: map[string]*point{}}
 	r.site.key, err = age.GenerateX25519Identity()
 	r.must(err)

@@ -33,7 +33,7 @@ type host struct {
 	exitedAt        time.Duration
 	spawning        bool
 	remoteProcesses []remoteProcess // what the other host's daemon has told last
-	order           *reconcile.Order
+	order           *reconcile.StartRequest
 	vain            []time.Duration // when processes were abandoned that had never done anything
 }
 

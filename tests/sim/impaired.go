@@ -8,7 +8,7 @@ import (
 
 // followHealth models the driver's health monitor, for which a replica is impaired after a stall.
 func (s *side) followHealth(ev replicafsm.Event) (impaired bool) {
-	if _, gap := ev.(replicafsm.Gap); gap {
+	if _, gap := ev.(replicafsm.Stalled); gap {
 		s.impairedUntil = s.p.now() + degradation.RecentFor/delayScale
 	}
 	impaired = s.p.now() < s.impairedUntil

@@ -151,7 +151,7 @@ func (s *side) live(r *run) {
 		r.frames = append(r.frames, next)
 		s.p.after(w.small(), func() { // the machine does not wait for the stream
 			if s.run == r && r.told < len(r.frames) {
-				s.step(replicafsm.Spoke{Run: r.id})
+				s.step(replicafsm.RunOutput{Run: r.id})
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func (s *side) sessionsInOrder() (all []*session) {
 }
 
 // say tells the primary what the run has sent.
-func (s *side) say(a replicafsm.Say) {
+func (s *side) say(a replicafsm.ReportOutput) {
 	r, x := s.run, s.sessions[a.Conn]
 	for ; x != nil && r != nil && r.told < len(r.frames); r.told++ {
 		s.p.host.g.checks.acknowledged(s.p, r.frames[r.told])
@@ -210,8 +210,8 @@ func lockstepMutants() []*Mutant {
 			Name: "a run is heard after the replica has asked for the guest",
 			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				a = slices.DeleteFunc(slices.Clone(a), func(a replicafsm.Action) bool { _, halt := a.(replicafsm.Halt); return halt })
-				if spoke, ok := ev.(replicafsm.Spoke); ok && s.core.State() == replicafsm.Promoting {
-					return append(a, replicafsm.Say{Conn: s.conns, Run: spoke.Run})
+				if spoke, ok := ev.(replicafsm.RunOutput); ok && s.core.State() == replicafsm.Promoting {
+					return append(a, replicafsm.ReportOutput{Conn: s.conns, Run: spoke.Run})
 				}
 				return a
 			},
@@ -225,7 +225,7 @@ func lockstepMutants() []*Mutant {
 			Name: "takes over from a run that has failed",
 			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
 				if _, ok := ev.(replicafsm.RunFailed); ok {
-					return replicafsm.HeardTerm{}
+					return replicafsm.TermReported{}
 				}
 				return ev
 			},

@@ -46,7 +46,7 @@ func primaryMutants() []*Mutant {
 			Name: "opens the gate while it is protected",
 			actions: without(func(e *engine, _ primaryfsm.Event, a primaryfsm.Action) bool {
 				_, hold := a.(primaryfsm.Hold)
-				return hold && !e.core.Over()
+				return hold && !e.core.Ended()
 			}),
 		},
 		{
@@ -88,7 +88,7 @@ func primaryMutants() []*Mutant {
 		{
 			Name: "takes no notice of its own standstill",
 			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
-				if _, ok := ev.(primaryfsm.OwnGap); ok {
+				if _, ok := ev.(primaryfsm.Stalled); ok {
 					return nil
 				}
 				return ev
@@ -99,7 +99,7 @@ func primaryMutants() []*Mutant {
 			actions: without(func(e *engine, _ primaryfsm.Event, a primaryfsm.Action) bool {
 				switch a.(type) {
 				case primaryfsm.Drop, primaryfsm.Hold, primaryfsm.Pause, primaryfsm.End:
-					return e.core.Over()
+					return e.core.Ended()
 				}
 				return false
 			}),
@@ -162,7 +162,7 @@ func replicaMutants() []*Mutant {
 			Name: "acknowledges after it has asked for a promotion",
 			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				for i := range a {
-					if k, ok := a[i].(replicafsm.Keep); ok && s.core.State() == replicafsm.Promoting {
+					if k, ok := a[i].(replicafsm.Defer); ok && s.core.State() == replicafsm.Promoting {
 						if x := s.sessions[k.Conn]; x != nil && x.waiting != nil {
 							x.end.send(ack{x.waiting.number, x.waiting.sum})
 						}
@@ -187,7 +187,7 @@ func replicaMutants() []*Mutant {
 			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				// What it says it has before the state machine has looked: an epoch of an older stream, or one that is dropped.
 				for i := range a {
-					if d, ok := a[i].(replicafsm.Keep); ok {
+					if d, ok := a[i].(replicafsm.Defer); ok {
 						if x := s.sessions[d.Conn]; x != nil && x.waiting != nil {
 							x.end.send(ack{x.waiting.number, x.waiting.sum})
 						}
@@ -201,7 +201,7 @@ func replicaMutants() []*Mutant {
 			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
 				switch ev := ev.(type) {
 				case replicafsm.PagesLost:
-					return replicafsm.HeardTerm{}
+					return replicafsm.TermReported{}
 				case replicafsm.Staged:
 					ev.Lost = false
 					return ev

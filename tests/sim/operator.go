@@ -71,7 +71,7 @@ func (h *host) given(life, at int, inconsistent bool) {
 		if t := h.g.truth(); t.Term == h.newest().Term || !t.Runs() {
 			h.g.ordered = true // of this the operator can know
 		}
-		h.order = &reconcile.Order{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
+		h.order = &reconcile.StartRequest{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
 		h.look()
 	}
 }

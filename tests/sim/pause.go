@@ -15,17 +15,17 @@ const busyPages = 1000
 
 func (e *engine) epochFacts() epochs.Facts {
 	f := epochs.Facts{
-		Over: e.over, Gated: e.core.Gated(), Acked: e.core.Acked(), InFlight: len(e.inflight), Held: e.out.Waiting(), Compared: e.agree.asked,
+		Ended: e.over, Gated: e.core.Gated(), Acked: e.core.Acked(), InFlight: len(e.inflight), Held: e.out.Waiting(), Compared: e.agree.asked,
 	}
 	switch s := e.stream; {
 	case s == nil || !s.up:
 		f.Replica = epochs.Absent
 	case s.fill == nil:
-		f.Replica = epochs.Follows
+		f.Replica = epochs.InSync
 	case s.fill.left == 0:
-		f.Replica = epochs.Laden
+		f.Replica = epochs.SyncPending
 	default:
-		f.Replica = epochs.Filling
+		f.Replica = epochs.Syncing
 	}
 	return f
 }
@@ -55,13 +55,13 @@ func (e *engine) pause() {
 
 // seal makes the running epoch a captured one.
 func (e *engine) seal(s *stream) {
-	n, order, frames := e.core.Captured()+1, e.epochs.Ordered(), e.out.seal(e.core.Captured()+1)
+	n, order, frames := e.core.Captured()+1, e.epochs.Mode(), e.out.seal(e.core.Captured()+1)
 	isFinal, whole := order == epochs.Finish || order == epochs.HandOver, s.fill != nil
 	if s.fill != nil {
 		s.fill.left = max(0, s.fill.left-1)
 	}
 	complete, _ := e.epochs.Captured(e.epochFacts(), &epochs.Capture{
-		Number: n, At: e.p.now(), Copied: whole && s.fill.left > 0, Sent: !whole || s.fill.left == 0, Spoke: len(frames) > 0,
+		Number: n, At: e.p.now(), Copied: whole && s.fill.left > 0, Sent: !whole || s.fill.left == 0, HasFrames: len(frames) > 0,
 	})
 	taken, holds := e.takeMemory(whole && complete)
 	ep := &epoch{

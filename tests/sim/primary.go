@@ -133,7 +133,7 @@ func (e *engine) step(ev primaryfsm.Event) {
 			e.p.trace("primary < %T%+v", ev, ev)
 		}
 	}
-	parting := e.core.Parting()
+	parting := e.core.PeerClosed()
 	for _, a := range e.w.mutant.fromPrimary(e, ev, e.core.Step(ev)) {
 		if _, hot := a.(primaryfsm.Release); !hot && e.w.tracing {
 			e.p.trace("primary > %s", a)
@@ -150,14 +150,14 @@ func (e *engine) step(ev primaryfsm.Event) {
 		case primaryfsm.Drop:
 			e.out.Drop()
 		case primaryfsm.Pause:
-			e.epochs.Order(epochs.Stand)
+			e.epochs.SetMode(epochs.Pause)
 		case primaryfsm.Finish:
-			e.epochs.Order(epochs.Finish)
+			e.epochs.SetMode(epochs.Finish)
 			if a.Switchover {
-				e.epochs.Order(epochs.HandOver)
+				e.epochs.SetMode(epochs.HandOver)
 			}
 		case primaryfsm.Resume:
-			e.epochs.Order(epochs.Run)
+			e.epochs.SetMode(epochs.Run)
 		case primaryfsm.EndEpoch:
 			e.epochs.End()
 		case primaryfsm.Propose:
@@ -175,7 +175,7 @@ func (e *engine) step(ev primaryfsm.Event) {
 				s.wants = append(s.wants, pagesWanted{int(a.Page), a.Epoch})
 				s.poke()
 			}
-		case primaryfsm.Mend:
+		case primaryfsm.Repair:
 			e.mend(int(a.Page))
 		case primaryfsm.WriteMarker:
 			e.writeMarker(a.Term)
@@ -194,7 +194,7 @@ func (e *engine) step(ev primaryfsm.Event) {
 	}
 	switch ev.(type) {
 	case primaryfsm.Acked, primaryfsm.Agreed, primaryfsm.Captured, primaryfsm.Retry:
-		if parting && !e.core.Parting() {
+		if parting && !e.core.PeerClosed() {
 			e.p.after(0, e.connect)
 		}
 	default:
@@ -223,7 +223,7 @@ func (e *engine) writeMarker(t raftstate.Term) {
 func (e *engine) unlock() {
 	for {
 		e.gap()
-		if e.core.Blocked() && !e.w.mutant.ungated || !e.out.Leaving() {
+		if e.core.Blocked() && !e.w.mutant.ungated || !e.out.Emitting() {
 			return
 		}
 		e.p.host.g.checks.emitted(e.p, e.core.Assignment(), e.out.next())
@@ -247,7 +247,7 @@ func (e *engine) gap() {
 	if e.stream != nil {
 		e.stream.lastHeard, e.stream.lastAck = now, now
 	}
-	e.step(primaryfsm.OwnGap{})
+	e.step(primaryfsm.Stalled{})
 }
 
 func (e *engine) output(f *event) {
@@ -272,7 +272,7 @@ func (e *engine) beUrgent() {
 	of := e.patience
 	e.p.timer(patience, func() {
 		if of == e.patience {
-			e.epochs.PatienceOver()
+			e.epochs.HoldExpired()
 			e.kick()
 		}
 	})
@@ -287,7 +287,7 @@ func (e *engine) answered(id string, v *raftstate.Verdict) {
 	e.feed(primaryfsm.Answered{ID: id, Verdict: v})
 }
 func (e *engine) retry()                { e.feed(primaryfsm.Retry{}) }
-func (e *engine) word(t raftstate.Term) { e.feed(primaryfsm.Word{Term: t}) }
+func (e *engine) word(t raftstate.Term) { e.feed(primaryfsm.TermReported{Term: t}) }
 func (e *engine) powerOff()             { e.feed(primaryfsm.PoweredOff{Why: "the guest"}) }
 func (e *engine) fault(why string)      { e.feed(primaryfsm.Faulty{Why: why}) }
 func (e *engine) kill()                 { e.feed(primaryfsm.Killed{Why: "by order"}) }
@@ -306,7 +306,7 @@ func (e *engine) shed(why string) {
 }
 
 func (e *engine) orderSwitchover() {
-	e.step(primaryfsm.SwitchoverOrdered{})
+	e.step(primaryfsm.SwitchoverRequested{})
 	e.unlock()
 }
 
@@ -345,7 +345,7 @@ func (e *engine) pulse() {
 	e.tick()
 	e.chooseMode()
 	e.unlock()
-	e.epochs.Pulse(e.epochFacts())
+	e.epochs.Tick(e.epochFacts())
 	e.kick()
 	e.measure()
 	e.p.timer(heartbeat, e.pulse)
@@ -355,7 +355,7 @@ func (e *engine) tick() {
 	e.gap()
 	now := e.p.now()
 	e.lastPulse = now
-	if e.core.Asking() && now-e.lastAsked >= askAgain {
+	if e.core.HasPending() && now-e.lastAsked >= askAgain {
 		e.lastAsked = now
 		e.step(primaryfsm.Retry{})
 	}
@@ -379,7 +379,7 @@ func (e *engine) tick() {
 	s := e.stream
 	limit := silence
 	if s != nil && s.fill != nil {
-		limit *= ipc.SyncSilences
+		limit *= ipc.SyncSilenceFactor
 	}
 	switch {
 	case s == nil || !s.up:
@@ -397,7 +397,7 @@ func (e *engine) tick() {
 
 // measure tells the policy of epochs whether the guest has done anything.
 func (e *engine) measure() {
-	if !e.logging || e.epochs.Standing() || e.over {
+	if !e.logging || e.epochs.StaysPaused() || e.over {
 		return
 	}
 	dirty := 0

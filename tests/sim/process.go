@@ -16,7 +16,7 @@ const (
 	heartbeat       = ipc.DefaultHeartbeat
 	silence         = ipc.DefaultSilence
 	maxEpoch        = ipc.DefaultMaxEpoch
-	askAgain        = ipc.DefaultAskAgain
+	askAgain        = ipc.DefaultRetry
 	contact         = 4 * silence // of a replica that waits for its primary's next stream
 	switchoverLimit = 2 * time.Second
 	ackLimit        = 5 * time.Second
@@ -169,7 +169,7 @@ func (p *process) gate() {
 	}
 	p.stood = false
 	if p.now()-p.alived > silence {
-		p.side.step(replicafsm.Gap{})
+		p.side.step(replicafsm.Stalled{})
 	}
 }
 
@@ -216,7 +216,7 @@ func (p *process) answered(id string, v *raftstate.Verdict) {
 }
 
 func (p *process) daemonBack() {
-	p.side.step(replicafsm.Again{})
+	p.side.step(replicafsm.Retry{})
 	if p.engine != nil {
 		p.engine.retry()
 	}
@@ -268,7 +268,7 @@ func (p *process) guest() {
 		return
 	}
 	switch d := &p.host.disk; {
-	case e.epochs.Standing() || m.off:
+	case e.epochs.StaysPaused() || m.off:
 	case d.broken:
 		p.diskError()
 	default:
@@ -347,7 +347,7 @@ func (p *process) diskFailed() {
 
 // powerOff is the guest switching itself off.
 func (p *process) powerOff() {
-	if p.engine == nil || p.machine.off || !p.machine.running || p.engine.epochs.Standing() {
+	if p.engine == nil || p.machine.off || !p.machine.running || p.engine.epochs.StaysPaused() {
 		return
 	}
 	p.trace("the guest switches itself off")
@@ -356,7 +356,7 @@ func (p *process) powerOff() {
 }
 
 // end stops everything and ends the process.
-func (p *process) end(how replicafsm.Ending, why string) {
+func (p *process) end(how replicafsm.ExitReason, why string) {
 	p.trace("ends: %s (%s)", how, why)
 	p.ending = true
 	p.machine.stopped = true

@@ -30,20 +30,20 @@ func (x *session) take(m any) {
 		return
 	}
 	if x.accepted {
-		x.s.silence.Heard(x.s.p.now())
+		x.s.silence.Reset(x.s.p.now())
 	}
 	switch m := m.(type) {
 	case hello:
 		x.hello = &m
 		x.end.busy = true
-		x.s.step(replicafsm.HeardTerm{Term: m.term})
+		x.s.step(replicafsm.TermReported{Term: m.term})
 		x.open(x.s.p.now() + behindLimit)
 	case *sent:
 		x.epoch(m)
 	case beat:
-		x.heard(replicafsm.HeardTerm{Term: m.term})
+		x.heard(replicafsm.TermReported{Term: m.term})
 	case higherTerm:
-		x.heard(replicafsm.HeardTerm{Term: m.term})
+		x.heard(replicafsm.TermReported{Term: m.term})
 	case pagesWanted:
 		x.copies(m)
 	case goodbye:
@@ -69,7 +69,7 @@ func (x *session) open(limit time.Duration) {
 	x.free()
 }
 
-func (x *session) heard(h replicafsm.HeardTerm) {
+func (x *session) heard(h replicafsm.TermReported) {
 	if h.Term > x.hello.term {
 		x.s.step(h)
 	}
@@ -140,12 +140,12 @@ func (x *session) decided(a replicafsm.Action) {
 			if a.Last != 0 && !a.Lost && (s.run == nil || s.run.told == 0) {
 				s.p.host.g.checks.acknowledged(s.p, s.image.state)
 			}
-			s.silence.Heard(s.p.now())
+			s.silence.Reset(s.p.now())
 			x.end.send(welcome{last: a.Last, sum: s.image.sum, lacking: a.Lost})
 			x.wrote = s.p.now()
 			x.beat()
 		})
-	case replicafsm.Ack, replicafsm.Take:
+	case replicafsm.Ack, replicafsm.CommitUnacked:
 		m := x.waiting
 		x.waiting, s.half = nil, false
 		x.first, x.expect = false, m.sum

@@ -84,7 +84,7 @@ func (s *side) step(ev replicafsm.Event) {
 	s.w.Stats.Events++
 	if s.w.tracing {
 		switch ev.(type) {
-		case replicafsm.Staged, replicafsm.Again:
+		case replicafsm.Staged, replicafsm.Retry:
 		default:
 			s.p.trace("replica < %T%s", ev, brief(ev))
 		}
@@ -115,7 +115,7 @@ func brief(x any) string {
 		return fmt.Sprintf("{term %d from %d}", x.Assignment.Term, x.From)
 	case replicafsm.ColdStart:
 		return fmt.Sprintf("{term %d}", x.Assignment.Term)
-	case replicafsm.TakeReplica:
+	case replicafsm.BecomeReplica:
 		return fmt.Sprintf("{term %d base %d}", x.Assignment.Term, x.Base)
 	case replicafsm.Answered:
 		return fmt.Sprintf("{%s unknown %t applied %t term %d}", x.ID, x.Unknown, x.Verdict.Applied, x.Verdict.Assignment.Term)
@@ -136,11 +136,11 @@ func (s *side) do(a replicafsm.Action) {
 	case replicafsm.Ack:
 		s.acked = s.w.now
 		s.tell(a.Conn, a)
-	case replicafsm.Take:
+	case replicafsm.CommitUnacked:
 		s.tell(a.Conn, a)
 	case replicafsm.Drop:
 		s.tell(a.Conn, a)
-	case replicafsm.Say:
+	case replicafsm.ReportOutput:
 		s.say(a)
 	case replicafsm.Halt:
 		if s.run != nil && s.run.id == a.Run {
@@ -153,12 +153,12 @@ func (s *side) do(a replicafsm.Action) {
 	case replicafsm.Propose:
 		s.checkTimeout(a.Command)
 		s.p.propose(a.Command)
-	case replicafsm.AskLater:
+	case replicafsm.RetryLater:
 		s.again++
 		n := s.again
 		s.p.timer(askAgain, func() {
 			if s.again == n {
-				s.step(replicafsm.Again{})
+				s.step(replicafsm.Retry{})
 			}
 		})
 	case replicafsm.Arm:
@@ -167,7 +167,7 @@ func (s *side) do(a replicafsm.Action) {
 			grace = contact
 		}
 		if s.core.State() == replicafsm.Syncing {
-			limit *= ipc.SyncSilences
+			limit *= ipc.SyncSilenceFactor
 		}
 		s.silence.Arm(s.p.now(), limit, grace)
 		s.armed = limit
@@ -180,7 +180,7 @@ func (s *side) do(a replicafsm.Action) {
 	case replicafsm.Disarm:
 		s.silence.Disarm()
 		s.armed = 0
-	case replicafsm.Heard:
+	case replicafsm.HigherTerm:
 		if e := s.p.engine; e != nil {
 			s.p.after(s.w.small(), func() { e.word(a.Term) })
 		}
@@ -211,7 +211,7 @@ func (s *side) do(a replicafsm.Action) {
 			}
 			s.activate(a, decided, done)
 		})
-	case replicafsm.TakeReplica:
+	case replicafsm.BecomeReplica:
 		s.later(s.takeReplica)
 	case replicafsm.Save:
 		s.later(func(done func()) { s.save(a.Term, done) })

@@ -50,7 +50,7 @@ func (e *engine) connect() {
 		e.logging = false
 	}
 	p := e.peer
-	if p.ProcessID.IsZero() || e.stream != nil || e.core.Parting() {
+	if p.ProcessID.IsZero() || e.stream != nil || e.core.PeerClosed() {
 		e.backoff = backoffMin
 		return
 	}
@@ -59,7 +59,7 @@ func (e *engine) connect() {
 	case entitled.IsZero() && e.p.now() < e.rests:
 	case e.image.processID == p.ProcessID && (entitled.IsZero() || entitled == p.ProcessID):
 		e.call(p.ProcessID, true)
-	case e.core.MayFill():
+	case e.core.MaySync():
 		e.call(p.ProcessID, false)
 	default:
 		e.backoff = backoffMin
@@ -206,10 +206,10 @@ func (s *stream) take(m any) {
 	s.lastHeard = e.p.now()
 	switch m := m.(type) {
 	case higherTerm:
-		e.step(primaryfsm.Word{Term: m.term})
+		e.step(primaryfsm.TermReported{Term: m.term})
 	case beat:
 		if m.term > e.core.Term() {
-			e.step(primaryfsm.Word{Term: m.term})
+			e.step(primaryfsm.TermReported{Term: m.term})
 		}
 	case ack:
 		if why := s.ack(m); why != "" {
@@ -287,7 +287,7 @@ func (s *stream) goOn(w welcome) string {
 func (s *stream) startFill() string {
 	e := s.e
 	e.logging = true
-	if !e.core.MayFill() {
+	if !e.core.MaySync() {
 		return "the replica can't be filled before a decision has been made"
 	}
 	e.forgetImage()
@@ -296,7 +296,7 @@ func (s *stream) startFill() string {
 	if e.mirror.memory = disksOnly; e.core.NeedsMemory() && !e.w.staged() {
 		e.mirror.memory = fullMemory
 	}
-	e.epochs.Fill()
+	e.epochs.BeginSync()
 	s.fill = &fill{left: 1 + e.w.rng.IntN(4)}
 	s.sentUpTo = e.core.Captured()
 	return ""

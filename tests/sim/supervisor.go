@@ -22,7 +22,7 @@ func (h *host) follow(a *raftstate.Assignment) {
 	if steps.Left {
 		h.order = nil
 	}
-	for _, c := range steps.Say {
+	for _, c := range steps.Propose {
 		c.ID = h.newID()
 		h.say(aim{c.Kind, c.By, c.Term, c.NoMarker}, c, nil)
 	}
@@ -41,16 +41,16 @@ func (h *host) follow(a *raftstate.Assignment) {
 
 // decide asks the plan. Mistaken hosts tell it something else than what is, or do something else than what it says.
 func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
-	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, Order: h.order, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
+	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, StartRequest: h.order, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
 	v.Booter = h.name // with two current disks both hosts race for the start
 	v.MirrorOverdue = h.mirrorOverdue(a)
 	m := h.w.mutant
 	if m.staleDisk && a.Desired == raftstate.DesiredRunning {
-		v.Order = &reconcile.Order{Loss: "all of it", Operator: "operator", Inconsistent: true}
+		v.StartRequest = &reconcile.StartRequest{Loss: "all of it", Operator: "operator", Inconsistent: true}
 	}
 	if m.disclaimsLiving {
-		if steps := reconcile.Decide(v); len(steps.Say) > 0 {
+		if steps := reconcile.Decide(v); len(steps.Propose) > 0 {
 			return steps
 		}
 	}

@@ -48,7 +48,7 @@ func (e *engine) saveSuspendedState() {
 		return
 	}
 	e.standstill = nil
-	if e.epochs.Ordered() == epochs.Stand {
+	if e.epochs.Mode() == epochs.Pause {
 		e.standstill = &saved{machine: e.p.machine}
 	}
 }
@@ -124,7 +124,7 @@ func (h *host) seeImage(v *reconcile.View) {
 		return
 	}
 	v.Resumes = h.name == v.Guest.Resumer(func(name string) bool { return name == h.name || o.works() && h.w.linkUp(h.node, o.node) })
-	v.Image.Whole = h.saved.term == s.Term
+	v.Image.Complete = h.saved.term == s.Term
 	if h.unusable == s.Term {
 		v.Image.Unusable = "it is damaged"
 	}

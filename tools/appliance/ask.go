@@ -14,28 +14,28 @@ import (
 const none = "none"
 
 func (in *Installer) line(question string) (string, error) {
-	in.tell("%s: ", question)
+	in.printf("%s: ", question)
 	text, err := in.In.ReadString('\n')
 	return strings.TrimSpace(text), err
 }
 
 // ask asks all questions, with the previous round's answers as defaults.
 func (in *Installer) ask(m installplan.Machine, before installplan.Answers) (installplan.Answers, error) {
-	in.tell("\nPress Enter to accept the default in brackets. Nothing is written until you confirm.\n\n")
+	in.printf("\nPress Enter to accept the default in brackets. Nothing is written until you confirm.\n\n")
 	a := installplan.Answers{}
 	for _, q := range installplan.Questions {
-		if !q.Open(a) {
+		if !q.Applies(a) {
 			continue
 		}
 		switch q.Key {
 		case installplan.Target:
 			in.showDisks(m.Disks)
-		case installplan.MainCard:
-			in.showCards(m.Cards)
-			in.tell("To bond NICs, enter several names separated by spaces.\n")
+		case installplan.MainNIC:
+			in.showNICs(m.NICs)
+			in.printf("To bond NICs, enter several names separated by spaces.\n")
 		}
 		var err error
-		if a[q.Key], err = in.answer(q, cmp.Or(before[q.Key], q.Propose(m)), a, m); err != nil {
+		if a[q.Key], err = in.answer(q, cmp.Or(before[q.Key], q.Default(m)), a, m); err != nil {
 			return nil, err
 		}
 	}
@@ -69,14 +69,14 @@ func (in *Installer) answer(q installplan.Question, proposal string, a installpl
 		if err = q.Check(text, a, m); err == nil {
 			return text, nil
 		}
-		in.tell("  %s\n", textfmt.Text(err.Error()))
+		in.printf("  %s\n", textfmt.Text(err.Error()))
 	}
 }
 
 func (in *Installer) password() (string, error) {
 	secret := func(question string) (string, error) {
-		in.tell("%s: ", question)
-		defer in.tell("\n")
+		in.printf("%s: ", question)
+		defer in.printf("\n")
 		return in.Secret()
 	}
 	for {
@@ -85,14 +85,14 @@ func (in *Installer) password() (string, error) {
 			return "", err
 		}
 		if err := installplan.CheckPassword(first); err != nil {
-			in.tell("  %s\n", err)
+			in.printf("  %s\n", err)
 			continue
 		}
 		second, err := secret("Repeat the password")
 		if err != nil || first == second {
 			return first, err
 		}
-		in.tell("  the passwords do not match\n")
+		in.printf("  the passwords do not match\n")
 	}
 }
 
@@ -119,9 +119,9 @@ func (in *Installer) showDisks(disks []installplan.Disk) {
 	in.table(rows)
 }
 
-func (in *Installer) showCards(cards []installplan.Card) {
+func (in *Installer) showNICs(nics []installplan.NIC) {
 	rows := [][]string{{"NIC", "MAC", "DRIVER", "LINK"}}
-	for _, c := range cards {
+	for _, c := range nics {
 		rows = append(rows, []string{c.Name, c.MAC, c.Driver, map[bool]string{true: "yes", false: "no"}[c.Link]})
 	}
 	in.table(rows)
@@ -137,6 +137,6 @@ func (in *Installer) showAnswers(a installplan.Answers, disks []installplan.Disk
 	in.table(rows)
 	for _, d := range disks {
 		about := strings.Join(strings.Fields(installplan.Size(d.Bytes)+" "+d.Model+" "+d.Serial), " ")
-		in.tell("All data on %s (%s) will be erased. It %s.\n", d.Name, textfmt.Text(about), textfmt.Text(holds(d)))
+		in.printf("All data on %s (%s) will be erased. It %s.\n", d.Name, textfmt.Text(about), textfmt.Text(holds(d)))
 	}
 }

@@ -20,7 +20,7 @@ import (
 // Hardware is the installer's interface to the machine. Server is the real implementation.
 type Hardware interface {
 	Prepare(context.Context) error
-	Look(context.Context) (installplan.Machine, error)
+	Probe(context.Context) (installplan.Machine, error)
 	Answers(context.Context) ([]byte, error)
 	Do(context.Context, installplan.Step) error
 	Release(context.Context)
@@ -38,41 +38,41 @@ type Installer struct {
 // Run returns nil once the machine is installed and can be restarted. After a failed installation it prints the error
 // and continues interactively.
 func (in *Installer) Run(ctx context.Context) error {
-	in.tell("\nThis installs a Pollux host or witness. Verifying the installation image...\n")
+	in.printf("\nThis installs a Pollux host or witness. Verifying the installation image...\n")
 	if err := in.Hardware.Prepare(ctx); err != nil {
 		return err
 	}
-	done, err := in.byFile(ctx)
+	done, err := in.unattended(ctx)
 	for !done {
 		if errors.Is(err, io.EOF) || ctx.Err() != nil {
 			return err
 		}
 		if err != nil {
-			in.tell("\nInstallation failed: %s\n\n", textfmt.Lines(err.Error()))
+			in.printf("\nInstallation failed: %s\n\n", textfmt.Lines(err.Error()))
 			if _, err := in.line("Press Enter to install interactively"); err != nil {
 				return err
 			}
 		}
-		err = in.byHand(ctx)
+		err = in.interactive(ctx)
 		done = err == nil
 	}
 	return nil
 }
 
-func (in *Installer) tell(format string, v ...any) { fmt.Fprintf(in.Out, format, v...) }
+func (in *Installer) printf(format string, v ...any) { fmt.Fprintf(in.Out, format, v...) }
 
 // unattended installs without questions, if there is an answer file.
-func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
+func (in *Installer) unattended(ctx context.Context) (done bool, err error) {
 	file, err := in.Hardware.Answers(ctx)
 	if file == nil || err != nil {
 		return false, err
 	}
-	m, err := in.Hardware.Look(ctx)
+	m, err := in.Hardware.Probe(ctx)
 	if err != nil {
 		return false, err
 	}
 	in.showDisks(m.Disks) // shows the identifiers to use in an answer file
-	in.showCards(m.Cards)
+	in.showNICs(m.NICs)
 	a, err := installplan.Read(file, m)
 	if err != nil {
 		return false, fmt.Errorf("no disk was modified because of errors in %s:\n%w", answersFile, err)
@@ -86,9 +86,9 @@ func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
 	return err == nil, err
 }
 
-func (in *Installer) byHand(ctx context.Context) error {
+func (in *Installer) interactive(ctx context.Context) error {
 	for a := (installplan.Answers{}); ; {
-		m, err := in.Hardware.Look(ctx)
+		m, err := in.Hardware.Probe(ctx)
 		if err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func (in *Installer) byHand(ctx context.Context) error {
 			in.showDisks(m.Disks)
 			return errors.New("no disk to install on: attach one, or create a volume in the RAID controller")
 		}
-		if len(m.Cards) == 0 {
+		if len(m.NICs) == 0 {
 			return errors.New("no supported NIC found")
 		}
 		if a, err = in.ask(m, a); err != nil {
@@ -124,7 +124,7 @@ func (in *Installer) byHand(ctx context.Context) error {
 
 func (in *Installer) install(ctx context.Context, p *installplan.Plan) error {
 	// While the operator was deciding, another disk may have taken the name.
-	m, err := in.Hardware.Look(ctx)
+	m, err := in.Hardware.Probe(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,14 +137,14 @@ func (in *Installer) install(ctx context.Context, p *installplan.Plan) error {
 	for _, s := range p.Steps {
 		if s.Title != "" {
 			title = s.Title
-			in.tell("%s...\n", title)
+			in.printf("%s...\n", title)
 		}
 		if err := in.Hardware.Do(ctx, s); err != nil {
 			in.Hardware.Release(ctx)
 			return fmt.Errorf("%s on %s: %w", title, strings.Join(p.DiskNames(), " and "), err)
 		}
 	}
-	in.tell("\nInstalled. After the restart, log in as root here or over ssh: `pollux setup` starts automatically.\n")
+	in.printf("\nInstalled. After the restart, log in as root here or over ssh: `pollux setup` starts automatically.\n")
 	return nil
 }
 

@@ -28,11 +28,11 @@ type bench struct {
 func (b *bench) Prepare(context.Context) error { return b.damaged }
 func (b *bench) Release(context.Context)       { b.released = true }
 
-func (b *bench) Look(context.Context) (installplan.Machine, error) {
+func (b *bench) Probe(context.Context) (installplan.Machine, error) {
 	m := installplan.Machine{
 		TPM:   true,
 		Disks: []installplan.Disk{{Name: "sda", Serial: "ONE", Bytes: 480e9, Holds: "ntfs \x1b[2Jrecords"}, {Name: "sdb", Serial: "TWO", Bytes: 480e9}},
-		Cards: []installplan.Card{{Name: "eno1", MAC: "02:00:00:00:00:01"}, {Name: "eno2", MAC: "02:00:00:00:00:02", Link: true}},
+		NICs:  []installplan.NIC{{Name: "eno1", MAC: "02:00:00:00:00:01"}, {Name: "eno2", MAC: "02:00:00:00:00:02", Link: true}},
 	}
 	if b.looks++; b.swapAt > 0 && b.looks >= b.swapAt {
 		m.Disks[0].Serial = "THREE"
@@ -184,7 +184,7 @@ func TestOnlyEthernetCardsAreOffered(t *testing.T) {
 	if err := os.Symlink("../drivers/igb", filepath.Join(dir, "eno1/device/driver")); err != nil {
 		t.Fatal(err)
 	}
-	if got := cards(dir); !slices.Equal(got, []installplan.Card{{Name: "eno1", MAC: "02:00:00:00:00:01", Driver: "igb", Link: true}}) {
+	if got := findNICs(dir); !slices.Equal(got, []installplan.NIC{{Name: "eno1", MAC: "02:00:00:00:00:01", Driver: "igb", Link: true}}) {
 		t.Errorf("%+v", got)
 	}
 }

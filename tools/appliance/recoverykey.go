@@ -24,19 +24,19 @@ const clearScreen = "\x1b[H\x1b[2J\x1b[3J"
 func (in *Installer) recoveryKey() (string, error) {
 	key := newRecoveryKey()
 	for {
-		in.tell("\nRecovery key: %s\n\nIf the TPM is cleared or replaced, only this key unlocks the disk. Store it outside this cluster.\n", key)
+		in.printf("\nRecovery key: %s\n\nIf the TPM is cleared or replaced, only this key unlocks the disk. Store it outside this cluster.\n", key)
 		if _, err := in.line("Press Enter when you have saved it"); err != nil {
 			return "", err
 		}
-		in.tell(clearScreen)
+		in.printf(clearScreen)
 		typed, err := in.line("Type the recovery key from your copy, with hyphens")
 		if err != nil {
 			return "", err
 		}
 		if typed == key {
-			in.tell(clearScreen)
+			in.printf(clearScreen)
 			return key, nil
 		}
-		in.tell("  the key does not match: check your copy\n")
+		in.printf("  the key does not match: check your copy\n")
 	}
 }

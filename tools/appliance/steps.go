@@ -45,14 +45,14 @@ func write(root string, f installplan.File) error {
 }
 
 // command runs a command and returns its standard output.
-func command(ctx context.Context, input string, words ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	var said bytes.Buffer
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &said
+func command(ctx context.Context, input string, argv ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		const lines = 800 // bytes, so that the message and the next question fit on the screen
-		return nil, fmt.Errorf("%s: %w: %s", textfmt.Shell(words...), err, textfmt.Short(strings.TrimSpace(said.String()), lines))
+		const maxStderr = 800 // bytes, so that the message and the next question fit on the screen
+		return nil, fmt.Errorf("%s: %w: %s", textfmt.Shell(argv...), err, textfmt.Short(strings.TrimSpace(stderr.String()), maxStderr))
 	}
 	return out, nil
 }

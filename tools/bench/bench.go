@@ -17,18 +17,18 @@ import (
 
 // metric is one benchmark.
 type metric struct {
-	id    string
-	name  string // unique; defaults to id
-	about string
-	limit time.Duration // the metric counts as stuck after this long
-	stock bool          // needs a guest with a stock kernel
-	redis bool          // needs redis-benchmark
+	id      string
+	name    string // unique; defaults to id
+	about   string
+	timeout time.Duration // the metric counts as stuck after this long
+	stock   bool          // needs a guest with a stock kernel
+	redis   bool          // needs redis-benchmark
 
 	// Exactly one of these is set. The last two need a cluster, and therefore a testbed session: cluster creates its
 	// own cluster, while a probe shares one with other probes.
 	measure func(*bench, context.Context) error
 	cluster func(*bench, context.Context) error
-	probe   func(*bench, *tape) probe
+	probe   func(*bench, *sampleSet) probe
 }
 
 func (m metric) key() string {
@@ -40,36 +40,36 @@ func (m metric) key() string {
 
 func metrics() []metric {
 	all := []metric{
-		{id: "P1", about: "pause per checkpoint", measure: (*bench).pauses, limit: 5 * time.Minute},
-		{id: "P5", about: "bytes sent per dirtied byte", measure: (*bench).wire, limit: 5 * time.Minute},
-		{id: "P6", name: fillingKey, about: "initial sync speed of a busy guest, and its throughput during the sync", measure: (*bench).filling, limit: 5 * time.Minute},
-		{id: "P9", about: "pause by guest size", measure: (*bench).growth, limit: 5 * time.Minute},
-		{id: "P9", name: "P9/pages", about: "page processing during the pause, across vCPU threads", measure: (*bench).pageWork, limit: 5 * time.Minute},
-		{id: "P2a", about: "throughput of a CPU-bound guest", probe: newBurning, limit: probeLimit},
-		{id: servingID, about: "throughput of a guest that serves requests", redis: true, probe: newServing, limit: probeLimit},
-		{id: "P2c", about: "throughput at 10,000 dirtied pages per second", probe: newDirtying, limit: probeLimit},
-		{id: askingID, about: "added latency of a request", probe: newAsking, limit: probeLimit},
-		{id: "P10", about: "disk writes with FLUSH", probe: newFlushing, limit: probeLimit},
-		{id: crossingID, about: "effect of latency between the hosts", redis: true, probe: newCrossing, limit: probeLimit},
-		{id: "P7", about: "overhead of an idle guest", probe: newIdling, limit: probeLimit},
+		{id: "P1", about: "pause per checkpoint", measure: (*bench).pauses, timeout: 5 * time.Minute},
+		{id: "P5", about: "bytes sent per dirtied byte", measure: (*bench).wire, timeout: 5 * time.Minute},
+		{id: "P6", name: syncKey, about: "initial sync speed of a busy guest, and its throughput during the sync", measure: (*bench).initialSync, timeout: 5 * time.Minute},
+		{id: "P9", about: "pause by guest size", measure: (*bench).growth, timeout: 5 * time.Minute},
+		{id: "P9", name: "P9/pages", about: "page processing during the pause, across vCPU threads", measure: (*bench).pageWork, timeout: 5 * time.Minute},
+		{id: "P2a", about: "throughput of a CPU-bound guest", probe: newComputeProbe, timeout: probeTimeout},
+		{id: servingID, about: "throughput of a guest that serves requests", redis: true, probe: newServingProbe, timeout: probeTimeout},
+		{id: "P2c", about: "throughput at 10,000 dirtied pages per second", probe: newDirtyProbe, timeout: probeTimeout},
+		{id: latencyID, about: "added latency of a request", probe: newLatencyProbe, timeout: probeTimeout},
+		{id: "P10", about: "disk writes with FLUSH", probe: newFlushProbe, timeout: probeTimeout},
+		{id: linkDelayID, about: "effect of latency between the hosts", redis: true, probe: newLinkDelayProbe, timeout: probeTimeout},
+		{id: "P7", about: "overhead of an idle guest", probe: newIdleProbe, timeout: probeTimeout},
 	}
-	for _, t := range takeovers {
+	for _, t := range failovers {
 		all = append(all, metric{
-			id: "P4", name: "P4/" + string(t.fault), about: "failover: " + captions.Replace(t.about), limit: 15 * time.Minute,
-			cluster: func(b *bench, ctx context.Context) error { return b.takeovers(ctx, t) },
+			id: "P4", name: "P4/" + string(t.fault), about: "failover: " + captions.Replace(t.about), timeout: 15 * time.Minute,
+			cluster: func(b *bench, ctx context.Context) error { return b.failovers(ctx, t) },
 		})
 	}
 	for _, size := range stockSizes {
 		all = append(all, metric{
-			id: "P6", name: "P6/" + size, about: "longest reply gap of a stock kernel with " + size + " during the initial sync", limit: 15 * time.Minute, stock: true,
-			cluster: func(b *bench, ctx context.Context) error { return b.protecting(ctx, size) },
+			id: "P6", name: "P6/" + size, about: "longest reply gap of a stock kernel with " + size + " during the initial sync", timeout: 15 * time.Minute, stock: true,
+			cluster: func(b *bench, ctx context.Context) error { return b.syncGap(ctx, size) },
 		})
 	}
-	all = append(all, metric{id: "P4h", about: "guest pause during the repair of a damaged page", limit: 10 * time.Minute, cluster: (*bench).heals})
-	all = append(all, metric{id: "P8", about: "memory overhead", limit: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
-	all = append(all, metric{id: "P12", about: "client impact of a drill, a snapshot and a backup", limit: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})
-	all = append(all, metric{id: lockstepID, about: "benefit of lockstep for one client", limit: 15 * time.Minute, cluster: (*bench).lockstep})
-	return append(all, metric{id: switchID, about: "planned switchover: the gap that clients see", limit: 10 * time.Minute, cluster: (*bench).switchovers})
+	all = append(all, metric{id: "P4h", about: "guest pause during the repair of a damaged page", timeout: 10 * time.Minute, cluster: (*bench).heals})
+	all = append(all, metric{id: "P8", about: "memory overhead", timeout: 15 * time.Minute, redis: true, cluster: (*bench).footprint})
+	all = append(all, metric{id: "P12", about: "client impact of a drill, a snapshot and a backup", timeout: 15 * time.Minute, redis: true, cluster: (*bench).upkeep})
+	all = append(all, metric{id: lockstepID, about: "benefit of lockstep for one client", timeout: 15 * time.Minute, cluster: (*bench).lockstep})
+	return append(all, metric{id: switchID, about: "planned switchover: the gap that clients see", timeout: 10 * time.Minute, cluster: (*bench).switchovers})
 }
 
 // selected returns the metrics with the given IDs or names, in measuring order, or all metrics if only is empty. "P2"
@@ -111,10 +111,10 @@ type bench struct {
 
 func (b *bench) add(r Row) {
 	b.report.Rows = append(b.report.Rows, r)
-	b.tell("%s, %s: %s %s (%d samples)", r.ID, r.caption(), number(r.Value), r.Unit, r.Samples)
+	b.logf("%s, %s: %s %s (%d samples)", r.ID, r.caption(), number(r.Value), r.Unit, r.Samples)
 }
 
-func (b *bench) tell(format string, a ...any) {
+func (b *bench) logf(format string, a ...any) {
 	fmt.Fprintf(b.progress, "%7.1f s  %s\n", time.Since(b.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
@@ -134,14 +134,14 @@ func (b *bench) run(ctx context.Context, what []metric) error {
 		var limit time.Duration
 		for _, m := range group {
 			names = append(names, m.key())
-			limit += m.limit
-			b.tell("%s: %s", m.key(), m.about)
+			limit += m.timeout
+			b.logf("%s: %s", m.key(), m.about)
 		}
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		if err := measure(limited); err != nil {
 			err = fmt.Errorf("%s: %w", strings.Join(names, ","), err)
-			b.tell("%v", err)
+			b.logf("%v", err)
 			errs = append(errs, err)
 		}
 	}
@@ -157,14 +157,14 @@ func (b *bench) run(ctx context.Context, what []metric) error {
 			try(group, func(ctx context.Context) error { return m.measure(b, ctx) })
 		case !testbed.InSession() && b.profiler != nil:
 			try(group, func(ctx context.Context) error {
-				return b.profiler.gather(func() error { return b.elsewhere(ctx, group) })
+				return b.profiler.gather(func() error { return b.runInSession(ctx, group) })
 			})
 		case !testbed.InSession():
-			try(group, func(ctx context.Context) error { return b.elsewhere(ctx, group) })
+			try(group, func(ctx context.Context) error { return b.runInSession(ctx, group) })
 		case m.cluster != nil:
 			try(group, func(ctx context.Context) error { return m.cluster(b, ctx) })
 		default:
-			try(group, func(ctx context.Context) error { return b.turns(ctx, group) })
+			try(group, func(ctx context.Context) error { return b.runProbes(ctx, group) })
 		}
 	}
 	return errors.Join(append(errs, ctx.Err())...)
@@ -190,7 +190,7 @@ func (b *bench) arguments(group []metric) []string {
 }
 
 // runInSession measures group in a child process with its own testbed session, and adds its rows to the report.
-func (b *bench) elsewhere(ctx context.Context, group []metric) error {
+func (b *bench) runInSession(ctx context.Context, group []metric) error {
 	preflight := demo.PreflightStage
 	if slices.ContainsFunc(group, func(m metric) bool { return m.redis }) {
 		preflight = demo.Preflight

@@ -36,17 +36,17 @@ func (pr *Profiler) gather(session func() error) error {
 		return err
 	}
 	failed := session()
-	its, err := os.ReadFile(file)
-	if len(its) > 0 && len(pr.gathered) > 0 {
+	sessionBudgets, err := os.ReadFile(file)
+	if len(sessionBudgets) > 0 && len(pr.gathered) > 0 {
 		pr.gathered = append(pr.gathered, '\n')
 	}
-	pr.gathered = append(pr.gathered, its...)
+	pr.gathered = append(pr.gathered, sessionBudgets...)
 	return errors.Join(failed, err, os.WriteFile(file, pr.gathered, 0o644))
 }
 
 // write writes the CPU time per request, by cause.
 func (p *profiled) write(w io.Writer) {
-	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
+	solo, protected := cmp.Or(p.solo, &loadCost{}), cmp.Or(p.protected, &loadCost{})
 	unit := cmp.Or(p.Unit, "request")
 	fmt.Fprintf(w, "\n%s, %s: microseconds per %s, by cause\n\n", p.ID, p.Case, unit)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -54,23 +54,23 @@ func (p *profiled) write(w io.Writer) {
 	line := func(name string, with, without perf.Cost) {
 		fmt.Fprintf(t, "%.1f\t%.1f\t%.1f\t%+.1f\t  %s\n", with.All, with.Kernel, without.All, with.All-without.All, name)
 	}
-	var sum, sumAlone perf.Cost
+	var sum, sumSolo perf.Cost
 	for _, component := range perf.Components {
-		with, without := protected.budget.Of(component), alone.budget.Of(component)
-		sum.All, sum.Kernel, sumAlone.All = sum.All+with.All, sum.Kernel+with.Kernel, sumAlone.All+without.All
+		with, without := protected.budget.Of(component), solo.budget.Of(component)
+		sum.All, sum.Kernel, sumSolo.All = sum.All+with.All, sum.Kernel+with.Kernel, sumSolo.All+without.All
 	}
-	line("all", sum, sumAlone)
+	line("all", sum, sumSolo)
 	for _, component := range perf.Components {
-		line(string(component), protected.budget.Of(component), alone.budget.Of(component))
+		line(string(component), protected.budget.Of(component), solo.budget.Of(component))
 		causes := protected.budget.Causes(component)
-		for _, c := range alone.budget.Causes(component) {
+		for _, c := range solo.budget.Causes(component) {
 			if _, known := protected.budget[c]; !known {
 				causes = append(causes, c)
 			}
 		}
 		for _, c := range causes {
 			if c.Name != "" {
-				line("    "+c.Name, protected.budget[c], alone.budget[c])
+				line("    "+c.Name, protected.budget[c], solo.budget[c])
 			}
 		}
 	}
@@ -83,16 +83,16 @@ func (p *profiled) write(w io.Writer) {
 	}
 	for _, of := range []struct {
 		state string
-		*spent
-	}{{"protected", protected}, {"solo", alone}} {
+		*loadCost
+	}{{"protected", protected}, {"solo", solo}} {
 		if len(of.kvm) > 0 {
-			fmt.Fprintf(w, "\nKVM counters per 100 %ss, %s: %s.\n", unit, of.state, listed(of.kvm))
+			fmt.Fprintf(w, "\nKVM counters per 100 %ss, %s: %s.\n", unit, of.state, formatCounters(of.kvm))
 		}
 	}
 }
 
 // formatCounters lists the counters per 100 requests, largest first. It omits those that round to zero, and times.
-func listed(counters map[string]float64) string {
+func formatCounters(counters map[string]float64) string {
 	names := slices.SortedFunc(maps.Keys(counters), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counters[b], counters[a]), strings.Compare(a, b))
 	})

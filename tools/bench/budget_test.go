@@ -15,7 +15,7 @@ import (
 func TestBudgetAsText(t *testing.T) {
 	p := &profiled{
 		Load: Load{ID: "P2b", Case: "SET"},
-		protected: &spent{
+		protected: &loadCost{
 			budget: perf.Budget{
 				{Component: perf.Primary, Name: "frames in and out"}: {All: 25.5, Kernel: 15},
 				{Component: perf.Primary, Name: "compression"}:       {All: 6.1},
@@ -25,7 +25,7 @@ func TestBudgetAsText(t *testing.T) {
 			kvm: map[string]float64{"exits": 1.25, "halt_exits": 0.1, "mmu_cache_miss": 0.001}, epochs: 0.05, bytes: 812.4,
 			requests: 1000, pages: ipc.Sent{Unchanged: 100, Delta: 900, Zero: 5, Whole: 50},
 		},
-		alone: &spent{
+		solo: &loadCost{
 			budget: perf.Budget{
 				{Component: perf.Primary, Name: "frames in and out"}: {All: 25.7, Kernel: 17.9},
 				{Component: perf.Primary, Name: "only alone"}:        {All: 0.2},

@@ -12,8 +12,8 @@ import (
 )
 
 // withClients calls measure on a new stage under client load. It returns an error if a client's connection is reset.
-func (b *bench) besideClients(ctx context.Context, connections int, prefix string, measure func(*demo.Stage, *lincheck.Recorder) error) (err error) {
-	s, err := demo.NewStage(ctx, b.tell)
+func (b *bench) withClients(ctx context.Context, connections int, prefix string, measure func(*demo.Stage, *lincheck.Recorder) error) (err error) {
+	s, err := demo.NewStage(ctx, b.logf)
 	if err != nil {
 		return err
 	}

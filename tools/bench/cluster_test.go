@@ -14,7 +14,7 @@ func TestTakeoverRows(t *testing.T) {
 	missed := strike("w", 999)
 	missed.HitPrimary = false
 	result := &demo.Result{Strikes: []demo.Strike{strike("w", 10), strike("w", 20), strike("b", 30), strike("a", 300), missed}}
-	rows := takeoverRows(takeover{demo.Power, "power", 150}, result)
+	rows := failoverRows(failover{demo.Power, "power", 150}, result)
 	if len(rows) != 3 {
 		t.Fatalf("%d rows", len(rows))
 	}
@@ -31,7 +31,7 @@ func TestTakeoverRows(t *testing.T) {
 		t.Errorf("the rest: %+v", p)
 	}
 	// A process that is killed takes no leader with it.
-	for _, r := range takeoverRows(takeover{demo.Kill, "kill", 30}, &demo.Result{Strikes: []demo.Strike{strike("a", 10)}}) {
+	for _, r := range failoverRows(failover{demo.Kill, "kill", 30}, &demo.Result{Strikes: []demo.Strike{strike("a", 10)}}) {
 		if r.Case == "kill, with an election" {
 			t.Errorf("%+v", r)
 		}
@@ -39,11 +39,11 @@ func TestTakeoverRows(t *testing.T) {
 }
 
 func TestBaselineIsTheHigherOfBeforeAndAfter(t *testing.T) {
-	var tape tape
+	var tape sampleSet
 	p := tape.pair()
 	for _, solo := range []samples{{90, 100, 500}, {60}, {80}, {70}} {
 		*p.solo = append(*p.solo, solo...)
-		tape.cut()
+		tape.endSolo()
 	}
 	if got := tape.baseline(p.solo); got != 80 {
 		t.Errorf("got %v, want the median of 100, 80 and 80", got)
@@ -51,7 +51,7 @@ func TestBaselineIsTheHigherOfBeforeAndAfter(t *testing.T) {
 }
 
 func TestTapeRewinds(t *testing.T) {
-	var tape tape
+	var tape sampleSet
 	p, s := tape.pair(), tape.samples()
 	p.of(true).add(1)
 	p.of(false).add(2)

@@ -16,10 +16,10 @@ const (
 	dirtyBytes  = 200    // changed in each page
 )
 
-var writing = labour{begin: []string{"LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)}, end: []string{"LEDGER.DIRTY", "0", "0"}}
+var writing = workload{begin: []string{"LEDGER.DIRTY", fmt.Sprint(dirtyRate), fmt.Sprint(dirtyBytes)}, end: []string{"LEDGER.DIRTY", "0", "0"}}
 
 // dirtyProbe measures P2c: the guest writes to many pages and computes in the remaining time.
-type dirtying struct {
+type dirtyProbe struct {
 	b      *bench
 	rate   rates
 	faults *samples // dirty pages per second; each cost one write fault
@@ -27,16 +27,16 @@ type dirtying struct {
 	last   map[string]Phase
 }
 
-func newDirtying(b *bench, t *tape) probe {
-	return &dirtying{b: b, rate: newRates(t), faults: t.samples(), wire: t.samples()}
+func newDirtyProbe(b *bench, t *sampleSet) probe {
+	return &dirtyProbe{b: b, rate: newRates(t), faults: t.samples(), wire: t.samples()}
 }
 
-func (p *dirtying) half(ctx context.Context, s *stage, protected bool) (err error) {
-	if _, err := s.order(writing.begin...); err != nil {
+func (p *dirtyProbe) collect(ctx context.Context, s *stage, protected bool) (err error) {
+	if _, err := s.command(writing.begin...); err != nil {
 		return err
 	}
 	defer func() {
-		if _, e := s.order(writing.end...); err == nil {
+		if _, e := s.command(writing.end...); err == nil {
 			err = e
 		}
 	}()
@@ -59,33 +59,33 @@ func (p *dirtying) half(ctx context.Context, s *stage, protected bool) (err erro
 	return nil
 }
 
-func (p *dirtying) loads(s *stage) []Load {
+func (p *dirtyProbe) loads(s *stage) []Load {
 	return []Load{s.steady("P2c", "writing to pages", time.Second, writing, computing)}
 }
 
-func (p *dirtying) rows() []Row {
+func (p *dirtyProbe) rows() []Row {
 	name := fmt.Sprintf("%d pages/s, %d bytes changed", dirtyRate, dirtyBytes)
 	measured := p.rate.wall.rateRow("P2c", name+", as measured", "iterations/s").
-		noted("loop iterations between the writes")
+		withNote("loop iterations between the writes")
 	measured.Phases = p.last
-	rows := []Row{measured, p.rate.cpu.rateRow("P2c", name+", as measured, by processor time", "iterations/s").noted(byProcessorTime)}
+	rows := []Row{measured, p.rate.cpu.rateRow("P2c", name+", as measured, by processor time", "iterations/s").withNote(byCPUTime)}
 	fault, err := faultCost(p.b.count(60, 20))
 	if err != nil {
-		p.b.tell("the cost of a write fault: %v", err)
+		p.b.logf("the cost of a write fault: %v", err)
 		return rows
 	}
 	cost, faults, solo := fault.median(), p.faults.median(), p.rate.wall.baseline()
 	rows = append(rows, row("P2c", "write fault of a watched page, alone", "us", fault).
-		noted("time of a write to a tracked page minus that of a write to an untracked page: the inherent cost of KVM's dirty log"))
+		withNote("time of a write to a tracked page minus that of a write to an untracked page: the inherent cost of KVM's dirty log"))
 	var without samples
 	for _, v := range *p.rate.wall.protected {
 		without.add(v + solo*faults*cost/1e6)
 	}
 	rows = append(rows,
 		row("P2c", name+", without KVM's write faults", "iterations/s", without).against(solo).toReach(dirtyTarget).
-			noted("as measured, corrected for %.0f write faults per second of %.2f us each", faults, cost),
+			withNote("as measured, corrected for %.0f write faults per second of %.2f us each", faults, cost),
 		row("P5", fmt.Sprintf("cluster, %s", name), "bytes/page", *p.wire).against(memory.PageSize).
-			noted("from the primary's counters, excluding TLS; the changed bytes alone are %.3f of the page: for reference only", float64(dirtyBytes)/memory.PageSize))
+			withNote("from the primary's counters, excluding TLS; the changed bytes alone are %.3f of the page: for reference only", float64(dirtyBytes)/memory.PageSize))
 	return rows
 }
 
@@ -103,7 +103,7 @@ func faultCost(n int) (s samples, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, g.close()) }()
-	if err := g.tell(changes{pages: pages, leastBytes: 8, mostBytes: 8}); err != nil {
+	if err := g.configure(changes{pages: pages, minBytes: 8, maxBytes: 8}); err != nil {
 		return nil, err
 	}
 	timed := func() (time.Duration, error) {
@@ -118,16 +118,16 @@ func faultCost(n int) (s samples, err error) {
 				return nil, err
 			}
 		}
-		watched, err := timed()
+		tracked, err := timed()
 		if err != nil {
 			return nil, err
 		}
-		free, err := timed()
+		untracked, err := timed()
 		if err != nil {
 			return nil, err
 		}
 		if i >= 2 { // the page tables are populated by now
-			s.add(float64(watched-free) / float64(time.Microsecond) / pages)
+			s.add(float64(tracked-untracked) / float64(time.Microsecond) / pages)
 		}
 	}
 	return s, nil

@@ -12,7 +12,7 @@ const (
 )
 
 // flushProbe measures P10: the guest writes to its disk and flushes after each write.
-type flushing struct {
+type flushProbe struct {
 	b        *bench
 	patterns []pattern
 }
@@ -20,26 +20,26 @@ type flushing struct {
 // pattern is a disk access pattern and its samples.
 type pattern struct {
 	name  string
-	work  labour
+	work  workload
 	rate  rates
 	epoch *samples // writes per epoch
 	last  map[string]Phase
 }
 
-func newFlushing(b *bench, t *tape) probe {
-	p := &flushing{b: b}
+func newFlushProbe(b *bench, t *sampleSet) probe {
+	p := &flushProbe{b: b}
 	for _, k := range []struct {
 		name string
 		more []string
 	}{{"in order", nil}, {"at random", []string{"RANDOM"}}} {
-		p.patterns = append(p.patterns, pattern{name: k.name, rate: newRates(t), epoch: t.samples(), work: labour{
+		p.patterns = append(p.patterns, pattern{name: k.name, rate: newRates(t), epoch: t.samples(), work: workload{
 			begin: append([]string{"LEDGER.SYNC", fmt.Sprint(flushBytes)}, k.more...), end: []string{"LEDGER.SYNC", "0"}, count: []string{"LEDGER.SYNCED"},
 		}})
 	}
 	return p
 }
 
-func (p *flushing) half(ctx context.Context, s *stage, protected bool) error {
+func (p *flushProbe) collect(ctx context.Context, s *stage, protected bool) error {
 	for i := range p.patterns {
 		k := &p.patterns[i]
 		before, written, err := s.written(ctx)
@@ -70,20 +70,20 @@ func (s *stage) written(ctx context.Context) (epochs uint64, writes int64, err e
 	if err != nil {
 		return 0, 0, err
 	}
-	r, err := s.order("LEDGER.SYNCED")
+	r, err := s.command("LEDGER.SYNCED")
 	return counted.Epochs, r.Number, err
 }
 
-func (p *flushing) rows() []Row {
+func (p *flushProbe) rows() []Row {
 	var rows []Row
 	for _, k := range p.patterns {
 		name := fmt.Sprintf("writes of %d bytes %s, each with a FLUSH", flushBytes, k.name)
 		r := k.rate.wall.rateRow("P10", name, "1/s").toReach(flushTarget).
-			noted("one write at a time; guest, replica and daemons share the CPUs. The disks are files in the cluster directory: " +
+			withNote("one write at a time; guest, replica and daemons share the CPUs. The disks are files in the cluster directory: " +
 				"the faster a FLUSH is there, the larger the relative overhead")
 		r.Phases = map[string]Phase{"writes per epoch": k.epoch.phase("writes")}
 		maps.Copy(r.Phases, k.last)
-		rows = append(rows, r, k.rate.cpu.rateRow("P10", name+", by processor time", "1/s").noted(byProcessorTime))
+		rows = append(rows, r, k.rate.cpu.rateRow("P10", name+", by processor time", "1/s").withNote(byCPUTime))
 	}
 	return rows
 }

@@ -18,16 +18,16 @@ const (
 	// ownTarget is the memory that a data plane may use in addition to guest memory and replication buffers, in MiB.
 	ownTarget = 64
 	// maxCache is the size of the primary's cache of sent pages, in MiB.
-	cacheMost = ipc.MinCachePages * memory.PageSize / mebi
+	maxCache = ipc.MinCachePages * memory.PageSize / mebi
 
-	loadLasts = 3 * time.Second
+	loadDuration = 3 * time.Second
 )
 
 // footprint is the memory use of a process, in MiB.
 type footprint struct {
-	guest   float64 // guest memory
-	program float64 // the executable, shared by all processes of a host
-	own     float64 // everything else
+	guest  float64 // guest memory
+	binary float64 // the executable, shared by all processes of a host
+	own    float64 // everything else
 }
 
 // split classifies the memory mappings of a process.
@@ -38,7 +38,7 @@ func split(m testbed.Memory) (f footprint) {
 		case strings.HasPrefix(name, "/memfd:pollux-"):
 			f.guest += size
 		case strings.HasPrefix(name, "/"):
-			f.program += size
+			f.binary += size
 		default:
 			f.own += size
 		}
@@ -60,9 +60,9 @@ func dataPlane(host *demo.Node) (testbed.Process, error) {
 }
 
 // footprints collects the samples of one kind of process.
-type footprints struct{ own, guest, program, loaded samples }
+type footprints struct{ own, guest, binary, loaded samples }
 
-func (f *footprints) look(host *demo.Node, underLoad bool) error {
+func (f *footprints) sample(host *demo.Node, underLoad bool) error {
 	p, err := dataPlane(host)
 	if err != nil {
 		return err
@@ -78,14 +78,14 @@ func (f *footprints) look(host *demo.Node, underLoad bool) error {
 	}
 	f.own.add(now.own)
 	f.guest.add(now.guest)
-	f.program.add(now.program)
+	f.binary.add(now.binary)
 	return nil
 }
 
 func (f *footprints) row(name string) Row {
 	r := row("P8", name, "MiB", f.own)
 	r.Phases = map[string]Phase{
-		"guest memory": f.guest.phase("MiB"), "program": f.program.phase("MiB"), "under load": f.loaded.phase("MiB"),
+		"guest memory": f.guest.phase("MiB"), "program": f.binary.phase("MiB"), "under load": f.loaded.phase("MiB"),
 	}
 	return r
 }
@@ -96,22 +96,22 @@ func (b *bench) footprint(ctx context.Context) error {
 }
 
 func (b *bench) footprintOf(ctx context.Context, s *stage) error {
-	var primary, replica, alone footprints
+	var primary, replica, solo footprints
 	defer func() {
 		const about = "private memory of the process, excluding guest memory and the shared executable; " +
 			"the guest has just stored 64 MB from clients, and written %d pages per second for %s to the same quarter of its memory. " +
 			"The baseline is a previously protected guest running solo"
-		b.add(primary.row("the primary's process beside the guest's memory").atMost(ownTarget+cacheMost).beside(alone.own.median()).
-			noted(about+". The target includes %d MiB for the delta cache", dirtyRate, loadLasts, cacheMost))
-		b.add(replica.row("the replica's process beside its copy of the guest's memory").atMost(ownTarget+stagedMost).beside(alone.own.median()).
-			noted(about+". The target includes %d MiB for a received epoch that is not yet applied", dirtyRate, loadLasts, stagedMost))
+		b.add(primary.row("the primary's process beside the guest's memory").atMost(ownTarget+maxCache).withBaseline(solo.own.median()).
+			withNote(about+". The target includes %d MiB for the delta cache", dirtyRate, loadDuration, maxCache))
+		b.add(replica.row("the replica's process beside its copy of the guest's memory").atMost(ownTarget+maxStaged).withBaseline(solo.own.median()).
+			withNote(about+". The target includes %d MiB for a received epoch that is not yet applied", dirtyRate, loadDuration, maxStaged))
 	}()
 	for range b.count(5, 1) {
 		g, err := s.AwaitProtected(ctx)
 		if err != nil {
 			return err
 		}
-		if err := s.loaded(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &primary, s.Node(g.Replica): &replica}); err != nil {
+		if err := s.sampleUnderLoad(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &primary, s.Node(g.Replica): &replica}); err != nil {
 			return fmt.Errorf("protected: %w", err)
 		}
 	}
@@ -119,24 +119,24 @@ func (b *bench) footprintOf(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.Separate(ctx); err != nil {
+	if _, err := s.PowerOffReplica(ctx); err != nil {
 		return err
 	}
-	if err := s.loaded(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &alone}); err != nil {
+	if err := s.sampleUnderLoad(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &solo}); err != nil {
 		return fmt.Errorf("solo: %w", err)
 	}
 	return nil
 }
 
 // maxStaged is the size of an epoch that reaches the page limit, in MiB.
-const stagedMost = 16
+const maxStaged = 16
 
 // sampleUnderLoad makes the guest serve clients and dirty its memory, and samples the processes during and after the
 // load.
-func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error {
-	look := func(underLoad bool) error {
+func (s *stage) sampleUnderLoad(ctx context.Context, of map[*demo.Node]*footprints) error {
+	sampleAll := func(underLoad bool) error {
 		for host, f := range of {
-			if err := f.look(host, underLoad); err != nil {
+			if err := f.sample(host, underLoad); err != nil {
 				return err
 			}
 		}
@@ -146,22 +146,22 @@ func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error
 	if err := store(ctx, s.Stage); err != nil {
 		return err
 	}
-	if _, err := s.order(writing.begin...); err != nil {
+	if _, err := s.command(writing.begin...); err != nil {
 		return err
 	}
-	for range int(loadLasts / time.Second) {
+	for range int(loadDuration / time.Second) {
 		if err := wait(ctx, time.Second); err != nil {
 			return err
 		}
-		if err := look(true); err != nil {
+		if err := sampleAll(true); err != nil {
 			return err
 		}
 	}
-	if _, err := s.order(writing.end...); err != nil {
+	if _, err := s.command(writing.end...); err != nil {
 		return err
 	}
 	if err := wait(ctx, time.Second); err != nil {
 		return err
 	}
-	return look(false)
+	return sampleAll(false)
 }

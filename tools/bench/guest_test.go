@@ -46,11 +46,11 @@ func TestFilling(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // an emulated host beside other work is slow
 	defer cancel()
-	f, err := fillOnce(ctx, 24<<20)
+	f, err := syncOnce(ctx, 24<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.took <= 0 || f.copied <= 0 || f.spent <= 0 || f.alone.pieces == 0 || f.meanwhile.pieces == 0 {
+	if f.took <= 0 || f.copied <= 0 || f.cpuTime <= 0 || f.solo.units == 0 || f.duringSync.units == 0 {
 		t.Errorf("measured %+v", f)
 	}
 }

@@ -20,11 +20,11 @@ const (
 	healTarget  = 2 // milliseconds
 	healClients = 6
 	// unusedPageTimeout is how long to wait for a repair before concluding that the guest does not use the page.
-	untouched = 500 * time.Millisecond
+	unusedPageTimeout = 500 * time.Millisecond
 )
 
 // codePages returns the executable pages of the ledger guest, which it runs but never writes.
-func programPages() (pages []int, err error) {
+func codePages() (pages []int, err error) {
 	f, err := elf.NewFile(bytes.NewReader(ledger.Image()))
 	if err != nil {
 		return nil, err
@@ -41,11 +41,11 @@ func programPages() (pages []int, err error) {
 
 // heals measures how long a guest stalls on a damaged code page until it continues with the replica's copy (P4h).
 func (b *bench) heals(ctx context.Context) error {
-	pages, err := programPages()
+	pages, err := codePages()
 	if err != nil {
 		return fmt.Errorf("find the guest's program: %w", err)
 	}
-	return b.besideClients(ctx, healClients, "heal", func(s *demo.Stage, recorder *lincheck.Recorder) error {
+	return b.withClients(ctx, healClients, "heal", func(s *demo.Stage, recorder *lincheck.Recorder) error {
 		return b.heal(ctx, s, recorder, pages)
 	})
 }
@@ -68,7 +68,7 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *lincheck.Reco
 		if err := s.Damage(ctx, console.FaultRequest{Fault: "memory", Page: &page, Quiet: true}); err != nil {
 			return err
 		}
-		waiting, cancel := context.WithTimeout(ctx, untouched)
+		waiting, cancel := context.WithTimeout(ctx, unusedPageTimeout)
 		err := s.Await(waiting, "the page was repaired", healed(last+1))
 		cancel()
 		if err == nil {
@@ -96,9 +96,9 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *lincheck.Reco
 		b.add(Row{
 			ID: "P4h", Case: "a page of the running program", Unit: "ms", Value: round(h.P50 / 1000),
 			P50: round(h.P50 / 1000), P90: round(h.P90 / 1000), P99: round(h.P99 / 1000), Samples: h.Samples,
-		}.atMost(healTarget).noted("from detection until the page is readable again, restored from the replica's last checkpoint"))
+		}.atMost(healTarget).withNote("from detection until the page is readable again, restored from the replica's last checkpoint"))
 	}
 	b.add(row("P4h", fmt.Sprintf("%d clients, the longest wait of any of them", healClients), "ms", waits).
-		noted("the longest time between two replies on one connection after the fault is injected, including client think time"))
+		withNote("the longest time between two replies on one connection after the fault is injected, including client think time"))
 	return nil
 }

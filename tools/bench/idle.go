@@ -17,12 +17,12 @@ const (
 
 const (
 	// idleSettleTime is the wait before P7 takes samples, in which the effects of earlier load are replicated.
-	idleSettles = 3 * time.Second
-	idleStretch = 5 * time.Second
+	idleSettleTime = 3 * time.Second
+	idleInterval   = 5 * time.Second
 )
 
 // idleProbe measures P7: the overhead of an idle guest.
-type idling struct {
+type idleProbe struct {
 	b       *bench
 	cpu     *pair // % of a core, for all data-plane processes
 	daemons *pair // % of a core, for the hosts' daemons
@@ -31,8 +31,8 @@ type idling struct {
 	split   map[string]*samples
 }
 
-func newIdling(b *bench, t *tape) probe {
-	p := &idling{b: b, cpu: t.pair(), daemons: t.pair(), wire: t.samples(), control: t.pair(), split: make(map[string]*samples)}
+func newIdleProbe(b *bench, t *sampleSet) probe {
+	p := &idleProbe{b: b, cpu: t.pair(), daemons: t.pair(), wire: t.samples(), control: t.pair(), split: make(map[string]*samples)}
 	for _, name := range []string{"primary", "replica", "epochs"} {
 		p.split[name] = t.samples()
 	}
@@ -86,23 +86,23 @@ func kilobytes(before, after uint64, in time.Duration) float64 {
 	return float64(after-before) / 1000 / in.Seconds()
 }
 
-func (p *idling) half(ctx context.Context, s *stage, protected bool) error {
+func (p *idleProbe) collect(ctx context.Context, s *stage, protected bool) error {
 	counted, _, err := s.counters(ctx)
 	if err != nil {
 		return err
 	}
-	stretches := p.b.count(3, 3)
+	intervals := p.b.count(3, 3)
 	began := time.Now()
 	err = s.Undisturbed(func() error {
-		if err := wait(ctx, idleSettles); err != nil {
+		if err := wait(ctx, idleSettleTime); err != nil {
 			return err
 		}
 		before, err := s.usage(protected)
 		if err != nil {
 			return err
 		}
-		for range stretches {
-			if err := wait(ctx, idleStretch); err != nil {
+		for range intervals {
+			if err := wait(ctx, idleInterval); err != nil {
 				return err
 			}
 			now, err := s.usage(protected)
@@ -128,7 +128,7 @@ func (p *idling) half(ctx context.Context, s *stage, protected bool) error {
 }
 
 // add records the usage between two samples.
-func (p *idling) add(before, now usage, protected bool) {
+func (p *idleProbe) add(before, now usage, protected bool) {
 	took := now.at.Sub(before.at)
 	primary, replica := share(now.primary-before.primary, took), share(now.replica-before.replica, took)
 	p.cpu.of(protected).add(primary + replica)
@@ -141,23 +141,23 @@ func (p *idling) add(before, now usage, protected bool) {
 	}
 }
 
-func (p *idling) loads(s *stage) []Load { return []Load{s.steady("P7", "idle", idleStretch)} }
+func (p *idleProbe) loads(s *stage) []Load { return []Load{s.steady("P7", "idle", idleInterval)} }
 
-func (p *idling) rows() []Row {
+func (p *idleProbe) rows() []Row {
 	const core = "% of a core"
-	cpu := row("P7", "idle guest, processor time of its processes on both hosts", core, *p.cpu.protected).atMost(idleCPUTarget).beside(p.cpu.solo.median()).
-		noted("the guest and the daemons are idle for %s; the baseline is the same guest running solo. "+
-			"Epochs are per second, including the end of the preceding load. The remainder is heartbeats, which each process sends and receives every %s", idleStretch, ipc.DefaultHeartbeat)
+	cpu := row("P7", "idle guest, processor time of its processes on both hosts", core, *p.cpu.protected).atMost(idleCPUTarget).withBaseline(p.cpu.solo.median()).
+		withNote("the guest and the daemons are idle for %s; the baseline is the same guest running solo. "+
+			"Epochs are per second, including the end of the preceding load. The remainder is heartbeats, which each process sends and receives every %s", idleInterval, ipc.DefaultHeartbeat)
 	cpu.Phases = map[string]Phase{
 		"primary": p.split["primary"].phase(core), "replica": p.split["replica"].phase(core), "epochs": p.split["epochs"].phase("1/s"),
 	}
 	return []Row{
 		cpu,
-		row("P7", "idle guest, between its hosts' processes", "kB/s", *p.wire).atMost(idleWireTarget).beside(0).
-			noted("Ethernet frames in both directions, counted at the replication interface; a solo guest sends nothing there"),
-		row("P7", "idle guest, daemons of its hosts", core, *p.daemons.protected).beside(p.daemons.solo.median()).
-			noted("shared by all guests; the baseline is one host's daemon, because the other host is off"),
-		row("P7", "idle guest, network of the daemons", "kB/s", *p.control.protected).beside(p.control.solo.median()).
-			noted("Raft, gossip and RPC traffic, shared by all guests, at the interfaces of both hosts; the baseline is one host"),
+		row("P7", "idle guest, between its hosts' processes", "kB/s", *p.wire).atMost(idleWireTarget).withBaseline(0).
+			withNote("Ethernet frames in both directions, counted at the replication interface; a solo guest sends nothing there"),
+		row("P7", "idle guest, daemons of its hosts", core, *p.daemons.protected).withBaseline(p.daemons.solo.median()).
+			withNote("shared by all guests; the baseline is one host's daemon, because the other host is off"),
+		row("P7", "idle guest, network of the daemons", "kB/s", *p.control.protected).withBaseline(p.control.solo.median()).
+			withNote("Raft, gossip and RPC traffic, shared by all guests, at the interfaces of both hosts; the baseline is one host"),
 	}
 }

@@ -9,15 +9,15 @@ import (
 
 // A baseline that is there for comparison does not decide whether the target is reached.
 func TestBesideJudgesTheValue(t *testing.T) {
-	r := row("P7", "case", "kB/s", samples{8}).atMost(10).beside(0.5)
+	r := row("P7", "case", "kB/s", samples{8}).atMost(10).withBaseline(0.5)
 	if r.Reached == nil || !*r.Reached || r.Ratio != nil || *r.Baseline != 0.5 {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestIdlingRows(t *testing.T) {
-	var record tape
-	p := newIdling(newBench(), &record).(*idling)
+	var record sampleSet
+	p := newIdleProbe(newBench(), &record).(*idleProbe)
 	begin := time.Unix(1, 0)
 	p.add(usage{at: begin}, usage{at: begin.Add(2 * time.Second), primary: 10 * time.Millisecond, replica: 6 * time.Millisecond,
 		daemons: 40 * time.Millisecond, wire: 30_000, control: 4_000}, true)
@@ -39,7 +39,7 @@ func TestIdlingRows(t *testing.T) {
 
 func TestSplitMemory(t *testing.T) {
 	f := split(testbed.Memory{"/memfd:pollux-guest-ram": 128 << 20, "/memfd:pollux-healed-page": 1 << 20, "/usr/bin/pollux": 12 << 20, "": 40 << 20, "[stack]": 1 << 20})
-	if f != (footprint{guest: 129, program: 12, own: 41}) {
+	if f != (footprint{guest: 129, binary: 12, own: 41}) {
 		t.Errorf("%+v", f)
 	}
 }

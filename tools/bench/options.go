@@ -62,7 +62,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	b := &bench{report: newReport(o.Version), quick: o.Quick, stock: o.Stock, progress: o.Progress, began: time.Now()}
 	if o.Profile != "" {
-		if b.profiler, err = NewProfiler(o.Profile, b.report, b.tell); err != nil {
+		if b.profiler, err = NewProfiler(o.Profile, b.report, b.logf); err != nil {
 			return nil, err
 		}
 	}

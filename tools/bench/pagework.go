@@ -31,7 +31,7 @@ func (b *bench) pageWork(ctx context.Context) error {
 	if runtime.NumCPU() >= sharedCPUs {
 		r = r.atMost(sharedTarget)
 	}
-	b.add(r.noted("baseline: 1 vCPU; the target requires one CPU per vCPU"))
+	b.add(r.withNote("baseline: 1 vCPU; the target requires one CPU per vCPU"))
 	return nil
 }
 

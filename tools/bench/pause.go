@@ -34,24 +34,24 @@ func (b *bench) pauses(ctx context.Context) error {
 type pauser struct {
 	guest      *scatter
 	full, bare *vmm.Capture
-	asked      time.Time
+	requested  time.Time
 	done       chan error
 
-	stay  bool          // the guest stays paused between its turns
-	plain bool          // the next pause measures the baseline
-	wrote time.Duration // time that the guest's writes took in the last turn
-	took  time.Duration // of the last checkpoint, from the request until the guest may resume
-	base  time.Duration // of the last baseline
+	stayPaused bool          // the guest stays paused between its turns
+	baseline   bool          // the next pause measures the baseline
+	wrote      time.Duration // time that the guest's writes took in the last turn
+	took       time.Duration // of the last checkpoint, from the request until the guest may resume
+	base       time.Duration // of the last baseline
 }
 
 // newPauser returns a pauser whose guest writes to the given number of pages per turn.
 func newPauser(ctx context.Context, memoryBytes uint64, cpus, pages int) (p *pauser, err error) {
-	room := pages + 64 // headroom for the mailbox
-	p = &pauser{full: vmm.NewCapture(room), bare: vmm.NewCapture(room), done: make(chan error, 1)}
+	capacity := pages + 64 // headroom for the mailbox
+	p = &pauser{full: vmm.NewCapture(capacity), bare: vmm.NewCapture(capacity), done: make(chan error, 1)}
 	if p.guest, err = newScatter(memoryBytes, cpus, pages, noPage, p.onPause); err != nil {
 		return nil, err
 	}
-	err = p.guest.tell(changes{pages: pages, leastBytes: 8, mostBytes: 8})
+	err = p.guest.configure(changes{pages: pages, minBytes: 8, maxBytes: 8})
 	for range 5 {
 		if err == nil {
 			err = p.turn(ctx, false)
@@ -65,11 +65,11 @@ func newPauser(ctx context.Context, memoryBytes uint64, cpus, pages int) (p *pau
 
 // onPause runs on the vCPU's thread, as in production.
 func (p *pauser) onPause(pause *vmm.Pause) bool {
-	if !p.plain {
+	if !p.baseline {
 		err := pause.Capture(p.full)
-		p.took = time.Since(p.asked)
+		p.took = time.Since(p.requested)
 		p.done <- err
-		return !p.stay
+		return !p.stayPaused
 	}
 	// The pages of the last checkpoint are dirty again, so the baseline copies them without consulting the dirty log.
 	// Stopping and saving the state are the same for both kinds.
@@ -82,18 +82,18 @@ func (p *pauser) onPause(pause *vmm.Pause) bool {
 	err := pause.Capture(p.bare) // times the other two phases, and keeps pages from counting twice
 	p.base = p.bare.Timings.Stop + p.bare.Timings.State + copied
 	p.done <- err
-	return !p.stay
+	return !p.stayPaused
 }
 
 // turn makes the guest write its pages and then pauses it.
-func (p *pauser) turn(ctx context.Context, plain bool) error {
+func (p *pauser) turn(ctx context.Context, baseline bool) error {
 	p.guest.machine.Resume()
 	begin := time.Now()
 	if err := p.guest.write(ctx); err != nil {
 		return err
 	}
-	p.plain, p.asked = plain, time.Now()
-	p.wrote = p.asked.Sub(begin)
+	p.baseline, p.requested = baseline, time.Now()
+	p.wrote = p.requested.Sub(begin)
 	p.guest.machine.RequestPause()
 	select {
 	case err := <-p.done:
@@ -129,8 +129,8 @@ func (b *bench) pauseRow(ctx context.Context, pages int) (_ Row, err error) {
 	var full, base samples
 	split := phases{}
 	for i := range b.count(300, 60) {
-		for _, plain := range []bool{i%2 == 0, i%2 != 0} {
-			if plain {
+		for _, baseline := range []bool{i%2 == 0, i%2 != 0} {
+			if baseline {
 				err = p.turn(ctx, true)
 			} else {
 				err = p.checkpoint(ctx, pages, split)
@@ -143,7 +143,7 @@ func (b *bench) pauseRow(ctx context.Context, pages int) (_ Row, err error) {
 		base.addTime(p.base)
 	}
 	return row("P1", fmt.Sprintf("%d pages", pages), "ms", full).against(base.median()).atMost(pauseTarget).split(split).
-		noted("from the request until the vCPU can resume; baseline: stopping it, saving its state and copying the same pages, alternating with the checkpoints"), nil
+		withNote("from the request until the vCPU can resume; baseline: stopping it, saving its state and copying the same pages, alternating with the checkpoints"), nil
 }
 
 // growth measures how guest size affects the cost of an epoch with the same dirty pages (P9). Most guest memory is
@@ -172,7 +172,7 @@ func (b *bench) growth(ctx context.Context) (err error) {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
 				defer func() { err = errors.Join(err, s.p.guest.close()) }()
-				s.p.stay = true
+				s.p.stayPaused = true
 			}
 			if err := s.p.checkpoint(ctx, growPages, s.split); err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
@@ -195,7 +195,7 @@ func (b *bench) growth(ctx context.Context) (err error) {
 			}
 			if i > 0 {
 				r = r.against(of.samples(sizes[0]).median()).atMost(growTarget).
-					noted("%s; additional vCPUs are halted and need fewer KVM calls. The guests run in turn and are paused in between", of.note)
+					withNote("%s; additional vCPUs are halted and need fewer KVM calls. The guests run in turn and are paused in between", of.note)
 			}
 			b.add(r)
 		}

@@ -24,7 +24,7 @@ type svg interface{ WriteSVG(w io.Writer) error }
 var charts = []chart{
 	{"throughput.svg", throughputChart},
 	{"latency.svg", latencyChart},
-	{"takeover.svg", takeoverChart},
+	{"takeover.svg", failoverChart},
 	{"pause.svg", pauseChart},
 }
 
@@ -34,15 +34,15 @@ func (r *Report) WritePlots(dir string) error {
 		return fmt.Errorf("create the chart directory: %w", err)
 	}
 	for _, c := range charts {
-		picture := c.make(r.Rows)
-		if picture == nil {
+		drawing := c.make(r.Rows)
+		if drawing == nil {
 			continue
 		}
 		f, err := os.Create(filepath.Join(dir, c.file))
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(picture.WriteSVG(f), f.Close()); err != nil {
+		if err := errors.Join(drawing.WriteSVG(f), f.Close()); err != nil {
 			return fmt.Errorf("write %s: %w", c.file, err)
 		}
 	}
@@ -51,7 +51,7 @@ func (r *Report) WritePlots(dir string) error {
 
 // throughputChart compares protected with solo throughput. It shows only rows that have a target.
 func throughputChart(rows []Row) svg {
-	c := plot.Bars{Title: "Throughput of a protected guest", Unit: "percent of unprotected throughput", Most: 100, Mark: "target"}
+	c := plot.Bars{Title: "Throughput of a protected guest", Unit: "percent of unprotected throughput", AxisMax: 100, Mark: "target"}
 	for _, r := range rows {
 		if !strings.HasPrefix(r.ID, "P2") || r.Ratio == nil || r.Target == nil {
 			continue
@@ -76,10 +76,10 @@ func latencyChart(rows []Row) svg {
 	c := plot.Bars{Title: "Reply latency for one client", Unit: "milliseconds", Series: []string{"without protection", "added by protection"}}
 	for _, r := range rows {
 		command, closedLoop := strings.CutSuffix(r.Case, closedLoopCase)
-		if r.ID != askingID || !closedLoop {
+		if r.ID != latencyID || !closedLoop {
 			continue
 		}
-		i := slices.IndexFunc(rows, func(a Row) bool { return a.ID == askingID && strings.HasPrefix(a.Case, command+addedCase) })
+		i := slices.IndexFunc(rows, func(a Row) bool { return a.ID == latencyID && strings.HasPrefix(a.Case, command+addedCase) })
 		if i < 0 {
 			continue
 		}
@@ -101,7 +101,7 @@ func latencyChart(rows []Row) svg {
 }
 
 // failoverChart splits the reply gap after a fault into phases.
-func takeoverChart(rows []Row) svg {
+func failoverChart(rows []Row) svg {
 	c := plot.Bars{Title: "Failover time", Unit: "milliseconds, median of each phase",
 		Series: []string{"detect", "decide", "activate", "announce", "remainder"}}
 	for _, r := range rows {
@@ -109,7 +109,7 @@ func takeoverChart(rows []Row) svg {
 			continue
 		}
 		b := plot.Bar{Name: r.caption(), Label: plot.Number(r.Value) + " ms"}
-		for _, name := range takeoverPhases {
+		for _, name := range failoverPhases {
 			b.Parts = append(b.Parts, r.Phases[name].P50/1000)
 		}
 		c.Bars = append(c.Bars, b)

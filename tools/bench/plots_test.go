@@ -16,7 +16,7 @@ import (
 func drawn() *Report {
 	r := &Report{Machine: "2 x Processor", Commit: "0123abc", Started: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	split := phases{}
-	for i, name := range takeoverPhases {
+	for i, name := range failoverPhases {
 		split.add(name, time.Duration(i+2)*time.Millisecond)
 	}
 	r.Rows = []Row{

@@ -19,10 +19,10 @@ import (
 )
 
 // sampleInterval is the time between two samples of a CPU. Taking a sample costs a few microseconds.
-const sampleEvery = 250 * time.Microsecond
+const sampleInterval = 250 * time.Microsecond
 
 // profiledIDs lists the metrics that can be profiled.
-var profiledIDs = []string{"P2a", servingID, "P2c", askingID, switchID, fillingKey, "P7", crossingID}
+var profiledIDs = []string{"P2a", servingID, "P2c", latencyID, switchID, syncKey, "P7", linkDelayID}
 
 func hasProfile(group []metric) bool {
 	return slices.ContainsFunc(group, func(m metric) bool { return slices.Contains(profiledIDs, m.key()) })
@@ -38,14 +38,14 @@ type Load struct {
 }
 
 // steady returns a load in which the guest runs the workloads for d, or idles if there are none.
-func (s *stage) steady(id, name string, d time.Duration, work ...labour) Load {
+func (s *stage) steady(id, name string, d time.Duration, work ...workload) Load {
 	return Load{ID: id, Case: name, Unit: "millisecond", Run: func(ctx context.Context) (n int, err error) {
 		for _, w := range work {
-			if _, err := s.order(w.begin...); err != nil {
+			if _, err := s.command(w.begin...); err != nil {
 				return 0, err
 			}
 			defer func() {
-				_, failed := s.order(w.end...)
+				_, failed := s.command(w.end...)
 				err = cmp.Or(err, failed)
 			}()
 		}
@@ -59,7 +59,7 @@ type loader interface {
 }
 
 // loadCost is the cost of one load on a solo or protected guest. All fields but pages and requests are per request.
-type spent struct {
+type loadCost struct {
 	budget   perf.Budget
 	kvm      map[string]float64 // KVM's counters
 	epochs   float64
@@ -71,7 +71,7 @@ type spent struct {
 // profiled holds the cost of a load with and without protection.
 type profiled struct {
 	Load
-	alone, protected *spent
+	solo, protected *loadCost
 }
 
 // Profiler attributes the CPU time of requests to causes, and writes the results to a directory. The figures of a
@@ -79,13 +79,13 @@ type profiled struct {
 type Profiler struct {
 	dir      string
 	report   *Report
-	tell     func(format string, a ...any)
+	logf     func(format string, a ...any)
 	profiled []*profiled
 	gathered []byte // the budgets of finished sessions
 }
 
 // NewProfiler creates dir. If sampling is unavailable it fails at once, not after minutes of measuring.
-func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Profiler, error) {
+func NewProfiler(dir string, r *Report, logf func(format string, a ...any)) (*Profiler, error) {
 	s, err := perf.Start(time.Second)
 	if err != nil {
 		return nil, err
@@ -98,12 +98,12 @@ func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Pr
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
-	return &Profiler{dir: dir, report: r, tell: tell}, nil
+	return &Profiler{dir: dir, report: r, logf: logf}, nil
 }
 
 // Take profiles a load on the guest in its current state, protected or solo.
 func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, protected bool) error {
-	pr.tell("profile of %s, %s, protected: %v", l.ID, l.Case, protected)
+	pr.logf("profile of %s, %s, protected: %v", l.ID, l.Case, protected)
 	found, err := pr.profile(ctx, &stage{Stage: cluster}, l, protected)
 	if err != nil {
 		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
@@ -116,16 +116,16 @@ func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, prote
 	if protected {
 		pr.profiled[i].protected = found
 	} else {
-		pr.profiled[i].alone = found
+		pr.profiled[i].solo = found
 	}
 	return pr.writeBudgets()
 }
 
 // takeLocalPair profiles a load on a primary and a replica that are both in this process. The load runs only once, so
 // the budget includes the sampling overhead.
-func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
-	pr.tell("profile of %s, %s", l.ID, l.Case)
-	sampler, err := perf.Start(sampleEvery)
+func (pr *Profiler) takeLocalPair(ctx context.Context, l Load) error {
+	pr.logf("profile of %s, %s", l.ID, l.Case)
+	sampler, err := perf.Start(sampleInterval)
 	if err != nil {
 		return err
 	}
@@ -134,12 +134,12 @@ func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
 	if err != nil {
 		return err
 	}
-	named, err := samples.Name(testbed.Program, map[int]perf.Component{os.Getpid(): perf.Primary})
+	named, err := samples.Name(testbed.Binary, map[int]perf.Component{os.Getpid(): perf.Primary})
 	if err != nil {
 		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
 	}
-	named.Assign(perf.Replica, "bench.(*twins).serve")
-	pr.profiled = []*profiled{{Load: l, protected: &spent{budget: named.Budget(1 / float64(n))}}}
+	named.Assign(perf.Replica, "bench.(*localPair).serve")
+	pr.profiled = []*profiled{{Load: l, protected: &loadCost{budget: named.Budget(1 / float64(n))}}}
 	return errors.Join(writeFolded(filepath.Join(pr.dir, l.file(true)), named), pr.gather(pr.writeBudgets))
 }
 
@@ -160,18 +160,18 @@ func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protecte
 }
 
 // profile runs a load twice: first without sampling, for the counters and the elapsed time, then with sampling.
-func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected bool) (*spent, error) {
+func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected bool) (*loadCost, error) {
 	before, _, err := s.counters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var found spent
+	var found loadCost
 	var plain, sampled time.Duration
 	var samples *perf.Samples
 	measure := func() error {
 		counted, err := perf.KVMCounters()
 		if err != nil {
-			pr.tell("without KVM's counters: %v", err)
+			pr.logf("without KVM's counters: %v", err)
 		}
 		begin := time.Now()
 		n, err := l.Run(ctx)
@@ -187,7 +187,7 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 				}
 			}
 		}
-		sampler, err := perf.Start(sampleEvery)
+		sampler, err := perf.Start(sampleInterval)
 		if err != nil {
 			return err
 		}
@@ -210,7 +210,7 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 	if err != nil {
 		return nil, err
 	}
-	named, err := samples.Name(testbed.Program, components)
+	named, err := samples.Name(testbed.Binary, components)
 	if err != nil {
 		return nil, err
 	}
@@ -219,13 +219,13 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 }
 
 // since records what the primary has sent since the status before.
-func (found *spent) since(ctx context.Context, s *stage, before ipc.Status) error {
+func (found *loadCost) since(ctx context.Context, s *stage, before ipc.Status) error {
 	after, _, err := s.counters(ctx)
 	if err != nil {
 		return err
 	}
 	if after.Term != before.Term || after.Mode != before.Mode {
-		return fmt.Errorf("the guest was %s in term %d and is %s in term %d: %w", before.Mode, before.Term, after.Mode, after.Term, errSpoiled)
+		return fmt.Errorf("the guest was %s in term %d and is %s in term %d: %w", before.Mode, before.Term, after.Mode, after.Term, errStateChanged)
 	}
 	found.epochs = float64(after.Epochs-before.Epochs) / float64(found.requests)
 	found.bytes = float64(after.WireBytes-before.WireBytes) / float64(found.requests)
@@ -242,8 +242,8 @@ func (l Load) file(protected bool) string {
 	if protected {
 		state = "protected"
 	}
-	words := strings.FieldsFunc(l.Case, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-	return fmt.Sprintf("%s-%s-%s.folded", l.ID, strings.Join(words, "-"), state)
+	fields := strings.FieldsFunc(l.Case, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return fmt.Sprintf("%s-%s-%s.folded", l.ID, strings.Join(fields, "-"), state)
 }
 
 func writeFolded(path string, p *perf.Profile) error {
@@ -256,7 +256,7 @@ func writeFolded(path string, p *perf.Profile) error {
 
 // components maps the PIDs of the cluster's processes to their components.
 func (s *stage) components(ctx context.Context, l Load) (map[int]perf.Component, error) {
-	g, err := s.Fresh(ctx)
+	g, err := s.Refresh(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func row(id, name, unit string, s samples) Row {
 
 // against sets the baseline and the ratio to it.
 func (r Row) against(baseline float64) Row {
-	r = r.beside(baseline)
+	r = r.withBaseline(baseline)
 	if baseline != 0 {
 		ratio := round(r.Value / baseline)
 		r.Ratio = &ratio
@@ -80,7 +80,7 @@ func (r Row) against(baseline float64) Row {
 
 // withBaseline sets a baseline for reference only, without a ratio. Set the target first, so that it applies to the
 // value.
-func (r Row) beside(baseline float64) Row {
+func (r Row) withBaseline(baseline float64) Row {
 	b := round(baseline)
 	r.Baseline = &b
 	return r
@@ -88,11 +88,11 @@ func (r Row) beside(baseline float64) Row {
 
 // atMost sets an upper bound as the target, and toReach a lower bound. The target applies to the ratio if the row
 // already has a baseline, else to the value.
-func (r Row) atMost(target float64) Row { return r.judge(target, false) }
+func (r Row) atMost(target float64) Row { return r.withTarget(target, false) }
 
-func (r Row) toReach(target float64) Row { return r.judge(target, true) }
+func (r Row) toReach(target float64) Row { return r.withTarget(target, true) }
 
-func (r Row) judge(target float64, atLeast bool) Row {
+func (r Row) withTarget(target float64, atLeast bool) Row {
 	r.Target, r.AtLeast = &target, atLeast
 	if r.Samples == 0 {
 		return r // no verdict without samples
@@ -117,7 +117,7 @@ func (r Row) split(p phases) Row {
 	return r
 }
 
-func (r Row) noted(format string, a ...any) Row {
+func (r Row) withNote(format string, a ...any) Row {
 	r.Note = fmt.Sprintf(format, a...)
 	return r
 }
@@ -140,11 +140,11 @@ func (r *Report) Missed() error {
 	return errors.Join(errs...)
 }
 
-const reportMax = 16 << 20
+const maxReportBytes = 16 << 20
 
 // ReadReport reads what WriteJSON has written.
 func ReadReport(path string) (*Report, error) {
-	b, err := textfile.ReadFile(path, reportMax)
+	b, err := textfile.ReadFile(path, maxReportBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -157,12 +157,12 @@ func ReadReport(path string) (*Report, error) {
 
 // newReport returns an empty report for this host and the given version of the binary.
 func newReport(version string) *Report {
-	return &Report{Machine: machine(), Commit: commit(version), Started: time.Now().UTC().Truncate(time.Second), Rows: []Row{}}
+	return &Report{Machine: describeHost(), Commit: commit(version), Started: time.Now().UTC().Truncate(time.Second), Rows: []Row{}}
 }
 
 // describeHost returns a one-line description of this host.
-func machine() string {
-	parts := []string{fmt.Sprintf("%d x %s", runtime.NumCPU(), processor())}
+func describeHost() string {
+	parts := []string{fmt.Sprintf("%d x %s", runtime.NumCPU(), cpuModel())}
 	if cpuid.CPU.HypervisorVendorString == "TCGTCGTCGTCG" {
 		parts[0] += ", emulated"
 	}
@@ -178,7 +178,7 @@ func machine() string {
 	return strings.Join(parts, ", ")
 }
 
-func processor() string {
+func cpuModel() string {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {
 		return runtime.GOARCH

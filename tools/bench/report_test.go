@@ -22,11 +22,11 @@ func sample() *Report {
 		split.add("copy", time.Duration(1000*(i+1)))
 	}
 	r.Rows = []Row{
-		row("P1", "100 pages", "ms", samples{0.1, 0.2, 0.30004, 0.4}).against(0.1).atMost(1.3).split(split).noted("what was measured"),
-		row("P1", "1000 pages", "ms", samples{0.5}).against(0.5).atMost(1.3).noted("what was measured"),
+		row("P1", "100 pages", "ms", samples{0.1, 0.2, 0.30004, 0.4}).against(0.1).atMost(1.3).split(split).withNote("what was measured"),
+		row("P1", "1000 pages", "ms", samples{0.5}).against(0.5).atMost(1.3).withNote("what was measured"),
 		row("P2a", "solo by turns", "1/s", samples{98, 99, 100}).against(100).toReach(0.98),
 		row("P4", "process killed", "ms", samples{20, 25, 40}).atMost(30),
-		row("P4", "election", "ms", nil).atMost(30).noted("none of them cost one"),
+		row("P4", "election", "ms", nil).atMost(30).withNote("none of them cost one"),
 	}
 	return r
 }

@@ -36,8 +36,8 @@ type scatter struct {
 
 // changes describes what the guest writes in one turn.
 type changes struct {
-	pages                 int
-	leastBytes, mostBytes int // changed in each page, multiples of 8
+	pages              int
+	minBytes, maxBytes int // changed in each page, multiples of 8
 }
 
 // everyPage and noPage set the initial state of a scatter guest's dirty log.
@@ -45,7 +45,7 @@ func everyPage(m *vmm.Machine) error { return m.SetDirtyLogging(true) }
 func noPage(m *vmm.Machine) error    { return m.ForgetDirty() }
 
 // newScatter boots a scatter guest. onPause becomes the machine's OnPause callback.
-func newScatter(memoryBytes uint64, cpus, maxPages int, record func(*vmm.Machine) error, onPause func(*vmm.Pause) bool) (*scatter, error) {
+func newScatter(memoryBytes uint64, cpus, maxPages int, initDirtyLog func(*vmm.Machine) error, onPause func(*vmm.Pause) bool) (*scatter, error) {
 	g := &scatter{crashed: make(chan platform.PowerEvent, 1)}
 	var err error
 	g.machine, err = vmm.New(vmm.Config{
@@ -55,13 +55,13 @@ func newScatter(memoryBytes uint64, cpus, maxPages int, record func(*vmm.Machine
 	if err != nil {
 		return nil, err
 	}
-	if err := g.start(maxPages, record); err != nil {
+	if err := g.start(maxPages, initDirtyLog); err != nil {
 		return nil, errors.Join(err, g.machine.Close())
 	}
 	return g, nil
 }
 
-func (g *scatter) start(maxPages int, record func(*vmm.Machine) error) error {
+func (g *scatter) start(maxPages int, initDirtyLog func(*vmm.Machine) error) error {
 	m := g.machine
 	if err := m.Boot(); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (g *scatter) start(maxPages int, record func(*vmm.Machine) error) error {
 			return fmt.Errorf("fill the guest's memory: %w", err)
 		}
 	}
-	if err := record(m); err != nil {
+	if err := initDirtyLog(m); err != nil {
 		return err
 	}
 	return m.Start()
@@ -86,14 +86,14 @@ func (g *scatter) start(maxPages int, record func(*vmm.Machine) error) error {
 func (g *scatter) close() error { return g.machine.Close() }
 
 // configure sets what the following turns write.
-func (g *scatter) tell(c changes) error {
+func (g *scatter) configure(c changes) error {
 	le := binary.LittleEndian
 	b := le.AppendUint64(nil, heap)
 	b = le.AppendUint64(b, strideBytes)
 	b = le.AppendUint64(b, uint64(c.pages))
-	b = le.AppendUint64(b, uint64(memory.PageSize-c.mostBytes+1))
-	b = le.AppendUint64(b, uint64(c.leastBytes/8))
-	b = le.AppendUint64(b, uint64((c.mostBytes-c.leastBytes)/8+1))
+	b = le.AppendUint64(b, uint64(memory.PageSize-c.maxBytes+1))
+	b = le.AppendUint64(b, uint64(c.minBytes/8))
+	b = le.AppendUint64(b, uint64((c.maxBytes-c.minBytes)/8+1))
 	if err := g.machine.RAM().Write(mailbox+16, b); err != nil {
 		return fmt.Errorf("fill in the guest's mailbox: %w", err)
 	}

@@ -16,28 +16,28 @@ const (
 )
 
 // servingProbe measures P2b: redis-benchmark with 50 clients.
-type serving struct {
-	b        *bench
-	commands []string
-	rate     map[string]*pair    // requests per second
-	cpu      map[string]*pair    // microseconds of the primary's CPU time per request
-	twin     map[string]*samples // the same for the replica
-	perEpoch map[string]*samples // requests
-	pages    map[string]*samples // dirty pages per epoch
-	last     map[string]map[string]Phase
+type servingProbe struct {
+	b          *bench
+	commands   []string
+	rate       map[string]*pair    // requests per second
+	cpu        map[string]*pair    // microseconds of the primary's CPU time per request
+	replicaCPU map[string]*samples // the same for the replica
+	perEpoch   map[string]*samples // requests
+	pages      map[string]*samples // dirty pages per epoch
+	last       map[string]map[string]Phase
 }
 
-func newServing(b *bench, t *tape) probe {
-	p := &serving{b: b, commands: []string{"SET", "GET"}, rate: map[string]*pair{}, cpu: map[string]*pair{}, twin: map[string]*samples{},
+func newServingProbe(b *bench, t *sampleSet) probe {
+	p := &servingProbe{b: b, commands: []string{"SET", "GET"}, rate: map[string]*pair{}, cpu: map[string]*pair{}, replicaCPU: map[string]*samples{},
 		perEpoch: map[string]*samples{}, pages: map[string]*samples{}, last: map[string]map[string]Phase{}}
 	for _, c := range p.commands {
-		p.rate[c], p.cpu[c], p.twin[c] = t.pair(), t.pair(), t.samples()
+		p.rate[c], p.cpu[c], p.replicaCPU[c] = t.pair(), t.pair(), t.samples()
 		p.perEpoch[c], p.pages[c] = t.samples(), t.samples()
 	}
 	return p
 }
 
-func (p *serving) half(ctx context.Context, s *stage, protected bool) error {
+func (p *servingProbe) collect(ctx context.Context, s *stage, protected bool) error {
 	for _, command := range p.commands {
 		counted, _, err := s.counters(ctx)
 		if err != nil {
@@ -72,7 +72,7 @@ func (p *serving) half(ctx context.Context, s *stage, protected bool) error {
 		if !protected {
 			continue
 		}
-		p.twin[command].add(each(1))
+		p.replicaCPU[command].add(each(1))
 		now, _, err := s.counters(ctx)
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (p *serving) half(ctx context.Context, s *stage, protected bool) error {
 	return nil
 }
 
-func (p *serving) loads(s *stage) []Load {
+func (p *servingProbe) loads(s *stage) []Load {
 	var all []Load
 	for _, command := range p.commands {
 		all = append(all, Load{ID: servingID, Case: command, Run: func(ctx context.Context) (int, error) {
@@ -103,7 +103,7 @@ func (p *serving) loads(s *stage) []Load {
 }
 
 // cpuTimes returns the CPU time used by the primary's and the replica's processes.
-func (p *serving) cpuTimes(s *stage, protected bool) (t [2]time.Duration, err error) {
+func (p *servingProbe) cpuTimes(s *stage, protected bool) (t [2]time.Duration, err error) {
 	if t[0], err = s.CPUTime(s.primary); err != nil || !protected {
 		return t, err
 	}
@@ -111,12 +111,12 @@ func (p *serving) cpuTimes(s *stage, protected bool) (t [2]time.Duration, err er
 	return t, err
 }
 
-func (p *serving) rows() []Row {
+func (p *servingProbe) rows() []Row {
 	var rows []Row
 	for _, command := range p.commands {
 		rate, cpu := p.rate[command], p.cpu[command]
 		r := rate.rateRow(servingID, command+", redis-benchmark, 50 clients", "1/s").toReach(serveTarget).
-			noted("guest, replica, daemons and load generator share the CPUs, so the ratio partly reflects CPU time: the \"cpu\" phases give the data-plane time per request")
+			withNote("guest, replica, daemons and load generator share the CPUs, so the ratio partly reflects CPU time: the \"cpu\" phases give the data-plane time per request")
 		r.Phases = maps.Clone(p.last[command])
 		if r.Phases == nil {
 			r.Phases = make(map[string]Phase)
@@ -126,7 +126,7 @@ func (p *serving) rows() []Row {
 			*samples
 		}{
 			"cpu primary":        {"us/request", cpu.protected},
-			"cpu replica":        {"us/request", p.twin[command]},
+			"cpu replica":        {"us/request", p.replicaCPU[command]},
 			"cpu solo":           {"us/request", cpu.solo},
 			"requests per epoch": {"requests", p.perEpoch[command]},
 			"pages per epoch":    {"pages", p.pages[command]},

@@ -24,7 +24,7 @@ type stream struct {
 
 	replica image
 	done    chan struct{} // closed when the replica has exited and endErr is set
-	ended   error
+	endErr  error
 }
 
 // image is the replica's memory.
@@ -36,12 +36,12 @@ func (m image) Page(i int) []byte {
 }
 
 // countingConn counts the bytes written to a connection.
-type counted struct {
+type countingConn struct {
 	net.Conn
 	sent atomic.Uint64
 }
 
-func (c *counted) Write(p []byte) (int, error) {
+func (c *countingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.sent.Add(uint64(n))
 	return n, err
@@ -64,7 +64,7 @@ func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 		if err == nil {
 			err = s.serve(conn)
 		}
-		s.ended = err
+		s.endErr = err
 		close(s.done)
 	}()
 	var d net.Dialer
@@ -73,7 +73,7 @@ func newStream(ctx context.Context, pages int) (_ *stream, err error) {
 		l.Close()
 		return nil, fmt.Errorf("open the stream: %w", err)
 	}
-	c := &counted{Conn: tcp}
+	c := &countingConn{Conn: tcp}
 	s.conn, s.sent = tls.Client(c, identity.ClientConfig(streamPeer, pki.ALPNStream)), &c.sent
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := s.conn.SetDeadline(deadline); err != nil {
@@ -126,36 +126,36 @@ func (s *stream) serve(conn net.Conn) error {
 }
 
 // sendResult is the result of sending one epoch.
-type sending struct {
+type sendResult struct {
 	wireBytes uint64 // all bytes written to TCP
 	stats     checkpoint.Stats
 	ack       time.Duration // from the last byte sent until the acknowledgement arrived
 }
 
 // send sends an epoch and waits for its acknowledgement.
-func (s *stream) send(e *checkpoint.Epoch) (sending, error) {
+func (s *stream) send(e *checkpoint.Epoch) (sendResult, error) {
 	before := s.sent.Load()
 	stats, err := s.encoder.Encode(s.writer, e)
 	if err != nil {
-		return sending{}, errors.Join(err, s.why())
+		return sendResult{}, errors.Join(err, s.replicaErr())
 	}
 	sent := time.Now()
 	m, err := s.reader.Next()
 	if err != nil {
-		return sending{}, errors.Join(fmt.Errorf("wait for the acknowledgement: %w", err), s.why())
+		return sendResult{}, errors.Join(fmt.Errorf("wait for the acknowledgement: %w", err), s.replicaErr())
 	}
 	a, ok := m.(*checkpoint.Ack)
 	if !ok || a.Epoch != e.Number || a.Digest != stats.Digest {
-		return sending{}, fmt.Errorf("the reply to epoch %d is %T %+v", e.Number, m, m)
+		return sendResult{}, fmt.Errorf("the reply to epoch %d is %T %+v", e.Number, m, m)
 	}
-	return sending{wireBytes: s.sent.Load() - before, stats: stats, ack: time.Since(sent)}, nil
+	return sendResult{wireBytes: s.sent.Load() - before, stats: stats, ack: time.Since(sent)}, nil
 }
 
 // replicaErr returns the replica's error if it has exited, and nil otherwise.
-func (s *stream) why() error {
+func (s *stream) replicaErr() error {
 	select {
 	case <-s.done:
-		return s.ended
+		return s.endErr
 	default:
 		return nil
 	}
@@ -165,5 +165,5 @@ func (s *stream) why() error {
 func (s *stream) close() error {
 	err := s.writer.Write(&checkpoint.Goodbye{Reason: "measured"})
 	<-s.done
-	return errors.Join(err, s.ended, s.conn.Close())
+	return errors.Join(err, s.endErr, s.conn.Close())
 }

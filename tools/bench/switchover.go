@@ -17,7 +17,7 @@ const (
 
 // switchovers measures the gap that clients see when the roles are exchanged (P4s).
 func (b *bench) switchovers(ctx context.Context) error {
-	return b.besideClients(ctx, switchClients, "switch", func(s *demo.Stage, recorder *lincheck.Recorder) error {
+	return b.withClients(ctx, switchClients, "switch", func(s *demo.Stage, recorder *lincheck.Recorder) error {
 		if err := b.switchover(ctx, s, recorder); err != nil || b.profiler == nil {
 			return err
 		}
@@ -38,11 +38,11 @@ func (b *bench) switchover(ctx context.Context, s *demo.Stage, recorder *linchec
 	defer func() {
 		q := usual.quantiles()
 		b.add(row(switchID, fmt.Sprintf("%d clients, the longest gap of any of them", switchClients), "ms", gaps).atMost(switchTarget).
-			noted("the longest time between two replies on one connection around a switchover, including client think time; "+
+			withNote("the longest time between two replies on one connection around a switchover, including client think time; "+
 				"undisturbed it is %s ms (p50), %s ms (p99). A lost request is retransmitted after 200 ms",
 				number(round(q.p50)), number(round(q.p99))))
 		b.add(row(switchID, fmt.Sprintf("%d clients, no reply to any of them", switchClients), "ms", silences).
-			noted("the longest time around a switchover in which no client received a reply"))
+			withNote("the longest time around a switchover in which no client received a reply"))
 	}()
 	for range b.count(20, 5) {
 		if err := recorder.AwaitReplies(ctx, recorder.Now(), switchClients); err != nil {

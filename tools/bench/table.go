@@ -14,8 +14,8 @@ import (
 // Phases in chronological order.
 var (
 	epochPhases    = []string{"stop", "harvest", "copy", "state", "clear", "resume", "pause", "encode", "send", "ack", "release"}
-	takeoverPhases = []string{"detect", "decide", "activate", "announce", "the rest"}
-	phaseOrder     = slices.Concat(epochPhases, takeoverPhases)
+	failoverPhases = []string{"detect", "decide", "activate", "announce", "the rest"}
+	phaseOrder     = slices.Concat(epochPhases, failoverPhases)
 )
 
 // WriteTable writes the report as text: the rows, then the phases, then the notes.

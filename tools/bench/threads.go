@@ -60,7 +60,7 @@ func (t thread) times() (on, waited time.Duration, err error) {
 }
 
 // processCPUTime returns the CPU time of this process.
-func processorTime() (time.Duration, error) {
+func processCPUTime() (time.Duration, error) {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
 		return 0, fmt.Errorf("read the processor time of this process: %w", err)

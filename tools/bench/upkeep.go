@@ -16,51 +16,51 @@ const (
 	// upkeepTarget is the fraction of their reply rate that clients must keep. A loss below 10 % goes unnoticed.
 	upkeepTarget = 0.9
 	// backupRoot is where hosts allow backups by default.
-	backupsUnder = "/var/tmp"
+	backupRoot = "/var/tmp"
 )
 
 // upkeepTask is an operation that runs on a guest while it serves clients.
-type chore struct {
-	name  string
-	words func(round int) []string // its command line
+type upkeepTask struct {
+	name string
+	args func(round int) []string // its command line
 
 	rate, usualRate, gap, usualGap, took samples
 }
 
 // upkeep measures the client impact of a drill, a snapshot and a backup of a protected guest (P12).
 func (b *bench) upkeep(ctx context.Context) error {
-	if err := os.MkdirAll(backupsUnder, 0o1777); err != nil {
+	if err := os.MkdirAll(backupRoot, 0o1777); err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(backupsUnder, "pollux-bench")
+	dir, err := os.MkdirTemp(backupRoot, "pollux-bench")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	host, port, _ := net.SplitHostPort(demo.GuestAddress) // a constant
-	chores := []*chore{
-		{name: "a drill", words: func(int) []string {
+	tasks := []*upkeepTask{
+		{name: "a drill", args: func(int) []string {
 			return []string{"guest", "drill", demo.GuestName, "--address", host + "/24", "--probe", "tcp:" + port, "--room", "64M"}
 		}},
-		{name: "a snapshot", words: func(round int) []string {
+		{name: "a snapshot", args: func(round int) []string {
 			return []string{"guest", "snapshot", "create", demo.GuestName, fmt.Sprint("round-", round)}
 		}},
-		{name: "a backup", words: func(int) []string { return []string{"guest", "backup", demo.GuestName, "--to", dir} }},
+		{name: "a backup", args: func(int) []string { return []string{"guest", "backup", demo.GuestName, "--to", dir} }},
 	}
 	defer func() {
-		for _, c := range chores {
+		for _, c := range tasks {
 			b.add(row("P12", "replies during "+c.name, "1/s", c.rate).against(c.usualRate.median()).toReach(upkeepTarget).
-				noted("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: the higher of the rates before and after",
+				withNote("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: the higher of the rates before and after",
 					upkeepClients, number(round(c.took.median())), storedBytes/1_000_000))
 			b.add(row("P12", "the longest gap of any client during "+c.name, "ms", c.gap).against(c.usualGap.median()))
 		}
 	}()
-	return b.besideClients(ctx, upkeepClients, "upkeep", func(s *demo.Stage, recorder *lincheck.Recorder) error {
+	return b.withClients(ctx, upkeepClients, "upkeep", func(s *demo.Stage, recorder *lincheck.Recorder) error {
 		if err := store(ctx, s); err != nil {
 			return err
 		}
 		for round := range b.count(5, 2) {
-			for _, c := range chores {
+			for _, c := range tasks {
 				if err := s.Undisturbed(func() error { return c.measure(ctx, s, recorder, round) }); err != nil {
 					return fmt.Errorf("%s: %w", c.name, err)
 				}
@@ -70,13 +70,13 @@ func (b *bench) upkeep(ctx context.Context) error {
 	})
 }
 
-func (c *chore) measure(ctx context.Context, s *demo.Stage, r *lincheck.Recorder, round int) error {
+func (c *upkeepTask) measure(ctx context.Context, s *demo.Stage, r *lincheck.Recorder, round int) error {
 	before := r.Now()
 	if err := wait(ctx, time.Second); err != nil {
 		return err
 	}
 	begin := r.Now()
-	if _, err := s.Node("w").Command(ctx, "", c.words(round)...); err != nil {
+	if _, err := s.Node("w").Command(ctx, "", c.args(round)...); err != nil {
 		return err
 	}
 	end := r.Now()

@@ -36,10 +36,10 @@ func (b *bench) wire(ctx context.Context) error {
 		}
 		const what = "all TCP payload: pages, VM state, framing, TLS; writes are random data at random offsets in a page"
 		if c.target {
-			r = r.atMost(wireTarget).noted(what)
+			r = r.atMost(wireTarget).withNote(what)
 		} else {
-			r = r.noted("%s, so the changed bytes alone are %.3f of the page and the target is unreachable: for reference only", what,
-				float64(c.leastBytes)/memory.PageSize)
+			r = r.withNote("%s, so the changed bytes alone are %.3f of the page and the target is unreachable: for reference only", what,
+				float64(c.minBytes)/memory.PageSize)
 		}
 		b.add(r)
 	}
@@ -62,7 +62,7 @@ func (b *bench) wireRow(ctx context.Context, name string, c changes) (_ Row, err
 	}
 	end := sync.OnceValue(s.close)
 	defer func() { err = errors.Join(err, end()) }()
-	if err := guest.tell(c); err != nil {
+	if err := guest.configure(c); err != nil {
 		return Row{}, err
 	}
 	const warmUp = 3

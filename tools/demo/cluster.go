@@ -38,20 +38,20 @@ const SilenceVariable = "POLLUX_DEMO_SILENCE"
 type cluster struct {
 	journalBytes int64
 
-	lab      *testbed.Lab
-	hosts    [2]*node
-	witness  *node
-	more     []*node              // hosts that joined later
-	mode     raftstate.OutputMode // of the guest
-	logLevel string
-	timeouts map[string]string
-	patience time.Duration // lower bound for the timeouts of waits
-	silence  time.Duration // 0 for the default timeouts
-	tell     func(format string, a ...any)
+	lab        *testbed.Lab
+	hosts      [2]*node
+	witness    *node
+	extraHosts []*node              // hosts that joined later
+	mode       raftstate.OutputMode // of the guest
+	logLevel   string
+	timeouts   map[string]string
+	minTimeout time.Duration // lower bound for the timeouts of waits
+	silence    time.Duration // 0 for the default timeouts
+	logf       func(format string, a ...any)
 }
 
 // timeout returns the timeout for a step that takes at most d on real hardware.
-func (c *cluster) within(d time.Duration) time.Duration { return max(d, c.patience) }
+func (c *cluster) timeout(d time.Duration) time.Duration { return max(d, c.minTimeout) }
 
 // pollPause returns the pause after a status request with the duration took. On an emulated host requests take longer
 // than their interval and would starve the daemons, so they are limited to a quarter of the time. With the default
@@ -61,15 +61,15 @@ func (c *cluster) pollPause(interval, took time.Duration) time.Duration {
 }
 
 // requestTimeout bounds one status request. The daemon may itself be waiting for another one that has just died.
-func (c *cluster) answerTime() time.Duration { return max(3*time.Second, c.patience/30) }
+func (c *cluster) requestTimeout() time.Duration { return max(3*time.Second, c.minTimeout/30) }
 
 // node is a machine with its daemon.
 type node struct {
 	*testbed.Machine
-	role    string // "host" or "witness"
-	program string
-	config  config.Config
-	daemon  *testbed.Task
+	role   string // "host" or "witness"
+	binary string
+	config config.Config
+	daemon *testbed.Task
 }
 
 // configFile returns the path of the node's configuration.
@@ -78,8 +78,8 @@ func (n *node) configFile() string { return filepath.Join(n.Dir, "pollux.toml") 
 func (n *node) client() *console.Client { return console.NewClient(n.config.Socket()) }
 
 // newCluster adds the machines to the lab and writes their configurations. logf receives every step, and long waits.
-func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (*cluster, error) {
-	c := &cluster{lab: l, mode: o.Mode, logLevel: "info", timeouts: make(map[string]string), patience: o.Patience, tell: tell}
+func newCluster(l *testbed.Lab, o Options, logf func(format string, a ...any)) (*cluster, error) {
+	c := &cluster{lab: l, mode: o.Mode, logLevel: "info", timeouts: make(map[string]string), minTimeout: o.MinTimeout, logf: logf}
 	if o.Verbose {
 		c.logLevel = "debug"
 	}
@@ -91,7 +91,7 @@ func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (
 		}
 	}
 	if silence > 0 {
-		c.bearSilence(silence)
+		c.setSilence(silence)
 	}
 	c.journalBytes = o.JournalBytes
 	if o.Standby > 0 {
@@ -110,14 +110,14 @@ func newCluster(l *testbed.Lab, o Options, tell func(format string, a ...any)) (
 		return nil, err
 	}
 	for _, n := range c.nodes() {
-		n.program = cmp.Or(o.Programs[n.Name], testbed.Program)
+		n.binary = cmp.Or(o.Binaries[n.Name], testbed.Binary)
 	}
 	return c, nil
 }
 
 // setSilence sets how long a member may be silent before it counts as failed, and scales the other timeouts to match.
 // Otherwise voters that stall for a second would elect a new leader each time, and Raft would commit nothing.
-func (c *cluster) bearSilence(silence time.Duration) {
+func (c *cluster) setSilence(silence time.Duration) {
 	c.silence = silence
 	raft := max(config.DefaultRaftHeartbeat.D(), silence)
 	for name, d := range map[string]time.Duration{
@@ -127,7 +127,7 @@ func (c *cluster) bearSilence(silence time.Duration) {
 	} {
 		c.timeouts[name] = d.String()
 	}
-	c.patience = max(c.patience, min(150*silence, 150*time.Second))
+	c.minTimeout = max(c.minTimeout, min(150*silence, 150*time.Second))
 }
 
 func (c *cluster) addNode(name, role string, number byte, networks ...testbed.Network) (*node, error) {
@@ -182,7 +182,7 @@ func (c *cluster) addNode(name, role string, number byte, networks ...testbed.Ne
 
 // nodes returns all nodes.
 func (c *cluster) nodes() []*node {
-	return append([]*node{c.hosts[0], c.hosts[1], c.witness}, c.more...)
+	return append([]*node{c.hosts[0], c.hosts[1], c.witness}, c.extraHosts...)
 }
 
 // host finds a host by its name.
@@ -205,9 +205,9 @@ func (c *cluster) other(n *node) *node {
 
 // command runs a pollux command on the node, as an operator would.
 func (n *node) command(ctx context.Context, stdin string, args ...string) (string, error) {
-	out, err := n.Exec(ctx, stdin, n.program, append([]string{"--socket", n.config.Socket()}, args...)...)
+	out, err := n.Exec(ctx, stdin, n.binary, append([]string{"--socket", n.config.Socket()}, args...)...)
 	if err != nil {
-		return "", errors.New(strings.ReplaceAll(err.Error(), n.program+" --socket "+n.config.Socket(), "pollux"))
+		return "", errors.New(strings.ReplaceAll(err.Error(), n.binary+" --socket "+n.config.Socket(), "pollux"))
 	}
 	return out, nil
 }
@@ -219,7 +219,7 @@ func (n *node) start() error {
 			return err
 		}
 	}
-	t, err := n.Run("daemon.log", n.program, n.role, "--config", n.configFile())
+	t, err := n.Run("daemon.log", n.binary, n.role, "--config", n.configFile())
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (n *node) daemonProcess() (int, error) {
 	}
 	for _, p := range processes {
 		if len(p.Argv) > 1 && p.Argv[1] == n.role {
-			return p.Own, nil
+			return p.NSPID, nil
 		}
 	}
 	return 0, fmt.Errorf("member %s has no daemon", n.Name)
@@ -251,7 +251,7 @@ func (n *node) killDaemon(ctx context.Context) error {
 }
 
 // logTail returns the last lines of the daemon's log, for an error message.
-func (n *node) lastWords() string {
+func (n *node) logTail() string {
 	b, err := os.ReadFile(filepath.Join(n.Dir, "daemon.log"))
 	if err != nil {
 		return err.Error()
@@ -262,11 +262,11 @@ func (n *node) lastWords() string {
 
 // bootstrap creates the cluster as an operator would: init on the first host, then a token and a join for each other
 // machine.
-func (c *cluster) found(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.within(time.Minute))
+func (c *cluster) bootstrap(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout(time.Minute))
 	defer cancel()
 	first := c.hosts[0]
-	c.tell("host a: pollux init")
+	c.logf("host a: pollux init")
 	if _, err := first.command(ctx, "", "init", "--config", first.configFile()); err != nil {
 		return err
 	}
@@ -294,7 +294,7 @@ func (c *cluster) found(ctx context.Context) error {
 // join adds n to the cluster, and waits until it has the given number of members.
 func (c *cluster) join(ctx context.Context, n *node, members int) error {
 	first := c.hosts[0]
-	c.tell("%s %s: pollux join, with a token from host a", n.role, n.Name)
+	c.logf("%s %s: pollux join, with a token from host a", n.role, n.Name)
 	token, err := first.command(ctx, "", "token", n.Name, "--role", n.role)
 	if err != nil {
 		return err
@@ -319,15 +319,15 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 	defer cancel()
 	last := errors.New("none yet")
 	var mu sync.Mutex // guards last
-	defer waiting(c.tell, func() string {
+	defer logWhileWaiting(c.logf, func() string {
 		mu.Lock()
 		defer mu.Unlock()
 		return fmt.Sprintf("for %s %s; last response: %v", n.Name, what, last)
 	})()
 	for {
 		began := time.Now()
-		asked, cancel := context.WithTimeout(ctx, c.answerTime())
-		s, err := n.client().Status(asked)
+		reqCtx, cancel := context.WithTimeout(ctx, c.requestTimeout())
+		s, err := n.client().Status(reqCtx)
 		cancel()
 		if err == nil {
 			if wanted(s) {
@@ -343,8 +343,8 @@ func (c *cluster) await(ctx context.Context, n *node, what string, wanted func(*
 				continue
 			}
 			select {
-			case <-n.daemon.Over():
-				return fmt.Errorf("the daemon of %s exited (%s):\n%s", n.Name, n.daemon.Ended(), n.lastWords())
+			case <-n.daemon.Done():
+				return fmt.Errorf("the daemon of %s exited (%s):\n%s", n.Name, n.daemon.ExitStatus(), n.logTail())
 			default:
 			}
 		}

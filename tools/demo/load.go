@@ -17,7 +17,7 @@ import (
 type load struct {
 	cmd  *exec.Cmd
 	log  string
-	over chan struct{}
+	done chan struct{}
 
 	mu      sync.Mutex
 	stopped bool
@@ -30,7 +30,7 @@ func startLoad(l *testbed.Lab) (*load, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &load{log: filepath.Join(l.Dir, "load.log"), over: make(chan struct{})}
+	b := &load{log: filepath.Join(l.Dir, "load.log"), done: make(chan struct{})}
 	log, err := os.OpenFile(b.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("start the load: %w", err)
@@ -46,16 +46,16 @@ func startLoad(l *testbed.Lab) (*load, error) {
 		_ = b.cmd.Wait() // the outcome is in ProcessState
 		b.mu.Lock()
 		if !b.stopped {
-			b.failure = fmt.Errorf("redis-benchmark exited unexpectedly (%s): %s", b.cmd.ProcessState, b.lastWords())
+			b.failure = fmt.Errorf("redis-benchmark exited unexpectedly (%s): %s", b.cmd.ProcessState, b.logTail())
 		}
 		b.mu.Unlock()
-		close(b.over)
+		close(b.done)
 	}()
 	return b, nil
 }
 
 // logTail returns the end of redis-benchmark's output.
-func (b *load) lastWords() string {
+func (b *load) logTail() string {
 	out, err := os.ReadFile(b.log)
 	if err != nil {
 		return err.Error()
@@ -78,6 +78,6 @@ func (b *load) stop() error {
 	b.stopped = true
 	b.mu.Unlock()
 	_ = b.cmd.Process.Kill() // it may have exited already
-	<-b.over
+	<-b.done
 	return b.failed()
 }

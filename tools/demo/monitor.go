@@ -17,12 +17,12 @@ const monitorInterval = 100 * time.Millisecond
 type monitor struct {
 	cluster *cluster
 
-	mu      sync.Mutex
-	guest   *console.Guest         // the latest status
-	asked   time.Time              // when that status was requested
-	changed chan struct{}          // closed and replaced on every new status
-	seen    map[string]*ipc.Status // the last status of each primary, by incarnation
-	down    map[string]bool        // machines that cannot answer, and are not polled
+	mu          sync.Mutex
+	guest       *console.Guest         // the latest status
+	requestedAt time.Time              // when that status was requested
+	changed     chan struct{}          // closed and replaced on every new status
+	seen        map[string]*ipc.Status // the last status of each primary, by incarnation
+	down        map[string]bool        // machines that cannot answer, and are not polled
 }
 
 func newMonitor(c *cluster) *monitor {
@@ -33,8 +33,8 @@ func newMonitor(c *cluster) *monitor {
 func (m *monitor) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		asked := time.Now()
-		if g := m.ask(ctx); g != nil {
-			m.take(g, asked)
+		if g := m.poll(ctx); g != nil {
+			m.record(g, asked)
 		}
 		select {
 		case <-time.After(m.cluster.pollPause(monitorInterval, time.Since(asked))):
@@ -44,8 +44,8 @@ func (m *monitor) run(ctx context.Context) {
 }
 
 // poll queries both hosts concurrently, or the witness if neither answers, and returns the most up-to-date status.
-func (m *monitor) ask(ctx context.Context) *console.Guest {
-	ctx, cancel := context.WithTimeout(ctx, m.cluster.answerTime())
+func (m *monitor) poll(ctx context.Context) *console.Guest {
+	ctx, cancel := context.WithTimeout(ctx, m.cluster.requestTimeout())
 	defer cancel()
 	answers := make(chan *console.Guest)
 	asked := 0
@@ -72,13 +72,13 @@ func (m *monitor) ask(ctx context.Context) *console.Guest {
 	return best
 }
 
-func (m *monitor) take(g *console.Guest, asked time.Time) {
+func (m *monitor) record(g *console.Guest, asked time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.guest != nil && g.Term < m.guest.Term {
 		return // from a host that is behind
 	}
-	m.guest, m.asked = g, asked
+	m.guest, m.requestedAt = g, asked
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary {
 			m.seen[p.Incarnation] = p.Status
@@ -113,7 +113,7 @@ func (m *monitor) assume(state string) {
 }
 
 // latest returns the latest status, or nil if there is none yet.
-func (m *monitor) now() *console.Guest {
+func (m *monitor) latest() *console.Guest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.guest
@@ -124,10 +124,10 @@ func (m *monitor) await(ctx context.Context, what string, wanted func(*console.G
 	ctx, cancel := m.cluster.bounded(ctx)
 	defer cancel()
 	begin := time.Now()
-	defer waiting(m.cluster.tell, func() string { return "until " + what + "; the guest is: " + m.state() })()
+	defer logWhileWaiting(m.cluster.logf, func() string { return "until " + what + "; the guest is: " + m.state() })()
 	for {
 		m.mu.Lock()
-		g, asked, changed := m.guest, m.asked, m.changed
+		g, asked, changed := m.guest, m.requestedAt, m.changed
 		m.mu.Unlock()
 		if g != nil && asked.After(begin) && wanted(g) {
 			return g, nil

@@ -71,7 +71,7 @@ func TestMonitor(t *testing.T) {
 	if err != nil || g.Term != 3 {
 		t.Fatalf("%+v, %v", g, err)
 	}
-	if protected(m.now()) {
+	if protected(m.latest()) {
 		t.Error("a solo guest counts as protected")
 	}
 	if epochs, wire, _ := m.totals(); epochs != 15 || wire != 150 {

@@ -15,8 +15,8 @@ import (
 // The checking clients all have a request in flight when a fault occurs, so none of them sends one during the outage.
 // Occasional clients do, one after another, over a span longer than the default silence timeout.
 const (
-	occasionalClients = 10
-	occasionalEvery   = 15 * time.Millisecond
+	occasionalClients  = 10
+	occasionalInterval = 15 * time.Millisecond
 )
 
 // occasional holds connections that are idle between faults.
@@ -41,8 +41,8 @@ func (o *occasional) connect(ctx context.Context, dial func(context.Context) (ne
 
 // startRequests spreads the clients' requests over an outage. Call the returned function after the outage to get the
 // longest wait.
-func (o *occasional) ask() func() (time.Duration, error) {
-	replies := o.ping(occasionalEvery)
+func (o *occasional) startRequests() func() (time.Duration, error) {
+	replies := o.ping(occasionalInterval)
 	return func() (time.Duration, error) {
 		wait, err := replies()
 		if err == nil {
@@ -57,10 +57,10 @@ func (o *occasional) ask() func() (time.Duration, error) {
 // ping has each client send one request, an interval apart. The returned function waits for the replies, and returns
 // the longest wait.
 func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) {
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	waits, errs := make([]time.Duration, len(o)), make([]error, len(o))
 	for i := range o {
-		asking.Go(func() {
+		wg.Go(func() {
 			time.Sleep(time.Duration(i) * interval)
 			c := &o[i]
 			c.mu.Lock()
@@ -73,7 +73,7 @@ func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) 
 		})
 	}
 	return func() (time.Duration, error) {
-		asking.Wait()
+		wg.Wait()
 		return slices.Max(waits), errors.Join(errs...)
 	}
 }

@@ -38,7 +38,7 @@ func TestOccasionalClientsAskDuringTheOutage(t *testing.T) {
 		}
 		for round := range 3 {
 			time.Sleep(time.Until(fault.Add(time.Duration(round) * time.Second)))
-			if wait, err := o.ask()(); wait != retransmission || err != nil {
+			if wait, err := o.startRequests()(); wait != retransmission || err != nil {
 				t.Errorf("round %d: the longest wait is %v (%v)", round+1, wait, err)
 			}
 		}

@@ -79,14 +79,14 @@ type Options struct {
 	JournalBytes int64
 	// MinTimeout is a lower bound for the timeouts of waits for an expected state. 0 keeps those that are ample on real
 	// hardware.
-	Patience time.Duration
+	MinTimeout time.Duration
 	// NoGuest creates a Stage without a guest, which needs no KVM.
 	NoGuest bool
 	// SpareLink connects a Stage's hosts by a second replication network, testbed.Spare.
 	SpareLink bool
 	// Binaries maps machine names to binaries that they run instead of testbed.Binary. If a file is replaced, the new
 	// one runs from the next start of the machine's daemon.
-	Programs map[string]string
+	Binaries map[string]string
 	// Dir is the parent of the demo's directory; empty for the system's default.
 	Dir string
 	// Keep keeps that directory afterwards.

@@ -15,12 +15,12 @@ import (
 
 // RedisRate runs redis-benchmark with 50 clients against GuestAddress, and returns the requests per second. name is the
 // request's name in redis-benchmark's output.
-func RedisRate(ctx context.Context, lab *testbed.Lab, requests int, name string, what ...string) (float64, error) {
+func RedisRate(ctx context.Context, lab *testbed.Lab, requests int, name string, extraArgs ...string) (float64, error) {
 	host, port, err := net.SplitHostPort(guestAddress)
 	if err != nil {
 		return 0, err
 	}
-	argv := append([]string{"-h", host, "-p", port, "-n", strconv.Itoa(requests), "-c", "50", "-r", "1000", "--csv"}, what...)
+	argv := append([]string{"-h", host, "-p", port, "-n", strconv.Itoa(requests), "-c", "50", "-r", "1000", "--csv"}, extraArgs...)
 	cmd := exec.CommandContext(ctx, "redis-benchmark", argv...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs

@@ -115,7 +115,7 @@ func (r *Result) Good() bool {
 }
 
 // addReport fills in the checkers' results.
-func (r *Result) judge(w *lincheck.Workload, report lincheck.Report) {
+func (r *Result) addReport(w *lincheck.Workload, report lincheck.Report) {
 	r.LostWrites, r.StaleReads, r.CorruptReads, r.Duplicated = report.LostWrites, report.StaleReads, report.CorruptReads, report.Duplicated
 	r.Linearizable, r.Operations, r.Acknowledged = report.Linearizable, report.Operations, report.Acknowledged
 	r.Resets, r.ServerErrors = w.Resets(), w.ServerErrors()
@@ -124,11 +124,11 @@ func (r *Result) judge(w *lincheck.Workload, report lincheck.Report) {
 
 // summarize computes the totals over r.Strikes.
 func (r *Result) summarize() {
-	var takeovers, waits []float64
+	var failovers, waits []float64
 	r.ProtectedAgain = len(r.Strikes) > 0
 	for _, s := range r.Strikes {
 		if s.HitPrimary && s.TakeoverMs > 0 && s.Fault != Daemon {
-			takeovers, waits = append(takeovers, s.TakeoverMs), append(waits, s.WaitMs)
+			failovers, waits = append(failovers, s.TakeoverMs), append(waits, s.WaitMs)
 			if s.RaftLeader == s.Host && s.Fault != Kill && s.Fault != Link {
 				r.Elections++
 			}
@@ -136,10 +136,10 @@ func (r *Result) summarize() {
 		r.ClientGapMsMax = max(r.ClientGapMsMax, s.WaitMs) // occasional clients are not recorded
 		r.ProtectedAgain = r.ProtectedAgain && s.ProtectedAgain
 	}
-	slices.Sort(takeovers)
+	slices.Sort(failovers)
 	slices.Sort(waits)
-	if n := len(takeovers); n > 0 {
-		r.TakeoverMsP50, r.TakeoverMsMax = takeovers[n/2], takeovers[n-1]
+	if n := len(failovers); n > 0 {
+		r.TakeoverMsP50, r.TakeoverMsMax = failovers[n/2], failovers[n-1]
 		r.WaitMsP50, r.WaitMsMax = waits[n/2], waits[n-1]
 	}
 }
@@ -162,13 +162,13 @@ func (r *Result) WriteText(w io.Writer) {
 		line("corrupt reads, duplicate writes, errors", "%d, %d, %d", r.CorruptReads, r.Duplicated, r.ServerErrors)
 	}
 	line("history linearizable", "%s", r.Linearizable)
-	failover := func(what string, p50, most float64) {
+	failover := func(what string, p50, longest float64) {
 		switch {
-		case most == 0:
+		case longest == 0:
 		case len(r.Strikes) == 1:
-			line("failover: "+what, "%.1f ms", most)
+			line("failover: "+what, "%.1f ms", longest)
 		default:
-			line("failover: "+what, "%.1f ms (p50), %.1f ms (max)", p50, most)
+			line("failover: "+what, "%.1f ms (p50), %.1f ms (max)", p50, longest)
 		}
 	}
 	failover("longest client wait", r.WaitMsP50, r.WaitMsMax)

@@ -15,7 +15,7 @@ func (r *run) rounds(ctx context.Context, result *Result) error {
 		strikes, err := r.round(ctx, round)
 		result.Strikes = append(result.Strikes, strikes...)
 		for _, s := range strikes {
-			r.tellStrike(s)
+			r.logStrike(s)
 		}
 		if err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
@@ -42,7 +42,7 @@ func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 		victim = r.cluster.witness
 	}
 	if r.options.Mode == raftstate.AlwaysLockstep {
-		waiting, cancel := context.WithTimeout(ctx, r.cluster.within(protectedTimeout))
+		waiting, cancel := context.WithTimeout(ctx, r.cluster.timeout(protectedTimeout))
 		defer cancel()
 		if _, err := r.monitor.await(waiting, "the guest was in lockstep", func(g *console.Guest) bool { return InLockstep(primary(g)) }); err != nil {
 			return nil, err
@@ -69,7 +69,7 @@ func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 	}
 	// Repeat the fault at once, on the member that now has the victim's role.
 	if r.options.Victim != VictimWitness {
-		if victim, err = r.cluster.host(r.monitor.now().Primary); err != nil {
+		if victim, err = r.cluster.host(r.monitor.latest().Primary); err != nil {
 			return strikes, err
 		}
 		if r.options.Victim == VictimReplica {
@@ -85,12 +85,12 @@ func (r *run) hitDuringSwitchover(ctx context.Context, primary *node, hit func(*
 	if r.random.IntN(2) == 1 {
 		victim = r.cluster.other(primary)
 	}
-	ordered := make(chan error, 1)
-	order, cancel := context.WithTimeout(ctx, 30*time.Second)
+	switchoverErr := make(chan error, 1)
+	switchoverCtx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	go func() {
-		_, err := primary.client().Switchover(order, guestName, console.SwitchoverRequest{Operator: "demo", Wait: console.Wait{WaitSeconds: -1}})
-		ordered <- err
+		_, err := primary.client().Switchover(switchoverCtx, guestName, console.SwitchoverRequest{Operator: "demo", Wait: console.Wait{WaitSeconds: -1}})
+		switchoverErr <- err
 	}()
 	// A switchover takes a few milliseconds, and its request a few more.
 	r.pause(ctx, 0, 40*time.Millisecond)
@@ -98,8 +98,8 @@ func (r *run) hitDuringSwitchover(ctx context.Context, primary *node, hit func(*
 	err := hit(victim)
 	cancel()
 	// The switchover may fail, because the fault may have come first.
-	if err := <-ordered; err != nil {
-		r.tell("the switchover: %v", err)
+	if err := <-switchoverErr; err != nil {
+		r.logf("the switchover: %v", err)
 	}
 	return err
 }
@@ -139,16 +139,16 @@ func hasProcess(g *console.Guest, host string) bool {
 	return false
 }
 
-func (r *run) tellStrike(s Strike) {
+func (r *run) logStrike(s Strike) {
 	text := fmt.Sprintf("round %d: %s", s.Round, s.Fault)
 	if s.Variant != "" {
 		text += " (" + s.Variant + ")"
 	}
 	text += fmt.Sprintf(" hit %s, the %s, while %s", s.Host, s.Victim, s.State)
 	if s.Error != "" {
-		r.tell("%s: %s", text, s.Error)
+		r.logf("%s: %s", text, s.Error)
 		return
 	}
-	r.tell("%s: first reply after %.1f ms, longest wait %.1f ms, now on %s, protected again after %.1f s",
+	r.logf("%s: first reply after %.1f ms, longest wait %.1f ms, now on %s, protected again after %.1f s",
 		text, s.TakeoverMs, s.WaitMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
 }

@@ -32,14 +32,14 @@ type run struct {
 
 	// measureStart is when the guest was first protected and all clients were connected, on the recorder's clock.
 	// Earlier requests are excluded from the figures.
-	measuring time.Duration
+	measureStart time.Duration
 	// afterFailover, if set, is called by strike between the clients' first reply and the repair.
-	afterTakeover func(context.Context, *Strike) error
+	afterFailover func(context.Context, *Strike) error
 	// afterRepair, if set, is called by strike between the repair and the wait for protection.
 	afterRepair func(context.Context, *Strike) error
 
-	workers   sync.WaitGroup
-	workloads chan error // receives the workload's result
+	workers     sync.WaitGroup
+	workloadErr chan error // receives the workload's result
 }
 
 // Run runs a demo in this session, and writes progress lines to progress. Once the clients have started, it returns a
@@ -78,28 +78,28 @@ func Run(ctx context.Context, options Options, progress io.Writer) (result *Resu
 		progress: progress,
 		recorder: lincheck.NewRecorder(),
 	}
-	return r.play1(ctx, l)
+	return r.execute(ctx, l)
 }
 
-func (r *run) tell(format string, a ...any) {
+func (r *run) logf(format string, a ...any) {
 	fmt.Fprintf(r.progress, "%7.1f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
-func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
+func (r *run) execute(ctx context.Context, l *testbed.Lab) (*Result, error) {
 	workers, stop := context.WithCancel(ctx)
 	defer func() {
 		stop()
 		r.workers.Wait()
 	}()
 	var err error
-	if r.cluster, err = newCluster(l, r.options, r.tell); err != nil {
+	if r.cluster, err = newCluster(l, r.options, r.logf); err != nil {
 		return nil, err
 	}
-	r.tell("hosts a and b and witness w run in local namespaces, with a LAN, a cluster network and a replication network")
-	if err := r.cluster.found(ctx); err != nil {
+	r.logf("hosts a and b and witness w run in local namespaces, with a LAN, a cluster network and a replication network")
+	if err := r.cluster.bootstrap(ctx); err != nil {
 		return nil, fmt.Errorf("create the cluster: %w", err)
 	}
-	r.tell("guest %s: a Redis server at %s, 128 MiB", guestName, guestAddress)
+	r.logf("guest %s: a Redis server at %s, 128 MiB", guestName, guestAddress)
 	if err := r.cluster.createGuest(ctx); err != nil {
 		return nil, fmt.Errorf("create the guest: %w", err)
 	}
@@ -111,19 +111,19 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 	if _, err := r.awaitProtected(ctx); err != nil {
 		return nil, err
 	}
-	g := r.monitor.now()
-	r.tell("protected %.1f s after creation: primary on %s, replica on %s", time.Since(begin).Seconds(), g.Primary, g.Replica)
+	g := r.monitor.latest()
+	r.logf("protected %.1f s after creation: primary on %s, replica on %s", time.Since(begin).Seconds(), g.Primary, g.Replica)
 
 	result := &Result{Fault: r.options.Fault, Load: r.options.Load, Seed: r.options.Seed, Twice: r.options.Twice, Victim: r.options.Victim, During: r.options.During, Linearizable: lincheck.Undecided}
 	if err := r.startClients(ctx, workers, l); err != nil {
 		return nil, err
 	}
-	err = r.act(ctx, result)
+	err = r.runScenario(ctx, result)
 	if err != nil {
 		result.Error = err.Error()
 	}
 	end := r.recorder.Now()
-	result.ClientGapMsMax = milliseconds(r.recorder.LongestWait(r.measuring, end))
+	result.ClientGapMsMax = milliseconds(r.recorder.LongestWait(r.measureStart, end))
 	if r.load != nil {
 		if err := r.load.stop(); err != nil {
 			result.LoadFailure = err.Error()
@@ -137,7 +137,7 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 }
 
 // runScenario runs the story or the rounds, once everything is set up.
-func (r *run) act(ctx context.Context, result *Result) error {
+func (r *run) runScenario(ctx context.Context, result *Result) error {
 	if r.options.Fault == "" {
 		return r.story(ctx, result)
 	}
@@ -160,22 +160,22 @@ const clients = 6
 // startClients connects the checking clients, and starts the load if the options ask for it.
 func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 	r.workload = &lincheck.Workload{
-		Dial:        func(ctx context.Context) (net.Conn, error) { return dialPatiently(ctx, l) },
+		Dial:        func(ctx context.Context) (net.Conn, error) { return dialGuest(ctx, l) },
 		Recorder:    r.recorder,
 		Think:       time.Millisecond,
 		Connections: clients,
 		Prefix:      "check",
 		Seed:        r.options.Seed,
 	}
-	r.workloads = make(chan error, 1)
+	r.workloadErr = make(chan error, 1)
 	r.workers.Go(func() {
-		r.workloads <- r.workload.Run(workers, 0)
+		r.workloadErr <- r.workload.Run(workers, 0)
 	})
 	first, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	if err := r.recorder.AwaitReplies(first, 0, clients); err != nil {
 		select {
-		case err := <-r.workloads:
+		case err := <-r.workloadErr:
 			return fmt.Errorf("the test clients: %w", err)
 		default:
 			return fmt.Errorf("the guest is not responding to clients: %w", err)
@@ -190,12 +190,12 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 			return err
 		}
 	}
-	r.measuring = r.recorder.Now()
+	r.measureStart = r.recorder.Now()
 	return nil
 }
 
 // dialGuest makes one connection attempt with a timeout. The workload decides whether to retry.
-func dialPatiently(ctx context.Context, l *testbed.Lab) (net.Conn, error) {
+func dialGuest(ctx context.Context, l *testbed.Lab) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return l.Dial(ctx, guestAddress)
@@ -209,13 +209,13 @@ func (r *run) loadFailure() error {
 }
 
 // checkTimeout bounds the search for a linearization.
-const checkTime = 2 * time.Minute
+const checkTimeout = 2 * time.Minute
 
 // finish stops the clients, reads all keys again, and checks the history and the event logs.
 func (r *run) finish(ctx context.Context, result *Result) {
 	r.workload.Stop()
 	select {
-	case err := <-r.workloads:
+	case err := <-r.workloadErr:
 		if err != nil {
 			result.Findings = append(result.Findings, err.Error())
 		}
@@ -230,7 +230,7 @@ func (r *run) finish(ctx context.Context, result *Result) {
 	} else {
 		result.Verified = true
 	}
-	result.judge(r.workload, lincheck.Check(r.recorder.Operations(), checkTime))
+	result.addReport(r.workload, lincheck.Check(r.recorder.Operations(), checkTimeout))
 	result.EventLogsWhole = true
 	for _, n := range r.cluster.nodes() {
 		if _, err := audit.Verify(n.config.EventLog()); err != nil {
@@ -243,8 +243,8 @@ func (r *run) finish(ctx context.Context, result *Result) {
 }
 
 // pause sleeps for a random time between shortest and longest.
-func (r *run) pause(ctx context.Context, least, most time.Duration) {
-	d := least + time.Duration(r.random.Int64N(int64(most-least)))
+func (r *run) pause(ctx context.Context, shortest, longest time.Duration) {
+	d := shortest + time.Duration(r.random.Int64N(int64(longest-shortest)))
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

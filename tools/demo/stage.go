@@ -20,7 +20,7 @@ type Stage struct {
 	cluster *cluster
 	monitor *monitor
 	stop    context.CancelFunc
-	over    chan struct{}
+	done    chan struct{}
 }
 
 // GuestAddress is where the guest of a Stage serves the Redis protocol.
@@ -31,52 +31,52 @@ const GuestAddress = guestAddress
 const GuestName = guestName
 
 // NewStage sets up a cluster and waits until its guest is protected. logf receives every step.
-func NewStage(ctx context.Context, tell func(format string, a ...any)) (*Stage, error) {
-	return NewStageWith(ctx, Options{}, tell)
+func NewStage(ctx context.Context, logf func(format string, a ...any)) (*Stage, error) {
+	return NewStageWith(ctx, Options{}, logf)
 }
 
 // NewStageWith is like NewStage, but uses the options that concern the cluster: Silence, Standby, JournalBytes,
 // MinTimeout, Mode, NoGuest, SpareLink, Binaries, Dir and Verbose.
-func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...any)) (_ *Stage, err error) {
-	s := &Stage{over: make(chan struct{})}
+func NewStageWith(ctx context.Context, o Options, logf func(format string, a ...any)) (_ *Stage, err error) {
+	s := &Stage{done: make(chan struct{})}
 	if s.dir, err = testbed.NewDir(o.Dir); err != nil {
 		return nil, err
 	}
 	if s.Lab, err = testbed.New(s.dir.Path); err != nil {
 		return nil, errors.Join(err, s.dir.Remove())
 	}
-	asking, stop := context.WithCancel(context.WithoutCancel(ctx))
+	pollCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
 	defer func() {
 		if err != nil {
 			if s.monitor != nil {
-				s.TellAll(context.WithoutCancel(ctx), 5*time.Second, tell)
+				s.LogDiagnostics(context.WithoutCancel(ctx), 5*time.Second, logf)
 			}
 			err = errors.Join(err, s.Close(true))
 		}
 	}()
-	if s.cluster, err = newCluster(s.Lab, o, tell); err != nil {
-		close(s.over)
+	if s.cluster, err = newCluster(s.Lab, o, logf); err != nil {
+		close(s.done)
 		return nil, err
 	}
 	s.monitor = newMonitor(s.cluster)
 	go func() {
-		defer close(s.over)
-		s.monitor.run(asking)
+		defer close(s.done)
+		s.monitor.run(pollCtx)
 	}()
-	if err := s.cluster.found(ctx); err != nil {
+	if err := s.cluster.bootstrap(ctx); err != nil {
 		return nil, fmt.Errorf("create the cluster: %w", err)
 	}
 	if o.NoGuest {
 		return s, nil
 	}
-	tell("guest %s: a Redis server at %s, 128 MiB", guestName, guestAddress)
+	logf("guest %s: a Redis server at %s, 128 MiB", guestName, guestAddress)
 	if err := s.cluster.createGuest(ctx); err != nil {
 		return nil, fmt.Errorf("create the guest: %w", err)
 	}
 	g, err := s.AwaitProtected(ctx)
 	if err == nil {
-		tell("protected: primary on %s, replica on %s", g.Primary, g.Replica)
+		logf("protected: primary on %s, replica on %s", g.Primary, g.Replica)
 	}
 	return s, err
 }
@@ -84,7 +84,7 @@ func NewStageWith(ctx context.Context, o Options, tell func(format string, a ...
 // Close shuts the cluster down. With keep it keeps the logs, and returns an error that names their directory.
 func (s *Stage) Close(keep bool) error {
 	s.stop()
-	<-s.over
+	<-s.done
 	err := s.Lab.Close()
 	if !keep {
 		return errors.Join(err, s.dir.Remove())
@@ -94,26 +94,26 @@ func (s *Stage) Close(keep bool) error {
 }
 
 // Dial opens a connection to the guest, as a client on the LAN.
-func (s *Stage) Dial(ctx context.Context) (net.Conn, error) { return dialPatiently(ctx, s.Lab) }
+func (s *Stage) Dial(ctx context.Context) (net.Conn, error) { return dialGuest(ctx, s.Lab) }
 
 // AwaitProtected waits until the guest is protected.
 func (s *Stage) AwaitProtected(ctx context.Context) (*console.Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(protectedTimeout))
 	defer cancel()
 	return s.monitor.await(ctx, "the guest was protected", protected)
 }
 
 // Primary returns the last status of the primary's process, or nil if there is none.
 func (s *Stage) Primary() *ipc.Status {
-	if g := s.monitor.now(); g != nil {
+	if g := s.monitor.latest(); g != nil {
 		return primary(g)
 	}
 	return nil
 }
 
 // Refresh returns a status of the guest that was requested after this call.
-func (s *Stage) Fresh(ctx context.Context) (*console.Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(failoverTimeout))
+func (s *Stage) Refresh(ctx context.Context) (*console.Guest, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(failoverTimeout))
 	defer cancel()
 	return s.monitor.await(ctx, "a daemon responded", func(*console.Guest) bool { return true })
 }
@@ -128,7 +128,7 @@ func (s *Stage) RaftTerm(ctx context.Context) (uint64, error) {
 }
 
 // PowerOffReplica powers off the replica's host, and returns its name once the guest runs solo.
-func (s *Stage) Separate(ctx context.Context) (string, error) {
+func (s *Stage) PowerOffReplica(ctx context.Context) (string, error) {
 	g, err := s.AwaitProtected(ctx)
 	if err != nil {
 		return "", err
@@ -141,14 +141,14 @@ func (s *Stage) Separate(ctx context.Context) (string, error) {
 	if err := n.PowerOff(); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(failoverTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(failoverTimeout))
 	defer cancel()
 	_, err = s.monitor.await(ctx, "the guest was running solo", func(now *console.Guest) bool { return now.State == "solo" && now.Primary == g.Primary })
 	return n.Name, err
 }
 
 // RestoreReplica powers a host on again and waits until the guest is protected.
-func (s *Stage) Reunite(ctx context.Context, host string) error {
+func (s *Stage) RestoreReplica(ctx context.Context, host string) error {
 	n, err := s.cluster.host(host)
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (s *Stage) Switchover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(protectedTimeout))
 	defer cancel()
 	if err := n.switchover(ctx, guestName, console.SwitchoverRequest{Operator: "pollux"}); err != nil {
 		return err
@@ -196,7 +196,7 @@ func (n *node) switchover(ctx context.Context, guest string, q console.Switchove
 		select {
 		case <-ctx.Done():
 			return err
-		case <-time.After(orderAgain):
+		case <-time.After(retryInterval):
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (s *Stage) SetMode(ctx context.Context, m raftstate.OutputMode) error {
 	if _, err := n.client().SetMode(ctx, guestName, console.SetModeRequest{Mode: m, Operator: "pollux"}); err != nil {
 		return fmt.Errorf("set the guest's mode to %s: %w", m, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(protectedTimeout))
 	defer cancel()
 	return s.Await(ctx, "the guest was in mode "+string(m), func(p *ipc.Status) bool {
 		return (p.Mode == ipc.ModeMirrored) == (m == raftstate.Mirror) && (p.Lockstep != nil) == m.Runs() && (m != raftstate.AlwaysLockstep || InLockstep(p))
@@ -251,8 +251,8 @@ func (s *Stage) CPUTime(host string) (time.Duration, error) {
 }
 
 // MeasureCPU returns the CPU time that the guest's processes use while do runs. replica is 0 if g has no replica.
-func (s *Stage) Spent(g *console.Guest, do func() error) (primary, replica time.Duration, err error) {
-	look := func() error {
+func (s *Stage) MeasureCPU(g *console.Guest, do func() error) (primary, replica time.Duration, err error) {
+	sample := func() error {
 		now, err := s.CPUTime(g.Primary)
 		if primary = now - primary; err == nil && g.Replica != "" {
 			now, err = s.CPUTime(g.Replica)
@@ -260,7 +260,7 @@ func (s *Stage) Spent(g *console.Guest, do func() error) (primary, replica time.
 		}
 		return err
 	}
-	for _, step := range []func() error{look, do, look} {
+	for _, step := range []func() error{sample, do, sample} {
 		if err := step(); err != nil {
 			return 0, 0, err
 		}

@@ -15,22 +15,22 @@ import (
 const (
 	failoverTimeout  = 60 * time.Second
 	protectedTimeout = 120 * time.Second
-	orderAgain       = 500 * time.Millisecond
+	retryInterval    = 500 * time.Millisecond
 )
 
 // strike injects a fault into a host, waits until clients are served again, repairs the host, and waits until the guest
 // is protected again. The Strike records what happened, even after an error.
 func (r *run) strike(ctx context.Context, round int, fault Fault, victim *node) (Strike, error) {
 	s := Strike{Round: round, Fault: fault, Host: victim.Name}
-	err := r.play(ctx, &s, fault, victim)
+	err := r.runStrike(ctx, &s, fault, victim)
 	if err != nil {
 		s.Error = err.Error()
 	}
 	return s, err
 }
 
-func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) error {
-	before := r.monitor.now()
+func (r *run) runStrike(ctx context.Context, s *Strike, fault Fault, victim *node) error {
+	before := r.monitor.latest()
 	if before == nil {
 		return errors.New("no daemon has reported the guest yet")
 	}
@@ -44,15 +44,15 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	default:
 		s.Victim = VictimReplica
 	}
-	asking, cancel := context.WithTimeout(ctx, time.Second)
-	if status, err := r.cluster.witness.client().Status(asking); err == nil {
+	statusCtx, cancel := context.WithTimeout(ctx, time.Second)
+	if status, err := r.cluster.witness.client().Status(statusCtx); err == nil {
 		s.RaftLeader = status.Leader
 	}
 	cancel()
 
 	begin := r.recorder.Now()
-	answered := r.occasional.ask()
-	cut, err := r.harm(ctx, fault, victim)
+	answered := r.occasional.startRequests()
+	cut, err := r.inject(ctx, fault, victim)
 	if err != nil {
 		return err
 	}
@@ -101,8 +101,8 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	s.SeenMs = milliseconds(r.recorder.Now() - begin)
 	s.PrimaryAfter, s.TermAfter = after.Primary, uint64(after.Term)
 
-	if r.afterTakeover != nil {
-		if err := r.afterTakeover(ctx, s); err != nil {
+	if r.afterFailover != nil {
+		if err := r.afterFailover(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -153,11 +153,11 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 }
 
 // inject injects the fault, and returns once that is done.
-func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut, error) {
+func (r *run) inject(ctx context.Context, fault Fault, victim *node) (testbed.Cut, error) {
 	switch fault {
 	case Kill:
 		pid := 0
-		for _, p := range r.monitor.now().Processes {
+		for _, p := range r.monitor.latest().Processes {
 			// An exiting predecessor may be listed too.
 			if p.Host == victim.Name && (pid == 0 || p.Status != nil && p.Status.Role != ipc.RoleLoser) {
 				pid = p.PID
@@ -189,7 +189,7 @@ func (r *run) harm(ctx context.Context, fault Fault, victim *node) (testbed.Cut,
 		return cut, victim.Cut(cut)
 	case Memory:
 		q := console.FaultRequest{Fault: "memory", State: ipc.PageDirty, Confirm: guestName, Operator: "demo"}
-		if r.monitor.now().Primary != victim.Name {
+		if r.monitor.latest().Primary != victim.Name {
 			q.State, q.Copy = "", "replica"
 		}
 		_, err := victim.client().Fault(ctx, guestName, q)
@@ -208,7 +208,7 @@ func (r *run) repair(fault Fault, victim *node) error {
 	defer r.monitor.setDown(victim.Name, false)
 	switch fault {
 	case Power:
-		if err := victim.Mend(); err != nil {
+		if err := victim.Reconnect(); err != nil {
 			return err
 		}
 		return victim.start()
@@ -217,9 +217,9 @@ func (r *run) repair(fault Fault, victim *node) error {
 	case Hang:
 		return victim.Thaw()
 	case Link:
-		return victim.Mend(testbed.Replication)
+		return victim.Reconnect(testbed.Replication)
 	case Isolate:
-		return victim.Mend()
+		return victim.Reconnect()
 	}
 	return nil // the daemon replaces a killed process
 }

@@ -10,19 +10,19 @@ import (
 const longWait = 20 * time.Second
 
 // defaultWaitTimeout bounds a wait whose caller has set no deadline.
-const waitLimit = 5 * time.Minute
+const defaultWaitTimeout = 5 * time.Minute
 
 // bounded keeps the deadline of ctx, or adds the default one.
 func (c *cluster) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, c.within(waitLimit))
+	return context.WithTimeout(ctx, c.timeout(defaultWaitTimeout))
 }
 
 // logWhileWaiting logs the result of what every longWait, until done is called. logf may be nil.
-func waiting(tell func(format string, a ...any), what func() string) (over func()) {
-	if tell == nil {
+func logWhileWaiting(logf func(format string, a ...any), what func() string) (done func()) {
+	if logf == nil {
 		return func() {}
 	}
 	stop, ended := make(chan struct{}), make(chan struct{})
@@ -33,7 +33,7 @@ func waiting(tell func(format string, a ...any), what func() string) (over func(
 		for {
 			select {
 			case <-tick.C:
-				tell("still waiting after %.0f s %s", time.Since(begin).Seconds(), what())
+				logf("still waiting after %.0f s %s", time.Since(begin).Seconds(), what())
 			case <-stop:
 				return
 			}
@@ -46,11 +46,13 @@ func waiting(tell func(format string, a ...any), what func() string) (over func(
 }
 
 // LogWhileWaiting periodically logs what a long wait is for ("for …", "until …"), until done is called.
-func (s *Stage) Waiting(what func() string) (over func()) { return waiting(s.cluster.tell, what) }
+func (s *Stage) LogWhileWaiting(what func() string) (done func()) {
+	return logWhileWaiting(s.cluster.logf, what)
+}
 
 // state describes the guest's latest status, for messages.
 func (m *monitor) state() string {
-	g := m.now()
+	g := m.latest()
 	if g == nil {
 		return "no member is responding"
 	}

@@ -19,7 +19,7 @@ func TestWaitsHaveADefaultLimit(t *testing.T) {
 				t.Errorf("%v after %v, want a timeout after %v", err, time.Since(began), limit)
 			}
 		}
-		expect(t.Context(), waitLimit)
+		expect(t.Context(), defaultWaitTimeout)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		expect(ctx, time.Hour)
@@ -32,10 +32,10 @@ func TestLongWaitsAreTold(t *testing.T) {
 		var told []string
 		tell := func(format string, a ...any) { told = append(told, fmt.Sprintf(format, a...)) }
 		state := func() string { return "for rain" }
-		over := waiting(tell, state)
+		over := logWhileWaiting(tell, state)
 		time.Sleep(longWait / 2)
 		over()
-		over = waiting(tell, state)
+		over = logWhileWaiting(tell, state)
 		time.Sleep(2*longWait + time.Second)
 		over()
 		time.Sleep(2 * longWait)

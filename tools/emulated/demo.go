@@ -20,7 +20,7 @@ var AgentCommand []string
 
 // Demo is a run of this binary's demo on an emulated host.
 type Demo struct {
-	Parts       *HostFiles
+	HostFiles   *HostFiles
 	Args        []string // arguments of the binary, without --dir
 	Dir         string   // the value of --dir
 	Keep        bool     // the value of --keep
@@ -32,7 +32,7 @@ type Demo struct {
 const demoMemoryMiB = 2048
 
 // stopTimeout is how long a demo may take to exit after SIGTERM.
-const endTime = 30 * time.Second
+const stopTimeout = 30 * time.Second
 
 // Run runs the demo. If it exits with a nonzero code, the error is an *emulator.ExitError. Run removes everything
 // afterwards, except logs that the demo has kept: they are copied to the local path that the demo printed.
@@ -46,21 +46,21 @@ func (d Demo) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	tell := func(format string, a ...any) { fmt.Fprintf(d.Errors, format+"\n", a...) }
+	logf := func(format string, a ...any) { fmt.Fprintf(d.Errors, format+"\n", a...) }
 	// With an instruction-counting clock, the daemons' timeouts hold on a busy machine too, and the demo's figures are
 	// meaningful.
 	spec := emulator.Spec{
-		Name: "demo", Make: d.Parts.QEMU, Kernel: d.Parts.Kernel.Image, Arguments: AgentCommand, MemoryMiB: demoMemoryMiB,
+		Name: "demo", Backend: d.HostFiles.QEMU, Kernel: d.HostFiles.Kernel.Image, Arguments: AgentCommand, MemoryMiB: demoMemoryMiB,
 		Counted: true, Initrd: filepath.Join(dir.Path, "initrd"), Console: filepath.Join(dir.Path, "console"),
 	}
-	host := Host{Kernel: d.Parts.Kernel, Modules: d.Parts.Modules, Init: testbed.Program, Files: d.Parts.Files, Dirs: []string{parent},
-		Setup: control.Setup{Name: spec.Name, Port: d.Parts.QEMU.Port()}}
+	host := Host{Kernel: d.HostFiles.Kernel, Modules: d.HostFiles.Modules, Init: testbed.Binary, Files: d.HostFiles.Files, Dirs: []string{parent},
+		Setup: control.Setup{Name: spec.Name, Port: d.HostFiles.QEMU.Port()}}
 	if err := host.Write(spec.Initrd); err != nil {
 		return fmt.Errorf("create the emulated host's files: %w", err)
 	}
-	m, err := emulator.PowerOn(ctx, spec, tell)
+	m, err := emulator.PowerOn(ctx, spec, logf)
 	if err != nil {
-		return fmt.Errorf("%w%s", err, lastWords(spec.Console))
+		return fmt.Errorf("%w%s", err, consoleTail(spec.Console))
 	}
 	defer m.PowerCut()
 	argv := append([]string{"/init"}, d.Args...)
@@ -70,29 +70,29 @@ func (d Demo) Run(ctx context.Context) (err error) {
 	}
 	if d.Keep {
 		// On cancellation, give the demo time to save its logs.
-		lasting, cut := context.WithCancel(context.WithoutCancel(ctx))
+		graceCtx, cut := context.WithCancel(context.WithoutCancel(ctx))
 		defer cut()
 		defer context.AfterFunc(ctx, func() {
-			p.End()
-			time.AfterFunc(endTime, cut)
+			p.Terminate()
+			time.AfterFunc(stopTimeout, cut)
 		})()
-		ctx = lasting
+		ctx = graceCtx
 	}
 	err = p.Wait(ctx)
 	if errors.Is(err, emulator.ErrPower) {
-		return fmt.Errorf("%w%s", err, lastWords(spec.Console))
+		return fmt.Errorf("%w%s", err, consoleTail(spec.Console))
 	}
 	if ctx.Err() != nil {
 		return err
 	}
-	if err := bring(ctx, m, filepath.Join(parent, testbed.KeptPattern)); err != nil {
-		tell("%v", err)
+	if err := copyFromHost(ctx, m, filepath.Join(parent, testbed.KeptPattern)); err != nil {
+		logf("%v", err)
 	}
 	return err
 }
 
 // copyFromHost copies the files in the host's directories that match pattern to the same local paths.
-func bring(ctx context.Context, m *emulator.Machine, pattern string) error {
+func copyFromHost(ctx context.Context, m *emulator.Machine, pattern string) error {
 	list, err := m.Exec(ctx, nil, control.List, pattern)
 	if err != nil {
 		return fmt.Errorf("find the demo's saved files: %w", err)
@@ -109,11 +109,11 @@ func bring(ctx context.Context, m *emulator.Machine, pattern string) error {
 }
 
 // consoleTail returns the end of a host's console output.
-func lastWords(console string) string {
-	const most = 2000
+func consoleTail(console string) string {
+	const maxBytes = 2000
 	b, err := os.ReadFile(console)
 	if err != nil || len(b) == 0 {
 		return ""
 	}
-	return "\nlast console output:\n" + string(b[max(0, len(b)-most):])
+	return "\nlast console output:\n" + string(b[max(0, len(b)-maxBytes):])
 }

@@ -25,7 +25,7 @@ type Host struct {
 	Files   map[string]string // local files, by their path in the host
 	Dirs    []string          // in addition to the standard directories
 	// PatchModule, if not nil, may modify each module. name is spelled with underscores.
-	Mend func(name string, module []byte) ([]byte, error)
+	PatchModule func(name string, module []byte) ([]byte, error)
 }
 
 // Write writes the initial RAM disk to file.
@@ -66,8 +66,8 @@ func (h Host) Write(file string) (err error) {
 			return err
 		}
 		name, _, _ := strings.Cut(filepath.Base(m), ".")
-		if h.Mend != nil {
-			if module, err = h.Mend(Plain(name), module); err != nil {
+		if h.PatchModule != nil {
+			if module, err = h.PatchModule(NormalizeModuleName(name), module); err != nil {
 				return err
 			}
 		}

@@ -37,18 +37,18 @@ func OpenKernel(tree, release string) (*Kernel, error) {
 		return nil, err
 	}
 	for line := range strings.Lines(string(list)) {
-		k.builtin[Plain(strings.TrimSuffix(filepath.Base(strings.TrimSpace(line)), ".ko"))] = true
+		k.builtin[NormalizeModuleName(strings.TrimSuffix(filepath.Base(strings.TrimSpace(line)), ".ko"))] = true
 	}
 	return k, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if name, packing, ok := strings.Cut(filepath.Base(path), ".ko"); ok && (packing == "" || unpackers[packing] != nil) {
-			k.modules[Plain(name)] = path
+			k.modules[NormalizeModuleName(name)] = path
 		}
 		return err
 	})
 }
 
 // NormalizeModuleName replaces dashes with underscores, which are equivalent in module names.
-func Plain(name string) string { return strings.ReplaceAll(name, "-", "_") }
+func NormalizeModuleName(name string) string { return strings.ReplaceAll(name, "-", "_") }
 
 // Modules returns the files of the named modules and of their dependencies, in load order. An unpacked package has no
 // modules.dep, so the dependencies come from each module's .modinfo section.
@@ -57,7 +57,7 @@ func (k *Kernel) Modules(names ...string) ([]string, error) {
 	seen := make(map[string]bool)
 	var want func(name string) error
 	want = func(name string) error {
-		name = Plain(name)
+		name = NormalizeModuleName(name)
 		if seen[name] || k.builtin[name] {
 			return nil
 		}

@@ -16,9 +16,9 @@ func Libraries(ctx context.Context, ldd ...string) ([]string, error) {
 	}
 	var files []string
 	for line := range strings.Lines(string(out)) {
-		for word := range strings.FieldsSeq(line) {
-			if strings.HasPrefix(word, "/") {
-				files = append(files, word)
+		for field := range strings.FieldsSeq(line) {
+			if strings.HasPrefix(field, "/") {
+				files = append(files, field)
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func Extract(archive io.Reader, to string) (Copied, error) {
 	if err == nil {
 		err = os.Rename(filepath.Join(staging, extracted), to)
 	}
-	if _, nothing := root.Lstat(extracted); err != nil && nothing == nil {
+	if _, errStat := root.Lstat(extracted); err != nil && errStat == nil {
 		err = fmt.Errorf("%w. The incomplete copy is in %s; do not trust its files", err, textfmt.Shell(staging))
 	}
 	return c, err

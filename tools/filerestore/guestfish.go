@@ -33,18 +33,18 @@ type guestfish struct {
 }
 
 func startGuestfish(ctx context.Context, box *sandbox.Box) (*guestfish, error) {
-	stderr, theirs, err := os.Pipe()
+	stderr, childStderr, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer theirs.Close()
+	defer childStderr.Close()
 	g := &guestfish{stderr: stderr}
 	var stdout io.Reader
 	var errIn, errOut error
 	g.cmd, err = box.Start(ctx, func(cmd *exec.Cmd) {
 		g.stdin, errIn = cmd.StdinPipe()
 		stdout, errOut = cmd.StdoutPipe()
-		cmd.Stderr = theirs
+		cmd.Stderr = childStderr
 		cmd.Env = sandbox.GuestfsEnv()
 	}, "guestfish", "--no-progress-bars")
 	if err = cmp.Or(err, errIn, errOut); err != nil {

@@ -34,10 +34,10 @@ func (r *Report) Good() bool {
 	return r.LostWrites == 0 && r.StaleReads == 0 && r.CorruptReads == 0 && r.Duplicated == 0 && r.Linearizable == Linearizable
 }
 
-const mostFindings = 20
+const maxFindings = 20
 
-func (r *Report) find(format string, args ...any) {
-	if len(r.Findings) < mostFindings {
+func (r *Report) addFinding(format string, args ...any) {
+	if len(r.Findings) < maxFindings {
 		r.Findings = append(r.Findings, fmt.Sprintf(format, args...))
 	}
 }
@@ -77,18 +77,18 @@ func Check(operations []Operation, limit time.Duration) Report {
 		}
 		switch {
 		case sets > 0 && incrs == 0 && appends == 0:
-			r.register(key, history)
+			r.checkRegister(key, history)
 		case incrs > 0 && sets == 0 && appends == 0:
-			r.counter(key, history)
+			r.checkCounter(key, history)
 		case appends > 0 && sets == 0 && incrs == 0:
-			r.text(key, history)
+			r.checkText(key, history)
 		}
 		// Mixed keys, and keys that were only read, are left to the linearizability check.
 	}
 	var bad []string
 	r.Linearizable, bad = CheckLinearizable(operations, limit)
 	for _, key := range bad {
-		r.find("the history of %s is not linearizable", key)
+		r.addFinding("the history of %s is not linearizable", key)
 	}
 	return r
 }
@@ -106,7 +106,7 @@ func reads(history []*Operation) []*Operation {
 }
 
 // checkRegister checks a key that has only SETs and GETs.
-func (r *Report) register(key string, history []*Operation) {
+func (r *Report) checkRegister(key string, history []*Operation) {
 	writes := make(map[string]*Operation)
 	for _, o := range history {
 		if o.Kind == Set {
@@ -130,12 +130,12 @@ func (r *Report) register(key string, history []*Operation) {
 		w, ok := writes[g.Text]
 		if !ok {
 			r.CorruptReads++
-			r.find("a value that was never written: %s", g)
+			r.addFinding("a value that was never written: %s", g)
 			continue
 		}
 		if w.Call > g.Return {
 			r.CorruptReads++
-			r.find("a value before it was written: %s, written by %s", g, w)
+			r.addFinding("a value before it was written: %s, written by %s", g, w)
 		}
 		if e, ok := established[w]; !ok || g.Return < e {
 			established[w] = g.Return
@@ -174,7 +174,7 @@ func (r *Report) register(key string, history []*Operation) {
 			continue
 		}
 		r.StaleReads++
-		r.find("a stale read: %s", g)
+		r.addFinding("a stale read: %s", g)
 		for _, w := range order[:before] {
 			if w.Known() && w.Return < g.Call && w.Call > shownEnd && lastSeen[w] <= g.Call && !lost[w] {
 				lost[w] = true
@@ -184,13 +184,13 @@ func (r *Report) register(key string, history []*Operation) {
 	for _, w := range history {
 		if lost[w] {
 			r.LostWrites++
-			r.find("an acknowledged write is lost: %s", w)
+			r.addFinding("an acknowledged write is lost: %s", w)
 		}
 	}
 }
 
 // checkCounter checks a key that has only INCRs and GETs.
-func (r *Report) counter(key string, history []*Operation) {
+func (r *Report) checkCounter(key string, history []*Operation) {
 	type reading struct {
 		o *Operation
 		n int64
@@ -210,7 +210,7 @@ func (r *Report) counter(key string, history []*Operation) {
 			readings = append(readings, reading{o, o.Number})
 			if other, ok := seen[o.Number]; ok {
 				repeated++
-				r.find("the same number twice: %s; %s", other, o)
+				r.addFinding("the same number twice: %s; %s", other, o)
 			}
 			seen[o.Number] = o
 		case o.Known():
@@ -219,7 +219,7 @@ func (r *Report) counter(key string, history []*Operation) {
 				var err error
 				if n, err = strconv.ParseInt(o.Text, 10, 64); err != nil {
 					r.CorruptReads++
-					r.find("not a number: %s", o)
+					r.addFinding("not a number: %s", o)
 					continue
 				}
 			}
@@ -230,30 +230,30 @@ func (r *Report) counter(key string, history []*Operation) {
 	// Lower bound of a reading: the number of INCRs answered before its call, and every value seen before it.
 	byReturn := append([]reading(nil), readings...)
 	sort.Slice(byReturn, func(i, j int) bool { return byReturn[i].o.Return < byReturn[j].o.Return })
-	least := make([]int64, len(byReturn)+1)
+	lowerBounds := make([]int64, len(byReturn)+1)
 	answered := int64(0)
 	for i, x := range byReturn {
 		if x.o.Kind == Incr {
 			answered++
 		}
-		least[i+1] = max(least[i], answered, x.n)
+		lowerBounds[i+1] = max(lowerBounds[i], answered, x.n)
 	}
 	// Upper bound: the number of INCRs called before its return.
 	sort.Slice(incrs, func(i, j int) bool { return incrs[i].Call < incrs[j].Call })
 	final := reading{n: -1}
 	for _, x := range readings {
 		before := sort.Search(len(byReturn), func(i int) bool { return byReturn[i].o.Return >= x.o.Call })
-		floor := least[before]
+		floor := lowerBounds[before]
 		if x.o.Kind == Incr {
 			floor++
 		}
 		if x.n < floor {
 			r.StaleReads++
-			r.find("a stale counter, at least %d expected: %s", floor, x.o)
+			r.addFinding("a stale counter, at least %d expected: %s", floor, x.o)
 		}
-		if most := sort.Search(len(incrs), func(i int) bool { return incrs[i].Call > x.o.Return }); x.n > int64(most) {
+		if upperBound := sort.Search(len(incrs), func(i int) bool { return incrs[i].Call > x.o.Return }); x.n > int64(upperBound) {
 			r.Duplicated++
-			r.find("more than the %d requested increments: %s", most, x.o)
+			r.addFinding("more than the %d requested increments: %s", upperBound, x.o)
 		}
 		if final.o == nil || x.o.Call > final.o.Call {
 			final = x
@@ -271,12 +271,12 @@ func (r *Report) counter(key string, history []*Operation) {
 	// Both are lower bounds; a repeated number and a low final count may be the same loss.
 	if lost := max(missing, repeated); lost > 0 {
 		r.LostWrites += lost
-		r.find("%d acknowledged increments of %s are lost", lost, key)
+		r.addFinding("%d acknowledged increments of %s are lost", lost, key)
 	}
 }
 
 // checkText checks a key that has only APPENDs and GETs.
-func (r *Report) text(key string, history []*Operation) {
+func (r *Report) checkText(key string, history []*Operation) {
 	pieces := make(map[string]*Operation)
 	var acknowledged []*Operation
 	for _, o := range history {
@@ -302,10 +302,10 @@ func (r *Report) text(key string, history []*Operation) {
 			switch o, ok := pieces[p]; {
 			case !ok || o.Call > g.Return:
 				r.CorruptReads++
-				r.find("a fragment %q that was never appended: %s", p, g)
+				r.addFinding("a fragment %q that was never appended: %s", p, g)
 			case shown[p]:
 				r.Duplicated++
-				r.find("duplicate fragment %q: %s", p, g)
+				r.addFinding("duplicate fragment %q: %s", p, g)
 			}
 			shown[p] = true
 		}
@@ -323,13 +323,13 @@ func (r *Report) text(key string, history []*Operation) {
 		}
 		if stale {
 			r.StaleReads++
-			r.find("a stale text: %s", g)
+			r.addFinding("a stale text: %s", g)
 		}
 	}
 	for _, o := range acknowledged {
 		if lost[o] {
 			r.LostWrites++
-			r.find("an acknowledged append is lost: %s", o)
+			r.addFinding("an acknowledged append is lost: %s", o)
 		}
 	}
 }

@@ -79,9 +79,9 @@ func (o Operation) String() string {
 }
 
 func shorten(s string) string {
-	const most = 40
-	if len(s) > most {
-		return fmt.Sprintf("%q…%q (%d bytes)", s[:most/2], s[len(s)-most/2:], len(s))
+	const maxBytes = 40
+	if len(s) > maxBytes {
+		return fmt.Sprintf("%q…%q (%d bytes)", s[:maxBytes/2], s[len(s)-maxBytes/2:], len(s))
 	}
 	return fmt.Sprintf("%q", s)
 }

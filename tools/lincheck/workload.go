@@ -141,19 +141,19 @@ func (w *Workload) do(ctx context.Context, conn *Conn, o *Operation) bool {
 		w.Recorder.Add(*o)
 		if ctx.Err() == nil {
 			w.resets.Add(1)
-			w.note("connection of client %d lost at %v: %s", o.Client, w.Recorder.Now().Round(time.Millisecond), describeLoss(err))
+			w.addFailure("connection of client %d lost at %v: %s", o.Client, w.Recorder.Now().Round(time.Millisecond), describeLoss(err))
 		}
 		return false
 	}
-	if !o.take(reply) {
+	if !o.setReply(reply) {
 		w.errors.Add(1)
-		w.note("%s %s returned %s", o.Kind, o.Key, o.Failure)
+		w.addFailure("%s %s returned %s", o.Kind, o.Key, o.Failure)
 	}
 	w.Recorder.Add(*o)
 	return true
 }
 
-func (w *Workload) note(format string, args ...any) {
+func (w *Workload) addFailure(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.failures) < 20 {
@@ -241,7 +241,7 @@ func (o *Operation) command() []string {
 }
 
 // setReply stores a reply in o. If the reply does not fit the request, it leaves the outcome unknown and returns false.
-func (o *Operation) take(r Reply) bool {
+func (o *Operation) setReply(r Reply) bool {
 	switch {
 	case o.Kind == Get && r.Type == Bulk:
 		o.Text, o.Absent = r.Text, r.Nil

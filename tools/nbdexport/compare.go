@@ -117,9 +117,9 @@ func (d untracked) Extent(offset int64) (from, to int64, err error) {
 
 func (d untracked) Sums(segment int64, into *cbt.Sums) error {
 	clear(into[:])
-	buf := make([]byte, readMax)
+	buf := make([]byte, maxRead)
 	for at, end := segment*cbt.SegmentBytes, min((segment+1)*cbt.SegmentBytes, d.Size); at < end; {
-		data := buf[:min(readMax, end-at)]
+		data := buf[:min(maxRead, end-at)]
 		if _, err := d.ReadAt(data, at); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // maxRead is the size of the kernel's largest read request, in bytes.
-const readMax = 1 << 20
+const maxRead = 1 << 20
 
 // mount creates a read-only FUSE file system with a file for each disk, and returns its root. The mount is detached, so
 // it is reachable only through root, and nothing remains of it however this process ends. A failed read blocks until
@@ -29,7 +29,7 @@ func mount(disks []Disk, failing <-chan struct{}) (root *os.File, wait func(), e
 		return nil, nil, fmt.Errorf("create a FUSE file system: %w", err)
 	}
 	top := &fs.Inode{}
-	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: readMax, DisableXAttrs: true, DisableSplice: true}, OnAdd: func(ctx context.Context) {
+	options := &fs.Options{MountOptions: fuse.MountOptions{MaxWrite: maxRead, DisableXAttrs: true, DisableSplice: true}, OnAdd: func(ctx context.Context) {
 		for _, d := range disks {
 			top.AddChild(d.Name, top.NewPersistentInode(ctx, &file{disk: d, failing: failing}, fs.StableAttr{Mode: unix.S_IFREG}), false)
 		}
@@ -49,7 +49,7 @@ func detachedMount(device int) (*os.File, error) {
 		return nil, err
 	}
 	defer unix.Close(config)
-	for key, value := range map[string]int{"fd": device, "rootmode": 40000, "user_id": os.Geteuid(), "group_id": os.Getegid(), "max_read": readMax} { // the mode is read as octal
+	for key, value := range map[string]int{"fd": device, "rootmode": 40000, "user_id": os.Geteuid(), "group_id": os.Getegid(), "max_read": maxRead} { // the mode is read as octal
 		err = cmp.Or(err, unix.FsconfigSetString(config, key, strconv.Itoa(value)))
 	}
 	if err = cmp.Or(err, unix.FsconfigCreate(config)); err != nil {

@@ -75,7 +75,7 @@ func Prepare(o Options) (_ *Export, err error) {
 			return nil, fmt.Errorf("find the backup program: %w", err)
 		}
 	}
-	if err := e.takeDir(); err != nil {
+	if err := e.lockDir(); err != nil {
 		return nil, err
 	}
 	if o.Since != "" {
@@ -94,7 +94,7 @@ func Prepare(o Options) (_ *Export, err error) {
 }
 
 // lockDir locks, empties and restricts the directory. Anyone who can open a socket in it can read a whole disk.
-func (e *Export) takeDir() error {
+func (e *Export) lockDir() error {
 	if err := os.MkdirAll(e.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("create the socket directory: %w", err)
 	}
@@ -138,7 +138,7 @@ func (e *Export) Close() {
 
 // Serve serves a snapshot until the backup program exits or, if there is none, until ctx is done. It calls ready when
 // clients can connect.
-func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) error {
+func (e *Export) Serve(ctx context.Context, m Snapshot, ready func([]Served)) error {
 	alive, end := context.WithCancelCause(ctx)
 	// The servers must outlive the program: restic, for one, takes the end of a pipe for the end of the disk.
 	serving, shut := context.WithCancel(context.WithoutCancel(ctx))
@@ -146,8 +146,8 @@ func (e *Export) Serve(ctx context.Context, m Moment, ready func([]Served)) erro
 	defer func() { end(nil); shut(); running.Wait() }()
 	running.Go(func() {
 		select {
-		case <-m.Over:
-			end(m.Why())
+		case <-m.Done:
+			end(m.Err())
 		case <-alive.Done():
 		}
 	})

@@ -54,7 +54,7 @@ func (b bench) file(name string) []byte {
 }
 
 // run has a script read a moment. `uri DISK` in it is the address of a disk.
-func (b bench) run(m Moment, o Options, script string) error {
+func (b bench) run(m Snapshot, o Options, script string) error {
 	o.Guest, o.Dir, o.Stderr = "g", b.path("sockets"), b.Output()
 	o.Program = []string{"sh", "-ec", `cd "$0"; uri() { echo "nbd+unix:///?socket=$POLLUX_EXPORT/$1.nbd"; }; ` + script, b.dir}
 	e, err := Prepare(o)
@@ -68,7 +68,7 @@ func (b bench) run(m Moment, o Options, script string) error {
 	return err
 }
 
-func momentOf(disks ...[]byte) (m Moment) {
+func momentOf(disks ...[]byte) (m Snapshot) {
 	for i, data := range disks {
 		m.Disks = append(m.Disks, Disk{fmt.Sprint("disk", i), bytes.NewReader(data), int64(len(data)), nil})
 	}
@@ -173,7 +173,7 @@ func TestAProgramIsEndedBeforeItsReadFails(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	over, end := context.WithCancelCause(t.Context())
-	m := Moment{Disks: []Disk{{"disk0", lost{4 << 20, end}, 4 << 20, nil}}, Over: over.Done(), Why: func() error { return context.Cause(over) }}
+	m := Snapshot{Disks: []Disk{{"disk0", lost{4 << 20, end}, 4 << 20, nil}}, Done: over.Done(), Err: func() error { return context.Cause(over) }}
 	err := b.run(m, Options{}, `nbdcopy "$(uri disk0)" - | { cat > /dev/null; : > kept; }`)
 	if err == nil || !strings.Contains(err.Error(), "incomplete: the guest was taken over") || b.file("kept") != nil {
 		t.Errorf("%v; half of the disk was kept: %v", err, b.file("kept") != nil)

@@ -53,7 +53,7 @@ func OpenPoint(s exports.Source) (*Point, error) {
 }
 
 func (p *Point) openImages(dir fsproxy.Dir, s exports.Source) error {
-	w, err := backupstore.OpenWhole(dir, s.Point.Guest, s.Point.Number, encryption.ReadDir(s.KeysDir))
+	w, err := backupstore.OpenBackup(dir, s.Point.Guest, s.Point.Number, encryption.ReadDir(s.KeysDir))
 	if err != nil {
 		return err
 	}
@@ -96,8 +96,8 @@ func (p *Point) Salvage() (lost func() []hostinfo.LostRange) {
 }
 
 // Snapshot returns the point as a Snapshot that ends with ctx. A failed read calls end, which must cancel ctx.
-func (p *Point) Moment(ctx context.Context, end context.CancelCauseFunc) Moment {
-	m := Moment{Over: ctx.Done(), Why: func() error { return context.Cause(ctx) }}
+func (p *Point) Snapshot(ctx context.Context, end context.CancelCauseFunc) Snapshot {
+	m := Snapshot{Done: ctx.Done(), Err: func() error { return context.Cause(ctx) }}
 	for _, name := range slices.Sorted(maps.Keys(p.Disks)) {
 		d := pointDisk{p.Disks[name], end}
 		m.Disks = append(m.Disks, Disk{Name: name, ReaderAt: d, Size: d.Size(), Tracking: d})

@@ -44,7 +44,7 @@ func TestExportOfAPoint(t *testing.T) {
 		var out bytes.Buffer
 		e := backupstoretest.Must(Prepare(Options{Guest: "ehr", Dir: b.dir, Stdout: &out, Program: []string{"sh", "-c", `exec nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" -`}}))
 		defer e.Close()
-		err := e.Serve(t.Context(), p.Moment(context.WithCancelCause(t.Context())), func([]Served) {})
+		err := e.Serve(t.Context(), p.Snapshot(context.WithCancelCause(t.Context())), func([]Served) {})
 		return out.Bytes(), err
 	}
 	if got, err := read(backupstoretest.Must(OpenPoint(s))); err != nil || !bytes.Equal(got, disk) {

@@ -23,9 +23,9 @@ const (
 	// bitmap is the name of the bitmap of changes. Clients request it as qemu:dirty-bitmap:changed.
 	bitmap = "changed"
 	// maxMarkBytes limits the length of one qemu-io write command.
-	markMax       = 1 << 30
-	dialEvery     = 10 * time.Millisecond
-	complaintsMax = 500
+	maxMarkBytes = 1 << 30
+	dialInterval = 10 * time.Millisecond
+	maxStderr    = 500
 )
 
 // findTools returns an error that names the package to install if a QEMU tool is missing.
@@ -48,15 +48,15 @@ func runChild(cmd *exec.Cmd) error {
 }
 
 // runTool runs a QEMU tool in dir.
-func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), words ...string) error {
-	var said bytes.Buffer
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Dir, cmd.Stderr = dir, &said
+func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), argv ...string) error {
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
 	if prepare != nil {
 		prepare(cmd)
 	}
 	if err := runChild(cmd); err != nil {
-		return fmt.Errorf("%s: %w: %s", words[0], err, textfmt.Short(strings.TrimSpace(said.String()), complaintsMax))
+		return fmt.Errorf("%s: %w: %s", argv[0], err, textfmt.Short(strings.TrimSpace(stderr.String()), maxStderr))
 	}
 	return nil
 }
@@ -68,19 +68,19 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (
 	defer os.Remove(filepath.Join(dir, scratch))
 	var writes bytes.Buffer
 	for _, r := range changed {
-		for at, end := r.Offset, r.Offset+r.Bytes; at < end; at += markMax {
-			fmt.Fprintln(&writes, "write -q -z", at, min(markMax, end-at))
+		for at, end := r.Offset, r.Offset+r.Bytes; at < end; at += maxMarkBytes {
+			fmt.Fprintln(&writes, "write -q -z", at, min(maxMarkBytes, end-at))
 		}
 	}
 	size, unit := fmt.Sprint(d.Size), fmt.Sprint(backupstore.ClusterBytes)
-	for _, words := range [][]string{
+	for _, argv := range [][]string{
 		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", scratch, size}, // large clusters keep the tables small for any disk size
 		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", name, size},
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, scratch, bitmap},
 		{"qemu-io", "-f", "qcow2", "--cache=unsafe", scratch},
 		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, "--disable", "--merge", bitmap, "-b", scratch, "-F", "qcow2", name, bitmap},
 	} {
-		if err := runTool(ctx, dir, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(writes.Bytes()) }, words...); err != nil {
+		if err := runTool(ctx, dir, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(writes.Bytes()) }, argv...); err != nil {
 			return "", fmt.Errorf("create the bitmap of %s: %w", d.Name, err)
 		}
 	}
@@ -91,18 +91,18 @@ func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (
 // overlay's bitmap.
 func serveDisk(ctx context.Context, root *os.File, disk, overlay, socket string) error {
 	file := "/proc/self/fd/3/" + disk
-	words := []string{"qemu-nbd", "--read-only", "--persistent", "--shared=0", "--socket", socket}
+	argv := []string{"qemu-nbd", "--read-only", "--persistent", "--shared=0", "--socket", socket}
 	if overlay == "" {
-		words = append(words, "--format=raw", file)
+		argv = append(argv, "--format=raw", file)
 	} else {
-		words = append(words, "--bitmap", bitmap, "--image-opts", "driver=qcow2,file.filename="+overlay+",backing.driver=raw,backing.file.filename="+file)
+		argv = append(argv, "--bitmap", bitmap, "--image-opts", "driver=qcow2,file.filename="+overlay+",backing.driver=raw,backing.file.filename="+file)
 	}
-	return runTool(ctx, filepath.Dir(socket), func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{root} }, words...)
+	return runTool(ctx, filepath.Dir(socket), func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{root} }, argv...)
 }
 
 // awaitServer waits for a server's greeting, because its socket exists before it has opened the disk.
 func awaitServer(ctx context.Context, socket string) error {
-	for throttle.Sleep(ctx, dialEvery) {
+	for throttle.Sleep(ctx, dialInterval) {
 		conn, err := net.Dial("unix", socket)
 		if err != nil {
 			continue

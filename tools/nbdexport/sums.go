@@ -32,7 +32,7 @@ type earlier interface {
 // openEarlier opens an image of a guest's backup, or a checksum file.
 func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 	if backupstore.IsImageName(filepath.Base(path)) {
-		w, err := backupstore.OpenWholeOf(path, guest, keys)
+		w, err := backupstore.OpenBackupOf(path, guest, keys)
 		return backup{w}, err
 	}
 	z, err := zip.OpenReader(path)
@@ -46,7 +46,7 @@ func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
 	return sumsFile{z}, err
 }
 
-type backup struct{ *backupstore.Whole }
+type backup struct{ *backupstore.Backup }
 
 func (b backup) sums(disk string) (checksums, error) {
 	if c := b.Disks[disk]; c != nil {

@@ -16,12 +16,12 @@ import (
 )
 
 // forkOf returns the present moment of a store's only disk.
-func (b bench) forkOf(s *store.Store) Moment {
+func (b bench) forkOf(s *store.Store) Snapshot {
 	here, there := net.Pipe()
 	o := fork.NewOrigin(b.Context(), there, io.NewSectionReader(nil, 0, 0), s, 1<<20)
 	o.Track()
 	o.View.BeginNow()
-	o.Begin(fork.Moment{}, func() error { return nil })
+	o.Begin(fork.Snapshot{}, func() error { return nil })
 	over := make(chan error)
 	go func() { over <- o.Serve() }()
 	b.Cleanup(func() { here.Close(); <-over })

@@ -66,7 +66,7 @@ type Figure struct {
 }
 
 // MeetsTarget reports whether the figure meets its target. A figure without a target does.
-func (f Figure) Reached() bool {
+func (f Figure) MeetsTarget() bool {
 	if f.Target == nil {
 		return true
 	}
@@ -124,7 +124,7 @@ func (c Check) cleaned() Check {
 }
 
 // maxTextBytes limits each text in a report.
-const maxText = 4096
+const maxTextBytes = 4096
 
 // clean reduces s to one line of printable text of at most maxTextBytes.
-func clean(s string) string { return textfmt.Short(strings.Join(strings.Fields(s), " "), maxText) }
+func clean(s string) string { return textfmt.Short(strings.Join(strings.Fields(s), " "), maxTextBytes) }

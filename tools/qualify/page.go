@@ -16,7 +16,7 @@ var pageText string
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"date":  func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"size":  func(n uint64) string { return number(float64(n)/(1<<30)) + " GiB" },
-	"word":  Check.word,
+	"word":  Check.resultText,
 	"class": Check.class,
 	"name":  func(Check) string { return "" },
 }).Parse(pageText))

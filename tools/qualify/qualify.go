@@ -93,9 +93,9 @@ func (r *Report) Finish(at time.Time) {
 	for _, m := range r.Machines {
 		names = append(names, m.Name)
 	}
-	who := strings.Join(names, " and ")
-	if who == "" {
-		who = "this host"
+	subject := strings.Join(names, " and ")
+	if subject == "" {
+		subject = "this host"
 	}
 	is := "is"
 	if len(names) > 1 {
@@ -104,16 +104,16 @@ func (r *Report) Finish(at time.Time) {
 	switch {
 	case n.failed > 0:
 		r.Verdict = Unfit
-		r.Summary = fmt.Sprintf("%s %s not qualified: %s failed", who, is, textfmt.Count(n.failed, "check"))
+		r.Summary = fmt.Sprintf("%s %s not qualified: %s failed", subject, is, textfmt.Count(n.failed, "check"))
 		if n.open > 0 {
 			r.Summary += fmt.Sprintf(", %s not run", textfmt.Count(n.open, "required check"))
 		}
 	case n.open > 0 || n.all == 0:
 		r.Verdict = Incomplete
-		r.Summary = fmt.Sprintf("it is not yet known whether %s %s qualified: %s not run", who, is, textfmt.Count(n.open, "required check"))
+		r.Summary = fmt.Sprintf("it is not yet known whether %s %s qualified: %s not run", subject, is, textfmt.Count(n.open, "required check"))
 	default:
 		r.Verdict = Fit
-		r.Summary = fmt.Sprintf("%s %s qualified: %s passed", who, is, textfmt.Count(n.passed, "check"))
+		r.Summary = fmt.Sprintf("%s %s qualified: %s passed", subject, is, textfmt.Count(n.passed, "check"))
 	}
 	if n.warnings > 0 {
 		r.Summary += ", " + textfmt.Count(n.warnings, "warning")
@@ -151,12 +151,12 @@ type area struct {
 // areas groups the checks by area, in order of first appearance.
 func (r *Report) areas() []area {
 	var all []area
-	place := make(map[string]int)
+	index := make(map[string]int)
 	for _, c := range r.Checks {
-		i, ok := place[c.Area]
+		i, ok := index[c.Area]
 		if !ok {
 			i = len(all)
-			place[c.Area] = i
+			index[c.Area] = i
 			all = append(all, area{Name: c.Area})
 		}
 		all[i].Checks = append(all[i].Checks, c)
@@ -166,13 +166,13 @@ func (r *Report) areas() []area {
 
 // todo returns the checks that need action, the most severe first.
 func (r *Report) todo() (todo []Check) {
-	for _, grave := range []func(Check) bool{
+	for _, matches := range []func(Check) bool{
 		func(c Check) bool { return c.Result == Failed },
 		func(c Check) bool { return c.Open },
 		func(c Check) bool { return c.Result == Warning },
 	} {
 		for _, c := range r.Checks {
-			if grave(c) && c.Accepted == "" {
+			if matches(c) && c.Accepted == "" {
 				todo = append(todo, c)
 			}
 		}

@@ -56,7 +56,7 @@ func TestFigureKeepsToItsTarget(t *testing.T) {
 		{Figure{Value: 5, Baseline: v(10), Ratio: v(0.5), Target: v(1.3)}, true},
 		{Figure{Value: 1, Baseline: v(10), Ratio: v(0.1), Target: v(0.9), AtLeast: true}, false},
 	} {
-		if c.f.Reached() != c.want {
+		if c.f.MeetsTarget() != c.want {
 			t.Errorf("%v: reached is %v", c.f, !c.want)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	resultWidth  = 8
-	mostTitle    = 34 // a longer title gets its own line
-	leastColumns = 60
+	resultWidth   = 8
+	maxTitleWidth = 34 // a longer title gets its own line
+	minColumns    = 60
 )
 
 // WriteTable writes the report for a terminal of the given width, which is 0 if unknown. The verdict comes last, where
@@ -20,10 +20,10 @@ func (r *Report) WriteTable(w io.Writer, columns int) {
 	if columns == 0 {
 		columns = 110
 	}
-	columns = max(columns, leastColumns)
+	columns = max(columns, minColumns)
 	titleWidth := 0
 	for _, c := range r.Checks {
-		if n := utf8.RuneCountInString(c.name(r)); n <= mostTitle {
+		if n := utf8.RuneCountInString(c.name(r)); n <= maxTitleWidth {
 			titleWidth = max(titleWidth, n)
 		}
 	}
@@ -32,7 +32,7 @@ func (r *Report) WriteTable(w io.Writer, columns int) {
 		fmt.Fprintf(w, "%s\n", a.Name)
 		for _, c := range a.Checks {
 			name := c.name(r)
-			fmt.Fprintf(w, "  %-*s %s", resultWidth, c.mark(), name)
+			fmt.Fprintf(w, "  %-*s %s", resultWidth, c.resultLabel(), name)
 			if n := utf8.RuneCountInString(name); n <= titleWidth {
 				fmt.Fprint(w, strings.Repeat(" ", titleWidth-n+2))
 			} else {
@@ -54,7 +54,7 @@ func (r *Report) WriteTable(w io.Writer, columns int) {
 		fmt.Fprintln(w, "What to do")
 		for i, c := range todo {
 			fmt.Fprintf(w, "  %2d. ", i+1)
-			writeWrapped(w, fmt.Sprintf("%s (%s, %s): %s", c.name(r), c.word(), c.ID, c.Advice), 6, columns)
+			writeWrapped(w, fmt.Sprintf("%s (%s, %s): %s", c.name(r), c.resultText(), c.ID, c.Advice), 6, columns)
 		}
 		fmt.Fprintln(w)
 	}
@@ -70,7 +70,7 @@ func (c Check) name(r *Report) string {
 }
 
 // resultText returns the result for display.
-func (c Check) word() string {
+func (c Check) resultText() string {
 	if c.Open {
 		return "not run"
 	}
@@ -78,11 +78,11 @@ func (c Check) word() string {
 }
 
 // resultLabel is resultText, in upper case if the check failed or is open.
-func (c Check) mark() string {
+func (c Check) resultLabel() string {
 	if c.Result == Failed || c.Open {
-		return strings.ToUpper(c.word())
+		return strings.ToUpper(c.resultText())
 	}
-	return c.word()
+	return c.resultText()
 }
 
 // String formats the figure on one line.

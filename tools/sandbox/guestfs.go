@@ -56,12 +56,12 @@ func GuestfsEnv() []string {
 func (b *Box) RunGuestfs(ctx context.Context, limit time.Duration, program string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s timed out after %v", program, limit))
 	defer cancel()
-	out, complaint := &bounded{most: maxComplaint, full: func() {}}, &bounded{most: maxComplaint, full: func() {}}
+	out, stderr := &bounded{limit: maxStderr, full: func() {}}, &bounded{limit: maxStderr, full: func() {}}
 	cmd, err := b.Start(ctx, func(cmd *exec.Cmd) {
-		cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = GuestfsEnv(), strings.NewReader(""), out, complaint
+		cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = GuestfsEnv(), strings.NewReader(""), out, stderr
 	}, program, args...)
 	if err != nil {
 		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
 	}
-	return b.wait(ctx, cmd, program, out, complaint)
+	return b.wait(ctx, cmd, program, out, stderr)
 }

@@ -51,8 +51,8 @@ func Reexec(ctx context.Context, j Job) error {
 	}
 	limits := []string{fmt.Sprint("--data=", JobMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", selfPath}
 	cmd := exec.CommandContext(ctx, limiter, append(limits, j.Args...)...)
-	complaint := &bounded{most: maxComplaint, full: func() {}}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(j.Stdin), j.Stdout, complaint
+	stderr := &bounded{limit: maxStderr, full: func() {}}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(j.Stdin), j.Stdout, stderr
 	cmd.Env = []string{"PATH=" + searchPath, fmt.Sprint("GOMEMLIMIT=", JobMemory/2), "GOMAXPROCS=4"}
 	b, err := newBox(func(*Box) error {
 		if err := j.build(); err != nil || !j.Nested {
@@ -80,7 +80,7 @@ func Reexec(ctx context.Context, j Job) error {
 		return context.Cause(ctx)
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return &Failure{"the sandboxed process", exit.ExitCode(), complaint.kept.String()}
+		return &Failure{"the sandboxed process", exit.ExitCode(), stderr.kept.String()}
 	}
 	return err
 }
@@ -91,7 +91,7 @@ func (j Job) build() error {
 		return err
 	}
 	return errors.Join(
-		takeAlong("/etc/ld.so.cache"), bind(os.DevNull, os.DevNull, unix.MS_RDONLY),
+		bindReadOnly("/etc/ld.so.cache"), bind(os.DevNull, os.DevNull, unix.MS_RDONLY),
 		mountTmpfs("/tmp", unix.MS_NOEXEC, "size=64m,nr_inodes=64,mode=1777"), copySelf(),
 	)
 }

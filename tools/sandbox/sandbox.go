@@ -33,7 +33,7 @@ const (
 	maxMemory    = 2 << 30
 	maxProcesses = 4096 // includes threads, and is shared by all sandboxes on a host
 	maxTime      = 10 * time.Minute
-	maxComplaint = 4 << 10
+	maxStderr    = 4 << 10
 )
 
 // Box is a sandbox. Its namespaces belong to one thread, which starts the programs. They die with that thread, however
@@ -129,7 +129,7 @@ func buildRoot() error {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
 	for _, dir := range []string{"/usr", "/bin", "/sbin", "/lib", "/lib64"} {
-		if err := takeAlong(dir); err != nil {
+		if err := bindReadOnly(dir); err != nil {
 			return fmt.Errorf("bind-mount %s: %w", dir, err)
 		}
 	}
@@ -140,7 +140,7 @@ func buildRoot() error {
 	return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 }
 
-func takeAlong(dir string) error {
+func bindReadOnly(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -182,22 +182,22 @@ func Find(program string) (string, error) {
 
 // Failure is the error for a program that exited unsuccessfully.
 type Failure struct {
-	Program   string
-	Code      int    // -1 if it was killed by a signal
-	Complaint string // the beginning of its standard error
+	Program string
+	Code    int    // -1 if it was killed by a signal
+	Stderr  string // the beginning of its standard error
 }
 
 func (f *Failure) Error() string {
-	const most = 300
-	said := strings.Join(strings.Fields(f.Complaint), " ")
-	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, textfmt.Text(said[:min(len(said), most)]))
+	const limit = 300
+	message := strings.Join(strings.Fields(f.Stderr), " ")
+	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, textfmt.Text(message[:min(len(message), limit)]))
 }
 
 // ErrTooLarge means that a program's output exceeded its limit.
-var ErrTooMuch = errors.New("it is too large")
+var ErrTooLarge = errors.New("it is too large")
 
 // Run runs a program and returns its output, which may have up to limit bytes.
-func (b *Box) Run(ctx context.Context, most int, program string, args ...string) ([]byte, error) {
+func (b *Box) Run(ctx context.Context, limit int, program string, args ...string) ([]byte, error) {
 	path, err := Find(program)
 	limiter, errLimiter := Find("prlimit")
 	if err := errors.Join(err, errLimiter); err != nil {
@@ -208,16 +208,16 @@ func (b *Box) Run(ctx context.Context, most int, program string, args ...string)
 	limited, stop := context.WithCancelCause(limited)
 	defer stop(nil)
 	cmd := exec.CommandContext(limited, limiter, append([]string{fmt.Sprint("--as=", maxMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", path}, args...)...)
-	out := &bounded{most: most, full: func() { stop(fmt.Errorf("%w: more than %d bytes", ErrTooMuch, most)) }}
-	complaint := &bounded{most: maxComplaint, full: func() {}}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), out, complaint
+	out := &bounded{limit: limit, full: func() { stop(fmt.Errorf("%w: more than %d bytes", ErrTooLarge, limit)) }}
+	stderr := &bounded{limit: maxStderr, full: func() {}}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), out, stderr
 	if err := b.start(cmd); err != nil {
 		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
 	}
-	return b.wait(limited, cmd, program, out, complaint)
+	return b.wait(limited, cmd, program, out, stderr)
 }
 
-func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, complaint *bounded) ([]byte, error) {
+func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, stderr *bounded) ([]byte, error) {
 	err := cmd.Wait()
 	var exit *exec.ExitError
 	switch {
@@ -226,7 +226,7 @@ func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, 
 	case b.files.fault() != nil: // not every program notices an I/O error
 		return nil, fmt.Errorf("%s: %w", program, b.files.fault())
 	case errors.As(err, &exit):
-		return nil, &Failure{program, exit.ExitCode(), complaint.kept.String()}
+		return nil, &Failure{program, exit.ExitCode(), stderr.kept.String()}
 	}
 	return out.kept.Bytes(), err
 }
@@ -248,13 +248,13 @@ func (b *Box) start(cmd *exec.Cmd) error {
 
 // bounded keeps the first bytes that are written to it.
 type bounded struct {
-	kept bytes.Buffer
-	most int
-	full func()
+	kept  bytes.Buffer
+	limit int
+	full  func()
 }
 
 func (b *bounded) Write(p []byte) (int, error) {
-	n := min(len(p), b.most-b.kept.Len())
+	n := min(len(p), b.limit-b.kept.Len())
 	if b.kept.Write(p[:n]); n < len(p) {
 		b.full()
 	}

@@ -85,7 +85,7 @@ func (c cancelling) ReadAt(p []byte, _ int64) (int, error) {
 
 func TestAProgramIsEnded(t *testing.T) {
 	b := open(t)
-	if _, err := b.Run(t.Context(), 1<<10, "yes"); !errors.Is(err, ErrTooMuch) {
+	if _, err := b.Run(t.Context(), 1<<10, "yes"); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("endless output: %v", err)
 	}
 	// What it has started ends too: Run would wait for that one's output.
@@ -110,7 +110,7 @@ func TestJobHasAMemoryLimit(t *testing.T) {
 	open(t)
 	var out strings.Builder
 	err := Reexec(t.Context(), Job{Args: []string{"-test.run=" + t.Name()}, Stdout: &out})
-	if f, ok := errors.AsType[*Failure](err); !ok || !strings.Contains(f.Complaint, "memory") || out.String() != fmt.Sprint(JobMemory/4) {
+	if f, ok := errors.AsType[*Failure](err); !ok || !strings.Contains(f.Stderr, "memory") || out.String() != fmt.Sprint(JobMemory/4) {
 		t.Errorf("allocated %q: %v", &out, err)
 	}
 }

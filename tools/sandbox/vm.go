@@ -18,9 +18,9 @@ func OpenForVM(inputs map[string]string) (*Box, error) {
 		if err := (Job{Inputs: inputs}).mountSources(); err != nil {
 			return err
 		}
-		err := errors.Join(takeAlong("/etc/ld.so.cache"), takeAlong("/etc/alternatives"), copyDevices("/dev/null", "/dev/urandom", "/dev/kvm"),
+		err := errors.Join(bindReadOnly("/etc/ld.so.cache"), bindReadOnly("/etc/alternatives"), copyDevices("/dev/null", "/dev/urandom", "/dev/kvm"),
 			mountTmpfs("/tmp", unix.MS_NOEXEC, "size=2g,nr_inodes=1024,mode=1777"), os.Mkdir(root+"/var", 0o755), os.Symlink("/tmp", root+"/var/tmp"),
-			takeAlong("/var/lib/usbutils/usb.ids")) // Debian has it outside /usr, and libosinfo fails without it
+			bindReadOnly("/var/lib/usbutils/usb.ids")) // Debian has it outside /usr, and libosinfo fails without it
 		if err != nil {
 			return err
 		}

@@ -30,13 +30,13 @@ import (
 
 // filesTimeout limits the checks of configured files outside the state directory. They may be on an unresponsive
 // server, and the daemon must not wait for them.
-const filesTime = 2 * time.Second
+const filesTimeout = 2 * time.Second
 
 // GatherFacts checks the addresses, files and accounts on this machine that a configuration depends on.
-func Look(ctx context.Context, c *config.Config) Facts {
+func GatherFacts(ctx context.Context, c *config.Config) Facts {
 	f := Facts{Own: map[string]netip.Prefix{}, Wrong: map[Named]string{}}
-	f.lookAtMembership(c)
-	f.lookAtAddresses(c)
+	f.readMembership(c)
+	f.checkAddresses(c)
 	for _, file := range []string{"/etc/passwd", "/etc/subuid"} {
 		b, _ := os.ReadFile(file) // many machines have no /etc/subuid
 		f.Accounts = append(f.Accounts, accounts(string(b), c.DataPlane.FirstUser)...)
@@ -55,13 +55,13 @@ func Look(ctx context.Context, c *config.Config) Facts {
 	go func() {
 		wrong := map[Named]string{}
 		for _, n := range files(c) {
-			if err := n.look(); err != nil {
+			if err := n.check(); err != nil {
 				wrong[n] = err.Error()
 			}
 		}
 		found <- wrong
 	}()
-	ctx, cancel := context.WithTimeout(ctx, filesTime)
+	ctx, cancel := context.WithTimeout(ctx, filesTimeout)
 	defer cancel()
 	select {
 	case wrong := <-found:
@@ -71,28 +71,28 @@ func Look(ctx context.Context, c *config.Config) Facts {
 	return f
 }
 
-func (f *Facts) lookAtMembership(c *config.Config) {
+func (f *Facts) readMembership(c *config.Config) {
 	_, err := pki.LoadCluster(c.PKIDir())
 	if f.Joined = err == nil; !f.Joined {
 		return
 	}
 	id, err := pki.Load(c.PKIDir())
-	f.Apart = errors.Is(err, pki.ErrEnded) || consensus.Removed(c.RaftDir()) != nil
+	f.Excluded = errors.Is(err, pki.ErrExpired) || consensus.Removed(c.RaftDir()) != nil
 	if err != nil {
 		return
 	}
 	f.Name, f.Role = id.Name(), id.Role()
-	if book, err := addressbook.Read(c.Contacts(), id); err == nil {
-		for _, card := range book.Cards() {
-			if card.Name != f.Name && card.Name != "" {
-				f.Others = append(f.Others, card.Name)
+	if contacts, err := addressbook.Read(c.Contacts(), id); err == nil {
+		for _, contact := range contacts.Contacts() {
+			if contact.Name != f.Name && contact.Name != "" {
+				f.Others = append(f.Others, contact.Name)
 			}
 		}
 	}
 }
 
-func (f *Facts) lookAtAddresses(c *config.Config) {
-	if all, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }); err == nil {
+func (f *Facts) checkAddresses(c *config.Config) {
+	if all, err := retryDump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }); err == nil {
 		for _, a := range all {
 			if ip, ok := netip.AddrFromSlice(a.IP); ok && !ip.IsLinkLocalUnicast() {
 				bits, _ := a.Mask.Size()
@@ -110,14 +110,14 @@ func (f *Facts) lookAtAddresses(c *config.Config) {
 		if err != nil {
 			ip = a.text
 		}
-		if err := free(net.JoinHostPort(ip, "0"), false); errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EINVAL) {
+		if err := tryListen(net.JoinHostPort(ip, "0"), false); errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EINVAL) {
 			f.Lacks = append(f.Lacks, ip)
-		} else if !a.copies && !runs && errors.Is(free(a.text, a.key == gossipKey), syscall.EADDRINUSE) {
+		} else if !a.replication && !runs && errors.Is(tryListen(a.text, a.key == gossipKey), syscall.EADDRINUSE) {
 			f.Taken = append(f.Taken, a.text)
 		}
 	}
 	if b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
-		_, _ = fmt.Sscan(string(b), &f.AnyPort, &f.LastPort)
+		_, _ = fmt.Sscan(string(b), &f.FirstPort, &f.LastPort)
 	}
 }
 
@@ -142,7 +142,7 @@ func accounts(file string, first uint32) (names []string) {
 }
 
 // tryListen returns an error if address cannot be bound now with TCP and, if udp is set, with UDP.
-func free(address string, udp bool) error {
+func tryListen(address string, udp bool) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func noDirectory(path string) string {
 }
 
 // check returns an error if n cannot serve its configured purpose.
-func (n Named) look() error {
+func (n Named) check() error {
 	switch n.kind {
 	case aBridge:
 		_, err := taps.FindBridge(n.path, raftstate.NetSpec{Bridge: strings.TrimPrefix(n.key, bridgesKey)})

@@ -61,7 +61,7 @@ func Text(c config.Config) []byte {
 }
 
 // ErrExists means that a configuration already exists.
-var ErrThere = errors.New("a configuration file already exists")
+var ErrExists = errors.New("a configuration file already exists")
 
 // Write creates the file and its directory. It returns ErrExists if the file already has settings.
 func Write(path string, text []byte) error {
@@ -70,7 +70,7 @@ func Write(path string, text []byte) error {
 		return err
 	}
 	if set {
-		return fmt.Errorf("%w: %s", ErrThere, path)
+		return fmt.Errorf("%w: %s", ErrExists, path)
 	}
 	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

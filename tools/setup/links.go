@@ -30,7 +30,7 @@ type Link struct {
 	// Outward is true if a default route uses the interface. Of several such links, the best comes first.
 	Outward bool
 	Use     Use
-	Cards   []string // the physical NICs that carry its frames
+	NICs    []string // the physical NICs that carry its frames
 	Mbps    int      // 0 if unknown
 }
 
@@ -45,7 +45,7 @@ const (
 
 // Links returns this machine's network interfaces.
 func Links() ([]Link, error) {
-	m, err := look("/sys")
+	m, err := readNetwork("/sys")
 	if err != nil {
 		return nil, err
 	}
@@ -67,13 +67,13 @@ func SourceFor(address string) string {
 }
 
 // readNetwork queries the kernel for interfaces, addresses and default routes. sysDir is the mount point of sysfs.
-func look(sysDir string) (Machine, error) {
+func readNetwork(sysDir string) (Machine, error) {
 	var m Machine
-	all, err := whole(netlink.LinkList)
+	all, err := retryDump(netlink.LinkList)
 	if err != nil {
 		return m, fmt.Errorf("list the network interfaces: %w", err)
 	}
-	addresses, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addresses, err := retryDump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return m, fmt.Errorf("list the addresses: %w", err)
 	}
@@ -86,7 +86,7 @@ func look(sysDir string) (Machine, error) {
 		if i.Kind == "device" { // the library's value for no kind
 			i.Kind = ""
 		}
-		i.lookAtDevice(filepath.Join(sysDir, "class", "net", a.Name))
+		i.readSysfs(filepath.Join(sysDir, "class", "net", a.Name))
 		for _, one := range addresses {
 			if one.LinkIndex != a.Index {
 				continue
@@ -103,7 +103,7 @@ func look(sysDir string) (Machine, error) {
 
 // readSysfs reads the attributes that only sysfs has. It checks the index first, because sysfs may belong to another
 // network namespace with an interface of the same name.
-func (i *Interface) lookAtDevice(dir string) {
+func (i *Interface) readSysfs(dir string) {
 	text := func(name string) string {
 		b, _ := os.ReadFile(filepath.Join(dir, name)) // missing where it does not apply
 		return strings.TrimSpace(string(b))
@@ -117,8 +117,8 @@ func (i *Interface) lookAtDevice(dir string) {
 	if driver, err := os.Readlink(filepath.Join(dir, "device", "driver")); err == nil {
 		i.Driver = filepath.Base(driver)
 	}
-	if cards, _ := filepath.Glob(filepath.Join(dir, "device", "physfn", "net", "*")); len(cards) == 1 {
-		i.Physical = filepath.Base(cards[0])
+	if nics, _ := filepath.Glob(filepath.Join(dir, "device", "physfn", "net", "*")); len(nics) == 1 {
+		i.Physical = filepath.Base(nics[0])
 	}
 	_, err := os.Stat(filepath.Join(dir, "phy80211"))
 	i.Radio = err == nil
@@ -139,7 +139,7 @@ func reachable(a netlink.Addr) (Address, bool) {
 
 func defaults() (all []Route, err error) {
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
-		routes, err := whole(func() ([]netlink.Route, error) { return netlink.RouteList(nil, family) })
+		routes, err := retryDump(func() ([]netlink.Route, error) { return netlink.RouteList(nil, family) })
 		if err != nil {
 			return nil, fmt.Errorf("list the routes: %w", err)
 		}
@@ -152,17 +152,17 @@ func defaults() (all []Route, err error) {
 			if r.Type != unix.RTN_UNICAST { // such as a blackhole or unreachable route
 				continue
 			}
-			way := Route{Interface: r.LinkIndex, IPv6: family == unix.AF_INET6, Metric: r.Priority}
+			route := Route{Interface: r.LinkIndex, IPv6: family == unix.AF_INET6, Metric: r.Priority}
 			if source, ok := netip.AddrFromSlice(r.Src); ok {
-				way.Source = source.Unmap()
+				route.Source = source.Unmap()
 			}
 			hops := r.MultiPath
 			if len(hops) == 0 {
 				hops = []*netlink.NexthopInfo{{LinkIndex: r.LinkIndex}}
 			}
 			for _, hop := range hops {
-				way.Interface = hop.LinkIndex
-				all = append(all, way)
+				route.Interface = hop.LinkIndex
+				all = append(all, route)
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func defaults() (all []Route, err error) {
 
 // retryDump repeats a netlink dump that a concurrent change has interrupted, as happens on machines that start
 // containers constantly.
-func whole[T any](list func() ([]T, error)) (all []T, err error) {
+func retryDump[T any](list func() ([]T, error)) (all []T, err error) {
 	for range 5 {
 		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return all, err

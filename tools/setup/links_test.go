@@ -62,7 +62,7 @@ func TestTheKernelsAnswers(t *testing.T) {
 		must(os.WriteFile(filepath.Join(dir, "speed"), []byte("25000\n"), 0o600))
 	}
 
-	m, err := look(sys)
+	m, err := readNetwork(sys)
 	must(err)
 	find := func(name string) Interface {
 		i := slices.IndexFunc(m.Interfaces, func(i Interface) bool { return i.Name == name })

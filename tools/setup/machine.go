@@ -55,19 +55,19 @@ const (
 
 var (
 	// masterKinds consist of the interfaces whose master they are. stackedKinds sit on one parent interface.
-	gathered = []string{bridgeKind, "bond", "team"}
-	stacked  = []string{"vlan", "ipoib", "macsec"}
+	masterKinds  = []string{bridgeKind, "bond", "team"}
+	stackedKinds = []string{"vlan", "ipoib", "macsec"}
 	// containerKinds lead into containers. A machine without a physical NIC is itself a container, and has these in
 	// place of NICs.
-	visitors = []string{"veth", "macvlan", "macvtap", "ipvlan", "ipvtap", "netkit"}
+	containerKinds = []string{"veth", "macvlan", "macvtap", "ipvlan", "ipvtap", "netkit"}
 	// usbDrivers drive NICs that another computer emulates over USB, namely the server's BMC.
-	plugs = []string{"cdc_ether", "cdc_eem", "cdc_ncm", "cdc_subset", "rndis_host"}
+	usbDrivers = []string{"cdc_ether", "cdc_eem", "cdc_ncm", "cdc_subset", "rndis_host"}
 	// modemDrivers drive modems for mobile networks, where the machine cannot receive connections.
-	modems = []string{"qmi_wwan", "cdc_mbim", "huawei_cdc_ncm", "sierra_net", "mhi_net", "iosm", "mtk_t7xx"}
+	modemDrivers = []string{"qmi_wwan", "cdc_mbim", "huawei_cdc_ncm", "sierra_net", "mhi_net", "iosm", "mtk_t7xx"}
 )
 
 // maxLayers limits the depth of stacked interfaces.
-const mostLayers = 8
+const maxLayers = 8
 
 // Links returns the machine's interfaces as input for Propose, those with the best default routes first.
 func (m Machine) Links() []Link {
@@ -79,24 +79,24 @@ func (m Machine) Links() []Link {
 		return cmp.Compare(a.Metric, b.Metric)
 	})
 	var links []Link
-	place := map[string]int{}
+	priority := map[string]int{}
 	for _, i := range m.Interfaces {
-		way := slices.IndexFunc(ways, func(r Route) bool { return r.Interface == i.Index || i.has(r.Source) })
+		route := slices.IndexFunc(ways, func(r Route) bool { return r.Interface == i.Index || i.has(r.Source) })
 		l := Link{
-			Name: i.Name, Bridge: i.Kind == bridgeKind, Up: i.Carrier, Outward: way >= 0, Mbps: i.Mbps,
-			Cards: m.cards(i, mostLayers),
+			Name: i.Name, Bridge: i.Kind == bridgeKind, Up: i.Carrier, Outward: route >= 0, Mbps: i.Mbps,
+			NICs: m.nics(i, maxLayers),
 		}
 		l.Use = m.use(i, l)
 		if l.Bridge {
-			l.Ports = m.ways(i, l.Outward)
-			l.Inner = len(l.Ports) == 0 && m.hasVisitors(i)
+			l.Ports = m.uplinks(i, l.Outward)
+			l.Inner = len(l.Ports) == 0 && m.hasContainerPorts(i)
 		}
 		source := netip.Addr{}
 		if l.Outward {
-			source = ways[way].Source
-			place[l.Name] = 2 * (way - len(ways))
+			source = ways[route].Source
+			priority[l.Name] = 2 * (route - len(ways))
 			if i.has(source) {
-				place[l.Name]--
+				priority[l.Name]--
 			}
 		}
 		for _, a := range sorted(i.Addresses, source) {
@@ -107,7 +107,7 @@ func (m Machine) Links() []Link {
 		}
 		links = append(links, l)
 	}
-	slices.SortStableFunc(links, func(a, b Link) int { return cmp.Compare(place[a.Name], place[b.Name]) })
+	slices.SortStableFunc(links, func(a, b Link) int { return cmp.Compare(priority[a.Name], priority[b.Name]) })
 	return links
 }
 
@@ -126,20 +126,20 @@ func (m Machine) use(i Interface, l Link) Use {
 		return map[bool]Use{true: ForMembers, false: ForNothing}[l.Outward]
 	case i.Kind == bridgeKind:
 		return ForMembers // replication should use links that carry no guest traffic
-	case len(l.Cards) == 0:
+	case len(l.NICs) == 0:
 		return ForNothing
 	}
 	use := ForAll
-	for _, card := range m.Interfaces {
-		if !slices.Contains(l.Cards, card.Name) { // a virtual function is represented by its physical function
+	for _, nic := range m.Interfaces {
+		if !slices.Contains(l.NICs, nic.Name) { // a virtual function is represented by its physical function
 			continue
 		}
 		switch {
-		case slices.Contains(modems, card.Driver):
+		case slices.Contains(modemDrivers, nic.Driver):
 			return ForNothing
-		case slices.Contains(plugs, card.Driver) && !l.Outward:
+		case slices.Contains(usbDrivers, nic.Driver) && !l.Outward:
 			return ForNothing
-		case slices.Contains(plugs, card.Driver), card.Radio:
+		case slices.Contains(usbDrivers, nic.Driver), nic.Radio:
 			use = ForMembers
 		}
 	}
@@ -147,11 +147,11 @@ func (m Machine) use(i Interface, l Link) Use {
 }
 
 // isNIC reports whether frames leave the machine through i itself.
-func (m Machine) isCard(i Interface) bool {
+func (m Machine) isNIC(i Interface) bool {
 	if i.Medium != "ether" && i.Medium != "infiniband" {
 		return false
 	}
-	return i.Kind == "" || slices.Contains(visitors, i.Kind) && m.isContainer()
+	return i.Kind == "" || slices.Contains(containerKinds, i.Kind) && m.isContainer()
 }
 
 func (m Machine) isContainer() bool {
@@ -159,16 +159,16 @@ func (m Machine) isContainer() bool {
 }
 
 // nics returns the names of the NICs below an interface.
-func (m Machine) cards(i Interface, layers int) (names []string) {
-	if m.isCard(i) {
+func (m Machine) nics(i Interface, layers int) (names []string) {
+	if m.isNIC(i) {
 		return []string{cmp.Or(i.Physical, i.Name)}
 	}
 	if layers == 0 {
 		return nil
 	}
 	for _, below := range m.Interfaces {
-		if slices.Contains(gathered, i.Kind) && below.Master == i.Index || slices.Contains(stacked, i.Kind) && below.Index == i.Lower {
-			names = append(names, m.cards(below, layers-1)...)
+		if slices.Contains(masterKinds, i.Kind) && below.Master == i.Index || slices.Contains(stackedKinds, i.Kind) && below.Index == i.Lower {
+			names = append(names, m.nics(below, layers-1)...)
 		}
 	}
 	return names
@@ -176,20 +176,20 @@ func (m Machine) cards(i Interface, layers int) (names []string) {
 
 // uplinks returns the ports through which a bridge's frames leave the machine. In a container, if a bridge has an
 // address but no default route, its virtual ports lead to nested containers instead.
-func (m Machine) ways(bridge Interface, outward bool) (names []string) {
+func (m Machine) uplinks(bridge Interface, outward bool) (names []string) {
 	for _, p := range m.Interfaces {
-		if p.Master != bridge.Index || len(m.cards(p, mostLayers)) == 0 {
+		if p.Master != bridge.Index || len(m.nics(p, maxLayers)) == 0 {
 			continue
 		}
-		if p.Kind == "" || !slices.Contains(visitors, p.Kind) || outward || len(bridge.Addresses) == 0 {
+		if p.Kind == "" || !slices.Contains(containerKinds, p.Kind) || outward || len(bridge.Addresses) == 0 {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-func (m Machine) hasVisitors(bridge Interface) bool {
-	return slices.ContainsFunc(m.Interfaces, func(p Interface) bool { return p.Master == bridge.Index && slices.Contains(visitors, p.Kind) })
+func (m Machine) hasContainerPorts(bridge Interface) bool {
+	return slices.ContainsFunc(m.Interfaces, func(p Interface) bool { return p.Master == bridge.Index && slices.Contains(containerKinds, p.Kind) })
 }
 
 // sorted puts the best address for reaching an interface first. It prefers the route's source, IPv4, and addresses that

@@ -115,12 +115,12 @@ func (p *Proposal) address(links []Link, w Options) (netip.Addr, error) {
 			return at, fmt.Errorf("--address: %w", err)
 		}
 		p.choose("address", at.String(), "as specified, on "+l.Name)
-		p.leased(l, at)
+		p.warnIfLeased(l, at)
 		return at, nil
 	}
 	if at, l, err := own(links, w.From); err == nil {
 		p.choose("address", at.String(), "on "+l.Name+", which has the route to the member being joined")
-		p.leased(l, at)
+		p.warnIfLeased(l, at)
 		return at, nil
 	}
 	for _, outward := range []bool{true, false} {
@@ -134,7 +134,7 @@ func (p *Proposal) address(links []Link, w Options) (netip.Addr, error) {
 			}
 			at := l.Addresses[0]
 			p.choose("address", at.String(), why)
-			p.leased(l, at)
+			p.warnIfLeased(l, at)
 			return at, nil
 		}
 	}
@@ -148,7 +148,7 @@ func (l Link) reaches() bool {
 }
 
 // warnIfLeased adds advice if the address may change.
-func (p *Proposal) leased(l Link, at netip.Addr) {
+func (p *Proposal) warnIfLeased(l Link, at netip.Addr) {
 	if slices.Contains(l.Leased, at) {
 		p.Advice = append(p.Advice, fmt.Sprintf("%s was assigned to %s by DHCP. This member becomes unreachable if the address changes: reserve it in DHCP, or configure it statically.", at, l.Name))
 	}
@@ -184,9 +184,9 @@ func (p *Proposal) replication(links []Link, cluster netip.Addr, w Options) erro
 	}
 	why := "as specified"
 	if len(addresses) == 0 {
-		for _, l := range between(links, cluster) {
+		for _, l := range replicationLinks(links, cluster) {
 			addresses, at = append(addresses, l.Addresses[0].String()), append(at, l.Name)
-			p.leased(l, l.Addresses[0])
+			p.warnIfLeased(l, l.Addresses[0])
 		}
 		why = "a dedicated network"
 	}
@@ -215,7 +215,7 @@ func (p *Proposal) replication(links []Link, cluster netip.Addr, w Options) erro
 // replicationLinks returns up to config.MaxLinks links between the hosts, one per subnet and NIC, excluding those of
 // the cluster address. The fastest comes first. Ties are ordered by subnet, which gives the same order on the other
 // host.
-func between(links []Link, cluster netip.Addr) []Link {
+func replicationLinks(links []Link, cluster netip.Addr) []Link {
 	own := slices.DeleteFunc(slices.Clone(links), func(l Link) bool {
 		return l.Use != ForAll || l.Outward || l.Bridge || !l.Up || len(l.Addresses) == 0 || slices.Contains(l.Addresses, cluster)
 	})
@@ -226,7 +226,7 @@ func between(links []Link, cluster netip.Addr) []Link {
 		network, cable := false, false
 		for _, o := range taken {
 			network = network || slices.ContainsFunc(l.Networks, func(n netip.Prefix) bool { return slices.ContainsFunc(o.Networks, n.Overlaps) })
-			cable = cable || slices.ContainsFunc(l.Cards, func(c string) bool { return slices.Contains(o.Cards, c) })
+			cable = cable || slices.ContainsFunc(l.NICs, func(c string) bool { return slices.Contains(o.NICs, c) })
 		}
 		switch {
 		case network:

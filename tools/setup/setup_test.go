@@ -130,7 +130,7 @@ func TestWrite(t *testing.T) {
 		}
 		err := Write(path, []byte("name = \"new\"\n"))
 		now, _ := os.ReadFile(path)
-		if errors.Is(err, ErrThere) != stays || (string(now) == text) != stays {
+		if errors.Is(err, ErrExists) != stays || (string(now) == text) != stays {
 			t.Errorf("%q has become %q: %v", text, now, err)
 		}
 	}

@@ -12,14 +12,14 @@ import (
 
 // CPUTime returns the CPU time used by the machine's processes that have arg in their command line, or by all of them
 // if arg is empty. It excludes threads that have exited.
-func (m *Machine) CPUTime(word string) (time.Duration, error) {
+func (m *Machine) CPUTime(arg string) (time.Duration, error) {
 	processes, err := m.Processes()
 	if err != nil {
 		return 0, err
 	}
 	var total time.Duration
 	for _, p := range processes {
-		if word != "" && !slices.Contains(p.Argv, word) {
+		if arg != "" && !slices.Contains(p.Argv, arg) {
 			continue
 		}
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.PID))

@@ -18,7 +18,7 @@ import (
 // Process is a process of a machine.
 type Process struct {
 	PID    int // in the session's PID namespace
-	Own    int // in the machine's PID namespace
+	NSPID  int // in the machine's PID namespace
 	Parent int // in the session's PID namespace
 	Argv   []string
 }
@@ -52,21 +52,21 @@ func (m *Machine) Processes() ([]Process, error) {
 		for line := range strings.SplitSeq(string(status), "\n") {
 			switch f := strings.Fields(line); {
 			case len(f) > 1 && f[0] == "NSpid:":
-				p.Own, _ = strconv.Atoi(f[len(f)-1])
+				p.NSPID, _ = strconv.Atoi(f[len(f)-1])
 			case len(f) > 1 && f[0] == "PPid:":
 				p.Parent, _ = strconv.Atoi(f[1])
 			}
 		}
 		found = append(found, p)
 	}
-	slices.SortFunc(found, func(x, y Process) int { return x.Own - y.Own })
+	slices.SortFunc(found, func(x, y Process) int { return x.NSPID - y.NSPID })
 	return found, nil
 }
 
 // commandLine returns the command line of the process with this /proc directory. A new process briefly has none, even
 // after its parent has seen the exec succeed. No event marks the change, so it polls.
 func commandLine(dir string) string {
-	for until := time.Now().Add(patience); time.Now().Before(until); time.Sleep(time.Millisecond) {
+	for until := time.Now().Add(waitTimeout); time.Now().Before(until); time.Sleep(time.Millisecond) {
 		argv, err := os.ReadFile(dir + "/cmdline")
 		if err != nil || len(argv) > 0 {
 			return string(argv)
@@ -80,8 +80,8 @@ func commandLine(dir string) string {
 }
 
 // Signal sends a signal to one process of the machine. nsPID is its PID in the machine.
-func (m *Machine) Signal(own int, s unix.Signal) error {
-	fd, err := m.signal(own, s)
+func (m *Machine) Signal(nsPID int, s unix.Signal) error {
+	fd, err := m.signal(nsPID, s)
 	if err == nil {
 		unix.Close(fd)
 	}
@@ -89,29 +89,29 @@ func (m *Machine) Signal(own int, s unix.Signal) error {
 }
 
 // signal is like Signal, but also returns a pidfd of the process.
-func (m *Machine) signal(own int, s unix.Signal) (int, error) {
+func (m *Machine) signal(nsPID int, s unix.Signal) (int, error) {
 	processes, err := m.Processes()
 	if err != nil {
 		return -1, err
 	}
-	i := slices.IndexFunc(processes, func(p Process) bool { return p.Own == own })
+	i := slices.IndexFunc(processes, func(p Process) bool { return p.NSPID == nsPID })
 	if i < 0 {
-		return -1, fmt.Errorf("machine %s has no process %d", m.Name, own)
+		return -1, fmt.Errorf("machine %s has no process %d", m.Name, nsPID)
 	}
 	fd, err := unix.PidfdOpen(processes[i].PID, 0)
 	if err != nil {
-		return -1, fmt.Errorf("%s to process %d of machine %s: %w", unix.SignalName(s), own, m.Name, err)
+		return -1, fmt.Errorf("%s to process %d of machine %s: %w", unix.SignalName(s), nsPID, m.Name, err)
 	}
 	if err := unix.PidfdSendSignal(fd, s, nil, 0); err != nil {
 		unix.Close(fd)
-		return -1, fmt.Errorf("%s to process %d of machine %s: %w", unix.SignalName(s), own, m.Name, err)
+		return -1, fmt.Errorf("%s to process %d of machine %s: %w", unix.SignalName(s), nsPID, m.Name, err)
 	}
 	return fd, nil
 }
 
 // Kill kills one process of the machine and waits until it is dead. nsPID is its PID in the machine.
-func (m *Machine) Kill(ctx context.Context, own int) error {
-	fd, err := m.signal(own, unix.SIGKILL)
+func (m *Machine) Kill(ctx context.Context, nsPID int) error {
+	fd, err := m.signal(nsPID, unix.SIGKILL)
 	if err != nil {
 		return err
 	}
@@ -123,15 +123,15 @@ func (m *Machine) Kill(ctx context.Context, own int) error {
 			return nil
 		}
 		if err != nil && err != unix.EINTR {
-			return fmt.Errorf("wait for process %d to exit: %w", own, err)
+			return fmt.Errorf("wait for process %d to exit: %w", nsPID, err)
 		}
 	}
-	return fmt.Errorf("process %d of machine %s did not exit: %w", own, m.Name, ctx.Err())
+	return fmt.Errorf("process %d of machine %s did not exit: %w", nsPID, m.Name, ctx.Err())
 }
 
 // Freeze stops all processes of the machine with SIGSTOP, and waits until none is running.
 func (m *Machine) Freeze(ctx context.Context) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		processes, err := m.Processes()
 		if err != nil {
@@ -143,7 +143,7 @@ func (m *Machine) Freeze(ctx context.Context) error {
 			if !stopped(p.PID) {
 				running++
 				if err := unix.Kill(p.PID, unix.SIGSTOP); err != nil && !errors.Is(err, unix.ESRCH) {
-					return fmt.Errorf("freeze machine %s: process %d: %w", m.Name, p.Own, err)
+					return fmt.Errorf("freeze machine %s: process %d: %w", m.Name, p.NSPID, err)
 				}
 			}
 		}
@@ -165,7 +165,7 @@ func (m *Machine) Thaw() error {
 	}
 	for _, p := range processes {
 		if err := unix.Kill(p.PID, unix.SIGCONT); err != nil && !errors.Is(err, unix.ESRCH) {
-			return fmt.Errorf("thaw machine %s: process %d: %w", m.Name, p.Own, err)
+			return fmt.Errorf("thaw machine %s: process %d: %w", m.Name, p.NSPID, err)
 		}
 	}
 	return nil
@@ -213,7 +213,7 @@ func (m *Machine) Cut(how Cut, networks ...Network) error {
 }
 
 // Reconnect undoes Cut for the given networks, or for all if none are given.
-func (m *Machine) Mend(networks ...Network) error {
+func (m *Machine) Reconnect(networks ...Network) error {
 	return m.eachPort(networks, func(p port) error {
 		if err := p.setUp(true); err != nil {
 			return err
@@ -225,7 +225,7 @@ func (m *Machine) Mend(networks ...Network) error {
 func (m *Machine) eachPort(networks []Network, do func(port) error) error {
 	for _, p := range m.ports {
 		if len(networks) == 0 || slices.Contains(networks, p.network) {
-			if err := m.lab.switches(func() error { return do(p) }); err != nil {
+			if err := m.lab.inSwitchNamespace(func() error { return do(p) }); err != nil {
 				return err
 			}
 		}

@@ -17,11 +17,11 @@ type Impairment struct {
 }
 
 // Direction is a direction on a machine's link.
-type Way string
+type Direction string
 
 const (
-	Inbound  Way = "inbound"  // to the machine
-	Outbound Way = "outbound" // from the machine
+	Inbound  Direction = "inbound"  // to the machine
+	Outbound Direction = "outbound" // from the machine
 )
 
 // ErrNoImpairment means that the kernel lacks sch_netem.
@@ -29,9 +29,9 @@ var ErrNoImpairment = errors.New("the kernel has no network emulator (module sch
 
 // Impair applies i to one direction of the machine's link to a network. It replaces the previous impairment of that
 // direction, and persists across Cut and Reconnect.
-func (m *Machine) Impair(network Network, way Way, i Impairment) error {
+func (m *Machine) Impair(network Network, direction Direction, i Impairment) error {
 	return m.eachPort([]Network{network}, func(p port) error {
-		if way == Inbound {
+		if direction == Inbound {
 			return impair(p.name, i)
 		}
 		return m.ns.Do(func() error { return impair(p.inside, i) })
@@ -66,7 +66,7 @@ func impair(name string, i Impairment) error {
 
 // LimitMTU makes the switch silently drop packets larger than mtu bytes in both directions of the machine's link to a
 // network, while the endpoints keep their MTU. An mtu of 0 removes the limit.
-func (m *Machine) Narrow(network Network, mtu int) error {
+func (m *Machine) LimitMTU(network Network, mtu int) error {
 	packets := 1 // disables GSO, because unsegmented packets would bypass the limit
 	if mtu == 0 {
 		mtu, packets = 1500, 65535

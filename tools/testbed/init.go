@@ -32,11 +32,11 @@ type initResponse struct {
 }
 
 // RunInit runs a machine's init process.
-func Keep(in io.Reader, out io.Writer) error {
+func RunInit(in io.Reader, out io.Writer) error {
 	if os.Getpid() != 1 {
 		return errors.New("the init process must be started by the lab, as the first process of its namespaces")
 	}
-	if err := settle(); err != nil {
+	if err := setUpMounts(); err != nil {
 		return err
 	}
 	died := make(chan os.Signal, 16)
@@ -44,9 +44,9 @@ func Keep(in io.Reader, out io.Writer) error {
 
 	var mu sync.Mutex // guards children and out
 	children := make(map[int]int)
-	words := json.NewEncoder(out)
+	encoder := json.NewEncoder(out)
 	// If the session has stopped reading, it is about to exit, and this process with it.
-	say := func(w initResponse) { _ = words.Encode(w) }
+	respond := func(w initResponse) { _ = encoder.Encode(w) }
 	go func() {
 		for range died {
 			for {
@@ -58,17 +58,17 @@ func Keep(in io.Reader, out io.Writer) error {
 				mu.Lock()
 				if id, ok := children[pid]; ok {
 					delete(children, pid)
-					say(initResponse{ID: id, Ended: describeStatus(status)})
+					respond(initResponse{ID: id, Ended: describeStatus(status)})
 				}
 				mu.Unlock()
 			}
 		}
 	}()
 
-	orders := json.NewDecoder(bufio.NewReader(in))
+	decoder := json.NewDecoder(bufio.NewReader(in))
 	for {
 		var o initRequest
-		if err := orders.Decode(&o); err != nil {
+		if err := decoder.Decode(&o); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil // the kernel then kills the rest of the machine
 			}
@@ -77,10 +77,10 @@ func Keep(in io.Reader, out io.Writer) error {
 		mu.Lock() // so that a child is registered before its exit is handled
 		pid, err := spawn(o)
 		if err != nil {
-			say(initResponse{ID: o.ID, Failed: err.Error()})
+			respond(initResponse{ID: o.ID, Failed: err.Error()})
 		} else {
 			children[pid] = o.ID
-			say(initResponse{ID: o.ID, PID: pid})
+			respond(initResponse{ID: o.ID, PID: pid})
 		}
 		mu.Unlock()
 	}

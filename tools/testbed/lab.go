@@ -17,7 +17,7 @@ var InitCommand []string
 
 // Binary is the executable that runs commands on machines. The default keeps referring to the running binary even if a
 // newer build replaces its file. Tests set it to the binary under test.
-var Program = "/proc/self/exe"
+var Binary = "/proc/self/exe"
 
 // Lab holds the machines and networks of a session.
 type Lab struct {
@@ -34,7 +34,7 @@ func New(dir string) (*Lab, error) {
 	if !InSession() {
 		return nil, errors.New("a lab needs a session of its own (lab.Isolate)")
 	}
-	if err := settle(); err != nil {
+	if err := setUpMounts(); err != nil {
 		return nil, err
 	}
 	if err := netns.Prepare(); err != nil {
@@ -48,7 +48,7 @@ func New(dir string) (*Lab, error) {
 	if l.clients, err = netns.New("clients"); err != nil {
 		return nil, err
 	}
-	if _, err := plug(LAN, l.clients, 100, false); err != nil {
+	if _, err := addLink(LAN, l.clients, 100, false); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -65,7 +65,7 @@ func (l *Lab) AddMachine(name string, number byte, networks ...Network) (*Machin
 		return nil, err
 	}
 	for _, n := range networks {
-		p, err := plug(n, m.ns, number, n == LAN)
+		p, err := addLink(n, m.ns, number, n == LAN)
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func (l *Lab) AddMachine(name string, number byte, networks ...Network) (*Machin
 
 // inSwitchNamespace runs f in the network namespace of the switches. Every goroutine runs there unless it has locked
 // itself to a thread in another namespace.
-func (l *Lab) switches(f func() error) error { return f() }
+func (l *Lab) inSwitchNamespace(f func() error) error { return f() }
 
 // Dial opens a TCP connection from the clients' namespace.
 func (l *Lab) Dial(ctx context.Context, address string) (net.Conn, error) {

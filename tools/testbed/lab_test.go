@@ -34,11 +34,11 @@ func TestMain(m *testing.M) {
 	var err error
 	switch {
 	case len(os.Args) > 1 && os.Args[1] == "keeper":
-		err = Keep(os.Stdin, os.Stdout)
+		err = RunInit(os.Stdin, os.Stdout)
 	case len(os.Args) > 1 && os.Args[1] == "serve":
 		err = serve(os.Args[2])
 	case len(os.Args) > 1 && os.Args[1] == "orphan": // leave a server behind
-		err = exec.Command(Program, "serve", os.Args[2]).Start()
+		err = exec.Command(Binary, "serve", os.Args[2]).Start()
 	case len(os.Args) > 1 && os.Args[1] == "ask":
 		err = askOnce(os.Args[2])
 	case InSession():
@@ -81,12 +81,12 @@ func serve(address string) error {
 }
 
 func askOnce(address string) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		c, err := net.DialTimeout("tcp4", address, time.Second)
 		if err == nil {
 			defer c.Close()
-			return ask(c, time.Now().Add(patience))
+			return ask(c, time.Now().Add(waitTimeout))
 		}
 		if time.Now().After(deadline) {
 			return err
@@ -141,10 +141,10 @@ func links(ctx context.Context) error {
 	}
 	defer l.Close()
 	for _, address := range []string{"10.77.0.1:900", "10.77.1.1:900", "10.77.2.1:900"} {
-		if _, err := a.Run("serve.log", Program, "serve", address); err != nil {
+		if _, err := a.Run("serve.log", Binary, "serve", address); err != nil {
 			return err
 		}
-		if _, err := b.Exec(ctx, "", Program, "ask", address); err != nil {
+		if _, err := b.Exec(ctx, "", Binary, "ask", address); err != nil {
 			return fmt.Errorf("b to a: %w", err)
 		}
 	}
@@ -157,7 +157,7 @@ func links(ctx context.Context) error {
 	}
 	defer c.Close()
 	for _, how := range []Cut{Silent, Unplugged} {
-		if err := ask(c, time.Now().Add(patience)); err != nil {
+		if err := ask(c, time.Now().Add(waitTimeout)); err != nil {
 			return fmt.Errorf("before the %s cut: %w", how, err)
 		}
 		if err := a.Cut(how, LAN); err != nil {
@@ -167,13 +167,13 @@ func links(ctx context.Context) error {
 		if err := ask(c, time.Now().Add(300*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("through a cable with a %s cut: %w", how, err)
 		}
-		if _, err := b.Exec(ctx, "", Program, "ask", "10.77.2.1:900"); err != nil {
+		if _, err := b.Exec(ctx, "", Binary, "ask", "10.77.2.1:900"); err != nil {
 			return fmt.Errorf("the other networks after the %s cut: %w", how, err)
 		}
-		if err := a.Mend(LAN); err != nil {
+		if err := a.Reconnect(LAN); err != nil {
 			return err
 		}
-		if err := answer(c, time.Now().Add(patience)); err != nil {
+		if err := answer(c, time.Now().Add(waitTimeout)); err != nil {
 			return fmt.Errorf("after the %s cut was mended: %w", how, err)
 		}
 	}
@@ -189,10 +189,10 @@ func narrow(ctx context.Context, a, b *Machine) error {
 			return err
 		}
 		defer c.Close()
-		if err := m.Narrow(Replication, 1000); err != nil {
+		if err := m.LimitMTU(Replication, 1000); err != nil {
 			return err
 		}
-		if err := ask(c, time.Now().Add(patience)); err != nil {
+		if err := ask(c, time.Now().Add(waitTimeout)); err != nil {
 			return fmt.Errorf("a small packet, cable of %s: %w", m.Name, err)
 		}
 		if _, err := io.WriteString(c, large); err != nil {
@@ -201,10 +201,10 @@ func narrow(ctx context.Context, a, b *Machine) error {
 		if err := answer(c, time.Now().Add(300*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("large packets, cable of %s: %w", m.Name, err)
 		}
-		if err := m.Narrow(Replication, 0); err != nil {
+		if err := m.LimitMTU(Replication, 0); err != nil {
 			return err
 		}
-		if err := answer(c, time.Now().Add(patience)); err != nil {
+		if err := answer(c, time.Now().Add(waitTimeout)); err != nil {
 			return fmt.Errorf("large packets when cable of %s takes them again: %w", m.Name, err)
 		}
 	}
@@ -218,11 +218,11 @@ func faults(ctx context.Context) error {
 	}
 	defer l.Close()
 	const address = "10.77.0.1:901"
-	first, err := a.Run("serve.log", Program, "serve", address)
+	first, err := a.Run("serve.log", Binary, "serve", address)
 	if err != nil {
 		return err
 	}
-	if _, err := a.Exec(ctx, "", Program, "ask", address); err != nil {
+	if _, err := a.Exec(ctx, "", Binary, "ask", address); err != nil {
 		return err
 	}
 	if _, err := a.Run("serve.log", "/nonexistent/program"); err == nil {
@@ -244,42 +244,42 @@ func faults(ctx context.Context) error {
 	if err := a.Thaw(); err != nil {
 		return err
 	}
-	if err := answer(c, time.Now().Add(patience)); err != nil {
+	if err := answer(c, time.Now().Add(waitTimeout)); err != nil {
 		return fmt.Errorf("a thawed machine: %w", err)
 	}
 
 	// One process is killed, the machine goes on.
 	processes, err := a.Processes()
-	if err != nil || len(processes) != 2 || processes[0].Own != 1 || processes[1].Argv[1] != "serve" {
+	if err != nil || len(processes) != 2 || processes[0].NSPID != 1 || processes[1].Argv[1] != "serve" {
 		return fmt.Errorf("processes: %+v, %w", processes, err)
 	}
-	if err := a.Kill(ctx, processes[1].Own); err != nil {
+	if err := a.Kill(ctx, processes[1].NSPID); err != nil {
 		return err
 	}
-	if how := first.Ended(); how != "signal SIGKILL" {
+	if how := first.ExitStatus(); how != "signal SIGKILL" {
 		return fmt.Errorf("the killed process: %s", how)
 	}
 
 	// An orphan falls to the init process; the power cut takes it too.
-	parent, err := a.Run("orphan.log", Program, "orphan", address)
+	parent, err := a.Run("orphan.log", Binary, "orphan", address)
 	if err != nil {
 		return err
 	}
-	if how := parent.Ended(); how != "exit status 0" {
+	if how := parent.ExitStatus(); how != "exit status 0" {
 		return fmt.Errorf("the orphan's parent: %s", how)
 	}
-	if _, err := a.Exec(ctx, "", Program, "ask", address); err != nil {
+	if _, err := a.Exec(ctx, "", Binary, "ask", address); err != nil {
 		return fmt.Errorf("the orphan: %w", err)
 	}
-	task, err := a.Run("serve.log", Program, "serve", "10.77.0.1:902")
+	task, err := a.Run("serve.log", Binary, "serve", "10.77.0.1:902")
 	if err != nil {
 		return err
 	}
 	if err := a.PowerOff(); err != nil {
 		return err
 	}
-	task.Ended()
-	if _, err := a.Run("serve.log", Program, "serve", address); err == nil {
+	task.ExitStatus()
+	if _, err := a.Run("serve.log", Binary, "serve", address); err == nil {
 		return errors.New("a program was started without power")
 	}
 	if err := a.PowerOn(); err != nil {
@@ -288,10 +288,10 @@ func faults(ctx context.Context) error {
 	if processes, err := a.Processes(); err != nil || len(processes) != 1 {
 		return fmt.Errorf("after a power cut: %+v, %w", processes, err)
 	}
-	if _, err := a.Run("serve.log", Program, "serve", address); err != nil {
+	if _, err := a.Run("serve.log", Binary, "serve", address); err != nil {
 		return err
 	}
-	_, err = a.Exec(ctx, "", Program, "ask", address)
+	_, err = a.Exec(ctx, "", Binary, "ask", address)
 	return err
 }
 
@@ -310,11 +310,11 @@ func hold(ctx context.Context) error {
 	defer l.Close()
 	marker := filepath.Base(os.Getenv("LAB_TEST_MARKER"))
 	for _, address := range []string{"10.77.0.1:903", "10.77.0.1:904"} {
-		if _, err := a.Run("log", Program, "serve", address, marker); err != nil {
+		if _, err := a.Run("log", Binary, "serve", address, marker); err != nil {
 			return err
 		}
 	}
-	client := exec.Command(Program, "serve", "10.77.0.100:905", marker)
+	client := exec.Command(Binary, "serve", "10.77.0.100:905", marker)
 	if err := l.StartClient(client); err != nil {
 		return err
 	}
@@ -386,7 +386,7 @@ func TestNothingIsLeft(t *testing.T) {
 			}
 			cmd.Wait()
 			// The program's end is not quite the end of the last process.
-			for deadline := time.Now().Add(patience); len(marked(t)) > 0; time.Sleep(time.Millisecond) {
+			for deadline := time.Now().Add(waitTimeout); len(marked(t)) > 0; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("processes are left: %v", marked(t))
 				}

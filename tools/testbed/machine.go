@@ -51,17 +51,17 @@ type initHandle struct {
 // Task is a process that was started on a machine.
 type Task struct {
 	started chan error
-	over    chan struct{}
-	ended   string // valid once done is closed
+	done    chan struct{}
+	status  string // valid once done is closed
 }
 
 // Done returns a channel that is closed when the process has exited.
-func (t *Task) Over() <-chan struct{} { return t.over }
+func (t *Task) Done() <-chan struct{} { return t.done }
 
 // ExitStatus waits for the process to exit, and describes how it did.
-func (t *Task) Ended() string {
-	<-t.over
-	return t.ended
+func (t *Task) ExitStatus() string {
+	<-t.done
+	return t.status
 }
 
 // PowerOn starts the machine's init process and nothing else. It does not change the links.
@@ -71,7 +71,7 @@ func (m *Machine) PowerOn() error {
 	if m.initProcess != nil {
 		return fmt.Errorf("machine %s is on already", m.Name)
 	}
-	cmd := exec.Command(Program, InitCommand...)
+	cmd := exec.Command(Binary, InitCommand...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS, Setsid: true}
 	log, err := os.OpenFile(filepath.Join(m.Dir, "keeper.log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -112,10 +112,10 @@ func (m *Machine) PowerOn() error {
 
 // listen reads the init process's responses until it exits.
 func (k *initHandle) listen(out io.Reader) {
-	words := json.NewDecoder(out)
+	decoder := json.NewDecoder(out)
 	for {
 		var w initResponse
-		if err := words.Decode(&w); err != nil {
+		if err := decoder.Decode(&w); err != nil {
 			break
 		}
 		k.mu.Lock()
@@ -126,8 +126,8 @@ func (k *initHandle) listen(out io.Reader) {
 			t.started <- errors.New(w.Failed)
 			delete(k.tasks, w.ID)
 		case w.Ended != "":
-			t.ended = w.Ended
-			close(t.over)
+			t.status = w.Ended
+			close(t.done)
 			delete(k.tasks, w.ID)
 		default:
 			t.started <- nil
@@ -140,12 +140,12 @@ func (k *initHandle) listen(out io.Reader) {
 	k.out.Close()
 	k.mu.Lock()
 	for id, t := range k.tasks {
-		t.ended = "the machine lost its power"
+		t.status = "the machine lost its power"
 		select {
-		case t.started <- errors.New(t.ended):
+		case t.started <- errors.New(t.status):
 		default:
 		}
-		close(t.over)
+		close(t.done)
 		delete(k.tasks, id)
 	}
 	k.tasks = nil
@@ -159,7 +159,7 @@ func (m *Machine) Run(log string, argv ...string) (*Task, error) {
 	if k == nil {
 		return nil, fmt.Errorf("member %s is off", m.Name)
 	}
-	t := &Task{started: make(chan error, 1), over: make(chan struct{})}
+	t := &Task{started: make(chan error, 1), done: make(chan struct{})}
 	k.mu.Lock()
 	if k.tasks == nil {
 		k.mu.Unlock()

@@ -55,7 +55,7 @@ type port struct {
 }
 
 // addLink creates a link from the network's switch to a machine. It must run in the session's namespace.
-func plug(network Network, machine *netns.Namespace, last byte, bridged bool) (port, error) {
+func addLink(network Network, machine *netns.Namespace, last byte, bridged bool) (port, error) {
 	p := port{network: network, name: machine.Name + "-" + string(network), inside: string(network) + "0"}
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.name}, PeerName: p.inside, PeerNamespace: netlink.NsFd(machine.FD)}
 	if err := netlink.LinkAdd(veth); err != nil {

@@ -77,7 +77,7 @@ func namespaceHint(err error) string {
 
 // setUpMounts prepares the mounts for PID 1 of new namespaces: it makes them private, and mounts a /proc that shows the
 // namespace's own processes.
-func settle() error {
+func setUpMounts() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
@@ -91,4 +91,4 @@ func settle() error {
 }
 
 // waitTimeout bounds waits that are brief unless something is broken.
-const patience = 10 * time.Second
+const waitTimeout = 10 * time.Second

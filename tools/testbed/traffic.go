@@ -14,7 +14,7 @@ func (m *Machine) Traffic(n Network) (sent, received uint64, err error) {
 	if i < 0 {
 		return 0, 0, fmt.Errorf("machine %s is not on the network %s", m.Name, n)
 	}
-	err = m.lab.switches(func() error {
+	err = m.lab.inSwitchNamespace(func() error {
 		link, err := netlink.LinkByName(m.ports[i].name)
 		if err != nil {
 			return fmt.Errorf("link %s: %w", m.ports[i].name, err)

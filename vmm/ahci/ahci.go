@@ -74,7 +74,7 @@ func New(p platform.Platform, h *pci.Host, media [Drives]*diskio.Medium, failed 
 
 func (c *Controller) attach(h *pci.Host, slot int) error {
 	c.fn = pci.NewFunction(pci.Config{Vendor: 0x8086, Device: 0x2922, SubsystemVendor: 0x8086, Subsystem: 0x2922, Revision: 2, Class: 0x010601, Interrupt: true})
-	c.fn.OnMaster(c.mastered)
+	c.fn.OnMaster(c.busMasterChanged)
 	err := c.fn.AddBAR(barIndex, barSize, bus.Dwords(c.read, c.write), nil)
 	if err == nil {
 		err = h.Place(slot, c.fn)
@@ -103,7 +103,7 @@ func (c *Controller) SetMedium(drive int, m *diskio.Medium) error {
 
 // busMasterChanged halts ports with outstanding commands when bus mastering is disabled: by the time it is enabled
 // again, the guest may have reused their memory.
-func (c *Controller) mastered(on bool) {
+func (c *Controller) busMasterChanged(on bool) {
 	for i := range c.ports {
 		if p := &c.ports[i]; on {
 			p.run()
@@ -115,16 +115,16 @@ func (c *Controller) mastered(on bool) {
 }
 
 // pendingPorts returns a bit for each port with a pending interrupt.
-func (c *Controller) asking() (ports uint32) {
+func (c *Controller) pendingPorts() (ports uint32) {
 	for i := range c.ports {
-		if p := &c.ports[i]; p.events&p.wanted != 0 {
+		if p := &c.ports[i]; p.events&p.enabled != 0 {
 			ports |= 1 << i
 		}
 	}
 	return ports
 }
 
-func (c *Controller) driveLine() { c.fn.SetINTx(c.interrupts && c.asking() != 0) }
+func (c *Controller) updateIRQ() { c.fn.SetINTx(c.interrupts && c.pendingPorts() != 0) }
 
 // portAt returns the port whose registers are at an offset, or nil.
 func (c *Controller) portAt(off uint64) *port {
@@ -147,7 +147,7 @@ func (c *Controller) read(off uint64) uint32 {
 		}
 		return ghcEnabled
 	case regIS:
-		return c.asking()
+		return c.pendingPorts()
 	case regPI:
 		return 1<<len(c.ports) - 1
 	case regVS:
@@ -171,7 +171,7 @@ func (c *Controller) write(off uint64, v uint32) {
 	case off == regGHC:
 		c.interrupts = v&ghcInterrupts != 0
 	}
-	c.driveLine()
+	c.updateIRQ()
 }
 
 // Activate implements platform.Activator.

@@ -181,7 +181,7 @@ func TestDriverFindsAndReadsTheDrives(t *testing.T) {
 	d := with(t, a, b)
 	d.want("the class", uint32(d.Load(d.Config(8), 4))>>8, 0x010601)
 	d.want("the type of the last base address register", uint32(d.Load(d.Config(0x24), 4))&0xf, 0)
-	d.Restless = true
+	d.MoveOnAccess = true
 	d.Out32(0x04, 1<<31|1)
 	d.want("the controller after its reset", d.In32(0x04), 1<<31)
 	d.want("the ports", d.In32(0x0c), 3)
@@ -287,7 +287,7 @@ func TestMediumChanges(t *testing.T) {
 	a, _ := medium(t, 1, 20)
 	b, fileB := medium(t, 2, 30)
 	d := with(t, a)
-	d.Restless = true
+	d.MoveOnAccess = true
 	finds := func(what, event string, whys ...uint32) {
 		t.Helper()
 		for _, want := range []string{event, "\x00" + event[1:]} {
@@ -333,7 +333,7 @@ func TestReadInFlightAtATakeover(t *testing.T) {
 		begun, release := f.Hold(t)
 		d.issue(read10(3, 1), block)
 		<-begun
-		d.TakeOver()
+		d.Failover()
 		got, why := d.sensed()
 		if d.want("the read", why, want); want == 0 && !bytes.Equal(got, sameFile.Data()[3*block:4*block]) {
 			t.Error("it has other data")
@@ -351,7 +351,7 @@ func TestAbandonedReads(t *testing.T) {
 		"the port is stopped":     func(d *driver) { d.out(0x18, 0x16) },
 		"the link is reset":       func(d *driver) { d.out(0x2c, 1) },
 		"the controller is reset": func(d *driver) { d.Out32(0x04, 1) },
-		"no more transfers":       func(d *driver) { d.Master(false); d.Master(true) },
+		"no more transfers":       func(d *driver) { d.SetBusMaster(false); d.SetBusMaster(true) },
 		"the machine is reset":    func(d *driver) { d.Do(d.Device.Reset) },
 		"it takes too long": func(d *driver) {
 			_, why := d.sensed()
@@ -362,7 +362,7 @@ func TestAbandonedReads(t *testing.T) {
 			m, f := medium(t, 1, 20)
 			d := with(t, m)
 			if name == "it takes too long" {
-				d.Device.ports[0].queue.Times = diskio.Times{IO: time.Millisecond, Look: time.Millisecond}
+				d.Device.ports[0].queue.Times = diskio.Times{IO: time.Millisecond, Check: time.Millisecond}
 			}
 			begun, release := f.Hold(t)
 			d.issue(read10(3, 1), block)
@@ -441,7 +441,7 @@ func FuzzGuest(f *testing.F) {
 			d.Out32(4*uint64(writes[0]), le.Uint32(writes[1:]))
 			d.Load(d.Address(uint64(writes[0])*3), 1<<(writes[1]%4))
 		}
-		d.Settle()
+		d.Reload()
 	})
 }
 
@@ -454,7 +454,7 @@ func FuzzState(f *testing.F) {
 		d := with(t, m)
 		if d.Restore(d.Device, state) == nil {
 			d.Activate(t, d.Device)
-			d.Settle()
+			d.Reload()
 		}
 	})
 }

@@ -57,29 +57,29 @@ func (p *port) execute() {
 		p.transfer(data)
 		p.endPacket(s)
 	case ataIdentifyPacket:
-		p.answerPIO(identity(p.number))
+		p.completePIO(identity(p.number))
 	case ataReset, ataDiagnose:
 		p.drive.reset()
-		p.answer(0, faultPassed, signature&0xff, signature>>8)
+		p.complete(0, faultPassed, signature&0xff, signature>>8)
 	case ataCheckPower:
-		p.answer(statusReady, 0, 0xff, 0) // active
+		p.complete(statusReady, 0, 0xff, 0) // active
 	case ataSetFeatures, ataStandby, ataIdle, ataSleep, ataFlush: // no-ops: there is no wire timing, motor or cache
-		p.answer(statusReady, 0, 0, 0)
+		p.complete(statusReady, 0, 0, 0)
 	default: // abort with the signature, from which a driver that sent IDENTIFY DEVICE learns that this is an ATAPI device
-		p.answer(statusReady|statusError, faultAborted, signature&0xff, signature>>8)
+		p.complete(statusReady|statusError, faultAborted, signature&0xff, signature>>8)
 	}
 }
 
 // endPacket completes a packet command.
 func (p *port) endPacket(s sense) {
 	if p.drive.sense = s; s != good {
-		p.answer(statusReady|statusError, s.key<<4, packetDone, 0)
+		p.complete(statusReady|statusError, s.key<<4, packetDone, 0)
 		return
 	}
-	if p.current.moved > 0 && p.current.frame[3]&packetByDMA == 0 {
-		p.announcePIO(statusBusy)
+	if p.current.transferred > 0 && p.current.frame[3]&packetByDMA == 0 {
+		p.postPIOSetup(statusBusy)
 	}
-	p.answer(statusReady, 0, packetDone, 0)
+	p.complete(statusReady, 0, packetDone, 0)
 }
 
 // resetDrive resets the drive and sends its signature, without an interrupt.

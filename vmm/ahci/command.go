@@ -34,14 +34,14 @@ const (
 
 // command is the command in a slot.
 type command struct {
-	header  uint64 // its address
-	frame   [frameSize]byte
-	packet  [12]byte
-	regions []memory.Segment // the PRDT: where the data goes
-	room    uint64           // total size of regions
-	moved   uint64           // bytes transferred so far
-	offset  int64            // next offset in the medium
-	left    int64            // bytes remaining
+	header      uint64 // its address
+	frame       [frameSize]byte
+	packet      [12]byte
+	regions     []memory.Segment // the PRDT: where the data goes
+	capacity    uint64           // total size of regions
+	transferred uint64           // bytes transferred so far
+	offset      int64            // next offset in the medium
+	left        int64            // bytes remaining
 
 	access                // disks only
 	trim   []diskio.Range // ranges remaining
@@ -57,7 +57,7 @@ func (p *port) run() {
 			p.busError()
 		}
 	}
-	p.c.driveLine()
+	p.c.updateIRQ()
 }
 
 // fetch reads a command from guest memory, and reports whether it is valid.
@@ -79,7 +79,7 @@ func (c *command) fetch(ram *memory.RAM, header uint64) bool {
 		if !ram.Contains(s.Addr, uint64(s.Len)) {
 			return false
 		}
-		c.regions, c.room = append(c.regions, s), c.room+uint64(s.Len)
+		c.regions, c.capacity = append(c.regions, s), c.capacity+uint64(s.Len)
 	}
 	return c.frame[0] == frameToDevice
 }
@@ -92,9 +92,9 @@ func (p *port) transfer(data []byte) {
 	p.current.deliver(p.c.p.RAM(), data)
 }
 
-func (c *command) deliver(ram *memory.RAM, data []byte) (whole bool) {
-	n := ram.Scatter(c.regions, c.moved, data)
-	c.moved += uint64(n)
+func (c *command) deliver(ram *memory.RAM, data []byte) (ok bool) {
+	n := ram.Scatter(c.regions, c.transferred, data)
+	c.transferred += uint64(n)
 	return n == len(data)
 }
 
@@ -108,24 +108,24 @@ func (p *port) postBytes(at uint64, frame []byte) {
 }
 
 // postPIOSetup posts the PIO Setup frame that precedes non-DMA data. after is the status once the data is transferred.
-func (p *port) announcePIO(after uint8) {
+func (p *port) postPIOSetup(after uint8) {
 	f := [frameSize]byte{0: framePIO, 1: frameInterrupts | frameDataIn, 2: statusReady | statusData, 15: after}
-	le.PutUint16(f[16:], uint16(min(p.current.moved, 0xfffe)))
+	le.PutUint16(f[16:], uint16(min(p.current.transferred, 0xfffe)))
 	p.post(receivedPIO, f)
 	p.events |= eventPIO
 }
 
 // complete ends the command with a Register frame. count and lba are the task file's.
-func (p *port) answer(status, fault, count uint8, lba uint32) {
+func (p *port) complete(status, fault, count uint8, lba uint32) {
 	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 1: frameInterrupts, 2: status, 3: fault, 4: byte(lba), 5: byte(lba >> 8), 6: byte(lba >> 16), 12: count})
 	p.end(status, fault)
 	p.events |= eventRegisters // also after an error: SeaBIOS before 1.16.3 ignores TFES
 }
 
 // completePIO ends the command with its final data.
-func (p *port) answerPIO(data []byte) {
+func (p *port) completePIO(data []byte) {
 	p.transfer(data)
-	p.announcePIO(statusReady)
+	p.postPIOSetup(statusReady)
 	p.end(statusReady, 0)
 }
 
@@ -133,7 +133,7 @@ func (p *port) answerPIO(data []byte) {
 // command.
 func (p *port) end(status, fault uint8) {
 	p.status, p.fault, p.busy = status, fault, false
-	if p.c.p.RAM().Write(p.current.header+headerCount, le.AppendUint32(nil, uint32(p.current.moved))) != nil {
+	if p.c.p.RAM().Write(p.current.header+headerCount, le.AppendUint32(nil, uint32(p.current.transferred))) != nil {
 		p.busError()
 	} else if status&statusError != 0 {
 		p.events, p.halted = p.events|eventTaskError, true
@@ -146,7 +146,7 @@ func (p *port) end(status, fault uint8) {
 func (p *port) readBlocks(e extent) {
 	c := &p.current
 	c.offset, c.left = int64(e.first)*cdimage.Block, int64(e.blocks)*cdimage.Block
-	if uint64(c.left) > c.room {
+	if uint64(c.left) > c.capacity {
 		p.endPacket(invalidField)
 		return
 	}
@@ -156,16 +156,16 @@ func (p *port) readBlocks(e extent) {
 
 func (p *port) readPiece() {
 	r := p.queue.Request()
-	r.Read(p.current.offset, int(min(p.current.left, diskio.TakeMax)))
+	r.Read(p.current.offset, int(min(p.current.left, diskio.MaxTakeBytes)))
 	p.queue.Submit(r)
 	p.queue.Wake()
 }
 
 // finishRead delivers the piece that was being read, unless it was abandoned.
-func (p *port) hasRead(done []*diskio.Request) {
+func (p *port) finishRead(done []*diskio.Request) {
 	for _, r := range done {
 		if r.Failed {
-			p.unreadable()
+			p.failRead()
 			return
 		}
 		c := &p.current
@@ -180,7 +180,7 @@ func (p *port) hasRead(done []*diskio.Request) {
 }
 
 // failRead ends a read that has failed or timed out.
-func (p *port) unreadable() {
+func (p *port) failRead() {
 	p.endPacket(readError)
 	p.run()
 }

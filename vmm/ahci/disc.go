@@ -6,10 +6,10 @@ import "github.com/pollux-ha/pollux/storage/cdimage"
 type disc uint32
 
 const (
-	framesASecond = 75
-	leadIn        = 2 * framesASecond
+	framesPerSecond = 75
+	leadIn          = 2 * framesPerSecond
 	// cdBlocks is the capacity of an 80-minute CD. A larger image is a DVD.
-	cdBlocks = 80 * 60 * framesASecond
+	cdBlocks = 80 * 60 * framesPerSecond
 
 	profileCD  = 0x08
 	profileDVD = 0x10
@@ -44,10 +44,10 @@ func (m disc) execute(c [12]byte) (data []byte, read extent, s sense) {
 			s = invalidField
 		}
 	case opContents:
-		data, s = m.contents(c)
+		data, s = m.readTOC(c)
 	case opDiscInfo:
 		const complete, unrestricted = 0x0e, 0x20
-		if data = counted([]byte{2: complete, 3: 1, 4: 1, 5: 1, 6: 1, 7: unrestricted, 33: 0}); c[1]&7 != 0 {
+		if data = withLength([]byte{2: complete, 3: 1, 4: 1, 5: 1, 6: 1, 7: unrestricted, 33: 0}); c[1]&7 != 0 {
 			s = invalidField
 		}
 	case opStructure:
@@ -72,12 +72,12 @@ func address(block uint32, asTime bool) []byte {
 	if !asTime {
 		return be.AppendUint32(nil, block)
 	}
-	frames := min(uint64(block)+leadIn, 256*60*framesASecond-1)
-	return []byte{0, byte(frames / framesASecond / 60), byte(frames / framesASecond % 60), byte(frames % framesASecond)}
+	frames := min(uint64(block)+leadIn, 256*60*framesPerSecond-1)
+	return []byte{0, byte(frames / framesPerSecond / 60), byte(frames / framesPerSecond % 60), byte(frames % framesPerSecond)}
 }
 
 // readTOC handles READ TOC.
-func (m disc) contents(c [12]byte) ([]byte, sense) {
+func (m disc) readTOC(c [12]byte) ([]byte, sense) {
 	const tracks, sessions, raw = 0, 1, 2
 	asTime, format, from := c[1]&2 != 0, c[2]&0xf, c[6]
 	if format == tracks {
@@ -104,7 +104,7 @@ func (m disc) contents(c [12]byte) ([]byte, sense) {
 	default:
 		return nil, invalidField
 	}
-	return counted(b), good
+	return withLength(b), good
 }
 
 // structure handles READ DISC STRUCTURE. A DVD has one layer, and no protection or region.
@@ -119,9 +119,9 @@ func (m disc) structure(c [12]byte) ([]byte, sense) {
 		b[4], b[5], b[6] = 1, 0x0f, 1 // DVD-ROM version 1, no maximum rate, embossed
 		be.PutUint32(b[8:], firstSector)
 		be.PutUint32(b[12:], uint32(min(firstSector+uint64(m)-1, 0xff_ffff)))
-		return counted(b), good
+		return withLength(b), good
 	case c[7] == copyright:
-		return counted(make([]byte, 8)), good
+		return withLength(make([]byte, 8)), good
 	}
 	return nil, invalidField
 }

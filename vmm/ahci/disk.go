@@ -79,7 +79,7 @@ func (s *diskState) save(b []byte) []byte {
 func (d *disk) load(r *codec.Reader) (s diskState) {
 	s.sectors, s.active, s.accepted = r.U64(), r.U32(), r.U32()
 	s.writeThrough, s.multiple, s.transferMode = r.Bool(), r.U8(), r.U8()
-	r.Fill(s.errorLog[:])
+	r.ReadInto(s.errorLog[:])
 	if has := d.fileSectors(); s.sectors > has {
 		r.Failf("disk of %d sectors, this one has %d", s.sectors, has)
 	}

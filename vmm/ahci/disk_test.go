@@ -170,7 +170,7 @@ func (d diskDriver) exercise() qtest.Trace {
 
 func diskTrace(t *testing.T, restless bool) qtest.Trace {
 	d, g := withDisk(t, memory.MinSize, diskio.Config{File: patterned(), Serial: "ehr-0"})
-	g.Restless = restless
+	g.MoveOnAccess = restless
 	return d.exercise()
 }
 
@@ -240,7 +240,7 @@ func TestWriteInFlightAtATakeover(t *testing.T) {
 		d.Put(dataAt, data)
 		d.issue(5, frame, dataAt, 512)
 		<-begun
-		g.TakeOver()
+		g.Failover()
 		if _, status := d.finish(); status != 0x50 || !bytes.Equal(other.Data()[2048:2560], data) {
 			t.Errorf("command %#x ends with %#x, or is not on the other disk", frame[2], status)
 		}
@@ -272,7 +272,7 @@ func TestTakeoverBetweenPiecesOfQueuedWrites(t *testing.T) {
 		for _, w := range g.Writes {
 			other.WriteAt(w.Data, w.Offset)
 		}
-		g.TakeOver()
+		g.Failover()
 		if _, status := d.finish(); status != 0x50 || !bytes.HasPrefix(other.Data(), data) {
 			t.Errorf("after %d pieces: status %#x, or the data differs", landed, status)
 		}
@@ -282,7 +282,7 @@ func TestTakeoverBetweenPiecesOfQueuedWrites(t *testing.T) {
 func TestQueuedErrorIsLogged(t *testing.T) {
 	f := patterned()
 	d, g := withDisk(t, memory.MinSize, diskio.Config{File: f, ReadOnly: true})
-	g.Restless = true
+	g.MoveOnAccess = true
 	f.Before(func(string) error { return errors.New("bad sector") })
 	d.issue(9, taskFile(0x60, 77, 9<<3, 1), dataAt, 512)
 	if qtest.Await(t, "the error", d.Line); d.In32(0x134) != 1<<9 {
@@ -306,11 +306,11 @@ func TestCancelledQueuedReadsNeverArrive(t *testing.T) {
 		d.issue(0, taskFile(0x60, 0, 0, 1), dataAt, 512)
 		<-begun
 		d.Out32(uint64(w[0]), w[1])
-		g.Master(w[0] != 0)
-		g.Master(true)
+		g.SetBusMaster(w[0] != 0)
+		g.SetBusMaster(true)
 		release()
 		g.Device.Drain()
-		g.Settle()
+		g.Reload()
 		g.Wait(t, "the queue", func() bool { return g.Device.InFlight() == 0 })
 		if !bytes.Equal(d.Get(dataAt, 512), make([]byte, 512)) {
 			t.Errorf("data have arrived after the write %x", w)
@@ -330,7 +330,7 @@ func TestDiskGrowsAtTheNextBoot(t *testing.T) {
 		t.Error("the disk has changed under its driver")
 	}
 	g.Do(g.Device.Reset)
-	g.Master(true)
+	g.SetBusMaster(true)
 	d.start()
 	if id := d.identify(); le.Uint64(id[200:]) != 1<<30 || le.Uint32(id[120:]) != 1<<28-1 || le.Uint16(id[212:]) != 0x5000 || le.Uint32(id[234:]) != 2048 {
 		t.Errorf("after a reset: %x", id)
@@ -348,7 +348,7 @@ func FuzzDisk(f *testing.F) {
 		for d.Put(tablesAt, table); len(writes) >= 5; writes = writes[5:] {
 			d.Out32(4*uint64(writes[0]), le.Uint32(writes[1:]))
 		}
-		g.Settle()
+		g.Reload()
 		g.Wait(t, "the queue", func() bool { return g.Device.InFlight() == 0 })
 	})
 }
@@ -362,7 +362,7 @@ func FuzzDiskState(f *testing.F) {
 		d, g := withDisk(t, memory.MinSize, config)
 		if d.issue(0, taskFile(0x60, 0, 0, 1), dataAt, 512); g.Restore(g.Device, state) == nil {
 			g.Activate(t, g.Device)
-			g.Settle()
+			g.Reload()
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 const (
 	// A command moves its data one piece at a time, so all slots together never exceed the queue's limit.
-	pieceBytes = diskio.WaitingMax / slots
+	pieceBytes = diskio.MaxHeldBytes / slots
 	// trimPieceBytes bounds what a drain has to wait for.
 	trimPieceBytes = 256 << 20
 	maxTrimBlocks  = 8 // of 64 ranges each
@@ -92,7 +92,7 @@ func (d *disk) decodeTransfer(c *command) (fault uint8) {
 	if !ok {
 		return faultNotFound
 	}
-	if c.offset, c.left = z.Offset, z.N; c.op != diskio.None && uint64(c.left) > c.room {
+	if c.offset, c.left = z.Offset, z.N; c.op != diskio.None && uint64(c.left) > c.capacity {
 		return faultAborted
 	}
 	return 0
@@ -113,7 +113,7 @@ func (p *port) decodeTrim(c *command) (fault uint8) {
 	if p.c.p.RAM().Gather(c.regions, 0, list) < len(list) {
 		return faultAborted
 	}
-	for c.moved = uint64(len(list)); len(list) > 0; list = list[8:] {
+	for c.transferred = uint64(len(list)); len(list) > 0; list = list[8:] {
 		z, ok := p.disk.byteRange(le.Uint64(list)&(1<<48-1), uint64(le.Uint16(list[6:])))
 		if z.Unmap = true; z.N == 0 {
 			continue
@@ -133,16 +133,16 @@ func (p *port) decodeTrim(c *command) (fault uint8) {
 
 func (p *port) submitPiece(c *command) {
 	r, n := p.queue.Request(), min(c.left, pieceBytes)
-	switch r.Own, r.Op = c, c.op; c.op {
+	switch r.DeviceData, r.Op = c, c.op; c.op {
 	case diskio.Read:
 		r.Read(c.offset, int(n))
 	case diskio.Write:
 		r.Write(c.offset, int(n))
-		if p.c.p.RAM().Gather(c.regions, c.moved, r.Data) < len(r.Data) { // a damaged page
+		if p.c.p.RAM().Gather(c.regions, c.transferred, r.Data) < len(r.Data) { // a damaged page
 			p.endAccess(c, faultAborted)
 			return
 		}
-		c.moved += uint64(n)
+		c.transferred += uint64(n)
 		r.Durable = n == c.left && (c.fua || p.disk.writeThrough) // a sync covers the earlier pieces too
 	case diskio.Discard:
 		for bytes := int64(0); len(c.trim) > 0 && (bytes == 0 || bytes+c.trim[0].N <= trimPieceBytes); c.trim = c.trim[1:] {
@@ -156,7 +156,7 @@ func (p *port) submitPiece(c *command) {
 
 func (p *port) finishPieces(done []*diskio.Request) {
 	for _, r := range done {
-		c := r.Own.(*command)
+		c := r.DeviceData.(*command)
 		switch {
 		case p.halted: // the driver repeats all commands after an error
 		case r.Failed && r.Op == diskio.Read:
@@ -177,11 +177,11 @@ func (p *port) endAccess(c *command, fault uint8) {
 	case c.queued:
 		p.endQueued(c, fault)
 	case fault != 0:
-		p.answer(statusReady|statusError, fault, 0, 0)
+		p.complete(statusReady|statusError, fault, 0, 0)
 	case c.pio && c.op == diskio.Read:
-		p.answerPIO(nil)
+		p.completePIO(nil)
 	default:
-		p.answer(statusReady, 0, 0, 0)
+		p.complete(statusReady, 0, 0, 0)
 	}
 }
 

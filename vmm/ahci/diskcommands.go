@@ -72,27 +72,27 @@ func (p *port) executeDisk() {
 	}
 	switch count := f[12]; {
 	case f[2] == ataIdentify:
-		p.answerPIO(d.identity())
+		p.completePIO(d.identity())
 	case f[2] == ataReadLog:
 		p.readLog()
 	case f[2] == ataSetFeatures:
 		p.setFeature(f[3], count)
 	case f[2] == ataSetMultiple && count <= maxMultiple && count&(count-1) == 0:
 		d.multiple = count
-		p.answer(statusReady, 0, 0, 0)
+		p.complete(statusReady, 0, 0, 0)
 	case f[2] == ataCheckPower:
-		p.answer(statusReady, 0, 0xff, 0)
+		p.complete(statusReady, 0, 0xff, 0)
 	case f[2] == ataDiagnose:
-		p.answer(statusReady, faultPassed, diskSignature&0xff, diskSignature>>8)
+		p.complete(statusReady, faultPassed, diskSignature&0xff, diskSignature>>8)
 	case f[2] == ataIdle, f[2] == ataIdleTimer, f[2] == ataRecalibrate, f[2] == ataSeek,
 		f[2] == ataSetGeometry && count == trackSectors && f[7]&0xf == heads-1:
-		p.answer(statusReady, 0, 0, 0)
+		p.complete(statusReady, 0, 0, 0)
 	default:
 		p.abort()
 	}
 }
 
-func (p *port) abort() { p.answer(statusReady|statusError, faultAborted, 0, 0) }
+func (p *port) abort() { p.complete(statusReady|statusError, faultAborted, 0, 0) }
 
 func (p *port) setFeature(feature, value uint8) {
 	const cacheOn, transferMode, lookAheadOff, keepSettings, cacheOff, lookAheadOn, revertSettings = 0x02, 0x03, 0x55, 0x66, 0x82, 0xaa, 0xcc
@@ -112,7 +112,7 @@ func (p *port) setFeature(feature, value uint8) {
 		p.abort()
 		return
 	}
-	p.answer(statusReady, 0, 0, 0)
+	p.complete(statusReady, 0, 0, 0)
 }
 
 // readLog serves the directory, and the log from which a driver learns which queued command has failed.
@@ -122,10 +122,10 @@ func (p *port) readLog() {
 	switch firstPage := f[5]|f[9] == 0 && le.Uint16(f[12:]) == 1; {
 	case firstPage && f[4] == directory:
 		page[0], page[2*queuedError] = 1, 1
-		p.answerPIO(page)
+		p.completePIO(page)
 	case firstPage && f[4] == queuedError:
 		copy(page, p.disk.errorLog[:])
-		p.answerPIO(withChecksum(page))
+		p.completePIO(withChecksum(page))
 	default:
 		p.abort()
 	}

@@ -76,13 +76,13 @@ func (d *drive) reset() { d.sense, d.locked = good, false }
 // execute handles a packet, and returns data, blocks to read, or an error. size is the medium's, in bytes.
 func (d *drive) execute(c [12]byte, size int64) (data []byte, read extent, s sense) {
 	m := disc(min(size/cdimage.Block, math.MaxUint32))
-	most := int(be.Uint16(c[7:])) // its position in most commands
+	allocationLength := int(be.Uint16(c[7:])) // its position in most commands
 	switch c[0] {
 	case opRequestSense:
-		data, most = []byte{0: 0x70, 2: d.sense.key, 7: 10, 12: d.sense.code, 13: d.sense.qualifier, 17: 0}, int(c[4])
+		data, allocationLength = []byte{0: 0x70, 2: d.sense.key, 7: 10, 12: d.sense.code, 13: d.sense.qualifier, 17: 0}, int(c[4])
 	case opInquiry:
 		data, s = inquiry(c)
-		most = int(be.Uint16(c[3:]))
+		allocationLength = int(be.Uint16(c[3:]))
 	case opEvents:
 		data, s = d.events(c, m)
 	case opConfiguration:
@@ -92,17 +92,17 @@ func (d *drive) execute(c [12]byte, size int64) (data []byte, read extent, s sen
 			d.attention = false
 			return nil, read, mediumChanged
 		}
-		if data, read, s = d.attended(c, m); c[0] == opStructure || c[0] == opMechanism {
-			most = int(be.Uint16(c[8:]))
+		if data, read, s = d.executeAfterAttention(c, m); c[0] == opStructure || c[0] == opMechanism {
+			allocationLength = int(be.Uint16(c[8:]))
 		} else if c[0] == opCapacity {
-			most = len(data)
+			allocationLength = len(data)
 		}
 	}
-	return data[:min(len(data), most)], read, s
+	return data[:min(len(data), allocationLength)], read, s
 }
 
 // executeAfterAttention handles the commands that fail once after a media change.
-func (d *drive) attended(c [12]byte, m disc) (data []byte, read extent, s sense) {
+func (d *drive) executeAfterAttention(c [12]byte, m disc) (data []byte, read extent, s sense) {
 	switch c[0] {
 	case opLock:
 		d.locked = c[4]&1 != 0
@@ -200,11 +200,11 @@ func (d *drive) modes(c [12]byte, m disc) ([]byte, sense) {
 	default:
 		return nil, invalidField
 	}
-	return counted(b), good
+	return withLength(b), good
 }
 
 // withLength sets the first two bytes to the number of bytes that follow.
-func counted(b []byte) []byte {
+func withLength(b []byte) []byte {
 	be.PutUint16(b, uint16(len(b)-2))
 	return b
 }
@@ -215,7 +215,7 @@ func (d *drive) save(b []byte) []byte {
 }
 
 func (d *drive) load(r *codec.Reader) {
-	r.Fill(d.known[:])
+	r.ReadInto(d.known[:])
 	d.sense = sense{r.U8(), r.U8(), r.U8()}
 	d.locked, d.attention, d.event = r.Bool(), r.Bool(), r.Bool()
 }

@@ -52,14 +52,14 @@ const (
 
 // registers are the part of a port that a checkpoint holds.
 type registers struct {
-	list, frames   uint64 // addresses of the command list and the received FIS area
-	events, wanted uint32 // PxIS and PxIE
-	command        uint32
-	control        uint32
-	issued         uint32 // PxCI
-	status, fault  uint8  // the device's status and error registers
-	slot           uint8  // of the current or last command
-	halted         bool   // by an error, until the driver stops the port (section 6.2.2)
+	list, frames    uint64 // addresses of the command list and the received FIS area
+	events, enabled uint32 // PxIS and PxIE
+	command         uint32
+	control         uint32
+	issued          uint32 // PxCI
+	status, fault   uint8  // the device's status and error registers
+	slot            uint8  // of the current or last command
+	halted          bool   // by an error, until the driver stops the port (section 6.2.2)
 }
 
 // port is a port with its drive.
@@ -80,7 +80,7 @@ func (p *port) init(c *Controller, number int, m *diskio.Medium, failed func(dis
 	p.c, p.number, p.medium = c, number, m
 	config := diskio.ForDrive(m, failed)
 	config.Index = number
-	p.queue = diskio.NewQueue(c.p, config, diskio.Device{Finish: p.hasRead, Refill: func() {}, GiveUp: p.unreadable})
+	p.queue = diskio.NewQueue(c.p, config, diskio.Device{Finish: p.finishRead, Refill: func() {}, GiveUp: p.failRead})
 	p.powerOn()
 }
 
@@ -146,7 +146,7 @@ func (p *port) read(off uint64) uint32 {
 	case pxIS:
 		return p.events
 	case pxIE:
-		return p.wanted
+		return p.enabled
 	case pxCMD:
 		v := p.command | cmdPowered | uint32(p.slot)<<cmdSlotShift
 		if v&cmdStart != 0 {
@@ -189,7 +189,7 @@ func (p *port) write(off uint64, v uint32) {
 	case pxIS:
 		p.events &^= v
 	case pxIE:
-		p.wanted = v & allEvents
+		p.enabled = v & allEvents
 	case pxCMD:
 		if p.command = v & cmdWritable; v&cmdStart == 0 {
 			p.stop()
@@ -227,7 +227,7 @@ func (p *port) stop() {
 
 func (s *registers) save(b []byte) []byte {
 	b = le.AppendUint64(le.AppendUint64(b, s.list), s.frames)
-	for _, v := range [...]uint32{s.events, s.wanted, s.command, s.control, s.issued} {
+	for _, v := range [...]uint32{s.events, s.enabled, s.command, s.control, s.issued} {
 		b = le.AppendUint32(b, v)
 	}
 	return codec.AppendBool(append(b, s.status, s.fault, s.slot), s.halted)
@@ -235,9 +235,9 @@ func (s *registers) save(b []byte) []byte {
 
 func (s *registers) load(r *codec.Reader) {
 	s.list, s.frames = r.U64(), r.U64()
-	s.events, s.wanted, s.command, s.control, s.issued = r.U32(), r.U32(), r.U32(), r.U32(), r.U32()
+	s.events, s.enabled, s.command, s.control, s.issued = r.U32(), r.U32(), r.U32(), r.U32(), r.U32()
 	s.status, s.fault, s.slot, s.halted = r.U8(), r.U8(), r.U8(), r.Bool()
-	if s.list%listAlign != 0 || s.frames%framesAlign != 0 || (s.events|s.wanted)&^allEvents != 0 || s.command&^cmdWritable != 0 ||
+	if s.list%listAlign != 0 || s.frames%framesAlign != 0 || (s.events|s.enabled)&^allEvents != 0 || s.command&^cmdWritable != 0 ||
 		s.control&^controlWritable != 0 || s.slot >= slots || s.issued != 0 && s.command&cmdStart == 0 {
 		r.Failf("registers of a SATA port: %+v", *s)
 	}

@@ -84,10 +84,10 @@ func ACPITables(c ACPIConfig) *ACPISet {
 
 // acpiTables returns all tables as one block for acpiBase, starting with the RSDP.
 func acpiTables(cpus, firstSlot int) ([]byte, error) {
-	const rsdpRoom = (rsdpSize + ACPIAlign - 1) / ACPIAlign * ACPIAlign
+	const rsdpPadded = (rsdpSize + ACPIAlign - 1) / ACPIAlign * ACPIAlign
 	s := ACPITables(ACPIConfig{CPUs: cpus, ECAM: platform.ECAMBase, FirstSlot: firstSlot})
-	s.place(acpiBase + rsdpRoom)
-	b := append(append(make([]byte, 0, rsdpRoom+len(s.Tables)), s.RSDP...), make([]byte, rsdpRoom-rsdpSize)...)
+	s.place(acpiBase + rsdpPadded)
+	b := append(append(make([]byte, 0, rsdpPadded+len(s.Tables)), s.RSDP...), make([]byte, rsdpPadded-rsdpSize)...)
 	b = append(b, s.Tables...)
 	if len(b) > acpiEnd-acpiBase {
 		return nil, fmt.Errorf("ACPI tables for %d vCPUs take %d bytes; the limit is %d", cpus, len(b), acpiEnd-acpiBase)

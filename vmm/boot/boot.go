@@ -37,7 +37,7 @@ var (
 	// ErrKernel means that the image is not a kernel, is damaged, or lacks the entry point that Pollux uses.
 	ErrKernel = errors.New("kernel image can't be booted")
 	// ErrNoSpace means that the kernel, initrd or command line does not fit into the guest's memory.
-	ErrNoRoom = errors.New("does not fit into the guest's memory")
+	ErrNoSpace = errors.New("does not fit into the guest's memory")
 )
 
 // Entry is the state in which vCPU 0 starts. All other registers are zero, and the other vCPUs wait for INIT and SIPI.

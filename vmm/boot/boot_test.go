@@ -151,10 +151,10 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 		{"wraps around", Params{Kernel: elf(one, elfSegment{1<<64 - 4096, 8192, nil})}, ErrKernel, "inconsistent"},
 		{"file part larger", Params{Kernel: elf(elfSegment{0x100000, 1, codeA})}, ErrKernel, "inconsistent"},
 		{"below 1 MiB", Params{Kernel: elf(one, elfSegment{0x7000, 10, nil})}, ErrKernel, "below 1 MiB"},
-		{"outside of RAM", Params{Kernel: elf(one, elfSegment{1 << 30, 10, nil})}, ErrNoRoom, "give it more"},
+		{"outside of RAM", Params{Kernel: elf(one, elfSegment{1 << 30, 10, nil})}, ErrNoSpace, "give it more"},
 		{"entry elsewhere", Params{Kernel: makeELF(0x500000, one)}, ErrKernel, "outside"},
-		{"huge initrd, ELF", Params{Kernel: elf(one), Initrd: make([]byte, 32<<20)}, ErrNoRoom, "smaller initrd"},
-		{"long command line, ELF", Params{Kernel: elf(one), Cmdline: strings.Repeat("a", 2048)}, ErrNoRoom, "shorten"},
+		{"huge initrd, ELF", Params{Kernel: elf(one), Initrd: make([]byte, 32<<20)}, ErrNoSpace, "smaller initrd"},
+		{"long command line, ELF", Params{Kernel: elf(one), Cmdline: strings.Repeat("a", 2048)}, ErrNoSpace, "shorten"},
 		{"NUL in the command line", Params{Kernel: elf(one), Cmdline: "a\x00b"}, nil, "NUL"},
 		{"old protocol", Params{Kernel: patch(good, hdrVersion, 0x0b, 2)}, ErrKernel, "2.12"},
 		{"32-bit Linux", Params{Kernel: patch(good, hdrXLoadFlags, 0)}, ErrKernel, "x86-64"},
@@ -164,10 +164,10 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 		{"bzImage cut in its setup", Params{Kernel: good[:1024]}, ErrKernel, "copy it again"},
 		{"header too long", Params{Kernel: patch(good, hdrJumpOffset, 0xff)}, ErrKernel, "setup header"},
 		{"load address in the BIOS", Params{Kernel: patch(good, hdrPrefAddress, 0, 0, 0, 0)}, ErrKernel, "load address"},
-		{"needs more memory", Params{Kernel: patch(good, hdrInitSize, 0, 0, 0, 2)}, ErrNoRoom, "at least 48 MiB"},
-		{"huge initrd", Params{Kernel: good, Initrd: make([]byte, 20<<20)}, ErrNoRoom, "smaller initrd"},
-		{"initrd limit", Params{Kernel: patch(good, hdrInitrdMax, 0, 0, 0, 1), Initrd: []byte("x")}, ErrNoRoom, "initrd"},
-		{"long command line", Params{Kernel: patch(good, hdrCmdlineSize, 4, 0), Cmdline: "abcde"}, ErrNoRoom, "at most 4"},
+		{"needs more memory", Params{Kernel: patch(good, hdrInitSize, 0, 0, 0, 2)}, ErrNoSpace, "at least 48 MiB"},
+		{"huge initrd", Params{Kernel: good, Initrd: make([]byte, 20<<20)}, ErrNoSpace, "smaller initrd"},
+		{"initrd limit", Params{Kernel: patch(good, hdrInitrdMax, 0, 0, 0, 1), Initrd: []byte("x")}, ErrNoSpace, "initrd"},
+		{"long command line", Params{Kernel: patch(good, hdrCmdlineSize, 4, 0), Cmdline: "abcde"}, ErrNoSpace, "at most 4"},
 		{"no vCPU", Params{Kernel: good, CPUs: -1}, nil, "vCPUs"},
 		{"too many vCPUs", Params{Kernel: good, CPUs: MaxCPUs + 1}, nil, "vCPUs"},
 	} {
@@ -188,7 +188,7 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 
 func TestTinyMemory(t *testing.T) {
 	for _, k := range [][]byte{makeBzImage(codeA), makeELF(0x100000, elfSegment{0x100000, 5000, codeA})} {
-		if _, err := Load(newRAM(t, memory.MinSize), Params{Kernel: k, CPUs: 1}); !errors.Is(err, ErrNoRoom) {
+		if _, err := Load(newRAM(t, memory.MinSize), Params{Kernel: k, CPUs: 1}); !errors.Is(err, ErrNoSpace) {
 			t.Errorf("1 MiB of memory: %v, want ErrNoRoom", err)
 		}
 	}

@@ -112,7 +112,7 @@ func loadBzImage(ram *memory.RAM, p Params) (Entry, error) {
 	need := h.loadAddr + max(h.initSize, uint64(len(h.payload)))
 	if need > lowEnd(ram) {
 		return Entry{}, fmt.Errorf("%w: this kernel needs at least %d MiB to start, the guest has %d MiB below 4 GiB: give it more",
-			ErrNoRoom, mib(need), mib(lowEnd(ram)))
+			ErrNoSpace, mib(need), mib(lowEnd(ram)))
 	}
 	rsdp, err := loadCommon(ram, p, h.cmdlineMax)
 	if err != nil {

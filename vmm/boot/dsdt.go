@@ -17,14 +17,14 @@ func dsdt(c ACPIConfig) []byte {
 	off := integer(platform.SleepTypeS5)
 	return concat(
 		named(`\_S5`, packageOf(off, off, integer(0), integer(0))),
-		scope(`\_SB`, append(processors(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation(cmp.Or(c.GenerationPage, platform.GenerationPage)))...),
+		scope(`\_SB`, append(cpuDevices(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation(cmp.Or(c.GenerationPage, platform.GenerationPage)))...),
 		// The handler of the event that signals a changed generation ID. It is an edge, with no status to query.
 		scope(`\_GPE`, method(fmt.Sprintf("_E%02X", platform.GPEGeneration), 0,
 			op(amlNotify, nameString(`\_SB.VGEN`), integer(0x80))), hotPlugEvent(c.FirstSlot)),
 	)
 }
 
-func processors(n int) [][]byte {
+func cpuDevices(n int) [][]byte {
 	var ps [][]byte
 	for i := range n {
 		ps = append(ps, device(fmt.Sprintf("CP%02X", i),
@@ -71,8 +71,8 @@ func hostBridge(c ACPIConfig) []byte {
 }
 
 // ps2 declares the keyboard and mouse, if present. The controller's ports count as the keyboard's.
-func ps2(there bool) []byte {
-	if !there {
+func ps2(present bool) []byte {
+	if !present {
 		return nil
 	}
 	return concat(

@@ -44,7 +44,7 @@ func loadELF(ram *memory.RAM, p Params) (Entry, error) {
 		}
 		if s.end() > lowEnd(ram) {
 			return Entry{}, fmt.Errorf("%w: the kernel occupies memory up to %d MiB, the guest has %d MiB below 4 GiB: give it more",
-				ErrNoRoom, mib(s.end()), mib(lowEnd(ram)))
+				ErrNoSpace, mib(s.end()), mib(lowEnd(ram)))
 		}
 	}
 	rsdp, err := loadCommon(ram, p, maxCmdline)

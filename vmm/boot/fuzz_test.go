@@ -22,7 +22,7 @@ func fuzzLoad(f *testing.F, seeds ...[]byte) {
 	f.Fuzz(func(t *testing.T, kernel []byte, initrd uint16) {
 		e, err := Load(ram, Params{Kernel: kernel, Initrd: make([]byte, initrd), CPUs: 1})
 		if err != nil {
-			if !errors.Is(err, ErrKernel) && !errors.Is(err, ErrNoRoom) {
+			if !errors.Is(err, ErrKernel) && !errors.Is(err, ErrNoSpace) {
 				t.Fatalf("error of no known kind: %v", err)
 			}
 			return

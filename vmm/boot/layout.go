@@ -70,11 +70,11 @@ func lowEnd(ram *memory.RAM) uint64 { return ram.Regions()[0].Size }
 // loadCommon writes what both boot protocols share, and returns the address of the RSDP.
 func loadCommon(ram *memory.RAM, p Params, cmdlineMax int) (rsdp uint64, err error) {
 	if lowEnd(ram) < kernelMin {
-		return 0, fmt.Errorf("%w: %d bytes of memory, a PC has at least 1 MiB", ErrNoRoom, ram.Size())
+		return 0, fmt.Errorf("%w: %d bytes of memory, a PC has at least 1 MiB", ErrNoSpace, ram.Size())
 	}
 	if len(p.Cmdline) > cmdlineMax {
 		return 0, fmt.Errorf("%w: the kernel command line has %d bytes, this kernel takes at most %d: shorten it",
-			ErrNoRoom, len(p.Cmdline), cmdlineMax)
+			ErrNoSpace, len(p.Cmdline), cmdlineMax)
 	}
 	if strings.IndexByte(p.Cmdline, 0) >= 0 {
 		return 0, fmt.Errorf("the kernel command line holds a NUL byte; remove it")
@@ -128,7 +128,7 @@ func placeInitrd(ram *memory.RAM, initrd []byte, floor, limit uint64) (uint64, e
 	if size > top || (top-size)&^(memory.PageSize-1) < floor {
 		return 0, fmt.Errorf("%w: initrd of %d MiB beside a kernel that needs the first %d MiB of %d MiB: "+
 			"give the guest more memory or a smaller initrd",
-			ErrNoRoom, mib(size), mib(floor), mib(top))
+			ErrNoSpace, mib(size), mib(floor), mib(top))
 	}
 	addr := (top - size) &^ (memory.PageSize - 1)
 	if err := ram.Write(addr, initrd); err != nil {

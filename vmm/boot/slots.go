@@ -18,9 +18,9 @@ func hotPlug(first int) []byte {
 	if first == 0 {
 		return nil
 	}
-	inserted, asked := []byte{amlLocal0}, []byte{amlLocal0 + 1}
+	inserted, ejecting := []byte{amlLocal0}, []byte{amlLocal0 + 1}
 	terms := [][]byte{portRegisters("SLTS", platform.SlotsPort, "SINS", "SASK", "SEJC")}
-	tell := [][]byte{op(amlStore, nameString("SINS"), inserted), op(amlStore, nameString("SASK"), asked)}
+	notifications := [][]byte{op(amlStore, nameString("SINS"), inserted), op(amlStore, nameString("SASK"), ejecting)}
 	for slot := first; slot <= platform.LastSlot; slot++ {
 		name, bit := fmt.Sprintf("SL%02d", slot), integer(1<<slot)
 		terms = append(terms, device(name,
@@ -30,9 +30,9 @@ func hotPlug(first int) []byte {
 		notify := func(register []byte, value uint32) []byte {
 			return pkg([]byte{amlIf}, op(amlAnd, register, bit, []byte{amlNoTarget}), op(amlNotify, nameString(name), integer(value)))
 		}
-		tell = append(tell, notify(inserted, deviceCheck), notify(asked, ejectRequest))
+		notifications = append(notifications, notify(inserted, deviceCheck), notify(ejecting, ejectRequest))
 	}
-	return concat(append(terms, method("TELL", 0, tell...))...)
+	return concat(append(terms, method("TELL", 0, notifications...))...)
 }
 
 // numberedSlots lets an imported NIC keep the name that systemd gave it under another hypervisor, such as ens192.

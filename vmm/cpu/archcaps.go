@@ -15,7 +15,7 @@ var archCaps = map[int]string{
 }
 
 // archExposed is the mask of all archCaps.
-var archShown = func() (all uint64) {
+var archExposed = func() (all uint64) {
 	for bit := range archCaps {
 		all |= 1 << bit
 	}

@@ -24,7 +24,7 @@ var registers = [words]Bit{
 // allBits maps the names of all features to their bits, including those hidden from guests.
 var allBits = func() map[string]Bit {
 	all := map[string]Bit{}
-	for w, text := range vocabulary {
+	for w, text := range featureNames {
 		for n, name := range strings.Fields(text) {
 			if name != "-" {
 				b := registers[w]

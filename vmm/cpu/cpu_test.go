@@ -103,12 +103,12 @@ func TestCommonIsCommutativeAndASubset(t *testing.T) {
 			h.Features[w] &= rng.Uint32() | rng.Uint32() | rng.Uint32()
 		}
 		h.Signature = h.Signature&^0xf | rng.Uint32N(16)
-		h.PhysBits, h.ArchCaps = 36+rng.IntN(17), rng.Uint64()&archShown
+		h.PhysBits, h.ArchCaps = 36+rng.IntN(17), rng.Uint64()&archExposed
 		h.GuestPhysBits = h.PhysBits - rng.IntN(4)
 		if rng.IntN(4) == 0 {
 			h.XSAVE = slices.Delete(slices.Clone(h.XSAVE), 0, rng.IntN(len(h.XSAVE)+1))
 		}
-		h.settle()
+		h.normalize()
 		return h
 	}
 	for range 2000 {
@@ -385,7 +385,7 @@ func TestMSRs(t *testing.T) {
 		}
 		seen[r.Index] = true
 		for _, name := range strings.Fields(r.Needs) {
-			if _, ok := places[name]; !ok && name != "-" {
+			if _, ok := positions[name]; !ok && name != "-" {
 				t.Errorf("%s needs %q, which is no feature", r.Name, name)
 			}
 		}
@@ -406,7 +406,7 @@ func TestMSRs(t *testing.T) {
 // What a host's kernel tells of more than the guest has does not get into a checkpoint.
 func TestTrimXSAVE(t *testing.T) {
 	avx := Component{ID: xAVX, Size: 256, Offset: 576}
-	with := &Model{Features: of("xsave avx"), XSAVE: []Component{avx}}
+	with := &Model{Features: featureSet("xsave avx"), XSAVE: []Component{avx}}
 	for _, test := range []struct {
 		name string
 		m    *Model

@@ -38,7 +38,7 @@ type Features [words]uint32
 // "-" is a reserved or unknown bit. "!" marks a feature that is hidden from guests: its state is not in a checkpoint
 // (nested virtualization, performance counters, tracing, AMX, shadow stacks), the operating system or the topology sets
 // it, or it describes the host's firmware and power management.
-var vocabulary = [words]string{
+var featureNames = [words]string{
 	w1ECX: "sse3 pclmulqdq !dtes64 !monitor !ds_cpl !vmx !smx !est !tm2 ssse3 !cid !sdbg fma cx16 !xtpr !pdcm " +
 		"- pcid !dca sse4_1 sse4_2 x2apic movbe popcnt tsc_deadline_timer aes xsave !osxsave avx f16c rdrand hypervisor",
 	w1EDX: "fpu vme de pse tsc msr pae mce cx8 apic - sep mtrr pge mca cmov " +
@@ -69,17 +69,17 @@ var vocabulary = [words]string{
 }
 
 // position locates a feature's bit.
-type place struct {
+type position struct {
 	word word
 	bit  int
 }
 
-var names, places, known = index()
+var names, positions, known = index()
 
 // index parses featureNames. known holds the features that may be exposed.
-func index() (names [words][32]string, places map[string]place, known Features) {
-	places = map[string]place{}
-	for w, text := range vocabulary {
+func index() (names [words][32]string, positions map[string]position, known Features) {
+	positions = map[string]position{}
+	for w, text := range featureNames {
 		fields := strings.Fields(text)
 		if len(fields) != 32 {
 			panic(fmt.Sprintf("feature word %d has %d names", w, len(fields)))
@@ -88,22 +88,22 @@ func index() (names [words][32]string, places map[string]place, known Features) 
 			if name == "-" || name[0] == '!' {
 				continue
 			}
-			if _, twice := places[name]; twice {
+			if _, twice := positions[name]; twice {
 				panic("feature " + name + " is named twice")
 			}
 			names[w][bit] = name
-			places[name] = place{word(w), bit}
+			positions[name] = position{word(w), bit}
 			known[w] |= 1 << bit
 		}
 	}
-	return names, places, known
+	return names, positions, known
 }
 
 // featureSet builds a set from space-separated names.
-func of(list string) Features {
+func featureSet(list string) Features {
 	var f Features
 	for _, name := range strings.Fields(list) {
-		p, ok := places[name]
+		p, ok := positions[name]
 		if !ok {
 			panic("there is no feature " + name)
 		}
@@ -114,7 +114,7 @@ func of(list string) Features {
 
 // Has reports whether the named feature is in the set.
 func (f Features) Has(name string) bool {
-	p, ok := places[name]
+	p, ok := positions[name]
 	return ok && f[p.word]&(1<<p.bit) != 0
 }
 
@@ -165,7 +165,7 @@ func (f Features) String() string { return strings.Join(f.Names(), " ") }
 
 // dependencies lists the features that require another one. Operating systems check some of these and complain, and the
 // dependent instructions need the required feature's state.
-var follows = []struct{ needs, features string }{
+var dependencies = []struct{ needs, features string }{
 	{"xsave", "avx xsaveopt xsavec xgetbv1 xsaves pku"},
 	{"avx", "avx2 fma fma4 xop f16c vaes vpclmulqdq avx_vnni avx_ifma avx_vnni_int8 avx_vnni_int16 avx_ne_convert sha512 sm3 sm4"},
 	{"avx2", "avx512f"},
@@ -179,18 +179,18 @@ var follows = []struct{ needs, features string }{
 }
 
 // dependents holds the features of each dependency as a set.
-var followers = func() (sets []Features) {
-	for _, rule := range follows {
-		sets = append(sets, of(rule.features))
+var dependents = func() (sets []Features) {
+	for _, rule := range dependencies {
+		sets = append(sets, featureSet(rule.features))
 	}
 	return sets
 }()
 
 // consistent drops the features whose requirements are missing.
 func (f Features) consistent() Features {
-	for i, rule := range follows {
+	for i, rule := range dependencies {
 		if !f.Has(rule.needs) {
-			f = f.Without(followers[i])
+			f = f.Without(dependents[i])
 		}
 	}
 	return f

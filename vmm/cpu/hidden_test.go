@@ -70,8 +70,8 @@ func TestFeaturesGoWithTheirRegisters(t *testing.T) {
 				t.Errorf("%s without %s: %v", f, r.Name, err)
 			case r.Needs != "" && err != nil:
 				t.Errorf("%s without %s: %v", f, r.Name, err)
-			case r.Needs != "" && !m.Features.And(of(r.Needs)).IsEmpty():
-				t.Errorf("%s without %s: a guest sees %s", f, r.Name, m.Features.And(of(r.Needs)))
+			case r.Needs != "" && !m.Features.And(featureSet(r.Needs)).IsEmpty():
+				t.Errorf("%s without %s: a guest sees %s", f, r.Name, m.Features.And(featureSet(r.Needs)))
 			case r.Needs != "" && m.Features != h.Features:
 				gone++
 			}

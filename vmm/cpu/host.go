@@ -84,40 +84,40 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 		l := at(r.Function, r.Index)
 		m.Features[w] = *l.Register(r.Register)
 	}
-	m.Features = m.Features.And(known).withAliases().Or(of("x2apic hypervisor")) // KVM emulates an x2APIC everywhere
+	m.Features = m.Features.And(known).withAliases().Or(featureSet("x2apic hypervisor")) // KVM emulates an x2APIC everywhere
 	if f.TSCDeadline {
-		m.Features = m.Features.Or(of("tsc_deadline_timer"))
+		m.Features = m.Features.Or(featureSet("tsc_deadline_timer"))
 	}
 	if m.isAMD() {
 		// Some kernels expose it on AMD too. No AMD CPU has it, and some guests misbehave.
-		m.Features = m.Features.Without(of("arch_capabilities"))
+		m.Features = m.Features.Without(featureSet("arch_capabilities"))
 	}
 	m.components(at)
 	m.caches(at)
-	m.settle()
+	m.normalize()
 	if f.MSRs != nil {
 		// ArchCaps stays unmasked: before level 2, a host may check it for every bit that its own guests were given.
-		h.Model = h.Guests()
+		h.Model = h.GuestModel()
 		h.ArchCaps = f.ArchCaps
-		h.settle()
+		h.normalize()
 	}
 	return h, nil
 }
 
 // GuestModel returns what the host can offer to guests: its model without the features whose MSRs its KVM can't save
 // and restore. Before level 2, a host may list such features.
-func (h *Host) Guests() Model {
+func (h *Host) GuestModel() Model {
 	m := h.Model
-	m.Features = m.Features.Without(h.MSRs.homeless(m.Features))
-	m.ArchCaps &= archShown
-	m.settle()
+	m.Features = m.Features.Without(h.MSRs.unsupported(m.Features))
+	m.ArchCaps &= archExposed
+	m.normalize()
 	return m
 }
 
 // components reads leaf 0xd.
 func (m *Model) components(at func(function, index uint32) Leaf) {
 	zero := at(0xd, 0)
-	for _, use := range xuses {
+	for _, use := range componentUses {
 		for _, id := range use.ids {
 			l := at(0xd, uint32(id))
 			if zero.EAX&(1<<id) == 0 || l.EAX == 0 || l.ECX&1 != 0 || l.EAX > 4096 || l.EBX < xLegacyEnd || l.EBX > 8192 {
@@ -175,55 +175,55 @@ func cleanBrand(s string) string {
 
 // Check returns an error if the host can't run a guest of this model.
 func (h *Host) Check(m *Model) error {
-	var wrong []string
-	say := func(format string, a ...any) { wrong = append(wrong, fmt.Sprintf(format, a...)) }
+	var problems []string
+	add := func(format string, a ...any) { problems = append(problems, fmt.Sprintf(format, a...)) }
 	if h.Vendor != m.Vendor {
 		return fmt.Errorf("has a CPU of %s, the guest was made for one of %s", h.Vendor, m.Vendor)
 	}
 	lacks := m.Features.Without(h.Features)
 	if !lacks.IsEmpty() {
-		say("lacks the CPU features %s", lacks)
+		add("lacks the CPU features %s", lacks)
 	}
 	for _, c := range m.XSAVE {
 		if slices.Contains(h.XSAVE, c) {
 			continue
 		}
 		if i := slices.IndexFunc(h.XSAVE, func(o Component) bool { return o.ID == c.ID }); i >= 0 {
-			say("keeps XSAVE component %d at %#x (%d bytes), the guest at %#x (%d bytes)", c.ID, h.XSAVE[i].Offset, h.XSAVE[i].Size, c.Offset, c.Size)
+			add("keeps XSAVE component %d at %#x (%d bytes), the guest at %#x (%d bytes)", c.ID, h.XSAVE[i].Offset, h.XSAVE[i].Size, c.Offset, c.Size)
 		} else if lacks.IsEmpty() {
-			say("lacks XSAVE component %d", c.ID)
+			add("lacks XSAVE component %d", c.ID)
 		}
 	}
 	if m.Features.Has("arch_capabilities") {
-		if caps := m.ArchCaps & archShown &^ h.ArchCaps &^ archAffected; caps != 0 {
-			say("lacks speculative execution mitigations that the guest relies on (%s)", archNames(caps))
+		if caps := m.ArchCaps & archExposed &^ h.ArchCaps &^ archAffected; caps != 0 {
+			add("lacks speculative execution mitigations that the guest relies on (%s)", archNames(caps))
 		}
 		if caps := h.ArchCaps & archAffected &^ m.ArchCaps; caps != 0 {
-			say("has a vulnerability that the guest is not aware of (%s)", archNames(caps))
+			add("has a vulnerability that the guest is not aware of (%s)", archNames(caps))
 		}
 	}
 	if h.PhysBits < m.PhysBits || h.GuestPhysBits < m.GuestPhysBits {
-		say("has physical addresses of %d bits, the guest of %d", h.GuestPhysBits, m.PhysBits)
+		add("has physical addresses of %d bits, the guest of %d", h.GuestPhysBits, m.PhysBits)
 	}
 	if h.LinearBits < m.LinearBits {
-		say("has linear addresses of %d bits, the guest of %d", h.LinearBits, m.LinearBits)
+		add("has linear addresses of %d bits, the guest of %d", h.LinearBits, m.LinearBits)
 	}
 	if m.TSCKHz > 0 && !h.TSCScaling && !SameRate(m.TSCKHz, h.TSCKHz) {
-		say("has a time stamp counter of %d kHz and can't scale it to the guest's %d", h.TSCKHz, m.TSCKHz)
+		add("has a time stamp counter of %d kHz and can't scale it to the guest's %d", h.TSCKHz, m.TSCKHz)
 	}
-	if list := h.MSRs.lacking(m.Features.And(h.Features)); list != nil {
-		say("has a KVM that does not save or restore the registers %s", strings.Join(list, ", "))
+	if list := h.MSRs.missing(m.Features.And(h.Features)); list != nil {
+		add("has a KVM that does not save or restore the registers %s", strings.Join(list, ", "))
 	}
 	if e := m.Events &^ h.Events; e != 0 {
-		say("has a kernel that is too old: its KVM does not report pending %s", e)
+		add("has a kernel that is too old: its KVM does not report pending %s", e)
 	}
 	if m.HyperV && !h.OffersHyperV() {
-		say("does not offer Hyper-V's interface, which a guest of --os windows has: that takes this version of Pollux, and Linux 5.14 or later with CONFIG_KVM_HYPERV")
+		add("does not offer Hyper-V's interface, which a guest of --os windows has: that takes this version of Pollux, and Linux 5.14 or later with CONFIG_KVM_HYPERV")
 	}
-	if wrong == nil {
+	if problems == nil {
 		return nil
 	}
-	return errors.New(strings.Join(wrong, "; "))
+	return errors.New(strings.Join(problems, "; "))
 }
 
 // SameRate reports whether KVM treats two TSC frequencies as equal: they differ by at most 250 ppm.

@@ -47,7 +47,7 @@ func hyperVLeaves(n int) []Leaf {
 		build     = 14393 // of Windows Server 2016, whose version is 10.0
 		spins     = 0xfff // spinlock attempts before a vCPU yields
 	)
-	most := uint32(max(n, 64))
+	maxVCPUs := uint32(max(n, 64))
 	return []Leaf{
 		{Function: first, EAX: first + 5, EBX: textRegister(signature, 0), ECX: textRegister(signature, 4), EDX: textRegister(signature, 8)},
 		{Function: first + 1, EAX: textRegister("Hv#1", 0)},
@@ -58,7 +58,7 @@ func hyperVLeaves(n int) []Leaf {
 			EDX:      hvXMMInput | hvFrequencies | hvDirectTimers,
 		},
 		{Function: first + 4, EAX: hvRemoteTLBFlush | hvAPICByMSRs | hvRelaxedTiming | hvNoAutoEOI | hvClusterIPI | hvProcessorSets, EBX: spins},
-		{Function: first + 5, EAX: most, EBX: most},
+		{Function: first + 5, EAX: maxVCPUs, EBX: maxVCPUs},
 	}
 }
 
@@ -104,6 +104,6 @@ func (m *Model) withHyperV() {
 	if !m.Features.Has("xsaves") {
 		// Windows Server 2016 with several CPUs does not boot with XSAVEC alone (Linux,
 		// kvm_hv_xsaves_xsavec_maybe_warn).
-		m.Features = m.Features.Without(of("xsavec"))
+		m.Features = m.Features.Without(featureSet("xsavec"))
 	}
 }

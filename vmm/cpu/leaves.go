@@ -70,7 +70,7 @@ func (m *Model) Leaves(id, n int) []Leaf {
 			Function: 0x8000_0002 + i, EAX: textRegister(m.Brand, at), EBX: textRegister(m.Brand, at+4), ECX: textRegister(m.Brand, at+8), EDX: textRegister(m.Brand, at+12),
 		})
 	}
-	out = append(out, m.oldCacheLeaves()...)
+	out = append(out, m.legacyCacheLeaves()...)
 	eight := Leaf{Function: 0x8000_0008, EAX: uint32(m.PhysBits) | uint32(m.LinearBits)<<8, EBX: f[w88EBX]}
 	if m.GuestPhysBits < m.PhysBits {
 		eight.EAX |= uint32(m.GuestPhysBits) << 16
@@ -189,7 +189,7 @@ func (m *Model) cacheLeaves(function uint32, n, width int) []Leaf {
 
 // legacyCacheLeaves returns 0x80000005 and 0x80000006, which some software still reads (AMD APM volume 3, E.4.4). Intel
 // describes only the second level there.
-func (m *Model) oldCacheLeaves() []Leaf {
+func (m *Model) legacyCacheLeaves() []Leaf {
 	const tlb = 0xff40_ff40 // 64 entries, fully associative
 	var five, six Leaf
 	five.Function, six.Function = 0x8000_0005, 0x8000_0006

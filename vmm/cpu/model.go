@@ -119,7 +119,7 @@ func common(a, b *Model) Model {
 			m.Caches = append(m.Caches, smaller(c, b.Caches[i]))
 		}
 	}
-	m.settle()
+	m.normalize()
 	return m
 }
 

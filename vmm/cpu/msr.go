@@ -158,7 +158,7 @@ func (s MSRSet) Has(index uint32) bool {
 }
 
 // missing lists the registers that a guest with these features needs and the set lacks.
-func (s MSRSet) lacking(f Features) []string {
+func (s MSRSet) missing(f Features) []string {
 	var list []string
 	for _, r := range MSRs {
 		if !s.Has(r.Index) && r.necessary(f) {
@@ -169,11 +169,11 @@ func (s MSRSet) lacking(f Features) []string {
 }
 
 // unsupported returns the features that need a register which is not in the set.
-func (s MSRSet) homeless(f Features) Features {
+func (s MSRSet) unsupported(f Features) Features {
 	var list Features
 	for _, r := range MSRs {
 		if r.Needs != "" && !s.Has(r.Index) && r.necessary(f) {
-			list = list.Or(of(r.Needs))
+			list = list.Or(featureSet(r.Needs))
 		}
 	}
 	return list

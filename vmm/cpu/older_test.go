@@ -53,7 +53,7 @@ func TestOlderVersionsKnowWhatIsStored(t *testing.T) {
 	}
 	var old MSRSet
 	for _, r := range MSRs {
-		if r.Needs != "-" && r.Needs != "" && of(r.Needs).And(features).IsEmpty() {
+		if r.Needs != "-" && r.Needs != "" && featureSet(r.Needs).And(features).IsEmpty() {
 			continue // older versions never see a guest with it
 		}
 		old.Add(r.Index)

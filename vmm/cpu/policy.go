@@ -62,7 +62,7 @@ func Choose(p Policy, hyperV bool, hosts []Host) (Model, error) {
 	}
 	hosts = slices.Clone(hosts)
 	for i := range hosts {
-		hosts[i].Model = hosts[i].Guests()
+		hosts[i].Model = hosts[i].GuestModel()
 	}
 	first := &hosts[0]
 	all := first.Model
@@ -92,18 +92,18 @@ func Choose(p Policy, hyperV bool, hosts []Host) (Model, error) {
 		}
 		m.Features = all.Features.And(must.Or(may))
 		m.Brand = brand(m.Vendor, string(p))
-		m.settle()
+		m.normalize()
 		if lacks := must.Without(m.Features); !lacks.IsEmpty() {
 			return Model{}, fmt.Errorf("%w: the hosts keep the state of %s in different places: a guest of %s can't move between them", ErrRefused, lacks, p)
 		}
 	case p == HostP:
 		m = first.Model
 	}
-	m.Features = m.lasting()
+	m.Features = m.stableFeatures()
 	if hyperV {
 		m.withHyperV()
 	}
-	m.settle()
+	m.normalize()
 	m.TSCKHz = khz
 	for i := range hosts {
 		if err := hosts[i].Check(&m); err != nil {

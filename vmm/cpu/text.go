@@ -68,12 +68,12 @@ func (h *Host) Text() string {
 	if h.TSCScaling {
 		scaling = 1
 	}
-	fmt.Fprintf(&b, " scaling=%d msrs=%s msrlist=%x microcode=%s kernel=%s brand=%s", scaling, h.MSRs, h.MSRList, word1(h.Microcode), word1(h.Kernel), h.Brand)
+	fmt.Fprintf(&b, " scaling=%d msrs=%s msrlist=%x microcode=%s kernel=%s brand=%s", scaling, h.MSRs, h.MSRList, sanitizeField(h.Microcode), sanitizeField(h.Kernel), h.Brand)
 	return b.String()
 }
 
 // sanitizeField turns an external string into one short field.
-func word1(s string) string {
+func sanitizeField(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {
 			return '_'

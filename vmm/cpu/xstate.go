@@ -29,12 +29,12 @@ const (
 )
 
 // componentUse ties components to the feature that needs them. The three of AVX-512 are all present or all absent.
-type xuse struct {
+type componentUse struct {
 	ids     []int
 	feature string
 }
 
-var xuses = []xuse{
+var componentUses = []componentUse{
 	{[]int{xAVX}, "avx"},
 	{[]int{xOpmask, xZMMHi256, xHi16ZMM}, "avx512f"},
 	{[]int{xPKRU}, "pku"},
@@ -79,21 +79,21 @@ func (m *Model) TrimXSAVE(area []byte) {
 
 // normalize makes a model consistent. It drops features whose components or required features are missing, and
 // components that no feature needs.
-func (m *Model) settle() {
+func (m *Model) normalize() {
 	m.Features = m.Features.consistent()
 	has := func(id int) bool {
 		return slices.ContainsFunc(m.XSAVE, func(c Component) bool { return c.ID == id })
 	}
-	for _, use := range xuses {
+	for _, use := range componentUses {
 		for _, id := range use.ids {
 			if !has(id) {
-				m.Features = m.Features.Without(of(use.feature))
+				m.Features = m.Features.Without(featureSet(use.feature))
 			}
 		}
 	}
 	m.Features = m.Features.consistent()
 	m.XSAVE = slices.DeleteFunc(slices.Clone(m.XSAVE), func(c Component) bool {
-		return !slices.ContainsFunc(xuses, func(u xuse) bool {
+		return !slices.ContainsFunc(componentUses, func(u componentUse) bool {
 			return slices.Contains(u.ids, c.ID) && m.Features.Has(u.feature)
 		})
 	})

@@ -48,7 +48,7 @@ func BenchmarkCached(b *testing.B) {
 					open.Add(depth)
 					m.Do(func() {
 						for i := range depth {
-							if i > 0 && i*size%TakeMax == 0 { // as devices do
+							if i > 0 && i*size%MaxTakeBytes == 0 { // as devices do
 								q.Wake()
 							}
 							r := q.Request()

@@ -14,7 +14,7 @@ import (
 
 func TestSizeClasses(t *testing.T) {
 	sizes := map[int]int{}
-	for n := 0; n <= 2*WaitingMax; n += 512 / 2 {
+	for n := 0; n <= 2*MaxHeldBytes; n += 512 / 2 {
 		class, size := platform.SizeClass(n)
 		if size < n || size > n+n/8+512 {
 			t.Fatalf("%d bytes get a buffer of %d", n, size)

@@ -11,8 +11,8 @@ import (
 
 const (
 	// CopyBytes is the most data that a copy reads between two batches of guest requests.
-	CopyBytes = platform.ChunkBytes
-	copyRange = 4 << 20 // bytes of a hole that are handled at a time
+	CopyBytes    = platform.ChunkBytes
+	maxHolePiece = 4 << 20 // bytes of a hole that are handled at a time
 )
 
 // ErrDrained means that a copy was not completed because the disk was drained.
@@ -23,7 +23,7 @@ var ErrDrained = errors.New("the disk was drained")
 // the device lock held when everything is reported or the copy fails. CopyRange may be called from any goroutine, with
 // or without the device lock.
 func (q *Queue) CopyRange(offset, n int64, done func(error)) {
-	q.copy(&copyJob{offset: offset, left: n, done: done, certain: true, report: func(offset, n int64, data []byte) {
+	q.copy(&copyJob{offset: offset, left: n, done: done, verifyHoles: true, report: func(offset, n int64, data []byte) {
 		if data == nil {
 			q.p.Output().DiskZeroed(q.index, offset, n, true)
 			return
@@ -53,7 +53,7 @@ func (q *Queue) copy(c *copyJob) {
 // copyJob is the remainder of a CopyRange or ReadRange.
 type copyJob struct {
 	offset, left int64
-	certain      bool // read holes to check that they are zero
+	verifyHoles  bool // read holes to check that they are zero
 	err          error
 	report       func(offset, n int64, data []byte) // nil data: a hole
 	done         func(error)
@@ -61,9 +61,9 @@ type copyJob struct {
 }
 
 // nextPiece returns a request for the range of the next piece, at most maxHolePiece bytes.
-func (c *copyJob) take() *Request {
+func (c *copyJob) nextPiece() *Request {
 	c.piece.Op = Read
-	c.piece.Ranges = append(c.piece.Ranges[:0], Range{Offset: c.offset, N: min(c.left, copyRange)})
+	c.piece.Ranges = append(c.piece.Ranges[:0], Range{Offset: c.offset, N: min(c.left, maxHolePiece)})
 	return &c.piece
 }
 
@@ -76,7 +76,7 @@ func (q *Queue) copyPiece(c *copyJob) {
 		if q.sparse != nil {
 			n = min(q.sparse.NextData(z.Offset)-z.Offset, z.N)
 		}
-		if c.certain {
+		if c.verifyHoles {
 			n = q.zeros(z.Offset, n)
 		}
 		if hole = n > 0; !hole {

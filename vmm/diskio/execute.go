@@ -9,7 +9,7 @@ import (
 
 // execute performs a request's file I/O. It returns an error only if the file is out of space; the request then has no
 // outcome yet.
-func (q *Queue) execute(r *Request) (short error) {
+func (q *Queue) execute(r *Request) (noSpace error) {
 	if r.generation != q.generation.Load() {
 		return nil // abandoned
 	}
@@ -35,16 +35,16 @@ func (q *Queue) execute(r *Request) (short error) {
 	if r.Op.changes() {
 		// Set only after the change, because a concurrent sync may have missed it.
 		q.unsynced.Store(true)
-		if blockfile.NoRoom(err) {
+		if blockfile.IsNoSpace(err) {
 			return err
 		}
 	}
-	q.failedWith(r, err)
+	q.setError(r, err)
 	return nil
 }
 
 // setError marks r as failed and reports err, unless err is nil.
-func (q *Queue) failedWith(r *Request, err error) {
+func (q *Queue) setError(r *Request, err error) {
 	if err == nil {
 		return
 	}
@@ -72,7 +72,7 @@ func (q *Queue) zero(r *Request, z Range) error {
 			z.Unmap = false // the flag permits unmapping, but doesn't require it
 			err = q.zeroer.Zero(z.Offset, z.N, false)
 		}
-		if !z.Unmap && blockfile.NoRoom(err) { // a hole needs no space
+		if !z.Unmap && blockfile.IsNoSpace(err) { // a hole needs no space
 			z.Unmap = true
 			err = q.zeroer.Zero(z.Offset, z.N, true)
 		}
@@ -120,15 +120,15 @@ func (q *Queue) sync(batch []*Request) {
 		return
 	}
 	before := q.syncs.Load()
-	q.syncing.Lock()
-	defer q.syncing.Unlock()
+	q.syncMu.Lock()
+	defer q.syncMu.Unlock()
 	// A sync that began during the wait for the lock covers this batch too.
-	if q.lost == nil && q.syncs.Load() == before && q.unsynced.Swap(false) {
+	if q.syncErr == nil && q.syncs.Load() == before && q.unsynced.Swap(false) {
 		q.syncs.Add(1)
-		q.lost = q.file.Sync()
+		q.syncErr = q.file.Sync()
 	}
 	for _, r := range batch {
-		q.failedWith(r, q.lost)
+		q.setError(r, q.syncErr)
 	}
 }
 

@@ -50,7 +50,7 @@ type Config struct {
 	// the disk's state reissues it.
 	Failed func(Error) (hold bool)
 	// OnNoSpace, if set, is called without the device lock when requests start to wait for space in the file.
-	Short func(why error)
+	OnNoSpace func(why error)
 }
 
 const (

@@ -19,79 +19,79 @@ const (
 	// drivers' timeouts.
 	ioTimeout = 10 * time.Second
 	// overdueCheckInterval is how often the oldest request is checked.
-	overdueEvery = time.Second
+	overdueCheckInterval = time.Second
 	// noSpaceRetryInterval is how often a write that found no space is retried.
-	roomEvery = 500 * time.Millisecond
+	noSpaceRetryInterval = 500 * time.Millisecond
 )
 
 // Times defaults to diskFullTimeout, ioTimeout, overdueCheckInterval and noSpaceRetryInterval. Tests may override them.
-type Times struct{ Room, IO, Look, Retry time.Duration }
+type Times struct{ DiskFull, IO, Check, Retry time.Duration }
 
 // overdue tracks whether a request has timed out. It is guarded by the device lock.
 type overdue struct {
-	tell     func(waits bool) // may be nil
-	told     bool             // last value passed to notify
-	watching bool             // the next check is scheduled
+	notify   func(waits bool) // may be nil
+	reported bool             // last value passed to notify
+	timerSet bool             // the next check is scheduled
 }
 
 // OnOverdue sets a callback that is called, with the device lock held, with true when a guest request has timed out,
 // and with false when none is overdue any more. The guest must not run in between. Call OnOverdue before the disk is
 // activated.
-func (q *Queue) OnOverdue(tell func(waits bool)) { q.overdue.tell = tell }
+func (q *Queue) OnOverdue(notify func(waits bool)) { q.overdue.notify = notify }
 
 // watch checks the in-flight requests periodically, as long as there are any.
 func (q *Queue) watch() {
-	if q.overdue.watching {
+	if q.overdue.timerSet {
 		return
 	}
-	q.overdue.watching = true
-	time.AfterFunc(q.Times.Look, func() {
+	q.overdue.timerSet = true
+	time.AfterFunc(q.Times.Check, func() {
 		q.p.Lock()
 		defer q.p.Unlock()
-		q.overdue.watching = false
-		q.judgeOverdue()
-		if len(q.open) > 0 {
+		q.overdue.timerSet = false
+		q.checkOverdue()
+		if len(q.inFlight) > 0 {
 			q.watch()
 		}
 	})
 }
 
 // checkOverdue checks the oldest in-flight request. The caller holds the device lock.
-func (q *Queue) judgeOverdue() {
+func (q *Queue) checkOverdue() {
 	late := false
-	if len(q.open) > 0 {
+	if len(q.inFlight) > 0 {
 		limit := q.Times.IO
-		if n, _ := q.Short(); n > 0 {
-			limit = q.Times.Room
+		if n, _ := q.WaitingForSpace(); n > 0 {
+			limit = q.Times.DiskFull
 		}
-		late = time.Since(q.open[0].since) >= limit
+		late = time.Since(q.inFlight[0].since) >= limit
 	}
 	if late && q.device.GiveUp != nil {
 		q.Abandon()
 		q.device.GiveUp()
 		return
 	}
-	q.tellOverdue(late)
+	q.notifyOverdue(late)
 }
 
-func (q *Queue) tellOverdue(waits bool) {
-	if q.overdue.told == waits {
+func (q *Queue) notifyOverdue(waits bool) {
+	if q.overdue.reported == waits {
 		return
 	}
-	q.overdue.told = waits
-	if q.overdue.tell != nil {
-		q.overdue.tell(waits)
+	q.overdue.reported = waits
+	if q.overdue.notify != nil {
+		q.overdue.notify(waits)
 	}
 }
 
 // InFlight returns the number of requests that the guest is waiting for. The caller holds the device lock.
-func (q *Queue) InFlight() int { return len(q.open) }
+func (q *Queue) InFlight() int { return len(q.inFlight) }
 
 // Backlog describes the requests in flight for diagnostics. The caller holds the device lock.
 func (q *Queue) Backlog() string {
 	var oldest time.Duration
-	if len(q.open) > 0 {
-		oldest = time.Since(q.open[0].since)
+	if len(q.inFlight) > 0 {
+		oldest = time.Since(q.inFlight[0].since)
 	}
-	return fmt.Sprintf("in_flight=%d oldest_ms=%d read=%d written=%d", len(q.open), oldest.Milliseconds(), q.read.Load(), q.written.Load())
+	return fmt.Sprintf("in_flight=%d oldest_ms=%d read=%d written=%d", len(q.inFlight), oldest.Milliseconds(), q.read.Load(), q.written.Load())
 }

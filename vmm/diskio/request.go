@@ -31,8 +31,8 @@ func (op Op) String() string {
 }
 
 const (
-	keepRequests = 64
-	rangeWeight  = 16 // bytes
+	maxFreeRequests = 64
+	rangeWeight     = 16 // bytes
 )
 
 // Range is a range of the file, in bytes.
@@ -52,11 +52,11 @@ type Request struct {
 	Durable bool   // write-through: the change is durable before the guest sees the completion
 	Failed  bool   // the result
 	// DeviceData belongs to the device. It is preserved when the request is reused.
-	Own any
+	DeviceData any
 
 	held       bool // failed, and withheld from the guest
-	aside      bool // has been in the deferred list
-	kept       bool // found no space, and counts in Queue.noSpaceBytes
+	deferred   bool // has been in the deferred list
+	hitNoSpace bool // found no space, and counts in Queue.noSpaceBytes
 	generation uint64
 	since      time.Time // submission time
 	file       File      // the file at submission; a drive's may have changed since
@@ -81,11 +81,11 @@ func (r *Request) transfer(op Op, offset int64, n int) {
 func (r *Request) weight() int { return len(r.Data) + rangeWeight*len(r.Ranges) }
 
 // weightCounter returns the counter that includes r's weight.
-func (q *Queue) holds(r *Request) *int {
-	if r.kept {
-		return &q.kept
+func (q *Queue) weightCounter(r *Request) *int {
+	if r.hitNoSpace {
+		return &q.noSpaceBytes
 	}
-	return &q.waiting
+	return &q.queuedBytes
 }
 
 // Request returns a fresh request. The caller holds the device lock.
@@ -97,7 +97,7 @@ func (q *Queue) Request() *Request {
 	} else {
 		r = new(Request)
 	}
-	*r = Request{Ranges: r.Ranges[:0], Own: r.Own, generation: q.generation.Load(), file: q.file, zeroed: r.zeroed[:0]}
+	*r = Request{Ranges: r.Ranges[:0], DeviceData: r.DeviceData, generation: q.generation.Load(), file: q.file, zeroed: r.zeroed[:0]}
 	return r
 }
 
@@ -106,7 +106,7 @@ func (q *Queue) recycle(r *Request) {
 		putBuffer(r.buffer)
 	}
 	r.Data, r.buffer = nil, nil
-	if len(q.free) < keepRequests {
+	if len(q.free) < maxFreeRequests {
 		q.free = append(q.free, r)
 	}
 }

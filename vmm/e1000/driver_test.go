@@ -84,7 +84,7 @@ func newQEMUDriver(t testing.TB) *driver {
 		arrive: func(p []byte) { near.Write(append(be.AppendUint32(nil, uint32(len(p))), p...)) },
 		sent: func() []byte {
 			var size uint32
-			near.SetReadDeadline(time.Now().Add(platformtest.Patience))
+			near.SetReadDeadline(time.Now().Add(platformtest.Timeout))
 			binary.Read(near, be, &size)
 			p := make([]byte, size)
 			io.ReadFull(near, p)

@@ -179,7 +179,7 @@ func (n *NIC) RestoreState(_ uint16, b []byte) error {
 		s.phy[i] = r.U16()
 	}
 	for i := range s.contexts {
-		r.Fill(s.contexts[i][:])
+		r.ReadInto(s.contexts[i][:])
 	}
 	s.linkUp, s.negotiated = r.Bool(), r.Bool()
 	if err := r.Done(); err != nil {

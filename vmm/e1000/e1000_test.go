@@ -100,7 +100,7 @@ func (d *driver) exercise() qtest.Trace {
 func TestMovesBetweenAnyTwoAccesses(t *testing.T) {
 	calm, _ := newDriver(t)
 	restless, g := newDriver(t)
-	g.Restless = true
+	g.MoveOnAccess = true
 	qtest.Compare(t, restless.exercise(), calm.exercise(), nil)
 }
 
@@ -127,7 +127,7 @@ func TestSegmentation(t *testing.T) {
 	for version, gso := range map[int]uint8{4: netio.GSOTCPv4, 6: netio.GSOTCPv6} {
 		d, g := newDriver(t)
 		d.start(receiveOn, 0)
-		g.Restless = true
+		g.MoveOnAccess = true
 		p, tcpAt := tcpPacket(version, 64000, false)
 		d.context(tcpAt, 0x25<<24|64000, 1400<<16|uint32(tcpAt+20)<<8)
 		d.transmit(p, 0x641<<20, 7<<16|0x300)
@@ -210,7 +210,7 @@ func TestLinkAndAddressFollowTheGuest(t *testing.T) {
 	}
 	_, fresh := newDriver(t)
 	g.Device.Reset()
-	if g.Master(true); !bytes.Equal(g.Save(g.Device), fresh.Save(fresh.Device)) {
+	if g.SetBusMaster(true); !bytes.Equal(g.Save(g.Device), fresh.Save(fresh.Device)) {
 		t.Error("a reset differs from power-on")
 	}
 }
@@ -233,11 +233,11 @@ func TestWhatNeitherLeavesNorArrives(t *testing.T) {
 		t.Errorf("%d bytes are looped back", len(p))
 	}
 	d.set(0x100, receiveOn)
-	g.Master(false)
+	g.SetBusMaster(false)
 	if d.transmit(ethernet(peerMAC, "", 88), 0, 0); d.sent() != nil || g.Device.Inject(taptest.Frame(ethernet(ownMAC, "", 60))) {
 		t.Error("a frame has passed")
 	}
-	if g.Master(true); len(d.sent()) != 88 {
+	if g.SetBusMaster(true); len(d.sent()) != 88 {
 		t.Error("the ring is stuck")
 	}
 }
@@ -270,7 +270,7 @@ func FuzzGuest(f *testing.F) {
 		d.set(0x3818, ringSize-1)
 		d.arrive(packet)
 		g.Do(func() { g.Device.Inject(packet) })
-		g.Settle()
+		g.Reload()
 		g.Stop()
 		for _, sent := range g.Frames {
 			if _, err := netio.CheckFrame(sent.Data, netio.SegmentMin); err != nil {
@@ -288,7 +288,7 @@ func FuzzState(f *testing.F) {
 		if d, g := newDriver(t); g.Restore(g.Device, state) == nil {
 			g.Activate(t, g.Device)
 			d.arrive(ethernet(ownMAC, "", 1514))
-			g.Settle()
+			g.Reload()
 		}
 	})
 }

@@ -88,17 +88,17 @@ func (n *NIC) accepts(p []byte) bool {
 // deliver puts a checked frame into the ring. later means that it needs more descriptors than there are now.
 func (n *NIC) deliver(frame []byte) (ok, later bool) {
 	original, f := frame[netio.HeaderBytes:], n.rxFormat()
-	room := f.buffers[0] + f.buffers[1] + f.buffers[2] + f.buffers[3]
-	if room == 0 || !n.accepts(original) {
+	capacity := f.buffers[0] + f.buffers[1] + f.buffers[2] + f.buffers[3]
+	if capacity == 0 || !n.accepts(original) {
 		return false, false
 	}
 	p, status, tag := n.asReceived(frame)
 	r := n.ring(regRX, f.stride)
-	if needed := uint32((len(p) + room - 1) / room); needed > r.owned {
+	if needed := uint32((len(p) + capacity - 1) / capacity); needed > r.owned {
 		return false, needed < r.size
 	}
-	for ; len(p) > room; p = p[room:] {
-		n.fillDescriptor(&r, &f, p[:room], descriptorDone, 0)
+	for ; len(p) > capacity; p = p[capacity:] {
+		n.fillDescriptor(&r, &f, p[:capacity], descriptorDone, 0)
 	}
 	n.fillDescriptor(&r, &f, p, status, tag)
 	n.count(&rxCounters, [6]byte(original), 1, max(len(original), minFrame))

@@ -124,7 +124,7 @@ func (n *NIC) send(frame []byte, first, last *txDescriptor, context *offloadCont
 		frame = slices.Insert(frame, netio.HeaderBytes+etherTypeAt, byte(ether>>8), byte(ether), last[15], last[14])
 		h.CsumStart += tagBytes
 	}
-	if h.Tidy(frame, netio.SegmentMin) != nil {
+	if h.Normalize(frame, netio.SegmentMin) != nil {
 		return
 	}
 	p, segments := frame[netio.HeaderBytes:], 1

@@ -24,11 +24,11 @@ var ErrNoBIOS = errors.New("the BIOS is missing")
 // A BIOS is stored in the code part of the flash memory, so that it is mirrored and backed up like UEFI firmware:
 // biosMagic, the size of the VGA BIOS as u32, the VGA BIOS, and at the end the BIOS itself. The variables are unused.
 const (
-	biosMagic  = "Pollux BIOS\x01"
-	vgaAt      = len(biosMagic) + 4
-	vgaMax     = 64 << 10
-	biosSize   = 256 << 10
-	shadowBase = 1<<20 - biosSize
+	biosMagic       = "Pollux BIOS\x01"
+	vgaAt           = len(biosMagic) + 4
+	maxVGABIOSBytes = 64 << 10
+	biosSize        = 256 << 10
+	shadowBase      = 1<<20 - biosSize
 )
 
 // ReadBIOS reads SeaBIOS and its VGA BIOS. An empty path means Debian's.
@@ -44,8 +44,8 @@ func ReadBIOS(biosPath, vgaPath string) (*Image, error) {
 		return nil, fmt.Errorf("%w: %w: install the package seabios on this host, or set the firmware's path in its configuration", ErrNoBIOS, err)
 	case len(bios) != biosSize:
 		return nil, fmt.Errorf("%s has %d bytes where %d are needed: give SeaBIOS's bios-256k.bin", biosPath, len(bios), biosSize)
-	case len(vga) > vgaMax || !bytes.HasPrefix(vga, []byte{0x55, 0xaa}):
-		return nil, fmt.Errorf("%s is not an option ROM of at most %d bytes: give SeaBIOS's vgabios-ramfb.bin", vgaPath, vgaMax)
+	case len(vga) > maxVGABIOSBytes || !bytes.HasPrefix(vga, []byte{0x55, 0xaa}):
+		return nil, fmt.Errorf("%s is not an option ROM of at most %d bytes: give SeaBIOS's vgabios-ramfb.bin", vgaPath, maxVGABIOSBytes)
 	}
 	code := make([]byte, CodeSize)
 	copy(code, binary.LittleEndian.AppendUint32([]byte(biosMagic), uint32(len(vga))))
@@ -71,7 +71,7 @@ func (f *Flash) PrepareBIOS(i *Image) error {
 	} else if !HoldsBIOS(f.file) {
 		return fmt.Errorf("%w: the guest has not booted yet, and this host has none to give it: install the package seabios", ErrNoBIOS)
 	}
-	if f.settle(); f.status&statusProgramError != 0 {
+	if f.sync(); f.status&statusProgramError != 0 {
 		return errors.New("the guest's BIOS can't be written")
 	}
 	return nil
@@ -91,7 +91,7 @@ func (f *Flash) ShadowBIOS(ram *memory.RAM) error {
 func (f *Flash) VGABIOS() File {
 	return File{Name: "vgaroms/vgabios-ramfb.bin", Data: func() []byte {
 		code := f.array[VarsSize:]
-		return code[vgaAt:][:min(binary.LittleEndian.Uint32(code[len(biosMagic):]), vgaMax)]
+		return code[vgaAt:][:min(binary.LittleEndian.Uint32(code[len(biosMagic):]), maxVGABIOSBytes)]
 	}}
 }
 

@@ -84,11 +84,11 @@ type Flash struct {
 	status  byte
 	pending byte // the first byte of a two-byte command, or 0
 
-	at     uint32 // offset of the programmed bytes that are not in the file yet
-	bytes  []byte
-	unsafe bool // the file has writes that are not durable
+	at       uint32 // offset of the programmed bytes that are not in the file yet
+	bytes    []byte
+	unsynced bool // the file has writes that are not durable
 
-	shown answer // what the view of the variables holds
+	shown response // what the view of the variables holds
 
 	keepsCode, hasCode bool // see KeepCode
 }
@@ -136,8 +136,8 @@ func (f *Flash) Activate() error {
 	}
 	copy(f.array[f.at:], f.bytes)
 	copy(f.view, fresh)
-	f.shown, f.hasCode = answer{}, f.keepsCode
-	f.show()
+	f.shown, f.hasCode = response{}, f.keepsCode
+	f.updateView()
 	return nil
 }
 
@@ -147,9 +147,9 @@ func (f *Flash) KeepCode(on bool) { f.keepsCode, f.hasCode = on, false }
 
 // Reset implements platform.Resetter. Programmed data persists, as in real flash memory.
 func (f *Flash) Reset() {
-	f.settle()
+	f.sync()
 	f.mode, f.pending, f.status = modeArray, 0, statusReady
-	f.show()
+	f.updateView()
 }
 
 // flashBus handles the guest's accesses. Reads arrive only from instructions that KVM emulates.
@@ -179,7 +179,7 @@ func (f *Flash) write(at uint32, v byte) {
 	default:
 		f.command(v)
 	}
-	f.show()
+	f.updateView()
 }
 
 func (f *Flash) command(v byte) {
@@ -200,7 +200,7 @@ func (f *Flash) command(v byte) {
 		f.mode = modeQuery
 	default: // cmdReadArray, and invalid commands
 		f.mode = modeArray
-		f.settle()
+		f.sync()
 	}
 	f.flush()
 }
@@ -232,7 +232,7 @@ func (f *Flash) erase(at uint32) {
 }
 
 // Forget drops the programmed bytes that have not reached the file, as a power cut does.
-func (f *Flash) Forget() { f.at, f.bytes, f.unsafe, f.hasCode = 0, f.bytes[:0], false, false }
+func (f *Flash) Forget() { f.at, f.bytes, f.unsynced, f.hasCode = 0, f.bytes[:0], false, false }
 
 // flush writes the programmed bytes to the file.
 func (f *Flash) flush() {
@@ -249,17 +249,17 @@ func (f *Flash) store(at uint32, data []byte) {
 		f.status |= statusProgramError
 		f.failed("write", int64(at), int64(len(data)), err)
 	}
-	f.unsafe = true
+	f.unsynced = true
 	f.p.Output().DiskWritten(f.disk, int64(at), append([]byte(nil), data...))
 }
 
 // sync makes all of the guest's writes durable.
-func (f *Flash) settle() {
+func (f *Flash) sync() {
 	f.flush()
-	if !f.unsafe {
+	if !f.unsynced {
 		return
 	}
-	f.unsafe = false
+	f.unsynced = false
 	if err := f.file.Sync(); err != nil {
 		f.status |= statusProgramError
 		f.failed("flush", 0, 0, err)

@@ -284,7 +284,7 @@ func TestPrepare(t *testing.T) {
 	m, f := newFlash(t, file)
 	prepare := func(i *Image) (err error) {
 		m.Do(func() {
-			if err = f.Prepare(i, Start{}); err == nil {
+			if err = f.Prepare(i, BootOptions{}); err == nil {
 				err = f.Activate()
 			}
 		})

@@ -35,6 +35,6 @@ func (f *Flash) RestoreState(_ uint16, b []byte) error {
 		return err
 	}
 	f.mode, f.status, f.pending = m, status, pending
-	f.at, f.bytes, f.unsafe = at, append(f.bytes[:0], bytes...), len(bytes) > 0
+	f.at, f.bytes, f.unsynced = at, append(f.bytes[:0], bytes...), len(bytes) > 0
 	return nil
 }

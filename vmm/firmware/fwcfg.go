@@ -35,10 +35,10 @@ const (
 
 	dmaRequestSize = 16
 	// maxDMABytes bounds a transfer, which holds the device lock. No file is as large.
-	dmaMax   = 16 << 20
-	dmaPiece = 64 << 10
+	maxDMABytes = 16 << 20
+	dmaPiece    = 64 << 10
 
-	nameMax = 55 // of a file, without its NUL
+	maxNameLen = 55 // of a file, without its NUL
 )
 
 // File is a named item of the configuration device.
@@ -73,8 +73,8 @@ func NewConfig(p platform.Platform, cpus int, files []File) (*Config, error) {
 	constant(keyCPUs, le.AppendUint16(nil, uint16(cpus)))
 	constant(keyMaxCPUs, le.AppendUint16(nil, uint16(cpus)))
 	for i, f := range files {
-		if len(f.Name) == 0 || len(f.Name) > nameMax {
-			return nil, fmt.Errorf("firmware configuration file %q: a name has between 1 and %d bytes", f.Name, nameMax)
+		if len(f.Name) == 0 || len(f.Name) > maxNameLen {
+			return nil, fmt.Errorf("firmware configuration file %q: a name has between 1 and %d bytes", f.Name, maxNameLen)
 		}
 		c.items[uint16(keyFirstFile+i)] = f.Data
 	}
@@ -96,7 +96,7 @@ func directory(files []File) []byte {
 		b = be.AppendUint16(b, uint16(keyFirstFile+i))
 		b = append(b, 0, 0)
 		b = append(b, f.Name...)
-		b = append(b, make([]byte, nameMax+1-len(f.Name))...)
+		b = append(b, make([]byte, maxNameLen+1-len(f.Name))...)
 	}
 	return b
 }
@@ -109,7 +109,7 @@ func (c *Config) selectItem(key uint16) {
 }
 
 // readNext fills p with the item's next bytes, and with zeros beyond its end.
-func (c *Config) take(p []byte) {
+func (c *Config) readNext(p []byte) {
 	n := 0
 	if c.offset < uint32(len(c.data)) {
 		n = copy(p, c.data[c.offset:])
@@ -155,13 +155,13 @@ func (c *Config) transfer(addr uint64) {
 }
 
 func (c *Config) read(to uint64, length uint32) bool {
-	if length > dmaMax {
+	if length > maxDMABytes {
 		return false
 	}
 	piece := make([]byte, min(length, dmaPiece))
 	for length > 0 {
 		p := piece[:min(length, dmaPiece)]
-		c.take(p)
+		c.readNext(p)
 		if c.p.RAM().Write(to, p) != nil {
 			return false
 		}
@@ -186,7 +186,7 @@ type cfgPortsHandler Config
 func (h *cfgPortsHandler) Read(off uint64, data []byte) {
 	switch c := (*Config)(h); {
 	case off <= cfgData && len(data) == 1:
-		c.take(data)
+		c.readNext(data)
 	case off >= cfgDMAHigh:
 		copy(data, cfgDMAMagic[off-cfgDMAHigh:])
 	}

@@ -72,7 +72,7 @@ func Holds(f BlockFile) bool {
 }
 
 // BootOptions are the firmware options of a cold boot.
-type Start struct {
+type BootOptions struct {
 	SecureBoot bool
 	// KeepCode boots the code in the file instead of the image's.
 	KeepCode bool
@@ -81,7 +81,7 @@ type Start struct {
 // Prepare readies the file for a cold boot: it gets the image's code, and the image's variables if it has none yet. If
 // i is nil, or lacks the requested Secure Boot, the file's own code boots if it has any: an operator may have removed
 // the package from a host that holds a guest's copy.
-func (f *Flash) Prepare(i *Image, s Start) error {
+func (f *Flash) Prepare(i *Image, s BootOptions) error {
 	if _, err := f.file.ReadAt(f.array, 0); err != nil {
 		return fmt.Errorf("read the firmware and its variables: %w", err)
 	}
@@ -99,7 +99,7 @@ func (f *Flash) Prepare(i *Image, s Start) error {
 	if err := f.setSecureBoot(s.SecureBoot); err != nil {
 		return err
 	}
-	if f.settle(); f.status&statusProgramError != 0 {
+	if f.sync(); f.status&statusProgramError != 0 {
 		return errors.New("the guest's firmware and variables can't be written")
 	}
 	return nil
@@ -107,7 +107,7 @@ func (f *Flash) Prepare(i *Image, s Start) error {
 
 // choose returns the code that boots: the image's, or the guest's own. checked is true if the latter is known to
 // support Secure Boot.
-func choose(i *Image, own []byte, checked bool, s Start) (code []byte, err error) {
+func choose(i *Image, own []byte, checked bool, s BootOptions) (code []byte, err error) {
 	var offered []*Image
 	keeps := isVolume(own) && (s.KeepCode || i != nil && bytes.Equal(i.Code, own))
 	if i != nil && !keeps {

@@ -86,7 +86,7 @@ func (f *Flash) setSecureBoot(on bool) error {
 		}
 		if err == nil {
 			f.replace(0, vars)
-			f.settle() // before the platform key, which marks the enrollment as complete
+			f.sync() // before the platform key, which marks the enrollment as complete
 			err = errors.Join(s.set(enforced, attrBoot, []byte{1}), s.set(platformKey, attrSigned, own))
 		}
 	}

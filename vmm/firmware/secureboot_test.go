@@ -42,7 +42,7 @@ func built(t testing.TB, drivers ...guid) *Image {
 }
 
 // coldBoot prepares a file, and checks that all of it is mirrored.
-func coldBoot(t *testing.T, file *memFile, i *Image, s Start) (writes int, err error) {
+func coldBoot(t *testing.T, file *memFile, i *Image, s BootOptions) (writes int, err error) {
 	t.Helper()
 	twin := bytes.Clone(file.b)
 	m, f := newFlash(t, file)
@@ -76,7 +76,7 @@ func TestSecureBoot(t *testing.T) {
 	file, i := newFile(), built(t, secureBootDriver)
 	boot := func(on bool) (*variables, int) {
 		t.Helper()
-		writes, err := coldBoot(t, file, i, Start{SecureBoot: on})
+		writes, err := coldBoot(t, file, i, BootOptions{SecureBoot: on})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func TestSecureBoot(t *testing.T) {
 	// While it was off, the host's package has become one without it.
 	i = built(t, kindX509)
 	boot(false)
-	if _, err := coldBoot(t, file, i, Start{SecureBoot: true}); !errors.Is(err, ErrNoSecureBoot) {
+	if _, err := coldBoot(t, file, i, BootOptions{SecureBoot: true}); !errors.Is(err, ErrNoSecureBoot) {
 		t.Errorf("it boots unchecked: %v", err)
 	}
 }
@@ -134,7 +134,7 @@ func TestKeysOfTheGuest(t *testing.T) {
 	file := newFile()
 	copy(file.b, vars)
 	for _, on := range []bool{false, true} {
-		if _, err := coldBoot(t, file, built(t, secureBootDriver), Start{SecureBoot: on}); err != nil || !bytes.HasPrefix(file.b, vars) {
+		if _, err := coldBoot(t, file, built(t, secureBootDriver), BootOptions{SecureBoot: on}); err != nil || !bytes.HasPrefix(file.b, vars) {
 			t.Errorf("Secure Boot %v: they are changed: %v", on, err)
 		}
 	}
@@ -146,22 +146,22 @@ func TestKeysOfTheGuest(t *testing.T) {
 
 func TestWhichCodeBoots(t *testing.T) {
 	able, newer, without, smm := built(t, secureBootDriver), built(t, secureBootDriver, kindX509), built(t, kindX509), built(t, secureBootDriver, smmDriver)
-	secure := Start{SecureBoot: true}
+	secure := BootOptions{SecureBoot: true}
 	for name, c := range map[string]struct {
 		own, host, want *Image
-		start           Start
+		start           BootOptions
 		says            string
 	}{
 		"the host's":                  {able, newer, newer, secure, ""},
-		"what the TPM has measured":   {able, newer, able, Start{KeepCode: true}, ""},
-		"nothing to keep":             {nil, newer, newer, Start{KeepCode: true}, ""},
+		"what the TPM has measured":   {able, newer, able, BootOptions{KeepCode: true}, ""},
+		"nothing to keep":             {nil, newer, newer, BootOptions{KeepCode: true}, ""},
 		"its own, which can":          {able, without, able, secure, ""},
 		"built without":               {nil, without, nil, secure, "it was built without"},
 		"for SMM":                     {nil, smm, nil, secure, "system management mode"},
 		"no OVMF":                     {nil, image(1), nil, secure, "can't be read"},
 		"neither":                     {without, nil, nil, secure, "Debian 12"},
-		"keeps one that can't":        {without, able, nil, Start{SecureBoot: true, KeepCode: true}, "--follow-firmware"},
-		"needs none of that, without": {able, without, without, Start{}, ""},
+		"keeps one that can't":        {without, able, nil, BootOptions{SecureBoot: true, KeepCode: true}, "--follow-firmware"},
+		"needs none of that, without": {able, without, without, BootOptions{}, ""},
 	} {
 		own := make([]byte, CodeSize)
 		if c.own != nil {
@@ -178,11 +178,11 @@ func TestWhichCodeBoots(t *testing.T) {
 func TestDamagedVariables(t *testing.T) {
 	file, i := newFile(), built(t, secureBootDriver)
 	copy(file.b, "damaged")
-	if _, err := coldBoot(t, file, i, Start{SecureBoot: true}); !errors.Is(err, errNoVariables) {
+	if _, err := coldBoot(t, file, i, BootOptions{SecureBoot: true}); !errors.Is(err, errNoVariables) {
 		t.Error(err)
 	}
 	copy(file.b[spareAt+0x28:], "_FVH")
-	if _, err := coldBoot(t, file, i, Start{SecureBoot: true}); err != nil {
+	if _, err := coldBoot(t, file, i, BootOptions{SecureBoot: true}); err != nil {
 		t.Error(err)
 	}
 }

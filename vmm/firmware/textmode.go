@@ -114,7 +114,7 @@ func (t *TextMode) SaveState(b []byte) []byte {
 func (t *TextMode) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	s := TextMode{index: r.U8()}
-	r.Fill(s.crtc[:])
+	r.ReadInto(s.crtc[:])
 	s.retrace = r.Bool()
 	if err := r.Done(); err != nil {
 		return err

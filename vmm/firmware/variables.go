@@ -23,10 +23,10 @@ const (
 	recordMark   = 0x55aa
 	recordAlign  = 4
 
-	stateAdded     = 0x3f
-	stateLeaving   = 0x3e // its successor is being written
-	stateDeleted   = 0x3c
-	stateUnwritten = 0xff
+	stateAdded        = 0x3f
+	stateInTransition = 0x3e // its successor is being written
+	stateDeleted      = 0x3c
+	stateUnwritten    = 0xff
 )
 
 // Attributes of variables (UEFI 2.10, 8.2.1).
@@ -87,7 +87,7 @@ func openVariables(vars []byte) (*variables, error) {
 		if s.free[2] == stateUnwritten || name == 1<<32-1 || data == 1<<32-1 { // power failed while the header was written
 			name, data = 0, 0
 		}
-		if !s.take(name, data) {
+		if !s.appendRecord(name, data) {
 			return nil, errNoVariables
 		}
 	}
@@ -95,7 +95,7 @@ func openVariables(vars []byte) (*variables, error) {
 }
 
 // appendRecord turns the first free bytes into a record. It returns false if there are too few.
-func (s *variables) take(name, data int) bool {
+func (s *variables) appendRecord(name, data int) bool {
 	b, end := s.free, recordHeader+name+data
 	if end > len(b) {
 		return false
@@ -109,7 +109,7 @@ func (s *variables) take(name, data int) bool {
 func (s *variables) live(v variable) (all []record) {
 	key := v.key()
 	for _, r := range s.records {
-		if state := r.header[2]; (state == stateAdded || state == stateLeaving) && bytes.Equal(r.key, key) {
+		if state := r.header[2]; (state == stateAdded || state == stateInTransition) && bytes.Equal(r.key, key) {
 			all = append(all, r)
 		}
 	}
@@ -132,7 +132,7 @@ func (s *variables) set(v variable, attributes uint32, data []byte) error {
 	}
 	key, earlier := v.key(), s.live(v)
 	name := len(key) - len(guid{})
-	if !s.take(name, len(data)) {
+	if !s.appendRecord(name, len(data)) {
 		return errors.New("the guest's firmware has no space for the Secure Boot keys: start the guest once without Secure Boot, so that the firmware reclaims space")
 	}
 	r, le := s.records[len(s.records)-1], binary.LittleEndian

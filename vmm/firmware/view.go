@@ -1,18 +1,18 @@
 package firmware
 
 // responseSize is the period with which the response repeats in modes other than modeArray.
-const answerSize = 256
+const responseSize = 256
 
 // response determines what reads of the variables return.
-type answer struct {
+type response struct {
 	mode   mode
 	status byte // in modeStatus
 }
 
 // updateView makes the view of the variables match the mode. It changes the contents of the mapping instead of
 // unmapping it, because removing a memory slot makes KVM drop all of the guest's page tables.
-func (f *Flash) show() {
-	a := answer{mode: f.mode}
+func (f *Flash) updateView() {
+	a := response{mode: f.mode}
 	if a.mode == modeStatus {
 		a.status = f.status
 	}
@@ -31,7 +31,7 @@ func (f *Flash) show() {
 	}
 }
 
-func (a answer) bytes() (b [answerSize]byte) {
+func (a response) bytes() (b [responseSize]byte) {
 	switch a.mode {
 	case modeStatus:
 		for i := range b {

@@ -26,7 +26,7 @@ type BusError struct {
 // busError is where onBusError stores an error. The assembly depends on its layout.
 type busError struct {
 	BusError
-	told uint32
+	reported uint32
 }
 
 // guardedMark is the fifth argument of a guarded system call.
@@ -73,9 +73,9 @@ func guardedCall(e *busError, trap, a1, a2, a3 uintptr) unix.Errno {
 
 // take returns the recorded error, if any, and clears it.
 func (e *busError) take() (BusError, bool) {
-	if e.told == 0 {
+	if e.reported == 0 {
 		return BusError{}, false
 	}
-	e.told = 0
+	e.reported = 0
 	return e.BusError, true
 }

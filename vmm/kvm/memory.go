@@ -53,18 +53,18 @@ func (v *VM) ZapMappings(slot uint32, gpa uint64, page []byte) error {
 }
 
 // InitialLog is the content of a slot's dirty log when logging is enabled.
-type FirstLog uint64
+type InitialLog uint64
 
 const (
 	// AllWritten has no up-front cost: KVM write-protects a page when it is cleared from the log.
-	AllWritten = FirstLog(DirtyLogManual | DirtyLogInitiallySet)
+	AllWritten = InitialLog(DirtyLogManual | DirtyLogInitiallySet)
 	// NoneWritten write-protects all pages at once, which is slow if many are mapped.
-	NoneWritten = FirstLog(DirtyLogManual)
+	NoneWritten = InitialLog(DirtyLogManual)
 )
 
 // SetInitialLog sets the initial content of dirty logs that are enabled from now on. It must be called before the first
 // one is (api.rst, 7.18 and 4.120). Switching back to AllWritten does not affect logs that are already enabled.
-func (v *VM) LogFrom(first FirstLog) error {
+func (v *VM) SetInitialLog(first InitialLog) error {
 	if err := v.EnableCap(CapManualDirtyLog, uint64(first)); err != nil {
 		return fmt.Errorf("set up dirty page tracking: %w", err)
 	}

@@ -18,11 +18,11 @@ var ErrNoDirtyRing = errors.New("this host's KVM has no dirty ring (KVM_CAP_DIRT
 // UseDirtyRings makes each vCPU log its dirty pages in a ring. DirtyLog and ClearDirtyLog fail from then on (api.rst,
 // 8.29). Call it before creating vCPUs. entries is rounded to a size that KVM accepts.
 func (v *VM) UseDirtyRings(entries int) error {
-	most := v.Extension(CapDirtyRing)
-	if most == 0 {
+	limit := v.Extension(CapDirtyRing)
+	if limit == 0 {
 		return ErrNoDirtyRing
 	}
-	size := min(1<<bits.Len(uint(entries*dirtyGFNSize-1)), most)
+	size := min(1<<bits.Len(uint(entries*dirtyGFNSize-1)), limit)
 	if err := v.EnableCap(CapDirtyRing, uint64(size)); err != nil {
 		return fmt.Errorf("dirty rings of %d bytes: %w", size, err)
 	}

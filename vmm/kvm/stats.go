@@ -18,9 +18,9 @@ type Counter struct {
 
 // Sizes of the file's header, and of a descriptor without its name (struct kvm_stats_header, kvm_stats_desc).
 const (
-	statsHeaderSize = 24
-	statsDescSize   = 16
-	statsMost       = 1 << 20 // limit for all descriptors together
+	statsHeaderSize   = 24
+	statsDescSize     = 16
+	maxStatsDescBytes = 1 << 20 // limit for all descriptors together
 )
 
 // Counter opens a statistic of the vCPU by name. It returns errors.ErrUnsupported if KVM has no such statistic, or none
@@ -76,7 +76,7 @@ func listStats(read func(b []byte, at int64) (int, error)) (stats []statDesc, er
 	nameSize, count := int64(le.Uint32(header[4:])), int64(le.Uint32(header[8:]))
 	descriptions, data := int64(le.Uint32(header[16:])), int64(le.Uint32(header[20:]))
 	each := statsDescSize + nameSize
-	if each*count > statsMost {
+	if each*count > maxStatsDescBytes {
 		return nil, fmt.Errorf("%d of them: %w", count, errors.ErrUnsupported)
 	}
 	all := make([]byte, each*count)

@@ -39,7 +39,7 @@ type ACPI struct {
 	// Activate.
 	base    uint64
 	started time.Duration
-	runs    bool
+	running bool
 	carry   carry
 }
 
@@ -68,7 +68,7 @@ func (a *ACPI) RaiseGPE(n int) {
 }
 
 // GPEEnabled reports whether the guest has enabled general-purpose event n. The caller holds the device lock.
-func (a *ACPI) Listens(n int) bool { return a.gpeEnable&(1<<n) != 0 }
+func (a *ACPI) GPEEnabled(n int) bool { return a.gpeEnable&(1<<n) != 0 }
 
 // Advance advances the timer by d, the time that the guest has missed since the loaded checkpoint. The caller holds the
 // device lock.
@@ -80,22 +80,22 @@ func (a *ACPI) Advance(d time.Duration) {
 
 // Activate implements platform.Activator.
 func (a *ACPI) Activate() error {
-	if !a.runs {
-		a.started, a.runs = a.clock(), true
+	if !a.running {
+		a.started, a.running = a.clock(), true
 	}
 	a.carry.active = true
-	a.awaitCarry()
-	a.level = a.wanted()
+	a.scheduleCarry()
+	a.level = a.sciPending()
 	a.p.SetIRQ(platform.SCIIRQ, a.level)
 	return nil
 }
 
 // sciPending reports whether the SCI should be asserted.
-func (a *ACPI) wanted() bool { return a.status&a.enable != 0 || a.gpeStatus&a.gpeEnable != 0 }
+func (a *ACPI) sciPending() bool { return a.status&a.enable != 0 || a.gpeStatus&a.gpeEnable != 0 }
 
 func (a *ACPI) update() {
-	a.awaitCarry()
-	if level := a.wanted(); level != a.level {
+	a.scheduleCarry()
+	if level := a.sciPending(); level != a.level {
 		a.level = level
 		a.p.SetIRQ(platform.SCIIRQ, level)
 	}
@@ -183,8 +183,8 @@ func (a *ACPI) RestoreState(_ uint16, b []byte) error {
 	if err := r.Done(); err != nil {
 		return err
 	}
-	a.status, a.enable, a.control, a.base, a.runs = status, enable, control, uint64(base), false
-	a.carry.seen = a.base / halfTurn
+	a.status, a.enable, a.control, a.base, a.running = status, enable, control, uint64(base), false
+	a.carry.seen = a.base / halfPeriod
 	a.gpeStatus, a.gpeEnable = gpeStatus, gpeEnable
 	return nil
 }

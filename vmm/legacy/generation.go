@@ -23,10 +23,10 @@ type Generation struct {
 	id   GenerationID
 	page uint64
 	// running is true from Activate until the next load. The guest is then notified of a change immediately.
-	runs bool
+	running bool
 	// loaded is true between a load and Activate. notifyPending is true if the ID changed in that time, while the guest
 	// remembers the old one.
-	loaded, untold bool
+	loaded, notifyPending bool
 }
 
 // NewGeneration creates the device. The caller holds the device lock.
@@ -46,15 +46,15 @@ func (g *Generation) Set(id GenerationID) {
 	if id == g.id {
 		return
 	}
-	g.id, g.untold = id, g.loaded
-	if g.runs {
-		g.show()
+	g.id, g.notifyPending = id, g.loaded
+	if g.running {
+		g.writeID()
 		g.acpi.RaiseGPE(platform.GPEGeneration)
 	}
 }
 
 // writeID writes the ID to guest memory unless it is already there, so that the page is not dirtied needlessly.
-func (g *Generation) show() {
+func (g *Generation) writeID() {
 	var now GenerationID
 	// The page existed when the device was created, and RAM never shrinks.
 	if g.p.RAM().Read(g.page, now[:]) == nil && now != g.id {
@@ -64,16 +64,16 @@ func (g *Generation) show() {
 
 // Activate implements platform.Activator.
 func (g *Generation) Activate() error {
-	g.show()
-	if g.untold {
+	g.writeID()
+	if g.notifyPending {
 		g.acpi.RaiseGPE(platform.GPEGeneration)
 	}
-	g.runs, g.loaded, g.untold = true, false, false
+	g.running, g.loaded, g.notifyPending = true, false, false
 	return nil
 }
 
 // Reset implements platform.Resetter. The ID stays, because a rebooted guest is the same generation.
-func (g *Generation) Reset() { g.runs, g.loaded, g.untold = false, false, false }
+func (g *Generation) Reset() { g.running, g.loaded, g.notifyPending = false, false, false }
 
 // StateID implements platform.Stateful.
 func (g *Generation) StateID() string { return "generation0" }
@@ -88,11 +88,11 @@ func (g *Generation) SaveState(b []byte) []byte { return append(b, g.id[:]...) }
 func (g *Generation) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	var id GenerationID
-	r.Fill(id[:])
+	r.ReadInto(id[:])
 	if err := r.Done(); err != nil {
 		return err
 	}
-	g.id, g.runs, g.loaded, g.untold = id, false, true, false
+	g.id, g.running, g.loaded, g.notifyPending = id, false, true, false
 	return nil
 }
 

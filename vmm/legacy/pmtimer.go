@@ -8,7 +8,7 @@ import (
 // halfPeriod is the number of ticks between changes of the power management timer's highest bit: about ten minutes.
 // Each change sets TMR_STS, and interrupts a guest that has set TMR_EN (ACPI 6.5, section 4.8.3.1.1). An OS may use
 // this to count overflows; Linux does not.
-const halfTurn = 1 << 31
+const halfPeriod = 1 << 31
 
 // carry tracks the timer's highest bit. No host timer runs unless the guest has enabled the interrupt.
 type carry struct {
@@ -27,7 +27,7 @@ func ticks(d time.Duration) uint64 {
 
 // timer returns the timer's count. The guest sees the lower 32 bits.
 func (a *ACPI) timer() uint64 {
-	if !a.runs {
+	if !a.running {
 		return a.base
 	}
 	return a.base + ticks(a.clock()-a.started)
@@ -36,7 +36,7 @@ func (a *ACPI) timer() uint64 {
 // noteCarry updates TMR_STS, and returns the count that it used.
 func (a *ACPI) noteCarry() uint64 {
 	now := a.timer()
-	if half := now / halfTurn; half != a.carry.seen {
+	if half := now / halfPeriod; half != a.carry.seen {
 		a.carry.seen = half
 		a.status |= pm1Timer
 	}
@@ -44,7 +44,7 @@ func (a *ACPI) noteCarry() uint64 {
 }
 
 // scheduleCarry schedules an interrupt for the next carry, if the guest has enabled it.
-func (a *ACPI) awaitCarry() {
+func (a *ACPI) scheduleCarry() {
 	c := &a.carry
 	if c.tick != nil {
 		c.tick.Stop()
@@ -53,7 +53,7 @@ func (a *ACPI) awaitCarry() {
 	if !c.active || a.enable&pm1Timer == 0 {
 		return
 	}
-	left := halfTurn - a.noteCarry()%halfTurn
+	left := halfPeriod - a.noteCarry()%halfPeriod
 	var tick stopper
 	tick = c.after(time.Duration(left)*time.Second/pmTimerHz+time.Microsecond, func() {
 		a.p.Lock()
@@ -68,7 +68,7 @@ func (a *ACPI) awaitCarry() {
 // Suspend implements platform.Suspender. The timer keeps counting.
 func (a *ACPI) Suspend() {
 	a.carry.active = false
-	a.awaitCarry()
+	a.scheduleCarry()
 }
 
 // Close stops the timer's interrupts. The caller holds the device lock.

@@ -28,19 +28,19 @@ const (
 )
 
 // outputSource is the source of the byte at port 0x60.
-type speaker byte
+type outputSource byte
 
 const (
-	nobody       speaker = iota
-	controller           // the controller's reply, presented as keyboard data
-	loopback             // the controller's reply, presented as mouse data
-	keyboardPort         // the device's next byte
-	mousePort
+	fromNone       outputSource = iota
+	fromController              // the controller's reply, presented as keyboard data
+	fromLoopback                // the controller's reply, presented as mouse data
+	fromKeyboard                // the device's next byte
+	fromMouse
 )
 
 // maxViewers is the number of viewers whose last event is remembered. A viewer that resends input does so within
 // seconds.
-const viewersKept = 16
+const maxViewers = 16
 
 // PS2 is the 8042 controller with a keyboard and a mouse (IBM, Personal System/2 Hardware Interface Technical
 // Reference, Keyboard and Auxiliary Device Controller). A byte stays in its device's queue until the guest has read it,
@@ -48,13 +48,13 @@ const viewersKept = 16
 type PS2 struct {
 	p platform.Platform
 
-	command  byte // the command that awaits its data byte, or 0
-	config   byte
-	speaker  speaker
-	answer   byte // the controller's reply, or the last byte read, which the port retains
-	keyboard ps2Keyboard
-	mouse    ps2Mouse
-	viewers  []viewer // most recently active last
+	command      byte // the command that awaits its data byte, or 0
+	config       byte
+	outputSource outputSource
+	answer       byte // the controller's reply, or the last byte read, which the port retains
+	keyboard     ps2Keyboard
+	mouse        ps2Mouse
+	viewers      []viewer // most recently active last
 
 	keyboardLine, mouseLine bool
 }
@@ -72,23 +72,23 @@ func NewPS2(p platform.Platform, at *Keyboard) *PS2 {
 
 func (c *PS2) readStatus() byte {
 	status := keyboardUnlocked | c.config&configSystem
-	switch c.speaker {
-	case controller, keyboardPort:
+	switch c.outputSource {
+	case fromController, fromKeyboard:
 		status |= keyboardOutputFull
-	case loopback, mousePort:
+	case fromLoopback, fromMouse:
 		status |= keyboardOutputFull | keyboardAuxData
 	}
 	return status
 }
 
 func (c *PS2) readData() byte {
-	switch c.speaker {
-	case keyboardPort:
+	switch c.outputSource {
+	case fromKeyboard:
 		c.answer = c.keyboard.next()
-	case mousePort:
+	case fromMouse:
 		c.answer = c.mouse.next()
 	}
-	c.speaker = nobody
+	c.outputSource = fromNone
 	c.signal() // the next byte needs its own interrupt edge
 	c.update()
 	return c.answer
@@ -105,9 +105,9 @@ func (c *PS2) writeData(v byte) {
 			c.p.PowerEvent(platform.Reset)
 		}
 	case 0xd2:
-		c.speaker, c.answer = controller, v
+		c.outputSource, c.answer = fromController, v
 	case 0xd3:
-		c.speaker, c.answer = loopback, v
+		c.outputSource, c.answer = fromLoopback, v
 	case 0xd4: // writing to a device enables its port
 		c.config &^= configMouseOff
 		c.mouse.write(v)
@@ -122,7 +122,7 @@ func (c *PS2) writeCommand(v byte) {
 	c.command = 0
 	switch v {
 	case 0x20:
-		c.speaker, c.answer = controller, c.config
+		c.outputSource, c.answer = fromController, c.config
 	case 0x60, 0xd1, 0xd2, 0xd3, 0xd4:
 		c.command = v
 	case 0xa7:
@@ -130,18 +130,18 @@ func (c *PS2) writeCommand(v byte) {
 	case 0xa8:
 		c.config &^= configMouseOff
 	case 0xa9, 0xab: // interface tests passed
-		c.speaker, c.answer = controller, 0
+		c.outputSource, c.answer = fromController, 0
 	case 0xaa: // self-test passed
 		c.config |= configSystem
-		c.speaker, c.answer = controller, 0x55
+		c.outputSource, c.answer = fromController, 0x55
 	case 0xad:
 		c.config |= configKeyboardOff
 	case 0xae:
 		c.config &^= configKeyboardOff
 	case 0xc0: // input port: unlocked
-		c.speaker, c.answer = controller, 0x80
+		c.outputSource, c.answer = fromController, 0x80
 	case 0xd0: // output port: reset line high, A20 on
-		c.speaker, c.answer = controller, 0x03
+		c.outputSource, c.answer = fromController, 0x03
 	default:
 		if v >= 0xf0 && v&1 == 0 { // pulses the output port's bits that are 0 in v
 			c.p.PowerEvent(platform.Reset)
@@ -152,23 +152,23 @@ func (c *PS2) writeCommand(v byte) {
 
 // update selects a device as the output source if there is none.
 func (c *PS2) update() {
-	if c.speaker == keyboardPort && c.keyboard.empty() || c.speaker == mousePort && c.mouse.empty() {
-		c.speaker = nobody
+	if c.outputSource == fromKeyboard && c.keyboard.empty() || c.outputSource == fromMouse && c.mouse.empty() {
+		c.outputSource = fromNone
 	}
 	switch {
-	case c.speaker != nobody:
+	case c.outputSource != fromNone:
 	case c.config&configKeyboardOff == 0 && !c.keyboard.empty():
-		c.speaker = keyboardPort
+		c.outputSource = fromKeyboard
 	case c.config&configMouseOff == 0 && !c.mouse.empty():
-		c.speaker = mousePort
+		c.outputSource = fromMouse
 	}
 	c.signal()
 }
 
 // levels returns the levels that the interrupt lines should have.
 func (c *PS2) levels() (keyboard, mouse bool) {
-	return (c.speaker == controller || c.speaker == keyboardPort) && c.config&configKeyboardIRQ != 0,
-		(c.speaker == loopback || c.speaker == mousePort) && c.config&configMouseIRQ != 0
+	return (c.outputSource == fromController || c.outputSource == fromKeyboard) && c.config&configKeyboardIRQ != 0,
+		(c.outputSource == fromLoopback || c.outputSource == fromMouse) && c.config&configMouseIRQ != 0
 }
 
 func (c *PS2) signal() {
@@ -193,7 +193,7 @@ func (c *PS2) Give(id, number uint64, e display.Event) error {
 	}
 	c.mouse.give(e)
 	c.update()
-	if i >= 0 || len(c.viewers) == viewersKept {
+	if i >= 0 || len(c.viewers) == maxViewers {
 		c.viewers = slices.Delete(c.viewers, max(i, 0), max(i, 0)+1)
 	}
 	c.viewers = append(c.viewers, viewer{id, number})
@@ -221,7 +221,7 @@ func (c *PS2) Activate() error {
 // Reset implements platform.Resetter. It keeps the viewers, so that a resent Ctrl-Alt-Del does not reach the rebooted
 // guest.
 func (c *PS2) Reset() {
-	c.command, c.config, c.speaker, c.answer = 0, configTranslate, nobody, 0
+	c.command, c.config, c.outputSource, c.answer = 0, configTranslate, fromNone, 0
 	c.keyboard, c.mouse = newPS2Keyboard(), newPS2Mouse()
 	c.signal()
 }
@@ -234,7 +234,7 @@ func (c *PS2) StateVersion() uint16 { return 1 }
 
 // SaveState implements platform.Stateful.
 func (c *PS2) SaveState(b []byte) []byte {
-	b = append(b, c.command, c.config, byte(c.speaker), c.answer)
+	b = append(b, c.command, c.config, byte(c.outputSource), c.answer)
 	b = c.mouse.save(c.keyboard.save(b))
 	b = append(b, byte(len(c.viewers)))
 	for _, v := range c.viewers {
@@ -247,15 +247,15 @@ func (c *PS2) SaveState(b []byte) []byte {
 func (c *PS2) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	s := *c
-	s.command, s.config, s.speaker, s.answer = r.U8(), r.U8(), speaker(r.U8()), r.U8()
+	s.command, s.config, s.outputSource, s.answer = r.U8(), r.U8(), outputSource(r.U8()), r.U8()
 	s.keyboard.restore(r)
 	s.mouse.restore(r)
 	s.viewers = make([]viewer, r.U8())
 	for i := range s.viewers {
 		s.viewers[i] = viewer{r.U64(), r.U64()}
 	}
-	if s.speaker > mousePort || s.speaker == keyboardPort && s.keyboard.empty() || s.speaker == mousePort && s.mouse.empty() || len(s.viewers) > viewersKept {
-		r.Failf("keyboard controller: a byte of %d, and %d viewers", s.speaker, len(s.viewers))
+	if s.outputSource > fromMouse || s.outputSource == fromKeyboard && s.keyboard.empty() || s.outputSource == fromMouse && s.mouse.empty() || len(s.viewers) > maxViewers {
+		r.Failf("keyboard controller: a byte of %d, and %d viewers", s.outputSource, len(s.viewers))
 	}
 	if err := r.Done(); err != nil {
 		return err
@@ -268,7 +268,7 @@ func (c *PS2) RestoreState(_ uint16, b []byte) error {
 type ps2Queue struct{ answer, events []byte }
 
 // maxPS2QueueBytes bounds the queued events. Devices stop accepting input well before it.
-const ps2QueueMax = 1024
+const maxPS2QueueBytes = 1024
 
 func (q *ps2Queue) empty() bool { return len(q.answer)+len(q.events) == 0 }
 
@@ -286,5 +286,5 @@ func (q *ps2Queue) save(b []byte) []byte {
 }
 
 func (q *ps2Queue) restore(r *codec.Reader) {
-	q.answer, q.events = slices.Clone(r.Bytes(8)), slices.Clone(r.Bytes(ps2QueueMax))
+	q.answer, q.events = slices.Clone(r.Bytes(8)), slices.Clone(r.Bytes(maxPS2QueueBytes))
 }

@@ -213,14 +213,14 @@ func TestNoKeyIsLostUnnoticed(t *testing.T) {
 	d.command(0xae)
 	d.hears("and on again", "\x1e\x9e", "")
 
-	for range keyboardRoom / 2 {
+	for range keyboardBufferBytes / 2 {
 		d.give(event{Hold: display.LeftShift, Key: 0x1e})
 	}
 	if err := d.offer(1, d.given+1, event{Key: 0x1f}); !errors.Is(err, display.ErrBusy) {
 		t.Errorf("a key for which there is no room: %v", err)
 	}
 	d.Do(d.ps2.LetGo)
-	d.hears("a release has room", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardRoom/2))+"\xaa", "")
+	d.hears("a release has room", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardBufferBytes/2))+"\xaa", "")
 	d.give(event{Key: 0x1f})
 	d.hears("the key is given again", "\x1f\x9f", "")
 
@@ -238,7 +238,7 @@ func TestAMouseThatNobodyReadsKeepsNoKeyWaiting(t *testing.T) {
 	}
 	d.give(event{Key: 0x1e})
 	d.command(0xa8)
-	if keys, packets := d.drain(); string(keys) != "\x1e\x9e" || len(packets) > ps2QueueMax || !bytes.HasSuffix(packets, []byte("\x08\x00\x00\x00")) {
+	if keys, packets := d.drain(); string(keys) != "\x1e\x9e" || len(packets) > maxPS2QueueBytes || !bytes.HasSuffix(packets, []byte("\x08\x00\x00\x00")) {
 		t.Errorf("keys % x, and %d bytes of the mouse that end with % x", keys, len(packets), packets[len(packets)-4:])
 	}
 }
@@ -262,7 +262,7 @@ func TestInputThroughATakeover(t *testing.T) {
 	d.hears("and releases it once", "", "")
 
 	d.Do(d.ps2.Reset)
-	for viewer := range uint64(viewersKept - 1) {
+	for viewer := range uint64(maxViewers - 1) {
 		_ = d.offer(2+viewer, 1, event{})
 	}
 	_ = d.offer(1, d.given, held)

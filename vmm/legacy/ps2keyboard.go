@@ -10,7 +10,7 @@ import (
 const (
 	lightCapsLock = 0x04
 	// keyboardBufferBytes is the number of unread bytes at which the keyboard stops accepting keys, like a real one.
-	keyboardRoom = 16
+	keyboardBufferBytes = 16
 )
 
 // translation is the controller's mapping from scan code set 2 to set 1.
@@ -41,7 +41,7 @@ func newPS2Keyboard() ps2Keyboard { return ps2Keyboard{set: 2, scanning: true} }
 // write handles a command or its argument.
 func (k *ps2Keyboard) write(v byte, translate bool) {
 	const firstCommand = 0xed
-	tell := func(v byte) {
+	reply := func(v byte) {
 		if translate {
 			v = translation[v]
 		}
@@ -56,7 +56,7 @@ func (k *ps2Keyboard) write(v byte, translate bool) {
 	case command == 0xed:
 		k.lights = v & 7
 	case command == 0xf0 && v == 0:
-		tell(k.set)
+		reply(k.set)
 	case command == 0xf0 && v <= 2:
 		k.set = v
 	case command == 0xf0:
@@ -68,7 +68,7 @@ func (k *ps2Keyboard) write(v byte, translate bool) {
 		k.answer[0] = v
 	case v == 0xf2:
 		k.answer = append(k.answer, 0xab)
-		tell(0x83)
+		reply(0x83)
 	case v == 0xf4:
 		k.scanning = true
 	case v == 0xf5, v == 0xf6: // defaults, without and with scanning
@@ -88,7 +88,7 @@ func (k *ps2Keyboard) give(e display.Event, translate bool) error {
 		return display.ErrOff
 	case !k.scanning:
 		return nil
-	case len(k.events) >= keyboardRoom && (e.Key != 0 || e.Hold&^k.hold != 0):
+	case len(k.events) >= keyboardBufferBytes && (e.Key != 0 || e.Hold&^k.hold != 0):
 		return display.ErrBusy
 	}
 	var codes []byte
@@ -103,7 +103,7 @@ func (k *ps2Keyboard) give(e display.Event, translate bool) error {
 	if codes = append(codes, stroke(e)...); k.set == 2 && !translate {
 		codes = inSet2(codes)
 	}
-	k.events = append(k.events, codes[:min(len(codes), ps2QueueMax-len(k.events))]...)
+	k.events = append(k.events, codes[:min(len(codes), maxPS2QueueBytes-len(k.events))]...)
 	return nil
 }
 

@@ -16,7 +16,7 @@ const (
 	mouseWithWheel = 3 // its ID
 	// mouseBufferBytes is the number of unread bytes at which motion is dropped. A guest that does not read its mouse
 	// must still get keys.
-	mouseRoom = 512
+	mouseBufferBytes = 512
 )
 
 // ps2Mouse has three buttons, and a wheel for drivers that enable it with the IntelliMouse sequence.
@@ -51,11 +51,11 @@ func (m *ps2Mouse) write(v byte) {
 			m.id = mouseWithWheel
 		}
 	default:
-		m.follow(v)
+		m.execCommand(v)
 	}
 }
 
-func (m *ps2Mouse) follow(command byte) {
+func (m *ps2Mouse) execCommand(command byte) {
 	switch command {
 	case 0xe6:
 		m.modes &^= mouseScales
@@ -93,13 +93,13 @@ func (m *ps2Mouse) give(e display.Event) {
 		m.buttons = 0
 		return
 	}
-	if len(m.events) >= mouseRoom {
+	if len(m.events) >= mouseBufferBytes {
 		e = display.Event{Buttons: e.Buttons & m.buttons}
 	}
 	if m.id != mouseWithWheel {
 		e.Wheel = 0
 	}
-	for (e.DX != 0 || e.DY != 0 || e.Wheel != 0 || e.Buttons != m.buttons) && len(m.events) <= ps2QueueMax-4 {
+	for (e.DX != 0 || e.DY != 0 || e.Wheel != 0 || e.Buttons != m.buttons) && len(m.events) <= maxPS2QueueBytes-4 {
 		x, y := min(max(e.DX, -step), step), min(max(e.DY, -step), step)
 		m.buttons = e.Buttons
 		m.events = m.packet(m.events, x, -y, e.Wheel)
@@ -131,6 +131,6 @@ func (m *ps2Mouse) save(b []byte) []byte {
 func (m *ps2Mouse) restore(r *codec.Reader) {
 	m.ps2Queue.restore(r)
 	m.command, m.id, m.modes, m.resolution, m.buttons = r.U8(), r.U8(), r.U8(), r.U8(), display.Buttons(r.U8())
-	r.Fill(m.rates[:])
+	r.ReadInto(m.rates[:])
 	m.echoes = r.Bool()
 }

@@ -17,7 +17,7 @@ const (
 type PVPanic struct {
 	p           platform.Platform
 	crashLoaded func()
-	told        bool // since the last reset, so that repeated reports can't flood the log
+	reported    bool // since the last reset, so that repeated reports can't flood the log
 }
 
 // NewPVPanic maps the port. crashLoaded, which may be nil, is called for a panic that the guest handles itself, at most
@@ -31,7 +31,7 @@ func NewPVPanic(p platform.Platform, crashLoaded func()) (*PVPanic, error) {
 }
 
 // Reset implements platform.Resetter.
-func (d *PVPanic) Reset() { d.told = false }
+func (d *PVPanic) Reset() { d.reported = false }
 
 func (*PVPanic) read(int) byte { return panicPanicked | panicCrashLoaded }
 
@@ -39,8 +39,8 @@ func (d *PVPanic) write(_ int, v byte) {
 	switch {
 	case v&panicPanicked != 0:
 		d.p.PowerEvent(platform.Panicked)
-	case v&panicCrashLoaded != 0 && d.crashLoaded != nil && !d.told:
-		d.told = true
+	case v&panicCrashLoaded != 0 && d.crashLoaded != nil && !d.reported:
+		d.reported = true
 		d.crashLoaded()
 	}
 }

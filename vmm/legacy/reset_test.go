@@ -103,7 +103,7 @@ func TestRTCGoesOnElsewhere(t *testing.T) {
 	to.now = to.now.Add(time.Minute) // before it is activated nothing goes
 	to.activate(t)
 	to.now = to.now.Add(3 * time.Second)
-	if got, want := to.rtc.running(), m.rtc.running().Add(5*time.Second); !got.Equal(want) {
+	if got, want := to.rtc.runningTime(), m.rtc.runningTime().Add(5*time.Second); !got.Equal(want) {
 		t.Errorf("the clock shows %v, want %v", got, want)
 	}
 }

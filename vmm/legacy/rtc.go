@@ -76,7 +76,7 @@ type stopper interface{ Stop() bool }
 func NewRTC(p platform.Platform) (*RTC, error) {
 	r := &RTC{p: p, now: time.Now, onSet: func(time.Duration) {}, after: func(d time.Duration, fn func()) stopper { return time.AfterFunc(d, fn) }}
 	r.ram[rtcA], r.ram[rtcB] = rtcAValue, rtcB24Hours
-	r.seen = r.running()
+	r.seen = r.runningTime()
 	var low, high uint64
 	for _, g := range p.RAM().Regions() {
 		if g.GPA < memory.HighBase {
@@ -101,9 +101,9 @@ func NewRTC(p platform.Platform) (*RTC, error) {
 
 // SetOffset sets the clock's offset from the host's UTC, for a guest that is about to boot. The caller holds the device
 // lock.
-func (r *RTC) Show(offset time.Duration) {
+func (r *RTC) SetOffset(offset time.Duration) {
 	r.offset = offset
-	r.seen = r.running()
+	r.seen = r.runningTime()
 }
 
 // OnSet sets a callback that gets the new offset from the host's UTC whenever the guest sets the clock. It is called
@@ -137,12 +137,12 @@ func isTime(index byte) bool {
 }
 
 // stopped reports whether the clock is stopped, as it is while being set.
-func (r *RTC) stands() bool {
+func (r *RTC) stopped() bool {
 	return r.ram[rtcB]&rtcBSet != 0 || r.ram[rtcA]&rtcADivider == rtcADivider
 }
 
 // runningTime returns the time that the clock shows while it runs.
-func (r *RTC) running() time.Time { return r.now().Round(0).Add(r.offset).UTC() }
+func (r *RTC) runningTime() time.Time { return r.now().Round(0).Add(r.offset).UTC() }
 
 // calendar is a date as held in the registers. It may be invalid between two writes of a guest that is setting its
 // clock, such as February 31 on the way to March 31.
@@ -166,10 +166,10 @@ func (r *RTC) fields() calendar {
 		int(r.ram[platform.RTCCenturyIndex])*100 + int(r.ram[rtcYear]), int(r.ram[rtcMonth]), int(r.ram[rtcDay]),
 		int(r.ram[rtcHour]), int(r.ram[rtcMinute]), int(r.ram[rtcSecond]),
 	}
-	if r.stands() {
+	if r.stopped() {
 		return written
 	}
-	c := calendarOf(r.running())
+	c := calendarOf(r.runningTime())
 	if shown := calendarOf(written.time()); shown.year == c.year && shown.month == c.month && shown.day == c.day && written.month == c.month {
 		c.day = written.day
 	}
@@ -177,15 +177,15 @@ func (r *RTC) fields() calendar {
 }
 
 // storeDate writes a date to the registers.
-func (r *RTC) keep(c calendar) {
+func (r *RTC) storeDate(c calendar) {
 	r.ram[platform.RTCCenturyIndex], r.ram[rtcYear], r.ram[rtcMonth], r.ram[rtcDay] = byte(c.year/100), byte(c.year%100), byte(c.month), byte(c.day)
 	r.ram[rtcHour], r.ram[rtcMinute], r.ram[rtcSecond] = byte(c.hour), byte(c.minute), byte(c.second)
 }
 
 func (r *RTC) field(index byte) byte {
 	c := r.fields()
-	if !r.stands() {
-		c = calendarOf(r.running())
+	if !r.stopped() {
+		c = calendarOf(r.runningTime())
 	}
 	switch index {
 	case rtcSecond:
@@ -233,7 +233,7 @@ func (r *RTC) write(port int, v byte) {
 		r.index = v & rtcIndexMask
 		return
 	}
-	r.look()
+	r.updateFlags()
 	switch r.index {
 	case rtcA:
 		r.control(v&^rtcAUIP, r.ram[rtcB])
@@ -250,20 +250,20 @@ func (r *RTC) write(port int, v byte) {
 			r.ram[r.index] = v
 		}
 	}
-	r.drive()
+	r.updateIRQ()
 }
 
 // control writes registers A and B, which may stop or restart the clock.
 func (r *RTC) control(a, b byte) {
-	stood, held := r.stands(), r.ram[rtcA]&rtcADivider == rtcADivider
+	wasStopped, held := r.stopped(), r.ram[rtcA]&rtcADivider == rtcADivider
 	date := r.fields()
-	r.keep(date)
+	r.storeDate(date)
 	r.ram[rtcA], r.ram[rtcB] = a, b
-	if !stood || r.stands() {
+	if !wasStopped || r.stopped() {
 		return
 	}
 	// The divider keeps its phase, unless it was held in reset: then the first second is half as long.
-	part := time.Duration(r.running().Nanosecond())
+	part := time.Duration(r.runningTime().Nanosecond())
 	if held {
 		part = time.Second / 2
 	}
@@ -278,7 +278,7 @@ func (r *RTC) set(t time.Time) {
 
 func (r *RTC) setTime(t time.Time) {
 	r.offset = t.Sub(r.now().Round(0))
-	r.seen = r.running()
+	r.seen = r.runningTime()
 }
 
 // setField replaces one field of the time.
@@ -302,9 +302,9 @@ func (r *RTC) setField(index, v byte) {
 	default:
 		c.year = n*100 + c.year%100
 	}
-	part := time.Duration(r.running().Nanosecond())
-	r.keep(c)
-	if !r.stands() {
+	part := time.Duration(r.runningTime().Nanosecond())
+	r.storeDate(c)
+	if !r.stopped() {
 		r.set(c.time().Add(part))
 	}
 }
@@ -324,10 +324,10 @@ func (r *RTC) decodeHour(v byte) int {
 // Reset implements platform.Resetter. The clock is battery-backed, and keeps its time, mode and memory. It is restarted
 // if the guest died while setting it.
 func (r *RTC) Reset() {
-	r.look()
+	r.updateFlags()
 	r.control(rtcAValue, r.ram[rtcB]&(rtcBBinary|rtcB24Hours))
 	r.index, r.ram[rtcC] = 0, 0
-	r.drive()
+	r.updateIRQ()
 }
 
 // StateID implements platform.Stateful.
@@ -342,17 +342,17 @@ func (r *RTC) StateVersion() uint16 { return 1 }
 func (r *RTC) SaveState(b []byte) []byte {
 	now := r.loaded
 	if now.IsZero() {
-		r.look()
+		r.updateFlags()
 		now = r.seen
 	}
 	b = append(b, r.index)
 	b = append(b, r.ram[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.offset))
-	var standing int64
-	if r.stands() {
-		standing = r.fields().time().Unix()
+	var stoppedAt int64
+	if r.stopped() {
+		stoppedAt = r.fields().time().Unix()
 	}
-	b = binary.LittleEndian.AppendUint64(b, uint64(standing))
+	b = binary.LittleEndian.AppendUint64(b, uint64(stoppedAt))
 	return binary.LittleEndian.AppendUint64(b, uint64(now.UnixNano()))
 }
 
@@ -361,8 +361,8 @@ func (r *RTC) RestoreState(_ uint16, b []byte) error {
 	d := codec.NewReader(b)
 	index := d.U8()
 	var ram [cmosSize]byte
-	d.Fill(ram[:])
-	offset, standing, loaded := time.Duration(d.U64()), time.Unix(int64(d.U64()), 0).UTC(), time.Unix(0, int64(d.U64())).UTC()
+	d.ReadInto(ram[:])
+	offset, stoppedAt, loaded := time.Duration(d.U64()), time.Unix(int64(d.U64()), 0).UTC(), time.Unix(0, int64(d.U64())).UTC()
 	if index&^rtcIndexMask != 0 || ram[rtcA]&rtcAUIP != 0 || ram[rtcC]&^rtcFlags != 0 {
 		d.Failf("CMOS index %#x, register A %#x, register C %#x", index, ram[rtcA], ram[rtcC])
 	}
@@ -370,11 +370,11 @@ func (r *RTC) RestoreState(_ uint16, b []byte) error {
 		return err
 	}
 	r.index, r.ram, r.offset, r.loaded, r.seen = index, ram, offset, loaded, loaded
-	if r.stands() && !r.fields().time().Equal(standing) { // before level 2: the state was saved by such a host
+	if r.stopped() && !r.fields().time().Equal(stoppedAt) { // before level 2: the state was saved by such a host
 		if ram[rtcB]&rtcBSet == 0 {
-			standing = loaded
+			stoppedAt = loaded
 		}
-		r.keep(calendarOf(standing))
+		r.storeDate(calendarOf(stoppedAt))
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func TestDateInAnyOrder(t *testing.T) {
 						m.setCMOS(registers[i], values[i])
 					}
 					m.setCMOS(rtcB, rtcB24Hours)
-					if got := m.rtc.running(); !got.Equal(to) {
+					if got := m.rtc.runningTime(); !got.Equal(to) {
 						t.Fatalf("from %v to %v in the order %v, stopped: %t: %v", from, to, order, stopped, got)
 					}
 				}
@@ -118,10 +118,10 @@ func TestClockInterrupts(t *testing.T) {
 	m.cmos(rtcC)
 
 	// It is 00:00:08 by now. Any hour, minute 1, second 30; then each second of a minute.
-	if now := m.rtc.running(); now.Minute() != 0 || now.Second() != 8 {
+	if now := m.rtc.runningTime(); now.Minute() != 0 || now.Second() != 8 {
 		t.Fatal(now)
 	}
-	m.setCMOS(rtcHourAlarm, rtcAnything)
+	m.setCMOS(rtcHourAlarm, rtcDontCare)
 	m.setCMOS(rtcMinuteAlarm, 1)
 	m.setCMOS(rtcSecondAlarm, 0x30)
 	m.setCMOS(rtcB, rtcB24Hours|rtcAlarm)
@@ -240,7 +240,7 @@ func TestClockTellsItsOffset(t *testing.T) {
 	m := newPC(t)
 	var told time.Duration
 	m.Do(func() {
-		m.rtc.Show(time.Hour)
+		m.rtc.SetOffset(time.Hour)
 		m.rtc.OnSet(func(d time.Duration) { told = d })
 	})
 	m.activate(t)
@@ -267,7 +267,7 @@ func TestReleasedClock(t *testing.T) {
 	m.activate(t)
 	m.setCMOS(rtcMinute, 0x40)
 	m.setCMOS(rtcB, rtcB24Hours)
-	if got, want := m.rtc.running(), set.Add(6*time.Minute); !got.Equal(want) {
+	if got, want := m.rtc.runningTime(), set.Add(6*time.Minute); !got.Equal(want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	// And the other way round: it takes the date from where it expects it.

@@ -14,17 +14,17 @@ const (
 	rtcFlags    = rtcPeriodic | rtcAlarm | rtcUpdated
 	rtcIRQF     = 0x80 // in register C: an enabled source has fired
 
-	rtcAnything = 0xc0 // both bits set in an alarm register match any value
+	rtcDontCare = 0xc0 // both bits set in an alarm register match any value
 
-	rtcCrystal = 32768                        // Hz
-	rtcNotice  = 8 * time.Second / rtcCrystal // how long before each second register A shows UIP
-	rtcSoonest = 4 * time.Second / rtcCrystal // the shortest periodic interval
-	rtcLongest = time.Minute                  // between two checks, because the host's clock may be stepped
+	rtcCrystal   = 32768                        // Hz
+	rtcUIPLead   = 8 * time.Second / rtcCrystal // how long before each second register A shows UIP
+	rtcMinPeriod = 4 * time.Second / rtcCrystal // the shortest periodic interval
+	rtcMaxWait   = time.Minute                  // between two checks, because the host's clock may be stepped
 )
 
 // updating returns rtcAUIP if the next second is about to begin.
 func (r *RTC) updating() byte {
-	if !r.stands() && time.Duration(r.running().Nanosecond()) >= time.Second-rtcNotice {
+	if !r.stopped() && time.Duration(r.runningTime().Nanosecond()) >= time.Second-rtcUIPLead {
 		return rtcAUIP
 	}
 	return 0
@@ -32,14 +32,14 @@ func (r *RTC) updating() byte {
 
 // flagsBetween returns the flags raised in the interval (after, until] of the clock's time. They depend only on the
 // time, so after a failover the new host computes the same flags as the old one would have.
-func (r *RTC) happened(after, until time.Time) (flags byte) {
+func (r *RTC) flagsBetween(after, until time.Time) (flags byte) {
 	if !until.After(after) {
 		return 0
 	}
-	if shift := r.period(); shift != 0 && crystal(after)>>shift != crystal(until)>>shift {
+	if shift := r.period(); shift != 0 && crystalTicks(after)>>shift != crystalTicks(until)>>shift {
 		flags |= rtcPeriodic
 	}
-	if r.stands() || after.Unix() == until.Unix() { // alarms also fire only at the start of a second
+	if r.stopped() || after.Unix() == until.Unix() { // alarms also fire only at the start of a second
 		return flags
 	}
 	flags |= rtcUpdated
@@ -63,14 +63,14 @@ func (r *RTC) period() uint {
 }
 
 // crystalTicks converts t to ticks of the crystal.
-func crystal(t time.Time) int64 {
+func crystalTicks(t time.Time) int64 {
 	return t.Unix()*rtcCrystal + int64(t.Nanosecond())*rtcCrystal/int64(time.Second)
 }
 
 // nextAlarm returns the first time after the given one that matches the alarm registers, or false if none ever does.
 func (r *RTC) nextAlarm(after time.Time) (time.Time, bool) {
 	at := func(register int, decode func(byte) int) int {
-		if v := r.ram[register]; v&rtcAnything != rtcAnything {
+		if v := r.ram[register]; v&rtcDontCare != rtcDontCare {
 			return decode(v)
 		}
 		return -1
@@ -95,30 +95,30 @@ func (r *RTC) nextAlarm(after time.Time) (time.Time, bool) {
 }
 
 // irqPending reports whether an enabled flag is set.
-func (r *RTC) interrupts() bool { return r.ram[rtcC]&r.ram[rtcB]&rtcFlags != 0 }
+func (r *RTC) irqPending() bool { return r.ram[rtcC]&r.ram[rtcB]&rtcFlags != 0 }
 
 // updateFlags brings the flags of register C up to date.
-func (r *RTC) look() {
-	now := r.running()
-	r.ram[rtcC] |= r.happened(r.seen, now)
+func (r *RTC) updateFlags() {
+	now := r.runningTime()
+	r.ram[rtcC] |= r.flagsBetween(r.seen, now)
 	r.seen = now
 }
 
 // takeFlags reads and clears register C, which ends the interrupt.
 func (r *RTC) takeFlags() byte {
-	r.look()
+	r.updateFlags()
 	flags := r.ram[rtcC]
-	if r.interrupts() {
+	if r.irqPending() {
 		flags |= rtcIRQF
 	}
 	r.ram[rtcC] = 0
-	r.drive()
+	r.updateIRQ()
 	return flags
 }
 
 // updateIRQ sets the interrupt line from the flags, and schedules a timer for the next enabled flag. No timer runs
 // until the guest has acknowledged the last interrupt.
-func (r *RTC) drive() {
+func (r *RTC) updateIRQ() {
 	if r.tick != nil {
 		r.tick.Stop()
 		r.tick = nil
@@ -126,7 +126,7 @@ func (r *RTC) drive() {
 	if !r.active {
 		return
 	}
-	if line := r.interrupts(); line != r.line {
+	if line := r.irqPending(); line != r.line {
 		r.line = line
 		r.p.SetIRQ(platform.RTCIRQ, line)
 	}
@@ -140,8 +140,8 @@ func (r *RTC) drive() {
 		defer r.p.Unlock()
 		if r.tick == tick { // otherwise it was canceled after it fired
 			r.tick = nil
-			r.look()
-			r.drive()
+			r.updateFlags()
+			r.updateIRQ()
 		}
 	})
 	r.tick = tick
@@ -149,14 +149,14 @@ func (r *RTC) drive() {
 
 // next returns the time until an enabled flag may next be raised.
 func (r *RTC) next() (wait time.Duration, ok bool) {
-	wait = rtcLongest
-	sooner := func(d time.Duration) { wait, ok = min(wait, max(d, rtcSoonest)), true }
+	wait = rtcMaxWait
+	sooner := func(d time.Duration) { wait, ok = min(wait, max(d, rtcMinPeriod)), true }
 	enabled := r.ram[rtcB]
 	if shift := r.period(); shift != 0 && enabled&rtcPeriodic != 0 {
-		beats := (crystal(r.seen)>>shift+1)<<shift - crystal(r.seen)
+		beats := (crystalTicks(r.seen)>>shift+1)<<shift - crystalTicks(r.seen)
 		sooner(time.Duration(beats) * time.Second / rtcCrystal)
 	}
-	if r.stands() {
+	if r.stopped() {
 		return wait, ok
 	}
 	if enabled&rtcUpdated != 0 {
@@ -179,17 +179,17 @@ func (r *RTC) Activate() error {
 		r.loaded, r.seen = time.Time{}, seen
 	}
 	r.active = true
-	r.look()
-	r.line = r.interrupts()
+	r.updateFlags()
+	r.line = r.irqPending()
 	r.p.SetIRQ(platform.RTCIRQ, r.line) // the interrupt controller's state does not include the levels of its inputs
-	r.drive()
+	r.updateIRQ()
 	return nil
 }
 
 // Suspend implements platform.Suspender.
 func (r *RTC) Suspend() {
 	r.active = false
-	r.drive()
+	r.updateIRQ()
 }
 
 // Close stops the timer. The caller holds the device lock.

@@ -13,18 +13,18 @@ import (
 
 // branch is the state of a RAM while the guest's view is a private mapping.
 type branch struct {
-	copies *PageSet    // pages that have a private copy in the guest's view
-	count  int         // number of those pages
-	healed map[int]int // memfds of replaced pages, by page; mapped into the guest's view when the branch ends
+	copies   *PageSet    // pages that have a private copy in the guest's view
+	count    int         // number of those pages
+	replaced map[int]int // memfds of replaced pages, by page; mapped into the guest's view when the branch ends
 }
 
 // maxCopies is the number of private copies that a branch keeps beyond the pages written since the last Rewind: 64 MiB.
 // Refreshing a copy costs a tenth of the guest's copy-on-write fault.
-const copiesMax = 16 << 10
+const maxCopies = 16 << 10
 
 // ErrPriorDamage means that a branch is impossible because a page is damaged or was replaced. A branch is a view of the
 // RAM file, which does not contain replaced pages.
-var ErrWorn = errors.New("this host's memory has had an error under the guest")
+var ErrPriorDamage = errors.New("this host's memory has had an error under the guest")
 
 // Image is the content of the RAM file. It differs from the guest's view only in a branch.
 type Image struct{ r *RAM }
@@ -53,23 +53,23 @@ func (i Image) Prefault(first, n int) {
 }
 
 // Populated is RAM.Populated.
-func (i Image) Populated(from, most int) (start, end int, err error) {
-	return i.r.Populated(from, most)
+func (i Image) Populated(from, maxPages int) (start, end int, err error) {
+	return i.r.Populated(from, maxPages)
 }
 
 // isSplit reports whether the Image has its own mapping.
-func (r *RAM) parted() bool { return &(*r.image.Load())[0] != &r.mem[0] }
+func (r *RAM) isSplit() bool { return &(*r.image.Load())[0] != &r.mem[0] }
 
 // SplitImage permanently gives the Image its own mapping. It must be called before the first Branch, while no page of
 // the Image is in use.
-func (r *RAM) Part() error {
-	r.healing.Lock()
-	defer r.healing.Unlock()
+func (r *RAM) SplitImage() error {
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	switch {
-	case r.parted():
+	case r.isSplit():
 		return nil
-	case len(r.damaged)+len(r.healed) > 0 || r.uffd != 0:
-		return ErrWorn
+	case len(r.damaged)+len(r.replaced) > 0 || r.uffd != 0:
+		return ErrPriorDamage
 	}
 	image, err := unix.Mmap(r.fd, 0, len(r.mem), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
 	if err != nil {
@@ -86,7 +86,7 @@ func (r *RAM) ImageBytes() []byte { return *r.image.Load() }
 // Branch starts a branch. The guest must be stopped. Branch, Rewind, Merge and Unbranch must not be called
 // concurrently.
 func (r *RAM) Branch() error {
-	if !r.parted() {
+	if !r.isSplit() {
 		return errors.New("guest memory has one mapping only")
 	}
 	release, err := r.emptyView()
@@ -94,15 +94,15 @@ func (r *RAM) Branch() error {
 		return err
 	}
 	defer release()
-	r.healing.Lock()
-	defer r.healing.Unlock()
-	if len(r.damaged)+len(r.healed) > 0 {
-		return ErrWorn
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
+	if len(r.damaged)+len(r.replaced) > 0 {
+		return ErrPriorDamage
 	}
 	if err := r.remap(unix.MAP_PRIVATE); err != nil {
 		return errors.Join(err, r.remap(unix.MAP_SHARED)) // the old mapping may be gone
 	}
-	r.branch = &branch{copies: NewPageSet(r.Pages()), healed: map[int]int{}}
+	r.branch = &branch{copies: NewPageSet(r.Pages()), replaced: map[int]int{}}
 	return nil
 }
 
@@ -110,11 +110,11 @@ func (r *RAM) Branch() error {
 // Rewind in the branch and in the Image, respectively. The guest must be stopped.
 func (r *RAM) Rewind(written, changed *PageSet) error {
 	b := r.branch
-	r.healing.Lock()
-	worn := len(r.damaged)+len(r.healed) > 0
-	r.healing.Unlock()
-	if worn {
-		return ErrWorn
+	r.repairMu.Lock()
+	damaged := len(r.damaged)+len(r.replaced) > 0
+	r.repairMu.Unlock()
+	if damaged {
+		return ErrPriorDamage
 	}
 	for p := range written.Pages() {
 		if !b.copies.Has(p) {
@@ -124,8 +124,8 @@ func (r *RAM) Rewind(written, changed *PageSet) error {
 	}
 	// A page may have been copied without being written, if KVM prefetched it. So a changed page is unmapped even if no
 	// copy is known.
-	stale := runs{do: r.Unmap}
-	if b.count > copiesMax {
+	stale := runCoalescer{do: r.Unmap}
+	if b.count > maxCopies {
 		for p := range b.copies.Pages() {
 			stale.add(p)
 		}
@@ -148,13 +148,13 @@ func (r *RAM) Rewind(written, changed *PageSet) error {
 }
 
 // runCoalescer merges consecutive pages into runs, and calls do for each run.
-type runs struct {
+type runCoalescer struct {
 	do       func(page, pages int) error
 	first, n int
 	err      error
 }
 
-func (s *runs) add(page int) {
+func (s *runCoalescer) add(page int) {
 	if s.n > 0 && page != s.first+s.n {
 		_ = s.end() // the error is kept in s.err
 	}
@@ -165,7 +165,7 @@ func (s *runs) add(page int) {
 }
 
 // end flushes the last run, and returns the first error.
-func (s *runs) end() error {
+func (s *runCoalescer) end() error {
 	if s.n > 0 && s.err == nil {
 		s.err = s.do(s.first, s.n)
 	}
@@ -189,10 +189,10 @@ func (r *RAM) Merge(written *PageSet) error {
 func (r *RAM) Unbranch() error {
 	release, err := r.emptyView()
 	defer release()
-	r.healing.Lock()
-	defer r.healing.Unlock()
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	err = errors.Join(err, r.remap(unix.MAP_SHARED))
-	for page, fd := range r.branch.healed {
+	for page, fd := range r.branch.replaced {
 		err = errors.Join(err, mapPage(r.mem, page, fd), unix.Close(fd))
 	}
 	r.branch = nil

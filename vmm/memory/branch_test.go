@@ -37,7 +37,7 @@ func TestABranchAndItsImage(t *testing.T) {
 		}
 		return written
 	}
-	must(t, r.Part())
+	must(t, r.SplitImage())
 	for round := range 300 {
 		if round%20 == 0 {
 			must(t, r.Branch())
@@ -67,7 +67,7 @@ func TestABranchAndItsImage(t *testing.T) {
 // KVM may have a page copied that the guest never writes. It is in no log, and must follow the image all the same.
 func TestACopyThatNobodyKnowsOfFollowsTheImage(t *testing.T) {
 	r := newRAM(t, 1<<20)
-	must(t, r.Part(), r.Branch())
+	must(t, r.SplitImage(), r.Branch())
 	r.Page(3)[0] = 0
 	r.Image().Page(3)[0] = 1
 	if must(t, r.Rewind(setOf(r), setOf(r, 3))); r.Page(3)[0] != 1 {
@@ -76,10 +76,10 @@ func TestACopyThatNobodyKnowsOfFollowsTheImage(t *testing.T) {
 }
 
 func TestABranchKeepsFewCopies(t *testing.T) {
-	r := newRAM(t, 2*copiesMax*PageSize)
-	must(t, r.Part(), r.Branch())
+	r := newRAM(t, 2*maxCopies*PageSize)
+	must(t, r.SplitImage(), r.Branch())
 	written := setOf(r)
-	for p := range copiesMax + 1 {
+	for p := range maxCopies + 1 {
 		r.Page(p)[0] = 1
 		written.Add(p/64, 1<<(p%64))
 	}
@@ -92,18 +92,18 @@ func TestABranchKeepsFewCopies(t *testing.T) {
 
 func TestAPageThatIsReplacedUnderABranch(t *testing.T) {
 	r := newRAM(t, 1<<20)
-	must(t, r.Part(), r.Branch(), r.Image().Replace(5, bytes.Repeat([]byte{7}, PageSize)))
+	must(t, r.SplitImage(), r.Branch(), r.Image().Replace(5, bytes.Repeat([]byte{7}, PageSize)))
 	if r.Page(5)[0] = 1; r.Image().Page(5)[0] != 7 {
 		t.Error("the branch writes to the fresh page of the image")
 	}
-	if err := r.Rewind(setOf(r, 5), setOf(r)); !errors.Is(err, ErrWorn) {
+	if err := r.Rewind(setOf(r, 5), setOf(r)); !errors.Is(err, ErrPriorDamage) {
 		t.Errorf("a rewind to an image that the file does not hold: %v", err)
 	}
 	must(t, r.Unbranch())
 	if r.Page(5)[1] = 2; !bytes.Equal(r.Image().Page(5)[:3], []byte{7, 2, 7}) {
 		t.Errorf("after the branch the image has %v", r.Image().Page(5)[:3])
 	}
-	if err := r.Branch(); !errors.Is(err, ErrWorn) {
+	if err := r.Branch(); !errors.Is(err, ErrPriorDamage) {
 		t.Errorf("another branch: %v", err)
 	}
 }

@@ -21,19 +21,19 @@ func (r *RAM) Contains(gpa, n uint64) bool {
 // old content again, or with an error if it never will. The access then continues, or fails with ErrDamaged. A fault on
 // an unknown page ends the process, because a checkpoint could include half-copied data. Without fn, every fault is
 // ErrDamaged. OnDamage must be called before a guest uses the RAM.
-func (r *RAM) OnDamage(fn func(page int) error) { r.mend = fn }
+func (r *RAM) OnDamage(fn func(page int) error) { r.onDamage = fn }
 
 // NoteDamage records a page as damaged until Repair, Replace or a discard replaces it. fresh is true if it was not
 // already recorded. A page that was replaced and is readable is not recorded: the report predates the replacement, and
 // repairing the page again would undo later writes. For other pages the report is trusted even if they are readable,
 // because some older kernels replace a damaged page with zeros.
 func (r *RAM) NoteDamage(page int) (damaged, fresh bool) {
-	r.healing.Lock()
-	defer r.healing.Unlock()
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	if r.damaged[page] {
 		return true, false
 	}
-	if r.healed[page] && r.Readable(page) {
+	if r.replaced[page] && r.Readable(page) {
 		return false, false
 	}
 	if r.damaged == nil {
@@ -48,16 +48,16 @@ func (r *RAM) Readable(page int) bool { return !guardedLoad(&r.mem[page*PageSize
 
 // WasDamaged reports whether a page is recorded as damaged or has ever been replaced.
 func (r *RAM) WasDamaged(page int) bool {
-	r.healing.Lock()
-	defer r.healing.Unlock()
-	return r.damaged[page] || r.healed[page]
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
+	return r.damaged[page] || r.replaced[page]
 }
 
 // Repair is Replace for a page that is recorded as damaged. If the page has been discarded since, data is stale and
 // Repair does nothing.
-func (r *RAM) Mend(page int, data []byte) error {
-	r.healing.Lock()
-	defer r.healing.Unlock()
+func (r *RAM) Repair(page int, data []byte) error {
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	if !r.damaged[page] {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (r *RAM) IsDirty(page int) bool { return r.dirty.has(page) }
 
 // TryReadPage copies a page of the Image into p. It returns ErrDamaged if the page is unreadable, without attempting a
 // repair.
-func (r *RAM) Try(page int, p []byte) error {
+func (r *RAM) TryReadPage(page int, p []byte) error {
 	if src := r.Image().Page(page); guardedCopy(p, src).In(src) {
 		return fmt.Errorf("page %d: %w", page, ErrDamaged)
 	}
@@ -93,16 +93,16 @@ func (r *RAM) Access(gpa uint64, p []byte, write bool) error {
 	}
 	at := r.mem[off : off+uint64(len(p))]
 	if !write {
-		return r.failed(guardedCopy(p, at))
+		return r.faultError(guardedCopy(p, at))
 	}
-	if err := r.failed(guardedCopy(at, p)); err != nil {
+	if err := r.faultError(guardedCopy(at, p)); err != nil {
 		return err
 	}
 	r.markDirty(off, uint64(len(p)))
 	return nil
 }
 
-func (r *RAM) failed(fault memfault.Address) error {
+func (r *RAM) faultError(fault memfault.Address) error {
 	if fault == memfault.None {
 		return nil
 	}
@@ -110,13 +110,13 @@ func (r *RAM) failed(fault memfault.Address) error {
 }
 
 // copyWithRepair copies between guest memory and other memory, waiting for the repair of any damaged page that it hits.
-func (r *RAM) copyMending(dst, src []byte) error {
+func (r *RAM) copyWithRepair(dst, src []byte) error {
 	for {
 		fault := guardedCopy(dst, src)
 		if fault == memfault.None {
 			return nil
 		}
-		if err := r.mended(fault); err != nil {
+		if err := r.repairFault(fault); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (r *RAM) probe(off, n uint64) error {
 			p++
 			continue
 		}
-		if err := r.mended(fault); err != nil {
+		if err := r.repairFault(fault); err != nil {
 			return err
 		}
 	}
@@ -141,12 +141,12 @@ func (r *RAM) probe(off, n uint64) error {
 }
 
 // repairFault waits for the repair of the page at a faulting address.
-func (r *RAM) mended(fault memfault.Address) error {
-	if r.mend == nil {
+func (r *RAM) repairFault(fault memfault.Address) error {
+	if r.onDamage == nil {
 		return ErrDamaged
 	}
 	page := r.faultPage(fault)
-	if err := r.mend(page); err != nil {
+	if err := r.onDamage(page); err != nil {
 		return fmt.Errorf("page %d: %w: %w", page, ErrDamaged, err)
 	}
 	return nil

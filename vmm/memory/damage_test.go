@@ -29,7 +29,7 @@ func TestAccessMends(t *testing.T) {
 	r.OnDamage(func(page int) error {
 		mended++
 		r.NoteDamage(page)
-		return r.Mend(page, data[:PageSize])
+		return r.Repair(page, data[:PageSize])
 	})
 	got := make([]byte, 3*PageSize)
 	for name, access := range map[string]func() error{
@@ -78,7 +78,7 @@ func TestAccessFails(t *testing.T) {
 			t.Errorf("access: %v", err)
 		}
 	}
-	if err := r.Try(5, make([]byte, PageSize)); !errors.Is(err, ErrDamaged) {
+	if err := r.TryReadPage(5, make([]byte, PageSize)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("try: %v", err)
 	}
 }
@@ -98,11 +98,11 @@ func TestMendAfterDiscard(t *testing.T) {
 		if err := r.Discard(4*PageSize, 3*PageSize); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Mend(5, old); err != nil {
+		if err := r.Repair(5, old); err != nil {
 			t.Fatal(err)
 		}
 		got := make([]byte, PageSize)
-		if err := r.Try(5, got); err != nil || !bytes.Equal(got, make([]byte, PageSize)) {
+		if err := r.TryReadPage(5, got); err != nil || !bytes.Equal(got, make([]byte, PageSize)) {
 			t.Fatalf("a discarded page: %v, %v", err, got[:8])
 		}
 		if dirty, _ := harvest(r); len(dirty) == 0 {
@@ -111,7 +111,7 @@ func TestMendAfterDiscard(t *testing.T) {
 	}
 	poison(t, r, 6)
 	r.NoteDamage(6)
-	if err := r.Mend(6, old); err != nil || !bytes.Equal(r.Page(6), old) {
+	if err := r.Repair(6, old); err != nil || !bytes.Equal(r.Page(6), old) {
 		t.Errorf("a noted page is not mended: %v", err)
 	}
 	// Who comes late with the same news must not bring the old copy back over what was written since.
@@ -119,7 +119,7 @@ func TestMendAfterDiscard(t *testing.T) {
 	if damaged, fresh := r.NoteDamage(6); damaged || fresh {
 		t.Error("a mended page counts as damaged")
 	}
-	if err := r.Mend(6, old); err != nil || r.Page(6)[0] != old[0]+1 {
+	if err := r.Repair(6, old); err != nil || r.Page(6)[0] != old[0]+1 {
 		t.Errorf("%v, and what was written is gone", err)
 	}
 }

@@ -21,9 +21,9 @@ func (r *RAM) Discard(gpa, n uint64) error {
 	if off%PageSize != 0 || n%PageSize != 0 {
 		return fmt.Errorf("discard %d bytes at guest address %#x: not whole pages: %w", n, gpa, unix.EINVAL)
 	}
-	r.healing.Lock()
+	r.repairMu.Lock()
 	branched := r.branch != nil
-	r.healing.Unlock()
+	r.repairMu.Unlock()
 	if branched {
 		return nil
 	}
@@ -35,9 +35,9 @@ func (r *RAM) discard(off, n uint64) error {
 	if n == 0 {
 		return nil
 	}
-	r.healing.Lock()
-	defer r.healing.Unlock()
-	if err := r.clearHealed(off, n); err != nil {
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
+	if err := r.clearReplaced(off, n); err != nil {
 		return err
 	}
 	if err := unix.Fallocate(r.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n)); err != nil {
@@ -56,8 +56,8 @@ func (r *RAM) discard(off, n uint64) error {
 
 // clearReplaced zeroes the replaced pages in the range, which are not in the RAM file, and replaces damaged pages with
 // zero pages. The caller holds r.repairMu.
-func (r *RAM) clearHealed(off, n uint64) error {
-	if len(r.damaged)+len(r.healed) == 0 {
+func (r *RAM) clearReplaced(off, n uint64) error {
+	if len(r.damaged)+len(r.replaced) == 0 {
 		return nil
 	}
 	zeros := make([]byte, PageSize)
@@ -68,7 +68,7 @@ func (r *RAM) clearHealed(off, n uint64) error {
 			}
 		}
 	}
-	for p := range r.healed {
+	for p := range r.replaced {
 		if at := uint64(p) * PageSize; at >= off && at < off+n {
 			if copyPage(r.Image().Page(p), zeros) {
 				continue
@@ -103,14 +103,14 @@ func (r *RAM) Clear(from, pages int) (next int, err error) {
 // by host memory. If there is none, both results are the end of the scanned range. The pages before the run are
 // verified to be zero by reading them, which does not populate holes. The run may continue past end. Populated must not
 // run concurrently with Clear.
-func (r *RAM) Populated(from, most int) (start, end int, err error) {
-	start, end, err = r.inFile(from, min(from+most, r.Pages()))
+func (r *RAM) Populated(from, maxPages int) (start, end int, err error) {
+	start, end, err = r.inFile(from, min(from+maxPages, r.Pages()))
 	if err != nil {
 		return start, end, err
 	}
-	r.healing.Lock()
-	defer r.healing.Unlock()
-	for p := range r.healed {
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
+	for p := range r.replaced {
 		if p >= from && p < start {
 			start, end = p, p+1
 		}
@@ -127,16 +127,16 @@ func (r *RAM) inFile(from, last int) (start, end int, err error) {
 	if used := r.firstUsed(from, start); used < start {
 		return used, used + 1, nil
 	}
-	return r.kept(start, last)
+	return r.residentRun(start, last)
 }
 
 // Resident is a cheaper, inexact Populated. It reads no pages, and may miss a page that the kernel is migrating.
-func (r *RAM) Kept(from, most int) (start, end int, err error) {
-	last := min(from+most, r.Pages())
+func (r *RAM) Resident(from, maxPages int) (start, end int, err error) {
+	last := min(from+maxPages, r.Pages())
 	if start, err = r.nextData(from, last); err != nil {
 		return 0, 0, err
 	}
-	return r.kept(start, last)
+	return r.residentRun(start, last)
 }
 
 // nextData returns the next page of the RAM file that has data according to lseek(2), or last.
@@ -156,14 +156,14 @@ func (r *RAM) nextData(from, last int) (int, error) {
 
 // residentRun returns the run of resident pages that begins at start. If start is before last, that page must have data
 // in the RAM file.
-func (r *RAM) kept(start, last int) (_, end int, err error) {
+func (r *RAM) residentRun(start, last int) (_, end int, err error) {
 	if start == last {
 		return last, last, nil
 	}
 	// Most runs are short. SEEK_HOLE would scan everything that follows, often to the end of guest memory, and mincore
 	// scans the whole range that it is given. So start with a small range.
 	end = start + 1
-	for n := keptFirst; end < last; n *= 2 {
+	for n := initialMincorePages; end < last; n *= 2 {
 		resident := make([]byte, min(n, last-end))
 		if err := mincore(r.mem[end*PageSize:(end+len(resident))*PageSize], resident); err != nil {
 			return 0, 0, fmt.Errorf("look for unused guest memory: %w", err)
@@ -179,12 +179,12 @@ func (r *RAM) kept(start, last int) (_, end int, err error) {
 }
 
 // initialMincorePages is the size of the first mincore query. Each further query is twice as large.
-const keptFirst = 64
+const initialMincorePages = 64
 
 // holeReadBytes is how much of a hole is read at a time. It fits in the CPU cache.
-const readHole = 256 << 10
+const holeReadBytes = 256 << 10
 
-var holes = sync.Pool{New: func() any { return new([readHole]byte) }}
+var holeBuffers = sync.Pool{New: func() any { return new([holeReadBytes]byte) }}
 
 // firstUsed returns the first page in [from, to) that is nonzero or unreadable, or to if there is none. The file system
 // has reported the range as a hole.
@@ -193,10 +193,10 @@ var holes = sync.Pool{New: func() any { return new([readHole]byte) }}
 // new page is already in the file, but not up to date (mapping_seek_hole_data in mm/filemap.c). A read waits until the
 // migration is over.
 func (r *RAM) firstUsed(from, to int) int {
-	buf := holes.Get().(*[readHole]byte)
-	defer holes.Put(buf)
+	buf := holeBuffers.Get().(*[holeReadBytes]byte)
+	defer holeBuffers.Put(buf)
 	for from < to {
-		b := buf[:min(readHole, (to-from)*PageSize)]
+		b := buf[:min(holeReadBytes, (to-from)*PageSize)]
 		n, err := unix.Pread(r.fd, b, int64(from)*PageSize)
 		if err != nil || n < len(b) {
 			b = b[:PageSize] // a page may be damaged; the caller's read will detect that

@@ -151,7 +151,7 @@ func TestPopulatedLooksNoFurther(t *testing.T) {
 }
 
 func TestPopulatedFindsWholeRuns(t *testing.T) {
-	for _, pages := range []int{1, 2, keptFirst, keptFirst + 1, keptFirst + 2, 3*keptFirst + 1, 3*keptFirst + 2, 1000} {
+	for _, pages := range []int{1, 2, initialMincorePages, initialMincorePages + 1, initialMincorePages + 2, 3*initialMincorePages + 1, 3*initialMincorePages + 2, 1000} {
 		r := newRAM(t, 8<<20)
 		const first = 5
 		for p := first; p < first+pages; p++ {

@@ -107,21 +107,21 @@ func (s *PageSet) Pages() iter.Seq[int] {
 }
 
 // atomicPageSet is a page set that any goroutine may add to while another drains it.
-type marks struct{ levels [3][]atomic.Uint64 }
+type atomicPageSet struct{ levels [3][]atomic.Uint64 }
 
-func newMarks(pages int) *marks {
-	m := &marks{}
+func newAtomicPageSet(pages int) *atomicPageSet {
+	m := &atomicPageSet{}
 	for l, n := 0, (pages+63)/64; l < len(m.levels); l, n = l+1, (n+63)/64 {
 		m.levels[l] = make([]atomic.Uint64, n)
 	}
 	return m
 }
 
-func (m *marks) has(page int) bool { return m.levels[0][page/64].Load()&(1<<(page%64)) != 0 }
+func (m *atomicPageSet) has(page int) bool { return m.levels[0][page/64].Load()&(1<<(page%64)) != 0 }
 
 // add adds a page. The levels are set from the bottom up, so that a reader that starts at the top misses nothing:
 // either it finds the page, or the upper bit is still to be set.
-func (m *marks) add(page int) {
+func (m *atomicPageSet) add(page int) {
 	for l := range m.levels {
 		at, bit := page/64, uint64(1)<<(page%64)
 		if l > 0 && m.levels[l][at].Load()&bit != 0 {
@@ -134,7 +134,7 @@ func (m *marks) add(page int) {
 
 // words calls fn for each word that may be nonempty, in ascending order. If take is true, it first clears their bits in
 // the upper levels, and fn must empty the words.
-func (m *marks) words(take bool, fn func(i int)) {
+func (m *atomicPageSet) words(take bool, fn func(i int)) {
 	get := func(w *atomic.Uint64) uint64 {
 		if v := w.Load(); v == 0 || !take {
 			return v

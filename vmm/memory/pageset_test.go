@@ -50,7 +50,7 @@ func TestPageSet(t *testing.T) {
 // What is marked while another takes marks is found by him, or the next time.
 func TestMarksAreNotLost(t *testing.T) {
 	const pages, each = 64 * 64 * 64 * 2, 20000
-	m := newMarks(pages)
+	m := newAtomicPageSet(pages)
 	var writers sync.WaitGroup
 	seeds := [2]uint64{rand.Uint64(), rand.Uint64()}
 	t.Logf("seeds %d", seeds)

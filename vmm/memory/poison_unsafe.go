@@ -31,12 +31,12 @@ func (r *RAM) Poison(page int) error {
 	if page < 0 || page >= r.Pages() {
 		return fmt.Errorf("poison page %d of %d: %w", page, r.Pages(), ErrRange)
 	}
-	r.healing.Lock()
-	defer r.healing.Unlock()
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	if err := r.openPoisoner(); err != nil {
 		return err
 	}
-	if r.parted() {
+	if r.isSplit() {
 		if err := r.poison(page, r.Image().Page(page)); err != nil {
 			return err
 		}

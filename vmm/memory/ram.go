@@ -47,19 +47,19 @@ type RAM struct {
 	mem     []byte                 // the guest's view
 	image   atomic.Pointer[[]byte] // same as mem until SplitImage
 	regions []Region
-	dirty   *marks          // written by the VMM since the last HarvestDirty
+	dirty   *atomicPageSet  // written by the VMM since the last HarvestDirty
 	zeroed  []atomic.Uint64 // dirty pages that were discarded and not written by the VMM since; one bit per page
 
-	asked     bool // whether UseHugePages was called
-	immovable bool // moveTables has failed
+	hugeRequested bool // whether UseHugePages was called
+	immovable     bool // moveTables has failed
 
-	healing sync.Mutex
-	healed  map[int]bool // pages backed by their own memfd
-	damaged map[int]bool // pages that can't be read
-	uffd    int          // the userfaultfd of Poison; 0: none
-	branch  *branch      // nil outside a branch
+	repairMu sync.Mutex
+	replaced map[int]bool // pages backed by their own memfd
+	damaged  map[int]bool // pages that can't be read
+	uffd     int          // the userfaultfd of Poison; 0: none
+	branch   *branch      // nil outside a branch
 
-	mend func(page int) error // set by OnDamage; nil if damaged pages can't be repaired
+	onDamage func(page int) error // set by OnDamage; nil if damaged pages can't be repaired
 }
 
 // New allocates size bytes of RAM, zeroed and not yet populated. size is rounded up to a page.
@@ -82,7 +82,7 @@ func New(size uint64) (*RAM, error) {
 		return nil, fmt.Errorf("map %d bytes of guest memory: %w", size, err)
 	}
 	pages := int(size / PageSize)
-	r := &RAM{fd: fd, mem: mem, dirty: newMarks(pages), zeroed: make([]atomic.Uint64, (pages+63)/64)}
+	r := &RAM{fd: fd, mem: mem, dirty: newAtomicPageSet(pages), zeroed: make([]atomic.Uint64, (pages+63)/64)}
 	r.image.Store(&mem)
 	low := min(size, LowLimit)
 	r.regions = append(r.regions, Region{GPA: 0, Size: low})
@@ -95,11 +95,11 @@ func New(size uint64) (*RAM, error) {
 // Close unmaps the memory. It must not be used afterwards.
 func (r *RAM) Close() error {
 	var err error
-	if r.mem != nil && r.parted() {
+	if r.mem != nil && r.isSplit() {
 		err = unix.Munmap(r.ImageBytes())
 	}
 	if r.branch != nil {
-		for _, fd := range r.branch.healed {
+		for _, fd := range r.branch.replaced {
 			err = errors.Join(err, unix.Close(fd))
 		}
 	}
@@ -158,7 +158,7 @@ func (r *RAM) Read(gpa uint64, p []byte) error {
 	if err != nil {
 		return err
 	}
-	return r.copyMending(p, r.mem[off:off+uint64(len(p))])
+	return r.copyWithRepair(p, r.mem[off:off+uint64(len(p))])
 }
 
 // Write stores p at gpa and marks the pages dirty after the bytes have landed.
@@ -167,7 +167,7 @@ func (r *RAM) Write(gpa uint64, p []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := r.copyMending(r.mem[off:off+uint64(len(p))], p); err != nil {
+	if err := r.copyWithRepair(r.mem[off:off+uint64(len(p))], p); err != nil {
 		return err
 	}
 	r.markDirty(off, uint64(len(p)))
@@ -232,8 +232,8 @@ func (r *RAM) EachDirty(fn func(word int, pages uint64)) {
 // DropDirty clears the record of the VMM's writes to the words [from, to), without reporting them. It may be called at
 // any time.
 func (r *RAM) DropDirty(from, to int) {
-	r.healing.Lock() // wait for a discard in progress
-	defer r.healing.Unlock()
+	r.repairMu.Lock() // wait for a discard in progress
+	defer r.repairMu.Unlock()
 	for i := from; i < to; i++ {
 		r.dirty.levels[0][i].Store(0)
 		r.zeroed[i].Store(0)

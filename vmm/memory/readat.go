@@ -20,7 +20,7 @@ func (r *RAM) ReadAt(p []byte, off int64) (int, error) {
 			continue
 		}
 		// A replaced page has its own memfd, and a read of the RAM file stops at the damaged original.
-		if err := r.Try(page, p[at:at+PageSize]); err != nil {
+		if err := r.TryReadPage(page, p[at:at+PageSize]); err != nil {
 			return at, err
 		}
 	}

@@ -20,7 +20,7 @@ func TestReadAtSeesHealedPagesAndFillsNoHoles(t *testing.T) {
 	if _, err := r.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("not what the memory holds (%v)", err)
 	}
-	if start, _, err := r.Kept(3, r.Pages()); err != nil || start != r.Pages() {
+	if start, _, err := r.Resident(3, r.Pages()); err != nil || start != r.Pages() {
 		t.Errorf("the host keeps page %d now (%v)", start, err)
 	}
 	if _, err := r.ReadAt(got, PageSize); err == nil {

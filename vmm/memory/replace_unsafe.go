@@ -11,8 +11,8 @@ import (
 // Replace replaces an unreadable page with a fresh one that holds data. It is atomic for a running guest, which sees
 // either the old page or the new one. The page is not marked dirty, because data is its content at the last checkpoint.
 func (r *RAM) Replace(index int, data []byte) error {
-	r.healing.Lock()
-	defer r.healing.Unlock()
+	r.repairMu.Lock()
+	defer r.repairMu.Unlock()
 	return r.replace(index, data)
 }
 
@@ -33,16 +33,16 @@ func (r *RAM) replace(index int, data []byte) error {
 	} else if n != PageSize {
 		return fmt.Errorf("fill a fresh page for page %d: %w", index, io.ErrShortWrite)
 	}
-	if r.healed == nil {
-		r.healed = make(map[int]bool)
+	if r.replaced == nil {
+		r.replaced = make(map[int]bool)
 	}
-	r.healed[index] = true
+	r.replaced[index] = true
 	err = mapPage(r.ImageBytes(), index, fd)
 	switch {
 	case err != nil:
 	case r.branch != nil:
-		err = r.branch.owe(index, fd)
-	case r.parted():
+		err = r.branch.deferMapping(index, fd)
+	case r.isSplit():
 		err = mapPage(r.mem, index, fd)
 	}
 	if err == nil {
@@ -53,15 +53,15 @@ func (r *RAM) replace(index int, data []byte) error {
 
 // deferMapping keeps a replacement page's memfd until the branch ends. Mapping it now would let the guest write to the
 // Image.
-func (b *branch) owe(page, fd int) error {
+func (b *branch) deferMapping(page, fd int) error {
 	kept, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("keep the fresh page %d: %w", page, err)
 	}
-	if older, is := b.healed[page]; is {
+	if older, is := b.replaced[page]; is {
 		unix.Close(older)
 	}
-	b.healed[page] = kept
+	b.replaced[page] = kept
 	return nil
 }
 

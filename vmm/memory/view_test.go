@@ -23,8 +23,8 @@ func mappings(t *testing.T, r *RAM) int {
 
 func TestUnbranchFreesTheOldViewLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRAM(t, 3*unmapPiece)
-		must(t, r.Part(), r.Branch())
+		r := newRAM(t, 3*unmapChunkBytes)
+		must(t, r.SplitImage(), r.Branch())
 		if time.Sleep(time.Second); r.immovable {
 			t.Log("this kernel can't move the view")
 		}

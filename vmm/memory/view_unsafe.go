@@ -10,7 +10,7 @@ import (
 const (
 	// unmapChunkBytes is how much is unmapped at a time. Other threads of the process can't allocate memory during the
 	// call.
-	unmapPiece = 16 << 20
+	unmapChunkBytes = 16 << 20
 	// tableSpan is what one entry of the second-highest page table covers. Between addresses that are equal modulo this,
 	// mremap moves whole tables (move_page_tables in mm/mremap.c).
 	tableSpan = 1 << 30
@@ -20,7 +20,7 @@ const (
 
 // UnmapAll unmaps the guest's view in chunks, and stops early if cancelled returns true.
 func (r *RAM) UnmapAll(cancelled func() bool) error {
-	const pages = unmapPiece / PageSize
+	const pages = unmapChunkBytes / PageSize
 	for at := 0; at < r.Pages() && !cancelled(); at += pages {
 		if err := r.Unmap(at, min(pages, r.Pages()-at)); err != nil {
 			return err
@@ -32,7 +32,7 @@ func (r *RAM) UnmapAll(cancelled func() bool) error {
 // emptyView empties the guest's view before it is replaced. Unmapping takes time for each used page, so the page tables
 // are moved elsewhere instead, and release frees them in the background.
 func (r *RAM) emptyView() (release func(), err error) {
-	if len(r.mem) > unmapPiece && !r.immovable {
+	if len(r.mem) > unmapChunkBytes && !r.immovable {
 		if area, moved := r.moveTables(); moved {
 			return func() { go releaseArea(area) }, nil
 		}
@@ -64,7 +64,7 @@ func (r *RAM) moveTables() (area []byte, moved bool) {
 func releaseArea(area []byte) {
 	time.Sleep(releaseDelay)
 	for len(area) > 0 {
-		began, n := time.Now(), min(unmapPiece, len(area))
+		began, n := time.Now(), min(unmapChunkBytes, len(area))
 		piece := unsafe.Pointer(&area[0])
 		area = area[n:]
 		_ = unix.MunmapPtr(piece, uintptr(n)) // can't fail at the beginning of a mapping

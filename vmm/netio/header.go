@@ -31,9 +31,9 @@ const (
 	// SegmentMin is a lower bound on TCP segment sizes (Linux: 48 bytes, of which up to 40 are options). A 64 KiB frame
 	// split into one-byte segments would cost the host a segment's work per byte. Frames from the wire are exempt,
 	// because they may have been coalesced from smaller segments.
-	SegmentMin  = 8
-	datagramMax = 128 // Linux: UDP_MAX_SEGMENTS
-	byFragments = 0xffff
+	SegmentMin   = 8
+	maxDatagrams = 128 // Linux: UDP_MAX_SEGMENTS
+	gsoByFrags   = 0xffff
 
 	etherIPv4 = 0x0800
 	etherIPv6 = 0x86dd
@@ -64,16 +64,16 @@ func (h *Header) Put(frame []byte) {
 
 // CheckFrame returns an error unless frame, which starts with its header, is normalized and may be written to a tap.
 // minSegment is the smallest allowed TCP segment size.
-func CheckFrame(frame []byte, least int) (Header, error) {
+func CheckFrame(frame []byte, minSegment int) (Header, error) {
 	if len(frame) < HeaderBytes+FrameMin || len(frame) > platform.MaxFrameBytes {
 		return Header{}, fmt.Errorf("%d bytes: %w", len(frame), errHeader)
 	}
 	h := ParseHeader(frame)
-	tidied := h
-	if err := tidied.Tidy(frame, least); err != nil {
+	normalized := h
+	if err := normalized.Normalize(frame, minSegment); err != nil {
 		return h, err
 	}
-	if tidied != h {
+	if normalized != h {
 		return h, fmt.Errorf("header %+v: %w", h, errHeader)
 	}
 	return h, nil
@@ -82,7 +82,7 @@ func CheckFrame(frame []byte, least int) (Header, error) {
 // Normalize validates h against its frame and converts it to the canonical form used outside the guest: unused fields
 // are 0, and Length, which is only the sender's hint, is the true length of the protocol headers. It accepts what the
 // kernel's virtio_net_hdr_to_skb accepts.
-func (h *Header) Tidy(frame []byte, least int) error {
+func (h *Header) Normalize(frame []byte, minSegment int) error {
 	p := frame[HeaderBytes:]
 	h.Length = 0
 	h.Flags &= NeedsChecksum | DataValid
@@ -98,10 +98,10 @@ func (h *Header) Tidy(frame []byte, least int) error {
 		h.Segment = 0
 		return nil
 	}
-	return h.tidySegments(p, least)
+	return h.normalizeSegments(p, minSegment)
 }
 
-func (h *Header) tidySegments(p []byte, least int) error {
+func (h *Header) normalizeSegments(p []byte, minSegment int) error {
 	start := int(h.CsumStart)
 	transport, offset := UDPHeader, UDPChecksum
 	version := 4
@@ -117,14 +117,14 @@ func (h *Header) tidySegments(p []byte, least int) error {
 	case GSOUDP:
 		version = 0 // either
 	case GSOUDPL4:
-		version, least = 0, 1
+		version, minSegment = 0, 1
 	default:
 		return fmt.Errorf("segments of kind %#x: %w", h.GSO, errHeader)
 	}
 	if int(h.CsumOffset) != offset || start+transport > len(p) {
 		return fmt.Errorf("segments of kind %#x with a checksum from %d on, at %d, in %d bytes: %w", h.GSO, start, h.CsumOffset, len(p), errHeader)
 	}
-	if int(h.Segment) < least || h.Segment == byFragments || h.GSO == GSOUDPL4 && len(p)-start-transport > int(h.Segment)*datagramMax {
+	if int(h.Segment) < minSegment || h.Segment == gsoByFrags || h.GSO == GSOUDPL4 && len(p)-start-transport > int(h.Segment)*maxDatagrams {
 		return fmt.Errorf("segments of %d bytes, of %d: %w", h.Segment, len(p), errHeader)
 	}
 	if !carries(p, start, version) {

@@ -22,9 +22,9 @@ const (
 	HeaderBytes = platform.FrameHeaderBytes // struct virtio_net_hdr with num_buffers
 	BuffersAt   = 10                        // offset of num_buffers; outside the guest it holds the queue pair
 
-	FrameMin     = 14   // an Ethernet header
-	ReceiveBatch = 64   // frames per iteration of the I/O thread
-	staleMax     = 4096 // frames dropped on activation; taps queue 500 to 1,000
+	FrameMin       = 14   // an Ethernet header
+	ReceiveBatch   = 64   // frames per iteration of the I/O thread
+	maxStaleFrames = 4096 // frames dropped on activation; taps queue 500 to 1,000
 
 	// The range of a NIC's MTU: IPv6's minimum, and the kernel's maximum for a tap (64 KiB with the header).
 	MinMTU = 1280
@@ -67,11 +67,11 @@ type Config struct {
 
 // Port connects a NIC model, which embeds it, to a tap.
 type Port struct {
-	index   int
-	queues  []tapQueue
-	plugged atomic.Int32  // number of attached tap queues
-	mac     atomic.Uint64 // first byte in the lowest bits
-	rx      []byte        // guarded by the device lock
+	index    int
+	queues   []tapQueue
+	attached atomic.Int32  // number of attached tap queues
+	mac      atomic.Uint64 // first byte in the lowest bits
+	rx       []byte        // guarded by the device lock
 
 	switchControl atomic.Bool            // switch control frames may be sent
 	refused       atomic.Uint64          // number of such frames dropped
@@ -124,7 +124,7 @@ func (n *Port) Open(c Config) (err error) {
 func (n *Port) FD(queue int) int { return n.queues[queue].fd }
 
 // UseQueues records, for Emit, how many of the tap's queues are attached.
-func (n *Port) UseQueues(count int) { n.plugged.Store(int32(count)) }
+func (n *Port) UseQueues(count int) { n.attached.Store(int32(count)) }
 
 // Transmit passes a guest frame with its normalized header to out, unless the switch control filter drops it. The
 // caller holds the device lock.
@@ -167,7 +167,7 @@ func (n *Port) Emit(frame []byte) error {
 	}
 	n.learnAddress(frame)
 	pair := int(h.Buffers)
-	if pair >= int(n.plugged.Load()) {
+	if pair >= int(n.attached.Load()) {
 		pair = 0
 	}
 	err = n.write(pair, frame)
@@ -218,7 +218,7 @@ func (n *Port) ReadTap(fd int) (frame []byte, err error) {
 
 // DrainTap drops the frames that wait in a queue.
 func (n *Port) DrainTap(queue int) {
-	for range staleMax {
+	for range maxStaleFrames {
 		if f, err := n.ReadTap(n.FD(queue)); f == nil || err != nil {
 			return
 		}
@@ -235,7 +235,7 @@ func (n *Port) Admit(queue int, frame []byte) ([]byte, Header) {
 		return nil, Header{}
 	}
 	h := ParseHeader(frame)
-	if h.Buffers = uint16(queue); h.Tidy(frame, 1) != nil {
+	if h.Buffers = uint16(queue); h.Normalize(frame, 1) != nil {
 		return nil, Header{}
 	}
 	return frame, h

@@ -21,7 +21,7 @@ const (
 
 	// maxEventRequests is how many Asynchronous Event Requests may be outstanding. Windows resends a refused one at
 	// once, endlessly.
-	maxListeners     = 4
+	maxEventRequests = 4
 	namespaceNotices = 1 << 8                // its bit in the event configuration
 	namespaceChanged = logNamespaces<<16 | 2 // the event: a notice, and its log page
 )
@@ -68,8 +68,8 @@ func (c *Controller) administer(cmd *command) {
 	case opGetFeatures, opSetFeatures:
 		result, s = c.feature(cmd, cmd.opcode() == opSetFeatures)
 	case opEvent:
-		if s = tooManyEvents; len(c.listeners) < maxListeners {
-			c.listeners = append(c.listeners, cmd.id())
+		if s = tooManyEvents; len(c.eventRequests) < maxEventRequests {
+			c.eventRequests = append(c.eventRequests, cmd.id())
 			return
 		}
 	}
@@ -117,10 +117,10 @@ func (c *Controller) deleteSQ(id uint16) status {
 	if id == 0 || int(id) >= len(c.sq) || c.sq[id].size == 0 {
 		return invalidQueue
 	}
-	before := len(c.flights)
-	c.flights = slices.DeleteFunc(c.flights, func(f *flight) bool { return f.sq == id })
-	c.cq[c.sq[id].cq].promised -= uint16(before - len(c.flights))
-	if c.sq[id] = (submissions{}); len(c.flights) < before {
+	before := len(c.inflight)
+	c.inflight = slices.DeleteFunc(c.inflight, func(f *inflightCommand) bool { return f.sq == id })
+	c.cq[c.sq[id].cq].reserved -= uint16(before - len(c.inflight))
+	if c.sq[id] = (submissions{}); len(c.inflight) < before {
 		c.reissue()
 	}
 	return success
@@ -151,9 +151,9 @@ func (c *Controller) feature(cmd *command, set bool) (result uint32, s status) {
 
 // notifyGrowth sends the namespace change event, if the driver has enabled it and the queue has space. The next one is
 // sent only after the driver has read the log.
-func (c *Controller) tellGrowth() {
-	if c.grown && !c.told && c.running() && c.features[featureEvents]&namespaceNotices != 0 && len(c.listeners) > 0 && c.cq[0].hasRoom() {
-		c.complete(0, c.listeners[0], success, namespaceChanged)
-		c.listeners, c.told = slices.Delete(c.listeners, 0, 1), true
+func (c *Controller) notifyGrowth() {
+	if c.grown && !c.growthReported && c.running() && c.features[featureEvents]&namespaceNotices != 0 && len(c.eventRequests) > 0 && c.cq[0].hasSpace() {
+		c.complete(0, c.eventRequests[0], success, namespaceChanged)
+		c.eventRequests, c.growthReported = slices.Delete(c.eventRequests, 0, 1), true
 	}
 }

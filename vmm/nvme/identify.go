@@ -23,23 +23,23 @@ const (
 	revision = "1"
 
 	// Temperatures in K. Monitoring tools warn about a disk that is below room temperature.
-	temperature = 300
-	tooWarm     = 343
-	tooHot      = 373
+	temperature         = 300
+	warningTemperature  = 343
+	criticalTemperature = 373
 )
 
 func (c *Controller) identify(cmd *command) status {
 	var data []byte
 	switch what, n := uint8(cmd.dword(10)), cmd.namespace(); {
 	case what == identifyController:
-		data = c.aboutController()
+		data = c.controllerData()
 	case what == identifyList && n == 0: // the namespaces after n
 		data = le.AppendUint32(nil, theNamespace)
 	case what == identifyList && n < allNamespaces-1:
 	case what > identifyNames:
 		return invalidField
 	case what == identifyNamespace && (n == theNamespace || n == allNamespaces):
-		data = c.aboutNamespace()
+		data = c.namespaceData()
 	case what == identifyNames && n == theNamespace:
 		const isUUID = 3
 		id := c.uuid()
@@ -58,7 +58,7 @@ func (c *Controller) uuid() []byte {
 	return id[:16]
 }
 
-func (c *Controller) aboutController() []byte {
+func (c *Controller) controllerData() []byte {
 	b := make([]byte, 1024)
 	le.PutUint16(b[0:], vendorID)
 	le.PutUint16(b[2:], vendorID)
@@ -66,11 +66,11 @@ func (c *Controller) aboutController() []byte {
 	b[72], b[77] = 6, transferOrder // commands in a burst; MDTS
 	le.PutUint32(b[80:], version)
 	le.PutUint32(b[92:], namespaceNotices)
-	b[111] = 1                         // an I/O controller
-	b[258], b[259] = 3, maxListeners-1 // concurrent aborts and events, zero-based
-	b[260], b[261] = 1<<1|1, 1<<2      // one read-only firmware slot; logs can be read from an offset
-	le.PutUint16(b[266:], tooWarm)
-	le.PutUint16(b[268:], tooHot)
+	b[111] = 1                             // an I/O controller
+	b[258], b[259] = 3, maxEventRequests-1 // concurrent aborts and events, zero-based
+	b[260], b[261] = 1<<1|1, 1<<2          // one read-only firmware slot; logs can be read from an offset
+	le.PutUint16(b[266:], warningTemperature)
+	le.PutUint16(b[268:], criticalTemperature)
 	b[512], b[513] = 0x66, 0x44 // the sizes of entries, as powers of two
 	le.PutUint32(b[516:], theNamespace)
 	le.PutUint16(b[520:], 1<<2|1<<3) // Dataset Management, Write Zeroes
@@ -82,7 +82,7 @@ func (c *Controller) aboutController() []byte {
 
 // namespaceData reports the physical block as the preferred write size. It promises atomicity only for one logical
 // block, because the host's storage guarantees no more.
-func (c *Controller) aboutNamespace() []byte {
+func (c *Controller) namespaceData() []byte {
 	b := make([]byte, 132)
 	for _, at := range []int{0, 8, 16} { // size, capacity, use
 		le.PutUint64(b[at:], c.blocks)
@@ -122,7 +122,7 @@ func (c *Controller) getLog(cmd *command) status {
 	dwords := uint64(cmd.dword(11)&0xffff)<<16 + uint64(cmd.dword(10)>>16) + 1
 	s := c.toGuest(cmd, log[offset:], 4*dwords)
 	if s == success && id == logNamespaces && cmd.dword(10)&keepEvent == 0 {
-		c.grown, c.told = false, false
+		c.grown, c.growthReported = false, false
 	}
 	return s
 }

@@ -15,15 +15,15 @@ const (
 	opWriteZeroes = 0x08
 	opDataset     = 0x09
 
-	forceAccess   = 1 << 30 // in dword 12: FUA
-	zeroesMayGo   = 1 << 25 // DEAC
-	deallocate    = 1 << 2  // in dword 11
-	datasetRange  = 16      // bytes
-	theNamespace  = 1
-	allNamespaces = 0xffff_ffff
+	forceAccess      = 1 << 30 // in dword 12: FUA
+	zeroesDeallocate = 1 << 25 // DEAC
+	deallocate       = 1 << 2  // in dword 11
+	datasetRange     = 16      // bytes
+	theNamespace     = 1
+	allNamespaces    = 0xffff_ffff
 
-	transferOrder = 7
-	transferMax   = pageSize << transferOrder // per command
+	transferOrder    = 7
+	maxTransferBytes = pageSize << transferOrder // per command
 
 	// discardPiece is how many bytes are discarded at once. A driver may discard the whole disk, and a drain waits for
 	// what has started.
@@ -33,7 +33,7 @@ const (
 // inflightCommand is an I/O command that was fetched and has not completed. The driver may have reused its queue entry,
 // so the state has a copy. Its data and PRP lists belong to the controller until it completes, and are read again when
 // it is reissued.
-type flight struct {
+type inflightCommand struct {
 	command
 	sq uint16
 
@@ -51,7 +51,7 @@ func (c *Controller) reissue() {
 	if c.shutdownFlush = false; c.status&shutdownMask == shuttingDown {
 		c.flushForShutdown()
 	}
-	for _, f := range slices.Clone(c.flights) {
+	for _, f := range slices.Clone(c.inflight) {
 		if c.running() {
 			c.issue(f, false)
 		}
@@ -59,17 +59,17 @@ func (c *Controller) reissue() {
 }
 
 // issue hands a command to the workers, or completes an invalid one with an error.
-func (c *Controller) issue(f *flight, fresh bool) {
+func (c *Controller) issue(f *inflightCommand, fresh bool) {
 	r := c.Request()
 	if s := c.decode(f, r, fresh); s != success {
-		c.land(f, s)
+		c.completeInflight(f, s)
 		return
 	}
-	r.Own = f
+	r.DeviceData = f
 	c.Submit(r)
 }
 
-func (c *Controller) decode(f *flight, r *diskio.Request, fresh bool) (s status) {
+func (c *Controller) decode(f *inflightCommand, r *diskio.Request, fresh bool) (s status) {
 	op := f.opcode()
 	switch {
 	case op != opFlush && op != opWrite && op != opRead && op != opWriteZeroes && op != opDataset:
@@ -83,7 +83,7 @@ func (c *Controller) decode(f *flight, r *diskio.Request, fresh bool) (s status)
 		return writeProtected
 	case op == opDataset:
 		if fresh {
-			f.discard, s = c.discarded(&f.command)
+			f.discard, s = c.readDiscardRanges(&f.command)
 		}
 		f.nextPiece(r)
 		return s
@@ -94,7 +94,7 @@ func (c *Controller) decode(f *flight, r *diskio.Request, fresh bool) (s status)
 	}
 	r.Durable = f.dword(12)&forceAccess != 0 || c.features[featureCache] == 0
 	if op == opWriteZeroes {
-		z.Unmap = f.dword(12)&zeroesMayGo != 0
+		z.Unmap = f.dword(12)&zeroesDeallocate != 0
 		r.Op, r.Ranges = diskio.Zero, append(r.Ranges, z)
 		return success
 	}
@@ -125,7 +125,7 @@ func (c *Controller) extent(first, blocks uint64) (diskio.Range, status) {
 }
 
 // readDiscardRanges reads the ranges of Dataset Management. Attributes other than "deallocate" are ignored.
-func (c *Controller) discarded(cmd *command) (all []diskio.Range, s status) {
+func (c *Controller) readDiscardRanges(cmd *command) (all []diskio.Range, s status) {
 	if cmd.dword(11)&deallocate == 0 {
 		return nil, success
 	}
@@ -143,7 +143,7 @@ func (c *Controller) discarded(cmd *command) (all []diskio.Range, s status) {
 }
 
 // nextPiece makes r the next part of a discard.
-func (f *flight) nextPiece(r *diskio.Request) {
+func (f *inflightCommand) nextPiece(r *diskio.Request) {
 	if len(f.discard) > 0 && f.discard[0].N > discardPiece {
 		head := f.discard[0]
 		head.N = discardPiece
@@ -160,23 +160,23 @@ func (f *flight) nextPiece(r *diskio.Request) {
 // finish completes the commands that have been executed.
 func (c *Controller) finish(done []*diskio.Request) {
 	for _, r := range done {
-		f, _ := r.Own.(*flight)
+		f, _ := r.DeviceData.(*inflightCommand)
 		switch {
 		case f == nil:
 			c.flushedForShutdown(r.Failed)
 		case !c.running():
 		case r.Failed && r.Op == diskio.Read:
-			c.land(f, readError)
+			c.completeInflight(f, readError)
 		case r.Failed:
-			c.land(f, writeFault)
+			c.completeInflight(f, writeFault)
 		case r.Op == diskio.Read && c.p.RAM().Scatter(f.into, 0, r.Data) < len(r.Data):
-			c.land(f, transferError)
+			c.completeInflight(f, transferError)
 		case r.Op == diskio.Discard && f.piece < len(f.discard):
 			f.discard = f.discard[f.piece:]
 			c.issue(f, false)
 			c.Wake()
 		default:
-			c.land(f, success)
+			c.completeInflight(f, success)
 		}
 	}
 	c.interrupt()

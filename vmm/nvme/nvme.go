@@ -33,7 +33,7 @@ const (
 
 	// minQueuePairs is the minimum number of I/O queue pairs. UEFI firmware creates two without checking how many
 	// exist.
-	leastPairs = 2
+	minQueuePairs = 2
 )
 
 var le = binary.LittleEndian
@@ -41,15 +41,15 @@ var le = binary.LittleEndian
 // Controller is an NVMe disk.
 type Controller struct {
 	*diskio.Queue
-	p      platform.Platform
-	disk   diskio.Config
-	fn     *pci.Function
-	msix   *pci.MSIX
-	bar    bus.Space
-	active bool // true between Activate and Suspend
-	again  bool // a goroutine is about to serve the queues again
-	full   bool // commands were left in their queues because the Queue was full
-	turn   int  // the submission queue that is served next
+	p            platform.Platform
+	disk         diskio.Config
+	fn           *pci.Function
+	msix         *pci.MSIX
+	bar          bus.Space
+	active       bool // true between Activate and Suspend
+	servePending bool // a goroutine is about to serve the queues again
+	full         bool // commands were left in their queues because the Queue was full
+	nextQueue    int  // the submission queue that is served next
 	state
 }
 
@@ -61,9 +61,9 @@ func New(p platform.Platform, h *pci.Host, disk diskio.Config) (*Controller, err
 	}
 	c := &Controller{p: p, disk: disk}
 	c.Queue = diskio.NewQueue(p, disk, diskio.Device{Finish: c.finish, Refill: c.refill})
-	c.state = newState(1+max(disk.Queues, leastPairs), c.fileBlocks())
+	c.state = newState(1+max(disk.Queues, minQueuePairs), c.fileBlocks())
 	c.fn = pci.NewFunction(pci.Config{Vendor: vendorID, Device: deviceID, SubsystemVendor: vendorID, Subsystem: deviceID, Revision: 2, Class: 0x010802, Interrupt: true})
-	c.fn.OnMaster(c.mastered)
+	c.fn.OnMaster(c.busMasterChanged)
 	if c.msix, err = c.fn.AddMSIX(p, len(c.sq), 0, tableOffset, pbaOffset); err != nil {
 		return nil, fmt.Errorf("%s: %w", c.StateID(), err)
 	}
@@ -80,7 +80,7 @@ func (c *Controller) attach(h *pci.Host) error {
 	for _, w := range []struct {
 		at, size uint64
 		h        bus.Handler
-	}{{0, tableOffset, (*window)(c)}, {tableOffset, tableSize, table}, {pbaOffset, pbaSize, pba}} {
+	}{{0, tableOffset, (*registerWindow)(c)}, {tableOffset, tableSize, table}, {pbaOffset, pbaSize, pba}} {
 		if err := c.bar.Map(w.at, w.size, w.h); err != nil {
 			return err
 		}
@@ -110,8 +110,8 @@ func (c *Controller) running() bool {
 
 // busMasterChanged fails a controller with outstanding commands when bus mastering is disabled: by the time it is
 // enabled again, the guest may have reused their memory.
-func (c *Controller) mastered(on bool) {
-	busy := len(c.flights) > 0
+func (c *Controller) busMasterChanged(on bool) {
+	busy := len(c.inflight) > 0
 	for _, q := range c.sq {
 		busy = busy || q.head != q.tail
 	}
@@ -125,7 +125,7 @@ func (c *Controller) mastered(on bool) {
 // fail stops the controller until its driver resets it (section 10.5).
 func (c *Controller) fail() {
 	c.Abandon()
-	c.flights, c.shutdownFlush, c.status = nil, false, c.status&^shutdownMask|statusFatal
+	c.inflight, c.shutdownFlush, c.status = nil, false, c.status&^shutdownMask|statusFatal
 }
 
 // Grow notifies the guest if the disk's file has become larger.
@@ -145,7 +145,7 @@ func (c *Controller) Activate() error {
 	c.reissue()
 	c.Grow()
 	for i := range c.cq {
-		c.cq[i].news = c.cq[i].head != c.cq[i].tail
+		c.cq[i].unsignaled = c.cq[i].head != c.cq[i].tail
 	}
 	c.serve()
 	return nil

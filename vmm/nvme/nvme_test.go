@@ -188,7 +188,7 @@ func (d *driver) logs(want ...string) {
 // Firmware has queues of two entries, makes two pairs without asking, and polls. It is on another host at each access to a register.
 func TestFirmwareReadsAndWrites(t *testing.T) {
 	d := newDriver(t, diskio.Config{Serial: "disk-7", Queues: 1, LogicalBlock: 4096, PhysicalBlock: 16384}, false)
-	d.Restless = true
+	d.MoveOnAccess = true
 	d.enable(2)
 	if c := d.identify(1, 0); string(c[4:30]) != "disk-7              Pollux" || le.Uint32(c[516:]) != 1 || c[525]&1 == 0 {
 		t.Fatalf("the controller: %q", c[:80])
@@ -217,7 +217,7 @@ func TestFirmwareReadsAndWrites(t *testing.T) {
 // What Windows asks at its start. Each of these has made it give up, or loop, in some other VMM.
 func TestWhatWindowsAsks(t *testing.T) {
 	d := newDriver(t, diskio.Config{Queues: 4}, false)
-	d.Restless = true
+	d.MoveOnAccess = true
 	d.enable(16)
 	d.identify(1, 0)
 	if d.In32(0x24) != 0xf000f || d.Load(d.Address(0x28), 8) != sqAt(0) || d.Load(d.Address(0x30), 8) != cqAt(0) {
@@ -337,7 +337,7 @@ func TestDurability(t *testing.T) {
 	if op := <-begun; op != "sync" || d.In32(0x1c) != 5 {
 		t.Fatalf("a shutdown begins with a %s, and the status %#x", op, d.In32(0x1c))
 	}
-	d.TakeOver()
+	d.Failover()
 	d.Wait(t, "the end of the shutdown", func() bool { return d.Device.status == 9 })
 	if log := d.files[1].Log(); !slices.Equal(log, []string{synced}) {
 		t.Errorf("the host that takes over in a shutdown does %q", log)
@@ -360,7 +360,7 @@ func TestCommandsInFlightAtATakeover(t *testing.T) {
 	d.submit(1, transfer(1, 0, 2, dataAt), transfer(1, 1, 2, dataAt+0x1000), transfer(2, 0, 3, dataAt+0x2000), entry(0x08, 1, 0, 0, 8), entry(0x09, 1, listAt, 0, 0, 4), entry(0, 1, 0, 0))
 	<-begun
 	d.Put(sqAt(1), make([]byte, 8*64))
-	d.TakeOver()
+	d.Failover()
 	seen := map[outcome]bool{}
 	for range 6 {
 		seen[d.next(1)] = true
@@ -397,7 +397,7 @@ func TestDiscardOfAWholeDisk(t *testing.T) {
 // A driver hears that its disk has grown if it wants to, once until it has read the log; also where the disk grew while the guest moved.
 func TestGrowth(t *testing.T) {
 	d := started(t, false)
-	d.Restless = true
+	d.MoveOnAccess = true
 	event := entry(0x0c, 0, 0, 0)
 	d.submit(0, event, event)
 	listener := d.id - 1
@@ -431,7 +431,7 @@ func TestTroubleWithTheFile(t *testing.T) {
 	hold := make(chan bool, 1)
 	d := newDriver(t, diskio.Config{Failed: func(diskio.Error) bool { return <-hold }}, true)
 	stands := false
-	d.Device.Times = diskio.Times{Room: time.Millisecond, IO: time.Hour, Look: time.Millisecond, Retry: time.Millisecond}
+	d.Device.Times = diskio.Times{DiskFull: time.Millisecond, IO: time.Hour, Check: time.Millisecond, Retry: time.Millisecond}
 	d.Device.OnOverdue(func(waits bool) { stands = waits })
 	d.enable(8)
 	d.create(1, 8)
@@ -472,7 +472,7 @@ func TestFullCompletionQueue(t *testing.T) {
 	d := started(t, false)
 	for range 2 {
 		d.submit(1, slices.Repeat([]command{transfer(2, 0, 1, dataAt)}, 7)...)
-		d.Wait(t, "the commands that have room", func() bool { return len(d.Device.flights) == 0 })
+		d.Wait(t, "the commands that have room", func() bool { return len(d.Device.inflight) == 0 })
 	}
 	d.Out32(0x100c, 99) // no entry
 	d.Move()
@@ -495,7 +495,7 @@ func TestBoundedMemory(t *testing.T) {
 	d.submit(1, slices.Repeat([]command{entry(0x01, 1, dataAt, listAt, 0, 0, 1023)}, 40)...)
 	d.Wait(t, "all that may wait", func() bool { return d.Device.full })
 	d.Do(func() {
-		if waiting, _ := d.Device.Held(); waiting > diskio.WaitingMax+transferMax {
+		if waiting, _ := d.Device.Held(); waiting > diskio.MaxHeldBytes+maxTransferBytes {
 			t.Errorf("%d bytes wait", waiting)
 		}
 	})
@@ -511,7 +511,7 @@ func TestAbandonedReads(t *testing.T) {
 	for name, end := range map[string]func(*driver){
 		"its queue is deleted":    func(d *driver) { d.must(0, entry(0x00, 0, 0, 0, 1)); d.must(0, entry(0x04, 0, 0, 0, 1)) },
 		"the controller is reset": func(d *driver) { d.enable(8); d.create(1, 8) },
-		"no more transfers":       func(d *driver) { d.Master(false); d.Master(true) },
+		"no more transfers":       func(d *driver) { d.SetBusMaster(false); d.SetBusMaster(true) },
 		"the machine is reset": func(d *driver) {
 			if d.Do(d.Device.Reset); !bytes.Equal(d.Save(d.Device), d.Other.Save(d.Other.Device)) {
 				d.t.Error("it is not as at power-on")
@@ -592,7 +592,7 @@ func FuzzGuest(f *testing.F) {
 			d.Load(d.Address(at+uint64(writes[1]%8)), 1<<(writes[2]%4))
 		}
 		d.Out32(0x1000, 4)
-		d.Settle()
+		d.Reload()
 	})
 }
 
@@ -612,6 +612,6 @@ func FuzzState(f *testing.F) {
 		for bell := range uint64(6) {
 			d.Out32(0x1000+4*bell, 1)
 		}
-		d.Settle()
+		d.Reload()
 	})
 }

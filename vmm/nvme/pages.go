@@ -5,7 +5,7 @@ import "github.com/pollux-ha/pollux/vmm/memory"
 // pages resolves a command's physical region pages (section 4.3) to the segments for n bytes of data. All of them are
 // in RAM.
 func (c *Controller) pages(cmd *command, n uint64) (all []memory.Segment, s status) {
-	if n > transferMax {
+	if n > maxTransferBytes {
 		return nil, invalidField
 	}
 	ram := c.p.RAM()

@@ -11,7 +11,7 @@ const (
 	commandSize    = 64
 	completionSize = 16
 	// fetchBatch is how many commands are fetched while holding the device lock.
-	takeCommands = 64
+	fetchBatch = 64
 )
 
 // ring is a queue in guest memory (section 4.1). One of size 0 does not exist.
@@ -40,11 +40,11 @@ type completions struct {
 	interrupts bool
 	vector     uint16
 
-	promised uint16 // entries for commands in flight
-	news     bool   // entries were added since the last interrupt
+	reserved   uint16 // entries for commands in flight
+	unsignaled bool   // entries were added since the last interrupt
 }
 
-func (q *completions) hasRoom() bool { return q.used()+q.promised < q.size-1 }
+func (q *completions) hasSpace() bool { return q.used()+q.reserved < q.size-1 }
 
 // command is an entry of a submission queue (section 4.2).
 type command [commandSize]byte
@@ -61,23 +61,23 @@ type status uint16
 const (
 	success status = 0
 	// doNotRetry is the DNR bit.
-	final status = 1 << 14
+	doNotRetry status = 1 << 14
 
-	invalidOpcode    = final | 0x001
-	invalidField     = final | 0x002
-	transferError    = final | 0x004
-	invalidNamespace = final | 0x00b
-	invalidOffset    = final | 0x013
-	writeProtected   = final | 0x020
-	outOfRange       = final | 0x080
-	invalidCQ        = final | 0x100
-	invalidQueue     = final | 0x101
-	invalidSize      = final | 0x102
-	tooManyEvents    = final | 0x105
-	invalidVector    = final | 0x108
-	invalidLog       = final | 0x109
-	queueInUse       = final | 0x10c
-	notSaveable      = final | 0x10d
+	invalidOpcode    = doNotRetry | 0x001
+	invalidField     = doNotRetry | 0x002
+	transferError    = doNotRetry | 0x004
+	invalidNamespace = doNotRetry | 0x00b
+	invalidOffset    = doNotRetry | 0x013
+	writeProtected   = doNotRetry | 0x020
+	outOfRange       = doNotRetry | 0x080
+	invalidCQ        = doNotRetry | 0x100
+	invalidQueue     = doNotRetry | 0x101
+	invalidSize      = doNotRetry | 0x102
+	tooManyEvents    = doNotRetry | 0x105
+	invalidVector    = doNotRetry | 0x108
+	invalidLog       = doNotRetry | 0x109
+	queueInUse       = doNotRetry | 0x10c
+	notSaveable      = doNotRetry | 0x10d
 
 	writeFault status = 0x280
 	readError  status = 0x281
@@ -86,31 +86,31 @@ const (
 // serve fetches commands from the queues in turn, and signals all completions to the driver.
 func (c *Controller) serve() {
 	before, _ := c.Held()
-	for taken, idle := 0, 0; c.running() && idle < len(c.sq); c.turn = (c.turn + 1) % len(c.sq) {
-		if waiting, _ := c.Held(); taken == takeCommands || waiting-before >= diskio.TakeMax {
-			c.later()
+	for taken, idle := 0, 0; c.running() && idle < len(c.sq); c.nextQueue = (c.nextQueue + 1) % len(c.sq) {
+		if waiting, _ := c.Held(); taken == fetchBatch || waiting-before >= diskio.MaxTakeBytes {
+			c.serveLater()
 			break
 		}
-		if idle++; c.take(c.turn) {
+		if idle++; c.fetch(c.nextQueue) {
 			taken, idle = taken+1, 0
 		}
 	}
-	c.tellGrowth()
+	c.notifyGrowth()
 	c.Wake()
 	c.interrupt()
 }
 
 // serveLater serves the queues after releasing the device lock, so that a guest that keeps adding commands can't delay
 // a checkpoint.
-func (c *Controller) later() {
-	if c.again {
+func (c *Controller) serveLater() {
+	if c.servePending {
 		return
 	}
-	c.again = true
+	c.servePending = true
 	go func() {
 		c.p.Lock()
 		defer c.p.Unlock()
-		c.again = false
+		c.servePending = false
 		c.serve()
 	}()
 }
@@ -124,9 +124,9 @@ func (c *Controller) refill() {
 }
 
 // fetch takes the next command of a queue, and reports whether it did.
-func (c *Controller) take(id int) bool {
+func (c *Controller) fetch(id int) bool {
 	q := &c.sq[id]
-	if q.head == q.tail || !c.cq[q.cq].hasRoom() {
+	if q.head == q.tail || !c.cq[q.cq].hasSpace() {
 		return false
 	}
 	if id != 0 && c.Full() {
@@ -145,19 +145,19 @@ func (c *Controller) take(id int) bool {
 	case id == 0:
 		c.administer(&cmd)
 	default:
-		f := &flight{command: cmd, sq: uint16(id)}
-		c.flights = append(c.flights, f)
-		c.cq[q.cq].promised++
+		f := &inflightCommand{command: cmd, sq: uint16(id)}
+		c.inflight = append(c.inflight, f)
+		c.cq[q.cq].reserved++
 		c.issue(f, true)
 	}
 	return true
 }
 
 // completeInflight completes a command in flight.
-func (c *Controller) land(f *flight, s status) {
-	if i := slices.Index(c.flights, f); i >= 0 { // it is near the front, unless the controller has failed
-		c.flights = slices.Delete(c.flights, i, i+1)
-		c.cq[c.sq[f.sq].cq].promised--
+func (c *Controller) completeInflight(f *inflightCommand, s status) {
+	if i := slices.Index(c.inflight, f); i >= 0 { // it is near the front, unless the controller has failed
+		c.inflight = slices.Delete(c.inflight, i, i+1)
+		c.cq[c.sq[f.sq].cq].reserved--
 		c.complete(f.sq, f.id(), s, 0)
 	}
 }
@@ -179,7 +179,7 @@ func (c *Controller) complete(sq, id uint16, s status, result uint32) {
 		c.fail()
 		return
 	}
-	if q.tail, q.news = (q.tail+1)%q.size, true; q.tail == 0 {
+	if q.tail, q.unsignaled = (q.tail+1)%q.size, true; q.tail == 0 {
 		q.phase = !q.phase
 	}
 }
@@ -193,10 +193,10 @@ func (c *Controller) interrupt() {
 	level := false
 	for i := range c.cq {
 		q := &c.cq[i]
-		if q.news && q.interrupts {
+		if q.unsignaled && q.interrupts {
 			c.msix.Trigger(q.vector)
 		}
-		q.news, level = false, level || q.interrupts && q.head != q.tail
+		q.unsignaled, level = false, level || q.interrupts && q.head != q.tail
 	}
 	c.fn.SetINTx(level && c.masked&1 == 0)
 }

@@ -35,11 +35,11 @@ const (
 )
 
 // registerWindow handles the registers and the doorbells.
-type window Controller
+type registerWindow Controller
 
 // Read returns the admin queue registers even while they are in use. Windows Server 2025 reads them back, and otherwise
 // abandons the disk.
-func (w *window) Read(off uint64, data []byte) {
+func (w *registerWindow) Read(off uint64, data []byte) {
 	var b [regACQ + 8]byte
 	le.PutUint64(b[regCAP:], capabilities)
 	le.PutUint32(b[regVS:], version)
@@ -54,7 +54,7 @@ func (w *window) Read(off uint64, data []byte) {
 	copy(data, b[min(off, uint64(len(b))):])
 }
 
-func (w *window) Write(off uint64, data []byte) {
+func (w *registerWindow) Write(off uint64, data []byte) {
 	for ; off%4 == 0 && len(data) >= 4; off, data = off+4, data[4:] {
 		(*Controller)(w).write(off, le.Uint32(data))
 	}
@@ -80,14 +80,14 @@ func (c *Controller) write(off uint64, v uint32) {
 		half(&c.adminCQ)
 	default:
 		if off >= doorbells {
-			c.ring(int(off-doorbells)/4, v)
+			c.ringDoorbell(int(off-doorbells)/4, v)
 		}
 	}
 	c.serve()
 }
 
 // ringDoorbell sets the tail of a submission queue, or the head of a completion queue. An invalid value is ignored.
-func (c *Controller) ring(bell int, v uint32) {
+func (c *Controller) ringDoorbell(bell int, v uint32) {
 	id := bell / 2
 	if id >= len(c.sq) {
 		return
@@ -136,7 +136,7 @@ func (c *Controller) flushForShutdown() {
 		return
 	}
 	r := c.Request()
-	r.Op, r.Own, c.shutdownFlush = diskio.Flush, nil, true
+	r.Op, r.DeviceData, c.shutdownFlush = diskio.Flush, nil, true
 	c.Submit(r)
 }
 

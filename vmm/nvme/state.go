@@ -12,13 +12,13 @@ type state struct {
 	adminSQ, adminCQ                   uint64
 	features                           [len(featureBits)]uint32
 
-	blocks      uint64 // the disk size that the guest can see
-	grown, told bool   // since the driver read the changed namespace log; and whether it got the event
+	blocks                uint64 // the disk size that the guest can see
+	grown, growthReported bool   // since the driver read the changed namespace log; and whether it got the event
 
-	sq        []submissions // by ID; the first is the admin queue
-	cq        []completions
-	listeners []uint16  // command IDs of outstanding Asynchronous Event Requests
-	flights   []*flight // in the order in which they were fetched
+	sq            []submissions // by ID; the first is the admin queue
+	cq            []completions
+	eventRequests []uint16           // command IDs of outstanding Asynchronous Event Requests
+	inflight      []*inflightCommand // in the order in which they were fetched
 
 	shutdownFlush bool // in progress on this host
 }
@@ -26,7 +26,7 @@ type state struct {
 // newState returns the state of a disabled controller.
 func newState(queues int, blocks uint64) state {
 	s := state{blocks: blocks, sq: make([]submissions, queues), cq: make([]completions, queues)}
-	s.features[featureCache], s.features[featureTemperature] = 1, tooWarm
+	s.features[featureCache], s.features[featureTemperature] = 1, warningTemperature
 	return s
 }
 
@@ -46,18 +46,18 @@ func (c *Controller) SaveState(b []byte) []byte {
 	for _, v := range c.features {
 		b = le.AppendUint32(b, v)
 	}
-	b = codec.AppendBool(codec.AppendBool(b, c.grown), c.told)
+	b = codec.AppendBool(codec.AppendBool(b, c.grown), c.growthReported)
 	for i := range c.sq {
 		sq, cq := &c.sq[i], &c.cq[i]
 		b = le.AppendUint16(sq.save(b), sq.cq)
 		b = codec.AppendBool(codec.AppendBool(le.AppendUint16(cq.save(b), cq.vector), cq.phase), cq.interrupts)
 	}
-	b = append(b, byte(len(c.listeners)))
-	for _, id := range c.listeners {
+	b = append(b, byte(len(c.eventRequests)))
+	for _, id := range c.eventRequests {
 		b = le.AppendUint16(b, id)
 	}
-	b = le.AppendUint16(b, uint16(len(c.flights)))
-	for _, f := range c.flights {
+	b = le.AppendUint16(b, uint16(len(c.inflight)))
+	for _, f := range c.inflight {
 		b = append(le.AppendUint16(b, f.sq), f.command[:]...)
 	}
 	return b
@@ -86,7 +86,7 @@ func (c *Controller) RestoreState(_ uint16, b []byte) error {
 			r.Failf("feature %d is %#x", i, s.features[i])
 		}
 	}
-	s.grown, s.told = r.Bool(), r.Bool()
+	s.grown, s.growthReported = r.Bool(), r.Bool()
 	c.loadQueues(r, &s)
 	s.loadCommands(r)
 	if err := r.Done(); err != nil {
@@ -101,11 +101,11 @@ func (c *Controller) RestoreState(_ uint16, b []byte) error {
 func (c *Controller) loadQueues(r *codec.Reader, s *state) {
 	ready := s.status&statusReady != 0
 	load := func(id int, entry uint64) ring {
-		q, most := ring{r.U64(), r.U16(), r.U16(), r.U16()}, uint16(queueEntries)
+		q, limit := ring{r.U64(), r.U16(), r.U16(), r.U16()}, uint16(queueEntries)
 		if id == 0 {
-			most = adminEntries
+			limit = adminEntries
 		}
-		if none := (q == ring{}); none && ready && id == 0 || !none && (!ready || !q.fits(c.p.RAM(), entry) || q.size > most || max(q.head, q.tail) >= q.size) {
+		if none := (q == ring{}); none && ready && id == 0 || !none && (!ready || !q.fits(c.p.RAM(), entry) || q.size > limit || max(q.head, q.tail) >= q.size) {
 			r.Failf("queue %d: %+v", id, q)
 		}
 		return q
@@ -123,22 +123,22 @@ func (c *Controller) loadQueues(r *codec.Reader, s *state) {
 
 func (s *state) loadCommands(r *codec.Reader) {
 	listeners := r.U8()
-	if listeners > maxListeners {
+	if listeners > maxEventRequests {
 		r.Failf("%d requests for events", listeners)
 	}
 	for range listeners {
-		s.listeners = append(s.listeners, r.U16())
+		s.eventRequests = append(s.eventRequests, r.U16())
 	}
 	for range r.U16() {
-		f := &flight{sq: r.U16()}
-		if r.Fill(f.command[:]); r.Err() != nil {
+		f := &inflightCommand{sq: r.U16()}
+		if r.ReadInto(f.command[:]); r.Err() != nil {
 			return
 		}
-		if f.sq == 0 || int(f.sq) >= len(s.sq) || s.sq[f.sq].size == 0 || !s.cq[s.sq[f.sq].cq].hasRoom() {
+		if f.sq == 0 || int(f.sq) >= len(s.sq) || s.sq[f.sq].size == 0 || !s.cq[s.sq[f.sq].cq].hasSpace() {
 			r.Failf("a command of queue %d in flight", f.sq)
 			return
 		}
-		s.cq[s.sq[f.sq].cq].promised++
-		s.flights = append(s.flights, f)
+		s.cq[s.sq[f.sq].cq].reserved++
+		s.inflight = append(s.inflight, f)
 	}
 }

@@ -63,7 +63,7 @@ type Function struct {
 
 	capabilityEnd int // where the next capability goes
 	lastLink      int // the byte that links to the next capability
-	mastered      func(on bool)
+	onMaster      func(on bool)
 	intx          bool // the device wants its interrupt line high
 }
 
@@ -151,7 +151,7 @@ func (b *bar) put(registers *[configSize]byte, v uint64) {
 // decoded returns the address at which the BAR's window should be mapped, if any.
 func (b *bar) decoded(f *Function) (base uint64, ok bool) {
 	base = b.base(f)
-	return base, f.cfg[regCommand]&commandMemory != 0 && f.host.allows(base, b.size)
+	return base, f.cfg[regCommand]&commandMemory != 0 && f.host.validWindow(base, b.size)
 }
 
 // base returns the address in the register.
@@ -234,8 +234,8 @@ func (f *Function) writeConfig(off int, data []byte) {
 		}
 	}
 	f.changed()
-	if on := f.Master(); on != master && f.mastered != nil {
-		f.mastered(on)
+	if on := f.Master(); on != master && f.onMaster != nil {
+		f.onMaster(on)
 	}
 }
 
@@ -245,7 +245,7 @@ func (f *Function) Master() bool { return f.cfg[regCommand]&commandMaster != 0 }
 
 // OnMaster sets a callback for when the guest enables or disables bus mastering. It is not called for a reset or a
 // restore.
-func (f *Function) OnMaster(fn func(on bool)) { f.mastered = fn }
+func (f *Function) OnMaster(fn func(on bool)) { f.onMaster = fn }
 
 // changed updates everything that depends on the registers.
 func (f *Function) changed() {
@@ -288,7 +288,7 @@ func (f *Function) Save(b []byte) []byte {
 // of its own state.
 func (f *Function) Load(r *codec.Reader) (apply func()) {
 	var cfg [configSize]byte
-	r.Fill(cfg[:])
+	r.ReadInto(cfg[:])
 	intx := r.Bool()
 	for i := range cfg {
 		if (cfg[i]^f.cfg[i])&^f.writable[i] != 0 {

@@ -77,7 +77,7 @@ func (h *Host) HighWindow() (base, end uint64) {
 			continue
 		}
 		for _, b := range f.bars {
-			if at := b.base(f); at >= h.highBase && h.allows(at, b.size) {
+			if at := b.base(f); at >= h.highBase && h.validWindow(at, b.size) {
 				if first := at &^ (unit - 1); end == 0 || first < base {
 					base = first
 				}
@@ -90,7 +90,7 @@ func (h *Host) HighWindow() (base, end uint64) {
 
 // validWindow reports whether a BAR may be mapped at base. Other addresses could overlap RAM or a platform device, and
 // the BAR has no effect there.
-func (h *Host) allows(base, size uint64) bool {
+func (h *Host) validWindow(base, size uint64) bool {
 	if base >= h.highBase {
 		return size <= ^uint64(0)-base
 	}
@@ -103,9 +103,9 @@ func (h *Host) allows(base, size uint64) bool {
 
 // moveECAM updates the ECAM mapping to match the bridge's register. remap calls it first with unmapOnly, before BARs
 // are unmapped, and then without, before they are mapped.
-func (h *Host) moveECAM(away bool) {
+func (h *Host) moveECAM(unmapOnly bool) {
 	base, ok := h.ECAM()
-	if away {
+	if unmapOnly {
 		if h.ecamMapped && (!ok || base != h.ecamAt) {
 			h.p.MMIO().Unmap(h.ecamAt)
 			h.ecamMapped = false

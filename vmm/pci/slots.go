@@ -34,7 +34,7 @@ func (h *Host) Place(slot int, f *Function) error {
 }
 
 // SetVisible sets whether the function inserted into a slot is visible on the bus.
-func (h *Host) Show(slot int, on bool) {
+func (h *Host) SetVisible(slot int, on bool) {
 	h.functions[slot].hidden = !on
 	h.remap()
 }
@@ -45,7 +45,7 @@ func (h *Host) Remove(slot int) { h.functions[slot] = nil }
 // Notices are the hot-plug registers, through which the DSDT reads slot events and ejects devices. Each has one bit per
 // slot. The two readable ones are cleared by a read.
 type Notices struct {
-	Inserted, Asked uint32
+	Inserted, EjectRequested uint32
 	// Eject is called when the guest has released a slot's device.
 	Eject func(slot int)
 }
@@ -57,8 +57,8 @@ func (n *Notices) Read(off uint64, data []byte) {
 	switch {
 	case len(data) == 4 && off == platform.SlotsInserted:
 		register = &n.Inserted
-	case len(data) == 4 && off == platform.SlotsAsked:
-		register = &n.Asked
+	case len(data) == 4 && off == platform.SlotsEjectRequested:
+		register = &n.EjectRequested
 	default:
 		return
 	}

@@ -43,7 +43,7 @@ const (
 	// watchdogTick is how often elapsed time is counted. A longer host stall is not charged to the guest (see elapsed).
 	watchdogTick = time.Second
 	// minWatchdogTick is the shortest tick, because a guest can set a timeout of less than a microsecond.
-	watchdogSoonest = 10 * time.Millisecond
+	minWatchdogTick = 10 * time.Millisecond
 	// watchdogGrace is the least time that a failover leaves a guest to feed its watchdog again.
 	watchdogGrace = 10 * time.Second
 )
@@ -62,7 +62,7 @@ type Watchdog struct {
 	active   bool
 	tick     stopper // nil if none is scheduled
 	since    time.Duration
-	asked    time.Duration
+	interval time.Duration
 	config   uint16
 	lock     uint8
 	preload  [2]uint32
@@ -215,16 +215,16 @@ func (w *Watchdog) start(stage uint8) {
 	clocks := uint64(w.preload[stage-1]+1) << shift
 	w.stage, w.left = stage, time.Duration(clocks*1000/watchdogMHz)
 	w.since = w.clock()
-	w.await()
+	w.scheduleTick()
 }
 
 func (w *Watchdog) stop() {
 	w.stage, w.left = 0, 0
-	w.await()
+	w.scheduleTick()
 }
 
 // scheduleTick cancels the pending tick, and schedules the next one if a timer is running.
-func (w *Watchdog) await() {
+func (w *Watchdog) scheduleTick() {
 	if w.tick != nil {
 		w.tick.Stop()
 		w.tick = nil
@@ -232,22 +232,22 @@ func (w *Watchdog) await() {
 	if !w.active || w.stage == 0 {
 		return
 	}
-	w.asked = max(min(w.left, watchdogTick), watchdogSoonest)
+	w.interval = max(min(w.left, watchdogTick), minWatchdogTick)
 	var tick stopper
-	tick = w.after(w.asked, func() {
+	tick = w.after(w.interval, func() {
 		w.p.Lock()
 		defer w.p.Unlock()
 		if w.tick == tick { // otherwise it was canceled after it fired
 			w.tick = nil
-			w.look()
-			w.await()
+			w.countDown()
+			w.scheduleTick()
 		}
 	})
 	w.tick = tick
 }
 
 // elapsed returns the guest time since it was last counted, at most two ticks.
-func (w *Watchdog) passed() time.Duration {
+func (w *Watchdog) elapsed() time.Duration {
 	if !w.active || w.stage == 0 {
 		return 0
 	}
@@ -255,8 +255,8 @@ func (w *Watchdog) passed() time.Duration {
 }
 
 // countDown subtracts the elapsed time from the running timer, and handles its expiry.
-func (w *Watchdog) look() {
-	w.left -= w.passed()
+func (w *Watchdog) countDown() {
+	w.left -= w.elapsed()
 	w.since = w.clock()
 	if w.left > 0 {
 		return
@@ -294,7 +294,7 @@ func (w *Watchdog) Advance(d time.Duration) {
 func (w *Watchdog) Activate() error {
 	if !w.active {
 		w.active, w.since = true, w.clock()
-		w.await()
+		w.scheduleTick()
 	}
 	w.driveInterrupt()
 	return nil
@@ -302,15 +302,15 @@ func (w *Watchdog) Activate() error {
 
 // Suspend implements platform.Suspender.
 func (w *Watchdog) Suspend() {
-	w.left = max(w.left-w.passed(), 0)
+	w.left = max(w.left-w.elapsed(), 0)
 	w.active = false
-	w.await()
+	w.scheduleTick()
 }
 
 // Reset implements platform.Resetter. It keeps timedOut, which the driver reads after the reboot.
 func (w *Watchdog) Reset() {
 	w.powerOn()
-	w.await()
+	w.scheduleTick()
 	w.fn.Reset()
 }
 
@@ -328,7 +328,7 @@ func (w *Watchdog) SaveState(b []byte) []byte {
 	b = append(b, w.lock, w.unlock, w.stage)
 	b = le.AppendUint32(b, w.preload[0])
 	b = le.AppendUint32(b, w.preload[1])
-	b = le.AppendUint64(b, uint64(max(w.left-w.passed(), 0)))
+	b = le.AppendUint64(b, uint64(max(w.left-w.elapsed(), 0)))
 	b = codec.AppendBool(b, w.status)
 	return codec.AppendBool(b, w.timedOut)
 }

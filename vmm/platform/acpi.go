@@ -15,12 +15,12 @@ const (
 	GPESlots = 1
 
 	// SlotsPort is the first port of the hot-plug registers (pci.Notices), and LastSlot the last hot-plug slot.
-	SlotsPort     = 0x640
-	SlotsInserted = 0
-	SlotsAsked    = 4
-	SlotsEject    = 8
-	SlotsSize     = 12
-	LastSlot      = 30
+	SlotsPort           = 0x640
+	SlotsInserted       = 0
+	SlotsEjectRequested = 4
+	SlotsEject          = 8
+	SlotsSize           = 12
+	LastSlot            = 30
 
 	// SleepTypeS5 is the SLP_TYPa value of the \_S5 package. UEFI firmware assumes this value.
 	SleepTypeS5 = 0

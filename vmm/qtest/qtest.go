@@ -44,13 +44,13 @@ type qemu struct {
 // Start runs QEMU with a device whose registers are in the given BAR. files become its descriptors from 3 on.
 func Start(t testing.TB, device string, bar int, files []*os.File, args ...string) Device {
 	t.Helper()
-	program, err := exec.LookPath("qemu-system-x86_64")
+	binary, err := exec.LookPath("qemu-system-x86_64")
 	if err != nil {
 		t.Skipf("needs lab: %v", err)
 	}
 	const halt = 0xf4 // Debian's QEMU has no qtest accelerator, so its CPU runs
 	bios := filepath.Join(t.TempDir(), "bios")
-	cmd := exec.CommandContext(t.Context(), program, append([]string{"-nodefaults", "-display", "none", "-m", "16", "-bios", bios,
+	cmd := exec.CommandContext(t.Context(), binary, append([]string{"-nodefaults", "-display", "none", "-m", "16", "-bios", bios,
 		"-qtest", "stdio", "-qtest-log", os.DevNull, "-device", fmt.Sprint(device, ",addr=", slot)}, args...)...)
 	cmd.ExtraFiles, cmd.Stderr, cmd.SysProcAttr = files, t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	in, errIn := cmd.StdinPipe()
@@ -98,7 +98,7 @@ func (q *qemu) Get(at uint64, n int) []byte {
 // Await polls a condition.
 func Await(t testing.TB, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(platformtest.Patience); !done(); time.Sleep(100 * time.Microsecond) {
+	for end := time.Now().Add(platformtest.Timeout); !done(); time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(end) {
 			t.Fatalf("timed out waiting for %s", what)
 		}

@@ -34,7 +34,7 @@ const (
 )
 
 // BaselineOffloads are supported by every kernel that Pollux runs on (Linux 5.7 and later).
-const Everywhere = Checksum | TSO4 | TSO6 | ECN | UFO
+const BaselineOffloads = Checksum | TSO4 | TSO6 | ECN | UFO
 
 // Options configures how a tap is opened. Both hosts of a guest use the same options.
 type Options struct {
@@ -117,7 +117,7 @@ func (t *Tap) attach(request *unix.Ifreq, flags uint16) error {
 		}
 		return err
 	}
-	return t.take(fd)
+	return t.addQueue(fd)
 }
 
 // Adopt returns a Tap for queues that another process has opened as Open does, with the header size already set. It
@@ -127,7 +127,7 @@ func Adopt(name string, queues []*os.File, o Options) (_ *Tap, err error) {
 	for _, f := range queues {
 		fd, failed := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 		if failed == nil {
-			failed = errors.Join(unix.SetNonblock(fd, false), t.take(fd))
+			failed = errors.Join(unix.SetNonblock(fd, false), t.addQueue(fd))
 		}
 		err = errors.Join(err, failed, f.Close())
 	}
@@ -141,7 +141,7 @@ func Adopt(name string, queues []*os.File, o Options) (_ *Tap, err error) {
 }
 
 // addQueue adds a descriptor as the next queue.
-func (t *Tap) take(fd int) error {
+func (t *Tap) addQueue(fd int) error {
 	// Call os.NewFile first: it registers descriptors that are already non-blocking with the poller.
 	f := os.NewFile(uintptr(fd), "tap "+t.name)
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -165,10 +165,10 @@ func (t *Tap) prepare(o Options) error {
 // tryOffloads detects missing kernel support now, rather than at a failover.
 func (t *Tap) tryOffloads(o Options) error {
 	if o.USO {
-		if err := t.SetOffloads(Everywhere | USO4 | USO6); err != nil {
+		if err := t.SetOffloads(BaselineOffloads | USO4 | USO6); err != nil {
 			return fmt.Errorf("this host's kernel has no segmentation offload for UDP (it takes Linux 6.2): create the guest's NIC without uso, or use a newer kernel on every host of the guest: %w", err)
 		}
-	} else if err := t.SetOffloads(Everywhere); err != nil {
+	} else if err := t.SetOffloads(BaselineOffloads); err != nil {
 		return fmt.Errorf("%w: this host's kernel is older than Pollux needs", err)
 	}
 	return t.SetOffloads(0)

@@ -70,7 +70,7 @@ func TestOpen(t *testing.T) {
 		t.Error("opened with too many queues")
 	}
 	empty(t, p.Files()[0])
-	for _, o := range []Offload{Everywhere, 0, Checksum | TSO4} {
+	for _, o := range []Offload{BaselineOffloads, 0, Checksum | TSO4} {
 		if err := p.SetOffloads(o); err != nil {
 			t.Errorf("offloads %#x: %v", o, err)
 		}
@@ -110,7 +110,7 @@ func TestQueues(t *testing.T) {
 func TestUSO(t *testing.T) {
 	p, _ := open(t, Options{})
 	var have bool
-	if err := p.SetOffloads(Everywhere | USO4 | USO6); err == nil {
+	if err := p.SetOffloads(BaselineOffloads | USO4 | USO6); err == nil {
 		have = true
 	}
 	p.Close()

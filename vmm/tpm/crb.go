@@ -48,7 +48,7 @@ const (
 	powerNew   power = iota // there is none
 	powerOn                 // it is current
 	powerReset              // it predates a reset
-	powers
+	numPowerStates
 )
 
 // Config describes a TPM.
@@ -79,18 +79,18 @@ type CRB struct {
 	power                  power
 	sum                    uint32 // checksum of the state, unless power is powerNew
 
-	loaded  bool  // the state has been read from the file since the registers were restored
-	broken  error // the error from that read
-	state   State
-	serial  uint64 // serial number of the permanent state
-	durable int    // the slot with the last durable permanent state
-	unsafe  bool   // storing a later one has failed
+	loaded      bool  // the state has been read from the file since the registers were restored
+	loadErr     error // the error from that read
+	state       State
+	serial      uint64 // serial number of the permanent state
+	durable     int    // the slot with the last durable permanent state
+	writeFailed bool   // storing a later one has failed
 
-	active   bool
-	working  bool       // a worker is running
-	answered bool       // the response is in the buffer, waiting for the sync
-	turn     uint64     // incremented to invalidate the worker's result
-	wake     *sync.Cond // wakes the worker
+	active     bool
+	working    bool       // a worker is running
+	answered   bool       // the response is in the buffer, waiting for the sync
+	generation uint64     // incremented to invalidate the worker's result
+	wake       *sync.Cond // wakes the worker
 }
 
 // New creates a TPM.
@@ -196,7 +196,7 @@ func (t *CRB) PowerOn() (used bool, err error) {
 	if err := t.load(); err != nil {
 		return false, err
 	}
-	t.loaded, t.broken = true, nil
+	t.loaded, t.loadErr = true, nil
 	_, _, err = t.cfg.Engine.Execute(t.state, nil)
 	return t.state.Permanent != nil, err
 }
@@ -205,7 +205,7 @@ func (t *CRB) PowerOn() (used bool, err error) {
 // from running.
 func (t *CRB) Activate() error {
 	if !t.loaded {
-		t.loaded, t.broken = true, t.load()
+		t.loaded, t.loadErr = true, t.load()
 	}
 	t.active = true
 	t.kick()
@@ -217,10 +217,10 @@ func (t *CRB) Suspend() { t.active = false }
 
 // Reset implements platform.Resetter.
 func (t *CRB) Reset() {
-	t.forget()
+	t.cancelCommand()
 	t.granted, t.ready, t.cancel, t.busy = false, false, false, false
 	t.respond(nil)
-	if t.broken != nil {
+	if t.loadErr != nil {
 		t.loaded, t.power = false, powerNew
 	} else if t.power == powerOn {
 		t.power = powerReset
@@ -230,7 +230,7 @@ func (t *CRB) Reset() {
 // Close cancels a running command without waiting for it. The caller holds the device lock.
 func (t *CRB) Close() error {
 	t.Suspend()
-	t.forget()
+	t.cancelCommand()
 	return nil
 }
 
@@ -257,13 +257,13 @@ func (t *CRB) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	granted, ready, cancel, busy := r.Bool(), r.Bool(), r.Bool(), r.Bool()
 	p, sum, buffer := power(r.U8()), r.U32(), r.Bytes(BufferBytes)
-	if p >= powers {
+	if p >= numPowerStates {
 		r.Failf("a TPM whose power is %d", p)
 	}
 	if err := r.Done(); err != nil {
 		return err
 	}
-	t.forget()
+	t.cancelCommand()
 	t.granted, t.ready, t.cancel, t.busy, t.power, t.sum, t.loaded = granted, ready, cancel, busy, p, sum, false
 	t.respond(buffer)
 	return nil

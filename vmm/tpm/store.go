@@ -106,7 +106,7 @@ func (t *CRB) load() error {
 
 // store writes a new state to the file. changed is true if the file must be synced.
 func (t *CRB) store(s State) (changed bool, err error) {
-	if changed = t.unsafe || !bytes.Equal(s.Permanent, t.state.Permanent); changed {
+	if changed = t.writeFailed || !bytes.Equal(s.Permanent, t.state.Permanent); changed {
 		t.serial++
 		err = t.writeSlot(1-t.durable, s.Permanent)
 	}

@@ -52,13 +52,13 @@ const (
 var shutdown = []byte{0x80, 0x01, 0, 0, 0, 12, 0, 0, 0x01, 0x45, 0, 0}
 
 // errorResponse returns a response that holds only a code.
-func refusal(code uint32) []byte {
+func errorResponse(code uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{0x80, 0x01, 0, 0, 0, HeaderBytes}, code)
 }
 
 // parseCommand returns the command at the start of buffer, or the code with which to reject it. An engine must get only
 // well-formed commands, because swtpm interprets other bytes as its own control commands.
-func commandIn(buffer *[BufferBytes]byte) (command []byte, code uint32) {
+func parseCommand(buffer *[BufferBytes]byte) (command []byte, code uint32) {
 	tag, size := binary.BigEndian.Uint16(buffer[:]), binary.BigEndian.Uint32(buffer[2:])
 	switch {
 	case tag != tagNoSessions && tag != tagSessions:

@@ -204,7 +204,7 @@ type engine struct {
 
 const program = "/usr/bin/swtpm"
 
-func newEngine(t *testing.T) *engine { return engineOf(t, swtpm.Patience) }
+func newEngine(t *testing.T) *engine { return engineOf(t, swtpm.CommandTimeout) }
 
 func engineOf(t *testing.T, patience time.Duration) *engine {
 	t.Helper()

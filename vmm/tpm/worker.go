@@ -23,8 +23,8 @@ func (t *CRB) kick() {
 }
 
 // cancelCommand abandons the running command.
-func (t *CRB) forget() {
-	t.turn++
+func (t *CRB) cancelCommand() {
+	t.generation++
 	t.answered = false
 	t.wake.Broadcast()
 }
@@ -38,13 +38,13 @@ func (t *CRB) unlocked(fn func()) {
 
 // work executes the command in the buffer. The caller holds the device lock, which is released during the slow parts.
 func (t *CRB) work() {
-	command, code := commandIn(&t.buffer)
+	command, code := parseCommand(&t.buffer)
 	if command == nil {
-		t.respond(refusal(code))
+		t.respond(errorResponse(code))
 		t.busy = false
 		return
 	}
-	turn, state, reset, err := t.turn, t.state, t.power == powerReset, t.broken
+	generation, state, reset, err := t.generation, t.state, t.power == powerReset, t.loadErr
 	var response []byte
 	t.unlocked(func() {
 		if err == nil {
@@ -54,13 +54,13 @@ func (t *CRB) work() {
 			t.cfg.Failed(err)
 		}
 	})
-	for !t.active && t.turn == turn {
+	for !t.active && t.generation == generation {
 		t.wake.Wait()
 	}
 	switch {
-	case t.turn != turn:
+	case t.generation != generation:
 	case err != nil:
-		t.respond(refusal(codeFailure))
+		t.respond(errorResponse(codeFailure))
 		t.busy = false
 	default:
 		t.finish(state, response)
@@ -97,7 +97,7 @@ func (t *CRB) finish(s State, response []byte) {
 		return
 	}
 	t.answered = true
-	turn, serial, slot, hold := t.turn, t.serial, 1-t.durable, false
+	generation, serial, slot, hold := t.generation, t.serial, 1-t.durable, false
 	t.unlocked(func() {
 		op := "write"
 		if err == nil {
@@ -105,14 +105,14 @@ func (t *CRB) finish(s State, response []byte) {
 		}
 		hold = err != nil && t.cfg.DiskFailed(op, err)
 	})
-	if t.unsafe = err != nil; !t.unsafe && t.serial == serial { // otherwise the guest has run on the other host in the meantime
+	if t.writeFailed = err != nil; !t.writeFailed && t.serial == serial { // otherwise the guest has run on the other host in the meantime
 		t.durable = slot
 	}
-	if t.turn != turn || hold {
+	if t.generation != generation || hold {
 		return
 	}
 	if err != nil {
-		t.respond(refusal(codeFailure))
+		t.respond(errorResponse(codeFailure))
 	}
 	t.busy, t.answered = false, false
 }

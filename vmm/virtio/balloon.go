@@ -19,10 +19,10 @@ const (
 	balloonHint    = 3
 	balloonReport  = 4
 
-	balloonQueueSize = 128       // Linux reports pages in chains of 32
-	balloonFree      = 256 << 20 // bytes of free pages in one chain; Linux has up to 128 MiB
-	balloonChain     = 4096      // bytes of page numbers or statistics read from one chain
-	balloonTurn      = 512       // reported pages discarded at a time
+	balloonQueueSize     = 128       // Linux reports pages in chains of 32
+	maxReportBytes       = 256 << 20 // bytes of free pages in one chain; Linux has up to 128 MiB
+	maxBalloonChainBytes = 4096      // bytes of page numbers or statistics read from one chain
+	reportBatchPages     = 512       // reported pages discarded at a time
 )
 
 // Features (section 5.5.3). PAGE_POISON is not offered, so a guest that poisons its freed pages reports none.
@@ -50,7 +50,7 @@ const (
 )
 
 // statsInterval is the minimum time between two requests for statistics. Each costs an epoch.
-const statsEvery = 30 * time.Second
+const statsInterval = 30 * time.Second
 
 // BalloonStats are the guest's memory statistics, in bytes; 0 if not reported.
 type BalloonStats struct{ Free, Total, Available, Caches uint64 }
@@ -60,9 +60,9 @@ type BalloonStats struct{ Free, Total, Available, Caches uint64 }
 // uses no memory on either host. A guest that reuses the page finds zeros, and may not expect anything else.
 type Balloon struct {
 	device
-	chain chain
-	pages []byte // buffer for page numbers
-	asked time.Time
+	chain            chain
+	pages            []byte // buffer for page numbers
+	statsRequestedAt time.Time
 
 	target, actual uint32 // pages of 4,096 bytes
 	stats          BalloonStats
@@ -78,7 +78,7 @@ type Balloon struct {
 // NewBalloon creates a balloon and attaches it to the bus. It starts suspended and deflated. The caller holds the
 // device lock.
 func NewBalloon(p platform.Platform, h *pci.Host) (*Balloon, error) {
-	b := &Balloon{pages: make([]byte, balloonChain), hintID: hintDone, chain: chain{limit: balloonFree}}
+	b := &Balloon{pages: make([]byte, maxBalloonChainBytes), hintID: hintDone, chain: chain{limit: maxReportBytes}}
 	const n = balloonQueueSize
 	const features = balloonStatsVQ | balloonDeflateOnOOM | balloonFreePageHint | balloonReporting
 	if err := b.attach(p, h, b, kindBalloon, 0, features, n, n, n, n, n); err != nil {
@@ -118,9 +118,9 @@ type BalloonStatus struct {
 // Status returns the balloon's status, and requests new statistics at most once per statsInterval. The caller holds the
 // device lock.
 func (b *Balloon) Status() BalloonStatus {
-	if now := time.Now(); b.held && b.running() && now.Sub(b.asked) >= statsEvery {
-		b.asked = now
-		b.giveBackStats()
+	if now := time.Now(); b.held && b.running() && now.Sub(b.statsRequestedAt) >= statsInterval {
+		b.statsRequestedAt = now
+		b.requestStats()
 	}
 	return BalloonStatus{
 		Target: uint64(b.target) * memory.PageSize, Actual: uint64(b.actual) * memory.PageSize,
@@ -129,7 +129,7 @@ func (b *Balloon) Status() BalloonStatus {
 }
 
 // requestStats returns the statistics buffer to the driver, which refills it (section 5.5.6.3).
-func (b *Balloon) giveBackStats() {
+func (b *Balloon) requestStats() {
 	b.held = false
 	if err := b.queues[balloonStats].push(b.head, 0); err != nil {
 		b.needsReset()
@@ -186,8 +186,8 @@ func (b *Balloon) kick(i int) {
 	case balloonStats:
 		b.takeStats()
 	case balloonReport:
-		turn := uint64(balloonTurn)
-		b.serveInTurns(i, &b.chain, func(c *chain) (uint32, bool) { return 0, b.report(c, &turn) })
+		budget := uint64(reportBatchPages)
+		b.serveInTurns(i, &b.chain, func(c *chain) (uint32, bool) { return 0, b.report(c, &budget) })
 	}
 }
 
@@ -221,16 +221,16 @@ func (b *Balloon) discard(first, n uint64) {
 // report discards the free pages that make up a chain's buffers, which the driver may reuse once the chain is used
 // (section 5.5.6.7). There may be 128 MiB, which takes tens of milliseconds, so it discards at most *budget pages and
 // reports whether it has finished. A failover in between discards some pages again, which is harmless.
-func (b *Balloon) report(c *chain, turn *uint64) (finished bool) {
+func (b *Balloon) report(c *chain, budget *uint64) (finished bool) {
 	skip := b.reported
 	for _, s := range c.in {
 		first, n := wholePages(s)
 		done := min(skip, n)
 		skip -= done
-		now := min(n-done, *turn)
+		now := min(n-done, *budget)
 		b.discard(first+done, now)
 		b.reported += now
-		*turn -= now
+		*budget -= now
 		if now < n-done {
 			return false
 		}
@@ -264,7 +264,7 @@ func (b *Balloon) takeStats() {
 			return
 		}
 		if b.held { // there should be only one
-			b.giveBackStats()
+			b.requestStats()
 		}
 		b.held, b.head = true, b.chain.head
 		b.readStats(b.pages[:b.chain.read(b.p.RAM(), 0, b.pages)])

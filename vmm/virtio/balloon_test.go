@@ -56,7 +56,7 @@ func (r *balloonRig) move(t testing.TB) *balloonRig {
 	if !bytes.Equal(to.Save(to.b), state) {
 		t.Fatal("a restore changes the state")
 	}
-	to.d = r.d.On(to.Machine)
+	to.d = r.d.CloneOn(to.Machine)
 	to.Activate(t, to.b)
 	return to
 }
@@ -190,7 +190,7 @@ func TestBalloonReportsInTurns(t *testing.T) {
 	q.AddIndirect(append(many, virtiotest.Desc{Addr: (at + pages/2) * memory.PageSize, Len: pages / 2 * memory.PageSize, Flags: writable})...)
 	r.Do(func() {
 		r.b.kick(balloonReport)
-		if s := r.b.Status(); s.Discarded != balloonTurn*memory.PageSize || q.UsedIndex() != 0 {
+		if s := r.b.Status(); s.Discarded != reportBatchPages*memory.PageSize || q.UsedIndex() != 0 {
 			t.Errorf("in its first turn it has discarded %d bytes and used %d chains", s.Discarded, q.UsedIndex())
 		}
 		r.b.Suspend()
@@ -272,7 +272,7 @@ func TestBalloonEndsHints(t *testing.T) {
 	if err := to.Restore(to.b, state); err != nil {
 		t.Fatal(err)
 	}
-	to.d = r.d.On(to.Machine)
+	to.d = r.d.CloneOn(to.Machine)
 	const at = 0x300
 	to.dirtied(at, 16)
 	id := func() uint32 { return uint32(to.Load(to.d.Device+balloonHintID, 4)) }

@@ -188,7 +188,7 @@ func (b *Blk) suspend() { b.abandon() }
 func (b *Blk) activate() error {
 	b.abandon()
 	if b.drive != nil {
-		b.exchange()
+		b.switchMedium()
 	} else {
 		b.grow()
 	}

@@ -30,7 +30,7 @@ func TestBlkGrows(t *testing.T) {
 
 	to := r.move(t)
 	to.file.grow(len(to.file.data))
-	e := &disk{d.On(to.Machine), t, to}
+	e := &disk{d.CloneOn(to.Machine), t, to}
 	if n, changes := see(e); n != had || changes != before {
 		t.Error("the guest sees another disk before it goes on")
 	}

@@ -35,7 +35,7 @@ func TestBlkDiscardOfAListThatHasChanged(t *testing.T) {
 	to.file.exact = true
 	copy(to.file.data, r.file.data)
 	to.activate(t)
-	e := &disk{d.On(to.Machine), t, to}
+	e := &disk{d.CloneOn(to.Machine), t, to}
 	e.queue().Wait(t, 1)
 	if e.statusOf(q) != blkOK || !bytes.Equal(to.file.data, bytes.Repeat([]byte{'x'}, len(to.file.data))) {
 		t.Errorf("after a takeover: status %d, and the disk has changed or the guest hears of an error", e.statusOf(q))
@@ -105,7 +105,7 @@ func TestBlkKeepsSoMuchForWantOfRoom(t *testing.T) {
 	r.Wait(t, "all that may wait", func() bool { return r.blk.full })
 	r.Do(func() {
 		waiting, kept := r.blk.Held()
-		if most := 2*diskio.WaitingMax + blkRequestMax; kept+waiting > most || len(r.blk.inflight) >= n {
+		if most := 2*diskio.MaxHeldBytes + blkRequestMax; kept+waiting > most || len(r.blk.inflight) >= n {
 			t.Errorf("%d bytes in %d requests wait", kept+waiting, len(r.blk.inflight))
 		}
 	})
@@ -122,7 +122,7 @@ func TestBlkTellsOfOverdueRequests(t *testing.T) {
 			return func() { r.file.setShort(0) }
 		},
 		"no answer": func(r *rig) func() {
-			r.blk.Times.Room = time.Hour
+			r.blk.Times.DiskFull = time.Hour
 			r.file.hold()
 			return r.file.release
 		},
@@ -130,7 +130,7 @@ func TestBlkTellsOfOverdueRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			o := &r.blk.Times
-			o.Room, o.IO, o.Look = time.Millisecond, time.Millisecond, time.Millisecond
+			o.DiskFull, o.IO, o.Check = time.Millisecond, time.Millisecond, time.Millisecond
 			r.blk.Times.Retry = time.Millisecond
 			stands := 0
 			r.blk.OnOverdue(func(waits bool) {
@@ -164,7 +164,7 @@ func TestBlkTellsOfOverdueRequests(t *testing.T) {
 // Requests that are done in time keep nobody.
 func TestBlkIsNotOverdue(t *testing.T) {
 	r := newRig(t)
-	r.blk.Times.Look = time.Microsecond
+	r.blk.Times.Check = time.Microsecond
 	r.blk.OnOverdue(func(bool) { t.Error("the guest is to stand still") })
 	r.activate(t)
 	d := newDisk(t, r, 0)
@@ -179,7 +179,7 @@ func TestBlkIsNotOverdue(t *testing.T) {
 func TestDriveGivesUpAStuckMedium(t *testing.T) {
 	m, file := medium(t, 'a', 20)
 	r := startDrive(t, m)
-	r.Do(func() { r.drive.Times.IO, r.drive.Times.Look = time.Hour, time.Millisecond })
+	r.Do(func() { r.drive.Times.IO, r.drive.Times.Check = time.Hour, time.Millisecond })
 	r.drive.OnOverdue(func(bool) { t.Error("the guest is to stand still") })
 	begun := file.hold()
 	q := r.ask()

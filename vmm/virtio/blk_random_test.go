@@ -214,7 +214,7 @@ func (p *player) move() {
 		to.file.exact = p.r.file.exact
 		to.blk.Times.Retry = time.Millisecond
 	})
-	p.r, p.d = to, p.d.On(to.Machine)
+	p.r, p.d = to, p.d.CloneOn(to.Machine)
 	p.watch()
 	to.activate(p.t)
 }

@@ -32,7 +32,7 @@ func TestBlkResetsGiveMemoryBack(t *testing.T) {
 	}
 	var bytes int64
 	r.Do(func() { r.blk.Changing(func(_, n int64) { bytes += n }) })
-	if bytes > diskio.WaitingMax {
+	if bytes > diskio.MaxHeldBytes {
 		t.Errorf("%d bytes of abandoned requests wait", bytes)
 	}
 	r.file.release()

@@ -12,7 +12,7 @@ import (
 // awaitShort waits until so many requests wait for room.
 func awaitShort(t *testing.T, r *rig, n int) {
 	t.Helper()
-	r.Wait(t, "requests that wait for room", func() bool { got, _ := r.blk.Short(); return got == n })
+	r.Wait(t, "requests that wait for room", func() bool { got, _ := r.blk.WaitingForSpace(); return got == n })
 }
 
 // A disk whose file can't grow: what the guest writes waits, however much it is, and the rest goes on. When there is room
@@ -31,7 +31,7 @@ func TestBlkWaitsForRoom(t *testing.T) {
 	writes = append(writes, d.write(10, sectors('z', 1))) // over the first: it comes behind it
 	d.queue().Kick()
 	awaitShort(t, r, more+1)
-	if _, why := r.blk.Short(); !errors.Is(why, unix.ENOSPC) {
+	if _, why := r.blk.WaitingForSpace(); !errors.Is(why, unix.ENOSPC) {
 		t.Errorf("they wait because of %v", why)
 	}
 	r.Do(func() {
@@ -62,7 +62,7 @@ func TestBlkWaitsForRoom(t *testing.T) {
 			t.Errorf("status %d", got)
 		}
 	}
-	if n, why := r.blk.Short(); n != 0 || why != nil {
+	if n, why := r.blk.WaitingForSpace(); n != 0 || why != nil {
 		t.Errorf("%d wait still: %v", n, why)
 	}
 	mirror := make([]byte, r.file.Size())

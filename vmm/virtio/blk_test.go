@@ -300,7 +300,7 @@ func TestBlkInFlight(t *testing.T) {
 
 	to := r.move(t)
 	copy(to.file.data, r.file.data)
-	e := &disk{d.On(to.Machine), t, to}
+	e := &disk{d.CloneOn(to.Machine), t, to}
 	if len(to.file.log) != 0 {
 		t.Fatal("a restore starts requests")
 	}
@@ -469,7 +469,7 @@ func TestBlkWaitingIsBounded(t *testing.T) {
 	<-begun
 	r.Wait(t, "all that may wait", func() bool { return r.blk.full })
 	r.Do(func() {
-		if waiting, _ := r.blk.Held(); waiting > diskio.WaitingMax+blkRequestMax || len(r.blk.inflight) >= n {
+		if waiting, _ := r.blk.Held(); waiting > diskio.MaxHeldBytes+blkRequestMax || len(r.blk.inflight) >= n {
 			t.Errorf("%d bytes in %d requests wait", waiting, len(r.blk.inflight))
 		}
 	})

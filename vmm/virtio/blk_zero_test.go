@@ -260,7 +260,7 @@ func TestBlkHeldFailure(t *testing.T) {
 	}
 	to := r.move(t)
 	to.activate(t)
-	e := &disk{d.On(to.Machine), t, to}
+	e := &disk{d.CloneOn(to.Machine), t, to}
 	e.queue().Wait(t, 2)
 	if e.statusOf(w) != blkOK || e.statusOf(fl) != blkOK || to.file.data[sectorSize] != 'w' {
 		t.Errorf("write %d, flush %d", e.statusOf(w), e.statusOf(fl))
@@ -292,7 +292,7 @@ func TestBlkStateVersion1(t *testing.T) {
 		}
 	})
 	to.Machine.Activate(t, to.host, to.blk)
-	e := &disk{d.On(to.Machine), t, to}
+	e := &disk{d.CloneOn(to.Machine), t, to}
 	e.queue().Wait(t, 1)
 	if e.statusOf(w) != blkOK || to.file.data[sectorSize] != 'w' {
 		t.Error("the write was not issued again")

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/diskio"
 )
 
-// failedWritesMax bounds the ranges that a disk remembers. Beyond it, flushes fail until the driver resets the disk.
-const failedWritesMax = 256
+// maxFailedWrites bounds the ranges that a disk remembers. Beyond it, flushes fail until the driver resets the disk.
+const maxFailedWrites = 256
 
 // failedWrites are the ranges whose write has failed, and that were not written again. No flush succeeds while there is
 // one.
@@ -29,7 +29,7 @@ func (f *failedWrites) note(r *diskio.Request) (fails bool) {
 		*f = slices.DeleteFunc(*f, func(o diskio.Range) bool { return z.Offset <= o.Offset && o.Offset+o.N <= z.Offset+z.N })
 		switch {
 		case !r.Failed:
-		case len(*f) < failedWritesMax:
+		case len(*f) < maxFailedWrites:
 			*f = append(*f, z)
 		default:
 			*f = append((*f)[:0], diskio.Range{N: math.MaxInt64})

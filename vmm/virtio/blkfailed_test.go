@@ -49,11 +49,11 @@ func TestFlushFailsUntilAFailedWriteIsRepeated(t *testing.T) {
 func TestFailedWritesAreBounded(t *testing.T) {
 	var f failedWrites
 	for _, failed := range []bool{true, false} {
-		for i := range int64(3 * failedWritesMax) {
+		for i := range int64(3 * maxFailedWrites) {
 			f.note(&diskio.Request{Op: diskio.Write, Ranges: []diskio.Range{{Offset: i * sectorSize, N: sectorSize}}, Failed: failed})
 		}
-		if len(f) > failedWritesMax || !f.note(&diskio.Request{Op: diskio.Flush}) {
-			t.Errorf("%d ranges are kept; want at most %d, and a flush that fails", len(f), failedWritesMax)
+		if len(f) > maxFailedWrites || !f.note(&diskio.Request{Op: diskio.Flush}) {
+			t.Errorf("%d ranges are kept; want at most %d, and a flush that fails", len(f), maxFailedWrites)
 		}
 	}
 }

@@ -10,11 +10,11 @@ import (
 )
 
 // completion holds what is needed to return a request's result to the guest.
-type answer struct {
+type completion struct {
 	flight
-	status uint8     // overridden if the file I/O fails
-	in     []segment // buffers for its data and status
-	room   uint64    // writable bytes before the status byte
+	status    uint8     // overridden if the file I/O fails
+	in        []segment // buffers for its data and status
+	dataBytes uint64    // writable bytes before the status byte
 }
 
 func (b *Blk) kick(i int) {
@@ -31,8 +31,8 @@ func (b *Blk) take(i int) {
 			b.full = true // refill continues from here
 			return
 		}
-		if waiting, _ := b.Held(); n == int(q.size) || waiting-before >= diskio.TakeMax {
-			b.later(i)
+		if waiting, _ := b.Held(); n == int(q.size) || waiting-before >= diskio.MaxTakeBytes {
+			b.kickLater(i)
 			return
 		}
 		ok, err := q.pop(&b.chain)
@@ -68,19 +68,19 @@ func (b *Blk) submit(i int, again *pending) error {
 		return fmt.Errorf("request without header or status: %w", errRing)
 	}
 	r := b.Request()
-	a, _ := r.Own.(*answer)
+	a, _ := r.DeviceData.(*completion)
 	if a == nil {
-		a = &answer{}
-		r.Own = a
+		a = &completion{}
+		r.DeviceData = a
 	}
-	*a = answer{flight: flight{uint8(i), c.head}, in: append(a.in[:0], c.in...), room: c.writable - 1}
+	*a = completion{flight: flight{uint8(i), c.head}, in: append(a.in[:0], c.in...), dataBytes: c.writable - 1}
 	known := pending{flight: a.flight}
 	r.Durable = !b.negotiated(blkFeatureFlush) // section 5.2.6.2
 	sector := binary.LittleEndian.Uint64(header[8:])
 	switch op := binary.LittleEndian.Uint32(header[:]); op {
 	case blkIn:
-		if a.status = b.check(sector, a.room); a.status == blkOK {
-			r.Read(int64(sector*sectorSize), int(a.room))
+		if a.status = b.check(sector, a.dataBytes); a.status == blkOK {
+			r.Read(int64(sector*sectorSize), int(a.dataBytes))
 		}
 	case blkOut:
 		n := c.readable - blkHeaderSize
@@ -98,10 +98,10 @@ func (b *Blk) submit(i int, again *pending) error {
 	case blkFlush:
 		r.Op = diskio.Flush
 	case blkGetID:
-		r.Data = b.serial[:min(a.room, blkIDSize)]
+		r.Data = b.serial[:min(a.dataBytes, blkIDSize)]
 	case blkDiscard:
 		if again == nil {
-			a.status = b.zones(r, op)
+			a.status = b.parseRanges(r, op)
 		} else {
 			// The list in guest memory may belong to another discard by now. If this one's ranges are unknown, nothing
 			// is discarded, which is allowed because a discard is only a hint.
@@ -111,7 +111,7 @@ func (b *Blk) submit(i int, again *pending) error {
 			r.Op, known.discard = diskio.Discard, slices.Clone(r.Ranges)
 		}
 	case blkWriteZeroes:
-		if a.status = b.zones(r, op); a.status == blkOK {
+		if a.status = b.parseRanges(r, op); a.status == blkOK {
 			r.Op = diskio.Zero
 		}
 	default:
@@ -132,12 +132,12 @@ func (b *Blk) check(sector, n uint64) uint8 {
 }
 
 // parseRanges reads the ranges of a discard or write-zeroes request (sections 5.2.6 and 5.2.6.2).
-func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
+func (b *Blk) parseRanges(r *diskio.Request, op uint32) uint8 {
 	c := &b.chain
-	feature, segs, most, flags := uint64(blkFeatureWriteZeroes), blkZeroSegs, uint32(blkZeroSectors), uint32(blkUnmap)
+	feature, segs, maxSectors, flags := uint64(blkFeatureWriteZeroes), blkZeroSegs, uint32(blkZeroSectors), uint32(blkUnmap)
 	if op == blkDiscard {
 		// The Windows driver interprets the limit as a number of logical blocks.
-		feature, segs, most, flags = blkFeatureDiscard, blkDiscardSegs, blkDiscardSectors*(b.logical/sectorSize), 0
+		feature, segs, maxSectors, flags = blkFeatureDiscard, blkDiscardSegs, blkDiscardSectors*(b.logical/sectorSize), 0
 	}
 	n := c.readable - blkHeaderSize
 	switch {
@@ -156,7 +156,7 @@ func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
 		if f&^flags != 0 {
 			return blkUnsupported
 		}
-		if count > most || sector > b.sectors || uint64(count) > b.sectors-sector {
+		if count > maxSectors || sector > b.sectors || uint64(count) > b.sectors-sector {
 			return blkIOErr
 		}
 		for count > 0 {
@@ -176,7 +176,7 @@ func (b *Blk) complete(done []*diskio.Request) {
 	var err error
 	var finished [diskio.MaxQueues]bool
 	for _, r := range done {
-		a := r.Own.(*answer)
+		a := r.DeviceData.(*completion)
 		finished[a.queue] = true
 		if err = b.finish(r, a); err != nil {
 			break
@@ -203,7 +203,7 @@ func (b *Blk) refill() {
 }
 
 // finish writes a request's data, status and used element to guest memory.
-func (b *Blk) finish(r *diskio.Request, a *answer) error {
+func (b *Blk) finish(r *diskio.Request, a *completion) error {
 	if b.failed.note(r) || r.Failed {
 		a.status = blkIOErr
 	}
@@ -211,11 +211,11 @@ func (b *Blk) finish(r *diskio.Request, a *answer) error {
 	if r.Op != diskio.Write && a.status == blkOK {
 		n = b.p.RAM().Scatter(a.in, 0, r.Data)
 	}
-	b.p.RAM().Scatter(a.in, a.room, []byte{a.status})
+	b.p.RAM().Scatter(a.in, a.dataBytes, []byte{a.status})
 	// The used length may count only bytes written contiguously from the start (section 2.7.8.2), so it includes the
 	// status byte only if there is no gap before it.
 	written := uint32(n)
-	if uint64(n) == a.room {
+	if uint64(n) == a.dataBytes {
 		written++
 	}
 	b.taken[a.queue][a.head] = false

@@ -59,7 +59,7 @@ func (b *Blk) load(r *codec.Reader, queues []queue) (apply func()) {
 	}
 	var known diskio.MediumID
 	if b.drive != nil {
-		r.Fill(known[:])
+		r.ReadInto(known[:])
 	}
 	return func() {
 		if b.sectors = sectors; b.drive != nil {

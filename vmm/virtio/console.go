@@ -41,7 +41,7 @@ type Console struct {
 	device
 	chain   chain
 	ports   [portCount]port
-	spoke   bool
+	written bool
 	uefi    bool // see IgnoreUEFI
 	piece   [consolePiece]byte
 	message [maxControl]byte
@@ -80,7 +80,7 @@ func (c *Console) Reset() {
 
 // Input queues console input for the guest, and returns the number of bytes accepted. Up to 64 KiB are buffered. The
 // caller holds the device lock.
-func (c *Console) Input(p []byte) int { return c.give(portConsole, p) }
+func (c *Console) Input(p []byte) int { return c.queueInput(portConsole, p) }
 
 // AgentInput queues input for the guest agent, and returns the number of bytes accepted. The caller holds the device
 // lock.
@@ -88,13 +88,13 @@ func (c *Console) AgentInput(p []byte) int {
 	if !c.AgentOpen() {
 		return 0
 	}
-	return c.give(portAgent, p)
+	return c.queueInput(portAgent, p)
 }
 
 // AgentOpen reports whether the guest has the agent port open. The caller holds the device lock.
 func (c *Console) AgentOpen() bool { return c.status&statusDriverOK != 0 && c.ports[portAgent].open }
 
-func (c *Console) give(i int, p []byte) int {
+func (c *Console) queueInput(i int, p []byte) int {
 	port := &c.ports[i]
 	n := min(len(p), consoleInput-len(port.input))
 	port.input = append(port.input, p[:n]...)
@@ -104,9 +104,9 @@ func (c *Console) give(i int, p []byte) int {
 
 // Written reports whether the guest has written to this console, which shows that input should go here. The presence of
 // a driver means little, because every Linux kernel loads it. The caller holds the device lock.
-func (c *Console) Spoken() bool {
+func (c *Console) Written() bool {
 	// The used index reveals output from before a restore.
-	return c.status&statusDriverOK != 0 && (c.spoke || c.queues[consoleTX].done != 0) && !c.drivenByUEFI()
+	return c.status&statusDriverOK != 0 && (c.written || c.queues[consoleTX].done != 0) && !c.drivenByUEFI()
 }
 
 // IgnoreUEFI drops the output of UEFI firmware, and leaves its input to the serial port. Newer builds of OVMF use both,
@@ -123,7 +123,7 @@ func (c *Console) activate() error { return nil }
 func (c *Console) suspend()        {}
 
 func (c *Console) reset() {
-	c.spoke = false
+	c.written = false
 	for i := range c.ports {
 		c.ports[i].open, c.ports[i].due = false, 0
 	}
@@ -144,7 +144,7 @@ func (c *Console) kick(i int) {
 		c.serve(i, &c.chain, func(ch *chain) uint32 {
 			c.transmit(ch, func(p []byte) {
 				if !c.drivenByUEFI() {
-					c.spoke = true
+					c.written = true
 					c.p.Output().Console(p)
 				}
 			})
@@ -157,9 +157,9 @@ func (c *Console) kick(i int) {
 		})
 	case consoleControlTX:
 		c.serve(i, &c.chain, c.control)
-		c.tell()
+		c.sendControl()
 	case consoleControlRX:
-		c.tell()
+		c.sendControl()
 	case consoleRX:
 		c.receive(&c.ports[portConsole])
 	case consoleAgentRX:

@@ -66,7 +66,7 @@ func (c *Console) control(ch *chain) uint32 {
 }
 
 // sendControl sends the pending control messages, as far as the driver has provided buffers.
-func (c *Console) tell() {
+func (c *Console) sendControl() {
 	c.fill(consoleControlRX, func() bool { return c.ports[portConsole].due|c.ports[portAgent].due != 0 }, func(ch *chain) int {
 		m := c.nextMessage()
 		return c.p.RAM().Scatter(ch.in, 0, m)

@@ -119,7 +119,7 @@ func TestAgentPort(t *testing.T) {
 	// A takeover: the agent stays, and what it has not read yet.
 	agent(r, "late")
 	to := r.move(t)
-	p.d = p.d.On(to.Machine)
+	p.d = p.d.CloneOn(to.Machine)
 	to.activate(t)
 	in = p.d.Queues[consoleAgentRX]
 	in.Add(virtiotest.Desc{Addr: buf, Len: 64, Flags: writable})
@@ -156,7 +156,7 @@ func TestControlMessagesWait(t *testing.T) {
 	}
 	p.expect()
 	to := r.move(t)
-	p.d = p.d.On(to.Machine)
+	p.d = p.d.CloneOn(to.Machine)
 	to.activate(t)
 	p.offer()
 	p.d.Queues[consoleControlRX].Kick()

@@ -33,8 +33,8 @@ func TestConsoleIgnoresUEFIDriver(t *testing.T) {
 			q.Kick()
 			q.Wait(t, 1)
 			r.Do(func() {
-				if shown := r.Text.Len() > 0; shown != c.shown || r.console.Spoken() != c.shown {
-					t.Errorf("output is shown: %v, keys go there: %v; want %v", shown, r.console.Spoken(), c.shown)
+				if shown := r.Text.Len() > 0; shown != c.shown || r.console.Written() != c.shown {
+					t.Errorf("output is shown: %v, keys go there: %v; want %v", shown, r.console.Written(), c.shown)
 				}
 			})
 		})

@@ -22,5 +22,5 @@ func (b *Blk) Diagnose() []string {
 func (n *Net) Diagnose() []string {
 	received, sent := n.Traffic()
 	return append(n.device.Diagnose(), fmt.Sprintf("link=%t failed=%t pairs=%d offloads=%#x received=%d sent=%d parked=%d",
-		n.linkUp, n.failed, n.used, n.offloads, received, sent, n.parkedFrames))
+		n.linkUp, n.failed, n.activePairs, n.offloads, received, sent, n.parkedFrames))
 }

@@ -51,7 +51,7 @@ func (d *Drive) SetMedium(drive int, m *diskio.Medium) error {
 
 // switchMedium makes the disk read from the current medium, and notifies the guest if it knows a different one. The
 // disk must be active, with no I/O outstanding.
-func (b *Blk) exchange() {
+func (b *Blk) switchMedium() {
 	b.Use(b.drive.medium)
 	if b.drive.medium.ID() == b.drive.known {
 		return
@@ -76,9 +76,9 @@ func (b *Blk) fail() {
 			err = errRing
 		}
 		if err == nil {
-			room, n := b.chain.writable-1, uint32(0)
-			b.p.RAM().Scatter(b.chain.in, room, []byte{blkIOErr})
-			if room == 0 {
+			dataBytes, n := b.chain.writable-1, uint32(0)
+			b.p.RAM().Scatter(b.chain.in, dataBytes, []byte{blkIOErr})
+			if dataBytes == 0 {
 				n = 1 // see finish
 			}
 			err = q.push(f.head, n)

@@ -66,7 +66,7 @@ func (r *driveRig) move(t *testing.T, m *diskio.Medium) *driveRig {
 			t.Fatal("a restore changes the state")
 		}
 	}
-	to.disk = &disk{r.disk.On(to.Machine), t, nil}
+	to.disk = &disk{r.disk.CloneOn(to.Machine), t, nil}
 	to.Activate(t, to.drive)
 	return to
 }

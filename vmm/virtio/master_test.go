@@ -19,7 +19,7 @@ func TestDeviceWithoutMastery(t *testing.T) {
 	under := d.read(0, sectorSize)
 	d.queue().Kick()
 	<-begun
-	d.SetMaster(false)
+	d.SetBusMaster(false)
 	if d.Status()&statusDriverOK != 0 {
 		t.Errorf("status %#x", d.Status())
 	}
@@ -40,7 +40,7 @@ func TestDeviceWithoutMastery(t *testing.T) {
 	if err := r.blk.Activate(); err != nil {
 		t.Fatal(err)
 	}
-	d.SetMaster(true)
+	d.SetBusMaster(true)
 	d.queue().Kick()
 	for name, q := range map[string]req{"under way": under, "asked for later": late} {
 		if d.statusOf(q) != 0xee || !bytes.Equal(d.Get(q.data, sectorSize), make([]byte, sectorSize)) {
@@ -64,14 +64,14 @@ func TestMasteryComesLast(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)
 	d := newDisk(t, r, 0)
-	d.SetMaster(false)
+	d.SetBusMaster(false)
 	d.Write(0x14, 1, 15)
 	rd := d.read(0, sectorSize)
 	d.queue().Kick()
 	if d.statusOf(rd) != 0xee {
 		t.Error("it is served without")
 	}
-	d.SetMaster(true)
+	d.SetBusMaster(true)
 	d.queue().Wait(t, 1)
 	if d.statusOf(rd) != blkOK {
 		t.Error("it is not served")

@@ -60,23 +60,23 @@ const (
 type Net struct {
 	device
 	netio.Port
-	index     int
-	tap       netio.Tap
-	permanent [6]byte // the configured MAC address
-	mtu       int
-	cable     bool // set by SetLink
-	linkUp    bool // the link state that the guest sees
-	onReceive func(frame []byte)
-	pairs     []netPair
-	used      int    // queue pairs that the driver uses
-	offloads  uint64 // receive offloads that the driver accepts, as feature bits
-	announce  bool   // the driver is asked to announce its addresses
-	moved     bool   // the state was loaded from another host
-	failed    bool   // the tap is no longer usable
-	chain     chain
-	more      chain  // further buffers of a frame
-	heads     []used // buffers of a frame
-	tx        []byte
+	index       int
+	tap         netio.Tap
+	permanent   [6]byte // the configured MAC address
+	mtu         int
+	carrier     bool // set by SetLink
+	linkUp      bool // the link state that the guest sees
+	onReceive   func(frame []byte)
+	pairs       []netPair
+	activePairs int    // queue pairs that the driver uses
+	offloads    uint64 // receive offloads that the driver accepts, as feature bits
+	announce    bool   // the driver is asked to announce its addresses
+	restored    bool   // the state was loaded from another host
+	failed      bool   // the tap is no longer usable
+	chain       chain
+	more        chain  // further buffers of a frame
+	heads       []used // buffers of a frame
+	tx          []byte
 
 	fed          bool // frames come from Feed, and the tap is not used
 	parking      bool // the guest is paused and will resume
@@ -94,8 +94,8 @@ type netPair struct {
 }
 
 type parkedFrame struct {
-	data []byte
-	told bool // already passed to onReceive
+	data     []byte
+	observed bool // already passed to onReceive
 }
 
 // used is an element of a used ring.
@@ -106,7 +106,7 @@ type used struct {
 
 // NewNet creates a NIC and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewNet(p platform.Platform, h *pci.Host, c netio.Config) (*Net, error) {
-	n := &Net{index: c.Index, tap: c.Tap, mtu: c.MTU, cable: true, linkUp: true, used: 1, tx: make([]byte, platform.MaxFrameBytes)}
+	n := &Net{index: c.Index, tap: c.Tap, mtu: c.MTU, carrier: true, linkUp: true, activePairs: 1, tx: make([]byte, platform.MaxFrameBytes)}
 	if err := n.Open(c); err != nil {
 		return nil, err
 	}
@@ -177,13 +177,13 @@ func (n *Net) SetActive(on bool) error {
 // SetLink sets the carrier, which the guest sees as the link state. A guest restored from a host with a different link
 // state is notified when the NIC is activated. The caller holds the device lock.
 func (n *Net) SetLink(up bool) {
-	n.cable = up
-	n.followCable()
+	n.carrier = up
+	n.updateLink()
 }
 
-func (n *Net) followCable() {
-	if n.linkUp != n.cable {
-		n.linkUp = n.cable
+func (n *Net) updateLink() {
+	if n.linkUp != n.carrier {
+		n.linkUp = n.carrier
 		n.configChanged()
 	}
 }
@@ -194,7 +194,7 @@ func (n *Net) start() {
 		n.pairs[i].starved = false
 	}
 	n.offloads = offloadsOf(n.features)
-	if n.active && n.plug() != nil {
+	if n.active && n.configureTap() != nil {
 		n.fail()
 		return
 	}
@@ -203,17 +203,17 @@ func (n *Net) start() {
 }
 
 // configureTap applies the driver's offloads and queue count to the tap.
-func (n *Net) plug() error {
+func (n *Net) configureTap() error {
 	if n.fed {
 		return nil
 	}
 	if err := n.tap.SetOffloads(tapOffloads(n.offloads)); err != nil {
 		return fmt.Errorf("NIC %d: %w", n.index, err)
 	}
-	if err := n.tap.SetQueues(n.used); err != nil {
+	if err := n.tap.SetQueues(n.activePairs); err != nil {
 		return fmt.Errorf("NIC %d: %w", n.index, err)
 	}
-	n.UseQueues(n.used)
+	n.UseQueues(n.activePairs)
 	return nil
 }
 
@@ -242,7 +242,7 @@ func (n *Net) kick(i int) {
 }
 
 func (n *Net) reset() {
-	n.offloads, n.used, n.announce, n.moved = 0, 1, false, false
+	n.offloads, n.activePairs, n.announce, n.restored = 0, 1, false, false
 	n.SetMAC(n.permanent)
 	n.ForgetAddresses()
 	n.forgetParked()
@@ -254,15 +254,15 @@ func (n *Net) activate() error {
 		n.failed = false // this host has a different tap
 		n.configChanged()
 	}
-	if err := n.plug(); err != nil {
+	if err := n.configureTap(); err != nil {
 		return err
 	}
-	n.followCable()
-	if n.moved && !n.fed && n.running() && n.linkUp && n.negotiated(netGuestAnnounce) {
+	n.updateLink()
+	if n.restored && !n.fed && n.running() && n.linkUp && n.negotiated(netGuestAnnounce) {
 		n.announce = true // section 5.1.6.5.4: the guest knows more of its addresses than the host does
 		n.configChanged()
 	}
-	n.moved = false
+	n.restored = false
 	if n.parking {
 		n.parking = false // parked frames are delivered first, when the queue is kicked
 	} else {
@@ -296,7 +296,7 @@ func (n *Net) transmit(pair int, c *chain) uint32 {
 	h := netio.ParseHeader(frame)
 	h.Flags &= netio.NeedsChecksum // the others are for received frames
 	h.Buffers = uint16(pair)
-	if h.Tidy(frame, netio.SegmentMin) == nil && needs(h, true)&^n.features == 0 {
+	if h.Normalize(frame, netio.SegmentMin) == nil && requiredFeatures(h, true)&^n.features == 0 {
 		n.Transmit(n.p.Output(), h, frame)
 	}
 	return 0

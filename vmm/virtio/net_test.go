@@ -341,7 +341,7 @@ func TestLinkOfTheNextHost(t *testing.T) {
 		to := r.move(t)
 		to.Do(func() { to.net.SetLink(up) })
 		to.activate(t)
-		e := d.On(to.Machine)
+		e := d.CloneOn(to.Machine)
 		if got := to.Load(e.Device+6, 2) & netLinkUp; got != 0 != up {
 			t.Errorf("the guest sees %d, the cable is there: %v", got, up)
 		}
@@ -367,7 +367,7 @@ func TestLink(t *testing.T) {
 	// A tap that breaks takes the carrier away; another host's brings it back.
 	addRX(d, 1, 2048)
 	d.Queues[netRX].Kick()
-	r.tap.Far[0].Close()
+	r.tap.Peers[0].Close()
 	r.Do(func() { r.net.pairs[0].fd = -1; r.net.receive(0) })
 	if status() != 0 || r.Polling() {
 		t.Fatalf("status %d, polling %v with a broken tap", status(), r.Polling())
@@ -398,7 +398,7 @@ func TestNetRestore(t *testing.T) {
 	if len(to.Frames) != 1 {
 		t.Fatalf("%d frames sent after the activation", len(to.Frames))
 	}
-	e := d.On(to.Machine)
+	e := d.CloneOn(to.Machine)
 	to.send(t, frame(2))
 	to.RunPolls()
 	if used := e.Queues[netRX].Take(); len(used) != 1 || used[0].ID != 1 {

@@ -52,7 +52,7 @@ func TestChecksumOfDHCP(t *testing.T) {
 	} {
 		f := datagram(c.version, c.tag, c.port, c.data)
 		before, h := bytes.Clone(f), netio.ParseHeader(f)
-		if err := h.Tidy(f, 1); err != nil {
+		if err := h.Normalize(f, 1); err != nil {
 			t.Fatal(err)
 		}
 		start := netio.HeaderBytes + int(h.CsumStart)
@@ -101,7 +101,7 @@ func TestDHCPAnswer(t *testing.T) {
 			if _, err := s.WriteTo([]byte("an offer of an address"), &net.UDPAddr{IP: client, Port: 68}); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(platformtest.Patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
+			for end := time.Now().Add(platformtest.Timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 				c.RunPolls()
 				for _, u := range c.d.Queues[netRX].Take() {
 					ip := c.d.Get(c.bufs[u.ID], uint64(u.Len))[netio.HeaderBytes+netio.FrameMin:]

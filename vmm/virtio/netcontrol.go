@@ -28,14 +28,14 @@ func (n *Net) command(c *chain) uint32 {
 	answer := byte(ctrlErr)
 	if c.readable >= 2 && c.readable <= ctrlMax {
 		data := make([]byte, c.readable)
-		if c.read(n.p.RAM(), 0, data) == len(data) && n.obey(data[0], data[1], data[2:]) {
+		if c.read(n.p.RAM(), 0, data) == len(data) && n.execCommand(data[0], data[1], data[2:]) {
 			answer = ctrlOK
 		}
 	}
 	return uint32(n.p.RAM().Scatter(c.in, 0, []byte{answer}))
 }
 
-func (n *Net) obey(class, command byte, data []byte) bool {
+func (n *Net) execCommand(class, command byte, data []byte) bool {
 	le := binary.LittleEndian
 	switch {
 	case class == ctrlRX && n.negotiated(netCtrlRX):
@@ -70,7 +70,7 @@ func (n *Net) obey(class, command byte, data []byte) bool {
 			return false
 		}
 		n.offloads = offloadsOf(wanted)
-		return n.replug()
+		return n.reconfigureTap()
 	}
 	return false
 }
@@ -95,7 +95,7 @@ func (n *Net) usePairs(pairs int) bool {
 	if pairs < 1 || pairs > len(n.pairs) {
 		return false
 	}
-	n.used = pairs
+	n.activePairs = pairs
 	for i := pairs; i < len(n.pairs); i++ {
 		for _, f := range n.pairs[i].parked {
 			n.parkedFrames--
@@ -104,12 +104,12 @@ func (n *Net) usePairs(pairs int) bool {
 		n.pairs[i].parked = nil
 	}
 	n.updatePolling() // stop polling queues before they are detached
-	return n.replug()
+	return n.reconfigureTap()
 }
 
 // reconfigureTap applies a command to the tap. If that fails, the link goes down.
-func (n *Net) replug() bool {
-	if n.plug() != nil {
+func (n *Net) reconfigureTap() bool {
+	if n.configureTap() != nil {
 		n.fail()
 		return false
 	}

@@ -110,8 +110,8 @@ func TestControl(t *testing.T) {
 		t.Errorf("on the other host: offloads %#x, %d queues, address %v", to.tap.Offloads, to.tap.Queues, to.net.MAC())
 	}
 	d.Write(0x14, 1, 0)
-	if !bytes.Equal(r.net.MAC(), testMAC) || r.net.used != 1 {
-		t.Errorf("after a reset: address %v, %d pairs", r.net.MAC(), r.net.used)
+	if !bytes.Equal(r.net.MAC(), testMAC) || r.net.activePairs != 1 {
+		t.Errorf("after a reset: address %v, %d pairs", r.net.MAC(), r.net.activePairs)
 	}
 	// Commands that no answer fits to, or that have no bytes, do no harm.
 	d = nic(t, r, everything)
@@ -120,7 +120,7 @@ func TestControl(t *testing.T) {
 	q.Add(virtiotest.Desc{Addr: d.Alloc(4), Len: 4, Flags: writable})
 	q.Add(virtiotest.Desc{Addr: d.Alloc(ctrlMax + 1), Len: ctrlMax + 1}, virtiotest.Desc{Addr: d.Alloc(4), Len: 4, Flags: writable})
 	q.Kick()
-	if used := q.Take(); len(used) != 3 || used[0].Len != 0 || r.net.used != 1 {
+	if used := q.Take(); len(used) != 3 || used[0].Len != 0 || r.net.activePairs != 1 {
 		t.Errorf("used %v", used)
 	}
 }
@@ -156,7 +156,7 @@ func TestPairs(t *testing.T) {
 		d.Queues[q].Kick()
 	}
 	write := func(queue, i int) {
-		if _, err := r.tap.Far[queue].Write(frame(i)); err != nil {
+		if _, err := r.tap.Peers[queue].Write(frame(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -189,7 +189,7 @@ func TestPairs(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := make([]byte, 2000)
-		if n, err := r.tap.Far[queue].Read(p); err != nil || !bytes.Equal(p[:n], sent) {
+		if n, err := r.tap.Peers[queue].Read(p); err != nil || !bytes.Equal(p[:n], sent) {
 			t.Fatalf("%q, %v", p[:n], err)
 		}
 	}
@@ -378,7 +378,7 @@ func TestAnnounce(t *testing.T) {
 	if status(again) != netLinkUp|netAnnounceFlag {
 		t.Fatalf("status %d is not kept", status(again))
 	}
-	e := d.On(to.Machine)
+	e := d.CloneOn(to.Machine)
 	if tell(t, e, 2, ctrlAnnounce, 0, nil) == ctrlOK {
 		t.Error("an acknowledgement with data was taken")
 	}
@@ -447,7 +447,7 @@ func TestNetRestoreVersion1(t *testing.T) {
 	to.activate(t)
 	to.send(t, frame(2))
 	to.RunPolls()
-	e := d.On(to.Machine)
+	e := d.CloneOn(to.Machine)
 	if used := e.Queues[netRX].Take(); len(used) != 1 || used[0].ID != 1 {
 		t.Fatalf("used %v", used)
 	}
@@ -559,7 +559,7 @@ func FuzzFrame(f *testing.F) {
 			if err != nil {
 				t.Fatalf("the guest has sent what no wire takes: %v", err)
 			}
-			if needs(h, true)&^d.Offered() != 0 || !bytes.Equal(sent.Data[netio.HeaderBytes:], frame[netio.HeaderBytes:]) {
+			if requiredFeatures(h, true)&^d.Offered() != 0 || !bytes.Equal(sent.Data[netio.HeaderBytes:], frame[netio.HeaderBytes:]) {
 				t.Fatalf("sent %+v", h)
 			}
 		}
@@ -591,7 +591,7 @@ func FuzzControl(f *testing.F) {
 			unix.Write(r.wire, frame(n))
 			r.RunPolls()
 		}
-		if n := r.net.used; n < 1 || n > 2 || r.tap.Queues != n || tapOffloads(r.net.offloads) != r.tap.Offloads {
+		if n := r.net.activePairs; n < 1 || n > 2 || r.tap.Queues != n || tapOffloads(r.net.offloads) != r.tap.Offloads {
 			t.Fatalf("%d pairs, the tap has %d; offloads %#x, the tap has %#x", n, r.tap.Queues, r.net.offloads, r.tap.Offloads)
 		}
 		settle(t, r)

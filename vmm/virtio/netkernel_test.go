@@ -120,7 +120,7 @@ func (c *card) send(t *testing.T, h netio.Header, p []byte) {
 func (c *card) next(t *testing.T) []byte {
 	t.Helper()
 	q := c.d.Queues[netRX]
-	for end := time.Now().Add(platformtest.Patience); ; {
+	for end := time.Now().Add(platformtest.Timeout); ; {
 		for len(c.received) > 0 {
 			f := c.received[0]
 			c.received = c.received[1:]
@@ -240,7 +240,7 @@ func TestSegmentsOnABridge(t *testing.T) {
 		t.Fatal(err)
 	}
 	raw.Control(func(f uintptr) { fd = int(f) })
-	for end := time.Now().Add(platformtest.Patience); len(got) < len(data); {
+	for end := time.Now().Add(platformtest.Timeout); len(got) < len(data); {
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 		if n, err := unix.Poll(fds, int(max(0, time.Until(end).Milliseconds()))); n == 0 && err == nil {
 			t.Fatalf("%d of %d bytes arrived", len(got), len(data))
@@ -312,7 +312,7 @@ func TestTCPWithTheKernel(t *testing.T) {
 			return
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(platformtest.Patience))
+		conn.SetDeadline(time.Now().Add(platformtest.Timeout))
 		got := make([]byte, bytesEach)
 		if _, err = io.ReadFull(conn, got); err == nil {
 			_, err = conn.Write(downward)

@@ -7,7 +7,7 @@ import (
 
 // requiredFeatures returns the features that a driver must have negotiated to send (if sent is true) or receive a frame
 // with header h. DataValid requires none: it is cleared for a driver that doesn't support it.
-func needs(h netio.Header, sent bool) uint64 {
+func requiredFeatures(h netio.Header, sent bool) uint64 {
 	if h.Flags&netio.NeedsChecksum == 0 {
 		return 0
 	}

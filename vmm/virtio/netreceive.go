@@ -28,14 +28,14 @@ func (n *Net) Inject(frame []byte) bool {
 // Replay empties the tap of a restored NIC, and queues frames that another host has received. Activation delivers them,
 // followed by whatever has reached the tap since. The caller holds the device lock.
 func (n *Net) Replay(frames [][]byte) {
-	if n.active || n.status&statusDriverOK == 0 || n.plug() != nil { // the activation reports a broken tap
+	if n.active || n.status&statusDriverOK == 0 || n.configureTap() != nil { // the activation reports a broken tap
 		return
 	}
 	n.drainTap()
 	n.parking = true
 	for _, f := range frames {
 		if pair, ok := n.pairFor(f); ok {
-			n.keep(&n.pairs[pair], f, false)
+			n.parkFrame(&n.pairs[pair], f, false)
 		}
 	}
 }
@@ -44,10 +44,10 @@ func (n *Net) Replay(frames [][]byte) {
 // the frame.
 func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
 	h, err := netio.CheckFrame(frame, 1)
-	if err != nil || needs(h, false)&^n.offloads != 0 {
+	if err != nil || requiredFeatures(h, false)&^n.offloads != 0 {
 		return 0, false
 	}
-	if pair = int(h.Buffers); pair >= n.used || !n.queues[2*pair].enabled {
+	if pair = int(h.Buffers); pair >= n.activePairs || !n.queues[2*pair].enabled {
 		pair = 0
 	}
 	return pair, n.queues[2*pair].enabled
@@ -55,7 +55,7 @@ func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
 
 // wantsFrames reports whether pair i's tap queue should be read.
 func (n *Net) wantsFrames(i int) bool {
-	if i >= n.used || n.fed || n.failed || !n.queues[2*i].enabled {
+	if i >= n.activePairs || n.fed || n.failed || !n.queues[2*i].enabled {
 		return false
 	}
 	if n.parking {
@@ -101,9 +101,9 @@ func (n *Net) setPolling(i int, on bool) (err error) {
 // prepareReceived prepares a frame from the tap for the guest: it normalizes the header and sets the pair's number. It
 // returns nil for frames of other VLANs, and for those that were in flight when the driver disabled an offload that
 // they use.
-func (n *Net) take(i int, frame []byte) []byte {
+func (n *Net) prepareReceived(i int, frame []byte) []byte {
 	frame, h := n.Admit(i, frame)
-	if frame == nil || needs(h, false)&^n.offloads != 0 {
+	if frame == nil || requiredFeatures(h, false)&^n.offloads != 0 {
 		return nil
 	}
 	h.FinishChecksum(frame)
@@ -119,7 +119,7 @@ func (n *Net) drainStale() {
 }
 
 func (n *Net) drainTap() {
-	for i := range n.used {
+	for i := range n.activePairs {
 		n.DrainTap(i)
 	}
 }
@@ -137,8 +137,8 @@ func (n *Net) receive(i int) {
 	p, q := &n.pairs[i], &n.queues[2*i]
 	var err error
 	for range netio.ReceiveBatch {
-		var room bool
-		if room, err = n.buffers(p, q, 0); err != nil || !room {
+		var hasSpace bool
+		if hasSpace, err = n.hasBuffers(p, q, 0); err != nil || !hasSpace {
 			break
 		}
 		frame, rerr := n.ReadTap(p.fd)
@@ -149,7 +149,7 @@ func (n *Net) receive(i int) {
 		if frame == nil {
 			break
 		}
-		if frame = n.take(i, frame); frame == nil {
+		if frame = n.prepareReceived(i, frame); frame == nil {
 			continue
 		}
 		var ok, later bool
@@ -157,7 +157,7 @@ func (n *Net) receive(i int) {
 			break
 		}
 		if later {
-			n.keep(p, frame, false)
+			n.parkFrame(p, frame, false)
 			break
 		}
 		if ok && n.onReceive != nil {
@@ -173,7 +173,7 @@ func (n *Net) receive(i int) {
 }
 
 // hasBuffers reports whether there are more than had receive buffers. If not, it arms the queue for a kick.
-func (n *Net) buffers(p *netPair, q *queue, had uint16) (bool, error) {
+func (n *Net) hasBuffers(p *netPair, q *queue, had uint16) (bool, error) {
 	free, err := q.available()
 	if err != nil || free > had {
 		return err == nil, err
@@ -184,8 +184,8 @@ func (n *Net) buffers(p *netPair, q *queue, had uint16) (bool, error) {
 }
 
 // parkFrame queues a copy of frame for later delivery.
-func (n *Net) keep(p *netPair, frame []byte, told bool) {
-	p.parked = append(p.parked, parkedFrame{append([]byte(nil), frame...), told})
+func (n *Net) parkFrame(p *netPair, frame []byte, observed bool) {
+	p.parked = append(p.parked, parkedFrame{append([]byte(nil), frame...), observed})
 	n.parkedFrames++
 	n.parkedBytes += len(frame)
 }
@@ -205,10 +205,10 @@ func (n *Net) park(i int) {
 		if frame == nil {
 			break
 		}
-		if frame = n.take(i, frame); frame == nil {
+		if frame = n.prepareReceived(i, frame); frame == nil {
 			continue
 		}
-		n.keep(p, frame, true)
+		n.parkFrame(p, frame, true)
 		if n.onReceive != nil {
 			n.onReceive(p.parked[len(p.parked)-1].data)
 		}
@@ -224,12 +224,12 @@ func (n *Net) park(i int) {
 // tap.
 func (n *Net) deliverParked(i int) {
 	p, q := &n.pairs[i], &n.queues[2*i]
-	if len(p.parked) == 0 || !n.running() || i >= n.used {
+	if len(p.parked) == 0 || !n.running() || i >= n.activePairs {
 		return
 	}
 	for had := uint16(0); len(p.parked) > 0; {
-		room, err := n.buffers(p, q, had)
-		if err == nil && !room {
+		hasSpace, err := n.hasBuffers(p, q, had)
+		if err == nil && !hasSpace {
 			break
 		}
 		f := p.parked[0]
@@ -249,7 +249,7 @@ func (n *Net) deliverParked(i int) {
 			n.needsReset()
 			return
 		}
-		if had = 0; ok && !f.told && n.onReceive != nil {
+		if had = 0; ok && !f.observed && n.onReceive != nil {
 			n.onReceive(f.data)
 		}
 		n.parkedFrames--

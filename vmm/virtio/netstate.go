@@ -29,7 +29,7 @@ func (n *Net) save(b []byte) []byte {
 	b = append(b, n.MAC()...)
 	b = binary.LittleEndian.AppendUint16(b, uint16(n.mtu))
 	b = codec.AppendBool(b, n.announce)
-	b = binary.LittleEndian.AppendUint16(b, uint16(n.used))
+	b = binary.LittleEndian.AppendUint16(b, uint16(n.activePairs))
 	return binary.LittleEndian.AppendUint64(b, n.offloads)
 }
 
@@ -37,7 +37,7 @@ func (n *Net) load(r *codec.Reader, _ []queue) (apply func()) {
 	permanent := r.Take(6)
 	linkUp, failed := r.Bool(), r.Bool()
 	var mac [6]byte
-	r.Fill(mac[:])
+	r.ReadInto(mac[:])
 	mtu, announce, used, offloads := int(r.U16()), r.Bool(), int(r.U16()), r.U64()
 	if permanent != nil && [6]byte(permanent) != n.permanent {
 		r.Failf("NIC with address %s, this one has %s", net.HardwareAddr(permanent), net.HardwareAddr(n.permanent[:]))
@@ -51,8 +51,8 @@ func (n *Net) load(r *codec.Reader, _ []queue) (apply func()) {
 	return func() {
 		n.linkUp, n.failed = linkUp, failed
 		n.SetMAC(mac)
-		n.announce, n.used, n.offloads = announce, used, offloads
-		n.parking, n.moved = false, true
+		n.announce, n.activePairs, n.offloads = announce, used, offloads
+		n.parking, n.restored = false, true
 		n.forgetParked()
 		for i := range n.pairs {
 			n.pairs[i].starved = false

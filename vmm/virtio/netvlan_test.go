@@ -74,7 +74,7 @@ func checkTags(t *testing.T, vlan uint16, cases []tagCase) {
 		if n, _ := unix.Read(r.wire, p); !bytes.Equal(p[:max(n, 0)], want(c.sent)) {
 			t.Errorf("%s: sent as % x", c.name, p[:max(n, 0)])
 		}
-		if got := r.net.take(0, frame); !bytes.Equal(got, want(c.received)) {
+		if got := r.net.prepareReceived(0, frame); !bytes.Equal(got, want(c.received)) {
 			t.Errorf("%s: received as % x", c.name, got)
 		}
 	}
@@ -82,7 +82,7 @@ func checkTags(t *testing.T, vlan uint16, cases []tagCase) {
 		whole := taptest.Frame(ethernet(broadcast, tags+arp))
 		for n := range len(whole) {
 			_ = r.net.Emit(whole[:n]) // must not panic
-			r.net.take(0, bytes.Clone(whole[:n]))
+			r.net.prepareReceived(0, bytes.Clone(whole[:n]))
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestOffloadsInAVLAN(t *testing.T) {
 			from.net.SetVLAN(20)
 			from.send(t, withSegments, talk.packet(flagACK|flagPSH, data))
 			var got []byte
-			for end := time.Now().Add(platformtest.Patience); len(got) < len(data) && time.Now().Before(end); {
+			for end := time.Now().Add(platformtest.Timeout); len(got) < len(data) && time.Now().Before(end); {
 				f := to.next(t)
 				h, ip := netio.ParseHeader(f), f[netio.HeaderBytes+netio.FrameMin:]
 				tcp := ip[20:binary.BigEndian.Uint16(ip[2:])]

@@ -98,18 +98,18 @@ type model interface {
 
 // device is the transport half of every device here: PCI function, registers, queues, interrupts.
 type device struct {
-	p       platform.Platform
-	name    string
-	hotSlot int // hot-plug slot for attach; 0: the next free fixed slot
-	model   model
-	fn      *pci.Function
-	msix    *pci.MSIX
-	bar     bus.Space
-	notify  [maxQueues]platform.Registration
-	pciCfg  int // offset of the PCI configuration access capability
-	offered uint64
-	active  bool            // activated and not suspended since
-	again   [maxQueues]bool // a kickLater goroutine is pending for the queue
+	p           platform.Platform
+	name        string
+	hotSlot     int // hot-plug slot for attach; 0: the next free fixed slot
+	model       model
+	fn          *pci.Function
+	msix        *pci.MSIX
+	bar         bus.Space
+	notify      [maxQueues]platform.Registration
+	pciCfg      int // offset of the PCI configuration access capability
+	offered     uint64
+	active      bool            // activated and not suspended since
+	kickPending [maxQueues]bool // a kickLater goroutine is pending for the queue
 
 	// Guest-visible state, included in checkpoints.
 	queues                      []queue
@@ -134,7 +134,7 @@ func (d *device) attach(p platform.Platform, h *pci.Host, m model, k kind, index
 		SubsystemVendor: 0x1af4, Subsystem: 0x1040 + k.id, // 0x40 or higher, for non-transitional devices
 		Class: k.class, Interrupt: true,
 	})
-	d.fn.OnMaster(d.mastered)
+	d.fn.OnMaster(d.busMasterChanged)
 	if err := d.build(); err != nil {
 		return fmt.Errorf("%s: %w", d.name, err)
 	}
@@ -146,7 +146,7 @@ func (d *device) attach(p platform.Platform, h *pci.Host, m model, k kind, index
 }
 
 func (d *device) build() error {
-	if err := d.fn.AddBAR(barIndex, barSize, bus.Within(&d.bar), d.moved); err != nil {
+	if err := d.fn.AddBAR(barIndex, barSize, bus.Within(&d.bar), d.barMoved); err != nil {
 		return err
 	}
 	for _, c := range []struct {
@@ -204,13 +204,13 @@ func (d *device) build() error {
 // close releases the device's platform resources.
 func (d *device) close() {
 	d.active = false
-	d.moved(0, false)
+	d.barMoved(0, false)
 	d.msix.Close()
 }
 
 // barMoved registers the queues' notification addresses at the BAR's new location. If that fails, the guest's writes
 // reach notifyArea instead, which is slower but equivalent.
-func (d *device) moved(base uint64, mapped bool) {
+func (d *device) barMoved(base uint64, mapped bool) {
 	for i, r := range d.notify {
 		if r != nil {
 			r.Close()
@@ -235,7 +235,7 @@ func (d *device) running() bool {
 // busMasterChanged stops the device when bus mastering is disabled. The driver's setup is discarded, because the
 // software that enables it again may have reused that memory. The device restarts when a driver sets DRIVER_OK, before
 // or after enabling bus mastering.
-func (d *device) mastered(on bool) {
+func (d *device) busMasterChanged(on bool) {
 	if !on {
 		d.status &^= statusDriverOK
 		d.model.reset()
@@ -258,15 +258,15 @@ func (d *device) kick(i int) {
 
 // kickLater checks a queue again after others have had a chance to take the device lock. A guest that keeps adding
 // chains must not delay a checkpoint.
-func (d *device) later(i int) {
-	if d.again[i] {
+func (d *device) kickLater(i int) {
+	if d.kickPending[i] {
 		return
 	}
-	d.again[i] = true
+	d.kickPending[i] = true
 	go func() {
 		d.p.Lock()
 		defer d.p.Unlock()
-		d.again[i] = false
+		d.kickPending[i] = false
 		d.kick(i)
 	}()
 }
@@ -282,7 +282,7 @@ func (d *device) serveInTurns(i int, c *chain, handle func(*chain) (n uint32, fi
 	q := &d.queues[i]
 	for n := 0; ; n++ {
 		if n == int(q.size) {
-			d.later(i)
+			d.kickLater(i)
 			break
 		}
 		ok, err := q.pop(c)
@@ -295,7 +295,7 @@ func (d *device) serveInTurns(i int, c *chain, handle func(*chain) (n uint32, fi
 			n, finished := handle(c)
 			if !finished {
 				q.unpop()
-				d.later(i)
+				d.kickLater(i)
 				break
 			}
 			err = q.push(c.head, n)

@@ -114,7 +114,7 @@ func (r *rig) activate(t testing.TB) {
 // move restores what r holds into another machine and returns it.
 func (r *rig) move(t testing.TB) *rig {
 	t.Helper()
-	to := newRigWith(t, len(r.blk.queues), taptest.New(t, len(r.tap.Far)), netio.Config{MTU: r.net.mtu, USO: r.net.offered&netHostUSO != 0})
+	to := newRigWith(t, len(r.blk.queues), taptest.New(t, len(r.tap.Peers)), netio.Config{MTU: r.net.mtu, USO: r.net.offered&netHostUSO != 0})
 	for range 2 { // a replica restores again and again
 		var state []byte
 		r.Do(func() { state = platform.AppendState(nil, r.devices()); to.CopyRAM(r.Machine) })
@@ -578,7 +578,7 @@ func TestLongQueueGivesWay(t *testing.T) {
 		q.Add(virtiotest.Desc{Addr: p, Len: 1})
 	}
 	q.Kick()
-	r.Wait(t, "the rest of the queue", func() bool { return r.Text.Len() == int(q.Size) && !r.console.again[consoleTX] })
+	r.Wait(t, "the rest of the queue", func() bool { return r.Text.Len() == int(q.Size) && !r.console.kickPending[consoleTX] })
 }
 
 func TestConsole(t *testing.T) {
@@ -602,7 +602,7 @@ func TestConsole(t *testing.T) {
 		}
 	})
 	to := r.move(t)
-	d = d.On(to.Machine)
+	d = d.CloneOn(to.Machine)
 	in := d.Queues[consoleRX]
 	to.activate(t)
 	buf := d.Alloc(8)
@@ -637,7 +637,7 @@ func TestRNG(t *testing.T) {
 	first := ask(d)
 	to := r.move(t)
 	to.activate(t)
-	if here, there := ask(d), ask(d.On(to.Machine)); bytes.Equal(here, there) || bytes.Equal(first, here) {
+	if here, there := ask(d), ask(d.CloneOn(to.Machine)); bytes.Equal(here, there) || bytes.Equal(first, here) {
 		t.Fatal("the same bytes twice")
 	}
 }

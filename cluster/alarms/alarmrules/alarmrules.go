@@ -13,16 +13,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/maintenance"
 )
 
-// Find returns the alarms of a cluster view together with others, with Because set. alarms.Book sets their start times
+// Find returns the alarms of a cluster view together with others, with Because set. alarms.Tracker sets their start times
 // later.
 func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	all := append(slices.Clone(others), Hosts(f.Hosts)...)
 	all = append(all, voters(f.Members, f.Hosts)...)
 	all = append(all, quorum(f.Self, f.Members, f.Quorum)...)
-	all = append(all, keptOut(f.KeptOut)...)
+	all = append(all, quarantined(f.KeptOut)...)
 	all = append(all, fences(f.Hosts)...)
-	all = append(all, maintained(f.Maintenance)...)
-	all = append(all, unbegun(f)...)
+	all = append(all, hostsInMaintenance(f.Maintenance)...)
+	all = append(all, lateMaintenance(f)...)
 	all = append(all, networks(f.Hosts)...)
 	all = append(all, missingVLANs(f.Hosts)...)
 	all = append(all, duplicateAddresses(f)...)
@@ -34,7 +34,7 @@ func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	all = append(all, objectives(f.Coverage)...)
 	all = append(all, sites(f.Sites)...)
 	all = append(all, reserve(f.Forecast)...)
-	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
+	all = append(all, snapshotSpace(f.Hosts, f.Guests)...)
 	all = append(all, damagedPoints(f.DamagedPoints)...)
 	all = append(all, unreadablePoints(f.UnreadablePoints)...)
 	all = append(all, lostPoints(f.LostPoints)...)
@@ -53,17 +53,17 @@ func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 			all = append(all, a)
 		}
 		all = append(all, crashed(g)...)
-		all = append(all, alone(&g.Assignment)...)
+		all = append(all, singleHost(&g.Assignment)...)
 		all = append(all, degraded(g)...)
 		all = append(all, halted(&g.Assignment)...)
-		all = append(all, unfit(g)...)
+		all = append(all, incompatibleHosts(g)...)
 		all = append(all, disks(g)...)
 		all = append(all, backupHost(g)...)
 		all = append(all, backups(g)...)
 		all = append(all, missedSnapshot(g)...)
-		all = append(all, behaviour(g)...)
+		all = append(all, switchFrames(g)...)
 		all = append(all, overdueDrill(g)...)
-		for _, a := range cards(g, f.Hosts) {
+		for _, a := range nics(g, f.Hosts) {
 			a.Because = explain.alarm(&a)
 			all = append(all, a)
 		}

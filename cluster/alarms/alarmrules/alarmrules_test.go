@@ -36,10 +36,10 @@ func TestWhatFollowsFromWhat(t *testing.T) {
 		{"there is no witness", clusterview.ClusterView{Members: all[:2], Quorum: clusterview.Quorum{Voters: 2, Tolerates: 1, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}}}, []health.Reason{short}, alarms.NoWitness},
 		{"it has a trouble of its own", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, []health.Reason{silentB, own}, ""},
 		{"nobody can say why", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, nil, ""},
-		{"its other host is worked on", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "b"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, alarms.HostMaintained},
+		{"its other host is worked on", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "b"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, alarms.HostInMaintenance},
 		{"a third host is worked on", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "c"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, ""},
 		{"its other host has no network", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}}}}}, []health.Reason{{Code: health.NetworkLost, Host: "b"}}, alarms.NetLost},
-		{"its other host is shutting down", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Found: []alarms.Trouble{{Code: alarms.HostEnds, Subject: "shutdown"}}}}}, []health.Reason{{Code: health.HostEnds, Host: "b"}}, alarms.HostEnds},
+		{"its other host is shutting down", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Problems: []alarms.Fault{{Code: alarms.HostShuttingDown, Subject: "shutdown"}}}}}, []health.Reason{{Code: health.HostShuttingDown, Host: "b"}}, alarms.HostShuttingDown},
 	} {
 		c.facts.Self = "a"
 		c.facts.Guests = []clusterview.Guest{{
@@ -67,12 +67,12 @@ func TestWhatFollowsFromWhat(t *testing.T) {
 func TestACardWithoutANetwork(t *testing.T) {
 	hosts := map[string]peers.HostInfo{"a": {
 		Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}, "dmz": {State: fencing.Works}},
-		Cards:    map[string][]diagnosis.Card{"ehr": {{Network: "lan", Reason: "no carrier"}, {Network: "dmz", Reason: "its tap is gone"}}},
+		NICs:     map[string][]diagnosis.NIC{"ehr": {{Network: "lan", Reason: "no carrier"}, {Network: "dmz", Reason: "its tap is gone"}}},
 	}}
 	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a"}}}}
 	got := map[string]bool{}
 	for _, a := range Find(&clusterview.ClusterView{Self: "a", Hosts: hosts, Guests: []clusterview.Guest{g}}) {
-		if a.Code == alarms.CardLost {
+		if a.Code == alarms.NICLost {
 			got[fmt.Sprintf("%s %t", a.Subject, a.Because != "")] = true
 		}
 	}
@@ -83,25 +83,25 @@ func TestACardWithoutANetwork(t *testing.T) {
 
 // A file system that is full under the disks of many guests is the cause, and that of another one is not.
 func TestGuestsThatWaitForRoom(t *testing.T) {
-	waits := func(guest string) alarms.Trouble {
-		return alarms.Trouble{Code: alarms.GuestWaits, Subject: "room of " + guest}
+	waits := func(guest string) alarms.Fault {
+		return alarms.Fault{Code: alarms.GuestWaitsForSpace, Subject: "room of " + guest}
 	}
 	little := uint64(1)
 	hosts := map[string]peers.HostInfo{"a": {
 		FreeBytes:   &little,
 		FileSystems: []hostinfo.FileSystem{{Path: "/var", For: []string{"state_dir", "guest ehr"}}, {Path: "/srv", For: []string{"guest pacs"}}, {Path: "/quota", For: []string{"guest lab"}}},
-		Found:       []alarms.Trouble{waits("ehr"), waits("pacs"), waits("lab"), waits("gone"), {Code: alarms.RoomShort, Subject: "room in /srv"}},
+		Problems:    []alarms.Fault{waits("ehr"), waits("pacs"), waits("lab"), waits("gone"), {Code: alarms.SpaceLow, Subject: "room in /srv"}},
 	}}
 	there, got := map[string]alarms.Alarm{}, map[string]string{}
 	for _, a := range Find(&clusterview.ClusterView{Self: "a", Hosts: hosts}) {
 		there[a.ID] = a
 	}
 	for _, a := range there {
-		if a.Code == alarms.GuestWaits {
+		if a.Code == alarms.GuestWaitsForSpace {
 			got[a.Subject] = there[a.Because].Code + there[a.Because].Subject
 		}
 	}
-	want := map[string]string{"room of ehr": alarms.StateRoomShort, "room of pacs": alarms.RoomShort + "room in /srv", "room of lab": "", "room of gone": ""}
+	want := map[string]string{"room of ehr": alarms.StateSpaceLow, "room of pacs": alarms.SpaceLow + "room in /srv", "room of lab": "", "room of gone": ""}
 	if !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}

@@ -19,9 +19,9 @@ const (
 	caWarning          = 365 * 24 * time.Hour
 	certificateWarning = 30 * 24 * time.Hour
 	// A token raises an alarm during the last third of its lifetime, for two weeks at most.
-	endsSoon      = 14 * 24 * time.Hour
-	endsSoonShare = 3
-	startIt       = "start its daemon there (`systemctl start pollux`), or repair the machine or its network"
+	maxTokenWarning     = 14 * 24 * time.Hour
+	tokenWarningDivisor = 3
+	unresponsiveRemedy  = "start its daemon there (`systemctl start pollux`), or repair the machine or its network"
 )
 
 // voters raises an alarm for each voter or standby voter that is not responding.
@@ -33,15 +33,15 @@ func voters(members []clusterview.Member, hosts map[string]peers.HostInfo) (all 
 		var a alarms.Alarm
 		switch {
 		case m.Voter:
-			a = raise(alarms.Alarm{Code: alarms.VoterSilent, Host: m.Name}, fmt.Sprintf("the voter %s is not responding", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.VoterSilent, Host: m.Name}, fmt.Sprintf("the voter %s is not responding", m.Name), unresponsiveRemedy)
 		case m.Standby && m.Role == pki.RoleHost:
-			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("host %s is not responding", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("host %s is not responding", m.Name), unresponsiveRemedy)
 		case m.Standby:
-			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("the standby voter %s is not responding", m.Name), startIt)
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("the standby voter %s is not responding", m.Name), unresponsiveRemedy)
 		default:
 			continue
 		}
-		all = append(all, a.Seen(m.Silent).Worded(a.Text))
+		all = append(all, a.WithFirstSeen(m.Silent).WithLine(a.Text))
 	}
 	return all
 }
@@ -51,20 +51,20 @@ func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (al
 	witness := slices.ContainsFunc(members, func(m clusterview.Member) bool { return m.Role == pki.RoleWitness })
 	switch {
 	case q.Voters == 0: // the first seconds of a machine that has just joined
-		all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s is connecting to the cluster, and has not reached the other members yet", self),
+		all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotFound, Host: self}, fmt.Sprintf("%s is connecting to the cluster, and has not reached the other members yet", self),
 			"if this persists, check that their daemons are running and that no firewall blocks them"))
 	case !q.Healthy:
-		a := raise(alarms.Alarm{Code: alarms.NoMajority}, "no quorum: a guest that loses its host now stops, to avoid a split brain", "bring the missing voters back")
-		all = append(all, a.Worded(a.Text))
+		a := raise(alarms.Alarm{Code: alarms.NoQuorum}, "no quorum: a guest that loses its host now stops, to avoid a split brain", "bring the missing voters back")
+		all = append(all, a.WithLine(a.Text))
 		if len(q.Unmet) > 0 {
-			all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s has not found %s since its start", self, strings.Join(q.Unmet, ", ")),
+			all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotFound, Host: self}, fmt.Sprintf("%s has not found %s since its start", self, strings.Join(q.Unmet, ", ")),
 				"switch them on or, if all members have new addresses, add one of them to peers in its configuration"))
 		}
 	case len(members) > 1 && q.Tolerates == 0:
-		all = append(all, raise(alarms.Alarm{Code: alarms.NoSpareVoter}, "losing one more voter would lose quorum", "bring the missing voters back, or add a witness").Joined("; "))
+		all = append(all, raise(alarms.Alarm{Code: alarms.NoSpareVoter}, "losing one more voter would lose quorum", "bring the missing voters back, or add a witness").WithSeparator("; "))
 	case len(members) > 1 && !witness:
 		a := raise(alarms.Alarm{Code: alarms.NoWitness}, "the cluster has no witness: losing one host can lose quorum", "add one (`pollux token NAME --role witness`)")
-		all = append(all, a.Worded(a.Text))
+		all = append(all, a.WithLine(a.Text))
 	}
 	return all
 }
@@ -95,11 +95,11 @@ func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 // certificates raises alarms for certificates that expire soon.
 func certificates(hosts map[string]peers.HostInfo, ca peers.Certificate, now time.Time) (all []alarms.Alarm) {
 	if left := ca.CA.NotAfter.Sub(now); left < caWarning {
-		all = append(all, raise(alarms.Alarm{Code: alarms.CAEnds}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "after that the members can't communicate, and you must create a new cluster"))
+		all = append(all, raise(alarms.Alarm{Code: alarms.CAExpiring}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "after that the members can't communicate, and you must create a new cluster"))
 	}
 	for name, info := range hosts {
 		if c := info.Certificate; c != nil && c.NotAfter.Sub(now) < certificateWarning {
-			all = append(all, raise(alarms.Alarm{Code: alarms.CertificateEnds, Host: name},
+			all = append(all, raise(alarms.Alarm{Code: alarms.CertificateExpiring, Host: name},
 				fmt.Sprintf("the certificate of %s expires on %s and could not be renewed", name, c.NotAfter.Format(time.DateOnly)), "check that the host with the CA's key is reachable"))
 		}
 	}
@@ -116,9 +116,9 @@ func tokens(users []auth.User, now time.Time) (all []alarms.Alarm) {
 		remedy := fmt.Sprintf("`pollux user renew %s` issues a new one, `pollux user remove %s` removes the user", textfmt.Shell(u.Name), textfmt.Shell(u.Name))
 		switch left := end.Sub(now); {
 		case left <= 0:
-			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnded, Subject: u.Name, Since: end.UTC()}, fmt.Sprintf("the token of user %s expired on %s", u.Name, end.UTC().Format(time.DateOnly)), remedy))
-		case left < min(endsSoon, u.Lifetime()/endsSoonShare):
-			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnds, Subject: u.Name}, fmt.Sprintf("the token of user %s expires on %s", u.Name, end.UTC().Format("2006-01-02 15:04 UTC")), remedy))
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenExpired, Subject: u.Name, Since: end.UTC()}, fmt.Sprintf("the token of user %s expired on %s", u.Name, end.UTC().Format(time.DateOnly)), remedy))
+		case left < min(maxTokenWarning, u.Lifetime()/tokenWarningDivisor):
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenExpiring, Subject: u.Name}, fmt.Sprintf("the token of user %s expires on %s", u.Name, end.UTC().Format("2006-01-02 15:04 UTC")), remedy))
 		}
 	}
 	return all

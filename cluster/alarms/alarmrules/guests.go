@@ -20,7 +20,7 @@ import (
 )
 
 // guest raises an alarm if a guest is down or would not survive the loss of its host.
-func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
+func guest(g *clusterview.Guest, inMaintenance func(host string) bool) []alarms.Alarm {
 	h := g.Health
 	line := h.Alarm(g.Assignment)
 	if line == "" || g.IsTrial() && !health.IsDown(h.State) { // a trial guest loses protection by design
@@ -32,8 +32,8 @@ func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
 		a.Code = alarms.GuestUnknown
 	case health.IsDown(h.State):
 		a.Code = alarms.GuestDown
-	case len(h.Reasons) == 0, !slices.ContainsFunc(g.Spec.Hosts, func(host string) bool { return host != g.Primary.Host && !away(host) }):
-		a.Severity = alarms.Careful // there is no obstacle to protection, or the lack is intended
+	case len(h.Reasons) == 0, !slices.ContainsFunc(g.Spec.Hosts, func(host string) bool { return host != g.Primary.Host && !inMaintenance(host) }):
+		a.Severity = alarms.Warning // there is no obstacle to protection, or the lack is intended
 	}
 	var last time.Time // the guest was protected until the last of its hosts failed
 	for _, r := range h.Reasons {
@@ -41,8 +41,8 @@ func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
 			last = r.Since.Time
 		}
 	}
-	text, remedy := h.Words(g.Assignment)
-	return []alarms.Alarm{raise(a, text, remedy).Seen(last).Worded(line)}
+	text, remedy := h.TextAndRemedy(g.Assignment)
+	return []alarms.Alarm{raise(a, text, remedy).WithFirstSeen(last).WithLine(line)}
 }
 
 // crashed is the alarm for a guest whose process runs, but whose operating system does not.
@@ -51,7 +51,7 @@ func crashed(g *clusterview.Guest) []alarms.Alarm {
 	if r == nil {
 		return nil
 	}
-	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).Seen(r.Since.Time).Joined("; ")}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).WithFirstSeen(r.Since.Time).WithSeparator("; ")}
 }
 
 // halted raises an alarm for a guest that has stopped unexpectedly and stays off.
@@ -60,23 +60,23 @@ func halted(a *raftstate.Assignment) []alarms.Alarm {
 		return nil
 	}
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestHalted, Guest: a.Guest}, fmt.Sprintf("guest %s stopped unexpectedly: it %s", a.Guest, a.Halted.Text()),
-		fmt.Sprintf("start it with `pollux guest start %s`, or confirm the stop with `pollux guest stop %s`", textfmt.Shell(a.Guest), textfmt.Shell(a.Guest))).Joined("; ")}
+		fmt.Sprintf("start it with `pollux guest start %s`, or confirm the stop with `pollux guest stop %s`", textfmt.Shell(a.Guest), textfmt.Shell(a.Guest))).WithSeparator("; ")}
 }
 
 // singleHost raises an alarm for a guest that has no second host.
-func alone(a *raftstate.Assignment) []alarms.Alarm {
-	if !readiness.Counts(a) || !readiness.IsAlone(a) {
+func singleHost(a *raftstate.Assignment) []alarms.Alarm {
+	if !readiness.ShouldSurvive(a) || !readiness.IsAlone(a) {
 		return nil
 	}
 	host := strings.Join(a.Spec.Hosts, "")
-	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestAlone, Guest: a.Guest}, fmt.Sprintf("guest %s has no second host: it would not survive the loss of %s", a.Guest, host),
-		fmt.Sprintf("give it one (`pollux guest hosts %s %s,NEW`), or acknowledge this if it needs none", textfmt.Shell(a.Guest), textfmt.Shell(host))).Joined("; ")}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestSingleHost, Guest: a.Guest}, fmt.Sprintf("guest %s has no second host: it would not survive the loss of %s", a.Guest, host),
+		fmt.Sprintf("give it one (`pollux guest hosts %s %s,NEW`), or acknowledge this if it needs none", textfmt.Shell(a.Guest), textfmt.Shell(host))).WithSeparator("; ")}
 }
 
 // incompatibleHosts raises an alarm for each of a guest's hosts that cannot run it.
-func unfit(g *clusterview.Guest) (all []alarms.Alarm) {
+func incompatibleHosts(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, host := range slices.Sorted(maps.Keys(g.Unfit)) {
-		all = append(all, raise(alarms.Alarm{Code: alarms.HostUnfit, Guest: g.Guest, Host: host}, fmt.Sprintf("guest %s: %s", g.Guest, g.Unfit[host]), ""))
+		all = append(all, raise(alarms.Alarm{Code: alarms.HostIncompatible, Guest: g.Guest, Host: host}, fmt.Sprintf("guest %s: %s", g.Guest, g.Unfit[host]), ""))
 	}
 	return all
 }
@@ -97,15 +97,15 @@ func disks(g *clusterview.Guest) (all []alarms.Alarm) {
 }
 
 // switchFrames raises alarms for the switch control frames that a guest sends.
-func behaviour(g *clusterview.Guest) (all []alarms.Alarm) {
+func switchFrames(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, p := range g.Processes {
 		if p.Status == nil || p.Status.Role != ipc.RolePrimary {
 			continue
 		}
 		for _, f := range p.Status.SwitchFrames {
-			all = append(all, raise(alarms.Alarm{Code: alarms.SwitchTalk, Guest: g.Guest, Subject: fmt.Sprintf("card %d, %s", f.Card, f.Protocol)},
+			all = append(all, raise(alarms.Alarm{Code: alarms.SwitchControlFrames, Guest: g.Guest, Subject: fmt.Sprintf("card %d, %s", f.Card, f.Protocol)},
 				fmt.Sprintf("guest %s sends %s frames on its NIC %d, which %s drops: they can make a switch disable the host's port", g.Guest, f.Protocol, f.Card, p.Host),
-				fmt.Sprintf("Check for a bridge or VPN in the guest; to allow these frames: `pollux guest switch-control %s on`", textfmt.Shell(g.Guest))).Joined(". "))
+				fmt.Sprintf("Check for a bridge or VPN in the guest; to allow these frames: `pollux guest switch-control %s on`", textfmt.Shell(g.Guest))).WithSeparator(". "))
 		}
 	}
 	return all
@@ -113,15 +113,15 @@ func behaviour(g *clusterview.Guest) (all []alarms.Alarm) {
 
 // nics raises alarms for NICs that have lost their connection or are at risk. A failure on the replica's host is
 // reported instead as a reason why the guest is not protected.
-func cards(g *clusterview.Guest, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
+func nics(g *clusterview.Guest, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	for _, host := range g.Spec.Hosts {
-		for _, c := range hosts[host].Cards[g.Guest] {
+		for _, c := range hosts[host].NICs[g.Guest] {
 			if c.Reason != "" && g.Runs() && host == g.Primary.Host {
-				all = append(all, raise(alarms.Alarm{Code: alarms.CardLost, Guest: g.Guest, Host: host, Subject: c.Network},
+				all = append(all, raise(alarms.Alarm{Code: alarms.NICLost, Guest: g.Guest, Host: host, Subject: c.Network},
 					fmt.Sprintf("guest %s has no connection to its network %s: on %s %s", g.Guest, c.Network, host, c.Reason), ""))
 			}
 			if c.Warning != "" {
-				all = append(all, raise(alarms.Alarm{Code: alarms.CardWarns, Guest: g.Guest, Host: host, Subject: c.Network},
+				all = append(all, raise(alarms.Alarm{Code: alarms.NICWarning, Guest: g.Guest, Host: host, Subject: c.Network},
 					fmt.Sprintf("guest %s, network %s, on %s: %s", g.Guest, c.Network, host, c.Warning), ""))
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // Somebody has to get up for a guest that the next fault takes down, unless its protection is on the way or a colleague works on its other host.
 func TestSeverityOfGuests(t *testing.T) {
 	a := raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
-	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is not responding", Remedy: "start it", Since: ipc.Moment{}}}
+	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is not responding", Remedy: "start it", Since: ipc.Timestamp{}}}
 	for _, c := range []struct {
 		name     string
 		how      health.Health
@@ -24,11 +24,11 @@ func TestSeverityOfGuests(t *testing.T) {
 		code     string
 		severity alarms.Severity
 	}{
-		{"b is lost", health.Health{State: health.Solo, Reasons: silent}, "", alarms.GuestNotProtected, alarms.Act},
-		{"b is in maintenance", health.Health{State: health.Solo, Reasons: silent}, "b", alarms.GuestNotProtected, alarms.Careful},
-		{"its replica is filled", health.Health{State: health.Syncing}, "", alarms.GuestNotProtected, alarms.Careful},
-		{"it is down", health.Health{State: health.Down, Reasons: silent}, "b", alarms.GuestDown, alarms.Act},
-		{"nobody knows", health.Health{State: health.Unknown}, "", alarms.GuestUnknown, alarms.Act},
+		{"b is lost", health.Health{State: health.Solo, Reasons: silent}, "", alarms.GuestNotProtected, alarms.Critical},
+		{"b is in maintenance", health.Health{State: health.Solo, Reasons: silent}, "b", alarms.GuestNotProtected, alarms.Warning},
+		{"its replica is filled", health.Health{State: health.Syncing}, "", alarms.GuestNotProtected, alarms.Warning},
+		{"it is down", health.Health{State: health.Down, Reasons: silent}, "b", alarms.GuestDown, alarms.Critical},
+		{"nobody knows", health.Health{State: health.Unknown}, "", alarms.GuestUnknown, alarms.Critical},
 	} {
 		all := guest(&clusterview.Guest{Assignment: a, Health: c.how}, func(host string) bool { return host == c.away })
 		if len(all) != 1 || all[0].Code != c.code || all[0].Severity != c.severity || all[0].Guest != "ehr" || all[0].Line() != c.how.Alarm(a) {
@@ -50,7 +50,7 @@ func TestBehaviour(t *testing.T) {
 		{Host: "b", ProcessInfo: peers.ProcessInfo{Status: &ipc.Status{Role: ipc.RoleReplica, SwitchFrames: frames}}}, // of its time as the primary
 		{Host: "c"},
 	}}
-	got := lines(behaviour(g))
+	got := lines(switchFrames(g))
 	if len(got) != 1 || !strings.HasPrefix(got[0], "guest ehr sends spanning tree frames on its NIC 1, which a drops") {
 		t.Errorf("%q", got)
 	}

@@ -27,14 +27,14 @@ const (
 
 // Hosts returns the alarms about responding members. Every member raises the same ones.
 func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
-	current, right := upToDate(hosts), onTime(hosts)
+	current, right := versionReference(hosts), clockReference(hosts)
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		h := hosts[name]
 		if h.FreeBytes != nil && *h.FreeBytes < lowSpace {
-			all = append(all, raise(alarms.Alarm{Code: alarms.StateRoomShort, Host: name}, fmt.Sprintf("%s has only %d MiB left for %s", name, *h.FreeBytes>>20, h.StateDir),
+			all = append(all, raise(alarms.Alarm{Code: alarms.StateSpaceLow, Host: name}, fmt.Sprintf("%s has only %d MiB left for %s", name, *h.FreeBytes>>20, h.StateDir),
 				"when it is full, no change can be made and guests' disk writes fail"))
 		}
-		if ahead := h.Ahead - hosts[right].Ahead; ahead.Abs() > ClockSkew {
+		if ahead := h.ClockOffset - hosts[right].ClockOffset; ahead.Abs() > ClockSkew {
 			way := "ahead of"
 			if ahead < 0 {
 				way = "behind"
@@ -45,7 +45,7 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		if version := hosts[current].Version; h.Version != version {
 			all = append(all, raise(alarms.Alarm{Code: alarms.VersionsDiffer, Host: name}, fmt.Sprintf("%s runs version %s, %s runs %s", name, h.Version, current, version), "finish the upgrade"))
 		}
-		for _, t := range h.Found {
+		for _, t := range h.Problems {
 			all = append(all, raise(alarms.Alarm{Code: t.Code, Host: name, Subject: t.Subject}, name+": "+t.Text, ""))
 		}
 	}
@@ -54,7 +54,7 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 
 // versionReference returns a member that runs the most common version. A tie goes to the version that sorts last, so
 // that all members agree.
-func upToDate(hosts map[string]peers.HostInfo) (member string) {
+func versionReference(hosts map[string]peers.HostInfo) (member string) {
 	run := map[string]int{}
 	for _, h := range hosts {
 		run[h.Version]++
@@ -69,9 +69,9 @@ func upToDate(hosts map[string]peers.HostInfo) (member string) {
 }
 
 // clockReference returns the member with the median clock. With only two clocks it is unknown which is right.
-func onTime(hosts map[string]peers.HostInfo) string {
+func clockReference(hosts map[string]peers.HostInfo) string {
 	names := slices.SortedFunc(maps.Keys(hosts), func(a, b string) int {
-		return cmp.Or(cmp.Compare(hosts[a].Ahead, hosts[b].Ahead), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(hosts[a].ClockOffset, hosts[b].ClockOffset), cmp.Compare(a, b))
 	})
 	if len(names) == 0 {
 		return ""
@@ -86,7 +86,7 @@ func networks(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 			if n.State == fencing.Lost {
 				a := raise(alarms.Alarm{Code: alarms.NetLost, Host: host, Subject: name}, fmt.Sprintf("%s has lost the network %s of its guests (%s: %s)", host, name, n.Bridge, n.Reason),
 					"repair the cable, NIC or switch")
-				all = append(all, a.Worded(a.Text))
+				all = append(all, a.WithLine(a.Text))
 			}
 			if n.Warning != "" {
 				all = append(all, raise(alarms.Alarm{Code: alarms.NetWarning, Host: host, Subject: name}, fmt.Sprintf("the network %s of guests on %s (%s): %s", name, host, n.Bridge, n.Warning), ""))
@@ -129,10 +129,10 @@ func links(hosts map[string]peers.HostInfo) []alarms.Alarm {
 }
 
 // quarantined raises an alarm for each quarantined host.
-func keptOut(out []raftstate.Out) (all []alarms.Alarm) {
+func quarantined(out []raftstate.Out) (all []alarms.Alarm) {
 	for _, o := range out {
-		text, remedy := eligibility.KeptOutWords(o)
-		all = append(all, raise(alarms.Alarm{Code: alarms.HostKeptOut, Host: o.Host, Subject: string(o.Kind)}, text, remedy).Joined("; "))
+		text, remedy := eligibility.QuarantineParts(o)
+		all = append(all, raise(alarms.Alarm{Code: alarms.HostQuarantined, Host: o.Host, Subject: string(o.Kind)}, text, remedy).WithSeparator("; "))
 	}
 	return all
 }
@@ -157,8 +157,8 @@ func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		for _, d := range f.Devices {
 			if d.Error != "" {
 				a := raise(alarms.Alarm{Code: alarms.FenceSilent, Host: d.Host, Subject: name, Detail: d.Error},
-					fmt.Sprintf("the fence device of %s is not responding to %s", d.Host, name), fmt.Sprintf("run `pollux fence test %s` on %s", textfmt.Shell(d.Host), name)).Seen(d.Since)
-				all = append(all, a.Worded(a.Text+": "+alarms.DetailHere+"; "+a.Remedy))
+					fmt.Sprintf("the fence device of %s is not responding to %s", d.Host, name), fmt.Sprintf("run `pollux fence test %s` on %s", textfmt.Shell(d.Host), name)).WithFirstSeen(d.Since)
+				all = append(all, a.WithLine(a.Text+": "+alarms.DetailPlaceholder+"; "+a.Remedy))
 			}
 		}
 		if f.Watchdog.Error != "" {
@@ -170,16 +170,16 @@ func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		until := fmt.Sprintf("until `pollux fence test %s` succeeds on %s", textfmt.Shell(r.Host), r.by)
 		a := raise(alarms.Alarm{Code: alarms.FenceFailed, Host: r.Host, Guest: r.Guest, Since: r.Time, Detail: r.Detail},
 			"fencing of "+r.Host+" "+r.Stage, "check whether it is off. The alarm stays "+until)
-		all = append(all, a.Worded(a.Text+": "+alarms.DetailHere+" ("+until+")"))
+		all = append(all, a.WithLine(a.Text+": "+alarms.DetailPlaceholder+" ("+until+")"))
 	}
 	return all
 }
 
 // hostsInMaintenance raises a reminder for each host in maintenance.
-func maintained(hosts []maintenance.Host) (all []alarms.Alarm) {
+func hostsInMaintenance(hosts []maintenance.Host) (all []alarms.Alarm) {
 	for _, m := range hosts {
-		text, remedy := m.Words()
-		all = append(all, raise(alarms.Alarm{Code: alarms.HostMaintained, Host: m.Name, Since: time.Unix(m.SinceUnix, 0).UTC()}, text, remedy).Joined("; "))
+		text, remedy := m.TextAndRemedy()
+		all = append(all, raise(alarms.Alarm{Code: alarms.HostInMaintenance, Host: m.Name, Since: time.Unix(m.SinceUnix, 0).UTC()}, text, remedy).WithSeparator("; "))
 	}
 	return all
 }

@@ -30,13 +30,13 @@ func TestHosts(t *testing.T) {
 		other peers.HostInfo
 		want  []string
 	}{
-		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: room(1000), Ahead: time.Second}, nil},
+		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: room(1000), ClockOffset: time.Second}, nil},
 		{"an earlier version, which tells less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
 		{"full", peers.HostInfo{Version: "2", FreeBytes: room(0), StateDir: "/var/lib/pollux"},
 			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests' disk writes fail"}},
-		{"ahead", peers.HostInfo{Version: "2", Ahead: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
-		{"slow", peers.HostInfo{Version: "2", Found: []alarms.Trouble{{Code: alarms.DiskSlow, Text: "its disk is slow"}}}, []string{"b: its disk is slow"}},
-		{"behind", peers.HostInfo{Version: "2", Ahead: -time.Hour}, []string{"the clock of a is 1h0m0s ahead of that of b: synchronize both with the same NTP servers"}},
+		{"ahead", peers.HostInfo{Version: "2", ClockOffset: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
+		{"slow", peers.HostInfo{Version: "2", Problems: []alarms.Fault{{Code: alarms.DiskSlow, Text: "its disk is slow"}}}, []string{"b: its disk is slow"}},
+		{"behind", peers.HostInfo{Version: "2", ClockOffset: -time.Hour}, []string{"the clock of a is 1h0m0s ahead of that of b: synchronize both with the same NTP servers"}},
 	} {
 		got := lines(Hosts(map[string]peers.HostInfo{"a": {Version: "2"}, "b": c.other}))
 		if !slices.Equal(got, c.want) {
@@ -52,7 +52,7 @@ func TestAllNameTheSameMachine(t *testing.T) {
 		ago  time.Duration // by how much its clock is behind that of a
 	}{{"a", 0}, {"b", time.Hour}, {"w", time.Second}} {
 		got := lines(Hosts(map[string]peers.HostInfo{
-			"a": {Version: "2", Ahead: asked.ago}, "b": {Version: "2", Ahead: asked.ago - time.Hour}, "w": {Version: "1", Ahead: asked.ago - time.Second},
+			"a": {Version: "2", ClockOffset: asked.ago}, "b": {Version: "2", ClockOffset: asked.ago - time.Hour}, "w": {Version: "1", ClockOffset: asked.ago - time.Second},
 		}))
 		want := []string{"the clock of b is 59m59s behind that of w: synchronize both with the same NTP servers", "w runs version 1, a runs 2: finish the upgrade"}
 		if !slices.Equal(got, want) {
@@ -87,16 +87,16 @@ func TestLinks(t *testing.T) {
 // What keeps a guest from its network is told once: here where it runs, and as a reason of the guest where its replica is.
 func TestNetworks(t *testing.T) {
 	hosts := map[string]peers.HostInfo{
-		"a": {Cards: map[string][]diagnosis.Card{"ehr": {{Network: "lan", Reason: "its tap is gone"}}, "pacs": {{Network: "lan", Reason: "another guest's"}}}},
+		"a": {NICs: map[string][]diagnosis.NIC{"ehr": {{Network: "lan", Reason: "its tap is gone"}}, "pacs": {{Network: "lan", Reason: "another guest's"}}}},
 		"b": {
-			Cards: map[string][]diagnosis.Card{"ehr": {{Network: "lan", Reason: "b's reason"}, {Network: "dmz", Warning: "again and again"}}},
+			NICs: map[string][]diagnosis.NIC{"ehr": {{Network: "lan", Reason: "b's reason"}, {Network: "dmz", Warning: "again and again"}}},
 			Networks: map[string]diagnosis.Network{
 				"lan": {Bridge: "br0", State: fencing.Lost, Reason: "no carrier"}, "dmz": {Bridge: "br1", State: fencing.Works, Warning: "no IPv6"}, "ok": {State: fencing.Works},
 			},
 		},
 	}
 	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Protected, Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}}
-	got := lines(append(cards(&g, hosts), networks(hosts)...))
+	got := lines(append(nics(&g, hosts), networks(hosts)...))
 	slices.Sort(got)
 	if want := "b has lost the network lan of its guests (br0: no carrier)\n" +
 		"guest ehr has no connection to its network lan: on a its tap is gone\n" +

@@ -12,7 +12,7 @@ func reserve(f *placement.Forecast) (all []alarms.Alarm) {
 		return nil
 	}
 	if !f.Enough {
-		all = append(all, raise(alarms.Alarm{Code: alarms.ReserveShort}, f.Finding, f.Remedy))
+		all = append(all, raise(alarms.Alarm{Code: alarms.ReserveLow}, f.Finding, f.Remedy))
 	}
 	for _, b := range f.Broken {
 		all = append(all, raise(alarms.Alarm{Code: alarms.RuleBroken, Guest: b.Guest}, "the placement rule of guest "+b.Guest+" is violated: "+b.Text, "`pollux placement plan` shows whether a move would fix it"))

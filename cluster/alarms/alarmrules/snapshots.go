@@ -34,7 +34,7 @@ func missedSnapshot(g *clusterview.Guest) []alarms.Alarm {
 
 // snapshotSpace raises an alarm for each file system on which the next scheduled snapshots would leave less than twice
 // the guests' reserve, so that it comes before a snapshot is refused.
-func snapshotRoom(hosts map[string]peers.HostInfo, guests []clusterview.Guest) (found []alarms.Alarm) {
+func snapshotSpace(hosts map[string]peers.HostInfo, guests []clusterview.Guest) (found []alarms.Alarm) {
 	next := map[string]uint64{}
 	for i := range guests {
 		if g := &guests[i]; g.SnapshotSchedule != nil {
@@ -81,7 +81,7 @@ func snapshotBytesOn(h peers.HostInfo, i int, all uint64) (here uint64) {
 }
 
 func snapshotsFill(f hostinfo.FileSystem, where string, taken, next uint64) string {
-	if taken+next+f.SharedBytes < hostinfo.LittleRoom { // too small to be what fills it
+	if taken+next+f.SharedBytes < hostinfo.CriticalFreeBytes { // too small to be what fills it
 		return ""
 	}
 	if f.FreeBytes >= next+f.SharedBytes+2*space.Reserve(f.TotalBytes) {

@@ -27,7 +27,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 		all := []hostinfo.Snapshot{{Bytes: c.taken << 30, Planned: true}}
 		hosts := map[string]peers.HostInfo{"a": {Snapshots: all, FileSystems: []hostinfo.FileSystem{{TotalBytes: 100 << 30, FreeBytes: c.free << 30}}}}
 		g := clusterview.Guest{Assignment: raftstate.Assignment{Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}}, Snapshots: all, SnapshotSchedule: c.schedule}
-		found := snapshotRoom(hosts, []clusterview.Guest{g})
+		found := snapshotSpace(hosts, []clusterview.Guest{g})
 		if (len(found) == 0) != (c.says == "") || len(found) > 0 && !strings.Contains(found[0].Line(), c.says) {
 			t.Errorf("%+v: %+v", c, found)
 		}
@@ -37,7 +37,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 func TestSharedBlocksNeedSpace(t *testing.T) {
 	for free, alarms := range map[uint64]int{50: 0, 49: 1} {
 		fs := hostinfo.FileSystem{TotalBytes: 100 << 30, FreeBytes: free << 30, SharedBytes: 40 << 30}
-		found := snapshotRoom(map[string]peers.HostInfo{"a": {FileSystems: []hostinfo.FileSystem{fs}}}, nil)
+		found := snapshotSpace(map[string]peers.HostInfo{"a": {FileSystems: []hostinfo.FileSystem{fs}}}, nil)
 		if len(found) != alarms || alarms > 0 && !strings.Contains(found[0].Line(), "need 40.0 GiB to overwrite") {
 			t.Errorf("%d GiB free: %+v", free, found)
 		}

@@ -32,7 +32,7 @@ func missingVLANs(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 		if texts = slices.Compact(texts); len(texts) > pairsNamed {
 			texts = append(texts[:pairsNamed], fmt.Sprintf("%d pairs of hosts are affected", len(texts)))
 		}
-		all = append(all, raise(alarms.Alarm{Code: alarms.VLANMissing, Subject: name}, strings.Join(texts, "; "), diagnosis.ReachRemedy).Joined("; "))
+		all = append(all, raise(alarms.Alarm{Code: alarms.VLANMissing, Subject: name}, strings.Join(texts, "; "), diagnosis.ReachRemedy).WithSeparator("; "))
 	}
 	return all
 }

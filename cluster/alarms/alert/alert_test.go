@@ -43,7 +43,7 @@ func TestHours(t *testing.T) {
 func TestReceiversAreChecked(t *testing.T) {
 	good := func() Receiver {
 		r := Receiver{Settings: Settings{Name: "night", Kind: Email, Server: "mail.example", To: []string{"ann@hospital.example"}}}
-		r.Complete()
+		r.SetDefaults()
 		return r
 	}
 	if r := good(); r.Check() != nil || r.Server != "mail.example:587" || r.From != "ann@hospital.example" {
@@ -62,7 +62,7 @@ func TestReceiversAreChecked(t *testing.T) {
 		"unknown severity":                      func(r *Receiver) { r.Severities = append(r.Severities, "panic") },
 		"the reminder interval must be between": func(r *Receiver) { r.RemindSeconds = 1 },
 		"must begin with https://":              func(r *Receiver) { r.Kind, r.Format, r.URL = Webhook, JSON, "file:///etc/passwd" },
-		"at least 8 characters":                 func(r *Receiver) { r.Kind, r.User, r.Secret = SNMP, "u", "short"; r.Complete() },
+		"at least 8 characters":                 func(r *Receiver) { r.Kind, r.User, r.Secret = SNMP, "u", "short"; r.SetDefaults() },
 	} {
 		r := good()
 		change(&r)
@@ -92,7 +92,7 @@ func TestNewReceiversAreCheckedMore(t *testing.T) {
 		{log, "can't be used"},
 		{open, "requires TLS"},
 	} {
-		c.r.Complete()
+		c.r.SetDefaults()
 		if err := c.r.Check(); err != nil {
 			t.Errorf("%+v: stored before, and it ends now: %v", c.r, err)
 		}
@@ -108,7 +108,7 @@ func TestTokensInPlaceOfPasswords(t *testing.T) {
 		Settings{Name: "m", Kind: Email, Server: "smtp.office365.com", User: "pollux@hospital.example", To: []string{"ann@hospital.example"}, TokenURL: "https://login.microsoftonline.com/t/oauth2/v2.0/token", ClientID: "c"},
 		Secrets{ClientSecret: "s"},
 	}
-	r.Complete()
+	r.SetDefaults()
 	if err := r.CheckNew(); err != nil || r.Scope != microsoftScope || r.From != r.User {
 		t.Errorf("%q, from %q, %v", r.Scope, r.From, err)
 	}

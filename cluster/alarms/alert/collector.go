@@ -25,7 +25,7 @@ var CollectorFormats = []string{JSON, ATNA, FHIR}
 func (r *Receiver) checkCollector() error {
 	switch {
 	case !slices.Contains(CollectorFormats, r.Format):
-		return errdefs.At("format", fmt.Errorf("unknown collector format %q; the formats are %v", textfmt.Short(r.Format, shownMax), CollectorFormats))
+		return errdefs.At("format", fmt.Errorf("unknown collector format %q; the formats are %v", textfmt.Short(r.Format, maxShownLen), CollectorFormats))
 	case len(r.Severities)+len(r.Guests)+len(r.Hours) > 0 || r.AfterSeconds != 0 || r.RemindSeconds != 0:
 		return errors.New("a collector gets all events, at all times: it has no severities, guests, hours or reminders")
 	case r.HasURL() && r.Server != "", !r.HasURL() && (r.URL != "" || r.Secret != ""):
@@ -34,7 +34,7 @@ func (r *Receiver) checkCollector() error {
 		if err := checkURL(r.URL); err != nil {
 			return err
 		}
-		if u, _ := url.Parse(r.URL); u.Scheme != "https" && !IsOwn(u.Hostname()) {
+		if u, _ := url.Parse(r.URL); u.Scheme != "https" && !IsLoopback(u.Hostname()) {
 			return errdefs.At("url", errors.New("sending events requires TLS: use a URL that begins with https://"))
 		}
 		return nil
@@ -42,8 +42,8 @@ func (r *Receiver) checkCollector() error {
 	if err := checkServer(r.Server); err != nil {
 		return err
 	}
-	if host, _, _ := net.SplitHostPort(r.Server); r.Security != TLS && (r.Security != TCP || !IsOwn(host)) {
-		return errdefs.At("security", fmt.Errorf("events are sent over %s, or over %s to a local relay, not over %q to %s", TLS, TCP, textfmt.Short(r.Security, shownMax), textfmt.Short(host, shownMax)))
+	if host, _, _ := net.SplitHostPort(r.Server); r.Security != TLS && (r.Security != TCP || !IsLoopback(host)) {
+		return errdefs.At("security", fmt.Errorf("events are sent over %s, or over %s to a local relay, not over %q to %s", TLS, TCP, textfmt.Short(r.Security, maxShownLen), textfmt.Short(host, maxShownLen)))
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func TestWhichCollectorsThereMayBe(t *testing.T) {
 	} {
 		r := Receiver{c.s, Secrets{URL: c.url}}
 		r.Name, r.Kind = "siem", Collector
-		r.Complete()
+		r.SetDefaults()
 		if err := r.CheckNew(); (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%+v %s: %v, want %q", c.s, c.url, err, c.says)
 		}

@@ -34,7 +34,7 @@ func (r *Settings) Schedule() (Schedule, error) {
 	for _, text := range r.Hours {
 		one, err := parseSpan(text)
 		if err != nil {
-			return s, errdefs.At("hours", fmt.Errorf("the hours %q: %w; %s", textfmt.Short(text, shownMax), err, hoursForm))
+			return s, errdefs.At("hours", fmt.Errorf("the hours %q: %w; %s", textfmt.Short(text, maxShownLen), err, hoursForm))
 		}
 		s.spans = append(s.spans, one)
 	}
@@ -53,7 +53,7 @@ func parseSpan(text string) (s span, err error) {
 	if s.from, err = schedule.ParseMinute(from); err == nil {
 		s.to, err = schedule.ParseMinute(to)
 	}
-	if err == nil && (s.from == s.to || s.from == schedule.MinutesADay) {
+	if err == nil && (s.from == s.to || s.from == schedule.MinutesPerDay) {
 		err = fmt.Errorf("%q is not a time", fields[1])
 	}
 	return s, err

@@ -9,13 +9,13 @@ import (
 // InheritSecrets copies the secrets that r omits from old, the receiver that it replaces. If the destination or its
 // security has changed, they must be given again: the administrator may not know them, and must not be able to redirect
 // them.
-func (r *Receiver) Keep(old Receiver) error {
+func (r *Receiver) InheritSecrets(old Receiver) error {
 	if r.Kind != old.Kind {
 		return errors.New("secrets can't be kept when the receiver's kind changes: remove the existing receiver, and add this one")
 	}
 	now := *r
 	now.URL, now.Secret, now.Privacy = old.URL, old.Secret, old.Privacy
-	now.Complete()
+	now.SetDefaults()
 	moved := now.Server != old.Server || now.Security != old.Security || now.User != old.User || now.CA != old.CA ||
 		now.Authentication != old.Authentication || now.Encryption != old.Encryption || now.TokenURL != old.TokenURL || now.ClientID != old.ClientID
 	if r.HasURL() {

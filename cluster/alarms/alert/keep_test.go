@@ -36,10 +36,10 @@ func TestSecretsAreKeptWhereTheyGo(t *testing.T) {
 		{"one passphrase of two", nms, func(r *Receiver) { r.Secret = "newsecret" }, Secrets{Secret: "newsecret", Privacy: "privately"}},
 		{"no encryption", nms, func(r *Receiver) { r.Encryption = Plain }, Secrets{}},
 	} {
-		c.old.Complete()
+		c.old.SetDefaults()
 		r := Receiver{Settings: c.old.Settings}
 		c.change(&r)
-		err := r.Keep(c.old)
+		err := r.InheritSecrets(c.old)
 		if c.want == none && err == nil && r.Secrets == (Secrets{}) {
 			continue
 		}

@@ -122,8 +122,8 @@ type Settings struct {
 }
 
 const (
-	usualReminder  = time.Hour
-	usualHeartbeat = time.Minute
+	defaultReminder  = time.Hour
+	defaultHeartbeat = time.Minute
 )
 
 // Reminder returns the interval of reminders about unacknowledged alarms, or 0 for none. By default only people are
@@ -133,7 +133,7 @@ func (r *Settings) Reminder() time.Duration {
 	case r.RemindSeconds > 0:
 		return time.Duration(r.RemindSeconds) * time.Second
 	case r.RemindSeconds == 0 && r.ForPeople():
-		return usualReminder
+		return defaultReminder
 	}
 	return 0
 }
@@ -141,7 +141,7 @@ func (r *Settings) Reminder() time.Duration {
 // Every returns the heartbeat interval.
 func (r *Settings) Every() time.Duration {
 	if r.EverySeconds == 0 {
-		return usualHeartbeat
+		return defaultHeartbeat
 	}
 	return time.Duration(r.EverySeconds) * time.Second
 }

@@ -35,7 +35,7 @@ func SecretText(secret []byte) string {
 }
 
 // ParseSecret decodes the result of SecretText, ignoring white space.
-func ReadSecret(text string) ([]byte, error) {
+func ParseSecret(text string) ([]byte, error) {
 	secret, err := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(strings.Join(strings.Fields(text), "")))
 	if err != nil || len(secret) != secretBytes {
 		return nil, errors.New("invalid secret for one-time codes")

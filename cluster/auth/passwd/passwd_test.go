@@ -19,7 +19,7 @@ func TestPassword(t *testing.T) {
 			t.Errorf("%q: %v", password, ok)
 		}
 		signed := s.Sign("p", []byte("b"))
-		if auth.Signs(l.Key, "p", signed.Body, signed.Signature) != good || auth.Signs(l.Key, "q", signed.Body, signed.Signature) {
+		if auth.VerifySignature(l.Key, "p", signed.Body, signed.Signature) != good || auth.VerifySignature(l.Key, "q", signed.Body, signed.Signature) {
 			t.Errorf("%q signs: %v", password, !good)
 		}
 	}

@@ -42,10 +42,10 @@ type Cost struct {
 }
 
 // DefaultCost takes about a quarter of a second on one CPU.
-var UsualCost = Cost{Passes: 3, MemoryKiB: 64 << 10}
+var DefaultCost = Cost{Passes: 3, MemoryKiB: 64 << 10}
 
 const (
-	costMax = 1 << 20
+	maxMemoryKiB = 1 << 20
 	// PasswordMin is in characters, and PasswordMax in bytes.
 	PasswordMin, PasswordMax = 10, 1024
 )
@@ -78,7 +78,7 @@ func New(u auth.User, password string, cost Cost, now time.Time) Login {
 
 func (l Login) key(password string) ed25519.PrivateKey {
 	// Normalize, because the same characters can be typed in several ways.
-	seed := argon2.IDKey([]byte(norm.NFKC.String(password)), l.Salt, max(l.Passes, 1), min(l.MemoryKiB, costMax), 1, ed25519.SeedSize)
+	seed := argon2.IDKey([]byte(norm.NFKC.String(password)), l.Salt, max(l.Passes, 1), min(l.MemoryKiB, maxMemoryKiB), 1, ed25519.SeedSize)
 	return ed25519.NewKeyFromSeed(seed)
 }
 

@@ -29,15 +29,15 @@ const (
 	Prefix = "pollux-session1."
 	// MaxLifetime is how long a session lasts, and IdleTimeout how long it lasts unused. A read-only session may be
 	// granted for up to MaxKioskLifetime, and stays active while its page is open.
-	Longest       = 12 * time.Hour
-	ScreenLongest = 366 * 24 * time.Hour
-	Idle          = 30 * time.Minute
+	MaxLifetime      = 12 * time.Hour
+	MaxKioskLifetime = 366 * 24 * time.Hour
+	IdleTimeout      = 30 * time.Minute
 	// renewAfter is how much of IdleTimeout must pass before a lease is renewed.
 	renewAfter = time.Minute
 	// maxClockSkew is how far ahead the granting member's clock may be.
-	skew = 5 * time.Minute
+	maxClockSkew = 5 * time.Minute
 
-	textMax = 6 << 10
+	maxEncodedLen = 6 << 10
 
 	purposeGrant = "pollux session grant 1"
 	purposeLease = "pollux session lease 1"
@@ -100,7 +100,7 @@ type Session struct {
 }
 
 // SignFunc signs as a member, like pki.Identity.Sign.
-type Seal func(purpose string, body []byte) (pki.Signed, error)
+type SignFunc func(purpose string, body []byte) (pki.Signed, error)
 
 // New creates a session, which Renew must then sign. own signs in the user's name, and is nil if the user has no key.
 func New(g Grant, own auth.Signer, now time.Time) (*Session, error) {
@@ -110,7 +110,7 @@ func New(g Grant, own auth.Signer, now time.Time) (*Session, error) {
 	}
 	g.ID, g.Key, g.Begun = strings.ToLower(rand.Text()), public, now.Unix()
 	if g.Ends == 0 {
-		g.Ends = now.Add(Longest).Unix()
+		g.Ends = now.Add(MaxLifetime).Unix()
 	}
 	b, err := json.Marshal(g)
 	if err != nil {
@@ -124,9 +124,9 @@ func New(g Grant, own auth.Signer, now time.Time) (*Session, error) {
 }
 
 // Renew extends the lease from now and signs it. The caller must have created or verified the session.
-func (s *Session) Renew(seal Seal, now time.Time) error {
+func (s *Session) Renew(seal SignFunc, now time.Time) error {
 	l := s.lease
-	l.Until = min(now.Add(Idle).Unix(), s.Ends)
+	l.Until = min(now.Add(IdleTimeout).Unix(), s.Ends)
 	b, err := json.Marshal(l)
 	if err != nil {
 		return fmt.Errorf("renew a session: %w", err)
@@ -140,31 +140,31 @@ func (s *Session) Renew(seal Seal, now time.Time) error {
 }
 
 // IsKiosk reports whether the session is for an unattended page that stays open.
-func (s *Session) OfScreen() bool { return time.Duration(s.Ends-s.Begun)*time.Second > Longest }
+func (s *Session) IsKiosk() bool { return time.Duration(s.Ends-s.Begun)*time.Second > MaxLifetime }
 
 // NeedsRenewal reports whether a session that is used now should be renewed.
-func (s *Session) Stale(now time.Time) bool {
-	return s.Until.Unix() < s.Ends && now.Add(Idle-renewAfter).After(s.Until)
+func (s *Session) NeedsRenewal(now time.Time) bool {
+	return s.Until.Unix() < s.Ends && now.Add(IdleTimeout-renewAfter).After(s.Until)
 }
 
-type text struct {
+type encodedSession struct {
 	Lease pki.Signed `json:"lease"`
 	Seed  []byte     `json:"seed,omitempty"`
 }
 
 // String returns the credential that the user presents. It includes the secret.
 func (s *Session) String() string {
-	b, _ := json.Marshal(text{s.signed, s.key.Seed()}) // cannot fail
+	b, _ := json.Marshal(encodedSession{s.signed, s.key.Seed()}) // cannot fail
 	return Prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
 // ClusterOf returns the CA fingerprint in a session without verifying it, for clients.
 func ClusterOf(shown string) (string, error) {
-	var t text
+	var t encodedSession
 	var l lease
 	var g Grant
 	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(shown, Prefix))
-	if err != nil || len(shown) > textMax || json.Unmarshal(b, &t) != nil || json.Unmarshal(t.Lease.Body, &l) != nil || json.Unmarshal(l.Grant, &g) != nil || g.Cluster == "" {
+	if err != nil || len(shown) > maxEncodedLen || json.Unmarshal(b, &t) != nil || json.Unmarshal(t.Lease.Body, &l) != nil || json.Unmarshal(l.Grant, &g) != nil || g.Cluster == "" {
 		return "", ErrSession
 	}
 	return g.Cluster, nil
@@ -172,25 +172,25 @@ func ClusterOf(shown string) (string, error) {
 
 // Sign signs body in the name of the session's user.
 func (s *Session) Sign(purpose string, body []byte) auth.Signed {
-	public, _ := json.Marshal(text{Lease: s.signed})
+	public, _ := json.Marshal(encodedSession{Lease: s.signed})
 	return auth.Signed{User: s.User, Body: body, Signature: auth.SignWith(s.key, purpose, body), Session: public}
 }
 
 // Verifier verifies sessions against a member's state.
-type Judge struct {
+type Verifier struct {
 	// Open verifies a member's signature, like pki.Identity.Open.
 	Open func(purpose string, s pki.Signed) (pki.Peer, error)
 	// VerifyUser returns the user who has signed a grant, or whom a directory has vouched for. It returns an error if
 	// the signature is invalid or the user can no longer log in that way.
-	Own func(g Grant, purpose string, word auth.Signed) (auth.User, error)
+	VerifyUser func(g Grant, purpose string, word auth.Signed) (auth.User, error)
 	// Ended reports whether a session was ended early.
 	Ended func(id string) bool
 }
 
 // Parse verifies the session that a user presents.
-func (j Judge) Parse(shown string, now time.Time) (*Session, auth.User, error) {
+func (j Verifier) Parse(shown string, now time.Time) (*Session, auth.User, error) {
 	b64, ok := strings.CutPrefix(shown, Prefix)
-	if !ok || len(shown) > textMax {
+	if !ok || len(shown) > maxEncodedLen {
 		return nil, auth.User{}, ErrSession
 	}
 	b, err := base64.RawURLEncoding.DecodeString(b64)
@@ -212,20 +212,20 @@ func (j Judge) Parse(shown string, now time.Time) (*Session, auth.User, error) {
 }
 
 // Signer verifies a signature made with a session's key, and returns the user.
-func (j Judge) Signer(purpose string, signed auth.Signed, now time.Time) (auth.User, error) {
+func (j Verifier) Signer(purpose string, signed auth.Signed, now time.Time) (auth.User, error) {
 	s, u, _, err := j.open(signed.Session, now)
 	if err != nil {
 		return auth.User{}, err
 	}
-	if signed.User != s.User || !auth.Signs(s.Key, purpose, signed.Body, signed.Signature) {
+	if signed.User != s.User || !auth.VerifySignature(s.Key, purpose, signed.Body, signed.Signature) {
 		return auth.User{}, fmt.Errorf("%w: user %q has not signed this", auth.ErrToken, signed.User)
 	}
 	return u, nil
 }
 
-func (j Judge) open(b []byte, now time.Time) (*Session, auth.User, []byte, error) {
+func (j Verifier) open(b []byte, now time.Time) (*Session, auth.User, []byte, error) {
 	refuse := func(err error) (*Session, auth.User, []byte, error) { return nil, auth.User{}, nil, err }
-	var t text
+	var t encodedSession
 	s := &Session{}
 	if json.Unmarshal(b, &t) != nil {
 		return refuse(ErrSession)
@@ -241,12 +241,12 @@ func (j Judge) open(b []byte, now time.Time) (*Session, auth.User, []byte, error
 	}
 	s.signed, s.Until = t.Lease, time.Unix(s.lease.Until, 0)
 	switch at := now.Unix(); {
-	case s.Begun > now.Add(skew).Unix():
+	case s.Begun > now.Add(maxClockSkew).Unix():
 		return refuse(fmt.Errorf("%w: the clock of this member is behind that of %s by %v", ErrEnded, s.At, time.Duration(s.Begun-at)*time.Second))
 	case at >= s.lease.Until, at >= s.Ends, j.Ended(s.ID):
 		return refuse(ErrEnded)
 	}
-	u, err := j.Own(s.Grant, purposeGrant, auth.Signed{User: s.User, Body: s.lease.Grant, Signature: s.lease.Word})
+	u, err := j.VerifyUser(s.Grant, purposeGrant, auth.Signed{User: s.User, Body: s.lease.Grant, Signature: s.lease.Word})
 	if err != nil {
 		return refuse(fmt.Errorf("%w (%w)", ErrEnded, err))
 	}

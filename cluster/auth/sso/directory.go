@@ -30,11 +30,11 @@ var (
 	// ErrAccount means that the account exists but may not log in, for now or for good.
 	ErrAccount = errors.New("the directory denied the login")
 	// ErrUnavailable means that the directory or provider cannot be queried.
-	ErrAway = errors.New("is unavailable; users with a local Pollux password can still log in")
+	ErrUnavailable = errors.New("is unavailable; users with a local Pollux password can still log in")
 )
 
 // requestTimeout bounds each request to a server.
-const askTime = 5 * time.Second
+const requestTimeout = 5 * time.Second
 
 // Directory is the site's LDAP directory.
 type Directory struct {
@@ -66,7 +66,7 @@ func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded), err == nil && len(found.Entries) > 1:
 		return auth.User{}, fmt.Errorf("the directory has several users %q: login.ldap.user_filter must match exactly one", name)
 	case err != nil:
-		return auth.User{}, fmt.Errorf("the directory %w: search for the user: %w", ErrAway, err)
+		return auth.User{}, fmt.Errorf("the directory %w: search for the user: %w", ErrUnavailable, err)
 	}
 	user := found.Entries[0]
 	groups := user.GetAttributeValues("memberOf")
@@ -74,22 +74,22 @@ func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User
 		filter := strings.ReplaceAll(d.c.GroupFilter, config.DNInFilter, ldap.EscapeFilter(user.DN))
 		found, err := conn.Search(d.search(filter, 0, "1.1")) // no attributes (RFC 4511, section 4.5.1.8)
 		if err != nil {
-			return auth.User{}, fmt.Errorf("the directory %w: search for the user's groups: %w", ErrAway, err)
+			return auth.User{}, fmt.Errorf("the directory %w: search for the user's groups: %w", ErrUnavailable, err)
 		}
 		for _, g := range found.Entries {
 			groups = append(groups, g.DN)
 		}
 	}
 	if err := conn.Bind(user.DN, password); err != nil {
-		if why := closed(err); why != "" {
+		if why := accountProblem(err); why != "" {
 			return auth.User{}, fmt.Errorf("%w: %s", ErrAccount, why)
 		}
 		if ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultConstraintViolation, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultInsufficientAccessRights) {
 			return auth.User{}, ErrRefused
 		}
-		return auth.User{}, fmt.Errorf("the directory %w: log in there: %w", ErrAway, err)
+		return auth.User{}, fmt.Errorf("the directory %w: log in there: %w", ErrUnavailable, err)
 	}
-	role, ok := best(d.c.Roles, func(group string) bool {
+	role, ok := highestRole(d.c.Roles, func(group string) bool {
 		want, err := ldap.ParseDN(group)
 		for _, g := range groups {
 			if have, herr := ldap.ParseDN(g); err == nil && herr == nil && want.EqualFold(have) {
@@ -106,7 +106,7 @@ func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User
 
 // noRole returns ErrNoRole with the groups that were considered. Usually the configuration spells one of them
 // differently.
-func noRole(groups []string, says string) error {
+func noRole(groups []string, source string) error {
 	const most, longest = 5, 100
 	var some []string
 	for _, g := range groups[:min(len(groups), most)] {
@@ -122,16 +122,16 @@ func noRole(groups []string, says string) error {
 	case len(groups) > most:
 		text += fmt.Sprintf(" and %d more", len(groups)-most)
 	}
-	return fmt.Errorf("%w; %s names %s", ErrNoRole, says, text)
+	return fmt.Errorf("%w; %s names %s", ErrNoRole, source, text)
 }
 
 func (d *Directory) search(filter string, most int, attributes ...string) *ldap.SearchRequest {
-	return ldap.NewSearchRequest(d.c.Base, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, most, int(askTime.Seconds()), false, filter, attributes, nil)
+	return ldap.NewSearchRequest(d.c.Base, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, most, int(requestTimeout.Seconds()), false, filter, attributes, nil)
 }
 
 // connect connects to the first server that responds, and binds as the search account if one is configured.
 func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
-	roots, err := trusted(d.c.CAFile)
+	roots, err := loadRoots(d.c.CAFile)
 	if err != nil {
 		return nil, err
 	}
@@ -139,10 +139,10 @@ func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
 	if d.c.BindDN != "" {
 		s, err := d.secrets(d.c.SecretsFile)
 		if err != nil {
-			return nil, fmt.Errorf("the directory %w: %w", ErrAway, err)
+			return nil, fmt.Errorf("the directory %w: %w", ErrUnavailable, err)
 		}
 		if password = s["password"]; password == "" {
-			return nil, fmt.Errorf("the directory %w: %s has no line password=…", ErrAway, d.c.SecretsFile)
+			return nil, fmt.Errorf("the directory %w: %s has no line password=…", ErrUnavailable, d.c.SecretsFile)
 		}
 	}
 	var errs []error
@@ -158,7 +158,7 @@ func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("the directory %w: %w", ErrAway, errors.Join(errs...))
+	return nil, fmt.Errorf("the directory %w: %w", ErrUnavailable, errors.Join(errs...))
 }
 
 func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, error) {
@@ -166,8 +166,8 @@ func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("login.ldap.urls: %w", err)
 	}
-	config := pki.Outside(roots, u.Hostname())
-	dialer := &net.Dialer{Timeout: askTime}
+	config := pki.ExternalConfig(roots, u.Hostname())
+	dialer := &net.Dialer{Timeout: requestTimeout}
 	if at, ok := ctx.Deadline(); ok {
 		dialer.Deadline = at
 	}
@@ -175,7 +175,7 @@ func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", text, err)
 	}
-	conn.SetTimeout(askTime)
+	conn.SetTimeout(requestTimeout)
 	if u.Scheme == "ldap" {
 		if err := conn.StartTLS(config); err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: StartTLS: %w", text, err), conn.Close())
@@ -185,14 +185,14 @@ func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, e
 }
 
 // maxCAFileBytes is large enough for a bundle of all public CAs.
-const caFileMax = 4 << 20
+const maxCAFileBytes = 4 << 20
 
 // loadRoots reads the CAs in a file. If path is "" it returns nil, which means the system's roots.
-func trusted(path string) (*x509.CertPool, error) {
+func loadRoots(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := textfile.ReadFile(path, caFileMax)
+	b, err := textfile.ReadFile(path, maxCAFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the CA's certificate: %w", err)
 	}
@@ -204,7 +204,7 @@ func trusted(path string) (*x509.CertPool, error) {
 }
 
 // highestRole returns the most privileged role among the user's groups.
-func best(roles map[string]auth.Role, in func(group string) bool) (auth.Role, bool) {
+func highestRole(roles map[string]auth.Role, in func(group string) bool) (auth.Role, bool) {
 	for _, r := range []auth.Role{auth.Administrator, auth.Operator, auth.Auditor, auth.Viewer} {
 		for group, role := range roles {
 			if role == r && in(group) {

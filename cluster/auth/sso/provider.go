@@ -26,13 +26,13 @@ type Provider struct {
 	c       config.OIDC
 	secrets func(path string) (map[string]string, error)
 
-	mu    sync.Mutex
-	known *oidc.Provider // cached discovery document; nil before the first request
-	at    time.Time
+	mu           sync.Mutex
+	discovered   *oidc.Provider // cached discovery document; nil before the first request
+	discoveredAt time.Time
 }
 
 // discoveryTTL is how long the provider's discovery document is cached.
-const askAgain = time.Hour
+const discoveryTTL = time.Hour
 
 // NewProvider returns a Provider. secrets reads a secrets_file.
 func NewProvider(c config.OIDC, secrets func(path string) (map[string]string, error)) *Provider {
@@ -52,17 +52,17 @@ type Pending struct {
 }
 
 // ErrNotStarted means that a browser has returned from a login that it did not start here.
-var ErrNotBegun = fmt.Errorf("%w: this login was not started here; start again", ErrRefused)
+var ErrNotStarted = fmt.Errorf("%w: this login was not started here; start again", ErrRefused)
 
 // Matches reports whether the state in a provider's response belongs to this login.
-func (w Pending) Began(state string) bool {
+func (w Pending) Matches(state string) bool {
 	return w.State != "" && subtle.ConstantTimeCompare([]byte(w.State), []byte(state)) == 1
 }
 
 // Begin returns the URL to redirect the browser to. back is this member's redirect URL.
 func (p *Provider) Begin(ctx context.Context, back, next string) (string, Pending, error) {
 	w := Pending{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Next: next, Back: back}
-	o, _, _, err := p.ask(ctx, back)
+	o, _, _, err := p.discover(ctx, back)
 	if err != nil {
 		return "", w, err
 	}
@@ -71,10 +71,10 @@ func (p *Provider) Begin(ctx context.Context, back, next string) (string, Pendin
 
 // Finish exchanges the authorization code and returns the user who has logged in.
 func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, code string) (auth.User, error) {
-	if !w.Began(state) {
-		return auth.User{}, ErrNotBegun
+	if !w.Matches(state) {
+		return auth.User{}, ErrNotStarted
 	}
-	o, provider, ctx, err := p.ask(ctx, back)
+	o, provider, ctx, err := p.discover(ctx, back)
 	if err != nil {
 		return auth.User{}, err
 	}
@@ -99,12 +99,12 @@ func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, co
 		// of the two responses.
 		more, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
 		if err == nil && more.Subject == token.Subject {
-			said := map[string]any{}
-			if err := more.Claims(&said); err != nil {
+			claimed := map[string]any{}
+			if err := more.Claims(&claimed); err != nil {
 				return auth.User{}, fmt.Errorf("read the user's claims: %w", err)
 			}
-			maps.Copy(said, claims)
-			claims = said
+			maps.Copy(claimed, claims)
+			claims = claimed
 		}
 	}
 	return p.user(claims)
@@ -129,12 +129,12 @@ func (p *Provider) user(claims map[string]any) (auth.User, error) {
 			}
 		}
 	}
-	if len(groups) == 0 && leftOut(claims, p.c.RolesClaim) {
+	if len(groups) == 0 && claimOmitted(claims, p.c.RolesClaim) {
 		return auth.User{}, fmt.Errorf("%w: you are in more groups than the provider includes in a token, so it sends none. "+
 			"Its administrator can limit the claim to groups assigned to Pollux (Entra ID: "+
 			"Token configuration, groups claim, \"Groups assigned to the application\"), or use app roles with login.oidc.roles_claim = \"roles\"", ErrManyGroups)
 	}
-	role, ok := best(p.c.Roles, func(group string) bool {
+	role, ok := highestRole(p.c.Roles, func(group string) bool {
 		// Keycloak names groups by their paths by default. A subgroup's path has a further slash.
 		return slices.Contains(groups, group) || !strings.Contains(group, "/") && slices.Contains(groups, "/"+group)
 	})
@@ -146,19 +146,19 @@ func (p *Provider) user(claims map[string]any) (auth.User, error) {
 
 // claimOmitted reports whether the provider has omitted a claim because it is too long (OpenID Connect Core, section
 // 5.6.2, and Entra ID).
-func leftOut(claims map[string]any, claim string) bool {
+func claimOmitted(claims map[string]any, claim string) bool {
 	elsewhere, _ := claims["_claim_names"].(map[string]any)
 	return elsewhere[claim] != nil || claims["has"+claim] != nil
 }
 
 // discover returns the OAuth configuration, the provider, and the context to use for requests to it.
-func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.Provider, context.Context, error) {
-	roots, err := trusted(p.c.CAFile)
+func (p *Provider) discover(ctx context.Context, back string) (*oauth2.Config, *oidc.Provider, context.Context, error) {
+	roots, err := loadRoots(p.c.CAFile)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	client := &http.Client{Timeout: askTime, Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(roots, ""), DisableKeepAlives: true,
+	client := &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.ExternalConfig(roots, ""), DisableKeepAlives: true,
 	}}
 	ctx = oidc.ClientContext(ctx, client)
 	var secret string
@@ -173,19 +173,19 @@ func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.known == nil || time.Since(p.at) > askAgain {
+	if p.discovered == nil || time.Since(p.discoveredAt) > discoveryTTL {
 		// The library keeps the context for fetching keys later.
 		known, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), client), p.c.Issuer)
-		if err != nil && p.known == nil {
-			return nil, nil, nil, errors.Join(fmt.Errorf("the single sign-on provider %w", ErrAway), err)
+		if err != nil && p.discovered == nil {
+			return nil, nil, nil, errors.Join(fmt.Errorf("the single sign-on provider %w", ErrUnavailable), err)
 		}
 		if err == nil {
-			p.known, p.at = known, time.Now()
+			p.discovered, p.discoveredAt = known, time.Now()
 		}
 	}
 	o := &oauth2.Config{
-		ClientID: p.c.ClientID, ClientSecret: secret, Endpoint: p.known.Endpoint(), RedirectURL: back,
+		ClientID: p.c.ClientID, ClientSecret: secret, Endpoint: p.discovered.Endpoint(), RedirectURL: back,
 		Scopes: append([]string{oidc.ScopeOpenID, "profile"}, p.c.Scopes...),
 	}
-	return o, p.known, ctx, nil
+	return o, p.discovered, ctx, nil
 }

@@ -9,16 +9,16 @@ import (
 )
 
 // maxRemaining limits the administrators that a removal lists in its log entry.
-const remainingMax = 16
+const maxRemaining = 16
 
 // administrators returns the origins of the local administrators who have a password or a valid token, except for one user.
 func (s *Users) administrators(except string) (origins []string) {
 	for _, u := range s.List() {
-		if _, password, _ := s.Ways(u); u.Role == auth.Administrator && u.Name != except && (password || u.HasValidToken(time.Now())) {
+		if _, password, _ := s.LoginMethods(u); u.Role == auth.Administrator && u.Name != except && (password || u.HasValidToken(time.Now())) {
 			origins = append(origins, u.Origin())
 		}
 	}
-	return origins[:min(len(origins), remainingMax)]
+	return origins[:min(len(origins), maxRemaining)]
 }
 
 // CheckRemove returns the user to remove, and the administrators of whom one must remain. It refuses to remove the last

@@ -24,7 +24,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	}
 	tell := func() {
 		t.Helper()
-		if err := s.TellLate(ctx); err != nil {
+		if err := s.CommitPending(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,14 +33,14 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 		t.Fatalf("they are good: %v, %v; listed: %v", good(ada), good(bob), s.Sessions())
 	}
 	fewer := n.PermissionsReduced()
-	s.EndLate(bob.Grant)
+	s.EndLocally(bob.Grant)
 	<-fewer // open pages end
 	if good(bob) {
 		t.Error("bob has logged out, and goes on")
 	}
 	tell()
-	if all := s.Sessions(); len(all) != 1 || all[0].User != "ada" || len(s.late.list()) != 0 {
-		t.Errorf("listed: %+v, and to be told: %+v", all, s.late.list())
+	if all := s.Sessions(); len(all) != 1 || all[0].User != "ada" || len(s.pending.list()) != 0 {
+		t.Errorf("listed: %+v, and to be told: %+v", all, s.pending.list())
 	}
 	if good(bob) || !good(ada) {
 		t.Errorf("bob is in: %v, ada is in: %v", good(bob), good(ada))

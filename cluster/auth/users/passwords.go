@@ -31,7 +31,7 @@ type usedCode struct {
 }
 
 // codeCommitTimeout bounds the wait to commit that a code was used. Without a quorum only this member records it.
-const codeTime = 3 * time.Second
+const codeCommitTimeout = 3 * time.Second
 
 // login returns the stored password record of a user, its document, and whether the user has one.
 func (s *Users) login(u auth.User) (passwd.Login, docstore.Document, bool) {
@@ -44,14 +44,14 @@ func (s *Users) login(u auth.User) (passwd.Login, docstore.Document, bool) {
 }
 
 // LoginMethods reports whether a user has a token and a password, and whether the password needs a one-time code.
-func (s *Users) Ways(u auth.User) (token, password, code bool) {
+func (s *Users) LoginMethods(u auth.User) (token, password, code bool) {
 	l, _, has := s.login(u)
 	return u.HasToken(), has, has && len(l.Secret) > 0
 }
 
 // RequiresCode reports whether a user must give a one-time code to log in.
 func (s *Users) RequiresCode(u auth.User) bool {
-	_, _, code := s.Ways(u)
+	_, _, code := s.LoginMethods(u)
 	return code
 }
 
@@ -70,7 +70,7 @@ func (s *Users) AddWithPassword(ctx context.Context, name string, role auth.Role
 		return u, err
 	}
 	_, d, _ := s.login(u)
-	if err := s.post(ctx, d, passwd.New(u, password, passwd.UsualCost, time.Now()), operator); err != nil {
+	if err := s.post(ctx, d, passwd.New(u, password, passwd.DefaultCost, time.Now()), operator); err != nil {
 		return u, fmt.Errorf("the user was created without a password; `pollux user password` sets one: %w", err)
 	}
 	return u, nil
@@ -81,7 +81,7 @@ func (s *Users) CheckPassword(name, password string) error {
 	if err := passwd.CheckPassword(name, password); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	return s.node.CheckLevel(lifeLevel)
+	return s.node.CheckLevel(expiryLevel)
 }
 
 // SetPassword sets or changes a user's password, which ends the sessions started with the previous one. The secret for
@@ -97,7 +97,7 @@ func (s *Users) SetPassword(ctx context.Context, name, password, operator string
 	if err != nil {
 		return u, err
 	}
-	l := passwd.New(u, password, passwd.UsualCost, time.Now())
+	l := passwd.New(u, password, passwd.DefaultCost, time.Now())
 	old, d, has := s.login(u)
 	if has {
 		l.Secret = old.Secret
@@ -106,7 +106,7 @@ func (s *Users) SetPassword(ctx context.Context, name, password, operator string
 }
 
 // PasswordSigner verifies a user's password and returns the signer derived from it.
-func (s *Users) Own(u auth.User, password string) (auth.Signer, error) {
+func (s *Users) PasswordSigner(u auth.User, password string) (auth.Signer, error) {
 	l, _, has := s.login(u)
 	own, ok := l.Prove(u.Name, password)
 	if !has || !ok {
@@ -178,7 +178,7 @@ func (s *Users) Prove(ctx context.Context, name, password, code string) (auth.Us
 	u, known := s.user(name)
 	l, _, has := s.login(u)
 	if !known || !has {
-		l = passwd.Login{Cost: passwd.UsualCost, Salt: make([]byte, 16)}
+		l = passwd.Login{Cost: passwd.DefaultCost, Salt: make([]byte, 16)}
 	}
 	own, ok := l.Prove(name, password)
 	if !ok || !known || !has {
@@ -198,15 +198,15 @@ func (s *Users) useCode(ctx context.Context, name string, secret []byte, code st
 	defer s.codes.Unlock()
 	d := s.node.Document(usedCodeKind, name)
 	last, _ := docstore.Read[usedCode](d) // zero if there is none
-	step, ok := passwd.CheckCode(secret, code, max(last.Step, s.used[name]), time.Now())
+	step, ok := passwd.CheckCode(secret, code, max(last.Step, s.lastCodeStep[name]), time.Now())
 	if !ok {
 		return ErrLogin
 	}
-	if s.used == nil {
-		s.used = map[string]int64{}
+	if s.lastCodeStep == nil {
+		s.lastCodeStep = map[string]int64{}
 	}
-	s.used[name] = step
-	ctx, cancel := context.WithTimeout(ctx, codeTime)
+	s.lastCodeStep[name] = step
+	ctx, cancel := context.WithTimeout(ctx, codeCommitTimeout)
 	defer cancel()
 	err := s.node.Post(ctx, d, usedCode{step, rand.Text()}, "")
 	if errors.Is(err, errdefs.ErrRefused) { // another member has accepted a code concurrently

@@ -40,7 +40,7 @@ func TestAPasswordAndCodesAtOnce(t *testing.T) {
 		t.Errorf("codes beside a password that was replaced: %v", err)
 	}
 	u, _ := s.user("ada")
-	if _, err := s.Own(u, "the second password"); err != nil {
+	if _, err := s.PasswordSigner(u, "the second password"); err != nil {
 		t.Errorf("the second password: %v", err)
 	}
 	if _, err := s.SetCodes(ctx, "ada", false, ""); err != nil {
@@ -49,7 +49,7 @@ func TestAPasswordAndCodesAtOnce(t *testing.T) {
 	if _, err := s.SetPassword(ctx, "ada", "the third password", ""); err != nil {
 		t.Error(err)
 	}
-	if _, _, codes := s.Ways(u); !codes {
+	if _, _, codes := s.LoginMethods(u); !codes {
 		t.Error("a new password has ended the codes")
 	}
 }

@@ -23,56 +23,56 @@ func (s *Users) Known(name string) bool {
 // ListSession registers a new session in Raft, and keeps only the user's newest sessions, up to most. If registration
 // fails, CommitPending retries it.
 func (s *Users) ListSession(ctx context.Context, g sessions.Grant, most int) error {
-	if level, _ := s.node.Level(); level < lifeLevel {
+	if level, _ := s.node.Level(); level < expiryLevel {
 		return nil // sessions cannot be registered at this level; it will expire
 	}
 	if err := s.node.ListSession(ctx, g); err != nil {
-		s.late.add(g, false)
+		s.pending.add(g, false)
 		return err
 	}
 	return s.node.KeepNewest(ctx, g.User, most)
 }
 
 // maxPendingSessions bounds the sessions that await registration. Any others are queued when they are next used.
-const lateMost = 256
+const maxPendingSessions = 256
 
 // pendingSessions holds the changes that could not be committed for lack of a quorum: new sessions, and those that
 // their users have ended on this member.
-type late struct {
+type pendingSessions struct {
 	mu  sync.Mutex
-	all map[string]lateSession // by id
+	all map[string]pendingSession // by id
 }
 
-type lateSession struct {
+type pendingSession struct {
 	sessions.Grant
 	ended bool
 }
 
-func (l *late) add(g sessions.Grant, ended bool) {
+func (l *pendingSessions) add(g sessions.Grant, ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.all == nil {
-		l.all = map[string]lateSession{}
+		l.all = map[string]pendingSession{}
 	}
-	if was, there := l.all[g.ID]; there || len(l.all) < lateMost {
-		l.all[g.ID] = lateSession{g, ended || was.ended}
+	if was, there := l.all[g.ID]; there || len(l.all) < maxPendingSessions {
+		l.all[g.ID] = pendingSession{g, ended || was.ended}
 	}
 }
 
-func (l *late) ended(id string) bool {
+func (l *pendingSessions) ended(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all[id].ended
 }
 
-func (l *late) list() []lateSession {
+func (l *pendingSessions) list() []pendingSession {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Values(l.all))
 }
 
 // markCommitted removes a committed session, unless it was ended meanwhile.
-func (l *late) told(s lateSession) {
+func (l *pendingSessions) markCommitted(s pendingSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.all[s.ID].ended == s.ended {
@@ -81,25 +81,25 @@ func (l *late) told(s lateSession) {
 }
 
 // EndLocally ends a session on this member now, and on the others once there is a quorum.
-func (s *Users) EndLate(g sessions.Grant) {
-	s.late.add(g, true)
+func (s *Users) EndLocally(g sessions.Grant) {
+	s.pending.add(g, true)
 	s.node.NotifyPermissionsReduced()
 }
 
 // CommitPending commits the sessions that started or ended while there was no quorum. The active ones can then be
 // listed and ended like any other. A session that may have been ended meanwhile is treated as ended.
-func (s *Users) TellLate(ctx context.Context) error {
-	for _, l := range s.late.list() {
-		tell := s.node.ListLate
+func (s *Users) CommitPending(ctx context.Context) error {
+	for _, l := range s.pending.list() {
+		commit := s.node.ListLate
 		if l.ended {
-			tell = func(ctx context.Context, g sessions.Grant) error {
+			commit = func(ctx context.Context, g sessions.Grant) error {
 				return s.node.EndSession(ctx, g, auth.UserPrefix+g.User)
 			}
 		}
-		if err := tell(ctx, l.Grant); err != nil && !errors.Is(err, errdefs.ErrRefused) {
+		if err := commit(ctx, l.Grant); err != nil && !errors.Is(err, errdefs.ErrRefused) {
 			return err
 		}
-		s.late.told(l)
+		s.pending.markCommitted(l)
 	}
 	return nil
 }
@@ -146,12 +146,12 @@ func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]s
 // when there is a quorum.
 func (s *Users) endOtherSessions(ctx context.Context, user, except, operator string) {
 	all, _ := s.SessionsOf(user, "") // there may be none
-	for _, l := range s.late.list() {
+	for _, l := range s.pending.list() {
 		all = append(all, l.Grant)
 	}
 	for _, g := range all {
 		if g.User == user && g.ID != except && s.node.EndSession(ctx, g, operations.Name(operator)) != nil {
-			s.EndLate(g)
+			s.EndLocally(g)
 		}
 	}
 }

@@ -23,12 +23,12 @@ type Users struct {
 	caFingerprint string // embedded in each token, to identify the cluster to clients
 	operators     *operations.Log
 
-	codes sync.Mutex       // held while a one-time code is consumed
-	used  map[string]int64 // time step of each user's last code on this member
+	codes        sync.Mutex       // held while a one-time code is consumed
+	lastCodeStep map[string]int64 // time step of each user's last code on this member
 
 	removing sync.Mutex // held from the check of a removal until it is applied
 
-	late late
+	pending pendingSessions
 }
 
 // New returns a member's Users. caFingerprint is that of the cluster's CA.
@@ -86,10 +86,10 @@ func (s *Users) Session(shown string) (*sessions.Session, auth.User, error) {
 	switch {
 	case err != nil:
 		return nil, auth.User{}, err
-	case s.late.ended(session.ID):
+	case s.pending.ended(session.ID):
 		return nil, auth.User{}, sessions.ErrEnded
 	case !s.node.Listed(session.ID):
-		s.late.add(session.Grant, false)
+		s.pending.add(session.Grant, false)
 	}
 	return session, u, nil
 }
@@ -97,8 +97,8 @@ func (s *Users) Session(shown string) (*sessions.Session, auth.User, error) {
 const (
 	// maxTokenLifetime limits the lifetime of a token that expires. MaxOverlap limits how long a token stays valid
 	// after its renewal.
-	tokenTimeMax = 100 * 365 * 24 * time.Hour
-	OverlapMax   = 90 * 24 * time.Hour
+	maxTokenLifetime = 100 * 365 * 24 * time.Hour
+	MaxOverlap       = 90 * 24 * time.Hour
 )
 
 // checkExpires validates a token's expiry time. The zero time means never.
@@ -108,14 +108,14 @@ func (s *Users) checkExpires(expires time.Time) error {
 		return nil
 	case left <= 0:
 		return fmt.Errorf("%w: the token's expiry date, %s, is in the past", errdefs.ErrRefused, expires.UTC().Format(time.DateTime))
-	case left > tokenTimeMax:
+	case left > maxTokenLifetime:
 		return fmt.Errorf("%w: a token must expire within 100 years, not on %s", errdefs.ErrRefused, expires.UTC().Format(time.DateTime))
 	}
-	return s.node.CheckLevel(lifeLevel)
+	return s.node.CheckLevel(expiryLevel)
 }
 
 // expiryLevel is the log level that introduced token expiry, renewals and users' signing keys.
-const lifeLevel = 2
+const expiryLevel = 2
 
 // CheckAdd returns an error if the user cannot be created with a token that expires at the given time. The zero time
 // means never.
@@ -147,7 +147,7 @@ func (s *Users) Add(ctx context.Context, name string, role auth.Role, expires ti
 		return auth.Token{}, auth.User{}, err
 	}
 	token, u := auth.NewToken(s.caFingerprint, name, role, time.Now().Unix())
-	if s.node.CheckLevel(lifeLevel) != nil {
+	if s.node.CheckLevel(expiryLevel) != nil {
 		u.Key = ""
 	}
 	detail := map[string]any{"name": name, "role": string(role)}
@@ -163,11 +163,11 @@ func (s *Users) Add(ctx context.Context, name string, role auth.Role, expires ti
 // CheckRenew returns an error if the user cannot be given a new token.
 func (s *Users) CheckRenew(name string, expires time.Time, overlap time.Duration) (auth.User, error) {
 	u, err := s.Find(name)
-	if err == nil && (overlap < 0 || overlap > OverlapMax) {
-		err = fmt.Errorf("%w: the old token can stay valid for 0 to %d days, not for %v", errdefs.ErrRefused, OverlapMax/(24*time.Hour), overlap)
+	if err == nil && (overlap < 0 || overlap > MaxOverlap) {
+		err = fmt.Errorf("%w: the old token can stay valid for 0 to %d days, not for %v", errdefs.ErrRefused, MaxOverlap/(24*time.Hour), overlap)
 	}
 	if err == nil {
-		err = s.node.CheckLevel(lifeLevel)
+		err = s.node.CheckLevel(expiryLevel)
 	}
 	if err == nil {
 		err = s.checkExpires(expires)

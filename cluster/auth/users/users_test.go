@@ -46,9 +46,9 @@ func TestUsersComeAndGo(t *testing.T) {
 		"a bad name":             s.CheckAdd("a b", auth.Viewer, never),
 		"unknown role":           s.CheckAdd("bob", "king", never),
 		"a token that has ended": s.CheckAdd("bob", auth.Viewer, time.Now().Add(-time.Hour)),
-		"a token for ages":       s.CheckAdd("bob", auth.Viewer, time.Now().Add(2*tokenTimeMax)),
+		"a token for ages":       s.CheckAdd("bob", auth.Viewer, time.Now().Add(2*maxTokenLifetime)),
 		"a renewal of nobody":    errorOf(s.CheckRenew("bob", never, 0)),
-		"a long overlap":         errorOf(s.CheckRenew("ada", never, OverlapMax+1)),
+		"a long overlap":         errorOf(s.CheckRenew("ada", never, MaxOverlap+1)),
 		"a removal of nobody":    s.Remove(ctx, "bob", "ann"),
 	} {
 		if !errors.Is(err, errdefs.ErrRefused) {

@@ -19,16 +19,16 @@ const Call = "chronicle"
 
 const (
 	// maxUnpackedBytes bounds a response after decompression, and maxPackedBytes on the wire.
-	answerMax = 3 * segmentMax
-	packedMax = 2 << 20
-	askTime   = 5 * time.Second
+	maxUnpackedBytes = 3 * maxSegmentBytes
+	maxPackedBytes   = 2 << 20
+	queryTimeout     = 5 * time.Second
 	// cacheTTL is how long the members' responses are cached, and maxCacheEntries for how many queries.
-	freshFor   = 10 * time.Second
-	answersMax = 16
+	cacheTTL        = 10 * time.Second
+	maxCacheEntries = 16
 )
 
 // query asks for a member's observations during a period.
-type question struct {
+type query struct {
 	From  time.Time `json:"from"`
 	To    time.Time `json:"to"`
 	Guest string    `json:"guest,omitempty"` // empty means all
@@ -37,7 +37,7 @@ type question struct {
 }
 
 // response is an availability.Record with its entries compressed.
-type answer struct {
+type response struct {
 	Member string    `json:"member"`
 	Until  time.Time `json:"until"`
 	Packed []byte    `json:"packed"` // gzipped lines
@@ -46,7 +46,7 @@ type answer struct {
 }
 
 // readLocal returns the lines that this member has written.
-func (c *Availability) own(ctx context.Context, q question) ([]byte, error) {
+func (c *Availability) readLocal(ctx context.Context, q query) ([]byte, error) {
 	now := c.Now()
 	return fromDisk(ctx, c.reading, func() ([]byte, error) { return c.store.read(q.From, q.To, now, q.Guest) })
 }
@@ -78,18 +78,18 @@ func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, er
 
 // Answer handles Call.
 func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q question
+	var q query
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if len(q.Answered) > 0 {
 		sealed, err := c.fromCopies(ctx, q)
-		return answer{Sealed: sealed}, err
+		return response{Sealed: sealed}, err
 	}
 	until := c.until()
-	lines, err := c.own(ctx, q)
+	lines, err := c.readLocal(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -101,75 +101,75 @@ func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any
 	if err := z.Close(); err != nil {
 		return nil, err
 	}
-	if packed.Len() > packedMax {
+	if packed.Len() > maxPackedBytes {
 		return nil, fmt.Errorf("the availability history has %d MiB for that period, which exceeds the response limit", len(lines)>>20)
 	}
-	return answer{Member: c.Host, Until: until, Packed: packed.Bytes()}, nil
+	return response{Member: c.Host, Until: until, Packed: packed.Bytes()}, nil
 }
 
-func unpack(a answer) (availability.Record, error) {
+func unpack(a response) (availability.Record, error) {
 	z, err := gzip.NewReader(bytes.NewReader(a.Packed))
 	if err != nil {
 		return availability.Record{}, err
 	}
-	lines, err := io.ReadAll(io.LimitReader(z, answerMax))
+	lines, err := io.ReadAll(io.LimitReader(z, maxUnpackedBytes))
 	return availability.Record{Member: a.Member, Entries: parse(lines), Until: a.Until}, err
 }
 
 // historyCache caches the merged responses by query.
-type answers struct {
-	turn chan struct{} // semaphore of size 1
-	kept map[string]kept
+type historyCache struct {
+	lock    chan struct{} // semaphore of size 1
+	entries map[string]cacheEntry
 }
 
-type kept struct {
+type cacheEntry struct {
 	at      time.Duration // since boot
 	history *availability.History
 }
 
-func (a *answers) init() { a.turn, a.kept = make(chan struct{}, 1), map[string]kept{} }
+func (a *historyCache) init() { a.lock, a.entries = make(chan struct{}, 1), map[string]cacheEntry{} }
 
 // History returns what present and former members observed during a period, for one guest, or all if guest is "". The
 // result may be some seconds old.
 func (c *Availability) History(ctx context.Context, from, to time.Time, guest string) (*availability.History, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*askTime)
+	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
 	select {
-	case c.answers.turn <- struct{}{}:
-		defer func() { <-c.answers.turn }()
+	case c.cache.lock <- struct{}{}:
+		defer func() { <-c.cache.lock }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("query the members' availability history: %w", ctx.Err())
 	}
 	// Truncate the times, so that repeated queries up to "now" hit the cache.
 	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest)
-	for k, v := range c.answers.kept {
-		if c.Boot()-v.at > freshFor || len(c.answers.kept) >= answersMax && k != key {
-			delete(c.answers.kept, k)
+	for k, v := range c.cache.entries {
+		if c.Boot()-v.at > cacheTTL || len(c.cache.entries) >= maxCacheEntries && k != key {
+			delete(c.cache.entries, k)
 		}
 	}
-	if k, ok := c.answers.kept[key]; ok {
+	if k, ok := c.cache.entries[key]; ok {
 		return k.history, nil
 	}
-	h, err := c.ask(ctx, question{From: from, To: to, Guest: guest})
+	h, err := c.queryAll(ctx, query{From: from, To: to, Guest: guest})
 	if err != nil {
 		return nil, err
 	}
-	c.answers.kept[key] = kept{c.Boot(), h}
+	c.cache.entries[key] = cacheEntry{c.Boot(), h}
 	return h, nil
 }
 
 // queryAll queries all members concurrently. Sealed copies replace the logs of members that do not respond, and logs
 // that have ended.
-func (c *Availability) ask(ctx context.Context, q question) (*availability.History, error) {
-	asker := ctx
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+func (c *Availability) queryAll(ctx context.Context, q query) (*availability.History, error) {
+	parent := ctx
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var records []availability.Record
 	for _, member := range c.Others() {
 		wg.Go(func() {
-			var a answer
+			var a response
 			if c.Ask(ctx, member, Call, q, &a) != nil {
 				return
 			}
@@ -184,9 +184,9 @@ func (c *Availability) ask(ctx context.Context, q question) (*availability.Histo
 		})
 	}
 	until := c.until()
-	lines, err := c.own(ctx, q)
+	lines, err := c.readLocal(ctx, q)
 	wg.Wait()
-	if err := asker.Err(); err != nil { // the caller canceled early, and an incomplete result must not be cached
+	if err := parent.Err(); err != nil { // the caller canceled early, and an incomplete result must not be cached
 		return nil, fmt.Errorf("query the members' availability history: %w", err)
 	}
 	if err != nil && len(records) == 0 {
@@ -197,7 +197,7 @@ func (c *Availability) ask(ctx context.Context, q question) (*availability.Histo
 		for _, r := range records {
 			q.Answered = append(q.Answered, r.Member)
 		}
-		sealed, err := c.sealed(asker, q)
+		sealed, err := c.sealed(parent, q)
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // maxEvents limits the events of a guest that are read from one member. The newest are kept.
-const eventsMax = 1000
+const maxEvents = 1000
 
 func guestKinds() []audit.Kind {
 	kinds := make([]audit.Kind, len(availability.Kinds))
@@ -41,14 +41,14 @@ func collect(events iter.Seq2[audit.Event, error]) ([]availability.Event, error)
 // EventsOf returns a guest's newest events from the logs of all members, up to limit from each. Events that cannot be
 // read in time are omitted.
 func (c *Availability) EventsOf(ctx context.Context, guest string, since time.Time, limit int) []availability.Event {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	members, wanted := c.Logs.Members(), history.Selection{Guest: guest, Since: since, Kinds: guestKinds()}
 	found := make([][]availability.Event, len(members))
 	var wg sync.WaitGroup
 	for i, member := range members {
 		wg.Go(func() {
-			q := history.Query{Selection: wanted, Member: member, Newest: max(1, min(limit, eventsMax)), Patience: askTime - time.Second}
+			q := history.Query{Selection: wanted, Member: member, Newest: max(1, min(limit, maxEvents)), Timeout: queryTimeout - time.Second}
 			if logs, err := c.Logs.Open(ctx, q); err == nil {
 				found[i], _ = collect(logs.Events(ctx))
 			}

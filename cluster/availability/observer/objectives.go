@@ -13,17 +13,17 @@ import (
 const (
 	// objectivesInterval is how often guests are compared with their objectives, which makes every member read its
 	// whole month. A changed objective is noticed within objectivesPollInterval.
-	objectivesEvery = 5 * time.Minute
-	objectivesSoon  = 20 * time.Second
+	objectivesInterval     = 5 * time.Minute
+	objectivesPollInterval = 20 * time.Second
 )
 
 // Watch compares guests with their objectives until ctx ends.
 func (c *Availability) Watch(ctx context.Context) {
 	var last map[string]availability.Objective
 	var at time.Duration // since boot
-	for throttle.Sleep(ctx, objectivesSoon) {
+	for throttle.Sleep(ctx, objectivesPollInterval) {
 		wanted := c.Objectives()
-		if maps.Equal(wanted, last) && (len(wanted) == 0 || c.Boot()-at < objectivesEvery) {
+		if maps.Equal(wanted, last) && (len(wanted) == 0 || c.Boot()-at < objectivesInterval) {
 			continue
 		}
 		if c.compare(ctx, wanted) {

@@ -25,20 +25,20 @@ import (
 const (
 	// heartbeatInterval is how often the store records that the last observations still hold. A power failure loses up
 	// to this much.
-	beatEvery = time.Minute
+	heartbeatInterval = time.Minute
 	// idleInterval is the sampling interval while no guest is meant to run. A start triggers a sample at once.
-	idleEvery = 10 * time.Minute
+	idleInterval = 10 * time.Minute
 	// debounceDelay is the time from a guest's change to its sample. Further changes meanwhile share that sample.
-	settle = 200 * time.Millisecond
+	debounceDelay = 200 * time.Millisecond
 	// clockStepThreshold is how far the wall clock may deviate from the elapsed time before it counts as stepped.
-	jump = 5 * time.Second
+	clockStepThreshold = 5 * time.Second
 	// maxQueuedBatches bounds the batches that wait for the disk, and flushTimeout the wait for them at shutdown.
-	queueMax = 256
-	endTime  = 2 * time.Second
+	maxQueuedBatches = 256
+	flushTimeout     = 2 * time.Second
 	// Rate limit for the entries of a flapping guest. A change for the worse is always recorded, so the record errs on
 	// the pessimistic side.
 	entriesPerSecond, entriesBurst = 1.0 / 60, 200
-	guestsMax                      = 8192
+	maxGuests                      = 8192
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -53,20 +53,20 @@ type Deps struct {
 	// Copies returns the sealed records of guests that this member holds. It may be nil.
 	Copies func() []seal.Copy
 	// Interval is the time between samples.
-	Every time.Duration
+	Interval time.Duration
 	// Guests yields all guests of the cluster, and Followed those that this member observes.
 	Guests, Followed func() iter.Seq[*raftstate.Assignment]
 	Exists           func(guest string) bool
 	// Refresh fetches the members' status reports if they are stale. Judge returns a function that evaluates a guest's
 	// health from them.
-	Hear  func(ctx context.Context)
-	Judge func() func(raftstate.Assignment) health.Health
+	Refresh   func(ctx context.Context)
+	Evaluator func() func(raftstate.Assignment) health.Health
 	// HasQuorum reports whether this member reaches a quorum and has caught up with the log.
-	Majority func() bool
+	HasQuorum func() bool
 	// Responds reports whether another member has responded recently.
-	Hears func(member string) bool
+	Responds func(member string) bool
 	// InMaintenance reports whether a host is in maintenance.
-	Maintained func(host string) bool
+	InMaintenance func(host string) bool
 	// Objectives returns the guests' objectives by name.
 	Objectives func() map[string]availability.Objective
 	// Others returns the other members, and Ask queries one of them.
@@ -88,43 +88,43 @@ type Availability struct {
 	reading chan struct{} // semaphore: a hung disk blocks one goroutine, not one per query
 	queue   chan batch
 	written chan struct{} // closed when the writer has exited
-	answers answers
+	cache   historyCache
 	// compared is the latest result of Watch.
 	compared atomic.Pointer[comparison]
 
 	// lost is the first batch that is missing from the files, or nil if none is.
-	lost atomic.Pointer[mark]
+	lost atomic.Pointer[batchID]
 
 	// The following fields belong to the sampling goroutine.
-	number  uint64 // of the last batch
-	last    map[string]availability.Look
-	clock   time.Time     // wall time of the last sample
-	passed  time.Duration // time since boot of the last sample
-	beat    time.Duration // time since boot of the last heartbeat
-	changes *throttle.Limiter
+	number        uint64 // of the last batch
+	last          map[string]availability.Observation
+	lastWall      time.Time     // wall time of the last sample
+	lastBoot      time.Duration // time since boot of the last sample
+	lastHeartbeat time.Duration // time since boot of the last heartbeat
+	changes       *throttle.Limiter
 }
 
 // batchID identifies a batch.
-type mark struct {
+type batchID struct {
 	number uint64
 	at     time.Time
 }
 
 // batch holds entries that are written together. heartbeat records that the observations hold up to its time.
 type batch struct {
-	mark
-	entries []availability.Entry
-	now     []availability.Look // all current observations, for a new file
-	beat    bool
+	batchID
+	entries   []availability.Entry
+	now       []availability.Observation // all current observations, for a new file
+	heartbeat bool
 }
 
 // New returns an Availability with no observations.
 func New(p Deps) *Availability {
 	c := &Availability{
-		Deps: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, queueMax),
-		written: make(chan struct{}), last: map[string]availability.Look{}, changes: throttle.New(entriesPerSecond, entriesBurst, guestsMax),
+		Deps: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, maxQueuedBatches),
+		written: make(chan struct{}), last: map[string]availability.Observation{}, changes: throttle.New(entriesPerSecond, entriesBurst, maxGuests),
 	}
-	c.answers.init()
+	c.cache.init()
 	return c
 }
 
@@ -140,23 +140,23 @@ func (c *Availability) Nudge() {
 func (c *Availability) Run(ctx context.Context) {
 	go c.write() // may block on the disk forever
 	defer func() {
-		c.look(ctx, true)
+		c.sample(ctx, true)
 		close(c.queue)
 		select {
 		case <-c.written:
-		case <-time.After(endTime):
+		case <-time.After(flushTimeout):
 		}
 	}()
 	for {
-		next := idleEvery
-		if c.look(ctx, false) {
-			next = c.Every
+		next := idleInterval
+		if c.sample(ctx, false) {
+			next = c.Interval
 		}
 		t := time.NewTimer(next)
 		select {
 		case <-t.C:
 		case <-c.changed:
-			if !throttle.Sleep(ctx, settle) {
+			if !throttle.Sleep(ctx, debounceDelay) {
 				return
 			}
 		case <-ctx.Done():
@@ -166,44 +166,44 @@ func (c *Availability) Run(ctx context.Context) {
 }
 
 // shouldRun reports whether a guest runs or is meant to.
-func isMeant(a *raftstate.Assignment) bool {
+func shouldRun(a *raftstate.Assignment) bool {
 	return a.Mode != raftstate.Stopped || a.Desired == raftstate.DesiredRunning || a.Halted != ""
 }
 
 // sample queues the changes since the last sample. It reports whether any guest is meant to run.
-func (c *Availability) look(ctx context.Context, end bool) bool {
+func (c *Availability) sample(ctx context.Context, end bool) bool {
 	guests := slices.DeleteFunc(slices.Collect(c.Followed()), (*raftstate.Assignment).IsTrial)
-	busy := slices.ContainsFunc(guests, isMeant)
+	busy := slices.ContainsFunc(guests, shouldRun)
 	if !end && busy {
-		c.Hear(ctx)
+		c.Refresh(ctx)
 	}
 	now, boot := c.Now().Round(0), c.Boot()
 	c.number++
-	b := batch{mark: mark{c.number, now}}
-	if !c.clock.IsZero() {
-		was := c.clock.Add(boot - c.passed)
-		if off := now.Sub(was); off.Abs() > jump {
+	b := batch{batchID: batchID{c.number, now}}
+	if !c.lastWall.IsZero() {
+		was := c.lastWall.Add(boot - c.lastBoot)
+		if off := now.Sub(was); off.Abs() > clockStepThreshold {
 			b.entries = append(b.entries, availability.Entry{Away: &availability.Away{From: was, To: now}})
 			clear(c.last)
 		}
 	}
-	c.clock, c.passed = now, boot
-	majority, judge := c.Majority(), c.Judge()
+	c.lastWall, c.lastBoot = now, boot
+	majority, evaluate := c.HasQuorum(), c.Evaluator()
 	there := map[string]bool{}
 	for _, a := range guests {
 		there[a.Guest] = true
 		h := health.Health{State: health.Stopped}
-		if isMeant(a) {
-			h = judge(*a)
+		if shouldRun(a) {
+			h = evaluate(*a)
 		}
 		before, known := c.last[a.Guest]
-		l := availability.See(*a, h, c.Host, majority, c.Hears, before).Planned(*a, c.Maintained).After(before)
+		l := availability.Observe(*a, h, c.Host, majority, c.Responds, before).WithMaintenance(*a, c.InMaintenance).KeepMaintenance(before)
 		l.At = now
 		if known && (l.Same(before) || !l.Worse(before) && c.changes.Take(a.Guest, now) > 0) {
 			continue
 		}
 		c.last[a.Guest] = l
-		b.entries = append(b.entries, availability.Entry{Look: &l})
+		b.entries = append(b.entries, availability.Entry{Observation: &l})
 	}
 	for guest, l := range c.last {
 		if there[guest] {
@@ -211,16 +211,16 @@ func (c *Availability) look(ctx context.Context, end bool) bool {
 		}
 		delete(c.last, guest)
 		if c.Exists(guest) {
-			b.entries = append(b.entries, availability.Entry{Look: new(availability.LookAway(guest, now))})
+			b.entries = append(b.entries, availability.Entry{Observation: new(availability.EndOfObservation(guest, now))})
 		} else if l.State != availability.Stopped || l.Code != "" { // it was stopped and deleted since the last sample
-			b.entries = append(b.entries, availability.Entry{Look: &availability.Look{At: now, Guest: guest, State: availability.Stopped, Sight: l.Sight}})
+			b.entries = append(b.entries, availability.Entry{Observation: &availability.Observation{At: now, Guest: guest, State: availability.Stopped, Visibility: l.Visibility}})
 		}
 	}
 	busy = busy || c.lost.Load() != nil // keep sampling until the current state is written
-	if b.beat = end || busy && (c.beat == 0 || boot-c.beat >= beatEvery); b.beat {
-		c.beat = boot
+	if b.heartbeat = end || busy && (c.lastHeartbeat == 0 || boot-c.lastHeartbeat >= heartbeatInterval); b.heartbeat {
+		c.lastHeartbeat = boot
 	}
-	if len(b.entries) == 0 && !b.beat {
+	if len(b.entries) == 0 && !b.heartbeat {
 		return busy
 	}
 	for _, l := range c.last {
@@ -229,7 +229,7 @@ func (c *Availability) look(ctx context.Context, end bool) bool {
 	select {
 	case c.queue <- b:
 	default: // the disk hangs
-		c.lost.CompareAndSwap(nil, &b.mark)
+		c.lost.CompareAndSwap(nil, &b.batchID)
 		busy = true
 	}
 	return busy

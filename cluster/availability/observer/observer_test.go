@@ -60,11 +60,11 @@ func (s *site) begin(name string) {
 	m.begun = false
 	guests := func() iter.Seq[*raftstate.Assignment] { return slices.Values([]*raftstate.Assignment{new(s.guest)}) }
 	m.c = New(Deps{
-		Host: name, Dir: m.dir, Log: zap.NewNop(), Every: time.Second,
+		Host: name, Dir: m.dir, Log: zap.NewNop(), Interval: time.Second,
 		Guests: guests, Followed: guests, Exists: func(guest string) bool { return guest == s.guest.Guest },
 		AskOverseer: func(context.Context, string, any, any) bool { return false },
-		Hear:        func(context.Context) {},
-		Judge: func() func(raftstate.Assignment) health.Health {
+		Refresh:     func(context.Context) {},
+		Evaluator: func() func(raftstate.Assignment) health.Health {
 			return func(raftstate.Assignment) health.Health {
 				h := health.Health{State: s.state}
 				if s.state == health.Unprotected {
@@ -73,7 +73,7 @@ func (s *site) begin(name string) {
 				return h
 			}
 		},
-		Majority: func() bool { return m.majority }, Maintained: func(string) bool { return false }, Hears: func(member string) bool { return s.members[member].c != nil },
+		HasQuorum: func() bool { return m.majority }, InMaintenance: func(string) bool { return false }, Responds: func(member string) bool { return s.members[member].c != nil },
 		Others: func() (others []string) {
 			for other := range s.members {
 				if other != name {
@@ -120,7 +120,7 @@ func (s *site) look() {
 		if m.c == nil {
 			continue
 		}
-		m.c.look(s.t.Context(), false)
+		m.c.sample(s.t.Context(), false)
 		for len(m.c.queue) > 0 {
 			if err := m.c.put(<-m.c.queue, &m.begun); (err != nil) != m.fails {
 				s.t.Fatal(err)
@@ -133,7 +133,7 @@ func (s *site) look() {
 func (s *site) tell(member string) string {
 	s.t.Helper()
 	m := s.members[member].c
-	clear(m.answers.kept)
+	clear(m.cache.entries)
 	h, err := m.History(s.t.Context(), start, s.now, "ehr")
 	if err != nil {
 		s.t.Fatal(err)
@@ -219,7 +219,7 @@ func TestAClockThatIsSet(t *testing.T) {
 func TestTheTurnOfTheYear(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(1)
-	s.members["a"].c.beat = 0
+	s.members["a"].c.lastHeartbeat = 0
 	s.now = time.Date(2026, 12, 31, 23, 59, 0, 0, time.UTC)
 	s.pass(10)
 	for month, hours := range map[string]float64{"2026-12": 36, "2027-01": 9. / 60} {
@@ -294,7 +294,7 @@ func TestAQuestionThatIsGivenUp(t *testing.T) {
 	if h, err := c.History(ctx, start, s.now, ""); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v, %v", h, err)
 	}
-	if len(c.answers.kept) != 0 {
+	if len(c.cache.entries) != 0 {
 		t.Error("it is kept for others")
 	}
 }
@@ -305,7 +305,7 @@ func TestRunWritesAndEnds(t *testing.T) {
 	ended := make(chan struct{})
 	c := s.members["a"].c
 	go func() { defer close(ended); c.Run(ctx) }()
-	for lines, err := c.own(t.Context(), question{From: start, To: start}); len(parse(lines)) == 0; lines, err = c.own(t.Context(), question{From: start, To: start}) {
+	for lines, err := c.readLocal(t.Context(), query{From: start, To: start}); len(parse(lines)) == 0; lines, err = c.readLocal(t.Context(), query{From: start, To: start}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -386,7 +386,7 @@ func TestFormerMachinesComeFromAnOverseer(t *testing.T) {
 	s.now = start.Add(time.Hour)
 	var log []byte
 	for i, state := range []string{availability.Unprotected, availability.Stopped} {
-		line, _ := json.Marshal(availability.Entry{Look: &availability.Look{At: start.Add(time.Duration(i) * time.Minute), Guest: "ehr", State: state}})
+		line, _ := json.Marshal(availability.Entry{Observation: &availability.Observation{At: start.Add(time.Duration(i) * time.Minute), Guest: "ehr", State: state}})
 		log = append(append(log, seal.Report("2026-12", line)...), '\n')
 	}
 	path := filepath.Join(t.TempDir(), seal.RecordsFile)

@@ -23,7 +23,7 @@ func OfArchive(r *archive.Report, to time.Time) (*availability.History, error) {
 		if l.Kind != string(seal.Reports) {
 			continue
 		}
-		one, err := readSealed(l.Member, r.Records(l), question{To: to})
+		one, err := readSealed(l.Member, r.Records(l), query{To: to})
 		if err != nil {
 			return nil, err
 		}
@@ -37,14 +37,14 @@ func OfArchive(r *archive.Report, to time.Time) (*availability.History, error) {
 
 // readSealed evaluates a query against a sealed log. The record ends at its last entry, because the log does not show
 // how long that state lasted.
-func readSealed(member string, log iter.Seq2[[]byte, error], q question) (availability.Record, error) {
+func readSealed(member string, log iter.Seq2[[]byte, error], q query) (availability.Record, error) {
 	// The month before gives the initial state, and the month after shows that the member kept observing.
 	first, last := q.From.UTC().Format("2006-01"), q.To.UTC().AddDate(0, 1, 0).Format("2006-01")
 	var lines []byte
 	var previous string
 	reached := false
 	for record, err := range log {
-		if err != nil && !errors.Is(err, seal.ErrNoEnd) { // a copy may be growing
+		if err != nil && !errors.Is(err, seal.ErrUnterminated) { // a copy may be growing
 			return availability.Record{}, err
 		}
 		month, line, is := seal.ParseReport(record)
@@ -64,7 +64,7 @@ func readSealed(member string, log iter.Seq2[[]byte, error], q question) (availa
 		if e.time().After(r.Until) {
 			r.Until = e.time()
 		}
-		if q.Guest == "" || e.Look == nil || e.Look.Guest == q.Guest {
+		if q.Guest == "" || e.Observation == nil || e.Observation.Guest == q.Guest {
 			r.Entries = append(r.Entries, e.Entry)
 		}
 	}
@@ -72,7 +72,7 @@ func readSealed(member string, log iter.Seq2[[]byte, error], q question) (availa
 }
 
 // fromCopies returns what the live files of q.Answered lack: the logs that have ended, and those of all other members.
-func (c *Availability) fromCopies(ctx context.Context, q question) ([]availability.Record, error) {
+func (c *Availability) fromCopies(ctx context.Context, q query) ([]availability.Record, error) {
 	copies := slices.DeleteFunc(c.Copies(), func(l seal.Copy) bool { return l.Current && slices.Contains(q.Answered, l.Member) })
 	if len(copies) == 0 {
 		return nil, nil
@@ -98,11 +98,11 @@ func (c *Availability) fromCopies(ctx context.Context, q question) ([]availabili
 }
 
 // sealed runs fromCopies on a member that keeps copies. In a large cluster only the overseers do.
-func (c *Availability) sealed(ctx context.Context, q question) ([]availability.Record, error) {
+func (c *Availability) sealed(ctx context.Context, q query) ([]availability.Record, error) {
 	if c.Copies == nil {
 		return nil, nil
 	}
-	var a answer
+	var a response
 	if !c.AskOverseer(ctx, Call, q, &a) {
 		return c.fromCopies(ctx, q)
 	}

@@ -21,8 +21,8 @@ func TestAMonthOfAThousandGuests(t *testing.T) {
 				if i/1000%2 == 1 {
 					state, text = availability.Unprotected, "the daemon of b, which holds the guest's replica, is not responding"
 				}
-				all = append(all, availability.Entry{Look: &availability.Look{
-					At: start.Add(time.Duration(i) * time.Millisecond * 1234), Guest: fmt.Sprintf("guest-%d", i%1000), State: state, Code: "host-silent", Host: "b", Text: text, Primary: "a", Replica: "b", Sight: 2,
+				all = append(all, availability.Entry{Observation: &availability.Observation{
+					At: start.Add(time.Duration(i) * time.Millisecond * 1234), Guest: fmt.Sprintf("guest-%d", i%1000), State: state, Code: "host-silent", Host: "b", Text: text, Primary: "a", Replica: "b", Visibility: 2,
 				}})
 			}
 			if err := m.c.store.write(all, s.now); err != nil {

@@ -20,12 +20,12 @@ import (
 
 const (
 	// maxSegmentBytes bounds a month's file. Later entries are dropped, and their time counts as unknown.
-	segmentMax = 32 << 20
+	maxSegmentBytes = 32 << 20
 	// MonthsKept is how many files are kept: six whole years, the current month, and the month before the first, in
 	// which that begins in some time zones.
-	MonthsKept = 6*12 + 2
-	segment    = "2006-01.jsonl"
-	beatName   = "seen"
+	MonthsKept    = 6*12 + 2
+	segmentLayout = "2006-01.jsonl"
+	heartbeatFile = "seen"
 )
 
 // store is a directory with an append-only file for each UTC month, and a heartbeat file with the time of the last
@@ -41,7 +41,7 @@ type store struct {
 }
 
 // heartbeat is the content of heartbeatFile.
-type beat struct {
+type heartbeat struct {
 	At time.Time `json:"at"`
 }
 
@@ -53,11 +53,11 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 			last = at
 		}
 	}
-	data, err := os.ReadFile(filepath.Join(s.dir, beatName))
+	data, err := os.ReadFile(filepath.Join(s.dir, heartbeatFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return last, fmt.Errorf("read when guests were seen last: %w", err)
 	}
-	var b beat
+	var b heartbeat
 	if json.Unmarshal(data, &b) == nil { // ignore a damaged file: the last entry gives a time too
 		later(b.At)
 	}
@@ -66,8 +66,8 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 		if data, err = os.ReadFile(filepath.Join(s.dir, name)); err != nil {
 			return last, fmt.Errorf("read the availability history: %w", err)
 		}
-		first, end := ends(data)
-		if name <= now.UTC().Format(segment) {
+		first, end := firstAndLast(data)
+		if name <= now.UTC().Format(segmentLayout) {
 			for _, e := range end {
 				later(e.time())
 			}
@@ -83,7 +83,7 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 }
 
 // firstAndLast parses the first line and the last two lines of a file, skipping invalid ones.
-func ends(data []byte) (first, last []entry) {
+func firstAndLast(data []byte) (first, last []entry) {
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	begin, _, _ := bytes.Cut(data, []byte("\n"))
 	from := len(data)
@@ -97,8 +97,8 @@ func ends(data []byte) (first, last []entry) {
 type entry struct{ availability.Entry }
 
 func (e entry) time() time.Time {
-	if e.Look != nil {
-		return e.Look.At
+	if e.Observation != nil {
+		return e.Observation.At
 	}
 	return e.Away.To
 }
@@ -111,23 +111,23 @@ func entries(lines []byte) (all []entry) {
 }
 
 // writeHeartbeat syncs the file, and records that its observations hold up to at.
-func (s *store) seen(at time.Time) error {
+func (s *store) writeHeartbeat(at time.Time) error {
 	if s.f == nil {
 		return nil
 	}
 	if err := s.f.Sync(); err != nil {
 		return fmt.Errorf("write the availability history: %w", err)
 	}
-	data, err := json.Marshal(beat{at})
+	data, err := json.Marshal(heartbeat{at})
 	if err != nil {
 		return err
 	}
-	return durable.Rewrite(filepath.Join(s.dir, beatName), data, 0o600)
+	return durable.Rewrite(filepath.Join(s.dir, heartbeatFile), data, 0o600)
 }
 
 // open opens the file for the month of at. fresh is true if it was not already open.
 func (s *store) open(at time.Time) (fresh bool, err error) {
-	path := filepath.Join(s.dir, at.UTC().Format(segment))
+	path := filepath.Join(s.dir, at.UTC().Format(segmentLayout))
 	if s.f != nil && s.f.Name() == path {
 		return false, nil
 	}
@@ -143,7 +143,7 @@ func (s *store) open(at time.Time) (fresh bool, err error) {
 	if err == nil {
 		s.size = int64(bytes.LastIndexByte(data, '\n') + 1)
 		after := func(e entry) bool { return e.time().After(at) }
-		if first, last := ends(data); len(first) > 0 && !slices.ContainsFunc(append(first, last...), func(e entry) bool { return !after(e) }) {
+		if first, last := firstAndLast(data); len(first) > 0 && !slices.ContainsFunc(append(first, last...), func(e entry) bool { return !after(e) }) {
 			s.size = 0 // the file was started by a clock that was ahead
 		}
 		err = f.Truncate(s.size) // drop a line torn by a power failure
@@ -180,7 +180,7 @@ func (s *store) segments() ([]string, error) {
 	}
 	var names []string
 	for _, e := range all {
-		if _, err := time.Parse(segment, e.Name()); err == nil {
+		if _, err := time.Parse(segmentLayout, e.Name()); err == nil {
 			names = append(names, e.Name())
 		}
 	}
@@ -189,7 +189,7 @@ func (s *store) segments() ([]string, error) {
 }
 
 // errFull means that a month's file has reached its size limit.
-var errFull = fmt.Errorf("the availability history has reached its limit of %d MiB this month: the rest counts as unknown", segmentMax>>20)
+var errFull = fmt.Errorf("the availability history has reached its limit of %d MiB this month: the rest counts as unknown", maxSegmentBytes>>20)
 
 // write appends entries. If the file is full, it ends it with an Away entry at the given time.
 func (s *store) write(entries []availability.Entry, at time.Time) error {
@@ -200,7 +200,7 @@ func (s *store) write(entries []availability.Entry, at time.Time) error {
 	if err != nil {
 		return err
 	}
-	if s.size+int64(len(b)) <= segmentMax {
+	if s.size+int64(len(b)) <= maxSegmentBytes {
 		return s.append(b)
 	}
 	if b, err = encode([]availability.Entry{{Away: &availability.Away{From: at, To: at}}}); err == nil {
@@ -254,11 +254,11 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 	var out bytes.Buffer
 	before := ""
 	for _, name := range names {
-		if name < from.UTC().Format(segment) {
+		if name < from.UTC().Format(segmentLayout) {
 			before = name
 			continue
 		}
-		if name > now.UTC().Format(segment) {
+		if name > now.UTC().Format(segmentLayout) {
 			break // written by a clock that was ahead
 		}
 		data, err := os.ReadFile(filepath.Join(s.dir, name))
@@ -269,8 +269,8 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 			return nil, fmt.Errorf("read the availability history: %w", err)
 		}
 		data = data[:bytes.LastIndexByte(data, '\n')+1]
-		if first, _ := ends(data); before != "" && len(first) > 0 && first[0].Away != nil && first[0].Away.From.UTC().Format(segment) < name {
-			if err := s.lastLooks(before, guest, &out); err != nil {
+		if first, _ := firstAndLast(data); before != "" && len(first) > 0 && first[0].Away != nil && first[0].Away.From.UTC().Format(segmentLayout) < name {
+			if err := s.lastObservations(before, guest, &out); err != nil {
 				return nil, err
 			}
 		}
@@ -280,16 +280,16 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 				out.Write(line)
 			}
 		}
-		if name > to.UTC().Format(segment) {
+		if name > to.UTC().Format(segmentLayout) {
 			break
 		}
 	}
 	return out.Bytes(), nil
 }
 
-// lastLooks writes a file's last observation of each guest that was meant to run at its end, or only of the named
+// lastObservations writes a file's last observation of each guest that was meant to run at its end, or only of the named
 // guest.
-func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
+func (s *store) lastObservations(name, guest string, out *bytes.Buffer) error {
 	data, err := os.ReadFile(filepath.Join(s.dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the availability history: %w", err)
@@ -299,10 +299,10 @@ func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
 		switch {
 		case e.Away != nil:
 			clear(last)
-		case e.Look.State == availability.Stopped:
-			delete(last, e.Look.Guest)
-		case guest == "" || guest == e.Look.Guest:
-			last[e.Look.Guest] = e
+		case e.Observation.State == availability.Stopped:
+			delete(last, e.Observation.Guest)
+		case guest == "" || guest == e.Observation.Guest:
+			last[e.Observation.Guest] = e
 		}
 	}
 	lines, err := encode(slices.Collect(maps.Values(last)))
@@ -316,7 +316,7 @@ func parse(lines []byte) (all []availability.Entry) {
 	r.Buffer(nil, 1<<20)
 	for r.Scan() {
 		var e availability.Entry
-		if json.Unmarshal(r.Bytes(), &e) == nil && (e.Look != nil || e.Away != nil) {
+		if json.Unmarshal(r.Bytes(), &e) == nil && (e.Observation != nil || e.Away != nil) {
 			all = append(all, e)
 		}
 	}

@@ -13,16 +13,16 @@ import (
 func (c *Availability) write() {
 	defer close(c.written)
 	defer c.store.close()
-	var told string // each error is logged once
+	var lastError string // each error is logged once
 	begun := false
 	for b := range c.queue {
 		err := c.put(b, &begun)
 		switch {
-		case err != nil && err.Error() != told:
-			told = err.Error()
+		case err != nil && err.Error() != lastError:
+			lastError = err.Error()
 			c.Log.Warn("the availability history can't be written", zap.Error(err))
 		case err == nil:
-			told = ""
+			lastError = ""
 		}
 	}
 }
@@ -34,7 +34,7 @@ func (c *Availability) put(b batch, begun *bool) error {
 		lost = nil
 	}
 	written, err := c.append(b, begun, lost)
-	if !written && c.lost.CompareAndSwap(nil, &b.mark) {
+	if !written && c.lost.CompareAndSwap(nil, &b.batchID) {
 		c.Nudge() // sampling is rare while no guest runs
 	} else if written && lost != nil {
 		c.lost.CompareAndSwap(lost, nil)
@@ -44,10 +44,10 @@ func (c *Availability) put(b batch, begun *bool) error {
 
 // append writes a batch, preceded by a gap for any lost ones. written can be true with an error, if old files cannot be
 // deleted.
-func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, err error) {
+func (c *Availability) append(b batch, begun *bool, lost *batchID) (written bool, err error) {
 	var before []availability.Entry
 	if !*begun {
-		if before, err = c.away(b.at); err != nil {
+		if before, err = c.downtime(b.at); err != nil {
 			return false, err
 		}
 	}
@@ -66,7 +66,7 @@ func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, e
 				if l.At.Before(since) {
 					l.At = since
 				}
-				before = append(before, availability.Entry{Look: &l})
+				before = append(before, availability.Entry{Observation: &l})
 			}
 		}
 	}
@@ -76,8 +76,8 @@ func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, e
 		}
 	}
 	*begun = true
-	if b.beat {
-		if failed := c.store.seen(b.at); failed != nil {
+	if b.heartbeat {
+		if failed := c.store.writeHeartbeat(b.at); failed != nil {
 			return false, errors.Join(err, failed)
 		}
 	}
@@ -95,7 +95,7 @@ func (c *Availability) until() time.Time {
 
 // downtime returns Away entries for the time between the previous daemon's last sample and now. The part before boot is
 // marked Off.
-func (c *Availability) away(now time.Time) ([]availability.Entry, error) {
+func (c *Availability) downtime(now time.Time) ([]availability.Entry, error) {
 	last, err := c.store.lastSeen(now)
 	if err != nil || last.IsZero() {
 		return nil, err

@@ -35,12 +35,12 @@ func TestADiskThatHangs(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
 	c := s.members["a"].c
-	for range queueMax {
-		c.queue <- batch{mark: mark{c.number, s.now}}
+	for range maxQueuedBatches {
+		c.queue <- batch{batchID: batchID{c.number, s.now}}
 	}
 	s.becomes(health.Unprotected)
 	for range 10 {
-		c.look(t.Context(), false)
+		c.sample(t.Context(), false)
 		s.now = s.now.Add(time.Minute)
 	}
 	s.wants("a", "0-10 protected")
@@ -59,10 +59,10 @@ func TestAFullMonth(t *testing.T) {
 	s.pass(10)
 	m := s.members["a"]
 	line := append(bytes.Repeat([]byte("x"), 1<<16), '\n')
-	if err := m.c.store.append(bytes.Repeat(line, (segmentMax-int(m.c.store.size))/len(line))); err != nil {
+	if err := m.c.store.append(bytes.Repeat(line, (maxSegmentBytes-int(m.c.store.size))/len(line))); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.c.store.append(append(bytes.Repeat([]byte("x"), segmentMax-int(m.c.store.size)-1), '\n')); err != nil {
+	if err := m.c.store.append(append(bytes.Repeat([]byte("x"), maxSegmentBytes-int(m.c.store.size)-1), '\n')); err != nil {
 		t.Fatal(err)
 	}
 	m.fails = true
@@ -106,7 +106,7 @@ func TestAClockThatWasAhead(t *testing.T) {
 	s.becomes(health.Protected)
 	s.pass(10)
 	s.wants("a", want+", 30-40 protected")
-	m.c.beat = 0
+	m.c.lastHeartbeat = 0
 	s.now = time.Date(2026, 12, 31, 23, 59, 0, 0, time.UTC)
 	s.pass(10)
 	for month, unprotected := range map[string]int64{"2026-12": 600, "2027-01": 0} {

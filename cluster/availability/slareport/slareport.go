@@ -53,17 +53,19 @@ func (r *Report) Title() string {
 
 // Ran returns the guests known to have been meant to run in the month.
 func (r *Report) Ran() []availability.Coverage {
-	return slices.DeleteFunc(slices.Clone(r.Guests), func(c availability.Coverage) bool { return known(c)+c.UnknownSeconds == 0 })
+	return slices.DeleteFunc(slices.Clone(r.Guests), func(c availability.Coverage) bool { return observedSeconds(c)+c.UnknownSeconds == 0 })
 }
 
-func known(c availability.Coverage) int64 { return c.ProtectedSeconds + c.MirroredSeconds + lacked(c) }
+func observedSeconds(c availability.Coverage) int64 {
+	return c.ProtectedSeconds + c.MirroredSeconds + unprotectedSeconds(c)
+}
 
-func lacked(c availability.Coverage) int64 { return c.UnprotectedSeconds + c.DownSeconds }
+func unprotectedSeconds(c availability.Coverage) int64 { return c.UnprotectedSeconds + c.DownSeconds }
 
 // Good reports whether all guests were protected, and observed, for as long as they were meant to run.
 func (r *Report) Good() bool {
 	all := r.Ran()
-	return len(all) > 0 && !slices.ContainsFunc(all, func(c availability.Coverage) bool { return lacked(c)+c.UnknownSeconds > 0 })
+	return len(all) > 0 && !slices.ContainsFunc(all, func(c availability.Coverage) bool { return unprotectedSeconds(c)+c.UnknownSeconds > 0 })
 }
 
 // Headline summarizes the report in one line. It makes no claim about unobserved time.
@@ -76,9 +78,9 @@ func (r *Report) Headline() string {
 		if c.Missed() {
 			missed = append(missed, c.Guest)
 		}
-		if lacked(c) > 0 {
-			lacking, longest = lacking+1, max(longest, lacked(c))
-			if c.DisputedSeconds >= lacked(c) {
+		if unprotectedSeconds(c) > 0 {
+			lacking, longest = lacking+1, max(longest, unprotectedSeconds(c))
+			if c.DisputedSeconds >= unprotectedSeconds(c) {
 				disputed++
 			}
 		}
@@ -93,7 +95,7 @@ func (r *Report) Headline() string {
 	while := ""
 	if unseen {
 		while = " while it was monitored,"
-	} else if slices.ContainsFunc(all, func(c availability.Coverage) bool { return known(c) < int64(to.Sub(from)/time.Second)-1 }) {
+	} else if slices.ContainsFunc(all, func(c availability.Coverage) bool { return observedSeconds(c) < int64(to.Sub(from)/time.Second)-1 }) {
 		while = " while it was meant to run,"
 	}
 	switch {
@@ -108,7 +110,7 @@ func (r *Report) Headline() string {
 	case lacking > 0 && disputed == lacking:
 		return fmt.Sprintf("Members disagree whether every guest was %s%s %s", r.level(), while, r.span(from, to))
 	case len(missed) > 0:
-		return fmt.Sprintf("%s missed the objective in %s: %s", textfmt.Count(len(missed), "guest"), month, few(missed))
+		return fmt.Sprintf("%s missed the objective in %s: %s", textfmt.Count(len(missed), "guest"), month, listOrCount(missed))
 	case lacking > 0:
 		return fmt.Sprintf("%d of %s ran unprotected in %s, for %s at most", lacking, textfmt.Count(len(all), "guest"), month, Time(longest))
 	}
@@ -155,13 +157,13 @@ func (r *Report) span(from, to time.Time) string {
 
 // Remarks returns the sentences that qualify the headline.
 func (r *Report) Remarks() (all []string) {
-	var unseen, never, starting, mirrored found
-	disputes := map[[2]string]*found{} // by observers and dissenters
+	var unseen, never, starting, mirrored guestSet
+	disputes := map[[2]string]*guestSet{} // by observers and dissenters
 	for _, c := range r.Guests {
 		switch {
 		case c.Starting:
 			starting.add(c.Guest, 0)
-		case known(c)+c.UnknownSeconds == 0:
+		case observedSeconds(c)+c.UnknownSeconds == 0:
 			never.add(c.Guest, 0)
 		}
 		if c.MirroredSeconds > 0 {
@@ -171,48 +173,48 @@ func (r *Report) Remarks() (all []string) {
 			unseen.add(c.Guest, c.UnknownSeconds)
 		}
 		for _, d := range c.Disputes {
-			who := [2]string{and(d.Members), and(d.Others)}
+			who := [2]string{joinAnd(d.Members), joinAnd(d.Others)}
 			if disputes[who] == nil {
-				disputes[who] = &found{}
+				disputes[who] = &guestSet{}
 			}
 			disputes[who].add(c.Guest, d.Seconds)
 		}
 	}
 	if len(mirrored.guests) > 0 {
-		all = append(all, fmt.Sprintf("Mirrored for %s: %s. A mirrored guest restarts if its host is lost, which counts as downtime.", mirrored.time(), few(mirrored.guests)))
+		all = append(all, fmt.Sprintf("Mirrored for %s: %s. A mirrored guest restarts if its host is lost, which counts as downtime.", mirrored.time(), listOrCount(mirrored.guests)))
 	}
 	if len(unseen.guests) > 0 {
-		all = append(all, fmt.Sprintf("There is no data for %s for %s.", few(unseen.guests), unseen.time()))
+		all = append(all, fmt.Sprintf("There is no data for %s for %s.", listOrCount(unseen.guests), unseen.time()))
 	}
 	for _, who := range slices.SortedFunc(maps.Keys(disputes), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		all = append(all, fmt.Sprintf("According to %s, but not to %s, %s ran unprotected for %s.", who[0], who[1], few(disputes[who].guests), disputes[who].time()))
+		all = append(all, fmt.Sprintf("According to %s, but not to %s, %s ran unprotected for %s.", who[0], who[1], listOrCount(disputes[who].guests), disputes[who].time()))
 	}
 	if len(disputes) > 0 {
 		all = append(all, "Where members disagree, the worse state counts.")
 	}
 	if len(starting.guests) > 0 {
-		all = append(all, fmt.Sprintf("Starting: %s.", few(starting.guests)))
+		all = append(all, fmt.Sprintf("Starting: %s.", listOrCount(starting.guests)))
 	}
 	if len(never.guests) > 0 {
-		all = append(all, fmt.Sprintf("Not meant to run: %s.", few(never.guests)))
+		all = append(all, fmt.Sprintf("Not meant to run: %s.", listOrCount(never.guests)))
 	}
 	return all
 }
 
 // guestSet holds the guests that share a remark, and the longest time among them.
-type found struct {
+type guestSet struct {
 	guests  []string
 	longest int64
 }
 
-func (f *found) add(guest string, seconds int64) {
+func (f *guestSet) add(guest string, seconds int64) {
 	if !slices.Contains(f.guests, guest) {
 		f.guests = append(f.guests, guest)
 	}
 	f.longest = max(f.longest, seconds)
 }
 
-func (f *found) time() string {
+func (f *guestSet) time() string {
 	if len(f.guests) > 1 {
 		return "up to " + Time(f.longest)
 	}
@@ -220,14 +222,14 @@ func (f *found) time() string {
 }
 
 // listOrCount lists names, or gives their number if there are many.
-func few(names []string) string {
+func listOrCount(names []string) string {
 	if len(names) > 5 {
 		return textfmt.Count(len(names), "guest")
 	}
-	return and(names)
+	return joinAnd(names)
 }
 
-func and(names []string) string {
+func joinAnd(names []string) string {
 	if n := len(names) - 1; n > 0 {
 		return strings.Join(names[:n], ", ") + " and " + names[n]
 	}
@@ -236,9 +238,11 @@ func and(names []string) string {
 
 // Share formats the percentage of the time in which a guest was protected, of the observed time in which it was meant
 // to run.
-func Share(c availability.Coverage) string { return share(c.ProtectedSeconds, known(c)) }
+func Share(c availability.Coverage) string { return share(c.ProtectedSeconds, observedSeconds(c)) }
 
-func mirroredShare(c availability.Coverage) string { return share(c.MirroredSeconds, known(c)) }
+func mirroredShare(c availability.Coverage) string {
+	return share(c.MirroredSeconds, observedSeconds(c))
+}
 
 func share(seconds, seen int64) string {
 	if seen == 0 {
@@ -300,7 +304,7 @@ func (r *Report) Since(c availability.Coverage) string {
 
 // Who describes which members observed a state, and which did not.
 func Who(d availability.Dispute) string {
-	return fmt.Sprintf("%s according to %s, but not to %s", d.State, and(d.Members), and(d.Others))
+	return fmt.Sprintf("%s according to %s, but not to %s", d.State, joinAnd(d.Members), joinAnd(d.Others))
 }
 
 // Why describes a cause and its effect.

@@ -37,10 +37,10 @@ type attempt struct {
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
-	if _, busy := j.p.DiskJobs.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Supervisors.IsCopied(d.guest.Guest) {
+	if _, busy := j.deps.DiskJobs.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.deps.Supervisors.BackupRunning(d.guest.Guest) {
 		return
 	}
-	t.claim = d.state.Begin(j.p.Config.Name, now)
+	t.claim = d.state.Begin(j.deps.Config.Name, now)
 	if !j.post(ctx, d.record, d.state.Record) {
 		return
 	}
@@ -49,13 +49,13 @@ func (j *Jobs) begin(ctx context.Context, d due) {
 	j.mu.Lock()
 	j.planned[d.guest.Guest] = t
 	j.mu.Unlock()
-	j.p.Tasks.Begin(func() {
+	j.deps.Tasks.Go(func() {
 		t.run(ctx, work)
 		cancel(nil)
 		j.mu.Lock()
 		delete(j.planned, d.guest.Guest)
 		j.mu.Unlock()
-		j.p.Catalog.Refresh(d.guest.Guest)
+		j.deps.Catalog.Refresh(d.guest.Guest)
 	})
 }
 
@@ -74,7 +74,7 @@ func (j *Jobs) writesTo(dir string) bool {
 func (t *attempt) run(ctx, work context.Context) {
 	name := t.guest.Guest
 	t.note(name, "begun", map[string]any{"path": t.plan.Directory})
-	b, failure := t.chore.make(t, work)
+	b, failure := t.jobKind.make(t, work)
 	if ctx.Err() != nil {
 		return // the claim remains, and shows that the backup was interrupted
 	}
@@ -111,23 +111,23 @@ func (t *attempt) run(ctx, work context.Context) {
 	})
 	t.task.End(failure)
 	if err == nil && failure == nil {
-		undeleted := t.chore.prune(t, ctx)
+		undeleted := t.jobKind.prune(t, ctx)
 		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
 	}
 	if err != nil {
-		t.p.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))
+		t.deps.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))
 	}
 }
 
 // makeBackup copies the guest's disks into the current series folder, and verifies them if the plan requires it.
-func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
+func (t *attempt) makeBackup(ctx context.Context) (b backupplan.Backup, err error) {
 	s := t.State(&t.guest)
-	if t.mount = t.mountHere(ctx, t.plan.Directory); t.mount != "" {
+	if t.mount = t.localMount(ctx, t.plan.Directory); t.mount != "" {
 		if err := s.CheckMount(t.claim.Host, t.mount); err != nil {
 			return b, err
 		}
 	}
-	t.p.Catalog.Publish(ctx, t.guest.Guest, t.plan.Directory) // files may have vanished or returned since the last scan
+	t.deps.Catalog.Publish(ctx, t.guest.Guest, t.plan.Directory) // files may have vanished or returned since the last scan
 	if s = t.State(&t.guest); s.Returned() {
 		return b, errReturned
 	}
@@ -141,9 +141,9 @@ func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 		return b, errStopped
 	// Unless the folder is marked as damaged, every retry would fail in the same way.
 	case errors.Is(err, backupstore.ErrDamaged):
-		return b, cmp.Or(t.readBack(ctx, folder), err)
+		return b, cmp.Or(t.verifyFolder(ctx, folder), err)
 	case err == nil && t.plan.Check:
-		return b, t.readBack(ctx, folder)
+		return b, t.verifyFolder(ctx, folder)
 	}
 	return b, err
 }
@@ -168,7 +168,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
 	}
 	dir := filepath.Join(t.plan.Directory, folder)
-	run, err := t.p.DiskJobs.BeginBackup(ctx, diskjobs.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
+	run, err := t.deps.DiskJobs.BeginBackup(ctx, diskjobs.BackupRequest{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
 	if err == nil {
 		b, err = t.await(ctx, dir, run)
 	}
@@ -176,7 +176,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 }
 
 // verifyFolder marks the claim as being checked, so that users see it, and verifies a folder.
-func (t *attempt) readBack(ctx context.Context, folder string) error {
+func (t *attempt) verifyFolder(ctx context.Context, folder string) error {
 	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
 		if !s.Holds(t.claim) {
 			return errClaimLost
@@ -201,17 +201,17 @@ func (t *attempt) prune(ctx context.Context) error {
 		return nil
 	}
 	_, err := inFolders(ctx, t, func(f backupstore.Folders) (any, error) {
-		gate := t.p.Catalog.Gate(t.guest.Guest)
+		gate := t.deps.Catalog.Gate(t.guest.Guest)
 		doomed, err := expired(ctx, f, plan, func(c cut) bool { return gate.Blocks(t.deletion(c)) })
 		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // verification takes hours, too
 			return nil, err
 		}
 		if len(doomed) > 0 {
-			t.p.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // publish the verification results
+			t.deps.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // publish the verification results
 		}
 		var errs error
 		for _, old := range doomed {
-			if err := t.p.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) }); !retention.Vetoed(err) {
+			if err := t.deps.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) }); !retention.Vetoed(err) {
 				errs = errors.Join(errs, err)
 			}
 		}
@@ -228,12 +228,12 @@ func (t *attempt) prune(ctx context.Context) error {
 // if a file server is not mounted, and backups must not fill the host's own disk.
 func inFolders[T any](ctx context.Context, t *attempt, do func(backupstore.Folders) (T, error)) (T, error) {
 	return taskgroup.UnlessHung(ctx, func() (none T, err error) {
-		dir, err := t.p.Config.OpenTarget(ctx, t.plan.Directory)
+		dir, err := t.deps.Config.OpenTarget(ctx, t.plan.Directory)
 		if err != nil {
 			return none, err
 		}
 		defer dir.Close()
-		return do(backupstore.Folders{Dir: dir, Keys: t.p.Keyring.Keys(), Owner: backupstore.Owner{Cluster: t.p.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
+		return do(backupstore.Folders{Dir: dir, Keys: t.deps.Keyring.Keys(), Owner: backupstore.Owner{Cluster: t.deps.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
 	})
 }
 

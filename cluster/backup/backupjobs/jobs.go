@@ -39,9 +39,9 @@ import (
 
 const (
 	// retryInterval is the delay before a failed update of a record is retried.
-	lookEvery = 500 * time.Millisecond
+	retryInterval = 500 * time.Millisecond
 	// postTimeout limits the wait for a commit where giving up is harmless.
-	postTime = 10 * time.Second
+	postTimeout = 10 * time.Second
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -64,19 +64,19 @@ type Deps struct {
 
 // Jobs runs the backups of a member.
 type Jobs struct {
-	p     Deps
-	chore chore
-	began time.Time
+	deps    Deps
+	jobKind jobKind
+	began   time.Time
 	// policiesApplied is the log index as of which ApplyPolicies has completed.
 	policiesApplied uint64
 
 	mu      sync.Mutex
 	planned map[string]*attempt // by guest
-	byHand  map[string]int      // number of running manual backups, by guest
+	manual  map[string]int      // number of running manual backups, by guest
 }
 
 // jobKind holds what differs between backup plans and snapshot schedules.
-type chore struct {
+type jobKind struct {
 	planKind, recordKind string
 	read                 func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State
 	sources              func(*raftstate.Assignment) []string
@@ -87,11 +87,11 @@ type chore struct {
 
 // New returns the Jobs for backup plans.
 func New(p Deps) *Jobs {
-	return newJobs(p, chore{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).make, (*attempt).prune, noteBackup})
+	return newJobs(p, jobKind{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).makeBackup, (*attempt).prune, noteBackup})
 }
 
-func newJobs(p Deps, c chore) *Jobs {
-	return &Jobs{p: p, chore: c, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
+func newJobs(p Deps, c jobKind) *Jobs {
+	return &Jobs{deps: p, jobKind: c, began: time.Now(), planned: map[string]*attempt{}, manual: map[string]int{}}
 }
 
 // State returns the replicated backup state of a guest.
@@ -102,22 +102,22 @@ func (j *Jobs) State(a *raftstate.Assignment) backupplan.State {
 
 // current is like read, but corrects the state with the catalog.
 func (j *Jobs) current(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
-	if s, record = j.read(a); j.chore.planKind == backupplan.PlanKind {
-		s = s.WithCatalog(j.p.Catalog.Backups(a), time.Now())
+	if s, record = j.read(a); j.jobKind.planKind == backupplan.PlanKind {
+		s = s.WithCatalog(j.deps.Catalog.Backups(a), time.Now())
 	}
 	return s, record
 }
 
 func (j *Jobs) read(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
-	record = j.p.Node.Document(j.chore.recordKind, a.Guest)
-	return j.chore.read(a, j.p.Node.Document(j.chore.planKind, a.Guest), record), record
+	record = j.deps.Node.Document(j.jobKind.recordKind, a.Guest)
+	return j.jobKind.read(a, j.deps.Node.Document(j.jobKind.planKind, a.Guest), record), record
 }
 
 // update changes the record of a guest, retrying until it succeeds or ctx ends. change may be called repeatedly, so it
 // must be idempotent.
 func (j *Jobs) update(ctx context.Context, a *raftstate.Assignment, change func(*backupplan.State) error) error {
 	for {
-		if now, exists := j.p.Node.Guest(a.Guest); !exists || now.Created != a.Created {
+		if now, exists := j.deps.Node.Guest(a.Guest); !exists || now.Created != a.Created {
 			return errdefs.ErrNoGuest
 		}
 		s, document := j.read(a)
@@ -125,7 +125,7 @@ func (j *Jobs) update(ctx context.Context, a *raftstate.Assignment, change func(
 		if err := change(&s); err != nil || reflect.DeepEqual(before, s.Record) {
 			return err
 		}
-		if err := j.p.Node.Post(ctx, document, s.Record, ""); err == nil || !throttle.Sleep(ctx, lookEvery) {
+		if err := j.deps.Node.Post(ctx, document, s.Record, ""); err == nil || !throttle.Sleep(ctx, retryInterval) {
 			return err
 		}
 	}
@@ -143,25 +143,25 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 	var all []due
 	now := time.Now()
 	for _, name := range j.guests() {
-		a, exists := j.p.Node.Guest(name)
+		a, exists := j.deps.Node.Guest(name)
 		if !exists {
 			continue
 		}
 		// Sample this before reading the record, so that an attempt that ends in between does not appear interrupted.
 		j.mu.Lock()
 		mine := j.planned[name]
-		f := backupplan.Facts{Self: j.p.Config.Name, Now: now, Working: mine != nil || j.byHand[name] > 0}
+		f := backupplan.Facts{Self: j.deps.Config.Name, Now: now, Working: mine != nil || j.manual[name] > 0}
 		j.mu.Unlock()
 		s, record := j.current(&a)
 		if mine != nil && !s.Holds(mine.claim) {
 			mine.cancel(errClaimLost)
 		}
-		f.Sources = slices.DeleteFunc(j.chore.sources(&a), func(host string) bool { return !j.alive(host) })
+		f.Sources = slices.DeleteFunc(j.jobKind.sources(&a), func(host string) bool { return !j.alive(host) })
 		f.ClaimLost = s.Claim != nil && j.gone(s.Claim.Host)
 		switch s.Decide(f) {
 		case backupplan.Begin:
 			all = append(all, due{a, s, record})
-		case backupplan.BrokeOff:
+		case backupplan.Interrupted:
 			host, why := s.Claim.Host, "its daemon or host stopped before the backup was complete"
 			s.Fail(why, now)
 			if j.post(ctx, record, s.Record) {
@@ -181,7 +181,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 
 // guests returns the guests that have a plan or a record, since an attempt may outlive its plan.
 func (j *Jobs) guests() (names []string) {
-	for _, d := range append(j.p.Node.Documents(j.chore.planKind), j.p.Node.Documents(j.chore.recordKind)...) {
+	for _, d := range append(j.deps.Node.Documents(j.jobKind.planKind), j.deps.Node.Documents(j.jobKind.recordKind)...) {
 		names = append(names, d.Name)
 	}
 	slices.Sort(names)
@@ -189,38 +189,38 @@ func (j *Jobs) guests() (names []string) {
 }
 
 func (j *Jobs) alive(host string) bool {
-	return host == j.p.Config.Name || j.p.Gossip.State(host) == gossip.Alive
+	return host == j.deps.Config.Name || j.deps.Gossip.State(host) == gossip.Alive
 }
 
 // gone reports whether a host is known to be down. It is not the opposite of alive: a daemon that has just started has
 // not reached the other members yet.
 func (j *Jobs) gone(host string) bool {
-	return !j.alive(host) && (j.p.Gossip.State(host) != gossip.Unknown || time.Since(j.began) > j.p.Config.Timeouts.Standby.D())
+	return !j.alive(host) && (j.deps.Gossip.State(host) != gossip.Unknown || time.Since(j.began) > j.deps.Config.Timeouts.Standby.D())
 }
 
 // post replaces a record, unless another host has changed it first, and reports whether it succeeded. The next poll
 // picks up the actual outcome.
 func (j *Jobs) post(ctx context.Context, old docstore.Document, r backupplan.Record) bool {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	err := j.p.Node.Post(ctx, old, r, "")
+	err := j.deps.Node.Post(ctx, old, r, "")
 	if err != nil {
-		j.p.Log.Debug("update the backup history", zap.String("guest", old.Name), zap.Error(err))
+		j.deps.Log.Debug("update the backup history", zap.String("guest", old.Name), zap.Error(err))
 	}
 	return err == nil
 }
 
 // startTask starts the task of a planned backup. It returns nil for a snapshot, whose disk job is the task.
 func (j *Jobs) startTask(ctx context.Context, guest string) *operations.Task {
-	if j.chore.planKind != backupplan.PlanKind {
+	if j.jobKind.planKind != backupplan.PlanKind {
 		return nil
 	}
-	return j.p.Operators.Start(ctx, tasks.PlannedBackup.Task("backup", guest, ""))
+	return j.deps.Operators.Start(ctx, tasks.PlannedBackup.Task("backup", guest, ""))
 }
 
 // note writes an outcome of a plan to the event log.
 func (j *Jobs) note(guest, outcome string, detail map[string]any) {
-	j.chore.note(j.p.Records, guest, outcome, detail)
+	j.jobKind.note(j.deps.Records, guest, outcome, detail)
 }
 
 func noteBackup(r *eventqueue.Recorder, guest, outcome string, detail map[string]any) {
@@ -229,34 +229,34 @@ func noteBackup(r *eventqueue.Recorder, guest, outcome string, detail map[string
 }
 
 // StartManual starts a user-requested backup on this host. It is recorded in the cluster once it is complete.
-func (j *Jobs) ByHand(ctx context.Context, o diskjobs.BackupOrder) error {
+func (j *Jobs) StartManual(ctx context.Context, o diskjobs.BackupRequest) error {
 	guest := o.Guest
-	a, err := j.p.Node.Find(guest)
+	a, err := j.deps.Node.Find(guest)
 	if err != nil {
 		return err
 	}
-	run, err := j.p.DiskJobs.BeginBackup(ctx, o)
+	run, err := j.deps.DiskJobs.BeginBackup(ctx, o)
 	if err != nil {
 		return err
 	}
 	count := func(n int) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		if j.byHand[guest] += n; j.byHand[guest] == 0 {
-			delete(j.byHand, guest)
+		if j.manual[guest] += n; j.manual[guest] == 0 {
+			delete(j.manual, guest)
 		}
 	}
 	count(1)
-	task := j.p.Operators.Start(ctx, tasks.Backup.Task("backup", guest, ""))
-	j.p.Tasks.Begin(func() {
+	task := j.deps.Operators.Start(ctx, tasks.Backup.Task("backup", guest, ""))
+	j.deps.Tasks.Go(func() {
 		defer count(-1)
-		ctx := j.p.Tasks.Context()
+		ctx := j.deps.Tasks.Context()
 		b, err := j.await(ctx, o.Directory, run)
 		if task.End(err); err != nil {
 			return // the user gets the error from the process or the job
 		}
 		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
-			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
+			j.deps.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
 		}
 	})
 	return nil
@@ -267,13 +267,13 @@ func (j *Jobs) await(ctx context.Context, dir string, run diskjobs.BackupRun) (b
 	began := time.Now()
 	made, err := taskgroup.UnlessHung(ctx, func() (diskjobs.BackupResult, error) { return run(ctx) })
 	return backupplan.Backup{
-		At: made.Time.Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: dir, Number: made.Number, Bytes: made.Bytes, Seconds: time.Since(began).Seconds(),
+		At: made.Time.Truncate(time.Millisecond), Host: j.deps.Config.Name, Directory: dir, Number: made.Number, Bytes: made.Bytes, Seconds: time.Since(began).Seconds(),
 		Stopped: made.Stopped, Term: raftstate.Term(made.Term),
 	}, err
 }
 
 // StopLocal cancels this host's backup of a guest. A planned backup is not retried before its next scheduled time.
-func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
+func (j *Jobs) StopLocal(ctx context.Context, guest, by string) error {
 	j.mu.Lock()
 	mine := j.planned[guest]
 	j.mu.Unlock()
@@ -281,7 +281,7 @@ func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
 		mine.cancel(errStopped)
 		return nil
 	}
-	return j.p.DiskJobs.StopBackup(ctx, guest, by)
+	return j.deps.DiskJobs.StopBackup(ctx, guest, by)
 }
 
 var (

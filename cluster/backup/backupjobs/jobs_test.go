@@ -35,7 +35,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	group := taskgroup.New(ctx)
 	t.Cleanup(group.Wait)
 	j := New(Deps{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Supervisors: new(supervisor.Host), DiskJobs: new(diskjobs.Manager), Catalog: catalog.New(catalog.Deps{Config: &config.Config{Name: "a"}, Node: node}), Records: eventqueue.New(zap.NewNop())})
-	j.p.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
+	j.deps.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
 	plan := func(guest string, age time.Duration) *raftstate.Assignment {
 		consensustest.Guest(t, node, guest, raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.ProcessID{Host: "a", Incarnation: 1}})
 		a, _ := node.Guest(guest)
@@ -94,11 +94,11 @@ func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
 	if err := j.update(ctx, &a, func(s *backupplan.State) error { s.SetMount("a", dir); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	_, err = (&attempt{Jobs: j, guest: a, plan: backupplan.Posted{Plan: backupplan.Plan{Directory: dir}}, claim: backupplan.Claim{Host: "a"}}).make(ctx)
+	_, err = (&attempt{Jobs: j, guest: a, plan: backupplan.Posted{Plan: backupplan.Plan{Directory: dir}}, claim: backupplan.Claim{Host: "a"}}).makeBackup(ctx)
 	if err == nil || !strings.Contains(err.Error(), "nothing is mounted at "+dir) {
 		t.Errorf("the backup: %v", err)
 	}
-	if err := j.recordMounts(ctx, &a, dir); err != nil || j.State(&a).Mounts["a"] != j.mountHere(ctx, "/var/tmp") {
+	if err := j.recordMounts(ctx, &a, dir); err != nil || j.State(&a).Mounts["a"] != j.localMount(ctx, "/var/tmp") {
 		t.Errorf("after the plan was set again: %v, %v", j.State(&a).Mounts, err)
 	}
 }

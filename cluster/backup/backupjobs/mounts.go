@@ -19,13 +19,13 @@ func (j *Jobs) AnswerMount(ctx context.Context, _ pki.Peer, body []byte) (any, e
 	if err := json.Unmarshal(body, &dir); err != nil {
 		return nil, err
 	}
-	return j.mountHere(ctx, dir), nil
+	return j.localMount(ctx, dir), nil
 }
 
 // localMount returns the topmost directory on the same file system as dir, or "" if that can't be determined.
-func (j *Jobs) mountHere(ctx context.Context, dir string) string {
+func (j *Jobs) localMount(ctx context.Context, dir string) string {
 	mount, _ := taskgroup.UnlessHung(ctx, func() (string, error) {
-		root, err := j.p.Config.OpenTarget(ctx, dir) // which also triggers an automount
+		root, err := j.deps.Config.OpenTarget(ctx, dir) // which also triggers an automount
 		if err != nil {
 			return "", err
 		}
@@ -38,25 +38,25 @@ func (j *Jobs) mountHere(ctx context.Context, dir string) string {
 // recordMounts records the mount point of a plan's directory on each of the guest's hosts. A host that does not respond
 // records it with its first backup.
 func (j *Jobs) recordMounts(ctx context.Context, a *raftstate.Assignment, dir string) error {
-	ask, cancel := context.WithTimeout(ctx, directoryTime)
+	ask, cancel := context.WithTimeout(ctx, directoryTimeout)
 	defer cancel()
 	var found backupplan.Record
 	for _, host := range a.Spec.Hosts {
-		found.SetMount(host, j.askMount(ask, host, dir))
+		found.SetMount(host, j.queryMount(ask, host, dir))
 	}
-	ctx, cancel = context.WithTimeout(ctx, postTime)
+	ctx, cancel = context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
 }
 
 // queryMount returns the result of localMount on any host.
-func (j *Jobs) askMount(ctx context.Context, host, dir string) (mount string) {
-	ctx, cancel := context.WithTimeout(ctx, directoryTime)
+func (j *Jobs) queryMount(ctx context.Context, host, dir string) (mount string) {
+	ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
 	defer cancel()
-	if host == j.p.Config.Name {
-		return j.mountHere(ctx, dir)
+	if host == j.deps.Config.Name {
+		return j.localMount(ctx, dir)
 	}
-	if !j.alive(host) || j.p.Peers.Ask(ctx, host, MountCall, dir, &mount) != nil {
+	if !j.alive(host) || j.deps.Peers.Ask(ctx, host, MountCall, dir, &mount) != nil {
 		return ""
 	}
 	return mount

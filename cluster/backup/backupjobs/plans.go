@@ -24,22 +24,22 @@ import (
 const DirectoryCall = "backup-directory"
 
 // directoryTimeout limits a host's check of a directory.
-const directoryTime = 5 * time.Second
+const directoryTimeout = 5 * time.Second
 
 // CheckPlan returns an error if a guest can't have the plan p, which must have passed Complete. It has the guest's
 // hosts check the directory now, while the user can still see the error. Unreachable hosts are skipped.
 func (j *Jobs) CheckPlan(ctx context.Context, a *raftstate.Assignment, p backupplan.Plan) error {
-	if err := j.mayPlan(a); err != nil {
+	if err := j.checkPlannable(a); err != nil {
 		return err
 	}
-	if !p.AllowUnencrypted && !j.p.Keyring.Keys().Enabled() && j.p.Catalog.WasEncrypted(a) {
+	if !p.AllowUnencrypted && !j.deps.Keyring.Keys().Enabled() && j.deps.Catalog.WasEncrypted(a) {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, backupstore.ErrUnencrypted)
 	}
 	return j.checkDirectory(ctx, a, p)
 }
 
 // checkPlannable returns an error if a guest can't have any plan.
-func (j *Jobs) mayPlan(a *raftstate.Assignment) error {
+func (j *Jobs) checkPlannable(a *raftstate.Assignment) error {
 	if !a.Spec.KeepsState() {
 		return fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	}
@@ -54,20 +54,20 @@ func (j *Jobs) checkDirectory(ctx context.Context, a *raftstate.Assignment, p ba
 		if p.Host != "" && p.Host != host || !j.alive(host) {
 			continue
 		}
-		if why := j.askDirectory(ctx, host, p.Directory); why != "" {
+		if why := j.queryDirectory(ctx, host, p.Directory); why != "" {
 			return fmt.Errorf("%w: %s can't store backups in %s: %s. Create or mount the directory there, or pin the plan to the host that has it", errdefs.ErrRefused, host, textfmt.Shell(p.Directory), why)
 		}
 	}
 	return nil
 }
 
-func (j *Jobs) askDirectory(ctx context.Context, host, dir string) (why string) {
-	if host == j.p.Config.Name {
-		return j.directoryHere(ctx, dir)
+func (j *Jobs) queryDirectory(ctx context.Context, host, dir string) (why string) {
+	if host == j.deps.Config.Name {
+		return j.localDirectoryProblem(ctx, dir)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*directoryTime)
+	ctx, cancel := context.WithTimeout(ctx, 2*directoryTimeout)
 	defer cancel()
-	if err := j.p.Peers.Ask(ctx, host, DirectoryCall, dir, &why); err != nil {
+	if err := j.deps.Peers.Ask(ctx, host, DirectoryCall, dir, &why); err != nil {
 		return "" // unreachable hosts are skipped
 	}
 	return why
@@ -80,17 +80,17 @@ func (j *Jobs) AnswerDirectory(ctx context.Context, _ pki.Peer, body []byte) (an
 	if err := json.Unmarshal(body, &dir); err != nil {
 		return nil, err
 	}
-	return j.directoryHere(ctx, dir), nil
+	return j.localDirectoryProblem(ctx, dir), nil
 }
 
-func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
-	ctx, cancel := context.WithTimeout(ctx, directoryTime)
+func (j *Jobs) localDirectoryProblem(ctx context.Context, dir string) string {
+	ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
 	defer cancel()
 	_, err := taskgroup.UnlessHung(ctx, func() (any, error) {
 		if err := backupplan.CheckDirectory(dir); err != nil {
 			return nil, err
 		}
-		root, err := j.p.Config.OpenTarget(ctx, dir)
+		root, err := j.deps.Config.OpenTarget(ctx, dir)
 		if err != nil {
 			return nil, err
 		}
@@ -100,28 +100,28 @@ func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("its file system did not respond within %v", directoryTime)
+		return fmt.Sprintf("its file system did not respond within %v", directoryTimeout)
 	}
 	return err.Error()
 }
 
 // SetPlan replaces the plan of a guest. p must have passed CheckPlan.
 func (j *Jobs) SetPlan(ctx context.Context, a *raftstate.Assignment, p backupplan.Plan, operator string) error {
-	old, s := j.p.Node.Document(backupplan.PlanKind, a.Guest), j.State(a)
-	if err := j.p.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p, "before": s.Plan}); err != nil {
+	old, s := j.deps.Node.Document(backupplan.PlanKind, a.Guest), j.State(a)
+	if err := j.deps.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p, "before": s.Plan}); err != nil {
 		return err
 	}
 	if p.Calendar != (backupplan.Calendar{}) {
-		ctx, cancel := context.WithTimeout(ctx, postTime)
+		ctx, cancel := context.WithTimeout(ctx, postTimeout)
 		defer cancel()
 		if err := j.update(ctx, a, func(s *backupplan.State) error { s.HadCalendar = true; return nil }); err != nil {
 			return err
 		}
 	}
-	if err := j.p.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operations.Name(operator)); err != nil {
+	if err := j.deps.Node.Post(ctx, old, s.Replaced(p, time.Now().UTC()), operations.Name(operator)); err != nil {
 		return err
 	}
-	return errors.Join(j.p.Catalog.ApplyLocks(ctx, a.Guest), j.recordMounts(ctx, a, p.Directory))
+	return errors.Join(j.deps.Catalog.ApplyLocks(ctx, a.Guest), j.recordMounts(ctx, a, p.Directory))
 }
 
 var errNoPlan = fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", errdefs.ErrRefused)
@@ -144,25 +144,25 @@ func (j *Jobs) CheckRemove(a *raftstate.Assignment) error {
 
 // RemovePlan removes the plan of a guest. Its backups are kept.
 func (j *Jobs) RemovePlan(ctx context.Context, a *raftstate.Assignment, operator string) error {
-	err := j.unplan(ctx, a, operator, "remove-backup-plan")
+	err := j.removePlan(ctx, a, operator, "remove-backup-plan")
 	if err == nil {
 		j.AwaitPolicies(ctx, *a)
 	}
 	return err
 }
 
-func (j *Jobs) unplan(ctx context.Context, a *raftstate.Assignment, operator, order string) error {
-	old := j.p.Node.Document(j.chore.planKind, a.Guest)
-	if err := j.p.Operators.Record(ctx, operator, a.Guest, order, map[string]any{"before": j.State(a).Plan}); err != nil {
+func (j *Jobs) removePlan(ctx context.Context, a *raftstate.Assignment, operator, operation string) error {
+	old := j.deps.Node.Document(j.jobKind.planKind, a.Guest)
+	if err := j.deps.Operators.Record(ctx, operator, a.Guest, operation, map[string]any{"before": j.State(a).Plan}); err != nil {
 		return err
 	}
-	if err := j.p.Node.Post(ctx, old, nil, operations.Name(operator)); err != nil {
+	if err := j.deps.Node.Post(ctx, old, nil, operations.Name(operator)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	return j.update(ctx, a, func(s *backupplan.State) error {
-		if j.chore.planKind != backupplan.PlanKind || j.PreviewTags(a, j.tags(a)).Next == nil { // otherwise a policy takes over the record
+		if j.jobKind.planKind != backupplan.PlanKind || j.PreviewTags(a, j.tags(a)).Next == nil { // otherwise a policy takes over the record
 			s.Unplan()
 		}
 		return nil
@@ -188,14 +188,14 @@ func (j *Jobs) CheckRun(a *raftstate.Assignment) error {
 // RunPlan requests an immediate backup under the guest's plan, in addition to the scheduled ones. It does not wait for
 // the backup.
 func (j *Jobs) RunPlan(ctx context.Context, a *raftstate.Assignment, operator string) error {
-	if err := j.p.Operators.Record(ctx, operator, a.Guest, "run-backup-plan", nil); err != nil {
+	if err := j.deps.Operators.Record(ctx, operator, a.Guest, "run-backup-plan", nil); err != nil {
 		return err
 	}
-	return j.orderRound(ctx, a)
+	return j.requestRound(ctx, a)
 }
 
-func (j *Jobs) orderRound(ctx context.Context, a *raftstate.Assignment) error {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+func (j *Jobs) requestRound(ctx context.Context, a *raftstate.Assignment) error {
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	round := j.State(a).Round
 	return j.update(ctx, a, func(s *backupplan.State) error {
@@ -206,9 +206,9 @@ func (j *Jobs) orderRound(ctx context.Context, a *raftstate.Assignment) error {
 
 // Forget removes the documents of a guest that was deleted.
 func (j *Jobs) Forget(ctx context.Context, guest string) (err error) {
-	for _, kind := range []string{j.chore.planKind, j.chore.recordKind, catalog.EncryptedKind} {
-		if d := j.p.Node.Document(kind, guest); d.Version != 0 {
-			err = errors.Join(err, j.p.Node.Post(ctx, d, nil, ""))
+	for _, kind := range []string{j.jobKind.planKind, j.jobKind.recordKind, catalog.EncryptedKind} {
+		if d := j.deps.Node.Document(kind, guest); d.Version != 0 {
+			err = errors.Join(err, j.deps.Node.Post(ctx, d, nil, ""))
 		}
 	}
 	return err

@@ -23,7 +23,7 @@ import (
 
 // policies returns all policies, by precedence.
 func (j *Jobs) policies() (all []backupplan.PostedPolicy) {
-	for _, d := range j.p.Node.Documents(backupplan.PolicyKind) {
+	for _, d := range j.deps.Node.Documents(backupplan.PolicyKind) {
 		if p, err := docstore.Read[backupplan.PostedPolicy](d); err == nil {
 			p.Version = d.Version
 			all = append(all, p)
@@ -36,7 +36,7 @@ func (j *Jobs) policies() (all []backupplan.PostedPolicy) {
 // Policies lists the policies by precedence.
 func (j *Jobs) Policies() []backupplan.PolicyStatus {
 	guests := map[string][]string{}
-	for a := range j.p.Node.EachGuest() {
+	for a := range j.deps.Node.EachGuest() {
 		if plan := j.State(a).Plan; plan != nil {
 			guests[plan.Policy] = append(guests[plan.Policy], a.Guest)
 		}
@@ -59,13 +59,13 @@ func (j *Jobs) change(a *raftstate.Assignment, policies []backupplan.PostedPolic
 	if !backupplan.Needed(a) {
 		policies = nil
 	}
-	d := j.p.Node.Document(backupplan.PlanKind, a.Guest)
+	d := j.deps.Node.Document(backupplan.PlanKind, a.Guest)
 	s := backupplan.Read(a, d, docstore.Document{})
 	return Change{a, s.Plan, s.Under(policies, tags, time.Now().UTC()), d}
 }
 
 func (j *Jobs) tags(a *raftstate.Assignment) []string {
-	return labels.Of(j.p.Node.Document(labels.Kind, a.Guest), a.Created).Tags
+	return labels.Of(j.deps.Node.Document(labels.Kind, a.Guest), a.Created).Tags
 }
 
 // PreviewTags returns what other tags would do to a guest's plan.
@@ -80,13 +80,13 @@ func (j *Jobs) PreviewPolicy(name string, p *backupplan.Policy) (changes []Chang
 	switch {
 	case p == nil && len(next) == len(all):
 		return nil, fmt.Errorf("%w: there is no backup policy %s: `pollux backup policy list` shows all", errdefs.ErrRefused, textfmt.Shell(name))
-	case p != nil && len(next) >= backupplan.PoliciesMax:
-		return nil, fmt.Errorf("%w: a cluster has at most %d backup policies: remove one", errdefs.ErrRefused, backupplan.PoliciesMax)
+	case p != nil && len(next) >= backupplan.MaxPolicies:
+		return nil, fmt.Errorf("%w: a cluster has at most %d backup policies: remove one", errdefs.ErrRefused, backupplan.MaxPolicies)
 	case p != nil:
 		next = append(next, backupplan.PostedPolicy{Policy: *p})
 		backupplan.SortPolicies(next)
 	}
-	for a := range j.p.Node.EachGuest() {
+	for a := range j.deps.Node.EachGuest() {
 		if c := j.change(a, next, j.tags(a)); c.Next != c.Old {
 			changes = append(changes, c)
 		}
@@ -99,12 +99,12 @@ func (j *Jobs) ProbeDirectory(ctx context.Context, dir string) (mounts, problems
 	mounts, problems = map[string]string{}, map[string]string{}
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	for _, m := range j.p.Node.Members() {
+	for _, m := range j.deps.Node.Members() {
 		if m.Role != pki.RoleHost || !j.alive(m.Name) {
 			continue
 		}
 		all.Go(func() {
-			why, mount := j.askDirectory(ctx, m.Name, dir), j.askMount(ctx, m.Name, dir)
+			why, mount := j.queryDirectory(ctx, m.Name, dir), j.queryMount(ctx, m.Name, dir)
 			mu.Lock()
 			defer mu.Unlock()
 			if why != "" {
@@ -124,21 +124,21 @@ func (j *Jobs) SetPolicy(ctx context.Context, name string, p *backupplan.PostedP
 	if p != nil {
 		body = p
 	}
-	err := j.p.Node.Post(ctx, j.p.Node.Document(backupplan.PolicyKind, name), body, operations.Name(operator))
+	err := j.deps.Node.Post(ctx, j.deps.Node.Document(backupplan.PolicyKind, name), body, operations.Name(operator))
 	if err == nil {
-		j.AwaitPolicies(ctx, j.p.Node.Guests()...)
+		j.AwaitPolicies(ctx, j.deps.Node.Guests()...)
 	}
 	return err
 }
 
 // AwaitPolicies gives the leader up to postTimeout to update the plans of guests, so that the next request sees them.
 func (j *Jobs) AwaitPolicies(ctx context.Context, guests ...raftstate.Assignment) {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	for len(guests) > 0 {
 		if c := j.PreviewTags(&guests[0], j.tags(&guests[0])); c.Next == c.Old && j.applyLock(ctx, c) == nil {
 			guests = guests[1:]
-		} else if !throttle.Sleep(ctx, lookEvery/10) {
+		} else if !throttle.Sleep(ctx, retryInterval/10) {
 			return
 		}
 	}
@@ -146,13 +146,13 @@ func (j *Jobs) AwaitPolicies(ctx context.Context, guests ...raftstate.Assignment
 
 // ApplyPolicies brings the plans of all guests up to date, on the leader.
 func (j *Jobs) ApplyPolicies(ctx context.Context) (err error) {
-	index, policies := j.p.Node.Applied(), j.policies()
-	if !j.p.Node.IsLeader() || index == j.policiesApplied {
+	index, policies := j.deps.Node.Applied(), j.policies()
+	if !j.deps.Node.IsLeader() || index == j.policiesApplied {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	for a := range j.p.Node.EachGuest() {
+	for a := range j.deps.Node.EachGuest() {
 		if c := j.change(a, policies, j.tags(a)); c.Next != c.Old && ctx.Err() == nil {
 			err = errors.Join(err, j.applyPolicy(ctx, c, policies))
 		}
@@ -174,7 +174,7 @@ func (j *Jobs) applyPolicy(ctx context.Context, c Change, policies []backupplan.
 	if err := j.update(ctx, c.Guest, func(s *backupplan.State) error { edit(&s.Record); return nil }); err != nil {
 		return err
 	}
-	err := j.p.Node.Post(ctx, c.document, body, "")
+	err := j.deps.Node.Post(ctx, c.document, body, "")
 	if err == nil && (c.Old == nil || c.Next == nil || c.Old.Policy != c.Next.Policy) {
 		j.note(c.Guest.Guest, outcome, map[string]any{"policy": named.Policy})
 	}
@@ -186,7 +186,7 @@ func (j *Jobs) applyLock(ctx context.Context, c Change) error {
 	if c.Next == nil || c.Next.LockSeconds == 0 {
 		return nil
 	}
-	return j.p.Catalog.ApplyLocks(ctx, c.Guest.Guest)
+	return j.deps.Catalog.ApplyLocks(ctx, c.Guest.Guest)
 }
 
 // PreviewAdoption returns a guest's plan with its retention extended to the backups of earlier plans and policies.
@@ -202,5 +202,5 @@ func (j *Jobs) PreviewAdoption(a *raftstate.Assignment) (Change, error) {
 
 // Adopt commits the result of PreviewAdoption, unless the plan has changed since. The caller has logged that.
 func (j *Jobs) Adopt(ctx context.Context, c Change, operator string) error {
-	return errors.Join(j.p.Node.Post(ctx, c.document, c.Next, operations.Name(operator)), j.applyLock(ctx, c))
+	return errors.Join(j.deps.Node.Post(ctx, c.document, c.Next, operations.Name(operator)), j.applyLock(ctx, c))
 }

@@ -36,7 +36,7 @@ func TestPolicyForAHundredGuests(t *testing.T) {
 		t.Error("the first backup of a later guest would go into the unmounted directory")
 	}
 	version := node.Document(backupplan.PlanKind, a.Guest).Version
-	if err := New(j.p).ApplyPolicies(ctx); err != nil || node.Document(backupplan.PlanKind, a.Guest).Version != version {
+	if err := New(j.deps).ApplyPolicies(ctx); err != nil || node.Document(backupplan.PlanKind, a.Guest).Version != version {
 		t.Errorf("the next leader rewrites plans: %v", err)
 	}
 	if err := errors.Join(node.Post(ctx, node.Document(backupplan.PolicyKind, p.Name), nil, ""), j.ApplyPolicies(ctx)); err != nil || len(node.Documents(backupplan.PlanKind)) > 0 {

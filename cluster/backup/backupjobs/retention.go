@@ -35,7 +35,7 @@ func (t *attempt) remove(ctx context.Context, f backupstore.Folders, c cut) erro
 	if c.after > 0 {
 		detail["after"] = c.after
 	}
-	if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
+	if err := t.deps.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
 		return err
 	}
 	return f.RemoveAfter(c.Name, c.after)

@@ -23,7 +23,7 @@ type Snapshots struct{ jobs *Jobs }
 
 // NewSnapshots returns a new Snapshots.
 func NewSnapshots(p Deps) *Snapshots {
-	return &Snapshots{newJobs(p, chore{
+	return &Snapshots{newJobs(p, jobKind{
 		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
 		read: func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State {
 			return snapshotplan.Read(a, plan, record).Rounds
@@ -53,45 +53,45 @@ func (s *Snapshots) Forget(ctx context.Context, guest string) error { return s.j
 
 // Status returns the status of a guest's schedule, or nil if it has none.
 func (s *Snapshots) Status(a *raftstate.Assignment) *snapshotplan.Status {
-	return diskjobs.Schedule(s.jobs.p.Node, a).Status(a, time.Now())
+	return diskjobs.Schedule(s.jobs.deps.Node, a).Status(a, time.Now())
 }
 
 // Set replaces a guest's schedule and returns the resulting status. An empty p.When removes the schedule. A guest that
 // had none gets its first snapshot at once, so that the user sees any failure.
 func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, operator string, dryRun bool) (*snapshotplan.Status, error) {
 	j := s.jobs
-	a, err := j.p.Node.Find(guest)
+	a, err := j.deps.Node.Find(guest)
 	if err != nil {
 		return nil, err
 	}
-	old, was := j.p.Node.Document(snapshotplan.PlanKind, guest), diskjobs.Schedule(j.p.Node, &a)
+	old, was := j.deps.Node.Document(snapshotplan.PlanKind, guest), diskjobs.Schedule(j.deps.Node, &a)
 	if p.When == "" {
 		if dryRun || was.Plan == nil {
 			return nil, nil
 		}
-		return nil, j.unplan(ctx, &a, operator, "unschedule-snapshots")
+		return nil, j.removePlan(ctx, &a, operator, "unschedule-snapshots")
 	}
 	if p, err = p.Complete(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	if err := j.mayPlan(&a); err != nil {
+	if err := j.checkPlannable(&a); err != nil {
 		return nil, err
 	}
-	if err := j.p.DiskJobs.CheckSchedule(ctx, &a, p, operations.Name(operator)); err != nil {
+	if err := j.deps.DiskJobs.CheckSchedule(ctx, &a, p, operations.Name(operator)); err != nil {
 		return nil, err
 	}
 	now := time.Now().UTC()
 	posted := was.Replaced(p, now)
-	next := posted.State(&a, j.p.Node.Document(snapshotplan.RecordKind, guest))
+	next := posted.State(&a, j.deps.Node.Document(snapshotplan.RecordKind, guest))
 	next.Rounds.Ordered = next.Rounds.Ordered || was.Plan == nil
 	if dryRun {
 		return next.Status(&a, now), nil
 	}
-	if err := j.p.Operators.Record(ctx, operator, guest, "schedule-snapshots", map[string]any{"plan": p, "before": was.Plan}); err != nil {
+	if err := j.deps.Operators.Record(ctx, operator, guest, "schedule-snapshots", map[string]any{"plan": p, "before": was.Plan}); err != nil {
 		return nil, err
 	}
-	if err = j.p.Node.Post(ctx, old, posted, operations.Name(operator)); err == nil && was.Plan == nil {
-		err = j.orderRound(ctx, &a)
+	if err = j.deps.Node.Post(ctx, old, posted, operations.Name(operator)); err == nil && was.Plan == nil {
+		err = j.requestRound(ctx, &a)
 	}
-	return next.Status(&a, now), errors.Join(err, j.p.Catalog.ApplyLocks(ctx, guest))
+	return next.Status(&a, now), errors.Join(err, j.deps.Catalog.ApplyLocks(ctx, guest))
 }

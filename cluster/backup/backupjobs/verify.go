@@ -17,9 +17,9 @@ import (
 // Locations returns the directories in which this host may have backups: those of its guests' plans, and that of the
 // last backup, which 0.3.0 may have made.
 func (j *Jobs) Locations() (all []catalog.Location) {
-	self := j.p.Config.Name
+	self := j.deps.Config.Name
 	for _, name := range j.guests() {
-		a, exists := j.p.Node.Guest(name)
+		a, exists := j.deps.Node.Guest(name)
 		if !exists {
 			continue
 		}
@@ -38,11 +38,11 @@ func (j *Jobs) Locations() (all []catalog.Location) {
 // OnDamage starts a new series if the damaged point is in the directory of its guest's plan. A missing point may
 // return, so it is not recorded: see backupplan.State.WithCatalog.
 func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
-	a, exists := j.p.Node.Guest(p.Guest)
-	if !exists || p.Status == restorepoint.Missing || p.Kind != restorepoint.Backup || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
+	a, exists := j.deps.Node.Guest(p.Guest)
+	if !exists || p.Status == restorepoint.Missing || p.Kind != restorepoint.Backup || !j.deps.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	err := j.update(ctx, &a, func(s *backupplan.State) error {
 		if s.Plan != nil && p.In(s.Plan.Directory) && !p.Suspect() {
@@ -51,14 +51,14 @@ func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
 		return nil
 	})
 	if err != nil {
-		j.p.Log.Warn("record a damaged backup", zap.String("guest", p.Guest), zap.Error(err))
+		j.deps.Log.Warn("record a damaged backup", zap.String("guest", p.Guest), zap.Error(err))
 	}
 }
 
 // brokenFolders returns the folders in the plan's directory that have missing or damaged backups. Nothing is added to
 // them, and their names are not reused, so that missing files can be put back.
 func (t *attempt) brokenFolders() (names []string) {
-	for _, p := range t.p.Catalog.Backups(&t.guest) {
+	for _, p := range t.deps.Catalog.Backups(&t.guest) {
 		if filepath.Dir(p.Directory) == t.plan.Directory && (!p.MissingSince.IsZero() || p.Damage != "" && !p.Suspect()) {
 			names = append(names, filepath.Base(p.Directory))
 		}
@@ -69,7 +69,7 @@ func (t *attempt) brokenFolders() (names []string) {
 // StartNewSeries requests a full backup under the guest's plan. It runs immediately at most once a day, and otherwise
 // at the next scheduled time.
 func (j *Jobs) StartNewSeries(ctx context.Context, a *raftstate.Assignment) error {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	return j.update(ctx, a, func(s *backupplan.State) error { s.Renew(time.Now().UTC()); return nil })
 }

@@ -17,7 +17,7 @@ type Calendar struct {
 }
 
 // maxPeriods limits each count of a Calendar.
-const periodsMax = 1000
+const maxPeriods = 1000
 
 // Rule is one count of a Calendar.
 type Rule struct {
@@ -40,8 +40,8 @@ func (c *Calendar) Rules() []Rule {
 // CheckCounts rejects counts that are out of range.
 func (c Calendar) CheckCounts() error {
 	for _, r := range c.Rules() {
-		if *r.Count < 0 || *r.Count > periodsMax {
-			return fmt.Errorf("%s retention must be 0 to %d %s, not %d", r.Name, periodsMax, r.Unit, *r.Count)
+		if *r.Count < 0 || *r.Count > maxPeriods {
+			return fmt.Errorf("%s retention must be 0 to %d %s, not %d", r.Name, maxPeriods, r.Unit, *r.Count)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 )
 
 // RetryDelays are the delays before each retry within a round. After the last retry, the plan waits for the next round.
-var RetryPauses = []time.Duration{2 * time.Second, time.Minute, 10 * time.Minute, time.Hour}
+var RetryDelays = []time.Duration{2 * time.Second, time.Minute, 10 * time.Minute, time.Hour}
 
 // Facts are a host's local inputs to Decide.
 type Facts struct {
@@ -25,9 +25,9 @@ type Facts struct {
 type Step int
 
 const (
-	Wait     Step = iota
-	Begin         // start an attempt
-	BrokeOff      // record the claimed attempt as failed, since its host no longer can
+	Wait        Step = iota
+	Begin            // start an attempt
+	Interrupted      // record the claimed attempt as failed, since its host no longer can
 )
 
 // Decide returns what a host must do for the plan of a guest.
@@ -37,7 +37,7 @@ func (s *State) Decide(f Facts) Step {
 		return Wait
 	case s.Claim != nil:
 		if s.Claim.Host == f.Self || f.ClaimLost {
-			return BrokeOff
+			return Interrupted
 		}
 		return Wait
 	case s.Plan == nil:
@@ -48,7 +48,7 @@ func (s *State) Decide(f Facts) Step {
 		hosts = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h != s.Plan.Host })
 	}
 	if !s.due(f.Now) {
-		again := s.retry()
+		again := s.nextRetry()
 		if again.IsZero() || f.Now.Before(again) && !schedule.Ahead(s.Failure.At, f.Now) {
 			return Wait
 		}
@@ -68,16 +68,16 @@ func (s *State) due(now time.Time) bool {
 }
 
 // nextRetry returns when the round's next attempt starts, or the zero time if there is none.
-func (s *State) retry() time.Time {
-	if s.Failure == nil || s.Failed < 1 || s.Failed > len(RetryPauses) {
+func (s *State) nextRetry() time.Time {
+	if s.Failure == nil || s.Failed < 1 || s.Failed > len(RetryDelays) {
 		return time.Time{}
 	}
-	return s.Failure.At.Add(RetryPauses[s.Failed-1])
+	return s.Failure.At.Add(RetryDelays[s.Failed-1])
 }
 
 // latest returns the latest of the given times, ignoring those from a clock that was ahead.
-func latest(now time.Time, moments ...time.Time) (last time.Time) {
-	for _, at := range moments {
+func latest(now time.Time, times ...time.Time) (last time.Time) {
+	for _, at := range times {
 		if at.After(last) && !schedule.Ahead(at, now) {
 			last = at
 		}

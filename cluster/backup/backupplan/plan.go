@@ -33,10 +33,10 @@ const (
 )
 
 const (
-	keepMax = 10000
+	maxKeep = 10000
 	// MaxFullEvery is the maximum length of a backup chain.
-	FullEveryMax    = 128
-	overdueAfterMax = 31 * 24 * 3600 // seconds
+	MaxFullEvery    = 128
+	maxOverdueAfter = 31 * 24 * 3600 // seconds
 )
 
 // Plan defines when a guest is backed up, where to, and how many backups are kept.
@@ -76,11 +76,11 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 	switch err := CheckDirectory(p.Directory); {
 	case err != nil:
 		return s, err
-	case p.Keep < 1 || p.Keep > keepMax:
-		return s, fmt.Errorf("a plan keeps 1 to %d backups, not %d", keepMax, p.Keep)
-	case p.FullEvery < 1 || p.FullEvery > FullEveryMax:
-		return s, fmt.Errorf("a backup chain has 1 to %d backups, not %d", FullEveryMax, p.FullEvery)
-	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > overdueAfterMax:
+	case p.Keep < 1 || p.Keep > maxKeep:
+		return s, fmt.Errorf("a plan keeps 1 to %d backups, not %d", maxKeep, p.Keep)
+	case p.FullEvery < 1 || p.FullEvery > MaxFullEvery:
+		return s, fmt.Errorf("a backup chain has 1 to %d backups, not %d", MaxFullEvery, p.FullEvery)
+	case p.OverdueAfterSeconds < 1 || p.OverdueAfterSeconds > maxOverdueAfter:
 		return s, errors.New("the overdue threshold must be between 1 second and 31 days")
 	}
 	if err := cmp.Or(p.CheckCounts(), retention.CheckLock(p.LockSeconds)); err != nil {

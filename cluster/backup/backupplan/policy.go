@@ -16,8 +16,8 @@ const (
 	// PolicyKind is the kind of the documents that hold a PostedPolicy.
 	PolicyKind = "backup-policy"
 	// MaxPolicies limits the policies of a cluster.
-	PoliciesMax = 64
-	priorityMax = 1000
+	MaxPolicies = 64
+	maxPriority = 1000
 )
 
 // Policy is one plan for all guests, or for those with a tag.
@@ -43,8 +43,8 @@ func (p Policy) Complete() (_ Policy, err error) {
 		return p, fmt.Errorf("%q is not a valid policy name: use 1 to 32 lowercase letters, digits and hyphens", textfmt.Short(p.Name, 40))
 	case p.Tag != "" && p.Tag == p.ExceptTag:
 		return p, errors.New("a policy can't select and exclude the same tag")
-	case p.Priority < 0 || p.Priority > priorityMax:
-		return p, fmt.Errorf("the priority must be 0 to %d, not %d", priorityMax, p.Priority)
+	case p.Priority < 0 || p.Priority > maxPriority:
+		return p, fmt.Errorf("the priority must be 0 to %d, not %d", maxPriority, p.Priority)
 	case p.Plan.Host != "":
 		return p, errors.New("a policy can't be pinned to a host: give the guest its own plan")
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // maxErrorLength limits the error messages in a record.
-const errorMax = 1000
+const maxErrorLength = 1000
 
 // Record holds the results of a guest's backups.
 type Record struct {
@@ -97,7 +97,7 @@ func (s *State) Renew(now time.Time) {
 	if s.Plan == nil {
 		return
 	}
-	retries := !s.retry().IsZero() || s.Claim != nil && s.Claim.Checking
+	retries := !s.nextRetry().IsZero() || s.Claim != nil && s.Claim.Checking
 	if s.NewSeries = true; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
 		s.Ordered, s.Renewed = true, now
 	}
@@ -125,7 +125,7 @@ func (r *Record) Stop() { r.Claim, r.Failed, r.Ordered = nil, 0, false }
 
 // Fail ends the attempt under way.
 func (r *Record) Fail(why string, now time.Time) {
-	f := &Failure{At: now, Host: r.Claim.Host, Error: textfmt.Short(why, errorMax), InRow: 1}
+	f := &Failure{At: now, Host: r.Claim.Host, Error: textfmt.Short(why, maxErrorLength), InRow: 1}
 	if r.Failure != nil {
 		f.InRow += r.Failure.InRow
 	}
@@ -136,7 +136,7 @@ func (r *Record) Fail(why string, now time.Time) {
 // Pruned records the result of deleting old backups.
 func (r *Record) Pruned(err error) {
 	if r.Undeleted = ""; err != nil {
-		r.Undeleted = textfmt.Short(err.Error(), errorMax)
+		r.Undeleted = textfmt.Short(err.Error(), maxErrorLength)
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 	}
 	t.Plan, t.Failure, t.Undeleted, t.Next = &s.Plan.Plan, s.Failure, s.Undeleted, s.Next(now)
 	t.Policy = s.Plan.Policy
-	t.Wanted = s.due(now) || s.Claim != nil || !s.retry().IsZero()
+	t.Wanted = s.due(now) || s.Claim != nil || !s.nextRetry().IsZero()
 	var last time.Time
 	if s.Last != nil {
 		last = s.Last.At
@@ -70,7 +70,7 @@ func (s *State) Next(now time.Time) time.Time {
 		return s.times.In(now.Truncate(time.Second))
 	}
 	next := s.times.Next(from)
-	if again := s.retry(); s.Claim == nil && !again.IsZero() && again.Before(next) {
+	if again := s.nextRetry(); s.Claim == nil && !again.IsZero() && again.Before(next) {
 		return s.times.In(again)
 	}
 	return next

@@ -34,7 +34,7 @@ type Checked struct {
 // Check verifies all data of images against their checksums. path is a directory, or an image, which is verified with
 // its backing chain. progress, if not nil, receives the bytes read and the estimated total. An image's problems are
 // reported in its result.
-func Check(ctx context.Context, path string, tell func(done, total int64), keys encryption.Keys) ([]Checked, error) {
+func Check(ctx context.Context, path string, progress func(done, total int64), keys encryption.Keys) ([]Checked, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func Check(ctx context.Context, path string, tell func(done, total int64), keys 
 		return nil, err
 	}
 	defer dir.Close()
-	c := check{ctx: ctx, dir: dir, keys: keys, known: make(map[string]*checkedImage), tell: tell}
+	c := check{ctx: ctx, dir: dir, keys: keys, known: make(map[string]*checkedImage), progress: progress}
 	if only != "" {
 		if chain, err := openChain(dir, only, keys); err == nil {
 			for _, i := range chain.images {
@@ -90,7 +90,7 @@ type check struct {
 	known map[string]*checkedImage
 	order []string // keys of known, in order of completion
 
-	tell        func(done, total int64)
+	progress    func(done, total int64)
 	done, total int64
 	// maxAge is how old a recorded verification may be to stand in for reading an image.
 	maxAge time.Duration
@@ -105,7 +105,7 @@ func (c *check) all(files []found) {
 	for _, f := range files {
 		c.image(f.name)
 	}
-	c.together(files)
+	c.markIncomplete(files)
 }
 
 // expect adds the size of an image to the estimated total.
@@ -139,9 +139,9 @@ func (c *check) image(name string) *checkedImage {
 		defer i.file.Close()
 		r.head, r.parent, r.encrypted, r.fileBytes = i.head, i.parent, i.key != "", i.fileBytes
 		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.parent
-		r.depth, err = c.base(i)
+		r.depth, err = c.checkParent(i)
 		i.retry.noWait = c.outage
-		err = cmp.Or(c.data(i, r), err)
+		err = cmp.Or(c.verifyData(i, r), err)
 		if parent := c.known[i.parent]; parent != nil {
 			r.verified, r.encrypted = earlier(r.verified, parent.verified), r.encrypted && parent.encrypted
 		}
@@ -156,7 +156,7 @@ func (c *check) image(name string) *checkedImage {
 }
 
 // verifyData verifies an image's data against its checksums.
-func (c *check) data(i *image, r *checkedImage) error {
+func (c *check) verifyData(i *image, r *checkedImage) error {
 	if last := lastVerification(c.dir, i); c.maxAge == Never || time.Since(last.Time).Abs() < c.maxAge {
 		if r.verified = last.Time; last.Damage != "" {
 			return errors.New(last.Damage)
@@ -167,8 +167,8 @@ func (c *check) data(i *image, r *checkedImage) error {
 	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED)
 	err := i.verify(c.ctx, func(n int64) {
 		r.ReadBytes += uint64(n)
-		if c.done += n; c.tell != nil {
-			c.tell(c.done, max(c.done, c.total))
+		if c.done += n; c.progress != nil {
+			c.progress(c.done, max(c.done, c.total))
 		}
 	})
 	if c.ctx.Err() == nil && (err == nil || IsDamage(err)) {
@@ -178,7 +178,7 @@ func (c *check) data(i *image, r *checkedImage) error {
 }
 
 // checkParent returns the length of an image's chain, and any problem with its backing file.
-func (c *check) base(i *image) (depth int, err error) {
+func (c *check) checkParent(i *image) (depth int, err error) {
 	if i.parent == "" {
 		return 1, nil
 	}
@@ -196,7 +196,7 @@ func (c *check) base(i *image) (depth int, err error) {
 		err = fmt.Errorf("it depends on %s: %w", i.parent, fsproxy.ErrUnavailable)
 	case b.Error != "":
 		err = fmt.Errorf("it depends on %s, which is unusable", i.parent)
-	case b.root != i.of:
+	case b.root != i.backingRoot:
 		err = fmt.Errorf("it depends on a different %s than the one in the directory", i.parent)
 	case depth > MaxChain:
 		err = fmt.Errorf("%w: its chain has more than %d earlier backups", ErrDamaged, MaxChain-1)
@@ -205,7 +205,7 @@ func (c *check) base(i *image) (depth int, err error) {
 }
 
 // markIncomplete flags backups that lack a disk, as after a power failure while their images were being renamed.
-func (c *check) together(files []found) {
+func (c *check) markIncomplete(files []found) {
 	type backup struct {
 		guest  string
 		number int

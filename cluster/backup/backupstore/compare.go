@@ -10,11 +10,11 @@ import (
 )
 
 // IsImageName reports whether a file is named like a backup image.
-func IsImageName(name string) bool { return named.MatchString(name) }
+func IsImageName(name string) bool { return imageNamePattern.MatchString(name) }
 
 // OpenBackupOf opens the backup of a guest that an image belongs to.
-func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
-	m := named.FindStringSubmatch(filepath.Base(path))
+func OpenBackupOf(path, guest string, keys encryption.Keys) (*Backup, error) {
+	m := imageNamePattern.FindStringSubmatch(filepath.Base(path))
 	if m == nil || !(Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
 		return nil, fmt.Errorf("it is not a backup image of %s", guest)
 	}
@@ -27,5 +27,5 @@ func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
 		return nil, err
 	}
 	defer dir.Close()
-	return OpenWhole(dir, guest, number, keys)
+	return OpenBackup(dir, guest, number, keys)
 }

@@ -128,7 +128,7 @@ func (i *image) verifyUnused() error {
 	}
 	outer, _, _ := i.content.Outer()
 	plaintext := outer.(decrypted).SectionReader
-	_, err := io.Copy(io.Discard, io.MultiReader(io.NewSectionReader(plaintext, 0, ClusterBytes), io.NewSectionReader(plaintext, i.first, plaintext.Size()-i.first)))
+	_, err := io.Copy(io.Discard, io.MultiReader(io.NewSectionReader(plaintext, 0, ClusterBytes), io.NewSectionReader(plaintext, i.l1Offset, plaintext.Size()-i.l1Offset)))
 	if err != nil {
 		return fmt.Errorf("%s: %w", i.name, decryptionError(err))
 	}
@@ -151,7 +151,7 @@ func CheckNoneEncrypted(dir fsproxy.Dir, guest string) error {
 		case e.IsDir() && !strings.HasPrefix(e.Name(), guest+"."):
 			return fs.SkipDir
 		case IsEncryptedName(e.Name()):
-			if m := named.FindStringSubmatch(e.Name()); m != nil && (Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
+			if m := imageNamePattern.FindStringSubmatch(e.Name()); m != nil && (Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
 				return ErrUnencrypted
 			}
 		}
@@ -189,7 +189,7 @@ func (s *Set) UseKeys(keys func() encryption.Keys) error {
 func (s *Set) previous(d *disk) string { return stored(s.dir, imageName(d.name, d.newest)) }
 
 // keyMismatch returns why the set can't build on a chain, or "" if it can. A single key must restore an entire chain.
-func (s *Set) otherKey(base *Chain) string {
+func (s *Set) keyMismatch(base *Chain) string {
 	for _, i := range base.images {
 		if i.key != s.keys.Current {
 			return i.name + " is not encrypted with the current key"
@@ -205,7 +205,7 @@ func (f Folders) KeyChanged(name string) bool {
 		return false // the backup reports it
 	}
 	defer dir.Close()
-	w, err := OpenWhole(dir, f.Owner.Guest, 0, f.Keys)
+	w, err := OpenBackup(dir, f.Owner.Guest, 0, f.Keys)
 	if err != nil {
 		return false
 	}

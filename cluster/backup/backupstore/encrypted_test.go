@@ -133,7 +133,7 @@ func TestAMissingKeyIsNoDamage(t *testing.T) {
 		t.Errorf("%+v, %v", all, err)
 	}
 	for series, want := range map[string]error{"day": ErrLocked, "next": nil} {
-		if _, err := f.Expect(t.Context(), Parcel{Guest: "ehr", Series: series, Number: 2}); !errors.Is(err, want) {
+		if _, err := f.Expect(t.Context(), Manifest{Guest: "ehr", Series: series, Number: 2}); !errors.Is(err, want) {
 			t.Errorf("a site copy for chain %s: %v", series, err)
 		}
 	}
@@ -170,9 +170,9 @@ func TestAnEncryptedCopyResumes(t *testing.T) {
 		disk[3*ClusterBytes]++
 		_, err := p.backUpWith(disk, north)
 		p.ok(err)
-		parcel, err := Pack(p.open(p.from), "ehr", number, north)
+		parcel, err := NewManifest(p.open(p.from), "ehr", number, north)
 		p.ok(err)
-		var d *Delivery
+		var d *Transfer
 		for piece, at := parcel.Images[0], int64(0); at < piece.Bytes; at = d.Have[0] {
 			p.to.Keys = rotated(p.to.Keys)
 			d, err = p.to.Expect(t.Context(), parcel)

@@ -26,8 +26,8 @@ import (
 // label file in the folder identifies the owner. Files are deleted only in a folder with exactly that label, and only
 // if this package wrote them.
 const (
-	labelFile = "pollux-plan.json"
-	labelMax  = 4096
+	labelFile     = "pollux-plan.json"
+	maxLabelBytes = 4096
 	// damagedFile records why no more backups are added to a folder.
 	damagedFile = "pollux-damaged.txt"
 )
@@ -56,7 +56,7 @@ type Folder struct {
 	// Unreadable is the storage error for one of its images. The folder is then treated as if Locked.
 	Unreadable error
 	number     int
-	whole      map[int]bool // the numbers of those Backups
+	complete   map[int]bool // the numbers of those Backups
 }
 
 // Folders gives access to an owner's folders in a directory.
@@ -85,8 +85,8 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 		}
 		folder := Folder{Name: e.Name(), number: l.Number}
 		var damage error
-		folder.whole, damage, err = f.check(ctx, dir, Never)
-		folder.Backups = len(folder.whole)
+		folder.complete, damage, err = f.check(ctx, dir, Never)
+		folder.Backups = len(folder.complete)
 		_, unmarked := Retry(func() (fs.FileInfo, error) { return dir.Lstat(damagedFile) })
 		if dir.Close(); err == nil && !errors.Is(unmarked, fs.ErrNotExist) {
 			err = unmarked
@@ -155,7 +155,7 @@ func readLabel(dir fsproxy.Dir) (l label, err error) {
 		return l, err
 	}
 	defer file.Close()
-	b, err := io.ReadAll(io.LimitReader(file, labelMax))
+	b, err := io.ReadAll(io.LimitReader(file, maxLabelBytes))
 	if err == nil && json.Unmarshal(b, &l) != nil {
 		err = errNotOurs
 	}
@@ -292,7 +292,7 @@ func (f Folders) RemoveAfter(name string, number int) error {
 		return err
 	}
 	defer dir.Close()
-	doomed, err := f.written(dir, number)
+	doomed, err := f.filesAfter(dir, number)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
@@ -317,7 +317,7 @@ func (f Folders) RemoveAfter(name string, number int) error {
 }
 
 // filesAfter returns the owner's partial files in a folder, and its images numbered above after, newest first.
-func (f Folders) written(dir fsproxy.Dir, after int) (names []string, err error) {
+func (f Folders) filesAfter(dir fsproxy.Dir, after int) (names []string, err error) {
 	entries, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {
 		return nil, err

@@ -22,17 +22,17 @@ import (
 // image is one file of a series. It is read by one goroutine at a time.
 type image struct {
 	head
-	name  string
-	file  fsproxy.File
-	begin []uint64 // the L1 table
-	sums  []digest
+	name string
+	file fsproxy.File
+	l1   []uint64 // the L1 table
+	sums []digest
 	// cached is the last table read, and cachedPart its index, or -1 if there is none.
-	now *table
-	at  int
+	cached     *table
+	cachedPart int
 
 	content   *io.SectionReader    // the qcow2 image
 	key       encryption.PublicKey // "": the file is not encrypted
-	parent    string               // the file of head.before
+	parent    string               // the file of head.backing
 	fileBytes int64
 	retry     Retrier
 	damage    error // the last bad sector or checksum mismatch
@@ -54,9 +54,9 @@ func (i *image) openIn(dir fsproxy.Dir, keys encryption.Keys) (err error) {
 	if i.file, err = retryWith(metadata, func() (fsproxy.File, error) { return dir.OpenFile(i.name, os.O_RDONLY|unix.O_NONBLOCK, 0) }); err != nil {
 		return err
 	}
-	i.at, i.retry.File = -1, i.file
+	i.cachedPart, i.retry.File = -1, i.file
 	if err = i.retry.Do(func() error { return i.open(keys) }); err == nil {
-		i.parent, err = retryWith(metadata, func() (string, error) { return locate(dir, i.before) })
+		i.parent, err = retryWith(metadata, func() (string, error) { return locate(dir, i.backing) })
 	}
 	if err != nil {
 		i.file.Close()
@@ -88,21 +88,21 @@ func (i *image) open(keys encryption.Keys) error {
 	}
 	n := tables(i.size)
 	first, sums := make([]byte, 8*n), make([]byte, sha256.Size*n)
-	if err := errors.Join(i.read(first, i.first), i.read(sums, i.head.sums)); err != nil {
+	if err := errors.Join(i.read(first, i.l1Offset), i.read(sums, i.head.sumsOffset)); err != nil {
 		return err
 	}
 	if rootOf(header, first, sums) != i.root {
 		return fmt.Errorf("%w: checksum mismatch in its tables", ErrDamaged)
 	}
-	i.begin, i.sums = make([]uint64, n), make([]digest, n)
-	room := info.Size()
+	i.l1, i.sums = make([]uint64, n), make([]digest, n)
+	remaining := info.Size()
 	for k := range n {
-		i.begin[k], i.sums[k] = be.Uint64(first[k*8:]), digest(sums[k*sha256.Size:])
-		if i.begin[k] != 0 {
-			room -= tableBytes
+		i.l1[k], i.sums[k] = be.Uint64(first[k*8:]), digest(sums[k*sha256.Size:])
+		if i.l1[k] != 0 {
+			remaining -= tableBytes
 		}
 	}
-	if room < 0 { // otherwise a small file could cause days of reading
+	if remaining < 0 { // otherwise a small file could cause days of reading
 		return fmt.Errorf("%w: it has more tables than fit in the file", ErrDamaged)
 	}
 	return nil
@@ -131,20 +131,20 @@ func (i *image) read(b []byte, at int64) error {
 
 // table returns the table for a part of the disk, or nil if the image has none.
 func (i *image) table(part int) (*table, error) {
-	if part >= len(i.begin) || i.begin[part] == 0 {
+	if part >= len(i.l1) || i.l1[part] == 0 {
 		return nil, nil
 	}
-	if i.at == part {
-		return i.now, nil
+	if i.cachedPart == part {
+		return i.cached, nil
 	}
-	if i.now == nil {
-		i.now = new(table)
+	if i.cached == nil {
+		i.cached = new(table)
 	}
-	i.at = -1
-	at := int64(i.begin[part] & place)
+	i.cachedPart = -1
+	at := int64(i.l1[part] & offsetMask)
 	err := i.retry.Do(func() error {
-		err := i.read(i.now[:], at)
-		if err == nil && digest(sha256.Sum256(i.now[:])) != i.sums[part] {
+		err := i.read(i.cached[:], at)
+		if err == nil && digest(sha256.Sum256(i.cached[:])) != i.sums[part] {
 			err = fmt.Errorf("%w: checksum mismatch in the table at byte %d", ErrDamaged, at)
 		}
 		return err
@@ -155,16 +155,16 @@ func (i *image) table(part int) (*table, error) {
 		}
 		return nil, err
 	}
-	i.at = part
-	return i.now, nil
+	i.cachedPart = part
+	return i.cached, nil
 }
 
 // verify checks all data of the image against its checksums. It calls progress for each data cluster.
-func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
+func (i *image) verify(ctx context.Context, progress func(bytes int64)) error {
 	b := make([]byte, ClusterBytes)
 	giveWay, end := cpuyield.Begin()
 	defer end()
-	for part := range i.begin {
+	for part := range i.l1 {
 		t, err := i.table(part)
 		if err != nil {
 			return err
@@ -172,17 +172,17 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 		if t == nil {
 			continue
 		}
-		for k := range int64(perTable) {
-			if t.entry(k)&^isZero == 0 {
+		for k := range int64(clustersPerTable) {
+			if t.entry(k)&^flagZero == 0 {
 				continue
 			}
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			if err := i.readData([]location{{i, int64(t.entry(k) & place), [sumBytes]byte(t.sum(k))}}, b); err != nil {
+			if err := i.readData([]location{{i, int64(t.entry(k) & offsetMask), [sumBytes]byte(t.sum(k))}}, b); err != nil {
 				return err
 			}
-			tell(ClusterBytes)
+			progress(ClusterBytes)
 			giveWay()
 		}
 	}
@@ -240,7 +240,7 @@ func openChain(dir fsproxy.Dir, name string, keys encryption.Keys) (_ *Chain, er
 				return nil, fmt.Errorf("%s depends on %s, which is missing", after.name, name)
 			case errors.Is(err, ErrNoBackup):
 				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
-			case err == nil && i.root != after.of:
+			case err == nil && i.root != after.backingRoot:
 				i.file.Close()
 				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
 			}
@@ -296,13 +296,13 @@ func (c *Chain) NextData(at int64) (int64, error) {
 	defer c.mu.Unlock()
 	for at < c.Size() {
 		n := at / ClusterBytes
-		part := int(n / perTable)
+		part := int(n / clustersPerTable)
 		if t, err := c.sums(part); err != nil {
 			return at, err
 		} else if t == nil {
-			at = int64(part+1) * perTable * ClusterBytes
+			at = int64(part+1) * clustersPerTable * ClusterBytes
 			continue
-		} else if string(t.sum(n%perTable)) != string(zeros[:sumBytes]) {
+		} else if string(t.sum(n%clustersPerTable)) != string(zeros[:sumBytes]) {
 			return at, nil
 		}
 		at = (n + 1) * ClusterBytes
@@ -312,11 +312,11 @@ func (c *Chain) NextData(at int64) (int64, error) {
 
 // maxScanBytes limits how far DataUntil scans, so that a sequential reader does not scan the rest of the disk on every
 // call.
-const stretchBytes = 16 << 20
+const maxScanBytes = 16 << 20
 
 // DataUntil returns the end of the data extent that starts at the offset at, or an offset within it.
 func (c *Chain) DataUntil(at int64) (int64, error) {
-	for end := min(at+stretchBytes, c.Size()); at < end; {
+	for end := min(at+maxScanBytes, c.Size()); at < end; {
 		next, err := c.NextData(at)
 		if err != nil || next > at {
 			return at, err

@@ -14,10 +14,10 @@ const (
 	// ClusterBytes is the unit in which a disk is compared with its last backup.
 	ClusterBytes = 1 << clusterBits
 	// clustersPerTable is the number of disk clusters that one table maps: 512 MiB.
-	perTable = ClusterBytes / 8
-	sumBytes = 16
+	clustersPerTable = ClusterBytes / 8
+	sumBytes         = 16
 	// tableBytes is the size of an L2 table and the checksums that follow it.
-	tableBytes = ClusterBytes + perTable*sumBytes
+	tableBytes = ClusterBytes + clustersPerTable*sumBytes
 
 	// MaxBytes is the maximum size of a disk, the same as for a guest's disk.
 	MaxBytes = 64 << 40
@@ -28,22 +28,22 @@ const (
 
 // Fields of qcow2 (docs/interop/qcow2.txt of QEMU).
 const (
-	magic        = "QFI\xfb"
-	headerBytes  = 104
-	formatIsNext = 0xe2792aca // header extension: the backing file's format
-	ownIsNext    = 0x706c7578 // our header extension, which other tools skip
-	aboutIsNext  = 0x706c7579 // our header extension with the Description
-	inUse        = 1 << 63    // table entry: the cluster's reference count is 1
-	isZero       = 1          // table entry: zeros, whatever the backing file has
-	place        = 0x00fffffffffffe00
+	magic            = "QFI\xfb"
+	headerBytes      = 104
+	extBackingFormat = 0xe2792aca // header extension: the backing file's format
+	extPollux        = 0x706c7578 // our header extension, which other tools skip
+	extDescription   = 0x706c7579 // our header extension with the Description
+	flagCopied       = 1 << 63    // table entry: the cluster's reference count is 1
+	flagZero         = 1          // table entry: zeros, whatever the backing file has
+	offsetMask       = 0x00fffffffffffe00
 )
 
 // Our extension comes first, so its offset is fixed.
 const (
-	ownAt    = headerBytes + 8
-	ownBytes = 8 + 8 + 4 + 4 + 2*sha256.Size
+	polluxExtOffset = headerBytes + 8
+	polluxExtBytes  = 8 + 8 + 4 + 4 + 2*sha256.Size
 	// rootOffset is the offset of the root checksum, which does not cover itself.
-	rootAt = ownAt + ownBytes - sha256.Size
+	rootOffset = polluxExtOffset + polluxExtBytes - sha256.Size
 )
 
 var be = binary.BigEndian
@@ -59,20 +59,20 @@ type digest [sha256.Size]byte
 
 // head is the decoded first cluster of an image.
 type head struct {
-	size   int64  // of the disk
-	before string // name of the backing file; "" if there is none
+	size    int64  // of the disk
+	backing string // name of the backing file; "" if there is none
 	// Offsets of the L1 table, the refcount table and the table checksums.
-	first, counts, sums int64
-	countClusters       int
-	time                time.Time
-	disks               int    // number of disks in the same backup
-	of                  digest // root checksum of the backing file
-	root                digest // checksum of the tables and this header
-	about               string // the guest's Description; "" if there is none
+	l1Offset, refcountOffset, sumsOffset int64
+	refcountClusters                     int
+	time                                 time.Time
+	disks                                int    // number of disks in the same backup
+	backingRoot                          digest // root checksum of the backing file
+	root                                 digest // checksum of the tables and this header
+	descriptionJSON                      string // the guest's Description; "" if there is none
 }
 
 func tables(size int64) int {
-	return int((size + perTable*ClusterBytes - 1) / (perTable * ClusterBytes))
+	return int((size + clustersPerTable*ClusterBytes - 1) / (clustersPerTable * ClusterBytes))
 }
 
 // encode returns the first cluster, without the root checksum.
@@ -83,63 +83,63 @@ func (h head) encode() []byte {
 	be.PutUint32(b[20:], clusterBits)
 	be.PutUint64(b[24:], uint64(h.size))
 	be.PutUint32(b[36:], uint32(tables(h.size)))
-	be.PutUint64(b[40:], uint64(h.first))
-	be.PutUint64(b[48:], uint64(h.counts))
-	be.PutUint32(b[56:], uint32(h.countClusters))
+	be.PutUint64(b[40:], uint64(h.l1Offset))
+	be.PutUint64(b[48:], uint64(h.refcountOffset))
+	be.PutUint32(b[56:], uint32(h.refcountClusters))
 	be.PutUint32(b[96:], 4) // a reference count has 2^4 bits
 	be.PutUint32(b[100:], headerBytes)
-	b = be.AppendUint32(b, ownIsNext)
-	b = be.AppendUint32(b, ownBytes)
-	b = be.AppendUint64(b, uint64(h.sums))
+	b = be.AppendUint32(b, extPollux)
+	b = be.AppendUint32(b, polluxExtBytes)
+	b = be.AppendUint64(b, uint64(h.sumsOffset))
 	b = be.AppendUint64(b, uint64(h.time.Unix()))
 	b = be.AppendUint32(b, uint32(h.disks))
 	b = be.AppendUint32(b, 0)
-	b = append(b, h.of[:]...)
+	b = append(b, h.backingRoot[:]...)
 	b = append(b, make([]byte, sha256.Size)...)
-	if h.about != "" {
-		b = be.AppendUint32(b, aboutIsNext)
-		b = be.AppendUint32(b, uint32(len(h.about)))
-		b = append(b, h.about...)
+	if h.descriptionJSON != "" {
+		b = be.AppendUint32(b, extDescription)
+		b = be.AppendUint32(b, uint32(len(h.descriptionJSON)))
+		b = append(b, h.descriptionJSON...)
 		b = append(b, make([]byte, -len(b)&7)...)
 	}
-	if h.before != "" {
-		b = be.AppendUint32(b, formatIsNext)
+	if h.backing != "" {
+		b = be.AppendUint32(b, extBackingFormat)
 		b = be.AppendUint32(b, 5)
 		b = append(b, "qcow2\x00\x00\x00"...)
 	}
 	b = append(b, make([]byte, 8)...) // the end of the extensions
-	if h.before != "" {
+	if h.backing != "" {
 		be.PutUint64(b[8:], uint64(len(b)))
-		be.PutUint32(b[16:], uint32(len(h.before)))
-		b = append(b, h.before...)
+		be.PutUint32(b[16:], uint32(len(h.backing)))
+		b = append(b, h.backing...)
 	}
 	return b[:ClusterBytes]
 }
 
 // decode parses the first cluster of an image. Any difference from what encode would write counts as damage.
 func decode(b []byte) (h head, err error) {
-	if string(b[:len(magic)]) != magic || be.Uint32(b[headerBytes:]) != ownIsNext || be.Uint32(b[headerBytes+4:]) != ownBytes {
+	if string(b[:len(magic)]) != magic || be.Uint32(b[headerBytes:]) != extPollux || be.Uint32(b[headerBytes+4:]) != polluxExtBytes {
 		return h, ErrNoBackup
 	}
 	h = head{
-		size: int64(be.Uint64(b[24:])), first: int64(be.Uint64(b[40:])), counts: int64(be.Uint64(b[48:])), countClusters: int(be.Uint32(b[56:])),
-		sums: int64(be.Uint64(b[ownAt:])), time: time.Unix(int64(be.Uint64(b[ownAt+8:])), 0), disks: int(be.Uint32(b[ownAt+16:])),
-		of: digest(b[rootAt-sha256.Size:]), root: digest(b[rootAt:]),
+		size: int64(be.Uint64(b[24:])), l1Offset: int64(be.Uint64(b[40:])), refcountOffset: int64(be.Uint64(b[48:])), refcountClusters: int(be.Uint32(b[56:])),
+		sumsOffset: int64(be.Uint64(b[polluxExtOffset:])), time: time.Unix(int64(be.Uint64(b[polluxExtOffset+8:])), 0), disks: int(be.Uint32(b[polluxExtOffset+16:])),
+		backingRoot: digest(b[rootOffset-sha256.Size:]), root: digest(b[rootOffset:]),
 	}
-	if next := b[ownAt+ownBytes:]; be.Uint32(next) == aboutIsNext {
-		h.about = string(next[8:][:min(be.Uint32(next[4:]), aboutMax)])
+	if next := b[polluxExtOffset+polluxExtBytes:]; be.Uint32(next) == extDescription {
+		h.descriptionJSON = string(next[8:][:min(be.Uint32(next[4:]), maxDescriptionBytes)])
 	}
 	if at, n := be.Uint64(b[8:]), uint64(be.Uint32(b[16:])); at != 0 {
 		if at > ClusterBytes || n > ClusterBytes-at {
 			return h, fmt.Errorf("%w: the name of its backing file is missing", ErrDamaged)
 		}
-		h.before = string(b[at:][:n])
+		h.backing = string(b[at:][:n])
 	}
-	if h.size <= 0 || h.size > MaxBytes || h.first < 0 || h.sums < 0 {
+	if h.size <= 0 || h.size > MaxBytes || h.l1Offset < 0 || h.sumsOffset < 0 {
 		return h, fmt.Errorf("%w: its header is inconsistent", ErrDamaged)
 	}
 	want := h.encode()
-	copy(want[rootAt:], h.root[:])
+	copy(want[rootOffset:], h.root[:])
 	if !bytes.Equal(b, want) {
 		return h, fmt.Errorf("%w: its header was modified, possibly by another program that wrote to the image", ErrDamaged)
 	}
@@ -149,8 +149,8 @@ func decode(b []byte) (h head, err error) {
 // rootOf returns the root checksum, which covers the header, the L1 table and the checksums of the L2 tables.
 func rootOf(header, first, sums []byte) (d digest) {
 	s := sha256.New()
-	s.Write(header[:rootAt])
-	s.Write(header[rootAt+sha256.Size:])
+	s.Write(header[:rootOffset])
+	s.Write(header[rootOffset+sha256.Size:])
 	s.Write(first)
 	s.Write(sums)
 	s.Sum(d[:0])

@@ -61,7 +61,7 @@ func TestAnOutageIsNotDamage(t *testing.T) {
 				return err
 			},
 			"salvage": func(dir fsproxy.Dir) error {
-				w, err := OpenWhole(dir, "ehr", 0, keys)
+				w, err := OpenBackup(dir, "ehr", 0, keys)
 				if err == nil {
 					defer w.Close()
 					_, err = (&Salvage{Source: w.Disks["disk0"]}).ReadAt(disk, 0)
@@ -128,7 +128,7 @@ func verifyAndRestore(p post, keys encryption.Keys, disk []byte, newDir func() f
 	}
 	for i, salvage := range []bool{false, true} {
 		dir := newDir()
-		w, err := OpenWhole(dir, "ehr", 0, keys)
+		w, err := OpenBackup(dir, "ehr", 0, keys)
 		if err == nil {
 			source, got := Source(w.Disks["disk0"]), make([]byte, len(disk))
 			if salvage {
@@ -173,7 +173,7 @@ func TestFileServerErrorsAreRetried(t *testing.T) {
 								return nil
 							}}
 						}) {
-							if err != nil && (lasts < retryTime || !IsUnreadable(err) || IsDamage(err)) {
+							if err != nil && (lasts < retryTimeout || !IsUnreadable(err) || IsDamage(err)) {
 								t.Fatalf("%s, reader %d: %v", what, i, err)
 							}
 						}

@@ -41,20 +41,20 @@ func (c *Chain) clusterMap(part int) *clusterMap {
 
 // mergeTables stops at a damaged table, because older images may have outdated data.
 func (c *Chain) mergeTables(part int) *clusterMap {
-	m := &clusterMap{part: part, clusters: slices.Repeat([]location{{offset: unknownOffset}}, perTable)}
-	unknown := perTable
+	m := &clusterMap{part: part, clusters: slices.Repeat([]location{{offset: unknownOffset}}, clustersPerTable)}
+	unknown := clustersPerTable
 	for _, i := range c.images {
 		var t *table
 		if t, m.err = i.table(part); m.err != nil {
 			break
 		}
-		for k := int64(0); t != nil && k < perTable; k++ {
+		for k := int64(0); t != nil && k < clustersPerTable; k++ {
 			switch e, sum := t.entry(k), [sumBytes]byte(t.sum(k)); {
 			case m.clusters[k].offset != unknownOffset:
-			case e&isZero != 0 || e == 0 && sum == [sumBytes]byte{}:
+			case e&flagZero != 0 || e == 0 && sum == [sumBytes]byte{}:
 				m.clusters[k], unknown = location{}, unknown-1
 			case e != 0:
-				m.clusters[k], unknown = location{i, int64(e & place), sum}, unknown-1
+				m.clusters[k], unknown = location{i, int64(e & offsetMask), sum}, unknown-1
 			}
 		}
 		if unknown == 0 {
@@ -67,8 +67,8 @@ func (c *Chain) mergeTables(part int) *clusterMap {
 // readClusters reads whole clusters, starting at cluster n. Clusters that are adjacent in a file are read together.
 func (c *Chain) readClusters(n int64, to []byte) error {
 	for len(to) > 0 {
-		m := c.clusterMap(int(n / perTable))
-		run := m.clusters[n%perTable:]
+		m := c.clusterMap(int(n / clustersPerTable))
+		run := m.clusters[n%clustersPerTable:]
 		first, count := run[0], 1
 		for count < min(len(run), len(to)/ClusterBytes) && run[count].image == first.image && run[count].offset == first.offset+int64(count)*ClusterBytes {
 			count++

@@ -54,7 +54,7 @@ func Receive(set *Set, conn *os.File) error {
 			err = set.clonePiece(r, h)
 		case ipc.StreamPast:
 			err = set.past(uint64(h.Bytes))
-		case ipc.StreamMoment, ipc.StreamMemory:
+		case ipc.StreamPointInTime, ipc.StreamMemory:
 			err = set.takeMemory(h, data)
 		case ipc.StreamSuspect:
 			err = set.markSuspect(string(data))
@@ -74,7 +74,7 @@ func Receive(set *Set, conn *os.File) error {
 
 // end handles the end of a disk in the stream.
 func (s *Set) end(h ipc.StreamHeader) (note string, err error) {
-	if h.Offset > 0 && s.about == "" { // older processes send no time
+	if h.Offset > 0 && s.descriptionJSON == "" { // older processes send no time
 		s.date(time.Unix(h.Offset, 0))
 	}
 	if err := s.past(uint64(h.Bytes)); err != nil {
@@ -113,16 +113,16 @@ func (s *Set) answerBaseline(r *ipc.BackupReader, h ipc.StreamHeader) error {
 // Memory receives the image of a guest's memory, taken at the same point in time as the disks.
 type Memory interface {
 	io.Writer
-	// Moment is called just after the point in time, with the duration of the guest's pause.
-	Moment(pause time.Duration)
+	// Captured is called just after the point in time, with the duration of the guest's pause.
+	Captured(pause time.Duration)
 }
 
 func (s *Set) takeMemory(h ipc.StreamHeader, data []byte) (err error) {
 	switch {
 	case s.Memory == nil:
 		err = errors.New("the process sent the guest's memory, which was not requested")
-	case h.Kind == ipc.StreamMoment:
-		s.Memory.Moment(time.Duration(h.Bytes))
+	case h.Kind == ipc.StreamPointInTime:
+		s.Memory.Captured(time.Duration(h.Bytes))
 	default:
 		_, err = s.Memory.Write(data)
 	}

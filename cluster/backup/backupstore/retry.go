@@ -15,8 +15,8 @@ import (
 
 const (
 	// retryTimeout is how long an I/O error is retried. It is shorter than the time a host has to answer a request.
-	retryTime  = 15 * time.Second
-	retryPause = 500 * time.Millisecond
+	retryTimeout = 15 * time.Second
+	retryDelay   = 500 * time.Millisecond
 )
 
 // definite are the errnos with which a working file system answers.
@@ -63,7 +63,7 @@ func (r *Retrier) Do(read func() error) error {
 			return err
 		}
 		if deadline.IsZero() {
-			deadline = time.Now().Add(retryTime)
+			deadline = time.Now().Add(retryTimeout)
 		}
 		expired := r.noWait || time.Now().After(deadline)
 		// A soft NFS mount also returns EIO. A sector is bad only if the file can be read both before and after it fails.
@@ -78,7 +78,7 @@ func (r *Retrier) Do(read func() error) error {
 		if responded = false; expired {
 			return fmt.Errorf("%w: %v", fsproxy.ErrUnavailable, err.Error()) // not wrapped: IsDamage would match EIO
 		}
-		time.Sleep(retryPause)
+		time.Sleep(retryDelay)
 	}
 }
 

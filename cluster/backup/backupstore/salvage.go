@@ -58,7 +58,7 @@ func (s *Salvage) NextData(at int64) (int64, error) {
 func (s *Salvage) DataUntil(at int64) (int64, error) {
 	end, err := s.Source.DataUntil(at)
 	if IsDamage(err) {
-		return min(at+stretchBytes, s.Size()), nil
+		return min(at+maxScanBytes, s.Size()), nil
 	}
 	return end, err
 }

@@ -61,7 +61,7 @@ func Verify(ctx context.Context, dir fsproxy.Dir, path, guest string, maxAge tim
 	if err != nil {
 		return nil, cause(err)
 	}
-	c := check{ctx: ctx, dir: dir, keys: keys, known: map[string]*checkedImage{}, tell: progress, maxAge: maxAge}
+	c := check{ctx: ctx, dir: dir, keys: keys, known: map[string]*checkedImage{}, progress: progress, maxAge: maxAge}
 	c.all(files)
 	byNumber := map[int][]found{}
 	for _, f := range files {
@@ -88,11 +88,11 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 		case i.MissingKey != "":
 			p.MissingKey = i.MissingKey
 		case i.unreadable:
-			p.Unreadable = textfmt.Short(f.name+": "+i.Error, damageMax)
+			p.Unreadable = textfmt.Short(f.name+": "+i.Error, maxDamageLength)
 		case p.Damage != "":
 		case i.Error != "":
-			p.Damage = textfmt.Short(f.name+": "+i.Error, damageMax)
-		case i.about != first.about:
+			p.Damage = textfmt.Short(f.name+": "+i.Error, maxDamageLength)
+		case i.descriptionJSON != first.descriptionJSON:
 			p.Damage = f.name + " is from a different backup than the other images"
 		}
 		if parent := c.known[i.parent]; parent != nil && p.Parent == "" {
@@ -107,7 +107,7 @@ func (c *check) point(path, guest string, files []found) restorepoint.Point {
 	}
 	d := first.description()
 	for _, text := range []*string{&d.UUID, &d.Cluster, &d.GuestState, &d.Suspect} { // another site may have written anything
-		*text = textfmt.Short(*text, damageMax)
+		*text = textfmt.Short(*text, maxDamageLength)
 	}
 	if d.Suspect != "" && p.Damage == "" {
 		p.MarkSuspect(d.Suspect)
@@ -130,7 +130,7 @@ func earlier(a, b time.Time) time.Time {
 
 // description returns as much of a Description as the image has.
 func (h head) description() (d Description) {
-	_ = json.Unmarshal([]byte(h.about), &d) // the oldest backups have none
+	_ = json.Unmarshal([]byte(h.descriptionJSON), &d) // the oldest backups have none
 	if d.Time.IsZero() {
 		d.Time = h.time.UTC()
 	}
@@ -139,11 +139,11 @@ func (h head) description() (d Description) {
 
 // id returns the restore point ID of the image's backup. A copy in another directory has a different one.
 func (h head) id(path string) string {
-	sum := sha256.Sum256([]byte(path + "\x00" + cmp.Or(h.about, string(h.root[:]))))
+	sum := sha256.Sum256([]byte(path + "\x00" + cmp.Or(h.descriptionJSON, string(h.root[:]))))
 	return hex.EncodeToString(sum[:6])
 }
 
 // ID returns the backup's restore point ID. path is the directory that it was opened in.
-func (w *Whole) ID(path string) string {
+func (w *Backup) ID(path string) string {
 	return w.Disks[slices.Min(slices.Collect(maps.Keys(w.Disks)))].images[0].id(path)
 }

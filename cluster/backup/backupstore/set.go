@@ -22,19 +22,19 @@ import (
 // suffix follows the number in an image's name. partial is the suffix of an image that is being written.
 const suffix, partial = ".qcow2", ".partial"
 
-var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
+var imageNamePattern = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
 
 // Set is a backup in progress, with an image for each of a guest's disks. The images get their final names once all are
 // complete.
 type Set struct {
-	dir    fsproxy.Dir
-	number int
-	disks  []*disk   // nil for a disk that is left out
-	left   int       // number of incomplete images
-	about  string    // see Describe
-	asOf   time.Time // the timestamp of all its images; zero until it is known
-	raw    bool      // see BeginRaw
-	named  bool      // all images have their final names
+	dir             fsproxy.Dir
+	number          int
+	disks           []*disk   // nil for a disk that is left out
+	unfinished      int       // number of incomplete images
+	descriptionJSON string    // see Describe
+	asOf            time.Time // the timestamp of all its images; zero until it is known
+	raw             bool      // see BeginRaw
+	finalized       bool      // all images have their final names
 	// Confirm is called once, when all data has arrived and before any image is finished. An error discards the backup.
 	// Stored is called when the backup is complete, before the process is notified. Both may be nil.
 	Confirm func(epoch uint64) error
@@ -58,14 +58,14 @@ type Set struct {
 }
 
 type disk struct {
-	name   string // of the series
-	newest int    // number of its last image; 0 if there is none
-	file   fsproxy.File
-	writer *writer
-	why    string // why the image is a full one although earlier ones exist
-	whole  bool   // no more writes are accepted
-	bytes  int64  // of the image, once it is finished
-	rawEnd int64  // end of the data written to a raw file
+	name       string // of the series
+	newest     int    // number of its last image; 0 if there is none
+	file       fsproxy.File
+	writer     *writer
+	fullReason string // why the image is a full one although earlier ones exist
+	finished   bool   // no more writes are accepted
+	bytes      int64  // of the image, once it is finished
+	rawEnd     int64  // end of the data written to a raw file
 
 	writeback fsproxy.Flusher
 	source    *CloneSource // see BeginReflink
@@ -89,7 +89,7 @@ func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 			return nil, err
 		}
 		s.disks[i] = d
-		s.left++
+		s.unfinished++
 	}
 	// List only after locking, because another backup may just have finished.
 	found, err := list(dir)
@@ -166,7 +166,7 @@ func list(dir fsproxy.Dir) (all []found, err error) {
 		exists[f.Name()] = true
 	}
 	for _, f := range files {
-		if m := named.FindStringSubmatch(f.Name()); m != nil && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
+		if m := imageNamePattern.FindStringSubmatch(f.Name()); m != nil && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
 			n, err := strconv.Atoi(m[2])
 			if err != nil {
 				return nil, err
@@ -190,8 +190,8 @@ func (s *Set) Resize(number int, size int64) error {
 	if d.newest > 0 {
 		var err error
 		if base, err = openChain(s.dir, s.previous(d), s.keys); err != nil {
-			d.why = err.Error()
-		} else if d.why = cmp.Or(recordedDamage(s.dir, base), s.listedDamage(base), fits(base, size), s.otherKey(base)); d.why != "" {
+			d.fullReason = err.Error()
+		} else if d.fullReason = cmp.Or(recordedDamage(s.dir, base), s.listedDamage(base), unusableBase(base, size), s.keyMismatch(base)); d.fullReason != "" {
 			base.Close()
 			base = nil
 		}
@@ -222,7 +222,7 @@ func imageName(series string, number int) string {
 }
 
 func (s *Set) disk(number int, off, bytes int64) (*disk, error) {
-	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer == nil || s.disks[number].whole || off < 0 || bytes < 0 || off > s.disks[number].writer.size-bytes {
+	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer == nil || s.disks[number].finished || off < 0 || bytes < 0 || off > s.disks[number].writer.size-bytes {
 		return nil, ErrUnknown
 	}
 	return s.disks[number], nil
@@ -283,7 +283,7 @@ func (s *Set) Finish(number int) (note string, err error) {
 		}
 	}
 	s.date(time.Now())
-	if d.writer.about = cmp.Or(s.about, d.writer.about); s.raw {
+	if d.writer.descriptionJSON = cmp.Or(s.descriptionJSON, d.writer.descriptionJSON); s.raw {
 		err = d.file.Sync()
 	} else {
 		err = d.writer.finish(s.asOf, disks)
@@ -295,18 +295,18 @@ func (s *Set) Finish(number int) (note string, err error) {
 	if err != nil {
 		return "", d.wrap(err)
 	}
-	d.whole, d.bytes = true, info.Size()
+	d.finished, d.bytes = true, info.Size()
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && s.raw {
 		d.bytes = st.Blocks * 512 // it is sparse
 	}
-	if s.left--; s.left > 0 {
+	if s.unfinished--; s.unfinished > 0 {
 		return "", nil
 	}
-	return s.name()
+	return s.finalize()
 }
 
 // finalize gives all images their final names.
-func (s *Set) name() (string, error) {
+func (s *Set) finalize() (string, error) {
 	if s.keysNow != nil && !s.keys.Enabled() && s.keysNow().Enabled() {
 		return "", errors.New("encryption was enabled during the backup: run it again")
 	}
@@ -336,7 +336,7 @@ func (s *Set) name() (string, error) {
 	if err := fsproxy.SyncDir(s.dir, "."); err != nil {
 		return "", fmt.Errorf("sync the backup directory: %w", err)
 	}
-	if s.named = true; s.Stored != nil {
+	if s.finalized = true; s.Stored != nil {
 		s.Stored()
 	}
 	return strings.Join(append(notes, s.Warnings...), "\n"), nil
@@ -366,8 +366,8 @@ func (d *disk) note(name string) string {
 	text := fmt.Sprintf("%s: %d MiB", name, (d.writer.clusters*ClusterBytes+1<<20-1)>>20)
 	if d.writer.base == nil {
 		text += ", full backup"
-		if d.why != "" {
-			text += ", because " + d.why
+		if d.fullReason != "" {
+			text += ", because " + d.fullReason
 		}
 		return text
 	}
@@ -394,7 +394,7 @@ func (s *Set) Close() error {
 				errs = errors.Join(errs, s.dir.Remove(d.name+partial))
 			}
 		}
-		if d.source != nil && !s.named { // a failover may be the reason
+		if d.source != nil && !s.finalized { // a failover may be the reason
 			go reflink.Release(d.file.(*os.File))
 			continue
 		}

@@ -139,8 +139,8 @@ func TestReferenceCounts(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := newWriter(f, 1<<30, nil)
-		w.begin[1] = inUse | 3*ClusterBytes
-		tables, end, err := w.count(used * ClusterBytes)
+		w.l1[1] = flagCopied | 3*ClusterBytes
+		tables, end, err := w.writeRefcounts(used * ClusterBytes)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ type Source interface {
 
 // forEachExtent calls f for each extent of a disk that may hold data, in order. Extents are aligned to clusters, except
 // at the disk's end.
-func stretches(ctx context.Context, s Source, f func(from, end int64) error) error {
+func forEachExtent(ctx context.Context, s Source, f func(from, end int64) error) error {
 	for at := int64(0); at < s.Size(); {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -47,7 +47,7 @@ func stretches(ctx context.Context, s Source, f func(from, end int64) error) err
 
 // DataBytes estimates the space that a disk's data takes.
 func DataBytes(ctx context.Context, s Source) (n int64, err error) {
-	err = stretches(ctx, s, func(from, end int64) error { n += end - from; return nil })
+	err = forEachExtent(ctx, s, func(from, end int64) error { n += end - from; return nil })
 	return n, err
 }
 
@@ -110,7 +110,7 @@ func (r Raw) seek(at int64, whence int, unknown int64) (int64, error) {
 }
 
 // Take writes the image of a disk from a source.
-func (s *Set) Take(ctx context.Context, number int, from Source, tell func(at int64)) error {
+func (s *Set) Take(ctx context.Context, number int, from Source, progress func(at int64)) error {
 	if err := s.Resize(number, from.Size()); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (s *Set) Take(ctx context.Context, number int, from Source, tell func(at in
 		}
 		done = off + int64(len(data))
 		return s.WriteAt(number, data, off)
-	}, tell)
+	}, progress)
 	if err == nil {
 		err = zeroUntil(from.Size())
 	}

@@ -13,14 +13,14 @@ import (
 // markSuspect records in the images that the source disks were damaged. It must be called before the first disk is
 // finished.
 func (s *Set) markSuspect(what string) error {
-	what = textfmt.Short(what, damageMax)
+	what = textfmt.Short(what, maxDamageLength)
 	s.suspect = what
 	s.Warnings = append(s.Warnings, "the backup is not good, because "+restorepoint.SourceDamage+": "+what)
-	if s.about == "" {
+	if s.descriptionJSON == "" {
 		return nil
 	}
 	var d Description
-	if err := json.Unmarshal([]byte(s.about), &d); err != nil {
+	if err := json.Unmarshal([]byte(s.descriptionJSON), &d); err != nil {
 		return err
 	}
 	d.Suspect = what

@@ -58,7 +58,7 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 	_, baseline := s.baseline(number)
 	pass := tracker.NewPass(from.Tracked(), baseline == nil || tracker.CompareDue(time.Now()))
 	defer pass.Close()
-	pass.Repair = tracker.NoteCorrupt
+	pass.Repair = tracker.RecordCorrupt
 	if err = pass.Plan(ctx, baseline); err == nil {
 		err = pass.Copy(ctx, from, imageTarget{s, number, progress})
 	}
@@ -73,9 +73,9 @@ func (s *Set) TakeTracked(ctx context.Context, number int, disk Source, progress
 }
 
 func (r Raw) stamp() cbt.Stamp {
-	var writes *blockdev.Count
+	var writes *blockdev.WriteCounter
 	if device, _ := blockdev.Find(r.File.Name()); device != nil {
-		writes = device.Count()
+		writes = device.WriteCounter()
 		defer writes.Close()
 	}
 	return cbt.StampOf(r.Local(), writes)

@@ -24,7 +24,7 @@ import (
 const verificationDir = ".pollux-verified"
 
 // maxDamageLength limits the description of damage, in bytes.
-const damageMax = 300
+const maxDamageLength = 300
 
 type verification struct {
 	Sum    string    `json:"sum"` // of the image: another one may take its name
@@ -59,7 +59,7 @@ func lastVerification(dir fsproxy.Dir, i *image) (v verification) {
 		return v
 	}
 	defer file.Close()
-	if json.NewDecoder(io.LimitReader(file, labelMax)).Decode(&v) != nil || v.Sum != i.sum() {
+	if json.NewDecoder(io.LimitReader(file, maxLabelBytes)).Decode(&v) != nil || v.Sum != i.sum() {
 		return verification{}
 	}
 	return v
@@ -70,7 +70,7 @@ func lastVerification(dir fsproxy.Dir, i *image) (v verification) {
 func recordVerification(dir fsproxy.Dir, i *image, damage error) verification {
 	v := verification{Sum: i.sum(), Time: time.Now().UTC()}
 	if damage != nil {
-		v.Damage = textfmt.Short(damage.Error(), damageMax)
+		v.Damage = textfmt.Short(damage.Error(), maxDamageLength)
 	}
 	content, err := json.Marshal(v)
 	if _, deleted := dir.Lstat(i.name); err != nil || deleted != nil || dir.MkdirAll(verificationDir, 0o700) != nil {
@@ -125,7 +125,7 @@ func recordedDamage(dir fsproxy.Dir, c *Chain) string {
 }
 
 // RecordDamage records the damage that reading the backup has run into. dir is the directory that it was opened in.
-func (w *Whole) RecordDamage(dir fsproxy.Dir) (found bool) {
+func (w *Backup) RecordDamage(dir fsproxy.Dir) (found bool) {
 	for _, c := range w.Disks {
 		for _, i := range c.images {
 			if i.damage != nil {

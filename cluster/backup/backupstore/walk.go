@@ -27,7 +27,7 @@ type pendingRead struct {
 
 // Walk calls to for each nonzero cluster of a disk, in order, and progress with the offset reached. Both run on the
 // calling goroutine, while others read, decrypt and verify.
-func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, tell func(at int64)) error {
+func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, progress func(at int64)) error {
 	readers := min(runtime.GOMAXPROCS(0), maxReaders)
 	if _, isRaw := s.(Raw); isRaw { // there is nothing to compute
 		readers = 1
@@ -65,18 +65,18 @@ func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, 
 			r.offset += int64(len(data))
 			giveWay()
 		}
-		tell(r.offset)
+		progress(r.offset)
 		walkBuffers.Put((*[walkBytes]byte)(r.data[:walkBytes]))
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	tell(s.Size())
+	progress(s.Size())
 	return nil
 }
 
 func queueReads(ctx context.Context, s Source, ordered, unread chan<- pendingRead) error {
-	return stretches(ctx, s, func(at, end int64) error {
+	return forEachExtent(ctx, s, func(at, end int64) error {
 		for ; at < end; at += walkBytes {
 			r := pendingRead{at, walkBuffers.Get().(*[walkBytes]byte)[:min(walkBytes, end-at)], make(chan error, 1)}
 			select {

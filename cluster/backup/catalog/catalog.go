@@ -46,7 +46,7 @@ type Location struct {
 
 // Catalog is a member's access to the list.
 type Catalog struct {
-	p Deps
+	deps Deps
 	// OnDamage is called on the host that finds a point damaged or lost. Set it before Run.
 	OnDamage func(context.Context, restorepoint.Point)
 
@@ -65,7 +65,7 @@ type Catalog struct {
 
 // New returns a Catalog.
 func New(p Deps) *Catalog {
-	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
+	return &Catalog{deps: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
 }
 
 // AddSource adds locations to scan. Call it before Run. source must not do I/O.
@@ -73,19 +73,19 @@ func (c *Catalog) AddSource(source func() []Location) { c.sources = append(c.sou
 
 // Owner identifies a guest of this cluster.
 func (c *Catalog) Owner(a raftstate.Assignment) restorepoint.Owner {
-	return restorepoint.Owner{UUID: supervisor.Describe(c.p.Cluster, a).UUID, Cluster: c.p.Cluster, Created: a.Created}
+	return restorepoint.Owner{UUID: supervisor.Describe(c.deps.Cluster, a).UUID, Cluster: c.deps.Cluster, Created: a.Created}
 }
 
 // List returns the points of a guest with their status, oldest first. The guest need not exist.
 func (c *Catalog) List(guest string) []restorepoint.Point {
-	return c.Judge(guest, pointsOf(c.pages()[guest]))
+	return c.Evaluate(guest, pointsOf(c.pages()[guest]))
 }
 
 // All returns the points of all guests.
 func (c *Catalog) All() (all []restorepoint.Point) {
 	pages := c.pages()
 	for _, guest := range slices.Sorted(maps.Keys(pages)) {
-		all = append(all, c.Judge(guest, pointsOf(pages[guest]))...)
+		all = append(all, c.Evaluate(guest, pointsOf(pages[guest]))...)
 	}
 	return all
 }
@@ -143,8 +143,8 @@ func (c *Catalog) Faults() (damaged, lost, unreadable map[string][]restorepoint.
 
 // monitored is Evaluate for the points that can raise alarms.
 func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []restorepoint.Point) {
-	_, exists := c.p.Node.Guest(guest)
-	for _, p := range c.Judge(guest, points) {
+	_, exists := c.deps.Node.Guest(guest)
+	for _, p := range c.Evaluate(guest, points) {
 		if p.Kind == restorepoint.SiteCopy { // a guest of this site may have the same name
 			kept = append(kept, p.WithStatus(c.reachable))
 		} else if exists {
@@ -155,8 +155,8 @@ func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []r
 }
 
 // Evaluate sets the status of a guest's points and sorts them, in place.
-func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoint.Point {
-	a, exists := c.p.Node.Guest(guest)
+func (c *Catalog) Evaluate(guest string, points []restorepoint.Point) []restorepoint.Point {
+	a, exists := c.deps.Node.Guest(guest)
 	owner := c.Owner(a)
 	var since time.Time
 	if slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.Cluster != owner.Cluster }) {
@@ -172,10 +172,10 @@ func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoin
 }
 
 func (c *Catalog) reachable(host string) bool {
-	return host == c.p.Config.Name || c.p.Gossip.State(host) == gossip.Alive && c.isMember(host)
+	return host == c.deps.Config.Name || c.deps.Gossip.State(host) == gossip.Alive && c.isMember(host)
 }
 
 func (c *Catalog) isMember(host string) bool {
-	_, is := c.p.Node.Member(host)
+	_, is := c.deps.Node.Member(host)
 	return is
 }

@@ -45,7 +45,7 @@ func TestPages(t *testing.T) {
 		}
 		return points
 	}))
-	before := c.p.Node.Applied()
+	before := c.deps.Node.Applied()
 	must(t, c.unlist(ctx, "g", "/b/g.0"))
 	if written := slices.DeleteFunc(c.pages()["g"], func(p page) bool { return p.Version <= before }); len(written) != 1 {
 		t.Errorf("deleting a series has rewritten %d pages", len(written))

@@ -19,12 +19,12 @@ const (
 
 // clock reads the retention clock.
 func (c *Catalog) clock() (time.Time, docstore.Document) {
-	d := c.p.Node.Document(clockKind, "cluster")
+	d := c.deps.Node.Document(clockKind, "cluster")
 	last, err := docstore.Read[time.Time](d)
 	if err != nil { // it has not started
 		return time.Now().UTC(), d
 	}
-	return last.Add(c.p.Node.Unchanged(clockKind)), d
+	return last.Add(c.deps.Node.Unchanged(clockKind)), d
 }
 
 // tick advances the retention clock and returns its value. Afterwards this member knows everything that was committed before.
@@ -32,18 +32,18 @@ func (c *Catalog) tick(ctx context.Context) (now time.Time, err error) {
 	err = retryConflicts(ctx, func() error {
 		var d docstore.Document
 		now, d = c.clock()
-		return c.p.Node.Post(ctx, d, now, "")
+		return c.deps.Node.Post(ctx, d, now, "")
 	})
 	return now, err
 }
 
 // AdvanceClock keeps the retention clock running, on the leader.
 func (c *Catalog) AdvanceClock(ctx context.Context) (err error) {
-	if _, d := c.clock(); d.Version != 0 && c.p.Node.IsLeader() && c.p.Node.Unchanged(clockKind) >= tickInterval {
+	if _, d := c.clock(); d.Version != 0 && c.deps.Node.IsLeader() && c.deps.Node.Unchanged(clockKind) >= tickInterval {
 		_, err = c.tick(ctx)
 	}
 	return err
 }
 
 // enforces reports whether the cluster can have ages, locks and holds. That takes cluster level 5.
-func (c *Catalog) enforces() bool { return c.p.Node.CheckLevel(retention.Level) == nil }
+func (c *Catalog) enforces() bool { return c.deps.Node.CheckLevel(retention.Level) == nil }

@@ -25,7 +25,7 @@ func (c *Catalog) Gate(guest string) *retention.Gate {
 		if t.To == nil || len(t.To.Guests) > 0 && !slices.Contains(t.To.Guests, guest) {
 			continue
 		}
-		if b := t.Record(c.p.Node.Document(site.RecordKind, t.RecordName(guest))).Sending; b != nil {
+		if b := t.Record(c.deps.Node.Document(site.RecordKind, t.RecordName(guest))).Sending; b != nil {
 			g.Sending = append(g.Sending, b.Directory)
 		}
 	}
@@ -63,7 +63,7 @@ func (c *Catalog) CheckPurge(guest string, snapshots bool) error {
 	g := c.Gate(guest)
 	err := g.Check(retention.Deletion{Guest: guest, Explicit: true})
 	for _, p := range g.Points {
-		if err == nil && snapshots && p.Name != "" && p.Status == restorepoint.Missing && slices.Contains(p.Hosts, c.p.Config.Name) {
+		if err == nil && snapshots && p.Name != "" && p.Status == restorepoint.Missing && slices.Contains(p.Hosts, c.deps.Config.Name) {
 			err = g.Check(retention.Deletion{Guest: guest, Directory: p.Directory, Explicit: true})
 		}
 	}
@@ -108,7 +108,7 @@ func (c *Catalog) otherPaths(d retention.Deletion) (dirs []string) {
 	}
 	for _, p := range points {
 		content, _ := p.Content()
-		if deleted[content] && p.Directory != d.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) && !slices.Contains(dirs, p.Directory) {
+		if deleted[content] && p.Directory != d.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.deps.Config.Name) && !slices.Contains(dirs, p.Directory) {
 			dirs = append(dirs, p.Directory)
 		}
 	}
@@ -119,7 +119,7 @@ func (c *Catalog) otherPaths(d retention.Deletion) (dirs []string) {
 func (c *Catalog) unlist(ctx context.Context, guest, dir string) error {
 	return c.Update(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
 		return slices.DeleteFunc(points, func(p restorepoint.Point) bool {
-			return p.Directory == dir && slices.Contains(p.Hosts, c.p.Config.Name)
+			return p.Directory == dir && slices.Contains(p.Hosts, c.deps.Config.Name)
 		})
 	})
 }
@@ -130,8 +130,8 @@ func (c *Catalog) deleteBackups(ctx context.Context, d retention.Deletion, remov
 	marked, contents := map[string]bool{}, map[restorepoint.Content]bool{}
 	err := c.Update(ctx, d.Guest, func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
-			if d.Covers(p) && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name) {
-				points[i].Expires, marked[p.ID] = c.p.Config.Now(), true
+			if d.Covers(p) && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.deps.Config.Name) {
+				points[i].Expires, marked[p.ID] = c.deps.Config.Now(), true
 				content, known := p.Content()
 				contents[content] = known
 			}

@@ -23,7 +23,7 @@ func withBackup(t *testing.T) (*Catalog, string) {
 	t.Cleanup(func() { must(t, os.RemoveAll(parent)) })
 	c, dir := newCatalog(t), parent+"/backups"
 	c.OnDamage = func(_ context.Context, p restorepoint.Point) { t.Errorf("reported: %+v", p) }
-	consensustest.Guest(t, c.p.Node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
+	consensustest.Guest(t, c.deps.Node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
 	must(t, os.Mkdir(dir, 0o700))
 	root, err := fsproxy.OpenLocal(dir)
 	must(t, err)
@@ -79,7 +79,7 @@ func TestDeleteAsksTheGate(t *testing.T) {
 			t.Fatalf("removed: %t, %v; want %q", removed, err, reason)
 		}
 	}
-	c.p.Config.Clock = func() time.Time { return time.Now().AddDate(10, 0, 0) }
+	c.deps.Config.Clock = func() time.Time { return time.Now().AddDate(10, 0, 0) }
 	expect(retention.TooYoung)
 	d.MinAge = time.Nanosecond
 	for _, scope := range []string{"g", ""} {

@@ -14,14 +14,14 @@ const EncryptedKind = "encrypted-origin"
 
 // NoteEncrypted records that a guest, which need not exist yet, gets the data of an encrypted backup.
 func (c *Catalog) NoteEncrypted(ctx context.Context, guest string) error {
-	d := c.p.Node.Document(EncryptedKind, guest)
+	d := c.deps.Node.Document(EncryptedKind, guest)
 	if d.Version != 0 {
 		return nil
 	}
-	return c.p.Node.Post(ctx, d, struct{}{}, "")
+	return c.deps.Node.Post(ctx, d, struct{}{}, "")
 }
 
 // WasEncrypted reports whether a guest is known to have had encrypted backups.
 func (c *Catalog) WasEncrypted(a *raftstate.Assignment) bool {
-	return c.p.Node.Document(EncryptedKind, a.Guest).Version != 0 || slices.ContainsFunc(c.Backups(a), func(p restorepoint.Point) bool { return p.Encrypted })
+	return c.deps.Node.Document(EncryptedKind, a.Guest).Version != 0 || slices.ContainsFunc(c.Backups(a), func(p restorepoint.Point) bool { return p.Encrypted })
 }

@@ -15,11 +15,11 @@ const (
 	holdKind   = "retention-hold"
 	noticeKind = "retention-notices"
 	// The newest maxNotices notices fit into one document.
-	noticesMax, noticeBytes = 16, 400
+	maxNotices, noticeBytes = 16, 400
 )
 
 func (c *Catalog) holdDocument(guest string) docstore.Document {
-	return c.p.Node.Document(holdKind, cmp.Or(guest, "*"))
+	return c.deps.Node.Document(holdKind, cmp.Or(guest, "*"))
 }
 
 // Hold returns the hold on a guest, or on the cluster if guest is "". It returns nil if there is none.
@@ -46,7 +46,7 @@ func (c *Catalog) CheckDiscard(guest string) error {
 // Holds lists all holds, the cluster's first.
 func (c *Catalog) Holds() []retention.Hold {
 	all := []retention.Hold{}
-	for _, d := range c.p.Node.Documents(holdKind) {
+	for _, d := range c.deps.Node.Documents(holdKind) {
 		h, _ := docstore.Read[retention.Hold](d)
 		all = append(all, h)
 	}
@@ -56,18 +56,18 @@ func (c *Catalog) Holds() []retention.Hold {
 // PlaceHold stores a hold, unless its scope has one. It outlasts its guest.
 func (c *Catalog) PlaceHold(ctx context.Context, h retention.Hold) error {
 	return retryConflicts(ctx, func() error { // it always posts, because this member may have missed a release
-		return c.p.Node.Post(ctx, c.holdDocument(h.Guest), cmp.Or(c.Hold(h.Guest), &h), h.By)
+		return c.deps.Node.Post(ctx, c.holdDocument(h.Guest), cmp.Or(c.Hold(h.Guest), &h), h.By)
 	})
 }
 
 // ReleaseHold removes the hold on a guest, or with "" the cluster's.
 func (c *Catalog) ReleaseHold(ctx context.Context, guest string) error {
-	return c.p.Node.Post(ctx, c.holdDocument(guest), nil, "")
+	return c.deps.Node.Post(ctx, c.holdDocument(guest), nil, "")
 }
 
 // Notices returns the current notices, oldest first.
 func (c *Catalog) Notices() []retention.Notice {
-	all, _ := docstore.Read[[]retention.Notice](c.p.Node.Document(noticeKind, "cluster"))
+	all, _ := docstore.Read[[]retention.Notice](c.deps.Node.Document(noticeKind, "cluster"))
 	now, _ := c.clock()
 	return slices.DeleteFunc(all, func(n retention.Notice) bool { return now.Sub(n.At) > retention.NoticeTime })
 }
@@ -79,8 +79,8 @@ func (c *Catalog) Notify(ctx context.Context, guest, text string) error {
 		return err
 	}
 	return retryConflicts(ctx, func() error {
-		d := c.p.Node.Document(noticeKind, "cluster")
+		d := c.deps.Node.Document(noticeKind, "cluster")
 		all := append(c.Notices(), retention.Notice{At: now, Guest: guest, Text: textfmt.Short(text, noticeBytes)})
-		return c.p.Node.Post(ctx, d, all[max(0, len(all)-noticesMax):], "")
+		return c.deps.Node.Post(ctx, d, all[max(0, len(all)-maxNotices):], "")
 	})
 }

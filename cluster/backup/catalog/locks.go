@@ -22,9 +22,9 @@ import (
 func (c *Catalog) currentLocks(guest string) func(restorepoint.Point) int64 {
 	var backups *backupplan.Posted
 	var snapshots *snapshotplan.Plan
-	if a, exists := c.p.Node.Guest(guest); exists {
-		backups = backupplan.Read(&a, c.p.Node.Document(backupplan.PlanKind, guest), docstore.Document{}).Plan
-		snapshots = snapshotplan.Read(&a, c.p.Node.Document(snapshotplan.PlanKind, guest), docstore.Document{}).Plan
+	if a, exists := c.deps.Node.Guest(guest); exists {
+		backups = backupplan.Read(&a, c.deps.Node.Document(backupplan.PlanKind, guest), docstore.Document{}).Plan
+		snapshots = snapshotplan.Read(&a, c.deps.Node.Document(snapshotplan.PlanKind, guest), docstore.Document{}).Plan
 	}
 	sites := c.Sites()
 	return func(p restorepoint.Point) int64 {
@@ -47,7 +47,7 @@ func (c *Catalog) currentLocks(guest string) func(restorepoint.Point) int64 {
 
 // Sites returns the sites that this cluster sends copies to or receives them from.
 func (c *Catalog) Sites() (all []site.Site) {
-	for _, d := range c.p.Node.Documents(site.Kind) {
+	for _, d := range c.deps.Node.Documents(site.Kind) {
 		if t, is := site.Of(d); is {
 			all = append(all, t)
 		}
@@ -76,7 +76,7 @@ func (c *Catalog) stamp(ctx context.Context, guest string, old []page, points []
 		if undated(p) {
 			// The system clock is trusted once: for points stored before level 5, and for the time that an unlocked snapshot took to copy.
 			if p.AgeFrom = g.Now; !p.Time.IsZero() && (listed[p.ID] || p.Name != "" && lock(p) == 0) {
-				p.AgeFrom = g.Now.Add(-max(0, c.p.Config.Now().Sub(p.Time)))
+				p.AgeFrom = g.Now.Add(-max(0, c.deps.Config.Now().Sub(p.Time)))
 			}
 		}
 		points[i] = g.Lock(p, lock(p))

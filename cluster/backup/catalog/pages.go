@@ -81,8 +81,8 @@ func decodePage(d docstore.Document) (p page) {
 func (c *Catalog) pages() map[string][]page {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	applied := c.p.Node.Applied()
-	documents := c.p.Node.Documents(documentKind)
+	applied := c.deps.Node.Applied()
+	documents := c.deps.Node.Documents(documentKind)
 	byGuest, cache := map[string][]page{}, make(map[string]page, len(documents))
 	for _, d := range documents {
 		p := c.cache[d.Name]
@@ -103,7 +103,7 @@ func (c *Catalog) cachedPages() map[string][]page {
 	c.mu.Lock()
 	byGuest, applied := c.byGuest, c.applied
 	c.mu.Unlock()
-	if applied != c.p.Node.Applied() {
+	if applied != c.deps.Node.Applied() {
 		return c.pages()
 	}
 	return byGuest
@@ -193,7 +193,7 @@ func distribute(old []page, points []restorepoint.Point) (contents [][]restorepo
 // storePage stores as many of the points as fit, and returns their number.
 func (c *Catalog) storePage(ctx context.Context, old page, points []restorepoint.Point) (int, error) {
 	if len(points) == 0 {
-		return 0, c.p.Node.Post(ctx, old.Document, nil, "")
+		return 0, c.deps.Node.Post(ctx, old.Document, nil, "")
 	}
 	body, err := encodePage(points)
 	if err != nil {
@@ -205,11 +205,11 @@ func (c *Catalog) storePage(ctx context.Context, old page, points []restorepoint
 	if was, err := docstore.Read[pageBody](old.Document); err == nil && bytes.Equal(was.Points, body.Points) {
 		return len(points), nil
 	}
-	return len(points), c.p.Node.Post(ctx, old.Document, body, "")
+	return len(points), c.deps.Node.Post(ctx, old.Document, body, "")
 }
 
 func (c *Catalog) newDocument(guest string) (docstore.Document, error) {
-	size, all := 0, c.p.Node.Documents(documentKind)
+	size, all := 0, c.deps.Node.Documents(documentKind)
 	for _, d := range all {
 		size += len(d.Body)
 	}
@@ -217,7 +217,7 @@ func (c *Catalog) newDocument(guest string) (docstore.Document, error) {
 		return docstore.Document{}, ErrFull
 	}
 	for n := 0; ; n++ {
-		if d := c.p.Node.Document(documentKind, fmt.Sprintf("%s/%d", guest, n)); d.Version == 0 {
+		if d := c.deps.Node.Document(documentKind, fmt.Sprintf("%s/%d", guest, n)); d.Version == 0 {
 			return d, nil
 		}
 	}

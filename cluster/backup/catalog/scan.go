@@ -51,7 +51,7 @@ func (c *Catalog) Run(ctx context.Context) {
 		c.mu.Unlock()
 		next := map[string]scan{}
 		for guest, state := range c.relevant(stale) {
-			state += fmt.Sprint(len(c.p.Keyring.Keys().Public())) // a new key may unlock points
+			state += fmt.Sprint(len(c.deps.Keyring.Keys().Public())) // a new key may unlock points
 			extra, isStale := stale[guest]
 			if was := last[guest]; !isStale && was.state == state && time.Since(was.time) < scanInterval {
 				next[guest] = was
@@ -83,7 +83,7 @@ func (c *Catalog) wait(ctx context.Context, wake <-chan struct{}, interval time.
 		case <-wake:
 		case <-time.After(interval):
 		}
-		if c.p.Node.Current() {
+		if c.deps.Node.Current() {
 			return true
 		}
 	}
@@ -111,15 +111,15 @@ func (c *Catalog) relevant(stale map[string][]string) map[string]string {
 			states[l.Guest] += l.Directory
 		}
 	}
-	self, members := c.p.Config.Name, map[string]bool{}
-	for _, m := range c.p.Node.Members() {
+	self, members := c.deps.Config.Name, map[string]bool{}
+	for _, m := range c.deps.Node.Members() {
 		members[m.Name] = true
 	}
 	hereOrOrphaned := func(p restorepoint.Point) bool {
 		return slices.ContainsFunc(p.Hosts, func(h string) bool { return h == self || !members[h] })
 	}
 	for guest, pages := range c.pages() {
-		a, _ := c.p.Node.Guest(guest)
+		a, _ := c.deps.Node.Guest(guest)
 		for _, p := range pages {
 			if slices.Contains(a.Spec.Hosts, self) || slices.ContainsFunc(p.points, hereOrOrphaned) {
 				states[guest] += fmt.Sprint(p.backups, len(members), ";")
@@ -185,9 +185,9 @@ func (c *Catalog) markStale(guest string, dirs ...string) {
 // retryOn schedules another scan if an update has failed.
 func (c *Catalog) retryOn(err error, guest string, dirs ...string) {
 	if errors.Is(err, ErrFull) {
-		c.p.Records.Note(audit.Fault, guest, 0, map[string]any{"what": "list restore points", "reason": err.Error()})
+		c.deps.Records.Note(audit.Fault, guest, 0, map[string]any{"what": "list restore points", "reason": err.Error()})
 	} else if err != nil {
-		c.p.Log.Debug("update the restore points", zap.String("guest", guest), zap.Error(err))
+		c.deps.Log.Debug("update the restore points", zap.String("guest", guest), zap.Error(err))
 		c.markStale(guest, dirs...)
 	}
 }
@@ -222,13 +222,13 @@ func (c *Catalog) scan(ctx context.Context, l Location) ([]restorepoint.Point, e
 		if snapshotstore.IsReflink(dir) {
 			return snapshotstore.ScanReflink(dir, l.Directory, l.Guest), nil
 		}
-		return backupstore.Scan(ctx, dir, l.Directory, l.Guest, c.p.Keyring.Keys())
+		return backupstore.Scan(ctx, dir, l.Directory, l.Guest, c.deps.Keyring.Keys())
 	})
 }
 
 // sync updates a guest's list from some locations. It scans inside the update, so that an outdated scan is never stored.
 func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locations func() []Location) error {
-	a, exists := c.p.Node.Guest(guest)
+	a, exists := c.deps.Node.Guest(guest)
 	owner := c.Owner(a)
 	adopt := func(p restorepoint.Point) bool {
 		if p.MissingKey != "" || p.Unreadable != "" { // its ID and its owner may be unknown
@@ -239,17 +239,17 @@ func (c *Catalog) sync(ctx context.Context, guest string, adoptAll bool, locatio
 	}
 	defer signal(c.wakeVerify)
 	return c.updateAndReport(ctx, guest, func(points []restorepoint.Point) []restorepoint.Point {
-		now := c.p.Config.Now()
+		now := c.deps.Config.Now()
 		for _, l := range locations() {
 			found, err := c.scan(ctx, l)
-			scan := restorepoint.Scan{Host: c.p.Config.Name, Directory: l.Directory, Found: found, Unmounted: errors.Is(err, fsproxy.ErrUnmounted), Adopt: adopt}
+			scan := restorepoint.Scan{Host: c.deps.Config.Name, Directory: l.Directory, Found: found, Unmounted: errors.Is(err, fsproxy.ErrUnmounted), Adopt: adopt}
 			if scan.Unreadable = unreadable(err); ctx.Err() == nil {
 				points = scan.Apply(points, now)
 			}
 		}
 		registered := c.registered(guest)
 		points = slices.DeleteFunc(points, func(p restorepoint.Point) bool { // snapshots that this host has deleted
-			return p.Name != "" && slices.Contains(p.Hosts, c.p.Config.Name) && !slices.ContainsFunc(registered, func(l Location) bool { return l.Directory == p.Directory })
+			return p.Name != "" && slices.Contains(p.Hosts, c.deps.Config.Name) && !slices.ContainsFunc(registered, func(l Location) bool { return l.Directory == p.Directory })
 		})
 		return restorepoint.Expire(points, c.isMember, now)
 	})
@@ -267,7 +267,7 @@ func (c *Catalog) open(ctx context.Context, l Location) (fsproxy.Dir, error) {
 	if l.Snapshot != nil {
 		return fsproxy.OpenLocal(l.Directory)
 	}
-	return c.p.Config.OpenTarget(ctx, l.Directory)
+	return c.deps.Config.OpenTarget(ctx, l.Directory)
 }
 
 type reader func(ctx context.Context, dir fsproxy.Dir, progress func(done, all int64)) ([]restorepoint.Point, error)

@@ -33,20 +33,20 @@ func (c *Catalog) usedHere() []string {
 
 // PublishUse publishes the directories that are in use on this host, if they have changed.
 func (c *Catalog) PublishUse(ctx context.Context) error {
-	d, dirs := c.p.Node.Document(useKind, c.p.Config.Name), c.usedHere()
+	d, dirs := c.deps.Node.Document(useKind, c.deps.Config.Name), c.usedHere()
 	switch published, _ := docstore.Read[[]string](d); {
 	case slices.Equal(published, dirs):
 		return nil
 	case len(dirs) == 0:
-		return c.p.Node.Post(ctx, d, nil, "")
+		return c.deps.Node.Post(ctx, d, nil, "")
 	}
-	return c.p.Node.Post(ctx, d, dirs, "")
+	return c.deps.Node.Post(ctx, d, dirs, "")
 }
 
 func (c *Catalog) inUse() []string {
 	all := c.usedHere()
-	for _, d := range c.p.Node.Documents(useKind) {
-		if dirs, _ := docstore.Read[[]string](d); d.Name != c.p.Config.Name && c.reachable(d.Name) {
+	for _, d := range c.deps.Node.Documents(useKind) {
+		if dirs, _ := docstore.Read[[]string](d); d.Name != c.deps.Config.Name && c.reachable(d.Name) {
 			all = append(all, dirs...)
 		}
 	}

@@ -38,7 +38,7 @@ func (c *Catalog) verifyLoop(ctx context.Context) {
 					pause = min(max(2*failed[due].pause, pollInterval), scanInterval)
 				}
 				failed[due] = backoff{time.Now().Add(pause), pause}
-				c.p.Log.Debug("verify restore points", zap.String("path", l.Directory), zap.Error(err))
+				c.deps.Log.Debug("verify restore points", zap.String("path", l.Directory), zap.Error(err))
 			}
 		}
 		if interval = time.Minute; len(failed) > 0 {
@@ -56,7 +56,7 @@ func (c *Catalog) due() []Location {
 				if !p.NeedsVerification(now) {
 					continue
 				}
-				if i := slices.IndexFunc(p.Hosts, c.reachable); i >= 0 && p.Hosts[i] == c.p.Config.Name {
+				if i := slices.IndexFunc(p.Hosts, c.reachable); i >= 0 && p.Hosts[i] == c.deps.Config.Name {
 					due[Location{Guest: guest, Directory: p.Directory}] = true
 				}
 			}
@@ -90,7 +90,7 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 			err := snapshotstore.VerifyReflink(ctx, dir, l.Guest, c.siblings(l), progress)
 			return snapshotstore.ScanReflink(dir, l.Directory, l.Guest), err
 		}
-		return backupstore.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.p.Keyring.Keys())
+		return backupstore.Verify(ctx, dir, l.Directory, l.Guest, restorepoint.VerifyInterval, progress, c.deps.Keyring.Keys())
 	})
 	outage := unreadable(err)
 	if err != nil && (outage == "" || ctx.Err() != nil) {
@@ -104,7 +104,7 @@ func (c *Catalog) verify(ctx context.Context, l Location) error {
 	}
 	return cmp.Or(c.updateAndReport(ctx, l.Guest, func(points []restorepoint.Point) []restorepoint.Point {
 		for i, p := range points {
-			here := p.Directory == l.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.p.Config.Name)
+			here := p.Directory == l.Directory && p.MissingSince.IsZero() && slices.Contains(p.Hosts, c.deps.Config.Name)
 			switch r, read := byID[p.ID]; {
 			case outage != "" || failures[p.Number] != "":
 				if here {
@@ -144,7 +144,7 @@ func (c *Catalog) updateAndReport(ctx context.Context, guest string, change func
 		return err
 	}
 	report := func(p restorepoint.Point, what, reason string) {
-		c.p.Records.Note(audit.Fault, guest, 0, map[string]any{"what": p.Label() + what, "reason": reason})
+		c.deps.Records.Note(audit.Fault, guest, 0, map[string]any{"what": p.Label() + what, "reason": reason})
 		if c.OnDamage != nil {
 			c.OnDamage(ctx, p)
 		}

@@ -21,7 +21,7 @@ import (
 )
 
 // BackupRequest asks this host for a backup into a directory.
-type BackupOrder struct {
+type BackupRequest struct {
 	Guest, Directory string
 	Raw              bool // raw files instead of the next images of a series
 	NoFreeze         bool
@@ -44,8 +44,8 @@ type BackupResult struct {
 type BackupRun func(ctx context.Context) (BackupResult, error)
 
 // BeginBackup begins a backup of a running or stopped guest. The caller must call the BackupRun.
-func (d *Manager) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
-	a, err := d.p.Node.Find(o.Guest)
+func (d *Manager) BeginBackup(ctx context.Context, o BackupRequest) (BackupRun, error) {
+	a, err := d.deps.Node.Find(o.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -94,17 +94,17 @@ type backupTarget struct {
 }
 
 // openTarget creates the files of a backup. They outlive ctx.
-func (d *Manager) openTarget(ctx context.Context, o BackupOrder, a raftstate.Assignment) (t backupTarget, err error) {
-	session, cancel := context.WithCancel(d.p.Tasks.Context())
+func (d *Manager) openTarget(ctx context.Context, o BackupRequest, a raftstate.Assignment) (t backupTarget, err error) {
+	session, cancel := context.WithCancel(d.deps.Tasks.Context())
 	defer context.AfterFunc(ctx, cancel)()
-	dir, err := d.p.Config.OpenTarget(session, o.Directory)
+	dir, err := d.deps.Config.OpenTarget(session, o.Directory)
 	if err != nil {
 		cancel()
 		return t, fmt.Errorf("open the directory of the backup: %w", err)
 	}
 	t = backupTarget{hasSpace: func() error { return nil }, cancel: cancel}
 	if home := d.storageUnder(dir); home != "" {
-		t.hasSpace = func() error { return full(home) }
+		t.hasSpace = func() error { return checkSpace(home) }
 	}
 	if t.set, err = d.beginTarget(ctx, dir, o, a); err == nil && ctx.Err() != nil {
 		err = errors.Join(context.Cause(ctx), t.set.Close())
@@ -122,13 +122,13 @@ func (d *Manager) storageUnder(dir fsproxy.Dir) string {
 		return ""
 	}
 	device := info.Sys().(*syscall.Stat_t).Dev
-	if state, err := space.Of(d.p.Config.StateDir); err == nil && state.Device == device {
+	if state, err := space.Of(d.deps.Config.StateDir); err == nil && state.Device == device {
 		return state.Path
 	}
-	return d.p.Storage.DirOn(device)
+	return d.deps.Storage.DirOn(device)
 }
 
-func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, a raftstate.Assignment) (*backupstore.Set, error) {
+func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupRequest, a raftstate.Assignment) (*backupstore.Set, error) {
 	begin := backupstore.Begin
 	if o.Raw {
 		begin = backupstore.BeginRaw
@@ -137,28 +137,28 @@ func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrde
 	if err != nil {
 		return nil, fmt.Errorf("create the files of the backup: %w", err)
 	}
-	if err := cmp.Or(set.UseKeys(d.p.Keyring.Keys), set.CheckOwner(d.p.Catalog.Owner(a)), d.checkUnencrypted(ctx, o, &a)); err != nil {
+	if err := cmp.Or(set.UseKeys(d.deps.Keyring.Keys), set.CheckOwner(d.deps.Catalog.Owner(a)), d.checkUnencrypted(ctx, o, &a)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", errdefs.ErrRefused, err), set.Close())
 	}
 	if !o.Raw {
-		set.AvoidDamaged(o.Directory, d.p.Catalog.Backups(&a))
-		set.Stored = func() { d.p.Catalog.Publish(d.p.Tasks.Context(), a.Guest, o.Directory) }
+		set.AvoidDamaged(o.Directory, d.deps.Catalog.Backups(&a))
+		set.Stored = func() { d.deps.Catalog.Publish(d.deps.Tasks.Context(), a.Guest, o.Directory) }
 	}
 	return set, nil
 }
 
 // checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the request allows it.
-func (d *Manager) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftstate.Assignment) error {
-	if o.AllowUnencrypted || d.p.Keyring.Keys().Enabled() {
+func (d *Manager) checkUnencrypted(ctx context.Context, o BackupRequest, a *raftstate.Assignment) error {
+	if o.AllowUnencrypted || d.deps.Keyring.Keys().Enabled() {
 		return nil
 	}
-	if d.p.Catalog.WasEncrypted(a) {
+	if d.deps.Catalog.WasEncrypted(a) {
 		return backupstore.ErrUnencrypted
 	}
 	if o.Planned {
 		o.Directory = filepath.Dir(o.Directory)
 	}
-	dir, err := d.p.Config.OpenTarget(ctx, o.Directory) // backups whose key is missing are not listed
+	dir, err := d.deps.Config.OpenTarget(ctx, o.Directory) // backups whose key is missing are not listed
 	if err != nil {
 		return err
 	}
@@ -167,12 +167,12 @@ func (d *Manager) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftst
 }
 
 // beginStoppedBackup backs up a stopped guest as a DiskJob: there is no process to report its progress.
-func (d *Manager) beginStoppedBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
+func (d *Manager) beginStoppedBackup(ctx context.Context, o BackupRequest) (BackupRun, error) {
 	var result BackupResult
 	done := make(chan error, 1)
 	abort, cancel := context.WithCancelCause(context.Background())
-	order := Order{Kind: hostinfo.JobBackup, ID: cmp.Or(o.Job, consensus.NewID()), Guest: o.Guest, From: Origin{Guest: o.Guest}, Operator: o.Operator, target: o.Directory, planned: o.Planned}
-	err := d.begin(ctx, order, func(ctx context.Context, j *job) (err error) {
+	request := Request{Kind: hostinfo.JobBackup, ID: cmp.Or(o.Job, consensus.NewID()), Guest: o.Guest, From: Origin{Guest: o.Guest}, Operator: o.Operator, target: o.Directory, planned: o.Planned}
+	err := d.begin(ctx, request, func(ctx context.Context, j *job) (err error) {
 		defer context.AfterFunc(abort, func() { j.stop(context.Cause(abort)) })()
 		if o.Planned { // a schedule must not delay a start by hours
 			defer j.watch(ctx, func() error { return d.staysStopped(o.Guest) })()
@@ -195,7 +195,7 @@ func (d *Manager) beginStoppedBackup(ctx context.Context, o BackupOrder) (Backup
 }
 
 func (d *Manager) staysStopped(guest string) error {
-	a, err := d.p.Node.Find(guest)
+	a, err := d.deps.Node.Find(guest)
 	if a.Desired == raftstate.DesiredRunning {
 		return errStarted
 	}
@@ -211,7 +211,7 @@ func (j *job) preempt(by string) bool {
 	return true
 }
 
-func (d *Manager) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupResult, error) {
+func (d *Manager) copyStopped(ctx context.Context, j *job, o BackupRequest) (BackupResult, error) {
 	from, err := d.holdStopped(ctx, j, o.Guest)
 	if err != nil {
 		return BackupResult{}, err
@@ -235,7 +235,7 @@ func (d *Manager) Running(guest string) (hostinfo.DiskJob, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[guest]; j != nil {
-		return j.now(), !j.now().Done
+		return j.currentStatus(), !j.currentStatus().Done
 	}
 	return hostinfo.DiskJob{}, false
 }
@@ -245,5 +245,5 @@ func (d *Manager) StopBackup(ctx context.Context, guest, by string) error {
 	if j, running := d.Running(guest); running && j.Kind == hostinfo.JobBackup {
 		return d.cancel(ctx, guest, by)
 	}
-	return d.p.Supervisors.Supervisor(guest).StopBackup(ctx)
+	return d.deps.Supervisors.Supervisor(guest).StopBackup(ctx)
 }

@@ -47,7 +47,7 @@ var errDisksChanged = errors.New("a disk was added, removed or resized during th
 // newCapture checks that this host has a current copy of a running guest.
 func (d *Manager) newCapture(ctx context.Context, guest string, f *freeze) (c *capture, err error) {
 	c = &capture{d: d, freeze: f}
-	if c.process, err = d.p.Supervisors.Supervisor(guest).CopyHolder(); err != nil {
+	if c.process, err = d.deps.Supervisors.Supervisor(guest).CopyHolder(); err != nil {
 		return nil, err
 	}
 	if c.began, err = c.assignment(ctx); err != nil {
@@ -58,19 +58,19 @@ func (d *Manager) newCapture(ctx context.Context, guest string, f *freeze) (c *c
 
 // assignment returns the guest's current assignment. A solo primary needs no quorum for that: no other host can take over.
 func (c *capture) assignment(ctx context.Context) (raftstate.Assignment, error) {
-	a, err := c.d.p.Node.ReadGuest(ctx, c.process.Guest)
+	a, err := c.d.deps.Node.ReadGuest(ctx, c.process.Guest)
 	if err == nil {
 		return a, nil
 	}
-	a, _ = c.d.p.Node.Guest(c.process.Guest)
-	if _, s, _ := c.process.Said(); a.Mode == raftstate.Solo && a.Primary == c.process.ProcessID && s.Mode == string(raftstate.Solo) && s.Term == a.Term {
+	a, _ = c.d.deps.Node.Guest(c.process.Guest)
+	if _, s, _ := c.process.LastReport(); a.Mode == raftstate.Solo && a.Primary == c.process.ProcessID && s.Mode == string(raftstate.Solo) && s.Term == a.Term {
 		return a, nil
 	}
 	return a, cmp.Or(context.Cause(ctx), c.d.unconfirmed(err))
 }
 
 func (d *Manager) unconfirmed(err error) error {
-	return fmt.Errorf("%s can't confirm that its copy of the guest is current; use a host that has quorum: %w", d.p.Config.Name, err)
+	return fmt.Errorf("%s can't confirm that its copy of the guest is current; use a host that has quorum: %w", d.deps.Config.Name, err)
 }
 
 // stayedCurrent checks that a process received every acknowledged write from one assignment to the other.
@@ -92,11 +92,11 @@ func sameDisks(a, b raftstate.Spec) bool {
 // start has the process stream its disks into a set, which belongs to the capture from now on. m may be nil.
 func (c *capture) start(set *backupstore.Set, dir string, m *memory) (err error) {
 	c.set, set.Near, set.Past = set, c.date, sync.OnceFunc(c.freeze.end)
-	scratch, _ := space.Of(c.d.p.Config.GuestDir(c.began.Guest)) // no reserve if it is unknown
+	scratch, _ := space.Of(c.d.deps.Config.GuestDir(c.began.Guest)) // no reserve if it is unknown
 	options := ipc.StreamOptions{Track: c.track, Reflink: c.reflink, ReserveBytes: space.Reserve(scratch.TotalBytes)}
 	if names := supervisor.Series(c.began.Guest, c.began.Spec); m != nil {
 		set.Memory = m
-		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, options, m.room, c.began.Mode != raftstate.Protected)
+		c.job, c.conn, err = c.process.StreamWithMemory(dir, names, options, m.bufferBytes, c.began.Mode != raftstate.Protected)
 	} else {
 		c.job, c.conn, err = c.process.Stream(dir, names, options)
 	}
@@ -111,14 +111,14 @@ func (c *capture) date() {
 	if !c.Time.IsZero() {
 		return
 	}
-	c.dated, _ = c.d.p.Node.Guest(c.began.Guest)
+	c.dated, _ = c.d.deps.Node.Guest(c.began.Guest)
 	c.freeze.begin(c.dated)
 	c.Capture = c.d.now(c.dated, hostinfo.WasRunning)
 }
 
 // now identifies the present state of a guest.
 func (d *Manager) now(a raftstate.Assignment, state string) restorepoint.Capture {
-	return restorepoint.Capture{Time: d.p.Config.Now(), Cluster: d.p.Cluster, Index: d.p.Node.Applied(), Term: uint64(a.Term), GuestState: state}
+	return restorepoint.Capture{Time: d.deps.Config.Now(), Cluster: d.deps.Cluster, Index: d.deps.Node.Applied(), Term: uint64(a.Term), GuestState: state}
 }
 
 // confirm decides whether the copy is kept, and describes it.
@@ -130,7 +130,7 @@ func (c *capture) confirm(ctx context.Context, epoch uint64) error {
 	if err := cmp.Or(stayedCurrent(c.dated, a, c.process.ProcessID), c.checkDisks(a)); err != nil {
 		return err
 	}
-	if c.Epoch = epoch; c.freeze != nil && c.freeze.whole {
+	if c.Epoch = epoch; c.freeze != nil && c.freeze.held {
 		c.GuestState = hostinfo.WasFrozen
 	} else if c.freeze != nil && c.freeze.err != nil {
 		c.set.Warnings = []string{"the file systems were not frozen: " + textfmt.Short(c.freeze.err.Error(), MaxNote)}
@@ -158,17 +158,17 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 	var checked time.Time
 	c.set.Confirm = func(epoch uint64) error { return c.confirm(ctx, epoch) }
 	c.set.Check = func() error {
-		if time.Since(checked) < watchEvery {
+		if time.Since(checked) < watchInterval {
 			return nil
 		}
 		checked = time.Now()
-		if a, _ := c.d.p.Node.Guest(c.began.Guest); a.Runs() {
+		if a, _ := c.d.deps.Node.Guest(c.began.Guest); a.Runs() {
 			return cmp.Or(c.checkDisks(a), check()) // rather than hours later
 		}
 		return nil
 	}
 	defer context.AfterFunc(ctx, func() {
-		if c.d.p.Tasks.Context().Err() == nil {
+		if c.d.deps.Tasks.Context().Err() == nil {
 			_ = c.job.Stop() // a process that can't be stopped finds the connection closed
 		}
 		_ = c.conn.SetDeadline(time.Unix(1, 0))
@@ -176,11 +176,11 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 	err := backupstore.Receive(c.set, c.conn)
 	c.set.Past() // also if the copy was interrupted
 	// The process accepts no other copy command before it has reported the end of this one.
-	wait, end := context.WithTimeout(c.d.p.Tasks.Context(), whyTime)
+	wait, end := context.WithTimeout(c.d.deps.Tasks.Context(), resultTimeout)
 	defer end()
 	why := c.job.Wait(wait)
 	switch {
-	case c.set.Whole():
+	case c.set.Complete():
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)

@@ -65,11 +65,11 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 	for _, planned := range []bool{true, false} {
 		group := taskgroup.New(t.Context())
 		t.Cleanup(group.Wait)
-		d := &Manager{p: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}}
+		d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}}
 		backup, stop := context.WithCancelCause(t.Context())
-		d.jobs = map[string]*job{"g": {Order: Order{Kind: hostinfo.JobBackup, planned: planned}, stop: stop}}
-		d.p.Log = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
-		err := d.begin(t.Context(), Order{Kind: hostinfo.JobRestore, Guest: "g"}, func(context.Context, *job) error { return nil })
+		d.jobs = map[string]*job{"g": {Request: Request{Kind: hostinfo.JobBackup, planned: planned}, stop: stop}}
+		d.deps.Log = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
+		err := d.begin(t.Context(), Request{Kind: hostinfo.JobRestore, Guest: "g"}, func(context.Context, *job) error { return nil })
 		if (err == nil) != planned || (backup.Err() != nil) != planned {
 			t.Errorf("planned %v: the restore: %v; the backup: %v", planned, err, context.Cause(backup))
 		}
@@ -79,8 +79,8 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 func TestACancelledJobEndsAsStopped(t *testing.T) {
 	group, noted := taskgroup.New(t.Context()), eventqueue.New(zap.NewNop())
 	log := operations.NewLog("a", nil, noted, zap.NewNop())
-	d := &Manager{p: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
-	err := d.begin(t.Context(), Order{Kind: hostinfo.JobRestore, Guest: "g"}, func(ctx context.Context, _ *job) error { <-ctx.Done(); return ctx.Err() })
+	d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
+	err := d.begin(t.Context(), Request{Kind: hostinfo.JobRestore, Guest: "g"}, func(ctx context.Context, _ *job) error { <-ctx.Done(); return ctx.Err() })
 	if err = errors.Join(err, d.cancel(t.Context(), "g", "ada")); err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 
 const (
 	// expiryInterval is how often a host checks for expired snapshots.
-	tendEvery = time.Second
+	expiryInterval = time.Second
 	// recheckPerPoint spaces out the checks of a guest whose expired snapshots are kept, since each sorts all its points.
 	recheckPerPoint = 20 * time.Millisecond
 )
@@ -32,7 +32,7 @@ const (
 	setAside = "put aside with its deleted guest"
 )
 
-func (d *Manager) forget(ctx context.Context, o Order) error {
+func (d *Manager) deleteSnapshot(ctx context.Context, o Request) error {
 	n, err := d.find(o.Guest, o.From.Snapshot)
 	if err != nil {
 		return err
@@ -45,58 +45,58 @@ func (d *Manager) deletion(n hostinfo.Snapshot, why string) retention.Deletion {
 }
 
 func (d *Manager) remove(ctx context.Context, n hostinfo.Snapshot, why string) error {
-	return d.p.Catalog.Delete(ctx, d.deletion(n, why), func() error {
+	return d.deps.Catalog.Delete(ctx, d.deletion(n, why), func() error {
 		how := d.store.Delete
 		if why == setAside {
 			how = d.store.SetAside
 		}
 		err := how(n)
 		if err == nil {
-			d.p.Records.Note(audit.GuestSnapshot, n.Guest, 0, map[string]any{"what": why, "snapshot": n.Name, "bytes": n.Bytes})
+			d.deps.Records.Note(audit.GuestSnapshot, n.Guest, 0, map[string]any{"what": why, "snapshot": n.Name, "bytes": n.Bytes})
 		}
 		return err
 	})
 }
 
 // expiryLoop applies the retention to this host's snapshots, and sets those of deleted guests aside.
-func (d *Manager) tend() {
-	ctx, next := d.p.Tasks.Context(), map[string]time.Time{}
-	for said, pause := "", tendEvery; throttle.Sleep(ctx, pause); {
+func (d *Manager) expiryLoop() {
+	ctx, next := d.deps.Tasks.Context(), map[string]time.Time{}
+	for lastError, pause := "", expiryInterval; throttle.Sleep(ctx, pause); {
 		maps.DeleteFunc(next, func(_ string, at time.Time) bool { return time.Now().After(at) })
 		var errs error
-		for rest := d.store.All(); len(rest) > 0 && d.p.Node.Current(); {
+		for rest := d.store.All(); len(rest) > 0 && d.deps.Node.Current(); {
 			guest := rest[0].Guest
 			n := sort.Search(len(rest), func(i int) bool { return rest[i].Guest > guest })
 			if _, waits := next[guest]; !waits {
-				points, err := d.tendGuest(ctx, guest, rest[:n])
+				points, err := d.expireGuest(ctx, guest, rest[:n])
 				next[guest], errs = time.Now().Add(time.Duration(points)*recheckPerPoint), errors.Join(errs, err)
 			}
 			rest = rest[n:]
 		}
-		if pause = tendEvery; errs == nil || ctx.Err() != nil || errors.Is(errs, consensus.ErrNoQuorum) {
+		if pause = expiryInterval; errs == nil || ctx.Err() != nil || errors.Is(errs, consensus.ErrNoQuorum) {
 			continue
 		}
-		if pause = time.Minute; errs.Error() != said {
-			said = errs.Error()
+		if pause = time.Minute; errs.Error() != lastError {
+			lastError = errs.Error()
 			d.fault("a snapshot can't be removed", errs)
 		}
 	}
 }
 
 // expireGuest applies the retention to one guest's snapshots, and returns how many points it had to examine.
-func (d *Manager) tendGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
-	a, exists := d.p.Node.Guest(guest)
-	schedule, now := Schedule(d.p.Node, &a), d.p.Config.Now()
+func (d *Manager) expireGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
+	a, exists := d.deps.Node.Guest(guest)
+	schedule, now := Schedule(d.deps.Node, &a), d.deps.Config.Now()
 	due := map[string][]hostinfo.Snapshot{}
 	for _, e := range entries {
 		switch n := e.Snapshot; {
 		case !exists || a.Created != n.Created:
 			due[setAside] = append(due[setAside], n)
-		case n.Undo && errors.Is(full(e.Dir), syscall.ENOSPC):
+		case n.Undo && errors.Is(checkSpace(e.Dir), syscall.ENOSPC):
 			due[evicted] = append(due[evicted], n)
 		case schedule.Expires(n).After(n.Expires):
 			errs = cmp.Or(errs, d.store.Extend(e, schedule.Expires(n)))
-			d.p.Catalog.Refresh(guest)
+			d.deps.Catalog.Refresh(guest)
 		case !n.Expires.IsZero() && now.After(n.Expires):
 			due[expired] = append(due[expired], n)
 		}
@@ -104,7 +104,7 @@ func (d *Manager) tendGuest(ctx context.Context, guest string, entries []*snapsh
 	if len(due) == 0 {
 		return 0, errs
 	}
-	gate := d.p.Catalog.Gate(guest)
+	gate := d.deps.Catalog.Gate(guest)
 	due[expired] = schedule.Expired(due[expired], gate.Points, a.Runs(), now)
 	for why, all := range due {
 		for _, n := range all {

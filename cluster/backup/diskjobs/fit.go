@@ -27,7 +27,7 @@ const (
 )
 
 // Check validates a request, whose names become parts of paths.
-func (o Order) Check() error {
+func (o Request) Check() error {
 	var errs []error
 	for _, guest := range slices.Compact([]string{o.From.Guest, o.Guest}) {
 		if !raftstate.ValidGuestName(guest) {
@@ -101,7 +101,7 @@ type Found struct {
 
 // CheckFit returns an error if these disks can't be restored onto a guest. notes lists differences that may surprise
 // the user.
-func (f Found) Fits(s raftstate.Spec) (notes []string, err error) {
+func (f Found) CheckFit(s raftstate.Spec) (notes []string, err error) {
 	if notes, err = f.fitsDisks(s); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (f Found) Needs(home space.Budget, memory uint64) space.Needs {
 }
 
 // SnapshotNeeds returns the maximum space that a snapshot of these disks takes.
-func (f Found) SnapshotNeeds(o Order, s raftstate.Spec) space.Needs {
+func (f Found) SnapshotNeeds(o Request, s raftstate.Spec) space.Needs {
 	if o.Memory {
 		return f.Needs(f.Snapshots, s.MemoryBytes)
 	}
@@ -135,21 +135,21 @@ func (f Found) SnapshotNeeds(o Order, s raftstate.Spec) space.Needs {
 }
 
 // disksOnlyHint is the advice for a snapshot whose memory is unusable.
-const disksAlone = "use `--disks-only` to restore only the snapshot's disks, which are crash-consistent"
+const disksOnlyHint = "use `--disks-only` to restore only the snapshot's disks, which are crash-consistent"
 
 // CheckMemoryFit returns an error if a guest can't resume from this memory.
-func (f Found) FitsMemory(s raftstate.Spec) error {
+func (f Found) CheckMemoryFit(s raftstate.Spec) error {
 	if f.MemoryBytes == 0 || f.Description == nil {
-		return errors.New("the snapshot's memory can't be read: " + disksAlone)
+		return errors.New("the snapshot's memory can't be read: " + disksOnlyHint)
 	}
 	if parts := s.Unlike(f.Description.Spec); len(parts) > 0 {
-		return fmt.Errorf("the snapshot's memory needs the same virtual hardware, which has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksAlone)
+		return fmt.Errorf("the snapshot's memory needs the same virtual hardware, which has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksOnlyHint)
 	}
 	return nil
 }
 
 // CheckMemorySnapshot returns an error if a host can't take a snapshot with the guest's memory.
-func MayKeepMemory(a raftstate.Assignment, host string) error {
+func CheckMemorySnapshot(a raftstate.Assignment, host string) error {
 	switch {
 	case !a.Runs():
 		return errors.New("a snapshot with memory needs a running guest: start or resume it, or omit the memory")
@@ -161,13 +161,13 @@ func MayKeepMemory(a raftstate.Assignment, host string) error {
 	return nil
 }
 
-func logical(d raftstate.DiskSpec) uint32 {
+func logicalBlockSize(d raftstate.DiskSpec) uint32 {
 	size, _ := d.Blocks()
 	return size
 }
 
 // NewGuestOptions are the operator's options for a guest that is created from a Found.
-type Newcomer struct {
+type NewGuestOptions struct {
 	// Same keeps the identity of the original, including its UUID and MAC addresses.
 	Same   bool
 	Hosts  []string // the first has its disks
@@ -176,7 +176,7 @@ type Newcomer struct {
 
 // Spec returns the spec of a new guest for these disks. mayFollow reports whether a guest may remain in its StartAfter
 // list.
-func (f Found) Spec(n Newcomer, mayFollow func(guest string) bool) (raftstate.Spec, error) {
+func (f Found) Spec(n NewGuestOptions, mayFollow func(guest string) bool) (raftstate.Spec, error) {
 	if f.Description == nil {
 		return raftstate.Spec{}, errors.New("the backup is too old to contain the guest's configuration: create the guest with `pollux guest create`, and restore onto it")
 	}

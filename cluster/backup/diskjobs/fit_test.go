@@ -50,7 +50,7 @@ func TestDisksFitAGuestThatHasChanged(t *testing.T) {
 		f := found()
 		s := f.Description.Spec.Clone()
 		tc.change(&s)
-		notes, err := f.Fits(s)
+		notes, err := f.CheckFit(s)
 		verdict(t, name, err, tc.refuse)
 		if all := strings.Join(notes, "; "); (all == "") != (tc.note == "") || !strings.Contains(all, tc.note) {
 			t.Errorf("%s: %q", name, notes)
@@ -59,23 +59,23 @@ func TestDisksFitAGuestThatHasChanged(t *testing.T) {
 	f := found()
 	s := f.Description.Spec
 	f.Disks["vars"] += raftstate.TPMBytes
-	_, refused := f.Fits(s)
+	_, refused := f.CheckFit(s)
 	verdict(t, "the backup has a TPM", refused, "guest set --tpm")
 	f = found()
 	f.Description = nil
-	_, err := f.Fits(s)
+	_, err := f.CheckFit(s)
 	verdict(t, "a backup without a description", err, "")
 	delete(f.Disks, "vars")
-	_, err = f.Fits(s)
+	_, err = f.CheckFit(s)
 	verdict(t, "a backup without variables", err, "boots through firmware")
-	_, err = f.Spec(Newcomer{}, nil)
+	_, err = f.Spec(NewGuestOptions{}, nil)
 	verdict(t, "a new guest without a description", err, "pollux guest create")
 }
 
 func TestSpecOfANewGuest(t *testing.T) {
 	f, exists := found(), func(guest string) bool { return guest == "db" }
 	f.Disks["disk0"] = 3 << 20
-	same, err := f.Spec(Newcomer{Same: true, Hosts: []string{"a"}}, exists)
+	same, err := f.Spec(NewGuestOptions{Same: true, Hosts: []string{"a"}}, exists)
 	want := found().Description.Spec
 	want.Hosts, want.StartAfter, want.Disks = []string{"a"}, []string{"db"}, []raftstate.DiskSpec{{SizeBytes: 3 << 20}}
 	want.CPU.Model, want.CDROM.Medium, want.Identity.UUID = "", "", "the uuid"
@@ -83,7 +83,7 @@ func TestSpecOfANewGuest(t *testing.T) {
 		t.Errorf("%+v, %v; want %+v", same, err, want)
 	}
 	f.Description.Spec.Identity.UUID = "the uuid"
-	other, err := f.Spec(Newcomer{Hosts: []string{"a"}, Bridge: "test"}, exists)
+	other, err := f.Spec(NewGuestOptions{Hosts: []string{"a"}, Bridge: "test"}, exists)
 	if err != nil || other.Identity != (raftstate.Identity{Product: "p"}) || other.Nets[0].MAC == want.Nets[0].MAC || other.Nets[0].Bridge != "test" || other.Validate() != nil {
 		t.Errorf("%+v, %v", other, err)
 	}
@@ -102,41 +102,41 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 		{gib, 127 << 20, 0, "128 MiB are reserved"},
 		{100 << 20, 21 << 20, 1 << 20, ""},
 	} {
-		verdict(t, fmt.Sprint(tc), space.Budget{Path: "/x", FreeBytes: tc.free, TotalBytes: tc.total}.Takes(tc.need), tc.refuse)
+		verdict(t, fmt.Sprint(tc), space.Budget{Path: "/x", FreeBytes: tc.free, TotalBytes: tc.total}.CheckFits(tc.need), tc.refuse)
 	}
 }
 
 func TestFormOfAnOrder(t *testing.T) {
-	for want, change := range map[string]func(*Order){
-		"":                          func(*Order) {},
-		"a guest's name":            func(o *Order) { o.Guest = "../g" },
-		"a snapshot's name":         func(o *Order) { o.Snapshot = ".." },
-		"is missing":                func(o *Order) { o.Snapshot = "" },
-		"not a normalized absolute": func(o *Order) { o.From.Directory = "backup" },
-		"start at 1":                func(o *Order) { o.From.Backup = -1 },
-		"the note has 201":          func(o *Order) { o.Note += "x" },
-		"up to 3660 days":           func(o *Order) { o.Keep++ },
-		"ID":                        func(o *Order) { o.ID = "a/b" },
+	for want, change := range map[string]func(*Request){
+		"":                          func(*Request) {},
+		"a guest's name":            func(o *Request) { o.Guest = "../g" },
+		"a snapshot's name":         func(o *Request) { o.Snapshot = ".." },
+		"is missing":                func(o *Request) { o.Snapshot = "" },
+		"not a normalized absolute": func(o *Request) { o.From.Directory = "backup" },
+		"start at 1":                func(o *Request) { o.From.Backup = -1 },
+		"the note has 201":          func(o *Request) { o.Note += "x" },
+		"up to 3660 days":           func(o *Request) { o.Keep++ },
+		"ID":                        func(o *Request) { o.ID = "a/b" },
 	} {
-		o := Order{Kind: hostinfo.JobSnapshot, Guest: "g", From: Origin{Guest: "g"}, Snapshot: "v1.2_b", Note: strings.Repeat("x", MaxNote), Keep: MaxKeep}
+		o := Request{Kind: hostinfo.JobSnapshot, Guest: "g", From: Origin{Guest: "g"}, Snapshot: "v1.2_b", Note: strings.Repeat("x", MaxNote), Keep: MaxKeep}
 		change(&o)
 		verdict(t, want, o.Check(), want)
 	}
-	full := make([]hostinfo.Snapshot, snapshotstore.Most)
+	full := make([]hostinfo.Snapshot, snapshotstore.MaxSnapshots)
 	for i := range full {
 		full[i] = hostinfo.Snapshot{Name: fmt.Sprint(i), Host: "a"}
 	}
-	verdict(t, "on another host", MayAdd(full, "b", "x", false), "")
-	verdict(t, "a name that is taken", MayAdd(full, "b", "3", true), "already, on a")
-	verdict(t, "too many", MayAdd(full, "a", "x", false), "has reached the limit")
-	verdict(t, "scheduled reflinks have their own limit", MayAdd(full, "a", "x", true), "")
+	verdict(t, "on another host", CheckAdd(full, "b", "x", false), "")
+	verdict(t, "a name that is taken", CheckAdd(full, "b", "3", true), "already, on a")
+	verdict(t, "too many", CheckAdd(full, "a", "x", false), "has reached the limit")
+	verdict(t, "scheduled reflinks have their own limit", CheckAdd(full, "a", "x", true), "")
 }
 
 // A job ends when the room does.
 func TestAJobIsStoppedInTime(t *testing.T) {
 	ctx, stop := context.WithCancelCause(t.Context())
 	j := &job{stop: stop}
-	defer j.watch(ctx, func() error { return space.Budget{TotalBytes: 1 << 30}.Takes(0) })()
+	defer j.watch(ctx, func() error { return space.Budget{TotalBytes: 1 << 30}.CheckFits(0) })()
 	<-ctx.Done()
 	verdict(t, "its commit", j.commit(ctx), "free up disk space")
 }

@@ -12,8 +12,8 @@ import (
 const (
 	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTimeout is a backstop
 	// beyond the agent client's own limits.
-	freezeLimit = 30 * time.Second
-	agentTime   = qga.SetupTime + qga.Patience + time.Minute
+	freezeLimit  = 30 * time.Second
+	agentTimeout = qga.SetupTimeout + qga.FreezeTimeout + time.Minute
 )
 
 // freeze has a guest's agent freeze its file systems around the point in time of a backup or snapshot, which is at the
@@ -22,7 +22,7 @@ type freeze struct {
 	d               *Manager
 	guest, operator string
 	frozen          bool  // this freeze has frozen them
-	whole           bool  // they stayed frozen until after the point in time
+	held            bool  // they stayed frozen until after the point in time
 	err             error // why not
 }
 
@@ -33,16 +33,16 @@ func (d *Manager) newFreeze(guest, operator string, disabled bool) *freeze {
 	return &freeze{d: d, guest: guest, operator: operator}
 }
 
-func (f *freeze) order(command string, limit time.Duration) (answer string, err error) {
-	ctx, cancel := context.WithTimeout(f.d.p.Tasks.Context(), agentTime) // a job that is cancelled thaws, too
+func (f *freeze) agentCommand(command string, limit time.Duration) (answer string, err error) {
+	ctx, cancel := context.WithTimeout(f.d.deps.Tasks.Context(), agentTimeout) // a job that is cancelled thaws, too
 	defer cancel()
-	r, err := f.d.p.Agents.Order(ctx, f.guest, command, limit, f.operator)
+	r, err := f.d.deps.Agents.Execute(ctx, f.guest, command, limit, f.operator)
 	return string(r.Answer), err
 }
 
 // checkFrozen returns an error unless the file systems are frozen.
-func (f *freeze) still() error {
-	state, err := f.order("freeze-status", 0)
+func (f *freeze) checkFrozen() error {
+	state, err := f.agentCommand("freeze-status", 0)
 	if err == nil && state != `"frozen"` {
 		err = errors.New("the guest has thawed its file systems before the copy was done")
 	}
@@ -50,23 +50,23 @@ func (f *freeze) still() error {
 }
 
 func (f *freeze) begin(a raftstate.Assignment) {
-	if f == nil || !f.d.p.Agents.Answers(a) {
+	if f == nil || !f.d.deps.Agents.Responds(a) {
 		return
 	}
-	if _, f.err = f.order("freeze", freezeLimit); f.err != nil {
+	if _, f.err = f.agentCommand("freeze", freezeLimit); f.err != nil {
 		return
 	}
 	// A replica acknowledges an epoch before it writes it to its disks. This reply arrives with a later epoch, so by
 	// then the freeze's epoch has been written.
-	f.frozen, f.err = true, f.still()
+	f.frozen, f.err = true, f.checkFrozen()
 }
 
 func (f *freeze) end() {
 	if f == nil || !f.frozen {
 		return
 	}
-	f.err = errors.Join(f.err, f.still())
-	_, err := f.order("thaw", 0)
+	f.err = errors.Join(f.err, f.checkFrozen())
+	_, err := f.agentCommand("thaw", 0)
 	f.err = errors.Join(f.err, err)
-	f.whole = f.err == nil
+	f.held = f.err == nil
 }

@@ -20,27 +20,27 @@ import (
 
 const (
 	// keepFinished is how long a job is still reported after it has ended.
-	remembered = time.Hour
+	keepFinished = time.Hour
 	// watchInterval is how often a job checks its preconditions and the free space.
-	watchEvery = 100 * time.Millisecond
+	watchInterval = 100 * time.Millisecond
 )
 
 // job is a running hostinfo.DiskJob.
 type job struct {
-	Order
+	Request
 	stop context.CancelCauseFunc
 	task *operations.Task // nil for a backup, which is part of its caller's task
 
-	mu    sync.Mutex
-	told  hostinfo.DiskJob
-	ended time.Time
+	mu     sync.Mutex
+	status hostinfo.DiskJob
+	ended  time.Time
 }
 
 func (j *job) set(change func(*hostinfo.DiskJob)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.told.Done { // a goroutine abandoned on a hung file system may resume
-		change(&j.told)
+	if !j.status.Done { // a goroutine abandoned on a hung file system may resume
+		change(&j.status)
 	}
 }
 
@@ -53,7 +53,7 @@ func (j *job) enter(phase hostinfo.Phase, text string) {
 }
 
 // setProgress sets the progress of the current step.
-func (j *job) tell(done, all int64) {
+func (j *job) setProgress(done, all int64) {
 	j.set(func(t *hostinfo.DiskJob) { t.Bytes, t.OfBytes = done, all })
 }
 
@@ -72,10 +72,10 @@ func (d *Manager) Jobs() (all []hostinfo.DiskJob) {
 	defer d.mu.Unlock()
 	for guest, j := range d.jobs {
 		j.mu.Lock()
-		if j.told.Done && time.Since(j.ended) > remembered {
+		if j.status.Done && time.Since(j.ended) > keepFinished {
 			delete(d.jobs, guest)
 		} else {
-			all = append(all, j.told)
+			all = append(all, j.status)
 		}
 		j.mu.Unlock()
 	}
@@ -84,30 +84,30 @@ func (d *Manager) Jobs() (all []hostinfo.DiskJob) {
 }
 
 // currentStatus returns a copy of the job's status.
-func (j *job) now() hostinfo.DiskJob {
+func (j *job) currentStatus() hostinfo.DiskJob {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.told
+	return j.status
 }
 
 // begin starts a job in the background. A guest has at most one job at a time.
-func (d *Manager) begin(request context.Context, o Order, work func(context.Context, *job) error) error {
+func (d *Manager) begin(request context.Context, o Request, work func(context.Context, *job) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if last := d.jobs[o.Guest]; last != nil && !last.now().Done && !last.preempt(o.Kind) {
-		return fmt.Errorf("%w: %w", errdefs.ErrRefused, Busy(last.now()))
+	if last := d.jobs[o.Guest]; last != nil && !last.currentStatus().Done && !last.preempt(o.Kind) {
+		return fmt.Errorf("%w: %w", errdefs.ErrRefused, Busy(last.currentStatus()))
 	}
-	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())
-	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{ID: o.ID, Kind: o.Kind, Host: d.p.Config.Name, Guest: o.Guest, Directory: o.target}}
+	ctx, stop := context.WithCancelCause(d.deps.Tasks.Context())
+	j := &job{Request: o, stop: stop, status: hostinfo.DiskJob{ID: o.ID, Kind: o.Kind, Host: d.deps.Config.Name, Guest: o.Guest, Directory: o.target}}
 	if o.From.Guest != o.Guest {
-		j.told.Of = o.From.Guest
+		j.status.Of = o.From.Guest
 	}
 	if o.Kind != hostinfo.JobBackup {
-		j.task = d.p.Log.Start(request, tasks.Disks.Task(o.Kind, o.Guest, ""))
+		j.task = d.deps.Log.Start(request, tasks.Disks.Task(o.Kind, o.Guest, ""))
 	}
-	if !d.p.Tasks.Begin(func() { defer stop(nil); d.end(j, work(ctx, j)) }) {
+	if !d.deps.Tasks.Go(func() { defer stop(nil); d.end(j, work(ctx, j)) }) {
 		stop(nil)
-		return errdefs.ErrEnding
+		return errdefs.ErrStopping
 	}
 	d.jobs[o.Guest] = j
 	return nil
@@ -115,8 +115,8 @@ func (d *Manager) begin(request context.Context, o Order, work func(context.Cont
 
 // end logs and publishes the result of a job.
 func (d *Manager) end(j *job, err error) {
-	if err != nil && d.p.Tasks.Context().Err() != nil {
-		err = errdefs.ErrEnding
+	if err != nil && d.deps.Tasks.Context().Err() != nil {
+		err = errdefs.ErrStopping
 	}
 	kind, detail := audit.GuestRestore, j.Detail()
 	if j.Kind == hostinfo.JobSnapshot {
@@ -127,13 +127,13 @@ func (d *Manager) end(j *job, err error) {
 	}
 	if err != nil {
 		detail["error"] = err.Error()
-	} else if lost := j.now().LostRanges(); lost != nil {
+	} else if lost := j.currentStatus().LostRanges(); lost != nil {
 		detail["lost_ranges"], detail["lost_bytes"] = lost, lostBytes(lost)
 	}
 	if j.Kind != hostinfo.JobMoveDisk { // its task logs the outcome
-		d.p.Records.Note(kind, j.Guest, 0, detail)
+		d.deps.Records.Note(kind, j.Guest, 0, detail)
 	}
-	index := d.p.Node.Applied()
+	index := d.deps.Node.Applied()
 	j.set(func(t *hostinfo.DiskJob) {
 		if t.Done, t.Step, t.Index, j.ended = true, "", index, time.Now(); err != nil {
 			t.Error, t.Damaged = err.Error(), backupstore.IsDamage(err)
@@ -154,7 +154,7 @@ func (d *Manager) cancel(ctx context.Context, guest, by string) error {
 				err = fmt.Errorf("%w: the disks are complete, and the %s can no longer be cancelled", errdefs.ErrRefused, t.Kind)
 				return
 			}
-			d.p.Log.Stopping(ctx, guest, by, j.Kind)
+			d.deps.Log.Stopping(ctx, guest, by, j.Kind)
 			j.stop(ErrCancelled)
 			err = nil
 		})
@@ -163,16 +163,16 @@ func (d *Manager) cancel(ctx context.Context, guest, by string) error {
 }
 
 // watch calls check periodically and stops the job if it fails, until end is called.
-func (j *job) watch(ctx context.Context, against func() error) (end func()) {
+func (j *job) watch(ctx context.Context, check func() error) (end func()) {
 	ctx, end = context.WithCancel(ctx)
 	go func() {
-		for t := time.Tick(watchEvery); ; {
+		for t := time.Tick(watchInterval); ; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-t:
 			}
-			if err := against(); err != nil && ctx.Err() == nil {
+			if err := check(); err != nil && ctx.Err() == nil {
 				j.stop(err)
 			}
 		}
@@ -182,6 +182,6 @@ func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 
 // fault logs a background failure that the operator should know of.
 func (d *Manager) fault(what string, err error) {
-	d.p.Logger.Error(what, zap.Error(err))
-	d.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": what, "reason": err.Error()})
+	d.deps.Logger.Error(what, zap.Error(err))
+	d.deps.Records.Note(audit.Fault, "", 0, map[string]any{"what": what, "reason": err.Error()})
 }

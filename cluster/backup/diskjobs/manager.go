@@ -46,10 +46,10 @@ const Call = "disk-job"
 
 // Kinds of Request besides the jobs of package hostinfo.
 const (
-	Look   = "look"            // describe the origin; changes nothing
-	Cancel = "cancel-disk-job" // cancel the guest's job
-	Forget = "delete-snapshot"
-	Import = "scan-backups" // add the backups in a directory to the restore points
+	Inspect        = "look"            // describe the origin; changes nothing
+	Cancel         = "cancel-disk-job" // cancel the guest's job
+	DeleteSnapshot = "delete-snapshot"
+	Import         = "scan-backups" // add the backups in a directory to the restore points
 )
 
 // Origin identifies the source disks. Without Directory and Snapshot, they are the guest's current disks.
@@ -65,7 +65,7 @@ type Origin struct {
 }
 
 // Request is an operator's request to the host that must carry it out.
-type Order struct {
+type Request struct {
 	Kind string `json:"kind"`
 	ID   string `json:"id,omitempty"` // of the job
 	From Origin `json:"from"`
@@ -114,7 +114,7 @@ type Order struct {
 }
 
 // Detail returns the request's details for the event log.
-func (o Order) Detail() map[string]any {
+func (o Request) Detail() map[string]any {
 	detail := map[string]any{"from": o.From}
 	if o.Spec != nil {
 		detail["hosts"], detail["memory_bytes"], detail["cpus"] = o.Spec.Hosts, o.Spec.MemoryBytes, o.Spec.CPUs
@@ -161,7 +161,7 @@ type Deps struct {
 
 // Manager routes requests to any host, and executes those for this host.
 type Manager struct {
-	p     Deps
+	deps  Deps
 	store *snapshotstore.Store
 
 	mu      sync.Mutex
@@ -172,7 +172,7 @@ type Manager struct {
 // New returns a Manager that has resumed what an earlier daemon left unfinished. It must be called before any guest's
 // process is started.
 func New(p Deps) *Manager {
-	d := &Manager{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
+	d := &Manager{deps: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
 	var err error
 	if d.store, err = snapshotstore.Open(p.Config.Name, p.Config.StateDir); err != nil {
 		d.fault("snapshots can't be read, and are not listed", err)
@@ -180,65 +180,65 @@ func New(p Deps) *Manager {
 	p.Catalog.AddSource(d.locations)
 	d.recoverVolumes(true)
 	d.resume()
-	p.Tasks.Begin(d.tend)
+	p.Tasks.Go(d.expiryLoop)
 	return d
 }
 
-var jobCall = operations.Call[Order]{Name: Call, Roles: func(Order) []auth.Role { return []auth.Role{auth.Administrator} }}
+var jobCall = operations.Call[Request]{Name: Call, Roles: func(Request) []auth.Role { return []auth.Role{auth.Administrator} }}
 
 // Send delivers a request to a host. It returns once a job has started. For Inspect it returns what was found.
-func (d *Manager) Give(ctx context.Context, host string, o Order) (f Found, err error) {
-	if host == d.p.Config.Name {
-		return d.obey(ctx, o)
+func (d *Manager) Send(ctx context.Context, host string, o Request) (f Found, err error) {
+	if host == d.deps.Config.Name {
+		return d.execute(ctx, o)
 	}
 	if o.Kind != Cancel {
-		o.Index = d.p.Node.Applied()
+		o.Index = d.deps.Node.Applied()
 	}
-	send := d.p.Peers.Tell
-	if slices.Contains([]string{Look, saveUndo, CheckMove, copyDisk}, o.Kind) {
-		send = d.p.Peers.Ask
+	send := d.deps.Peers.Command
+	if slices.Contains([]string{Inspect, saveUndo, CheckMove, copyDisk}, o.Kind) {
+		send = d.deps.Peers.Ask
 	}
-	err = jobCall.Send(ctx, d.p.Signatures, send, host, o, &f)
+	err = jobCall.Send(ctx, d.deps.Signatures, send, host, o, &f)
 	return f, err
 }
 
 // Answer executes a request that another member has forwarded.
 func (d *Manager) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	o, g, err := jobCall.Receive(d.p.Signatures, from, body)
+	o, g, err := jobCall.Receive(d.deps.Signatures, from, body)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains([]string{Look, Import, saveUndo, discardUndo, CheckMove, copyDisk, abortMove}, o.Kind) {
-		if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
+	if !slices.Contains([]string{Inspect, Import, saveUndo, discardUndo, CheckMove, copyDisk, abortMove}, o.Kind) {
+		if err := d.deps.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
 			return nil, err
 		}
 	}
 	o.Operator = g.Actor()
-	return d.obey(ctx, o)
+	return d.execute(ctx, o)
 }
 
-func (d *Manager) obey(ctx context.Context, o Order) (Found, error) {
-	if d.p.Role != pki.RoleHost {
+func (d *Manager) execute(ctx context.Context, o Request) (Found, error) {
+	if d.deps.Role != pki.RoleHost {
 		return Found{}, errdefs.ErrNoGuests
 	}
 	if err := o.Check(); err != nil {
 		return Found{}, err
 	}
-	if err := d.p.Node.WaitApplied(ctx, o.Index); err != nil {
+	if err := d.deps.Node.WaitApplied(ctx, o.Index); err != nil {
 		return Found{}, errdefs.Behind(err)
 	}
 	switch o.Kind {
-	case Look:
+	case Inspect:
 		if o.List {
 			return d.list(ctx, o.From)
 		}
-		return d.look(ctx, o)
+		return d.inspect(ctx, o)
 	case Import:
 		if _, err := d.list(ctx, o.From); err != nil {
 			return Found{}, err
 		}
-		err := d.p.Catalog.Import(ctx, o.Guest, o.From.Directory)
-		return Found{Index: d.p.Node.Applied()}, err
+		err := d.deps.Catalog.Import(ctx, o.Guest, o.From.Directory)
+		return Found{Index: d.deps.Node.Applied()}, err
 	case saveUndo:
 		return Found{Undo: d.saveUndo(o)}, nil
 	case discardUndo:
@@ -246,7 +246,7 @@ func (d *Manager) obey(ctx context.Context, o Order) (Found, error) {
 	case CheckMove:
 		return taskgroup.UnlessHung(ctx, func() (Found, error) { return d.checkMove(o) })
 	case copyDisk:
-		return Found{Undo: d.runSubjob(o, hostinfo.JobMoveDisk, d.moveHere)}, nil
+		return Found{Undo: d.runSubjob(o, hostinfo.JobMoveDisk, d.moveLocal)}, nil
 	case abortMove:
 		d.stopSubjob(ctx, o)
 		return Found{}, nil
@@ -254,12 +254,12 @@ func (d *Manager) obey(ctx context.Context, o Order) (Found, error) {
 		return Found{}, d.begin(ctx, o, d.moveDisk)
 	case Cancel:
 		return Found{}, d.cancel(ctx, o.Guest, o.Operator)
-	case Forget:
-		return Found{}, d.forget(ctx, o)
+	case DeleteSnapshot:
+		return Found{}, d.deleteSnapshot(ctx, o)
 	case hostinfo.JobSnapshot:
 		return Found{}, d.begin(ctx, o, d.snapshot)
 	case hostinfo.JobRestore, hostinfo.JobRevert, hostinfo.JobClone:
 		return Found{}, d.begin(ctx, o, d.restore)
 	}
-	return Found{}, errdefs.NoOrder(o.Kind)
+	return Found{}, errdefs.UnknownOperation(o.Kind)
 }

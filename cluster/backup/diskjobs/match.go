@@ -59,7 +59,7 @@ func (d savedDisk) is(s raftstate.Spec, n int) bool {
 // chosen for another disk.
 func (f Found) match(s raftstate.Spec) (sources map[int]savedDisk, left []savedDisk) {
 	sources, left = map[int]savedDisk{}, f.savedDisks()
-	for _, suits := range []func(d savedDisk, n int) bool{
+	for _, matches := range []func(d savedDisk, n int) bool{
 		func(d savedDisk, n int) bool { return d.is(s, n) },
 		func(d savedDisk, n int) bool { return d.serial() == s.DiskSerial(n) },
 		func(d savedDisk, n int) bool {
@@ -68,7 +68,7 @@ func (f Found) match(s raftstate.Spec) (sources map[int]savedDisk, left []savedD
 	} {
 		left = slices.DeleteFunc(left, func(d savedDisk) bool {
 			for n, now := range s.Disks {
-				if _, taken := sources[n]; !taken && !now.ReadOnly && suits(d, n) {
+				if _, taken := sources[n]; !taken && !now.ReadOnly && matches(d, n) {
 					sources[n] = d
 					return true
 				}
@@ -109,8 +109,8 @@ func (f Found) fitsDisks(s raftstate.Spec) (notes []string, err error) {
 			notes = append(notes, lost+", and it will be empty")
 		case d.SizeBytes > now.SizeBytes:
 			return nil, fmt.Errorf("%s had %d bytes, and disk %d has %d now: make it larger with `pollux guest set`, or restore the disks as a new guest", d.id.Name(), d.SizeBytes, n, now.SizeBytes)
-		case d.described && logical(d.DiskSpec) != logical(now):
-			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", n, logical(d.DiskSpec), logical(now))
+		case d.described && logicalBlockSize(d.DiskSpec) != logicalBlockSize(now):
+			return nil, fmt.Errorf("disk %d had sectors of %d bytes, and has %d now: restore the disks as a new guest", n, logicalBlockSize(d.DiskSpec), logicalBlockSize(now))
 		case !d.is(s, n):
 			notes = append(notes, fmt.Sprintf("%s, and it gets the data of the removed %s (serial number %s)", lost, d.id.Name(), textfmt.Text(d.serial())))
 		case d.SizeBytes < now.SizeBytes:

@@ -33,7 +33,7 @@ func TestRestoresMatchDisksByIdentity(t *testing.T) {
 		if refused != "" {
 			t.Fatal(refused)
 		}
-		notes, err := f.Fits(a.Spec)
+		notes, err := f.CheckFit(a.Spec)
 		if verdict(t, name, err, tc.refuse); err != nil {
 			continue
 		}

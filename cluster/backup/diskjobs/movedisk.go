@@ -33,12 +33,12 @@ const (
 )
 
 // MoveCommand returns the Raft command that commits a disk move.
-func (o Order) MoveCommand() raftstate.Command {
+func (o Request) MoveCommand() raftstate.Command {
 	return raftstate.Command{Kind: raftstate.SetStorage, Guest: o.Guest, Term: o.Term, Disk: o.Disk, Storage: o.Storage, Operator: o.Operator}
 }
 
 // movable returns the guest if it is still as the operator saw it.
-func (d *Manager) movable(o Order) (raftstate.Assignment, error) {
+func (d *Manager) movable(o Request) (raftstate.Assignment, error) {
 	a, _, err := d.target(o)
 	if _, why := a.Preview(o.MoveCommand()); err == nil && why != "" {
 		err = errors.New(why)
@@ -46,20 +46,20 @@ func (d *Manager) movable(o Order) (raftstate.Assignment, error) {
 	return a, err
 }
 
-func (d *Manager) newMove(o Order) (*disks.Move, error) {
+func (d *Manager) newMove(o Request) (*disks.Move, error) {
 	a, err := d.movable(o)
 	if err != nil {
 		return nil, err
 	}
-	return disks.NewMove(d.p.Config, a, o.Disk, o.Storage)
+	return disks.NewMove(d.deps.Config, a, o.Disk, o.Storage)
 }
 
-func (d *Manager) checkMove(o Order) (f Found, err error) {
+func (d *Manager) checkMove(o Request) (f Found, err error) {
 	m, err := d.newMove(o)
 	if m != nil && err == nil {
-		f.Named, err = space.Needs{m.Need}, m.Need.Takes(m.Need.Bytes)
-		if m.Keeps != "" {
-			f.Warnings = []string{fmt.Sprintf("the disk on %s is a link to %s: delete that file yourself after the move", d.p.Config.Name, textfmt.Text(m.Keeps))}
+		f.Named, err = space.Needs{m.Need}, m.Need.CheckFits(m.Need.Bytes)
+		if m.KeptTarget != "" {
+			f.Warnings = []string{fmt.Sprintf("the disk on %s is a link to %s: delete that file yourself after the move", d.deps.Config.Name, textfmt.Text(m.KeptTarget))}
 		}
 	}
 	if err != nil {
@@ -73,18 +73,18 @@ func (d *Manager) moveDisk(ctx context.Context, j *job) error {
 	j.step(fmt.Sprintf("copying disk %d to storage %s", j.Disk, j.Storage))
 	err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Final || s.Done })
 	if err == nil {
-		_, err = d.movable(j.Order)
+		_, err = d.movable(j.Request)
 	}
 	if err == nil {
 		err = j.commit(ctx)
 	}
 	if err == nil {
-		ask, cancel := context.WithTimeout(ctx, askTime)
+		ask, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		_, err = d.p.Node.Commit(ask, j.MoveCommand())
+		_, err = d.deps.Node.Commit(ask, j.MoveCommand())
 	}
 	if err != nil {
-		d.askMovers(d.p.Tasks.Context(), j, abortMove) // otherwise their leases expire
+		d.askMovers(d.deps.Tasks.Context(), j, abortMove) // otherwise their leases expire
 		return err
 	}
 	j.step("deleting the old files")
@@ -101,14 +101,14 @@ type moverAnswer struct {
 
 // askMovers sends a request to all hosts of a move in parallel.
 func (d *Manager) askMovers(ctx context.Context, j *job, kind string) []moverAnswer {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	o, answers := j.Order, make([]moverAnswer, len(j.MoveHosts))
+	o, answers := j.Request, make([]moverAnswer, len(j.MoveHosts))
 	o.Kind = kind
 	var wg sync.WaitGroup
 	for i, host := range j.MoveHosts {
 		wg.Go(func() {
-			f, err := d.Give(ctx, host, o)
+			f, err := d.Send(ctx, host, o)
 			answers[i] = moverAnswer{f.Undo, err}
 		})
 	}
@@ -118,34 +118,34 @@ func (d *Manager) askMovers(ctx context.Context, j *job, kind string) []moverAns
 
 // awaitMoves runs the subjobs until all have reached a state.
 func (d *Manager) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.DiskJob) bool) error {
-	heard := slices.Repeat([]time.Time{time.Now()}, len(j.MoveHosts))
+	lastReply := slices.Repeat([]time.Time{time.Now()}, len(j.MoveHosts))
 	for {
 		var done, all int64
 		waiting := false
 		for i, s := range d.askMovers(ctx, j, copyDisk) {
 			if s.err == nil {
-				heard[i] = time.Now()
+				lastReply[i] = time.Now()
 			}
-			if s.Error != "" || time.Since(heard[i]) > subjobLease {
+			if s.Error != "" || time.Since(lastReply[i]) > subjobLease {
 				return fmt.Errorf("%s: %w", j.MoveHosts[i], cmp.Or(s.err, errors.New(s.Error)))
 			}
 			done, all, waiting = done+s.Bytes, all+s.OfBytes, waiting || !reached(s.DiskJob)
 		}
-		if j.tell(done, all); !waiting || !throttle.Sleep(ctx, 2*watchEvery) {
+		if j.setProgress(done, all); !waiting || !throttle.Sleep(ctx, 2*watchInterval) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
 // moveLocal runs the subjob. It holds the guest for as long as it accesses the disk, even if that hangs.
-func (d *Manager) moveHere(ctx context.Context, j *job) error {
+func (d *Manager) moveLocal(ctx context.Context, j *job) error {
 	release, err := d.hold(ctx, j, j.Guest)
 	if err != nil {
 		return err
 	}
 	_, err = taskgroup.UnlessHung(ctx, func() (any, error) {
 		defer release()
-		m, err := d.newMove(j.Order)
+		m, err := d.newMove(j.Request)
 		if m == nil || err != nil {
 			return nil, err
 		}
@@ -162,21 +162,21 @@ func (d *Manager) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) erro
 	if err != nil {
 		return err
 	}
-	end := j.watch(ctx, func() error { _, err := d.movable(j.Order); return err })
-	err = m.Copy(ctx, j.tell)
+	end := j.watch(ctx, func() error { _, err := d.movable(j.Request); return err })
+	err = m.Copy(ctx, j.setProgress)
 	if end(); m.Mismatches > 0 {
 		d.fault(cbt.MismatchFault+" of "+j.Guest, fmt.Errorf("%d KiB of disk %d do not match their checksums on %s: they are repaired from the other host when the guest starts",
-			m.Mismatches*cbt.BlockBytes>>10, j.Disk, d.p.Config.Name))
+			m.Mismatches*cbt.BlockBytes>>10, j.Disk, d.deps.Config.Name))
 	}
 	if unclaim(); err == nil {
 		err = j.commit(ctx)
 	}
 	for err == nil {
 		var a raftstate.Assignment
-		if a, err = d.movable(j.Order); err == nil && a.Spec.Disks[j.Disk].StorageName() == j.Storage {
+		if a, err = d.movable(j.Request); err == nil && a.Spec.Disks[j.Disk].StorageName() == j.Storage {
 			return m.Switch()
 		}
-		if !throttle.Sleep(ctx, watchEvery) {
+		if !throttle.Sleep(ctx, watchInterval) {
 			err = context.Cause(ctx)
 		}
 	}
@@ -187,14 +187,14 @@ func (d *Manager) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) erro
 func (d *Manager) StorageChanged() {
 	d.recoverVolumes(false)
 	for _, e := range d.store.All() {
-		d.p.Catalog.Refresh(e.Guest)
+		d.deps.Catalog.Refresh(e.Guest)
 	}
 }
 
 // recoverVolumes updates the links to storage directories whose path has changed, and removes what interrupted moves
 // have left. starting is true if the daemon has not started any process yet.
 func (d *Manager) recoverVolumes(starting bool) {
-	cfg := d.p.Config
+	cfg := d.deps.Config
 	roots := cfg.StorageRoots()
 	var err error
 	if roots != nil {
@@ -215,12 +215,12 @@ func (d *Manager) recoverVolumes(starting bool) {
 }
 
 func (d *Manager) cleanMoves(guest string) {
-	release, err := d.p.Supervisors.Hold(d.p.Tasks.Context(), guest, "an interrupted disk move is being cleaned up")
+	release, err := d.deps.Supervisors.Hold(d.deps.Tasks.Context(), guest, "an interrupted disk move is being cleaned up")
 	if err != nil {
 		return
 	}
 	defer release()
-	if err := disks.CleanMoves(d.p.Config.GuestDir(guest)); err != nil {
+	if err := disks.CleanMoves(d.deps.Config.GuestDir(guest)); err != nil {
 		d.fault("the files of an interrupted disk move can't be removed", err)
 	}
 }

@@ -24,10 +24,10 @@ import (
 
 // countTimeout limits the time spent on measuring the data of disks. Very large disks are therefore underestimated, and
 // the job stops if space runs out.
-const countTime = 10 * time.Second
+const countTimeout = 10 * time.Second
 
 // openedDisks holds the open disks of an Origin.
-type opened struct {
+type openedDisks struct {
 	Found
 	disks     map[string]backupstore.Source // by disks.Name
 	memory    *snapshotstore.Memory         // nil if there is none
@@ -41,7 +41,7 @@ type opened struct {
 }
 
 // each calls do for every writable disk, and reports the overall progress to j.
-func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.Source, tell func(at int64)) error) error {
+func (o *openedDisks) each(j *job, s raftstate.Spec, do func(i int, from backupstore.Source, progress func(at int64)) error) error {
 	var done, all int64
 	for _, d := range o.disks {
 		all += d.Size()
@@ -54,7 +54,7 @@ func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.
 		if from == nil {
 			from = backupstore.Raw{}
 		}
-		if err := do(i, from, func(at int64) { j.tell(done+at, all) }); err != nil {
+		if err := do(i, from, func(at int64) { j.setProgress(done+at, all) }); err != nil {
 			return fmt.Errorf("copy %s: %w", disks.Name(s, i), err)
 		}
 		done += from.Size()
@@ -63,25 +63,27 @@ func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.
 }
 
 // copyTo writes the disks into a set, and closes the set.
-func (o *opened) copyTo(ctx context.Context, j *job, set *backupstore.Set) error {
+func (o *openedDisks) copyTo(ctx context.Context, j *job, set *backupstore.Set) error {
 	defer set.Close()
 	if err := set.Describe(*o.Description); err != nil {
 		return err
 	}
 	j.step("copying the disks")
-	return o.each(j, o.Description.Spec, func(i int, disk backupstore.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
+	return o.each(j, o.Description.Spec, func(i int, disk backupstore.Source, progress func(int64)) error {
+		return set.Take(ctx, i, disk, progress)
+	})
 }
 
 // reportDamage marks a restore point as damaged if reading it has found damage.
-func (d *Manager) reportDamage(ctx context.Context, guest string, o *opened) {
+func (d *Manager) reportDamage(ctx context.Context, guest string, o *openedDisks) {
 	if o.recordDamage != nil && o.recordDamage() {
-		d.p.Catalog.Publish(ctx, guest, o.path)
+		d.deps.Catalog.Publish(ctx, guest, o.path)
 	}
 }
 
 // list finds the backups in the directory of an origin.
 func (d *Manager) list(ctx context.Context, from Origin) (Found, error) {
-	points, err := d.p.Catalog.Scan(ctx, from.Guest, from.Directory)
+	points, err := d.deps.Catalog.Scan(ctx, from.Guest, from.Directory)
 	if err != nil {
 		return Found{}, fmt.Errorf("%w: open the directory of the backup: %w", errdefs.ErrRefused, err)
 	}
@@ -89,17 +91,17 @@ func (d *Manager) list(ctx context.Context, from Origin) (Found, error) {
 }
 
 // inspect describes what an origin holds.
-func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
-	from := order.From
+func (d *Manager) inspect(ctx context.Context, request Request) (Found, error) {
+	from := request.From
 	f, err := taskgroup.UnlessHung(ctx, func() (f Found, err error) {
 		o, err := d.open(from)
 		if err != nil {
 			return f, err
 		}
 		defer o.close()
-		d.route(o, order)
+		d.route(o, request)
 		f = o.Found
-		count, end := context.WithTimeout(ctx, countTime)
+		count, end := context.WithTimeout(ctx, countTimeout)
 		defer end()
 		why := d.checkReflink(o)
 		if f.Reflink = why == nil; why != nil && o.path == "" {
@@ -118,7 +120,7 @@ func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
 				return f, err
 			}
 		}
-		if f.Restores, err = space.Of(disks.StagingDir(d.p.Config)); err != nil {
+		if f.Restores, err = space.Of(disks.StagingDir(d.deps.Config)); err != nil {
 			return f, err
 		}
 		f.Snapshots, err = space.Of(d.store.Dir())
@@ -131,7 +133,7 @@ func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
 }
 
 // open opens the disks of an origin. A guest's current disks are consistent only while it is held (holdStopped).
-func (d *Manager) open(from Origin) (*opened, error) {
+func (d *Manager) open(from Origin) (*openedDisks, error) {
 	o, err := d.openByName(from)
 	if err == nil && from.Point != "" && o.Point != from.Point {
 		o.close()
@@ -143,14 +145,16 @@ func (d *Manager) open(from Origin) (*opened, error) {
 	return o, err
 }
 
-func (d *Manager) openByName(from Origin) (*opened, error) {
+func (d *Manager) openByName(from Origin) (*openedDisks, error) {
 	switch {
 	case from.Directory != "":
-		dir, err := backupstore.Retry(func() (*fsproxy.Remote, error) { return d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory) })
+		dir, err := backupstore.Retry(func() (*fsproxy.Remote, error) {
+			return d.deps.Config.OpenTarget(d.deps.Tasks.Context(), from.Directory)
+		})
 		if err != nil {
 			return nil, fmt.Errorf("open the directory of the backup: %w", err)
 		}
-		return openBackup(dir, from.Directory, from.Guest, from.Backup, d.p.Keyring.Keys())
+		return openBackup(dir, from.Directory, from.Guest, from.Backup, d.deps.Keyring.Keys())
 	case from.Snapshot != "":
 		n, err := d.find(from.Guest, from.Snapshot)
 		if err != nil {
@@ -158,16 +162,16 @@ func (d *Manager) openByName(from Origin) (*opened, error) {
 		}
 		return d.openSnapshot(n)
 	}
-	a, err := d.p.Node.Find(from.Guest)
+	a, err := d.deps.Node.Find(from.Guest)
 	if err != nil {
 		return nil, err
 	}
-	return d.openPresent(a)
+	return d.openCurrent(a)
 }
 
 // find finds a snapshot on this host.
 func (d *Manager) find(guest, name string) (hostinfo.Snapshot, error) {
-	a, err := d.p.Node.Find(guest)
+	a, err := d.deps.Node.Find(guest)
 	if err != nil {
 		return hostinfo.Snapshot{}, err
 	}
@@ -175,11 +179,11 @@ func (d *Manager) find(guest, name string) (hostinfo.Snapshot, error) {
 	if i := slices.IndexFunc(all, func(n hostinfo.Snapshot) bool { return n.Name == name }); i >= 0 {
 		return all[i], nil
 	}
-	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", errdefs.ErrRefused, d.p.Config.Name, textfmt.Shell(name))
+	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", errdefs.ErrRefused, d.deps.Config.Name, textfmt.Shell(name))
 }
 
 // openSnapshot opens a snapshot on this host. Its disks are usable even if its memory can't be read.
-func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
+func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*openedDisks, error) {
 	o, err := openOwn(d.store.Path(n), n.Guest)
 	if err != nil || !n.Memory {
 		return o, err
@@ -193,7 +197,7 @@ func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
 }
 
 // openOwn opens the backup in one of the daemon's own directories.
-func openOwn(path, guest string) (*opened, error) {
+func openOwn(path, guest string) (*openedDisks, error) {
 	dir, err := fsproxy.OpenLocal(path)
 	if err != nil {
 		return nil, err
@@ -206,16 +210,16 @@ func openOwn(path, guest string) (*opened, error) {
 }
 
 // openBackup opens a backup in the directory at path. dir is closed with the result.
-func openBackup(dir fsproxy.Dir, path, guest string, number int, keys encryption.Keys) (*opened, error) {
+func openBackup(dir fsproxy.Dir, path, guest string, number int, keys encryption.Keys) (*openedDisks, error) {
 	if snapshotstore.IsReflink(dir) && number <= 1 {
 		return openReflink(dir, path, guest)
 	}
-	w, err := backupstore.OpenWhole(dir, guest, number, keys)
+	w, err := backupstore.OpenBackup(dir, guest, number, keys)
 	if err != nil {
 		dir.Close()
 		return nil, err
 	}
-	o := newOpened(Found{Backup: w.Number, Time: w.Time, Description: w.Description, Point: w.ID(path)}, func() { w.Close(); dir.Close() })
+	o := newOpenedDisks(Found{Backup: w.Number, Time: w.Time, Description: w.Description, Point: w.ID(path)}, func() { w.Close(); dir.Close() })
 	o.path, o.recordDamage = path, func() bool { return w.RecordDamage(dir) }
 	for name, c := range w.Disks {
 		o.add(name, c)
@@ -224,25 +228,25 @@ func openBackup(dir fsproxy.Dir, path, guest string, number int, keys encryption
 	return o, nil
 }
 
-func newOpened(f Found, end func()) *opened {
+func newOpenedDisks(f Found, end func()) *openedDisks {
 	f.Disks, f.KnowsPoints = map[string]uint64{}, true
-	return &opened{Found: f, disks: map[string]backupstore.Source{}, close: end}
+	return &openedDisks{Found: f, disks: map[string]backupstore.Source{}, close: end}
 }
 
-func (o *opened) add(name string, disk backupstore.Source) {
+func (o *openedDisks) add(name string, disk backupstore.Source) {
 	o.disks[name], o.Disks[name] = disk, uint64(disk.Size())
 }
 
 // openCurrent opens this host's copy of a guest's disks.
-func (d *Manager) openPresent(a raftstate.Assignment) (*opened, error) {
+func (d *Manager) openCurrent(a raftstate.Assignment) (*openedDisks, error) {
 	if !a.Runs() {
-		if why := (reconcile.View{Host: d.p.Config.Name, Guest: a, Disk: disks.Read(d.p.Config, a)}).Bars(); why != "" {
-			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", errdefs.ErrRefused, d.p.Config.Name, why)
+		if why := (reconcile.View{Host: d.deps.Config.Name, Guest: a, Disk: disks.Read(d.deps.Config, a)}).StartBlocker(); why != "" {
+			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", errdefs.ErrRefused, d.deps.Config.Name, why)
 		}
 	}
 	var files []fsproxy.File
 	about := d.describe(a)
-	o := newOpened(Found{Description: &about}, func() {
+	o := newOpenedDisks(Found{Description: &about}, func() {
 		for _, f := range files {
 			f.Close()
 		}
@@ -252,7 +256,7 @@ func (d *Manager) openPresent(a raftstate.Assignment) (*opened, error) {
 		if disk.ReadOnly {
 			continue
 		}
-		raw, err := disks.Open(d.p.Config, a, i)
+		raw, err := disks.Open(d.deps.Config, a, i)
 		if err == nil && raw.File != nil {
 			if files = append(files, raw.File); !a.Runs() {
 				err = raw.File.Sync() // an image may just have been put there
@@ -274,17 +278,17 @@ func (d *Manager) hold(ctx context.Context, j *job, guest string) (release func(
 		return func() {}, nil
 	}
 	j.step("waiting for the disks of " + guest)
-	release, err = d.p.Supervisors.Hold(ctx, guest, Busy(j.now()).Error())
+	release, err = d.deps.Supervisors.Hold(ctx, guest, Busy(j.currentStatus()).Error())
 	if err != nil {
 		return nil, err
 	}
 	defer j.watch(ctx, func() error {
-		if a, exists := d.p.Node.Guest(guest); exists && slices.ContainsFunc(a.ProcessIDs(), func(p raftstate.ProcessID) bool { return !a.IsGone(p) }) {
+		if a, exists := d.deps.Node.Guest(guest); exists && slices.ContainsFunc(a.ProcessIDs(), func(p raftstate.ProcessID) bool { return !a.IsGone(p) }) {
 			return errStarted
 		}
 		return nil
 	})()
-	if err := d.p.Supervisors.Quiet(ctx, guest); err != nil {
+	if err := d.deps.Supervisors.WaitQuiet(ctx, guest); err != nil {
 		release()
 		return nil, err
 	}
@@ -294,20 +298,20 @@ func (d *Manager) hold(ctx context.Context, j *job, guest string) (release func(
 var errStarted = errors.New("the guest was started meanwhile")
 
 // holdStopped opens the disks of a stopped guest, which can't start on this host until they are closed.
-func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
+func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *openedDisks, err error) {
 	release, err := d.hold(ctx, j, guest)
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now().UTC()
-	a, err := d.p.Node.ReadGuest(ctx, guest) // it may have been started elsewhere while this host was cut off
+	a, err := d.deps.Node.ReadGuest(ctx, guest) // it may have been started elsewhere while this host was cut off
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), d.unconfirmed(err))
 	} else if a.Runs() {
 		err = errStarted
 	}
 	if err == nil {
-		o, err = d.openPresent(a)
+		o, err = d.openCurrent(a)
 	}
 	if err != nil {
 		release()
@@ -323,11 +327,11 @@ func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *ope
 }
 
 // openSource opens the disks of a job's origin as of one point in time.
-func (d *Manager) take(ctx context.Context, j *job) (*opened, error) {
+func (d *Manager) openSource(ctx context.Context, j *job) (*openedDisks, error) {
 	if j.From.Directory != "" || j.From.Snapshot != "" {
 		return d.open(j.From)
 	}
-	a, err := d.p.Node.Find(j.From.Guest)
+	a, err := d.deps.Node.Find(j.From.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -338,7 +342,7 @@ func (d *Manager) take(ctx context.Context, j *job) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	var o *opened
+	var o *openedDisks
 	if _, err = d.backUp(ctx, j, a.Guest, dir, nil, nil); err == nil {
 		o, err = openOwn(dir, a.Guest)
 	}

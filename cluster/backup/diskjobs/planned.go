@@ -23,11 +23,11 @@ func Schedule(node *consensus.Node, a *raftstate.Assignment) snapshotplan.State 
 // MakePlanned takes a scheduled snapshot on this host as an ordinary job, and waits for it. It returns ErrCancelled if
 // the job was cancelled or the schedule removed.
 func (d *Manager) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n hostinfo.Snapshot, err error) {
-	p := Schedule(d.p.Node, a).Plan
+	p := Schedule(d.deps.Node, a).Plan
 	if p == nil {
 		return n, ErrCancelled
 	}
-	o := Order{
+	o := Request{
 		Kind: hostinfo.JobSnapshot, ID: consensus.NewID(), Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: "schedule",
 		Snapshot: snapshotplan.Name(time.Now()), Keep: p.Keep(), NoFreeze: p.NoFreeze, Memory: p.TakesMemory(a), planned: true,
 	}
@@ -35,7 +35,7 @@ func (d *Manager) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n h
 		o.Note = "disks only: the guest was mirrored"
 	}
 	// Check first: finding out by writing would use up the guests' disk space on every attempt.
-	f, err := d.look(ctx, o)
+	f, err := d.inspect(ctx, o)
 	if err == nil {
 		o.Needs = f.SnapshotNeeds(o, a.Spec)
 		err = o.Needs.Check()
@@ -70,25 +70,25 @@ func (d *Manager) SavesMemory(guest string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobs[guest]
-	return j != nil && j.Kind == hostinfo.JobSnapshot && j.Memory && !j.now().Done
+	return j != nil && j.Kind == hostinfo.JobSnapshot && j.Memory && !j.currentStatus().Done
 }
 
 // CheckSchedule refuses a schedule that needs reflinks if a host with a current copy of the guest can't make them.
 func (d *Manager) CheckSchedule(ctx context.Context, a *raftstate.Assignment, p snapshotplan.Plan, operator string) error {
-	if !p.KeepsMoreThan(snapshotplan.Most) {
+	if !p.KeepsMoreThan(snapshotplan.MaxFullCopies) {
 		return nil
 	}
 	for _, host := range backupplan.Sources(a) {
-		f, err := d.Give(ctx, host, Order{Kind: Look, Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: operator})
+		f, err := d.Send(ctx, host, Request{Kind: Inspect, Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: operator})
 		if err != nil {
 			return fmt.Errorf("check whether %s supports reflinks: %w", host, err)
 		}
 		if !f.Reflink {
 			return fmt.Errorf("%w: that would keep more than %d snapshots, each a full copy on %s, because %s: take them less often, or shorten the retention",
-				errdefs.ErrRefused, snapshotplan.Most, host, cmp.Or(f.FullCopyReason, "it runs an earlier version"))
+				errdefs.ErrRefused, snapshotplan.MaxFullCopies, host, cmp.Or(f.FullCopyReason, "it runs an earlier version"))
 		}
 	}
-	return d.p.Node.CheckLevel(reflinkLevel)
+	return d.deps.Node.CheckLevel(reflinkLevel)
 }
 
 // ErrCancelled is the error of a cancelled job.

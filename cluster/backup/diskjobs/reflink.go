@@ -23,7 +23,7 @@ import (
 const reflinkLevel = 4
 
 // checkReflink returns why a snapshot, clone or restore of these disks has to be a full copy.
-func (d *Manager) checkReflink(o *opened) error {
+func (d *Manager) checkReflink(o *openedDisks) error {
 	for _, name := range slices.Sorted(maps.Keys(o.disks)) {
 		raw, isRaw := o.disks[name].(backupstore.Raw)
 		if !isRaw {
@@ -32,9 +32,9 @@ func (d *Manager) checkReflink(o *opened) error {
 		if raw.File != nil && raw.Local() == nil {
 			return errors.New("the source is in a backup directory")
 		}
-		dirs := []string{d.store.Dir(), disks.StagingDir(d.p.Config)}
+		dirs := []string{d.store.Dir(), disks.StagingDir(d.deps.Config)}
 		if o.Storage[name] != "" {
-			dir, err := d.p.Config.StorageDir(o.Storage[name])
+			dir, err := d.deps.Config.StorageDir(o.Storage[name])
 			if err != nil {
 				return err
 			}
@@ -60,11 +60,11 @@ func (d *Manager) checkReflink(o *opened) error {
 	if len(o.disks) == 0 {
 		return errors.New("the guest has no writable disk")
 	}
-	if d.p.Node.CheckLevel(reflinkLevel) != nil {
+	if d.deps.Node.CheckLevel(reflinkLevel) != nil {
 		return errors.New("a member of the cluster runs an earlier version")
 	}
 	if o.guest.Runs() {
-		if p, err := d.p.Supervisors.Supervisor(o.guest.Guest).CopyHolder(); err == nil && !p.Follows(ipc.BackupReflink) {
+		if p, err := d.deps.Supervisors.Supervisor(o.guest.Guest).CopyHolder(); err == nil && !p.Supports(ipc.CapBackupReflink) {
 			return errors.New("the guest's process runs an earlier version (`pollux guest renew` upgrades it)")
 		}
 	}
@@ -74,8 +74,8 @@ func (d *Manager) checkReflink(o *opened) error {
 // beginCapture creates the files for a running guest in one of the daemon's own directories, as reflinks if possible.
 func (d *Manager) beginCapture(c *capture, dir string) (set *backupstore.Set, release func(), err error) {
 	a := c.began
-	from, err := d.openPresent(a)
-	if err == nil && d.checkReflink(from) == nil && c.process.Follows(ipc.BackupReflink) {
+	from, err := d.openCurrent(a)
+	if err == nil && d.checkReflink(from) == nil && c.process.Supports(ipc.CapBackupReflink) {
 		if set, err = d.beginReflink(dir, a, from); err == nil {
 			c.reflink = true
 			return set, from.close, nil
@@ -90,7 +90,7 @@ func (d *Manager) beginCapture(c *capture, dir string) (set *backupstore.Set, re
 	return set, func() {}, err
 }
 
-func (d *Manager) beginReflink(dir string, a raftstate.Assignment, from *opened) (*backupstore.Set, error) {
+func (d *Manager) beginReflink(dir string, a raftstate.Assignment, from *openedDisks) (*backupstore.Set, error) {
 	sources := make([]backupstore.CloneSource, len(a.Spec.AllDisks()))
 	for i := range sources {
 		name := disks.Name(a.Spec, i)
@@ -111,14 +111,14 @@ func (d *Manager) beginReflink(dir string, a raftstate.Assignment, from *opened)
 }
 
 // reflinkTo writes a reflink snapshot of a stopped guest.
-func (d *Manager) reflinkTo(ctx context.Context, j *job, o *opened, dir string) error {
+func (d *Manager) reflinkTo(ctx context.Context, j *job, o *openedDisks, dir string) error {
 	a := o.guest
 	if err := d.placeSnapshot(dir, a, ".raw", func(series string) string { return series + ".raw" }); err != nil {
 		return err
 	}
 	j.step("cloning the disks")
-	err := o.each(j, a.Spec, func(i int, disk backupstore.Source, tell func(int64)) error {
-		return disks.Create(ctx, filepath.Join(dir, supervisor.Series(a.Guest, a.Spec)[i]+".raw"), a.Spec, i, disk, tell)
+	err := o.each(j, a.Spec, func(i int, disk backupstore.Source, progress func(int64)) error {
+		return disks.Create(ctx, filepath.Join(dir, supervisor.Series(a.Guest, a.Spec)[i]+".raw"), a.Spec, i, disk, progress)
 	})
 	if err != nil {
 		return err
@@ -127,13 +127,13 @@ func (d *Manager) reflinkTo(ctx context.Context, j *job, o *opened, dir string) 
 }
 
 // openReflink is openBackup for a reflink snapshot.
-func openReflink(dir fsproxy.Dir, path, guest string) (*opened, error) {
+func openReflink(dir fsproxy.Dir, path, guest string) (*openedDisks, error) {
 	r, err := snapshotstore.OpenReflink(dir, guest)
 	if err != nil {
 		dir.Close()
 		return nil, err
 	}
-	o := newOpened(Found{Backup: 1, Time: r.Description.Time, Description: &r.Description, Point: r.ID(path)}, func() { r.Close(); dir.Close() })
+	o := newOpenedDisks(Found{Backup: 1, Time: r.Description.Time, Description: &r.Description, Point: r.ID(path)}, func() { r.Close(); dir.Close() })
 	o.path, o.snapshot = path, r
 	for name, disk := range r.Disks {
 		o.add(name, disk)
@@ -142,14 +142,14 @@ func openReflink(dir fsproxy.Dir, path, guest string) (*opened, error) {
 }
 
 // verifySource reads a reflink snapshot before it is restored, if it is suspect or has to be copied anyway.
-func (d *Manager) verifySource(ctx context.Context, j *job, from *opened) error {
+func (d *Manager) verifySource(ctx context.Context, j *job, from *openedDisks) error {
 	if from.snapshot == nil || !from.snapshot.Suspect() && d.checkReflink(from) == nil {
 		return nil
 	}
 	j.step("verifying the snapshot")
-	_, err := from.snapshot.Check(ctx, j.tell)
+	_, err := from.snapshot.Check(ctx, j.setProgress)
 	if errors.Is(err, backupstore.ErrDamaged) {
-		d.p.Catalog.Publish(ctx, j.From.Guest, from.path)
+		d.deps.Catalog.Publish(ctx, j.From.Guest, from.path)
 	}
 	return err
 }

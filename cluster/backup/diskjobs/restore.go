@@ -19,9 +19,9 @@ import (
 
 const (
 	// retryDelay is the delay before a fully staged restore retries its proposal or the installation of its disks.
-	againAfter = time.Second
+	retryDelay = time.Second
 	// callTimeout limits the wait for one reply from the cluster.
-	askTime = 10 * time.Second
+	callTimeout = 10 * time.Second
 )
 
 // restore gives a guest the disks of an origin. A new guest is created once they are complete.
@@ -31,14 +31,14 @@ func (d *Manager) restore(ctx context.Context, j *job) error {
 		return err
 	}
 	defer release()
-	a, c, err := d.target(j.Order)
+	a, c, err := d.target(j.Request)
 	if err != nil {
 		return err
 	}
-	if err := disks.CheckPlaces(ctx, d.p.Config, a); err != nil {
+	if err := disks.CheckDiskPaths(ctx, d.deps.Config, a); err != nil {
 		return err
 	}
-	staged, err := disks.Stage(d.p.Config, c)
+	staged, err := disks.Stage(d.deps.Config, c)
 	if err != nil {
 		return err
 	}
@@ -50,10 +50,10 @@ func (d *Manager) restore(ctx context.Context, j *job) error {
 		}
 	}
 	end := j.watch(ctx, func() error {
-		if _, _, err := d.target(j.Order); err != nil || j.UsesReserve {
+		if _, _, err := d.target(j.Request); err != nil || j.UsesReserve {
 			return err
 		}
-		return full(staged.Dir())
+		return checkSpace(staged.Dir())
 	})
 	err = d.stageWithUndo(ctx, j, func() error {
 		_, err := taskgroup.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
@@ -81,10 +81,10 @@ func (d *Manager) restore(ctx context.Context, j *job) error {
 func unchanged(err error) error { return fmt.Errorf("%w; nothing was changed", err) }
 
 // target returns the guest that a request is for, and the Raft command that gives it its disks.
-func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, err error) {
-	host := d.p.Config.Name
+func (d *Manager) target(o Request) (a raftstate.Assignment, c raftstate.Command, err error) {
+	host := d.deps.Config.Name
 	c = raftstate.Command{Kind: raftstate.RestoreDisks, Guest: o.Guest, ID: o.ID, Term: o.Term, Operator: o.Operator}
-	a, exists := d.p.Node.Guest(o.Guest)
+	a, exists := d.deps.Node.Guest(o.Guest)
 	switch {
 	case o.Spec != nil && exists:
 		return a, c, fmt.Errorf("a guest %s was created meanwhile", o.Guest)
@@ -95,7 +95,7 @@ func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, 
 	case a.Term != o.Term || a.Desired != raftstate.DesiredStopped:
 		return a, c, errors.New("the guest was started or restored meanwhile")
 	case o.discards():
-		if err := d.p.Catalog.CheckDiscard(o.Guest); err != nil {
+		if err := d.deps.Catalog.CheckDiscard(o.Guest); err != nil {
 			return a, c, err
 		}
 	}
@@ -114,13 +114,13 @@ func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, 
 
 // stage writes all new disks of a guest to the staging area.
 func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disks.Staged) error {
-	from, err := d.take(ctx, j)
+	from, err := d.openSource(ctx, j)
 	if err != nil {
 		return err
 	}
 	defer from.close()
-	defer d.p.Catalog.Use(from.path)()
-	if _, err := from.Fits(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
+	defer d.deps.Catalog.Use(from.path)()
+	if _, err := from.CheckFit(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
 		return errDisksChanged // since the clone was planned
 	} else if err != nil {
 		return err
@@ -133,8 +133,8 @@ func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *d
 	if err := d.verifySource(ctx, j, from); err != nil {
 		return suggestSalvage(err)
 	}
-	if from.encrypted && !d.p.Keyring.Keys().Enabled() {
-		if err := d.p.Catalog.NoteEncrypted(ctx, j.Guest); err != nil {
+	if from.encrypted && !d.deps.Keyring.Keys().Enabled() {
+		if err := d.deps.Catalog.NoteEncrypted(ctx, j.Guest); err != nil {
 			return fmt.Errorf("record that the guest's backups were encrypted: %w", err)
 		}
 	}
@@ -144,8 +144,8 @@ func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *d
 		}
 	}
 	j.enter(hostinfo.WriteDisks, "writes the disks")
-	err = from.each(j, s, func(i int, disk backupstore.Source, tell func(int64)) error {
-		return staged.Write(ctx, s, i, disk, tell)
+	err = from.each(j, s, func(i int, disk backupstore.Source, progress func(int64)) error {
+		return staged.Write(ctx, s, i, disk, progress)
 	})
 	d.reportDamage(ctx, j.From.Guest, from)
 	if lost := from.lost(); lost != nil {
@@ -157,25 +157,25 @@ func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *d
 // propose asks the cluster to accept staged disks. A host that is not among the guest's joins them first, and another
 // one can only leave afterwards, when it no longer has the current disks. Calling it again changes nothing.
 func (d *Manager) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdict, error) {
-	self, guest := d.p.Config.Name, s.Command.Guest
+	self, guest := d.deps.Config.Name, s.Command.Guest
 	setHosts := func(a raftstate.Assignment, hosts []string) error {
 		if s.Hosts == nil || a.Created != s.Command.Restoration.Created || slices.Equal(hosts, a.Spec.Hosts) {
 			return nil
 		}
-		_, err := d.p.Node.Propose(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: guest, ID: consensus.NewID(), Term: a.Term, Hosts: hosts, Operator: s.Command.Operator})
+		_, err := d.deps.Node.Propose(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: guest, ID: consensus.NewID(), Term: a.Term, Hosts: hosts, Operator: s.Command.Operator})
 		return err // after a refusal the restore is refused too, or the guest keeps a spare host
 	}
-	if s.Hosts != nil && !d.p.Node.Current() {
+	if s.Hosts != nil && !d.deps.Node.Current() {
 		return raftstate.Verdict{}, consensus.ErrNoQuorum
 	}
-	before, _ := d.p.Node.Guest(guest)
+	before, _ := d.deps.Node.Guest(guest)
 	joins := before.Term == s.Command.Term && !slices.Contains(before.Spec.Hosts, self)
 	if joins {
 		if err := setHosts(before, append(slices.Clone(before.Spec.Hosts), self)); err != nil {
 			return raftstate.Verdict{}, err
 		}
 	}
-	v, err := d.p.Node.Propose(ctx, s.Command)
+	v, err := d.deps.Node.Propose(ctx, s.Command)
 	switch {
 	case err != nil:
 		return v, err
@@ -184,31 +184,31 @@ func (d *Manager) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdi
 	case joins:
 		err = setHosts(v.Assignment, before.Spec.Hosts)
 	}
-	return v, cmp.Or(err, d.p.Node.WaitApplied(ctx, v.Index))
+	return v, cmp.Or(err, d.deps.Node.WaitApplied(ctx, v.Index))
 }
 
 // finish proposes the staged disks, and installs them if the cluster accepts. It never gives up, because the guest may
 // have neither its old disks nor the new ones yet. If the daemon exits, the next one continues (resume).
 func (d *Manager) finish(j *job, s *disks.Staged) error {
-	ctx := d.p.Tasks.Context()
+	ctx := d.deps.Tasks.Context()
 	j.step("waiting for the cluster to commit")
 	var v raftstate.Verdict
 	for {
-		ask, end := context.WithTimeout(ctx, askTime)
+		ask, end := context.WithTimeout(ctx, callTimeout)
 		var err error
 		v, err = d.propose(ask, s)
 		end()
-		if err == nil && d.p.Node.Current() {
+		if err == nil && d.deps.Node.Current() {
 			break
 		}
-		if !throttle.Sleep(ctx, againAfter) {
+		if !throttle.Sleep(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
 	d.restoreSettings(ctx, s)
 	j.step("moving the disks into place")
-	for said := ""; ; {
-		a, exists := d.p.Node.Guest(j.Guest)
+	for lastError := ""; ; {
+		a, exists := d.deps.Node.Guest(j.Guest)
 		if !exists || !s.Wanted(a) {
 			why := errors.New("the guest was deleted or restored once more meanwhile")
 			if !v.Applied && s.Term == 0 {
@@ -217,19 +217,19 @@ func (d *Manager) finish(j *job, s *disks.Staged) error {
 			}
 			return errors.Join(why, s.Remove())
 		}
-		err := d.p.Supervisors.Quiet(ctx, j.Guest)
+		err := d.deps.Supervisors.WaitQuiet(ctx, j.Guest)
 		if err == nil {
-			err = s.Install(ctx, d.p.Config, a, j.tell)
+			err = s.Install(ctx, d.deps.Config, a, j.setProgress)
 		}
-		if err == nil || errors.Is(err, disks.ErrGivenUp) || ctx.Err() != nil {
+		if err == nil || errors.Is(err, disks.ErrAbandoned) || ctx.Err() != nil {
 			return err
 		}
-		if said != err.Error() {
-			said = err.Error()
-			j.step("retrying to move the disks into place: " + said)
+		if lastError != err.Error() {
+			lastError = err.Error()
+			j.step("retrying to move the disks into place: " + lastError)
 			d.fault("the restored disks of "+j.Guest+" can't be moved into place yet", err)
 		}
-		if !throttle.Sleep(ctx, againAfter) {
+		if !throttle.Sleep(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -237,7 +237,7 @@ func (d *Manager) finish(j *job, s *disks.Staged) error {
 
 // resume continues the restores that were fully staged when the last daemon exited, and reports the others as failed.
 func (d *Manager) resume() {
-	all, err := disks.Left(d.p.Config)
+	all, err := disks.Interrupted(d.deps.Config)
 	if err != nil {
 		d.fault("an interrupted restore can't be resumed", err)
 	}
@@ -245,15 +245,15 @@ func (d *Manager) resume() {
 	slices.SortStableFunc(all, func(a, b *disks.Staged) int { return len(b.Files) - len(a.Files) })
 	for _, s := range all {
 		c := s.Command
-		o := Order{Kind: hostinfo.JobRestore, ID: c.ID, Guest: c.Guest, From: Origin{Guest: c.Guest}, Operator: c.Operator}
+		o := Request{Kind: hostinfo.JobRestore, ID: c.ID, Guest: c.Guest, From: Origin{Guest: c.Guest}, Operator: c.Operator}
 		held := make(chan struct{})
-		err := d.begin(d.p.Tasks.Context(), o, func(ctx context.Context, j *job) error {
+		err := d.begin(d.deps.Tasks.Context(), o, func(ctx context.Context, j *job) error {
 			if len(s.Files) == 0 {
 				close(held)
 				return unchanged(errors.New("the daemon stopped before the disks were complete"))
 			}
 			_ = j.commit(ctx) // which fails only if the daemon ends
-			release, err := d.p.Supervisors.Hold(ctx, j.Guest, "its disks are being restored")
+			release, err := d.deps.Supervisors.Hold(ctx, j.Guest, "its disks are being restored")
 			close(held)
 			if err != nil {
 				return err

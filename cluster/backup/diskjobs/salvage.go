@@ -14,7 +14,7 @@ import (
 const maxLostRanges = 100
 
 // salvage makes the disks read as zeros where they are damaged. After an error they are closed.
-func (o *opened) salvage() (err error) {
+func (o *openedDisks) salvage() (err error) {
 	for name, disk := range o.disks {
 		if o.snapshot != nil {
 			if disk, err = o.snapshot.Checked(name); err != nil {
@@ -28,7 +28,7 @@ func (o *opened) salvage() (err error) {
 	return nil
 }
 
-func (o *opened) lost() (all []hostinfo.LostRange) {
+func (o *openedDisks) lost() (all []hostinfo.LostRange) {
 	for _, name := range slices.Sorted(maps.Keys(o.disks)) {
 		if s, is := o.disks[name].(*backupstore.Salvage); is {
 			all = append(all, s.Lost(maxLostRanges/len(o.disks))...)

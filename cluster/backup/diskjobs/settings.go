@@ -17,20 +17,20 @@ import (
 
 // maxSettingsRejections is how often the cluster may reject a setting. A conflict with a concurrent change is
 // transient, but a full document store is not.
-const settingsRefusals = 5
+const maxSettingsRejections = 5
 
 // describe returns what a restore point records about a guest.
 func (d *Manager) describe(a raftstate.Assignment) backupstore.Description {
-	about := supervisor.Describe(d.p.Cluster, a)
-	about.Settings, about.Stopped = settings.Read(&a, d.p.Node.Document), a.StoppedByOperator()
+	about := supervisor.Describe(d.deps.Cluster, a)
+	about.Settings, about.Stopped = settings.Read(&a, d.deps.Node.Document), a.StoppedByOperator()
 	return about
 }
 
 // withStartOrder gives a guest that a restore creates its whole start order, including guests that are restored later.
 func (d *Manager) withStartOrder(c *raftstate.Command, after []string) {
 	spec := c.Spec.Clone()
-	spec.StartAfter = slices.DeleteFunc(slices.Clone(after), func(guest string) bool { _, exists := d.p.Node.Guest(guest); return !exists })
-	if len(spec.StartAfter) < len(after) && d.p.Node.CheckLevel(raftstate.AnyOrderLevel) == nil { // until level 6
+	spec.StartAfter = slices.DeleteFunc(slices.Clone(after), func(guest string) bool { _, exists := d.deps.Node.Guest(guest); return !exists })
+	if len(spec.StartAfter) < len(after) && d.deps.Node.CheckLevel(raftstate.AnyOrderLevel) == nil { // until level 6
 		spec.StartAfter, c.Restoration.AnyOrder = after, true
 	}
 	c.Spec = &spec
@@ -44,29 +44,29 @@ func (d *Manager) restoreSettings(ctx context.Context, s *disks.Staged) {
 		if errors.Is(err, errdefs.ErrRefused) {
 			refusals++
 		}
-		if refusals == settingsRefusals {
+		if refusals == maxSettingsRejections {
 			d.fault("the settings of "+s.Command.Guest+" can't be restored", err)
 			return
 		}
-		if err == nil || !throttle.Sleep(ctx, againAfter) {
+		if err == nil || !throttle.Sleep(ctx, retryDelay) {
 			return
 		}
 	}
 }
 
 func (d *Manager) postSettings(ctx context.Context, s *disks.Staged) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	a, exists := d.p.Node.Guest(s.Command.Guest)
+	a, exists := d.deps.Node.Guest(s.Command.Guest)
 	if !exists || !s.Wanted(a) {
 		return nil
 	}
 	now := time.Now().UTC()
 	for _, next := range s.Settings.Documents(a.Created, now) {
-		old := d.p.Node.Document(next.Kind, a.Guest)
-		set := settings.Read(&a, d.p.Node.Document).Documents(a.Created, now)
+		old := d.deps.Node.Document(next.Kind, a.Guest)
+		set := settings.Read(&a, d.deps.Node.Document).Documents(a.Created, now)
 		if !slices.ContainsFunc(set, func(o settings.Document) bool { return o.Kind == next.Kind }) {
-			err = errors.Join(err, d.p.Node.Post(ctx, old, next.Body, s.Command.Operator))
+			err = errors.Join(err, d.deps.Node.Post(ctx, old, next.Body, s.Command.Operator))
 		}
 	}
 	return err

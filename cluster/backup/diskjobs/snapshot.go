@@ -18,13 +18,13 @@ import (
 )
 
 // resultTimeout limits the wait for a process to report the result of a copy.
-const whyTime = 10 * time.Second
+const resultTimeout = 10 * time.Second
 
 // Snapshots returns the snapshots for this host's status.
 func (d *Manager) Snapshots() []hostinfo.Snapshot { return d.store.Report() }
 
 // Entries returns all snapshots on this host. The result is read-only.
-func (d *Manager) Shelved() []*snapshotstore.Entry { return d.store.All() }
+func (d *Manager) Entries() []*snapshotstore.Entry { return d.store.All() }
 
 // AllSnapshots returns the snapshots of one guest on this host.
 func (d *Manager) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
@@ -42,10 +42,10 @@ func (d *Manager) snapshotsOf(a raftstate.Assignment) []hostinfo.Snapshot {
 
 // CheckAdd returns an error if host can't store a new snapshot with this name, given the guest's other snapshots. See
 // snapshotstore.Frequent.
-func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error {
-	here, limit := 0, snapshotstore.Most
+func CheckAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error {
+	here, limit := 0, snapshotstore.MaxSnapshots
 	if frequent {
-		limit = snapshotstore.MostFrequent
+		limit = snapshotstore.MaxFrequent
 	}
 	for _, n := range others {
 		if n.Name == name {
@@ -63,11 +63,11 @@ func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error 
 
 // snapshot saves a guest's current disks, and its memory if requested.
 func (d *Manager) snapshot(ctx context.Context, j *job) error {
-	a, err := d.p.Node.Find(j.Guest)
+	a, err := d.deps.Node.Find(j.Guest)
 	if err != nil {
 		return err
 	}
-	if err := MayAdd(d.snapshotsOf(a), d.p.Config.Name, j.Snapshot, j.frequent); err != nil && !j.undo {
+	if err := CheckAdd(d.snapshotsOf(a), d.deps.Config.Name, j.Snapshot, j.frequent); err != nil && !j.undo {
 		return err
 	}
 	dir, err := d.store.Begin()
@@ -93,7 +93,7 @@ func (d *Manager) snapshot(ctx context.Context, j *job) error {
 		n.Expires = n.Time.Add(j.Keep)
 	}
 	if _, err = d.store.Keep(dir, n); err == nil {
-		d.p.Catalog.Publish(d.p.Tasks.Context(), n.Guest, d.store.Path(n))
+		d.deps.Catalog.Publish(d.deps.Tasks.Context(), n.Guest, d.store.Path(n))
 	}
 	return err
 }
@@ -146,7 +146,7 @@ func (d *Manager) backUpStopped(ctx context.Context, j *job, dir string) (none r
 		return none, err
 	}
 	defer from.close()
-	defer j.watch(ctx, func() error { return full(dir) })()
+	defer j.watch(ctx, func() error { return checkSpace(dir) })()
 	from.noteDamage()
 	if d.checkReflink(from) == nil {
 		return from.Description.Capture, d.reflinkTo(ctx, j, from, dir)
@@ -174,10 +174,10 @@ func (d *Manager) backUp(ctx context.Context, j *job, guest, dir string, f *free
 	}
 	j.step("copying the disks of the running guest")
 	err = c.receive(ctx, func() error {
-		if _, s, _ := c.process.Said(); s.Backup != nil && s.Backup.Path == dir {
-			j.tell(s.Backup.Bytes, s.Backup.Of)
+		if _, s, _ := c.process.LastReport(); s.Backup != nil && s.Backup.Path == dir {
+			j.setProgress(s.Backup.Bytes, s.Backup.Of)
 		}
-		return full(dir)
+		return checkSpace(dir)
 	})
 	if err == nil && c.reflink {
 		about := d.describe(c.dated)

@@ -16,7 +16,7 @@ import (
 )
 
 // checkSpace returns an error if a job must stop writing into a directory, or to the volumes in it.
-func full(dir string) error {
+func checkSpace(dir string) error {
 	dirs := map[string]bool{dir: true}
 	for _, v := range volume.In(dir) {
 		dirs[v.Root] = volume.CheckMounted(v.Root) == nil
@@ -52,7 +52,7 @@ func (j *job) claim(ctx context.Context, needs space.Needs, path string) (releas
 	}
 	go func() {
 		defer closeAll()
-		for throttle.Sleep(ctx, watchEvery) {
+		for throttle.Sleep(ctx, watchInterval) {
 			used := space.Used(path)
 			for i, n := range needs {
 				claims[i].Set(n.Bytes - min(n.Bytes, used[n.Device]))
@@ -66,7 +66,7 @@ func (j *job) claim(ctx context.Context, needs space.Needs, path string) (releas
 }
 
 // routeTo directs copies of the disks to the storage that a spec names.
-func (o *opened) routeTo(s raftstate.Spec) {
+func (o *openedDisks) routeTo(s raftstate.Spec) {
 	o.Storage = map[string]string{}
 	for i, d := range s.AllDisks() {
 		if name := o.sourceName(s, i); d.OnNamedStorage() && name != "" {
@@ -77,8 +77,8 @@ func (o *opened) routeTo(s raftstate.Spec) {
 
 // route chooses the storage for the guest of a request. A new guest gets the default in place of a storage that this
 // host lacks, so that a restore at another site does not fail for that reason.
-func (d *Manager) route(from *opened, o Order) {
-	if a, exists := d.p.Node.Guest(o.Guest); exists || from.Description == nil {
+func (d *Manager) route(from *openedDisks, o Request) {
+	if a, exists := d.deps.Node.Guest(o.Guest); exists || from.Description == nil {
 		from.routeTo(a.Spec)
 		return
 	}
@@ -86,8 +86,8 @@ func (d *Manager) route(from *opened, o Order) {
 	for i := range s.Disks {
 		if disk := &s.Disks[i]; o.Storage != "" {
 			disk.SetStorage(o.Storage)
-		} else if disk.OnNamedStorage() && d.p.Config.Storage[disk.Storage] == "" {
-			from.Warnings = append(from.Warnings, fmt.Sprintf("%s has no storage %s, so disk %d goes to its default storage", d.p.Config.Name, textfmt.Shell(disk.Storage), i))
+		} else if disk.OnNamedStorage() && d.deps.Config.Storage[disk.Storage] == "" {
+			from.Warnings = append(from.Warnings, fmt.Sprintf("%s has no storage %s, so disk %d goes to its default storage", d.deps.Config.Name, textfmt.Shell(disk.Storage), i))
 			disk.Storage = ""
 		}
 	}
@@ -100,7 +100,7 @@ func (d *Manager) count(f *Found, disk string, bytes uint64) error {
 		f.DataBytes += bytes
 		return nil
 	}
-	dir, err := d.p.Config.StorageDir(f.Storage[disk])
+	dir, err := d.deps.Config.StorageDir(f.Storage[disk])
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (d *Manager) placeSnapshot(dir string, a raftstate.Assignment, ext string, 
 	series := supervisor.Series(a.Guest, a.Spec)
 	for i, disk := range a.Spec.AllDisks() {
 		v := volume.Volume{Area: volume.Snapshots, Folder: a.Guest, Name: disks.Name(a.Spec, i) + ext}
-		if err := disks.NewVolume(d.p.Config, filepath.Join(dir, file(series[i])), disk, v); err != nil {
+		if err := disks.NewVolume(d.deps.Config, filepath.Join(dir, file(series[i])), disk, v); err != nil {
 			return err
 		}
 	}

@@ -20,20 +20,20 @@ type subjob struct {
 }
 
 // runSubjob begins the subjob for a job of a kind, or renews its lease. It returns the progress.
-func (d *Manager) runSubjob(o Order, kind string, work func(context.Context, *job) error) hostinfo.DiskJob {
+func (d *Manager) runSubjob(o Request, kind string, work func(context.Context, *job) error) hostinfo.DiskJob {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.jobs[o.Guest].preempt(kind)
 	if s, exists := d.subjobs[o.Guest]; exists && s.ID == o.ID {
 		s.lease.Reset(subjobLease)
-		return s.now()
+		return s.currentStatus()
 	} else if exists {
 		s.stop(fmt.Errorf("another %s has begun", kind))
 	}
-	ctx, stop := context.WithCancelCause(d.p.Tasks.Context())
-	j := &job{Order: o, stop: stop, told: hostinfo.DiskJob{Kind: kind, Host: d.p.Config.Name, Guest: o.Guest}}
+	ctx, stop := context.WithCancelCause(d.deps.Tasks.Context())
+	j := &job{Request: o, stop: stop, status: hostinfo.DiskJob{Kind: kind, Host: d.deps.Config.Name, Guest: o.Guest}}
 	d.subjobs[o.Guest] = subjob{j, time.AfterFunc(subjobLease, func() { stop(fmt.Errorf("the %s was abandoned", kind)) })}
-	d.p.Tasks.Begin(func() {
+	d.deps.Tasks.Go(func() {
 		defer stop(nil)
 		err := work(ctx, j)
 		j.set(func(t *hostinfo.DiskJob) {
@@ -42,18 +42,18 @@ func (d *Manager) runSubjob(o Order, kind string, work func(context.Context, *jo
 			}
 		})
 	})
-	return j.now()
+	return j.currentStatus()
 }
 
 // stopSubjob waits for the end of a job's subjob, and reports whether there was one.
-func (d *Manager) stopSubjob(ctx context.Context, o Order) bool {
+func (d *Manager) stopSubjob(ctx context.Context, o Request) bool {
 	d.mu.Lock()
 	s, exists := d.subjobs[o.Guest]
 	d.mu.Unlock()
 	if !exists || s.ID != o.ID {
 		return false
 	}
-	for s.stop(ErrCancelled); !s.now().Done && throttle.Sleep(ctx, watchEvery/10); {
+	for s.stop(ErrCancelled); !s.currentStatus().Done && throttle.Sleep(ctx, watchInterval/10); {
 	}
 	return true
 }

@@ -10,8 +10,8 @@ import (
 )
 
 func TestSubjobReportsWhyItWasStopped(t *testing.T) {
-	d := &Manager{p: Deps{Config: &config.Config{}, Tasks: taskgroup.New(t.Context())}, subjobs: map[string]subjob{}}
-	o, stopped := Order{ID: "1", Guest: "g"}, make(chan struct{})
+	d := &Manager{deps: Deps{Config: &config.Config{}, Tasks: taskgroup.New(t.Context())}, subjobs: map[string]subjob{}}
+	o, stopped := Request{ID: "1", Guest: "g"}, make(chan struct{})
 	d.runSubjob(o, "move", func(ctx context.Context, j *job) error {
 		j.stop(errors.New("no space"))
 		close(stopped)

@@ -16,16 +16,16 @@ const RefreshCall = "refresh-tracking"
 // RefreshTracking has both hosts of a guest update their changed block tracking, so that either can make the next
 // backup from the changed blocks alone. A host that misses it only reads more then.
 func (d *Manager) RefreshTracking(guest string) {
-	a, _ := d.p.Node.Guest(guest)
+	a, _ := d.deps.Node.Guest(guest)
 	for _, processID := range a.ProcessIDs() {
-		if processID.Host == d.p.Config.Name {
-			d.refreshHere(guest)
+		if processID.Host == d.deps.Config.Name {
+			d.refreshLocal(guest)
 			continue
 		}
-		d.p.Tasks.Begin(func() {
-			ctx, cancel := context.WithTimeout(d.p.Tasks.Context(), askTime)
+		d.deps.Tasks.Go(func() {
+			ctx, cancel := context.WithTimeout(d.deps.Tasks.Context(), callTimeout)
 			defer cancel()
-			_ = d.p.Peers.Ask(ctx, processID.Host, RefreshCall, guest, &struct{}{})
+			_ = d.deps.Peers.Ask(ctx, processID.Host, RefreshCall, guest, &struct{}{})
 		})
 	}
 }
@@ -36,18 +36,18 @@ func (d *Manager) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any
 	if err := json.Unmarshal(body, &guest); err != nil {
 		return nil, err
 	}
-	d.refreshHere(guest)
+	d.refreshLocal(guest)
 	return struct{}{}, nil
 }
 
-func (d *Manager) refreshHere(guest string) {
-	if p, err := d.p.Supervisors.Supervisor(guest).CopyHolder(); err == nil && p.Follows(ipc.BackupTracking) {
-		p.Order(ipc.OrderRefreshTracking)
+func (d *Manager) refreshLocal(guest string) {
+	if p, err := d.deps.Supervisors.Supervisor(guest).CopyHolder(); err == nil && p.Supports(ipc.CapBackupTracking) {
+		p.SendKind(ipc.CommandRefreshTracking)
 	}
 }
 
 // noteDamage records any known damage of a stopped guest's disks in the snapshot's description.
-func (o *opened) noteDamage() {
+func (o *openedDisks) noteDamage() {
 	for _, disk := range o.disks {
 		if raw, _ := disk.(backupstore.Raw); o.Description.Suspect == "" {
 			o.Description.Suspect = raw.KnownDamage()
@@ -56,7 +56,7 @@ func (o *opened) noteDamage() {
 }
 
 // copyTracked writes the disks of a stopped guest into a backup, and closes the set.
-func (d *Manager) copyTracked(ctx context.Context, j *job, from *opened, set *backupstore.Set) error {
+func (d *Manager) copyTracked(ctx context.Context, j *job, from *openedDisks, set *backupstore.Set) error {
 	defer set.Close()
 	if err := set.Describe(*from.Description); err != nil {
 		return err

@@ -30,7 +30,7 @@ const (
 func undoName(restore string) string { return "undo-" + restore[:min(len(restore), 8)] }
 
 // saveUndo begins the undo point for a restore, or reports its progress.
-func (d *Manager) saveUndo(o Order) hostinfo.DiskJob {
+func (d *Manager) saveUndo(o Request) hostinfo.DiskJob {
 	o.Kind, o.Snapshot, o.Note, o.undo = hostinfo.JobSnapshot, undoName(o.ID), "the disks that a restore replaced", true
 	return d.runSubjob(o, hostinfo.JobRestore, func(ctx context.Context, j *job) error {
 		defer j.watch(ctx, func() error { return d.staysStopped(o.Guest) })()
@@ -39,14 +39,14 @@ func (d *Manager) saveUndo(o Order) hostinfo.DiskJob {
 			err = d.snapshot(ctx, j)
 		}
 		if err == nil {
-			d.p.Records.Note(audit.GuestSnapshot, o.Guest, 0, map[string]any{"what": "saved before a restore", "snapshot": o.Snapshot})
+			d.deps.Records.Note(audit.GuestSnapshot, o.Guest, 0, map[string]any{"what": "saved before a restore", "snapshot": o.Snapshot})
 		}
 		return err
 	})
 }
 
 // discardUndo removes the undo point of a restore that has failed.
-func (d *Manager) discardUndo(ctx context.Context, o Order) error {
+func (d *Manager) discardUndo(ctx context.Context, o Request) error {
 	if !d.stopSubjob(ctx, o) {
 		return nil
 	}
@@ -58,29 +58,29 @@ func (d *Manager) discardUndo(ctx context.Context, o Order) error {
 
 // askUndoHost sends a request about the undo point of a restore.
 func (d *Manager) askUndoHost(ctx context.Context, j *job, kind string) (Found, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return d.Give(ctx, j.UndoHost, Order{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, Needs: j.UndoNeeds, held: true})
+	return d.Send(ctx, j.UndoHost, Request{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, Needs: j.UndoNeeds, held: true})
 }
 
 // awaitUndo has the undo point of a restore written, and stops the restore if that fails. Once staged is true, the
 // job's progress shows that of the undo point.
 func (d *Manager) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
-	for heard := time.Now(); ; {
+	for lastReply := time.Now(); ; {
 		f, err := d.askUndoHost(ctx, j, saveUndo)
 		switch {
-		case err != nil && time.Since(heard) < subjobLease:
+		case err != nil && time.Since(lastReply) < subjobLease:
 		case err != nil || f.Undo.Error != "":
 			j.stop(fmt.Errorf("the current disks can't be saved on %s (--no-undo restores without saving them): %w", j.UndoHost, cmp.Or(err, errors.New(f.Undo.Error))))
 		case f.Undo.Done:
 			return
 		default:
-			if heard = time.Now(); staged.Load() {
+			if lastReply = time.Now(); staged.Load() {
 				j.step("saving the current disks on " + j.UndoHost)
-				j.tell(f.Undo.Bytes, f.Undo.OfBytes)
+				j.setProgress(f.Undo.Bytes, f.Undo.OfBytes)
 			}
 		}
-		if !throttle.Sleep(ctx, watchEvery) {
+		if !throttle.Sleep(ctx, watchInterval) {
 			return
 		}
 	}
@@ -105,12 +105,12 @@ func (d *Manager) stageWithUndo(ctx context.Context, j *job, stage func() error)
 // abandonUndo discards the undo point of a restore that has changed nothing.
 func (d *Manager) abandonUndo(j *job) {
 	if j.UndoHost != "" {
-		_, _ = d.askUndoHost(d.p.Tasks.Context(), j, discardUndo) // otherwise it expires
+		_, _ = d.askUndoHost(d.deps.Tasks.Context(), j, discardUndo) // otherwise it expires
 	}
 }
 
 // discards reports whether a restore replaces a guest's disks without an undo point.
-func (o Order) discards() bool { return o.Spec == nil && o.UndoHost == "" }
+func (o Request) discards() bool { return o.Spec == nil && o.UndoHost == "" }
 
 // confirmDiscard waits for a quorum before such a restore commits: a host that is cut off may have missed a hold.
 func (d *Manager) confirmDiscard(ctx context.Context, j *job) error {
@@ -118,12 +118,12 @@ func (d *Manager) confirmDiscard(ctx context.Context, j *job) error {
 		return nil
 	}
 	for j.step("checking for holds"); ; {
-		ask, end := context.WithTimeout(ctx, askTime)
-		err := d.p.Catalog.CatchUp(ask)
+		ask, end := context.WithTimeout(ctx, callTimeout)
+		err := d.deps.Catalog.CatchUp(ask)
 		if end(); err == nil {
-			return d.p.Catalog.CheckDiscard(j.Guest)
+			return d.deps.Catalog.CheckDiscard(j.Guest)
 		}
-		if !throttle.Sleep(ctx, againAfter) {
+		if !throttle.Sleep(ctx, retryDelay) {
 			return context.Cause(ctx)
 		}
 	}

@@ -33,12 +33,12 @@ import (
 
 // Defaults and limits of an export's buffer, in bytes, and of its duration.
 const (
-	DefaultRoom, minRoom, maxRoom = 1 << 30, 1 << 20, 1 << 40
-	DefaultTime, MaxTime          = 12 * time.Hour, 7 * 24 * time.Hour
+	DefaultBuffer, minBuffer, maxBuffer = 1 << 30, 1 << 20, 1 << 40
+	DefaultTime, MaxTime                = 12 * time.Hour, 7 * 24 * time.Hour
 )
 
 const (
-	memoryEvery = 100 * time.Millisecond
+	memoryCheckInterval = 100 * time.Millisecond
 	// grace is how long after its time limit an export waits for a hung replica.
 	grace = 30 * time.Second
 )
@@ -54,11 +54,11 @@ type Exports struct {
 }
 
 // Limits replaces zero values with the defaults, and validates the limits.
-func Limits(roomBytes, seconds int64) (ipc.ForkLimits, error) {
-	l := ipc.ForkLimits{RoomBytes: cmp.Or(roomBytes, DefaultRoom), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
+func Limits(bufferBytes, seconds int64) (ipc.ForkLimits, error) {
+	l := ipc.ForkLimits{BufferBytes: cmp.Or(bufferBytes, DefaultBuffer), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
 	switch {
-	case l.RoomBytes < minRoom || l.RoomBytes > maxRoom:
-		return l, fmt.Errorf("an export's buffer must be between 1 MiB and 1 TiB, not %d bytes", roomBytes)
+	case l.BufferBytes < minBuffer || l.BufferBytes > maxBuffer:
+		return l, fmt.Errorf("an export's buffer must be between 1 MiB and 1 TiB, not %d bytes", bufferBytes)
 	case seconds < 0 || seconds > int64(MaxTime/time.Second):
 		return l, fmt.Errorf("an export's time limit must be between 1 second and %d days", MaxTime/(24*time.Hour))
 	}
@@ -74,8 +74,8 @@ func check(host string, a raftstate.Assignment, l ipc.ForkLimits, memory diagnos
 		return fmt.Errorf("%w: it is %s, and an export needs its replica; `pollux guest backup` does not", errdefs.ErrUnprotected, a.Mode)
 	case a.Replica.Host != host:
 		return fmt.Errorf("%w: the guest's replica is on %s: run this command there", errdefs.ErrRefused, a.Replica.Host)
-	case known && spare < uint64(l.RoomBytes):
-		return fmt.Errorf("%w: the export may use %d MiB of memory, but %s can spare %d MiB: reduce the buffer (--room), or free memory there", errdefs.ErrRefused, l.RoomBytes>>20, host, spare>>20)
+	case known && spare < uint64(l.BufferBytes):
+		return fmt.Errorf("%w: the export may use %d MiB of memory, but %s can spare %d MiB: reduce the buffer (--room), or free memory there", errdefs.ErrRefused, l.BufferBytes>>20, host, spare>>20)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (e *Exports) Begin(ctx context.Context, guest string, l ipc.ForkLimits, ope
 	if x.replica, err = e.Supervisors.Exportable(a); err != nil {
 		return nil, err
 	}
-	if err := e.Log.Record(ctx, operator, guest, ipc.OrderExport, map[string]any{"room_bytes": l.RoomBytes, "seconds": l.Time.Seconds()}); err != nil {
+	if err := e.Log.Record(ctx, operator, guest, ipc.CommandExport, map[string]any{"room_bytes": l.BufferBytes, "seconds": l.Time.Seconds()}); err != nil {
 		return nil, err
 	}
 	for i, d := range a.Spec.AllDisks() {
@@ -123,7 +123,7 @@ func (e *Exports) Begin(ctx context.Context, guest string, l ipc.ForkLimits, ope
 		}
 	}
 	if x.socket, err = x.replica.Export(l); err == nil {
-		x.task = e.Log.Start(ctx, tasks.Export.Task(ipc.OrderExport, guest, ""))
+		x.task = e.Log.Start(ctx, tasks.Export.Task(ipc.CommandExport, guest, ""))
 	}
 	return x, err
 }
@@ -135,7 +135,7 @@ func (x *Export) Close() {
 }
 
 // Relay connects the reader to the replica until either side or ctx ends. It closes both.
-func (x *Export) Carry(ctx context.Context, reader net.Conn) {
+func (x *Export) Relay(ctx context.Context, reader net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, x.time+grace)
 	defer cancel()
 	var both sync.WaitGroup
@@ -152,10 +152,10 @@ func (x *Export) Carry(ctx context.Context, reader net.Conn) {
 		x.task.End(x.task.Err())
 		cancel()
 	})
-	for told := false; throttle.Sleep(ctx, memoryEvery); {
-		if spare, known := sensors.ReadMemory("/proc").Spare(); known && spare == 0 && !told {
-			x.replica.Give(ipc.Order{Kind: ipc.OrderExportStop, Why: "the host is low on memory, which its guests need"})
-			told = true
+	for stopping := false; throttle.Sleep(ctx, memoryCheckInterval); {
+		if spare, known := sensors.ReadMemory("/proc").Spare(); known && spare == 0 && !stopping {
+			x.replica.Send(ipc.Command{Kind: ipc.CommandExportStop, Reason: "the host is low on memory, which its guests need"})
+			stopping = true
 		}
 	}
 	x.Close()

@@ -26,9 +26,9 @@ func TestWhenAnExportIsRefused(t *testing.T) {
 	}
 	for want, change := range map[string]func(*order){
 		"<nil>":                   func(*order) {},
-		"buffer must be between":  func(o *order) { o.room = minRoom - 1 },
+		"buffer must be between":  func(o *order) { o.room = minBuffer - 1 },
 		"not -1 bytes":            func(o *order) { o.room = -1 },
-		"and 1 TiB":               func(o *order) { o.room = maxRoom + 1 },
+		"and 1 TiB":               func(o *order) { o.room = maxBuffer + 1 },
 		"between 1 second":        func(o *order) { o.seconds = -1 },
 		"and 7 days":              func(o *order) { o.seconds = 1 << 55 }, // which are 0 as nanoseconds
 		"no writable disk":        func(o *order) { o.Spec.Disks[0].ReadOnly = true },
@@ -56,17 +56,17 @@ func TestOutcomeOfAnExport(t *testing.T) {
 			t.Fatal(err)
 		}
 		log, replica := operations.NewLog("b", nil, eventqueue.New(zap.NewNop()), zap.NewNop()), os.NewFile(uintptr(fds[0]), "replica")
-		x := &Export{socket: os.NewFile(uintptr(fds[1]), "daemon"), task: log.Start(t.Context(), tasks.Export.Task(ipc.OrderExport, "g", ""))}
+		x := &Export{socket: os.NewFile(uintptr(fds[1]), "daemon"), task: log.Start(t.Context(), tasks.Export.Task(ipc.CommandExport, "g", ""))}
 		reader, conn := net.Pipe()
 		if want == operations.Stopped {
-			log.Stopping(t.Context(), "g", "ada", ipc.OrderExport)
+			log.Stopping(t.Context(), "g", "ada", ipc.CommandExport)
 		}
 		if want == operations.Failed {
 			replica.Close()
 		} else {
 			reader.Close()
 		}
-		x.Carry(t.Context(), conn)
+		x.Relay(t.Context(), conn)
 		replica.Close()
 		if got := log.Tasks()[0]; got.Outcome != want {
 			t.Errorf("%+v, want %s", got, want)

@@ -26,8 +26,8 @@ const (
 	MaxPath = 4096
 
 	// pollTimeout is how long a ReadCall waits for data.
-	pollTime = 10 * time.Second
-	callTime = pollTime + 30*time.Second
+	pollTimeout = 10 * time.Second
+	callTimeout = pollTimeout + 30*time.Second
 )
 
 // Format selects what a FileRequest returns.
@@ -140,18 +140,18 @@ func (r *response) open() (err error) {
 		r.stream, err = r.p.begin(r.request, r.host)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, callTime)
+	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 	defer cancel()
-	return openCall.Send(ctx, r.p.Signatures, r.p.Peers.Tell, r.host, r.request, &r.stream)
+	return openCall.Send(ctx, r.p.Signatures, r.p.Peers.Command, r.host, r.request, &r.stream)
 }
 
 func (r *response) ask(ctx context.Context, q readRequest) (c Chunk, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if r.host == r.p.Config.Name {
 		return r.p.next(ctx, q, r.host)
 	}
-	err = r.p.Peers.Tell(ctx, r.host, ReadCall, q, &c) // a repeated call would skip a chunk
+	err = r.p.Peers.Command(ctx, r.host, ReadCall, q, &c) // a repeated call would skip a chunk
 	return c, err
 }
 

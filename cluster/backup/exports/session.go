@@ -28,7 +28,7 @@ const (
 	maxSessions   = 4
 	sessionMemory = 1 << 30
 	// idleTimeout ends a session without requests, and stallTimeout one whose response is not produced or not fetched.
-	idleTime, stallTime = 5 * time.Minute, 10 * time.Minute
+	idleTimeout, stallTimeout = 5 * time.Minute, 10 * time.Minute
 )
 
 // Chunk is a part of a response. The last one has End, and no data.
@@ -67,7 +67,7 @@ func (p *Points) begin(q FileRequest, member string) (string, error) {
 		return "", err
 	}
 	s.stream, s.member = rand.Text(), member
-	s.timer.Reset(stallTime)
+	s.timer.Reset(stallTimeout)
 	s.requests <- q
 	return s.stream, nil
 }
@@ -88,9 +88,9 @@ func (p *Points) idleSession(source Source) (*session, error) {
 	}
 	s := &session{source: source, requests: make(chan FileRequest, 1), chunks: make(chan Chunk, 1)}
 	s.ctx, s.stop = context.WithCancelCause(p.Tasks.Context())
-	s.timer = time.AfterFunc(stallTime, func() { s.stop(errors.New("reading the restore point timed out: check its storage")) })
-	if !p.Tasks.Begin(func() { p.supervise(s) }) {
-		return nil, errdefs.ErrEnding
+	s.timer = time.AfterFunc(stallTimeout, func() { s.stop(errors.New("reading the restore point timed out: check its storage")) })
+	if !p.Tasks.Go(func() { p.supervise(s) }) {
+		return nil, errdefs.ErrStopping
 	}
 	p.sessions = append(p.sessions, s)
 	return s, nil
@@ -100,21 +100,21 @@ func (p *Points) idleSession(source Source) (*session, error) {
 func (p *Points) supervise(s *session) {
 	defer p.Catalog.Use(s.source.Point.Directory)()
 	defer s.timer.Stop()
-	go s.run(p.Config.Program)
-	for throttle.Sleep(s.ctx, memoryEvery) {
+	go s.run(p.Config.Command)
+	for throttle.Sleep(s.ctx, memoryCheckInterval) {
 		if spare, known := sensors.ReadMemory("/proc").Spare(); known && spare == 0 {
 			s.stop(errors.New("the host is low on memory, which its guests need"))
 		}
 	}
 }
 
-func (s *session) run(program []string) {
-	if len(program) == 0 {
-		program = []string{"/proc/self/exe"} // the running version, even after an upgrade
+func (s *session) run(argv []string) {
+	if len(argv) == 0 {
+		argv = []string{"/proc/self/exe"} // the running version, even after an upgrade
 	}
 	runtime.LockOSThread() // the signal is sent when this thread ends
 	defer runtime.UnlockOSThread()
-	cmd := exec.CommandContext(s.ctx, program[0], append(slices.Clone(program[1:]), FilesCommand)...)
+	cmd := exec.CommandContext(s.ctx, argv[0], append(slices.Clone(argv[1:]), FilesCommand)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	stdin, errIn := cmd.StdinPipe()
 	stdout, errOut := cmd.StdoutPipe()
@@ -167,12 +167,12 @@ func (p *Points) next(ctx context.Context, q readRequest, member string) (Chunk,
 	case c := <-s.chunks:
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if s.timer.Reset(stallTime); c.End {
+		if s.timer.Reset(stallTimeout); c.End {
 			s.stream, s.member = "", ""
-			s.timer.Reset(idleTime)
+			s.timer.Reset(idleTimeout)
 		}
 		return c, nil
-	case <-time.After(pollTime):
+	case <-time.After(pollTimeout):
 		return Chunk{}, nil
 	case <-s.ctx.Done():
 		return Chunk{}, context.Cause(s.ctx)

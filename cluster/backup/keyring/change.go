@@ -48,7 +48,7 @@ func (d document) with(purpose Purpose, keys []encryption.PublicKey, now time.Ti
 
 // Prepare checks a change, and returns the function that makes it.
 func (k *Keyring) Prepare(ctx context.Context, purpose Purpose, keys encryption.Keys) (func(operator string) error, error) {
-	if k.p.Role != pki.RoleHost {
+	if k.deps.Role != pki.RoleHost {
 		return nil, errdefs.Errorf("a witness holds no encryption keys: run this command on a host")
 	}
 	before, posted := k.document()
@@ -60,7 +60,7 @@ func (k *Keyring) Prepare(ctx context.Context, purpose Purpose, keys encryption.
 		if err := k.store(keys); err != nil {
 			return err
 		}
-		return k.p.Node.Post(ctx, posted, after, operator)
+		return k.deps.Node.Post(ctx, posted, after, operator)
 	}, err
 }
 

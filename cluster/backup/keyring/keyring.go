@@ -50,7 +50,7 @@ type Deps struct {
 
 // Keyring holds the keys of one member.
 type Keyring struct {
-	p       Deps
+	deps    Deps
 	writing sync.Mutex
 	stored  atomic.Pointer[encryption.Keys]
 	failure atomic.Pointer[error] // of the last sync
@@ -76,7 +76,7 @@ func (d document) has(key encryption.PublicKey) bool {
 
 // Open reads the stored keys.
 func Open(p Deps) *Keyring {
-	k, keys := &Keyring{p: p}, encryption.ReadDir(p.Config.KeysDir())
+	k, keys := &Keyring{deps: p}, encryption.ReadDir(p.Config.KeysDir())
 	current, _ := os.ReadFile(filepath.Join(p.Config.KeysDir(), currentFile)) // absent until encryption is enabled
 	keys.Current = encryption.PublicKey(current)
 	k.stored.Store(&keys)
@@ -84,7 +84,7 @@ func Open(p Deps) *Keyring {
 }
 
 func (k *Keyring) document() (document, docstore.Document) {
-	posted := k.p.Node.Document("encryption", "keys")
+	posted := k.deps.Node.Document("encryption", "keys")
 	d, _ := docstore.Read[document](posted) // absent until a key is added
 	return d, posted
 }
@@ -95,7 +95,7 @@ func (k *Keyring) Keys() encryption.Keys {
 		return encryption.Keys{}
 	}
 	keys := *k.stored.Load()
-	if k.p.Node.Current() || !keys.Enabled() {
+	if k.deps.Node.Current() || !keys.Enabled() {
 		d, _ := k.document()
 		keys.Current = d.Current
 	}
@@ -113,7 +113,7 @@ func (k *Keyring) store(more encryption.Keys) error {
 	if now.Current != was.Current {
 		files[currentFile] = string(now.Current)
 	}
-	dir := k.p.Config.KeysDir()
+	dir := k.deps.Config.KeysDir()
 	for name, text := range files {
 		if err := cmp.Or(durable.MkdirAll(dir, 0o700), durable.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
 			return fmt.Errorf("store the encryption keys: %w", err)
@@ -150,12 +150,12 @@ func (k *Keyring) sync(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	hosts := slices.DeleteFunc(k.hosts(), func(host string) bool { return host == k.p.Config.Name })
+	hosts := slices.DeleteFunc(k.hosts(), func(host string) bool { return host == k.deps.Config.Name })
 	answers := make(chan encryption.Keys, len(hosts))
 	for _, host := range hosts {
 		go func() {
 			var text string
-			_ = k.p.Peers.Ask(ctx, host, SecretsCall, wanted, &text) // the next sync asks again
+			_ = k.deps.Peers.Ask(ctx, host, SecretsCall, wanted, &text) // the next sync asks again
 			keys, _ := encryption.Parse(text)
 			answers <- keys
 		}()
@@ -170,7 +170,7 @@ func (k *Keyring) sync(ctx context.Context) error {
 }
 
 func (k *Keyring) hosts() (names []string) {
-	for _, m := range k.p.Node.Members() {
+	for _, m := range k.deps.Node.Members() {
 		if m.Role == pki.RoleHost {
 			names = append(names, m.Name)
 		}
@@ -189,10 +189,10 @@ func (k *Keyring) AnswerSecrets(_ context.Context, _ pki.Peer, body []byte) (any
 	return text, err
 }
 
-// Troubles reports keys that this host could not fetch or store.
-func (k *Keyring) Troubles() []alarms.Trouble {
+// Faults reports keys that this host could not fetch or store.
+func (k *Keyring) Faults() []alarms.Fault {
 	if err := k.failure.Load(); err != nil && *err != nil {
-		return []alarms.Trouble{{Code: alarms.EncryptionKey, Subject: "encryption keys", Text: "backups, restores and resumes may fail here: " + (*err).Error()}}
+		return []alarms.Fault{{Code: alarms.EncryptionKey, Subject: "encryption keys", Text: "backups, restores and resumes may fail here: " + (*err).Error()}}
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (k *Keyring) AnswerStatus(ctx context.Context, _ pki.Peer, body []byte) (an
 	if err := json.Unmarshal(body, &version); err != nil {
 		return nil, err
 	}
-	if err := k.p.Node.WaitApplied(ctx, version); err != nil {
+	if err := k.deps.Node.WaitApplied(ctx, version); err != nil {
 		return nil, err
 	}
 	return k.ownStatus(ctx), nil
@@ -40,8 +40,8 @@ func (k *Keyring) AnswerStatus(ctx context.Context, _ pki.Peer, body []byte) (an
 func (k *Keyring) ownStatus(ctx context.Context) (s hostStatus) {
 	_ = k.sync(ctx) // Missing shows the result
 	s.Missing = k.missing()
-	for _, p := range k.p.Supervisors.Processes() {
-		if p.Ready() && !p.Follows(ipc.EncryptsMemory) {
+	for _, p := range k.deps.Supervisors.Processes() {
+		if p.Ready() && !p.Supports(ipc.CapMemoryEncryption) {
 			s.Outdated = append(s.Outdated, p.Guest)
 		}
 	}
@@ -57,10 +57,10 @@ func (k *Keyring) askHosts(ctx context.Context) []hostStatus {
 	var asking sync.WaitGroup
 	for i, host := range hosts {
 		asking.Go(func() {
-			if host == k.p.Config.Name {
+			if host == k.deps.Config.Name {
 				all[i] = k.ownStatus(ctx)
 			} else {
-				all[i].err = k.p.Peers.Ask(ctx, host, StatusCall, posted.Version, &all[i])
+				all[i].err = k.deps.Peers.Ask(ctx, host, StatusCall, posted.Version, &all[i])
 			}
 			all[i].host = host
 		})

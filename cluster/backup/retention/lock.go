@@ -12,13 +12,13 @@ const (
 	Level = 5
 
 	day         = 24 * 3600
-	lockDaysMax = 3660
+	maxLockDays = 3660
 )
 
 // CheckLock rejects a lock that is out of range.
 func CheckLock(seconds int64) error {
-	if seconds < 0 || seconds > lockDaysMax*day {
-		return fmt.Errorf("a lock must be between 0 and %d days", lockDaysMax)
+	if seconds < 0 || seconds > maxLockDays*day {
+		return fmt.Errorf("a lock must be between 0 and %d days", maxLockDays)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (s State) Expired(snapshots []hostinfo.Snapshot, points []restorepoint.Poin
 	for _, n := range snapshots {
 		switch {
 		case n.Expires.IsZero() || !now.After(s.Expires(n)), n.Planned && !running:
-		case !n.Planned || s.Plan == nil, !recent[n.Name] && !s.Spares(n) && restorepoint.Superseded(points, n.Host, n.Name):
+		case !n.Planned || s.Plan == nil, !recent[n.Name] && !s.Protects(n) && restorepoint.Superseded(points, n.Host, n.Name):
 			expired = append(expired, n)
 		}
 	}

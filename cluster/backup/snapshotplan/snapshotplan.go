@@ -22,11 +22,11 @@ const PlanKind, RecordKind = "snapshot-plan", "snapshot-record"
 
 const (
 	// MaxFullCopies is how many full copies a plan may keep. The rest of a host's limit is left for manual snapshots.
-	Most = 24
+	MaxFullCopies = 24
 	// MaxReflinks is the limit for reflink snapshots without memory.
-	MostReflinks = 1000
+	MaxReflinks = 1000
 	// overdueAfter is how long after its scheduled time a snapshot must be complete.
-	patience = backupplan.DefaultOverdueAfter
+	overdueAfter = backupplan.DefaultOverdueAfter
 )
 
 // Plan defines when a guest gets a snapshot, and how long that is kept.
@@ -58,11 +58,11 @@ func (p Plan) Complete() (Plan, error) {
 	if p.LockSeconds < 0 || p.LockSeconds > p.KeepSeconds {
 		return p, errors.New("the lock of scheduled snapshots must be between 0 and their retention")
 	}
-	if p.Memory && p.KeepsMoreThan(Most) {
-		return p, fmt.Errorf("that would keep more than %d snapshots, each with a full copy of the memory: take them less often, or shorten the retention", Most)
+	if p.Memory && p.KeepsMoreThan(MaxFullCopies) {
+		return p, fmt.Errorf("that would keep more than %d snapshots, each with a full copy of the memory: take them less often, or shorten the retention", MaxFullCopies)
 	}
-	if p.KeepsMoreThan(MostReflinks) {
-		return p, fmt.Errorf("that would keep more than %d snapshots: take them less often, or shorten the retention", MostReflinks)
+	if p.KeepsMoreThan(MaxReflinks) {
+		return p, fmt.Errorf("that would keep more than %d snapshots: take them less often, or shorten the retention", MaxReflinks)
 	}
 	return p, nil
 }
@@ -84,8 +84,8 @@ func (p Plan) KeepsMoreThan(n int) bool {
 	return false
 }
 
-// Words describes the plan for users.
-func (p Plan) Words() string {
+// Description describes the plan for users.
+func (p Plan) Description() string {
 	what, keep := "disks", retention.FormatSeconds(p.KeepSeconds)+retention.LockText(p.LockSeconds)
 	if p.Memory {
 		what = "disks and memory"
@@ -146,7 +146,7 @@ func (p Posted) State(a *raftstate.Assignment, record docstore.Document) State {
 }
 
 func (p Plan) times() backupplan.Plan {
-	return backupplan.Plan{When: p.When, Zone: p.Zone, OverdueAfterSeconds: int64(patience / time.Second)}
+	return backupplan.Plan{When: p.When, Zone: p.Zone, OverdueAfterSeconds: int64(overdueAfter / time.Second)}
 }
 
 // Replaced returns the document for a new plan.
@@ -157,7 +157,7 @@ func (s State) Replaced(p Plan, now time.Time) Posted {
 
 // Protects reports whether a snapshot is kept beyond its expiry because it is, or may be, the plan's newest. So neither
 // weeks of failures nor a stop leave a guest without one.
-func (s State) Spares(n hostinfo.Snapshot) bool {
+func (s State) Protects(n hostinfo.Snapshot) bool {
 	last, claim := s.Rounds.Planned, s.Rounds.Claim
 	return s.Plan != nil && n.Planned && (last != nil && last.Host == n.Host && last.Directory == n.Name || claim != nil && claim.Host == n.Host && !n.Time.Before(claim.Began))
 }
@@ -186,6 +186,6 @@ func (s State) Status(a *raftstate.Assignment, now time.Time) *Status {
 		t.Last = last.At
 	}
 	// After a long stop a snapshot is overdue at once, so a running attempt gets time to finish.
-	t.Missed = a.Runs() && (r.Failing() || r.Overdue && (claim == nil || now.Sub(claim.Began) > patience))
+	t.Missed = a.Runs() && (r.Failing() || r.Overdue && (claim == nil || now.Sub(claim.Began) > overdueAfter))
 	return t
 }

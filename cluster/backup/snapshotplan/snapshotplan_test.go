@@ -69,7 +69,7 @@ func TestWhatIsMissedAndWhatIsSpared(t *testing.T) {
 	missed("at its time", time.Hour, false)
 	s.Rounds.Begin("a", now)
 	first := hostinfo.Snapshot{Name: Name(now), Host: "a", Planned: true, Time: now}
-	if !s.Spares(first) {
+	if !s.Protects(first) {
 		t.Error("a snapshot may expire before the cluster has heard of it")
 	}
 	s.Rounds.Succeed(backupplan.Backup{At: now, Host: "a", Directory: first.Name})
@@ -79,12 +79,12 @@ func TestWhatIsMissedAndWhatIsSpared(t *testing.T) {
 	a.Mode = raftstate.Solo
 	s.Rounds.Begin("b", now)
 	missed("under way after a long stop", time.Hour, false)
-	missed("it hangs", patience, true)
-	if other := (hostinfo.Snapshot{Name: first.Name, Host: "a"}); !s.Spares(first) || s.Spares(other) {
+	missed("it hangs", overdueAfter, true)
+	if other := (hostinfo.Snapshot{Name: first.Name, Host: "a"}); !s.Protects(first) || s.Protects(other) {
 		t.Error("the newest one is not spared, or one that people have made is")
 	}
 	s.Rounds.Succeed(backupplan.Backup{At: now, Host: "b", Directory: Name(now)})
-	if s.Spares(first) {
+	if s.Protects(first) {
 		t.Error("an old one stays on the other host")
 	}
 	for _, want := range []bool{false, true} {

@@ -23,8 +23,8 @@ import (
 const memoryFile, sumFile = "memory.img", "memory.sum"
 
 // MemoryWriter writes the image of a guest's memory.
-type NewMemory struct {
-	file     durable.Steady
+type MemoryWriter struct {
+	file     durable.SyncingWriter
 	sum      *xxh3.Hasher // of the file, so that verification needs no key
 	stream   io.WriteCloser
 	received bool
@@ -32,25 +32,25 @@ type NewMemory struct {
 
 // BeginMemory creates a memory image in a directory from Store.Begin. It is encrypted unless key is "". The caller must
 // call Close.
-func BeginMemory(dir string, key encryption.PublicKey) (*NewMemory, error) {
+func BeginMemory(dir string, key encryption.PublicKey) (*MemoryWriter, error) {
 	f, err := os.OpenFile(filepath.Join(dir, memoryFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	m := &NewMemory{file: durable.Steady{File: f}, sum: xxh3.New()}
+	m := &MemoryWriter{file: durable.SyncingWriter{File: f}, sum: xxh3.New()}
 	if m.stream, err = key.Writer(io.MultiWriter(&m.file, m.sum)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return m, nil
 }
 
-func (m *NewMemory) Write(p []byte) (int, error) {
+func (m *MemoryWriter) Write(p []byte) (int, error) {
 	m.received = true
 	return m.stream.Write(p)
 }
 
 // Finish makes the image durable.
-func (m *NewMemory) Finish() error {
+func (m *MemoryWriter) Finish() error {
 	if !m.received {
 		return errors.New("the guest's process did not send its memory")
 	}
@@ -61,7 +61,7 @@ func (m *NewMemory) Finish() error {
 }
 
 // Close closes the file.
-func (m *NewMemory) Close() error { return m.file.File.Close() }
+func (m *MemoryWriter) Close() error { return m.file.File.Close() }
 
 func sumText(h *xxh3.Hasher) []byte { return fmt.Appendf(nil, "xxh3 %x\n", h.Sum128().Bytes()) }
 
@@ -103,7 +103,7 @@ func (m *Memory) Restore(ctx context.Context, to io.Writer, keys encryption.Keys
 var errMemoryDamaged = errors.New("its file is damaged")
 
 // CopyTo copies the whole image, and fails if its checksum does not match.
-func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all int64)) error {
+func (m *Memory) CopyTo(ctx context.Context, to io.Writer, progress func(done, all int64)) error {
 	const piece = 1 << 20
 	sum, buf, file := xxh3.New(), make([]byte, piece), backupstore.StoredRaw(m.file, m.Bytes)
 	for at := int64(0); at < m.Bytes; at += piece {
@@ -113,7 +113,7 @@ func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all i
 		if _, err := io.CopyBuffer(io.MultiWriter(to, sum), io.NewSectionReader(file, at, min(piece, m.Bytes-at)), buf); err != nil {
 			return err
 		}
-		tell(min(at+piece, m.Bytes), m.Bytes)
+		progress(min(at+piece, m.Bytes), m.Bytes)
 	}
 	if !bytes.Equal(sumText(sum), m.sum) {
 		return errMemoryDamaged

@@ -28,7 +28,7 @@ import (
 const (
 	manifestFile = "reflink.json"
 	// maxJSONBytes limits the JSON files of a snapshot, and maxDamageLength the description of damage, in bytes.
-	jsonMax, damageMax = 1 << 20, 300
+	maxJSONBytes, maxDamageLength = 1 << 20, 300
 )
 
 // manifest describes the raw files of a reflink snapshot.
@@ -153,7 +153,7 @@ func (r *Reflink) readJSON(name string, v any) error {
 		return err
 	}
 	defer f.Close()
-	return json.NewDecoder(io.NewSectionReader(backupstore.StoredRaw(f, info.Size()), 0, min(info.Size(), jsonMax))).Decode(v)
+	return json.NewDecoder(io.NewSectionReader(backupstore.StoredRaw(f, info.Size()), 0, min(info.Size(), maxJSONBytes))).Decode(v)
 }
 
 // Close closes the disks.
@@ -194,7 +194,7 @@ func ScanReflink(dir fsproxy.Dir, path, guest string) []restorepoint.Point {
 		p.MarkSuspect(d.Suspect)
 	}
 	for _, text := range []*string{&p.UUID, &p.Cluster, &p.GuestState, &p.Damage, &p.Unreadable} {
-		*text = textfmt.Short(*text, damageMax)
+		*text = textfmt.Short(*text, maxDamageLength)
 	}
 	return []restorepoint.Point{p}
 }

@@ -38,9 +38,9 @@ import (
 
 const (
 	// MaxSnapshots is how many snapshots of a guest a host keeps, in addition to MaxFrequent that are Frequent.
-	Most, MostFrequent = 32, 1100
+	MaxSnapshots, MaxFrequent = 32, 1100
 	// maxReported is how many Frequent snapshots of a guest are in the host's status.
-	reported = 6
+	maxReported = 6
 )
 
 // Frequent reports whether a snapshot is of the cheap kind of which a schedule may keep hundreds.
@@ -55,7 +55,7 @@ type Entry struct {
 }
 
 const (
-	noteFile = "snapshot.json"
+	metadataFile = "snapshot.json"
 	// partial is the prefix of a directory that is being written or removed. No guest's name has a dot.
 	partial = ".partial"
 	// removeWait is how long Discard waits for the space. Freeing a fragmented file can take minutes.
@@ -97,7 +97,7 @@ func Open(host, stateDir string) (*Store, error) {
 
 func (s *Store) load(dir string) error {
 	var n Entry
-	b, err := os.ReadFile(filepath.Join(dir, noteFile))
+	b, err := os.ReadFile(filepath.Join(dir, metadataFile))
 	if err == nil {
 		err = json.Unmarshal(b, &n)
 	}
@@ -163,7 +163,7 @@ func (s *Store) Report() []hostinfo.Snapshot {
 			guest, count = e.Guest, 0
 		}
 		if Frequent(e.Snapshot) {
-			if count++; count > reported {
+			if count++; count > maxReported {
 				s.report[oldest].Older++
 				continue
 			}
@@ -212,7 +212,7 @@ func (s *Store) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 	e.Snapshot = n
 	b, err := json.Marshal(e)
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(dir, noteFile), b, 0o600)
+		err = durable.WriteFile(filepath.Join(dir, metadataFile), b, 0o600)
 	}
 	if err == nil {
 		err = durable.MkdirAll(filepath.Dir(s.Path(n)), 0o700)
@@ -233,7 +233,7 @@ func (s *Store) Extend(e *Entry, expires time.Time) error {
 	next.Expires = expires
 	b, err := json.Marshal(next)
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(e.Dir, noteFile), b, 0o600)
+		err = durable.WriteFile(filepath.Join(e.Dir, metadataFile), b, 0o600)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may just have been deleted
 		return fmt.Errorf("extend the retention of the snapshot %s of %s: %w", e.Name, e.Guest, err)

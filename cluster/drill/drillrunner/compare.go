@@ -17,16 +17,16 @@ func (r *run) compare(ctx context.Context) {
 		r.change(func(s *drill.Result) { s.Comparison = &f.Comparison })
 	}
 	f, cause := r.withFork(ctx, r.result.Request.Compare(), note, func(ctx context.Context, _ *process.Fork) { <-ctx.Done() })
-	f.Comparison = compared(f, cause)
+	f.Comparison = comparisonResult(f, cause)
 	note(f)
 }
 
 // comparisonResult returns the outcome of a comparison, from its fork's last state and the reason why it had to end.
-func compared(f ipc.ForkState, cause error) ipc.Comparison {
-	why := f.Over
+func comparisonResult(f ipc.ForkState, cause error) ipc.Comparison {
+	why := f.ExitReason
 	switch {
 	case why != "":
-	case errors.Is(cause, errTime):
+	case errors.Is(cause, errTimeout):
 		why = "the drill timed out"
 	default:
 		why = cause.Error()

@@ -46,14 +46,14 @@ type Deps struct {
 
 // Drills runs the drills of this host.
 type Drills struct {
-	p Deps
+	deps Deps
 
 	mu      sync.Mutex
 	current *run // nil if none is running
 }
 
 // New returns a Drills.
-func New(p Deps) *Drills { return &Drills{p: p} }
+func New(p Deps) *Drills { return &Drills{deps: p} }
 
 // Status returns this member's view of a guest's drills, or nil if there were none and none is planned.
 func Status(node *consensus.Node, a *raftstate.Assignment) *drill.Status {
@@ -77,13 +77,13 @@ func Check(a raftstate.Assignment, r drill.Request) (drill.Setup, error) {
 
 // Begin starts a drill. When it returns, the drill is in the document store.
 func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) error {
-	a, err := d.p.Node.Find(guest)
+	a, err := d.deps.Node.Find(guest)
 	if err != nil {
 		return err
 	}
-	if last := d.underWay(); last != nil && last.ctx.Err() != nil { // a user who has just seen its outcome may request the next one
+	if last := d.running(); last != nil && last.ctx.Err() != nil { // a user who has just seen its outcome may request the next one
 		select {
-		case <-last.over:
+		case <-last.done:
 		case <-ctx.Done():
 		}
 	}
@@ -100,20 +100,20 @@ func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) e
 
 // Stop aborts a guest's drill, and returns when it has ended.
 func (d *Drills) Stop(ctx context.Context, guest, operator string) error {
-	r := d.underWay()
+	r := d.running()
 	if r == nil || r.guest.Guest != guest {
-		return fmt.Errorf("%w: no drill of the guest is in progress on %s", errdefs.ErrRefused, d.p.Config.Name)
+		return fmt.Errorf("%w: no drill of the guest is in progress on %s", errdefs.ErrRefused, d.deps.Config.Name)
 	}
 	r.stop(fmt.Errorf("%s %w", operator, errStopped))
 	select {
-	case <-r.over:
+	case <-r.done:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (d *Drills) underWay() *run {
+func (d *Drills) running() *run {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.current
@@ -124,10 +124,10 @@ func (d *Drills) claim(a raftstate.Assignment, id string, q drill.Request) (*run
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.current != nil {
-		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is in progress", errdefs.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
+		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is in progress", errdefs.ErrRefused, d.deps.Config.Name, d.current.guest.Guest)
 	}
-	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying, Booted: a.Mirrored}}
-	r.ctx, r.stop = context.WithCancelCause(d.p.Tasks.Context())
+	r := &run{d: d, guest: a, done: make(chan struct{}), result: drill.Result{ID: id, Host: d.deps.Config.Name, Request: q, Began: time.Now(), State: drill.Copying, Booted: a.Mirrored}}
+	r.ctx, r.stop = context.WithCancelCause(d.deps.Tasks.Context())
 	d.current = r
 	return r, nil
 }
@@ -137,7 +137,7 @@ func (d *Drills) release(r *run) {
 	defer d.mu.Unlock()
 	r.stop(nil)
 	d.current = nil
-	close(r.over)
+	close(r.done)
 }
 
 // check adds to Check what only this host knows.
@@ -146,7 +146,7 @@ func (d *Drills) check(a raftstate.Assignment, q drill.Request) (drill.Setup, er
 	if err != nil {
 		return s, err
 	}
-	host, commands := d.p.Config.Name, d.p.Config.Drills.Commands
+	host, commands := d.deps.Config.Name, d.deps.Config.Drills.Commands
 	if a.Replica.Host != host {
 		return s, fmt.Errorf("%w: the guest's replica is no longer on %s: run the command again", errdefs.ErrRefused, host)
 	}
@@ -156,28 +156,28 @@ func (d *Drills) check(a raftstate.Assignment, q drill.Request) (drill.Setup, er
 				errdefs.ErrRefused, host, p.Command, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
 		}
 	}
-	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Supervisors.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
+	if spare, known := sensors.ReadMemory("/proc").Without(d.deps.Supervisors.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
 		return s, fmt.Errorf("%w: the drill may use %d MiB of memory (mostly the guest's, plus twice its buffer), but %s can spare %d MiB: reduce the buffer (--room), or free memory there",
 			errdefs.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
 	}
-	_, err = d.p.Supervisors.Forkable(a)
+	_, err = d.deps.Supervisors.Forkable(a)
 	return s, err
 }
 
 // start posts a claimed drill and runs it. If unfit is not nil, the drill is aborted at once with that reason.
 func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
-	err := d.closeLeft(ctx, &r.guest, d.last(&r.guest))
+	err := d.closeOrphan(ctx, &r.guest, d.last(&r.guest))
 	if err == nil {
 		err = d.post(ctx, &r.guest, r.result, true)
 	}
 	if err == nil {
-		r.task = d.p.Operators.Start(ctx, tasks.Drill.Task("drill", r.guest.Guest, ""))
+		r.task = d.deps.Operators.Start(ctx, tasks.Drill.Task("drill", r.guest.Guest, ""))
 	}
 	if unfit != nil {
 		r.stop(unfit)
 	}
-	if err == nil && !d.p.Tasks.Begin(r.toItsEnd) {
-		err = errdefs.ErrEnding
+	if err == nil && !d.deps.Tasks.Go(r.execute) {
+		err = errdefs.ErrStopping
 	}
 	if err != nil {
 		d.release(r)
@@ -187,21 +187,21 @@ func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
 
 // last returns a guest's last drill as its host has posted it, or nil.
 func (d *Drills) last(a *raftstate.Assignment) *drill.Result {
-	return drill.RecordOf(a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
+	return drill.RecordOf(a, d.deps.Node.Document(drill.RecordKind, a.Guest)).Last
 }
 
 // closeOrphan records a drill as aborted if an earlier daemon of this host has left it unfinished. This daemon must not
 // be running it.
-func (d *Drills) closeLeft(ctx context.Context, a *raftstate.Assignment, last *drill.Result) error {
-	if last == nil || last.Host != d.p.Config.Name || last.Over() {
+func (d *Drills) closeOrphan(ctx context.Context, a *raftstate.Assignment, last *drill.Result) error {
+	if last == nil || last.Host != d.deps.Config.Name || last.Over() {
 		return nil
 	}
-	last.State, last.Reason = drill.BrokenOff, "the daemon of that host has stopped"
+	last.State, last.Reason = drill.Aborted, "the daemon of that host has stopped"
 	err := d.post(ctx, a, *last, false)
 	if err == nil {
 		d.note(a, *last, "")
 		if last.Attempt > 0 { // a manual drill is listed through its operation
-			d.p.Operators.Start(context.Background(), tasks.Drill.Task("drill", a.Guest, "")).End(errors.New(last.Reason))
+			d.deps.Operators.Start(context.Background(), tasks.Drill.Task("drill", a.Guest, "")).End(errors.New(last.Reason))
 		}
 	}
 	return err
@@ -209,24 +209,24 @@ func (d *Drills) closeLeft(ctx context.Context, a *raftstate.Assignment, last *d
 
 // post publishes a drill's state. Only the first post of a drill replaces another drill's result.
 func (d *Drills) post(ctx context.Context, a *raftstate.Assignment, r drill.Result, first bool) error {
-	old := d.p.Node.Document(drill.RecordKind, a.Guest)
+	old := d.deps.Node.Document(drill.RecordKind, a.Guest)
 	record := drill.RecordOf(a, old)
 	if !first && (record.Last == nil || record.Last.ID != r.ID || record.Last.Over()) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.p.Config.Timeouts.Propose.D())
+	ctx, cancel := context.WithTimeout(ctx, d.deps.Config.Timeouts.Propose.D())
 	defer cancel()
-	return d.p.Node.Post(ctx, old, record.With(r, time.Now()), "")
+	return d.deps.Node.Post(ctx, old, record.With(r, time.Now()), "")
 }
 
 // StartDue starts the drills that are due here, closes those that an earlier daemon left, and removes the documents of
 // deleted guests.
 func (d *Drills) StartDue(ctx context.Context) (err error) {
-	for _, document := range slices.Concat(d.p.Node.Documents(drill.RecordKind), d.p.Node.Documents(drill.PlanKind)) {
-		if a, exists := d.p.Node.Guest(document.Name); exists {
-			err = d.look(ctx, a)
+	for _, document := range slices.Concat(d.deps.Node.Documents(drill.RecordKind), d.deps.Node.Documents(drill.PlanKind)) {
+		if a, exists := d.deps.Node.Guest(document.Name); exists {
+			err = d.checkGuest(ctx, a)
 		} else {
-			err = d.p.Node.Post(ctx, document, nil, "")
+			err = d.deps.Node.Post(ctx, document, nil, "")
 		}
 		if err != nil {
 			return fmt.Errorf("guest %s: %w", document.Name, err)
@@ -237,19 +237,19 @@ func (d *Drills) StartDue(ctx context.Context) (err error) {
 
 // checkGuest closes a guest's orphaned drill, and starts one that is due. It does nothing while another drill is
 // running here.
-func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
-	host := d.p.Config.Name
+func (d *Drills) checkGuest(ctx context.Context, a raftstate.Assignment) error {
+	host := d.deps.Config.Name
 	d.mu.Lock() // no drill begins or ends meanwhile
 	busy, last := d.current != nil, d.last(&a)
 	d.mu.Unlock()
 	if busy {
 		return nil
 	}
-	if err := d.closeLeft(ctx, &a, last); err != nil {
+	if err := d.closeOrphan(ctx, &a, last); err != nil {
 		return err
 	}
-	s := Status(d.p.Node, &a)
-	if a.Mode != raftstate.Protected || a.Replica.Host != host || !s.Due(time.Now()) || d.p.SavesMemory(a.Guest) {
+	s := Status(d.deps.Node, &a)
+	if a.Mode != raftstate.Protected || a.Replica.Host != host || !s.Due(time.Now()) || d.deps.SavesMemory(a.Guest) {
 		return nil
 	}
 	possible := s.Plan.Request

@@ -24,19 +24,19 @@ import (
 )
 
 func TestOutcome(t *testing.T) {
-	unanswered, runs := errors.New("the probe has not succeeded"), ipc.ForkState{Runs: true}
+	unanswered, runs := errors.New("the probe has not succeeded"), ipc.ForkState{Running: true}
 	for _, c := range []struct {
 		unanswered, cause error
 		fork              ipc.ForkState
 		want              string
 	}{
 		{nil, nil, runs, "passed: <nil>"},
-		{nil, errForkOver, ipc.ForkState{Runs: true, Over: "dropped after the last answer"}, "passed: <nil>"},
-		{unanswered, errTime, runs, "failed: within 1m0s the probe has not succeeded"},
-		{unanswered, errForkOver, ipc.ForkState{Runs: true, Over: "crashed", Broken: true}, "failed: crashed"},
-		{unanswered, errForkOver, ipc.ForkState{Runs: true, Over: "no room"}, "broken-off: no room"},
+		{nil, errForkExited, ipc.ForkState{Running: true, ExitReason: "dropped after the last answer"}, "passed: <nil>"},
+		{unanswered, errTimeout, runs, "failed: within 1m0s the probe has not succeeded"},
+		{unanswered, errForkExited, ipc.ForkState{Running: true, ExitReason: "crashed", Broken: true}, "failed: crashed"},
+		{unanswered, errForkExited, ipc.ForkState{Running: true, ExitReason: "no room"}, "broken-off: no room"},
 		{unanswered, errMemory, runs, "broken-off: the host is low on memory"},
-		{unanswered, errTime, ipc.ForkState{Copied: 40}, "broken-off: 1m0s were not enough to copy"},
+		{unanswered, errTimeout, ipc.ForkState{Copied: 40}, "broken-off: 1m0s were not enough to copy"},
 	} {
 		state, why := outcome(c.unanswered, c.cause, c.fork, time.Minute)
 		if got := fmt.Sprintf("%s: %v", state, why); !strings.HasPrefix(got, c.want) {
@@ -53,14 +53,14 @@ func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
 		cause error
 		want  string
 	}{
-		{ipc.ForkState{Comparison: sofar.Ended(ipc.Same, ""), Over: "over"}, errForkOver, same},
-		{ipc.ForkState{Comparison: sofar.Ended(ipc.Different, "port 1: it")}, errTakesOver, same + ", then they differed at port 1: it"},
-		{ipc.ForkState{Comparison: sofar, Over: "crashed", Broken: true}, errForkOver, same + ", then the comparison ended without a difference: crashed"},
-		{ipc.ForkState{Comparison: sofar}, errTime, same + ", then the comparison ended without a difference: the drill timed out"},
+		{ipc.ForkState{Comparison: sofar.Ended(ipc.Same, ""), ExitReason: "over"}, errForkExited, same},
+		{ipc.ForkState{Comparison: sofar.Ended(ipc.Different, "port 1: it")}, errFailover, same + ", then they differed at port 1: it"},
+		{ipc.ForkState{Comparison: sofar, ExitReason: "crashed", Broken: true}, errForkExited, same + ", then the comparison ended without a difference: crashed"},
+		{ipc.ForkState{Comparison: sofar}, errTimeout, same + ", then the comparison ended without a difference: the drill timed out"},
 		{ipc.ForkState{}, errNoReplica, "no responses were compared: the replica has exited"},
 	} {
-		if got := compared(c.fork, c.cause); got.Words() != c.want || got.Outcome == "" {
-			t.Errorf("%s: %s; want %s", got.Outcome, got.Words(), c.want)
+		if got := comparisonResult(c.fork, c.cause); got.Description() != c.want || got.Outcome == "" {
+			t.Errorf("%s: %s; want %s", got.Outcome, got.Description(), c.want)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestMustEnd(t *testing.T) {
 		{a, b, diagnosis.Memory{Total: 1000, Available: 61}, nil},
 		{a, b, diagnosis.Memory{}, nil},
 		{a, b, diagnosis.Memory{Total: 1000, Available: 59}, errMemory},
-		{b, a, diagnosis.Memory{}, errTakesOver},
+		{b, a, diagnosis.Memory{}, errFailover},
 		{a, raftstate.ProcessID{Host: "b", Incarnation: 3}, diagnosis.Memory{}, errNoReplica},
 	} {
 		if got := mustEnd(b, raftstate.Assignment{Primary: c.primary, Replica: c.replica}, c.memory); !errors.Is(got, c.want) {
@@ -107,7 +107,7 @@ func TestADrillOfAMirrorComparesNothing(t *testing.T) {
 		t.Errorf("on request: %v", err)
 	}
 	scheduled := drill.Result{Request: q, State: drill.Passed, Booted: true}
-	if got := scheduled.Words(); !strings.Contains(got, "booted from the mirrored disks, so responses were not compared") {
+	if got := scheduled.Description(); !strings.Contains(got, "booted from the mirrored disks, so responses were not compared") {
 		t.Error(got)
 	}
 }
@@ -115,7 +115,7 @@ func TestADrillOfAMirrorComparesNothing(t *testing.T) {
 func TestAHostWithoutTheMemoryRefuses(t *testing.T) {
 	d, g := replicaHost(t, 64<<20)
 	err := d.Begin(t.Context(), "g", "id", drill.Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, RoomBytes: 1 << 40})
-	if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "can spare") || d.underWay() != nil || Status(d.p.Node, &g) != nil {
+	if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "can spare") || d.running() != nil || Status(d.deps.Node, &g) != nil {
 		t.Errorf("a drill of 2 TiB: %v", err)
 	}
 }
@@ -124,34 +124,34 @@ func TestAHostWithoutTheMemoryRefuses(t *testing.T) {
 func TestAPlanIsFollowed(t *testing.T) {
 	d, g := replicaHost(t, 64<<20)
 	plan := drill.Plan{Created: g.Created, Schedule: "every 366d", Since: time.Now().AddDate(-3, 0, 0), Request: drill.Request{Address: "10.0.0.5/24", Probes: []string{"command:sql"}}}
-	if err := d.p.Node.Post(t.Context(), d.p.Node.Document(drill.PlanKind, "g"), plan, ""); err != nil {
+	if err := d.deps.Node.Post(t.Context(), d.deps.Node.Document(drill.PlanKind, "g"), plan, ""); err != nil {
 		t.Fatal(err)
 	}
 	look := func() *drill.Status {
-		if err := d.look(t.Context(), g); err != nil {
+		if err := d.checkGuest(t.Context(), g); err != nil {
 			t.Fatal(err)
 		}
-		if r := d.underWay(); r != nil {
-			<-r.over
+		if r := d.running(); r != nil {
+			<-r.done
 		}
-		return Status(d.p.Node, &g)
+		return Status(d.deps.Node, &g)
 	}
-	d.p.Config.Name = "a"
+	d.deps.Config.Name = "a"
 	if s := look(); s.Last != nil {
 		t.Fatalf("the primary's host drills: %+v", s.Last)
 	}
-	d.p.Config.Name = "b"
+	d.deps.Config.Name = "b"
 	saving := true
-	d.p.SavesMemory = func(string) bool { return saving }
+	d.deps.SavesMemory = func(string) bool { return saving }
 	if s := look(); s.Last != nil {
 		t.Fatalf("a drill began during a snapshot with memory: %+v", s.Last)
 	}
 	saving = false
 	s := look()
-	if s.Last == nil || s.Last.State != drill.BrokenOff || !strings.Contains(s.Last.Reason, `no command "sql"`) || s.Overdue.IsZero() {
+	if s.Last == nil || s.Last.State != drill.Aborted || !strings.Contains(s.Last.Reason, `no command "sql"`) || s.Overdue.IsZero() {
 		t.Fatalf("%+v, overdue since %v", s.Last, s.Overdue)
 	}
-	if all := d.p.Operators.Tasks(); len(all) != 1 || all[0].Outcome != operations.Failed || s.Last.Attempt != 1 {
+	if all := d.deps.Operators.Tasks(); len(all) != 1 || all[0].Outcome != operations.Failed || s.Last.Attempt != 1 {
 		t.Errorf("attempt %d has the tasks %+v", s.Last.Attempt, all)
 	}
 	if again := look(); again.Last.ID != s.Last.ID {

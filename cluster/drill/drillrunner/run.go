@@ -25,20 +25,20 @@ import (
 const (
 	// memoryCheckInterval is how often the host's memory is checked during a drill, and postInterval how often its
 	// progress may be posted.
-	memoryEvery = 100 * time.Millisecond
-	postEvery   = time.Second
+	memoryCheckInterval = 100 * time.Millisecond
+	postInterval        = time.Second
 	// forkGrace is how much longer than its drill a replica serves a fork, and how long a fork that was killed is waited for.
 	forkGrace = 30 * time.Second
 )
 
 // Why a drill ends.
 var (
-	errTime      = errors.New("it timed out")
-	errStopped   = errors.New("stopped it")
-	errForkOver  = errors.New("the fork has exited")
-	errMemory    = errors.New("the host is low on memory, which its guests need")
-	errTakesOver = errors.New("the guest is failing over to this host, which takes priority")
-	errNoReplica = errors.New("the replica has exited")
+	errTimeout    = errors.New("it timed out")
+	errStopped    = errors.New("stopped it")
+	errForkExited = errors.New("the fork has exited")
+	errMemory     = errors.New("the host is low on memory, which its guests need")
+	errFailover   = errors.New("the guest is failing over to this host, which takes priority")
+	errNoReplica  = errors.New("the replica has exited")
 )
 
 // run is a running drill.
@@ -49,7 +49,7 @@ type run struct {
 	task  *operations.Task
 	ctx   context.Context // its cause is why the drill has to end
 	stop  context.CancelCauseFunc
-	over  chan struct{} // closed when the host is free for the next one
+	done  chan struct{} // closed when the host is free for the next one
 
 	mu          sync.Mutex
 	result      drill.Result
@@ -57,7 +57,7 @@ type run struct {
 }
 
 // execute runs the drill and reports its outcome.
-func (r *run) toItsEnd() {
+func (r *run) execute() {
 	defer r.d.release(r)
 	state, why := r.drill()
 	defer r.task.End(why)
@@ -67,26 +67,26 @@ func (r *run) toItsEnd() {
 	if r.result.State = state; why != nil {
 		r.result.Reason = why.Error()
 	}
-	ctx := r.d.p.Tasks.Context()
+	ctx := r.d.deps.Tasks.Context()
 	if ctx.Err() != nil {
 		return // the next daemon finds it in the document store
 	}
 	r.d.note(&r.guest, r.result, r.confinement)
 	for {
 		err := r.d.post(ctx, &r.guest, r.result, false)
-		if err == nil || !throttle.Sleep(ctx, postEvery) {
+		if err == nil || !throttle.Sleep(ctx, postInterval) {
 			return
 		}
-		r.d.p.Log.Info("a drill's outcome can't be recorded yet", zap.String("guest", r.guest.Guest), zap.Error(err))
+		r.d.deps.Log.Info("a drill's outcome can't be recorded yet", zap.String("guest", r.guest.Guest), zap.Error(err))
 	}
 }
 
 // drill runs the drill, and returns the outcome once the fork is gone.
 func (r *run) drill() (drill.State, error) {
 	began, q := time.Now(), r.result.Request
-	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTime)
+	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTimeout)
 	defer cancel()
-	unanswered := errForkOver // if no fork starts
+	unanswered := errForkExited // if no fork starts
 	f, cause := r.withFork(ctx, 0, r.noteCopy, func(ctx context.Context, f *process.Fork) { unanswered = r.probe(ctx, f, began) })
 	state, why := outcome(unanswered, cause, f, q.Timeout())
 	if state == drill.Passed && q.Compare() > 0 && !f.Boots {
@@ -103,24 +103,24 @@ func (r *run) withFork(ctx context.Context, compare time.Duration, note func(ipc
 		return ipc.ForkState{}, context.Cause(ctx)
 	}
 	q := r.result.Request
-	f, err := r.d.p.Supervisors.Fork(r.guest, ipc.ForkConfig{
-		Limits: ipc.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace, Compare: compare}, Neighbour: r.setup.From, Card: q.Card,
+	f, err := r.d.deps.Supervisors.Fork(r.guest, ipc.ForkConfig{
+		Limits: ipc.ForkLimits{BufferBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace, Compare: compare}, Neighbour: r.setup.From, NIC: q.Card,
 	})
 	if err != nil {
 		return ipc.ForkState{}, err
 	}
 	ctx, end := context.WithCancelCause(ctx)
-	var beside sync.WaitGroup
-	beside.Go(func() { end(r.guard(ctx, f)) })
-	beside.Go(func() { r.tell(ctx, f, note) })
+	var wg sync.WaitGroup
+	wg.Go(func() { end(r.guard(ctx, f)) })
+	wg.Go(func() { r.reportProgress(ctx, f, note) })
 	use(ctx, f)
 	cause, state := context.Cause(ctx), f.State()
 	end(nil)
 	f.Close()
-	beside.Wait()
+	wg.Wait()
 	select {
 	case <-f.Done():
-	case <-r.d.p.Tasks.Context().Done():
+	case <-r.d.deps.Tasks.Context().Done():
 	case <-time.After(forkGrace):
 	}
 	note(state)
@@ -134,13 +134,13 @@ func outcome(unanswered, cause error, f ipc.ForkState, limit time.Duration) (dri
 	case unanswered == nil:
 		return drill.Passed, nil
 	case f.Broken:
-		return drill.Failed, errors.New(f.Over)
-	case f.Over != "":
-		return drill.BrokenOff, errors.New(f.Over)
-	case !errors.Is(cause, errTime):
-		return drill.BrokenOff, cause
-	case !f.Runs:
-		return drill.BrokenOff, fmt.Errorf("%v were not enough to copy the guest's memory: give the drill more time", limit)
+		return drill.Failed, errors.New(f.ExitReason)
+	case f.ExitReason != "":
+		return drill.Aborted, errors.New(f.ExitReason)
+	case !errors.Is(cause, errTimeout):
+		return drill.Aborted, cause
+	case !f.Running:
+		return drill.Aborted, fmt.Errorf("%v were not enough to copy the guest's memory: give the drill more time", limit)
 	}
 	if f.Boots {
 		return drill.Failed, fmt.Errorf("within %v, which include the guest's boot, %w", limit, unanswered)
@@ -151,17 +151,17 @@ func outcome(unanswered, cause error, f ipc.ForkState, limit time.Duration) (dri
 // probe waits for the fork to run, and for each probe to succeed. It returns an error only after ctx has ended.
 func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error {
 	select {
-	case <-f.Runs():
+	case <-f.Started():
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	started := time.Now()
 	r.change(func(s *drill.Result) { s.State, s.CopySeconds = drill.Probing, started.Sub(began).Seconds() })
-	t := probes.Target{Guest: r.guest.Guest, Network: f.Network, Address: r.setup.Guest, Commands: r.d.p.Config.Drills.Commands}
+	t := probes.Target{Guest: r.guest.Guest, Network: f.Network, Address: r.setup.Guest, Commands: r.d.deps.Config.Drills.Commands}
 	for _, p := range r.setup.Probes {
 		if err := t.Await(ctx, p); err != nil {
 			if c, is := errors.AsType[probes.CommandError](err); is {
-				r.change(func(s *drill.Result) { s.Said = c.Said })
+				r.change(func(s *drill.Result) { s.Said = c.Stderr })
 			}
 			return fmt.Errorf("the probe %s has not succeeded: %w", p.Text, err)
 		}
@@ -177,9 +177,9 @@ func (r *run) guard(ctx context.Context, f *process.Fork) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-f.Done():
-			return errForkOver
-		case <-time.After(memoryEvery):
-			now, _ := r.d.p.Node.Guest(r.guest.Guest)
+			return errForkExited
+		case <-time.After(memoryCheckInterval):
+			now, _ := r.d.deps.Node.Guest(r.guest.Guest)
 			if why := mustEnd(r.guest.Replica, now, sensors.ReadMemory("/proc")); why != nil {
 				return why
 			}
@@ -192,7 +192,7 @@ func (r *run) guard(ctx context.Context, f *process.Fork) error {
 func mustEnd(replica raftstate.ProcessID, now raftstate.Assignment, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
 	case now.Primary == replica:
-		return errTakesOver
+		return errFailover
 	case now.Replica != replica:
 		return errNoReplica
 	case known && spare == 0:
@@ -202,12 +202,12 @@ func mustEnd(replica raftstate.ProcessID, now raftstate.Assignment, memory diagn
 }
 
 // reportProgress posts the drill's progress to the document store. A failed post is repeated.
-func (r *run) tell(ctx context.Context, f *process.Fork, note func(ipc.ForkState)) {
-	for told := ""; throttle.Sleep(ctx, postEvery); {
+func (r *run) reportProgress(ctx context.Context, f *process.Fork, note func(ipc.ForkState)) {
+	for posted := ""; throttle.Sleep(ctx, postInterval); {
 		note(f.State())
-		now := r.now()
-		if words := fmt.Sprint(now.Words(), now.ComparedPercent()); words != told && r.d.post(ctx, &r.guest, now, false) == nil {
-			told = words
+		now := r.snapshot()
+		if text := fmt.Sprint(now.Description(), now.ComparedPercent()); text != posted && r.d.post(ctx, &r.guest, now, false) == nil {
+			posted = text
 		}
 	}
 }
@@ -222,14 +222,14 @@ func (r *run) change(fn func(*drill.Result)) {
 func (r *run) noteCopy(f ipc.ForkState) {
 	r.change(func(s *drill.Result) {
 		s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
-		if f.Runs {
+		if f.Running {
 			s.Booted = f.Boots // the mode may have changed since the drill began
 		}
 	})
 }
 
 // snapshot returns a copy of the result so far.
-func (r *run) now() drill.Result {
+func (r *run) snapshot() drill.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.result
@@ -252,11 +252,11 @@ func (d *Drills) note(a *raftstate.Assignment, r drill.Result, confinement strin
 		detail["reason"] = r.Reason
 	}
 	if r.Booted && r.Epoch != 0 {
-		detail["booted"], detail["text"] = true, r.BootWords()
+		detail["booted"], detail["text"] = true, r.BootDescription()
 	}
 	if c := r.Compared(); c != nil {
 		detail["comparison"], detail["same_seconds"], detail["same_answers"], detail["same_bytes"] = c.Outcome, c.Seconds, c.Answers, c.Bytes
-		detail["text"] = c.Words()
+		detail["text"] = c.Description()
 	}
-	d.p.Records.Note(audit.Drill, a.Guest, a.Term, detail)
+	d.deps.Records.Note(audit.Drill, a.Guest, a.Term, detail)
 }

@@ -26,14 +26,14 @@ import (
 
 const (
 	// retryDelay is the time between two tries of a probe.
-	pause = 250 * time.Millisecond
+	retryDelay = 250 * time.Millisecond
 	// maxHeaderBytes limits the header of an HTTP response, and maxOutputBytes what is kept of a command's output.
-	headMax = 64 << 10
-	saidMax = 400
+	maxHeaderBytes = 64 << 10
+	maxOutputBytes = 400
 )
 
 // errNoResponse is the result of a probe that was never answered.
-var errSilent = errors.New("no response")
+var errNoResponse = errors.New("no response")
 
 // Target is a fork as probes reach it.
 type Target struct {
@@ -47,13 +47,13 @@ type Target struct {
 // or a guest's data.
 type CommandError struct {
 	error
-	Said string
+	Stderr string
 }
 
 // Await tries a probe until it succeeds. If ctx ends first, it returns the error of the last try that ran to
 // completion.
 func (t Target) Await(ctx context.Context, p drill.Probe) error {
-	for last := errSilent; ; {
+	for last := errNoResponse; ; {
 		err := t.try(ctx, p)
 		if err == nil {
 			return nil
@@ -64,17 +64,17 @@ func (t Target) Await(ctx context.Context, p drill.Probe) error {
 		select {
 		case <-ctx.Done():
 			return last
-		case <-time.After(pause):
+		case <-time.After(retryDelay):
 		}
 	}
 }
 
 func (t Target) try(ctx context.Context, p drill.Probe) error {
 	if p.Command != "" {
-		return t.inside(func() error { return t.run(ctx, t.Commands[p.Command]) })
+		return t.inNamespace(func() error { return t.run(ctx, t.Commands[p.Command]) })
 	}
 	var conn net.Conn
-	err := t.inside(func() (err error) {
+	err := t.inNamespace(func() (err error) {
 		// With a literal address the socket is created on this thread.
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp4", netip.AddrPortFrom(t.Address, p.Port).String())
 		return err
@@ -99,14 +99,14 @@ func get(conn net.Conn, p drill.Probe) error {
 	if err := q.Write(conn); err != nil {
 		return err
 	}
-	for from := bufio.NewReader(io.LimitReader(conn, headMax)); ; {
-		answer, err := http.ReadResponse(from, q) //nolint:bodyclose // to close it would read it; the connection is closed
+	for from := bufio.NewReader(io.LimitReader(conn, maxHeaderBytes)); ; {
+		response, err := http.ReadResponse(from, q) //nolint:bodyclose // to close it would read it; the connection is closed
 		switch {
 		case err != nil:
 			return errors.New("the response is not HTTP, or is truncated")
-		case answer.StatusCode >= http.StatusBadRequest:
-			return fmt.Errorf("the server returned status %d", answer.StatusCode)
-		case answer.StatusCode >= http.StatusOK:
+		case response.StatusCode >= http.StatusBadRequest:
+			return fmt.Errorf("the server returned status %d", response.StatusCode)
+		case response.StatusCode >= http.StatusOK:
 			return nil
 		}
 	}
@@ -118,13 +118,13 @@ func (t Target) run(ctx context.Context, argv []string) error {
 	if len(argv) == 0 {
 		return errors.New("the host's configuration has no such command")
 	}
-	var said tail
+	var stderr tail
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "POLLUX_GUEST=" + t.Guest, "POLLUX_ADDRESS=" + t.Address.String()}
-	cmd.Dir, cmd.Stderr, cmd.WaitDelay = "/", &said, time.Second
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay = "/", &stderr, time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID, Pdeathsig: unix.SIGKILL}
 	if err := cmd.Run(); err != nil {
-		return CommandError{err, textfmt.Short(strings.Join(strings.Fields(string(said)), " "), saidMax)}
+		return CommandError{err, textfmt.Short(strings.Join(strings.Fields(string(stderr)), " "), maxOutputBytes)}
 	}
 	return nil
 }
@@ -134,12 +134,12 @@ type tail []byte
 
 func (t *tail) Write(p []byte) (int, error) {
 	all := append(*t, p...)
-	*t = append((*t)[:0], all[max(len(all)-saidMax, 0):]...)
+	*t = append((*t)[:0], all[max(len(all)-maxOutputBytes, 0):]...)
 	return len(p), nil
 }
 
 // inNamespace calls fn on a thread that is temporarily in the fork's network namespace.
-func (t Target) inside(fn func() error) error {
+func (t Target) inNamespace(fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()

@@ -37,7 +37,7 @@ func target(t *testing.T) Target {
 	}
 	t.Cleanup(func() { network.Close() })
 	to := Target{Guest: "g", Network: network, Address: netip.MustParseAddr("127.0.0.1")}
-	if err := to.inside(func() error { return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}) }); err != nil {
+	if err := to.inNamespace(func() error { return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}) }); err != nil {
 		t.Fatal(err)
 	}
 	return to
@@ -60,15 +60,15 @@ func TestProbesStayInTheForksNetwork(t *testing.T) {
 	t.Setenv("SECRET", "of the daemon")
 	to.Commands = map[string][]string{"tell": {"/bin/sh", "-c", `seq 1000 >&2; echo data; echo $SECRET $POLLUX_GUEST $POLLUX_ADDRESS $(readlink /proc/self/ns/net) >&2; exit 3`}}
 	failed, _ := errors.AsType[CommandError](to.try(t.Context(), drill.Probe{Command: "tell"}))
-	if want := fmt.Sprintf(" 1000 g 127.0.0.1 net:[%d]", st.Ino); !strings.HasSuffix(failed.Said, want) || len(failed.Said) > saidMax || failed.Error() != "exit status 3" {
-		t.Errorf("the command has said %q, and ended with %v", failed.Said, failed.error)
+	if want := fmt.Sprintf(" 1000 g 127.0.0.1 net:[%d]", st.Ino); !strings.HasSuffix(failed.Stderr, want) || len(failed.Stderr) > maxOutputBytes || failed.Error() != "exit status 3" {
+		t.Errorf("the command has said %q, and ended with %v", failed.Stderr, failed.error)
 	}
 }
 
 func TestHTTP(t *testing.T) {
 	to := target(t)
 	var l net.Listener
-	if err := to.inside(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:80"); return err }); err != nil {
+	if err := to.inNamespace(func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:80"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	ctx, giveUp := context.WithCancel(t.Context())

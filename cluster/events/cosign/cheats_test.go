@@ -118,7 +118,7 @@ func TestAMemberSignsWhatItLikes(t *testing.T) {
 			tree.Add([]byte("a lie"))
 		}
 		lie := a.key.SignHead(had.Log, &tree)
-		if err := b.takeOwn(b.ctx, a.key.Key, lie, had, nil); err == nil {
+		if err := b.syncFromOwner(b.ctx, a.key.Key, lie, had, nil); err == nil {
 			t.Errorf("%s: it is taken", found)
 		}
 		b.notices("a", found)
@@ -210,9 +210,9 @@ func TestARestoredMachine(t *testing.T) {
 
 // pass lets time pass for the alarms that need patience.
 func (m *machine) pass(d time.Duration) (troubles string) {
-	for ; d >= 0; d -= m.Pace.Silence / 10 {
+	for ; d >= 0; d -= m.Timing.SilenceTimeout / 10 {
 		m.mu.Lock()
-		m.ticked = time.Now().Add(-24 * time.Hour)
+		m.lastTick = time.Now().Add(-24 * time.Hour)
 		m.mu.Unlock()
 		troubles = m.troubles()
 	}
@@ -234,11 +234,11 @@ func TestAMemberHoldsBack(t *testing.T) {
 		if got := b.pass(0); got != "[]" {
 			t.Errorf("after b itself has stood still for a day: %s", got)
 		}
-		if got := b.pass(b.Pace.Silence); !strings.HasPrefix(got, "[{log-withheld a a is reachable, but has published no log head for 1h0m0s (no way there)") || strings.Contains(got, "} {") {
+		if got := b.pass(b.Timing.SilenceTimeout); !strings.HasPrefix(got, "[{log-withheld a a is reachable, but has published no log head for 1h0m0s (no way there)") || strings.Contains(got, "} {") {
 			t.Errorf("%s: %s", call, got)
 		}
 		a.c.eventually("a says that nobody has its newest events", func() bool {
-			return strings.Contains(a.pass(a.Pace.Alone), "{log-unsealed alone no other member has cosigned the newest")
+			return strings.Contains(a.pass(a.Timing.UncosignedTimeout), "{log-unsealed alone no other member has cosigned the newest")
 		})
 		a.c.refuse(nil)
 		a.c.calm()
@@ -257,7 +257,7 @@ func TestAMemberHoldsBack(t *testing.T) {
 // Whatever a member is asked, it answers or refuses.
 func FuzzQuestions(f *testing.F) {
 	c := newCluster(f)
-	c.pace.Wait = time.Millisecond
+	c.pace.LongPoll = time.Millisecond
 	a, b := c.add("a").start(), c.add("b")
 	<-a.opened
 	key := seal.NewSigner("c1", "b", [32]byte{}).String()

@@ -34,25 +34,25 @@ import (
 )
 
 // Timing holds a cosigner's intervals and timeouts.
-type Pace struct {
-	Look    time.Duration // between polls of this member's files
-	Compare time.Duration // minimum between full comparisons of the files with the sealed log
-	Rest    int64         // the same, as a multiple of the last comparison's duration
-	Wait    time.Duration // how long a response waits for a new head
-	Spread  time.Duration // between queries for the logs of third members
-	Keep    time.Duration // between the heads of a log that are kept permanently
-	Silence time.Duration // until a live member that shows no head raises an alarm
-	Alone   time.Duration // until records that no other member has cosigned raise an alarm
+type Timing struct {
+	PollInterval      time.Duration // between polls of this member's files
+	CompareInterval   time.Duration // minimum between full comparisons of the files with the sealed log
+	CompareFactor     int64         // the same, as a multiple of the last comparison's duration
+	LongPoll          time.Duration // how long a response waits for a new head
+	SpreadInterval    time.Duration // between queries for the logs of third members
+	KeepInterval      time.Duration // between the heads of a log that are kept permanently
+	SilenceTimeout    time.Duration // until a live member that shows no head raises an alarm
+	UncosignedTimeout time.Duration // until records that no other member has cosigned raise an alarm
 }
 
 // DefaultTiming is the timing that the daemon uses.
-var Usual = Pace{
-	Look: 250 * time.Millisecond, Compare: 10 * time.Second, Rest: 200,
-	Wait: 20 * time.Second, Spread: time.Minute, Keep: time.Hour, Silence: 5 * time.Minute, Alone: time.Hour,
+var DefaultTiming = Timing{
+	PollInterval: 250 * time.Millisecond, CompareInterval: 10 * time.Second, CompareFactor: 200,
+	LongPoll: 20 * time.Second, SpreadInterval: time.Minute, KeepInterval: time.Hour, SilenceTimeout: 5 * time.Minute, UncosignedTimeout: time.Hour,
 }
 
 // Peer is another member that seals logs.
-type Other struct {
+type Peer struct {
 	Name  string
 	Alive bool
 }
@@ -63,7 +63,7 @@ type Deps struct {
 	Dir             string // of the sealed logs
 	KeyDir          string
 	Log             *zap.Logger
-	Pace            Pace
+	Timing          Timing
 	// EventLog is the path of this member's event log, which Events writes and History reads.
 	EventLog string
 	Events   *audit.Log
@@ -73,7 +73,7 @@ type Deps struct {
 	Months  int
 	// Outside is an external witness, or nil.
 	Outside *Outside
-	Others  func() []Other
+	Others  func() []Peer
 	// Overseers returns the members that keep copies of all logs. It is nil, or returns nil, if all members do.
 	Overseers func() []string
 	Ask       func(ctx context.Context, member, what string, in, out any) error
@@ -82,52 +82,52 @@ type Deps struct {
 // Cosigner seals, copies and cosigns logs on one member.
 type Cosigner struct {
 	Deps
-	feeds   []*own
+	feeds   []*ownLog
 	key     *seal.Signer  // set before opened is closed
 	opened  chan struct{} // closed once key, logs and memory are loaded
 	reading chan struct{} // semaphore for handlers that read files; bounds the goroutines that a hung disk blocks
 	writing chan struct{} // semaphore of size 1 for the state file
 
-	mu      sync.Mutex // never held while waiting for a disk or a member
-	books   map[seal.Name]*sealedLog
-	own     map[seal.Kind]*feeding
-	counts  []seal.Count // this member's
-	memory  memory
-	dirty   bool // memory has unsaved changes
-	watches map[string]*watch
-	woken   chan struct{}       // closed and replaced on every new head
-	failing map[string]*failure // by failing activity
-	alone   time.Duration       // how long this member's newest records have lacked a cosignature
-	aloneAt int64               // the number of cosigned records during that time
-	ticked  time.Time
+	mu            sync.Mutex // never held while waiting for a disk or a member
+	logs          map[seal.Name]*sealedLog
+	own           map[seal.Kind]*feedStatus
+	counts        []seal.Count // this member's
+	memory        memory
+	dirty         bool // memory has unsaved changes
+	watches       map[string]*watch
+	woken         chan struct{}       // closed and replaced on every new head
+	failing       map[string]*failure // by failing activity
+	uncosignedFor time.Duration       // how long this member's newest records have lacked a cosignature
+	cosignedSize  int64               // the number of cosigned records during that time
+	lastTick      time.Time
 }
 
 // maxReaders limits the handlers that read files concurrently.
-const readersMax = 4
+const maxReaders = 4
 
 // New returns a cosigner. It does not access any file.
 func New(p Deps) *Cosigner {
 	return &Cosigner{
-		Deps: p, opened: make(chan struct{}), reading: make(chan struct{}, readersMax), writing: make(chan struct{}, 1),
-		feeds: []*own{
-			{kind: seal.Events, source: eventSource{p.EventLog, p.History}, turn: make(chan struct{}, 1)},
-			{kind: seal.Reports, source: &reportSource{dir: p.Reports, months: p.Months}, turn: make(chan struct{}, 1)},
+		Deps: p, opened: make(chan struct{}), reading: make(chan struct{}, maxReaders), writing: make(chan struct{}, 1),
+		feeds: []*ownLog{
+			{kind: seal.Events, source: eventSource{p.EventLog, p.History}, lock: make(chan struct{}, 1)},
+			{kind: seal.Reports, source: &reportSource{dir: p.Reports, months: p.Months}, lock: make(chan struct{}, 1)},
 		},
-		books: map[seal.Name]*sealedLog{}, own: map[seal.Kind]*feeding{seal.Events: {}, seal.Reports: {}},
+		logs: map[seal.Name]*sealedLog{}, own: map[seal.Kind]*feedStatus{seal.Events: {}, seal.Reports: {}},
 		watches: map[string]*watch{}, woken: make(chan struct{}), failing: map[string]*failure{},
 	}
 }
 
 const (
 	// retryBackoffFactor multiplies the poll interval after an error on this member's files.
-	retryRest  = 8
-	scrubEvery = 24 * time.Hour
+	retryBackoffFactor = 8
+	scrubInterval      = 24 * time.Hour
 )
 
 // Run seals and exchanges logs until ctx ends.
 func (n *Cosigner) Run(ctx context.Context) {
-	for n.tell("open", n.open(ctx)) != nil {
-		if !throttle.Sleep(ctx, retryRest*n.Pace.Look) {
+	for n.trackFailure("open", n.open(ctx)) != nil {
+		if !throttle.Sleep(ctx, retryBackoffFactor*n.Timing.PollInterval) {
 			return
 		}
 	}
@@ -138,12 +138,12 @@ func (n *Cosigner) Run(ctx context.Context) {
 		_ = n.save(context.Background()) // if this fails, the next daemon rediscovers the same state
 	}()
 	work.Go(func() {
-		for throttle.Sleep(ctx, scrubEvery) {
+		for throttle.Sleep(ctx, scrubInterval) {
 			n.scrub(ctx)
 		}
 	})
 	if n.Outside != nil {
-		work.Go(func() { n.showOutside(ctx) })
+		work.Go(func() { n.runExternalWitness(ctx) })
 	}
 	for rest := time.Duration(0); throttle.Sleep(ctx, rest); {
 		var errs []error
@@ -151,9 +151,9 @@ func (n *Cosigner) Run(ctx context.Context) {
 			errs = append(errs, n.feed(ctx, o, false))
 		}
 		n.startWatches(ctx, &work)
-		errs = append(errs, n.keepHeads(), n.record(ctx), n.save(ctx))
-		if rest = n.Pace.Look; ctx.Err() == nil && n.tell("own", errors.Join(errs...)) != nil {
-			rest *= retryRest
+		errs = append(errs, n.keepHeads(), n.flushEvents(ctx), n.save(ctx))
+		if rest = n.Timing.PollInterval; ctx.Err() == nil && n.trackFailure("own", errors.Join(errs...)) != nil {
+			rest *= retryBackoffFactor
 		}
 	}
 }
@@ -177,17 +177,17 @@ func (n *Cosigner) open(ctx context.Context) (err error) {
 			continue
 		}
 		dir := filepath.Join(n.Dir, e.Name())
-		b, err := loadBook(ctx, dir)
+		b, err := loadSealedLog(ctx, dir)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil && b.name.Cluster == n.Cluster: // otherwise it is from a cluster that the machine was in before
 			n.mu.Lock()
-			n.books[b.name] = b
+			n.logs[b.name] = b
 			n.mu.Unlock()
 		case err == nil, errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errDamaged): // a crash occurred before its first head
 		default: // including a bad block: the other members have the log
-			if err := n.putAside(dir, err); err != nil {
+			if err := n.quarantine(dir, err); err != nil {
 				return err
 			}
 		}
@@ -197,7 +197,7 @@ func (n *Cosigner) open(ctx context.Context) (err error) {
 
 // ready waits until the cosigner has loaded its files. With large logs that takes some seconds after startup.
 func (n *Cosigner) ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait)
+	ctx, cancel := context.WithTimeout(ctx, n.Timing.LongPoll)
 	defer cancel()
 	select {
 	case <-n.opened:
@@ -208,20 +208,20 @@ func (n *Cosigner) ready(ctx context.Context) error {
 }
 
 // getOrCreate returns the log with the given name, which may have no head yet.
-func (n *Cosigner) book(name seal.Name, key seal.Key) *sealedLog {
+func (n *Cosigner) getOrCreate(name seal.Name, key seal.Key) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.books[name] == nil {
-		n.books[name] = newBook(n.Dir, name, key)
+	if n.logs[name] == nil {
+		n.logs[name] = newSealedLog(n.Dir, name, key)
 	}
-	return n.books[name]
+	return n.logs[name]
 }
 
 // find returns the log with the given name, or nil if there is none with a head.
 func (n *Cosigner) find(name seal.Name) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if b := n.books[name]; b != nil && b.state() != nil {
+	if b := n.logs[name]; b != nil && b.state() != nil {
 		return b
 	}
 	return nil
@@ -230,7 +230,7 @@ func (n *Cosigner) find(name seal.Name) *sealedLog {
 func (n *Cosigner) holds(b *sealedLog) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.books[b.name] == b
+	return n.logs[b.name] == b
 }
 
 // sealedLogs returns all logs that have a head, sorted by name.
@@ -239,7 +239,7 @@ func (n *Cosigner) sealedLogs() []*sealedLog { return n.sealedLogsOf("") }
 // sealedLogsOf is like sealedLogs for one member, or for all if member is "".
 func (n *Cosigner) sealedLogsOf(member string) (all []*sealedLog) {
 	n.mu.Lock()
-	for _, b := range n.books {
+	for _, b := range n.logs {
 		if (member == "" || b.name.Member == member) && b.state() != nil {
 			all = append(all, b)
 		}
@@ -255,7 +255,7 @@ func (n *Cosigner) sealedLogsOf(member string) (all []*sealedLog) {
 // asidePrefix starts the name of a directory that Pollux no longer reads, but keeps for inspection.
 const asidePrefix = "aside-"
 
-func (n *Cosigner) putAside(dir string, why error) error {
+func (n *Cosigner) quarantine(dir string, why error) error {
 	to, err := durable.Unused(func(i int) string {
 		return filepath.Join(n.Dir, fmt.Sprintf("%s%d.%s", asidePrefix, i, filepath.Base(dir)))
 	})
@@ -271,28 +271,28 @@ func (n *Cosigner) putAside(dir string, why error) error {
 
 // discardIfDamaged drops a log if err wraps errDamaged. It is then rebuilt from this member's files or the other
 // members' copies.
-func (n *Cosigner) discardIf(err error, b *sealedLog) {
+func (n *Cosigner) discardIfDamaged(err error, b *sealedLog) {
 	if !errors.Is(err, errDamaged) {
 		return
 	}
 	select {
-	case b.turn <- struct{}{}:
-		defer func() { <-b.turn }()
+	case b.appendLock <- struct{}{}:
+		defer func() { <-b.appendLock }()
 	default:
 		return // it is being appended to; the next reader will find the damage
 	}
-	if n.holds(b) && n.putAside(b.dir, err) == nil {
+	if n.holds(b) && n.quarantine(b.dir, err) == nil {
 		b.discarded = true
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		delete(n.books, b.name)
+		delete(n.logs, b.name)
 	}
 }
 
 // scrub verifies all logs, so that a damaged one is fetched again while others still have it.
 func (n *Cosigner) scrub(ctx context.Context) {
 	for _, b := range n.sealedLogs() {
-		n.discardIf(b.check(ctx), b)
+		n.discardIfDamaged(b.check(ctx), b)
 	}
 }
 
@@ -300,12 +300,12 @@ func (n *Cosigner) scrub(ctx context.Context) {
 // records have been fixed.
 func (n *Cosigner) keepHeads() error {
 	for _, b := range n.sealedLogs() {
-		h := b.state().seen
-		if !h.IsCosigned() || h.Size == b.keptSize || time.Since(b.keptAt) < n.Pace.Keep {
+		h := b.state().cosignedHead
+		if !h.IsCosigned() || h.Size == b.keptSize || time.Since(b.keptAt) < n.Timing.KeepInterval {
 			continue
 		}
-		if err := b.keep(h); err != nil {
-			n.discardIf(err, b)
+		if err := b.keepHead(h); err != nil {
+			n.discardIfDamaged(err, b)
 			return fmt.Errorf("keep a head of %s: %w", b.name.Dir(), err)
 		}
 		b.keptSize, b.keptAt = h.Size, time.Now()

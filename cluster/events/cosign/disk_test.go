@@ -29,7 +29,7 @@ func alone(dir string) (*Cosigner, error) {
 		return nil, err
 	}
 	n := New(Deps{
-		Cluster: "c1", Member: "a", Dir: filepath.Join(dir, "sealed"), KeyDir: dir, Log: zap.NewNop(), Pace: Usual,
+		Cluster: "c1", Member: "a", Dir: filepath.Join(dir, "sealed"), KeyDir: dir, Log: zap.NewNop(), Timing: DefaultTiming,
 		EventLog: log, Events: events, History: audit.OpenHistory(log), Reports: filepath.Join(dir, "chronicle"), Months: 14,
 	})
 	return n, n.open(context.Background())
@@ -70,7 +70,7 @@ func TestHeadsSurviveEveryCrash(t *testing.T) {
 			p, err := seal.ParsePoint(text)
 			if b := n.find(p.Log); err != nil || b == nil {
 				return fmt.Errorf("%s is gone: %w", text, err)
-			} else if has, err := b.has(b.state(), p); !has {
+			} else if has, err := b.hasPrefix(b.state(), p); !has {
 				return fmt.Errorf("%s is not continued: %w", text, err)
 			}
 		}
@@ -95,7 +95,7 @@ func TestADiskIsFullOrHangs(t *testing.T) {
 	disk.Fill(true)
 	cosigned()
 	c.eventually("w says what it lacks", func() bool {
-		return strings.Contains(w.pass(w.Pace.Silence), "{log-unsealed copy of a logs can't be sealed or copied here: ")
+		return strings.Contains(w.pass(w.Timing.SilenceTimeout), "{log-unsealed copy of a logs can't be sealed or copied here: ")
 	})
 	goOn := disk.Hang()
 	t.Cleanup(goOn)
@@ -115,12 +115,12 @@ func TestADiskIsFullOrHangs(t *testing.T) {
 //	go test -run - -bench Sealing -benchtime 40x ./cluster/events/cosign
 func BenchmarkSealing(b *testing.B) {
 	c := newCluster(b)
-	c.pace = Usual
+	c.pace = DefaultTiming
 	a, _, _ := c.add("a").start(), c.add("b").start(), c.add("w").start()
 	c.settle()
 	sealed := func(records int64) {
 		for _, m := range c.running() {
-			m.await(m.ctx, func() bool { return m.find(a.key.Log(seal.Events, 1)).state().seen.Size >= records })
+			m.await(m.ctx, func() bool { return m.find(a.key.Log(seal.Events, 1)).state().cosignedHead.Size >= records })
 		}
 	}
 	measure := func(b *testing.B, records int, do func()) {

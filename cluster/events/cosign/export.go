@@ -19,9 +19,9 @@ import (
 
 const (
 	// cosignTimeout is how long an export waits for cosignatures of the events that it has just caused.
-	cosignTime = 10 * time.Second
+	cosignTimeout = 10 * time.Second
 	// maxConfirmedHeads is how many heads fit in the event with which a member confirms an archive.
-	confirmedMax = 250
+	maxConfirmedHeads = 250
 )
 
 // exportOptions describes a requested archive.
@@ -33,8 +33,8 @@ type exportOptions struct {
 
 // Export builds an archive of all logs. First each live member logs the auditor's label and the heads that it holds. So
 // an earlier state cannot be passed off as current, and this member cannot omit anything.
-func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive.Contents, error) {
-	w := exportOptions{ID: rand.Text(), For: words, Operator: operator}
+func (n *Cosigner) Export(ctx context.Context, label, operator string) (*archive.Contents, error) {
+	w := exportOptions{ID: rand.Text(), For: label, Operator: operator}
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
@@ -44,12 +44,12 @@ func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive
 	}
 	var mu sync.Mutex
 	var failed error
-	n.withEach(func(member string) {
-		var a headsAnswer
+	n.forEachLivePeer(func(member string) {
+		var a headsResponse
 		if n.ask(ctx, member, ConfirmCall, w, &a) != nil {
 			return // the archive shows that it has not confirmed
 		}
-		if err := n.takeAll(ctx, member, slices.Concat(a.Own, a.Copies), true); err != nil && !isOfOther(err) {
+		if err := n.syncCopies(ctx, member, slices.Concat(a.Own, a.Copies), true); err != nil && !isPeerError(err) {
 			mu.Lock()
 			defer mu.Unlock()
 			failed = err
@@ -59,10 +59,10 @@ func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive
 		return nil, fmt.Errorf("copy the logs of the other members: %w", failed)
 	}
 	n.awaitCosigned(ctx)
-	n.withEach(func(member string) { // collect the cosignatures that they have given each other
-		var a headsAnswer
-		if n.ask(ctx, member, HeadsCall, headsQuestion{Key: n.key.String(), All: true}, &a) == nil {
-			_ = n.takeAll(ctx, member, slices.Concat(a.Own, a.Copies), false)
+	n.forEachLivePeer(func(member string) { // collect the cosignatures that they have given each other
+		var a headsResponse
+		if n.ask(ctx, member, HeadsCall, headsRequest{Key: n.key.String(), All: true}, &a) == nil {
+			_ = n.syncCopies(ctx, member, slices.Concat(a.Own, a.Copies), false)
 		}
 	})
 	c := &archive.Contents{ID: w.ID, Signer: n.key, Keys: n.cosigners()}
@@ -77,7 +77,7 @@ func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive
 }
 
 // forEachLivePeer calls do concurrently for all other live members, and waits.
-func (n *Cosigner) withEach(do func(member string)) {
+func (n *Cosigner) forEachLivePeer(do func(member string)) {
 	var all sync.WaitGroup
 	for _, o := range n.Others() {
 		if o.Alive {
@@ -89,27 +89,27 @@ func (n *Cosigner) withEach(do func(member string)) {
 
 // awaitCosigned waits up to cosignTimeout until everything that this member has sealed so far is cosigned.
 func (n *Cosigner) awaitCosigned(ctx context.Context) {
-	if !slices.ContainsFunc(n.Others(), func(o Other) bool { return o.Alive }) {
+	if !slices.ContainsFunc(n.Others(), func(o Peer) bool { return o.Alive }) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, cosignTime)
+	ctx, cancel := context.WithTimeout(ctx, cosignTimeout)
 	defer cancel()
 	for _, o := range n.feeds {
 		n.mu.Lock()
-		b := n.own[o.kind].book
+		b := n.own[o.kind].sealed
 		n.mu.Unlock()
 		if b != nil {
 			size := b.state().size()
-			n.await(ctx, func() bool { return b.state().seen.IsCosigned() && b.state().seen.Size >= size })
+			n.await(ctx, func() bool { return b.state().cosignedHead.IsCosigned() && b.state().cosignedHead.Size >= size })
 		}
 	}
 }
 
 func (n *Cosigner) pack(ctx context.Context, b *sealedLog, keys []seal.Key) (archive.Log, error) {
-	kept, err := b.kept()
+	kept, err := b.keptHeads()
 	s := b.state()
 	bySize := map[int64]seal.Head{}
-	for _, h := range append(kept, s.seen, s.head) {
+	for _, h := range append(kept, s.cosignedHead, s.head) {
 		if err := ctx.Err(); err != nil {
 			return archive.Log{}, err
 		}
@@ -132,14 +132,14 @@ func (n *Cosigner) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte
 	if err := json.Unmarshal(body, &w); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
-	if len(w.For) > TextMax || len(w.ID) > TextMax {
-		return nil, fmt.Errorf("an archive's label is limited to %d bytes", TextMax)
+	if len(w.For) > MaxTextBytes || len(w.ID) > MaxTextBytes {
+		return nil, fmt.Errorf("an archive's label is limited to %d bytes", MaxTextBytes)
 	}
 	return n.confirm(ctx, from.Name, w)
 }
 
 // confirm logs and seals a request for an archive, and returns all heads.
-func (n *Cosigner) confirm(ctx context.Context, via string, w exportOptions) (*headsAnswer, error) {
+func (n *Cosigner) confirm(ctx context.Context, via string, w exportOptions) (*headsResponse, error) {
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
@@ -153,15 +153,15 @@ func (n *Cosigner) confirm(ctx context.Context, via string, w exportOptions) (*h
 	all := n.sealedLogs()
 	for _, current := range []bool{true, false} {
 		for _, b := range all {
-			if n.isCurrent(b) == current && len(heads) < confirmedMax {
+			if n.isCurrent(b) == current && len(heads) < maxConfirmedHeads {
 				heads = append(heads, b.state().head.Point.String())
 			}
 		}
 	}
 	detail := map[string]any{"what": seal.Exported, "archive": w.ID, "for": w.For, "heads": heads}
-	err := n.record(ctx)
+	err := n.flushEvents(ctx)
 	if err == nil {
-		err = n.Events.Append(ctx, n.ordered(ctx, audit.LogUsed, via, w.Operator, detail))
+		err = n.Events.Append(ctx, n.operatorEvent(ctx, audit.LogUsed, via, w.Operator, detail))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("no archive was created, because the event log of %s can't be written; another member may do it: %w", n.Member, err)

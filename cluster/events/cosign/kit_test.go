@@ -26,12 +26,12 @@ import (
 // limit bounds waits for what must come about.
 const limit = 4 * time.Minute
 
-var brisk = Pace{Look: 10 * time.Millisecond, Compare: 10 * time.Millisecond, Wait: 20 * time.Second, Spread: 0, Keep: time.Hour, Silence: time.Hour, Alone: 2 * time.Hour}
+var brisk = Timing{PollInterval: 10 * time.Millisecond, CompareInterval: 10 * time.Millisecond, LongPoll: 20 * time.Second, SpreadInterval: 0, KeepInterval: time.Hour, SilenceTimeout: time.Hour, UncosignedTimeout: 2 * time.Hour}
 
 // cluster is cosigners with real files, whose questions go through memory.
 type cluster struct {
 	t    testing.TB
-	pace Pace
+	pace Timing
 	// overseers keep copies of all logs; nil: all do.
 	overseers []string
 
@@ -97,14 +97,14 @@ func (m *machine) start() *machine {
 	m.must(os.MkdirAll(m.path("pki"), 0o700))
 	events := audit.OpenPatient(m.log(), m.name, m.limits)
 	n := New(Deps{
-		Cluster: "c1", Member: m.name, Dir: m.path("sealed"), KeyDir: m.path("pki"), Log: zap.NewNop(), Pace: c.pace,
+		Cluster: "c1", Member: m.name, Dir: m.path("sealed"), KeyDir: m.path("pki"), Log: zap.NewNop(), Timing: c.pace,
 		EventLog: m.log(), Events: events, History: audit.OpenHistory(m.log()), Reports: m.path("chronicle"), Months: 3, Outside: m.outside,
-		Others: func() (all []Other) {
+		Others: func() (all []Peer) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			for name, o := range c.machines {
 				if name != m.name {
-					all = append(all, Other{name, o.ctx != nil && o.ctx.Err() == nil})
+					all = append(all, Peer{name, o.ctx != nil && o.ctx.Err() == nil})
 				}
 			}
 			return all
@@ -230,7 +230,7 @@ func (c *cluster) eventually(what string, ok func() bool) {
 					c.t.Logf("%s: %s: %s", m.name, name, f.text)
 				}
 				m.mu.Unlock()
-				c.t.Logf("%s: %v %v", m.name, m.Heads(), m.Troubles())
+				c.t.Logf("%s: %v %v", m.name, m.Heads(), m.Faults())
 			}
 			c.t.Fatalf("%s: not within %v", what, limit)
 		}
@@ -254,7 +254,7 @@ func (c *cluster) settle() {
 	all := c.running()
 	c.eventually("all hold the same", func() bool {
 		for _, m := range all {
-			if m.ready(m.ctx) != nil || m.record(m.ctx) != nil || m.feed(m.ctx, m.feeds[0], false) != nil || m.feed(m.ctx, m.feeds[1], false) != nil {
+			if m.ready(m.ctx) != nil || m.flushEvents(m.ctx) != nil || m.feed(m.ctx, m.feeds[0], false) != nil || m.feed(m.ctx, m.feeds[1], false) != nil {
 				return false
 			}
 		}
@@ -270,7 +270,7 @@ func (c *cluster) settle() {
 // knows says whether m has taken note of all that another member shows, and that one has the cosignature.
 func (m *machine) knows(o *machine) bool {
 	o.mu.Lock()
-	events, reports, counts := o.own[seal.Events].book, o.own[seal.Reports].book, o.counts
+	events, reports, counts := o.own[seal.Events].sealed, o.own[seal.Reports].sealed, o.counts
 	o.mu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -279,7 +279,7 @@ func (m *machine) knows(o *machine) bool {
 		slices.EqualFunc(of.Counts, counts, func(a count, b seal.Count) bool { return a.Covers(b) })
 }
 
-func (m *machine) troubles() string { return fmt.Sprint(m.Troubles()) }
+func (m *machine) troubles() string { return fmt.Sprint(m.Faults()) }
 
 // notices waits for an alarm about a member, and for its record in m's own log.
 func (m *machine) notices(member, text string) {

@@ -191,7 +191,7 @@ func TestALateAnswerIsNoForgery(t *testing.T) {
 	for _, s := range late.Own {
 		key, head, err := s.open(b.find)
 		a.must(err)
-		_ = b.takeOwn(ended, key, head, head, late.Counts)
+		_ = b.syncFromOwner(ended, key, head, head, late.Counts)
 	}
 	a.c.calm()
 }

@@ -100,8 +100,8 @@ func TestLiveAnswersEqualTheArchive(t *testing.T) {
 			to := from.Add(2 * time.Hour)
 			var looks bytes.Buffer
 			for hour, state := range []string{availability.Protected, availability.Unprotected, availability.Stopped} {
-				look := availability.Look{At: from.Add(time.Duration(hour) * time.Hour), Guest: "lab", State: state, Sight: availability.FromAfar}
-				a.must(json.NewEncoder(&looks).Encode(availability.Entry{Look: &look}))
+				look := availability.Observation{At: from.Add(time.Duration(hour) * time.Hour), Guest: "lab", State: state, Visibility: availability.Remote}
+				a.must(json.NewEncoder(&looks).Encode(availability.Entry{Observation: &look}))
 			}
 			a.must(os.WriteFile(a.path("chronicle", "2026-02.jsonl"), looks.Bytes(), 0o600))
 			a.c.settle()

@@ -21,7 +21,7 @@ import (
 const (
 	memoryFile = "members.json"
 	// maxListLen bounds each list in memory. The oldest entries are dropped, and remain in the event log.
-	listMax = 256
+	maxListLen = 256
 )
 
 // memory is the persistent state that a member keeps about the others, apart from their logs.
@@ -60,8 +60,8 @@ func (m *member) current(kind seal.Kind) seal.Name {
 	return key.Log(kind, m.Logs[kind])
 }
 
-func bounded[T any](list []T, more T) []T {
-	return append(list[max(0, len(list)+1-listMax):], more)
+func appendBounded[T any](list []T, more T) []T {
+	return append(list[max(0, len(list)+1-maxListLen):], more)
 }
 
 func (n *Cosigner) load() error {
@@ -102,7 +102,7 @@ func (m *memory) parse() bool {
 }
 
 func (n *Cosigner) save(ctx context.Context) error {
-	done, err := take(ctx, n.writing)
+	done, err := acquire(ctx, n.writing)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (n *Cosigner) note(what string, detail map[string]any) {
 
 func (n *Cosigner) noteLocked(what string, detail map[string]any) {
 	detail["what"] = what
-	if len(n.memory.Unwritten) == listMax {
+	if len(n.memory.Unwritten) == maxListLen {
 		n.Log.Error("the event log can't be written; an event is lost", zap.Any("detail", detail))
 		return
 	}
@@ -143,8 +143,8 @@ func (n *Cosigner) noteLocked(what string, detail map[string]any) {
 }
 
 // flushEvents writes the queued events to the event log.
-func (n *Cosigner) record(ctx context.Context) error {
-	done, err := take(ctx, n.writing)
+func (n *Cosigner) flushEvents(ctx context.Context) error {
+	done, err := acquire(ctx, n.writing)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (n *Cosigner) record(ctx context.Context) error {
 
 // learnKey records the key that a member presents, and the serial number of the certificate with which it joined. A
 // replacement machine differs in both.
-func (n *Cosigner) meet(key seal.Key, serial string) {
+func (n *Cosigner) learnKey(key seal.Key, serial string) {
 	name, text := key.Member(), key.String()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -186,17 +186,17 @@ func (n *Cosigner) meet(key seal.Key, serial string) {
 	if m != nil {
 		detail["replaces"] = m.Key
 	}
-	n.noteLocked(seal.NamesKey, detail)
+	n.noteLocked(seal.KeyPresented, detail)
 	if m != nil && m.Serial == serial {
-		n.foundLocked(key.Log(seal.Events, 1), otherKey, name+" signs with another key, although it has not rejoined")
+		n.addFindingLocked(key.Log(seal.Events, 1), otherKey, name+" signs with another key, although it has not rejoined")
 	}
 	n.memory.Members[name] = &member{Key: text, Serial: serial, Logs: map[seal.Kind]int{}}
 	if !slices.Contains(n.memory.keys, key) {
-		n.memory.Keys, n.memory.keys = bounded(n.memory.Keys, text), bounded(n.memory.keys, key)
+		n.memory.Keys, n.memory.keys = appendBounded(n.memory.Keys, text), appendBounded(n.memory.keys, key)
 	}
 }
 
-func (n *Cosigner) hasMet(name string, key seal.Key) bool {
+func (n *Cosigner) hasKey(name string, key seal.Key) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	m := n.memory.Members[name]
@@ -218,7 +218,7 @@ func (n *Cosigner) cosigners() []seal.Key {
 }
 
 // ownerWillSend reports whether a log is currently written by a watched member that responds.
-func (n *Cosigner) isComing(log seal.Name) bool {
+func (n *Cosigner) ownerWillSend(log seal.Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.watches[log.Member]

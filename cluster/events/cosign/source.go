@@ -35,14 +35,14 @@ type source interface {
 }
 
 // mismatchError describes how the files differ from what was sealed.
-type differs string
+type mismatchError string
 
-func (d differs) Error() string { return string(d) }
+func (d mismatchError) Error() string { return string(d) }
 
-var errLost = errors.New("the files do not continue from the last sealed position")
+var errPositionLost = errors.New("the files do not continue from the last sealed position")
 
 // timestampGranularity is the coarsest step of file system timestamps.
-const tick = 10 * time.Millisecond
+const timestampGranularity = 10 * time.Millisecond
 
 func stampOf(paths ...string) string {
 	var b strings.Builder
@@ -52,7 +52,7 @@ func stampOf(paths ...string) string {
 			continue
 		}
 		fmt.Fprintln(&b, st.Ino, st.Size, st.Ctim.Nano())
-		if time.Since(time.Unix(st.Ctim.Unix())).Abs() < tick { // the next change may get the same timestamp
+		if time.Since(time.Unix(st.Ctim.Unix())).Abs() < timestampGranularity { // the next change may get the same timestamp
 			fmt.Fprintln(&b, time.Now())
 		}
 	}
@@ -69,7 +69,7 @@ type eventSource struct {
 func (e eventSource) stamp() string { return stampOf(e.path, e.path+".counts", filepath.Dir(e.path)) }
 
 // seqOf returns the sequence number of an event's line, or 0 if it has none.
-func number(line []byte) uint64 {
+func seqOf(line []byte) uint64 {
 	rest, is := bytes.CutPrefix(line, []byte(`{"seq":`))
 	digits, _, _ := bytes.Cut(rest, []byte(","))
 	if n, err := strconv.ParseUint(string(digits), 10, 64); is && err == nil {
@@ -94,10 +94,10 @@ func isBreak(line []byte) bool {
 }
 
 func (e eventSource) follow(ctx context.Context, last []byte, add func([]byte) error) error {
-	found, n := false, number(last)
+	found, n := false, seqOf(last)
 	for line, err := range e.history.Raw(ctx, n) {
 		if err != nil {
-			return errors.Join(errLost, err)
+			return errors.Join(errPositionLost, err)
 		}
 		line = line[:len(line)-1]
 		if !found {
@@ -107,7 +107,7 @@ func (e eventSource) follow(ctx context.Context, last []byte, add func([]byte) e
 		}
 	}
 	if !found {
-		return errLost
+		return errPositionLost
 	}
 	return nil
 }
@@ -130,8 +130,8 @@ func (e eventSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, error
 		if n, is := through(line, audit.LogTrim); is {
 			trimmed = max(trimmed, n)
 		}
-		for first && more && failed == nil && number(want) < number(line) {
-			gone = number(want)
+		for first && more && failed == nil && seqOf(want) < seqOf(line) {
+			gone = seqOf(want)
 			want, failed, more = next()
 		}
 		first = false
@@ -145,17 +145,17 @@ func (e eventSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, error
 		case bytes.Equal(line, want):
 			matched++
 			want, failed, more = next()
-		case number(line) >= number(want) || matched > 0 && !isBreak(want):
-			return differs(fmt.Sprintf("event %d is missing or differs from what was sealed", number(want)))
+		case seqOf(line) >= seqOf(want) || matched > 0 && !isBreak(want):
+			return mismatchError(fmt.Sprintf("event %d is missing or differs from what was sealed", seqOf(want)))
 		}
 	}
 	switch {
 	case failed != nil:
 		return failed
 	case more:
-		return differs(fmt.Sprintf("the events from number %d on are gone", number(want)))
+		return mismatchError(fmt.Sprintf("the events from number %d on are gone", seqOf(want)))
 	case gone > trimmed:
-		return differs(fmt.Sprintf("the events before number %d are gone, and were not trimmed", gone+1))
+		return mismatchError(fmt.Sprintf("the events before number %d are gone, and were not trimmed", gone+1))
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (r *reportSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, err
 			if len(months) >= r.months && month < months[0] {
 				continue
 			}
-			return differs("the availability history of " + month + " is gone")
+			return mismatchError("the availability history of " + month + " is gone")
 		}
 		if f == nil || f.Name() != r.path(month) {
 			f.Close()
@@ -229,7 +229,7 @@ func (r *reportSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, err
 			return err
 		}
 		if n < len(line) || !bytes.Equal(line[:len(entry)], entry) || line[len(entry)] != '\n' {
-			return differs(fmt.Sprintf("the availability history of %s differs from what was sealed, from byte %d on", month, r.sealed[month]))
+			return mismatchError(fmt.Sprintf("the availability history of %s differs from what was sealed, from byte %d on", month, r.sealed[month]))
 		}
 		r.sealed[month] += int64(n)
 	}
@@ -244,7 +244,7 @@ func (r *reportSource) follow(_ context.Context, _ []byte, add func([]byte) erro
 	maps.DeleteFunc(r.sealed, func(month string, _ int64) bool { return len(months) >= r.months && month < months[0] })
 	for month := range r.sealed {
 		if !slices.Contains(months, month) {
-			return errLost
+			return errPositionLost
 		}
 	}
 	for _, month := range months {
@@ -267,7 +267,7 @@ func (r *reportSource) followFile(month string, add func([]byte) error) error {
 	case err != nil:
 		return err
 	case info.Size() < from:
-		return errLost
+		return errPositionLost
 	case info.Size() == from:
 		return nil
 	}
@@ -276,7 +276,7 @@ func (r *reportSource) followFile(month string, add func([]byte) error) error {
 		return err
 	}
 	for line, err := range seal.Records(io.NewSectionReader(f, from, info.Size()-from)) {
-		if errors.Is(err, seal.ErrNoEnd) {
+		if errors.Is(err, seal.ErrUnterminated) {
 			break
 		}
 		if err == nil {

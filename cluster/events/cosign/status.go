@@ -21,7 +21,7 @@ type failure struct {
 }
 
 // trackFailure records whether an activity has failed, and returns err.
-func (n *Cosigner) tell(what string, err error) error {
+func (n *Cosigner) trackFailure(what string, err error) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil {
@@ -36,78 +36,78 @@ func (n *Cosigner) tell(what string, err error) error {
 	return err
 }
 
-func (n *Cosigner) heard(member string) {
+func (n *Cosigner) markResponsive(member string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if w := n.watches[member]; w != nil {
-		w.silent, w.why, w.told = 0, "", false
+		w.silent, w.why, w.logged = 0, "", false
 	}
 }
 
-func (n *Cosigner) unheard(w *watch, why error) {
+func (n *Cosigner) markUnresponsive(w *watch, why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w.why = textfmt.Short(why.Error(), TextMax)
+	w.why = textfmt.Short(why.Error(), MaxTextBytes)
 }
 
-// Troubles returns this member's alarms about sealed logs. The daemon calls it every few seconds, and those calls drive
+// Faults returns this member's alarms about sealed logs. The daemon calls it every few seconds, and those calls drive
 // the timeouts, so a stalled daemon does not blame others for the time that it lost.
-func (n *Cosigner) Troubles() (all []alarms.Trouble) {
+func (n *Cosigner) Faults() (all []alarms.Fault) {
 	add := func(code, subject, format string, a ...any) {
-		all = append(all, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
+		all = append(all, alarms.Fault{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
 	}
 	others := n.Others()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var passed time.Duration
-	if !n.ticked.IsZero() {
-		passed = min(time.Since(n.ticked), n.Pace.Silence/10)
+	if !n.lastTick.IsZero() {
+		passed = min(time.Since(n.lastTick), n.Timing.SilenceTimeout/10)
 	}
-	n.ticked = time.Now()
+	n.lastTick = time.Now()
 
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	for _, f := range slices.Backward(n.memory.Findings) {
-		if !f.Accepted && !told[f.Member] {
-			told[f.Member] = true
+		if !f.Accepted && !reported[f.Member] {
+			reported[f.Member] = true
 			add(alarms.LogRewritten, f.Member, "%s. If you know the cause, such as a restore from a backup, accept it on a member other than %s: `%s`",
 				f.Text, f.Member, textfmt.Shell("pollux", "events", "accept", f.Member, "--reason", "TEXT"))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.watches)) {
 		w := n.watches[name]
-		if w.silent += passed; w.silent < n.Pace.Silence {
+		if w.silent += passed; w.silent < n.Timing.SilenceTimeout {
 			continue
 		}
 		if w.why == "" {
 			w.why = "no response was received, or the disk of " + n.Member + " hangs"
 		}
-		text := fmt.Sprintf("%s is reachable, but has published no log head for %v (%s)", name, n.Pace.Silence, w.why)
+		text := fmt.Sprintf("%s is reachable, but has published no log head for %v (%s)", name, n.Timing.SilenceTimeout, w.why)
 		add(alarms.LogWithheld, name, "%s: its newer records could be changed undetected. Check its alarms and its disk", text)
-		if !w.told {
-			w.told = true
+		if !w.logged {
+			w.logged = true
 			n.noteLocked(seal.Withheld, map[string]any{"member": name, "reason": text})
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(n.failing)) {
 		f := n.failing[what]
 		f.lasted += passed
-		if to, leaves := strings.CutPrefix(what, unsent); leaves && f.lasted >= n.Pace.Alone {
-			add(alarms.HeadsUnsent, to, "the log heads can't be sent to %s: %s", to, textfmt.Short(f.text, TextMax))
-		} else if !leaves && f.lasted >= n.Pace.Silence {
-			add(alarms.LogUnsealed, what, "logs can't be sealed or copied here: %s", textfmt.Short(f.text, TextMax))
+		if to, leaves := strings.CutPrefix(what, unsentPrefix); leaves && f.lasted >= n.Timing.UncosignedTimeout {
+			add(alarms.HeadsUnsent, to, "the log heads can't be sent to %s: %s", to, textfmt.Short(f.text, MaxTextBytes))
+		} else if !leaves && f.lasted >= n.Timing.SilenceTimeout {
+			add(alarms.LogUnsealed, what, "logs can't be sealed or copied here: %s", textfmt.Short(f.text, MaxTextBytes))
 		}
 	}
 	var s *state
-	if b := n.own[seal.Events].book; b != nil {
+	if b := n.own[seal.Events].sealed; b != nil {
 		s = b.state()
 	}
-	if s == nil || len(others) == 0 || s.seen.Size == s.size() || s.seen.Size != n.aloneAt {
-		if n.alone = 0; s != nil {
-			n.aloneAt = s.seen.Size
+	if s == nil || len(others) == 0 || s.cosignedHead.Size == s.size() || s.cosignedHead.Size != n.cosignedSize {
+		if n.uncosignedFor = 0; s != nil {
+			n.cosignedSize = s.cosignedHead.Size
 		}
-	} else if n.alone += passed; n.alone >= n.Pace.Alone {
+	} else if n.uncosignedFor += passed; n.uncosignedFor >= n.Timing.UncosignedTimeout {
 		add(alarms.LogUnsealed, "alone", "no other member has cosigned the newest %d events for %v: root on this member could change them undetected. Bring another member back",
-			s.size()-s.seen.Size, n.Pace.Alone)
+			s.size()-s.cosignedHead.Size, n.Timing.UncosignedTimeout)
 	}
 	return all
 }
@@ -139,9 +139,9 @@ func (n *Cosigner) Status() (all Status) {
 	for _, b := range n.sealedLogs() {
 		s := b.state()
 		l := LogStatus{Head: s.head.Point, Key: b.key, Bytes: s.end.offset, Current: n.isCurrent(b)}
-		if s.seen.IsCosigned() {
-			l.Cosigned = s.seen.Size
-			_, l.Cosigners = s.seen.Cosigners(keys)
+		if s.cosignedHead.IsCosigned() {
+			l.Cosigned = s.cosignedHead.Size
+			_, l.Cosigners = s.cosignedHead.Cosigners(keys)
 		}
 		all.Logs = append(all.Logs, l)
 	}
@@ -154,13 +154,13 @@ func (n *Cosigner) Status() (all Status) {
 func (n *Cosigner) isCurrent(b *sealedLog) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.own[b.name.Kind].book == b || n.memory.Members[b.name.Member].current(b.name.Kind) == b.name
+	return n.own[b.name.Kind].sealed == b || n.memory.Members[b.name.Member].current(b.name.Kind) == b.name
 }
 
 // Cosigned returns the newest cosigned head of each non-empty log, in checkpoint format.
 func (n *Cosigner) Cosigned() (all []string) {
 	for _, b := range n.sealedLogs() {
-		if h := b.state().seen; h.IsCosigned() && h.Size > 0 {
+		if h := b.state().cosignedHead; h.IsCosigned() && h.Size > 0 {
 			all = append(all, string(h.Bytes()))
 		}
 	}
@@ -169,7 +169,7 @@ func (n *Cosigner) Cosigned() (all []string) {
 
 // Unsent records why heads cannot be sent to an external recipient. A nil err means that they were sent, or no longer
 // need to be. A persistent error raises an alarm.
-func (n *Cosigner) Unsent(to string, err error) { _ = n.tell(unsent+to, err) }
+func (n *Cosigner) Unsent(to string, err error) { _ = n.trackFailure(unsentPrefix+to, err) }
 
 // unsentPrefix starts the key of such a failure.
-const unsent = "heads for "
+const unsentPrefix = "heads for "

@@ -18,9 +18,9 @@ import (
 const (
 	// maxPendingAssignments bounds the decisions that wait for the event log. A witness that catches up gets thousands
 	// at once.
-	assignmentsMax = 100_000
+	maxPendingAssignments = 100_000
 	// assignmentsRetryDelay is the delay after a failed write.
-	assignmentsPause = time.Second
+	assignmentsRetryDelay = time.Second
 	// bySnapshot is the "change" of an assignment that arrived in a Raft snapshot.
 	bySnapshot = "snapshot"
 )
@@ -42,10 +42,10 @@ func NewAssignments(cluster string, log *zap.Logger) *Assignments {
 }
 
 // Add queues a decision that Raft has applied. It does not block.
-func (r *Assignments) Take(d consensus.Decision) {
+func (r *Assignments) Add(d consensus.Decision) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.waiting) >= assignmentsMax {
+	if len(r.waiting) >= maxPendingAssignments {
 		r.log.Error("the event log does not keep up; the record of an assignment is lost", zap.Uint64("index", d.Index))
 		return
 	}
@@ -122,7 +122,7 @@ func (r *Assignments) write(ctx context.Context, to *audit.Log, e audit.Event) b
 			r.log.Error("an event can't be written", zap.String("kind", string(e.Kind)), zap.Any("detail", e.Detail), zap.Error(err))
 			return true
 		}
-		if !throttle.Sleep(ctx, assignmentsPause) {
+		if !throttle.Sleep(ctx, assignmentsRetryDelay) {
 			return false
 		}
 	}

@@ -29,7 +29,7 @@ func TestEachAssignmentIsRecordedOnce(t *testing.T) {
 		want = append(want, more...)
 		r := NewAssignments(cluster, zap.NewNop())
 		for _, d := range all {
-			r.Take(d)
+			r.Add(d)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		done := make(chan struct{})

@@ -13,7 +13,7 @@ import (
 
 // damageAlarmDuration is how long a modified line of the event log raises an alarm. The event that reports it is
 // permanent.
-const damageStays = 24 * time.Hour
+const damageAlarmDuration = 24 * time.Hour
 
 // Condition detects problems with the event log itself.
 type Condition struct {
@@ -35,25 +35,27 @@ func NewCondition(path string, events *audit.Log, records *Recorder) *Condition 
 }
 
 // Tend maintains the event log's indexes until ctx ends. That reads each line once, and detects modified ones.
-func (c *Condition) Tend(ctx context.Context, history *audit.History) { history.Tend(ctx, c.isDamaged) }
+func (c *Condition) Tend(ctx context.Context, history *audit.History) {
+	history.Tend(ctx, c.reportDamage)
+}
 
-func (c *Condition) isDamaged(what string, found time.Time) {
+func (c *Condition) reportDamage(what string, found time.Time) {
 	c.damaged.Store(&damage{what, found})
 	c.records.Note(audit.Fault, "", 0, map[string]any{"reason": "the event log was changed, or its disk has damaged it", "where": what})
 }
 
-// Troubles returns the event log's current problems, with remedies.
-func (c *Condition) Troubles(ctx context.Context) (seen []alarms.Trouble) {
+// Faults returns the event log's current problems, with remedies.
+func (c *Condition) Faults(ctx context.Context) (seen []alarms.Fault) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_ = c.events.Check(ctx) // Unwritable returns the error below
 	add := func(code, subject, format string, a ...any) {
-		seen = append(seen, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
+		seen = append(seen, alarms.Fault{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
 	}
 	if err := c.events.Unwritable(); err != nil {
 		add(alarms.EventLogStopped, "event log", "the event log can't be written: guests keep running and can fail over, but this member refuses operations (%v)", err)
 	}
-	if was := c.damaged.Load(); was != nil && time.Since(was.found) <= damageStays {
+	if was := c.damaged.Load(); was != nil && time.Since(was.found) <= damageAlarmDuration {
 		add(alarms.EventLogChanged, "event log changed", "the event log was modified (%s): see `%s`. Keep the file as it is and compare it with a backup",
 			textfmt.Text(was.what), textfmt.Shell("pollux", "events", "verify", c.path))
 	}

@@ -24,7 +24,7 @@ func TestTroublesOfTheEventLog(t *testing.T) {
 	c := NewCondition(path, events, r)
 	is := func(when string, want ...string) {
 		t.Helper()
-		seen := c.Troubles(t.Context())
+		seen := c.Faults(t.Context())
 		var codes []string
 		for _, o := range seen {
 			codes = append(codes, o.Code)
@@ -39,15 +39,15 @@ func TestTroublesOfTheEventLog(t *testing.T) {
 	}
 	is("with it")
 
-	c.isDamaged("line 3\x1b[2J", time.Now())
+	c.reportDamage("line 3\x1b[2J", time.Now())
 	is("changed", alarms.EventLogChanged)
-	text := c.Troubles(t.Context())[0].Text
+	text := c.Faults(t.Context())[0].Text
 	if !strings.Contains(text, "pollux events verify "+path) || strings.ContainsRune(text, '\x1b') {
 		t.Errorf("people read %q", text)
 	}
 	if e := <-r.queue; e.Kind != audit.Fault || e.Detail["where"] != "line 3\x1b[2J" {
 		t.Errorf("the event is %+v", e)
 	}
-	c.isDamaged("line 3", time.Now().Add(-2*damageStays))
+	c.reportDamage("line 3", time.Now().Add(-2*damageAlarmDuration))
 	is("two days later")
 }

@@ -17,13 +17,13 @@ import (
 
 const (
 	// summarizeInterval is how often summaries of repeated events are written if they are due.
-	settleEvery = 10 * time.Second
+	summarizeInterval = 10 * time.Second
 	// writeTimeout bounds the wait for one event to be written.
 	writeTimeout = 5 * time.Second
 	// maxQueued bounds the events that Run has not received yet.
-	queueMax = 1024
+	maxQueued = 1024
 	// maxBacklog bounds the events that wait for an unwritable log. The newest are kept.
-	lateMax = 1000
+	maxBacklog = 1000
 )
 
 // Recorder accepts events from the daemon's start, and writes them while Run is running.
@@ -34,7 +34,7 @@ type Recorder struct {
 
 // New returns a Recorder that reports lost events to log.
 func New(log *zap.Logger) *Recorder {
-	return &Recorder{log: log, queue: make(chan audit.Event, queueMax)}
+	return &Recorder{log: log, queue: make(chan audit.Event, maxQueued)}
 }
 
 // Note records an event with the daemon as its actor. It does not block.
@@ -43,7 +43,7 @@ func (r *Recorder) Note(kind audit.Kind, guest string, term raftstate.Term, deta
 }
 
 // AccessDenied records that a request was refused for lack of permission. It does not block.
-func (r *Recorder) TurnedAway(actor string, detail map[string]any) {
+func (r *Recorder) AccessDenied(actor string, detail map[string]any) {
 	r.Add(audit.Event{Time: time.Now(), Kind: audit.Access, Actor: actor, Detail: detail})
 }
 
@@ -73,13 +73,13 @@ func (r *Recorder) Run(ctx context.Context, to *audit.Log, late []audit.Event) {
 		}
 	}
 	take := func(e audit.Event) {
-		if late = append(late, e); len(late) > lateMax {
+		if late = append(late, e); len(late) > maxBacklog {
 			r.log.Error("the event log can't be written; an event is lost", zap.String("kind", string(late[0].Kind)), zap.Any("detail", late[0].Detail))
 			late = late[1:]
 		}
 		write()
 	}
-	t := time.NewTicker(settleEvery)
+	t := time.NewTicker(summarizeInterval)
 	defer t.Stop()
 	for {
 		select {

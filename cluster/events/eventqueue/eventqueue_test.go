@@ -36,7 +36,7 @@ func TestEventsWaitForTheLog(t *testing.T) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(settleEvery + time.Second) // by the clock of this test
+		time.Sleep(summarizeInterval + time.Second) // by the clock of this test
 		synctest.Wait()
 		written := func() string {
 			text, err := os.ReadFile(path)
@@ -62,10 +62,10 @@ func TestEventsWaitForTheLog(t *testing.T) {
 // Who notes something goes on, whatever the log does.
 func TestNobodyWaits(t *testing.T) {
 	r := New(zap.NewNop())
-	for range 2 * queueMax {
+	for range 2 * maxQueued {
 		r.Note(audit.Fault, "", 0, nil)
 	}
-	if len(r.queue) != queueMax {
+	if len(r.queue) != maxQueued {
 		t.Errorf("%d events are kept", len(r.queue))
 	}
 }

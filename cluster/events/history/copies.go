@@ -46,7 +46,7 @@ func (h *History) addCopies(ctx context.Context, streams []*stream, copies []Cop
 			}
 		}
 		if err != nil || head > 0 && len(unique) > 0 {
-			streams = append(streams, &stream{Log: Log{Name: c.Name}, member: c.Member, ask: func(ctx context.Context, q question) (page, error) {
+			streams = append(streams, &stream{Log: Log{Name: c.Name}, member: c.Member, ask: func(ctx context.Context, q pageRequest) (page, error) {
 				q.only = unique
 				return read(ctx, log, q)
 			}})
@@ -56,12 +56,12 @@ func (h *History) addCopies(ctx context.Context, streams []*stream, copies []Cop
 }
 
 // pager returns the next page of a log.
-type pager func(context.Context, question) (page, error)
+type pager func(context.Context, pageRequest) (page, error)
 
 // withTrimmed puts the lines that a member has deleted from the start of its log, and that the sealed copy still has,
 // before its own.
 func withTrimmed(live pager, sealed *audit.History) pager {
-	return func(ctx context.Context, q question) (page, error) {
+	return func(ctx context.Context, q pageRequest) (page, error) {
 		p, err := live(ctx, q)
 		if err != nil || p.Older || p.Oldest <= q.After+1 {
 			return p, err

@@ -32,10 +32,10 @@ const Call = "events"
 
 const (
 	// pageTimeout is how long a member may take for a page. It may have to index its log first.
-	askTime = 30 * time.Second
+	pageTimeout = 30 * time.Second
 	// livenessChecks is how often during that time the caller checks that the member is still alive. Events are often
 	// queried right after a host is lost.
-	doubts = 15
+	livenessChecks = 15
 )
 
 // Member is another member.
@@ -71,18 +71,18 @@ func New(p Deps) *History {
 
 // Answer handles Call.
 func (h *History) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q question
+	var q pageRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
-	q.Newest = min(q.Newest, NewestMax)
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	q.Newest = min(q.Newest, MaxNewest)
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
 	return read(ctx, h.p.Own, q)
 }
 
 // MaxNewest bounds Query.Newest.
-const NewestMax = 1 << 31
+const MaxNewest = 1 << 31
 
 // Query selects events from the members' logs.
 type Query struct {
@@ -95,7 +95,7 @@ type Query struct {
 	Before   map[string]uint64 // for each log, the exclusive upper bound
 	Newest   int               // at most this many, the newest; 0 means all
 	// Timeout is how long a member may take for a page before its copy is read instead. 0 means pageTimeout.
-	Patience time.Duration
+	Timeout time.Duration
 }
 
 // Log describes which part of one log a result covers.
@@ -120,17 +120,17 @@ type End struct {
 
 // Open fetches the first page of every log. It returns an error only if the query cannot be answered at all.
 func (h *History) Open(ctx context.Context, q Query) (*Reader, error) {
-	if _, err := q.sieve(); err != nil {
+	if _, err := q.compile(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	r := &Reader{told: map[string]bool{}, streams: h.streams(ctx, q.Member, cmp.Or(q.Patience, askTime))}
+	r := &Reader{reported: map[string]bool{}, streams: h.streams(ctx, q.Member, cmp.Or(q.Timeout, pageTimeout))}
 	if len(r.streams) == 0 {
 		return nil, errdefs.NoMember(q.Member)
 	}
 	var wg sync.WaitGroup
 	for _, s := range r.streams {
 		reviewed := cmp.Or(q.Reviewed[s.Name], q.Reviewed[s.member]) // a log may have ended since
-		s.q = question{Selection: q.Selection, After: reviewed.Seq, AfterHash: reviewed.Hash, Before: q.Before[s.Name], Newest: q.Newest}
+		s.q = pageRequest{Selection: q.Selection, After: reviewed.Seq, AfterHash: reviewed.Hash, Before: q.Before[s.Name], Newest: q.Newest}
 		if after, goesOn := q.After[s.Name]; goesOn {
 			s.q.After, s.q.AfterHash, s.q.Newest = after, "", 0
 		}
@@ -152,10 +152,10 @@ func (h *History) Open(ctx context.Context, q Query) (*Reader, error) {
 }
 
 // streams returns the streams of a member's logs, or of all logs if member is "", sorted by name.
-func (h *History) streams(ctx context.Context, member string, patience time.Duration) []*stream {
-	all := []*stream{{Log: Log{Name: h.p.Self}, member: h.p.Self, ask: func(ctx context.Context, q question) (page, error) { return read(ctx, h.p.Own, q) }}}
+func (h *History) streams(ctx context.Context, member string, timeout time.Duration) []*stream {
+	all := []*stream{{Log: Log{Name: h.p.Self}, member: h.p.Self, ask: func(ctx context.Context, q pageRequest) (page, error) { return read(ctx, h.p.Own, q) }}}
 	for _, m := range h.p.Others() {
-		all = append(all, &stream{Log: Log{Name: m.Name}, member: m.Name, ask: func(ctx context.Context, q question) (page, error) { return h.ask(ctx, m, q, patience) }})
+		all = append(all, &stream{Log: Log{Name: m.Name}, member: m.Name, ask: func(ctx context.Context, q pageRequest) (page, error) { return h.ask(ctx, m, q, timeout) }})
 	}
 	copies := h.p.Copies()
 	if member != "" {
@@ -167,17 +167,17 @@ func (h *History) streams(ctx context.Context, member string, patience time.Dura
 	return all
 }
 
-var errAway = errors.New("it is not responding")
+var errUnresponsive = errors.New("it is not responding")
 
-func (h *History) ask(ctx context.Context, m Member, q question, patience time.Duration) (p page, err error) {
+func (h *History) ask(ctx context.Context, m Member, q pageRequest, timeout time.Duration) (p page, err error) {
 	if !m.Alive {
-		return p, errAway
+		return p, errUnresponsive
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	go func() {
 		defer cancel()
-		for throttle.Sleep(ctx, patience/doubts) {
+		for throttle.Sleep(ctx, timeout/livenessChecks) {
 			if !slices.ContainsFunc(h.p.Others(), func(now Member) bool { return now.Name == m.Name && now.Alive && !now.Silent }) {
 				return
 			}
@@ -185,11 +185,11 @@ func (h *History) ask(ctx context.Context, m Member, q question, patience time.D
 	}()
 	switch err := h.p.Ask(ctx, m.Name, Call, q, &p); {
 	case errors.Is(err, context.Canceled), errors.Is(err, rpc.ErrNotSent):
-		return p, errAway
+		return p, errUnresponsive
 	case errors.Is(err, context.DeadlineExceeded):
-		return p, fmt.Errorf("it did not respond within %v", patience)
+		return p, fmt.Errorf("it did not respond within %v", timeout)
 	case err != nil:
-		return p, fmt.Errorf("%w (%w)", errAway, err)
+		return p, fmt.Errorf("%w (%w)", errUnresponsive, err)
 	}
 	return p, nil
 }
@@ -197,7 +197,7 @@ func (h *History) ask(ctx context.Context, m Member, q question, patience time.D
 // Lines returns the lines that a reviewer has reached, given their sequence numbers by log. If numbers is empty, it
 // returns the newest line of every readable log.
 func (h *History) Lines(ctx context.Context, numbers map[string]uint64) (map[string]review.Line, error) {
-	streams, found := h.streams(ctx, "", askTime), map[string]review.Line{}
+	streams, found := h.streams(ctx, "", pageTimeout), map[string]review.Line{}
 	for name := range numbers {
 		if !slices.ContainsFunc(streams, func(s *stream) bool { return s.Name == name }) {
 			return nil, errdefs.NoMember(name)
@@ -208,8 +208,8 @@ func (h *History) Lines(ctx context.Context, numbers map[string]uint64) (map[str
 		if n == 0 && len(numbers) > 0 {
 			continue
 		}
-		if s.q = (question{Newest: 1}); named {
-			s.q = question{After: n - 1, Before: n + 1}
+		if s.q = (pageRequest{Newest: 1}); named {
+			s.q = pageRequest{After: n - 1, Before: n + 1}
 		}
 		switch s.begin(ctx); {
 		case s.line != nil && (!named || s.event.Seq == n):

@@ -226,7 +226,7 @@ func TestAMemberFallsSilent(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	if b := c.is(Query{}, "a1").Logs[1]; b.Missing != errAway.Error() { // and not that the time is over
+	if b := c.is(Query{}, "a1").Logs[1]; b.Missing != errUnresponsive.Error() { // and not that the time is over
 		t.Errorf("%+v", b)
 	}
 }

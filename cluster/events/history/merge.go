@@ -12,9 +12,9 @@ import (
 
 const (
 	// maxClockSkew is the time difference up to which a guest's events are ordered by term instead of by time.
-	skew = 30 * time.Second
+	maxClockSkew = 30 * time.Second
 	// maxReportedDamages bounds the modified lines that one result reports.
-	toldMax = 10000
+	maxReportedDamages = 10000
 )
 
 // stream is one log, read page by page.
@@ -23,7 +23,7 @@ type stream struct {
 	member string // whose log it is
 	ask    pager
 	copy   *audit.History // fallback if the member does not respond; may be nil
-	q      question
+	q      pageRequest
 	page   page
 
 	line    []byte // the next line, or nil
@@ -38,7 +38,7 @@ func (s *stream) begin(ctx context.Context) {
 		s.Missing = err.Error()
 		if s.copy != nil {
 			s.q.lags = true
-			s.ask = func(ctx context.Context, q question) (page, error) { return read(ctx, s.copy, q) }
+			s.ask = func(ctx context.Context, q pageRequest) (page, error) { return read(ctx, s.copy, q) }
 			s.page, err = s.ask(ctx, s.q)
 			s.Copied, s.page.Hash = err == nil, ""
 		}
@@ -59,7 +59,7 @@ func (s *stream) advance(ctx context.Context) {
 	if len(s.page.Lines) == 0 && s.page.More {
 		var err error
 		if s.page, err = s.ask(ctx, s.q); err != nil {
-			s.breakOff(err.Error())
+			s.abort(err.Error())
 			return
 		}
 		s.damaged = append(s.damaged, s.page.Damaged...)
@@ -71,10 +71,10 @@ func (s *stream) advance(ctx context.Context) {
 	e, err := audit.ParseLine(line)
 	switch {
 	case err != nil:
-		s.breakOff(fmt.Sprintf("it has sent a line that %v", err))
+		s.abort(fmt.Sprintf("it has sent a line that %v", err))
 		return
 	case e.Seq <= s.q.After || e.Seq > s.Through:
-		s.breakOff(fmt.Sprintf("it has sent event %d after event %d", e.Seq, s.q.After))
+		s.abort(fmt.Sprintf("it has sent event %d after event %d", e.Seq, s.q.After))
 		return
 	case e.Host != s.member && !s.foreign:
 		s.foreign = true
@@ -83,14 +83,14 @@ func (s *stream) advance(ctx context.Context) {
 	s.line, s.event, s.page.Lines, s.q.After = line, e, s.page.Lines[1:], e.Seq
 }
 
-func (s *stream) breakOff(why string) {
+func (s *stream) abort(why string) {
 	s.page, s.Through, s.Hash, s.Missing = page{}, s.q.After, "", why
 }
 
 // precedes reports whether a comes before b. Events are ordered by time, except that those of one guest within
 // maxClockSkew are ordered by term.
 func precedes(a, b *audit.Event) bool {
-	if a.Guest == b.Guest && a.Term != b.Term && a.Term != 0 && b.Term != 0 && a.Time.Sub(b.Time).Abs() < skew {
+	if a.Guest == b.Guest && a.Term != b.Term && a.Term != 0 && b.Term != 0 && a.Time.Sub(b.Time).Abs() < maxClockSkew {
 		return a.Term < b.Term
 	}
 	return a.Time.Before(b.Time)
@@ -98,10 +98,10 @@ func precedes(a, b *audit.Event) bool {
 
 // Reader reads the merged result of a query.
 type Reader struct {
-	streams []*stream
-	skip    int // oldest lines to drop because they exceed Query.Newest
-	older   bool
-	told    map[string]bool // modified lines; two pages may report the same one
+	streams  []*stream
+	skip     int // oldest lines to drop because they exceed Query.Newest
+	older    bool
+	reported map[string]bool // modified lines; two pages may report the same one
 }
 
 // Each calls line for each line, oldest first, and damaged for each modified line, which is omitted. It stops when
@@ -110,7 +110,7 @@ func (r *Reader) Each(ctx context.Context, line func([]byte) bool, damaged func(
 	for ctx.Err() == nil {
 		var next *stream
 		for _, s := range r.streams {
-			if !r.tell(s, damaged) {
+			if !r.reportDamage(s, damaged) {
 				return false
 			}
 			if s.line != nil && (next == nil || precedes(&s.event, &next.event)) {
@@ -140,10 +140,10 @@ func (r *Reader) repeats(s *stream) bool {
 	return slices.ContainsFunc(r.streams, func(o *stream) bool { return o != s && o.member == s.member && bytes.Equal(o.line, s.line) })
 }
 
-func (r *Reader) tell(s *stream, damaged func(string) bool) bool {
+func (r *Reader) reportDamage(s *stream, damaged func(string) bool) bool {
 	for _, what := range s.damaged {
-		if what = fmt.Sprintf("the log of %s: %s", s.Name, what); !r.told[what] && len(r.told) < toldMax {
-			if r.told[what] = true; !damaged(what) {
+		if what = fmt.Sprintf("the log of %s: %s", s.Name, what); !r.reported[what] && len(r.reported) < maxReportedDamages {
+			if r.reported[what] = true; !damaged(what) {
 				return false
 			}
 		}

@@ -74,8 +74,8 @@ func identical(ctx context.Context, a, b *audit.History, through uint64) (spans 
 		if err != nil {
 			return spans, err
 		}
-		seq := number(line)
-		for more && failed == nil && number(theirs) < seq {
+		seq := seqOf(line)
+		for more && failed == nil && seqOf(theirs) < seq {
 			theirs, failed, more = next()
 		}
 		switch last := len(spans) - 1; {

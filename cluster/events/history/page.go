@@ -18,8 +18,8 @@ import (
 
 const (
 	// pageBytes is the approximate size of a page, and maxPageDamages the number of modified lines that it reports.
-	pageBytes   = 2 << 20
-	pageDamages = 100
+	pageBytes      = 2 << 20
+	maxPageDamages = 100
 )
 
 // Selection filters events. Its zero value selects all.
@@ -39,7 +39,7 @@ type Selection struct {
 }
 
 // pageRequest asks one log for its next page.
-type question struct {
+type pageRequest struct {
 	Selection
 	After uint64 `json:"after,omitempty"`
 	// AfterHash, if set, is the hash of line After. A log that lacks that line is read from its start.
@@ -69,13 +69,13 @@ type page struct {
 }
 
 // compiledSelection is a Selection as an audit.Query.
-type sieve struct {
+type compiledSelection struct {
 	query audit.Query
 	none  bool // no event can match
 }
 
-func (s *Selection) sieve() (sieve, error) {
-	v := sieve{query: audit.Query{Filter: audit.Filter{Guest: s.Guest, Actor: s.Actor, Kinds: s.Kinds, Since: s.Since, Until: s.Until}, Order: s.Order}}
+func (s *Selection) compile() (compiledSelection, error) {
+	v := compiledSelection{query: audit.Query{Filter: audit.Filter{Guest: s.Guest, Actor: s.Actor, Kinds: s.Kinds, Since: s.Since, Until: s.Until}, Order: s.Order}}
 	topic, known := eventtext.TopicNamed(s.Topic)
 	switch {
 	case s.Topic != "" && !known:
@@ -98,8 +98,8 @@ func (s *Selection) sieve() (sieve, error) {
 }
 
 // read serves a request from a local log.
-func read(ctx context.Context, log *audit.History, q question) (p page, err error) {
-	v, err := q.sieve()
+func read(ctx context.Context, log *audit.History, q pageRequest) (p page, err error) {
+	v, err := q.compile()
 	if err != nil {
 		return p, err
 	}
@@ -162,7 +162,7 @@ func (p *page) fill(lines iter.Seq2[[]byte, error]) error {
 	for line, err := range lines {
 		switch broken := (*audit.Broken)(nil); {
 		case errors.As(err, &broken):
-			if len(p.Damaged) < pageDamages {
+			if len(p.Damaged) < maxPageDamages {
 				p.Damaged = append(p.Damaged, broken.Error())
 			}
 		case err != nil:
@@ -181,7 +181,7 @@ func (p *page) fill(lines iter.Seq2[[]byte, error]) error {
 func newest(lines iter.Seq2[[]byte, error], n int) (numbers []uint64, _ error) {
 	for line, err := range lines {
 		if err == nil {
-			numbers = append(numbers, number(line))
+			numbers = append(numbers, seqOf(line))
 		} else if !errors.As(err, new(*audit.Broken)) {
 			return nil, err
 		}
@@ -190,7 +190,7 @@ func newest(lines iter.Seq2[[]byte, error], n int) (numbers []uint64, _ error) {
 }
 
 // seqOf returns a line's sequence number, or 0 if it has none.
-func number(line []byte) uint64 {
+func seqOf(line []byte) uint64 {
 	digits, _, _ := bytes.Cut(bytes.TrimPrefix(line, []byte(`{"seq":`)), []byte(","))
 	n, _ := strconv.ParseUint(string(digits), 10, 64)
 	return n

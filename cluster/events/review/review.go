@@ -18,11 +18,11 @@ const (
 
 const (
 	// DefaultInterval is the time between reviews, until a reviewer sets another.
-	Every = 30 * 24 * time.Hour
+	DefaultInterval = 30 * 24 * time.Hour
 	// MaxInterval bounds the time between reviews.
-	EveryMax = 3660 * 24 * time.Hour
+	MaxInterval = 3660 * 24 * time.Hour
 	// MaxNoteBytes limits a reviewer's note.
-	NoteMax = 1000
+	MaxNoteBytes = 1000
 )
 
 // Review is the record of the last review.
@@ -45,7 +45,7 @@ type Line struct {
 // Of parses the stored document. It returns nil if there has been no review.
 func Of(d docstore.Document) *Review {
 	var r Review
-	if json.Unmarshal(d.Body, &r) != nil || r.At.IsZero() || r.EverySeconds < 0 || r.EverySeconds > int64(EveryMax.Seconds()) {
+	if json.Unmarshal(d.Body, &r) != nil || r.At.IsZero() || r.EverySeconds < 0 || r.EverySeconds > int64(MaxInterval.Seconds()) {
 		return nil
 	}
 	return &r
@@ -64,12 +64,12 @@ func (r *Review) Due() time.Time {
 func (r *Review) Next(by, note string, at time.Time, every int64, through map[string]Line) (Review, error) {
 	next := Review{By: by, At: at.UTC(), Note: note, EverySeconds: max(every, 0), Through: map[string]Line{}}
 	switch {
-	case len(note) > NoteMax:
-		return next, fmt.Errorf("the note has %d bytes; the limit is %d", len(note), NoteMax)
-	case every > int64(EveryMax.Seconds()):
-		return next, fmt.Errorf("the review interval must be at most %d days, or never", EveryMax/(24*time.Hour))
+	case len(note) > MaxNoteBytes:
+		return next, fmt.Errorf("the note has %d bytes; the limit is %d", len(note), MaxNoteBytes)
+	case every > int64(MaxInterval.Seconds()):
+		return next, fmt.Errorf("the review interval must be at most %d days, or never", MaxInterval/(24*time.Hour))
 	case every == 0 && r == nil:
-		next.EverySeconds = int64(Every.Seconds())
+		next.EverySeconds = int64(DefaultInterval.Seconds())
 	case every == 0:
 		next.EverySeconds = r.EverySeconds
 	}

@@ -42,9 +42,9 @@ import (
 )
 
 const (
-	switchAgain = 3 * time.Second // a switchover that has not happened is requested again
-	look        = 20 * time.Millisecond
-	asks        = 3 // per query to a host, because a pooled connection may have died unnoticed
+	switchoverRetryDelay = 3 * time.Second // a switchover that has not happened is requested again
+	pollInterval         = 20 * time.Millisecond
+	queryAttempts        = 3 // per query to a host, because a pooled connection may have died unnoticed
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -65,8 +65,8 @@ type Deps struct {
 
 // Evacuation moves or stops the guests of this host.
 type Evacuation struct {
-	p     Deps
-	begun atomic.Bool
+	deps    Deps
+	started atomic.Bool
 
 	once     sync.Once // for ShutDown
 	done     chan struct{}
@@ -78,79 +78,79 @@ type Evacuation struct {
 
 // New returns an Evacuation that has not started.
 func New(p Deps) *Evacuation {
-	return &Evacuation{p: p, done: make(chan struct{}), outcomes: map[string]string{}}
+	return &Evacuation{deps: p, done: make(chan struct{}), outcomes: map[string]string{}}
 }
 
 // Started reports whether this host is moving its guests away, and should receive none.
-func (e *Evacuation) Begun() bool { return e.begun.Load() }
+func (e *Evacuation) Started() bool { return e.started.Load() }
 
 // Leave switches this host's guests over to their replicas before the daemon stops, if that is configured, and within
 // the configured time. A guest that can't move stays, and its process continues without the daemon. If the whole host
 // is shutting down nothing can stay, and Leave calls ShutDown.
 func (e *Evacuation) Leave() {
-	if e.p.Role != pki.RoleHost {
+	if e.deps.Role != pki.RoleHost {
 		return
 	}
-	ctx := e.p.Tasks.Context()
+	ctx := e.deps.Tasks.Context()
 	stops, err := stonith.ShutsDown(ctx)
 	if err != nil {
-		e.p.Log.Warn("guests that can't be switched over stay on this host", zap.Error(err))
+		e.deps.Log.Warn("guests that can't be switched over stay on this host", zap.Error(err))
 	}
-	if stops || e.p.Supervisors.ShutsDown() {
+	if stops || e.deps.Supervisors.ShuttingDown() {
 		if _, err := e.ShutDown(ctx, "daemon"); err != nil {
-			e.p.Log.Error("the host shuts down", zap.Error(err))
+			e.deps.Log.Error("the host shuts down", zap.Error(err))
 		}
 		return
 	}
-	e.giveAll(ctx)
+	e.moveAll(ctx)
 	e.withdrawAll()
 }
 
 // moveAll switches over all guests that can move, if that is configured.
-func (e *Evacuation) giveAll(ctx context.Context) {
-	if e.p.Config.Shutdown.Guests != config.ShutdownSwitchover || !e.p.Node.Current() {
+func (e *Evacuation) moveAll(ctx context.Context) {
+	if e.deps.Config.Shutdown.Guests != config.ShutdownSwitchover || !e.deps.Node.Current() {
 		return
 	}
-	e.begun.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, e.p.Config.Shutdown.Within.D())
+	e.started.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, e.deps.Config.Shutdown.Within.D())
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, a := range e.p.Node.Guests() {
-		if !a.Runs() || a.Primary.Host != e.p.Config.Name {
+	for _, a := range e.deps.Node.Guests() {
+		if !a.Runs() || a.Primary.Host != e.deps.Config.Name {
 			continue
 		}
 		wg.Go(func() {
 			what := "given away before the daemon's end"
-			if err := e.giveAway(ctx, a); err != nil {
+			if err := e.moveGuest(ctx, a); err != nil {
 				what = "stays here after the daemon's end: " + err.Error()
 			}
-			e.p.Log.Info(what, zap.String("guest", a.Guest))
-			e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": what})
+			e.deps.Log.Info(what, zap.String("guest", a.Guest))
+			e.deps.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": what})
 		})
 	}
 	wg.Wait()
 }
 
 // moveGuest switches one guest over.
-func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error {
+func (e *Evacuation) moveGuest(ctx context.Context, a raftstate.Assignment) error {
 	for {
-		if why := e.Bars(ctx, a, e.purpose()); why != "" {
+		if why := e.MoveBlocker(ctx, a, e.purpose()); why != "" {
 			return errors.New(why)
 		}
 		if a.Mirrored || a.Spec.Mode == raftstate.Mirror {
-			return e.giveMirrored(ctx, a)
+			return e.moveMirrored(ctx, a)
 		}
-		if err := e.p.Supervisors.Supervisor(a.Guest).Switchover(ctx); err != nil {
-			e.p.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
+		if err := e.deps.Supervisors.Supervisor(a.Guest).Switchover(ctx); err != nil {
+			e.deps.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
 		}
-		for ordered := time.Now(); time.Since(ordered) < switchAgain; {
-			is, exists := e.p.Node.Guest(a.Guest)
-			if !exists || !is.Runs() || is.Primary.Host != e.p.Config.Name {
-				e.settle(ctx, a.Primary)
+		for requested := time.Now(); time.Since(requested) < switchoverRetryDelay; {
+			is, exists := e.deps.Node.Guest(a.Guest)
+			if !exists || !is.Runs() || is.Primary.Host != e.deps.Config.Name {
+				e.awaitDemotion(ctx, a.Primary)
 				return nil
 			}
-			if !throttle.Sleep(ctx, look) {
-				return fmt.Errorf("its switchover was not done within %v", e.p.Config.Shutdown.Within)
+			if !throttle.Sleep(ctx, pollInterval) {
+				return fmt.Errorf("its switchover was not done within %v", e.deps.Config.Shutdown.Within)
 			}
 			a = is
 		}
@@ -158,7 +158,7 @@ func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error
 }
 
 // moveMirrored moves a mirrored guest live, if its memory is copied by the deadline of ctx.
-func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) error {
+func (e *Evacuation) moveMirrored(ctx context.Context, a raftstate.Assignment) error {
 	err := errTooSlow
 	if deadline, _ := ctx.Deadline(); !e.Forecasts()[a.Guest].Restarts() {
 		err = e.await(ctx, a.Guest, Request{Budget: switchover.Within(time.Until(deadline))})
@@ -166,16 +166,16 @@ func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) e
 	if err != nil && !errors.Is(err, ErrRestarted) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), 2*switchAgain)
+	ctx, cancel := context.WithTimeout(e.deps.Tasks.Context(), 2*switchoverRetryDelay)
 	defer cancel()
-	e.settle(ctx, a.Primary)
+	e.awaitDemotion(ctx, a.Primary)
 	e.awaitMirror(ctx, a.Guest)
 	return nil
 }
 
 // purpose returns why guests are moving to other hosts.
 func (e *Evacuation) purpose() eligibility.Purpose {
-	if e.p.Supervisors.ShutsDown() {
+	if e.deps.Supervisors.ShuttingDown() {
 		return eligibility.LastResort
 	}
 	return eligibility.Departure
@@ -183,57 +183,57 @@ func (e *Evacuation) purpose() eligibility.Purpose {
 
 // MoveBlocker returns why a guest can't move to its replica for the given purpose, or "". Two hosts that are both
 // stopping don't pass their guests back and forth.
-func (e *Evacuation) Bars(ctx context.Context, a raftstate.Assignment, purpose eligibility.Purpose) string {
+func (e *Evacuation) MoveBlocker(ctx context.Context, a raftstate.Assignment, purpose eligibility.Purpose) string {
 	if a.Mode != raftstate.Protected {
 		return fmt.Sprintf("it is %s", a.Mode)
 	}
-	if why := e.p.Quarantine.Bars(a, a.Replica.Host, purpose); why != "" {
+	if why := e.deps.Quarantine.Ineligible(a, a.Replica.Host, purpose); why != "" {
 		return why // no need to query the host
 	}
 	p := e.Place(ctx, a, a.Replica.Host)
-	return p.Bars(purpose)
+	return p.Ineligible(purpose)
 }
 
 // Place returns what is known about a host as a location for a guest, including the host's own report.
-func (e *Evacuation) Place(ctx context.Context, a raftstate.Assignment, host string) eligibility.Place {
-	says, err := e.ask(ctx, host)
-	untested := func(n raftstate.NetSpec) bool { return says.Networks[n.Network()].Peers[a.Primary.Host] == "" }
+func (e *Evacuation) Place(ctx context.Context, a raftstate.Assignment, host string) eligibility.Candidate {
+	info, err := e.ask(ctx, host)
+	untested := func(n raftstate.NetSpec) bool { return info.Networks[n.Network()].Peers[a.Primary.Host] == "" }
 	if err == nil && a.Runs() && slices.ContainsFunc(a.Spec.Connected(), untested) {
-		if primary, err := e.p.Ask(ctx, a.Primary.Host); err == nil {
-			says = says.SeenFrom(primary, a)
+		if primary, err := e.deps.Ask(ctx, a.Primary.Host); err == nil {
+			info = info.SeenFrom(primary, a)
 		}
 	}
-	return e.place(a, host, says, err)
+	return e.place(a, host, info, err)
 }
 
-func (e *Evacuation) place(a raftstate.Assignment, host string, says peers.HostInfo, err error) eligibility.Place {
-	p := e.p.Quarantine.Place(a, host)
+func (e *Evacuation) place(a raftstate.Assignment, host string, info peers.HostInfo, err error) eligibility.Candidate {
+	p := e.deps.Quarantine.Candidate(a, host)
 	if err != nil {
 		p.Silent = fmt.Sprintf("the daemon of host %s is not responding (%v)", host, err)
 		return p
 	}
-	p.Ends = says.Leaving
-	if lost := says.CutOff(a); len(lost) > 0 {
+	p.Ends = info.Leaving
+	if lost := info.CutOff(a); len(lost) > 0 {
 		p.CutOff = lost[0].Text
 	}
 	return p
 }
 
-func (e *Evacuation) ask(ctx context.Context, host string) (says peers.HostInfo, err error) {
-	for range asks {
-		if says, err = e.p.Ask(ctx, host); err == nil || !throttle.Sleep(ctx, look) {
+func (e *Evacuation) ask(ctx context.Context, host string) (info peers.HostInfo, err error) {
+	for range queryAttempts {
+		if info, err = e.deps.Ask(ctx, host); err == nil || !throttle.Sleep(ctx, pollInterval) {
 			break
 		}
 	}
-	return says, err
+	return info, err
 }
 
 // awaitDemotion waits until a former primary has learned its new role, which it can do only from this daemon.
-func (e *Evacuation) settle(ctx context.Context, p raftstate.ProcessID) {
-	for _, k := range e.p.Supervisors.Supervisors() {
+func (e *Evacuation) awaitDemotion(ctx context.Context, p raftstate.ProcessID) {
+	for _, k := range e.deps.Supervisors.Supervisors() {
 		o := k.Process(p)
 		for o != nil && k.Process(p) == o {
-			if _, s, said := o.Said(); said && s.Role != ipc.RolePrimary || !throttle.Sleep(ctx, look) {
+			if _, s, reported := o.LastReport(); reported && s.Role != ipc.RolePrimary || !throttle.Sleep(ctx, pollInterval) {
 				return
 			}
 		}
@@ -243,18 +243,18 @@ func (e *Evacuation) settle(ctx context.Context, p raftstate.ProcessID) {
 // awaitMirror waits until a guest in mirror mode is mirrored again after its switchover. The replica here learns that
 // term only from this daemon.
 func (e *Evacuation) awaitMirror(ctx context.Context, guest string) {
-	ctx, cancel := context.WithTimeout(ctx, switchAgain)
+	ctx, cancel := context.WithTimeout(ctx, switchoverRetryDelay)
 	defer cancel()
 	for {
-		a, _ := e.p.Node.Guest(guest)
+		a, _ := e.deps.Node.Guest(guest)
 		if a.Spec.Mode != raftstate.Mirror {
 			return
 		}
-		p := e.p.Supervisors.Supervisor(guest).Process(a.Replica)
+		p := e.deps.Supervisors.Supervisor(guest).Process(a.Replica)
 		if p == nil {
 			return
 		}
-		if _, s, _ := p.Said(); s.Mode == ipc.ModeMirrored || !throttle.Sleep(ctx, look) {
+		if _, s, _ := p.LastReport(); s.Mode == ipc.ModeMirrored || !throttle.Sleep(ctx, pollInterval) {
 			return
 		}
 	}

@@ -68,13 +68,13 @@ func TestMoveOut(t *testing.T) {
 		"unknown":                    {guest: "x", want: "has not reached the cluster"},
 		"meant to stop":              {guest: "stops", want: "meant to stop"},
 		"no replica":                 {guest: "solo", want: "it is solo"},
-		"both hosts shut down":       {guest: "pair", plans: peers.HostInfo{Leaving: true, Ending: true}, want: "host b is shutting down"},
+		"both hosts shut down":       {guest: "pair", plans: peers.HostInfo{Leaving: true, ShuttingDown: true}, want: "host b is shutting down"},
 		"the other daemon is silent": {guest: "pair", err: silent, want: "host b is not responding (no route)"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		asked := 0
 		e := newEvacuation(t, node, pki.RoleHost, func(string) (peers.HostInfo, error) {
-			if asked++; asked > 3*asks { // it might be restarting, and is given the time that there is
+			if asked++; asked > 3*queryAttempts { // it might be restarting, and is given the time that there is
 				cancel()
 			}
 			return c.plans, c.err
@@ -88,7 +88,7 @@ func TestMoveOut(t *testing.T) {
 	// The daemon beside the replica restarts: the guest waits for it, and goes.
 	asked := 0
 	e := newEvacuation(t, node, pki.RoleHost, func(string) (peers.HostInfo, error) {
-		if asked++; asked <= 3*asks {
+		if asked++; asked <= 3*queryAttempts {
 			return peers.HostInfo{}, silent
 		}
 		a, _ := node.Guest("pair")
@@ -98,7 +98,7 @@ func TestMoveOut(t *testing.T) {
 		}
 		return peers.HostInfo{}, nil
 	})
-	if err := e.moveOut(t.Context(), "pair"); err != nil || asked <= 3*asks {
+	if err := e.moveOut(t.Context(), "pair"); err != nil || asked <= 3*queryAttempts {
 		t.Errorf("after %d questions: %v", asked, err)
 	}
 }
@@ -110,11 +110,11 @@ func TestWhoMayBeLeftToAReplica(t *testing.T) {
 	stops := pair
 	stops.Desired = raftstate.DesiredStopped
 	for mode, want := range map[string]bool{"protected": true, "switching": true, "solo": false, "syncing": false, "deciding": false, "": false} {
-		if got := mayTakeOver(pair, raftstatetest.A1, mode); got != want {
+		if got := canFailOver(pair, raftstatetest.A1, mode); got != want {
 			t.Errorf("the process says %q: %v", mode, got)
 		}
 	}
-	if mayTakeOver(pair, raftstatetest.A2, "protected") || mayTakeOver(stops, raftstatetest.A1, "protected") || mayTakeOver(raftstatetest.Guest(raftstatetest.Solo), raftstatetest.A1, "protected") {
+	if canFailOver(pair, raftstatetest.A2, "protected") || canFailOver(stops, raftstatetest.A1, "protected") || canFailOver(raftstatetest.Guest(raftstatetest.Solo), raftstatetest.A1, "protected") {
 		t.Error("a process is ended that does not run the guest, or whose guest is to stop or has no replica")
 	}
 }
@@ -127,7 +127,7 @@ func TestShutDownWithoutGuests(t *testing.T) {
 		return peers.HostInfo{}, nil
 	}
 	w := newEvacuation(t, node, pki.RoleWitness, nobody)
-	if _, err := w.ShutDown(t.Context(), "op"); !errors.Is(err, errdefs.ErrNoGuests) || w.Begun() {
+	if _, err := w.ShutDown(t.Context(), "op"); !errors.Is(err, errdefs.ErrNoGuests) || w.Started() {
 		t.Errorf("a witness: %v", err)
 	}
 	e := newEvacuation(t, node, pki.RoleHost, nobody)
@@ -136,7 +136,7 @@ func TestShutDownWithoutGuests(t *testing.T) {
 			t.Errorf("%v %v", outcomes, err)
 		}
 	}
-	if !e.Begun() || !e.p.Supervisors.ShutsDown() {
+	if !e.Started() || !e.deps.Supervisors.ShuttingDown() {
 		t.Error("the host would take guests")
 	}
 }
@@ -147,15 +147,15 @@ func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Stop, By: a1})
 	e := newEvacuation(t, node, pki.RoleHost, nil)
-	e.p.Config.Program = []string{"/bin/true"}
-	p, err := process.NewHost(e.p.Config, e.p.Log).Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: a1}, func(any) {})
+	e.deps.Config.Command = []string{"/bin/true"}
+	p, err := process.NewHost(e.deps.Config, e.deps.Log).Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: a1}, func(any) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-p.Done()
 	const told = "it has shut down"
 	e.outcome("g", 1, told)
-	e.endGuest(e.p.Supervisors.Supervisor("g"), p)
+	e.evacuateGuest(e.deps.Supervisors.Supervisor("g"), p)
 	if got := e.outcomes["g"]; got != told {
 		t.Errorf("now it is said that %s", got)
 	}

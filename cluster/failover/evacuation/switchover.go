@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	stepEvery = 500 * time.Millisecond
+	stepInterval = 500 * time.Millisecond
 	// memoryLease is how long a memory copy outlives a daemon that crashes or hangs.
 	memoryLease = 20 * time.Second
 	// restartLease is how long a later daemon still restarts a guest that this one has told to shut down.
@@ -45,8 +45,8 @@ var (
 	// ErrUnsure, from a Request's Check, delays the switchover without ending its memory copy.
 	ErrUnsure = errors.New("the switchover can't be confirmed")
 
-	errTooSlow    = errors.New("its memory can't be copied in time")
-	errDaemonEnds = fmt.Errorf("%w: the daemon stopped before the switchover was complete", operations.ErrWithdrawn)
+	errTooSlow       = errors.New("its memory can't be copied in time")
+	errDaemonStopped = fmt.Errorf("%w: the daemon stopped before the switchover was complete", operations.ErrWithdrawn)
 )
 
 // Request asks for a guest of this host to move to its replica.
@@ -76,13 +76,13 @@ type Switchover struct {
 	done    chan struct{}
 	err     error
 
-	copy      switchover.Copy
-	began     time.Time
-	confirmed time.Time // when reason and target last held
-	copying   time.Time // when the task last waited for anything but the process's final step
-	ordered   time.Time // when ipc.CommandSwitchover was last sent
-	committed bool      // it can't be withdrawn any more
-	prepared  bool      // ipc.CommandRestart was sent
+	copy        switchover.Copy
+	began       time.Time
+	confirmed   time.Time // when reason and target last held
+	copying     time.Time // when the task last waited for anything but the process's final step
+	commandSent time.Time // when ipc.CommandSwitchover was last sent
+	committed   bool      // it can't be withdrawn any more
+	prepared    bool      // ipc.CommandRestart was sent
 }
 
 // Result reports whether the switchover is over, and its error. It does not block.
@@ -98,24 +98,24 @@ func (s *Switchover) Result() (over bool, err error) {
 // SwitchOver begins a switchover, which outlives ctx. It returns nil for a guest that is never mirrored: that one moves
 // at once, without a task.
 func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*Switchover, error) {
-	a, _ := e.p.Node.Guest(guest)
-	k := e.p.Supervisors.Supervisor(guest)
+	a, _ := e.deps.Node.Guest(guest)
+	k := e.deps.Supervisors.Supervisor(guest)
 	p := k.Process(a.Primary)
 	switch {
 	case r.Task == "" && !r.Restart && !a.MayMirror():
 		if r.Fault != "" && p != nil {
-			k.Evacuates(&a, r.Fault, r.Why)
+			k.MarkEvacuation(&a, r.Fault, r.Why)
 		}
 		return nil, k.Switchover(ctx)
 	case a.Mode != raftstate.Protected || p == nil || !p.Ready():
 		return nil, errors.New("the guest is not running on this host with a replica")
-	case r.Restart && r.Why == "" && !p.Follows(ipc.OrderMemory) && (a.Spec.Mode != raftstate.Mirror || !a.Mirrored || k.PreparesSwitchover()):
+	case r.Restart && r.Why == "" && !p.Supports(ipc.CommandMemory) && (a.Spec.Mode != raftstate.Mirror || !a.Mirrored || k.PreparesSwitchover()):
 		return nil, fmt.Errorf("%w: the guest's process is too old to stop replicating its memory: move it live with `pollux guest renew %s`", errdefs.ErrRefused, textfmt.Shell(guest))
 	}
 	now, spec := time.Now(), tasks.Move.Task("switchover", guest, "")
-	spec.ID = cmp.Or(r.Task, origin.NewOrder())
-	s := &Switchover{e: e, request: r, before: a, sup: k, process: p, task: e.p.Operators.Start(ctx, spec), done: make(chan struct{}), began: now, confirmed: now, copying: now}
-	ctx, s.cancel = context.WithCancelCause(e.p.Tasks.Context())
+	spec.ID = cmp.Or(r.Task, origin.NewOperationID())
+	s := &Switchover{e: e, request: r, before: a, sup: k, process: p, task: e.deps.Operators.Start(ctx, spec), done: make(chan struct{}), began: now, confirmed: now, copying: now}
+	ctx, s.cancel = context.WithCancelCause(e.deps.Tasks.Context())
 	e.mu.Lock()
 	e.switchovers = append(e.switchovers, s)
 	e.mu.Unlock()
@@ -124,20 +124,20 @@ func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*
 	} else {
 		s.task.Cancellable(func(error) { e.cancel(p) }, auth.Operator, auth.Administrator)
 	}
-	if !e.p.Tasks.Begin(func() { s.end(s.run(ctx)) }) {
-		s.end(errDaemonEnds)
+	if !e.deps.Tasks.Go(func() { s.finish(s.run(ctx)) }) {
+		s.finish(errDaemonStopped)
 	}
 	return s, nil
 }
 
 // await runs a switchover to completion. If only the daemon is stopping, the end of ctx withdraws it.
 func (e *Evacuation) await(ctx context.Context, guest string, r Request) error {
-	r.Task, r.Purpose = origin.NewOrder(), e.purpose()
-	if r.Why = "the daemon of " + e.p.Config.Name + " is stopping"; r.Purpose == eligibility.LastResort {
-		r.Why = e.p.Config.Name + " is shutting down"
+	r.Task, r.Purpose = origin.NewOperationID(), e.purpose()
+	if r.Why = "the daemon of " + e.deps.Config.Name + " is stopping"; r.Purpose == eligibility.LastResort {
+		r.Why = e.deps.Config.Name + " is shutting down"
 	}
 	r.Unstoppable = r.Why
-	s, err := e.SwitchOver(e.p.Tasks.Context(), guest, r)
+	s, err := e.SwitchOver(e.deps.Tasks.Context(), guest, r)
 	if err != nil {
 		return err
 	}
@@ -167,23 +167,23 @@ func (e *Evacuation) cancel(p *process.Process) {
 func (e *Evacuation) withdrawAll() {
 	all := e.running()
 	for _, s := range all {
-		s.cancel(errDaemonEnds)
+		s.cancel(errDaemonStopped)
 	}
 	for _, s := range all {
 		<-s.done
 	}
 }
 
-func (s *Switchover) end(err error) {
+func (s *Switchover) finish(err error) {
 	e := s.e
 	e.mu.Lock()
 	e.switchovers = slices.DeleteFunc(e.switchovers, func(o *Switchover) bool { return o == s })
 	if !slices.ContainsFunc(e.switchovers, func(o *Switchover) bool { return o.process == s.process }) {
-		s.lease(ipc.OrderMemory, 0)
+		s.lease(ipc.CommandMemory, 0)
 	}
 	e.mu.Unlock()
 	if s.prepared && !s.handsOver() {
-		s.lease(ipc.OrderRestart, 0)
+		s.lease(ipc.CommandRestart, 0)
 	}
 	s.err = err
 	s.task.End(err)
@@ -191,9 +191,9 @@ func (s *Switchover) end(err error) {
 	close(s.done)
 }
 
-func (s *Switchover) lease(order string, d time.Duration) {
-	if s.process.Follows(ipc.OrderMemory) {
-		s.process.Give(ipc.Order{Kind: order, Lease: d})
+func (s *Switchover) lease(kind string, d time.Duration) {
+	if s.process.Supports(ipc.CommandMemory) {
+		s.process.Send(ipc.Command{Kind: kind, Lease: d})
 	}
 }
 
@@ -203,22 +203,22 @@ func (s *Switchover) handsOver() bool { return s.sup.HandsOver(s.process.Process
 func (s *Switchover) run(ctx context.Context) error {
 	var stepped time.Time
 	var term raftstate.Term
-	for daemon := s.e.p.Tasks.Context(); daemon.Err() == nil; throttle.Sleep(daemon, look) {
-		a, _ := s.e.p.Node.Guest(s.before.Guest)
+	for daemon := s.e.deps.Tasks.Context(); daemon.Err() == nil; throttle.Sleep(daemon, pollInterval) {
+		a, _ := s.e.deps.Node.Guest(s.before.Guest)
 		if over, err := outcome(s.before, a, s.handsOver()); over {
 			return err
 		}
 		if ctx.Err() != nil && (!s.committed || s.copy.Latched && !s.handsOver()) {
 			return context.Cause(ctx)
 		}
-		if a.Term != term || time.Since(stepped) >= stepEvery {
+		if a.Term != term || time.Since(stepped) >= stepInterval {
 			if err := s.step(daemon, a); err != nil {
 				return err
 			}
 			term, stepped = a.Term, time.Now()
 		}
 	}
-	return errDaemonEnds
+	return errDaemonStopped
 }
 
 // outcome reports whether an assignment ends a switchover, and how.
@@ -245,7 +245,7 @@ func outcome(before, a raftstate.Assignment, handsOver bool) (over bool, err err
 func (s *Switchover) check(ctx context.Context, a raftstate.Assignment) error {
 	target, err := s.e.ask(ctx, a.Replica.Host)
 	r, place := s.request, s.e.place(a, a.Replica.Host, target, err)
-	switch why := place.Bars(r.Purpose); {
+	switch why := place.Ineligible(r.Purpose); {
 	case place.Silent != "" || place.Ends && r.Purpose != eligibility.LastResort: // its daemon may only be restarting
 		return fmt.Errorf("%w: %s", ErrUnsure, why)
 	case why != "":
@@ -258,7 +258,7 @@ func (s *Switchover) check(ctx context.Context, a raftstate.Assignment) error {
 
 func (s *Switchover) step(ctx context.Context, a raftstate.Assignment) error {
 	if !s.request.Restart {
-		s.lease(ipc.OrderMemory, memoryLease)
+		s.lease(ipc.CommandMemory, memoryLease)
 	}
 	obstacle := s.check(ctx, a)
 	switch now := time.Now(); {
@@ -266,7 +266,7 @@ func (s *Switchover) step(ctx context.Context, a raftstate.Assignment) error {
 		return s.followShutdown(a)
 	case obstacle == nil:
 		s.confirmed = now
-	case s.copy.Latched, now.Sub(s.ordered) < switchAgain: // too late to withdraw
+	case s.copy.Latched, now.Sub(s.commandSent) < switchoverRetryDelay: // too late to withdraw
 	case !errors.Is(obstacle, ErrUnsure) || now.Sub(s.confirmed) > unsureLimit:
 		return obstacle
 	default:
@@ -284,8 +284,8 @@ func (s *Switchover) step(ctx context.Context, a raftstate.Assignment) error {
 		s.progress(0, 0, "waiting: "+obstacle.Error())
 	case s.request.Restart:
 		return s.restart(a)
-	case !a.Mirrored || !s.process.Follows(ipc.OrderMemory):
-		return s.order(ctx, a)
+	case !a.Mirrored || !s.process.Supports(ipc.CommandMemory):
+		return s.sendSwitchover(ctx, a)
 	}
 	return nil
 }
@@ -308,7 +308,7 @@ func (s *Switchover) progress(done, of uint64, text string) {
 
 // followCopy reports the memory copy, and applies its budget.
 func (s *Switchover) followCopy(a raftstate.Assignment) error {
-	_, status, _ := s.process.Said()
+	_, status, _ := s.process.LastReport()
 	s.copying, s.committed = time.Now(), s.copy.Latched // a command that came too early has lapsed
 	s.copy.Observe(time.Since(s.began), status.SyncDone, memoryLeft(s.process, &status))
 	s.progress(status.SyncDone, status.SyncTotal, "copying its memory to "+a.Replica.Host+status.Sync.Pace())
@@ -323,8 +323,8 @@ func (s *Switchover) followCopy(a raftstate.Assignment) error {
 }
 
 // sendSwitchover commands the process to exchange roles.
-func (s *Switchover) order(ctx context.Context, a raftstate.Assignment) error {
-	if time.Since(s.ordered) < switchAgain {
+func (s *Switchover) sendSwitchover(ctx context.Context, a raftstate.Assignment) error {
+	if time.Since(s.commandSent) < switchoverRetryDelay {
 		return nil
 	}
 	why := "the guest is already switching over"
@@ -335,12 +335,12 @@ func (s *Switchover) order(ctx context.Context, a raftstate.Assignment) error {
 		return err
 	}
 	if s.request.Fault != "" {
-		s.sup.Evacuates(&a, s.request.Fault, s.request.Why)
+		s.sup.MarkEvacuation(&a, s.request.Fault, s.request.Why)
 	}
-	if s.ordered = time.Now(); s.copy.Latched {
+	if s.commandSent = time.Now(); s.copy.Latched {
 		return s.sup.Switchover(ctx)
 	}
 	s.progress(0, 0, "switching over to "+a.Replica.Host)
-	s.process.Order(ipc.OrderSwitchover)
+	s.process.SendKind(ipc.CommandSwitchover)
 	return nil
 }

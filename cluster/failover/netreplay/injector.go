@@ -20,8 +20,8 @@ const injectorPrefix = uplink.ProbePrefix + "replay"
 
 const (
 	// Frames are injected in bursts, so that the queue of the guest's tap does not overflow.
-	burstFrames = 64
-	burstEvery  = time.Millisecond
+	burstFrames   = 64
+	burstInterval = time.Millisecond
 
 	// retryAfter keeps a kernel without the tc modules from getting a new tap every second.
 	retryAfter = 10 * time.Minute
@@ -101,7 +101,7 @@ func (j *injector) inject(target int, frames []frame) (err error) {
 		if err, frames = cmp.Or(err, j.burst(target, frames[:n])), frames[n:]; len(frames) == 0 {
 			return err
 		}
-		time.Sleep(burstEvery)
+		time.Sleep(burstInterval)
 	}
 }
 

@@ -31,7 +31,7 @@ import (
 )
 
 // refreshInterval is how often the bridges are checked for new ports.
-const refreshEvery = time.Second
+const refreshInterval = time.Second
 
 type address [6]byte
 
@@ -86,7 +86,7 @@ func (b *Buffer) Run(ctx context.Context, guestsOf func(host string) iter.Seq[*r
 				b.log.Warn("clients will have to retransmit requests sent during a failover", zap.Error(err))
 			}
 			if captured = nics; len(nics) > 0 {
-				due = time.After(refreshEvery)
+				due = time.After(refreshInterval)
 			}
 		}
 		select {

@@ -108,7 +108,7 @@ func (h *host) refresh() {
 	uplinktest.Must(h.T, h.buffer.capture(h.buffer.follow(h.guestsOf("b"), fencing.Boot())))
 }
 
-func (h *host) do(command string) { uplinktest.Tell(h.T, strings.Fields(command)...) }
+func (h *host) do(command string) { uplinktest.Run(h.T, strings.Fields(command)...) }
 
 func (h *host) send(port *os.File, frames ...[]byte) {
 	for _, f := range frames {

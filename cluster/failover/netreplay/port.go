@@ -19,9 +19,9 @@ import (
 // Other guests on this host send frames to the primary all the time. To bound the cost, a port reads at most one batch
 // per readInterval, and the kernel drops the copies that don't fit into the socket.
 const (
-	readEvery   = 20 * time.Millisecond
-	socketBytes = 512 << 10 // the kernel doubles it for its overhead
-	batchFrames = 2048      // more than the socket holds
+	readInterval = 20 * time.Millisecond
+	socketBytes  = 512 << 10 // the kernel doubles it for its overhead
+	batchFrames  = 2048      // more than the socket holds
 )
 
 // portID has the interface indexes of a bridge port and its bridge.
@@ -97,7 +97,7 @@ func (p *port) run() {
 		if p.conn.Read(p.read) != nil && p.flush() != nil {
 			return
 		}
-		time.Sleep(readEvery)
+		time.Sleep(readInterval)
 	}
 }
 

@@ -18,13 +18,13 @@ func open(c config.FenceDevice) (fenceagent.Levels, error) {
 }
 
 // withoutSecrets returns a host's devices without their secrets.
-func known(c config.FenceDevice) fenceagent.Levels {
+func withoutSecrets(c config.FenceDevice) fenceagent.Levels {
 	l, _ := c.Open(func(string) (map[string]string, error) { return nil, nil })
 	return l
 }
 
 // agents returns the names of a host's fence agents.
-func agents(c config.FenceDevice) string { return known(c).Name() }
+func agents(c config.FenceDevice) string { return withoutSecrets(c).Name() }
 
 // device is the configured way to power off a host.
 type device config.FenceDevice
@@ -34,14 +34,14 @@ func (c device) reboots() bool { return c.Action == config.FenceActionReboot }
 
 // cutsPower reports whether the devices control the host's power. Others cut it off from a network or a disk, and it
 // may keep running.
-func (c device) cutsPower() bool { return known(config.FenceDevice(c)).CutPower() }
+func (c device) cutsPower() bool { return withoutSecrets(config.FenceDevice(c)).CutPower() }
 
 func (c device) Cut(ctx context.Context) error {
 	v, unusable := open(config.FenceDevice(c))
 	if len(v) == 0 {
 		return unusable
 	}
-	if err := v.Cut(ctx); err != nil {
+	if err := v.PowerOff(ctx); err != nil {
 		return errors.Join(unusable, err)
 	}
 	return nil

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	pollEvery = 500 * time.Millisecond
+	pollInterval = 500 * time.Millisecond
 	// permitTimeout limits how long the cluster is asked for permission. It refuses until the loser's other guests have
 	// failed over.
-	permitWithin = time.Minute
+	permitTimeout = time.Minute
 	// releaseTimeout limits the attempts to readmit a host after an operator's request.
-	releaseWithin = time.Minute
+	releaseTimeout = time.Minute
 )
 
 // Loser is a former primary whose guest has failed over.
@@ -37,7 +37,7 @@ type Loser struct {
 
 // Fencer powers off hosts that have lost a guest and don't confirm that they have stopped it.
 type Fencer struct {
-	p       Deps
+	deps    Deps
 	devices map[string]device // by host
 	reports reports
 	probes  probes
@@ -48,7 +48,7 @@ type Fencer struct {
 
 // New returns a Fencer. It logs the configured devices that are unusable, before they are needed.
 func New(p Deps) *Fencer {
-	f := &Fencer{p: p, devices: map[string]device{}, active: map[string][]Loser{}}
+	f := &Fencer{deps: p, devices: map[string]device{}, active: map[string][]Loser{}}
 	for host, c := range p.Config.Hosts {
 		if _, err := open(c); err != nil {
 			p.Log.Error("a fence device can't be used", zap.String("host", host), zap.Error(err))
@@ -62,7 +62,7 @@ func New(p Deps) *Fencer {
 func (f *Fencer) Lost(l Loser) {
 	host := l.ProcessID.Host
 	device, ok := f.devices[host]
-	if !ok || f.p.Config.When != config.FenceAfterDecision {
+	if !ok || f.deps.Config.When != config.FenceAfterDecision {
 		return
 	}
 	f.mu.Lock()
@@ -71,7 +71,7 @@ func (f *Fencer) Lost(l Loser) {
 	if len(f.active[host]) > 1 {
 		return // this host is already being fenced
 	}
-	if !f.p.Tasks.Begin(func() { f.run(f.p.Tasks.Context(), host, device) }) {
+	if !f.deps.Tasks.Go(func() { f.run(f.deps.Tasks.Context(), host, device) }) {
 		delete(f.active, host)
 	}
 }
@@ -97,14 +97,14 @@ func (f *Fencer) finished(host string, seen int) bool {
 func (f *Fencer) run(ctx context.Context, host string, device device) {
 	begun := time.Now()
 	first := f.losers(host)[0]
-	tell := func(stage hostinfo.FenceStage, detail string) { f.tell(host, stage, first, detail) }
-	tell(hostinfo.FenceWaiting, "")
+	report := func(stage hostinfo.FenceStage, detail string) { f.report(host, stage, first, detail) }
+	report(hostinfo.FenceWaiting, "")
 	for ctx.Err() == nil {
 		seen := len(f.losers(host))
 		why, needed := f.needed(ctx, host)
 		if !needed {
 			if f.finished(host, seen) {
-				tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
+				report(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
 				return
 			}
 			continue // another guest has failed over from that host
@@ -112,7 +112,7 @@ func (f *Fencer) run(ctx context.Context, host string, device device) {
 		if ctx.Err() != nil {
 			return
 		}
-		f.shoot(ctx, host, device, begun, why, tell)
+		f.fence(ctx, host, device, begun, why, report)
 		f.finished(host, math.MaxInt) // the fencing covers losers that were added meanwhile
 		return
 	}
@@ -121,23 +121,23 @@ func (f *Fencer) run(ctx context.Context, host string, device device) {
 // needed waits for the losers to stop. Fencing is needed if their daemon has been silent for the configured patience,
 // or if it responds but the losers still run after it should have killed them. why describes which.
 func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bool) {
-	patience := f.p.Config.Patience.D()
-	limit := patience + 2*f.p.Grace // the loser's daemon kills it earlier
+	timeout := f.deps.Config.Patience.D()
+	limit := timeout + 2*f.deps.Grace // the loser's daemon kills it earlier
 	begun := time.Now()
-	for heard := begun; ; {
-		runs, err := f.holdout(ctx, host)
+	for lastResponse := begun; ; {
+		runs, err := f.runningLoser(ctx, host)
 		switch {
 		case err != nil:
 			why = "its daemon is not responding: " + err.Error()
-			if time.Since(heard) >= patience {
+			if time.Since(lastResponse) >= timeout {
 				return why, true
 			}
 		case runs == "":
 			return "", false
 		default:
-			why, heard = runs, time.Now()
+			why, lastResponse = runs, time.Now()
 		}
-		if time.Since(begun) >= limit || !throttle.Sleep(ctx, pollEvery) {
+		if time.Since(begun) >= limit || !throttle.Sleep(ctx, pollInterval) {
 			return why, true
 		}
 	}
@@ -145,8 +145,8 @@ func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bo
 
 // runningLoser asks a host's daemon whether a loser still runs its guest, and describes the first. It returns "" if
 // none does, and an error if there is no response.
-func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
-	acting, err := f.p.Acting(ctx, host)
+func (f *Fencer) runningLoser(ctx context.Context, host string) (string, error) {
+	acting, err := f.deps.Acting(ctx, host)
 	if err != nil {
 		return "", err
 	}
@@ -160,7 +160,7 @@ func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
 
 // fence powers off a host that has lost its guests since begun. They may have moved to several hosts, each of which
 // wants it off. The second must not cut its power again while it boots.
-func (f *Fencer) shoot(ctx context.Context, host string, device device, begun time.Time, why string, tell func(hostinfo.FenceStage, string)) {
+func (f *Fencer) fence(ctx context.Context, host string, device device, begun time.Time, why string, report func(hostinfo.FenceStage, string)) {
 	asked := false // the cluster may have given permission, and then quarantines the host until release
 	defer func() {
 		if asked {
@@ -173,23 +173,23 @@ func (f *Fencer) shoot(ctx context.Context, host string, device device, begun ti
 		if err == nil && refused == "" {
 			break
 		}
-		if time.Since(begun) >= permitWithin || !throttle.Sleep(ctx, pollEvery) {
+		if time.Since(begun) >= permitTimeout || !throttle.Sleep(ctx, pollInterval) {
 			if err != nil {
 				refused = err.Error()
 			}
-			tell(hostinfo.FenceRefused, refused)
+			report(hostinfo.FenceRefused, refused)
 			return
 		}
-		if runs, err := f.holdout(ctx, host); err == nil && runs == "" {
-			tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
+		if runs, err := f.runningLoser(ctx, host); err == nil && runs == "" {
+			report(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
 			return
 		}
 	}
-	if by := f.p.Fenced(ctx, host, time.Since(begun)); by != "" {
-		tell(hostinfo.FenceNeedless, by+" has switched it off")
+	if by := f.deps.Fenced(ctx, host, time.Since(begun)); by != "" {
+		report(hostinfo.FenceNeedless, by+" has switched it off")
 		return
 	}
-	tell(hostinfo.FenceShooting, why)
+	report(hostinfo.FenceShooting, why)
 	var off bool
 	var err error
 	if device.reboots() {
@@ -200,56 +200,56 @@ func (f *Fencer) shoot(ctx context.Context, host string, device device, begun ti
 	}
 	switch {
 	case !off:
-		tell(hostinfo.FenceFailed, err.Error())
+		report(hostinfo.FenceFailed, err.Error())
 	case !device.cutsPower():
-		tell(hostinfo.FenceCutOff, "its agent does not switch power: the host may still run")
+		report(hostinfo.FenceCutOff, "its agent does not switch power: the host may still run")
 	case err != nil:
-		tell(hostinfo.FenceOff, "it was powered off, but could not be powered on again: "+err.Error())
+		report(hostinfo.FenceOff, "it was powered off, but could not be powered on again: "+err.Error())
 	default:
-		tell(hostinfo.FenceOff, "")
+		report(hostinfo.FenceOff, "")
 	}
 }
 
 // permit asks the cluster for permission to power a host off. The cluster then quarantines the host until release.
 // refused is the reason for a rejection.
 func (f *Fencer) permit(ctx context.Context, host, reason string) (refused string, err error) {
-	v, err := f.p.Propose(ctx, f.command(raftstate.KeepOut, host, reason))
+	v, err := f.deps.Propose(ctx, f.command(raftstate.KeepOut, host, reason))
 	return v.Reason, err
 }
 
 // release readmits a host after fencing. It retries until the cluster has answered or ctx ends.
 func (f *Fencer) release(ctx context.Context, host string) {
 	for {
-		_, err := f.p.Propose(ctx, f.command(raftstate.Readmit, host, "the fencing has ended"))
-		if err == nil || !throttle.Sleep(ctx, pollEvery) { // a rejection is not an error: an operator has already readmitted the host
+		_, err := f.deps.Propose(ctx, f.command(raftstate.Readmit, host, "the fencing has ended"))
+		if err == nil || !throttle.Sleep(ctx, pollInterval) { // a rejection is not an error: an operator has already readmitted the host
 			return
 		}
 	}
 }
 
 func (f *Fencer) command(kind raftstate.Kind, host, reason string) raftstate.Command {
-	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.ProcessID{Host: f.p.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
+	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.ProcessID{Host: f.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
 }
 
 // report logs a stage, also in the event log, and stores it for Info.
-func (f *Fencer) tell(host string, stage hostinfo.FenceStage, l Loser, detail string) {
-	f.reports.note(hostinfo.FenceReport{Host: host, Stage: string(stage), Guest: l.Guest, Time: time.Now(), Detail: detail})
-	f.p.Log.Warn("fencing", zap.String("host", host), zap.String("stage", string(stage)), zap.String("guest", l.Guest), zap.String("detail", detail))
-	event := map[string]any{"target": host, "agent": agents(f.p.Config.Hosts[host]), "stage": string(stage), "reason": detail}
+func (f *Fencer) report(host string, stage hostinfo.FenceStage, l Loser, detail string) {
+	f.reports.record(hostinfo.FenceReport{Host: host, Stage: string(stage), Guest: l.Guest, Time: time.Now(), Detail: detail})
+	f.deps.Log.Warn("fencing", zap.String("host", host), zap.String("stage", string(stage)), zap.String("guest", l.Guest), zap.String("detail", detail))
+	event := map[string]any{"target": host, "agent": agents(f.deps.Config.Hosts[host]), "stage": string(stage), "reason": detail}
 	if stage == hostinfo.FenceOff {
 		event[incident.Key] = incident.MarkFenced
 	}
-	f.p.Records.Note(audit.Fence, l.Guest, l.Term, event)
+	f.deps.Records.Note(audit.Fence, l.Guest, l.Term, event)
 }
 
 // ReleaseLeftovers readmits the hosts that an earlier daemon of this host was fencing when it stopped. Whether they
 // were powered off is unknown. out lists the quarantined hosts.
-func (f *Fencer) EndLeftovers(out []raftstate.Out) {
+func (f *Fencer) ReleaseLeftovers(out []raftstate.Out) {
 	for _, o := range out {
-		if o.Kind != raftstate.OutFencing || o.By != f.p.Host || len(f.losers(o.Host)) > 0 {
+		if o.Kind != raftstate.OutFencing || o.By != f.deps.Host || len(f.losers(o.Host)) > 0 {
 			continue
 		}
-		f.p.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon stopped while fencing; it is unknown whether the host was powered off"})
-		f.release(f.p.Tasks.Context(), o.Host)
+		f.deps.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon stopped while fencing; it is unknown whether the host was powered off"})
+		f.release(f.deps.Tasks.Context(), o.Host)
 	}
 }

@@ -226,7 +226,7 @@ func TestFencer(t *testing.T) {
 				for _, l := range losers {
 					f.Lost(l)
 				}
-				f.p.Tasks.Wait()
+				f.deps.Tasks.Wait()
 				if len(f.active) > 0 {
 					t.Errorf("still active: %v", f.active)
 				}
@@ -250,9 +250,9 @@ func TestFencerEndsWithTheDaemon(t *testing.T) {
 		f.Lost(losers[0])
 		time.Sleep(time.Minute)
 		cancel()
-		f.p.Tasks.Wait()
+		f.deps.Tasks.Wait()
 		f.Lost(losers[1])
-		f.p.Tasks.Wait()
+		f.deps.Tasks.Wait()
 	})
 	if want := []string{"a waiting g after 0s"}; !slices.Equal(s.log, want) {
 		t.Errorf("%q", s.log)
@@ -265,16 +265,16 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 	mirrored := []raftstate.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].ProcessID}, {Guest: "i", Mirrored: true, Primary: losers[2].ProcessID}}
 	for _, c := range []struct {
 		refuse  int
-		order   Order
+		order   Request
 		guests  []raftstate.Assignment
 		want    string
 		refused string
 	}{
-		{order: Order{Off: true}, want: "permit a, a fencing  after 0s, switch off, a off  after 0s, release a"},
-		{order: Order{Off: true}, refuse: 1, refused: "a is needed"},
-		{order: Order{Off: true}, guests: on, refused: "--even-primary"},
-		{order: Order{Off: true, EvenPrimary: true}, refuse: 1, guests: on, want: "a fencing  after 0s, switch off, a off  after 0s"},
-		{order: Order{Off: true, EvenPrimary: true}, guests: mirrored, want: "a fencing  after 0s, switch off, a off  after 0s, disclaim g"},
+		{order: Request{Off: true}, want: "permit a, a fencing  after 0s, switch off, a off  after 0s, release a"},
+		{order: Request{Off: true}, refuse: 1, refused: "a is needed"},
+		{order: Request{Off: true}, guests: on, refused: "--even-primary"},
+		{order: Request{Off: true, EvenPrimary: true}, refuse: 1, guests: on, want: "a fencing  after 0s, switch off, a off  after 0s"},
+		{order: Request{Off: true, EvenPrimary: true}, guests: mirrored, want: "a fencing  after 0s, switch off, a off  after 0s, disclaim g"},
 		{guests: on},
 	} {
 		s := newScene(t, &scene{refuse: c.refuse})
@@ -282,7 +282,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 			f := s.fencer(t.Context(), t, config.FenceOff, 0)
 			events := audit.OpenPatient(filepath.Join(s.dir, "events.jsonl"), "b", audit.Limits{})
 			defer events.Close()
-			f.p.Operators, f.p.Guests = operations.NewLog("b", events, f.p.Records, f.p.Log), func() []raftstate.Assignment { return c.guests }
+			f.deps.Operators, f.deps.Guests = operations.NewLog("b", events, f.deps.Records, f.deps.Log), func() []raftstate.Assignment { return c.guests }
 			c.order.Host, c.order.Operator = "a", "eve"
 			info, err := f.Test(t.Context(), c.order)
 			if errors.Is(err, errdefs.ErrRefused) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
@@ -295,10 +295,10 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 			if err == nil && info.Power != is {
 				t.Errorf("%+v: the host is %+v", c, info)
 			}
-			if word, err := f.Word(t.Context(), "a"); !strings.Contains(fmt.Sprint(word, err), want) {
+			if word, err := f.ConfirmOff(t.Context(), "a"); !strings.Contains(fmt.Sprint(word, err), want) {
 				t.Errorf("%+v: the operator's word that it is off: %q %v", c, word, err)
 			}
-			if word, err := f.Word(t.Context(), "x"); err != nil || word != "confirmed by the operator: x is off" {
+			if word, err := f.ConfirmOff(t.Context(), "x"); err != nil || word != "confirmed by the operator: x is off" {
 				t.Errorf("a host without a device: %q %v", word, err)
 			}
 		})
@@ -312,7 +312,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 func TestLeftovers(t *testing.T) {
 	s := newScene(t, &scene{})
 	f := s.fencer(t.Context(), t, config.FenceAfterDecision, 0)
-	f.EndLeftovers([]raftstate.Out{{Host: "x", Kind: raftstate.OutFencing, By: "c"}, {Host: "y", Kind: raftstate.OutFailing, By: "b"}, {Host: "a", Kind: raftstate.OutFencing, By: "b"}})
+	f.ReleaseLeftovers([]raftstate.Out{{Host: "x", Kind: raftstate.OutFencing, By: "c"}, {Host: "y", Kind: raftstate.OutFailing, By: "b"}, {Host: "a", Kind: raftstate.OutFencing, By: "b"}})
 	if want := []string{"release a"}; !slices.Equal(s.log, want) {
 		t.Errorf("%q", s.log)
 	}

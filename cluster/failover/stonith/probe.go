@@ -11,37 +11,37 @@ import (
 
 const (
 	// probeInterval is how often fence devices are probed. Many management controllers allow only a few sessions.
-	probeEvery = 5 * time.Minute
+	probeInterval = 5 * time.Minute
 	// probeRetryDelay precedes a second attempt, after which a device counts as unresponsive. Controllers miss a
 	// request now and then.
-	probeAgain   = 20 * time.Second
-	probeTimeout = time.Minute
-	probeFirst   = time.Minute // after the daemon's start
+	probeRetryDelay = 20 * time.Second
+	probeTimeout    = time.Minute
+	firstProbeDelay = time.Minute // after the daemon's start
 )
 
 // probes tracks the devices that failed their last probe.
 type probes struct {
-	mu     sync.Mutex
-	silent map[string]silence // by host
+	mu       sync.Mutex
+	failures map[string]probeFailure // by host
 }
 
-type silence struct {
+type probeFailure struct {
 	since time.Time
 	why   string // the agent's error message
 }
 
 // Probe queries the fence devices periodically until ctx ends, so that an unreachable one is found before it is needed.
 func (f *Fencer) Probe(ctx context.Context) {
-	for ok := throttle.Sleep(ctx, probeFirst); ok; ok = throttle.Sleep(ctx, probeEvery) {
-		for host, c := range f.p.Config.Hosts {
+	for ok := throttle.Sleep(ctx, firstProbeDelay); ok; ok = throttle.Sleep(ctx, probeInterval) {
+		for host, c := range f.deps.Config.Hosts {
 			why := f.probe(ctx, c)
-			if why != "" && throttle.Sleep(ctx, probeAgain) {
+			if why != "" && throttle.Sleep(ctx, probeRetryDelay) {
 				why = f.probe(ctx, c)
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			f.probes.note(host, why, time.Now())
+			f.probes.record(host, why, time.Now())
 		}
 	}
 }
@@ -60,27 +60,27 @@ func (f *Fencer) probe(ctx context.Context, c config.FenceDevice) string {
 	return ""
 }
 
-func (p *probes) note(host, why string, now time.Time) {
+func (p *probes) record(host, why string, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, known := p.silent[host]
+	s, known := p.failures[host]
 	switch {
 	case why == "":
-		delete(p.silent, host)
+		delete(p.failures, host)
 		return
 	case !known:
 		s.since = now
 	}
-	if p.silent == nil {
-		p.silent = map[string]silence{}
+	if p.failures == nil {
+		p.failures = map[string]probeFailure{}
 	}
 	s.why = why
-	p.silent[host] = s
+	p.failures[host] = s
 }
 
 // failure returns since when and why a host's device has not responded, or the zero value if it has.
-func (p *probes) of(host string) silence {
+func (p *probes) failure(host string) probeFailure {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.silent[host]
+	return p.failures[host]
 }

@@ -13,7 +13,7 @@ import (
 func TestProbe(t *testing.T) {
 	s := newScene(t, &scene{})
 	f := s.fencer(t.Context(), t, config.FenceAfterDecision, time.Minute)
-	c := f.p.Config.Hosts["a"]
+	c := f.deps.Config.Hosts["a"]
 	if why := f.probe(t.Context(), c); why != "" {
 		t.Errorf("a good device: %s", why)
 	}
@@ -25,13 +25,13 @@ func TestProbe(t *testing.T) {
 		t.Error("a broken device answers")
 	}
 	begin := time.Unix(1e9, 0)
-	f.probes.note("a", "no route", begin)
-	f.probes.note("a", "login refused", begin.Add(time.Hour))
+	f.probes.record("a", "no route", begin)
+	f.probes.record("a", "login refused", begin.Add(time.Hour))
 	info := f.Info().Devices[0]
 	if !info.Since.Equal(begin) || info.Error != "login refused" {
 		t.Errorf("%+v", info)
 	}
-	f.probes.note("a", "", begin.Add(2*time.Hour))
+	f.probes.record("a", "", begin.Add(2*time.Hour))
 	if info := f.Info().Devices[0]; info.Error != "" || !info.Since.IsZero() {
 		t.Errorf("once it answers: %+v", info)
 	}

@@ -61,7 +61,7 @@ type reports struct {
 	last map[string]hostinfo.FenceReport
 }
 
-func (r *reports) note(v hostinfo.FenceReport) {
+func (r *reports) record(v hostinfo.FenceReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {

@@ -20,7 +20,7 @@ import (
 // device can block for as long as a management controller takes, so only Run writes. The methods of a nil Watchdog do
 // nothing.
 type Watchdog struct {
-	dog    *watchdog.Dog
+	dog    *watchdog.Watchdog
 	path   string // of the device
 	sysDir string
 	state  *cached.Value[watchdog.State]
@@ -33,12 +33,12 @@ type Watchdog struct {
 }
 
 type turn struct {
-	duty bool
-	word any
+	needed     bool
+	signOfLife any
 }
 
 // closeTimeout limits how long Close waits for the device.
-const farewell = 5 * time.Second
+const closeTimeout = 5 * time.Second
 
 // NewWatchdog returns the configured watchdog, or nil if there is none.
 func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Watchdog {
@@ -60,12 +60,12 @@ func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder)
 // Turn records that the loop of a guest's supervisor has completed a pass. needed is true if the guest needs the
 // watchdog. signOfLife is the newest one from the guest's process; a pass counts only if it has changed. Turn does not
 // block.
-func (w *Watchdog) Turn(guest string, duty bool, word any) {
+func (w *Watchdog) Turn(guest string, needed bool, signOfLife any) {
 	if w == nil {
 		return
 	}
 	w.mu.Lock()
-	w.turns[guest] = turn{duty, word}
+	w.turns[guest] = turn{needed, signOfLife}
 	w.mu.Unlock()
 	select {
 	case w.wake <- struct{}{}:
@@ -74,18 +74,18 @@ func (w *Watchdog) Turn(guest string, duty bool, word any) {
 }
 
 // flushTurns passes the turns since its last call to the device's driver.
-func (w *Watchdog) pass() {
+func (w *Watchdog) flushTurns() {
 	w.mu.Lock()
 	all := w.turns
 	w.turns = map[string]turn{}
 	w.mu.Unlock()
 	for guest, t := range all {
-		w.dog.Turn(guest, t.duty, t.word)
+		w.dog.Turn(guest, t.needed, t.signOfLife)
 	}
 }
 
 // adopt takes over a watchdog that an earlier daemon may have left armed.
-func (w *Watchdog) takeUp() {
+func (w *Watchdog) adopt() {
 	w.once.Do(func() {
 		if watchdog.MayRun(w.sysDir, w.path) {
 			w.dog.Resume()
@@ -99,7 +99,7 @@ func (w *Watchdog) Run(ctx context.Context) {
 	if w == nil {
 		return
 	}
-	w.takeUp()
+	w.adopt()
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
 	for {
@@ -107,7 +107,7 @@ func (w *Watchdog) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
-			w.pass()
+			w.flushTurns()
 		case <-t.C:
 			w.dog.Idle()
 		}
@@ -123,12 +123,12 @@ func (w *Watchdog) Close() {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.takeUp()
+		w.adopt()
 		w.dog.Close()
 	}()
 	select {
 	case <-done:
-	case <-time.After(farewell):
+	case <-time.After(closeTimeout):
 	}
 }
 

@@ -30,7 +30,7 @@ import (
 
 const (
 	// maxOpenFiles limits concurrent reads, because each blocks a thread if the disk hangs.
-	open = 4
+	maxOpenFiles = 4
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -49,16 +49,16 @@ type Consoles struct {
 	p    Deps
 	free chan struct{}
 
-	typists typists
+	sessions inputSessions
 }
 
 // New returns a Consoles.
 func New(p Deps) *Consoles {
-	return &Consoles{p: p, free: make(chan struct{}, open), typists: typists{last: map[[2]string]time.Time{}}}
+	return &Consoles{p: p, free: make(chan struct{}, maxOpenFiles), sessions: inputSessions{last: map[[2]string]time.Time{}}}
 }
 
 // readRequest asks another daemon for a guest's console output.
-type question struct {
+type readRequest struct {
 	Guest string `json:"guest"`
 	Bytes int    `json:"bytes"`
 	// After is the cursor from an earlier response; only later output is returned. WaitMS is how long to wait for it.
@@ -67,7 +67,7 @@ type question struct {
 	Operator string `json:"operator,omitempty"`
 }
 
-var readCall = operations.Call[question]{Name: "console"}
+var readCall = operations.Call[readRequest]{Name: "console"}
 
 // Text is the newest part of a guest's console output.
 type Text struct {
@@ -89,12 +89,12 @@ func (c *Consoles) Read(ctx context.Context, guest string, bytes int, after stri
 		host = a.CurrentDisk.Host
 	}
 	if host == c.p.Host {
-		return c.here(ctx, question{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds()})
+		return c.readLocal(ctx, readRequest{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds()})
 	}
 	if _, ok := c.p.Node.Member(host); !ok {
 		return Text{}, errdefs.NoMember(host)
 	}
-	q := question{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds(), Operator: operator}
+	q := readRequest{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds(), Operator: operator}
 	var t Text
 	if err := readCall.Send(ctx, c.p.Signatures, c.p.Peers.Ask, host, q, &t); err != nil {
 		return t, fmt.Errorf("read the console on %s: %w", host, err)
@@ -111,21 +111,21 @@ func (c *Consoles) Answer(ctx context.Context, from pki.Peer, body []byte) (any,
 	if _, err := c.p.Node.Find(q.Guest); err != nil { // the name becomes part of a path
 		return nil, err
 	}
-	return c.here(ctx, q)
+	return c.readLocal(ctx, q)
 }
 
-func (c *Consoles) here(ctx context.Context, q question) (Text, error) {
+func (c *Consoles) readLocal(ctx context.Context, q readRequest) (Text, error) {
 	if q.After != "" {
 		return c.follow(ctx, q)
 	}
 	path := disks.ConsoleLog(c.p.Config.GuestDir(q.Guest))
 	return c.read(ctx, func() (Text, error) {
-		text, next, err := tail(path, limited(q.Bytes))
-		return Text{c.p.Host, text, place(c.p.Host, next)}, err
+		text, next, err := tail(path, clampBytes(q.Bytes))
+		return Text{c.p.Host, text, cursor(c.p.Host, next)}, err
 	})
 }
 
-func limited(bytes int) int64 { return int64(min(max(bytes, 1), ipc.ConsoleMax)) }
+func clampBytes(bytes int) int64 { return int64(min(max(bytes, 1), ipc.MaxConsoleBytes)) }
 
 // read runs a read of a local console file. The disk may hang, so it returns as soon as ctx ends.
 func (c *Consoles) read(ctx context.Context, how func() (Text, error)) (Text, error) {
@@ -154,43 +154,43 @@ func (c *Consoles) read(ctx context.Context, how func() (Text, error)) (Text, er
 
 // tail returns the newest part of a console log and its rotated predecessor, and the file offset at which the text
 // ends. The files may be in a directory of the guest's process, which could have replaced them with something else.
-func tail(path string, most int64) (text string, next int64, err error) {
-	newest, next, err := end(path, most)
+func tail(path string, limit int64) (text string, next int64, err error) {
+	newest, next, err := readEnd(path, limit)
 	if err != nil {
 		return "", 0, err
 	}
-	if missing := most - int64(len(newest)); missing > 0 {
-		earlier, _, err := end(path+".1", missing)
+	if missing := limit - int64(len(newest)); missing > 0 {
+		earlier, _, err := readEnd(path+".1", missing)
 		if err != nil {
 			return "", 0, err
 		}
 		newest = append(earlier, newest...)
 	}
-	if int64(len(newest)) == most { // it begins within a line
+	if int64(len(newest)) == limit { // it begins within a line
 		if _, whole, more := bytes.Cut(newest, []byte("\n")); more {
 			newest = whole
 		}
 	}
 	whole := textfmt.WholeRunes(newest)
-	return valid(whole), next - int64(len(newest)-len(whole)), nil
+	return validUTF8(whole), next - int64(len(newest)-len(whole)), nil
 }
 
 // validUTF8 converts console output to a string that JSON can carry.
-func valid(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
+func validUTF8(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
 
 // readEnd returns up to limit bytes from the end of a file, and the file's size. A missing file counts as empty.
-func end(path string, most int64) ([]byte, int64, error) {
-	f, size, err := regular(path)
+func readEnd(path string, limit int64) ([]byte, int64, error) {
+	f, size, err := openRegular(path)
 	if f == nil {
 		return nil, 0, err
 	}
 	defer f.Close()
-	b, err := section(f, max(0, size-most), size)
+	b, err := readSection(f, max(0, size-limit), size)
 	return b, size, err
 }
 
 // openRegular opens a regular file and returns its size. The file is nil if it does not exist.
-func regular(path string) (*os.File, int64, error) {
+func openRegular(path string) (*os.File, int64, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, nil
@@ -207,7 +207,7 @@ func regular(path string) (*os.File, int64, error) {
 }
 
 // readSection reads a file between two offsets.
-func section(f *os.File, from, to int64) ([]byte, error) {
+func readSection(f *os.File, from, to int64) ([]byte, error) {
 	b, err := io.ReadAll(io.NewSectionReader(f, from, max(0, to-from)))
 	if err != nil {
 		return nil, fmt.Errorf("read the console: %w", err)

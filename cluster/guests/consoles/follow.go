@@ -13,45 +13,45 @@ import (
 
 const (
 	// pollInterval is how often a guest's console is polled while a request waits for output.
-	lookEvery = 40 * time.Millisecond
+	pollInterval = 40 * time.Millisecond
 	// MaxWait is how long a request may wait for new output.
 	MaxWait = 10 * time.Second
 )
 
 // cursor encodes a position in a console's output: a host and an offset in its file.
-func place(host string, at int64) string { return host + "/" + strconv.FormatInt(at, 10) }
+func cursor(host string, at int64) string { return host + "/" + strconv.FormatInt(at, 10) }
 
 // startOffset returns the local file offset for a cursor. For a guest that has moved, it is where its process on this
 // host began to write.
-func (c *Consoles) from(guest, after string) int64 {
+func (c *Consoles) startOffset(guest, after string) int64 {
 	host, at, _ := strings.Cut(after, "/")
 	if n, err := strconv.ParseInt(at, 10, 64); err == nil && host == c.p.Host {
 		return max(n, 0)
 	}
 	if a, err := c.p.Node.Find(guest); err == nil && a.Primary.Host == c.p.Host && c.p.Supervisors != nil {
 		if p := c.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil {
-			hello, _, _ := p.Said()
-			return hello.ConsoleFrom
+			hello, _, _ := p.LastReport()
+			return hello.ConsoleOffset
 		}
 	}
 	return 0
 }
 
 // follow waits until a guest of this host has written something after a cursor, or until the wait is over.
-func (c *Consoles) follow(ctx context.Context, q question) (t Text, err error) {
+func (c *Consoles) follow(ctx context.Context, q readRequest) (t Text, err error) {
 	path := disks.ConsoleLog(c.p.Config.GuestDir(q.Guest))
-	at := c.from(q.Guest, q.After)
+	at := c.startOffset(q.Guest, q.After)
 	over := time.After(min(time.Duration(q.WaitMS)*time.Millisecond, MaxWait))
 	for {
 		t, err = c.read(ctx, func() (Text, error) {
-			text, next, err := behind(path, at, limited(q.Bytes))
-			return Text{c.p.Host, text, place(c.p.Host, next)}, err
+			text, next, err := readAfter(path, at, clampBytes(q.Bytes))
+			return Text{c.p.Host, text, cursor(c.p.Host, next)}, err
 		})
 		if err != nil || t.Text != "" {
 			return t, err
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-over:
 			return t, nil
 		case <-ctx.Done():
@@ -62,8 +62,8 @@ func (c *Consoles) follow(ctx context.Context, q question) (t Text, err error) {
 
 // readAfter returns the output after an offset, and the offset at which it ends. Only the newest limit bytes are
 // returned. If the file has become shorter, it was rotated, and the missing part is at the end of its predecessor.
-func behind(path string, at, most int64) (text string, next int64, err error) {
-	f, size, err := regular(path)
+func readAfter(path string, at, limit int64) (text string, next int64, err error) {
+	f, size, err := openRegular(path)
 	if f == nil {
 		return "", 0, err
 	}
@@ -74,24 +74,24 @@ func behind(path string, at, most int64) (text string, next int64, err error) {
 	var b []byte
 	from := at
 	if size < at {
-		_, earlier, err := end(path+".1", 0)
+		_, earlier, err := readEnd(path+".1", 0)
 		if err == nil && earlier > at {
-			b, _, err = end(path+".1", min(earlier-at, most))
+			b, _, err = readEnd(path+".1", min(earlier-at, limit))
 		}
 		if err != nil {
 			return "", at, err
 		}
 		from = 0
 	}
-	newest, err := section(f, max(from, size-most), size)
+	newest, err := readSection(f, max(from, size-limit), size)
 	if err != nil {
 		return "", at, err
 	}
 	b = append(b, newest...)
-	b = b[max(0, int64(len(b))-most):]
+	b = b[max(0, int64(len(b))-limit):]
 	whole := textfmt.WholeRunes(b)
 	if len(whole) == 0 {
 		return "", at, nil // retry from the same offset once there is more
 	}
-	return valid(whole), size - int64(len(b)-len(whole)), nil
+	return validUTF8(whole), size - int64(len(b)-len(whole)), nil
 }

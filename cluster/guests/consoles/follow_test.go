@@ -13,7 +13,7 @@ func TestBehind(t *testing.T) {
 	at := int64(0)
 	next := func(want string) {
 		t.Helper()
-		text, now, err := behind(path, at, 10)
+		text, now, err := readAfter(path, at, 10)
 		if at = now; err != nil || text != want {
 			t.Errorf("%q, wanted %q: %v", text, want, err)
 		}
@@ -48,15 +48,15 @@ func TestBehind(t *testing.T) {
 }
 
 func TestWhoTypesIsToldOnce(t *testing.T) {
-	typists, now := typists{last: map[[2]string]time.Time{}}, time.Now()
+	typists, now := inputSessions{last: map[[2]string]time.Time{}}, time.Now()
 	for i, c := range []struct {
 		who    string
 		after  time.Duration
 		begins bool
 	}{{"jane", 0, true}, {"jane", time.Minute, false}, {"joe", time.Minute, true}, {"jane", 10 * time.Minute, false}, {"jane", 21 * time.Minute, true}} {
-		if got := typists.begins(c.who, "g", now.Add(c.after)); got != c.begins {
+		if got := typists.isNew(c.who, "g", now.Add(c.after)); got != c.begins {
 			t.Errorf("%d: %t", i, got)
 		}
-		typists.types(c.who, "g", now.Add(c.after))
+		typists.touch(c.who, "g", now.Add(c.after))
 	}
 }

@@ -24,22 +24,22 @@ const (
 	typingOnScreen = "type on the screen"
 	// screenTimeout is how long a response may take beyond the requested wait. A guest may leave its keyboard unread
 	// for 5 s.
-	screenWithin = 10 * time.Second
+	screenTimeout = 10 * time.Second
 )
 
 // screenRequest is a request to the host that runs the guest.
-type screenQuestion struct {
-	ipc.ScreenQuestion
+type screenRequest struct {
+	ipc.ScreenRequest
 	Guest    string `json:"guest"`
 	Operator string `json:"operator,omitempty"`
 }
 
-var screenCall = operations.Call[screenQuestion]{Name: ScreenCall}
+var screenCall = operations.Call[screenRequest]{Name: ScreenCall}
 
-// Look returns a frame, as the method of display.Source does. An error that wraps errdefs.ErrUnreachable is worth a
+// ReadScreen returns a frame, as the method of display.Source does. An error that wraps errdefs.ErrUnreachable is worth a
 // retry.
-func (c *Consoles) Look(ctx context.Context, guest, after string, wait time.Duration, operator string) (*display.Picture, error) {
-	return c.askScreen(ctx, screenQuestion{ScreenQuestion: ipc.ScreenQuestion{After: after, WaitMS: wait.Milliseconds()}, Guest: guest, Operator: operator})
+func (c *Consoles) ReadScreen(ctx context.Context, guest, after string, wait time.Duration, operator string) (*display.Update, error) {
+	return c.askScreen(ctx, screenRequest{ScreenRequest: ipc.ScreenRequest{After: after, WaitMS: wait.Milliseconds()}, Guest: guest, Operator: operator})
 }
 
 // Give sends input, as the method of display.Source does. It is in the event log before the first input event is
@@ -48,10 +48,10 @@ func (c *Consoles) Give(ctx context.Context, guest string, in display.Input, ope
 	if _, err := c.CheckScreen(guest); err != nil {
 		return err
 	}
-	if err := c.typists.key(operator, guest+" "+ScreenCall, func() error { return c.p.Log.Record(ctx, operator, guest, typingOnScreen, nil) }); err != nil {
+	if err := c.sessions.noteInput(operator, guest+" "+ScreenCall, func() error { return c.p.Log.Record(ctx, operator, guest, typingOnScreen, nil) }); err != nil {
 		return err
 	}
-	_, err := c.askScreen(ctx, screenQuestion{ScreenQuestion: ipc.ScreenQuestion{Input: &in}, Guest: guest, Operator: operator})
+	_, err := c.askScreen(ctx, screenRequest{ScreenRequest: ipc.ScreenRequest{Input: &in}, Guest: guest, Operator: operator})
 	return err
 }
 
@@ -70,24 +70,24 @@ func (c *Consoles) CheckScreen(guest string) (raftstate.Assignment, error) {
 
 // askScreen queries the host that runs the guest. It gives up as soon as the primary changes, because a dead host would
 // take long to time out.
-func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Picture, error) {
+func (c *Consoles) askScreen(ctx context.Context, q screenRequest) (*display.Update, error) {
 	a, err := c.CheckScreen(q.Guest)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WaitMS)*time.Millisecond+screenWithin)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WaitMS)*time.Millisecond+screenTimeout)
 	defer cancel()
 	go func() {
-		for throttle.Sleep(ctx, lookEvery) {
+		for throttle.Sleep(ctx, pollInterval) {
 			if now, err := c.p.Node.Find(q.Guest); err != nil || now.Primary != a.Primary {
 				cancel()
 			}
 		}
 	}()
-	var answer ipc.ScreenAnswer
+	var answer ipc.ScreenResponse
 	host := a.Primary.Host
 	if host == c.p.Host {
-		answer = c.screenHere(ctx, a, q.ScreenQuestion)
+		answer = c.localScreen(ctx, a, q.ScreenRequest)
 	} else {
 		err = screenCall.Send(ctx, c.p.Signatures, c.p.Peers.Ask, host, q, &answer) // duplicate input is ignored
 	}
@@ -115,31 +115,31 @@ func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte)
 	}
 	a, err := c.CheckScreen(q.Guest)
 	if err != nil { // one of the two members is behind
-		return ipc.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err)), nil
+		return ipc.NewScreenResponse(nil, fmt.Errorf("%w: %w", display.ErrUnavailable, err)), nil
 	}
 	if q.Input != nil {
-		err := c.typists.key(giver.Actor()+" "+q.Operator, q.Guest+" "+ScreenCall, func() error {
+		err := c.sessions.noteInput(giver.Actor()+" "+q.Operator, q.Guest+" "+ScreenCall, func() error {
 			return c.p.Log.RecordFor(ctx, giver, q.Guest, typingOnScreen, map[string]any{}, true)
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, display.MaxWait+screenWithin)
+	ctx, cancel := context.WithTimeout(ctx, display.MaxWait+screenTimeout)
 	defer cancel()
-	return c.screenHere(ctx, a, q.ScreenQuestion), nil
+	return c.localScreen(ctx, a, q.ScreenRequest), nil
 }
 
 // localScreen queries the guest's process on this host.
-func (c *Consoles) screenHere(ctx context.Context, a raftstate.Assignment, q ipc.ScreenQuestion) ipc.ScreenAnswer {
+func (c *Consoles) localScreen(ctx context.Context, a raftstate.Assignment, q ipc.ScreenRequest) ipc.ScreenResponse {
 	err := errors.New("its process is not on this host")
 	if c.p.Supervisors != nil && a.Primary.Host == c.p.Host {
 		if p := c.p.Supervisors.Supervisor(a.Guest).Process(a.Primary); p != nil && p.Ready() {
-			var answer ipc.ScreenAnswer
-			if answer, err = p.AskScreen(ctx, q); err == nil {
+			var answer ipc.ScreenResponse
+			if answer, err = p.RequestScreen(ctx, q); err == nil {
 				return answer
 			}
 		}
 	}
-	return ipc.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err))
+	return ipc.NewScreenResponse(nil, fmt.Errorf("%w: %w", display.ErrUnavailable, err))
 }

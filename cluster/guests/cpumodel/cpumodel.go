@@ -25,7 +25,7 @@ import (
 type Probe func() (cpu.Host, error)
 
 // Local is the CPU of this host, as detected when the daemon started.
-type Own struct {
+type Local struct {
 	probe Probe
 	text  string
 }
@@ -33,24 +33,24 @@ type Own struct {
 // Detect detects this host's CPU. Without a probe, as on a witness, it is unknown, and guests that are created here get
 // the CPU of whichever host they run on. A host whose probe fails is still a member: it may be a voter, and may be
 // repaired later.
-func Look(probe Probe, log *zap.Logger, records *eventqueue.Recorder) Own {
+func Detect(probe Probe, log *zap.Logger, records *eventqueue.Recorder) Local {
 	if probe == nil {
-		return Own{}
+		return Local{}
 	}
 	h, err := probe()
 	if err != nil {
 		log.Error("this host's CPU is not known: it can't run guests", zap.Error(err))
 		records.Note(audit.Fault, "", 0, map[string]any{"what": "the host's CPU is not known: it can't run guests", "reason": err.Error()})
-		return Own{probe: probe}
+		return Local{probe: probe}
 	}
-	return Own{probe, h.Text()}
+	return Local{probe, h.Text()}
 }
 
 // Text returns the CPU's description for the membership table, or "" if it is unknown.
-func (o Own) Text() string { return o.text }
+func (o Local) Text() string { return o.text }
 
 // Problem returns why this host can't run guests now. It returns "" if it can, or is not meant to.
-func (o Own) Problem() string {
+func (o Local) Problem() string {
 	if o.probe == nil {
 		return ""
 	}
@@ -64,32 +64,32 @@ func (o Own) Problem() string {
 }
 
 // CPUs knows the CPUs of all hosts.
-type Processors struct {
-	host string // this one
-	own  Own
-	node *consensus.Node
+type CPUs struct {
+	host  string // this one
+	local Local
+	node  *consensus.Node
 
 	mu   sync.Mutex
 	fits map[fit]string
 }
 
 // New returns a host's view of the CPUs. The node provides the membership table.
-func New(host string, own Own, node *consensus.Node) *Processors {
-	return &Processors{host: host, own: own, node: node, fits: map[fit]string{}}
+func New(host string, own Local, node *consensus.Node) *CPUs {
+	return &CPUs{host: host, local: own, node: node, fits: map[fit]string{}}
 }
 
 // text returns the CPU description that a host has published. For the local host it uses the probe's result, because
 // the membership table may still have that of an earlier boot.
-func (p *Processors) text(host string) (text string, member bool) {
-	if host == p.host && p.own.probe != nil {
-		return p.own.text, true
+func (p *CPUs) text(host string) (text string, member bool) {
+	if host == p.host && p.local.probe != nil {
+		return p.local.text, true
 	}
 	m, ok := p.node.Member(host)
 	return m.CPU, ok
 }
 
 // Of returns the CPU of a host. Its errors continue a sentence that begins with the host's name.
-func (p *Processors) Of(host string) (cpu.Host, error) {
+func (p *CPUs) Of(host string) (cpu.Host, error) {
 	text, ok := p.text(host)
 	if !ok {
 		return cpu.Host{}, errdefs.NoMember(host)
@@ -111,12 +111,12 @@ func parse(host, text string) (cpu.Host, error) {
 
 // Choose returns the CPU model for a request on these hosts. If there is none, the error names the hosts and their
 // missing features.
-func (p *Processors) Choose(asked raftstate.CPUSpec, hosts []string) (raftstate.CPUSpec, error) {
-	policy, err := cpu.ParsePolicy(asked.Policy)
+func (p *CPUs) Choose(requested raftstate.CPUSpec, hosts []string) (raftstate.CPUSpec, error) {
+	policy, err := cpu.ParsePolicy(requested.Policy)
 	if err != nil {
 		return raftstate.CPUSpec{}, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	chosen := raftstate.CPUSpec{Policy: string(policy), HyperV: asked.HyperV}
+	chosen := raftstate.CPUSpec{Policy: string(policy), HyperV: requested.HyperV}
 	list := make([]cpu.Host, 0, len(hosts))
 	var errs []error
 	for _, name := range hosts {
@@ -127,13 +127,13 @@ func (p *Processors) Choose(asked raftstate.CPUSpec, hosts []string) (raftstate.
 		}
 		list = append(list, h)
 	}
-	if len(list) == 0 && p.own.probe == nil {
+	if len(list) == 0 && p.local.probe == nil {
 		return chosen, nil // no member of this cluster reports its CPU
 	}
 	if len(errs) > 0 {
 		return raftstate.CPUSpec{}, fmt.Errorf("%w: the guest's CPU can't be chosen: %w", errdefs.ErrRefused, errors.Join(errs...))
 	}
-	m, err := cpu.Choose(policy, asked.HyperV, list)
+	m, err := cpu.Choose(policy, requested.HyperV, list)
 	if err != nil {
 		return raftstate.CPUSpec{}, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
@@ -149,25 +149,25 @@ type Change struct {
 
 // ForStopped returns a guest's assignment with the CPU that it would get now. It returns an error unless the guest is
 // stopped.
-func (p *Processors) ForStopped(a raftstate.Assignment, c Change) (raftstate.Assignment, error) {
+func (p *CPUs) ForStopped(a raftstate.Assignment, c Change) (raftstate.Assignment, error) {
 	if a.Mode != raftstate.Stopped || a.Desired != raftstate.DesiredStopped {
 		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", errdefs.ErrRefused, a.ReportedMode(), a.Desired)
 	}
 	if why := a.KeepsMachine(); why != "" {
 		return a, fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
-	asked := a.Spec.CPU
-	asked.Policy = cmp.Or(c.Policy, asked.Policy)
+	requested := a.Spec.CPU
+	requested.Policy = cmp.Or(c.Policy, requested.Policy)
 	if c.HyperV != nil {
-		asked.HyperV = *c.HyperV
+		requested.HyperV = *c.HyperV
 	}
 	var err error
-	a.Spec.CPU, err = p.Choose(asked, a.Spec.Hosts)
+	a.Spec.CPU, err = p.Choose(requested, a.Spec.Hosts)
 	return a, err
 }
 
 // Unfit returns why a host can't run a guest, or "" if it can or that is unknown.
-func (p *Processors) Unfit(a raftstate.Assignment, host string) string {
+func (p *CPUs) Unfit(a raftstate.Assignment, host string) string {
 	if a.Spec.CPU.Model == "" {
 		return ""
 	}
@@ -184,7 +184,7 @@ func (p *Processors) Unfit(a raftstate.Assignment, host string) string {
 	}
 	why = key.unfit()
 	p.mu.Lock()
-	if len(p.fits) >= fitsMax {
+	if len(p.fits) >= maxCachedFits {
 		clear(p.fits)
 	}
 	p.fits[key] = why
@@ -195,7 +195,7 @@ func (p *Processors) Unfit(a raftstate.Assignment, host string) string {
 // fit is the cache key for Unfit, which is called whenever a guest is checked.
 type fit struct{ host, cpu, model string }
 
-const fitsMax = 4096
+const maxCachedFits = 4096
 
 func (f fit) unfit() string {
 	m, err := cpu.ParseModel(f.model)

@@ -42,8 +42,8 @@ func processor(t *testing.T, leaf7 uint32, hyperV bool) Probe {
 
 // A guest keeps the CPU that was chosen for it. The host that chose it can run it until its own CPU has less.
 func TestAGuestKeepsItsCPU(t *testing.T) {
-	look := func(p Probe) *Processors {
-		own := Look(p, zap.NewNop(), eventqueue.New(zap.NewNop()))
+	look := func(p Probe) *CPUs {
+		own := Detect(p, zap.NewNop(), eventqueue.New(zap.NewNop()))
 		if why := own.Problem(); why != "" {
 			t.Errorf("a host with a CPU has a problem: %s", why)
 		}
@@ -74,8 +74,8 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 
 // A guest keeps Hyper-V's interface until somebody says otherwise, and runs only where that is offered.
 func TestAGuestForWindows(t *testing.T) {
-	with := New("a", Look(processor(t, bmi1, true), zap.NewNop(), nil), nil)
-	without := New("a", Look(processor(t, bmi1, false), zap.NewNop(), nil), nil)
+	with := New("a", Detect(processor(t, bmi1, true), zap.NewNop(), nil), nil)
+	without := New("a", Detect(processor(t, bmi1, false), zap.NewNop(), nil), nil)
 	a := raftstate.Assignment{Guest: "g", Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: raftstate.Spec{Hosts: []string{"a"}}}
 	yes, no := true, false
 	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "a does not offer Hyper-V's interface") {
@@ -98,14 +98,14 @@ func TestAGuestForWindows(t *testing.T) {
 
 // A host without KVM is a member, and no guest gets a CPU from it.
 func TestAHostWithoutKVM(t *testing.T) {
-	own := Look(func() (cpu.Host, error) { return cpu.Host{}, errors.New("no KVM here") }, zap.NewNop(), eventqueue.New(zap.NewNop()))
+	own := Detect(func() (cpu.Host, error) { return cpu.Host{}, errors.New("no KVM here") }, zap.NewNop(), eventqueue.New(zap.NewNop()))
 	if own.Text() != "" || own.Problem() != "no KVM here" {
 		t.Errorf("%q %q", own.Text(), own.Problem())
 	}
 	if _, err := New("a", own, nil).Choose(raftstate.CPUSpec{}, []string{"a"}); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "see its log") {
 		t.Errorf("its CPU is chosen: %v", err)
 	}
-	if none := Look(nil, zap.NewNop(), nil); none.Problem() != "" {
+	if none := Detect(nil, zap.NewNop(), nil); none.Problem() != "" {
 		t.Errorf("a witness has a problem: %s", none.Problem())
 	}
 }

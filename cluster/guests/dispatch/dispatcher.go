@@ -46,56 +46,56 @@ type Deps struct {
 }
 
 // Dispatcher routes requests for the guests of all hosts.
-type Dispatcher struct{ p Deps }
+type Dispatcher struct{ deps Deps }
 
 // New returns a Dispatcher.
 func New(p Deps) *Dispatcher { return &Dispatcher{p} }
 
-var orderCall = operations.Call[Order]{Name: "order", Roles: Order.roles}
+var requestCall = operations.Call[Request]{Name: "order", Roles: Request.roles}
 
 // Send delivers a request to a host, and returns when the host has accepted it. Some requests are complete by then,
 // others only started.
-func (d *Dispatcher) Give(ctx context.Context, host string, o Order) error {
-	if host == d.p.Config.Name {
-		return d.obey(ctx, o)
+func (d *Dispatcher) Send(ctx context.Context, host string, o Request) error {
+	if host == d.deps.Config.Name {
+		return d.execute(ctx, o)
 	}
-	if a, exists := d.p.Node.Guest(o.Guest); exists {
+	if a, exists := d.deps.Node.Guest(o.Guest); exists {
 		o.Term = a.Term
 	}
-	return orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
+	return requestCall.Send(ctx, d.deps.Signatures, d.deps.Peers.Command, host, o, &struct{}{})
 }
 
 // Answer executes a request that another member has forwarded.
 func (d *Dispatcher) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	o, g, err := orderCall.Receive(d.p.Signatures, from, body)
+	o, g, err := requestCall.Receive(d.deps.Signatures, from, body)
 	if err != nil {
 		return nil, err
 	}
 	info := opinfo.Of(o.Kind)
 	if !info.Is(opinfo.Forwarded) {
-		return nil, errdefs.NoOrder(o.Kind)
+		return nil, errdefs.UnknownOperation(o.Kind)
 	}
-	if err := d.ready(ctx, o); err != nil {
+	if err := d.waitReady(ctx, o); err != nil {
 		return nil, err
 	}
-	if _, err := d.p.Node.Find(o.Guest); err != nil {
+	if _, err := d.deps.Node.Find(o.Guest); err != nil {
 		return nil, err
 	}
-	if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), !info.Is(opinfo.Urgent)); err != nil {
+	if err := d.deps.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), !info.Is(opinfo.Urgent)); err != nil {
 		return nil, err
 	}
 	o.Operator = g.Actor()
-	return struct{}{}, d.obey(ctx, o)
+	return struct{}{}, d.execute(ctx, o)
 }
 
 // waitReady waits until this host can execute the request.
-func (d *Dispatcher) ready(ctx context.Context, o Order) error {
-	if d.p.Role != pki.RoleHost {
+func (d *Dispatcher) waitReady(ctx context.Context, o Request) error {
+	if d.deps.Role != pki.RoleHost {
 		return errdefs.ErrNoGuests
 	}
-	err := d.p.Node.WaitApplied(ctx, o.Index)
+	err := d.deps.Node.WaitApplied(ctx, o.Index)
 	if err == nil {
-		err = d.p.Node.WaitTerm(ctx, o.Guest, o.Term)
+		err = d.deps.Node.WaitTerm(ctx, o.Guest, o.Term)
 	}
 	if err != nil {
 		return errdefs.Behind(err)
@@ -103,14 +103,14 @@ func (d *Dispatcher) ready(ctx context.Context, o Order) error {
 	return nil
 }
 
-func (d *Dispatcher) obey(ctx context.Context, o Order) error {
-	if err := d.ready(ctx, o); err != nil {
+func (d *Dispatcher) execute(ctx context.Context, o Request) error {
+	if err := d.waitReady(ctx, o); err != nil {
 		return err
 	}
-	k := d.p.Supervisors.Supervisor(o.Guest)
+	k := d.deps.Supervisors.Supervisor(o.Guest)
 	switch o.Kind {
 	case Start:
-		k.Start(reconcile.Order{Loss: o.Loss, Operator: o.Operator, Inconsistent: o.Inconsistent})
+		k.Start(reconcile.StartRequest{Loss: o.Loss, Operator: o.Operator, Inconsistent: o.Inconsistent})
 	case Stop:
 		k.Stop(o.Force, time.Duration(o.AfterSeconds*float64(time.Second)), o.Operator)
 	case StartNow:
@@ -119,50 +119,50 @@ func (d *Dispatcher) obey(ctx context.Context, o Order) error {
 	case Protect:
 		k.Retry()
 	case Switchover:
-		_, err := d.p.Evacuation.SwitchOver(ctx, o.Guest, evacuation.Request{Task: o.Task, Restart: o.Restart, Purpose: eligibility.Switchover})
+		_, err := d.deps.Evacuation.SwitchOver(ctx, o.Guest, evacuation.Request{Task: o.Task, Restart: o.Restart, Purpose: eligibility.Switchover})
 		return err
 	case Drill:
 		if o.Drill == nil {
-			return errdefs.NoOrder(o.Kind)
+			return errdefs.UnknownOperation(o.Kind)
 		}
-		return d.p.Drills.Begin(ctx, o.Guest, o.DrillID, *o.Drill)
+		return d.deps.Drills.Begin(ctx, o.Guest, o.DrillID, *o.Drill)
 	case StopDrill:
-		d.p.Log.Stopping(ctx, o.Guest, o.Operator, Drill)
-		return d.p.Drills.Stop(ctx, o.Guest, o.Operator)
+		d.deps.Log.Stopping(ctx, o.Guest, o.Operator, Drill)
+		return d.deps.Drills.Stop(ctx, o.Guest, o.Operator)
 	case Balloon:
-		return k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderBalloon, MemoryBytes: o.MemoryBytes})
-	case ipc.OrderDump:
+		return k.SendToPrimary(ctx, ipc.Command{Kind: ipc.CommandBalloon, MemoryBytes: o.MemoryBytes})
+	case ipc.CommandDump:
 		return d.dump(ctx, k, o.Path)
-	case ipc.OrderReset, ipc.OrderRelease, ipc.OrderSuspend:
-		return k.TellPrimary(ctx, ipc.Order{Kind: o.Kind, Path: o.Path})
-	case ipc.OrderBackup, BackupSeries:
-		return d.p.Backups.ByHand(ctx, diskjobs.BackupOrder{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, AllowUnencrypted: o.AllowUnencrypted, Job: o.Job, Operator: o.Operator})
-	case ipc.OrderBackupStop:
-		d.p.Log.Stopping(ctx, o.Guest, o.Operator, ipc.OrderBackup)
-		return d.p.Backups.StopHere(ctx, o.Guest, o.Operator)
-	case ipc.OrderExportStop:
-		d.p.Log.Stopping(ctx, o.Guest, o.Operator, ipc.OrderExport)
-		return k.TellCopy(ctx, ipc.Order{Kind: o.Kind, Why: "it was cancelled by a user"})
-	case ipc.OrderDamage, ipc.OrderDiskFault, ipc.OrderLinkFault:
+	case ipc.CommandReset, ipc.CommandRelease, ipc.CommandSuspend:
+		return k.SendToPrimary(ctx, ipc.Command{Kind: o.Kind, Path: o.Path})
+	case ipc.CommandBackup, BackupSeries:
+		return d.deps.Backups.StartManual(ctx, diskjobs.BackupRequest{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, AllowUnencrypted: o.AllowUnencrypted, Job: o.Job, Operator: o.Operator})
+	case ipc.CommandBackupStop:
+		d.deps.Log.Stopping(ctx, o.Guest, o.Operator, ipc.CommandBackup)
+		return d.deps.Backups.StopLocal(ctx, o.Guest, o.Operator)
+	case ipc.CommandExportStop:
+		d.deps.Log.Stopping(ctx, o.Guest, o.Operator, ipc.CommandExport)
+		return k.SendToCopy(ctx, ipc.Command{Kind: o.Kind, Reason: "it was cancelled by a user"})
+	case ipc.CommandDamage, ipc.CommandDiskFault, ipc.CommandLinkFault:
 		if o.Damage == nil && o.DiskFault == nil && o.LinkFault == nil {
-			return errdefs.NoOrder(o.Kind)
+			return errdefs.UnknownOperation(o.Kind)
 		}
 		if o.LinkFault != nil {
-			if err := o.LinkFault.Check(len(d.p.Config.ReplicationAddresses)); err != nil {
-				return fmt.Errorf("%w: %s: %w", errdefs.ErrRefused, d.p.Config.Name, err)
+			if err := o.LinkFault.Check(len(d.deps.Config.ReplicationAddresses)); err != nil {
+				return fmt.Errorf("%w: %s: %w", errdefs.ErrRefused, d.deps.Config.Name, err)
 			}
 		}
-		return k.TellCopy(ctx, ipc.Order{Kind: o.Kind, Damage: o.Damage, DiskFault: o.DiskFault, LinkFault: o.LinkFault})
-	case ipc.OrderProcessFault:
+		return k.SendToCopy(ctx, ipc.Command{Kind: o.Kind, Damage: o.Damage, DiskFault: o.DiskFault, LinkFault: o.LinkFault})
+	case ipc.CommandProcessFault:
 		if o.ProcessFault == nil {
-			return errdefs.NoOrder(o.Kind)
+			return errdefs.UnknownOperation(o.Kind)
 		}
 		if err := o.ProcessFault.Check(); err != nil {
 			return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 		}
-		return k.BreakProcess(ctx, *o.ProcessFault)
+		return k.InjectProcessFault(ctx, *o.ProcessFault)
 	default:
-		return errdefs.NoOrder(o.Kind)
+		return errdefs.UnknownOperation(o.Kind)
 	}
 	return nil
 }
@@ -171,13 +171,13 @@ func (d *Dispatcher) obey(ctx context.Context, o Order) error {
 func (d *Dispatcher) dump(ctx context.Context, k *supervisor.Supervisor, path string) error {
 	p, err := k.CopyHolder()
 	if err == nil {
-		err = k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: path})
+		err = k.SendToPrimary(ctx, ipc.Command{Kind: ipc.CommandDump, Path: path})
 	}
 	if err != nil {
 		return err
 	}
-	d.p.Log.Start(ctx, tasks.Dump.Task(ipc.OrderDump, k.Guest, "")).Follow(d.p.Done, func() (bool, error) {
-		switch _, s, _ := p.Said(); {
+	d.deps.Log.Start(ctx, tasks.Dump.Task(ipc.CommandDump, k.Guest, "")).Follow(d.deps.Done, func() (bool, error) {
+		switch _, s, _ := p.LastReport(); {
 		case s.Dump != nil && s.Dump.Path != path:
 			return false, fmt.Errorf("%w: the next dump began before the result was seen", errdefs.ErrTimeout)
 		case s.Dump != nil && s.Dump.Error != "":

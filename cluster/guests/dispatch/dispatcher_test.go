@@ -61,7 +61,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	p.Drills = drillrunner.New(drillrunner.Deps{Config: cfg, Tasks: group, Node: node})
 	p.Evacuation = evacuation.New(evacuation.Deps{Config: cfg, Node: node, Supervisors: p.Supervisors})
 	dispatcher := New(p)
-	give := func(d *Dispatcher, o Order) error {
+	give := func(d *Dispatcher, o Request) error {
 		body, err := json.Marshal(o)
 		if err != nil {
 			t.Fatal(err)
@@ -69,37 +69,37 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		_, err = d.Answer(t.Context(), pki.Peer{Name: "b", Role: pki.RoleWitness}, body)
 		return err
 	}
-	forOperators := []string{StartNow, Stop, Protect, Switchover, Balloon, Drill, StopDrill, ipc.OrderSuspend, ipc.OrderReset, ipc.OrderBackupStop, ipc.OrderExportStop, ipc.OrderRelease}
-	kinds := append([]string{Start, BackupSeries, ipc.OrderBackup, ipc.OrderDump, ipc.OrderDamage, ipc.OrderDiskFault, ipc.OrderLinkFault, ipc.OrderProcessFault}, forOperators...)
+	forOperators := []string{StartNow, Stop, Protect, Switchover, Balloon, Drill, StopDrill, ipc.CommandSuspend, ipc.CommandReset, ipc.CommandBackupStop, ipc.CommandExportStop, ipc.CommandRelease}
+	kinds := append([]string{Start, BackupSeries, ipc.CommandBackup, ipc.CommandDump, ipc.CommandDamage, ipc.CommandDiskFault, ipc.CommandLinkFault, ipc.CommandProcessFault}, forOperators...)
 	for _, kind := range kinds {
-		o := Order{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, DiskFault: &ipc.DiskFault{}, Drill: &drill.Request{}}
+		o := Request{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, DiskFault: &ipc.DiskFault{}, Drill: &drill.Request{}}
 		// Nobody runs the guest, so that an order to its process fails.
 		if err := give(dispatcher, o); err != nil && strings.Contains(err.Error(), "unknown request") {
 			t.Errorf("%s is not known: %v", kind, err)
 		}
-		if slices.Contains(o.roles(), auth.Operator) != slices.Contains(forOperators, kind) || !errors.Is(give(dispatcher, Order{Kind: kind, Guest: "h"}), errdefs.ErrNoGuest) {
+		if slices.Contains(o.roles(), auth.Operator) != slices.Contains(forOperators, kind) || !errors.Is(give(dispatcher, Request{Kind: kind, Guest: "h"}), errdefs.ErrNoGuest) {
 			t.Errorf("%s is for the wrong roles, or for a guest that does not exist", kind)
 		}
 	}
-	if err := give(dispatcher, Order{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
+	if err := give(dispatcher, Request{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("an order that does not exist: %v", err)
 	}
 	// The guest has moved here, and this host learns of it later than who gives the order.
 	guest, _ := node.Guest("g")
-	moved, soon := Order{Kind: ipc.OrderReset, Guest: "g", Term: guest.Term + 1}, 10*time.Millisecond
+	moved, soon := Request{Kind: ipc.CommandReset, Guest: "g", Term: guest.Term + 1}, 10*time.Millisecond
 	brief, cancelBrief := context.WithTimeout(t.Context(), soon)
 	defer cancelBrief()
-	if err := dispatcher.ready(brief, moved); !errors.Is(err, errdefs.ErrUnreachable) {
+	if err := dispatcher.waitReady(brief, moved); !errors.Is(err, errdefs.ErrUnreachable) {
 		t.Errorf("an order that comes before what it rests on: %v", err)
 	}
 	if v, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.GoSolo, Guest: "g", Term: guest.Term, By: guest.Primary}); err != nil || v.Assignment.Term != moved.Term {
 		t.Fatalf("%+v %v", v, err)
 	}
-	if err := dispatcher.ready(t.Context(), moved); err != nil {
+	if err := dispatcher.waitReady(t.Context(), moved); err != nil {
 		t.Errorf("and after it: %v", err)
 	}
 	p.Role = pki.RoleWitness
-	if err := give(New(p), Order{Kind: Stop, Guest: "g"}); !errors.Is(err, errdefs.ErrNoGuests) {
+	if err := give(New(p), Request{Kind: Stop, Guest: "g"}); !errors.Is(err, errdefs.ErrNoGuests) {
 		t.Errorf("a witness stops a guest: %v", err)
 	}
 	cancel()

@@ -25,10 +25,10 @@ import (
 // all its data. If that daemon is unreachable for long, another host's daemon does.
 
 const (
-	lookEvery = time.Second
+	pollInterval = time.Second
 	// orphanTimeout is how long the daemon that tracks a trial may be unreachable.
-	orphaned = 2 * time.Minute
-	ender    = "daemon" // logged as ending a trial, since its requester is gone
+	orphanTimeout   = 2 * time.Minute
+	cleanupOperator = "daemon" // logged as ending a trial, since its requester is gone
 
 	// memoryBytes and diskBytes are enough for the guest and for what its clients write, and small enough for both
 	// hosts.
@@ -44,29 +44,29 @@ type Deps struct {
 	Tasks    *taskgroup.Group
 	Node     *consensus.Node
 	Reports  *peers.Reports
-	Register *guests.Register
+	Register *guests.Registry
 	Control  *guests.Control
 }
 
 // Trials manages the trials of this host's daemon.
 type Trials struct {
-	p Deps
+	deps Deps
 
-	mu     sync.Mutex
-	wanted map[string]bool // by guest; true while a client waits for it
-	over   chan struct{}   // signalled when a client stops waiting
+	mu       sync.Mutex
+	wanted   map[string]bool // by guest; true while a client waits for it
+	released chan struct{}   // signalled when a client stops waiting
 }
 
 // New returns a Trials.
 func New(p Deps) *Trials {
-	return &Trials{p: p, wanted: map[string]bool{}, over: make(chan struct{}, 1)}
+	return &Trials{deps: p, wanted: map[string]bool{}, released: make(chan struct{}, 1)}
 }
 
 // Spec returns the spec of a trial between this host and another, without its CPU model. address is its IP address with
 // the prefix length. A NIC without a bridge is omitted.
 func (t *Trials) Spec(with string, nic raftstate.NetSpec, address string) raftstate.Spec {
 	s := raftstate.Spec{
-		Hosts: []string{t.p.Config.Name, with}, Kernel: raftstate.TrialKernel, Cmdline: "quiet=1", Test: true,
+		Hosts: []string{t.deps.Config.Name, with}, Kernel: raftstate.TrialKernel, Cmdline: "quiet=1", Test: true,
 		MemoryBytes: memoryBytes, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: diskBytes}},
 	}
 	if nic.Bridge != "" {
@@ -77,16 +77,16 @@ func (t *Trials) Spec(with string, nic raftstate.NetSpec, address string) raftst
 
 // Check returns an error if a trial can't start.
 func (t *Trials) Check(name string, spec raftstate.Spec) error {
-	if t.p.Role != pki.RoleHost {
+	if t.deps.Role != pki.RoleHost {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, errdefs.ErrNoGuests)
 	}
 	if !(raftstate.Assignment{Guest: name, Spec: spec}).IsTrial() {
 		return fmt.Errorf("%w: %q is not a valid test guest name: \"qualify-\" and 12 hexadecimal digits", errdefs.ErrRefused, name)
 	}
-	if err := t.p.Register.CheckCreate(name, spec); err != nil {
+	if err := t.deps.Register.CheckCreate(name, spec); err != nil {
 		return err
 	}
-	for _, a := range t.p.Node.Guests() {
+	for _, a := range t.deps.Node.Guests() {
 		if a.IsTrial() && slices.ContainsFunc(spec.Hosts, func(h string) bool { return slices.Contains(a.Spec.Hosts, h) }) {
 			return fmt.Errorf("%w: %v are already being qualified: their test guest %s exists until that finishes", errdefs.ErrRefused, a.Spec.Hosts, a.Guest)
 		}
@@ -95,19 +95,19 @@ func (t *Trials) Check(name string, spec raftstate.Spec) error {
 }
 
 // Run creates and starts a trial, and returns when ctx ends. The guest is then removed.
-func (t *Trials) Keep(ctx context.Context, name string, spec raftstate.Spec, operator string) error {
+func (t *Trials) Run(ctx context.Context, name string, spec raftstate.Spec, operator string) error {
 	if err := t.Check(name, spec); err != nil {
 		return err
 	}
 	defer t.want(name)()
-	if err := t.p.Register.Create(ctx, name, spec, true, operator); err != nil {
+	if err := t.deps.Register.Create(ctx, name, spec, true, operator); err != nil {
 		return err
 	}
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-t.p.Tasks.Context().Done():
-		return fmt.Errorf("%w: %w", errdefs.ErrUnreachable, errdefs.ErrEnding)
+	case <-t.deps.Tasks.Context().Done():
+		return fmt.Errorf("%w: %w", errdefs.ErrUnreachable, errdefs.ErrStopping)
 	}
 }
 
@@ -121,7 +121,7 @@ func (t *Trials) want(name string) (done func()) {
 		defer t.mu.Unlock()
 		delete(t.wanted, name)
 		select {
-		case t.over <- struct{}{}:
+		case t.released <- struct{}{}:
 		default:
 		}
 	}
@@ -136,23 +136,23 @@ func (t *Trials) isWanted(name string) bool {
 // Watch removes abandoned trials until the daemon exits.
 func (t *Trials) Watch() {
 	orphans, stops := orphans{}, stops{}
-	ctx := t.p.Tasks.Context()
+	ctx := t.deps.Tasks.Context()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.over:
-		case <-time.After(lookEvery):
+		case <-t.released:
+		case <-time.After(pollInterval):
 		}
-		if !t.p.Node.Current() {
+		if !t.deps.Node.Current() {
 			continue
 		}
-		for a := range t.p.Node.GuestsOf(t.p.Config.Name) {
+		for a := range t.deps.Node.GuestsOf(t.deps.Config.Name) {
 			if !a.IsTrial() || t.mayBeWanted(ctx, *a, orphans) {
 				continue
 			}
 			if err := t.end(ctx, *a, stops); err != nil {
-				t.p.Log.Info("the guest of a qualification is not removed yet", zap.String("guest", a.Guest), zap.Error(err))
+				t.deps.Log.Info("the guest of a qualification is not removed yet", zap.String("guest", a.Guest), zap.Error(err))
 			}
 		}
 	}
@@ -160,13 +160,13 @@ func (t *Trials) Watch() {
 
 func (t *Trials) mayBeWanted(ctx context.Context, a raftstate.Assignment, o orphans) bool {
 	owner := a.Spec.Hosts[0]
-	if owner == t.p.Config.Name {
+	if owner == t.deps.Config.Name {
 		return t.isWanted(a.Guest)
 	}
-	if _, member := t.p.Node.Member(owner); !member {
+	if _, member := t.deps.Node.Member(owner); !member {
 		return false
 	}
-	_, err := t.p.Reports.Of(ctx, owner, peers.AnswerTime)
+	_, err := t.deps.Reports.Of(ctx, owner, peers.ResponseTimeout)
 	return o.wanted(a.Guest, err == nil, fencing.Boot())
 }
 
@@ -182,7 +182,7 @@ func (o orphans) wanted(guest string, answers bool, now time.Duration) bool {
 	if _, known := o[guest]; !known {
 		o[guest] = now
 	}
-	return now-o[guest] < orphaned
+	return now-o[guest] < orphanTimeout
 }
 
 // stops records, by guest, the process that was sent a forced stop.
@@ -196,19 +196,19 @@ func (s stops) due(a raftstate.Assignment) bool {
 
 // end takes the next step in removing a trial.
 func (t *Trials) end(ctx context.Context, a raftstate.Assignment, s stops) error {
-	ctx, cancel := context.WithTimeout(ctx, t.p.Config.Timeouts.Propose.D()+peers.AnswerTime)
+	ctx, cancel := context.WithTimeout(ctx, t.deps.Config.Timeouts.Propose.D()+peers.ResponseTimeout)
 	defer cancel()
 	if s.due(a) {
-		t.p.Log.Info("the guest of a qualification is removed", zap.String("guest", a.Guest))
-		err := t.p.Control.Stop(ctx, a.Guest, true, 0, ender)
+		t.deps.Log.Info("the guest of a qualification is removed", zap.String("guest", a.Guest))
+		err := t.deps.Control.Stop(ctx, a.Guest, true, 0, cleanupOperator)
 		if err == nil {
 			s[a.Guest] = a.Primary
 		}
 		return err
 	}
-	if _, err := t.p.Register.CheckDelete(a.Guest); err != nil {
+	if _, err := t.deps.Register.CheckDelete(a.Guest); err != nil {
 		return nil // it is still stopping
 	}
 	delete(s, a.Guest)
-	return t.p.Register.Delete(ctx, a.Guest, ender)
+	return t.deps.Register.Delete(ctx, a.Guest, cleanupOperator)
 }

@@ -15,8 +15,8 @@ func TestOrphans(t *testing.T) {
 		answers bool
 		wanted  bool
 	}{
-		{0, false, true}, {orphaned - 1, false, true}, {orphaned - 1, true, true},
-		{orphaned, false, true}, {2*orphaned - 1, false, true}, {2 * orphaned, false, false},
+		{0, false, true}, {orphanTimeout - 1, false, true}, {orphanTimeout - 1, true, true},
+		{orphanTimeout, false, true}, {2*orphanTimeout - 1, false, true}, {2 * orphanTimeout, false, false},
 	} {
 		if got := o.wanted("g", c.answers, c.at); got != c.wanted {
 			t.Errorf("at %v, answers %v: %v", c.at, c.answers, got)

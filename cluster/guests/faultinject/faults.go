@@ -27,14 +27,14 @@ type Fault struct {
 
 // Faults injects faults into guests. The effects show in the guest's status and in the event log.
 type Faults struct {
-	node   *consensus.Node
-	log    *operations.Log
-	orders *dispatch.Dispatcher
+	node       *consensus.Node
+	log        *operations.Log
+	dispatcher *dispatch.Dispatcher
 }
 
 // NewFaults returns a Faults.
-func NewFaults(node *consensus.Node, log *operations.Log, orders *dispatch.Dispatcher) *Faults {
-	return &Faults{node, log, orders}
+func NewFaults(node *consensus.Node, log *operations.Log, dispatcher *dispatch.Dispatcher) *Faults {
+	return &Faults{node, log, dispatcher}
 }
 
 // Check returns an error if a fault can't be injected into a guest.
@@ -91,19 +91,19 @@ func (f Fault) checkMemory(s raftstate.Spec) error {
 }
 
 // request returns the request that makes a host inject the fault, and its details for the event log.
-func (f Fault) order() (o dispatch.Order, detail map[string]any) {
+func (f Fault) request() (o dispatch.Request, detail map[string]any) {
 	switch {
 	case f.Memory != nil:
-		o.Kind, o.Damage = ipc.OrderDamage, f.Memory
+		o.Kind, o.Damage = ipc.CommandDamage, f.Memory
 		detail = map[string]any{"fault": "memory", "page": f.Memory.Page, "state": f.Memory.State, "quiet": f.Memory.Quiet}
 	case f.Disk != nil:
-		o.Kind, o.DiskFault = ipc.OrderDiskFault, f.Disk
+		o.Kind, o.DiskFault = ipc.CommandDiskFault, f.Disk
 		detail = map[string]any{"fault": "disk", "how": *f.Disk}
 	case f.Link != nil:
-		o.Kind, o.LinkFault = ipc.OrderLinkFault, f.Link
+		o.Kind, o.LinkFault = ipc.CommandLinkFault, f.Link
 		detail = map[string]any{"fault": "link", "how": *f.Link}
 	case f.Process != nil:
-		o.Kind, o.ProcessFault = ipc.OrderProcessFault, f.Process
+		o.Kind, o.ProcessFault = ipc.CommandProcessFault, f.Process
 		detail = map[string]any{"fault": "process", "how": *f.Process}
 	}
 	return o, detail
@@ -119,13 +119,13 @@ func (s *Faults) Inject(ctx context.Context, guest string, f Fault, operator str
 	if f.Replica {
 		host = a.Replica.Host
 	}
-	o, detail := f.order()
+	o, detail := f.request()
 	detail["host"], detail["test_guest"] = host, a.Spec.Test
 	if err := s.log.Record(ctx, operator, guest, "inject-fault", detail); err != nil {
 		return err
 	}
 	o.Guest, o.Operator = guest, operations.Name(operator)
-	if err := s.orders.Give(ctx, host, o); err != nil {
+	if err := s.dispatcher.Send(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 	// bootTime is how long after its start a guest without an agent counts as up.
 	bootTime = ipc.BootTime
 	// pingTimeout is how long IsUp waits for each response.
-	upTime = 3 * time.Second
+	pingTimeout = 3 * time.Second
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -44,13 +44,13 @@ type Deps struct {
 }
 
 // Agents gives access to the agents of all guests.
-type Agents struct{ p Deps }
+type Agents struct{ deps Deps }
 
 // New returns an Agents.
 func New(p Deps) *Agents { return &Agents{p} }
 
 // request is an agent command that one daemon forwards to another.
-type question struct {
+type request struct {
 	Guest   string `json:"guest"`
 	Command string `json:"command"`
 	LimitMS int64  `json:"limit_ms,omitempty"` // for a freeze; 0 means process.DefaultFreeze
@@ -61,7 +61,7 @@ type question struct {
 	Operator string         `json:"operator,omitempty"`
 }
 
-var agentCall = operations.Call[question]{Name: "agent"}
+var agentCall = operations.Call[request]{Name: "agent"}
 
 // Check returns an error if a command can't be sent to a guest's agent. limit is the duration of a freeze, or 0 for the
 // default.
@@ -72,11 +72,11 @@ func (g *Agents) Check(guest, command string, limit time.Duration) (raftstate.As
 	if err := process.CheckFreeze(command, limit); err != nil {
 		return raftstate.Assignment{}, err
 	}
-	return g.p.Node.FindRunning(guest)
+	return g.deps.Node.FindRunning(guest)
 }
 
 // Execute logs an operator's command, sends it to a guest's agent, and returns the reply.
-func (g *Agents) Order(ctx context.Context, guest, command string, limit time.Duration, operator string) (r process.AgentReply, err error) {
+func (g *Agents) Execute(ctx context.Context, guest, command string, limit time.Duration, operator string) (r process.AgentReply, err error) {
 	a, err := g.Check(guest, command, limit)
 	if err != nil {
 		return r, err
@@ -85,23 +85,23 @@ func (g *Agents) Order(ctx context.Context, guest, command string, limit time.Du
 	if limit != 0 {
 		detail = map[string]any{"limit_seconds": limit.Seconds()}
 	}
-	if err := g.p.Log.Record(ctx, operator, guest, "agent "+command, detail); err != nil {
+	if err := g.deps.Log.Record(ctx, operator, guest, "agent "+command, detail); err != nil {
 		return r, err
 	}
-	return g.ask(ctx, a, question{Guest: guest, Command: command, LimitMS: limit.Milliseconds(), Operator: operator})
+	return g.ask(ctx, a, request{Guest: guest, Command: command, LimitMS: limit.Milliseconds(), Operator: operator})
 }
 
 // ask sends a command to the agent of a running guest, on whichever host.
-func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r process.AgentReply, err error) {
+func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q request) (r process.AgentReply, err error) {
 	host := a.Primary.Host
-	if host == g.p.Host {
-		return g.askHere(ctx, q)
+	if host == g.deps.Host {
+		return g.askLocal(ctx, q)
 	}
-	if _, ok := g.p.Node.Member(host); !ok {
+	if _, ok := g.deps.Node.Member(host); !ok {
 		return r, errdefs.NoMember(host)
 	}
 	q.Whole, q.Term = true, a.Term
-	if err := agentCall.Send(ctx, g.p.Signatures, g.p.Peers.Tell, host, q, &r); err != nil {
+	if err := agentCall.Send(ctx, g.deps.Signatures, g.deps.Peers.Command, host, q, &r); err != nil {
 		return r, fmt.Errorf("query %s: %w", host, err)
 	}
 	return r, nil
@@ -109,11 +109,11 @@ func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r
 
 // Answer handles another member's command for an agent on this host.
 func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	q, giver, err := agentCall.Receive(g.p.Signatures, from, body)
+	q, giver, err := agentCall.Receive(g.deps.Signatures, from, body)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.p.Node.WaitTerm(ctx, q.Guest, q.Term); err != nil {
+	if err := g.deps.Node.WaitTerm(ctx, q.Guest, q.Term); err != nil {
 		return nil, errdefs.Behind(err)
 	}
 	if _, err := g.Check(q.Guest, q.Command, 0); err != nil {
@@ -121,24 +121,24 @@ func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, e
 	}
 	switch q.Command {
 	case "freeze", "thaw", "shutdown": // the others are read-only, and some run every few seconds
-		if err := g.p.Log.RecordFor(ctx, giver, q.Guest, "agent "+q.Command, map[string]any{}, q.Command == "freeze"); err != nil {
+		if err := g.deps.Log.RecordFor(ctx, giver, q.Guest, "agent "+q.Command, map[string]any{}, q.Command == "freeze"); err != nil {
 			return nil, err
 		}
 	}
-	return g.askHere(ctx, q)
+	return g.askLocal(ctx, q)
 }
 
 // askLocal sends a command to the agent of a guest that runs on this host.
-func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply, err error) {
-	if g.p.Role != pki.RoleHost {
+func (g *Agents) askLocal(ctx context.Context, q request) (r process.AgentReply, err error) {
+	if g.deps.Role != pki.RoleHost {
 		return r, errdefs.ErrNoGuests
 	}
-	a, err := g.p.Node.FindRunning(q.Guest)
+	a, err := g.deps.Node.FindRunning(q.Guest)
 	if err != nil {
 		return r, err
 	}
-	p := g.p.Supervisors.Supervisor(q.Guest).Process(a.Primary)
-	if a.Primary.Host != g.p.Host || p == nil || !p.Ready() {
+	p := g.deps.Supervisors.Supervisor(q.Guest).Process(a.Primary)
+	if a.Primary.Host != g.deps.Host || p == nil || !p.Ready() {
 		return r, fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
 	}
 	return p.Agent(ctx, q.Command, time.Duration(q.LimitMS)*time.Millisecond)
@@ -147,21 +147,21 @@ func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply,
 // IsUp reports whether a guest has booted: its agent responds, or it has run for bootTime. watched is how long it has
 // been observed to run.
 func (g *Agents) IsUp(a raftstate.Assignment, watched time.Duration) bool {
-	return g.Answers(a) || g.age(a, watched) >= bootTime
+	return g.Responds(a) || g.age(a, watched) >= bootTime
 }
 
 // Responds reports whether a guest's agent answers a ping.
-func (g *Agents) Answers(a raftstate.Assignment) bool {
-	ctx, cancel := context.WithTimeout(g.p.Tasks.Context(), upTime)
+func (g *Agents) Responds(a raftstate.Assignment) bool {
+	ctx, cancel := context.WithTimeout(g.deps.Tasks.Context(), pingTimeout)
 	defer cancel()
-	_, err := g.ask(ctx, a, question{Guest: a.Guest, Command: "ping"})
+	_, err := g.ask(ctx, a, request{Guest: a.Guest, Command: "ping"})
 	return err == nil
 }
 
 // age returns how long a guest's process has existed, or at least has been observed. It is 0 if the host does not
 // respond, and during a restart in a process that was the guest's mirror.
 func (g *Agents) age(a raftstate.Assignment, watched time.Duration) time.Duration {
-	info, err := g.p.Reports.Of(g.p.Tasks.Context(), a.Primary.Host, upTime)
+	info, err := g.deps.Reports.Of(g.deps.Tasks.Context(), a.Primary.Host, pingTimeout)
 	if err != nil {
 		return 0
 	}

@@ -47,11 +47,11 @@ func TestAGuestWithoutAnAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := g.ask(ctx, a, question{Guest: "g", Command: "ping"}); !errors.Is(err, errdefs.ErrUnreachable) {
+	if _, err := g.ask(ctx, a, request{Guest: "g", Command: "ping"}); !errors.Is(err, errdefs.ErrUnreachable) {
 		t.Errorf("a guest without a process answers: %v", err)
 	}
 	// The guest has moved here, and this host learns of it later than who asks.
-	body, err := json.Marshal(question{Guest: "g", Command: "ping", Term: a.Term + 1})
+	body, err := json.Marshal(request{Guest: "g", Command: "ping", Term: a.Term + 1})
 	if err != nil {
 		t.Fatal(err)
 	}

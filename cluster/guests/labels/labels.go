@@ -21,11 +21,11 @@ const Kind = "labels"
 
 const (
 	// MaxTags limits the tags of a guest, and MaxNoteBytes its note.
-	TagsMax = 16
-	NoteMax = 2000
+	MaxTags      = 16
+	MaxNoteBytes = 2000
 	// MaxTotalBytes limits the documents of all guests, because logins and maintenance also need space in the document
 	// store.
-	AllMax = 4 << 20
+	MaxTotalBytes = 4 << 20
 )
 
 // Labels are those of one guest.
@@ -84,10 +84,10 @@ func (l Labels) With(c Change) (Labels, error) {
 		next.Note = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(*c.Note, "\ufeff"), "\r\n", "\n"))
 	}
 	switch {
-	case len(next.Tags) > TagsMax:
-		return l, errdefs.At("tags", fmt.Errorf("the guest would have %d tags; the limit is %d", len(next.Tags), TagsMax))
-	case len(next.Note) > NoteMax:
-		return l, errdefs.At("note", fmt.Errorf("the note has %d bytes; the limit is %d", len(next.Note), NoteMax))
+	case len(next.Tags) > MaxTags:
+		return l, errdefs.At("tags", fmt.Errorf("the guest would have %d tags; the limit is %d", len(next.Tags), MaxTags))
+	case len(next.Note) > MaxNoteBytes:
+		return l, errdefs.At("note", fmt.Errorf("the note has %d bytes; the limit is %d", len(next.Note), MaxNoteBytes))
 	case !utf8.ValidString(next.Note):
 		return l, errdefs.At("note", errors.New("the note is not valid UTF-8"))
 	}
@@ -96,7 +96,7 @@ func (l Labels) With(c Change) (Labels, error) {
 
 // CheckSpace returns an error if a guest's document of the given size would exceed MaxTotalBytes. A document that does
 // not grow is always accepted.
-func Room(all []docstore.Document, guest string, bytes int) error {
+func CheckSpace(all []docstore.Document, guest string, bytes int) error {
 	sum := bytes
 	for _, d := range all {
 		switch {
@@ -106,8 +106,8 @@ func Room(all []docstore.Document, guest string, bytes int) error {
 			return nil
 		}
 	}
-	if sum > AllMax {
-		return fmt.Errorf("the notes and tags of all guests would have more than %d MiB: shorten some", AllMax>>20)
+	if sum > MaxTotalBytes {
+		return fmt.Errorf("the notes and tags of all guests would have more than %d MiB: shorten some", MaxTotalBytes>>20)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func TestWith(t *testing.T) {
 	was := Labels{Tags: []string{"db", "prod"}, Note: "ask Ada"}
 	var many []string
-	for i := range TagsMax - 1 {
+	for i := range MaxTags - 1 {
 		many = append(many, fmt.Sprint("t", i))
 	}
 	note := func(text string) Change { return Change{Note: &text} }
@@ -34,7 +34,7 @@ func TestWith(t *testing.T) {
 		{Change{Add: many}, "17 tags; the limit is 16"},
 		{Change{Add: many, Remove: []string{"db"}}, "t8 t9] ask Ada"},
 		{note("\ufeff one\r\ntwo\r\n"), "[db prod] one\ntwo"},
-		{note(strings.Repeat("ä", NoteMax/2+1)), "2002 bytes; the limit is 2000"},
+		{note(strings.Repeat("ä", MaxNoteBytes/2+1)), "2002 bytes; the limit is 2000"},
 		{note("\xff"), "not valid UTF-8"},
 	} {
 		next, err := was.With(c.change)
@@ -57,12 +57,12 @@ func TestALaterGuestOfTheNameHasNone(t *testing.T) {
 
 func TestRoom(t *testing.T) {
 	// JSON needs six bytes for some characters.
-	worst, _ := json.Marshal(Body{Labels: Labels{Tags: slices.Repeat([]string{strings.Repeat("x", 32)}, TagsMax), Note: strings.Repeat("<", NoteMax)}})
+	worst, _ := json.Marshal(Body{Labels: Labels{Tags: slices.Repeat([]string{strings.Repeat("x", 32)}, MaxTags), Note: strings.Repeat("<", MaxNoteBytes)}})
 	if len(worst) > docstore.BodyMax {
 		t.Errorf("labels within the limits have %d bytes", len(worst))
 	}
-	all := []docstore.Document{{Name: "a", Body: make([]byte, AllMax-10)}, {Name: "b", Body: make([]byte, 20)}}
-	if Room(all, "b", 20) != nil || Room(all, "b", 21) == nil || Room(all, "c", 1) == nil || Room(all[:1], "c", 10) != nil {
+	all := []docstore.Document{{Name: "a", Body: make([]byte, MaxTotalBytes-10)}, {Name: "b", Body: make([]byte, 20)}}
+	if CheckSpace(all, "b", 20) != nil || CheckSpace(all, "b", 21) == nil || CheckSpace(all, "c", 1) == nil || CheckSpace(all[:1], "c", 10) != nil {
 		t.Error("only what grows beyond the limit is to be refused")
 	}
 }

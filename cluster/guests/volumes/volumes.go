@@ -74,25 +74,25 @@ func (s *Service) Run(ctx context.Context, host string, r Request) (change hosti
 		return change, errdefs.Errorf("%s is not a host of this cluster: see `pollux storage`", textfmt.Shell(host))
 	}
 	if host == s.Config.Name {
-		return s.runHere(ctx, r, func(hostinfo.StorageChange) error { return nil })
+		return s.runLocal(ctx, r, func(hostinfo.StorageChange) error { return nil })
 	}
-	err = call.Send(ctx, s.Signatures, s.Peers.Tell, host, r, &change)
+	err = call.Send(ctx, s.Signatures, s.Peers.Command, host, r, &change)
 	return change, err
 }
 
 // Answer answers Call.
 func (s *Service) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	r, giver, err := call.Receive(s.Signatures, from, body)
+	r, issuer, err := call.Receive(s.Signatures, from, body)
 	if err != nil {
 		return nil, err
 	}
-	return s.runHere(ctx, r, func(change hostinfo.StorageChange) error {
-		return s.Log.RecordFor(ctx, giver, "", string(r.Operation), r.Detail(s.Config.Name, change), true)
+	return s.runLocal(ctx, r, func(change hostinfo.StorageChange) error {
+		return s.Log.RecordFor(ctx, issuer, "", string(r.Operation), r.Detail(s.Config.Name, change), true)
 	})
 }
 
 // runLocal calls record before it changes anything.
-func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
+func (s *Service) runLocal(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
 	if _, configured := s.Config.Storage[r.Storage]; !configured {
 		return hostinfo.StorageChange{}, errdefs.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, textfmt.Shell(r.Storage))
 	}
@@ -104,7 +104,7 @@ func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.S
 		case Forget:
 			change, apply, err = s.planForget(r)
 		default:
-			err = errdefs.NoOrder(string(r.Operation))
+			err = errdefs.UnknownOperation(string(r.Operation))
 		}
 		if change.Host, change.Storage = s.Config.Name, r.Storage; err != nil || r.DryRun {
 			return change, err
@@ -231,5 +231,5 @@ func (s *Service) mayBeLastCopy(v volume.Volume, a raftstate.Assignment, all []h
 		return !slices.ContainsFunc(all, func(there hostinfo.Storage) bool { return there.Host == a.Primary.Host && there.Problem == "" })
 	}
 	d := disks.Read(s.Config, a)
-	return d.State != "current" || reconcile.View{Host: s.Config.Name, Guest: a, Disk: d}.Bars() != ""
+	return d.State != "current" || reconcile.View{Host: s.Config.Name, Guest: a, Disk: d}.StartBlocker() != ""
 }

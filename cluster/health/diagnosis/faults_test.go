@@ -27,21 +27,21 @@ func TestFaultsAreCounted(t *testing.T) {
 	now := time.Hour
 	h := NewFaults(config.Flapping{Faults: 3, Within: config.Duration(time.Minute)})
 	a := raftstatetest.Guest(raftstatetest.Protected)
-	h.Take(now, a, true, true)
+	h.Update(now, a, true, true)
 	var tripped []string
 	for range 5 { // a loses it, then b, then a, b, a: the third of a is one too many
 		lost, again := takeover(a)
-		was, by, flapping := h.Take(now, lost, true, true)
+		was, by, flapping := h.Update(now, lost, true, true)
 		if by != a.Primary.Host || was.Term != a.Term {
 			t.Fatalf("lost by %q, before it was %+v", by, was)
 		}
-		if _, again, _ := h.Take(now, lost, true, true); again != "" {
+		if _, again, _ := h.Update(now, lost, true, true); again != "" {
 			t.Error("the same entry, told twice, counts twice")
 		}
 		if flapping {
 			tripped = append(tripped, by)
 		}
-		if _, by, _ := h.Take(now, again, true, true); by != "" {
+		if _, by, _ := h.Update(now, again, true, true); by != "" {
 			t.Errorf("protection is a fault of %s", by)
 		}
 		a = again
@@ -49,7 +49,7 @@ func TestFaultsAreCounted(t *testing.T) {
 	if len(tripped) != 1 || tripped[0] != "a" {
 		t.Errorf("flapping: %v", tripped)
 	}
-	if _, by, _ := h.Take(now, raftstatetest.Guest(raftstatetest.Solo), true, true); by != "" {
+	if _, by, _ := h.Update(now, raftstatetest.Guest(raftstatetest.Solo), true, true); by != "" {
 		t.Errorf("an old assignment is a fault of %s", by)
 	}
 }
@@ -60,8 +60,8 @@ func TestFaultsOfThePast(t *testing.T) {
 	a := raftstatetest.Guest(raftstatetest.Protected)
 	for range 10 {
 		lost, again := takeover(a)
-		h.Take(now, a, true, false)
-		if _, by, flapping := h.Take(now, lost, true, false); by != "" || flapping {
+		h.Update(now, a, true, false)
+		if _, by, flapping := h.Update(now, lost, true, false); by != "" || flapping {
 			t.Fatalf("an entry of the past: %q %v", by, flapping)
 		}
 		a = again
@@ -69,13 +69,13 @@ func TestFaultsOfThePast(t *testing.T) {
 	off := NewFaults(config.Flapping{Off: true})
 	for range 10 {
 		lost, again := takeover(a)
-		off.Take(now, a, true, true)
-		if _, by, flapping := off.Take(now, lost, true, true); by == "" || flapping {
+		off.Update(now, a, true, true)
+		if _, by, flapping := off.Update(now, lost, true, true); by == "" || flapping {
 			t.Fatalf("where nobody is kept out: %q %v", by, flapping)
 		}
 		a = again
 	}
-	h.Take(now, a, false, true)
+	h.Update(now, a, false, true)
 	if len(h.last) != 0 {
 		t.Error("a guest that is gone is remembered")
 	}
@@ -89,7 +89,7 @@ func TestWhoIsKeptOutIsToldOnce(t *testing.T) {
 		now        []raftstate.Out
 		come, gone int
 	}{{nil, 0, 0}, {[]raftstate.Out{one}, 1, 0}, {[]raftstate.Out{one}, 0, 0}, {nil, 0, 1}, {[]raftstate.Out{one}, 1, 0}} {
-		if come, gone := h.KeptOut(c.now); len(come) != c.come || len(gone) != c.gone {
+		if come, gone := h.UpdateQuarantine(c.now); len(come) != c.come || len(gone) != c.gone {
 			t.Errorf("look %d: %v, %v", i, come, gone)
 		}
 	}
@@ -131,12 +131,12 @@ func TestOneCauseIsOneFault(t *testing.T) {
 			is[i].Guest = fmt.Sprint("g", i)
 			is[i].Primary.Incarnation += raftstate.Incarnation(i) * 1000
 			is[i].Replica.Incarnation += raftstate.Incarnation(i) * 1000
-			f.Take(0, is[i], true, true)
+			f.Update(0, is[i], true, true)
 		}
 		counted := 0
 		for _, l := range c.losses {
 			lost, again := takeover(is[l.guest])
-			_, by, tells := f.Take(time.Hour+l.at, lost, true, true)
+			_, by, tells := f.Update(time.Hour+l.at, lost, true, true)
 			if by != "a" {
 				t.Fatalf("%s: lost by %q", name, by)
 			}
@@ -144,11 +144,11 @@ func TestOneCauseIsOneFault(t *testing.T) {
 				counted++
 			}
 			if l.back { // protected again, and switched over to where it was
-				f.Take(time.Hour+l.at, again, true, true)
+				f.Update(time.Hour+l.at, again, true, true)
 				back := again.Clone()
 				back.Term++
 				back.PrimaryTerm, back.Primary, back.Replica = back.Term, again.Replica, again.Primary
-				f.Take(time.Hour+l.at, back, true, true)
+				f.Update(time.Hour+l.at, back, true, true)
 				is[l.guest] = back
 			}
 		}
@@ -156,10 +156,10 @@ func TestOneCauseIsOneFault(t *testing.T) {
 			t.Errorf("%s: %d faults, expected %d", name, counted, c.want)
 		}
 		for i := range is {
-			f.Take(2*time.Hour, is[i], false, true)
+			f.Update(2*time.Hour, is[i], false, true)
 		}
-		if len(f.parts) > 0 {
-			t.Errorf("%s: processes of guests that are gone are remembered: %v", name, f.parts)
+		if len(f.assignedAt) > 0 {
+			t.Errorf("%s: processes of guests that are gone are remembered: %v", name, f.assignedAt)
 		}
 	}
 }

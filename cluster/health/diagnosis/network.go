@@ -10,11 +10,11 @@ import (
 
 const (
 	// maxMisses is the number of consecutive missed responses after which a network counts as cut off.
-	missesMax = 3
+	maxMisses = 3
 	// A network or NIC that has recovered must work for a hold-down time before guests move here for it. The time
 	// doubles with each loss.
-	calmMin = 10 * time.Second
-	calmMax = time.Hour
+	minHoldDown = 10 * time.Second
+	maxHoldDown = time.Hour
 )
 
 // Network is the state of a guest network on a host. Hosts exchange it in their reports.
@@ -23,7 +23,7 @@ type Network struct {
 	State  fencing.Standing `json:"state,omitempty"` // "works", "unsteady" or "lost"; empty if the bridge has never had an uplink
 	Reason string           `json:"reason,omitempty"`
 	// ExpectsUplink is true if the bridge has had no uplink, but there is other evidence that it needs one.
-	Told bool `json:"told,omitempty"`
+	ExpectsUplink bool `json:"told,omitempty"`
 	// Warning is a problem that most guests don't notice.
 	Warning string `json:"warning,omitempty"`
 	// Peers has the results of the test frames, by host. It omits those that are unknown.
@@ -31,64 +31,64 @@ type Network struct {
 }
 
 // NetworkSample is the result of one poll of a guest network.
-type NetworkSight struct {
-	Bridge  string // this host's name for it
-	Reason  string // why no frame leaves the host, or ""
-	Sure    bool   // false if only a response is missing, which can be chance
-	Cabled  bool
-	Told    bool // the bridge has no uplink, but there is other evidence that it needs one
-	Warning string
+type NetworkSample struct {
+	Bridge        string // this host's name for it
+	Reason        string // why no frame leaves the host, or ""
+	Certain       bool   // false if only a response is missing, which can be chance
+	HasUplink     bool
+	ExpectsUplink bool // the bridge has no uplink, but there is other evidence that it needs one
+	Warning       string
 }
 
 // Networks decides whether guests on this host can reach others through each of their networks.
 type Networks struct {
-	patience time.Duration
+	timeout time.Duration
 
 	seen map[string]*network
 }
 
 type network struct {
-	steady  *fencing.Steady
-	bridge  string
-	cabled  bool
-	told    bool   // there was other evidence that the bridge needs an uplink
-	misses  int    // consecutive missed responses
-	reason  string // why no frame left the host, the last time that happened
-	warning string
-	away    bool // no frame left the host at the last poll
-	lost    bool // Update has reported the network as lost
+	steady        *fencing.Debouncer
+	bridge        string
+	hadUplink     bool
+	expectsUplink bool   // there was other evidence that the bridge needs an uplink
+	misses        int    // consecutive missed responses
+	reason        string // why no frame left the host, the last time that happened
+	warning       string
+	down          bool // no frame left the host at the last poll
+	lost          bool // Update has reported the network as lost
 }
 
 // NewNetworks returns a Networks that considers a network lost once it has been cut off for timeout.
-func NewNetworks(patience time.Duration) *Networks {
-	return &Networks{patience: patience, seen: map[string]*network{}}
+func NewNetworks(timeout time.Duration) *Networks {
+	return &Networks{timeout: timeout, seen: map[string]*network{}}
 }
 
 // Update records one poll of all networks, by the guests' names for them. changed has the networks that were lost since
 // the last poll, or work again. back names those through which frames leave the host again; whether they are stable
 // shows later.
-func (n *Networks) Take(now time.Duration, sights map[string]NetworkSight) (changed map[string]Network, back []string) {
-	maps.DeleteFunc(n.seen, func(name string, _ *network) bool { _, used := sights[name]; return !used })
+func (n *Networks) Update(now time.Duration, samples map[string]NetworkSample) (changed map[string]Network, back []string) {
+	maps.DeleteFunc(n.seen, func(name string, _ *network) bool { _, used := samples[name]; return !used })
 	changed = map[string]Network{}
-	for _, name := range slices.Sorted(maps.Keys(sights)) {
-		s, w := sights[name], n.seen[name]
+	for _, name := range slices.Sorted(maps.Keys(samples)) {
+		s, w := samples[name], n.seen[name]
 		if w == nil {
-			w = &network{steady: fencing.NewSteady(n.patience, calmMin, calmMax)}
+			w = &network{steady: fencing.NewDebouncer(n.timeout, minHoldDown, maxHoldDown)}
 			n.seen[name] = w
 		}
-		w.bridge, w.cabled, w.told = s.Bridge, w.cabled || s.Cabled, w.told || s.Told
-		if w.misses++; s.Sure {
+		w.bridge, w.hadUplink, w.expectsUplink = s.Bridge, w.hadUplink || s.HasUplink, w.expectsUplink || s.ExpectsUplink
+		if w.misses++; s.Certain {
 			w.misses = 0
 		}
-		if !w.cabled && !w.told || !s.Sure && w.misses < missesMax {
+		if !w.hadUplink && !w.expectsUplink || !s.Certain && w.misses < maxMisses {
 			continue // the bridge may be only for this host's guests, or a single response is missing
 		}
 		w.warning = s.Warning
-		w.steady.Note(now, s.Reason == "")
-		if w.away && s.Reason == "" {
+		w.steady.Observe(now, s.Reason == "")
+		if w.down && s.Reason == "" {
 			back = append(back, name)
 		}
-		w.away = s.Reason != ""
+		w.down = s.Reason != ""
 		if s.Reason != "" {
 			w.reason = s.Reason
 		}
@@ -102,7 +102,7 @@ func (n *Networks) Take(now time.Duration, sights map[string]NetworkSight) (chan
 }
 
 func (w *network) info(now time.Duration) Network {
-	i := Network{Bridge: w.bridge, State: w.steady.Standing(now), Told: w.told && !w.cabled, Warning: w.warning}
+	i := Network{Bridge: w.bridge, State: w.steady.Standing(now), ExpectsUplink: w.expectsUplink && !w.hadUplink, Warning: w.warning}
 	if i.State != fencing.Works {
 		i.Reason = w.reason
 	}

@@ -14,13 +14,13 @@ import (
 func TestNetworks(t *testing.T) {
 	n := NewNetworks(5 * time.Second)
 	now := time.Hour
-	lan, inside := NetworkSight{Bridge: "br0", Cabled: true, Sure: true}, NetworkSight{Bridge: "br1", Sure: true, Reason: "the bridge has no uplink"}
+	lan, inside := NetworkSample{Bridge: "br0", HasUplink: true, Certain: true}, NetworkSample{Bridge: "br1", Certain: true, Reason: "the bridge has no uplink"}
 	var back []string
 	// look looks once a second, and returns the states that were told.
 	look := func(seconds int) (told string) {
 		for range seconds {
 			now += time.Second
-			changed, again := n.Take(now, map[string]NetworkSight{"lan": lan, "inside": inside})
+			changed, again := n.Update(now, map[string]NetworkSample{"lan": lan, "inside": inside})
 			back = append(back, again...)
 			for name, i := range changed {
 				told += name + " " + string(i.State) + " " + i.Reason
@@ -34,8 +34,8 @@ func TestNetworks(t *testing.T) {
 			t.Errorf("%s: told %q, expected %q; it is %q, expected %q", when, told, want, got, state)
 		}
 	}
-	silent := func() { lan.Reason, lan.Sure = "10.0.0.1 is not responding", false }
-	answers := func() { lan.Reason, lan.Sure = "", true }
+	silent := func() { lan.Reason, lan.Certain = "10.0.0.1 is not responding", false }
+	answers := func() { lan.Reason, lan.Certain = "", true }
 
 	expect("at first", look(5), "", fencing.Works)
 	if i := n.Info(now)["inside"]; i.State != fencing.Unknown {
@@ -63,50 +63,50 @@ func TestNetworks(t *testing.T) {
 	}
 	lan.Warning, lan.Reason = "", "no carrier on eth0"
 	expect("the cable is pulled", look(1), "", fencing.Unsteady)
-	lan.Cabled, lan.Reason = false, "the bridge has no uplink"
+	lan.HasUplink, lan.Reason = false, "the bridge has no uplink"
 	expect("the card is gone", look(5), "lan lost the bridge has no uplink", fencing.Lost)
 	now += time.Hour
-	if i := n.Info(now)["lan"]; i.State != fencing.Lost || i.Told {
+	if i := n.Info(now)["lan"]; i.State != fencing.Lost || i.ExpectsUplink {
 		t.Errorf("nothing could be seen since then, and it is %+v", i)
 	}
 
 	n = NewNetworks(5 * time.Second) // the daemon has started after the card had gone
-	lan.Told = true
+	lan.ExpectsUplink = true
 	expect("there is another sign that it leads out", look(7), "lan lost the bridge has no uplink", fencing.Lost)
-	inside.Told = true
+	inside.ExpectsUplink = true
 	if told := look(7); told != "inside lost the bridge has no uplink" {
 		t.Errorf("told %q", told)
 	}
-	if is := n.Info(now); !is["inside"].Told || !is["lan"].Told {
+	if is := n.Info(now); !is["inside"].ExpectsUplink || !is["lan"].ExpectsUplink {
 		t.Errorf("what is only told is a sign for others: %+v", is)
 	}
-	if changed, _ := n.Take(now, nil); len(changed) != 0 || len(n.Info(now)) != 0 {
+	if changed, _ := n.Update(now, nil); len(changed) != 0 || len(n.Info(now)) != 0 {
 		t.Errorf("no guest uses it any more: %v", n.Info(now))
 	}
 }
 
 // A card's tap that is put back on its bridge is watched, and one that is taken away again and again is told.
 func TestCards(t *testing.T) {
-	c := NewCards(5 * time.Second)
+	c := NewNICs(5 * time.Second)
 	now := time.Hour
-	look := func(place TapPlace, reason string, passes bool) Card {
+	look := func(place TapPlace, reason string, passes bool) NIC {
 		now += time.Second
-		c.Take(now, map[string]CardSight{"px0": {Guest: "g", Network: "lan", Bridge: "br0", Place: place, Reason: reason, Passes: passes}})
+		c.Update(now, map[string]NICSample{"px0": {Guest: "g", Network: "lan", Bridge: "br0", Place: place, Reason: reason, Transient: passes}})
 		if all := c.Info(now)["g"]; len(all) > 0 {
 			return all[0]
 		}
-		return Card{}
+		return NIC{}
 	}
-	if is := look(OnBridge, "", false); is != (Card{}) {
+	if is := look(OnBridge, "", false); is != (NIC{}) {
 		t.Errorf("all is well: %+v", is)
 	}
 	if is := look(OnBridge, "there is no bridge br0", false); is.Reason != "there is no bridge br0" || is.State != fencing.Unsteady {
 		t.Errorf("without its bridge: %+v", is)
 	}
-	if is := look(WaitingForCable, "", false); is.Reason != "there is no bridge br0" {
+	if is := look(WaitingForUplink, "", false); is.Reason != "there is no bridge br0" {
 		t.Errorf("the bridge is being made, and what was wrong is: %+v", is)
 	}
-	for range takenOften {
+	for range detachLimit {
 		look(OnNoBridge, "", false)
 		if is := look(OnBridge, "", false); is.Reason != "" {
 			t.Errorf("it is back: %+v", is)
@@ -115,7 +115,7 @@ func TestCards(t *testing.T) {
 	if is := look(OnBridge, "", false); !strings.Contains(is.Warning, "repeatedly removed") {
 		t.Errorf("that happens all the time: %+v", is)
 	}
-	now += takenWithin
+	now += detachWindow
 	if is := look(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "bridge br0; if that is unintended, run `ip link set px0 master br0`") {
 		t.Errorf("somebody has put it elsewhere: %+v", is)
 	}
@@ -127,7 +127,7 @@ func TestCards(t *testing.T) {
 	if is := look(OnBridge, "the tap is gone", false); is.State != fencing.Lost {
 		t.Errorf("that does not: %+v", is)
 	}
-	c.Take(now, nil)
+	c.Update(now, nil)
 	if all := c.Info(now); len(all) != 0 {
 		t.Errorf("a guest that is gone has cards: %+v", all)
 	}

@@ -20,7 +20,7 @@ func SlowDisks(s ipc.Status) string {
 }
 
 // NoSpace returns a warning if a guest's writes or its local copy are waiting for free space, or "".
-func NoRoom(s ipc.Status) string {
+func NoSpace(s ipc.Status) string {
 	if s.NoRoom == "" {
 		return ""
 	}

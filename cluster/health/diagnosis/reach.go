@@ -84,13 +84,13 @@ func (n Network) Obstacle(primary string) (r Reach, peer string) {
 
 // Reception is what a host reports to a peer about one network.
 type Reception struct {
-	Lost  time.Duration `json:"lost,omitempty"`  // for how long all of that peer's test frames were lost
-	Heard bool          `json:"heard,omitempty"` // other traffic has arrived since the host began to listen
-	Quiet time.Duration `json:"quiet,omitempty"` // for how long it has listened without any
+	Lost     time.Duration `json:"lost,omitempty"`  // for how long all of that peer's test frames were lost
+	Received bool          `json:"heard,omitempty"` // other traffic has arrived since the host began to listen
+	Quiet    time.Duration `json:"quiet,omitempty"` // for how long it has listened without any
 }
 
 func (r Reception) lacks(other Reception) bool {
-	return other.Heard && r.Quiet >= other.Quiet+trafficMargin && (!r.Heard || r.Quiet >= other.Quiet+trafficMemory)
+	return other.Received && r.Quiet >= other.Quiet+trafficMargin && (!r.Received || r.Quiet >= other.Quiet+trafficMemory)
 }
 
 // Outcome is the result for one requested test frame.
@@ -147,9 +147,9 @@ func (n *Reachability) Suspect() bool {
 }
 
 // Listened records a period of listening for other traffic.
-func (n *Reachability) Listened(period time.Duration, heard bool) {
-	if n.own.Quiet += period; heard {
-		n.own = Reception{Heard: true}
+func (n *Reachability) Listened(period time.Duration, received bool) {
+	if n.own.Quiet += period; received {
+		n.own = Reception{Received: true}
 	}
 }
 
@@ -157,13 +157,13 @@ func (n *Reachability) Listened(period time.Duration, heard bool) {
 func (n *Reachability) NotListening() { n.own = Reception{} }
 
 // Record records one test with a peer that SetPeers has named.
-func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Reception) {
+func (n *Reachability) Record(now time.Duration, peer string, o Outcome, theirs Reception) {
 	p := n.peers[peer]
 	elapsed := min(now-p.tested, lossWeight)
 	p.tested, p.current = now, o != Inconclusive
 	switch o {
 	case Inconclusive: // a known failure stays, so that a daemon restart permits no move
-		if p.result == Reachable || p.result == MissingHere && n.own.Heard && n.own.Quiet < trafficMemory {
+		if p.result == Reachable || p.result == MissingHere && n.own.Received && n.own.Quiet < trafficMemory {
 			p.result = ""
 		}
 		return
@@ -185,7 +185,7 @@ func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Re
 	case passes:
 		p.result = Reachable
 	case o != NotSent && p.result == Reachable && p.loss() <= lossWeight:
-	case p.loss() < missingAfter, n.Untagged && !n.own.Heard && !theirs.Heard && !p.result.Fails():
+	case p.loss() < missingAfter, n.Untagged && !n.own.Received && !theirs.Received && !p.result.Fails():
 		p.result = ""
 	case n.own.lacks(theirs):
 		p.result = MissingHere

@@ -16,7 +16,7 @@ func TestReachability(t *testing.T) {
 		heard   bool
 		theirs  Reception
 	}
-	quiet, busy := Reception{Lost: time.Minute, Quiet: time.Minute}, Reception{Lost: time.Minute, Heard: true}
+	quiet, busy := Reception{Lost: time.Minute, Quiet: time.Minute}, Reception{Lost: time.Minute, Received: true}
 	lost := func(n int) rounds { return rounds{count: n, outcome: FrameLost} }
 	arrived, silent := rounds{count: 1, outcome: FrameArrived}, rounds{count: 500}
 	for name, c := range map[string]struct {
@@ -53,8 +53,8 @@ func TestReachability(t *testing.T) {
 				if now += 2*time.Second + c.stall; n.Suspect() {
 					n.Listened(2*time.Second, r.heard)
 				}
-				if n.Take(now, "b", r.outcome, r.theirs); c.third {
-					n.Take(now, "c", FrameArrived, Reception{})
+				if n.Record(now, "b", r.outcome, r.theirs); c.third {
+					n.Record(now, "c", FrameArrived, Reception{})
 				}
 			}
 		}
@@ -80,7 +80,7 @@ func TestEvacuationWithAMissingVLAN(t *testing.T) {
 	} {
 		here := Condition{Failing: "memory errors", Networks: map[string]Network{"lan/20": {State: c.local, Peers: map[string]Reach{"b": c.here}}}}
 		there := Condition{Networks: map[string]Network{"lan/20": {State: fencing.Works, Peers: map[string]Reach{"a": c.there}}}}
-		if m := Judge(a, here, there); (m.Why != "") != c.moves {
+		if m := Evaluate(a, here, there); (m.Why != "") != c.moves {
 			t.Errorf("%+v: %q", c, m.Why)
 		}
 	}

@@ -9,7 +9,7 @@ const (
 	// lowMemory sets the warning threshold: less than 1/50 of a host's memory is available.
 	lowMemory = 50
 	// oomExitTime is how long a process may take to exit after the kernel has killed it. It frees all its memory first.
-	endingTakes = 30 * time.Second
+	oomExitTime = 30 * time.Second
 )
 
 // Memory holds the kernel's memory counters for a host. They are 0 if the kernel lacks them.
@@ -48,7 +48,7 @@ type Shortage struct {
 }
 
 // Update returns a warning if the host has too little memory, or "". Kills before the first call don't count.
-func (s *Shortage) Look(now time.Duration, m Memory) string {
+func (s *Shortage) Update(now time.Duration, m Memory) string {
 	n := m.Kills - s.kills
 	rose := s.known && m.Kills > s.kills
 	s.known, s.kills = true, m.Kills
@@ -64,7 +64,7 @@ func (s *Shortage) Look(now time.Duration, m Memory) string {
 
 // Killed returns the likely reason if a process that has just exited may have been killed by the OOM killer, or "".
 func (s *Shortage) Killed(now time.Duration, m Memory) string {
-	if s.known && m.Kills > s.kills || s.rose != 0 && now-s.rose < endingTakes {
+	if s.known && m.Kills > s.kills || s.rose != 0 && now-s.rose < oomExitTime {
 		return "the kernel's OOM killer has killed processes on this host"
 	}
 	return ""

@@ -21,14 +21,14 @@ func TestShortMemory(t *testing.T) {
 		{Memory{}, ""}, // nothing is known
 	} {
 		before := s.Killed(now, step.m) != ""
-		if got := s.Look(now, step.m); (got == "") != (step.want == "") || !strings.Contains(got, step.want) {
+		if got := s.Update(now, step.m); (got == "") != (step.want == "") || !strings.Contains(got, step.want) {
 			t.Errorf("step %d: %q, want %q", i, got, step.want)
 		}
 		if want := i >= 3; before != want || (s.Killed(now, step.m) != "") != want {
 			t.Errorf("step %d: a process that has just ended was killed %t, want %t", i, before, want)
 		}
 	}
-	now += 2 * endingTakes
+	now += 2 * oomExitTime
 	if s.Killed(now, Memory{}) != "" {
 		t.Error("killed, long after")
 	}

@@ -14,11 +14,11 @@ type Trend struct {
 }
 
 // Update adds the current usage of f, and sets f.DaysLeft. now is Unix time in seconds.
-func (t *Trend) Follow(now int64, f *hostinfo.FileSystem) {
-	t.Bytes = remember(t.Bytes, usage{now, f.TotalBytes - min(f.FreeBytes, f.TotalBytes)})
+func (t *Trend) Update(now int64, f *hostinfo.FileSystem) {
+	t.Bytes = appendSample(t.Bytes, usage{now, f.TotalBytes - min(f.FreeBytes, f.TotalBytes)})
 	left, ends := fullIn(t.Bytes, f.FreeBytes)
 	if f.Inodes > 0 { // other file systems allocate inodes dynamically
-		t.Inodes = remember(t.Inodes, usage{now, f.Inodes - min(f.FreeInodes, f.Inodes)})
+		t.Inodes = appendSample(t.Inodes, usage{now, f.Inodes - min(f.FreeInodes, f.Inodes)})
 		if soon, ok := fullIn(t.Inodes, f.FreeInodes); ok && (!ends || soon < left) {
 			left, ends = soon, true
 		}
@@ -36,14 +36,14 @@ type usage struct {
 }
 
 const (
-	historyEvery = 10 * time.Minute
-	historyFine  = 24 * time.Hour // older samples are kept by the hour
-	historyKept  = 15 * 24 * time.Hour
+	historyInterval = 10 * time.Minute
+	historyFine     = 24 * time.Hour // older samples are kept by the hour
+	historyKept     = 15 * 24 * time.Hour
 
 	// slots is the number of parts into which a window is split. Most of them must show growth.
 	slots = 6
 	// horizon is how far a window can forecast, as a multiple of its length.
-	reach = 7
+	horizon = 7
 )
 
 // windows are the periods of history on which forecasts are based: the shortest predicts about a day, the longest
@@ -51,7 +51,7 @@ const (
 var windows = []time.Duration{6 * time.Hour, 24 * time.Hour, 3 * 24 * time.Hour, 7 * 24 * time.Hour, 14 * 24 * time.Hour}
 
 // appendSample adds a sample. It keeps the maximum of every ten minutes, and later of every hour.
-func remember(h []usage, now usage) []usage {
+func appendSample(h []usage, now usage) []usage {
 	if n := len(h); n > 0 && h[n-1].At > now.At {
 		h = nil // the clock was set back
 	}
@@ -61,7 +61,7 @@ func remember(h []usage, now usage) []usage {
 		if age > historyKept {
 			continue
 		}
-		step := int64(historyEvery / time.Second)
+		step := int64(historyInterval / time.Second)
 		if age > historyFine {
 			step = 3600
 		}
@@ -109,7 +109,7 @@ func fullIn(h []usage, free uint64) (left time.Duration, ok bool) {
 			continue
 		}
 		parts := float64(free) / float64(rate)
-		if t := time.Duration(parts * float64(part) * float64(time.Second)); parts <= slots*reach && (!ok || t < left) {
+		if t := time.Duration(parts * float64(part) * float64(time.Second)); parts <= slots*horizon && (!ok || t < left) {
 			left, ok = t, true
 		}
 	}
@@ -118,20 +118,20 @@ func fullIn(h []usage, free uint64) (left time.Duration, ok bool) {
 
 // sinceCleared drops the history before a cleanup, unless such drops recur.
 func sinceCleared(h []usage) []usage {
-	var most, second uint64 // the two largest drops
+	var largest, second uint64 // the two largest drops
 	at := 0
 	for i := 1; i < len(h); i++ {
 		if h[i].Used >= h[i-1].Used {
 			continue
 		}
 		switch drop := h[i-1].Used - h[i].Used; {
-		case drop > most:
-			most, second, at = drop, most, i
+		case drop > largest:
+			largest, second, at = drop, largest, i
 		case drop > second:
 			second = drop
 		}
 	}
-	if most > 0 && second < most/2 {
+	if largest > 0 && second < largest/2 {
 		return h[at:]
 	}
 	return h

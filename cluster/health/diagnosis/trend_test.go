@@ -57,7 +57,7 @@ func TestFullIn(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var h []usage
 			for at := time.Duration(0); at <= c.past; at += time.Minute * 5 {
-				h = remember(h, usage{At: 1_700_000_000 + int64(at/time.Second), Used: c.used(at)})
+				h = appendSample(h, usage{At: 1_700_000_000 + int64(at/time.Second), Used: c.used(at)})
 			}
 			if len(h) > 600 {
 				t.Errorf("%d figures are kept", len(h))
@@ -71,7 +71,7 @@ func TestFullIn(t *testing.T) {
 	if _, ok := fullIn(nil, 0); ok {
 		t.Error("nothing is known, and an end is seen")
 	}
-	if h := remember([]usage{{At: 100, Used: 7}}, usage{At: 50, Used: 3}); len(h) != 1 || h[0].Used != 3 {
+	if h := appendSample([]usage{{At: 100, Used: 7}}, usage{At: 50, Used: 3}); len(h) != 1 || h[0].Used != 3 {
 		t.Errorf("after the clock was set back: %v", h)
 	}
 }

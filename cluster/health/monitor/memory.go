@@ -18,17 +18,17 @@ var moduleSyntax = regexp.MustCompile(`^[ -~]{1,200}$`)
 
 // watchMemory counts the memory errors that the kernel has seen since the first poll.
 func (l *Monitor) watchMemory() {
-	for more := true; more; more = throttle.Sleep(l.p.Tasks.Context(), memoryEvery) {
-		l.count(l.modules.Look())
+	for more := true; more; more = throttle.Sleep(l.deps.Tasks.Context(), memoryInterval) {
+		l.count(l.modules.Poll())
 	}
 }
 
 // count proposes to quarantine this host if its memory has had too many errors. Its guests then leave it (Evacuator).
 func (l *Monitor) count(fresh []edac.Errors) {
-	host := l.p.Config.Name
-	keptOut := slices.ContainsFunc(l.p.Quarantine.On(host), func(o raftstate.Out) bool { return o.Kind == raftstate.OutFailing })
-	if why := l.modules.Count(fresh, keptOut); why != "" && l.p.Quarantine.KeepOut(raftstate.OutFailing, host, why) {
-		l.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": "this host's memory is about to fail", "reason": why})
+	host := l.deps.Config.Name
+	quarantined := slices.ContainsFunc(l.deps.Quarantine.On(host), func(o raftstate.Out) bool { return o.Kind == raftstate.OutFailing })
+	if why := l.modules.Count(fresh, quarantined); why != "" && l.deps.Quarantine.Impose(raftstate.OutFailing, host, why) {
+		l.deps.Records.Note(audit.Fault, "", 0, map[string]any{"what": "this host's memory is about to fail", "reason": why})
 	}
 }
 
@@ -37,7 +37,7 @@ func (l *Monitor) Report(ctx context.Context, e edac.Errors, operator string) er
 	if err := l.CheckReport(e); err != nil {
 		return err
 	}
-	if err := l.p.Operators.Record(ctx, operator, "", "report memory errors", map[string]any{"module": e.Module, "corrected": e.Corrected, "uncorrected": e.Uncorrected}); err != nil {
+	if err := l.deps.Operators.Record(ctx, operator, "", "report memory errors", map[string]any{"module": e.Module, "corrected": e.Corrected, "uncorrected": e.Uncorrected}); err != nil {
 		return err
 	}
 	e.Module += " (reported)" // so that errors which the kernel has also seen don't count twice
@@ -50,10 +50,10 @@ func (l *Monitor) CheckReport(e edac.Errors) error {
 	switch {
 	case !moduleSyntax.MatchString(e.Module) || e.Corrected+e.Uncorrected == 0:
 		return fmt.Errorf("%w: specify the memory module (1 to 200 printable characters) and its error count", errdefs.ErrRefused)
-	case l.p.Role != pki.RoleHost:
+	case l.deps.Role != pki.RoleHost:
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, errdefs.ErrNoGuests)
-	case l.p.Config.Predict.Off:
-		return fmt.Errorf("%w: %s does not count memory errors (predict.off in its configuration)", errdefs.ErrRefused, l.p.Config.Name)
+	case l.deps.Config.Predict.Off:
+		return fmt.Errorf("%w: %s does not count memory errors (predict.off in its configuration)", errdefs.ErrRefused, l.deps.Config.Name)
 	}
 	return nil
 }

@@ -39,9 +39,9 @@ import (
 
 // Polling intervals.
 const (
-	networkEvery = time.Second
-	memoryEvery  = 3 * time.Second
-	roomEvery    = 5 * time.Second
+	networkInterval = time.Second
+	memoryInterval  = 3 * time.Second
+	spaceInterval   = 5 * time.Second
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -61,50 +61,50 @@ type Deps struct {
 
 // Monitor watches one host.
 type Monitor struct {
-	p        Deps
-	networks *sensors.Networks
-	rooms    *sensors.FileSystems
-	modules  *sensors.Modules
+	deps        Deps
+	networks    *sensors.Networks
+	fileSystems *sensors.FileSystems
+	modules     *sensors.Modules
 }
 
 // New returns a Monitor that is not yet started.
 func New(p Deps) *Monitor {
 	return &Monitor{
-		p: p, networks: sensors.NewNetworks(p.Config, p.Log, p.Records), rooms: sensors.NewFileSystems(p.Config.StateDir, p.Log),
+		deps: p, networks: sensors.NewNetworks(p.Config, p.Log, p.Records), fileSystems: sensors.NewFileSystems(p.Config.StateDir, p.Log),
 		modules: sensors.NewModules(p.Config, p.Log),
 	}
 }
 
 // Start monitors the host until the daemon stops. On a witness it monitors only file systems.
-func (l *Monitor) Begin() {
-	l.p.Tasks.Begin(l.watchRoom)
-	if l.p.Role != pki.RoleHost {
+func (l *Monitor) Start() {
+	l.deps.Tasks.Go(l.watchSpace)
+	if l.deps.Role != pki.RoleHost {
 		return
 	}
-	l.p.Tasks.Begin(l.watchNetworks)
-	l.p.Tasks.Begin(l.testPeers)
-	if !l.p.Config.Predict.Off {
-		l.p.Tasks.Begin(l.watchMemory)
+	l.deps.Tasks.Go(l.watchNetworks)
+	l.deps.Tasks.Go(l.testPeers)
+	if !l.deps.Config.Predict.Off {
+		l.deps.Tasks.Go(l.watchMemory)
 	}
 }
 
 // Networks returns the guest networks, by the guests' names for them, and the NICs that have a problem, by guest.
-func (l *Monitor) Networks() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
+func (l *Monitor) Networks() (networks map[string]diagnosis.Network, nics map[string][]diagnosis.NIC) {
 	return l.networks.Info()
 }
 
 // FileSystems returns the file systems that Pollux uses here. That of the state directory is the first.
-func (l *Monitor) FileSystems() []hostinfo.FileSystem { return l.rooms.Info() }
+func (l *Monitor) FileSystems() []hostinfo.FileSystem { return l.fileSystems.Info() }
 
 // watchNetworks polls the networks and NICs of all guests that may run here.
 func (l *Monitor) watchNetworks() {
 	defer l.networks.Close()
-	for throttle.Sleep(l.p.Tasks.Context(), networkEvery) {
+	for throttle.Sleep(l.deps.Tasks.Context(), networkInterval) {
 		runs := map[string]bool{}
-		for _, p := range l.p.Supervisors.Processes() {
+		for _, p := range l.deps.Supervisors.Processes() {
 			runs[p.Guest] = true
 		}
-		for _, guest := range l.networks.Look(l.retag(l.connected()), runs, l.p.RemoteProcesses.LeadOut()) {
+		for _, guest := range l.networks.Poll(l.retag(l.connected()), runs, l.deps.RemoteProcesses.UplinkHosts()) {
 			l.announce(guest)
 		}
 	}
@@ -112,7 +112,7 @@ func (l *Monitor) watchNetworks() {
 
 // connected returns the guests that may run on this host and have a NIC.
 func (l *Monitor) connected() (all []raftstate.Assignment) {
-	for a := range l.p.Node.CurrentGuestsOf(l.p.Config.Name) {
+	for a := range l.deps.Node.CurrentGuestsOf(l.deps.Config.Name) {
 		if len(a.Spec.Nets) > 0 {
 			all = append(all, *a)
 		}
@@ -122,22 +122,22 @@ func (l *Monitor) connected() (all []raftstate.Assignment) {
 
 // announce makes a guest that runs here announce its addresses to its networks again.
 func (l *Monitor) announce(guest string) {
-	a, exists := l.p.Node.Guest(guest)
-	if !exists || a.Primary.Host != l.p.Config.Name || !a.Runs() {
+	a, exists := l.deps.Node.Guest(guest)
+	if !exists || a.Primary.Host != l.deps.Config.Name || !a.Runs() {
 		return
 	}
-	if p := l.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2 it may not support the command
-		p.Order(ipc.OrderAnnounce)
+	if p := l.deps.Supervisors.Supervisor(guest).Process(a.Primary); p != nil && p.Supports(ipc.CommandAnnounce) { // before level 2 it may not support the command
+		p.SendKind(ipc.CommandAnnounce)
 	}
 }
 
 // watchSpace polls this host's file systems.
-func (l *Monitor) watchRoom() {
-	for more := true; more; more = throttle.Sleep(l.p.Tasks.Context(), roomEvery) {
-		if !l.rooms.Look(places(l.p.Config, l.p.Node.CurrentGuestsOf(l.p.Config.Name))) {
+func (l *Monitor) watchSpace() {
+	for more := true; more; more = throttle.Sleep(l.deps.Tasks.Context(), spaceInterval) {
+		if !l.fileSystems.Poll(places(l.deps.Config, l.deps.Node.CurrentGuestsOf(l.deps.Config.Name))) {
 			continue
 		}
-		for _, k := range l.p.Supervisors.Supervisors() {
+		for _, k := range l.deps.Supervisors.Supervisors() {
 			k.Retry() // retry starts that failed for lack of space
 		}
 	}
@@ -153,10 +153,10 @@ func places(cfg *config.Config, guests iter.Seq[*raftstate.Assignment]) []sensor
 		if !slices.Contains(a.Spec.Hosts, cfg.Name) {
 			continue
 		}
-		dir, rests := cfg.GuestDir(a.Guest), a.Mode == raftstate.Stopped && a.Desired != raftstate.DesiredRunning
+		dir, idle := cfg.GuestDir(a.Guest), a.Mode == raftstate.Stopped && a.Desired != raftstate.DesiredRunning
 		for i, disk := range a.Spec.AllDisks() {
 			if !disk.ReadOnly {
-				all = append(all, sensors.Place{Path: disks.Path(dir, a.Spec, i), Use: "guest " + a.Guest, Rests: rests})
+				all = append(all, sensors.Place{Path: disks.Path(dir, a.Spec, i), Use: "guest " + a.Guest, Idle: idle})
 			}
 		}
 	}

@@ -115,25 +115,25 @@ func TestPlaces(t *testing.T) {
 // Of a host counts what it says of itself and what the cluster has decided about it, and nothing that is about others.
 func TestCondition(t *testing.T) {
 	free := uint64(7)
-	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.Card{"g": {{Network: "lan"}}}
-	says := peers.HostInfo{Name: "b", Networks: networks, Cards: cards, FreeBytes: &free, Processes: []peers.ProcessInfo{
+	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.NIC{"g": {{Network: "lan"}}}
+	says := peers.HostInfo{Name: "b", Networks: networks, NICs: cards, FreeBytes: &free, Processes: []peers.ProcessInfo{
 		{Guest: "new"}, {Guest: "full", Status: &ipc.Status{NoRoom: "disk 0"}}, {Guest: "was full", Status: &ipc.Status{LackedRoom: true}},
 		{Guest: "slow", Status: &ipc.Status{Facts: []ipc.Fact{{Kind: ipc.FactEvacuate, Text: "stalls", Cause: "stall"}}}},
 	}}
-	want := diagnosis.Condition{Refuge: true, Networks: networks, Cards: cards, Free: 7, NoRoom: map[string]string{"full": "disk 0"}, Lacked: map[string]bool{"was full": true}}
+	want := diagnosis.Condition{LastResort: true, Networks: networks, NICs: cards, Free: 7, NoSpace: map[string]string{"full": "disk 0"}, LackedSpace: map[string]bool{"was full": true}}
 	want.Slow = map[string]diagnosis.Reason{"slow": {Trigger: diagnosis.SlowHost, Cause: raftstate.CauseStall, Why: "stalls"}}
-	if got := condition(says, eligibility.Place{}); !reflect.DeepEqual(got, want) {
+	if got := condition(says, eligibility.Candidate{}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
 	}
 	want.Failing = "its memory"
-	if got := condition(says, eligibility.Place{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
+	if got := condition(says, eligibility.Candidate{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("its hardware fails, and it takes guests all the same: %+v", got)
 	}
 	for name, got := range map[string]diagnosis.Condition{
-		"it leaves":      condition(peers.HostInfo{Name: "b", Leaving: true}, eligibility.Place{}),
-		"it is flapping": condition(peers.HostInfo{Name: "b"}, eligibility.Place{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFlapping}}}),
+		"it leaves":      condition(peers.HostInfo{Name: "b", Leaving: true}, eligibility.Candidate{}),
+		"it is flapping": condition(peers.HostInfo{Name: "b"}, eligibility.Candidate{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFlapping}}}),
 	} {
-		if !got.Shut || !got.Well() {
+		if !got.Closed || !got.Healthy() {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

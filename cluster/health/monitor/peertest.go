@@ -19,7 +19,7 @@ import (
 // FramesCall is the name of the RPC that requests test frames from a host.
 const FramesCall = "test-frames"
 
-const framesEvery = 2 * time.Second
+const framesInterval = 2 * time.Second
 
 // AnswerFrames handles FramesCall.
 func (l *Monitor) AnswerFrames(_ context.Context, from pki.Peer, body []byte) (any, error) {
@@ -31,31 +31,31 @@ func (l *Monitor) AnswerFrames(_ context.Context, from pki.Peer, body []byte) (a
 }
 
 func (l *Monitor) askFrames(ctx context.Context, peer string, q sensors.FrameRequest) (reply sensors.FrameReply, err error) {
-	ctx, cancel := context.WithTimeout(ctx, peers.AnswerTime)
+	ctx, cancel := context.WithTimeout(ctx, peers.ResponseTimeout)
 	defer cancel()
-	err = l.p.Peers.Ask(ctx, peer, FramesCall, q, &reply)
+	err = l.deps.Peers.Ask(ctx, peer, FramesCall, q, &reply)
 	return reply, err
 }
 
 // testPeers exchanges test frames until the daemon ends, and logs each failure and recovery.
 func (l *Monitor) testPeers() {
-	ctx, test := l.p.Tasks.Context(), l.networks.Peers
+	ctx, test := l.deps.Tasks.Context(), l.networks.Peers
 	defer test.Close()
 	logged, failing := "", map[[2]string]bool{}
 	for ctx.Err() == nil {
-		if err := test.Round(ctx, l.askFrames, func() { throttle.Sleep(ctx, framesEvery) }); err != nil && err.Error() != logged {
+		if err := test.Round(ctx, l.askFrames, func() { throttle.Sleep(ctx, framesInterval) }); err != nil && err.Error() != logged {
 			logged = err.Error()
-			l.p.Log.Error("cannot exchange test frames", zap.Error(err))
+			l.deps.Log.Error("cannot exchange test frames", zap.Error(err))
 		}
 		for network, results := range test.Results() {
 			for peer, r := range results {
 				switch key := [2]string{network, peer}; {
 				case r.Fails() && !failing[key]:
 					failing[key] = true
-					l.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": "test frames are lost", "network": network, "reason": r.Text(network, l.p.Config.Name, peer)})
+					l.deps.Records.Note(audit.Fault, "", 0, map[string]any{"what": "test frames are lost", "network": network, "reason": r.Text(network, l.deps.Config.Name, peer)})
 				case r == diagnosis.Reachable && failing[key]:
 					delete(failing, key)
-					l.p.Records.Note(audit.Heal, "", 0, map[string]any{"what": "test frames pass again", "network": network, "reason": peer + " is reachable in the network " + network})
+					l.deps.Records.Note(audit.Heal, "", 0, map[string]any{"what": "test frames pass again", "network": network, "reason": peer + " is reachable in the network " + network})
 				}
 			}
 		}

@@ -15,10 +15,10 @@ import (
 // reconnects and announces it afterwards. A process of an earlier version never reports a filter that it lacks, so its
 // NIC stays disconnected.
 func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
-	for _, p := range l.p.Supervisors.Processes() {
+	for _, p := range l.deps.Supervisors.Processes() {
 		i := slices.IndexFunc(guests, func(a raftstate.Assignment) bool { return a.Guest == p.Guest })
-		_, status, said := p.Said()
-		if i < 0 || !said {
+		_, status, reported := p.LastReport()
+		if i < 0 || !reported {
 			continue
 		}
 		spec := &guests[i].Spec
@@ -30,12 +30,12 @@ func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
 			spec.Nets = slices.Clone(spec.Nets) // they belong to the replicated state
 			spec.Nets[nic].Pulled, stale = true, true
 			if err := taps.Disconnect(p.Guest, nic); err != nil {
-				l.p.Log.Error("cannot change the VLAN of a NIC", zap.String("guest", p.Guest), zap.Error(err))
+				l.deps.Log.Error("cannot change the VLAN of a NIC", zap.String("guest", p.Guest), zap.Error(err))
 				safe = false
 			}
 		}
-		if stale && safe && p.Follows(ipc.OrderVLANs) { // before level 4
-			p.Give(ipc.Order{Kind: ipc.OrderVLANs, VLANs: spec.VLANs()})
+		if stale && safe && p.Supports(ipc.CommandVLANs) { // before level 4
+			p.Send(ipc.Command{Kind: ipc.CommandVLANs, VLANs: spec.VLANs()})
 		}
 	}
 	return guests

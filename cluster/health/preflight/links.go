@@ -22,58 +22,58 @@ import (
 
 const (
 	// measureTimeout limits the measurement of a link. The other host listens for that long.
-	gaugeTime = time.Minute
+	measureTimeout = time.Minute
 	// maxMeasurements limits concurrent measurements.
-	gaugesMax = 16
+	maxMeasurements = 16
 	// maxUnauthenticatedConns limits the connections that have not presented a certificate yet.
-	gaugeConns     = 8
-	gaugeHandshake = 5 * time.Second
+	maxUnauthenticatedConns = 8
+	handshakeTimeout        = 5 * time.Second
 	// defaultMTU is assumed for an interface whose MTU is unknown.
-	usualMTU = 1500
+	defaultMTU = 1500
 )
 
-type gaugeRequest struct {
+type measureRequest struct {
 	Link int `json:"link"`
 }
 
-type gaugeAnswer struct {
+type measureResponse struct {
 	Address string `json:"address"` // where the host listens
 	MTU     int    `json:"mtu"`     // of its interface; 0 if unknown
 }
 
 // CheckLink returns an error if a link can't be measured.
-func (s *Preflight) CheckGauge(host string, link int) error {
+func (s *Preflight) CheckLink(host string, link int) error {
 	switch {
-	case s.p.Role != pki.RoleHost:
+	case s.deps.Role != pki.RoleHost:
 		return fmt.Errorf("%w: a witness has no replication links", errdefs.ErrRefused)
-	case host == s.p.Config.Name:
+	case host == s.deps.Config.Name:
 		return fmt.Errorf("%w: %s is this host", errdefs.ErrRefused, host)
-	case link < 0 || link >= len(s.p.Config.ReplicationAddresses):
-		return fmt.Errorf("%w: link %d not found: %s has %d, numbered from 0", errdefs.ErrRefused, link, s.p.Config.Name, len(s.p.Config.ReplicationAddresses))
+	case link < 0 || link >= len(s.deps.Config.ReplicationAddresses):
+		return fmt.Errorf("%w: link %d not found: %s has %d, numbered from 0", errdefs.ErrRefused, link, s.deps.Config.Name, len(s.deps.Config.ReplicationAddresses))
 	}
 	return nil
 }
 
 // MeasureLink measures a link from this host to another.
-func (s *Preflight) Gauge(ctx context.Context, host string, link int) (hostinfo.LinkGauge, error) {
+func (s *Preflight) MeasureLink(ctx context.Context, host string, link int) (hostinfo.LinkGauge, error) {
 	g := hostinfo.LinkGauge{Link: link}
-	if err := s.CheckGauge(host, link); err != nil {
+	if err := s.CheckLink(host, link); err != nil {
 		return g, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, gaugeTime)
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	var there gaugeAnswer
-	if err := s.ask(ctx, host, "gauge", gaugeRequest{link}, &there); err != nil {
+	var there measureResponse
+	if err := s.ask(ctx, host, "gauge", measureRequest{link}, &there); err != nil {
 		return g, err
 	}
-	g.From = s.p.Config.ReplicationAddresses[link]
+	g.From = s.deps.Config.ReplicationAddresses[link]
 	g.To, _, _ = net.SplitHostPort(there.Address)
 	g.MTU = there.MTU
 	if mtu := interfaceMTU(g.From); mtu > 0 && (g.MTU == 0 || mtu < g.MTU) {
 		g.MTU = mtu
 	}
 	if g.MTU == 0 {
-		g.MTU = usualMTU
+		g.MTU = defaultMTU
 	}
 	by := ""
 	r, err := linkspeed.Measure(ctx, g.MTU, func(ctx context.Context, segment int) (net.Conn, error) {
@@ -94,7 +94,7 @@ func (s *Preflight) Gauge(ctx context.Context, host string, link int) (hostinfo.
 }
 
 func interfaceMTU(address string) int {
-	ends, err := inventory.Ends([]string{address})
+	ends, err := inventory.Endpoints([]string{address})
 	if err != nil {
 		return 0
 	}
@@ -102,11 +102,11 @@ func interfaceMTU(address string) int {
 }
 
 func (s *Preflight) dial(ctx context.Context, host, address string, segment int) (net.Conn, error) {
-	c, err := rpc.DialSmall(ctx, address, segment)
+	c, err := rpc.DialMSS(ctx, address, segment)
 	if err != nil {
 		return nil, err
 	}
-	t := tls.Client(c, s.p.Identity.ClientConfig(host, pki.ALPNGauge))
+	t := tls.Client(c, s.deps.Identity.ClientConfig(host, pki.ALPNGauge))
 	if err := t.HandshakeContext(ctx); err != nil {
 		c.Close()
 		return nil, err
@@ -116,48 +116,48 @@ func (s *Preflight) dial(ctx context.Context, host, address string, segment int)
 
 // Listen handles another host's request to measure a link, by listening on it.
 func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, error) {
-	var q gaugeRequest
+	var q measureRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
 	refuse := func(format string, a ...any) (any, error) {
 		return nil, &rpc.RPCError{Status: http.StatusConflict, Code: "refused", Message: fmt.Sprintf(format, a...)}
 	}
-	if q.Link < 0 || q.Link >= len(s.p.Config.ReplicationAddresses) {
-		return refuse("%s has %d replication links, but %s has more: give both the same number of replication_addresses, in the same order", s.p.Config.Name, len(s.p.Config.ReplicationAddresses), from.Name)
+	if q.Link < 0 || q.Link >= len(s.deps.Config.ReplicationAddresses) {
+		return refuse("%s has %d replication links, but %s has more: give both the same number of replication_addresses, in the same order", s.deps.Config.Name, len(s.deps.Config.ReplicationAddresses), from.Name)
 	}
-	if s.open.Add(1) > gaugesMax {
+	if s.open.Add(1) > maxMeasurements {
 		s.open.Add(-1)
-		return refuse("%s is already measuring %d links: try again in a minute", s.p.Config.Name, gaugesMax)
+		return refuse("%s is already measuring %d links: try again in a minute", s.deps.Config.Name, maxMeasurements)
 	}
-	address := s.p.Config.ReplicationAddresses[q.Link]
+	address := s.deps.Config.ReplicationAddresses[q.Link]
 	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
 	if err != nil {
 		s.open.Add(-1)
-		return refuse("%s can't listen on its link %d: %v", s.p.Config.Name, q.Link, err)
+		return refuse("%s can't listen on its link %d: %v", s.deps.Config.Name, q.Link, err)
 	}
-	if !s.p.Tasks.Begin(func() { s.serve(l, from.Name) }) {
+	if !s.deps.Tasks.Go(func() { s.serve(l, from.Name) }) {
 		s.open.Add(-1)
 		l.Close()
-		return nil, errdefs.ErrEnding
+		return nil, errdefs.ErrStopping
 	}
-	return gaugeAnswer{Address: l.Addr().String(), MTU: interfaceMTU(address)}, nil
+	return measureResponse{Address: l.Addr().String(), MTU: interfaceMTU(address)}, nil
 }
 
 // serve accepts measurement connections from host only, for at most measureTimeout.
 func (s *Preflight) serve(l net.Listener, host string) {
 	defer s.open.Add(-1)
-	ctx, cancel := context.WithTimeout(s.p.Tasks.Context(), gaugeTime)
+	ctx, cancel := context.WithTimeout(s.deps.Tasks.Context(), measureTimeout)
 	defer cancel()
-	limiter := connlimit.New(gaugeConns)
+	limiter := connlimit.New(maxUnauthenticatedConns)
 	stop := context.AfterFunc(ctx, func() {
 		l.Close()
 		limiter.Close()
 	})
 	defer stop()
-	config := s.p.Identity.ServerConfig(pki.ALPNGauge)
-	limiter.Receive(l, func(err error) { s.p.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
-		if !s.p.Tasks.Begin(func() {
+	config := s.deps.Identity.ServerConfig(pki.ALPNGauge)
+	limiter.Receive(l, func(err error) { s.deps.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
+		if !s.deps.Tasks.Go(func() {
 			if s.serveConn(ctx, tls.Server(c, config), host, leave) {
 				cancel()
 			}
@@ -172,8 +172,8 @@ func (s *Preflight) serve(l net.Listener, host string) {
 func (s *Preflight) serveConn(ctx context.Context, c *tls.Conn, host string, leave func()) (over bool) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()
-	shake, cancel := context.WithTimeout(ctx, gaugeHandshake)
-	err := c.HandshakeContext(shake)
+	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	err := c.HandshakeContext(handshakeCtx)
 	cancel()
 	leave()
 	if err == nil {
@@ -186,7 +186,7 @@ func (s *Preflight) serveConn(ctx context.Context, c *tls.Conn, host string, lea
 		over, err = linkspeed.Serve(c)
 	}
 	if err != nil {
-		s.p.Log.Debug("link measurement connection", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		s.deps.Log.Debug("link measurement connection", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
 	}
 	return over
 }

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	surveyTime = 20 * time.Second
-	clockTime  = 10 * time.Second
+	surveyTimeout = 20 * time.Second
+	clockTimeout  = 10 * time.Second
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -42,17 +42,17 @@ type Deps struct {
 	Tasks    *taskgroup.Group
 	Node     *consensus.Node
 	Peers    *peers.Client
-	CPU      cpumodel.Own
+	CPU      cpumodel.Local
 }
 
 // Preflight surveys this host, and asks other hosts to survey themselves.
 type Preflight struct {
-	p    Deps
+	deps Deps
 	open atomic.Int32 // number of link measurements that other hosts are running against this one
 }
 
 // New returns a Preflight.
-func New(p Deps) *Preflight { return &Preflight{p: p} }
+func New(p Deps) *Preflight { return &Preflight{deps: p} }
 
 // surveyRequest is the body of the survey RPC.
 type surveyRequest struct {
@@ -61,10 +61,10 @@ type surveyRequest struct {
 
 // Brief returns a host's survey without measuring its disk or comparing its clock.
 func (s *Preflight) Brief(ctx context.Context, host string) (hostinfo.Survey, error) {
-	if host == s.p.Config.Name {
-		return s.own(ctx, true), nil
+	if host == s.deps.Config.Name {
+		return s.localSurvey(ctx, true), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyTime)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	there := hostinfo.Survey{Host: host}
 	err := s.ask(ctx, host, "survey", surveyRequest{Brief: true}, &there)
@@ -73,14 +73,14 @@ func (s *Preflight) Brief(ctx context.Context, host string) (hostinfo.Survey, er
 
 // Survey returns a host's survey, and compares its clock with this host's. clockOnly skips everything else.
 func (s *Preflight) Survey(ctx context.Context, host string, clockOnly bool) (hostinfo.Survey, error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyTime+clockTime)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+clockTimeout)
 	defer cancel()
 	there := hostinfo.Survey{Host: host}
-	if host == s.p.Config.Name {
+	if host == s.deps.Config.Name {
 		if clockOnly {
 			return there, nil
 		}
-		return s.own(ctx, false), nil
+		return s.localSurvey(ctx, false), nil
 	}
 	if !clockOnly {
 		if err := s.ask(ctx, host, "survey", surveyRequest{}, &there); err != nil {
@@ -102,28 +102,28 @@ func (s *Preflight) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, e
 			return nil, fmt.Errorf("read the request: %w", err)
 		}
 	}
-	return s.own(ctx, q.Brief), nil
+	return s.localSurvey(ctx, q.Brief), nil
 }
 
-func (s *Preflight) own(ctx context.Context, brief bool) hostinfo.Survey {
-	own := inventory.Take(ctx, s.p.Config, s.p.Version, brief)
-	own.NoGuests = s.p.CPU.Problem()
+func (s *Preflight) localSurvey(ctx context.Context, brief bool) hostinfo.Survey {
+	own := inventory.Collect(ctx, s.deps.Config, s.deps.Version, brief)
+	own.NoGuests = s.deps.CPU.Problem()
 	return own
 }
 
 // ask makes an RPC that older daemons may not support.
 func (s *Preflight) ask(ctx context.Context, host, what string, in, out any) error {
-	m, ok := s.p.Node.Member(host)
+	m, ok := s.deps.Node.Member(host)
 	if !ok {
 		return errdefs.NoMember(host)
 	}
-	err := s.p.Peers.Ask(ctx, host, what, in, out)
+	err := s.deps.Peers.Ask(ctx, host, what, in, out)
 	var remote *rpc.RPCError
 	switch {
 	case err == nil || errors.As(err, &remote):
 		return err
-	case m.Version != s.p.Version:
-		return fmt.Errorf("%w: %s runs version %s, this host %s: install the same version on both (%w)", errdefs.ErrUnreachable, host, m.Version, s.p.Version, err)
+	case m.Version != s.deps.Version:
+		return fmt.Errorf("%w: %s runs version %s, this host %s: install the same version on both (%w)", errdefs.ErrUnreachable, host, m.Version, s.deps.Version, err)
 	}
 	return fmt.Errorf("%w: %w", errdefs.ErrUnreachable, err)
 }

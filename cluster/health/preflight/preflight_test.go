@@ -26,7 +26,7 @@ func TestGaugeRefuses(t *testing.T) {
 		"a link below 0":    {pki.RoleHost, "b", -1, "link -1 not found: a has 1"},
 		"one link too many": {pki.RoleHost, "b", 1, "link 1 not found: a has 1"},
 	} {
-		_, err := New(Deps{Config: cfg, Role: c.role}).Gauge(t.Context(), c.host, c.link)
+		_, err := New(Deps{Config: cfg, Role: c.role}).MeasureLink(t.Context(), c.host, c.link)
 		if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -38,7 +38,7 @@ func TestListenRefuses(t *testing.T) {
 	s := New(Deps{Config: &config.Config{Name: "a", ReplicationAddresses: []string{"no address"}}, Role: pki.RoleHost})
 	refused := func(link int, says string) {
 		t.Helper()
-		body, err := json.Marshal(gaugeRequest{Link: link})
+		body, err := json.Marshal(measureRequest{Link: link})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,12 +49,12 @@ func TestListenRefuses(t *testing.T) {
 		}
 	}
 	refused(1, "a has 1 replication links, but b has more")
-	for range gaugesMax + 1 {
+	for range maxMeasurements + 1 {
 		refused(0, "can't listen on its link 0") // each time: none of them has kept its place
 	}
-	s.open.Store(gaugesMax)
+	s.open.Store(maxMeasurements)
 	refused(0, "is already measuring 16 links")
-	if n := s.open.Load(); n != gaugesMax {
+	if n := s.open.Load(); n != maxMeasurements {
 		t.Errorf("%d links are measured after a refusal", n)
 	}
 }

@@ -25,11 +25,11 @@ func draw(r *rand.Rand) world {
 	w := world{lives: map[raftstate.ProcessID]bool{}, hinders: map[string]bool{}}
 	hosts := []string{"a", "b", "c", "d"}[:2+r.IntN(3)]
 	for _, name := range hosts {
-		w.members = append(w.members, Member{Name: name, Host: true, Voter: r.IntN(4) > 0, Answers: !rarely()})
+		w.members = append(w.members, Member{Name: name, Host: true, Voter: r.IntN(4) > 0, Responding: !rarely()})
 		w.hinders[name] = rarely()
 	}
 	for _, name := range []string{"w", "x", "y"}[:r.IntN(4)] {
-		w.members = append(w.members, Member{Name: name, Voter: !rarely(), Answers: !rarely()})
+		w.members = append(w.members, Member{Name: name, Voter: !rarely(), Responding: !rarely()})
 	}
 	for i := range r.IntN(5) {
 		a := raftstate.Assignment{Guest: fmt.Sprint("g", i), Term: 3, Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: slices.Clone(hosts)}}
@@ -61,7 +61,7 @@ func draw(r *rand.Rand) world {
 }
 
 func (w *world) answers(name string) bool {
-	return slices.ContainsFunc(w.members, func(m Member) bool { return m.Name == name && m.Answers })
+	return slices.ContainsFunc(w.members, func(m Member) bool { return m.Name == name && m.Responding })
 }
 
 // facts are what a member knows of that world.
@@ -73,12 +73,12 @@ func (w *world) facts() Facts {
 			if m.Voter {
 				h.Voters = append(h.Voters, m.Name)
 			}
-			if !m.Answers {
+			if !m.Responding {
 				continue
 			}
 			o := health.Host{}
 			if w.hinders[m.Name] {
-				o.Hindrances = []health.Reason{{Code: health.HostEnds, Host: m.Name, Text: m.Name + " shuts down"}}
+				o.Obstacles = []health.Reason{{Code: health.HostShuttingDown, Host: m.Name, Text: m.Name + " shuts down"}}
 			}
 			for _, p := range a.ProcessIDs() {
 				if p.Host == m.Name && w.lives[p] {
@@ -87,7 +87,7 @@ func (w *world) facts() Facts {
 			}
 			h.Hosts[m.Name] = o
 		}
-		f.Guests = append(f.Guests, GuestFacts{Guest: a, Health: health.Judge(h)})
+		f.Guests = append(f.Guests, GuestFacts{Guest: a, Health: health.Evaluate(h)})
 	}
 	return f
 }
@@ -98,7 +98,7 @@ func (w *world) goesOn(a raftstate.Assignment, lost string) bool {
 	for _, m := range w.members {
 		if m.Voter {
 			voters++
-			if m.Answers && m.Name != lost {
+			if m.Responding && m.Name != lost {
 				there++
 			}
 		}
@@ -123,7 +123,7 @@ func TestPromisesHold(t *testing.T) {
 	for seed := range uint64(5000) {
 		w := draw(rand.New(rand.NewPCG(seed, 25)))
 		f := w.facts()
-		c := Judge(f)
+		c := Evaluate(f)
 		wrong := func(format string, args ...any) {
 			t.Fatalf("seed %d: %q, and %s\n%+v\n%+v", seed, c.Sentence, fmt.Sprintf(format, args...), w, c)
 		}
@@ -132,7 +132,7 @@ func TestPromisesHold(t *testing.T) {
 			if a.IsTrial() {
 				trials++
 			}
-			if !Counts(&a) {
+			if !ShouldSurvive(&a) {
 				continue
 			}
 			for _, m := range append([]Member{{}}, w.members...) {
@@ -150,7 +150,7 @@ func TestPromisesHold(t *testing.T) {
 		}
 		if len(w.guests) > 0 && all {
 			calm++
-			if silent := slices.ContainsFunc(w.members, func(m Member) bool { return !m.Answers }); !silent && len(c.AtRisk) > 0 && !w.hindered() {
+			if silent := slices.ContainsFunc(w.members, func(m Member) bool { return !m.Responding }); !silent && len(c.AtRisk) > 0 && !w.hindered() {
 				wrong("every guest survives every loss")
 			}
 		}

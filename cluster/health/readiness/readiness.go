@@ -61,7 +61,7 @@ type Loss struct {
 
 // Reason codes in addition to those of package health.
 const (
-	ReplicaFills = "replica-fills" // the replica is not fully synchronized yet
-	GuestAlone   = "guest-alone"   // a guest that runs there has no second host
-	GuestStays   = "guest-stays"   // a guest that runs there can't move now, or one that should run can start nowhere else
+	ReplicaSyncing = "replica-fills" // the replica is not fully synchronized yet
+	GuestAlone     = "guest-alone"   // a guest that runs there has no second host
+	GuestStays     = "guest-stays"   // a guest that runs there can't move now, or one that should run can start nowhere else
 )

@@ -10,7 +10,7 @@ import (
 )
 
 // maxGapsChars limits how much of a process's own description is quoted.
-const gapsMax = 500
+const maxGapsChars = 500
 
 // confinementNeeds lists the sandbox measures, and what a host needs for each.
 var confinementNeeds = []struct{ measure, need string }{
@@ -37,11 +37,11 @@ func sandboxGaps(s ipc.Status) (gaps []ipc.SandboxGap) {
 
 // confinementWarning returns a warning, with the remedy, if a guest's process is only partly sandboxed. It returns ""
 // if the sandbox is complete or disabled, or if the configuration waives the missing measures.
-func confinedInPart(s ipc.Status, spared []string) string {
+func confinementWarning(s ipc.Status, waived []string) string {
 	gaps := sandboxGaps(s)
 	var missing, needs []string
 	for _, n := range confinementNeeds {
-		if slices.ContainsFunc(gaps, func(g ipc.SandboxGap) bool { return g.Measure == n.measure }) && !slices.Contains(spared, n.measure) {
+		if slices.ContainsFunc(gaps, func(g ipc.SandboxGap) bool { return g.Measure == n.measure }) && !slices.Contains(waived, n.measure) {
 			missing, needs = append(missing, fmt.Sprintf("%q", n.measure)), append(needs, n.need)
 		}
 	}
@@ -53,5 +53,5 @@ func confinedInPart(s ipc.Status, spared []string) string {
 	}
 	return fmt.Sprintf("the process of guest %s is only partly sandboxed, so an attacker who escapes the guest can reach more of this host than intended: %s. "+
 		"To fix this for new processes: %s. If this host can't support it, set without = [%s] under [dataplane] in its configuration",
-		s.Guest, textfmt.Short(strings.TrimPrefix(s.Confinement, ipc.ConfinedInPart), gapsMax), strings.Join(needs, "; "), strings.Join(missing, ", "))
+		s.Guest, textfmt.Short(strings.TrimPrefix(s.Confinement, ipc.PartialConfinementPrefix), maxGapsChars), strings.Join(needs, "; "), strings.Join(missing, ", "))
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestConfinedInPart(t *testing.T) {
-	both := ipc.ConfinedInPart + "own-files (mount an empty root: operation not permitted), own-user (become group 7: invalid argument)"
+	both := ipc.PartialConfinementPrefix + "own-files (mount an empty root: operation not permitted), own-user (become group 7: invalid argument)"
 	for _, c := range []struct {
 		confinement string
 		spared      []string
@@ -17,13 +17,13 @@ func TestConfinedInPart(t *testing.T) {
 		{"full", nil, nil},
 		{ipc.ConfineOff, nil, nil}, // the configuration has chosen it
 		{"", nil, nil},
-		{ipc.ConfinedInPart + ipc.NoCapabilities + " (this program was built with cgo)", nil, []string{"CGO_ENABLED=0"}},
+		{ipc.PartialConfinementPrefix + ipc.NoCapabilities + " (this program was built with cgo)", nil, []string{"CGO_ENABLED=0"}},
 		{both, nil, []string{"guest db", "mount an empty root", "RestrictNamespaces=", "dataplane.first_user", `without = ["own-files", "own-user"]`}},
 		{both, []string{ipc.OwnFiles}, []string{"dataplane.first_user", `without = ["own-user"]`}},
 		{both, []string{ipc.OwnUser, ipc.OwnFiles}, nil},
-		{ipc.ConfinedInPart + "system-calls (this kernel has no seccomp filters)", []string{ipc.OwnUser}, []string{"CONFIG_SECCOMP_FILTER"}},
+		{ipc.PartialConfinementPrefix + "system-calls (this kernel has no seccomp filters)", []string{ipc.OwnUser}, []string{"CONFIG_SECCOMP_FILTER"}},
 	} {
-		got := confinedInPart(ipc.Status{Guest: "db", Confinement: c.confinement}, c.spared)
+		got := confinementWarning(ipc.Status{Guest: "db", Confinement: c.confinement}, c.spared)
 		if (got == "") != (c.want == nil) {
 			t.Errorf("%s but for %v: %q", c.confinement, c.spared, got)
 		}
@@ -35,7 +35,7 @@ func TestConfinedInPart(t *testing.T) {
 	}
 	// Each measure has its word of what to do.
 	for _, m := range []string{ipc.OwnFiles, ipc.Limits, ipc.OwnUser, ipc.NoCapabilities, ipc.SystemCalls} {
-		if confinedInPart(ipc.Status{Confinement: ipc.ConfinedInPart + m + " (no)"}, nil) == "" {
+		if confinementWarning(ipc.Status{Confinement: ipc.PartialConfinementPrefix + m + " (no)"}, nil) == "" {
 			t.Errorf("%s raises no alarm", m)
 		}
 	}

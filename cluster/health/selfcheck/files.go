@@ -12,13 +12,13 @@ type Files struct {
 	Outdated map[int]bool // by PID, whether the process's binary has been replaced since it started
 }
 
-func (c *Check) lookAtFiles() Files {
+func (c *Check) readFiles() Files {
 	f := Files{Outdated: map[int]bool{}}
-	if free, err := sensors.FreeBytes(c.p.Config.StateDir); err == nil {
+	if free, err := sensors.FreeBytes(c.deps.Config.StateDir); err == nil {
 		f.Free = &free
 	}
-	for _, p := range c.p.Supervisors.Processes() {
-		f.Outdated[p.PID()] = c.p.Supervisors.Outdated(p)
+	for _, p := range c.deps.Supervisors.Processes() {
+		f.Outdated[p.PID()] = c.deps.Supervisors.Outdated(p)
 	}
 	return f
 }
@@ -32,16 +32,16 @@ func (c *Check) Files() Files {
 // permissions holds the problems with file access rights. Finding them takes dozens of system calls per guest, so only
 // findProblems does it.
 type permissions struct {
-	open   map[string]string // directories that other users may write to, with the remedy
-	barred map[string]string // why a guest with a live process could not start again, by guest
+	open      map[string]string // directories that other users may write to, with the remedy
+	forbidden map[string]string // why a guest with a live process could not start again, by guest
 }
 
-func (c *Check) lookAtPermissions() permissions {
-	found := permissions{open: strangersIn(c.p.Config), barred: map[string]string{}}
-	for _, p := range c.p.Supervisors.Processes() {
-		if a, exists := c.p.Node.CurrentGuest(p.Guest); exists {
-			if err := supervisor.Forbidden(c.p.Config, a.Guest, a.Spec); err != nil {
-				found.barred[a.Guest] = err.Error()
+func (c *Check) checkPermissions() permissions {
+	found := permissions{open: insecurePaths(c.deps.Config), forbidden: map[string]string{}}
+	for _, p := range c.deps.Supervisors.Processes() {
+		if a, exists := c.deps.Node.CurrentGuest(p.Guest); exists {
+			if err := supervisor.CheckBootFiles(c.deps.Config, a.Guest, a.Spec); err != nil {
+				found.forbidden[a.Guest] = err.Error()
 			}
 		}
 	}

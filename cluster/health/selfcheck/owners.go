@@ -18,7 +18,7 @@ import (
 
 // insecurePaths returns a warning, with the remedy, for each of the daemon's directories and executables that other
 // users may write to.
-func strangersIn(cfg *config.Config) map[string]string {
+func insecurePaths(cfg *config.Config) map[string]string {
 	found := map[string]string{}
 	places := []string{cfg.StateDir, cfg.PKIDir(), cfg.KeysDir(), cfg.GuestsDir(), cfg.RunDir, cfg.ProcessDir()}
 	places = slices.AppendSeq(places, maps.Values(cfg.Storage))

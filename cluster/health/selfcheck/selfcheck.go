@@ -37,7 +37,7 @@ import (
 )
 
 const (
-	troubleEvery = 2 * time.Second
+	checkInterval = 2 * time.Second
 	// slowDisk is the duration of a log write above which a warning is raised.
 	slowDisk = 500 * time.Millisecond
 )
@@ -50,8 +50,8 @@ type Deps struct {
 	Tasks   *taskgroup.Group
 	// EventLog reports the problems of the event log.
 	EventLog    *eventqueue.Condition
-	Pace        *durable.Pace   // measures writes to the event log and the Raft log
-	Memory      *sensors.Memory // of this host
+	Pace        *durable.LatencyMonitor // measures writes to the event log and the Raft log
+	Memory      *sensors.Memory         // of this host
 	Node        *consensus.Node
 	Supervisors *supervisor.Host
 	Monitor     *monitor.Monitor
@@ -59,37 +59,37 @@ type Deps struct {
 	Paths       *pathmtu.Paths
 	Site        *pki.Site // may be nil
 	// Seals returns the problems with sealed logs. It may be nil.
-	Seals func() []alarms.Trouble
+	Seals func() []alarms.Fault
 	// Keys returns the problems with encryption keys. It may be nil.
-	Keys func() []alarms.Trouble
+	Keys func() []alarms.Fault
 	// Storage returns the problems with named storage. It may be nil.
-	Storage func() []alarms.Trouble
+	Storage func() []alarms.Fault
 	// Busy returns the resources of this host that are nearly exhausted. It may be nil.
-	Busy func() []alarms.Trouble
+	Busy func() []alarms.Fault
 }
 
 // Check monitors one daemon and its environment.
 type Check struct {
-	p           Deps
-	last        atomic.Pointer[[]alarms.Trouble]
+	deps        Deps
+	last        atomic.Pointer[[]alarms.Fault]
 	files       *cached.Value[Files]
 	permissions *cached.Value[permissions]
-	degraded    *cached.Value[[]alarms.Trouble]
+	degraded    *cached.Value[[]alarms.Fault]
 }
 
 // New returns a Check that is not yet started.
 func New(p Deps) *Check {
-	c := &Check{p: p}
-	c.files, c.permissions = cached.New(c.lookAtFiles), cached.New(c.lookAtPermissions)
-	c.degraded = cached.New(func() []alarms.Trouble { return sensors.Degraded(os.DirFS("/sys")) })
+	c := &Check{deps: p}
+	c.files, c.permissions = cached.New(c.readFiles), cached.New(c.checkPermissions)
+	c.degraded = cached.New(func() []alarms.Fault { return sensors.Degraded(os.DirFS("/sys")) })
 	return c
 }
 
 // Start runs the checks until the daemon stops.
-func (c *Check) Begin() { c.p.Tasks.Begin(c.watch) }
+func (c *Check) Start() { c.deps.Tasks.Go(c.watch) }
 
-// Troubles returns the daemon's current problems. Callers must not modify the result.
-func (c *Check) Troubles() []alarms.Trouble {
+// Faults returns the daemon's current problems. Callers must not modify the result.
+func (c *Check) Faults() []alarms.Fault {
 	if all := c.last.Load(); all != nil {
 		return *all
 	}
@@ -98,65 +98,65 @@ func (c *Check) Troubles() []alarms.Trouble {
 
 // watch checks for problems periodically, and logs new ones.
 func (c *Check) watch() {
-	var troubles diagnosis.Troubles
-	for ; c.p.Tasks.Context().Err() == nil; throttle.Sleep(c.p.Tasks.Context(), troubleEvery) {
-		for _, o := range troubles.Take(fencing.Boot(), c.look()) {
-			c.p.Log.Warn("trouble", zap.String("what", o.Text))
-			c.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": o.Text})
+	var problems diagnosis.Problems
+	for ; c.deps.Tasks.Context().Err() == nil; throttle.Sleep(c.deps.Tasks.Context(), checkInterval) {
+		for _, o := range problems.Update(fencing.Boot(), c.findProblems()) {
+			c.deps.Log.Warn("trouble", zap.String("what", o.Text))
+			c.deps.Records.Note(audit.Fault, "", 0, map[string]any{"what": o.Text})
 		}
-		all := troubles.List()
+		all := problems.List()
 		c.last.Store(&all)
 	}
 }
 
 // findProblems returns all current problems.
-func (c *Check) look() []alarms.Trouble {
+func (c *Check) findProblems() []alarms.Fault {
 	degraded, _ := c.degraded.Get()
-	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles(), degraded)
-	for _, more := range []func() []alarms.Trouble{c.p.Seals, c.p.Keys, c.p.Busy, c.p.Storage} {
+	seen := slices.Concat(c.deps.Discovery.Clones(), c.deps.EventLog.Faults(c.deps.Tasks.Context()), c.deps.Paths.Faults(), c.deps.Site.Faults(), degraded)
+	for _, more := range []func() []alarms.Fault{c.deps.Seals, c.deps.Keys, c.deps.Busy, c.deps.Storage} {
 		if more != nil {
 			seen = append(seen, more()...)
 		}
 	}
 	add := func(code, subject, text string) {
 		if text != "" {
-			seen = append(seen, alarms.Trouble{Code: code, Subject: subject, Text: text})
+			seen = append(seen, alarms.Fault{Code: code, Subject: subject, Text: text})
 		}
 	}
-	for file, took := range c.p.Pace.Slow(slowDisk) {
+	for file, took := range c.deps.Pace.Slow(slowDisk) {
 		add(alarms.DiskSlow, file, fmt.Sprintf("the disk under %s is slow, a write took %v: guests keep running, but cluster decisions and failovers are delayed", file, took.Round(10*time.Millisecond)))
 	}
 	wrong, _ := c.permissions.Get()
 	for dir, text := range wrong.open {
-		add(alarms.FilesOpen, "who may write to "+dir, text)
+		add(alarms.FilesWritable, "who may write to "+dir, text)
 	}
-	for guest, why := range wrong.barred {
+	for guest, why := range wrong.forbidden {
 		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
 	}
-	add(alarms.FilesShort, "descriptors", sensors.Descriptors())
-	if err := c.p.Memory.Protect(); err != nil {
+	add(alarms.FileDescriptorsLow, "descriptors", sensors.Descriptors())
+	if err := c.deps.Memory.Protect(); err != nil {
 		add(alarms.MemoryUnsafe, "guest memory", "no guest or replica can start here: "+strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
-	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
-	if reserved := c.p.Supervisors.ReservedMemory(""); reserved > 0 {
-		add(alarms.MemoryShort, "memory for restarts", sensors.ReadMemory("/proc").ShortOf(reserved))
+	add(alarms.MemoryLow, "memory", c.deps.Memory.Poll())
+	if reserved := c.deps.Supervisors.ReservedMemory(""); reserved > 0 {
+		add(alarms.MemoryLow, "memory for restarts", sensors.ReadMemory("/proc").ShortOf(reserved))
 	}
-	if why := logging.Stderr().Trouble(); why != "" {
+	if why := logging.Stderr().Problem(); why != "" {
 		add(alarms.LogLost, "log", "this daemon's log can't be written: "+why+"; check where its standard error goes, usually journald. Failovers are not delayed")
 	}
-	for _, f := range c.p.Monitor.FileSystems() {
-		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // a nearly full state directory is reported by the member that is queried
-			add(alarms.RoomShort, alarms.FileSystemSubject(f.Path), f.Trouble())
+	for _, f := range c.deps.Monitor.FileSystems() {
+		if f.FreeBytes >= hostinfo.CriticalFreeBytes || f.Path != c.deps.Config.StateDir { // a nearly full state directory is reported by the member that is queried
+			add(alarms.SpaceLow, alarms.FileSystemSubject(f.Path), f.Warning())
 		}
 	}
-	for _, p := range c.p.Supervisors.Processes() {
-		_, said, _ := p.Said()
-		add(alarms.PartlyConfined, "confinement of "+p.Guest, confinedInPart(said, c.p.Config.DataPlane.Without))
-		add(alarms.DiskSlow, "disks of "+p.Guest, diagnosis.SlowDisks(said))
-		if said.LogTrouble != "" {
-			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, can't be written: %s", p.Guest, p.LogPath(), said.LogTrouble))
+	for _, p := range c.deps.Supervisors.Processes() {
+		_, status, _ := p.LastReport()
+		add(alarms.PartlyConfined, "confinement of "+p.Guest, confinementWarning(status, c.deps.Config.DataPlane.Without))
+		add(alarms.DiskSlow, "disks of "+p.Guest, diagnosis.SlowDisks(status))
+		if status.LogTrouble != "" {
+			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, can't be written: %s", p.Guest, p.LogPath(), status.LogTrouble))
 		}
-		add(alarms.GuestWaits, alarms.WaitingGuestSubject(p.Guest), diagnosis.NoRoom(said))
+		add(alarms.GuestWaitsForSpace, alarms.WaitingGuestSubject(p.Guest), diagnosis.NoSpace(status))
 	}
 	return seen
 }

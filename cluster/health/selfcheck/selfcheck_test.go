@@ -34,23 +34,23 @@ func TestASlowEventLogIsNamed(t *testing.T) {
 	over, cancel := context.WithCancel(t.Context())
 	cancel() // whoever looks at the log itself would wait for this very sync
 	cfg, log, group := &config.Config{StateDir: t.TempDir()}, zap.NewNop(), taskgroup.New(over)
-	var pace durable.Pace
+	var pace durable.LatencyMonitor
 	c := New(Deps{
 		Config: cfg, Log: log, Tasks: group, EventLog: eventqueue.NewCondition(path, l, nil), Pace: &pace, Memory: &sensors.Memory{}, Supervisors: supervisor.New(supervisor.Deps{Config: cfg}),
 		Monitor: monitor.New(monitor.Deps{Config: cfg, Log: log}), Discovery: discovery.New(discovery.Deps{}), Paths: pathmtu.New(pathmtu.Deps{}),
 	})
-	var during []alarms.Trouble
+	var during []alarms.Fault
 	l.Watch(func(file string, sync func() error) error {
 		return pace.Do(file, func() error {
 			time.Sleep(slowDisk) // this is the slow disk: nothing is waited for
-			during = c.look()
+			during = c.findProblems()
 			return sync()
 		})
 	})
 	if err := l.Append(context.Background(), audit.Event{Kind: audit.Heal}); err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(during, func(o alarms.Trouble) bool {
+	if !slices.ContainsFunc(during, func(o alarms.Fault) bool {
 		return o.Code == alarms.DiskSlow && o.Subject == path && strings.Contains(o.Text, path) && strings.Contains(o.Text, "is slow")
 	}) {
 		t.Errorf("it lacks %q", during)

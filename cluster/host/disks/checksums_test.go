@@ -57,7 +57,7 @@ func (r storageRig) rot(failing bool) {
 		_, _ = d.WriteAt([]byte("lost"), 0)
 	}
 	_ = s.Close()
-	r.must(cbt.NoteExit(Changes(filepath.Dir(r.path)), time.Now()))
+	r.must(cbt.RecordExit(Changes(filepath.Dir(r.path)), time.Now()))
 }
 
 // wantCorrupt checks whether the guest's next process finds the block bad, and can trust its record of changes.
@@ -92,7 +92,7 @@ func TestChecksumsFollowAMove(t *testing.T) {
 		"there and back": func(r storageRig, to string) { from := r.cfg.StorageOf(r.path); r.moveTo(to); r.moveTo(from) },
 		"cut before the switch": func(r storageRig, to string) {
 			m := r.copyTo(to)
-			r.must(cbt.NoteMove(Changes(filepath.Dir(r.path)), r.path, m.CopyPath()), m.Clean())
+			r.must(cbt.RecordMove(Changes(filepath.Dir(r.path)), r.path, m.CopyPath()), m.Clean())
 		},
 		"cut after the rename": func(r storageRig, to string) {
 			m := r.copyTo(to)

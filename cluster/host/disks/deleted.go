@@ -41,7 +41,7 @@ func Deleted(cfg *config.Config, guest string) map[string]string {
 // deleted.
 func SetAside(cfg *config.Config, guest string, created uint64) error {
 	dir := cfg.GuestDir(guest)
-	_ = DiscardAhead(dir) // whatever remains is set aside with the rest
+	_ = DiscardPreseed(dir) // whatever remains is set aside with the rest
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -33,7 +33,7 @@ func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockde
 	if !disk.ReadOnly {
 		// An unreadable marker is left for the guest's process to handle.
 		if m, err := parseMark(path); err == nil {
-			if err := blockdev.Same(path, m.Device, d); err != nil {
+			if err := blockdev.CheckSame(path, m.Device, d); err != nil {
 				return d, err
 			}
 		}
@@ -41,18 +41,18 @@ func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockde
 	if d == nil {
 		return nil, nil
 	}
-	if err := d.Fits(int64(disk.SizeBytes), disk.ReadOnly); err != nil || disk.ReadOnly {
+	if err := d.CheckFits(int64(disk.SizeBytes), disk.ReadOnly); err != nil || disk.ReadOnly {
 		return d, err
 	}
-	if err := d.Free(); err != nil {
+	if err := d.CheckUnused(); err != nil {
 		return d, err
 	}
-	return d, alone(cfg, d)
+	return d, checkExclusive(cfg, d)
 }
 
 // checkExclusive returns an error if another guest disk is on the same device. Deleted guests keep their devices until
 // an operator removes what is left of them.
-func alone(cfg *config.Config, d *blockdev.Device) error {
+func checkExclusive(cfg *config.Config, d *blockdev.Device) error {
 	for _, pattern := range []string{filepath.Join(cfg.GuestsDir(), "*", "*.raw"), filepath.Join(deletedDir(cfg), "*", "*.raw")} {
 		others, err := filepath.Glob(pattern)
 		if err != nil {
@@ -75,11 +75,11 @@ func alone(cfg *config.Config, d *blockdev.Device) error {
 }
 
 // wipefsTimeout limits the inspection of a device's content.
-const lookTime = 30 * time.Second
+const wipefsTimeout = 30 * time.Second
 
 // checkDeviceEmpty returns an error if wipefs finds a signature on the device, which a replica's disk would overwrite.
-func blank(ctx context.Context, d *blockdev.Device) error {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+func checkDeviceEmpty(ctx context.Context, d *blockdev.Device) error {
+	ctx, cancel := context.WithTimeout(ctx, wipefsTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "wipefs", "--noheadings", "--output", "TYPE", d.Path).Output()
 	var exit *exec.ExitError
@@ -91,19 +91,19 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 	}
 	if holds := strings.Fields(string(out)); len(holds) > 0 {
 		slices.Sort(holds)
-		careful := ""
-		if d.Everywhere() != "" {
-			careful = ", and it is not on storage shared with the guest's other host"
+		caveat := ""
+		if d.GlobalID() != "" {
+			caveat = ", and it is not on storage shared with the guest's other host"
 		}
 		return fmt.Errorf("%s points to %s, which is not empty (%s), and this host's copy of the guest would overwrite it. If its contents are not needed%s: `wipefs --all %s`",
-			d.Path, d.Node(), textfmt.Text(strings.Join(slices.Compact(holds), ", ")), careful, textfmt.Shell(d.Path))
+			d.Path, d.Node(), textfmt.Text(strings.Join(slices.Compact(holds), ", ")), caveat, textfmt.Shell(d.Path))
 	}
 	return nil
 }
 
 // checkReplicaDevices checks that the devices into which a replica is about to be synchronized for the first time are
 // empty.
-func checkBlank(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
+func checkReplicaDevices(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	for i, disk := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
 		if _, err := os.Lstat(path + markSuffix); disk.ReadOnly || !errors.Is(err, fs.ErrNotExist) {
@@ -116,7 +116,7 @@ func checkBlank(ctx context.Context, cfg *config.Config, a raftstate.Assignment)
 		if d == nil {
 			continue
 		}
-		if err := blank(ctx, d); err != nil {
+		if err := checkDeviceEmpty(ctx, d); err != nil {
 			return err
 		}
 	}

@@ -97,7 +97,7 @@ func markOf(more string) func(*testing.T, *config.Config, string) {
 			t.Fatal(err)
 		}
 		a := deviceGuest()
-		if got := Read(cfg, a); got.Unread == "" {
+		if got := Read(cfg, a); got.ReadError == "" {
 			t.Errorf("a mark of another device counts as %+v", got)
 		}
 	}
@@ -109,7 +109,7 @@ func TestAReplicaOverwritesNothing(t *testing.T) {
 	a.Mode, a.Primary.Host = raftstate.Solo, "b"
 	device := loopdev.New(t, deviceBytes, 512)
 	path := place(t, cfg, a.Guest, device)
-	keep := func() error { return KeepImages(context.Background(), cfg, a, nil, zap.NewNop()) }
+	keep := func() error { return SetAsideImages(context.Background(), cfg, a, nil, zap.NewNop()) }
 	if err := keep(); err != nil {
 		t.Errorf("an empty device is refused: %v", err)
 	}

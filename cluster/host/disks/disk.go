@@ -26,8 +26,8 @@ import (
 
 // The daemon's metadata files in a guest's directory. Each holds one number.
 const (
-	createdFile = "created" // Assignment.Created of the guest that owns the directory
-	madeFile    = "made"    // reconcile.Disk.Recreated
+	createdFile   = "created" // Assignment.Created of the guest that owns the directory
+	recreatedFile = "made"    // reconcile.Disk.Recreated
 )
 
 // trialFile marks the directory of a trial, whose disks need not be kept.
@@ -44,8 +44,8 @@ func ConsoleLog(dir string) string { return filepath.Join(dir, "console.log") }
 func Created(dir string) (uint64, error) { return readNumber(dir, createdFile) }
 
 // readNumber reads a metadata file in a guest's directory. It returns 0 if the file does not exist.
-func readNumber(dir, note string) (uint64, error) {
-	path := filepath.Join(dir, note)
+func readNumber(dir, name string) (uint64, error) {
+	path := filepath.Join(dir, name)
 	b, info, err := hostfile.ReadSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -53,7 +53,7 @@ func readNumber(dir, note string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := notPlanted(path, info); err != nil {
+	if err := checkNotPlanted(path, info); err != nil {
 		return 0, err
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
@@ -64,7 +64,7 @@ func readNumber(dir, note string) (uint64, error) {
 }
 
 // checkNotPlanted returns an error if a file in a guest's directory was created by the guest's process.
-func notPlanted(path string, info fs.FileInfo) error {
+func checkNotPlanted(path string, info fs.FileInfo) error {
 	user, err := Group(filepath.Dir(path)) // this is the guest's UID, which may write there
 	if st, ok := info.Sys().(*syscall.Stat_t); err == nil && ok && user != 0 && st.Uid == user {
 		return fmt.Errorf("%s was unexpectedly written by the guest's process: treat the guest as compromised, and inspect the file before you remove it", path)
@@ -72,8 +72,8 @@ func notPlanted(path string, info fs.FileInfo) error {
 	return err
 }
 
-func writeNumber(dir, note string, n uint64) error {
-	if err := durable.WriteFile(filepath.Join(dir, note), fmt.Appendln(nil, n), 0o600); err != nil {
+func writeNumber(dir, name string, n uint64) error {
+	if err := durable.WriteFile(filepath.Join(dir, name), fmt.Appendln(nil, n), 0o600); err != nil {
 		return fmt.Errorf("write the guest's directory: %w", err)
 	}
 	return nil
@@ -108,7 +108,7 @@ func makeDir(cfg *config.Config, a raftstate.Assignment, dir string) error {
 	}
 	if created != a.Created {
 		if len(a.Unproven) > 0 { // a marker is being sought, and this host may have lost it
-			if err := writeNumber(dir, madeFile, uint64(a.Term)); err != nil {
+			if err := writeNumber(dir, recreatedFile, uint64(a.Term)); err != nil {
 				return err
 			}
 		}
@@ -136,7 +136,7 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 	}
 	for i, d := range a.Spec.AllDisks() {
 		number, _ := a.Spec.DiskNumber(i)
-		if err := clearPlace(Path(dir, a.Spec, i), d); err != nil {
+		if err := setAsideStale(Path(dir, a.Spec, i), d); err != nil {
 			return err
 		}
 		if path := Path(dir, a.Spec, i); vacant(path) {

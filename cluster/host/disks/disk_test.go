@@ -161,10 +161,10 @@ func TestAddedDisk(t *testing.T) {
 
 func TestFilesCanBeTooLarge(t *testing.T) {
 	dir := t.TempDir()
-	if err := Possible(dir, 1<<30); err != nil {
+	if err := CheckFileSize(dir, 1<<30); err != nil {
 		t.Errorf("1 GiB: %v", err)
 	}
-	if err := Possible(dir, 1<<63-1); err == nil {
+	if err := CheckFileSize(dir, 1<<63-1); err == nil {
 		t.Skip("this file system takes files of any size")
 	}
 }
@@ -270,7 +270,7 @@ func TestLostMarkerStaysLost(t *testing.T) {
 		a.Unproven = []raftstate.Claim{{ProcessID: raftstatetest.B1, Term: 3}, {ProcessID: raftstatetest.A1, Term: 4}}
 	})
 	saysNone := func() bool {
-		return slices.ContainsFunc(reconcile.Decide(reconcile.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Say,
+		return slices.ContainsFunc(reconcile.Decide(reconcile.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Propose,
 			func(c raftstate.Command) bool { return c.NoMarker })
 	}
 	if err := Prepare(cfg, a); err != nil {
@@ -330,7 +330,7 @@ func TestHostileNotes(t *testing.T) {
 	if n, err := readNumber(dir, createdFile); n != 7 || err != nil {
 		t.Errorf("the daemon's own: %d, %v", n, err)
 	}
-	made := filepath.Join(dir, madeFile)
+	made := filepath.Join(dir, recreatedFile)
 	elsewhere := filepath.Join(t.TempDir(), "number")
 	if err := os.WriteFile(elsewhere, []byte("5"), 0o600); err != nil {
 		t.Fatal(err)
@@ -343,7 +343,7 @@ func TestHostileNotes(t *testing.T) {
 		if err := plant(); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := readNumber(dir, madeFile); err == nil || n != 0 {
+		if n, err := readNumber(dir, recreatedFile); err == nil || n != 0 {
 			t.Errorf("%s: %d, %v", what, n, err)
 		}
 		if err := os.Remove(made); err != nil {
@@ -405,12 +405,12 @@ func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 	var marks, whole reconcile.Disk
 	hostfiletest.WithoutDescriptors(t, func() { marks, whole = readMark(disk), Read(cfg, a) })
 	for _, v := range []reconcile.Disk{marks, whole} {
-		if v.Unread == "" {
+		if v.ReadError == "" {
 			t.Fatalf("without descriptors the disk counts as %+v", v)
 		}
-		for _, order := range []*reconcile.Order{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
-			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, Order: order})
-			if len(p.Say) > 0 || p.Spawn || p.Start != nil || p.Blocked == "" {
+		for _, order := range []*reconcile.StartRequest{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
+			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, StartRequest: order})
+			if len(p.Propose) > 0 || p.Spawn || p.Start != nil || p.Blocked == "" {
 				t.Errorf("order %+v: %+v", order, p)
 			}
 		}

@@ -89,11 +89,11 @@ func unusedAside(path string) (string, error) {
 
 // SetAsideImages renames images before a replica's disks take their place, and first records that in events. A block
 // device can't be set aside: if it holds anything, the replica has to wait until an operator has wiped it.
-func KeepImages(ctx context.Context, cfg *config.Config, a raftstate.Assignment, events *audit.Log, log *zap.Logger) error {
+func SetAsideImages(ctx context.Context, cfg *config.Config, a raftstate.Assignment, events *audit.Log, log *zap.Logger) error {
 	if created, err := Created(cfg.GuestDir(a.Guest)); err != nil || created != 0 && created != a.Created {
 		return err // an earlier guest's directory is set aside as a whole
 	}
-	if err := checkBlank(ctx, cfg, a); err != nil {
+	if err := checkReplicaDevices(ctx, cfg, a); err != nil {
 		return err
 	}
 	list, err := Images(cfg, a.Guest, a.Spec)

@@ -35,7 +35,7 @@ func TestADeviceIsNotPutAside(t *testing.T) {
 	if err := os.WriteFile(file, []byte("an image"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := KeepImages(t.Context(), cfg, a, events, zap.NewNop()); err != nil {
+	if err := SetAsideImages(t.Context(), cfg, a, events, zap.NewNop()); err != nil {
 		t.Fatal(err)
 	}
 	if to, err := os.Readlink(device); err != nil || to != "/dev/urandom" {
@@ -68,7 +68,7 @@ func TestAGuestsOwnDiskIsNoImage(t *testing.T) {
 	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Outdated, Since: 3}); err != nil {
 		t.Fatal(err)
 	}
-	if err := KeepImages(t.Context(), cfg, a, nil, zap.NewNop()); err != nil {
+	if err := SetAsideImages(t.Context(), cfg, a, nil, zap.NewNop()); err != nil {
 		t.Fatal(err)
 	}
 	if b, err := os.ReadFile(disk); err != nil || string(b) != "what it has written" {

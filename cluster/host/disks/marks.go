@@ -30,10 +30,10 @@ func IsMark(name string) bool { return strings.Contains(name, markSuffix) }
 func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
-	made, madeErr := readNumber(dir, madeFile)
+	made, madeErr := readNumber(dir, recreatedFile)
 	switch err := errors.Join(err, madeErr); {
 	case err != nil:
-		return reconcile.Disk{Unread: err.Error()}
+		return reconcile.Disk{ReadError: err.Error()}
 	case created != a.Created && created != 0:
 		return reconcile.Disk{} // an earlier guest of this name; Prepare moves it away
 	}
@@ -56,7 +56,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 			continue
 		}
 		v := readMark(path)
-		if v.Unread != "" {
+		if v.ReadError != "" {
 			return v
 		}
 		if _, is := a.Spec.DiskNumber(i); is {
@@ -75,7 +75,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 		// The guest was about to run here with that disk, or has done so. A missing file then means data loss.
 		worst.Term, lost = added, lost || missing
 	}
-	worst.Lost, worst.Made, worst.Missing, worst.ChangedInUse = lost, raftstate.Term(made), absent, changedInUse
+	worst.Lost, worst.Recreated, worst.Missing, worst.ChangedInUse = lost, raftstate.Term(made), absent, changedInUse
 	if absent != "" && !volume.Together(own) {
 		worst.State = "inconsistent" // the disks are from different points in time
 	}
@@ -107,7 +107,7 @@ func orMax(none bool, t raftstate.Term) raftstate.Term {
 }
 
 // marker is the part of replica/diskstate.Mark that this package needs.
-type written struct {
+type marker struct {
 	Format   int            `json:"format"`
 	Guest    string         `json:"guest"`
 	State    string         `json:"state"`
@@ -123,7 +123,7 @@ type written struct {
 var errDamaged = errors.New("the disk's state file is damaged")
 
 // parseMark reads a disk's marker. It returns fs.ErrNotExist if there is none.
-func parseMark(disk string) (m written, err error) {
+func parseMark(disk string) (m marker, err error) {
 	b, _, err := hostfile.ReadSmall(disk + markSuffix)
 	if errors.Is(err, hostfile.ErrNoFile) {
 		return m, errDamaged
@@ -132,7 +132,7 @@ func parseMark(disk string) (m written, err error) {
 		return m, err
 	}
 	if json.Unmarshal(b, &m) != nil || m.Format != 1 || m.State != "current" && m.State != "outdated" && m.State != "inconsistent" {
-		return written{}, errDamaged
+		return marker{}, errDamaged
 	}
 	return m, nil
 }
@@ -146,14 +146,14 @@ func readMark(disk string) reconcile.Disk {
 	case errors.Is(err, errDamaged):
 		return forbidden
 	case err != nil:
-		return reconcile.Disk{Unread: err.Error()}
+		return reconcile.Disk{ReadError: err.Error()}
 	}
 	device, err := findDevice(disk)
 	if err == nil {
-		err = blockdev.Same(disk, m.Device, device)
+		err = blockdev.CheckSame(disk, m.Device, device)
 	}
 	if err != nil {
-		return reconcile.Disk{Unread: err.Error()}
+		return reconcile.Disk{ReadError: err.Error()}
 	}
 	if _, err := os.Stat(disk); errors.Is(err, fs.ErrNotExist) || vacant(disk) {
 		if _, owns := volume.Of(disk); owns {
@@ -161,7 +161,7 @@ func readMark(disk string) reconcile.Disk {
 		}
 		return forbidden // the marker describes a file that is gone
 	} else if err != nil {
-		return reconcile.Disk{Unread: err.Error()}
+		return reconcile.Disk{ReadError: err.Error()}
 	}
 	d := reconcile.Disk{State: m.State, Term: m.Term}
 	if err := volume.Verify(disk); errors.Is(err, volume.ErrMismatch) {
@@ -169,7 +169,7 @@ func readMark(disk string) reconcile.Disk {
 			d.State, d.ChangedInUse = "inconsistent", true
 		}
 	} else if err != nil {
-		return reconcile.Disk{Unread: err.Error()}
+		return reconcile.Disk{ReadError: err.Error()}
 	}
 	if d.Missing != "" || m.Replaced { // the marker is that of another file
 		if d.Term, d.Lost = 0, true; d.State == "current" {
@@ -180,7 +180,7 @@ func readMark(disk string) reconcile.Disk {
 }
 
 // writeMark replaces the marker of a disk that no process has open.
-func writeMark(disk string, m written) error {
+func writeMark(disk string, m marker) error {
 	m.Format = 1
 	b, err := json.Marshal(m)
 	if err == nil {

@@ -34,7 +34,7 @@ type Move struct {
 	// Need is the space that it takes on the target.
 	Need space.Need
 	// KeptTarget is the target of an operator's link, which is not deleted.
-	Keeps string
+	KeptTarget string
 	// Mismatches counts the blocks that Copy has found damaged.
 	Mismatches int64
 
@@ -54,13 +54,13 @@ func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage str
 	if err != nil {
 		return nil, err
 	}
-	if err := Possible(target, m.to.SizeBytes); err != nil {
+	if err := CheckFileSize(target, m.to.SizeBytes); err != nil {
 		return nil, err
 	}
 	if created, err := Created(dir); err != nil || created != 0 && created != a.Created {
 		return nil, err
 	}
-	entry, err := ours(m.path)
+	entry, err := lstatTrusted(m.path)
 	if err != nil || entry == nil || vacant(m.path) || cfg.StorageOf(m.path) == m.to.StorageName() {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage str
 		return nil, err
 	}
 	if _, owns := volume.Of(m.path); !owns {
-		m.Keeps, _ = os.Readlink(m.path)
+		m.KeptTarget, _ = os.Readlink(m.path)
 	}
 	if !m.to.OnNamedStorage() {
 		target = dir // which may be a mount point
@@ -93,7 +93,7 @@ func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage str
 func (m *Move) CopyPath() string { return m.path + copySuffix }
 
 // Copy writes the new file durably, keeps it sparse, and verifies what it reads.
-func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
+func (m *Move) Copy(ctx context.Context, progress func(done, all int64)) error {
 	if err := m.Clean(); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
 	defer tracker.Close(m.stamp)
 	_ = tracker.Enable() // after a crash the guest's next process recovers the checksums, and verifies the copy
 	size := m.source.Size()
-	if m.Mismatches, err = copyVerified(ctx, to, backupstore.Raw{File: from, Bytes: size}.Tracked(), tracker, func(at int64) { tell(at, size) }); err != nil {
+	if m.Mismatches, err = copyVerified(ctx, to, backupstore.Raw{File: from, Bytes: size}.Tracked(), tracker, func(at int64) { progress(at, size) }); err != nil {
 		return err
 	}
 	part := m.path + volume.PreviousSuffix
@@ -138,7 +138,7 @@ func (m *Move) Switch() error {
 	if now, err := os.Stat(m.path); err != nil || !os.SameFile(now, m.source) || !now.ModTime().Equal(m.source.ModTime()) {
 		return cmp.Or(err, fmt.Errorf("%s was modified during the move: run the command again", m.path))
 	}
-	if err := cbt.NoteMove(Changes(filepath.Dir(m.path)), m.path, m.CopyPath()); err != nil {
+	if err := cbt.RecordMove(Changes(filepath.Dir(m.path)), m.path, m.CopyPath()); err != nil {
 		return fmt.Errorf("note the move in the record of written disk regions: %w", err)
 	}
 	if old, owns := volume.Of(m.path); owns {

@@ -105,8 +105,8 @@ func TestAMoveKeepsAnOperatorsFile(t *testing.T) {
 	r.must(err)
 	r.must(m.Copy(t.Context(), func(int64, int64) {}), m.Switch(), m.Clean())
 	r.wantOn("bulk")
-	if _, err := os.Stat(own); err != nil || m.Keeps != own {
-		t.Errorf("keeps %q: %v", m.Keeps, err)
+	if _, err := os.Stat(own); err != nil || m.KeptTarget != own {
+		t.Errorf("keeps %q: %v", m.KeptTarget, err)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestUnmountedStorageIsNotALostDisk(t *testing.T) {
 	_, plugErr := OpenNew(r.cfg, filepath.Dir(r.path), 1, r.a.Spec.Disks[0])
 	_, moveErr := NewMove(r.cfg, r.a, 0, "fast")
 	_, stageErr := stageAll(r.cfg, r.a, "new")
-	for i, err := range []error{errors.New(Read(r.cfg, r.a).Unread), Prepare(r.cfg, r.a), plugErr, moveErr, stageErr, volume.Remove(r.path)} {
+	for i, err := range []error{errors.New(Read(r.cfg, r.a).ReadError), Prepare(r.cfg, r.a), plugErr, moveErr, stageErr, volume.Remove(r.path)} {
 		if err == nil || !strings.Contains(err.Error(), "not mounted") {
 			t.Errorf("%d: %v", i, err)
 		}

@@ -30,16 +30,16 @@ const (
 // copyVerified copies an idle disk to an empty file, and compares each block with its checksum. A block that differs is
 // copied and listed as damaged. It keeps its checksum, so it is repaired from the other host when the guest starts, and
 // never overwrites that host's.
-func copyVerified(ctx context.Context, to *os.File, disk cbt.Disk, tracker *cbt.Tracker, tell func(at int64)) (mismatches int64, err error) {
+func copyVerified(ctx context.Context, to *os.File, disk cbt.Disk, tracker *cbt.Tracker, progress func(at int64)) (mismatches int64, err error) {
 	pass := tracker.NewPass(disk, true)
 	defer pass.Close()
-	pass.Repair = tracker.NoteCorrupt
+	pass.Repair = tracker.RecordCorrupt
 	if err := cmp.Or(to.Truncate(disk.Size()), pass.Plan(ctx, nil)); err != nil {
 		return 0, err
 	}
-	giveWay, done := cpuyield.Begin()
+	yield, done := cpuyield.Begin()
 	defer done()
-	err = pass.Copy(ctx, &salvager{disk: disk, tracker: tracker}, &sparseFile{File: to, wrote: func(end int64) { tell(end); giveWay() }})
+	err = pass.Copy(ctx, &salvager{disk: disk, tracker: tracker}, &sparseFile{File: to, wrote: func(end int64) { progress(end); yield() }})
 	return pass.Mismatches, err
 }
 
@@ -128,5 +128,5 @@ func copyPart(ctx context.Context, target, source string) error {
 		return err
 	}
 	defer to.Close()
-	return cmp.Or(fill(ctx, to, info.Size(), backupstore.Raw{File: from, Bytes: info.Size()}, func(int64) {}), durable.SyncDir(filepath.Dir(target)))
+	return cmp.Or(writeFrom(ctx, to, info.Size(), backupstore.Raw{File: from, Bytes: info.Size()}, func(int64) {}), durable.SyncDir(filepath.Dir(target)))
 }

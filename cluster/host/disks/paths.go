@@ -41,20 +41,20 @@ func hasCopy(path string, d raftstate.DiskSpec) bool {
 }
 
 // setAsideStale sets aside what an earlier disk of the same ID has left at the path of a disk that was added later.
-func clearPlace(path string, d raftstate.DiskSpec) error {
+func setAsideStale(path string, d raftstate.DiskSpec) error {
 	if _, err := parseMark(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
 		return nil
 	}
-	if onlyAhead(path) { // made in the term in which the disk was added, so no marker distinguishes it from an earlier disk's
+	if isPartialPreseed(path) { // made in the term in which the disk was added, so no marker distinguishes it from an earlier disk's
 		if err := removeAll(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) }); err != nil {
 			return err
 		}
 	}
-	return putAside(path)
+	return setAsideDisk(path)
 }
 
 // setAsideDisk renames a disk's file and removes its marker.
-func putAside(path string) error {
+func setAsideDisk(path string) error {
 	to, err := unusedAside(path)
 	if err == nil {
 		err = durable.Rename(path, to)

@@ -63,7 +63,7 @@ func testPreviousCopyOn(t *testing.T, root string) {
 			r.cfg.Storage["reflinks"] = root
 			r.moveTo("reflinks")
 			s := r.openStore()
-			ahead, err := s.BeginAhead(5)
+			ahead, err := s.BeginPreseed(5)
 			r.must(err)
 			r.must(ahead.Write(checkpoint.DiskWrite{Offset: dataAt, Data: []byte("torn")}), s.Close())
 			if info, err := os.Stat(filepath.Join(filepath.Dir(r.path), undolog.FileName)); err != nil || space.Allocated(info) > 64<<10 {

@@ -24,7 +24,7 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 	switch have, want := uint64(info.Size()), d.SizeBytes; {
 	case have > want:
 		return fmt.Errorf("%s has %d bytes, but the guest's disk %d needs %d: put a file of that size there", path, have, number, want)
-	case cutOff(path, d, have):
+	case isTruncated(path, d, have):
 		return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated; restore it", path, have, number, want)
 	case have < want && readMark(path).State == "":
 		// An operator's image for the first start, or a file whose creation was interrupted.
@@ -36,6 +36,6 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 }
 
 // isTruncated reports whether a disk file of size have has lost its end.
-func cutOff(path string, d raftstate.DiskSpec, have uint64) bool {
+func isTruncated(path string, d raftstate.DiskSpec, have uint64) bool {
 	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
 }

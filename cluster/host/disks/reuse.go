@@ -93,7 +93,7 @@ func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d 
 // be taken for an image.
 func relink(path string, v volume.Volume, a raftstate.Assignment, d raftstate.DiskSpec) error {
 	before, _ := parseMark(path) // zero if there is none
-	if err := writeMark(path, written{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
+	if err := writeMark(path, marker{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
 		return err
 	}
 	// These may describe this very file as it was before it lost its link.

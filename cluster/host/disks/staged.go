@@ -33,7 +33,7 @@ import (
 //	         process of the guest may start on this host until it has returned.
 
 // manifestFile marks a directory of staged disks as sealed.
-const orderFile = "order.json"
+const manifestFile = "order.json"
 
 // changesFile is the record of changes (replica/writeintent) in a guest's directory.
 const changesFile = "changes"
@@ -75,7 +75,7 @@ func Stage(cfg *config.Config, c raftstate.Command) (*Staged, error) {
 
 // Interrupted returns the restores that an earlier daemon left. The files of unsealed ones are removed; those restores
 // have no Files, and only Guest and ID in their Command.
-func Left(cfg *config.Config) (all []*Staged, err error) {
+func Interrupted(cfg *config.Config) (all []*Staged, err error) {
 	entries, err := os.ReadDir(StagingDir(cfg))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -89,7 +89,7 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 			continue // such as lost+found
 		}
 		s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), e.Name()), Command: raftstate.Command{Guest: guest, ID: id}}
-		b, failed := os.ReadFile(filepath.Join(s.dir, orderFile))
+		b, failed := os.ReadFile(filepath.Join(s.dir, manifestFile))
 		if errors.Is(failed, fs.ErrNotExist) {
 			failed = volume.RemoveAll(s.dir)
 		} else if failed == nil {
@@ -108,13 +108,13 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 func (s *Staged) Dir() string { return s.dir }
 
 // Write stages disk i of spec.AllDisks from a source, padded with zeros.
-func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from backupstore.Source, tell func(at int64)) error {
+func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from backupstore.Source, progress func(at int64)) error {
 	path := Path(s.dir, spec, i)
 	s.Files = append(s.Files, filepath.Base(path))
 	if err := NewVolume(s.cfg, path, spec.AllDisks()[i], guestVolume(s.Command.Guest, path)); err != nil {
 		return err
 	}
-	if err := Create(ctx, path, spec, i, from, tell); err != nil {
+	if err := Create(ctx, path, spec, i, from, progress); err != nil {
 		return err
 	}
 	if raw, _ := from.(backupstore.Raw); raw.Local() != nil {
@@ -124,12 +124,12 @@ func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from bac
 }
 
 // Create writes disk i of spec.AllDisks to a new file, durably, as a reflink if possible.
-func Create(ctx context.Context, path string, spec raftstate.Spec, i int, from backupstore.Source, tell func(at int64)) error {
+func Create(ctx context.Context, path string, spec raftstate.Spec, i int, from backupstore.Source, progress func(at int64)) error {
 	f, err := createFile(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(fill(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, tell), f.Close())
+	return errors.Join(writeFrom(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, progress), f.Close())
 }
 
 // createFile opens a new file, or the one that NewVolume has created.
@@ -145,10 +145,10 @@ func createFile(path string) (*os.File, error) {
 func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".raw"), "vars") }
 
 // writeFrom sets the size of an empty file, and durably writes a source's data to it.
-func fill(ctx context.Context, f *os.File, size int64, from backupstore.Source, tell func(at int64)) error {
+func writeFrom(ctx context.Context, f *os.File, size int64, from backupstore.Source, progress func(at int64)) error {
 	if raw, _ := from.(backupstore.Raw); raw.Local() != nil && Shareable(f.Name()) {
 		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.Local(), filepath.Dir(path)) == nil {
-			return cmp.Or(reflink.File(ctx, f, raw.Local(), size, tell), f.Sync())
+			return cmp.Or(reflink.File(ctx, f, raw.Local(), size, progress), f.Sync())
 		}
 	}
 	if err := f.Truncate(size); err != nil {
@@ -161,7 +161,7 @@ func fill(ctx context.Context, f *os.File, size int64, from backupstore.Source, 
 			err = writeback.Wrote(f, len(data))
 		}
 		return err
-	}, tell)
+	}, progress)
 	if err != nil {
 		return err
 	}
@@ -177,12 +177,12 @@ func (s *Staged) Seal() error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(s.dir, orderFile), b, 0o600)
+	return durable.WriteFile(filepath.Join(s.dir, manifestFile), b, 0o600)
 }
 
 // Remove deletes the staging directory, to abandon or finish the restore.
 func (s *Staged) Remove() error {
-	err := os.Remove(filepath.Join(s.dir, orderFile))
+	err := os.Remove(filepath.Join(s.dir, manifestFile))
 	if err == nil {
 		err = durable.SyncDir(s.dir) // or it might be installed again, over what the guest has written since
 	}
@@ -198,12 +198,12 @@ func (s *Staged) Wanted(a raftstate.Assignment) bool {
 }
 
 // ErrAbandoned means that the staged disks were removed.
-var ErrGivenUp = errors.New("the restored disks were removed before they were in place: restore the guest again")
+var ErrAbandoned = errors.New("the restored disks were removed before they were in place: restore the guest again")
 
 // Install replaces the guest's disks with staged ones that are Wanted. progress is called while a disk that can't be
 // renamed is copied.
-func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.Assignment, tell func(done, all int64)) error {
-	if err := s.there(); err != nil {
+func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.Assignment, progress func(done, all int64)) error {
+	if err := s.checkPresent(); err != nil {
 		return err
 	}
 	if s.Term == 0 { // the assignment records only the last restore, and one that has begun must finish
@@ -231,7 +231,7 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 		if err := os.RemoveAll(filepath.Join(dir, name+cbt.Suffix)); err != nil {
 			return err
 		}
-		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), tell); err != nil {
+		if err := replace(ctx, filepath.Join(s.dir, name), filepath.Join(dir, name), progress); err != nil {
 			return fmt.Errorf("move the restored %s into place: %w", name, err)
 		}
 		_ = os.Rename(filepath.Join(s.dir, name+cbt.Suffix), filepath.Join(dir, name+cbt.Suffix)) // only a clone has checksums
@@ -239,10 +239,10 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 			return err
 		}
 	}
-	if err := s.installMemory(ctx, dir, tell); err != nil {
+	if err := s.installMemory(ctx, dir, progress); err != nil {
 		return fmt.Errorf("move the snapshot's memory into place: %w", err)
 	}
-	if err := errors.Join(durable.SyncDir(dir), s.there()); err != nil {
+	if err := errors.Join(durable.SyncDir(dir), s.checkPresent()); err != nil {
 		return err
 	}
 	if err := s.mark(dir, "current"); err != nil {
@@ -253,10 +253,10 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 
 // checkPresent returns ErrAbandoned if the restore was removed. Otherwise a missing staged disk must have been moved by
 // Install.
-func (s *Staged) there() error {
-	_, err := os.Stat(filepath.Join(s.dir, orderFile))
+func (s *Staged) checkPresent() error {
+	_, err := os.Stat(filepath.Join(s.dir, manifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return ErrGivenUp
+		return ErrAbandoned
 	}
 	return err
 }
@@ -265,7 +265,7 @@ func (s *Staged) there() error {
 func (s *Staged) mark(dir, state string) error {
 	for _, name := range s.Files {
 		path := filepath.Join(dir, name)
-		m := written{Guest: s.Command.Guest, State: state, Term: s.Term}
+		m := marker{Guest: s.Command.Guest, State: state, Term: s.Term}
 		if state != "current" {
 			m.Term, m.Since = 0, s.Term
 		}
@@ -285,7 +285,7 @@ func (s *Staged) mark(dir, state string) error {
 
 // replace moves a staged disk over a guest's. If that is an operator's link, or on another file system, it is
 // overwritten instead.
-func replace(ctx context.Context, staged, disk string, tell func(done, all int64)) error {
+func replace(ctx context.Context, staged, disk string, progress func(done, all int64)) error {
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return nil // an earlier attempt has moved it
 	}
@@ -301,7 +301,7 @@ func replace(ctx context.Context, staged, disk string, tell func(done, all int64
 			return err
 		}
 	}
-	old, err := ours(disk)
+	old, err := lstatTrusted(disk)
 	if err != nil {
 		return err
 	}
@@ -317,11 +317,11 @@ func replace(ctx context.Context, staged, disk string, tell func(done, all int64
 	if err != nil {
 		return err
 	}
-	return overwrite(ctx, disk, backupstore.Raw{File: from, Bytes: info.Size()}, func(at int64) { tell(at, info.Size()) })
+	return overwrite(ctx, disk, backupstore.Raw{File: from, Bytes: info.Size()}, func(at int64) { progress(at, info.Size()) })
 }
 
 // overwrite durably copies a source to a file or block device.
-func overwrite(ctx context.Context, disk string, from backupstore.Source, tell func(at int64)) (err error) {
+func overwrite(ctx context.Context, disk string, from backupstore.Source, progress func(at int64)) (err error) {
 	device, err := blockdev.Find(disk)
 	if err != nil {
 		return err
@@ -336,7 +336,7 @@ func overwrite(ctx context.Context, disk string, from backupstore.Source, tell f
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	if device == nil {
-		return fill(ctx, f, from.Size(), from, tell)
+		return writeFrom(ctx, f, from.Size(), from, progress)
 	}
 	b := make([]byte, 1<<20)
 	for at := int64(0); at < from.Size(); at += int64(len(b)) { // a device has no holes
@@ -347,14 +347,14 @@ func overwrite(ctx context.Context, disk string, from backupstore.Source, tell f
 		if _, err := f.WriteAt(b, at); err != nil {
 			return err
 		}
-		tell(at + int64(len(b)))
+		progress(at + int64(len(b)))
 	}
 	return f.Sync()
 }
 
 // lstatTrusted returns the Lstat of a disk, or nil if it does not exist. It rejects an entry created by the guest's
 // process, which could point to any file of the host.
-func ours(disk string) (fs.FileInfo, error) {
+func lstatTrusted(disk string) (fs.FileInfo, error) {
 	info, err := os.Lstat(disk)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -362,12 +362,12 @@ func ours(disk string) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return info, notPlanted(disk, info)
+	return info, checkNotPlanted(disk, info)
 }
 
 // CheckDiskPaths returns an error if this host can't replace a guest's disks. a.Created is 0 for a guest that does not
 // exist yet.
-func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
+func CheckDiskPaths(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
 	if err != nil || created != 0 && created != a.Created {
@@ -377,7 +377,7 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment
 		if d.ReadOnly {
 			continue
 		}
-		if _, err := ours(Path(dir, a.Spec, i)); err != nil {
+		if _, err := lstatTrusted(Path(dir, a.Spec, i)); err != nil {
 			return err
 		}
 		if _, err := Device(cfg, a.Guest, a.Spec, i); err != nil {
@@ -391,7 +391,7 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment
 			return fmt.Errorf("%s already exists and has data: move it away, or choose another name for the guest", images[0])
 		}
 	}
-	return checkBlank(ctx, cfg, a)
+	return checkReplicaDevices(ctx, cfg, a)
 }
 
 // Open opens disk i of Spec.AllDisks for reading. The caller closes the result's file, if it has one.
@@ -404,14 +404,14 @@ func Open(cfg *config.Config, a raftstate.Assignment, i int) (backupstore.Raw, e
 	if _, err := parseMark(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
 		return raw, nil // it belongs to an earlier disk of the same number
 	}
-	if info, err := ours(path); err != nil || info == nil || vacant(path) && readMark(path).State == "" {
+	if info, err := lstatTrusted(path); err != nil || info == nil || vacant(path) && readMark(path).State == "" {
 		return raw, err
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return raw, err
 	}
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && cutOff(path, d, uint64(info.Size())) {
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && isTruncated(path, d, uint64(info.Size())) {
 		f.Close()
 		return raw, fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated", path, info.Size(), i, d.SizeBytes)
 	}

@@ -108,7 +108,7 @@ func checkRestored(dir string, notes []string) error {
 		}
 		return all
 	}
-	bars := func() string { return reconcile.View{Host: "a", Guest: a, Disk: Read(cfg, a)}.Bars() }
+	bars := func() string { return reconcile.View{Host: "a", Guest: a, Disk: Read(cfg, a)}.StartBlocker() }
 	old, restored := slices.Repeat([]string{"old512"}, 4), []string{"new512", "new512"}
 	want := map[bool][]string{false: old, true: restored}[decided]
 	// The marks alone, should somebody remove what is staged.
@@ -117,7 +117,7 @@ func checkRestored(dir string, notes []string) error {
 	} else if !slices.Equal(is, old) && !slices.Equal(is, restored) && Read(cfg, a).State != "inconsistent" {
 		return fmt.Errorf("%q is called %+v", is, Read(cfg, a))
 	}
-	left, err := Left(cfg)
+	left, err := Interrupted(cfg)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func TestRestoreThroughALink(t *testing.T) {
 			if at, err := raw.NextData(0); at != 0 || err != nil {
 				t.Errorf("its data begin at %d: %v", at, err)
 			}
-			if err := install(cfg, s, a); !errors.Is(err, ErrGivenUp) {
+			if err := install(cfg, s, a); !errors.Is(err, ErrAbandoned) {
 				t.Errorf("disks that are gone: %v", err)
 			}
 		})

@@ -21,14 +21,14 @@ func (s *Staged) WriteMemory(write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if err = write(&durable.Steady{File: f}); err == nil {
+	if err = write(&durable.SyncingWriter{File: f}); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }
 
 // installMemory installs the staged memory image, if any, so that the guest is suspended on the disks just installed.
-func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, all int64)) error {
+func (s *Staged) installMemory(ctx context.Context, dir string, progress func(done, all int64)) error {
 	r := s.Command.Restoration
 	if r == nil || r.MemoryOf == nil {
 		return nil
@@ -56,5 +56,5 @@ func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, 
 	if err != nil {
 		return err
 	}
-	return replace(ctx, filepath.Join(s.dir, stagedMemory), ipc.MemoryFile(dir, s.Term), tell)
+	return replace(ctx, filepath.Join(s.dir, stagedMemory), ipc.MemoryFile(dir, s.Term), progress)
 }

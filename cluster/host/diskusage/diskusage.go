@@ -22,9 +22,9 @@ const (
 	// Call asks a host for its storage, with the guests that use it.
 	Call = "storage"
 	// Timeout is how long Measure waits for a file system.
-	Patience = time.Second
+	Timeout = time.Second
 
-	measureEvery = 5 * time.Second
+	measureInterval = 5 * time.Second
 	// maxAge is how long a measurement serves further requests, or 20 times its duration.
 	maxAge = time.Second
 	// hungAfter is when a measurement that has not ended becomes a problem.
@@ -69,13 +69,13 @@ func (w *Watch) Run(ctx context.Context) {
 	for pause := time.Duration(0); throttle.Sleep(ctx, pause); {
 		began := time.Now()
 		w.Measure(ctx)
-		pause = min(max(measureEvery, 100*time.Since(began)), hungAfter)
+		pause = min(max(measureInterval, 100*time.Since(began)), hungAfter)
 	}
 }
 
 // Measure returns all storage, the default first.
 func (w *Watch) Measure(ctx context.Context) (all []hostinfo.Storage) {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	for _, done := range w.begin() {
 		select {
@@ -98,7 +98,7 @@ func (w *Watch) begin() (running []chan struct{}) {
 			p.running, p.began = make(chan struct{}), time.Now()
 			go w.update(p, p.last)
 		}
-		if p.running != nil && time.Since(p.began) < Patience {
+		if p.running != nil && time.Since(p.began) < Timeout {
 			running = append(running, p.running)
 		}
 	}
@@ -114,7 +114,7 @@ func (w *Watch) update(p *probe, before measurement) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	close(p.running)
-	p.last, p.running, p.due = m, nil, time.Now().Add(min(max(maxAge, 20*time.Since(p.began)), measureEvery))
+	p.last, p.running, p.due = m, nil, time.Now().Add(min(max(maxAge, 20*time.Since(p.began)), measureInterval))
 	if m.Name != raftstate.DefaultStorage && m.Problem == "" {
 		w.searchIfDue(p)
 	}
@@ -191,17 +191,17 @@ func (w *Watch) DirOn(device uint64) string {
 	return ""
 }
 
-// Troubles returns a fault for each named storage that can't be used or has unowned volumes, and for each disk that was
+// Faults returns a fault for each named storage that can't be used or has unowned volumes, and for each disk that was
 // replaced or is on the wrong storage.
-func (w *Watch) Troubles() (all []alarms.Trouble) {
+func (w *Watch) Faults() (all []alarms.Fault) {
 	for _, m := range w.last() {
 		if m.Problem != "" && !m.Forgotten && m.Name != raftstate.DefaultStorage {
-			all = append(all, alarms.Trouble{Code: alarms.StorageUnavailable, Subject: "storage " + m.Name, Text: m.Problem})
+			all = append(all, alarms.Fault{Code: alarms.StorageUnavailable, Subject: "storage " + m.Name, Text: m.Problem})
 		}
 		if m.Unowned.Count > 0 {
-			all = append(all, unownedTrouble(m.Storage))
+			all = append(all, unownedFault(m.Storage))
 		}
-		all = append(all, m.troubles...)
+		all = append(all, m.faults...)
 	}
 	return all
 }

@@ -38,11 +38,11 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 		}
 		_, _ = w.FindUnowned("bulk")
 		var got []string
-		for _, trouble := range w.Troubles() {
+		for _, trouble := range w.Faults() {
 			got = append(got, trouble.Code)
 		}
 		if !slices.Equal(got, codes) {
-			t.Errorf("%s: %v, want %v", when, w.Troubles(), codes)
+			t.Errorf("%s: %v, want %v", when, w.Faults(), codes)
 		}
 	}
 	marker := filepath.Join(first, volume.Marker)

@@ -26,8 +26,8 @@ type measurement struct {
 	hung     bool
 	dir      string
 	device   uint64
-	troubles []alarms.Trouble // of single disks
-	replaced []string         // guests with a disk file that is missing or does not show its generation
+	faults   []alarms.Fault // of single disks
+	replaced []string       // guests with a disk file that is missing or does not show its generation
 }
 
 func (w *Watch) blank(name string) measurement {
@@ -153,13 +153,13 @@ func (m *measurement) verify(guest string, number int, path string) {
 	if err := volume.Verify(path); errors.Is(err, volume.ErrMismatch) || errors.Is(err, fs.ErrNotExist) {
 		subject := fmt.Sprintf("disk %d of guest %s", number, guest)
 		m.replaced = append(m.replaced, guest)
-		m.troubles = append(m.troubles, alarms.Trouble{Code: alarms.DiskReplaced, Subject: subject, Text: subject + ": " + textfmt.Text(err.Error())})
+		m.faults = append(m.faults, alarms.Fault{Code: alarms.DiskReplaced, Subject: subject, Text: subject + ": " + textfmt.Text(err.Error())})
 	}
 }
 
 func (m *measurement) misplace(guest string, number int, d raftstate.DiskSpec, where string) {
 	subject := fmt.Sprintf("disk %d of guest %s", number, guest)
-	m.troubles = append(m.troubles, alarms.Trouble{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
+	m.faults = append(m.faults, alarms.Fault{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
 		"%s is %s instead of %s: when the guest is stopped, run `pollux guest move-disk %s %d %s`",
 		subject, where, d.StorageName(), textfmt.Shell(guest), number, textfmt.Shell(d.StorageName()))})
 }

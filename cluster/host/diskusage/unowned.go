@@ -78,9 +78,9 @@ func Describe(found []volume.Volume) (all hostinfo.UnownedVolumes) {
 	return all
 }
 
-func unownedTrouble(s hostinfo.Storage) alarms.Trouble {
+func unownedFault(s hostinfo.Storage) alarms.Fault {
 	u := s.Unowned
-	return alarms.Trouble{Code: alarms.VolumesUnowned, Subject: "storage " + s.Name, Text: fmt.Sprintf(
+	return alarms.Fault{Code: alarms.VolumesUnowned, Subject: "storage " + s.Name, Text: fmt.Sprintf(
 		"storage %s has %s in volumes that no guest or snapshot owns, such as %s: check them with `pollux storage --unowned`, and delete them with `pollux storage purge %s %s`",
 		s.Name, textfmt.Size(u.Bytes), textfmt.Text(u.Volumes[0].Path), textfmt.Shell(s.Host), textfmt.Shell(s.Name))}
 }

@@ -21,7 +21,7 @@ func TestASlowDisk(t *testing.T) {
 		return 0
 	})
 	cfg := config.Config{Name: "a", StateDir: dir}.WithDefaults()
-	s := Take(t.Context(), &cfg, "1", false)
+	s := Collect(t.Context(), &cfg, "1", false)
 	if s.SilenceMs != 100 {
 		t.Errorf("where the configuration names no silence it is %v ms", s.SilenceMs)
 	}
@@ -37,7 +37,7 @@ func TestASlowDisk(t *testing.T) {
 		}
 		return 0
 	})
-	if s := Take(t.Context(), &cfg, "1", false); s.Problem == "" {
+	if s := Collect(t.Context(), &cfg, "1", false); s.Problem == "" {
 		t.Error("a disk that can't be written has no problem")
 	}
 }

@@ -30,20 +30,20 @@ func Summarize(samples []time.Duration) hostinfo.Times {
 }
 
 // Collect surveys this host. A brief survey writes nothing to disk.
-func Take(ctx context.Context, cfg *config.Config, version string, brief bool) hostinfo.Survey {
-	memory := fields("/proc/meminfo", ":")
+func Collect(ctx context.Context, cfg *config.Config, version string, brief bool) hostinfo.Survey {
+	memory := readFields("/proc/meminfo", ":")
 	s := hostinfo.Survey{
-		Host: cfg.Name, Version: version, Machine: machine(), StateDir: cfg.StateDir,
-		MemoryBytes: kib(memory["MemTotal"]), MemoryAvailableBytes: kib(memory["MemAvailable"]),
+		Host: cfg.Name, Version: version, Machine: machineInfo(), StateDir: cfg.StateDir,
+		MemoryBytes: parseKiB(memory["MemTotal"]), MemoryAvailableBytes: parseKiB(memory["MemAvailable"]),
 		SilenceMs: float64(cmp.Or(cfg.Timeouts.Silence.D(), ipc.DefaultSilence)) / float64(time.Millisecond), Synchronized: synchronized(),
 	}
-	s.StateDevice = device(cfg.StateDir)
-	var room unix.Statfs_t
-	err := unix.Statfs(cfg.StateDir, &room)
+	s.StateDevice = blockDevice(cfg.StateDir)
+	var stat unix.Statfs_t
+	err := unix.Statfs(cfg.StateDir, &stat)
 	if err == nil {
-		s.StateFreeBytes = room.Bavail * uint64(room.Bsize)
+		s.StateFreeBytes = stat.Bavail * uint64(stat.Bsize)
 		if !brief {
-			s.Flush, err = flushes(ctx, cfg.StateDir)
+			s.Flush, err = measureFlush(ctx, cfg.StateDir)
 		}
 	}
 	if err != nil {
@@ -51,7 +51,7 @@ func Take(ctx context.Context, cfg *config.Config, version string, brief bool) h
 	}
 	var errs [2]error
 	s.Networks, errs[0] = networks(cfg)
-	s.Links, errs[1] = Ends(cfg.ReplicationAddresses)
+	s.Links, errs[1] = Endpoints(cfg.ReplicationAddresses)
 	if err := errors.Join(errs[:]...); err != nil {
 		s.Problem = strings.TrimPrefix(s.Problem+"; "+err.Error(), "; ")
 	}
@@ -59,24 +59,24 @@ func Take(ctx context.Context, cfg *config.Config, version string, brief bool) h
 }
 
 // blockDevice returns the name of the block device that holds dir, or "" if the kernel names none.
-func device(dir string) string {
+func blockDevice(dir string) string {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil {
 		return ""
 	}
 	at := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
-	return cmp.Or(text(at+"/dm/name"), fields(at+"/uevent", "=")["DEVNAME"])
+	return cmp.Or(readText(at+"/dm/name"), readFields(at+"/uevent", "=")["DEVNAME"])
 }
 
 const (
-	flushMost = 60
-	flushTime = 2 * time.Second
-	flushFile = ".survey-*"
+	maxFlushSamples = 60
+	flushTime       = 2 * time.Second
+	flushFile       = ".survey-*"
 )
 
 // measureFlush measures how long a small write, like those of the Raft log, takes to become durable. Its load is low
 // enough for a disk that guests use.
-func flushes(ctx context.Context, dir string) (t hostinfo.Times, err error) {
+func measureFlush(ctx context.Context, dir string) (t hostinfo.Times, err error) {
 	f, err := os.CreateTemp(dir, flushFile)
 	if err != nil {
 		return t, err
@@ -84,7 +84,7 @@ func flushes(ctx context.Context, dir string) (t hostinfo.Times, err error) {
 	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
 	block := make([]byte, 4096)
 	var samples []time.Duration
-	for begun := time.Now(); len(samples) < flushMost && (time.Since(begun) < flushTime || len(samples) == 0) && ctx.Err() == nil; {
+	for begun := time.Now(); len(samples) < maxFlushSamples && (time.Since(begun) < flushTime || len(samples) == 0) && ctx.Err() == nil; {
 		start := time.Now()
 		if _, err := f.Write(block); err != nil {
 			return t, err
@@ -97,14 +97,14 @@ func flushes(ctx context.Context, dir string) (t hostinfo.Times, err error) {
 	return Summarize(samples), nil
 }
 
-func machine() hostinfo.Machine {
-	id := func(name string) string { return text(filepath.Join("/sys/class/dmi/id", name)) }
+func machineInfo() hostinfo.Machine {
+	id := func(name string) string { return readText(filepath.Join("/sys/class/dmi/id", name)) }
 	m := hostinfo.Machine{
 		Vendor: id("sys_vendor"), Product: id("product_name"), Serial: id("product_serial"),
-		Firmware: strings.TrimSpace(id("bios_vendor") + " " + id("bios_version")), Kernel: text("/proc/sys/kernel/osrelease"),
-		OperatingSystem: strings.Trim(fields("/etc/os-release", "=")["PRETTY_NAME"], `"`),
+		Firmware: strings.TrimSpace(id("bios_vendor") + " " + id("bios_version")), Kernel: readText("/proc/sys/kernel/osrelease"),
+		OperatingSystem: strings.Trim(readFields("/etc/os-release", "=")["PRETTY_NAME"], `"`),
 	}
-	for line := range strings.Lines(text("/proc/cpuinfo")) {
+	for line := range strings.Lines(readText("/proc/cpuinfo")) {
 		switch key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) {
 		case "processor":
 			m.Processors++
@@ -116,7 +116,7 @@ func machine() hostinfo.Machine {
 }
 
 // readText returns a file's trimmed content, or "" if it can't be read.
-func text(path string) string {
+func readText(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""
@@ -125,9 +125,9 @@ func text(path string) string {
 }
 
 // readFields parses a file with one name and value per line.
-func fields(path, separator string) map[string]string {
+func readFields(path, separator string) map[string]string {
 	m := map[string]string{}
-	for line := range strings.Lines(text(path)) {
+	for line := range strings.Lines(readText(path)) {
 		if key, value, ok := strings.Cut(line, separator); ok {
 			m[strings.TrimSpace(key)] = strings.TrimSpace(value)
 		}
@@ -136,7 +136,7 @@ func fields(path, separator string) map[string]string {
 }
 
 // parseKiB converts a size from /proc/meminfo to bytes.
-func kib(value string) uint64 {
+func parseKiB(value string) uint64 {
 	n, err := strconv.ParseUint(strings.TrimSuffix(value, " kB"), 10, 64)
 	if err != nil {
 		return 0

@@ -31,7 +31,7 @@ func networks(cfg *config.Config) ([]hostinfo.Network, error) {
 		n := hostinfo.Network{Name: name, Bridge: cfg.Bridge(name)}
 		b := uplink.Find(links, n.Bridge)
 		if n.Missing = b.Link == nil || b.Link.Type() != "bridge"; !n.Missing {
-			n.MTU, n.Cut = b.Link.Attrs().MTU, b.Cut()
+			n.MTU, n.Cut = b.Link.Attrs().MTU, b.DownReason()
 		}
 		all = append(all, n)
 	}
@@ -39,7 +39,7 @@ func networks(cfg *config.Config) ([]hostinfo.Network, error) {
 }
 
 // Endpoints returns the interface of each replication address.
-func Ends(addresses []string) ([]hostinfo.Link, error) {
+func Endpoints(addresses []string) ([]hostinfo.Link, error) {
 	all := []hostinfo.Link{}
 	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -48,12 +48,12 @@ func Ends(addresses []string) ([]hostinfo.Link, error) {
 	for _, address := range addresses {
 		l := hostinfo.Link{Address: address}
 		if i := slices.IndexFunc(list, func(a netlink.Addr) bool { return a.IP.String() == address }); i >= 0 {
-			card, err := netlink.LinkByIndex(list[i].LinkIndex)
+			nic, err := netlink.LinkByIndex(list[i].LinkIndex)
 			if err != nil {
 				return nil, fmt.Errorf("inspect the interface of %s: %w", address, err)
 			}
-			l.Interface, l.MTU = card.Attrs().Name, card.Attrs().MTU
-			if mbps, err := strconv.Atoi(text(filepath.Join("/sys/class/net", l.Interface, "speed"))); err == nil && mbps > 0 {
+			l.Interface, l.MTU = nic.Attrs().Name, nic.Attrs().MTU
+			if mbps, err := strconv.Atoi(readText(filepath.Join("/sys/class/net", l.Interface, "speed"))); err == nil && mbps > 0 {
 				l.Mbps = mbps
 			}
 		}

@@ -17,7 +17,7 @@ import (
 
 var (
 	// ErrNoAgent means that no agent responds.
-	ErrNone = errors.New("the guest agent is not responding: is qemu-guest-agent installed and running in the guest?")
+	ErrNoAgent = errors.New("the guest agent is not responding: is qemu-guest-agent installed and running in the guest?")
 	// ErrAgent means that the agent rejected the command, or sent an invalid response.
 	ErrAgent = errors.New("the guest's agent")
 	// ErrCommand means that there is no such command.
@@ -29,7 +29,7 @@ type command struct {
 	name    string
 	execute string
 	silent  bool // success has no response (QEMU, qga/qapi-schema.json)
-	patient bool // takes as long as the guest's disks do
+	slow    bool // takes as long as the guest's disks do
 	args    map[string]any
 }
 
@@ -37,8 +37,8 @@ var commands = []command{
 	{name: "ping", execute: "guest-ping"},
 	{name: "info", execute: "guest-get-osinfo"},
 	{name: "version", execute: "guest-info"},
-	{name: "freeze", execute: "guest-fsfreeze-freeze", patient: true},
-	{name: "thaw", execute: "guest-fsfreeze-thaw", patient: true},
+	{name: "freeze", execute: "guest-fsfreeze-freeze", slow: true},
+	{name: "thaw", execute: "guest-fsfreeze-thaw", slow: true},
 	{name: "freeze-status", execute: "guest-fsfreeze-status"},
 	{name: "shutdown", execute: "guest-shutdown", silent: true, args: map[string]any{"mode": "powerdown"}},
 }
@@ -70,13 +70,13 @@ const (
 	// FreezeTimeout is how long a freeze or thaw may take. On Windows the agent waits 60 s for the volumes to be
 	// frozen, after it has waited for the VSS writers' metadata and preparation without a limit of its own (QEMU,
 	// qga/vss-win32/requester.cpp).
-	Patience = 3 * time.Minute
+	FreezeTimeout = 3 * time.Minute
 
-	syncTimeout   = 5 * time.Second // a live agent responds in milliseconds
-	answerTimeout = 10 * time.Second
-	silentTimeout = 2 * time.Second // to wait for an error
-	answerLimit   = 1 << 20
-	sentinel      = 0xff // starts the response to guest-sync-delimited; never occurs in UTF-8
+	syncTimeout    = 5 * time.Second // a live agent responds in milliseconds
+	answerTimeout  = 10 * time.Second
+	silentTimeout  = 2 * time.Second // to wait for an error
+	maxAnswerBytes = 1 << 20
+	sentinel       = 0xff // starts the response to guest-sync-delimited; never occurs in UTF-8
 )
 
 // Do runs a command on the agent behind the socket at path, and returns its response. Errors wrap ErrNoAgent, ErrAgent
@@ -103,15 +103,15 @@ func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	r := bufio.NewReader(conn)
-	if err := inStep(conn, r); err != nil {
+	if err := syncChannel(conn, r); err != nil {
 		return nil, err
 	}
 	timeout := answerTimeout
 	switch {
 	case c.silent:
 		timeout = silentTimeout
-	case c.patient:
-		timeout = Patience
+	case c.slow:
+		timeout = FreezeTimeout
 	}
 	_ = conn.SetDeadline(time.Now().Add(timeout))
 	if err := send(conn, nil, c.execute, c.args); err != nil {
@@ -129,25 +129,25 @@ func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error)
 }
 
 // syncChannel synchronizes the channel, which may hold leftovers from an earlier client.
-func inStep(conn net.Conn, r *bufio.Reader) error {
+func syncChannel(conn net.Conn, r *bufio.Reader) error {
 	_ = conn.SetDeadline(time.Now().Add(syncTimeout))
 	var b [8]byte
 	_, _ = rand.Read(b[:])                              // never returns an error
 	id := int64(binary.LittleEndian.Uint64(b[:]) >> 12) // small enough for a JSON number
 	if err := send(conn, []byte{sentinel}, "guest-sync-delimited", map[string]any{"id": id}); err != nil {
-		return fmt.Errorf("%w (%w)", ErrNone, err)
+		return fmt.Errorf("%w (%w)", ErrNoAgent, err)
 	}
-	for skipped := 0; skipped < answerLimit; {
+	for skipped := 0; skipped < maxAnswerBytes; {
 		junk, err := r.ReadSlice(sentinel)
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return fmt.Errorf("%w (%w)", ErrNone, err)
+			return fmt.Errorf("%w (%w)", ErrNoAgent, err)
 		}
 		if skipped += len(junk); err != nil {
 			continue
 		}
 		answer, err := receive(r)
 		if err != nil {
-			return fmt.Errorf("%w (%w)", ErrNone, err)
+			return fmt.Errorf("%w (%w)", ErrNoAgent, err)
 		}
 		var got int64
 		if json.Unmarshal(answer, &got) == nil && got == id {
@@ -177,8 +177,8 @@ func receive(r *bufio.Reader) (json.RawMessage, error) {
 	var line []byte
 	for {
 		part, err := r.ReadSlice('\n')
-		if line = append(line, part...); len(line) > answerLimit {
-			return nil, fmt.Errorf("%w: a response of more than %d bytes", ErrAgent, answerLimit)
+		if line = append(line, part...); len(line) > maxAnswerBytes {
+			return nil, fmt.Errorf("%w: a response of more than %d bytes", ErrAgent, maxAnswerBytes)
 		}
 		if err == nil {
 			break

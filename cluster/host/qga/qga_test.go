@@ -114,7 +114,7 @@ func TestAgentAnswers(t *testing.T) {
 	if _, err := Do(context.Background(), path, "ping"); !errors.Is(err, ErrAgent) {
 		t.Errorf("nonsense: %v", err)
 	}
-	g.answer = func(string) string { return strings.Repeat("x", 2*answerLimit) }
+	g.answer = func(string) string { return strings.Repeat("x", 2*maxAnswerBytes) }
 	if _, err := Do(context.Background(), path, "ping"); err == nil {
 		t.Error("an answer without end")
 	}
@@ -157,7 +157,7 @@ func TestOwnQuestion(t *testing.T) {
 		held = g.socket.conn != nil
 		g.socket.mu.Unlock()
 	}
-	g.socket.patience = time.Millisecond
+	g.socket.turnTimeout = time.Millisecond
 	if _, err := g.socket.Do(t.Context(), "freeze-status"); err != nil {
 		t.Errorf("beside a client that does nothing: %v", err)
 	}
@@ -166,7 +166,7 @@ func TestOwnQuestion(t *testing.T) {
 func TestNoAgent(t *testing.T) {
 	g, path := newGuest(t)
 	g.absent = true
-	if _, err := Do(context.Background(), path, "ping"); !errors.Is(err, ErrNone) {
+	if _, err := Do(context.Background(), path, "ping"); !errors.Is(err, ErrNoAgent) {
 		t.Errorf("%v", err)
 	}
 	g.mu.Lock()

@@ -27,7 +27,7 @@ type Socket struct {
 	input func(p []byte) (int, error)
 	turn  chan struct{} // capacity 1; held while a client uses the agent
 	// turnTimeout is how long Do waits for its turn. It is longer than any command takes.
-	patience time.Duration
+	turnTimeout time.Duration
 
 	mu      sync.Mutex
 	conn    net.Conn // the current client, or nil
@@ -51,7 +51,7 @@ func Listen(path string, input func(p []byte) (int, error)) (*Socket, error) {
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, errors.Join(fmt.Errorf("protect the agent socket: %w", err), l.Close())
 	}
-	s := &Socket{l: l, input: input, turn: make(chan struct{}, 1), patience: syncTimeout + Patience + 5*time.Second}
+	s := &Socket{l: l, input: input, turn: make(chan struct{}, 1), turnTimeout: syncTimeout + FreezeTimeout + 5*time.Second}
 	s.wake = sync.NewCond(&s.mu)
 	s.wg.Go(s.serve)
 	return s, nil
@@ -93,14 +93,14 @@ func (s *Socket) drop() {
 }
 
 func (s *Socket) serve() {
-	next := connlimit.Accepter{From: s.l, Trouble: func(error) {}} // the only client is the daemon, which learns of the problem on its own socket
+	next := connlimit.Accepter{From: s.l, OnError: func(error) {}} // the only client is the daemon, which learns of the problem on its own socket
 	for {
 		conn, ok := next.Next()
 		if !ok {
 			return
 		}
 		s.turn <- struct{}{}
-		s.attend(conn)
+		s.serveConn(conn)
 	}
 }
 
@@ -111,13 +111,13 @@ func (s *Socket) Do(ctx context.Context, name string) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	patience := time.NewTimer(s.patience)
-	defer patience.Stop()
+	timeout := time.NewTimer(s.turnTimeout)
+	defer timeout.Stop()
 	for got := false; !got; {
 		select {
 		case s.turn <- struct{}{}:
 			got = true
-		case <-patience.C:
+		case <-timeout.C:
 			s.mu.Lock()
 			s.drop()
 			s.mu.Unlock()
@@ -126,12 +126,12 @@ func (s *Socket) Do(ctx context.Context, name string) (json.RawMessage, error) {
 		}
 	}
 	near, far := net.Pipe()
-	s.wg.Go(func() { s.attend(far) })
+	s.wg.Go(func() { s.serveConn(far) })
 	return c.do(ctx, near)
 }
 
 // serveConn serves the client whose turn it is, until it disconnects.
-func (s *Socket) attend(conn net.Conn) {
+func (s *Socket) serveConn(conn net.Conn) {
 	defer func() { <-s.turn }()
 	s.mu.Lock()
 	if s.closed {

@@ -15,7 +15,7 @@ import (
 var ErrNoCopyOnly = errors.New("the guest agent ignores VssOption")
 
 // SetupTimeout limits SetCopyOnly.
-const SetupTime = 30 * time.Second
+const SetupTimeout = 30 * time.Second
 
 const execPoll = 50 * time.Millisecond
 
@@ -23,7 +23,7 @@ const execPoll = 50 * time.Millisecond
 // backup, which replaces SQL Server's differential base. The agent reads the value at each freeze, and its installer
 // may reset it.
 func SetCopyOnly(ctx context.Context, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, SetupTime)
+	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
 	call := func(execute string, args map[string]any, into any) error {
 		answer, err := command{execute: execute, args: args}.dial(ctx, path)

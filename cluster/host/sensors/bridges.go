@@ -21,7 +21,7 @@ import (
 )
 
 // probeTimeout limits the wait for a response from beyond a bridge.
-const answerWithin = 500 * time.Millisecond
+const probeTimeout = 500 * time.Millisecond
 
 // A poll starts from the host's interfaces, and from the states of its bridge ports by interface index.
 type (
@@ -43,13 +43,13 @@ type bridges struct {
 	probes map[segment]*uplink.Probe
 	paths  map[string]uplink.Path // of the networks that had an uplink at the last poll
 
-	mu  sync.Mutex // never held during a system call
-	are *diagnosis.Networks
+	mu       sync.Mutex // never held during a system call
+	verdicts *diagnosis.Networks
 }
 
 // poll tests the named networks (raftstate.NetSpec.Network). It returns the results of diagnosis.Networks.Update.
-func (b *bridges) look(links links, states states, names []string, elsewhere map[string]string) (changed map[string]diagnosis.Network, back []string, err error) {
-	sights := make([]diagnosis.NetworkSight, len(names))
+func (b *bridges) poll(links links, states states, names []string, elsewhere map[string]string) (changed map[string]diagnosis.Network, back []string, err error) {
+	samples := make([]diagnosis.NetworkSample, len(names))
 	found := make([]uplink.Bridge, len(names))
 	segments := make([]segment, len(names))
 	kept := map[segment]bool{}
@@ -60,21 +60,21 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 		var nic raftstate.NetSpec
 		errs = append(errs, nic.MoveTo(name))
 		found[i] = uplink.Find(links, b.cfg.Bridge(nic.Bridge))
-		sights[i] = diagnosis.NetworkSight{Bridge: b.cfg.Bridge(nic.Bridge), Cabled: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].Cut(), found[i].Waits(states)), Sure: true}
-		if sights[i].Reason == "" {
+		samples[i] = diagnosis.NetworkSample{Bridge: b.cfg.Bridge(nic.Bridge), HasUplink: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].DownReason(), found[i].STPReason(states)), Certain: true}
+		if samples[i].Reason == "" {
 			var vlans map[int32][]*nl.BridgeVlanInfo
 			var err error
 			if uplink.FiltersVLANs(found[i].Link) {
 				vlans, err = members()
 			}
 			if errs = append(errs, err); err == nil && nic.VLAN != 0 {
-				sights[i].Reason = found[i].BlocksVLAN(links, vlans, nic.VLAN)
+				samples[i].Reason = found[i].BlocksVLAN(links, vlans, nic.VLAN)
 			}
-			if sights[i].Reason == "" {
+			if samples[i].Reason == "" {
 				b.paths[name] = found[i].Path(links, states, vlans, nic.VLAN)
 			}
 		}
-		if sights[i].Reason == "" {
+		if samples[i].Reason == "" {
 			segments[i] = segment{found[i].Link.Attrs().Index, nic.VLAN, uplink.FiltersVLANs(found[i].Link)}
 			kept[segments[i]] = true
 		}
@@ -86,30 +86,30 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 		}
 	}
 	for i := range names {
-		if sights[i].Reason == "" {
-			errs = append(errs, b.fit(links, found[i].Link, segments[i]))
+		if samples[i].Reason == "" {
+			errs = append(errs, b.ensureProbe(links, found[i].Link, segments[i]))
 		}
 	}
 	var wg sync.WaitGroup
 	for i, name := range names {
-		if sights[i].Reason == "" {
-			wg.Go(func() { b.try(found[i].Link, segments[i], states, b.cfg.Network.Probe[name]).tell(&sights[i]) })
+		if samples[i].Reason == "" {
+			wg.Go(func() { b.probe(found[i].Link, segments[i], states, b.cfg.Network.Probe[name]).addTo(&samples[i]) })
 		}
 	}
 	wg.Wait()
-	all := map[string]diagnosis.NetworkSight{}
+	all := map[string]diagnosis.NetworkSample{}
 	for i, name := range names {
-		s := &sights[i]
-		if sign := b.leadsOut(name, found[i], elsewhere); !s.Cabled && sign != "" {
-			if s.Told = true; s.Reason == uplink.NoCable {
-				s.Reason += "; one is expected, since " + sign + ": was its NIC renamed?"
+		s := &samples[i]
+		if evidence := b.uplinkEvidence(name, found[i], elsewhere); !s.HasUplink && evidence != "" {
+			if s.ExpectsUplink = true; s.Reason == uplink.NoUplink {
+				s.Reason += "; one is expected, since " + evidence + ": was its NIC renamed?"
 			}
 		}
 		all[name] = *s
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	changed, back = b.are.Take(b.clock(), all)
+	changed, back = b.verdicts.Update(b.clock(), all)
 	return changed, back, errors.Join(errs...)
 }
 
@@ -117,11 +117,11 @@ func (b *bridges) look(links links, states states, names []string, elsewhere map
 func (b *bridges) info() map[string]diagnosis.Network {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.are.Info(b.clock())
+	return b.verdicts.Info(b.clock())
 }
 
 // ensureProbe adds a probe to a segment that has none, and gives it the MTU of the other ports.
-func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
+func (b *bridges) ensureProbe(links links, bridge netlink.Link, s segment) error {
 	index := bridge.Attrs().Index
 	p := b.probes[s]
 	if p != nil && !slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == p.Index() && l.Attrs().MasterIndex == index }) {
@@ -146,63 +146,63 @@ func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
 }
 
 // probeResult is the result of sending test frames along the path of guests' frames.
-type trial struct {
-	dropped []uplink.Traffic // kinds of frames that did not cross the bridge
-	filter  string           // what drops these frames, and the remedy
-	whose   netip.Addr       // the address that was probed; invalid if there is none
-	answers bool
-	alone   bool // the address responds to the host but not to its guests
-	err     error
+type probeResult struct {
+	dropped  []uplink.Traffic // kinds of frames that did not cross the bridge
+	filter   string           // what drops these frames, and the remedy
+	target   netip.Addr       // the address that was probed; invalid if there is none
+	answers  bool
+	hostOnly bool // the address responds to the host but not to its guests
+	err      error
 }
 
 // probe sends test frames over a bridge. target is the address that should respond, if any.
-func (b *bridges) try(bridge netlink.Link, s segment, states states, whose netip.Addr) (t trial) {
-	t.whose = whose
+func (b *bridges) probe(bridge netlink.Link, s segment, states states, target netip.Addr) (t probeResult) {
+	t.target = target
 	p := b.probes[s]
 	tried := false // the port may be new and still waiting for the spanning tree
 	if p != nil && states[p.Index()] == uplink.Forwarding {
-		from, to := uplink.Strangers(bridge, whose)
-		dropped, err := p.Dropped(from, to, answerWithin)
+		from, to := uplink.SampleAddresses(bridge, target)
+		dropped, err := p.Dropped(from, to, probeTimeout)
 		t.dropped, tried = dropped, err == nil // a failure of the probe says nothing about the network
 	}
 	if len(t.dropped) > 0 {
 		t.filter = uplink.Filter(bridge.Attrs().Name, t.dropped[0])
 	}
 	switch {
-	case !whose.IsValid() || t.cutsOff():
+	case !target.IsValid() || t.cutsOff():
 	case tried:
-		t.answers, t.alone, t.err = p.Ask(bridge, whose, answerWithin)
+		t.answers, t.hostOnly, t.err = p.Ask(bridge, target, probeTimeout)
 	case s.vlan != 0:
-		t.whose = netip.Addr{} // only the probe reaches the VLAN
+		t.target = netip.Addr{} // only the probe reaches the VLAN
 	default:
-		t.answers, t.err = uplink.Ask(bridge, whose, answerWithin)
+		t.answers, t.err = uplink.Ask(bridge, target, probeTimeout)
 	}
 	return t
 }
 
 // cutsOff reports whether the dropped frames cut guests off. Most guests can do without IPv6.
-func (t trial) cutsOff() bool { return len(t.dropped) > 0 && t.dropped[0] != uplink.IPv6 }
+func (t probeResult) cutsOff() bool { return len(t.dropped) > 0 && t.dropped[0] != uplink.IPv6 }
 
 // addTo adds the result to a sample.
-func (t trial) tell(s *diagnosis.NetworkSight) {
+func (t probeResult) addTo(s *diagnosis.NetworkSample) {
 	switch {
 	case t.cutsOff():
-		s.Reason, s.Sure = t.filter, false
+		s.Reason, s.Certain = t.filter, false
 		return
-	case !t.whose.IsValid():
+	case !t.target.IsValid():
 	case t.err != nil:
-		s.Reason, s.Sure = t.err.Error(), false
-	case t.alone:
-		s.Reason, s.Sure = fmt.Sprintf("%v responds to the host but not to its guests: their frames are dropped between the bridge and its uplink", t.whose), false
+		s.Reason, s.Certain = t.err.Error(), false
+	case t.hostOnly:
+		s.Reason, s.Certain = fmt.Sprintf("%v responds to the host but not to its guests: their frames are dropped between the bridge and its uplink", t.target), false
 	case !t.answers:
-		s.Reason, s.Sure = fmt.Sprintf("%v is not responding", t.whose), false
+		s.Reason, s.Certain = fmt.Sprintf("%v is not responding", t.target), false
 	}
 	s.Warning = t.filter // about IPv6
 }
 
 // uplinkEvidence returns why a bridge without an uplink should have one, or "" if it may be meant only for this host's
 // guests.
-func (b *bridges) leadsOut(name string, is uplink.Bridge, elsewhere map[string]string) string {
+func (b *bridges) uplinkEvidence(name string, is uplink.Bridge, elsewhere map[string]string) string {
 	switch {
 	case b.cfg.Network.Probe[name].IsValid():
 		return fmt.Sprintf("%v should be reachable through it ([network] probe)", b.cfg.Network.Probe[name])

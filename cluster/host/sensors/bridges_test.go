@@ -19,22 +19,22 @@ import (
 func TestTrials(t *testing.T) {
 	router := netip.MustParseAddr("10.0.0.1")
 	for name, c := range map[string]struct {
-		trial   trial
+		trial   probeResult
 		reason  string // a part of it
 		warning string
 	}{
-		"nobody was asked":         {trial{}, "", ""},
-		"an answer":                {trial{whose: router, answers: true}, "", ""},
-		"no answer":                {trial{whose: router}, "10.0.0.1 is not responding", ""},
-		"the question failed":      {trial{whose: router, err: errors.New("no buffers")}, "no buffers", ""},
-		"the host alone is heard":  {trial{whose: router, alone: true}, "10.0.0.1 responds to the host but not to its guests", ""},
-		"IPv6 is filtered":         {trial{whose: router, answers: true, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "", "a filter"},
-		"IPv6, and no answer":      {trial{whose: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "is not responding", "a filter"},
-		"IPv4 is filtered, and so": {trial{whose: router, dropped: []uplink.Traffic{uplink.IPv4, uplink.IPv6}, filter: "a filter"}, "a filter", ""},
+		"nobody was asked":         {probeResult{}, "", ""},
+		"an answer":                {probeResult{target: router, answers: true}, "", ""},
+		"no answer":                {probeResult{target: router}, "10.0.0.1 is not responding", ""},
+		"the question failed":      {probeResult{target: router, err: errors.New("no buffers")}, "no buffers", ""},
+		"the host alone is heard":  {probeResult{target: router, hostOnly: true}, "10.0.0.1 responds to the host but not to its guests", ""},
+		"IPv6 is filtered":         {probeResult{target: router, answers: true, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "", "a filter"},
+		"IPv6, and no answer":      {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "is not responding", "a filter"},
+		"IPv4 is filtered, and so": {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv4, uplink.IPv6}, filter: "a filter"}, "a filter", ""},
 	} {
-		s := diagnosis.NetworkSight{Cabled: true, Sure: true}
-		c.trial.tell(&s)
-		if s.Reason == "" != (c.reason == "") || !strings.Contains(s.Reason, c.reason) || s.Warning != c.warning || s.Sure != (c.reason == "") {
+		s := diagnosis.NetworkSample{HasUplink: true, Certain: true}
+		c.trial.addTo(&s)
+		if s.Reason == "" != (c.reason == "") || !strings.Contains(s.Reason, c.reason) || s.Warning != c.warning || s.Certain != (c.reason == "") {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
@@ -63,7 +63,7 @@ func TestAPortForTrials(t *testing.T) {
 		uplinktest.Must(t, err)
 		states, err := uplink.States()
 		uplinktest.Must(t, err)
-		_, _, err = w.bridges.look(links, states, []string{"lan", "inside"}, elsewhere)
+		_, _, err = w.bridges.poll(links, states, []string{"lan", "inside"}, elsewhere)
 		uplinktest.Must(t, err)
 		return w.bridges.info()
 	}
@@ -98,12 +98,12 @@ func TestAPortForTrials(t *testing.T) {
 		t.Errorf("a port is still on a bridge that leads nowhere: %+v", left)
 	}
 	now += time.Hour
-	if is := look(map[string]string{"inside": "b"}); is["lan"].State != fencing.Lost || !strings.HasPrefix(is["lan"].Reason, uplink.NoCable) {
+	if is := look(map[string]string{"inside": "b"}); is["lan"].State != fencing.Lost || !strings.HasPrefix(is["lan"].Reason, uplink.NoUplink) {
 		t.Errorf("the cable is gone: %+v", is)
 	}
 	now += time.Minute
-	const want = uplink.NoCable + "; one is expected, since this network has one on b: was its NIC renamed?"
-	if is := look(map[string]string{"inside": "b"})["inside"]; is.State != fencing.Lost || !is.Told || is.Reason != want {
+	const want = uplink.NoUplink + "; one is expected, since this network has one on b: was its NIC renamed?"
+	if is := look(map[string]string{"inside": "b"})["inside"]; is.State != fencing.Lost || !is.ExpectsUplink || is.Reason != want {
 		t.Errorf("another host has a cable for it: %+v", is)
 	}
 	cfg.Network.Probe = map[string]netip.Addr{"lan": netip.MustParseAddr("10.0.0.1")}

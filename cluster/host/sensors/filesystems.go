@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	diskFullTimeout = 2 * time.Second
+	statTimeout = 2 * time.Second
 	// trendsFile stores the trends for the next daemon.
-	trendsFile  = "room.json"
-	trendsSaved = time.Hour
+	trendsFile         = "room.json"
+	trendsSaveInterval = time.Hour
 	// idlePollInterval is how often an idle Place is polled.
-	restsFor = 5 * time.Minute
+	idlePollInterval = 5 * time.Minute
 )
 
 // Place is a file or directory that needs free space.
@@ -35,18 +35,18 @@ type Place struct {
 	Path string
 	Use  string // for display
 	// Idle is true if nothing writes to it. A host may have the disks of very many stopped guests.
-	Rests bool
+	Idle bool
 	// Storage is true for a storage directory, which counts only while it is mounted.
 	Storage bool
 }
 
 // pathUsage is what the kernel reports about a Place and its file system.
-type found struct {
-	device  uint64
-	fs      hostinfo.FileSystem
-	wants   uint64 // bytes by which the file's allocation can still grow
-	shared  uint64 // the file's shared bytes; see sharing
-	reflink bool   // the file may share blocks
+type pathUsage struct {
+	device      uint64
+	fs          hostinfo.FileSystem
+	unallocated uint64 // bytes by which the file's allocation can still grow
+	shared      uint64 // the file's shared bytes; see sharing
+	reflink     bool   // the file may share blocks
 }
 
 // FileSystems monitors the file systems that Pollux uses on a host. One that hangs does not block the others or any
@@ -54,21 +54,21 @@ type found struct {
 type FileSystems struct {
 	file string // stores the trends
 
-	mu     sync.Mutex
-	asked  map[Place]bool // the system calls have not returned yet
-	known  map[Place]found
-	when   map[Place]time.Time // start of the last poll
-	all    []hostinfo.FileSystem
-	trends map[string]diagnosis.Trend // by path
-	saved  time.Time
-	shared map[Place]sharing
+	mu      sync.Mutex
+	pending map[Place]bool // the system calls have not returned yet
+	known   map[Place]pathUsage
+	polled  map[Place]time.Time // start of the last poll
+	all     []hostinfo.FileSystem
+	trends  map[string]diagnosis.Trend // by path
+	saved   time.Time
+	shared  map[Place]sharing
 
 	counting atomic.Bool // countShared is running
 }
 
 // NewFileSystems returns a monitor with the trends that an earlier daemon stored in stateDir.
 func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
-	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now(), shared: map[Place]sharing{}}
+	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), pending: map[Place]bool{}, known: map[Place]pathUsage{}, polled: map[Place]time.Time{}, saved: time.Now(), shared: map[Place]sharing{}}
 	if b, err := os.ReadFile(r.file); err == nil {
 		if err := json.Unmarshal(b, &r.trends); err != nil {
 			log.Warn("the disk usage history is lost", zap.String("file", r.file), zap.Error(err))
@@ -83,8 +83,8 @@ func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 
 // Poll updates the file systems of places, waiting at most statTimeout for the kernel. relieved is true if one that was
 // full has free space again.
-func (r *FileSystems) Look(places []Place) (relieved bool) {
-	relieved = r.look(places, diskFullTimeout, time.Now())
+func (r *FileSystems) Poll(places []Place) (relieved bool) {
+	relieved = r.poll(places, statTimeout, time.Now())
 	if r.counting.CompareAndSwap(false, true) {
 		go r.countShared(places)
 	}
@@ -92,30 +92,30 @@ func (r *FileSystems) Look(places []Place) (relieved bool) {
 	return relieved
 }
 
-func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time) (relieved bool) {
+func (r *FileSystems) poll(places []Place, timeout time.Duration, now time.Time) (relieved bool) {
 	answered := make(chan struct{}, len(places))
 	r.mu.Lock()
 	wanted := make(map[Place]bool, len(places))
 	for _, p := range places {
 		wanted[p] = true
 	}
-	maps.DeleteFunc(r.known, func(p Place, _ found) bool { return !wanted[p] })
-	maps.DeleteFunc(r.when, func(p Place, _ time.Time) bool { return !wanted[p] })
+	maps.DeleteFunc(r.known, func(p Place, _ pathUsage) bool { return !wanted[p] })
+	maps.DeleteFunc(r.polled, func(p Place, _ time.Time) bool { return !wanted[p] })
 	maps.DeleteFunc(r.shared, func(p Place, _ sharing) bool { return !wanted[p] })
 	waits := 0
 	for _, p := range places {
-		if last, asked := r.when[p]; r.asked[p] || asked && p.Rests && now.Sub(last) < restsFor {
+		if last, asked := r.polled[p]; r.pending[p] || asked && p.Idle && now.Sub(last) < idlePollInterval {
 			continue
 		}
-		r.asked[p], r.when[p] = true, now
+		r.pending[p], r.polled[p] = true, now
 		waits++
 		go func() {
-			f, err := findRoom(p.Path)
+			f, err := statUsage(p.Path)
 			if err == nil && p.Storage {
 				err = volume.CheckMounted(p.Path)
 			}
 			r.mu.Lock()
-			delete(r.asked, p)
+			delete(r.pending, p)
 			if delete(r.known, p); err == nil {
 				r.known[p] = f
 			}
@@ -124,7 +124,7 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 		}()
 	}
 	r.mu.Unlock()
-	late := time.After(patience)
+	late := time.After(timeout)
 	for ; waits > 0; waits-- {
 		select {
 		case <-answered:
@@ -141,11 +141,11 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 		}
 	}
 	before := r.all
-	r.all = together(places, r.known)
+	r.all = mergeByDevice(places, r.known)
 	for i := range r.all {
 		f := &r.all[i]
 		trend := r.trends[f.Path]
-		trend.Follow(now.Unix(), f)
+		trend.Update(now.Unix(), f)
 		r.trends[f.Path] = trend
 		relieved = relieved || !f.IsFull() && slices.ContainsFunc(before, func(b hostinfo.FileSystem) bool { return b.Path == f.Path && b.IsFull() })
 	}
@@ -153,7 +153,7 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 }
 
 // statUsage queries the file system of a path. It fails for a disk that is a device, which needs no space.
-func findRoom(path string) (f found, err error) {
+func statUsage(path string) (f pathUsage, err error) {
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil {
 		return f, fmt.Errorf("inspect %s: %w", path, err)
@@ -163,7 +163,7 @@ func findRoom(path string) (f found, err error) {
 	case unix.S_IFDIR:
 	case unix.S_IFREG:
 		dir = filepath.Dir(path)
-		f.wants, f.reflink = uint64(max(0, file.Size-file.Blocks*512)), reflink.Supported(path)
+		f.unallocated, f.reflink = uint64(max(0, file.Size-file.Blocks*512)), reflink.Supported(path)
 	default:
 		return f, fmt.Errorf("%s is not a file", path)
 	}
@@ -179,13 +179,13 @@ func findRoom(path string) (f found, err error) {
 
 // FreeBytes returns the space in dir that is available to unprivileged processes.
 func FreeBytes(dir string) (uint64, error) {
-	f, err := findRoom(dir)
+	f, err := statUsage(dir)
 	return f.fs.FreeBytes, err
 }
 
 // mergeByDevice merges the places on each file system. Its figures come from the first place that is not idle, if there
 // is one.
-func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem) {
+func mergeByDevice(places []Place, known map[Place]pathUsage) (all []hostinfo.FileSystem) {
 	at, old := map[uint64]int{}, map[uint64]bool{}
 	for _, p := range places {
 		f, ok := known[p]
@@ -195,10 +195,10 @@ func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem)
 		i, ok := at[f.device]
 		if !ok {
 			i = len(all)
-			at[f.device], old[f.device] = i, p.Rests
+			at[f.device], old[f.device] = i, p.Idle
 			all = append(all, f.fs)
 		}
-		if old[f.device] && !p.Rests {
+		if old[f.device] && !p.Idle {
 			old[f.device] = false
 			all[i].TotalBytes, all[i].FreeBytes, all[i].Inodes, all[i].FreeInodes = f.fs.TotalBytes, f.fs.FreeBytes, f.fs.Inodes, f.fs.FreeInodes
 		}
@@ -206,7 +206,7 @@ func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem)
 		if n := len(all[i].For); n == 0 || all[i].For[n-1] != p.Use {
 			all[i].For = append(all[i].For, p.Use)
 		}
-		all[i].PromisedBytes += f.wants + f.shared
+		all[i].PromisedBytes += f.unallocated + f.shared
 		all[i].SharedBytes += f.shared
 	}
 	return all
@@ -222,7 +222,7 @@ func (r *FileSystems) Info() []hostinfo.FileSystem {
 // save stores the trends periodically. An error is harmless: the next daemon rebuilds them.
 func (r *FileSystems) save() {
 	r.mu.Lock()
-	if time.Since(r.saved) < trendsSaved {
+	if time.Since(r.saved) < trendsSaveInterval {
 		r.mu.Unlock()
 		return
 	}

@@ -23,7 +23,7 @@ func TestRoomsKnowFileSystems(t *testing.T) {
 	}
 	r := NewFileSystems(t.TempDir(), zap.NewNop())
 	places := []Place{{Path: dir, Use: "state_dir"}, {Path: disk, Use: "guest ehr"}, {Path: disk, Use: "guest ehr"}, {Path: filepath.Join(dir, "none"), Use: "guest lab"}, {Path: "/dev/null", Use: "guest lab"}, {Path: "/proc", Use: "run_dir"}}
-	r.look(places, time.Minute, time.Now())
+	r.poll(places, time.Minute, time.Now())
 	all := r.Info()
 	if len(all) != 2 || all[0].Path != dir || !slices.Equal(all[0].For, []string{"state_dir", "guest ehr"}) || all[1].Path != "/proc" {
 		t.Fatalf("found %+v", all)
@@ -46,7 +46,7 @@ func TestRoomsOfWhatRests(t *testing.T) {
 	begun := time.Now()
 	check := func(after time.Duration, rests bool, promised uint64) {
 		t.Helper()
-		r.look([]Place{{Path: disk, Use: "guest ehr", Rests: rests}, {Path: dir, Use: "state_dir"}}, time.Minute, begun.Add(after))
+		r.poll([]Place{{Path: disk, Use: "guest ehr", Idle: rests}, {Path: dir, Use: "state_dir"}}, time.Minute, begun.Add(after))
 		if all := r.Info(); len(all) != 1 || all[0].PromisedBytes != promised {
 			t.Errorf("after %v: %+v, want %d promised bytes", after, all, promised)
 		}
@@ -54,15 +54,15 @@ func TestRoomsOfWhatRests(t *testing.T) {
 	promise(1 << 20)
 	check(0, true, 1<<20)
 	promise(1 << 21)
-	check(restsFor/2, true, 1<<20)
-	check(restsFor, true, 1<<21)
+	check(idlePollInterval/2, true, 1<<20)
+	check(idlePollInterval, true, 1<<21)
 	promise(1 << 22)
-	check(restsFor+time.Second, false, 1<<22)
+	check(idlePollInterval+time.Second, false, 1<<22)
 
-	old, now := found{device: 1}, found{device: 1}
+	old, now := pathUsage{device: 1}, pathUsage{device: 1}
 	old.fs.FreeBytes, now.fs.FreeBytes = 7, 5
-	places := []Place{{Path: "/a", Rests: true}, {Path: "/b"}}
-	if all := together(places, map[Place]found{places[0]: old, places[1]: now}); len(all) != 1 || all[0].FreeBytes != 5 {
+	places := []Place{{Path: "/a", Idle: true}, {Path: "/b"}}
+	if all := mergeByDevice(places, map[Place]pathUsage{places[0]: old, places[1]: now}); len(all) != 1 || all[0].FreeBytes != 5 {
 		t.Errorf("the room is that of a minute ago: %+v", all)
 	}
 }

@@ -22,13 +22,13 @@ const sectorBytes = 512
 type Load struct {
 	proc, sys string
 	began     int64
-	last      atomic.Pointer[loadLook]
+	last      atomic.Pointer[loadSample]
 
-	disks, cards devices
-	processes    map[raftstate.ProcessID]hostinfo.Usage // the kernel's counters at the last sample
+	disks, nics devices
+	processes   map[raftstate.ProcessID]hostinfo.Usage // the kernel's counters at the last sample
 }
 
-type loadLook struct {
+type loadSample struct {
 	host      hostinfo.Load
 	processes map[raftstate.ProcessID]*hostinfo.Usage
 	saturated bool
@@ -61,7 +61,7 @@ func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.ProcessI
 
 // Sample reads the kernel's counters. processes is the cumulative usage of the guests' processes; Sample retains the
 // map.
-func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinfo.Usage) error {
+func (l *Load) Sample(now time.Duration, processes map[raftstate.ProcessID]hostinfo.Usage) error {
 	fs, err := procfs.NewFS(l.proc)
 	if err != nil {
 		return fmt.Errorf("inspect this host's load: %w", err)
@@ -74,17 +74,17 @@ func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinf
 	busy := c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal // User includes guests
 	h := hostinfo.Load{
 		Began: l.began, AtMs: now.Milliseconds(), CPUs: len(stat.CPU), BusyMs: int64(busy*1000 + 0.5), AllMs: int64((busy+c.Idle+c.Iowait)*1000 + 0.5),
-		MemoryBytes: memory.Total << 10, AvailableBytes: memory.Available << 10, Disk: l.disks.add(l.readDisks()), Net: l.cards.add(l.readCards(fs)),
+		MemoryBytes: memory.Total << 10, AvailableBytes: memory.Available << 10, Disk: l.disks.add(l.readDisks()), Net: l.nics.add(l.readNICs(fs)),
 	}
 	if pressure, err := fs.PSIStatsForResource("cpu"); err == nil && pressure.Some != nil {
 		h.WaitMs = new(int64(pressure.Some.Total / 1000))
 	}
 	last := l.last.Load()
 	if last == nil {
-		last = &loadLook{}
+		last = &loadSample{}
 	}
 	h.GuestsMs, h.OverheadMs = last.host.GuestsMs, last.host.OverheadMs
-	told := make(map[raftstate.ProcessID]*hostinfo.Usage, len(processes))
+	totals := make(map[raftstate.ProcessID]*hostinfo.Usage, len(processes))
 	for processID, is := range processes {
 		u := &hostinfo.Usage{MemoryBytes: is.MemoryBytes}
 		if was, known := l.processes[processID]; known {
@@ -95,11 +95,11 @@ func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinf
 			u.AllMs, u.GuestMs = last.processes[processID].AllMs+all, last.processes[processID].GuestMs+guest
 			h.GuestsMs, h.OverheadMs = h.GuestsMs+guest, h.OverheadMs+all-guest
 		}
-		told[processID] = u
+		totals[processID] = u
 	}
 	l.processes = processes
 	all := h.AllMs - last.host.AllMs
-	l.last.Store(&loadLook{h, told, last.host.AllMs != 0 && all > 0 && 100*(h.BusyMs-last.host.BusyMs) >= saturatedPercent*all})
+	l.last.Store(&loadSample{h, totals, last.host.AllMs != 0 && all > 0 && 100*(h.BusyMs-last.host.BusyMs) >= saturatedPercent*all})
 	return nil
 }
 
@@ -125,10 +125,10 @@ func (l *Load) readDisks() map[string]hostinfo.Bytes {
 	return all
 }
 
-func (l *Load) readCards(fs procfs.FS) map[string]hostinfo.Bytes {
-	cards, _ := fs.NetDev() // as above
+func (l *Load) readNICs(fs procfs.FS) map[string]hostinfo.Bytes {
+	nics, _ := fs.NetDev() // as above
 	all := map[string]hostinfo.Bytes{}
-	for name, c := range cards {
+	for name, c := range nics {
 		if l.isPhysical("class/net", name) {
 			all[name] = hostinfo.Bytes{In: c.RxBytes, Out: c.TxBytes}
 		}

@@ -45,7 +45,7 @@ func TestLoad(t *testing.T) {
 		}
 		write("diskstats", stats)
 		write("net/dev", cards)
-		must(l.Look(time.Duration(second)*time.Second, processes))
+		must(l.Sample(time.Duration(second)*time.Second, processes))
 		h, told := l.Last(0)
 		return fmt.Sprint(h.Disk, h.Net, h.GuestsMs, h.OverheadMs, told[p])
 	}
@@ -74,7 +74,7 @@ func TestLoad(t *testing.T) {
 		}
 	}
 	must(os.Remove(filepath.Join(proc, "stat")))
-	if err := l.Look(6*time.Second, nil); err == nil {
+	if err := l.Sample(6*time.Second, nil); err == nil {
 		t.Error("a look without /proc/stat")
 	}
 	if h, _ := l.Last(6 * time.Second); h != nil {
@@ -84,7 +84,7 @@ func TestLoad(t *testing.T) {
 
 func TestLoadOfThisMachine(t *testing.T) {
 	l := NewLoad("/proc", "/sys")
-	if err := l.Look(time.Second, nil); err != nil {
+	if err := l.Sample(time.Second, nil); err != nil {
 		t.Fatal(err)
 	}
 	if h, _ := l.Last(0); h.CPUs < runtime.NumCPU() || h.BusyMs <= 0 || h.BusyMs > h.AllMs || h.AvailableBytes == 0 || h.AvailableBytes > h.MemoryBytes {

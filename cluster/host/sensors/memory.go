@@ -17,8 +17,8 @@ import (
 type Memory struct {
 	Guard *memguard.Guard // if nil, the host's settings are left alone
 
-	mu  sync.Mutex
-	are diagnosis.Shortage
+	mu       sync.Mutex
+	shortage diagnosis.Shortage
 }
 
 // Protect applies the Guard, and returns an error if no guest may start here.
@@ -30,17 +30,17 @@ func (m *Memory) Protect() error {
 }
 
 // Poll returns a warning if the host has too little memory, or "". OOM kills before the first poll don't count.
-func (m *Memory) Look() string {
+func (m *Memory) Poll() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.are.Look(fencing.Boot(), ReadMemory("/proc"))
+	return m.shortage.Update(fencing.Boot(), ReadMemory("/proc"))
 }
 
 // Killed returns the likely reason if a process that has just exited may have been killed by the OOM killer, or "".
 func (m *Memory) Killed() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.are.Killed(fencing.Boot(), ReadMemory("/proc"))
+	return m.shortage.Killed(fencing.Boot(), ReadMemory("/proc"))
 }
 
 // ReadMemory reads the kernel's memory counters (proc_meminfo(5), proc_vmstat(5)). proc is the mount point of /proc.

@@ -17,24 +17,24 @@ type Modules struct {
 	log    *zap.Logger
 
 	// Owned by the polling goroutine:
-	last   []edac.Errors
-	failed string // the last error that was logged
+	last      []edac.Errors
+	lastError string // the last error that was logged
 
-	mu  sync.Mutex
-	are *diagnosis.Modules
+	mu      sync.Mutex
+	counter *diagnosis.Modules
 }
 
 // NewModules returns a monitor with the configured limits.
 func NewModules(cfg *config.Config, log *zap.Logger) *Modules {
-	return &Modules{sysDir: cfg.SysDir, log: log, are: diagnosis.NewModules(cfg.Predict)}
+	return &Modules{sysDir: cfg.SysDir, log: log, counter: diagnosis.NewModules(cfg.Predict)}
 }
 
 // Poll returns the errors that the kernel has counted since the last poll. The first poll returns none, because they
 // may be old.
-func (m *Modules) Look() (fresh []edac.Errors) {
+func (m *Modules) Poll() (fresh []edac.Errors) {
 	all, err := edac.Read(m.sysDir)
-	if err != nil && err.Error() != m.failed {
-		m.failed = err.Error()
+	if err != nil && err.Error() != m.lastError {
+		m.lastError = err.Error()
 		m.log.Error("errors of this host's memory are not counted", zap.Error(err))
 	}
 	fresh, m.last = edac.Since(m.last, all), all
@@ -43,15 +43,15 @@ func (m *Modules) Look() (fresh []edac.Errors) {
 
 // Count adds new errors. It returns why the host's memory is about to fail, or "". While the host is quarantined for
 // that, nothing counts, so that the count restarts when an operator readmits it.
-func (m *Modules) Count(fresh []edac.Errors, keptOut bool) string {
+func (m *Modules) Count(fresh []edac.Errors, quarantined bool) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if keptOut {
-		m.are.Forget()
+	if quarantined {
+		m.counter.Forget()
 		return ""
 	}
 	for _, e := range fresh {
 		m.log.Warn("memory errors", zap.String("module", e.Module), zap.Uint64("corrected", e.Corrected), zap.Uint64("uncorrected", e.Uncorrected))
 	}
-	return m.are.Count(fencing.Boot(), fresh)
+	return m.counter.Count(fencing.Boot(), fresh)
 }

@@ -33,7 +33,7 @@ func TestModules(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "ce_count"), []byte(strconv.Itoa(c.counter)+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if why := m.Count(m.Look(), c.keptOut); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
+		if why := m.Count(m.Poll(), c.keptOut); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
 			t.Errorf("look %d: %q, expected %q", i, why, c.want)
 		}
 	}

@@ -58,13 +58,13 @@ type PeerTest struct {
 	lastPeer  string
 	samplers  map[uplink.Lane]*uplink.Socket
 
-	mu     sync.Mutex
-	sender *uplink.Socket
-	judged map[string]*diagnosis.Reachability // by network
+	mu           sync.Mutex
+	sender       *uplink.Socket
+	reachability map[string]*diagnosis.Reachability // by network
 }
 
 func newPeerTest() *PeerTest {
-	t := &PeerTest{clock: fencing.Boot, receivers: map[int]*uplink.Socket{}, samplers: map[uplink.Lane]*uplink.Socket{}, judged: map[string]*diagnosis.Reachability{}}
+	t := &PeerTest{clock: fencing.Boot, receivers: map[int]*uplink.Socket{}, samplers: map[uplink.Lane]*uplink.Socket{}, reachability: map[string]*diagnosis.Reachability{}}
 	t.networks.Store(new(map[string]testedNetwork))
 	t.results.Store(new(map[string]map[string]diagnosis.Reach))
 	return t
@@ -86,13 +86,13 @@ func (t *PeerTest) Answer(peer string, q FrameRequest) (FrameReply, error) {
 		if !tested || slices.Equal(wanted.To, n.path.MAC) { // two daemons on one machine
 			continue
 		}
-		if t.sender == nil || t.judged[name] == nil {
+		if t.sender == nil || t.reachability[name] == nil {
 			return nil, errors.New("this host is not ready to send test frames")
 		}
 		if err := t.sender.Send(n.path, wanted.To, wanted.Token); err != nil {
 			return nil, err
 		}
-		reply[name] = t.judged[name].Reception(peer)
+		reply[name] = t.reachability[name].Reception(peer)
 	}
 	return reply, nil
 }
@@ -109,7 +109,7 @@ type exchange struct {
 func (t *PeerTest) Round(ctx context.Context, ask AskPeer, wait func()) error {
 	networks := *t.networks.Load()
 	ports, suspects, err := t.prepare(networks)
-	err = errors.Join(err, fitSockets(t.receivers, ports, uplink.OpenReceiver), fitSockets(t.samplers, suspects, uplink.OpenSampler))
+	err = errors.Join(err, syncSockets(t.receivers, ports, uplink.OpenReceiver), syncSockets(t.samplers, suspects, uplink.OpenSampler))
 	began, exchanges := t.clock(), t.plan(networks)
 	var wg sync.WaitGroup
 	for _, e := range exchanges {
@@ -138,16 +138,16 @@ func (t *PeerTest) Round(ctx context.Context, ask AskPeer, wait func()) error {
 	now, results := t.clock(), map[string]map[string]diagnosis.Reach{}
 	for name, n := range networks {
 		if slices.ContainsFunc(n.path.In, func(l uplink.Lane) bool { return t.samplers[l] == nil }) {
-			t.judged[name].NotListening()
+			t.reachability[name].NotListening()
 		} else {
-			t.judged[name].Listened(now-began, slices.ContainsFunc(n.path.In, func(l uplink.Lane) bool { return traffic[l] }))
+			t.reachability[name].Listened(now-began, slices.ContainsFunc(n.path.In, func(l uplink.Lane) bool { return traffic[l] }))
 		}
 		for _, e := range exchanges {
 			if _, asked := e.request[name]; asked {
-				t.judged[name].Take(now, e.peer, e.outcome(name, n.path, arrived, complete), e.reply[name])
+				t.reachability[name].Record(now, e.peer, e.outcome(name, n.path, arrived, complete), e.reply[name])
 			}
 		}
-		results[name] = t.judged[name].Results()
+		results[name] = t.reachability[name].Results()
 	}
 	t.results.Store(&results)
 	return err
@@ -175,13 +175,13 @@ func (t *PeerTest) prepare(networks map[string]testedNetwork) (ports []int, susp
 	if t.sender == nil && len(networks) > 0 {
 		t.sender, err = uplink.OpenSender()
 	}
-	maps.DeleteFunc(t.judged, func(name string, _ *diagnosis.Reachability) bool { return networks[name].peers == nil })
+	maps.DeleteFunc(t.reachability, func(name string, _ *diagnosis.Reachability) bool { return networks[name].peers == nil })
 	for _, name := range slices.Sorted(maps.Keys(networks)) { // so that both hosts sample the same ones
 		n := networks[name]
-		if t.judged[name] == nil {
-			t.judged[name] = &diagnosis.Reachability{Untagged: n.untagged}
+		if t.reachability[name] == nil {
+			t.reachability[name] = &diagnosis.Reachability{Untagged: n.untagged}
 		}
-		if t.judged[name].SetPeers(t.clock(), n.peers); t.judged[name].Suspect() && len(suspects) < maxSamplers {
+		if t.reachability[name].SetPeers(t.clock(), n.peers); t.reachability[name].Suspect() && len(suspects) < maxSamplers {
 			suspects = append(suspects, n.path.In...)
 		}
 		for _, lane := range n.path.In {
@@ -192,7 +192,7 @@ func (t *PeerTest) prepare(networks map[string]testedNetwork) (ports []int, susp
 }
 
 // syncSockets opens the wanted sockets and closes the others.
-func fitSockets[K comparable](sockets map[K]*uplink.Socket, wanted []K, open func(K) (*uplink.Socket, error)) error {
+func syncSockets[K comparable](sockets map[K]*uplink.Socket, wanted []K, open func(K) (*uplink.Socket, error)) error {
 	for key, s := range sockets {
 		if !slices.Contains(wanted, key) {
 			s.Close()
@@ -236,7 +236,7 @@ func (t *PeerTest) plan(networks map[string]testedNetwork) (exchanges []*exchang
 
 // Close releases the sockets after the last round.
 func (t *PeerTest) Close() {
-	_, _ = fitSockets(t.receivers, nil, nil), fitSockets(t.samplers, nil, nil) // only opening fails
+	_, _ = syncSockets(t.receivers, nil, nil), syncSockets(t.samplers, nil, nil) // only opening fails
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sender != nil {

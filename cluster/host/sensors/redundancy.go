@@ -14,7 +14,7 @@ import (
 )
 
 // Degraded returns the software RAID arrays and the bonds that have lost a member. sys is /sys.
-func Degraded(sys fs.FS) (all []alarms.Trouble) {
+func Degraded(sys fs.FS) (all []alarms.Fault) {
 	text := func(name ...string) string {
 		b, _ := fs.ReadFile(sys, path.Join(name...)) // a device may disappear at any time
 		return strings.TrimSpace(string(b))
@@ -26,7 +26,7 @@ func Degraded(sys fs.FS) (all []alarms.Trouble) {
 			if text(dir, "md/sync_action") == "recover" {
 				remedy = "it is being rebuilt"
 			}
-			all = append(all, alarms.Trouble{Code: alarms.RAIDDegraded, Subject: name,
+			all = append(all, alarms.Fault{Code: alarms.RAIDDegraded, Subject: name,
 				Text: fmt.Sprintf("RAID array %s is degraded, it lacks %s of %s disks: %s", name, missing, text(dir, "md/raid_disks"), remedy)})
 		}
 	}
@@ -42,7 +42,7 @@ func Degraded(sys fs.FS) (all []alarms.Trouble) {
 		default:
 			continue
 		}
-		all = append(all, alarms.Trouble{Code: alarms.BondDegraded, Subject: bond, Text: fmt.Sprintf("bond %s is degraded: %s", bond, why)})
+		all = append(all, alarms.Fault{Code: alarms.BondDegraded, Subject: bond, Text: fmt.Sprintf("bond %s is degraded: %s", bond, why)})
 	}
 	return all
 }

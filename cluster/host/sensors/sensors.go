@@ -30,20 +30,20 @@ type Networks struct {
 	log     *zap.Logger
 	records *eventqueue.Recorder
 
-	bridges bridges
-	taps    guestTaps
-	bonds   activeNICs
-	failed  string // the last error that was logged
-	used    bool   // a guest had a NIC at the last poll
+	bridges   bridges
+	taps      guestTaps
+	bonds     activeNICs
+	lastError string // the last error that was logged
+	hadNICs   bool   // a guest had a NIC at the last poll
 }
 
 // NewNetworks returns a monitor that reports changes to log and events.
 func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Networks {
-	patience := cfg.Network.Patience.D()
+	timeout := cfg.Network.Patience.D()
 	return &Networks{
 		Peers: newPeerTest(), cfg: cfg, log: log, records: events,
-		bridges: bridges{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewNetworks(patience), probes: map[segment]*uplink.Probe{}},
-		taps:    guestTaps{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewCards(patience), held: map[string]held{}, seen: map[string]guestTap{}},
+		bridges: bridges{cfg: cfg, clock: fencing.Boot, verdicts: diagnosis.NewNetworks(timeout), probes: map[segment]*uplink.Probe{}},
+		taps:    guestTaps{cfg: cfg, clock: fencing.Boot, verdicts: diagnosis.NewNICs(timeout), queues: map[string]heldQueue{}, seen: map[string]guestTap{}},
 	}
 }
 
@@ -51,19 +51,19 @@ func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorde
 // elsewhere names, for each network, another host on which its bridge has an uplink. Poll returns the guests that
 // should announce their addresses because a network or NIC has recovered, or a bond has failed over: until then
 // switches may send their frames to the wrong port.
-func (w *Networks) Look(guests []raftstate.Assignment, runs map[string]bool, elsewhere map[string]string) (announce []string) {
-	cards := slices.ContainsFunc(guests, func(a raftstate.Assignment) bool { return len(a.Spec.Nets) > 0 })
-	if !cards && !w.used {
+func (w *Networks) Poll(guests []raftstate.Assignment, runs map[string]bool, elsewhere map[string]string) (announce []string) {
+	nics := slices.ContainsFunc(guests, func(a raftstate.Assignment) bool { return len(a.Spec.Nets) > 0 })
+	if !nics && !w.hadNICs {
 		return nil
 	}
-	w.used = cards // the poll after the last NIC is gone releases the monitor's resources
+	w.hadNICs = nics // the poll after the last NIC is gone releases the monitor's resources
 	links, err := uplink.Links()
 	states, err2 := uplink.States()
 	if err = errors.Join(err, err2); err == nil {
 		var back []string
-		announce, err = w.lookAtTaps(links, states, guests, runs)
+		announce, err = w.pollTaps(links, states, guests, runs)
 		if !w.cfg.Network.Off {
-			back, err2 = w.lookAtBridges(links, states, guests, elsewhere)
+			back, err2 = w.pollBridges(links, states, guests, elsewhere)
 			err = errors.Join(err, err2)
 		}
 		w.Peers.networks.Store(new(w.testable(guests)))
@@ -74,15 +74,15 @@ func (w *Networks) Look(guests []raftstate.Assignment, runs map[string]bool, els
 			}
 		}
 	}
-	if err != nil && err.Error() != w.failed {
-		w.failed = err.Error()
+	if err != nil && err.Error() != w.lastError {
+		w.lastError = err.Error()
 		w.log.Error("guest network monitoring has failed", zap.Error(err))
 	}
 	return announce
 }
 
-func (w *Networks) lookAtTaps(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back []string, err error) {
-	returned, back, err := w.taps.look(links, states, guests, runs)
+func (w *Networks) pollTaps(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back []string, err error) {
+	returned, back, err := w.taps.poll(links, states, guests, runs)
 	for _, guest := range slices.Sorted(maps.Keys(returned)) {
 		const what = "a guest's network card was on no bridge, and is back"
 		w.log.Warn(what, zap.String("guest", guest), zap.String("bridge", returned[guest]))
@@ -92,7 +92,7 @@ func (w *Networks) lookAtTaps(links links, states states, guests []raftstate.Ass
 	return back, err
 }
 
-func (w *Networks) lookAtBridges(links links, states states, guests []raftstate.Assignment, elsewhere map[string]string) (back []string, err error) {
+func (w *Networks) pollBridges(links links, states states, guests []raftstate.Assignment, elsewhere map[string]string) (back []string, err error) {
 	var names []string
 	for _, a := range guests {
 		for _, nic := range a.Spec.Connected() {
@@ -101,7 +101,7 @@ func (w *Networks) lookAtBridges(links links, states states, guests []raftstate.
 			}
 		}
 	}
-	changed, back, err := w.bridges.look(links, states, names, elsewhere)
+	changed, back, err := w.bridges.poll(links, states, names, elsewhere)
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		i, what := changed[name], "a network of guests is lost"
 		if i.State == fencing.Works {
@@ -134,7 +134,7 @@ func (w *Networks) testable(guests []raftstate.Assignment) map[string]testedNetw
 }
 
 // Info returns the networks, by the guests' names for them, and the NICs that have a problem, by guest.
-func (w *Networks) Info() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
+func (w *Networks) Info() (networks map[string]diagnosis.Network, nics map[string][]diagnosis.NIC) {
 	networks, results := w.bridges.info(), w.Peers.Results()
 	for name, n := range networks {
 		n.Peers = results[name]

@@ -24,17 +24,17 @@ import (
 
 // uplinkWaitPolls is the number of polls for which a tap waits for its bridge to get an uplink. A bridge takes the MAC
 // address of its first port, and a new one must not take a tap's.
-const cableLooks = 3
+const uplinkWaitPolls = 3
 
 // guestTaps keeps guests' taps on their bridges, and detects those that pass no frames.
 type guestTaps struct {
-	cfg   *config.Config
-	clock fencing.Clock
-	held  map[string]held     // by tap
-	seen  map[string]guestTap // by tap
+	cfg    *config.Config
+	clock  fencing.Clock
+	queues map[string]heldQueue // by tap
+	seen   map[string]guestTap  // by tap
 
-	mu  sync.Mutex // never held during a system call
-	are *diagnosis.Cards
+	mu       sync.Mutex // never held during a system call
+	verdicts *diagnosis.NICs
 }
 
 // guestTap is the state of a tap that is kept between polls.
@@ -46,7 +46,7 @@ type guestTap struct {
 }
 
 // heldQueue is an idle queue of a tap. While it is open the tap has a carrier, and its port forwards.
-type held struct {
+type heldQueue struct {
 	index int
 	queue *os.File
 }
@@ -54,13 +54,13 @@ type held struct {
 // poll checks the taps of guests. It reattaches taps that are on no bridge, because a restart of the host's networking
 // recreates bridges without them. back has the bridges of those taps, by guest. moved lists the guests with a NIC that
 // an operator has moved to another bridge or reconnected.
-func (t *guestTaps) look(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back map[string]string, moved []string, err error) {
+func (t *guestTaps) poll(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back map[string]string, moved []string, err error) {
 	byName := make(map[string]netlink.Link, len(links))
 	for _, l := range links {
 		byName[l.Attrs().Name] = l
 	}
 	back = map[string]string{}
-	sights, seen := map[string]diagnosis.CardSight{}, map[string]guestTap{}
+	samples, seen := map[string]diagnosis.NICSample{}, map[string]guestTap{}
 	waits := map[int]time.Duration{}         // by the index of the bridge
 	var vlans map[int32][]*nl.BridgeVlanInfo // of all ports
 	var errs []error
@@ -71,9 +71,9 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 			if !runs[a.Guest] && (tap == nil || tap.Attrs().MasterIndex == 0) {
 				continue // the supervisor prepares the tap when it starts a process
 			}
-			s := diagnosis.CardSight{Guest: a.Guest, Network: nic.Network(), Bridge: bridgeName}
+			s := diagnosis.NICSample{Guest: a.Guest, Network: nic.Network(), Bridge: bridgeName}
 			k, known := t.seen[name]
-			ordered := known && (k.pulled || k.bridge != bridgeName)
+			reconfigured := known && (k.pulled || k.bridge != bridgeName)
 			if k.bridge != bridgeName || nic.VLAN != 0 || tap != nil && taps.HasVLAN(tap) {
 				k.vlans = nil // they were the other bridge's, or were not set by hand
 			}
@@ -83,7 +83,7 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 				}
 				continue
 			}
-			if ordered && tap != nil && bridge != nil && tap.Attrs().MasterIndex != bridge.Attrs().Index {
+			if reconfigured && tap != nil && bridge != nil && tap.Attrs().MasterIndex != bridge.Attrs().Index {
 				if err := join(tap, bridge, links, nic, k.vlans); err != nil {
 					errs = append(errs, err)
 				} else {
@@ -94,8 +94,8 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 			}
 			switch {
 			case tap != nil && bridge != nil && bridge.Type() == "bridge" && tap.Attrs().MasterIndex == 0:
-				if k.off++; len(uplink.Find(links, bridgeName).Ports) == 0 && k.off < cableLooks {
-					s.Place = diagnosis.WaitingForCable
+				if k.off++; len(uplink.Find(links, bridgeName).Ports) == 0 && k.off < uplinkWaitPolls {
+					s.Place = diagnosis.WaitingForUplink
 					break
 				}
 				s.Place = diagnosis.OnNoBridge
@@ -109,10 +109,10 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 			default:
 				k.off = 0
 				if tap != nil && bridge != nil {
-					errs = append(errs, taps.FitMTU(tap, bridge, links, nic.MTU), taps.YieldAddress(tap, bridge, nic.MAC), t.hold(tap, bridge, waits))
+					errs = append(errs, taps.FitMTU(tap, bridge, links, nic.MTU), taps.EnsureMAC(tap, bridge, nic.MAC), t.hold(tap, bridge, waits))
 				}
 				if runs[a.Guest] {
-					s.Reason, s.Passes = silence(tap, bridge, name, bridgeName, nic.MTU, states)
+					s.Reason, s.Transient = tapProblem(tap, bridge, name, bridgeName, nic.MTU, states)
 				}
 				if s.Reason == "" && uplink.FiltersVLANs(bridge) {
 					if vlans == nil {
@@ -130,10 +130,10 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 					}
 				}
 			}
-			sights[name], seen[name] = s, k
+			samples[name], seen[name] = s, k
 		}
 	}
-	maps.DeleteFunc(t.held, func(name string, h held) bool {
+	maps.DeleteFunc(t.queues, func(name string, h heldQueue) bool {
 		tap := byName[name]
 		if _, wanted := seen[name]; wanted && tap != nil && tap.Attrs().Index == h.index && waits[tap.Attrs().MasterIndex] != 0 {
 			return false
@@ -144,19 +144,19 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 	t.seen = seen
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.are.Take(t.clock(), sights)
+	t.verdicts.Update(t.clock(), samples)
 	return back, moved, errors.Join(errs...)
 }
 
 // info returns the NICs that have a problem, by guest.
-func (t *guestTaps) info() map[string][]diagnosis.Card {
+func (t *guestTaps) info() map[string][]diagnosis.NIC {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.are.Info(t.clock())
+	return t.verdicts.Info(t.clock())
 }
 
 // tapProblem returns why a guest's frames don't get past its tap, or "", and whether that is transient.
-func silence(tap, bridge netlink.Link, name, bridgeName string, mtu int, states map[int]uplink.State) (why string, passes bool) {
+func tapProblem(tap, bridge netlink.Link, name, bridgeName string, mtu int, states map[int]uplink.State) (why string, transient bool) {
 	switch {
 	case bridge == nil:
 		return fmt.Sprintf("there is no bridge %s", bridgeName), false
@@ -221,20 +221,20 @@ func (t *guestTaps) hold(tap, bridge netlink.Link, waits map[int]time.Duration) 
 		}
 		waits[bridge.Attrs().Index] = wait
 	}
-	if h, ok := t.held[a.Name]; wait == 0 || ok && h.index == a.Index {
+	if h, ok := t.queues[a.Name]; wait == 0 || ok && h.index == a.Index {
 		return nil
 	}
 	queue, err := taps.OpenIdleQueue(a.Name, a.Index)
 	if err != nil {
 		return fmt.Errorf("keep the port %s of %s forwarding: %w", a.Name, bridge.Attrs().Name, err)
 	}
-	t.held[a.Name] = held{a.Index, queue}
+	t.queues[a.Name] = heldQueue{a.Index, queue}
 	return nil
 }
 
 func (t *guestTaps) close() {
-	for _, h := range t.held {
+	for _, h := range t.queues {
 		h.queue.Close()
 	}
-	clear(t.held)
+	clear(t.queues)
 }

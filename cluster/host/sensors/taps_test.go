@@ -62,7 +62,7 @@ func newCardsHost(t *testing.T, settings ...string) *cardsHost {
 	uplinktest.Bridge(t, "br0")
 	uplinktest.Cable(t, "br0", "eth0", "switch", cableMAC)
 	if len(settings) > 0 {
-		uplinktest.Tell(t, append([]string{"ip", "link", "set", "br0", "type", "bridge"}, settings...)...)
+		uplinktest.Run(t, append([]string{"ip", "link", "set", "br0", "type", "bridge"}, settings...)...)
 	}
 	cfg := hostConfig()
 	w := newNetworks(cfg)
@@ -89,14 +89,14 @@ func (h *cardsHost) spawn() {
 }
 
 // look looks once, a second later, and returns what is not as it should be.
-func (h *cardsHost) look() (back bool, card diagnosis.Card) {
+func (h *cardsHost) look() (back bool, card diagnosis.NIC) {
 	h.t.Helper()
 	h.now += time.Second
 	links, err := uplink.Links()
 	uplinktest.Must(h.t, err)
 	states, err := uplink.States()
 	uplinktest.Must(h.t, err)
-	returned, moved, err := h.taps.look(links, states, []raftstate.Assignment{h.guest}, map[string]bool{"g": h.runs})
+	returned, moved, err := h.taps.poll(links, states, []raftstate.Assignment{h.guest}, map[string]bool{"g": h.runs})
 	h.moved = len(moved) > 0
 	uplinktest.Must(h.t, err)
 	if all := h.taps.info()["g"]; len(all) > 0 {
@@ -106,7 +106,7 @@ func (h *cardsHost) look() (back bool, card diagnosis.Card) {
 }
 
 // waits looks until a reason is given that has this part.
-func (h *cardsHost) waits(part string) diagnosis.Card {
+func (h *cardsHost) waits(part string) diagnosis.NIC {
 	h.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		_, card := h.look()
@@ -124,12 +124,12 @@ func (h *cardsHost) on() int { return uplinktest.Find(h.t, h.tap).Attrs().Master
 // A restart of the host's networking makes the bridge anew, and nothing is on it but what the system's configuration names.
 func TestATapComesBackToItsBridge(t *testing.T) {
 	h := newCardsHost(t)
-	if back, card := h.look(); back || card != (diagnosis.Card{}) {
+	if back, card := h.look(); back || card != (diagnosis.NIC{}) {
 		t.Fatalf("at first: %v %+v", back, card)
 	}
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, h.tap)))
 	h.runs = false
-	if back, card := h.look(); back || card != (diagnosis.Card{}) || h.on() != 0 {
+	if back, card := h.look(); back || card != (diagnosis.NIC{}) || h.on() != 0 {
 		t.Errorf("a process of the guest is only just being started, which puts the tap there: %v %+v", back, card)
 	}
 	h.runs = true
@@ -141,7 +141,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 		t.Errorf("without its bridge: %+v", card)
 	}
 	br := uplinktest.Bridge(t, "br0")
-	for range cableLooks - 1 {
+	for range uplinkWaitPolls - 1 {
 		if back, card := h.look(); back || h.on() != 0 || card.Reason == "" {
 			t.Errorf("a bridge that has no cable yet gets the address of the tap: %+v", card)
 		}
@@ -168,7 +168,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 		t.Errorf("that happens all the time: %+v", card)
 	}
 	h.now += takenWithin
-	if _, card := h.look(); card != (diagnosis.Card{}) {
+	if _, card := h.look(); card != (diagnosis.NIC{}) {
 		t.Errorf("it has stopped: %+v", card)
 	}
 	other := uplinktest.Bridge(t, "br1")
@@ -306,7 +306,7 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 			t.Fatal("the guest has not heard a question to everybody")
 		}
 	}
-	uplinktest.Tell(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "0")
+	uplinktest.Run(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "0")
 	h.look()
 	uplinktest.Must(t, h.process.Close())
 	if carrier() {
@@ -355,7 +355,7 @@ func TestAFilterCutsANetworkOff(t *testing.T) {
 			uplinktest.Must(t, err)
 			states, err := uplink.States()
 			uplinktest.Must(t, err)
-			_, _, err = n.look(links, states, []string{"br0"}, nil)
+			_, _, err = n.poll(links, states, []string{"br0"}, nil)
 			uplinktest.Must(t, err)
 			if i := n.info()["br0"]; i.State == want {
 				return i
@@ -366,16 +366,16 @@ func TestAFilterCutsANetworkOff(t *testing.T) {
 	}
 	is(fencing.Works)
 	uplinktest.Must(t, os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("1"), 0))
-	uplinktest.Tell(t, "iptables", "-P", "FORWARD", "DROP")
+	uplinktest.Run(t, "iptables", "-P", "FORWARD", "DROP")
 	if i := is(fencing.Lost); !strings.Contains(i.Reason, "chain FORWARD") || !strings.Contains(i.Reason, "bridge-nf-call-iptables") {
 		t.Errorf("the reason and the remedy: %+v", i)
 	}
-	uplinktest.Tell(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
+	uplinktest.Run(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
 	is(fencing.Works)
 
 	// The card has another name after an update, so that nothing puts it on the bridge.
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
-	n.are = diagnosis.NewNetworks(cfg.Network.Patience.D()) // the daemon starts after the host
+	n.verdicts = diagnosis.NewNetworks(cfg.Network.Patience.D()) // the daemon starts after the host
 	if i := is(fencing.Unknown); i.Reason != "" {
 		t.Errorf("a bridge for guests alone: %+v", i)
 	}
@@ -426,7 +426,7 @@ func TestATapFollowsItsBridgesCables(t *testing.T) {
 	}
 	w := newNetworks(cfg)
 	defer w.Close()
-	if _, _, err := w.taps.look(links, nil, []raftstate.Assignment{a}, map[string]bool{a.Guest: true}); err != nil {
+	if _, _, err := w.taps.poll(links, nil, []raftstate.Assignment{a}, map[string]bool{a.Guest: true}); err != nil {
 		t.Fatal(err)
 	}
 	if got := mtu(); got != 9000 {

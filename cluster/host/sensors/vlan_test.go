@@ -60,7 +60,7 @@ func probeVLANs(t *testing.T, reason string) {
 		uplinktest.Must(t, err)
 		states, err := uplink.States()
 		uplinktest.Must(t, err)
-		_, _, err = w.bridges.look(links, states, []string{"br0", "br0/20", "br0/30"}, nil)
+		_, _, err = w.bridges.poll(links, states, []string{"br0", "br0/20", "br0/30"}, nil)
 		uplinktest.Must(t, err)
 		is := w.bridges.info()
 		if is["br0/30"].State == fencing.Lost && strings.Contains(is["br0/30"].Reason, reason) && is["br0"].State == fencing.Works && is["br0/20"].State == fencing.Works {

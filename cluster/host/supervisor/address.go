@@ -12,22 +12,22 @@ import (
 
 // checkAddresses sets a note if the guest can't be protected through this host because its replication network is down.
 // Guests start and run without that network, and are protected once it is back.
-func (k *Supervisor) tellAddresses(a raftstate.Assignment) {
+func (k *Supervisor) checkAddresses(a raftstate.Assignment) {
 	why := ""
 	if a.Mode == raftstate.Solo && len(a.Spec.Hosts) > 1 && len(k.Processes()) > 0 {
-		why = unreachable(k.host.Config.ReplicationAddresses)
+		why = missingAddresses(k.host.Config.ReplicationAddresses)
 	}
-	switch note, _ := k.Noted(); {
+	switch note, _ := k.Note(); {
 	case why != "" && note == "":
 		k.SetNote(why)
-	case why == "" && k.away != "" && note == k.away:
+	case why == "" && k.addressProblem != "" && note == k.addressProblem:
 		k.SetNote("")
 	}
-	k.away = why
+	k.addressProblem = why
 }
 
 // missingAddresses returns a message if this host currently has none of the replication addresses, and "" otherwise.
-func unreachable(addresses []string) string {
+func missingAddresses(addresses []string) string {
 	for _, address := range addresses {
 		c, err := net.ListenPacket("udp", net.JoinHostPort(address, "0"))
 		if err == nil {

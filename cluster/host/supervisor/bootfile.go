@@ -21,7 +21,7 @@ func BootFiles(s raftstate.Spec) (files []string) {
 
 // CheckBootFiles returns an error if this host's rules forbid one of the guest's boot files. A missing file is no
 // error.
-func Forbidden(cfg *config.Config, guest string, s raftstate.Spec) error {
+func CheckBootFiles(cfg *config.Config, guest string, s raftstate.Spec) error {
 	rules := cfg.BootFiles(guest, s.UserFiles)
 	var errs []error
 	for _, file := range BootFiles(s) {

@@ -61,10 +61,10 @@ func (h *Host) bootFiles(a raftstate.Assignment) hostfile.Rules {
 
 // ImageChanged reports that a guest's library image has arrived on this host, or failed to.
 func (h *Host) ImageChanged(guest string) {
-	if k := h.kept(guest); k != nil {
+	if k := h.lookup(guest); k != nil {
 		for _, p := range k.Processes() {
 			p.RetryMedia()
 		}
-		k.Nudge()
+		k.Wake()
 	}
 }

@@ -15,7 +15,7 @@ var ErrExported = fmt.Errorf("%w: %w", errdefs.ErrRefused, ipc.ErrExported)
 // Exportable is like Forkable, for an export.
 func (h *Host) Exportable(a raftstate.Assignment) (*process.Process, error) {
 	p, err := h.replica(a)
-	if err == nil && !p.Follows(ipc.OrderExport) {
+	if err == nil && !p.Supports(ipc.CommandExport) {
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, process.ErrNoExport)
 	}
 	return p, err

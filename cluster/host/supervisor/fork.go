@@ -15,10 +15,10 @@ func (h *Host) Forkable(a raftstate.Assignment) (*process.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch _, status, _ := p.Said(); {
+	switch _, status, _ := p.LastReport(); {
 	case status.Export != nil:
 		return nil, ErrExported
-	case !p.Follows(ipc.OrderFork):
+	case !p.Supports(ipc.CommandFork):
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, process.ErrNoFork)
 	}
 	return p, nil

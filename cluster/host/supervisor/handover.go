@@ -24,7 +24,7 @@ type Handover struct {
 // HandOver begins a handover. It lasts as long as the process From runs the guest.
 func (k *Supervisor) HandOver(h Handover) {
 	k.handover.Store(&h)
-	k.Nudge()
+	k.Wake()
 }
 
 // HandsOver reports whether the guest in process p is shutting down for a handover.
@@ -37,7 +37,7 @@ func (k *Supervisor) HandsOver(p raftstate.ProcessID) bool {
 // stay off.
 func (k *Supervisor) restartsAfterStop(by raftstate.ProcessID) bool {
 	if p := k.Process(by); p != nil {
-		if _, s, _ := p.Said(); s.Fact(ipc.FactRestart) != nil {
+		if _, s, _ := p.LastReport(); s.Fact(ipc.FactRestart) != nil {
 			return true
 		}
 	}
@@ -59,7 +59,7 @@ func (h *Handover) surrender(stop raftstate.Command, a raftstate.Assignment) (ra
 }
 
 // evacuationValidity is how long after MarkEvacuation a switchover counts as that evacuation.
-const evacuationValid = time.Minute
+const evacuationValidity = time.Minute
 
 // evacuation is the reason for a requested switchover, which the process does not know.
 type evacuation struct {
@@ -71,7 +71,7 @@ type evacuation struct {
 
 // MarkEvacuation records the reason for the switchover that is about to be requested, so that all members learn that it
 // was not planned.
-func (k *Supervisor) Evacuates(a *raftstate.Assignment, cause raftstate.Cause, why string) {
+func (k *Supervisor) MarkEvacuation(a *raftstate.Assignment, cause raftstate.Cause, why string) {
 	k.evacuation.Store(&evacuation{a.PrimaryTerm, cause, why, time.Now()})
 }
 
@@ -85,7 +85,7 @@ func (k *Supervisor) submit(ctx context.Context, c raftstate.Command) (raftstate
 		}
 		return node.Propose(ctx, c)
 	}
-	if e := k.evacuation.Load(); e != nil && c.Kind == raftstate.Switchover && time.Since(e.at) < evacuationValid {
+	if e := k.evacuation.Load(); e != nil && c.Kind == raftstate.Switchover && time.Since(e.at) < evacuationValidity {
 		if a, _ := k.host.guest(k.Guest); a.PrimaryTerm == e.primaryTerm {
 			c = incident.AsEvacuation(c, e.cause, e.why)
 		}

@@ -13,7 +13,7 @@ import (
 // become the replica of such a guest: it makes room for one that can. Nor does a guest start in a process that was made before the change.
 func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 	h, _ := newHost(t)
-	h.Config.Name, h.Config.Program = "b", []string{"true"}
+	h.Config.Name, h.Config.Command = "b", []string{"true"}
 	runs := raftstatetest.Guest(raftstatetest.Solo)
 	runs.Spec.MemoryBytes, runs.Spec.CPUs = 1<<30, 1
 	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.B1, Spec: runs.Spec}, func(any) {})
@@ -22,7 +22,7 @@ func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 	}
 	<-p.Done() // what it was started with is known all the same
 	k := newSupervisor(h, "g")
-	k.of(p.ProcessID).cold = true
+	k.stateOf(p.ProcessID).cold = true
 	for name, c := range map[string]struct {
 		change func(*raftstate.Spec)
 		suits  bool
@@ -35,7 +35,7 @@ func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 	} {
 		now := runs
 		c.change(&now.Spec)
-		is := k.seen(p, now, false)
+		is := k.processView(p, now, false)
 		steps := reconcile.Decide(reconcile.View{Host: "b", Guest: now, Exists: true, Chosen: true, Processes: []reconcile.Process{is}})
 		if is.Cold != c.suits || (steps.Replica == p.ProcessID) != c.suits || (len(steps.Abandon) == 0) != c.suits {
 			t.Errorf("%s: %+v, and %+v is to be done", name, is, steps)

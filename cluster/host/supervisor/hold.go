@@ -8,7 +8,7 @@ import (
 )
 
 // quietQuery asks a supervisor's loop whether the guest has no process here, and none is being started.
-type askQuiet struct{ answer chan<- bool }
+type quietQuery struct{ answer chan<- bool }
 
 // Hold prevents new processes of a guest from starting on this host, so that the caller owns its local disks once
 // WaitQuiet has returned. It waits for other holders to release the guest. why is shown to users while the guest is
@@ -24,21 +24,21 @@ func (h *Host) Hold(ctx context.Context, guest, why string) (release func(), err
 	}
 	return sync.OnceFunc(func() {
 		h.held.Delete(guest)
-		if k := h.kept(guest); k != nil {
-			k.Nudge()
+		if k := h.lookup(guest); k != nil {
+			k.Wake()
 		}
 	}), nil
 }
 
 // WaitQuiet waits until a held guest has no process left on this host.
-func (h *Host) Quiet(ctx context.Context, guest string) error {
+func (h *Host) WaitQuiet(ctx context.Context, guest string) error {
 	for {
-		k := h.kept(guest)
+		k := h.lookup(guest)
 		if k == nil {
 			return nil
 		}
 		answer := make(chan bool, 1)
-		k.tell(askQuiet{answer})
+		k.post(quietQuery{answer})
 		select {
 		case quiet := <-answer:
 			if quiet {
@@ -54,14 +54,14 @@ func (h *Host) Quiet(ctx context.Context, guest string) error {
 }
 
 // lookup returns a guest's supervisor, or nil.
-func (h *Host) kept(guest string) *Supervisor {
+func (h *Host) lookup(guest string) *Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.supervisors[guest]
 }
 
 // holdReason returns why no process of a guest may start here, or "" if one may.
-func (h *Host) holds(guest string) string {
+func (h *Host) holdReason(guest string) string {
 	why, _ := h.held.Load(guest)
 	text, _ := why.(string)
 	return text

@@ -71,7 +71,7 @@ type Outlook struct {
 	// Chosen is true if this is the host, among the guest's, where a replica is wanted.
 	Chosen bool
 	// Preseed is true if the guest's replica is to move here, and its disks are copied first.
-	Ahead bool
+	Preseed bool
 	// Resumes is true if this host should resume the suspended guest.
 	Resumes bool
 	// Booter is the host that should boot the guest.
@@ -102,8 +102,8 @@ type Host struct {
 
 	forwarding sync.Mutex // ensures that processes get assignments in log order
 
-	ending atomic.Bool // set by ShutDown
-	bye    atomic.Bool // set by GiveUpReplicas
+	shuttingDown atomic.Bool // set by ShutDown
+	dropReplicas atomic.Bool // set by GiveUpReplicas
 }
 
 // New returns a Host without guests.
@@ -113,7 +113,7 @@ func New(p Deps) *Host {
 
 // Adopt attaches to the processes of an earlier daemon. No process may be reported as exited before that.
 func (h *Host) Adopt() error {
-	found, err := h.processes.Adopt(h.Tasks.Context(), func(guest string) func(any) { return h.Supervisor(guest).tellFrom })
+	found, err := h.processes.Adopt(h.Tasks.Context(), func(guest string) func(any) { return h.Supervisor(guest).handleProcessEvent })
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (h *Host) Adopt() error {
 		select {
 		case <-p.Done(): // its exit event arrived before it was registered
 		default:
-			k.hold(append(k.procs, p))
+			k.setProcesses(append(k.procs, p))
 		}
 		k.mu.Unlock()
 	}
@@ -132,12 +132,12 @@ func (h *Host) Adopt() error {
 
 // Start begins to manage guests according to node's log. cluster is the cluster's ID. events records the actions that
 // must be logged before they happen.
-func (h *Host) Begin(node *consensus.Node, cluster string, events *audit.Log) {
+func (h *Host) Start(node *consensus.Node, cluster string, events *audit.Log) {
 	h.cluster, h.events = cluster, events
 	h.node.Store(node)
-	h.Tasks.Begin(func() { h.processes.KeepCertificates(h.Tasks.Context()) })
-	h.Tasks.Begin(h.findLeftovers)
-	h.Tasks.Begin(func() { h.standby.Run(h.Tasks.Context(), node.GuestsOf) })
+	h.Tasks.Go(func() { h.processes.RefreshCertificates(h.Tasks.Context()) })
+	h.Tasks.Go(h.findLeftovers)
+	h.Tasks.Go(func() { h.standby.Run(h.Tasks.Context(), node.GuestsOf) })
 }
 
 // guest returns a guest's assignment from this host's log. Before Start it finds none.
@@ -150,7 +150,7 @@ func (h *Host) guest(name string) (raftstate.Assignment, bool) {
 
 // caughtUp reports whether this host's log has caught up with the cluster since the daemon started. Until then it may
 // be far behind.
-func (h *Host) current() bool {
+func (h *Host) caughtUp() bool {
 	node := h.node.Load()
 	return node != nil && node.Current()
 }
@@ -162,7 +162,7 @@ func (h *Host) Supervisor(guest string) *Supervisor {
 	k, ok := h.supervisors[guest]
 	if !ok {
 		k = newSupervisor(h, guest)
-		if !h.Tasks.Begin(func() { k.run(h.Tasks.Context()) }) {
+		if !h.Tasks.Go(func() { k.run(h.Tasks.Context()) }) {
 			close(k.done) // the daemon is stopping, so the loop never runs
 			return k
 		}
@@ -179,12 +179,12 @@ func (h *Host) Supervisors() []*Supervisor {
 }
 
 // StartFailure returns why a guest's processes have repeatedly failed to start or exited at once on this host, or "".
-func (h *Host) Fails(guest string) string {
-	k := h.kept(guest)
+func (h *Host) StartFailure(guest string) string {
+	k := h.lookup(guest)
 	if k == nil {
 		return ""
 	}
-	why, _ := k.fails.Load().(string)
+	why, _ := k.failure.Load().(string)
 	return why
 }
 
@@ -201,17 +201,17 @@ func (h *Host) Processes() (all []*process.Process) {
 func (h *Host) Outdated(p *process.Process) bool { return h.processes.Outdated(p.PID()) }
 
 // Wake makes all supervisors reconcile, for example after a change that is not in the log.
-func (h *Host) Nudge() {
+func (h *Host) Wake() {
 	for _, k := range h.Supervisors() {
-		k.Nudge()
+		k.Wake()
 	}
 }
 
 // WakeBusy wakes the supervisors of the given guests, unless they are idle.
-func (h *Host) NudgeBusy(guests []string) {
+func (h *Host) WakeBusy(guests []string) {
 	for _, guest := range guests {
-		if k := h.kept(guest); k != nil && !k.rests.Load() {
-			k.Nudge()
+		if k := h.lookup(guest); k != nil && !k.isIdle.Load() {
+			k.Wake()
 		}
 	}
 }
@@ -232,13 +232,13 @@ func (h *Host) Changed(a raftstate.Assignment, exists bool) bool {
 	for _, p := range k.Processes() {
 		h.forward(p)
 	}
-	k.Nudge()
+	k.Wake()
 	return true
 }
 
 // forward sends a process the newest assignment from this host's own log.
 func (h *Host) forward(p *process.Process) {
-	if !h.current() {
+	if !h.caughtUp() {
 		return
 	}
 	h.forwarding.Lock()
@@ -251,19 +251,19 @@ func (h *Host) forward(p *process.Process) {
 }
 
 // ShutDown permanently stops guests from starting here, because the host is about to power off.
-func (h *Host) ShutDown() { h.ending.Store(true) }
+func (h *Host) ShutDown() { h.shuttingDown.Store(true) }
 
 // ShuttingDown reports whether ShutDown was called.
-func (h *Host) ShutsDown() bool { return h.ending.Load() }
+func (h *Host) ShuttingDown() bool { return h.shuttingDown.Load() }
 
 // GiveUpReplicas stops the replicas on a host that is shutting down.
 func (h *Host) GiveUpReplicas() {
-	h.bye.Store(true)
-	h.Nudge()
+	h.dropReplicas.Store(true)
+	h.Wake()
 }
 
 // removeGuest unregisters the supervisor of a deleted guest, removes the guest's taps and sets its disks aside.
-func (h *Host) gone(k *Supervisor, last raftstate.Assignment) {
+func (h *Host) removeGuest(k *Supervisor, last raftstate.Assignment) {
 	created := last.Created
 	if last.Guest == "" { // it was deleted while this daemon was down, or never existed
 		created, _ = disks.Created(h.Config.GuestDir(k.Guest))
@@ -287,7 +287,7 @@ func (h *Host) gone(k *Supervisor, last raftstate.Assignment) {
 // findLeftovers starts a supervisor for each guest directory. These set aside the disks of guests that were deleted
 // while this daemon was down, and find old copies of guests that have moved to other hosts.
 func (h *Host) findLeftovers() {
-	for !h.current() {
+	for !h.caughtUp() {
 		if !throttle.Sleep(h.Tasks.Context(), reconcileInterval) {
 			return
 		}

@@ -49,14 +49,14 @@ func TestAHostKeepsItsOwnGuests(t *testing.T) {
 // Orders get an answer before the daemon has heard from the cluster, and after its end.
 func TestOrdersAreAlwaysAnswered(t *testing.T) {
 	h, end := newHost(t)
-	reset := ipc.Order{Kind: ipc.OrderReset}
+	reset := ipc.Command{Kind: ipc.CommandReset}
 	k := h.Supervisor("g")
-	if err := k.TellPrimary(t.Context(), reset); err == nil || errors.Is(err, errdefs.ErrEnding) {
+	if err := k.SendToPrimary(t.Context(), reset); err == nil || errors.Is(err, errdefs.ErrStopping) {
 		t.Errorf("before the daemon knows the guest: %v", err)
 	}
 	end()
 	for name, k := range map[string]*Supervisor{"the same keeper": k, "one that is made at the end": h.Supervisor("late")} {
-		if err := errors.Join(k.Switchover(t.Context()), k.TellCopy(t.Context(), reset)); !errors.Is(err, errdefs.ErrEnding) {
+		if err := errors.Join(k.Switchover(t.Context()), k.SendToCopy(t.Context(), reset)); !errors.Is(err, errdefs.ErrStopping) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -68,7 +68,7 @@ func TestOrdersAreNoPartOfTheLoop(t *testing.T) {
 	k := newSupervisor(h, "g") // without a loop
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if err := k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: "/x"}); err == nil || ctx.Err() != nil {
+	if err := k.SendToPrimary(ctx, ipc.Command{Kind: ipc.CommandDump, Path: "/x"}); err == nil || ctx.Err() != nil {
 		t.Errorf("%v", err)
 	}
 }

@@ -18,7 +18,7 @@ func (k *Supervisor) Missing() string {
 	return why
 }
 
-func (k *Supervisor) noteDisk(d reconcile.Disk) {
+func (k *Supervisor) recordDisk(d reconcile.Disk) {
 	var i *health.Inconsistent
 	if d.State == "inconsistent" {
 		i = &health.Inconsistent{ChangedInUse: d.ChangedInUse}

@@ -25,7 +25,7 @@ func (k *Supervisor) leave(a raftstate.Assignment, left bool) {
 		}
 	}
 	k.mu.Lock()
-	k.old = old
+	k.oldCopy = old
 	k.mu.Unlock()
 }
 
@@ -34,5 +34,5 @@ func (k *Supervisor) leave(a raftstate.Assignment, left bool) {
 func (k *Supervisor) OldCopy() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.old
+	return k.oldCopy
 }

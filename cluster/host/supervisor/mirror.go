@@ -13,8 +13,8 @@ import (
 // restart is the state of a guest that has failed over to its mirror on this host. The process reports whether it waits
 // or boots, so a new daemon continues where the last one stopped.
 type restart struct {
-	term    raftstate.Term // of the failover for which the guest last waited
-	ordered time.Time      // when CommandBoot was last sent
+	term     raftstate.Term // of the failover for which the guest last waited
+	bootSent time.Time      // when CommandBoot was last sent
 }
 
 // exited is when this host first saw in its log that its primary of a mirrored guest has exited.
@@ -37,9 +37,9 @@ func (k *Supervisor) mirrorOverdue(a raftstate.Assignment) bool {
 
 // manageRestart applies the guests' start order to a restart on a mirror. It reports whether a pending stop has to
 // wait.
-func (k *Supervisor) tendRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
-	_, s, _ := p.Said()
-	stops := a.Stops() || k.ends
+func (k *Supervisor) manageRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
+	_, s, _ := p.LastReport()
+	stops := a.Stops() || k.hostShutdown
 	switch {
 	case s.Fact(ipc.FactBooting) != nil:
 		k.host.isUp(a) // starts to poll its agent, for Reported
@@ -69,9 +69,9 @@ func (k *Supervisor) tendRestart(a raftstate.Assignment, p *process.Process) (de
 
 func (k *Supervisor) boot(p *process.Process) {
 	k.SetNote("")
-	if time.Since(k.restart.ordered) >= reconcileInterval {
-		k.restart.ordered = time.Now()
-		p.Order(ipc.OrderBoot)
+	if time.Since(k.restart.bootSent) >= reconcileInterval {
+		k.restart.bootSent = time.Now()
+		p.SendKind(ipc.CommandBoot)
 	}
 }
 
@@ -92,7 +92,7 @@ func (h *Host) Reported(guest string, s ipc.Status) *ipc.Status {
 // PreparesSwitchover reports whether the guest runs here and a switchover is waiting for its memory to be copied.
 func (k *Supervisor) PreparesSwitchover() bool {
 	return slices.ContainsFunc(k.Processes(), func(p *process.Process) bool {
-		_, s, _ := p.Said()
+		_, s, _ := p.LastReport()
 		return s.Fact(ipc.FactSwitchover) != nil
 	})
 }
@@ -102,7 +102,7 @@ func (k *Supervisor) PreparesSwitchover() bool {
 func (h *Host) ReservedMemory(exceptGuest string) (bytes uint64) {
 	for _, p := range h.Processes() {
 		a, _ := h.guest(p.Guest)
-		_, s, _ := p.Said()
+		_, s, _ := p.LastReport()
 		mirror := a.Runs() && a.Primary != p.ProcessID && (a.Mirrored || a.Spec.Mode == raftstate.Mirror)
 		if p.Guest != exceptGuest && (mirror || s.Fact(ipc.FactAwaitsBoot, ipc.FactBooting) != nil) {
 			used, _ := p.Usage() // zero if it has just exited

@@ -9,14 +9,14 @@ import (
 )
 
 // minRestartInterval limits how often a guest boots that keeps powering itself off.
-const restartEvery = 10 * time.Second
+const minRestartInterval = 10 * time.Second
 
 // classifyStop completes a process's Stop. requested is true if this host asked the guest to shut down. level is the
 // cluster's level.
-func classifyStop(c raftstate.Command, ordered bool, level int) raftstate.Command {
+func classifyStop(c raftstate.Command, requested bool, level int) raftstate.Command {
 	if level < raftstate.DiskSynced.Level() { // the Stop would be rejected
 		c.FinalEpoch = 0
-	} else if !ordered {
+	} else if !requested {
 		c.Halt = ipc.HaltOf(c)
 	}
 	return c
@@ -24,8 +24,8 @@ func classifyStop(c raftstate.Command, ordered bool, level int) raftstate.Comman
 
 // restartDelay returns why an automatic restart has to wait, or "".
 func restartDelay(a raftstate.Assignment, sinceBoot time.Duration) string {
-	if a.Halted == "" || sinceBoot >= restartEvery {
+	if a.Halted == "" || sinceBoot >= minRestartInterval {
 		return ""
 	}
-	return fmt.Sprintf("it powered itself off right after its start, and is restarted at most every %v", restartEvery)
+	return fmt.Sprintf("it powered itself off right after its start, and is restarted at most every %v", minRestartInterval)
 }

@@ -30,7 +30,7 @@ func TestClassifyStop(t *testing.T) {
 
 func TestOnlyQuickRestartsWait(t *testing.T) {
 	halted := raftstate.Assignment{Halted: raftstate.HaltPoweroff}
-	if restartDelay(halted, time.Second) == "" || restartDelay(halted, restartEvery) != "" || restartDelay(raftstate.Assignment{}, 0) != "" {
+	if restartDelay(halted, time.Second) == "" || restartDelay(halted, minRestartInterval) != "" || restartDelay(raftstate.Assignment{}, 0) != "" {
 		t.Error("wrong delay")
 	}
 }
@@ -39,7 +39,7 @@ func TestForceAfterPowerButtonIsNoTimeout(t *testing.T) {
 	var s stopping
 	s.next(time.Unix(100, 0), time.Minute)
 	s.byForce = true
-	if s.next(time.Unix(105, 0), time.Minute) != stopKills || s.forcedReason() != "it was forced off on request" {
+	if s.next(time.Unix(105, 0), time.Minute) != stepKill || s.forcedReason() != "it was forced off on request" {
 		t.Error(s.forcedReason())
 	}
 }

@@ -17,33 +17,33 @@ import (
 
 // proposeAll proposes commands that only this host can propose. Each has at most one proposal in flight, and is
 // proposed again while it still applies.
-func (k *Supervisor) say(ctx context.Context, cmds []raftstate.Command) {
+func (k *Supervisor) proposeAll(ctx context.Context, cmds []raftstate.Command) {
 	for _, c := range cmds {
 		key := fmt.Sprint(c.Kind, c.By, c.Term, c.NoMarker)
-		if k.saying[key] || len(k.saying) > 8 {
+		if k.proposing[key] || len(k.proposing) > 8 {
 			continue
 		}
-		k.saying[key] = true
+		k.proposing[key] = true
 		c.ID = consensus.NewID()
 		k.propose(ctx, key, c)
 	}
 }
 
 func (k *Supervisor) propose(ctx context.Context, key string, c raftstate.Command) {
-	k.host.Tasks.Begin(func() {
+	k.host.Tasks.Go(func() {
 		v, err := k.submit(ctx, c)
 		if err == nil && !v.Applied {
 			k.log.Info("a command was refused", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.String("reason", v.Reason))
 			throttle.Sleep(ctx, reconcileInterval) // an immediate retry would be rejected too
 		}
-		k.tell(said{key, v, err})
+		k.post(proposalResult{key, v, err})
 	})
 }
 
 const startKey = "start"
 
 // handleResult processes the outcome of one of the supervisor's proposals.
-func (k *Supervisor) heard(s said) {
+func (k *Supervisor) handleResult(s proposalResult) {
 	if s.key != startKey || errors.Is(s.err, consensus.ErrUnknown) {
 		return // after an unknown outcome, the same command is proposed again
 	}
@@ -58,8 +58,8 @@ func (k *Supervisor) heard(s said) {
 }
 
 // forwardProposal submits a process's proposal, and sends it the answer.
-func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
-	if why := mayAsk(p, c); why != "" {
+func (k *Supervisor) forwardProposal(p *process.Process, c raftstate.Command) {
+	if why := authorizeProposal(p, c); why != "" {
 		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.ProcessID), zap.String("kind", string(c.Kind)), zap.String("reason", why))
 		p.Answer(ipc.Answer{ID: c.ID, Unknown: why})
 		return
@@ -69,18 +69,18 @@ func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 		return
 	}
 	k.mu.Lock()
-	if k.asking[c.ID] || len(k.asking) >= askingMax {
+	if k.processProposals[c.ID] || len(k.processProposals) >= maxProcessProposals {
 		k.mu.Unlock()
 		return // its answer is on the way, or it will retry
 	}
-	k.asking[c.ID] = true
+	k.processProposals[c.ID] = true
 	k.mu.Unlock()
 	if c.Kind == raftstate.Stop && !c.Suspend { // a suspended guest would resume at once
 		c.Desired = k.afterStop(c.By)
 		level, _ := k.host.node.Load().Level()
-		c = classifyStop(c, c.Desired != "" || p.AskedToShutDown(updatesTake), level)
+		c = classifyStop(c, c.Desired != "" || p.AskedToShutDown(maxUpdateTime), level)
 	}
-	ok := k.host.Tasks.Begin(func() {
+	ok := k.host.Tasks.Go(func() {
 		begun := time.Now()
 		if a, _ := k.host.guest(k.Guest); competesWithFailover(c, a) {
 			k.yieldIfLossy()
@@ -94,20 +94,20 @@ func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 		k.log.Info("proposal", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.Uint64("term", uint64(c.Term)),
 			zap.Bool("applied", v.Applied), zap.String("refused", v.Reason), zap.Duration("took", time.Since(begun)), zap.Error(err))
 		k.mu.Lock()
-		delete(k.asking, c.ID)
+		delete(k.processProposals, c.ID)
 		k.mu.Unlock()
-		k.Nudge()
+		k.Wake()
 	})
 	if !ok {
 		p.Answer(ipc.Answer{ID: c.ID, Unknown: "the daemon is stopping"})
 	}
 }
 
-const askingMax = 64
+const maxProcessProposals = 64
 
 // authorizeProposal returns why p may not propose c, or "" if it may. A process may propose only for itself, for its
 // own guest and about its own role.
-func mayAsk(p *process.Process, c raftstate.Command) string {
+func authorizeProposal(p *process.Process, c raftstate.Command) string {
 	switch {
 	case c.Guest != p.Guest:
 		return fmt.Sprintf("guest %q is not its own", c.Guest)

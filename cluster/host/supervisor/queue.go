@@ -18,8 +18,8 @@ import (
 const (
 	// StartTimeout is how long a guest waits for the guests that it starts after. Their hosts may come back later than
 	// its own.
-	StartTimeout = 10 * time.Minute
-	upEvery      = time.Second
+	StartTimeout   = 10 * time.Minute
+	upPollInterval = time.Second
 )
 
 // queue tracks the guests that wait to start here, and the guests that they wait for.
@@ -27,7 +27,7 @@ type queue struct {
 	mu      sync.Mutex
 	waiting map[string]waiting
 	up      map[string]primaryRun // dependencies that are up
-	looking map[primaryRun]bool   // dependencies that are being polled
+	polling map[primaryRun]bool   // dependencies that are being polled
 }
 
 // primaryRun identifies a guest under one primary. The next primary may have to boot it again.
@@ -55,7 +55,7 @@ type waiting struct {
 	created uint64
 	term    raftstate.Term
 	since   time.Time
-	told    bool // the timeout has expired and was logged
+	logged  bool // the timeout has expired and was logged
 }
 
 // waitsFor describes the dependencies that hold up a guest that could otherwise start here. It returns "" if there are
@@ -76,7 +76,7 @@ func (h *Host) dependencies(a raftstate.Assignment) string {
 			missing = append(missing, fmt.Sprintf("%s (%s)", name, describe(o)))
 		}
 	}
-	left, over := h.queue.patience(a, len(missing) > 0, time.Now())
+	left, over := h.queue.remainingWait(a, len(missing) > 0, time.Now())
 	names := strings.Join(missing, ", ")
 	if over {
 		h.Log.Warn("a guest starts before its dependencies", zap.String("guest", a.Guest), zap.String("missing", names))
@@ -89,7 +89,7 @@ func (h *Host) dependencies(a raftstate.Assignment) string {
 }
 
 // remainingWait returns how much longer a guest waits for missing dependencies, and whether that time has just run out.
-func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (left time.Duration, over bool) {
+func (q *queue) remainingWait(a raftstate.Assignment, missing bool, now time.Time) (left time.Duration, over bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !missing {
@@ -101,9 +101,9 @@ func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (l
 		w = waiting{created: a.Created, term: a.Term, since: now}
 	}
 	left = StartTimeout - now.Sub(w.since)
-	over = left <= 0 && !w.told
-	w.told = w.told || over
-	q.waits(a.Guest, w)
+	over = left <= 0 && !w.logged
+	w.logged = w.logged || over
+	q.setWaiting(a.Guest, w)
 	return left, over
 }
 
@@ -112,13 +112,13 @@ func (k *Supervisor) StartNow() {
 	if a, ok := k.host.guest(k.Guest); ok && len(a.Spec.StartAfter) > 0 {
 		q := &k.host.queue
 		q.mu.Lock()
-		q.waits(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartTimeout), told: true})
+		q.setWaiting(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartTimeout), logged: true})
 		q.mu.Unlock()
 	}
-	k.Nudge()
+	k.Wake()
 }
 
-func (q *queue) waits(guest string, w waiting) {
+func (q *queue) setWaiting(guest string, w waiting) {
 	if q.waiting == nil {
 		q.waiting = map[string]waiting{}
 	}
@@ -145,17 +145,17 @@ func (h *Host) isUp(a raftstate.Assignment) bool {
 	if h.queue.up[a.Guest] == t {
 		return true
 	}
-	if !h.queue.looking[t] {
-		if h.queue.looking == nil {
-			h.queue.looking, h.queue.up = map[primaryRun]bool{}, map[string]primaryRun{}
+	if !h.queue.polling[t] {
+		if h.queue.polling == nil {
+			h.queue.polling, h.queue.up = map[primaryRun]bool{}, map[string]primaryRun{}
 		}
-		h.queue.looking[t] = h.Tasks.Begin(func() { h.lookUp(a) })
+		h.queue.polling[t] = h.Tasks.Go(func() { h.pollUntilUp(a) })
 	}
 	return false
 }
 
 // pollUntilUp waits until a guest is up or no longer runs.
-func (h *Host) lookUp(a raftstate.Assignment) {
+func (h *Host) pollUntilUp(a raftstate.Assignment) {
 	began := time.Now()
 	up := false
 	for !up {
@@ -164,16 +164,16 @@ func (h *Host) lookUp(a raftstate.Assignment) {
 			break
 		}
 		up = h.IsUp(now, time.Since(began))
-		if !up && !throttle.Sleep(h.Tasks.Context(), upEvery) {
+		if !up && !throttle.Sleep(h.Tasks.Context(), upPollInterval) {
 			break
 		}
 	}
 	h.queue.mu.Lock()
-	delete(h.queue.looking, primaryRunOf(a))
+	delete(h.queue.polling, primaryRunOf(a))
 	if up {
 		h.queue.up[a.Guest] = primaryRunOf(a)
 	}
 	waiting := slices.Collect(maps.Keys(h.queue.waiting))
 	h.queue.mu.Unlock()
-	h.NudgeBusy(waiting)
+	h.WakeBusy(waiting)
 }

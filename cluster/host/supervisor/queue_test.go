@@ -14,7 +14,7 @@ func TestPatienceWithOtherGuests(t *testing.T) {
 	now := time.Now()
 	is := func(after time.Duration, missing bool, left time.Duration, over bool) {
 		t.Helper()
-		if l, o := q.patience(a, missing, now.Add(after)); l != left || o != over {
+		if l, o := q.remainingWait(a, missing, now.Add(after)); l != left || o != over {
 			t.Errorf("after %v: %v left, over %v; want %v, %v", after, l, o, left, over)
 		}
 	}
@@ -26,6 +26,6 @@ func TestPatienceWithOtherGuests(t *testing.T) {
 	is(14*time.Minute, true, -time.Minute, false) // that is told once
 	a.Term = 4
 	is(15*time.Minute, true, StartTimeout, false)
-	q.waits("app", waiting{created: 7, term: 4, since: now, told: true}) // an operator has ordered this very guest
+	q.setWaiting("app", waiting{created: 7, term: 4, since: now, logged: true}) // an operator has ordered this very guest
 	is(15*time.Minute, true, -5*time.Minute, false)
 }

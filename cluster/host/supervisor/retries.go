@@ -3,11 +3,11 @@ package supervisor
 import "time"
 
 const (
-	retryFirst = 200 * time.Millisecond
-	retryMax   = 30 * time.Second
+	minRetryDelay = 200 * time.Millisecond
+	maxRetryDelay = 30 * time.Second
 	// persistentFailures is the number of consecutive failures with the same reason after which it counts as
 	// persistent. They take more than a second.
-	failsAgain = 4
+	persistentFailures = 4
 )
 
 // retries implements exponential backoff. The zero value allows an immediate first attempt.
@@ -20,7 +20,7 @@ type retries struct {
 
 // failed records a failure. why is "" if the cause is transient, as when another process is about to release a disk.
 func (r *retries) failed(now time.Time, why string) {
-	r.wait = min(max(2*r.wait, retryFirst), retryMax)
+	r.wait = min(max(2*r.wait, minRetryDelay), maxRetryDelay)
 	r.next = now.Add(r.wait)
 	if why != r.why {
 		r.why, r.same = why, 0
@@ -29,8 +29,8 @@ func (r *retries) failed(now time.Time, why string) {
 }
 
 // persistentFailure returns the reason why attempts will keep failing until an operator intervenes, or "".
-func (r *retries) lasting() string {
-	if r.same < failsAgain {
+func (r *retries) persistentFailure() string {
+	if r.same < persistentFailures {
 		return ""
 	}
 	return r.why

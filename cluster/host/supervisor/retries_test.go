@@ -11,7 +11,7 @@ func TestRetries(t *testing.T) {
 	if !r.due(now) {
 		t.Error("the first attempt waits")
 	}
-	for i, want := range []time.Duration{retryFirst, 2 * retryFirst, 4 * retryFirst} {
+	for i, want := range []time.Duration{minRetryDelay, 2 * minRetryDelay, 4 * minRetryDelay} {
 		if r.failed(now, ""); r.due(now.Add(want-1)) || !r.due(now.Add(want)) {
 			t.Errorf("after failure %d the next attempt is due in %v, not in %v", i+1, r.next.Sub(now), want)
 		}
@@ -19,13 +19,13 @@ func TestRetries(t *testing.T) {
 	if r.hurry(); !r.due(now) {
 		t.Error("an order waits")
 	}
-	if r.failed(now, ""); r.wait != 8*retryFirst {
+	if r.failed(now, ""); r.wait != 8*minRetryDelay {
 		t.Errorf("an order that fails is followed by a pause of %v", r.wait)
 	}
 	for range 100 {
 		r.failed(now, "")
 	}
-	if r.wait != retryMax {
+	if r.wait != maxRetryDelay {
 		t.Errorf("the longest pause is %v", r.wait)
 	}
 }
@@ -48,7 +48,7 @@ func TestWhatFailsAgainAndAgain(t *testing.T) {
 		for _, why := range c.whys {
 			r.failed(time.Unix(1000, 0), why)
 		}
-		if got := r.lasting(); got != c.want {
+		if got := r.persistentFailure(); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

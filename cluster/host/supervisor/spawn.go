@@ -15,17 +15,17 @@ import (
 )
 
 // spawn prepares this host for a guest and starts a process.
-func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term, tell func(any)) (*process.Process, error) {
+func (h *Host) spawn(a raftstate.Assignment, preseed bool, resumes raftstate.Term, events func(any)) (*process.Process, error) {
 	ctx := h.Tasks.Context()
 	if a.Runs() && a.Primary.Host != h.Config.Name {
-		if err := disks.KeepImages(ctx, h.Config, a, h.events, h.Log); err != nil {
+		if err := disks.SetAsideImages(ctx, h.Config, a, h.events, h.Log); err != nil {
 			return nil, err
 		}
 	}
 	if err := h.Memory.Protect(); err != nil {
 		return nil, err
 	}
-	if err := Forbidden(h.Config, a.Guest, a.Spec); err != nil {
+	if err := CheckBootFiles(h.Config, a.Guest, a.Spec); err != nil {
 		return nil, err
 	}
 	if err := disks.Prepare(h.Config, a); err != nil {
@@ -40,8 +40,8 @@ func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term,
 			return nil, err
 		}
 	}
-	if ahead {
-		if err := disks.NoteAhead(h.Config.GuestDir(a.Guest), a.Spec); err != nil {
+	if preseed {
+		if err := disks.RecordPreseed(h.Config.GuestDir(a.Guest), a.Spec); err != nil {
 			return nil, err
 		}
 	}
@@ -56,7 +56,7 @@ func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term,
 		return nil, err
 	}
 	if a.IsTrial() {
-		h.processes.ForgetTrials(a.Guest)
+		h.processes.RemoveTrialLogs(a.Guest)
 	}
 	dir := h.Config.GuestDir(a.Guest)
 	t := h.Config.Timeouts
@@ -71,7 +71,7 @@ func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term,
 	}
 	for i, address := range h.Config.ReplicationAddresses {
 		if i > 0 {
-			c.StreamAlso = append(c.StreamAlso, net.JoinHostPort(address, "0"))
+			c.ExtraStreamListen = append(c.ExtraStreamListen, net.JoinHostPort(address, "0"))
 		}
 	}
 	c.Firmware = ipc.FirmwareImage(h.Config.Firmware)
@@ -79,7 +79,7 @@ func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term,
 	if c.MemoryKey, err = h.memoryKey(a.Guest, resumes); err != nil {
 		return nil, err
 	}
-	return h.processes.Start(ctx, c, tell)
+	return h.processes.Start(ctx, c, events)
 }
 
 func newIncarnation() raftstate.Incarnation {

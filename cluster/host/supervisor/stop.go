@@ -20,43 +20,43 @@ import (
 const (
 	// powerButtonInterval is how often the power button is pressed. A guest that is still booting misses a press, and
 	// one that is shutting down ignores further ones.
-	pressEvery = 10 * time.Second
+	powerButtonInterval = 10 * time.Second
 	// killTimeout is how long a process may take to stop the guest after ipc.CommandKill.
-	forceAfter = 2 * time.Second
+	killTimeout = 2 * time.Second
 	// stopCommitTimeout is how long the process of a powered-off guest may wait for the cluster to commit the stop
 	// while its host shuts down. There may be no quorum any more, and the guest has finished writing.
-	undecided = 10 * time.Second
+	stopCommitTimeout = 10 * time.Second
 	// maxUpdateTime is the longest that a host that shuts down waits for an active Windows guest. No operator may be
 	// there to force off one that spins.
-	updatesTake = time.Hour
+	maxUpdateTime = time.Hour
 )
 
 // stopping is the progress of stopping a guest.
 type stopping struct {
-	began    time.Time     // when this host began the stop
-	pressed  time.Time     // last press of the power button
-	force    time.Time     // an operator's deadline for forcing the guest off; if zero, its own timeout applies
-	asked    bool          // the guest agent was asked to shut down
-	killed   time.Time     // when ipc.CommandKill was sent
-	off      time.Time     // since when the guest has been off while its process waits for the commit
-	byForce  bool          // an operator wants it forced off now
-	operator string        // who requested that
-	extends  bool          // no explicit timeout is set, so the deadline extends while the guest is active
-	most     time.Duration // limit of the extended time; 0 for none
-	effort   effort
-	unbooted time.Time // when the stop found the guest waiting to restart, or zero
-	told     bool      // the extension was reported to users
+	began           time.Time     // when this host began the stop
+	pressed         time.Time     // last press of the power button
+	force           time.Time     // an operator's deadline for forcing the guest off; if zero, its own timeout applies
+	asked           bool          // the guest agent was asked to shut down
+	killed          time.Time     // when ipc.CommandKill was sent
+	off             time.Time     // since when the guest has been off while its process waits for the commit
+	byForce         bool          // an operator wants it forced off now
+	operator        string        // who requested that
+	extends         bool          // no explicit timeout is set, so the deadline extends while the guest is active
+	limit           time.Duration // limit of the extended time; 0 for none
+	activity        activity
+	unbooted        time.Time // when the stop found the guest waiting to restart, or zero
+	overdueReported bool      // the extension was reported to users
 }
 
 // stopStep is the next action in stopping a guest.
 type stopStep int
 
 const (
-	stopWaits   stopStep = iota
-	stopPresses          // press the power button
-	stopAsks             // ask the guest agent, because some guests ignore the button
-	stopKills            // make the process stop the guest at once
-	stopInsists          // propose the Stop for a process that has failed to do so
+	stepWait        stopStep = iota
+	stepPowerButton          // press the power button
+	stepAskAgent             // ask the guest agent, because some guests ignore the button
+	stepKill                 // make the process stop the guest at once
+	stepProposeStop          // propose the Stop for a process that has failed to do so
 )
 
 // deadline returns when the guest is forced off, given its timeout.
@@ -65,8 +65,8 @@ func (s *stopping) deadline(allowed time.Duration) time.Time {
 		return s.force
 	}
 	own := s.began.Add(allowed)
-	longer := s.effort.atWork.Add(effortLasts)
-	if last := s.began.Add(s.most); s.most > 0 && longer.After(last) {
+	longer := s.activity.lastActive.Add(activityGrace)
+	if last := s.began.Add(s.limit); s.limit > 0 && longer.After(last) {
 		longer = last
 	}
 	if s.extends && longer.After(own) {
@@ -87,20 +87,20 @@ func (s *stopping) next(now time.Time, allowed time.Duration) stopStep {
 	}
 	switch {
 	case !s.killed.IsZero():
-		if now.Sub(s.killed) > forceAfter {
-			return stopInsists
+		if now.Sub(s.killed) > killTimeout {
+			return stepProposeStop
 		}
 	case s.byForce || !now.Before(s.deadline(allowed)):
 		s.killed = now
-		return stopKills
+		return stepKill
 	case !s.asked && !s.pressed.IsZero() && now.Sub(s.began) > s.deadline(allowed).Sub(s.began)/2:
 		s.asked = true
-		return stopAsks
-	case s.pressed.IsZero() || now.Sub(s.pressed) >= pressEvery:
+		return stepAskAgent
+	case s.pressed.IsZero() || now.Sub(s.pressed) >= powerButtonInterval:
 		s.pressed = now
-		return stopPresses
+		return stepPowerButton
 	}
-	return stopWaits
+	return stepWait
 }
 
 // forcedReason explains a stop that has reached stepKill.
@@ -138,66 +138,66 @@ func unloggedStop(before, now raftstate.Assignment, forced string) string {
 
 // pendingStop is a stop that has been signalled to the guest. An operator may request a start in the meantime, and the
 // guest may still power off.
-type ending struct {
+type pendingStop struct {
 	processID raftstate.ProcessID
 	until     time.Time // a later power-off counts as the guest's own
 }
 
 // stopGuest takes the next step to stop the guest that runs in p.
 func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *process.Process) {
-	allowed := StopTime(k.host.Config, a)
-	unattended := k.ends || k.HandsOver(p.ProcessID)
+	allowed := StopTimeout(k.host.Config, a)
+	unattended := k.hostShutdown || k.HandsOver(p.ProcessID)
 	if unattended {
-		allowed = endTime(k.host.Config, a)
+		allowed = hostShutdownTimeout(k.host.Config, a)
 	}
 	now := time.Now()
 	first := k.stop.pressed.IsZero()
-	k.stop.extends, k.stop.most = extension(k.host.Config, a.Spec, unattended)
-	if k.stop.extends && k.stop.effort.due(now) {
-		if processor, written, err := p.Work(); err == nil { // an error means that it has just exited
-			k.stop.effort.take(now, processor, written)
+	k.stop.extends, k.stop.limit = extension(k.host.Config, a.Spec, unattended)
+	if k.stop.extends && k.stop.activity.due(now) {
+		if cpu, written, err := p.Work(); err == nil { // an error means that it has just exited
+			k.stop.activity.sample(now, cpu, written)
 		}
 	}
 	step := k.stop.next(now, allowed)
-	if overdue := k.stop.overdue(now, allowed); overdue != k.stop.told {
-		k.stop.told = overdue
-		k.tellOverdue(a, allowed, overdue)
+	if overdue := k.stop.overdue(now, allowed); overdue != k.stop.overdueReported {
+		k.stop.overdueReported = overdue
+		k.reportOverdue(a, allowed, overdue)
 	}
 	k.mu.Lock()
-	k.ending = ending{p.ProcessID, now.Add(max(k.stop.deadline(allowed).Sub(now), 0) + forceAfter)}
+	k.pendingStop = pendingStop{p.ProcessID, now.Add(max(k.stop.deadline(allowed).Sub(now), 0) + killTimeout)}
 	k.mu.Unlock()
 	switch step {
-	case stopPresses:
+	case stepPowerButton:
 		if first {
 			k.log.Info("power button", zap.Time("forced_at", k.stop.deadline(allowed)))
-			if k.ends {
+			if k.hostShutdown {
 				k.SetNote(fmt.Sprintf("the guest shuts down with its host: it has %v", allowed))
 			}
 		}
-		p.Give(ipc.Order{Kind: ipc.OrderPowerButton, Again: !first})
-	case stopAsks:
+		p.Send(ipc.Command{Kind: ipc.CommandPowerButton, Again: !first})
+	case stepAskAgent:
 		k.askToShutDown(p)
-	case stopKills:
+	case stepKill:
 		why := k.stop.forcedReason()
 		k.setForced(why)
 		k.host.Records.Add(audit.Event{
 			Time: now, Kind: audit.Operator, Guest: k.Guest, Term: uint64(a.Term), Actor: cmp.Or(k.stop.operator, "daemon"),
 			Detail: map[string]any{"what": "the guest is stopped by force", "reason": why},
 		})
-		p.Order(ipc.OrderKill)
-	case stopInsists:
+		p.SendKind(ipc.CommandKill)
+	case stepProposeStop:
 		// The process has not complied. Propose the Stop on its behalf so that no replica takes over, and kill it once
 		// that can't be mistaken for a fault (dismiss).
-		k.say(ctx, []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: p.ProcessID, Desired: k.afterStop(p.ProcessID), Operator: k.stop.operator, Reason: "stopped by force"}})
+		k.proposeAll(ctx, []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: p.ProcessID, Desired: k.afterStop(p.ProcessID), Operator: k.stop.operator, Reason: "stopped by force"}})
 	}
-	if k.ends {
-		k.endUndecided(now, p)
+	if k.hostShutdown {
+		k.killIfUncommitted(now, p)
 	}
 }
 
 // reportOverdue notifies users that a guest is taking longer than its timeout, and how to force it off. It clears the
 // note when the extension ends.
-func (k *Supervisor) tellOverdue(a raftstate.Assignment, allowed time.Duration, overdue bool) {
+func (k *Supervisor) reportOverdue(a raftstate.Assignment, allowed time.Duration, overdue bool) {
 	if !overdue {
 		k.SetNote("")
 		return
@@ -209,11 +209,11 @@ func (k *Supervisor) tellOverdue(a raftstate.Assignment, allowed time.Duration, 
 
 // askToShutDown asks the guest agent, if there is one, to shut the guest down.
 func (k *Supervisor) askToShutDown(p *process.Process) {
-	if k.asks.Swap(true) {
+	if k.askingAgent.Swap(true) {
 		return
 	}
-	if !k.host.Tasks.Begin(func() {
-		defer k.asks.Store(false)
+	if !k.host.Tasks.Go(func() {
+		defer k.askingAgent.Store(false)
 		if _, err := p.Agent(k.host.Tasks.Context(), "shutdown", 0); err != nil {
 			k.log.Info("the guest is slow to shut down, and its agent can't be reached", zap.Error(err))
 			return
@@ -221,20 +221,20 @@ func (k *Supervisor) askToShutDown(p *process.Process) {
 		k.log.Info("the guest is slow to shut down, and its agent was asked to shut it down")
 		k.host.Records.Note(audit.Operator, k.Guest, 0, map[string]any{"what": "the guest's agent is asked to shut it down, since half of its time is over"})
 	}) {
-		k.asks.Store(false)
+		k.askingAgent.Store(false)
 	}
 }
 
 // killIfUncommitted is called while this host shuts down. It kills the process of a guest that has been off for
 // stopCommitTimeout without a committed stop.
-func (k *Supervisor) endUndecided(now time.Time, p *process.Process) {
-	_, s, _ := p.Said()
+func (k *Supervisor) killIfUncommitted(now time.Time, p *process.Process) {
+	_, s, _ := p.LastReport()
 	switch {
 	case s.Off == "" && k.stop.killed.IsZero():
 		k.stop.off = time.Time{}
 	case k.stop.off.IsZero():
 		k.stop.off = now
-	case now.Sub(k.stop.off) > undecided:
+	case now.Sub(k.stop.off) > stopCommitTimeout:
 		k.log.Warn("the guest is off, and there is no quorum to record it: terminating its process", zap.Stringer("process", p.ProcessID))
 		p.Kill()
 	}
@@ -262,7 +262,7 @@ func (k *Supervisor) afterStop(by raftstate.ProcessID) raftstate.Desired {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a, _ := k.host.guest(k.Guest)
-	if a.Desired == raftstate.DesiredRunning && (restarts || by == k.ending.processID && time.Now().Before(k.ending.until)) {
+	if a.Desired == raftstate.DesiredRunning && (restarts || by == k.pendingStop.processID && time.Now().Before(k.pendingStop.until)) {
 		return raftstate.DesiredRunning
 	}
 	return ""
@@ -272,7 +272,7 @@ func (k *Supervisor) afterStop(by raftstate.ProcessID) raftstate.Desired {
 func (k *Supervisor) Runner() *process.Process {
 	a, _ := k.host.guest(k.Guest)
 	for _, p := range k.Processes() {
-		if _, s, _ := p.Said(); a.Runs() && a.Primary == p.ProcessID || s.Role == ipc.RolePrimary {
+		if _, s, _ := p.LastReport(); a.Runs() && a.Primary == p.ProcessID || s.Role == ipc.RolePrimary {
 			return p
 		}
 	}
@@ -281,16 +281,16 @@ func (k *Supervisor) Runner() *process.Process {
 
 // shutDownWithoutQuorum stops the guest's processes on a host that shuts down before its daemon has caught up with the
 // cluster.
-func (k *Supervisor) endBlind(ctx context.Context) {
-	if !k.host.ending.Load() {
+func (k *Supervisor) shutDownWithoutQuorum(ctx context.Context) {
+	if !k.host.shuttingDown.Load() {
 		return
 	}
 	a, exists := k.host.guest(k.Guest)
 	runner := k.Runner()
-	if runner != nil && k.ends {
+	if runner != nil && k.hostShutdown {
 		k.stopGuest(ctx, a, runner)
 	}
-	if !k.host.bye.Load() {
+	if !k.host.dropReplicas.Load() {
 		return
 	}
 	var p reconcile.Steps
@@ -304,26 +304,26 @@ func (k *Supervisor) endBlind(ctx context.Context) {
 
 // StopTimeout returns the time from the power button to a forced stop, for an operator's stop without an explicit
 // timeout. A guest that is still active then gets longer, if that is its host's default.
-func StopTime(cfg *config.Config, a raftstate.Assignment) time.Duration {
-	return ownTime(a, cfg.Timeouts.Stop)
+func StopTimeout(cfg *config.Config, a raftstate.Assignment) time.Duration {
+	return guestTimeout(a, cfg.Timeouts.Stop)
 }
 
 // extension reports whether an active guest may exceed its timeout, and returns the total limit, or 0 for none. Windows
 // installs updates on every shutdown, including one with its host, and may not boot if it is interrupted.
-func extension(cfg *config.Config, s raftstate.Spec, hostEnds bool) (extends bool, most time.Duration) {
-	if hostEnds {
-		return s.StopMS == 0 && cfg.Shutdown.StopExtends && s.CPU.HyperV, updatesTake
+func extension(cfg *config.Config, s raftstate.Spec, hostShutdown bool) (extends bool, limit time.Duration) {
+	if hostShutdown {
+		return s.StopMS == 0 && cfg.Shutdown.StopExtends && s.CPU.HyperV, maxUpdateTime
 	}
 	return s.StopMS == 0 && cfg.Timeouts.StopExtends, 0
 }
 
 // hostShutdownTimeout is like StopTimeout, for a shutdown of this host.
-func endTime(cfg *config.Config, a raftstate.Assignment) time.Duration {
-	return ownTime(a, cfg.Shutdown.Stop)
+func hostShutdownTimeout(cfg *config.Config, a raftstate.Assignment) time.Duration {
+	return guestTimeout(a, cfg.Shutdown.Stop)
 }
 
 // guestTimeout returns the guest's own shutdown timeout, or the configured one if it has none.
-func ownTime(a raftstate.Assignment, configured config.Duration) time.Duration {
+func guestTimeout(a raftstate.Assignment, configured config.Duration) time.Duration {
 	if ms := a.Spec.StopMS; ms != 0 {
 		return time.Duration(ms) * time.Millisecond
 	}

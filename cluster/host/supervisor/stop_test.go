@@ -23,12 +23,12 @@ func TestStopping(t *testing.T) {
 		looks []look
 	}{
 		"its own time": {looks: []look{
-			{0, time.Minute, stopPresses}, {1, time.Minute, stopWaits}, {9.9, time.Minute, stopWaits}, {10, time.Minute, stopPresses}, {11, time.Minute, stopWaits},
-			{20.5, time.Minute, stopPresses}, {30.1, time.Minute, stopAsks}, {30.2, time.Minute, stopWaits}, {59.9, time.Minute, stopPresses}, {60, time.Minute, stopKills}, {61, time.Minute, stopWaits}, {63, time.Minute, stopInsists},
+			{0, time.Minute, stepPowerButton}, {1, time.Minute, stepWait}, {9.9, time.Minute, stepWait}, {10, time.Minute, stepPowerButton}, {11, time.Minute, stepWait},
+			{20.5, time.Minute, stepPowerButton}, {30.1, time.Minute, stepAskAgent}, {30.2, time.Minute, stepWait}, {59.9, time.Minute, stepPowerButton}, {60, time.Minute, stepKill}, {61, time.Minute, stepWait}, {63, time.Minute, stepProposeStop},
 		}},
-		"longer, said meanwhile":     {looks: []look{{0, time.Second, stopPresses}, {5, time.Minute, stopWaits}, {60, time.Minute, stopKills}}},
-		"an operator's word":         {stopping{force: at(3)}, []look{{0, time.Minute, stopPresses}, {3, time.Minute, stopKills}}},
-		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []look{{0, time.Minute, stopKills}, {1, time.Minute, stopWaits}, {2.5, time.Minute, stopInsists}}},
+		"longer, said meanwhile":     {looks: []look{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
+		"an operator's word":         {stopping{force: at(3)}, []look{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
+		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []look{{0, time.Minute, stepKill}, {1, time.Minute, stepWait}, {2.5, time.Minute, stepProposeStop}}},
 	} {
 		s := c.begin
 		for _, l := range c.looks {
@@ -61,14 +61,14 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 	} {
 		s, processor, written := c.begin, time.Duration(0), uint64(0)
 		for now := 0; ; now++ {
-			if s.effort.due(at(now)) {
-				s.effort.take(at(now), processor, written)
+			if s.activity.due(at(now)) {
+				s.activity.sample(at(now), processor, written)
 			}
 			step := s.next(at(now), allowed)
-			if overdue := now >= 180 && step != stopKills && c.begin.force.IsZero(); s.overdue(at(now), allowed) != overdue {
+			if overdue := now >= 180 && step != stepKill && c.begin.force.IsZero(); s.overdue(at(now), allowed) != overdue {
 				t.Fatalf("%s: after %d s people are told: %t", name, now, !overdue)
 			}
-			if step == stopKills {
+			if step == stepKill {
 				if now != c.killed {
 					t.Errorf("%s: stopped by force after %d s, want %d", name, now, c.killed)
 				}
@@ -86,12 +86,12 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
 	h, _ := newHost(t)
 	k := newSupervisor(h, "g") // without a loop
-	k.tellOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)
-	if note, _ := k.Noted(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
+	k.reportOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)
+	if note, _ := k.Note(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
 		t.Errorf("it says: %s", note)
 	}
-	k.tellOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, false)
-	if note, _ := k.Noted(); note != "" {
+	k.reportOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, false)
+	if note, _ := k.Note(); note != "" {
 		t.Errorf("afterwards it says: %s", note)
 	}
 }
@@ -114,11 +114,11 @@ func TestUpdatesOfWindows(t *testing.T) {
 		"it is no Windows":              {plain, raftstate.Spec{}, true, 30 * time.Minute, 3 * time.Minute},
 	} {
 		var s stopping
-		s.extends, s.most = extension(&c.cfg, c.spec, c.hostEnds)
+		s.extends, s.limit = extension(&c.cfg, c.spec, c.hostEnds)
 		began, since := time.Unix(1000, 0), time.Duration(0)
-		for ; ; since += effortEvery {
-			s.effort.take(began.Add(since), min(since, c.works), 0)
-			if s.next(began.Add(since), endTime(&c.cfg, raftstate.Assignment{Spec: c.spec})) == stopKills {
+		for ; ; since += activityInterval {
+			s.activity.sample(began.Add(since), min(since, c.works), 0)
+			if s.next(began.Add(since), hostShutdownTimeout(&c.cfg, raftstate.Assignment{Spec: c.spec})) == stepKill {
 				break
 			}
 		}

@@ -28,16 +28,16 @@ const (
 	reconcileInterval = 250 * time.Millisecond
 	// protectedInterval is the interval for a guest that is protected and meant to be. Its process's status reports
 	// wake the supervisor more often than that.
-	calmEvery = 3 * time.Second
+	protectedInterval = 3 * time.Second
 	// idleInterval is the interval for a guest that is stopped and meant to be, or protected by other hosts. Any change
 	// to that wakes the supervisor. Each pass reads the guest's disk markers, and there may be thousands of such
 	// guests.
-	restEvery = 2 * time.Minute
+	idleInterval = 2 * time.Minute
 	// Grace is how long a process that is unwanted, or has lost its role, may take to exit by itself.
 	Grace = 15 * time.Second
 	// minUptime is how long a process must have run for its exit not to count as a failed start. One that was part of a
 	// protected pair has shown that it works, however soon it died.
-	steady = 20 * time.Second
+	minUptime = 20 * time.Second
 )
 
 // Supervisor manages one guest's processes on this host. Its loop never blocks: slow work runs in goroutines and posts
@@ -59,44 +59,44 @@ type Supervisor struct {
 	mu    sync.Mutex
 	procs []*process.Process // live processes
 	// processProposals holds the IDs of the processes' proposals in flight.
-	asking map[string]bool
-	ending ending
-	note   string // see Note
+	processProposals map[string]bool
+	pendingStop      pendingStop
+	note             string // see Note
 	// noteSince is when note was set.
-	noteSince ipc.Moment
+	noteSince ipc.Timestamp
 	forced    string // see Forced
-	old       string // see OldCopy
+	oldCopy   string // see OldCopy
 
 	// Owned by the loop:
-	known    map[raftstate.ProcessID]*known
-	saying   map[string]bool   // the supervisor's own proposals in flight, by key
-	startID  string            // ID of the Start in flight, which is repeated until it is answered
-	startFor raftstate.Command // that Start
-	started  raftstate.Term    // term of the last applied start; this host's log may not have reached it yet
-	booted   time.Time         // when that start was applied
-	spawning bool              // a process is being started
-	starts   retries           // backoff for starting processes and the guest
-	order    *reconcile.Order  // an operator's request to start here, or nil
-	idle     bool              // there is nothing to do until something changes
-	calm     bool              // the guest is protected with this host's help, and nothing is in progress
-	rests    atomic.Bool       // idle after the last pass
-	fails    atomic.Value      // a string: retries.persistentFailure after the last pass
-	unfit    string            // why this host can't run the guest, as last logged
-	stop     stopping
-	restart  restart
-	exited   exited
-	saved    savedMemory
-	supplies supplies
-	ends     bool                 // the guest is being stopped because this host shuts down
-	asks     atomic.Bool          // a shutdown request to the guest agent is in flight
-	last     raftstate.Assignment // as of the last pass
-	left     bool                 // the guest has left this host, and its taps are gone
-	settled  bool                 // no local disk is merely a preseeded copy
-	away     string               // why no checkpoint stream can reach this host, or ""
+	states         map[raftstate.ProcessID]*processState
+	proposing      map[string]bool         // the supervisor's own proposals in flight, by key
+	startID        string                  // ID of the Start in flight, which is repeated until it is answered
+	startFor       raftstate.Command       // that Start
+	started        raftstate.Term          // term of the last applied start; this host's log may not have reached it yet
+	booted         time.Time               // when that start was applied
+	spawning       bool                    // a process is being started
+	starts         retries                 // backoff for starting processes and the guest
+	startRequest   *reconcile.StartRequest // an operator's request to start here, or nil
+	idle           bool                    // there is nothing to do until something changes
+	protected      bool                    // the guest is protected with this host's help, and nothing is in progress
+	isIdle         atomic.Bool             // idle after the last pass
+	failure        atomic.Value            // a string: retries.persistentFailure after the last pass
+	unfit          string                  // why this host can't run the guest, as last logged
+	stop           stopping
+	restart        restart
+	exited         exited
+	saved          savedMemory
+	hotplug        hotplugState
+	hostShutdown   bool                 // the guest is being stopped because this host shuts down
+	askingAgent    atomic.Bool          // a shutdown request to the guest agent is in flight
+	last           raftstate.Assignment // as of the last pass
+	left           bool                 // the guest has left this host, and its taps are gone
+	preseedSettled bool                 // no local disk is merely a preseeded copy
+	addressProblem string               // why no checkpoint stream can reach this host, or ""
 }
 
 // processState is what the loop remembers about a live process.
-type known struct {
+type processState struct {
 	cold     bool      // started for a cold start and has had no role since, so its memory is blank
 	model    string    // the guest's CPU model when the process was started
 	began    time.Time // when this daemon started it; zero if an earlier one did
@@ -105,21 +105,21 @@ type known struct {
 
 // Events for a supervisor's loop.
 type (
-	orderStart struct{ o reconcile.Order }
-	orderStop  struct {
+	startEvent struct{ o reconcile.StartRequest }
+	stopEvent  struct {
 		force    bool
 		after    time.Duration
 		operator string
 	}
-	orderEnd   struct{} // this host shuts down, and the guest can't continue elsewhere
-	orderRetry struct{} // retry without backoff
-	spawnedOne struct {
+	hostShutdownEvent struct{} // this host shuts down, and the guest can't continue elsewhere
+	retryEvent        struct{} // retry without backoff
+	spawnResult       struct {
 		p     *process.Process
 		cold  bool
 		model string // the CPU model
 		err   error
 	}
-	said struct {
+	proposalResult struct {
 		key string
 		v   raftstate.Verdict
 		err error
@@ -130,12 +130,12 @@ func newSupervisor(h *Host, guest string) *Supervisor {
 	return &Supervisor{
 		Guest: guest, host: h, log: h.Log.With(zap.String("guest", guest)),
 		events: make(chan any, 64), done: make(chan struct{}),
-		known: map[raftstate.ProcessID]*known{}, saying: map[string]bool{}, asking: map[string]bool{},
+		states: map[raftstate.ProcessID]*processState{}, proposing: map[string]bool{}, processProposals: map[string]bool{},
 	}
 }
 
 // post sends an event to the loop.
-func (k *Supervisor) tell(e any) {
+func (k *Supervisor) post(e any) {
 	select {
 	case k.events <- e:
 	case <-k.done:
@@ -143,7 +143,7 @@ func (k *Supervisor) tell(e any) {
 }
 
 // Wake makes the supervisor reconcile again.
-func (k *Supervisor) Nudge() {
+func (k *Supervisor) Wake() {
 	select {
 	case k.events <- nil:
 	default: // the queue is full, so it will run anyway
@@ -152,7 +152,7 @@ func (k *Supervisor) Nudge() {
 
 func (k *Supervisor) run(ctx context.Context) {
 	defer close(k.done)
-	defer k.off()
+	defer k.releaseWatchdog()
 	t := time.NewTicker(reconcileInterval)
 	defer t.Stop()
 	for {
@@ -160,46 +160,46 @@ func (k *Supervisor) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case e := <-k.events:
-			k.take(ctx, e)
+			k.handleEvent(ctx, e)
 		case <-t.C:
 		}
-		if k.look(ctx) {
+		if k.reconcileOnce(ctx) {
 			return
 		}
-		k.fails.Store(k.starts.lasting())
-		k.turned()
-		k.rests.Store(k.idle)
-		t.Reset(k.pause())
+		k.failure.Store(k.starts.persistentFailure())
+		k.feedWatchdog()
+		k.isIdle.Store(k.idle)
+		t.Reset(k.interval())
 	}
 }
 
 // interval returns the time until the next pass if nothing wakes the supervisor earlier.
-func (k *Supervisor) pause() time.Duration {
+func (k *Supervisor) interval() time.Duration {
 	switch {
 	case k.idle:
-		return restEvery
-	case k.calm && k.host.Watchdog == nil: // the watchdog needs frequent passes
-		return calmEvery
+		return idleInterval
+	case k.protected && k.host.Watchdog == nil: // the watchdog needs frequent passes
+		return protectedInterval
 	}
 	return reconcileInterval
 }
 
-func (k *Supervisor) take(ctx context.Context, e any) {
+func (k *Supervisor) handleEvent(ctx context.Context, e any) {
 	switch e := e.(type) {
-	case process.Said:
+	case process.Reported:
 		if e.Process.RestartEventWriter() {
 			k.host.Records.Note(audit.Fault, k.Guest, 0, map[string]any{"what": "the process that wrote the guest's events is gone; another takes its place", "process": e.Process.ProcessID.String()})
 		}
-		if _, s, told := e.Process.Said(); told {
-			k.used(e.Process.ProcessID, s.Role)
+		if _, s, reported := e.Process.LastReport(); reported {
+			k.recordRole(e.Process.ProcessID, s.Role)
 		}
-	case process.Ended:
-		k.ended(e.Process)
-	case spawnedOne:
+	case process.Exited:
+		k.handleExit(e.Process)
+	case spawnResult:
 		k.spawning = false
 		if e.err != nil {
 			k.starts.failed(time.Now(), e.err.Error())
-			before, _ := k.Noted()
+			before, _ := k.Note()
 			k.SetNote(e.err.Error())
 			k.log.Error("start a data-plane process", zap.Error(e.err), zap.Duration("again_in", k.starts.wait))
 			if before != e.err.Error() { // log a repeated failure only once
@@ -208,28 +208,28 @@ func (k *Supervisor) take(ctx context.Context, e any) {
 			return
 		}
 		k.SetNote("")
-		o := k.of(e.p.ProcessID)
+		o := k.stateOf(e.p.ProcessID)
 		o.cold, o.model, o.began = e.cold, e.model, time.Now()
 		select {
 		case <-e.p.Done(): // its exit event arrived before this one
 			k.forget(e.p)
 			k.imageFailed(e.p)
-			k.starts.failed(time.Now(), k.whyEnded(e.p))
+			k.starts.failed(time.Now(), k.exitReason(e.p))
 		default:
 			k.mu.Lock()
-			k.hold(append(k.procs, e.p))
+			k.setProcesses(append(k.procs, e.p))
 			k.mu.Unlock()
 			if e.p.Ready() {
 				k.host.forward(e.p)
 			}
 		}
-	case said:
-		delete(k.saying, e.key)
-		k.heard(e)
-	case orderStart:
-		k.order = &e.o
+	case proposalResult:
+		delete(k.proposing, e.key)
+		k.handleResult(e)
+	case startEvent:
+		k.startRequest = &e.o
 		k.starts.hurry()
-	case orderStop:
+	case stopEvent:
 		k.stop.byForce = e.force
 		k.stop.operator = e.operator
 		switch {
@@ -238,25 +238,25 @@ func (k *Supervisor) take(ctx context.Context, e any) {
 		case e.after > 0:
 			k.stop.force = time.Now().Add(e.after)
 		}
-	case askQuiet:
+	case quietQuery:
 		e.answer <- !k.spawning && len(k.Processes()) == 0
-	case orderEnd:
-		k.ends = true
-	case orderRetry:
+	case hostShutdownEvent:
+		k.hostShutdown = true
+	case retryEvent:
 		k.starts = retries{}
 	}
 }
 
 // recordRole records that a process has had a role. Its memory is no longer blank, so a cold start needs a new process:
 // this one would exit, and the operator's start request would be lost with it.
-func (k *Supervisor) used(p raftstate.ProcessID, role ipc.Role) {
+func (k *Supervisor) recordRole(p raftstate.ProcessID, role ipc.Role) {
 	if role != ipc.RoleWaiting {
-		k.of(p).cold = false
+		k.stateOf(p).cold = false
 	}
 }
 
 // setProcesses sets the guest's live processes. The caller holds mu.
-func (k *Supervisor) hold(living []*process.Process) {
+func (k *Supervisor) setProcesses(living []*process.Process) {
 	if k.procs = living; len(living) > 0 {
 		k.host.busy.Store(k, nil)
 	} else {
@@ -291,58 +291,58 @@ func (k *Supervisor) SetNote(s string) {
 }
 
 // Note returns the message set by SetNote, or "", and the time since which it has applied.
-func (k *Supervisor) Noted() (string, ipc.Moment) {
+func (k *Supervisor) Note() (string, ipc.Timestamp) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.note, k.noteSince
 }
 
 // stateOf returns the loop's state for a process, creating it if needed.
-func (k *Supervisor) of(p raftstate.ProcessID) *known {
-	o, ok := k.known[p]
+func (k *Supervisor) stateOf(p raftstate.ProcessID) *processState {
+	o, ok := k.states[p]
 	if !ok {
-		o = &known{}
-		k.known[p] = o
+		o = &processState{}
+		k.states[p] = o
 	}
 	return o
 }
 
 func (k *Supervisor) forget(p *process.Process) {
 	k.mu.Lock()
-	k.hold(slices.DeleteFunc(k.procs, func(o *process.Process) bool { return o == p }))
+	k.setProcesses(slices.DeleteFunc(k.procs, func(o *process.Process) bool { return o == p }))
 	k.mu.Unlock()
-	delete(k.known, p.ProcessID)
+	delete(k.states, p.ProcessID)
 }
 
 // exitReason returns why a process exited prematurely, in the form that retries.failed expects.
-func (k *Supervisor) whyEnded(p *process.Process) string {
+func (k *Supervisor) exitReason(p *process.Process) string {
 	if p.Code == ipc.ExitDiskBusy {
 		return "" // another process is about to release the disk
 	}
-	if words := p.LastWords(); words != "" || p.Code != process.CodeUnknown {
-		return words
+	if message := p.ExitMessage(); message != "" || p.Code != process.CodeUnknown {
+		return message
 	}
 	return k.host.Memory.Killed()
 }
 
-func (k *Supervisor) ended(p *process.Process) {
-	was := *k.of(p.ProcessID)
+func (k *Supervisor) handleExit(p *process.Process) {
+	was := *k.stateOf(p.ProcessID)
 	k.forget(p)
 	k.imageFailed(p)
 	bad := p.Code != ipc.ExitDone && p.Code != ipc.ExitReplaced && p.Code != ipc.ExitDiscarded
 	switch {
 	case was.began.IsZero():
-	case time.Since(was.began) >= steady || p.WasProtected():
+	case time.Since(was.began) >= minUptime || p.WasProtected():
 		k.starts = retries{}
 	case bad || was.unwanted.IsZero():
-		k.starts.failed(time.Now(), k.whyEnded(p))
+		k.starts.failed(time.Now(), k.exitReason(p))
 	}
 	if bad {
 		detail := map[string]any{"what": "a data-plane process has ended", "process": p.ProcessID.String(), "code": p.Code, "log": p.LogPath()}
 		note := fmt.Sprintf("the last process exited with code %d; see %s", p.Code, p.LogPath())
-		if words := p.LastWords(); words != "" {
-			detail["reason"] = words
-			note = fmt.Sprintf("the last process exited: %s (%s)", words, p.LogPath())
+		if message := p.ExitMessage(); message != "" {
+			detail["reason"] = message
+			note = fmt.Sprintf("the last process exited: %s (%s)", message, p.LogPath())
 		} else if why := k.host.Memory.Killed(); why != "" && p.Code == process.CodeUnknown {
 			detail["reason"] = why
 			note = "the last process exited: " + why
@@ -357,11 +357,11 @@ func (k *Supervisor) ended(p *process.Process) {
 
 // reconcileOnce compares the actual with the desired state, and takes the steps that don't block. It reports whether
 // there is nothing left to supervise.
-func (k *Supervisor) look(ctx context.Context) (done bool) {
-	k.idle, k.calm = false, false
-	if !k.host.current() {
+func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
+	k.idle, k.protected = false, false
+	if !k.host.caughtUp() {
 		if k.host.node.Load() != nil {
-			k.endBlind(ctx)
+			k.shutDownWithoutQuorum(ctx)
 		}
 		return false // this host's log may be far behind
 	}
@@ -375,101 +375,101 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 		outlook = k.host.Outlook(a)
 	}
 	v := reconcile.View{
-		Host: k.host.Config.Name, Guest: a, Exists: exists, Order: k.order, Chosen: outlook.Chosen, Unfit: outlook.Unfit,
-		Ending: k.host.ending.Load(), Bye: k.host.bye.Load(), Resumes: outlook.Resumes, Ahead: outlook.Ahead, Booter: outlook.Booter,
+		Host: k.host.Config.Name, Guest: a, Exists: exists, StartRequest: k.startRequest, Chosen: outlook.Chosen, Unfit: outlook.Unfit,
+		ShuttingDown: k.host.shuttingDown.Load(), DropReplicas: k.host.dropReplicas.Load(), Resumes: outlook.Resumes, Preseed: outlook.Preseed, Booter: outlook.Booter,
 		MirrorOverdue: k.mirrorOverdue(a),
 	}
-	k.tellUnfit(v.Unfit, a)
+	k.recordUnfit(v.Unfit, a)
 	procs := k.Processes()
 	for _, p := range procs {
-		v.Processes = append(v.Processes, k.seen(p, a, v.Ahead))
+		v.Processes = append(v.Processes, k.processView(p, a, v.Preseed))
 	}
-	lent := k.host.holds(k.Guest) != "" // before reading the files: a revert may be replacing them
+	filesHeld := k.host.holdReason(k.Guest) != "" // before reading the files: a revert may be replacing them
 	replaced := k.host.DiskReplaced != nil && k.host.DiskReplaced(k.Guest)
 	if v.NeedsDisk() || exists && a.Primary.Host != v.Host && (a.Mode == raftstate.Solo || replaced) {
 		v.Disk = disks.Read(k.host.Config, a)
 	}
-	k.noteDisk(v.Disk)
-	if exists && v.Order == nil && len(a.Spec.StartAfter) > 0 && (v.Bars() == "" || v.Resumes) {
-		v.Waits = k.host.waitsFor(a)
+	k.recordDisk(v.Disk)
+	if exists && v.StartRequest == nil && len(a.Spec.StartAfter) > 0 && (v.StartBlocker() == "" || v.Resumes) {
+		v.WaitReason = k.host.waitsFor(a)
 	}
 	v.Image = k.image(a) // after listing the processes: one that has exited has written its image by now
-	v.Image.Unread = v.Image.Unread || lent
+	v.Image.Unknown = v.Image.Unknown || filesHeld
 	p := reconcile.Decide(v)
 	if p.Boots() {
-		v.Waits = cmp.Or(k.host.BootHold(a), restartDelay(a, time.Since(k.booted)))
+		v.WaitReason = cmp.Or(k.host.BootHold(a), restartDelay(a, time.Since(k.booted)))
 		p = reconcile.Decide(v)
 	}
 	if p.Left {
-		k.order = nil
+		k.startRequest = nil
 	}
 	spare := a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && a.Primary.Host != v.Host && a.Replica.Host != v.Host // this host is not needed before a new log entry
-	k.idle = exists && (p.Left || spare || a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped) && len(procs) == 0 && len(p.Say) == 0 && !p.Spawn && p.Start == nil &&
-		!k.spawning && len(k.saying) == 0 && k.order == nil
-	k.calm = exists && a.Mode == raftstate.Protected && !a.Stops() && len(a.Gone) == 0 && !v.Ending && !k.ends &&
-		len(procs) == 1 && slices.Contains(a.ProcessIDs(), procs[0].ProcessID) && len(p.Say) == 0 && len(p.Abandon) == 0 && len(k.saying) == 0
-	k.say(ctx, p.Say)
+	k.idle = exists && (p.Left || spare || a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped) && len(procs) == 0 && len(p.Propose) == 0 && !p.Spawn && p.Start == nil &&
+		!k.spawning && len(k.proposing) == 0 && k.startRequest == nil
+	k.protected = exists && a.Mode == raftstate.Protected && !a.Stops() && len(a.Gone) == 0 && !v.ShuttingDown && !k.hostShutdown &&
+		len(procs) == 1 && slices.Contains(a.ProcessIDs(), procs[0].ProcessID) && len(p.Propose) == 0 && len(p.Abandon) == 0 && len(k.proposing) == 0
+	k.proposeAll(ctx, p.Propose)
 	k.dismiss(p, procs, a, exists)
-	if !lent {
-		k.settleAhead(v.PreseedAction())
+	if !filesHeld {
+		k.settlePreseed(v.PreseedAction())
 	}
 	k.leave(a, p.Left && k.idle)
-	if exists && !lent {
+	if exists && !filesHeld {
 		k.clearImages(a)
-		k.supply(a)
+		k.manageHotplug(a)
 	}
-	switch held := k.host.holds(k.Guest); {
+	switch held := k.host.holdReason(k.Guest); {
 	case held != "" && (p.Spawn || p.Blocked != ""):
 		k.SetNote(held)
 	case p.Blocked != "":
 		k.SetNote(p.Blocked)
 	case p.Spawn:
-		k.spawn(ctx, a, p.Cold, v.Ahead, p.Resumes)
+		k.spawn(ctx, a, p.Cold, v.Preseed, p.Resumes)
 	case p.Start != nil:
 		k.start(ctx, *p.Start, v.Disk)
 	}
-	k.tellAddresses(a)
+	k.checkAddresses(a)
 	if exists && !p.Primary.IsZero() {
-		k.tendPrimary(ctx, a, p.Primary, outlook.Peer)
+		k.managePrimary(ctx, a, p.Primary, outlook.Peer)
 	} else {
 		k.stop = k.stop.standby(a)
 	}
-	if !exists && len(k.Processes()) == 0 && !k.spawning && len(k.saying) == 0 {
-		k.host.gone(k, k.last)
+	if !exists && len(k.Processes()) == 0 && !k.spawning && len(k.proposing) == 0 {
+		k.host.removeGuest(k, k.last)
 		return true
 	}
 	return false
 }
 
 // processView returns what Decide needs to know about a process.
-func (k *Supervisor) seen(p *process.Process, a raftstate.Assignment, ahead bool) reconcile.Process {
-	o, suits := k.of(p.ProcessID), p.Suits(a.Spec)
-	_, s, _ := p.Said()
+func (k *Supervisor) processView(p *process.Process, a raftstate.Assignment, preseed bool) reconcile.Process {
+	o, suits := k.stateOf(p.ProcessID), p.MatchesSpec(a.Spec)
+	_, s, _ := p.LastReport()
 	return reconcile.Process{
 		Resumes: p.Resumes, Loaded: s.Memory != nil && s.Memory.Read,
 		ProcessID: p.ProcessID, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
-		Moved: k.moved(p), Outdated: (a.Mode == raftstate.Solo || ahead) && (!suits || k.outdated(p)),
+		AddressChanged: k.addressChanged(p), Outdated: (a.Mode == raftstate.Solo || preseed) && (!suits || k.outdated(p)),
 	}
 }
 
 // outdated reports whether an upgrade has replaced the binary of a process that is not being synchronized.
 func (k *Supervisor) outdated(p *process.Process) bool {
-	_, s, _ := p.Said()
-	return s.Mode != filling && k.host.Outdated(p)
+	_, s, _ := p.LastReport()
+	return s.Mode != modeSyncing && k.host.Outdated(p)
 }
 
 // modeSyncing is the Status.Mode of a replica's process while it receives memory and disks.
-const filling = "syncing"
+const modeSyncing = "syncing"
 
 // addressChanged reports whether a process started by an earlier daemon does not listen on all currently configured
 // addresses.
-func (k *Supervisor) moved(p *process.Process) bool {
-	h, _, _ := p.Said()
-	if ours := !k.of(p.ProcessID).began.IsZero(); ours || h.StreamAddress == "" {
+func (k *Supervisor) addressChanged(p *process.Process) bool {
+	h, _, _ := p.LastReport()
+	if ours := !k.stateOf(p.ProcessID).began.IsZero(); ours || h.StreamAddress == "" {
 		return false
 	}
 	var at []netip.Addr
-	for _, a := range append([]string{h.StreamAddress}, h.StreamAlso...) {
+	for _, a := range append([]string{h.StreamAddress}, h.ExtraStreamAddresses...) {
 		if ap, err := netip.ParseAddrPort(a); err == nil {
 			at = append(at, ap.Addr().Unmap())
 		}
@@ -481,7 +481,7 @@ func (k *Supervisor) moved(p *process.Process) bool {
 }
 
 // recordUnfit logs an event when this host can no longer run the guest, or can again.
-func (k *Supervisor) tellUnfit(why string, a raftstate.Assignment) {
+func (k *Supervisor) recordUnfit(why string, a raftstate.Assignment) {
 	if why == k.unfit {
 		return
 	}
@@ -500,14 +500,14 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 		return
 	}
 	if a.Desired == raftstate.DesiredStopped {
-		k.order = nil // the request is withdrawn, whether or not it was carried out
+		k.startRequest = nil // the request is withdrawn, whether or not it was carried out
 		if a.Mode == raftstate.Stopped {
 			k.starts = retries{} // the cause may be fixed by the next start
 		}
 	}
 	if a.Term != k.last.Term && k.last.Guest != "" {
-		if k.order != nil && a.RanAfter(k.last.Term) {
-			k.order = nil // it was carried out, or the guest has run without it; the loss that it accepts applied only to the earlier state
+		if k.startRequest != nil && a.RanAfter(k.last.Term) {
+			k.startRequest = nil // it was carried out, or the guest has run without it; the loss that it accepts applied only to the earlier state
 		}
 		if k.startID != "" && k.startFor.Term != a.Term {
 			k.startID = ""
@@ -525,7 +525,7 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 			k.SetNote("")
 		}
 	}
-	if !a.Stops() && !k.ends && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.ending.Load()) {
+	if !a.Stops() && !k.hostShutdown && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.shuttingDown.Load()) {
 		k.setForced("")
 	}
 	k.last = a
@@ -533,55 +533,55 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 
 // start proposes a cold start for a ready process.
 func (k *Supervisor) start(ctx context.Context, c raftstate.Command, disk reconcile.Disk) {
-	if k.saying[startKey] || c.Term < k.started || !k.starts.due(time.Now()) {
+	if k.proposing[startKey] || c.Term < k.started || !k.starts.due(time.Now()) {
 		return
 	}
 	if k.startID == "" || k.startFor.By != c.By || k.startFor.Term != c.Term {
 		k.startID, k.startFor = consensus.NewID(), c
 		if p := k.Process(c.By); p != nil && c.AcceptLoss != "" && disk.State == "inconsistent" && disk.Previous == 0 {
-			p.Order(ipc.OrderAcceptInconsistent)
+			p.SendKind(ipc.CommandAcceptInconsistent)
 		}
 	}
 	c = k.startFor
 	c.ID = k.startID
-	k.saying[startKey] = true
+	k.proposing[startKey] = true
 	k.propose(ctx, startKey, c)
 }
 
 // spawn starts a new process in a goroutine.
-func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, ahead bool, resumes raftstate.Term) {
+func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, preseed bool, resumes raftstate.Term) {
 	if k.spawning || !k.starts.due(time.Now()) || ctx.Err() != nil {
 		return
 	}
 	k.spawning = true
-	k.host.Tasks.Begin(func() {
-		p, err := k.host.spawn(a, ahead, resumes, k.tellFrom)
-		k.tell(spawnedOne{p, cold, a.Spec.CPU.Model, err})
+	k.host.Tasks.Go(func() {
+		p, err := k.host.spawn(a, preseed, resumes, k.handleProcessEvent)
+		k.post(spawnResult{p, cold, a.Spec.CPU.Model, err})
 	})
 }
 
 // dismiss ends unwanted processes: first by a command, and after Grace by killing them.
 func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raftstate.Assignment, exists bool) {
 	for _, o := range procs {
-		_, s, _ := o.Said()
+		_, s, _ := o.LastReport()
 		abandon, stray := slices.Contains(p.Abandon, o.ProcessID), slices.Contains(p.Stray, o.ProcessID)
 		// It acts as the primary or drains as the loser, but no longer owns the guest.
 		loser := (s.Role == ipc.RolePrimary || s.Role == ipc.RoleLoser) && exists && !(a.Runs() && a.Primary == o.ProcessID) && !a.Suspended.Writes(o.ProcessID)
 		if !abandon && !loser && !stray {
-			k.of(o.ProcessID).unwanted = time.Time{}
+			k.stateOf(o.ProcessID).unwanted = time.Time{}
 			continue
 		}
-		known := k.of(o.ProcessID)
+		state := k.stateOf(o.ProcessID)
 		switch {
-		case known.unwanted.IsZero():
-			known.unwanted = time.Now()
+		case state.unwanted.IsZero():
+			state.unwanted = time.Now()
 			if abandon {
-				o.Order(ipc.OrderAbandon)
+				o.SendKind(ipc.CommandAbandon)
 			}
 			if stray && !k.stop.killed.IsZero() {
 				o.Kill() // an immediate stop was requested
 			}
-		case time.Since(known.unwanted) > Grace:
+		case time.Since(state.unwanted) > Grace:
 			k.log.Warn("killing an obsolete process that does not exit", zap.Stringer("process", o.ProcessID))
 			o.Kill()
 		}
@@ -589,16 +589,16 @@ func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raft
 }
 
 // managePrimary sends the local primary its peer, and stops the guest if it should stop.
-func (k *Supervisor) tendPrimary(ctx context.Context, a raftstate.Assignment, self raftstate.ProcessID, twin ipc.Peer) {
+func (k *Supervisor) managePrimary(ctx context.Context, a raftstate.Assignment, self raftstate.ProcessID, peer ipc.Peer) {
 	p := k.Process(self)
 	if p == nil || !p.Ready() {
 		return
 	}
-	p.Meet(k.withStages(p, twin))
-	if k.tendRestart(a, p) {
+	p.SetPeer(k.withStages(p, peer))
+	if k.manageRestart(a, p) {
 		return
 	}
-	if !a.Stops() && !k.ends && !k.HandsOver(self) {
+	if !a.Stops() && !k.hostShutdown && !k.HandsOver(self) {
 		k.stop = stopping{}
 		return
 	}
@@ -607,22 +607,22 @@ func (k *Supervisor) tendPrimary(ctx context.Context, a raftstate.Assignment, se
 
 // handleProcessEvent receives a process's events. A proposal waits neither for the loop nor for earlier events, because
 // a failover may depend on it.
-func (k *Supervisor) tellFrom(e any) {
+func (k *Supervisor) handleProcessEvent(e any) {
 	switch e := e.(type) {
-	case process.Asks:
-		k.ask(e.Process, e.Command)
+	case process.Proposed:
+		k.forwardProposal(e.Process, e.Command)
 	case ipc.Gap:
 		k.host.standby.Replay(k.host.Tasks.Context(), k.Guest, e)
 	case process.Ready:
 		// The loop may be blocked on a hung disk, and the process's next message may be a proposal.
 		k.host.forward(e.Process)
-		k.Nudge()
-	case process.Said:
+		k.Wake()
+	case process.Reported:
 		select {
 		case k.events <- e:
 		default: // it reports again soon
 		}
 	default:
-		k.tell(e)
+		k.post(e)
 	}
 }

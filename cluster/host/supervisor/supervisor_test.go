@@ -14,7 +14,7 @@ import (
 // is lost, and an operator orders the start here: from this process's memory nobody could start.
 func TestAnOrderNeedsABlankProcess(t *testing.T) {
 	p := raftstate.ProcessID{Host: "a", Incarnation: 1}
-	k := &Supervisor{known: map[raftstate.ProcessID]*known{p: {cold: true}}}
+	k := &Supervisor{states: map[raftstate.ProcessID]*processState{p: {cold: true}}}
 	lost := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Term, a.Mode, a.Primary = 5, raftstate.Solo, raftstate.ProcessID{Host: "b", Incarnation: 2}
 		a.Gone = []raftstate.ProcessID{a.Primary}
@@ -22,13 +22,13 @@ func TestAnOrderNeedsABlankProcess(t *testing.T) {
 	})
 	decided := func() reconcile.Steps {
 		return reconcile.Decide(reconcile.View{
-			Host: "a", Guest: lost, Exists: true, Disk: reconcile.Disk{State: "outdated", Term: 1}, Order: &reconcile.Order{Loss: "the last hour", Operator: "o"},
-			Processes: []reconcile.Process{{ProcessID: p, Ready: true, Cold: k.known[p].cold}},
+			Host: "a", Guest: lost, Exists: true, Disk: reconcile.Disk{State: "outdated", Term: 1}, StartRequest: &reconcile.StartRequest{Loss: "the last hour", Operator: "o"},
+			Processes: []reconcile.Process{{ProcessID: p, Ready: true, Cold: k.states[p].cold}},
 		})
 	}
 	for _, role := range []ipc.Role{ipc.RoleWaiting, ipc.RoleReplica, ipc.RoleWaiting} {
-		k.used(p, role)
-		if role == ipc.RoleWaiting && k.known[p].cold && decided().Start == nil {
+		k.recordRole(p, role)
+		if role == ipc.RoleWaiting && k.states[p].cold && decided().Start == nil {
 			t.Error("a blank process does not start the guest")
 		}
 	}
@@ -51,11 +51,11 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 		"it is meant to be stopped": {func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredStopped }, false},
 	} {
 		k := newSupervisor(h, before.Guest)
-		k.last, k.order = before, &reconcile.Order{Loss: "the last hour", Operator: "o"}
+		k.last, k.startRequest = before, &reconcile.StartRequest{Loss: "the last hour", Operator: "o"}
 		now := before
 		c.change(&now)
-		if k.transition(now, true); (k.order != nil) != c.stays {
-			t.Errorf("%s: the order is there: %v", name, k.order != nil)
+		if k.transition(now, true); (k.startRequest != nil) != c.stays {
+			t.Errorf("%s: the order is there: %v", name, k.startRequest != nil)
 		}
 	}
 }
@@ -63,19 +63,19 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 // A process may end before its supervisor has heard of its start. Then nothing waits for its end: the guest could not be started again.
 func TestAProcessThatEndsAtOnce(t *testing.T) {
 	h, _ := newHost(t)
-	h.Config.Program = []string{"true"}
+	h.Config.Command = []string{"true"}
 	k := newSupervisor(h, "g")
 	ended := make(chan any, 1)
 	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "c", Incarnation: 1}}, func(e any) {
-		if _, is := e.(process.Ended); is {
+		if _, is := e.(process.Exited); is {
 			ended <- e
 		}
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.take(t.Context(), <-ended)
-	k.take(t.Context(), spawnedOne{p: p})
+	k.handleEvent(t.Context(), <-ended)
+	k.handleEvent(t.Context(), spawnResult{p: p})
 	if all := k.Processes(); len(all) != 0 {
 		t.Errorf("%v has ended, and counts as living", all[0].ProcessID)
 	}

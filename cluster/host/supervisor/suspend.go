@@ -17,7 +17,7 @@ import (
 )
 
 // maxReasonBytes limits how much of a process's exit message enters the cluster's state.
-const reasonBytes = 512
+const maxReasonBytes = 512
 
 // savedMemory is the loop's state for the guest's memory images.
 type savedMemory struct {
@@ -33,7 +33,7 @@ func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 		return i
 	}
 	_, err := os.Lstat(ipc.MemoryFile(k.host.Config.GuestDir(k.Guest), s.Term))
-	i.Whole, i.Unread = err == nil, err != nil && !errors.Is(err, fs.ErrNotExist)
+	i.Complete, i.Unknown = err == nil, err != nil && !errors.Is(err, fs.ErrNotExist)
 	if k.saved.failedIn == s.Term {
 		i.Unusable = k.saved.why
 	}
@@ -43,7 +43,7 @@ func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 // imageFailed records why an exited process has left no usable image, if that is so.
 func (k *Supervisor) imageFailed(p *process.Process) {
 	a, _ := k.host.guest(k.Guest)
-	why := p.LastWords()
+	why := p.ExitMessage()
 	switch {
 	case p.Code == ipc.ExitUnusable:
 		k.saved.failedIn = p.Resumes
@@ -52,7 +52,7 @@ func (k *Supervisor) imageFailed(p *process.Process) {
 	default:
 		return
 	}
-	k.saved.why = strings.ToValidUTF8(why[:min(len(why), reasonBytes)], "")
+	k.saved.why = strings.ToValidUTF8(why[:min(len(why), maxReasonBytes)], "")
 	if why == "" {
 		k.saved.why = "the saved memory can't be used"
 	}
@@ -69,7 +69,7 @@ func (k *Supervisor) clearImages(a raftstate.Assignment) {
 		return
 	}
 	k.saved.clearTo = upTo
-	k.host.Tasks.Begin(func() {
+	k.host.Tasks.Go(func() {
 		if err := disks.RemoveMemory(k.host.Config.GuestDir(k.Guest), upTo); err != nil {
 			k.log.Error("remove obsolete saved memory", zap.Error(err))
 		}

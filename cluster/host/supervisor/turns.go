@@ -10,17 +10,17 @@ import (
 )
 
 // turnTimeout is how long a hung process may go without a status report before it loses its turn to synchronize.
-const turnSilence = 20 * time.Second
+const turnTimeout = 20 * time.Second
 
 // withStages returns peer with the fields that control how and when it is synchronized.
 func (k *Supervisor) withStages(primary *process.Process, peer ipc.Peer) ipc.Peer {
 	peer.Staged = peer.Mirrors && k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Protect, Mirrored: true}) == nil
-	if _, s, _ := primary.Said(); s.Sync == nil {
+	if _, s, _ := primary.LastReport(); s.Sync == nil {
 		return peer
 	}
 	var all []reconcile.Syncing
 	for _, p := range k.host.Processes() {
-		if _, s, _ := p.Said(); s.Sync != nil && (p == primary || p.StatusAge() < turnSilence) {
+		if _, s, _ := p.LastReport(); s.Sync != nil && (p == primary || p.StatusAge() < turnTimeout) {
 			all = append(all, reconcile.Syncing{Guest: p.Guest, Sync: *s.Sync, Switchover: s.Fact(ipc.FactSwitchover) != nil})
 		}
 	}

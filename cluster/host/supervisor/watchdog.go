@@ -7,7 +7,7 @@ import (
 // feedWatchdog notifies the watchdog that the supervisor's loop has completed a pass. A guest needs the watchdog while
 // its peer relies on a silent primary being dead. That includes a guest that has failed over while its process here has
 // not stopped. No host is reset for a trial, or for an injected hang.
-func (k *Supervisor) turned() {
+func (k *Supervisor) feedWatchdog() {
 	if k.host.Watchdog == nil || k.host.node.Load() == nil { // before Start it is unknown which guests need it
 		return
 	}
@@ -15,16 +15,16 @@ func (k *Supervisor) turned() {
 	if a.IsTrial() || k.last.IsTrial() {
 		return
 	}
-	duty, word := false, any(nil)
+	needed, signOfLife := false, any(nil)
 	for _, p := range k.Processes() {
-		_, s, told := p.Said()
-		acts := told && s.Role == ipc.RolePrimary || exists && a.Runs() && a.Primary == p.ProcessID
+		_, s, reported := p.LastReport()
+		acts := reported && s.Role == ipc.RolePrimary || exists && a.Runs() && a.Primary == p.ProcessID
 		if acts && (!exists || len(a.Spec.Hosts) > 1) {
-			duty, word = true, p.SignOfLife()
+			needed, signOfLife = true, p.SignOfLife()
 		}
 	}
-	k.host.Watchdog.Turn(k.Guest, duty, word)
+	k.host.Watchdog.Turn(k.Guest, needed, signOfLife)
 }
 
 // releaseWatchdog notifies the watchdog that the supervisor has exited.
-func (k *Supervisor) off() { k.host.Watchdog.Turn(k.Guest, false, nil) }
+func (k *Supervisor) releaseWatchdog() { k.host.Watchdog.Turn(k.Guest, false, nil) }

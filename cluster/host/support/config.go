@@ -64,7 +64,7 @@ func settings(v any, path string) any {
 }
 
 // maxConfigBytes limits how much of a configuration file is read.
-const configMax = 1 << 20
+const maxConfigBytes = 1 << 20
 
 // LoadConfig reads as much of a configuration file as it can, since a mistake in it may be why the daemon is down. The
 // result is never nil. The error does not quote the file.
@@ -75,7 +75,7 @@ func LoadConfig(path string) (*config.Config, error) {
 		return new(cfg.WithDefaults()), err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, configMax))
+	text, err := io.ReadAll(io.LimitReader(f, maxConfigBytes))
 	if err != nil {
 		return new(cfg.WithDefaults()), err
 	}

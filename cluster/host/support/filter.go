@@ -13,7 +13,7 @@ import (
 const Withheld = "(withheld)"
 
 // maxLineBytes is the length of the longest log line that is kept.
-const lineMax = 64 << 10
+const maxLineBytes = 64 << 10
 
 func set(words string) map[string]bool {
 	all := map[string]bool{}
@@ -103,7 +103,7 @@ func Log(log []byte) string {
 	for line := range bytes.Lines(log) {
 		line = bytes.TrimRight(line, "\r\n")
 		switch {
-		case len(line) > lineMax:
+		case len(line) > maxLineBytes:
 			out.WriteString(Withheld)
 		case bytes.Contains(line, []byte(`{"`)):
 			out.WriteString(record(line))

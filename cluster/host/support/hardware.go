@@ -24,7 +24,7 @@ var systemFiles = map[string]string{
 }
 
 // maxSystemFileBytes limits each of them. It truncates /proc/cpuinfo after a few CPUs.
-const systemFileMax = 32 << 10
+const maxSystemFileBytes = 32 << 10
 
 // readSystem lists the files that exist and can be read.
 func readSystem(patterns string) string {
@@ -36,7 +36,7 @@ func readSystem(patterns string) string {
 			if err != nil {
 				continue
 			}
-			b, _ := io.ReadAll(io.LimitReader(f, systemFileMax)) // an interface that is down has no speed
+			b, _ := io.ReadAll(io.LimitReader(f, maxSystemFileBytes)) // an interface that is down has no speed
 			f.Close()
 			if text := strings.TrimSpace(string(b)); strings.Contains(text, "\n") {
 				fmt.Fprintf(&out, "%s:\n    %s\n", path, strings.ReplaceAll(text, "\n", "\n    "))

@@ -24,7 +24,7 @@ const (
 	// GuestDataCall is the name of the RPC by which members request a host's GuestData.
 	GuestDataCall = "support-guest-data"
 
-	processTime = 10 * time.Second
+	processTimeout = 10 * time.Second
 	// processStagger spaces out the requests to processes, so that none waits for a hung one.
 	processStagger = 20 * time.Millisecond
 )
@@ -38,7 +38,7 @@ func processSources(processes []*process.Process) (all []source) {
 		all = append(all,
 			source{guestLogDir + processName(p) + ".machine.txt", func(ctx context.Context) (string, error) {
 				throttle.Sleep(ctx, time.Duration(i)*processStagger)
-				return machine(ctx, p, false)
+				return describeVM(ctx, p, false)
 			}},
 			source{guestLogDir + processName(p) + ".threads.txt", func(ctx context.Context) (string, error) {
 				throttle.Sleep(ctx, time.Duration(i)*processStagger)
@@ -48,10 +48,10 @@ func processSources(processes []*process.Process) (all []source) {
 	return all
 }
 
-func machine(ctx context.Context, p *process.Process, guestData bool) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, processTime)
+func describeVM(ctx context.Context, p *process.Process, guestData bool) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, processTimeout)
 	defer cancel()
-	_, status, known := p.Said()
+	_, status, known := p.LastReport()
 	header := ""
 	if known {
 		header = fmt.Sprintf("role=%s mode=%s term=%d status_age_ms=%d\n\n", status.Role, status.Mode, status.Term, p.StatusAge().Milliseconds())
@@ -96,7 +96,7 @@ func firmwarePackages(ctx context.Context) (string, error) {
 // GuestData collects what Collect leaves out about a guest: serial output, general registers and the screen. The caller
 // has audited it.
 func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen bool, processes []*process.Process) hostinfo.Support {
-	ctx, cancel := context.WithTimeout(ctx, Time)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	all := []source{{"serial.txt", func(context.Context) (string, error) { return serial(disks.ConsoleLog(cfg.GuestDir(guest))) }}}
 	for _, p := range processes {
@@ -104,8 +104,8 @@ func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen 
 			continue
 		}
 		name := strings.TrimPrefix(processName(p), guest+"-")
-		all = append(all, source{name + ".machine.txt", func(ctx context.Context) (string, error) { return machine(ctx, p, true) }})
-		if _, status, _ := p.Said(); hasScreen && status.Role == ipc.RolePrimary {
+		all = append(all, source{name + ".machine.txt", func(ctx context.Context) (string, error) { return describeVM(ctx, p, true) }})
+		if _, status, _ := p.LastReport(); hasScreen && status.Role == ipc.RolePrimary {
 			all = append(all, source{screenFile, func(ctx context.Context) (string, error) { return screen(ctx, p) }})
 		}
 	}
@@ -113,7 +113,7 @@ func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen 
 }
 
 func serial(path string) (string, error) {
-	b, err := tail(path, ipc.ConsoleMax)
+	b, err := tail(path, ipc.MaxConsoleBytes)
 	if errors.Is(err, os.ErrNotExist) { // the guest has not run here
 		return "", nil
 	}
@@ -128,9 +128,9 @@ func serial(path string) (string, error) {
 const screenFile = "screen.png"
 
 func screen(ctx context.Context, p *process.Process) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, processTime)
+	ctx, cancel := context.WithTimeout(ctx, processTimeout)
 	defer cancel()
-	a, err := p.AskScreen(ctx, ipc.ScreenQuestion{})
+	a, err := p.RequestScreen(ctx, ipc.ScreenRequest{})
 	if err != nil {
 		return "", err
 	}

@@ -34,15 +34,15 @@ const (
 	// Call is the name of the RPC by which members request each other's parts.
 	Call = "support"
 	// Timeout bounds Collect. What a hung disk or command has not delivered by then is reported as missing.
-	Time = 20 * time.Second
+	Timeout = 20 * time.Second
 	// MaxMemberBytes limits the total size of a member's files.
-	MemberBytes = 16 << 20
+	MaxMemberBytes = 16 << 20
 	// MaxEvents is how many of a member's newest events are collected.
-	Events = 5000
+	MaxEvents = 5000
 
-	fileBytes       = 2 << 20
-	processLogBytes = 256 << 10
-	processLogs     = 200
+	maxFileBytes       = 2 << 20
+	maxProcessLogBytes = 256 << 10
+	maxProcessLogs     = 200
 )
 
 // A source produces one file.
@@ -53,12 +53,12 @@ type source struct {
 
 // Collect gathers this member's part. recentLog is the daemon's in-memory log, or nil.
 func Collect(ctx context.Context, cfg *config.Config, version string, recentLog []byte, processes []*process.Process) hostinfo.Support {
-	ctx, cancel := context.WithTimeout(ctx, Time)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	all := []source{
 		{"version.txt", func(context.Context) (string, error) { return version + "\n", nil }},
 		{"config.toml", func(context.Context) (string, error) { return Config(cfg) }},
-		{"survey.json", func(ctx context.Context) (string, error) { return Answer(inventory.Take(ctx, cfg, version, true)) }},
+		{"survey.json", func(ctx context.Context) (string, error) { return Answer(inventory.Collect(ctx, cfg, version, true)) }},
 		{"events.jsonl", func(ctx context.Context) (string, error) { return events(ctx, cfg.EventLog()) }},
 		{"journal.log", journal("--unit=pollux.service")},
 		{"kernel.log", kernelLog},
@@ -106,7 +106,7 @@ func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 			results[i] <- result{text, err}
 		}()
 	}
-	room := MemberBytes
+	remaining := MaxMemberBytes
 	for i, s := range sources {
 		r := result{err: errors.New("timed out")}
 		select {
@@ -116,19 +116,19 @@ func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 				r = <-results[i]
 			}
 		}
-		if len(r.text) > fileBytes && s.name != screenFile {
+		if len(r.text) > maxFileBytes && s.name != screenFile {
 			const note = "(older lines were cut)\n"
-			_, rest, _ := strings.Cut(r.text[len(r.text)-fileBytes+len(note):], "\n")
+			_, rest, _ := strings.Cut(r.text[len(r.text)-maxFileBytes+len(note):], "\n")
 			r.text = note + rest
 		}
-		if len(r.text) > room {
-			r = result{err: fmt.Errorf("a member's files are limited to %d MiB", MemberBytes>>20)}
+		if len(r.text) > remaining {
+			r = result{err: fmt.Errorf("a member's files are limited to %d MiB", MaxMemberBytes>>20)}
 		}
 		if r.err != nil {
 			part.Missing = append(part.Missing, Scrub(s.name+": "+r.err.Error()))
 		}
 		if r.text != "" {
-			room -= len(r.text)
+			remaining -= len(r.text)
 			part.Files = append(part.Files, hostinfo.SupportFile{Name: s.name, Text: r.text, Base64: s.name == screenFile})
 		}
 	}
@@ -146,7 +146,7 @@ func excerpt(path string, choose func(string) string) func(context.Context) (str
 func events(ctx context.Context, path string) (string, error) {
 	var lines []byte
 	var failed error
-	for line, err := range audit.OpenHistory(path).Lines(ctx, audit.Query{Newest: Events}) {
+	for line, err := range audit.OpenHistory(path).Lines(ctx, audit.Query{Newest: MaxEvents}) {
 		if err != nil {
 			failed = err
 			continue
@@ -172,7 +172,7 @@ func journal(args ...string) func(context.Context) (string, error) {
 }
 
 func kernelLog(context.Context) (string, error) {
-	b := make([]byte, fileBytes)
+	b := make([]byte, maxFileBytes)
 	n, err := unix.Klogctl(unix.SYSLOG_ACTION_READ_ALL, b)
 	if err != nil {
 		return "", err
@@ -204,9 +204,9 @@ func guestLogs(dir string) (logs []source, older int) {
 		}
 	}
 	slices.SortFunc(files, func(a, b os.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for _, f := range files[:min(len(files), processLogs)] {
+	for _, f := range files[:min(len(files), maxProcessLogs)] {
 		logs = append(logs, source{guestLogDir + f.Name(), func(context.Context) (string, error) {
-			b, err := tail(filepath.Join(dir, f.Name()), processLogBytes)
+			b, err := tail(filepath.Join(dir, f.Name()), maxProcessLogBytes)
 			return Log(b), err
 		}})
 	}

@@ -20,7 +20,7 @@ func TestLog(t *testing.T) {
 		`pollux: bad key AGE-SECRET-KEY-1SECRET, password=SECRET`:                                     "pollux: bad key",
 		`<5>[0.0] Kernel command line: netroot=iscsi:u:SECRET@target`:                                 "Kernel command line",
 		"\tpollux/vmm/machine.go:120 +0x1d":                                                           "vmm/machine.go:120",
-		"SECRET" + strings.Repeat("x", lineMax):                                                       Withheld,
+		"SECRET" + strings.Repeat("x", maxLineBytes):                                                  Withheld,
 	} {
 		if got := Log([]byte(line)); strings.Contains(got, "SECRET") || !strings.Contains(got, kept) {
 			t.Errorf("%.100s\nbecomes %.100s", line, got)
@@ -74,18 +74,18 @@ urls = ["ldaps://u:SECRET@dc1.example"]
 }
 
 func TestLimits(t *testing.T) {
-	long := strings.Repeat("a line\n", fileBytes) + "the newest\n"
+	long := strings.Repeat("a line\n", maxFileBytes) + "the newest\n"
 	var sources []source
-	for range MemberBytes/fileBytes + 1 {
+	for range MaxMemberBytes/maxFileBytes + 1 {
 		sources = append(sources, source{"long.log", func(context.Context) (string, error) { return long, nil }})
 	}
 	part, total := gather(t.Context(), sources), 0
 	for _, f := range part.Files {
-		if total += len(f.Text); len(f.Text) > fileBytes || !strings.HasSuffix(f.Text, "the newest\n") {
+		if total += len(f.Text); len(f.Text) > maxFileBytes || !strings.HasSuffix(f.Text, "the newest\n") {
 			t.Errorf("a file has %d bytes, or lacks its end", len(f.Text))
 		}
 	}
-	if total == 0 || total > MemberBytes || len(part.Missing) != 1 {
+	if total == 0 || total > MaxMemberBytes || len(part.Missing) != 1 {
 		t.Errorf("%d bytes, missing: %q", total, part.Missing)
 	}
 }

@@ -27,13 +27,13 @@ import (
 const defaultMTU = 1500
 
 // namePrefix starts the names of all taps.
-const ownPorts = "px"
+const namePrefix = "px"
 
 // Name returns the name of a NIC's tap. It is the same on every host, and short enough for Linux.
 func Name(guest string, nic int) string {
 	h := fnv.New64a()
 	h.Write([]byte(guest))
-	return fmt.Sprintf(ownPorts+"%010x%d", h.Sum64()&0xff_ffff_ffff, nic)
+	return fmt.Sprintf(namePrefix+"%010x%d", h.Sum64()&0xff_ffff_ffff, nic)
 }
 
 // Prepare creates a guest's taps, attaches them to their bridges, and returns their names.
@@ -99,7 +99,7 @@ func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 	}
 	if tap.Attrs().MasterIndex != br.Attrs().Index {
 		err = Join(tap, br, n.MAC)
-	} else if err = YieldAddress(tap, br, n.MAC); err == nil {
+	} else if err = EnsureMAC(tap, br, n.MAC); err == nil {
 		err = setUp(tap)
 	}
 	if err != nil {
@@ -111,14 +111,14 @@ func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 // FitMTU gives a tap the MTU of the other ports of its bridge. A bridge without an explicit MTU takes the smallest of
 // its ports', so a smaller tap would make the host and all others on it send smaller packets. guestMTU is the MTU
 // advertised to the guest, or 0.
-func FitMTU(tap, bridge netlink.Link, links []netlink.Link, told int) error {
+func FitMTU(tap, bridge netlink.Link, links []netlink.Link, guestMTU int) error {
 	others := 0
 	for _, l := range links {
-		if a := l.Attrs(); a.MasterIndex == bridge.Attrs().Index && !strings.HasPrefix(a.Name, ownPorts) && (others == 0 || a.MTU < others) {
+		if a := l.Attrs(); a.MasterIndex == bridge.Attrs().Index && !strings.HasPrefix(a.Name, namePrefix) && (others == 0 || a.MTU < others) {
 			others = a.MTU
 		}
 	}
-	mtu := max(told, defaultMTU, others, bridge.Attrs().MTU)
+	mtu := max(guestMTU, defaultMTU, others, bridge.Attrs().MTU)
 	if tap.Attrs().MTU == mtu {
 		return nil
 	}
@@ -163,7 +163,7 @@ func setUp(tap netlink.Link) error {
 
 // EnsureMAC gives an attached tap its proper MAC address; before level 2 it may have a random one. If the bridge has
 // adopted the old address, it is pinned there, because the host's neighbours know the host by it.
-func YieldAddress(tap, bridge netlink.Link, guest string) error {
+func EnsureMAC(tap, bridge netlink.Link, guest string) error {
 	mac, err := tapMAC(guest)
 	have := tap.Attrs().HardwareAddr
 	if err != nil || bytes.Equal(have, mac) || tap.Attrs().MasterIndex != bridge.Attrs().Index {

@@ -60,7 +60,7 @@ func (s *Store) Fits(size int64) error {
 }
 
 func (s *Store) fits(b space.Budget, size int64) error {
-	err := b.Leaves(uint64(size), cmp.Or(s.reserve, space.Reserve(b.TotalBytes)))
+	err := b.CheckFitsWithReserve(uint64(size), cmp.Or(s.reserve, space.Reserve(b.TotalBytes)))
 	if err == nil {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *Store) Write(ctx context.Context, r io.Reader, size int64, want string)
 		return "", nil, fmt.Errorf("create a temporary file: %w", err)
 	}
 	defer f.Close()
-	if sum, err = s.fill(ctx, f, r, size); err != nil {
+	if sum, err = s.copyAndHash(ctx, f, r, size); err != nil {
 		return "", nil, err
 	}
 	if want != "" && sum != want {
@@ -97,7 +97,7 @@ func (s *Store) Write(ctx context.Context, r io.Reader, size int64, want string)
 	return sum, unpin, nil
 }
 
-func (s *Store) fill(ctx context.Context, f *os.File, r io.Reader, size int64) (sum string, err error) {
+func (s *Store) copyAndHash(ctx context.Context, f *os.File, r io.Reader, size int64) (sum string, err error) {
 	left, nextCheck := size, size
 	claim, err := space.Open(s.dir)
 	if err != nil {

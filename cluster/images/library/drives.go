@@ -31,9 +31,9 @@ func (l *Library) Path(name string) (string, error) {
 	case present:
 		return l.store.Path(i.SHA256), nil
 	case failure != "":
-		return "", fmt.Errorf("%s could not be copied to %s; `pollux image list` shows why", name, l.p.Config.Name) // the reason has figures that keep changing
+		return "", fmt.Errorf("%s could not be copied to %s; `pollux image list` shows why", name, l.deps.Config.Name) // the reason has figures that keep changing
 	}
-	return "", fmt.Errorf("%s is being copied to %s", name, l.p.Config.Name)
+	return "", fmt.Errorf("%s is being copied to %s", name, l.deps.Config.Name)
 }
 
 // CheckISO refuses a name that is not that of an ISO image.

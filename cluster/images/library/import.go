@@ -34,8 +34,8 @@ const (
 	// importPrefix begins the names of work directories. No guest's name does.
 	importPrefix = ".import-"
 	// planTimeout allows for a large compressed image, whose size is known only after it has been read.
-	planTime     = 5 * time.Minute
-	reserveEvery = 250 * time.Millisecond
+	planTimeout        = 5 * time.Minute
+	spaceCheckInterval = 250 * time.Millisecond
 	// maxReport limits a line of the importer's output.
 	maxReport = 4 << 20
 )
@@ -61,15 +61,15 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 		return nil, errdefs.Errorf("%s is an ISO image: create a guest with it in the CD-ROM drive", name)
 	}
 	if present, _, _ := l.has(i); !present {
-		return nil, errdefs.Errorf("%s is not on %s: import it at the host that it was uploaded to (%s)", name, l.p.Config.Name, cmp.Or(textfmt.Some(i.Hosts, 4), "no copy is left"))
+		return nil, errdefs.Errorf("%s is not on %s: import it at the host that it was uploaded to (%s)", name, l.deps.Config.Name, cmp.Or(textfmt.Some(i.Hosts, 4), "no copy is left"))
 	}
 	if !l.cleaned.Load() {
-		return nil, errdefs.Errorf("the daemon of %s is still starting: try again", l.p.Config.Name)
+		return nil, errdefs.Errorf("the daemon of %s is still starting: try again", l.deps.Config.Name)
 	}
 	m := &Import{l: l, image: i, guest: guest, job: images.ImportJob{
-		Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges, Unconfined: l.p.Config.DataPlane.Confine == ipc.ConfineOff,
+		Options: o, Kind: i.Kind, Bridges: l.deps.Config.Bridges, Unconfined: l.deps.Config.DataPlane.Confine == ipc.ConfineOff,
 	}}
-	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil
+	m.job.OldCluster = l.deps.Node.CheckLevel(5) != nil
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
 			return nil, errdefs.At("virtio_win", errdefs.Errorf("%w. Upload the driver ISO to this host", err))
@@ -81,8 +81,8 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	if _, err := os.Lstat(m.staging()); err == nil {
 		return nil, errdefs.At("guest", errdefs.Errorf("an import of %s is already running", guest))
 	}
-	if left, _ := os.ReadDir(l.p.Config.GuestDir(guest)); len(left) > 0 { // a missing directory is the normal case
-		return nil, errdefs.At("guest", errdefs.Errorf("%s is not empty: choose another name, or move it away", l.p.Config.GuestDir(guest)))
+	if left, _ := os.ReadDir(l.deps.Config.GuestDir(guest)); len(left) > 0 { // a missing directory is the normal case
+		return nil, errdefs.At("guest", errdefs.Errorf("%s is not empty: choose another name, or move it away", l.deps.Config.GuestDir(guest)))
 	}
 	return m, nil
 }
@@ -90,12 +90,12 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 // staging returns where the disks are written: next to the guest's directory, which may be on another file system than
 // the library.
 func (m *Import) staging() string {
-	return filepath.Join(m.l.p.Config.GuestsDir(), importPrefix+m.guest)
+	return filepath.Join(m.l.deps.Config.GuestsDir(), importPrefix+m.guest)
 }
 
 // Plan reads the image's headers and description.
 func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
-	plan, err := m.run(ctx, "", planTime, func(images.ImportReport) {})
+	plan, err := m.run(ctx, "", planTimeout, func(images.ImportReport) {})
 	if err == nil {
 		m.disks, m.roots = plan.Spec.Disks, make([]string, len(plan.Spec.Disks))
 	}
@@ -103,7 +103,7 @@ func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
 }
 
 // convertTimeout allows for storage that reads 1 MiB/s, and for unpacking empty space at 64 MiB/s.
-func (m *Import) convertTime() time.Duration {
+func (m *Import) convertTimeout() time.Duration {
 	const month = 30 * 24 * 60 * 60
 	seconds := uint64(m.image.SizeBytes) >> 20
 	for _, d := range m.disks {
@@ -127,18 +127,18 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		for more := true; more; more = throttle.Sleep(ctx, reserveEvery) {
+		for more := true; more; more = throttle.Sleep(ctx, spaceCheckInterval) {
 			if err := m.checkSpace(); err != nil {
 				cancel(err)
 			}
 		}
 	}()
-	disks, dir := filepath.Join(m.staging(), "disks"), m.l.p.Config.GuestDir(m.guest)
-	plan, err := m.run(ctx, disks, m.convertTime(), progress)
+	disks, dir := filepath.Join(m.staging(), "disks"), m.l.deps.Config.GuestDir(m.guest)
+	plan, err := m.run(ctx, disks, m.convertTimeout(), progress)
 	if err != nil {
 		return err
 	}
-	if _, exists := m.l.p.Node.Guest(m.guest); exists {
+	if _, exists := m.l.deps.Node.Guest(m.guest); exists {
 		return errdefs.Errorf("a guest %s was created meanwhile", m.guest)
 	}
 	if err := m.adoptVolumes(disks); err != nil {
@@ -149,7 +149,7 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 		return err
 	}
 	keep, err := create(plan)
-	if _, exists := m.l.p.Node.Guest(m.guest); err != nil && !keep && !exists {
+	if _, exists := m.l.deps.Node.Guest(m.guest); err != nil && !keep && !exists {
 		m.l.remove(dir)
 	}
 	return err
@@ -160,7 +160,7 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 func (m *Import) run(ctx context.Context, target string, limit time.Duration, progress func(images.ImportReport)) (*images.ImportPlan, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errdefs.Errorf("reading %s timed out after %v: check the host's storage, or use `pollux guest import`", m.image.Name, limit))
 	defer cancel()
-	dir, err := os.MkdirTemp(m.l.p.Config.LibraryDir(), importPrefix)
+	dir, err := os.MkdirTemp(m.l.deps.Config.LibraryDir(), importPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -171,11 +171,11 @@ func (m *Import) run(ctx context.Context, target string, limit time.Duration, pr
 	if err = cmp.Or(err, os.Link(m.l.store.Path(m.image.SHA256), job.File)); err != nil {
 		return nil, err
 	}
-	program := slices.Clone(m.l.p.Config.Program)
-	if len(program) == 0 {
-		program = []string{"/proc/self/exe"} // the running version, even after an upgrade
+	argv := slices.Clone(m.l.deps.Config.Command)
+	if len(argv) == 0 {
+		argv = []string{"/proc/self/exe"} // the running version, even after an upgrade
 	}
-	cmd := exec.CommandContext(ctx, program[0], append(program[1:], images.ImportCommand)...)
+	cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], images.ImportCommand)...)
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(input), &stderr, time.Second
 	stdout, err := cmd.StdoutPipe()
@@ -225,14 +225,14 @@ func namesHostFiles(s raftstate.Spec) bool {
 
 func (l *Library) remove(dir string) {
 	if err := removeWithStorage(dir); err != nil {
-		l.p.Log.Warn("remove the files of an import", zap.Error(err))
+		l.deps.Log.Warn("remove the files of an import", zap.Error(err))
 	}
 }
 
 // removeAbandoned deletes the work directories that an earlier daemon has left.
 func (l *Library) removeAbandoned() {
 	defer l.cleaned.Store(true)
-	for _, parent := range []string{l.p.Config.LibraryDir(), l.p.Config.GuestsDir()} {
+	for _, parent := range []string{l.deps.Config.LibraryDir(), l.deps.Config.GuestsDir()} {
 		entries, _ := os.ReadDir(parent) // a new host has none
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), importPrefix) {

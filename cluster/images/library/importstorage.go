@@ -26,7 +26,7 @@ func (m *Import) UseStorage(guestDisks []raftstate.DiskSpec) error {
 		if !d.OnNamedStorage() {
 			continue
 		}
-		if m.roots[i], err = m.l.p.Config.StorageDir(d.Storage); err != nil {
+		if m.roots[i], err = m.l.deps.Config.StorageDir(d.Storage); err != nil {
 			return errdefs.At(raftstate.DiskField(i, "storage"), errdefs.Errorf("disk %d: %w", i, err))
 		}
 	}
@@ -36,7 +36,7 @@ func (m *Import) UseStorage(guestDisks []raftstate.DiskSpec) error {
 // checkSpace fails once a file system that gets a disk is down to its reserve.
 func (m *Import) checkSpace() error {
 	for i, root := range m.roots {
-		b, err := space.Of(cmp.Or(root, m.l.p.Config.GuestsDir()))
+		b, err := space.Of(cmp.Or(root, m.l.deps.Config.GuestsDir()))
 		if err = cmp.Or(err, b.Exhausted()); err != nil {
 			return errdefs.At(raftstate.DiskField(i, "storage"), errdefs.Errorf("%w", err))
 		}

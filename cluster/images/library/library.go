@@ -33,9 +33,9 @@ import (
 )
 
 const (
-	postTime = 30 * time.Second
+	postTimeout = 30 * time.Second
 	// undecidedTimeout is how long an uploaded file is kept while it is unknown whether Raft has committed its entry.
-	undecidedTime = 10 * time.Minute
+	undecidedTimeout = 10 * time.Minute
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -52,7 +52,7 @@ type Deps struct {
 
 // Library is one member's part of the library.
 type Library struct {
-	p     Deps
+	deps  Deps
 	store *imagestore.Store
 
 	cleaned  atomic.Bool // removeAbandoned has ended
@@ -67,7 +67,7 @@ type Library struct {
 
 // New returns a Library. On a host, Run must be called.
 func New(p Deps) *Library {
-	l := &Library{p: p, fetches: map[string]*fetch{}, suspect: map[string]bool{}}
+	l := &Library{deps: p, fetches: map[string]*fetch{}, suspect: map[string]bool{}}
 	l.store = imagestore.New(p.Config.LibraryDir(), uint64(p.Config.Files.ImageReserveMiB)<<20)
 	return l
 }
@@ -78,7 +78,7 @@ func decode(d docstore.Document) (images.Image, bool) {
 }
 
 func (l *Library) all() (all []images.Image) {
-	for _, d := range l.p.Node.Documents(images.DocumentKind) {
+	for _, d := range l.deps.Node.Documents(images.DocumentKind) {
 		if i, ok := decode(d); ok {
 			all = append(all, i)
 		}
@@ -88,7 +88,7 @@ func (l *Library) all() (all []images.Image) {
 
 // Find returns an image by its name.
 func (l *Library) Find(name string) (images.Image, error) {
-	i, ok := decode(l.p.Node.Document(images.DocumentKind, name))
+	i, ok := decode(l.deps.Node.Document(images.DocumentKind, name))
 	if !ok {
 		return i, fmt.Errorf("the library has no image %q; `pollux image list` shows its images", textfmt.Short(name, 128))
 	}
@@ -96,7 +96,7 @@ func (l *Library) Find(name string) (images.Image, error) {
 }
 
 func (l *Library) hosts() (all []string) {
-	for _, m := range l.p.Node.Members() {
+	for _, m := range l.deps.Node.Members() {
 		if m.Role == pki.RoleHost {
 			all = append(all, m.Name)
 		}
@@ -105,17 +105,17 @@ func (l *Library) hosts() (all []string) {
 }
 
 func (l *Library) alive(host string) bool {
-	return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive
+	return host == l.deps.Config.Name || l.deps.Gossip.State(host) == gossip.Alive
 }
 
 // CheckUpload returns an error if this member would refuse an upload.
 func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
-	if l.p.Role != pki.RoleHost {
-		return errdefs.Errorf("%s is a witness and stores no images: upload to a host (%s)", l.p.Config.Name, textfmt.Some(l.hosts(), 4))
+	if l.deps.Role != pki.RoleHost {
+		return errdefs.Errorf("%s is a witness and stores no images: upload to a host (%s)", l.deps.Config.Name, textfmt.Some(l.hosts(), 4))
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.p.Config.Timeouts.Propose.D())
+	ctx, cancel := context.WithTimeout(ctx, l.deps.Config.Timeouts.Propose.D())
 	defer cancel()
-	for l.p.Node.Status().Leader == "" || !l.p.Node.Current() { // an election may be in progress
+	for l.deps.Node.Status().Leader == "" || !l.deps.Node.Current() { // an election may be in progress
 		if !throttle.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("%w: no leader is known", consensus.ErrNoQuorum)
 		}
@@ -127,10 +127,10 @@ func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
 }
 
 func (l *Library) checkName(name string) error {
-	if l.p.Node.Document(images.DocumentKind, name).Version != 0 {
+	if l.deps.Node.Document(images.DocumentKind, name).Version != 0 {
 		return errdefs.Errorf("the library already has an image %s: choose another name, or delete it first", name)
 	}
-	if len(l.p.Node.Documents(images.DocumentKind)) >= images.MaxImages {
+	if len(l.deps.Node.Documents(images.DocumentKind)) >= images.MaxImages {
 		return errdefs.Errorf("the library is limited to %d images: delete one first", images.MaxImages)
 	}
 	return nil
@@ -147,7 +147,7 @@ func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest 
 		return i, err
 	}
 	_, _ = l.scan() // so that a guest can use it at once; sync reports errors
-	i.SHA256, i.Uploaded, i.Hosts = sum, time.Now().UTC().Truncate(time.Second), []string{l.p.Config.Name}
+	i.SHA256, i.Uploaded, i.Hosts = sum, time.Now().UTC().Truncate(time.Second), []string{l.deps.Config.Name}
 	if err = l.checkName(i.Name); err == nil {
 		err = record(i)
 	}
@@ -155,7 +155,7 @@ func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest 
 		err = l.change(context.WithoutCancel(ctx), i.Name, func(docstore.Document) (any, error) { return i, l.checkName(i.Name) })
 	}
 	if errors.Is(err, consensus.ErrUnknown) {
-		time.AfterFunc(undecidedTime, unpin)
+		time.AfterFunc(undecidedTimeout, unpin)
 	} else {
 		unpin()
 	}
@@ -165,15 +165,15 @@ func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest 
 // change posts what edit makes of an image's document; nil removes it. It tries again when the document store has
 // changed meanwhile.
 func (l *Library) change(ctx context.Context, name string, edit func(docstore.Document) (any, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	for {
-		d := l.p.Node.Document(images.DocumentKind, name)
+		d := l.deps.Node.Document(images.DocumentKind, name)
 		body, err := edit(d)
 		if err != nil {
 			return err
 		}
-		err = l.p.Node.Post(ctx, d, body, "")
+		err = l.deps.Node.Post(ctx, d, body, "")
 		if !errors.Is(err, errdefs.ErrRefused) || !throttle.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
@@ -205,7 +205,7 @@ type use struct{ guests, hosts []string }
 
 func (l *Library) usage() map[string]use {
 	all := map[string]use{}
-	for a := range l.p.Node.EachGuest() {
+	for a := range l.deps.Node.EachGuest() {
 		for _, name := range images.InDrives(a.Spec.CDROM) {
 			all[name] = use{append(all[name].guests, a.Guest), append(all[name].hosts, a.Spec.Hosts...)}
 		}

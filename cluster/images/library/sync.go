@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	syncEvery  = 500 * time.Millisecond
-	retryAfter = 5 * time.Second
+	syncInterval = 500 * time.Millisecond
+	retryAfter   = 5 * time.Second
 	// maxFetches limits the parallel copies that guests need. A spare copy starts only when no other runs.
 	maxFetches = 4
 )
@@ -42,10 +42,10 @@ func (l *Library) Run(ctx context.Context) {
 	go l.removeAbandoned()
 	go l.register(ctx) // separately, because it waits for a quorum
 	go l.verifySuspects(ctx)
-	for last, more := "", true; more; more = throttle.Sleep(ctx, syncEvery) {
+	for last, more := "", true; more; more = throttle.Sleep(ctx, syncInterval) {
 		if err := l.sync(ctx); err != nil && err.Error() != last {
 			last = err.Error()
-			l.p.Log.Warn("synchronize the image library", zap.Error(err))
+			l.deps.Log.Warn("synchronize the image library", zap.Error(err))
 		}
 	}
 }
@@ -53,7 +53,7 @@ func (l *Library) Run(ctx context.Context) {
 func (l *Library) sync(ctx context.Context) error {
 	all := l.all() // before the scan: an upload is stored first, and listed then
 	present, err := l.scan()
-	if !l.p.Node.Current() { // the document store may be long outdated
+	if !l.deps.Node.Current() { // the document store may be long outdated
 		return err
 	}
 	l.startFetches(ctx, all, present)
@@ -84,9 +84,9 @@ func (l *Library) scan() (map[string]int64, error) {
 
 // notify wakes the guests with a library image.
 func (l *Library) notify() {
-	for a := range l.p.Node.GuestsOf(l.p.Config.Name) {
+	for a := range l.deps.Node.GuestsOf(l.deps.Config.Name) {
 		if len(images.InDrives(a.Spec.CDROM)) > 0 {
-			l.p.Changed(a.Guest)
+			l.deps.Changed(a.Guest)
 		}
 	}
 }
@@ -94,14 +94,14 @@ func (l *Library) notify() {
 // startFetches starts the copies that are due, and cancels those that are no longer wanted.
 func (l *Library) startFetches(ctx context.Context, all []images.Image, present map[string]int64) {
 	needed := map[string]bool{}
-	for a := range l.p.Node.GuestsOf(l.p.Config.Name) {
+	for a := range l.deps.Node.GuestsOf(l.deps.Config.Name) {
 		for _, name := range images.InDrives(a.Spec.CDROM) {
 			needed[name] = true
 		}
 	}
 	var missing []images.Image
 	for _, i := range all {
-		if present[i.SHA256] != i.SizeBytes && (needed[i.Name] || slices.Contains(i.Spares(l.hosts(), l.alive), l.p.Config.Name)) {
+		if present[i.SHA256] != i.SizeBytes && (needed[i.Name] || slices.Contains(i.Spares(l.hosts(), l.alive), l.deps.Config.Name)) {
 			missing = append(missing, i)
 		}
 	}
@@ -137,7 +137,7 @@ func (l *Library) startFetches(ctx context.Context, all []images.Image, present 
 func (l *Library) attempt(ctx context.Context, i images.Image, f *fetch) {
 	err := l.download(ctx, i, f)
 	if err != nil && ctx.Err() == nil && f.attempts == 0 {
-		l.p.Log.Warn("copy an image to this host; retrying", zap.String("image", i.Name), zap.Error(err))
+		l.deps.Log.Warn("copy an image to this host; retrying", zap.String("image", i.Name), zap.Error(err))
 	}
 	_, _ = l.scan() // sync reports its errors
 	l.mu.Lock()
@@ -153,10 +153,10 @@ func (l *Library) attempt(ctx context.Context, i images.Image, f *fetch) {
 
 // register keeps this host in the list of each image that it has, and out of the others.
 func (l *Library) register(ctx context.Context) {
-	self := l.p.Config.Name
-	for throttle.Sleep(ctx, syncEvery) {
-		documents := l.p.Node.Documents(images.DocumentKind)
-		if len(documents) == 0 || !l.p.Node.Current() {
+	self := l.deps.Config.Name
+	for throttle.Sleep(ctx, syncInterval) {
+		documents := l.deps.Node.Documents(images.DocumentKind)
+		if len(documents) == 0 || !l.deps.Node.Current() {
 			continue
 		}
 		present, err := l.scan() // after the documents, as in sync
@@ -172,29 +172,29 @@ func (l *Library) register(ctx context.Context) {
 }
 
 func (l *Library) post(ctx context.Context, d docstore.Document, i images.Image, has bool) {
-	ctx, cancel := context.WithTimeout(ctx, postTime)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	hosts := l.hosts()
-	i.Hosts = slices.DeleteFunc(i.Hosts, func(h string) bool { return h == l.p.Config.Name || !slices.Contains(hosts, h) })
+	i.Hosts = slices.DeleteFunc(i.Hosts, func(h string) bool { return h == l.deps.Config.Name || !slices.Contains(hosts, h) })
 	if has {
-		i.Hosts = append(i.Hosts, l.p.Config.Name)
+		i.Hosts = append(i.Hosts, l.deps.Config.Name)
 	}
 	slices.Sort(i.Hosts)
-	if err := l.p.Node.Post(ctx, d, i, ""); err != nil {
-		l.p.Log.Debug("update the hosts of an image; retrying", zap.String("image", i.Name), zap.Error(err))
+	if err := l.deps.Node.Post(ctx, d, i, ""); err != nil {
+		l.deps.Log.Debug("update the hosts of an image; retrying", zap.String("image", i.Name), zap.Error(err))
 	}
 }
 
 // verifySuspects reads the files of which another host got a bad copy. A damaged one is deleted, and fetched again.
 func (l *Library) verifySuspects(ctx context.Context) {
-	for throttle.Sleep(ctx, syncEvery) {
+	for throttle.Sleep(ctx, syncInterval) {
 		l.mu.Lock()
 		suspect := l.suspect
 		l.suspect = map[string]bool{}
 		l.mu.Unlock()
 		for sum := range suspect {
 			if err := l.store.Verify(ctx, sum); err != nil && ctx.Err() == nil {
-				l.p.Log.Error("this host's copy of an image is damaged", zap.Error(err))
+				l.deps.Log.Error("this host's copy of an image is damaged", zap.Error(err))
 			}
 		}
 	}

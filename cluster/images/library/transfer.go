@@ -25,10 +25,10 @@ const (
 	ProgressCall = "image-progress"
 
 	// chunkBytes is all that a copy has in flight, so that it can't fill the queues of the link that Raft uses.
-	chunkBytes   = 512 << 10
-	chunkTime    = 20 * time.Second
-	chunkRetries = 3
-	progressTime = time.Second
+	chunkBytes      = 512 << 10
+	chunkTimeout    = 20 * time.Second
+	chunkRetries    = 3
+	progressTimeout = time.Second
 )
 
 type readRequest struct {
@@ -67,7 +67,7 @@ func (l *Library) AnswerRead(_ context.Context, _ pki.Peer, body []byte) (any, e
 // sources returns the other hosts from which an image can be fetched now.
 func (l *Library) sources(i images.Image) ([]string, error) {
 	hosts := l.hosts()
-	holders := slices.DeleteFunc(slices.Clone(i.Hosts), func(h string) bool { return h == l.p.Config.Name || !slices.Contains(hosts, h) })
+	holders := slices.DeleteFunc(slices.Clone(i.Hosts), func(h string) bool { return h == l.deps.Config.Name || !slices.Contains(hosts, h) })
 	if len(holders) == 0 {
 		return nil, errors.New("no host has a copy any more; delete the image and upload it again")
 	}
@@ -107,9 +107,9 @@ type remoteFile struct {
 }
 
 func (r *remoteFile) ask(q readRequest) (chunk []byte, err error) {
-	ctx, cancel := context.WithTimeout(r.ctx, chunkTime)
+	ctx, cancel := context.WithTimeout(r.ctx, chunkTimeout)
 	defer cancel()
-	err = r.l.p.Peers.Ask(ctx, r.host, ReadCall, q, &chunk)
+	err = r.l.deps.Peers.Ask(ctx, r.host, ReadCall, q, &chunk)
 	return chunk, err
 }
 
@@ -125,7 +125,7 @@ func (r *remoteFile) Read(p []byte) (int, error) {
 			r.l.mu.Lock()
 			r.fetch.done, r.fetch.failure = r.offset, ""
 			r.l.mu.Unlock()
-		case retries == chunkRetries || !r.l.alive(r.host) || !throttle.Sleep(r.ctx, syncEvery):
+		case retries == chunkRetries || !r.l.alive(r.host) || !throttle.Sleep(r.ctx, syncInterval):
 			return 0, fmt.Errorf("read from %s: %w", r.host, err)
 		}
 	}
@@ -139,10 +139,10 @@ type progress map[string]images.Copy
 
 // AnswerProgress answers ProgressCall.
 func (l *Library) AnswerProgress(context.Context, pki.Peer, []byte) (any, error) {
-	return l.progressHere(), nil
+	return l.localProgress(), nil
 }
 
-func (l *Library) progressHere() progress {
+func (l *Library) localProgress() progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := progress{}
@@ -156,14 +156,14 @@ func (l *Library) progressHere() progress {
 }
 
 func (l *Library) askProgress(ctx context.Context, host string) (all progress, err error) {
-	if host == l.p.Config.Name {
-		return l.progressHere(), nil
+	if host == l.deps.Config.Name {
+		return l.localProgress(), nil
 	}
 	if !l.alive(host) {
 		return nil, errors.New("it is down")
 	}
-	ctx, cancel := context.WithTimeout(ctx, progressTime)
+	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	err = l.p.Peers.Ask(ctx, host, ProgressCall, nil, &all)
+	err = l.deps.Peers.Ask(ctx, host, ProgressCall, nil, &all)
 	return all, err
 }

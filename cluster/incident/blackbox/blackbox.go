@@ -84,10 +84,10 @@ func (r *Recorder) Gone(member string) {
 	})
 }
 
-func (r *Recorder) add(news func(*incident.Tracker) []incident.Record) {
+func (r *Recorder) add(update func(*incident.Tracker) []incident.Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.queue = append(r.queue, news); len(r.queue) > maxQueued {
+	if r.queue = append(r.queue, update); len(r.queue) > maxQueued {
 		r.queue = r.queue[1:]
 	}
 	select {
@@ -111,8 +111,8 @@ func (r *Recorder) Run(ctx context.Context) {
 		queue := r.queue
 		r.queue = nil
 		r.mu.Unlock()
-		for _, news := range queue {
-			for _, found := range news(tracker) {
+		for _, update := range queue {
+			for _, found := range update(tracker) {
 				r.p.Records.Note(audit.Incident, found.Guest, found.Term, found.Map())
 			}
 		}

@@ -26,7 +26,7 @@ func TestCounters(t *testing.T) {
 			}
 		}
 		c := readCounters(proc)
-		at = at.Add(incident.SampleEvery)
+		at = at.Add(incident.SampleInterval)
 		c.at = at
 		return c
 	}

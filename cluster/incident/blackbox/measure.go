@@ -19,7 +19,7 @@ import (
 const (
 	// tick is the period of the timer that detects stalls, and idleTick its period on a host without guests.
 	tick, idleTick = 50 * time.Millisecond, time.Second
-	maxSamples     = int(incident.History / incident.SampleEvery)
+	maxSamples     = int(incident.History / incident.SampleInterval)
 	// lostPerEvent keeps an event within audit.MaxLine.
 	lostPerEvent = 500
 )
@@ -50,7 +50,7 @@ func (r *Recorder) Measure(ctx context.Context, adopted []string) {
 		if state.Processes, period = processes, tick; len(processes) == 0 {
 			period = idleTick
 		}
-		if age := now.Sub(before.at); age >= incident.SampleEvery || age >= time.Second && r.wanted.Load() {
+		if age := now.Sub(before.at); age >= incident.SampleInterval || age >= time.Second && r.wanted.Load() {
 			after := readCounters(r.p.Proc)
 			s := after.since(before)
 			s.StallMS, s.Isolated = stall.Milliseconds(), r.p.Isolated()

@@ -10,7 +10,7 @@ import (
 )
 
 // MaxRecords limits the records of one member in a report. The newest are kept.
-const Most = 5000
+const MaxRecords = 5000
 
 // Part is one member's share of the evidence for a guest.
 type Part struct {
@@ -38,7 +38,7 @@ func Gather(guest string, until time.Time, read func(audit.Filter) iter.Seq2[aud
 			case err != nil:
 				return p, err
 			case Matters(guest, &e):
-				if kept = append(kept, e); len(kept) > Most {
+				if kept = append(kept, e); len(kept) > MaxRecords {
 					if kept[0].Time.After(p.Cut) {
 						p.Cut = kept[0].Time
 					}
@@ -59,7 +59,7 @@ func (l *Logs) Add(member string, p Part) {
 		l.Events = append(l.Events, e)
 	}
 	if !p.Cut.IsZero() {
-		l.Remarks = append(l.Remarks, fmt.Sprintf("%s has more than %d records. Those up to %s are omitted: --until shows them.", member, Most, When(p.Cut)))
+		l.Remarks = append(l.Remarks, fmt.Sprintf("%s has more than %d records. Those up to %s are omitted: --until shows them.", member, MaxRecords, When(p.Cut)))
 	}
 	if p.Damaged > 0 {
 		l.Remarks = append(l.Remarks, fmt.Sprintf("The log of %s has modified lines, which are omitted: `pollux events verify` lists them.", member))

@@ -26,7 +26,7 @@ type Kind string
 
 // The kinds of entries.
 const (
-	Takeover      Kind = "takeover"
+	Failover      Kind = "takeover"
 	Switchover    Kind = "switchover"
 	Drill         Kind = "drill"
 	Qualification Kind = "qualification"
@@ -103,7 +103,7 @@ type Logs struct {
 
 // maxMatchDistance is how far apart two records of one move may be if only their time distinguishes it from a move of
 // an earlier guest with the same name and term numbers. Records that name processes need no clock.
-const near = time.Hour
+const maxMatchDistance = time.Hour
 
 // move is a Move with the events that it is made of.
 type move struct {
@@ -111,8 +111,8 @@ type move struct {
 	kind Kind
 	at   time.Time
 	// The events; each may be nil.
-	ran, survivor, loser, decision, order, surrender, ended *audit.Event
-	others                                                  []*audit.Event // events that contradict these
+	ran, survivor, loser, decision, request, surrender, ended *audit.Event
+	others                                                    []*audit.Event // events that contradict these
 }
 
 // Join builds the evidence for a guest.
@@ -126,25 +126,25 @@ func Join(guest string, logs Logs) *Report {
 	slices.SortStableFunc(events, func(a, b *audit.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Seq, b.Seq))
 	})
-	j := joint{byTerm: map[raftstate.Term][]*move{}, byLoser: map[primaryRun][]*move{}, used: map[*audit.Event]bool{}}
+	j := joiner{byTerm: map[raftstate.Term][]*move{}, byLoser: map[primaryRun][]*move{}, used: map[*audit.Event]bool{}}
 	// Each step builds on what those before it have found.
-	for _, step := range []func(*audit.Event){j.survivor, j.decision, j.ran, j.loser, j.cause} {
+	for _, step := range []func(*audit.Event){j.addSurvivor, j.addDecision, j.addRan, j.addLoser, j.addCause} {
 		for _, e := range events {
 			step(e)
 		}
 	}
 	r := &Report{Guest: guest, Entries: []Entry{}, Remarks: append([]string{}, logs.Remarks...)}
 	for _, m := range j.moves {
-		m.judge()
+		m.crossCheck()
 		r.Entries = append(r.Entries, m.entry(guest, logs.Read))
 	}
 	for _, e := range events {
-		if entry, is := test(e); is && !j.used[e] {
+		if entry, is := testEntry(e); is && !j.used[e] {
 			r.Entries = append(r.Entries, entry)
 		}
 	}
 	slices.SortStableFunc(r.Entries, func(a, b Entry) int { return b.At.Compare(a.At) })
-	r.Tested, r.LastTest = tested(r.Entries)
+	r.Tested, r.LastTest = lastTested(r.Entries)
 	return r
 }
 
@@ -155,29 +155,29 @@ type primaryRun struct {
 }
 
 // joiner holds the moves found so far.
-type joint struct {
+type joiner struct {
 	moves   []*move
 	byTerm  map[raftstate.Term][]*move
 	byLoser map[primaryRun][]*move
 	used    map[*audit.Event]bool // operations that were carried out
 }
 
-func (j *joint) add(m *move) *move {
+func (j *joiner) add(m *move) *move {
 	j.moves, j.byTerm[m.Term] = append(j.moves, m), append(j.byTerm[m.Term], m)
 	return m
 }
 
 // find returns the move of a term for which fits is true, or nil.
-func (j *joint) find(term raftstate.Term, fits func(*move) bool) *move {
+func (j *joiner) find(term raftstate.Term, fits func(*move) bool) *move {
 	if i := slices.IndexFunc(j.byTerm[term], fits); i >= 0 {
 		return j.byTerm[term][i]
 	}
 	return nil
 }
 
-func (m *move) near(e *audit.Event) bool { return e.Time.Sub(m.at).Abs() < near }
+func (m *move) isNear(e *audit.Event) bool { return e.Time.Sub(m.at).Abs() < maxMatchDistance }
 
-func (m *move) contradicted(by *audit.Event, format string, a ...any) {
+func (m *move) addContradiction(by *audit.Event, format string, a ...any) {
 	m.Contradictions = append(m.Contradictions, fmt.Sprintf(format, a...))
 	if by != nil {
 		m.others = append(m.others, by)
@@ -188,10 +188,10 @@ func kindOf(mode raftstate.Mode) Kind {
 	if mode == raftstate.Protected {
 		return Switchover
 	}
-	return Takeover
+	return Failover
 }
 
-func (j *joint) survivor(e *audit.Event) {
+func (j *joiner) addSurvivor(e *audit.Event) {
 	if e.Kind != audit.Evidence || text(e, "role") != survivor {
 		return
 	}
@@ -206,19 +206,19 @@ func (j *joint) survivor(e *audit.Event) {
 			return // a process repeats a record if it is unsure whether it was written
 		}
 		if m.Term == s.Term {
-			m.contradicted(e, "Two records disagree on where the guest resumed in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
+			m.addContradiction(e, "Two records disagree on where the guest resumed in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
 			return
 		}
 	}
 	m := j.add(&move{Move: Move{Term: s.Term, From: hostOf(s.From), To: e.Host, Survivor: &s}, kind: kindOf(s.Mode), at: e.Time, survivor: e})
 	j.byLoser[from] = append(j.byLoser[from], m)
 	if hostOf(s.Process) != e.Host {
-		m.contradicted(nil, "The survivor's record is in the log of %s, but names a process of %s.", e.Host, hostOf(s.Process))
+		m.addContradiction(nil, "The survivor's record is in the log of %s, but names a process of %s.", e.Host, hostOf(s.Process))
 	}
 }
 
 // addDecision adds the witness's record. Without a survivor's record, that alone creates a move.
-func (j *joint) decision(e *audit.Event) {
+func (j *joiner) addDecision(e *audit.Event) {
 	if e.Kind != audit.Assignment {
 		return
 	}
@@ -240,20 +240,20 @@ func (j *joint) decision(e *audit.Event) {
 	case m.Decision == nil:
 		m.Decision, m.decision = &d, e
 	case m.Decision.Primary != d.Primary:
-		m.contradicted(e, "%s recorded that term %d assigns the guest to %s, and %s that it assigns it to %s.", m.decision.Host, term, m.Decision.Primary, e.Host, d.Primary)
+		m.addContradiction(e, "%s recorded that term %d assigns the guest to %s, and %s that it assigns it to %s.", m.decision.Host, term, m.Decision.Primary, e.Host, d.Primary)
 	}
 }
 
 // addRan adds the event that a process logs as soon as the guest runs. It is the only record of an earlier version's
 // failover.
-func (j *joint) ran(e *audit.Event) {
+func (j *joiner) addRan(e *audit.Event) {
 	if e.Kind != audit.Takeover && e.Kind != audit.Switchover {
 		return
 	}
 	// The event has the term at the time of writing, which may already be the next one.
 	term := raftstate.Term(e.Term)
 	fits := func(m *move) bool {
-		return m.To == e.Host && m.ran == nil && m.near(e) && string(m.kind) == string(e.Kind)
+		return m.To == e.Host && m.ran == nil && m.isNear(e) && string(m.kind) == string(e.Kind)
 	}
 	m := cmp.Or(j.find(term, fits), j.find(term-1, fits))
 	switch {
@@ -267,7 +267,7 @@ func (j *joint) ran(e *audit.Event) {
 	m.ran, m.at = e, e.Time
 }
 
-func (j *joint) loser(e *audit.Event) {
+func (j *joiner) addLoser(e *audit.Event) {
 	if e.Kind != audit.Evidence || text(e, "role") != loser {
 		return
 	}
@@ -278,17 +278,17 @@ func (j *joint) loser(e *audit.Event) {
 	}
 	switch m := moves[0]; {
 	case hostOf(l.Process) != e.Host:
-		m.contradicted(e, "The log of %s has a record in the name of the process of %s that lost the guest.", e.Host, hostOf(l.Process))
+		m.addContradiction(e, "The log of %s has a record in the name of the process of %s that lost the guest.", e.Host, hostOf(l.Process))
 	case m.Loser == nil:
 		m.Loser, m.loser = &l, e
 	case *m.Loser != l:
-		m.contradicted(e, "%s has two conflicting records of its released output: up to epoch %d, or up to epoch %d.", e.Host, m.Loser.Released, l.Released)
+		m.addContradiction(e, "%s has two conflicting records of its released output: up to epoch %d, or up to epoch %d.", e.Host, m.Loser.Released, l.Released)
 	}
 }
 
 // findRequested finds the switchover that e has requested in a term. Up to two mode changes precede that of a mirrored
 // guest.
-func (j *joint) ordered(e *audit.Event, term raftstate.Term, fits func(*move) bool) *move {
+func (j *joiner) findRequested(e *audit.Event, term raftstate.Term, fits func(*move) bool) *move {
 	if e.Detail["mirrored"] != true {
 		return j.find(term+1, fits)
 	}
@@ -297,21 +297,21 @@ func (j *joint) ordered(e *audit.Event, term raftstate.Term, fits func(*move) bo
 
 // addCause adds an event that led to a move. Of several operations the last one counts, because the earlier ones have
 // failed.
-func (j *joint) cause(e *audit.Event) {
+func (j *joiner) addCause(e *audit.Event) {
 	term := raftstate.Term(e.Term)
 	switch {
 	case e.Kind == audit.Operator:
-		o, _ := read[Order](e)
-		if m := j.ordered(e, o.Term, func(m *move) bool { return m.kind == Switchover && m.To == o.To && m.near(e) }); m != nil {
-			delete(j.used, m.order)
-			m.order, m.Drill, j.used[e] = e, o.Drill, true
+		o, _ := read[Request](e)
+		if m := j.findRequested(e, o.Term, func(m *move) bool { return m.kind == Switchover && m.To == o.To && m.isNear(e) }); m != nil {
+			delete(j.used, m.request)
+			m.request, m.Drill, j.used[e] = e, o.Drill, true
 		}
 	case movesGuest(e):
-		if m := j.ordered(e, term, func(m *move) bool { return m.kind == Switchover && m.From == e.Host && m.near(e) }); m != nil && m.order == nil {
-			m.order = e
+		if m := j.findRequested(e, term, func(m *move) bool { return m.kind == Switchover && m.From == e.Host && m.isNear(e) }); m != nil && m.request == nil {
+			m.request = e
 		}
 	case e.Kind == audit.Surrender:
-		if m := j.find(term, func(m *move) bool { return m.To == hostOf(text(e, "to")) && m.near(e) }); m != nil {
+		if m := j.find(term, func(m *move) bool { return m.To == hostOf(text(e, "to")) && m.isNear(e) }); m != nil {
 			m.surrender = e
 		}
 	case endsProcess(e):
@@ -324,12 +324,12 @@ func (j *joint) cause(e *audit.Event) {
 }
 
 // crossCheck compares the records with each other, and sets Basis.
-func (m *move) judge() {
+func (m *move) crossCheck() {
 	s, l, d := m.Survivor, m.Loser, m.Decision
 	m.Restarted = s != nil && s.Restarted || d != nil && d.Restarted || m.ran != nil && m.ran.Detail["restarted"] == true
 	if s != nil {
 		if s.Epoch != s.Acked {
-			m.contradicted(nil, "%s had acknowledged epoch %d, but resumed from epoch %d.", m.To, s.Acked, s.Epoch)
+			m.addContradiction(nil, "%s had acknowledged epoch %d, but resumed from epoch %d.", m.To, s.Acked, s.Epoch)
 		}
 		for _, us := range []*int64{s.DetectUS, s.DecideUS, s.ActivateUS, s.AnnounceUS} {
 			if us != nil {
@@ -339,24 +339,24 @@ func (m *move) judge() {
 	}
 	if s != nil && l != nil {
 		if l.Released > s.Epoch {
-			m.contradicted(nil, "%s had released output of epoch %d, but %s resumed from epoch %d: clients may have seen state that the guest has lost.", m.From, l.Released, m.To, s.Epoch)
+			m.addContradiction(nil, "%s had released output of epoch %d, but %s resumed from epoch %d: clients may have seen state that the guest has lost.", m.From, l.Released, m.To, s.Epoch)
 		}
 		if l.Agreed > s.Epoch+1 || l.Agreed > s.Epoch && !s.Ran {
-			m.contradicted(nil, "%s had released output of epoch %d in lockstep, but %s did not resume from the run that produced the same output: clients may have seen state that the guest has lost.", m.From, l.Agreed, m.To)
+			m.addContradiction(nil, "%s had released output of epoch %d in lockstep, but %s did not resume from the run that produced the same output: clients may have seen state that the guest has lost.", m.From, l.Agreed, m.To)
 		}
 		if l.Acked > s.Acked {
-			m.contradicted(nil, "%s received the acknowledgement of epoch %d, but %s acknowledged none after epoch %d.", m.From, l.Acked, m.To, s.Acked)
+			m.addContradiction(nil, "%s received the acknowledgement of epoch %d, but %s acknowledged none after epoch %d.", m.From, l.Acked, m.To, s.Acked)
 		}
 		if s.Epoch > l.Captured {
-			m.contradicted(nil, "%s resumed from epoch %d, but %s captured none after epoch %d.", m.To, s.Epoch, m.From, l.Captured)
+			m.addContradiction(nil, "%s resumed from epoch %d, but %s captured none after epoch %d.", m.To, s.Epoch, m.From, l.Captured)
 		}
 	}
 	if s != nil && d != nil {
 		if d.Primary != s.Process || d.Mode != s.Mode {
-			m.contradicted(nil, "%s reports that term %d assigns the guest to %s (%s), and %s that it assigns it to %s (%s).", m.decision.Host, m.Term, d.Primary, d.Mode, m.To, s.Process, s.Mode)
+			m.addContradiction(nil, "%s reports that term %d assigns the guest to %s (%s), and %s that it assigns it to %s (%s).", m.decision.Host, m.Term, d.Primary, d.Mode, m.To, s.Process, s.Mode)
 		}
 		if d.Epoch > s.Epoch {
-			m.contradicted(nil, "%s reports that the guest was assigned as of epoch %d, but %s resumed from epoch %d.", m.decision.Host, d.Epoch, m.To, s.Epoch)
+			m.addContradiction(nil, "%s reports that the guest was assigned as of epoch %d, but %s resumed from epoch %d.", m.decision.Host, d.Epoch, m.To, s.Epoch)
 		}
 	}
 	switch {

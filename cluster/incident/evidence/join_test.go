@@ -68,7 +68,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		c.s.Mode, c.s.Cause, c.s.DetectUS, c.witness["mode"], c.witness["change"], c.witness["reason"] = raftstate.Protected, "", nil, "protected", "switchover", ""
 	}
 	order := func(after time.Duration, drill string) audit.Event {
-		detail := Order{From: "a", To: "b", Term: 4, Drill: drill}.Detail()
+		detail := Request{From: "a", To: "b", Term: 4, Drill: drill}.Detail()
 		detail["what"] = "switchover"
 		e := line("w", audit.Operator, 0, after, detail)
 		e.Actor = "user:ada"
@@ -214,7 +214,7 @@ func TestTextsStayTextsOnThePage(t *testing.T) {
 func TestWhatIsLeftOutIsSaid(t *testing.T) {
 	p, err := Gather("ehr", time.Time{}, func(f audit.Filter) iter.Seq2[audit.Event, error] {
 		return func(yield func(audit.Event, error) bool) {
-			for i := range Most + 2 {
+			for i := range MaxRecords + 2 {
 				if e := line("b", audit.Drill, 4, time.Duration(i)*time.Second, nil); f.Match(e) {
 					yield(e, nil)
 				}
@@ -225,7 +225,7 @@ func TestWhatIsLeftOutIsSaid(t *testing.T) {
 	var logs Logs
 	logs.Add("a", p)
 	remarks := strings.Join(logs.Remarks, " ")
-	if err != nil || len(logs.Events) != Most || logs.Events[0].Host != "a" || !strings.Contains(remarks, "up to 2026-03-01 12:00:01 UTC are omitted") || !strings.Contains(remarks, "has modified lines") {
+	if err != nil || len(logs.Events) != MaxRecords || logs.Events[0].Host != "a" || !strings.Contains(remarks, "up to 2026-03-01 12:00:01 UTC are omitted") || !strings.Contains(remarks, "has modified lines") {
 		t.Errorf("%v, %d events: %s", err, len(logs.Events), remarks)
 	}
 }

@@ -25,7 +25,7 @@ func TestAnOrderIsFoundAcrossAModeChange(t *testing.T) {
 	for _, mirrored := range []bool{true, false} {
 		c := newScene()
 		c.s.Mode, c.witness["mode"], c.witness["change"] = raftstate.Protected, "protected", "switchover"
-		order := Order{From: "a", To: "b", Term: 3, Drill: "quarterly", Mirrored: mirrored}.Detail()
+		order := Request{From: "a", To: "b", Term: 3, Drill: "quarterly", Mirrored: mirrored}.Detail()
 		order["what"] = "switchover"
 		c.more = append(c.more, line("w", audit.Operator, 0, -time.Minute, order))
 		if e := Join("ehr", c.logs()).Of(5); e.Passed != mirrored {

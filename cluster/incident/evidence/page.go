@@ -18,7 +18,7 @@ func (r *Report) Of(term uint64) *Entry {
 	for i := range r.Entries {
 		switch e := &r.Entries[i]; {
 		case e.Move == nil:
-		case term != 0 && uint64(e.Move.Term) == term, term == 0 && e.Kind == Takeover:
+		case term != 0 && uint64(e.Move.Term) == term, term == 0 && e.Kind == Failover:
 			return e
 		case term == 0 && newest == nil:
 			newest = e

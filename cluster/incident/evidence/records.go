@@ -91,8 +91,8 @@ func (d *Decision) moves() bool {
 	return d.Change == raftstate.Promote || d.Change == raftstate.Surrender || d.Change == raftstate.Switchover
 }
 
-// Order is the record of an operator's request for a switchover.
-type Order struct {
+// Request is the record of an operator's request for a switchover.
+type Request struct {
 	From     string         `json:"from"`
 	To       string         `json:"to"`
 	Term     raftstate.Term `json:"from_term"`
@@ -107,7 +107,7 @@ func (s Survivor) Detail() map[string]any { return detail(s, survivor) }
 func (l Loser) Detail() map[string]any { return detail(l, loser) }
 
 // Detail returns the record in the form of audit.Event.Detail.
-func (o Order) Detail() map[string]any { return detail(o, "") }
+func (o Request) Detail() map[string]any { return detail(o, "") }
 
 func detail(record any, role string) (d map[string]any) {
 	b, _ := json.Marshal(record) // cannot fail: only strings and numbers

@@ -20,7 +20,7 @@ const WindowKind = "maintenance-window"
 const (
 	day = 24 * time.Hour
 	// maxLeadTime and maxLength limit a window. Anything beyond them is more likely a wrong date.
-	aheadMax, lengthMax = 366 * day, 31 * day
+	maxLeadTime, maxLength = 366 * day, 31 * day
 	// slack is how late a window may start and still count as on time.
 	slack = time.Minute
 )
@@ -55,15 +55,15 @@ func (w *Window) Check(now time.Time) error {
 	case w.From.IsZero() || w.Until.IsZero():
 		return errors.New("specify the start and end of the maintenance")
 	case now.Sub(w.From) > slack:
-		return fmt.Errorf("its start, %s, is in the past: it is now %s", moment(w.From), moment(now))
+		return fmt.Errorf("its start, %s, is in the past: it is now %s", formatTime(w.From), formatTime(now))
 	case !w.Until.After(w.From), !w.Until.After(now):
-		return fmt.Errorf("its end, %s, must be after its start, %s, and in the future", moment(w.Until), moment(w.From))
-	case w.From.Sub(now) > aheadMax:
-		return fmt.Errorf("its start, %s, is more than %d days ahead", moment(w.From), aheadMax/day)
-	case w.Until.Sub(w.From) > lengthMax:
-		return fmt.Errorf("%s is more than %d days; maintenance without an end may last longer", w.Span(), lengthMax/day)
-	case len(w.Note) > maintenance.NoteMax:
-		return fmt.Errorf("the note has %d bytes; the limit is %d", len(w.Note), maintenance.NoteMax)
+		return fmt.Errorf("its end, %s, must be after its start, %s, and in the future", formatTime(w.Until), formatTime(w.From))
+	case w.From.Sub(now) > maxLeadTime:
+		return fmt.Errorf("its start, %s, is more than %d days ahead", formatTime(w.From), maxLeadTime/day)
+	case w.Until.Sub(w.From) > maxLength:
+		return fmt.Errorf("%s is more than %d days; maintenance without an end may last longer", w.Span(), maxLength/day)
+	case len(w.Note) > maintenance.MaxNoteBytes:
+		return fmt.Errorf("the note has %d bytes; the limit is %d", len(w.Note), maintenance.MaxNoteBytes)
 	}
 	return nil
 }
@@ -75,12 +75,12 @@ func (w *Window) Due(now time.Time) bool { return !w.Missed && !now.Before(w.Fro
 func (w *Window) Overlaps(o *Window) bool { return w.From.Before(o.Until) && o.From.Before(w.Until) }
 
 // Span describes its times.
-func (w *Window) Span() string { return "from " + moment(w.From) + " until " + moment(w.Until) }
+func (w *Window) Span() string { return "from " + formatTime(w.From) + " until " + formatTime(w.Until) }
 
-func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // StartProblem returns why the window of a host that is not in maintenance has not started, or "" if it is not late.
-func (w *Window) Trouble(now time.Time) string {
+func (w *Window) StartProblem(now time.Time) string {
 	switch {
 	case w.Problem != "":
 		return w.Problem

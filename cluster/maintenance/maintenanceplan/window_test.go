@@ -48,14 +48,14 @@ func TestCheckWindow(t *testing.T) {
 		"after its start":              {From: hour(3), Until: hour(3)},
 		"366 days ahead":               {From: hour(24 * 367), Until: hour(24 * 368)},
 		"more than 31 days":            {From: hour(3), Until: hour(24 * 32)},
-		"501 bytes":                    {From: hour(3), Until: hour(4), Note: strings.Repeat("x", maintenance.NoteMax+1)},
+		"501 bytes":                    {From: hour(3), Until: hour(4), Note: strings.Repeat("x", maintenance.MaxNoteBytes+1)},
 	} {
 		if err := w.Check(hour(2)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", w, err, want)
 		}
 	}
 	w := Window{From: hour(2), Until: hour(4)}
-	if w.Trouble(hour(2)) != "" || !strings.Contains(w.Trouble(hour(3)), "no quorum") {
-		t.Errorf("a window that nobody begins: %q, later %q", w.Trouble(hour(2)), w.Trouble(hour(3)))
+	if w.StartProblem(hour(2)) != "" || !strings.Contains(w.StartProblem(hour(3)), "no quorum") {
+		t.Errorf("a window that nobody begins: %q, later %q", w.StartProblem(hour(2)), w.StartProblem(hour(3)))
 	}
 }

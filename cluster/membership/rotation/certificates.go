@@ -27,13 +27,13 @@ import (
 
 const (
 	// renewInterval is how often the certificate's age is checked, and how soon a failed renewal is retried.
-	renewEvery = time.Hour
+	renewInterval = time.Hour
 	// revokedInterval is how often writing the list of revoked certificates is retried.
-	revokedEvery = 5 * time.Second
+	revokedInterval = 5 * time.Second
 	// refusalSummaryInterval is how often repeated refusals of joining machines are summarized in the event log.
-	refusedEvery = 10 * time.Second
+	refusalSummaryInterval = 10 * time.Second
 	// maxClockSkew is how far this machine's clock must be from all others to be considered wrong.
-	clockDoubt = time.Hour
+	maxClockSkew = time.Hour
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -96,7 +96,7 @@ func (c *Certificates) ConfirmCopy(ctx context.Context, p pki.CopyProof, path, o
 	if err := c.Operators.Record(ctx, operator, "", "confirm a copy of the CA's key", map[string]any{"ca": c.Identity.CAFingerprint()}); err != nil {
 		return err
 	}
-	return c.Identity.KeepCopyProof(p)
+	return c.Identity.StoreCopyProof(p)
 }
 
 // renewRequest asks the machine with the CA's key for a certificate for a new key.
@@ -104,19 +104,19 @@ type renewRequest struct {
 	CSR []byte `json:"csr"` // DER
 }
 
-type renewAnswer struct {
+type renewResponse struct {
 	Certificate []byte `json:"certificate"` // DER
 }
 
 // AnswerRenew handles a member's renewal request. The certificate is issued for that member, whatever the request
 // contains.
-func (c *Certificates) Asked(ctx context.Context, who pki.Peer, body []byte) (any, error) {
+func (c *Certificates) AnswerRenew(ctx context.Context, who pki.Peer, body []byte) (any, error) {
 	var q renewRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
 	der, err := c.issue(ctx, who, q.CSR)
-	return renewAnswer{Certificate: der}, err
+	return renewResponse{Certificate: der}, err
 }
 
 func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]byte, error) {
@@ -124,7 +124,7 @@ func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]b
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	self := c.Identity.Name()
-	if off := doubt(self, c.Reports.All(ctx, peers.AnswerTime)); off != 0 {
+	if off := clockSkew(self, c.Reports.All(ctx, peers.ResponseTimeout)); off != 0 {
 		return nil, fmt.Errorf("%w: the clock of the signing host %s differs by %v from all others: a certificate would expire at the wrong time; correct the clock first", errdefs.ErrRefused, self, off.Round(time.Second))
 	}
 	der, serial, err := c.Issuer.Renew(who, csr)
@@ -145,12 +145,12 @@ func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]b
 
 // clockSkew returns how far this machine's clock is from the nearest one that the others report. It returns 0 if that
 // is near enough, or if none reports its clock.
-func doubt(self string, hosts map[string]peers.HostInfo) time.Duration {
+func clockSkew(self string, hosts map[string]peers.HostInfo) time.Duration {
 	least := time.Duration(0)
 	for name, h := range hosts {
-		switch off := h.Ahead.Abs(); {
+		switch off := h.ClockOffset.Abs(); {
 		case name == self || h.Wall == 0:
-		case off < clockDoubt:
+		case off < maxClockSkew:
 			return 0
 		case least == 0 || off < least:
 			least = off
@@ -197,8 +197,8 @@ func (c *Certificates) askIssuers(ctx context.Context, csr []byte) ([]byte, erro
 		if m.Name == self.Name || m.Role != pki.RoleHost {
 			continue
 		}
-		var a renewAnswer
-		err := c.Peers.Tell(ctx, m.Name, "renew", renewRequest{CSR: csr}, &a)
+		var a renewResponse
+		err := c.Peers.Command(ctx, m.Name, "renew", renewRequest{CSR: csr}, &a)
 		if err == nil {
 			return a.Certificate, nil
 		}
@@ -208,8 +208,8 @@ func (c *Certificates) askIssuers(ctx context.Context, csr []byte) ([]byte, erro
 }
 
 // RenewLoop renews this machine's certificate long before it expires.
-func (c *Certificates) KeepRenewed(ctx context.Context) {
-	for ; ctx.Err() == nil; throttle.Sleep(ctx, renewEvery) {
+func (c *Certificates) RenewLoop(ctx context.Context) {
+	for ; ctx.Err() == nil; throttle.Sleep(ctx, renewInterval) {
 		if !c.Identity.Due(time.Now()) {
 			continue
 		}
@@ -224,8 +224,8 @@ func (c *Certificates) KeepRenewed(ctx context.Context) {
 // SyncRevokedLoop keeps the list of revoked certificates in a file next to the certificates, for the processes without
 // access to Raft. An outdated log has a shorter list than the file, so the file is not written until this member has
 // caught up.
-func (c *Certificates) KeepRevoked(ctx context.Context) {
-	t := time.NewTicker(revokedEvery)
+func (c *Certificates) SyncRevokedLoop(ctx context.Context) {
+	t := time.NewTicker(revokedInterval)
 	defer t.Stop()
 	for {
 		if c.Node.Current() {
@@ -244,8 +244,8 @@ func (c *Certificates) KeepRevoked(ctx context.Context) {
 
 // SummarizeRefusals periodically has the issuer log a summary of the machines that it has refused, so that one that
 // keeps retrying does not fill the event log.
-func (c *Certificates) SumRefusals(ctx context.Context) {
-	for throttle.Sleep(ctx, refusedEvery) {
-		c.Issuer.TellRefused(false)
+func (c *Certificates) SummarizeRefusals(ctx context.Context) {
+	for throttle.Sleep(ctx, refusalSummaryInterval) {
+		c.Issuer.FlushRefused(false)
 	}
 }

@@ -82,7 +82,7 @@ func TestRenewal(t *testing.T) {
 	if err := c.Renew(t.Context(), false, "ann"); !errors.Is(err, errdefs.ErrUnreachable) {
 		t.Errorf("without the CA's key: %v", err)
 	}
-	if _, err := c.Asked(t.Context(), pki.Peer{Name: "b", Role: pki.RoleHost}, []byte(`{}`)); !errors.Is(err, errdefs.ErrRefused) {
+	if _, err := c.AnswerRenew(t.Context(), pki.Peer{Name: "b", Role: pki.RoleHost}, []byte(`{}`)); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("another member asks who has no key: %v", err)
 	}
 	tells(t, c, "after a renewal that failed", func(o peers.Certificate) bool { return !o.Issuer && o.Serial == after })
@@ -115,7 +115,7 @@ func TestConfirmedCopy(t *testing.T) {
 }
 
 func TestClockThatNobodyShares(t *testing.T) {
-	at := func(ahead time.Duration) peers.HostInfo { return peers.HostInfo{Wall: 1, Ahead: ahead} }
+	at := func(ahead time.Duration) peers.HostInfo { return peers.HostInfo{Wall: 1, ClockOffset: ahead} }
 	for _, c := range []struct {
 		what  string
 		hosts map[string]peers.HostInfo
@@ -126,7 +126,7 @@ func TestClockThatNobodyShares(t *testing.T) {
 		{"a year ahead of all others", map[string]peers.HostInfo{"a": at(0), "b": at(-8760 * time.Hour), "w": at(-8761 * time.Hour)}, 8760 * time.Hour},
 		{"one agrees: the other is wrong", map[string]peers.HostInfo{"a": at(0), "b": at(time.Second), "w": at(-8760 * time.Hour)}, 0},
 	} {
-		if got := doubt("a", c.hosts); got != c.want {
+		if got := clockSkew("a", c.hosts); got != c.want {
 			t.Errorf("%s: %v, want %v", c.what, got, c.want)
 		}
 	}

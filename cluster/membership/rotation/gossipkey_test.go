@@ -9,7 +9,7 @@ import (
 )
 
 func TestWhoIsWaitedForBeforeAKeyChanges(t *testing.T) {
-	old, takes, uses := &peers.GossipKey{Takes: "old", Uses: "old"}, &peers.GossipKey{Takes: "new", Uses: "old"}, &peers.GossipKey{Takes: "new", Uses: "new"}
+	old, takes, uses := &peers.GossipKey{Accepts: "old", Uses: "old"}, &peers.GossipKey{Accepts: "new", Uses: "old"}, &peers.GossipKey{Accepts: "new", Uses: "new"}
 	for _, c := range []struct {
 		what          string
 		state         gossip.State

@@ -26,9 +26,9 @@ const Call = "series"
 const (
 	// checkInterval is how often the recorder checks its host's load, and that reports still arrive. It is less than
 	// half the silence that causes a gap.
-	lookEvery = 20 * time.Second
+	checkInterval = 20 * time.Second
 	// fillTimeout is how long a plot waits for other members.
-	fillWithin = 500 * time.Millisecond
+	fillTimeout = 500 * time.Millisecond
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -37,10 +37,10 @@ type Deps struct {
 	Dir  string // of its files
 	Log  *zap.Logger
 	// MinInterval is the shortest time between two readings of a host. Reports in between are ignored.
-	Pace  time.Duration
-	Guest func(name string) (raftstate.Assignment, bool)
+	MinInterval time.Duration
+	Guest       func(name string) (raftstate.Assignment, bool)
 	// Poll requests reports from the hosts. It is called only if nothing else does.
-	Hear func(context.Context)
+	Poll func(context.Context)
 	// Others returns the members that are asked to fill gaps.
 	Others func() []string
 	Ask    func(ctx context.Context, member, what string, in, out any) error
@@ -56,8 +56,8 @@ type Recorder struct {
 	mu    sync.Mutex // no I/O is done under it
 	store *timeseries.Store
 
-	counting  sync.Mutex
-	takeovers takeovers
+	failoverMu sync.Mutex
+	failovers  failoverCounter
 }
 
 // New returns an empty Recorder.
@@ -73,46 +73,46 @@ func New(p Deps) *Recorder {
 
 // Record adds a host's status report. It is on the path that finds a guest's replica, so it drops the reading rather
 // than wait for a long query. The next counters make up for it.
-func (r *Recorder) Take(host peers.HostInfo) {
+func (r *Recorder) Record(host peers.HostInfo) {
 	if host.Name == r.p.Name {
-		r.counting.Lock()
-		r.takeovers.take(host, time.Duration(r.now().Steady*float64(time.Second)))
-		r.counting.Unlock()
+		r.failoverMu.Lock()
+		r.failovers.update(host, time.Duration(r.now().Steady*float64(time.Second)))
+		r.failoverMu.Unlock()
 	}
 	if !r.mu.TryLock() {
 		return
 	}
 	defer r.mu.Unlock()
-	if now := r.now(); !r.store.Told(host.Name, r.p.Pace.Seconds(), now) {
-		r.store.Tell(host.Name, readings(host, r.p.Guest, now.Steady), now)
+	if now := r.now(); !r.store.HasRecent(host.Name, r.p.MinInterval.Seconds(), now) {
+		r.store.Add(host.Name, readings(host, r.p.Guest, now.Steady), now)
 	}
 }
 
 // Run checks this host's load, and polls for reports while no guest runs, until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
-	for throttle.Sleep(ctx, lookEvery) {
-		if !r.look() {
-			r.p.Hear(ctx)
+	for throttle.Sleep(ctx, checkInterval) {
+		if !r.checkHost() {
+			r.p.Poll(ctx)
 		}
 	}
 }
 
 // checkHost updates this host's busy state, and reports whether it has a recent reading.
-func (r *Recorder) look() (heard bool) {
+func (r *Recorder) checkHost() (recent bool) {
 	r.busy.Store(new(r.busy.Load().Next(r.Load([]string{r.p.Name}, timeseries.BusySeconds*time.Second))))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.store.Told(r.p.Name, lookEvery.Seconds()/2, r.now())
+	return r.store.HasRecent(r.p.Name, checkInterval.Seconds()/2, r.now())
 }
 
 // Busy returns a fault for each resource of this host that is nearly exhausted.
-func (r *Recorder) Busy() (all []alarms.Trouble) {
+func (r *Recorder) Busy() (all []alarms.Fault) {
 	b := r.busy.Load()
 	if b.CPU != "" {
-		all = append(all, alarms.Trouble{Code: alarms.HostBusy, Subject: "use of processors", Text: b.CPU})
+		all = append(all, alarms.Fault{Code: alarms.HostBusy, Subject: "use of processors", Text: b.CPU})
 	}
 	if b.Memory != "" {
-		all = append(all, alarms.Trouble{Code: alarms.HostBusy, Subject: "use of memory", Text: b.Memory})
+		all = append(all, alarms.Fault{Code: alarms.HostBusy, Subject: "use of memory", Text: b.Memory})
 	}
 	return all
 }
@@ -134,21 +134,21 @@ func (r *Recorder) Load(hosts []string, last time.Duration) timeseries.Load {
 
 // OfGuest returns a guest's series over the last period.
 func (r *Recorder) OfGuest(ctx context.Context, a raftstate.Assignment, last time.Duration) timeseries.Series {
-	return r.series(ctx, timeseries.Question{Guest: guestOf(a)}, last)
+	return r.series(ctx, timeseries.Query{Guest: guestOf(a)}, last)
 }
 
 // OfHost returns a host's series over the last period.
 func (r *Recorder) OfHost(ctx context.Context, host string, last time.Duration) timeseries.Series {
-	return r.series(ctx, timeseries.Question{Host: host}, last)
+	return r.series(ctx, timeseries.Query{Host: host}, last)
 }
 
-func (r *Recorder) series(ctx context.Context, q timeseries.Question, last time.Duration) timeseries.Series {
+func (r *Recorder) series(ctx context.Context, q timeseries.Query, last time.Duration) timeseries.Series {
 	q.Seconds, q.Now = int64(last/time.Second), int64(r.now().Wall)
 	own := r.answer(q)
 	if !own.HasGaps() {
 		return own
 	}
-	ctx, cancel := context.WithTimeout(ctx, fillWithin)
+	ctx, cancel := context.WithTimeout(ctx, fillTimeout)
 	defer cancel()
 	others := r.p.Others()
 	theirs := make([]timeseries.Series, len(others))
@@ -168,7 +168,7 @@ func (r *Recorder) series(ctx context.Context, q timeseries.Question, last time.
 	return own
 }
 
-func (r *Recorder) answer(q timeseries.Question) timeseries.Series {
+func (r *Recorder) answer(q timeseries.Query) timeseries.Series {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.store.Series(q)
@@ -176,16 +176,16 @@ func (r *Recorder) answer(q timeseries.Question) timeseries.Series {
 
 // Answer handles Call.
 func (r *Recorder) Answer(_ context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q timeseries.Question
+	var q timeseries.Query
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("read the load query: %w", err)
 	}
 	return r.answer(q), nil
 }
 
-// Takeovers returns the failover and switchover times of guests that have moved to this host since its daemon started.
-func (r *Recorder) Takeovers() Takeovers {
-	r.counting.Lock()
-	defer r.counting.Unlock()
-	return r.takeovers.Takeovers
+// Failovers returns the failover and switchover times of guests that have moved to this host since its daemon started.
+func (r *Recorder) Failovers() Failovers {
+	r.failoverMu.Lock()
+	defer r.failoverMu.Unlock()
+	return r.failovers.Failovers
 }

@@ -30,7 +30,7 @@ func guest(name string) raftstate.Assignment {
 // member is a recorder that is alone, with its clock in seconds.
 func member(t testing.TB, name string) (*Recorder, *float64) {
 	r, now := New(Deps{
-		Name: name, Dir: filepath.Join(t.TempDir(), "load"), Log: zap.NewNop(), Pace: 5 * time.Second, Others: func() []string { return nil },
+		Name: name, Dir: filepath.Join(t.TempDir(), "load"), Log: zap.NewNop(), MinInterval: 5 * time.Second, Others: func() []string { return nil },
 		Guest: func(name string) (raftstate.Assignment, bool) { return guest(name), name != "deleted" },
 	}), new(0.0)
 	r.now = func() timeseries.Time { return timeseries.Time{Wall: 1_800_000_000 + *now, Steady: *now} }
@@ -104,8 +104,8 @@ var (
 func hears(r *Recorder, now *float64, from, to int64) {
 	for i := from; i <= to; i++ {
 		*now = float64(i)
-		r.Take(says("a", ipc.RolePrimary, i))
-		r.Take(says("b", ipc.RoleReplica, i))
+		r.Record(says("a", ipc.RolePrimary, i))
+		r.Record(says("b", ipc.RoleReplica, i))
 	}
 }
 
@@ -116,8 +116,8 @@ func TestGuestMovesToItsOtherHost(t *testing.T) {
 	has(t, r.OfHost(t.Context(), "b", 20*time.Second), "xx", ofReplicasHost)
 	for i := int64(30); i <= 50; i++ {
 		*now = float64(i)
-		r.Take(says("a", ipc.RoleReplica, i))
-		r.Take(says("b", ipc.RolePrimary, i-29))
+		r.Record(says("a", ipc.RoleReplica, i))
+		r.Record(says("b", ipc.RolePrimary, i-29))
 	}
 	has(t, r.OfGuest(t.Context(), guest("db"), time.Minute), ".xx.xx", ofGuest)
 	if g := r.Load([]string{"a", "b"}, 0).Guests; len(g) != 1 || g[0].Cores != 1.6 || fmt.Sprint(g[0].Hosts, g[0].Replicas) != "[b] [a]" {
@@ -133,7 +133,7 @@ func TestAHostOfAnEarlierVersion(t *testing.T) {
 		old := says("a", ipc.RolePrimary, i)
 		p := &old.Processes[0]
 		old.Load, p.Usage, p.Status.Traffic, p.Status.Histograms, p.Status.Balloon = nil, nil, nil, nil, nil
-		r.Take(old)
+		r.Record(old)
 	}
 	has(t, r.OfGuest(t.Context(), guest("db"), 20*time.Second), "xx", map[string]float64{"epochs_per_second": 20, "dirty_bytes_per_second": 2000, "stream_bytes_per_second": 200})
 	has(t, r.OfHost(t.Context(), "a", 20*time.Second), "xx", nil)
@@ -181,7 +181,7 @@ func keep(t *testing.T, r *Recorder) (end func()) {
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		r.Keep(ctx)
+		r.Persist(ctx)
 	}()
 	synctest.Wait()
 	return func() {
@@ -200,7 +200,7 @@ func TestHistoryOutlivesItsDaemon(t *testing.T) {
 			return n.OfGuest(t.Context(), guest("db"), last)
 		}
 		later := func() {
-			time.Sleep(saveEvery)
+			time.Sleep(saveInterval)
 			synctest.Wait()
 		}
 		if err := os.WriteFile(r.p.Dir, nil, 0o600); err != nil { // no directory can be made
@@ -241,7 +241,7 @@ func TestABusyHostWarns(t *testing.T) {
 		r.now = func() timeseries.Time {
 			return timeseries.Time{Wall: float64(time.Now().Unix()), Steady: time.Since(begun).Seconds()}
 		}
-		r.p.Hear = func(context.Context) { r.Take(says("a", ipc.RolePrimary, int64(r.now().Steady))) }
+		r.p.Poll = func(context.Context) { r.Record(says("a", ipc.RolePrimary, int64(r.now().Steady))) }
 		go r.Run(t.Context())
 		if time.Sleep(5 * time.Minute); len(r.Busy()) > 0 {
 			t.Errorf("after 5 minutes: %v", r.Busy())
@@ -270,7 +270,7 @@ func BenchmarkTake(b *testing.B) {
 		*now += 5
 		for _, h := range hosts {
 			h.Load.AtMs += 5000
-			r.Take(h)
+			r.Record(h)
 		}
 	}
 }
@@ -291,11 +291,11 @@ func TestTakeovers(t *testing.T) {
 		if term == 0 { // it has said nothing yet
 			p.Status = nil
 		}
-		r.Take(peers.HostInfo{Name: host, Processes: []peers.ProcessInfo{p}})
+		r.Record(peers.HostInfo{Name: host, Processes: []peers.ProcessInfo{p}})
 	}
 	check := func(what string, losses, switchovers uint64) {
 		t.Helper()
-		if got := r.Takeovers(); got.Losses.Total() != losses || got.Switchovers.Total() != switchovers {
+		if got := r.Failovers(); got.Losses.Total() != losses || got.Switchovers.Total() != switchovers {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
@@ -312,7 +312,7 @@ func TestTakeovers(t *testing.T) {
 		say("b", 4, young, 7+term, 50_000, 1000)
 	}
 	check("a loss, and a new replica", 1, 0)
-	if us := r.Takeovers().Losses.SumUs; us != 56_000 {
+	if us := r.Failovers().Losses.SumUs; us != 56_000 {
 		t.Errorf("it took %v µs", us)
 	}
 	say("b", 4, young, 10, 0, 0)

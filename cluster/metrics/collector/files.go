@@ -23,15 +23,15 @@ import (
 
 const (
 	// saveInterval bounds the data that a crash loses.
-	saveEvery = 10 * time.Minute
+	saveInterval = 10 * time.Minute
 	// finalSaveTimeout is how long a closing daemon waits for its disk.
-	lastSaveWithin = 3 * time.Second
+	finalSaveTimeout = 3 * time.Second
 	// spareBytes is the free space left to Raft's log and the guests, which need it more.
-	spareBytes = 2 * hostinfo.LittleRoom
+	spareBytes = 2 * hostinfo.CriticalFreeBytes
 )
 
 // Persist loads the saved store, and saves changes periodically and when ctx ends. Nothing else waits for the disk.
-func (r *Recorder) Keep(ctx context.Context) {
+func (r *Recorder) Persist(ctx context.Context) {
 	restored, err := taskgroup.UnlessHung(ctx, func() (*timeseries.Store, error) { return r.restore(), nil })
 	if err != nil {
 		return // the readings since startup must not overwrite the files
@@ -40,16 +40,16 @@ func (r *Recorder) Keep(ctx context.Context) {
 	r.store = restored
 	r.mu.Unlock()
 
-	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
-	defer giveUp()
-	context.AfterFunc(ctx, func() { time.AfterFunc(lastSaveWithin, giveUp) })
+	saveCtx, cancelSave := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelSave()
+	context.AfterFunc(ctx, func() { time.AfterFunc(finalSaveTimeout, cancelSave) })
 	unsaved, failed := map[string][]byte{}, false
-	for goOn := true; goOn && patience.Err() == nil; {
-		goOn = throttle.Sleep(ctx, saveEvery)
+	for running := true; running && saveCtx.Err() == nil; {
+		running = throttle.Sleep(ctx, saveInterval)
 		r.mu.Lock()
 		maps.Copy(unsaved, r.store.Changed())
 		r.mu.Unlock()
-		_, err := taskgroup.UnlessHung(patience, func() (any, error) { return nil, r.save(unsaved) })
+		_, err := taskgroup.UnlessHung(saveCtx, func() (any, error) { return nil, r.save(unsaved) })
 		if err != nil && !failed {
 			r.p.Log.Warn("the load history can't be saved; it is kept in memory meanwhile", zap.Error(err))
 		}

@@ -16,7 +16,7 @@ func guestOf(a raftstate.Assignment) timeseries.Guest {
 
 // readings converts a host's status report. Values that an earlier version does not report are omitted. receivedAt is
 // this member's monotonic time in seconds, because processes report their counters without a time.
-func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, bool), heard float64) []timeseries.Reading {
+func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, bool), receivedAt float64) []timeseries.Reading {
 	all := make([]timeseries.Reading, 0, 1+len(host.Processes))
 	var replicaBytes float64
 	for _, p := range host.Processes {
@@ -28,19 +28,19 @@ func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, boo
 		r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Replica, Host: host.Name, Guest: guestOf(a)}, Source: fmt.Sprint(p.ProcessID, " ", p.Status.Term)}
 		if p.Status.Role == ipc.RolePrimary {
 			r.Kind = timeseries.Primary
-			readStatus(&r, p.Status, heard)
+			readStatus(&r, p.Status, receivedAt)
 		}
 		if u := p.Usage; u != nil && host.Load != nil {
 			r.Source += fmt.Sprint(" ", host.Load.Began)
 			ms, overhead, memory := float64(host.Load.AtMs), timeseries.ReplicaCores, timeseries.ReplicaMemory
 			if r.Kind == timeseries.Primary {
 				overhead, memory = timeseries.OverheadCores, timeseries.Memory
-				r.Amounts[timeseries.GuestCores] = timeseries.Counted(float64(u.GuestMs), ms)
-				r.Amounts[timeseries.CPU] = timeseries.Counted(float64(u.GuestMs), ms*float64(a.Spec.CPUs))
+				r.Amounts[timeseries.GuestCores] = timeseries.Rate(float64(u.GuestMs), ms)
+				r.Amounts[timeseries.CPU] = timeseries.Rate(float64(u.GuestMs), ms*float64(a.Spec.CPUs))
 			} else {
 				replicaBytes += float64(u.MemoryBytes)
 			}
-			r.Amounts[overhead], r.Amounts[memory] = timeseries.Counted(float64(u.AllMs-u.GuestMs), ms), timeseries.Level(float64(u.MemoryBytes))
+			r.Amounts[overhead], r.Amounts[memory] = timeseries.Rate(float64(u.AllMs-u.GuestMs), ms), timeseries.Gauge(float64(u.MemoryBytes))
 		}
 		all = append(all, r)
 	}
@@ -50,14 +50,14 @@ func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, boo
 	return all
 }
 
-func readStatus(r *timeseries.Reading, s *ipc.Status, heard float64) {
-	count := func(l timeseries.Line, n uint64) { r.Amounts[l] = timeseries.Counted(float64(n), heard) }
+func readStatus(r *timeseries.Reading, s *ipc.Status, receivedAt float64) {
+	count := func(l timeseries.Metric, n uint64) { r.Amounts[l] = timeseries.Rate(float64(n), receivedAt) }
 	count(timeseries.Epochs, s.Epochs)
 	count(timeseries.Dirty, s.DirtyBytes)
 	count(timeseries.Stream, s.WireBytes)
-	for l, name := range map[timeseries.Line]string{timeseries.Pause: ipc.HistogramPause, timeseries.Latency: ipc.HistogramLatency} {
+	for l, name := range map[timeseries.Metric]string{timeseries.Pause: ipc.HistogramPause, timeseries.Latency: ipc.HistogramLatency} {
 		h := s.Histograms[name]
-		r.Amounts[l] = timeseries.Counted(h.SumUs/1000, float64(h.Total()))
+		r.Amounts[l] = timeseries.Rate(h.SumUs/1000, float64(h.Total()))
 	}
 	if t := s.Traffic; t != nil {
 		count(timeseries.DiskRead, t.DiskRead)
@@ -67,25 +67,25 @@ func readStatus(r *timeseries.Reading, s *ipc.Status, heard float64) {
 	}
 	// A guest's caches count as used for its host, but as available to its applications.
 	if b := s.Balloon; b != nil && b.Available > 0 && b.Available <= b.Total {
-		r.Amounts[timeseries.MemoryInGuest] = timeseries.Level(float64(b.Total - b.Available))
+		r.Amounts[timeseries.MemoryInGuest] = timeseries.Gauge(float64(b.Total - b.Available))
 	}
 }
 
 func readHost(name string, h *hostinfo.Load, replicaBytes float64) timeseries.Reading {
 	r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Host, Host: name}, Source: fmt.Sprint(h.Began)}
 	ms := float64(h.AtMs)
-	r.Amounts[timeseries.CPU], r.Amounts[timeseries.CPUs] = timeseries.Counted(float64(h.BusyMs), float64(h.AllMs)), timeseries.Level(float64(h.CPUs))
-	r.Amounts[timeseries.GuestCores], r.Amounts[timeseries.OverheadCores] = timeseries.Counted(float64(h.GuestsMs), ms), timeseries.Counted(float64(h.OverheadMs), ms)
+	r.Amounts[timeseries.CPU], r.Amounts[timeseries.CPUs] = timeseries.Rate(float64(h.BusyMs), float64(h.AllMs)), timeseries.Gauge(float64(h.CPUs))
+	r.Amounts[timeseries.GuestCores], r.Amounts[timeseries.OverheadCores] = timeseries.Rate(float64(h.GuestsMs), ms), timeseries.Rate(float64(h.OverheadMs), ms)
 	if h.WaitMs != nil {
-		r.Amounts[timeseries.CPUWait] = timeseries.Counted(float64(*h.WaitMs), ms)
+		r.Amounts[timeseries.CPUWait] = timeseries.Rate(float64(*h.WaitMs), ms)
 	}
 	if h.MemoryBytes > 0 {
-		r.Amounts[timeseries.Memory] = timeseries.Level(float64(h.MemoryBytes - min(h.AvailableBytes, h.MemoryBytes)))
-		r.Amounts[timeseries.MemoryTotal], r.Amounts[timeseries.ReplicaMemory] = timeseries.Level(float64(h.MemoryBytes)), timeseries.Level(replicaBytes)
+		r.Amounts[timeseries.Memory] = timeseries.Gauge(float64(h.MemoryBytes - min(h.AvailableBytes, h.MemoryBytes)))
+		r.Amounts[timeseries.MemoryTotal], r.Amounts[timeseries.ReplicaMemory] = timeseries.Gauge(float64(h.MemoryBytes)), timeseries.Gauge(replicaBytes)
 	}
-	both := func(in, out timeseries.Line, b *hostinfo.Bytes) {
+	both := func(in, out timeseries.Metric, b *hostinfo.Bytes) {
 		if b != nil {
-			r.Amounts[in], r.Amounts[out] = timeseries.Counted(float64(b.In), ms/1000), timeseries.Counted(float64(b.Out), ms/1000)
+			r.Amounts[in], r.Amounts[out] = timeseries.Rate(float64(b.In), ms/1000), timeseries.Rate(float64(b.Out), ms/1000)
 		}
 	}
 	both(timeseries.DiskRead, timeseries.DiskWritten, h.Disk)

@@ -13,7 +13,7 @@ const (
 	// The utilizations above which a host is busy, and the hysteresis for leaving that state.
 	busyCPU, busyMemory, busyMargin = 0.85, 0.90, 0.05
 	// maxCulprits is how many guests are named.
-	culpritsMax = 3
+	maxCulprits = 3
 )
 
 // Busy describes a host's nearly exhausted resources, and what uses them. A field is empty if that resource is not.
@@ -63,11 +63,11 @@ func culprits(guests []Figures, used float64, shareOf func(Figures) float64) str
 	}
 	all = append(all, culprit{"the host's own processes", used})
 	slices.SortStableFunc(all, func(a, b culprit) int { return cmp.Compare(b.share, a.share) })
-	var said []string
-	for i, c := range all[:min(len(all), culpritsMax)] {
+	var parts []string
+	for i, c := range all[:min(len(all), maxCulprits)] {
 		if i == 0 || c.share >= 0.05 {
-			said = append(said, fmt.Sprintf("%s %.0f %%", c.name, 100*c.share))
+			parts = append(parts, fmt.Sprintf("%s %.0f %%", c.name, 100*c.share))
 		}
 	}
-	return " (" + strings.Join(said, ", ") + ")"
+	return " (" + strings.Join(parts, ", ") + ")"
 }

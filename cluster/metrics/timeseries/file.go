@@ -13,11 +13,11 @@ import (
 const (
 	magic      = "pollux load 1\n"
 	frameBytes = len(magic) + 8 + crc32.Size
-	nameMax    = 255
+	maxNameLen = 255
 
 	// MaxPageBytes bounds a file. Guests' rows take at most maxGuestBytes of it.
-	PageBytesMax  = 1536 << 10
-	guestBytesMax = 1280 << 10
+	MaxPageBytes  = 1536 << 10
+	maxGuestBytes = 1280 << 10
 )
 
 type rowHead struct {
@@ -29,10 +29,10 @@ type rowHead struct {
 
 const rowHeadBytes = 12
 
-var order = binary.LittleEndian
+var byteOrder = binary.LittleEndian
 
 func rowBytes(k Key) int {
-	return rowHeadBytes + len(k.Host) + len(k.Guest.Name) + 2*pagePoints*(1+len(linesOf[k.Kind]))
+	return rowHeadBytes + len(k.Host) + len(k.Guest.Name) + 2*pagePoints*(1+len(metricsOf[k.Kind]))
 }
 
 func (r *ring) file(slot int) string { return fmt.Sprintf("%s.%02d", r.name, slot) }
@@ -61,15 +61,15 @@ func (s *Store) Changed() map[string][]byte {
 }
 
 func (p *page) encode() []byte {
-	b := order.AppendUint64(append(make([]byte, 0, frameBytes+p.bytes), magic...), uint64(p.number))
+	b := byteOrder.AppendUint64(append(make([]byte, 0, frameBytes+p.bytes), magic...), uint64(p.number))
 	for k, r := range p.rows {
-		b = order.AppendUint64(append(b, byte(k.Kind), byte(len(k.Host)), byte(len(k.Guest.Name)), byte(len(r)/pagePoints)), k.Guest.Created)
+		b = byteOrder.AppendUint64(append(b, byte(k.Kind), byte(len(k.Host)), byte(len(k.Guest.Name)), byte(len(r)/pagePoints)), k.Guest.Created)
 		b = append(append(b, k.Host...), k.Guest.Name...)
 		for _, c := range r {
-			b = order.AppendUint16(b, uint16(c))
+			b = byteOrder.AppendUint16(b, uint16(c))
 		}
 	}
-	return order.AppendUint32(b, crc32.ChecksumIEEE(b))
+	return byteOrder.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
 var errDamaged = errors.New("it is damaged, or from a later version")
@@ -91,24 +91,24 @@ func (s *Store) Restore(name string, file []byte) error {
 
 func decode(file []byte) (*page, error) {
 	end := len(file) - crc32.Size
-	if len(file) < frameBytes || !bytes.HasPrefix(file, []byte(magic)) || crc32.ChecksumIEEE(file[:end]) != order.Uint32(file[end:]) {
+	if len(file) < frameBytes || !bytes.HasPrefix(file, []byte(magic)) || crc32.ChecksumIEEE(file[:end]) != byteOrder.Uint32(file[end:]) {
 		return nil, errDamaged
 	}
-	p := &page{number: int64(order.Uint64(file[len(magic):])), rows: map[Key]row{}}
+	p := &page{number: int64(byteOrder.Uint64(file[len(magic):])), rows: map[Key]row{}}
 	for rest := bytes.NewBuffer(file[len(magic)+8 : end]); rest.Len() > 0; {
 		var h rowHead
-		if binary.Read(rest, order, &h) != nil || rest.Len() < int(h.HostBytes)+int(h.GuestBytes)+2*pagePoints*int(h.Codes) {
+		if binary.Read(rest, byteOrder, &h) != nil || rest.Len() < int(h.HostBytes)+int(h.GuestBytes)+2*pagePoints*int(h.Codes) {
 			return nil, errDamaged
 		}
 		host, guest := string(rest.Next(int(h.HostBytes))), string(rest.Next(int(h.GuestBytes)))
 		var r row // nil if the row is skipped
-		if h.Kind < kinds {
+		if h.Kind < numKinds {
 			r = p.row(Key{h.Kind, host, Guest{guest, h.Created}})
 		}
 		for i := range int64(pagePoints) {
 			codes, point := rest.Next(2*int(h.Codes)), r.at(i)
 			for j := range min(len(point), int(h.Codes)) {
-				point[j] = code(order.Uint16(codes[2*j:]))
+				point[j] = code(byteOrder.Uint16(codes[2*j:]))
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (p point) seconds() float64 { return p[0].value() }
 // addTo adds the point to the means of a longer period. step is the point's length in seconds.
 func (p point) addTo(m *means, kind Kind, step int64) (seconds float64) {
 	seconds = min(p.seconds(), float64(step)) // it can be more after the clock was set back
-	for i, l := range linesOf[kind] {
+	for i, l := range metricsOf[kind] {
 		if c := p[1+i]; c != 0 {
 			m.add(l, c.value(), seconds)
 		}
@@ -46,7 +46,7 @@ func (p point) addTo(m *means, kind Kind, step int64) (seconds float64) {
 
 func (p point) set(m *means, kind Kind, seconds float64) {
 	p[0] = encode(seconds)
-	for i, l := range linesOf[kind] {
+	for i, l := range metricsOf[kind] {
 		if v := m.of(l); v >= 0 {
 			p[1+i] = encode(v)
 		}
@@ -56,7 +56,7 @@ func (p point) set(m *means, kind Kind, seconds float64) {
 // row holds the points of one key in a page.
 type row []code
 
-func newRow(kind Kind) row { return make(row, pagePoints*(1+len(linesOf[kind]))) }
+func newRow(kind Kind) row { return make(row, pagePoints*(1+len(metricsOf[kind]))) }
 
 func (r row) at(i int64) point {
 	n := int64(len(r) / pagePoints)
@@ -78,11 +78,11 @@ func (p *page) row(k Key) row {
 	if r != nil {
 		return r
 	}
-	limit, bytes := guestBytesMax, rowBytes(k)
+	limit, bytes := maxGuestBytes, rowBytes(k)
 	if k.Kind == Host {
-		limit = PageBytesMax - frameBytes
+		limit = MaxPageBytes - frameBytes
 	}
-	if p.bytes+bytes > limit || len(k.Host) > nameMax || len(k.Guest.Name) > nameMax {
+	if p.bytes+bytes > limit || len(k.Host) > maxNameLen || len(k.Guest.Name) > maxNameLen {
 		return nil
 	}
 	r = newRow(k.Kind)

@@ -23,20 +23,20 @@ type Time struct {
 // Store holds the series of all guests and hosts. It is not safe for concurrent use.
 type Store struct {
 	rings [rings]ring // finest first
-	hosts map[string]*heard
+	hosts map[string]*hostState
 }
 
 // hostState holds a host's last readings.
-type heard struct {
-	at     float64 // monotonic time
-	took   float64 // seconds since the previous readings
-	tracks map[Key]*track
+type hostState struct {
+	at       float64 // monotonic time
+	interval float64 // seconds since the previous readings
+	tracks   map[Key]*track
 }
 
 type track struct {
 	last Reading
 	// recent holds the metrics between the last two readings, or nil if they are unknown.
-	recent *[lines]float64
+	recent *[numMetrics]float64
 	open   [rings]openStep
 }
 
@@ -51,22 +51,22 @@ type openStep struct {
 func NewStore() *Store {
 	return &Store{
 		rings: [rings]ring{newRing("hour", 10, hourSeconds), newRing("day", 120, daySeconds), newRing("month", hourSeconds, MonthSeconds)},
-		hosts: map[string]*heard{},
+		hosts: map[string]*hostState{},
 	}
 }
 
 // HasRecent reports whether a host has a reading within the last seconds.
-func (s *Store) Told(host string, seconds float64, now Time) bool {
+func (s *Store) HasRecent(host string, seconds float64, now Time) bool {
 	h := s.hosts[host]
 	return h != nil && now.Steady-h.at < seconds
 }
 
 // Add records all readings of a host.
-func (s *Store) Tell(host string, readings []Reading, now Time) {
-	maps.DeleteFunc(s.hosts, func(_ string, h *heard) bool { return now.Steady-h.at > silenceSeconds })
-	before, is := s.hosts[host], &heard{at: now.Steady, tracks: make(map[Key]*track, len(readings))}
+func (s *Store) Add(host string, readings []Reading, now Time) {
+	maps.DeleteFunc(s.hosts, func(_ string, h *hostState) bool { return now.Steady-h.at > silenceSeconds })
+	before, is := s.hosts[host], &hostState{at: now.Steady, tracks: make(map[Key]*track, len(readings))}
 	if s.hosts[host] = is; before != nil {
-		is.took = now.Steady - before.at
+		is.interval = now.Steady - before.at
 	}
 	for i := range readings {
 		r := &readings[i]
@@ -79,14 +79,14 @@ func (s *Store) Tell(host string, readings []Reading, now Time) {
 		if is.tracks[r.Key], t.last, t.recent = t, *r, nil; ok {
 			t.recent = &values
 			for i := range s.rings {
-				t.open[i].spread(&s.rings[i], r.Key, &values, now.Wall-is.took, now.Wall)
+				t.open[i].spread(&s.rings[i], r.Key, &values, now.Wall-is.interval, now.Wall)
 			}
 		}
 	}
 }
 
 // spread adds values that held during an interval to the steps that it covers.
-func (o *openStep) spread(r *ring, k Key, values *[lines]float64, from, to float64) {
+func (o *openStep) spread(r *ring, k Key, values *[numMetrics]float64, from, to float64) {
 	for from = max(from, 0); from < to; {
 		step := int64(from) / r.step
 		end := min(to, float64((step+1)*r.step))
@@ -97,7 +97,7 @@ func (o *openStep) spread(r *ring, k Key, values *[lines]float64, from, to float
 				o.seconds = p.addTo(&o.means, k.Kind, r.step)
 			}
 			o.seconds += end - from
-			for _, l := range linesOf[k.Kind] {
+			for _, l := range metricsOf[k.Kind] {
 				o.add(l, values[l], end-from)
 			}
 			p.set(&o.means, k.Kind, o.seconds)

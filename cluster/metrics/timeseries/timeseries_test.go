@@ -21,19 +21,19 @@ func at(seconds float64) Time { return Time{Wall: begin + seconds, Steady: secon
 // steady is the reading of a primary that has done the same for some seconds.
 func steady(host, source string, seconds float64) Reading {
 	r := Reading{Key: Key{Primary, host, db}, Source: source}
-	r.Amounts[Epochs], r.Amounts[Pause] = Counted(40*seconds, seconds), Counted(10*seconds, 40*seconds)
-	r.Amounts[CPU], r.Amounts[Memory] = Counted(seconds, 4*seconds), Level(3e9)
+	r.Amounts[Epochs], r.Amounts[Pause] = Rate(40*seconds, seconds), Rate(10*seconds, 40*seconds)
+	r.Amounts[CPU], r.Amounts[Memory] = Rate(seconds, 4*seconds), Gauge(3e9)
 	return r
 }
 
-var steadily = map[Line]float64{Epochs: 40, Pause: 0.25, CPU: 0.25, CPUPeak: 0.25, Memory: 3e9, Latency: unknown, ReplicaCores: unknown}
+var steadily = map[Metric]float64{Epochs: 40, Pause: 0.25, CPU: 0.25, CPUPeak: 0.25, Memory: 3e9, Latency: unknown, ReplicaCores: unknown}
 
 func near(got, want float64) bool { return math.Abs(got-want) <= math.Abs(want)/500 }
 
-func tell(s *Store, r Reading, now Time) { s.Tell(r.Host, []Reading{r}, now) }
+func tell(s *Store, r Reading, now Time) { s.Add(r.Host, []Reading{r}, now) }
 
-func last(s *Store, l Line, seconds, now int64) []float64 {
-	return s.Series(Question{Guest: db, Seconds: seconds, Now: begin + now}).Values[l.String()]
+func last(s *Store, l Metric, seconds, now int64) []float64 {
+	return s.Series(Query{Guest: db, Seconds: seconds, Now: begin + now}).Values[l.String()]
 }
 
 // shape has a dot for each value that is not known, x for each that is as wanted, and ! for any other.
@@ -60,7 +60,7 @@ func TestAnyPaceGivesTheSameLines(t *testing.T) {
 		for now := 0.0; now < 1200; now += pace {
 			tell(s, steady("a", "p", now), at(now))
 		}
-		got := s.Series(Question{Guest: db, Seconds: 600, Now: begin + 1100})
+		got := s.Series(Query{Guest: db, Seconds: 600, Now: begin + 1100})
 		if got.From != begin+500 || got.StepSeconds != 10 {
 			t.Errorf("every %v s: from %d, a value for %d s", pace, got.From-begin, got.StepSeconds)
 		}
@@ -91,12 +91,12 @@ func TestWhatNobodyKnows(t *testing.T) {
 		case now >= 200 && now <= 220: // after a silence
 			tell(s, steady("b", "r", now-90), at(now))
 		case now == 230: // the guest does not run for a moment
-			s.Tell("b", nil, at(now))
+			s.Add("b", nil, at(now))
 		case now > 230 && now <= 260:
 			tell(s, steady("b", "r", now-90), at(now))
 		}
 	}
-	for _, l := range []Line{Epochs, Pause, CPUPeak, Memory} {
+	for _, l := range []Metric{Epochs, Pause, CPUPeak, Memory} {
 		if got, want := shape(last(s, l, 300, 300), steadily[l]), "xxx.xx.xx.xx........xx..xx...."; got != want {
 			t.Errorf("%s: %s, want %s", l, got, want)
 		}
@@ -104,7 +104,7 @@ func TestWhatNobodyKnows(t *testing.T) {
 			t.Errorf("%s in a month: %s", l, got)
 		}
 	}
-	if got := s.Series(Question{Guest: Guest{"db", 8}, Seconds: 300, Now: begin + 300}); slices.Max(got.Values[Epochs.String()]) != unknown {
+	if got := s.Series(Query{Guest: Guest{"db", 8}, Seconds: 300, Now: begin + 300}); slices.Max(got.Values[Epochs.String()]) != unknown {
 		t.Error("a later guest of the same name has the history")
 	}
 }
@@ -115,7 +115,7 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 	s, r := NewStore(), Reading{Key: Key{Primary, "a", db}}
 	var now, bytes, busy, peak float64
 	for {
-		r.Amounts[DiskWritten], r.Amounts[CPU] = Counted(bytes, now), Counted(busy, now)
+		r.Amounts[DiskWritten], r.Amounts[CPU] = Rate(bytes, now), Rate(busy, now)
 		if tell(s, r, at(now)); now == hourSeconds {
 			break
 		}
@@ -123,7 +123,7 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 		now, bytes, busy, peak = now+took, bytes+math.Exp2(30*random.Float64()), busy+share*took, max(peak, share)
 	}
 	for _, seconds := range []int64{hourSeconds, daySeconds, MonthSeconds} {
-		got, sum := s.Series(Question{Guest: db, Seconds: seconds, Now: begin + hourSeconds}), 0.0
+		got, sum := s.Series(Query{Guest: db, Seconds: seconds, Now: begin + hourSeconds}), 0.0
 		for _, v := range got.Values[DiskWritten.String()] {
 			sum += max(v, 0) * float64(got.StepSeconds)
 		}
@@ -135,7 +135,7 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 			t.Errorf("over %d s: %+v", seconds, g)
 		}
 	}
-	r.Amounts[CPU] = Counted(busy+1.01, now+1)
+	r.Amounts[CPU] = Rate(busy+1.01, now+1)
 	if tell(s, r, at(now+1)); s.Now([]string{"a"}, anybody, at(now+1)).Guests[0].Values[CPU.String()] != 1 {
 		t.Error("a tick too many is more than all")
 	}
@@ -147,7 +147,7 @@ func month() (*Store, float64) {
 	const idle, end = 2 * daySeconds, 2*daySeconds + MonthSeconds
 	for now := 0.0; now <= end; now += 60 {
 		r := steady("a", "p", now)
-		r.Amounts[Epochs] = Counted(40*max(now-idle, 0), now)
+		r.Amounts[Epochs] = Rate(40*max(now-idle, 0), now)
 		tell(s, r, at(now))
 	}
 	return s, end
@@ -156,7 +156,7 @@ func month() (*Store, float64) {
 func TestHowFarBack(t *testing.T) {
 	s, now := month()
 	for seconds, step := range map[int64]int64{60: 10, hourSeconds: 10, hourSeconds + 60: 120, daySeconds: 120, 7 * daySeconds: 3600, MonthSeconds: 3600, 9 * MonthSeconds: 3600} {
-		got := s.Series(Question{Guest: db, Seconds: seconds, Now: begin + int64(now)})
+		got := s.Series(Query{Guest: db, Seconds: seconds, Now: begin + int64(now)})
 		n := int((min(seconds, MonthSeconds) + step - 1) / step)
 		if is := shape(got.Values[Epochs.String()], 40); got.StepSeconds != step || is != strings.Repeat("x", n) {
 			t.Errorf("%d s in steps of %d: %s", seconds, got.StepSeconds, is)
@@ -209,13 +209,13 @@ func TestFiles(t *testing.T) {
 	}
 	next := restored(t, files)
 	for _, seconds := range []int64{hourSeconds, daySeconds, MonthSeconds} {
-		if q := (Question{Guest: db, Seconds: seconds, Now: begin + 1800}); !reflect.DeepEqual(next.Series(q), s.Series(q)) {
+		if q := (Query{Guest: db, Seconds: seconds, Now: begin + 1800}); !reflect.DeepEqual(next.Series(q), s.Series(q)) {
 			t.Errorf("%d s differ", seconds)
 		}
 	}
 	for now := 3000.0; now <= 3600; now += 10 {
 		r := steady("a", "p", now)
-		r.Amounts[Epochs] = Counted(80*now, now)
+		r.Amounts[Epochs] = Rate(80*now, now)
 		tell(next, r, at(now))
 	}
 	if got := last(next, Epochs, MonthSeconds, 3600)[719]; !near(got, 50) {
@@ -235,7 +235,7 @@ func TestFiles(t *testing.T) {
 		}
 		// With a sum that fits, it is what another version may have written. Whatever is made of it can be asked.
 		damaged = damaged[:len(damaged)-crc32.Size]
-		if other := NewStore(); other.Restore(name, order.AppendUint32(damaged, crc32.ChecksumIEEE(damaged))) == nil {
+		if other := NewStore(); other.Restore(name, byteOrder.AppendUint32(damaged, crc32.ChecksumIEEE(damaged))) == nil {
 			other.Over([]string{"a"}, anybody, hourSeconds, at(1800))
 		}
 	}
@@ -256,14 +256,14 @@ func many(n int, now float64) []Reading {
 func TestSizeIsBounded(t *testing.T) {
 	for guests, kept := range map[int]int{300: 300, 2500: 2500, 5000: 2560} {
 		s := NewStore()
-		s.Tell("host-a", many(guests, 0), at(0))
-		s.Tell("host-a", many(guests, 5), at(5))
+		s.Add("host-a", many(guests, 0), at(0))
+		s.Add("host-a", many(guests, 5), at(5))
 		load := s.Over([]string{"host-a"}, anybody, 60, at(5))
 		if len(load.Guests) != kept || load.Hosts[0].Seconds == 0 {
 			t.Errorf("of %d guests %d are kept, and %v s of their host", guests, len(load.Guests), load.Hosts[0].Seconds)
 		}
 		for name, file := range s.Changed() {
-			if all := len(file) * len(s.Files()); all > 230<<20 || all > guests*80<<10 || len(file) > PageBytesMax {
+			if all := len(file) * len(s.Files()); all > 230<<20 || all > guests*80<<10 || len(file) > MaxPageBytes {
 				t.Errorf("%d guests: %s has %d bytes, all would have %d", guests, name, len(file), all)
 			}
 		}
@@ -273,18 +273,18 @@ func TestSizeIsBounded(t *testing.T) {
 // pair tells of a host with 8 processors and 100 bytes of memory, on which guests take some cores each: four fifths for themselves.
 func pair(s *Store, now, busy, memory float64, cores map[string]float64) {
 	h := Reading{Key: Key{Host: "a"}}
-	h.Amounts[CPU], h.Amounts[CPUs], h.Amounts[Memory], h.Amounts[MemoryTotal] = Level(busy), Level(8), Level(memory), Level(100)
+	h.Amounts[CPU], h.Amounts[CPUs], h.Amounts[Memory], h.Amounts[MemoryTotal] = Gauge(busy), Gauge(8), Gauge(memory), Gauge(100)
 	all := []Reading{h}
 	for name, n := range cores {
 		r := Reading{Key: Key{Primary, "a", Guest{Name: name}}}
-		r.Amounts[GuestCores], r.Amounts[OverheadCores], r.Amounts[Memory] = Counted(0.8*n*now, now), Counted(0.2*n*now, now), Level(10*n)
+		r.Amounts[GuestCores], r.Amounts[OverheadCores], r.Amounts[Memory] = Rate(0.8*n*now, now), Rate(0.2*n*now, now), Gauge(10*n)
 		if name == "twin" {
 			r.Kind = Replica
-			r.Amounts[ReplicaCores], r.Amounts[ReplicaMemory] = Counted(n*now, now), Level(60)
+			r.Amounts[ReplicaCores], r.Amounts[ReplicaMemory] = Rate(n*now, now), Gauge(60)
 		}
 		all = append(all, r)
 	}
-	s.Tell("a", all, at(now))
+	s.Add("a", all, at(now))
 }
 
 // A guest that was there for a short time has its own means, and counts for the host by that time.

@@ -24,38 +24,38 @@ import (
 const (
 	purpose = "pollux contact 1"
 	// maxContacts limits the number of stored records, and maxContactBytes the size of one.
-	cardsMax  = 1024
-	cardBytes = 512
+	maxContacts     = 1024
+	maxContactBytes = 512
 )
 
-// Card is a member's contact record.
-type Card struct {
+// Contact is a member's contact record.
+type Contact struct {
 	Name           string `json:"name"`
 	Number         uint64 `json:"number"`
 	ClusterAddress string `json:"cluster_address"`
 	GossipAddress  string `json:"gossip_address"`
 }
 
-func (c Card) sameAddresses(o Card) bool {
+func (c Contact) sameAddresses(o Contact) bool {
 	return c.ClusterAddress == o.ClusterAddress && c.GossipAddress == o.GossipAddress
 }
 
 // Query is a request to exchange contact records.
 type Query struct {
-	Card pki.Signed `json:"card"` // the sender's record
+	Contact pki.Signed `json:"card"` // the sender's record
 	// Have maps member names to the numbers of the records that the sender has.
 	Have map[string]uint64 `json:"have,omitempty"`
 }
 
 // Response holds the responder's own record and those that the requester lacks.
-type Answer struct {
+type Response struct {
 	Name  string       `json:"name"` // the responder
 	Cards []pki.Signed `json:"cards"`
 }
 
 type entry struct {
-	card   Card
-	signed pki.Signed
+	contact Contact
+	signed  pki.Signed
 }
 
 // Book holds the addresses that a member knows, including its own.
@@ -65,13 +65,13 @@ type Book struct {
 
 	saving sync.Mutex // held instead of mu while writing the file, so that a hung disk does not block lookups
 	mu     sync.Mutex
-	own    Card
+	own    Contact
 	others map[string]entry
 }
 
 // file is the stored form of a Book. Its signatures are verified again on loading.
 type file struct {
-	Own    Card         `json:"own"`
+	Own    Contact      `json:"own"`
 	Others []pki.Signed `json:"others,omitempty"`
 }
 
@@ -102,7 +102,7 @@ func Read(path string, id *pki.Identity) (*Book, error) {
 		f = file{} // the other members can restore all records, including this member's
 	}
 	for _, s := range f.Others {
-		if c, err := b.read(s); err == nil && c.Name != id.Name() {
+		if c, err := b.verify(s); err == nil && c.Name != id.Name() {
 			b.others[c.Name] = entry{c, s}
 		}
 	}
@@ -110,14 +110,14 @@ func Read(path string, id *pki.Identity) (*Book, error) {
 	return b, nil
 }
 
-func (b *Book) read(s pki.Signed) (Card, error) {
-	var c Card
+func (b *Book) verify(s pki.Signed) (Contact, error) {
+	var c Contact
 	who, err := b.id.Open(purpose, s)
 	if err != nil {
 		return c, err
 	}
-	if len(s.Body) > cardBytes {
-		return c, fmt.Errorf("the contact record of %s has %d bytes; the limit is %d", who.Name, len(s.Body), cardBytes)
+	if len(s.Body) > maxContactBytes {
+		return c, fmt.Errorf("the contact record of %s has %d bytes; the limit is %d", who.Name, len(s.Body), maxContactBytes)
 	}
 	if err := json.Unmarshal(s.Body, &c); err != nil {
 		return c, fmt.Errorf("the contact record of %s: %w", who.Name, err)
@@ -160,38 +160,38 @@ func (b *Book) Number() uint64 {
 }
 
 // Find returns the newest record of another member.
-func (b *Book) Find(name string) (Card, bool) {
+func (b *Book) Find(name string) (Contact, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e, ok := b.others[name]
-	return e.card, ok
+	return e.contact, ok
 }
 
-// Cards returns the newest records of all other known members, sorted by name.
-func (b *Book) Cards() []Card {
+// Contacts returns the newest records of all other known members, sorted by name.
+func (b *Book) Contacts() []Contact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var all []Card
+	var all []Contact
 	for _, name := range slices.Sorted(maps.Keys(b.others)) {
-		all = append(all, b.others[name].card)
+		all = append(all, b.others[name].contact)
 	}
 	return all
 }
 
 // ClusterAddress returns a member's last known cluster address, or "".
-func (b *Book) At(name string) string {
+func (b *Book) ClusterAddress(name string) string {
 	c, _ := b.Find(name)
 	return c.ClusterAddress
 }
 
 // NewQuery returns a query for another member, which also announces this member's addresses.
-func (b *Book) Ask() (Query, error) {
+func (b *Book) NewQuery() (Query, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	card, err := b.sign()
-	q := Query{Card: card, Have: make(map[string]uint64, len(b.others))}
+	contact, err := b.sign()
+	q := Query{Contact: contact, Have: make(map[string]uint64, len(b.others))}
 	for name, e := range b.others {
-		q.Have[name] = e.card.Number
+		q.Have[name] = e.contact.Number
 	}
 	return q, err
 }
@@ -206,23 +206,23 @@ func (b *Book) sign() (pki.Signed, error) {
 }
 
 // Reply handles another member's query.
-func (b *Book) Reply(q Query) (Answer, error) {
-	asker, err := b.read(q.Card)
+func (b *Book) Reply(q Query) (Response, error) {
+	asker, err := b.verify(q.Contact)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	if _, err := b.Take(q.Card); err != nil {
-		return Answer{}, err
+	if _, err := b.Add(q.Contact); err != nil {
+		return Response{}, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	own, err := b.sign()
-	a := Answer{Name: b.own.Name, Cards: []pki.Signed{own}}
+	a := Response{Name: b.own.Name, Cards: []pki.Signed{own}}
 	for name, e := range b.others {
 		switch {
-		case name == asker.Name && e.card != asker: // the requester has lost its state and must exceed its old number
+		case name == asker.Name && e.contact != asker: // the requester has lost its state and must exceed its old number
 			a.Cards = append(a.Cards, e.signed)
-		case name != asker.Name && e.card.Number > q.Have[name]:
+		case name != asker.Name && e.contact.Number > q.Have[name]:
 			a.Cards = append(a.Cards, e.signed)
 		}
 	}
@@ -231,10 +231,10 @@ func (b *Book) Reply(q Query) (Answer, error) {
 
 // Learn adds the records of a response and reports whether any had new information. An invalid record does not affect
 // the others.
-func (b *Book) Learn(a Answer) (news bool, err error) {
+func (b *Book) Learn(a Response) (news bool, err error) {
 	var errs []error
 	for _, s := range a.Cards {
-		fresh, err := b.Take(s)
+		fresh, err := b.Add(s)
 		news = news || fresh
 		errs = append(errs, err)
 	}
@@ -242,12 +242,12 @@ func (b *Book) Learn(a Answer) (news bool, err error) {
 }
 
 // Add verifies and stores a record, and reports whether it had new information.
-func (b *Book) Take(s pki.Signed) (news bool, err error) {
-	c, err := b.read(s)
+func (b *Book) Add(s pki.Signed) (news bool, err error) {
+	c, err := b.verify(s)
 	if err != nil {
 		return false, err
 	}
-	changed, news, err := b.take(c, s)
+	changed, news, err := b.insert(c, s)
 	if changed {
 		err = b.save()
 	}
@@ -255,7 +255,7 @@ func (b *Book) Take(s pki.Signed) (news bool, err error) {
 }
 
 // insert stores a verified record in memory.
-func (b *Book) take(c Card, s pki.Signed) (changed, news bool, err error) {
+func (b *Book) insert(c Contact, s pki.Signed) (changed, news bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c.Name == b.own.Name {
@@ -268,21 +268,21 @@ func (b *Book) take(c Card, s pki.Signed) (changed, news bool, err error) {
 	}
 	was, known := b.others[c.Name]
 	if known {
-		_, err := b.read(was.signed)
+		_, err := b.verify(was.signed)
 		known = err == nil // if the certificate was revoked, the name may belong to another machine now
 	}
 	switch {
-	case known && c.Number <= was.card.Number:
+	case known && c.Number <= was.contact.Number:
 		return false, false, nil
-	case !known && len(b.others) >= cardsMax:
-		return false, false, fmt.Errorf("the addresses of %d members are known already, those of %s are not kept", cardsMax, c.Name)
+	case !known && len(b.others) >= maxContacts:
+		return false, false, fmt.Errorf("the addresses of %d members are known already, those of %s are not kept", maxContacts, c.Name)
 	}
 	b.others[c.Name] = entry{c, s}
-	return true, !known || !c.sameAddresses(was.card), nil
+	return true, !known || !c.sameAddresses(was.contact), nil
 }
 
 // Retain removes the records of all but the named members.
-func (b *Book) Keep(names []string) error {
+func (b *Book) Retain(names []string) error {
 	b.mu.Lock()
 	before := len(b.others)
 	maps.DeleteFunc(b.others, func(name string, _ entry) bool { return !slices.Contains(names, name) })

@@ -48,7 +48,7 @@ func at(t *testing.T, path string, id *pki.Identity, n int) *Book {
 // meets has one member ask another.
 func (b *Book) meets(t *testing.T, o *Book) {
 	t.Helper()
-	q, err := b.Ask()
+	q, err := b.NewQuery()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func (b *Book) meets(t *testing.T, o *Book) {
 
 func (b *Book) knows(t *testing.T, name string, n int) {
 	t.Helper()
-	if got := b.At(name); got != address(n) {
+	if got := b.ClusterAddress(name); got != address(n) {
 		t.Errorf("%s looks for %s at %q, want %s", b.own.Name, name, got, address(n))
 	}
 }
@@ -117,7 +117,7 @@ func TestNewestWordCounts(t *testing.T) {
 func TestCardsThatAreNoGood(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	a := at(t, filepath.Join(dir, "a"), ids[0], 1)
-	sign := func(id *pki.Identity, purpose string, c Card) pki.Signed {
+	sign := func(id *pki.Identity, purpose string, c Contact) pki.Signed {
 		body, err := json.Marshal(c)
 		if err != nil {
 			t.Fatal(err)
@@ -128,11 +128,11 @@ func TestCardsThatAreNoGood(t *testing.T) {
 		}
 		return s
 	}
-	good := Card{Name: "b", Number: 7, ClusterAddress: address(2), GossipAddress: address(2)}
+	good := Contact{Name: "b", Number: 7, ClusterAddress: address(2), GossipAddress: address(2)}
 	changed := sign(ids[1], purpose, good)
 	changed.Body = []byte(strings.Replace(string(changed.Body), "10.0.2.1", "10.0.9.1", 1))
 	nowhere, long := good, good
-	nowhere.ClusterAddress, long.GossipAddress = "b", strings.Repeat("x", cardBytes)+":1"
+	nowhere.ClusterAddress, long.GossipAddress = "b", strings.Repeat("x", maxContactBytes)+":1"
 	for what, s := range map[string]pki.Signed{
 		"changed on its way":        changed,
 		"c speaks for b":            sign(ids[2], purpose, good),
@@ -141,16 +141,16 @@ func TestCardsThatAreNoGood(t *testing.T) {
 		"too long":                  sign(ids[1], purpose, long),
 		"nothing":                   {},
 	} {
-		if news, err := a.Take(s); err == nil || news {
+		if news, err := a.Add(s); err == nil || news {
 			t.Errorf("%s: taken", what)
 		}
 	}
-	if news, err := a.Take(sign(ids[1], purpose, good)); err != nil || !news {
+	if news, err := a.Add(sign(ids[1], purpose, good)); err != nil || !news {
 		t.Errorf("a good one: %v %v", news, err)
 	}
 	// A member that is out is forgotten.
-	if err := a.Keep([]string{"c"}); err != nil || a.At("b") != "" {
-		t.Errorf("%v, b at %q", err, a.At("b"))
+	if err := a.Retain([]string{"c"}); err != nil || a.ClusterAddress("b") != "" {
+		t.Errorf("%v, b at %q", err, a.ClusterAddress("b"))
 	}
 }
 
@@ -158,17 +158,17 @@ func TestCardsThatAreNoGood(t *testing.T) {
 func TestBookWhoseDiskHangs(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	a, b := at(t, filepath.Join(dir, "a"), ids[0], 1), at(t, filepath.Join(dir, "b"), ids[1], 2)
-	q, err := b.Ask()
+	q, err := b.NewQuery()
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.saving.Lock() // as a write does that does not end
 	taken := make(chan error, 1)
 	go func() {
-		_, err := a.Take(q.Card)
+		_, err := a.Add(q.Contact)
 		taken <- err
 	}()
-	for a.At("b") == "" { // or the test's time is over
+	for a.ClusterAddress("b") == "" { // or the test's time is over
 		time.Sleep(time.Millisecond)
 	}
 	a.knows(t, "b", 2)
@@ -176,7 +176,7 @@ func TestBookWhoseDiskHangs(t *testing.T) {
 	if err := <-taken; err != nil {
 		t.Error(err)
 	}
-	if again, err := Read(filepath.Join(dir, "a"), ids[0]); err != nil || again.At("b") != address(2) {
+	if again, err := Read(filepath.Join(dir, "a"), ids[0]); err != nil || again.ClusterAddress("b") != address(2) {
 		t.Errorf("what was heard is not kept: %v", err)
 	}
 }

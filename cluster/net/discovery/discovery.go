@@ -44,8 +44,8 @@ type Discovery struct {
 	node   atomic.Pointer[consensus.Node] // nil before Begin
 	gossip *gossip.List
 
-	unmet  atomic.Pointer[[]string]
-	copies copies
+	unreached atomic.Pointer[[]string]
+	clones    cloneTracker
 
 	mu      sync.Mutex // guards p.Cluster
 	writing sync.Mutex // held while p.Cluster is written to disk
@@ -58,15 +58,15 @@ func New(p Deps) *Discovery { return &Discovery{p: p} }
 func (f *Discovery) Begin(node *consensus.Node, list *gossip.List) {
 	f.gossip = list
 	f.node.Store(node)
-	f.p.Tasks.Begin(f.find)
-	f.p.Tasks.Begin(f.meet)
+	f.p.Tasks.Go(f.rejoinLoop)
+	f.p.Tasks.Go(f.announceLoop)
 }
 
 // ReportClone records that the consensus layer has found a member running twice. text is the alarm message.
-func (f *Discovery) Copied(name, text string) { f.copies.hear(name, text) }
+func (f *Discovery) ReportClone(name, text string) { f.clones.report(name, text) }
 
 // Clones returns a fault for each member that runs twice.
-func (f *Discovery) Copies() []alarms.Trouble { return f.copies.troubles() }
+func (f *Discovery) Clones() []alarms.Fault { return f.clones.faults() }
 
 // Seeds returns the members to give to a joiner, this one first.
 func (f *Discovery) Seeds() []pki.Seed {
@@ -86,7 +86,7 @@ func (f *Discovery) Others() []pki.Seed {
 		f.mu.Lock()
 		all = slices.Clone(f.p.Cluster.Seeds) // no cluster state has been applied since startup
 		f.mu.Unlock()
-		for _, c := range f.p.Book.Cards() {
+		for _, c := range f.p.Book.Contacts() {
 			if !slices.ContainsFunc(all, func(s pki.Seed) bool { return s.Name == c.Name }) {
 				all = append(all, pki.Seed{Name: c.Name})
 			}
@@ -101,13 +101,13 @@ func (f *Discovery) Others() []pki.Seed {
 	return all
 }
 
-const findEvery = 5 * time.Second
+const rejoinInterval = 5 * time.Second
 
 // rejoinLoop makes gossip rejoin the members that it has lost, and saves the member list.
-func (f *Discovery) find() {
+func (f *Discovery) rejoinLoop() {
 	for first := true; ; first = false {
 		if !first {
-			throttle.Sleep(f.p.Tasks.Context(), findEvery)
+			throttle.Sleep(f.p.Tasks.Context(), rejoinInterval)
 		}
 		if f.p.Tasks.Context().Err() != nil {
 			return
@@ -124,18 +124,18 @@ func (f *Discovery) find() {
 			}
 		}
 		if f.node.Load().Current() {
-			f.remember(f.Others())
+			f.saveMembers(f.Others())
 		}
 	}
 }
 
 // saveMembers stores the member list for the next start.
-func (f *Discovery) remember(members []pki.Seed) {
+func (f *Discovery) saveMembers(members []pki.Seed) {
 	names := make([]string, len(members))
 	for i, m := range members {
 		names[i] = m.Name
 	}
-	if err := f.p.Book.Keep(names); err != nil {
+	if err := f.p.Book.Retain(names); err != nil {
 		f.p.Log.Warn("delete the addresses of removed members", zap.Error(err))
 	}
 	f.mu.Lock()
@@ -144,13 +144,13 @@ func (f *Discovery) remember(members []pki.Seed) {
 	if same {
 		return
 	}
-	if err := f.Keep(func(c *pki.Cluster) { c.Seeds = members }); err != nil {
+	if err := f.UpdateCluster(func(c *pki.Cluster) { c.Seeds = members }); err != nil {
 		f.p.Log.Warn("save the member list", zap.Error(err))
 	}
 }
 
 // UpdateCluster modifies the cluster information and stores it.
-func (f *Discovery) Keep(change func(*pki.Cluster)) error {
+func (f *Discovery) UpdateCluster(change func(*pki.Cluster)) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	f.mu.Lock()

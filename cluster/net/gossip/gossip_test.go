@@ -88,9 +88,9 @@ func TestAChangeOfKey(t *testing.T) {
 	}
 	wait(t, events, "b", Alive)
 	for i, step := range []func() error{
-		func() error { return a.Take(key) }, func() error { return b.Take(key) },
-		func() error { return b.Use(key) }, func() error { return a.Use(key) },
-		b.Drop, a.Drop,
+		func() error { return a.AddKey(key) }, func() error { return b.AddKey(key) },
+		func() error { return b.UseKey(key) }, func() error { return a.UseKey(key) },
+		b.DropOtherKeys, a.DropOtherKeys,
 	} {
 		if err := step(); err != nil {
 			t.Fatalf("step %d: %v", i, err)
@@ -101,7 +101,7 @@ func TestAChangeOfKey(t *testing.T) {
 			}
 		}
 	}
-	if !a.Settled(key) || !b.Settled(key) || a.Takes(old) {
+	if !a.IsOnlyKey(key) || !b.IsOnlyKey(key) || a.HasKey(old) {
 		t.Error("the old key counts still")
 	}
 	c := open(t, "c", old, nil)
@@ -127,7 +127,7 @@ func TestStrangersStopNothing(t *testing.T) {
 	a, b := open(t, "a", key, func(m Member) { events <- m }), open(t, "b", key, nil)
 	defer a.Close()
 	defer b.Close()
-	for range 3 * roomMax {
+	for range 3 * maxInboundConns {
 		c, err := net.Dial("tcp", a.o.Address)
 		if err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 )
 
 // maxInboundConns limits the open inbound connections. A member's connection lasts milliseconds.
-const roomMax = 64
+const maxInboundConns = 64
 
 // transport wraps memberlist's transport with a connection limit, so that idle unauthenticated clients cannot exhaust
 // the daemon's file descriptors.
@@ -28,7 +28,7 @@ func newTransport(c *memberlist.NetTransportConfig) (*transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{NetTransport: n, limiter: connlimit.New(roomMax), streams: make(chan net.Conn), done: make(chan struct{})}
+	t := &transport{NetTransport: n, limiter: connlimit.New(maxInboundConns), streams: make(chan net.Conn), done: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.done) })
 	t.wg.Go(t.receive)
 	return t, nil
@@ -43,7 +43,7 @@ func (t *transport) receive() {
 				continue
 			}
 			select {
-			case t.streams <- &visitor{Conn: c, leave: leave}:
+			case t.streams <- &limitedConn{Conn: c, leave: leave}:
 			case <-t.done:
 				c.Close()
 			}
@@ -66,12 +66,12 @@ func (t *transport) Shutdown() error {
 }
 
 // limitedConn is a connection that releases its slot when closed.
-type visitor struct {
+type limitedConn struct {
 	net.Conn
 	leave func()
 }
 
-func (v *visitor) Close() error {
+func (v *limitedConn) Close() error {
 	v.leave()
 	return v.Conn.Close()
 }

@@ -56,7 +56,7 @@ func TestMeasure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Packet != 1500 || len(r.RoundTrips) != trips || r.Out < 1e6 || r.In < 1e6 {
+	if r.Packet != 1500 || len(r.RoundTrips) != maxRoundTrips || r.Out < 1e6 || r.In < 1e6 {
 		t.Errorf("%d bytes, %d round trips, %.0f and %.0f bytes a second", r.Packet, len(r.RoundTrips), r.Out, r.In)
 	}
 }
@@ -73,11 +73,11 @@ func TestLargest(t *testing.T) {
 			return wire{c, 10}, nil // orders arrive, what belongs to them does not
 		}
 	}
-	found, err := largest(t.Context(), 1500, passing(1450))
-	if err != nil || found > 1450 || found <= 1450-nearEnough {
+	found, err := searchMTU(t.Context(), 1500, passing(1450))
+	if err != nil || found > 1450 || found <= 1450-mtuPrecision {
 		t.Errorf("%d bytes, %v; 1450 pass", found, err)
 	}
-	if _, err := Measure(t.Context(), 600, passing(0)); !errors.Is(err, ErrNothing) || !errors.Is(err, os.ErrDeadlineExceeded) {
+	if _, err := Measure(t.Context(), 600, passing(0)); !errors.Is(err, ErrUnreachable) || !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a link that takes nothing: %v", err)
 	}
 }
@@ -85,8 +85,8 @@ func TestLargest(t *testing.T) {
 // Who asks for too much, or for what there is not, gets nothing.
 func TestServeRefuses(t *testing.T) {
 	for _, order := range [][]byte{
-		binary.LittleEndian.AppendUint32([]byte{orderEcho}, echoMost+1),
-		binary.LittleEndian.AppendUint32([]byte{orderGive}, burstMost+1),
+		binary.LittleEndian.AppendUint32([]byte{opEcho}, maxEchoBytes+1),
+		binary.LittleEndian.AppendUint32([]byte{opDownload}, maxBurstBytes+1),
 		binary.LittleEndian.AppendUint32([]byte{'?'}, 1),
 	} {
 		a, b := net.Pipe()

@@ -28,38 +28,38 @@ const (
 	// headers is the size of the IPv4 and TCP headers. TCP options count as part of the segment.
 	headers = 40
 	// minPacket is a size that every modern network carries, even through tunnels.
-	leastPacket = 576
+	minPacket = 576
 	// mtuPrecision is the precision of the MTU search, in bytes.
-	nearEnough = 8
+	mtuPrecision = 8
 	// probeTimeout is how long to wait for a response before its packets count as lost. The kernel retransmits
 	// meanwhile.
-	patience = 1500 * time.Millisecond
+	probeTimeout = 1500 * time.Millisecond
 
-	trips     = 200
-	tripsTime = 2 * time.Second
+	maxRoundTrips   = 200
+	roundTripBudget = 2 * time.Second
 
-	bursts     = 10
-	burstTime  = 20 * time.Millisecond
-	burstPause = 80 * time.Millisecond
-	burstFirst = 64 << 10
+	bursts        = 10
+	burstTime     = 20 * time.Millisecond
+	burstPause    = 80 * time.Millisecond
+	minBurstBytes = 64 << 10
 )
 
 // ErrUnreachable means that no packet arrives at all.
-var ErrNothing = errors.New("nothing arrives")
+var ErrUnreachable = errors.New("nothing arrives")
 
 // Measure measures a link that is expected to carry packets of the given size in bytes.
 func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
-	conn, err := tried(ctx, packet, 0, dial)
+	conn, err := probe(ctx, packet, 0, dial)
 	r.Packet = packet
 	if err != nil {
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
 		var small error
-		if r.Packet, small = largest(ctx, packet, dial); small != nil {
-			return r, fmt.Errorf("%w: %w", ErrNothing, err)
+		if r.Packet, small = searchMTU(ctx, packet, dial); small != nil {
+			return r, fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
-		if conn, err = tried(ctx, r.Packet, r.Packet-headers, dial); err != nil {
+		if conn, err = probe(ctx, r.Packet, r.Packet-headers, dial); err != nil {
 			return r, err
 		}
 	}
@@ -71,14 +71,14 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	// extendDeadline sets the deadline for the next request.
-	goOn := func() error {
+	extendDeadline := func() error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return conn.SetDeadline(time.Now().Add(idleMost))
+		return conn.SetDeadline(time.Now().Add(idleTimeout))
 	}
-	for begun := time.Now(); len(r.RoundTrips) < trips && (time.Since(begun) < tripsTime || len(r.RoundTrips) == 0); {
-		if err := goOn(); err != nil {
+	for begun := time.Now(); len(r.RoundTrips) < maxRoundTrips && (time.Since(begun) < roundTripBudget || len(r.RoundTrips) == 0); {
+		if err := extendDeadline(); err != nil {
 			return r, err
 		}
 		begin := time.Now()
@@ -88,8 +88,8 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 		r.RoundTrips = append(r.RoundTrips, time.Since(begin))
 	}
 	trip := slices.Min(r.RoundTrips)
-	if r.Out, err = rate(trip, goOn, func(n int) error {
-		if err := order(conn, orderTake, n, make([]byte, chunk)); err != nil {
+	if r.Out, err = rate(trip, extendDeadline, func(n int) error {
+		if err := sendRequest(conn, opUpload, n, make([]byte, chunk)); err != nil {
 			return err
 		}
 		_, err := io.ReadFull(conn, make([]byte, 1))
@@ -97,23 +97,23 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 	}); err != nil {
 		return r, err
 	}
-	r.In, err = rate(trip, goOn, func(n int) error {
-		if err := order(conn, orderGive, n, nil); err != nil {
+	r.In, err = rate(trip, extendDeadline, func(n int) error {
+		if err := sendRequest(conn, opDownload, n, nil); err != nil {
 			return err
 		}
 		_, err := io.CopyN(io.Discard, conn, int64(n))
 		return err
 	})
 	if err == nil {
-		err = order(conn, orderEnd, 0, nil)
+		err = sendRequest(conn, opEnd, 0, nil)
 	}
 	return r, err
 }
 
 // searchMTU finds the largest IP packet that passes, after one of the given size has failed.
-func largest(ctx context.Context, packet int, dial Dial) (int, error) {
-	return Largest(ctx, packet, nearEnough, func(size int) error {
-		conn, err := tried(ctx, size, size-headers, dial)
+func searchMTU(ctx context.Context, packet int, dial Dial) (int, error) {
+	return LargestPacket(ctx, packet, mtuPrecision, func(size int) error {
+		conn, err := probe(ctx, size, size-headers, dial)
 		if err == nil {
 			conn.Close()
 		}
@@ -123,11 +123,11 @@ func largest(ctx context.Context, packet int, dial Dial) (int, error) {
 
 // LargestPacket finds the largest size that passes, to within near bytes. It returns packet if that passes after all.
 // It fails if even minPacket, which every path must carry, does not pass.
-func Largest(ctx context.Context, packet, near int, passes func(size int) error) (int, error) {
-	if err := passes(leastPacket); err != nil {
+func LargestPacket(ctx context.Context, packet, near int, passes func(size int) error) (int, error) {
+	if err := passes(minPacket); err != nil {
 		return 0, err
 	}
-	good, bad := leastPacket, packet
+	good, bad := minPacket, packet
 	for bad-good > near && ctx.Err() == nil {
 		if middle := (good + bad) / 2; passes(middle) == nil {
 			good = middle
@@ -142,14 +142,14 @@ func Largest(ctx context.Context, packet, near int, passes func(size int) error)
 }
 
 // probe opens a connection and verifies that packets of the given size are echoed.
-func tried(ctx context.Context, packet, segment int, dial Dial) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func probe(ctx context.Context, packet, segment int, dial Dial) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := dial(ctx, segment)
 	if err != nil {
 		return nil, err
 	}
-	if err = conn.SetDeadline(time.Now().Add(patience)); err == nil {
+	if err = conn.SetDeadline(time.Now().Add(probeTimeout)); err == nil {
 		err = echo(conn, 4*packet)
 	}
 	if err != nil {
@@ -160,7 +160,7 @@ func tried(ctx context.Context, packet, segment int, dial Dial) (net.Conn, error
 }
 
 func echo(conn net.Conn, n int) error {
-	if err := order(conn, orderEcho, n, make([]byte, n)); err != nil {
+	if err := sendRequest(conn, opEcho, n, make([]byte, n)); err != nil {
 		return err
 	}
 	_, err := io.CopyN(io.Discard, conn, int64(n))
@@ -168,7 +168,7 @@ func echo(conn net.Conn, n int) error {
 }
 
 // sendRequest sends a request, followed by n bytes if bytes is not nil.
-func order(conn net.Conn, letter byte, n int, bytes []byte) error {
+func sendRequest(conn net.Conn, letter byte, n int, bytes []byte) error {
 	if _, err := conn.Write(binary.LittleEndian.AppendUint32([]byte{letter}, uint32(n))); err != nil || bytes == nil {
 		return err
 	}
@@ -176,11 +176,11 @@ func order(conn net.Conn, letter byte, n int, bytes []byte) error {
 }
 
 // rate runs bursts of about burstTime each, and returns the median rate of the second half.
-func rate(trip time.Duration, goOn func() error, burst func(n int) error) (float64, error) {
-	n := burstFirst
+func rate(trip time.Duration, extendDeadline func() error, burst func(n int) error) (float64, error) {
+	n := minBurstBytes
 	var rates []float64
 	for range bursts {
-		if err := goOn(); err != nil {
+		if err := extendDeadline(); err != nil {
 			return 0, err
 		}
 		begin := time.Now()
@@ -190,7 +190,7 @@ func rate(trip time.Duration, goOn func() error, burst func(n int) error) (float
 		took := max(time.Since(begin)-trip, time.Microsecond)
 		now := float64(n) / took.Seconds()
 		rates = append(rates, now)
-		n = min(max(int(now*burstTime.Seconds()), burstFirst), burstMost)
+		n = min(max(int(now*burstTime.Seconds()), minBurstBytes), maxBurstBytes)
 		time.Sleep(burstPause)
 	}
 	rates = rates[bursts/2:]

@@ -11,18 +11,18 @@ import (
 
 // A request is an opcode and a byte count n, as a little-endian u32.
 const (
-	orderEcho = 'e' // n bytes follow, and are echoed
-	orderTake = 't' // n bytes follow, and are acknowledged with one byte
-	orderGive = 'g' // the server sends n bytes
-	orderEnd  = 'x' // the measurement is complete
+	opEcho     = 'e' // n bytes follow, and are echoed
+	opUpload   = 't' // n bytes follow, and are acknowledged with one byte
+	opDownload = 'g' // the server sends n bytes
+	opEnd      = 'x' // the measurement is complete
 
-	orderBytes = 5
+	requestBytes = 5
 	// maxBurstBytes limits n in any request, and maxEchoBytes in an echo, which is buffered.
-	burstMost = 64 << 20
-	echoMost  = 256 << 10
+	maxBurstBytes = 64 << 20
+	maxEchoBytes  = 256 << 10
 	// idleTimeout is how long the server waits for a request and its data.
-	idleMost = 10 * time.Second
-	chunk    = 128 << 10
+	idleTimeout = 10 * time.Second
+	chunk       = 128 << 10
 )
 
 // Serve handles requests until the client ends the connection. over is true if the client completed its measurement.
@@ -31,37 +31,37 @@ func Serve(conn net.Conn) (over bool, err error) {
 	r := bufio.NewReaderSize(conn, chunk)
 	zeros := make([]byte, chunk)
 	for {
-		if err := conn.SetDeadline(time.Now().Add(idleMost)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(idleTimeout)); err != nil {
 			return false, err
 		}
-		var order [orderBytes]byte
-		if _, err := io.ReadFull(r, order[:]); err != nil {
+		var request [requestBytes]byte
+		if _, err := io.ReadFull(r, request[:]); err != nil {
 			if err == io.EOF {
 				err = nil
 			}
 			return false, err
 		}
-		n := binary.LittleEndian.Uint32(order[1:])
-		if n > burstMost || order[0] == orderEcho && n > echoMost {
-			return false, fmt.Errorf("a request %q for %d bytes exceeds the limit", order[0], n)
+		n := binary.LittleEndian.Uint32(request[1:])
+		if n > maxBurstBytes || request[0] == opEcho && n > maxEchoBytes {
+			return false, fmt.Errorf("a request %q for %d bytes exceeds the limit", request[0], n)
 		}
 		var err error
-		switch order[0] {
-		case orderEcho:
+		switch request[0] {
+		case opEcho:
 			b := make([]byte, n)
 			if _, err = io.ReadFull(r, b); err == nil {
 				_, err = conn.Write(b)
 			}
-		case orderTake:
+		case opUpload:
 			if _, err = io.CopyN(io.Discard, r, int64(n)); err == nil {
 				_, err = conn.Write(zeros[:1])
 			}
-		case orderGive:
+		case opDownload:
 			err = send(conn, zeros, int(n))
-		case orderEnd:
+		case opEnd:
 			return true, nil
 		default:
-			err = fmt.Errorf("unknown request %q", order[0])
+			err = fmt.Errorf("unknown request %q", request[0])
 		}
 		if err != nil {
 			return false, err

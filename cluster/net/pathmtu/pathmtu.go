@@ -33,21 +33,21 @@ import (
 const (
 	// retestInterval is the minimum time between tests of the path to a silent member. A narrow path is retested after
 	// narrowRetestInterval.
-	testAgain   = time.Minute
-	narrowStays = 5 * time.Minute
+	retestInterval       = time.Minute
+	narrowRetestInterval = 5 * time.Minute
 	// narrowReportTTL is how long a narrow path is reported without a test confirming it. The member may have gone or
 	// moved.
-	narrowTold = 3 * narrowStays
+	narrowReportTTL = 3 * narrowRetestInterval
 	// callTimeout limits one call with one packet size, and testTimeout a whole test.
-	callTime = 1500 * time.Millisecond
-	testTime = time.Minute
+	callTimeout = 1500 * time.Millisecond
+	testTimeout = time.Minute
 	// boundaryChecks is how many times in a row the MTU must be confirmed, because a slow member responds only
 	// intermittently.
-	borderSure = 4
+	boundaryChecks = 4
 	// Sizes of the IP and TCP headers.
 	tcp4Headers, tcp6Headers = 40, 60
 	// defaultMTU is assumed for an interface whose MTU is unknown.
-	usualMTU = 1500
+	defaultMTU = 1500
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -84,10 +84,10 @@ func New(p Deps) *Paths {
 }
 
 // beginTest reports whether a path is due for a test, and if so records its start.
-func (w *Paths) begin(ip string, now time.Time) bool {
+func (w *Paths) beginTest(ip string, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.tested[ip]) < testAgain {
+	if now.Sub(w.tested[ip]) < retestInterval {
 		return false
 	}
 	w.tested[ip] = now
@@ -95,7 +95,7 @@ func (w *Paths) begin(ip string, now time.Time) bool {
 }
 
 // setResult stores the result of a test. An mtu of 0 means that all sizes pass.
-func (w *Paths) found(ip string, n narrow) {
+func (w *Paths) setResult(ip string, n narrow) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n.mtu == 0 {
@@ -112,21 +112,21 @@ func (w *Paths) Dial(ctx context.Context, address string) (net.Conn, error) {
 	w.mu.Lock()
 	segment := w.narrow[ip].segment
 	w.mu.Unlock()
-	return rpc.DialSmall(ctx, address, segment)
+	return rpc.DialMSS(ctx, address, segment)
 }
 
-// Troubles returns a fault for each narrow path. It also retests old results, because the path may have been repaired.
-func (w *Paths) Troubles() (seen []alarms.Trouble) {
+// Faults returns a fault for each narrow path. It also retests old results, because the path may have been repaired.
+func (w *Paths) Faults() (seen []alarms.Fault) {
 	for _, n := range w.due(time.Now()) {
 		w.Silent(n.member, n.address)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for ip, n := range w.narrow {
-		if time.Since(n.seen) >= narrowTold {
+		if time.Since(n.seen) >= narrowReportTTL {
 			continue // keep using small packets: the member may come back
 		}
-		seen = append(seen, alarms.Trouble{Code: alarms.WayNarrow, Subject: "way to " + ip, Text: fmt.Sprintf("packets larger than %d bytes are dropped on the path to %s (%s), but the local interface sends up to %d: "+
+		seen = append(seen, alarms.Fault{Code: alarms.PathMTU, Subject: "way to " + ip, Text: fmt.Sprintf("packets larger than %d bytes are dropped on the path to %s (%s), but the local interface sends up to %d: "+
 			"find the switch, tunnel or interface with an MTU of %d, or set that MTU at both ends", n.mtu, n.member, ip, n.full, n.mtu)})
 	}
 	return seen
@@ -137,7 +137,7 @@ func (w *Paths) due(now time.Time) (all []narrow) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for ip, n := range w.narrow {
-		if now.Sub(w.tested[ip]) >= narrowStays {
+		if now.Sub(w.tested[ip]) >= narrowRetestInterval {
 			all = append(all, n)
 		}
 	}
@@ -147,15 +147,15 @@ func (w *Paths) due(now time.Time) (all []narrow) {
 // Silent records that a member has timed out, and may start a test of its path. It does not block.
 func (w *Paths) Silent(member, address string) {
 	ip, _, err := net.SplitHostPort(address)
-	if err != nil || !w.p.Alive(member) || !w.begin(ip, time.Now()) {
+	if err != nil || !w.p.Alive(member) || !w.beginTest(ip, time.Now()) {
 		return
 	}
-	w.p.Tasks.Begin(func() { w.test(member, address, ip) })
+	w.p.Tasks.Go(func() { w.test(member, address, ip) })
 }
 
 // isBoundary reports whether packets of size mtu always pass and larger ones never do.
-func isBorder(mtu int, passes func(size int) error) bool {
-	for range borderSure {
+func isBoundary(mtu int, passes func(size int) error) bool {
+	for range boundaryChecks {
 		if passes(mtu) != nil || passes(mtu+1) == nil {
 			return false
 		}
@@ -165,37 +165,37 @@ func isBorder(mtu int, passes func(size int) error) bool {
 
 // test finds the largest packets that pass to a member and back.
 func (w *Paths) test(member, address, ip string) {
-	ctx, cancel := context.WithTimeout(w.p.Tasks.Context(), testTime)
+	ctx, cancel := context.WithTimeout(w.p.Tasks.Context(), testTimeout)
 	defer cancel()
 	own, _, _ := net.SplitHostPort(w.p.Address)
-	full, headers := usualMTU, tcp4Headers
-	if ends, err := inventory.Ends([]string{own}); err == nil && ends[0].MTU != 0 {
+	full, headers := defaultMTU, tcp4Headers
+	if ends, err := inventory.Endpoints([]string{own}); err == nil && ends[0].MTU != 0 {
 		full = ends[0].MTU
 	}
 	if strings.Contains(ip, ":") {
 		headers = tcp6Headers
 	}
 	passes := func(size int) error {
-		ctx, cancel := context.WithTimeout(ctx, callTime)
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		c := rpc.NewClient(w.p.Identity)
 		defer c.Close()
 		c.DialVia = func(ctx context.Context, address string) (net.Conn, error) {
-			return rpc.DialSmall(ctx, address, size-headers)
+			return rpc.DialMSS(ctx, address, size-headers)
 		}
 		var answer json.RawMessage
 		// The certificates produce full packets in both directions. The request, which is ignored, covers larger sizes.
 		return c.Call(ctx, rpc.At(member, address), "host", strings.Repeat("-", 4*size), &answer)
 	}
-	mtu, err := linkspeed.Largest(ctx, full, 1, passes)
-	if err != nil || mtu < full && !isBorder(mtu, passes) {
+	mtu, err := linkspeed.LargestPacket(ctx, full, 1, passes)
+	if err != nil || mtu < full && !isBoundary(mtu, passes) {
 		return // small packets fail too, or the member is slow: the path is not the cause
 	}
 	n := narrow{member: member, address: address, mtu: mtu, segment: mtu - headers, full: full}
 	if mtu >= full {
 		n = narrow{}
 	}
-	w.found(ip, n)
+	w.setResult(ip, n)
 	if n.mtu != 0 {
 		w.p.Log.Warn("a way takes small packets only", zap.String("member", member), zap.Int("mtu", mtu))
 		w.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": "a way takes small packets only", "member": member, "mtu": mtu, "interface_mtu": full})

@@ -30,7 +30,7 @@ func TestIsBorder(t *testing.T) {
 			return nil
 		}, false},
 	} {
-		if got := isBorder(1400, c.passes); got != c.want {
+		if got := isBoundary(1400, c.passes); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
@@ -40,15 +40,15 @@ func TestIsBorder(t *testing.T) {
 func TestANarrowWay(t *testing.T) {
 	asked := ""
 	w, now := New(Deps{Alive: func(member string) bool { asked += member; return false }}), time.Now()
-	if !w.begin("10.0.0.2", now) || w.begin("10.0.0.2", now.Add(testAgain/2)) || !w.begin("10.0.0.3", now) {
+	if !w.beginTest("10.0.0.2", now) || w.beginTest("10.0.0.2", now.Add(retestInterval/2)) || !w.beginTest("10.0.0.3", now) {
 		t.Error("each way is tested once in a while")
 	}
-	w.found("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
-	if len(w.Troubles()) != 1 || asked != "" || len(w.due(now.Add(narrowStays/2))) != 0 || len(w.due(now.Add(narrowStays))) != 1 {
-		t.Errorf("%v, asked about %q", w.Troubles(), asked)
+	w.setResult("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
+	if len(w.Faults()) != 1 || asked != "" || len(w.due(now.Add(narrowRetestInterval/2))) != 0 || len(w.due(now.Add(narrowRetestInterval))) != 1 {
+		t.Errorf("%v, asked about %q", w.Faults(), asked)
 	}
-	w.tested["10.0.0.2"] = now.Add(-narrowStays)
-	if w.Troubles(); asked != "b" {
+	w.tested["10.0.0.2"] = now.Add(-narrowRetestInterval)
+	if w.Faults(); asked != "b" {
 		t.Errorf("an old result is tested again: asked about %q", asked)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -56,8 +56,8 @@ func TestANarrowWay(t *testing.T) {
 	if _, err := w.Dial(ctx, "10.0.0.2:1"); !errors.Is(err, context.Canceled) {
 		t.Errorf("dialed: %v", err)
 	}
-	w.found("10.0.0.2", narrow{})
-	if seen := w.Troubles(); len(seen) != 0 {
+	w.setResult("10.0.0.2", narrow{})
+	if seen := w.Faults(); len(seen) != 0 {
 		t.Errorf("it was mended: %v", seen)
 	}
 }
@@ -66,13 +66,13 @@ func TestANarrowWay(t *testing.T) {
 func TestANarrowWayToNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Deps{Alive: func(string) bool { return false }})
-		w.found("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
-		time.Sleep(2 * narrowStays)
-		if len(w.Troubles()) != 1 {
+		w.setResult("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
+		time.Sleep(2 * narrowRetestInterval)
+		if len(w.Faults()) != 1 {
 			t.Error("it is forgotten while the member may be off for a moment")
 		}
-		time.Sleep(2 * narrowStays)
-		if seen := w.Troubles(); len(seen) != 0 {
+		time.Sleep(2 * narrowRetestInterval)
+		if seen := w.Faults(); len(seen) != 0 {
 			t.Errorf("it is told of for ever: %v", seen)
 		}
 	})

@@ -37,7 +37,7 @@ func TestAMemberThatHasStartedAnew(t *testing.T) {
 	defer c.Close()
 	var newest *atomic.Bool // of the connection that was made last
 	c.DialVia = func(ctx context.Context, address string) (net.Conn, error) {
-		conn, err := DialSmall(ctx, address, 0)
+		conn, err := DialMSS(ctx, address, 0)
 		newest = &atomic.Bool{}
 		return mortal{conn, newest}, err
 	}
@@ -51,7 +51,7 @@ func TestAMemberThatHasStartedAnew(t *testing.T) {
 	must(c.Call(t.Context(), at, "who", 7, &got))
 
 	newest.Store(true)
-	must(c.Ask(t.Context(), at, "who", 7, &got)) // a question is put again
+	must(c.Query(t.Context(), at, "who", 7, &got)) // a question is put again
 
 	// An order is not, since it may have been carried out. Nobody knows.
 	newest.Store(true)

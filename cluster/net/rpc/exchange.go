@@ -29,7 +29,7 @@ func exchange(peer *http.Client, req *http.Request) response {
 		return response{err: err}
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswerBytes+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBytes+1))
 	if err != nil {
 		return response{err: fmt.Errorf("the response was interrupted: %w", err)}
 	}
@@ -44,7 +44,7 @@ func exchange(peer *http.Client, req *http.Request) response {
 // No handler runs without the body, which makes any earlier failure safe to retry. A failed dial is not retried.
 func deliver(peer *http.Client, req *http.Request, body []byte) (r response) {
 	req.Header.Set("Expect", "100-continue")
-	for range idleMax + 1 { // every pooled connection, then a new one
+	for range maxIdleConns + 1 { // every pooled connection, then a new one
 		held := &heldBody{data: bytes.NewReader(body)}
 		attempt := req.Clone(req.Context())
 		attempt.Body, attempt.GetBody = io.NopCloser(held), nil

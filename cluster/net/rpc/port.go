@@ -30,15 +30,15 @@ import (
 const (
 	handshakeTimeout = 5 * time.Second
 	// maxRejectedBytes bounds the request of a rejected member.
-	rejectedBytesMax = 64 << 10
+	maxRejectedBytes = 64 << 10
 	// maxHandshakes bounds the concurrent handshakes. A member's takes milliseconds.
-	pendingMax = 128
+	maxHandshakes = 128
 	// maxJoins bounds the concurrent joins, and maxRejected the rejected members that are being sent the reason.
-	joinsMax    = 8
-	rejectedMax = 16
+	maxJoins    = 8
+	maxRejected = 16
 	keepAlive   = 5 * time.Second
 	// dialTimeout bounds a dial to a machine that is down, if no router reports it as unreachable.
-	dialLimit = 3 * time.Second
+	dialTimeout = 3 * time.Second
 )
 
 // Port is the listening cluster port.
@@ -53,7 +53,7 @@ type Port struct {
 	// Find, if set, returns the current address of a member that may have moved.
 	Find FindFunc
 	// OnTimeout, if set, is called when a handshake with a member times out.
-	Mute MuteFunc
+	OnTimeout TimeoutFunc
 
 	listener net.Listener
 	tls      *tls.Config
@@ -84,7 +84,7 @@ func Listen(address string, id *pki.Identity, issuer *pki.Issuer, allowed func(p
 		id: id, issuer: issuer, allowed: allowed, log: log, listener: l,
 		tls:  id.MuxConfig(func() bool { return issuer != nil && issuer.Ready() == nil }, pki.ALPNRaft, pki.ALPNRPC),
 		raft: newQueue(l.Addr()), rpc: newQueue(l.Addr()),
-		joins: connlimit.New(joinsMax), rejected: connlimit.New(rejectedMax), pending: connlimit.New(pendingMax), members: map[*memberConn]struct{}{},
+		joins: connlimit.New(maxJoins), rejected: connlimit.New(maxRejected), pending: connlimit.New(maxHandshakes), members: map[*memberConn]struct{}{},
 	}
 	p.wg.Go(p.accept)
 	return p, nil
@@ -107,7 +107,7 @@ func (p *Port) Close() error {
 	p.rejected.Close()
 	p.raft.Close()
 	p.rpc.Close()
-	for _, m := range p.open() {
+	for _, m := range p.memberConns() {
 		m.Close()
 	}
 	p.wg.Wait()
@@ -147,13 +147,13 @@ func (p *Port) handshake(c net.Conn, leave func()) {
 	}
 	peer, err := pki.PeerOf(state)
 	if err == nil {
-		err = p.admits(peer)
+		err = p.authorize(peer)
 	}
 	if err != nil {
 		p.log.Warn("a member was rejected", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
-		var told *RPCError
-		if errors.As(err, &told) && state.NegotiatedProtocol == pki.ALPNRPC {
-			p.tell(conn, told)
+		var rpcErr *RPCError
+		if errors.As(err, &rpcErr) && state.NegotiatedProtocol == pki.ALPNRPC {
+			p.sendRejection(conn, rpcErr)
 		}
 		c.Close()
 		return
@@ -177,7 +177,7 @@ func (p *Port) handshake(c net.Conn, leave func()) {
 }
 
 // authorize returns an error if a member must be rejected. An *RPCError may be sent to the member.
-func (p *Port) admits(peer pki.Peer) error {
+func (p *Port) authorize(peer pki.Peer) error {
 	if p.allowed != nil {
 		if err := p.allowed(peer); err != nil {
 			return err
@@ -191,14 +191,14 @@ func (p *Port) admits(peer pki.Peer) error {
 
 // Recheck closes the connections of members that are no longer allowed.
 func (p *Port) Recheck() {
-	for _, m := range p.open() {
-		if p.admits(m.peer) != nil {
+	for _, m := range p.memberConns() {
+		if p.authorize(m.peer) != nil {
 			m.Close()
 		}
 	}
 }
 
-func (p *Port) open() []*memberConn {
+func (p *Port) memberConns() []*memberConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := make([]*memberConn, 0, len(p.members))
@@ -220,7 +220,7 @@ func (p *Port) join(conn *tls.Conn) {
 }
 
 // sendRejection responds to a rejected member's first request with the reason. No handler sees the request.
-func (p *Port) tell(conn *tls.Conn, why *RPCError) {
+func (p *Port) sendRejection(conn *tls.Conn, why *RPCError) {
 	leave, ok := p.rejected.Enter(conn.NetConn())
 	if !ok {
 		return
@@ -230,7 +230,7 @@ func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return
 	}
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, rejectedBytesMax)))
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, maxRejectedBytes)))
 	if err == nil && r.Header.Get("Expect") == "" { // otherwise the client holds the body back
 		_, err = io.Copy(io.Discard, r.Body) // closing with unread data would discard the response
 	}
@@ -298,13 +298,13 @@ func (q *queue) Close() error {
 func (q *queue) Addr() net.Addr { return q.addr }
 
 // borrowedQueue is a view of a queue that can be closed without closing the queue.
-type lent struct {
+type borrowedQueue struct {
 	*queue
 	done chan struct{}
 	once sync.Once
 }
 
-func (l *lent) Accept() (net.Conn, error) {
+func (l *borrowedQueue) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.queue.c:
 		return c, nil
@@ -314,7 +314,7 @@ func (l *lent) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (l *lent) Close() error {
+func (l *borrowedQueue) Close() error {
 	l.once.Do(func() { close(l.done) })
 	return nil
 }

@@ -58,8 +58,8 @@ func (s *Streams) Close() error {
 
 // Dial connects to a voter, given in the form of At. A handshake that outlasts one caller continues for the next.
 func (s *Streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	at, patience := string(address), time.NewTimer(min(timeout, s.timeout))
-	defer patience.Stop()
+	at, timer := string(address), time.NewTimer(min(timeout, s.timeout))
+	defer timer.Stop()
 	for {
 		a := s.join(at)
 		select {
@@ -70,7 +70,7 @@ func (s *Streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 			if s.take(at, a) {
 				return a.conn, nil
 			}
-		case <-patience.C:
+		case <-timer.C:
 			return nil, fmt.Errorf("connect to %s: %w", at, context.DeadlineExceeded)
 		}
 	}
@@ -89,7 +89,7 @@ func (s *Streams) join(at string) *attempt {
 
 func (s *Streams) try(at string, a *attempt) {
 	defer close(a.done)
-	d := dialer{id: s.port.id, find: s.port.Find, mute: s.port.Mute, alpn: pki.ALPNRaft, via: func(ctx context.Context, address string) (net.Conn, error) {
+	d := dialer{id: s.port.id, find: s.port.Find, onTimeout: s.port.OnTimeout, alpn: pki.ALPNRaft, via: func(ctx context.Context, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, s.timeout) // TCP would retransmit a lost SYN only after a second
 		defer cancel()
 		return s.port.DialVia.orTCP()(ctx, address)

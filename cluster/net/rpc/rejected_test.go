@@ -28,7 +28,7 @@ func TestARevokedMemberIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := At("a", s.port.Addr().String())
-	for range 2 * rejectedMax {
+	for range 2 * maxRejected {
 		conn, err := tls.Dial("tcp", s.port.Addr().String(), b.ClientConfig("a", pki.ALPNRPC))
 		if err != nil {
 			t.Fatal(err)

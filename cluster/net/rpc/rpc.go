@@ -25,9 +25,9 @@ const (
 	MaxBodyBytes = 4 << 20
 	// MaxResponseBytes bounds a response. A host's status report grows with its guests, and a member whose response
 	// cannot be read counts as unresponsive.
-	MaxAnswerBytes = 64 << 20
+	MaxResponseBytes = 64 << 20
 	// maxIdleConns is the size of the connection pool for each member.
-	idleMax = 4
+	maxIdleConns = 4
 )
 
 // RPCError is an error returned by the remote handler.
@@ -65,8 +65,8 @@ type Server struct {
 func (p *Port) Serve(handlers map[string]Handler) *Server { return p.serve(p.rpc, handlers) }
 
 // ServeTemporarily serves calls until end is called, leaving the port open for a later Serve.
-func (p *Port) Meanwhile(handlers map[string]Handler) (end func()) {
-	s := p.serve(&lent{queue: p.rpc, done: make(chan struct{})}, handlers)
+func (p *Port) ServeTemporarily(handlers map[string]Handler) (end func()) {
+	s := p.serve(&borrowedQueue{queue: p.rpc, done: make(chan struct{})}, handlers)
 	return func() { _ = s.Close() }
 }
 
@@ -76,7 +76,7 @@ const writeTimeout = time.Minute
 func (p *Port) serve(l net.Listener, handlers map[string]Handler) *Server {
 	mux := http.NewServeMux()
 	for name, h := range handlers {
-		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) { p.answer(w, r, h) })
+		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) { p.handle(w, r, h) })
 	}
 	s := &Server{done: make(chan struct{}), http: &http.Server{
 		Handler:           mux,
@@ -107,7 +107,7 @@ func (s *Server) Close() error {
 	return err
 }
 
-func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
+func (p *Port) handle(w http.ResponseWriter, r *http.Request, h Handler) {
 	reply := func(status int, v any) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // the handler may have taken longer
 		w.Header().Set("Content-Type", "application/json")
@@ -126,12 +126,12 @@ func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
 		fail(&RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: "the connection is not a member's"})
 		return
 	}
-	if err := p.admits(peer); err != nil { // it may have been removed since it connected
-		var told *RPCError
-		if !errors.As(err, &told) {
-			told = &RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: err.Error()}
+	if err := p.authorize(peer); err != nil { // it may have been removed since it connected
+		var rpcErr *RPCError
+		if !errors.As(err, &rpcErr) {
+			rpcErr = &RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: err.Error()}
 		}
-		fail(told)
+		fail(rpcErr)
 		return
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBodyBytes))
@@ -159,11 +159,11 @@ type Client struct {
 	// Find, if set, returns the current address of a member that may have moved.
 	Find FindFunc
 	// OnTimeout, if set, is called when a handshake with a member times out.
-	Mute MuteFunc
+	OnTimeout TimeoutFunc
 
-	turns turns
-	mu    sync.Mutex
-	peers map[string]*http.Client // by At
+	handshakes handshakeLimiter
+	mu         sync.Mutex
+	peers      map[string]*http.Client // by At
 }
 
 // NewClient returns a client that authenticates as id.
@@ -186,13 +186,13 @@ func (c *Client) peer(at string) *http.Client {
 	if !ok {
 		h = &http.Client{Transport: &http.Transport{
 			DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				conn, err := dialer{c.id, c.DialVia.orTCP(), c.Find, c.Mute, pki.ALPNRPC, c.turns.take}.dial(ctx, at)
+				conn, err := dialer{c.id, c.DialVia.orTCP(), c.Find, c.OnTimeout, pki.ALPNRPC, c.handshakes.acquire}.dial(ctx, at)
 				if err != nil {
 					return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 				}
 				return conn, nil
 			},
-			MaxIdleConnsPerHost:   idleMax,
+			MaxIdleConnsPerHost:   maxIdleConns,
 			ExpectContinueTimeout: time.Minute,
 			IdleConnTimeout:       time.Minute,
 			DisableCompression:    true,
@@ -214,16 +214,16 @@ func (c *Client) Forget(member string) {
 	}
 }
 
-// Ask is like Call for read-only queries. If a pooled connection turns out to be dead, the query is retried on another.
+// Query is like Call for read-only queries. If a pooled connection turns out to be dead, the query is retried on another.
 // A late response does not close the connection.
-func (c *Client) Ask(ctx context.Context, at, name string, in, out any) error {
-	return c.call(ctx, at, name, in, out, ask)
+func (c *Client) Query(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, query)
 }
 
-// Tell is like Call for operations, which must not run twice. It survives dead connections at the cost of one more
+// Command is like Call for operations, which must not run twice. It survives dead connections at the cost of one more
 // round trip; see deliver.
-func (c *Client) Tell(ctx context.Context, at, name string, in, out any) error {
-	return c.call(ctx, at, name, in, out, tell)
+func (c *Client) Command(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, command)
 }
 
 // Call sends one request to a member, given in the form of At, and does not retry. An error that wraps ErrNotSent means
@@ -238,8 +238,8 @@ type callKind int
 
 const (
 	once callKind = iota
-	ask
-	tell
+	query
+	command
 )
 
 func (c *Client) call(ctx context.Context, at, name string, in, out any, kind callKind) error {
@@ -251,20 +251,20 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, kind ca
 	var connected atomic.Bool
 	over := make(chan struct{})
 	defer close(over)
-	traced := httptrace.WithClientTrace(context.WithValue(ctx, wantedKey{}, (<-chan struct{})(over)), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	traced := httptrace.WithClientTrace(context.WithValue(ctx, callDoneKey{}, (<-chan struct{})(over)), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	req, err := http.NewRequestWithContext(traced, http.MethodPost, "https://member/"+name, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
-	if o := origin.Of(ctx); o.Order != "" {
+	if o := origin.Of(ctx); o.OperationID != "" {
 		req.Header.Set(originHeader, o.Encode())
 	}
 	var r response
 	switch kind {
-	case ask:
+	case query:
 		req.Header["Idempotency-Key"] = nil // net/http retries a request with this header, and omits it if it has no value
 		r = linger(c.peer(at), req, connected.Load)
-	case tell:
+	case command:
 		r = deliver(c.peer(at), req, body)
 	case once:
 		r = exchange(c.peer(at), req)
@@ -275,8 +275,8 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, kind ca
 		}
 		return fmt.Errorf("%s to %s: %w", name, at, err)
 	}
-	if len(r.body) > MaxAnswerBytes {
-		return fmt.Errorf("%s to %s: the response has more than %d MiB", name, at, MaxAnswerBytes>>20)
+	if len(r.body) > MaxResponseBytes {
+		return fmt.Errorf("%s to %s: the response has more than %d MiB", name, at, MaxResponseBytes>>20)
 	}
 	if r.status != http.StatusOK {
 		e := &RPCError{}

@@ -90,7 +90,7 @@ func TestCalls(t *testing.T) {
 		t.Errorf("failed: %v", err)
 	}
 	var notes map[string]string
-	if err := c.Ask(t.Context(), at, "guests", 7, &notes); err != nil || len(notes) != 10_000 {
+	if err := c.Query(t.Context(), at, "guests", 7, &notes); err != nil || len(notes) != 10_000 {
 		t.Errorf("something about each of 10,000 guests: %d, %v", len(notes), err)
 	}
 	// A call that can't have arrived says so; to the wrong member it does not arrive.
@@ -109,7 +109,7 @@ func TestCalls(t *testing.T) {
 		t.Error("a removed member was answered")
 	}
 	s.port.Recheck()
-	if n := len(s.port.open()); n != 0 {
+	if n := len(s.port.memberConns()); n != 0 {
 		t.Errorf("%d connections of a removed member are open", n)
 	}
 }
@@ -157,7 +157,7 @@ func TestStrangersStopNothing(t *testing.T) {
 			c.Close()
 		}
 	}()
-	for i := range 2 * pendingMax {
+	for i := range 2 * maxHandshakes {
 		c, err := net.Dial("tcp", s.port.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -175,11 +175,11 @@ func TestStrangersStopNothing(t *testing.T) {
 	if err := c.Call(ctx, At("a", s.port.Addr().String()), "ping", nil, &got); err != nil || got != "pong" {
 		t.Errorf("a member did not get through: %q %v", got, err)
 	}
-	if pending := s.port.pending.Waiting(); pending > pendingMax {
+	if pending := s.port.pending.Waiting(); pending > maxHandshakes {
 		t.Errorf("%d handshakes under way", pending)
 	}
 	// Strangers who begin to join and go no further keep no joiner out.
-	for range 2 * joinsMax {
+	for range 2 * maxJoins {
 		c, err := tls.Dial("tcp", s.port.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{pki.ALPNJoin}})
 		if err != nil {
 			t.Fatal(err)

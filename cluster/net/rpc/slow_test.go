@@ -27,7 +27,7 @@ func newSlowWay() *slowWay {
 }
 
 func (w *slowWay) dial(ctx context.Context, address string) (net.Conn, error) {
-	c, err := DialSmall(context.WithoutCancel(ctx), address, 0) // however busy this machine is
+	c, err := DialMSS(context.WithoutCancel(ctx), address, 0) // however busy this machine is
 	w.made <- struct{}{}
 	return &slowConn{Conn: c, way: w}, err
 }
@@ -85,7 +85,7 @@ func TestCallsThatAreGivenUpCostFewHandshakes(t *testing.T) {
 	defer c.Close()
 	c.DialVia = way.dial
 	ask := func(ctx context.Context) error {
-		return c.Ask(ctx, At("a", s.port.Addr().String()), "ask", nil, new(int))
+		return c.Query(ctx, At("a", s.port.Addr().String()), "ask", nil, new(int))
 	}
 
 	const calls = 20
@@ -101,7 +101,7 @@ func TestCallsThatAreGivenUpCostFewHandshakes(t *testing.T) {
 	}
 	giveUp()
 	all.Wait()
-	for i, late := 0, time.After(limit); i < calls-handshakesMax; i++ {
+	for i, late := 0, time.After(limit); i < calls-maxHandshakesPerAddress; i++ {
 		select {
 		case <-way.dropped:
 		case <-late:
@@ -145,7 +145,7 @@ func TestALateAnswerKeepsItsConnection(t *testing.T) {
 
 	var late, next int
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{PutIdleConn: func(err error) { kept <- err }})
-	if err := c.Ask(due{ctx}, at, "ask", nil, &late); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotSent) {
+	if err := c.Query(due{ctx}, at, "ask", nil, &late); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotSent) {
 		t.Errorf("while the member is busy: %v", err)
 	}
 	close(givenUp)
@@ -154,7 +154,7 @@ func TestALateAnswerKeepsItsConnection(t *testing.T) {
 	case <-time.After(limit):
 		t.Fatal("the connection is not kept")
 	}
-	if err := c.Ask(t.Context(), at, "ask", nil, &next); err != nil || late != 0 || next != 2 || way.begun.Load() != 1 {
+	if err := c.Query(t.Context(), at, "ask", nil, &next); err != nil || late != 0 || next != 2 || way.begun.Load() != 1 {
 		t.Errorf("answers %d and %d after %d handshakes, want 0 and 2 after 1: %v", late, next, way.begun.Load(), err)
 	}
 }

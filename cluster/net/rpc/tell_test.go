@@ -67,7 +67,7 @@ func newOrderRig(t *testing.T, pooled int) *orderRig {
 		"order": func(context.Context, pki.Peer, []byte) (any, error) { return r.runs.Add(1), nil },
 		"crash": func(context.Context, pki.Peer, []byte) (any, error) {
 			r.runs.Add(1)
-			for _, c := range s.port.open() {
+			for _, c := range s.port.memberConns() {
 				reset(c)
 			}
 			return 0, nil
@@ -79,7 +79,7 @@ func newOrderRig(t *testing.T, pooled int) *orderRig {
 	})
 	for range pooled {
 		answered.Go(func() {
-			if err := r.client.Ask(t.Context(), r.at, "barrier", nil, new(int)); err != nil {
+			if err := r.client.Query(t.Context(), r.at, "barrier", nil, new(int)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -89,11 +89,11 @@ func newOrderRig(t *testing.T, pooled int) *orderRig {
 }
 
 func TestTellSurvivesDeadConnections(t *testing.T) {
-	for name, pooled := range map[string]int{"a new one": 0, "a pooled one": 1, "the whole pool": idleMax} {
+	for name, pooled := range map[string]int{"a new one": 0, "a pooled one": 1, "the whole pool": maxIdleConns} {
 		t.Run(name, func(t *testing.T) {
 			r := newOrderRig(t, pooled)
 			r.resets.Store(int32(max(pooled, 1)))
-			if err := r.client.Tell(t.Context(), r.at, "order", 7, new(int)); err != nil || r.runs.Load() != 1 {
+			if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); err != nil || r.runs.Load() != 1 {
 				t.Errorf("the order ran %d times: %v", r.runs.Load(), err)
 			}
 		})
@@ -101,8 +101,8 @@ func TestTellSurvivesDeadConnections(t *testing.T) {
 }
 
 func TestTellNeverRepeatsADeliveredOrder(t *testing.T) {
-	r := newOrderRig(t, idleMax)
-	if err := r.client.Tell(t.Context(), r.at, "crash", 7, new(int)); err == nil || errors.Is(err, ErrNotSent) || r.runs.Load() != 1 {
+	r := newOrderRig(t, maxIdleConns)
+	if err := r.client.Command(t.Context(), r.at, "crash", 7, new(int)); err == nil || errors.Is(err, ErrNotSent) || r.runs.Load() != 1 {
 		t.Errorf("the order ran %d times: %v; want once, with an unknown outcome", r.runs.Load(), err)
 	}
 }
@@ -110,7 +110,7 @@ func TestTellNeverRepeatsADeliveredOrder(t *testing.T) {
 func TestTellReportsAnUndeliveredOrder(t *testing.T) {
 	r := newOrderRig(t, 1)
 	r.resets.Store(1000)
-	if err := r.client.Tell(t.Context(), r.at, "order", 7, new(int)); !errors.Is(err, ErrNotSent) || r.runs.Load() != 0 {
+	if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); !errors.Is(err, ErrNotSent) || r.runs.Load() != 0 {
 		t.Errorf("the order ran %d times: %v; want ErrNotSent", r.runs.Load(), err)
 	}
 }
@@ -122,7 +122,7 @@ func TestTellToAMemberThatHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: cancel})
-	if err := c.Tell(ctx, At("a", s.port.Addr().String()), "order", 7, new(int)); !errors.Is(err, ErrNotSent) || !errors.Is(err, context.Canceled) {
+	if err := c.Command(ctx, At("a", s.port.Addr().String()), "order", 7, new(int)); !errors.Is(err, ErrNotSent) || !errors.Is(err, context.Canceled) {
 		t.Errorf("%v; want ErrNotSent and context.Canceled", err)
 	}
 }
@@ -134,11 +134,11 @@ func TestTellGetsAnEarlyRefusal(t *testing.T) {
 	b := s.member(t, "b")
 	c, at := NewClient(b), At("a", s.port.Addr().String())
 	defer c.Close()
-	if err := errors.Join(c.Tell(t.Context(), at, "order", 7, new(int)), pki.StoreRevoked(s.Dir, []string{b.Serial()})); err != nil {
+	if err := errors.Join(c.Command(t.Context(), at, "order", 7, new(int)), pki.StoreRevoked(s.Dir, []string{b.Serial()})); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		err := c.Tell(t.Context(), at, "order", 7, new(int))
+		err := c.Command(t.Context(), at, "order", 7, new(int))
 		if e, ok := errors.AsType[*RPCError](err); !ok || e.Code != CodeRevoked {
 			t.Errorf("%v; want %s", err, CodeRevoked)
 		}

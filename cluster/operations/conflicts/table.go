@@ -28,7 +28,7 @@ const (
 	Start          Operation = "start" // or resume
 	Stop           Operation = "stop"
 	Delete         Operation = "delete"
-	Takeover       Operation = "failover" // for the documentation only: a failover is never submitted for admission
+	Failover       Operation = "failover" // for the documentation only: a failover is never submitted for admission
 )
 
 // Outcome is what happens to a request.
@@ -84,7 +84,7 @@ var table = []row{
 	{Start, nil, []rule{waitHere, abort, waitHere, waitHere, refuse}},
 	{Stop, []rule{abort, abort, abort, abort, abort, abort, yes}, nil},
 	{Delete, nil, []rule{refuse, abort, yes, yes, abort}},
-	{Takeover, []rule{abortHere, abortHere, abort, abortHere, abort, abort, abort}, nil},
+	{Failover, []rule{abortHere, abortHere, abort, abortHere, abort, abort, abort}, nil},
 }
 
 func (o Operation) row() row {

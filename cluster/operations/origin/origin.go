@@ -17,14 +17,14 @@ import (
 const Socket = "socket"
 
 // maxTextBytes limits each text of an origin, because a caller or another member chooses some of them.
-const textBytes = 200
+const maxTextBytes = 200
 
 // Origin is what the member that received a request knows about its sender, apart from the name.
 type Origin struct {
-	// Order is the ID that links the records of one operation in the logs of all members. It is empty if the request is
+	// OperationID is the ID that links the records of one operation in the logs of all members. It is empty if the request is
 	// not an operation.
-	Order   string
-	Address string // an IP address, or Socket
+	OperationID string
+	Address     string // an IP address, or Socket
 	// ForwardedFor is the client on whose behalf the sender claims to act, as a proxy does. It is unverified.
 	ForwardedFor string
 	Session      string // empty if a token or no credential was presented
@@ -34,7 +34,7 @@ type Origin struct {
 }
 
 // NewOperationID returns a random ID for an operation.
-func NewOrder() string {
+func NewOperationID() string {
 	var b [8]byte
 	rand.Read(b[:])
 	return hex.EncodeToString(b[:])
@@ -53,12 +53,12 @@ func Of(ctx context.Context) Origin {
 
 // fields returns the texts of an origin, by their names in events and between members.
 func (o *Origin) fields() map[string]*string {
-	return map[string]*string{"order_id": &o.Order, "address": &o.Address, "forwarded_for": &o.ForwardedFor, "session": &o.Session, "uid": &o.UID, "login_uid": &o.LoginUID}
+	return map[string]*string{"order_id": &o.OperationID, "address": &o.Address, "forwarded_for": &o.ForwardedFor, "session": &o.Session, "uid": &o.UID, "login_uid": &o.LoginUID}
 }
 
 // AddTo adds the origin to an event's detail. If the detail already names a session, as for an operation that ends one,
 // the sender's is stored as own_session.
-func (o Origin) Tell(detail map[string]any) {
+func (o Origin) AddTo(detail map[string]any) {
 	for name, text := range o.fields() {
 		switch id, err := strconv.ParseUint(*text, 10, 32); {
 		case *text == "":
@@ -67,7 +67,7 @@ func (o Origin) Tell(detail map[string]any) {
 		case name == "session" && detail[name] != nil && detail[name] != *text:
 			detail["own_session"] = *text
 		default:
-			detail[name] = textfmt.Short(*text, textBytes)
+			detail[name] = textfmt.Short(*text, maxTextBytes)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (o Origin) Encode() string {
 	v := url.Values{}
 	for name, text := range o.fields() {
 		if *text != "" {
-			v.Set(name, textfmt.Short(*text, textBytes))
+			v.Set(name, textfmt.Short(*text, maxTextBytes))
 		}
 	}
 	return v.Encode()
@@ -87,7 +87,7 @@ func (o Origin) Encode() string {
 func Decode(header string) (o Origin) {
 	v, _ := url.ParseQuery(header)
 	for name, text := range o.fields() {
-		*text = textfmt.Short(v.Get(name), textBytes)
+		*text = textfmt.Short(v.Get(name), maxTextBytes)
 	}
 	return o
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // maxReportLag is how much older than the records a member's report may be.
-const lag = 10 * time.Second
+const maxReportLag = 10 * time.Second
 
 // Facts are the inputs of List.
 type Facts struct {
@@ -42,8 +42,8 @@ type entry struct {
 }
 
 // isBackground reports whether a lane's work only starts when its request has been answered.
-func long(lane Lane) bool {
-	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteTakeover}, lane)
+func isBackground(lane Lane) bool {
+	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteFailover}, lane)
 }
 
 // list holds the tasks that are being assembled.
@@ -58,17 +58,17 @@ func List(f *Facts) []Task {
 	l := &list{Facts: f, byID: map[string]*entry{}}
 	for _, r := range f.Records {
 		if r.kind != audit.TaskEnd {
-			l.order(r)
+			l.addOperation(r)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Members)) {
 		for _, t := range f.Members[name].Tasks {
-			l.report(name, t)
+			l.addReport(name, t)
 		}
 	}
 	for _, r := range f.Records {
 		if r.kind == audit.TaskEnd {
-			l.end(r)
+			l.addEnd(r)
 		}
 	}
 	l.addWork(l.settle())
@@ -95,9 +95,9 @@ func (l *list) entry(r Record) *entry {
 
 // addOperation merges a record of an operation. The first record of the member that accepted the request defines the
 // task.
-func (l *list) order(r Record) {
+func (l *list) addOperation(r Record) {
 	e := l.entry(r)
-	if e.passedOn && !r.passedOn {
+	if e.forwarded && !r.forwarded {
 		e.Record = r
 	}
 	if t := &e.Task; t.State == "" {
@@ -106,19 +106,19 @@ func (l *list) order(r Record) {
 }
 
 // addReport merges a member's live report.
-func (l *list) report(member string, t hostinfo.Task) {
-	r := Record{stopOrder: t.StopOrder, Task: Task{
+func (l *list) addReport(member string, t hostinfo.Task) {
+	r := Record{stopOperation: t.StopOrder, Task: Task{
 		ID: t.ID, Order: t.Order, What: t.What, Text: eventtext.Task(t.What, t.Guest, t.Name), Guest: t.Guest, Host: member,
 		Began: t.Began, Ended: t.Ended, State: State(t.Outcome), Detail: t.Detail,
 	}}
 	switch e, lane := l.byID[t.ID], Lane(t.Lane); {
 	case t.Outcome != "":
-		l.end(r)
+		l.addEnd(r)
 	case t.Lane != "":
 		e = l.entry(r)
 		if e.reported, e.Task.Member = true, cmp.Or(e.Task.Member, member); lane == Maintenance {
 			e.Task.Host = t.Name
-		} else if long(lane) {
+		} else if isBackground(lane) {
 			e.Task.Host, e.Task.Guest = member, t.Guest
 		} else if lane == Move && (t.Cancellable || t.Committed != "") {
 			e.Task.Runner = member
@@ -131,7 +131,7 @@ func (l *list) report(member string, t hostinfo.Task) {
 
 func (l *list) progress(t *Task, lane Lane, r hostinfo.Task) {
 	t.run(lane, r.Committed)
-	if t.Detail, t.Percent = r.Detail, Share(r.Done, r.Of); r.Detail == "" && r.Of > 0 {
+	if t.Detail, t.Percent = r.Detail, Percent(r.Done, r.Of); r.Detail == "" && r.Of > 0 {
 		t.Detail = fmt.Sprintf("%d of %d guests are done", r.Done, r.Of)
 	} else if lane == Power || lane == Move && t.Runner == "" || lane == Copy {
 		t.Detail = l.Guests[t.Guest]
@@ -139,12 +139,12 @@ func (l *list) progress(t *Task, lane Lane, r hostinfo.Task) {
 }
 
 // addEnd merges the outcome of a task.
-func (l *list) end(r Record) {
+func (l *list) addEnd(r Record) {
 	e := l.entry(r)
 	t := &e.Task
 	e.reported, t.State, t.Detail, t.Ended = true, r.Task.State, r.Task.Detail, r.Task.Ended
 	t.Percent, t.Stop, t.Unstoppable = nil, nil, ""
-	if stop := l.byID[r.stopOrder]; stop != nil && t.State == Stopped {
+	if stop := l.byID[r.stopOperation]; stop != nil && t.State == Stopped {
 		t.Detail = "by " + stop.Task.By
 	}
 }
@@ -156,12 +156,12 @@ func (l *list) settle() map[key]*Task {
 		t := &e.Task
 		k := keyOf(t.Lane, t.Guest, t.Host)
 		switch {
-		case e.reported, t.State == Done && !long(t.Lane):
+		case e.reported, t.State == Done && !isBackground(t.Lane):
 			delete(open, k)
 		case t.State == "":
 			l.unanswered(t, e.request)
 		case t.State != Refused && t.State != Failed:
-			if open[k] = t; long(t.Lane) {
+			if open[k] = t; isBackground(t.Lane) {
 				l.unreported(t)
 			}
 		}
@@ -184,7 +184,7 @@ func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 		t.State, t.Detail = Unknown, t.Member+" accepted the request and is not responding"
 	case request == nil && m.At.After(t.Began):
 		t.State, t.Detail = Unknown, t.Member+" accepted the request but is no longer working on it: its daemon may have exited"
-	case long(t.Lane) || t.Lane == Maintenance || t.Lane == ReplicaMove: // there is nothing to stop unless Work shows it
+	case isBackground(t.Lane) || t.Lane == Maintenance || t.Lane == ReplicaMove: // there is nothing to stop unless Work shows it
 		t.run("", "")
 	default:
 		l.progress(t, t.Lane, hostinfo.Task{})
@@ -193,7 +193,7 @@ func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 
 // unreported decides the state of background work whose host reports neither it nor its end.
 func (l *list) unreported(t *Task) {
-	host, recent := cmp.Or(t.Host, t.Member), l.Now.Sub(t.Ended).Abs() < lag
+	host, recent := cmp.Or(t.Host, t.Member), l.Now.Sub(t.Ended).Abs() < maxReportLag
 	t.State, t.Detail, t.Ended = Unknown, host+" recorded no outcome: its daemon has restarted, or ran release 0.3.0", time.Time{}
 	if _, answers := l.Members[host]; !answers {
 		t.Detail = host + " is not responding"
@@ -231,7 +231,7 @@ func (l *list) runsSwitchover(guest string) bool {
 }
 
 // Percent returns part as a percentage of whole, or nil if whole is unknown.
-func Share(part, whole int64) *int {
+func Percent(part, whole int64) *int {
 	if whole <= 0 {
 		return nil
 	}

@@ -38,7 +38,7 @@ func TestList(t *testing.T) {
 	const restore, backup = "#1 what=restore host=a", "#1 what=backup host=b path=/srv"
 	working := func(lane Lane, host, final string) func(*Facts) {
 		return func(f *Facts) {
-			f.Work = []Task{{Lane: lane, Guest: "g", Unstoppable: final, What: "unordered", Host: host, Percent: Share(1, 4)}}
+			f.Work = []Task{{Lane: lane, Guest: "g", Unstoppable: final, What: "unordered", Host: host, Percent: Percent(1, 4)}}
 		}
 	}
 	reports := func(member string, task hostinfo.Task, more ...func(*Facts)) func(*Facts) {

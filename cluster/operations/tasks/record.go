@@ -34,17 +34,17 @@ type Record struct {
 	Task Task
 	kind audit.Kind
 	at   time.Time
-	// stops is the task that this operation cancels, and stopOrder the operation that cancelled this task.
-	stops, stopOrder string
+	// stops is the task that this operation cancels, and stopOperation the operation that cancelled this task.
+	stops, stopOperation string
 	// forwarded is true if another member accepted the request.
-	passedOn bool
+	forwarded bool
 }
 
 // At returns when the event was written.
 func (r Record) At() time.Time { return r.at }
 
 // unlisted are the operations that are too minor to list as tasks.
-var trifles = map[string]bool{"log in": true, "log out": true, "type on the console": true, "type on the screen": true}
+var unlisted = map[string]bool{"log in": true, "log out": true, "type on the console": true, "type on the screen": true}
 
 // Read extracts the information about a task from an event. It returns false if there is none.
 func Read(e audit.Event) (Record, bool) {
@@ -58,20 +58,20 @@ func Read(e audit.Event) (Record, bool) {
 		t.State, t.Detail, t.Ended = State(text("outcome")), text("reason"), e.Time
 	}
 	if e.Kind == audit.TaskEnd {
-		t.ID, t.Text, t.Host, r.stopOrder = text("task"), eventtext.Task(t.What, e.Guest, text("name")), e.Host, text("stop_order")
+		t.ID, t.Text, t.Host, r.stopOperation = text("task"), eventtext.Task(t.What, e.Guest, text("name")), e.Host, text("stop_order")
 		t.Began, _ = time.Parse(time.RFC3339Nano, text("began")) // zero: not known
 		return r, true
 	}
 	t.ID, t.Host = cmp.Or(t.Order, fmt.Sprintf("%s-%d", e.Host, e.Seq)), cmp.Or(text("host"), text("to"))
-	t.Text, t.By, t.Member, t.Began, t.Lane, r.stops = eventtext.Order(e), e.Actor, e.Host, e.Time, Lane(opinfo.Of(t.What).Lane), text("task")
+	t.Text, t.By, t.Member, t.Began, t.Lane, r.stops = eventtext.Operation(e), e.Actor, e.Host, e.Time, Lane(opinfo.Of(t.What).Lane), text("task")
 	if strings.HasPrefix(e.Actor, auth.MemberPrefix) {
 		t.By = cmp.Or(text("operator"), e.Actor)
 	}
 	if t.Lane == Maintenance {
 		t.Host = text("name")
 	}
-	if r.passedOn = e.Kind == audit.Operator && text("member") != ""; r.passedOn {
+	if r.forwarded = e.Kind == audit.Operator && text("member") != ""; r.forwarded {
 		t.Member = text("member")
 	}
-	return r, !trifles[t.What] && e.Detail["dry_run"] != true && (t.Order != "" || e.Kind == audit.OrderOutcome)
+	return r, !unlisted[t.What] && e.Detail["dry_run"] != true && (t.Order != "" || e.Kind == audit.OrderOutcome)
 }

@@ -92,7 +92,7 @@ const (
 	ReplicaMove   Lane = "replica-move"
 	Replace       Lane = "replace" // a member
 	SiteCopy      Lane = "site-copy"
-	SiteTakeover  Lane = "site-takeover"
+	SiteFailover  Lane = "site-takeover"
 	Failover      Lane = "failover"
 	Plug          Lane = "plug" // disks and NICs of a running guest
 )
@@ -129,7 +129,7 @@ var unstoppable = map[Lane]string{
 	Copy:         "the guest is unprotected until its replica is synchronized",
 	Dump:         "it ends when the file is written",
 	SiteCopy:     "it is retried until the copy has arrived or the site is removed",
-	SiteTakeover: "the site failover is already committed; each guest's restore can be cancelled",
+	SiteFailover: "the site failover is already committed; each guest's restore can be cancelled",
 	Failover:     "the guest can't continue until the cluster has decided",
 	Plug:         "it is already committed; another hardware change undoes it",
 }

@@ -42,39 +42,39 @@ type Deps struct {
 	Supervisors *supervisor.Host
 	Peers       *peers.Client
 	Reports     *peers.Reports
-	Processors  *cpumodel.Processors
+	CPUs        *cpumodel.CPUs
 	Quarantine  *quarantine.Quarantine
 	Storage     *diskusage.Watch
 	Library     *library.Library
 }
 
 // Hosts runs admission checks against the cluster's hosts.
-type Hosts struct{ p Deps }
+type Hosts struct{ deps Deps }
 
 // New returns a Hosts.
 func New(p Deps) *Hosts { return &Hosts{p} }
 
 // reachable reports whether a host is this one, or is alive according to gossip.
-func (h *Hosts) answers(host string) bool {
-	return host == h.p.Config.Name || h.p.Gossip.State(host) == gossip.Alive
+func (h *Hosts) reachable(host string) bool {
+	return host == h.deps.Config.Name || h.deps.Gossip.State(host) == gossip.Alive
 }
 
 // Ineligible returns why a host can't hold a copy of a guest now, or "" if no reason is known.
-func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) string {
-	m, ok := h.p.Node.Member(host)
+func (h *Hosts) Ineligible(ctx context.Context, a raftstate.Assignment, host string) string {
+	m, ok := h.deps.Node.Member(host)
 	switch {
 	case !ok:
 		return host + " is not a member of the cluster"
 	case m.Role != pki.RoleHost:
 		return host + " is a witness and runs no guests"
 	}
-	if why := h.p.Quarantine.Bars(a, host, eligibility.NewReplica); why != "" {
+	if why := h.deps.Quarantine.Ineligible(a, host, eligibility.NewReplica); why != "" {
 		return why
 	}
-	there, err := h.room(ctx, host, a)
+	there, err := h.queryCapacity(ctx, host, a)
 	if errors.As(err, new(*rpc.RPCError)) { // the host responds, but could not measure its capacity
-		_, err = h.p.Reports.Of(ctx, host, peers.AnswerTime)
-		there = room{}
+		_, err = h.deps.Reports.Of(ctx, host, peers.ResponseTimeout)
+		there = capacity{}
 	}
 	if err != nil {
 		return fmt.Sprintf("%s is not responding: switch it on, and start its daemon", host)
@@ -86,17 +86,17 @@ func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) s
 	if a.Runs() {
 		source = a.Primary.Host
 	}
-	if here, err := h.room(ctx, source, a); err == nil && source != host {
+	if here, err := h.queryCapacity(ctx, source, a); err == nil && source != host {
 		if a.Spec.Mode == raftstate.Mirror {
 			here.MemoryBytes = a.Spec.MemoryBytes // reserved for a restart
 		}
-		there.Lacks = append(there.Lacks, there.short(here)...)
+		there.Lacks = append(there.Lacks, there.shortages(here)...)
 		if why := sameDevice(source, here.Devices, host, there.Devices); why != "" {
 			there.Lacks = append(there.Lacks, why)
 		}
 	}
 	if !slices.Contains(a.Spec.Hosts, host) { // a host that is already in the list reveals this by itself
-		never, _ := there.over(a.Spec)
+		never, _ := there.checkSize(a.Spec)
 		there.Lacks = append(there.Lacks, never...)
 	}
 	if len(there.Lacks) > 0 {
@@ -113,11 +113,11 @@ func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error 
 		if host == a.Primary.Host {
 			continue
 		}
-		reason := h.Bars(ctx, a, host)
+		reason := h.Ineligible(ctx, a, host)
 		if reason == "" {
 			return nil
 		}
-		cpu = cpu || h.p.Processors.Unfit(a, host) != ""
+		cpu = cpu || h.deps.CPUs.Unfit(a, host) != ""
 		why = append(why, reason)
 	}
 	if len(why) == 0 {
@@ -133,8 +133,8 @@ func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error 
 // advise explains how to give a guest a copy on a new host, in addition to the host that stays.
 func (h *Hosts) advise(a raftstate.Assignment, stays string) string {
 	var others []string
-	for _, m := range h.p.Node.Members() {
-		if m.Role == pki.RoleHost && !slices.Contains(a.Spec.Hosts, m.Name) && h.answers(m.Name) {
+	for _, m := range h.deps.Node.Members() {
+		if m.Role == pki.RoleHost && !slices.Contains(a.Spec.Hosts, m.Name) && h.reachable(m.Name) {
 			others = append(others, m.Name)
 		}
 	}
@@ -147,7 +147,7 @@ func (h *Hosts) advise(a raftstate.Assignment, stays string) string {
 }
 
 // RemovalAdvice explains how to remove a host that has the only current copy of a guest.
-func (h *Hosts) WayOut(a raftstate.Assignment, leaves func(host string) bool) string {
+func (h *Hosts) RemovalAdvice(a raftstate.Assignment, leaves func(host string) bool) string {
 	at := a.CurrentDisk.Host
 	if a.Runs() {
 		at = a.Primary.Host

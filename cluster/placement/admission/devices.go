@@ -18,7 +18,7 @@ import (
 // source. A lock on one host does not stop another.
 
 // localDeviceIDs returns the host-independent IDs of the block devices under a guest's disks.
-func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
+func localDeviceIDs(cfg *config.Config, guest string, s raftstate.Spec) []string {
 	known := make([]string, len(s.AllDisks()))
 	for i, disk := range s.AllDisks() {
 		if disk.ReadOnly {
@@ -26,7 +26,7 @@ func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
 		}
 		// Problems with a device are reported where it is used.
 		if d, err := blockdev.Find(disks.Path(cfg.GuestDir(guest), s, i)); err == nil && d != nil {
-			known[i] = d.Everywhere()
+			known[i] = d.GlobalID()
 		}
 	}
 	if !slices.ContainsFunc(known, func(id string) bool { return id != "" }) {
@@ -37,14 +37,14 @@ func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
 
 // CheckDevices refuses a new guest if two of its hosts use the same device for a disk. Unresponsive hosts are skipped.
 func (h *Hosts) CheckDevices(ctx context.Context, guest string, s raftstate.Spec) error {
-	return h.checkDevices(ctx, imageQuestion{Guest: guest, Spec: s})
+	return h.checkDevices(ctx, imageRequest{Guest: guest, Spec: s})
 }
 
-func (h *Hosts) checkDevices(ctx context.Context, q imageQuestion) error {
+func (h *Hosts) checkDevices(ctx context.Context, q imageRequest) error {
 	all := make([][]string, len(q.Spec.Hosts))
 	var wg sync.WaitGroup
 	for i, host := range q.Spec.Hosts {
-		if !h.answers(host) {
+		if !h.reachable(host) {
 			continue
 		}
 		wg.Go(func() {

@@ -67,7 +67,7 @@ func (h *Hosts) CheckSecureBoot(ctx context.Context, guest string, s raftstate.S
 	if !s.Trust.SecureBoot {
 		return nil
 	}
-	if err := h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoSecureBoot }); err != nil {
+	if err := h.objections(ctx, guest, s, func(a imageResponse) string { return a.NoSecureBoot }); err != nil {
 		return errdefs.At("trust", fmt.Errorf("%w. To do without Secure Boot, use --secure-boot=false", err))
 	}
 	return nil

@@ -16,31 +16,31 @@ import (
 
 // fit is how well a host suits a guest.
 type fit struct {
-	never []string // why it can't run the guest, even when otherwise idle
-	later []string // what an operator must still provide; the guest then starts by itself
-	tight []string // why the guest may perform badly there
-	field string   // the field that the first blocker concerns
+	blockers []string // why it can't run the guest, even when otherwise idle
+	pending  []string // what an operator must still provide; the guest then starts by itself
+	warnings []string // why the guest may perform badly there
+	field    string   // the field that the first blocker concerns
 }
 
 // fits evaluates a host's report for a guest.
-func (r room) fits(s raftstate.Spec) fit {
-	f := fit{never: slices.Concat(r.Nets, r.Storage, r.Large)}
+func (r capacity) fits(s raftstate.Spec) fit {
+	f := fit{blockers: slices.Concat(r.Nets, r.Storage, r.Large)}
 	for _, lack := range r.Lacks {
-		if !slices.Contains(f.never, lack) {
-			f.later = append(f.later, lack)
+		if !slices.Contains(f.blockers, lack) {
+			f.pending = append(f.pending, lack)
 		}
 	}
-	over, tight := r.over(s)
-	if f.field = r.Field; len(f.never) == 0 && len(over) > 0 {
+	over, tight := r.checkSize(s)
+	if f.field = r.Field; len(f.blockers) == 0 && len(over) > 0 {
 		f.field = "memory_bytes"
 	}
-	f.never, f.tight = append(f.never, over...), tight
+	f.blockers, f.warnings = append(f.blockers, over...), tight
 	return f
 }
 
 // checkSize returns the requirements that exceed the host's total resources, and those that exceed its free ones. Disks
 // are sparse and CPUs are shared, so both may be overcommitted.
-func (r room) over(s raftstate.Spec) (never, tight []string) {
+func (r capacity) checkSize(s raftstate.Spec) (never, tight []string) {
 	const choose = "reduce the guest's size, or choose other hosts"
 	switch memory := s.MemoryBytes; {
 	case r.TotalBytes > 0 && memory > r.TotalBytes:
@@ -74,11 +74,11 @@ func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool
 	fits, zones := make([]fit, len(a.Spec.Hosts)), make([]string, len(a.Spec.Hosts))
 	var wg sync.WaitGroup
 	for i, host := range a.Spec.Hosts {
-		if !h.answers(host) {
+		if !h.reachable(host) {
 			continue
 		}
 		wg.Go(func() {
-			if there, err := h.room(ctx, host, a); err == nil {
+			if there, err := h.queryCapacity(ctx, host, a); err == nil {
 				fits[i], zones[i] = there.fits(a.Spec), there.Zone
 			}
 		})
@@ -90,7 +90,7 @@ func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool
 		h.StartAtImage(ctx, a.Guest, a.Created, &s)
 		starts = s.Hosts[0]
 	}
-	warnings, refused := weigh(a.Spec.Hosts, fits, starts)
+	warnings, refused := combineFits(a.Spec.Hosts, fits, starts)
 	if refused != "" {
 		return nil, errdefs.At(fits[max(0, slices.Index(a.Spec.Hosts, starts))].field, fmt.Errorf("%w: %s", errdefs.ErrRefused, refused))
 	}
@@ -99,9 +99,9 @@ func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool
 
 // CheckHotplug returns an error if a running guest can't get these disks and NICs now. a.Spec has only those that
 // change.
-func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
+func (h *Hosts) CheckHotplug(ctx context.Context, a raftstate.Assignment) error {
 	for _, p := range a.ProcessIDs() {
-		there, err := h.room(ctx, p.Host, a)
+		there, err := h.queryCapacity(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
 		}
@@ -125,7 +125,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
 // CheckEmulation refuses to hot plug a SATA disk or an e1000 NIC into a process that would make it a virtio device.
 func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) error {
 	for _, p := range a.ProcessIDs() {
-		there, err := h.room(ctx, p.Host, a)
+		there, err := h.queryCapacity(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
 		}
@@ -137,7 +137,7 @@ func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) erro
 }
 
 // PendingWarnings returns warnings about hardware changes that have not taken effect yet.
-func Waits(a raftstate.Assignment) (warnings []string) {
+func PendingWarnings(a raftstate.Assignment) (warnings []string) {
 	later := a.Plugged()
 	if waits := later.Waits(Size); len(waits) > 0 {
 		warnings = append(later.NeedStop(), "pending until the guest is stopped and started: "+strings.Join(waits, ", "))
@@ -150,35 +150,35 @@ func Waits(a raftstate.Assignment) (warnings []string) {
 
 // combineFits turns the fits of a guest's hosts into warnings or a refusal. starts is the host that would start the
 // guest at once, or "".
-func weigh(hosts []string, fits []fit, starts string) (warnings []string, refused string) {
+func combineFits(hosts []string, fits []fit, starts string) (warnings []string, refused string) {
 	never, later, tight := make([][]string, len(hosts)), make([][]string, len(hosts)), make([][]string, len(hosts))
 	able := 0
 	for i, f := range fits {
-		never[i], later[i], tight[i] = f.never, f.later, f.tight
-		if len(f.never) == 0 {
+		never[i], later[i], tight[i] = f.blockers, f.pending, f.warnings
+		if len(f.blockers) == 0 {
 			able++
 		}
 	}
 	if able == 0 {
-		return nil, strings.Join(together(hosts, never), "\n")
+		return nil, strings.Join(groupByText(hosts, never), "\n")
 	}
 	if i := slices.Index(hosts, starts); i >= 0 && len(never[i]) > 0 {
 		return nil, fmt.Sprintf("%s would start the guest, but can't: %s. List another host first to start the guest there", starts, strings.Join(never[i], "; "))
 	}
-	for _, text := range together(hosts, never) {
+	for _, text := range groupByText(hosts, never) {
 		if able < 2 {
 			text = "the guest is unprotected until this is fixed: " + text
 		}
 		warnings = append(warnings, text)
 	}
-	for _, text := range together(hosts, later) {
+	for _, text := range groupByText(hosts, later) {
 		warnings = append(warnings, "before the guest runs there: "+text)
 	}
-	return append(warnings, together(hosts, tight)...), ""
+	return append(warnings, groupByText(hosts, tight)...), ""
 }
 
 // groupByText returns each distinct text once, prefixed with the hosts that it applies to.
-func together(hosts []string, texts [][]string) (all []string) {
+func groupByText(hosts []string, texts [][]string) (all []string) {
 	var order []string
 	about := map[string][]string{}
 	for i, host := range hosts {
@@ -197,11 +197,11 @@ func together(hosts []string, texts [][]string) (all []string) {
 
 // StartBlocker returns why a host can't start a guest until an operator intervenes. It returns "" if the host can, is
 // still trying, or does not respond.
-func (h *Hosts) Hinders(ctx context.Context, a raftstate.Assignment, host string) string {
-	if why := h.p.Processors.Unfit(a, host); why != "" {
+func (h *Hosts) StartBlocker(ctx context.Context, a raftstate.Assignment, host string) string {
+	if why := h.deps.CPUs.Unfit(a, host); why != "" {
 		return why
 	}
-	there, err := h.room(ctx, host, a)
+	there, err := h.queryCapacity(ctx, host, a)
 	if err != nil {
 		return ""
 	}

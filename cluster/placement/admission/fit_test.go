@@ -10,9 +10,9 @@ import (
 const gib = 1 << 30
 
 func TestWhatAHostHasForANewGuest(t *testing.T) {
-	host := room{
+	host := capacity{
 		TotalBytes: 8 * gib, AvailableBytes: 4 * gib, CPUs: 4, FreeBytes: 50 * gib, StateDir: "/s",
-		Disks: make([]diskRoom, 2), Lacks: []string{"card", "kernel"}, Nets: []string{"card"},
+		Disks: make([]diskCapacity, 2), Lacks: []string{"card", "kernel"}, Nets: []string{"card"},
 	}
 	disks := func(gibs ...uint64) (all []raftstate.DiskSpec) {
 		for _, n := range gibs {
@@ -23,13 +23,13 @@ func TestWhatAHostHasForANewGuest(t *testing.T) {
 	readOnly := disks(200)
 	readOnly[0].ReadOnly = true
 	device := host
-	device.Disks = []diskRoom{{Device: true}, {}}
+	device.Disks = []diskCapacity{{Device: true}, {}}
 	image := host
-	image.Disks = []diskRoom{{Bytes: 30 * gib}, {}}
-	unknown := room{Disks: make([]diskRoom, 2)}
+	image.Disks = []diskCapacity{{Bytes: 30 * gib}, {}}
+	unknown := capacity{Disks: make([]diskCapacity, 2)}
 	for _, c := range []struct {
 		name         string
-		host         room
+		host         capacity
 		spec         raftstate.Spec
 		never, tight string
 	}{
@@ -44,20 +44,20 @@ func TestWhatAHostHasForANewGuest(t *testing.T) {
 		{"a read-only disk is there or not", host, raftstate.Spec{Disks: readOnly}, "", ""},
 		{"nothing is known", unknown, raftstate.Spec{MemoryBytes: 64 * gib, CPUs: 64, Disks: disks(4000)}, "", ""},
 	} {
-		never, tight := c.host.over(c.spec)
+		never, tight := c.host.checkSize(c.spec)
 		for what, p := range map[string]struct{ got, want string }{"never": {strings.Join(never, "; "), c.never}, "tight": {strings.Join(tight, "; "), c.tight}} {
 			if !strings.Contains(p.got, p.want) || (p.got == "") != (p.want == "") {
 				t.Errorf("%s: %s: %q", c.name, what, p.got)
 			}
 		}
 	}
-	if f := host.fits(raftstate.Spec{}); strings.Join(f.never, "") != "card" || strings.Join(f.later, "") != "kernel" {
+	if f := host.fits(raftstate.Spec{}); strings.Join(f.blockers, "") != "card" || strings.Join(f.pending, "") != "kernel" {
 		t.Errorf("%+v", f)
 	}
 }
 
 func TestWhichOrdersAreRefused(t *testing.T) {
-	well, noBridge, noKernel, slow := fit{}, fit{never: []string{"no bridge"}}, fit{later: []string{"no kernel"}}, fit{tight: []string{"slow"}}
+	well, noBridge, noKernel, slow := fit{}, fit{blockers: []string{"no bridge"}}, fit{pending: []string{"no kernel"}}, fit{warnings: []string{"slow"}}
 	for _, c := range []struct {
 		name    string
 		fits    []fit
@@ -68,7 +68,7 @@ func TestWhichOrdersAreRefused(t *testing.T) {
 		{"all is well", []fit{well, well}, "a", "", nil},
 		{"no host has the bridge", []fit{noBridge, noBridge}, "", "a and b: no bridge", nil},
 		{"its only host has not", []fit{noBridge}, "", "a: no bridge", nil},
-		{"each lacks something else", []fit{noBridge, {never: []string{"no memory"}}}, "", "a: no bridge\nb: no memory", nil},
+		{"each lacks something else", []fit{noBridge, {blockers: []string{"no memory"}}}, "", "a: no bridge\nb: no memory", nil},
 		{"one of two has it", []fit{well, noBridge}, "a", "", []string{"is unprotected until this is fixed: b: no bridge"}},
 		{"two of three have it", []fit{well, well, noBridge}, "a", "", []string{"c: no bridge"}},
 		{"the one that starts it has not", []fit{noBridge, well}, "a", "a would start the guest, but can't: no bridge", nil},
@@ -77,7 +77,7 @@ func TestWhichOrdersAreRefused(t *testing.T) {
 		{"also where it is to start at once", []fit{noKernel, well}, "a", "", []string{"before the guest runs there: a: no kernel"}},
 		{"it will be slow", []fit{slow, slow}, "a", "", []string{"a and b: slow"}},
 	} {
-		warnings, refused := weigh([]string{"a", "b", "c"}[:len(c.fits)], c.fits, c.starts)
+		warnings, refused := combineFits([]string{"a", "b", "c"}[:len(c.fits)], c.fits, c.starts)
 		if !strings.HasPrefix(refused, c.refused) || (refused == "") != (c.refused == "") || len(warnings) != len(c.warns) {
 			t.Errorf("%s: refused %q, warnings %q", c.name, refused, warnings)
 			continue

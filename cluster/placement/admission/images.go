@@ -28,17 +28,17 @@ import (
 // error reaches a user who can fix it.
 
 // imageTimeout is how long other hosts have to report their images.
-const imageTime = 3 * time.Second
+const imageTimeout = 3 * time.Second
 
 // imageRequest asks a host whether it has images for a guest that is about to be created.
-type imageQuestion struct {
+type imageRequest struct {
 	Guest string         `json:"guest"`
 	Spec  raftstate.Spec `json:"spec"`
 	// Created distinguishes the guest from an earlier one of the same name, if it already exists.
 	Created uint64 `json:"created,omitempty"`
 }
 
-type imageAnswer struct {
+type imageResponse struct {
 	Has bool `json:"has"`
 	// Forbidden is why the guest may not use its boot files there.
 	Forbidden string `json:"forbidden,omitempty"`
@@ -55,46 +55,46 @@ type imageAnswer struct {
 
 // AnswerImages reports to another member whether this host has images for a guest.
 func (h *Hosts) AnswerImages(_ context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q imageQuestion
+	var q imageRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
-	return h.imagesHere(q)
+	return h.localImages(q)
 }
 
-func (h *Hosts) imagesHere(q imageQuestion) (imageAnswer, error) {
+func (h *Hosts) localImages(q imageRequest) (imageResponse, error) {
 	if !raftstate.ValidGuestName(q.Guest) {
-		return imageAnswer{}, badName(q.Guest)
+		return imageResponse{}, badName(q.Guest)
 	}
-	var answer imageAnswer
-	if err := supervisor.Forbidden(h.p.Config, q.Guest, q.Spec); err != nil {
+	var answer imageResponse
+	if err := supervisor.CheckBootFiles(h.deps.Config, q.Guest, q.Spec); err != nil {
 		answer.Forbidden = err.Error()
 	}
-	if err := missingFirmware(h.p.Config.Firmware, q.Spec); err != nil {
+	if err := missingFirmware(h.deps.Config.Firmware, q.Spec); err != nil {
 		answer.NoFirmware = err.Error()
 	}
-	if err := missingSecureBoot(h.p.Config.Firmware, q.Spec); err != nil {
+	if err := missingSecureBoot(h.deps.Config.Firmware, q.Spec); err != nil {
 		answer.NoSecureBoot = err.Error()
 	}
-	answer.NoMedium = h.missingMediaHere(q.Guest, q.Spec.CDROM)
+	answer.NoMedium = h.missingLocalMedia(q.Guest, q.Spec.CDROM)
 	// Files left by an earlier guest of this name are not images: they are moved away before the new one starts.
-	if created, err := disks.Created(h.p.Config.GuestDir(q.Guest)); err != nil || created != 0 && created != q.Created {
+	if created, err := disks.Created(h.deps.Config.GuestDir(q.Guest)); err != nil || created != 0 && created != q.Created {
 		return answer, err
 	}
-	answer.Devices = devicesHere(h.p.Config, q.Guest, q.Spec)
-	list, err := disks.Images(h.p.Config, q.Guest, q.Spec)
+	answer.Devices = localDeviceIDs(h.deps.Config, q.Guest, q.Spec)
+	list, err := disks.Images(h.deps.Config, q.Guest, q.Spec)
 	answer.Has = len(list) > 0
 	return answer, err
 }
 
 // images asks a host whether it has images for a guest that was never started.
-func (h *Hosts) images(ctx context.Context, host string, q imageQuestion) (a imageAnswer, err error) {
-	if host == h.p.Config.Name {
-		return h.imagesHere(q)
+func (h *Hosts) images(ctx context.Context, host string, q imageRequest) (a imageResponse, err error) {
+	if host == h.deps.Config.Name {
+		return h.localImages(q)
 	}
-	ctx, cancel := context.WithTimeout(ctx, imageTime)
+	ctx, cancel := context.WithTimeout(ctx, imageTimeout)
 	defer cancel()
-	err = h.p.Peers.Ask(ctx, host, "images", q, &a)
+	err = h.deps.Peers.Ask(ctx, host, "images", q, &a)
 	return a, err
 }
 
@@ -102,26 +102,26 @@ func (h *Hosts) images(ctx context.Context, host string, q imageQuestion) (a ima
 // unless the first host has some. Hosts that do not respond, or are too old for the request, are skipped. created is 0
 // for a guest that does not exist yet.
 func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, s *raftstate.Spec) {
-	q := imageQuestion{Guest: guest, Spec: *s, Created: created}
+	q := imageRequest{Guest: guest, Spec: *s, Created: created}
 	has := make([]bool, len(s.Hosts))
 	var wg sync.WaitGroup
 	for i, host := range s.Hosts { // in parallel, so that an unresponsive host delays no other
 		wg.Go(func() {
 			there, err := h.images(ctx, host, q)
 			if err != nil {
-				h.p.Log.Warn("can't check whether a host has an image for a new guest", zap.String("guest", guest), zap.String("host", host), zap.Error(err))
+				h.deps.Log.Warn("can't check whether a host has an image for a new guest", zap.String("guest", guest), zap.String("host", host), zap.Error(err))
 			}
 			has[i] = there.Has
 		})
 	}
 	wg.Wait()
 	if i := slices.Index(has, true); i > 0 {
-		s.Hosts = inFront(s.Hosts[i], s.Hosts)
+		s.Hosts = moveToFront(s.Hosts[i], s.Hosts)
 	}
 }
 
 // moveToFront returns hosts with host first.
-func inFront(host string, hosts []string) []string {
+func moveToFront(host string, hosts []string) []string {
 	return append([]string{host}, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })...)
 }
 
@@ -133,10 +133,10 @@ func (h *Hosts) OnlyImage(ctx context.Context, a raftstate.Assignment, leaves fu
 	}
 	var only string
 	for _, host := range a.Spec.Hosts {
-		var there imageAnswer
+		var there imageResponse
 		err := errdefs.ErrUnreachable
-		if h.answers(host) {
-			there, err = h.images(ctx, host, imageQuestion{Guest: a.Guest, Created: a.Created, Spec: a.Spec})
+		if h.reachable(host) {
+			there, err = h.images(ctx, host, imageRequest{Guest: a.Guest, Created: a.Created, Spec: a.Spec})
 		}
 		switch {
 		case !leaves(host):
@@ -159,17 +159,17 @@ func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s raftstate.Sp
 	if !HasBootFiles(s) {
 		return nil
 	}
-	return errdefs.At("kernel", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.Forbidden }))
+	return errdefs.At("kernel", h.objections(ctx, guest, s, func(a imageResponse) string { return a.Forbidden }))
 }
 
 // CheckFirmware returns an error if a guest was never started, and the host that would start it has no firmware for it.
 // After the first boot the guest has its own copy, and any of its hosts can start it.
 func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error {
 	host := a.CurrentDisk.Host
-	if a.Spec.Firmware == "" || a.Term > 0 || !h.answers(host) {
+	if a.Spec.Firmware == "" || a.Term > 0 || !h.reachable(host) {
 		return nil
 	}
-	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
+	there, err := h.images(ctx, host, imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
 	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // an unresponsive host is no objection
 		return errdefs.At("firmware", fmt.Errorf("%w: %s would start the guest: %s", errdefs.ErrRefused, host, why))
 	}
@@ -180,10 +180,10 @@ func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error
 // another host after the guest was created, or if its copy would overwrite its disk (checkDevices).
 func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 	first := a.CurrentDisk.Host
-	if a.Term > 0 || !a.Spec.KeepsState() || !h.answers(first) {
+	if a.Term > 0 || !a.Spec.KeepsState() || !h.reachable(first) {
 		return nil
 	}
-	q := imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created}
+	q := imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created}
 	if err := h.checkDevices(ctx, q); err != nil {
 		return err
 	}
@@ -191,12 +191,12 @@ func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 		return nil //nolint:nilerr // of a host that does not say, nothing is known
 	}
 	for _, host := range a.Spec.Hosts {
-		if host == first || !h.answers(host) {
+		if host == first || !h.reachable(host) {
 			continue
 		}
 		if there, err := h.images(ctx, host, q); err == nil && there.Has {
 			return fmt.Errorf("%w: the guest would start on %s with empty disks, but %s has an image for it: run `pollux guest hosts %s %s` to start it there, or remove the image to start without it",
-				errdefs.ErrRefused, first, host, textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(inFront(host, a.Spec.Hosts), ",")))
+				errdefs.ErrRefused, first, host, textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(moveToFront(host, a.Spec.Hosts), ",")))
 		}
 	}
 	return nil
@@ -208,23 +208,23 @@ func (h *Hosts) CheckMedium(ctx context.Context, guest string, s raftstate.Spec)
 		return nil
 	}
 	for _, name := range images.InDrives(s.CDROM) {
-		if err := h.p.Library.CheckISO(name); err != nil {
+		if err := h.deps.Library.CheckISO(name); err != nil {
 			return errdefs.At("cdrom", err)
 		}
 	}
-	return errdefs.At("cdrom", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium }))
+	return errdefs.At("cdrom", h.objections(ctx, guest, s, func(a imageResponse) string { return a.NoMedium }))
 }
 
 // objections queries the guest's reachable hosts in parallel, and returns their objections as one error.
-func (h *Hosts) objections(ctx context.Context, guest string, s raftstate.Spec, of func(imageAnswer) string) error {
+func (h *Hosts) objections(ctx context.Context, guest string, s raftstate.Spec, of func(imageResponse) string) error {
 	why := make([]string, len(s.Hosts))
 	var wg sync.WaitGroup
 	for i, host := range s.Hosts {
-		if !h.answers(host) {
+		if !h.reachable(host) {
 			continue
 		}
 		wg.Go(func() {
-			if a, err := h.images(ctx, host, imageQuestion{Guest: guest, Spec: s}); err == nil && of(a) != "" {
+			if a, err := h.images(ctx, host, imageRequest{Guest: guest, Spec: s}); err == nil && of(a) != "" {
 				why[i] = host + ": " + of(a)
 			}
 		})

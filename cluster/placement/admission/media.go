@@ -30,17 +30,17 @@ func MediaNeeds(a *raftstate.Assignment) string {
 
 // missingLocalMedia returns why this host can't open a guest's CD images or fetch them from the library, or "" if it
 // can.
-func (h *Hosts) missingMediaHere(guest string, drives raftstate.CDROM) string {
+func (h *Hosts) missingLocalMedia(guest string, drives raftstate.CDROM) string {
 	var reasons []string
 	for _, d := range drives.Discs() {
 		if d.Medium == "" {
 			continue
 		}
 		if name, inLibrary := strings.CutPrefix(d.Medium, images.Prefix); inLibrary {
-			if err := h.p.Library.Obtainable(name); err != nil {
+			if err := h.deps.Library.Obtainable(name); err != nil {
 				reasons = append(reasons, err.Error())
 			}
-		} else if f, err := supervisor.OpenMedium(h.p.Config, guest, d); err != nil {
+		} else if f, err := supervisor.OpenMedium(h.deps.Config, guest, d); err != nil {
 			reasons = append(reasons, err.Error())
 		} else {
 			f.Close()
@@ -54,7 +54,7 @@ func (h *Hosts) missingMedia(ctx context.Context, host string, a raftstate.Assig
 	if MediaNeeds(&a) == "" {
 		return ""
 	}
-	there, _ := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created}) // no answer is no objection
+	there, _ := h.images(ctx, host, imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created}) // no answer is no objection
 	if there.NoMedium == "" {
 		return ""
 	}
@@ -66,5 +66,5 @@ func (h *Hosts) missingMedia(ctx context.Context, host string, a raftstate.Assig
 
 // FetchesMedia reports whether a library image of a guest is still on its way to a host.
 func (h *Hosts) FetchesMedia(ctx context.Context, host string, a raftstate.Assignment) bool {
-	return slices.ContainsFunc(images.InDrives(a.Spec.CDROM), func(name string) bool { return h.p.Library.Fetches(ctx, host, name) })
+	return slices.ContainsFunc(images.InDrives(a.Spec.CDROM), func(name string) bool { return h.deps.Library.Fetches(ctx, host, name) })
 }

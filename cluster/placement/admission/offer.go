@@ -32,23 +32,23 @@ type Offers struct {
 // NewOffers returns an Offers that has not checked disks and files yet.
 func NewOffers(h *Hosts) *Offers {
 	o := &Offers{h: h}
-	o.last.Store(o.machine())
+	o.last.Store(o.baseOffer())
 	return o
 }
 
 // Own returns the last offer. It does not wait for any file system.
 func (o *Offers) Own() *hostinfo.Offer { return o.last.Load() }
 
-func (o *Offers) machine() *hostinfo.Offer {
-	c := o.h.p.Config.Placement
+func (o *Offers) baseOffer() *hostinfo.Offer {
+	c := o.h.deps.Config.Placement
 	return &hostinfo.Offer{Room: c.Room, Labels: c.Labels, MemoryBytes: c.Memory(sensors.ReadMemory("/proc").Total << 10), CPUs: runtime.NumCPU()}
 }
 
 // Run refreshes the offer until ctx ends, whenever wanted returns true. A hung file system blocks only this loop.
 func (o *Offers) Run(ctx context.Context, wanted func() bool) {
-	for more := true; more; more = throttle.Sleep(ctx, o.h.p.Config.Timeouts.Standby.D()) {
+	for more := true; more; more = throttle.Sleep(ctx, o.h.deps.Config.Timeouts.Standby.D()) {
 		if wanted() {
-			next := o.machine()
+			next := o.baseOffer()
 			next.Copies, next.NamedCopies = o.copies()
 			next.Lacks = o.lacks()
 			o.last.Store(next)
@@ -57,15 +57,15 @@ func (o *Offers) Run(ctx context.Context, wanted func() bool) {
 }
 
 func (o *Offers) copies() (map[string]uint64, map[string]map[string]uint64) {
-	cfg, all, named := o.h.p.Config, map[string]uint64{}, map[string]map[string]uint64{}
+	cfg, all, named := o.h.deps.Config, map[string]uint64{}, map[string]map[string]uint64{}
 	entries, _ := os.ReadDir(cfg.GuestsDir()) // a new host has no such directory
 	for _, e := range entries {
-		a, exists := o.h.p.Node.Guest(e.Name())
+		a, exists := o.h.deps.Node.Guest(e.Name())
 		if !exists {
 			continue
 		}
 		for i, d := range a.Spec.AllDisks() {
-			if o.h.p.Storage.Hung(d.Storage) != nil {
+			if o.h.deps.Storage.Hung(d.Storage) != nil {
 				continue
 			}
 			info, err := os.Stat(disks.Path(cfg.GuestDir(a.Guest), a.Spec, i))
@@ -86,10 +86,10 @@ func (o *Offers) copies() (map[string]uint64, map[string]map[string]uint64) {
 
 func (o *Offers) lacks() (all []string) {
 	asked := map[string]bool{"": true}
-	for a := range o.h.p.Node.EachGuest() {
+	for a := range o.h.deps.Node.EachGuest() {
 		if media := MediaNeeds(a); !asked[media] {
 			asked[media] = true
-			if o.h.missingMediaHere(a.Guest, a.Spec.CDROM) != "" {
+			if o.h.missingLocalMedia(a.Guest, a.Spec.CDROM) != "" {
 				all = append(all, media)
 			}
 		}
@@ -98,7 +98,7 @@ func (o *Offers) lacks() (all []string) {
 			continue
 		}
 		asked[needs] = true
-		if here, err := o.h.roomHere(roomQuestion{Guest: a.Guest, Created: a.Created, Spec: a.Spec}); err == nil && len(here.Lacks) > len(here.Large) {
+		if here, err := o.h.localCapacity(capacityRequest{Guest: a.Guest, Created: a.Created, Spec: a.Spec}); err == nil && len(here.Lacks) > len(here.Large) {
 			all = append(all, needs)
 		}
 	}
@@ -152,7 +152,7 @@ func (h *Hosts) WithImage(ctx context.Context, guest string, s raftstate.Spec, h
 	var wg sync.WaitGroup
 	for i, host := range hosts {
 		wg.Go(func() {
-			there, _ := h.images(ctx, host, imageQuestion{Guest: guest, Spec: s}) // an unresponsive host counts as having none
+			there, _ := h.images(ctx, host, imageRequest{Guest: guest, Spec: s}) // an unresponsive host counts as having none
 			has[i] = there.Has
 		})
 	}

@@ -17,9 +17,9 @@ import (
 
 // Storage lists the storage of all hosts. An unresponsive host has a single entry, with the problem.
 func (h *Hosts) Storage(ctx context.Context) []hostinfo.Storage {
-	ctx, cancel := context.WithTimeout(ctx, diskusage.Patience+peers.AnswerTime)
+	ctx, cancel := context.WithTimeout(ctx, diskusage.Timeout+peers.ResponseTimeout)
 	defer cancel()
-	members := h.p.Node.Members()
+	members := h.deps.Node.Members()
 	found := make([][]hostinfo.Storage, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -35,9 +35,9 @@ func (h *Hosts) Storage(ctx context.Context) []hostinfo.Storage {
 
 func (h *Hosts) storageOf(ctx context.Context, m consensus.Member) (all []hostinfo.Storage) {
 	switch {
-	case m.Name == h.p.Config.Name:
-		return h.p.Storage.Measure(ctx)
-	case h.answers(m.Name) && h.p.Peers.Ask(ctx, m.Name, diskusage.Call, struct{}{}, &all) == nil:
+	case m.Name == h.deps.Config.Name:
+		return h.deps.Storage.Measure(ctx)
+	case h.reachable(m.Name) && h.deps.Peers.Ask(ctx, m.Name, diskusage.Call, struct{}{}, &all) == nil:
 		return all
 	}
 	return []hostinfo.Storage{{Host: m.Name, Name: raftstate.DefaultStorage, Problem: "the host is not responding"}}
@@ -45,14 +45,14 @@ func (h *Hosts) storageOf(ctx context.Context, m consensus.Member) (all []hostin
 
 // storageDir is Config.StorageDir, but does not touch storage that is known to hang.
 func (h *Hosts) storageDir(name string) (string, error) {
-	if err := h.p.Storage.Hung(name); err != nil {
+	if err := h.deps.Storage.Hung(name); err != nil {
 		return "", err
 	}
-	return h.p.Config.StorageDir(name)
+	return h.deps.Config.StorageDir(name)
 }
 
 // needs adds up what the disks of a copy need on each file system.
-func (r room) needs(bytes func(disk int) uint64) (all space.Needs) {
+func (r capacity) needs(bytes func(disk int) uint64) (all space.Needs) {
 	for i, disk := range r.Disks {
 		if disk.Budget.Path == "" { // no budget of its own
 			disk.Budget = space.Budget{Path: r.StateDir, FreeBytes: r.FreeBytes}

@@ -11,7 +11,7 @@ import (
 
 // imageOverhead is the space required for the machine state in addition to the guest's memory, in bytes. The host has
 // already deducted space.Floor.
-const imageSpare = 64 << 20
+const imageOverhead = 64 << 20
 
 // CheckSuspend returns an error if a host with a copy of a running guest could not save its memory.
 func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error {
@@ -19,7 +19,7 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error 
 		if a.Mirrored && p == a.Replica {
 			continue
 		}
-		there, err := h.room(ctx, p.Host, a)
+		there, err := h.queryCapacity(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("the guest keeps running: check whether %s can save its memory: %w", p.Host, err)
 		}
@@ -32,8 +32,8 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error 
 
 // lacksForImage counts all of the guest's memory, because the guest can fill it with incompressible data until it is
 // paused.
-func (r room) lacksForImage(s raftstate.Spec) string {
-	switch need := s.MemoryBytes + imageSpare; {
+func (r capacity) lacksForImage(s raftstate.Spec) string {
+	switch need := s.MemoryBytes + imageOverhead; {
 	case !r.Suspends:
 		return "the guest's process there runs an earlier version, which can't save its memory: `pollux guest renew` replaces it"
 	case r.ImageBytes < need:
@@ -44,8 +44,8 @@ func (r room) lacksForImage(s raftstate.Spec) string {
 
 // suspends reports whether this host's processes of a guest can save its memory.
 func (h *Hosts) suspends(guest string) bool {
-	for _, p := range h.p.Supervisors.Processes() {
-		if p.Guest == guest && (!p.Follows(ipc.OrderSuspend) || h.p.Supervisors.Encrypts() && !p.Follows(ipc.EncryptsMemory)) {
+	for _, p := range h.deps.Supervisors.Processes() {
+		if p.Guest == guest && (!p.Supports(ipc.CommandSuspend) || h.deps.Supervisors.Encrypts() && !p.Supports(ipc.CapMemoryEncryption)) {
 			return false
 		}
 	}

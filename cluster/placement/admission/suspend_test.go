@@ -14,7 +14,7 @@ func TestWhatAHostLacksToSaveAMemory(t *testing.T) {
 		`{"suspends":true,"image_bytes":1073741824,"state_dir":"/state"}`: "may need 1.062 GiB, but 1 GiB are left beside its disks in /state",
 		`{"free_bytes":1140850688}`:                                       "earlier version",
 	} {
-		var r room
+		var r capacity
 		if err := json.Unmarshal([]byte(answer), &r); err != nil {
 			t.Fatal(err)
 		}

@@ -22,16 +22,16 @@ func zoneOf(now time.Time) string {
 // otherZones returns a warning if a guest's hardware clock shows local time and its hosts' time zones differ. zones is
 // indexed like the spec's hosts, with "" if unknown.
 func otherZones(s raftstate.Spec, zones []string) (warnings []string) {
-	var told []string
+	var reported []string
 	seen := map[string]bool{}
 	for i, zone := range zones {
 		if zone != "" {
-			seen[zone], told = true, append(told, s.Hosts[i]+" has "+zone)
+			seen[zone], reported = true, append(reported, s.Hosts[i]+" has "+zone)
 		}
 	}
 	if s.Clock != raftstate.ClockLocal || len(seen) < 2 {
 		return nil
 	}
-	return []string{"the guest's clock jumps when it starts on another host, because their time zones differ (" + strings.Join(told, ", ") +
+	return []string{"the guest's clock jumps when it starts on another host, because their time zones differ (" + strings.Join(reported, ", ") +
 		"): set the same one on each with `timedatectl set-timezone`, and restart its daemon"}
 }

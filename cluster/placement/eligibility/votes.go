@@ -4,8 +4,8 @@ import "slices"
 
 // Vote is a voting member.
 type Vote struct {
-	Name    string
-	Answers bool
+	Name       string
+	Responding bool
 }
 
 // Votes are all voting members.
@@ -15,15 +15,15 @@ type Votes []Vote
 func (v Votes) Without(names ...string) Votes {
 	v = slices.Clone(v)
 	for i := range v {
-		v[i].Answers = v[i].Answers && !slices.Contains(names, v[i].Name)
+		v[i].Responding = v[i].Responding && !slices.Contains(names, v[i].Name)
 	}
 	return v
 }
 
 // Names returns the members that respond, or those that don't.
-func (v Votes) Who(answer bool) (all []string) {
+func (v Votes) Names(responding bool) (all []string) {
 	for _, one := range v {
-		if one.Answers == answer {
+		if one.Responding == responding {
 			all = append(all, one.Name)
 		}
 	}
@@ -35,7 +35,7 @@ func (v Votes) Needed() int { return len(v)/2 + 1 }
 
 // Spare returns how many responding members can be lost without losing the quorum. If it is negative, that many are
 // already missing.
-func (v Votes) Spare() int { return len(v.Who(true)) - v.Needed() }
+func (v Votes) Spare() int { return len(v.Names(true)) - v.Needed() }
 
 // HasQuorum reports whether enough members respond.
-func (v Votes) Decide() bool { return v.Spare() >= 0 }
+func (v Votes) HasQuorum() bool { return v.Spare() >= 0 }

@@ -36,7 +36,7 @@ import (
 )
 
 // retryDelay is the delay after a proposal that has not reached a quorum.
-const proposeAgain = 250 * time.Millisecond
+const retryDelay = 250 * time.Millisecond
 
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
@@ -59,11 +59,11 @@ type Deps struct {
 // Quarantine is one member's part in quarantining hosts. Every member counts faults, and the first to count enough
 // proposes.
 type Quarantine struct {
-	p Deps
+	deps Deps
 
-	mu      sync.Mutex
-	faults  *diagnosis.Faults
-	telling map[reason]bool // proposals under way
+	mu        sync.Mutex
+	faults    *diagnosis.Faults
+	proposing map[reason]bool // proposals under way
 }
 
 type reason struct {
@@ -73,84 +73,84 @@ type reason struct {
 
 // New returns a Quarantine.
 func New(p Deps) *Quarantine {
-	return &Quarantine{p: p, faults: diagnosis.NewFaults(p.Flapping), telling: map[reason]bool{}}
+	return &Quarantine{deps: p, faults: diagnosis.NewFaults(p.Flapping), proposing: map[reason]bool{}}
 }
 
 // Observe takes the next assignment of a guest that Raft has applied, and returns the previous one. lost is the host
 // that has just lost the guest through a fault, or "". Observe proposes to quarantine a host that does so too often.
 // Only live entries count. It does not block.
-func (c *Quarantine) Follow(a raftstate.Assignment, exists, live bool) (was raftstate.Assignment, lost string) {
+func (c *Quarantine) Observe(a raftstate.Assignment, exists, live bool) (was raftstate.Assignment, lost string) {
 	c.mu.Lock()
-	was, lost, flapping := c.faults.Take(fencing.Boot(), a, exists, live)
+	was, lost, flapping := c.faults.Update(fencing.Boot(), a, exists, live)
 	c.mu.Unlock()
 	if flapping {
-		c.KeepOut(raftstate.OutFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.p.Flapping.Faults, c.p.Flapping.Within))
+		c.Impose(raftstate.OutFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.deps.Flapping.Faults, c.deps.Flapping.Within))
 	}
 	return was, lost
 }
 
 // Impose proposes to quarantine a host, retrying until the cluster has decided. It does not block. It returns false if
 // the same proposal is in progress.
-func (c *Quarantine) KeepOut(kind raftstate.OutKind, host, why string) bool {
+func (c *Quarantine) Impose(kind raftstate.OutKind, host, why string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	about := reason{host, kind}
-	if c.telling[about] {
+	if c.proposing[about] {
 		return false
 	}
-	c.telling[about] = c.p.Tasks.Begin(func() {
-		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.ProcessID{Host: c.p.Host}, Other: raftstate.ProcessID{Host: host}, Reason: why})
+	c.proposing[about] = c.deps.Tasks.Go(func() {
+		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.ProcessID{Host: c.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: why})
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.telling, about)
+		delete(c.proposing, about)
 	})
 	return true
 }
 
 func (c *Quarantine) propose(cmd raftstate.Command) {
-	for ctx := c.p.Tasks.Context(); ; {
-		_, err := c.p.Propose(ctx, cmd)
-		if err == nil || !throttle.Sleep(ctx, proposeAgain) {
+	for ctx := c.deps.Tasks.Context(); ; {
+		_, err := c.deps.Propose(ctx, cmd)
+		if err == nil || !throttle.Sleep(ctx, retryDelay) {
 			return
 		}
-		c.p.Log.Warn("propose to quarantine a host", zap.String("host", cmd.Other.Host), zap.String("why", string(cmd.Out)), zap.Error(err))
+		c.deps.Log.Warn("propose to quarantine a host", zap.String("host", cmd.Other.Host), zap.String("why", string(cmd.Out)), zap.Error(err))
 	}
 }
 
 // LogChanges writes to the event log which hosts were quarantined or released since the last call. It reports whether
 // there were any.
-func (c *Quarantine) Tell() (changed bool) {
-	out := c.p.Out()
+func (c *Quarantine) LogChanges() (changed bool) {
+	out := c.deps.Out()
 	c.mu.Lock()
-	come, gone := c.faults.KeptOut(out)
+	added, removed := c.faults.UpdateQuarantine(out)
 	c.mu.Unlock()
-	for _, o := range come {
-		c.p.Log.Warn("a host is quarantined", zap.String("host", o.Host), zap.String("why", string(o.Kind)), zap.String("by", o.By), zap.String("reason", o.Reason))
-		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "kept out: " + string(o.Kind), "by": o.By, "reason": o.Reason})
+	for _, o := range added {
+		c.deps.Log.Warn("a host is quarantined", zap.String("host", o.Host), zap.String("why", string(o.Kind)), zap.String("by", o.By), zap.String("reason", o.Reason))
+		c.deps.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "kept out: " + string(o.Kind), "by": o.By, "reason": o.Reason})
 	}
-	for _, o := range gone {
-		c.p.Log.Info("a host was released from quarantine", zap.String("host", o.Host), zap.String("why", string(o.Kind)))
-		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "not kept out any more: " + string(o.Kind)})
+	for _, o := range removed {
+		c.deps.Log.Info("a host was released from quarantine", zap.String("host", o.Host), zap.String("why", string(o.Kind)))
+		c.deps.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "not kept out any more: " + string(o.Kind)})
 	}
-	return len(come)+len(gone) > 0
+	return len(added)+len(removed) > 0
 }
 
 // On returns the quarantine entries of a host.
 func (c *Quarantine) On(host string) []raftstate.Out {
-	return slices.DeleteFunc(slices.Clone(c.p.Out()), func(o raftstate.Out) bool { return o.Host != host })
+	return slices.DeleteFunc(slices.Clone(c.deps.Out()), func(o raftstate.Out) bool { return o.Host != host })
 }
 
 // Maintenance returns a host's maintenance, if it is in one.
 func (c *Quarantine) Maintenance(host string) (maintenance.Host, bool) {
-	return maintenance.Of(c.p.Document(maintenance.Kind, host))
+	return maintenance.Of(c.deps.Document(maintenance.Kind, host))
 }
 
 // Candidate returns what this member knows about a host as the location of a guest, without querying the host. The zero
 // assignment stands for any guest.
-func (c *Quarantine) Place(a raftstate.Assignment, host string) eligibility.Place {
-	p := eligibility.Place{Host: host, Out: c.On(host)}
-	if c.p.Unfit != nil {
-		p.Unfit = c.p.Unfit(a, host)
+func (c *Quarantine) Candidate(a raftstate.Assignment, host string) eligibility.Candidate {
+	p := eligibility.Candidate{Host: host, Out: c.On(host)}
+	if c.deps.Unfit != nil {
+		p.Unfit = c.deps.Unfit(a, host)
 	}
 	if m, is := c.Maintenance(host); is {
 		p.Maintenance = &m
@@ -159,7 +159,7 @@ func (c *Quarantine) Place(a raftstate.Assignment, host string) eligibility.Plac
 }
 
 // Ineligible returns why a host is not eligible for a purpose, based on Candidate, or "".
-func (c *Quarantine) Bars(a raftstate.Assignment, host string, purpose eligibility.Purpose) string {
-	p := c.Place(a, host)
-	return p.Bars(purpose)
+func (c *Quarantine) Ineligible(a raftstate.Assignment, host string, purpose eligibility.Purpose) string {
+	p := c.Candidate(a, host)
+	return p.Ineligible(purpose)
 }

@@ -66,38 +66,38 @@ func TestAFlappingHostIsKeptOut(t *testing.T) {
 		c := newQuarantine(t.Context(), q)
 		var any raftstate.Assignment
 		a := raftstatetest.Guest(raftstatetest.Protected)
-		c.Follow(a, true, true)
+		c.Observe(a, true, true)
 		for range 2 { // a loses the guest, and gets it back by a switchover
 			lost := a.Clone()
 			lost.Term++
 			lost.PrimaryTerm, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.ProcessID{}
-			if _, by := c.Follow(lost, true, true); by != "a" {
+			if _, by := c.Observe(lost, true, true); by != "a" {
 				t.Errorf("lost by %q", by)
 			}
 			a.Term += 2
-			c.Follow(a, true, true)
+			c.Observe(a, true, true)
 		}
-		if !c.KeepOut(raftstate.OutFailing, "a", "old") || c.KeepOut(raftstate.OutFailing, "a", "older") {
+		if !c.Impose(raftstate.OutFailing, "a", "old") || c.Impose(raftstate.OutFailing, "a", "older") {
 			t.Error("one reason is proposed once at a time")
 		}
-		if c.Tell() || c.Bars(any, "a", eligibility.NewReplica) != "" {
+		if c.LogChanges() || c.Ineligible(any, "a", eligibility.NewReplica) != "" {
 			t.Error("a is kept out before the cluster has decided")
 		}
-		c.p.Tasks.Wait()
-		if why := c.Bars(any, "a", eligibility.Switchover); !strings.Contains(why, "old") {
+		c.deps.Tasks.Wait()
+		if why := c.Ineligible(any, "a", eligibility.Switchover); !strings.Contains(why, "old") {
 			t.Errorf("its memory fails: %q", why)
 		}
 		why := ""
 		for _, o := range c.On("a") {
-			why += eligibility.KeptOut(o)
+			why += eligibility.QuarantineText(o)
 		}
 		if !strings.Contains(why, "lost guests in 2 faults within 1h") || !strings.Contains(why, "`pollux member reset a`") {
 			t.Errorf("a is kept out: %q", why)
 		}
-		if why := c.Bars(any, "a", eligibility.LastResort); why != "" || c.Bars(any, "b", eligibility.NewReplica) != "" || len(c.On("a")) != 2 || !strings.Contains(c.Bars(any, "c", eligibility.NewReplica), "c is in maintenance") {
-			t.Errorf("%q, %q, %+v", why, c.Bars(any, "b", eligibility.NewReplica), c.On("a"))
+		if why := c.Ineligible(any, "a", eligibility.LastResort); why != "" || c.Ineligible(any, "b", eligibility.NewReplica) != "" || len(c.On("a")) != 2 || !strings.Contains(c.Ineligible(any, "c", eligibility.NewReplica), "c is in maintenance") {
+			t.Errorf("%q, %q, %+v", why, c.Ineligible(any, "b", eligibility.NewReplica), c.On("a"))
 		}
-		if !c.Tell() || c.Tell() {
+		if !c.LogChanges() || c.LogChanges() {
 			t.Error("the event log is told once")
 		}
 	})
@@ -109,10 +109,10 @@ func TestTheEndOfTheDaemon(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		q := &quorum{lost: 1 << 30}
 		c := newQuarantine(ctx, q)
-		c.KeepOut(raftstate.OutFailing, "a", "old")
+		c.Impose(raftstate.OutFailing, "a", "old")
 		time.Sleep(time.Minute)
 		end()
-		c.p.Tasks.Wait()
+		c.deps.Tasks.Wait()
 		if n := len(q.list()); n != 0 || q.asked < 100 {
 			t.Errorf("%d are out after %d proposals", n, q.asked)
 		}

@@ -60,10 +60,10 @@ func (m Move) During() []string {
 // Facts are what the host that drives a move knows about it.
 type Facts struct {
 	Maintenance bool                // the old host is in maintenance
-	Old         bool                // the primary's or the new host's process is too old to preseed
-	Taker       raftstate.ProcessID // the process on the new host; zero if it has none, or does not respond
+	NoPreseed   bool                // the primary's or the new host's process is too old to preseed
+	Target      raftstate.ProcessID // the process on the new host; zero if it has none, or does not respond
 	Full        string              // why that process has run out of space
-	Copy        *ipc.Ahead          // the primary's status; nil if it is not preseeding
+	Copy        *ipc.Preseed        // the primary's status; nil if it is not preseeding
 	Stuck       string              // why the move has stalled for too long; "" if it has not
 	Others      bool                // another guest has to be protected first
 	Busy        bool                // a backup or a similar operation is reading the old replica
@@ -83,7 +83,7 @@ const (
 
 // maxInterruptions limits the attempts of a copy that makes progress each time but never finishes, for example because
 // of an unreadable sector.
-const breaksMax = 10
+const maxInterruptions = 10
 
 // Next returns the next step. why is the reason for GiveUp.
 func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
@@ -103,21 +103,21 @@ func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 		return Forget, ""
 	case holds != "":
 		return GiveUp, holds
-	case !protects && (a.Mode != raftstate.Solo || !f.Taker.IsZero() && f.Full == ""):
+	case !protects && (a.Mode != raftstate.Solo || !f.Target.IsZero() && f.Full == ""):
 		return Finish, "" // the old host no longer provides any protection
 	case f.Full != "":
 		return GiveUp, fmt.Sprintf("%s lacks capacity: %s", m.To, f.Full)
 	case f.Stuck != "":
 		return GiveUp, f.Stuck
-	case f.Copy != nil && f.Copy.Broke >= breaksMax && f.Copy.Error != "":
+	case f.Copy != nil && f.Copy.Broke >= maxInterruptions && f.Copy.Error != "":
 		return GiveUp, fmt.Sprintf("the transfer was interrupted %d times: %s", f.Copy.Broke, f.Copy.Error)
-	case !protects, len(a.Gone) > 0, f.Taker.IsZero() && !f.Old:
+	case !protects, len(a.Gone) > 0, f.Target.IsZero() && !f.NoPreseed:
 		return Wait, ""
-	case !f.Old && (f.Copy == nil || f.Copy.To != f.Taker):
+	case !f.NoPreseed && (f.Copy == nil || f.Copy.To != f.Target):
 		return Copy, ""
 	case f.Busy && !f.Maintenance: // a host in maintenance may be switched off at any time
 		return Wait, ""
-	case (f.Old || f.Copy.Ready) && !f.Others:
+	case (f.NoPreseed || f.Copy.Ready) && !f.Others:
 		return Finish, ""
 	}
 	return Wait, ""
@@ -134,7 +134,7 @@ type Status struct {
 	// Hosts are the guest's final hosts.
 	Hosts []string `json:"hosts"`
 	// Copy is the progress of the disks; nil if they are not being copied.
-	Copy *ipc.Ahead `json:"copy,omitempty"`
+	Copy *ipc.Preseed `json:"copy,omitempty"`
 	// GivenUp is why the move was abandoned. It is shown for some minutes.
 	GivenUp string `json:"given_up,omitempty"`
 }

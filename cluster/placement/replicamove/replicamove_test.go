@@ -23,7 +23,7 @@ func ready() *state {
 	s := &state{m: Move{Created: 7, From: "b", To: "c", Hosts: []string{"a", "c"}, Before: []string{"a", "b"}}}
 	s.Assignment = raftstate.Assignment{Created: 7, Term: 3, Mode: raftstate.Protected, Primary: a1, Replica: b1, CurrentDisk: raftstate.DiskCopy{Host: "a"}}
 	s.Spec = raftstate.Spec{Hosts: s.m.During(), Disks: []raftstate.DiskSpec{{SizeBytes: 512}}}
-	s.Facts = Facts{Taker: c1, Copy: &ipc.Ahead{To: c1, Ready: true}}
+	s.Facts = Facts{Target: c1, Copy: &ipc.Preseed{To: c1, Ready: true}}
 	return s
 }
 
@@ -44,13 +44,13 @@ func TestNext(t *testing.T) {
 		"maintenance does not wait for it":  {func(s *state) { s.maintenance(); s.Busy = true }, Finish, ""},
 		"it is not":                         {func(s *state) { s.Copy.Ready = false }, Wait, ""},
 		"it has not begun":                  {func(s *state) { s.Copy = nil }, Copy, ""},
-		"it was ready in another process":   {func(s *state) { s.Taker.Incarnation++ }, Copy, ""},
-		"the new host is away":              {func(s *state) { s.Taker = raftstate.ProcessID{} }, Wait, ""},
-		"for too long":                      {func(s *state) { s.Taker, s.Stuck = raftstate.ProcessID{}, "c is away" }, GiveUp, "c is away"},
+		"it was ready in another process":   {func(s *state) { s.Target.Incarnation++ }, Copy, ""},
+		"the new host is away":              {func(s *state) { s.Target = raftstate.ProcessID{} }, Wait, ""},
+		"for too long":                      {func(s *state) { s.Target, s.Stuck = raftstate.ProcessID{}, "c is away" }, GiveUp, "c is away"},
 		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
-		"the copy breaks off":               {func(s *state) { *s.Copy = ipc.Ahead{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
-		"again and again":                   {func(s *state) { *s.Copy = ipc.Ahead{To: c1, Broke: breaksMax, Error: "bad sector"} }, GiveUp, "bad sector"},
-		"a process copies nothing ahead":    {func(s *state) { s.Old, s.Copy = true, nil }, Finish, ""},
+		"the copy breaks off":               {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
+		"again and again":                   {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: maxInterruptions, Error: "bad sector"} }, GiveUp, "bad sector"},
+		"a process copies nothing ahead":    {func(s *state) { s.NoPreseed, s.Copy = true, nil }, Finish, ""},
 		"the primary has ended":             {func(s *state) { s.Gone = []raftstate.ProcessID{a1} }, Wait, ""},
 		"the old host has taken over":       {func(s *state) { s.solo(); s.Primary = b1 }, GiveUp, "b runs the guest"},
 		"a switchover":                      {func(s *state) { s.Primary, s.Replica = b1, a1 }, GiveUp, "b runs the guest"},
@@ -98,10 +98,10 @@ func TestOf(t *testing.T) {
 func TestText(t *testing.T) {
 	for want, s := range map[string]Status{
 		"waiting for c":                     {},
-		"25 % of the disks are copied, 3 M": {Copy: &ipc.Ahead{Round: 1, Bytes: 1 << 40, Of: 4 << 40, Sent: 3 << 20}},
-		"(pass 2)":                          {Copy: &ipc.Ahead{Round: 2, Of: 1}},
-		"the disks are copied":              {Copy: &ipc.Ahead{Round: 2, Of: 1, Ready: true}},
-		"retrying: refused":                 {Copy: &ipc.Ahead{Error: "refused"}},
+		"25 % of the disks are copied, 3 M": {Copy: &ipc.Preseed{Round: 1, Bytes: 1 << 40, Of: 4 << 40, Sent: 3 << 20}},
+		"(pass 2)":                          {Copy: &ipc.Preseed{Round: 2, Of: 1}},
+		"the disks are copied":              {Copy: &ipc.Preseed{Round: 2, Of: 1, Ready: true}},
+		"retrying: refused":                 {Copy: &ipc.Preseed{Error: "refused"}},
 		"from b to c was abandoned: full":   {GivenUp: "full"},
 	} {
 		if s.From, s.To = "b", "c"; !strings.Contains(s.Text(), want) {

@@ -22,26 +22,26 @@ import (
 )
 
 // poolBuilder converts a cluster view to a pool.
-type survey struct {
-	*Placer
-	view    *clusterview.ClusterView
-	pool    *placement.Pool
-	at      map[string]int // of each host in the pool
-	places  []eligibility.Place
-	refused map[string][]string
-	copies  map[string][]placement.Copy
-	barred  map[[3]string]placement.Set // by CPU model, needs and media
-	cut     []int                       // hosts that have lost a network
+type poolBuilder struct {
+	*Scheduler
+	view        *clusterview.ClusterView
+	pool        *placement.Pool
+	index       map[string]int // of each host in the pool
+	candidates  []eligibility.Candidate
+	refused     map[string][]string
+	copies      map[string][]placement.Copy
+	ineligible  map[[3]string]placement.Set // by CPU model, needs and media
+	lostNetwork []int                       // hosts that have lost a network
 }
 
 // pool converts a cluster view to the input of package placement. It fails if a host has not reported its capacity yet.
-func (s *Placer) pool(view *clusterview.ClusterView) (*placement.Pool, error) {
+func (s *Scheduler) pool(view *clusterview.ClusterView) (*placement.Pool, error) {
 	settings := s.Settings()
-	v := &survey{
-		Placer: s, view: view, pool: &placement.Pool{On: settings.On}, at: map[string]int{},
-		refused: map[string][]string{}, copies: map[string][]placement.Copy{}, barred: map[[3]string]placement.Set{},
+	v := &poolBuilder{
+		Scheduler: s, view: view, pool: &placement.Pool{On: settings.On}, index: map[string]int{},
+		refused: map[string][]string{}, copies: map[string][]placement.Copy{}, ineligible: map[[3]string]placement.Set{},
 	}
-	if err := v.hosts(settings.patience()); err != nil {
+	if err := v.hosts(settings.hostTimeout()); err != nil {
 		return nil, err
 	}
 	v.pool.Guests = make([]placement.Guest, len(view.Guests))
@@ -53,7 +53,7 @@ func (s *Placer) pool(view *clusterview.ClusterView) (*placement.Pool, error) {
 	return v.pool, nil
 }
 
-func (v *survey) hosts(patience time.Duration) error {
+func (v *poolBuilder) hosts(hostTimeout time.Duration) error {
 	var replaced []string
 	var votes eligibility.Votes
 	for _, m := range v.view.Members {
@@ -65,9 +65,9 @@ func (v *survey) hosts(patience time.Duration) error {
 			}
 		}
 		if m.Voter {
-			votes = append(votes, eligibility.Vote{Name: m.Name, Answers: answers})
+			votes = append(votes, eligibility.Vote{Name: m.Name, Responding: answers})
 		}
-		v.pool.Stirred = v.pool.Stirred || m.Version != v.view.Members[0].Version // an upgrade evacuates one host after the other
+		v.pool.Unsettled = v.pool.Unsettled || m.Version != v.view.Members[0].Version // an upgrade evacuates one host after the other
 	}
 	v.pool.Replacing = len(replaced) > 0
 	members := slices.SortedFunc(slices.Values(v.view.Members), func(a, b clusterview.Member) int { return strings.Compare(a.Name, b.Name) })
@@ -79,44 +79,44 @@ func (v *survey) hosts(patience time.Duration) error {
 		if answers && info.Offer == nil {
 			return fmt.Errorf("%w: %s has not reported its capacity yet", errdefs.ErrRefused, m.Name)
 		}
-		place := v.p.Quarantine.Place(raftstate.Assignment{}, m.Name)
-		decided := place.Bars(eligibility.NewReplica) != "" // by the cluster, not just transiently
-		place.Ends = info.Leaving || info.Ending
-		h := placement.Host{Name: m.Name, Answers: answers, Shut: place.Bars(eligibility.NewReplica), Leave: decided, Decisive: !votes.Without(m.Name).Decide()}
-		if h.Shut == "" && slices.Contains(replaced, m.Name) {
-			h.Shut = m.Name + " is being replaced"
+		place := v.deps.Quarantine.Candidate(raftstate.Assignment{}, m.Name)
+		decided := place.Ineligible(eligibility.NewReplica) != "" // by the cluster, not just transiently
+		place.Ends = info.Leaving || info.ShuttingDown
+		h := placement.Host{Name: m.Name, Responding: answers, ClosedReason: place.Ineligible(eligibility.NewReplica), Drain: decided, NeededForQuorum: !votes.Without(m.Name).HasQuorum()}
+		if h.ClosedReason == "" && slices.Contains(replaced, m.Name) {
+			h.ClosedReason = m.Name + " is being replaced"
 		}
-		h.Awaited = !decided && (place.Ends || !answers && v.silentFor(m) < patience)
+		h.Awaited = !decided && (place.Ends || !answers && v.silentFor(m) < hostTimeout)
 		if answers {
 			v.offer(&h, &info)
 		}
-		v.at[m.Name], v.places, v.pool.Hosts = len(v.pool.Hosts), append(v.places, place), append(v.pool.Hosts, h)
+		v.index[m.Name], v.candidates, v.pool.Hosts = len(v.pool.Hosts), append(v.candidates, place), append(v.pool.Hosts, h)
 	}
 	return nil
 }
 
 // silentFor returns how long an unresponsive member is known to have been so.
-func (v *survey) silentFor(m clusterview.Member) time.Duration {
+func (v *poolBuilder) silentFor(m clusterview.Member) time.Duration {
 	switch {
 	case !m.Silent.IsZero():
 		return v.view.Now.Sub(m.Silent)
-	case v.p.Reports.Hears(m.Name):
+	case v.deps.Reports.Responsive(m.Name):
 		return 0
 	}
 	return v.view.Now.Sub(v.began)
 }
 
 // offer completes the next host with its own report.
-func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
+func (v *poolBuilder) offer(h *placement.Host, info *peers.HostInfo) {
 	o, at := info.Offer, len(v.pool.Hosts)
 	h.Room, h.Labels, h.Memory, h.CPUs = o.Room, o.Labels, int64(min(o.MemoryBytes, 1<<50)), o.CPUs
 	if info.FreeBytes != nil {
-		h.Disk = int64(min(*info.FreeBytes, 1<<60)) - hostinfo.LittleRoom
+		h.Disk = int64(min(*info.FreeBytes, 1<<60)) - hostinfo.CriticalFreeBytes
 	}
 	h.Named = placement.Storage{}
 	for _, s := range info.Storage {
 		if s.Name != raftstate.DefaultStorage && s.Problem == "" {
-			h.Named[s.Name] = int64(min(s.FreeBytes, 1<<60)) - hostinfo.LittleRoom
+			h.Named[s.Name] = int64(min(s.FreeBytes, 1<<60)) - hostinfo.CriticalFreeBytes
 		}
 	}
 	for guest, bytes := range o.Copies {
@@ -124,7 +124,7 @@ func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
 	}
 	for _, n := range info.Networks {
 		if n.State == fencing.Lost || n.LosesFrames() {
-			v.cut = append(v.cut, at)
+			v.lostNetwork = append(v.lostNetwork, at)
 			break
 		}
 	}
@@ -143,25 +143,25 @@ func named(bytes map[string]uint64) placement.Storage {
 
 // lacksStorage does not wait for a host's next offer, which knows nothing of a guest that is being created.
 func lacksStorage(h *placement.Host, s *raftstate.Spec) bool {
-	return h.Answers && slices.ContainsFunc(s.Disks, func(d raftstate.DiskSpec) bool {
+	return h.Responding && slices.ContainsFunc(s.Disks, func(d raftstate.DiskSpec) bool {
 		_, has := h.Named[d.Storage]
 		return d.OnNamedStorage() && !has
 	})
 }
 
 // position returns the index of a host, or None.
-func (v *survey) position(host string) int {
-	if at, is := v.at[host]; is {
+func (v *poolBuilder) position(host string) int {
+	if at, is := v.index[host]; is {
 		return at
 	}
 	return placement.None
 }
 
-func (v *survey) guest(p *clusterview.Guest) placement.Guest {
+func (v *poolBuilder) guest(p *clusterview.Guest) placement.Guest {
 	a := &p.Assignment
 	g := placement.Guest{
-		Name: a.Guest, Memory: int64(a.Spec.MemoryBytes) + placement.ProcessBytes + ipc.SizesFor(&a.Spec, 0).ExtraBytes(), CPUs: a.Spec.CPUs, Alone: readiness.IsAlone(a), Has: v.copies[a.Guest],
-		Primary: v.position(a.CurrentDisk.Host), Replica: placement.None, Coming: placement.None, Barred: v.unable(a),
+		Name: a.Guest, Memory: int64(a.Spec.MemoryBytes) + placement.ProcessBytes + ipc.SizesFor(&a.Spec, 0).ExtraBytes(), CPUs: a.Spec.CPUs, Alone: readiness.IsAlone(a), Copies: v.copies[a.Guest],
+		Primary: v.position(a.CurrentDisk.Host), Replica: placement.None, MovingTo: placement.None, Ineligible: v.unfitHosts(a),
 	}
 	for _, name := range a.Spec.Hosts {
 		if at := v.position(name); at != placement.None {
@@ -172,9 +172,9 @@ func (v *survey) guest(p *clusterview.Guest) placement.Guest {
 		g.Primary, g.Replica = v.position(a.Primary.Host), v.position(a.Replica.Host)
 	}
 	if m := p.Move; m != nil && m.GivenUp == "" {
-		g.Coming = v.position(m.To)
+		g.MovingTo = v.position(m.To)
 	}
-	for _, c := range g.Has { // an old copy may be larger than the guest is now
+	for _, c := range g.Copies { // an old copy may be larger than the guest is now
 		if g.Named == nil || c.Host == g.Primary {
 			g.Named = c.Named
 		}
@@ -189,16 +189,16 @@ func (v *survey) guest(p *clusterview.Guest) placement.Guest {
 	g.State = state(p, &g)
 	failed := v.refused[a.Guest]
 	for _, name := range a.Spec.Hosts {
-		if g.State == placement.Solo && name != a.Primary.Host && v.p.Reports.Unable(*a, name) != "" {
+		if g.State == placement.Solo && name != a.Primary.Host && v.deps.Reports.Unable(*a, name) != "" {
 			failed = append(slices.Clip(failed), name)
 		}
 	}
 	for _, name := range failed {
-		g.Barred = g.Barred.With(v.position(name))
+		g.Ineligible = g.Ineligible.With(v.position(name))
 	}
-	for _, at := range v.cut {
+	for _, at := range v.lostNetwork {
 		if len(v.view.Hosts[v.pool.Hosts[at].Name].CutOff(*a)) > 0 {
-			g.Poor = g.Poor.With(at)
+			g.NoNetwork = g.NoNetwork.With(at)
 		}
 	}
 	v.processes(p, &g)
@@ -208,7 +208,7 @@ func (v *survey) guest(p *clusterview.Guest) placement.Guest {
 func state(p *clusterview.Guest, g *placement.Guest) placement.State {
 	a := &p.Assignment
 	switch {
-	case !readiness.Counts(a):
+	case !readiness.ShouldSurvive(a):
 		return placement.Stopped
 	case !a.Runs() || a.IsGone(a.Primary) || g.Primary == placement.None:
 		return placement.Down
@@ -219,57 +219,57 @@ func state(p *clusterview.Guest, g *placement.Guest) placement.State {
 	case g.Replica != placement.None && (health.CanFailOver(p.Health.State) || p.Health.State == health.Switching):
 		return placement.Protected
 	}
-	return placement.Spoilt
+	return placement.Degraded
 }
 
 // unfitHosts returns the hosts whose CPUs can't run a guest, or that lack what it needs.
-func (v *survey) unable(a *raftstate.Assignment) (hosts placement.Set) {
+func (v *poolBuilder) unfitHosts(a *raftstate.Assignment) (hosts placement.Set) {
 	needs, media := admission.Needs(a), admission.MediaNeeds(a)
 	key := [3]string{a.Spec.CPU.Model, needs, media}
-	if known, is := v.barred[key]; is {
+	if known, is := v.ineligible[key]; is {
 		return known
 	}
 	for at := range v.pool.Hosts {
 		name := v.pool.Hosts[at].Name
-		place := eligibility.Place{Unfit: v.p.Processors.Unfit(*a, name)}
-		if o := v.view.Hosts[name].Offer; place.Bars(eligibility.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
+		place := eligibility.Candidate{Unfit: v.deps.CPUs.Unfit(*a, name)}
+		if o := v.view.Hosts[name].Offer; place.Ineligible(eligibility.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
 			o != nil && (slices.Contains(o.Lacks, needs) || slices.Contains(o.Lacks, media)) {
 			hosts = hosts.With(at)
 		}
 	}
-	v.barred[key] = hosts
+	v.ineligible[key] = hosts
 	return hosts
 }
 
 // processes completes a guest with the activity of its processes. Work that a switchover or a move would interrupt is
 // allowed to finish.
-func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
-	g.Rests = p.Health.State == health.Switching || p.Health.Copy != nil || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
+func (v *poolBuilder) processes(p *clusterview.Guest, g *placement.Guest) {
+	g.Cooldown = p.Health.State == health.Switching || p.Health.Copy != nil || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
 	for _, o := range p.Processes {
 		if o.Status == nil {
 			continue
 		}
-		if g.State == placement.Solo && peers.IsFilled(*o.Status) {
+		if g.State == placement.Solo && peers.IsSyncing(*o.Status) {
 			g.Replica = v.position(o.Host)
 		}
-		g.Rests = g.Rests || o.Status.Export != nil || o.Status.Backup != nil && !o.Status.Backup.Done
+		g.Cooldown = g.Cooldown || o.Status.Export != nil || o.Status.Backup != nil && !o.Status.Backup.Done
 		// It has left that host for lack of space, and would do so again.
-		g.Stays = g.Stays || o.Host == p.Replica.Host && (o.Status.NoRoom != "" || o.Status.LackedRoom)
+		g.NoSwitchover = g.NoSwitchover || o.Host == p.Replica.Host && (o.Status.NoRoom != "" || o.Status.LackedRoom)
 	}
 	if g.State != placement.Protected {
 		return
 	}
 	// Switch over only to a host that an operator could choose, and from which it would not be evacuated again.
-	place := v.places[g.Replica]
+	place := v.candidates[g.Replica]
 	if lost := v.view.Hosts[place.Host].CutOff(p.Assignment); len(lost) > 0 {
 		place.CutOff = lost[0].Text
 	}
-	g.Stays = g.Stays || g.Barred.Has(g.Replica) || place.Bars(eligibility.Switchover) != "" || place.Bars(eligibility.Relief) != ""
+	g.NoSwitchover = g.NoSwitchover || g.Ineligible.Has(g.Replica) || place.Ineligible(eligibility.Switchover) != "" || place.Ineligible(eligibility.Evacuation) != ""
 }
 
 // withGuest returns a copy of a cluster view with a guest as it would be after an operation. The guest need not be in
 // it yet.
-func with(view *clusterview.ClusterView, g clusterview.Guest) *clusterview.ClusterView {
+func withGuest(view *clusterview.ClusterView, g clusterview.Guest) *clusterview.ClusterView {
 	after := *view
 	i, there := slices.BinarySearchFunc(view.Guests, g.Guest, func(o clusterview.Guest, name string) int { return strings.Compare(o.Guest, name) })
 	after.Guests = slices.Concat(view.Guests[:i], []clusterview.Guest{g})

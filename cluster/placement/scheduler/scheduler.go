@@ -41,11 +41,11 @@ const Actor = "placement"
 const (
 	Kind         = "placer"
 	SettingsName = "settings"
-	turnName     = "turn"
+	lockName     = "turn"
 )
 
 // DefaultHostTimeout is how long an unresponsive host is waited for. A reboot takes less.
-const DefaultPatience = 10 * time.Minute
+const DefaultHostTimeout = 10 * time.Minute
 
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
@@ -55,40 +55,42 @@ type Deps struct {
 	Node       *consensus.Node
 	Reports    *peers.Reports
 	Quarantine *quarantine.Quarantine
-	Processors *cpumodel.Processors
+	CPUs       *cpumodel.CPUs
 	Hosts      *admission.Hosts
 	Control    *guests.Control
-	Places     *guests.Places
+	Relocator  *guests.Relocator
 	// ClusterView returns the daemon's cluster view, without a forecast.
 	ClusterView func(hosts map[string]peers.HostInfo) *clusterview.ClusterView
 }
 
 // Scheduler is the scheduler of one member. All of them forecast and advise, but only the leader's acts.
-type Placer struct {
-	p       Deps
+type Scheduler struct {
+	deps    Deps
 	began   time.Time
-	memory  memory
-	outlook outlook
-	turn    turn
+	history history
+	cache   forecastCache
+	lock    lockWatch
 	// choosing is held from the choice of a new guest's hosts until the guest exists and is counted.
 	choosing sync.Mutex
 
 	mu    sync.Mutex
-	rules map[string]ruled // cache, by guest
+	rules map[string]cachedRule // cache, by guest
 }
 
 // New returns a Scheduler.
-func New(p Deps) *Placer { return &Placer{p: p, began: time.Now(), rules: map[string]ruled{}} }
+func New(p Deps) *Scheduler {
+	return &Scheduler{deps: p, began: time.Now(), rules: map[string]cachedRule{}}
+}
 
 // cachedRule is a rule with the version of its document.
-type ruled struct {
+type cachedRule struct {
 	placement.PostedRule
 	version uint64
 }
 
 // Rule returns the rule of a pooled guest, or nil if its hosts are fixed. The result is shared and read-only.
-func (s *Placer) Rule(a *raftstate.Assignment) *placement.Rule {
-	d := s.p.Node.Document(placement.RuleKind, a.Guest)
+func (s *Scheduler) Rule(a *raftstate.Assignment) *placement.Rule {
+	d := s.deps.Node.Document(placement.RuleKind, a.Guest)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.rules[a.Guest]
@@ -97,7 +99,7 @@ func (s *Placer) Rule(a *raftstate.Assignment) *placement.Rule {
 		delete(s.rules, a.Guest)
 		return nil
 	case d.Version != r.version:
-		if r = (ruled{version: d.Version}); json.Unmarshal(d.Body, &r) != nil {
+		if r = (cachedRule{version: d.Version}); json.Unmarshal(d.Body, &r) != nil {
 			r.Rule = nil // written by a later version
 		}
 		s.rules[a.Guest] = r
@@ -114,30 +116,30 @@ type Settings struct {
 	PatienceSeconds float64 `json:"patience_seconds"`
 }
 
-func (c Settings) patience() time.Duration {
+func (c Settings) hostTimeout() time.Duration {
 	return time.Duration(c.PatienceSeconds * float64(time.Second))
 }
 
 // Settings returns the current settings.
-func (s *Placer) Settings() Settings {
-	c := Settings{PatienceSeconds: DefaultPatience.Seconds()}
-	_ = json.Unmarshal(s.p.Node.Document(Kind, SettingsName).Body, &c) // without a document it is off
+func (s *Scheduler) Settings() Settings {
+	c := Settings{PatienceSeconds: DefaultHostTimeout.Seconds()}
+	_ = json.Unmarshal(s.deps.Node.Document(Kind, SettingsName).Body, &c) // without a document it is off
 	return c
 }
 
 // currentView returns a fresh cluster view for an operation. It waits for a slow member, but not for a lost one.
-func (s *Placer) look(ctx context.Context) *clusterview.ClusterView {
-	hosts := s.p.Reports.Soon(ctx)
-	if s.late(hosts) {
-		hosts = s.p.Reports.All(ctx, peers.AnswerTime)
+func (s *Scheduler) currentView(ctx context.Context) *clusterview.ClusterView {
+	hosts := s.deps.Reports.AllQuick(ctx)
+	if s.anyLate(hosts) {
+		hosts = s.deps.Reports.All(ctx, peers.ResponseTimeout)
 	}
-	return s.p.ClusterView(hosts)
+	return s.deps.ClusterView(hosts)
 }
 
 // anyLate reports whether a member has not responded this time, but does not count as lost yet.
-func (s *Placer) late(hosts map[string]peers.HostInfo) bool {
-	return slices.ContainsFunc(s.p.Node.Members(), func(m consensus.Member) bool {
+func (s *Scheduler) anyLate(hosts map[string]peers.HostInfo) bool {
+	return slices.ContainsFunc(s.deps.Node.Members(), func(m consensus.Member) bool {
 		_, answers := hosts[m.Name]
-		return !answers && s.p.Reports.Hears(m.Name)
+		return !answers && s.deps.Reports.Responsive(m.Name)
 	})
 }

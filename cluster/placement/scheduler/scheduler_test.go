@@ -16,7 +16,7 @@ import (
 var noon = time.Unix(1_800_000_000, 0)
 
 func TestTheTurn(t *testing.T) {
-	var seen turn
+	var seen lockWatch
 	for i, c := range []struct {
 		version uint64
 		own     bool
@@ -26,9 +26,9 @@ func TestTheTurn(t *testing.T) {
 		{0, false, 0, true},
 		{5, true, 0, true},
 		{7, false, time.Hour, false},
-		{7, false, time.Hour + stepTime, false}, // its step may still be under way
-		{9, false, time.Hour + turnTime, false}, // it has taken another one
-		{9, false, time.Hour + 2*turnTime, true},
+		{7, false, time.Hour + stepTimeout, false}, // its step may still be under way
+		{9, false, time.Hour + lockTimeout, false}, // it has taken another one
+		{9, false, time.Hour + 2*lockTimeout, true},
 	} {
 		if free := seen.free(c.version, c.own, noon.Add(c.after)); free != c.free {
 			t.Errorf("%d: %v", i, free)
@@ -37,31 +37,31 @@ func TestTheTurn(t *testing.T) {
 }
 
 func TestAHostIsShunnedForLongerEachTime(t *testing.T) {
-	var m memory
+	var m history
 	now := noon
 	for _, long := range []time.Duration{30 * time.Second, 2 * time.Minute, 8 * time.Minute, 32 * time.Minute, time.Hour, time.Hour} {
-		m.shun("g", "c", now)
+		m.backOff("g", "c", now)
 		now = now.Add(long)
-		if before, after := m.told(now.Add(-time.Second)), m.told(now); before == nil || !reflect.DeepEqual(before.Refused["g"], []string{"c"}) || after != nil {
+		if before, after := m.report(now.Add(-time.Second)), m.report(now); before == nil || !reflect.DeepEqual(before.Refused["g"], []string{"c"}) || after != nil {
 			t.Errorf("after %v: %+v, then %+v", long, before, after)
 		}
 	}
-	if m.told(now.Add(2 * shunMost)); len(m.shunned) > 0 {
-		t.Errorf("never forgotten: %v", m.shunned)
+	if m.report(now.Add(2 * maxBackoff)); len(m.backoffs) > 0 {
+		t.Errorf("never forgotten: %v", m.backoffs)
 	}
 }
 
 func TestWhatTheLeaderRemembers(t *testing.T) {
-	var m memory
+	var m history
 	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	look := func(after time.Duration, coming int) *placement.Pool {
-		pool := &placement.Pool{Hosts: []placement.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Guests: []placement.Guest{{Coming: coming}}}
-		m.follow(&clusterview.ClusterView{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
+		pool := &placement.Pool{Hosts: []placement.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Guests: []placement.Guest{{MovingTo: coming}}}
+		m.observe(&clusterview.ClusterView{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
 		return pool
 	}
 	is := func(what string, p *placement.Pool, rests, stirred, barred bool) {
 		t.Helper()
-		if g := p.Guests[0]; g.Rests != rests || p.Stirred != stirred || g.Barred.Has(2) != barred {
+		if g := p.Guests[0]; g.Cooldown != rests || p.Unsettled != stirred || g.Ineligible.Has(2) != barred {
 			t.Errorf("%s: %+v", what, p)
 		}
 	}
@@ -70,7 +70,7 @@ func TestWhatTheLeaderRemembers(t *testing.T) {
 	is("after the patience", look(10*time.Minute, placement.None), false, false, false)
 	a.Term++
 	is("a switchover", look(11*time.Minute, placement.None), true, false, false)
-	m.sent("g", "c")
+	m.noteMove("g", "c")
 	a.Spec.Hosts = []string{"a", "c", "b"}
 	is("a move", look(time.Hour, 2), true, true, false)
 	a.Spec.Hosts = []string{"a", "b"}

@@ -28,14 +28,14 @@ func (s *Sites) withContact(t *site.Site, do func(*contact)) {
 
 // covers reports whether a site could take over a guest: the guest is sent there, or was sent there earlier.
 func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
-	return t.To != nil && (slices.Contains(t.To.Guests, a.Guest) || len(t.To.Guests) == 0 && s.p.Backups.State(a).Plan != nil ||
+	return t.To != nil && (slices.Contains(t.To.Guests, a.Guest) || len(t.To.Guests) == 0 && s.deps.Backups.State(a).Plan != nil ||
 		s.record(t, a.Guest).Created == a.Created)
 }
 
 // BootHold is called when this host is about to boot or resume a guest. It returns why the guest must wait, or "". It
 // does not block.
 func (s *Sites) BootHold(a raftstate.Assignment) string {
-	var silent []site.Site
+	var unreachable []site.Site
 	for _, t := range s.all() {
 		if !s.covers(&t, &a) {
 			continue
@@ -47,10 +47,10 @@ func (s *Sites) BootHold(a raftstate.Assignment) string {
 			return why
 		}
 		if boot == site.BootUnchecked {
-			silent = append(silent, t)
+			unreachable = append(unreachable, t)
 		}
 	}
-	for _, t := range silent {
+	for _, t := range unreachable {
 		s.withContact(&t, func(c *contact) { c.unchecked[a.Guest] = true })
 	}
 	return ""

@@ -30,7 +30,7 @@ func (h *heartbeat) disconnectUnchecked(ctx context.Context) error {
 }
 
 func (h *heartbeat) disconnect(ctx context.Context, guest string) error {
-	a, _ := h.p.Node.Guest(guest)
+	a, _ := h.deps.Node.Guest(guest)
 	var change raftstate.Hardware
 	for i, nic := range a.Spec.Nets {
 		if !nic.Pulled {
@@ -40,9 +40,9 @@ func (h *heartbeat) disconnect(ctx context.Context, guest string) error {
 	if len(change.Cards) == 0 || !a.Runs() && a.Desired == raftstate.DesiredStopped {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := h.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHardware, Guest: guest, Term: a.Term, Hardware: change}); err != nil {
+	if _, err := h.deps.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHardware, Guest: guest, Term: a.Term, Hardware: change}); err != nil {
 		return err
 	}
 	h.note(h.to, guest, "disconnected", map[string]any{})

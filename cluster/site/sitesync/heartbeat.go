@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-const heartbeatEvery = time.Minute
+const heartbeatInterval = time.Minute
 
 // Greeting is the body of a heartbeat. Version 0.3.0 neither sends nor reads it.
 type Greeting struct {
@@ -29,9 +29,9 @@ type Greeting struct {
 // heartbeat asks a site whether it has taken over: when the daemon starts, every minute, after a transfer, and when the
 // greeting changes. It has its own connection, so transfers don't delay it.
 type heartbeat struct {
-	*line
+	*client
 	sent Greeting
-	next wait
+	next backoff
 }
 
 func (h *heartbeat) tick(ctx context.Context, transferred bool) {
@@ -39,23 +39,23 @@ func (h *heartbeat) tick(ctx context.Context, transferred bool) {
 	if g := h.greeting(); transferred || time.Now().After(h.next.until) || !maps.Equal(g.Exists, h.sent.Exists) || !maps.Equal(g.Intents, h.sent.Intents) {
 		h.sent = g
 		if err = errors.Join(err, h.beat(ctx, g)); err == nil {
-			h.next = wait{until: time.Now().Add(heartbeatEvery)}
+			h.next = backoff{until: time.Now().Add(heartbeatInterval)}
 		} else {
 			h.next = h.next.longer()
 		}
 	}
 	if err = errors.Join(err, h.disconnectUnchecked(ctx)); err != nil && ctx.Err() == nil {
-		h.p.Log.Info("site heartbeat failed", zap.String("site", h.to.Name), zap.Error(err))
+		h.deps.Log.Info("site heartbeat failed", zap.String("site", h.to.Name), zap.Error(err))
 	}
 }
 
 func (h *heartbeat) greeting() Greeting {
 	g := Greeting{Exists: map[string]bool{}}
-	if h.p.Node.Status().Leader == "" { // this host's view may be stale
+	if h.deps.Node.Status().Leader == "" { // this host's view may be stale
 		return g
 	}
 	for _, guest := range h.recorded(h.to) {
-		_, g.Exists[guest] = h.p.Node.Guest(guest)
+		_, g.Exists[guest] = h.deps.Node.Guest(guest)
 	}
 	g.Intents = h.intents(h.to)
 	return g
@@ -64,7 +64,7 @@ func (h *heartbeat) greeting() Greeting {
 // beat sends one heartbeat and records the reply.
 func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 	answer, err := h.greet(ctx, g)
-	reply, refusal := site.NoReply, turnedDown{}
+	reply, refusal := site.NoReply, refusedError{}
 	if err == nil {
 		reply = site.StandingBy
 	} else if errors.As(err, &refusal) && refusal.TakenOver {
@@ -74,11 +74,11 @@ func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 	if reply == site.NoReply {
 		return err
 	}
-	for a := range h.p.Node.EachGuest() {
+	for a := range h.deps.Node.EachGuest() {
 		taken := reply == site.HasTakenOver && h.covers(h.to, a)
 		err := h.update(ctx, h.to, a.Guest, func(r *site.Record) {
 			if taken && !r.TakenOver {
-				r.Error = textfmt.Short(refusal.Error(), errorMax)
+				r.Error = textfmt.Short(refusal.Error(), maxErrorLength)
 				h.note(h.to, a.Guest, "failed", map[string]any{"error": r.Error})
 			} else if r.TakenOver && !taken {
 				r.Error = ""
@@ -91,7 +91,7 @@ func (h *heartbeat) beat(ctx context.Context, g Greeting) error {
 	}
 	var errs []error
 	for guest := range g.Exists {
-		if version, told := answer.Versions[guest]; told && version != h.record(h.to, guest).Listed {
+		if version, reported := answer.Versions[guest]; reported && version != h.record(h.to, guest).Listed {
 			errs = append(errs, h.mirror(ctx, guest))
 		}
 	}
@@ -117,9 +117,9 @@ func (h *heartbeat) reportUnchecked(ctx context.Context) error {
 }
 
 // greet asks whether the site accepts copies.
-func (l *line) greet(ctx context.Context, g Greeting) (Answer, error) {
+func (l *client) greet(ctx context.Context, g Greeting) (Answer, error) {
 	defer l.http.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	body, err := json.Marshal(g)
 	if err != nil {
@@ -134,24 +134,24 @@ func (s *Sites) Heartbeat(ctx context.Context, t *site.Site, g Greeting) Answer 
 	if a.Refused != "" {
 		return a
 	}
-	a.Encrypts = s.p.Keyring.Keys().Enabled()
-	if d := s.depot(t.Name); g.Intents != nil {
+	a.Encrypts = s.deps.Keyring.Keys().Enabled()
+	if d := s.receiver(t.Name); g.Intents != nil {
 		s.mu.Lock()
 		d.intents = g.Intents
 		s.mu.Unlock()
 	}
-	a.Points, a.Versions = t.Received(s.p.Catalog.List(g.List)), map[string]string{}
+	a.Points, a.Versions = t.Received(s.deps.Catalog.List(g.List)), map[string]string{}
 	for guest := range g.Exists {
 		a.Versions[guest] = site.Version(nil)
 	}
-	ctx, cancel := context.WithTimeout(ctx, turnTime) // guests may be waiting for the answer
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout) // guests may be waiting for the answer
 	defer cancel()
 	for _, guest := range s.recorded(t) {
 		exists, known := g.Exists[guest]
 		if !known {
 			continue
 		}
-		a.Versions[guest] = site.Version(t.Received(s.p.Catalog.List(guest)))
+		a.Versions[guest] = site.Version(t.Received(s.deps.Catalog.List(guest)))
 		// After a failure, the next heartbeat brings the same list.
 		_ = s.update(ctx, t, guest, func(r *site.Record) {
 			if r.SetIntent(g.Intents[guest], time.Now().UTC()); exists {

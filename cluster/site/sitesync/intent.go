@@ -21,7 +21,7 @@ func (s *Sites) noteRunning(ctx context.Context, t *site.Site) (err error) {
 		return nil
 	}
 	for _, guest := range s.guests(t) {
-		if a, exists := s.p.Node.Guest(guest); exists && !a.StoppedByOperator() {
+		if a, exists := s.deps.Node.Guest(guest); exists && !a.StoppedByOperator() {
 			err = errors.Join(err, s.update(ctx, t, guest, func(r *site.Record) { r.Ran = true }))
 		}
 	}
@@ -32,7 +32,7 @@ func (s *Sites) noteRunning(ctx context.Context, t *site.Site) (err error) {
 func (s *Sites) intents(t *site.Site) map[string]site.Intent {
 	all := map[string]site.Intent{}
 	for _, guest := range slices.Concat(s.guests(t), s.recorded(t)) {
-		switch a, exists := s.p.Node.Guest(guest); {
+		switch a, exists := s.deps.Node.Guest(guest); {
 		case !exists:
 		case !a.StoppedByOperator():
 			all[guest] = site.Running
@@ -47,7 +47,7 @@ func (s *Sites) intents(t *site.Site) map[string]site.Intent {
 
 // reportedIntent returns a guest's intent from the last heartbeat, which may have come before the guest's first copy.
 func (s *Sites) reportedIntent(t *site.Site, guest string) site.Intent {
-	d := s.depot(t.Name)
+	d := s.receiver(t.Name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return d.intents[guest]

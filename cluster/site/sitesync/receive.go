@@ -27,12 +27,12 @@ import (
 
 const (
 	// lockTimeout is how long a request waits for other work on its site's files, before the sender is told to retry.
-	turnTime = 5 * time.Second
+	lockTimeout = 5 * time.Second
 	// inspectWait is how long an offer waits for the inspection of its guest's transfer.
 	inspectWait = 250 * time.Millisecond
 	// reservationTimeout is how long an idle transfer keeps its share of the quota.
-	reserveTime = 5 * time.Minute
-	sweepEvery  = 10 * time.Minute
+	reservationTimeout = 5 * time.Minute
+	sweepInterval      = 10 * time.Minute
 )
 
 // Answer is the receiver's response to an offered backup, or to its data.
@@ -59,68 +59,68 @@ type Answer struct {
 }
 
 // receiver is this host's state for the copies from one site. sem guards the site's files and the fields below it.
-type depot struct {
-	heard   time.Time              // when the site last authenticated; guarded by Sites.mu
-	intents map[string]site.Intent // from its last heartbeat; guarded by Sites.mu
+type receiver struct {
+	lastContact time.Time              // when the site last authenticated; guarded by Sites.mu
+	intents     map[string]site.Intent // from its last heartbeat; guarded by Sites.mu
 	// inspections has, by guest, a channel that is closed when its transfer has been inspected. An inspection does not
 	// hold sem.
 	inspections sync.Map
 	unpruned    sync.Map    // names of the guests whose retention is due
 	stale       atomic.Bool // a sweep is due early
 
-	turn     chan struct{}
+	sem      chan struct{}
 	used     int64                // bytes
 	swept    time.Time            //
-	expected map[string]*delivery // by guest
+	expected map[string]*incoming // by guest
 	failed   map[string]error     // an inspection's error, until the sender has received it
 }
 
 // incoming is a transfer whose data is expected.
-type delivery struct {
-	*backupstore.Delivery
+type incoming struct {
+	*backupstore.Transfer
 	seeds  map[string][]seed // by the checksums of its images
 	active time.Time         // of the last request
 }
 
-func (s *Sites) depot(name string) *depot {
+func (s *Sites) receiver(name string) *receiver {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.depots[name] == nil {
-		s.depots[name] = &depot{turn: make(chan struct{}, 1), expected: map[string]*delivery{}, failed: map[string]error{}}
+	if s.receivers[name] == nil {
+		s.receivers[name] = &receiver{sem: make(chan struct{}, 1), expected: map[string]*incoming{}, failed: map[string]error{}}
 	}
-	return s.depots[name]
+	return s.receivers[name]
 }
 
-func (d *depot) enter(ctx context.Context) bool {
+func (d *receiver) lock(ctx context.Context) bool {
 	select {
-	case d.turn <- struct{}{}:
+	case d.sem <- struct{}{}:
 		return true
 	case <-ctx.Done():
-	case <-time.After(turnTime):
+	case <-time.After(lockTimeout):
 	}
 	return false
 }
 
-func (d *depot) leave() { <-d.turn }
+func (d *receiver) unlock() { <-d.sem }
 
 // Authenticate returns the site that a token belongs to, if this host receives its copies.
-func (s *Sites) Depositor(token string) (*site.Site, bool) {
+func (s *Sites) Authenticate(token string) (*site.Site, bool) {
 	c, err := parseCredential(token)
 	if err != nil {
 		return nil, false
 	}
 	t, err := s.Find(c.site)
-	if err != nil || t.From == nil || t.From.Host != s.p.Config.Name {
+	if err != nil || t.From == nil || t.From.Host != s.deps.Config.Name {
 		return nil, false
 	}
 	// After a site failover Greet refuses every request, so a revoked token learns of the failover and nothing else.
 	if !matches(token, t.Secret) && (t.TakenOver.IsZero() || !matches(token, t.RevokedSecret)) {
 		return nil, false
 	}
-	d := s.depot(t.Name)
+	d := s.receiver(t.Name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.heard = time.Now()
+	d.lastContact = time.Now()
 	return &t, true
 }
 
@@ -129,7 +129,7 @@ func (s *Sites) Depositor(token string) (*site.Site, bool) {
 func directory(t *site.Site) string { return filepath.Join(t.From.Directory, t.Name) }
 
 func (s *Sites) openTarget(path string) (*fsproxy.Remote, error) {
-	return s.p.Config.OpenTarget(s.p.Tasks.Context(), path)
+	return s.deps.Config.OpenTarget(s.deps.Tasks.Context(), path)
 }
 
 // ensureDir creates a directory durably, unless the name exists.
@@ -145,7 +145,7 @@ func (s *Sites) makeDirectory(t *site.Site) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.findsDirectory(directory(t)))
+	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.checkDirectory(directory(t)))
 }
 
 // inDirectory calls do with a site's directory, and the guests that have a subdirectory there.
@@ -175,7 +175,7 @@ func (s *Sites) inFolders(t *site.Site, guest string, do func(backupstore.Folder
 		return fmt.Errorf("open the directory of the copies on %s: %w", t.From.Host, err)
 	}
 	defer dir.Close()
-	err = do(backupstore.Folders{Dir: dir, Keys: s.p.Keyring.Keys(), Owner: backupstore.Owner{Cluster: "site " + t.Name, Guest: guest}})
+	err = do(backupstore.Folders{Dir: dir, Keys: s.deps.Keyring.Keys(), Owner: backupstore.Owner{Cluster: "site " + t.Name, Guest: guest}})
 	return cmp.Or(dir.Err(), err)
 }
 
@@ -184,7 +184,7 @@ func refused(err error) Answer {
 	if err == nil {
 		return Answer{}
 	}
-	return Answer{Refused: textfmt.Short(err.Error(), errorMax), Damaged: errors.Is(err, backupstore.ErrDamaged) || errors.Is(err, backupstore.ErrMismatch) || errors.Is(err, backupstore.ErrLocked)}
+	return Answer{Refused: textfmt.Short(err.Error(), maxErrorLength), Damaged: errors.Is(err, backupstore.ErrDamaged) || errors.Is(err, backupstore.ErrMismatch) || errors.Is(err, backupstore.ErrLocked)}
 }
 
 // Greet returns a refusal if a site may not upload copies.
@@ -201,24 +201,24 @@ func Greet(t *site.Site) Answer {
 
 // Offer responds with how much of a backup has been received. Once all of it has, it is inspected, and the response to
 // a later offer carries the result.
-func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Parcel) Answer {
+func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Manifest) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
 	}
 	if err := p.Check(); err != nil {
 		return refused(err)
 	}
-	d := s.depot(t.Name)
+	d := s.receiver(t.Name)
 	if done, inspecting := d.inspections.Load(p.Guest); inspecting {
 		select {
 		case <-done.(chan struct{}):
 		case <-time.After(inspectWait):
 		}
 	}
-	if !d.enter(ctx) {
+	if !d.lock(ctx) {
 		return Answer{Busy: true}
 	}
-	defer d.leave()
+	defer d.unlock()
 	if _, inspecting := d.inspections.Load(p.Guest); inspecting {
 		return Answer{Busy: true}
 	}
@@ -226,30 +226,30 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Parcel) A
 	if err == nil && p.Number == next.Has+1 && next.Missing() == 0 {
 		done := make(chan struct{})
 		d.inspections.Store(p.Guest, done)
-		s.p.Tasks.Begin(func() { // it continues if the connection breaks, and may take hours
+		s.deps.Tasks.Go(func() { // it continues if the connection breaks, and may take hours
 			defer close(done)
 			defer d.inspections.Delete(p.Guest)
-			s.admit(s.p.Tasks.Context(), t, d, next)
+			s.admit(s.deps.Tasks.Context(), t, d, next)
 		})
 		return Answer{Busy: true}
 	}
 	if err == nil && p.Number <= next.Has { // the cluster may not have recorded it yet
 		err = s.publish(ctx, t, p.Guest)
-		s.p.Catalog.Publish(ctx, p.Guest, filepath.Join(directory(t), p.Guest))
+		s.deps.Catalog.Publish(ctx, p.Guest, filepath.Join(directory(t), p.Guest))
 	} else if refused(err).Damaged { // `pollux disk check` may have found it, unknown to the catalog
-		s.p.Catalog.Refresh(p.Guest)
+		s.deps.Catalog.Refresh(p.Guest)
 	}
 	if err != nil {
-		s.turnDown(ctx, t, p.Guest, err)
+		s.recordRefusal(ctx, t, p.Guest, err)
 		return refused(err)
 	}
 	seeded := d.expected[p.Guest] != nil && len(d.expected[p.Guest].seeds) > 0
-	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Encrypts: s.p.Keyring.Keys().Enabled()}
+	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Encrypts: s.deps.Keyring.Keys().Enabled()}
 }
 
 // recordRefusal shows the operators of this site why a copy does not arrive.
-func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why error) {
-	text := textfmt.Short(why.Error(), errorMax)
+func (s *Sites) recordRefusal(ctx context.Context, t *site.Site, guest string, why error) {
+	text := textfmt.Short(why.Error(), maxErrorLength)
 	if known := s.recorded(t); ctx.Err() != nil || len(known) >= site.MaxGuests && !slices.Contains(known, guest) {
 		return
 	}
@@ -260,12 +260,12 @@ func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why er
 		}
 	})
 	if err != nil {
-		s.p.Log.Info("a refused site copy could not be recorded", zap.Error(err))
+		s.deps.Log.Info("a refused site copy could not be recorded", zap.Error(err))
 	}
 }
 
 // expect prepares to receive the data of a backup.
-func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backupstore.Parcel) (next *backupstore.Delivery, err error) {
+func (s *Sites) expect(ctx context.Context, t *site.Site, d *receiver, p backupstore.Manifest) (next *backupstore.Transfer, err error) {
 	delete(d.expected, p.Guest)
 	if err := d.failed[p.Guest]; err != nil {
 		delete(d.failed, p.Guest)
@@ -284,28 +284,28 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backupstor
 		d.used, err = usage(dir)
 		return err
 	})
-	if err == nil && p.Number == next.Has+1 && s.p.Keyring.Keys().Enabled() {
+	if err == nil && p.Number == next.Has+1 && s.deps.Keyring.Keys().Enabled() {
 		err = s.spoolFits(t, next)
 	}
 	if err == nil && next.Missing() > 0 {
-		if err = s.takes(t, d, next.Missing()+d.reserved()); err == nil {
-			d.expected[p.Guest] = &delivery{next, s.seeds(t, p), time.Now()}
+		if err = s.checkQuota(t, d, next.Missing()+d.reserved()); err == nil {
+			d.expected[p.Guest] = &incoming{next, s.seeds(t, p), time.Now()}
 		}
 	}
 	return next, err
 }
 
 // spoolFits checks the disk space for an encrypted transfer, in which one image at a time briefly exists twice.
-func (s *Sites) spoolFits(t *site.Site, next *backupstore.Delivery) error {
-	largest := slices.MaxFunc(next.Images, func(a, b backupstore.Piece) int { return cmp.Compare(a.Bytes, b.Bytes) })
+func (s *Sites) spoolFits(t *site.Site, next *backupstore.Transfer) error {
+	largest := slices.MaxFunc(next.Images, func(a, b backupstore.ManifestImage) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	return s.checkSpace(t, next.Missing()+largest.Bytes)
 }
 
 // reserved returns the space that the transfers in progress still need. Without the reservation they could fill the
 // quota together, and none would finish.
-func (d *depot) reserved() (bytes int64) {
+func (d *receiver) reserved() (bytes int64) {
 	for _, next := range d.expected {
-		if time.Since(next.active) < reserveTime {
+		if time.Since(next.active) < reservationTimeout {
 			bytes += next.Missing()
 		}
 	}
@@ -330,7 +330,7 @@ func usage(dir fsproxy.Dir) (bytes int64, err error) {
 }
 
 // checkQuota returns an error if more bytes would exceed the quota or the free space.
-func (s *Sites) takes(t *site.Site, d *depot, bytes int64) error {
+func (s *Sites) checkQuota(t *site.Site, d *receiver, bytes int64) error {
 	if bytes > t.From.QuotaBytes-d.used {
 		return fmt.Errorf("the site's copies use %s of its quota of %s, and %s more are needed: raise the quota on %s, or shorten the retention",
 			admission.Size(uint64(d.used)), admission.Size(uint64(t.From.QuotaBytes)), admission.Size(uint64(bytes)), t.From.Host)
@@ -339,31 +339,33 @@ func (s *Sites) takes(t *site.Site, d *depot, bytes int64) error {
 }
 
 func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
-	room := space.Budget{Path: directory(t)}
-	dir, err := s.openTarget(room.Path)
+	budget := space.Budget{Path: directory(t)}
+	dir, err := s.openTarget(budget.Path)
 	if err == nil {
 		defer dir.Close()
-		room.FreeBytes, room.TotalBytes, err = dir.Space()
+		budget.FreeBytes, budget.TotalBytes, err = dir.Space()
 	}
 	if err != nil {
-		return fmt.Errorf("check the free space in %s: %w", room.Path, err)
+		return fmt.Errorf("check the free space in %s: %w", budget.Path, err)
 	}
-	return room.Takes(uint64(bytes))
+	return budget.CheckFits(uint64(bytes))
 }
 
 // Put stores the next bytes of an offered image.
 func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int64, data []byte) Answer {
-	return s.put(ctx, t, guest, func(d *depot, next *delivery) (Answer, error) { return Answer{}, s.append(t, d, next, sum, at, data) })
+	return s.put(ctx, t, guest, func(d *receiver, next *incoming) (Answer, error) {
+		return Answer{}, s.append(t, d, next, sum, at, data)
+	})
 }
 
 // PutDelta applies a delta for the next bytes of an offered image.
-func (s *Sites) Follow(ctx context.Context, t *site.Site, guest, sum string, at int64, recipe []byte) Answer {
-	r, err := backupstore.DecodeRecipe(recipe)
+func (s *Sites) PutDelta(ctx context.Context, t *site.Site, guest, sum string, at int64, delta []byte) Answer {
+	r, err := backupstore.DecodeDelta(delta)
 	if err != nil {
 		return refused(err)
 	}
-	return s.put(ctx, t, guest, func(d *depot, next *delivery) (Answer, error) {
-		data, lacks := follow(r, at, next.seeds[sum])
+	return s.put(ctx, t, guest, func(d *receiver, next *incoming) (Answer, error) {
+		data, lacks := applyDelta(r, at, next.seeds[sum])
 		if len(data) == 0 {
 			return Answer{Lacks: lacks}, nil
 		}
@@ -372,15 +374,15 @@ func (s *Sites) Follow(ctx context.Context, t *site.Site, guest, sum string, at 
 }
 
 // put calls do with a guest's transfer, holding the receiver's lock.
-func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*depot, *delivery) (Answer, error)) Answer {
+func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*receiver, *incoming) (Answer, error)) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
 	}
-	d := s.depot(t.Name)
-	if !d.enter(ctx) {
+	d := s.receiver(t.Name)
+	if !d.lock(ctx) {
 		return Answer{Busy: true}
 	}
-	defer d.leave()
+	defer d.unlock()
 	next := d.expected[guest]
 	if next == nil { // as after a restart of this daemon
 		return Answer{Busy: true}
@@ -395,11 +397,11 @@ func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*de
 }
 
 // append adds bytes to an image, if the site has space for them.
-func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at int64, data []byte) error {
-	if err := s.takes(t, d, int64(len(data))); err != nil {
+func (s *Sites) append(t *site.Site, d *receiver, next *incoming, sum string, at int64, data []byte) error {
+	if err := s.checkQuota(t, d, int64(len(data))); err != nil {
 		return err
 	}
-	err := s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Append(next.Delivery, sum, at, data) })
+	err := s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Append(next.Transfer, sum, at, data) })
 	if err == nil {
 		d.used += int64(len(data))
 	}
@@ -407,17 +409,17 @@ func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at in
 }
 
 // admit inspects a transfer, and stores it as a copy if it is good.
-func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backupstore.Delivery) {
+func (s *Sites) admit(ctx context.Context, t *site.Site, d *receiver, next *backupstore.Transfer) {
 	_, err := taskgroup.UnlessHung(ctx, func() (any, error) {
 		return nil, s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Inspect(ctx, next) })
 	})
-	for !d.enter(ctx) {
+	for !d.lock(ctx) {
 		if ctx.Err() != nil {
 			return
 		}
 	}
-	defer d.leave()
-	if d.failed[next.Guest] = err; err != nil || !s.stands(t) { // the next offer returns the error
+	defer d.unlock()
+	if d.failed[next.Guest] = err; err != nil || !s.isCurrent(t) { // the next offer returns the error
 		return
 	}
 	_, d.failed[next.Guest] = taskgroup.UnlessHung(ctx, func() (any, error) {
@@ -445,19 +447,19 @@ func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 		}); err != nil {
 			return fmt.Errorf("record the site copy: %w", err)
 		}
-		s.depot(t.Name).unpruned.Store(guest, nil)
+		s.receiver(t.Name).unpruned.Store(guest, nil)
 		return nil
 	})
 }
 
 // sweep updates a site's records from the files on disk, even if nothing arrives.
 func (s *Sites) sweep(ctx context.Context, t *site.Site) {
-	d := s.depot(t.Name)
-	if t.From.Host != s.p.Config.Name || !d.enter(ctx) {
+	d := s.receiver(t.Name)
+	if t.From.Host != s.deps.Config.Name || !d.lock(ctx) {
 		return
 	}
-	defer d.leave()
-	if !d.stale.Swap(false) && time.Since(d.swept) < sweepEvery {
+	defer d.unlock()
+	if !d.stale.Swap(false) && time.Since(d.swept) < sweepInterval {
 		return
 	}
 	d.swept = time.Now()

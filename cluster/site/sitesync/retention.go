@@ -27,7 +27,7 @@ func (s *Sites) Retention(name string) site.From {
 	if t, _ := s.Find(name); t.From != nil {
 		return *t.From
 	}
-	from, _ := docstore.Read[site.From](s.p.Node.Document(site.RetentionKind, name)) // zero if there is none
+	from, _ := docstore.Read[site.From](s.deps.Node.Document(site.RetentionKind, name)) // zero if there is none
 	return from
 }
 
@@ -36,7 +36,7 @@ func (s *Sites) saveRetention(ctx context.Context, t *site.Site) error {
 	if t.From == nil {
 		return nil
 	}
-	return s.p.Node.Post(ctx, s.p.Node.Document(site.RetentionKind, t.Name), t.From, "")
+	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.RetentionKind, t.Name), t.From, "")
 }
 
 // pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving meanwhile.
@@ -44,7 +44,7 @@ func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]ti
 	if t.Secret == "" || !t.TakenOver.IsZero() { // an operator may need an older copy
 		return
 	}
-	d := s.depot(t.Name)
+	d := s.receiver(t.Name)
 	for key := range d.unpruned.Range {
 		guest := key.(string)
 		if d.unpruned.Delete(guest); time.Since(failed[guest]) < pruneRetry {
@@ -64,7 +64,7 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backupstore.Folders) 
 	if err != nil || len(doomed) == 0 {
 		return err
 	}
-	defer s.p.Catalog.Refresh(f.Owner.Guest)
+	defer s.deps.Catalog.Refresh(f.Owner.Guest)
 	for len(doomed) > 0 {
 		maxAge := map[string]time.Duration{}
 		for series := range t.From.Pinned(copies) { // years of copies are not read again for each deletion
@@ -83,7 +83,7 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backupstore.Folders) 
 		// Damage can make an expired series necessary again. That one has to be read, too.
 		still := intersect(doomed, s.deletable(t, f.Owner.Guest, copies))
 		if len(still) == len(doomed) {
-			s.p.Catalog.Publish(ctx, f.Owner.Guest, filepath.Join(directory(t), f.Owner.Guest)) // what was just verified
+			s.deps.Catalog.Publish(ctx, f.Owner.Guest, filepath.Join(directory(t), f.Owner.Guest)) // what was just verified
 			return s.removeSeries(ctx, t, f, doomed)
 		}
 		doomed = still
@@ -94,18 +94,18 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backupstore.Folders) 
 // removeSeries deletes series, except those that have received a copy in the meantime. If the receiver is busy, the
 // next sweep does it.
 func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backupstore.Folders, doomed []string) error {
-	d, guest := s.depot(t.Name), f.Owner.Guest
-	if !d.enter(ctx) {
+	d, guest := s.receiver(t.Name), f.Owner.Guest
+	if !d.lock(ctx) {
 		return nil
 	}
-	defer d.leave()
+	defer d.unlock()
 	copies, err := f.Copies(ctx, nil)
 	if _, inspecting := d.inspections.Load(guest); err != nil || inspecting {
 		return err
 	}
 	pinned := t.From.Pinned(copies)
 	for _, series := range intersect(doomed, s.deletable(t, f.Owner.Guest, copies)) {
-		if !s.stands(t) {
+		if !s.isCurrent(t) {
 			break
 		}
 		path := filepath.Join(directory(t), guest, series)
@@ -113,8 +113,8 @@ func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backupstore.Fo
 		if pinned[series] > 0 {
 			detail["after"] = pinned[series]
 		}
-		err := s.p.Catalog.Delete(ctx, deletion(t, guest, series, pinned[series], copies), func() error {
-			if err := s.p.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
+		err := s.deps.Catalog.Delete(ctx, deletion(t, guest, series, pinned[series], copies), func() error {
+			if err := s.deps.Events.Record(ctx, audit.Event{Kind: audit.SiteCopy, Guest: guest, Actor: "daemon", Detail: detail}); err != nil {
 				return err
 			}
 			return f.RemoveAfter(series, pinned[series])
@@ -139,7 +139,7 @@ func deletion(t *site.Site, guest, series string, after int, copies []site.Arriv
 // deletable returns the expired series that the gate does not block. A copy's age is capped at the one that the gate
 // knows.
 func (s *Sites) deletable(t *site.Site, guest string, copies []site.Arrival) []string {
-	gate, now, pinned := s.p.Catalog.Gate(guest), s.p.Config.Now(), t.From.Pinned(copies)
+	gate, now, pinned := s.deps.Catalog.Gate(guest), s.deps.Config.Now(), t.From.Pinned(copies)
 	type slot struct {
 		directory string
 		number    int

@@ -13,28 +13,28 @@ import (
 // seed opens a local disk that may have much in common with an incoming one. Only clusters that match the sender's
 // checksums are used, so it does not matter what was written to it since the sites diverged. It is open for one request
 // only, because it may be deleted at any time.
-type seed func() (opened, error)
+type seed func() (seedDisk, error)
 
-type opened interface {
+type seedDisk interface {
 	io.ReaderAt
 	io.Closer
 }
 
 // seeds finds the seeds for a backup, by the checksums of its images. Only the first backup of a series has any, since
 // later ones hold only new data.
-func (s *Sites) seeds(t *site.Site, p backupstore.Parcel) map[string][]seed {
+func (s *Sites) seeds(t *site.Site, p backupstore.Manifest) map[string][]seed {
 	if p.Number != 1 {
 		return nil
 	}
 	byDisk := map[string][]seed{}
 	for _, dir := range []string{filepath.Join(directory(t), p.Guest), t.From.ReuseBackups} {
-		for disk, open := range s.backedUp(dir, p.Guest) {
+		for disk, open := range s.backupSeeds(dir, p.Guest) {
 			byDisk[disk] = append(byDisk[disk], open)
 		}
 	}
 	if t.From.ReuseDisks {
-		for disk, path := range disks.Deleted(s.p.Config, p.Guest) {
-			byDisk[disk] = append(byDisk[disk], func() (opened, error) { return os.Open(path) })
+		for disk, path := range disks.Deleted(s.deps.Config, p.Guest) {
+			byDisk[disk] = append(byDisk[disk], func() (seedDisk, error) { return os.Open(path) })
 		}
 	}
 	all := map[string][]seed{}
@@ -47,7 +47,7 @@ func (s *Sites) seeds(t *site.Site, p backupstore.Parcel) map[string][]seed {
 }
 
 // backupSeeds returns the disks of a guest's newest backup in a directory, by name.
-func (s *Sites) backedUp(path, guest string) map[string]seed {
+func (s *Sites) backupSeeds(path, guest string) map[string]seed {
 	if path == "" {
 		return nil
 	}
@@ -57,21 +57,21 @@ func (s *Sites) backedUp(path, guest string) map[string]seed {
 	}
 	defer dir.Close()
 	all := map[string]seed{}
-	for disk, image := range backupstore.Newest(dir, guest, s.p.Keyring.Keys()) {
-		all[disk] = func() (opened, error) {
+	for disk, image := range backupstore.Newest(dir, guest, s.deps.Keyring.Keys()) {
+		all[disk] = func() (seedDisk, error) {
 			dir, err := s.openTarget(path)
 			if err != nil {
 				return nil, err
 			}
 			defer dir.Close()
-			return backupstore.OpenIn(dir, image, s.p.Keyring.Keys())
+			return backupstore.OpenIn(dir, image, s.deps.Keyring.Keys())
 		}
 	}
 	return all
 }
 
 // checkDirectory returns an error if a directory is given and can't be opened.
-func (s *Sites) findsDirectory(path string) error {
+func (s *Sites) checkDirectory(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (s *Sites) findsDirectory(path string) error {
 }
 
 // applyDelta applies a delta with the seeds that can be opened. The data of the others is sent instead.
-func follow(r backupstore.Recipe, at int64, seeds []seed) (data []byte, lacks []bool) {
+func applyDelta(r backupstore.Delta, at int64, seeds []seed) (data []byte, lacks []bool) {
 	var all []io.ReaderAt
 	for _, open := range seeds {
 		if disk, err := open(); err == nil {
@@ -91,5 +91,5 @@ func follow(r backupstore.Recipe, at int64, seeds []seed) (data []byte, lacks []
 			all = append(all, disk)
 		}
 	}
-	return r.Follow(at, all)
+	return r.Apply(at, all)
 }

@@ -31,17 +31,17 @@ import (
 
 const (
 	// MaxChunkBytes is the maximum payload of one request.
-	ChunkMax = 1 << 20
+	MaxChunkBytes = 1 << 20
 	// chunksPerSecond is the number of requests per second under a rate limit, so that other traffic gets its share of
 	// the link.
 	chunksPerSecond = 8
 	// requestGap keeps a sender below the API's rate limit per address.
-	requestGap  = 25 * time.Millisecond
-	requestTime = 2 * time.Minute
-	answerMax   = 4 << 20
+	requestGap       = 25 * time.Millisecond
+	requestTimeout   = 2 * time.Minute
+	maxResponseBytes = 4 << 20
 	// After a failure a guest waits for minBackoff, then twice as long each time, up to maxBackoff.
-	pauseMin, pauseMax = time.Second, time.Minute
-	tellEvery          = 10 * time.Second
+	minBackoff, maxBackoff = time.Second, time.Minute
+	progressInterval       = 10 * time.Second
 )
 
 var (
@@ -50,59 +50,59 @@ var (
 )
 
 // refusedError is an Answer that refuses a request.
-type turnedDown struct{ Answer }
+type refusedError struct{ Answer }
 
-func (e turnedDown) Error() string { return "the other site refuses: " + e.Refused }
+func (e refusedError) Error() string { return "the other site refuses: " + e.Refused }
 
 // client is this host's connection to a site. Each guest's transfer has a goroutine, and they take turns request by
 // request.
-type line struct {
+type client struct {
 	*Sites
 	to      *site.Site
 	http    *http.Client
 	active  sync.Map    // names of the guests that have a goroutine
 	changed atomic.Bool // a transfer has ended since the last heartbeat
 
-	turn chan struct{} // held during a request, and guards nextRequest
-	free time.Time     // when the next request may be sent
+	sem         chan struct{} // held during a request, and guards nextRequest
+	nextRequest time.Time     // when the next request may be sent
 }
 
-type wait struct {
+type backoff struct {
 	until time.Time
 	pause time.Duration
 }
 
 // longer returns the backoff after one more failure.
-func (w wait) longer() wait {
-	pause := min(max(2*w.pause, pauseMin), pauseMax)
-	return wait{time.Now().Add(pause), pause}
+func (w backoff) longer() backoff {
+	pause := min(max(2*w.pause, minBackoff), maxBackoff)
+	return backoff{time.Now().Add(pause), pause}
 }
 
-func newLine(s *Sites, t *site.Site) *line {
+func newClient(s *Sites, t *site.Site) *client {
 	c, _ := parseCredential(t.Secret) // with an invalid token, no server passes verification
-	return &line{Sites: s, to: t, turn: make(chan struct{}, 1), http: &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: askTime, IdleConnTimeout: askTime},
+	return &client{Sites: s, to: t, sem: make(chan struct{}, 1), http: &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: callTimeout, IdleConnTimeout: callTimeout},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Timeout:       requestTime,
+		Timeout:       requestTimeout,
 	}}
 }
 
 // ask sends one request, when the rate allows it.
-func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
+func (l *client) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.sem <- struct{}{}:
+		defer func() { <-l.sem }()
 	case <-ctx.Done():
 		return a, ctx.Err()
 	}
-	if !throttle.Sleep(ctx, time.Until(l.free)) {
+	if !throttle.Sleep(ctx, time.Until(l.nextRequest)) {
 		return a, ctx.Err()
 	}
 	gap := requestGap
 	if rate := l.rate(); rate > 0 {
 		gap = max(gap, time.Duration(len(body))*time.Second/time.Duration(rate))
 	}
-	l.free = time.Now().Add(gap)
+	l.nextRequest = time.Now().Add(gap)
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.to.To.Address+"/api/v1/deposit/"+path, bytes.NewReader(body))
 	if err != nil {
 		return a, err
@@ -113,50 +113,50 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 		err = u.Err
 	}
 	if err != nil {
-		return a, fmt.Errorf("%s can't reach the other site at %s: %w", l.p.Config.Name, l.to.To.Address, err)
+		return a, fmt.Errorf("%s can't reach the other site at %s: %w", l.deps.Config.Name, l.to.To.Address, err)
 	}
 	defer answer.Body.Close()
-	var said struct {
+	var decoded struct {
 		Answer
 		Message string `json:"message"` // set in an API error
 	}
-	text, err := io.ReadAll(io.LimitReader(answer.Body, answerMax))
-	switch err = cmp.Or(err, json.Unmarshal(text, &said)); {
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxResponseBytes))
+	switch err = cmp.Or(err, json.Unmarshal(text, &decoded)); {
 	case answer.StatusCode != http.StatusOK:
-		return a, turnedDown{Answer{Refused: cmp.Or(said.Message, answer.Status)}}
+		return a, refusedError{Answer{Refused: cmp.Or(decoded.Message, answer.Status)}}
 	case err != nil:
 		return a, fmt.Errorf("read the response of the other site: %w", err)
-	case said.Refused != "":
-		return a, turnedDown{said.Answer}
+	case decoded.Refused != "":
+		return a, refusedError{decoded.Answer}
 	}
-	return said.Answer, nil
+	return decoded.Answer, nil
 }
 
 // rate returns this host's share of the site's rate limit, or 0 if there is none.
-func (l *line) rate() int64 {
+func (l *client) rate() int64 {
 	if l.to.To.RateBytes == 0 {
 		return 0
 	}
-	hosts := map[string]bool{l.p.Config.Name: true}
+	hosts := map[string]bool{l.deps.Config.Name: true}
 	for _, guest := range l.recorded(l.to) {
 		if b := l.record(l.to, guest).Sending; b != nil {
-			hosts[cmp.Or(l.sender(guest, b), l.p.Config.Name)] = true
+			hosts[cmp.Or(l.sender(guest, b), l.deps.Config.Name)] = true
 		}
 	}
 	return l.to.To.RateBytes / int64(len(hosts))
 }
 
 // sender returns the host that sends a guest's backup, or "".
-func (l *line) sender(guest string, b *backupplan.Backup) string {
-	a, exists := l.p.Node.Guest(guest)
+func (l *client) sender(guest string, b *backupplan.Backup) string {
+	a, exists := l.deps.Node.Guest(guest)
 	if !exists {
 		return ""
 	}
-	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive })
+	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.deps.Config.Name || l.deps.Gossip.State(host) == gossip.Alive })
 }
 
 // startTransfers starts a transfer for each guest that needs one.
-func (l *line) round(ctx context.Context) {
+func (l *client) startTransfers(ctx context.Context) {
 	for _, guest := range l.guests(l.to) {
 		if l.pending(guest) == nil {
 			continue
@@ -164,7 +164,7 @@ func (l *line) round(ctx context.Context) {
 		if _, active := l.active.LoadOrStore(guest, nil); !active {
 			go func() {
 				defer l.active.Delete(guest)
-				task := l.p.Operators.Start(ctx, tasks.SiteCopy.Task("send-to-site", guest, l.to.Name))
+				task := l.deps.Operators.Start(ctx, tasks.SiteCopy.Task("send-to-site", guest, l.to.Name))
 				task.End(l.transfer(ctx, task, guest))
 				l.changed.Store(true)
 			}()
@@ -173,21 +173,21 @@ func (l *line) round(ctx context.Context) {
 }
 
 // pending returns the backup of a guest that this host has to send, or nil.
-func (l *line) pending(guest string) *backupplan.Backup {
-	a, exists := l.p.Node.Guest(guest)
+func (l *client) pending(guest string) *backupplan.Backup {
+	a, exists := l.deps.Node.Guest(guest)
 	if !exists {
 		return nil
 	}
 	r := l.record(l.to, guest)
-	if b := r.Next(l.p.Backups.State(&a).Planned); b != nil && l.mine(guest, b) {
+	if b := r.Next(l.deps.Backups.State(&a).Planned); b != nil && l.mine(guest, b) {
 		return b
 	}
 	return nil
 }
 
 // transfer sends a guest's pending backup, and retries with backoff.
-func (l *line) transfer(ctx context.Context, task *operations.Task, guest string) (err error) {
-	for retry := (wait{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer() {
+func (l *client) transfer(ctx context.Context, task *operations.Task, guest string) (err error) {
+	for retry := (backoff{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer() {
 		b := l.pending(guest)
 		if b == nil || !slices.Contains(l.guests(l.to), guest) {
 			return cmp.Or(err, errNotMine)
@@ -203,12 +203,12 @@ func (l *line) transfer(ctx context.Context, task *operations.Task, guest string
 }
 
 // fail records in the cluster why a backup has not arrived.
-func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
-	var refusal turnedDown
+func (l *client) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
+	var refusal refusedError
 	errors.As(why, &refusal)
 	damaged := refusal.Damaged || errors.Is(why, backupstore.ErrDamaged) // decryption finds it before the receiver can
 	err := l.update(ctx, l.to, guest, func(r *site.Record) {
-		text := textfmt.Short(why.Error(), errorMax)
+		text := textfmt.Short(why.Error(), maxErrorLength)
 		if r.Error == "" || refusal.TakenOver && !r.TakenOver {
 			l.note(l.to, guest, "failed", map[string]any{"error": text})
 		}
@@ -224,19 +224,19 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 		err = l.renew(ctx, guest, func(last *backupplan.Backup) bool { return last.Directory == b.Directory })
 	}
 	if err != nil {
-		l.p.Log.Info("a failed site copy could not be recorded", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
+		l.deps.Log.Info("a failed site copy could not be recorded", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
 	}
 }
 
 // send sends a backup to the site, after the earlier ones of its series that the site lacks.
-func (l *line) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
+func (l *client) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
 	gone := func(err error) error {
 		if backupstore.IsUnreadable(err) {
 			return err
 		}
-		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.p.Config.Name, errGone, err)
+		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.deps.Config.Name, errGone, err)
 	}
-	dir, err := l.p.Config.OpenTarget(ctx, b.Directory)
+	dir, err := l.deps.Config.OpenTarget(ctx, b.Directory)
 	if err != nil {
 		return gone(err)
 	}
@@ -247,7 +247,7 @@ func (l *line) send(ctx context.Context, task *operations.Task, guest string, b 
 		if !l.mine(guest, b) {
 			return errNotMine
 		}
-		p, err := backupstore.Pack(dir, guest, number, l.p.Keyring.Keys())
+		p, err := backupstore.NewManifest(dir, guest, number, l.deps.Keyring.Keys())
 		if err != nil {
 			return gone(err)
 		}
@@ -258,7 +258,7 @@ func (l *line) send(ctx context.Context, task *operations.Task, guest string, b 
 		a, err := l.ask(ctx, "offer", offer)
 		if a.Busy { // a large copy takes hours to inspect: leave the link to the other guests
 			throttle.Sleep(ctx, busy)
-			busy = min(2*busy+requestGap, turnTime)
+			busy = min(2*busy+requestGap, lockTimeout)
 			continue
 		}
 		switch busy = 0; {
@@ -279,15 +279,15 @@ func (l *line) send(ctx context.Context, task *operations.Task, guest string, b 
 	}
 }
 
-func (l *line) mine(guest string, b *backupplan.Backup) bool {
-	return l.stands(l.to) && l.sender(guest, b) == l.p.Config.Name
+func (l *client) mine(guest string, b *backupplan.Backup) bool {
+	return l.isCurrent(l.to) && l.sender(guest, b) == l.deps.Config.Name
 }
 
 // arrived records a complete copy in the cluster, which is b or an earlier one of its series.
-func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.Parcel, newest time.Time) error {
+func (l *client) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.Manifest, newest time.Time) error {
 	guest, number := p.Guest, p.Number
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
-	a, _ := l.p.Node.Guest(guest)
+	a, _ := l.deps.Node.Guest(guest)
 	return l.update(ctx, l.to, guest, func(r *site.Record) {
 		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
 			r.Sending, r.Done = nil, b.At
@@ -296,7 +296,7 @@ func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.
 }
 
 // upload sends what the site lacks of a backup, until it has everything or reports that it is busy.
-func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Dir, b *backupplan.Backup, p backupstore.Parcel, offered Answer) error {
+func (l *client) upload(ctx context.Context, task *operations.Task, dir fsproxy.Dir, b *backupplan.Backup, p backupstore.Manifest, offered Answer) error {
 	var done, all int64
 	have := offered.Have
 	for k, i := range p.Images {
@@ -305,11 +305,11 @@ func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Di
 		}
 		done, all = done+have[k], all+i.Bytes
 	}
-	var told time.Time
+	var lastReport time.Time
 	for k, i := range p.Images {
-		next := l.asBytes(dir, p, i)
+		next := l.rawSender(dir, p, i)
 		if offered.Seeded {
-			next = l.asRecipes(dir, p, i)
+			next = l.deltaSender(dir, p, i)
 		}
 		for at := have[k]; at < i.Bytes; {
 			if !l.mine(p.Guest, b) {
@@ -318,16 +318,16 @@ func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Di
 			if err := l.checkEncrypts(offered); err != nil {
 				return err
 			}
-			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax)))
+			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, MaxChunkBytes), MaxChunkBytes)))
 			if err != nil || a.Busy {
 				return err
 			}
 			at, done = at+a.Made, done+a.Made
 			task.Progress(done, all, fmt.Sprintf("sending backup %d of %s", p.Number, p.Guest))
-			if time.Since(told) > tellEvery {
+			if time.Since(lastReport) > progressInterval {
 				// Without a quorum the progress is not published, but the transfer continues.
 				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
-				told = time.Now()
+				lastReport = time.Now()
 			}
 		}
 	}
@@ -336,13 +336,13 @@ func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Di
 
 // chunkSender sends up to limit bytes of an image, of which the site has at. Made in the answer is how many more it
 // then has.
-type carrier func(ctx context.Context, at int64, room int) (Answer, error)
+type chunkSender func(ctx context.Context, at int64, limit int) (Answer, error)
 
 // rawSender sends all of an image.
-func (l *line) asBytes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
-	return func(ctx context.Context, at int64, room int) (Answer, error) {
-		data := make([]byte, min(int64(room), i.Bytes-at))
-		if err := p.ReadImage(dir, i, data, at, l.p.Keyring.Keys()); err != nil {
+func (l *client) rawSender(dir fsproxy.Dir, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
+	return func(ctx context.Context, at int64, limit int) (Answer, error) {
+		data := make([]byte, min(int64(limit), i.Bytes-at))
+		if err := p.ReadImage(dir, i, data, at, l.deps.Keyring.Keys()); err != nil {
 			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
 		}
 		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
@@ -352,15 +352,15 @@ func (l *line) asBytes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piec
 }
 
 // deltaSender sends only the clusters of an image that the site does not already have.
-func (l *line) asRecipes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
-	var book *backupstore.Cookbook
-	return func(ctx context.Context, at int64, room int) (a Answer, err error) {
-		if book == nil {
-			book, err = backupstore.NewCookbook(dir, p, i, at, l.p.Keyring.Keys())
+func (l *client) deltaSender(dir fsproxy.Dir, p backupstore.Manifest, i backupstore.ManifestImage) chunkSender {
+	var encoder *backupstore.DeltaEncoder
+	return func(ctx context.Context, at int64, limit int) (a Answer, err error) {
+		if encoder == nil {
+			encoder, err = backupstore.NewDeltaEncoder(dir, p, i, at, l.deps.Keyring.Keys())
 		}
-		var r backupstore.Recipe
+		var r backupstore.Delta
 		if err == nil {
-			r, err = book.Next(min(room, ChunkMax-backupstore.RecipeBytes))
+			r, err = encoder.Next(min(limit, MaxChunkBytes-backupstore.DeltaHeaderBytes))
 		}
 		if err != nil {
 			return a, fmt.Errorf("%w: %w", errGone, err)
@@ -368,13 +368,13 @@ func (l *line) asRecipes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Pi
 		if a, err = l.ask(ctx, fmt.Sprintf("sums/%s/%s/%d", p.Guest, i.Sum, at), r.Encode()); err != nil || a.Busy {
 			return a, err
 		}
-		return a, book.Heard(r, a.Made, a.Lacks)
+		return a, encoder.Advance(r, a.Made, a.Lacks)
 	}
 }
 
 // checkEncrypts refuses a receiver that would store this cluster's data in plaintext. Images travel decrypted, inside TLS.
 func (s *Sites) checkEncrypts(a Answer) error {
-	if s.p.Keyring.Keys().Enabled() && !a.Encrypts {
+	if s.deps.Keyring.Keys().Enabled() && !a.Encrypts {
 		return errors.New("the other site would store the copies unencrypted: run `pollux encryption enable` there")
 	}
 	return nil

@@ -40,10 +40,10 @@ import (
 )
 
 const (
-	lookEvery = 500 * time.Millisecond
+	pollInterval = 500 * time.Millisecond
 	// callTimeout limits the wait for the cluster, and for calls made while a user waits for a response.
-	askTime  = 20 * time.Second
-	errorMax = 1000
+	callTimeout    = 20 * time.Second
+	maxErrorLength = 1000
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -65,25 +65,25 @@ type Deps struct {
 
 // Sites manages a member's connections to other sites.
 type Sites struct {
-	p Deps
+	deps Deps
 
 	mu        sync.Mutex
-	tended    map[string]bool // sites for which a task runs
+	serving   map[string]bool // sites for which a task runs
 	contacts  map[string]*contact
-	depots    map[string]*depot
-	takeovers map[string][]site.Taken
+	receivers map[string]*receiver
+	failovers map[string][]site.Taken
 }
 
 // New returns a Sites.
 func New(p Deps) *Sites {
-	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
+	return &Sites{deps: p, serving: map[string]bool{}, contacts: map[string]*contact{}, receivers: map[string]*receiver{}, failovers: map[string][]site.Taken{}}
 }
 
-func (s *Sites) all() []site.Site { return s.p.Catalog.Sites() }
+func (s *Sites) all() []site.Site { return s.deps.Catalog.Sites() }
 
 // Find returns a site by name.
 func (s *Sites) Find(name string) (site.Site, error) {
-	t, is := site.Of(s.p.Node.Document(site.Kind, name))
+	t, is := site.Of(s.deps.Node.Document(site.Kind, name))
 	if !is {
 		return t, errdefs.Errorf("there is no site %s: `pollux site list` shows them", textfmt.Shell(name))
 	}
@@ -91,7 +91,7 @@ func (s *Sites) Find(name string) (site.Site, error) {
 }
 
 // isCurrent reports whether a site has been neither changed nor removed.
-func (s *Sites) stands(t *site.Site) bool {
+func (s *Sites) isCurrent(t *site.Site) bool {
 	now, err := s.Find(t.Name)
 	return err == nil && reflect.DeepEqual(&now, t)
 }
@@ -106,7 +106,7 @@ func (s *Sites) Status(now time.Time) []site.Status {
 		}
 		for _, guest := range s.recorded(&t) { // a guest that is no longer sent can still run twice
 			if r := s.record(&t, guest); r.TakenOver || r.Unchecked {
-				if a, exists := s.p.Node.Guest(guest); exists && s.covers(&t, &a) {
+				if a, exists := s.deps.Node.Guest(guest); exists && s.covers(&t, &a) {
 					records[guest] = r
 				}
 			}
@@ -114,7 +114,7 @@ func (s *Sites) Status(now time.Time) []site.Status {
 		st := t.Status(records, now)
 		if !t.TakenOver.IsZero() {
 			s.mu.Lock()
-			st.Takeover = slices.Clone(s.takeovers[t.Name])
+			st.Takeover = slices.Clone(s.failovers[t.Name])
 			s.mu.Unlock()
 		}
 		all = append(all, st)
@@ -130,18 +130,18 @@ func (s *Sites) guests(t *site.Site) (names []string) {
 	if len(t.To.Guests) > 0 {
 		return t.To.Guests
 	}
-	for a := range s.p.Node.EachGuest() {
+	for a := range s.deps.Node.EachGuest() {
 		names = append(names, a.Guest)
 	}
 	return slices.DeleteFunc(names, func(guest string) bool {
-		a, exists := s.p.Node.Guest(guest)
-		return !exists || s.p.Backups.State(&a).Plan == nil
+		a, exists := s.deps.Node.Guest(guest)
+		return !exists || s.deps.Backups.State(&a).Plan == nil
 	})
 }
 
 // recorded returns the guests that have a record for a site.
 func (s *Sites) recorded(t *site.Site) (names []string) {
-	for _, d := range s.p.Node.Documents(site.RecordKind) {
+	for _, d := range s.deps.Node.Documents(site.RecordKind) {
 		if guest, is := strings.CutPrefix(d.Name, t.RecordName("")); is {
 			names = append(names, guest)
 		}
@@ -150,99 +150,99 @@ func (s *Sites) recorded(t *site.Site) (names []string) {
 }
 
 func (s *Sites) record(t *site.Site, guest string) site.Record {
-	return t.Record(s.p.Node.Document(site.RecordKind, t.RecordName(guest)))
+	return t.Record(s.deps.Node.Document(site.RecordKind, t.RecordName(guest)))
 }
 
 // update changes the record of a guest, unless its site was changed meanwhile.
 func (s *Sites) update(ctx context.Context, t *site.Site, guest string, change func(*site.Record)) error {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for {
-		d := s.p.Node.Document(site.RecordKind, t.RecordName(guest))
+		d := s.deps.Node.Document(site.RecordKind, t.RecordName(guest))
 		r := t.Record(d)
 		before := r
-		if change(&r); reflect.DeepEqual(before, r) || !s.stands(t) {
+		if change(&r); reflect.DeepEqual(before, r) || !s.isCurrent(t) {
 			return nil
 		}
 		// Retry only after a concurrent change.
-		if err := s.p.Node.Post(ctx, d, r, ""); err == nil || s.p.Node.Document(d.Kind, d.Name).Version == d.Version {
+		if err := s.deps.Node.Post(ctx, d, r, ""); err == nil || s.deps.Node.Document(d.Kind, d.Name).Version == d.Version {
 			return err
 		}
 	}
 }
 
 func (s *Sites) forget(ctx context.Context, t *site.Site, guest string) error {
-	return s.p.Node.Post(ctx, s.p.Node.Document(site.RecordKind, t.RecordName(guest)), nil, "")
+	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.RecordKind, t.RecordName(guest)), nil, "")
 }
 
 // note writes the outcome of a copy to the event log.
 func (s *Sites) note(t *site.Site, guest, outcome string, detail map[string]any) {
 	detail["site"], detail["outcome"] = t.Name, outcome
-	s.p.Records.Note(audit.SiteCopy, guest, 0, detail)
+	s.deps.Records.Note(audit.SiteCopy, guest, 0, detail)
 }
 
 // Run sends and maintains this host's copies until ctx ends. Each site has its own task, so that a dead link or a hung
 // file server blocks no other.
 func (s *Sites) Run(ctx context.Context) {
-	for throttle.Sleep(ctx, lookEvery) {
+	for throttle.Sleep(ctx, pollInterval) {
 		for _, t := range s.all() {
 			s.mu.Lock()
-			idle := !s.tended[t.Name]
-			s.tended[t.Name] = true
+			idle := !s.serving[t.Name]
+			s.serving[t.Name] = true
 			s.mu.Unlock()
 			if idle {
-				s.p.Tasks.Begin(func() { s.tend(ctx, &t) })
+				s.deps.Tasks.Go(func() { s.serve(ctx, &t) })
 			}
 		}
 	}
 }
 
 // serve runs the background work for a site until the site is changed.
-func (s *Sites) tend(ctx context.Context, t *site.Site) {
+func (s *Sites) serve(ctx context.Context, t *site.Site) {
 	ctx, cancel := context.WithCancel(ctx)
 	repeat := func(work func()) {
 		go func() { // not waited for: a file server that hangs must not block the heartbeat of the new settings
-			for more := true; more; more = throttle.Sleep(ctx, lookEvery) {
-				if s.p.Node.Current() {
+			for more := true; more; more = throttle.Sleep(ctx, pollInterval) {
+				if s.deps.Node.Current() {
 					work()
 				}
 			}
 		}()
 	}
 	if t.To != nil {
-		l, h := newLine(s, t), heartbeat{line: newLine(s, t)}
+		l, h := newClient(s, t), heartbeat{client: newClient(s, t)}
 		defer l.http.CloseIdleConnections()
 		repeat(func() { h.tick(ctx, l.changed.Swap(false)) })
-		repeat(func() { l.round(ctx) })
+		repeat(func() { l.startTransfers(ctx) })
 	} else {
-		s.depot(t.Name).stale.Store(true) // the retention may have changed
+		s.receiver(t.Name).stale.Store(true) // the retention may have changed
 		failed := map[string]time.Time{}
 		repeat(func() { s.sweep(ctx, t) })
 		repeat(func() { s.pruneDue(ctx, t, failed) })
 	}
 	for more := true; more; {
-		more = throttle.Sleep(ctx, lookEvery) && s.stands(t)
+		more = throttle.Sleep(ctx, pollInterval) && s.isCurrent(t)
 	}
 	cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.tended, t.Name)
+	delete(s.serving, t.Name)
 }
 
 // change logs an operation on a site and applies it. If to is nil, the site is removed.
 func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator, what string, detail map[string]any) error {
-	old := s.p.Node.Document(site.Kind, name)
+	old := s.deps.Node.Document(site.Kind, name)
 	detail["site"] = name
 	if was, err := s.Find(name); err == nil {
 		detail["before"] = was.Settings
 	}
-	if err := s.p.Operators.Record(ctx, operator, "", what, detail); err != nil {
+	if err := s.deps.Operators.Record(ctx, operator, "", what, detail); err != nil {
 		return err
 	}
 	if to == nil {
-		return s.p.Node.Post(ctx, old, nil, operations.Name(operator))
+		return s.deps.Node.Post(ctx, old, nil, operations.Name(operator))
 	}
-	return s.p.Node.Post(ctx, old, to, operations.Name(operator))
+	return s.deps.Node.Post(ctx, old, to, operations.Name(operator))
 }
 
 // replaced returns the site that new settings replace, or the zero value.
@@ -263,10 +263,10 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	if err != nil {
 		return t, err
 	}
-	switch set.From.Host = s.p.Config.Name; {
-	case s.p.Identity.Role() != pki.RoleHost:
+	switch set.From.Host = s.deps.Config.Name; {
+	case s.deps.Identity.Role() != pki.RoleHost:
 		return t, errdefs.Errorf("a witness stores no site copies: run this command on the host that will store them")
-	case s.p.Config.APIAddress == "":
+	case s.deps.Config.APIAddress == "":
 		return t, errdefs.Errorf("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
 	case old.From != nil && (old.From.Host != set.From.Host || old.From.Directory != set.From.Directory):
 		return t, errdefs.Errorf("the copies of %s are in %s on %s: run the command there and with that directory, or remove the site first", old.Name, textfmt.Shell(old.From.Directory), old.From.Host)
@@ -275,12 +275,12 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	if old.From != nil {
 		t.Since = old.Since
 	}
-	look, cancel := context.WithTimeout(ctx, askTime)
+	probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.Directory) }); err != nil {
+	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.Directory) }); err != nil {
 		return t, errdefs.Errorf("%s can't keep copies in %s: %w", set.From.Host, textfmt.Shell(set.From.Directory), err)
 	}
-	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.ReuseBackups) }); err != nil {
+	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.checkDirectory(set.From.ReuseBackups) }); err != nil {
 		return t, errdefs.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, textfmt.Shell(set.From.ReuseBackups), err)
 	}
 	return t, s.CheckIdle(t.Name)
@@ -288,7 +288,7 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 
 // CheckIdle returns an error while a failover of the site is in progress.
 func (s *Sites) CheckIdle(name string) error {
-	if s.takesOver(name) {
+	if s.failingOver(name) {
 		return errdefs.Errorf("a failover of site %s is already in progress", name)
 	}
 	return nil
@@ -297,17 +297,17 @@ func (s *Sites) CheckIdle(name string) error {
 // Accept makes this host receive the copies of a site, and returns the site's token. It invalidates an earlier token,
 // and ends the refusal of copies after a site failover.
 func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token string, err error) {
-	look, cancel := context.WithTimeout(ctx, askTime)
+	probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
+	if _, err := taskgroup.UnlessHung(probeCtx, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
 		return "", errdefs.Errorf("%s can't keep copies in %s: %w", t.From.Host, textfmt.Shell(t.From.Directory), err)
 	}
-	token = credential{s.p.Identity.CAFingerprint(), t.From.Host, t.Name, rand.Text()}.text()
+	token = credential{s.deps.Identity.CAFingerprint(), t.From.Host, t.Name, rand.Text()}.text()
 	t.Secret = hash(token)
 	if err := s.change(ctx, t.Name, &t, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
 		return "", err
 	}
-	return token, s.p.Catalog.ApplySiteLocks(ctx, t.Name)
+	return token, s.deps.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
 // Reconfigure gives an accepted site the settings of t. It keeps the token, and the refusal of copies after a site
@@ -321,7 +321,7 @@ func (s *Sites) Reconfigure(ctx context.Context, t site.Site, operator string) e
 	if err := s.change(ctx, t.Name, &old, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
 		return err
 	}
-	return s.p.Catalog.ApplySiteLocks(ctx, t.Name)
+	return s.deps.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
 // CheckSend returns the site for Send. It contacts the site now, while the user can still see an error. Without a token
@@ -338,18 +338,18 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	if err != nil {
 		return t, errdefs.Errorf("%w", err)
 	}
-	if c.cluster == s.p.Identity.CAFingerprint() {
+	if c.cluster == s.deps.Identity.CAFingerprint() {
 		return t, errdefs.Errorf("the token is from this cluster: run this command at the site that runs the guests")
 	}
 	for _, guest := range set.To.Guests {
 		if old.To != nil && slices.Contains(old.To.Guests, guest) { // it may have been deleted since
 			continue
 		}
-		a, err := s.p.Node.Find(guest)
+		a, err := s.deps.Node.Find(guest)
 		if err != nil {
 			return t, err
 		}
-		if err := s.p.Backups.HasPlan(&a); err != nil {
+		if err := s.deps.Backups.HasPlan(&a); err != nil {
 			return t, fmt.Errorf("%s: %w", guest, err)
 		}
 	}
@@ -357,7 +357,7 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
 		t.Since = old.Since
 	}
-	answer, err := newLine(s, &t).greet(ctx, Greeting{})
+	answer, err := newClient(s, &t).greet(ctx, Greeting{})
 	if err = cmp.Or(err, s.checkEncrypts(answer)); err != nil {
 		return t, errdefs.Errorf("%w", err)
 	}

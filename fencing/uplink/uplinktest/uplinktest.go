@@ -87,18 +87,18 @@ func Bridge(t *testing.T, name string) netlink.Link {
 }
 
 // Cable adds one end of a veth pair, with the given MAC address, to a bridge. The far end stays in the same namespace.
-func Cable(t *testing.T, bridge, card, far, mac string) {
+func Cable(t *testing.T, bridge, nic, far, mac string) {
 	t.Helper()
 	address, err := net.ParseMAC(mac)
 	Must(t, err)
-	Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: card, HardwareAddr: address}, PeerName: far}))
-	Must(t, netlink.LinkSetMaster(Find(t, card), Find(t, bridge)))
-	Must(t, netlink.LinkSetUp(Find(t, card)))
+	Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: nic, HardwareAddr: address}, PeerName: far}))
+	Must(t, netlink.LinkSetMaster(Find(t, nic), Find(t, bridge)))
+	Must(t, netlink.LinkSetUp(Find(t, nic)))
 	Must(t, netlink.LinkSetUp(Find(t, far)))
 }
 
 // Run runs a system command, and skips the test if it is not installed.
-func Tell(t *testing.T, argv ...string) {
+func Run(t *testing.T, argv ...string) {
 	t.Helper()
 	if _, err := exec.LookPath(argv[0]); err != nil {
 		t.Skipf("needs %s: %v", argv[0], err)

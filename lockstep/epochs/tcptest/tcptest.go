@@ -48,32 +48,32 @@ func Segment(version int, flags byte, options, data int) []byte {
 }
 
 // Conn is a TCP connection on which a client sends data and the guest acknowledges it.
-type Talk struct{ said uint32 }
+type Conn struct{ seq uint32 }
 
 // Send returns the client's next segment, with a payload of data bytes.
-func (c *Talk) Says(data int) []byte {
+func (c *Conn) Send(data int) []byte {
 	f := Segment(4, Push|Ack, 0, data)
 	ip := f[platform.FrameHeaderBytes+ethernet:]
 	from, to := bytes.Clone(ip[12:16]), bytes.Clone(ip[16:20])
 	copy(ip[12:], to)
 	copy(ip[16:], from)
-	binary.BigEndian.PutUint32(ip[ipv4+4:], c.said)
-	c.said += uint32(data)
+	binary.BigEndian.PutUint32(ip[ipv4+4:], c.seq)
+	c.seq += uint32(data)
 	return f
 }
 
 // SendCoalesced is like Send, but returns several segments of 1,000 bytes each, coalesced into one frame.
-func (c *Talk) SaysAtOnce(segments int) []byte {
-	f := c.Says(1000 * segments)
+func (c *Conn) SendCoalesced(segments int) []byte {
+	f := c.Send(1000 * segments)
 	binary.LittleEndian.PutUint16(f[4:], 1000)
 	return f
 }
 
 // Acknowledgement returns the guest's ACK of all data sent so far.
-func (c *Talk) Acknowledgement(window uint16) []byte {
+func (c *Conn) Acknowledgement(window uint16) []byte {
 	f := Segment(4, Ack, 0, 0)
 	tcp := f[platform.FrameHeaderBytes+ethernet+ipv4:]
-	binary.BigEndian.PutUint32(tcp[8:], c.said)
+	binary.BigEndian.PutUint32(tcp[8:], c.seq)
 	binary.BigEndian.PutUint16(tcp[14:], window)
 	return f
 }

@@ -45,11 +45,11 @@ func Describe(routes []Operation, version string) map[string]any {
 }
 
 func describe(routes []Operation, version string, m meanings) object {
-	s := &schemas{meanings: m, named: map[string]object{}, types: map[string]reflect.Type{}, asked: true}
+	s := &schemas{meanings: m, named: map[string]object{}, types: map[string]reflect.Type{}, inRequest: true}
 	for _, o := range routes {
 		s.content(o.Request)
 	}
-	s.asked = false
+	s.inRequest = false
 	paths := map[string]object{}
 	for _, o := range routes {
 		method, path, _ := strings.Cut(o.Pattern, " ")
@@ -79,7 +79,7 @@ func describe(routes []Operation, version string, m meanings) object {
 
 func (s *schemas) operation(method, path string, roles []auth.Role, o Operation) object {
 	words := strings.Split(strings.TrimPrefix(strings.TrimPrefix(path, "/api/v1"), "/"), "/")
-	d := object{"operationId": identify(method, words), "summary": o.Summary, "tags": []string{strings.TrimSuffix(words[0], ".json")}, "security": []object{}}
+	d := object{"operationId": operationID(method, words), "summary": o.Summary, "tags": []string{strings.TrimSuffix(words[0], ".json")}, "security": []object{}}
 	who := "No authentication required."
 	switch {
 	case len(roles) > 0:
@@ -97,7 +97,7 @@ func (s *schemas) operation(method, path string, roles []auth.Role, o Operation)
 	for _, p := range o.Query {
 		parameters = append(parameters, object{"name": p.Name, "in": "query", "description": p.About, "schema": s.of(p.Type)})
 	}
-	if o.Tagged {
+	if o.HasETag {
 		parameters = append(parameters, object{"name": "If-None-Match", "in": "header", "description": "the ETag of an earlier response", "schema": object{"type": "string"}})
 	}
 	if len(parameters) > 0 {
@@ -106,11 +106,11 @@ func (s *schemas) operation(method, path string, roles []auth.Role, o Operation)
 	if o.Request.Media != "" {
 		d["requestBody"] = object{"content": s.content(o.Request)}
 	}
-	responses := object{"200": object{"description": "Success.", "content": s.content(o.Answer)}}
-	if o.Answer.Media == "" {
+	responses := object{"200": object{"description": "Success.", "content": s.content(o.Response)}}
+	if o.Response.Media == "" {
 		responses = object{"101": object{"description": "The connection switches to another protocol."}}
 	}
-	if o.Tagged {
+	if o.HasETag {
 		responses["304"] = object{"description": "Not modified."}
 	}
 	for status := range failures {
@@ -133,7 +133,7 @@ func (s *schemas) content(b Body) object {
 
 // operationID names an operation for generated clients. It depends only on the route, so it is stable: POST
 // /guests/{name}/start is postGuestStart.
-func identify(method string, words []string) string {
+func operationID(method string, words []string) string {
 	id := strings.ToLower(method)
 	for _, w := range words {
 		if strings.HasPrefix(w, "{") {

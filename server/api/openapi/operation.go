@@ -8,11 +8,11 @@ import (
 
 // Operation describes a route's request and response.
 type Operation struct {
-	Pattern, Summary string
-	Roles            []auth.Role // who may call it; empty: no user token is needed
-	Query            []Parameter
-	Request, Answer  Body
-	Tagged           bool
+	Pattern, Summary  string
+	Roles             []auth.Role // who may call it; empty: no user token is needed
+	Query             []Parameter
+	Request, Response Body
+	HasETag           bool
 }
 
 // Body describes the body of a request or response.

@@ -24,14 +24,14 @@ type schemas struct {
 	types map[string]reflect.Type
 	// inRequest is true while request types are described, which happens first. A request may omit any key, so a type
 	// used in a request has no required keys, even if responses use it too.
-	asked bool
+	inRequest bool
 
 	meanings meanings
 }
 
 // enums lists the types with a fixed set of values. Other strings with few values, like a guest's state, gain new ones
 // between versions.
-var closed = map[reflect.Type]any{reflect.TypeFor[auth.Role](): auth.Roles, reflect.TypeFor[console.Code](): codes}
+var enums = map[reflect.Type]any{reflect.TypeFor[auth.Role](): auth.Roles, reflect.TypeFor[console.Code](): codes}
 
 func (s *schemas) of(t reflect.Type) object {
 	switch {
@@ -45,8 +45,8 @@ func (s *schemas) of(t reflect.Type) object {
 		return object{}
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return object{"type": "string"}
-	case closed[t] != nil:
-		return object{"type": "string", "enum": closed[t]}
+	case enums[t] != nil:
+		return object{"type": "string", "enum": enums[t]}
 	}
 	switch t.Kind() {
 	case reflect.Bool:
@@ -111,7 +111,7 @@ func (s *schemas) refer(t reflect.Type) object {
 func (s *schemas) keys(t reflect.Type) object {
 	properties, always := s.fields(t)
 	o := object{"type": "object", "properties": properties}
-	if required := slices.DeleteFunc(slices.Sorted(maps.Keys(always)), func(key string) bool { return !always[key] }); len(required) > 0 && !s.asked {
+	if required := slices.DeleteFunc(slices.Sorted(maps.Keys(always)), func(key string) bool { return !always[key] }); len(required) > 0 && !s.inRequest {
 		o["required"] = required
 	}
 	return o

@@ -16,24 +16,24 @@ import (
 const (
 	// An alarm is sent once no new alarm of its severity has appeared for the settle time, or after three times as
 	// long, so that related alarms share a message. Automated receivers get each alarm once it has lasted for debounce.
-	settleAct     = 10 * time.Second
-	settleCareful = time.Minute
-	blink         = 3 * time.Second
+	settleCritical = 10 * time.Second
+	settleWarning  = time.Minute
+	debounce       = 3 * time.Second
 	// An alarm is over once it has been absent for clearDelay. The delay doubles, up to maxClearDelay, each time the
 	// alarm returns within flapWindow.
-	calm, calmMax = time.Minute, 16 * time.Minute
-	steady        = time.Hour
+	clearDelay, maxClearDelay = time.Minute, 16 * time.Minute
+	flapWindow                = time.Hour
 	// Messages to people are at least minGap apart. While there is always something to send, the gap doubles up to
 	// maxGap, or up to maxUrgentGap if a critical alarm begins or ends.
-	gapLeast, gapMost, gapAct = time.Minute, 16 * time.Minute, 2 * time.Minute
+	minGap, maxGap, maxUrgentGap = time.Minute, 16 * time.Minute, 2 * time.Minute
 	// maxImmediateBatch limits the new alarms, and separately the cleared ones, in a message to an automated receiver.
 	// Some protocols need a round trip for each alarm, and after a timeout all are sent again. The rest follows with
 	// the next poll.
-	atOnceMost = 100
+	maxImmediateBatch = 100
 	// The gap is reset after gapResetFactor gaps without a message.
-	busy = 3
+	gapResetFactor = 3
 	// warningReminder is the minimum interval between reminders if nothing is urgent.
-	usualCareful = 24 * time.Hour
+	warningReminder = 24 * time.Hour
 )
 
 // Subscription describes what a receiver wants.
@@ -69,112 +69,112 @@ func (m *Message) Empty() bool { return len(m.New)+len(m.Over)+len(m.Still)+m.Ov
 func (m *Message) Reminder() bool { return len(m.New)+len(m.Over)+m.OverToo == 0 }
 
 // observation is what a member has observed of one alarm.
-type sight struct {
-	alarm alarms.Alarm
-	came  time.Time // when it last appeared or became more severe
-	gone  time.Time // zero while it is active
-	times int       // appearances; reset after flapWindow without a change
+type observation struct {
+	alarm   alarms.Alarm
+	raised  time.Time // when it last appeared or became more severe
+	cleared time.Time // zero while it is active
+	flaps   int       // appearances; reset after flapWindow without a change
 }
 
 // Watch holds a member's observations of all alarms. The zero value is ready to use.
 type Watch struct {
 	begun     time.Time
-	sights    map[uint32]*sight
+	observed  map[uint32]*observation
 	incidents map[uint32]watchedIncident
 }
 
 // Observe records all alarms that are active at a time.
-func (w *Watch) Look(at time.Time, all []alarms.Alarm) {
-	if w.sights == nil {
-		w.begun, w.sights = at, map[uint32]*sight{}
+func (w *Watch) Observe(at time.Time, all []alarms.Alarm) {
+	if w.observed == nil {
+		w.begun, w.observed = at, map[uint32]*observation{}
 	}
-	here := make(map[uint32]bool, len(all))
+	active := make(map[uint32]bool, len(all))
 	for _, a := range all {
 		k := key(a.ID)
-		here[k] = true
-		s := w.sights[k]
+		active[k] = true
+		s := w.observed[k]
 		if s == nil {
-			s = &sight{came: at, times: 1}
-			w.sights[k] = s
+			s = &observation{raised: at, flaps: 1}
+			w.observed[k] = s
 		}
-		if !s.gone.IsZero() {
-			s.came, s.gone, s.times = at, time.Time{}, s.times+1
+		if !s.cleared.IsZero() {
+			s.raised, s.cleared, s.flaps = at, time.Time{}, s.flaps+1
 		}
 		if a.Severity.IsWorse(s.alarm.Severity) {
-			s.came = at
+			s.raised = at
 		}
-		if at.Sub(s.came) >= steady {
-			s.times = 1
+		if at.Sub(s.raised) >= flapWindow {
+			s.flaps = 1
 		}
 		s.alarm = a
 	}
-	for k, s := range w.sights {
+	for k, s := range w.observed {
 		switch {
-		case here[k]:
-		case s.gone.IsZero():
-			s.gone = at
-		case at.Sub(s.gone) >= steady:
-			delete(w.sights, k)
+		case active[k]:
+		case s.cleared.IsZero():
+			s.cleared = at
+		case at.Sub(s.cleared) >= flapWindow:
+			delete(w.observed, k)
 		}
 	}
 }
 
 // isOver reports whether an alarm that was sent has been absent for its clearing delay.
 func (w *Watch) isOver(k uint32, at time.Time) bool {
-	s := w.sights[k]
+	s := w.observed[k]
 	if s == nil {
-		return at.Sub(w.begun) >= calm
+		return at.Sub(w.begun) >= clearDelay
 	}
-	return !s.gone.IsZero() && at.Sub(s.gone) >= min(calm<<min(s.times-1, 10), calmMax)
+	return !s.cleared.IsZero() && at.Sub(s.cleared) >= min(clearDelay<<min(s.flaps-1, 10), maxClearDelay)
 }
 
 // Decide returns the message due to a receiver at the time of the last observation, and the record after its delivery.
-func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Record) {
+func (w *Watch) Decide(at time.Time, sub Subscription, r Record) (Message, Record) {
 	var m Message
-	if !wish.Open || w.sights == nil {
+	if !sub.Open || w.observed == nil {
 		return m, r
 	}
-	incidents, due := w.unsentIncidents(at, wish, r)
-	m.New = w.news(at, wish, r, due)
+	incidents, due := w.unsentIncidents(at, sub, r)
+	m.New = w.newAlarms(at, sub, r, due)
 	since := at.Sub(time.Unix(r.At, 0))
 	gap := time.Duration(r.Gap) * time.Second
 	urgent := due || slices.ContainsFunc(m.New, isUrgent)
-	for k, a := range r.told { // the end of a critical alarm is urgent too
-		urgent = urgent || a.Severity == alarms.Act && w.isOver(k, at)
+	for k, a := range r.sent { // the end of a critical alarm is urgent too
+		urgent = urgent || a.Severity == alarms.Critical && w.isOver(k, at)
 	}
 	if urgent {
-		gap = min(gap, gapAct)
+		gap = min(gap, maxUrgentGap)
 	}
-	if !wish.AtOnce && since >= 0 && since < gap {
+	if !sub.AtOnce && since >= 0 && since < gap {
 		return Message{}, r
 	}
-	var nameless []uint32
-	for k, a := range r.told {
+	var keyOnly []uint32
+	for k, a := range r.sent {
 		if !w.isOver(k, at) {
 			continue
 		}
-		if s := w.sights[k]; s != nil {
+		if s := w.observed[k]; s != nil {
 			a = s.alarm
 		}
 		if a.ID == "" {
-			nameless = append(nameless, k)
+			keyOnly = append(keyOnly, k)
 		} else {
 			m.Over = append(m.Over, a)
 		}
 	}
-	m.OverToo = len(nameless)
+	m.OverToo = len(keyOnly)
 	alarms.Sort(m.New)
 	alarms.Sort(m.Over)
-	if wish.AtOnce {
-		m.New, m.Over = m.New[:min(len(m.New), atOnceMost)], m.Over[:min(len(m.Over), atOnceMost)]
+	if sub.AtOnce {
+		m.New, m.Over = m.New[:min(len(m.New), maxImmediateBatch)], m.Over[:min(len(m.Over), maxImmediateBatch)]
 	}
 	switch news := due || !m.Reminder(); {
-	case news && !wish.AtOnce:
-		m.Still = w.still(wish, r, m.New)
-	case !news && wish.Remind > 0 && r.At > 0 && since >= wish.Remind:
-		m.Still = w.still(wish, r, nil)
+	case news && !sub.AtOnce:
+		m.Still = w.stillActive(sub, r, m.New)
+	case !news && sub.Remind > 0 && r.At > 0 && since >= sub.Remind:
+		m.Still = w.stillActive(sub, r, nil)
 		open := slices.ContainsFunc(m.Still, func(a alarms.Alarm) bool { return a.Acknowledged == nil })
-		if !open || !slices.ContainsFunc(m.Still, isUrgent) && since < usualCareful {
+		if !open || !slices.ContainsFunc(m.Still, isUrgent) && since < warningReminder {
 			return Message{}, r
 		}
 	}
@@ -183,35 +183,35 @@ func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Reco
 	}
 	alarms.Sort(m.Still)
 	next := r.clone()
-	for _, k := range nameless {
-		delete(next.told, k)
+	for _, k := range keyOnly {
+		delete(next.sent, k)
 	}
 	for _, a := range m.Over {
-		delete(next.told, key(a.ID))
+		delete(next.sent, key(a.ID))
 	}
 	for _, a := range m.New {
-		next.told[key(a.ID)] = a
+		next.sent[key(a.ID)] = a
 	}
 	next.Incidents = w.sentIncidents(r.Incidents, incidents)
 	m.New, m.Over = append(incidents.New, m.New...), append(incidents.Over, m.Over...)
-	next.Gap = int64(gapLeast / time.Second)
-	if r.Gap > 0 && since >= 0 && since < busy*time.Duration(r.Gap)*time.Second {
-		next.Gap = min(2*r.Gap, int64(gapMost/time.Second))
+	next.Gap = int64(minGap / time.Second)
+	if r.Gap > 0 && since >= 0 && since < gapResetFactor*time.Duration(r.Gap)*time.Second {
+		next.Gap = min(2*r.Gap, int64(maxGap/time.Second))
 	}
 	return m, next
 }
 
 // newAlarms returns the alarms to send now. due is true if a message is sent anyway.
-func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news []alarms.Alarm) {
+func (w *Watch) newAlarms(at time.Time, sub Subscription, r Record, due bool) (news []alarms.Alarm) {
 	type wait struct{ newest, oldest time.Duration }
 	waits := map[alarms.Severity]wait{}
-	for k, s := range w.sights {
-		if told, is := r.told[k]; is && !s.alarm.Severity.IsWorse(told.Severity) || !s.gone.IsZero() || silenced(s.alarm) || !wish.Wants(&s.alarm) {
+	for k, s := range w.observed {
+		if sent, is := r.sent[k]; is && !s.alarm.Severity.IsWorse(sent.Severity) || !s.cleared.IsZero() || silenced(s.alarm) || !sub.Wants(&s.alarm) {
 			continue
 		}
-		lasts := at.Sub(s.came)
+		lasts := at.Sub(s.raised)
 		// A member that just started has observed the alarm only briefly, though it may be old.
-		if wish.After > 0 && max(lasts, age(at, s.alarm)) < wish.After {
+		if sub.After > 0 && max(lasts, age(at, s.alarm)) < sub.After {
 			continue
 		}
 		v, ok := waits[s.alarm.Severity]
@@ -220,15 +220,15 @@ func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news 
 		}
 		v.oldest = max(v.oldest, lasts)
 		waits[s.alarm.Severity] = v
-		if lasts >= blink && wish.AtOnce || lasts >= settleAct {
+		if lasts >= debounce && sub.AtOnce || lasts >= settleCritical {
 			news = append(news, s.alarm)
 		}
 	}
-	due = due || wish.AtOnce
+	due = due || sub.AtOnce
 	for severity, v := range waits {
-		settle := settleCareful
-		if severity == alarms.Act {
-			settle = settleAct
+		settle := settleWarning
+		if severity == alarms.Critical {
+			settle = settleCritical
 		}
 		due = due || v.newest >= settle || v.oldest >= 3*settle
 	}
@@ -250,20 +250,20 @@ func age(at time.Time, a alarms.Alarm) time.Duration {
 }
 
 // stillActive returns the alarms that were sent before and are still active, except those in news.
-func (w *Watch) still(wish Subscription, r Record, news []alarms.Alarm) (still []alarms.Alarm) {
+func (w *Watch) stillActive(sub Subscription, r Record, news []alarms.Alarm) (still []alarms.Alarm) {
 	again := make(map[uint32]bool, len(news))
 	for _, a := range news {
 		again[key(a.ID)] = true
 	}
-	for k := range r.told {
+	for k := range r.sent {
 		if again[k] {
 			continue
 		}
-		if s := w.sights[k]; s != nil && s.gone.IsZero() && wish.Wants(&s.alarm) {
+		if s := w.observed[k]; s != nil && s.cleared.IsZero() && sub.Wants(&s.alarm) {
 			still = append(still, s.alarm)
 		}
 	}
 	return still
 }
 
-func isUrgent(a alarms.Alarm) bool { return a.Severity == alarms.Act && a.Acknowledged == nil }
+func isUrgent(a alarms.Alarm) bool { return a.Severity == alarms.Critical && a.Acknowledged == nil }

@@ -25,17 +25,17 @@ const (
 // watchedIncident is an incident with the times at which this member first saw it, and last saw it open or changed.
 type watchedIncident struct {
 	incident.Incident
-	came, active time.Time
+	firstSeen, active time.Time
 }
 
 // ObserveIncidents records all incidents, given newest first.
-func (w *Watch) LookIncidents(at time.Time, all []incident.Incident) {
+func (w *Watch) ObserveIncidents(at time.Time, all []incident.Incident) {
 	known := w.incidents
 	w.incidents = map[uint32]watchedIncident{}
 	for _, i := range all[:min(len(all), maxIncidents)] {
 		s, seen := known[key(i.ID)]
 		if !seen {
-			s.came = at
+			s.firstSeen = at
 		}
 		if i.Open() || i.Revision() != s.Revision() {
 			s.active = at
@@ -65,9 +65,9 @@ func (s *watchedIncident) recorded() time.Time {
 
 // unsentIncidents returns the incidents that a receiver lacks, and whether they are due. If not, they only join a
 // message that is sent anyway.
-func (w *Watch) unsentIncidents(at time.Time, wish Subscription, r Record) (m Message, due bool) {
+func (w *Watch) unsentIncidents(at time.Time, sub Subscription, r Record) (m Message, due bool) {
 	settle := incidentSettlePeople
-	if wish.AtOnce {
+	if sub.AtOnce {
 		settle = incidentSettle
 	}
 	since := at.Sub(time.Unix(r.At, 0))
@@ -76,18 +76,18 @@ func (w *Watch) unsentIncidents(at time.Time, wish Subscription, r Record) (m Me
 		if r.Incidents.has(ended) && !r.Incidents.has(begun) { // a member that was cut off may have sent it again
 			continue
 		}
-		a, wanted := wish.Incident(s.Incident)
+		a, wanted := sub.Incident(s.Incident)
 		batched := s.Recurring && since >= 0 && since < recurringGap
 		switch {
 		case !wanted:
 		case r.Incidents.has(begun):
 			if quiet := at.Sub(s.active); quiet >= incidentSettle {
-				m.Over, due = append(m.Over, a), due || !batched && quiet >= calm+settle // by then its alarms have cleared
+				m.Over, due = append(m.Over, a), due || !batched && quiet >= clearDelay+settle // by then its alarms have cleared
 			}
-		case at.Sub(s.recorded()) > incidentExpiry, at.Sub(s.came) < incidentSettle && wish.AtOnce:
-		case s.Acknowledged != nil && (wish.After > 0 || s.At.Before(wish.Created)), wish.After > 0 && at.Sub(s.At) < wish.After:
+		case at.Sub(s.recorded()) > incidentExpiry, at.Sub(s.firstSeen) < incidentSettle && sub.AtOnce:
+		case s.Acknowledged != nil && (sub.After > 0 || s.At.Before(sub.Created)), sub.After > 0 && at.Sub(s.At) < sub.After:
 		default:
-			m.New, due = append(m.New, a), due || !batched && at.Sub(s.came) >= settle
+			m.New, due = append(m.New, a), due || !batched && at.Sub(s.firstSeen) >= settle
 		}
 	}
 	alarms.Sort(m.New)

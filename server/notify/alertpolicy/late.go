@@ -36,13 +36,13 @@ type Miss struct {
 }
 
 const (
-	lateKeys    = 8
-	lateTextMax = 80
+	maxLateKeys = 8
+	maxLateText = 80
 	// A deferred address is retried after half the time that it has been deferred, because greylisting accepts it after
 	// some minutes. A refused address is retried with each message to the others, and after refusedRetryDelay.
-	againLeast, againMost, againRefused = time.Minute, 15 * time.Minute, time.Hour
+	minRetryDelay, maxRetryDelay, refusedRetryDelay = time.Minute, 15 * time.Minute, time.Hour
 	// lateAlarmAfter is how long an address may be deferred before an alarm is raised.
-	lateTold = 10 * time.Minute
+	lateAlarmAfter = 10 * time.Minute
 )
 
 // Missed returns the record after a message to all addresses failed to reach some of them.
@@ -52,7 +52,7 @@ func (r Record) Missed(m Message, at int64, misses []Miss) Record {
 	for i, l := range r.Late {
 		// The message listed all active alarms. Alarms that cleared earlier, or were briefly absent, are still owed.
 		away := slices.DeleteFunc(slices.Clone(l.New), func(k uint32) bool {
-			_, open := r.told[k]
+			_, open := r.sent[k]
 			return !open || m.has(k)
 		})
 		if len(away)+len(l.Over)+l.OverToo > 0 {
@@ -74,7 +74,7 @@ func (r Record) Missed(m Message, at int64, misses []Miss) Record {
 			l.begins(key(a.ID))
 		}
 		l.New = slices.DeleteFunc(l.New, func(k uint32) bool { // some cleared alarms have no known text
-			_, open := r.told[k]
+			_, open := r.sent[k]
 			return !open
 		})
 		if l = l.tried(miss, at); l.Refused || len(l.New)+len(l.Over)+l.OverToo > 0 {
@@ -94,7 +94,7 @@ func (m *Message) has(k uint32) bool {
 func (l *Late) begins(k uint32) {
 	if i := slices.Index(l.Over, k); i >= 0 { // the address missed its end, so the two cancel
 		l.Over = slices.Delete(l.Over, i, i+1)
-	} else if !slices.Contains(l.New, k) && len(l.New) < lateKeys {
+	} else if !slices.Contains(l.New, k) && len(l.New) < maxLateKeys {
 		l.New = append(l.New, k)
 	}
 }
@@ -102,7 +102,7 @@ func (l *Late) begins(k uint32) {
 func (l *Late) ends(k uint32) {
 	if i := slices.Index(l.New, k); i >= 0 { // the address missed its beginning, so the two cancel
 		l.New = slices.Delete(l.New, i, i+1)
-	} else if len(l.Over) < lateKeys {
+	} else if len(l.Over) < maxLateKeys {
 		l.Over = append(l.Over, k)
 	} else {
 		l.OverToo++
@@ -111,24 +111,24 @@ func (l *Late) ends(k uint32) {
 
 func (l Late) tried(miss Miss, at int64) Late {
 	if miss.Tried {
-		l.At, l.Refused, l.Text = at, miss.Refused, textfmt.Short(miss.Text, lateTextMax)
+		l.At, l.Refused, l.Text = at, miss.Refused, textfmt.Short(miss.Text, maxLateText)
 	}
 	return l
 }
 
 // due reports whether it is time to retry the address.
 func (l Late) due(at time.Time, r Record) bool {
-	pause := min(max(time.Duration(l.At-l.Since)*time.Second/2, againLeast), againMost)
+	pause := min(max(time.Duration(l.At-l.Since)*time.Second/2, minRetryDelay), maxRetryDelay)
 	if l.Refused {
-		pause = againRefused
+		pause = refusedRetryDelay
 	}
 	return l.At == 0 || at.Sub(time.Unix(l.At, 0)) >= pause
 }
 
 // Retry returns addresses that are due for a retry, and the message that they missed. All returned addresses missed the
 // same; others follow in later calls.
-func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []int, m Message) {
-	if !wish.Open || w.sights == nil {
+func (w *Watch) Retry(at time.Time, sub Subscription, r Record) (addresses []int, m Message) {
+	if !sub.Open || w.observed == nil {
 		return nil, m
 	}
 	// Oldest attempt first, so that an address on which the server hangs does not starve the others.
@@ -139,7 +139,7 @@ func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []in
 			continue
 		}
 		if len(addresses) == 0 {
-			if m = w.lacks(wish, r, l); m.Reminder() {
+			if m = w.missing(sub, r, l); m.Reminder() {
 				continue
 			}
 		} else if first := r.Late[addresses[0]]; !slices.Equal(l.New, first.New) || !slices.Equal(l.Over, first.Over) || l.OverToo != first.OverToo {
@@ -154,26 +154,26 @@ func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []in
 }
 
 // missing returns the message that an address has missed.
-func (w *Watch) lacks(wish Subscription, r Record, l Late) (m Message) {
+func (w *Watch) missing(sub Subscription, r Record, l Late) (m Message) {
 	for _, k := range l.New {
-		if s := w.sights[k]; s != nil && s.gone.IsZero() {
+		if s := w.observed[k]; s != nil && s.cleared.IsZero() {
 			m.New = append(m.New, s.alarm)
 		}
 	}
 	m.OverToo = l.OverToo
 	for _, k := range l.Over {
-		if s := w.sights[k]; s != nil {
+		if s := w.observed[k]; s != nil {
 			m.Over = append(m.Over, s.alarm)
 		} else if i, known := w.incidents[k]; !known {
 			m.OverToo++
-		} else if a, _ := wish.Incident(i.Incident); i.Open() {
+		} else if a, _ := sub.Incident(i.Incident); i.Open() {
 			m.New = append(m.New, a)
 		} else {
 			m.Over = append(m.Over, a)
 		}
 	}
 	if !m.Reminder() {
-		m.Still = w.still(wish, r, m.New)
+		m.Still = w.stillActive(sub, r, m.New)
 	}
 	alarms.Sort(m.New)
 	alarms.Sort(m.Over)
@@ -182,11 +182,11 @@ func (w *Watch) lacks(wish Subscription, r Record, l Late) (m Message) {
 }
 
 // Retried returns the record after a message from Retry was sent to addresses, with the given misses.
-func (r Record) Caught(addresses []int, m Message, at int64, misses []Miss) Record {
+func (r Record) Retried(addresses []int, m Message, at int64, misses []Miss) Record {
 	r = r.clone()
 	for _, i := range addresses {
-		l, there := r.Late[i]
-		if !there {
+		l, exists := r.Late[i]
+		if !exists {
 			continue
 		}
 		if k := slices.IndexFunc(misses, func(miss Miss) bool { return miss.Address == i }); k >= 0 {
@@ -209,7 +209,7 @@ func (r Record) Caught(addresses []int, m Message, at int64, misses []Miss) Reco
 func (r Record) Unreached() (all map[int]Late) {
 	all = map[int]Late{}
 	for i, l := range r.Late {
-		if l.Refused || l.At-l.Since >= int64(lateTold/time.Second) {
+		if l.Refused || l.At-l.Since >= int64(lateAlarmAfter/time.Second) {
 			all[i] = l
 		}
 	}
@@ -223,15 +223,15 @@ func mergeLate(shared, base, mine map[int]Late) map[int]Late {
 		m = map[int]Late{}
 	}
 	for i, l := range mine {
-		theirs, there := shared[i]
+		theirs, exists := shared[i]
 		before := base[i]
 		switch {
 		case reflect.DeepEqual(l, before): // nothing new
-		case !there || reflect.DeepEqual(theirs, before):
+		case !exists || reflect.DeepEqual(theirs, before):
 			m[i] = l
 		default: // both sides changed it: take the union of New
 			for _, k := range l.New {
-				if !slices.Contains(theirs.New, k) && len(theirs.New) < lateKeys {
+				if !slices.Contains(theirs.New, k) && len(theirs.New) < maxLateKeys {
 					theirs.New = append(slices.Clip(theirs.New), k)
 				}
 			}

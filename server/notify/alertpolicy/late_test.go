@@ -30,9 +30,9 @@ func (s *stage) until(end time.Duration) {
 		at := origin.Add(s.now)
 		var all []alarms.Alarm
 		for _, id := range s.there {
-			all = append(all, alarms.Alarm{ID: id, Severity: alarms.Act})
+			all = append(all, alarms.Alarm{ID: id, Severity: alarms.Critical})
 		}
-		s.watch.Look(at, all)
+		s.watch.Observe(at, all)
 		misses := []Miss{{Address: 1, Tried: true, Text: "451 later"}}
 		if s.open {
 			misses = nil
@@ -40,11 +40,11 @@ func (s *stage) until(end time.Duration) {
 		m, next := s.watch.Decide(at, wish, s.r)
 		if !m.Empty() {
 			s.r = next.Missed(m, at.Unix(), misses).Delivered("w", at.Unix())
-		} else if again, missed := s.watch.Again(at, wish, s.r); again != nil {
+		} else if again, missed := s.watch.Retry(at, wish, s.r); again != nil {
 			if len(again) != 1 || again[0] != 1 {
 				s.t.Fatalf("%v: %v are tried again", s.now, again)
 			}
-			m, s.r = missed, s.r.Caught(again, missed, at.Unix(), misses)
+			m, s.r = missed, s.r.Retried(again, missed, at.Unix(), misses)
 		}
 		if s.open && !m.Empty() {
 			text := s.now.String()
@@ -145,9 +145,9 @@ func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 			}
 			var all []alarms.Alarm
 			for id := range there {
-				all = append(all, alarms.Alarm{ID: id, Severity: alarms.Act})
+				all = append(all, alarms.Alarm{ID: id, Severity: alarms.Critical})
 			}
-			w.Look(at, all)
+			w.Observe(at, all)
 			var misses []Miss
 			if dice.IntN(3) > 0 && now < quiet {
 				misses = []Miss{{Address: 1, Tried: dice.IntN(4) > 0, Text: "451"}}
@@ -155,8 +155,8 @@ func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 			m, next := w.Decide(at, wish, r)
 			if !m.Empty() {
 				r = next.Missed(m, at.Unix(), misses).Delivered("w", at.Unix())
-			} else if again, lacks := w.Again(at, wish, r); again != nil {
-				m, r = lacks, r.Caught(again, lacks, at.Unix(), misses)
+			} else if again, lacks := w.Retry(at, wish, r); again != nil {
+				m, r = lacks, r.Retried(again, lacks, at.Unix(), misses)
 			}
 			if misses == nil {
 				for _, a := range m.Over {
@@ -182,29 +182,29 @@ func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 func TestWhoIsTriedAgain(t *testing.T) {
 	var w Watch
 	at := origin
-	a := alarms.Alarm{ID: "ehr", Severity: alarms.Act}
-	w.Look(at, []alarms.Alarm{a})
+	a := alarms.Alarm{ID: "ehr", Severity: alarms.Critical}
+	w.Observe(at, []alarms.Alarm{a})
 	wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 	r := Record{}.clone()
-	r.told[key(a.ID)] = a
+	r.sent[key(a.ID)] = a
 	r = r.Missed(Message{New: []alarms.Alarm{a}}, at.Unix(), []Miss{{Address: 0, Tried: true}, {Address: 1}, {Address: 2}, {Address: 3, Tried: true, Refused: true}})
 	for _, c := range []struct {
 		after time.Duration
 		want  int
-	}{{0, 2}, {againLeast, 3}, {againRefused, 4}} {
-		if got, _ := w.Again(at.Add(c.after), wish, r); len(got) != c.want || got[0] != 1 {
+	}{{0, 2}, {minRetryDelay, 3}, {refusedRetryDelay, 4}} {
+		if got, _ := w.Retry(at.Add(c.after), wish, r); len(got) != c.want || got[0] != 1 {
 			t.Errorf("after %v: %v", c.after, got)
 		}
 	}
 	if got := r.Unreached(); len(got) != 1 || !got[3].Refused {
 		t.Errorf("somebody has to know of %+v", got)
 	}
-	r = r.Caught([]int{0}, Message{}, at.Add(lateTold).Unix(), []Miss{{Address: 0, Tried: true, Text: "452 full"}})
+	r = r.Retried([]int{0}, Message{}, at.Add(lateAlarmAfter).Unix(), []Miss{{Address: 0, Tried: true, Text: "452 full"}})
 	if got := r.Unreached(); len(got) != 2 || got[0].Text != "452 full" {
 		t.Errorf("after a while somebody has to know of %+v", got)
 	}
 	// Its end is told by a member that has not seen the alarm, and has no words for it.
-	delete(r.told, key(a.ID))
+	delete(r.sent, key(a.ID))
 	r = r.Missed(Message{OverToo: 1}, at.Add(time.Hour).Unix(), []Miss{{Address: 0, Tried: true}})
 	if l := r.Late[0]; len(l.New) != 0 || l.OverToo != 1 {
 		t.Errorf("of what is over an address lacks %+v", l)
@@ -229,14 +229,14 @@ func TestLateAddressesHaveALimit(t *testing.T) {
 	for i := range 20 {
 		id := strings.Repeat("x", i+1)
 		news = append(news, alarms.Alarm{ID: id, Text: strings.Repeat("<", 300)})
-		r.told[key(id)] = news[i]
+		r.sent[key(id)] = news[i]
 		misses = append(misses, Miss{Address: i, Tried: true, Text: strings.Repeat("<", 300)})
 		r = r.Failed(id, 1, strings.Repeat("<", 300))
 	}
 	r = r.Missed(Message{Over: news[:10]}, 1, misses).Missed(Message{New: news[10:]}, 2, misses)
 	b, err := json.Marshal(r)
 	var back Record
-	if err != nil || len(b) > docstore.BodyMax || json.Unmarshal(b, &back) != nil || back.Told() != 20 || len(back.Late) != 20 {
-		t.Errorf("%d bytes, %v, %d told, %d late", len(b), err, back.Told(), len(back.Late))
+	if err != nil || len(b) > docstore.BodyMax || json.Unmarshal(b, &back) != nil || back.ActiveCount() != 20 || len(back.Late) != 20 {
+		t.Errorf("%d bytes, %v, %d told, %d late", len(b), err, back.ActiveCount(), len(back.Late))
 	}
 }

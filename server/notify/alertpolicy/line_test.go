@@ -20,7 +20,7 @@ func TestLine(t *testing.T) {
 		"another one gets through": {overseers, failed.Delivered("y", 3), []string{"a", "w", "y"}},
 		"no overseer is there":     {[]string{"gone"}, Record{}, alive},
 	} {
-		if got := Line(alive, c.overseers, c.r); !slices.Equal(got, c.want) {
+		if got := Candidates(alive, c.overseers, c.r); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", what, got, c.want)
 		}
 	}

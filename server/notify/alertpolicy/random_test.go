@@ -31,7 +31,7 @@ func TestWhateverComes(t *testing.T) {
 			causes := map[string]*cause{}
 			for i := range 1 + dice.IntN(12) {
 				id := fmt.Sprint("a", i)
-				causes[id] = &cause{alarm: alarms.Alarm{ID: id, Text: id, Severity: []alarms.Severity{alarms.Act, alarms.Careful}[i%2]}, next: time.Duration(dice.IntN(3600)) * time.Second}
+				causes[id] = &cause{alarm: alarms.Alarm{ID: id, Text: id, Severity: []alarms.Severity{alarms.Critical, alarms.Warning}[i%2]}, next: time.Duration(dice.IntN(3600)) * time.Second}
 			}
 			quickest := []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute, time.Hour}[dice.IntN(4)]
 			const quiet, end = 8 * time.Hour, 10 * time.Hour
@@ -65,7 +65,7 @@ func TestWhateverComes(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				w.Look(at, all)
+				w.Observe(at, all)
 				m, next := w.Decide(at, wish, r)
 				if m.Empty() {
 					continue
@@ -100,8 +100,8 @@ func TestWhateverComes(t *testing.T) {
 					t.Errorf("nobody hears that %s is over", id)
 				}
 			}
-			if r.Told() != 0 {
-				t.Errorf("the record still has %d alarms", r.Told())
+			if r.ActiveCount() != 0 {
+				t.Errorf("the record still has %d alarms", r.ActiveCount())
 			}
 		})
 	}
@@ -112,7 +112,7 @@ func TestMerge(t *testing.T) {
 	record := func(at int64, by string, ids ...string) Record {
 		r := Record{At: at, By: by}.clone()
 		for _, id := range ids {
-			r.told[key(id)] = alarms.Alarm{ID: id}
+			r.sent[key(id)] = alarms.Alarm{ID: id}
 		}
 		return r
 	}
@@ -124,7 +124,7 @@ func TestMerge(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for id, want := range map[string]bool{"old": false, "both": false, "theirs": true, "mine": true} {
-		if _, told := got.told[key(id)]; told != want {
+		if _, told := got.sent[key(id)]; told != want {
 			t.Errorf("%s was told: %v, want %v", id, told, want)
 		}
 	}
@@ -141,17 +141,17 @@ func TestTurns(t *testing.T) {
 		leader string
 		want   map[string]time.Duration
 	}{
-		"the leader sends":           {Record{}, []string{"a", "b", "w"}, "w", map[string]time.Duration{"w": 0, "a": turn, "b": 2 * turn}},
-		"who has reached it goes on": {Record{By: "b"}, []string{"a", "b", "w"}, "w", map[string]time.Duration{"b": 0, "w": turn, "a": 2 * turn}},
-		"that one is lost":           {Record{By: "b"}, []string{"a", "w"}, "w", map[string]time.Duration{"w": 0, "a": turn}},
+		"the leader sends":           {Record{}, []string{"a", "b", "w"}, "w", map[string]time.Duration{"w": 0, "a": turnDelay, "b": 2 * turnDelay}},
+		"who has reached it goes on": {Record{By: "b"}, []string{"a", "b", "w"}, "w", map[string]time.Duration{"b": 0, "w": turnDelay, "a": 2 * turnDelay}},
+		"that one is lost":           {Record{By: "b"}, []string{"a", "w"}, "w", map[string]time.Duration{"w": 0, "a": turnDelay}},
 		"alone":                      {Record{By: "b"}, []string{"a"}, "", map[string]time.Duration{"a": 0}},
-		"the leader has no route":    {fail(Record{}, "w", time.Second), []string{"a", "b", "w"}, "w", map[string]time.Duration{"a": 0, "b": turn, "w": 2 * turn}},
-		"it may have one by now":     {fail(Record{}, "w", failureCounts), []string{"a", "b", "w"}, "w", map[string]time.Duration{"w": 0}},
+		"the leader has no route":    {fail(Record{}, "w", time.Second), []string{"a", "b", "w"}, "w", map[string]time.Duration{"a": 0, "b": turnDelay, "w": 2 * turnDelay}},
+		"it may have one by now":     {fail(Record{}, "w", minFailurePenalty), []string{"a", "b", "w"}, "w", map[string]time.Duration{"w": 0}},
 		"nobody has one":             {fail(fail(Record{}, "w", 20*time.Second), "a", 5*time.Second), []string{"a", "w"}, "w", map[string]time.Duration{"w": Never, "a": Never}},
-		"after a pause":              {fail(fail(Record{}, "w", 70*time.Second), "a", time.Minute), []string{"a", "w"}, "w", map[string]time.Duration{"w": 0, "a": turn}},
+		"after a pause":              {fail(fail(Record{}, "w", 70*time.Second), "a", time.Minute), []string{"a", "w"}, "w", map[string]time.Duration{"w": 0, "a": turnDelay}},
 	} {
 		for who, want := range c.want {
-			if got := Turn(who, c.alive, c.leader, c.r, at); got != want {
+			if got := SendDelay(who, c.alive, c.leader, c.r, at); got != want {
 				t.Errorf("%s: %s waits for %v, want %v", name, who, got, want)
 			}
 		}
@@ -167,7 +167,7 @@ func TestRecordsHaveALimit(t *testing.T) {
 	r := Record{}.clone()
 	for i := range 5000 {
 		id := fmt.Sprint(i)
-		r.told[key(id)] = alarms.Alarm{ID: id, Text: long, Subject: long, Severity: alarms.Act}
+		r.sent[key(id)] = alarms.Alarm{ID: id, Text: long, Subject: long, Severity: alarms.Critical}
 	}
 	for i := range 20 {
 		r = r.Failed(fmt.Sprint("host", i), int64(i), long)
@@ -177,7 +177,7 @@ func TestRecordsHaveALimit(t *testing.T) {
 		t.Fatalf("%d bytes, %v", len(b), err)
 	}
 	var back Record
-	if err := json.Unmarshal(b, &back); err != nil || back.Told() < 700 {
-		t.Errorf("%d alarms come back, %v", back.Told(), err)
+	if err := json.Unmarshal(b, &back); err != nil || back.ActiveCount() < 700 {
+		t.Errorf("%d alarms come back, %v", back.ActiveCount(), err)
 	}
 }

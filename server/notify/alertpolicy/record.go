@@ -34,7 +34,7 @@ type Record struct {
 	// Incidents are kept separately from the alarms, because a member of version 0.4.0 would report them as cleared.
 	Incidents keySet `json:"incidents,omitempty"`
 
-	told map[uint32]alarms.Alarm
+	sent map[uint32]alarms.Alarm
 }
 
 // Failure describes why a member could not reach a receiver.
@@ -48,12 +48,12 @@ const (
 	// Up to maxFullAlarms alarms are stored with their text, critical ones first. The others are stored as keys, as
 	// many as fit, which is about 2,000. Their end is reported without text if the sending member has not observed them
 	// itself.
-	fullMax, fullBytesMax = 12, 5 << 10
-	storedMax             = 15 << 10
-	restMax               = 9 << 10 // of everything but the alarms; above it, mail server replies are dropped
-	textMax               = 160
-	failureMax            = 200
-	failuresMax           = 6
+	maxFullAlarms, maxFullBytes = 12, 5 << 10
+	maxStoredBytes              = 15 << 10
+	maxMetadataBytes            = 9 << 10 // of everything but the alarms; above it, mail server replies are dropped
+	maxText                     = 160
+	maxFailureText              = 200
+	maxFailures                 = 6
 )
 
 // key hashes an alarm ID for use in a record. With a thousand alarms, the chance of a collision is one in eight
@@ -77,12 +77,12 @@ type plainRecord Record
 // MarshalJSON encodes a record within the size limit of a replicated document.
 func (r Record) MarshalJSON() ([]byte, error) {
 	s := stored{plainRecord: plainRecord(r)}
-	keys := slices.SortedFunc(maps.Keys(r.told), func(a, b uint32) int {
-		x, y := r.told[a], r.told[b]
+	keys := slices.SortedFunc(maps.Keys(r.sent), func(a, b uint32) int {
+		x, y := r.sent[a], r.sent[b]
 		return cmp.Or(cmp.Compare(x.Severity, y.Severity), -cmp.Compare(len(x.ID), len(y.ID)), cmp.Compare(a, b))
 	})
 	rest, err := json.Marshal(s)
-	if err == nil && len(rest) > restMax {
+	if err == nil && len(rest) > maxMetadataBytes {
 		s.Late = maps.Clone(s.Late)
 		for i, l := range s.Late {
 			l.Text = ""
@@ -94,22 +94,22 @@ func (r Record) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	var more []byte
-	bytes := max(0, len(rest)+fullBytesMax-storedMax)
+	bytes := max(0, len(rest)+maxFullBytes-maxStoredBytes)
 	for _, k := range keys {
-		a := r.told[k]
-		a = alarms.Alarm{ID: a.ID, Code: a.Code, Severity: a.Severity, Guest: a.Guest, Host: a.Host, Subject: textfmt.Short(a.Subject, textMax), Text: textfmt.Short(a.Text, textMax), Since: a.Since, Manual: a.Manual}
-		if b, err := json.Marshal(a); err == nil && a.ID != "" && len(s.Told) < fullMax && bytes+len(b) <= fullBytesMax {
+		a := r.sent[k]
+		a = alarms.Alarm{ID: a.ID, Code: a.Code, Severity: a.Severity, Guest: a.Guest, Host: a.Host, Subject: textfmt.Short(a.Subject, maxText), Text: textfmt.Short(a.Text, maxText), Since: a.Since, Manual: a.Manual}
+		if b, err := json.Marshal(a); err == nil && a.ID != "" && len(s.Told) < maxFullAlarms && bytes+len(b) <= maxFullBytes {
 			s.Told, bytes = append(s.Told, a), bytes+len(b)
 		} else {
 			more = binary.BigEndian.AppendUint32(more, k)
-			if a.Severity == alarms.Act {
+			if a.Severity == alarms.Critical {
 				s.Acts++
 			}
 		}
 	}
 	b, err := json.Marshal(s)
-	room := max(0, storedMax-len(b)) * 3 / 4 // after base64
-	s.More = base64.RawStdEncoding.EncodeToString(more[:min(len(more), room&^3)])
+	space := max(0, maxStoredBytes-len(b)) * 3 / 4 // after base64
+	s.More = base64.RawStdEncoding.EncodeToString(more[:min(len(more), space&^3)])
 	if err != nil || s.More == "" {
 		return b, err
 	}
@@ -123,23 +123,23 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*r = Record(s.plainRecord)
-	r.told = map[uint32]alarms.Alarm{}
+	r.sent = map[uint32]alarms.Alarm{}
 	for _, a := range s.Told {
-		r.told[key(a.ID)] = a
+		r.sent[key(a.ID)] = a
 	}
 	more, err := base64.RawStdEncoding.DecodeString(s.More)
 	for i := 0; len(more) >= 4; i, more = i+1, more[4:] {
-		severity := alarms.Careful
+		severity := alarms.Warning
 		if i < s.Acts {
-			severity = alarms.Act
+			severity = alarms.Critical
 		}
-		r.told[binary.BigEndian.Uint32(more)] = alarms.Alarm{Severity: severity}
+		r.sent[binary.BigEndian.Uint32(more)] = alarms.Alarm{Severity: severity}
 	}
 	return err
 }
 
 // ActiveCount returns the number of alarms that were sent to the receiver and not yet reported as cleared.
-func (r Record) Told() int { return len(r.told) }
+func (r Record) ActiveCount() int { return len(r.sent) }
 
 // Failing returns since when and why deliveries have been failing. since is 0 if the last attempt succeeded.
 func (r Record) Failing() (since int64, why string) {
@@ -156,9 +156,9 @@ func (r Record) Failing() (since int64, why string) {
 
 // clone returns a copy that can be changed.
 func (r Record) clone() Record {
-	r.Failures, r.told, r.Late = maps.Clone(r.Failures), maps.Clone(r.told), maps.Clone(r.Late)
-	if r.told == nil {
-		r.told = map[uint32]alarms.Alarm{}
+	r.Failures, r.sent, r.Late = maps.Clone(r.Failures), maps.Clone(r.sent), maps.Clone(r.Late)
+	if r.sent == nil {
+		r.sent = map[uint32]alarms.Alarm{}
 	}
 	if r.Failures == nil {
 		r.Failures = map[string]Failure{}
@@ -175,7 +175,7 @@ func (r Record) Delivered(by string, at int64) Record {
 }
 
 // Recovered returns the record after a successful test, with all failures cleared.
-func (r Record) Mended(at int64) Record {
+func (r Record) Recovered(at int64) Record {
 	r = r.clone()
 	r.Failures, r.Trouble, r.MendedAt = nil, "", at
 	for i, l := range r.Late { // retry them at once
@@ -192,8 +192,8 @@ func (r Record) Failed(by string, at int64, why string) Record {
 	if !again {
 		f.Since = at
 	}
-	f.At, f.Text = at, textfmt.Short(why, failureMax)
-	if !again && len(r.Failures) >= failuresMax { // evict the oldest, probably of a former member
+	f.At, f.Text = at, textfmt.Short(why, maxFailureText)
+	if !again && len(r.Failures) >= maxFailures { // evict the oldest, probably of a former member
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(r.Failures)), func(a, b string) int {
 			return cmp.Or(cmp.Compare(r.Failures[a].At, r.Failures[b].At), cmp.Compare(a, b))
 		})
@@ -206,14 +206,14 @@ func (r Record) Failed(by string, at int64, why string) Record {
 // Merge applies this member's unshared changes, from base to mine, to the shared record.
 func Merge(shared, base, mine Record) Record {
 	m := shared.clone()
-	for k, a := range mine.told {
-		if told, before := base.told[k]; !before || a.Severity.IsWorse(told.Severity) {
-			m.told[k] = a
+	for k, a := range mine.sent {
+		if sent, before := base.sent[k]; !before || a.Severity.IsWorse(sent.Severity) {
+			m.sent[k] = a
 		}
 	}
-	for k := range base.told {
-		if _, still := mine.told[k]; !still {
-			delete(m.told, k)
+	for k := range base.sent {
+		if _, still := mine.sent[k]; !still {
+			delete(m.sent, k)
 		}
 	}
 	if mine.At > m.At {

@@ -5,7 +5,7 @@ import "testing"
 // A member has failed, and could not share that yet. Meanwhile somebody has shown that the receiver can be reached.
 func TestAFailureBeforeItWasMended(t *testing.T) {
 	base := Record{}.Failed("a", 100, "no route to host")
-	shared, mine := base.Mended(210), base.Failed("a", 200, "no route to host")
+	shared, mine := base.Recovered(210), base.Failed("a", 200, "no route to host")
 	if m := Merge(shared, base, mine); len(m.Failures) != 0 {
 		t.Errorf("it stands behind the others: %+v", m.Failures)
 	}

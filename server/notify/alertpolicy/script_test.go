@@ -46,7 +46,7 @@ func (s *scene) until(end time.Duration) {
 			all = append(all, a)
 		}
 		at := origin.Add(s.now)
-		s.watch.Look(at, all)
+		s.watch.Observe(at, all)
 		s.wish.Open = s.now >= s.open
 		m, next := s.watch.Decide(at, s.wish, s.record)
 		if m.Empty() {
@@ -109,7 +109,7 @@ func (s *scene) run(line string) {
 				s.there[id] = alarms.Alarm{ID: id, Severity: alarms.Severity(f[1]), Since: origin.Add(s.now)}
 			}
 		case "reduced":
-			s.there[id] = alarms.Alarm{ID: id, Code: alarms.RetentionReduced, Severity: alarms.Careful, Since: origin.Add(s.now)}
+			s.there[id] = alarms.Alarm{ID: id, Code: alarms.RetentionReduced, Severity: alarms.Warning, Since: origin.Add(s.now)}
 		case "gone":
 			delete(s.there, id)
 		case "ack":
@@ -118,7 +118,7 @@ func (s *scene) run(line string) {
 		case "many":
 			for i := range int(s.duration(id + "s").Seconds()) {
 				id := fmt.Sprintf("m%d", i)
-				s.there[id] = alarms.Alarm{ID: id, Severity: alarms.Careful, Since: origin.Add(s.now)}
+				s.there[id] = alarms.Alarm{ID: id, Severity: alarms.Warning, Since: origin.Add(s.now)}
 			}
 		default:
 			s.t.Fatalf("what is %q?", line)
@@ -127,7 +127,7 @@ func (s *scene) run(line string) {
 	switch f[1] {
 	case "restart": // another member goes on, with what is in the document store
 		b, err := s.record.MarshalJSON()
-		if err != nil || len(b) > storedMax+100 {
+		if err != nil || len(b) > maxStoredBytes+100 {
 			s.t.Fatalf("a record of %d bytes: %v", len(b), err)
 		}
 		s.record, s.watch = Record{}, Watch{}

@@ -48,29 +48,29 @@ const (
 	// mailTimeout limits a mail delivery to all addresses, and mailStepTimeout to one. Servers that scan for viruses
 	// are slow, and disconnecting before their reply causes a duplicate. Other members wait longer than mailTimeout
 	// before they send too (alertpolicy.SendDelay).
-	mailTime, mailStep = 70 * time.Second, 55 * time.Second
+	mailTimeout, mailStepTimeout = 70 * time.Second, 55 * time.Second
 )
 
 // Miss is an address that a letter has not reached.
 type Miss struct {
-	Place   int  // in the receiver's list
+	Index   int  // in the receiver's list
 	Tried   bool // false if time ran out first
 	Refused bool // permanently; otherwise the server may accept it later
 	Text    string
 }
 
 // partialError is the error of a delivery that did not reach all addresses.
-type missed struct {
+type partialError struct {
 	error
 	misses  []Miss
 	reached bool
 }
 
-func (m *missed) Unwrap() error { return m.error }
+func (m *partialError) Unwrap() error { return m.error }
 
 // Missed returns the addresses that a letter did not reach, and whether it reached any.
 func Missed(err error) (misses []Miss, reached bool) {
-	var m *missed
+	var m *partialError
 	if !errors.As(err, &m) {
 		return nil, err == nil
 	}
@@ -88,12 +88,12 @@ func IsPartly(err error) bool {
 func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 	limit := timeout
 	if r.Kind == alert.Email {
-		limit = mailTime
+		limit = mailTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for _, list := range []*[]alarms.Alarm{&l.New, &l.Over, &l.Still} {
-		*list = public(*list)
+		*list = redact(*list)
 	}
 	var err error
 	switch r.Kind {
@@ -106,7 +106,7 @@ func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 	case alert.SNMP:
 		err = sendSNMP(ctx, r, l)
 	case alert.Heartbeat:
-		err = beat(ctx, r)
+		err = sendHeartbeat(ctx, r)
 	case alert.Collector:
 		return testCollector(ctx, r, l) // it gets no other letters
 	default:
@@ -116,7 +116,7 @@ func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 }
 
 // redact removes what only operators may read.
-func public(all []alarms.Alarm) []alarms.Alarm {
+func redact(all []alarms.Alarm) []alarms.Alarm {
 	out := make([]alarms.Alarm, len(all))
 	for i, a := range all {
 		a.Detail = ""
@@ -147,7 +147,7 @@ func explain(err error, r alert.Receiver) error {
 		advice = "its certificate has expired, or this member's clock is wrong: renew the server's certificate"
 	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
 		advice = "its certificate has only a common name: reissue it with the name as subjectAltName"
-	case errors.Is(err, errUnknown), strings.Contains(text, "tls: certificate required"), strings.Contains(text, "tls: bad certificate"), strings.Contains(text, "tls: unknown certificate authority") && strings.Contains(text, "remote error"):
+	case errors.Is(err, errNoClientCert), strings.Contains(text, "tls: certificate required"), strings.Contains(text, "tls: bad certificate"), strings.Contains(text, "tls: unknown certificate authority") && strings.Contains(text, "remote error"):
 		advice = "it requires a trusted client certificate: specify one with --certificate and --key-file"
 	case errors.As(err, &unknown):
 		advice = "its certificate is signed by an unknown CA: specify the CA's certificate file with --ca"
@@ -165,7 +165,7 @@ func explain(err error, r alert.Receiver) error {
 	if advice != "" {
 		text += ": " + advice
 	}
-	return &told{text, err}
+	return &explainedError{text, err}
 }
 
 func isTimeout(err error) bool {
@@ -174,13 +174,13 @@ func isTimeout(err error) bool {
 }
 
 // explainedError wraps an error with a different message.
-type told struct {
+type explainedError struct {
 	text string
 	err  error
 }
 
-func (t *told) Error() string { return t.text }
-func (t *told) Unwrap() error { return t.err }
+func (t *explainedError) Error() string { return t.text }
+func (t *explainedError) Unwrap() error { return t.err }
 
 // tlsConfig trusts the receiver's own CA, or those of this member's system.
 func tlsConfig(r alert.Receiver, host string) *tls.Config {
@@ -189,7 +189,7 @@ func tlsConfig(r alert.Receiver, host string) *tls.Config {
 		roots = x509.NewCertPool()
 		roots.AppendCertsFromPEM([]byte(r.CA))
 	}
-	c := pki.Outside(roots, host)
+	c := pki.ExternalConfig(roots, host)
 	if pair, err := tls.X509KeyPair([]byte(r.Certificate), []byte(r.Key)); err == nil { // validated when the receiver was added
 		// Send it even if the server names other CAs: it may pin this certificate.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }

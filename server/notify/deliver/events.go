@@ -52,7 +52,7 @@ func postEvents(ctx context.Context, r alert.Receiver, events []eventformat.Even
 	}
 	for i, e := range events {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
-		err := ask(ctx, r, http.MethodPost, eventformat.FHIR(e), func(h http.Header) {
+		err := doRequest(ctx, r, http.MethodPost, eventformat.FHIR(e), func(h http.Header) {
 			h.Set("Content-Type", "application/fhir+json; charset=utf-8")
 			h.Set("Accept", "application/fhir+json")
 		})
@@ -65,7 +65,7 @@ func postEvents(ctx context.Context, r alert.Receiver, events []eventformat.Even
 }
 
 // minCloseWait is the minimum time after the last write in which a disconnect by the syslog server is detected.
-const listenLeast = 200 * time.Millisecond
+const minCloseWait = 200 * time.Millisecond
 
 // writeEvents sends events over a new connection. Syslog has no acknowledgements, and writes to a dead connection are
 // lost silently. The events therefore count as delivered only if the server keeps the connection open until this side
@@ -75,7 +75,7 @@ func writeEvents(ctx context.Context, r alert.Receiver, events []eventformat.Eve
 	defer cancel()
 	began := time.Now()
 	return withSyslog(ctx, r, func(c net.Conn) error {
-		listen := max(listenLeast, 2*time.Since(began)) // which is more than a round trip
+		listen := max(minCloseWait, 2*time.Since(began)) // which is more than a round trip
 		form := map[string]func(eventformat.Event) []byte{alert.JSON: eventformat.Syslog, alert.ATNA: eventformat.ATNA}[r.Format]
 		out := bufio.NewWriter(c)
 		for _, e := range events {
@@ -85,14 +85,14 @@ func writeEvents(ctx context.Context, r alert.Receiver, events []eventformat.Eve
 		if err := out.Flush(); err != nil {
 			return fmt.Errorf("write to the syslog server %s: %w", r.Server, err)
 		}
-		if err := confirmed(ctx, c, listen); err != nil {
+		if err := confirmDelivery(ctx, c, listen); err != nil {
 			return fmt.Errorf("the syslog server %s may not have read everything: %w", r.Server, err)
 		}
 		return nil
 	})
 }
 
-func confirmed(ctx context.Context, c net.Conn, listen time.Duration) error {
+func confirmDelivery(ctx context.Context, c net.Conn, listen time.Duration) error {
 	_ = c.SetReadDeadline(time.Now().Add(listen))
 	switch _, err := c.Read(make([]byte, 1)); {
 	case err == nil:

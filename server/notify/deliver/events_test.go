@@ -54,7 +54,7 @@ func TestWhenEventsHaveArrivedAtASyslogServer(t *testing.T) {
 func TestAServerThatHangsUpFirstHasNothing(t *testing.T) {
 	ours, theirs := net.Pipe()
 	theirs.Close()
-	if err := confirmed(t.Context(), ours, timeout); err == nil || !strings.Contains(err.Error(), "closed the connection first") {
+	if err := confirmDelivery(t.Context(), ours, timeout); err == nil || !strings.Contains(err.Error(), "closed the connection first") {
 		t.Error(err)
 	}
 }

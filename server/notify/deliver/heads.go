@@ -17,14 +17,14 @@ func headsText(l Letter) string {
 }
 
 // syslogLines formats the letter as RFC 5424 lines of at most limit bytes.
-func syslogLines(l Letter, most int) (all []string) {
+func syslogLines(l Letter, limit int) (all []string) {
 	for _, e := range events(l) {
-		all = append(all, syslogLine(e, l, most))
+		all = append(all, syslogLine(e, l, limit))
 	}
 	for _, head := range l.Heads {
 		line := fmt.Sprintf("<%d>1 %s %s pollux %d head [head@%s%s] \xef\xbb\xbf",
 			facilityDaemon*8+sevInfo, l.At.UTC().Format("2006-01-02T15:04:05.000Z"), token(l.From), os.Getpid(), enterprise, eventformat.Parameter("cluster", l.Cluster))
-		all = append(all, line+textfmt.Short(strings.Join(strings.Fields(head), " "), most-len(line)))
+		all = append(all, line+textfmt.Short(strings.Join(strings.Fields(head), " "), limit-len(line)))
 	}
 	return all
 }

@@ -31,7 +31,7 @@ func TestHeadsArrive(t *testing.T) {
 	if err := Send(t.Context(), alert.Receiver{Settings: alert.Settings{Kind: alert.Syslog, Server: syslog.LocalAddr().String(), Security: alert.UDP}}, l); err != nil {
 		t.Fatal(err)
 	}
-	line := make([]byte, datagramMax)
+	line := make([]byte, maxDatagram)
 	n, _, err := syslog.ReadFrom(line)
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ func TestChatNamesEveryNewIncident(t *testing.T) {
 	}
 	var l Letter
 	l.New, l.Over = all[:4], all[4:]
-	if text := body(alert.Receiver{}, l, chatMax-subjectMax); strings.Count(text, "Host ") != len(all) || !strings.Contains(text, "Check it.") {
+	if text := body(alert.Receiver{}, l, maxChatBytes-maxSubject); strings.Count(text, "Host ") != len(all) || !strings.Contains(text, "Check it.") {
 		t.Error(text)
 	}
 }

@@ -25,14 +25,14 @@ import (
 // passwordMechanisms are the SMTP authentication mechanisms to try first. The connection is encrypted, and any password
 // backend can verify a plain password. Servers also offer mechanisms that don't work with their accounts, such as NTLM
 // in Exchange and CRAM-MD5 in Postfix.
-var passwordWays = []mail.SMTPAuthType{mail.SMTPAuthPlain, mail.SMTPAuthLogin, mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthSCRAMSHA1, mail.SMTPAuthCramMD5}
+var passwordMechanisms = []mail.SMTPAuthType{mail.SMTPAuthPlain, mail.SMTPAuthLogin, mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthSCRAMSHA1, mail.SMTPAuthCramMD5}
 
 // sendMail sends a separate mail to each address, so that a refused one does not affect the others.
 func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
-	r.From = asDialled(r.From)
+	r.From = punycodeDomain(r.From)
 	letters := make([]*mail.Msg, len(r.To))
 	for i, to := range r.To {
-		m, err := write(r, l, asDialled(to))
+		m, err := composeMail(r, l, punycodeDomain(to))
 		if letters[i] = m; err != nil {
 			return fmt.Errorf("write a mail to %s: %w", textfmt.Text(to), err)
 		}
@@ -41,7 +41,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 	if err != nil {
 		return err
 	}
-	m := &missed{}
+	m := &partialError{}
 	var server *smtp.Client // nil without a usable connection
 	fresh := true           // no mail was attempted on this connection yet
 	defer func() {
@@ -57,7 +57,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 			if server, err = c.DialToSMTPClientWithContext(ctx); err != nil {
 				err = cmp.Or(ctx.Err(), err)
 				for ; i < len(letters); i++ {
-					m.misses = append(m.misses, Miss{Place: i, Text: fmt.Sprintf("send mail through %s: %v", r.Server, err)})
+					m.misses = append(m.misses, Miss{Index: i, Text: fmt.Sprintf("send mail through %s: %v", r.Server, err)})
 				}
 				break
 			}
@@ -66,7 +66,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 		if letter.IsDelivered() {
 			m.reached, fresh = true, false
 			if err != nil { // the connection is unusable for the next mail
-				server = hangUp(server)
+				server = disconnect(server)
 			}
 			continue
 		}
@@ -74,8 +74,8 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 		if refusal, ok := errors.AsType[*mail.SendError](err); ok {
 			code = refusal.ErrorCode()
 		}
-		if code == 0 || code == closing {
-			server = hangUp(server)
+		if code == 0 || code == smtpClosing {
+			server = disconnect(server)
 			if !fresh && !isTimeout(err) && ctx.Err() == nil { // many servers limit the mails per connection
 				i--
 				continue
@@ -88,7 +88,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 			_, text, _ = strings.Cut(text, ": ")
 			text, _, _ = strings.Cut(text, ", affected ")
 		}
-		m.misses = append(m.misses, Miss{Place: i, Tried: true, Refused: code >= 500, Text: text})
+		m.misses = append(m.misses, Miss{Index: i, Tried: true, Refused: code >= 500, Text: text})
 		problems = append(problems, r.To[i]+": "+text)
 	}
 	switch {
@@ -105,7 +105,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 }
 
 // smtpClosing is the reply of a server that closes the connection (RFC 5321, 4.2.3).
-const closing = 421
+const smtpClosing = 421
 
 // needsUnicode reports whether an address of the mail has a non-ASCII local part.
 func needsUnicode(m *mail.Msg) bool {
@@ -115,13 +115,13 @@ func needsUnicode(m *mail.Msg) bool {
 }
 
 // disconnect closes the connection without QUIT, and returns nil.
-func hangUp(server *smtp.Client) *smtp.Client {
+func disconnect(server *smtp.Client) *smtp.Client {
 	_ = server.Close()
 	return nil
 }
 
 // punycodeDomain converts an address's domain to ASCII: "münchen.example" becomes "xn--mnchen-3ya.example".
-func asDialled(address string) string {
+func punycodeDomain(address string) string {
 	at := strings.LastIndexByte(address, '@')
 	if domain, err := idna.Lookup.ToASCII(address[at+1:]); err == nil {
 		return address[:at+1] + domain
@@ -140,7 +140,7 @@ func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*ma
 		return nil, err
 	}
 	options := []mail.Option{
-		mail.WithPort(number), mail.WithTimeout(mailStep), mail.WithHELO(greeting(r.Server)), mail.WithTLSConfig(tlsConfig(r, host)), mail.WithoutNoop(),
+		mail.WithPort(number), mail.WithTimeout(mailStepTimeout), mail.WithHELO(heloName(r.Server)), mail.WithTLSConfig(tlsConfig(r, host)), mail.WithoutNoop(),
 		mail.WithDialContextFunc(func(dial context.Context, network, address string) (net.Conn, error) {
 			return connect(dial, ctx, network, address, r, host)
 		}),
@@ -164,7 +164,7 @@ func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*ma
 		}
 		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthXOAUTH2), mail.WithUsername(r.User), mail.WithPassword(token))
 	} else if r.User != "" {
-		options = append(options, mail.WithOpportunisticSMTPAuth(passwordWays...), mail.WithUsername(r.User), mail.WithPassword(r.Secret))
+		options = append(options, mail.WithOpportunisticSMTPAuth(passwordMechanisms...), mail.WithUsername(r.User), mail.WithPassword(r.Secret))
 	}
 	c, err := mail.NewClient(host, options...)
 	if err != nil {
@@ -194,7 +194,7 @@ func connect(dial, whole context.Context, network, address string, r alert.Recei
 	return t, nil
 }
 
-func write(r alert.Receiver, l Letter, to string) (*mail.Msg, error) {
+func composeMail(r alert.Receiver, l Letter, to string) (*mail.Msg, error) {
 	m := mail.NewMsg()
 	if err := errors.Join(m.FromFormat("Pollux", r.From), m.To(to)); err != nil {
 		return nil, err
@@ -228,7 +228,7 @@ func firstOf(l Letter) alarms.Alarm {
 
 // heloName returns this machine's fully qualified name, or else its address literal (RFC 5321). Many servers refuse a
 // name without a domain.
-func greeting(server string) string {
+func heloName(server string) string {
 	if name, err := os.Hostname(); err == nil && strings.Contains(strings.Trim(name, "."), ".") && !strings.HasPrefix(name, "localhost") {
 		return name
 	}

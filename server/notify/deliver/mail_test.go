@@ -202,11 +202,11 @@ func TestOneAddressOfTwo(t *testing.T) {
 		misses  []Miss // without their words
 		reached bool
 	}{
-		{"a list of unknown senders", &post{answers: map[string]string{"RCPT TO:<bob@": "451 4.7.1 Greylisted, come back later"}}, []Miss{{Place: 1, Tried: true}}, true},
-		{"nobody of this name", &post{answers: map[string]string{"RCPT TO:<ann@": "550 5.1.1 unknown"}}, []Miss{{Place: 0, Tried: true, Refused: true}}, true},
+		{"a list of unknown senders", &post{answers: map[string]string{"RCPT TO:<bob@": "451 4.7.1 Greylisted, come back later"}}, []Miss{{Index: 1, Tried: true}}, true},
+		{"nobody of this name", &post{answers: map[string]string{"RCPT TO:<ann@": "550 5.1.1 unknown"}}, []Miss{{Index: 0, Tried: true, Refused: true}}, true},
 		{"one mail for each connection", &post{most: 1}, nil, true},
-		{"the same, and the first one is for later", &post{most: 1, answers: map[string]string{"RCPT TO:<ann@": "451 4.7.1 later"}}, []Miss{{Place: 0, Tried: true}}, true},
-		{"busy from the beginning", &post{answers: map[string]string{"MAIL": "421 4.3.2 shutting down"}}, []Miss{{Place: 0, Tried: true}, {Place: 1, Tried: true}}, false},
+		{"the same, and the first one is for later", &post{most: 1, answers: map[string]string{"RCPT TO:<ann@": "451 4.7.1 later"}}, []Miss{{Index: 0, Tried: true}}, true},
+		{"busy from the beginning", &post{answers: map[string]string{"MAIL": "421 4.3.2 shutting down"}}, []Miss{{Index: 0, Tried: true}, {Index: 1, Tried: true}}, false},
 	} {
 		err := Send(t.Context(), c.p.open(t), letter())
 		misses, reached := Missed(err)

@@ -29,9 +29,9 @@ const (
 var notifications = map[string]int{"raised": 1, "cleared": 2, "open": 3, "test": 4}
 
 const (
-	stringMax   = 255 // bytes of an SnmpAdminString
-	snmpRetries = 2
-	snmpTimeout = 3 * time.Second
+	maxSNMPString = 255 // bytes of an SnmpAdminString
+	snmpRetries   = 2
+	snmpTimeout   = 3 * time.Second
 )
 
 // clockOrigin is the start of the cluster's SNMP engine clock: 2025-01-01. All members count from it, so that a manager
@@ -110,7 +110,7 @@ func snmpAdvice(err error) error {
 // variables returns the objects of a notification, in the order of the MIB.
 func variables(e event, l Letter, upTime uint32) []gosnmp.SnmpPDU {
 	severity := 2
-	if e.Severity == alarms.Act {
+	if e.Severity == alarms.Critical {
 		severity = 1
 	}
 	since := ""
@@ -121,10 +121,10 @@ func variables(e event, l Letter, upTime uint32) []gosnmp.SnmpPDU {
 		{Name: oidUpTime, Type: gosnmp.TimeTicks, Value: upTime},
 		{Name: oidTrap, Type: gosnmp.ObjectIdentifier, Value: oidNotifications + "." + strconv.Itoa(notifications[e.what])},
 	}
-	for i, v := range []any{e.ID, e.Code, severity, e.Guest, e.Host, e.Subject, e.Text, e.Remedy, since, page(e.Alarm, l)} {
+	for i, v := range []any{e.ID, e.Code, severity, e.Guest, e.Host, e.Subject, e.Text, e.Remedy, since, alarmURL(e.Alarm, l)} {
 		p := gosnmp.SnmpPDU{Name: fmt.Sprintf("%s.%d.0", oidObjects, i+1), Type: gosnmp.OctetString, Value: v}
 		if s, ok := v.(string); ok {
-			p.Value = textfmt.Short(s, stringMax)
+			p.Value = textfmt.Short(s, maxSNMPString)
 		} else {
 			p.Type = gosnmp.Integer
 		}

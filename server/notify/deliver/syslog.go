@@ -29,8 +29,8 @@ const (
 )
 
 const (
-	datagramMax = 2048 // bytes that a receiver should accept (RFC 5424)
-	lineMax     = 8192
+	maxDatagram = 2048 // bytes that a receiver should accept (RFC 5424)
+	maxLine     = 8192
 	closeWait   = 2 * time.Second
 )
 
@@ -43,7 +43,7 @@ type event struct {
 // events splits a letter into one event per alarm.
 func events(l Letter) (all []event) {
 	if l.Test {
-		all = append(all, event{alarms.Alarm{ID: "test", Code: "test", Severity: alarms.Careful, Text: "This is a test. Nothing has happened."}, "test"})
+		all = append(all, event{alarms.Alarm{ID: "test", Code: "test", Severity: alarms.Warning, Text: "This is a test. Nothing has happened."}, "test"})
 	}
 	for _, a := range l.New {
 		all = append(all, event{a, "raised"})
@@ -58,14 +58,14 @@ func events(l Letter) (all []event) {
 }
 
 // syslogLine formats an event as an RFC 5424 line.
-func syslogLine(e event, l Letter, most int) string {
+func syslogLine(e event, l Letter, limit int) string {
 	severity := sevWarning
 	switch {
 	case e.what == "test":
 		severity = sevInfo
 	case e.what == "cleared":
 		severity = sevNotice
-	case e.Severity == alarms.Act:
+	case e.Severity == alarms.Critical:
 		severity = sevAlert
 	}
 	var b strings.Builder
@@ -74,7 +74,7 @@ func syslogLine(e event, l Letter, most int) string {
 		{"event", e.what}, {"id", e.ID}, {"code", e.Code}, {"severity", string(e.Severity)}, {"guest", e.Guest}, {"host", e.Host}, {"subject", e.Subject}, {"cluster", l.Cluster},
 	} {
 		if p[1] != "" {
-			b.WriteString(eventformat.Parameter(p[0], textfmt.Short(p[1], textMax/4)))
+			b.WriteString(eventformat.Parameter(p[0], textfmt.Short(p[1], maxText/4)))
 		}
 	}
 	b.WriteString("] \xef\xbb\xbf") // the BOM marks the message as UTF-8
@@ -82,7 +82,7 @@ func syslogLine(e event, l Letter, most int) string {
 	if e.Remedy != "" && e.what != "cleared" {
 		text += " Action: " + e.Remedy
 	}
-	return b.String() + textfmt.Short(text, max(most-b.Len(), 3))
+	return b.String() + textfmt.Short(text, max(limit-b.Len(), 3))
 }
 
 // token converts s to a syslog header field.
@@ -95,7 +95,7 @@ func token(s string) string {
 
 // errNoClientCert is added to an error if the server requested a client certificate and none was sent. The server's own
 // alert may be lost: in TLS 1.3 it comes after the handshake, just before the disconnect.
-var errUnknown = errors.New("it requested a client certificate, and none is configured")
+var errNoClientCert = errors.New("it requested a client certificate, and none is configured")
 
 // withSyslog calls talk with a connection to the syslog server.
 func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error) (err error) {
@@ -130,7 +130,7 @@ func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error
 			}
 			defer func() {
 				if err != nil && asked {
-					err = fmt.Errorf("%w: %w", err, errUnknown)
+					err = fmt.Errorf("%w: %w", err, errNoClientCert)
 				}
 			}()
 		}
@@ -145,11 +145,11 @@ func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error
 
 func sendSyslog(ctx context.Context, r alert.Receiver, l Letter) error {
 	return withSyslog(ctx, r, func(c net.Conn) (err error) {
-		most := lineMax
+		limit := maxLine
 		if r.Security == alert.UDP {
-			most = datagramMax
+			limit = maxDatagram
 		}
-		for _, line := range syslogLines(l, most) {
+		for _, line := range syslogLines(l, limit) {
 			if r.Security == alert.UDP {
 				_, err = io.WriteString(c, line)
 			} else {
@@ -162,20 +162,20 @@ func sendSyslog(ctx context.Context, r alert.Receiver, l Letter) error {
 		if r.Security == alert.UDP {
 			return nil
 		}
-		return leave(c, r.Server)
+		return closeAndWait(c, r.Server)
 	})
 }
 
 // closeAndWait half-closes the connection and waits for the server to close it. Syslog has no other confirmation of
 // delivery.
-func leave(c net.Conn, server string) error {
+func closeAndWait(c net.Conn, server string) error {
 	if w, ok := c.(interface{ CloseWrite() error }); ok {
 		if err := w.CloseWrite(); err != nil {
 			return fmt.Errorf("write to the syslog server %s: %w", server, err)
 		}
 	}
 	_ = c.SetReadDeadline(time.Now().Add(closeWait))
-	_, err := io.Copy(io.Discard, io.LimitReader(c, lineMax))
+	_, err := io.Copy(io.Discard, io.LimitReader(c, maxLine))
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("the syslog server %s closed the connection: %w", server, err)
 	}

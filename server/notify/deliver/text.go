@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	subjectMax = 140 // bytes
-	fullMax    = 25  // alarms shown in full; the rest are counted
-	textMax    = 500 // bytes of one text of an alarm
+	maxSubject    = 140 // bytes
+	maxFullAlarms = 25  // alarms shown in full; the rest are counted
+	maxText       = 500 // bytes of one text of an alarm
 )
 
 // subject returns a one-line summary of the letter.
@@ -45,12 +45,12 @@ func subject(l Letter) string {
 		more = fmt.Sprintf(" (and %d more)", others-1)
 	}
 	const product = "Pollux: "
-	return product + word + textfmt.Short(first.Text, subjectMax-len(product+word+more)) + more
+	return product + word + textfmt.Short(first.Text, maxSubject-len(product+word+more)) + more
 }
 
 // urgent reports whether any alarm is critical. The first one is their cause, and may itself be only a warning.
 func urgent(all []alarms.Alarm) bool {
-	return slices.ContainsFunc(all, func(a alarms.Alarm) bool { return a.Severity == alarms.Act })
+	return slices.ContainsFunc(all, func(a alarms.Alarm) bool { return a.Severity == alarms.Critical })
 }
 
 // detail is the level of detail for each list of alarms.
@@ -61,20 +61,20 @@ type detail struct {
 
 // details are tried in order until the text fits its limit. Full detail for the first alarms is worth more than a line
 // for each.
-var details = []detail{{fullMax, 0}, {10, 15}, {5, 20}, {3, 20}, {2, 15}, {1, 15}, {1, 8}, {1, 3}, {0, 8}, {0, 3}, {0, 1}, {0, 0}}
+var details = []detail{{maxFullAlarms, 0}, {10, 15}, {5, 20}, {3, 20}, {2, 15}, {1, 15}, {1, 8}, {1, 3}, {0, 8}, {0, 3}, {0, 1}, {0, 0}}
 
 // body returns the letter as text for people: what happened to what, since when, the remedy, and links. It has at most
 // limit bytes; 0 means no limit.
-func body(r alert.Receiver, l Letter, most int) (text string) {
+func body(r alert.Receiver, l Letter, limit int) (text string) {
 	if len(l.Heads) > 0 {
 		return headsText(l)
 	}
 	for _, d := range details {
-		if text = compose(r, l, d); most == 0 || len(text) <= most {
+		if text = compose(r, l, d); limit == 0 || len(text) <= limit {
 			return text
 		}
 	}
-	return string(textfmt.WholeRunes([]byte(text[:most])))
+	return string(textfmt.WholeRunes([]byte(text[:limit])))
 }
 
 func compose(r alert.Receiver, l Letter, d detail) string {
@@ -84,7 +84,7 @@ func compose(r alert.Receiver, l Letter, d detail) string {
 		fmt.Fprintf(&b, "This is a test: %s reaches the receiver %s. Nothing has happened.\n", l.From, r.Name)
 	}
 	if l.Now != "" && !l.Test && len(r.Guests) == 0 {
-		fmt.Fprintf(&b, "Now: %s\n\n", textfmt.Short(l.Now, textMax))
+		fmt.Fprintf(&b, "Now: %s\n\n", textfmt.Short(l.Now, maxText))
 	}
 	list(&b, "NEW", l.New, l, s, d)
 	over(&b, l, s, d)
@@ -108,32 +108,32 @@ func list(b *strings.Builder, title string, all []alarms.Alarm, l Letter, s aler
 	fmt.Fprintf(b, "%s\n", title)
 	for i, a := range all[:min(len(all), d.full+d.brief)] {
 		mark := "!"
-		if a.Severity != alarms.Act {
+		if a.Severity != alarms.Critical {
 			mark = "-"
 		}
 		if i >= d.full {
-			fmt.Fprintf(b, "%s %s\n", mark, textfmt.Short(a.Text, subjectMax))
+			fmt.Fprintf(b, "%s %s\n", mark, textfmt.Short(a.Text, maxSubject))
 			continue
 		}
 		fmt.Fprintf(b, "\n%s %s\n", mark, fullText(a))
 		if !a.Since.IsZero() {
-			fmt.Fprintf(b, "  Since:  %s (%s)\n", s.Show(a.Since), span(l.At.Sub(a.Since)))
+			fmt.Fprintf(b, "  Since:  %s (%s)\n", s.Show(a.Since), ago(l.At.Sub(a.Since)))
 		}
 		if a.Remedy != "" {
-			fmt.Fprintf(b, "  Action: %s\n", textfmt.Short(a.Remedy, textMax))
+			fmt.Fprintf(b, "  Action: %s\n", textfmt.Short(a.Remedy, maxText))
 		}
 		if a.Acknowledged != nil {
-			who := textfmt.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), textMax)
-			fmt.Fprintf(b, "  Acknowledged by %s\n", strings.TrimSuffix(who+": "+textfmt.Short(a.Acknowledged.Note, textMax), ": "))
+			who := textfmt.Short(strings.TrimPrefix(a.Acknowledged.By, "user:"), maxText)
+			fmt.Fprintf(b, "  Acknowledged by %s\n", strings.TrimSuffix(who+": "+textfmt.Short(a.Acknowledged.Note, maxText), ": "))
 		}
-		if link := page(a, l); link != "" {
+		if link := alarmURL(a, l); link != "" {
 			fmt.Fprintf(b, "  Page:   %s\n", link)
 		}
 		if a.Manual != "" {
-			fmt.Fprintf(b, "  Manual: docs/%s\n", textfmt.Short(a.Manual, textMax))
+			fmt.Fprintf(b, "  Manual: docs/%s\n", textfmt.Short(a.Manual, maxText))
 		}
 		if a.ID != "" {
-			fmt.Fprintf(b, "  ID:     %s\n", textfmt.Short(a.ID, textMax))
+			fmt.Fprintf(b, "  ID:     %s\n", textfmt.Short(a.ID, maxText))
 		}
 	}
 	if more := len(all) - d.full - d.brief; more > 0 {
@@ -150,18 +150,18 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 	shown := min(len(l.Over), d.full+d.brief)
 	for i, a := range l.Over[:shown] {
 		if a.Code == alarms.Incident && len(l.New)+i >= d.full { // what is new needs the space
-			fmt.Fprintf(b, "+ Resolved: %s\n", textfmt.Short(a.Text, subjectMax))
+			fmt.Fprintf(b, "+ Resolved: %s\n", textfmt.Short(a.Text, maxSubject))
 			continue
 		}
 		if a.Code == alarms.Incident {
-			fmt.Fprintf(b, "+ Resolved: %s\n  Action: %s\n", fullText(a), textfmt.Short(a.Remedy, textMax))
+			fmt.Fprintf(b, "+ Resolved: %s\n  Action: %s\n", fullText(a), textfmt.Short(a.Remedy, maxText))
 			continue
 		}
 		since := ""
 		if !a.Since.IsZero() {
 			since = ", since " + s.Show(a.Since)
 		}
-		fmt.Fprintf(b, "+ Cleared: %s%s\n", textfmt.Short(a.Text, textMax), since)
+		fmt.Fprintf(b, "+ Cleared: %s%s\n", textfmt.Short(a.Text, maxText), since)
 	}
 	if more := len(l.Over) - shown + l.OverToo; more > 0 {
 		fmt.Fprintf(b, "+ %d more reported alarms have cleared.\n", more)
@@ -172,13 +172,13 @@ func over(b *strings.Builder, l Letter, s alert.Schedule, d detail) {
 // fullText gives an incident, which has several sentences, twice the space of an alarm.
 func fullText(a alarms.Alarm) string {
 	if a.Code == alarms.Incident {
-		return textfmt.Short(a.Text, 2*textMax)
+		return textfmt.Short(a.Text, 2*maxText)
 	}
-	return textfmt.Short(a.Text, textMax)
+	return textfmt.Short(a.Text, maxText)
 }
 
 // alarmURL returns the alarm's page in the web console.
-func page(a alarms.Alarm, l Letter) string {
+func alarmURL(a alarms.Alarm, l Letter) string {
 	switch {
 	case len(l.Pages) == 0:
 		return ""
@@ -193,7 +193,7 @@ func page(a alarms.Alarm, l Letter) string {
 }
 
 // ago formats an elapsed time.
-func span(d time.Duration) string {
+func ago(d time.Duration) string {
 	switch {
 	case d < time.Minute:
 		return "just now"

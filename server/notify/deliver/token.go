@@ -25,7 +25,7 @@ func fetchToken(ctx context.Context, r alert.Receiver) (string, error) {
 	}
 	roots.AppendCertsFromPEM([]byte(r.CA)) // the mail server may use a private CA, and the token endpoint a public one
 	c := &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(roots, ""), DisableKeepAlives: true},
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.ExternalConfig(roots, ""), DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       timeout,
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // maxDICOMBytes is the size above which a message omits the event's log line. Common collectors accept 8 KiB.
-const dicomBytes = 7500
+const maxDICOMBytes = 7500
 
 // The parts of an audit message, in the order of its schema.
 type (
@@ -76,29 +76,29 @@ func pair(kind string, value []byte) valuePair {
 // DICOM formats the event as a DICOM audit message.
 func DICOM(e Event) []byte {
 	b := e.dicom(true)
-	if len(b) > dicomBytes {
+	if len(b) > maxDICOMBytes {
 		b = e.dicom(false)
 	}
 	return b
 }
 
 func (e *Event) dicom(withLine bool) []byte {
-	is, particular := e.meaning()
+	is, subtypes := e.classify()
 	m := auditMessage{
-		Event:  eventIdentification{Action: "E", Time: e.Time.UTC().Format(moment), Outcome: e.outcome(), ID: is.dicom(), Description: e.sentence()},
+		Event:  eventIdentification{Action: "E", Time: e.Time.UTC().Format(timeLayout), Outcome: e.outcome(), ID: is.dicom(), Description: e.sentence()},
 		Source: auditSource{Site: name(e.Cluster), ID: e.member()},
 	}
-	for _, c := range particular {
+	for _, c := range subtypes {
 		m.Event.Types = append(m.Event.Types, c.dicom())
 	}
 	self := participant{ID: "pollux@" + e.member(), Requestor: e.person() == "", Address: e.member(), AddressKind: machineName}
-	asker := participant{ID: e.person(), Requestor: true}
-	asker.Address, asker.AddressKind = e.from()
+	requestor := participant{ID: e.person(), Requestor: true}
+	requestor.Address, requestor.AddressKind = e.from()
 	if is == applicationActivity {
-		self.Roles, asker.Roles = []codedValue{application.dicom()}, []codedValue{launcher.dicom()}
+		self.Roles, requestor.Roles = []codedValue{application.dicom()}, []codedValue{launcher.dicom()}
 	}
-	if asker.ID != "" {
-		m.Participants = append(m.Participants, asker)
+	if requestor.ID != "" {
+		m.Participants = append(m.Participants, requestor)
 	}
 	m.Participants = append(m.Participants, self)
 

@@ -113,7 +113,7 @@ var (
 // pattern returns the matching BALP pattern. There is none for failures, for events without a requestor, and for
 // clients without an address.
 func (e *Event) pattern() (pattern, bool) {
-	is, _ := e.meaning()
+	is, _ := e.classify()
 	verb, _, _ := strings.Cut(strings.ReplaceAll(e.text("what"), "-", " "), " ")
 	switch address, _ := e.from(); {
 	case address == "" || e.person() == "" || e.outcome() != success || is == userAuthentication:
@@ -132,10 +132,10 @@ func (e *Event) pattern() (pattern, bool) {
 
 // FHIR formats the event as a FHIR R4 AuditEvent in JSON.
 func FHIR(e Event) []byte {
-	is, particular := e.meaning()
+	is, subtypes := e.classify()
 	member := named("member", e.member())
 	r := auditEvent{
-		ResourceType: "AuditEvent", Type: is.fhir(), Action: "E", Recorded: e.Time.UTC().Format(moment), Outcome: e.outcome(), OutcomeDesc: e.sentence(),
+		ResourceType: "AuditEvent", Type: is.fhir(), Action: "E", Recorded: e.Time.UTC().Format(timeLayout), Outcome: e.outcome(), OutcomeDesc: e.sentence(),
 		Source: fhirSource{name(e.Cluster), member},
 	}
 	if is == auditLogUsed {
@@ -158,7 +158,7 @@ func FHIR(e Event) []byte {
 	default:
 		r.Agent = []agent{server}
 	}
-	for _, c := range particular {
+	for _, c := range subtypes {
 		if !fits || c != is {
 			r.Subtype = append(r.Subtype, c.fhir())
 		}

@@ -104,7 +104,7 @@ const (
 
 func (e *Event) outcome() string {
 	switch outcome := e.text("outcome"); {
-	case e.Kind == audit.LogBreak, e.isSeal(seal.Rewritten, seal.BegunAnew):
+	case e.Kind == audit.LogBreak, e.isSeal(seal.Rewritten, seal.Restarted):
 		return seriousFailure
 	case e.Kind == audit.Access, e.Kind == audit.Fault, e.text("error") != "", outcome == "refused", outcome == "failed", e.isSeal(seal.Withheld, seal.CopyDamaged):
 		return minorFailure
@@ -143,10 +143,10 @@ var (
 
 // classify returns the event's type, as a DICOM code if one fits, and its subtypes. The last subtype is always the
 // event's own kind.
-func (e *Event) meaning() (is code, particular []code) {
+func (e *Event) classify() (is code, subtypes []code) {
 	kind := token(string(e.Kind), nameBytes)
 	own, what := code{kind, kind, true}, e.text("what")
-	ordered := e.Kind == audit.Operator || e.Kind == audit.OrderOutcome
+	isOperation := e.Kind == audit.Operator || e.Kind == audit.OrderOutcome
 	switch {
 	case e.Kind == audit.DaemonStart, e.Kind == audit.GuestStart:
 		return applicationActivity, []code{applicationStart, own}
@@ -154,17 +154,17 @@ func (e *Event) meaning() (is code, particular []code) {
 		return applicationActivity, []code{applicationStop, own}
 	case e.Kind == audit.LogUsed:
 		return auditLogUsed, []code{own}
-	case ordered && what == "log in", e.Kind == audit.Access && (what == "log in" || what == "POST /login" || what == "POST /api/v1/session"):
+	case isOperation && what == "log in", e.Kind == audit.Access && (what == "log in" || what == "POST /login" || what == "POST /api/v1/session"):
 		return userAuthentication, []code{login, own}
-	case ordered && what == "log out":
+	case isOperation && what == "log out":
 		return userAuthentication, []code{logout, own}
 	case e.Kind == audit.Access && what == "join":
 		return securityAlert, []code{nodeAuthentication, own}
-	case ordered && opinfo.Of(what).Is(opinfo.Users):
+	case isOperation && opinfo.Of(what).Is(opinfo.Users):
 		return securityAlert, []code{userChanged, own}
-	case ordered, e.Kind == audit.Access, e.Kind == audit.GuestViewed, e.Kind == audit.GuestDump:
+	case isOperation, e.Kind == audit.Access, e.Kind == audit.GuestViewed, e.Kind == audit.GuestDump:
 		return securityAlert, []code{restrictedFunction, own}
-	case e.Kind == audit.LogBreak, e.isSeal(seal.Rewritten, seal.BegunAnew, seal.Withheld):
+	case e.Kind == audit.LogBreak, e.isSeal(seal.Rewritten, seal.Restarted, seal.Withheld):
 		return securityAlert, []code{recordingStopped, own}
 	case e.Kind == audit.LogTrim, e.isSeal(seal.Accepted):
 		return securityAlert, []code{securityConfig, own}
@@ -173,12 +173,12 @@ func (e *Event) meaning() (is code, particular []code) {
 }
 
 // token converts s to at most limit bytes of printable ASCII without spaces, for syslog headers and URIs.
-func token(s string, most int) string {
+func token(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {
 			return '_'
 		}
 		return r
 	}, s)
-	return cmp.Or(s[:min(len(s), most)], "-")
+	return cmp.Or(s[:min(len(s), limit)], "-")
 }

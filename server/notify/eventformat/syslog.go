@@ -18,7 +18,7 @@ const (
 )
 
 // timeLayout has six fractional digits, the most that RFC 5424 allows.
-const moment = "2006-01-02T15:04:05.000000Z"
+const timeLayout = "2006-01-02T15:04:05.000000Z"
 
 var escapeParameter = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `]`, `\]`)
 
@@ -33,7 +33,7 @@ func (e *Event) header(facility int, id string) string {
 	if e.outcome() != success {
 		severity = sevWarning
 	}
-	return fmt.Sprintf("<%d>1 %s %s pollux - %s ", 8*facility+severity, e.Time.UTC().Format(moment), token(e.Host, 255), token(id, 32))
+	return fmt.Sprintf("<%d>1 %s %s pollux - %s ", 8*facility+severity, e.Time.UTC().Format(timeLayout), token(e.Host, 255), token(id, 32))
 }
 
 // Syslog returns a message whose text is the event's log line, byte for byte, so that a collector can verify the hash

@@ -3,17 +3,17 @@ package terminal
 import "fmt"
 
 const (
-	paramsMax = 16
-	paramMax  = 9999
+	maxParams     = 16
+	maxParamValue = 9999
 )
 
 // parser is the state of the control sequence parser (ECMA-48, with VT220 and xterm extensions).
 type parser struct {
-	state  func(*Screen, rune)
-	params [paramsMax]int
-	count  int
-	mark   rune // private marker, such as "?"
-	middle rune // an intermediate byte; 0: none
+	state        func(*Screen, rune)
+	params       [maxParams]int
+	count        int
+	mark         rune // private marker, such as "?"
+	intermediate rune // an intermediate byte; 0: none
 }
 
 // Write processes terminal output. text may end within a control sequence, but not within a character.
@@ -42,7 +42,7 @@ func (s *Screen) Write(text string) {
 func (s *Screen) control(r rune) {
 	switch r {
 	case '\b':
-		s.move2(s.at.row, s.at.col-1)
+		s.moveAbsolute(s.at.row, s.at.col-1)
 	case '\t':
 		for s.at.col < s.cols-1 {
 			if s.at.col++; s.tabs[s.at.col] {
@@ -50,19 +50,19 @@ func (s *Screen) control(r rune) {
 			}
 		}
 	case '\n', '\v', '\f':
-		if s.feed(); !s.returns {
+		if s.lineFeed(); !s.seenCR {
 			s.at.col = 0
 		}
 	case '\r':
-		s.at.col, s.at.wraps, s.returns = 0, false, true
+		s.at.col, s.at.pendingWrap, s.seenCR = 0, false, true
 	case 0x0e, 0x0f: // SO, SI
 		s.at.shift = b2i(r == 0x0e)
 	}
 }
 
 // moveAbsolute moves the cursor, ignoring the scroll region.
-func (s *Screen) move2(row, col int) {
-	s.at.row, s.at.col, s.at.wraps = min(max(row, 0), s.rows-1), min(max(col, 0), s.cols-1), false
+func (s *Screen) moveAbsolute(row, col int) {
+	s.at.row, s.at.col, s.at.pendingWrap = min(max(row, 0), s.rows-1), min(max(col, 0), s.cols-1), false
 }
 
 // escape handles the character after ESC.
@@ -70,7 +70,7 @@ func (s *Screen) escape(r rune) {
 	s.parser.state = nil
 	switch r {
 	case '[':
-		s.parser.state = (*Screen).sequence
+		s.parser.state = (*Screen).csi
 	case ']', 'P', '_', '^', 'X': // titles and other control strings are ignored
 		s.parser.state = func(s *Screen, r rune) {
 			if r == '\a' { // or ESC \
@@ -85,16 +85,16 @@ func (s *Screen) escape(r rune) {
 	case '#', '%', ' ', '*', '+':
 		s.parser.state = func(s *Screen, _ rune) { s.parser.state = nil }
 	case '7':
-		s.saved[s.which()] = s.at
+		s.saved[s.bufferIndex()] = s.at
 	case '8':
-		s.at = s.saved[s.which()]
+		s.at = s.saved[s.bufferIndex()]
 	case 'D':
-		s.feed()
+		s.lineFeed()
 	case 'E':
 		s.at.col = 0
-		s.feed()
+		s.lineFeed()
 	case 'M':
-		s.back()
+		s.reverseIndex()
 	case 'H':
 		s.tabs[s.at.col] = true
 	case 'c':
@@ -104,28 +104,28 @@ func (s *Screen) escape(r rune) {
 	s.fresh = false
 }
 
-func (s *Screen) which() int { return b2i(&s.now[0] == &s.alt[0]) }
+func (s *Screen) bufferIndex() int { return b2i(&s.active[0] == &s.alt[0]) }
 
 // csi handles the characters after ESC [.
-func (s *Screen) sequence(r rune) {
+func (s *Screen) csi(r rune) {
 	p := &s.parser
 	switch {
 	case r >= '0' && r <= '9':
 		p.count = max(p.count, 1)
-		p.params[p.count-1] = min(p.params[p.count-1]*10+int(r-'0'), paramMax)
+		p.params[p.count-1] = min(p.params[p.count-1]*10+int(r-'0'), maxParamValue)
 	case r == ';' || r == ':':
-		if p.count = max(p.count, 1) + 1; p.count > paramsMax {
-			p.count = paramsMax
-			p.params[paramsMax-1] = 0
+		if p.count = max(p.count, 1) + 1; p.count > maxParams {
+			p.count = maxParams
+			p.params[maxParams-1] = 0
 		}
 	case r >= '<' && r <= '?':
 		p.mark = r
 	case r >= ' ' && r <= '/':
-		p.middle = r
+		p.intermediate = r
 	case r >= '@' && r <= '~':
 		p.state = nil
-		if p.middle == 0 {
-			s.do(r)
+		if p.intermediate == 0 {
+			s.dispatchCSI(r)
 		}
 	case r < 0x20:
 		s.control(r)
@@ -135,7 +135,7 @@ func (s *Screen) sequence(r rune) {
 }
 
 // dispatchCSI executes a control sequence.
-func (s *Screen) do(final rune) {
+func (s *Screen) dispatchCSI(final rune) {
 	p := &s.parser
 	switch {
 	case p.mark == '?' && (final == 'h' || final == 'l'):
@@ -151,7 +151,7 @@ func (s *Screen) do(final rune) {
 		return
 	}
 	n := max(p.params[0], 1) // the repeat count, or the first coordinate
-	at, line := &s.at, s.now[s.at.row]
+	at, line := &s.at, s.active[s.at.row]
 	switch final {
 	case 'A', 'B', 'e':
 		if final == 'A' {
@@ -161,17 +161,17 @@ func (s *Screen) do(final rune) {
 		if row >= s.top && row < s.end {
 			low, high = s.top, s.end-1
 		}
-		s.move2(min(max(row+n, low), high), at.col)
+		s.moveAbsolute(min(max(row+n, low), high), at.col)
 	case 'C', 'a':
-		s.move2(at.row, at.col+n)
+		s.moveAbsolute(at.row, at.col+n)
 	case 'D':
-		s.move2(at.row, at.col-n)
+		s.moveAbsolute(at.row, at.col-n)
 	case 'E':
-		s.move2(at.row+n, 0)
+		s.moveAbsolute(at.row+n, 0)
 	case 'F':
-		s.move2(at.row-n, 0)
+		s.moveAbsolute(at.row-n, 0)
 	case 'G', '`':
-		s.move2(at.row, n-1)
+		s.moveAbsolute(at.row, n-1)
 	case 'd':
 		s.move(n-1, at.col)
 	case 'H', 'f':
@@ -190,7 +190,7 @@ func (s *Screen) do(final rune) {
 	case 'L':
 		s.shift(at.row, -n)
 	case 'M':
-		s.shift2(at.row, n)
+		s.deleteLines(at.row, n)
 	case '@':
 		n = min(n, s.cols-at.col)
 		copy(line[at.col+n:], line[at.col:])
@@ -215,9 +215,9 @@ func (s *Screen) do(final rune) {
 			s.move(0, 0)
 		}
 	case 's':
-		s.saved[s.which()] = *at
+		s.saved[s.bufferIndex()] = *at
 	case 'u':
-		*at = s.saved[s.which()]
+		*at = s.saved[s.bufferIndex()]
 	case 'm':
 		at.style.render(p.params[:max(p.count, 1)])
 	case 'h', 'l':
@@ -243,27 +243,27 @@ func (s *Screen) do(final rune) {
 }
 
 // deleteLines deletes lines without adding them to the scrollback.
-func (s *Screen) shift2(from, n int) {
-	gone := len(s.gone)
+func (s *Screen) deleteLines(from, n int) {
+	gone := len(s.scrollback)
 	s.shift(from, n)
-	s.gone = s.gone[:min(gone, len(s.gone))]
+	s.scrollback = s.scrollback[:min(gone, len(s.scrollback))]
 }
 
 // erase empties a part of the screen.
 func (s *Screen) erase(which int) {
 	switch which {
 	case 0:
-		s.clear(s.now[s.at.row][s.at.col:])
-		for _, l := range s.now[s.at.row+1:] {
+		s.clear(s.active[s.at.row][s.at.col:])
+		for _, l := range s.active[s.at.row+1:] {
 			s.clear(l)
 		}
 	case 1:
-		s.clear(s.now[s.at.row][:s.at.col+1])
-		for _, l := range s.now[:s.at.row] {
+		s.clear(s.active[s.at.row][:s.at.col+1])
+		for _, l := range s.active[:s.at.row] {
 			s.clear(l)
 		}
 	case 2:
-		for _, l := range s.now {
+		for _, l := range s.active {
 			s.clear(l)
 		}
 	}
@@ -281,19 +281,19 @@ func (s *Screen) mode(n int, on bool) {
 	case 25:
 		s.hidden = !on
 	case 47, 1047:
-		s.turn(on, false)
+		s.switchBuffer(on, false)
 	case 1049:
-		s.turn(on, true)
+		s.switchBuffer(on, true)
 	case 2004:
 		s.paste = on
 	}
 }
 
 // maxReplyBytes limits the unread replies, because a guest may send queries without end.
-const answerMax = 256
+const maxReplyBytes = 256
 
 func (s *Screen) answer(text string) {
-	if len(s.reply)+len(text) <= answerMax {
+	if len(s.reply)+len(text) <= maxReplyBytes {
 		s.reply = append(s.reply, text...)
 	}
 }

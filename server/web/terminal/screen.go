@@ -11,7 +11,7 @@ import (
 )
 
 // maxScrollback is how many scrolled-off lines are kept until they are read. The oldest are dropped.
-const waiting = 2000
+const maxScrollback = 2000
 
 // cell is one character position.
 type cell struct {
@@ -21,30 +21,30 @@ type cell struct {
 }
 
 type cursor struct {
-	row, col int
-	wraps    bool // the last column is written; the next character wraps
-	style    style
-	lines    [2]bool // whether G0 and G1 are the line-drawing set
-	shift    int     // the active set, G0 or G1
+	row, col    int
+	pendingWrap bool // the last column is written; the next character wraps
+	style       style
+	lines       [2]bool // whether G0 and G1 are the line-drawing set
+	shift       int     // the active set, G0 or G1
 }
 
 // Screen is what a terminal shows.
 type Screen struct {
 	cols, rows int
 	main, alt  [][]cell
-	now        [][]cell // main or alt
+	active     [][]cell // main or alt
 	at         cursor
 	saved      [2]cursor // of main and alt
 	top, end   int       // the scroll region
 	tabs       []bool
 	parser     parser
-	gone       []Line
+	scrollback []Line
 	reply      []byte
 
-	fresh  bool // nothing was written since the last reset
-	second bool // alt was used since the last reset
+	fresh   bool // nothing was written since the last reset
+	altUsed bool // alt was used since the last reset
 
-	returns bool // the guest has sent CR; until then LF implies CR
+	seenCR bool // the guest has sent CR; until then LF implies CR
 
 	insert, origin, noWrap, hidden, arrows, paste bool
 }
@@ -61,16 +61,16 @@ func (s *Screen) reset() {
 		return
 	}
 	was := *s
-	*s = Screen{cols: was.cols, rows: was.rows, end: was.rows, gone: was.gone, reply: was.reply, returns: was.returns, fresh: true}
+	*s = Screen{cols: was.cols, rows: was.rows, end: was.rows, scrollback: was.scrollback, reply: was.reply, seenCR: was.seenCR, fresh: true}
 	s.main, s.alt, s.tabs = was.main, was.alt, was.tabs
 	if s.main == nil {
 		s.main, s.alt, s.tabs = s.blank(), s.blank(), make([]bool, s.cols)
 	}
 	wipe(s.main)
-	if was.second {
+	if was.altUsed {
 		wipe(s.alt)
 	}
-	s.now = s.main
+	s.active = s.main
 	clear(s.tabs)
 	for i := 8; i < s.cols; i += 8 {
 		s.tabs[i] = true
@@ -98,21 +98,21 @@ func (s *Screen) put(r rune) {
 	case unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp): // format characters would affect the surrounding text
 		return
 	case unicode.In(r, unicode.Mn, unicode.Me): // combines with the previous character
-		if col := s.at.col - b2i(!s.at.wraps); col >= 0 {
-			s.now[s.at.row][col].mark = r
+		if col := s.at.col - b2i(!s.at.pendingWrap); col >= 0 {
+			s.active[s.at.row][col].mark = r
 		}
 		return
 	}
 	if s.at.lines[s.at.shift] && r >= '_' && r <= '~' {
-		r = drawn[r-'_']
+		r = lineDrawing[r-'_']
 	}
 	width := 1 + b2i(isWide(r))
-	if s.at.wraps && !s.noWrap || s.at.col+width > s.cols {
+	if s.at.pendingWrap && !s.noWrap || s.at.col+width > s.cols {
 		s.at.col = 0
-		s.feed()
+		s.lineFeed()
 	}
-	s.at.wraps = false
-	line := s.now[s.at.row]
+	s.at.pendingWrap = false
+	line := s.active[s.at.row]
 	if s.insert {
 		copy(line[min(s.at.col+width, s.cols):], line[s.at.col:])
 	}
@@ -124,13 +124,13 @@ func (s *Screen) put(r rune) {
 		line[s.at.col+1] = cell{style: s.at.style}
 	}
 	if s.at.col += width; s.at.col >= s.cols {
-		s.at.col, s.at.wraps = s.cols-1, true
+		s.at.col, s.at.pendingWrap = s.cols-1, true
 	}
 }
 
 // lineFeed moves the cursor down, scrolling at the bottom of the region.
-func (s *Screen) feed() {
-	s.at.wraps = false
+func (s *Screen) lineFeed() {
+	s.at.pendingWrap = false
 	switch {
 	case s.at.row == s.end-1:
 		s.scroll(1)
@@ -140,8 +140,8 @@ func (s *Screen) feed() {
 }
 
 // reverseIndex moves the cursor up, scrolling at the top of the region.
-func (s *Screen) back() {
-	s.at.wraps = false
+func (s *Screen) reverseIndex() {
+	s.at.pendingWrap = false
 	switch {
 	case s.at.row == s.top:
 		s.scroll(-1)
@@ -158,15 +158,15 @@ func (s *Screen) shift(from, n int) {
 	if from < s.top || from >= s.end {
 		return
 	}
-	region := s.now[from:s.end]
+	region := s.active[from:s.end]
 	n = min(max(n, -len(region)), len(region))
 	if n > 0 {
-		if from == 0 && &s.now[0] == &s.main[0] {
+		if from == 0 && &s.active[0] == &s.main[0] {
 			for _, l := range region[:n] {
-				s.gone = append(s.gone, runs(l, -1))
+				s.scrollback = append(s.scrollback, runs(l, -1))
 			}
-			if len(s.gone) > 2*waiting {
-				s.gone = slices.Clone(s.gone[len(s.gone)-waiting:])
+			if len(s.scrollback) > 2*maxScrollback {
+				s.scrollback = slices.Clone(s.scrollback[len(s.scrollback)-maxScrollback:])
 			}
 		}
 		rotate(region, n)
@@ -200,27 +200,27 @@ func (s *Screen) move(row, col int) {
 		low, high = s.top, s.end-1
 		row += s.top
 	}
-	s.at.row, s.at.col, s.at.wraps = min(max(row, low), high), min(max(col, 0), s.cols-1), false
+	s.at.row, s.at.col, s.at.pendingWrap = min(max(row, low), high), min(max(col, 0), s.cols-1), false
 }
 
 // switchBuffer switches to the alternate screen or back. With clean, entering clears it and saves the cursor, and
 // leaving restores the cursor.
-func (s *Screen) turn(second, clean bool) {
-	if second == (&s.now[0] == &s.alt[0]) {
+func (s *Screen) switchBuffer(second, clean bool) {
+	if second == (&s.active[0] == &s.alt[0]) {
 		return
 	}
 	if second {
 		if clean {
 			s.saved[0] = s.at
-			if s.second {
+			if s.altUsed {
 				wipe(s.alt)
 			}
 		}
-		s.second = true
-		s.now = s.alt
+		s.altUsed = true
+		s.active = s.alt
 		return
 	}
-	s.now = s.main
+	s.active = s.main
 	if clean {
 		s.at = s.saved[0]
 	}
@@ -233,7 +233,7 @@ func isWide(r rune) bool {
 }
 
 // lineDrawing is the VT100 line-drawing set, from "_" to "~".
-var drawn = []rune(" ◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£·")
+var lineDrawing = []rune(" ◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£·")
 
 func b2i(b bool) int {
 	if b {
@@ -245,7 +245,7 @@ func b2i(b bool) int {
 // Lines returns the visible lines, from the top.
 func (s *Screen) Lines() []Line {
 	all := make([]Line, s.rows)
-	for i, l := range s.now {
+	for i, l := range s.active {
 		at := -1
 		if i == s.at.row && !s.hidden {
 			at = s.at.col
@@ -257,9 +257,9 @@ func (s *Screen) Lines() []Line {
 
 // Gone returns the lines that have scrolled off the top since the last call.
 func (s *Screen) Gone() []Line {
-	gone := s.gone
-	s.gone = nil
-	return gone[max(0, len(gone)-waiting):]
+	gone := s.scrollback
+	s.scrollback = nil
+	return gone[max(0, len(gone)-maxScrollback):]
 }
 
 // Reply returns the terminal's replies to queries since the last call, to be sent as input.

@@ -18,23 +18,23 @@ type Run struct {
 
 // style is a character's attributes. Colours are stored as their number plus one; 0 is the default.
 type style struct {
-	fg, bg              uint8
-	bold, under, turned bool
+	fg, bg               uint8
+	bold, under, reverse bool
 }
 
 // The colours, as in style.css. The last of each is the default.
 var (
-	texts   = [17]int{0x000000, 0xff7b72, 0x56d364, 0xe3b341, 0x79c0ff, 0xd2a8ff, 0x56d4dd, 0xc9d1d9, 0x9aa5b0, 0xffa198, 0x7ee787, 0xf2cc60, 0xa5d6ff, 0xe2c5ff, 0xb3f0ff, 0xffffff, 0xeceff2}
-	behinds = [17]int{0x000000, 0x8b1a13, 0x1a5e2a, 0x6b4a00, 0x0b3d91, 0x5b2a86, 0x0b5c63, 0xc9d1d9, 0x57606a, 0xb3261e, 0x1b6e3c, 0x8a5000, 0x0b5cad, 0x7b3fb0, 0x0c6670, 0xffffff, 0x111417}
+	foregrounds = [17]int{0x000000, 0xff7b72, 0x56d364, 0xe3b341, 0x79c0ff, 0xd2a8ff, 0x56d4dd, 0xc9d1d9, 0x9aa5b0, 0xffa198, 0x7ee787, 0xf2cc60, 0xa5d6ff, 0xe2c5ff, 0xb3f0ff, 0xffffff, 0xeceff2}
+	backgrounds = [17]int{0x000000, 0x8b1a13, 0x1a5e2a, 0x6b4a00, 0x0b3d91, 0x5b2a86, 0x0b5c63, 0xc9d1d9, 0x57606a, 0xb3261e, 0x1b6e3c, 0x8a5000, 0x0b5cad, 0x7b3fb0, 0x0c6670, 0xffffff, 0x111417}
 )
 
-const usual = 16
+const defaultColour = 16
 
 // readable is true for each foreground and background with enough contrast.
 var readable = func() (all [17][17]bool) {
-	for fg := range texts {
-		for bg := range behinds {
-			all[fg][bg] = contrast(texts[fg], behinds[bg]) >= 4.5
+	for fg := range foregrounds {
+		for bg := range backgrounds {
+			all[fg][bg] = contrast(foregrounds[fg], backgrounds[bg]) >= 4.5
 		}
 	}
 	return all
@@ -44,18 +44,18 @@ var readable = func() (all [17][17]bool) {
 func (s style) classes(cursor bool) string {
 	fg, bg := int(s.fg)-1, int(s.bg)-1
 	if fg < 0 {
-		fg = usual
+		fg = defaultColour
 	}
 	if bg < 0 {
-		bg = usual
+		bg = defaultColour
 	}
-	if s.turned != cursor { // the cursor inverts the cell
+	if s.reverse != cursor { // the cursor inverts the cell
 		switch {
-		case fg == usual && bg == usual:
+		case fg == defaultColour && bg == defaultColour:
 			fg, bg = 0, 7
-		case fg == usual:
+		case fg == defaultColour:
 			fg, bg = bg, 7
-		case bg == usual:
+		case bg == defaultColour:
 			fg, bg = 0, fg
 		default:
 			fg, bg = bg, fg
@@ -67,10 +67,10 @@ func (s style) classes(cursor bool) string {
 		}
 	}
 	var all []string
-	if fg != usual {
+	if fg != defaultColour {
 		all = append(all, "f"+strconv.Itoa(fg))
 	}
-	if bg != usual {
+	if bg != defaultColour {
 		all = append(all, "b"+strconv.Itoa(bg))
 	}
 	if s.bold {
@@ -87,11 +87,11 @@ func (s style) classes(cursor bool) string {
 
 // contrast returns the contrast ratio as defined by WCAG 2.2.
 func contrast(a, b int) float64 {
-	x, y := light(a), light(b)
+	x, y := luminance(a), luminance(b)
 	return (max(x, y) + 0.05) / (min(x, y) + 0.05)
 }
 
-func light(rgb int) float64 {
+func luminance(rgb int) float64 {
 	part := func(shift int) float64 {
 		c := float64(rgb>>shift&0xff) / 255
 		if c <= 0.04045 {
@@ -105,7 +105,7 @@ func light(rgb int) float64 {
 // runs converts a row of cells to a Line. cursor is the cursor's column, or -1.
 func runs(cells []cell, cursor int) Line {
 	last := len(cells)
-	for last > 0 && last-1 != cursor && (cells[last-1].r == 0 || cells[last-1].r == ' ') && cells[last-1].style.bg == 0 && !cells[last-1].style.turned && !cells[last-1].style.under {
+	for last > 0 && last-1 != cursor && (cells[last-1].r == 0 || cells[last-1].r == ' ') && cells[last-1].style.bg == 0 && !cells[last-1].style.reverse && !cells[last-1].style.under {
 		last--
 	}
 	line, text := Line{}, strings.Builder{}
@@ -149,13 +149,13 @@ func (s *style) render(p []int) {
 		case n == 4:
 			s.under = true
 		case n == 7:
-			s.turned = true
+			s.reverse = true
 		case n == 22:
 			s.bold = false
 		case n == 24:
 			s.under = false
 		case n == 27:
-			s.turned = false
+			s.reverse = false
 		case n >= 30 && n <= 37:
 			s.fg = uint8(n - 29)
 		case n >= 40 && n <= 47:
@@ -169,7 +169,7 @@ func (s *style) render(p []int) {
 		case n == 49:
 			s.bg = 0
 		case n == 38 || n == 48:
-			colour, used := mixed(p[i+1:])
+			colour, used := extendedColour(p[i+1:])
 			if i += used; used == 0 {
 				return
 			}
@@ -184,7 +184,7 @@ func (s *style) render(p []int) {
 
 // extendedColour returns the nearest of the 16 colours to a 256-colour or RGB value, and the number of parameters
 // consumed.
-func mixed(p []int) (colour uint8, used int) {
+func extendedColour(p []int) (colour uint8, used int) {
 	switch {
 	case len(p) >= 2 && p[0] == 5:
 		n := min(p[1], 255)

@@ -88,8 +88,8 @@ func TestWhatLeavesTheScreen(t *testing.T) {
 	if got := s.Gone(); len(got) != 0 {
 		t.Errorf("%q", text(got))
 	}
-	s.Write(strings.Repeat("y\r\n", 5*waiting))
-	if got := s.Gone(); len(got) != waiting {
+	s.Write(strings.Repeat("y\r\n", 5*maxScrollback))
+	if got := s.Gone(); len(got) != maxScrollback {
 		t.Errorf("%d lines wait", len(got))
 	}
 }
@@ -101,7 +101,7 @@ func TestQuestions(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	s.Write(strings.Repeat("\x1b[6n", 1000))
-	if got := s.Reply(); len(got) > answerMax || s.Reply() != "" {
+	if got := s.Reply(); len(got) > maxReplyBytes || s.Reply() != "" {
 		t.Errorf("%d bytes", len(got))
 	}
 	s.Write("\x1b[?1h\x1b[?2004h")
@@ -116,8 +116,8 @@ func TestColours(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range usual {
-		for _, rule := range []string{fmt.Sprintf(".f%d { color: #%06x }", i, texts[i]), fmt.Sprintf(".b%d { background: #%06x }", i, behinds[i])} {
+	for i := range defaultColour {
+		for _, rule := range []string{fmt.Sprintf(".f%d { color: #%06x }", i, foregrounds[i]), fmt.Sprintf(".b%d { background: #%06x }", i, backgrounds[i])} {
 			if !strings.Contains(string(css), rule) {
 				t.Errorf("terminal.css has no %s", rule)
 			}
@@ -126,12 +126,12 @@ func TestColours(t *testing.T) {
 	for fg := range uint8(17) {
 		for bg := range uint8(17) {
 			for _, turned := range []bool{false, true} {
-				f, b := usual, usual
-				for class := range strings.FieldsSeq(style{fg: fg, bg: bg, turned: turned}.classes(false)) {
+				f, b := defaultColour, defaultColour
+				for class := range strings.FieldsSeq(style{fg: fg, bg: bg, reverse: turned}.classes(false)) {
 					_, _ = fmt.Sscanf(class, "f%d", &f)
 					_, _ = fmt.Sscanf(class, "b%d", &b)
 				}
-				if c := contrast(texts[f], behinds[b]); c < 4.5 {
+				if c := contrast(foregrounds[f], backgrounds[b]); c < 4.5 {
 					t.Errorf("%d on %d, turned %t: a contrast of %.1f", fg, bg, turned, c)
 				}
 			}

@@ -39,7 +39,7 @@ func (h Host) Write(ctx context.Context, file string) error {
 	files["/bin/busybox"] = busybox
 	host := emulated.Host{Kernel: h.Kernel, Modules: slices.Concat(h.Drivers, HostModules, h.Modules), Init: agent, Setup: h.Setup, Files: files}
 	if h.CalmKVM && !Nested() {
-		host.Mend = func(name string, module []byte) ([]byte, error) {
+		host.PatchModule = func(name string, module []byte) ([]byte, error) {
 			if name != "kvm_amd" {
 				return module, nil
 			}

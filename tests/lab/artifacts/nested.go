@@ -34,7 +34,7 @@ func NestedQEMU() (q emulator.QEMU, err error) {
 		return q, fmt.Errorf("HOST=kvm: %w: run as root, and pass the device into containers", err)
 	}
 	device.Close()
-	q.Program, err = Tool("qemu-system-x86_64")
+	q.Binary, err = Tool("qemu-system-x86_64")
 	return q, err
 }
 

@@ -19,7 +19,7 @@ func (q QEMU) Firmware(name string) (string, error) {
 			return found, nil
 		}
 	}
-	return "", fmt.Errorf("%s has no %s", q.Program, name)
+	return "", fmt.Errorf("%s has no %s", q.Binary, name)
 }
 
 // Emulator returns this machine's QEMU, or a newer one from Debian's backports, unpacked into the cache, where
@@ -27,7 +27,7 @@ func (q QEMU) Firmware(name string) (string, error) {
 func Emulator(ctx context.Context) (QEMU, error) {
 	q, err := newEnough(ctx)
 	if err == nil {
-		q.Program, err = injectOnce(q.Program)
+		q.Binary, err = injectOnce(q.Binary)
 	}
 	return q, err
 }
@@ -38,14 +38,14 @@ func newEnough(ctx context.Context) (QEMU, error) {
 	if err != nil {
 		return QEMU{}, err
 	}
-	own := QEMU{emulator.QEMU{Program: installed}}
-	if v, err := own.Major(ctx); err != nil || v >= emulator.LeastQEMU {
+	own := QEMU{emulator.QEMU{Binary: installed}}
+	if v, err := own.Major(ctx); err != nil || v >= emulator.MinQEMUVersion {
 		return own, err
 	}
 	dir := Cached("qemu")
-	q := QEMU{emulator.QEMU{Program: dir + "/usr/bin/" + name, Share: []string{dir + "/usr/share/qemu", dir + "/usr/share/seabios"}}}
+	q := QEMU{emulator.QEMU{Binary: dir + "/usr/bin/" + name, Share: []string{dir + "/usr/share/qemu", dir + "/usr/share/seabios"}}}
 	err = Once(dir+".lock", func() error {
-		if _, err := os.Stat(q.Program); err == nil {
+		if _, err := os.Stat(q.Binary); err == nil {
 			return nil
 		}
 		options, err := backports(ctx, aptOptions)
@@ -53,9 +53,9 @@ func newEnough(ctx context.Context) (QEMU, error) {
 			return err
 		}
 		return unpack(ctx, dir, options, func(tree string) error {
-			v, err := emulator.QEMU{Program: tree + "/usr/bin/" + name}.Major(ctx)
-			if err == nil && v < emulator.LeastQEMU {
-				err = fmt.Errorf("Debian's backports have version %d, and %d is needed", v, emulator.LeastQEMU)
+			v, err := emulator.QEMU{Binary: tree + "/usr/bin/" + name}.Major(ctx)
+			if err == nil && v < emulator.MinQEMUVersion {
+				err = fmt.Errorf("Debian's backports have version %d, and %d is needed", v, emulator.MinQEMUVersion)
 			}
 			return err
 		}, "qemu-system-x86", "qemu-system-data", "seabios")

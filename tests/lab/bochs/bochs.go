@@ -39,38 +39,38 @@ const (
 // bochsMemoryMiB is the most that Bochs gives a machine without swapping it.
 const bochsMemoryMiB = 2048
 
-// Drivers is described at emulator.Make.
+// Drivers is described at emulator.Backend.
 func (b Bochs) Drivers(s emulator.Spec) []string {
 	drivers := []string{b.KVM}
 	if len(s.Disks) > 0 {
 		drivers = append(drivers, "ata_piix", "sd_mod")
 	}
-	if len(s.Cards) > 0 {
+	if len(s.NICs) > 0 {
 		drivers = append(drivers, "e1000")
 	}
 	return drivers
 }
 
-// DiskFormat is described at emulator.Make.
+// DiskFormat is described at emulator.Backend.
 func (Bochs) DiskFormat() string { return "raw" }
 
-// Port is described at emulator.Make: the machine's second serial port.
+// Port is described at emulator.Backend: the machine's second serial port.
 func (Bochs) Port() string { return "ttyS1" }
 
-// BootLimit is described at emulator.Make. A start takes 10 to 20 s on a machine that has nothing else to do, and took 4 minutes on one that had.
-func (Bochs) BootLimit() time.Duration { return 10 * time.Minute }
+// BootTimeout is described at emulator.Backend. A start takes 10 to 20 s on a machine that has nothing else to do, and took 4 minutes on one that had.
+func (Bochs) BootTimeout() time.Duration { return 10 * time.Minute }
 
-// SideBySide is described at emulator.Make. Bochs has its processors take turns of as many instructions each, and its clock counts those of one.
-func (Bochs) SideBySide() int { return 4 }
+// ParallelCPUs is described at emulator.Backend. Bochs has its processors take turns of as many instructions each, and its clock counts those of one.
+func (Bochs) ParallelCPUs() int { return 4 }
 
-// Launch is described at emulator.Make.
+// Launch is described at emulator.Backend.
 func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 	dir := s.Initrd + ".bochs"
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
 		return nil, err
 	}
 	inside := func(f func() error) error { return f() }
-	start := emulator.Begin
+	start := emulator.StartProcess
 	if s.Switches != nil {
 		inside, start = s.Switches.Do, s.Switches.Start
 	}
@@ -84,9 +84,9 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 		return nil, err
 	}
 	defer l.Close()
-	_ = l.SetDeadline(time.Now().Add(b.BootLimit()))
-	taps := make([]string, len(s.Cards))
-	for i, c := range s.Cards {
+	_ = l.SetDeadline(time.Now().Add(b.BootTimeout()))
+	taps := make([]string, len(s.NICs))
+	for i, c := range s.NICs {
 		if c.Tap == nil {
 			return nil, fmt.Errorf("card %s: Bochs has no network of its own here", c.MAC)
 		}
@@ -123,7 +123,7 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 		_ = cmd.Wait()
 		return nil, fmt.Errorf("%w, %s: %s", err, cmd.ProcessState, complaints())
 	}
-	return &emulator.Launched{Cmd: cmd, Wire: wire, Complaints: complaints}, nil
+	return &emulator.Launched{Cmd: cmd, Conn: wire, Stderr: complaints}, nil
 }
 
 // letGo has a tap live on without the file that we have of it, and returns its name, by which the emulator opens it.
@@ -149,7 +149,7 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 	switch {
 	case s.Counted:
 		hz = countedHz
-	case len(s.Cards) > 0:
+	case len(s.NICs) > 0:
 		hz, sync = connectedHz, "slowdown"
 	}
 	hz -= hz / 100 * b.Slower
@@ -197,7 +197,7 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 		add("ata%d-%s: type=disk, mode=%s, path=%s, model=%s", i/2, []string{"master", "slave"}[i%2], mode, d.File, d.Serial)
 	}
 	slots := ""
-	for i, card := range s.Cards {
+	for i, card := range s.NICs {
 		slots += fmt.Sprintf(", slot%d=e1000", i+1)
 		add("e1000: card=%d, enabled=1, mac=%s, ethmod=tuntap, ethdev=/dev/net/tun:%s, script=none", i, card.MAC, taps[i])
 	}

@@ -17,7 +17,7 @@ func TestBochsClock(t *testing.T) {
 	s := emulator.Spec{Kernel: kernelFile(t, dir), Initrd: filepath.Join(dir, "vmlinuz"), MemoryMiB: 4096, Console: "/console",
 		Disks: []emulator.Disk{{File: filepath.Join(dir, "disk"), Format: "raw", Serial: "data"}}}
 	connected, counted := s, s
-	connected.Cards = []emulator.Card{{MAC: "52:54:00:4c:01:02"}}
+	connected.NICs = []emulator.NIC{{MAC: "52:54:00:4c:01:02"}}
 	counted.Counted = true
 	for name, c := range map[string]struct {
 		spec  emulator.Spec

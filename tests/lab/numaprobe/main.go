@@ -63,7 +63,7 @@ func touch(mem []byte) {
 func watch(nodes numa.Topology) {
 	must(unix.SchedSetaffinity(0, &nodes[1].CPUs))
 	shared, lockstep, repaired := filled(1<<20), filled(1<<20), filled(1<<20)
-	must(lockstep.Part())
+	must(lockstep.SplitImage())
 	must(lockstep.Branch())
 	for page := range repaired.Pages() {
 		must(repaired.Replace(page, make([]byte, memory.PageSize)))

@@ -126,8 +126,8 @@ func main() {
 	must(err)
 	must(m.AddDisk(vmm.DiskConfig{File: open("/plugged", 1<<20), Slot: diskSlot}))
 	must(m.AddNet(vmm.NetConfig{Tap: t, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Slot: cardSlot}))
-	m.Want(diskSlot, vmm.Plugged)
-	m.Want(cardSlot, vmm.Plugged)
+	m.SetDesired(diskSlot, vmm.Plugged)
+	m.SetDesired(cardSlot, vmm.Plugged)
 	out.says(both)
 	goOn()
 	sent := out.frames.Load()
@@ -135,14 +135,14 @@ func main() {
 	until("frames on the card", func() bool { return out.frames.Load() > sent })
 
 	until("that both are ejected", func() bool {
-		disk, card := m.Want(diskSlot, vmm.Ejected), m.Want(cardSlot, vmm.Ejected)
+		disk, card := m.SetDesired(diskSlot, vmm.Ejected), m.SetDesired(cardSlot, vmm.Ejected)
 		return !disk && !card
 	})
 	out.says(none)
 
 	// It finds them at its boot, too.
-	m.Want(diskSlot, vmm.Plugged)
-	m.Want(cardSlot, vmm.Plugged)
+	m.SetDesired(diskSlot, vmm.Plugged)
+	m.SetDesired(cardSlot, vmm.Plugged)
 	out.says(both)
 	must(m.Reset(nil))
 	out.says(both)

@@ -81,7 +81,7 @@ func atHome(t *testing.T, dir string, system, records string) []string {
 	}
 	in, keyboard := io.Pipe()
 	screen := &screen{found: make(chan struct{}), awaited: "root@"}
-	cmd := exec.CommandContext(ctx, qemu.Program, args...)
+	cmd := exec.CommandContext(ctx, qemu.Binary, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, screen, screen
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -73,7 +73,7 @@ func TestMail(t *testing.T) {
 	p := port(t)
 	s, ca := parts.Mail(t, func(argv ...string) *exec.Cmd { return exec.Command(argv[0], argv[1:]...) }, local, p)
 	r := alert.Receiver{Settings: alert.Settings{Name: "night", Kind: alert.Email, Server: "127.0.0.1:" + p, To: []string{"ann@hospital.example"}, CA: ca, User: "pollux"}, Secrets: alert.Secrets{Secret: "right"}}
-	r.Complete()
+	r.SetDefaults()
 	if err := deliver.Send(t.Context(), r, letter()); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ input(type="imptcp" port="%[3]s" address="127.0.0.1" ruleset="write")
 	}
 	for p, security := range map[string]string{secure: alert.TLS, asks: alert.TLS, plain: alert.TCP} {
 		r := alert.Receiver{Settings: alert.Settings{Name: "siem", Kind: alert.Syslog, Server: "127.0.0.1:" + p, Security: security}}
-		if r.Complete(); security == alert.TLS {
+		if r.SetDefaults(); security == alert.TLS {
 			r.CA = ca
 		}
 		if p == asks { // the server wants to know who comes
@@ -172,7 +172,7 @@ authUser log pollux priv
 	s := parts.Start(t, exec.Command("snmptrapd", "-f", "-Lo", "-On", "-C", "-c", filepath.Join(dir, "snmptrapd.conf"), "udp:127.0.0.1:"+p))
 	s.Until(t, "NET-SNMP version", patience)
 	r := alert.Receiver{Settings: alert.Settings{Name: "nms", Kind: alert.SNMP, Server: "127.0.0.1:" + p, User: "pollux"}, Secrets: alert.Secrets{Secret: "right authentication", Privacy: "right privacy"}}
-	r.Complete()
+	r.SetDefaults()
 	for _, unconfirmed := range []bool{false, true} {
 		r.Unconfirmed = unconfirmed
 		if err := deliver.Send(t.Context(), r, letter()); err != nil {

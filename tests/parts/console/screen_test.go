@@ -26,7 +26,7 @@ import (
 // screened is a site whose guest has a screen.
 type screened struct {
 	*invented.Site
-	way displaytest.Way
+	way displaytest.Proxy
 }
 
 func (s *screened) Ask(r *http.Request, method, path string, body, into any) error {
@@ -35,15 +35,15 @@ func (s *screened) Ask(r *http.Request, method, path string, body, into any) err
 		return s.Site.Ask(r, method, path, body, into)
 	}
 	if q, gives := body.(*console.ScreenRequest); gives {
-		err = s.way.Give(r.Context(), q.ScreenInput)
+		err = s.way.SendInput(r.Context(), q.ScreenInput)
 	} else {
 		wait, _ := time.ParseDuration(at.Query().Get("wait") + "s")
-		var p *display.Picture
-		if p, err = s.way.Look(r.Context(), at.Query().Get("after"), wait); err == nil {
-			*into.(*display.Picture) = *p
+		var p *display.Update
+		if p, err = s.way.Poll(r.Context(), at.Query().Get("after"), wait); err == nil {
+			*into.(*display.Update) = *p
 		}
 	}
-	if errors.Is(err, display.ErrAway) {
+	if errors.Is(err, display.ErrUnavailable) {
 		return console.Errorf(console.CodeUnavailable, "%v", err)
 	}
 	return err
@@ -55,7 +55,7 @@ func TestScreen(t *testing.T) {
 	ctx := tab(t)
 	m := &displaytest.Machine{}
 	site := &screened{Site: night().Set("/guests/pacs", invented.WithScreen("pacs"))}
-	site.way.Lead(display.NewMonitor(m, display.Unprotected))
+	site.way.SetTarget(display.NewMonitor(m, display.Unprotected))
 	s := httptest.NewTLSServer(web.New(site, nil))
 	t.Cleanup(s.CloseClientConnections)
 	t.Cleanup(func() { go s.Close() })
@@ -90,13 +90,13 @@ func TestScreen(t *testing.T) {
 
 	const ctrlAlt = display.LeftCtrl | display.LeftAlt
 	click("Send Ctrl+Alt+Del")
-	m.Gets(t, event{Hold: ctrlAlt, Key: display.Named("del")}, event{})
+	m.Expect(t, event{Hold: ctrlAlt, Key: display.Named("del")}, event{})
 	click("Hold Ctrl for the next key")
 	chromium.Press(t, ctx, "KeyW", "KeyW")
-	m.Gets(t, event{Hold: display.LeftCtrl, Key: 0x11}, event{}, event{Key: 0x11})
+	m.Expect(t, event{Hold: display.LeftCtrl, Key: 0x11}, event{}, event{Key: 0x11})
 	// Keys go by their places: on a German keyboard these are z, <, @ and the way back in a dialog.
 	chromium.Press(t, ctx, "KeyY", "IntlBackslash", "AltRight+KeyQ", "ShiftLeft+Tab", "CapsLock")
-	m.Gets(t, event{Key: 0x15}, event{Key: 0x56}, event{Hold: display.RightAlt}, event{Hold: display.RightAlt, Key: 0x10}, event{},
+	m.Expect(t, event{Key: 0x15}, event{Key: 0x56}, event{Hold: display.RightAlt}, event{Hold: display.RightAlt, Key: 0x10}, event{},
 		event{Hold: display.LeftShift}, event{Hold: display.LeftShift, Key: 0x0f}, event{}, event{Key: display.CapsLock})
 	says("Caps Lock is on in pacs")
 
@@ -104,18 +104,18 @@ func TestScreen(t *testing.T) {
 	mouse.Move(30, -20)
 	mouse.Click()
 	mouse.Scroll(200)
-	m.Gets(t, event{DX: 30, DY: -20}, event{Buttons: display.Left}, event{}, event{Wheel: 2})
+	m.Expect(t, event{DX: 30, DY: -20}, event{Buttons: display.Left}, event{}, event{Wheel: 2})
 
 	// The guest has got a key whose answer is lost with its host.
-	site.way.Swallow(2)
+	site.way.DropReplies(2)
 	chromium.Press(t, ctx, "KeyA")
-	m.Gets(t, event{Key: 0x1e})
-	site.way.Lead(nil)
+	m.Expect(t, event{Key: 0x1e})
+	site.way.SetTarget(nil)
 	chromium.Press(t, ctx, "KeyB", "KeyC")
 	says("Sending your input… The screen is unavailable.")
 	is(t, ctx, "document.getElementById('display').classList.contains('away')")
-	site.way.Lead(display.NewMonitor(m, display.Unprotected))
-	m.Gets(t, event{Key: 0x30}, event{Key: 0x2e})
+	site.way.SetTarget(display.NewMonitor(m, display.Unprotected))
+	m.Expect(t, event{Key: 0x30}, event{Key: 0x2e})
 	shows(displaytest.Pattern(800, 600, 9))
 	is(t, ctx, "!document.getElementById('display').classList.contains('away')")
 
@@ -124,6 +124,6 @@ func TestScreen(t *testing.T) {
 	says("Your last input may have been lost. The guest has switched its keyboard off.")
 	m.Refuse(nil)
 	chromium.Press(t, ctx, "ControlLeft+AltLeft+", "Home") // the way out, with keys that the page never sees released
-	m.Gets(t, event{Hold: display.LeftCtrl}, event{Hold: ctrlAlt}, event{Hold: display.LeftAlt}, event{})
+	m.Expect(t, event{Hold: display.LeftCtrl}, event{Hold: ctrlAlt}, event{Hold: display.LeftAlt}, event{})
 	is(t, ctx, "document.activeElement.nodeName === 'BUTTON' && !document.pointerLockElement")
 }

@@ -57,7 +57,7 @@ func TestResticBacksUpAnExport(t *testing.T) {
 		}
 		return out
 	}
-	backUp := func(m nbdexport.Moment) error {
+	backUp := func(m nbdexport.Snapshot) error {
 		e, err := nbdexport.Prepare(nbdexport.Options{Guest: "ehr", Dir: filepath.Join(dir, "s"), Program: []string{"bash", "-ec", script}, Stdout: t.Output(), Stderr: t.Output()})
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func TestResticBacksUpAnExport(t *testing.T) {
 	restic("init")
 
 	disks := map[string][]byte{"disk0": make([]byte, 32<<20), "vars": make([]byte, 528<<10)}
-	var whole nbdexport.Moment
+	var whole nbdexport.Snapshot
 	for name, data := range disks {
 		rand.Read(data[:len(data)*3/4])
 		whole.Disks = append(whole.Disks, nbdexport.Disk{Name: name, ReaderAt: bytes.NewReader(data), Size: int64(len(data))})
@@ -80,7 +80,7 @@ func TestResticBacksUpAnExport(t *testing.T) {
 	// What restic has got of an export that ends in the middle does not become its latest snapshot.
 	over, end := context.WithCancelCause(t.Context())
 	half := nbdexport.Disk{Name: "disk0", ReaderAt: cut{bytes.NewReader(disks["disk0"]), end}, Size: int64(len(disks["disk0"]))}
-	err = backUp(nbdexport.Moment{Disks: []nbdexport.Disk{half}, Over: over.Done(), Why: func() error { return context.Cause(over) }})
+	err = backUp(nbdexport.Snapshot{Disks: []nbdexport.Disk{half}, Done: over.Done(), Err: func() error { return context.Cause(over) }})
 	if err == nil || !strings.Contains(err.Error(), "taken over") {
 		t.Errorf("an export that ends in the middle: %v", err)
 	}

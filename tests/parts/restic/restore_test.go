@@ -49,7 +49,7 @@ func BenchmarkRestore(b *testing.B) {
 		measure("pollux", func() {
 			dir := backupstoretest.Must(fsproxy.Open(b.Context(), hostfile.Targets{}, chain.Dir)) // as the daemon does
 			defer dir.Close()
-			w := backupstoretest.Must(backupstore.OpenWhole(dir, "ehr", 0, chain.Keys))
+			w := backupstoretest.Must(backupstore.OpenBackup(dir, "ehr", 0, chain.Keys))
 			defer w.Close()
 			backupstoretest.Check(disks.Create(b.Context(), "out/disk", raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: size}}}, 0, w.Disks["disk0"], func(int64) {}))
 		})

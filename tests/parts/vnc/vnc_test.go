@@ -30,7 +30,7 @@ func serve(t *testing.T) (m *displaytest.Machine, port int) {
 	}
 	m = &displaytest.Machine{}
 	over := make(chan error)
-	s := vnc.Server{Source: display.NewMonitor(m, display.Unprotected), Name: "g", Tell: func(text string) { t.Log(text) }}
+	s := vnc.Server{Source: display.NewMonitor(m, display.Unprotected), Name: "g", Notify: func(text string) { t.Log(text) }}
 	go func() { over <- s.Serve(t.Context(), l) }()
 	t.Cleanup(func() {
 		if err := <-over; err != nil {
@@ -81,6 +81,6 @@ func TestPerlTypes(t *testing.T) {
 		$v->capture->get_width == 320 or die 'another width';
 		$v->send_key_event($_) for ord('a'), ord('A'), 0xff0d;
 		$v->send_pointer_event(0, 10, 10); $v->send_pointer_event(4, 15, 7); $v->send_key_event_down(0xffe3)`, fmt.Sprint(port))
-	m.Gets(t, event{Key: 0x1e}, event{Hold: display.LeftShift, Key: 0x1e}, event{}, event{Key: 0x1c},
+	m.Expect(t, event{Key: 0x1e}, event{Hold: display.LeftShift, Key: 0x1e}, event{}, event{Key: 0x1c},
 		event{DX: 5, DY: -3}, event{Buttons: display.Right}, event{Hold: display.LeftCtrl, Buttons: display.Right}, event{})
 }

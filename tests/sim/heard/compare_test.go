@@ -17,14 +17,14 @@ func TestCompare(t *testing.T) {
 		Saw(self, replicafsm.Applied{Assignment: raftstate.Assignment{Term: 1, Mode: raftstate.Protected}})
 		l.Begin()
 		Saw(self, replicafsm.Applied{Assignment: raftstate.Assignment{Term: 1, Mode: raftstate.Protected}})
-		Saw(killed, primaryfsm.OwnGap{})
+		Saw(killed, primaryfsm.Stalled{})
 		for _, e := range events {
 			Saw(self, e)
 		}
 		l.Ends(killed)
 		return l
 	}
-	gap, up, down, silent := primaryfsm.OwnGap{}, primaryfsm.StreamUp{Resumed: true}, primaryfsm.StreamDown{}, replicafsm.Silent{}
+	gap, up, down, silent := primaryfsm.Stalled{}, primaryfsm.StreamUp{Resumed: true}, primaryfsm.StreamDown{}, replicafsm.Silent{}
 	solo := raftstate.Assignment{Term: 2, Mode: raftstate.Solo}
 	answered, assigned := primaryfsm.Answered{Verdict: &raftstate.Verdict{Applied: true, Assignment: solo}}, primaryfsm.Assigned{Assignment: solo}
 	for _, c := range []struct {

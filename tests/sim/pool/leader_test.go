@@ -39,13 +39,13 @@ func (w *world) listen(l *leader) {
 // picture is the pool as a leader sees it.
 func (w *world) picture(l *leader) *placement.Pool {
 	p := &l.pool
-	p.On, p.Stirred = true, w.now-w.stirred <= 1
+	p.On, p.Unsettled = true, w.now-w.stirred <= 1
 	p.Hosts = p.Hosts[:0]
 	for h := range w.hosts {
 		t, heard := &w.hosts[h], l.heard[h]
-		o := placement.Host{Name: t.name, Room: t.room, Labels: t.labels, Memory: t.memory, Disk: heard.free, CPUs: t.cpus, Answers: heard.answers}
+		o := placement.Host{Name: t.name, Room: t.room, Labels: t.labels, Memory: t.memory, Disk: heard.free, CPUs: t.cpus, Responding: heard.answers}
 		if o.Awaited = !heard.answers && (t.up || w.now-t.downSince < patience) && !t.worked; t.worked {
-			o.Shut, o.Leave = "it is in maintenance", true
+			o.ClosedReason, o.Drain = "it is in maintenance", true
 		}
 		p.Hosts = append(p.Hosts, o)
 	}
@@ -56,11 +56,11 @@ func (w *world) picture(l *leader) *placement.Pool {
 	for i := range w.guests {
 		g, o := &w.guests[i], &p.Guests[i]
 		o.Name, o.Memory, o.Disk, o.CPUs, o.State = g.name, g.memory, g.disk, g.cpus, g.state
-		o.Hosts, o.Alone, o.Primary, o.Replica, o.Coming = g.list, len(g.list) == 1, g.primary, g.replica, g.coming
-		o.Rests, o.Has, o.Barred = w.now-g.changed <= 1, l.kept[i][:0], l.bars[i][:len(w.hosts)]
+		o.Hosts, o.Alone, o.Primary, o.Replica, o.MovingTo = g.list, len(g.list) == 1, g.primary, g.replica, g.coming
+		o.Cooldown, o.Copies, o.Ineligible = w.now-g.changed <= 1, l.kept[i][:0], l.bars[i][:len(w.hosts)]
 		for h := range w.hosts {
-			if o.Barred[h] = g.unfit.Has(h) || g.unable[h] || g.refused[h]; l.has[i][h] {
-				o.Has = append(o.Has, placement.Copy{Host: h, Bytes: g.disk})
+			if o.Ineligible[h] = g.unfit.Has(h) || g.unable[h] || g.refused[h]; l.has[i][h] {
+				o.Copies = append(o.Copies, placement.Copy{Host: h, Bytes: g.disk})
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func (w *world) carryOut(l *leader) (done bool) {
 	switch {
 	case g.changed != l.term, !w.hosts[to].up && s.Do != placement.CallOff:
 		return false // the term is over, or the host is asked and does not answer
-	case (s.Do == placement.Fill || s.Do == placement.Move) && !w.roomFor(g, to):
+	case (s.Do == placement.Protect || s.Do == placement.Move) && !w.roomFor(g, to):
 		if w.honest && w.hosts[to].free == l.heard[to].free {
 			w.fail(room, "%s is to hold the disks of %s, and has said that it has no room", s.To, g.name)
 		}
@@ -130,7 +130,7 @@ func (w *world) carryOut(l *leader) (done bool) {
 	}
 	w.checkStep(l, g, to)
 	switch s.Do {
-	case placement.Fill:
+	case placement.Protect:
 		for _, h := range g.list {
 			g.refused[h] = g.refused[h] || g.unable[h]
 		}

@@ -128,18 +128,18 @@ func TestDeliberateMistakes(t *testing.T) {
 		{"no look at disks", room, mistake{picture: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
 		{"too careful about memory", homes, mistake{picture: hosts(func(h *placement.Host) { h.Memory -= gib })}},
 		{"no patience", patient, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = false })}},
-		{"patience without end", homes, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = !h.Answers })}},
-		{"moves between hosts that are to be left", within, mistake{picture: hosts(func(h *placement.Host) { h.Shut = "" })}},
-		{"replicas stay on a host in maintenance", kept, mistake{picture: hosts(func(h *placement.Host) { h.Leave = false })}},
+		{"patience without end", homes, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = !h.Responding })}},
+		{"moves between hosts that are to be left", within, mistake{picture: hosts(func(h *placement.Host) { h.ClosedReason = "" })}},
+		{"replicas stay on a host in maintenance", kept, mistake{picture: hosts(func(h *placement.Host) { h.Drain = false })}},
 		{"no look at rooms", kept, mistake{picture: hosts(func(h *placement.Host) { h.Room = "" })}},
 		{"a host that has refused is asked again", rest, mistake{picture: guests(func(g *placement.Guest) {
 			if g.State == placement.Solo {
-				g.Barred = nil
+				g.Ineligible = nil
 			}
 		})}},
 		{"no limit of one move", oneAtOnce, mistake{picture: guests(func(g *placement.Guest) {
-			if g.Coming != none {
-				g.State, g.Hosts, g.Coming = placement.Stopped, nil, none
+			if g.MovingTo != none {
+				g.State, g.Hosts, g.MovingTo = placement.Stopped, nil, none
 			}
 		})}},
 		{"moves while a fixed guest lacks a copy", oneAtOnce, mistake{picture: guests(func(g *placement.Guest) { g.Alone = true })}},
@@ -152,7 +152,7 @@ func TestDeliberateMistakes(t *testing.T) {
 		}}},
 		{"a member places that has not got the turn", oneAtOnce, mistake{noTurns: true}},
 		{"the forecast has no look at disks", foreseen, mistake{forecast: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
-		{"the forecast has no look at processors", foreseen, mistake{forecast: guests(func(g *placement.Guest) { g.Barred = nil })}},
+		{"the forecast has no look at processors", foreseen, mistake{forecast: guests(func(g *placement.Guest) { g.Ineligible = nil })}},
 	} {
 		r, found := &runner{}, false
 		for seed := uint64(1); seed <= 5000 && !found; seed++ {

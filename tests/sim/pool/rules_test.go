@@ -43,11 +43,11 @@ func (w *world) checkStep(l *leader, g *guest, to int) {
 	if g.rule == nil {
 		w.fail(fixed, "%s %s", g.name, s.Text())
 	}
-	if s.Do == placement.Fill || s.Do == placement.Move {
+	if s.Do == placement.Protect || s.Do == placement.Move {
 		w.checkPlace(g, to)
 	}
 	switch s.Do {
-	case placement.Fill:
+	case placement.Protect:
 		if g.state != placement.Solo {
 			w.fail(oneAtOnce, "%s has a copy, and gets another host for it", g.name)
 		}
@@ -170,7 +170,7 @@ func (w *world) foresee() *placement.Forecast {
 	p := w.picture(w.leaders[0])
 	w.mistake.forecast(p)
 	defer w.rulesChange()
-	return placement.Foresee(p)
+	return placement.NewForecast(p)
 }
 
 // loseAsForecast loses a host, and compares.

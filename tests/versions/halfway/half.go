@@ -106,12 +106,12 @@ func (h *half) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if h.stage, err = demo.NewStageWith(ctx, demo.Options{NoGuest: true, Silence: silence, Patience: patience, Programs: h.programs}, h.tell); err != nil {
+	if h.stage, err = demo.NewStageWith(ctx, demo.Options{NoGuest: true, Silence: silence, MinTimeout: patience, Binaries: h.programs}, h.tell); err != nil {
 		return fmt.Errorf("set the cluster up: %w", err)
 	}
 	defer func() {
 		if err != nil && ctx.Err() == nil {
-			h.stage.TellAll(ctx, time.Minute, h.tell)
+			h.stage.LogDiagnostics(ctx, time.Minute, h.tell)
 		}
 		err = errors.Join(err, h.stage.Close(false))
 	}()
@@ -176,7 +176,7 @@ func (h *half) start(ctx context.Context) error {
 	if err := h.serves(ctx); err != nil {
 		return err
 	}
-	return replica.Mend(testbed.Replication)
+	return replica.Reconnect(testbed.Replication)
 }
 
 // dial tries until the guest takes the connection.
@@ -295,7 +295,7 @@ func (h *half) install(ctx context.Context, machine, program string) error {
 		return err
 	}
 	select {
-	case <-n.DaemonEnd():
+	case <-n.DaemonDone():
 	case <-ctx.Done():
 		return fmt.Errorf("the daemon of %s does not end: %w", machine, ctx.Err())
 	}
@@ -391,7 +391,7 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 	if err := h.serves(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(n.Mend(), n.Start()); err != nil {
+	if err := errors.Join(n.Reconnect(), n.Start()); err != nil {
 		return err
 	}
 	if err := h.stage.AwaitVoters(ctx); err != nil {

@@ -54,7 +54,7 @@ func run(ctx context.Context, h *half) (int, error) {
 		}
 		return code, nil
 	}
-	testbed.Program, testbed.InitCommand = h.now, []string{"demo", "keeper"}
+	testbed.Binary, testbed.InitCommand = h.now, []string{"demo", "keeper"}
 	if err := h.run(ctx); err != nil {
 		return 1, err
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // MaxFileBytes limits the size of an answer file.
-const FileMax = 64 << 10
+const MaxFileBytes = 64 << 10
 
 // erase is the key with which an answer file confirms that its disks are erased.
 const erase = "erase"
@@ -29,30 +29,30 @@ func Read(file []byte, m Machine) (Answers, error) {
 	if err != nil {
 		return nil, err
 	}
-	var wrong []error
+	var errs []error
 	for _, q := range Questions {
 		if err := q.Check(a[q.Key], a, m); err != nil {
-			wrong = append(wrong, fmt.Errorf("%s: %w", q.Key, err))
+			errs = append(errs, fmt.Errorf("%s: %w", q.Key, err))
 		}
 	}
 	for _, key := range []Key{Target, MirrorDisk} {
 		if d, err := m.disk(a[key]); err == nil && !d.isKnownAs(a[key]) && !m.hasOnly(d) {
-			wrong = append(wrong, fmt.Errorf("%s: %s is not a stable disk name across boots and servers: use the serial number or WWN", key, d.Name))
+			errs = append(errs, fmt.Errorf("%s: %s is not a stable disk name across boots and servers: use the serial number or WWN", key, d.Name))
 		}
 	}
 	if !confirmed {
-		wrong = append(wrong, errors.New("all data on the disk will be erased: confirm with erase = true"))
+		errs = append(errs, errors.New("all data on the disk will be erased: confirm with erase = true"))
 	}
 	if hash := a[PasswordHash]; hash != "" && !passwordHash.MatchString(hash) {
-		wrong = append(wrong, fmt.Errorf("%s: expected a hash from `openssl passwd -6` or `mkpasswd`", PasswordHash))
+		errs = append(errs, fmt.Errorf("%s: expected a hash from `openssl passwd -6` or `mkpasswd`", PasswordHash))
 	} else if hash == "" && a[SSHKeys] == "" {
-		wrong = append(wrong, fmt.Errorf("login would be impossible: set %s, %s or both", PasswordHash, SSHKeys))
+		errs = append(errs, fmt.Errorf("login would be impossible: set %s, %s or both", PasswordHash, SSHKeys))
 	}
 	if err := checkRecoveryKey(a); err != nil {
-		wrong = append(wrong, fmt.Errorf("%s: %w", RecoveryKey, err))
+		errs = append(errs, fmt.Errorf("%s: %w", RecoveryKey, err))
 	}
-	if len(wrong) > 0 {
-		return nil, errors.Join(wrong...)
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
 	}
 	return a, nil
 }
@@ -64,8 +64,8 @@ func (m Machine) hasOnly(d Disk) bool {
 }
 
 func decode(file []byte) (a Answers, confirmed bool, err error) {
-	if len(file) > FileMax {
-		return nil, false, fmt.Errorf("the answer file is limited to %d bytes", FileMax)
+	if len(file) > MaxFileBytes {
+		return nil, false, fmt.Errorf("the answer file is limited to %d bytes", MaxFileBytes)
 	}
 	var all map[string]any
 	if err := toml.Unmarshal(textfile.Decode(file), &all); err != nil {
@@ -84,7 +84,7 @@ func decode(file []byte) (a Answers, confirmed bool, err error) {
 	a = Answers{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if !slices.Contains(known, key) {
-			return nil, false, fmt.Errorf("unknown key %q; valid keys: %s, %s", textfmt.Short(key, shown), erase, strings.Join(known, ", "))
+			return nil, false, fmt.Errorf("unknown key %q; valid keys: %s, %s", textfmt.Short(key, maxQuoted), erase, strings.Join(known, ", "))
 		}
 		items, ok := all[key].([]any)
 		if !ok {

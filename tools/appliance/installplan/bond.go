@@ -11,16 +11,16 @@ const (
 )
 
 // nicKeys are the answers that name NICs, in the order in which they are asked. Several NICs in one answer form a bond.
-var cardKeys = []Key{MainCard, GuestCard, ReplicationCard}
+var nicKeys = []Key{MainNIC, GuestNIC, ReplicationNIC}
 
 func (a Answers) bonded() bool {
-	return slices.ContainsFunc(cardKeys, func(key Key) bool { return len(words(a[key])) > 1 })
+	return slices.ContainsFunc(nicKeys, func(key Key) bool { return len(splitList(a[key])) > 1 })
 }
 
 // findNICs resolves a list of NIC names or MAC addresses.
-func (m Machine) cards(text string) (all []Card, err error) {
-	for _, name := range words(text) {
-		c, err := m.card(name)
+func (m Machine) findNICs(text string) (all []NIC, err error) {
+	for _, name := range splitList(text) {
+		c, err := m.findNIC(name)
 		if err != nil {
 			return nil, err
 		}
@@ -30,14 +30,14 @@ func (m Machine) cards(text string) (all []Card, err error) {
 		all = append(all, c)
 	}
 	if len(all) == 0 {
-		return nil, isNo(text, "NIC: enter its name or MAC address")
+		return nil, invalid(text, "NIC: enter its name or MAC address")
 	}
 	return all, nil
 }
 
 func checkBondMode(text string, _ Answers, _ Machine) error {
 	if text != activeBackup && text != lacp {
-		return isNo(text, "bond mode: use "+activeBackup+", or "+lacp+" if the switch ports use LACP")
+		return invalid(text, "bond mode: use "+activeBackup+", or "+lacp+" if the switch ports use LACP")
 	}
 	return nil
 }
@@ -49,27 +49,27 @@ type uplink struct {
 	files []File // that create a bond
 }
 
-func matchCard(c Card) string      { return "[Match]\nPermanentMACAddress=" + c.MAC + "\n\n[Network]\n" }
+func matchNIC(c NIC) string        { return "[Match]\nPermanentMACAddress=" + c.MAC + "\n\n[Network]\n" }
 func matchName(name string) string { return "[Match]\nName=" + name + "\n\n[Network]\n" }
 
 // uplinkOf returns the zero value for an answer that was left out.
 func uplinkOf(key Key, a Answers, m Machine) uplink {
-	cards, _ := m.cards(a[key]) // already validated
-	switch len(cards) {
+	nics, _ := m.findNICs(a[key]) // already validated
+	switch len(nics) {
 	case 0:
 		return uplink{}
 	case 1:
-		return uplink{mac: cards[0].MAC, match: matchCard(cards[0])}
+		return uplink{mac: nics[0].MAC, match: matchNIC(nics[0])}
 	}
-	name, mode := fmt.Sprint("bond", slices.Index(cardKeys, key)), activeBackup
+	name, mode := fmt.Sprint("bond", slices.Index(nicKeys, key)), activeBackup
 	if a[BondMode] == lacp {
 		mode = lacp + "\nLACPTransmitRate=fast\nTransmitHashPolicy=layer3+4"
 	}
 	// Without MACAddress, systemd would generate one that no DHCP reservation matches.
 	files := []File{networkFile("05-"+name+".netdev",
-		"[NetDev]\nName="+name+"\nKind=bond\nMACAddress="+cards[0].MAC+"\n\n[Bond]\nMode="+mode+"\nMIIMonitorSec=100ms\n")}
-	for i, c := range cards {
-		files = append(files, networkFile(fmt.Sprintf("05-%s-port%d.network", name, i), matchCard(c)+"Bond="+name+"\n"+notRequired))
+		"[NetDev]\nName="+name+"\nKind=bond\nMACAddress="+nics[0].MAC+"\n\n[Bond]\nMode="+mode+"\nMIIMonitorSec=100ms\n")}
+	for i, c := range nics {
+		files = append(files, networkFile(fmt.Sprintf("05-%s-port%d.network", name, i), matchNIC(c)+"Bond="+name+"\n"+notRequired))
 	}
-	return uplink{mac: cards[0].MAC, match: matchName(name), files: files}
+	return uplink{mac: nics[0].MAC, match: matchName(name), files: files}
 }

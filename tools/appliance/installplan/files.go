@@ -38,7 +38,7 @@ func files(a Answers, m Machine, id Identity) []File {
 	if a.Encrypted() {
 		all = append(all, File{Path: "/etc/crypttab", Text: fmt.Sprintf("%s UUID=%s none luks,nofail,%s\n", Volume, id.LUKS, unlockOptions)})
 	}
-	if servers := words(a[TimeServers]); len(servers) > 0 {
+	if servers := splitList(a[TimeServers]); len(servers) > 0 {
 		all = append(all, File{Path: "/etc/systemd/timesyncd.conf.d/pollux.conf", Text: "[Time]\nNTP=" + strings.Join(servers, " ") + "\n"})
 	}
 	if a[Proxy] != "" {
@@ -65,15 +65,15 @@ func kernelOptions(a Answers, m Machine) string {
 
 // network returns the systemd-networkd files. They match NICs by MAC address, because names change when a NIC is added.
 func network(a Answers, m Machine) []File {
-	main, guests, replication := uplinkOf(MainCard, a, m), uplinkOf(GuestCard, a, m), uplinkOf(ReplicationCard, a, m)
+	main, guests, replication := uplinkOf(MainNIC, a, m), uplinkOf(GuestNIC, a, m), uplinkOf(ReplicationNIC, a, m)
 	all := slices.Concat(main.files, guests.files, replication.files)
 	add := func(name, text string) { all = append(all, networkFile(name, text)) }
-	const mute = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n"
+	const noAutoconf = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n"
 
 	port, onBridge := main, addressing(a)
-	if !a.host() || a[GuestCard] != "" {
+	if !a.host() || a[GuestNIC] != "" {
 		add("10-main.network", main.match+addressing(a))
-		port, onBridge = guests, mute+notRequired
+		port, onBridge = guests, noAutoconf+notRequired
 	}
 	if a.host() {
 		// With the NIC's MAC address, the bridge gets the NIC's DHCP reservation, and keeps it as guests come and go.
@@ -81,8 +81,8 @@ func network(a Answers, m Machine) []File {
 		add("20-"+bridge+".network", matchName(bridge)+onBridge)
 		add("20-"+bridge+"-port.network", port.match+"Bridge="+bridge+"\n")
 	}
-	if a.cable() {
-		add("30-replication.network", replication.match+fixed(a[ReplicationAddress])+mute+notRequired)
+	if a.hasReplicationLink() {
+		add("30-replication.network", replication.match+fixed(a[ReplicationAddress])+noAutoconf+notRequired)
 	}
 	return all
 }
@@ -96,7 +96,7 @@ func fixed(address string) string { return "Address=" + address + "\nConfigureWi
 
 // addressing returns the settings for the management address.
 func addressing(a Answers) (text string) {
-	for _, server := range words(a[DNS]) {
+	for _, server := range splitList(a[DNS]) {
 		text += "DNS=" + server + "\n"
 	}
 	if !a.static() {

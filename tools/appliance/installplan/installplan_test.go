@@ -19,7 +19,7 @@ var server = Machine{
 		{Name: "sdd", Serial: "CARD", Bytes: 8e9},
 		{Name: "nvme0n1", Serial: "S5XNNA0T123456", Bytes: 960e9},
 	},
-	Cards:   []Card{{Name: "eno1", MAC: "3c:ec:ef:00:00:01"}, {Name: "eno2", MAC: "3c:ec:ef:00:00:02", Link: true}, {Name: "ens1f0", MAC: "3c:ec:ef:00:00:03"}},
+	NICs:    []NIC{{Name: "eno1", MAC: "3c:ec:ef:00:00:01"}, {Name: "eno2", MAC: "3c:ec:ef:00:00:02", Link: true}, {Name: "ens1f0", MAC: "3c:ec:ef:00:00:03"}},
 	Cmdline: "BOOT_IMAGE=/boot/vmlinuz boot=medium systemd.unit=pollux-installer.service console=tty0 console=ttyS1,115200\n",
 }
 
@@ -120,7 +120,7 @@ func TestWrongAnswersAreRefused(t *testing.T) {
 		"address = 'dhcp'|gateway = '10.0.0.1'":                         "gateway: has no effect",
 		"role = 'witness'|guest_card = 'eno2'":                          "guest_card: has no effect",
 		"dns = '" + strings.Repeat("1.1.1.1 ", 2000) + "'":              "is limited to 8192",
-		"dns = '" + strings.Repeat(" ", FileMax) + "'":                  "is limited to 65536",
+		"dns = '" + strings.Repeat(" ", MaxFileBytes) + "'":             "is limited to 65536",
 	} {
 		if _, err := Read(with(strings.Split(lines, "|")...), server); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%.80s: %v, want %q", lines, err, want)
@@ -138,7 +138,7 @@ func TestWhatIsShownOfADiskNamesIt(t *testing.T) {
 
 // A new virtual machine's disk has no serial number.
 func TestTheOnlyDiskGoesByItsNameWhileItIsEmpty(t *testing.T) {
-	m := Machine{Cards: server.Cards, Disks: []Disk{{Name: "vda", Bytes: 20e9}, server.Disks[2]}}
+	m := Machine{NICs: server.NICs, Disks: []Disk{{Name: "vda", Bytes: 20e9}, server.Disks[2]}}
 	if _, err := Read(with("disk = 'vda'"), m); err != nil {
 		t.Error(err)
 	}
@@ -176,7 +176,7 @@ func TestOnlyTheNamedDiskIsWrittenTo(t *testing.T) {
 }
 
 func TestTheSystemLeavesRoomForGuests(t *testing.T) {
-	for bytes, want := range map[int64]string{leastDisk: "size=7GiB", 120e9: "size=13GiB", 4e12: "size=32GiB"} {
+	for bytes, want := range map[int64]string{minDiskBytes: "size=7GiB", 120e9: "size=13GiB", 4e12: "size=32GiB"} {
 		if got := partitions(bytes); !strings.Contains(got, want) {
 			t.Errorf("%d: %s", bytes, got)
 		}

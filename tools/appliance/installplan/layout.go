@@ -21,7 +21,7 @@ type layout struct {
 func singleLayout(d Disk, id Identity) layout {
 	// Some firmware loses its boot entries, or has no space for another. It then finds the copy at the removable media
 	// path.
-	grub := inside("grub-install", "--target=x86_64-efi", "--uefi-secure-boot", "--force-extra-removable")
+	grub := inChroot("grub-install", "--target=x86_64-efi", "--uefi-secure-boot", "--force-extra-removable")
 	grub.Else = append(slices.Clone(grub.Command), "--no-nvram")
 	return layout{
 		system: d.partition(2), state: d.partition(3),
@@ -39,7 +39,7 @@ func partitions(bytes int64) string {
 // writeTable replaces the partition table, and wipes old signatures from the new partitions.
 func (d Disk) writeTable(table string) []Step {
 	return []Step{
-		given("label: gpt\n"+table, run("sfdisk", "--quiet", "--lock", "--wipe", "always", "--wipe-partitions", "always", "/dev/"+d.Name)),
+		withInput("label: gpt\n"+table, run("sfdisk", "--quiet", "--lock", "--wipe", "always", "--wipe-partitions", "always", "/dev/"+d.Name)),
 		run(Settle...),
 	}
 }

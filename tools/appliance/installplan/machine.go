@@ -15,7 +15,7 @@ import (
 // Machine is the hardware that the installer has found.
 type Machine struct {
 	Disks []Disk
-	Cards []Card
+	NICs  []NIC
 	TPM   bool // version 2.0
 	// Cmdline is the installer's kernel command line. The installed system keeps its consoles.
 	Cmdline string
@@ -32,18 +32,18 @@ type Disk struct {
 }
 
 // NIC is a network interface.
-type Card struct {
+type NIC struct {
 	Name, MAC, Driver string
 	Link              bool
 }
 
 // minDiskBytes is enough for the system, and as much again for Pollux.
-const leastDisk = 16e9
+const minDiskBytes = 16e9
 
 // Unfit returns the reason why the disk cannot be installed on, or "" if it can.
 func (d Disk) Unfit() string {
-	if d.Taken == "" && d.Bytes < leastDisk {
-		return "is smaller than " + Size(leastDisk)
+	if d.Taken == "" && d.Bytes < minDiskBytes {
+		return "is smaller than " + Size(minDiskBytes)
 	}
 	return d.Taken
 }
@@ -72,7 +72,7 @@ func (m Machine) disk(text string) (Disk, error) {
 	})
 	switch {
 	case len(found) == 0:
-		return Disk{}, fmt.Errorf("disk %q not found", textfmt.Short(text, shown))
+		return Disk{}, fmt.Errorf("disk %q not found", textfmt.Short(text, maxQuoted))
 	case len(found) > 1: // volumes of one RAID controller may share its serial number
 		return Disk{}, fmt.Errorf("%q matches both %s and %s: use a unique identifier", text, found[0].Name, found[1].Name)
 	case found[0].Unfit() != "":
@@ -86,14 +86,14 @@ func (d Disk) isKnownAs(text string) bool {
 }
 
 // findNIC returns the NIC with the given name or MAC address.
-func (m Machine) card(text string) (Card, error) {
-	for _, c := range m.Cards {
+func (m Machine) findNIC(text string) (NIC, error) {
+	for _, c := range m.NICs {
 		if c.Name == text || strings.EqualFold(c.MAC, strings.ReplaceAll(text, "-", ":")) {
 			return c, nil
 		}
 	}
-	return Card{}, fmt.Errorf("NIC %q not found", textfmt.Short(text, shown))
+	return NIC{}, fmt.Errorf("NIC %q not found", textfmt.Short(text, maxQuoted))
 }
 
 // maxQuoted limits how much of an invalid answer an error repeats.
-const shown = 80
+const maxQuoted = 80

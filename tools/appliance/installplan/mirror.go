@@ -44,7 +44,7 @@ func mirrorLayout(first, second Disk, id Identity) layout {
 	array := Disk{Name: arrayName}
 	// Without an ARRAY line, each new initramfs would also list an old array of the same name on another disk.
 	conf := File{Path: "/etc/mdadm/mdadm.conf", Text: "MAILADDR root\nARRAY /dev/md/pollux UUID=" + id.Array + "\n"}
-	updateBoot := inside("pollux-mirror", "update-boot")
+	updateBoot := inChroot("pollux-mirror", "update-boot")
 	return layout{
 		system: array.partition(1), state: array.partition(2),
 		create: slices.Concat(first.writeTable(table), second.writeTable(table), []Step{

@@ -24,12 +24,12 @@ const (
 	Name               Key = "name"
 	Target             Key = "disk"
 	MirrorDisk         Key = "mirror_disk"
-	MainCard           Key = "card"
+	MainNIC            Key = "card"
 	Address            Key = "address"
 	Gateway            Key = "gateway"
 	DNS                Key = "dns"
-	GuestCard          Key = "guest_card"
-	ReplicationCard    Key = "replication_card"
+	GuestNIC           Key = "guest_card"
+	ReplicationNIC     Key = "replication_card"
 	ReplicationAddress Key = "replication_address"
 	BondMode           Key = "bond_mode"
 	TimeServers        Key = "time_servers"
@@ -50,7 +50,7 @@ const (
 	witness = "witness"
 	dhcp    = "dhcp"
 	// maxAnswerBytes is enough for several long SSH keys.
-	answerMax = 8192
+	maxAnswerBytes = 8192
 )
 
 // Question is asked at the console, or answered by a file.
@@ -70,13 +70,13 @@ var Questions = []Question{
 	{Name, "Member name", true, nil, checkName},
 	{Target, "Disk to install on", true, nil, checkDisk},
 	{MirrorDisk, "Second disk for a RAID 1 mirror (optional)", false, nil, checkMirrorDisk},
-	{MainCard, "NIC for management and cluster traffic", true, nil, checkCard},
+	{MainNIC, "NIC for management and cluster traffic", true, nil, checkNIC},
 	{Address, "Management address (such as 10.0.0.5/24, or dhcp)", true, nil, checkAddress},
 	{Gateway, "Gateway", false, Answers.static, checkGateway},
 	{DNS, "DNS servers", false, nil, checkDNS},
-	{GuestCard, "Separate NIC for guests (optional)", false, Answers.host, checkGuestCard},
-	{ReplicationCard, "NIC for the replication link to the other host", false, Answers.host, checkReplicationCard},
-	{ReplicationAddress, "Replication address (such as 10.77.2.1/24)", true, Answers.cable, checkReplicationAddress},
+	{GuestNIC, "Separate NIC for guests (optional)", false, Answers.host, checkGuestNIC},
+	{ReplicationNIC, "NIC for the replication link to the other host", false, Answers.host, checkReplicationNIC},
+	{ReplicationAddress, "Replication address (such as 10.77.2.1/24)", true, Answers.hasReplicationLink, checkReplicationAddress},
 	{BondMode, "Bond mode (active-backup, or 802.3ad for LACP)", false, Answers.bonded, checkBondMode},
 	{TimeServers, "NTP servers (instead of the DHCP and Debian defaults)", false, nil, checkTimeServers},
 	{Proxy, "Proxy for updates (such as http://proxy:3128)", false, nil, checkProxy},
@@ -85,23 +85,23 @@ var Questions = []Question{
 	{Encryption, "Encryption of guest disks and cluster state (tpm or none)", false, nil, checkEncryption},
 }
 
-func (a Answers) host() bool   { return a[Role] == host }
-func (a Answers) static() bool { return !strings.EqualFold(a[Address], dhcp) }
-func (a Answers) cable() bool  { return a[ReplicationCard] != "" }
+func (a Answers) host() bool               { return a[Role] == host }
+func (a Answers) static() bool             { return !strings.EqualFold(a[Address], dhcp) }
+func (a Answers) hasReplicationLink() bool { return a[ReplicationNIC] != "" }
 
 // Applies reports whether the question must be asked after these answers.
-func (q Question) Open(a Answers) bool { return q.when == nil || q.when(a) }
+func (q Question) Applies(a Answers) bool { return q.when == nil || q.when(a) }
 
 // Default returns the answer that Enter gives. A disk is never a default.
-func (q Question) Propose(m Machine) string {
+func (q Question) Default(m Machine) string {
 	if q.Key == Role {
 		return host
 	}
 	if q.Key == BondMode {
 		return activeBackup
 	}
-	if i := slices.IndexFunc(m.Cards, func(c Card) bool { return c.Link }); q.Key == MainCard && i >= 0 {
-		return m.Cards[i].Name
+	if i := slices.IndexFunc(m.NICs, func(c NIC) bool { return c.Link }); q.Key == MainNIC && i >= 0 {
+		return m.NICs[i].Name
 	}
 	return ""
 }
@@ -109,30 +109,30 @@ func (q Question) Propose(m Machine) string {
 // Check returns an error if text is not a valid answer, given the earlier answers.
 func (q Question) Check(text string, a Answers, m Machine) error {
 	switch {
-	case len(text) > answerMax:
-		return fmt.Errorf("a value is limited to %d bytes", answerMax)
-	case !q.Open(a) && text != "":
+	case len(text) > maxAnswerBytes:
+		return fmt.Errorf("a value is limited to %d bytes", maxAnswerBytes)
+	case !q.Applies(a) && text != "":
 		return errors.New("has no effect with the other settings: remove it")
 	case text != "":
 		return q.check(text, a, m)
-	case q.Open(a) && q.Needed:
+	case q.Applies(a) && q.Needed:
 		return errors.New("a value is required")
 	}
 	return nil
 }
 
 // splitList splits a list at commas and white space.
-func words(text string) []string {
+func splitList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }
 
-func isNo(text, what string) error {
-	return fmt.Errorf("%q is not a valid %s", textfmt.Short(text, shown), what)
+func invalid(text, what string) error {
+	return fmt.Errorf("%q is not a valid %s", textfmt.Short(text, maxQuoted), what)
 }
 
 func checkRole(text string, _ Answers, _ Machine) error {
 	if text != host && text != witness {
-		return isNo(text, "role: use host or witness")
+		return invalid(text, "role: use host or witness")
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 func checkName(text string, _ Answers, _ Machine) error {
 	if !hostName.MatchString(text) || text == "localhost" {
-		return isNo(text, "member name: use lowercase letters, digits and hyphens, without the domain")
+		return invalid(text, "member name: use lowercase letters, digits and hyphens, without the domain")
 	}
 	return names.Machine(text)
 }
@@ -151,28 +151,28 @@ func checkDisk(text string, _ Answers, m Machine) error {
 	return err
 }
 
-func checkCard(text string, _ Answers, m Machine) error {
-	_, err := m.cards(text)
+func checkNIC(text string, _ Answers, m Machine) error {
+	_, err := m.findNICs(text)
 	return err
 }
 
-func checkGuestCard(text string, a Answers, m Machine) error {
-	return checkFreeCard(text, a, m, MainCard)
+func checkGuestNIC(text string, a Answers, m Machine) error {
+	return checkFreeNIC(text, a, m, MainNIC)
 }
 
-func checkReplicationCard(text string, a Answers, m Machine) error {
-	return checkFreeCard(text, a, m, MainCard, GuestCard)
+func checkReplicationNIC(text string, a Answers, m Machine) error {
+	return checkFreeNIC(text, a, m, MainNIC, GuestNIC)
 }
 
-func checkFreeCard(text string, a Answers, m Machine, before ...Key) error {
-	cards, err := m.cards(text)
+func checkFreeNIC(text string, a Answers, m Machine, before ...Key) error {
+	nics, err := m.findNICs(text)
 	if err != nil {
 		return err
 	}
 	for _, key := range before {
-		taken, _ := m.cards(a[key])
-		if i := slices.IndexFunc(cards, func(c Card) bool { return slices.Contains(taken, c) }); i >= 0 {
-			return fmt.Errorf("%s is already in use: choose another NIC, or none", cards[i].Name)
+		taken, _ := m.findNICs(a[key])
+		if i := slices.IndexFunc(nics, func(c NIC) bool { return slices.Contains(taken, c) }); i >= 0 {
+			return fmt.Errorf("%s is already in use: choose another NIC, or none", nics[i].Name)
 		}
 	}
 	return nil
@@ -190,11 +190,11 @@ func checkAddress(text string, _ Answers, _ Machine) error {
 func ownAddress(text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	if err != nil || p.Bits() == 0 || p.IsSingleIP() || p.Addr().Is4In6() {
-		return p, isNo(text, "address with prefix length, such as 10.0.0.5/24")
+		return p, invalid(text, "address with prefix length, such as 10.0.0.5/24")
 	}
 	edge := p.Addr().Is4() && p.Bits() < 31 && (p == p.Masked() || !p.Contains(p.Addr().Next()))
 	if edge || !p.Addr().IsGlobalUnicast() {
-		return p, isNo(text, "host address")
+		return p, invalid(text, "host address")
 	}
 	return p, nil
 }
@@ -203,7 +203,7 @@ func checkGateway(text string, a Answers, _ Machine) error {
 	own, _ := ownAddress(a[Address]) // already validated
 	at, err := netip.ParseAddr(text)
 	if err != nil || at.Zone() != "" {
-		return isNo(text, "IP address")
+		return invalid(text, "IP address")
 	}
 	router := at.Is6() && own.Addr().Is6() && at.IsLinkLocalUnicast()
 	if at == own.Addr() || !own.Contains(at) && !router {
@@ -224,9 +224,9 @@ func checkReplicationAddress(text string, a Answers, _ Machine) error {
 }
 
 func checkDNS(text string, _ Answers, _ Machine) error {
-	for _, w := range words(text) {
+	for _, w := range splitList(text) {
 		if at, err := netip.ParseAddr(w); err != nil || at.Zone() != "" {
-			return isNo(w, "IP address")
+			return invalid(w, "IP address")
 		}
 	}
 	return nil
@@ -235,9 +235,9 @@ func checkDNS(text string, _ Answers, _ Machine) error {
 var serverName = regexp.MustCompile(`^[A-Za-z0-9:][A-Za-z0-9.:-]{0,252}$`)
 
 func checkTimeServers(text string, _ Answers, _ Machine) error {
-	for _, w := range words(text) {
+	for _, w := range splitList(text) {
 		if !serverName.MatchString(w) {
-			return isNo(w, "server name or address")
+			return invalid(w, "server name or address")
 		}
 	}
 	return nil
@@ -258,13 +258,13 @@ func checkProxy(text string, _ Answers, _ Machine) error {
 var kernelOption = regexp.MustCompile(`^[A-Za-z0-9_.,:=/@+-]+$`)
 
 func checkKernelOptions(text string, _ Answers, _ Machine) error {
-	const most = 1024 // half of the kernel's limit
-	if len(text) > most {
-		return fmt.Errorf("the options are limited to %d bytes", most)
+	const maxLen = 1024 // half of the kernel's limit
+	if len(text) > maxLen {
+		return fmt.Errorf("the options are limited to %d bytes", maxLen)
 	}
 	for w := range strings.FieldsSeq(text) {
 		if !kernelOption.MatchString(w) {
-			return isNo(w, "kernel option: use letters, digits and _.,:=/@+-")
+			return invalid(w, "kernel option: use letters, digits and _.,:=/@+-")
 		}
 	}
 	return nil
@@ -281,10 +281,10 @@ func checkSSHKeys(text string, _ Answers, _ Machine) error {
 
 // CheckPassword returns an error if text is not acceptable as the root password.
 func CheckPassword(text string) error {
-	const least, most = 12, 256
+	const minLen, maxLen = 12, 256
 	// Other characters are on different keys at the console than in an SSH terminal, or cannot be typed there.
-	if len(text) < least || len(text) > most || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return fmt.Errorf("the password must be %d to %d characters from a US keyboard", least, most)
+	if len(text) < minLen || len(text) > maxLen || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return fmt.Errorf("the password must be %d to %d characters from a US keyboard", minLen, maxLen)
 	}
 	return nil
 }

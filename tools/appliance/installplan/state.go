@@ -20,7 +20,7 @@ func (a Answers) Encrypted() bool { return a[Encryption] == "tpm" }
 func checkEncryption(text string, _ Answers, m Machine) error {
 	switch {
 	case text != "tpm" && text != "none":
-		return isNo(text, "choice: use tpm or none")
+		return invalid(text, "choice: use tpm or none")
 	case text == "tpm" && !m.TPM:
 		return errors.New("no TPM 2.0 found: enable it in the firmware setup, or choose none")
 	}
@@ -29,13 +29,13 @@ func checkEncryption(text string, _ Answers, m Machine) error {
 
 // checkRecoveryKey checks the key of an answer file. Errors never repeat it.
 func checkRecoveryKey(a Answers) error {
-	const least, most = 32, 256
+	const minLen, maxLen = 32, 256
 	key := a[RecoveryKey]
 	switch {
 	case !a.Encrypted() && key != "":
 		return errors.New(`has no effect without encryption = "tpm"`)
-	case a.Encrypted() && (len(key) < least || len(key) > most || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' })):
-		return fmt.Errorf("encryption requires %d to %d characters from a US keyboard, without spaces: generate them with `openssl rand -hex 20` and save a copy", least, most)
+	case a.Encrypted() && (len(key) < minLen || len(key) > maxLen || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' })):
+		return fmt.Errorf("encryption requires %d to %d characters from a US keyboard, without spaces: generate them with `openssl rand -hex 20` and save a copy", minLen, maxLen)
 	}
 	return nil
 }

@@ -42,9 +42,9 @@ type Step struct {
 	File *File
 }
 
-func run(words ...string) Step        { return Step{Command: words} }
-func inside(words ...string) Step     { return run(append([]string{"chroot", Root}, words...)...) }
-func given(input string, s Step) Step { s.Input = input; return s }
+func run(argv ...string) Step             { return Step{Command: argv} }
+func inChroot(argv ...string) Step        { return run(append([]string{"chroot", Root}, argv...)...) }
+func withInput(input string, s Step) Step { s.Input = input; return s }
 
 // DiskNames returns the kernel names of the disks that are erased.
 func (p *Plan) DiskNames() (all []string) {
@@ -55,7 +55,7 @@ func (p *Plan) DiskNames() (all []string) {
 }
 
 // ConfirmedBy reports whether a typed line names exactly the disks that are erased.
-func (p *Plan) ConfirmedBy(line string) bool { return slices.Equal(words(line), p.DiskNames()) }
+func (p *Plan) ConfirmedBy(line string) bool { return slices.Equal(splitList(line), p.DiskNames()) }
 
 // New plans the installation. The answers must have been validated.
 func New(a Answers, m Machine, id Identity) (*Plan, error) {
@@ -92,18 +92,18 @@ func New(a Answers, m Machine, id Identity) (*Plan, error) {
 		run("mount", "--bind", "/dev", Root+"/dev"),
 		run("mount", "-t", "proc", "proc", Root+"/proc"),
 		run("mount", "-t", "sysfs", "sysfs", Root+"/sys"),
-		inside("ssh-keygen", "-A"),
+		inChroot("ssh-keygen", "-A"),
 	}
 	if a[Password] != "" {
-		logins = append(logins, given("root:"+a[Password]+"\n", inside("chpasswd")))
+		logins = append(logins, withInput("root:"+a[Password]+"\n", inChroot("chpasswd")))
 	} else if a[PasswordHash] != "" {
-		logins = append(logins, given("root:"+a[PasswordHash]+"\n", inside("chpasswd", "--encrypted")))
+		logins = append(logins, withInput("root:"+a[PasswordHash]+"\n", inChroot("chpasswd", "--encrypted")))
 	}
 	add("Generating keys", logins...)
 	efivars := Step{Command: []string{"mount", "-t", "efivarfs", "efivarfs", Root + "/sys/firmware/efi/efivars"}, Else: []string{"true"}}
 	add("Installing the boot loader", slices.Concat([]Step{efivars}, l.bootLoader, []Step{
 		run(Settle...), // without its by-uuid link, GRUB would identify the root by its kernel name
-		inside("update-grub"),
+		inChroot("update-grub"),
 	})...)
 	add("Finishing",
 		run("sync"), // the role file marks the system as complete, so it goes last

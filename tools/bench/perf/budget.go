@@ -25,7 +25,7 @@ const (
 var Components = []Component{Primary, Replica, Client, Daemons, Other}
 
 // clientNames lists the load generators. They are short-lived, so their PIDs are not known in advance.
-var clientPrograms = []string{"redis-benchmark", "pgbench", "storescu", "getscu"}
+var clientNames = []string{"redis-benchmark", "pgbench", "storescu", "getscu"}
 
 // Cause is a category of a component's CPU time.
 type Cause struct {
@@ -51,8 +51,8 @@ type stack struct {
 }
 
 // stacks counts the samples by call stack.
-func (s *Samples) stacks(program string, components map[int]Component) (map[stack]int, error) {
-	names, err := newSymbols(program)
+func (s *Samples) stacks(binary string, components map[int]Component) (map[stack]int, error) {
+	names, err := newSymbols(binary)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (s *Samples) stacks(program string, components map[int]Component) (map[stac
 		component, known := components[int(one.pid)]
 		switch {
 		case known:
-		case slices.Contains(clientPrograms, s.names[one.pid]):
+		case slices.Contains(clientNames, s.names[one.pid]):
 			component = Client
 		default:
 			component = Other
@@ -73,21 +73,21 @@ func (s *Samples) stacks(program string, components map[int]Component) (map[stac
 
 // Profile holds symbolized samples.
 type Profile struct {
-	every  float64 // microseconds
-	lost   float64 // fraction of samples lost to full ring buffers
-	stacks map[stack]int
+	interval float64 // microseconds
+	lost     float64 // fraction of samples lost to full ring buffers
+	stacks   map[stack]int
 }
 
 // Name symbolizes the samples. components maps the PIDs of the processes that run binary to their components.
-func (s *Samples) Name(program string, components map[int]Component) (*Profile, error) {
-	stacks, err := s.stacks(program, components)
+func (s *Samples) Name(binary string, components map[int]Component) (*Profile, error) {
+	stacks, err := s.stacks(binary, components)
 	if err != nil {
 		return nil, err
 	}
 	return &Profile{
-		every:  float64(s.every.Microseconds()),
-		lost:   float64(s.lost) / max(float64(s.lost)+float64(len(s.all)), 1),
-		stacks: stacks,
+		interval: float64(s.interval.Microseconds()),
+		lost:     float64(s.lost) / max(float64(s.lost)+float64(len(s.all)), 1),
+		stacks:   stacks,
 	}, nil
 }
 
@@ -118,7 +118,7 @@ func (p *Profile) Budget(scale float64) Budget {
 		case s.component == Replica:
 			cause.Name = find(replicaRules, s.functions)
 		}
-		us := float64(n) * p.every * scale / (1 - p.lost)
+		us := float64(n) * p.interval * scale / (1 - p.lost)
 		cost := b[cause]
 		cost.All += us
 		if s.inKernel {

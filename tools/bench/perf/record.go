@@ -15,9 +15,9 @@ func recordBytes(b []byte) int { return int(binary.NativeEndian.Uint16(b[6:])) }
 
 // Context markers (PERF_CONTEXT_*) in a call chain give the address space of the addresses that follow.
 const (
-	firstMark  = -4095
-	markKernel = -128
-	markUser   = -512
+	firstMarker  = -4095
+	kernelMarker = -128
+	userMarker   = -512
 )
 
 // sample is one CPU's call chain at a point in time, innermost address first.
@@ -45,12 +45,12 @@ func parseSample(record []byte) (sample, bool) {
 	var into *[]uint64
 	for i := range count {
 		address := binary.NativeEndian.Uint64(chain[8*i:])
-		switch mark := int64(address); {
-		case mark == markKernel:
+		switch marker := int64(address); {
+		case marker == kernelMarker:
 			into = &s.kernel
-		case mark == markUser:
+		case marker == userMarker:
 			into = &s.user
-		case mark >= firstMark && mark < 0:
+		case marker >= firstMarker && marker < 0:
 			into = nil
 		case into != nil:
 			*into = append(*into, address)

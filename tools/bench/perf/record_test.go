@@ -30,11 +30,11 @@ func TestParseSample(t *testing.T) {
 		want   sample
 		bad    bool
 	}{
-		{name: "in a system call", record: record(unix.PERF_RECORD_SAMPLE, unix.PERF_RECORD_MISC_KERNEL, process, 5, mark(markKernel), 0xf1, 0xf2, mark(markUser), 0x11),
+		{name: "in a system call", record: record(unix.PERF_RECORD_SAMPLE, unix.PERF_RECORD_MISC_KERNEL, process, 5, mark(kernelMarker), 0xf1, 0xf2, mark(userMarker), 0x11),
 			want: sample{pid: 7, kernel: []uint64{0xf1, 0xf2}, user: []uint64{0x11}}},
 		{name: "a guest's code", record: record(unix.PERF_RECORD_SAMPLE, unix.PERF_RECORD_MISC_GUEST_USER, process, 2, mark(-2048), 0x33),
 			want: sample{pid: 7, guest: true}},
-		{name: "cut off", record: record(unix.PERF_RECORD_SAMPLE, 0, process, 5, mark(markKernel)), bad: true},
+		{name: "cut off", record: record(unix.PERF_RECORD_SAMPLE, 0, process, 5, mark(kernelMarker)), bad: true},
 		{name: "without a chain", record: record(unix.PERF_RECORD_SAMPLE, 0, process), bad: true},
 	} {
 		got, ok := parseSample(c.record)

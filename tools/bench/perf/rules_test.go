@@ -48,7 +48,7 @@ func declared(t *testing.T, dir string, function *regexp.Regexp) bool {
 }
 
 func TestBudget(t *testing.T) {
-	p := &Profile{every: 250, lost: 0.5, stacks: map[stack]int{
+	p := &Profile{interval: 250, lost: 0.5, stacks: map[stack]int{
 		{component: Primary, guest: true}: 4,
 		{component: Primary, inKernel: true, functions: "lockstep.(*peer).sendSome;entry_SYSCALL_64;ksys_write"}: 2,
 		{component: Primary, functions: "lockstep.(*peer).sendSome;s2.Encode"}:                                   2,
@@ -73,7 +73,7 @@ func TestBudget(t *testing.T) {
 }
 
 func TestOneProcessPlaysBothSides(t *testing.T) {
-	p := &Profile{every: 1, stacks: map[stack]int{
+	p := &Profile{interval: 1, stacks: map[stack]int{
 		{component: Primary, functions: "sends;s2.Encode"}:  2,
 		{component: Primary, functions: "serves;s2.Decode"}: 3,
 	}}

@@ -11,28 +11,28 @@ import (
 
 // Sampler samples all CPUs until Stop is called.
 type Sampler struct {
-	every time.Duration
-	rings []*ring
-	end   chan struct{}
-	over  chan struct{}
-	taken Samples
+	interval time.Duration
+	rings    []*ring
+	stop     chan struct{}
+	done     chan struct{}
+	taken    Samples
 }
 
 // Samples holds the output of a Sampler.
 type Samples struct {
-	every time.Duration // busy CPU time between two samples
-	all   []sample
-	names map[uint32]string // by PID, of the processes started during sampling
-	lost  uint64            // samples dropped because a ring was full
+	interval time.Duration // busy CPU time between two samples
+	all      []sample
+	names    map[uint32]string // by PID, of the processes started during sampling
+	lost     uint64            // samples dropped because a ring was full
 }
 
 // drainInterval is how often the rings are read. A ring holds the samples of a much longer time.
-const drainEvery = 50 * time.Millisecond
+const drainInterval = 50 * time.Millisecond
 
 // Start starts sampling. It needs root in the initial user namespace.
-func Start(every time.Duration) (_ *Sampler, err error) {
-	s := &Sampler{every: every, end: make(chan struct{}), over: make(chan struct{})}
-	s.taken = Samples{every: every, names: make(map[uint32]string)}
+func Start(interval time.Duration) (_ *Sampler, err error) {
+	s := &Sampler{interval: interval, stop: make(chan struct{}), done: make(chan struct{})}
+	s.taken = Samples{interval: interval, names: make(map[uint32]string)}
 	defer func() {
 		if err != nil {
 			s.close()
@@ -40,7 +40,7 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 	}()
 	attr := unix.PerfEventAttr{
 		Type: unix.PERF_TYPE_SOFTWARE, Config: unix.PERF_COUNT_SW_CPU_CLOCK, // emulated CPUs have no hardware counters
-		Sample: uint64(every.Nanoseconds()), Sample_type: unix.PERF_SAMPLE_TID | unix.PERF_SAMPLE_CALLCHAIN,
+		Sample: uint64(interval.Nanoseconds()), Sample_type: unix.PERF_SAMPLE_TID | unix.PERF_SAMPLE_CALLCHAIN,
 		Bits: unix.PerfBitDisabled | unix.PerfBitExcludeIdle | unix.PerfBitComm,
 	}
 	for cpu := 0; ; cpu++ {
@@ -69,14 +69,14 @@ func Start(every time.Duration) (_ *Sampler, err error) {
 }
 
 func (s *Sampler) run() {
-	defer close(s.over)
-	t := time.NewTicker(drainEvery)
+	defer close(s.done)
+	t := time.NewTicker(drainInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
 			s.drain()
-		case <-s.end:
+		case <-s.stop:
 			for _, r := range s.rings {
 				_ = unix.IoctlSetInt(r.fd, unix.PERF_EVENT_IOC_DISABLE, 0) // the descriptor is closed next
 			}
@@ -88,14 +88,14 @@ func (s *Sampler) run() {
 
 func (s *Sampler) drain() {
 	for _, r := range s.rings {
-		r.drain(s.taken.take)
+		r.drain(s.taken.add)
 	}
 }
 
 // Stop stops sampling and returns the samples.
 func (s *Sampler) Stop() *Samples {
-	close(s.end)
-	<-s.over
+	close(s.stop)
+	<-s.done
 	s.close()
 	return &s.taken
 }
@@ -107,7 +107,7 @@ func (s *Sampler) close() {
 }
 
 // add parses and stores a record.
-func (s *Samples) take(record []byte) {
+func (s *Samples) add(record []byte) {
 	switch binary.NativeEndian.Uint32(record) {
 	case unix.PERF_RECORD_SAMPLE:
 		if one, ok := parseSample(record); ok {

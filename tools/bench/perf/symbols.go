@@ -23,26 +23,26 @@ type symbol struct {
 
 // symbols resolves addresses in the kernel and in the binary that daemons and data planes run.
 type symbols struct {
-	kernel  []symbol
-	program *gosym.Table
+	kernel []symbol
+	binary *gosym.Table
 }
 
-const allSymbols = "/proc/kallsyms"
+const kallsymsPath = "/proc/kallsyms"
 
-func newSymbols(program string) (*symbols, error) {
+func newSymbols(binary string) (*symbols, error) {
 	kernel, err := kernelSymbols()
 	if err != nil {
 		return nil, err
 	}
-	table, err := programSymbols(program)
+	table, err := binarySymbols(binary)
 	if err != nil {
-		return nil, fmt.Errorf("read the symbols of %s: %w", program, err)
+		return nil, fmt.Errorf("read the symbols of %s: %w", binary, err)
 	}
-	return &symbols{kernel: kernel, program: table}, nil
+	return &symbols{kernel: kernel, binary: table}, nil
 }
 
 // binarySymbols reads the Go runtime's table for stack traces, which is present even in a stripped binary.
-func programSymbols(path string) (*gosym.Table, error) {
+func binarySymbols(path string) (*gosym.Table, error) {
 	f, err := elf.Open(path)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func programSymbols(path string) (*gosym.Table, error) {
 
 // kernelSymbols reads the kernel's symbols only once, because there are several hundred thousand.
 var kernelSymbols = sync.OnceValues(func() ([]symbol, error) {
-	f, err := os.Open(allSymbols)
+	f, err := os.Open(kallsymsPath)
 	if err != nil {
 		return nil, fmt.Errorf("read the kernel symbols: %w", err)
 	}
@@ -114,7 +114,7 @@ func (s *symbols) stack(one sample, ours bool) []string {
 			if i > 0 || len(one.kernel) > 0 {
 				address--
 			}
-			if f := s.program.PCToFunc(address); f != nil {
+			if f := s.binary.PCToFunc(address); f != nil {
 				names = append(names, strings.TrimPrefix(f.Name, modulePrefix))
 			}
 		}

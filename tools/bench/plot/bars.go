@@ -7,12 +7,12 @@ import (
 
 // Bars is a chart with a horizontal bar for each thing that is compared.
 type Bars struct {
-	Title  string
-	Unit   string   // of the axis
-	Series []string // names of a bar's parts; the legend needs at least two
-	Bars   []Bar
-	Most   float64 // the axis extends at least to this value
-	Mark   string  // legend text for the marks; empty if there are none
+	Title   string
+	Unit    string   // of the axis
+	Series  []string // names of a bar's parts; the legend needs at least two
+	Bars    []Bar
+	AxisMax float64 // the axis extends at least to this value
+	Mark    string  // legend text for the marks; empty if there are none
 }
 
 // Bar is one bar of a Bars chart.
@@ -25,24 +25,24 @@ type Bar struct {
 
 // WriteSVG writes the chart as SVG.
 func (b Bars) WriteSVG(w io.Writer) error {
-	const barRoom, barHeight = 44, 16
-	most, label := b.Most, textWidth(b.Mark)+10
+	const barPitch, barHeight = 44, 16
+	largest, label := b.AxisMax, textWidth(b.Mark)+10
 	for _, bar := range b.Bars {
 		label = max(label, textWidth(bar.Label))
-		most = max(most, sum(bar.Parts), bar.Mark)
+		largest = max(largest, sum(bar.Parts), bar.Mark)
 	}
-	top := float64(titleRoom)
+	top := float64(titleHeight)
 	if len(b.Series) > 1 {
-		top += lineRoom
+		top += lineHeight
 	}
-	bottom := top + barRoom*float64(len(b.Bars)) + 6
-	c := newCanvas(bottom+2*lineRoom+6, b.Title)
+	bottom := top + barPitch*float64(len(b.Bars)) + 6
+	c := newCanvas(bottom+2*lineHeight+6, b.Title)
 	if len(b.Series) > 1 {
-		c.legend(titleRoom+8, b.Series)
+		c.legend(titleHeight+8, b.Series)
 	}
 	const left = margin
 	right := max(width-margin-label-12, width/3)
-	axis := ticks(most, 5)
+	axis := ticks(largest, 5)
 	x := func(v float64) float64 { return left + (right-left)*v/axis[len(axis)-1] }
 	for i, v := range axis {
 		anchor := "middle"
@@ -59,7 +59,7 @@ func (b Bars) WriteSVG(w io.Writer) error {
 		c.text(right+22, bottom+32, "start", "quiet", b.Mark)
 	}
 	for i, bar := range b.Bars {
-		y := top + barRoom*float64(i)
+		y := top + barPitch*float64(i)
 		c.text(left, y+12, "start", "", bar.Name)
 		y += 18
 		at := 0.0

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	width     = 760
-	margin    = 20
-	titleRoom = 44
-	lineRoom  = 20
+	width       = 760
+	margin      = 20
+	titleHeight = 44
+	lineHeight  = 20
 	// letterWidth is the mean width of a letter. Text cannot be measured, because the reader's system picks the font.
-	letter = 7.1
+	letterWidth = 7.1
 )
 
 // style defines the colours. The series differ in lightness too, so colour-blind readers can distinguish them.
@@ -43,23 +43,23 @@ type canvas struct{ strings.Builder }
 // newCanvas starts an SVG document with the given height and title.
 func newCanvas(height float64, title string) *canvas {
 	c := &canvas{}
-	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %s" width="%d" height="%s" role="img">`, width, short(height), width, short(height))
+	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %s" width="%d" height="%s" role="img">`, width, formatCoord(height), width, formatCoord(height))
 	fmt.Fprintf(c, "<title>%s</title><style>%s</style>\n", escape(title), style)
-	fmt.Fprintf(c, `<rect class="ground" width="%d" height="%s" rx="6"/>`+"\n", width, short(height))
+	fmt.Fprintf(c, `<rect class="ground" width="%d" height="%s" rx="6"/>`+"\n", width, formatCoord(height))
 	c.text(margin, margin+12, "start", "title", title)
 	return c
 }
 
 func (c *canvas) text(x, y float64, anchor, class, s string) {
-	fmt.Fprintf(c, `<text x="%s" y="%s" text-anchor="%s" class="%s">%s</text>`+"\n", short(x), short(y), anchor, class, escape(s))
+	fmt.Fprintf(c, `<text x="%s" y="%s" text-anchor="%s" class="%s">%s</text>`+"\n", formatCoord(x), formatCoord(y), anchor, class, escape(s))
 }
 
 func (c *canvas) line(class string, x1, y1, x2, y2 float64) {
-	fmt.Fprintf(c, `<line class="%s" x1="%s" y1="%s" x2="%s" y2="%s"/>`+"\n", class, short(x1), short(y1), short(x2), short(y2))
+	fmt.Fprintf(c, `<line class="%s" x1="%s" y1="%s" x2="%s" y2="%s"/>`+"\n", class, formatCoord(x1), formatCoord(y1), formatCoord(x2), formatCoord(y2))
 }
 
 func (c *canvas) rect(class string, x, y, w, h float64) {
-	fmt.Fprintf(c, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"/>`+"\n", class, short(x), short(y), short(w), short(h))
+	fmt.Fprintf(c, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"/>`+"\n", class, formatCoord(x), formatCoord(y), formatCoord(w), formatCoord(h))
 }
 
 // legend draws the names of the series on one line at height y.
@@ -77,7 +77,7 @@ func (c *canvas) writeTo(w io.Writer) error {
 	return err
 }
 
-func textWidth(s string) float64 { return letter * float64(utf8.RuneCountInString(s)) }
+func textWidth(s string) float64 { return letterWidth * float64(utf8.RuneCountInString(s)) }
 
 func escape(s string) string {
 	var b strings.Builder
@@ -86,16 +86,16 @@ func escape(s string) string {
 }
 
 // formatCoord formats a coordinate with at most one decimal; more would be invisible.
-func short(v float64) string { return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) }
+func formatCoord(v float64) string { return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) }
 
 // ticks returns about wanted round values, from 0 to at least largest.
-func ticks(most float64, wanted int) []float64 {
-	if !(most > 0) || math.IsInf(most, 0) {
-		most = 1
+func ticks(largest float64, wanted int) []float64 {
+	if !(largest > 0) || math.IsInf(largest, 0) {
+		largest = 1
 	}
-	step := math.Pow(10, math.Floor(math.Log10(most/float64(wanted))))
+	step := math.Pow(10, math.Floor(math.Log10(largest/float64(wanted))))
 	for _, f := range []float64{1, 2, 5, 10} {
-		if f*step*float64(wanted) >= most {
+		if f*step*float64(wanted) >= largest {
 			step *= f
 			break
 		}
@@ -104,7 +104,7 @@ func ticks(most float64, wanted int) []float64 {
 	for i := 0; ; i++ {
 		v := float64(i) * step
 		all = append(all, v)
-		if v >= most*(1-1e-9) {
+		if v >= largest*(1-1e-9) {
 			return all
 		}
 	}

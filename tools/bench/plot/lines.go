@@ -24,18 +24,18 @@ type Point struct{ X, Y float64 }
 
 // WriteSVG writes the chart as SVG.
 func (l Lines) WriteSVG(w io.Writer) error {
-	const left, right, top, bottom = margin + 50, width - margin - 30, titleRoom + 2*lineRoom + 10, 340
+	const left, right, top, bottom = margin + 50, width - margin - 30, titleHeight + 2*lineHeight + 10, 340
 	var names []string
-	var mostX, mostY float64
+	var maxX, maxY float64
 	for _, line := range l.Lines {
 		names = append(names, line.Name)
 		for _, p := range line.Points {
-			mostX, mostY = max(mostX, p.X), max(mostY, p.Y)
+			maxX, maxY = max(maxX, p.X), max(maxY, p.Y)
 		}
 	}
-	c := newCanvas(bottom+2*lineRoom+10, l.Title)
-	c.legend(titleRoom+8, names)
-	xs, ys := ticks(mostX, 8), ticks(mostY, 5)
+	c := newCanvas(bottom+2*lineHeight+10, l.Title)
+	c.legend(titleHeight+8, names)
+	xs, ys := ticks(maxX, 8), ticks(maxY, 5)
 	x := func(v float64) float64 { return left + (right-left)*v/xs[len(xs)-1] }
 	y := func(v float64) float64 { return bottom - (bottom-top)*v/ys[len(ys)-1] }
 	for _, v := range ys {
@@ -50,12 +50,12 @@ func (l Lines) WriteSVG(w io.Writer) error {
 	for i, line := range l.Lines {
 		var at []string
 		for _, p := range line.Points {
-			at = append(at, short(x(p.X))+","+short(y(p.Y)))
+			at = append(at, formatCoord(x(p.X))+","+formatCoord(y(p.Y)))
 		}
 		fmt.Fprintf(c, `<polyline class="l%d" points="%s"/>`+"\n", i%colours, strings.Join(at, " "))
 		for _, p := range line.Points {
 			fmt.Fprintf(c, `<circle class="s%d" cx="%s" cy="%s" r="4"><title>%s: %s</title></circle>`+"\n",
-				i%colours, short(x(p.X)), short(y(p.Y)), escape(line.Name), Number(p.Y))
+				i%colours, formatCoord(x(p.X)), formatCoord(y(p.Y)), escape(line.Name), Number(p.Y))
 		}
 	}
 	return c.writeTo(w)

@@ -16,13 +16,13 @@ const PortName = "pollux.control"
 type Kind byte
 
 const (
-	Ready    Kind = iota + 1 // from the agent: the host is up
-	Start                    // to the agent: run Command under this ID
-	Input                    // to the agent: Data for the command's standard input; empty for EOF
-	Kill                     // to the agent: send the signal Code to the command's process group
-	Output                   // from the agent: Data from the command's standard output
-	Complain                 // from the agent: Data from the command's standard error
-	Exit                     // from the agent: the command has exited
+	Ready       Kind = iota + 1 // from the agent: the host is up
+	Start                       // to the agent: run Command under this ID
+	Input                       // to the agent: Data for the command's standard input; empty for EOF
+	Kill                        // to the agent: send the signal Code to the command's process group
+	Output                      // from the agent: Data from the command's standard output
+	ErrorOutput                 // from the agent: Data from the command's standard error
+	Exit                        // from the agent: the command has exited
 )
 
 // Message is a message in either direction. ID identifies the command that it belongs to.

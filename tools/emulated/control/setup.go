@@ -17,12 +17,12 @@ type Setup struct {
 	// Seed is entropy for the host's kernel. An emulated machine may have none of its own, so two hosts would draw the
 	// same random numbers.
 	Seed  []byte
-	Cards []Card
+	Cards []NIC
 	Disks []Disk
 }
 
 // NIC is a network interface.
-type Card struct {
+type NIC struct {
 	MAC     string
 	Name    string // the name to assign
 	Bridge  string // if set, the NIC joins this bridge, which gets the address

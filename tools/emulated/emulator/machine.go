@@ -22,17 +22,17 @@ import (
 
 // Spec describes a machine.
 type Spec struct {
-	Name   string
-	Make   Make
-	Kernel string // image
-	Initrd string // contains the agent and the Backend's drivers
+	Name    string
+	Backend Backend
+	Kernel  string // image
+	Initrd  string // contains the agent and the Backend's drivers
 	// CPUs should be 1. Two are slower, make the kernel distrust the TSC, and are unreliable: guests mirrored between
 	// such hosts have hung or crashed (QEMU 10.0, occasionally even with the lab's patches).
 	CPUs      int
 	MemoryMiB int // capped at what the Backend supports
 	Nodes     int // NUMA nodes, which share CPUs and memory equally; QEMU only
 	Disks     []Disk
-	Cards     []Card
+	NICs      []NIC
 	Console   string // file to which the serial console is appended
 	// Counted makes the machine's clock count instructions, one per nanosecond, instead of real time. Measurements then
 	// resemble one slow core, regardless of other load on this machine. The machine then has one CPU.
@@ -55,13 +55,13 @@ type Disk struct {
 }
 
 // NIC is a network interface on a tap device, or on the emulator's user-mode network if Tap is nil.
-type Card struct {
+type NIC struct {
 	Tap *os.File
 	MAC string
 }
 
 // Backend is a kind of emulator. It also describes the hardware of its machines.
-type Make interface {
+type Backend interface {
 	// Drivers returns the kernel modules that a machine needs for its devices and for virtualization.
 	Drivers(s Spec) []string
 	// DiskFormat returns the format of writable disks.
@@ -70,10 +70,10 @@ type Make interface {
 	Port() string
 	// BootTimeout returns how long a machine may take from power-on to the agent's first message, excluding the time
 	// that the emulator waits for a CPU.
-	BootLimit() time.Duration
+	BootTimeout() time.Duration
 	// ParallelCPUs returns how many CPUs of a machine can run in parallel by an instruction-counting clock
 	// (Spec.Counted).
-	SideBySide() int
+	ParallelCPUs() int
 
 	// Launch powers a machine on. It must start the emulator with StartProcess.
 	Launch(s Spec) (*Launched, error)
@@ -82,9 +82,9 @@ type Make interface {
 // Launched is a running emulator.
 type Launched struct {
 	Cmd  *exec.Cmd
-	Wire net.Conn // the control channel
+	Conn net.Conn // the control channel
 	// Stderr returns the emulator's error messages. Call it only after the emulator has exited.
-	Complaints func() string
+	Stderr func() string
 
 	monitor *monitor // nil if the emulator has none
 }
@@ -98,10 +98,10 @@ type Machine struct {
 	// Booted is how long the boot took.
 	Booted time.Duration
 
-	cmd  *exec.Cmd
-	conn *control.Conn
-	wire net.Conn
-	gone chan struct{} // closed when the emulator has exited and all commands have been ended
+	cmd     *exec.Cmd
+	conn    *control.Conn
+	rawConn net.Conn
+	gone    chan struct{} // closed when the emulator has exited and all commands have been ended
 
 	monitor *monitor // nil if the emulator has none
 
@@ -126,7 +126,7 @@ var starter = sync.OnceValue(func() chan<- func() {
 // StartProcess starts an emulator that dies with this process. The emulator gets its own session: Linux divides CPU
 // time between sessions, and under other load, machines that shared one would be too slow for each other's timeouts. A
 // process with the lowest priority should get only spare CPU time, so its emulators stay in its session.
-func Begin(cmd *exec.Cmd) error {
+func StartProcess(cmd *exec.Cmd) error {
 	const lowest = 1                                      // the system call's value for a niceness of 19
 	priority, _ := unix.Getpriority(unix.PRIO_PROCESS, 0) // cannot fail for the calling process
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: priority != lowest}
@@ -138,10 +138,10 @@ func Begin(cmd *exec.Cmd) error {
 }
 
 // PowerOn is like Start, but logs and retries once if the boot hangs, because the emulator can lose an interrupt.
-func PowerOn(ctx context.Context, s Spec, tell func(format string, a ...any)) (*Machine, error) {
+func PowerOn(ctx context.Context, s Spec, logf func(format string, a ...any)) (*Machine, error) {
 	m, err := Start(ctx, s)
 	if errors.Is(err, ErrHung) {
-		tell("%v; retrying", err)
+		logf("%v; retrying", err)
 		m, err = Start(ctx, s)
 	}
 	return m, err
@@ -150,18 +150,18 @@ func PowerOn(ctx context.Context, s Spec, tell func(format string, a ...any)) (*
 // Start powers a machine on and waits until its agent is ready. ctx bounds the boot, not the machine's lifetime.
 func Start(ctx context.Context, s Spec) (*Machine, error) {
 	began := time.Now()
-	l, err := s.Make.Launch(s)
+	l, err := s.Backend.Launch(s)
 	if err != nil {
 		return nil, fmt.Errorf("start the emulator of %s: %w", s.Name, err)
 	}
-	m := &Machine{Name: s.Name, cmd: l.Cmd, wire: l.Wire, monitor: l.monitor, conn: control.NewConn(l.Wire), gone: make(chan struct{}), jobs: make(map[uint64]*Process)}
+	m := &Machine{Name: s.Name, cmd: l.Cmd, rawConn: l.Conn, monitor: l.monitor, conn: control.NewConn(l.Conn), gone: make(chan struct{}), jobs: make(map[uint64]*Process)}
 	ready := make(chan error, 1)
 	go m.listen(ready)
-	limit, hangs := s.Make.BootLimit(), make(chan struct{})
+	limit, hangs := s.Backend.BootTimeout(), make(chan struct{})
 	starting, started := context.WithCancel(ctx)
 	defer started()
 	go func() {
-		if hung(starting, limit, func() time.Duration { return waitedForProcessor(l.Cmd.Process.Pid) }) {
+		if hung(starting, limit, func() time.Duration { return cpuWait(l.Cmd.Process.Pid) }) {
 			close(hangs)
 		}
 	}()
@@ -175,7 +175,7 @@ func Start(ctx context.Context, s Spec) (*Machine, error) {
 	m.Booted = time.Since(began)
 	if err != nil {
 		m.PowerCut()
-		return nil, fmt.Errorf("start %s: %w %s", s.Name, err, l.Complaints())
+		return nil, fmt.Errorf("start %s: %w %s", s.Name, err, l.Stderr())
 	}
 	return m, nil
 }
@@ -206,7 +206,7 @@ func (m *Machine) listen(ready chan<- error) {
 		switch msg.Kind {
 		case control.Output:
 			p.out.Put(msg.Data)
-		case control.Complain:
+		case control.ErrorOutput:
 			p.errs.Put(msg.Data)
 		case control.Exit:
 			p.end(msg.Code, msg.Error)
@@ -215,7 +215,7 @@ func (m *Machine) listen(ready chan<- error) {
 			m.mu.Unlock()
 		}
 	}
-	m.wire.Close()
+	m.rawConn.Close()
 	if m.monitor != nil {
 		m.monitor.conn.Close()
 	}

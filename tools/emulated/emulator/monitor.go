@@ -18,7 +18,7 @@ type monitor struct {
 }
 
 // monitorTimeout bounds one QMP command, which normally completes at once.
-const monitorTime = 30 * time.Second
+const monitorTimeout = 30 * time.Second
 
 func newMonitor(conn net.Conn) *monitor { return &monitor{conn: conn, in: json.NewDecoder(conn)} }
 
@@ -27,25 +27,25 @@ func (m *monitor) slowDisk(disk, writes int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.greeted {
-		if err := m.order("qmp_capabilities", nil); err != nil {
+		if err := m.execute("qmp_capabilities", nil); err != nil {
 			return err
 		}
 		m.greeted = true
 	}
-	return m.order("block_set_io_throttle", map[string]any{
+	return m.execute("block_set_io_throttle", map[string]any{
 		"device": fmt.Sprintf("disk%d", disk), "iops_wr": writes, "iops": 0, "iops_rd": 0, "bps": 0, "bps_rd": 0, "bps_wr": 0,
 	})
 }
 
-func (m *monitor) order(command string, arguments map[string]any) error {
-	if err := m.conn.SetDeadline(time.Now().Add(monitorTime)); err != nil {
+func (m *monitor) execute(command string, arguments map[string]any) error {
+	if err := m.conn.SetDeadline(time.Now().Add(monitorTimeout)); err != nil {
 		return err
 	}
-	order := map[string]any{"execute": command}
+	request := map[string]any{"execute": command}
 	if arguments != nil {
-		order["arguments"] = arguments
+		request["arguments"] = arguments
 	}
-	if err := json.NewEncoder(m.conn).Encode(order); err != nil {
+	if err := json.NewEncoder(m.conn).Encode(request); err != nil {
 		return err
 	}
 	for {

@@ -46,14 +46,14 @@ type Process struct {
 	argv      []string
 	out, errs *control.Queue
 	drained   sync.WaitGroup
-	over      chan struct{}
+	done      chan struct{}
 	code      int
 	failure   string
 }
 
 // Start starts a command.
 func (m *Machine) Start(c Command) (*Process, error) {
-	p := &Process{m: m, argv: c.Argv, out: control.NewQueue(), errs: control.NewQueue(), over: make(chan struct{})}
+	p := &Process{m: m, argv: c.Argv, out: control.NewQueue(), errs: control.NewQueue(), done: make(chan struct{})}
 	m.mu.Lock()
 	if m.jobs == nil {
 		m.mu.Unlock()
@@ -95,27 +95,27 @@ func (p *Process) end(code int, failure string) {
 	p.code, p.failure = code, failure
 	p.out.Close()
 	p.errs.Close()
-	close(p.over)
+	close(p.done)
 }
 
 // Kill sends SIGKILL to the process's group.
 func (p *Process) Kill() { p.signal(unix.SIGKILL) }
 
 // Terminate sends SIGTERM to the process's group.
-func (p *Process) End() { p.signal(unix.SIGTERM) }
+func (p *Process) Terminate() { p.signal(unix.SIGTERM) }
 
 func (p *Process) signal(s unix.Signal) {
 	_ = p.m.send(&control.Message{ID: p.id, Kind: control.Kill, Code: int(s)}) // fails only if the machine is gone
 }
 
 // Done returns a channel that is closed when the process has exited.
-func (p *Process) Over() <-chan struct{} { return p.over }
+func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Wait waits for the process to exit, and kills it if ctx is done first. The error is an *ExitError without Stderr,
 // wraps ErrPower or ctx's error, or describes why the command could not be run.
 func (p *Process) Wait(ctx context.Context) error {
 	select {
-	case <-p.over:
+	case <-p.done:
 	case <-ctx.Done():
 		p.Kill()
 		return fmt.Errorf("%s on %s: %w", strings.Join(p.argv, " "), p.m.Name, ctx.Err())

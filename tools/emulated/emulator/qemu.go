@@ -19,9 +19,9 @@ import (
 
 // QEMU is a Backend that uses one of QEMU's AMD or similar CPU models, without XSAVES and AVX-512.
 type QEMU struct {
-	Program string
-	Share   []string // firmware directories, for the option -L; empty for QEMU's defaults
-	Model   string   // see `qemu-system-x86_64 -cpu help`; defaults to a first-generation EPYC
+	Binary string
+	Share  []string // firmware directories, for the option -L; empty for QEMU's defaults
+	Model  string   // see `qemu-system-x86_64 -cpu help`; defaults to a first-generation EPYC
 	// KVM is this machine's KVM module, to use nested virtualization instead of emulation. Model and Spec.Counted then
 	// don't apply.
 	KVM string
@@ -31,19 +31,19 @@ type QEMU struct {
 // instruction whose write faults restarts with different flags, so that `x > 0` can be true for 0. The host's processes
 // hit this on the first write to a page, and guests when a checkpoint has just write-protected it. PostgreSQL, for
 // example, then produces impossible plans.
-const LeastQEMU = 10
+const MinQEMUVersion = 10
 
 var versionSyntax = regexp.MustCompile(`version (\d+)\.`)
 
 // Major returns QEMU's major version.
 func (q QEMU) Major(ctx context.Context) (int, error) {
-	out, err := exec.CommandContext(ctx, q.Program, "--version").CombinedOutput()
+	out, err := exec.CommandContext(ctx, q.Binary, "--version").CombinedOutput()
 	if err != nil {
-		return 0, fmt.Errorf("%s --version: %w: %s", q.Program, err, out)
+		return 0, fmt.Errorf("%s --version: %w: %s", q.Binary, err, out)
 	}
 	found := versionSyntax.FindSubmatch(out)
 	if found == nil {
-		return 0, fmt.Errorf("%s has no version: %s", q.Program, out)
+		return 0, fmt.Errorf("%s has no version: %s", q.Binary, out)
 	}
 	return strconv.Atoi(string(found[1]))
 }
@@ -55,7 +55,7 @@ const cmdline = "console=ttyS0 panic=-1 mitigations=off cryptomgr.notests quiet 
 // untested) occasionally leaves a CPU halted although an interrupt is pending in its LAPIC, and only a periodic tick
 // wakes it again. High-resolution timers would also be too slow, because each is an exit from the nested guest. With a
 // counting clock they stay on, because without them every short sleep takes 4 ms.
-const ticking = " nohz=off highres=off"
+const periodicTick = " nohz=off highres=off"
 
 // batch is for Spec.Batch. It turns off kernel hardening, and the kernel passes the last two words to process 1 as variables.
 const batch = " init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off audit=0 preempt=none GOGC=400 " +
@@ -73,11 +73,11 @@ func (QEMU) DiskFormat() string { return "qcow2" }
 func (QEMU) Port() string { return control.PortName }
 
 // BootTimeout implements Backend. A boot takes 5 to 10 s on an otherwise idle machine.
-func (QEMU) BootLimit() time.Duration { return 90 * time.Second }
+func (QEMU) BootTimeout() time.Duration { return 90 * time.Second }
 
 // ParallelCPUs implements Backend. QEMU's clock counts the instructions of all CPUs, so a second one would only slow
 // down the first.
-func (QEMU) SideBySide() int { return 1 }
+func (QEMU) ParallelCPUs() int { return 1 }
 
 func (q QEMU) Launch(s Spec) (_ *Launched, err error) {
 	wire, theirs, err := socketPair()
@@ -92,21 +92,21 @@ func (q QEMU) Launch(s Spec) (_ *Launched, err error) {
 		return nil, err
 	}
 	defer theirMonitor.Close()
-	cmd := exec.Command(q.Program, q.arguments(s)...)
+	cmd := exec.Command(q.Binary, q.arguments(s)...)
 	cmd.ExtraFiles = []*os.File{theirs, theirMonitor}
-	for _, c := range s.Cards {
+	for _, c := range s.NICs {
 		if c.Tap != nil {
 			cmd.ExtraFiles = append(cmd.ExtraFiles, c.Tap)
 		}
 	}
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
-	if err := Begin(cmd); err != nil {
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	if err := StartProcess(cmd); err != nil {
 		wire.Close()
 		monitor.Close()
 		return nil, err
 	}
-	return &Launched{Cmd: cmd, Wire: wire, Complaints: complaints.String, monitor: newMonitor(monitor)}, nil
+	return &Launched{Cmd: cmd, Conn: wire, Stderr: stderr.String, monitor: newMonitor(monitor)}, nil
 }
 
 // socketPair returns both ends of a channel to an emulator.
@@ -132,7 +132,7 @@ func (q QEMU) arguments(s Spec) []string {
 	case s.Counted:
 		accel = []string{"-accel", "tcg,thread=single", "-icount", fmt.Sprintf("shift=%d,sleep=on", s.Shift)}
 	default:
-		line += ticking
+		line += periodicTick
 	}
 	if s.Batch {
 		line += batch
@@ -172,7 +172,7 @@ func (q QEMU) arguments(s Spec) []string {
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=disk%d,serial=%s", i, d.Serial))
 	}
 	fd := 5
-	for i, c := range s.Cards {
+	for i, c := range s.NICs {
 		backend := fmt.Sprintf("user,id=net%d", i)
 		if c.Tap != nil {
 			backend = fmt.Sprintf("tap,id=net%d,fd=%d", i, fd)

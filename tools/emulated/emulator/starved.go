@@ -31,7 +31,7 @@ func hung(ctx context.Context, limit time.Duration, waited func() time.Duration)
 
 // cpuWait returns the longest time that any thread of a process has been runnable without running, or 0 if the kernel
 // does not report it.
-func waitedForProcessor(pid int) (longest time.Duration) {
+func cpuWait(pid int) (longest time.Duration) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
 	for _, path := range threads {
 		b, err := os.ReadFile(path)

@@ -13,7 +13,7 @@ import (
 
 // outputTimeout is how long to wait for more output after a command has exited. Its descendants may keep the pipes open
 // indefinitely.
-const strayLimit = time.Second
+const outputTimeout = time.Second
 
 // startRelayed starts a command. wait returns once all of the command's output has been relayed, however long that
 // takes. exec.Cmd.WaitDelay would drop what a slow channel has not accepted yet.
@@ -32,7 +32,7 @@ func startRelayed(cmd *exec.Cmd, stdout, stderr io.Writer) (wait func() error, e
 	return func() error {
 		err := cmd.Wait()
 		for _, p := range pipes {
-			_ = p.SetReadDeadline(time.Now().Add(strayLimit)) // fails if its relay has already finished
+			_ = p.SetReadDeadline(time.Now().Add(outputTimeout)) // fails if its relay has already finished
 		}
 		relays.Wait()
 		return err

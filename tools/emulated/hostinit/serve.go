@@ -53,7 +53,7 @@ func serve() error {
 		if err != nil {
 			return err
 		}
-		s.take(m)
+		s.handle(m)
 	}
 }
 
@@ -95,7 +95,7 @@ func openSerial(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-func (s *server) take(m *control.Message) {
+func (s *server) handle(m *control.Message) {
 	s.mu.Lock()
 	j := s.jobs[m.ID]
 	s.mu.Unlock()
@@ -132,7 +132,7 @@ func (s *server) start(id uint64, c *control.Command) {
 		var wait func() error
 		in, err := cmd.StdinPipe()
 		if err == nil {
-			wait, err = startRelayed(cmd, out, &stream{s.conn, id, control.Complain})
+			wait, err = startRelayed(cmd, out, &stream{s.conn, id, control.ErrorOutput})
 		}
 		if err != nil {
 			run = func() (int, error) { return -1, err }

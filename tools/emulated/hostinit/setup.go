@@ -31,9 +31,9 @@ func readSetup() (s control.Setup, err error) {
 
 // setUp applies the host's configuration.
 func setUp(s control.Setup) error {
-	errs := []error{checkFlags(), sow(s.Seed), unix.Sethostname([]byte(s.Name)), netns.Prepare()}
+	errs := []error{checkFlags(), seedRandom(s.Seed), unix.Sethostname([]byte(s.Name)), netns.Prepare()}
 	for _, c := range s.Cards {
-		if err := plug(c); err != nil {
+		if err := setUpNIC(c); err != nil {
 			errs = append(errs, fmt.Errorf("NIC %s: %w", c.Name, err))
 		}
 	}
@@ -46,7 +46,7 @@ func setUp(s control.Setup) error {
 }
 
 // seedRandom adds seed to the kernel's entropy pool, and credits it.
-func sow(seed []byte) error {
+func seedRandom(seed []byte) error {
 	f, err := os.OpenFile("/dev/random", os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func await[T any](what string, find func() (T, bool)) (T, error) {
 	}
 }
 
-func plug(c control.Card) error {
+func setUpNIC(c control.NIC) error {
 	link, err := await("NIC with the address "+c.MAC, func() (netlink.Link, bool) {
 		links, _ := netlink.LinkList()
 		for _, l := range links {

@@ -19,30 +19,30 @@ import (
 )
 
 const (
-	lowest = 19 // the lowest scheduling priority
+	maxNice = 19 // the lowest scheduling priority
 	// maxOOMScoreAdj makes a process the OOM killer's first choice.
-	firstToGo = 1000
+	maxOOMScoreAdj = 1000
 	// childGrace is how long a child has to clean up after SIGTERM.
-	childGrace = 10 * time.Second
-	wordsMax   = 64 << 10
+	childGrace     = 10 * time.Second
+	maxStderrBytes = 64 << 10
 )
 
 // runChild runs this binary with args and decodes its JSON output into v. A crash of the child does not affect this
 // process, and the child yields both CPU and memory to the host's guests. It is killed when this process exits for any
 // reason.
-func ask(ctx context.Context, v any, args ...string) error {
+func runChild(ctx context.Context, v any, args ...string) error {
 	done := make(chan error, 1)
 	go func() {
 		// The thread is never unlocked, so it exits with the goroutine. Its nice value, which the child inherits,
 		// therefore affects nothing else.
 		runtime.LockOSThread()
-		done <- askHere(ctx, v, args)
+		done <- runChildOnThread(ctx, v, args)
 	}()
 	return <-done
 }
 
-func askHere(ctx context.Context, v any, args []string) error {
-	if err := unix.Setpriority(unix.PRIO_PROCESS, 0, lowest); err != nil {
+func runChildOnThread(ctx context.Context, v any, args []string) error {
+	if err := unix.Setpriority(unix.PRIO_PROCESS, 0, maxNice); err != nil {
 		return fmt.Errorf("lower the process priority: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
@@ -53,13 +53,13 @@ func askHere(ctx context.Context, v any, args []string) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(unix.SIGTERM) }
 	cmd.WaitDelay = childGrace
 	var out bytes.Buffer
-	words := &tail{}
-	cmd.Stdout, cmd.Stderr = &out, words
+	stderr := &tail{}
+	cmd.Stdout, cmd.Stderr = &out, stderr
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	// Best effort: the child may have exited already, and not every kernel has autogroups.
-	for file, value := range map[string]int{"oom_score_adj": firstToGo, "autogroup": lowest} {
+	for file, value := range map[string]int{"oom_score_adj": maxOOMScoreAdj, "autogroup": maxNice} {
 		_ = os.WriteFile(filepath.Join("/proc", strconv.Itoa(cmd.Process.Pid), file), []byte(strconv.Itoa(value)), 0)
 	}
 	err := cmd.Wait()
@@ -67,16 +67,16 @@ func askHere(ctx context.Context, v any, args []string) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("%s (%w)", lastWord(words.String()), err)
+		return fmt.Errorf("%s (%w)", exitReason(stderr.String()), err)
 	}
 	return json.Unmarshal(out.Bytes(), v)
 }
 
 // exitReason extracts from a child's standard error why it exited: the line of a panic or fatal error, or else the last
 // line.
-func lastWord(words string) string {
+func exitReason(stderr string) string {
 	last := "no output"
-	for line := range strings.Lines(words) {
+	for line := range strings.Lines(stderr) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
@@ -95,7 +95,7 @@ var _ io.Writer = (*tail)(nil)
 
 func (t *tail) Write(b []byte) (int, error) {
 	t.b = append(t.b, b...)
-	t.b = t.b[max(0, len(t.b)-wordsMax):]
+	t.b = t.b[max(0, len(t.b)-maxStderrBytes):]
 	return len(b), nil
 }
 

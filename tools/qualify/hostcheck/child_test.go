@@ -46,10 +46,10 @@ func TestMain(m *testing.M) {
 func TestChildStandsBack(t *testing.T) {
 	before, _ := unix.Getpriority(unix.PRIO_PROCESS, 0)
 	var s stance
-	if err := ask(t.Context(), &s, "child", "stance"); err != nil {
+	if err := runChild(t.Context(), &s, "child", "stance"); err != nil {
 		t.Fatal(err)
 	}
-	if s.Nice != lowest || s.Score != "1000" {
+	if s.Nice != maxNice || s.Score != "1000" {
 		t.Errorf("%+v", s)
 	}
 	if after, _ := unix.Getpriority(unix.PRIO_PROCESS, 0); after != before {
@@ -58,12 +58,12 @@ func TestChildStandsBack(t *testing.T) {
 }
 
 func TestChildThatDiesIsAnError(t *testing.T) {
-	if err := ask(t.Context(), new(stance), "child", "dies"); err == nil || err.Error() != "panic: the guest has taken it along (exit status 2)" {
+	if err := runChild(t.Context(), new(stance), "child", "dies"); err == nil || err.Error() != "panic: the guest has taken it along (exit status 2)" {
 		t.Error(err)
 	}
 	ctx, end := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer end()
-	if err := ask(ctx, new(stance), "child", "waits"); !errors.Is(err, context.DeadlineExceeded) {
+	if err := runChild(ctx, new(stance), "child", "waits"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 }

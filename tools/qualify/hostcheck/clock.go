@@ -15,7 +15,7 @@ import (
 
 // clock reads the facts about the host's clock. certificate is the path of this host's certificate, which need not
 // exist.
-func (s system) clock(p processors, hypervisor string, k hostrules.KVM, certificate string) (hostrules.Clock, error) {
+func (s system) clock(p cpuInfo, hypervisor string, k hostrules.KVM, certificate string) (hostrules.Clock, error) {
 	const dir = "sys/devices/system/clocksource/clocksource0"
 	c := hostrules.Clock{
 		Source: s.text(dir, "current_clocksource"), Sources: strings.Fields(s.text(dir, "available_clocksource")), Hypervisor: hypervisor,
@@ -28,13 +28,13 @@ func (s system) clock(p processors, hypervisor string, k hostrules.KVM, certific
 		c.Hardware = time.Unix(seconds, 0)
 	}
 	c.Now = time.Now()
-	c.NotBefore, c.Because = notBefore(certificate)
+	c.NotBefore, c.NotBeforeReason = notBefore(certificate)
 	var t unix.Timex
 	if _, err := unix.Adjtimex(&t); err != nil {
 		return c, fmt.Errorf("query clock synchronization (adjtimex): %w", err)
 	}
 	c.Synchronized = t.Status&unix.STA_UNSYNC == 0
-	c.ErrorMax = time.Duration(t.Maxerror) * time.Microsecond
+	c.MaxError = time.Duration(t.Maxerror) * time.Microsecond
 	c.CorrectionPPM = correctionPPM(t.Freq, t.Tick)
 	return c, nil
 }

@@ -20,12 +20,12 @@ type daemon struct {
 }
 
 // daemonTimeout is short because the daemon answers from memory.
-const daemonTime = 5 * time.Second
+const daemonTimeout = 5 * time.Second
 
 func (s system) daemon(ctx context.Context, socket string) (d daemon) {
-	ctx, cancel := context.WithTimeout(ctx, daemonTime)
+	ctx, cancel := context.WithTimeout(ctx, daemonTimeout)
 	defer cancel()
-	if d.pid = peer(ctx, socket); d.pid == 0 {
+	if d.pid = listenerPID(ctx, socket); d.pid == 0 {
 		return d
 	}
 	for line := range strings.Lines(s.text("proc", strconv.Itoa(d.pid), "cgroup")) {
@@ -40,7 +40,7 @@ func (s system) daemon(ctx context.Context, socket string) (d daemon) {
 }
 
 // listenerPID returns the PID of the process that listens on a Unix socket, or 0 if there is none.
-func peer(ctx context.Context, socket string) int {
+func listenerPID(ctx context.Context, socket string) int {
 	var dialer net.Dialer
 	c, err := dialer.DialContext(ctx, "unix", socket)
 	if err != nil {
@@ -53,8 +53,8 @@ func peer(ctx context.Context, socket string) int {
 	}
 	pid := 0
 	if err := raw.Control(func(fd uintptr) {
-		if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			pid = int(who.Pid)
+		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+			pid = int(cred.Pid)
 		}
 	}); err != nil {
 		return 0

@@ -19,14 +19,14 @@ import (
 
 // disk inspects the file system and devices under a directory, and measures flush latency there.
 func (s system) disk(ctx context.Context, dir, what string) hostrules.Disk {
-	d := hostrules.Disk{Dir: existing(dir), For: what}
+	d := hostrules.Disk{Dir: nearestExisting(dir), For: what}
 	var st unix.Stat_t
-	var room unix.Statfs_t
-	if err := errors.Join(unix.Stat(d.Dir, &st), unix.Statfs(d.Dir, &room)); err != nil {
+	var statfs unix.Statfs_t
+	if err := errors.Join(unix.Stat(d.Dir, &st), unix.Statfs(d.Dir, &statfs)); err != nil {
 		d.Problem = err.Error()
 		return d
 	}
-	d.FreeBytes, d.TotalBytes = room.Bavail*uint64(room.Bsize), room.Blocks*uint64(room.Bsize)
+	d.FreeBytes, d.TotalBytes = statfs.Bavail*uint64(statfs.Bsize), statfs.Blocks*uint64(statfs.Bsize)
 	m := mountOf(s.text("proc/self/mountinfo"), d.Dir)
 	d.FileSystem, d.Options = m.fileSystem, m.options
 	major, minor := unix.Major(st.Dev), unix.Minor(st.Dev)
@@ -46,7 +46,7 @@ func (s system) disk(ctx context.Context, dir, what string) hostrules.Disk {
 }
 
 // nearestExisting returns dir, or its nearest ancestor that exists.
-func existing(dir string) string {
+func nearestExisting(dir string) string {
 	for dir != filepath.Dir(dir) {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() {
 			return dir
@@ -102,7 +102,7 @@ func unescape(s string) string {
 }
 
 // maxLayers limits the depth of stacked devices.
-const mostLayers = 8
+const maxLayers = 8
 
 // devices returns the physical disks below a block device, and any degraded arrays.
 func (s system) devices(path string) []hostrules.Device {
@@ -111,11 +111,11 @@ func (s system) devices(path string) []hostrules.Device {
 		return nil
 	}
 	var all []hostrules.Device
-	s.below(dir, mostLayers, &all)
+	s.collectDevices(dir, maxLayers, &all)
 	return all
 }
 
-func (s system) below(dir string, layers int, all *[]hostrules.Device) {
+func (s system) collectDevices(dir string, layers int, all *[]hostrules.Device) {
 	if _, err := os.Lstat(filepath.Join(dir, "partition")); err == nil {
 		dir = filepath.Dir(dir)
 	}
@@ -127,7 +127,7 @@ func (s system) below(dir string, layers int, all *[]hostrules.Device) {
 	members := at.names("slaves")
 	for _, member := range members {
 		if to, err := filepath.EvalSymlinks(at.path("slaves", member)); err == nil {
-			s.below(to, layers-1, all)
+			s.collectDevices(to, layers-1, all)
 		}
 	}
 	if n := at.number("md/degraded"); n > 0 {
@@ -142,7 +142,7 @@ func (s system) below(dir string, layers int, all *[]hostrules.Device) {
 	}
 	d.Virtual = isVirtual(d)
 	for _, target := range at.names("device/scsi_disk") {
-		d.SaysWriteBack = strings.HasPrefix(at.text("device/scsi_disk", target, "cache_type"), "write back")
+		d.ReportsWriteBack = strings.HasPrefix(at.text("device/scsi_disk", target, "cache_type"), "write back")
 	}
 	*all = append(*all, d)
 }
@@ -164,9 +164,9 @@ func isVirtual(d hostrules.Device) bool {
 
 const (
 	// Each of the two kinds of flush is measured at most maxFlushes times, and for at most maxFlushTime.
-	flushes    = 200
-	flushTime  = 3 * time.Second
-	blockBytes = 4096
+	maxFlushes   = 200
+	maxFlushTime = 3 * time.Second
+	blockBytes   = 4096
 
 	probePattern = ".pollux-qualify-*"
 )
@@ -184,7 +184,7 @@ func measureFlushes(ctx context.Context, d *hostrules.Disk) (err error) {
 		block[i] = byte(i*i + i>>5) // data that a file system will not compress away
 	}
 	measure := func(samples *[]time.Duration, sync func() error, at func(i int) int64) error {
-		for begun, i := time.Now(), 0; i < flushes && time.Since(begun) < flushTime && ctx.Err() == nil; i++ {
+		for begun, i := time.Now(), 0; i < maxFlushes && time.Since(begun) < maxFlushTime && ctx.Err() == nil; i++ {
 			block[0]++
 			start := time.Now()
 			if _, err := f.WriteAt(block, at(i)); err != nil {

@@ -25,7 +25,7 @@ func (s system) encryption(path string) (e hostrules.Encryption) {
 		}
 	}
 	for _, top := range tops {
-		findEncryption(top, mostLayers, &e)
+		findEncryption(top, maxLayers, &e)
 	}
 	slices.Sort(e.Formats)
 	slices.Sort(e.Unencrypted)

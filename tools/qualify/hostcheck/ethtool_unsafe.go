@@ -13,11 +13,11 @@ const (
 	ethtoolFeatures  = 0x3a // ETHTOOL_GFEATURES
 	featureNames     = 4    // ETH_SS_FEATURES
 	featureNameBytes = 32   // ETH_GSTRING_LEN
-	mostFeatures     = 256  // there are about 60
+	maxFeatures      = 256  // there are about 60
 )
 
 // ethtool issues SIOCETHTOOL on an interface. data points to a structure that starts with the command number.
-func ethtool(fd int, name string, question unsafe.Pointer) error {
+func ethtool(fd int, name string, data unsafe.Pointer) error {
 	var request struct {
 		name [unix.IFNAMSIZ]byte
 		data unsafe.Pointer
@@ -27,7 +27,7 @@ func ethtool(fd int, name string, question unsafe.Pointer) error {
 		return unix.EINVAL
 	}
 	copy(request.name[:], name)
-	request.data = question
+	request.data = data
 	if _, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request))); e != 0 {
 		return e
 	}
@@ -35,7 +35,7 @@ func ethtool(fd int, name string, question unsafe.Pointer) error {
 }
 
 // nicFeatures returns the offloads of an interface, or nil if it does not report them.
-func cardFeatures(name string) map[string]feature {
+func nicFeatures(name string) map[string]feature {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil
@@ -46,17 +46,17 @@ func cardFeatures(name string) map[string]feature {
 		mask              uint64
 		count             [1]uint32
 	}{command: ethtoolSetSize, mask: 1 << featureNames}
-	if ethtool(fd, name, unsafe.Pointer(&size)) != nil || size.mask == 0 || size.count[0] > mostFeatures {
+	if ethtool(fd, name, unsafe.Pointer(&size)) != nil || size.mask == 0 || size.count[0] > maxFeatures {
 		return nil
 	}
 	n := size.count[0]
 	texts := struct {
 		command, set, count uint32
-		names               [mostFeatures][featureNameBytes]byte
+		names               [maxFeatures][featureNameBytes]byte
 	}{command: ethtoolStrings, set: featureNames, count: n}
 	bits := struct {
 		command, blocks uint32
-		features        [mostFeatures / 32]struct{ available, requested, active, never uint32 }
+		features        [maxFeatures / 32]struct{ available, requested, active, never uint32 }
 	}{command: ethtoolFeatures, blocks: (n + 31) / 32}
 	if ethtool(fd, name, unsafe.Pointer(&texts)) != nil || ethtool(fd, name, unsafe.Pointer(&bits)) != nil {
 		return nil

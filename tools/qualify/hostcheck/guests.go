@@ -20,36 +20,36 @@ import (
 
 const (
 	// Test guests may use 1/memoryDivisor of the free memory, because each test has a guest, its copy and a capture.
-	memoryShare = 4
+	memoryDivisor = 4
 	// startupMargin is the time that a guest may need beyond its run time, to be created and to reach its next move.
-	startTime    = 2 * time.Minute
-	pauseTime    = 2 * time.Minute
-	clusterTime  = 4 * time.Minute
-	leastRunning = 10 * time.Second
+	startupMargin     = 2 * time.Minute
+	pauseTimeout      = 2 * time.Minute
+	throughputTimeout = 4 * time.Minute
+	minRunTime        = 10 * time.Second
 )
 
 // runGuests runs test guests for a total of runFor, with each vCPU count that the host has capacity for.
-func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Duration, k hostrules.KVM, processors int) {
+func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Duration, k hostrules.KVM, hostCPUs int) {
 	if !k.Works() { // the KVM check has reported that
-		run.Add(hostrules.AskGuest(0).Skipped("KVM is not available"))
+		run.Add(hostrules.GuestQuestion(0).Skipped("KVM is not available"))
 		return
 	}
 	if runFor <= 0 {
-		run.Add(hostrules.AskGuest(0).NotDone("skipped as requested (--run-for 0)", "Allow a few minutes: pollux qualify --run-for 5m.").Vital())
+		run.Add(hostrules.GuestQuestion(0).NotDone("skipped as requested (--run-for 0)", "Allow a few minutes: pollux qualify --run-for 5m.").Vital())
 		return
 	}
 	info := fields(s.text("proc/meminfo"), ":")
-	counts := guestSizes(processors, s.text("proc/loadavg"), kib(info["MemAvailable"]))
+	counts := guestSizes(hostCPUs, s.text("proc/loadavg"), kib(info["MemAvailable"]))
 	if len(counts) == 0 {
-		run.Add(hostrules.AskGuest(0).NotDone("not enough free memory for a test guest", "Qualify this host before it runs guests, or move some guests away.").Vital())
+		run.Add(hostrules.GuestQuestion(0).NotDone("not enough free memory for a test guest", "Qualify this host before it runs guests, or move some guests away.").Vital())
 		return
 	}
-	each := max(runFor/time.Duration(len(counts)), leastRunning)
+	each := max(runFor/time.Duration(len(counts)), minRunTime)
 	ran := true
 	for _, cpus := range counts {
-		ran = run.Do(ctx, steps.Step{Question: hostrules.AskGuest(cpus), Limit: each + startTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		ran = run.Do(ctx, steps.Step{Question: hostrules.GuestQuestion(cpus), Limit: each + startupMargin, Run: func(ctx context.Context) ([]qualify.Check, error) {
 			var r selftest.Result
-			if err := ask(ctx, &r, "qualify", "guest", "--cpus", strconv.Itoa(cpus), "--for", each.String()); err != nil {
+			if err := runChild(ctx, &r, "qualify", "guest", "--cpus", strconv.Itoa(cpus), "--for", each.String()); err != nil {
 				return nil, err
 			}
 			return []qualify.Check{hostrules.Guest(r).Vital()}, nil
@@ -58,24 +58,24 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 	if !ran {
 		return // the speed of a faulty guest is meaningless
 	}
-	run.Do(ctx, steps.Step{Question: hostrules.AskPause, Limit: pauseTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+	run.Do(ctx, steps.Step{Question: hostrules.PauseQuestion, Limit: pauseTimeout, Run: func(ctx context.Context) ([]qualify.Check, error) {
 		figures, err := measure(ctx, "P1")
 		if err != nil {
 			return nil, err
 		}
 		return []qualify.Check{hostrules.Pause(figures)}, nil
 	}})
-	if processors < hostrules.EnoughProcessors {
-		run.Add(hostrules.AskThroughput.Skipped(fmt.Sprintf("simulating a pair on this host requires %d CPUs", hostrules.EnoughProcessors)))
+	if hostCPUs < hostrules.MinThroughputCPUs {
+		run.Add(hostrules.ThroughputQuestion.Skipped(fmt.Sprintf("simulating a pair on this host requires %d CPUs", hostrules.MinThroughputCPUs)))
 		return
 	}
-	run.Do(ctx, steps.Step{Question: hostrules.AskThroughput, Limit: clusterTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+	run.Do(ctx, steps.Step{Question: hostrules.ThroughputQuestion, Limit: throughputTimeout, Run: func(ctx context.Context) ([]qualify.Check, error) {
 		figures, err := measure(ctx, "P2a", "P3")
 		switch {
 		case errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
 		case err != nil: // a host that cannot create a cluster in namespaces may still be fit
-			return []qualify.Check{hostrules.AskThroughput.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
+			return []qualify.Check{hostrules.ThroughputQuestion.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
 		}
 		return []qualify.Check{hostrules.Throughput(figures)}, nil
 	}})
@@ -83,13 +83,13 @@ func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Du
 
 // guestSizes returns the vCPU counts to test: 1, 2, 4 and so on, up to the number of idle CPUs. It returns nil if there
 // is too little memory.
-func guestSizes(processors int, loadavg string, available uint64) (sizes []int) {
+func guestSizes(hostCPUs int, loadavg string, available uint64) (sizes []int) {
 	busy := 0.0
 	if f := strings.Fields(loadavg); len(f) > 0 {
 		busy, _ = strconv.ParseFloat(f[0], 64)
 	}
-	free := max(processors-int(math.Ceil(busy)), 1)
-	if available/memoryShare < selftest.DefaultMemory {
+	free := max(hostCPUs-int(math.Ceil(busy)), 1)
+	if available/memoryDivisor < selftest.DefaultMemory {
 		return nil
 	}
 	for n := 1; n <= min(free, boot.MaxCPUs); n *= 2 {
@@ -101,7 +101,7 @@ func guestSizes(processors int, loadavg string, available uint64) (sizes []int) 
 // measure runs the given rows of the benchmark on this host.
 func measure(ctx context.Context, rows ...string) ([]qualify.Figure, error) {
 	var r bench.Report
-	if err := ask(ctx, &r, "bench", "--quick", "-o", "json", "--only", strings.Join(rows, ",")); err != nil {
+	if err := runChild(ctx, &r, "bench", "--quick", "-o", "json", "--only", strings.Join(rows, ",")); err != nil {
 		return nil, err
 	}
 	var figures []qualify.Figure

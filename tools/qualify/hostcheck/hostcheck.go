@@ -31,12 +31,12 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 	if o.Config != nil {
 		cfg, name = *o.Config, o.Config.Name
 	}
-	p := s.processors()
+	p := s.cpuInfo()
 	hypervisor := s.hypervisor(p, signature())
 	r.AddMachine(s.identity(name, o.Version, p))
 	d := s.daemon(ctx, cfg.Socket())
 
-	look := func(id, area string, limit time.Duration, f func(ctx context.Context) ([]qualify.Check, error)) {
+	step := func(id, area string, limit time.Duration, f func(ctx context.Context) ([]qualify.Check, error)) {
 		run.Do(ctx, steps.Step{Question: qualify.Question{ID: id, Area: area, Title: area}, Limit: limit, Run: func(ctx context.Context) ([]qualify.Check, error) {
 			checks, err := f(ctx)
 			if o.Witness {
@@ -45,41 +45,41 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 			return checks, err
 		}})
 	}
-	k, asked := hostrules.KVM{State: hostrules.KVMFails, Detail: "not responding"}, make(chan hostrules.KVM, 1)
+	k, probed := hostrules.KVM{State: hostrules.KVMFails, Detail: "not responding"}, make(chan hostrules.KVM, 1)
 	if o.Witness {
 		run.Add(hostrules.Witness(hypervisor))
 	} else {
-		look("machine", hostrules.AreaMachine, lookTime, func(context.Context) ([]qualify.Check, error) {
+		step("machine", hostrules.AreaMachine, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 			return s.machine(hypervisor).Checks(), nil
 		})
-		look("kvm", hostrules.AreaKVM, lookTime, func(context.Context) ([]qualify.Check, error) {
+		step("kvm", hostrules.AreaKVM, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 			found := s.kvm(p, hypervisor)
-			asked <- found
+			probed <- found
 			return found.Checks(), nil
 		})
 		select {
-		case k = <-asked:
+		case k = <-probed:
 		default: // the probe hangs; a late result is ignored
 		}
-		look("processor", hostrules.AreaProcessor, lookTime, func(context.Context) ([]qualify.Check, error) {
-			return s.processor(p, hypervisor, k).Checks(), nil
+		step("processor", hostrules.AreaCPU, checkTimeout, func(context.Context) ([]qualify.Check, error) {
+			return s.cpu(p, hypervisor, k).Checks(), nil
 		})
 	}
-	look("memory", hostrules.AreaMemory, lookTime, func(context.Context) ([]qualify.Check, error) {
+	step("memory", hostrules.AreaMemory, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 		m, err := s.memory(p, hypervisor, d.group)
 		return m.Checks(), err
 	})
-	look("clock", hostrules.AreaClock, lookTime, func(context.Context) ([]qualify.Check, error) {
+	step("clock", hostrules.AreaClock, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 		c, err := s.clock(p, hypervisor, k, cfg.PKIDir()+"/host.crt")
 		return c.Checks(), err
 	})
 	for _, dir := range directories(cfg) {
-		look("disk", hostrules.AreaDisks, diskTime, func(ctx context.Context) ([]qualify.Check, error) {
+		step("disk", hostrules.AreaDisks, diskTimeout, func(ctx context.Context) ([]qualify.Check, error) {
 			return s.disk(ctx, dir.path, dir.what).Checks(), nil
 		})
 	}
 	for _, name := range cfg.StorageNames()[1:] { // skip the default storage
-		look("disk", hostrules.AreaDisks, diskTime, func(ctx context.Context) ([]qualify.Check, error) {
+		step("disk", hostrules.AreaDisks, diskTimeout, func(ctx context.Context) ([]qualify.Check, error) {
 			dir, err := cfg.StorageDir(name)
 			if err != nil {
 				return nil, err
@@ -87,19 +87,19 @@ func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qu
 			return s.disk(ctx, dir, "storage "+name).Checks(), nil
 		})
 	}
-	look("network", hostrules.AreaNetwork, lookTime, func(context.Context) ([]qualify.Check, error) {
+	step("network", hostrules.AreaNetwork, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 		a, err := addresses()
 		if err != nil {
 			return nil, err
 		}
-		return s.network(o.Config, a, cardFeatures).Checks(), nil
+		return s.network(o.Config, a, nicFeatures).Checks(), nil
 	})
 	if !o.Witness {
-		look("power", hostrules.AreaPower, fenceTime, func(ctx context.Context) ([]qualify.Check, error) {
+		step("power", hostrules.AreaPower, fenceTimeout, func(ctx context.Context) ([]qualify.Check, error) {
 			return s.power(ctx, o.Config, d.armed).Checks(), nil
 		})
 	}
-	look("limits", hostrules.AreaLimits, lookTime, func(context.Context) ([]qualify.Check, error) {
+	step("limits", hostrules.AreaLimits, checkTimeout, func(context.Context) ([]qualify.Check, error) {
 		return s.limits(d.pid).Checks(), nil
 	})
 	if !o.Witness {
@@ -114,7 +114,7 @@ type directory struct{ path, what string }
 func directories(cfg config.Config) []directory {
 	state, guests := directory{cfg.StateDir, "state_dir"}, directory{cfg.GuestsDir(), "the guests' disks"}
 	var a, b unix.Stat_t
-	if unix.Stat(existing(state.path), &a) == nil && unix.Stat(existing(guests.path), &b) == nil && a.Dev == b.Dev {
+	if unix.Stat(nearestExisting(state.path), &a) == nil && unix.Stat(nearestExisting(guests.path), &b) == nil && a.Dev == b.Dev {
 		return []directory{state}
 	}
 	return []directory{state, guests}
@@ -122,7 +122,7 @@ func directories(cfg config.Config) []directory {
 
 // Timeouts of the steps. They are generous, because a host may be checked while it is busy with guests.
 const (
-	lookTime  = 30 * time.Second
-	diskTime  = time.Minute
-	fenceTime = 2 * time.Minute
+	checkTimeout = 30 * time.Second
+	diskTimeout  = time.Minute
+	fenceTimeout = 2 * time.Minute
 )

@@ -26,7 +26,7 @@ func TestAWitnessRunsNoGuests(t *testing.T) {
 	var ids []string
 	for _, c := range r.Checks {
 		ids = append(ids, c.ID)
-		if slices.Contains([]string{hostrules.AreaKVM, hostrules.AreaProcessor, hostrules.AreaPower, hostrules.AreaGuests}, c.Area) || !hostrules.MattersToWitness(c) {
+		if slices.Contains([]string{hostrules.AreaKVM, hostrules.AreaCPU, hostrules.AreaPower, hostrules.AreaGuests}, c.Area) || !hostrules.MattersToWitness(c) {
 			t.Errorf("a witness is asked for %s: %s", c.ID, c.Seen)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 // limits reads the limits of the daemon with the given PID, or of this process if the PID is 0.
 func (s system) limits(daemon int) hostrules.Limits {
 	l := hostrules.Limits{Daemon: daemon != 0}
-	who := "self"
+	pid := "self"
 	if l.Daemon {
-		who = strconv.Itoa(daemon)
+		pid = strconv.Itoa(daemon)
 	}
-	for line := range strings.Lines(s.text("proc", who, "limits")) {
+	for line := range strings.Lines(s.text("proc", pid, "limits")) {
 		rest, ok := strings.CutPrefix(line, "Max open files")
 		if f := strings.Fields(rest); ok && len(f) > 1 {
 			l.Files = limit(f[1]) // the hard limit: Go raises the soft limit to it

@@ -19,14 +19,14 @@ import (
 )
 
 // cpuInfo summarizes /proc/cpuinfo.
-type processors struct {
+type cpuInfo struct {
 	name, vendor string
 	count        int
 	flags        []string
 	microcode    []string
 }
 
-func (s system) processors() (p processors) {
+func (s system) cpuInfo() (p cpuInfo) {
 	for block := range strings.SplitSeq(s.text("proc/cpuinfo"), "\n\n") {
 		f := fields(block, ":")
 		if _, ok := f["processor"]; !ok {
@@ -44,11 +44,11 @@ func (s system) processors() (p processors) {
 	return p
 }
 
-func (p processors) has(flag string) bool { return slices.Contains(p.flags, flag) }
+func (p cpuInfo) has(flag string) bool { return slices.Contains(p.flags, flag) }
 
 // hypervisor returns the name of the hypervisor that this host runs on, or "" on bare metal. signature is the
 // hypervisor's CPUID signature.
-func (s system) hypervisor(p processors, signature string) string {
+func (s system) hypervisor(p cpuInfo, signature string) string {
 	if !p.has("hypervisor") {
 		return ""
 	}
@@ -62,7 +62,7 @@ func (s system) hypervisor(p processors, signature string) string {
 func signature() string { return cpuid.CPU.HypervisorVendorString }
 
 // identity identifies this host for the report.
-func (s system) identity(name, version string, p processors) qualify.Machine {
+func (s system) identity(name, version string, p cpuInfo) qualify.Machine {
 	hostname, _ := os.Hostname()
 	release := fields(s.text("etc/os-release"), "=")
 	id := func(file string) string { return s.text("sys/class/dmi/id", file) }
@@ -85,7 +85,7 @@ func (s system) machine(hypervisor string) hostrules.Machine {
 	return m
 }
 
-func (s system) kvm(p processors, hypervisor string) hostrules.KVM {
+func (s system) kvm(p cpuInfo, hypervisor string) hostrules.KVM {
 	k := hostrules.KVM{Vendor: p.vendor, Hypervisor: hypervisor, Flag: p.has("vmx") || p.has("svm")}
 	for _, module := range []string{"kvm_intel", "kvm_amd", "kvm_pvm"} {
 		if s.exists("sys/module", module) {
@@ -116,11 +116,11 @@ func kvmState(err error) hostrules.KVMState {
 	return hostrules.KVMFails
 }
 
-func (s system) processor(p processors, hypervisor string, k hostrules.KVM) hostrules.Processor {
-	f := hostrules.Processor{Name: p.name, Vendor: p.vendor, Count: p.count, Microcode: p.microcode, Hypervisor: hypervisor, Weaknesses: map[string]string{}}
+func (s system) cpu(p cpuInfo, hypervisor string, k hostrules.KVM) hostrules.CPU {
+	f := hostrules.CPU{Name: p.name, Vendor: p.vendor, Count: p.count, Microcode: p.microcode, Hypervisor: hypervisor, Vulnerabilities: map[string]string{}}
 	const dir = "sys/devices/system/cpu/vulnerabilities"
 	for _, name := range s.names(dir) {
-		f.Weaknesses[name] = s.text(dir, name)
+		f.Vulnerabilities[name] = s.text(dir, name)
 	}
 	if k.Works() {
 		guests, err := vmm.HostCPU()

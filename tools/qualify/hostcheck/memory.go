@@ -14,7 +14,7 @@ import (
 
 // memory reads the facts about the host's memory. daemon is the local daemon's cgroup, such as
 // "/system.slice/pollux.service", or "" if it is not running.
-func (s system) memory(p processors, hypervisor, daemon string) (hostrules.Memory, error) {
+func (s system) memory(p cpuInfo, hypervisor, daemon string) (hostrules.Memory, error) {
 	info := fields(s.text("proc/meminfo"), ":")
 	m := hostrules.Memory{
 		TotalBytes: kib(info["MemTotal"]), AvailableBytes: kib(info["MemAvailable"]), SwapBytes: kib(info["SwapTotal"]),
@@ -39,7 +39,7 @@ func (s system) memory(p processors, hypervisor, daemon string) (hostrules.Memor
 		}
 	}
 	config := s.text("boot", "config-"+s.text("proc/sys/kernel/osrelease"))
-	m.Swallows = strings.Contains(config, "\nCONFIG_RAS_CEC=y") && !strings.Contains(s.text("proc/cmdline"), "cec_disable")
+	m.HidesCorrected = strings.Contains(config, "\nCONFIG_RAS_CEC=y") && !strings.Contains(s.text("proc/cmdline"), "cec_disable")
 	var err error
 	m.Errors, err = edac.Read(s.path("sys"))
 	return m, err

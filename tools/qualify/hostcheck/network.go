@@ -10,14 +10,14 @@ import (
 )
 
 // interfaceByAddress maps IP addresses to interface names.
-type addressed map[string]string
+type interfaceByAddress map[string]string
 
-func addresses() (addressed, error) {
+func addresses() (interfaceByAddress, error) {
 	all, err := net.Interfaces()
 	if err != nil {
 		return nil, err
 	}
-	a := addressed{}
+	a := interfaceByAddress{}
 	for _, i := range all {
 		list, err := i.Addrs()
 		if err != nil {
@@ -33,7 +33,7 @@ func addresses() (addressed, error) {
 }
 
 // network inspects the interfaces that the configuration names. cfg is nil if the host is not configured yet.
-func (s system) network(cfg *config.Config, a addressed, features func(name string) map[string]feature) hostrules.Network {
+func (s system) network(cfg *config.Config, a interfaceByAddress, features func(name string) map[string]feature) hostrules.Network {
 	n := hostrules.Network{Firewalled: s.text("proc/sys/net/bridge/bridge-nf-call-iptables") == "1"}
 	link := func(name, use string) hostrules.Link { return s.link(name, use, features) }
 	use := func(address, what string) {
@@ -89,7 +89,7 @@ func (s system) bridges() (names []string) {
 // ports returns a bridge's uplinks, which excludes guests' taps and veth interfaces.
 func (s system) ports(bridge string) (names []string) {
 	for _, port := range s.names(interfaces, bridge, "brif") {
-		if !s.exists(interfaces, port, "tun_flags") && s.leadsOut(port, mostLayers) {
+		if !s.exists(interfaces, port, "tun_flags") && s.hasPhysicalDevice(port, maxLayers) {
 			names = append(names, port)
 		}
 	}
@@ -98,12 +98,12 @@ func (s system) ports(bridge string) (names []string) {
 
 // hasPhysicalDevice reports whether an interface has a device, itself or through the lower interfaces of a bond or
 // VLAN.
-func (s system) leadsOut(name string, layers int) bool {
+func (s system) hasPhysicalDevice(name string, layers int) bool {
 	if s.exists(interfaces, name, "device") {
 		return true
 	}
 	for _, file := range s.names(interfaces, name) {
-		if lower, ok := strings.CutPrefix(file, "lower_"); ok && layers > 0 && s.leadsOut(lower, layers-1) {
+		if lower, ok := strings.CutPrefix(file, "lower_"); ok && layers > 0 && s.hasPhysicalDevice(lower, layers-1) {
 			return true
 		}
 	}
@@ -121,7 +121,7 @@ func (s system) bridge(name string, link func(name, use string) hostrules.Link) 
 		return b
 	}
 	at := func(file string) int64 { return s.number(interfaces, name, file) }
-	b.Up, b.MTU = s.switchedOn(name), int(at("mtu"))
+	b.Up, b.MTU = s.isUp(name), int(at("mtu"))
 	b.STP = at("bridge/stp_state") != 0
 	b.DelaySeconds = float64(at("bridge/forward_delay")) / 100
 	b.VLANs, b.VLAN = at("bridge/vlan_filtering") == 1, int(at("bridge/default_pvid"))
@@ -132,7 +132,7 @@ func (s system) bridge(name string, link func(name, use string) hostrules.Link) 
 }
 
 // isUp reports whether an interface has IFF_UP set.
-func (s system) switchedOn(name string) bool {
+func (s system) isUp(name string) bool {
 	flags := s.text(interfaces, name, "flags")
 	return flags != "" && strings.ContainsAny(flags[len(flags)-1:], "13579bdf")
 }
@@ -148,15 +148,15 @@ func (s system) link(name, use string, features func(name string) map[string]fea
 	at := func(file string) int64 { return max(s.number(interfaces, name, file), 0) }
 	l := hostrules.Link{
 		Name: name, Use: use, Driver: s.target(interfaces, name, "device/driver"),
-		Up: s.switchedOn(name) && at("carrier") == 1, Mbps: int(at("speed")), MTU: int(at("mtu")),
-		HalfWay: s.text(interfaces, name, "duplex") == "half",
-		Broken:  uint64(at("statistics/rx_errors")), Frames: uint64(at("statistics/rx_packets")),
+		Up: s.isUp(name) && at("carrier") == 1, Mbps: int(at("speed")), MTU: int(at("mtu")),
+		HalfDuplex: s.text(interfaces, name, "duplex") == "half",
+		RxErrors:   uint64(at("statistics/rx_errors")), Frames: uint64(at("statistics/rx_packets")),
 	}
 	l.Virtual = l.Driver == "" || strings.HasPrefix(l.Driver, "virtio") || slices.Contains([]string{"veth", "vmxnet3", "hv_netvsc", "xen-netfront", "ena", "gve"}, l.Driver)
 	have := features(name)
 	for _, o := range offloads {
 		if f := have[o]; f.available && !f.on {
-			l.Off = append(l.Off, o)
+			l.DisabledOffloads = append(l.DisabledOffloads, o)
 		}
 	}
 	return l

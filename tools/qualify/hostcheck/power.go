@@ -21,14 +21,14 @@ func (s system) power(ctx context.Context, cfg *config.Config, armed bool) hostr
 	}
 	const dir = "sys/class/watchdog"
 	for _, name := range s.names(dir) {
-		p.Dogs = append(p.Dogs, hostrules.Dog{Device: "/dev/" + name, Identity: s.text(dir, name, "identity"), Armed: s.text(dir, name, "state") == "active"})
+		p.Devices = append(p.Devices, hostrules.WatchdogDevice{Device: "/dev/" + name, Identity: s.text(dir, name, "identity"), Armed: s.text(dir, name, "state") == "active"})
 	}
 	// A driver may provide the device without an entry in sysfs.
-	if name := p.Watchdog; name != "" && p.Dogs == nil && s.exists(name) {
-		p.Dogs = append(p.Dogs, hostrules.Dog{Device: name, Identity: "unidentified driver"})
+	if name := p.Watchdog; name != "" && p.Devices == nil && s.exists(name) {
+		p.Devices = append(p.Devices, hostrules.WatchdogDevice{Device: name, Identity: "unidentified driver"})
 	}
-	for i := range p.Dogs {
-		p.Dogs[i].Ours = armed
+	for i := range p.Devices {
+		p.Devices[i].Ours = armed
 	}
 	return p
 }

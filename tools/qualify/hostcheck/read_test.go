@@ -47,7 +47,7 @@ microcode	: 0x5003303
 flags		: fpu constant_tsc nonstop_tsc vmx
 
 `})
-	p := s.processors()
+	p := s.cpuInfo()
 	if p.count != 2 || p.vendor != "GenuineIntel" || !strings.HasPrefix(p.name, "Intel(R) Xeon") || len(p.microcode) != 2 || !p.has("vmx") || p.has("svm") {
 		t.Errorf("%+v", p)
 	}
@@ -78,15 +78,15 @@ func TestMemoryIsRead(t *testing.T) {
 		"sys/devices/system/edac/mc/power/control":                  "auto\n",
 		"sys/fs/cgroup/system.slice/pollux.service/memory.swap.max": "0\n",
 	})
-	m, err := s.memory(processors{vendor: "GenuineIntel"}, "", "/system.slice/pollux.service")
+	m, err := s.memory(cpuInfo{vendor: "GenuineIntel"}, "", "/system.slice/pollux.service")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if m.TotalBytes != 16384000<<10 || m.ReservedBytes != 1<<30 || m.Overcommit != 2 || m.SwapBytes == 0 || !m.SwapOff ||
-		m.Controllers != 1 || !slices.Equal(m.Modes, []string{"SECDED"}) || !m.Swallows || len(m.Errors) == 0 || m.Errors[0].Corrected != 3 {
+		m.Controllers != 1 || !slices.Equal(m.Modes, []string{"SECDED"}) || !m.HidesCorrected || len(m.Errors) == 0 || m.Errors[0].Corrected != 3 {
 		t.Errorf("%+v", m)
 	}
-	if m, err = s.memory(processors{}, "", ""); err != nil || m.SwapOff {
+	if m, err = s.memory(cpuInfo{}, "", ""); err != nil || m.SwapOff {
 		t.Errorf("without a daemon: %+v, %v", m, err)
 	}
 }
@@ -165,7 +165,7 @@ func TestDisksBelowLayersAreFound(t *testing.T) {
 	})
 	got := s.devices("sys/dev/block/253:0")
 	want := []hostrules.Device{
-		{Name: "sda", Model: "ST1000NM0045", Rotational: true, SaysWriteBack: true},
+		{Name: "sda", Model: "ST1000NM0045", Rotational: true, ReportsWriteBack: true},
 		{Name: "md0", Degraded: 1, Virtual: true},
 	}
 	if !slices.Equal(got, want) {
@@ -194,7 +194,7 @@ func TestNetworkIsRead(t *testing.T) {
 	features := func(name string) map[string]feature {
 		return map[string]feature{"tx-tcp-segmentation": {available: name == "eno2"}, "rx-gro": {available: true, on: true}, "tx-esp-segmentation": {available: true}}
 	}
-	here := addressed{"10.1.0.1": "eno2", "10.0.0.1": "br0", "127.0.0.1": "lo"}
+	here := interfaceByAddress{"10.1.0.1": "eno2", "10.0.0.1": "br0", "127.0.0.1": "lo"}
 
 	// Without a configuration there is the bridge that leads out.
 	free := s.network(nil, here, features)
@@ -205,7 +205,7 @@ func TestNetworkIsRead(t *testing.T) {
 	if b.Name != "br0" || !b.Up || !b.STP || b.DelaySeconds != 15 || !b.VLANs || b.VLAN != 1 || len(b.Ports) != 1 {
 		t.Fatalf("%+v", b)
 	}
-	if p := b.Ports[0]; p.Name != "bond0" || !p.Up || p.Mbps != 20000 || p.HalfWay || p.Off != nil {
+	if p := b.Ports[0]; p.Name != "bond0" || !p.Up || p.Mbps != 20000 || p.HalfDuplex || p.DisabledOffloads != nil {
 		t.Errorf("%+v", p)
 	}
 
@@ -214,7 +214,7 @@ func TestNetworkIsRead(t *testing.T) {
 	if !slices.Equal(named.Absent, []string{"10.9.0.1"}) || len(named.Links) != 1 || len(named.Bridges) != 2 || named.Bridges[0].Missing == "" || named.Bridges[1].Missing == "" {
 		t.Fatalf("%+v", named)
 	}
-	if l := named.Links[0]; l.Name != "eno2" || l.Use != "replication" || l.Up || l.Mbps != 0 || l.Driver != "ixgbe" || l.Virtual || l.Broken != 5 || !slices.Equal(l.Off, []string{"tx-tcp-segmentation"}) {
+	if l := named.Links[0]; l.Name != "eno2" || l.Use != "replication" || l.Up || l.Mbps != 0 || l.Driver != "ixgbe" || l.Virtual || l.RxErrors != 5 || !slices.Equal(l.DisabledOffloads, []string{"tx-tcp-segmentation"}) {
 		t.Errorf("%+v", l)
 	}
 }
@@ -233,15 +233,15 @@ func TestPowerIsRead(t *testing.T) {
 	}
 	cfg := config.Config{Fencing: config.Fencing{Watchdog: "/dev/watchdog", Hosts: map[string]config.FenceDevice{"b": device(agent), "c": device("/nowhere/fence_none")}}}
 	p := s.power(t.Context(), &cfg, true)
-	if len(p.Dogs) != 1 || p.Dogs[0] != (hostrules.Dog{Device: "/dev/watchdog0", Identity: "iTCO_wdt", Armed: true, Ours: true}) {
-		t.Errorf("%+v", p.Dogs)
+	if len(p.Devices) != 1 || p.Devices[0] != (hostrules.WatchdogDevice{Device: "/dev/watchdog0", Identity: "iTCO_wdt", Armed: true, Ours: true}) {
+		t.Errorf("%+v", p.Devices)
 	}
 	if len(p.Fences) != 2 || p.Fences[0].Power != "on" || p.Fences[0].Error != "" || p.Fences[1].Error == "" {
 		t.Errorf("%+v", p.Fences)
 	}
 	bare := tree(t, map[string]string{"dev/wd": ""})
-	if p := bare.power(t.Context(), &config.Config{Fencing: config.Fencing{Watchdog: "/dev/wd"}}, false); len(p.Dogs) != 1 || p.Dogs[0].Device != "/dev/wd" {
-		t.Errorf("a driver that does not describe itself: %+v", p.Dogs)
+	if p := bare.power(t.Context(), &config.Config{Fencing: config.Fencing{Watchdog: "/dev/wd"}}, false); len(p.Devices) != 1 || p.Devices[0].Device != "/dev/wd" {
+		t.Errorf("a driver that does not describe itself: %+v", p.Devices)
 	}
 }
 

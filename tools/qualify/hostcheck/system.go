@@ -16,7 +16,7 @@ func (s system) path(parts ...string) string {
 }
 
 // maxFileBytes limits how much of a file is read.
-const textMax = 1 << 20
+const maxFileBytes = 1 << 20
 
 // text returns a file's trimmed contents, or "" if it is unreadable, which means that the kernel or the hardware does
 // not provide the value.
@@ -26,7 +26,7 @@ func (s system) text(parts ...string) string {
 		return ""
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, textMax))
+	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes))
 	if err != nil {
 		return "" // sysfs returns EINVAL for attributes that a device lacks
 	}

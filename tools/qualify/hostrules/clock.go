@@ -26,29 +26,29 @@ type Clock struct {
 	// Hardware is the reading of the RTC at Now, or zero if there is no RTC.
 	Hardware time.Time
 	// NotBefore is a time that is certainly in the past, and NotBeforeReason explains why.
-	NotBefore time.Time
-	Because   string
+	NotBefore       time.Time
+	NotBeforeReason string
 
 	Synchronized bool
 	// CorrectionPPM is how much the kernel speeds up or slows down the clock, in parts per million.
 	CorrectionPPM float64
-	ErrorMax      time.Duration // the kernel's estimate of the clock's maximum error
+	MaxError      time.Duration // the kernel's estimate of the clock's maximum error
 }
 
 var (
-	askSource  = qualify.Question{ID: "clock.source", Area: AreaClock, Title: "Clock source"}
-	askCounter = qualify.Question{ID: "clock.counter", Area: AreaClock, Title: "Time stamp counter"}
-	askTime    = qualify.Question{ID: "clock.time", Area: AreaClock, Title: "Date and time"}
-	askSync    = qualify.Question{ID: "clock.synchronized", Area: AreaClock, Title: "Synchronization"}
-	askRate    = qualify.Question{ID: "clock.rate", Area: AreaClock, Title: "Rate"}
+	sourceQuestion  = qualify.Question{ID: "clock.source", Area: AreaClock, Title: "Clock source"}
+	counterQuestion = qualify.Question{ID: "clock.counter", Area: AreaClock, Title: "Time stamp counter"}
+	timeQuestion    = qualify.Question{ID: "clock.time", Area: AreaClock, Title: "Date and time"}
+	syncQuestion    = qualify.Question{ID: "clock.synchronized", Area: AreaClock, Title: "Synchronization"}
+	rateQuestion    = qualify.Question{ID: "clock.rate", Area: AreaClock, Title: "Rate"}
 )
 
 const (
 	// Quartz crystals stay within 50 ppm, so a larger error comes from a miscalibrated TSC. NTP corrects up to 500 ppm.
-	ratePPM     = 100
-	rateBadPPM  = 450
-	hardwareOff = time.Minute
-	syncOff     = time.Second
+	rateWarnPPM            = 100
+	rateFailPPM            = 450
+	maxHardwareClockOffset = time.Minute
+	maxSyncError           = time.Second
 )
 
 // Checks evaluates the clock.
@@ -63,12 +63,12 @@ func (c Clock) Checks() []qualify.Check {
 func (c Clock) source() qualify.Check {
 	switch {
 	case c.Source == "tsc", c.Hypervisor != "" && (c.Source == "kvm-clock" || strings.HasPrefix(c.Source, "hyperv")):
-		return askSource.Passed(c.Source)
+		return sourceQuestion.Passed(c.Source)
 	case slices.Contains(c.Sources, "tsc"):
-		return askSource.Warning(c.Source+", although the TSC is usable: each clock read costs guests a microsecond or more",
+		return sourceQuestion.Warning(c.Source+", although the TSC is usable: each clock read costs guests a microsecond or more",
 			"Remove clocksource= from the kernel command line and reboot.")
 	}
-	return askSource.Warning(c.Source+": the kernel considers the TSC unstable, so guests have no fast clock, and time may differ slightly between vCPUs",
+	return sourceQuestion.Warning(c.Source+": the kernel considers the TSC unstable, so guests have no fast clock, and time may differ slightly between vCPUs",
 		"Check the kernel log (dmesg | grep -i tsc). A firmware update often helps. Use the kernel option tsc=reliable only if the counters are known to be stable.")
 }
 
@@ -78,58 +78,58 @@ func (c Clock) counter() qualify.Check {
 		seen += fmt.Sprintf(", %.3f MHz", float64(c.CounterKHz)/1000)
 	}
 	if !c.Constant && c.Hypervisor != "" {
-		return askCounter.Skipped("in a virtual machine, this depends on the underlying host")
+		return counterQuestion.Skipped("in a virtual machine, this depends on the underlying host")
 	}
 	if !c.Constant {
-		return askCounter.Warning("its frequency varies with CPU power states, so guests that use it keep time incorrectly",
+		return counterQuestion.Warning("its frequency varies with CPU power states, so guests that use it keep time incorrectly",
 			"Use only kvm-clock as the clock source in guests, or use a CPU from the last fifteen years.")
 	}
 	if c.CounterKHz == 0 {
-		return askCounter.Passed(seen)
+		return counterQuestion.Passed(seen)
 	}
 	if c.Scales {
-		return askCounter.Passed(seen + "; TSC scaling is supported")
+		return counterQuestion.Passed(seen + "; TSC scaling is supported")
 	}
-	return askCounter.Passed(seen + "; TSC scaling is not supported, so both hosts of a pair need the same frequency")
+	return counterQuestion.Passed(seen + "; TSC scaling is not supported, so both hosts of a pair need the same frequency")
 }
 
 func (c Clock) time() qualify.Check {
 	const advice = "Set the clock, install an NTP client (Debian: apt install chrony), and restart the daemon."
 	now := c.Now.UTC().Format(time.DateTime + " UTC")
 	if c.Now.Before(c.NotBefore) {
-		return askTime.Failed(fmt.Sprintf("%s, which must be wrong: %s, at %s. This host will reject other members' certificates",
-			now, c.Because, c.NotBefore.UTC().Format(time.DateTime+" UTC")), advice)
+		return timeQuestion.Failed(fmt.Sprintf("%s, which must be wrong: %s, at %s. This host will reject other members' certificates",
+			now, c.NotBeforeReason, c.NotBefore.UTC().Format(time.DateTime+" UTC")), advice)
 	}
 	if c.Hardware.IsZero() {
-		return askTime.Passed(now)
+		return timeQuestion.Passed(now)
 	}
 	off := c.Now.Sub(c.Hardware)
 	switch {
-	case off.Abs() <= hardwareOff:
-		return askTime.Passed(now + "; the hardware clock agrees")
-	case off.Abs() < 15*time.Hour && nearQuarter(off):
-		return askTime.Passed(now + "; the hardware clock uses local time")
+	case off.Abs() <= maxHardwareClockOffset:
+		return timeQuestion.Passed(now + "; the hardware clock agrees")
+	case off.Abs() < 15*time.Hour && isZoneOffset(off):
+		return timeQuestion.Passed(now + "; the hardware clock uses local time")
 	case c.Synchronized:
-		return askTime.Warning(fmt.Sprintf("%s; the hardware clock is off by %v, and would be used after a power failure until the network is up", now, off.Abs().Round(time.Second)),
+		return timeQuestion.Warning(fmt.Sprintf("%s; the hardware clock is off by %v, and would be used after a power failure until the network is up", now, off.Abs().Round(time.Second)),
 			"As root: hwclock --systohc. If the problem recurs, replace the mainboard battery.")
 	}
-	return askTime.Failed(fmt.Sprintf("%s; the hardware clock shows %s, and neither clock is synchronized", now, c.Hardware.UTC().Format(time.DateTime+" UTC")), advice)
+	return timeQuestion.Failed(fmt.Sprintf("%s; the hardware clock shows %s, and neither clock is synchronized", now, c.Hardware.UTC().Format(time.DateTime+" UTC")), advice)
 }
 
 // isZoneOffset reports whether d is close to a multiple of 15 minutes, like the difference between two time zones.
-func nearQuarter(d time.Duration) bool {
-	return (d - d.Round(15*time.Minute)).Abs() <= hardwareOff
+func isZoneOffset(d time.Duration) bool {
+	return (d - d.Round(15*time.Minute)).Abs() <= maxHardwareClockOffset
 }
 
 func (c Clock) sync() qualify.Check {
 	const advice = "Install an NTP client (Debian: apt install chrony) and configure reachable time servers. Use the same servers on both hosts and the witness."
 	switch {
 	case !c.Synchronized:
-		return askSync.Failed("the clock is not synchronized: event log times cannot be compared between hosts, and certificates are rejected if it drifts too far", advice)
-	case c.ErrorMax > syncOff:
-		return askSync.Warning(fmt.Sprintf("it may be off by %v", c.ErrorMax.Round(100*time.Millisecond)), "Check that the time servers respond (chronyc sources, or timedatectl timesync-status).")
+		return syncQuestion.Failed("the clock is not synchronized: event log times cannot be compared between hosts, and certificates are rejected if it drifts too far", advice)
+	case c.MaxError > maxSyncError:
+		return syncQuestion.Warning(fmt.Sprintf("it may be off by %v", c.MaxError.Round(100*time.Millisecond)), "Check that the time servers respond (chronyc sources, or timedatectl timesync-status).")
 	}
-	return askSync.Passed(fmt.Sprintf("synchronized; maximum error %v", c.ErrorMax.Round(100*time.Microsecond)))
+	return syncQuestion.Passed(fmt.Sprintf("synchronized; maximum error %v", c.MaxError.Round(100*time.Microsecond)))
 }
 
 func (c Clock) rate() qualify.Check {
@@ -141,10 +141,10 @@ func (c Clock) rate() qualify.Check {
 	seen := fmt.Sprintf("%.1f ppm %s, which is corrected", off, direction)
 	const advice = "The kernel miscalibrated the TSC frequency: update the firmware and kernel. Guest clocks have the same error."
 	switch {
-	case off > rateBadPPM:
-		return askRate.Failed(seen+" only up to the limit: the clock still drifts", advice)
-	case off > ratePPM:
-		return askRate.Warning(seen, advice)
+	case off > rateFailPPM:
+		return rateQuestion.Failed(seen+" only up to the limit: the clock still drifts", advice)
+	case off > rateWarnPPM:
+		return rateQuestion.Warning(seen, advice)
 	}
-	return askRate.Passed(seen)
+	return rateQuestion.Passed(seen)
 }

@@ -9,8 +9,8 @@ func TestClock(t *testing.T) {
 	now := time.Date(2026, 3, 4, 9, 30, 0, 0, time.UTC)
 	good := Clock{
 		Source: "tsc", Sources: []string{"tsc", "hpet", "acpi_pm"}, Constant: true, CounterKHz: 2_095_078, Scales: true,
-		Now: now, Hardware: now.Add(-time.Second), NotBefore: now.AddDate(0, -3, 0), Because: "this host's certificate was issued later",
-		Synchronized: true, CorrectionPPM: -7.3, ErrorMax: 3 * time.Millisecond,
+		Now: now, Hardware: now.Add(-time.Second), NotBefore: now.AddDate(0, -3, 0), NotBeforeReason: "this host's certificate was issued later",
+		Synchronized: true, CorrectionPPM: -7.3, MaxError: 3 * time.Millisecond,
 	}
 	with := func(change func(*Clock)) Clock {
 		c := good
@@ -31,7 +31,7 @@ func TestClock(t *testing.T) {
 			[]answer{{"skipped clock.counter", "underlying host"}}},
 		{"an old processor", with(func(c *Clock) { c.Constant = false }), []answer{{"warning clock.counter", "power states"}}},
 		{"nobody keeps it", with(func(c *Clock) { c.Synchronized = false }), []answer{{"failed clock.synchronized", "chrony"}}},
-		{"far from its servers", with(func(c *Clock) { c.ErrorMax = 4 * time.Second }), []answer{{"warning clock.synchronized", "4s"}}},
+		{"far from its servers", with(func(c *Clock) { c.MaxError = 4 * time.Second }), []answer{{"warning clock.synchronized", "4s"}}},
 		{"a wrong rate", with(func(c *Clock) { c.CorrectionPPM = 212 }), []answer{{"warning clock.rate", "212.0 ppm slow"}}},
 		{"a rate that can't be corrected", with(func(c *Clock) { c.CorrectionPPM = -500 }), []answer{{"failed clock.rate", "still drifts"}}},
 		{"an empty battery", with(func(c *Clock) { c.Now, c.Hardware = now.AddDate(-6, 0, 0), time.Time{}; c.Synchronized = false }),

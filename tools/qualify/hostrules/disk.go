@@ -41,8 +41,8 @@ type Device struct {
 	Virtual    bool // virtio and the like, whose backing storage is unknown
 	// WriteBack is true if the kernel treats the disk's cache as volatile and flushes it. ReportsWriteBack is true if
 	// the disk itself is known to report a write-back cache.
-	WriteBack     bool
-	SaysWriteBack bool
+	WriteBack        bool
+	ReportsWriteBack bool
 	// Degraded is the number of missing members of a Linux software RAID array. Name is then the array's name.
 	Degraded int
 }
@@ -60,11 +60,11 @@ const (
 	flushTailBad  = 500 * time.Millisecond
 
 	// Lower bounds for a real flush: half a rotation at 15,000 rpm, and the time for one command on a bus.
-	turnLeast    = 2 * time.Millisecond
-	commandLeast = 8 * time.Microsecond
+	minRotationLatency = 2 * time.Millisecond
+	minCommandLatency  = 8 * time.Microsecond
 
-	roomLeast = 1 << 30
-	roomGood  = 10 << 30
+	minFreeBytes  = 1 << 30
+	goodFreeBytes = 10 << 30
 )
 
 // Checks evaluates the disk.
@@ -76,7 +76,7 @@ func (d Disk) Checks() []qualify.Check {
 		return []qualify.Check{d.question("durable", "Durability of").Failed(
 			fmt.Sprintf("it is in memory (%s) and does not survive a power failure", d.FileSystem), "Use a directory on a disk for "+d.For+".")}
 	}
-	checks := []qualify.Check{d.flush(), d.honest(), d.room(), d.encryption(), d.reflink()}
+	checks := []qualify.Check{d.flush(), d.durability(), d.freeSpace(), d.encryption(), d.reflink()}
 	for _, v := range d.Devices {
 		if v.Degraded > 0 {
 			checks = append(checks, d.question("array", "RAID array for").Warning(fmt.Sprintf("%s is missing %s", v.Name, textfmt.Count(v.Degraded, "disk")),
@@ -90,9 +90,9 @@ func (d Disk) Checks() []qualify.Check {
 var inMemory = []string{"tmpfs", "ramfs", "rootfs"}
 
 func (d Disk) flush() qualify.Check {
-	ask := d.question("flush", "Flush latency of")
+	q := d.question("flush", "Flush latency of")
 	if len(d.Appends) == 0 {
-		return ask.NotDone("none completed", "Find the source of the disk load (iostat -x 1), then qualify again.")
+		return q.NotDone("none completed", "Find the source of the disk load (iostat -x 1), then qualify again.")
 	}
 	median, tail := quantile(d.Appends, 0.5), quantile(d.Appends, 0.99)
 	figure := flushFigure("durable append", d.Appends)
@@ -107,11 +107,11 @@ func (d Disk) flush() qualify.Check {
 	var c qualify.Check
 	switch {
 	case median > flushBad || tail > flushTailBad:
-		c = ask.Failed("too slow: "+seen, advice)
+		c = q.Failed("too slow: "+seen, advice)
 	case median > flushGood || tail > flushTailGood:
-		c = ask.Warning("slow: "+seen, advice)
+		c = q.Warning("slow: "+seen, advice)
 	default:
-		c = ask.Passed(seen)
+		c = q.Passed(seen)
 	}
 	return c.With(figure, flushFigure("durable overwrite", d.Rewrites))
 }
@@ -138,14 +138,14 @@ func (d Disk) names() string {
 	return strings.Join(names, ", ")
 }
 
-func (d Disk) honest() qualify.Check {
-	ask := d.question("durable", "Durability of")
+func (d Disk) durability() qualify.Check {
+	q := d.question("durable", "Durability of")
 	rotational, virtual := len(d.Devices) > 0, false
 	for _, v := range d.Devices {
 		rotational = rotational && v.Rotational
 		virtual = virtual || v.Virtual
-		if v.SaysWriteBack && !v.WriteBack {
-			return ask.Failed(fmt.Sprintf("%s has a volatile write cache, and flushing is disabled: a power failure loses acknowledged guest writes", v),
+		if v.ReportsWriteBack && !v.WriteBack {
+			return q.Failed(fmt.Sprintf("%s has a volatile write cache, and flushing is disabled: a power failure loses acknowledged guest writes", v),
 				fmt.Sprintf("As root: `echo write back > %s`, and remove any boot setting that overrides it.", textfmt.Shell("/sys/block/"+v.Name+"/queue/write_cache")))
 		}
 	}
@@ -156,34 +156,34 @@ func (d Disk) honest() qualify.Check {
 	median := quantile(d.Rewrites, 0.5)
 	switch {
 	case slices.ContainsFunc(d.Options, func(o string) bool { return o == "nobarrier" || o == "barrier=0" }):
-		return ask.Failed(where+" is mounted with nobarrier: a power failure loses acknowledged guest writes", "Remove the option from /etc/fstab and remount.")
+		return q.Failed(where+" is mounted with nobarrier: a power failure loses acknowledged guest writes", "Remove the option from /etc/fstab and remount.")
 	case len(d.Rewrites) == 0:
-		return ask.NotDone("no flush completed", "Find the source of the disk load, then qualify again.")
-	case median < commandLeast:
-		return ask.Failed(fmt.Sprintf("%s: a flush takes %s, which is too fast for any device; flushes are being ignored", where, duration(median)),
+		return q.NotDone("no flush completed", "Find the source of the disk load, then qualify again.")
+	case median < minCommandLatency:
+		return q.Failed(fmt.Sprintf("%s: a flush takes %s, which is too fast for any device; flushes are being ignored", where, duration(median)),
 			"Find what discards flushes: a file system option (ZFS: sync=disabled), a preloaded library, or a virtual disk with unsafe caching.")
 	case virtual:
-		return ask.Passed(fmt.Sprintf("%s: flushes go to a virtual disk; durability depends on the underlying host", where))
-	case rotational && median < turnLeast:
-		return ask.Warning(fmt.Sprintf("%s: a flush takes %s, less than one disk rotation; a cache acknowledges it", where, duration(median)),
+		return q.Passed(fmt.Sprintf("%s: flushes go to a virtual disk; durability depends on the underlying host", where))
+	case rotational && median < minRotationLatency:
+		return q.Warning(fmt.Sprintf("%s: a flush takes %s, less than one disk rotation; a cache acknowledges it", where, duration(median)),
 			"Verify that this is a battery- or flash-backed RAID controller cache, that the controller reports battery failure, and that the disks' own caches are disabled.")
 	}
-	return ask.Passed(where + ": flush latency is plausible for this device. Only a power-cut test can prove durability")
+	return q.Passed(where + ": flush latency is plausible for this device. Only a power-cut test can prove durability")
 }
 
-func (d Disk) room() qualify.Check {
-	ask := d.question("room", "Free space in")
+func (d Disk) freeSpace() qualify.Check {
+	q := d.question("room", "Free space in")
 	seen := fmt.Sprintf("%s of %s free", textfmt.Size(d.FreeBytes), textfmt.Size(d.TotalBytes))
 	const advice = "Free up disk space, or move the directory to a larger disk. When it is full, changes are refused and guests with growing disks fail over."
 	switch {
-	case d.FreeBytes < roomLeast:
-		return ask.Failed(seen, advice)
-	case d.FreeBytes < roomGood:
-		return ask.Warning(seen, advice)
+	case d.FreeBytes < minFreeBytes:
+		return q.Failed(seen, advice)
+	case d.FreeBytes < goodFreeBytes:
+		return q.Warning(seen, advice)
 	case !d.Holes:
-		return ask.Warning(fmt.Sprintf("%s; %s cannot reclaim space that guests discard", seen, d.FileSystem), "Use ext4 or XFS.")
+		return q.Warning(fmt.Sprintf("%s; %s cannot reclaim space that guests discard", seen, d.FileSystem), "Use ext4 or XFS.")
 	}
-	return ask.Passed(seen)
+	return q.Passed(seen)
 }
 
 // quantile returns the nearest-rank quantile, or 0 if there are no samples.

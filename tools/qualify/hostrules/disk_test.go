@@ -23,7 +23,7 @@ func TestDisk(t *testing.T) {
 		Devices: []Device{{Name: "nvme0n1", Model: "SAMSUNG MZQLB960HAJR"}},
 		Appends: took(60 * time.Microsecond), Rewrites: took(25 * time.Microsecond),
 	}
-	disks := []Device{{Name: "sda", Model: "ST1000NM0045", Rotational: true, WriteBack: true, SaysWriteBack: true}}
+	disks := []Device{{Name: "sda", Model: "ST1000NM0045", Rotational: true, WriteBack: true, ReportsWriteBack: true}}
 	with := func(change func(*Disk)) Disk {
 		d := nvme
 		change(&d)
@@ -48,7 +48,7 @@ func TestDisk(t *testing.T) {
 			[]answer{{"warning disk.durable", "battery"}}},
 		{"flushes that are swallowed", with(func(d *Disk) { d.Rewrites = took(2 * time.Microsecond) }), []answer{{"failed disk.durable", "sync=disabled"}}},
 		{"nobarrier", with(func(d *Disk) { d.Options = append(d.Options, "nobarrier") }), []answer{{"failed disk.durable", "nobarrier"}}},
-		{"a cache that is not flushed", with(func(d *Disk) { d.Devices = []Device{{Name: "sdb", SaysWriteBack: true}} }), []answer{{"failed disk.durable", "/sys/block/sdb/queue/write_cache"}}},
+		{"a cache that is not flushed", with(func(d *Disk) { d.Devices = []Device{{Name: "sdb", ReportsWriteBack: true}} }), []answer{{"failed disk.durable", "/sys/block/sdb/queue/write_cache"}}},
 		{"a virtual disk", with(func(d *Disk) { d.Devices = []Device{{Name: "vda", Virtual: true, Rotational: true, WriteBack: true}} }), nil},
 		{"in memory", with(func(d *Disk) { d.FileSystem, d.Devices = "tmpfs", nil }), []answer{{"failed disk.durable", "does not survive a power failure"}}},
 		{"nearly full", with(func(d *Disk) { d.FreeBytes = 3 << 30 }), []answer{{"warning disk.room", "3 GiB of 900 GiB"}}},

@@ -11,7 +11,7 @@ import (
 )
 
 // GuestQuestion returns the check of whether a guest with that many vCPUs runs correctly. 0 stands for any guest.
-func AskGuest(cpus int) qualify.Question {
+func GuestQuestion(cpus int) qualify.Question {
 	title := "Guest execution"
 	if cpus > 0 {
 		title = "Guest with " + textfmt.Count(cpus, "vCPU")
@@ -21,7 +21,7 @@ func AskGuest(cpus int) qualify.Question {
 
 // Guest evaluates the result of a test guest's run.
 func Guest(r selftest.Result) qualify.Check {
-	ask := AskGuest(r.CPUs)
+	q := GuestQuestion(r.CPUs)
 	var failures, skipped []string
 	for _, c := range r.Checks {
 		if len(c.Failures) > 0 {
@@ -33,50 +33,50 @@ func Guest(r selftest.Result) qualify.Check {
 	}
 	switch {
 	case failures != nil:
-		return ask.Failed(strings.Join(failures, "; "),
+		return q.Failed(strings.Join(failures, "; "),
 			"Do not run guests on this host. Update the firmware, microcode and kernel, and test the memory (memtest86+). "+
 				"If the problem persists, send this report and the output of `pollux qualify --profile`.")
 	case r.Moves == 0:
-		return ask.NotDone("the test ended before the guest was moved into a new VM", "Allow more time (--run-for), and reduce the load on the host.")
+		return q.NotDone("the test ended before the guest was moved into a new VM", "Allow more time (--run-for), and reduce the load on the host.")
 	}
 	seen := fmt.Sprintf("in %v: captured %s and moved %s into a new VM without errors", r.Elapsed.Round(time.Second), textfmt.Count(r.Pauses, "time"), textfmt.Count(r.Moves, "time"))
 	if skipped != nil {
 		seen += "; not checked: " + strings.Join(skipped, ", ")
 	}
-	return ask.Passed(seen)
+	return q.Passed(seen)
 }
 
 // PauseQuestion and ThroughputQuestion check the cost of protection.
 var (
-	AskPause      = qualify.Question{ID: "guests.pause", Area: AreaGuests, Title: "Checkpoint pause"}
-	AskThroughput = qualify.Question{ID: "guests.throughput", Area: AreaGuests, Title: "Protected guest throughput"}
+	PauseQuestion      = qualify.Question{ID: "guests.pause", Area: AreaGuests, Title: "Checkpoint pause"}
+	ThroughputQuestion = qualify.Question{ID: "guests.throughput", Area: AreaGuests, Title: "Protected guest throughput"}
 )
 
 // Pause evaluates the checkpoint pause against the time of its unavoidable work.
 func Pause(figures []qualify.Figure) qualify.Check {
 	const advice = "Check for other load on this host. Set the CPU frequency governor (cpupower frequency-set -g performance) and the firmware power profile to performance."
-	return measured(AskPause, figures, "close to the time needed to copy pages and save state", "longer than needed to copy pages and save state: something is delaying the guest", advice)
+	return measured(PauseQuestion, figures, "close to the time needed to copy pages and save state", "longer than needed to copy pages and save state: something is delaying the guest", advice)
 }
 
 // MinThroughputCPUs is the number of CPUs needed to run a guest, its replica and both hosts' daemons on one host. With
 // fewer, the test would measure the CPU shortage.
-const EnoughProcessors = 4
+const MinThroughputCPUs = 4
 
 // Throughput evaluates the speed of a guest whose primary and replica both run on this host, against the same guest
 // running solo.
 func Throughput(figures []qualify.Figure) qualify.Check {
-	return measured(AskThroughput, figures, "compared with the same guest running solo", "below target, compared with the same guest running solo",
+	return measured(ThroughputQuestion, figures, "compared with the same guest running solo", "below target, compared with the same guest running solo",
 		"Check for other load on this host. The decisive test uses two hosts: pollux qualify --with HOST.")
 }
 
-func measured(ask qualify.Question, figures []qualify.Figure, good, bad, advice string) qualify.Check {
+func measured(q qualify.Question, figures []qualify.Figure, good, bad, advice string) qualify.Check {
 	if len(figures) == 0 {
-		return ask.NotDone("nothing could be measured", "Run it again when the host is less busy.")
+		return q.NotDone("nothing could be measured", "Run it again when the host is less busy.")
 	}
 	for _, f := range figures {
-		if !f.Reached() {
-			return ask.Warning(bad, advice).With(figures...)
+		if !f.MeetsTarget() {
+			return q.Warning(bad, advice).With(figures...)
 		}
 	}
-	return ask.Passed(good).With(figures...)
+	return q.Passed(good).With(figures...)
 }

@@ -39,9 +39,9 @@ const (
 )
 
 var (
-	askKVM          = qualify.Question{ID: "kvm.device", Area: AreaKVM, Title: "/dev/kvm"}
-	askCapabilities = qualify.Question{ID: "kvm.capabilities", Area: AreaKVM, Title: "Capabilities"}
-	askPaging       = qualify.Question{ID: "kvm.paging", Area: AreaKVM, Title: "Nested paging (EPT/NPT)"}
+	kvmQuestion          = qualify.Question{ID: "kvm.device", Area: AreaKVM, Title: "/dev/kvm"}
+	capabilitiesQuestion = qualify.Question{ID: "kvm.capabilities", Area: AreaKVM, Title: "Capabilities"}
+	pagingQuestion       = qualify.Question{ID: "kvm.paging", Area: AreaKVM, Title: "Nested paging (EPT/NPT)"}
 )
 
 // Works reports whether VMs can be created.
@@ -76,32 +76,32 @@ func (k KVM) device() qualify.Check {
 		if k.Module != "" {
 			seen += "; module " + k.Module
 		}
-		return askKVM.Passed(seen)
+		return kvmQuestion.Passed(seen)
 	case KVMForbidden:
-		return askKVM.NotDone("permission denied for this user", "Run pollux qualify as root, as the daemon does.")
+		return kvmQuestion.NotDone("permission denied for this user", "Run pollux qualify as root, as the daemon does.")
 	case KVMBusy:
-		return askKVM.Failed("another hypervisor is using hardware virtualization", "Stop and disable VirtualBox, VMware or any other hypervisor, and unload its modules.")
+		return kvmQuestion.Failed("another hypervisor is using hardware virtualization", "Stop and disable VirtualBox, VMware or any other hypervisor, and unload its modules.")
 	case KVMFails:
-		return askKVM.Failed("KVM does not work: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
+		return kvmQuestion.Failed("KVM does not work: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
 	}
 	switch {
 	case !k.Flag && k.Hypervisor != "":
-		return askKVM.Failed(fmt.Sprintf("not found: this is a %s virtual machine without nested virtualization", k.Hypervisor),
+		return kvmQuestion.Failed(fmt.Sprintf("not found: this is a %s virtual machine without nested virtualization", k.Hypervisor),
 			"Qualify the physical server that will run guests. For evaluation, enable nested virtualization for this virtual machine.")
 	case !k.Flag:
-		return askKVM.Failed("not found, and the CPU reports no virtualization support",
+		return kvmQuestion.Failed("not found, and the CPU reports no virtualization support",
 			fmt.Sprintf("Enable %s in the firmware setup, then power-cycle the host.", k.firmwareName()))
 	case k.Module != "":
-		return askKVM.Failed(fmt.Sprintf("not found, although %s is loaded", k.Module),
+		return kvmQuestion.Failed(fmt.Sprintf("not found, although %s is loaded", k.Module),
 			"If this is a container, pass the device through. Check the kernel log (dmesg | grep -i kvm).")
 	}
-	return askKVM.Failed("not found; the CPU supports virtualization, but the kernel module is not loaded",
+	return kvmQuestion.Failed("not found; the CPU supports virtualization, but the kernel module is not loaded",
 		fmt.Sprintf("As root: `modprobe %s`. If that fails, enable %s in the firmware setup, then power-cycle the host.", textfmt.Shell(k.module()), k.firmwareName()))
 }
 
 func (k KVM) capabilities() qualify.Check {
 	if k.Report == nil {
-		return askCapabilities.Failed("KVM is not responding: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
+		return capabilitiesQuestion.Failed("KVM is not responding: "+k.Detail, "Check the kernel log for KVM messages (dmesg | grep -i kvm).")
 	}
 	if err := k.Report.Err(); err != nil {
 		var names []string
@@ -112,15 +112,15 @@ func (k KVM) capabilities() qualify.Check {
 		if len(names) == 0 {
 			seen = err.Error()
 		}
-		return askCapabilities.Failed(seen, "Use Linux 5.7 or later, with the distribution's own kvm_intel or kvm_amd.")
+		return capabilitiesQuestion.Failed(seen, "Use Linux 5.7 or later, with the distribution's own kvm_intel or kvm_amd.")
 	}
-	return askCapabilities.Passed(fmt.Sprintf("all required capabilities; up to %d vCPUs per guest", k.Report.MaxVCPUs))
+	return capabilitiesQuestion.Passed(fmt.Sprintf("all required capabilities; up to %d vCPUs per guest", k.Report.MaxVCPUs))
 }
 
 func (k KVM) paging() qualify.Check {
 	if k.NoPaging {
-		return askPaging.Warning(fmt.Sprintf("disabled: guests run several times slower (parameter ept or npt of %s)", k.Module),
+		return pagingQuestion.Warning(fmt.Sprintf("disabled: guests run several times slower (parameter ept or npt of %s)", k.Module),
 			fmt.Sprintf("Remove the parameter from /etc/modprobe.d and the kernel command line, then reload %s. CPUs from before 2009 lack this feature.", k.Module))
 	}
-	return askPaging.Passed("in use")
+	return pagingQuestion.Passed("in use")
 }

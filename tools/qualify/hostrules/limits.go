@@ -16,37 +16,37 @@ type Limits struct {
 }
 
 var (
-	askFiles       = qualify.Question{ID: "limits.files", Area: AreaLimits, Title: "Open files (daemon)"}
-	askSystemFiles = qualify.Question{ID: "limits.system-files", Area: AreaLimits, Title: "Open files (host)"}
+	filesQuestion       = qualify.Question{ID: "limits.files", Area: AreaLimits, Title: "Open files (daemon)"}
+	systemFilesQuestion = qualify.Question{ID: "limits.system-files", Area: AreaLimits, Title: "Open files (host)"}
 )
 
 const (
 	// minFiles is enough for the processes, disks and connections of a few hundred guests.
-	leastFiles = 4096
+	minFiles = 4096
 	// A tenth of the host-wide limit must be free.
-	spareFiles = 10
+	spareFilesDivisor = 10
 	// Recent systemd sets the limit to the largest possible value.
 	unlimited = 1 << 40
 )
 
 // Checks evaluates the limits.
 func (l Limits) Checks() []qualify.Check {
-	whose := "at most %d"
+	format := "at most %d"
 	if !l.Daemon {
-		whose = "at most %d in this shell; the daemon is not running"
+		format = "at most %d in this shell; the daemon is not running"
 	}
-	seen := fmt.Sprintf(whose, l.Files)
-	files := askFiles.Passed(seen)
-	if l.Files < leastFiles {
-		files = askFiles.Warning(seen, "Add LimitNOFILE=65536 to the [Service] section of the daemon's unit.")
+	seen := fmt.Sprintf(format, l.Files)
+	files := filesQuestion.Passed(seen)
+	if l.Files < minFiles {
+		files = filesQuestion.Warning(seen, "Add LimitNOFILE=65536 to the [Service] section of the daemon's unit.")
 	}
 	seen = fmt.Sprintf("%d of %d", l.SystemOpen, l.SystemFiles)
 	if l.SystemFiles > unlimited {
 		seen = fmt.Sprintf("%d, unlimited", l.SystemOpen)
 	}
-	system := askSystemFiles.Passed(seen)
-	if l.SystemOpen > l.SystemFiles-l.SystemFiles/spareFiles {
-		system = askSystemFiles.Failed(seen+": close to the limit", "Raise fs.file-max, or find the process that holds them (lsof).")
+	system := systemFilesQuestion.Passed(seen)
+	if l.SystemOpen > l.SystemFiles-l.SystemFiles/spareFilesDivisor {
+		system = systemFilesQuestion.Failed(seen+": close to the limit", "Raise fs.file-max, or find the process that holds them (lsof).")
 	}
 	return []qualify.Check{files, system}
 }

@@ -22,10 +22,10 @@ type Machine struct {
 }
 
 var (
-	askPhysical = qualify.Question{ID: "machine.physical", Area: AreaMachine, Title: "Physical server"}
-	askKernel   = qualify.Question{ID: "kernel.version", Area: AreaMachine, Title: "Linux"}
-	askTun      = qualify.Question{ID: "kernel.tun", Area: AreaMachine, Title: "TAP devices for guests"}
-	askRecovery = qualify.Question{ID: "kernel.memory-failure", Area: AreaMachine, Title: "Memory failure reporting"}
+	physicalQuestion = qualify.Question{ID: "machine.physical", Area: AreaMachine, Title: "Physical server"}
+	kernelQuestion   = qualify.Question{ID: "kernel.version", Area: AreaMachine, Title: "Linux"}
+	tunQuestion      = qualify.Question{ID: "kernel.tun", Area: AreaMachine, Title: "TAP devices for guests"}
+	recoveryQuestion = qualify.Question{ID: "kernel.memory-failure", Area: AreaMachine, Title: "Memory failure reporting"}
 )
 
 // Checks evaluates the kernel and platform.
@@ -35,27 +35,27 @@ func (m Machine) Checks() []qualify.Check {
 
 func (m Machine) physical() qualify.Check {
 	if m.Hypervisor == "" {
-		return askPhysical.Passed("no hypervisor detected")
+		return physicalQuestion.Passed("no hypervisor detected")
 	}
-	return askPhysical.Warning("this is a virtual machine on "+m.Hypervisor,
+	return physicalQuestion.Warning("this is a virtual machine on "+m.Hypervisor,
 		"Use it for evaluation only. Two hosts on one physical server fail together, and nested virtualization is slow.")
 }
 
 // minKernel is the oldest kernel with all features that Pollux needs.
-var leastKernel = [2]int{5, 7}
+var minKernel = [2]int{5, 7}
 
 func (m Machine) kernel() qualify.Check {
 	v, ok := release(m.Release)
 	switch {
 	case !ok:
-		return askKernel.Warning(fmt.Sprintf("cannot parse the version %q", m.Release), "Use a distribution kernel, Linux 5.7 or later.")
-	case before(v, leastKernel) && enterprise(m.Release):
-		return askKernel.Warning(m.Release+", with distribution backports; its KVM capabilities are checked below",
+		return kernelQuestion.Warning(fmt.Sprintf("cannot parse the version %q", m.Release), "Use a distribution kernel, Linux 5.7 or later.")
+	case before(v, minKernel) && enterprise(m.Release):
+		return kernelQuestion.Warning(m.Release+", with distribution backports; its KVM capabilities are checked below",
 			"Prefer a newer release of the distribution.")
-	case before(v, leastKernel):
-		return askKernel.Failed(m.Release+"; guests need Linux 5.7 or later", "Update the kernel, preferably to 6.1 or later.")
+	case before(v, minKernel):
+		return kernelQuestion.Failed(m.Release+"; guests need Linux 5.7 or later", "Update the kernel, preferably to 6.1 or later.")
 	}
-	return askKernel.Passed(m.Release)
+	return kernelQuestion.Passed(m.Release)
 }
 
 // enterprise reports whether a kernel is from RHEL or a derivative, which backport features without changing the
@@ -66,27 +66,27 @@ func enterprise(release string) bool {
 
 func (m Machine) tun() qualify.Check {
 	if m.NoTun != "" {
-		return askTun.Failed("/dev/net/tun is unusable: "+m.NoTun, "As root: modprobe tun, and load it at boot (echo tun > /etc/modules-load.d/tun.conf).")
+		return tunQuestion.Failed("/dev/net/tun is unusable: "+m.NoTun, "As root: modprobe tun, and load it at boot (echo tun > /etc/modules-load.d/tun.conf).")
 	}
-	return askTun.Passed("/dev/net/tun is usable")
+	return tunQuestion.Passed("/dev/net/tun is usable")
 }
 
 func (m Machine) recovery() qualify.Check {
 	const advice = "Use the distribution's standard kernel (Debian: linux-image-amd64, not -cloud-), and set vm.memory_failure_recovery = 1."
 	if m.ZeroesPages && m.MemoryFailure != "" {
-		return askRecovery.Warning("this kernel would replace damaged guest memory with zeros, so the daemon makes it panic instead (vm.memory_failure_recovery = 0)",
+		return recoveryQuestion.Warning("this kernel would replace damaged guest memory with zeros, so the daemon makes it panic instead (vm.memory_failure_recovery = 0)",
 			"Update the kernel, preferably to 6.1 or later, so that damaged memory is repaired from the replica without a failover.")
 	}
 	switch m.MemoryFailure {
 	case "":
 		if m.Hypervisor != "" {
-			return askRecovery.Skipped("in a virtual machine, the underlying host monitors memory")
+			return recoveryQuestion.Skipped("in a virtual machine, the underlying host monitors memory")
 		}
-		return askRecovery.Warning("the kernel does not report damaged memory (CONFIG_MEMORY_FAILURE): a guest that accesses it can crash the host", advice)
+		return recoveryQuestion.Warning("the kernel does not report damaged memory (CONFIG_MEMORY_FAILURE): a guest that accesses it can crash the host", advice)
 	case "0":
-		return askRecovery.Warning("the kernel panics on damaged memory (vm.memory_failure_recovery = 0)", advice)
+		return recoveryQuestion.Warning("the kernel panics on damaged memory (vm.memory_failure_recovery = 0)", advice)
 	}
-	return askRecovery.Passed("the kernel reports damaged pages, which are then repaired from the replica")
+	return recoveryQuestion.Passed("the kernel reports damaged pages, which are then repaired from the replica")
 }
 
 // release parses the major and minor version of a kernel release.

@@ -24,7 +24,7 @@ type Memory struct {
 	Controllers int
 	Errors      []edac.Errors
 	// HidesCorrected is true if the kernel does not report corrected errors (CONFIG_RAS_CEC).
-	Swallows bool
+	HidesCorrected bool
 
 	Overcommit int // vm.overcommit_memory
 	SwapBytes  uint64
@@ -37,37 +37,37 @@ type Memory struct {
 }
 
 var (
-	askRoom       = qualify.Question{ID: "memory.room", Area: AreaMemory, Title: "Memory for guests"}
-	askECC        = qualify.Question{ID: "memory.ecc", Area: AreaMemory, Title: "Error correction (ECC)"}
-	askErrors     = qualify.Question{ID: "memory.errors", Area: AreaMemory, Title: "Memory errors"}
-	askOvercommit = qualify.Question{ID: "memory.overcommit", Area: AreaMemory, Title: "Overcommitment"}
-	askSwap       = qualify.Question{ID: "memory.swap", Area: AreaMemory, Title: "Swap space"}
+	freeMemoryQuestion = qualify.Question{ID: "memory.room", Area: AreaMemory, Title: "Memory for guests"}
+	eccQuestion        = qualify.Question{ID: "memory.ecc", Area: AreaMemory, Title: "Error correction (ECC)"}
+	errorsQuestion     = qualify.Question{ID: "memory.errors", Area: AreaMemory, Title: "Memory errors"}
+	overcommitQuestion = qualify.Question{ID: "memory.overcommit", Area: AreaMemory, Title: "Overcommitment"}
+	swapQuestion       = qualify.Question{ID: "memory.swap", Area: AreaMemory, Title: "Swap space"}
 )
 
 // minAvailableBytes is less than one ordinary guest needs.
-const leastRoom = 1 << 30
+const minAvailableBytes = 1 << 30
 
 // Checks evaluates the memory.
 func (m Memory) Checks() []qualify.Check {
-	checks := []qualify.Check{m.room(), m.ecc()}
+	checks := []qualify.Check{m.capacity(), m.ecc()}
 	if m.Controllers > 0 {
 		checks = append(checks, m.errors())
 	}
 	return append(checks, m.overcommit(), m.swap(), m.NUMA.check())
 }
 
-func (m Memory) room() qualify.Check {
+func (m Memory) capacity() qualify.Check {
 	seen := fmt.Sprintf("%s total, %s free", textfmt.Size(m.TotalBytes), textfmt.Size(m.AvailableBytes))
 	if m.ReservedBytes > 0 {
 		seen += fmt.Sprintf("; another %s reserved as huge pages", textfmt.Size(m.ReservedBytes))
 	}
 	switch {
-	case m.AvailableBytes < leastRoom && m.ReservedBytes > leastRoom:
-		return askRoom.Warning(seen+", which guests do not use", "Lower vm.nr_hugepages.")
-	case m.AvailableBytes < leastRoom:
-		return askRoom.Warning(seen, "A host also needs memory for the replicas of its peer's guests. Add memory, or find what is using it.")
+	case m.AvailableBytes < minAvailableBytes && m.ReservedBytes > minAvailableBytes:
+		return freeMemoryQuestion.Warning(seen+", which guests do not use", "Lower vm.nr_hugepages.")
+	case m.AvailableBytes < minAvailableBytes:
+		return freeMemoryQuestion.Warning(seen, "A host also needs memory for the replicas of its peer's guests. Add memory, or find what is using it.")
 	}
-	return askRoom.Passed(seen)
+	return freeMemoryQuestion.Passed(seen)
 }
 
 // drivers names the EDAC drivers for the CPU vendor's servers.
@@ -87,18 +87,18 @@ func (m Memory) ecc() qualify.Check {
 	}
 	switch {
 	case m.Hypervisor != "":
-		return askECC.Skipped("in a virtual machine, the underlying host monitors memory")
-	case corrects && m.Swallows:
-		return askECC.Warning(fmt.Sprintf("%s; but the kernel hides corrected errors, so a failing module goes unnoticed", strings.Join(m.Modes, ", ")),
+		return eccQuestion.Skipped("in a virtual machine, the underlying host monitors memory")
+	case corrects && m.HidesCorrected:
+		return eccQuestion.Warning(fmt.Sprintf("%s; but the kernel hides corrected errors, so a failing module goes unnoticed", strings.Join(m.Modes, ", ")),
 			"Add ras=cec_disable to the kernel command line.")
 	case corrects:
-		return askECC.Passed(fmt.Sprintf("%s; the kernel monitors %s", strings.Join(m.Modes, ", "), textfmt.Count(m.Controllers, "memory controller")))
+		return eccQuestion.Passed(fmt.Sprintf("%s; the kernel monitors %s", strings.Join(m.Modes, ", "), textfmt.Count(m.Controllers, "memory controller")))
 	case m.Controllers > 0, m.Correction == "none":
-		return askECC.Warning("no ECC: "+without, replace)
+		return eccQuestion.Warning("no ECC: "+without, replace)
 	case m.Correction == "":
-		return askECC.Warning("neither the firmware nor the kernel reports whether ECC is present", "Check the server's data sheet. "+replace)
+		return eccQuestion.Warning("neither the firmware nor the kernel reports whether ECC is present", "Check the server's data sheet. "+replace)
 	}
-	return askECC.Warning(fmt.Sprintf("the firmware reports %s correction, but no kernel driver counts errors, so a failing module goes unnoticed", m.Correction),
+	return eccQuestion.Warning(fmt.Sprintf("the firmware reports %s correction, but no kernel driver counts errors, so a failing module goes unnoticed", m.Correction),
 		fmt.Sprintf("Load the memory controller driver (%s); Debian's -cloud- kernels have none. Or configure the BMC to report errors (pollux fault report).", m.drivers()))
 }
 
@@ -120,30 +120,30 @@ func (m Memory) errors() qualify.Check {
 	}
 	switch {
 	case broken != nil:
-		return askErrors.Failed("uncorrectable errors in "+strings.Join(broken, ", "), "Replace the module, then qualify again.")
+		return errorsQuestion.Failed("uncorrectable errors in "+strings.Join(broken, ", "), "Replace the module, then qualify again.")
 	case worn != nil:
-		return askErrors.Warning("many corrected errors in "+strings.Join(worn, ", "), "Replace the module soon: it is likely to develop uncorrectable errors.")
+		return errorsQuestion.Warning("many corrected errors in "+strings.Join(worn, ", "), "Replace the module soon: it is likely to develop uncorrectable errors.")
 	case corrected > 0:
-		return askErrors.Passed(fmt.Sprintf("%d corrected since boot, spread over the modules", corrected))
+		return errorsQuestion.Passed(fmt.Sprintf("%d corrected since boot, spread over the modules", corrected))
 	}
-	return askErrors.Passed("none since boot")
+	return errorsQuestion.Passed("none since boot")
 }
 
 func (m Memory) overcommit() qualify.Check {
 	if m.Overcommit == 2 {
-		return askOvercommit.Warning("disabled (vm.overcommit_memory = 2): an allocation for a running guest can fail, which terminates its process",
+		return overcommitQuestion.Warning("disabled (vm.overcommit_memory = 2): an allocation for a running guest can fail, which terminates its process",
 			"Set vm.overcommit_memory = 0 on hosts.")
 	}
-	return askOvercommit.Passed(fmt.Sprintf("vm.overcommit_memory = %d", m.Overcommit))
+	return overcommitQuestion.Passed(fmt.Sprintf("vm.overcommit_memory = %d", m.Overcommit))
 }
 
 func (m Memory) swap() qualify.Check {
 	switch {
 	case m.SwapBytes == 0:
-		return askSwap.Passed("none")
+		return swapQuestion.Passed("none")
 	case m.SwapOff:
-		return askSwap.Passed(textfmt.Size(m.SwapBytes) + ", which guests do not use (memory.swap.max = 0)")
+		return swapQuestion.Passed(textfmt.Size(m.SwapBytes) + ", which guests do not use (memory.swap.max = 0)")
 	}
-	return askSwap.Failed(textfmt.Size(m.SwapBytes)+", which guests can't be kept out of, so none starts",
+	return swapQuestion.Failed(textfmt.Size(m.SwapBytes)+", which guests can't be kept out of, so none starts",
 		"Run swapoff -a and remove swap from /etc/fstab, or boot with cgroup v2 (systemd.unified_cgroup_hierarchy=1).")
 }

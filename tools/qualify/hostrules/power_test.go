@@ -3,8 +3,8 @@ package hostrules
 import "testing"
 
 func TestPower(t *testing.T) {
-	tco := Dog{Device: "/dev/watchdog0", Identity: "iTCO_wdt"}
-	armed, soft := tco, Dog{Device: "/dev/watchdog0", Identity: "Software Watchdog"}
+	tco := WatchdogDevice{Device: "/dev/watchdog0", Identity: "iTCO_wdt"}
+	armed, soft := tco, WatchdogDevice{Device: "/dev/watchdog0", Identity: "Software Watchdog"}
 	armed.Armed = true
 	ours := armed
 	ours.Ours = true
@@ -14,15 +14,15 @@ func TestPower(t *testing.T) {
 		p    Power
 		want []answer
 	}{
-		{"a server's watchdog and a management controller", Power{Watchdog: "/dev/watchdog", Dogs: []Dog{tco}, Fences: []Fence{{Host: "b", Agent: "fence_ipmilan", Power: "on"}}}, nil},
-		{"the daemon holds it", Power{Watchdog: "/dev/watchdog", Dogs: []Dog{ours}}, []answer{noFence}},
-		{"systemd holds it", Power{Watchdog: "/dev/watchdog0", Dogs: []Dog{armed}}, []answer{noFence, {"failed power.watchdog", "RuntimeWatchdogSec="}}},
-		{"softdog", Power{Watchdog: "/dev/watchdog", Dogs: []Dog{soft}}, []answer{noFence, {"warning power.watchdog", "not if the kernel hangs"}}},
-		{"not used", Power{Dogs: []Dog{tco}}, []answer{noFence, {"warning power.watchdog", `watchdog = "/dev/watchdog0"`}}},
+		{"a server's watchdog and a management controller", Power{Watchdog: "/dev/watchdog", Devices: []WatchdogDevice{tco}, Fences: []Fence{{Host: "b", Agent: "fence_ipmilan", Power: "on"}}}, nil},
+		{"the daemon holds it", Power{Watchdog: "/dev/watchdog", Devices: []WatchdogDevice{ours}}, []answer{noFence}},
+		{"systemd holds it", Power{Watchdog: "/dev/watchdog0", Devices: []WatchdogDevice{armed}}, []answer{noFence, {"failed power.watchdog", "RuntimeWatchdogSec="}}},
+		{"softdog", Power{Watchdog: "/dev/watchdog", Devices: []WatchdogDevice{soft}}, []answer{noFence, {"warning power.watchdog", "not if the kernel hangs"}}},
+		{"not used", Power{Devices: []WatchdogDevice{tco}}, []answer{noFence, {"warning power.watchdog", `watchdog = "/dev/watchdog0"`}}},
 		{"none", Power{}, []answer{noFence, {"warning power.watchdog", "kernel.panic = 10"}}},
 		{"none, and it boots after a panic", Power{PanicSeconds: 10}, []answer{noFence, {"warning power.watchdog", "a hung host needs a manual reset"}}},
 		{"its driver is not loaded", Power{Watchdog: "/dev/watchdog"}, []answer{noFence, {"failed power.watchdog", "/etc/modules-load.d"}}},
-		{"the fence device does not answer", Power{Watchdog: "/dev/watchdog", Dogs: []Dog{tco}, Fences: []Fence{{Host: "b", Agent: "fence_ipmilan", Error: "the fence agent did not end in time"}}},
+		{"the fence device does not answer", Power{Watchdog: "/dev/watchdog", Devices: []WatchdogDevice{tco}, Fences: []Fence{{Host: "b", Agent: "fence_ipmilan", Error: "the fence agent did not end in time"}}},
 			[]answer{{"failed power.fence", "pollux fence test b"}}},
 	} {
 		expect(t, c.name, c.p.Checks(), c.want...)

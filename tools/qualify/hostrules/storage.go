@@ -15,23 +15,23 @@ type Encryption struct {
 
 // Encryption and reflinks are the site's choice, so their absence is reported without a warning.
 func (d Disk) encryption() qualify.Check {
-	ask := d.question("encryption", "Encryption of")
+	q := d.question("encryption", "Encryption of")
 	formats, disks := strings.Join(d.Encryption.Formats, ", "), strings.Join(d.Encryption.Unencrypted, ", ")
 	switch {
 	case formats != "" && disks != "":
-		return ask.Warning("only partly encrypted: data reaches "+disks+" unencrypted", "Put every member of the volume or array on LUKS, or LUKS on top of it.")
+		return q.Warning("only partly encrypted: data reaches "+disks+" unencrypted", "Put every member of the volume or array on LUKS, or LUKS on top of it.")
 	case formats != "":
-		return ask.Passed("encrypted with " + formats)
+		return q.Passed("encrypted with " + formats)
 	case disks != "":
-		return ask.Passed("not encrypted by this host: unless the hardware encrypts, anyone with " + disks + " can read the data. LUKS prevents that")
+		return q.Passed("not encrypted by this host: unless the hardware encrypts, anyone with " + disks + " can read the data. LUKS prevents that")
 	}
-	return ask.Passed("unknown: no block device is visible below " + cmp.Or(d.FileSystem, "the file system"))
+	return q.Passed("unknown: no block device is visible below " + cmp.Or(d.FileSystem, "the file system"))
 }
 
 func (d Disk) reflink() qualify.Check {
-	ask, name := d.question("reflink", "Reflinks in"), cmp.Or(d.FileSystem, "the file system")
+	q, name := d.question("reflink", "Reflinks in"), cmp.Or(d.FileSystem, "the file system")
 	if d.Reflinks {
-		return ask.Passed(name + " supports reflinks: snapshots and clones share blocks with their disk")
+		return q.Passed(name + " supports reflinks: snapshots and clones share blocks with their disk")
 	}
-	return ask.Passed(name + " has no reflinks here: each snapshot and clone is a full copy. XFS with reflink=1 and Btrfs avoid that")
+	return q.Passed(name + " has no reflinks here: each snapshot and clone is a full copy. XFS with reflink=1 and Btrfs avoid that")
 }

@@ -7,22 +7,22 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-var askWitness = qualify.Question{ID: "machine.witness", Area: AreaMachine, Title: "Witness"}
+var witnessQuestion = qualify.Question{ID: "machine.witness", Area: AreaMachine, Title: "Witness"}
 
 // Witness evaluates where a witness runs. hypervisor is empty on bare metal.
 func Witness(hypervisor string) qualify.Check {
 	const seen = "this member is a witness: it runs no guests, so guest requirements were not checked"
 	if hypervisor != "" {
-		return askWitness.Warning(seen+". It is a virtual machine on "+hypervisor+": if it fails together with a host of the pair, failover is impossible",
+		return witnessQuestion.Warning(seen+". It is a virtual machine on "+hypervisor+": if it fails together with a host of the pair, failover is impossible",
 			"Run it outside both hosts, with independent power and storage, and never revert it to a snapshot. If that is the case: --accept machine.witness=REASON.")
 	}
-	return askWitness.Passed(seen)
+	return witnessQuestion.Passed(seen)
 }
 
 // guestOnlyChecks lists the ID prefixes of the checks that matter only for guests.
-var forGuests = []string{"memory.room", "memory.overcommit", "memory.swap", "memory.numa", "clock.source", "clock.counter", "network.bridge"}
+var guestOnlyChecks = []string{"memory.room", "memory.overcommit", "memory.swap", "memory.numa", "clock.source", "clock.counter", "network.bridge"}
 
 // MattersToWitness reports whether a check applies to a member that runs no guests.
 func MattersToWitness(c qualify.Check) bool {
-	return !slices.ContainsFunc(forGuests, func(id string) bool { return strings.HasPrefix(c.ID, id) })
+	return !slices.ContainsFunc(guestOnlyChecks, func(id string) bool { return strings.HasPrefix(c.ID, id) })
 }

@@ -12,55 +12,55 @@ import (
 )
 
 const (
-	lookEvery     = 50 * time.Millisecond
-	protectedTime = 2 * time.Minute // for the first protection, and after each fault
-	removedTime   = 90 * time.Second
-	answerTime    = 10 * time.Second
+	pollInterval   = 50 * time.Millisecond
+	protectTimeout = 2 * time.Minute // for the first protection, and after each fault
+	removeTimeout  = 90 * time.Second
+	requestTimeout = 10 * time.Second
 )
 
 // trial is the test guest. It exists until remove is called or this process exits.
 type trial struct {
-	client *console.Client
-	name   string
-	order  context.CancelFunc
-	over   chan struct{} // closed when the daemon no longer keeps the guest
-	err    error         // the reason; valid once done is closed
+	client  *console.Client
+	name    string
+	release context.CancelFunc
+	done    chan struct{} // closed when the daemon no longer keeps the guest
+	err     error         // the reason; valid once done is closed
 }
 
 // startTrial has the daemon create the test guest. The returned context is canceled when the guest is gone.
-func begin(ctx context.Context, c *console.Client, q console.TrialRequest) (*trial, context.Context) {
-	t := &trial{client: c, name: q.Name, over: make(chan struct{})}
+func startTrial(ctx context.Context, c *console.Client, q console.TrialRequest) (*trial, context.Context) {
+	t := &trial{client: c, name: q.Name, done: make(chan struct{})}
 	// The request outlives an interruption, so that the guest is removed only after everything else has stopped.
-	held, order := context.WithCancel(context.WithoutCancel(ctx))
-	t.order = order
-	lives, lost := context.WithCancelCause(ctx)
+	held, release := context.WithCancel(context.WithoutCancel(ctx))
+	t.release = release
+	guestCtx, lost := context.WithCancelCause(ctx)
 	go func() {
 		t.err = c.Trial(held, q)
-		close(t.over)
+		close(t.done)
 		lost(fmt.Errorf("the test guest's lease was lost: %w", t.err))
 	}()
-	return t, lives
+	return t, guestCtx
 }
 
 // whileGuestExists wraps a step so that it is canceled when the guest is gone, with that cause as its error.
-func while(lives context.Context, do func(context.Context) ([]qualify.Check, error)) func(context.Context) ([]qualify.Check, error) {
+func whileGuestExists(guestCtx context.Context, do func(context.Context) ([]qualify.Check, error)) func(context.Context) ([]qualify.Check, error) {
 	return func(ctx context.Context) ([]qualify.Check, error) {
 		both, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		defer context.AfterFunc(lives, func() { cancel(context.Cause(lives)) })()
+		defer context.AfterFunc(guestCtx, func() { cancel(context.Cause(guestCtx)) })()
 		checks, err := do(both)
-		if err != nil && ctx.Err() == nil && lives.Err() != nil {
-			err = context.Cause(lives)
+		if err != nil && ctx.Err() == nil && guestCtx.Err() != nil {
+			err = context.Cause(guestCtx)
 		}
 		return checks, err
 	}
 }
 
 // remove releases the guest and waits until it is deleted.
-func (t *trial) end(ctx context.Context) error {
-	t.order()
-	<-t.over
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removedTime)
+func (t *trial) remove(ctx context.Context) error {
+	t.release()
+	<-t.done
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
 	for {
 		_, err := t.client.Guest(ctx, t.name)
@@ -71,7 +71,7 @@ func (t *trial) end(ctx context.Context) error {
 			err = errors.New("it is still stopping")
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("guest %s is not deleted yet; the daemons will finish deleting it: %w", t.name, err)
 		}
@@ -84,8 +84,8 @@ func (t *trial) await(ctx context.Context, limit time.Duration, what string, wan
 	defer cancel()
 	last := "not reported by any host"
 	for {
-		asking, done := context.WithTimeout(ctx, answerTime)
-		g, err := t.client.Guest(asking, t.name)
+		requestCtx, done := context.WithTimeout(ctx, requestTimeout)
+		g, err := t.client.Guest(requestCtx, t.name)
 		done()
 		if err == nil {
 			ok, err := wanted(g)
@@ -100,7 +100,7 @@ func (t *trial) await(ctx context.Context, limit time.Duration, what string, wan
 			last = err.Error()
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				return nil, err
@@ -112,13 +112,13 @@ func (t *trial) await(ctx context.Context, limit time.Duration, what string, wan
 
 // protected waits until the guest is protected.
 func (t *trial) protected(ctx context.Context) (*console.Guest, error) {
-	return t.await(ctx, protectedTime, "the guest was protected", func(g *console.Guest) (bool, error) {
+	return t.await(ctx, protectTimeout, "the guest was protected", func(g *console.Guest) (bool, error) {
 		return g.State == "protected" && g.Replica != "" && g.Replica != g.Primary, nil
 	})
 }
 
 // primaryStatus returns the status of the primary's process, or nil.
-func primary(g *console.Guest) *ipc.Status {
+func primaryStatus(g *console.Guest) *ipc.Status {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
 			return p.Status

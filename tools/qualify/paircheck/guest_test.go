@@ -28,7 +28,7 @@ func TestWhile(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		lives, lost := context.WithCancelCause(ctx)
 		r := qualify.New("1", "ann", time.Now())
-		steps.New(r, nil).Do(ctx, steps.Step{Question: askTakeovers, Limit: time.Minute, Run: while(lives, func(ctx context.Context) ([]qualify.Check, error) {
+		steps.New(r, nil).Do(ctx, steps.Step{Question: failoverGuestQuestion, Limit: time.Minute, Run: whileGuestExists(lives, func(ctx context.Context) ([]qualify.Check, error) {
 			c.end(lost, interrupt)
 			return wait(ctx)
 		})})

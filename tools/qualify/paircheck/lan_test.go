@@ -41,15 +41,15 @@ func TestPlug(t *testing.T) {
 	}
 	var l *lan
 	if err := host.Do(func() (err error) {
-		l, err = plug("br0")
+		l, err = newLAN("br0")
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if !l.clients.IsLinkLocalUnicast() || !l.host.IsLinkLocalUnicast() || l.clients == l.host {
-		t.Errorf("the clients have %v, the guest is to have %v", l.clients, l.host)
+	if !l.clients.IsLinkLocalUnicast() || !l.guest.IsLinkLocalUnicast() || l.clients == l.guest {
+		t.Errorf("the clients have %v, the guest is to have %v", l.clients, l.guest)
 	}
-	l.host = guest
+	l.guest = guest
 	var server net.Listener
 	if err := host.Do(func() error {
 		br, err := netlink.LinkByName("br0")
@@ -79,7 +79,7 @@ func TestPlug(t *testing.T) {
 	c.Close()
 	if err := host.Do(func() error {
 		l.close()
-		if _, err := netlink.LinkByName(l.cable); err == nil {
+		if _, err := netlink.LinkByName(l.vethName); err == nil {
 			t.Error("the cable is still there")
 		}
 		return nil
@@ -91,7 +91,7 @@ func TestPlug(t *testing.T) {
 // An address that somebody has is not taken, and a network in which everybody answers is told.
 func TestFreeAddress(t *testing.T) {
 	var first netip.Addr
-	a, err := free(func(a netip.Addr) (bool, error) {
+	a, err := freeAddress(func(a netip.Addr) (bool, error) {
 		if !first.IsValid() {
 			first = a
 		}
@@ -100,7 +100,7 @@ func TestFreeAddress(t *testing.T) {
 	if err != nil || a == first || !netip.MustParsePrefix("169.254.0.0/16").Contains(a) {
 		t.Errorf("%v is taken, where %v is somebody's: %v", a, first, err)
 	}
-	if _, err := free(func(netip.Addr) (bool, error) { return true, nil }, netip.Addr{}); err == nil {
+	if _, err := freeAddress(func(netip.Addr) (bool, error) { return true, nil }, netip.Addr{}); err == nil {
 		t.Error("an address that somebody has is taken")
 	}
 }

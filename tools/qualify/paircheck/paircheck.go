@@ -29,21 +29,21 @@ const (
 	// MaxRounds is the maximum of Options.Rounds.
 	MaxRounds = 1000
 
-	lookTime = time.Minute
-	linkTime = 2 * time.Minute
+	queryTimeout = time.Minute
+	linkTimeout  = 2 * time.Minute
 	// syncTimeout is how long to wait for another guest's replica to finish synchronizing, which needs the links.
-	fillingTime = 5 * time.Minute
-	fillingLook = time.Second
+	syncTimeout      = 5 * time.Minute
+	syncPollInterval = time.Second
 )
 
 // pair holds what is known about the two hosts.
 type pair struct {
 	Options
-	here   string // this host's name
-	status *console.ClusterStatus
-	out    []raftstate.Out
-	a, b   *console.Survey // surveys of this host and of the other
-	run    *steps.Runner
+	here        string // this host's name
+	status      *console.ClusterStatus
+	quarantined []raftstate.Out
+	a, b        *console.Survey // surveys of this host and of the other
+	run         *steps.Runner
 }
 
 // Qualify checks whether this host and another one can protect guests, and adds the results to r. It returns an error
@@ -51,7 +51,7 @@ type pair struct {
 func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
 	o.Rounds = cmp.Or(o.Rounds, DefaultRounds)
 	p := &pair{Options: o, run: run}
-	if err := p.meet(ctx); err != nil {
+	if err := p.survey(ctx); err != nil {
 		if ctx.Err() != nil {
 			return errors.New("interrupted before any check ran")
 		}
@@ -60,54 +60,54 @@ func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Repor
 	for _, s := range []*console.Survey{p.a, p.b} {
 		r.AddMachine(identity(s))
 	}
-	members := judgeMembers(p.status, p.out, p.here, p.With)
+	members := evaluateMembers(p.status, p.quarantined, p.here, p.With)
 	run.Add(members...)
-	fits := p.processors(ctx)
-	linked := p.links(ctx)
-	run.Add(judgeClocks(p.a, p.b)...)
-	run.Add(judgeDisks(p.a, p.b)...)
-	room := judgeRoom(p.a, p.b)
-	run.Add(room...)
-	network, found := judgeNetwork(p.a, p.b, p.Bridge, p.used())
+	fits := p.checkCPUs(ctx)
+	linked := p.checkLinks(ctx)
+	run.Add(evaluateClocks(p.a, p.b)...)
+	run.Add(evaluateDisks(p.a, p.b)...)
+	capacity := evaluateCapacity(p.a, p.b)
+	run.Add(capacity...)
+	network, found := evaluateNetwork(p.a, p.b, p.Bridge, p.usedNetworks())
 	run.Add(found...)
 	switch {
 	case ctx.Err() != nil:
-		run.Add(askTakeovers.NotDone("interrupted", "Run it again and let it finish."))
-	case !fits || !linked || !good(room) || network.Name == "" || !good(members):
-		run.Add(askTakeovers.NotDone("no test guest was started, because it could not have been protected", "Fix the failed checks, then run it again."))
+		run.Add(failoverGuestQuestion.NotDone("interrupted", "Run it again and let it finish."))
+	case !fits || !linked || !allPassed(capacity) || network.Name == "" || !allPassed(members):
+		run.Add(failoverGuestQuestion.NotDone("no test guest was started, because it could not have been protected", "Fix the failed checks, then run it again."))
 	default:
-		if p.undisturbed(ctx) {
-			p.takeovers(ctx, network)
+		if p.awaitIdle(ctx) {
+			p.checkFailovers(ctx, network)
 		}
 	}
 	p.clockRate(ctx)
 	return nil
 }
 
-var askTakeovers = qualify.Question{ID: "takeover.guest", Area: areaTakeovers, Title: "Test guest"}
+var failoverGuestQuestion = qualify.Question{ID: "takeover.guest", Area: areaFailovers, Title: "Test guest"}
 
 // allPassed reports whether later steps can rely on these checks: none has failed or is open. Warnings count as passed.
-func good(checks []qualify.Check) bool {
+func allPassed(checks []qualify.Check) bool {
 	return !slices.ContainsFunc(checks, func(c qualify.Check) bool { return c.Result == qualify.Failed || c.Open })
 }
 
 // survey fetches the cluster's status and the surveys of both hosts.
-func (p *pair) meet(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+func (p *pair) survey(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if p.status, err = p.Client.Status(ctx); err != nil {
 		return err
 	}
 	p.here = p.status.Host
-	if err := check(p.status, p.With); err != nil {
+	if err := checkPeer(p.status, p.With); err != nil {
 		return err
 	}
 	f, err := p.Client.Fencing(ctx)
 	if err != nil {
 		return err
 	}
-	p.out = f.KeptOut
-	p.run.Tell("collecting information from hosts %s and %s", p.here, p.With)
+	p.quarantined = f.KeptOut
+	p.run.Progressf("collecting information from hosts %s and %s", p.here, p.With)
 	if p.a, err = p.Client.Survey(ctx, p.here, console.SurveyRequest{}); err == nil {
 		p.b, err = p.Client.Survey(ctx, p.With, console.SurveyRequest{})
 	}
@@ -115,7 +115,7 @@ func (p *pair) meet(ctx context.Context) (err error) {
 }
 
 // checkPeer returns an error if the host named with cannot be paired with the connected member.
-func check(s *console.ClusterStatus, with string) error {
+func checkPeer(s *console.ClusterStatus, with string) error {
 	if s.Role != "host" {
 		return console.Errorf(console.CodeRefused, "%s is a witness and runs no guests: run this on one of the two hosts", s.Host)
 	}
@@ -145,53 +145,53 @@ func identity(s *console.Survey) qualify.Machine {
 }
 
 // checkCPUs uses dry runs to find the CPU policies with which guests can run on both hosts.
-func (p *pair) processors(ctx context.Context) bool {
-	if none := judgeKVM(p.a, p.b); none != nil {
+func (p *pair) checkCPUs(ctx context.Context) bool {
+	if none := evaluateKVM(p.a, p.b); none != nil {
 		p.run.Add(none...)
 		return false
 	}
-	return p.run.Do(ctx, steps.Step{Question: askPolicy, Limit: lookTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
-		ask := func(policy string, hosts ...string) error {
-			_, err := p.Client.Create(ctx, console.CreateRequest{Name: console.NewTrialName(), Spec: specOf(policy, hosts), DryRun: true})
+	return p.run.Do(ctx, steps.Step{Question: policyQuestion, Limit: queryTimeout, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		dryRun := func(policy string, hosts ...string) error {
+			_, err := p.Client.Create(ctx, console.CreateRequest{Name: console.NewTrialName(), Spec: minimalSpec(policy, hosts), DryRun: true})
 			return err
 		}
 		var all []policy
 		for _, name := range []string{"pair", "host", "x86-64-v2", "x86-64-v3", "x86-64-v4"} {
-			all = append(all, policy{name: name, here: ask(name, p.here), there: ask(name, p.With), both: ask(name, p.here, p.With), back: ask(name, p.With, p.here)})
+			all = append(all, policy{name: name, here: dryRun(name, p.here), there: dryRun(name, p.With), both: dryRun(name, p.here, p.With), back: dryRun(name, p.With, p.here)})
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		return judgeProcessors(p.status, p.here, p.With, all), nil
+		return evaluateCPUs(p.status, p.here, p.With, all), nil
 	}})
 }
 
 // minimalSpec returns the spec of a small guest with the given CPU policy.
-func specOf(policy string, hosts []string) raftstate.Spec {
+func minimalSpec(policy string, hosts []string) raftstate.Spec {
 	return raftstate.Spec{Hosts: hosts, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, CPU: raftstate.CPUSpec{Policy: policy}}
 }
 
 // checkLinks measures each link separately. It reports whether at least one can carry checkpoints.
-func (p *pair) links(ctx context.Context) bool {
-	var gauges []console.LinkGauge
+func (p *pair) checkLinks(ctx context.Context) bool {
+	var measurements []console.LinkGauge
 	for i := range p.a.Links {
-		q := askLink
+		q := linkQuestion
 		q.Title = fmt.Sprintf("Link %d", i)
-		p.run.Do(ctx, steps.Step{Question: q, Limit: linkTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		p.run.Do(ctx, steps.Step{Question: q, Limit: linkTimeout, Run: func(ctx context.Context) ([]qualify.Check, error) {
 			g, err := p.Client.GaugeLink(ctx, p.With, console.LinkRequest{Link: i})
 			if err != nil {
 				return nil, err
 			}
-			gauges = append(gauges, *g)
-			return judgeLink(p.a, p.b, g), nil
+			measurements = append(measurements, *g)
+			return evaluateLink(p.a, p.b, g), nil
 		}})
 	}
-	p.run.Add(judgeLinks(p.a, p.b, gauges)...)
-	return slices.ContainsFunc(gauges, func(g console.LinkGauge) bool { return g.Problem == "" })
+	p.run.Add(evaluateLinks(p.a, p.b, measurements)...)
+	return slices.ContainsFunc(measurements, func(g console.LinkGauge) bool { return g.Problem == "" })
 }
 
 // usedNetworks returns the networks of the guests that have both hosts.
-func (p *pair) used() (names []string) {
+func (p *pair) usedNetworks() (names []string) {
 	for _, g := range p.status.Guests {
 		if slices.Contains(g.Spec.Hosts, p.here) && slices.Contains(g.Spec.Hosts, p.With) {
 			for _, n := range g.Spec.Nets {
@@ -204,30 +204,30 @@ func (p *pair) used() (names []string) {
 
 // awaitIdle waits until no guest on the two hosts is synchronizing its replica and no test guest of an earlier
 // qualification is left. It reports whether that happened in time.
-func (p *pair) undisturbed(ctx context.Context) bool {
-	told := ""
+func (p *pair) awaitIdle(ctx context.Context) bool {
+	reported := ""
 	for begun := time.Now(); ; {
 		guests, err := p.Client.Guests(ctx)
 		if err != nil {
-			p.run.Add(askTakeovers.NotDone(err.Error(), "Check pollux status, then run it again."))
+			p.run.Add(failoverGuestQuestion.NotDone(err.Error(), "Check pollux status, then run it again."))
 			return false
 		}
-		what := busy(guests, p.here, p.With)
+		what := busyReason(guests, p.here, p.With)
 		if what == "" {
 			return true
 		}
-		if what != told {
-			told = what
-			p.run.Tell("waiting: %s", what)
+		if what != reported {
+			reported = what
+			p.run.Progressf("waiting: %s", what)
 		}
-		if time.Since(begun) > fillingTime {
-			p.run.Add(askTakeovers.NotDone(what, "Wait for it to finish (pollux status --watch), then run it again."))
+		if time.Since(begun) > syncTimeout {
+			p.run.Add(failoverGuestQuestion.NotDone(what, "Wait for it to finish (pollux status --watch), then run it again."))
 			return false
 		}
 		select {
-		case <-time.After(fillingLook):
+		case <-time.After(syncPollInterval):
 		case <-ctx.Done():
-			p.run.Add(askTakeovers.NotDone("interrupted", "Run it again and let it finish."))
+			p.run.Add(failoverGuestQuestion.NotDone("interrupted", "Run it again and let it finish."))
 			return false
 		}
 	}
@@ -235,7 +235,7 @@ func (p *pair) undisturbed(ctx context.Context) bool {
 
 // busyReason describes a guest that would interfere with a test guest, or suffer from it. It returns "" if there is
 // none.
-func busy(guests []console.Guest, hosts ...string) string {
+func busyReason(guests []console.Guest, hosts ...string) string {
 	for _, g := range guests {
 		switch {
 		case !slices.ContainsFunc(hosts, func(h string) bool { return slices.Contains(g.Spec.Hosts, h) }):
@@ -250,11 +250,11 @@ func busy(guests []console.Guest, hosts ...string) string {
 
 // clockRate compares the rates of the two clocks over the whole qualification.
 func (p *pair) clockRate(ctx context.Context) {
-	p.run.Do(ctx, steps.Step{Question: askClockRate, Limit: lookTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+	p.run.Do(ctx, steps.Step{Question: clockRateQuestion, Limit: queryTimeout, Run: func(ctx context.Context) ([]qualify.Check, error) {
 		s, err := p.Client.Survey(ctx, p.With, console.SurveyRequest{ClockOnly: true})
 		if err != nil {
 			return nil, err
 		}
-		return []qualify.Check{judgeClockRate(p.here, p.With, p.b.Clock, s.Clock)}, nil
+		return []qualify.Check{evaluateClockRate(p.here, p.With, p.b.Clock, s.Clock)}, nil
 	}})
 }

@@ -42,7 +42,7 @@ func New(r *qualify.Report, progress io.Writer) *Runner {
 func (r *Runner) Add(checks ...qualify.Check) { r.report.Add(checks...) }
 
 // Progressf prints a progress line with the elapsed time.
-func (r *Runner) Tell(format string, a ...any) {
+func (r *Runner) Progressf(format string, a ...any) {
 	fmt.Fprintf(r.progress, "%5.0f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
@@ -53,8 +53,8 @@ func (r *Runner) Do(ctx context.Context, s Step) bool {
 		r.report.Add(s.unfinished(ctx))
 		return false
 	}
-	r.Tell("%s", s.Title)
-	limited, cancel := context.WithTimeoutCause(ctx, s.Limit, errLate)
+	r.Progressf("%s", s.Title)
+	limited, cancel := context.WithTimeoutCause(ctx, s.Limit, errTimeout)
 	defer cancel()
 	checks, err := s.run(limited)
 	good := err == nil
@@ -68,7 +68,7 @@ func (r *Runner) Do(ctx context.Context, s Step) bool {
 		r.report.Add(s.Failed("the check hung and was abandoned", "A disk or device is not responding: check for processes in state D (ps), and check the kernel log."))
 	case ctx.Err() != nil:
 		r.report.Add(s.unfinished(ctx))
-	case errors.Is(context.Cause(limited), errLate):
+	case errors.Is(context.Cause(limited), errTimeout):
 		r.report.Add(s.NotDone(fmt.Sprintf("not finished within %v: %v", s.Limit, err), "Find the source of the load on the host, then run it again."))
 	default:
 		r.report.Add(s.NotDone(err.Error(), "Fix the reported problem, then run it again."))
@@ -77,7 +77,7 @@ func (r *Runner) Do(ctx context.Context, s Step) bool {
 }
 
 // cleanupGrace is how long a step may take to return once it is canceled.
-const patience = time.Minute
+const cleanupGrace = time.Minute
 
 // run calls s.Run, and abandons it cleanupGrace after ctx is done. It may be stuck in the kernel, where nothing can
 // interrupt it.
@@ -92,7 +92,7 @@ func (s Step) run(ctx context.Context) ([]qualify.Check, error) {
 		done <- answer{checks, err}
 	}()
 	stuck := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(patience, func() { close(stuck) }) })
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(cleanupGrace, func() { close(stuck) }) })
 	defer stop()
 	select {
 	case a := <-done:
@@ -112,6 +112,6 @@ func (s Step) unfinished(ctx context.Context) qualify.Check {
 }
 
 var (
-	errLate  = errors.New("out of time")
-	errHangs = errors.New("the check hung")
+	errTimeout = errors.New("out of time")
+	errHangs   = errors.New("the check hung")
 )

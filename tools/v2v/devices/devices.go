@@ -56,7 +56,7 @@ type Choice struct {
 	Notes    []domain.Left
 }
 
-func (c *Choice) ask(outlook Outlook, what, why string, a ...any) {
+func (c *Choice) addAction(outlook Outlook, what, why string, a ...any) {
 	note := domain.Left{What: what, Why: fmt.Sprintf(why, a...), Action: true}
 	if c.Notes, c.Outlook = append(c.Notes, note), max(c.Outlook, outlook); outlook == Fails {
 		c.Obstacle = note.Why
@@ -133,7 +133,7 @@ func (f Facts) model() (_ raftstate.NICModel, why string) {
 		return f.Model, requested
 	case f.onlyVirtio() != "":
 		return raftstate.NICVirtio, f.onlyVirtio()
-	case s != nil && f.drives(raftstate.NICVirtio):
+	case s != nil && f.hasDriver(raftstate.NICVirtio):
 		return raftstate.NICVirtio, "the kernel has its driver"
 	case s != nil:
 		return raftstate.NICE1000, "the kernel has no virtio 1.0 network driver"
@@ -151,7 +151,7 @@ func missing(needed, has []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(needed), func(name string) bool { return slices.Contains(has, name) }), " and ")
 }
 
-func (f Facts) drives(m raftstate.NICModel) bool {
+func (f Facts) hasDriver(m raftstate.NICModel) bool {
 	return missing(nicDrivers[m], f.Linux.Installed) == "" && (m != raftstate.NICVirtio || f.Linux.ModernVirtio())
 }
 

@@ -36,7 +36,7 @@ func TestRestoreABackup(t *testing.T) {
 	if err := os.WriteFile(to, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	i, err := Look(t.Context(), last, "")
+	i, err := Identify(t.Context(), last, "")
 	if err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(disk)) || !strings.Contains(strings.Join(i.Notes, " "), "chain of 3 images") {
 		t.Errorf("%+v, %v", i, err)
 	}

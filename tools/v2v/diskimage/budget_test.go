@@ -21,7 +21,7 @@ func TestAnImportStaysWithinTheBudget(t *testing.T) {
 		_, err := Import(t.Context(), image, dir+"/disk0.raw", Options{Format: Raw, Progress: progress})
 		return err
 	}
-	if err := run(17*mib, nil); !errors.Is(err, ErrNoRoom) {
+	if err := run(17*mib, nil); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("into the reserve: %v", err)
 	}
 	var once sync.Once

@@ -52,7 +52,7 @@ func stampOf(path string) string {
 		return ""
 	}
 	_ = f.Sync() // cached writes are not counted yet
-	count := device.Count()
+	count := device.WriteCounter()
 	defer count.Close()
 	return count.Text()
 }

@@ -39,8 +39,8 @@ type Options struct {
 	Progress func(done, total int64)
 
 	// Test overrides for pieceBytes and for the file system's free space.
-	piece int64
-	room  func(dir string) (free, total int64, err error)
+	piece     int64
+	freeSpace func(dir string) (free, total int64, err error)
 }
 
 // Import converts an image, which is a file or a block device, to a raw disk. A target file gets its name only when it
@@ -56,16 +56,16 @@ func Import(ctx context.Context, image, path string, o Options) (Info, error) {
 }
 
 // Request is an image for Fits to check, with the path of its future disk.
-type Several struct {
+type Request struct {
 	Image, Path string
 	Options     Options
 }
 
 // Fits returns an error if dir lacks the space for the data of all the disks. Compressed images are not counted,
 // because their size is unknown.
-func Fits(ctx context.Context, dir string, all []Several) error {
+func Fits(ctx context.Context, dir string, all []Request) error {
 	need := int64(0)
-	free, _, err := room(dir)
+	free, _, err := freeSpace(dir)
 	if err != nil {
 		return fmt.Errorf("check free space in %s: %w", dir, err)
 	}
@@ -81,7 +81,7 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 		j := newJob(s, &target{}, one.Options)
 		n := int64(0)
 		if s.packed == nil {
-			if err = j.survey(ctx); err == nil {
+			if err = j.mapData(ctx); err == nil {
 				n, err = j.need(ctx, free-need)
 			}
 		}
@@ -92,16 +92,16 @@ func Fits(ctx context.Context, dir string, all []Several) error {
 		need += n
 	}
 	if need > free {
-		return noRoom(need, free, dir)
+		return noSpaceError(need, free, dir)
 	}
 	return nil
 }
 
 // ErrNoSpace means that an import would not fit. Nothing has been written.
-var ErrNoRoom = errors.New("not enough disk space")
+var ErrNoSpace = errors.New("not enough disk space")
 
-func noRoom(need, free int64, where string) error {
-	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, textfmt.Size(uint64(need)), where, textfmt.Size(uint64(free)))
+func noSpaceError(need, free int64, where string) error {
+	return fmt.Errorf("%w: the image has %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoSpace, textfmt.Size(uint64(need)), where, textfmt.Size(uint64(free)))
 }
 
 // Prepared is a disk that has been copied but not yet renamed to its final path. A caller that needs several disks
@@ -131,7 +131,7 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 		s.Close()
 		return nil, err
 	}
-	t, err := openTarget(path, o.Replace, s.identity(), s.is)
+	t, err := openTarget(path, o.Replace, s.identity(), s.sameFile)
 	if err != nil {
 		s.Close()
 		return nil, err
@@ -150,18 +150,18 @@ func Prepare(ctx context.Context, image, path string, o Options) (_ *Prepared, e
 func (p *Prepared) checkUnchanged() error {
 	err := p.original.check()
 	if err != nil {
-		p.to.note.Done = 0
+		p.to.progress.Done = 0
 	}
 	return err
 }
 
 func (p *Prepared) read(ctx context.Context, o Options) error {
 	if p.to.isDevice() {
-		if st, err := p.to.disk.Stat(); err != nil || p.from.is(st) {
+		if st, err := p.to.disk.Stat(); err != nil || p.from.sameFile(st) {
 			return errors.Join(err, errors.New("the image is stored on the target device"))
 		}
 	}
-	if p.to.note.Done == 0 {
+	if p.to.progress.Done == 0 {
 		// A resumed copy was verified before its first piece, and the image is unchanged.
 		if err := p.from.verify(ctx, o.Progress); err != nil {
 			return err
@@ -173,7 +173,7 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 	if err := newJob(p.from, p.to, o).unpack(ctx); err != nil {
 		return err
 	}
-	if err := p.enter(p.to.disk.Name(), p.from.format); err != nil {
+	if err := p.switchSource(p.to.disk.Name(), p.from.format); err != nil {
 		return err
 	}
 	if p.from.direct {
@@ -183,14 +183,14 @@ func (p *Prepared) read(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := p.enter(image, p.from.format); err != nil {
+	if err := p.switchSource(image, p.from.format); err != nil {
 		return err
 	}
 	return newJob(p.from, p.to, o).run(ctx)
 }
 
 // switchSource continues with the image that was unpacked from the current source.
-func (p *Prepared) enter(image string, format Format) error {
+func (p *Prepared) switchSource(image string, format Format) error {
 	inside, err := openSource(image, Options{Format: format})
 	if err != nil {
 		return fmt.Errorf("decompressed content: %w", err)
@@ -206,7 +206,7 @@ func (p *Prepared) Disk() *io.SectionReader { return io.NewSectionReader(p.to.di
 // Change calls write to modify the disk. The disk then differs from its image, so no later Prepare resumes from it.
 func (p *Prepared) Change(write func(io.WriterAt) error) error {
 	if !p.to.isDevice() {
-		if err := p.to.forget(); err != nil {
+		if err := p.to.clearProgress(); err != nil {
 			return err
 		}
 	}
@@ -218,7 +218,7 @@ func (p *Prepared) Abandon(why error) error {
 	switch {
 	case p.to.isDevice():
 		return fmt.Errorf("%w. %s contains the unmodified disk", why, p.path)
-	case p.Stays():
+	case p.Resumable():
 		return fmt.Errorf("%w. The disk is kept in %s so that you can retry with this image", why, p.to.dir)
 	}
 	return why
@@ -240,14 +240,14 @@ func (p *Prepared) Commit() (Info, error) {
 	if p.from.salvage != nil {
 		i.Lost = p.from.salvage.Lost(math.MaxInt)
 	}
-	if p.to.lost != "" {
-		i.Notes = append(i.Notes, p.to.lost)
+	if p.to.restartNote != "" {
+		i.Notes = append(i.Notes, p.to.restartNote)
 	}
 	return i, nil
 }
 
 // Resumable reports whether the next Prepare can reuse the disk if it is not committed.
-func (p *Prepared) Stays() bool { return p != nil && !p.to.isDevice() && p.to.note.Done > 0 }
+func (p *Prepared) Resumable() bool { return p != nil && !p.to.isDevice() && p.to.progress.Done > 0 }
 
 // Close releases the image and the disk.
 func (p *Prepared) Close() {
@@ -256,7 +256,7 @@ func (p *Prepared) Close() {
 }
 
 // sameFile reports whether other is the file or device that s reads.
-func (s *source) is(other fs.FileInfo) bool {
+func (s *source) sameFile(other fs.FileInfo) bool {
 	st, err := s.file.Stat()
 	if err != nil {
 		return false

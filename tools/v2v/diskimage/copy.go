@@ -24,34 +24,34 @@ const (
 
 // job copies one image to one target.
 type job struct {
-	from *source
-	to   *target
-	tell func(done, total int64) // in bytes of data read
+	from     *source
+	to       *target
+	progress func(done, total int64) // in bytes of data read
 	// data holds the number of data bytes in each piece.
-	data        []int64
-	done, total int64
-	piece       int64
-	look        int64 // bytes unpacked between checks of the free space
-	room        func(dir string) (free, total int64, err error)
+	data            []int64
+	done, total     int64
+	piece           int64
+	spaceCheckBytes int64 // bytes unpacked between checks of the free space
+	freeSpace       func(dir string) (free, total int64, err error)
 }
 
 func newJob(from *source, to *target, o Options) *job {
-	j := &job{from: from, to: to, tell: o.Progress, piece: pieceBytes, look: lookBytes, room: room}
-	if j.tell == nil {
-		j.tell = func(int64, int64) {}
+	j := &job{from: from, to: to, progress: o.Progress, piece: pieceBytes, spaceCheckBytes: defaultSpaceCheckBytes, freeSpace: freeSpace}
+	if j.progress == nil {
+		j.progress = func(int64, int64) {}
 	}
 	if o.piece != 0 {
-		j.piece, j.look = o.piece, o.piece
+		j.piece, j.spaceCheckBytes = o.piece, o.piece
 	}
-	if o.room != nil {
-		j.room = o.room
+	if o.freeSpace != nil {
+		j.freeSpace = o.freeSpace
 	}
 	return j
 }
 
 // run copies the part of the image that has not been copied yet.
 func (j *job) run(ctx context.Context) error {
-	if err := j.survey(ctx); err != nil {
+	if err := j.mapData(ctx); err != nil {
 		return err
 	}
 	if err := j.to.resize(j.from.size, func(free int64) (int64, error) { return j.need(ctx, free) }); err != nil {
@@ -64,19 +64,19 @@ func (j *job) run(ctx context.Context) error {
 		if err := j.zeros(0, first); err != nil {
 			return err
 		}
-		if err := j.to.reached(0); err != nil {
+		if err := j.to.checkpoint(0); err != nil {
 			return err
 		}
 	}
-	for at := max(j.to.note.Done, first); at < j.to.size; {
+	for at := max(j.to.progress.Done, first); at < j.to.size; {
 		end := min((at/j.piece+1)*j.piece, j.to.size)
 		data := j.data[at/j.piece]
-		if err := j.stretch(ctx, at, end, data); err != nil {
+		if err := j.copyRange(ctx, at, end, data); err != nil {
 			return err
 		}
 		// A large disk is mostly empty, and empty pieces need no sync.
 		if data > 0 || end == j.to.size || j.to.isDevice() {
-			if err := j.to.reached(end); err != nil {
+			if err := j.to.checkpoint(end); err != nil {
 				return err
 			}
 		}
@@ -85,11 +85,11 @@ func (j *job) run(ctx context.Context) error {
 	if first == 0 {
 		return nil
 	}
-	return j.stretch(ctx, 0, first, 0)
+	return j.copyRange(ctx, 0, first, 0)
 }
 
 // mapData counts the data bytes in each piece of the image.
-func (j *job) survey(ctx context.Context) error {
+func (j *job) mapData(ctx context.Context) error {
 	j.data = make([]int64, j.from.size/j.piece+1)
 	add := func(at, n int64) {
 		for end := min(at+n, j.from.size); at < end; {
@@ -113,7 +113,7 @@ func (j *job) survey(ctx context.Context) error {
 			add(at, end-at)
 			at = end
 		}
-	} else if err := j.from.whole(ctx); err != nil {
+	} else if err := j.from.checkData(ctx); err != nil {
 		return err
 	} else if err := eachMapped(ctx, j.from.node(), func(m mapped) error {
 		if m.Start < 0 || m.Length <= 0 || m.Start > MaxBytes || m.Length > MaxBytes {
@@ -131,11 +131,11 @@ func (j *job) survey(ctx context.Context) error {
 	}
 	for i, n := range j.data {
 		j.total += n
-		if int64(i+1)*j.piece <= j.to.note.Done {
+		if int64(i+1)*j.piece <= j.to.progress.Done {
 			j.done += n
 		}
 	}
-	j.tell(j.done, j.total)
+	j.progress(j.done, j.total)
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (j *job) need(ctx context.Context, free int64) (int64, error) {
 	}
 	need, read := int64(0), int64(0)
 	b := make([]byte, chunkBytes)
-	for at := j.to.note.Done; at < j.from.size; {
+	for at := j.to.progress.Done; at < j.from.size; {
 		if err := ctx.Err(); err != nil {
 			return 0, err
 		}
@@ -169,13 +169,13 @@ func (j *job) need(ctx context.Context, free int64) (int64, error) {
 			return 0, err
 		}
 		at, read = at+n, read+n
-		j.tell(read, rest)
+		j.progress(read, rest)
 	}
 	return need, nil
 }
 
 // copyRange copies the range [at, end), which contains data bytes of data.
-func (j *job) stretch(ctx context.Context, at, end, data int64) error {
+func (j *job) copyRange(ctx context.Context, at, end, data int64) error {
 	if data == 0 && !j.to.isDevice() {
 		return ctx.Err()
 	}
@@ -203,7 +203,7 @@ func (j *job) convert(ctx context.Context, at, end, data int64) error {
 	// Commas in an option value are escaped by doubling.
 	to := fmt.Sprintf("driver=raw,offset=%d,size=%d,file.driver=%s,file.filename=%s", at, end-at, driver, strings.ReplaceAll(j.to.disk.Name(), ",", ",,"))
 	args = append(args, "--target-image-opts", j.from.node().window(at, end-at).String(), to)
-	err := qemuImg(ctx, percent(func(p float64) { j.tell(j.done+int64(p/100*float64(data)), j.total) }), args...)
+	err := qemuImg(ctx, percent(func(p float64) { j.progress(j.done+int64(p/100*float64(data)), j.total) }), args...)
 	j.done += data
 	return err
 }
@@ -235,7 +235,7 @@ func (j *job) read(ctx context.Context, at, end int64) error {
 		}
 		at += n
 		j.done += n
-		j.tell(j.done, j.total)
+		j.progress(j.done, j.total)
 	}
 	return nil
 }
@@ -271,20 +271,20 @@ func (j *job) zeros(at, n int64) error {
 
 func (j *job) nextData(at int64) int64 {
 	if b, is := j.from.from.(backupstore.Source); is {
-		return known(at, b.NextData)
+		return seekBackup(at, b.NextData)
 	}
 	return blockfile.NextData(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
 }
 
 func (j *job) nextHole(at int64) int64 {
 	if b, is := j.from.from.(backupstore.Source); is {
-		return known(at, b.DataUntil)
+		return seekBackup(at, b.DataUntil)
 	}
 	return blockfile.NextHole(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
 }
 
 // seekBackup returns the result of find, or at if find fails. The next read at that offset then reports the error.
-func known(at int64, find func(int64) (int64, error)) int64 {
+func seekBackup(at int64, find func(int64) (int64, error)) int64 {
 	if found, err := find(at); err == nil {
 		return found
 	}
@@ -318,11 +318,11 @@ func eachData(b []byte, fn func(from, end int) error) error {
 }
 
 // beginUnpack prepares the target for the output of a compressed image.
-func (t *target) unpacking() error {
+func (t *target) beginUnpack() error {
 	if t.isDevice() {
 		return errors.New("a compressed image cannot be imported directly to a device: import it to a file first, then import that file")
 	}
-	return t.anew()
+	return t.reset()
 }
 
 // setAside renames the unpacked file, which is itself an image, and creates an empty disk in its place.

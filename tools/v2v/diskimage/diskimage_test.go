@@ -46,7 +46,7 @@ func TestEveryFormatComesBackEqual(t *testing.T) {
 			if err := Export(t.Context(), raw, image, Options{Format: f}); err != nil {
 				t.Fatal(err)
 			}
-			i, err := Look(t.Context(), image, "")
+			i, err := Identify(t.Context(), image, "")
 			if err != nil || i.Format != f || i.SizeBytes != uint64(len(want)) {
 				t.Fatalf("%+v %v", i, err)
 			}

@@ -40,7 +40,7 @@ func readHead(ctx context.Context, path string, o Options) ([]byte, error) {
 		return nil, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	defer s.Close()
-	head, err := s.beginning(ctx)
+	head, err := s.diskHead(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the partitions of %s: %w", path, err)
 	}
@@ -48,7 +48,7 @@ func readHead(ctx context.Context, path string, o Options) ([]byte, error) {
 }
 
 // diskHead returns the first tableBytes of the virtual disk.
-func (s *source) beginning(ctx context.Context) ([]byte, error) {
+func (s *source) diskHead(ctx context.Context) ([]byte, error) {
 	from, n := io.NewSectionReader(s, 0, tableBytes), int64(tableBytes)
 	switch {
 	case s.packed != nil:

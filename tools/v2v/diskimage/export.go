@@ -70,7 +70,7 @@ func local(path string) string {
 
 // replace calls make to write a temporary file, syncs it, and renames it to path.
 func replace(path string, overwrite bool, make func(temporary string) error) (err error) {
-	real, isDevice, err := place(path, overwrite)
+	real, isDevice, err := resolveTarget(path, overwrite)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func TestImagesInEveryForm(t *testing.T) {
 			want := full(t, raw)
 			written(t, raw, image, form.args)
 			whole := readFile(t, image)
-			if i, err := Look(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) || !slices.Contains(form.args, drivers[i.Format]) {
+			if i, err := Identify(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) || !slices.Contains(form.args, drivers[i.Format]) {
 				t.Errorf("%+v %v", i, err)
 			}
 			if _, err := Import(t.Context(), image, back, Options{}); err != nil {
@@ -138,7 +138,7 @@ func TestVHDsOfVirtualBoxKeepTheirEnd(t *testing.T) {
 		if err := os.WriteFile(image, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if i, err := Look(t.Context(), image, ""); err != nil || i.Format != VHD || i.SizeBytes != uint64(len(want)) {
+		if i, err := Identify(t.Context(), image, ""); err != nil || i.Format != VHD || i.SizeBytes != uint64(len(want)) {
 			t.Errorf("%s: %+v %v", name, i, err)
 		}
 		if _, err := Import(t.Context(), image, back, Options{Replace: true}); err != nil {
@@ -158,7 +158,7 @@ func TestAVMDKOfSeveralFiles(t *testing.T) {
 		dir := t.TempDir()
 		image, back := filepath.Join(dir, "image.vmdk"), filepath.Join(dir, "back")
 		written(t, raw, image, []string{"-O", "vmdk", "-o", "subformat=" + form})
-		if i, err := Look(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) || i.ActualBytes <= 8<<10 {
+		if i, err := Identify(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) || i.ActualBytes <= 8<<10 {
 			t.Errorf("%s: %+v %v", form, i, err)
 		}
 		if _, err := Import(t.Context(), image, back, Options{}); err != nil {
@@ -232,7 +232,7 @@ func TestWithoutQEMUsTools(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if i, err := Look(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) {
+	if i, err := Identify(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) {
 		t.Errorf("look: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), image, filepath.Join(dir, "back"), Options{}); err == nil || !strings.Contains(err.Error(), "apt-get install") {
@@ -245,16 +245,16 @@ func TestThereIsRoomForAll(t *testing.T) {
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")
 	full(t, image)
-	if err := Fits(t.Context(), dir, []Several{{Image: image, Path: filepath.Join(dir, "a")}, {Image: image, Path: filepath.Join(dir, "b")}}); err != nil {
+	if err := Fits(t.Context(), dir, []Request{{Image: image, Path: filepath.Join(dir, "a")}, {Image: image, Path: filepath.Join(dir, "b")}}); err != nil {
 		t.Error(err)
 	}
-	free, _, err := room(dir)
+	free, _, err := freeSpace(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// As much data as nobody has room for, in the words of a file system that promises it.
 	p := &target{path: image, dir: dir}
-	if err := p.resize(SectorBytes, func(int64) (int64, error) { return free * 2, nil }); !errors.Is(err, ErrNoRoom) {
+	if err := p.resize(SectorBytes, func(int64) (int64, error) { return free * 2, nil }); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("twice of what is free: %v", err)
 	}
 	// Where it looks tight, zeros that are written in the image do not count.
@@ -266,7 +266,7 @@ func TestThereIsRoomForAll(t *testing.T) {
 	}
 	defer s.Close()
 	j := newJob(s, &target{}, Options{})
-	if err := j.survey(t.Context()); err != nil || j.total != 1<<20 {
+	if err := j.mapData(t.Context()); err != nil || j.total != 1<<20 {
 		t.Fatalf("%d %v", j.total, err)
 	}
 	if n, err := j.need(t.Context(), 1<<19); err != nil || n != 4096 {
@@ -404,7 +404,7 @@ func FuzzImages(f *testing.F) {
 		oddities(bytes.NewReader(b), int64(len(b)))
 		_, _ = manifest(b)
 		if c.format == QCOW2 && err == nil {
-			_ = qcow2Packed(t.Context(), bytes.NewReader(b), int64(len(b)))
+			_ = checkQCOW2Compressed(t.Context(), bytes.NewReader(b), int64(len(b)))
 		}
 		s := &source{n: int64(len(b)), from: bytes.NewReader(b)}
 		if a, err := s.list(); err == nil {

@@ -70,13 +70,13 @@ const qcow2Offset = 0x00fffffffffffe00
 
 // qcow2L1 describes the L1 table of a qcow2 image. Its entries point to L2 tables of one cluster each, whose entries
 // point to the data.
-type qcow2First struct {
+type qcow2L1 struct {
 	clusterBits, entries, at int64
 	entryBytes               int // size of an L2 entry
 }
 
-func qcow2Tables(h []byte) (qcow2First, error) {
-	q := qcow2First{int64(be.Uint32(h[20:])), int64(be.Uint32(h[36:])), int64(be.Uint64(h[40:])), 8}
+func qcow2Tables(h []byte) (qcow2L1, error) {
+	q := qcow2L1{int64(be.Uint32(h[20:])), int64(be.Uint32(h[36:])), int64(be.Uint64(h[40:])), 8}
 	if be.Uint32(h[4:]) > 2 && be.Uint64(h[72:])&qcow2Extended != 0 {
 		q.entryBytes = 16
 	}
@@ -88,9 +88,9 @@ func qcow2Tables(h []byte) (qcow2First, error) {
 
 // eachEntry calls fn for each nonzero entry in a table of 64-bit numbers.
 func eachEntry(r io.ReaderAt, at, entries int64, step int, fn func(uint64) error) error {
-	const most = 8192
+	const batch = 8192
 	for done := int64(0); done < entries; {
-		n := min(entries-done, most)
+		n := min(entries-done, batch)
 		b, err := header(r, at+done*int64(step), int(n)*step)
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ func tablesWithin(r io.ReaderAt, size, table, entries, at int64, offset uint64) 
 
 // checkQCOW2Compressed returns an error if a compressed cluster lies outside the file. Such clusters have no checksum,
 // and `qemu-img map` does not report their offsets.
-func qcow2Packed(ctx context.Context, r io.ReaderAt, size int64) error {
+func checkQCOW2Compressed(ctx context.Context, r io.ReaderAt, size int64) error {
 	h, err := header(r, 0, SectorBytes)
 	if err != nil {
 		return err

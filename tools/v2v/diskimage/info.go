@@ -31,7 +31,7 @@ type Info struct {
 // Identify describes an image. If format is empty it is detected from the content, which is safe only for images that
 // no guest has written to as a raw disk. The error wraps ErrForeign if the image depends on other files. A compressed
 // image may be read to its end.
-func Look(ctx context.Context, path string, format Format) (Info, error) {
+func Identify(ctx context.Context, path string, format Format) (Info, error) {
 	return Inspect(ctx, path, Options{Format: format})
 }
 
@@ -59,7 +59,7 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 	}
 	switch {
 	case s.packed != nil:
-		c, err := s.lookInside(ctx)
+		c, err := s.inspectPacked(ctx)
 		if err != nil {
 			return i, fmt.Errorf("inspect %s: %w", path, err)
 		}
@@ -75,7 +75,7 @@ func Inspect(ctx context.Context, path string, o Options) (Info, error) {
 
 // inspectPacked identifies the content of a compressed or split image. Most formats give the disk size in their header;
 // a raw disk is read to its end.
-func (s *source) lookInside(ctx context.Context) (content, error) {
+func (s *source) inspectPacked(ctx context.Context) (content, error) {
 	if s.packed == &joining {
 		return recognize(s, s.n)
 	}

@@ -122,8 +122,8 @@ func snapshotsOf(image, id string) (found []string) {
 	}
 	for other, c := range files {
 		byName := snapshotName.FindStringSubmatch(filepath.Base(other))
-		if id != "" && c.parentID == id || byName != nil && alike(byName[1], stem(name)) && sameFamily(other, name) ||
-			slices.ContainsFunc(names, func(name string) bool { return alike(baseName(c.backing), name) }) {
+		if id != "" && c.parentID == id || byName != nil && equalNames(byName[1], stem(name)) && sameFamily(other, name) ||
+			slices.ContainsFunc(names, func(name string) bool { return equalNames(baseName(c.backing), name) }) {
 			found = append(found, other)
 		}
 	}

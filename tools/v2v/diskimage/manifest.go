@@ -33,14 +33,14 @@ type claim struct {
 }
 
 // addClaims records the digests of the named files, which make up the image in that order.
-func (s *source) claim(said map[string]digest, names ...string) {
+func (s *source) addClaims(digests map[string]digest, names ...string) {
 	at := int64(0)
 	for i, name := range names {
 		n := s.n
 		if s.pieces != nil {
 			n = s.pieces[i].n
 		}
-		if d, ok := said[name]; ok {
+		if d, ok := digests[name]; ok {
 			s.claims = append(s.claims, claim{d, name, at, n})
 		}
 		at += n
@@ -48,12 +48,12 @@ func (s *source) claim(said map[string]digest, names ...string) {
 }
 
 // verify checks the image against the digests from its manifest.
-func (s *source) verify(ctx context.Context, tell func(done, total int64)) error {
+func (s *source) verify(ctx context.Context, progress func(done, total int64)) error {
 	done := int64(0)
 	for _, c := range s.claims {
 		err := c.check(ctx, io.NewSectionReader(s, c.at, c.n), func(n int) {
-			if done += int64(n); tell != nil {
-				tell(done, s.n)
+			if done += int64(n); progress != nil {
+				progress(done, s.n)
 			}
 		})
 		if err != nil {
@@ -87,7 +87,7 @@ func manifest(b []byte) (map[string]digest, error) {
 		}
 		// The length identifies the algorithm, whose name differs between tools.
 		if a := algorithms[len(sum)]; a != nil {
-			for _, n := range meanings(name) {
+			for _, n := range candidatePaths(name) {
 				out[n] = digest{a, strings.ToLower(sum)}
 			}
 		}
@@ -97,7 +97,7 @@ func manifest(b []byte) (map[string]digest, error) {
 
 // loadManifest reads the image's digests from a separate manifest file, as found next to an extracted OVF. A missing
 // file is not an error.
-func (s *source) listed(path string) error {
+func (s *source) loadManifest(path string) error {
 	b, err := textfile.ReadFile(path, maxManifest)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -115,7 +115,7 @@ func (s *source) listed(path string) error {
 		}
 	}
 	digests, err := manifest(b)
-	s.claim(digests, names...)
+	s.addClaims(digests, names...)
 	return err
 }
 

@@ -27,9 +27,9 @@ type archive struct {
 
 // member is a file in an archive, stored verbatim at offset at.
 type member struct {
-	name  string // without "./"
-	at, n int64
-	holes bool // a sparse tar entry, stored without its zeros
+	name   string // without "./"
+	at, n  int64
+	sparse bool // a sparse tar entry, stored without its zeros
 }
 
 // clean normalizes a name in an archive.
@@ -54,9 +54,9 @@ func (s *source) list() (*archive, error) {
 		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeGNUSparse {
 			continue
 		}
-		m := member{name: clean(h.Name), at: at, n: h.Size, holes: h.Typeflag == tar.TypeGNUSparse}
+		m := member{name: clean(h.Name), at: at, n: h.Size, sparse: h.Typeflag == tar.TypeGNUSparse}
 		for key := range h.PAXRecords {
-			m.holes = m.holes || strings.HasPrefix(key, "GNU.sparse.")
+			m.sparse = m.sparse || strings.HasPrefix(key, "GNU.sparse.")
 		}
 		if a.members = append(a.members, m); len(a.members) > maxMembers {
 			return nil, fmt.Errorf("the archive has more than %d files", maxMembers)
@@ -70,7 +70,7 @@ func (s *source) list() (*archive, error) {
 	}
 	for _, m := range a.members {
 		if strings.EqualFold(path.Ext(m.name), ".mf") {
-			b, err := s.small(m, maxManifest)
+			b, err := s.readMember(m, maxManifest)
 			if err != nil {
 				return nil, err
 			}
@@ -87,8 +87,8 @@ func (s *source) list() (*archive, error) {
 	return a, nil
 }
 
-func (s *source) small(m member, most int64) ([]byte, error) {
-	if m.n > most || m.holes {
+func (s *source) readMember(m member, limit int64) ([]byte, error) {
+	if m.n > limit || m.sparse {
 		return nil, fmt.Errorf("%q in the archive has %d bytes", m.name, m.n)
 	}
 	return header(s, m.at, int(m.n))
@@ -127,9 +127,9 @@ func (s *source) descriptor(a *archive) ([]byte, error) {
 // find returns the member that a descriptor refers to, or its pieces in order. It tolerates name variants, because
 // archives are also built by hand and on case-insensitive systems.
 func (a *archive) find(name string) ([]member, error) {
-	for _, want := range meanings(name) {
+	for _, want := range candidatePaths(name) {
 		for _, want := range []string{path.Join(a.folder, want), want} {
-			for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, alike} {
+			for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, equalNames} {
 				for _, suffix := range endings {
 					if m := a.named(want+suffix, same); m != nil {
 						return a.pieces(*m)
@@ -164,7 +164,7 @@ func (a *archive) pieces(first member) ([]member, error) {
 		}
 	}
 	for _, m := range found {
-		if m.holes {
+		if m.sparse {
 			return nil, fmt.Errorf("%q is a sparse tar entry: extract the archive (tar xf), and import the extracted files", m.name)
 		}
 	}
@@ -173,7 +173,7 @@ func (a *archive) pieces(first member) ([]member, error) {
 
 // selectDisk narrows s from an archive to one of its disks: the one with that name or, if name is empty, with that
 // index in the descriptor.
-func (s *source) enter(name string, number int) error {
+func (s *source) selectDisk(name string, number int) error {
 	a, err := s.list()
 	if err != nil {
 		return err
@@ -193,7 +193,7 @@ func (s *source) enter(name string, number int) error {
 		names = append(names, m.name)
 		pieces = append(pieces, piece{io.NewSectionReader(s.file, m.at, m.n), m.n})
 	}
-	if pieces.images() {
+	if pieces.areImages() {
 		found, names = found[len(found)-1:], names[len(names)-1:]
 	}
 	s.at, s.n, s.within = found[0].at, found[0].n, found[0].name
@@ -202,13 +202,13 @@ func (s *source) enter(name string, number int) error {
 		for _, m := range a.members {
 			all = append(all, m.name)
 		}
-		if err := pieces.whole(whole, all); err != nil {
+		if err := pieces.checkComplete(whole, all); err != nil {
 			return fmt.Errorf("disk %q: %w", whole, err)
 		}
 		s.pieces, s.from, s.at, s.n, s.within = pieces, pieces, 0, pieces.size(), whole
 	}
-	s.claim(a.digests, names...)
-	if err := s.look(""); err != nil {
+	s.addClaims(a.digests, names...)
+	if err := s.detect(""); err != nil {
 		return fmt.Errorf("disk %q: %w", s.within, err)
 	}
 	if s.format == OVA {
@@ -264,7 +264,7 @@ func Descriptor(path string) ([]byte, error) {
 	}
 	defer s.Close()
 	if s.pieces != nil {
-		return nil, fmt.Errorf("read %s: the archive is split: join the parts first (cat %s.0* > %s)", path, s.called, s.called)
+		return nil, fmt.Errorf("read %s: the archive is split: join the parts first (cat %s.0* > %s)", path, s.joinedName, s.joinedName)
 	}
 	var text []byte
 	a, err := s.list()

@@ -90,7 +90,7 @@ func TestArchivesAsPeoplePackThem(t *testing.T) {
 					}
 				}
 			}
-			if i, err := Look(t.Context(), ova, ""); err != nil || i.Format != OVA || len(i.Notes) != 2 {
+			if i, err := Identify(t.Context(), ova, ""); err != nil || i.Format != OVA || len(i.Notes) != 2 {
 				t.Errorf("look: %+v %v", i, err)
 			}
 			if i, err := Inspect(t.Context(), ova, Options{Member: c.inOVF[1]}); err != nil || i.SizeBytes != uint64(len(b)) {

@@ -78,7 +78,7 @@ func TestPackedImagesAreUnpacked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			image, back := file(t, name, packed), filepath.Join(t.TempDir(), "back")
-			i, err := Look(t.Context(), image, "")
+			i, err := Identify(t.Context(), image, "")
 			if err != nil || i.SizeBytes != uint64(len(want)) || len(i.Notes) == 0 || !strings.Contains(i.Notes[0], "compressed with") {
 				t.Errorf("look: %+v %v", i, err)
 			}
@@ -119,7 +119,7 @@ func TestAPackedImageThatDoesNotFit(t *testing.T) {
 	} {
 		image, back := file(t, "disk.raw.gz", gzipped(t, c.content)), filepath.Join(t.TempDir(), "back")
 		most := int64(0)
-		o := Options{piece: 1 << 20, room: func(dir string) (int64, int64, error) {
+		o := Options{piece: 1 << 20, freeSpace: func(dir string) (int64, int64, error) {
 			st, err := os.Stat(filepath.Join(dir, diskName))
 			if err != nil {
 				return 0, 0, err
@@ -128,7 +128,7 @@ func TestAPackedImageThatDoesNotFit(t *testing.T) {
 			most = max(most, written)
 			return c.free - written, 12 << 20, nil
 		}}
-		if _, err := Import(t.Context(), image, back, o); c.fits && err != nil || !c.fits && !errors.Is(err, ErrNoRoom) {
+		if _, err := Import(t.Context(), image, back, o); c.fits && err != nil || !c.fits && !errors.Is(err, ErrNoSpace) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !c.fits && most > c.free {
@@ -173,7 +173,7 @@ func TestAnImageWithinAPackedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	packed, back := file(t, "disk.qcow2.xz", xzPacked(t, b)), filepath.Join(dir, "back")
-	if i, err := Look(t.Context(), packed, ""); err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(want)) {
+	if i, err := Identify(t.Context(), packed, ""); err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(want)) {
 		t.Errorf("look: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), packed, back, Options{}); err != nil {

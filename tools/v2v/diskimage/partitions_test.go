@@ -79,17 +79,17 @@ func TestAChangedDiskIsReadAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	p, err := Prepare(t.Context(), image, path, Options{})
-	if err != nil || !p.Stays() {
+	if err != nil || !p.Resumable() {
 		t.Fatal(err)
 	}
 	broken := errors.New("no room")
 	if err := p.Change(func(w io.WriterAt) error {
-		if _, err := os.Stat(filepath.Join(workFolder(path), noteName)); err == nil {
+		if _, err := os.Stat(filepath.Join(workFolder(path), progressName)); err == nil {
 			t.Error("after a crash, the note would speak of this disk")
 		}
 		_, err := w.WriteAt([]byte("half"), 0)
 		return errors.Join(err, broken)
-	}); !errors.Is(err, broken) || p.Stays() {
+	}); !errors.Is(err, broken) || p.Resumable() {
 		t.Errorf("it stays: %v", err)
 	}
 	p.Close()

@@ -63,7 +63,7 @@ func (j joined) ReadAt(b []byte, off int64) (done int, err error) {
 }
 
 // checkComplete returns an error if the pieces' sizes, or the neighbouring names in all, show that a piece is missing.
-func (j joined) whole(name string, all []string) error {
+func (j joined) checkComplete(name string, all []string) error {
 	if len(j) > maxPieces {
 		return fmt.Errorf("it has more than %d parts: join them first (cat %s.0* > %s)", maxPieces, name, name)
 	}
@@ -83,7 +83,7 @@ func (j joined) whole(name string, all []string) error {
 
 // areImages reports whether the pieces are really separate images. VMware produces such archives for VMs that had
 // snapshots; the last image is the disk.
-func (j joined) images() bool {
+func (j joined) areImages() bool {
 	begin := make([]byte, 4)
 	_, err := j[len(j)-1].ReadAt(begin, 0)
 	return len(j) > 1 && err == nil && string(begin) == "KDMV"
@@ -92,7 +92,7 @@ func (j joined) images() bool {
 // openPieces opens a split file. It returns fs.ErrNotExist if there is no first piece.
 func openPieces(path string) (_ *source, err error) {
 	path = strings.TrimSuffix(path, firstPiece)
-	s := &source{called: path}
+	s := &source{joinedName: path}
 	defer func() {
 		if err != nil {
 			s.Close() // closing twice is harmless
@@ -113,7 +113,7 @@ func openPieces(path string) (_ *source, err error) {
 		}
 		s.pieces = append(s.pieces, piece{p.file, p.n})
 	}
-	if s.pieces.images() {
+	if s.pieces.areImages() {
 		last := pieceName(path, len(s.pieces)-1)
 		s.Close()
 		return openWhole(last)
@@ -126,7 +126,7 @@ func openPieces(path string) (_ *source, err error) {
 	for _, f := range files {
 		names = append(names, f.Name())
 	}
-	if err := s.pieces.whole(filepath.Base(path), names); err != nil {
+	if err := s.pieces.checkComplete(filepath.Base(path), names); err != nil {
 		return nil, err
 	}
 	s.from, s.n = s.pieces, s.pieces.size()

@@ -48,8 +48,8 @@ func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
 	}
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
-	var complaints bytes.Buffer
-	cmd.Stdout, cmd.Stderr = out, &complaints
+	var stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = out, &stderr
 	// qemu-img must not keep writing once this process has died and lost its lock. Pdeathsig fires when the parent
 	// thread exits, so pin the thread.
 	runtime.LockOSThread()
@@ -59,7 +59,7 @@ func qemuImg(ctx context.Context, out io.Writer, args ...string) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return translate(strings.TrimSpace(complaints.String()), fmt.Errorf("qemu-img %s: %w", args[0], err))
+		return translate(strings.TrimSpace(stderr.String()), fmt.Errorf("qemu-img %s: %w", args[0], err))
 	}
 	return nil
 }
@@ -119,8 +119,8 @@ func eachMapped(ctx context.Context, n node, fn func(mapped) error) error {
 	}()
 	err := decodeMap(r, fn)
 	r.CloseWithError(err)
-	if told := <-done; told != nil && err == nil || errors.Is(told, errNoTool) {
-		return told
+	if runErr := <-done; runErr != nil && err == nil || errors.Is(runErr, errNoTool) {
+		return runErr
 	}
 	return err
 }

@@ -66,7 +66,7 @@ func header(r io.ReaderAt, offset int64, n int) ([]byte, error) {
 }
 
 // nonDisks lists the magic numbers of files that users mistake for disk images, with advice for each.
-var strangers = []struct{ magic, what string }{
+var nonDisks = []struct{ magic, what string }{
 	{"PK\x03\x04", "a zip archive: extract it and import the image"},
 	{"7z\xbc\xaf\x27\x1c", "a 7z archive: extract it and import the image"},
 	{"Rar!\x1a\x07", "a RAR archive: extract it and import the image"},
@@ -120,7 +120,7 @@ func recognize(r io.ReaderAt, size int64) (content, error) {
 	case starts(vhdCookie):
 		c, err = vhdDynamic(r, head, size)
 	default:
-		return rawOrStranger(r, head[:n], size)
+		return recognizeHeaderless(r, head[:n], size)
 	}
 	if err != nil {
 		return c, err
@@ -132,8 +132,8 @@ func recognize(r io.ReaderAt, size int64) (content, error) {
 }
 
 // recognizeHeaderless classifies a file that has no image header.
-func rawOrStranger(r io.ReaderAt, head []byte, size int64) (content, error) {
-	for _, s := range strangers {
+func recognizeHeaderless(r io.ReaderAt, head []byte, size int64) (content, error) {
+	for _, s := range nonDisks {
 		if bytes.HasPrefix(head, []byte(s.magic)) {
 			return content{}, fmt.Errorf("%w but %s", ErrNoDisk, s.what)
 		}

@@ -48,7 +48,7 @@ func TestPieces(t *testing.T) {
 		if err != nil || path != filepath.Join(folder, name) {
 			t.Fatalf("%s is found as %q: %v", name, path, err)
 		}
-		if i, err := Look(t.Context(), path, ""); err != nil || i.SizeBytes != uint64(len(want)) {
+		if i, err := Identify(t.Context(), path, ""); err != nil || i.SizeBytes != uint64(len(want)) {
 			t.Errorf("look at %s: %+v %v", name, i, err)
 		}
 		back := filepath.Join(t.TempDir(), "back")
@@ -90,7 +90,7 @@ func TestAnImageInPieces(t *testing.T) {
 	written(t, raw, image, []string{"-O", "vmdk", "-o", "subformat=streamOptimized"})
 	b := readFile(t, image)
 	split(t, filepath.Join(dir, "records.vmdk"), b, len(b)/2+1)
-	if i, err := Look(t.Context(), filepath.Join(dir, "records.vmdk"), ""); err != nil || i.Format != VMDK || i.SizeBytes != uint64(len(want)) {
+	if i, err := Identify(t.Context(), filepath.Join(dir, "records.vmdk"), ""); err != nil || i.Format != VMDK || i.SizeBytes != uint64(len(want)) {
 		t.Errorf("look: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), filepath.Join(dir, "records.vmdk"), back, Options{}); err != nil {

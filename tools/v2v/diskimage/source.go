@@ -33,9 +33,9 @@ type source struct {
 	salvage  *backupstore.Salvage // reads backup, with Options.Salvage
 
 	// For split files only. The first piece is file.
-	pieces joined
-	others []*os.File
-	called string // the name without the piece suffix
+	pieces     joined
+	others     []*os.File
+	joinedName string // the name without the piece suffix
 }
 
 // openSource opens an image and detects its format, or verifies o.Format if set. While open, the image is locked
@@ -46,7 +46,7 @@ func openSource(path string, o Options) (*source, error) {
 		return nil, err
 	}
 	s.keys = o.Keys
-	if err := s.look(o.Format); err != nil {
+	if err := s.detect(o.Format); err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -66,11 +66,11 @@ func openDisk(path string, o Options) (*source, error) {
 		s.salvage = &backupstore.Salvage{Source: s.backup}
 		s.from = s.salvage
 	case s.format == OVA:
-		err = s.enter(o.Member, o.Number)
+		err = s.selectDisk(o.Member, o.Number)
 	case o.Member != "":
 		err = fmt.Errorf("not an archive, so it cannot contain %q", o.Member)
 	case o.Manifest != "":
-		err = s.listed(o.Manifest)
+		err = s.loadManifest(o.Manifest)
 	}
 	if err != nil {
 		s.Close()
@@ -160,9 +160,9 @@ func usedByQEMU(f *os.File) bool {
 }
 
 // detect determines the image's format, and rejects images that cannot be imported.
-func (s *source) look(format Format) error {
+func (s *source) detect(format Format) error {
 	if backupstore.IsEncryptedName(s.file.Name()) {
-		if err := s.lookForBackup(); err != nil || s.backup != nil {
+		if err := s.detectBackup(); err != nil || s.backup != nil {
 			return err
 		}
 	}
@@ -198,16 +198,16 @@ func (s *source) look(format Format) error {
 		return damaged("the name suggests a VHD, but the VHD footer is missing. For a raw disk, use --format raw")
 	}
 	if s.format == QCOW2 && !s.isDevice {
-		if err := s.lookForBackup(); err != nil {
+		if err := s.detectBackup(); err != nil {
 			return err
 		}
 	}
-	return s.alone()
+	return s.checkSelfContained()
 }
 
 // detectBackup checks whether the image is a Pollux backup, and if so opens its backing chain too. Each backup holds
 // its predecessor's checksum, so a crafted one cannot refer to an unrelated file.
-func (s *source) lookForBackup() error {
+func (s *source) detectBackup() error {
 	b, err := backupstore.Open(s.file.Name(), s.keys)
 	if encryption.Missing(err) != "" {
 		return err
@@ -224,20 +224,20 @@ func (s *source) lookForBackup() error {
 }
 
 // checkData runs the checks that are too slow for recognize.
-func (s *source) whole(ctx context.Context) error {
+func (s *source) checkData(ctx context.Context) error {
 	if s.format == QCOW2 {
-		return qcow2Packed(ctx, s, s.n)
+		return checkQCOW2Compressed(ctx, s, s.n)
 	}
 	return nil
 }
 
 // name returns the image's path, or its name within its archive.
 func (s *source) name() string {
-	return cmp.Or(s.within, s.called, s.file.Name())
+	return cmp.Or(s.within, s.joinedName, s.file.Name())
 }
 
 // checkSelfContained returns an error unless the image is a complete disk that is usable on its own.
-func (s *source) alone() error {
+func (s *source) checkSelfContained() error {
 	switch {
 	case s.backing != "":
 		return fmt.Errorf("%w: it contains only the changes since a snapshot or relative to %q. Delete the snapshots or flatten the image (qemu-img convert) on the source system", ErrForeign, s.backing)

@@ -20,7 +20,7 @@ import (
 
 // resolveTarget returns the real path to write for path. It follows symbolic links, so that their target is replaced
 // rather than the link.
-func place(path string, overwrite bool) (real string, isDevice bool, err error) {
+func resolveTarget(path string, overwrite bool) (real string, isDevice bool, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return path, false, nil
 	} else if err != nil {
@@ -50,33 +50,33 @@ type target struct {
 	held []*os.File // locks
 	size int64
 	// begun is true once a device's old content is being overwritten, and committed once a file has its final name.
-	begun, named bool
+	begun, committed bool
 
 	// For files only.
-	dir   string
-	note  note
-	claim *space.Claim // nil outside withinBudget
-	goal  uint64       // the space that the file will take
-	lost  string       // explains why an earlier import could not be resumed
+	dir         string
+	progress    progressRecord
+	claim       *space.Claim // nil outside withinBudget
+	goal        uint64       // the space that the file will take
+	restartNote string       // explains why an earlier import could not be resumed
 }
 
 // progressRecord records how far a copy has got. It is stored next to the disk, and written only after that much is
 // durable.
-type note struct {
+type progressRecord struct {
 	Of   string `json:"of"`   // the image's identity
 	Done int64  `json:"done"` // everything before this offset is copied
 }
 
 const (
-	diskName   = "disk"
-	noteName   = "progress.json"
-	packedName = "unpacked"
+	diskName     = "disk"
+	progressName = "progress.json"
+	packedName   = "unpacked"
 )
 
 // openTarget prepares to write a disk to path, resuming an interrupted copy of the image whose identity is of. inUse
 // reports whether the file to be replaced is the source, which is already locked.
 func openTarget(path string, overwrite bool, of string, inUse func(fs.FileInfo) bool) (_ *target, err error) {
-	real, isDevice, err := place(path, overwrite)
+	real, isDevice, err := resolveTarget(path, overwrite)
 	if err != nil {
 		return nil, err
 	}
@@ -125,24 +125,24 @@ func (t *target) begin(of string) error {
 		return fmt.Errorf("another import is writing to %s: %w", t.path, err)
 	}
 	t.dir, t.held = dir, append(t.held, lock)
-	if b, err := os.ReadFile(filepath.Join(dir, noteName)); err == nil && json.Unmarshal(b, &t.note) == nil && t.note.Of == of && of != "" {
+	if b, err := os.ReadFile(filepath.Join(dir, progressName)); err == nil && json.Unmarshal(b, &t.progress) == nil && t.progress.Of == of && of != "" {
 		if t.disk, err = os.OpenFile(filepath.Join(dir, diskName), os.O_RDWR|unix.O_NOFOLLOW, 0); err == nil {
 			return nil
 		}
 	}
-	if t.note.Done > 0 {
-		t.lost = fmt.Sprintf("An earlier import had reached %s, but its image was different or has changed. The import was restarted from the beginning.", textfmt.Size(uint64(t.note.Done)))
+	if t.progress.Done > 0 {
+		t.restartNote = fmt.Sprintf("An earlier import had reached %s, but its image was different or has changed. The import was restarted from the beginning.", textfmt.Size(uint64(t.progress.Done)))
 	}
-	t.note = note{Of: of}
-	return t.anew()
+	t.progress = progressRecord{Of: of}
+	return t.reset()
 }
 
 // reset starts over with an empty disk.
-func (t *target) anew() (err error) {
+func (t *target) reset() (err error) {
 	if t.disk != nil {
 		t.disk.Close()
 	}
-	if err := t.forget(); err != nil {
+	if err := t.clearProgress(); err != nil {
 		return err
 	}
 	if err := errors.Join(remove(filepath.Join(t.dir, diskName)), remove(filepath.Join(t.dir, packedName))); err != nil {
@@ -154,9 +154,9 @@ func (t *target) anew() (err error) {
 
 // clearProgress durably removes the progress record before the disk is changed. Otherwise it could describe different
 // content after a power loss.
-func (t *target) forget() error {
-	t.note.Done = 0
-	if err := remove(filepath.Join(t.dir, noteName)); err != nil {
+func (t *target) clearProgress() error {
+	t.progress.Done = 0
+	if err := remove(filepath.Join(t.dir, progressName)); err != nil {
 		return err
 	}
 	return durable.SyncDir(t.dir)
@@ -185,12 +185,12 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 		}
 		return nil
 	}
-	if free, _, err := room(t.dir); err == nil {
+	if free, _, err := freeSpace(t.dir); err == nil {
 		if n, err := need(free); err != nil {
 			return err
 		} else if n > free {
-			return noRoom(n, free, t.path)
-		} else if err := t.expect(n); err != nil {
+			return noSpaceError(n, free, t.path)
+		} else if err := t.reserve(n); err != nil {
 			return err
 		}
 	}
@@ -201,13 +201,13 @@ func (t *target) resize(size int64, need func(free int64) (int64, error)) error 
 }
 
 // freeSpace returns the space that the file system's budget leaves for a new import, and the file system's size.
-func room(dir string) (free, total int64, err error) {
+func freeSpace(dir string) (free, total int64, err error) {
 	b, err := space.Of(dir)
 	return int64(b.Available()), int64(b.TotalBytes), err
 }
 
 // reserve claims additional space for the file.
-func (t *target) expect(bytes int64) error {
+func (t *target) reserve(bytes int64) error {
 	if t.claim == nil || bytes == 0 {
 		return nil
 	}
@@ -244,26 +244,26 @@ func (t *target) withinBudget(ctx context.Context, o Options, read func(context.
 			progress(done, total)
 		}
 	}
-	if err = read(ctx, o); err != nil && blockfile.NoRoom(context.Cause(ctx)) {
+	if err = read(ctx, o); err != nil && blockfile.IsNoSpace(context.Cause(ctx)) {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
 // checkpoint syncs the disk and records the progress.
-func (t *target) reached(done int64) error {
+func (t *target) checkpoint(done int64) error {
 	if err := blockfile.Sync(t.disk); err != nil {
 		return err
 	}
-	if t.isDevice() || t.note.Of == "" {
+	if t.isDevice() || t.progress.Of == "" {
 		return nil
 	}
-	t.note.Done = done
-	b, err := json.Marshal(t.note)
+	t.progress.Done = done
+	b, err := json.Marshal(t.progress)
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(t.dir, noteName), b, 0o600)
+	return durable.WriteFile(filepath.Join(t.dir, progressName), b, 0o600)
 }
 
 // finish syncs the disk and renames it to its final path.
@@ -277,7 +277,7 @@ func (t *target) finish() error {
 	if err := durable.Rename(filepath.Join(t.dir, diskName), t.path); err != nil {
 		return err
 	}
-	t.named = true // from now on the directory may belong to another import
+	t.committed = true // from now on the directory may belong to another import
 	return os.RemoveAll(t.dir)
 }
 
@@ -290,18 +290,18 @@ func (t *target) abandon(err error) error {
 	if t.isDevice() {
 		return fmt.Errorf("%w. %s does not contain a usable disk: the first sectors are written last, and a new import starts from the beginning", err, t.path)
 	}
-	if blockfile.NoRoom(err) {
-		t.note.Done = 0 // discard the copy to free its space
+	if blockfile.IsNoSpace(err) {
+		t.progress.Done = 0 // discard the copy to free its space
 	}
-	if t.note.Done == 0 {
+	if t.progress.Done == 0 {
 		return err
 	}
-	return fmt.Errorf("%w. The first %s are kept in %s: run the same command to resume", err, textfmt.Size(uint64(t.note.Done)), t.dir)
+	return fmt.Errorf("%w. The first %s are kept in %s: run the same command to resume", err, textfmt.Size(uint64(t.progress.Done)), t.dir)
 }
 
 // close releases the target, and removes a copy that cannot be resumed.
 func (t *target) close() {
-	if !t.isDevice() && !t.named && t.note.Done == 0 {
+	if !t.isDevice() && !t.committed && t.progress.Done == 0 {
 		os.RemoveAll(t.dir) // on failure, the next import cleans up
 	}
 	if t.disk != nil {

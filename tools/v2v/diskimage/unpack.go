@@ -15,13 +15,13 @@ import (
 // also write to. So unpacking checks the free space as it goes, and first counts all the data if it may not fit.
 const (
 	// defaultSpaceCheckBytes is how much is written between checks of the free space.
-	lookBytes = 64 << 20
+	defaultSpaceCheckBytes = 64 << 20
 	// suspiciousRatio is the ratio of nonzero data to compressed size at which all the data is counted.
-	plentiful = 16
+	suspiciousRatio = 16
 )
 
 // eachUnpacked decompresses the image and calls chunk for each part of the output.
-func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte) error) error {
+func (s *source) eachUnpacked(ctx context.Context, read func(int), chunk func([]byte) error) error {
 	r, err := s.packed.unpack(ctx, io.NewSectionReader(s.from, s.at, s.n), read)
 	if err != nil {
 		return err
@@ -52,22 +52,22 @@ func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte
 
 // unpack decompresses the image to the target's disk.
 func (j *job) unpack(ctx context.Context) error {
-	if err := j.to.unpacking(); err != nil {
+	if err := j.to.beginUnpack(); err != nil {
 		return err
 	}
-	size, data, looked, unsynced := int64(0), int64(0), int64(0), int64(0)
+	size, data, checkedAt, unsynced := int64(0), int64(0), int64(0), int64(0)
 	counted := false
-	err := j.from.unpacked(ctx, func(n int) {
+	err := j.from.eachUnpacked(ctx, func(n int) {
 		j.done += int64(n)
-		j.tell(j.done, j.from.n)
+		j.progress(j.done, j.from.n)
 	}, func(b []byte) error {
 		if size == 0 && j.from.format != Raw {
-			if err := refuse(b[:min(len(b), SectorBytes)]); err != nil {
+			if err := checkUnpackedHead(b[:min(len(b), SectorBytes)]); err != nil {
 				return err
 			}
 		}
-		if data-looked >= j.look && !counted {
-			looked = data
+		if data-checkedAt >= j.spaceCheckBytes && !counted {
+			checkedAt = data
 			var err error
 			if counted, err = j.fits(ctx, data); err != nil {
 				return err
@@ -102,16 +102,16 @@ var errEnough = errors.New("that is enough to know")
 // the data, and returns true, only when in doubt: if the image has reached suspiciousRatio, if the extrapolated rest
 // exceeds the free space, or if the file system is nearly full.
 func (j *job) fits(ctx context.Context, written int64) (counted bool, err error) {
-	free, total, err := j.room(j.to.dir)
+	free, total, err := j.freeSpace(j.to.dir)
 	if err != nil {
 		return false, nil //nolint:nilerr // the next write will tell
 	}
 	rest := float64(written) * (float64(j.from.n)/float64(max(j.done, 1)) - 1)
-	if written < plentiful*j.from.n && rest < float64(free) && free > total/10 {
+	if written < suspiciousRatio*j.from.n && rest < float64(free) && free > total/10 {
 		return false, nil
 	}
 	all := int64(0)
-	err = j.from.unpacked(ctx, func(int) {}, func(b []byte) error {
+	err = j.from.eachUnpacked(ctx, func(int) {}, func(b []byte) error {
 		if err := eachData(b, func(from, end int) error { all += int64(end - from); return nil }); err != nil {
 			return err
 		}
@@ -121,17 +121,17 @@ func (j *job) fits(ctx context.Context, written int64) (counted bool, err error)
 		return nil
 	})
 	if errors.Is(err, errEnough) {
-		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, textfmt.Size(uint64(all)), j.to.path, textfmt.Size(uint64(free+written)))
+		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoSpace, textfmt.Size(uint64(all)), j.to.path, textfmt.Size(uint64(free+written)))
 	}
 	return err == nil, err
 }
 
 // checkUnpackedHead checks the first decompressed bytes, to reject unsupported content early.
-func refuse(head []byte) error {
+func checkUnpackedHead(head []byte) error {
 	if p := packing(head); p != nil {
 		return fmt.Errorf("its content is compressed again with %s: decompress the outer layer first", p.name)
 	}
-	_, err := rawOrStranger(bytes.NewReader(head), head, int64(len(head)))
+	_, err := recognizeHeaderless(bytes.NewReader(head), head, int64(len(head)))
 	if isTar(head) {
 		err = fmt.Errorf("%w but a file archive: extract it (tar xf), and import the image or VM", ErrNoDisk)
 	}

@@ -30,12 +30,12 @@ func vmdkSparse(r io.ReaderAt, h []byte, size int64) (content, error) {
 	if c.backing = d.backing; err != nil || c.backing != "" {
 		return c, err
 	}
-	return c, vmdkWhole(r, h, size)
+	return c, checkVMDKTables(r, h, size)
 }
 
 // checkVMDKTables returns an error if a grain table lies outside the file. qemu-img reads the missing part of a
 // truncated file as zeros, and a table of zeros as an empty disk.
-func vmdkWhole(r io.ReaderAt, h []byte, size int64) error {
+func checkVMDKTables(r io.ReaderAt, h []byte, size int64) error {
 	const atEnd = 1<<64 - 1
 	if le.Uint64(h[56:]) == atEnd {
 		// A stream-optimized image ends with a footer marker, a second header, and the end-of-stream marker.

@@ -14,6 +14,6 @@ func ForDisk(image string, uefi bool, nics int, o Options) *Domain {
 		System: o.System, MemoryBytes: o.MemoryBytes, CPUs: 1, Firmware: uefi, LocalTime: o.System == Windows,
 		Disks: []Disk{{Name: "0", Source: image, Boots: true, Foreign: foreign}}, Nets: slices.Repeat([]Net{{Foreign: foreign}}, nics),
 	}
-	d.tellChanges()
+	d.noteSystemChanges()
 	return d
 }

@@ -56,7 +56,7 @@ var (
 		Windows: "after a crash, Windows may wait for input in a repair menu. " +
 			"To prevent that, run `bcdedit /set {default} recoveryenabled no` and `bcdedit /set {default} bootstatuspolicy ignoreallfailures`",
 	}
-	wholeShutdown = Change{
+	fullShutdown = Change{
 		What: "shutdown before migration", Action: true,
 		Windows: "uninstall VMware Tools or VirtualBox Guest Additions, and shut Windows down completely: `powercfg /h off`, then `shutdown /s /t 0`. " +
 			"Otherwise it resumes from hibernation on different hardware",
@@ -77,17 +77,17 @@ const plainScreen = "the guest has a basic screen only if it runs Windows, boots
 
 // Changes returns all changes, in the order of the manual.
 func Changes() []Change {
-	return []Change{newSystem, biosBoot, toUEFI, moreDisks, newNIC, screen, usbDevice, repairMenu, wholeShutdown, activation}
+	return []Change{newSystem, biosBoot, toUEFI, moreDisks, newNIC, screen, usbDevice, repairMenu, fullShutdown, activation}
 }
 
 // BootAdvice returns instructions for converting a VM from BIOS to UEFI boot.
-func BootAdvice(system string) string { return toUEFI.in(system) }
+func BootAdvice(system string) string { return toUEFI.textFor(system) }
 
 // WithBIOS returns the note for a guest that boots with a BIOS.
-func (d *Domain) WithBIOS() Left { return Left{What: biosBoot.What, Why: biosBoot.in(d.System)} }
+func (d *Domain) WithBIOS() Left { return Left{What: biosBoot.What, Why: biosBoot.textFor(d.System)} }
 
 // textFor returns the text for an operating system, or both texts if the system is unknown.
-func (c Change) in(system string) string {
+func (c Change) textFor(system string) string {
 	switch {
 	case system == Windows || c.Linux == "": // USB devices are missing on every system
 		return c.Windows
@@ -104,7 +104,7 @@ var linuxes = []string{"linux", "debian", "ubuntu", "centos", "rhel", "redhat", 
 var beforeVirtio1 = regexp.MustCompile(`(?:(?:rhel|centos|oracle ?linux|enterprise linux)[ _/]?[2-6]|sles[ _/]?1[01]|debian[ _/]?[4-8])(?:\D|$)|other2[46]xlinux|^l24$`)
 
 // setSystem derives System and LegacyVirtio from a hypervisor's name for the guest OS.
-func (d *Domain) runs(name string) {
+func (d *Domain) setSystem(name string) {
 	name = strings.ToLower(name)
 	d.LegacyVirtio = d.LegacyVirtio || beforeVirtio1.MatchString(name)
 	switch {
@@ -120,28 +120,28 @@ func (d *Domain) runs(name string) {
 }
 
 // noteChange adds a note about a device that differs in the guest.
-func (d *Domain) differs(what string, c Change) { d.leave(what, "%s", c.in(d.System)) }
+func (d *Domain) noteChange(what string, c Change) { d.notef(what, "%s", c.textFor(d.System)) }
 
 // noteSystemChanges adds the notes that apply to the VM's operating system whatever its devices. They go first, because
 // they affect all the others.
-func (d *Domain) tellChanges() {
-	var told []Change
+func (d *Domain) noteSystemChanges() {
+	var changes []Change
 	switch d.System {
 	case Windows:
-		told = []Change{newSystem, screen, repairMenu, wholeShutdown, activation}
+		changes = []Change{newSystem, screen, repairMenu, fullShutdown, activation}
 		if len(d.Disks) > 1 {
-			told = append(told, moreDisks)
+			changes = append(changes, moreDisks)
 		}
 		if len(d.Nets) > 0 { // whatever its model, the NIC moves to another slot
-			told = append(told, newNIC)
+			changes = append(changes, newNIC)
 		}
 	case Linux:
-		told = []Change{screen}
+		changes = []Change{screen}
 	}
 	if !d.Firmware && d.Kernel == "" {
-		told = slices.Insert(told, 0, biosBoot)
+		changes = slices.Insert(changes, 0, biosBoot)
 	}
-	for i, c := range told {
-		d.Left = slices.Insert(d.Left, i, Left{What: c.What, Why: c.in(d.System), Action: c.Action})
+	for i, c := range changes {
+		d.Left = slices.Insert(d.Left, i, Left{What: c.What, Why: c.textFor(d.System), Action: c.Action})
 	}
 }

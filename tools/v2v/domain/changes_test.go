@@ -53,7 +53,7 @@ func TestChangesOfASystem(t *testing.T) {
 	} {
 		d := parse(t, text)
 		said := about(d, screen.What)
-		if d.System != system || system != "" && said != screen.in(system) || system == "" && said != "" || (about(d, newSystem.What) != "") != (system == Windows) {
+		if d.System != system || system != "" && said != screen.textFor(system) || system == "" && said != "" || (about(d, newSystem.What) != "") != (system == Windows) {
 			t.Errorf("%q, not %q, and told is %v of\n%s", d.System, system, d.Left, text)
 		}
 	}
@@ -131,7 +131,7 @@ func TestKernelsBeforeVirtio1(t *testing.T) {
 		"rhel7-64": false, "centos64Guest": false, "centos-64": false, "Debian_64": false, "debian12-64": false, "rhel10-64": false,
 	} {
 		var d Domain
-		if d.runs(name); d.LegacyVirtio != want {
+		if d.setSystem(name); d.LegacyVirtio != want {
 			t.Errorf("%s: %t", name, d.LegacyVirtio)
 		}
 	}

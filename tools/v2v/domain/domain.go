@@ -47,7 +47,7 @@ type Domain struct {
 	// Left lists what the definition has and the guest will lack or have in another form.
 	Left []Left
 
-	more int // number of notes beyond maxNotes
+	omitted int // number of notes beyond maxNotes
 }
 
 // Disk is a disk of the VM.
@@ -61,7 +61,7 @@ type Disk struct {
 	Elsewhere string
 	// Bundled is true if the image ships with the definition and is in its directory, as in the formats in which third
 	// parties distribute VMs.
-	Packed   bool
+	Bundled  bool
 	Format   string // as declared, using QEMU's names; empty if unspecified
 	ReadOnly bool
 	Serial   string
@@ -87,7 +87,7 @@ type Net struct {
 	VLAN int
 	// NotBridged explains why the NIC is attached to something other than a bridge or network, which Network then
 	// names. Such a NIC is imported only if the user maps it to a bridge.
-	Apart string
+	NotBridged string
 	// Unplugged is true if its link is down.
 	Unplugged bool
 	Queues    int // 0 if unspecified
@@ -120,7 +120,7 @@ var errSuspended = fmt.Errorf("%w: it is suspended. Resume it and shut it down",
 const (
 	maxCPUs    = 1 << 16 // a sanity limit; the limit for guests is lower
 	maxDevices = 256
-	maxLeft    = 200
+	maxNotes   = 200
 	maxText    = 300 // bytes of a definition's text quoted in Left
 )
 
@@ -134,7 +134,7 @@ const BIOSBoot = "BIOS boot"
 const BootOrder = "boot order"
 
 // MinMemory is the smallest plausible memory size of a VM, in bytes.
-const LeastMemory = 1 << 20
+const MinMemory = 1 << 20
 
 // Read reads a definition. It returns an error if the definition is too large.
 func Read(r io.Reader) ([]byte, error) {
@@ -163,7 +163,7 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	}
 	d := &Domain{CPUs: 1, System: o.System}
 	if guessed != "" {
-		d.leave("text encoding", "not UTF-8, and no encoding is declared: read as %s; check names with non-ASCII characters", guessed)
+		d.notef("text encoding", "not UTF-8, and no encoding is declared: read as %s; check names with non-ASCII characters", guessed)
 	}
 	switch text = bytes.TrimSpace(text); {
 	case len(text) == 0:
@@ -184,9 +184,9 @@ func Parse(b []byte, o Options) (*Domain, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.tellChanges()
-	if d.more > 0 {
-		d.Left = append(d.Left, Left{What: fmt.Sprintf("%d more items", d.more), Why: unknown})
+	d.noteSystemChanges()
+	if d.omitted > 0 {
+		d.Left = append(d.Left, Left{What: fmt.Sprintf("%d more items", d.omitted), Why: unknown})
 	}
 	return d, nil
 }
@@ -213,7 +213,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 		case "domstatus", "domains": // libvirt's state file of a running VM; several VMs collected by a script
 			domains = append(domains, e.all("domain")...)
 		default:
-			if how, ok := foreign[e.name]; ok {
+			if how, ok := unsupportedRoots[e.name]; ok {
 				return fmt.Errorf("%w: %s", ErrDescription, how)
 			}
 			return fmt.Errorf("%w: the root element is <%s>; expected <domain> (libvirt) or <Envelope> (OVF)", ErrDescription, e.name)
@@ -227,7 +227,7 @@ func (d *Domain) readXML(text []byte, o Options) error {
 }
 
 // unsupportedRoots maps the root elements of unsupported formats to advice for the user.
-var foreign = map[string]string{
+var unsupportedRoots = map[string]string{
 	"VirtualBox":     "this is a native VirtualBox file: export the VM (VBoxManage export NAME -o NAME.ova) and import the OVA",
 	"configuration":  "this is a legacy Hyper-V file, which is not supported: import the disks with `pollux disk import`, then use `pollux guest create`",
 	"domainsnapshot": "this is a libvirt snapshot: import the VM itself (virsh dumpxml --inactive NAME)",
@@ -258,13 +258,13 @@ func choose(all []*element, wanted string, name func(*element) string) (*element
 	return all[0], nil
 }
 
-func (d *Domain) leave(what, why string, a ...any) {
+func (d *Domain) notef(what, why string, a ...any) {
 	d.note(Left{What: what, Why: fmt.Sprintf(why, a...)})
 }
 
 func (d *Domain) note(l Left) {
-	if len(d.Left) == maxLeft {
-		d.more++
+	if len(d.Left) == maxNotes {
+		d.omitted++
 		return
 	}
 	l.What = short(l.What)
@@ -284,7 +284,7 @@ func (d *Domain) check() error {
 	switch {
 	case d.MemoryBytes == 0:
 		return fmt.Errorf("%w: no memory size: specify it with --memory", ErrDescription)
-	case d.MemoryBytes < LeastMemory:
+	case d.MemoryBytes < MinMemory:
 		return fmt.Errorf("%w: it specifies %d bytes of memory: check the unit", ErrDescription, d.MemoryBytes)
 	case d.CPUs < 1 || d.CPUs > maxCPUs:
 		return fmt.Errorf("%w: it specifies %d vCPUs", ErrDescription, d.CPUs)
@@ -295,7 +295,7 @@ func (d *Domain) check() error {
 	const unit = 1 << 20 // as QEMU rounds it
 	d.MemoryBytes = (d.MemoryBytes + unit - 1) / unit * unit
 	if least := uint64(64 << 20); d.Kernel == "" && d.MemoryBytes < least {
-		d.leave("memory", "%d MiB is barely enough to boot: check the unit", d.MemoryBytes>>20)
+		d.notef("memory", "%d MiB is barely enough to boot: check the unit", d.MemoryBytes>>20)
 	}
 	return nil
 }
@@ -329,7 +329,7 @@ func oneOf(s string, of ...string) bool {
 }
 
 // normalizeMAC converts a MAC address to the form with colons. VirtualBox writes it without separators.
-func address(s string) string {
+func normalizeMAC(s string) string {
 	s = strings.ToLower(strings.TrimSpace(s))
 	if len(s) == 12 && !strings.ContainsAny(s, ":-.") {
 		for i := 10; i > 0; i -= 2 {

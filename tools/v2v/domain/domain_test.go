@@ -51,7 +51,7 @@ func TestOVF(t *testing.T) {
 	left := d.Left
 	d.Left = nil
 	want := &Domain{Name: "archive", MemoryBytes: 512 << 20, CPUs: 2, Firmware: true,
-		Disks: []Disk{{Name: "disk", Source: "archive-disk1.vmdk", Packed: true, SizeBytes: 8 << 20, Foreign: true}}, Nets: []Net{{Network: "VM Network", Foreign: true}}}
+		Disks: []Disk{{Name: "disk", Source: "archive-disk1.vmdk", Bundled: true, SizeBytes: 8 << 20, Foreign: true}}, Nets: []Net{{Network: "VM Network", Foreign: true}}}
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
@@ -92,7 +92,7 @@ func FuzzDescriptions(f *testing.F) {
 			}
 			return
 		}
-		if d.MemoryBytes < LeastMemory || d.CPUs < 1 || len(d.Disks) > maxDevices || len(d.Left) > maxLeft+3 {
+		if d.MemoryBytes < MinMemory || d.CPUs < 1 || len(d.Disks) > maxDevices || len(d.Left) > maxNotes+3 {
 			t.Fatalf("it is no machine: %+v", d)
 		}
 		for _, k := range d.Disks {

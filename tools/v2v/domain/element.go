@@ -20,17 +20,17 @@ const (
 // does not understand, and noteUnread reports them. So every part of a definition is read, explicitly ignored, or
 // reported.
 type element struct {
-	name  string // without its namespace
-	attrs []attribute
-	inner []*element
-	chars []byte
-	asked bool // the parser has accessed it
-	done  bool // neither it nor its content needs to be reported
+	name    string // without its namespace
+	attrs   []attribute
+	inner   []*element
+	chars   []byte
+	visited bool // the parser has accessed it
+	done    bool // neither it nor its content needs to be reported
 }
 
 type attribute struct {
 	name, value string
-	asked       bool
+	visited     bool
 }
 
 // parseXML parses all top-level elements. An XML document has only one, but users concatenate files.
@@ -82,7 +82,7 @@ func (e *element) attr(name string) string {
 	}
 	for i := range e.attrs {
 		if a := &e.attrs[i]; a.name == name {
-			a.asked = true
+			a.visited = true
 			return a.value
 		}
 	}
@@ -96,7 +96,7 @@ func (e *element) child(name string) *element {
 	}
 	for _, c := range e.inner {
 		if c.name == name {
-			c.asked = true
+			c.visited = true
 			return c
 		}
 	}
@@ -111,7 +111,7 @@ func (e *element) all(names ...string) (found []*element) {
 	for _, c := range e.inner {
 		for _, n := range names {
 			if c.name == n {
-				c.asked = true
+				c.visited = true
 				found = append(found, c)
 			}
 		}
@@ -140,9 +140,9 @@ func (e *element) skip(names ...string) {
 }
 
 // ignore excludes the whole element from the notes.
-func (e *element) pass() {
+func (e *element) ignore() {
 	if e != nil {
-		e.asked, e.done = true, true
+		e.visited, e.done = true, true
 	}
 }
 
@@ -158,28 +158,28 @@ func (e *element) title() string {
 }
 
 // noteUnread adds a note for each unread part of e. Each is prefixed with where, which names the element's owner.
-func (d *Domain) rest(where string, e *element, reasons map[string]string) {
-	d.restInside(where, where, e, reasons)
+func (d *Domain) noteUnread(where string, e *element, reasons map[string]string) {
+	d.noteUnreadInside(where, where, e, reasons)
 }
 
-func (d *Domain) restInside(where, inside string, e *element, reasons map[string]string) {
+func (d *Domain) noteUnreadInside(where, inside string, e *element, reasons map[string]string) {
 	if e == nil || e.done {
 		return
 	}
 	e.done = true
 	for _, a := range e.attrs {
-		if !a.asked {
-			d.leave(where+"<"+e.name+" "+a.name+"="+strconv.Quote(a.value)+">", "%s", reason(reasons, a.name))
+		if !a.visited {
+			d.notef(where+"<"+e.name+" "+a.name+"="+strconv.Quote(a.value)+">", "%s", reason(reasons, a.name))
 		}
 	}
 	for _, c := range e.inner {
 		switch {
-		case c.asked && c.name == "devices":
-			d.restInside(inside, inside, c, reasons)
-		case c.asked:
-			d.restInside(inside, inside+"<"+c.name+">: ", c, reasons)
+		case c.visited && c.name == "devices":
+			d.noteUnreadInside(inside, inside, c, reasons)
+		case c.visited:
+			d.noteUnreadInside(inside, inside+"<"+c.name+">: ", c, reasons)
 		case !c.done:
-			d.leave(inside+c.title(), "%s", reason(reasons, c.name))
+			d.notef(inside+c.title(), "%s", reason(reasons, c.name))
 		}
 	}
 }

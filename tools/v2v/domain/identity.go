@@ -11,7 +11,7 @@ import (
 )
 
 // setSMBIOS records a nonempty SMBIOS string under its name in `pollux guest create --smbios`.
-func (d *Domain) says(name, text string) {
+func (d *Domain) setSMBIOS(name, text string) {
 	if text == "" {
 		return
 	}
@@ -34,15 +34,15 @@ func (d *Domain) libvirtIdentity(root *element) {
 	d.UUID = root.child("uuid").text()
 	mode := root.child("os").child("smbios").attr("mode")
 	if mode == "host" {
-		d.leave(`<smbios mode="host">`, "the source VM saw its host's manufacturer and serial number: if software is licensed to them, set them with --smbios")
+		d.notef(`<smbios mode="host">`, "the source VM saw its host's manufacturer and serial number: if software is licensed to them, set them with --smbios")
 	}
 	for _, info := range root.all("sysinfo") {
 		switch {
 		case info.attr("type") != "smbios":
-			info.asked = false
+			info.visited = false
 			continue
 		case mode != "sysinfo":
-			info.pass() // the guest never saw it
+			info.ignore() // the guest never saw it
 			continue
 		}
 		for _, part := range slices.Sorted(maps.Keys(libvirtTexts)) {
@@ -50,9 +50,9 @@ func (d *Domain) libvirtIdentity(root *element) {
 				name := e.attr("name")
 				known, ok := libvirtTexts[part][name]
 				if !ok && name != "uuid" { // libvirt requires it to equal the VM's UUID
-					d.leave("<sysinfo>: <"+part+">: "+name, "%s", unknown)
+					d.notef("<sysinfo>: <"+part+">: "+name, "%s", unknown)
 				}
-				d.says(known, e.text())
+				d.setSMBIOS(known, e.text())
 			}
 		}
 	}
@@ -73,10 +73,10 @@ func (d *Domain) vmxIdentity(id string, hardware int, windows bool) {
 	}
 	b, err := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(id))
 	if err != nil || !vmxUUID.MatchString(id) {
-		d.leave("uuid.bios "+id, "invalid UUID: a new one is generated")
+		d.notef("uuid.bios "+id, "invalid UUID: a new one is generated")
 		return
 	}
-	d.says("serial", "VMware-"+id)
+	d.setSMBIOS("serial", "VMware-"+id)
 	if windows || hardware >= firstLittleEndian {
 		slices.Reverse(b[:4])
 		slices.Reverse(b[4:6])
@@ -90,17 +90,17 @@ func (d *Domain) vmxIdentity(id string, hardware int, windows bool) {
 func (d *Domain) proxmoxIdentity(text string) {
 	_, o := options(text)
 	d.UUID = o["uuid"]
-	coded, _ := strconv.ParseBool(o["base64"])
+	encoded, _ := strconv.ParseBool(o["base64"])
 	for _, name := range []string{"manufacturer", "product", "version", "serial", "sku", "family"} {
 		value := o[name]
-		if coded {
+		if encoded {
 			b, err := base64.StdEncoding.DecodeString(value)
 			if err != nil {
-				d.leave("smbios1: "+name+"="+value, "declared as base64, but not valid base64")
+				d.notef("smbios1: "+name+"="+value, "declared as base64, but not valid base64")
 				continue
 			}
 			value = string(b)
 		}
-		d.says(name, value)
+		d.setSMBIOS(name, value)
 	}
 }

@@ -179,8 +179,8 @@ func TestNetworkCards(t *testing.T) {
 		`<interface type="network">` + mac + `<source network="hospital" portgroup="patients" bridge="virbr0"/></interface>`: {Network: "hospital", Part: "patients"},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><vlan><tag id="42"/></vlan></interface>`:                  {Network: "lan", Part: "42", VLAN: 42},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><link state="down"/></interface>`:                         {Network: "lan", Unplugged: true},
-		`<interface type="direct">` + mac + `<source dev="eno1" mode="bridge"/></interface>`:                                 {Network: "eno1", Apart: "it is attached directly to a host interface (macvtap)"},
-		`<interface type="user">` + mac + `</interface>`:                                                                     {Network: "user", Apart: "it is attached to neither a bridge nor a network (user)"},
+		`<interface type="direct">` + mac + `<source dev="eno1" mode="bridge"/></interface>`:                                 {Network: "eno1", NotBridged: "it is attached directly to a host interface (macvtap)"},
+		`<interface type="user">` + mac + `</interface>`:                                                                     {Network: "user", NotBridged: "it is attached to neither a bridge nor a network (user)"},
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><address type="pci" bus="0x02" slot="0x00"/></interface>`: {Network: "lan", Device: "enp2s0"},
 	} {
 		want.MAC = "52:54:00:10:20:30"
@@ -316,7 +316,7 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	d := parse(t, strings.Replace(machine(""), "<devices>", strings.Repeat("<hologram/>", 5000)+"<devices>", 1))
-	if len(d.Left) != maxLeft+1 || !strings.Contains(d.Left[maxLeft].What, "4800 more") {
+	if len(d.Left) != maxNotes+1 || !strings.Contains(d.Left[maxNotes].What, "4800 more") {
 		t.Errorf("%d things are left out, the last is %v", len(d.Left), d.Left[len(d.Left)-1])
 	}
 }
@@ -346,7 +346,7 @@ func TestDescriptionsFullOfDevices(t *testing.T) {
 		}),
 	} {
 		d := parse(t, text)
-		if last := d.Left[len(d.Left)-1]; last.What != fmt.Sprintf("%d more items", many-maxLeft) {
+		if last := d.Left[len(d.Left)-1]; last.What != fmt.Sprintf("%d more items", many-maxNotes) {
 			t.Errorf("%s: of %d devices %d are told, and %s", name, many, len(d.Left)-1, last.What)
 		}
 	}
@@ -365,7 +365,7 @@ func TestVMX(t *testing.T) {
 		},
 		Nets: []Net{
 			{MAC: "00:0c:29:10:20:30", Network: "Ward 3", Device: "ens192", Foreign: true},
-			{MAC: "00:50:56:10:20:31", Network: "nat", Apart: "VMware specifies only a connection type for it, not a network", Unplugged: true, Foreign: true},
+			{MAC: "00:50:56:10:20:31", Network: "nat", NotBridged: "VMware specifies only a connection type for it, not a network", Unplugged: true, Foreign: true},
 		},
 	}
 	if !reflect.DeepEqual(d, want) {

@@ -10,13 +10,13 @@ import (
 // readLibvirt reads a domain XML (https://libvirt.org/formatdomain.html). It adopts name, memory, vcpu, cpu mode, os
 // (direct kernel boot or UEFI), on_crash, disks and interfaces. Anything else that affects the guest is noted in Left.
 func (d *Domain) readLibvirt(root *element) error {
-	d.runs(root.child("metadata").child("libosinfo").child("os").attr("id"))
+	d.setSystem(root.child("metadata").child("libosinfo").child("os").attr("id"))
 	root.skip("id", "title", "description", "metadata", "seclabel")
 	switch t := root.attr("type"); {
 	case oneOf(t, "lxc", "openvz", "vz") || root.child("os").child("type").text() == "exe":
 		return fmt.Errorf("%w: it describes a container, not a VM", ErrDescription)
 	case !oneOf(t, "kvm", "qemu", "hvf", ""):
-		d.leave("type="+strconv.Quote(t), "the VM comes from another hypervisor: device features that it expects may be missing")
+		d.notef("type="+strconv.Quote(t), "the VM comes from another hypervisor: device features that it expects may be missing")
 	}
 	d.Name = root.child("name").text()
 	for _, read := range []func(*element) error{d.libvirtMemory, d.libvirtCPUs, d.libvirtOS, d.libvirtDisks, d.libvirtInterfaces} {
@@ -24,10 +24,10 @@ func (d *Domain) readLibvirt(root *element) error {
 			return err
 		}
 	}
-	d.libvirtHabits(root)
+	d.libvirtBehavior(root)
 	d.libvirtIdentity(root)
 	d.libvirtDevices(root.child("devices"))
-	d.rest("", root, libvirtReasons)
+	d.noteUnread("", root, libvirtReasons)
 	return nil
 }
 
@@ -74,7 +74,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 		if err != nil {
 			return err
 		}
-		if d.MemoryBytes = size; size < LeastMemory && memory.attr("unit") == "" {
+		if d.MemoryBytes = size; size < MinMemory && memory.attr("unit") == "" {
 			return fmt.Errorf("%w: <memory>%s</memory> is a number of KiB: did you mean <memory unit='MiB'>?", ErrDescription, short(memory.text()))
 		}
 	}
@@ -85,7 +85,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 	modules := uint64(0)
 	for _, m := range root.child("devices").all("memory") {
 		if m.attr("model") != "dimm" {
-			m.asked = false
+			m.visited = false
 			continue
 		}
 		size, err := libvirtSize(m.child("target").child("size"))
@@ -93,11 +93,11 @@ func (d *Domain) libvirtMemory(root *element) error {
 			return err
 		}
 		modules += size
-		m.pass()
+		m.ignore()
 	}
 	if sum := cells + modules; cells > 0 && sum != d.MemoryBytes {
 		if memory != nil {
-			d.leave("<memory>"+short(memory.text()), "its NUMA cells and memory modules total %d MiB, which is the source VM's actual memory", sum>>20)
+			d.notef("<memory>"+short(memory.text()), "its NUMA cells and memory modules total %d MiB, which is the source VM's actual memory", sum>>20)
 		}
 		d.MemoryBytes = sum
 	}
@@ -107,7 +107,7 @@ func (d *Domain) libvirtMemory(root *element) error {
 			return err
 		}
 		if size != d.MemoryBytes {
-			d.leave("<currentMemory>", "the guest gets its full memory; reclaim some with `pollux guest balloon`")
+			d.notef("<currentMemory>", "the guest gets its full memory; reclaim some with `pollux guest balloon`")
 		}
 	}
 	return nil
@@ -159,7 +159,7 @@ func (d *Domain) libvirtCPUs(root *element) error {
 		}
 		d.CPUs = n
 		if c := e.attr("current"); c != "" && c != e.text() {
-			d.leave("<vcpu current="+strconv.Quote(c)+">", "vCPU hot-plug is not supported: the guest gets all %d", n)
+			d.notef("<vcpu current="+strconv.Quote(c)+">", "vCPU hot-plug is not supported: the guest gets all %d", n)
 		}
 	}
 	root.skip("vcpus")
@@ -173,19 +173,19 @@ func (d *Domain) libvirtCPUs(root *element) error {
 	switch mode := e.attr("mode"); mode {
 	case "host-passthrough", "maximum":
 		d.CPU = "host"
-		d.leave("<cpu mode="+strconv.Quote(mode)+">", wholeCPU)
+		d.notef("<cpu mode="+strconv.Quote(mode)+">", hostCPUNote)
 	case "host-model", "":
 		d.CPU = "pair"
 	default:
 		d.CPU = "pair"
-		d.leave(fmt.Sprintf("<cpu mode=%q> %s", mode, model.text()), "the guest gets the CPU features common to its hosts (--cpu pair)")
+		d.notef(fmt.Sprintf("<cpu mode=%q> %s", mode, model.text()), "the guest gets the CPU features common to its hosts (--cpu pair)")
 	}
 	if t := e.child("topology"); t != nil {
 		threads, sockets, dies, clusters := t.attr("threads"), t.attr("sockets"), t.attr("dies"), t.attr("clusters")
 		t.attr("cores")
 		for _, n := range []string{threads, sockets, dies, clusters} {
 			if n != "1" && n != "" {
-				d.leave("<cpu>: <topology>", "the guest sees one socket with one core per vCPU")
+				d.notef("<cpu>: <topology>", "the guest sees one socket with one core per vCPU")
 				break
 			}
 		}
@@ -195,26 +195,26 @@ func (d *Domain) libvirtCPUs(root *element) error {
 }
 
 const (
-	utcClock  = "the guest's hardware clock uses UTC"
-	zoneClock = "the guest's hardware clock uses the host's local time: set this time zone on each host (timedatectl set-timezone)"
-	wholeCPU  = "imported as --cpu host: the replica's host needs all CPU features of the host where the guest starts; --cpu pair uses the common features"
-	nested    = "nested virtualization is not supported: Hyper-V, Credential Guard and WSL 2 will not start"
+	utcClock    = "the guest's hardware clock uses UTC"
+	zoneClock   = "the guest's hardware clock uses the host's local time: set this time zone on each host (timedatectl set-timezone)"
+	hostCPUNote = "imported as --cpu host: the replica's host needs all CPU features of the host where the guest starts; --cpu pair uses the common features"
+	nested      = "nested virtualization is not supported: Hyper-V, Credential Guard and WSL 2 will not start"
 )
 
 // libvirtFeatures adds a single note for all individual CPU features.
 func (d *Domain) libvirtFeatures(features []*element) {
 	var names []string
-	own := false
+	nestedVirt := false
 	for _, f := range features {
 		name, policy := f.attr("name"), f.attr("policy")
 		names = append(names, name)
-		own = own || oneOf(name, "vmx", "svm") && !oneOf(policy, "disable", "forbid")
+		nestedVirt = nestedVirt || oneOf(name, "vmx", "svm") && !oneOf(policy, "disable", "forbid")
 	}
-	if own {
-		d.leave("<cpu>: virtualization", "%s", nested)
+	if nestedVirt {
+		d.notef("<cpu>: virtualization", "%s", nested)
 	}
 	if len(names) > 0 {
-		d.leave("<cpu>: <feature> "+strings.Join(names, ", "), "the guest gets the CPU features common to its hosts")
+		d.notef("<cpu>: <feature> "+strings.Join(names, ", "), "the guest gets the CPU features common to its hosts")
 	}
 }
 
@@ -247,7 +247,7 @@ func (d *Domain) libvirtOS(root *element) error {
 	if n := e.child("nvram"); n != nil {
 		n.skip("template", "templateFormat", "format", "type", "source")
 		if n.text() != "" {
-			d.leave("<nvram>"+n.text(), "the guest starts with empty UEFI variables and boots EFI/BOOT/BOOTX64.EFI. If that is missing, copy this file to the guest's directory as vars.raw before starting it")
+			d.notef("<nvram>"+n.text(), "the guest starts with empty UEFI variables and boots EFI/BOOT/BOOTX64.EFI. If that is missing, copy this file to the guest's directory as vars.raw before starting it")
 		}
 	}
 	if k := e.child("kernel").text(); k != "" {
@@ -259,37 +259,37 @@ func (d *Domain) libvirtOS(root *element) error {
 			b.attr("dev")
 		}
 		if first := boot[0].attr("dev"); first != "hd" {
-			d.leave("<boot dev="+strconv.Quote(first)+">", "the guest boots from its disks")
+			d.notef("<boot dev="+strconv.Quote(first)+">", "the guest boots from its disks")
 		}
 	}
 	return nil
 }
 
 // libvirtBehavior reads the VM's lifecycle actions, clock and power management.
-func (d *Domain) libvirtHabits(root *element) {
+func (d *Domain) libvirtBehavior(root *element) {
 	if is := root.child("on_reboot").text(); !oneOf(is, "restart", "") {
-		d.leave("<on_reboot>"+is, "a reset always reboots the guest")
+		d.notef("<on_reboot>"+is, "a reset always reboots the guest")
 	}
 	if is := root.child("on_poweroff").text(); is == "restart" {
 		d.OnPoweroff = is
 	} else if !oneOf(is, "destroy", "") {
-		d.leave("<on_poweroff>"+is, "a guest that powers off is stopped")
+		d.notef("<on_poweroff>"+is, "a guest that powers off is stopped")
 	}
 	crash := root.child("on_crash").text()
 	d.OnPanic = map[string]string{"restart": "restart", "destroy": "stop", "preserve": "keep", "coredump-destroy": "keep", "coredump-restart": "restart"}[crash]
 	if strings.HasPrefix(crash, "coredump") {
-		d.leave("<on_crash>"+crash, "no dump is written automatically; use --on-panic keep and `pollux guest dump`")
+		d.notef("<on_crash>"+crash, "no dump is written automatically; use --on-panic keep and `pollux guest dump`")
 	}
 	clock := root.child("clock")
 	clock.skip("timer", "start")
 	d.libvirtClock(clock.attr("offset"), clock.attr("adjustment"), clock.attr("basis"), clock.attr("timezone"))
 	for _, f := range root.child("features").all("acpi", "apic", "pae", "vmport", "smm", "hap", "vmcoreinfo") {
-		f.pass()
+		f.ignore()
 	}
 	power := root.child("pm")
 	for _, name := range []string{"suspend-to-mem", "suspend-to-disk"} {
 		if s := power.child(name); s.attr("enabled") == "yes" {
-			d.leave("<pm>: <"+name+">", "sleep states are not supported with replication")
+			d.notef("<pm>: <"+name+">", "sleep states are not supported with replication")
 		}
 	}
 }
@@ -302,15 +302,15 @@ func (d *Domain) libvirtClock(offset, adjustment, basis, zone string) {
 		d.LocalTime = true
 	case "timezone":
 		d.LocalTime = true
-		d.leave(fmt.Sprintf("<clock offset=%q timezone=%q>", offset, zone), zoneClock)
+		d.notef(fmt.Sprintf("<clock offset=%q timezone=%q>", offset, zone), zoneClock)
 	case "variable":
 		d.LocalTime = basis == "localtime"
 		seconds, err := strconv.ParseInt(cmp.Or(adjustment, "0"), 10, 32)
 		if err != nil {
-			d.leave("<clock adjustment="+strconv.Quote(adjustment)+">", "not a number of seconds: the clock is not adjusted")
+			d.notef("<clock adjustment="+strconv.Quote(adjustment)+">", "not a number of seconds: the clock is not adjusted")
 		}
 		d.ClockOffset = int32(seconds)
 	default:
-		d.leave("<clock offset="+strconv.Quote(offset)+">", utcClock)
+		d.notef("<clock offset="+strconv.Quote(offset)+">", utcClock)
 	}
 }

@@ -11,19 +11,19 @@ import (
 func (d *Domain) libvirtDevices(devices *element) {
 	devices.skip("emulator", "memballoon", "rng", "panic", "controller", "audio", "hub")
 	for _, e := range devices.all("input") {
-		if e.asked = oneOf(e.attr("type"), "tablet", "mouse", "keyboard"); e.asked {
-			e.pass()
+		if e.visited = oneOf(e.attr("type"), "tablet", "mouse", "keyboard"); e.visited {
+			e.ignore()
 		}
 	}
 	for _, e := range devices.all("tpm") {
 		d.newTPM("<tpm>")
-		e.pass()
+		e.ignore()
 	}
 	for _, e := range devices.all("watchdog") {
 		if !oneOf(e.attr("model"), "", "i6300esb") {
-			d.leave(e.title(), "the guest's watchdog is an i6300esb")
+			d.notef(e.title(), "the guest's watchdog is an i6300esb")
 		}
-		e.pass()
+		e.ignore()
 	}
 	for _, e := range devices.all("channel") {
 		name := e.child("target").attr("name")
@@ -31,26 +31,26 @@ func (d *Domain) libvirtDevices(devices *element) {
 			name = e.attr("type")
 		}
 		if !strings.HasPrefix(name, "org.qemu.guest_agent") && !strings.Contains(name, "spice") {
-			d.leave("<channel> "+name, "%s", unknown)
+			d.notef("<channel> "+name, "%s", unknown)
 		}
-		e.pass()
+		e.ignore()
 	}
 	for _, e := range devices.all("hostdev") {
-		if e.asked = e.attr("type") == "usb"; e.asked {
+		if e.visited = e.attr("type") == "usb"; e.visited {
 			source := e.child("source")
-			d.differs("USB device "+usbName(source.child("vendor").attr("id")+":"+source.child("product").attr("id")), usbDevice)
-			e.pass()
+			d.noteChange("USB device "+usbName(source.child("vendor").attr("id")+":"+source.child("product").attr("id")), usbDevice)
+			e.ignore()
 		}
 	}
 	for _, e := range devices.all("serial", "console") {
 		source, port := e.child("source"), e.child("target").attr("port")
 		switch kind := e.attr("type"); {
 		case !oneOf(kind, "", "pty", "stdio", "vc", "null", "file", "spicevmc"):
-			d.leave(strings.TrimSpace(e.title()+" "+source.attr("path")+source.attr("host")), "the device on this port is not imported: the guest's only serial port is its console")
+			d.notef(strings.TrimSpace(e.title()+" "+source.attr("path")+source.attr("host")), "the device on this port is not imported: the guest's only serial port is its console")
 		case e.name == "serial" && !oneOf(port, "", "0"):
-			d.leave("<serial> port "+port, "the guest's only serial port is its console")
+			d.notef("<serial> port "+port, "the guest's only serial port is its console")
 		}
-		e.pass()
+		e.ignore()
 	}
 }
 
@@ -60,8 +60,8 @@ func (d *Domain) libvirtDisks(root *element) error {
 	var disks []*element
 	for _, e := range root.child("devices").all("disk") {
 		if kind := e.attr("device"); !oneOf(kind, "disk", "", "lun") {
-			d.leave(e.title(), "only disks are imported")
-			e.pass()
+			d.notef(e.title(), "only disks are imported")
+			e.ignore()
 			continue
 		}
 		disks = append(disks, e)
@@ -94,7 +94,7 @@ func (d *Domain) libvirtDisks(root *element) error {
 	}
 	for _, e := range root.child("devices").all("interface") {
 		if n, err := strconv.Atoi(e.child("boot").attr("order")); err == nil && (boots < 0 || n < first) {
-			d.leave(BootOrder, "the source VM tries network boot first; the guest boots from its disks")
+			d.notef(BootOrder, "the source VM tries network boot first; the guest boots from its disks")
 			break
 		}
 	}
@@ -116,7 +116,7 @@ func (d *Domain) bootFirst() {
 	if i > 0 {
 		boot := d.Disks[i]
 		d.Disks = slices.Insert(slices.Delete(d.Disks, i, i+1), 0, boot)
-		d.leave(BootOrder, "the source VM boots from %s, which becomes the guest's first disk", boot.Name)
+		d.notef(BootOrder, "the source VM boots from %s, which becomes the guest's first disk", boot.Name)
 	}
 }
 
@@ -138,17 +138,17 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 		return k, err
 	}
 	if len(k.Serial) > maxSerial {
-		d.leave(where+"<serial>"+k.Serial, "a serial number is limited to %d characters", maxSerial)
+		d.notef(where+"<serial>"+k.Serial, "a serial number is limited to %d characters", maxSerial)
 		k.Serial = ""
 	}
 	k.Foreign = !oneOf(target.attr("bus"), "virtio", "")
 	d.LegacyVirtio = d.LegacyVirtio || oneOf(e.attr("model"), "virtio-transitional")
 	if e.child("transient") != nil {
 		e.child("transient").skip("shareBacking")
-		d.leave(where+"<transient>", keepsWrites)
+		d.notef(where+"<transient>", keepsWrites)
 	}
 	if e.child("shareable") != nil {
-		d.leave(where+"<shareable>", shared)
+		d.notef(where+"<shareable>", shared)
 	}
 	if b := e.child("blockio"); b != nil {
 		b.skip("discard_granularity")
@@ -163,13 +163,13 @@ func (d *Domain) libvirtDisk(e *element, number int) (Disk, error) {
 		}
 	}
 	if backing := e.child("backingStore"); backing.child("source") == nil {
-		backing.pass() // an empty element means no backing file
+		backing.ignore() // an empty element means no backing file
 	} else {
-		backing.asked = false
+		backing.visited = false
 	}
 	driver.skip("name", "cache", "io", "discard", "detect_zeroes", "queues", "queue_size", "iothread", "iothreads", "error_policy", "rerror_policy", "copy_on_read",
 		"event_idx", "ioeventfd", "packed", "ats", "iommu", "page_per_vq", "metadata_cache", "discard_no_unref")
-	d.rest(where, e, libvirtReasons)
+	d.noteUnread(where, e, libvirtReasons)
 	return k, nil
 }
 
@@ -200,7 +200,7 @@ func (d *Domain) libvirtSource(k *Disk, where string, e *element) error {
 	default:
 		k.Elsewhere = "it is neither a file nor a block device: copy it to a file on the source system"
 	}
-	e.pass()
+	e.ignore()
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 	s, driver, model, mac := e.child("source"), e.child("driver"), e.child("model"), e.child("mac")
 	s.skip("portid", "index")
 	mac.skip("type", "check", "currentAddress")
-	n := Net{MAC: address(mac.attr("address")), Part: s.attr("portgroup"), Unplugged: e.child("link").attr("state") == "down", Device: libvirtName(e.child("address"))}
+	n := Net{MAC: normalizeMAC(mac.attr("address")), Part: s.attr("portgroup"), Unplugged: e.child("link").attr("state") == "down", Device: libvirtName(e.child("address"))}
 	switch kind := e.attr("type"); kind {
 	case "bridge":
 		n.Network = s.attr("bridge")
@@ -227,11 +227,11 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 		n.Network = s.attr("network")
 		s.attr("bridge") // the network's bridge on the host of a running VM
 	case "direct":
-		n.Network, n.Apart = s.attr("dev"), "it is attached directly to a host interface (macvtap)"
+		n.Network, n.NotBridged = s.attr("dev"), "it is attached directly to a host interface (macvtap)"
 		s.attr("mode")
 	default:
-		n.Network, n.Apart = kind, fmt.Sprintf("it is attached to neither a bridge nor a network (%s)", short(kind))
-		s.pass()
+		n.Network, n.NotBridged = kind, fmt.Sprintf("it is attached to neither a bridge nor a network (%s)", short(kind))
+		s.ignore()
 	}
 	if n.Network == "" {
 		return fmt.Errorf("%w: NIC %d is not attached to a network", ErrDescription, number)
@@ -257,11 +257,11 @@ func (d *Domain) libvirtInterface(e *element, number int) error {
 	n.Foreign = !oneOf(model.attr("type"), "", "virtio", "virtio-transitional", "virtio-non-transitional")
 	d.LegacyVirtio = d.LegacyVirtio || oneOf(model.attr("type"), "virtio-transitional")
 	if v := e.child("virtualport"); v != nil {
-		d.leave(where+v.title(), "the guest's NIC is attached to a Linux bridge instead of this virtual switch")
-		v.pass()
+		d.notef(where+v.title(), "the guest's NIC is attached to a Linux bridge instead of this virtual switch")
+		v.ignore()
 	}
 	d.Nets = append(d.Nets, n)
-	d.rest(where, e, libvirtReasons)
+	d.noteUnread(where, e, libvirtReasons)
 	return nil
 }
 
@@ -288,7 +288,7 @@ func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 	case len(tags) == 1 && !oneOf(e.attr("trunk"), "yes"):
 		n.Part, n.VLAN = tags[0], last
 	case len(tags) > 0:
-		d.leave(where+"<vlan> "+strings.Join(tags, ", "), needsTrunk)
+		d.notef(where+"<vlan> "+strings.Join(tags, ", "), needsTrunk)
 		e.attr("trunk")
 	}
 	return nil
@@ -299,7 +299,7 @@ func (d *Domain) libvirtVLAN(n *Net, where string, e *element) error {
 func libvirtName(e *element) string {
 	bus, errBus := strconv.ParseUint(e.attr("bus"), 0, 8)
 	slot, errSlot := strconv.ParseUint(e.attr("slot"), 0, 8)
-	e.pass()
+	e.ignore()
 	if errBus != nil || errSlot != nil || bus == 0 {
 		return ""
 	}

@@ -19,7 +19,7 @@ type ovf struct {
 	inFile     map[string]*element // the same, by file reference
 	properties map[string]string   // deployment properties, with their defaults
 	buses      map[string]bus      // controllers, by instance ID
-	places     []place             // parallel to Domain.Disks
+	slots      []diskSlot          // parallel to Domain.Disks
 }
 
 // bus is a disk controller.
@@ -30,14 +30,14 @@ type bus struct {
 }
 
 // diskSlot is where a disk is attached.
-type place struct {
+type diskSlot struct {
 	bus
 	unit int
 	id   string // the disk's instance ID
 }
 
 // normalizeLegacy renames the sections and VMs of the early OVF form to their current element names.
-func modern(e *element) {
+func normalizeLegacy(e *element) {
 	if e.name == "Section" || e.name == "Content" {
 		kind := e.attr("type")
 		if name, ok := strings.CutSuffix(kind[strings.Index(kind, ":")+1:], "_Type"); ok {
@@ -45,7 +45,7 @@ func modern(e *element) {
 		}
 	}
 	for _, c := range e.inner {
-		modern(c)
+		normalizeLegacy(c)
 	}
 }
 
@@ -84,7 +84,7 @@ func systemNames(all []*element) func(*element) string {
 }
 
 func (d *Domain) readOVF(root *element, opt Options) error {
-	modern(root)
+	normalizeLegacy(root)
 	root.skip("version", "lang", "buildId", "schemaLocation", "Strings", "NetworkSection")
 	all := systems(root)
 	systemName := systemNames(all)
@@ -94,15 +94,15 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 	}
 	for _, other := range all {
 		if other != system {
-			other.pass()
-			d.leave("VM "+strconv.Quote(systemName(other)), "each VM is imported separately")
+			other.ignore()
+			d.notef("VM "+strconv.Quote(systemName(other)), "each VM is imported separately")
 		}
 	}
 	d.Name = cmp.Or(system.child("Name").text(), system.attr("id"))
 	o := &ovf{Domain: d, files: map[string]*element{}, disks: map[string]*element{}, inFile: map[string]*element{}, properties: map[string]string{}, buses: map[string]bus{}}
 	for _, f := range root.child("References").all("File") {
 		o.files[f.attr("id")] = f
-		f.asked = false // until a disk refers to it
+		f.visited = false // until a disk refers to it
 	}
 	for _, part := range []*element{root, system} {
 		for _, s := range sections(part, "DiskSection") {
@@ -111,7 +111,7 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 				if f := k.attr("fileRef"); f != "" && o.inFile[f] == nil {
 					o.inFile[f] = k
 				}
-				k.asked = false // until a device refers to it
+				k.visited = false // until a device refers to it
 			}
 		}
 		o.readProperties(part)
@@ -122,11 +122,11 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 						return err
 					}
 				}
-				s.pass()
+				s.ignore()
 			}
 		}
 	}
-	o.runs(system.child("Machine").attr("OSType"))
+	o.setSystem(system.child("Machine").attr("OSType"))
 	o.LocalTime = o.System == Windows
 	size, err := o.configuration(root, opt.Configuration)
 	if err != nil {
@@ -142,11 +142,11 @@ func (d *Domain) readOVF(root *element, opt Options) error {
 	}
 	o.cloud(system)
 	o.oVirt(system)
-	o.order(system)
+	o.sortDisks(system)
 	for _, f := range o.files {
 		f.skip("size", "id", "description", "compression", "chunkSize")
 	}
-	d.rest("", root, ovfReasons)
+	d.noteUnread("", root, ovfReasons)
 	return nil
 }
 
@@ -161,7 +161,7 @@ var ovfReasons = map[string]string{
 func (o *ovf) system(e *element) error {
 	for _, name := range []string{e.attr("osType"), e.child("OSType").text(), e.child("Description").text()} {
 		n := strings.ToLower(name)
-		o.runs(n)
+		o.setSystem(n)
 		if strings.HasPrefix(n, "arm") || strings.Contains(n, "arm64") || strings.Contains(n, "aarch64") {
 			return checkArch("arm64")
 		}
@@ -179,14 +179,14 @@ func (o *ovf) readProperties(part *element) {
 			o.properties[key] = value
 			names = append(names, key)
 		}
-		s.pass()
+		s.ignore()
 		if len(names) > 0 {
-			o.leave("properties "+strings.Join(names, ", "), noChoices)
+			o.notef("properties "+strings.Join(names, ", "), propertiesNote)
 		}
 	}
 }
 
-const noChoices = "these settings are not passed to the guest: configure them inside the guest, or on the source hypervisor"
+const propertiesNote = "these settings are not passed to the guest: configure them inside the guest, or on the source hypervisor"
 
 // configuration returns the selected deployment option, and adds a note for each of the others.
 func (o *ovf) configuration(root *element, wanted string) (string, error) {
@@ -199,7 +199,7 @@ func (o *ovf) configuration(root *element, wanted string) (string, error) {
 			if wanted == "" && (chosen == "" || oneOf(c.attr("default"), "true", "1")) {
 				chosen = id // the first, unless another is marked as the default
 			}
-			c.pass()
+			c.ignore()
 		}
 	}
 	if wanted != "" && !slices.Contains(names, wanted) {
@@ -207,7 +207,7 @@ func (o *ovf) configuration(root *element, wanted string) (string, error) {
 	}
 	for _, n := range names {
 		if n != chosen {
-			o.leave("configuration "+strconv.Quote(n), "the configuration %q is used; select another with --configuration", short(chosen))
+			o.notef("configuration "+strconv.Quote(n), "the configuration %q is used; select another with --configuration", short(chosen))
 		}
 	}
 	return chosen, nil
@@ -220,12 +220,12 @@ func items(hardware *element, configuration string) (chosen []*element) {
 	for _, i := range hardware.all("Item", "StorageItem", "EthernetPortItem") {
 		in, bound := strings.Fields(i.attr("configuration")), i.attr("bound")
 		if len(in) > 0 && !slices.Contains(in, configuration) || !oneOf(bound, "", "normal") {
-			i.pass()
+			i.ignore()
 			continue
 		}
 		id := instance(i)
 		if old, again := at[id]; again && id != "" && chosen[old].child("ResourceType").text() == i.child("ResourceType").text() && (len(in) > 0 || chosen[old].attr("configuration") != "") {
-			chosen[old].pass()
+			chosen[old].ignore()
 			chosen[old] = i
 			continue
 		}

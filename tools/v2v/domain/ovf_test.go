@@ -90,7 +90,7 @@ func TestOVFConfigurations(t *testing.T) {
 func TestOVFDisks(t *testing.T) {
 	buses := item("", "InstanceID", "10", "ResourceType", "6", "Address", "1") + item("", "InstanceID", "11", "ResourceType", "6", "Address", "0")
 	d := parse(t, envelope("", "", gibibyte+buses+diskItem("20", "10", "0", "ovf:/disk/d1")+diskItem("21", "11", "1", "/disk/d3")+diskItem("22", "11", "0", "ovf://disk/d2")))
-	want := []Disk{{Name: "disk 22", Foreign: true, Source: "two.vmdk", Packed: true, SizeBytes: 8 << 20}, {Name: "disk 21", Foreign: true, SizeBytes: 3 << 30}, {Name: "disk 20", Foreign: true, Source: "one.vmdk", Packed: true, SizeBytes: 4 << 20}}
+	want := []Disk{{Name: "disk 22", Foreign: true, Source: "two.vmdk", Bundled: true, SizeBytes: 8 << 20}, {Name: "disk 21", Foreign: true, SizeBytes: 3 << 30}, {Name: "disk 20", Foreign: true, Source: "one.vmdk", Bundled: true, SizeBytes: 4 << 20}}
 	if !reflect.DeepEqual(d.Disks, want) || d.Disks[1].Source != "" || d.Disks[1].Elsewhere != "" {
 		t.Errorf("got  %+v\nwant %+v", d.Disks, want)
 	}
@@ -137,7 +137,7 @@ func TestOVFDisksOfOthers(t *testing.T) {
 		"one on a website": {other("17", "HostResource", "ovf:/file/f4"), Disk{Source: "four .img", Elsewhere: "download it from https://example.org/four%20.img to the directory of the VM definition"}},
 	} {
 		text := strings.Replace(envelope("", "", gibibyte+c.item), "</References>", `<File ovf:id="f3" ovf:href="three%20.img"/><File ovf:id="f4" ovf:href="https://example.org/four%20.img"/></References>`, 1)
-		c.want.Name, c.want.Packed, c.want.Foreign = "disk", c.want.Source != "", true // none says that it is virtio
+		c.want.Name, c.want.Bundled, c.want.Foreign = "disk", c.want.Source != "", true // none says that it is virtio
 		if d := parse(t, text); len(d.Disks) != 1 || d.Disks[0] != c.want {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, d.Disks, c.want)
 		}

@@ -53,13 +53,13 @@ func (o *ovf) disk(i *element, name string) error {
 		return fmt.Errorf("%w: it has more than %d disks", ErrDescription, maxDevices)
 	}
 	resource := i.child("HostResource")
-	resource.pass()
+	resource.ignore()
 	ref := resource.text()
 	disk := Disk{Name: name, Foreign: true, Boots: number(i.child("BootOrder")) == 1 || strings.Contains(i.child("Connection").text(), "bootable=true")}
 	var file string
 	switch k := o.entry(i, ref); {
 	case k != nil:
-		k.asked = true
+		k.visited = true
 		k.skip("format", "populatedSize", "uuid", "size", "actual_size", "vm_snapshot_id", "volume-format", "volume-type", "disk-interface", "disk-type", "description", "disk-alias",
 			"wipe-after-delete", "pass-discard", "disk-description", "cinder_volume_type", "disk_storage_type", "allocationUnits")
 		file = k.attr("fileRef")
@@ -76,7 +76,7 @@ func (o *ovf) disk(i *element, name string) error {
 		file = lastOf(ref)
 	case ref == "":
 		if disk.SizeBytes = sizeOf(i); disk.SizeBytes == 0 {
-			o.leave("disk "+name, "the definition specifies neither an image nor a size: if the VM has this disk, add it with `pollux guest create`")
+			o.notef("disk "+name, "the definition specifies neither an image nor a size: if the VM has this disk, add it with `pollux guest create`")
 			return nil
 		}
 	default:
@@ -88,7 +88,7 @@ func (o *ovf) disk(i *element, name string) error {
 	on := o.buses[i.child("Parent").text()]
 	disk.Foreign = disk.Foreign || on.kind != ""
 	o.Disks = append(o.Disks, disk)
-	o.places = append(o.places, place{bus: on, unit: number(i.child("AddressOnParent")), id: instance(i)})
+	o.slots = append(o.slots, diskSlot{bus: on, unit: number(i.child("AddressOnParent")), id: instance(i)})
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (o *ovf) image(disk *Disk, id string) error {
 	if disk.Source = f.attr("href"); disk.Source == "" {
 		return fmt.Errorf("%w: %q refers to the undefined file %q", ErrDescription, short(disk.Name), short(id))
 	}
-	f.asked, disk.Packed = true, true
+	f.visited, disk.Bundled = true, true
 	if u, err := url.Parse(disk.Source); err == nil && u.Host != "" && oneOf(u.Scheme, "http", "https", "ftp") {
 		disk.Source = path.Base(u.Path)
 		disk.Elsewhere = "download it from " + short(u.Redacted()) + " to the directory of the VM definition"

@@ -32,7 +32,7 @@ var ovfDevices = map[string]string{
 func (o *ovf) hardware(h *element, configuration string) error {
 	h.skip("System")
 	if t := h.attr("transport"); t != "" {
-		o.leave("transport="+strconv.Quote(t), "deployment settings are not passed to the guest")
+		o.notef("transport="+strconv.Quote(t), "deployment settings are not passed to the guest")
 	}
 	chosen := items(h, configuration)
 	for _, i := range chosen { // controllers first, because disks refer to them
@@ -90,24 +90,24 @@ func (o *ovf) item(i *element) error {
 		err = o.memory(i, name)
 	case o.isDisk(i, kind):
 		if !oneOf(kind, ovfDisks...) { // such as a persistent memory module
-			o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional disk")
+			o.notef(fmt.Sprintf("%q (resource type %s)", name, kind), "its content is a disk in the archive, which becomes an additional disk")
 		}
 		err = o.disk(i, name)
 	case kind == ovfEthernet:
 		o.ethernet(i, sub)
 	case kind == ovfStorage && i.child("Device").text() != "": // oVirt uses this type for a display
-		o.leave(strconv.Quote(name), "%s", ovfDevices["24"])
+		o.notef(strconv.Quote(name), "%s", ovfDevices["24"])
 	case oneOf(sub, "vmware.vtpm"), kind == ovfOther && oneOf(i.child("Type").text(), "tpm"):
 		o.newTPM(strconv.Quote(name))
-		i.pass()
+		i.ignore()
 	case kind == ovfOther && oneOf(i.child("Type").text(), "rng", "balloon", "console", "controller", "watchdog"):
 	case oneOf(kind, ovfIDE, ovfSCSI, ovfStorage) || slices.Contains(ovfSilent, kind):
 	default:
-		o.leave(fmt.Sprintf("%q (resource type %s)", name, kind), "%s", reason(ovfDevices, kind))
-		i.pass()
+		o.notef(fmt.Sprintf("%q (resource type %s)", name, kind), "%s", reason(ovfDevices, kind))
+		i.ignore()
 	}
 	i.skip("AutomaticAllocation", "VirtualQuantity", "AllocationUnits")
-	o.rest(strconv.Quote(name)+": ", i, nil)
+	o.noteUnread(strconv.Quote(name)+": ", i, nil)
 	return err
 }
 
@@ -146,7 +146,7 @@ func (o *ovf) memory(i *element, name string) error {
 		}
 	case n < 1<<20:
 		unit = 1 << 20
-		o.leave(strconv.Quote(name), "no unit specified: assuming %d MiB", n)
+		o.notef(strconv.Quote(name), "no unit specified: assuming %d MiB", n)
 	case n < 64<<20:
 		return fmt.Errorf("%w: %q: %d has no unit, and is implausible as MiB or as bytes: add <rasd:AllocationUnits>, such as byte * 2^20", ErrDescription, short(name), n)
 	}
@@ -157,7 +157,7 @@ func (o *ovf) memory(i *element, name string) error {
 func (o *ovf) ethernet(i *element, model string) {
 	n := Net{Network: i.child("Connection").text(), Unplugged: oneOf(i.child("AutomaticAllocation").text(), "false", "0")}
 	for _, field := range []string{"MACAddress", "Address"} {
-		if mac := address(i.child(field).text()); strings.Count(mac, ":") == 5 {
+		if mac := normalizeMAC(i.child(field).text()); strings.Count(mac, ":") == 5 {
 			n.MAC = mac
 			break
 		}
@@ -165,7 +165,7 @@ func (o *ovf) ethernet(i *element, model string) {
 	i.child("Connection").skip("ipAddress", "ipAddressingMode", "primaryNetworkConnection")
 	i.skip("Linked")
 	if n.Network == "" {
-		n.Network, n.Apart = fmt.Sprintf("card%d", len(o.Nets)), "the definition specifies no network for it"
+		n.Network, n.NotBridged = fmt.Sprintf("card%d", len(o.Nets)), "the definition specifies no network for it"
 	}
 	n.Foreign = !oneOf(model, "virtio", "virtio-net", "3") // oVirt's number for virtio
 	for _, c := range i.all("Config") {
@@ -181,19 +181,19 @@ func (o *ovf) settings(h *element) {
 	var names []string
 	for _, c := range h.all("Config", "ExtraConfig") {
 		key, value := c.attr("key"), c.attr("value")
-		c.pass()
+		c.ignore()
 		switch group, _, _ := strings.Cut(key, "."); {
 		case key == "firmware":
 			o.Firmware = oneOf(value, "efi")
 		case oneOf(key, "bios.hddOrder"):
 			o.vmwareBootOrder(value, func(disk int) string {
-				p := o.places[disk]
+				p := o.slots[disk]
 				return fmt.Sprintf("%s%d:%d", p.vmware, p.number, p.unit)
 			})
 		case key == "bootOptions.efiSecureBootEnabled" && oneOf(value, "true"):
 			o.SecureBoot = true
 		case key == "nestedHVEnabled" && oneOf(value, "true"):
-			o.leave("virtualization", "%s", nested)
+			o.notef("virtualization", "%s", nested)
 		case oneOf(value, "false", "0", "", "none") || oneOf(group, "tools", "powerOpInfo", "slotInfo", "connectable", "cpuHotAddEnabled", "memoryHotAddEnabled",
 			"cpuHotRemoveEnabled", "wakeOnLanEnabled", "virtualICH7MPresent", "virtualSMCPresent", "nestedHVEnabled", "simultaneousThreads"):
 		default:
@@ -201,7 +201,7 @@ func (o *ovf) settings(h *element) {
 		}
 	}
 	if len(names) > 0 {
-		o.leave("VMware settings: "+strings.Join(names, ", "), unknown)
+		o.notef("VMware settings: "+strings.Join(names, ", "), unknown)
 	}
 }
 
@@ -222,29 +222,29 @@ func (o *ovf) virtualBox(m *element) error {
 	if kind := hardware.child("TrustedPlatformModule").attr("type"); !oneOf(kind, "", "none") {
 		o.newTPM("TPM")
 	}
-	card := 0
+	next := 0
 	for _, a := range hardware.child("Network").all("Adapter") {
-		if !oneOf(a.attr("enabled"), "true", "1") || card == len(o.Nets) {
+		if !oneOf(a.attr("enabled"), "true", "1") || next == len(o.Nets) {
 			continue
 		}
-		n := &o.Nets[card]
-		n.MAC = cmp.Or(address(a.attr("MACAddress")), n.MAC)
+		n := &o.Nets[next]
+		n.MAC = cmp.Or(normalizeMAC(a.attr("MACAddress")), n.MAC)
 		n.Unplugged = n.Unplugged || oneOf(a.attr("cable"), "false", "0")
-		card++
+		next++
 	}
 	usb := append(hardware.child("USB").child("DeviceFilters").all("DeviceFilter"), hardware.child("USBController").all("DeviceFilter")...)
 	for _, f := range usb { // devices that VirtualBox passes to the VM when they are plugged in
 		if name := f.attr("vendorId") + ":" + f.attr("productId"); !oneOf(f.attr("active"), "false", "0") {
-			o.differs(strings.TrimSpace("USB device "+usbName(name)+" "+f.attr("name")), usbDevice)
+			o.noteChange(strings.TrimSpace("USB device "+usbName(name)+" "+f.attr("name")), usbDevice)
 		}
 	}
 	for _, f := range hardware.child("SharedFolders").all("SharedFolder") {
-		o.leave("shared folder "+strconv.Quote(f.attr("name")), "%s", libvirtReasons["filesystem"])
+		o.notef("shared folder "+strconv.Quote(f.attr("name")), "%s", libvirtReasons["filesystem"])
 	}
 	if clock := hardware.child("RTC").attr("localOrUTC"); clock != "" {
 		o.LocalTime = oneOf(clock, "local")
 	}
-	m.pass() // the rest repeats the items, or concerns only VirtualBox's host
+	m.ignore() // the rest repeats the items, or concerns only VirtualBox's host
 	return nil
 }
 
@@ -256,10 +256,10 @@ func (o *ovf) cloud(system *element) {
 			if err != nil || i < 0 || i >= len(o.Nets) {
 				continue
 			}
-			o.Nets[i].MAC = cmp.Or(o.Nets[i].MAC, address(c.child("MACAddress").text()))
+			o.Nets[i].MAC = cmp.Or(o.Nets[i].MAC, normalizeMAC(c.child("MACAddress").text()))
 			o.Nets[i].Unplugged = o.Nets[i].Unplugged || oneOf(c.child("IsConnected").text(), "false")
 		}
-		s.pass()
+		s.ignore()
 	}
 }
 
@@ -270,11 +270,11 @@ func (o *ovf) oVirt(system *element) {
 	}
 	if zone := system.child("TimeZone").text(); zone != "" {
 		if o.LocalTime = !oneOf(zone, "Etc/GMT", "GMT Standard Time"); o.LocalTime {
-			o.leave("<TimeZone>"+zone, zoneClock)
+			o.notef("<TimeZone>"+zone, zoneClock)
 		}
 	}
 	if oneOf(system.child("IsStateless").text(), "true") {
-		o.leave("<IsStateless>", "writes become persistent: the source VM resets its disks at each start")
+		o.notef("<IsStateless>", "writes become persistent: the source VM resets its disks at each start")
 	}
 	if system.child("TemplateId") == nil {
 		return
@@ -284,23 +284,23 @@ func (o *ovf) oVirt(system *element) {
 	}
 	for _, e := range system.inner { // about fifty fields on how oVirt manages the VM
 		if !strings.HasSuffix(e.name, "Section") {
-			e.pass()
+			e.ignore()
 		}
 	}
 }
 
 // sortDisks sorts the disks by their bus position, not their order in the descriptor, and moves the boot disk to the
 // front.
-func (o *ovf) order(system *element) {
+func (o *ovf) sortDisks(system *element) {
 	for _, s := range sections(system, "BootOrderSection") {
-		first := slices.IndexFunc(o.places, func(p place) bool { return p.id == s.attr("instanceId") })
+		first := slices.IndexFunc(o.slots, func(p diskSlot) bool { return p.id == s.attr("instanceId") })
 		if first >= 0 && !slices.ContainsFunc(o.Disks, func(k Disk) bool { return k.Boots }) {
 			o.Disks[first].Boots = true
 		}
-		s.pass()
+		s.ignore()
 	}
 	kinds := map[string]int{} // in order of appearance
-	for _, p := range o.places {
+	for _, p := range o.slots {
 		if kinds[p.kind] == 0 {
 			kinds[p.kind] = len(kinds) + 1
 		}
@@ -310,7 +310,7 @@ func (o *ovf) order(system *element) {
 		at[i] = i
 	}
 	slices.SortStableFunc(at, func(a, b int) int {
-		x, y := o.places[a], o.places[b]
+		x, y := o.slots[a], o.slots[b]
 		return cmp.Or(kinds[x.kind]-kinds[y.kind], x.number-y.number, x.unit-y.unit)
 	})
 	sorted := make([]Disk, 0, len(o.Disks))

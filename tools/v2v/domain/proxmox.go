@@ -31,7 +31,7 @@ func (d *Domain) readProxmox(text []byte) error {
 	if system := s.get("ostype"); strings.HasPrefix(system, "w") { // win11, wxp, w2k8
 		d.System = Windows
 	} else {
-		d.runs(system)
+		d.setSystem(system)
 	}
 	if err := checkArch(s.get("arch")); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (d *Domain) readProxmox(text []byte) error {
 	kind, _, _ := strings.Cut(strings.TrimPrefix(s.get("cpu"), "cputype="), ",")
 	if d.CPU = "pair"; kind == "host" || kind == "max" {
 		d.CPU = "host"
-		d.leave("cpu: "+kind, wholeCPU)
+		d.notef("cpu: "+kind, hostCPUNote)
 	}
 	d.proxmoxIdentity(s.get("smbios1"))
 	d.LocalTime = s.on("localtime") || !s.has("localtime") && d.System == Windows
@@ -71,9 +71,9 @@ func (d *Domain) readProxmox(text []byte) error {
 		first, o := options(s.get(name))
 		switch device := cmp.Or(o["host"], o["mapping"], first); {
 		case strings.HasPrefix(name, "hostpci"):
-			d.leave(strings.TrimSpace(name+" "+device), "%s", libvirtReasons["hostdev"])
+			d.notef(strings.TrimSpace(name+" "+device), "%s", libvirtReasons["hostdev"])
 		case device != "spice" && device != "":
-			d.differs("USB device "+usbName(device), usbDevice)
+			d.noteChange("USB device "+usbName(device), usbDevice)
 		}
 	}
 	d.proxmoxDisks(s)
@@ -82,7 +82,7 @@ func (d *Domain) readProxmox(text []byte) error {
 			return err
 		}
 	}
-	d.restOf(s)
+	d.noteUnreadSettings(s)
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (d *Domain) proxmoxDisks(s *settings) {
 		}
 		if o["media"] == "cdrom" {
 			if volume != "none" {
-				d.leave(name+": "+volume, "%s", ovfDevices["15"])
+				d.notef(name+": "+volume, "%s", ovfDevices["15"])
 			}
 			continue
 		}
@@ -126,7 +126,7 @@ func (d *Domain) proxmoxDisks(s *settings) {
 			k.Elsewhere = fmt.Sprintf("it is a volume in the Proxmox storage %q: locate it with `pvesm path VOLUME`, and copy it to the directory of the VM definition", short(storage))
 		}
 		if len(k.Serial) > maxSerial {
-			d.leave("disk "+name+": serial="+k.Serial, "a serial number is limited to %d characters", maxSerial)
+			d.notef("disk "+name+": serial="+k.Serial, "a serial number is limited to %d characters", maxSerial)
 			k.Serial = ""
 		}
 		k.Foreign = !strings.HasPrefix(name, "virtio")
@@ -154,12 +154,12 @@ func (d *Domain) proxmoxNet(text, device string) error {
 	where := fmt.Sprintf("NIC %d: ", len(d.Nets))
 	for _, model := range []string{"virtio", "e1000", "e1000e", "rtl8139", "vmxnet3", "model"} {
 		if mac, ok := o[model]; ok && model != "model" {
-			n.MAC = address(mac)
+			n.MAC = normalizeMAC(mac)
 			n.Foreign = model != "virtio"
 		}
 	}
 	if o["macaddr"] != "" {
-		n.MAC = address(o["macaddr"])
+		n.MAC = normalizeMAC(o["macaddr"])
 	}
 	for key, to := range map[string]*int{"mtu": &n.MTU, "queues": &n.Queues, "tag": &n.VLAN} {
 		if o[key] == "" {
@@ -175,14 +175,14 @@ func (d *Domain) proxmoxNet(text, device string) error {
 		n.MTU = 0
 	}
 	if n.Network == "" {
-		n.Network, n.Apart = "user", "it is not attached to a bridge"
+		n.Network, n.NotBridged = "user", "it is not attached to a bridge"
 	}
 	if v := o["trunks"]; v != "" {
-		d.leave(where+"trunks="+v, needsTrunk)
+		d.notef(where+"trunks="+v, needsTrunk)
 	}
 	for _, host := range []string{"firewall", "rate"} {
 		if v := o[host]; v != "" && v != "0" {
-			d.leave(where+host+"="+v, "set it on the host's bridge")
+			d.notef(where+host+"="+v, "set it on the host's bridge")
 		}
 	}
 	d.Nets = append(d.Nets, n)

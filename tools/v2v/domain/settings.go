@@ -10,16 +10,16 @@ import (
 
 // settings holds a VM definition that is a list of keys and values, and tracks which keys have been read.
 type settings struct {
-	values map[string]string // by lowercase key
-	names  map[string]string // the keys in their original case
-	asked  map[string]bool
+	values  map[string]string // by lowercase key
+	names   map[string]string // the keys in their original case
+	visited map[string]bool
 	// devices indexes the keys by the part before their first dot, so that reading a device does not slow down with the
 	// number of devices.
 	devices map[string][]string
 }
 
 func newSettings() *settings {
-	return &settings{values: map[string]string{}, names: map[string]string{}, asked: map[string]bool{}, devices: map[string][]string{}}
+	return &settings{values: map[string]string{}, names: map[string]string{}, visited: map[string]bool{}, devices: map[string][]string{}}
 }
 
 // lines yields the trimmed lines of a text, with any line endings.
@@ -44,7 +44,7 @@ func (s *settings) set(key, value string) {
 
 func (s *settings) get(key string) string {
 	key = strings.ToLower(key)
-	s.asked[key] = true
+	s.visited[key] = true
 	return s.values[key]
 }
 
@@ -61,7 +61,7 @@ func (s *settings) skip(prefixes ...string) {
 	for k := range s.values {
 		for _, p := range prefixes {
 			if strings.HasPrefix(k, strings.ToLower(p)) {
-				s.asked[k] = true
+				s.visited[k] = true
 			}
 		}
 	}
@@ -71,21 +71,21 @@ func (s *settings) skip(prefixes ...string) {
 func (s *settings) skipDevice(name string) {
 	name = strings.ToLower(name)
 	for _, k := range s.devices[name] {
-		s.asked[k] = true
+		s.visited[k] = true
 	}
 	delete(s.devices, name) // each disk on a bus skips that bus again
 }
 
 // noteUnreadSettings adds a single note for all unread settings, of which there can be hundreds.
-func (d *Domain) restOf(s *settings) {
+func (d *Domain) noteUnreadSettings(s *settings) {
 	var names []string
 	for _, k := range slices.Sorted(maps.Keys(s.values)) {
-		if !s.asked[k] {
+		if !s.visited[k] {
 			names = append(names, s.names[k])
 		}
 	}
 	if len(names) > 0 {
-		d.leave("settings "+strings.Join(names, ", "), unknown)
+		d.notef("settings "+strings.Join(names, ", "), unknown)
 	}
 }
 

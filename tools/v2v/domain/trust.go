@@ -12,14 +12,14 @@ func (d *Domain) libvirtSecureBoot(os *element) {
 	for _, f := range os.child("firmware").all("feature") {
 		features[f.attr("name")] = f.attr("enabled")
 	}
-	able := os.child("loader").attr("secure") == "yes" || features["secure-boot"] == "yes"
+	capable := os.child("loader").attr("secure") == "yes" || features["secure-boot"] == "yes"
 	switch keys, template := features["enrolled-keys"], path.Base(os.child("nvram").attr("template")); {
 	case keys != "":
 		d.SecureBoot = keys == "yes"
 	case template != ".": // Debian's and Red Hat's names for variable stores with Microsoft's keys
 		d.SecureBoot = strings.Contains(template, ".ms.") || strings.Contains(template, ".secboot.")
 	default:
-		d.SecureBoot = able
+		d.SecureBoot = capable
 	}
 }
 

@@ -43,7 +43,7 @@ func (d *Domain) readVMX(text []byte) error {
 	}
 	d.Name = s.get("displayName")
 	os := strings.ToLower(s.get("guestOS"))
-	d.runs(os)
+	d.setSystem(os)
 	d.LocalTime = d.System == Windows
 	if s.has("encryption.data") && !s.has("memSize") {
 		return fmt.Errorf("%w: the VM is encrypted: decrypt it in VMware (Settings, Options, Access Control)", ErrDescription)
@@ -76,7 +76,7 @@ func (d *Domain) readVMX(text []byte) error {
 		n.set(v)
 	}
 	d.Firmware = oneOf(s.get("firmware"), "efi")
-	d.vmxHabits(s)
+	d.vmxBehavior(s)
 	for _, name := range devices(s, vmxDisks...) {
 		if strings.Contains(name, ":") {
 			d.vmxDisk(s, name)
@@ -93,13 +93,13 @@ func (d *Domain) readVMX(text []byte) error {
 			if file := s.get(name + ".fileName"); file != "" {
 				what += " (" + file + ")"
 			}
-			d.leave(what, unknown)
+			d.notef(what, unknown)
 		}
 		s.skipDevice(name)
 	}
 	d.vmxUSB(s)
 	s.skip(vmxSilent...)
-	d.restOf(s)
+	d.noteUnreadSettings(s)
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (d *Domain) vmwareBootOrder(list string, address func(disk int) string) {
 }
 
 // vmxBehavior reads the VM-wide settings that affect the guest.
-func (d *Domain) vmxHabits(s *settings) {
+func (d *Domain) vmxBehavior(s *settings) {
 	hardware, err := strconv.Atoi(s.get("virtualHW.version"))
 	if err != nil {
 		hardware = firstLittleEndian
@@ -124,20 +124,20 @@ func (d *Domain) vmxHabits(s *settings) {
 	d.vmxIdentity(s.get("uuid.bios"), hardware, d.System == Windows)
 	d.SecureBoot = s.on("uefi.secureBoot.enabled")
 	if s.on("vhv.enable") {
-		d.leave("virtualization", "%s", nested)
+		d.notef("virtualization", "%s", nested)
 	}
 	if s.on("vtpm.present") || s.get("managedVM.autoAddVTPM") != "" {
 		d.newTPM("TPM")
 	}
 	for _, key := range []string{"userdata", "metadata", "vendordata", "ovfEnv"} {
 		if s.get("guestinfo."+key) != "" {
-			d.leave("guestinfo."+key, noChoices)
+			d.notef("guestinfo."+key, propertiesNote)
 		}
 	}
 	if text := s.get("rtc.diffFromUTC"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			d.leave("rtc.diffFromUTC "+text, "%s", utcClock)
+			d.notef("rtc.diffFromUTC "+text, "%s", utcClock)
 		}
 		d.LocalTime, d.ClockOffset = false, int32(seconds)
 	}
@@ -148,13 +148,13 @@ func (d *Domain) vmxHabits(s *settings) {
 func (d *Domain) vmxUSB(s *settings) {
 	for _, k := range slices.Sorted(slices.Values(s.devices["usb"])) {
 		if value := s.get(k); strings.HasPrefix(k, "usb.autoconnect.device") && value != "" {
-			d.differs("USB device "+usbName(value), usbDevice)
+			d.noteChange("USB device "+usbName(value), usbDevice)
 		}
 	}
 	for _, name := range devices(s, "usb", "usb_xhci", "ehci") {
 		kind := s.get(name + ".deviceType")
 		if s.on(name+".present") && strings.Contains(name, ":") && !oneOf(kind, "", "hid", "hub", "mouse", "keyboard", "tablet") {
-			d.differs(strings.TrimSpace("USB device "+name+" "+kind+" "+s.get(name+".fileName")), usbDevice)
+			d.noteChange(strings.TrimSpace("USB device "+name+" "+kind+" "+s.get(name+".fileName")), usbDevice)
 		}
 		s.skipDevice(name)
 	}
@@ -180,7 +180,7 @@ func (d *Domain) vmxDisk(s *settings, name string) {
 		return
 	}
 	if strings.Contains(strings.ToLower(kind), "cdrom") || strings.HasSuffix(strings.ToLower(file), ".iso") {
-		d.leave(strings.TrimSpace(name+" "+file), "%s", ovfDevices["15"])
+		d.notef(strings.TrimSpace(name+" "+file), "%s", ovfDevices["15"])
 		return
 	}
 	k := Disk{Name: name, Source: file, Format: "vmdk", Foreign: true}
@@ -191,10 +191,10 @@ func (d *Domain) vmxDisk(s *settings, name string) {
 	}
 	where := "disk " + name + ": "
 	if strings.Contains(strings.ToLower(s.get(name+".mode")), "nonpersistent") {
-		d.leave(where+s.get(name+".mode"), keepsWrites)
+		d.notef(where+s.get(name+".mode"), keepsWrites)
 	}
 	if bus, _, _ := strings.Cut(name, ":"); !oneOf(s.get(bus+".sharedBus"), "", "none") || oneOf(s.get(name+".sharing"), "multi-writer") {
-		d.leave(where+"shared", shared)
+		d.notef(where+"shared", shared)
 	}
 	d.Disks = append(d.Disks, k)
 }
@@ -204,15 +204,15 @@ func (d *Domain) vmxNet(s *settings, name string) {
 	if !s.on(name + ".present") {
 		return
 	}
-	n := Net{MAC: address(s.get(name + ".address")), Network: s.get(name + ".networkName"), Unplugged: oneOf(s.get(name+".startConnected"), "false")}
+	n := Net{MAC: normalizeMAC(s.get(name + ".address")), Network: s.get(name + ".networkName"), Unplugged: oneOf(s.get(name+".startConnected"), "false")}
 	if n.MAC == "" {
-		n.MAC = address(s.get(name + ".generatedAddress"))
+		n.MAC = normalizeMAC(s.get(name + ".generatedAddress"))
 	}
 	if n.Network == "" {
 		n.Network = s.get(name + ".dvs.portgroupId")
 	}
 	if n.Network == "" {
-		n.Network, n.Apart = s.get(name+".connectionType"), "VMware specifies only a connection type for it, not a network"
+		n.Network, n.NotBridged = s.get(name+".connectionType"), "VMware specifies only a connection type for it, not a network"
 	}
 	if n.Network == "" {
 		n.Network = "bridged" // VMware's default

@@ -39,7 +39,7 @@ func (m *Editor) EnableBuiltIn(ctx context.Context, disk *io.SectionReader) (*Ch
 		if found == nil {
 			return errors.New("this Windows has no SATA driver; Server 2008 and later have one")
 		}
-		c.tell("disk driver", "Windows loads %s at boot", strings.Join(found, " and "))
+		c.addNote("disk driver", "Windows loads %s at boot", strings.Join(found, " and "))
 		return system.save(ctx, &e)
 	})
 }

@@ -27,7 +27,7 @@ const (
 // Change is a prepared set of writes that makes a disk bootable in a guest.
 type Change struct {
 	// Notes describe what was done, and what the user must still do.
-	Told []domain.Left
+	Notes []domain.Left
 	// ClockOffset is how many seconds Windows expects the RTC to be ahead of UTC, or nil if unknown.
 	ClockOffset *int32
 	parts       []*part
@@ -43,14 +43,14 @@ func (c *Change) Apply(disk io.WriterAt) error {
 	return nil
 }
 
-func (c *Change) tell(what, why string, a ...any) {
-	c.Told = append(c.Told, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
+func (c *Change) addNote(what, why string, a ...any) {
+	c.Notes = append(c.Notes, domain.Left{What: what, Why: fmt.Sprintf(why, a...)})
 }
 
 // addAction adds a note that the user must act on.
-func (c *Change) ask(what, why string, a ...any) {
-	c.tell(what, why, a...)
-	c.Told[len(c.Told)-1].Action = true
+func (c *Change) addAction(what, why string, a ...any) {
+	c.addNote(what, why, a...)
+	c.Notes[len(c.Notes)-1].Action = true
 }
 
 // Editor prepares changes to raw disks, which it only reads.
@@ -96,7 +96,7 @@ func (m *Medium) Prepare(ctx context.Context, disk *io.SectionReader) (_ *Change
 	}
 	boots, err := m.AddFallbackLoader(ctx, disk, c)
 	if !boots {
-		c.tell(BootLoader, "this disk has no UEFI boot loader. Unless another disk has one, the guest boots only with `--firmware bios`")
+		c.addNote(BootLoader, "this disk has no UEFI boot loader. Unless another disk has one, the guest boots only with `--firmware bios`")
 	}
 	return c, err
 }
@@ -129,14 +129,14 @@ func (m *Editor) editWindows(ctx context.Context, disk *io.SectionReader, edit f
 	}
 	defer v.hide()
 	c.parts = append(c.parts, v.part)
-	if err = v.atRest(ctx); err == nil {
+	if err = v.checkClean(ctx); err == nil {
 		err = edit(ctx, v, c)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("partition %d: %w", v.Number, err)
 	}
 	for _, why := range others {
-		c.tell("not modified", "%s", why)
+		c.addNote("not modified", "%s", why)
 	}
 	return c, nil
 }
@@ -165,8 +165,8 @@ func (m *Editor) findWindows(ctx context.Context, disk io.ReaderAt, table []disk
 			advice = "Drivers can only be injected into basic disks: install them in the source VM, and boot it once with a virtio disk"
 		case string(name[:]) == "NTFS    ":
 			v := &volume{part: m.show(disk, p), listed: map[string][]string{}}
-			_, there, err := v.find(ctx, systemHive)
-			if there {
+			_, exists, err := v.find(ctx, systemHive)
+			if exists {
 				found = append(found, v)
 				continue
 			}

@@ -127,7 +127,7 @@ var exported = regexp.MustCompile(`(?m)^"([^"\\\n]+)"=(?:dword:([0-9a-f]{8})|hex
 func (h *hive) values(ctx context.Context, key string) (map[string]value, error) {
 	out, err := h.of.box.Run(ctx, maxListing, "hivexregedit", "--export", "--max-depth", "1", h.path, `\`+key)
 	var f *sandbox.Failure
-	if errors.As(err, &f) && strings.Contains(f.Complaint, "not found in this hive") {
+	if errors.As(err, &f) && strings.Contains(f.Stderr, "not found in this hive") {
 		return nil, nil //nolint:nilnil // a map without values serves who looks one up
 	} else if err != nil {
 		return nil, fmt.Errorf("read %s in %s: %w", key, h.file, err)

@@ -27,8 +27,8 @@ const (
 
 // loaders are in order of preference: Secure Boot needs shim before GRUB.
 var loaders = []struct {
-	pattern string            // below EFI, in lower case
-	beside  map[string]string // files it loads from its own directory, with their new names if those differ
+	pattern    string            // below EFI, in lower case
+	companions map[string]string // files it loads from its own directory, with their new names if those differ
 }{
 	{"microsoft/boot/bootmgfw.efi", nil},
 	{"*/shimx64.efi", map[string]string{"grubx64.efi": "", "mmx64.efi": ""}},
@@ -92,9 +92,9 @@ func (p *part) addFallbackLoader(ctx context.Context, c *Change) (boots bool, er
 		}
 	}
 	c.parts = append(c.parts, p)
-	c.tell(BootLoader, "the boot manager was copied from %s to %s, where the guest's firmware expects it", loader[3:], defaultLoader[3:])
+	c.addNote(BootLoader, "the boot manager was copied from %s to %s, where the guest's firmware expects it", loader[3:], defaultLoader[3:])
 	if !strings.Contains(loader, "microsoft") {
-		c.ask("boot entry", "updates do not reach the fallback loader: in the guest, add an entry for the original with `grub-install` or `efibootmgr --create`")
+		c.addAction("boot entry", "updates do not reach the fallback loader: in the guest, add an entry for the original with `grub-install` or `efibootmgr --create`")
 	}
 	return true, nil
 }
@@ -107,7 +107,7 @@ func fallbackCopies(files []string) (loader string, copies map[string]string) {
 				continue
 			}
 			copies = map[string]string{file: defaultLoader}
-			for name, renamed := range l.beside {
+			for name, renamed := range l.companions {
 				if from := path.Dir(file) + "/" + name; slices.Contains(files, from) {
 					copies[from] = defaultFolder + "/" + cmp.Or(renamed, name)
 				}

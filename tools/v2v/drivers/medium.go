@@ -56,9 +56,9 @@ func Check(iso string) error {
 // CheckTools returns an error that names the missing tools for editing Windows.
 func CheckTools(more ...string) error {
 	var missing []string
-	for _, program := range append([]string{"ntfs-3g.probe", "ntfsls", "ntfscat", "ntfsinfo", "ntfscp", "hivexregedit"}, more...) {
-		if _, err := sandbox.Find(program); err != nil {
-			missing = append(missing, program)
+	for _, tool := range append([]string{"ntfs-3g.probe", "ntfsls", "ntfscat", "ntfsinfo", "ntfscp", "hivexregedit"}, more...) {
+		if _, err := sandbox.Find(tool); err != nil {
+			missing = append(missing, tool)
 		}
 	}
 	if missing != nil {
@@ -127,8 +127,8 @@ func (m *Medium) Close() {
 	m.file.Close()
 }
 
-func (m *Medium) xorriso(ctx context.Context, most int, args ...string) ([]byte, error) {
-	return m.box.Run(ctx, most, "xorriso", append([]string{"-no_rc", "-report_about", "SORRY", "-indev", "stdio:" + m.path}, args...)...)
+func (m *Medium) xorriso(ctx context.Context, limit int, args ...string) ([]byte, error) {
+	return m.box.Run(ctx, limit, "xorriso", append([]string{"-no_rc", "-report_about", "SORRY", "-indev", "stdio:" + m.path}, args...)...)
 }
 
 // releases returns the ISO's names for the Windows versions for which it has a disk driver.
@@ -143,22 +143,22 @@ func (m *Medium) releases() (all []string) {
 
 // readDrivers reads the drivers for a Windows version. It never substitutes those of another version, which Windows may
 // reject and then fail to boot.
-func (m *Medium) take(ctx context.Context, r release) (taken []string, files map[string][]byte, err error) {
+func (m *Medium) readDrivers(ctx context.Context, r release) (taken []string, files map[string][]byte, err error) {
 	files = map[string][]byte{}
-	room := maxDrivers
+	remaining := maxDrivers
 	for _, d := range wanted {
 		has := m.files[d.folder+"/"+r.folder]
-		switch whole := has[d.name+".inf"] != "" && has[d.name+".cat"] != "" && has[d.name+".sys"] != ""; {
-		case !whole && d.needed:
+		switch complete := has[d.name+".inf"] != "" && has[d.name+".cat"] != "" && has[d.name+".sys"] != ""; {
+		case !complete && d.needed:
 			return nil, nil, fmt.Errorf("the ISO has no driver %s for %s (%s/%s/amd64): use a version of virtio-win that includes it. This one supports %s",
 				d.name, r.name, d.folder, r.folder, strings.Join(m.releases(), ", "))
-		case !whole:
+		case !complete:
 			continue
 		case len(has) > maxDriverFiles:
 			return nil, nil, fmt.Errorf("the driver %s has %d files on the ISO; the limit is %d", d.name, len(has), maxDriverFiles)
 		}
 		for name, path := range has {
-			data, err := m.xorriso(ctx, room, "-osirrox", "on", "-concat", "overwrite", "-", path)
+			data, err := m.xorriso(ctx, remaining, "-osirrox", "on", "-concat", "overwrite", "-", path)
 			if err != nil {
 				return nil, nil, fmt.Errorf("read %s from the ISO: %w", path, err)
 			}
@@ -166,7 +166,7 @@ func (m *Medium) take(ctx context.Context, r release) (taken []string, files map
 			if other, twice := files[name]; twice && !bytes.Equal(other, data) {
 				return nil, nil, fmt.Errorf("two drivers on the ISO have different files named %s: use another version of virtio-win", name)
 			}
-			files[name], room = data, room-len(data)
+			files[name], remaining = data, remaining-len(data)
 		}
 		taken = append(taken, d.name)
 	}

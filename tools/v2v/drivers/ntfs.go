@@ -22,7 +22,7 @@ type volume struct {
 
 // find returns the exact path of a file for ntfs-3g, which is case-sensitive. If only the last element is missing, it
 // returns the path at which to create the file.
-func (v *volume) find(ctx context.Context, file string) (spelled string, there bool, err error) {
+func (v *volume) find(ctx context.Context, file string) (spelled string, exists bool, err error) {
 	spelled = "/"
 	names := strings.Split(file, `\`)
 	for depth, name := range names {
@@ -47,13 +47,13 @@ func (v *volume) find(ctx context.Context, file string) (spelled string, there b
 	return spelled, true, nil
 }
 
-func (v *volume) read(ctx context.Context, file string, most int) (data []byte, err error) {
-	spelled, there, err := v.find(ctx, file)
-	if err == nil && !there {
+func (v *volume) read(ctx context.Context, file string, limit int) (data []byte, err error) {
+	spelled, exists, err := v.find(ctx, file)
+	if err == nil && !exists {
 		err = errors.New("file not found")
 	}
 	if err == nil {
-		data, err = v.box.Run(ctx, most, "ntfscat", v.path, spelled)
+		data, err = v.box.Run(ctx, limit, "ntfscat", v.path, spelled)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
@@ -64,14 +64,14 @@ func (v *volume) read(ctx context.Context, file string, most int) (data []byte, 
 // write replaces a file's content, or creates the file in an existing directory. Without a mount, ntfs-3g cannot create
 // directories.
 func (v *volume) write(ctx context.Context, file string, content *sandbox.Draft) error {
-	spelled, there, err := v.find(ctx, file)
+	spelled, exists, err := v.find(ctx, file)
 	if err == nil && spelled == "" {
 		err = errors.New("its directory does not exist")
 	}
 	if err == nil {
 		err = v.copy(ctx, content, spelled)
 	}
-	if err == nil && !there {
+	if err == nil && !exists {
 		delete(v.listed, path.Dir(spelled))
 		// With ntfs-3g's default permissions, any user could modify a file that Windows runs with full privileges.
 		const securityDescriptor = "0x50"
@@ -88,7 +88,7 @@ func (v *volume) copy(ctx context.Context, content *sandbox.Draft, to string, op
 	defer hide()
 	_, err := v.box.Run(ctx, maxListing, "ntfscp", append(options, v.path, from, to)...)
 	var f *sandbox.Failure
-	if errors.As(err, &f) && strings.Contains(f.Complaint, "No space left") {
+	if errors.As(err, &f) && strings.Contains(f.Stderr, "No space left") {
 		return errors.New("the volume is full: free up space in the source VM")
 	}
 	return err
@@ -136,7 +136,7 @@ func notShutDown(sign string) error {
 var dirtyFlag = regexp.MustCompile(`Volume Flags:.*DIRTY`)
 
 // checkClean returns an error if the volume cannot be written safely.
-func (v *volume) atRest(ctx context.Context) error {
+func (v *volume) checkClean(ctx context.Context) error {
 	const hibernated, unclean = 14, 15 // ntfs-3g.probe(8)
 	_, err := v.box.Run(ctx, maxListing, "ntfs-3g.probe", "--readwrite", v.path)
 	var f *sandbox.Failure

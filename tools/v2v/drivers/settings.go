@@ -15,7 +15,7 @@ func (c *Change) adaptSettings(ctx context.Context, system *hive, controlSet str
 	}
 	if provider != nil {
 		e.set(key, number(ipc.VSSOption, ipc.VSSCopyOnly))
-		c.tell("guest agent", "its freezes are set to copy-only, so that they leave SQL Server's differential backups intact")
+		c.addNote("guest agent", "its freezes are set to copy-only, so that they leave SQL Server's differential backups intact")
 	}
 	zone, err := system.values(ctx, controlSet+`\Control\TimeZoneInformation`)
 	c.ClockOffset = clockOffset(zone)

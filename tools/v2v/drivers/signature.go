@@ -74,7 +74,7 @@ func (c *Change) keepAccepted(taken []string, files map[string][]byte, r release
 			err = fmt.Errorf("%w: %s for %s %s", ErrSignature, d.name, r.name, why)
 		default:
 			maps.DeleteFunc(files, func(name string, _ []byte) bool { return strings.HasPrefix(name, d.name+".") })
-			c.tell(d.name, "not installed, because it %s", why)
+			c.addNote(d.name, "not installed, because it %s", why)
 		}
 	}
 	return kept, err

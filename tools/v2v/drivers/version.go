@@ -57,11 +57,11 @@ func checkViostor(files map[string][]byte) error {
 }
 
 // noteKeptViostor warns about the driver that Windows already had, unless it is known to be good.
-func (c *Change) tellKeptViostor(b build) {
+func (c *Change) noteKeptViostor(b build) {
 	switch {
 	case b.corrupts():
-		c.ask("faulty disk driver", "Windows has the viostor of virtio-win %v, which can return wrong data under load. Replace it with %s before production use", b, goodViostor)
+		c.addAction("faulty disk driver", "Windows has the viostor of virtio-win %v, which can return wrong data under load. Replace it with %s before production use", b, goodViostor)
 	case b == 0:
-		c.ask("disk driver version", "the version of the existing viostor is unreadable. Check it in Device Manager: some return wrong data, so use %s", goodViostor)
+		c.addAction("disk driver version", "the version of the existing viostor is unreadable. Check it in Device Manager: some return wrong data, so use %s", goodViostor)
 	}
 }

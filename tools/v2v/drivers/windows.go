@@ -29,13 +29,13 @@ var releases = []release{
 
 // releaseOf identifies the release by build number, because Windows 11 calls itself Windows 10 in its registry. The
 // product type is "ServerNT" for servers and "LanmanNT" for domain controllers.
-func releaseOf(processor, productType, build string) (release, error) {
+func releaseOf(arch, productType, build string) (release, error) {
 	n, err := strconv.Atoi(build)
-	if err != nil || productType == "" || processor == "" {
+	if err != nil || productType == "" || arch == "" {
 		return release{}, errors.New("the registry contains no Windows version: check that the source VM boots")
 	}
-	if !strings.EqualFold(processor, "AMD64") {
-		return release{}, fmt.Errorf("this Windows is for %s, but drivers are injected only for AMD64", textfmt.Text(processor[:min(len(processor), 20)]))
+	if !strings.EqualFold(arch, "AMD64") {
+		return release{}, fmt.Errorf("this Windows is for %s, but drivers are injected only for AMD64", textfmt.Text(arch[:min(len(arch), 20)]))
 	}
 	server := !strings.EqualFold(productType, "WinNT")
 	i := slices.IndexFunc(releases, func(r release) bool { return r.server == server && r.build <= n })
@@ -76,14 +76,14 @@ func readFacts(ctx context.Context, system, software *hive) (f facts, err error)
 		return all[strings.ToLower(name)]
 	}
 	set := fmt.Sprintf("ControlSet%03d", get(system, "Select", "Current").asNumber())
-	processor := get(system, set+`\Control\Session Manager\Environment`, "PROCESSOR_ARCHITECTURE").asText()
+	arch := get(system, set+`\Control\Session Manager\Environment`, "PROCESSOR_ARCHITECTURE").asText()
 	productType := get(system, set+`\Control\ProductOptions`, "ProductType").asText()
 	build := get(software, `Microsoft\Windows NT\CurrentVersion`, "CurrentBuildNumber").asText()
 	f.controlSet, f.services = set, set+`\Services`
 	f.diskDriver = get(system, f.services+`\viostor`, "ImagePath").asText()
 	f.devicePath = get(software, currentVersion, "DevicePath").asText()
 	if err == nil {
-		f.release, err = releaseOf(processor, productType, build)
+		f.release, err = releaseOf(arch, productType, build)
 	}
 	return f, err
 }
@@ -104,7 +104,7 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 	if err != nil {
 		return err
 	}
-	taken, files, err := m.take(ctx, f.release)
+	taken, files, err := m.readDrivers(ctx, f.release)
 	if err != nil {
 		return err
 	}
@@ -142,33 +142,33 @@ func (m *Medium) install(ctx context.Context, v *volume, c *Change) error {
 			return err
 		}
 	}
-	c.tellDrivers(f.release, taken, had)
+	c.noteDrivers(f.release, taken, had)
 	if had {
-		c.tellKeptViostor(sysBuild(kept))
+		c.noteKeptViostor(sysBuild(kept))
 	}
 	return nil
 }
 
-func (c *Change) tellDrivers(r release, taken []string, had bool) {
+func (c *Change) noteDrivers(r release, taken []string, had bool) {
 	if had {
-		c.tell("disk driver", "%s already has viostor. It was kept and set to load at boot. Versions from before 2016 do not support the guest's disks: update those in the source VM", r.name)
+		c.addNote("disk driver", "%s already has viostor. It was kept and set to load at boot. Versions from before 2016 do not support the guest's disks: update those in the source VM", r.name)
 	} else {
-		c.tell("disk driver", "viostor for %s was injected and loads at boot", r.name)
+		c.addNote("disk driver", "viostor for %s was injected and loads at boot", r.name)
 	}
-	c.tell("first boot", `Windows installs %s from C:\Windows\%s, which may take minutes, and logs the result in %s.log there. Restart it once afterwards`, strings.Join(taken, ", "), stage, firstStart)
+	c.addNote("first boot", `Windows installs %s from C:\Windows\%s, which may take minutes, and logs the result in %s.log there. Restart it once afterwards`, strings.Join(taken, ", "), stage, firstStart)
 	if r.build < 10240 {
-		c.ask("signatures", "%s does not automatically install drivers from untrusted publishers, which leaves it without a network: "+
+		c.addAction("signatures", "%s does not automatically install drivers from untrusted publishers, which leaves it without a network: "+
 			"add the certificate of the ISO's netkvm.cat to Trusted Publishers, or use an e1000 NIC", r.name)
 	}
-	c.ask("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO). Antivirus software or a group policy may block new drivers`)
+	c.addAction("next steps", `install the guest agent (guest-agent\qemu-ga-x86_64.msi on the ISO). Antivirus software or a group policy may block new drivers`)
 }
 
 // placeDiskDriver ensures that the boot loader has a viostor, and returns its path. An existing one is kept: it may be
 // newer, and may be the same file as the one in Windows' driver store.
 func placeDiskDriver(ctx context.Context, v *volume, ofService string, content []byte) (image string, had bool, err error) {
 	for _, image := range []string{ofService, diskDriver} {
-		if _, there, err := v.find(ctx, `Windows\`+withinWindows(image)); there || err != nil {
-			return image, there, err
+		if _, exists, err := v.find(ctx, `Windows\`+withinWindows(image)); exists || err != nil {
+			return image, exists, err
 		}
 	}
 	return diskDriver, false, v.write(ctx, `Windows\`+diskDriver, readOnly(content))

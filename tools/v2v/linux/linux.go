@@ -60,8 +60,8 @@ func CheckInspector() error {
 
 // CheckConverter returns an error that names the packages to install if Convert lacks a tool.
 func CheckConverter() error {
-	for _, program := range []string{converter, "nbdkit", inspector} {
-		if _, err := sandbox.Find(program); err != nil {
+	for _, tool := range []string{converter, "nbdkit", inspector} {
+		if _, err := sandbox.Find(tool); err != nil {
 			return fmt.Errorf("%w (apt-get install virt-v2v nbdkit guestfish)", err)
 		}
 	}
@@ -151,11 +151,11 @@ func explain(err error, uefi bool) error {
 	if !errors.As(err, &f) {
 		return err
 	}
-	if uefi && strings.Contains(f.Complaint, "no bootloader detected") {
+	if uefi && strings.Contains(f.Stderr, "no bootloader detected") {
 		return errors.New("virt-v2v needs a grub.cfg under /boot/efi/EFI: install the signed GRUB in the source VM (Debian: grub-efi-amd64-signed), and import again")
 	}
-	if _, message, ok := strings.Cut(f.Complaint, converter+": error: "); ok {
-		f.Complaint, _, _ = strings.Cut(message, "If reporting bugs")
+	if _, message, ok := strings.Cut(f.Stderr, converter+": error: "); ok {
+		f.Stderr, _, _ = strings.Cut(message, "If reporting bugs")
 	}
 	return f
 }

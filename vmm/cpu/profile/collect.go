@@ -4,11 +4,11 @@ import "github.com/pollux-ha/pollux/vmm/cpu"
 
 // CPUID collects all leaves of a CPU, using cpuid to execute the instruction. It omits what would identify the machine
 // or the core: the serial number and APIC IDs.
-func CPUID(ask func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.Leaf {
+func CPUID(cpuid func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.Leaf {
 	const limit = 0x80 // leaves per range, and indexes per leaf; current CPUs have 0x29 and 63
 	get := func(function, index uint32) cpu.Leaf {
 		l := cpu.Leaf{Function: function, Index: index, Indexed: indexes[function] != nil}
-		l.EAX, l.EBX, l.ECX, l.EDX = ask(function, index)
+		l.EAX, l.EBX, l.ECX, l.EDX = cpuid(function, index)
 		return l
 	}
 	var out []cpu.Leaf

@@ -25,7 +25,7 @@ type Settings struct {
 // 0x1e, 0x24, 0x8000000a, 0x8000001f, 0x80000022), which are hidden from guests, and the values of capabilities that
 // are not boolean.
 func Derive(p Processor, k Kernel, s Settings) *Profile {
-	d := deriving{Processor: p, Kernel: k, Settings: s, raw: map[[2]uint32]cpu.Leaf{}}
+	d := derivation{Processor: p, Kernel: k, Settings: s, raw: map[[2]uint32]cpu.Leaf{}}
 	for _, l := range p.CPUID {
 		d.raw[[2]uint32{l.Function, l.Index}] = l
 	}
@@ -46,7 +46,7 @@ func Derive(p Processor, k Kernel, s Settings) *Profile {
 }
 
 // derivation is a CPU under a kernel.
-type deriving struct {
+type derivation struct {
 	Processor
 	Kernel
 	Settings
@@ -56,7 +56,7 @@ type deriving struct {
 	offered       map[cpu.Bit]bool // what KVM offers to guests
 }
 
-func (d *deriving) at(function, index uint32) cpu.Leaf {
+func (d *derivation) at(function, index uint32) cpu.Leaf {
 	if l, ok := d.raw[[2]uint32{function, index}]; ok {
 		return l
 	}
@@ -64,7 +64,7 @@ func (d *deriving) at(function, index uint32) cpu.Leaf {
 }
 
 // rule returns this kernel's letter in a row that has one for each of Kernels.
-func (d *deriving) rule(letters string) byte { return letters[d.column] }
+func (d *derivation) rule(letters string) byte { return letters[d.column] }
 
 // bit finds a feature that the tables and rules name.
 func bit(name string) cpu.Bit {
@@ -76,19 +76,19 @@ func bit(name string) cpu.Bit {
 }
 
 // has reports whether the CPU itself has a feature.
-func (d *deriving) has(name string) bool {
+func (d *derivation) has(name string) bool {
 	b := bit(name)
 	l := d.at(b.Function, b.Index)
 	return *l.Register(b.Register)&b.Mask != 0
 }
 
-func (d *deriving) hasBug(name string) bool { return slices.Contains(d.Bugs, name) }
+func (d *derivation) hasBug(name string) bool { return slices.Contains(d.Bugs, name) }
 
-func (d *deriving) offers(name string) bool { return d.offered[bit(name)] }
+func (d *derivation) offers(name string) bool { return d.offered[bit(name)] }
 
 // vmx reports whether a secondary VMX control can be enabled (Intel SDM volume 3, table 25-7). If that is unknown, the
 // CPU is assumed to have those of its generation: all but TSC scaling.
-func (d *deriving) vmx(control int) bool {
+func (d *derivation) vmx(control int) bool {
 	const tscScaling = 25
 	allowed := d.register(ownVMX2)
 	if allowed == 0 {
@@ -101,20 +101,20 @@ func (d *deriving) vmx(control int) bool {
 //
 // Sources: arch/x86/kernel/cpu/amd.c (fix_erratum_1386, init_spectral_chicken, check_rdseed_microcode),
 // arch/x86/mm/init.c (invlpg_miss_ids), arch/x86/kernel/cpu/tsx.c.
-func (d *deriving) dropped() []string {
+func (d *derivation) dropped() []string {
 	var list []string
 	microcode, _ := strconv.ParseUint(strings.TrimPrefix(d.Microcode, "0x"), 16, 64) // unknown counts as old
 	if d.amd && d.family == 0x17 {
-		mended := d.model == 0x31 && microcode >= 0x0830_1052 || d.model == 0x01 && microcode >= 0x0800_126e
-		if r := d.rule(".x.xxxxmm"); r == 'x' || r == 'm' && !mended {
+		fixed := d.model == 0x31 && microcode >= 0x0830_1052 || d.model == 0x01 && microcode >= 0x0800_126e
+		if r := d.rule(".x.xxxxmm"); r == 'x' || r == 'm' && !fixed {
 			list = append(list, "xsaves")
 		}
 	}
 	if d.amd && d.family == 0x1a && d.rule(".......xx") == 'x' && microcode < 0x0b00_215a {
 		list = append(list, "rdseed")
 	}
-	if mended, ok := map[int]uint64{0x97: 0x2e, 0x9a: 0x42c, 0xbe: 0x11, 0xb7: 0x118, 0xba: 0x4117, 0xbf: 0x2e}[d.model]; ok && !d.amd {
-		if r := d.rule("xx.xmxxmm"); r == 'x' || r == 'm' && microcode < mended {
+	if fixed, ok := map[int]uint64{0x97: 0x2e, 0x9a: 0x42c, 0xbe: 0x11, 0xb7: 0x118, 0xba: 0x4117, 0xbf: 0x2e}[d.model]; ok && !d.amd {
+		if r := d.rule("xx.xmxxmm"); r == 'x' || r == 'm' && microcode < fixed {
 			list = append(list, "pcid")
 		}
 	}
@@ -125,7 +125,7 @@ func (d *deriving) dropped() []string {
 }
 
 // offer computes what KVM offers: kvm_set_cpu_caps, and the additions of its Intel and AMD modules.
-func (d *deriving) offer() {
+func (d *derivation) offer() {
 	d.offered = map[cpu.Bit]bool{}
 	for _, r := range features {
 		for _, name := range r.words {
@@ -134,71 +134,71 @@ func (d *deriving) offer() {
 			}
 		}
 	}
-	give := func(on bool, names string) {
+	enable := func(on bool, names string) {
 		for name := range strings.FieldsSeq(names) {
 			if on {
 				d.offered[bit(name)] = true
 			}
 		}
 	}
-	take := func(on bool, names string) {
+	disable := func(on bool, names string) {
 		for name := range strings.FieldsSeq(names) {
 			if on {
 				delete(d.offered, bit(name))
 			}
 		}
 	}
-	take(true, strings.Join(d.dropped(), " "))
+	disable(true, strings.Join(d.dropped(), " "))
 
 	// Intel and AMD have different bits for the same mitigations, and KVM offers both.
 	ibrs, ibpb := d.has("spec_ctrl") || d.has("amd_ibrs"), d.has("spec_ctrl") || d.has("amd_ibpb")
 	stibp := d.has("intel_stibp") || d.has("amd_stibp")
 	if d.rule("........x") == 'x' {
-		give(d.has("ibpb_ret") && d.has("amd_ibpb") && d.has("amd_ibrs"), "spec_ctrl")
-		give(d.has("spec_ctrl") && !d.hasBug("eibrs_pbrsb"), "ibpb_ret")
+		enable(d.has("ibpb_ret") && d.has("amd_ibpb") && d.has("amd_ibrs"), "spec_ctrl")
+		enable(d.has("spec_ctrl") && !d.hasBug("eibrs_pbrsb"), "ibpb_ret")
 	} else {
-		give(ibrs && ibpb, "spec_ctrl")
+		enable(ibrs && ibpb, "spec_ctrl")
 	}
-	give(stibp, "intel_stibp amd_stibp")
-	give(d.has("amd_ssbd"), "ssbd")
-	give(ibpb, "amd_ibpb")
-	give(ibrs, "amd_ibrs")
-	give(d.has("ssbd"), "amd_ssbd")
-	give(!d.hasBug("spec_store_bypass"), "ssb_no")
+	enable(stibp, "intel_stibp amd_stibp")
+	enable(d.has("amd_ssbd"), "ssbd")
+	enable(ibpb, "amd_ibpb")
+	enable(ibrs, "amd_ibrs")
+	enable(d.has("ssbd"), "amd_ssbd")
+	enable(!d.hasBug("spec_store_bypass"), "ssb_no")
 	switchable := d.amd && d.family >= 0x15 && d.family <= 0x17 && !d.has("amd_ssbd") && !d.has("virt_ssbd") // by LS_CFG
 	if d.extendedLeaves >= 0x8000_0021 {
-		give(true, "lfence_rdtsc")
-		give(!d.hasBug("null_seg"), "null_sel_clr_base")
+		enable(true, "lfence_rdtsc")
+		enable(!d.hasBug("null_seg"), "null_sel_clr_base")
 	}
 
 	if d.amd && !d.has("hypervisor") {
 		// Kernels that know of a vulnerability mark older CPUs as unaffected (tsa_init in arch/x86/kernel/cpu/amd.c),
 		// and for others report what their microcode does without announcing it (init_amd in the same file).
-		give(d.family < 0x19 && d.rule("....x..xx") == 'x' || d.family > 0x19 && d.rule("....x...x") == 'x', "tsa_sq_no tsa_l1_no")
-		give(d.family == 0x17 && d.has("amd_ibpb") && d.rule("x..x..xxx") == 'x', "ibpb_brtype")
+		enable(d.family < 0x19 && d.rule("....x..xx") == 'x' || d.family > 0x19 && d.rule("....x...x") == 'x', "tsa_sq_no tsa_l1_no")
+		enable(d.family == 0x17 && d.has("amd_ibpb") && d.rule("x..x..xxx") == 'x', "ibpb_brtype")
 	}
 	if d.amd {
-		give(true, "svm")
-		give(switchable || d.has("amd_ssbd"), "virt_ssbd")
-		take(true, "bus_lock_detect ibt waitpkg")
+		enable(true, "svm")
+		enable(switchable || d.has("amd_ssbd"), "virt_ssbd")
+		disable(true, "bus_lock_detect ibt waitpkg")
 		return
 	}
-	give(true, "vmx")
-	take(!d.vmx(3), "rdtscp rdpid")
-	take(!d.vmx(12), "invpcid")
-	take(!d.vmx(20), "xsaves")
-	take(!d.vmx(26), "waitpkg")
-	give(d.vmx(2), "umip") // emulated, by exits for descriptor tables
+	enable(true, "vmx")
+	disable(!d.vmx(3), "rdtscp rdpid")
+	disable(!d.vmx(12), "invpcid")
+	disable(!d.vmx(20), "xsaves")
+	disable(!d.vmx(26), "waitpkg")
+	enable(d.vmx(2), "umip") // emulated, by exits for descriptor tables
 }
 
 // archCapabilities models kvm_get_arch_capabilities.
-func (d *deriving) archCapabilities() uint64 {
+func (d *derivation) archCapabilities() uint64 {
 	own := d.register(ownArchCaps)
 	v := own&d.archCaps | pschangeNo
 	if !d.MitigationsOff || !d.hasBug("l1tf") {
 		v |= skipL1D
 	}
-	for _, r := range vouched {
+	for _, r := range unaffectedBits {
 		if n, _ := strconv.Atoi(r.words[1]); d.rule(r.marks) == 'x' && !d.hasBug(r.words[0]) {
 			v |= 1 << n
 		}
@@ -216,7 +216,7 @@ func (d *deriving) archCapabilities() uint64 {
 }
 
 // leaves models __do_cpuid_func for the relevant leaves.
-func (d *deriving) leaves() []cpu.Leaf {
+func (d *derivation) leaves() []cpu.Leaf {
 	var out []cpu.Leaf
 	add := func(l cpu.Leaf) { out = append(out, l) }
 	// override puts what KVM offers into a register of a leaf.
@@ -312,7 +312,7 @@ const kvmFeatures = 0x0100_7efb
 const amdRepeats = 0x0183_f3ff
 
 // widths returns EAX of leaf 0x80000008.
-func (d *deriving) widths(eax uint32) uint32 {
+func (d *derivation) widths(eax uint32) uint32 {
 	physical, linear, mapped := eax&0xff, max(eax>>8&0xff, 48), eax>>16&0xff
 	switch d.addresses {
 	case mappedOnly:
@@ -338,7 +338,7 @@ const (
 )
 
 // components returns the bits of XCR0 and XSS that KVM supports for guests.
-func (d *deriving) components() (xcr0, xss uint64) {
+func (d *derivation) components() (xcr0, xss uint64) {
 	xcr0 = uint64(d.at(0xd, 0).EAX) & (3 | xAVX | xAVX512 | xPKRU)
 	if !d.offers("xsave") {
 		return 0, 0
@@ -350,7 +350,7 @@ func (d *deriving) components() (xcr0, xss uint64) {
 }
 
 // xsave returns leaf 0xd.
-func (d *deriving) xsave() []cpu.Leaf {
+func (d *derivation) xsave() []cpu.Leaf {
 	xcr0, xss := d.components()
 	if xcr0 == 0 {
 		return nil
@@ -376,7 +376,7 @@ func (d *deriving) xsave() []cpu.Leaf {
 }
 
 // capabilities models kvm_vm_ioctl_check_extension.
-func (d *deriving) capabilities() []Capability {
+func (d *derivation) capabilities() []Capability {
 	scaling := !d.amd && d.vmx(25) || d.amd && d.at(0x8000_000a, 0).EDX&(1<<4) != 0
 	values := map[int]int{9: 288, 10: 509, 66: 288, 74: 7, 168: 3, 208: 4096}
 	numbers := slices.Clone(everyCapability)
@@ -400,8 +400,8 @@ func (d *deriving) capabilities() []Capability {
 }
 
 // registers returns the MSRs that KVM lists, reads and writes.
-func (d *deriving) registers() []MSR {
-	there := func(what string) bool {
+func (d *derivation) registers() []MSR {
+	present := func(what string) bool {
 		switch what {
 		case "-":
 			return true
@@ -422,20 +422,20 @@ func (d *deriving) registers() []MSR {
 	all := map[uint32]MSR{}
 	for _, r := range registerRules {
 		mark := d.rule(r.marks)
-		if mark == '.' || !there(r.words[0]) {
+		if mark == '.' || !present(r.words[0]) {
 			continue
 		}
 		for _, w := range r.words[1:] {
 			from, to := span(w)
 			for i := from; i <= to; i++ {
-				all[i] = MSR{Index: i, Listed: mark == 'l' || all[i].Listed, Given: true, Taken: true}
+				all[i] = MSR{Index: i, Listed: mark == 'l' || all[i].Listed, Readable: true, Writable: true}
 			}
 		}
 	}
 	if d.IgnoreMSRs {
 		for _, r := range cpu.MSRs {
 			if r.Index != specCtrl { // the CPU itself rejects that one
-				all[r.Index] = MSR{Index: r.Index, Listed: all[r.Index].Listed, Given: true, Taken: true}
+				all[r.Index] = MSR{Index: r.Index, Listed: all[r.Index].Listed, Readable: true, Writable: true}
 			}
 		}
 	}

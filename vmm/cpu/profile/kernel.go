@@ -171,7 +171,7 @@ l..llllll xfd 1c4 1c5
 
 // unaffectedBits maps vulnerabilities, as /proc/cpuinfo names them, to the bit of IA32_ARCH_CAPABILITIES that KVM sets
 // if the kernel knows that the CPU is unaffected (kvm_get_arch_capabilities in arch/x86/kvm/x86.c).
-var vouched = table(`
+var unaffectedBits = table(`
 xxxxxxxxx cpu_meltdown 0
 xxxxxxxxx spec_store_bypass 4
 xxxxxxxxx mds 5

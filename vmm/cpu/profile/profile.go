@@ -70,11 +70,11 @@ type Value struct {
 
 // MSR describes how KVM handles a register of a new vCPU.
 type MSR struct {
-	Index  uint32
-	Listed bool // KVM_GET_MSR_INDEX_LIST names it
-	Given  bool // KVM_GET_MSRS reads it
-	Taken  bool // KVM_SET_MSRS accepts the value that was read
-	Value  uint64
+	Index    uint32
+	Listed   bool // KVM_GET_MSR_INDEX_LIST names it
+	Readable bool // KVM_GET_MSRS reads it
+	Writable bool // KVM_SET_MSRS accepts the value that was read
+	Value    uint64
 }
 
 // Capabilities that affect a guest's CPU model (include/uapi/linux/kvm.h, KVM_CAP_*).
@@ -135,7 +135,7 @@ func (p *Profile) Host(name string) (cpu.Host, error) {
 		f.Events |= cpu.TripleFault
 	}
 	for _, r := range cpu.MSRs {
-		if m := k.MSR(r.Index); (m.Listed || r.Unlisted) && m.Given && m.Taken {
+		if m := k.MSR(r.Index); (m.Listed || r.Unlisted) && m.Readable && m.Writable {
 			f.MSRs.Add(r.Index)
 		}
 	}

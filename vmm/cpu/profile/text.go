@@ -79,7 +79,7 @@ func Write(w io.Writer, p *Profile) error {
 	leaves(line, "supported", k.CPUID)
 	values(line, "feature", k.Features)
 	for _, r := range k.MSRs {
-		line("msr", fmt.Sprintf("%08x", r.Index), r.how(), r.value())
+		line("msr", fmt.Sprintf("%08x", r.Index), r.flags(), r.value())
 	}
 	if b.Len() > MaxBytes {
 		return fmt.Errorf("%w: it has %d bytes, more than %d", ErrText, b.Len(), MaxBytes)
@@ -105,9 +105,9 @@ func leaves(line func(...string), key string, list []cpu.Leaf) {
 }
 
 // flags returns the register's letters.
-func (r MSR) how() string {
+func (r MSR) flags() string {
 	b := []byte("---")
-	for i, is := range []bool{r.Listed, r.Given, r.Taken} {
+	for i, is := range []bool{r.Listed, r.Readable, r.Writable} {
 		if is {
 			b[i] = "lgt"[i]
 		}
@@ -116,7 +116,7 @@ func (r MSR) how() string {
 }
 
 func (r MSR) value() string {
-	if !r.Given {
+	if !r.Readable {
 		return ""
 	}
 	return fmt.Sprintf("%x", r.Value)
@@ -160,13 +160,13 @@ func Parse(r io.Reader) (*Profile, error) {
 		return nil, fmt.Errorf("%w: it is empty", ErrText)
 	}
 	slices.SortFunc(p.KVM.MSRs, func(a, b MSR) int { return cmp.Compare(a.Index, b.Index) })
-	return p, p.complete()
+	return p, p.validate()
 }
 
 func short(s string) string { return s[:min(len(s), 40)] }
 
 // validate checks the constraints that span lines.
-func (p *Profile) complete() error {
+func (p *Profile) validate() error {
 	k := &p.KVM
 	if k.Kernel == "" && (k.Parameters != nil || k.Capabilities != nil || k.CPUID != nil || k.Features != nil || k.MSRs != nil) {
 		return fmt.Errorf("%w: it tells of KVM and names no kernel", ErrText)
@@ -201,13 +201,13 @@ func (p *Profile) line(s string) error {
 		return once(&k.Kernel, strings.Join(f.words, " "))
 	case "bugs":
 		if p.Bugs != nil {
-			return errTwice
+			return errDuplicate
 		}
 		p.Bugs = f.words
 		return nil
 	case "tsc":
 		if p.TSCKHz != 0 {
-			return errTwice
+			return errDuplicate
 		}
 		p.TSCKHz = int(f.number(10, 30))
 	case "register":
@@ -233,11 +233,11 @@ func (p *Profile) line(s string) error {
 	return f.end()
 }
 
-var errTwice = errors.New("it was said before")
+var errDuplicate = errors.New("it was said before")
 
 func once(to *string, s string) error {
 	if *to != "" {
-		return errTwice
+		return errDuplicate
 	}
 	*to = s
 	return nil
@@ -249,7 +249,7 @@ func add[T any](list *[]T, v T, same func(T) bool) error {
 		return fmt.Errorf("more than %d lines of the kind", maxItems)
 	}
 	if slices.ContainsFunc(*list, same) {
-		return errTwice
+		return errDuplicate
 	}
 	*list = append(*list, v)
 	return nil
@@ -315,11 +315,11 @@ func (f *fields) value(list *[]Value) error {
 func (f *fields) msr(list *[]MSR) error {
 	r := MSR{Index: uint32(f.number(16, 32))}
 	how := f.word()
-	r.Listed, r.Given, r.Taken = strings.Contains(how, "l"), strings.Contains(how, "g"), strings.Contains(how, "t")
-	if f.err == nil && how != r.how() {
+	r.Listed, r.Readable, r.Writable = strings.Contains(how, "l"), strings.Contains(how, "g"), strings.Contains(how, "t")
+	if f.err == nil && how != r.flags() {
 		f.err = fmt.Errorf("%q is not made of l, g and t, or - in their places", short(how))
 	}
-	if r.Given {
+	if r.Readable {
 		r.Value = f.number(16, 64)
 	}
 	return cmp.Or(f.end(), add(list, r, func(o MSR) bool { return o.Index == r.Index }))

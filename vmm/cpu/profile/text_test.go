@@ -47,7 +47,7 @@ func TestTextIsReadAndWritten(t *testing.T) {
 	if got := write(t, p); got != small {
 		t.Errorf("written as\n%s", got)
 	}
-	if m := p.KVM.MSR(0xda0); !m.Given || !m.Taken || m.Listed || m.Value != 1 {
+	if m := p.KVM.MSR(0xda0); !m.Readable || !m.Writable || m.Listed || m.Value != 1 {
 		t.Errorf("XSS: %+v", m)
 	}
 	if m := p.KVM.MSR(0x48); m != (MSR{Index: 0x48}) {

@@ -36,7 +36,7 @@ func (f *File) Before(fn func(op string) error) {
 
 // Hold blocks all operations until release is called or the test ends. started receives the name of each blocked
 // operation.
-func (f *File) Hold(t testing.TB) (begun <-chan string, release func()) {
+func (f *File) Hold(t testing.TB) (started <-chan string, release func()) {
 	gate, ops := make(chan struct{}), make(chan string, 4096)
 	f.Before(func(op string) error { ops <- op; <-gate; return nil })
 	release = sync.OnceFunc(func() { f.Before(nil); close(gate) })
@@ -129,7 +129,7 @@ type Guest[D Device] struct {
 	Host[D]
 	Other Host[D]
 	// MoveOnAccess makes the guest move to the other host before each register access.
-	Restless bool
+	MoveOnAccess bool
 
 	t   testing.TB
 	bar uint64
@@ -157,7 +157,7 @@ func NewGuest[D Device](t testing.TB, ram uint64, bar int, device func(host int,
 	}
 	g.Activate(t, g.Device)
 	g.bar = g.Load(g.Config(0x10+4*uint64(bar)), 4) &^ 0xf
-	g.Master(true)
+	g.SetBusMaster(true)
 	return g
 }
 
@@ -173,12 +173,12 @@ func (g *Guest[D]) Config(offset uint64) uint64 {
 }
 
 // SetBusMaster enables or disables bus mastering.
-func (g *Guest[D]) Master(on bool) {
+func (g *Guest[D]) SetBusMaster(on bool) {
 	g.Store(g.Config(4), 2, map[bool]uint64{false: 2, true: 6}[on])
 }
 
 // Failover resumes the guest on the other host from a checkpoint. The previous host may still be accessing its file.
-func (g *Guest[D]) TakeOver() { g.t.Helper(); g.move(func() {}) }
+func (g *Guest[D]) Failover() { g.t.Helper(); g.move(func() {}) }
 
 // Move is like Failover, but first drains the device, for hosts that share a file.
 func (g *Guest[D]) Move() { g.t.Helper(); g.move(g.Device.Drain) }
@@ -191,17 +191,17 @@ func (g *Guest[D]) move(between func()) {
 	})
 	between()
 	g.Host, g.Other = g.Other, g.Host
-	g.goOn(state)
+	g.resume(state)
 }
 
 // Reload saves and restores the device on the current host, which is faster than Move.
-func (g *Guest[D]) Settle() {
+func (g *Guest[D]) Reload() {
 	g.t.Helper()
 	g.Stop()
-	g.goOn(g.Save(g.Device))
+	g.resume(g.Save(g.Device))
 }
 
-func (g *Guest[D]) goOn(state []byte) {
+func (g *Guest[D]) resume(state []byte) {
 	g.t.Helper()
 	if err := g.Restore(g.Device, state); err != nil {
 		g.t.Fatalf("a state of its own is refused: %v", err)
@@ -214,7 +214,7 @@ func (g *Guest[D]) goOn(state []byte) {
 
 // In32 reads a register.
 func (g *Guest[D]) In32(offset uint64) uint32 {
-	if g.Restless {
+	if g.MoveOnAccess {
 		g.Move()
 	}
 	return uint32(g.Load(g.bar+offset, 4))
@@ -222,7 +222,7 @@ func (g *Guest[D]) In32(offset uint64) uint32 {
 
 // Out32 writes a register.
 func (g *Guest[D]) Out32(offset uint64, v uint32) {
-	if g.Restless {
+	if g.MoveOnAccess {
 		g.Move()
 	}
 	g.Store(g.bar+offset, 4, uint64(v))

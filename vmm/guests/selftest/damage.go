@@ -10,7 +10,7 @@ import (
 
 // damage tracks the pages that a run has poisoned. The run's mutex guards it.
 type damage struct {
-	waits   bool // a page is damaged
+	pending bool // a page is damaged
 	page    int
 	ours    map[int]bool // all pages poisoned in this machine, so that a late report does not blame the host
 	healed  uint64
@@ -18,21 +18,21 @@ type damage struct {
 }
 
 // repaired returns a function that reports whether no page is damaged.
-func (d *damage) mended(r *run) func() bool {
+func (d *damage) repaired(r *run) func() bool {
 	return func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return !d.waits
+		return !d.pending
 	}
 }
 
 // injectDamage poisons a page that the guest reads and executes but never writes, unless one is still damaged.
 func (r *run) injectDamage() error {
 	r.mu.Lock()
-	idle := !r.damage.waits && r.damage.skipped == ""
+	idle := !r.damage.pending && r.damage.skipped == ""
 	if idle {
 		r.damage.page = int(r.report.fixedAt/memory.PageSize + rand.Uint64N(r.report.fixedSize))
-		r.damage.waits = true // before the guest can hit it
+		r.damage.pending = true // before the guest can hit it
 		r.damage.ours[r.damage.page] = true
 	}
 	r.mu.Unlock()
@@ -45,7 +45,7 @@ func (r *run) injectDamage() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.damage.waits = false
+	r.damage.pending = false
 	switch {
 	case errors.Is(err, vmm.ErrPageDirty): // KVM marks some read-only pages dirty; try another time
 		return nil
@@ -84,6 +84,6 @@ func (r *run) heal(m *vmm.Machine, f vmm.MemoryFault) {
 	defer r.mu.Unlock()
 	r.damage.healed++
 	if f.Page == r.damage.page {
-		r.damage.waits = false
+		r.damage.pending = false
 	}
 }

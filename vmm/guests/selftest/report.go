@@ -214,12 +214,12 @@ func (r *report) skipped(name string) string {
 
 // hasFailure reports whether a failure is readable. The guest counts a failure first and writes its kind last. If the
 // report is read in between, a later one has it, because no vCPU continues before.
-func (r *report) tells() bool {
+func (r *report) hasFailure() bool {
 	return slices.ContainsFunc(r.failure[:], func(f failure) bool { return f.kind != failNone })
 }
 
 // describe returns the check that a failure belongs to, and its message.
-func (f failure) words() (name, text string) {
+func (f failure) describe() (name, text string) {
 	switch f.kind {
 	case failException:
 		return checkMachine, fmt.Sprintf("vCPU %d: exception %d at %#x, address %#x", f.cpu, f.a, f.b, f.c)

@@ -51,7 +51,7 @@ func TestFailureIsToldWhole(t *testing.T) {
 		if err := r.read((&shadow{ram: ram}).read); err != nil {
 			t.Fatal(err)
 		}
-		if got := r.tells(); got != c.want {
+		if got := r.hasFailure(); got != c.want {
 			t.Errorf("%s: %t", c.what, got)
 		}
 	}
@@ -80,7 +80,7 @@ func TestFailuresInWords(t *testing.T) {
 	}
 	told := make(map[string]bool)
 	for _, f := range r.failure[:r.failures] {
-		name, text := f.words()
+		name, text := f.describe()
 		if !slices.ContainsFunc(checks, func(c check) bool { return c.name == name }) {
 			t.Errorf("kind %d belongs to %q, which is no check", f.kind, name)
 		}

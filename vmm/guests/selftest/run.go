@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	pausesPerMove  = 8
-	roundsPerPause = 24 // of each vCPU, at most
-	defaultTimeout = time.Minute
-	lookEvery      = 200 * time.Microsecond // for the guest's report
-	goOnRounds     = 2
-	goOnTime       = 100 * time.Millisecond
+	pausesPerMove   = 8
+	roundsPerPause  = 24 // of each vCPU, at most
+	defaultTimeout  = time.Minute
+	pollInterval    = 200 * time.Microsecond // for the guest's report
+	progressRounds  = 2
+	progressTimeout = 100 * time.Millisecond
 )
 
 // errFailed ends a run after a failure was recorded.
@@ -65,8 +65,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return Result{}, fmt.Errorf("self-test with %d bytes of memory: it takes %d to %d", o.MemoryBytes, uint64(MinMemory), uint64(MaxMemory))
 	}
 	o.MemoryBytes &^= memory.PageSize - 1
-	if o.Patience == 0 {
-		o.Patience = defaultTimeout
+	if o.Timeout == 0 {
+		o.Timeout = defaultTimeout
 	}
 	if o.New == nil {
 		o.New = vmm.New
@@ -176,24 +176,24 @@ func (r *run) boot() error {
 			return err
 		}
 	}
-	r.goesOn()
+	r.resetProgress()
 	return r.until("the guest starts", func() bool { return r.report.ready })
 }
 
 // resetProgress restarts the vCPUs' timeouts, because time spent paused is no stall.
-func (r *run) goesOn() {
+func (r *run) resetProgress() {
 	for i := range r.moved {
 		r.moved[i] = time.Now()
 	}
 }
 
 // poll reads the guest's report, and ends the run if it has failures or a vCPU has stalled.
-func (r *run) look() error {
+func (r *run) poll() error {
 	before := r.report.cpus
 	if err := r.report.read(r.m.RAM().Read); err != nil {
 		return err
 	}
-	if r.report.tells() {
+	if r.report.hasFailure() {
 		return r.guestFailed()
 	}
 	now := time.Now()
@@ -201,13 +201,13 @@ func (r *run) look() error {
 		if n := r.report.cpu[i].rounds; n != r.rounds[i] || r.report.cpus != before {
 			r.rounds[i], r.moved[i] = n, now
 		}
-		if now.Sub(r.moved[i]) < r.o.Patience {
+		if now.Sub(r.moved[i]) < r.o.Timeout {
 			continue
 		}
 		if !r.report.ready {
-			return r.fail(checkMachine, "the guest has not started within %v: %d of %d vCPUs have come up", r.o.Patience, r.report.cpus, r.o.CPUs)
+			return r.fail(checkMachine, "the guest has not started within %v: %d of %d vCPUs have come up", r.o.Timeout, r.report.cpus, r.o.CPUs)
 		}
-		return r.fail(checkMachine, "vCPU %d has stood still for %v, after %d rounds", i, r.o.Patience, r.rounds[i])
+		return r.fail(checkMachine, "vCPU %d has stood still for %v, after %d rounds", i, r.o.Timeout, r.rounds[i])
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (r *run) look() error {
 func (r *run) guestFailed() error {
 	for _, f := range r.report.failure {
 		if f.kind != 0 {
-			check, text := f.words()
+			check, text := f.describe()
 			_ = r.fail(check, "%s", text)
 		}
 	}
@@ -225,10 +225,10 @@ func (r *run) guestFailed() error {
 
 // until polls the guest until cond holds.
 func (r *run) until(what string, cond func() bool) error {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if err := r.look(); err != nil {
+		if err := r.poll(); err != nil {
 			return err
 		}
 		if r.failed() {
@@ -268,7 +268,7 @@ func (r *run) pause(stay bool) error {
 		r.stay = stay
 		// Only the capture for a move is ever loaded. In most of these pauses the vCPUs stop far apart in time.
 		if stay && rand.IntN(4) > 0 {
-			r.m.RequestPauseInTurn(r.goOn)
+			r.m.RequestStaggeredPause(r.awaitProgress)
 		} else {
 			r.m.RequestPause()
 		}
@@ -276,8 +276,8 @@ func (r *run) pause(stay bool) error {
 		case err = <-r.paused:
 		case <-r.ctx.Done():
 			return r.ctx.Err()
-		case <-time.After(r.o.Patience):
-			return r.fail(checkMachine, "the vCPUs have not stopped within %v", r.o.Patience)
+		case <-time.After(r.o.Timeout):
+			return r.fail(checkMachine, "the vCPUs have not stopped within %v", r.o.Timeout)
 		}
 		if err == nil {
 			break
@@ -286,29 +286,29 @@ func (r *run) pause(stay bool) error {
 			return r.fail(checkCaptures, "%v", err)
 		}
 		// A page that was to be copied is damaged. Nothing is lost: the next capture has it.
-		if err := r.until("a damaged page is replaced", r.damage.mended(r)); err != nil {
+		if err := r.until("a damaged page is replaced", r.damage.repaired(r)); err != nil {
 			return err
 		}
 	}
 	r.pauses++
 	r.shadow.apply(r.capture)
-	r.goesOn()
+	r.resetProgress()
 	return r.check()
 }
 
 // awaitProgress waits until some vCPU has done a few more rounds, so that a vCPU state saved earlier would be stale. It
 // gives up soon if none can run.
-func (r *run) goOn() {
+func (r *run) awaitProgress() {
 	var before, now report
 	if before.read(r.m.RAM().Read) != nil {
 		return // the next poll reports it
 	}
-	for begun := time.Now(); time.Since(begun) < goOnTime; time.Sleep(lookEvery) {
+	for begun := time.Now(); time.Since(begun) < progressTimeout; time.Sleep(pollInterval) {
 		if now.read(r.m.RAM().Read) != nil {
 			return
 		}
 		for i := range r.o.CPUs {
-			if now.cpu[i].rounds > before.cpu[i].rounds+goOnRounds {
+			if now.cpu[i].rounds > before.cpu[i].rounds+progressRounds {
 				return
 			}
 		}
@@ -355,7 +355,7 @@ func (r *run) move() error {
 			break
 		}
 	}
-	if err := r.until("a damaged page is replaced", r.damage.mended(r)); err != nil {
+	if err := r.until("a damaged page is replaced", r.damage.repaired(r)); err != nil {
 		return err
 	}
 	if err := r.pause(true); err != nil {
@@ -379,7 +379,7 @@ func (r *run) move() error {
 	if err := m.Start(); err != nil {
 		return r.fail(checkMachine, "the captured guest can't be started: %v", err)
 	}
-	r.goesOn()
+	r.resetProgress()
 	return nil
 }
 
@@ -395,8 +395,8 @@ func (r *run) close() error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(r.o.Patience):
-		return r.fail(checkMachine, "the machine has not stopped within %v", r.o.Patience)
+	case <-time.After(r.o.Timeout):
+		return r.fail(checkMachine, "the machine has not stopped within %v", r.o.Timeout)
 	}
 }
 

@@ -39,7 +39,7 @@ type Options struct {
 	Moves    int
 
 	// Timeout is how long a vCPU may make no progress before that is a failure; 0 means one minute.
-	Patience time.Duration
+	Timeout  time.Duration
 	Progress func(Progress) // called after each move; may be nil
 	Log      *zap.Logger    // nil logs nothing
 

@@ -25,7 +25,7 @@ func TestGuestPasses(t *testing.T) {
 	}
 	for _, cpus := range []int{1, 2, 4} {
 		t.Run(fmt.Sprintf("%d vCPUs", cpus), func(t *testing.T) {
-			r, err := Run(t.Context(), Options{CPUs: cpus, Moves: 8, Patience: patience})
+			r, err := Run(t.Context(), Options{CPUs: cpus, Moves: 8, Timeout: patience})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -55,7 +55,7 @@ func TestDamageIsToldFromTheHosts(t *testing.T) {
 	if err := memory.CanPoison(); err != nil {
 		t.Skipf("needs userfaultfd: %v", err)
 	}
-	r := newRun(t.Context(), Options{CPUs: 2, MemoryBytes: DefaultMemory, Patience: patience, New: vmm.New})
+	r := newRun(t.Context(), Options{CPUs: 2, MemoryBytes: DefaultMemory, Timeout: patience, New: vmm.New})
 	defer func() {
 		if err := r.close(); err != nil {
 			t.Error(err)
@@ -78,7 +78,7 @@ func TestDamageIsToldFromTheHosts(t *testing.T) {
 	for !healed(1)() {
 		must("a capture", r.pause(false)) // a page that has been written is not damaged
 		must("a page is damaged", r.injectDamage())
-		must("it is replaced", r.until("it is replaced", r.damage.mended(r)))
+		must("it is replaced", r.until("it is replaced", r.damage.repaired(r)))
 	}
 	page := r.damage.page
 	r.heal(r.m, vmm.MemoryFault{Page: page})

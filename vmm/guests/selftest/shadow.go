@@ -59,7 +59,7 @@ func (s *shadow) differs(ram *memory.RAM) error {
 			compare(next, zeroPage[:])
 		}
 		for ; next < end; next++ {
-			if err := ram.Try(next, page[:]); err != nil {
+			if err := ram.TryReadPage(next, page[:]); err != nil {
 				return err
 			}
 			compare(next, page[:])

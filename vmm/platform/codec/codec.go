@@ -68,7 +68,7 @@ func (r *Reader) Take(n int) []byte {
 }
 
 // ReadInto copies the next len(p) bytes into p.
-func (r *Reader) Fill(p []byte) { copy(p, r.Take(len(p))) }
+func (r *Reader) ReadInto(p []byte) { copy(p, r.Take(len(p))) }
 
 // Bytes reads a length-prefixed byte string of at most limit bytes. The result aliases the state.
 func (r *Reader) Bytes(limit int) []byte {

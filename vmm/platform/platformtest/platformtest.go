@@ -18,7 +18,7 @@ import (
 )
 
 // Timeout limits how long a test waits for an expected event. Only a failing test reaches it.
-const Patience = 20 * time.Second
+const Timeout = 20 * time.Second
 
 // Write is a disk write reported by Output.DiskWritten, or a zeroed range reported by Output.DiskZeroed.
 type Write struct {
@@ -104,13 +104,13 @@ func (m *Machine) Do(fn func()) {
 func (m *Machine) Wait(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	expired := false
-	timer := time.AfterFunc(Patience, func() { m.Do(func() { expired = true }) })
+	timer := time.AfterFunc(Timeout, func() { m.Do(func() { expired = true }) })
 	defer timer.Stop()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for !cond() {
 		if expired {
-			t.Fatalf("waited %v for %s", Patience, what)
+			t.Fatalf("waited %v for %s", Timeout, what)
 		}
 		m.changed.Wait()
 	}
@@ -326,10 +326,10 @@ func (m *Machine) Store(addr uint64, n int, v uint64) {
 }
 
 // Activate activates each device that implements platform.Activator, as a machine does when it starts.
-func (m *Machine) Activate(t testing.TB, parts ...any) {
+func (m *Machine) Activate(t testing.TB, devices ...any) {
 	t.Helper()
 	m.Do(func() {
-		for _, p := range parts {
+		for _, p := range devices {
 			if a, ok := p.(platform.Activator); ok {
 				if err := a.Activate(); err != nil {
 					t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 type Tap struct {
 	files []*os.File
 	// Peers are the network's ends of the socket pairs.
-	Far []*os.File
+	Peers []*os.File
 
 	// The values set last.
 	Offloads tap.Offload
@@ -41,11 +41,11 @@ func New(t testing.TB, queues int) *Tap {
 			}
 		}
 		p.files = append(p.files, os.NewFile(uintptr(fds[0]), "tap"))
-		p.Far = append(p.Far, os.NewFile(uintptr(fds[1]), "wire"))
+		p.Peers = append(p.Peers, os.NewFile(uintptr(fds[1]), "wire"))
 	}
 	t.Cleanup(func() {
 		p.Close()
-		for _, f := range p.Far {
+		for _, f := range p.Peers {
 			f.Close()
 		}
 	})
@@ -57,7 +57,7 @@ func (p *Tap) Files() []*os.File { return p.files }
 
 // Wire returns the descriptor of Peers[0], and leaves it non-blocking.
 func (p *Tap) Wire(t testing.TB) (fd int) {
-	raw, err := p.Far[0].SyscallConn()
+	raw, err := p.Peers[0].SyscallConn()
 	if err == nil {
 		err = raw.Control(func(f uintptr) { fd = int(f) })
 	}

@@ -20,16 +20,16 @@ import (
 
 // A request is one byte. The reply is one of these bytes, followed by text.
 const (
-	started = 's' // the sockets are attached; the text is the previous swtpm's last output
-	refused = 'r' // the text is the error
+	replyStarted = 's' // the sockets are attached; the text is the previous swtpm's last output
+	replyFailed  = 'r' // the text is the error
 
-	maxWords = 400 // including the first byte
+	maxReplyBytes = 400 // including the first byte
 )
 
 // Sockets returns a socket pair that connects an Engine to a TPM launcher.
-func Sockets() (engine, launcher *os.File, err error) { return pair(unix.SOCK_SEQPACKET) }
+func Sockets() (engine, launcher *os.File, err error) { return socketPair(unix.SOCK_SEQPACKET) }
 
-func pair(kind int) (a, b *os.File, err error) {
+func socketPair(kind int) (a, b *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("make sockets for swtpm: %w", err)
@@ -53,32 +53,32 @@ func connect(socket *os.File) (*net.UnixConn, error) {
 
 // Serve is the main loop of a TPM launcher. When the peer closes the socket, it kills its swtpm and returns. ready is
 // called once at the start; if it returns an error, every request fails with that error.
-func Serve(socket *os.File, program string, ready func() error) error {
+func Serve(socket *os.File, binary string, ready func() error) error {
 	c, err := connect(socket)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	unfit := ready()
+	setupErr := ready()
 	runtime.LockOSThread() // Pdeathsig kills a child when the thread that started it exits
 	defer runtime.UnlockOSThread()
-	var now *child
-	defer func() { now.end() }()
+	var current *child
+	defer func() { current.kill() }()
 	for {
 		if _, err := c.Read(make([]byte, 1)); err != nil {
 			return nil // the data-plane process has exited
 		}
-		words, err := now.end(), unfit
-		if now = nil; err == nil {
-			now, err = start(program)
+		output, err := current.kill(), setupErr
+		if current = nil; err == nil {
+			current, err = start(binary)
 		}
-		answer, rights := string(started)+words, []byte(nil)
+		reply, rights := string(replyStarted)+output, []byte(nil)
 		if err != nil {
-			answer = string(refused) + err.Error()
+			reply = string(replyFailed) + err.Error()
 		} else {
-			rights = unix.UnixRights(int(now.control.Fd()), int(now.data.Fd()))
+			rights = unix.UnixRights(int(current.control.Fd()), int(current.data.Fd()))
 		}
-		if _, _, err := c.WriteMsgUnix([]byte(answer[:min(len(answer), maxWords)]), rights, nil); err != nil {
+		if _, _, err := c.WriteMsgUnix([]byte(reply[:min(len(reply), maxReplyBytes)]), rights, nil); err != nil {
 			return nil // likewise
 		}
 	}
@@ -89,14 +89,14 @@ type child struct {
 	cmd           *exec.Cmd
 	dir           string
 	control, data *os.File // the Engine's ends of the sockets
-	words         tail
+	output        tail
 }
 
-func start(program string) (_ *child, err error) {
+func start(binary string) (_ *child, err error) {
 	c := &child{}
 	defer func() {
 		if err != nil {
-			c.end()
+			c.kill()
 		}
 	}()
 	// swtpm requires files for its state. They contain the guest's secrets, so they must stay in memory. A confined TPM
@@ -107,17 +107,17 @@ func start(program string) (_ *child, err error) {
 		}
 	}
 	var control, data *os.File
-	if c.control, control, err = pair(unix.SOCK_STREAM); err != nil {
+	if c.control, control, err = socketPair(unix.SOCK_STREAM); err != nil {
 		return nil, err
 	}
 	defer control.Close()
-	if c.data, data, err = pair(unix.SOCK_STREAM); err != nil {
+	if c.data, data, err = socketPair(unix.SOCK_STREAM); err != nil {
 		return nil, err
 	}
 	defer data.Close()
-	cmd := exec.Command(program, "socket", "--tpm2", "--ctrl", "type=unixio,clientfd=3", "--fd", "4", "--tpmstate", "dir="+c.dir+",mode=0600")
+	cmd := exec.Command(binary, "socket", "--tpm2", "--ctrl", "type=unixio,clientfd=3", "--fd", "4", "--tpmstate", "dir="+c.dir+",mode=0600")
 	cmd.ExtraFiles, cmd.Env = []*os.File{control, data}, []string{"LC_ALL=C"}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.MultiReader(), &c.words, &c.words // use pipes, because /dev/null may not exist
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.MultiReader(), &c.output, &c.output // use pipes, because /dev/null may not exist
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func start(program string) (_ *child, err error) {
 }
 
 // kill terminates swtpm and returns its last output. c may be nil.
-func (c *child) end() string {
+func (c *child) kill() string {
 	if c == nil {
 		return ""
 	}
@@ -138,7 +138,7 @@ func (c *child) end() string {
 	c.control.Close()
 	c.data.Close()
 	_ = os.RemoveAll(c.dir)
-	return string(c.words)
+	return string(c.output)
 }
 
 // tail keeps the last bytes written to it. A guest can make swtpm produce unlimited output.
@@ -146,6 +146,6 @@ type tail []byte
 
 func (t *tail) Write(p []byte) (int, error) {
 	all := append(*t, p...)
-	*t = append(tail(nil), all[max(0, len(all)-maxWords+1):]...)
+	*t = append(tail(nil), all[max(0, len(all)-maxReplyBytes+1):]...)
 	return len(p), nil
 }

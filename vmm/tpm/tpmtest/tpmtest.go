@@ -27,10 +27,10 @@ const (
 )
 
 const (
-	owner, nobody, password = 0x4000_0001, 0x4000_0007, 0x4000_0009
-	algSHA256, algNull      = 0x0b, 0x10
+	ownerHandle, nullHandle, passwordSession = 0x4000_0001, 0x4000_0007, 0x4000_0009
+	algSHA256, algNull                       = 0x0b, 0x10
 	// persistentHandle is where the sealed secret is stored.
-	kept = 0x8100_0001
+	persistentHandle = 0x8100_0001
 )
 
 var be = binary.BigEndian
@@ -59,7 +59,7 @@ func Command(code uint32, handles []byte, session uint32, parameters ...[]byte) 
 	tag, body := 0x8001, slices.Clone(handles)
 	if session != 0 {
 		nonce := make([]byte, 16)
-		if session == password {
+		if session == passwordSession {
 			nonce = nil
 		}
 		auth := slices.Concat(u32(session), sized(nonce), []byte{0}, sized())
@@ -92,7 +92,7 @@ func Startup() []byte { return Command(0x144, nil, 0, u16(0)) }
 // Extend returns the command that extends a PCR with the digest of text.
 func Extend(pcr int, text string) []byte {
 	digest := sha256.Sum256([]byte(text))
-	return Command(0x182, u32(uint32(pcr)), password, u32(1), u16(algSHA256), digest[:])
+	return Command(0x182, u32(uint32(pcr)), passwordSession, u32(1), u16(algSHA256), digest[:])
 }
 
 // Extended returns the value of a PCR after Extend with text.
@@ -113,7 +113,7 @@ func (t TPM) PCR(n int) (value [32]byte, err error) {
 // Session starts a policy session that is bound to the current values of the PCRs.
 func (t TPM) Session(pcrs ...int) (uint32, error) {
 	const policy = 1
-	r, err := t.Run(Command(0x176, slices.Concat(u32(nobody), u32(nobody)), 0, sized(make([]byte, 16)), sized(), []byte{policy}, u16(algNull), u16(algSHA256)))
+	r, err := t.Run(Command(0x176, slices.Concat(u32(nullHandle), u32(nullHandle)), 0, sized(make([]byte, 16)), sized(), []byte{policy}, u16(algNull), u16(algSHA256)))
 	if err != nil {
 		return 0, err
 	}
@@ -146,11 +146,11 @@ func (t TPM) Seal(secret []byte, pcrs ...int) error {
 		attributes, policy = fixed, unsized(r)
 	}
 	public := sized(u16(keyedHash), u16(algSHA256), u32(attributes), sized(policy), u16(algNull), sized())
-	r, err := t.Run(Command(0x131, u32(owner), password, sized(sized(), sized(secret)), public, sized(), u32(0)))
+	r, err := t.Run(Command(0x131, u32(ownerHandle), passwordSession, sized(sized(), sized(secret)), public, sized(), u32(0)))
 	if err != nil {
 		return err
 	}
-	if _, err := t.Run(Command(0x120, slices.Concat(u32(owner), r[:4]), password, u32(kept))); err != nil {
+	if _, err := t.Run(Command(0x120, slices.Concat(u32(ownerHandle), r[:4]), passwordSession, u32(persistentHandle))); err != nil {
 		return err
 	}
 	return t.flush(be.Uint32(r))
@@ -159,7 +159,7 @@ func (t TPM) Seal(secret []byte, pcrs ...int) error {
 // Unseal returns the secret stored by Seal.
 func (t TPM) Unseal(pcrs ...int) ([]byte, error) {
 	if len(pcrs) == 0 {
-		return t.UnsealIn(password)
+		return t.UnsealIn(passwordSession)
 	}
 	session, err := t.Session(pcrs...)
 	if err != nil {
@@ -170,7 +170,7 @@ func (t TPM) Unseal(pcrs ...int) ([]byte, error) {
 
 // UnsealIn is like Unseal, but uses the given session and ends it.
 func (t TPM) UnsealIn(session uint32) ([]byte, error) {
-	r, err := t.Run(Command(0x15e, u32(kept), session))
+	r, err := t.Run(Command(0x15e, u32(persistentHandle), session))
 	if err != nil {
 		_ = t.flush(session) // fails for the password pseudo-session
 		return nil, err

@@ -114,7 +114,7 @@ func (d *Driver) EnableMSIX() {
 func (d *Driver) SetMSIXControl(v uint16) { d.ConfigWrite(d.msixAt+2, 2, uint64(v)) }
 
 // SetBusMaster enables or disables bus mastering, which the device needs for DMA and MSIs.
-func (d *Driver) SetMaster(on bool) {
+func (d *Driver) SetBusMaster(on bool) {
 	const command, master = 0x04, 1 << 2
 	v := d.ConfigRead(command, 2) &^ master
 	if on {
@@ -127,7 +127,7 @@ func (d *Driver) SetMaster(on bool) {
 // DRIVER_OK.
 func (d *Driver) Start(t testing.TB, want uint64) {
 	t.Helper()
-	d.SetMaster(true)
+	d.SetBusMaster(true)
 	d.Write(0x14, 1, 0)
 	d.Write(0x14, 1, 1)
 	d.Write(0x14, 1, 3)
@@ -324,7 +324,7 @@ func (q *Queue) Wait(t testing.TB, n uint16) []UsedElem {
 }
 
 // CloneOn returns a copy of the driver for another machine, whose device must have the same state.
-func (d *Driver) On(m *platformtest.Machine) *Driver {
+func (d *Driver) CloneOn(m *platformtest.Machine) *Driver {
 	c := *d
 	c.m = m
 	c.Queues = make([]*Queue, len(d.Queues))

@@ -24,7 +24,7 @@ import (
 )
 
 // hostIdentity distinguishes this host's processes from those of another cluster member on the same machine.
-type home struct {
+type hostIdentity struct {
 	host string // its name in the cluster
 	dir  string // holds the files of new processes
 	pki  string // its certificates, inside the state directory, which no two hosts share
@@ -34,7 +34,7 @@ type home struct {
 
 // adopt attaches to the live processes that an earlier daemon of this host started, even if that daemon had another
 // run_dir or another path to it. The process table decides which are alive; the files of the others are removed.
-func adopt(ctx context.Context, program []string, h home, log *zap.Logger, events func(guest string) func(any)) ([]*Process, error) {
+func adopt(ctx context.Context, argv []string, h hostIdentity, log *zap.Logger, events func(guest string) func(any)) ([]*Process, error) {
 	files, err := filepath.Glob(filepath.Join(h.dir, "*"+configSuffix))
 	if err != nil {
 		return nil, err
@@ -68,15 +68,15 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 			continue
 		}
 		processID := raftstate.ProcessID{Host: h.host, Incarnation: incarnation}
-		c := h.started(f)
-		p := newProcess(program, ipc.ProcessConfig{Guest: guest, ProcessID: processID, Spec: c.Spec, Resumes: c.Resumes, Journal: disks.Journal(filepath.Join(h.guests, guest))}, f, log, events(guest))
+		c := h.startupConfig(f)
+		p := newProcess(argv, ipc.ProcessConfig{Guest: guest, ProcessID: processID, Spec: c.Spec, Resumes: c.Resumes, Journal: disks.Journal(filepath.Join(h.guests, guest))}, f, log, events(guest))
 		pid, ok := pids[f]
-		err := errEnded
+		err := errExited
 		if ok {
 			err = p.watch(pid)
 		}
-		if errors.Is(err, errEnded) {
-			p.tidy()
+		if errors.Is(err, errExited) {
+			p.removeFiles()
 			continue
 		}
 		if err != nil {
@@ -88,31 +88,31 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 		if err := p.proc.Signal(unix.SIGCONT); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return nil, fmt.Errorf("resume process %d of guest %s: %w", pid, guest, err)
 		}
-		go p.converse(ctx)
+		go p.connectLoop(ctx)
 		found = append(found, p)
 	}
-	h.noteExits(found)
+	h.recordExits(found)
 	return found, nil
 }
 
 // recordExits records an exit for each guest without a live process. One may have been killed while no daemon was
 // running.
-func (h home) noteExits(living []*Process) {
+func (h hostIdentity) recordExits(living []*Process) {
 	now := time.Now()
 	guests, _ := os.ReadDir(h.guests) // a new host has none
 	for _, g := range guests {
 		if !slices.ContainsFunc(living, func(p *Process) bool { return p.Guest == g.Name() }) {
-			go noteExit(filepath.Join(h.guests, g.Name()), now) // the directory may be a mount point that hangs
+			go recordExit(filepath.Join(h.guests, g.Name()), now) // the directory may be a mount point that hangs
 		}
 	}
 }
 
 // owns reports whether the live process with that configuration file belongs to this host. The file itself may be gone.
-func (h home) owns(file string, pid int) (bool, error) {
+func (h hostIdentity) owns(file string, pid int) (bool, error) {
 	if filepath.Dir(file) == filepath.Clean(h.dir) || sameFile(filepath.Dir(file), h.dir) {
 		return true, nil
 	}
-	b, err := h.readOwn(file)
+	b, err := h.readConfig(file)
 	if err != nil {
 		return false, err
 	}
@@ -125,19 +125,19 @@ func (h home) owns(file string, pid int) (bool, error) {
 
 // hasDisks reports whether the process has open files in this host's directory of the guest that file is named after.
 // This identifies a process whose run_dir was removed.
-func (h home) hasDisks(file string, pid int) (bool, error) {
+func (h hostIdentity) hasDisks(file string, pid int) (bool, error) {
 	guest, _, ok := parseBase(strings.TrimSuffix(filepath.Base(file), configSuffix))
 	if !ok {
 		return false, nil
 	}
 	disks, err := os.ReadDir(filepath.Join(h.guests, guest))
 	if err != nil {
-		return false, shortage(err)
+		return false, transientError(err)
 	}
 	fds := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 	open, err := os.ReadDir(fds)
 	if err != nil {
-		return false, shortage(err)
+		return false, transientError(err)
 	}
 	for _, fd := range open {
 		for _, disk := range disks {
@@ -152,21 +152,21 @@ func (h home) hasDisks(file string, pid int) (bool, error) {
 // readConfig reads a process's configuration. It returns nil unless path is a regular file owned by root, this daemon's
 // user or the state directory's owner. Any local user can start a process with a data plane's command line, and name a
 // pipe, a directory or their own file in it.
-func (h home) readOwn(path string) ([]byte, error) {
+func (h hostIdentity) readConfig(path string) ([]byte, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
-		return nil, shortage(err)
+		return nil, transientError(err)
 	}
 	state, err := os.Stat(h.pki)
 	if err != nil {
-		return nil, shortage(err)
+		return nil, transientError(err)
 	}
 	if writers := []uint32{0, uint32(os.Geteuid()), owner(state)}; !info.Mode().IsRegular() || !slices.Contains(writers, owner(info)) {
 		return nil, nil
 	}
 	b, _, err := hostfile.ReadSmall(path)
 	if err != nil {
-		return nil, shortage(err)
+		return nil, transientError(err)
 	}
 	return b, nil
 }
@@ -174,7 +174,7 @@ func (h home) readOwn(path string) ([]byte, error) {
 // transientError returns err if it says nothing about the file, which may then well belong to a process. Otherwise it
 // returns nil, because this daemon can't have written the file: it does not exist, or is on a file system that only its
 // owner may access.
-func shortage(err error) error {
+func transientError(err error) error {
 	for _, e := range []error{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EIO, unix.EINTR} {
 		if errors.Is(err, e) {
 			return err

@@ -70,14 +70,14 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 		{"another directory, and a link to the state", filepath.Join(top, "elsewhere", "guests"), filepath.Join(top, "moved", "pki"), true},
 		{"another host on this machine", filepath.Join(top, "elsewhere", "guests"), elsewhere, false},
 	} {
-		found, err := adopt(t.Context(), nil, home{host: "a", dir: c.dir, pki: c.pki}, zap.NewNop(), func(string) func(any) { return func(any) {} })
+		found, err := adopt(t.Context(), nil, hostIdentity{host: "a", dir: c.dir, pki: c.pki}, zap.NewNop(), func(string) func(any) { return func(any) {} })
 		if err != nil {
 			t.Fatal(err)
 		}
 		if ok := len(found) == 1 && found[0].ProcessID == (raftstate.ProcessID{Host: "a", Incarnation: 1}); ok != c.want {
 			t.Errorf("%s: found %v", c.name, found)
 		}
-		if c.want && (!found[0].Suits(raftstate.Spec{MemoryBytes: 4096}) || found[0].Suits(raftstate.Spec{MemoryBytes: 8192})) {
+		if c.want && (!found[0].MatchesSpec(raftstate.Spec{MemoryBytes: 4096}) || found[0].MatchesSpec(raftstate.Spec{MemoryBytes: 8192})) {
 			t.Errorf("%s: nobody knows how much memory it has", c.name)
 		}
 		if c.want && found[0].journal == "" {
@@ -98,7 +98,7 @@ func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	const name = "g-0000000000000001" + configSuffix
-	h := home{host: "a", dir: filepath.Join(top, "run"), pki: pki}
+	h := hostIdentity{host: "a", dir: filepath.Join(top, "run"), pki: pki}
 	pipe, dir, theirs, ours := filepath.Join(top, "pipe"), filepath.Join(top, "dir"), filepath.Join(top, "theirs"), filepath.Join(top, "ours")
 	for _, d := range []string{pipe, dir, theirs, ours} {
 		if err := os.Mkdir(d, 0o755); err != nil {
@@ -130,7 +130,7 @@ func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
 // The old run_dir is gone, with all that was in it, and the process lives: it has the guest's disk open.
 func TestAProcessWhoseRunDirIsGone(t *testing.T) {
 	top := t.TempDir()
-	h := home{host: "a", dir: filepath.Join(top, "run"), pki: filepath.Join(top, "pki"), guests: filepath.Join(top, "guests")}
+	h := hostIdentity{host: "a", dir: filepath.Join(top, "run"), pki: filepath.Join(top, "pki"), guests: filepath.Join(top, "guests")}
 	for _, dir := range []string{h.pki, filepath.Join(h.guests, "g"), filepath.Join(h.guests, "h")} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
@@ -162,7 +162,7 @@ func TestAConversationEndsWithItsDaemon(t *testing.T) {
 	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.A1}, base+configSuffix, zap.NewNop(), func(any) { ready <- struct{}{} })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { p.converse(ctx); close(ended) }()
+	go func() { p.connectLoop(ctx); close(ended) }()
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -199,7 +199,7 @@ func TestNamesOfProcesses(t *testing.T) {
 
 // The process was killed while no daemon ran. A later change of its disks must count as an administrator's.
 func TestAnUnseenExitIsNoted(t *testing.T) {
-	h, began := home{dir: t.TempDir(), guests: t.TempDir()}, time.Now()
+	h, began := hostIdentity{dir: t.TempDir(), guests: t.TempDir()}, time.Now()
 	record := disks.Changes(filepath.Join(h.guests, "g"))
 	if err := errors.Join(os.Mkdir(filepath.Dir(record), 0o700), os.WriteFile(record, make([]byte, 8192), 0o600)); err != nil {
 		t.Fatal(err)

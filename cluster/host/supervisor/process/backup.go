@@ -19,7 +19,7 @@ type backup struct {
 
 // startBackup sends the commands that prepare returns, one per disk with its file. If prepare returns commands with an
 // error, their files are closed.
-func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, error)) (err error) {
+func (p *Process) startBackup(job *BackupJob, prepare func() ([]ipc.Message, error)) (err error) {
 	dir := job.Dir
 	p.mu.Lock()
 	var last ipc.Backup
@@ -34,12 +34,12 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 	if busy {
 		return errors.New("the guest's disks are being backed up already")
 	}
-	orders, err := prepare()
+	commands, err := prepare()
 	defer func() {
 		if err == nil {
 			return
 		}
-		for _, m := range orders {
+		for _, m := range commands {
 			m.File.Close()
 		}
 		p.mu.Lock()
@@ -49,13 +49,13 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 	if err != nil {
 		return err
 	}
-	if len(orders) == 0 {
+	if len(commands) == 0 {
 		return errors.New("the guest has no writable disk")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasEnded() {
-		return errEnded
+	if p.hasExited() {
+		return errExited
 	}
 	p.backup.job = job
 	if p.status != nil { // hide the outcome of the previous backup from readers
@@ -63,9 +63,9 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 		s.Backup = &ipc.Backup{Path: dir}
 		p.status = &s
 	}
-	for i, m := range orders {
-		m.Order.Kind, m.Order.Path, m.Order.Files, m.Order.Again = ipc.OrderBackup, dir, len(orders), i > 0
-		p.orders = append(p.orders, m)
+	for i, m := range commands {
+		m.Command.Kind, m.Command.Path, m.Command.Files, m.Command.Again = ipc.CommandBackup, dir, len(commands), i > 0
+		p.commands = append(p.commands, m)
 	}
 	p.wake()
 	return nil
@@ -73,7 +73,7 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 
 // updateBackup processes the reported state of the last backup and returns the state to publish, like updateDump. The
 // caller holds p.mu.
-func (p *Process) backedUp(b *ipc.Backup) *ipc.Backup {
+func (p *Process) updateBackup(b *ipc.Backup) *ipc.Backup {
 	now := p.backup
 	switch {
 	case now.path == "":
@@ -91,26 +91,26 @@ func (p *Process) backedUp(b *ipc.Backup) *ipc.Backup {
 }
 
 // abortBackup fails a backup that the process will not finish.
-func (p *Process) giveUpBackup() {
+func (p *Process) abortBackup() {
 	p.mu.Lock()
-	p.backup.job.finish(backupCutOff)
+	p.backup.job.finish(backupInterrupted)
 	p.backup = backup{}
 	p.mu.Unlock()
 }
 
 // dropCommands discards commands that were not delivered.
-func (p *Process) dropOrders(orders []ipc.Message) {
-	backsUp := false
-	for _, m := range orders {
+func (p *Process) dropCommands(commands []ipc.Message) {
+	hasBackup := false
+	for _, m := range commands {
 		if m.File != nil {
 			m.File.Close()
-			if m.Order.Kind == ipc.OrderDump {
+			if m.Command.Kind == ipc.CommandDump {
 				go p.abortDump() // p.mu may be held
 			}
 		}
-		backsUp = backsUp || m.Order != nil && m.Order.Kind == ipc.OrderBackup
+		hasBackup = hasBackup || m.Command != nil && m.Command.Kind == ipc.CommandBackup
 	}
-	if backsUp {
-		go p.giveUpBackup() // p.mu may be held
+	if hasBackup {
+		go p.abortBackup() // p.mu may be held
 	}
 }

@@ -17,7 +17,7 @@ func oneBackupAtATime(t *testing.T) {
 	dir := t.TempDir()
 	p := &Process{
 		path: filepath.Join(t.TempDir(), "g"+configSuffix), log: zaptest.NewLogger(t), events: func(any) {},
-		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Follows: []string{ipc.BackupStreams}},
+		wakeup: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Capabilities: []string{ipc.CapBackupStreams}},
 	}
 	names := []string{"g-disk0", "", "g-vars"}
 	order := func() (*BackupJob, error) {
@@ -43,19 +43,19 @@ func oneBackupAtATime(t *testing.T) {
 		synctest.Wait()
 	}
 	failsWith("no room", func() {
-		if b := p.backedUp(&ipc.Backup{Path: dir, Done: true, Error: "the one before", Turn: 0}); b.Done {
+		if b := p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "the one before", Turn: 0}); b.Done {
 			t.Errorf("people are told of %+v while the next one is begun", b)
 		}
-		p.backedUp(&ipc.Backup{Path: dir, Turn: 1})
-		p.backedUp(&ipc.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
+		p.updateBackup(&ipc.Backup{Path: dir, Turn: 1})
+		p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
 	})
 	later := ipc.Status{Backup: &ipc.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}
 	if b := later.BackupInto(dir); b == nil || b.Error != "no room" {
 		t.Errorf("after the next backup, its outcome is %+v", b)
 	}
-	failsWith(backupCutOff, func() { p.dropOrders(p.orders[2:]) }) // the process does not read
-	failsWith(backupCutOff, func() { p.ended(1) })
-	if _, err := order(); !errors.Is(err, errEnded) {
+	failsWith(backupInterrupted, func() { p.dropCommands(p.commands[2:]) }) // the process does not read
+	failsWith(backupInterrupted, func() { p.handleExit(1) })
+	if _, err := order(); !errors.Is(err, errExited) {
 		t.Errorf("a backup by a process that has ended: %v", err)
 	}
 }

@@ -36,13 +36,13 @@ func (j *BackupJob) Wait(ctx context.Context) error {
 	case <-j.done:
 		return j.err
 	case <-j.process.exited:
-		return errors.New(backupCutOff)
+		return errors.New(backupInterrupted)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-const backupCutOff = "the guest's process exited or became unreachable before the backup was complete"
+const backupInterrupted = "the guest's process exited or became unreachable before the backup was complete"
 
 // Stop cancels the backup, unless it has finished.
 func (j *BackupJob) Stop() error {
@@ -56,9 +56,9 @@ func (j *BackupJob) Stop() error {
 
 // StopBackup cancels the process's running backup.
 func (p *Process) StopBackup() error {
-	if !p.Follows(ipc.OrderBackupStop) {
+	if !p.Supports(ipc.CommandBackupStop) {
 		return errors.New("the guest's process runs an earlier version, which can't stop a backup")
 	}
-	p.Order(ipc.OrderBackupStop)
+	p.SendKind(ipc.CommandBackupStop)
 	return nil
 }

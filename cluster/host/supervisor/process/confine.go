@@ -39,7 +39,7 @@ const forkUser = guestUsers - 1
 // of a new certificate finds its key already in place.
 var certificates = []string{pki.RevokedFile, "host.key", "ca.crt", "host.crt"}
 
-const certificatesEvery = 5 * time.Second
+const certificateCopyInterval = 5 * time.Second
 
 // confiner provides the users, root directory and certificates of confined processes.
 type confiner struct {
@@ -60,7 +60,7 @@ func (c *confiner) confine(p *ipc.ProcessConfig) error {
 		return err
 	}
 	p.Confine.User, p.Confine.Group, p.Confine.Strict = user, c.cfg.DataPlane.FirstUser, c.cfg.DataPlane.Strict
-	if err := c.trusted(dir); err != nil {
+	if err := c.checkGuestDir(dir); err != nil {
 		return err
 	}
 	p.Confine.Root = filepath.Join(c.cfg.ProcessDir(), "root")
@@ -110,7 +110,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 
 // checkGuestDir returns an error if a guest's user has created anything but disk markers and memory images in dir. The
 // next process opens or creates files there before it is confined, so a link could lead it to any file of the host.
-func (c *confiner) trusted(dir string) error {
+func (c *confiner) checkGuestDir(dir string) error {
 	first := c.cfg.DataPlane.FirstUser
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -177,10 +177,10 @@ func writeForGroup(path string, b []byte, group int) error {
 }
 
 // refreshCertificates periodically copies renewed certificates for the processes, until ctx ends.
-func (c *confiner) keepCertificates(ctx context.Context, log *zap.Logger) {
-	t := time.NewTicker(certificatesEvery)
+func (c *confiner) refreshCertificates(ctx context.Context, log *zap.Logger) {
+	t := time.NewTicker(certificateCopyInterval)
 	defer t.Stop()
-	var said string
+	var lastError string
 	for {
 		select {
 		case <-ctx.Done():
@@ -194,9 +194,9 @@ func (c *confiner) keepCertificates(ctx context.Context, log *zap.Logger) {
 		if err := c.copyCertificates(); err != nil {
 			text = err.Error()
 		}
-		if text != "" && text != said {
+		if text != "" && text != lastError {
 			log.Error("processes keep their current certificates", zap.String("reason", text))
 		}
-		said = text
+		lastError = text
 	}
 }

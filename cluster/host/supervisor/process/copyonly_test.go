@@ -67,7 +67,7 @@ func TestFreezesOfWindowsAreCopyOnly(t *testing.T) {
 		{version: "109.1.0", outcome: `"exitcode": 1`}:                                            "VssOption to 5",
 		{version: "109.1.0", outcome: `"signal": 5`}:                                              "VssOption to 5",
 	} {
-		p := &Process{path: t.TempDir() + "/p" + configSuffix, poke: make(chan struct{}, 1), exited: make(chan struct{}), status: &ipc.Status{}}
+		p := &Process{path: t.TempDir() + "/p" + configSuffix, wakeup: make(chan struct{}, 1), exited: make(chan struct{}), status: &ipc.Status{}}
 		socket, err := qga.Listen(p.agentSocket(), w.input)
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestFreezesOfWindowsAreCopyOnly(t *testing.T) {
 		w.socket = socket
 		w.mu.Unlock()
 		others, _ := frozen(t, p, false)
-		_, err = p.freezeAsLongAsItCan(t.Context(), 0, func(name string) (json.RawMessage, error) {
+		_, err = p.freezeWithinOSLimit(t.Context(), 0, func(name string) (json.RawMessage, error) {
 			if name == "info" {
 				return json.RawMessage(`{"id": "mswindows"}`), nil
 			}
@@ -96,7 +96,7 @@ func TestFreezesOfWindowsAreCopyOnly(t *testing.T) {
 		_ = json.Unmarshal(text, &sent)
 		text, _ = json.Marshal(p.WithFullBackup(sent))
 		_ = json.Unmarshal(text, &received)
-		if told := health.Told(&received); !strings.Contains(told, advice) || advice == "" && told != "" {
+		if told := health.Describe(&received); !strings.Contains(told, advice) || advice == "" && told != "" {
 			t.Errorf("%s: the status says %q", w.version, told)
 		}
 	}

@@ -15,21 +15,21 @@ func (p *Process) Diagnose(ctx context.Context, guestData bool) (string, error) 
 	switch {
 	case !p.Ready():
 		return "", errors.New("the guest's process has not connected to the daemon")
-	case !p.Follows(ipc.OrderDiagnose):
+	case !p.Supports(ipc.CommandDiagnose):
 		return "", errors.New("the guest's process runs an earlier version without diagnostics: upgrade it with `pollux guest renew`")
 	}
-	theirs, mine, err := forkSockets()
+	theirs, mine, err := socketPair()
 	if err != nil {
 		return "", err
 	}
 	defer mine.Close()
 	defer context.AfterFunc(ctx, func() { mine.Close() })()
-	order := ipc.Order{Kind: ipc.OrderDiagnose}
+	command := ipc.Command{Kind: ipc.CommandDiagnose}
 	if guestData {
-		order.Kind = ipc.OrderDiagnoseGuestData
+		command.Kind = ipc.CommandDiagnoseGuestData
 	}
-	p.orderFork(order, theirs)
-	text, err := io.ReadAll(io.LimitReader(mine, ipc.DiagnosticsMax))
+	p.sendWithSocket(command, theirs)
+	text, err := io.ReadAll(io.LimitReader(mine, ipc.MaxDiagnosticsBytes))
 	if err != nil || len(text) == 0 {
 		err = fmt.Errorf("the guest's process has not responded: %w", cmp.Or(ctx.Err(), err, io.EOF))
 	}

@@ -22,9 +22,9 @@ type dump struct {
 
 // Dump makes the process write the guest's memory to a file, which it creates if the process can't. It may block for
 // long, because the file system can hang.
-func (p *Process) Dump(o ipc.Order, targets hostfile.Targets) error {
+func (p *Process) Dump(o ipc.Command, targets hostfile.Targets) error {
 	p.mu.Lock()
-	takes := p.hello != nil && p.hello.TakesFiles
+	takes := p.hello != nil && p.hello.AcceptsFiles
 	var last ipc.Dump
 	if p.status != nil && p.status.Dump != nil {
 		last = *p.status.Dump
@@ -38,7 +38,7 @@ func (p *Process) Dump(o ipc.Order, targets hostfile.Targets) error {
 		if err := targets.Check(o.Path); err != nil {
 			return fmt.Errorf("create the file of the dump: %w", err)
 		}
-		p.Give(o)
+		p.Send(o)
 		return nil
 	}
 	if busy {
@@ -57,7 +57,7 @@ func (p *Process) Dump(o ipc.Order, targets hostfile.Targets) error {
 		s.Dump = &ipc.Dump{Path: o.Path}
 		p.status = &s
 	}
-	p.orders = append(p.orders, ipc.Message{Order: &o, File: f})
+	p.commands = append(p.commands, ipc.Message{Command: &o, File: f})
 	p.wake()
 	return nil
 }
@@ -78,7 +78,7 @@ func create(targets hostfile.Targets, path string) (*os.File, fs.FileInfo, error
 // updateDump processes the reported state of the last dump and returns the state to publish. Until the process has
 // received the newest dump command, that dump shows as running. The caller holds p.mu, so a failed dump's file is
 // removed in a goroutine.
-func (p *Process) dumped(d *ipc.Dump) *ipc.Dump {
+func (p *Process) updateDump(d *ipc.Dump) *ipc.Dump {
 	now := p.dump
 	switch {
 	case now.path == "":

@@ -36,16 +36,16 @@ func (p *Process) sendEventWriter() error {
 	if err != nil {
 		return err
 	}
-	words, err := os.OpenFile(p.LogPath(), os.O_WRONLY|os.O_APPEND, 0)
+	output, err := os.OpenFile(p.LogPath(), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
-	defer words.Close()
-	cmd, socket, err := ipc.StartEventWriter(p.program, cfg, words)
+	defer output.Close()
+	cmd, socket, err := ipc.StartEventWriter(p.argv, cfg, output)
 	if err != nil {
 		return err
 	}
 	go func() { _ = cmd.Wait() }() // it logs its own exit reason
-	p.post(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderEventWriter}, File: socket})
+	p.enqueue(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandEventWriter}, File: socket})
 	return nil
 }

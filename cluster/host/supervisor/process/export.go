@@ -16,16 +16,16 @@ var ErrNoExport = errors.New("the replica's process runs an earlier version, whi
 // Export makes a replica's process serve a point-in-time view of its disks, and returns the socket for it. Closing the
 // socket ends the export.
 func (p *Process) Export(limits ipc.ForkLimits) (*os.File, error) {
-	origin, socket, err := forkSockets()
+	origin, socket, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
-	p.orderFork(ipc.Order{Kind: ipc.OrderExport, Fork: &limits}, origin)
+	p.sendWithSocket(ipc.Command{Kind: ipc.CommandExport, Fork: &limits}, origin)
 	return socket, nil
 }
 
 // socketPair returns the two ends of a connection between a process and its fork or another client.
-func forkSockets() (origin, socket *os.File, err error) {
+func socketPair() (origin, socket *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("create a socket for a fork: %w", err)
@@ -34,13 +34,13 @@ func forkSockets() (origin, socket *os.File, err error) {
 }
 
 // sendWithSocket queues a command with the process's end of such a connection attached.
-func (p *Process) orderFork(o ipc.Order, origin *os.File) {
+func (p *Process) sendWithSocket(o ipc.Command, origin *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasEnded() {
+	if p.hasExited() {
 		origin.Close() // the other end sees EOF
 		return
 	}
-	p.orders = append(p.orders, ipc.Message{Order: &o, File: origin})
+	p.commands = append(p.commands, ipc.Message{Command: &o, File: origin})
 	p.wake()
 }

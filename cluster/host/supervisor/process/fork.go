@@ -25,9 +25,9 @@ var ErrNoFork = errors.New("the replica's process runs an earlier version, which
 
 const (
 	// maxForkTextBytes limits each text that a fork's process reports.
-	forkWordsMax = 400
+	maxForkTextBytes = 400
 	// maxForkLogLines limits how many output lines other than states, such as a crash trace, go to the daemon's log.
-	forkLogLines = 40
+	maxForkLogLines = 40
 )
 
 // Fork is a process that runs a fork of a replica in its own network namespace. It exits when the daemon or the
@@ -36,10 +36,10 @@ type Fork struct {
 	// Network is its network namespace.
 	Network *os.File
 
-	cmd   *exec.Cmd
-	leash io.Closer // closing it ends the process
-	runs  chan struct{}
-	ended chan struct{}
+	cmd     *exec.Cmd
+	stdin   io.Closer // closing it ends the process
+	started chan struct{}
+	exited  chan struct{}
 
 	mu    sync.Mutex
 	state ipc.ForkState
@@ -60,22 +60,22 @@ func (h *Host) Fork(of *Process, c ipc.ForkConfig, now raftstate.Spec) (*Fork, e
 	if own.Confine.User != 0 { // as the guest's user it could exhaust the replica's thread limit
 		c.Process.Confine.User, c.Process.Confine.Group = h.cfg.DataPlane.FirstUser+forkUser, 0
 	}
-	origin, socket, err := forkSockets()
+	origin, socket, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
 	defer socket.Close()
-	f, err := startFork(of.program, c, socket, of.log)
+	f, err := startFork(of.argv, c, socket, of.log)
 	if err != nil {
 		origin.Close()
 		return nil, fmt.Errorf("start the fork's process in a network namespace of its own: %w", err)
 	}
-	of.orderFork(ipc.Order{Kind: ipc.OrderFork, Fork: &c.Limits}, origin)
+	of.sendWithSocket(ipc.Command{Kind: ipc.CommandFork, Fork: &c.Limits}, origin)
 	return f, nil
 }
 
-func startFork(program []string, c ipc.ForkConfig, socket *os.File, log *zap.Logger) (*Fork, error) {
-	cmd := exec.Command(program[0], append(slices.Clone(program[1:]), ipc.ForkCommand)...)
+func startFork(argv []string, c ipc.ForkConfig, socket *os.File, log *zap.Logger) (*Fork, error) {
+	cmd := exec.Command(argv[0], append(slices.Clone(argv[1:]), ipc.ForkSubcommand)...)
 	cmd.ExtraFiles = []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET}
 	if c.Process.Confine.Root != "" {
@@ -93,9 +93,9 @@ func startFork(program []string, c ipc.ForkConfig, socket *os.File, log *zap.Log
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	f := &Fork{cmd: cmd, leash: in, runs: make(chan struct{}), ended: make(chan struct{})}
+	f := &Fork{cmd: cmd, stdin: in, started: make(chan struct{}), exited: make(chan struct{})}
 	f.Network, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)) // the PID can't be reused before Wait
-	go f.listen(out, log)
+	go f.readStates(out, log)
 	if err != nil {
 		f.Close()
 		return nil, err
@@ -105,26 +105,26 @@ func startFork(program []string, c ipc.ForkConfig, socket *os.File, log *zap.Log
 }
 
 // readStates reads the process's output until it exits.
-func (f *Fork) listen(out io.Reader, log *zap.Logger) {
-	defer close(f.ended)
-	running, others := sync.OnceFunc(func() { close(f.runs) }), 0
+func (f *Fork) readStates(out io.Reader, log *zap.Logger) {
+	defer close(f.exited)
+	running, others := sync.OnceFunc(func() { close(f.started) }), 0
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var s ipc.ForkState
 		if json.Unmarshal(lines.Bytes(), &s) != nil {
-			if others++; others <= forkLogLines {
-				log.Warn("output of a fork's process", zap.String("line", textfmt.Short(lines.Text(), forkWordsMax)))
+			if others++; others <= maxForkLogLines {
+				log.Warn("output of a fork's process", zap.String("line", textfmt.Short(lines.Text(), maxForkTextBytes)))
 			}
 			continue
 		}
-		s.Over, s.Confinement = textfmt.Short(s.Over, forkWordsMax), textfmt.Short(s.Confinement, forkWordsMax)
-		s.Comparison.Reason = textfmt.Short(s.Comparison.Reason, forkWordsMax)
+		s.ExitReason, s.Confinement = textfmt.Short(s.ExitReason, maxForkTextBytes), textfmt.Short(s.Confinement, maxForkTextBytes)
+		s.Comparison.Reason = textfmt.Short(s.Comparison.Reason, maxForkTextBytes)
 		if !slices.Contains([]string{ipc.Same, ipc.Different, ipc.Incomplete}, s.Comparison.Outcome) {
 			s.Comparison.Outcome = ""
 		}
 		f.mu.Lock()
 		f.state = s
 		f.mu.Unlock()
-		if s.Runs {
+		if s.Running {
 			running()
 		}
 	}
@@ -132,8 +132,8 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 	err := f.cmd.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state.Over == "" {
-		f.state.Over = fmt.Sprintf("the fork's process has exited (%v)", err)
+	if f.state.ExitReason == "" {
+		f.state.ExitReason = fmt.Sprintf("the fork's process has exited (%v)", err)
 	}
 }
 
@@ -145,14 +145,14 @@ func (f *Fork) State() ipc.ForkState {
 }
 
 // Started returns a channel that is closed when the fork's vCPUs run.
-func (f *Fork) Runs() <-chan struct{} { return f.runs }
+func (f *Fork) Started() <-chan struct{} { return f.started }
 
 // Done returns a channel that is closed when the process has exited.
-func (f *Fork) Done() <-chan struct{} { return f.ended }
+func (f *Fork) Done() <-chan struct{} { return f.exited }
 
 // Close kills the process without waiting for it.
 func (f *Fork) Close() {
 	_ = f.cmd.Process.Kill() // it may have exited
-	f.leash.Close()
+	f.stdin.Close()
 	f.Network.Close()
 }

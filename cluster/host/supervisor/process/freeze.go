@@ -28,7 +28,7 @@ const (
 	// failedFreeze is the delay before thawing whatever a failed freeze has left frozen.
 	failedFreeze = time.Second
 	// freezeConfirmTimeout is how long a process may take to confirm the limit.
-	freezeTold = 5 * time.Second
+	freezeConfirmTimeout = 5 * time.Second
 )
 
 // AgentReply is the outcome of a command to a guest's agent.
@@ -50,10 +50,10 @@ func (p *Process) Agent(ctx context.Context, command string, limit time.Duration
 		}
 		return answer, nil
 	}
-	limited := p.Follows(ipc.OrderThaw) // false before level 2, where there is no automatic thaw
+	limited := p.Supports(ipc.CommandThaw) // false before level 2, where there is no automatic thaw
 	switch {
 	case command == "freeze" && limited:
-		return p.freezeAsLongAsItCan(ctx, limit, ask)
+		return p.freezeWithinOSLimit(ctx, limit, ask)
 	case command == "thaw" && limited:
 		return p.thaw(ask)
 	case command == "shutdown":
@@ -86,11 +86,11 @@ func CheckFreeze(command string, limit time.Duration) error {
 }
 
 func (p *Process) limitFreeze(d time.Duration) {
-	p.Give(ipc.Order{Kind: ipc.OrderThaw, ThawSeconds: d.Seconds()})
+	p.Send(ipc.Command{Kind: ipc.CommandThaw, ThawSeconds: d.Seconds()})
 }
 
 // freezeWithinOSLimit is like freeze, but shortens the limit to what the guest's operating system sustains.
-func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
+func (p *Process) freezeWithinOSLimit(ctx context.Context, limit time.Duration, ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
 	answer, err := ask("info") // ask first: a frozen agent rejects this, as does an old one
 	if errors.Is(err, errdefs.ErrUnreachable) {
 		return r, err
@@ -102,7 +102,7 @@ func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, 
 	}
 	p.setCopyOnly(ctx)
 	// Windows' timer starts once its applications are prepared, which may take longer than the freeze itself.
-	if r, err = p.freeze(ctx, qga.Patience+windowsFreeze, ask); err == nil {
+	if r, err = p.freeze(ctx, qga.FreezeTimeout+windowsFreeze, ask); err == nil {
 		limit = min(cmp.Or(limit, DefaultFreeze), windowsFreeze)
 		p.limitFreeze(limit)
 		r.ThawsInMS = limit.Milliseconds()
@@ -145,7 +145,7 @@ func (p *Process) freeze(ctx context.Context, limit time.Duration, ask func(comm
 		}
 	}
 	p.limitFreeze(limit)
-	for end := time.Now().Add(freezeTold); ; {
+	for end := time.Now().Add(freezeConfirmTimeout); ; {
 		if until := p.frozenUntil(); !until.IsZero() && !until.Equal(before) {
 			break
 		}
@@ -154,7 +154,7 @@ func (p *Process) freeze(ctx context.Context, limit time.Duration, ask func(comm
 			return r, ctx.Err()
 		case <-p.exited:
 			return r, fmt.Errorf("%w: the guest's process has exited", errdefs.ErrUnreachable)
-		case <-time.After(connectEvery):
+		case <-time.After(connectInterval):
 		}
 		if time.Now().After(end) {
 			return r, fmt.Errorf("%w: nothing is frozen, because the guest's process did not confirm the time limit", errdefs.ErrUnreachable)
@@ -174,7 +174,7 @@ func (p *Process) thaw(ask func(command string) (json.RawMessage, error)) (r Age
 	if r.Answer, err = ask("thaw"); err != nil {
 		return r, err
 	}
-	_, s, _ := p.Said()
+	_, s, _ := p.LastReport()
 	p.limitFreeze(0)
 	if f := s.Freeze; f != nil && !f.Ended.IsZero() {
 		return r, fmt.Errorf("%w: the file systems were thawed at %s already, because %s: a copy that took longer is not consistent", errdefs.ErrRefused, f.Ended.Format(time.DateTime+" MST"), f.Why)
@@ -184,7 +184,7 @@ func (p *Process) thaw(ask func(command string) (json.RawMessage, error)) (r Age
 
 // frozenUntil returns the process's thaw deadline, or zero if it knows of no freeze.
 func (p *Process) frozenUntil() time.Time {
-	if _, s, _ := p.Said(); s.Freeze != nil {
+	if _, s, _ := p.LastReport(); s.Freeze != nil {
 		return s.Freeze.Until
 	}
 	return time.Time{}

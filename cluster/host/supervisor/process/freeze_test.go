@@ -19,20 +19,20 @@ func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMess
 	follow := func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for _, m := range p.orders {
+		for _, m := range p.commands {
 			p.status = &ipc.Status{}
-			if s := m.Order.ThawSeconds; s > 0 {
+			if s := m.Command.ThawSeconds; s > 0 {
 				p.status.Freeze = &ipc.Freeze{Until: time.Now().Add(time.Duration(s * float64(time.Second)))}
 			}
 		}
-		p.orders = nil
+		p.commands = nil
 	}
 	go func() {
 		for !deaf {
 			select {
 			case <-p.exited:
 				return
-			case <-p.poke:
+			case <-p.wakeup:
 				follow()
 			}
 		}
@@ -57,7 +57,7 @@ func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMess
 func freezes(t *testing.T, name string, f func(*testing.T, *Process)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f(t, &Process{poke: make(chan struct{}, 1), exited: make(chan struct{}), status: &ipc.Status{}})
+			f(t, &Process{wakeup: make(chan struct{}, 1), exited: make(chan struct{}), status: &ipc.Status{}})
 		})
 	})
 }
@@ -111,7 +111,7 @@ func TestFreezeHasALimit(t *testing.T) {
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	p := &Process{poke: make(chan struct{}, 1), exited: make(chan struct{})}
+	p := &Process{wakeup: make(chan struct{}, 1), exited: make(chan struct{})}
 	if _, err := p.freeze(ctx, time.Hour, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("given up: %v", err)
 	}
@@ -131,7 +131,7 @@ func TestFreezeOfWindows(t *testing.T) {
 	} {
 		freezes(t, name, func(t *testing.T, p *Process) {
 			others, _ := frozen(t, p, false)
-			r, err := p.freezeAsLongAsItCan(t.Context(), c.limit, func(command string) (json.RawMessage, error) {
+			r, err := p.freezeWithinOSLimit(t.Context(), c.limit, func(command string) (json.RawMessage, error) {
 				switch {
 				case command == "info" && c.info == "":
 					return nil, errdefs.ErrRefused

@@ -11,10 +11,10 @@ import (
 // MatchesSpec reports whether the process has the virtual hardware of s. A process gets its hardware at startup, and
 // until it has a role it can only grow disks. One that does not match can therefore neither start the guest nor become
 // a replica. A process with unknown hardware matches.
-func (p *Process) Suits(s raftstate.Spec) bool {
-	has, grows := p.spec, p.Follows(ipc.GrowsDisks)
-	_, status, _ := p.Said()
-	retags := p.Follows(ipc.OrderVLANs) && status.Role != ipc.RoleWaiting // an idle process is replaced, so that the guest never starts in its former VLAN
+func (p *Process) MatchesSpec(s raftstate.Spec) bool {
+	has, grows := p.spec, p.Supports(ipc.CapGrowDisks)
+	_, status, _ := p.LastReport()
+	retags := p.Supports(ipc.CommandVLANs) && status.Role != ipc.RoleWaiting // an idle process is replaced, so that the guest never starts in its former VLAN
 	return has.MemoryBytes == 0 || has.MemoryBytes == s.MemoryBytes && has.CPUs == s.CPUs && has.Clock == s.Clock && has.Identity == s.Identity &&
 		has.CDROM.Empty() == s.CDROM.Empty() && has.Trust == s.Trust && has.Screen == s.Screen && has.SameBoot(s) &&
 		slices.EqualFunc(has.Nets, s.Nets, func(a, b raftstate.NetSpec) bool {
@@ -27,8 +27,8 @@ func (p *Process) Suits(s raftstate.Spec) bool {
 }
 
 // startupConfig returns the configuration that a process was started with, or the zero value if it is unreadable.
-func (h home) started(file string) (c ipc.ProcessConfig) {
-	if b, err := h.readOwn(file); err != nil || json.Unmarshal(b, &c) != nil {
+func (h hostIdentity) startupConfig(file string) (c ipc.ProcessConfig) {
+	if b, err := h.readConfig(file); err != nil || json.Unmarshal(b, &c) != nil {
 		return ipc.ProcessConfig{}
 	}
 	return c

@@ -35,28 +35,28 @@ func (h *Host) Start(ctx context.Context, c ipc.ProcessConfig, events func(any))
 		return nil, err
 	}
 	return h.nodes.start(numa.Managed(), c, func() (*Process, error) {
-		return spawn(ctx, program(h.cfg), c, h.cfg.ProcessDir(), h.log, events)
+		return spawn(ctx, dataPlaneArgv(h.cfg), c, h.cfg.ProcessDir(), h.log, events)
 	})
 }
 
 // Adopt returns the live processes that an earlier daemon of this host started. It fails if it can't be sure that it
 // found all of them.
 func (h *Host) Adopt(ctx context.Context, events func(guest string) func(any)) ([]*Process, error) {
-	at := home{host: h.cfg.Name, dir: h.cfg.ProcessDir(), pki: h.cfg.PKIDir(), guests: h.cfg.GuestsDir()}
-	found, err := adopt(ctx, program(h.cfg), at, h.log, events)
+	at := hostIdentity{host: h.cfg.Name, dir: h.cfg.ProcessDir(), pki: h.cfg.PKIDir(), guests: h.cfg.GuestsDir()}
+	found, err := adopt(ctx, dataPlaneArgv(h.cfg), at, h.log, events)
 	h.nodes.adopt(numa.Managed(), found)
 	return found, err
 }
 
 // RefreshCertificates copies renewed certificates to where processes read them, until ctx ends.
-func (h *Host) KeepCertificates(ctx context.Context) {
-	h.confiner.keepCertificates(ctx, h.log)
+func (h *Host) RefreshCertificates(ctx context.Context) {
+	h.confiner.refreshCertificates(ctx, h.log)
 }
 
 // dataPlaneArgv returns the start of a data-plane process's command line.
-func program(cfg *config.Config) []string {
-	if len(cfg.Program) > 0 {
-		return cfg.Program
+func dataPlaneArgv(cfg *config.Config) []string {
+	if len(cfg.Command) > 0 {
+		return cfg.Command
 	}
 	// This binary's path, which stays valid when an upgrade replaces the file.
 	if self, err := os.Executable(); err == nil {
@@ -73,16 +73,16 @@ func (h *Host) Outdated(pid int) bool {
 	if err != nil {
 		return false // it has just exited
 	}
-	now, err := os.Stat(program(h.cfg)[0])
+	now, err := os.Stat(dataPlaneArgv(h.cfg)[0])
 	return err == nil && !os.SameFile(is, now)
 }
 
 // RemoveTrialLogs removes the process logs of all trials but the given one. They are kept until the next trial begins.
-func (h *Host) ForgetTrials(but string) {
+func (h *Host) RemoveTrialLogs(except string) {
 	logs, _ := filepath.Glob(filepath.Join(h.cfg.ProcessDir(), "qualify-*"+processSuffix)) // the pattern is valid
 	for _, f := range logs {
 		guest, _, ok := parseBase(strings.TrimSuffix(filepath.Base(f), processSuffix))
-		if ok && guest != but && raftstate.IsTrialName(guest) {
+		if ok && guest != except && raftstate.IsTrialName(guest) {
 			os.Remove(f)
 		}
 	}

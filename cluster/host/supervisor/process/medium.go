@@ -10,13 +10,13 @@ import (
 )
 
 // mediumRetryInterval is the delay between attempts to open a medium that this host lacks.
-const mediumEvery = 10 * time.Second
+const mediumRetryInterval = 10 * time.Second
 
 // drive holds the medium last requested for a drive.
 type drive struct {
 	raftstate.Disc
 	number int
-	turn   int // counts the changes
+	seq    int // counts the changes
 	retry  chan struct{}
 }
 
@@ -26,8 +26,8 @@ func (p *Process) Insert(ctx context.Context, c raftstate.CDROM, open func(rafts
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, disc := range c.Discs() {
-		if d := &p.drives[i]; d.turn == 0 || d.Disc != disc {
-			*d = drive{disc, i, d.turn + 1, make(chan struct{}, 1)}
+		if d := &p.drives[i]; d.seq == 0 || d.Disc != disc {
+			*d = drive{disc, i, d.seq + 1, make(chan struct{}, 1)}
 			go p.insert(ctx, *d, open)
 		}
 	}
@@ -36,19 +36,19 @@ func (p *Process) Insert(ctx context.Context, c raftstate.CDROM, open func(rafts
 // insert sends the medium's file, or the reason why it can't be opened. It retries until it succeeds or another medium
 // is requested.
 func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc) (*os.File, error)) {
-	for told := ""; ; {
-		o := ipc.Order{Kind: ipc.OrderMedium, Path: d.Medium, Drive: d.number}
+	for reported := ""; ; {
+		o := ipc.Command{Kind: ipc.CommandMedium, Path: d.Medium, Drive: d.number}
 		var file *os.File
 		if d.Medium != "" {
 			var err error
 			if file, err = open(d.Disc); err != nil {
-				o.Lacks = err.Error()
+				o.Unavailable = err.Error()
 			}
 		}
 		p.mu.Lock()
-		wanted := p.drives[d.number].turn == d.turn
-		if wanted && (o.Lacks == "" || o.Lacks != told) {
-			p.orders = append(p.orders, ipc.Message{Order: &o, File: file})
+		wanted := p.drives[d.number].seq == d.seq
+		if wanted && (o.Unavailable == "" || o.Unavailable != reported) {
+			p.commands = append(p.commands, ipc.Message{Command: &o, File: file})
 		}
 		p.mu.Unlock()
 		if !wanted {
@@ -58,7 +58,7 @@ func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc)
 			return
 		}
 		p.wake()
-		if told = o.Lacks; told == "" {
+		if reported = o.Unavailable; reported == "" {
 			return
 		}
 		select {
@@ -67,7 +67,7 @@ func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc)
 		case <-ctx.Done():
 			return
 		case <-d.retry:
-		case <-time.After(mediumEvery):
+		case <-time.After(mediumRetryInterval):
 		}
 	}
 }

@@ -25,15 +25,15 @@ import (
 )
 
 const (
-	connectEvery  = 20 * time.Millisecond
-	logsKept      = 5
-	lastWordsMax  = 4096 // tail of the log that is searched for the exit message
-	CodeUnknown   = -1
-	sendTimeout   = 5 * time.Second
-	configSuffix  = ".json"
-	socketSuffix  = ".sock"
-	agentSuffix   = ".qga" // no longer than socketSuffix, whose path length is checked
-	processSuffix = ".log"
+	connectInterval     = 20 * time.Millisecond
+	logsKept            = 5
+	maxExitMessageBytes = 4096 // tail of the log that is searched for the exit message
+	CodeUnknown         = -1
+	sendTimeout         = 5 * time.Second
+	configSuffix        = ".json"
+	socketSuffix        = ".sock"
+	agentSuffix         = ".qga" // no longer than socketSuffix, whose path length is checked
+	processSuffix       = ".log"
 )
 
 // Process is the daemon's handle for a data-plane process. It is safe for concurrent use.
@@ -44,8 +44,8 @@ type Process struct {
 	log       *zap.Logger
 	events    func(any) // notifies the supervisor; never blocks for long
 	journal   string
-	program   []string // start of its command line, reused for its event writer
-	Began     time.Time
+	argv      []string // start of its command line, reused for its event writer
+	Started   time.Time
 	spec      raftstate.Spec // at its start; zero if unknown
 	Resumes   raftstate.Term // the suspension whose image it was started to read, or 0
 
@@ -63,7 +63,7 @@ type Process struct {
 	// State to send to the process. Only the newest assignment and peer are kept.
 	assignment      *raftstate.Assignment
 	peer            *ipc.Peer
-	orders          []ipc.Message
+	commands        []ipc.Message
 	answers         []ipc.Answer
 	dump            dump
 	encryptTo       encryption.PublicKey
@@ -72,7 +72,7 @@ type Process struct {
 	drives          [raftstate.MaxDrives]drive
 	hanging         *time.Timer // ends an injected hang; nil if there is none
 	killed          time.Time   // time of the first Kill, or zero
-	poke            chan struct{}
+	wakeup          chan struct{}
 
 	exited chan struct{}
 	Code   int // exit code; valid once exited is closed
@@ -85,36 +85,36 @@ type (
 	// Ready is posted when a control connection is established.
 	Ready struct{ Process *Process }
 	// Reported is posted when the process has sent a new status or Hello.
-	Said struct{ Process *Process }
+	Reported struct{ Process *Process }
 	// Proposed is posted when the process wants a command proposed to Raft.
-	Asks struct {
+	Proposed struct {
 		Process *Process
 		Command raftstate.Command
 	}
 	// Exited is posted when the kernel reports the process's exit.
-	Ended struct{ Process *Process }
+	Exited struct{ Process *Process }
 )
 
-func newProcess(program []string, cfg ipc.ProcessConfig, path string, log *zap.Logger, events func(any)) *Process {
+func newProcess(argv []string, cfg ipc.ProcessConfig, path string, log *zap.Logger, events func(any)) *Process {
 	return &Process{
-		Guest: cfg.Guest, ProcessID: cfg.ProcessID, path: path, events: events, program: program, spec: cfg.Spec, journal: cfg.Journal, Resumes: cfg.Resumes,
-		log:  log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.ProcessID)),
-		poke: make(chan struct{}, 1), exited: make(chan struct{}), Began: modified(path),
+		Guest: cfg.Guest, ProcessID: cfg.ProcessID, path: path, events: events, argv: argv, spec: cfg.Spec, journal: cfg.Journal, Resumes: cfg.Resumes,
+		log:    log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.ProcessID)),
+		wakeup: make(chan struct{}, 1), exited: make(chan struct{}), Started: modTime(path),
 	}
 }
 
 // killTimeout is how long a killed process may take to exit before it counts as unkillable.
-const unkillable = time.Minute
+const killTimeout = time.Minute
 
 // Unkillable reports whether the process has survived a kill for killTimeout. It is then blocked in the kernel, for
 // example on an unresponsive disk.
 func (p *Process) Unkillable() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.hasEnded() && !p.killed.IsZero() && time.Since(p.killed) > unkillable
+	return !p.hasExited() && !p.killed.IsZero() && time.Since(p.killed) > killTimeout
 }
 
-func (p *Process) hasEnded() bool {
+func (p *Process) hasExited() bool {
 	select {
 	case <-p.exited:
 		return true
@@ -150,7 +150,7 @@ func (p *Process) WasProtected() bool {
 }
 
 // LastReport returns the process's latest Hello and Status. The result is false before the first status.
-func (p *Process) Said() (ipc.Hello, ipc.Status, bool) {
+func (p *Process) LastReport() (ipc.Hello, ipc.Status, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var h ipc.Hello
@@ -189,9 +189,9 @@ func (p *Process) LogPath() string {
 }
 
 // Supports reports whether the process has a command or feature that the first release lacked.
-func (p *Process) Follows(order string) bool {
-	hello, _, _ := p.Said()
-	return slices.Contains(hello.Follows, order)
+func (p *Process) Supports(capability string) bool {
+	hello, _, _ := p.LastReport()
+	return slices.Contains(hello.Capabilities, capability)
 }
 
 // Hang stops the process for d, so that an operator can test a failover.
@@ -204,12 +204,12 @@ func (p *Process) Hang(d time.Duration) error {
 	if p.hanging != nil {
 		p.hanging.Stop()
 	}
-	p.hanging = time.AfterFunc(d, p.GoOn)
+	p.hanging = time.AfterFunc(d, p.Resume)
 	return nil
 }
 
 // Resume ends a Hang early.
-func (p *Process) GoOn() {
+func (p *Process) Resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hanging == nil {

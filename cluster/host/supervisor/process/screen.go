@@ -10,15 +10,15 @@ import (
 )
 
 // RequestScreen sends a request to the guest's screen. After an error it is unknown whether the request took effect.
-func (p *Process) AskScreen(ctx context.Context, q ipc.ScreenQuestion) (a ipc.ScreenAnswer, err error) {
-	theirs, mine, err := forkSockets()
+func (p *Process) RequestScreen(ctx context.Context, q ipc.ScreenRequest) (a ipc.ScreenResponse, err error) {
+	theirs, mine, err := socketPair()
 	if err != nil {
 		return a, err
 	}
 	defer mine.Close()
 	defer context.AfterFunc(ctx, func() { mine.Close() })()
-	p.orderFork(ipc.Order{Kind: ipc.OrderScreen, Screen: &q}, theirs)
-	if err := json.NewDecoder(io.LimitReader(mine, ipc.ScreenAnswerMax)).Decode(&a); err != nil {
+	p.sendWithSocket(ipc.Command{Kind: ipc.CommandScreen, Screen: &q}, theirs)
+	if err := json.NewDecoder(io.LimitReader(mine, ipc.MaxScreenResponseBytes)).Decode(&a); err != nil {
 		return a, fmt.Errorf("the guest's process has not responded: %w", err)
 	}
 	return a, nil

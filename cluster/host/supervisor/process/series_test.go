@@ -20,7 +20,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	dir := t.TempDir()
 	p := &Process{
 		path: filepath.Join(t.TempDir(), "g"+configSuffix), log: zaptest.NewLogger(t), events: func(any) {},
-		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Follows: []string{ipc.OrderBackup}},
+		wakeup: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Capabilities: []string{ipc.CommandBackup}},
 	}
 	order := func() error {
 		names := []string{"g-disk0", "", "g-vars"}
@@ -41,7 +41,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	if err := order(); !errors.Is(err, ErrNoSeries) {
 		t.Errorf("a process of an earlier version: %v", err)
 	}
-	p.hello.Follows = append(p.hello.Follows, ipc.BackupStreams)
+	p.hello.Capabilities = append(p.hello.Capabilities, ipc.CapBackupStreams)
 	turn := 0
 	// begin gives the order, and takes its files as the process does.
 	begin := func() (disks []*ipc.BackupDisk) {
@@ -49,13 +49,13 @@ func TestSeriesOfAProcess(t *testing.T) {
 		if err := order(); err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range p.orders {
-			if m.File == nil || !m.Order.Stream || m.Order.Files != 2 || m.Order.Kind != ipc.OrderBackup || m.Order.Path != dir {
-				t.Fatalf("order %+v with %v", m.Order, m.File)
+		for _, m := range p.commands {
+			if m.File == nil || !m.Command.Stream || m.Command.Files != 2 || m.Command.Kind != ipc.CommandBackup || m.Command.Path != dir {
+				t.Fatalf("order %+v with %v", m.Command, m.File)
 			}
-			disks = append(disks, &ipc.BackupDisk{Conn: m.File, Number: m.Order.Disk})
+			disks = append(disks, &ipc.BackupDisk{Conn: m.File, Number: m.Command.Disk})
 		}
-		p.orders = nil
+		p.commands = nil
 		return disks
 	}
 	end := func(disks []*ipc.BackupDisk) {
@@ -63,7 +63,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 			d.Conn.Close()
 		}
 		turn++
-		p.backedUp(&ipc.Backup{Path: dir, Done: true, Turn: turn})
+		p.updateBackup(&ipc.Backup{Path: dir, Done: true, Turn: turn})
 		for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 			if left, err := filepath.Glob(filepath.Join(dir, "*.partial")); err == nil && len(left) == 0 {
 				return

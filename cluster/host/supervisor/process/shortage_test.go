@@ -22,10 +22,10 @@ func TestProcessesThatCantBeLookedForAreNotGone(t *testing.T) {
 	var err, watched error
 	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "a", Incarnation: 3}}, file, zap.NewNop(), func(any) {})
 	hostfiletest.WithoutDescriptors(t, func() {
-		_, err = adopt(t.Context(), nil, home{host: "a", dir: dir}, zap.NewNop(), func(string) func(any) { return func(any) {} })
+		_, err = adopt(t.Context(), nil, hostIdentity{host: "a", dir: dir}, zap.NewNop(), func(string) func(any) { return func(any) {} })
 		watched = p.watch(os.Getpid())
 	})
-	if err == nil || watched == nil || watched == errEnded {
+	if err == nil || watched == nil || watched == errExited {
 		t.Errorf("adopt: %v, watch: %v", err, watched)
 	}
 	if _, err := os.Stat(file); err != nil {

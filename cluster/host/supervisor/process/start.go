@@ -23,7 +23,7 @@ import (
 )
 
 // modTime returns a file's modification time, or the current time if stat fails.
-func modified(path string) time.Time {
+func modTime(path string) time.Time {
 	info, err := os.Stat(path)
 	if err != nil {
 		return time.Now()
@@ -32,7 +32,7 @@ func modified(path string) time.Time {
 }
 
 // spawn starts a process in its own session, so that it outlives the daemon. The control connection ends with ctx.
-func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir string, log *zap.Logger, events func(any)) (*Process, error) {
+func spawn(ctx context.Context, argv []string, cfg ipc.ProcessConfig, dir string, log *zap.Logger, events func(any)) (*Process, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for processes: %w", err)
 	}
@@ -54,7 +54,7 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 		return nil, fmt.Errorf("encode the rules for boot files: %w", err)
 	}
 	start := func(namespaces uintptr) (*exec.Cmd, error) {
-		cmd := exec.Command(program[0], append(slices.Clone(program[1:]), "dataplane", "--config", base+configSuffix)...)
+		cmd := exec.Command(argv[0], append(slices.Clone(argv[1:]), "dataplane", "--config", base+configSuffix)...)
 		cmd.Stdout, cmd.Stderr = out, out
 		cmd.Env = append(os.Environ(), ipc.BootFilesVariable+"="+string(rules), fmt.Sprintf("%s=%t", ipc.TrustDevicesVariable, cfg.TrustDevices))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: namespaces}
@@ -80,9 +80,9 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 	}
 	if err != nil {
 		os.Remove(base + configSuffix)
-		return nil, fmt.Errorf("start the data plane (%s): %w", program[0], err)
+		return nil, fmt.Errorf("start the data plane (%s): %w", argv[0], err)
 	}
-	p := newProcess(program, cfg, base+configSuffix, log, events)
+	p := newProcess(argv, cfg, base+configSuffix, log, events)
 	p.proc = cmd.Process
 	p.log.Info("process started", zap.Int("pid", p.proc.Pid))
 	go func() {
@@ -90,14 +90,14 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 		var exit *exec.ExitError
 		switch {
 		case err == nil:
-			p.ended(0)
+			p.handleExit(0)
 		case errors.As(err, &exit):
-			p.ended(exit.ExitCode())
+			p.handleExit(exit.ExitCode())
 		default:
-			p.ended(CodeUnknown)
+			p.handleExit(CodeUnknown)
 		}
 	}()
-	go p.converse(ctx)
+	go p.connectLoop(ctx)
 	return p, nil
 }
 
@@ -126,13 +126,13 @@ func writeConfig(path string, cfg ipc.ProcessConfig) error {
 }
 
 // errExited means that the process no longer exists.
-var errEnded = errors.New("the process has exited")
+var errExited = errors.New("the process has exited")
 
 // watch starts to wait for the exit of a process that is not a child of this daemon.
 func (p *Process) watch(pid int) error {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
-		return errEnded
+		return errExited
 	}
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (p *Process) watch(pid int) error {
 	if pids, err := processesByConfig(); err != nil || pids[p.path] != pid {
 		unix.Close(fd)
 		if err == nil {
-			err = errEnded
+			err = errExited
 		}
 		return err
 	}
@@ -168,41 +168,41 @@ func (p *Process) watch(pid int) error {
 				time.Sleep(time.Second) // no exit notification is available, so poll
 			}
 		}
-		p.ended(CodeUnknown)
+		p.handleExit(CodeUnknown)
 	}()
 	return nil
 }
 
-func (p *Process) ended(code int) {
+func (p *Process) handleExit(code int) {
 	p.mu.Lock()
 	p.Code = code
 	conn := p.conn
-	orders := p.orders
-	p.orders = nil
+	commands := p.commands
+	p.commands = nil
 	p.backup = backup{}
 	close(p.exited)
 	p.mu.Unlock()
-	p.dropOrders(orders)
+	p.dropCommands(commands)
 	if conn != nil {
 		conn.Close()
 	}
 	at := time.Now()
 	p.log.Info("process ended", zap.Int("code", code))
-	p.events(Ended{p})
+	p.events(Exited{p})
 	// Only after the event, which must not wait for a file system.
-	p.tidy()
+	p.removeFiles()
 	if p.journal != "" && code != ipc.ExitDiskBusy {
-		noteExit(filepath.Dir(p.journal), at)
+		recordExit(filepath.Dir(p.journal), at)
 	}
 }
 
 // recordExit records the exit time, so that the guest's next process attributes later disk changes to an administrator.
-func noteExit(dir string, at time.Time) {
-	_ = cbt.NoteExit(disks.Changes(dir), at) // the guest may have been deleted, or may never have had a replica
+func recordExit(dir string, at time.Time) {
+	_ = cbt.RecordExit(disks.Changes(dir), at) // the guest may have been deleted, or may never have had a replica
 }
 
 // ExitMessage returns the reason for the exit from the process's log, or "" if it logged none.
-func (p *Process) LastWords() string {
+func (p *Process) ExitMessage() string {
 	f, err := os.Open(p.LogPath())
 	if err != nil {
 		return ""
@@ -212,21 +212,21 @@ func (p *Process) LastWords() string {
 	if err != nil {
 		return ""
 	}
-	b := make([]byte, min(info.Size(), lastWordsMax))
+	b := make([]byte, min(info.Size(), maxExitMessageBytes))
 	if _, err := f.ReadAt(b, info.Size()-int64(len(b))); err != nil {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
 	for i, line := range lines {
-		if words, ok := strings.CutPrefix(line, ipc.LastWords); ok {
-			return strings.Join(append([]string{words}, lines[i+1:]...), "; ")
+		if message, ok := strings.CutPrefix(line, ipc.ExitMessagePrefix); ok {
+			return strings.Join(append([]string{message}, lines[i+1:]...), "; ")
 		}
 	}
 	return ""
 }
 
 // removeFiles removes the files of an exited process, but keeps the guest's newest logs.
-func (p *Process) tidy() {
+func (p *Process) removeFiles() {
 	base := strings.TrimSuffix(p.path, configSuffix)
 	os.Remove(base + configSuffix)
 	os.Remove(base + socketSuffix)

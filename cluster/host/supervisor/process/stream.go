@@ -17,29 +17,31 @@ var ErrNoSeries = errors.New("the guest's process runs an earlier version withou
 // (backupstore.Receive). names selects the disks; an empty name skips that disk. path identifies the backup in the
 // process's status and event. The process waits shortly before the point in time (ipc.StreamNear).
 func (p *Process) Stream(path string, names []string, options ipc.StreamOptions) (*BackupJob, *os.File, error) {
-	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions = &options })
+	return p.stream(path, names, func(o *ipc.Command) { o.StreamOptions = &options })
 }
 
 // StreamWithMemory is like Stream, but includes the guest's memory as of the same point in time. bufferBytes and
 // mayPause are ipc.Command's MemoryBufferBytes and MayPause.
-func (p *Process) StreamWithMemory(path string, names []string, options ipc.StreamOptions, room int64, alone bool) (*BackupJob, *os.File, error) {
-	if !p.Follows(ipc.BackupMemory) { // before level 3
+func (p *Process) StreamWithMemory(path string, names []string, options ipc.StreamOptions, bufferBytes int64, mayPause bool) (*BackupJob, *os.File, error) {
+	if !p.Supports(ipc.CapBackupMemory) { // before level 3
 		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
 	}
-	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions, o.MemoryRoom, o.Alone = &options, room, alone })
+	return p.stream(path, names, func(o *ipc.Command) {
+		o.StreamOptions, o.MemoryBufferBytes, o.MayPause = &options, bufferBytes, mayPause
+	})
 }
 
-func (p *Process) stream(path string, names []string, complete func(*ipc.Order)) (job *BackupJob, conn *os.File, err error) {
-	if !p.Follows(ipc.BackupStreams) {
+func (p *Process) stream(path string, names []string, complete func(*ipc.Command)) (job *BackupJob, conn *os.File, err error) {
+	if !p.Supports(ipc.CapBackupStreams) {
 		return nil, nil, ErrNoSeries
 	}
 	job = p.newBackupJob(path)
-	err = p.orderBackup(job, func() (orders []ipc.Message, err error) {
-		conn, orders, err = connect(names)
-		for _, m := range orders {
-			complete(m.Order)
+	err = p.startBackup(job, func() (commands []ipc.Message, err error) {
+		conn, commands, err = connect(names)
+		for _, m := range commands {
+			complete(m.Command)
 		}
-		return orders, err
+		return commands, err
 	})
 	if err != nil && conn != nil {
 		conn.Close()
@@ -48,7 +50,7 @@ func (p *Process) stream(path string, names []string, complete func(*ipc.Order))
 }
 
 // connect creates a connection, and returns one end and a command with the other end for each disk.
-func connect(names []string) (mine *os.File, orders []ipc.Message, err error) {
+func connect(names []string) (mine *os.File, commands []ipc.Message, err error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("connect the process with the backup: %w", err)
@@ -62,9 +64,9 @@ func connect(names []string) (mine *os.File, orders []ipc.Message, err error) {
 		fd, err := unix.FcntlInt(uintptr(ends[1]), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
 			mine.Close()
-			return nil, orders, fmt.Errorf("connect the process with the backup: %w", err)
+			return nil, commands, fmt.Errorf("connect the process with the backup: %w", err)
 		}
-		orders = append(orders, ipc.Message{Order: &ipc.Order{Disk: i, Stream: true, Near: true}, File: os.NewFile(uintptr(fd), name)})
+		commands = append(commands, ipc.Message{Command: &ipc.Command{Disk: i, Stream: true, Near: true}, File: os.NewFile(uintptr(fd), name)})
 	}
-	return mine, orders, nil
+	return mine, commands, nil
 }

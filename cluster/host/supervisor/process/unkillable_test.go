@@ -15,7 +15,7 @@ func TestUnkillable(t *testing.T) {
 	if p.Unkillable() {
 		t.Error("it was killed just now")
 	}
-	p.killed = p.killed.Add(-2 * unkillable)
+	p.killed = p.killed.Add(-2 * killTimeout)
 	if !p.Unkillable() {
 		t.Error("it lives on, and is waited for")
 	}

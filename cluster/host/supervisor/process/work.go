@@ -13,7 +13,7 @@ import (
 const tick = 10 * time.Millisecond
 
 // Work returns the guest's CPU time in this process, and the bytes that the process has written to disks.
-func (p *Process) Work() (processor time.Duration, written uint64, err error) {
+func (p *Process) Work() (cpu time.Duration, written uint64, err error) {
 	proc, stat, err := p.stat()
 	if err != nil {
 		return 0, 0, err

@@ -13,7 +13,7 @@ func (v View) hasCleanStop() bool {
 }
 
 // diskReports returns the commands that report on this host's disks after a clean stop.
-func (v View) diskNews() []raftstate.Command {
+func (v View) diskReports() []raftstate.Command {
 	a, stop := v.Guest, v.Guest.CleanStop
 	if stop.Term == 0 {
 		return nil
@@ -21,12 +21,12 @@ func (v View) diskNews() []raftstate.Command {
 	first, second := v.Host == a.CurrentDisk.Host, v.Host == stop.Replica.Host
 	c := raftstate.Command{Kind: raftstate.DiskChanged, Guest: a.Guest, Term: a.Term, By: raftstate.ProcessID{Host: v.Host}}
 	switch {
-	case v.Disk.Unread != "" && (!first || a.Desired != raftstate.DesiredRunning): // the error may be transient, and no start is waiting
+	case v.Disk.ReadError != "" && (!first || a.Desired != raftstate.DesiredRunning): // the error may be transient, and no start is waiting
 		return nil
 	case second && !stop.Synced && v.hasCleanStop():
 		c.Kind, c.By, c.MarkerTerm = raftstate.DiskSynced, stop.Replica, v.Disk.Term
 	case first && v.Disk.Modified, second && stop.Synced && !v.hasCleanStop():
-	case first && stop.Synced && v.Bars() != "":
+	case first && stop.Synced && v.StartBlocker() != "":
 		c.NoMarker = true
 	default:
 		return nil
@@ -35,7 +35,7 @@ func (v View) diskNews() []raftstate.Command {
 }
 
 // deferReason returns why this host leaves the start to the other host with current disks, or "" if it does not.
-func (v View) yields() string {
+func (v View) deferReason() string {
 	if booter := cmp.Or(v.Booter, v.Guest.CurrentDisk.Host); v.Guest.SecondDisk() != "" && booter != v.Host {
 		return booter + " starts it"
 	}

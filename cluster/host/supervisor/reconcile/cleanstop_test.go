@@ -25,11 +25,11 @@ func TestDecideAfterCleanStop(t *testing.T) {
 		{"a", "a", true, good, "boot"},
 		{"b", "b", true, modified, "disk-changed false"},
 		{"b", "b", true, Disk{Lost: true}, "disk-changed false"},
-		{"b", "b", true, Disk{Unread: "no descriptor"}, ""},
+		{"b", "b", true, Disk{ReadError: "no descriptor"}, ""},
 		{"a", "a", true, modified, "disk-changed false"},
 		{"a", "a", true, Disk{Lost: true}, "disk-changed true"},
-		{"a", "a", true, Disk{Unread: "no such device"}, "disk-changed true"},
-		{"a", "a", false, Disk{Unread: "no such device"}, ""},
+		{"a", "a", true, Disk{ReadError: "no such device"}, "disk-changed true"},
+		{"a", "a", false, Disk{ReadError: "no such device"}, ""},
 		{"a", "a", false, Disk{Lost: true}, ""},
 	} {
 		a := raftstatetest.Guest(raftstatetest.Solo)
@@ -38,7 +38,7 @@ func TestDecideAfterCleanStop(t *testing.T) {
 		if p.Boots() {
 			got = "boot"
 		}
-		for _, s := range p.Say {
+		for _, s := range p.Propose {
 			got += fmt.Sprintf("%s %v", s.Kind, s.NoMarker)
 		}
 		if got != c.want {

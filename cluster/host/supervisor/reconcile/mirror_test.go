@@ -15,7 +15,7 @@ func TestDecideWithoutMirror(t *testing.T) {
 		"an outdated disk":        func(v *View) { v.Disk.State = "outdated" },
 		"a lost disk":             func(v *View) { v.Disk = Disk{Lost: true} },
 		"an order to stop":        func(v *View) { v.Guest.Desired = raftstate.DesiredStopped },
-		"the start order":         func(v *View) { v.Waits = "db" },
+		"the start order":         func(v *View) { v.WaitReason = "db" },
 	} {
 		v := View{Host: "a", Exists: true, MirrorOverdue: true, Disk: Disk{State: "current", Term: 1},
 			Processes: []Process{{ProcessID: raftstate.ProcessID{Host: "a", Incarnation: 2}, Ready: true, Cold: true}},

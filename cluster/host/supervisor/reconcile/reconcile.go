@@ -22,17 +22,17 @@ type View struct {
 	// Chosen is true if this is the host, among the guest's, where a replica is wanted.
 	Chosen bool
 	// Preseed is true if the guest's replica is to move here, and its disks are copied first.
-	Ahead bool
+	Preseed bool
 	// Unfit is why this host can't run the guest: its CPU can't provide the guest's CPU model.
 	Unfit string
 	// StartRequest is an operator's request to start here, or nil.
-	Order *Order
+	StartRequest *StartRequest
 	// ShuttingDown is true if this host is shutting down, so nothing starts here.
-	Ending bool
+	ShuttingDown bool
 	// DropReplicas is true if this host, which is shutting down, also gives up its replicas.
-	Bye bool
+	DropReplicas bool
 	// WaitReason is what the guest waits for before it starts, such as other guests or another site, or "".
-	Waits string
+	WaitReason string
 	// Resumes is true if this is the host, among those with a suspended guest's memory, that should resume it.
 	Resumes bool
 	Image   Image
@@ -50,7 +50,7 @@ type Process struct {
 	Ready     bool // it has sent its Hello
 	Cold      bool // started for a cold start with the guest's current CPU model, and has never had a role
 	// AddressChanged is true if the process does not listen on this host's current replication addresses.
-	Moved bool
+	AddressChanged bool
 	// Outdated is true if its hardware differs from the guest's, or if an upgrade has replaced its binary and it is not
 	// being synchronized.
 	Outdated bool
@@ -65,7 +65,7 @@ type Disk struct {
 	Term  raftstate.Term // of the durable marker; 0 if there is none
 	// ReadError is why the markers could not be read, for example for lack of file descriptors. Their content is then
 	// unknown, so the host neither starts from the disks nor reports that they have no marker.
-	Unread string
+	ReadError string
 	// Lost is true if a marker may have existed but is no longer readable: its file is damaged, or its disk or the
 	// whole directory is gone. That does not prove that there was none.
 	Lost bool
@@ -76,7 +76,7 @@ type Disk struct {
 	ChangedInUse bool
 	// Recreated is the term in which the guest's directory was recreated on a host that may have held one of its disks
 	// before, or 0. Markers of that term and earlier ones may have been lost with the old directory.
-	Made raftstate.Term
+	Recreated raftstate.Term
 	// Modified is true if a disk file was written after it got the marker of the guest's CleanStop.
 	Modified bool
 	// Previous is the Unix time of the state to which a start rolls inconsistent disks back, or 0 if none was kept.
@@ -85,11 +85,11 @@ type Disk struct {
 
 // provesNoMarker reports whether the disk can never have had a marker of the primary that began in primaryTerm.
 func (d Disk) provesNoMarker(primaryTerm raftstate.Term) bool {
-	return d.Unread == "" && !d.Lost && d.Term < primaryTerm && d.Made < primaryTerm
+	return d.ReadError == "" && !d.Lost && d.Term < primaryTerm && d.Recreated < primaryTerm
 }
 
 // StartRequest is an operator's request to start from this host's disks, whatever their state.
-type Order struct {
+type StartRequest struct {
 	Loss         string // the operator's description of the accepted loss
 	Operator     string
 	Inconsistent bool // even if the disks' blocks are from different points in time
@@ -99,7 +99,7 @@ type Order struct {
 type Steps struct {
 	// Propose lists the commands that only this host can propose: Disclaim, Stop, Saved, ImageLost, DiskSynced and
 	// DiskChanged. Nothing else is done until the assignment reflects them.
-	Say []raftstate.Command
+	Propose []raftstate.Command
 	// Spawn requests a new process.
 	Spawn bool
 	// Cold is true if the new process is for a cold start.
@@ -126,7 +126,7 @@ type Steps struct {
 // Boots reports whether the steps begin a cold boot or a resume.
 func (p Steps) Boots() bool { return p.Spawn && (p.Cold || p.Resumes != 0) }
 
-func (v View) lives(p raftstate.ProcessID) bool {
+func (v View) isAlive(p raftstate.ProcessID) bool {
 	return slices.ContainsFunc(v.Processes, func(o Process) bool { return o.ProcessID == p })
 }
 
@@ -147,10 +147,10 @@ func Decide(v View) Steps {
 		return p
 	}
 	a := v.Guest
-	if p.Say = v.disclaims(); len(p.Say) > 0 {
+	if p.Propose = v.disclaims(); len(p.Propose) > 0 {
 		return p
 	}
-	if p.Say = v.diskNews(); len(p.Say) > 0 {
+	if p.Propose = v.diskReports(); len(p.Propose) > 0 {
 		return p
 	}
 	allGone := a.Runs() && a.IsGone(a.Primary) && (a.Mode == raftstate.Solo || a.IsGone(a.Replica))
@@ -159,7 +159,7 @@ func Decide(v View) Steps {
 		v.suspended(&p)
 	case a.Mode == raftstate.Stopped || allGone:
 		v.idle(&p, allGone)
-	case v.MirrorOverdue && a.CanStartWithoutMirror(v.Host) && a.Desired == raftstate.DesiredRunning && v.Bars() == "":
+	case v.MirrorOverdue && a.CanStartWithoutMirror(v.Host) && a.Desired == raftstate.DesiredRunning && v.StartBlocker() == "":
 		if v.idle(&p, false); p.Start != nil {
 			p.Start.WithoutMirror = true
 		}
@@ -175,7 +175,7 @@ func Decide(v View) Steps {
 // assignment relies have exited, and that the local disk has no marker of an unproven primary.
 func (v View) disclaims() []raftstate.Command {
 	a := v.Guest
-	var say []raftstate.Command
+	var cmds []raftstate.Command
 	unmarked := func(p raftstate.ProcessID) bool {
 		return slices.ContainsFunc(a.Unproven, func(c raftstate.Claim) bool { return c.ProcessID == p && v.Disk.provesNoMarker(c.Term) })
 	}
@@ -192,15 +192,15 @@ func (v View) disclaims() []raftstate.Command {
 		}
 	}
 	for _, p := range processIDs {
-		if p.Host != v.Host || v.lives(p) {
+		if p.Host != v.Host || v.isAlive(p) {
 			continue
 		}
 		role := p == a.Primary && a.Runs() || p == a.Replica && a.Mode == raftstate.Protected
 		if role && !a.IsGone(p) || unmarked(p) {
-			say = append(say, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: p, NoMarker: unmarked(p), Reason: "the process has exited"})
+			cmds = append(cmds, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: p, NoMarker: unmarked(p), Reason: "the process has exited"})
 		}
 	}
-	return say
+	return cmds
 }
 
 // idle handles a guest that no process runs or is about to take over.
@@ -215,38 +215,38 @@ func (v View) idle(p *Steps, allGone bool) {
 			}
 		}
 	}
-	if a.Desired != raftstate.DesiredRunning && v.Order == nil {
+	if a.Desired != raftstate.DesiredRunning && v.StartRequest == nil {
 		if allGone && a.Primary.Host == v.Host {
-			p.Say = []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: a.Primary, Reason: "its processes have exited, and it is meant to be stopped"}}
+			p.Propose = []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: a.Primary, Reason: "its processes have exited, and it is meant to be stopped"}}
 		}
 		others(func(Process) bool { return false })
 		return
 	}
-	if v.Ending {
+	if v.ShuttingDown {
 		p.Blocked = v.Host + " is shutting down; the guest starts again when it is back"
 		others(func(Process) bool { return false })
 		return
 	}
-	why := cmp.Or(v.Bars(), v.yields())
-	if v.Unfit != "" && (why == "" || v.Order != nil) {
+	why := cmp.Or(v.StartBlocker(), v.deferReason())
+	if v.Unfit != "" && (why == "" || v.StartRequest != nil) {
 		p.Blocked = v.Unfit
 		others(func(Process) bool { return false })
 		return
 	}
-	if v.Order != nil && v.Disk.State == "inconsistent" && !v.Order.Inconsistent && v.Disk.Previous == 0 {
+	if v.StartRequest != nil && v.Disk.State == "inconsistent" && !v.StartRequest.Inconsistent && v.Disk.Previous == 0 {
 		p.Blocked = why + ": its blocks are from different points in time. Restore a backup, or add --accept-inconsistent to the start command"
 		others(func(o Process) bool { return true })
 		return
 	}
-	if why != "" && (v.Order == nil || v.Disk.Unread != "") {
+	if why != "" && (v.StartRequest == nil || v.Disk.ReadError != "") {
 		p.Blocked = why
 		// The host that starts the guest will need a replica, so a process without an image may stay.
 		others(func(o Process) bool { return true })
 		return
 	}
 	others(func(o Process) bool { return o.Cold })
-	if v.Waits != "" && v.Order == nil {
-		p.Blocked = v.Waits
+	if v.WaitReason != "" && v.StartRequest == nil {
+		p.Blocked = v.WaitReason
 		return
 	}
 	if len(p.Stray)+len(p.Abandon) > 0 {
@@ -258,14 +258,14 @@ func (v View) idle(p *Steps, allGone bool) {
 		p.Spawn, p.Cold = true, true
 	case v.Processes[i].Ready:
 		p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: v.Processes[i].ProcessID, MarkerTerm: v.Disk.Term}
-		if v.Order != nil {
-			p.Start.AcceptLoss, p.Start.Operator = v.Order.Loss, v.Order.Operator
+		if v.StartRequest != nil {
+			p.Start.AcceptLoss, p.Start.Operator = v.StartRequest.Loss, v.StartRequest.Operator
 		}
 	}
 }
 
 // StartBlocker returns why this host may not start the guest from its disks, or "" if it may.
-func (v View) Bars() string {
+func (v View) StartBlocker() string {
 	a := v.Guest
 	if !a.Spec.KeepsState() {
 		if a.CurrentDisk.Host != v.Host {
@@ -273,8 +273,8 @@ func (v View) Bars() string {
 		}
 		return ""
 	}
-	if v.Disk.Unread != "" {
-		return "the state of this host's disk copy can't be read: " + v.Disk.Unread
+	if v.Disk.ReadError != "" {
+		return "the state of this host's disk copy can't be read: " + v.Disk.ReadError
 	}
 	if v.Disk.Missing != "" {
 		return fmt.Sprintf("this host's disk copy is %s (%s; check what is mounted there)", v.Disk.State, v.Disk.Missing)
@@ -288,7 +288,7 @@ func (v View) Bars() string {
 		switch {
 		case c.ProcessID.Host == v.Host && v.Disk.Term >= c.Term:
 			return ""
-		case c.ProcessID.Host == v.Host && (v.Disk.Lost || c.Term <= v.Disk.Made):
+		case c.ProcessID.Host == v.Host && (v.Disk.Lost || c.Term <= v.Disk.Recreated):
 			return fmt.Sprintf("this host was primary from term %d on, and its disk copy is lost: restore the guest's directory, or start it with --accept-loss", c.Term)
 		}
 		return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; waiting for its daemon", c.ProcessID.Host, c.Term)
@@ -327,11 +327,11 @@ func (v View) runsElsewhere(p *Steps) {
 		p.Blocked = v.Unfit
 	}
 	// The process that receives the preseeded disks later becomes the replica.
-	ahead := v.Ahead && a.Mode == raftstate.Protected && !here
+	preseed := v.Preseed && a.Mode == raftstate.Protected && !here
 	// A replica that writes to a file which is no longer its disk would lose everything at its exit. Its successor
 	// resyncs the new file.
 	replaced := named && v.Disk.Missing != "" && !a.IsGone(a.Primary)
-	if v.Bye || replaced || !named && !(next && v.Chosen) && !ahead {
+	if v.DropReplicas || replaced || !named && !(next && v.Chosen) && !preseed {
 		for _, o := range v.Processes {
 			p.Abandon = append(p.Abandon, o.ProcessID)
 		}
@@ -339,14 +339,14 @@ func (v View) runsElsewhere(p *Steps) {
 	}
 	for _, o := range v.Processes {
 		switch {
-		case named && o.ProcessID != a.Replica, !p.Replica.IsZero(), !named && (o.Moved || o.Outdated):
+		case named && o.ProcessID != a.Replica, !p.Replica.IsZero(), !named && (o.AddressChanged || o.Outdated):
 			p.Abandon = append(p.Abandon, o.ProcessID)
 		default:
 			p.Replica = o.ProcessID
 		}
 	}
 	if len(v.Processes) == 0 && v.Disk.Missing != "" && !Superseded(a, v.Host) {
-		p.Blocked = v.Bars()
+		p.Blocked = v.StartBlocker()
 		return
 	}
 	// One process per guest: the next may not touch the disks until the previous one has exited.

@@ -16,7 +16,7 @@ var guest, solo, protected = raftstatetest.Guest, raftstatetest.Solo, raftstatet
 // text is a plan in one line.
 func (p Steps) text() string {
 	var s []string
-	for _, c := range p.Say {
+	for _, c := range p.Propose {
 		t := fmt.Sprintf("say %s %s%d", c.Kind, c.By.Host, c.By.Incarnation)
 		if c.NoMarker {
 			t += " no-marker"
@@ -70,17 +70,17 @@ func TestDecide(t *testing.T) {
 		{"the disk was replaced", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a"}, "blocked"},
 		{"the disk is outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a", Disk: Disk{State: "outdated", Term: 3}}, "blocked"},
 		{"by order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op", Inconsistent: true}}, "start b1 marker 1 all"},
+			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op", Inconsistent: true}}, "start b1 marker 1 all"},
 		{"by order, outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
+			View{Host: "b", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
 		{"by order, from a disk of which nothing can be read", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Disk: Disk{Unread: "too many open files"}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "blocked"},
+			View{Host: "b", Disk: Disk{ReadError: "too many open files"}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
 		{"by an order, from the state before a resync", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
+			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
 		{"never from that state without an order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true)}, "blocked"},
 		{"by an order that does not know how bad it is", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "blocked"},
+			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
 
 		{"runs here", solo, View{Host: "a", Processes: proc(a1)}, "primary a1"},
 		{"its process has ended", solo, View{Host: "a"}, "say disclaim a1"},
@@ -93,15 +93,15 @@ func TestDecide(t *testing.T) {
 		}, View{Host: "a"}, "say stop a1"},
 		{"a replica is wanted here", solo, View{Host: "b", Chosen: true}, "spawn"},
 		{"a would-be replica", solo, View{Host: "b", Chosen: true, Processes: proc(b1)}, "replica b1"},
-		{"nobody finds a would-be replica where this host was", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Moved: true}}, Chosen: true}, "abandon b1"},
+		{"nobody finds a would-be replica where this host was", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "abandon b1"},
 		{"a would-be replica of the version before", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "abandon b1"},
 		{"one of that version that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "replica b1"},
-		{"one that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Moved: true}}, Chosen: true}, "replica b1"},
+		{"one that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "replica b1"},
 		{"another host is chosen", solo, View{Host: "b", Processes: proc(b1)}, "abandon b1"},
 
 		{"a CPU that can't run it: no start", func(*raftstate.Assignment) {}, View{Host: "a", Unfit: "x", Processes: cold(a1, true)}, "abandon a1, blocked"},
 		{"nor by order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
-			View{Host: "b", Unfit: "x", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), Order: &Order{Loss: "all", Operator: "op"}}, "abandon b1, blocked"},
+			View{Host: "b", Unfit: "x", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "abandon b1, blocked"},
 		{"nor a replica", solo, View{Host: "b", Unfit: "x"}, "blocked"},
 		{"nor is one that has begun kept", solo, View{Host: "b", Unfit: "x", Processes: proc(b1)}, "abandon b1, blocked"},
 		{"a replica that is entitled stays", protected, View{Host: "b", Unfit: "x", Processes: proc(b1)}, "replica b1"},

@@ -33,15 +33,15 @@ func TestAMissingCopyIsReplacedOnlyOnceSuperseded(t *testing.T) {
 func TestAMissingCopyDoesNotResume(t *testing.T) {
 	a := raftstatetest.Guest(raftstatetest.Solo)
 	a.Mode, a.Suspended = raftstate.Stopped, raftstate.Suspension{Term: a.Term, Hosts: []string{"a"}}
-	v := View{Host: "a", Guest: a, Exists: true, Resumes: true, Image: Image{Whole: true}, Disk: rolledBack}
-	if p := Decide(v); p.Spawn || p.Say != nil || !strings.Contains(p.Blocked, rolledBack.Missing) {
+	v := View{Host: "a", Guest: a, Exists: true, Resumes: true, Image: Image{Complete: true}, Disk: rolledBack}
+	if p := Decide(v); p.Spawn || p.Propose != nil || !strings.Contains(p.Blocked, rolledBack.Missing) {
 		t.Errorf("with the only image: %+v", p)
 	}
 	v.Guest.Suspended.Hosts = []string{"a", "b"}
-	if p := Decide(v); len(p.Say) != 1 || p.Say[0].Kind != raftstate.ImageLost {
+	if p := Decide(v); len(p.Propose) != 1 || p.Propose[0].Kind != raftstate.ImageLost {
 		t.Errorf("with a second image: %+v", p)
 	}
-	if v.Host = "b"; Decide(v).Say != nil {
+	if v.Host = "b"; Decide(v).Propose != nil {
 		t.Errorf("the other host gives up its image too: %+v", Decide(v))
 	}
 }

@@ -9,7 +9,7 @@ import (
 func TestDecideOfASuspendedGuest(t *testing.T) {
 	writing := raftstate.Suspension{Term: 5, Writing: []raftstate.ProcessID{a1, b1}}
 	saved := raftstate.Suspension{Term: 5, Hosts: []string{"a", "b"}}
-	whole, outdated := Image{Whole: true}, Disk{State: "outdated"}
+	whole, outdated := Image{Complete: true}, Disk{State: "outdated"}
 	reads := func(term raftstate.Term, loaded bool) []Process {
 		return []Process{{ProcessID: b2, Ready: true, Resumes: term, Loaded: loaded}}
 	}
@@ -24,24 +24,24 @@ func TestDecideOfASuspendedGuest(t *testing.T) {
 		{"the image is whole, and its process still has the disks", writing, false, View{Processes: []Process{{ProcessID: b1}}, Image: whole}, ""},
 		{"its process has ended", writing, false, View{Image: whole}, "say saved b1"},
 		{"its process has died", writing, false, View{}, "say image-lost b0"},
-		{"nobody can look", writing, false, View{Image: Image{Unread: true}}, ""},
+		{"nobody can look", writing, false, View{Image: Image{Unknown: true}}, ""},
 		{"a replica that was being filled", raftstate.Suspension{Term: 5, Writing: []raftstate.ProcessID{a1}}, false, View{Processes: []Process{{ProcessID: b1}}}, "abandon b1"},
 		{"at rest", saved, false, View{Image: whole, Resumes: true}, ""},
 		{"the file is gone", saved, false, View{}, "say image-lost b0"},
 		{"a disk is gone", saved, false, View{Image: whole, Disk: Disk{State: "inconsistent", Lost: true}}, "say image-lost b0"},
 		{"the other host resumes it", saved, true, View{Image: whole}, ""},
 		{"the other host is back, and the start may be on its way", saved, true, View{Image: whole, Processes: reads(5, true)}, "start b2 marker 0"},
-		{"the host shuts down while it reads", saved, true, View{Image: whole, Resumes: true, Ending: true, Processes: reads(5, false)}, "abandon b2, blocked"},
+		{"the host shuts down while it reads", saved, true, View{Image: whole, Resumes: true, ShuttingDown: true, Processes: reads(5, false)}, "abandon b2, blocked"},
 		{"the order is taken back", saved, false, View{Image: whole, Resumes: true, Processes: reads(5, true)}, "abandon b2"},
-		{"an order to boot does nothing", saved, true, View{Image: whole, Order: &Order{Loss: "all"}}, ""},
+		{"an order to boot does nothing", saved, true, View{Image: whole, StartRequest: &StartRequest{Loss: "all"}}, ""},
 		{"to be resumed here", saved, true, View{Image: whole, Resumes: true, Disk: outdated}, "spawn"},
 		{"being read", saved, true, View{Image: whole, Resumes: true, Processes: reads(5, false)}, ""},
 		{"read", saved, true, View{Image: whole, Resumes: true, Disk: outdated, Processes: reads(5, true)}, "start b2 marker 0"},
 		{"an earlier image was read", saved, true, View{Image: whole, Resumes: true, Processes: reads(3, true)}, "abandon b2"},
-		{"damaged", saved, true, View{Image: Image{Whole: true, Unusable: "why"}, Resumes: true}, "say image-lost b0"},
-		{"the host shuts down", saved, true, View{Image: whole, Resumes: true, Ending: true}, "blocked"},
-		{"it waits for another guest", saved, true, View{Image: whole, Resumes: true, Waits: "db"}, "blocked"},
-		{"a device is missing", saved, true, View{Image: whole, Resumes: true, Disk: Disk{Unread: "why"}}, "blocked"},
+		{"damaged", saved, true, View{Image: Image{Complete: true, Unusable: "why"}, Resumes: true}, "say image-lost b0"},
+		{"the host shuts down", saved, true, View{Image: whole, Resumes: true, ShuttingDown: true}, "blocked"},
+		{"it waits for another guest", saved, true, View{Image: whole, Resumes: true, WaitReason: "db"}, "blocked"},
+		{"a device is missing", saved, true, View{Image: whole, Resumes: true, Disk: Disk{ReadError: "why"}}, "blocked"},
 	} {
 		v := c.view
 		v.Host, v.Exists = "b", true

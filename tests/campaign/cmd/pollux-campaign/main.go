@@ -80,7 +80,7 @@ func run(ctx context.Context, a *arguments) (int, error) {
 	if !testbed.InSession() {
 		return outside(ctx, a)
 	}
-	testbed.Program, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
+	testbed.Binary, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
 	progress := os.Stdout
 	if a.output == "json" {
 		progress = os.Stderr

@@ -161,7 +161,7 @@ func runTest(ctx context.Context, args []string) error {
 	for _, a := range args[1:] {
 		if v, ok := strings.CutPrefix(a, "-test.timeout="); ok {
 			if d, err := time.ParseDuration(v); err == nil && d > 0 {
-				limit = d + make.BootLimit()
+				limit = d + make.BootTimeout()
 			}
 		}
 	}

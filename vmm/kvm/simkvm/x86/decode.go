@@ -82,7 +82,7 @@ func translateOperand(inst x86asm.Inst, arg x86asm.Arg) (operand, bool) {
 		return operand{kind: relative, value: uint64(a)}, true
 	case x86asm.Mem:
 		o := operand{kind: memory, bits: uint8(8 * inst.MemBytes), value: uint64(int32(a.Disp)), fromRIP: a.Base == x86asm.RIP}
-		o.narrow = inst.AddrSize == 32
+		o.addr32 = inst.AddrSize == 32
 		if opcode := inst.Opcode >> 24; opcode >= 0xa0 && opcode <= 0xa3 { // MOV with a full-width address
 			o.value = uint64(a.Disp)
 		}

@@ -18,7 +18,7 @@ type operand struct {
 	reg, shift       uint8 // the register, or the base of an address; shift is 8 for AH to BH
 	index, scale     uint8
 	hasBase, fromRIP bool
-	narrow           bool   // the address has 32 bits
+	addr32           bool   // the address has 32 bits
 	value            uint64 // immediate or displacement
 }
 
@@ -38,7 +38,7 @@ func (c *CPU) address(o *operand) uint64 {
 	} else if o.fromRIP {
 		addr += c.next
 	}
-	if o.narrow {
+	if o.addr32 {
 		return addr & 0xffff_ffff
 	}
 	return addr

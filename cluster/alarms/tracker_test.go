@@ -1,0 +1,109 @@
+package alarms
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+const stays = time.Minute
+
+var begin = time.Unix(1e9, 0).UTC()
+
+// Since when an alarm is there: from its cause, or from the first look at it. A short gap is none.
+func TestBook(t *testing.T) {
+	b := Tracker{ClearAfter: stays}
+	look := func(after time.Duration, all ...Alarm) []Alarm {
+		b.Update(all, nil, begin.Add(after), time.Hour+after)
+		return all
+	}
+	slow, down := New(Alarm{Code: DiskSlow, Host: "a"}), New(Alarm{Code: GuestDown, Guest: "ehr", Since: begin.Add(-time.Hour)})
+	if all := look(0, slow, down); !all[0].Since.Equal(begin) || !all[1].Since.Equal(begin.Add(-time.Hour)) {
+		t.Errorf("%+v", all)
+	}
+	look(10 * time.Second)
+	if all := look(stays, slow); !all[0].Since.Equal(begin) {
+		t.Errorf("after a short gap it is another one: %+v", all)
+	}
+	if all := look(3*stays, slow); !all[0].Since.Equal(begin.Add(3 * stays)) {
+		t.Errorf("after a long gap it is the old one: %+v", all)
+	}
+}
+
+// Members that restart one after the other never lose the age of an alarm, and all show the same.
+func TestAnAlarmOutlivesABook(t *testing.T) {
+	there := New(Alarm{Code: NoWitness})
+	books := []*Tracker{{ClearAfter: stays}, {ClearAfter: stays}, {ClearAfter: stays}}
+	shown := func(after time.Duration) (all []string) {
+		for i, b := range books {
+			var told []map[string]int64
+			for j, other := range books {
+				if i != j {
+					told = append(told, other.StartTimes(begin.Add(after), after))
+				}
+			}
+			one := []Alarm{there}
+			b.Update(one, told, begin.Add(after), after)
+			all = append(all, one[0].Since.Sub(begin).String())
+		}
+		return all
+	}
+	const want = "1s 1s 1s"
+	for i := range 9 {
+		if got := strings.Join(shown(time.Duration(1+10*i)*time.Second), " "); got != want {
+			t.Errorf("look %d: %s, want %s", i, got, want)
+		}
+		books[i%3] = &Tracker{ClearAfter: stays}
+	}
+}
+
+func TestWhoHasKnownForLongest(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		alarm Alarm
+		told  map[string]int64
+		want  time.Duration // after begin
+	}{
+		{"nobody but this member", Alarm{}, nil, 0},
+		{"the host that it is about", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), nil, -time.Minute},
+		{"another member", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), map[string]int64{New(Alarm{}).ID: begin.Unix() - 3600}, -time.Hour},
+		{"another member knows it for less long", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), map[string]int64{New(Alarm{}).ID: begin.Unix() - 1}, -time.Minute},
+		{"another member knows another one", Alarm{}, map[string]int64{"other": begin.Unix() - 3600}, 0},
+		{"its cause has a time of its own", Alarm{Since: begin.Add(-time.Second)}, map[string]int64{New(Alarm{}).ID: begin.Unix() - 3600}, -time.Second},
+		{"a time to come", Alarm{}.WithFirstSeen(begin.Add(time.Hour)), map[string]int64{New(Alarm{}).ID: begin.Unix() + 3600}, 0},
+	} {
+		b, one := Tracker{ClearAfter: stays}, []Alarm{New(c.alarm)}
+		if b.Update(one, []map[string]int64{c.told}, begin, time.Hour); one[0].Since.Sub(begin) != c.want {
+			t.Errorf("%s: %v, want %v", c.name, one[0].Since.Sub(begin), c.want)
+		}
+	}
+}
+
+// A machine that starts with a wrong time of day tells nobody that an alarm is years old.
+func TestTheClockIsSet(t *testing.T) {
+	b, seen := Tracker{ClearAfter: stays}, New(Alarm{Code: NoWitness})
+	heard := New(Alarm{Code: DiskSlow})
+	b.Update([]Alarm{seen, heard}, []map[string]int64{{heard.ID: 7}}, time.Unix(100, 0), 10*time.Second)
+	if told := b.StartTimes(begin, 20*time.Second); told[seen.ID] != begin.Unix()-10 || told[heard.ID] != 7 {
+		t.Errorf("%v", told)
+	}
+}
+
+// An acknowledgement is taken away once its alarm has been over for a while, and not because a daemon has just started.
+func TestOver(t *testing.T) {
+	b := Tracker{ClearAfter: stays}
+	there, gone := New(Alarm{Code: DiskSlow, Host: "a"}), "gone"
+	for _, step := range []struct {
+		after time.Duration
+		over  string
+	}{{0, ""}, {stays, ""}, {stays + time.Second, gone}, {2 * stays, gone}} {
+		b.Update([]Alarm{there}, nil, begin.Add(step.after), step.after)
+		if over := b.Cleared([]string{there.ID, gone}, step.after); strings.Join(over, " ") != step.over {
+			t.Errorf("after %v %q are over, want %q", step.after, over, step.over)
+		}
+	}
+	b.Update([]Alarm{there}, nil, begin.Add(3*stays), 3*stays)
+	if over := b.Cleared([]string{there.ID}, 3*stays+stays/2); len(over) != 0 {
+		t.Errorf("after a short gap %q are over", over)
+	}
+}

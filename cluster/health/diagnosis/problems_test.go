@@ -1,0 +1,35 @@
+package diagnosis
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+)
+
+func TestTroublesAreToldOnceAndStayForAWhile(t *testing.T) {
+	var all Problems
+	now := time.Hour
+	slow := func(text string) alarms.Fault {
+		return alarms.Fault{Code: alarms.DiskSlow, Subject: "log", Text: text}
+	}
+	lost := alarms.Fault{Code: alarms.LogLost, Subject: "log", Text: "not kept"} // another one about the same thing
+	type troubles = []alarms.Fault
+	for _, step := range []struct {
+		after             time.Duration
+		seen, fresh, told troubles
+	}{
+		{0, nil, nil, nil},
+		{0, troubles{slow("1s")}, troubles{slow("1s")}, troubles{slow("1s")}},
+		{problemRetention / 2, troubles{slow("2s"), lost}, troubles{lost}, troubles{slow("2s"), lost}},
+		{problemRetention - 1, nil, nil, troubles{slow("2s"), lost}},
+		{1, nil, nil, nil},
+		{0, troubles{slow("1s")}, troubles{slow("1s")}, troubles{slow("1s")}},
+	} {
+		now += step.after
+		if fresh := all.Update(now, step.seen); !slices.Equal(fresh, step.fresh) || !slices.Equal(all.List(), step.told) {
+			t.Errorf("%+v: new is %q, told is %q", step, fresh, all.List())
+		}
+	}
+}

@@ -1,0 +1,46 @@
+package peers
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+)
+
+// A guest counts as protected, and its host as one that may be switched off, only if the replica's host takes it then. What a host says of itself and
+// what the cluster has decided about it are judged in two places, which must not differ.
+func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
+	r := rand.New(rand.NewPCG(25, 1))
+	kinds := []raftstate.OutKind{raftstate.OutFencing, raftstate.OutFailing, raftstate.OutFlapping, "haunted"}
+	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan"}}}}
+	counts := 0
+	for range 2000 {
+		says := HostInfo{Name: "b", Networks: map[string]diagnosis.Network{"lan": {State: []fencing.Standing{fencing.Works, fencing.Lost}[r.IntN(2)]}}}
+		says.ShuttingDown = r.IntN(3) == 0
+		says.Leaving = says.ShuttingDown // where the daemon alone ends, the other host waits for the next one
+		place := eligibility.Candidate{Host: "b", Ends: says.Leaving}
+		for _, k := range kinds {
+			if r.IntN(4) == 0 {
+				place.Out = append(place.Out, raftstate.Out{Host: "b", Kind: k, By: "a"})
+			}
+		}
+		if r.IntN(3) == 0 {
+			place.Maintenance = &maintenance.Host{Name: "b"}
+		}
+		_, fenced := fencedHosts(place.Out)["b"]
+		if fenced || len(obstacles(guest, says)) > 0 {
+			continue
+		}
+		counts++
+		if why := place.Ineligible(eligibility.LastResort); why != "" {
+			t.Fatalf("a replica on %+v counts, and its host does not take the guest: %s", place, why)
+		}
+	}
+	if counts < 100 {
+		t.Errorf("only %d hosts counted", counts)
+	}
+}

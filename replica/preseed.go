@@ -1,0 +1,58 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/replica/preseed"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/replica/store"
+)
+
+// servePreseed serves a pre-seeding connection, which copies the disks here while another host protects the guest. The
+// connection gives this process no role and does not touch the image.
+func (x *session) servePreseed(m *checkpoint.Preseed) error {
+	s, disks := x.s, x.s.cfg.Store
+	x.hello = &m.Hello
+	reason := x.diskMismatch()
+	if reason == "" {
+		s.mu.Lock()
+		reason = s.core.WhyNoPreseed(replicafsm.Opened{Host: x.host, Term: m.Term, Primary: m.Primary, Replica: m.Replica})
+		s.mu.Unlock()
+	}
+	if reason == "" && disks == nil {
+		reason = "this process takes no disks ahead"
+	}
+	if reason != "" {
+		return x.refuse(replicafsm.Refuse{Why: reason})
+	}
+	_ = x.conn.SetDeadline(time.Time{})
+	if err := s.cfg.Handler.Log("copy ahead", fmt.Sprintf("the disks are about to be overwritten from %v in term %d", m.Primary, m.Term)); err != nil {
+		return x.refuse(replicafsm.Refuse{Why: "the event log can't be written: " + err.Error()})
+	}
+	target, err := disks.BeginPreseed(m.Term)
+	if err != nil {
+		return x.refuse(replicafsm.Refuse{Why: "prepare the disks: " + err.Error()})
+	}
+	if err := x.writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, ProcessID: s.cfg.Self}); err != nil {
+		return err
+	}
+	if err = preseed.Receive(disks, target, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoSpace) {
+		s.preseedErr.Store(&err)
+	}
+	if err == io.EOF {
+		return err
+	}
+	return fmt.Errorf("copy ahead: %w", err)
+}
+
+// PreseedSpaceError returns the error with which pre-seeding ran out of disk space in this process, or nil if it has not.
+func (s *Side) PreseedSpaceError() error {
+	if err := s.preseedErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
