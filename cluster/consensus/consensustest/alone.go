@@ -1,4 +1,5 @@
-// Package consensustest gives tests a node of Raft, for the parts of a daemon that ask one.
+// Package consensustest provides a single-member Raft cluster for testing the daemon's components that need a
+// consensus.Node.
 package consensustest
 
 import (
@@ -17,17 +18,18 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// patience bounds the wait for the node's election. Its length decides no verdict.
+// electionTimeout limits the wait for the node to become the leader. No test result depends on its value.
 const patience = time.Minute
 
-// Alone returns the node of a cluster that has one member, the host name. It ends with the test.
+// SingleNode starts a cluster whose only member is the host name, and returns its node. The node is closed when the
+// test ends.
 func Alone(t testing.TB, name string) *consensus.Node {
 	t.Helper()
 	n, _ := Member(t, name)
 	return n
 }
 
-// Member is Alone with the member's identity, for what members sign.
+// SingleNodeWithIdentity is like SingleNode, but also returns the member's identity, for signing.
 func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 	t.Helper()
 	check := func(err error) {
@@ -59,7 +61,7 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 			t.Errorf("close the node: %v", err)
 		}
 	})
-	for begun := time.Now(); ; time.Sleep(5 * time.Millisecond) { // a poll, not a wait
+	for begun := time.Now(); ; time.Sleep(5 * time.Millisecond) { // polls the condition
 		if _, member := node.Member(name); member && node.Current() {
 			return node, id
 		}
@@ -69,7 +71,7 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 	}
 }
 
-// Session has somebody log in whom the site's directory knows. The list of sessions does not have it yet.
+// Session returns a new session for a directory user with the operator role. The session is not replicated yet.
 func Session(t testing.TB, node *consensus.Node, id *pki.Identity, user string) *sessions.Session {
 	t.Helper()
 	now := time.Now()
@@ -84,7 +86,7 @@ func Session(t testing.TB, node *consensus.Node, id *pki.Identity, user string) 
 	return s
 }
 
-// Guest creates a guest on node, and brings it to where the commands lead. Their guest, IDs and terms are filled in.
+// Guest creates a guest on node and applies commands to it. It fills in each command's Guest, ID and Term.
 func Guest(t testing.TB, node *consensus.Node, name string, spec raftstate.Spec, commands ...raftstate.Command) {
 	t.Helper()
 	for _, c := range append([]raftstate.Command{{Kind: raftstate.Create, Spec: &spec, Desired: raftstate.DesiredRunning}}, commands...) {
