@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Ballot filters and rewrites a vote request before the Raft library sees it. self is this node's ID, and servers is
-// the configuration in its own log. It returns false if the node must not vote. Other requests pass unchanged.
+// FilterVoteRequest filters and rewrites a vote request before the Raft library sees it. self is this node's ID, and
+// servers is the configuration in its own log. It returns false if the node must not vote. Other requests pass
+// unchanged.
 //
 // A node votes only if it is in its own configuration. A voter that lost its log rejoins under a new ID, but a
 // candidate that does not know this yet still sends requests to the same address, and with an empty log the library
@@ -15,11 +16,11 @@ import (
 // that has forgotten that entry. A node that finds itself in its own log, even as a non-voter, has received everything
 // that was committed before it was added.
 //
-// Ballot also hides the candidate's ID. The library rejects a candidate that is not a voter in the receiver's
-// configuration, but that configuration may be the older one. When a voter is replaced, the change commits without the
-// slowest voter. If one of the nodes that have the change then fails, the other needs the vote of the node that lacks
-// it, and neither could ever be elected. Raft itself evaluates a candidate only by its log, and so does the library if
-// it can't identify the candidate.
+// FilterVoteRequest also hides the candidate's ID. The library rejects a candidate that is not a voter in the
+// receiver's configuration, but that configuration may be the older one. When a voter is replaced, the change commits
+// without the slowest voter. If one of the nodes that have the change then fails, the other needs the vote of the node
+// that lacks it, and neither could ever be elected. Raft itself evaluates a candidate only by its log, and so does the
+// library if it can't identify the candidate.
 func Ballot(request any, self raft.ServerID, servers []raft.Server) (any, bool) {
 	switch q := request.(type) {
 	case *raft.RequestVoteRequest:

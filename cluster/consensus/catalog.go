@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// catalog caches copies of the assignments for frequent readers. A log entry replaces only the copy for its own guest,
-// and the copies are immutable. The fsm's lock guards the catalog.
+// assignmentCache holds copies of the assignments for frequent readers. A log entry replaces only the copy for its own
+// guest, and the copies are immutable. The fsm's lock guards the cache.
 type catalog struct {
 	all    guestList
 	byHost map[string]*guestList // the guests whose spec lists the host

@@ -70,8 +70,8 @@ func TestTheCatalogFollowsTheState(t *testing.T) {
 	}
 }
 
-// entriesAmong returns what applies one more entry where there are so many guests, 40 on each pair of hosts, and then reads the guests of one host, as
-// its daemon does.
+// entriesAmong returns what applies one more entry where there are so many guests, 40 on each pair of hosts, and then
+// reads the guests of one host, as its daemon does.
 func entriesAmong(t testing.TB, guests int) func() {
 	f, index := newFSM(), uint64(0)
 	next := func(entry []byte) {

@@ -14,10 +14,10 @@ type Decision struct {
 	// Command is the entry's command. Its Kind is empty if the change came from a snapshot that ends at Index, so that
 	// the command is unknown.
 	Command raftstate.Command
-	Was, Is raftstate.Assignment // before and after; zero if the guest does not exist
+	Was, Is raftstate.Assignment // zero if the guest does not exist
 }
 
-// decide calls f.decided if the guest was created or deleted, or its term or mode has changed.
+// notifyDecision calls f.onDecision if the guest was created or deleted, or its term or mode has changed.
 func (f *fsm) decide(d Decision) {
 	if f.decided != nil && (d.Was.Guest != d.Is.Guest || d.Was.Term != d.Is.Term || d.Was.Mode != d.Is.Mode) {
 		f.decided(d)

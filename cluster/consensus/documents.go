@@ -12,7 +12,7 @@ import (
 
 // Post replaces the document old with body, or removes it if body is nil. old must come from Document, even if the
 // document does not exist yet; it supplies the kind and the name. by is the user who requested the change, or empty if
-// the member acts on its own. The errors are those of Propose and Settle.
+// the member acts on its own. The errors are those of Propose and WaitVerdictApplied.
 func (n *Node) Post(ctx context.Context, old docstore.Document, body any, by string) error {
 	c := docstore.Change{Kind: old.Kind, Name: old.Name, Replaces: old.Version, Seen: old.Seen, By: by, AtUnix: time.Now().Unix()}
 	if body != nil {

@@ -98,7 +98,8 @@ type fsm struct {
 	postedAt   map[string]time.Time
 	restoredAt time.Time
 	// applied is the index of the last entry in the state. The library's applied index can be ahead of it, because it
-	// includes queued entries. sure is false after restoring a snapshot that has no index, until the next entry.
+	// includes queued entries. appliedKnown is false after restoring a snapshot that has no index, until the next
+	// entry.
 	applied uint64
 	sure    bool
 	// fewer is closed when a user or session may have lost permissions. It is nil if there are no waiters.
@@ -121,7 +122,7 @@ func (f *fsm) has(index uint64) bool {
 	return f.applied >= index || !f.sure
 }
 
-// notifyPermissionsReduced wakes the goroutines that wait on fewer. The caller must hold f.mu.
+// notifyPermissionsReduced wakes the goroutines that wait on f.permissionsReduced. The caller must hold f.mu.
 func (f *fsm) notifyPermissionsReduced() {
 	if f.fewer != nil {
 		close(f.fewer)

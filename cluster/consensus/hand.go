@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Hand passes an incoming RPC to the Raft instance r, whose log is log, and works around requests that the library
-// mishandles. give delivers an RPC to r, and returns false if the node has shut down.
+// DispatchRPC passes an incoming RPC to the Raft instance r, whose log is log, and works around requests that the
+// library mishandles. deliver passes an RPC to r, and returns false if the node has shut down.
 func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
 	switch q := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
@@ -20,7 +20,7 @@ func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) boo
 	give(rpc)
 }
 
-// install handles InstallSnapshot. The library installs any snapshot in any state, which causes two problems.
+// installSnapshot handles InstallSnapshot. The library installs any snapshot in any state, which causes two problems.
 //
 // First, a snapshot that is older than the node's log rolls back the node's state and its Raft configuration. This
 // happens to a voter that has lost its log: the leader's last messages to the old ID reach the new ID at the same
@@ -29,8 +29,8 @@ func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) boo
 //
 // Second, a candidate records the sender as its leader but remains a candidate. If that leader fails before its next
 // heartbeat, the candidate denies its vote to all others forever, and if its own log is too short to win, no leader is
-// elected. So install first delivers a heartbeat in the sender's name. The response to it also shows that the library
-// has processed all earlier requests.
+// elected. So installSnapshot first delivers a heartbeat in the sender's name. The response to it also shows that the
+// library has processed all earlier requests.
 func install(rpc raft.RPC, q *raft.InstallSnapshotRequest, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
 	heard := make(chan raft.RPCResponse, 1)
 	if !give(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, RespChan: heard}) {

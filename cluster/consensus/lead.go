@@ -19,7 +19,7 @@ const (
 	// standbysEvery is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
 	standbysEvery = 10 * time.Second
 	// transferDelay is how long a member must have been healthy before leadership is transferred to it. It is also the
-	// initial backoff after leadership has come back from that member. The backoff doubles, up to maxTimeout.
+	// initial backoff after leadership has come back from that member. The backoff doubles, up to maxTransferDelay.
 	transferDelay    = 2 * time.Second
 	transferDelayMax = 5 * time.Minute
 )
@@ -56,7 +56,8 @@ func (n *Node) lead(ctx context.Context) {
 	}
 }
 
-// memberHealth is the leader's record of member health. since holds the time at which each member became healthy.
+// memberHealth is the leader's record of member health. healthySince holds the time at which each member became
+// healthy.
 type memberHealth struct {
 	since map[raft.ServerID]time.Time
 	away  map[raft.ServerID]time.Time // when each unhealthy member became unhealthy
@@ -210,8 +211,8 @@ func (w *memberHealth) toAsk(servers []raft.Server, now time.Time) []raft.Server
 	})
 }
 
-// knowsItself reports whether the member is in its own Raft configuration. Until then it grants no votes (see Ballot),
-// no matter how few entries it lacks, so as a voter it could block the next election.
+// inOwnConfiguration reports whether the member is in its own Raft configuration. Until then it grants no votes (see
+// FilterVoteRequest), no matter how few entries it lacks, so as a voter it could block the next election.
 func (s Status) knowsItself() bool {
 	return slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.RaftID == s.RaftID })
 }

@@ -251,7 +251,8 @@ func TestADocumentsLevelBlocksDowngrades(t *testing.T) {
 	}
 }
 
-// A cluster that has only just begun has no members yet, and its voters refuse what needs a level. Who orders something then waits for the first.
+// A cluster that has only just begun has no members yet, and its voters refuse what needs a level. Who orders something
+// then waits for the first.
 func TestTheFirstOrdersWaitForAMember(t *testing.T) {
 	n := &Node{fsm: newFSM()}
 	if level, behind := n.Level(); level != Level || len(behind) > 0 {

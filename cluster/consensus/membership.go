@@ -70,8 +70,8 @@ type membership struct {
 	// Issued lists certificates that members have requested but not yet registered with. They are recorded before they
 	// are handed out, so that one obtained with a stolen key is revoked together with the member's others.
 	Issued []certificate `json:"issued,omitempty"`
-	// GivenUp lists the certificates of members that a recovery has abandoned. They are invalid, and their holders are
-	// told why.
+	// GivenUp lists the certificates of members that a recovery has abandoned. They are invalid, and their holders
+	// receive the reason.
 	GivenUp []certificate `json:"given_up,omitempty"`
 	// Floor is the highest level of any entry so far. A binary below it can't follow the log. 0 means level 1.
 	Floor int `json:"floor,omitempty"`
@@ -151,7 +151,8 @@ func (r *membership) issue(c certificate) string {
 	return ""
 }
 
-// keep appends c to list. If the member then has more than replacedMax certificates there, its oldest is revoked.
+// appendCertificate appends c to list. If the member then has more than maxReplaced certificates there, its oldest is
+// revoked.
 func (r *membership) keep(list []certificate, c certificate) []certificate {
 	list = append(list, c)
 	n := 0
@@ -193,7 +194,8 @@ func (r *membership) leave(name string) string {
 	return ""
 }
 
-// giveUp removes a member during a recovery. It may return with its own log, and must then be told what happened.
+// abandon removes a member during a recovery. It may return with its own log, and must then be notified of the
+// recovery.
 func (r *membership) giveUp(name string) {
 	before := len(r.Revoked)
 	if r.leave(name) != "" {

@@ -35,7 +35,7 @@ type Options struct {
 	Self     Member
 	Dir      string // directory of the Raft log
 	Timeouts config.Timeouts
-	// Found lets the node bootstrap a new cluster if it has no log. Founded is called once that is done.
+	// Bootstrap lets the node create a new cluster if it has no log. Bootstrapped is called once that is done.
 	Found   bool
 	Founded func() error
 	// Seeds are the members to contact while the Raft configuration is still empty.
@@ -54,7 +54,7 @@ type Options struct {
 	// wraps ErrRemoved. It must not block.
 	Removed func(error)
 	// Stalled is called once if this node can't work any more until it is reopened. The error wraps ErrStalled,
-	// ErrOutdated, ErrPeerTooOld, ErrReverted or ErrCopied. It must not block.
+	// ErrOutdated, ErrPeerTooOld, ErrReverted or ErrCloned. It must not block.
 	Stalled func(error)
 	// Reverted is called by Open if the log in Dir was rolled back. why wraps ErrReverted, and aside is where the old
 	// log was moved.
@@ -116,7 +116,7 @@ const (
 	snapshotRetain = 2
 	trailingLogs   = 4096
 	// commitTimeout is how often an idle leader sends followers the commit index; the actual interval is up to twice as
-	// long. Committed decisions do not wait for it (see tellFollowers).
+	// long. Committed decisions do not wait for it (see notifyFollowers).
 	commitTimeout = 250 * time.Millisecond
 	warmEvery     = 10 * time.Second
 )
@@ -424,7 +424,7 @@ func (n *Node) Allowed(p pki.Peer) error {
 }
 
 // Current reports whether this member has caught up with the cluster at least once since it started. Before that its
-// state may be very stale, and no process is told to act on it.
+// state may be very stale, and is not sent to any process.
 func (n *Node) Current() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -25,8 +25,8 @@ type Order struct {
 	Origin origin.Origin
 }
 
-// ordered calls Options.Ordered for an applied entry that another member has proposed through this one. It ignores what
-// hosts propose on behalf of their guests' processes.
+// reportForwarded calls Options.Forwarded for an applied entry that another member has proposed through this one. It
+// ignores what hosts propose on behalf of their guests' processes.
 func (n *Node) ordered(ctx context.Context, q proposal, v raftstate.Verdict) {
 	if n.o.Ordered == nil || !v.Applied {
 		return

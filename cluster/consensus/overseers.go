@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// AllOversee is the largest cluster size at which every member is an overseer.
+// MaxAllMonitors is the largest cluster size at which every member monitors all hosts and guests.
 const AllOversee = 10
 
 // Overseers returns the members that continuously monitor all hosts and guests, even if no user is watching: the voters

@@ -77,7 +77,7 @@ func (h *peerCommits) of(id string) uint64 {
 	return h.commit[id]
 }
 
-// save writes the file, at most once per hearsayEvery, and drops the IDs that are no longer in servers.
+// save writes the file, at most once per peerCommitsInterval, and drops the IDs that are no longer in servers.
 func (h *peerCommits) save(servers []raft.Server, now time.Time) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()

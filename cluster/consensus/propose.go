@@ -45,7 +45,7 @@ type proposal struct {
 	Via    []string   `json:"via,omitempty"` // names of the members that it has passed through
 	// TimeoutMs is the time left until the proposer's deadline.
 	TimeoutMs int64 `json:"timeout_ms"`
-	// User is the signature of the user who requested the entry; see shown.
+	// User is the signature of the user who requested the entry; see signAsUser.
 	User *auth.Signed `json:"user,omitempty"`
 }
 
@@ -133,7 +133,7 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.
 	return n.firstVerdict(ctx, ways, s, via)
 }
 
-// firstVerdict tries the routes in ways until one returns a verdict or all have failed.
+// firstVerdict tries the routes until one returns a verdict or all have failed.
 //
 // A request to a leader that has lost power neither completes nor fails. So while a request is outstanding and no
 // untried route is left, firstVerdict also tries any newly elected leader. A failover then waits only for the election,
@@ -270,7 +270,7 @@ const (
 	codeUnknown   = "unknown"
 )
 
-// answerPropose is the RPC handler for hand.
+// handlePropose is the RPC handler for proposals sent by forward.
 func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q proposal
 	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > hopsMax {
@@ -355,8 +355,8 @@ func (n *Node) authorize(s pki.Signed) error {
 	return nil
 }
 
-// mayPropose checks that who may propose c. Only the daemon on a process's own host may propose for that process.
-// Operator requests may come from any member.
+// checkProposer returns an error unless peer may propose c. Only the daemon on a process's own host may propose for
+// that process. Operator requests may come from any member.
 func mayPropose(who pki.Peer, c raftstate.Command) error {
 	if operators(c.Kind) {
 		return nil

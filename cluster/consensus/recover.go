@@ -47,7 +47,7 @@ type Offline struct {
 	files  files
 	config *raft.Config
 	trans  raft.Transport
-	knows  []raft.Server // the configuration in the log; set by Look
+	knows  []raft.Server // the configuration in the log; set by Summarize
 }
 
 // OpenOffline opens the log in dir. It returns an error, and creates nothing, if there is no log.
@@ -106,7 +106,7 @@ func (o *Offline) Look() (Remains, error) {
 	return r, state.why()
 }
 
-// Recover makes this member the only voter, and removes the members named in givenUp from the cluster.
+// Recover makes this member the only voter, and removes the abandoned members from the cluster.
 func (o *Offline) Recover(givenUp []string) error {
 	r, err := o.Look()
 	if err != nil {

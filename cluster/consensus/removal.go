@@ -33,8 +33,8 @@ const (
 	standingTimeout = 500 * time.Millisecond
 )
 
-// checkCertificate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the certificate
-// is valid.
+// checkCertificate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the
+// certificate is valid.
 func (r *membership) checkCertificate(p pki.Peer) error {
 	told := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
 	_, member := r.Members[p.Name]
@@ -53,8 +53,8 @@ func (r *membership) checkCertificate(p pki.Peer) error {
 	return told
 }
 
-// ObserveError returns err, the result of a call to another member, unchanged. If err is a removal notice for this member,
-// Heard also acts on it. n may be nil if the member has not started yet; nothing is recorded then.
+// ObserveError returns err, the result of a call to another member, unchanged. If err is a removal notice for this
+// member, ObserveError also acts on it. n may be nil if the member has not started yet; nothing is recorded then.
 func (n *Node) ObserveError(from string, err error) error {
 	if err == nil || n == nil {
 		return err
@@ -127,8 +127,8 @@ type removal struct{ text string }
 func (o *removal) Error() string        { return o.text }
 func (o *removal) Is(target error) bool { return target == ErrRemoved }
 
-// standing asks the seeds whether this member was removed. Seeds that do not respond within standingTimeout are
-// ignored.
+// checkMembership asks the seeds whether this member was removed. Seeds that do not respond within removalCheckTimeout
+// are ignored.
 func (n *Node) standing() error {
 	if err := Removed(n.o.Dir); err != nil {
 		return err

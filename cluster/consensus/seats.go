@@ -73,7 +73,7 @@ func nextStep(seats []seat, leader string) (step, bool) {
 	return step{}, false
 }
 
-// given returns a copy of seats in which id is a voter.
+// withVoter returns a copy of servers in which id is a voter.
 func given(seats []seat, id string) []seat {
 	after := slices.Clone(seats)
 	for i := range after {

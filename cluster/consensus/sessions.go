@@ -21,7 +21,7 @@ import (
 )
 
 // sessionKind is the document kind for login sessions, which are named by session ID. A session whose document was
-// removed has ended, so no record of it needs to be kept: see gone.
+// removed has ended, so no record of it needs to be kept: see sessionRemoved.
 const sessionKind = "session"
 
 // postTries limits the attempts to write a session's document.
@@ -123,7 +123,7 @@ func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
 	return nil
 }
 
-// KeepNewest ends a user's oldest sessions if there are more than most.
+// LimitSessions ends a user's oldest sessions if there are more than limit.
 func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 	oldest, forgotten := crowd(n.Documents(sessionKind), user, most)
 	for _, o := range oldest {
@@ -239,12 +239,13 @@ const (
 	// endedKept is how many tombstones, the documents of ended sessions, are kept per user. Before level 3: members may
 	// rely on them.
 	endedKept = 32
-	// With more than crowded documents, each user may keep only crowdedKept, which leaves space for new logins.
+	// With more than crowdedThreshold documents, each user may keep only crowdedLimit, which leaves space for new
+	// logins.
 	crowded, crowdedKept = 3072, 4
 	// sessionsKept is the number of session documents above which tombstones are removed.
 	sessionsKept = 2048
-	// Before level 3: endedFor is the time after which an ended session is invalid even on such members, provided that
-	// none was partitioned.
+	// Before level 3: tombstoneLifetime is the time after which an ended session is invalid even on such members,
+	// provided that none was partitioned.
 	endedFor = sessions.IdleTimeout + 10*time.Minute
 	// lateKept is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.
 	lateKept = 64

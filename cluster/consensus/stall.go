@@ -77,7 +77,7 @@ func (w *waiting) look(leads bool, last, committed uint64, now time.Time) time.D
 	return now.Sub(w.since)
 }
 
-// watchCommits keeps n.waits up to date for Stalled.
+// watchCommits keeps n.commitsStalled up to date for Stalled.
 func (n *Node) watchCommits(ctx context.Context) {
 	var w waiting
 	for throttle.Sleep(ctx, time.Second) {

@@ -51,13 +51,14 @@ const (
 	startFile = "start.json"
 	// settleTime is how long one attempt waits for the other members, which may be starting too.
 	settleTime = 3 * time.Second
-	// liveTime is the timeout for probing a member at its previous address. A caller whose state was moved waits
-	// longer, so liveTimeMoved applies to it.
+	// probeTimeout is the timeout for probing a member at its previous address. A caller whose state was moved waits
+	// longer, so probeTimeoutMoved applies to it.
 	liveTime      = 300 * time.Millisecond
 	liveTimeMoved = 2 * time.Second
 	// overlap is how long after a later start a message from an earlier one may still be in flight.
 	overlap = 2 * time.Second
-	// goneAfter is the longest that a running instance can be silent. Members contact each other every warmEvery.
+	// silenceTimeout is the longest that a running instance can be silent. Members contact each other every
+	// peerPollInterval.
 	goneAfter = 5 * warmEvery / 2
 )
 
@@ -239,8 +240,8 @@ type met struct {
 
 type meeting struct {
 	start Start
-	heard time.Time // when this start was last heard from
-	// rival is the last earlier start that was heard from after this one, and since is when that first happened.
+	heard time.Time // when this start was last reported
+	// earlier is the last earlier start that was reported after this one, and since is when that first happened.
 	rival Start
 	since time.Time
 }
@@ -274,8 +275,8 @@ func (m *met) note(id string, s Start, now time.Time) (later meeting) {
 type standing string
 
 const (
-	laterRuns standing = "runs" // it has been heard from since the earlier start appeared
-	laterGone standing = "gone" // it has been silent for goneAfter since then
+	laterRuns standing = "runs" // it has been reported since the earlier start appeared
+	laterGone standing = "gone" // it has been silent for silenceTimeout since then
 	// The empty value means that there is no later start, or that its state is not known yet.
 )
 
@@ -304,8 +305,8 @@ func (n *Node) hears(id string, s Start) (Start, standing) {
 	return m.start, how
 }
 
-// elsewhere probes a starting member's previous address, and returns that address if another instance is running there.
-// left is true if no instance responds there any more.
+// probeOldAddress probes a starting member's previous address, and returns that address if another instance is running
+// there. vacated is true if no instance responds there any more.
 func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string, left bool) {
 	name, _, ok := splitRaftID(q.RaftID)
 	if q.At == "" || !ok {

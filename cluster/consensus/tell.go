@@ -48,8 +48,8 @@ func (n *Node) tellFollowers(ctx context.Context) {
 	}
 }
 
-// tellFollower sends the commit index to one follower each time that due delivers its address. On failure it signals
-// untold.
+// notifyFollower sends the commit index to one follower each time that queue delivers its address. On failure it
+// signals failed.
 func (n *Node) tellFollower(ctx context.Context, id raft.ServerID, due <-chan raft.ServerAddress, untold chan struct{}) {
 	for {
 		select {

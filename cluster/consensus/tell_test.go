@@ -7,7 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A guest that moves waits until its next host knows of the decision. That costs no second entry, which two disks would have to write first.
+// A guest that moves waits until its next host knows of the decision. That costs no second entry, which two disks would
+// have to write first.
 func TestFollowersHearOfDecisionsWithoutAnotherEntry(t *testing.T) {
 	t.Parallel()
 	_, a, b, wit := trio(t)

@@ -16,24 +16,24 @@ import (
 type transport struct {
 	*raft.NetworkTransport
 	leading func() bool
-	// ballot filters vote requests; see Ballot.
+	// filterVote filters vote requests; see FilterVoteRequest.
 	ballot func(request any) (any, bool)
-	// hand passes an incoming RPC to the library; see Hand.
+	// dispatch passes an incoming RPC to the library; see DispatchRPC.
 	hand func(raft.RPC)
 	// hangs reports whether a write to this node's log is stalled.
 	hangs func() bool
 
 	mu    sync.Mutex
 	heard map[raft.ServerID]chan struct{}             // closed at the next answered heartbeat, at any address
-	sent  map[raft.ServerID]raft.AppendEntriesRequest // the empty request that may follow the newest entries (see sends)
+	sent  map[raft.ServerID]raft.AppendEntriesRequest // the empty request that may follow the newest entries (see recordSent)
 
 	beat  sync.RWMutex // held while a heartbeat is being handled
 	ended bool
 
 	passed  chan raft.RPC // incoming RPCs for the library, after filtering
-	refused atomic.Uint64 // counts the vote requests that ballot rejected
+	refused atomic.Uint64 // counts the vote requests that filterVote rejected
 	closed  chan struct{}
-	done    chan struct{} // closed when pass has returned
+	done    chan struct{} // closed when receiveLoop has returned
 	once    sync.Once
 }
 
@@ -165,7 +165,8 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return err
 }
 
-// await blocks until the member answers a heartbeat, this node is no longer the leader, or awaitMax has passed.
+// awaitReachable blocks until the member answers a heartbeat, this node is no longer the leader, or awaitTimeout has
+// passed.
 func (t *transport) await(id raft.ServerID) {
 	t.mu.Lock()
 	c, ok := t.heard[id]

@@ -20,8 +20,8 @@ func (n *Node) Users() []auth.User {
 	return n.fsm.access.List()
 }
 
-// PermissionsReduced returns a channel that is closed as soon as a user or session may have lost permissions. It does not identify
-// which one, so callers must check their authorization again.
+// PermissionsReduced returns a channel that is closed as soon as a user or session may have lost permissions. It does
+// not identify which one, so callers must check their authorization again.
 func (n *Node) PermissionsReduced() <-chan struct{} {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
@@ -31,8 +31,8 @@ func (n *Node) PermissionsReduced() <-chan struct{} {
 	return n.fsm.fewer
 }
 
-// NotifyPermissionsReduced wakes the callers that wait on PermissionsReduced. Call it when this member stops accepting a credential that the other
-// members still accept.
+// NotifyPermissionsReduced wakes the callers that wait on PermissionsReduced. Call it when this member stops accepting
+// a credential that the other members still accept.
 func (n *Node) NotifyPermissionsReduced() {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
