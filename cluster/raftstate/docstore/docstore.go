@@ -49,7 +49,7 @@ type Change struct {
 }
 
 const (
-	// BodyMax limits the size of a document in bytes, and documentsMax the number of documents per kind.
+	// MaxBodyBytes limits the size of a document, and maxDocuments the number of documents per kind.
 	BodyMax      = 16 << 10
 	documentsMax = 4096
 	kindsMax     = 64
