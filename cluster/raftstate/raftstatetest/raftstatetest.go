@@ -1,9 +1,9 @@
-// Package raftstatetest has assignments of a guest for tests. The guest is g, its hosts are a and b.
+// Package raftstatetest builds assignments for tests. The guest is named g, and its hosts are a and b.
 package raftstatetest
 
 import "github.com/pollux-ha/pollux/cluster/raftstate"
 
-// ProcessIDs are processes of the guest: two on each of its hosts.
+// The guest's processes: two incarnations on each host.
 var (
 	A1 = raftstate.ProcessID{Host: "a", Incarnation: 1}
 	A2 = raftstate.ProcessID{Host: "a", Incarnation: 2}
@@ -11,7 +11,7 @@ var (
 	B2 = raftstate.ProcessID{Host: "b", Incarnation: 2}
 )
 
-// Guest is the guest as it was created, to be started on host a, after change has been applied to it.
+// Guest returns the assignment of a newly created guest that is to start on host a, after applying change to it.
 func Guest(change func(*raftstate.Assignment)) raftstate.Assignment {
 	a := raftstate.Assignment{
 		Guest: "g", Mode: raftstate.Stopped, Desired: raftstate.DesiredRunning, CurrentDisk: raftstate.DiskCopy{Host: "a"},
@@ -21,13 +21,13 @@ func Guest(change func(*raftstate.Assignment)) raftstate.Assignment {
 	return a
 }
 
-// Solo has A1 run the guest alone, for Guest.
+// Solo is an argument for Guest that makes A1 the primary, without a replica.
 func Solo(a *raftstate.Assignment) {
 	a.Term, a.PrimaryTerm, a.Mode, a.Primary = 3, 3, raftstate.Solo, A1
 	a.CurrentDisk = raftstate.DiskCopy{Host: "a", Term: 3}
 }
 
-// Protected has A1 run the guest, with B1 as its replica, for Guest.
+// Protected is an argument for Guest that makes A1 the primary and B1 its replica.
 func Protected(a *raftstate.Assignment) {
 	Solo(a)
 	a.Term, a.Mode, a.Replica = 4, raftstate.Protected, B1
