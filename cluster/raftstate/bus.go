@@ -80,7 +80,7 @@ func (s Spec) hasBuses(buses []Bus) bool {
 	return true
 }
 
-// otherBuses returns the argument for setBuses that turns now into next.
+// diffBuses returns the argument for setBuses that turns current into next.
 func otherBuses(now, next []DiskSpec) (buses []Bus) {
 	for i, d := range next {
 		if d.Bus.short() != now[i].Bus.short() {

@@ -92,7 +92,7 @@ func CheckMedium(path string) error {
 	return nil
 }
 
-// with returns the drives after applying the requested change to one of them. The bus changes only if order sets one.
+// with returns the drives after applying change to one of them. The bus changes only if change sets one.
 func (c CDROM) with(order CDROM, drive int) CDROM {
 	if c.Drive = order.Drive; order.Bus != "" {
 		c.Bus = order.Bus.short()

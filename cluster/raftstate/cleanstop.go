@@ -24,8 +24,8 @@ func (a Assignment) SecondDisk() string {
 	return a.CleanStop.Replica.Host
 }
 
-// Booter returns the host that should boot a stopped guest: the host of CurrentDisk, unless only SecondDisk is able to.
-// This is only a preference. If members disagree on which host is able, the first Start wins.
+// BootHost returns the host that should boot a stopped guest: the host of CurrentDisk, unless only SecondDisk is
+// eligible. This is only a preference. If members disagree on which host is eligible, the first Start wins.
 func (a Assignment) Booter(able func(host string) bool) string {
 	if second := a.SecondDisk(); second != "" && !able(a.CurrentDisk.Host) && able(second) {
 		return second

@@ -24,7 +24,7 @@ func (s Spec) FirmwareIndex() int {
 	return len(s.Disks)
 }
 
-// DiskNumber converts an index in AllDisks to a number in Disks. own is false for the firmware's disk.
+// DiskNumber converts an index in AllDisks to a number in Disks. isDataDisk is false for the firmware's disk.
 func (s Spec) DiskNumber(i int) (n int, own bool) {
 	if s.Firmware == "" || i < s.FirmwareIndex() {
 		return i, true

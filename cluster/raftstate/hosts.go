@@ -28,8 +28,8 @@ func setHosts(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// Holds returns why the guest still needs one of the hosts for which leaves is true, or "" if it needs none. Without
-// such a host the guest would be lost, or would run unmanaged.
+// NeedsHost returns why the guest still needs one of the hosts for which removed is true, or "" if it needs none.
+// Without such a host the guest would be lost, or would run unmanaged.
 func Holds(a Assignment, leaves func(host string) bool) string {
 	if a.Runs() && leaves(a.Primary.Host) {
 		return fmt.Sprintf("%s runs the guest (%s)", a.Primary.Host, a.Mode)

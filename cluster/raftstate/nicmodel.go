@@ -53,7 +53,7 @@ func (n NetSpec) checkModel() error {
 	return nil
 }
 
-// NICChange changes a NIC's model or MAC address. Unlike a CardChange, it is deferred until the guest stops.
+// NICChange changes a NIC's model or MAC address. Unlike a NICConnectionChange, it is deferred until the guest stops.
 type NICChange struct {
 	Card  int      `json:"card"`
 	Model NICModel `json:"model,omitempty"`
@@ -83,7 +83,7 @@ func (s Spec) hasNICs(changes []NICChange) bool {
 	return next.changeNICs(changes) == "" && slices.Equal(next.Nets, s.Nets)
 }
 
-// otherNICs returns the argument for changeNICs that turns now into next.
+// diffNICs returns the argument for changeNICs that turns current into next.
 func otherNICs(now, next []NetSpec) (changes []NICChange) {
 	for i, n := range next {
 		c := NICChange{Card: i}

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// OutKind is the reason why a host is quarantined ("kept out").
+// QuarantineKind is the reason why a host is quarantined. Messages call this "kept out".
 type OutKind string
 
 const (
@@ -34,9 +34,9 @@ type Out struct {
 	Since  uint64  `json:"since"` // Raft index
 }
 
-// outMax limits the number of quarantined hosts, and reasonMax the stored length of each reason, in bytes. A reason in
-// a snapshot may be up to brokenMax longer. Stored before level 2: reasons that were truncated in the middle of a
-// character, for each remaining byte of which JSON writes three bytes.
+// maxQuarantines limits the number of quarantined hosts, and maxReasonBytes the stored length of each reason. A reason
+// in a snapshot may be up to maxReasonOverrun bytes longer. Stored before level 2: reasons that were truncated in the
+// middle of a character, for each remaining byte of which JSON writes three bytes.
 const (
 	outMax    = 1024
 	reasonMax = 512

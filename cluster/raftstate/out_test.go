@@ -180,8 +180,8 @@ func TestLostBy(t *testing.T) {
 	}
 }
 
-// A reason that an earlier version has proposed may be cut within a character; the state can be restored all the same. This one proposes
-// what fits.
+// A reason that an earlier version has proposed may be cut within a character; the state can be restored all the same.
+// This one proposes what fits.
 func TestLongReasons(t *testing.T) {
 	for cut, r := range []string{"x", "ж", "€", "😀"} {
 		for before := range 4 {

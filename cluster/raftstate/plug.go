@@ -47,7 +47,7 @@ type Ready struct {
 // Device is one of a guest's disks or NICs.
 type Device struct {
 	Number int
-	Disk   *DiskSpec // exactly one of Disk and Card is set
+	Disk   *DiskSpec // exactly one of Disk and NIC is set
 	Card   *NetSpec
 }
 
@@ -190,7 +190,7 @@ func (a Assignment) Plugged() Assignment {
 	return a
 }
 
-// Plugs returns the part of Waits that needs no stop.
+// PendingHotplugs returns the PendingChanges that need no stop.
 func (a Assignment) Plugs(size func(bytes uint64) string) []string {
 	later := a.Plugged().Waits(size)
 	return slices.DeleteFunc(a.Waits(size), func(what string) bool { return slices.Contains(later, what) })

@@ -331,7 +331,7 @@ const (
 	Disclaim Kind = "disclaim"
 	Confirm  Kind = "confirm"  // changes nothing; succeeds only if Term and By are still the primary's
 	KeepOut  Kind = "keep-out" // no guest: By.Host quarantines Other.Host: Out, Reason
-	Readmit  Kind = "readmit"  // no guest: ends a KeepOut. From the fencing host or an operator
+	Readmit  Kind = "readmit"  // no guest: ends a quarantine. From the fencing host or an operator
 	NoOp     Kind = "noop"     // changes nothing; makes followers learn the commit index
 )
 
@@ -449,7 +449,7 @@ type Command struct {
 	// loaded its host's memory image.
 	Suspend bool `json:"suspend,omitempty" level:"3"`
 	Resume  bool `json:"resume,omitempty" level:"3"`
-	// Out, with KeepOut and Readmit, is the kind of quarantine.
+	// Out, with QuarantineHost and Readmit, is the kind of quarantine.
 	Out OutKind `json:"out,omitempty"`
 	// MarkerTerm, with Start, is the term of the durable marker on the starting host's disk.
 	MarkerTerm Term `json:"marker_term,omitempty"`

@@ -24,8 +24,8 @@ type Restoration struct {
 // AnyOrderLevel is the cluster level of Restoration.AnyOrder.
 const AnyOrderLevel = 6
 
-// Restored records a committed restore. It tells the host that its restored disks were accepted, no matter how long the
-// host was down.
+// Restored records a committed restore. From it the host learns that its restored disks were accepted, no matter how
+// long the host was down.
 type Restored struct {
 	ID   string `json:"id"`   // the command's ID
 	Term Term   `json:"term"` // the term of the restored disks' marker

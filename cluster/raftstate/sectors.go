@@ -20,7 +20,7 @@ func (s Spec) hasPhysicalBlocks(sizes []uint32) bool {
 	return next.setPhysicalBlocks(sizes) == "" && otherPhysicalBlocks(s.Disks, next.Disks) == nil
 }
 
-// otherPhysicalBlocks returns the argument for setPhysicalBlocks that turns now into next.
+// diffPhysicalBlocks returns the argument for setPhysicalBlocks that turns current into next.
 func otherPhysicalBlocks(now, next []DiskSpec) (sizes []uint32) {
 	for i, d := range next {
 		if _, has := now[i].Blocks(); d.PhysicalBlock != 0 && d.PhysicalBlock != has {

@@ -11,8 +11,8 @@ type State struct {
 	index  uint64
 	floor  Term // the highest term of any deleted guest; later guests start above it
 	guests map[string]*record
-	// lives remembers the IDs of the last Create and Delete commands, oldest first, so that a late
-	// duplicate of a Create does not bring a deleted guest back.
+	// recent holds the outcomes of the latest Create, Delete, QuarantineHost and Readmit commands, oldest first, so
+	// that a late duplicate can't undo later commands, for example by bringing a deleted guest back.
 	lives []memory
 	out   []Out // quarantined hosts, sorted by host and kind
 }

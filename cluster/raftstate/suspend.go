@@ -48,9 +48,9 @@ func (s Suspension) ImageHosts() []string {
 	return all
 }
 
-// Resumer returns the host that should resume the guest, or "" if there is none. Among the able hosts it prefers the
-// operator's choice, then the last primary's host, then any host with an image. This is only a preference. If members
-// disagree on which host is able, the first Start wins.
+// ResumeHost returns the host that should resume the guest, or "" if there is none. Among the eligible hosts it prefers
+// the operator's choice, then the last primary's host, then any host with an image. This is only a preference. If
+// members disagree on which host is eligible, the first Start wins.
 func (a Assignment) Resumer(able func(host string) bool) string {
 	s := a.Suspended
 	if slices.Contains(s.ImageHosts(), s.ResumeOn) && able(s.ResumeOn) {
@@ -90,7 +90,7 @@ func (s Suspension) clone() Suspension {
 	return s
 }
 
-// without removes the images of the hosts for which leaves is true.
+// removeImages removes the images of the hosts for which removed is true.
 func (s *Suspension) without(leaves func(host string) bool) {
 	s.Writing = slices.DeleteFunc(s.Writing, func(p ProcessID) bool { return leaves(p.Host) })
 	s.Hosts = slices.DeleteFunc(s.Hosts, leaves)

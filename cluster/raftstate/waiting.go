@@ -103,7 +103,8 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	return a, ""
 }
 
-// exchange returns the devices to remove and add to turn now into next, given that the first stay devices remain.
+// diffDevices returns the devices to remove and add to turn current into next, given that the first keep devices
+// remain.
 func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
 	for n := stay; n < len(now); n++ {
 		remove = append(remove, n)

@@ -106,7 +106,8 @@ func TestWaitingChangesAddUp(t *testing.T) {
 	})
 }
 
-// A restore ends a suspension, so that its memory never runs with the restored disks. The guest gets what waits then, which must not be other disks.
+// A restore ends a suspension, so that its memory never runs with the restored disks. The guest gets what waits then,
+// which must not be other disks.
 func TestARestoreOfASuspendedGuest(t *testing.T) {
 	w := newWorld(t)
 	w.must(toProtected...)
