@@ -1,4 +1,5 @@
-// Package memguard configures a host so that its kernel neither swaps guest memory nor silently replaces damaged pages with zeros.
+// Package memguard configures a host so that its kernel neither swaps guest memory nor silently replaces damaged pages
+// with zeros.
 package memguard
 
 import (
@@ -22,8 +23,8 @@ func New(root string) *Guard {
 	return g
 }
 
-// Apply changes what is not yet as required, and returns an error if guest memory is not safe afterwards. It is cheap and meant to be
-// repeated, because systemd and sysctl can undo the settings.
+// Apply corrects any setting that is not as required, and returns an error if guest memory is not safe afterwards. It
+// is cheap and meant to be repeated, because systemd and sysctl can undo the settings.
 func (g *Guard) Apply() error {
 	return errors.Join(g.preventZeroing(), g.preventSwapping())
 }

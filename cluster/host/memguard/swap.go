@@ -24,7 +24,7 @@ func CanPreventSwapping(root string) bool {
 	return strings.Contains(read(root, cgroups, "cgroup.controllers"), "memory")
 }
 
-// preventSwapping sets the limit also on a host without swap space, which may get some later.
+// preventSwapping sets the limit even on a host without swap space, because swap may be added later.
 func (g *Guard) preventSwapping() error {
 	err := g.limitSwap()
 	if err == nil || !strings.Contains(read(g.root, "proc/swaps"), "\n") { // the first line is a heading

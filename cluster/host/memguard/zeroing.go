@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// recovery is 0 if the kernel panics at an uncorrectable memory error. A kernel without the file never replaces a page.
+// recoverySysctl is 0 if the kernel panics on an uncorrectable memory error. A kernel without the file never replaces a
+// page.
 const recovery = "proc/sys/vm/memory_failure_recovery"
 
-// ZeroesDamagedPages reports whether the kernel, when it recovers from a memory error, removes the page from its shared memory file, which
-// then reads as zeros. The fix added shmem_error_remove_page to mm/shmem.c. It was reverted before 5.16, merged again later, and is
-// backported by distributions, so the symbol decides and not the version. Trying it would take a page of real memory out of use.
+// ZeroesDamagedPages reports whether the kernel, when it recovers from a memory error, removes the page from its shared
+// memory file, which then reads as zeros. The fix added shmem_error_remove_page to mm/shmem.c. It was reverted before
+// 5.16, merged again later, and is backported by distributions, so kernels before 6.0 are checked for that symbol.
+// Testing the behavior directly would take a page of physical memory out of use.
 func ZeroesDamagedPages(root string) bool {
 	major, _, _ := strings.Cut(read(root, "proc/sys/kernel/osrelease"), ".")
 	if n, _ := strconv.Atoi(major); n >= 6 {
