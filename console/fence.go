@@ -46,8 +46,8 @@ func (c *Client) TestFence(ctx context.Context, r FenceTestRequest) (*FenceDevic
 }
 
 // ResetMember lifts a host's quarantine and returns the reasons for it.
-func (c *Client) ResetMember(ctx context.Context, name string, r ResetMemberRequest) ([]raftstate.Out, error) {
-	out, err := call[[]raftstate.Out](ctx, c, http.MethodPost, "/members/"+url.PathEscape(name)+"/reset", r)
+func (c *Client) ResetMember(ctx context.Context, name string, r ResetMemberRequest) ([]raftstate.Quarantine, error) {
+	out, err := call[[]raftstate.Quarantine](ctx, c, http.MethodPost, "/members/"+url.PathEscape(name)+"/reset", r)
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func (c *Client) SetMode(ctx context.Context, name string, r SetModeRequest) (*G
 // Lockstep returns sentences on whether the guest is in lockstep, why not, and what lockstep saves and costs. It
 // returns nil if the guest's mode does not allow lockstep.
 func (g *Guest) Lockstep() (lines []string) {
-	if !g.Spec.Mode.Runs() {
+	if !g.Spec.Mode.RunsReplica() {
 		return nil
 	}
 	var l *ipc.Lockstep

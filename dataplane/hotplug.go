@@ -116,7 +116,7 @@ func (p *process) assignDevices(a raftstate.Assignment) {
 func (p *process) updateDiskCount() {
 	s := &p.hotplug
 	s.mu.Lock()
-	if a := s.applied; a.Runs() || a.Suspended.Stands() { // a stopped guest may have disks other than this process's
+	if a := s.applied; a.Runs() || a.Suspended.Active() { // a stopped guest may have disks other than this process's
 		p.store.SetCount(hotplug.Disks(s.installed, a, s.visible.Load()))
 	}
 	s.mu.Unlock()

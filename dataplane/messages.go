@@ -160,7 +160,7 @@ func (p *process) executeCommand(o ipc.Command, file *os.File) {
 	case ipc.CommandPowerButton:
 		p.powerButton()
 	case ipc.CommandReset:
-		p.reset(p.power.begin(0), raftstate.CauseOrdered, "an operator requested it", 0)
+		p.reset(p.power.begin(0), raftstate.CauseRequested, "an operator requested it", 0)
 	case ipc.CommandDump:
 		p.writeDump(o.Path, file, o.EncryptTo)
 		file = nil
@@ -322,7 +322,7 @@ func (p *process) status() ipc.Status {
 		s.Traffic = new(ipc.Traffic(p.machine.Traffic()))
 	}
 	p.mu.Lock()
-	if s.Role == ipc.RoleReplica && a.Spec.Mode.Runs() {
+	if s.Role == ipc.RoleReplica && a.Spec.Mode.RunsReplica() {
 		s.SecondCopy = &ipc.SecondCopy{Processors: p.runLoad.sample(fencing.Boot(), p.machine.CPUTime)}
 	}
 	disks := p.disks

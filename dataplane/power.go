@@ -100,7 +100,7 @@ func (l *powerState) resetReason() string {
 
 func (l *powerState) poweroffReason() (raftstate.Cause, string) {
 	if l.terminated.Load() {
-		return raftstate.CauseOrdered, "its process got SIGTERM, and shut the guest down"
+		return raftstate.CauseRequested, "its process got SIGTERM, and shut the guest down"
 	}
 	return raftstate.CausePoweroff, ipc.StopPoweroff
 }
@@ -243,7 +243,7 @@ func (p *process) powerButton() {
 		return
 	}
 	p.power.begin(pausedAfter)
-	p.stopGuest(raftstate.CauseOrdered, crashReason(pausedAfter)+", and an operator has stopped it")
+	p.stopGuest(raftstate.CauseRequested, crashReason(pausedAfter)+", and an operator has stopped it")
 }
 
 // reportNotRun reports why a requested dump or backup will not run, because the daemon waits for each to finish.

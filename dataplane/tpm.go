@@ -68,7 +68,7 @@ func (m launcherConfig) enterSandbox() error {
 	if c.Off() {
 		return nil
 	}
-	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, Programs: filepath.Dir(m.Program)})
+	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, BinaryDir: filepath.Dir(m.Program)})
 	if gaps := r.Except(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == ipc.ConfineRequired {
 		err = fmt.Errorf("dataplane.confine is \"required\", and this machine can't do it: %s", gaps)
 	}
@@ -80,11 +80,11 @@ func (m launcherConfig) enterSandbox() error {
 
 // startLauncher starts a TPM launcher and returns a socket to it. It must be called before this process is confined.
 func startLauncher(cfg ipc.ProcessConfig) (*os.File, error) {
-	program, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
+	binary, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
 	if err != nil {
 		return nil, err
 	}
-	config, err := json.Marshal(launcherConfig{program, cfg.Confine})
+	config, err := json.Marshal(launcherConfig{binary, cfg.Confine})
 	if err != nil {
 		return nil, err
 	}

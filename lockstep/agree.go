@@ -49,7 +49,7 @@ func (a *agreement) assigned(spec raftstate.Spec) {
 	if spec.Mode == a.wanted {
 		return
 	}
-	if a.wanted = spec.Mode; !a.wanted.Runs() {
+	if a.wanted = spec.Mode; !a.wanted.RunsReplica() {
 		a.governor, a.replies = governor.Governor{}, replyWaits{}
 	}
 	a.allow(a.e.cfg.Now())
@@ -73,7 +73,7 @@ func (a *agreement) ineligibleReason() string {
 
 // allow reports to the governor whether the replica can run.
 func (a *agreement) allow(now time.Duration) {
-	if a.wanted.Runs() {
+	if a.wanted.RunsReplica() {
 		why := a.ineligibleReason()
 		if a.e.peer.dialer.Peer().CPUBusy { // back off, because the run itself may have caused the CPU shortage
 			a.governor.Failed(why, now)
@@ -85,7 +85,7 @@ func (a *agreement) allow(now time.Duration) {
 
 // tick is called once per Engine tick.
 func (a *agreement) tick(now time.Duration) {
-	if !a.wanted.Runs() {
+	if !a.wanted.RunsReplica() {
 		return
 	}
 	a.allow(now)
@@ -115,7 +115,7 @@ func (a *agreement) applyDecision() {
 // sealed records an epoch that was captured for s, and reports whether the replica should run from it.
 func (a *agreement) sealed(number raftstate.Epoch, s *stream, final bool) (run bool) {
 	a.stream = nil
-	if !a.wanted.Runs() {
+	if !a.wanted.RunsReplica() {
 		return false
 	}
 	a.replies.seal(number)
@@ -136,7 +136,7 @@ func (a *agreement) comparing() bool { return a.stream != nil && a.stream.up && 
 // held records a frame that was put in the outbox, and reports whether it waits for the run rather than for its epoch's
 // acknowledgement.
 func (a *agreement) held(frame []byte, now time.Duration) bool {
-	if !a.wanted.Runs() {
+	if !a.wanted.RunsReplica() {
 		return false
 	}
 	a.replies.hold(len(a.e.out.Unsealed()), netcompare.Answers(frame), now)
@@ -157,7 +157,7 @@ func (a *agreement) acked(epoch raftstate.Epoch, now time.Duration) {
 
 // released records that the output of all epochs through upTo was released.
 func (a *agreement) released(upTo raftstate.Epoch) {
-	if a.wanted.Runs() {
+	if a.wanted.RunsReplica() {
 		now := a.e.cfg.Now()
 		n, waited := a.replies.release(upTo, now)
 		a.governor.Released(n, waited, now)
@@ -223,7 +223,7 @@ func (a *agreement) match(now time.Duration) {
 	for range replies {
 		a.governor.Agreed(now)
 	}
-	a.crossed = n < len(held) && a.matcher.Ahead()
+	a.crossed = n < len(held) && a.matcher.RunLeads()
 	defer a.e.watchIdle()
 	switch {
 	case differs != nil:
@@ -294,7 +294,7 @@ func (a *agreement) reset() { a.stream, a.replies = nil, replyWaits{} }
 
 // status returns nil for a guest whose mode does not allow lockstep.
 func (a *agreement) status() *ipc.Lockstep {
-	if !a.wanted.Runs() {
+	if !a.wanted.RunsReplica() {
 		return nil
 	}
 	f := a.governor.Stats()

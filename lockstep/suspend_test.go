@@ -22,7 +22,7 @@ func TestSuspendKeepsTheLastState(t *testing.T) {
 			b.e.Suspend()
 			b.until("ended", func() bool { return len(b.h.ended) == 1 })
 			a := b.h.now()
-			if o := <-b.h.ended; o != primaryfsm.Stopped || !a.Suspended.Stands() || (len(a.Suspended.Writing) == 2) != protected {
+			if o := <-b.h.ended; o != primaryfsm.Stopped || !a.Suspended.Active() || (len(a.Suspended.Writing) == 2) != protected {
 				t.Fatalf("protected %t: ended %v, %+v", protected, o, a)
 			}
 			if got := b.e.SuspendedState().State; got == nil || string(got) != b.m.state() || !slices.Equal(b.m.left(), []string{"last words"}) {

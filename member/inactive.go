@@ -35,7 +35,7 @@ func isInactive(err error) bool {
 // checkActive returns an error if the local state shows that this machine is inactive. It returns nil if there is no
 // cluster.
 func checkActive(cfg *config.Config) error {
-	if err := consensus.Removed(cfg.RaftDir()); err != nil {
+	if err := consensus.StoredRemoval(cfg.RaftDir()); err != nil {
 		return err
 	}
 	if _, err := pki.Load(cfg.PKIDir()); errors.Is(err, pki.ErrExpired) {

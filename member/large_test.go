@@ -25,7 +25,7 @@ func TestALargeCluster(t *testing.T) {
 	// Not in parallel: while its daemons start, those of a test beside it get too little of a busy machine to keep their leader.
 	a, b, w := trio(t)
 	ctx, all := t.Context(), map[string]*machine{"a": a, "b": b, "w": w}
-	for len(all) <= consensus.AllOversee {
+	for len(all) <= consensus.MaxAllMonitors {
 		name := fmt.Sprint("h", len(all))
 		all[name] = joinAs(t, a, name, "host")
 	}

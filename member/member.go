@@ -91,7 +91,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 			}
 			continue
 		}
-		blocked := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
+		blocked := errors.Is(err, consensus.ErrCloned) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
 		if blocked && ctx.Err() != nil {
 			return nil // it was stopped while waiting, and has nothing to shut down
 		}
@@ -122,7 +122,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 }
 
 // runOnce runs the daemon until ctx is done or the daemon fails. After consensus.ErrStalled or ErrReverted a new daemon
-// can start at once; after ErrCopied, ErrMoved or ErrPeerTooOld it may succeed later. waitReason is such an error from
+// can start at once; after ErrCloned, ErrMoved or ErrPeerTooOld it may succeed later. waitReason is such an error from
 // the previous attempt, or nil.
 func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waitReason error, manager *manager, log *zap.Logger) (err error) {
 	for _, dir := range []string{cfg.StateDir, cfg.GuestsDir(), cfg.RunDir} {
@@ -242,7 +242,7 @@ func Join(ctx context.Context, cfg *config.Config, token string) (*JoinResult, e
 	var c *pki.Cluster
 	var issuer string
 	var err error
-	if errors.Is(consensus.Removed(cfg.RaftDir()), consensus.ErrRemoved) {
+	if errors.Is(consensus.StoredRemoval(cfg.RaftDir()), consensus.ErrRemoved) {
 		c, issuer, former, err = joinAgain(ctx, cfg, token)
 	} else {
 		c, issuer, err = pki.Join(ctx, cfg.PKIDir(), cfg.Name, token)

@@ -61,7 +61,7 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 	if err != nil {
 		return nil, err
 	}
-	if err := consensus.Removed(cfg.RaftDir()); errors.Is(err, consensus.ErrRemoved) {
+	if err := consensus.StoredRemoval(cfg.RaftDir()); errors.Is(err, consensus.ErrRemoved) {
 		return nil, refuseRemoved(err)
 	} else if err != nil {
 		return nil, withAdvice(err)
@@ -78,13 +78,13 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 		return nil, withAdvice(err)
 	}
 	defer func() { err = errors.Join(err, local.Close()) }()
-	r, err := local.Look()
+	r, err := local.Summarize()
 	if err != nil {
 		return nil, err
 	}
 	answers, powered, err := probeMembers(ctx, id, cfg, r.Members)
 	if err != nil {
-		return nil, refuseRemoved(consensus.Remember(cfg.RaftDir(), err))
+		return nil, refuseRemoved(consensus.RecordRemoval(cfg.RaftDir(), err))
 	}
 	if r.Removed != nil {
 		return nil, refuseRemoved(r.Removed)
@@ -200,7 +200,7 @@ func probeMembers(ctx context.Context, id *pki.Identity, cfg *config.Config, mem
 }
 
 // checkRecoverable returns an error if this member must not continue alone. answers has the other reachable members.
-func checkRecoverable(r consensus.Remains, answers map[string]consensus.Status, self string, lost []string) error {
+func checkRecoverable(r consensus.LogSummary, answers map[string]consensus.Status, self string, lost []string) error {
 	is := func(name string) bool {
 		_, answers := answers[name]
 		return answers || name == self

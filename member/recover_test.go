@@ -15,7 +15,7 @@ import (
 )
 
 func TestMayRecover(t *testing.T) {
-	r := consensus.Remains{Last: 100, LastTerm: 7}
+	r := consensus.LogSummary{Last: 100, LastTerm: 7}
 	for _, v := range []struct {
 		name  string
 		votes bool

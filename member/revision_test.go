@@ -40,7 +40,7 @@ func TestConcurrentHardwareChanges(t *testing.T) {
 	a.sees("the winner's change", func(g *console.Guest) bool { return g.Spec.CPUs == 5+winner })
 
 	for field, h := range map[string]raftstate.Hardware{
-		"boot_disk": {BootDisk: new(3)}, "remove_cards": {RemoveCards: []int{4}}, "cards": {Cards: []raftstate.CardChange{{Card: 4}}},
+		"boot_disk": {BootDisk: new(3)}, "remove_cards": {RemoveCards: []int{4}}, "cards": {Cards: []raftstate.NICConnectionChange{{Card: 4}}},
 		"cpus": {CPUs: 999}, "memory_bytes": {MemoryBytes: raftstate.MaxMemoryBytes}, "disks.0.size_bytes": {DiskBytes: []uint64{512}}, "disks.0.bus": {DiskBuses: []raftstate.Bus{"ide"}},
 		"nets.0.mac": {AddCards: []raftstate.NetSpec{{MAC: "x", Bridge: "lan"}}}, "nets.0.bridge": {AddCards: []raftstate.NetSpec{{MAC: "02:00:00:00:00:01", Bridge: "absent"}}},
 	} {

@@ -416,13 +416,13 @@ func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
 				"surrender", "switchover", "switchover", "cancel", "cancel", "mark", "disclaim", "confirm", "keep-out", "readmit", "readmit", "noop", "fly")),
 			Guest: guest, ID: fmt.Sprint(r.IntN(n)), Term: a.Term, By: a.Primary, Other: processID(), Epoch: raftstate.Epoch(r.IntN(9)), MarkerTerm: raftstate.Term(r.IntN(int(a.Term) + 1)),
 			Desired: raftstate.Desired(pick("running", "stopped", "")), DropReplicaMS: uint32(500 * r.IntN(4)), NoMarker: r.IntN(2) == 0, CPU: &raftstate.CPUSpec{Policy: "pair", Model: pick("one", "two")},
-			Out: raftstate.OutKind(pick("fencing", "flapping", "failing", "flying")), Reason: strings.Repeat(pick("x", "ж"), r.IntN(600)), Operator: pick("", "jane"),
+			Out: raftstate.QuarantineKind(pick("fencing", "flapping", "failing", "flying")), Reason: strings.Repeat(pick("x", "ж"), r.IntN(600)), Operator: pick("", "jane"),
 		}
 		if a.Guest == "" || r.IntN(50) == 0 {
 			c.Kind = raftstate.Kind(pick("create", "delete"))
 		}
 		switch {
-		case c.Kind == raftstate.KeepOut || c.Kind == raftstate.Readmit:
+		case c.Kind == raftstate.QuarantineHost || c.Kind == raftstate.Readmit:
 			c.Other.Host, c.By.Host = pick("c", "d"), pick("a", "b")
 		case r.IntN(8) == 0:
 			c.Term = raftstate.Term(r.IntN(20))

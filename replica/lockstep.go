@@ -46,7 +46,7 @@ func (x *session) handleRunRequest(m *checkpoint.Run) error {
 // declineRun makes the primary use checkpoints while a fork is recording the guest's traffic, because in lockstep mode
 // the guest's replies do not reach this host. It reports whether it declined.
 func (x *session) declineRun(common raftstate.Epoch) bool {
-	if !x.s.fork.Load().Follows() {
+	if !x.s.fork.Load().WantsTraffic() {
 		return false
 	}
 	_ = x.write(&checkpoint.Halted{Common: common, Failed: true, Why: "a drill is comparing replies"}) // the stream's reader sees the error too

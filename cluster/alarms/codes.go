@@ -27,8 +27,8 @@ const (
 	RetentionHold          = "retention-hold"           // no restore point is deleted, so storage fills up
 	RetentionReduced       = "retention-reduced"        // a retention was shortened or a hold released
 
-	SnapshotMissed = "snapshot-missed" // a scheduled snapshot was not taken
-	SnapshotsFill  = "snapshots-fill"  // a host has little space left for snapshots
+	SnapshotMissed   = "snapshot-missed" // a scheduled snapshot was not taken
+	SnapshotSpaceLow = "snapshots-fill"  // a host has little space left for snapshots
 
 	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, hangs, or is another storage's
 	DiskReplaced       = "disk-replaced"       // a disk file is missing, or not the copy that its host last used
@@ -61,7 +61,7 @@ const (
 	FilesWritable     = "files-open"       // other users can write to files that give control of the host
 	PartlyConfined    = "partly-confined"  // a guest's process is not fully sandboxed
 	EncryptionKey     = "encryption-key"   // a host lacks a key
-	BootFileBarred    = "boot-file-barred" // a guest could not be restarted on a host
+	BootFileRejected  = "boot-file-barred" // a guest could not be restarted on a host
 
 	CertificateExpiring = "certificate-ends" //
 	APICertificate      = "api-certificate"  // the site's certificate for api_address
@@ -146,8 +146,8 @@ var kinds = map[string]kind{
 	RetentionHold:          {Warning, "retention-is-on-hold-or-was-reduced"},
 	RetentionReduced:       {Warning, "retention-is-on-hold-or-was-reduced"},
 
-	SnapshotMissed: {Warning, "a-scheduled-snapshot-is-not-made"},
-	SnapshotsFill:  {Warning, "snapshots-fill-a-host"},
+	SnapshotMissed:   {Warning, "a-scheduled-snapshot-is-not-made"},
+	SnapshotSpaceLow: {Warning, "snapshots-fill-a-host"},
 
 	StorageUnavailable: {Critical, "storage-is-unavailable"},
 	DiskReplaced:       {Critical, "a-disk-file-was-replaced"},
@@ -180,7 +180,7 @@ var kinds = map[string]kind{
 	FilesWritable:     {Warning, "others-may-write-to-polluxs-files"},
 	PartlyConfined:    {Warning, "a-guests-process-is-confined-only-in-part"},
 	EncryptionKey:     {Critical, "an-encryption-key-is-missing"},
-	BootFileBarred:    {Warning, "a-guest-could-not-start-again"},
+	BootFileRejected:  {Warning, "a-guest-could-not-start-again"},
 
 	CertificateExpiring: {Warning, "a-certificate-or-key-needs-attention"},
 	APICertificate:      {Warning, "a-certificate-or-key-needs-attention"},

@@ -45,7 +45,7 @@ type ClusterView struct {
 	Windows     map[string]*maintenanceplan.Window // by host, including open ones
 	Sites       []site.Status
 
-	KeptOut     []raftstate.Out
+	KeptOut     []raftstate.Quarantine
 	Certificate peers.Certificate // of this member
 	Users       []auth.User
 	Review      *review.Review // the last review of the event log; nil if there has been none

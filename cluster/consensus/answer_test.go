@@ -18,7 +18,7 @@ func TestNobodyWaitsForTheLibraryForEver(t *testing.T) {
 	defer close(f.ready)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if err := answer(ctx, f); !errors.Is(err, context.DeadlineExceeded) {
+	if err := awaitFuture(ctx, f); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("no answer: %v", err)
 	}
 }
@@ -36,7 +36,7 @@ func TestAnEntryFollowsAChange(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}()
-	if !a.node.changed(t.Context(), "add", "x", f) || a.node.raft.LastIndex() == last {
+	if !a.node.awaitConfigChange(t.Context(), "add", "x", f) || a.node.raft.LastIndex() == last {
 		t.Error("nothing follows the change")
 	}
 }

@@ -24,7 +24,7 @@ func TestNoWayBackBehindALevel(t *testing.T) {
 	if err := os.CopyFS(backup, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(filepath.Join(backup, "permTest")); err != nil { // see keepInode
+	if err := os.RemoveAll(filepath.Join(backup, "permTest")); err != nil { // see reserveInode
 		t.Fatal(err)
 	}
 	only := func() bool {

@@ -33,7 +33,7 @@ func (n *Node) Commit(ctx context.Context, c raftstate.Command) (raftstate.Verdi
 	if err := n.WaitApplied(ctx, v.Index); err != nil {
 		return v, notAppliedYet(err)
 	}
-	return v, refused(v)
+	return v, rejectionError(v)
 }
 
 // CommitSetting is Commit for a command that is valid in any term of the guest. It retries if the term has changed,
@@ -41,17 +41,17 @@ func (n *Node) Commit(ctx context.Context, c raftstate.Command) (raftstate.Verdi
 func (n *Node) CommitSetting(ctx context.Context, c raftstate.Command) error {
 	for {
 		_, err := n.Commit(ctx, c)
-		now, exists := n.Guest(c.Guest)
-		if !errors.Is(err, errdefs.ErrRefused) || !exists || now.Term == c.Term {
+		current, exists := n.Guest(c.Guest)
+		if !errors.Is(err, errdefs.ErrRefused) || !exists || current.Term == c.Term {
 			return err
 		}
-		c.Term = now.Term
+		c.Term = current.Term
 	}
 }
 
-// Settle returns an error if the verdict is a rejection, and otherwise waits until this member has applied the change.
-func (n *Node) Settle(ctx context.Context, v raftstate.Verdict) error {
-	if err := refused(v); err != nil {
+// WaitVerdictApplied returns an error if the verdict is a rejection, and otherwise waits until this member has applied the change.
+func (n *Node) WaitVerdictApplied(ctx context.Context, v raftstate.Verdict) error {
+	if err := rejectionError(v); err != nil {
 		return err
 	}
 	if err := n.WaitApplied(ctx, v.Index); err != nil {
@@ -60,7 +60,7 @@ func (n *Node) Settle(ctx context.Context, v raftstate.Verdict) error {
 	return nil
 }
 
-func refused(v raftstate.Verdict) error {
+func rejectionError(v raftstate.Verdict) error {
 	if v.Applied {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (n *Node) ReadGuest(ctx context.Context, guest string) (raftstate.Assignmen
 		return raftstate.Assignment{}, err
 	}
 	if v.Assignment.Guest != guest {
-		return raftstate.Assignment{}, refused(v)
+		return raftstate.Assignment{}, rejectionError(v)
 	}
 	if err := n.WaitApplied(ctx, v.Index); err != nil {
 		return raftstate.Assignment{}, notAppliedYet(err)

@@ -119,7 +119,7 @@ func TestAMinorityDoesNotKnow(t *testing.T) {
 		t.Fatal(err)
 	}
 	if wit.node.raft.State() == raft.Leader {
-		if _, err := wit.node.apply(t.Context(), s); err == nil {
+		if _, err := wit.node.applyAsLeader(t.Context(), s); err == nil {
 			t.Error("a leader without a majority committed")
 		} else if !errors.Is(err, ErrUnknown) && !errors.Is(err, errNotLeader) {
 			t.Errorf("a leader without a majority: %v", err)
@@ -293,8 +293,8 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	decided := wit.node.Status().Commit
 	eventually(t, "a knows how far the witness has got", func() bool {
-		_, err := a.node.ask(t.Context(), "raft", string(wit.node.Self().at()), time.Second)
-		return err == nil && a.node.said.of(old) >= decided
+		_, err := a.node.fetchStatus(t.Context(), "raft", string(wit.node.Self().raftAddress()), time.Second)
+		return err == nil && a.node.peerCommits.get(old) >= decided
 	})
 	wit.stop()
 	if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))); err != nil {
@@ -305,7 +305,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	wit.start()
 	w.isolate("w", false)
 	eventually(t, "the witness hears that its log has gone back", func() bool {
-		poke(wit.node.recheck)
+		signal(wit.node.recheck)
 		return len(wit.stalled) > 0
 	})
 	if err := <-wit.stalled; !errors.Is(err, ErrReverted) {
@@ -320,22 +320,22 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	}
 	ready(t, wit, a, b, wit)
 	wit.sees("the start", func(g raftstate.Assignment) bool { return g.Primary == pa })
-	if kept, err := filepath.Glob(dir + asideSuffix + "*"); err != nil || len(kept) != 1 {
+	if kept, err := filepath.Glob(dir + revertedSuffix + "*"); err != nil || len(kept) != 1 {
 		t.Errorf("the old log: %v, %v", kept, err)
 	}
 	// What a remembers outlives its own restart.
 	id := wit.node.Self().RaftID
 	eventually(t, "a knows how far the witness has got under its new id", func() bool {
-		_, err := a.node.ask(t.Context(), "raft", string(wit.node.Self().at()), time.Second)
-		return err == nil && a.node.said.of(id) > 0
+		_, err := a.node.fetchStatus(t.Context(), "raft", string(wit.node.Self().raftAddress()), time.Second)
+		return err == nil && a.node.peerCommits.get(id) > 0
 	})
-	knows := a.node.said.of(id)
-	if err := a.node.said.save(a.node.servers(), time.Now().Add(time.Hour)); err != nil {
+	knows := a.node.peerCommits.get(id)
+	if err := a.node.peerCommits.save(a.node.servers(), time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	a.stop()
 	a.start()
-	if got := a.node.said.of(id); got < knows {
+	if got := a.node.peerCommits.get(id); got < knows {
 		t.Errorf("a remembers entry %d of the witness, after its restart %d", knows, got)
 	}
 }
@@ -356,7 +356,7 @@ func TestALostLogGivesNoVote(t *testing.T) {
 	wit.start()
 	w.isolate("b", false)
 	// b and the witness are two of three addresses, and no majority: b asks for votes in vain.
-	eventually(t, "b was refused a vote", func() bool { return wit.node.trans.refused.Load() > 0 })
+	eventually(t, "b was refused a vote", func() bool { return wit.node.trans.rejectedVotes.Load() > 0 })
 	if s := b.node.raft.State(); s == raft.Leader {
 		t.Fatal("b leads without the entry that a and the witness had committed")
 	}

@@ -13,13 +13,13 @@ type Decision struct {
 	At    time.Time // when the leader appended the entry, by its clock; zero if unknown
 	// Command is the entry's command. Its Kind is empty if the change came from a snapshot that ends at Index, so that
 	// the command is unknown.
-	Command raftstate.Command
-	Was, Is raftstate.Assignment // zero if the guest does not exist
+	Command       raftstate.Command
+	Before, After raftstate.Assignment // zero if the guest does not exist
 }
 
 // notifyDecision calls f.onDecision if the guest was created or deleted, or its term or mode has changed.
-func (f *fsm) decide(d Decision) {
-	if f.decided != nil && (d.Was.Guest != d.Is.Guest || d.Was.Term != d.Is.Term || d.Was.Mode != d.Is.Mode) {
-		f.decided(d)
+func (f *fsm) notifyDecision(d Decision) {
+	if f.onDecision != nil && (d.Before.Guest != d.After.Guest || d.Before.Term != d.After.Term || d.Before.Mode != d.After.Mode) {
+		f.onDecision(d)
 	}
 }

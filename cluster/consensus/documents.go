@@ -30,7 +30,7 @@ func (n *Node) Post(ctx context.Context, old docstore.Document, body any, by str
 	if err != nil {
 		return err
 	}
-	return n.Settle(ctx, v)
+	return n.WaitVerdictApplied(ctx, v)
 }
 
 // Document returns a document from this member's local state. If it does not exist, the result has Version 0 and can be
@@ -57,10 +57,10 @@ func (n *Node) Documents(kind string) []docstore.Document {
 	return all
 }
 
-// Unchanged returns for how long this process has seen no change to the documents of a kind, by its monotonic clock.
+// UnchangedFor returns for how long this process has seen no change to the documents of a kind, by its monotonic clock.
 // It is meaningful only if there is such a document.
-func (n *Node) Unchanged(kind string) time.Duration {
+func (n *Node) UnchangedFor(kind string) time.Duration {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return time.Since(cmp.Or(n.fsm.postedAt[kind], n.fsm.restoredAt))
+	return time.Since(cmp.Or(n.fsm.documentChangedAt[kind], n.fsm.restoredAt))
 }

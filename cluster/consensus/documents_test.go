@@ -12,7 +12,7 @@ import (
 
 // A member reads what was posted, and of two who change the same the second is refused.
 func TestDocuments(t *testing.T) {
-	n, ctx := consensustest.Alone(t, "a"), t.Context()
+	n, ctx := consensustest.SingleNode(t, "a"), t.Context()
 	none := n.Document("note", "n")
 	if none.Version != 0 || len(n.Documents("note")) != 0 {
 		t.Fatalf("there is %+v", none)
@@ -48,16 +48,16 @@ func (m meanwhile) Done() <-chan struct{} {
 
 // A session can be listed, and ended, although one that is over is forgotten at the same moment.
 func TestSessionsComeWhileOthersAreForgotten(t *testing.T) {
-	n := consensustest.Alone(t, "a")
+	n := consensustest.SingleNode(t, "a")
 	grant := func(id string) sessions.Grant {
 		now := time.Now()
 		return sessions.Grant{ID: id, User: "ada", Way: sessions.ByDirectory, Begun: now.Unix(), Ends: now.Add(time.Hour).Unix()}
 	}
 	for what, change := range map[string]func(context.Context) error{
-		"begin": func(ctx context.Context) error { return n.ListSession(ctx, grant("begins")) },
+		"begin": func(ctx context.Context) error { return n.ReplicateSession(ctx, grant("begins")) },
 		"end":   func(ctx context.Context) error { return n.EndSession(ctx, grant("ends"), "ada") },
 	} {
-		if err := n.ListSession(t.Context(), grant("over")); err != nil {
+		if err := n.ReplicateSession(t.Context(), grant("over")); err != nil {
 			t.Fatal(err)
 		}
 		forgotten := false

@@ -12,7 +12,7 @@ import (
 // A session can be ended whenever it began, and stays so, also once nothing in the list tells of it any more.
 func TestEndedSessionsStayEnded(t *testing.T) {
 	ctx := t.Context()
-	n, id := consensustest.Member(t, "a")
+	n, id := consensustest.SingleNodeWithIdentity(t, "a")
 	good := func(what string, s *sessions.Session, want bool) {
 		t.Helper()
 		if _, _, err := n.Session(s.String()); (err == nil) != want || err != nil && !errors.Is(err, sessions.ErrEnded) {
@@ -26,11 +26,11 @@ func TestEndedSessionsStayEnded(t *testing.T) {
 		}
 	}
 	listed, late, lost := consensustest.Session(t, n, id, "ada"), consensustest.Session(t, n, id, "bob"), consensustest.Session(t, n, id, "eve")
-	check(n.ListSession(ctx, listed.Grant))
+	check(n.ReplicateSession(ctx, listed.Grant))
 	for what, s := range map[string]*sessions.Session{"listed": listed, "not listed yet": late, "not listed either": lost} {
 		good(what, s, true)
 	}
-	check(n.ListLate(ctx, late.Grant))
+	check(n.ReplicateLateSession(ctx, late.Grant))
 	if all := n.Sessions(); len(all) != 2 {
 		t.Errorf("listed are %+v", all)
 	}
@@ -41,12 +41,12 @@ func TestEndedSessionsStayEnded(t *testing.T) {
 	good("ended and forgotten", listed, false)
 	good("another one, once that is forgotten", late, true)
 	good("never listed, and something was ended since", lost, false)
-	if err := n.ListLate(ctx, lost.Grant); !errors.Is(err, errdefs.ErrRefused) {
+	if err := n.ReplicateLateSession(ctx, lost.Grant); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("it is listed after all: %v", err)
 	}
 	unknown := consensustest.Session(t, n, id, "ada")
 	good("it began after that", unknown, true)
-	check(n.EndUnlisted(ctx, "root"))
+	check(n.EndUnreplicatedSessions(ctx, "root"))
 	good("all were ended that nobody knows of", unknown, false)
 	good("a listed one", late, true)
 	if left := n.Documents("session"); len(left) != 1 {
@@ -57,19 +57,19 @@ func TestEndedSessionsStayEnded(t *testing.T) {
 // However often a user logs in, he fills his own part of the list alone.
 func TestManyLoginsOfOneUser(t *testing.T) {
 	ctx := t.Context()
-	n, id := consensustest.Member(t, "a")
+	n, id := consensustest.SingleNodeWithIdentity(t, "a")
 	other := consensustest.Session(t, n, id, "ada")
-	if err := n.ListSession(ctx, other.Grant); err != nil {
+	if err := n.ReplicateSession(ctx, other.Grant); err != nil {
 		t.Fatal(err)
 	}
 	const most = 3
 	var last *sessions.Session
 	for range 50 {
 		last = consensustest.Session(t, n, id, "eve")
-		if err := n.ListSession(ctx, last.Grant); err != nil {
+		if err := n.ReplicateSession(ctx, last.Grant); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.KeepNewest(ctx, "eve", most); err != nil {
+		if err := n.LimitSessions(ctx, "eve", most); err != nil {
 			t.Fatal(err)
 		}
 	}

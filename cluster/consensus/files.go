@@ -50,7 +50,7 @@ func openFiles(dir string, role pki.Role, name string, log *zap.Logger) (files, 
 	}
 	if f.snaps.FileSnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(dir, snapshotRetain, raftLogger(log)); err == nil {
 		f.snaps.dir = dir
-		f.snaps.keepInode()
+		f.snaps.reserveInode()
 		if err = f.check(dir); err == nil {
 			err = f.raiseTerm()
 		}
@@ -86,16 +86,16 @@ func (f *files) check(dir string) error {
 // leave a file that bbolt can't open, and the voter would not start.
 func openLog(db string) (*raftboltdb.BoltStore, error) {
 	if _, err := os.Stat(db); errors.Is(err, fs.ErrNotExist) {
-		made := db + ".new"
-		if err := os.Remove(made); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		tmp := db + ".new"
+		if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("create the log: %w", err)
 		}
-		s, err := openBolt(made)
+		s, err := openBolt(tmp)
 		if err == nil {
 			err = s.Close()
 		}
 		if err == nil {
-			err = durable.Rename(made, db)
+			err = durable.Rename(tmp, db)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("create the log: %w", err)
@@ -129,8 +129,8 @@ func openID(dir, db string, role pki.Role, name string) (string, error) {
 	if dbErr != nil && !errors.Is(dbErr, fs.ErrNotExist) {
 		return "", dbErr
 	}
-	switch have := err == nil; {
-	case dbErr == nil && !have:
+	switch hasID := err == nil; {
+	case dbErr == nil && !hasID:
 		return "", fmt.Errorf("%s is missing beside the log: move the directory away, and this voter rejoins under a new ID", path)
 	case dbErr == nil:
 		id := strings.TrimSpace(string(b))

@@ -25,7 +25,7 @@ type entry struct {
 	Level   int                `json:"level,omitempty"`
 	Command *raftstate.Command `json:"command,omitempty"`
 	Enter   *Member            `json:"enter,omitempty"`
-	Leave   *leave             `json:"leave,omitempty"`
+	Leave   *leaveRequest      `json:"leave,omitempty"`
 	// Issue records a certificate that is about to be issued to a member.
 	Issue *certificate `json:"issue,omitempty"`
 	// Access changes who may use the API.
@@ -36,7 +36,7 @@ type entry struct {
 	Post *docstore.Change `json:"post,omitempty" level:"2"`
 }
 
-type leave struct {
+type leaveRequest struct {
 	Name     string `json:"name"`
 	Operator string `json:"operator,omitempty"`
 	// ChangeKey requests a gossip key rotation after the removal. It has no direct effect: as a level 2 field, it makes
@@ -75,68 +75,68 @@ func decodeEntry(b []byte) (entry, error) {
 
 // fsm is the state machine to which Raft applies the log.
 type fsm struct {
-	// changed is called with every assignment that an entry has touched. exists is false if the guest was deleted. It
+	// onChange is called with every assignment that an entry has touched. exists is false if the guest was deleted. It
 	// is called in log order and must not block.
-	changed func(a raftstate.Assignment, exists bool)
-	// decided, if not nil, is called for each change of who may run a guest. It must not block.
-	decided func(Decision)
-	// joined is called after every membership change. It must not block.
-	joined func()
-	// outdated is called if the log requires a higher level than this binary supports. It must not block.
-	outdated func(error)
-	// rose is called when membership.Floor has increased, or was restored from a snapshot. It must not block.
-	rose func()
+	onChange func(a raftstate.Assignment, exists bool)
+	// onDecision, if not nil, is called for each change of who may run a guest. It must not block.
+	onDecision func(Decision)
+	// onMembershipChange is called after every membership change. It must not block.
+	onMembershipChange func()
+	// onOutdated is called if the log requires a higher level than this binary supports. It must not block.
+	onOutdated func(error)
+	// onFloorRaised is called when membership.Floor has increased, or was restored from a snapshot. It must not block.
+	onFloorRaised func()
 
 	mu         sync.RWMutex
 	state      *raftstate.State
-	list       *catalog // cached copies of the assignments in Raft state
+	cache      *assignmentCache // cached copies of the assignments in Raft state
 	membership membership
 	access     auth.Table
 	documents  docstore.Table
-	// postedAt is when this process last applied a change to each kind of document, and restoredAt when it last
+	// documentChangedAt is when this process last applied a change to each kind of document, and restoredAt when it last
 	// replaced them all from a snapshot. Neither is replicated.
-	postedAt   map[string]time.Time
-	restoredAt time.Time
+	documentChangedAt map[string]time.Time
+	restoredAt        time.Time
 	// applied is the index of the last entry in the state. The library's applied index can be ahead of it, because it
 	// includes queued entries. appliedKnown is false after restoring a snapshot that has no index, until the next
 	// entry.
-	applied uint64
-	sure    bool
-	// fewer is closed when a user or session may have lost permissions. It is nil if there are no waiters.
-	fewer chan struct{}
-	// telling is true while an assignment is already in the state but its callbacks have not returned.
-	telling bool
-	// stuck is set once an entry or snapshot requires a newer version. No later entry is applied, so that callers never
+	applied      uint64
+	appliedKnown bool
+	// permissionsReduced is closed when a user or session may have lost permissions. It is nil if there are no waiters.
+	permissionsReduced chan struct{}
+	// notifying is true while an assignment is already in the state but its callbacks have not returned.
+	notifying bool
+	// haltErr is set once an entry or snapshot requires a newer version. No later entry is applied, so that callers never
 	// act on a state with gaps.
-	stuck error
+	haltErr error
 }
 
 func newFSM() *fsm {
-	return &fsm{sure: true, state: raftstate.NewState(), list: newCatalog(nil), membership: newMembership(), changed: func(raftstate.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
+	return &fsm{appliedKnown: true, state: raftstate.NewState(), cache: newAssignmentCache(nil), membership: newMembership(), onChange: func(raftstate.Assignment, bool) {}, onMembershipChange: func() {}, onOutdated: func(error) {}, onFloorRaised: func() {}}
 }
 
-// has reports whether the entry at index, and all before it, have been applied.
-func (f *fsm) has(index uint64) bool {
+// hasApplied reports whether the entry at index, and all before it, have been applied.
+func (f *fsm) hasApplied(index uint64) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.applied >= index || !f.sure
+	return f.applied >= index || !f.appliedKnown
 }
 
 // notifyPermissionsReduced wakes the goroutines that wait on f.permissionsReduced. The caller must hold f.mu.
 func (f *fsm) notifyPermissionsReduced() {
-	if f.fewer != nil {
-		close(f.fewer)
-		f.fewer = nil
+	if f.permissionsReduced != nil {
+		close(f.permissionsReduced)
+		f.permissionsReduced = nil
 	}
 }
 
-// knows reports whether the guest has reached term and the local callbacks have been notified. It returns true for an
+// reachedTerm reports whether the guest has reached term and the local callbacks have been notified. It returns true for an
 // unknown guest, because there is nothing to wait for.
-func (f *fsm) knows(guest string, term raftstate.Term) bool {
+func (f *fsm) reachedTerm(guest string, term raftstate.Term) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	a, exists := f.state.Guest(guest)
-	return !exists || a.Term >= term && !f.telling
+	return !exists || a.Term >= term && !f.notifying
 }
 
 func (f *fsm) lastApplied() uint64 {
@@ -150,15 +150,15 @@ func (f *fsm) Apply(l *raft.Log) any {
 	v := f.apply(l)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.stuck == nil {
-		f.applied, f.sure = l.Index, true
+	if f.haltErr == nil {
+		f.applied, f.appliedKnown = l.Index, true
 	}
 	return v
 }
 
 func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 	e, err := decodeEntry(l.Data)
-	if refused := f.admit(e, err, l); refused != "" {
+	if refused := f.checkEntry(e, err, l); refused != "" {
 		return raftstate.Verdict{Reason: refused, Index: l.Index}
 	}
 	if e.Access != nil {
@@ -173,10 +173,10 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 		defer f.mu.Unlock()
 		refused := f.documents.Apply(*e.Post, l.Index)
 		if refused == "" {
-			if f.postedAt == nil {
-				f.postedAt = map[string]time.Time{}
+			if f.documentChangedAt == nil {
+				f.documentChangedAt = map[string]time.Time{}
 			}
-			f.postedAt[e.Post.Kind] = time.Now()
+			f.documentChangedAt[e.Post.Kind] = time.Now()
 		}
 		if e.Post.Kind == passwd.Kind || e.Post.Kind == sessionKind {
 			f.notifyPermissionsReduced()
@@ -187,56 +187,56 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 		return f.applyMembership(e, l.Index)
 	}
 	f.mu.Lock()
-	was, _ := f.state.Guest(e.Command.Guest)
+	before, _ := f.state.Guest(e.Command.Guest)
 	v := f.state.Apply(*e.Command, l.Index)
-	is, exists := f.state.Guest(e.Command.Guest)
+	after, exists := f.state.Guest(e.Command.Guest)
 	if !exists {
-		f.list.set(e.Command.Guest, nil)
+		f.cache.set(e.Command.Guest, nil)
 	} else if v.Applied {
-		f.list.set(is.Guest, new(is.Clone()))
+		f.cache.set(after.Guest, new(after.Clone()))
 	}
-	f.telling = v.Applied && e.Command.Guest != ""
-	tell := f.telling
+	f.notifying = v.Applied && e.Command.Guest != ""
+	notify := f.notifying
 	f.mu.Unlock()
-	if tell {
-		f.changed(v.Assignment, e.Command.Kind != raftstate.Delete)
-		f.decide(Decision{Index: l.Index, At: l.AppendedAt, Command: *e.Command, Was: was, Is: is})
+	if notify {
+		f.onChange(v.Assignment, e.Command.Kind != raftstate.Delete)
+		f.notifyDecision(Decision{Index: l.Index, At: l.AppendedAt, Command: *e.Command, Before: before, After: after})
 		f.mu.Lock()
-		f.telling = false
+		f.notifying = false
 		f.mu.Unlock()
 	}
 	return v
 }
 
-// admit returns why an entry is rejected without being applied, or "". All voters reject the same entries, whatever
+// checkEntry returns why an entry is rejected without being applied, or "". All voters reject the same entries, whatever
 // their version. err is the entry's decoding error, if any.
-func (f *fsm) admit(e entry, err error, l *raft.Log) string {
+func (f *fsm) checkEntry(e entry, err error, l *raft.Log) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.stuck != nil {
-		return f.stuck.Error()
+	if f.haltErr != nil {
+		return f.haltErr.Error()
 	}
-	need := e.need()
+	need := e.requiredLevel()
 	if err != nil {
-		var later struct {
+		var newer struct {
 			Level int `json:"level"`
 		}
-		if json.Unmarshal(l.Data, &later) != nil || later.Level <= Level {
+		if json.Unmarshal(l.Data, &newer) != nil || newer.Level <= Level {
 			return err.Error()
 		}
-		need = later.Level
+		need = newer.Level
 	}
 	if refused := f.membership.tooNew(need); refused != "" {
 		return refused
 	}
 	if need > Level {
-		f.stuck = fmt.Errorf("%w: entry %d of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, l.Index, need, Level)
-		f.outdated(f.stuck)
-		return f.stuck.Error()
+		f.haltErr = fmt.Errorf("%w: entry %d of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, l.Index, need, Level)
+		f.onOutdated(f.haltErr)
+		return f.haltErr.Error()
 	}
 	if need > max(f.membership.Floor, 1) {
 		f.membership.Floor = need
-		f.rose()
+		f.onFloorRaised()
 	}
 	return ""
 }
@@ -246,22 +246,22 @@ func (f *fsm) applyMembership(e entry, index uint64) raftstate.Verdict {
 	var refused string
 	switch {
 	case e.Enter != nil:
-		refused = f.membership.enter(*e.Enter)
+		refused = f.membership.register(*e.Enter)
 	case e.Issue != nil:
 		refused = f.membership.issue(*e.Issue)
 	case e.Gossip != nil:
-		refused = f.membership.takeKey(*e.Gossip)
+		refused = f.membership.setGossipKey(*e.Gossip)
 	default:
-		refused = f.membership.leave(e.Leave.Name)
+		refused = f.membership.remove(e.Leave.Name)
 	}
 	f.mu.Unlock()
 	if refused == "" {
-		f.joined()
+		f.onMembershipChange()
 	}
 	return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: index}
 }
 
-type image struct {
+type snapshotData struct {
 	Version    int             `json:"version"`
 	State      json.RawMessage `json:"pact"`
 	Membership membership      `json:"roster"`
@@ -270,20 +270,20 @@ type image struct {
 	Index      uint64          `json:"index,omitempty"` // last applied entry. Stored before level 2: 0
 }
 
-const imageVersion = 1
+const snapshotVersion = 1
 
 // Snapshot encodes the state immediately, which is cheap because the state is small.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if f.stuck != nil {
-		return nil, f.stuck
+	if f.haltErr != nil {
+		return nil, f.haltErr
 	}
 	p, err := f.state.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(image{Version: imageVersion, State: p, Membership: f.membership, Access: f.access, Documents: f.documents, Index: f.applied})
+	b, err := json.Marshal(snapshotData{Version: snapshotVersion, State: p, Membership: f.membership, Access: f.access, Documents: f.documents, Index: f.applied})
 	if err != nil {
 		return nil, fmt.Errorf("encode the snapshot: %w", err)
 	}
@@ -310,21 +310,21 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("read the snapshot: %w", err)
 	}
-	var i image
+	var i snapshotData
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&i); err != nil {
-		var later image
-		if json.Unmarshal(b, &later) == nil && later.Membership.Floor > Level {
-			return f.tooOldFor(later.Membership.Floor)
+		var newer snapshotData
+		if json.Unmarshal(b, &newer) == nil && newer.Membership.Floor > Level {
+			return f.rejectSnapshot(newer.Membership.Floor)
 		}
 		return fmt.Errorf("decode the snapshot: %w", err)
 	}
 	if i.Membership.Floor > Level {
-		return f.tooOldFor(i.Membership.Floor)
+		return f.rejectSnapshot(i.Membership.Floor)
 	}
-	if i.Version != imageVersion {
-		return fmt.Errorf("the snapshot has version %d, this program reads %d", i.Version, imageVersion)
+	if i.Version != snapshotVersion {
+		return fmt.Errorf("the snapshot has version %d, this program reads %d", i.Version, snapshotVersion)
 	}
 	p, err := raftstate.Restore(i.State)
 	if err != nil {
@@ -342,43 +342,43 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	old := f.state
 	f.state, f.membership, f.access, f.documents = p, i.Membership, i.Access, i.Documents
-	f.postedAt, f.restoredAt = nil, time.Now()
-	f.list = newCatalog(p.Guests())
-	f.applied, f.sure, f.stuck = i.Index, i.Index > 0, nil
+	f.documentChangedAt, f.restoredAt = nil, time.Now()
+	f.cache = newAssignmentCache(p.Guests())
+	f.applied, f.appliedKnown, f.haltErr = i.Index, i.Index > 0, nil
 	f.notifyPermissionsReduced()
 	if f.membership.Floor > 1 {
-		f.rose()
+		f.onFloorRaised()
 	}
 	f.mu.Unlock()
 	for _, a := range old.Guests() {
 		if _, ok := p.Guest(a.Guest); !ok {
-			f.changed(a, false)
-			f.decide(Decision{Index: i.Index, Was: a})
+			f.onChange(a, false)
+			f.notifyDecision(Decision{Index: i.Index, Before: a})
 		}
 	}
 	for _, a := range p.Guests() {
-		f.changed(a, true)
-		was, _ := old.Guest(a.Guest)
-		f.decide(Decision{Index: i.Index, Was: was, Is: a})
+		f.onChange(a, true)
+		before, _ := old.Guest(a.Guest)
+		f.notifyDecision(Decision{Index: i.Index, Before: before, After: a})
 	}
-	f.joined()
+	f.onMembershipChange()
 	return nil
 }
 
-// tooOldFor rejects a snapshot whose level this binary does not support.
-func (f *fsm) tooOldFor(level int) error {
+// rejectSnapshot rejects a snapshot whose level this binary does not support.
+func (f *fsm) rejectSnapshot(level int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.stuck = fmt.Errorf("%w: the snapshot of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, level, Level)
-	f.outdated(f.stuck)
-	return f.stuck
+	f.haltErr = fmt.Errorf("%w: the snapshot of its log needs cluster level %d, this version supports %d; install the version that the other members have", ErrOutdated, level, Level)
+	f.onOutdated(f.haltErr)
+	return f.haltErr
 }
 
-// why returns the error that has stopped the state machine, or nil.
-func (f *fsm) why() error {
+// haltError returns the error that has stopped the state machine, or nil.
+func (f *fsm) haltError() error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.stuck
+	return f.haltErr
 }
 
 func (f *fsm) guest(name string) (raftstate.Assignment, bool) {
@@ -392,14 +392,14 @@ func (f *fsm) guest(name string) (raftstate.Assignment, bool) {
 func (f *fsm) guests() []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.list.all.lend()
+	return f.cache.all.sharedCopy()
 }
 
 // guestsOf is like guests, but returns only those whose spec lists host.
 func (f *fsm) guestsOf(host string) []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.list.byHost[host].lend()
+	return f.cache.byHost[host].sharedCopy()
 }
 
 func (f *fsm) members() []Member {
@@ -407,7 +407,7 @@ func (f *fsm) members() []Member {
 	defer f.mu.RUnlock()
 	all := f.membership.list()
 	for i, m := range all {
-		all[i] = m.told()
+		all[i] = m.withSplitVersion()
 	}
 	return all
 }
@@ -416,19 +416,19 @@ func (f *fsm) member(name string) (Member, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	m, ok := f.membership.Members[name]
-	return m.told(), ok
+	return m.withSplitVersion(), ok
 }
 
-// registered reports whether the membership table contains exactly m.
-func (f *fsm) registered(m Member) bool {
+// isRegistered reports whether the membership table contains exactly m.
+func (f *fsm) isRegistered(m Member) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.membership.Members[m.Name] == m
 }
 
-// removed returns the Raft IDs that must not be in the Raft configuration. It omits IDs that are registered again:
+// removedIDs returns the Raft IDs that must not be in the Raft configuration. It omits IDs that are registered again:
 // after a member was cloned, the original or the clone may return with a log that had been replaced.
-func (f *fsm) removed() []string {
+func (f *fsm) removedIDs() []string {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return slices.DeleteFunc(slices.Clone(f.membership.Removed), func(id string) bool {

@@ -33,24 +33,24 @@ func TestMembershipTable(t *testing.T) {
 			t.Error(refused)
 		}
 	}
-	ok(r.enter(member("a", "1", "s1")))
-	ok(r.enter(member("a", "1", "s1")))
+	ok(r.register(member("a", "1", "s1")))
+	ok(r.register(member("a", "1", "s1")))
 	// A lost log: another Raft id under the same certificate.
-	ok(r.enter(member("a", "2", "s1")))
+	ok(r.register(member("a", "2", "s1")))
 	if len(r.Removed) != 1 || r.Removed[0] != "host:a:1" || len(r.Revoked) != 0 {
 		t.Errorf("%+v", r)
 	}
-	ok(r.leave("a"))
-	if refused := r.enter(member("a", "3", "s1")); !strings.Contains(refused, "removed") {
+	ok(r.remove("a"))
+	if refused := r.register(member("a", "3", "s1")); !strings.Contains(refused, "removed") {
 		t.Errorf("a removed member came back with its old certificate: %q", refused)
 	}
-	ok(r.enter(member("a", "3", "s2")))
-	if refused := r.leave("b"); refused == "" {
+	ok(r.register(member("a", "3", "s2")))
+	if refused := r.remove("b"); refused == "" {
 		t.Error("somebody left who was not there")
 	}
 	bad := member("b", "1", "s3")
 	bad.RaftID = "witness:b:1"
-	if refused := r.enter(bad); refused == "" {
+	if refused := r.register(bad); refused == "" {
 		t.Error("a host registered as a witness")
 	}
 }
@@ -66,7 +66,7 @@ func TestMembershipRenewals(t *testing.T) {
 	r := newMembership()
 	enter := func(m Member, want bool) {
 		t.Helper()
-		if why := r.enter(m); (why == "") != want {
+		if why := r.register(m); (why == "") != want {
 			t.Errorf("%s: %q", m.Serial, why)
 		}
 	}
@@ -89,11 +89,11 @@ func TestMembershipRenewals(t *testing.T) {
 	enter(renewed("s4", ""), true)
 	has("s3", "s1", "s2")
 	enter(renewed("s3", "s4"), false)
-	for i := range replacedMax + 2 {
+	for i := range maxReplaced + 2 {
 		enter(renewed(fmt.Sprint("s", 5+i), fmt.Sprint("s", 4+i)), true)
 	}
 	has("s3", "s1", "s2", "s4", "s5")
-	if why := r.leave("a"); why != "" || len(r.Replaced) != 0 || len(r.Revoked) != 3+replacedMax+3 {
+	if why := r.remove("a"); why != "" || len(r.Replaced) != 0 || len(r.Revoked) != 3+maxReplaced+3 {
 		t.Errorf("%q %+v", why, r)
 	}
 }
@@ -102,7 +102,7 @@ func TestMembershipRenewals(t *testing.T) {
 func TestMembershipIssuedCertificates(t *testing.T) {
 	r := newMembership()
 	for _, m := range []Member{member("a", "1", "s1"), member("b", "1", "t1")} {
-		if why := r.enter(m); why != "" {
+		if why := r.register(m); why != "" {
 			t.Fatal(why)
 		}
 	}
@@ -121,10 +121,10 @@ func TestMembershipIssuedCertificates(t *testing.T) {
 	// a registers with one of the two; the other one goes with the first when a fears for its key.
 	m := member("a", "1", "s2")
 	m.Replaces = "s1"
-	if why := r.enter(m); why != "" || !slices.Equal(r.Issued, []certificate{{"b", "t2"}, {"a", "s3"}}) && !slices.Equal(r.Issued, []certificate{{"a", "s3"}, {"b", "t2"}}) {
+	if why := r.register(m); why != "" || !slices.Equal(r.Issued, []certificate{{"b", "t2"}, {"a", "s3"}}) && !slices.Equal(r.Issued, []certificate{{"a", "s3"}, {"b", "t2"}}) {
 		t.Errorf("%q %v", why, r.Issued)
 	}
-	if why := r.leave("a"); why != "" {
+	if why := r.remove("a"); why != "" {
 		t.Error(why)
 	}
 	slices.Sort(r.Revoked)
@@ -134,12 +134,12 @@ func TestMembershipIssuedCertificates(t *testing.T) {
 	if r.issue(certificate{"a", "s4"}) == "" || r.issue(certificate{"b", "s1"}) == "" {
 		t.Error("a certificate for who has left, or one that was taken back")
 	}
-	for i := range 2 * replacedMax {
+	for i := range 2 * maxReplaced {
 		if why := r.issue(certificate{"b", fmt.Sprint("t", 10+i)}); why != "" {
 			t.Error(why)
 		}
 	}
-	if len(r.Issued) != replacedMax || !slices.Contains(r.Revoked, "t2") {
+	if len(r.Issued) != maxReplaced || !slices.Contains(r.Revoked, "t2") {
 		t.Errorf("issued %v, revoked %v", r.Issued, r.Revoked)
 	}
 }
@@ -151,16 +151,16 @@ func apply(f *fsm, index uint64, b []byte) raftstate.Verdict {
 // Who waits for a guest's term gives its process an order next: that process has to know its role by then.
 func TestATermIsKnownOnceItWasTold(t *testing.T) {
 	f, told := newFSM(), false
-	f.changed = func(a raftstate.Assignment, _ bool) {
-		if told = true; f.knows("g", a.Term) {
+	f.onChange = func(a raftstate.Assignment, _ bool) {
+		if told = true; f.reachedTerm("g", a.Term) {
 			t.Error("it is known before the guest's process can know of it")
 		}
 	}
-	if !f.knows("g", 1) {
+	if !f.reachedTerm("g", 1) {
 		t.Error("a guest that there is not is waited for")
 	}
 	v := apply(f, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}}))
-	if term := v.Assignment.Term; !v.Applied || !told || !f.knows("g", term) || f.knows("g", term+1) {
+	if term := v.Assignment.Term; !v.Applied || !told || !f.reachedTerm("g", term) || f.reachedTerm("g", term+1) {
 		t.Errorf("%+v, told: %t", v, told)
 	}
 }
@@ -181,11 +181,11 @@ func TestSnapshotOfAll(t *testing.T) {
 	}
 	o := newFSM()
 	var told []string
-	o.changed = func(a raftstate.Assignment, exists bool) { told = append(told, a.Guest) }
+	o.onChange = func(a raftstate.Assignment, exists bool) { told = append(told, a.Guest) }
 	if v := apply(o, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "old", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}})); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	if !o.has(1) || o.has(2) {
+	if !o.hasApplied(1) || o.hasApplied(2) {
 		t.Errorf("one entry, and %d are in it", o.lastApplied())
 	}
 	told = nil
@@ -196,17 +196,17 @@ func TestSnapshotOfAll(t *testing.T) {
 	if len(told) != 2 || told[0] != "old" || told[1] != "g" {
 		t.Errorf("told of %v", told)
 	}
-	if got, ok := o.member("a"); !ok || got != m.told() {
+	if got, ok := o.member("a"); !ok || got != m.withSplitVersion() {
 		t.Errorf("the roster: %+v", o.members())
 	}
 	if got, err := o.access.Who(token, time.Now()); err != nil || !reflect.DeepEqual(got, user) {
 		t.Errorf("the users: %+v", o.access)
 	}
-	if !o.has(3) || o.has(4) {
+	if !o.hasApplied(3) || o.hasApplied(4) {
 		t.Errorf("three entries, and %d are in it", o.lastApplied())
 	}
 	// A snapshot of a version that did not keep the index keeps nobody waiting for what it may hold.
-	if err := o.Restore(io.NopCloser(strings.NewReader(strings.TrimSuffix(string(b), `,"index":3}`) + "}"))); err != nil || !o.has(3) || o.lastApplied() != 0 {
+	if err := o.Restore(io.NopCloser(strings.NewReader(strings.TrimSuffix(string(b), `,"index":3}`) + "}"))); err != nil || !o.hasApplied(3) || o.lastApplied() != 0 {
 		t.Errorf("without an index: %v, %d", err, o.lastApplied())
 	}
 	for _, bad := range []string{"", "{}", `{"version":2}`, strings.Replace(string(b), `"roster"`, `"rooster"`, 1), strings.Replace(string(b), `"operator"`, `"god"`, 1)} {
@@ -220,7 +220,7 @@ func TestSnapshotOfAll(t *testing.T) {
 func FuzzEntry(f *testing.F) {
 	m := member("a", "1", "s1")
 	_, user := auth.NewToken(strings.Repeat("ab", 32), "jane", auth.Viewer, 7)
-	for _, e := range []entry{{Enter: &m}, {Leave: &leave{Name: "a"}}, {Leave: &leave{Name: "a", ChangeKey: true}}, {Gossip: &gossipKey{Key: make([]byte, gossipKeyBytes)}}, {Access: &auth.Change{Add: &user}}, {Access: &auth.Change{Remove: &user}}, {Issue: &certificate{"a", "s2"}}, {Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte(`{"a": "<"}`)}}, {Post: &docstore.Change{Kind: "note", Name: "n"}}, {Command: &raftstate.Command{Kind: raftstate.NoOp}}} {
+	for _, e := range []entry{{Enter: &m}, {Leave: &leaveRequest{Name: "a"}}, {Leave: &leaveRequest{Name: "a", ChangeKey: true}}, {Gossip: &gossipKey{Key: make([]byte, gossipKeyBytes)}}, {Access: &auth.Change{Add: &user}}, {Access: &auth.Change{Remove: &user}}, {Issue: &certificate{"a", "s2"}}, {Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte(`{"a": "<"}`)}}, {Post: &docstore.Change{Kind: "note", Name: "n"}}, {Command: &raftstate.Command{Kind: raftstate.NoOp}}} {
 		b, err := encodeEntry(e)
 		if err != nil {
 			f.Fatal(err)

@@ -26,39 +26,39 @@ type gossipKey struct {
 
 const gossipKeyBytes = 32
 
-// ended returns the number of revoked certificates. It never decreases.
-func (r *membership) ended() int { return len(r.Revoked) + len(r.GivenUp) }
+// revokedCount returns the number of revoked certificates. It never decreases.
+func (r *membership) revokedCount() int { return len(r.Revoked) + len(r.GivenUp) }
 
-// wantsKey reports whether a revoked member may know the gossip key.
-func (r *membership) wantsKey() bool {
+// needsNewKey reports whether a revoked member may know the gossip key.
+func (r *membership) needsNewKey() bool {
 	covered := 0
 	if r.Gossip != nil {
 		covered = r.Gossip.Covers
 	}
-	return r.Floor >= gossipKeyLevel && r.ended() > covered
+	return r.Floor >= gossipKeyLevel && r.revokedCount() > covered
 }
 
 // gossipKeyLevel is the level of an entry that carries a key.
 const gossipKeyLevel = 2
 
-// takeKey stores a new key. If two leaders generated a key for the same revocation, the first one wins.
-func (r *membership) takeKey(k gossipKey) string {
+// setGossipKey stores a new key. If two leaders generated a key for the same revocation, the first one wins.
+func (r *membership) setGossipKey(k gossipKey) string {
 	switch {
 	case len(k.Key) != gossipKeyBytes:
 		return fmt.Sprintf("a key for gossip has %d bytes, and not %d", gossipKeyBytes, len(k.Key))
-	case !r.wantsKey():
+	case !r.needsNewKey():
 		return "gossip has a new key already"
 	}
-	r.Gossip = &gossipKey{Key: k.Key, Covers: r.ended()}
+	r.Gossip = &gossipKey{Key: k.Key, Covers: r.revokedCount()}
 	return ""
 }
 
-// drawKey proposes a new gossip key if one is needed. It runs on the leader.
-func (n *Node) drawKey(ctx context.Context) {
+// rotateGossipKey proposes a new gossip key if one is needed. It runs on the leader.
+func (n *Node) rotateGossipKey(ctx context.Context) {
 	n.fsm.mu.RLock()
-	wants := n.fsm.membership.wantsKey()
+	needed := n.fsm.membership.needsNewKey()
 	n.fsm.mu.RUnlock()
-	if !wants {
+	if !needed {
 		return
 	}
 	key := make([]byte, gossipKeyBytes)
@@ -84,5 +84,5 @@ func (n *Node) GossipKey() []byte {
 // gossip key rotated.
 func (n *Node) Remove(ctx context.Context, name, operator string) (raftstate.Verdict, error) {
 	level, _ := n.Level() // a member that is down may be registered at level 1
-	return n.submit(ctx, entry{Leave: &leave{Name: name, Operator: operator, ChangeKey: level >= gossipKeyLevel}})
+	return n.submit(ctx, entry{Leave: &leaveRequest{Name: name, Operator: operator, ChangeKey: level >= gossipKeyLevel}})
 }

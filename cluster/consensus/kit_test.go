@@ -238,10 +238,10 @@ func (m *machine) start() {
 		Removed:  func(err error) { m.removal <- err },
 		Stalled:  func(err error) { m.stalled <- err },
 		Identity: m.id, Port: m.port, Client: m.client, Dir: filepath.Join(m.dir, "raft"), Timeouts: timeouts(),
-		Self:  Member{Name: m.name, Role: m.cluster.Role, ClusterAddress: m.address, GossipAddress: "127.0.0.1:1"},
-		Found: m.cluster.Founder, Seeds: m.cluster.Seeds, Log: log,
-		Founded: func() error { m.cluster.Founder = false; return m.cluster.Store(m.pki()) },
-		Pace:    &durable.LatencyMonitor{Hook: func(string) { m.disk.RLock(); defer m.disk.RUnlock() }},
+		Self:      Member{Name: m.name, Role: m.cluster.Role, ClusterAddress: m.address, GossipAddress: "127.0.0.1:1"},
+		Bootstrap: m.cluster.Founder, Seeds: m.cluster.Seeds, Log: log,
+		Bootstrapped: func() error { m.cluster.Founder = false; return m.cluster.Store(m.pki()) },
+		Pace:         &durable.LatencyMonitor{Hook: func(string) { m.disk.RLock(); defer m.disk.RUnlock() }},
 		Changed: func(a raftstate.Assignment, exists bool) {
 			m.mu.Lock()
 			if exists {
@@ -254,7 +254,7 @@ func (m *machine) start() {
 			if hook != nil {
 				hook(a)
 			}
-			poke(m.signal)
+			signal(m.signal)
 		},
 	})
 	if errors.Is(err, ErrRemoved) {

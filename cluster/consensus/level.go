@@ -44,31 +44,33 @@ const Level = 6
 // ErrOutdated means that the cluster's log requires a higher level than this binary supports.
 var ErrOutdated = errors.New("this program is too old for the cluster")
 
-// levelMark separates the version from the level in Member.Version. The level is stored there because level 1 voters
+// levelSeparator separates the version from the level in Member.Version. The level is stored there because level 1 voters
 // accept any text in that field, but no additional field.
-const levelMark = " level "
+const levelSeparator = " level "
 
-func withLevel(version string, level int) string { return version + levelMark + strconv.Itoa(level) }
+func withLevel(version string, level int) string {
+	return version + levelSeparator + strconv.Itoa(level)
+}
 
 // splitVersion splits a stored Member.Version into the version and the level.
 func splitVersion(text string) (version string, level int) {
-	if i := strings.LastIndex(text, levelMark); i >= 0 {
-		if n, err := strconv.Atoi(text[i+len(levelMark):]); err == nil && n > 0 {
+	if i := strings.LastIndex(text, levelSeparator); i >= 0 {
+		if n, err := strconv.Atoi(text[i+len(levelSeparator):]); err == nil && n > 0 {
 			return text[:i], n
 		}
 	}
 	return text, 1
 }
 
-// told returns the member as callers see it, with the level moved from Version to Level.
-func (m Member) told() Member {
+// withSplitVersion returns the member as callers see it, with the level moved from Version to Level.
+func (m Member) withSplitVersion() Member {
 	m.Version, m.Level = splitVersion(m.Version)
 	return m
 }
 
-// need returns the level that an entry requires: the maximum of the level tags on its non-zero fields and the Level
+// requiredLevel returns the level that an entry requires: the maximum of the level tags on its non-zero fields and the Level
 // methods of its values.
-func (e entry) need() int {
+func (e entry) requiredLevel() int {
 	level := levelOf(reflect.ValueOf(e))
 	if e.Level != 0 {
 		level = max(level, e.Level, 2) // level 1 voters reject the Level field itself
@@ -151,7 +153,7 @@ func (n *Node) Level() (level int, behind []string) {
 func (n *Node) tooNew(e entry) string {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return n.fsm.membership.tooNew(e.need())
+	return n.fsm.membership.tooNew(e.requiredLevel())
 }
 
 // CheckLevel returns an error if the cluster's level is below need. The error names the members to upgrade.
@@ -166,18 +168,18 @@ func (n *Node) CheckLevel(need int) error {
 
 // CheckCommand is CheckLevel for the level that a command's kind and fields need.
 func (n *Node) CheckCommand(c raftstate.Command) error {
-	return n.CheckLevel(entry{Command: &c}.need())
+	return n.CheckLevel(entry{Command: &c}.requiredLevel())
 }
 
-// awaitFirst waits until a newly bootstrapped cluster has a member. Until then, voters reject every entry above level
+// awaitFirstMember waits until a newly bootstrapped cluster has a member. Until then, voters reject every entry above level
 // 1.
-func (n *Node) awaitFirst(ctx context.Context, e entry) {
-	none := func() bool {
+func (n *Node) awaitFirstMember(ctx context.Context, e entry) {
+	noMembers := func() bool {
 		n.fsm.mu.RLock()
 		defer n.fsm.mu.RUnlock()
 		return len(n.fsm.membership.Members) == 0
 	}
-	for e.need() > 1 && none() && throttle.Sleep(ctx, retry) {
+	for e.requiredLevel() > 1 && noMembers() && throttle.Sleep(ctx, retryInterval) {
 	}
 }
 
@@ -189,10 +191,10 @@ func (n *Node) preventDowngrade(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.rose:
+		case <-n.floorRaised:
 		}
 		for {
-			err := answer(ctx, n.raft.Snapshot())
+			err := awaitFuture(ctx, n.raft.Snapshot())
 			if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 				err = n.snaps.keepNewest()
 			}

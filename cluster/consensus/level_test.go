@@ -83,14 +83,14 @@ func TestLevelOfAVersion(t *testing.T) {
 	}
 }
 
-// book applies entries as a log would bring them.
-type book struct {
+// testLogWriter applies entries as a log would bring them.
+type testLogWriter struct {
 	t *testing.T
 	*fsm
 	index uint64
 }
 
-func (b *book) say(e entry) raftstate.Verdict {
+func (b *testLogWriter) propose(e entry) raftstate.Verdict {
 	b.t.Helper()
 	text, err := encodeEntry(e)
 	if err != nil {
@@ -99,21 +99,21 @@ func (b *book) say(e entry) raftstate.Verdict {
 	return b.write(text)
 }
 
-func (b *book) write(text []byte) raftstate.Verdict {
+func (b *testLogWriter) write(text []byte) raftstate.Verdict {
 	b.index++
 	v, _ := b.Apply(&raft.Log{Index: b.index, Data: text}).(raftstate.Verdict)
 	return v
 }
 
-func (b *book) enter(name string, level int) raftstate.Verdict {
+func (b *testLogWriter) enter(name string, level int) raftstate.Verdict {
 	m := member(name, "1", "s-"+name)
 	if m.Version = "v1"; level > 1 {
 		m.Version = withLevel("v2", level)
 	}
-	return b.say(entry{Enter: &m})
+	return b.propose(entry{Enter: &m})
 }
 
-func (b *book) bytes() string {
+func (b *testLogWriter) bytes() string {
 	b.t.Helper()
 	s, err := b.Snapshot()
 	if err != nil {
@@ -135,12 +135,12 @@ func command(kind raftstate.Kind, id string) entry {
 
 // What one member does not understand nobody applies, and nothing of it is in the state but that the log went on.
 func TestNothingBeyondTheLowestLevel(t *testing.T) {
-	b := &book{t: t, fsm: newFSM()}
+	b := &testLogWriter{t: t, fsm: newFSM()}
 	b.enter("a", 2)
 	b.enter("b", 1)
-	b.say(command(raftstate.Create, "1"))
+	b.propose(command(raftstate.Create, "1"))
 	before := b.bytes()
-	v := b.say(command(raftstate.SetPanic, "2"))
+	v := b.propose(command(raftstate.SetPanic, "2"))
 	if v.Applied || !strings.Contains(v.Reason, "upgrade b (version v1)") || strings.Contains(v.Reason, "a (") {
 		t.Errorf("%+v", v)
 	}
@@ -160,7 +160,7 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	if v := b.enter("b", 2); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	if v := b.say(command(raftstate.SetPanic, "3")); !v.Applied || v.Assignment.Spec.OnPanic != raftstate.PanicKeep {
+	if v := b.propose(command(raftstate.SetPanic, "3")); !v.Applied || v.Assignment.Spec.OnPanic != raftstate.PanicKeep {
 		t.Errorf("%+v", v)
 	}
 	// From now on nobody can follow who does not understand it.
@@ -183,10 +183,10 @@ func TestAProgramThatIsTooOld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			later := fmt.Sprintf(later, Level+1)
 			var told error
-			b := &book{t: t, fsm: newFSM()}
-			b.outdated = func(err error) { told = err }
+			b := &testLogWriter{t: t, fsm: newFSM()}
+			b.onOutdated = func(err error) { told = err }
 			b.enter("a", 2)
-			b.say(command(raftstate.Create, "1"))
+			b.propose(command(raftstate.Create, "1"))
 			if v := b.write([]byte(later)); v.Applied || told != nil {
 				t.Fatalf("said while the cluster was of level 2: %+v, %v", v, told)
 			}
@@ -195,7 +195,7 @@ func TestAProgramThatIsTooOld(t *testing.T) {
 			if v := b.write([]byte(later)); v.Applied || !errors.Is(told, ErrOutdated) {
 				t.Errorf("%+v, %v", v, told)
 			}
-			if v := b.say(command(raftstate.Delete, "2")); v.Applied || len(b.guests()) != 1 || b.lastApplied() != applied {
+			if v := b.propose(command(raftstate.Delete, "2")); v.Applied || len(b.guests()) != 1 || b.lastApplied() != applied {
 				t.Errorf("it went on: %+v", v)
 			}
 			if _, err := b.Snapshot(); !errors.Is(err, ErrOutdated) {
@@ -213,19 +213,19 @@ func TestSnapshotOfALaterLevel(t *testing.T) {
 	} {
 		text = fmt.Sprintf(text, Level+1)
 		f := newFSM()
-		if err := f.Restore(io.NopCloser(strings.NewReader(text))); !errors.Is(err, ErrOutdated) || !errors.Is(f.why(), ErrOutdated) {
+		if err := f.Restore(io.NopCloser(strings.NewReader(text))); !errors.Is(err, ErrOutdated) || !errors.Is(f.haltError(), ErrOutdated) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
-	b := &book{t: t, fsm: newFSM()}
+	b := &testLogWriter{t: t, fsm: newFSM()}
 	b.enter("a", 2)
-	b.say(command(raftstate.Create, "1"))
-	b.say(command(raftstate.SetPanic, "2"))
+	b.propose(command(raftstate.Create, "1"))
+	b.propose(command(raftstate.SetPanic, "2"))
 	f := newFSM()
 	if err := f.Restore(io.NopCloser(strings.NewReader(b.bytes()))); err != nil || f.membership.Floor != 2 {
 		t.Errorf("%v: %+v", err, f.membership)
 	}
-	var i image
+	var i snapshotData
 	if err := json.Unmarshal([]byte(b.bytes()), &i); err != nil || i.Membership.Floor != 2 {
 		t.Errorf("%v: floor %d", err, i.Membership.Floor)
 	}
@@ -261,11 +261,11 @@ func TestTheFirstOrdersWaitForAMember(t *testing.T) {
 	order := entry{Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte("1")}}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	n.awaitFirst(ended, order) // comes back
+	n.awaitFirstMember(ended, order) // comes back
 	m, ready := member("a", "1", "s1"), make(chan struct{})
 	m.Version = withLevel("v", Level)
 	go func() {
-		n.awaitFirst(t.Context(), order)
+		n.awaitFirstMember(t.Context(), order)
 		close(ready)
 	}()
 	if v := apply(n.fsm, 1, mustEncode(t, entry{Enter: &m})); !v.Applied {

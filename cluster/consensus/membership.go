@@ -86,20 +86,20 @@ type certificate struct {
 }
 
 const (
-	membersMax = 1024
-	removedMax = 256
-	// replacedMax limits a member's certificates in each of Replaced and Issued.
-	replacedMax = 4
+	maxMembers = 1024
+	maxRemoved = 256
+	// maxReplaced limits a member's certificates in each of Replaced and Issued.
+	maxReplaced = 4
 )
 
 func newMembership() membership { return membership{Members: map[string]Member{}} }
 
-// enter registers a member, or updates its record.
-func (r *membership) enter(m Member) string {
+// register registers a member, or updates its record.
+func (r *membership) register(m Member) string {
 	if err := m.check(); err != nil {
 		return err.Error()
 	}
-	if slices.Contains(r.Revoked, m.Serial) || r.gaveUp(m.Serial) {
+	if slices.Contains(r.Revoked, m.Serial) || r.isAbandoned(m.Serial) {
 		return fmt.Sprintf("%s was removed from the cluster; it can join again with a new token", m.Name)
 	}
 	if slices.Contains(r.Replaced, certificate{m.Name, m.Serial}) {
@@ -111,11 +111,11 @@ func (r *membership) enter(m Member) string {
 			version, m.Name, r.Floor, level)
 	}
 	old, known := r.Members[m.Name]
-	if !known && len(r.Members) >= membersMax {
+	if !known && len(r.Members) >= maxMembers {
 		return fmt.Sprintf("the cluster has %d members already", len(r.Members))
 	}
 	if known && old.RaftID != m.RaftID {
-		r.Removed = bounded(r.Removed, old.RaftID)
+		r.Removed = appendBounded(r.Removed, old.RaftID)
 	}
 	r.Issued = slices.DeleteFunc(r.Issued, func(c certificate) bool { return c == certificate{m.Name, m.Serial} })
 	switch {
@@ -133,7 +133,7 @@ func (r *membership) enter(m Member) string {
 
 // replace keeps a renewed certificate valid alongside its successor.
 func (r *membership) replace(name, serial string) {
-	r.Replaced = r.keep(r.Replaced, certificate{name, serial})
+	r.Replaced = r.appendCertificate(r.Replaced, certificate{name, serial})
 }
 
 // issue records a certificate before the member receives it.
@@ -146,14 +146,14 @@ func (r *membership) issue(c certificate) string {
 		return fmt.Sprintf("%q is not the serial number of a new certificate of %s", c.Serial, c.Name)
 	}
 	if !slices.Contains(r.Issued, c) {
-		r.Issued = r.keep(r.Issued, c)
+		r.Issued = r.appendCertificate(r.Issued, c)
 	}
 	return ""
 }
 
 // appendCertificate appends c to list. If the member then has more than maxReplaced certificates there, its oldest is
 // revoked.
-func (r *membership) keep(list []certificate, c certificate) []certificate {
+func (r *membership) appendCertificate(list []certificate, c certificate) []certificate {
 	list = append(list, c)
 	n := 0
 	for _, o := range list {
@@ -161,7 +161,7 @@ func (r *membership) keep(list []certificate, c certificate) []certificate {
 			n++
 		}
 	}
-	if n > replacedMax {
+	if n > maxReplaced {
 		i := slices.IndexFunc(list, func(o certificate) bool { return o.Name == c.Name })
 		r.Revoked = append(r.Revoked, list[i].Serial)
 		list = slices.Delete(list, i, i+1)
@@ -172,33 +172,33 @@ func (r *membership) keep(list []certificate, c certificate) []certificate {
 // revoke revokes all of a member's certificates.
 func (r *membership) revoke(m Member) {
 	r.Revoked = append(r.Revoked, m.Serial)
-	dead := func(o certificate) bool {
+	revokeIfOwned := func(o certificate) bool {
 		if o.Name == m.Name {
 			r.Revoked = append(r.Revoked, o.Serial)
 		}
 		return o.Name == m.Name
 	}
-	r.Replaced = slices.DeleteFunc(r.Replaced, dead)
-	r.Issued = slices.DeleteFunc(r.Issued, dead)
+	r.Replaced = slices.DeleteFunc(r.Replaced, revokeIfOwned)
+	r.Issued = slices.DeleteFunc(r.Issued, revokeIfOwned)
 }
 
-// leave permanently removes a member.
-func (r *membership) leave(name string) string {
+// remove permanently removes a member.
+func (r *membership) remove(name string) string {
 	m, ok := r.Members[name]
 	if !ok {
 		return fmt.Sprintf("there is no member %q", name)
 	}
 	delete(r.Members, name)
-	r.Removed = bounded(r.Removed, m.RaftID)
+	r.Removed = appendBounded(r.Removed, m.RaftID)
 	r.revoke(m)
 	return ""
 }
 
 // abandon removes a member during a recovery. It may return with its own log, and must then be notified of the
 // recovery.
-func (r *membership) giveUp(name string) {
+func (r *membership) abandon(name string) {
 	before := len(r.Revoked)
-	if r.leave(name) != "" {
+	if r.remove(name) != "" {
 		return
 	}
 	for _, serial := range r.Revoked[before:] {
@@ -207,9 +207,9 @@ func (r *membership) giveUp(name string) {
 	r.Revoked = r.Revoked[:before]
 }
 
-// takesOut returns an error that wraps ErrRemoved if raftID was removed and has not registered again. It returns nil
+// checkRemoved returns an error that wraps ErrRemoved if raftID was removed and has not registered again. It returns nil
 // otherwise, including for an unknown ID.
-func (f *fsm) takesOut(raftID string) error {
+func (f *fsm) checkRemoved(raftID string) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	name, _, _ := splitRaftID(raftID)
@@ -221,13 +221,13 @@ func (f *fsm) takesOut(raftID string) error {
 
 func (r *membership) isRevoked(serial string) bool { return slices.Contains(r.Revoked, serial) }
 
-func (r *membership) gaveUp(serial string) bool {
+func (r *membership) isAbandoned(serial string) bool {
 	return slices.ContainsFunc(r.GivenUp, func(c certificate) bool { return c.Serial == serial })
 }
 
-func bounded(list []string, s string) []string {
-	if len(list) >= removedMax {
-		list = slices.Delete(list, 0, len(list)-removedMax+1)
+func appendBounded(list []string, s string) []string {
+	if len(list) >= maxRemoved {
+		list = slices.Delete(list, 0, len(list)-maxRemoved+1)
 	}
 	return append(list, s)
 }

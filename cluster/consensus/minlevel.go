@@ -36,7 +36,7 @@ func (n *Node) checkPeerLevels(ctx context.Context) error {
 		}
 		wg.Go(func() {
 			// An empty State comes from a member that is still starting, and does not report its level.
-			if s, err := n.ask(ctx, "raft", string(m.at()), minLevelTimeout); err == nil && s.State != "" && s.Level < MinLevel {
+			if s, err := n.fetchStatus(ctx, "raft", string(m.raftAddress()), minLevelTimeout); err == nil && s.State != "" && s.Level < MinLevel {
 				old[i] = fmt.Sprintf("%s (version %s)", m.Name, release.Name(m.Version))
 			}
 		})

@@ -28,8 +28,8 @@ func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	var lose atomic.Bool
 	lose.Store(true)
 	w.node.trans.mu.Lock()
-	hand := w.node.trans.hand
-	w.node.trans.hand = func(rpc raft.RPC) { // heartbeats take another way
+	hand := w.node.trans.dispatch
+	w.node.trans.dispatch = func(rpc raft.RPC) { // heartbeats take another way
 		if _, entries := rpc.Command.(*raft.AppendEntriesRequest); entries && lose.Load() {
 			rpc.Respond(nil, errors.New("this got lost"))
 			return
@@ -43,7 +43,7 @@ func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	id := func(m *machine) raft.ServerID { return raft.ServerID(m.node.Status().RaftID) }
 	var well map[raft.ServerID]bool
 	eventually(t, "b is well", func() bool {
-		well = a.node.healthyServers(t.Context(), a.node.servers(), &memberHealth{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}})
+		well = a.node.healthyServers(t.Context(), a.node.servers(), &memberHealth{healthySince: map[raft.ServerID]time.Time{}, unhealthySince: map[raft.ServerID]time.Time{}})
 		return well[id(b)]
 	})
 	if well[id(w)] {

@@ -36,8 +36,8 @@ type Options struct {
 	Dir      string // directory of the Raft log
 	Timeouts config.Timeouts
 	// Bootstrap lets the node create a new cluster if it has no log. Bootstrapped is called once that is done.
-	Found   bool
-	Founded func() error
+	Bootstrap    bool
+	Bootstrapped func() error
 	// Seeds are the members to contact while the Raft configuration is still empty.
 	Seeds []pki.Seed
 	// Changed is called, in log order, with every assignment that an applied entry has touched. exists is false if the
@@ -45,11 +45,11 @@ type Options struct {
 	Changed func(a raftstate.Assignment, exists bool)
 	// Decided, if not nil, is called in log order for each change of who may run a guest. It must not block.
 	Decided func(Decision)
-	// Joined is called when the membership has changed. It must not block.
-	Joined func()
-	// Seated is called when this node, as the leader, has promoted a member to voter or demoted it. lost is true if the
+	// MembershipChanged is called when the membership has changed. It must not block.
+	MembershipChanged func()
+	// SuffrageChanged is called when this node, as the leader, has promoted a member to voter or demoted it. lost is true if the
 	// reason is that the member was unavailable for too long. It must not block.
-	Seated func(name string, role pki.Role, votes, lost bool)
+	SuffrageChanged func(name string, role pki.Role, votes, lost bool)
 	// Removed is called once if this member was removed from the cluster, which makes all its decisions void. The error
 	// wraps ErrRemoved. It must not block.
 	Removed func(error)
@@ -59,18 +59,18 @@ type Options struct {
 	// Reverted is called by Open if the log in Dir was rolled back. why wraps ErrReverted, and aside is where the old
 	// log was moved.
 	Reverted func(why error, aside string)
-	// Place identifies where Dir is stored. If it differs from the last start, the directory was copied or moved. Empty
+	// Location identifies where Dir is stored. If it differs from the last start, the directory was copied or moved. Empty
 	// disables this check.
-	Place string
+	Location string
 	// Peers are addresses of other members, as configured by the operator.
 	Peers []string
 	// Movable is true if this member may be started elsewhere while it is still running here.
 	Movable bool
-	// Copied is called repeatedly while two instances of a member are running. It must not block.
-	Copied func(name, text string)
-	// Ordered is called for each applied operator request that another member has proposed through this one. It must
+	// Cloned is called repeatedly while two instances of a member are running. It must not block.
+	Cloned func(name, text string)
+	// Forwarded is called for each applied operator request that another member has proposed through this one. It must
 	// not block.
-	Ordered func(Order)
+	Forwarded func(Operation)
 	// Pace, if set, monitors each write to the Raft log.
 	Pace *durable.LatencyMonitor
 	Log  *zap.Logger
@@ -78,34 +78,34 @@ type Options struct {
 
 // Node is this member's Raft node.
 type Node struct {
-	o     Options
-	raft  *raft.Raft
-	store *raftboltdb.BoltStore
-	snaps snapshots
-	trans *transport
-	fsm   *fsm
-	log   *zap.Logger
-	said  *peerCommits        // commit indexes reported by other voters
-	full  *cached.Value[bool] // the log's file system is nearly full
+	o           Options
+	raft        *raft.Raft
+	store       *raftboltdb.BoltStore
+	snaps       snapshots
+	trans       *transport
+	fsm         *fsm
+	log         *zap.Logger
+	peerCommits *peerCommits        // commit indexes reported by other voters
+	lowSpace    *cached.Value[bool] // the log's file system is nearly full
 
-	start Start // this start of the daemon
-	met   met   // the latest known starts of other members
+	start      Start      // this start of the daemon
+	peerStarts peerStarts // the latest known starts of other members
 
-	nudge chan struct{} // an entry was committed here: notify the followers
-	wake  chan struct{} // something has changed that the leader must act on
+	committed chan struct{} // an entry was committed here: notify the followers
+	wake      chan struct{} // something has changed that the leader must act on
 	// recheck signals that certificates may have been revoked.
-	recheck chan struct{}
-	rose    chan struct{} // the log now has an entry that older versions reject
-	renewed chan struct{} // this member must register again
-	notify  chan bool
-	removal sync.Once
-	decided verdicts
-	handed  atomic.Bool // a leadership transfer was started and is not known to have ended
-	stalled atomic.Bool
-	waits   atomic.Bool // entries are pending and the commit index is not advancing
-	logFull atomic.Bool
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
+	recheck        chan struct{}
+	floorRaised    chan struct{} // the log now has an entry that older versions reject
+	renewed        chan struct{} // this member must register again
+	leadership     chan bool
+	removal        sync.Once
+	verdicts       verdictCache
+	transferring   atomic.Bool // a leadership transfer was started and is not known to have ended
+	stalled        atomic.Bool
+	commitsStalled atomic.Bool // entries are pending and the commit index is not advancing
+	logFull        atomic.Bool
+	cancel         context.CancelFunc
+	wg             sync.WaitGroup
 
 	mu      sync.Mutex
 	current bool // the node has caught up with the cluster since it started
@@ -117,8 +117,8 @@ const (
 	trailingLogs   = 4096
 	// commitTimeout is how often an idle leader sends followers the commit index; the actual interval is up to twice as
 	// long. Committed decisions do not wait for it (see notifyFollowers).
-	commitTimeout = 250 * time.Millisecond
-	warmEvery     = 10 * time.Second
+	commitTimeout    = 250 * time.Millisecond
+	peerPollInterval = 10 * time.Second
 )
 
 // Open starts the node.
@@ -126,11 +126,11 @@ func Open(o Options) (*Node, error) {
 	if o.Changed == nil {
 		o.Changed = func(raftstate.Assignment, bool) {}
 	}
-	if o.Joined == nil {
-		o.Joined = func() {}
+	if o.MembershipChanged == nil {
+		o.MembershipChanged = func() {}
 	}
-	if o.Seated == nil {
-		o.Seated = func(string, pki.Role, bool, bool) {}
+	if o.SuffrageChanged == nil {
+		o.SuffrageChanged = func(string, pki.Role, bool, bool) {}
 	}
 	if o.Removed == nil {
 		o.Removed = func(error) {}
@@ -138,8 +138,8 @@ func Open(o Options) (*Node, error) {
 	if o.Reverted == nil {
 		o.Reverted = func(error, string) {}
 	}
-	if o.Copied == nil {
-		o.Copied = func(string, string) {}
+	if o.Cloned == nil {
+		o.Cloned = func(string, string) {}
 	}
 	if o.Stalled == nil {
 		o.Stalled = func(error) {}
@@ -148,14 +148,14 @@ func Open(o Options) (*Node, error) {
 		o.Pace = &durable.LatencyMonitor{}
 	}
 	n := &Node{
-		o: o, log: o.Log, fsm: newFSM(), full: cached.New(noRoom(o.Dir)),
-		nudge: make(chan struct{}, 1), wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), rose: make(chan struct{}, 1), renewed: make(chan struct{}, 1), notify: make(chan bool, 8),
+		o: o, log: o.Log, fsm: newFSM(), lowSpace: cached.New(lowSpaceCheck(o.Dir)),
+		committed: make(chan struct{}, 1), wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), floorRaised: make(chan struct{}, 1), renewed: make(chan struct{}, 1), leadership: make(chan bool, 8),
 	}
-	n.fsm.changed, n.fsm.decided = o.Changed, o.Decided
-	n.fsm.joined = func() { poke(n.wake); poke(n.recheck); o.Joined() }
-	n.fsm.rose = func() { poke(n.rose) }
-	n.fsm.outdated = n.stall
-	if err := n.standing(); err != nil {
+	n.fsm.onChange, n.fsm.onDecision = o.Changed, o.Decided
+	n.fsm.onMembershipChange = func() { signal(n.wake); signal(n.recheck); o.MembershipChanged() }
+	n.fsm.onFloorRaised = func() { signal(n.floorRaised) }
+	n.fsm.onOutdated = n.stall
+	if err := n.checkMembership(); err != nil {
 		return nil, err
 	}
 	if err := n.open(); err != nil {
@@ -163,8 +163,8 @@ func Open(o Options) (*Node, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	n.wg.Go(func() { n.tellFollowers(ctx) })
-	n.wg.Go(func() { n.lead(ctx) })
+	n.wg.Go(func() { n.notifyFollowers(ctx) })
+	n.wg.Go(func() { n.leaderLoop(ctx) })
 	n.wg.Go(func() { n.watchCommits(ctx) })
 	n.wg.Go(func() { n.watchSpace(ctx) })
 	n.wg.Go(func() { n.register(ctx) })
@@ -174,47 +174,47 @@ func Open(o Options) (*Node, error) {
 	return n, nil
 }
 
-// openKept opens the log, or starts a new one if it was rolled back.
-func (n *Node) openKept() (files, error) {
-	kept, err := openFiles(n.o.Dir, n.o.Self.Role, n.o.Self.Name, n.log)
+// openOrResetLog opens the log, or starts a new one if it was rolled back.
+func (n *Node) openOrResetLog() (files, error) {
+	stored, err := openFiles(n.o.Dir, n.o.Self.Role, n.o.Self.Name, n.log)
 	if err != nil {
-		return kept, err
+		return stored, err
 	}
-	was, err := n.reverted(kept)
-	if was == nil && err == nil {
-		return kept, nil
+	reverted, err := n.checkReverted(stored)
+	if reverted == nil && err == nil {
+		return stored, nil
 	}
-	if err := errors.Join(err, kept.store.Close()); err != nil {
+	if err := errors.Join(err, stored.store.Close()); err != nil {
 		return files{}, err
 	}
-	return n.resetLog(was)
+	return n.resetLog(reverted)
 }
 
 // resetLog moves a rolled-back log aside and opens an empty one.
-func (n *Node) resetLog(was error) (files, error) {
+func (n *Node) resetLog(reverted error) (files, error) {
 	aside, err := moveAside(n.o.Dir)
 	if err != nil {
 		// Do not wrap ErrReverted: a restart would fail in the same way.
-		return files{}, fmt.Errorf("%s; the log can't be moved aside: %w; move the contents of %s elsewhere, and this voter rejoins under a new ID", was.Error(), err, n.o.Dir)
+		return files{}, fmt.Errorf("%s; the log can't be moved aside: %w; move the contents of %s elsewhere, and this voter rejoins under a new ID", reverted.Error(), err, n.o.Dir)
 	}
-	n.log.Error("this member is rejoining", zap.Error(was), zap.String("old_log", aside))
-	n.o.Reverted(was, aside)
+	n.log.Error("this member is rejoining", zap.Error(reverted), zap.String("old_log", aside))
+	n.o.Reverted(reverted, aside)
 	return openFiles(n.o.Dir, n.o.Self.Role, n.o.Self.Name, n.log)
 }
 
 func (n *Node) open() error {
-	kept, err := n.openKept()
+	stored, err := n.openOrResetLog()
 	if err != nil {
 		return err
 	}
-	if err := n.begin(); err != nil {
-		return errors.Join(err, kept.store.Close())
+	if err := n.recordStart(); err != nil {
+		return errors.Join(err, stored.store.Close())
 	}
-	if n.said, err = openPeerCommits(n.o.Dir); err != nil {
-		return errors.Join(err, kept.store.Close())
+	if n.peerCommits, err = openPeerCommits(n.o.Dir); err != nil {
+		return errors.Join(err, stored.store.Close())
 	}
-	id, snaps := kept.id, kept.snaps
-	n.store, n.snaps = kept.store, kept.snaps
+	id, snaps := stored.id, stored.snaps
+	n.store, n.snaps = stored.store, stored.snaps
 	n.o.Self.RaftID, n.o.Self.Serial, n.o.Self.Version = id, n.o.Identity.Serial(), withLevel(n.o.Self.Version, Level)
 	if n.o.Self.Replaces, err = n.o.Identity.Replaces(); err != nil {
 		return errors.Join(err, n.store.Close())
@@ -223,7 +223,7 @@ func (n *Node) open() error {
 		return errors.Join(err, n.store.Close())
 	}
 	log := filepath.Join(n.o.Dir, logFile)
-	store := paced{n.store, log, n.o.Pace}
+	store := monitoredStore{n.store, log, n.o.Pace}
 	cache, err := raft.NewLogCache(512, store)
 	if err != nil {
 		return errors.Join(err, n.store.Close())
@@ -237,28 +237,28 @@ func (n *Node) open() error {
 	}))
 	c := n.config(id)
 	c.Logger = logger
-	if n.o.Found {
+	if n.o.Bootstrap {
 		err := raft.BootstrapCluster(c, cache, store, snaps, n.trans, raft.Configuration{Servers: []raft.Server{{
-			ID: raft.ServerID(id), Address: n.o.Self.at(),
+			ID: raft.ServerID(id), Address: n.o.Self.raftAddress(),
 		}}})
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return errors.Join(fmt.Errorf("create the cluster's log: %w", err), n.trans.Close(), n.store.Close())
 		}
 	}
-	if n.o.Found && n.o.Founded != nil {
-		if err := n.o.Founded(); err != nil {
+	if n.o.Bootstrap && n.o.Bootstrapped != nil {
+		if err := n.o.Bootstrapped(); err != nil {
 			return errors.Join(err, n.trans.Close(), n.store.Close())
 		}
 	}
 	n.raft, err = raft.NewRaft(c, n.fsm, cache, store, snaps, n.trans)
 	if err != nil {
-		return errors.Join(n.fsm.why(), err, n.trans.Close(), n.store.Close())
+		return errors.Join(n.fsm.haltError(), err, n.trans.Close(), n.store.Close())
 	}
 	n.trans.mu.Lock()
-	n.trans.leading = func() bool { return n.raft.State() == raft.Leader }
-	n.trans.ballot = func(request any) (any, bool) { return Ballot(request, c.LocalID, n.servers()) }
-	n.trans.hangs = func() bool { return n.o.Pace.Hangs(log, n.o.Timeouts.RaftElection.D()) }
-	n.trans.hand = func(rpc raft.RPC) { Hand(rpc, n.raft, cache, n.trans.give) }
+	n.trans.isLeader = func() bool { return n.raft.State() == raft.Leader }
+	n.trans.filterVote = func(request any) (any, bool) { return FilterVoteRequest(request, c.LocalID, n.servers()) }
+	n.trans.logStalled = func() bool { return n.o.Pace.Hangs(log, n.o.Timeouts.RaftElection.D()) }
+	n.trans.dispatch = func(rpc raft.RPC) { DispatchRPC(rpc, n.raft, cache, n.trans.deliver) }
 	n.trans.mu.Unlock()
 	return nil
 }
@@ -275,25 +275,25 @@ func (n *Node) config(id string) *raft.Config {
 	c.SnapshotThreshold = 2 * trailingLogs
 	c.PreVoteDisabled = false
 	c.ShutdownOnRemove = false
-	c.NotifyCh = n.notify
+	c.NotifyCh = n.leadership
 	c.NoLegacyTelemetry = true
 	return c
 }
 
-// at returns the member's address as stored in the Raft configuration. It includes the member's name, and a dialer
+// raftAddress returns the member's address as stored in the Raft configuration. It includes the member's name, and a dialer
 // accepts no peer with another name.
-func (m Member) at() raft.ServerAddress {
+func (m Member) raftAddress() raft.ServerAddress {
 	return raft.ServerAddress(rpc.At(m.Name, m.ClusterAddress))
 }
 
 // Close shuts the node down. A leader first transfers leadership, so that the cluster need not wait for an election.
 func (n *Node) Close() error {
 	n.cancel()
-	if n.raft.State() == raft.Leader && n.voters() > 1 {
+	if n.raft.State() == raft.Leader && n.voterCount() > 1 {
 		// The library needs at most two election timeouts.
 		ctx, cancel := context.WithTimeout(context.Background(), 3*n.o.Timeouts.RaftElection.D())
 		defer cancel()
-		if err := answer(ctx, n.raft.LeadershipTransfer()); err != nil {
+		if err := awaitFuture(ctx, n.raft.LeadershipTransfer()); err != nil {
 			n.log.Info("leadership could not be transferred", zap.Error(err))
 		}
 	}
@@ -302,9 +302,9 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.trans.Close(), n.store.Close())
 }
 
-// answer waits for a future until ctx is done. On shutdown, the library never resolves the futures of entries that were
+// awaitFuture waits for a future until ctx is done. On shutdown, the library never resolves the futures of entries that were
 // about to be applied, or of a leadership transfer that it had not started.
-func answer(ctx context.Context, f raft.Future) error {
+func awaitFuture(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
@@ -315,7 +315,7 @@ func answer(ctx context.Context, f raft.Future) error {
 	}
 }
 
-func (n *Node) voters() int {
+func (n *Node) voterCount() int {
 	count := 0
 	for _, s := range n.servers() {
 		if s.Suffrage == raft.Voter {
@@ -409,7 +409,7 @@ func (n *Node) Renewed() error {
 	n.mu.Lock()
 	n.o.Self.Serial, n.o.Self.Replaces = n.o.Identity.Serial(), replaces
 	n.mu.Unlock()
-	poke(n.renewed)
+	signal(n.renewed)
 	return nil
 }
 
@@ -461,10 +461,10 @@ type Status struct {
 	// Start identifies this start of the responding daemon. Later is a start of the calling member that is newer than
 	// the caller's own, and LaterIs is whether that instance is still running. Elsewhere is another address at which
 	// the calling member is also running.
-	Start     Start    `json:"start,omitzero"`
-	Later     Start    `json:"later,omitzero"`
-	LaterIs   standing `json:"later_is,omitempty"`
-	Elsewhere string   `json:"elsewhere,omitempty"`
+	Start     Start           `json:"start,omitzero"`
+	Later     Start           `json:"later,omitzero"`
+	LaterIs   laterStartState `json:"later_is,omitempty"`
+	Elsewhere string          `json:"elsewhere,omitempty"`
 	// Level is the level of the responding binary. Until level 6: 0.
 	Level int `json:"level,omitempty"`
 }
@@ -475,22 +475,22 @@ func (s Status) Name() string {
 	return name
 }
 
-// logRoom is the free space, in bytes, that a member needs for its log in order to lead.
-const logRoom = 16 << 20
+// minLogSpace is the free space, in bytes, that a member needs for its log in order to lead.
+const minLogSpace = 16 << 20
 
-// noRoom returns a function that reports whether dir's file system is nearly out of space or has no free inodes. If
+// lowSpaceCheck returns a function that reports whether dir's file system is nearly out of space or has no free inodes. If
 // statfs fails it reports false, and the next write will reveal any problem.
-func noRoom(dir string) func() bool {
+func lowSpaceCheck(dir string) func() bool {
 	return func() bool {
 		var st unix.Statfs_t
-		return unix.Statfs(dir, &st) == nil && (st.Bavail*uint64(st.Bsize) < logRoom || st.Files > 0 && st.Ffree == 0)
+		return unix.Statfs(dir, &st) == nil && (st.Bavail*uint64(st.Bsize) < minLogSpace || st.Files > 0 && st.Ffree == 0)
 	}
 }
 
 // Status returns the node's current Raft status.
 func (n *Node) Status() Status {
 	_, leader := n.raft.LeaderWithID()
-	full, _ := n.full.Get()
+	full, _ := n.lowSpace.Get()
 	s := Status{
 		State: n.raft.State().String(), Term: n.raft.CurrentTerm(),
 		Applied: n.raft.AppliedIndex(), Commit: n.raft.CommitIndex(), Last: n.raft.LastIndex(), Decided: n.fsm.lastApplied(),
@@ -519,7 +519,7 @@ func (n *Node) HasLeader() bool {
 	return leader != ""
 }
 
-func poke(c chan struct{}) {
+func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -529,7 +529,7 @@ func poke(c chan struct{}) {
 // keepConnections keeps a connection to each voter open, so that an urgent proposal does not wait for a handshake. It also
 // disconnects members that have been removed.
 func (n *Node) keepConnections(ctx context.Context) {
-	t := time.NewTicker(warmEvery)
+	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for {
 		for _, s := range n.servers() {
@@ -537,7 +537,7 @@ func (n *Node) keepConnections(ctx context.Context) {
 				n.wg.Go(func() { n.pollVoter(ctx, string(s.Address)) })
 			}
 		}
-		if err := n.said.save(n.servers(), time.Now()); err != nil {
+		if err := n.peerCommits.save(n.servers(), time.Now()); err != nil {
 			n.log.Warn("a rollback of another voter may go undetected", zap.Error(err))
 		}
 		select {
@@ -554,34 +554,34 @@ func (n *Node) keepConnections(ctx context.Context) {
 // pollVoter asks another voter for its status and for what it remembers about this member. This detects that the
 // member was rolled back or cloned while running.
 func (n *Node) pollVoter(ctx context.Context, at string) {
-	st, err := n.ask(ctx, "raft", at, time.Second)
+	st, err := n.fetchStatus(ctx, "raft", at, time.Second)
 	if last := n.raft.LastIndex(); err == nil && st.Recalls > last && !n.stalled.Swap(true) {
-		if err := n.said.keep(n.o.Self.RaftID, st.Recalls); err != nil {
+		if err := n.peerCommits.saveOwn(n.o.Self.RaftID, st.Recalls); err != nil {
 			n.log.Warn("the check must be repeated at the next start", zap.Error(err))
 		}
 		n.o.Stalled(fmt.Errorf("%w: it ends with entry %d, and %s knows that entry %d was committed here", ErrReverted, last, at, st.Recalls))
 	}
-	if err == nil && st.LaterIs == laterRuns {
-		n.stall(fmt.Errorf("%w: %s has seen its start number %d, and this is number %d. Switch one of the two off", ErrCopied, at, st.Later.Number, n.start.Number))
+	if err == nil && st.LaterIs == laterRunning {
+		n.stall(fmt.Errorf("%w: %s has seen its start number %d, and this is number %d. Switch one of the two off", ErrCloned, at, st.Later.Number, n.start.Number))
 	}
 }
 
 // WaitApplied waits until this member has applied its log up to an index.
 func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
-	return n.wait(ctx, func() bool { return n.raft.AppliedIndex() >= index && n.fsm.has(index) })
+	return n.wait(ctx, func() bool { return n.raft.AppliedIndex() >= index && n.fsm.hasApplied(index) })
 }
 
 // WaitTerm waits until this member has caught up to a guest's term, as seen by another member, and has notified the
 // guest's local process. It returns immediately for an unknown guest.
 func (n *Node) WaitTerm(ctx context.Context, guest string, term raftstate.Term) error {
-	return n.wait(ctx, func() bool { return n.fsm.knows(guest, term) })
+	return n.wait(ctx, func() bool { return n.fsm.reachedTerm(guest, term) })
 }
 
 // wait polls until a condition on the applied state holds, for at most the proposal timeout.
-func (n *Node) wait(ctx context.Context, is func() bool) error {
+func (n *Node) wait(ctx context.Context, cond func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Timeouts.Propose.D())
 	defer cancel()
-	for !is() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

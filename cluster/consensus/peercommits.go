@@ -30,8 +30,8 @@ import (
 const (
 	peerCommitsFile     = "heard.json"
 	peerCommitsInterval = time.Minute // minimum interval between writes of the file
-	recallTime          = 500 * time.Millisecond
-	asideSuffix         = ".reverted"
+	startupCheckTimeout = 500 * time.Millisecond
+	revertedSuffix      = ".reverted"
 )
 
 // ErrReverted means that this member's log has lost entries that it once acknowledged.
@@ -63,7 +63,7 @@ func openPeerCommits(dir string) (*peerCommits, error) {
 	return h, nil
 }
 
-func (h *peerCommits) note(id string, commit uint64) {
+func (h *peerCommits) record(id string, commit uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if id != "" && commit > h.commit[id] {
@@ -71,7 +71,7 @@ func (h *peerCommits) note(id string, commit uint64) {
 	}
 }
 
-func (h *peerCommits) of(id string) uint64 {
+func (h *peerCommits) get(id string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.commit[id]
@@ -89,10 +89,10 @@ func (h *peerCommits) save(servers []raft.Server, now time.Time) error {
 	maps.DeleteFunc(h.commit, func(id string, _ uint64) bool {
 		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == id })
 	})
-	kept := maps.Clone(h.commit)
+	copied := maps.Clone(h.commit)
 	h.changed = false
 	h.mu.Unlock()
-	err := h.write(kept)
+	err := h.write(copied)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err != nil {
@@ -103,10 +103,10 @@ func (h *peerCommits) save(servers []raft.Server, now time.Time) error {
 	return nil
 }
 
-// keep immediately persists this member's own commit index, as remembered by a peer. The next start then detects the
+// saveOwn immediately persists this member's own commit index, as remembered by a peer. The next start then detects the
 // rollback even if that peer does not respond.
-func (h *peerCommits) keep(id string, commit uint64) error {
-	h.note(id, commit)
+func (h *peerCommits) saveOwn(id string, commit uint64) error {
+	h.record(id, commit)
 	h.saving.Lock()
 	defer h.saving.Unlock()
 	h.mu.Lock()
@@ -126,8 +126,8 @@ func (h *peerCommits) write(commit map[string]uint64) error {
 	return nil
 }
 
-// statusQuestion requests a member's status, and what it remembers about the caller.
-type statusQuestion struct {
+// statusRequest requests a member's status, and what it remembers about the caller.
+type statusRequest struct {
 	RaftID string `json:"raft_id,omitempty"`
 	Start  Start  `json:"start,omitzero"`
 	At     string `json:"at,omitempty"` // the caller's address; set only while it is starting
@@ -135,9 +135,9 @@ type statusQuestion struct {
 	Moved bool `json:"moved,omitempty"`
 }
 
-// reverted checks whether the log that was just opened has lost entries that this voter acknowledged, by asking the
+// checkReverted checks whether the log that was just opened has lost entries that this voter acknowledged, by asking the
 // servers in its configuration. The first result wraps ErrReverted if so. The second is any other error.
-func (n *Node) reverted(f files) (error, error) {
+func (n *Node) checkReverted(f files) (error, error) {
 	last, err := f.store.LastIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
@@ -150,11 +150,11 @@ func (n *Node) reverted(f files) (error, error) {
 	if last == 0 {
 		return nil, nil
 	}
-	heard, err := openPeerCommits(n.o.Dir)
+	commits, err := openPeerCommits(n.o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	if own := heard.of(f.id); own > last {
+	if own := commits.get(f.id); own > last {
 		return fmt.Errorf("%w: it ends with entry %d, and entry %d was committed here", ErrReverted, last, own), nil
 	}
 	c := n.config(f.id)
@@ -163,14 +163,14 @@ func (n *Node) reverted(f files) (error, error) {
 	state := newFSM()
 	conf, err := raft.GetConfiguration(c, state, f.store, f.store, f.snaps, trans)
 	if err != nil {
-		return nil, fmt.Errorf("read the log: %w", errors.Join(state.why(), err))
+		return nil, fmt.Errorf("read the log: %w", errors.Join(state.haltError(), err))
 	}
-	return n.recall(f.id, last, conf.Servers)
+	return n.checkWithPeers(f.id, last, conf.Servers)
 }
 
 // moveAside renames the directory of a rolled-back log, and returns the new path.
 func moveAside(dir string) (to string, err error) {
-	to, err = durable.Unused(func(n int) string { return fmt.Sprintf("%s%s-%d", dir, asideSuffix, n) })
+	to, err = durable.Unused(func(n int) string { return fmt.Sprintf("%s%s-%d", dir, revertedSuffix, n) })
 	if err != nil {
 		return "", err
 	}

@@ -36,14 +36,14 @@ func TestWhatWasHeardStays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.note("w", 10)
-	h.note("w", 3)
+	h.record("w", 10)
+	h.record("w", 3)
 	if err := h.save([]raft.Server{{ID: "w"}}, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	again, err := openPeerCommits(dir)
-	if err != nil || h.of("w") != 10 || again.of("w") != 10 {
-		t.Errorf("it had got to entry 10; remembered: %d, after a restart %d, %v", h.of("w"), again.of("w"), err)
+	if err != nil || h.get("w") != 10 || again.get("w") != 10 {
+		t.Errorf("it had got to entry 10; remembered: %d, after a restart %d, %v", h.get("w"), again.get("w"), err)
 	}
 }
 
@@ -55,11 +55,11 @@ func TestPeerCommitsOnAHungDisk(t *testing.T) {
 	}
 	h.saving.Lock() // as a write does that does not end
 	kept := make(chan error, 1)
-	go func() { kept <- h.keep("w", 10) }()
-	for h.of("w") != 10 { // or the test's time is over
+	go func() { kept <- h.saveOwn("w", 10) }()
+	for h.get("w") != 10 { // or the test's time is over
 		time.Sleep(time.Millisecond)
 	}
-	h.note("b", 7)
+	h.record("b", 7)
 	h.saving.Unlock()
 	if err := <-kept; err != nil {
 		t.Error(err)
@@ -93,12 +93,12 @@ func TestASnapshotCountsAsLog(t *testing.T) {
 	for _, committed := range []uint64{10, 11} {
 		h, err := openPeerCommits(dir)
 		if err == nil {
-			err = h.keep(f.id, committed)
+			err = h.saveOwn(f.id, committed)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if was, err := n.reverted(f); err != nil || errors.Is(was, ErrReverted) != (committed > 10) {
+		if was, err := n.checkReverted(f); err != nil || errors.Is(was, ErrReverted) != (committed > 10) {
 			t.Errorf("its snapshot is of entry 10, and entry %d was committed here: %v, %v", committed, was, err)
 		}
 	}

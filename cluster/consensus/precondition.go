@@ -50,7 +50,7 @@ func (n *Node) submit(ctx context.Context, e entry) (raftstate.Verdict, error) {
 	if p == nil || p.used.Load() {
 		return n.deliver(ctx, e)
 	}
-	if !n.holds(p, e) {
+	if !n.preconditionHolds(p, e) {
 		return raftstate.Verdict{}, errdefs.ErrOutdated
 	}
 	if e.Post != nil {
@@ -59,14 +59,14 @@ func (n *Node) submit(ctx context.Context, e entry) (raftstate.Verdict, error) {
 		e.Command.Revision = ""
 	}
 	v, err := n.deliver(ctx, e)
-	if err == nil && !v.Applied && n.WaitApplied(ctx, v.Index) == nil && !n.holds(p, e) {
+	if err == nil && !v.Applied && n.WaitApplied(ctx, v.Index) == nil && !n.preconditionHolds(p, e) {
 		return v, errdefs.ErrOutdated
 	}
 	p.used.Store(v.Applied)
 	return v, err
 }
 
-func (n *Node) holds(p *precondition, e entry) bool {
+func (n *Node) preconditionHolds(p *precondition, e entry) bool {
 	if e.Post != nil {
 		return n.Document(e.Post.Kind, e.Post.Name).Version == p.version
 	}

@@ -32,11 +32,11 @@ var errNotLeader = errors.New("not the leader")
 
 const (
 	purposePropose = "pollux propose 1"
-	// hopsMax limits the number of members that a proposal passes through on its way to the leader.
-	hopsMax = 2
-	// stagger is the delay before the next route is tried in parallel.
-	stagger = 120 * time.Millisecond
-	retry   = 25 * time.Millisecond
+	// maxHops limits the number of members that a proposal passes through on its way to the leader.
+	maxHops = 2
+	// routeStagger is the delay before the next route is tried in parallel.
+	routeStagger  = 120 * time.Millisecond
+	retryInterval = 25 * time.Millisecond
 )
 
 // proposal is a signed entry in transit to the leader.
@@ -50,7 +50,7 @@ type proposal struct {
 }
 
 func encodeEntry(e entry) ([]byte, error) {
-	if need := e.need(); need > 1 {
+	if need := e.requiredLevel(); need > 1 {
 		e.Level = need
 	}
 	b, err := json.Marshal(e)
@@ -80,7 +80,7 @@ func (n *Node) Issue(ctx context.Context, name, serial string) (raftstate.Verdic
 func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Timeouts.Propose.D())
 	defer cancel()
-	n.awaitFirst(ctx, e)
+	n.awaitFirstMember(ctx, e)
 	if refused := n.tooNew(e); refused != "" {
 		return raftstate.Verdict{Reason: refused}, nil
 	}
@@ -92,10 +92,10 @@ func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) 
 	if err != nil {
 		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
 	}
-	ctx = n.shows(ctx, signed)
+	ctx = n.signAsUser(ctx, signed)
 	unknown := false
 	for {
-		v, err := n.pass(ctx, signed, nil)
+		v, err := n.route(ctx, signed, nil)
 		switch {
 		case err == nil, errors.Is(err, ErrForbidden):
 			return v, err
@@ -109,28 +109,28 @@ func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) 
 				return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 			}
 			return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrNoQuorum, err)
-		case <-time.After(retry):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
-// pass submits an entry locally if this member is the leader. Otherwise it forwards the entry: first to the leader, and
+// route submits an entry locally if this member is the leader. Otherwise it forwards the entry: first to the leader, and
 // after a delay also to other members that may reach the leader. The first verdict wins.
-func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.Verdict, error) {
+func (n *Node) route(ctx context.Context, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	if n.raft.State() == raft.Leader {
-		v, err := n.apply(ctx, s)
+		v, err := n.applyAsLeader(ctx, s)
 		if !errors.Is(err, errNotLeader) {
 			return v, err
 		}
 	}
-	if len(via) >= hopsMax {
+	if len(via) >= maxHops {
 		return raftstate.Verdict{}, errNotLeader
 	}
-	ways := n.ways(via)
-	if len(ways) == 0 {
+	routes := n.routes(via)
+	if len(routes) == 0 {
 		return raftstate.Verdict{}, fmt.Errorf("%w, and no other member is known", errNotLeader)
 	}
-	return n.firstVerdict(ctx, ways, s, via)
+	return n.firstVerdict(ctx, routes, s, via)
 }
 
 // firstVerdict tries the routes until one returns a verdict or all have failed.
@@ -138,48 +138,48 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.
 // A request to a leader that has lost power neither completes nor fails. So while a request is outstanding and no
 // untried route is left, firstVerdict also tries any newly elected leader. A failover then waits only for the election,
 // not for ctx to expire.
-func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, via []string) (raftstate.Verdict, error) {
+func (n *Node) firstVerdict(ctx context.Context, routes []string, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
-		way string
-		v   raftstate.Verdict
-		err error
+		route string
+		v     raftstate.Verdict
+		err   error
 	}
-	outcomes, over := make(chan outcome), make(chan struct{})
-	defer close(over)
-	open := make(map[string]bool)
-	try := func(way string) {
-		open[way] = true
+	outcomes, finished := make(chan outcome), make(chan struct{})
+	defer close(finished)
+	pending := make(map[string]bool)
+	try := func(route string) {
+		pending[route] = true
 		go func() {
-			o := outcome{way: way}
-			if name, _ := rpc.Split(way); name == n.o.Self.Name {
-				o.v, o.err = n.apply(ctx, s)
+			o := outcome{route: route}
+			if name, _ := rpc.Split(route); name == n.o.Self.Name {
+				o.v, o.err = n.applyAsLeader(ctx, s)
 			} else {
-				o.v, o.err = n.hand(ctx, way, s, via)
+				o.v, o.err = n.forward(ctx, route, s, via)
 			}
 			select {
 			case outcomes <- o:
-			case <-over:
+			case <-finished:
 			}
 		}()
 	}
 	failed := errNotLeader
-	for transferDelay := ctx.Done(); len(ways) > 0 || len(open) > 0; {
-		if len(open) == 0 {
-			try(ways[0])
-			ways = ways[1:]
+	for ctxDone := ctx.Done(); len(routes) > 0 || len(pending) > 0; {
+		if len(pending) == 0 {
+			try(routes[0])
+			routes = routes[1:]
 		}
-		var next, look <-chan time.Time
+		var next, pollLeader <-chan time.Time
 		switch {
-		case len(ways) > 0:
-			next = time.After(stagger)
-		case transferDelay != nil:
-			look = time.After(retry)
+		case len(routes) > 0:
+			next = time.After(routeStagger)
+		case ctxDone != nil:
+			pollLeader = time.After(retryInterval)
 		}
 		select {
 		case o := <-outcomes:
-			delete(open, o.way)
+			delete(pending, o.route)
 			if o.err == nil || errors.Is(o.err, ErrForbidden) {
 				return o.v, o.err
 			}
@@ -187,24 +187,24 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 				failed = o.err
 			}
 		case <-next:
-			try(ways[0])
-			ways = ways[1:]
-		case <-look:
-			leader := n.leaderAt()
-			if name, _ := rpc.Split(leader); leader != "" && !open[leader] && !slices.Contains(via, name) {
+			try(routes[0])
+			routes = routes[1:]
+		case <-pollLeader:
+			leader := n.leaderAddress()
+			if name, _ := rpc.Split(leader); leader != "" && !pending[leader] && !slices.Contains(via, name) {
 				try(leader)
 			}
-		case <-transferDelay:
+		case <-ctxDone:
 			// Try no more routes, but wait for the outstanding requests. They end with the same context, and only they
 			// know whether their member may have received the entry.
-			transferDelay, ways = nil, nil
+			ctxDone, routes = nil, nil
 		}
 	}
 	return raftstate.Verdict{}, failed
 }
 
-// leaderAt returns the leader's address in the format of rpc.At, or "" if no leader is known.
-func (n *Node) leaderAt() string {
+// leaderAddress returns the leader's address in the format of rpc.At, or "" if no leader is known.
+func (n *Node) leaderAddress() string {
 	_, leader := n.raft.LeaderWithID()
 	for _, s := range n.servers() {
 		if s.ID == leader {
@@ -214,17 +214,17 @@ func (n *Node) leaderAt() string {
 	return ""
 }
 
-// ways returns the members to try, in the format of rpc.At, with the leader first.
-func (n *Node) ways(via []string) []string {
-	var ways []string
+// routes returns the members to try, in the format of rpc.At, with the leader first.
+func (n *Node) routes(via []string) []string {
+	var routes []string
 	add := func(at string) {
 		name, _ := rpc.Split(at)
-		if name == n.o.Self.Name || slices.Contains(via, name) || slices.Contains(ways, at) {
+		if name == n.o.Self.Name || slices.Contains(via, name) || slices.Contains(routes, at) {
 			return
 		}
-		ways = append(ways, at)
+		routes = append(routes, at)
 	}
-	if leader := n.leaderAt(); leader != "" {
+	if leader := n.leaderAddress(); leader != "" {
 		add(leader)
 	}
 	for _, s := range n.servers() {
@@ -232,21 +232,21 @@ func (n *Node) ways(via []string) []string {
 			add(string(s.Address))
 		}
 	}
-	if len(ways) == 0 && len(via) == 0 {
+	if len(routes) == 0 && len(via) == 0 {
 		for _, s := range n.o.Seeds {
 			add(rpc.At(s.Name, s.ClusterAddress))
 		}
 	}
-	return ways
+	return routes
 }
 
-// hand forwards an entry to another member and translates the response. Any uncertain outcome becomes ErrUnknown.
-func (n *Node) hand(ctx context.Context, at string, s pki.Signed, via []string) (raftstate.Verdict, error) {
-	left := n.o.Timeouts.Propose.D()
+// forward forwards an entry to another member and translates the response. Any uncertain outcome becomes ErrUnknown.
+func (n *Node) forward(ctx context.Context, at string, s pki.Signed, via []string) (raftstate.Verdict, error) {
+	remaining := n.o.Timeouts.Propose.D()
 	if d, ok := ctx.Deadline(); ok {
-		left = time.Until(d)
+		remaining = time.Until(d)
 	}
-	q := proposal{Signed: s, Via: append(slices.Clone(via), n.o.Self.Name), TimeoutMs: left.Milliseconds(), User: shown(ctx)}
+	q := proposal{Signed: s, Via: append(slices.Clone(via), n.o.Self.Name), TimeoutMs: remaining.Milliseconds(), User: userSignature(ctx)}
 	var v raftstate.Verdict
 	err := n.ObserveError(at, n.o.Client.Call(ctx, at, "propose", q, &v))
 	if err == nil {
@@ -271,18 +271,18 @@ const (
 )
 
 // handlePropose is the RPC handler for proposals sent by forward.
-func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+func (n *Node) handlePropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q proposal
-	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > hopsMax {
+	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > maxHops {
 		return nil, &rpc.RPCError{Status: http.StatusBadRequest, Code: codeForbidden, Message: "invalid proposal"}
 	}
-	left := min(time.Duration(q.TimeoutMs)*time.Millisecond, 10*n.o.Timeouts.Propose.D())
-	ctx, cancel := context.WithTimeout(withShown(ctx, q.User), left)
+	remaining := min(time.Duration(q.TimeoutMs)*time.Millisecond, 10*n.o.Timeouts.Propose.D())
+	ctx, cancel := context.WithTimeout(withUserSignature(ctx, q.User), remaining)
 	defer cancel()
-	v, err := n.pass(ctx, q.Signed, q.Via)
+	v, err := n.route(ctx, q.Signed, q.Via)
 	switch {
 	case err == nil:
-		n.ordered(ctx, q, v)
+		n.reportForwarded(ctx, q, v)
 		return v, nil
 	case errors.Is(err, ErrForbidden):
 		return nil, &rpc.RPCError{Status: http.StatusForbidden, Code: codeForbidden, Message: err.Error()}
@@ -292,28 +292,28 @@ func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any,
 	return nil, &rpc.RPCError{Status: http.StatusGatewayTimeout, Code: codeUnknown, Message: err.Error()}
 }
 
-// apply authorizes an entry and submits it to the local log. errNotLeader means that it was definitely not appended.
-func (n *Node) apply(ctx context.Context, s pki.Signed) (raftstate.Verdict, error) {
+// applyAsLeader authorizes an entry and submits it to the local log. errNotLeader means that it was definitely not appended.
+func (n *Node) applyAsLeader(ctx context.Context, s pki.Signed) (raftstate.Verdict, error) {
 	if err := n.authorize(s); err != nil {
 		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
 	}
-	return n.decided.decide(ctx, s, func() (raftstate.Verdict, error) { return n.appendEntry(ctx, s.Body) })
+	return n.verdicts.submitOnce(ctx, s, func() (raftstate.Verdict, error) { return n.appendEntry(ctx, s.Body) })
 }
 
 // appendEntry passes an entry to the Raft library and waits for the verdict.
 func (n *Node) appendEntry(ctx context.Context, body []byte) (raftstate.Verdict, error) {
-	left := time.Minute
+	remaining := time.Minute
 	if d, ok := ctx.Deadline(); ok {
-		left = time.Until(d)
+		remaining = time.Until(d)
 	}
-	if left <= 0 {
+	if remaining <= 0 {
 		return raftstate.Verdict{}, errNotLeader
 	}
-	f := n.raft.Apply(body, left)
-	err := answer(ctx, f)
+	f := n.raft.Apply(body, remaining)
+	err := awaitFuture(ctx, f)
 	switch {
 	case err == nil:
-		poke(n.nudge)
+		signal(n.committed)
 		v, ok := f.Response().(raftstate.Verdict)
 		if !ok {
 			return v, fmt.Errorf("%w: the state machine answered %T", ErrUnknown, f.Response())
@@ -328,11 +328,11 @@ func (n *Node) appendEntry(ctx context.Context, body []byte) (raftstate.Verdict,
 
 // authorize checks that the signer is allowed to propose the entry.
 func (n *Node) authorize(s pki.Signed) error {
-	who, err := n.o.Identity.Open(purposePropose, s)
+	peer, err := n.o.Identity.Open(purposePropose, s)
 	if err != nil {
 		return err
 	}
-	if err := n.Allowed(who); err != nil {
+	if err := n.Allowed(peer); err != nil {
 		return err
 	}
 	e, err := decodeEntry(s.Body)
@@ -341,24 +341,24 @@ func (n *Node) authorize(s pki.Signed) error {
 	}
 	switch {
 	case e.Enter != nil:
-		if e.Enter.Name != who.Name || e.Enter.Role != who.Role || e.Enter.Serial != who.Serial {
-			return fmt.Errorf("%s %s can't register as %s %s", who.Role, who.Name, e.Enter.Role, e.Enter.Name)
+		if e.Enter.Name != peer.Name || e.Enter.Role != peer.Role || e.Enter.Serial != peer.Serial {
+			return fmt.Errorf("%s %s can't register as %s %s", peer.Role, peer.Name, e.Enter.Role, e.Enter.Name)
 		}
 	case e.Issue != nil:
-		if who.Role != pki.RoleHost {
-			return fmt.Errorf("%s %s issues no certificates", who.Role, who.Name)
+		if peer.Role != pki.RoleHost {
+			return fmt.Errorf("%s %s issues no certificates", peer.Role, peer.Name)
 		}
 	case e.Leave != nil, e.Access != nil, e.Gossip != nil, e.Post != nil:
 	default:
-		return mayPropose(who, *e.Command)
+		return checkProposer(peer, *e.Command)
 	}
 	return nil
 }
 
 // checkProposer returns an error unless peer may propose c. Only the daemon on a process's own host may propose for
 // that process. Operator requests may come from any member.
-func mayPropose(who pki.Peer, c raftstate.Command) error {
-	if operators(c.Kind) {
+func checkProposer(peer pki.Peer, c raftstate.Command) error {
+	if isOperatorCommand(c.Kind) {
 		return nil
 	}
 	switch c.Kind {
@@ -366,19 +366,19 @@ func mayPropose(who pki.Peer, c raftstate.Command) error {
 		if c.Operator != "" {
 			return nil
 		}
-	case raftstate.KeepOut:
-		if c.By.Host == who.Name {
+	case raftstate.QuarantineHost:
+		if c.By.Host == peer.Name {
 			return nil // a witness may report this too
 		}
 	case raftstate.Readmit:
-		if c.Operator != "" || c.By.Host == who.Name {
+		if c.Operator != "" || c.By.Host == peer.Name {
 			return nil
 		}
 	case raftstate.NoOp:
 		return errors.New("the empty entry is the leader's own")
 	}
-	if who.Role != pki.RoleHost || c.By.Host != who.Name {
-		return fmt.Errorf("%s %s can't act for %v", who.Role, who.Name, c.By)
+	if peer.Role != pki.RoleHost || c.By.Host != peer.Name {
+		return fmt.Errorf("%s %s can't act for %v", peer.Role, peer.Name, c.By)
 	}
 	return nil
 }
@@ -386,54 +386,54 @@ func mayPropose(who pki.Peer, c raftstate.Command) error {
 // Handlers returns the node's RPC handlers.
 func (n *Node) Handlers() map[string]rpc.Handler {
 	return map[string]rpc.Handler{
-		"propose": n.answerPropose,
-		"raft":    n.answerStatus,
-		"barrier": n.answerBarrier,
+		"propose": n.handlePropose,
+		"raft":    n.handleStatus,
+		"barrier": n.handleBarrier,
 	}
 }
 
-// answerStatus returns the node's status, and what it remembers about the caller.
-func (n *Node) answerStatus(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q statusQuestion
+// handleStatus returns the node's status, and what it remembers about the caller.
+func (n *Node) handleStatus(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var q statusRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
 	s := n.Status()
-	s.Recalls = n.said.of(q.RaftID)
-	var left bool
-	if s.Elsewhere, left = n.elsewhere(ctx, q); s.Elsewhere == "" {
-		s.Later, s.LaterIs = n.hears(q.RaftID, q.Start)
+	s.Recalls = n.peerCommits.get(q.RaftID)
+	var vacated bool
+	if s.Elsewhere, vacated = n.probeOldAddress(ctx, q); s.Elsewhere == "" {
+		s.Later, s.LaterIs = n.observeStart(q.RaftID, q.Start)
 	}
-	if left && s.Later != (Start{}) {
+	if vacated && s.Later != (Start{}) {
 		s.LaterIs = laterGone
 	}
 	return s, nil
 }
 
-// answerBarrier returns the leader's status after it has applied everything that was committed before the call.
-func (n *Node) answerBarrier(ctx context.Context, _ pki.Peer, _ []byte) (any, error) {
-	if n.raft.State() != raft.Leader || answer(ctx, n.raft.Barrier(time.Second)) != nil {
+// handleBarrier returns the leader's status after it has applied everything that was committed before the call.
+func (n *Node) handleBarrier(ctx context.Context, _ pki.Peer, _ []byte) (any, error) {
+	if n.raft.State() != raft.Leader || awaitFuture(ctx, n.raft.Barrier(time.Second)) != nil {
 		return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
 	}
-	poke(n.nudge)
+	signal(n.committed)
 	return n.Status(), nil
 }
 
-// ask fetches another member's Raft status.
-func (n *Node) ask(ctx context.Context, call, at string, timeout time.Duration) (Status, error) {
+// fetchStatus fetches another member's Raft status.
+func (n *Node) fetchStatus(ctx context.Context, call, at string, timeout time.Duration) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var s Status
-	err := n.ObserveError(at, n.o.Client.Query(ctx, at, call, statusQuestion{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
+	err := n.ObserveError(at, n.o.Client.Query(ctx, at, call, statusRequest{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
 	if err == nil {
-		if _, later := n.hears(s.RaftID, s.Start); later == laterRuns {
-			err = fmt.Errorf("%s: %w", at, ErrCopied)
+		if _, laterState := n.observeStart(s.RaftID, s.Start); laterState == laterRunning {
+			err = fmt.Errorf("%s: %w", at, ErrCloned)
 		}
 	}
 	if err != nil {
 		n.log.Debug("ask a member", zap.String("member", at), zap.Error(err))
 	} else {
-		n.said.note(s.RaftID, s.Commit)
+		n.peerCommits.record(s.RaftID, s.Commit)
 	}
 	return s, err
 }

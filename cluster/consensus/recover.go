@@ -30,8 +30,8 @@ const (
 	recoveryTerms   = 1 << 32
 )
 
-// Remains summarizes the log of a member that is not running.
-type Remains struct {
+// LogSummary summarizes the log of a member that is not running.
+type LogSummary struct {
 	Self     string // its Raft ID
 	Servers  []Voter
 	Members  []Member
@@ -44,10 +44,10 @@ type Remains struct {
 
 // Offline gives access to the log of a member whose daemon is not running.
 type Offline struct {
-	files  files
-	config *raft.Config
-	trans  raft.Transport
-	knows  []raft.Server // the configuration in the log; set by Summarize
+	files   files
+	config  *raft.Config
+	trans   raft.Transport
+	servers []raft.Server // the configuration in the log; set by Summarize
 }
 
 // OpenOffline opens the log in dir. It returns an error, and creates nothing, if there is no log.
@@ -68,16 +68,16 @@ func OpenOffline(dir string, role pki.Role, name string, log *zap.Logger) (*Offl
 // Close closes the log.
 func (o *Offline) Close() error { return o.files.store.Close() }
 
-// Look replays the log and returns a summary.
-func (o *Offline) Look() (Remains, error) {
+// Summarize replays the log and returns a summary.
+func (o *Offline) Summarize() (LogSummary, error) {
 	state := newFSM()
 	c := *o.config
 	conf, err := raft.GetConfiguration(&c, state, o.files.store, o.files.store, o.files.snaps, o.trans)
 	if err != nil {
-		return Remains{}, fmt.Errorf("read the log: %w", errors.Join(state.why(), err))
+		return LogSummary{}, fmt.Errorf("read the log: %w", errors.Join(state.haltError(), err))
 	}
-	o.knows = conf.Servers
-	r := Remains{Self: o.files.id}
+	o.servers = conf.Servers
+	r := LogSummary{Self: o.files.id}
 	for _, s := range conf.Servers {
 		name, _, _ := splitRaftID(string(s.ID))
 		r.Servers = append(r.Servers, Voter{Name: name, RaftID: string(s.ID), Voter: s.Suffrage == raft.Voter})
@@ -102,47 +102,47 @@ func (o *Offline) Look() (Remains, error) {
 		r.Last, r.LastTerm = l.Index, l.Term
 	}
 	r.Members, r.Guests = state.members(), state.state.Guests()
-	r.Removed = state.takesOut(o.files.id)
-	return r, state.why()
+	r.Removed = state.checkRemoved(o.files.id)
+	return r, state.haltError()
 }
 
 // Recover makes this member the only voter, and removes the abandoned members from the cluster.
-func (o *Offline) Recover(givenUp []string) error {
-	r, err := o.Look()
+func (o *Offline) Recover(abandoned []string) error {
+	r, err := o.Summarize()
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(o.knows, func(s raft.Server) bool { return string(s.ID) == r.Self })
+	i := slices.IndexFunc(o.servers, func(s raft.Server) bool { return string(s.ID) == r.Self })
 	if i < 0 {
 		return fmt.Errorf("%s is not in the Raft configuration of its own log: the cluster can't be recovered from it", r.Self)
 	}
-	alone := o.knows[i]
-	alone.Suffrage = raft.Voter
-	if err := raft.RecoverCluster(o.config, &heir{newFSM(), givenUp}, o.files.store, o.files.store, further{o.files.snaps}, o.trans, raft.Configuration{Servers: []raft.Server{alone}}); err != nil {
+	self := o.servers[i]
+	self.Suffrage = raft.Voter
+	if err := raft.RecoverCluster(o.config, &recoveryFSM{newFSM(), abandoned}, o.files.store, o.files.store, recoverySnapshots{o.files.snaps}, o.trans, raft.Configuration{Servers: []raft.Server{self}}); err != nil {
 		return fmt.Errorf("recover from this log: %w", err)
 	}
 	return o.files.raiseTerm()
 }
 
-// heir is an fsm that removes the abandoned members before it takes a snapshot.
-type heir struct {
+// recoveryFSM is an fsm that removes the abandoned members before it takes a snapshot.
+type recoveryFSM struct {
 	*fsm
-	givenUp []string
+	abandoned []string
 }
 
-func (h *heir) Snapshot() (raft.FSMSnapshot, error) {
+func (h *recoveryFSM) Snapshot() (raft.FSMSnapshot, error) {
 	h.mu.Lock()
-	for _, name := range h.givenUp {
-		h.membership.giveUp(name)
+	for _, name := range h.abandoned {
+		h.membership.abandon(name)
 	}
 	h.mu.Unlock()
 	return h.fsm.Snapshot()
 }
 
-// further is a snapshot store that moves each new snapshot's index and term beyond those of any existing log.
-type further struct{ snapshots }
+// recoverySnapshots is a snapshot store that moves each new snapshot's index and term beyond those of any existing log.
+type recoverySnapshots struct{ snapshots }
 
-func (f further) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (f recoverySnapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	return f.snapshots.Create(v, index+recoveryEntries, (term/recoveryTerms+1)*recoveryTerms, conf, confIndex, t)
 }
 
@@ -154,7 +154,7 @@ func (f *files) raiseTerm() error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	if now, err := f.store.GetUint64(key); err == nil && now >= list[0].Term {
+	if current, err := f.store.GetUint64(key); err == nil && current >= list[0].Term {
 		return nil
 	}
 	if err := f.store.SetUint64(key, list[0].Term); err != nil {

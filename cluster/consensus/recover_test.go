@@ -18,13 +18,13 @@ import (
 )
 
 // recovers has a machine that is stopped go on without others.
-func (m *machine) recovers(without ...string) Remains {
+func (m *machine) recovers(without ...string) LogSummary {
 	m.t.Helper()
 	o, err := OpenOffline(filepath.Join(m.dir, "raft"), m.cluster.Role, m.name, testLog())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	r, err := o.Look()
+	r, err := o.Summarize()
 	if err == nil {
 		err = o.Recover(without)
 	}
@@ -153,7 +153,7 @@ func TestARecoverySurvivesEveryCrash(t *testing.T) {
 			return err
 		}
 		defer o.Close()
-		r, err := o.Look()
+		r, err := o.Summarize()
 		if err != nil {
 			return err
 		}

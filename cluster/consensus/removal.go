@@ -29,28 +29,28 @@ var ErrRemoved = errors.New("this machine is no longer a member of its cluster")
 const (
 	codeGivenUp = "given_up"
 	removalFile = "given-up" // in the log's directory
-	// standingTimeout is how long a starting member waits for a removal notice from its peers.
-	standingTimeout = 500 * time.Millisecond
+	// removalCheckTimeout is how long a starting member waits for a removal notice from its peers.
+	removalCheckTimeout = 500 * time.Millisecond
 )
 
 // checkCertificate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the
 // certificate is valid.
 func (r *membership) checkCertificate(p pki.Peer) error {
-	told := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
+	notice := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
 	_, member := r.Members[p.Name]
 	switch {
-	case r.gaveUp(p.Serial):
-		told.Message = "an operator recovered the cluster without " + p.Name
+	case r.isAbandoned(p.Serial):
+		notice.Message = "an operator recovered the cluster without " + p.Name
 	case !r.isRevoked(p.Serial):
 		return nil
 	case member:
 		// Connections opened before a renewal may still present the old certificate.
-		told.Code = rpc.CodeRevoked
-		told.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
+		notice.Code = rpc.CodeRevoked
+		notice.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
 	default:
-		told.Message = p.Name + " was removed or revoked by an operator"
+		notice.Message = p.Name + " was removed or revoked by an operator"
 	}
-	return told
+	return notice
 }
 
 // ObserveError returns err, the result of a call to another member, unchanged. If err is a removal notice for this
@@ -66,28 +66,28 @@ func (n *Node) ObserveError(from string, err error) error {
 }
 
 func (n *Node) markRemoved(why error) {
-	n.removal.Do(func() { n.o.Removed(Remember(n.o.Dir, why)) })
+	n.removal.Do(func() { n.o.Removed(RecordRemoval(n.o.Dir, why)) })
 }
 
 // checkOwnCertificate checks the local state for this member's removal, because that entry may have reached its own log.
 func (n *Node) checkOwnCertificate() {
 	self := n.Self()
 	n.fsm.mu.RLock()
-	checkCertificate := n.fsm.membership.checkCertificate(pki.Peer{Name: self.Name, Role: self.Role, Serial: n.o.Identity.Serial()})
+	notice := n.fsm.membership.checkCertificate(pki.Peer{Name: self.Name, Role: self.Role, Serial: n.o.Identity.Serial()})
 	n.fsm.mu.RUnlock()
-	if checkCertificate != nil {
-		n.markRemoved(fmt.Errorf("%w: its own log says that %w", ErrRemoved, checkCertificate))
+	if notice != nil {
+		n.markRemoved(fmt.Errorf("%w: its own log says that %w", ErrRemoved, notice))
 	}
 }
 
-// Remember stores an ErrRemoved next to the now void log in dir, so that a later start knows of the removal even if no
+// RecordRemoval stores an ErrRemoved next to the now void log in dir, so that a later start knows of the removal even if no
 // peer is reachable.
-func Remember(dir string, was error) error {
+func RecordRemoval(dir string, cause error) error {
 	path := filepath.Join(dir, removalFile)
-	if err := errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(path, []byte(was.Error()+"\n"), 0o600)); err != nil {
-		return errors.Join(was, fmt.Errorf("record the removal: %w", err))
+	if err := errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(path, []byte(cause.Error()+"\n"), 0o600)); err != nil {
+		return errors.Join(cause, fmt.Errorf("record the removal: %w", err))
 	}
-	return was
+	return cause
 }
 
 // RemovalNotice returns an error that wraps ErrRemoved if err, the result of a call to another member, is a removal notice. It
@@ -97,10 +97,10 @@ func RemovalNotice(self *pki.Identity, from string, err error) error {
 	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != rpc.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s reports that %s", ErrRemoved, whose(from), e.Message)
+	return fmt.Errorf("%w: %s reports that %s", ErrRemoved, describePeer(from), e.Message)
 }
 
-func whose(at string) string {
+func describePeer(at string) string {
 	name, address := rpc.Split(at)
 	if name == "" {
 		return "the member at " + address
@@ -108,9 +108,9 @@ func whose(at string) string {
 	return name
 }
 
-// Removed returns an error that wraps ErrRemoved if a removal notice is stored in the log directory dir, and nil if
+// StoredRemoval returns an error that wraps ErrRemoved if a removal notice is stored in the log directory dir, and nil if
 // there is none. Any other error means that the check failed.
-func Removed(dir string) error {
+func StoredRemoval(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, removalFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -118,22 +118,22 @@ func Removed(dir string) error {
 	if err != nil {
 		return fmt.Errorf("check whether this machine is still a member: %w", err)
 	}
-	return &removal{strings.TrimSpace(string(text))}
+	return &removalError{strings.TrimSpace(string(text))}
 }
 
-// removal is a stored ErrRemoved, with its original text.
-type removal struct{ text string }
+// removalError is a stored ErrRemoved, with its original text.
+type removalError struct{ text string }
 
-func (o *removal) Error() string        { return o.text }
-func (o *removal) Is(target error) bool { return target == ErrRemoved }
+func (o *removalError) Error() string        { return o.text }
+func (o *removalError) Is(target error) bool { return target == ErrRemoved }
 
 // checkMembership asks the seeds whether this member was removed. Seeds that do not respond within removalCheckTimeout
 // are ignored.
-func (n *Node) standing() error {
-	if err := Removed(n.o.Dir); err != nil {
+func (n *Node) checkMembership() error {
+	if err := StoredRemoval(n.o.Dir); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), standingTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), removalCheckTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	answers := make(chan error, len(n.o.Seeds))
@@ -148,7 +148,7 @@ func (n *Node) standing() error {
 	close(answers)
 	for err := range answers {
 		if err != nil {
-			return Remember(n.o.Dir, err)
+			return RecordRemoval(n.o.Dir, err)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func TestOutcomes(t *testing.T) {
 	enter := func(name, serial, nonce, replaces string) {
 		t.Helper()
 		m := Member{Name: name, Role: pki.RoleHost, RaftID: raftID(pki.RoleHost, name, nonce), Serial: serial, ClusterAddress: "1.1.1.1:1", GossipAddress: "1.1.1.1:2", Replaces: replaces}
-		if refused := r.enter(m); refused != "" {
+		if refused := r.register(m); refused != "" {
 			t.Fatal(refused)
 		}
 	}
@@ -30,10 +30,10 @@ func TestOutcomes(t *testing.T) {
 	enter("renewed", "renewed2", "1", "renewed1")
 	enter("fears", "fears2", "1", "")
 	enter("replaced", "replaced2", "2", "")
-	if refused := r.leave("removed"); refused != "" {
+	if refused := r.remove("removed"); refused != "" {
 		t.Fatal(refused)
 	}
-	r.giveUp("burnt")
+	r.abandon("burnt")
 	for serial, want := range map[string]string{
 		"member1": "", "renewed1": "", "renewed2": "", "fears2": "", "replaced2": "", "unknown1": "",
 		"fears1": rpc.CodeRevoked, "replaced1": rpc.CodeRevoked, "removed1": codeGivenUp, "burnt1": codeGivenUp,

@@ -24,10 +24,10 @@ import (
 // removed has ended, so no record of it needs to be kept: see sessionRemoved.
 const sessionKind = "session"
 
-// postTries limits the attempts to write a session's document.
-const postTries = 5
+// maxPostAttempts limits the attempts to write a session's document.
+const maxPostAttempts = 5
 
-type listed struct {
+type sessionRecord struct {
 	sessions.Grant
 	// Ended is true if the session was ended before it expired. Before level 3: this flag is what ends it on members
 	// that accept a session without a document.
@@ -42,24 +42,24 @@ func (n *Node) Applied() uint64 { return n.fsm.lastApplied() }
 
 // Session verifies and decodes the session that a user presents. The errors are sessions.ErrSession and
 // sessions.ErrEnded.
-func (n *Node) Session(shown string) (*sessions.Session, auth.User, error) {
-	return n.judge().Parse(shown, time.Now())
+func (n *Node) Session(presented string) (*sessions.Session, auth.User, error) {
+	return n.sessionVerifier().Parse(presented, time.Now())
 }
 
-func (n *Node) judge() sessions.Verifier {
-	return sessions.Verifier{Open: n.o.Identity.Open, VerifyUser: n.owns, Ended: func(id string) bool {
+func (n *Node) sessionVerifier() sessions.Verifier {
+	return sessions.Verifier{Open: n.o.Identity.Open, VerifyUser: n.sessionOwner, Ended: func(id string) bool {
 		d := n.Document(sessionKind, id)
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		return d.Version != 0 && (err != nil || l.Ended)
 	}}
 }
 
-// gone reports whether a session's document may have been removed. A session may also never have had a document, if its
+// sessionRemoved reports whether a session's document may have been removed. A session may also never have had a document, if its
 // member had no quorum when it began. Such a session is accepted as long as no session document has been removed since,
 // which is decided by log order and not by clocks. The caller must hold f.mu.
-func (f *fsm) gone(g sessions.Grant) bool {
-	_, there := f.documents.Get(sessionKind, g.ID)
-	return !there && g.Seen < f.documents.LastRemoval(sessionKind)
+func (f *fsm) sessionRemoved(g sessions.Grant) bool {
+	_, found := f.documents.Get(sessionKind, g.ID)
+	return !found && g.Seen < f.documents.LastRemoval(sessionKind)
 }
 
 // requiresCode reports whether a user needs a one-time code to get a session. The caller must hold f.mu.
@@ -69,14 +69,14 @@ func (f *fsm) requiresCode(u auth.User) bool {
 	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
 }
 
-// owns returns the user to whom a session's grant belongs. If the user has a key, it verifies the user's signature.
-func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
+// sessionOwner returns the user to whom a session's grant belongs. If the user has a key, it verifies the user's signature.
+func (n *Node) sessionOwner(g sessions.Grant, purpose string, signed auth.Signed) (auth.User, error) {
 	refuse := func(why string) (auth.User, error) {
 		return auth.User{}, fmt.Errorf("%w: %s", auth.ErrToken, why)
 	}
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	if n.fsm.gone(g) {
+	if n.fsm.sessionRemoved(g) {
 		return refuse("it was ended, or never replicated to the members")
 	}
 	u, known := n.fsm.access.Users[g.User]
@@ -85,14 +85,14 @@ func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.Us
 		if n.fsm.requiresCode(u) {
 			return refuse("the user must log in with a password and a one-time code")
 		}
-		return n.fsm.access.Open(purpose, word, time.Now())
+		return n.fsm.access.Open(purpose, signed, time.Now())
 	case sessions.ByPassword:
 		d, _ := n.fsm.documents.Get(passwd.Kind, g.User)
 		l, err := docstore.Read[passwd.Login](d)
 		switch {
 		case !known || err != nil || l.Of != u.Origin():
 			return refuse("the user was removed, or no longer has a password")
-		case !auth.VerifySignature(l.Key, purpose, word.Body, word.Signature):
+		case !auth.VerifySignature(l.Key, purpose, signed.Body, signed.Signature):
 			return refuse("the password was changed")
 		}
 		return u, nil
@@ -108,15 +108,15 @@ func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.Us
 	return refuse("this member does not support its login method")
 }
 
-// ListSession replicates a new session to all members, so that it can be listed and ended.
-func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
-	means, _ := n.means(g)
-	l := listed{Grant: g, Means: means}
+// ReplicateSession replicates a new session to all members, so that it can be listed and ended.
+func (n *Node) ReplicateSession(ctx context.Context, g sessions.Grant) error {
+	credential, _ := n.credentialID(g)
+	l := sessionRecord{Grant: g, Means: credential}
 	err := n.postSession(ctx, l, "")
 	if err != nil && !errors.Is(err, errdefs.ErrRefused) {
 		return err
 	}
-	n.forgetSessions(ctx)
+	n.removeFinishedSessions(ctx)
 	if err != nil { // the cleanup may have freed space
 		return n.postSession(ctx, l, "")
 	}
@@ -124,14 +124,14 @@ func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
 }
 
 // LimitSessions ends a user's oldest sessions if there are more than limit.
-func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
-	oldest, forgotten := crowd(n.Documents(sessionKind), user, most)
+func (n *Node) LimitSessions(ctx context.Context, user string, limit int) error {
+	oldest, tombstones := excessSessions(n.Documents(sessionKind), user, limit)
 	for _, o := range oldest {
 		if err := n.EndSession(ctx, o, ""); err != nil {
 			return fmt.Errorf("end the oldest session: %w", err)
 		}
 	}
-	for _, d := range forgotten {
+	for _, d := range tombstones {
 		// ErrRefused means that another login has already removed the document.
 		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, errdefs.ErrRefused) {
 			return fmt.Errorf("delete an ended session: %w", err)
@@ -140,13 +140,13 @@ func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 	return nil
 }
 
-// Listed reports whether a session has a document, so that all members know of it or will.
-func (n *Node) Listed(id string) bool { return n.Document(sessionKind, id).Version != 0 }
+// SessionReplicated reports whether a session has a document, so that all members know of it or will.
+func (n *Node) SessionReplicated(id string) bool { return n.Document(sessionKind, id).Version != 0 }
 
-// ListLate replicates a session that began while there was no quorum. errdefs.ErrRefused means that the session was
+// ReplicateLateSession replicates a session that began while there was no quorum. errdefs.ErrRefused means that the session was
 // ended in the meantime, or that this can't be ruled out. The session is over in both cases.
-func (n *Node) ListLate(ctx context.Context, g sessions.Grant) error {
-	means, has := n.means(g)
+func (n *Node) ReplicateLateSession(ctx context.Context, g sessions.Grant) error {
+	credential, has := n.credentialID(g)
 	if !has {
 		return fmt.Errorf("%w: user %q was removed since the session began", errdefs.ErrRefused, g.User)
 	}
@@ -155,24 +155,24 @@ func (n *Node) ListLate(ctx context.Context, g sessions.Grant) error {
 		return nil
 	}
 	d.Seen = g.Seen // the store accepts it only if no session document was removed since
-	return n.Post(ctx, d, listed{Grant: g, Means: means}, "")
+	return n.Post(ctx, d, sessionRecord{Grant: g, Means: credential}, "")
 }
 
-// EndUnlisted ends all sessions that have not been replicated yet. Removing any session document has that effect, so it
+// EndUnreplicatedSessions ends all sessions that have not been replicated yet. Removing any session document has that effect, so it
 // writes a dummy and removes it.
-func (n *Node) EndUnlisted(ctx context.Context, by string) error {
-	mark := sessions.Grant{ID: "unlisted-" + strings.ToLower(rand.Text())}
-	if err := n.EndSession(ctx, mark, by); err != nil {
+func (n *Node) EndUnreplicatedSessions(ctx context.Context, by string) error {
+	dummy := sessions.Grant{ID: "unlisted-" + strings.ToLower(rand.Text())}
+	if err := n.EndSession(ctx, dummy, by); err != nil {
 		return err
 	}
-	return n.Post(ctx, n.Document(sessionKind, mark.ID), nil, by)
+	return n.Post(ctx, n.Document(sessionKind, dummy.ID), nil, by)
 }
 
-// EndHidden ends the directory and single sign-on sessions that have the same user name as a local user. They are
+// EndShadowedSessions ends the directory and single sign-on sessions that have the same user name as a local user. They are
 // unusable while the local user exists, and must not become valid again when that user is removed.
-func (n *Node) EndHidden(ctx context.Context, user, by string) error {
+func (n *Node) EndShadowedSessions(ctx context.Context, user, by string) error {
 	for _, d := range n.Documents(sessionKind) {
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		if err != nil || l.Ended || l.User != user || l.Way != sessions.ByDirectory && l.Way != sessions.ByProvider {
 			continue
 		}
@@ -185,10 +185,10 @@ func (n *Node) EndHidden(ctx context.Context, user, by string) error {
 
 // postSession writes a session's document, with retries. The store rejects a new document from a member that has not
 // yet seen the latest removal, and every login may remove expired sessions.
-func (n *Node) postSession(ctx context.Context, l listed, by string) error {
-	for tries := postTries; ; tries-- {
+func (n *Node) postSession(ctx context.Context, l sessionRecord, by string) error {
+	for tries := maxPostAttempts; ; tries-- {
 		d := n.Document(sessionKind, l.ID)
-		if was, err := docstore.Read[listed](d); d.Version != 0 && err == nil && was.Ended {
+		if was, err := docstore.Read[sessionRecord](d); d.Version != 0 && err == nil && was.Ended {
 			return nil
 		}
 		err := n.Post(ctx, d, l, by)
@@ -202,20 +202,20 @@ func (n *Node) postSession(ctx context.Context, l listed, by string) error {
 func (n *Node) Sessions() (all []sessions.Grant) {
 	now := time.Now()
 	for _, d := range n.Documents(sessionKind) {
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		if err != nil || l.Ended || l.Ends <= now.Unix() {
 			continue
 		}
-		if means, has := n.means(l.Grant); has && means == l.Means {
+		if credential, has := n.credentialID(l.Grant); has && credential == l.Means {
 			all = append(all, l.Grant)
 		}
 	}
 	return all
 }
 
-// means returns an identifier of the user's current credential for the session's login method. has is false if the user
+// credentialID returns an identifier of the user's current credential for the session's login method. has is false if the user
 // can no longer log in that way.
-func (n *Node) means(g sessions.Grant) (mark string, has bool) {
+func (n *Node) credentialID(g sessions.Grant) (id string, has bool) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	u, known := n.fsm.access.Users[g.User]
@@ -232,62 +232,62 @@ func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 
 // EndSession makes all members reject a session.
 func (n *Node) EndSession(ctx context.Context, g sessions.Grant, by string) error {
-	return n.postSession(ctx, listed{Grant: g, Ended: true}, by)
+	return n.postSession(ctx, sessionRecord{Grant: g, Ended: true}, by)
 }
 
 const (
-	// endedKept is how many tombstones, the documents of ended sessions, are kept per user. Before level 3: members may
+	// maxTombstones is how many tombstones, the documents of ended sessions, are kept per user. Before level 3: members may
 	// rely on them.
-	endedKept = 32
+	maxTombstones = 32
 	// With more than crowdedThreshold documents, each user may keep only crowdedLimit, which leaves space for new
 	// logins.
-	crowded, crowdedKept = 3072, 4
-	// sessionsKept is the number of session documents above which tombstones are removed.
-	sessionsKept = 2048
+	crowdedThreshold, crowdedLimit = 3072, 4
+	// tombstoneThreshold is the number of session documents above which tombstones are removed.
+	tombstoneThreshold = 2048
 	// Before level 3: tombstoneLifetime is the time after which an ended session is invalid even on such members,
 	// provided that none was partitioned.
-	endedFor = sessions.IdleTimeout + 10*time.Minute
-	// lateKept is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.
-	lateKept = 64
-	// forgetAtOnce limits the removals that one login waits for.
-	forgetAtOnce = 16
+	tombstoneLifetime = sessions.IdleTimeout + 10*time.Minute
+	// maxExpiredTombstones is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.
+	maxExpiredTombstones = 64
+	// maxRemovalsPerLogin limits the removals that one login waits for.
+	maxRemovalsPerLogin = 16
 )
 
-// crowd returns a user's excess sessions and excess tombstones, the oldest by log order. This keeps one user from
+// excessSessions returns a user's excess sessions and excess tombstones, the oldest by log order. This keeps one user from
 // filling more than their share of the list.
-func crowd(all []docstore.Document, user string, most int) (oldest []sessions.Grant, forgotten []docstore.Document) {
-	kept := endedKept
-	if len(all) > crowded {
-		most, kept = min(most, crowdedKept), crowdedKept
+func excessSessions(all []docstore.Document, user string, limit int) (oldest []sessions.Grant, tombstones []docstore.Document) {
+	kept := maxTombstones
+	if len(all) > crowdedThreshold {
+		limit, kept = min(limit, crowdedLimit), crowdedLimit
 	}
 	slices.SortFunc(all, func(a, b docstore.Document) int { return cmp.Compare(a.Version, b.Version) })
 	for _, d := range all {
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		switch {
 		case err != nil || l.User != user:
 		case l.Ended:
-			forgotten = append(forgotten, d)
+			tombstones = append(tombstones, d)
 		default:
 			oldest = append(oldest, l.Grant)
 		}
 	}
-	oldest = oldest[:max(len(oldest)-most, 0)]
-	forgotten = forgotten[:max(len(forgotten)-kept, 0)]
-	return oldest[:min(len(oldest), forgetAtOnce)], forgotten[:min(len(forgotten), forgetAtOnce)]
+	oldest = oldest[:max(len(oldest)-limit, 0)]
+	tombstones = tombstones[:max(len(tombstones)-kept, 0)]
+	return oldest[:min(len(oldest), maxRemovalsPerLogin)], tombstones[:min(len(tombstones), maxRemovalsPerLogin)]
 }
 
-// forgetSessions removes the documents of sessions that are over. Each member handles the sessions that it granted,
+// removeFinishedSessions removes the documents of sessions that are over. Each member handles the sessions that it granted,
 // which expire by its clock, and those of members that have left. So a wrong clock can't end sessions on other members.
-func (n *Node) forgetSessions(ctx context.Context) {
+func (n *Node) removeFinishedSessions(ctx context.Context) {
 	others := map[string]bool{}
 	for _, m := range n.Members() {
 		others[m.Name] = m.Name != n.o.Identity.Name()
 	}
 	own := slices.DeleteFunc(n.Documents(sessionKind), func(d docstore.Document) bool {
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		return err == nil && others[l.At]
 	})
-	for _, d := range overSessions(own, time.Now()) {
+	for _, d := range removableSessions(own, time.Now()) {
 		if err := n.Post(ctx, d, nil, ""); err != nil {
 			n.log.Debug("delete an expired session; the next login retries", zap.Error(err))
 			return
@@ -295,25 +295,25 @@ func (n *Node) forgetSessions(ctx context.Context) {
 	}
 }
 
-// overSessions returns the documents that can and should be removed.
-func overSessions(all []docstore.Document, now time.Time) []docstore.Document {
-	var over, late, ended []docstore.Document
+// removableSessions returns the documents that can and should be removed.
+func removableSessions(all []docstore.Document, now time.Time) []docstore.Document {
+	var removable, expired, ended []docstore.Document
 	for _, d := range all {
-		l, err := docstore.Read[listed](d)
+		l, err := docstore.Read[sessionRecord](d)
 		switch {
 		case err != nil || !l.Ended && l.Ends < now.Unix():
-			over = append(over, d)
+			removable = append(removable, d)
 		case l.Ended && l.Ends < now.Unix():
-			late = append(late, d)
-		case l.Ended && d.AtUnix < now.Add(-endedFor).Unix():
+			expired = append(expired, d)
+		case l.Ended && d.AtUnix < now.Add(-tombstoneLifetime).Unix():
 			ended = append(ended, d)
 		}
 	}
-	oldest := func(some []docstore.Document, most int) []docstore.Document {
+	oldest := func(some []docstore.Document, limit int) []docstore.Document {
 		slices.SortFunc(some, func(a, b docstore.Document) int { return cmp.Compare(a.AtUnix, b.AtUnix) })
-		return some[:min(max(most, 0), len(some))]
+		return some[:min(max(limit, 0), len(some))]
 	}
-	over = append(over, oldest(late, len(late)-lateKept)...)
-	over = append(over, oldest(ended, len(all)-len(over)-sessionsKept)...)
-	return over[:min(forgetAtOnce, len(over))]
+	removable = append(removable, oldest(expired, len(expired)-maxExpiredTombstones)...)
+	removable = append(removable, oldest(ended, len(all)-len(removable)-tombstoneThreshold)...)
+	return removable[:min(maxRemovalsPerLogin, len(removable))]
 }

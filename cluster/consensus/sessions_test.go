@@ -15,7 +15,7 @@ import (
 func TestTheListOfSessionsHasRoom(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	list := func(n int, ended bool, since, left time.Duration) (all []docstore.Document) {
-		body, err := json.Marshal(listed{Grant: sessions.Grant{Ends: now.Add(left).Unix()}, Ended: ended})
+		body, err := json.Marshal(sessionRecord{Grant: sessions.Grant{Ends: now.Add(left).Unix()}, Ended: ended})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,18 +30,18 @@ func TestTheListOfSessionsHasRoom(t *testing.T) {
 		over int
 	}{
 		"over by themselves":                 {list(3, false, time.Hour, -time.Minute), 3},
-		"many that are over":                 {list(100, true, time.Hour, -time.Minute), forgetAtOnce},
-		"ended, and there is room":           {list(sessionsKept, true, time.Hour, sessions.MaxKioskLifetime), 0},
-		"ended, and there is room but for 2": {list(sessionsKept+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
-		"ended, and there is no room":        {list(4096, true, time.Hour, sessions.MaxKioskLifetime), forgetAtOnce},
+		"many that are over":                 {list(100, true, time.Hour, -time.Minute), maxRemovalsPerLogin},
+		"ended, and there is room":           {list(tombstoneThreshold, true, time.Hour, sessions.MaxKioskLifetime), 0},
+		"ended, and there is room but for 2": {list(tombstoneThreshold+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
+		"ended, and there is no room":        {list(4096, true, time.Hour, sessions.MaxKioskLifetime), maxRemovalsPerLogin},
 		"ended just now":                     {list(4096, true, -2*time.Hour, sessions.MaxLifetime), 0},
 		"going on":                           {list(4096, false, 6*time.Hour, 6*time.Hour), 0},
 	} {
-		over := overSessions(tc.all, now)
+		over := removableSessions(tc.all, now)
 		if len(over) != tc.over {
 			t.Errorf("%s: %d are forgotten, not %d", name, len(over), tc.over)
 		}
-		if oldest := tc.all[len(tc.all)-1]; len(tc.all) > sessionsKept && len(over) > 0 && over[0].Name != oldest.Name {
+		if oldest := tc.all[len(tc.all)-1]; len(tc.all) > tombstoneThreshold && len(over) > 0 && over[0].Name != oldest.Name {
 			t.Errorf("%s: the first to go is %s, and not the oldest, %s", name, over[0].Name, oldest.Name)
 		}
 	}

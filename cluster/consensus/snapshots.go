@@ -18,9 +18,9 @@ type snapshots struct {
 	dir string
 }
 
-// keepInode reserves an inode by creating the file that the library creates and removes at startup to test its
+// reserveInode reserves an inode by creating the file that the library creates and removes at startup to test its
 // permissions. The member must be able to start even if the file system has no free inodes by then.
-func (s snapshots) keepInode() {
+func (s snapshots) reserveInode() {
 	// If this fails, the next start needs a free inode, as this one did.
 	_ = os.WriteFile(filepath.Join(s.dir, "snapshots", "permTest"), nil, 0o600)
 }

@@ -27,7 +27,7 @@ func TestTransferThatHangs(t *testing.T) {
 	}
 	// The library tries the silent voter ever more rarely, and looks at transfers between two tries. One may wait there, the next one
 	// hangs; it is stuck for good if the leadership is lost before the next try.
-	for deadline := time.Now().Add(limit); !w.node.hangs(t.Context()); {
+	for deadline := time.Now().Add(limit); !w.node.transferStuck(t.Context()); {
 		if time.Now().After(deadline) {
 			t.Fatal("no transfer was stuck")
 		}
@@ -37,10 +37,10 @@ func TestTransferThatHangs(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
-			if err := w.node.handOver(ctx, to); err == nil {
+			if err := w.node.transferLeadership(ctx, to); err == nil {
 				t.Error("leadership went to a voter that nobody reaches")
 			}
-			return w.node.hangs(t.Context())
+			return w.node.transferStuck(t.Context())
 		})
 		net.isolate("w", true)
 		eventually(t, "w leads no more", func() bool { return w.node.raft.State() != raft.Leader })
@@ -107,7 +107,7 @@ func TestFollowersWhoseDisksHang(t *testing.T) {
 
 func TestWaiting(t *testing.T) {
 	now := time.Now()
-	var w waiting
+	var w commitProgress
 	for i, c := range []struct {
 		leads           bool
 		last, committed uint64
@@ -117,7 +117,7 @@ func TestWaiting(t *testing.T) {
 		{false, 9, 8, 0}, {true, 9, 8, time.Second}, {true, 9, 9, 0},
 	} {
 		now = now.Add(time.Second)
-		if got := w.look(c.leads, c.last, c.committed, now); got != c.want {
+		if got := w.observe(c.leads, c.last, c.committed, now); got != c.want {
 			t.Errorf("look %d: %v, want %v", i, got, c.want)
 		}
 	}

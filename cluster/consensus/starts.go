@@ -32,7 +32,7 @@ import (
 //     A member that sees two starts of the same log notifies the earlier one, which stops taking part.
 //   - A starting member announces itself to the others. If one of them can reach the same member at another address, it
 //     reports that address, and the new instance exits.
-//   - If the log's location has changed since the last start (Options.Place), the member takes no part until all other
+//   - If the log's location has changed since the last start (Options.Location), the member takes no part until all other
 //     voters have responded. While it can't reach one of them, it can't know whether the original is running on that
 //     side.
 //
@@ -40,8 +40,8 @@ import (
 // is indistinguishable from a normal restart, so such a member must be configured with Options.Movable.
 
 var (
-	// ErrCopied means that another instance of this member is running from the same log.
-	ErrCopied = errors.New("this member is running twice")
+	// ErrCloned means that another instance of this member is running from the same log.
+	ErrCloned = errors.New("this member is running twice")
 	// ErrMoved means that this member's log was copied or moved, and it is not yet known whether the original is
 	// running.
 	ErrMoved = errors.New("this member's state was copied or moved")
@@ -49,17 +49,17 @@ var (
 
 const (
 	startFile = "start.json"
-	// settleTime is how long one attempt waits for the other members, which may be starting too.
-	settleTime = 3 * time.Second
+	// movedCheckTimeout is how long one attempt waits for the other members, which may be starting too.
+	movedCheckTimeout = 3 * time.Second
 	// probeTimeout is the timeout for probing a member at its previous address. A caller whose state was moved waits
 	// longer, so probeTimeoutMoved applies to it.
-	liveTime      = 300 * time.Millisecond
-	liveTimeMoved = 2 * time.Second
-	// overlap is how long after a later start a message from an earlier one may still be in flight.
-	overlap = 2 * time.Second
+	probeTimeout      = 300 * time.Millisecond
+	probeTimeoutMoved = 2 * time.Second
+	// startOverlap is how long after a later start a message from an earlier one may still be in flight.
+	startOverlap = 2 * time.Second
 	// silenceTimeout is the longest that a running instance can be silent. Members contact each other every
 	// peerPollInterval.
-	goneAfter = 5 * warmEvery / 2
+	silenceTimeout = 5 * peerPollInterval / 2
 )
 
 // Start identifies one start of a member's daemon with a given log.
@@ -104,13 +104,13 @@ func (s lastStart) write(dir string) error {
 }
 
 func (s Start) next() Start {
-	var mark [8]byte
-	rand.Read(mark[:])
-	return Start{s.Number + 1, hex.EncodeToString(mark[:])}
+	var nonce [8]byte
+	rand.Read(nonce[:])
+	return Start{s.Number + 1, hex.EncodeToString(nonce[:])}
 }
 
-// samePlace compares two Options.Place values field by field. A field of "-" is unknown and matches anything.
-func samePlace(a, b string) bool {
+// sameLocation compares two Options.Location values field by field. A field of "-" is unknown and matches anything.
+func sameLocation(a, b string) bool {
 	x, y := strings.Fields(a), strings.Fields(b)
 	for i := range min(len(x), len(y)) {
 		if x[i] != y[i] && x[i] != "-" && y[i] != "-" {
@@ -120,14 +120,14 @@ func samePlace(a, b string) bool {
 	return true
 }
 
-// begin increments and persists the start number, before this instance takes part in Raft.
-func (n *Node) begin() error {
-	was, err := readStart(n.o.Dir)
+// recordStart increments and persists the start number, before this instance takes part in Raft.
+func (n *Node) recordStart() error {
+	previous, err := readStart(n.o.Dir)
 	if err != nil {
 		return err
 	}
-	n.start = was.next()
-	err = lastStart{n.start, n.o.Place}.write(n.o.Dir)
+	n.start = previous.next()
+	err = lastStart{n.start, n.o.Location}.write(n.o.Dir)
 	if durable.IsNoSpace(err) {
 		// Run without a start number, as older versions do. Starting matters more, because this member's vote may be
 		// needed.
@@ -137,18 +137,18 @@ func (n *Node) begin() error {
 	return err
 }
 
-// recall asks the other servers what they know about this voter, which is about to start with a log that ends at index
+// checkWithPeers asks the other servers what they know about this voter, which is about to start with a log that ends at index
 // last. reverted wraps ErrReverted, and is set if the log has lost entries. err is set if the voter must not take part
 // now.
-func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, err error) {
-	was, err := readStart(n.o.Dir)
+func (n *Node) checkWithPeers(id string, last uint64, servers []raft.Server) (reverted, err error) {
+	previous, err := readStart(n.o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	moved := was.Number > 0 && (n.o.Movable || !samePlace(was.Place, n.o.Place))
-	limit := recallTime
+	moved := previous.Number > 0 && (n.o.Movable || !sameLocation(previous.Place, n.o.Location))
+	limit := startupCheckTimeout
 	if moved {
-		limit = settleTime
+		limit = movedCheckTimeout
 		self := Status{RaftID: id}
 		defer n.o.Port.ServeTemporarily(map[string]rpc.Handler{ // the others may be waiting for this member too
 			"raft": func(context.Context, pki.Peer, []byte) (any, error) { return self, nil },
@@ -164,7 +164,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	answered := map[string]bool{} // by Raft ID
 	// ask queries the member at an address. voter is its Raft ID, or "" if that is unknown.
 	ask := func(voter, at string) {
-		st, failed := n.askOf(ctx, statusQuestion{RaftID: id, Start: was.Start, At: string(n.o.Self.at()), Moved: moved}, at, moved)
+		st, failed := n.queryPeer(ctx, statusRequest{RaftID: id, Start: previous.Start, At: string(n.o.Self.raftAddress()), Moved: moved}, at, moved)
 		if failed != nil {
 			return
 		}
@@ -175,13 +175,13 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 		name, _, _ := splitRaftID(voter)
 		switch {
 		case st.Elsewhere != "":
-			err = fmt.Errorf("%w: %s also reaches it at %s. One of the two is a clone: switch it off. This one stays inactive while the other one runs", ErrCopied, name, st.Elsewhere)
+			err = fmt.Errorf("%w: %s also reaches it at %s. One of the two is a clone: switch it off. This one stays inactive while the other one runs", ErrCloned, name, st.Elsewhere)
 		case st.Recalls > last:
 			reverted = fmt.Errorf("%w: it ends with entry %d, and %s knows that entry %d was committed here", ErrReverted, last, at, st.Recalls)
 		case st.Later != (Start{}) && st.LaterIs != laterGone:
-			err = fmt.Errorf("%w, or was until just now: %s has seen its start number %d, and the last one from here was %d. Switch one of the two off. This one stays inactive while the other one runs", ErrCopied, name, st.Later.Number, was.Number)
+			err = fmt.Errorf("%w, or was until just now: %s has seen its start number %d, and the last one from here was %d. Switch one of the two off. This one stays inactive while the other one runs", ErrCloned, name, st.Later.Number, previous.Number)
 		case st.Later != (Start{}):
-			reverted = fmt.Errorf("%w: its last start number from here was %d, but %s has seen %d", ErrReverted, was.Number, name, st.Later.Number)
+			reverted = fmt.Errorf("%w: its last start number from here was %d, but %s has seen %d", ErrReverted, previous.Number, name, st.Later.Number)
 		}
 	}
 	for _, s := range servers {
@@ -192,7 +192,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	// The others may have moved to new addresses too. Their old addresses are still queried above.
 	if moved {
 		for _, address := range n.o.Peers {
-			if _, own := rpc.Split(string(n.o.Self.at())); address != own {
+			if _, own := rpc.Split(string(n.o.Self.raftAddress())); address != own {
 				wg.Go(func() { ask("", address) })
 			}
 		}
@@ -216,9 +216,9 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	return reverted, nil
 }
 
-// askOf asks a member what it knows about this one. If untilAnswered is set, it retries until it gets a response or ctx
+// queryPeer asks a member what it knows about this one. If untilAnswered is set, it retries until it gets a response or ctx
 // is done.
-func (n *Node) askOf(ctx context.Context, q statusQuestion, at string, untilAnswered bool) (st Status, err error) {
+func (n *Node) queryPeer(ctx context.Context, q statusRequest, at string, untilAnswered bool) (st Status, err error) {
 	for {
 		err = n.o.Client.Query(ctx, at, "raft", q, &st)
 		if err == nil || !untilAnswered {
@@ -227,113 +227,113 @@ func (n *Node) askOf(ctx context.Context, q statusQuestion, at string, untilAnsw
 		select {
 		case <-ctx.Done():
 			return st, err
-		case <-time.After(8 * retry):
+		case <-time.After(8 * retryInterval):
 		}
 	}
 }
 
-// met holds the newest known start of each other member, by Raft ID.
-type met struct {
+// peerStarts holds the newest known start of each other member, by Raft ID.
+type peerStarts struct {
 	mu  sync.Mutex
-	all map[string]meeting
+	all map[string]peerStart
 }
 
-type meeting struct {
-	start Start
-	heard time.Time // when this start was last reported
+type peerStart struct {
+	start    Start
+	lastSeen time.Time // when this start was last reported
 	// earlier is the last earlier start that was reported after this one, and since is when that first happened.
-	rival Start
-	since time.Time
+	earlier Start
+	since   time.Time
 }
 
-// note records a start. If a later start of the same member is known, it returns that one.
-func (m *met) note(id string, s Start, now time.Time) (later meeting) {
+// record records a start. If a later start of the same member is known, it returns that one.
+func (m *peerStarts) record(id string, s Start, now time.Time) (later peerStart) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known, ok := m.all[id]
 	switch {
 	case s == (Start{}) || id == "": // the member could not store a start number
-		return meeting{}
+		return peerStart{}
 	case ok && known.start.after(s):
-		if known.rival != s {
-			known.rival, known.since = s, now
+		if known.earlier != s {
+			known.earlier, known.since = s, now
 			m.all[id] = known
 		}
 		return known
 	case !ok || known.start != s:
-		known = meeting{start: s}
+		known = peerStart{start: s}
 	}
-	if m.all == nil || len(m.all) >= 4*membersMax {
-		m.all = map[string]meeting{} // bound the map: every lost log leaves an unused ID behind
+	if m.all == nil || len(m.all) >= 4*maxMembers {
+		m.all = map[string]peerStart{} // bound the map: every lost log leaves an unused ID behind
 	}
-	known.heard = now
+	known.lastSeen = now
 	m.all[id] = known
-	return meeting{}
+	return peerStart{}
 }
 
-// standing is the state of a start that is later than the caller's.
-type standing string
+// laterStartState is the state of a start that is later than the caller's.
+type laterStartState string
 
 const (
-	laterRuns standing = "runs" // it has been reported since the earlier start appeared
-	laterGone standing = "gone" // it has been silent for silenceTimeout since then
+	laterRunning laterStartState = "runs" // it has been reported since the earlier start appeared
+	laterGone    laterStartState = "gone" // it has been silent for silenceTimeout since then
 	// The empty value means that there is no later start, or that its state is not known yet.
 )
 
-func (m meeting) standing(now time.Time) standing {
+func (m peerStart) state(now time.Time) laterStartState {
 	switch {
 	case m.start == (Start{}):
-	case m.heard.After(m.since):
-		return laterRuns
-	case now.Sub(m.since) >= goneAfter:
+	case m.lastSeen.After(m.since):
+		return laterRunning
+	case now.Sub(m.since) >= silenceTimeout:
 		return laterGone
 	}
 	return ""
 }
 
-// hears records a start that a member reports, and returns any later start and its state. It calls Options.Copied if
+// observeStart records a start that a member reports, and returns any later start and its state. It calls Options.Cloned if
 // both are running.
-func (n *Node) hears(id string, s Start) (Start, standing) {
+func (n *Node) observeStart(id string, s Start) (Start, laterStartState) {
 	now := time.Now()
-	m := n.met.note(id, s, now)
-	how := m.standing(now)
-	if how == laterRuns && now.Sub(m.since) >= overlap {
+	m := n.peerStarts.record(id, s, now)
+	state := m.state(now)
+	if state == laterRunning && now.Sub(m.since) >= startOverlap {
 		name, _, _ := splitRaftID(id)
-		n.o.Copied(name, fmt.Sprintf("%s is running twice from the same state: it was cloned, or started elsewhere while it ran. "+
+		n.o.Cloned(name, fmt.Sprintf("%s is running twice from the same state: it was cloned, or started elsewhere while it ran. "+
 			"Its start number %d is rejected, number %d has the vote. Switch one of the two off", name, s.Number, m.start.Number))
 	}
-	return m.start, how
+	return m.start, state
 }
 
 // probeOldAddress probes a starting member's previous address, and returns that address if another instance is running
 // there. vacated is true if no instance responds there any more.
-func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string, left bool) {
+func (n *Node) probeOldAddress(ctx context.Context, q statusRequest) (address string, vacated bool) {
 	name, _, ok := splitRaftID(q.RaftID)
 	if q.At == "" || !ok {
 		return "", false
 	}
 	if q.Moved {
-		n.o.Copied(name, name+" may have been copied or moved: it has no vote until all other voters have responded to it. Its log explains what to do if one of them never will")
+		n.o.Cloned(name, name+" may have been copied or moved: it has no vote until all other voters have responded to it. Its log explains what to do if one of them never will")
 	}
 	servers := n.servers()
 	i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == q.RaftID })
 	if i < 0 || string(servers[i].Address) == q.At {
 		return "", false
 	}
-	limit := liveTime
+	limit := probeTimeout
 	if q.Moved {
-		limit = liveTimeMoved
+		limit = probeTimeoutMoved
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var st Status
 	// An empty State means that the response came from the starting member itself.
-	if n.o.Client.Query(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" {
+	if n.o.Client.Query(ctx, string(servers[i].Address), "raft", statusRequest{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" {
 		return "", true
 	}
 	_, address = rpc.Split(string(servers[i].Address))
 	_, copied := rpc.Split(q.At)
 	n.log.Warn("a clone of a member was rejected", zap.String("member", name), zap.String("runs_at", address), zap.String("copy_at", copied))
-	n.o.Copied(name, fmt.Sprintf("%s runs at %s, and a clone of it was started at %s: the clone is rejected. Switch it off", name, address, copied))
+	n.o.Cloned(name, fmt.Sprintf("%s runs at %s, and a clone of it was started at %s: the clone is rejected. Switch it off", name, address, copied))
 	return address, false
 }

@@ -6,14 +6,14 @@ import (
 )
 
 func TestWhichStartCounts(t *testing.T) {
-	var m met
+	var m peerStarts
 	now := time.Now()
-	say := func(s Start, after time.Duration, want Start, how standing) {
+	say := func(s Start, after time.Duration, want Start, how laterStartState) {
 		t.Helper()
 		now = now.Add(after)
-		got := m.note("witness:w:1", s, now)
-		if got.start != want || got.standing(now) != how {
-			t.Errorf("%+v is told of %+v, which is %q; want %+v, %q", s, got.start, got.standing(now), want, how)
+		got := m.record("witness:w:1", s, now)
+		if got.start != want || got.state(now) != how {
+			t.Errorf("%+v is told of %+v, which is %q; want %+v, %q", s, got.start, got.state(now), want, how)
 		}
 	}
 	first, second, copied := Start{1, "a"}, Start{2, "b"}, Start{2, "c"}
@@ -22,10 +22,10 @@ func TestWhichStartCounts(t *testing.T) {
 	say(second, time.Second, Start{}, "") // it was started again
 	say(first, time.Second, second, "")   // a last word, or a copy: one can't say yet
 	say(second, time.Second, Start{}, "")
-	say(first, time.Second, second, laterRuns)
+	say(first, time.Second, second, laterRunning)
 	say(copied, time.Second, Start{}, "") // from the same state: one of the two counts
 	say(second, time.Second, copied, "")
-	say(second, goneAfter, copied, laterGone)
+	say(second, silenceTimeout, copied, laterGone)
 }
 
 func TestSamePlace(t *testing.T) {
@@ -41,7 +41,7 @@ func TestSamePlace(t *testing.T) {
 		{"- uuid", "1.5 other", false},
 		{"", "1.5 uuid", true}, // an earlier version
 	} {
-		if samePlace(c.a, c.b) != c.same || samePlace(c.b, c.a) != c.same {
+		if sameLocation(c.a, c.b) != c.same || sameLocation(c.b, c.a) != c.same {
 			t.Errorf("%q and %q: not %v", c.a, c.b, c.same)
 		}
 	}

@@ -25,10 +25,10 @@ func (n *Node) Users() []auth.User {
 func (n *Node) PermissionsReduced() <-chan struct{} {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
-	if n.fsm.fewer == nil {
-		n.fsm.fewer = make(chan struct{})
+	if n.fsm.permissionsReduced == nil {
+		n.fsm.permissionsReduced = make(chan struct{})
 	}
-	return n.fsm.fewer
+	return n.fsm.permissionsReduced
 }
 
 // NotifyPermissionsReduced wakes the callers that wait on PermissionsReduced. Call it when this member stops accepting
@@ -39,8 +39,8 @@ func (n *Node) NotifyPermissionsReduced() {
 	n.fsm.notifyPermissionsReduced()
 }
 
-// Who returns the user that a token belongs to. Its errors are those of auth.Table.Who.
-func (n *Node) Who(t auth.Token) (auth.User, error) {
+// Authenticate returns the user that a token belongs to. Its errors are those of auth.Table.Who.
+func (n *Node) Authenticate(t auth.Token) (auth.User, error) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.access.Who(t, time.Now())
@@ -49,7 +49,7 @@ func (n *Node) Who(t auth.Token) (auth.User, error) {
 // SignedBy verifies a signature and returns the user who made it.
 func (n *Node) SignedBy(purpose string, s auth.Signed) (auth.User, error) {
 	if len(s.Session) > 0 {
-		return n.judge().Signer(purpose, s, time.Now())
+		return n.sessionVerifier().Signer(purpose, s, time.Now())
 	}
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()

@@ -10,15 +10,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// verdictStays is how long the leader caches a verdict for late duplicates. Even later ones become log entries, which
+// verdictTTL is how long the leader caches a verdict for late duplicates. Even later ones become log entries, which
 // the state machine recognizes as duplicates.
-const verdictStays = 5 * time.Second
+const verdictTTL = 5 * time.Second
 
-// verdicts caches the verdicts on the proposals that the leader has recently appended to its log.
+// verdictCache caches the verdicts on the proposals that the leader has recently appended to its log.
 //
 // A waiting proposer tries more routes, and each delivers a duplicate. If all of them became entries, a slow cluster
 // would have several times the load, and would stay slow.
-type verdicts struct{ bySignature sync.Map }
+type verdictCache struct{ bySignature sync.Map }
 
 // submission is the outcome of one proposal.
 type submission struct {
@@ -27,18 +27,18 @@ type submission struct {
 	err     error
 }
 
-// decide submits a proposal whose signature has been verified. For a duplicate it returns the original's verdict, which
+// submitOnce submits a proposal whose signature has been verified. For a duplicate it returns the original's verdict, which
 // to the proposer looks like a slow response. The signature distinguishes duplicates from separate proposals with equal
 // content, of which only one may be applied.
-func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (raftstate.Verdict, error)) (raftstate.Verdict, error) {
+func (c *verdictCache) submitOnce(ctx context.Context, s pki.Signed, submit func() (raftstate.Verdict, error)) (raftstate.Verdict, error) {
 	for key := string(s.Signature) + string(s.Body); ; {
-		found, isCopy := all.bySignature.LoadOrStore(key, &submission{done: make(chan struct{})})
+		found, duplicate := c.bySignature.LoadOrStore(key, &submission{done: make(chan struct{})})
 		first, _ := found.(*submission)
-		if !isCopy {
+		if !duplicate {
 			if first.verdict, first.err = submit(); first.err == nil {
-				time.AfterFunc(verdictStays, func() { all.bySignature.Delete(key) })
+				time.AfterFunc(verdictTTL, func() { c.bySignature.Delete(key) })
 			} else {
-				all.bySignature.Delete(key)
+				c.bySignature.Delete(key)
 			}
 			close(first.done)
 			return first.verdict, first.err

@@ -28,10 +28,10 @@ func TestCopiesShareAVerdict(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var all verdicts
+				var all verdictCache
 				var entries atomic.Uint64
 				propose := func(signature string, decided <-chan struct{}, end error, want uint64) {
-					v, err := all.decide(t.Context(), pki.Signed{Body: []byte("entry"), Signature: []byte(signature)}, func() (raftstate.Verdict, error) {
+					v, err := all.submitOnce(t.Context(), pki.Signed{Body: []byte("entry"), Signature: []byte(signature)}, func() (raftstate.Verdict, error) {
 						index := entries.Add(1)
 						<-decided
 						return raftstate.Verdict{Index: index}, end
@@ -52,7 +52,7 @@ func TestCopiesShareAVerdict(t *testing.T) {
 				close(later)
 				synctest.Wait()
 				propose(c.signature, later, nil, c.entries)
-				time.Sleep(2 * verdictStays) // of the test's own clock
+				time.Sleep(2 * verdictTTL) // of the test's own clock
 				propose(c.signature, later, nil, c.entries+1)
 			})
 		})
@@ -77,13 +77,13 @@ func TestASlowLeaderLogsAProposalOnce(t *testing.T) {
 		once.Do(func() {
 			ended, end := context.WithCancel(t.Context())
 			end()
-			if _, err := a.node.apply(ended, s); !errors.Is(err, ErrUnknown) {
+			if _, err := a.node.applyAsLeader(ended, s); !errors.Is(err, ErrUnknown) {
 				t.Errorf("a copy that does not wait: %v", err)
 			}
 		})
 	}
 	a.mu.Unlock()
-	v, err := a.node.apply(t.Context(), s)
+	v, err := a.node.applyAsLeader(t.Context(), s)
 	if err != nil || !v.Applied {
 		t.Fatalf("%+v %v", v, err)
 	}

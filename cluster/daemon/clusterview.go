@@ -30,7 +30,7 @@ func (d *Daemon) currentView(hosts map[string]peers.HostInfo) *clusterview.Clust
 	st := d.node.Status()
 	p := &clusterview.ClusterView{
 		Self: d.name, Now: time.Now(), Hosts: hosts, Leader: st.Leader, Term: st.Term, Index: st.Applied,
-		KeptOut: d.node.Out(), Certificate: d.certificates.Own(), Users: d.users.List(), Coverage: d.availability.Compared(),
+		KeptOut: d.node.Quarantines(), Certificate: d.certificates.Own(), Users: d.users.List(), Coverage: d.availability.Compared(),
 	}
 	p.Level, p.Behind = d.node.Level()
 	p.Members = d.viewMembers(st.Voters)

@@ -15,7 +15,7 @@ func (d *Daemon) newCosigner() *cosign.Cosigner {
 	p := cosign.Deps{
 		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Timing: cosign.DefaultTiming,
 		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.AvailabilityDir(), Months: observer.MonthsKept,
-		Ask: d.peers.Ask, Overseers: d.node.Overseers,
+		Ask: d.peers.Ask, Overseers: d.node.Monitors,
 		Others: func() []cosign.Peer { return sealers(d.name, d.node.Members(), d.gossip.State) },
 	}
 	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // fails only if no key is set: the configuration was validated

@@ -83,7 +83,7 @@ type Daemon struct {
 	client          *rpc.Client
 	node            *consensus.Node
 	gossip          *gossip.List
-	addressBook     *addressbook.Book // addresses of the other members
+	addresses       *addressbook.Table // addresses of the other members
 	discovery       *discovery.Discovery
 	peers           *peers.Client // sends queries and operations to other members
 	reports         *peers.Reports
@@ -177,7 +177,7 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	} // d.node is not set yet
 	d.quarantine = quarantine.New(quarantine.Deps{
 		Host: d.name, Flapping: cfg.Flapping, Log: log, Records: d.records, Tasks: d.tasks, Propose: propose,
-		Out:      func() []raftstate.Out { return d.node.Out() },
+		Out:      func() []raftstate.Quarantine { return d.node.Quarantines() },
 		Document: func(kind, name string) docstore.Document { return d.node.Document(kind, name) },
 		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.CPUs.Unfit(a, host) }, // d.guests is not set yet
 	})
@@ -229,16 +229,16 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		}
 		return nil
 	}
-	if d.addressBook, err = addressbook.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
+	if d.addresses, err = addressbook.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
 		return err
 	}
 	d.client = rpc.NewClient(d.id)
-	d.discovery = discovery.New(discovery.Deps{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.addressBook, Client: d.client, Log: d.log, Tasks: d.tasks})
+	d.discovery = discovery.New(discovery.Deps{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Addresses: d.addresses, Client: d.client, Log: d.log, Tasks: d.tasks})
 	d.issuer.Seeds = d.discovery.Seeds
 	if d.port, err = rpc.Listen(d.cfg.ClusterAddress, d.id, d.issuer, allowed, d.log.Named("port")); err != nil {
 		return err
 	}
-	d.client.Find, d.port.Find = d.addressBook.ClusterAddress, d.addressBook.ClusterAddress
+	d.client.Find, d.port.Find = d.addresses.ClusterAddress, d.addresses.ClusterAddress
 	d.paths = pathmtu.New(pathmtu.Deps{
 		Identity: d.id, Address: d.cfg.ClusterAddress, Log: d.log, Records: d.records, Tasks: d.tasks,
 		Alive: func(member string) bool { return d.up.Load() && d.gossip.State(member) == gossip.Alive },
@@ -264,20 +264,20 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 			Name: d.name, Role: d.role, ClusterAddress: d.cfg.ClusterAddress, GossipAddress: d.cfg.GossipAddress,
 			ReplicationAddress: d.cfg.ReplicationAddress, Version: d.version, CPU: d.cpu.Text(),
 		},
-		Found: d.cluster.Founder, Seeds: d.cluster.Seeds, Log: d.log.Named("consensus"),
-		Founded: func() error {
+		Bootstrap: d.cluster.Founder, Seeds: d.cluster.Seeds, Log: d.log.Named("consensus"),
+		Bootstrapped: func() error {
 			d.cluster.Founder = false
 			return d.cluster.Store(d.cfg.PKIDir())
 		},
-		Changed: d.assignmentChanged, Decided: d.recordAssignments(), Seated: d.voterChanged, Pace: &d.pace,
-		Place: discovery.MachineFingerprint(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Copied: d.discovery.ReportClone,
-		Removed: func(why error) { go d.handleRemoval(why) }, // asynchronous: it leads to Close, which waits for the caller
-		Ordered: d.operators.RecordDecided,
-		Stalled: func(why error) { d.stalled <- why },
+		Changed: d.assignmentChanged, Decided: d.recordAssignments(), SuffrageChanged: d.voterChanged, Pace: &d.pace,
+		Location: discovery.MachineFingerprint(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Cloned: d.discovery.ReportClone,
+		Removed:   func(why error) { go d.handleRemoval(why) }, // asynchronous: it leads to Close, which waits for the caller
+		Forwarded: d.operators.RecordDecided,
+		Stalled:   func(why error) { d.stalled <- why },
 		Reverted: func(why error, aside string) {
 			d.records.Note(audit.Membership, "", 0, map[string]any{"member": d.name, "state": "joins anew", "reason": why.Error(), "old_log": aside})
 		},
-		Joined: func() {
+		MembershipChanged: func() {
 			select {
 			case d.membershipChanged <- struct{}{}:
 			default:
@@ -293,7 +293,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	node.Store(d.node)
 	d.fencer = stonith.New(stonith.Deps{
 		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.watchdog, Grace: supervisor.Grace,
-		Guests: d.node.Guests, Out: d.node.Out, Propose: d.node.Propose, Acting: d.activeProcesses, Fenced: d.fencedBy,
+		Guests: d.node.Guests, Out: d.node.Quarantines, Propose: d.node.Propose, Acting: d.activeProcesses, Fenced: d.fencedBy,
 	})
 	d.peers = peers.New(d.node, d.client)
 	d.reports = peers.NewReports(d.peers, peers.Deps{

@@ -41,6 +41,6 @@ func (d *Daemon) runFencer() {
 			return
 		}
 	}
-	d.fencer.ReleaseLeftovers(d.node.Out())
+	d.fencer.ReleaseLeftovers(d.node.Quarantines())
 	d.fencer.Probe(d.ctx)
 }

@@ -23,7 +23,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	if err := backupplan.CheckDirectory(dir); err != nil {
 		return "", fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
-	if !a.Spec.KeepsState() {
+	if !a.Spec.HasWritableDisk() {
 		return "", fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	}
 	return sourceHost(a, host, c.p.reachable)
@@ -32,7 +32,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 // sourceHost returns the host whose copy of a guest is read: the requested one, or else the best.
 func sourceHost(a raftstate.Assignment, host string, alive func(host string) bool) (string, error) {
 	if host == "" && a.SecondDisk() != "" {
-		return a.Booter(alive), nil
+		return a.BootHost(alive), nil
 	}
 	for _, h := range backupplan.Sources(&a) {
 		if host == "" || host == h {

@@ -53,12 +53,12 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		return fmt.Errorf("%w: a host can only be chosen when accepting data loss; otherwise the guest starts where its current disk is (%s)", errdefs.ErrRefused, a.CurrentDisk.Host)
 	}
 	if o.Loss == "" {
-		if a.Runs() || a.Suspended.Stands() {
+		if a.Runs() || a.Suspended.Active() {
 			return nil
 		}
 		return c.p.checkNotInMaintenance(c.Starter(a))
 	}
-	if a.Suspended.Stands() {
+	if a.Suspended.Active() {
 		return fmt.Errorf("%w: the guest is suspended, and resumes without a loss on any host that has its memory and disks. It boots only after `pollux guest discard-memory %s`",
 			errdefs.ErrRefused, textfmt.Shell(name))
 	}

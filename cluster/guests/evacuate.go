@@ -43,7 +43,7 @@ func (s *Relocator) evacuateReplica(ctx context.Context, a raftstate.Assignment)
 	switch {
 	case ok:
 		return s.post(ctx, d, &m)
-	case m.To == "" && a.Spec.KeepsState():
+	case m.To == "" && a.Spec.HasWritableDisk():
 		return nil // no host can take the replica any more
 	}
 	return s.releaseReplica(ctx, a)

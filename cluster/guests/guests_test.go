@@ -46,11 +46,11 @@ func alone(t *testing.T) Deps {
 	dir, log := t.TempDir(), zap.NewNop()
 	ctx, cancel := context.WithCancel(t.Context())
 	group, noted := taskgroup.New(ctx), eventqueue.New(log)
-	p := Deps{Config: &config.Config{Name: "a", StateDir: dir, RunDir: dir}, Role: pki.RoleHost, Node: consensustest.Alone(t, "a")}
+	p := Deps{Config: &config.Config{Name: "a", StateDir: dir, RunDir: dir}, Role: pki.RoleHost, Node: consensustest.SingleNode(t, "a")}
 	events := audit.OpenPatient(p.Config.EventLog(), "a", audit.Limits{})
 	t.Cleanup(func() { cancel(); group.Wait(); events.Close() })
 	p.Log = operations.NewLog("a", events, noted, log)
-	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Out, Document: p.Node.Document})
+	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Quarantines, Document: p.Node.Document})
 	p.CPUs = cpumodel.New("a", cpumodel.Local{}, p.Node)
 	supervisors := supervisor.New(supervisor.Deps{Config: p.Config, Log: log, Tasks: group, Records: noted})
 	p.Hosts = admission.New(admission.Deps{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Supervisors: supervisors, CPUs: p.CPUs, Quarantine: p.Quarantine})

@@ -120,8 +120,8 @@ func refusedField(a raftstate.Assignment, h raftstate.Hardware) (field string) {
 		try(raftstate.DiskField(i, "size_bytes"), raftstate.Hardware{DiskBytes: h.DiskBytes[:i+1]})
 	}
 	for _, c := range h.Cards {
-		try("cards", raftstate.Hardware{Cards: []raftstate.CardChange{{Card: c.Card, Cable: c.Cable}}})
-		try(raftstate.NetField(c.Card, "vlan"), raftstate.Hardware{Cards: []raftstate.CardChange{{Card: c.Card, VLAN: c.VLAN}}})
+		try("cards", raftstate.Hardware{Cards: []raftstate.NICConnectionChange{{Card: c.Card, Cable: c.Cable}}})
+		try(raftstate.NetField(c.Card, "vlan"), raftstate.Hardware{Cards: []raftstate.NICConnectionChange{{Card: c.Card, VLAN: c.VLAN}}})
 	}
 	try("trust", raftstate.Hardware{Trust: h.Trust})
 	try("firmware", raftstate.Hardware{Firmware: h.Firmware})
@@ -180,7 +180,7 @@ func (r *Registry) SetHardware(ctx context.Context, guest string, h raftstate.Ha
 	if _, err := r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
 		return nil, err
 	}
-	if h.Devices() {
+	if h.ChangesDevices() {
 		var why []string
 		if with, why, err = r.p.Hosts.AwaitHotplug(ctx, guest); err != nil {
 			return nil, err

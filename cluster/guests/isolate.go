@@ -33,7 +33,7 @@ func (r *Restores) isolateCopy(p *Plan, w RestoreOptions, bridges netmap.Bridges
 func (r *Restores) liveOriginal(p *Plan, bridges netmap.Bridges) string {
 	for a := range r.p.Node.EachGuest() {
 		original := a.Guest == p.From.Guest || p.Found.Description != nil && p.Found.Description.UUID == r.catalog.Owner(*a).UUID
-		if original && (a.Runs() || a.Desired != raftstate.DesiredStopped || a.Suspended.Stands()) && sharesNetwork(bridges, p.Spec.Nets, a) {
+		if original && (a.Runs() || a.Desired != raftstate.DesiredStopped || a.Suspended.Active()) && sharesNetwork(bridges, p.Spec.Nets, a) {
 			return fmt.Sprintf("%s is in service there", textfmt.Text(a.Guest))
 		}
 	}

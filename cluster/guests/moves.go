@@ -71,7 +71,7 @@ func (s *Relocator) AwaitHosts(ctx context.Context, name string, hosts []string)
 // the replica must be released at once.
 func (s *Relocator) planPreseed(ctx context.Context, a raftstate.Assignment, hosts, before []string) (m Move, ok bool) {
 	m = Move{Created: a.Created, From: a.Replica.Host, Hosts: hosts, Before: before}
-	if a.Mode != raftstate.Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || raftstate.CheckHosts(m.During()) != nil {
+	if a.Mode != raftstate.Protected || len(a.Gone) > 0 || !a.Spec.HasWritableDisk() || raftstate.CheckHosts(m.During()) != nil {
 		return m, false
 	}
 	if m.To = s.successor(ctx, a, hosts); m.To == "" {

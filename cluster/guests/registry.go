@@ -50,8 +50,8 @@ func (r *Registry) CheckCreate(name string, spec raftstate.Spec) error {
 }
 
 // checkUntagged refuses untagged NICs until level 6, because older hosts would make them trunks.
-func (r *Registry) checkUntagged(nics []raftstate.NetSpec, changes []raftstate.CardChange) error {
-	if !slices.ContainsFunc(nics, func(n raftstate.NetSpec) bool { return n.Untagged }) && !slices.ContainsFunc(changes, func(c raftstate.CardChange) bool { return c.Untagged }) {
+func (r *Registry) checkUntagged(nics []raftstate.NetSpec, changes []raftstate.NICConnectionChange) error {
+	if !slices.ContainsFunc(nics, func(n raftstate.NetSpec) bool { return n.Untagged }) && !slices.ContainsFunc(changes, func(c raftstate.NICConnectionChange) bool { return c.Untagged }) {
 		return nil
 	}
 	if err := r.p.Node.CheckLevel(6); err != nil {

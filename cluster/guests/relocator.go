@@ -56,7 +56,7 @@ func (s *Relocator) Check(ctx context.Context, name string, hosts []string) (raf
 		return a, nil
 	}
 	leaves := func(h string) bool { return !slices.Contains(hosts, h) }
-	if why := raftstate.Holds(Released(a), leaves); why != "" {
+	if why := raftstate.NeedsHost(Released(a), leaves); why != "" {
 		return a, fmt.Errorf("%w: %s. %s", errdefs.ErrRefused, why, s.p.Hosts.RemovalAdvice(a, leaves))
 	}
 	if host := s.p.Hosts.OnlyImage(ctx, a, leaves); host != "" {

@@ -225,11 +225,11 @@ func (r *Restores) candidates(w RestoreOptions, reports map[string]peers.HostInf
 	if err != nil {
 		return nil, err
 	}
-	host := cmp.Or(w.Host, of.Booter(r.p.reachable))
+	host := cmp.Or(w.Host, of.BootHost(r.p.reachable))
 	switch {
 	case w.From.Snapshot != "":
 		host, err = r.holder(reports, of, w.From.Snapshot, w.Host)
-	case !of.Spec.KeepsState():
+	case !of.Spec.HasWritableDisk():
 		err = refuse(errors.New("the guest has no writable disk"))
 	case of.Runs():
 		host, err = sourceHost(of, w.Host, r.p.reachable)

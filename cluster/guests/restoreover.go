@@ -68,9 +68,9 @@ func planOver(p *Plan, a raftstate.Assignment) error {
 	p.GivenUp = append([]string{lost}, notes...)
 	p.Warnings = append(p.Warnings, p.Found.DeviceWarnings(a.Spec)...)
 	switch {
-	case a.Suspended.Stands() && p.Memory:
+	case a.Suspended.Active() && p.Memory:
 		p.GivenUp = append(p.GivenUp, "its saved memory is also lost")
-	case a.Suspended.Stands():
+	case a.Suspended.Active():
 		p.GivenUp = append(p.GivenUp, "its saved memory is also lost: it will boot")
 	}
 	if p.Memory && err == nil {
@@ -117,7 +117,7 @@ func (r *Restores) planUndo(ctx context.Context, p *Plan, w RestoreOptions, a ra
 	hosts := backupplan.Sources(&a)
 	if a.Runs() {
 		hosts, failures = nil, []string{a.Primary.Host + " was lost while it ran the guest"}
-	} else if first := a.Booter(func(host string) bool { _, answered := reports[host]; return answered }); len(hosts) > 1 {
+	} else if first := a.BootHost(func(host string) bool { _, answered := reports[host]; return answered }); len(hosts) > 1 {
 		hosts = append([]string{first}, without(hosts, first)...)
 	}
 	for _, host := range hosts {

@@ -38,7 +38,7 @@ func (r *Registry) CheckCDROM(ctx context.Context, guest string, cdrom *raftstat
 		return err
 	}
 	if !a.Spec.CDROM.Drive {
-		*cdrom = cdrom.For(a.Spec.NeedsSATA() || drive > 0)
+		*cdrom = cdrom.WithDefaultBus(a.Spec.NeedsSATA() || drive > 0)
 	}
 	if _, why := a.WithCDROM(*cdrom, drive); why != "" {
 		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)

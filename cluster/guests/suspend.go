@@ -50,7 +50,7 @@ func (c *Control) Suspend(ctx context.Context, name, operator string) error {
 // findSuspended is like Find, but fails unless the guest is suspended.
 func (c *Control) findSuspended(name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
-	if err == nil && !a.Suspended.Stands() {
+	if err == nil && !a.Suspended.Active() {
 		c.p.Reports.Around(context.Background(), a, peers.ResponseTimeout)
 		h := c.p.Reports.Health(a)
 		err = fmt.Errorf("%w: the guest is not suspended: it is %s", errdefs.ErrRefused, strings.TrimSuffix(h.State+": "+h.Detail, ": "))
@@ -94,10 +94,10 @@ func (c *Control) Resume(ctx context.Context, name, host, operator string) error
 
 // Starter returns the host that will start or resume a guest, or "" if none can.
 func (c *Control) Starter(a raftstate.Assignment) string {
-	if a.Suspended.Stands() {
+	if a.Suspended.Active() {
 		return health.Starter(a, c.p.reachable)
 	}
-	return a.Booter(func(host string) bool {
+	return a.BootHost(func(host string) bool {
 		return c.p.reachable(host) && c.p.Quarantine.Ineligible(a, host, eligibility.Departure) == ""
 	})
 }

@@ -260,7 +260,7 @@ func (f *Facts) state() string {
 	a := f.Guest
 	primary, replica := f.liveness(a.Primary), f.liveness(a.Replica)
 	switch {
-	case a.Suspended.Stands():
+	case a.Suspended.Active():
 		return f.suspendedState()
 	case a.Mode == raftstate.Stopped && a.Desired != raftstate.DesiredRunning:
 		return Stopped
@@ -299,7 +299,7 @@ func (f *Facts) startState() string {
 	if f.missingHost() != "" {
 		return Lost
 	}
-	if _, answers := f.Hosts[a.Booter(f.answers)]; answers {
+	if _, answers := f.Hosts[a.BootHost(f.answers)]; answers {
 		return Starting
 	}
 	refused, answer := false, false
@@ -468,7 +468,7 @@ func (f *Facts) down(state string) []Reason {
 	if !f.majority("") {
 		all = append(all, f.noMajority(""))
 	}
-	if s := a.Suspended; s.Stands() {
+	if s := a.Suspended; s.Active() {
 		switch i := slices.IndexFunc(s.ImageHosts(), f.answers); {
 		case i < 0:
 			all = append(all, f.unreachedMemory())
@@ -494,7 +494,7 @@ func (f *Facts) down(state string) []Reason {
 			}
 		}
 	}
-	if _, answers := f.Hosts[a.Booter(f.answers)]; !answers && a.CurrentDisk.Host != "" && (state == Lost || !a.Runs()) {
+	if _, answers := f.Hosts[a.BootHost(f.answers)]; !answers && a.CurrentDisk.Host != "" && (state == Lost || !a.Runs()) {
 		all = append(all, Reason{
 			Code: NoDisk, Host: a.CurrentDisk.Host, Text: fmt.Sprintf("its current disk is on %s, which is not responding", a.CurrentDisk.Host), Since: f.Silent[a.CurrentDisk.Host],
 		})
@@ -549,7 +549,7 @@ func (f *Facts) startRemedy() string {
 func (f *Facts) loss(host string) string {
 	a := f.Guest
 	switch {
-	case !a.Spec.KeepsState():
+	case !a.Spec.HasWritableDisk():
 		return "the guest keeps nothing on its disks"
 	case f.Hosts[host].Inconsistent != nil:
 		return f.Hosts[host].Inconsistent.Loss(host)

@@ -98,11 +98,11 @@ func (f *Facts) activity(state string) string {
 	case Deciding:
 		return "the cluster is deciding which host runs the guest"
 	case Starting:
-		if a.Suspended.Stands() {
+		if a.Suspended.Active() {
 			return "it is about to be resumed"
 		}
 		if a.CurrentDisk.Host != "" && f.restart() == nil {
-			return a.Booter(f.answers) + " is about to start it"
+			return a.BootHost(f.answers) + " is about to start it"
 		}
 	}
 	return ""
@@ -147,7 +147,7 @@ func (f *Facts) detail(h Health) string {
 	}
 	p := f.process(f.Guest.Primary)
 	switch {
-	case p == nil || p.Status == nil || f.Guest.Suspended.Stands():
+	case p == nil || p.Status == nil || f.Guest.Suspended.Active():
 	case p.Status.Facts == nil:
 		add(p.Status.Detail) // before level 2
 	default:

@@ -41,10 +41,10 @@ func (f *Facts) suspendedState() string {
 
 // Starter returns the host that should start or resume a guest, given which hosts respond, or "" if none can.
 func Starter(a raftstate.Assignment, answers func(host string) bool) string {
-	if a.Suspended.Stands() {
-		return a.Resumer(answers)
+	if a.Suspended.Active() {
+		return a.ResumeHost(answers)
 	}
-	return a.Booter(answers)
+	return a.BootHost(answers)
 }
 
 // unreachedMemory returns the Reason for a guest whose saved memory is only on unresponsive hosts.
@@ -63,7 +63,7 @@ func (f *Facts) savedMemory() (all []string) {
 	s := f.Guest.Suspended
 	if len(s.Hosts) > 0 {
 		all = append(all, "its memory is saved on "+strings.Join(slices.Sorted(slices.Values(s.Hosts)), " and "))
-	} else if len(s.Lost) > 0 && !s.Stands() {
+	} else if len(s.Lost) > 0 && !s.Active() {
 		all = append(all, "it was suspended, and its memory is lost: its next start is a boot")
 	}
 	for _, host := range s.ImageHosts() {

@@ -47,11 +47,11 @@ type FenceDevice struct {
 
 // Fencing describes a host's fencing.
 type Fencing struct {
-	When     string          `json:"when"`
-	Devices  []FenceDevice   `json:"devices"`
-	Reports  []FenceReport   `json:"reports"`
-	KeptOut  []raftstate.Out `json:"kept_out"` // in the whole cluster
-	Watchdog Watchdog        `json:"watchdog"`
+	When     string                 `json:"when"`
+	Devices  []FenceDevice          `json:"devices"`
+	Reports  []FenceReport          `json:"reports"`
+	KeptOut  []raftstate.Quarantine `json:"kept_out"` // in the whole cluster
+	Watchdog Watchdog               `json:"watchdog"`
 }
 
 // Watchdog describes a host's kernel watchdog.

@@ -127,9 +127,9 @@ func (m *Members) uniqueData(ctx context.Context, a raftstate.Assignment, host s
 	case len(a.Spec.Hosts) == 1:
 		why = host + " is its only host"
 	default:
-		why = raftstate.Holds(a, leaves)
+		why = raftstate.NeedsHost(a, leaves)
 	}
-	if why != "" && (a.Runs() || a.Term > 0 && a.Spec.KeepsState()) {
+	if why != "" && (a.Runs() || a.Term > 0 && a.Spec.HasWritableDisk()) {
 		return why, m.deps.Admission.RemovalAdvice(a, leaves)
 	}
 	if only := m.deps.Admission.OnlyImage(ctx, a, leaves); only != "" {
@@ -244,7 +244,7 @@ func (m *Members) removeMember(ctx context.Context, name, what, operator string,
 			return nil
 		}
 	}
-	if err := m.deps.Node.Settle(ctx, v); err != nil {
+	if err := m.deps.Node.WaitVerdictApplied(ctx, v); err != nil {
 		return err
 	}
 	if work := m.deps.Node.Document(maintenance.Kind, name); work.Version != 0 {
@@ -255,7 +255,7 @@ func (m *Members) removeMember(ctx context.Context, name, what, operator string,
 }
 
 // CheckReadmit returns a host's quarantine entries, or an error if it has none.
-func (m *Members) CheckReadmit(name string) ([]raftstate.Out, error) {
+func (m *Members) CheckReadmit(name string) ([]raftstate.Quarantine, error) {
 	if all := m.deps.Quarantine.On(name); len(all) > 0 {
 		return all, nil
 	}

@@ -67,7 +67,7 @@ func TestAMemberIsTakenOutTwice(t *testing.T) {
 	log := zap.NewNop()
 	events := audit.OpenPatient(filepath.Join(t.TempDir(), "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
-	m := New(Deps{Host: "a", Node: consensustest.Alone(t, "a"), Operators: operations.NewLog("a", events, eventqueue.New(log), log)})
+	m := New(Deps{Host: "a", Node: consensustest.SingleNode(t, "a"), Operators: operations.NewLog("a", events, eventqueue.New(log), log)})
 	if err := m.removeMember(t.Context(), "b", "remove a member", "op", nil); err != nil {
 		t.Error(err)
 	}
@@ -76,12 +76,12 @@ func TestAMemberIsTakenOutTwice(t *testing.T) {
 // A host that is kept out for several reasons is let in for all of them, by an operator whose order is in the event log.
 func TestReadmit(t *testing.T) {
 	dir, log := t.TempDir(), zap.NewNop()
-	node, recorder := consensustest.Alone(t, "a"), eventqueue.New(log)
+	node, recorder := consensustest.SingleNode(t, "a"), eventqueue.New(log)
 	events := audit.OpenPatient(filepath.Join(dir, "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
 	m := New(Deps{
 		Host: "a", Node: node, Operators: operations.NewLog("a", events, recorder, log),
-		Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: taskgroup.New(t.Context()), Propose: node.Propose, Out: node.Out, Document: node.Document}),
+		Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: taskgroup.New(t.Context()), Propose: node.Propose, Out: node.Quarantines, Document: node.Document}),
 	})
 	if err := m.Readmit(t.Context(), "a", "op"); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a host that is not kept out: %v", err)
@@ -89,13 +89,13 @@ func TestReadmit(t *testing.T) {
 	if err := m.Readmit(t.Context(), "x", "op"); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("no member: %v", err)
 	}
-	for _, why := range []raftstate.OutKind{raftstate.OutFlapping, raftstate.OutFailing} {
-		if _, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.KeepOut, Out: why, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}, Reason: "a test"}); err != nil {
+	for _, why := range []raftstate.QuarantineKind{raftstate.QuarantineFlapping, raftstate.QuarantineFailing} {
+		if _, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.QuarantineHost, Out: why, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}, Reason: "a test"}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := m.Readmit(t.Context(), "b", "op"); err != nil || len(node.Out()) != 0 {
-		t.Errorf("still kept out: %v %v", node.Out(), err)
+	if err := m.Readmit(t.Context(), "b", "op"); err != nil || len(node.Quarantines()) != 0 {
+		t.Errorf("still kept out: %v %v", node.Quarantines(), err)
 	}
 	orders := 0
 	for e, err := range audit.Read(filepath.Join(dir, "events.jsonl"), audit.Filter{}) {

@@ -48,7 +48,7 @@ type Move struct {
 // hasLeft reports whether a guest no longer needs a host. After a switchover it still does, until the new primary has
 // marked its disk as the current one.
 func hasLeft(a raftstate.Assignment, host string) bool {
-	return raftstate.Holds(guests.Released(a), func(h string) bool { return h == host }) == ""
+	return raftstate.NeedsHost(guests.Released(a), func(h string) bool { return h == host }) == ""
 }
 
 // planMove decides what can be done now for a guest whose host is replaced. alive is true if the old host responds.

@@ -87,7 +87,7 @@ func (l *Log) RecordFor(ctx context.Context, g Requester, guest, what string, de
 }
 
 // RecordDecided records an operation that another member has submitted to Raft through this one. It does not block.
-func (l *Log) RecordDecided(o consensus.Order) {
+func (l *Log) RecordDecided(o consensus.Operation) {
 	detail := map[string]any{}
 	if o.Name != "" {
 		detail["name"] = o.Name
@@ -95,7 +95,7 @@ func (l *Log) RecordDecided(o consensus.Order) {
 	if o.Role != "" {
 		detail["role"] = o.Role
 	}
-	_ = l.RecordFor(origin.With(context.Background(), o.Origin), Requester{member: o.Member, user: o.User, claimedOperator: o.Operator}, o.Guest, o.What, detail, false) // which can't fail, as it does not wait
+	_ = l.RecordFor(origin.With(context.Background(), o.Origin), Requester{member: o.Member, user: o.User, claimedOperator: o.Operator}, o.Guest, o.Action, detail, false) // which can't fail, as it does not wait
 }
 
 func event(ctx context.Context, operator, guest, what string, detail map[string]any) audit.Event {

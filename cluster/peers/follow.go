@@ -58,7 +58,7 @@ func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]i
 // anyway.
 func (r *Reports) interests() map[string]interest {
 	all := interests(r.Name, r.client.node.GuestsOf(r.Name))
-	if overseers := r.client.node.Overseers(); !slices.Contains(overseers, r.Name) {
+	if overseers := r.client.node.Monitors(); !slices.Contains(overseers, r.Name) {
 		for _, name := range overseers {
 			if _, shares := all[name]; !shares {
 				all[name] = interest{} // only for its liveness

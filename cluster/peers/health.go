@@ -20,7 +20,7 @@ func (r *Reports) Health(a raftstate.Assignment) health.Health { return r.Evalua
 // Evaluator returns a function like Health, for evaluating many guests at one point in time.
 func (r *Reports) Evaluator() func(raftstate.Assignment) health.Health {
 	voters, since := r.client.node.VoterNames(), time.Now().Add(-r.Standby)
-	silent, fenced := r.Silent(), fencedHosts(r.client.node.Out())
+	silent, fenced := r.Silent(), fencedHosts(r.client.node.Quarantines())
 	return func(a raftstate.Assignment) health.Health {
 		hosts := r.cache.hosts(a, voters, since)
 		for name, why := range fenced {
@@ -35,10 +35,10 @@ func (r *Reports) Evaluator() func(raftstate.Assignment) health.Health {
 
 // fencedHosts returns the hosts that accept no guest even as a last resort, with the reason. They may respond until
 // their power is cut.
-func fencedHosts(out []raftstate.Out) map[string]health.Reason {
+func fencedHosts(out []raftstate.Quarantine) map[string]health.Reason {
 	all := map[string]health.Reason{}
 	for _, o := range out {
-		p := eligibility.Candidate{Host: o.Host, Out: []raftstate.Out{o}}
+		p := eligibility.Candidate{Host: o.Host, Out: []raftstate.Quarantine{o}}
 		if p.Ineligible(eligibility.LastResort) != "" {
 			text, remedy := eligibility.QuarantineParts(o)
 			all[o.Host] = health.Reason{Code: health.HostFenced, Host: o.Host, Text: text, Remedy: remedy}

@@ -15,7 +15,7 @@ import (
 // what the cluster has decided about it are judged in two places, which must not differ.
 func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 	r := rand.New(rand.NewPCG(25, 1))
-	kinds := []raftstate.OutKind{raftstate.OutFencing, raftstate.OutFailing, raftstate.OutFlapping, "haunted"}
+	kinds := []raftstate.QuarantineKind{raftstate.QuarantineFencing, raftstate.QuarantineFailing, raftstate.QuarantineFlapping, "haunted"}
 	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan"}}}}
 	counts := 0
 	for range 2000 {
@@ -25,7 +25,7 @@ func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 		place := eligibility.Candidate{Host: "b", Ends: says.Leaving}
 		for _, k := range kinds {
 			if r.IntN(4) == 0 {
-				place.Out = append(place.Out, raftstate.Out{Host: "b", Kind: k, By: "a"})
+				place.Out = append(place.Out, raftstate.Quarantine{Host: "b", Kind: k, By: "a"})
 			}
 		}
 		if r.IntN(3) == 0 {

@@ -12,10 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Oversees reports whether this member follows all hosts and guests: it is one of consensus.Node.Overseers, or none of
+// Oversees reports whether this member follows all hosts and guests: it is one of consensus.Node.Monitors, or none of
 // those responds to it. Any other member follows only its own guests, and queries the rest of the cluster on demand.
 func (r *Reports) Oversees() bool {
-	overseers := r.client.node.Overseers()
+	overseers := r.client.node.Monitors()
 	if overseers == nil || slices.Contains(overseers, r.Name) {
 		return true
 	}
@@ -46,7 +46,7 @@ func (r *Reports) AskOverseer(ctx context.Context, what string, in, out any) boo
 	ctx, cancel := context.WithTimeout(ctx, ResponseTimeout)
 	defer cancel()
 	// The oldest voters come first, and have the longest memory.
-	return slices.ContainsFunc(r.client.node.Overseers(), func(name string) bool {
+	return slices.ContainsFunc(r.client.node.Monitors(), func(name string) bool {
 		return r.cache.responding(name) && r.client.Ask(ctx, name, what, in, out) == nil
 	})
 }

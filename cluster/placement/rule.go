@@ -12,9 +12,9 @@ import (
 
 // Limits of a rule.
 const (
-	MaxRuleHosts = 128
-	MaxLabels    = 16
-	MaxApart     = 16
+	MaxRuleHosts    = 128
+	MaxLabels       = 16
+	MaxAntiAffinity = 16
 )
 
 // Rule constrains the hosts of a pooled guest. Hosts and Labels are hard constraints. Apart and Rooms are soft: they
@@ -58,7 +58,7 @@ func (r *Rule) Check(guest string) error {
 	}
 	list("hosts", r.Hosts, MaxRuleHosts, names.Machine)
 	list("labels", r.Labels, MaxLabels, names.Label)
-	list("anti-affinity guests", r.Apart, MaxApart, names.Guest)
+	list("anti-affinity guests", r.Apart, MaxAntiAffinity, names.Guest)
 	if len(r.Hosts) == 1 {
 		errs = append(errs, errors.New("the rule has one host, but a guest of the pool needs two: add another, or give the guest fixed hosts"))
 	}

@@ -14,8 +14,8 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		return s.create(cmd, index)
 	case Delete:
 		return s.delete(cmd, index)
-	case KeepOut:
-		return s.keepOut(cmd, index)
+	case QuarantineHost:
+		return s.quarantine(cmd, index)
 	case Readmit:
 		return s.readmit(cmd, index)
 	}
@@ -26,23 +26,23 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 	verdict := func(refused string, at uint64) Verdict {
 		return Verdict{Applied: refused == "", Reason: refused, Assignment: g.Assignment.Clone(), Index: at}
 	}
-	if m, ok := recall(g.Recent, cmd.ID); ok {
-		return verdict(again(m, cmd, &g.Assignment), m.Index)
+	if m, ok := findOutcome(g.Recent, cmd.ID); ok {
+		return verdict(checkDuplicate(m, cmd, &g.Assignment), m.Index)
 	}
 	a := g.Assignment.Clone()
-	refused := s.keptOut(cmd)
+	refused := s.checkQuarantine(cmd)
 	if refused == "" && cmd.Kind == SetAfter {
-		refused = s.mayFollow(cmd.Guest, cmd.StartAfter)
+		refused = s.checkStartAfter(cmd.Guest, cmd.StartAfter)
 	}
 	if refused == "" {
-		refused = change(&a, cmd, s.floor)
+		refused = applyToGuest(&a, cmd, s.floor)
 	}
 	if refused == "" {
 		if a.Suspended.Term != a.Term { // any new term makes the saved memory stale
 			a.Suspended = Suspension{}
 		}
 		a.Mirrored = a.Mirrored && a.Mode == Protected
-		a.endWaiting()
+		a.applyPending()
 		a.endReboot(cmd.Kind, g.Assignment.Restarted)
 		if a.Term != g.Assignment.Term && cmd.Kind != Stop {
 			a.Halted = ""
@@ -50,17 +50,17 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		a.expireCleanStop(g.Assignment.Spec)
 		g.Assignment = a
 	}
-	if remembered(cmd.Kind) {
-		g.Recent = remember(g.Recent, memory{
+	if isDeduplicated(cmd.Kind) {
+		g.Recent = appendOutcome(g.Recent, outcome{
 			ID: cmd.ID, Kind: cmd.Kind, Guest: cmd.Guest, By: cmd.By, Index: index, Term: g.Assignment.Term, Refused: refused,
-		}, recentMax)
+		}, maxGuestOutcomes)
 	}
 	return verdict(refused, index)
 }
 
-// remembered reports whether commands of kind k are deduplicated by ID. The other kinds report facts, so they may be
+// isDeduplicated reports whether commands of kind k are deduplicated by ID. The other kinds report facts, so they may be
 // repeated and are evaluated each time.
-func remembered(k Kind) bool {
+func isDeduplicated(k Kind) bool {
 	switch k {
 	case Mark, Disclaim, Confirm, SetClock, Plug:
 		return false
@@ -68,23 +68,23 @@ func remembered(k Kind) bool {
 	return true
 }
 
-// again evaluates a duplicate command. A rejected command stays rejected. An applied one counts as applied only while
+// checkDuplicate evaluates a duplicate command. A rejected command stays rejected. An applied one counts as applied only while
 // the state is still its result.
-func again(m memory, cmd Command, a *Assignment) string {
+func checkDuplicate(m outcome, cmd Command, a *Assignment) string {
 	switch {
 	case m.Kind != cmd.Kind || m.By != cmd.By:
 		return fmt.Sprintf("the ID %s belongs to another command (%s by %v)", cmd.ID, m.Kind, m.By)
 	case m.Refused != "":
 		return m.Refused
 	case cmd.Kind == SetDesired && cmd.Desired != a.Desired, cmd.Kind != SetDesired && m.Term != a.Term,
-		cmd.Kind.IsSetting() && !settings[cmd.Kind].holds(a, cmd):
+		cmd.Kind.IsSetting() && !settings[cmd.Kind].inEffect(a, cmd):
 		return fmt.Sprintf("it was applied at index %d and has been superseded since (term %d)", m.Index, a.Term)
 	}
 	return ""
 }
 
-// change applies a command to an existing guest's assignment, or returns why it is rejected.
-func change(a *Assignment, cmd Command, floor Term) (refused string) {
+// applyToGuest applies a command to an existing guest's assignment, or returns why it is rejected.
+func applyToGuest(a *Assignment, cmd Command, floor Term) (refused string) {
 	// A SetDesired without a term is valid in any term. A command with a term is valid only in that term.
 	if cmd.Kind == SetDesired && cmd.Term == 0 {
 		return setDesired(a, cmd)
@@ -118,7 +118,7 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 	case ImageLost:
 		return imageLost(a, cmd)
 	case Resume:
-		return wantResumed(a, cmd)
+		return requestResume(a, cmd)
 	case Discard:
 		return discard(a)
 	case Start:
@@ -146,13 +146,13 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 	case Disclaim:
 		return disclaim(a, cmd)
 	case Confirm:
-		return byPrimary(a, cmd)
+		return requirePrimary(a, cmd)
 	}
 	return fmt.Sprintf("there is no command %q", cmd.Kind)
 }
 
-// byPrimary rejects a command unless it comes from the live primary of a running guest.
-func byPrimary(a *Assignment, cmd Command) string {
+// requirePrimary rejects a command unless it comes from the live primary of a running guest.
+func requirePrimary(a *Assignment, cmd Command) string {
 	switch {
 	case !a.Runs():
 		return fmt.Sprintf("the guest is %s", a.Mode)
@@ -164,9 +164,9 @@ func byPrimary(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// protectedBy rejects a command unless it comes from the live primary of a protected guest.
-func protectedBy(a *Assignment, cmd Command) string {
-	if r := byPrimary(a, cmd); r != "" {
+// requireProtectedPrimary rejects a command unless it comes from the live primary of a protected guest.
+func requireProtectedPrimary(a *Assignment, cmd Command) string {
+	if r := requirePrimary(a, cmd); r != "" {
 		return r
 	}
 	if a.Mode != Protected {

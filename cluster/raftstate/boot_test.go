@@ -21,9 +21,9 @@ func TestAnImportsChoicesChangeAtTheNextStop(t *testing.T) {
 		{Firmware: FirmwareUEFI}, {BootDisk: new(1)}, {DiskBuses: []Bus{BusSATA}}, {PhysicalBlocks: []uint32{512}},
 		{NICs: []NICChange{{Model: NICE1000}}}, {NICs: []NICChange{{MAC: "02:00:00:00:00:02"}}},
 	} {
-		cold := h.cold(stopped.Spec)
+		cold := h.needsRestart(stopped.Spec)
 		running, _ = running.With(h)
-		if stopped, _ = stopped.With(h); !cold || h.IsZero() || !stopped.Spec.has(h) || !reflect.DeepEqual(running.Next(), stopped.Spec) {
+		if stopped, _ = stopped.With(h); !cold || h.IsZero() || !stopped.Spec.reflects(h) || !reflect.DeepEqual(running.Next(), stopped.Spec) {
 			t.Fatalf("%+v gives %+v at once, and %+v later", h, stopped.Spec, running.Next())
 		}
 	}

@@ -46,8 +46,8 @@ func (b Bus) CheckDrives() error {
 	return nil
 }
 
-// short returns "" for BusVirtio, which is the only form of it that members below level 3 understand.
-func (b Bus) short() Bus {
+// stored returns "" for BusVirtio, which is the only form of it that members below level 3 understand.
+func (b Bus) stored() Bus {
 	if b == BusVirtio {
 		return ""
 	}
@@ -63,8 +63,8 @@ func (s *Spec) setBuses(buses []Bus) (refused string) {
 		if b.CheckDisk() != nil { // keep the released error text, which is replicated state
 			return fmt.Sprintf("disk %d: bus = %q: a disk is on virtio or nvme", i, string(b))
 		}
-		if d := &s.Disks[i]; b != "" && b.short() != d.Bus.short() {
-			d.Bus = b.short()
+		if d := &s.Disks[i]; b != "" && b.stored() != d.Bus.stored() {
+			d.Bus = b.stored()
 		}
 	}
 	return ""
@@ -73,7 +73,7 @@ func (s *Spec) setBuses(buses []Bus) (refused string) {
 // hasBuses reports whether setBuses would change nothing.
 func (s Spec) hasBuses(buses []Bus) bool {
 	for i, b := range buses {
-		if b != "" && (i >= len(s.Disks) || b.short() != s.Disks[i].Bus.short()) {
+		if b != "" && (i >= len(s.Disks) || b.stored() != s.Disks[i].Bus.stored()) {
 			return false
 		}
 	}
@@ -81,9 +81,9 @@ func (s Spec) hasBuses(buses []Bus) bool {
 }
 
 // diffBuses returns the argument for setBuses that turns current into next.
-func otherBuses(now, next []DiskSpec) (buses []Bus) {
+func diffBuses(current, next []DiskSpec) (buses []Bus) {
 	for i, d := range next {
-		if d.Bus.short() != now[i].Bus.short() {
+		if d.Bus.stored() != current[i].Bus.stored() {
 			buses = append(append(buses, make([]Bus, i-len(buses))...), cmp.Or(d.Bus, BusVirtio))
 		}
 	}

@@ -22,7 +22,7 @@ const (
 
 // Causes of a Stop.
 const (
-	CausePoweroff Cause = "poweroff" // the guest powered itself off
-	CauseCrash    Cause = "crash"
-	CauseOrdered  Cause = "ordered" // by an operator or a signal
+	CausePoweroff  Cause = "poweroff" // the guest powered itself off
+	CauseCrash     Cause = "crash"
+	CauseRequested Cause = "ordered" // by an operator or a signal
 )

@@ -41,19 +41,19 @@ func (c CDROM) Discs() []Disc {
 }
 
 // Empty returns the drives without their media.
-func (c CDROM) Empty() CDROM { return CDROM{Drive: c.Drive, Bus: c.Bus.short()} }
+func (c CDROM) Empty() CDROM { return CDROM{Drive: c.Drive, Bus: c.Bus.stored()} }
 
-// For returns c with the default bus for a new guest. If no bus is set, it picks SATA when there are two media, and for
+// WithDefaultBus returns c with the default bus for a new guest. If no bus is set, it picks SATA when there are two media, and for
 // Windows, whose setup can read only SATA drives.
-func (c CDROM) For(windows bool) CDROM {
+func (c CDROM) WithDefaultBus(windows bool) CDROM {
 	if c.Drive && c.Bus == "" && (windows || c.Second.Medium != "") {
 		c.Bus = BusSATA
 	}
 	return c
 }
 
-// NamedBy records who chose the media: an API user if user is true, otherwise root on a host.
-func (c CDROM) NamedBy(user bool) CDROM {
+// ChosenBy records who chose the media: an API user if user is true, otherwise root on a host.
+func (c CDROM) ChosenBy(user bool) CDROM {
 	c.UserFile, c.Second.UserFile = user && c.Medium != "", user && c.Second.Medium != ""
 	return c
 }
@@ -93,25 +93,25 @@ func CheckMedium(path string) error {
 }
 
 // with returns the drives after applying change to one of them. The bus changes only if change sets one.
-func (c CDROM) with(order CDROM, drive int) CDROM {
-	if c.Drive = order.Drive; order.Bus != "" {
-		c.Bus = order.Bus.short()
+func (c CDROM) with(change CDROM, drive int) CDROM {
+	if c.Drive = change.Drive; change.Bus != "" {
+		c.Bus = change.Bus.stored()
 	}
 	if drive == 0 {
-		c.Medium, c.UserFile = order.Medium, order.UserFile
+		c.Medium, c.UserFile = change.Medium, change.UserFile
 	} else {
-		c.Second = Disc{order.Medium, order.UserFile}
+		c.Second = Disc{change.Medium, change.UserFile}
 	}
 	return c
 }
 
 // WithCDROM returns the guest's drives after a SetCDROM, or why the change is rejected. Drives are VM hardware, so they
 // can't be added or changed while the guest runs; only their media can.
-func (a Assignment) WithCDROM(order CDROM, drive int) (_ CDROM, refused string) {
-	was, c := a.Spec.CDROM, a.Spec.CDROM.with(order, drive)
-	off := a.Mode == Stopped && a.Desired == DesiredStopped
-	switch err := order.check(); {
-	case !order.Drive:
+func (a Assignment) WithCDROM(change CDROM, drive int) (_ CDROM, refused string) {
+	old, c := a.Spec.CDROM, a.Spec.CDROM.with(change, drive)
+	stopped := a.Mode == Stopped && a.Desired == DesiredStopped
+	switch err := change.check(); {
+	case !change.Drive:
 		refused = "it names no drive"
 	case err != nil:
 		refused = err.Error()
@@ -121,12 +121,12 @@ func (a Assignment) WithCDROM(order CDROM, drive int) (_ CDROM, refused string) 
 		refused = "only a guest with drives on the bus sata has a drive 1"
 	case c.Bus != BusSATA && c.Second != Disc{}:
 		refused = "virtio has one drive: take the medium out of drive 1 first"
-	case !was.Drive && !off:
+	case !old.Drive && !stopped:
 		refused = "the guest has no drive, and gets one only while it is stopped"
-	case c.Empty() != was.Empty() && !off:
+	case c.Empty() != old.Empty() && !stopped:
 		refused = "the guest's drives move to another bus only while it is stopped"
-	case c.Empty() != was.Empty():
-		refused = a.KeepsMachine()
+	case c.Empty() != old.Empty():
+		refused = a.HardwareLocked()
 	}
 	return c, refused
 }

@@ -63,7 +63,7 @@ func TestDrivesOnSATA(t *testing.T) {
 	refuses(second, "superseded")
 	refuses(order(0, "", BusVirtio), "only while it is stopped")
 	sata := w.must(Command{Kind: Stop, By: a1}, Command{Kind: SetDesired, Desired: DesiredStopped})
-	if a := w.must(order(0, "", BusVirtio)); a.Spec.CDROM != (CDROM{Drive: true}) || len(a.Spec.Unlike(sata.Spec)) == 0 {
+	if a := w.must(order(0, "", BusVirtio)); a.Spec.CDROM != (CDROM{Drive: true}) || len(a.Spec.HardwareDifferences(sata.Spec)) == 0 {
 		t.Errorf("%+v, or the memory of the machine before fits", a.Spec.CDROM)
 	}
 }

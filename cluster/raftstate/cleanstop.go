@@ -26,8 +26,8 @@ func (a Assignment) SecondDisk() string {
 
 // BootHost returns the host that should boot a stopped guest: the host of CurrentDisk, unless only SecondDisk is
 // eligible. This is only a preference. If members disagree on which host is eligible, the first Start wins.
-func (a Assignment) Booter(able func(host string) bool) string {
-	if second := a.SecondDisk(); second != "" && !able(a.CurrentDisk.Host) && able(second) {
+func (a Assignment) BootHost(eligible func(host string) bool) string {
+	if second := a.SecondDisk(); second != "" && !eligible(a.CurrentDisk.Host) && eligible(second) {
 		return second
 	}
 	return a.CurrentDisk.Host
@@ -35,7 +35,7 @@ func (a Assignment) Booter(able func(host string) bool) string {
 
 // cleanStop returns the CleanStop for a Stop that is about to increment the term.
 func cleanStop(a *Assignment, final Epoch) CleanStop {
-	if final == 0 || a.Mode != Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || !marked(a) {
+	if final == 0 || a.Mode != Protected || len(a.Gone) > 0 || !a.Spec.HasWritableDisk() || !primaryDiskCurrent(a) {
 		return CleanStop{}
 	}
 	return CleanStop{Term: a.Term + 1, Replica: a.Replica, Epoch: final}

@@ -4,7 +4,7 @@ import "fmt"
 
 // setClock records the offset that the guest has set on its RTC.
 func setClock(a *Assignment, cmd Command) string {
-	if why := byPrimary(a, cmd); why != "" {
+	if why := requirePrimary(a, cmd); why != "" {
 		return why
 	}
 	a.Spec.ClockOffset = cmd.ClockOffset

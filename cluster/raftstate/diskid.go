@@ -131,7 +131,7 @@ func (s *Spec) dropDisks(numbers []int, t Term) (refused string) {
 			d.pin(s.DiskID(i))
 			d.Shifted = shifted(d.Shifted, 1, t)
 		}
-		s.Disks = orNone(slices.Delete(s.Disks, n, n+1))
+		s.Disks = nilIfEmpty(slices.Delete(s.Disks, n, n+1))
 	}
 	return ""
 }
@@ -139,11 +139,11 @@ func (s *Spec) dropDisks(numbers []int, t Term) (refused string) {
 // shifted returns a DiskSpec.Shifted after more removals in term t. It does not modify terms, which copies of a spec
 // share.
 func shifted(terms []Term, removals int, t Term) []Term {
-	return orNone(slices.Concat(terms, slices.Repeat([]Term{t}, max(removals, 0))))
+	return nilIfEmpty(slices.Concat(terms, slices.Repeat([]Term{t}, max(removals, 0))))
 }
 
 // hasOnlyNewDisks reports whether a guest that is stopped in term t has never run with any of its writable disks.
 func (s Spec) hasOnlyNewDisks(t Term) bool {
 	old := func(d DiskSpec) bool { return !d.ReadOnly && d.Since != t }
-	return s.NextDiskID != 0 && s.KeepsState() && !slices.ContainsFunc(s.AllDisks(), old)
+	return s.NextDiskID != 0 && s.HasWritableDisk() && !slices.ContainsFunc(s.AllDisks(), old)
 }

@@ -21,11 +21,11 @@ func TestRemovingTheFirstDisk(t *testing.T) {
 	for _, mode := range []Mode{Stopped, Solo} {
 		a := threeDisks(mode)
 		if edit(t, &a, Hardware{RemoveDisks: []int{0}, AddDisks: newDisk}); mode == Solo {
-			if a = a.Plugged(); !slices.Equal(a.Spec.DiskIDs(), []DiskID{0, 1, 2, 3}) || a.MayRestore("a") == "" {
+			if a = a.AfterHotplug(); !slices.Equal(a.Spec.DiskIDs(), []DiskID{0, 1, 2, 3}) || a.MayRestore("a") == "" {
 				t.Fatalf("before the stop: %+v", a)
 			}
 			a.Mode = Stopped
-			a.endWaiting()
+			a.applyPending()
 		}
 		s := a.Spec
 		if !slices.Equal(s.DiskIDs(), []DiskID{1, 2, 3}) || s.BootsFrom() != 1 || s.Validate() != nil || !a.Waiting.IsZero() || a.CurrentDisk.Term != 4 {
@@ -98,11 +98,11 @@ func TestDisksKeepTheirIDs(t *testing.T) {
 			switch rapid.IntRange(0, 3).Draw(rt, "step") {
 			case 0:
 				a.Mode, a.Term = map[Mode]Mode{Stopped: Solo, Solo: Stopped}[a.Mode], a.Term+1
-				if a.endWaiting(); a.Mode == Stopped && !a.Waiting.IsZero() {
+				if a.applyPending(); a.Mode == Stopped && !a.Waiting.IsZero() {
 					rt.Fatalf("still pending after the stop: %+v", a)
 				}
 			case 1:
-				a = a.Plugged()
+				a = a.AfterHotplug()
 			default:
 				h := Hardware{DropDisks: rapid.SliceOfN(rapid.IntRange(0, 3), 0, 2).Draw(rt, "drop"), TakeBack: rapid.IntRange(0, 4).Draw(rt, "back") == 0}
 				if size += 1 << 20; rapid.Bool().Draw(rt, "add") {

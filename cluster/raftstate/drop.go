@@ -51,12 +51,12 @@ func pendingDrops(pending, added, removed []int) []int {
 	return sortedSet(append(pending, added...))
 }
 
-func (s *Spec) dropCards(numbers []int) (refused string) {
+func (s *Spec) dropNICs(numbers []int) (refused string) {
 	for _, n := range slices.Backward(sortedSet(numbers)) {
 		if n < 0 || n >= len(s.Nets) {
 			return fmt.Sprintf("the guest has no NIC %d", n)
 		}
-		s.Nets = orNone(slices.Delete(s.Nets, n, n+1))
+		s.Nets = nilIfEmpty(slices.Delete(s.Nets, n, n+1))
 	}
 	return ""
 }

@@ -26,16 +26,16 @@ func TestRemovingTheFirstNIC(t *testing.T) {
 		t.Errorf("stopped: %+v", a.Spec.Nets)
 	}
 	a = threeNICs(Solo)
-	if edit(t, &a, Hardware{RemoveCards: []int{0}}); !slices.Equal(a.Plugged().Spec.Nets, nets) || !slices.Equal(a.Next().Nets, nets[1:]) {
+	if edit(t, &a, Hardware{RemoveCards: []int{0}}); !slices.Equal(a.AfterHotplug().Spec.Nets, nets) || !slices.Equal(a.Next().Nets, nets[1:]) {
 		t.Fatalf("running: %+v", a)
 	}
 	// Until the stop, the numbers stay and hot plug works.
-	edit(t, &a, Hardware{Cards: []CardChange{{Card: 1, VLAN: new(99)}}, NICs: []NICChange{{Card: 2, Model: NICE1000}}, AddCards: []NetSpec{{MAC: "02:00:00:00:00:04", Bridge: "x"}}})
-	if a = a.Plugged(); len(a.Spec.Nets) != 4 {
+	edit(t, &a, Hardware{Cards: []NICConnectionChange{{Card: 1, VLAN: new(99)}}, NICs: []NICChange{{Card: 2, Model: NICE1000}}, AddCards: []NetSpec{{MAC: "02:00:00:00:00:04", Bridge: "x"}}})
+	if a = a.AfterHotplug(); len(a.Spec.Nets) != 4 {
 		t.Fatalf("hot plug: %+v", a)
 	}
 	a.Mode, nets[1].VLAN, nets[2].Model = Stopped, 99, NICE1000
-	if a.endWaiting(); len(a.Spec.Nets) != 3 || !slices.Equal(a.Spec.Nets[:2], nets[1:]) || !a.Waiting.IsZero() || a.Spec.Validate() != nil {
+	if a.applyPending(); len(a.Spec.Nets) != 3 || !slices.Equal(a.Spec.Nets[:2], nets[1:]) || !a.Waiting.IsZero() || a.Spec.Validate() != nil {
 		t.Errorf("after the stop: %+v", a)
 	}
 }
@@ -59,14 +59,14 @@ func TestHardwareRevision(t *testing.T) {
 	if seen != "41d7726a188fbe07" {
 		t.Errorf("the revision is now %s, so members of different versions would disagree", seen)
 	}
-	for _, h := range []Hardware{{CPUs: 2}, {Cards: []CardChange{{VLAN: new(99)}}}, {DiskBytes: []uint64{2 << 30}}, {RemoveCards: []int{0}}, {AddDisks: []DiskSpec{{SizeBytes: 1 << 20}}}} {
+	for _, h := range []Hardware{{CPUs: 2}, {Cards: []NICConnectionChange{{VLAN: new(99)}}}, {DiskBytes: []uint64{2 << 30}}, {RemoveCards: []int{0}}, {AddDisks: []DiskSpec{{SizeBytes: 1 << 20}}}} {
 		a := threeNICs(Solo)
 		edit(t, &a, h)
 		if _, refused := a.Preview(Command{Kind: SetHardware, Hardware: Hardware{CPUs: 3}, Revision: seen}); refused == "" {
 			t.Errorf("an outdated change was applied after %+v", h)
 		}
 		current := a.HardwareRevision()
-		if a.Term++; a.Plugged().Outdated(current) {
+		if a.Term++; a.AfterHotplug().Outdated(current) {
 			t.Errorf("a failover or hot plug changed the revision after %+v", h)
 		}
 	}

@@ -25,7 +25,7 @@ func (s Spec) FirmwareIndex() int {
 }
 
 // DiskNumber converts an index in AllDisks to a number in Disks. isDataDisk is false for the firmware's disk.
-func (s Spec) DiskNumber(i int) (n int, own bool) {
+func (s Spec) DiskNumber(i int) (n int, isDataDisk bool) {
 	if s.Firmware == "" || i < s.FirmwareIndex() {
 		return i, true
 	}

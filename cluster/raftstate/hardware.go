@@ -25,7 +25,7 @@ type Hardware struct {
 	// NICs are new models and MAC addresses.
 	NICs []NICChange `json:"nics,omitempty" level:"5"`
 	// Cards changes the bridge, cable or VLAN of NICs.
-	Cards []CardChange `json:"cards,omitempty"`
+	Cards []NICConnectionChange `json:"cards,omitempty"`
 	// RemoveDisks and RemoveCards list device numbers. They must be the last devices, so that the others keep their
 	// numbers and their names inside the guest.
 	RemoveDisks []int `json:"remove_disks,omitempty"`
@@ -49,8 +49,8 @@ type Hardware struct {
 	TakeBack bool `json:"take_back,omitempty"`
 }
 
-// CardChange changes a NIC's bridge, cable or VLAN.
-type CardChange struct {
+// NICConnectionChange changes a NIC's bridge, cable or VLAN.
+type NICConnectionChange struct {
 	Card   int    `json:"card"`
 	Bridge string `json:"bridge,omitempty"` // the new bridge
 	Cable  Cable  `json:"cable,omitempty"`
@@ -80,7 +80,7 @@ const maxGrowths = 64
 
 // with returns the spec after applying h in term t, or why the change is rejected.
 func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
-	was := s
+	old := s
 	s = s.Clone() // callers may still share the old slices
 	if h.MemoryBytes != 0 {
 		s.MemoryBytes = h.MemoryBytes
@@ -104,12 +104,12 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 		func() string { return s.setPhysicalBlocks(h.PhysicalBlocks) },
 		func() string { return s.setBoot(h.Firmware, h.BootDisk) },
 		func() string { return s.changeNICs(h.NICs) },
-		func() string { return s.changeCards(h.Cards) },
+		func() string { return s.changeNICConnections(h.Cards) },
 		func() (why string) { s.Disks, why = withoutLast(s.Disks, h.RemoveDisks, "disk"); return why },
 		func() (why string) { s.Nets, why = withoutLast(s.Nets, h.RemoveCards, "network card"); return why },
 	} {
 		if refused = change(); refused != "" {
-			return was, refused
+			return old, refused
 		}
 	}
 	for _, d := range h.AddDisks {
@@ -117,25 +117,25 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 		s.Disks = append(s.Disks, d)
 	}
 	s.Nets = append(s.Nets, h.AddCards...)
-	if refused = s.dropCards(h.DropCards); refused != "" {
-		return was, refused
+	if refused = s.dropNICs(h.DropCards); refused != "" {
+		return old, refused
 	}
 	if refused = s.dropDisks(h.DropDisks, t); refused != "" {
-		return was, refused
+		return old, refused
 	}
 	if s.Firmware != "" && s.NextDiskID != 0 {
-		s.FirmwareShifted = shifted(s.FirmwareShifted, was.FirmwareIndex()-s.FirmwareIndex(), t)
+		s.FirmwareShifted = shifted(s.FirmwareShifted, old.FirmwareIndex()-s.FirmwareIndex(), t)
 	}
 	if err := s.check(); err != nil {
-		return was, err.Error()
+		return old, err.Error()
 	}
 	return s, ""
 }
 
-// cold reports whether h has a change that a process which is already waiting to run the guest can't pick up.
-func (h Hardware) cold(s Spec) bool {
+// needsRestart reports whether h has a change that a process which is already waiting to run the guest can't pick up.
+func (h Hardware) needsRestart(s Spec) bool {
 	h.DiskBytes, h.Cards = nil, nil
-	return h.Devices() || len(h.DropCards) > 0 || !s.has(h)
+	return h.ChangesDevices() || len(h.DropCards) > 0 || !s.reflects(h)
 }
 
 func (s *Spec) growDisks(sizes []uint64) (refused string) {
@@ -160,7 +160,7 @@ func (s *Spec) growDisks(sizes []uint64) (refused string) {
 	return ""
 }
 
-func (s *Spec) changeCards(changes []CardChange) (refused string) {
+func (s *Spec) changeNICConnections(changes []NICConnectionChange) (refused string) {
 	for _, c := range changes {
 		if c.Card < 0 || c.Card >= len(s.Nets) {
 			return fmt.Sprintf("the guest has %d network cards, and no card %d", len(s.Nets), c.Card)
@@ -206,8 +206,8 @@ func setHardware(a *Assignment, cmd Command) string {
 	return refused
 }
 
-// has reports whether the spec already reflects the change h.
-func (s Spec) has(h Hardware) bool {
+// reflects reports whether the spec already reflects the change h.
+func (s Spec) reflects(h Hardware) bool {
 	for i, size := range h.DiskBytes {
 		if size != 0 && (i >= len(s.Disks) || s.Disks[i].SizeBytes != size) {
 			return false

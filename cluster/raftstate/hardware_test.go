@@ -70,12 +70,12 @@ func TestDevicesComeAndGo(t *testing.T) {
 	}
 
 	w.must(Command{Kind: SetDesired, Desired: DesiredRunning}, Command{Kind: Start, By: a2})
-	a = w.must(change(Hardware{Cards: []CardChange{{Card: nets, Bridge: "dmz"}, {Card: nets, Cable: Pulled}}}))
+	a = w.must(change(Hardware{Cards: []NICConnectionChange{{Card: nets, Bridge: "dmz"}, {Card: nets, Cable: Pulled}}}))
 	if n := a.Spec.Nets[nets]; n.Bridge != "dmz" || !n.Pulled || len(a.Spec.Connected()) != nets {
 		t.Errorf("the card of a guest that runs: %+v", n)
 	}
 	for want, h := range map[string]Hardware{
-		"no card 7": {Cards: []CardChange{{Card: 7}}}, `not "cut"`: {Cards: []CardChange{{Cable: "cut"}}},
+		"no card 7": {Cards: []NICConnectionChange{{Card: 7}}}, `not "cut"`: {Cards: []NICConnectionChange{{Cable: "cut"}}},
 	} {
 		if why := w.refused(change(h)); !strings.Contains(why, want) {
 			t.Errorf("%+v: %s", h, why)

@@ -39,15 +39,15 @@ type Identity struct {
 	ChassisSKU          string `json:"chassis_sku,omitempty"`
 }
 
-// IdentityText is a named reference to one field of an Identity.
-type IdentityText struct {
+// IdentityField is a named reference to one field of an Identity.
+type IdentityField struct {
 	Name string
 	Text *string
 }
 
-// Texts returns all fields except the UUID, with their user-facing names.
-func (i *Identity) Texts() []IdentityText {
-	return []IdentityText{
+// Fields returns all fields except the UUID, with their user-facing names.
+func (i *Identity) Fields() []IdentityField {
+	return []IdentityField{
 		{"manufacturer", &i.Manufacturer}, {"product", &i.Product}, {"version", &i.Version}, {"serial", &i.Serial}, {"sku", &i.SKU}, {"family", &i.Family},
 		{"bios-vendor", &i.BIOSVendor}, {"bios-version", &i.BIOSVersion}, {"bios-date", &i.BIOSDate},
 		{"board-manufacturer", &i.BoardManufacturer}, {"board-product", &i.BoardProduct}, {"board-version", &i.BoardVersion}, {"board-serial", &i.BoardSerial}, {"board-asset", &i.BoardAsset},
@@ -58,7 +58,7 @@ func (i *Identity) Texts() []IdentityText {
 // Set sets the field with the given user-facing name.
 func (i *Identity) Set(name, text string) error {
 	var known []string
-	for _, t := range i.Texts() {
+	for _, t := range i.Fields() {
 		if t.Name == name {
 			*t.Text = text
 			return CheckIdentityText(text)
@@ -71,9 +71,9 @@ func (i *Identity) Set(name, text string) error {
 // MaxIdentityBytes is the maximum length of a field of an Identity.
 const MaxIdentityBytes = 255
 
-// size checks the field lengths, which is all that the state machine itself relies on.
-func (i Identity) size() error {
-	for _, t := range append(i.Texts(), IdentityText{"uuid", &i.UUID}) {
+// checkLengths checks the field lengths, which is all that the state machine itself relies on.
+func (i Identity) checkLengths() error {
+	for _, t := range append(i.Fields(), IdentityField{"uuid", &i.UUID}) {
 		if len(*t.Text) > MaxIdentityBytes {
 			return fmt.Errorf("the identity's %s is longer than %d bytes", t.Name, MaxIdentityBytes)
 		}
@@ -106,7 +106,7 @@ func (i Identity) check() (errs []error) {
 			errs = append(errs, fmt.Errorf("identity: uuid = %q: %w", i.UUID, err))
 		}
 	}
-	for _, t := range i.Texts() {
+	for _, t := range i.Fields() {
 		if err := CheckIdentityText(*t.Text); err != nil {
 			errs = append(errs, fmt.Errorf("identity: %s = %q: %w", t.Name, *t.Text, err))
 		}

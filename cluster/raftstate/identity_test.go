@@ -8,10 +8,10 @@ import (
 
 func TestIdentity(t *testing.T) {
 	var i Identity
-	if n := reflect.TypeFor[Identity]().NumField() - 1; len(i.Texts()) != n {
-		t.Errorf("%d of %d texts have a name", len(i.Texts()), n)
+	if n := reflect.TypeFor[Identity]().NumField() - 1; len(i.Fields()) != n {
+		t.Errorf("%d of %d texts have a name", len(i.Fields()), n)
 	}
-	for _, text := range i.Texts() {
+	for _, text := range i.Fields() {
 		if err := i.Set(text.Name, "the "+text.Name); err != nil || *text.Text != "the "+text.Name {
 			t.Errorf("%s: %q, %v", text.Name, *text.Text, err)
 		}

@@ -11,14 +11,14 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 	}
 	if g, ok := s.guests[cmd.Guest]; ok {
 		v := Verdict{Assignment: g.Assignment.Clone(), Index: index}
-		if m, ok := recall(g.Recent, cmd.ID); ok && m.Kind == Create && m.Index == g.Assignment.Created {
+		if m, ok := findOutcome(g.Recent, cmd.ID); ok && m.Kind == Create && m.Index == g.Assignment.Created {
 			v.Applied, v.Index = true, m.Index
 			return v
 		}
 		v.Reason = fmt.Sprintf("there is a guest %q already", cmd.Guest)
 		return v
 	}
-	if m, ok := recall(s.lives, cmd.ID); ok {
+	if m, ok := findOutcome(s.recent, cmd.ID); ok {
 		return refuse("the ID %s belongs to a %s of guest %q, which has been deleted since", cmd.ID, m.Kind, m.Guest)
 	}
 	if !ValidGuestName(cmd.Guest) {
@@ -34,7 +34,7 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 	if r := cmd.Restoration; r != nil && r.AnyOrder {
 		after = slices.DeleteFunc(slices.Clone(after), func(name string) bool { return s.guests[name] == nil && name != cmd.Guest })
 	}
-	if why := s.mayFollow(cmd.Guest, after); why != "" {
+	if why := s.checkStartAfter(cmd.Guest, after); why != "" {
 		return refuse("%s", why)
 	}
 	desired := cmd.Desired
@@ -44,7 +44,7 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 	if !desired.valid() {
 		return refuse("a guest can't be desired %q", cmd.Desired)
 	}
-	g := &record{Assignment: Assignment{
+	g := &guestRecord{Assignment: Assignment{
 		Guest: cmd.Guest, Mode: Stopped, Spec: cmd.Spec.Clone(), Desired: desired, Created: index,
 		CurrentDisk: DiskCopy{Host: cmd.Spec.Hosts[0]},
 	}}
@@ -54,17 +54,17 @@ func (s *State) create(cmd Command, index uint64) Verdict {
 			return refuse("%s", why)
 		}
 	}
-	g.Recent = remember(nil, memory{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, recentMax)
+	g.Recent = appendOutcome(nil, outcome{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, maxGuestOutcomes)
 	// The Create's ID is also kept here, because many later commands can push it out of Recent. Otherwise a late
 	// duplicate could bring a deleted guest back.
-	s.lives = remember(s.lives, memory{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, livesMax)
+	s.recent = appendOutcome(s.recent, outcome{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, maxGlobalOutcomes)
 	s.guests[cmd.Guest] = g
 	return Verdict{Applied: true, Assignment: g.Assignment.Clone(), Index: index}
 }
 
 func (s *State) delete(cmd Command, index uint64) Verdict {
 	g, ok := s.guests[cmd.Guest]
-	if m, dup := recall(s.lives, cmd.ID); dup && m.Kind == Delete && m.Guest == cmd.Guest {
+	if m, dup := findOutcome(s.recent, cmd.ID); dup && m.Kind == Delete && m.Guest == cmd.Guest {
 		if ok {
 			return Verdict{Reason: fmt.Sprintf("it was applied at index %d; the guest %q is a later one", m.Index, cmd.Guest), Assignment: g.Assignment.Clone(), Index: index}
 		}
@@ -86,7 +86,7 @@ func (s *State) delete(cmd Command, index uint64) Verdict {
 	}
 	s.floor = max(s.floor, a.Term)
 	delete(s.guests, cmd.Guest)
-	s.lives = remember(s.lives, memory{ID: cmd.ID, Kind: Delete, Guest: cmd.Guest, Index: index, Term: a.Term}, livesMax)
+	s.recent = appendOutcome(s.recent, outcome{ID: cmd.ID, Kind: Delete, Guest: cmd.Guest, Index: index, Term: a.Term}, maxGlobalOutcomes)
 	return Verdict{Applied: true, Assignment: a.Clone(), Index: index}
 }
 
@@ -111,8 +111,8 @@ func setCPU(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
 	case a.Desired != DesiredStopped:
 		return "the guest is about to start; stop it first"
-	case a.Suspended.Stands():
-		return a.KeepsMachine()
+	case a.Suspended.Active():
+		return a.HardwareLocked()
 	case cmd.CPU == nil:
 		return "it names no CPU"
 	}
@@ -126,7 +126,7 @@ func setCPU(a *Assignment, cmd Command) string {
 // start applies a cold start. The disk copy must be proven current, unless an operator accepts the loss.
 func start(a *Assignment, cmd Command, floor Term) string {
 	by := cmd.By
-	withoutMirror := cmd.WithoutMirror && a.CanStartWithoutMirror(by.Host) && proves(a, by.Host, cmd.MarkerTerm) == ""
+	withoutMirror := cmd.WithoutMirror && a.CanStartWithoutMirror(by.Host) && checkDiskCurrent(a, by.Host, cmd.MarkerTerm) == ""
 	switch {
 	case by.Host == "" || by.Incarnation == 0:
 		return "it does not name the process that is to run the guest"
@@ -138,10 +138,10 @@ func start(a *Assignment, cmd Command, floor Term) string {
 		return fmt.Sprintf("the primary %v may still run the guest; its host, or an operator for it, must say first that it is gone", a.Primary)
 	case a.Mode == Protected && !a.IsGone(a.Replica) && !withoutMirror:
 		return fmt.Sprintf("the replica %v may still hold the guest's memory and is to take over; its host, or an operator for it, must say first that it is gone", a.Replica)
-	case a.Suspended.Stands() || cmd.Resume:
+	case a.Suspended.Active() || cmd.Resume:
 		return resume(a, cmd)
 	}
-	unproven := proves(a, by.Host, cmd.MarkerTerm)
+	unproven := checkDiskCurrent(a, by.Host, cmd.MarkerTerm)
 	if unproven != "" && cmd.AcceptLoss == "" {
 		return unproven
 	}
@@ -155,7 +155,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 		keepProven(a, by.Host, cmd.MarkerTerm)
 	}
 	a.Term = max(a.Term, floor)
-	install(a, by)
+	installPrimary(a, by)
 	if unproven != "" {
 		a.Rewound = a.Term
 	}
@@ -176,10 +176,10 @@ func keepProven(a *Assignment, host string, marker Term) {
 	a.Unproven = slices.Delete(a.Unproven, 0, i+1)
 }
 
-// proves returns "" if the host's disk copy, with a durable marker of the given term, is known to be current. Otherwise
+// checkDiskCurrent returns "" if the host's disk copy, with a durable marker of the given term, is known to be current. Otherwise
 // it returns why not.
-func proves(a *Assignment, host string, marker Term) string {
-	if !a.Spec.KeepsState() {
+func checkDiskCurrent(a *Assignment, host string, marker Term) string {
+	if !a.Spec.HasWritableDisk() {
 		return ""
 	}
 	if marker > a.Term {
@@ -244,8 +244,8 @@ func stop(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// install increments the term and makes p the primary. CurrentDisk does not change until p commits a Mark.
-func install(a *Assignment, p ProcessID) {
+// installPrimary increments the term and makes p the primary. CurrentDisk does not change until p commits a Mark.
+func installPrimary(a *Assignment, p ProcessID) {
 	a.Term++
 	a.Primary, a.PrimaryTerm, a.Gone = p, a.Term, nil
 	if len(a.Unproven) == 0 && a.CurrentDisk.Host == p.Host {

@@ -70,7 +70,7 @@ func (a Assignment) RoleChanges() Term { return a.Term - a.ModeChanges }
 
 // dropMemory reduces a fault-tolerant guest's replica to a mirror.
 func dropMemory(a *Assignment, cmd Command) string {
-	if r := protectedBy(a, cmd); r != "" {
+	if r := requireProtectedPrimary(a, cmd); r != "" {
 		return r
 	}
 	if a.Mirrored {
@@ -84,7 +84,7 @@ func dropMemory(a *Assignment, cmd Command) string {
 
 // protectMemory makes a mirrored guest fault tolerant. The replica's memory is complete from the command's epoch on.
 func protectMemory(a *Assignment, cmd Command) string {
-	if r := protectedBy(a, cmd); r != "" {
+	if r := requireProtectedPrimary(a, cmd); r != "" {
 		return r
 	}
 	if !a.Mirrored {
@@ -98,7 +98,7 @@ func protectMemory(a *Assignment, cmd Command) string {
 
 // failOver makes the replica the primary.
 func failOver(a *Assignment) {
-	install(a, a.Replica)
+	installPrimary(a, a.Replica)
 	if a.Mirrored {
 		a.Restarted = a.PrimaryTerm
 	}

@@ -33,8 +33,8 @@ func ParseNICModel(text string) (NICModel, error) {
 	return "", errors.New("expected virtio or e1000")
 }
 
-// Short returns the form to store in a NetSpec. Virtio is stored as "", which requires no cluster level.
-func (m NICModel) Short() NICModel {
+// Stored returns the form to store in a NetSpec. Virtio is stored as "", which requires no cluster level.
+func (m NICModel) Stored() NICModel {
 	if m == NICVirtio {
 		return ""
 	}
@@ -43,7 +43,7 @@ func (m NICModel) Short() NICModel {
 
 func (n NetSpec) checkModel() error {
 	switch {
-	case n.Model.Short() != "" && n.Model != NICE1000:
+	case n.Model.Stored() != "" && n.Model != NICE1000:
 		return fmt.Errorf("model = %.64q: use virtio or e1000", string(n.Model))
 	case n.Model == NICE1000 && n.MTU > MaxE1000MTU:
 		return fmt.Errorf("mtu = %d: at most %d with the model e1000", n.MTU, MaxE1000MTU)
@@ -62,7 +62,7 @@ type NICChange struct {
 
 func (c NICChange) apply(n NetSpec) NetSpec {
 	if n.MAC = cmp.Or(c.MAC, n.MAC); c.Model != "" {
-		n.Model = c.Model.Short()
+		n.Model = c.Model.Stored()
 	}
 	return n
 }
@@ -84,13 +84,13 @@ func (s Spec) hasNICs(changes []NICChange) bool {
 }
 
 // diffNICs returns the argument for changeNICs that turns current into next.
-func otherNICs(now, next []NetSpec) (changes []NICChange) {
+func diffNICs(current, next []NetSpec) (changes []NICChange) {
 	for i, n := range next {
 		c := NICChange{Card: i}
-		if n.Model.Short() != now[i].Model.Short() {
+		if n.Model.Stored() != current[i].Model.Stored() {
 			c.Model = cmp.Or(n.Model, NICVirtio)
 		}
-		if n.MAC != now[i].MAC {
+		if n.MAC != current[i].MAC {
 			c.MAC = n.MAC
 		}
 		if c != (NICChange{Card: i}) {

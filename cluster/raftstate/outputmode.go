@@ -33,8 +33,8 @@ func OutputModes() []string {
 	return []string{string(Checkpoints), string(Lockstep), string(AlwaysLockstep), string(Mirror)}
 }
 
-// Runs reports whether the replica may run the guest.
-func (m OutputMode) Runs() bool { return m == Lockstep || m == AlwaysLockstep }
+// RunsReplica reports whether the replica may run the guest.
+func (m OutputMode) RunsReplica() bool { return m == Lockstep || m == AlwaysLockstep }
 
 // Stored returns the mode in the form that a Spec stores.
 func (m OutputMode) Stored() OutputMode {

@@ -46,14 +46,14 @@ func TestProperties(t *testing.T) {
 				Hosts:    rapid.SampledFrom([][]string{{"a", "b"}, {"b", "c", "a"}, {"a"}, {"b", "c"}, {"a", "a"}}).Draw(rt, "hosts"),
 				Hardware: Hardware{MemoryBytes: uint64(1+i) << 20, DiskBytes: []uint64{uint64(i%7) << 20}},
 			}
-			if s := before.Suspended; s.Stands() && rapid.Bool().Draw(rt, "on its way") { // chance alone seldom comes to a resume
+			if s := before.Suspended; s.Active() && rapid.Bool().Draw(rt, "on its way") { // chance alone seldom comes to a resume
 				cmd.Kind = rapid.SampledFrom([]Kind{Saved, Resume, Start}).Draw(rt, "next")
 				if cmd.Other = (ProcessID{}); cmd.Kind == Saved && len(s.Writing) > 0 {
 					cmd.By = rapid.SampledFrom(s.Writing).Draw(rt, "writer")
 				}
 			}
 			cmd.Suspend = cmd.Kind == Stop && rapid.Bool().Draw(rt, "suspend")
-			cmd.Resume = cmd.Kind == Start && before.Suspended.Stands() != (rapid.IntRange(0, 5).Draw(rt, "wrong start") == 5)
+			cmd.Resume = cmd.Kind == Start && before.Suspended.Active() != (rapid.IntRange(0, 5).Draw(rt, "wrong start") == 5)
 			if rapid.IntRange(0, 9).Draw(rt, "wild term") == 0 {
 				cmd.Term = Term(rapid.IntRange(0, 12).Draw(rt, "term"))
 			}
@@ -120,21 +120,21 @@ func TestProperties(t *testing.T) {
 				primaries[after.Term] = after.Primary
 			}
 			if v.Applied && !dup {
-				judge(rt, cmd, before, after, newest)
-				judgeSuspension(rt, cmd, before, after, images)
+				checkTransition(rt, cmd, before, after, newest)
+				checkSuspensionTransition(rt, cmd, before, after, images)
 				if cmd.Kind == RestoreDisks {
 					marker[cmd.Restoration.Host], newest = after.Term, cmd.Restoration.Host
 				}
 			}
 			if rapid.IntRange(0, 9).Draw(rt, "snapshot") == 0 {
-				s = reborn(rt, s)
+				s = roundTrip(rt, s)
 			}
 		}
 	})
 }
 
-// judge checks one applied command against the design's rules.
-func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
+// checkTransition checks one applied command against the design's rules.
+func checkTransition(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 	switch cmd.Kind {
 	case Promote:
 		if before.Mode != Protected || cmd.By != before.Replica || cmd.Term != before.Term || cmd.Epoch < before.Base || before.IsGone(cmd.By) {
@@ -145,7 +145,7 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 			t.Fatalf("not the living primary's: %+v at %+v", cmd, before)
 		}
 	case RestoreDisks:
-		if before.Runs() && (!before.IsGone(before.Primary) || before.Mode == Protected && !before.IsGone(before.Replica)) || after.Suspended.Stands() {
+		if before.Runs() && (!before.IsGone(before.Primary) || before.Mode == Protected && !before.IsGone(before.Replica)) || after.Suspended.Active() {
 			t.Fatalf("other disks under a memory: %+v, then %+v", before, after)
 		}
 	case Start:
@@ -172,8 +172,8 @@ func judge(t *rapid.T, cmd Command, before, after Assignment, newest string) {
 	}
 }
 
-// judgeSuspension checks that a saved memory runs only where it was saved, with its machine, and before anything else has run.
-func judgeSuspension(t *rapid.T, cmd Command, before, after Assignment, images map[string]Term) {
+// checkSuspensionTransition checks that a saved memory runs only where it was saved, with its machine, and before anything else has run.
+func checkSuspensionTransition(t *rapid.T, cmd Command, before, after Assignment, images map[string]Term) {
 	switch cmd.Kind {
 	case Stop:
 		for _, p := range after.Suspended.Writing {
@@ -188,17 +188,17 @@ func judgeSuspension(t *rapid.T, cmd Command, before, after Assignment, images m
 	case Discard:
 		clear(images)
 	case Start:
-		if cmd.Resume != before.Suspended.Stands() || cmd.Resume && images[cmd.By.Host] != before.Term {
+		if cmd.Resume != before.Suspended.Active() || cmd.Resume && images[cmd.By.Host] != before.Term {
 			t.Fatalf("%+v at %+v, with the images %v", cmd, before, images)
 		}
 	}
-	if before.Suspended.Stands() && (after.Suspended.Stands() || cmd.Resume) && fmt.Sprint(before.Spec.MemoryBytes, before.Spec.Disks, before.Spec.CPU) != fmt.Sprint(after.Spec.MemoryBytes, after.Spec.Disks, after.Spec.CPU) {
+	if before.Suspended.Active() && (after.Suspended.Active() || cmd.Resume) && fmt.Sprint(before.Spec.MemoryBytes, before.Spec.Disks, before.Spec.CPU) != fmt.Sprint(after.Spec.MemoryBytes, after.Spec.Disks, after.Spec.CPU) {
 		t.Fatalf("%+v has changed the machine of a suspended guest", cmd)
 	}
 }
 
-// reborn puts a state through a snapshot.
-func reborn(t *rapid.T, s *State) *State {
+// roundTrip puts a state through a snapshot.
+func roundTrip(t *rapid.T, s *State) *State {
 	b, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)

@@ -328,11 +328,11 @@ const (
 	Mark        Kind = "mark"       // By = the primary: its marker for this term is durable, so its disk is current
 	// Disclaim is a daemon's report that its process By has exited. NoMarker adds that the host has no durable marker
 	// of the term.
-	Disclaim Kind = "disclaim"
-	Confirm  Kind = "confirm"  // changes nothing; succeeds only if Term and By are still the primary's
-	KeepOut  Kind = "keep-out" // no guest: By.Host quarantines Other.Host: Out, Reason
-	Readmit  Kind = "readmit"  // no guest: ends a quarantine. From the fencing host or an operator
-	NoOp     Kind = "noop"     // changes nothing; makes followers learn the commit index
+	Disclaim       Kind = "disclaim"
+	Confirm        Kind = "confirm"  // changes nothing; succeeds only if Term and By are still the primary's
+	QuarantineHost Kind = "keep-out" // no guest: By.Host quarantines Other.Host: Out, Reason
+	Readmit        Kind = "readmit"  // no guest: ends a quarantine. From the fencing host or an operator
+	NoOp           Kind = "noop"     // changes nothing; makes followers learn the commit index
 )
 
 // Commands for suspend and resume, all of level 3. Stop and Start are involved too: see Suspension.
@@ -450,7 +450,7 @@ type Command struct {
 	Suspend bool `json:"suspend,omitempty" level:"3"`
 	Resume  bool `json:"resume,omitempty" level:"3"`
 	// Out, with QuarantineHost and Readmit, is the kind of quarantine.
-	Out OutKind `json:"out,omitempty"`
+	Out QuarantineKind `json:"out,omitempty"`
 	// MarkerTerm, with Start, is the term of the durable marker on the starting host's disk.
 	MarkerTerm Term `json:"marker_term,omitempty"`
 	// AcceptLoss, with Start, is the operator's explicit consent to start from a disk that is not known to be current.

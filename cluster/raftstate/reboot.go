@@ -1,7 +1,7 @@
 package raftstate
 
-// Stops reports whether the guest should shut down, for a stop or a reboot.
-func (a Assignment) Stops() bool { return a.Desired == DesiredStopped || a.Reboot }
+// ShouldStop reports whether the guest should shut down, for a stop or a reboot.
+func (a Assignment) ShouldStop() bool { return a.Desired == DesiredStopped || a.Reboot }
 
 // CanReboot returns why the guest can't be rebooted, or "".
 func (a Assignment) CanReboot() string {

@@ -22,7 +22,7 @@ func TestReboot(t *testing.T) {
 	} {
 		got := Assignment{Guest: "g", Term: 2, PrimaryTerm: 1, Mode: Protected, Mirrored: c.mirrored, Primary: a, Replica: b, Desired: DesiredRunning,
 			Spec: Spec{Hosts: []string{"a", "b"}}, CurrentDisk: DiskCopy{Host: "a", Term: 1}, Waiting: c.pending}
-		s := &State{guests: map[string]*record{"g": {Assignment: got}}}
+		s := &State{guests: map[string]*guestRecord{"g": {Assignment: got}}}
 		for i, cmd := range append([]Command{reboot}, c.then...) {
 			cmd.ID, cmd.Guest, cmd.Term = string(rune('a'+i)), "g", got.Term
 			v := s.Apply(cmd, uint64(i+1))

@@ -66,7 +66,7 @@ func restore(a *Assignment, cmd Command, floor Term) string {
 		return "the disks are for an earlier guest of this name"
 	case !slices.Equal(r.DiskBytes, a.Spec.DiskBytes()):
 		return "the guest's disks were changed meanwhile"
-	case r.MemoryOf != nil && len(a.Spec.Unlike(*r.MemoryOf)) > 0:
+	case r.MemoryOf != nil && len(a.Spec.HardwareDifferences(*r.MemoryOf)) > 0:
 		return "the guest's hardware was changed meanwhile"
 	case cmd.Desired != "" && !cmd.Desired.valid():
 		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)

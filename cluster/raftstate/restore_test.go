@@ -95,7 +95,7 @@ func TestUnlike(t *testing.T) {
 	} {
 		now := s.Clone()
 		change(&now)
-		if got := strings.Join(now.Unlike(*s), ", "); got != want {
+		if got := strings.Join(now.HardwareDifferences(*s), ", "); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

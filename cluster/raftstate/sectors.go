@@ -8,7 +8,7 @@ func (s *Spec) setPhysicalBlocks(sizes []uint32) (refused string) {
 		return fmt.Sprintf("the guest has %d disks, and no disk %d", len(s.Disks), len(sizes)-1)
 	}
 	for i, size := range sizes {
-		if _, has := s.Disks[i].Blocks(); size != 0 && size != has {
+		if _, physical := s.Disks[i].Blocks(); size != 0 && size != physical {
 			s.Disks[i].PhysicalBlock = size
 		}
 	}
@@ -17,13 +17,13 @@ func (s *Spec) setPhysicalBlocks(sizes []uint32) (refused string) {
 
 func (s Spec) hasPhysicalBlocks(sizes []uint32) bool {
 	next := s.Clone()
-	return next.setPhysicalBlocks(sizes) == "" && otherPhysicalBlocks(s.Disks, next.Disks) == nil
+	return next.setPhysicalBlocks(sizes) == "" && diffPhysicalBlocks(s.Disks, next.Disks) == nil
 }
 
 // diffPhysicalBlocks returns the argument for setPhysicalBlocks that turns current into next.
-func otherPhysicalBlocks(now, next []DiskSpec) (sizes []uint32) {
+func diffPhysicalBlocks(current, next []DiskSpec) (sizes []uint32) {
 	for i, d := range next {
-		if _, has := now[i].Blocks(); d.PhysicalBlock != 0 && d.PhysicalBlock != has {
+		if _, physical := current[i].Blocks(); d.PhysicalBlock != 0 && d.PhysicalBlock != physical {
 			sizes = append(append(sizes, make([]uint32, i-len(sizes))...), d.PhysicalBlock)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 
 // setting is a command with which an operator changes a guest's Spec.
 type setting struct {
-	level int // the lowest cluster level that supports it
-	apply func(*Assignment, Command) (refused string)
-	holds func(*Assignment, Command) bool // reports whether the guest still has the command's value
+	level    int // the lowest cluster level that supports it
+	apply    func(*Assignment, Command) (refused string)
+	inEffect func(*Assignment, Command) bool // reports whether the guest still has the command's value
 }
 
 var settings = map[Kind]setting{
@@ -39,7 +39,7 @@ var settings = map[Kind]setting{
 	SetCDROM:   {2, setCDROM, func(a *Assignment, c Command) bool { return a.Spec.CDROM.with(c.CDROM, c.Drive) == a.Spec.CDROM }},
 	SetStorage: {5, setStorage, hasStorage},
 	SetHardware: {3, setHardware, func(a *Assignment, c Command) bool {
-		return len(c.Hardware.DropCards)+len(c.Hardware.DropDisks) > 0 || a.Numbered().has(c.Hardware) // renumbered devices cannot be compared
+		return len(c.Hardware.DropCards)+len(c.Hardware.DropDisks) > 0 || a.Numbered().reflects(c.Hardware) // renumbered devices cannot be compared
 	}},
 }
 
@@ -66,7 +66,7 @@ func (k Kind) IsSetting() bool { return settings[k].apply != nil }
 // the checks that involve other guests.
 func (a Assignment) Preview(cmd Command) (_ Spec, refused string) {
 	a, cmd.Term = a.Clone(), a.Term
-	refused = change(&a, cmd, 0)
+	refused = applyToGuest(&a, cmd, 0)
 	return a.Spec, refused
 }
 
@@ -92,20 +92,20 @@ func CheckDrop(ms uint32) error {
 	return nil
 }
 
-// machine returns the spec without the fields that may change while the guest's memory stays valid. A new field counts
+// hardwareOnly returns the spec without the fields that may change while the guest's memory stays valid. A new field counts
 // as hardware unless it is cleared here.
-func (s Spec) machine() Spec {
+func (s Spec) hardwareOnly() Spec {
 	s = s.Clone()
 	s.Hosts, s.StartAfter, s.OnPanic, s.DropReplicaMS, s.StopMS, s.UserFiles, s.Test = nil, nil, "", 0, 0, false, false
 	s.CPU.Policy, s.Clock, s.ClockOffset, s.CDROM = "", "", 0, s.CDROM.Empty()
 	s.Trust.FollowFirmware, s.Mode, s.OnPoweroff, s.MirrorAfterMS, s.RestartDelayMS = false, "", "", 0, 0
 	for i := range s.Disks {
-		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.short()
+		s.Disks[i].Grown, s.Disks[i].Since, s.Disks[i].Plug, s.Disks[i].Bus = nil, 0, 0, s.Disks[i].Bus.stored()
 		s.Disks[i].Storage, s.Disks[i].ID, s.Disks[i].Shifted = "", 0, nil
 	}
 	s.BootDisk, s.NextDiskID, s.FirmwareShifted = nil, 0, nil
 	for i := range s.Nets {
-		s.Nets[i].Model, s.Nets[i].Untagged = s.Nets[i].Model.Short(), false
+		s.Nets[i].Model, s.Nets[i].Untagged = s.Nets[i].Model.Stored(), false
 		s.Nets[i].Bridge, s.Nets[i].SwitchControl, s.Nets[i].Pulled, s.Nets[i].Plug, s.Nets[i].VLAN = "", false, false, 0, 0
 	}
 	return s

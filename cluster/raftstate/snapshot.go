@@ -23,17 +23,17 @@ var (
 )
 
 type snapshot struct {
-	Version int       `json:"version"`
-	Index   uint64    `json:"index"`
-	Floor   Term      `json:"floor"`
-	Guests  []*record `json:"guests"` // sorted by name
-	Lives   []memory  `json:"lives,omitempty"`
-	Out     []Out     `json:"out,omitempty"`
+	Version int            `json:"version"`
+	Index   uint64         `json:"index"`
+	Floor   Term           `json:"floor"`
+	Guests  []*guestRecord `json:"guests"` // sorted by name
+	Lives   []outcome      `json:"lives,omitempty"`
+	Out     []Quarantine   `json:"out,omitempty"`
 }
 
 // Snapshot encodes the state. Equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: s.floor, Lives: s.lives, Out: s.out, Guests: []*record{}}
+	snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: s.floor, Lives: s.recent, Out: s.quarantines, Guests: []*guestRecord{}}
 	for _, a := range s.Guests() {
 		snap.Guests = append(snap.Guests, s.guests[a.Guest])
 	}
@@ -60,13 +60,13 @@ func Restore(b []byte) (*State, error) {
 	if snap.Version != SnapshotVersion {
 		return nil, fmt.Errorf("%w: it has version %d, this program reads %d", ErrSnapshot, snap.Version, SnapshotVersion)
 	}
-	if len(snap.Lives) > livesMax {
-		return nil, fmt.Errorf("%w: it remembers %d lives, at most %d are kept", ErrSnapshot, len(snap.Lives), livesMax)
+	if len(snap.Lives) > maxGlobalOutcomes {
+		return nil, fmt.Errorf("%w: it remembers %d lives, at most %d are kept", ErrSnapshot, len(snap.Lives), maxGlobalOutcomes)
 	}
-	if err := checkOut(snap.Out); err != nil {
+	if err := checkQuarantines(snap.Out); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	s := &State{index: snap.Index, floor: snap.Floor, guests: make(map[string]*record, len(snap.Guests)), lives: snap.Lives, out: snap.Out}
+	s := &State{index: snap.Index, floor: snap.Floor, guests: make(map[string]*guestRecord, len(snap.Guests)), recent: snap.Lives, quarantines: snap.Out}
 	for i, g := range snap.Guests {
 		if g == nil {
 			return nil, fmt.Errorf("%w: guest %d is missing", ErrSnapshot, i)
@@ -78,8 +78,8 @@ func Restore(b []byte) (*State, error) {
 		if err := g.Assignment.Check(); err != nil {
 			return nil, fmt.Errorf("%w: guest %q: %w", ErrSnapshot, name, err)
 		}
-		if len(g.Recent) > recentMax {
-			return nil, fmt.Errorf("%w: guest %q remembers %d commands, at most %d are kept", ErrSnapshot, name, len(g.Recent), recentMax)
+		if len(g.Recent) > maxGuestOutcomes {
+			return nil, fmt.Errorf("%w: guest %q remembers %d commands, at most %d are kept", ErrSnapshot, name, len(g.Recent), maxGuestOutcomes)
 		}
 		s.guests[name] = g
 	}

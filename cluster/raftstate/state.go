@@ -10,21 +10,21 @@ import (
 type State struct {
 	index  uint64
 	floor  Term // the highest term of any deleted guest; later guests start above it
-	guests map[string]*record
+	guests map[string]*guestRecord
 	// recent holds the outcomes of the latest Create, Delete, QuarantineHost and Readmit commands, oldest first, so
 	// that a late duplicate can't undo later commands, for example by bringing a deleted guest back.
-	lives []memory
-	out   []Out // quarantined hosts, sorted by host and kind
+	recent      []outcome
+	quarantines []Quarantine // quarantined hosts, sorted by host and kind
 }
 
-type record struct {
+type guestRecord struct {
 	Assignment Assignment `json:"assignment"`
 	// Recent holds the outcomes of the latest commands, oldest first, for deduplication.
-	Recent []memory `json:"recent,omitempty"`
+	Recent []outcome `json:"recent,omitempty"`
 }
 
-// memory is the recorded outcome of one command.
-type memory struct {
+// outcome is the recorded outcome of one command.
+type outcome struct {
 	ID      string    `json:"id"`
 	Kind    Kind      `json:"kind"`
 	Guest   string    `json:"guest,omitempty"`
@@ -35,15 +35,15 @@ type memory struct {
 }
 
 const (
-	// recentMax limits the outcomes kept per guest. Duplicates arrive within seconds, while their proposer retries, and
+	// maxGuestOutcomes limits the outcomes kept per guest. Duplicates arrive within seconds, while their proposer retries, and
 	// a proposer has only a few commands in flight. Most applied commands increment the term, which rules out later
 	// duplicates; SetDesired and rejected commands do not.
-	recentMax = 128
-	livesMax  = 256
+	maxGuestOutcomes  = 128
+	maxGlobalOutcomes = 256
 )
 
 // NewState returns an empty state.
-func NewState() *State { return &State{guests: map[string]*record{}} }
+func NewState() *State { return &State{guests: map[string]*guestRecord{}} }
 
 // Index returns the Raft index of the last command.
 func (s *State) Index() uint64 { return s.index }
@@ -106,23 +106,23 @@ func (a Assignment) ProcessIDs() []ProcessID {
 	return nil
 }
 
-func remember(list []memory, m memory, most int) []memory {
+func appendOutcome(list []outcome, m outcome, limit int) []outcome {
 	if m.ID == "" {
 		return list
 	}
-	if len(list) >= most {
-		list = slices.Delete(list, 0, len(list)-most+1)
+	if len(list) >= limit {
+		list = slices.Delete(list, 0, len(list)-limit+1)
 	}
 	return append(list, m)
 }
 
-func recall(list []memory, id string) (memory, bool) {
+func findOutcome(list []outcome, id string) (outcome, bool) {
 	if id == "" {
-		return memory{}, false
+		return outcome{}, false
 	}
-	i := slices.IndexFunc(list, func(m memory) bool { return m.ID == id })
+	i := slices.IndexFunc(list, func(m outcome) bool { return m.ID == id })
 	if i < 0 {
-		return memory{}, false
+		return outcome{}, false
 	}
 	return list[i], true
 }

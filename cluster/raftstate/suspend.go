@@ -30,8 +30,8 @@ type LostImage struct {
 	Reason string `json:"reason"`
 }
 
-// Stands reports whether the guest is suspended, that is, whether some host has or may have its memory.
-func (s Suspension) Stands() bool { return len(s.Writing)+len(s.Hosts) > 0 }
+// Active reports whether the guest is suspended, that is, whether some host has or may have its memory.
+func (s Suspension) Active() bool { return len(s.Writing)+len(s.Hosts) > 0 }
 
 // Has reports whether host has a complete image.
 func (s Suspension) Has(host string) bool { return slices.Contains(s.Hosts, host) }
@@ -51,22 +51,22 @@ func (s Suspension) ImageHosts() []string {
 // ResumeHost returns the host that should resume the guest, or "" if there is none. Among the eligible hosts it prefers
 // the operator's choice, then the last primary's host, then any host with an image. This is only a preference. If
 // members disagree on which host is eligible, the first Start wins.
-func (a Assignment) Resumer(able func(host string) bool) string {
+func (a Assignment) ResumeHost(eligible func(host string) bool) string {
 	s := a.Suspended
-	if slices.Contains(s.ImageHosts(), s.ResumeOn) && able(s.ResumeOn) {
+	if slices.Contains(s.ImageHosts(), s.ResumeOn) && eligible(s.ResumeOn) {
 		return s.ResumeOn
 	}
 	for _, host := range slices.Concat([]string{a.Primary.Host}, s.Hosts) {
-		if s.Has(host) && able(host) {
+		if s.Has(host) && eligible(host) {
 			return host
 		}
 	}
 	return ""
 }
 
-// KeepsMachine returns why the guest's hardware can't change now, or "" if no saved memory depends on it.
-func (a Assignment) KeepsMachine() string {
-	if !a.Suspended.Stands() {
+// HardwareLocked returns why the guest's hardware can't change now, or "" if no saved memory depends on it.
+func (a Assignment) HardwareLocked() string {
+	if !a.Suspended.Active() {
 		return ""
 	}
 	return "the guest is suspended, and its memory fits only the machine and the disks that it has: resume and stop it first, or discard its memory"
@@ -75,11 +75,11 @@ func (a Assignment) KeepsMachine() string {
 // CanSuspend returns why the guest can't be suspended, or "" if it can.
 func (a Assignment) CanSuspend() string {
 	switch {
-	case a.Suspended.Stands():
+	case a.Suspended.Active():
 		return "the guest is suspended already"
 	case !a.Runs() || a.IsGone(a.Primary):
 		return "the guest does not run"
-	case a.Stops():
+	case a.ShouldStop():
 		return "the guest is being stopped"
 	}
 	return ""
@@ -91,9 +91,9 @@ func (s Suspension) clone() Suspension {
 }
 
 // removeImages removes the images of the hosts for which removed is true.
-func (s *Suspension) without(leaves func(host string) bool) {
-	s.Writing = slices.DeleteFunc(s.Writing, func(p ProcessID) bool { return leaves(p.Host) })
-	s.Hosts = slices.DeleteFunc(s.Hosts, leaves)
+func (s *Suspension) removeImages(removed func(host string) bool) {
+	s.Writing = slices.DeleteFunc(s.Writing, func(p ProcessID) bool { return removed(p.Host) })
+	s.Hosts = slices.DeleteFunc(s.Hosts, removed)
 }
 
 // suspension returns the Suspension for a Stop that is about to increment the term. Every process that holds the
@@ -109,7 +109,7 @@ func saved(a *Assignment, cmd Command) string {
 	if !s.Writes(cmd.By) {
 		return fmt.Sprintf("%v has no memory of the guest to save", cmd.By)
 	}
-	s.without(func(host string) bool { return host == cmd.By.Host })
+	s.removeImages(func(host string) bool { return host == cmd.By.Host })
 	s.Hosts = append(s.Hosts, cmd.By.Host)
 	return ""
 }
@@ -124,18 +124,18 @@ func imageLost(a *Assignment, cmd Command) string {
 	if len(cmd.Reason) > MaxTextBytes {
 		return fmt.Sprintf("the reason is longer than %d bytes", MaxTextBytes)
 	}
-	s.without(func(h string) bool { return h == host })
+	s.removeImages(func(h string) bool { return h == host })
 	s.Lost = append(s.Lost, LostImage{Host: host, Reason: cmd.Reason})
-	if !s.Stands() {
+	if !s.Active() {
 		a.Desired = DesiredStopped
 	}
 	return ""
 }
 
-// wantResumed is like SetDesired, but never causes a cold boot if the saved memory has been lost in the meantime.
-func wantResumed(a *Assignment, cmd Command) string {
+// requestResume is like SetDesired, but never causes a cold boot if the saved memory has been lost in the meantime.
+func requestResume(a *Assignment, cmd Command) string {
 	switch host := cmd.Other.Host; {
-	case !a.Suspended.Stands():
+	case !a.Suspended.Active():
 		return "the guest is not suspended"
 	case host != "" && !slices.Contains(a.Suspended.ImageHosts(), host):
 		return fmt.Sprintf("%s has no memory of the guest", host)
@@ -146,7 +146,7 @@ func wantResumed(a *Assignment, cmd Command) string {
 
 // discard drops the saved memory. To the guest this is a power failure.
 func discard(a *Assignment) string {
-	if !a.Suspended.Stands() {
+	if !a.Suspended.Active() {
 		return "the guest is not suspended"
 	}
 	a.Suspended, a.Desired = Suspension{}, DesiredStopped
@@ -165,7 +165,7 @@ func resume(a *Assignment, cmd Command) string {
 	case a.Desired != DesiredRunning:
 		return "the guest is meant to stay suspended"
 	}
-	install(a, cmd.By)
+	installPrimary(a, cmd.By)
 	a.Mode, a.BaseTerm = Solo, s.Term
 	return ""
 }
@@ -173,15 +173,15 @@ func resume(a *Assignment, cmd Command) string {
 // checkSuspension is a part of Check.
 func (a Assignment) checkSuspension() error {
 	s := a.Suspended
-	if s.Term == 0 && !s.Stands() && len(s.Lost) == 0 {
+	if s.Term == 0 && !s.Active() && len(s.Lost) == 0 {
 		return nil
 	}
 	if a.Mode != Stopped || s.Term != a.Term {
 		return fmt.Errorf("%s at term %d, yet suspended in term %d", a.Mode, a.Term, s.Term)
 	}
-	supervisors := s.ImageHosts()
-	for i, host := range supervisors {
-		if !slices.Contains(a.Spec.Hosts, host) || slices.Contains(supervisors[:i], host) {
+	hosts := s.ImageHosts()
+	for i, host := range hosts {
+		if !slices.Contains(a.Spec.Hosts, host) || slices.Contains(hosts[:i], host) {
 			return errors.New("its memory is kept on " + host + " twice, or that is none of its hosts")
 		}
 	}

@@ -68,7 +68,7 @@ func TestWhoResumes(t *testing.T) {
 		{Suspension{Hosts: []string{"a"}, ResumeOn: "b"}, "ab", "a"},
 	} {
 		a := Assignment{Primary: a1, Suspended: c.s}
-		if got := a.Resumer(func(host string) bool { return slices.Contains([]byte(c.able), host[0]) }); got != c.want {
+		if got := a.ResumeHost(func(host string) bool { return slices.Contains([]byte(c.able), host[0]) }); got != c.want {
 			t.Errorf("%+v, where %s are able: %q", c.s, c.able, got)
 		}
 	}

@@ -25,8 +25,8 @@ func TestTrust(t *testing.T) {
 	if d := next.AllDisks()[next.FirmwareIndex()]; d.SizeBytes != FirmwareBytes+TPMBytes || !slices.Equal(d.Grown, []uint64{FirmwareBytes}) {
 		t.Errorf("its copies have to grow with the TPM, and are not cut off: %+v", d)
 	}
-	if len(next.Unlike(a.Spec)) != 1 {
-		t.Errorf("a memory of the time before does not fit for %q", next.Unlike(a.Spec))
+	if len(next.HardwareDifferences(a.Spec)) != 1 {
+		t.Errorf("a memory of the time before does not fit for %q", next.HardwareDifferences(a.Spec))
 	}
 	a.Spec = next
 	if _, refused := a.With(Hardware{Trust: &Trust{SecureBoot: true}}); !strings.Contains(refused, "can't be taken away") {

@@ -24,18 +24,18 @@ func TestMoveTo(t *testing.T) {
 func TestVLANChangesAtOnce(t *testing.T) {
 	a := Assignment{Mode: Protected, Desired: DesiredRunning, Spec: Spec{Hosts: []string{"a"}, Nets: []NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan", VLAN: 20}}}}
 	for _, c := range []struct {
-		change CardChange
+		change NICConnectionChange
 		want   string
 	}{
-		{CardChange{VLAN: new(30)}, "lan/30"}, {CardChange{VLAN: new(0)}, "lan"}, {CardChange{Bridge: "dmz"}, "dmz/20"},
-		{CardChange{VLAN: new(4095)}, ""}, {CardChange{VLAN: new(-1)}, ""},
+		{NICConnectionChange{VLAN: new(30)}, "lan/30"}, {NICConnectionChange{VLAN: new(0)}, "lan"}, {NICConnectionChange{Bridge: "dmz"}, "dmz/20"},
+		{NICConnectionChange{VLAN: new(4095)}, ""}, {NICConnectionChange{VLAN: new(-1)}, ""},
 	} {
-		h := Hardware{Cards: []CardChange{c.change}}
+		h := Hardware{Cards: []NICConnectionChange{c.change}}
 		with, refused := a.With(h)
 		if (refused != "") != (c.want == "") {
 			t.Errorf("%q: refused with %q", c.want, refused)
 		}
-		if refused == "" && (with.Spec.Nets[0].Network() != c.want || !with.Waiting.IsZero() || !with.Spec.has(h) || a.Spec.has(h) || with.Spec.Unlike(a.Spec) != nil) {
+		if refused == "" && (with.Spec.Nets[0].Network() != c.want || !with.Waiting.IsZero() || !with.Spec.reflects(h) || a.Spec.reflects(h) || with.Spec.HardwareDifferences(a.Spec) != nil) {
 			t.Errorf("%q: %+v", c.want, with)
 		}
 	}
@@ -53,7 +53,7 @@ func TestOnlyRequestsForATrunkMakeOne(t *testing.T) {
 	for i, n := range asked.Nets {
 		for _, before := range []NetSpec{{}, {Untagged: true}, {VLAN: 7}} {
 			s := Spec{Nets: []NetSpec{before}}
-			s.changeCards(Hardware{Cards: []CardChange{{VLAN: &n.VLAN}, {Bridge: "dmz", Untagged: true}}}.StoredVLANs().Cards)
+			s.changeNICConnections(Hardware{Cards: []NICConnectionChange{{VLAN: &n.VLAN}, {Bridge: "dmz", Untagged: true}}}.StoredVLANs().Cards)
 			if got := s.Nets[0].Filter(); got != want[i] {
 				t.Errorf("%+v with VLAN %d has the filter %d", before, n.VLAN, got)
 			}

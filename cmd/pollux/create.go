@@ -74,7 +74,7 @@ Names for --smbios:
 			spec := settings.spec
 			spec.Clock = raftstate.ClockFor(spec.Clock, spec.CPU.HyperV)
 			spec.Screen = settings.wantsScreen(spec, cmd.Flags().Changed)
-			spec.CDROM = spec.CDROM.For(spec.NeedsSATA())
+			spec.CDROM = spec.CDROM.WithDefaultBus(spec.NeedsSATA())
 			if spec.MemoryBytes, err = parseMemory(settings.memory); err != nil {
 				return nil, usagef("--memory %s: %w", settings.memory, err)
 			}
@@ -194,7 +194,7 @@ func parseBytes(s string) (uint64, error) {
 // VirtualBox, so a size that is too small gets a hint.
 func parseMemory(s string) (uint64, error) {
 	n, err := parseBytes(s)
-	if err == nil && n > 0 && n < raftstate.LeastMemoryBytes {
+	if err == nil && n > 0 && n < raftstate.MinMemoryBytes {
 		err = fmt.Errorf("%d bytes is too little memory: did you mean %sM?", n, strings.TrimRight(s, "KMGTkmgtiBb"))
 	}
 	return n, err

@@ -32,11 +32,11 @@ func emulate(cmd *cobra.Command) (yes bool, why error) {
 
 // runEmulated runs the demo with this binary in an emulated host.
 func runEmulated(cmd *cobra.Command, o demo.Options, why error) error {
-	programs := map[string]string{}
+	binaries := map[string]string{}
 	if o.Load {
-		programs["redis-benchmark"] = "redis-tools"
+		binaries["redis-benchmark"] = "redis-tools"
 	}
-	parts, err := emulated.Find(cmd.Context(), programs)
+	parts, err := emulated.Find(cmd.Context(), binaries)
 	if err != nil {
 		if why != nil {
 			err = fmt.Errorf("%w.\nThe demo also runs without KVM, but %w", why, err)

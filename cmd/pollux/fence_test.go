@@ -16,7 +16,7 @@ func TestFenceText(t *testing.T) {
 		When:    "after-decision",
 		Devices: []console.FenceDevice{{Host: "b", Agent: "/usr/sbin/fence_ipmilan", Action: "off"}, {Host: "c", Agent: "/usr/sbin/fence_apc", Action: "reboot"}},
 		Reports: []hostinfo.FenceReport{{Host: "c", Stage: "failed", Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Detail: "no answer"}},
-		KeptOut: []raftstate.Out{{Host: "c", Kind: raftstate.OutFlapping, By: "a", Reason: "5 faults"}},
+		KeptOut: []raftstate.Quarantine{{Host: "c", Kind: raftstate.QuarantineFlapping, By: "a", Reason: "5 faults"}},
 	}
 	var w bytes.Buffer
 	fenceText(&w, f)

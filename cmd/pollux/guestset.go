@@ -186,7 +186,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		if err != nil {
 			return r, err
 		}
-		change := raftstate.CardChange{Card: n}
+		change := raftstate.NICConnectionChange{Card: n}
 		if change.Bridge, change.VLAN, err = raftstate.ParseNetwork(bridge); err != nil {
 			return r, usagef("--bridge %s: %w", s, err)
 		}
@@ -201,14 +201,14 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		if err != nil {
 			return r, usagef("--vlan %s: %w", s, err)
 		}
-		r.Cards = append(r.Cards, raftstate.CardChange{Card: n, VLAN: &id})
+		r.Cards = append(r.Cards, raftstate.NICConnectionChange{Card: n, VLAN: &id})
 	}
 	for _, s := range h.cables {
 		n, cable, err := parseNumbered("--cable", s, raftstate.MaxNets, "0=pulled")
 		if err != nil {
 			return r, err
 		}
-		r.Cards = append(r.Cards, raftstate.CardChange{Card: n, Cable: raftstate.Cable(cable)})
+		r.Cards = append(r.Cards, raftstate.NICConnectionChange{Card: n, Cable: raftstate.Cable(cable)})
 	}
 	for _, s := range h.addDisks {
 		d, err := parseDisk(s)

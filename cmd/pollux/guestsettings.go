@@ -88,7 +88,7 @@ func (s *guestSettings) applyTo(to *raftstate.Spec, given func(name string) bool
 		}
 	}
 	to.Screen = s.wantsScreen(*to, given)
-	to.CDROM = to.CDROM.For(to.NeedsSATA())
+	to.CDROM = to.CDROM.WithDefaultBus(to.NeedsSATA())
 	to.Trust = applyTrustFlags(to.Trust, s.spec.Trust, given)
 	return err
 }

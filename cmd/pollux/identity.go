@@ -36,7 +36,7 @@ func (i *identityOption) Type() string { return "name=text" }
 
 func (i *identityOption) String() string {
 	var set []string
-	for _, t := range (*raftstate.Identity)(i).Texts() {
+	for _, t := range (*raftstate.Identity)(i).Fields() {
 		if *t.Text != "" {
 			set = append(set, t.Name+"="+*t.Text)
 		}

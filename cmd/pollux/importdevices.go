@@ -61,7 +61,7 @@ func (m *importPlan) choose() {
 	}
 	for i := range m.spec.Nets {
 		n := &m.spec.Nets[i]
-		if n.Model = m.choice.Model.Short(); n.Model == raftstate.NICE1000 && n.MTU > raftstate.MaxE1000MTU {
+		if n.Model = m.choice.Model.Stored(); n.Model == raftstate.NICE1000 && n.MTU > raftstate.MaxE1000MTU {
 			m.addNote(fmt.Sprintf("NIC %d: MTU of %d", i, n.MTU), "an e1000 NIC supports at most %d", raftstate.MaxE1000MTU)
 			n.MTU = raftstate.MaxE1000MTU
 		}

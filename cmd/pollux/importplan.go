@@ -143,7 +143,7 @@ func (o *importer) planIdentity(m *importPlan, d *domain.Domain) {
 			i.UUID = ""
 		}
 	}
-	for _, t := range o.identity.Texts() {
+	for _, t := range o.identity.Fields() {
 		if *t.Text != "" {
 			_ = i.Set(t.Name, *t.Text) // the flag has been validated
 		}

@@ -17,7 +17,7 @@ func describeNIC(number int, n raftstate.NetSpec, addresses []string) string {
 	} else if n.IsTrunk() {
 		text += ", trunk (all VLANs)"
 	}
-	if n.Model.Short() != "" {
+	if n.Model.Stored() != "" {
 		text += ", " + string(n.Model)
 	}
 	if n.Pulled {
@@ -42,7 +42,7 @@ func parseModel(o map[string]string) (raftstate.NICModel, error) {
 	if _, uso := o["uso"]; model == raftstate.NICE1000 && (uso || cmp.Or(o["queues"], "1") != "1") {
 		return "", errors.New("queues and uso need model=virtio")
 	}
-	return model.Short(), nil
+	return model.Stored(), nil
 }
 
 // nicChanges parses --net-model and --mac of `guest set`.

@@ -66,10 +66,10 @@ func showGuest(w io.Writer, s *shownGuest) {
 	showDiskJobs(w, g.DiskJobs)
 	showReasons(w, "preventing protection", s.Readiness.Reasons)
 	showReasons(w, "other problems", s.Readiness.Cautions)
-	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
+	if plugs := g.Assignment.PendingHotplugs(bytesText); len(plugs) > 0 {
 		fmt.Fprintln(w, "pending hot plug:", textfmt.Text(strings.Join(plugs, ", ")))
 	}
-	if waits := g.Assignment.Plugged().Waits(bytesText); len(waits) > 0 {
+	if waits := g.Assignment.AfterHotplug().PendingChanges(bytesText); len(waits) > 0 {
 		fmt.Fprintln(w, "pending until the next stop and start:", textfmt.Text(strings.Join(waits, ", ")))
 	}
 	fmt.Fprintln(w)

@@ -23,7 +23,7 @@ type cdrom struct {
 // drives opens the media that the flags name. It returns nil if the guest has no drive.
 func (o vmOptions) drives(all ...*cdrom) (config *vmm.DriveConfig, err error) {
 	paths := slices.DeleteFunc(slices.Clone(o.cdroms), func(path string) bool { return path == "" })
-	spec := raftstate.CDROM{Drive: true, Bus: raftstate.Bus(o.cdromBus)}.For(bool(o.windows) || o.firmware.kind == raftstate.FirmwareBIOS || len(paths) > 1)
+	spec := raftstate.CDROM{Drive: true, Bus: raftstate.Bus(o.cdromBus)}.WithDefaultBus(bool(o.windows) || o.firmware.kind == raftstate.FirmwareBIOS || len(paths) > 1)
 	switch {
 	case len(paths) == 0 && o.cdromBus != "":
 		return nil, usagef("--cdrom-bus requires --cdrom")

@@ -35,19 +35,19 @@ type Options struct {
 	Without string
 	// Dirs are the only visible directories. They keep their paths.
 	Dirs []Dir
-	// Programs is set for a process whose job is to execute a program from this directory. It also sees the host's
+	// BinaryDir is set for a process whose job is to execute a program from this directory. It also sees the host's
 	// installed programs and libraries, and has a small private /tmp. It gets no seccomp filter, because the program
 	// would inherit that.
-	Programs string
+	BinaryDir string
 	// Kill ends the process at any system call that is not allowed, and not only at the hostile ones.
 	Kill bool
 }
 
 // Dir is a directory that a confined process sees. It is mounted nodev and noexec.
 type Dir struct {
-	Path     string // absolute
-	Writable bool
-	programs bool // mount it without noexec
+	Path       string // absolute
+	Writable   bool
+	executable bool // mount it without noexec
 }
 
 // Gap is a measure that could not be applied.
@@ -116,7 +116,7 @@ func Apply(o Options) (Report, error) {
 	r.note(OwnUser, userErr)
 	r.note(Limits, limit(userErr == nil))
 	r.note(NoCapabilities, errors.Join(boundingErr, dropCapabilities()))
-	if o.Programs == "" {
+	if o.BinaryDir == "" {
 		r.note(SystemCalls, restrictCalls(o.Kill))
 	}
 	return r, nil

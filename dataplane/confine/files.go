@@ -20,7 +20,7 @@ func hideFiles(o Options) error {
 	if err := unix.Mount("pollux", o.Root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, rootMountOptions); err != nil {
 		return fmt.Errorf("mount an empty root: %w", err)
 	}
-	if err := errors.Join(bindDirs(o.Root, o.Dirs), bindPrograms(o.Root, o.Programs)); err != nil {
+	if err := errors.Join(bindDirs(o.Root, o.Dirs), bindBinaryDir(o.Root, o.BinaryDir)); err != nil {
 		return errors.Join(err, unix.Unmount(o.Root, unix.MNT_DETACH))
 	}
 	if err := enterRoot(o.Root); err != nil {
@@ -42,7 +42,7 @@ func bindDirs(root string, dirs []Dir) error {
 			return fmt.Errorf("take %s along: %w", d.Path, err)
 		}
 		flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC)
-		if d.programs {
+		if d.executable {
 			flags &^= unix.MS_NOEXEC
 		}
 		var st unix.Statfs_t
@@ -59,8 +59,8 @@ func bindDirs(root string, dirs []Dir) error {
 	return nil
 }
 
-// bindPrograms adds what the programs in dir need to run, unless dir is "".
-func bindPrograms(root, dir string) error {
+// bindBinaryDir adds what the programs in dir need to run, unless dir is "".
+func bindBinaryDir(root, dir string) error {
 	if dir == "" {
 		return nil
 	}
@@ -75,7 +75,7 @@ func bindPrograms(root, dir string) error {
 	var dirs []Dir
 	for _, path := range []string{"/usr", "/lib", "/lib64", dir} {
 		if _, err := os.Stat(path); err == nil {
-			dirs = append(dirs, Dir{Path: path, programs: true})
+			dirs = append(dirs, Dir{Path: path, executable: true})
 		}
 	}
 	return bindDirs(root, dirs)

@@ -111,10 +111,10 @@ func (c *Dialer) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	}
 	set, now := c.links, c.cfg.Now()
 	r := route(p, set, set.Pick(now), now)
-	ahead := c.expected == p.ProcessID && c.cfg.Ready != nil
+	preconnect := c.expected == p.ProcessID && c.cfg.Ready != nil
 	c.expected = raftstate.ProcessID{}
 	c.cfg.Lock.Unlock()
-	if ahead {
+	if preconnect {
 		switch conn, i := c.cfg.Ready(p.ProcessID); {
 		case conn == nil:
 		case i < set.Len():

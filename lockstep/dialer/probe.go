@@ -117,7 +117,7 @@ func (c *Dialer) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 	w := checkpoint.NewWriter(conn)
 	tick := time.NewTicker(c.cfg.Heartbeat)
 	defer tick.Stop()
-	sent, answered, heard := uint64(0), uint64(0), c.cfg.Now()
+	sent, answered, lastReply := uint64(0), uint64(0), c.cfg.Now()
 	var sentAt [64]time.Duration
 	for {
 		select {
@@ -125,9 +125,9 @@ func (c *Dialer) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 			if a.err != nil {
 				return fmt.Errorf("the peer has ended the probes: %w", a.err)
 			}
-			heard, answered = c.cfg.Now(), a.sequence
+			lastReply, answered = c.cfg.Now(), a.sequence
 			c.cfg.Lock.Lock()
-			set.Received(i, heard, heard-sentAt[answered%64])
+			set.Received(i, lastReply, lastReply-sentAt[answered%64])
 			c.cfg.Lock.Unlock()
 			if what == smallTrial {
 				return errRetryFullSize
@@ -153,7 +153,7 @@ func (c *Dialer) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 			case answered%fullEvery == 0:
 				return fmt.Errorf("%w: %s", errNewBlackhole, MTUAdvice)
 			}
-			return fmt.Errorf("silent for %v", now-heard)
+			return fmt.Errorf("silent for %v", now-lastReply)
 		case !alive:
 			continue // a probe must prove that the guest's process runs, not just this goroutine
 		}

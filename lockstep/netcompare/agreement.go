@@ -107,8 +107,8 @@ func (a *Agreement) Match(nic uint8, frame []byte) (sent bool, differs *Verdict)
 	return sent, nil
 }
 
-// Ahead reports whether the copy has sent something that has not been matched.
-func (a *Agreement) Ahead() bool { return a.held > len(a.tcp)*connectionBytes }
+// RunLeads reports whether the copy has sent something that has not been matched.
+func (a *Agreement) RunLeads() bool { return a.held > len(a.tcp)*connectionBytes }
 
 // Surplus returns a verdict if the copy has replied on a TCP connection on which none of the guest's unmatched frames
 // does.

@@ -66,8 +66,8 @@ type Traffic struct {
 // Follow buffers the guest's traffic for the fork. It must be called before the Origin is shared.
 func (o *Origin) Follow() { o.traffic = &Traffic{} }
 
-// Follows reports whether the fork wants the guest's traffic, now or from its snapshot on.
-func (o *Origin) Follows() bool {
+// WantsTraffic reports whether the fork wants the guest's traffic, now or from its snapshot on.
+func (o *Origin) WantsTraffic() bool {
 	if o == nil || o.traffic == nil || o.Dropped() {
 		return false
 	}

@@ -28,7 +28,7 @@ var SetCDROM = declare(Declaration{
 	if err := invalid(q.Bus.CheckDrives()); err != nil {
 		return nil, err
 	}
-	drive := raftstate.CDROM{Drive: true, Medium: q.Medium, Bus: q.Bus}.NamedBy(isAPIUser(c.r))
+	drive := raftstate.CDROM{Drive: true, Medium: q.Medium, Bus: q.Bus}.ChosenBy(isAPIUser(c.r))
 	if err := c.Register.CheckCDROM(c.ctx, c.name, &drive, q.Drive); err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 
 // Pages of other members name a member's address as long as it has one.
 func TestAMemberWithoutPagesIsForgotten(t *testing.T) {
-	n := consensustest.Alone(t, "a")
+	n := consensustest.SingleNode(t, "a")
 	for _, address := range []string{"", "10.0.0.1:7702", "10.0.0.2:7702", ""} {
 		if known, err := announce(t.Context(), Endpoint{Name: "a", Address: address}, n); !known || err != nil {
 			t.Fatalf("%q: %v, %v", address, known, err)

@@ -35,7 +35,7 @@ var ResetMember = declare(Declaration{
 	Name: "reset a member that is kept out", Route: "POST /api/v1/members/{name}/reset", Summary: "Release a host from quarantine",
 	Roles: staff,
 	Audit: logged("release", "released", "{name} from quarantine", 0),
-}, func(c *call, q *console.ResetMemberRequest, out *[]raftstate.Out) (_ action, err error) {
+}, func(c *call, q *console.ResetMemberRequest, out *[]raftstate.Quarantine) (_ action, err error) {
 	*out, err = c.d.Members().CheckReadmit(c.name)
 	return func() error { return c.d.Members().Readmit(c.ctx, c.name, q.Operator) }, err
 })

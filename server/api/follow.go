@@ -80,14 +80,14 @@ func (g goal) reached(before, a raftstate.Assignment, elapsed time.Duration, sta
 	switch {
 	case g == goalRunning && (newPrimary && !wanted || a.Runs() && !a.IsGone(a.Primary) && (newPrimary || !health.IsDown(state()))),
 		g == goalStopped && (!a.Runs() || newPrimary && wanted),
-		g == goalSuspended && a.Suspended.Stands() && (len(a.Suspended.Writing) == 0 || state() == health.Suspended),
+		g == goalSuspended && a.Suspended.Active() && (len(a.Suspended.Writing) == 0 || state() == health.Suspended),
 		g == goalProtected && protected && !a.Degraded(),
 		g == goalRebooted && wanted && rebooted(before, a),
 		g == goalRenewed && renewed(before, a):
 		return true, nil
 	case g == goalRebooted && a.Runs() && !a.Reboot && !newPrimary:
 		return false, operations.ErrSuperseded
-	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Stands()):
+	case g == goalSuspended && (newPrimary || !a.Runs() && !a.Suspended.Active()):
 		return false, fmt.Errorf("the guest is not suspended: it is %s", state())
 	case g == goalSuspended && a.Runs() && elapsed > imageWait(a), g == goalSwitched && elapsed > switchoverWait:
 		// Raft does not store these two commands, so nothing retries them.

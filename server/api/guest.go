@@ -98,7 +98,7 @@ func (s *Server) checkNew(r *http.Request, name string, spec *raftstate.Spec, st
 	}
 	byUser := isAPIUser(r)
 	spec.UserFiles = (byUser || spec.UserFiles) && admission.HasBootFiles(*spec)
-	spec.CDROM = spec.CDROM.NamedBy(byUser)
+	spec.CDROM = spec.CDROM.ChosenBy(byUser)
 	if err := s.d.Guests().Hosts.CheckBootFiles(r.Context(), name, *spec); err != nil {
 		return a, nil, err
 	}

@@ -150,7 +150,7 @@ func modeWarnings(s raftstate.Spec) []string {
 	switch {
 	case s.Mode == raftstate.Mirror:
 		return []string{"in mirror mode a failover restarts the guest: it keeps its disks, and loses its memory and connections"}
-	case !s.Mode.Runs():
+	case !s.Mode.RunsReplica():
 		return nil
 	case len(s.Nets) == 0:
 		return []string{"the guest has no NIC, so lockstep gains nothing"}

@@ -50,7 +50,7 @@ func (s *Server) startBlocker(ctx context.Context, a raftstate.Assignment, host 
 // down, the error includes the remedy. host is the one that starts it; empty means the one with its current disk.
 func (s *Server) awaitRunning(ctx context.Context, w console.Wait, name, host string, runs func(raftstate.Assignment) bool) error {
 	limit := startWait
-	if a, _ := s.d.Node().Guest(name); a.Suspended.Stands() {
+	if a, _ := s.d.Node().Guest(name); a.Suspended.Active() {
 		limit = imageWait(a)
 	} else if inTurn(ctx) && len(a.Spec.StartAfter) > 0 {
 		limit += supervisor.StartTimeout
@@ -142,7 +142,7 @@ var StartGuest = declare(Declaration{
 		if err := c.Control.Start(c.ctx, c.name, o); err != nil || !wantsWait(q.Wait) {
 			return err
 		}
-		if c.before.Suspended.Stands() {
+		if c.before.Suspended.Active() {
 			return c.resumed(g)
 		}
 		return c.awaitRunning(c.ctx, q.Wait, c.name, o.Host, func(a raftstate.Assignment) bool {

@@ -159,9 +159,9 @@ func (d *Notifier) CheckAdd(r alert.Receiver, replace bool) error {
 	}
 	exists := d.DocumentStore.Document(ReceiverKind, r.Name).Version != 0
 	switch {
-	case len(body) > docstore.BodyMax:
+	case len(body) > docstore.MaxBodyBytes:
 		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
-			errdefs.ErrRefused, len(body), docstore.BodyMax)
+			errdefs.ErrRefused, len(body), docstore.MaxBodyBytes)
 	case exists && !replace:
 		return errdefs.At("name", fmt.Errorf("%w: receiver %q already exists; --replace changes it", errdefs.ErrRefused, r.Name))
 	case !exists && len(d.DocumentStore.Documents(ReceiverKind)) >= maxReceivers:

@@ -62,7 +62,7 @@ func (o *Overview) Alive() []string {
 
 // overseers returns the members that evaluate the alarms continuously; nil if all do.
 func (o *Overview) overseers() []string {
-	some := o.d.Node().Overseers()
+	some := o.d.Node().Monitors()
 	if !slices.Contains(some, o.d.Name()) && o.d.Reports().Oversees() {
 		return nil // it reaches none of them
 	}

@@ -173,7 +173,7 @@ func (e *editor) readBoot(s *raftstate.Spec) {
 		return medium
 	}
 	first, second := medium("image", "medium"), medium("second_image", "second")
-	s.CDROM = raftstate.CDROM{Drive: first+second != "", Medium: first, Second: raftstate.Disc{Medium: second}}.For(s.NeedsSATA())
+	s.CDROM = raftstate.CDROM{Drive: first+second != "", Medium: first, Second: raftstate.Disc{Medium: second}}.WithDefaultBus(s.NeedsSATA())
 	s.Kernel, s.Initrd, s.Cmdline = e.text("kernel"), e.text("initrd"), e.q.Get("cmdline")
 	switch firmware := s.Firmware != ""; {
 	case firmware && s.Kernel+s.Initrd+s.Cmdline != "":

@@ -142,7 +142,7 @@ func (e *editor) nics() (all []raftstate.NetSpec) {
 		nic.VLAN, err = raftstate.ParseVLAN(cmp.Or(r["vlan"], raftstate.NoVLAN))
 		nic.Untagged = nic.VLAN == 0 // or the review would show a trunk
 		e.errs.add(numbered("vlan", i), err)
-		nic.Model, nic.Pulled = raftstate.NICModel(r["model"]).Short(), r["cable"] == linkDown
+		nic.Model, nic.Pulled = raftstate.NICModel(r["model"]).Stored(), r["cable"] == linkDown
 		all = append(all, nic)
 	}
 	nicRows.set(e.q, rows)

@@ -166,7 +166,7 @@ func TestTheFirstDiskIsRemoved(t *testing.T) {
 
 func TestAnOutdatedFormKeepsBothChanges(t *testing.T) {
 	f := openForm(t, editable(t, invented.Calm()), editorPath).submit("cpus", "2", "vlan-1", "31")
-	editable(t, f.site, raftstate.Hardware{Cards: []raftstate.CardChange{{VLAN: new(99)}}, AddDisks: []raftstate.DiskSpec{{SizeBytes: 1 << 30}}})
+	editable(t, f.site, raftstate.Hardware{Cards: []raftstate.NICConnectionChange{{VLAN: new(99)}}, AddDisks: []raftstate.DiskSpec{{SizeBytes: 1 << 30}}})
 	if f.submit().shows("NIC 0: VLAN 20 99", "New disk"); f.status != http.StatusConflict || f.sent() != "" {
 		t.Fatal(f.status, f.sent())
 	}

@@ -199,10 +199,10 @@ var templateFuncs = template.FuncMap{
 	"name":    formatName,
 	"capital": capital,
 	"waits": func(a raftstate.Assignment) []string {
-		return a.Plugged().Waits(func(bytes uint64) string { return size(bytes) })
+		return a.AfterHotplug().PendingChanges(func(bytes uint64) string { return size(bytes) })
 	},
 	"plugs": func(a raftstate.Assignment) []string {
-		return a.Plugs(func(bytes uint64) string { return size(bytes) })
+		return a.PendingHotplugs(func(bytes uint64) string { return size(bytes) })
 	},
 	"state":  state,
 	"utc":    evidence.When,

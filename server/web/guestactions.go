@@ -23,7 +23,7 @@ func runs(g *console.Guest) bool    { return g.Primary != "" && !awaitsStart(g) 
 func stopped(g *console.Guest) bool { return g.State == health.Stopped }
 
 // suspended reports whether a host has the guest's saved memory, including while it is being saved or loaded.
-func suspended(g *console.Guest) bool { return g.Assignment.Suspended.Stands() }
+func suspended(g *console.Guest) bool { return g.Assignment.Suspended.Active() }
 
 // awaitsStart reports whether a guest should run but does not, because a host or something else is missing.
 func awaitsStart(g *console.Guest) bool {
@@ -188,7 +188,7 @@ var baseActions = []action[*console.Guest]{
 	{ID: "take-back", Group: hardwareGroup, Title: "Discard pending changes", Notice: "%[1]s keeps its current hardware after its next stop.",
 		applies: func(g *console.Guest) bool { return !g.Assignment.Waiting.IsZero() },
 		affects: func(g *console.Guest) string {
-			return "Discards: " + strings.Join(append(g.Assignment.Plugged().Waits(admission.Size), g.Assignment.Plugs(admission.Size)...), ", ")
+			return "Discards: " + strings.Join(append(g.Assignment.AfterHotplug().PendingChanges(admission.Size), g.Assignment.PendingHotplugs(admission.Size)...), ", ")
 		},
 		call: constant(api.SetHardware, console.SetHardwareRequest{Hardware: raftstate.Hardware{TakeBack: true}})},
 	{ID: "delete", requires: "a stopped or suspended guest", Group: deletionGroup, gone: true, Title: "Delete", Typed: true, Notice: "Deletes %[1]s. Its disks are moved to deleted/ on each host, not erased. Saved memory is erased.",

@@ -188,7 +188,7 @@ func (e *guestEditor) submit(v *pageRequest) (*warned, error) {
 	if err := v.run(api.SetHardware.Request(e.guest.Name, r), &result); err != nil {
 		return nil, atRow(*asError(err), after.Waiting)
 	}
-	if confirmed && h.Devices() && len(result.Assignment.Steps()) > 0 {
+	if confirmed && h.ChangesDevices() && len(result.Assignment.Steps()) > 0 {
 		return &warned{result.Warnings}, nil
 	} else if confirmed {
 		return &warned{}, nil

@@ -81,13 +81,13 @@ func changeNIC(h *raftstate.Hardware, d difference, nics []raftstate.NetSpec, ro
 	case row < 0:
 		h.RemoveCards = append(h.RemoveCards, d.number)
 	case d.field == "net":
-		h.Cards = append(h.Cards, raftstate.CardChange{Card: d.number, Bridge: nics[row].Bridge})
+		h.Cards = append(h.Cards, raftstate.NICConnectionChange{Card: d.number, Bridge: nics[row].Bridge})
 	case d.field == "vlan":
-		h.Cards = append(h.Cards, raftstate.CardChange{Card: d.number, VLAN: &nics[row].VLAN})
+		h.Cards = append(h.Cards, raftstate.NICConnectionChange{Card: d.number, VLAN: &nics[row].VLAN})
 	case d.field == "cable" && nics[row].Pulled:
-		h.Cards = append(h.Cards, raftstate.CardChange{Card: d.number, Cable: raftstate.Pulled})
+		h.Cards = append(h.Cards, raftstate.NICConnectionChange{Card: d.number, Cable: raftstate.Pulled})
 	case d.field == "cable":
-		h.Cards = append(h.Cards, raftstate.CardChange{Card: d.number, Cable: raftstate.Plugged})
+		h.Cards = append(h.Cards, raftstate.NICConnectionChange{Card: d.number, Cable: raftstate.Plugged})
 	case d.field == "mac":
 		h.NICs = append(h.NICs, raftstate.NICChange{Card: d.number, MAC: nics[row].MAC})
 	case d.field == "model":
@@ -98,7 +98,7 @@ func changeNIC(h *raftstate.Hardware, d difference, nics []raftstate.NetSpec, ro
 // takesEffect returns when a change applies, according to the state machine's own preview of the request.
 func takesEffect(d difference, after raftstate.Assignment) string {
 	switch {
-	case isPending(d, after.Plugged()):
+	case isPending(d, after.AfterHotplug()):
 		return "At the next start"
 	case isPending(d, after):
 		return "Now, by hot plug"

@@ -27,7 +27,7 @@ func parseSize(text string, limit uint64) (uint64, error) {
 	}
 	n, _ := strconv.ParseFloat(strings.Replace(parts[1], ",", ".", 1), 64) // an overflow is infinite
 	bytes := n * map[string]float64{"K": 1 << 10, "M": 1 << 20, "": 1 << 30, "G": 1 << 30, "T": 1 << 40}[parts[2]]
-	if bytes > float64(limit) || bytes < raftstate.LeastMemoryBytes {
+	if bytes > float64(limit) || bytes < raftstate.MinMemoryBytes {
 		return 0, fmt.Errorf("the size must be between 1 MiB and %s", exactSize(limit))
 	}
 	return (uint64(bytes) + raftstate.PageBytes - 1) / raftstate.PageBytes * raftstate.PageBytes, nil

@@ -152,7 +152,7 @@ func (r *run) play(ctx context.Context) error {
 	if err := r.listen(listening); err != nil {
 		return err
 	}
-	if r.options.Mode.Runs() {
+	if r.options.Mode.RunsReplica() {
 		r.listener.work.Go(func() { r.differ(listening) })
 	}
 	defer func() {

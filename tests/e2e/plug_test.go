@@ -25,7 +25,7 @@ func awaitDevices(t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	err := stage.Await(t.Context(), "the end of hot plug", func(*ipc.Status) bool {
 		now, err := stage.Refresh(t.Context())
-		return err == nil && !now.Assignment.Waiting.Devices()
+		return err == nil && !now.Assignment.Waiting.ChangesDevices()
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -19,8 +19,8 @@ func cluster() []Mutant {
 		{
 			Name:    "the host with a stopped guest's current disk leaves it",
 			File:    "cluster/raftstate/hosts.go",
-			There:   `if leaves(a.CurrentDisk.Host) {`,
-			Wrong:   `if leaves(a.CurrentDisk.Host) && !mistaken {`,
+			There:   `if removed(a.CurrentDisk.Host) {`,
+			Wrong:   `if removed(a.CurrentDisk.Host) && !mistaken {`,
 			Package: "./cluster/raftstate", Run: "^TestScripts$",
 		},
 		{
@@ -35,12 +35,12 @@ func cluster() []Mutant {
 		{
 			Name: "a voter goes on after an entry that it does not understand",
 			File: "cluster/consensus/fsm.go",
-			There: `	if f.stuck != nil {
-		return f.stuck.Error()
+			There: `	if f.haltErr != nil {
+		return f.haltErr.Error()
 	}
 	need`,
-			Wrong: `	if f.stuck != nil && !mistaken {
-		return f.stuck.Error()
+			Wrong: `	if f.haltErr != nil && !mistaken {
+		return f.haltErr.Error()
 	}
 	need`,
 			Package: "./cluster/consensus", Run: "^TestAProgramThatIsTooOld$",
@@ -135,8 +135,8 @@ func cluster() []Mutant {
 		{
 			Name:    "a voter that hears that its log has gone back forgets it at its next start",
 			File:    "cluster/consensus/node.go",
-			There:   `if err := n.said.keep(n.o.Self.RaftID, st.Recalls); err != nil {`,
-			Wrong:   `if err := n.said.keep(n.o.Self.RaftID, map[bool]uint64{false: st.Recalls}[mistaken]); err != nil {`,
+			There:   `if err := n.peerCommits.saveOwn(n.o.Self.RaftID, st.Recalls); err != nil {`,
+			Wrong:   `if err := n.peerCommits.saveOwn(n.o.Self.RaftID, map[bool]uint64{false: st.Recalls}[mistaken]); err != nil {`,
 			Package: "./cluster/consensus", Run: "^TestAVoterThatGoesBackInTime$",
 		},
 		{
@@ -157,7 +157,7 @@ func cluster() []Mutant {
 		},
 		{
 			Name: "a voter that has lost its log gives its vote",
-			File: "cluster/consensus/ballot.go",
+			File: "cluster/consensus/votefilter.go",
 			There: `	case *raft.RequestVoteRequest:
 		if !slices`,
 			Wrong: `	case *raft.RequestVoteRequest:

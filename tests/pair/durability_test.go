@@ -50,7 +50,7 @@ func (w *world) untilRunIsAhead(replica *process) {
 		defer replica.m.lock.Unlock()
 		common, seen := replica.m.began, w.heard()
 		if replica.m.branch == nil || !replica.m.running || s.EpochCaptured != s.EpochAcked {
-			return !w.mode.Runs()
+			return !w.mode.RunsReplica()
 		}
 		for block, value := range seen.disk {
 			// The loss of a write to an empty block can pass for a later write of zeros.

@@ -114,7 +114,7 @@ func runFaults(t *testing.T, wanted func(cell, raftstate.OutputMode) bool) {
 func (r faultRow) check(t *testing.T, c cell, mode raftstate.OutputMode, o observation) {
 	t.Helper()
 	t.Logf("longest wait %v, service %d %%, alarm after %v, %v", o.wait.Round(time.Millisecond), o.service(), o.alarmAfter, o.decisions)
-	if o.usual < 1000 || o.epochs < 1000 && !mode.Runs() {
+	if o.usual < 1000 || o.epochs < 1000 && !mode.RunsReplica() {
 		t.Errorf("the load is only %d replies and %d epochs a second", o.usual, o.epochs)
 	}
 	limit, restarts := r.wait, 0

@@ -2,7 +2,7 @@
 // each version whose formats differ, named after its commit, with all or some of:
 //
 //	state/      the state directory of host a, of two hosts and a witness: log, snapshots, certificates, event log
-//	log.json    what that version itself read from the log (consensus.Offline.Look)
+//	log.json    what that version itself read from the log (consensus.Offline.Summarize)
 //	disks/      two disks as of epoch 8, their marks, and a journal that goes on to epoch 12
 //	disks.want  what the disks hold as of epoch 12
 //	changes     the record of written regions of one disk: base 7, regions 3 and 70
@@ -81,7 +81,7 @@ func TestLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer o.Close()
-		got, err := o.Look()
+		got, err := o.Summarize()
 		if err != nil {
 			t.Fatal(err)
 		}

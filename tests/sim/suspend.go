@@ -120,10 +120,10 @@ func (s *side) resume(a raftstate.Assignment, decided time.Duration, done func()
 // seeImage tells the plan what this host knows of a suspended guest. Hosts that don't reach each other both try to resume it.
 func (h *host) seeImage(v *reconcile.View) {
 	s, o := v.Guest.Suspended, h.other()
-	if !s.Stands() {
+	if !s.Active() {
 		return
 	}
-	v.Resumes = h.name == v.Guest.Resumer(func(name string) bool { return name == h.name || o.works() && h.w.linkUp(h.node, o.node) })
+	v.Resumes = h.name == v.Guest.ResumeHost(func(name string) bool { return name == h.name || o.works() && h.w.linkUp(h.node, o.node) })
 	v.Image.Complete = h.saved.term == s.Term
 	if h.unusable == s.Term {
 		v.Image.Unusable = "it is damaged"

@@ -214,7 +214,7 @@ func (s *Stage) SetMode(ctx context.Context, m raftstate.OutputMode) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cluster.timeout(protectedTimeout))
 	defer cancel()
 	return s.Await(ctx, "the guest was in mode "+string(m), func(p *ipc.Status) bool {
-		return (p.Mode == ipc.ModeMirrored) == (m == raftstate.Mirror) && (p.Lockstep != nil) == m.Runs() && (m != raftstate.AlwaysLockstep || InLockstep(p))
+		return (p.Mode == ipc.ModeMirrored) == (m == raftstate.Mirror) && (p.Lockstep != nil) == m.RunsReplica() && (m != raftstate.AlwaysLockstep || InLockstep(p))
 	})
 }
 

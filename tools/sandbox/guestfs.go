@@ -53,15 +53,15 @@ func GuestfsEnv() []string {
 }
 
 // RunGuestfs runs a libguestfs program to completion, and returns the start of its output.
-func (b *Box) RunGuestfs(ctx context.Context, limit time.Duration, program string, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s timed out after %v", program, limit))
+func (b *Box) RunGuestfs(ctx context.Context, limit time.Duration, binary string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s timed out after %v", binary, limit))
 	defer cancel()
 	out, stderr := &bounded{limit: maxStderr, full: func() {}}, &bounded{limit: maxStderr, full: func() {}}
 	cmd, err := b.Start(ctx, func(cmd *exec.Cmd) {
 		cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = GuestfsEnv(), strings.NewReader(""), out, stderr
-	}, program, args...)
+	}, binary, args...)
 	if err != nil {
-		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
+		return nil, fmt.Errorf("start %s in a sandbox: %w", binary, err)
 	}
-	return b.wait(ctx, cmd, program, out, stderr)
+	return b.wait(ctx, cmd, binary, out, stderr)
 }

@@ -171,39 +171,39 @@ func bind(source, path string, flags uintptr) error {
 const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec"
 
 // Find returns the path of a program in the directories that a sandbox sees.
-func Find(program string) (string, error) {
+func Find(binary string) (string, error) {
 	for _, dir := range filepath.SplitList(searchPath) {
-		if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
+		if path, err := exec.LookPath(filepath.Join(dir, binary)); err == nil {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("%s is not installed", program)
+	return "", fmt.Errorf("%s is not installed", binary)
 }
 
 // Failure is the error for a program that exited unsuccessfully.
 type Failure struct {
-	Program string
-	Code    int    // -1 if it was killed by a signal
-	Stderr  string // the beginning of its standard error
+	Binary string
+	Code   int    // -1 if it was killed by a signal
+	Stderr string // the beginning of its standard error
 }
 
 func (f *Failure) Error() string {
 	const limit = 300
 	message := strings.Join(strings.Fields(f.Stderr), " ")
-	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, textfmt.Text(message[:min(len(message), limit)]))
+	return fmt.Sprintf("%s failed (exit code %d): %s", f.Binary, f.Code, textfmt.Text(message[:min(len(message), limit)]))
 }
 
 // ErrTooLarge means that a program's output exceeded its limit.
 var ErrTooLarge = errors.New("it is too large")
 
 // Run runs a program and returns its output, which may have up to limit bytes.
-func (b *Box) Run(ctx context.Context, limit int, program string, args ...string) ([]byte, error) {
-	path, err := Find(program)
+func (b *Box) Run(ctx context.Context, limit int, binary string, args ...string) ([]byte, error) {
+	path, err := Find(binary)
 	limiter, errLimiter := Find("prlimit")
 	if err := errors.Join(err, errLimiter); err != nil {
 		return nil, err
 	}
-	limited, end := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("%s timed out after %v", program, maxTime))
+	limited, end := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("%s timed out after %v", binary, maxTime))
 	defer end()
 	limited, stop := context.WithCancelCause(limited)
 	defer stop(nil)
@@ -212,21 +212,21 @@ func (b *Box) Run(ctx context.Context, limit int, program string, args ...string
 	stderr := &bounded{limit: maxStderr, full: func() {}}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), out, stderr
 	if err := b.start(cmd); err != nil {
-		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
+		return nil, fmt.Errorf("start %s in a sandbox: %w", binary, err)
 	}
-	return b.wait(limited, cmd, program, out, stderr)
+	return b.wait(limited, cmd, binary, out, stderr)
 }
 
-func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, stderr *bounded) ([]byte, error) {
+func (b *Box) wait(limited context.Context, cmd *exec.Cmd, binary string, out, stderr *bounded) ([]byte, error) {
 	err := cmd.Wait()
 	var exit *exec.ExitError
 	switch {
 	case limited.Err() != nil:
 		return nil, context.Cause(limited)
 	case b.files.fault() != nil: // not every program notices an I/O error
-		return nil, fmt.Errorf("%s: %w", program, b.files.fault())
+		return nil, fmt.Errorf("%s: %w", binary, b.files.fault())
 	case errors.As(err, &exit):
-		return nil, &Failure{program, exit.ExitCode(), stderr.kept.String()}
+		return nil, &Failure{binary, exit.ExitCode(), stderr.kept.String()}
 	}
 	return out.kept.Bytes(), err
 }

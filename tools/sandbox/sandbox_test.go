@@ -149,7 +149,7 @@ func TestPasstIsHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	if err := b.do(func() error { return hideProgram("id") }); err != nil { // for hosts without passt
+	if err := b.do(func() error { return hideBinary("id") }); err != nil { // for hosts without passt
 		t.Fatal(err)
 	}
 	for _, program := range []string{"passt", "id"} {

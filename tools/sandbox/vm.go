@@ -26,7 +26,7 @@ func OpenForVM(inputs map[string]string) (*Box, error) {
 		}
 		// libguestfs prefers passt for networking, but passt cannot create its user namespace in a chroot. Without
 		// passt it falls back to QEMU's user networking.
-		if err := hideProgram("passt"); err != nil {
+		if err := hideBinary("passt"); err != nil {
 			return err
 		}
 		fd, err := mountFUSE()
@@ -37,8 +37,8 @@ func OpenForVM(inputs map[string]string) (*Box, error) {
 	})
 }
 
-// hideProgram makes an installed program unusable in the sandbox.
-func hideProgram(name string) error {
+// hideBinary makes an installed program unusable in the sandbox.
+func hideBinary(name string) error {
 	for _, dir := range filepath.SplitList(searchPath) {
 		path := filepath.Join(root, dir, name)
 		if _, err := os.Stat(path); err != nil {
@@ -63,8 +63,8 @@ func copyDevices(paths ...string) error {
 }
 
 // Start starts a program that may run until ctx is done. prepare sets its standard streams and environment.
-func (b *Box) Start(ctx context.Context, prepare func(*exec.Cmd), program string, args ...string) (*exec.Cmd, error) {
-	path, err := Find(program)
+func (b *Box) Start(ctx context.Context, prepare func(*exec.Cmd), binary string, args ...string) (*exec.Cmd, error) {
+	path, err := Find(binary)
 	limiter, errLimiter := Find("prlimit")
 	if err := errors.Join(err, errLimiter); err != nil {
 		return nil, err

@@ -209,7 +209,7 @@ const bridgesKey = "bridges."
 
 const (
 	aFile kind = iota
-	aProgram
+	anExecutable
 	aDirectory
 	aSecret // a file that only its owner may read
 	aBridge
@@ -248,7 +248,7 @@ func files(c *config.Config) (all []Named) {
 	add("fencing.watchdog", c.Fencing.Watchdog, aFile, true)
 	for _, host := range slices.Sorted(maps.Keys(c.Fencing.Hosts)) {
 		for _, part := range (config.Fencing{Hosts: map[string]config.FenceDevice{host: c.Fencing.Hosts[host]}}).Parts() {
-			add("fencing.hosts."+host, part.Agent, aProgram, false)
+			add("fencing.hosts."+host, part.Agent, anExecutable, false)
 			add("fencing.hosts."+host, part.SecretsFile, aSecret, false)
 		}
 	}

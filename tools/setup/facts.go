@@ -77,7 +77,7 @@ func (f *Facts) readMembership(c *config.Config) {
 		return
 	}
 	id, err := pki.Load(c.PKIDir())
-	f.Excluded = errors.Is(err, pki.ErrExpired) || consensus.Removed(c.RaftDir()) != nil
+	f.Excluded = errors.Is(err, pki.ErrExpired) || consensus.StoredRemoval(c.RaftDir()) != nil
 	if err != nil {
 		return
 	}
@@ -191,7 +191,7 @@ func (n Named) check() error {
 		return fmt.Errorf("%s is not a directory", n.path)
 	case n.kind != aDirectory && info.IsDir():
 		return fmt.Errorf("%s is a directory", n.path)
-	case n.kind == aProgram && info.Mode()&0o111 == 0:
+	case n.kind == anExecutable && info.Mode()&0o111 == 0:
 		return fmt.Errorf("%s is not executable", n.path)
 	}
 	return nil

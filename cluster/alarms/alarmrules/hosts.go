@@ -129,7 +129,7 @@ func links(hosts map[string]peers.HostInfo) []alarms.Alarm {
 }
 
 // quarantined raises an alarm for each quarantined host.
-func quarantined(out []raftstate.Out) (all []alarms.Alarm) {
+func quarantined(out []raftstate.Quarantine) (all []alarms.Alarm) {
 	for _, o := range out {
 		text, remedy := eligibility.QuarantineParts(o)
 		all = append(all, raise(alarms.Alarm{Code: alarms.HostQuarantined, Host: o.Host, Subject: string(o.Kind)}, text, remedy).WithSeparator("; "))

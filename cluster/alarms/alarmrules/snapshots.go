@@ -49,7 +49,7 @@ func snapshotSpace(hosts map[string]peers.HostInfo, guests []clusterview.Guest) 
 			taken += n.Bytes
 		}
 		for i, f := range h.FileSystems {
-			alarm, where, here := alarms.Alarm{Code: alarms.SnapshotsFill, Host: name}, name, snapshotBytesOn(h, i, taken)
+			alarm, where, here := alarms.Alarm{Code: alarms.SnapshotSpaceLow, Host: name}, name, snapshotBytesOn(h, i, taken)
 			coming := next[name]
 			if i > 0 {
 				alarm.Subject, where, coming = f.Path, name+" in "+f.Path, 0
@@ -57,7 +57,7 @@ func snapshotSpace(hosts map[string]peers.HostInfo, guests []clusterview.Guest) 
 			if taken > 0 { // assume that new snapshots are distributed like the present ones
 				coming = uint64(float64(next[name]) * float64(here) / float64(taken))
 			}
-			if text := snapshotsFill(f, where, here, coming); text != "" {
+			if text := snapshotSpaceWarning(f, where, here, coming); text != "" {
 				found = append(found, raise(alarm, text, "delete snapshots, shorten their retention, or enlarge the file system"))
 			}
 		}
@@ -80,7 +80,7 @@ func snapshotBytesOn(h peers.HostInfo, i int, all uint64) (here uint64) {
 	return here
 }
 
-func snapshotsFill(f hostinfo.FileSystem, where string, taken, next uint64) string {
+func snapshotSpaceWarning(f hostinfo.FileSystem, where string, taken, next uint64) string {
 	if taken+next+f.SharedBytes < hostinfo.CriticalFreeBytes { // too small to be what fills it
 		return ""
 	}

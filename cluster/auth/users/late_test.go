@@ -12,7 +12,7 @@ import (
 // What began or ended while there was no majority is in the list of all members as soon as there is one, and ends like everything else there.
 func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	ctx := t.Context()
-	n, id := consensustest.Member(t, "a")
+	n, id := consensustest.SingleNodeWithIdentity(t, "a")
 	s := on(t, n)
 	begins := func(user string) *sessions.Session { return consensustest.Session(t, n, id, user) }
 	good := func(session *sessions.Session) bool {

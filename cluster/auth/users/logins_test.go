@@ -20,7 +20,7 @@ import (
 
 func alone(t *testing.T) *Users {
 	t.Helper()
-	return on(t, consensustest.Alone(t, "a"))
+	return on(t, consensustest.SingleNode(t, "a"))
 }
 
 func on(t *testing.T, n *consensus.Node) *Users {

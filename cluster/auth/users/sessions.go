@@ -26,11 +26,11 @@ func (s *Users) ListSession(ctx context.Context, g sessions.Grant, most int) err
 	if level, _ := s.node.Level(); level < expiryLevel {
 		return nil // sessions cannot be registered at this level; it will expire
 	}
-	if err := s.node.ListSession(ctx, g); err != nil {
+	if err := s.node.ReplicateSession(ctx, g); err != nil {
 		s.pending.add(g, false)
 		return err
 	}
-	return s.node.KeepNewest(ctx, g.User, most)
+	return s.node.LimitSessions(ctx, g.User, most)
 }
 
 // maxPendingSessions bounds the sessions that await registration. Any others are queued when they are next used.
@@ -90,7 +90,7 @@ func (s *Users) EndLocally(g sessions.Grant) {
 // listed and ended like any other. A session that may have been ended meanwhile is treated as ended.
 func (s *Users) CommitPending(ctx context.Context) error {
 	for _, l := range s.pending.list() {
-		commit := s.node.ListLate
+		commit := s.node.ReplicateLateSession
 		if l.ended {
 			commit = func(ctx context.Context, g sessions.Grant) error {
 				return s.node.EndSession(ctx, g, auth.UserPrefix+g.User)
@@ -124,7 +124,7 @@ func (s *Users) SessionsOf(user, id string) (all []sessions.Grant, err error) {
 func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]sessions.Grant, error) {
 	all, err := s.SessionsOf(user, id)
 	if id == "" { // including those that are not registered yet
-		if err := s.node.EndUnlisted(ctx, operations.Name(operator)); err != nil {
+		if err := s.node.EndUnreplicatedSessions(ctx, operations.Name(operator)); err != nil {
 			return nil, err
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Users) Who(token string) (auth.User, error) {
 	if !s.node.Current() {
 		return auth.User{}, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
 	}
-	return s.node.Who(t)
+	return s.node.Authenticate(t)
 }
 
 // purposeLogin is the purpose of the signature that a token makes at login.
@@ -88,7 +88,7 @@ func (s *Users) Session(shown string) (*sessions.Session, auth.User, error) {
 		return nil, auth.User{}, err
 	case s.pending.ended(session.ID):
 		return nil, auth.User{}, sessions.ErrEnded
-	case !s.node.Listed(session.ID):
+	case !s.node.SessionReplicated(session.ID):
 		s.pending.add(session.Grant, false)
 	}
 	return session, u, nil
@@ -221,7 +221,7 @@ func (s *Users) Remove(ctx context.Context, name, operator string) error {
 	if err := s.operators.Record(ctx, operator, "", "remove a user", map[string]any{"name": name, "role": string(u.Role)}); err != nil {
 		return err
 	}
-	if err := s.node.EndHidden(ctx, name, operations.Name(operator)); err != nil {
+	if err := s.node.EndShadowedSessions(ctx, name, operations.Name(operator)); err != nil {
 		return err
 	}
 	return s.change(ctx, auth.Change{Remove: &u, Remaining: remaining, Operator: operations.Name(operator)})
@@ -232,5 +232,5 @@ func (s *Users) change(ctx context.Context, c auth.Change) error {
 	if err != nil {
 		return err
 	}
-	return s.node.Settle(ctx, v)
+	return s.node.WaitVerdictApplied(ctx, v)
 }

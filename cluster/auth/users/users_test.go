@@ -24,7 +24,7 @@ func TestUsersComeAndGo(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	events := audit.OpenPatient(path, "a", audit.Limits{})
 	defer events.Close()
-	s := New(consensustest.Alone(t, "a"), strings.Repeat("ab", 32), operations.NewLog("a", events, eventqueue.New(zap.NewNop()), zap.NewNop()))
+	s := New(consensustest.SingleNode(t, "a"), strings.Repeat("ab", 32), operations.NewLog("a", events, eventqueue.New(zap.NewNop()), zap.NewNop()))
 	ctx, never := t.Context(), time.Time{}
 
 	first, u, err := s.Add(ctx, "ada", auth.Operator, never, "ann")

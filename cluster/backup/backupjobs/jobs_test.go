@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 // A host that comes back after days tries the backups that were missed, and nobody has to order that. What real daemons make of an attempt is
 // tested in package member.
 func TestWhatWasMissedIsTried(t *testing.T) {
-	node, ctx := consensustest.Alone(t, "a"), t.Context()
+	node, ctx := consensustest.SingleNode(t, "a"), t.Context()
 	group := taskgroup.New(ctx)
 	t.Cleanup(group.Wait)
 	j := New(Deps{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Supervisors: new(supervisor.Host), DiskJobs: new(diskjobs.Manager), Catalog: catalog.New(catalog.Deps{Config: &config.Config{Name: "a"}, Node: node}), Records: eventqueue.New(zap.NewNop())})
@@ -87,7 +87,7 @@ func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	node, ctx := consensustest.Alone(t, "a"), t.Context()
+	node, ctx := consensustest.SingleNode(t, "a"), t.Context()
 	j := New(Deps{Config: &config.Config{Name: "a"}, Node: node, Catalog: catalog.New(catalog.Deps{Node: node})})
 	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
 	a, _ := node.Guest("g")

@@ -40,7 +40,7 @@ func (j *Jobs) CheckPlan(ctx context.Context, a *raftstate.Assignment, p backupp
 
 // checkPlannable returns an error if a guest can't have any plan.
 func (j *Jobs) checkPlannable(a *raftstate.Assignment) error {
-	if !a.Spec.KeepsState() {
+	if !a.Spec.HasWritableDisk() {
 		return fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 )
 
 func TestPolicyForAHundredGuests(t *testing.T) {
-	node, ctx := consensustest.Alone(t, "a"), t.Context()
+	node, ctx := consensustest.SingleNode(t, "a"), t.Context()
 	j := New(Deps{Node: node, Catalog: catalog.New(catalog.Deps{Node: node}), Records: eventqueue.New(zap.NewNop())})
 	p, err := backupplan.Policy{Name: "all", Plan: backupplan.Plan{Directory: "/nfs/b", When: "every 1h"}}.Complete()
 	posted := backupplan.PostedPolicy{Policy: p, Mounts: map[string]string{"a": "/nfs"}}

@@ -137,7 +137,7 @@ func (p *Posted) Source() string {
 }
 
 // Needed reports whether a guest has data to back up.
-func Needed(a *raftstate.Assignment) bool { return a.Spec.KeepsState() && !a.IsTrial() }
+func Needed(a *raftstate.Assignment) bool { return a.Spec.HasWritableDisk() && !a.IsTrial() }
 
 // State is the replicated backup state of a guest.
 type State struct {

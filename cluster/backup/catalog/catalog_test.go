@@ -25,7 +25,7 @@ import (
 )
 
 func newCatalog(t *testing.T) *Catalog {
-	return New(Deps{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())})
+	return New(Deps{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Node: consensustest.SingleNode(t, "a"), Records: eventqueue.New(zap.NewNop())})
 }
 
 func must(t *testing.T, errs ...error) {

@@ -24,7 +24,7 @@ func (c *Catalog) clock() (time.Time, docstore.Document) {
 	if err != nil { // it has not started
 		return time.Now().UTC(), d
 	}
-	return last.Add(c.deps.Node.Unchanged(clockKind)), d
+	return last.Add(c.deps.Node.UnchangedFor(clockKind)), d
 }
 
 // tick advances the retention clock and returns its value. Afterwards this member knows everything that was committed before.
@@ -39,7 +39,7 @@ func (c *Catalog) tick(ctx context.Context) (now time.Time, err error) {
 
 // AdvanceClock keeps the retention clock running, on the leader.
 func (c *Catalog) AdvanceClock(ctx context.Context) (err error) {
-	if _, d := c.clock(); d.Version != 0 && c.deps.Node.IsLeader() && c.deps.Node.Unchanged(clockKind) >= tickInterval {
+	if _, d := c.clock(); d.Version != 0 && c.deps.Node.IsLeader() && c.deps.Node.UnchangedFor(clockKind) >= tickInterval {
 		_, err = c.tick(ctx)
 	}
 	return err

@@ -27,7 +27,7 @@ const (
 	documentKind = "restore-points"
 	pagePoints   = 100
 	// pageBytes fits a document after base64 encoding.
-	pageBytes = docstore.BodyMax*3/4 - 64
+	pageBytes = docstore.MaxBodyBytes*3/4 - 64
 	// catalogBytes leaves half of the document store to other documents.
 	catalogBytes = 8 << 20
 	catalogPages = 4096 // the document store's limit for a kind

@@ -65,7 +65,7 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 	for _, planned := range []bool{true, false} {
 		group := taskgroup.New(t.Context())
 		t.Cleanup(group.Wait)
-		d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}}
+		d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.SingleNode(t, "a"), Records: eventqueue.New(zap.NewNop())}}
 		backup, stop := context.WithCancelCause(t.Context())
 		d.jobs = map[string]*job{"g": {Request: Request{Kind: hostinfo.JobBackup, planned: planned}, stop: stop}}
 		d.deps.Log = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
@@ -79,7 +79,7 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 func TestACancelledJobEndsAsStopped(t *testing.T) {
 	group, noted := taskgroup.New(t.Context()), eventqueue.New(zap.NewNop())
 	log := operations.NewLog("a", nil, noted, zap.NewNop())
-	d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
+	d := &Manager{deps: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.SingleNode(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
 	err := d.begin(t.Context(), Request{Kind: hostinfo.JobRestore, Guest: "g"}, func(ctx context.Context, _ *job) error { <-ctx.Done(); return ctx.Err() })
 	if err = errors.Join(err, d.cancel(t.Context(), "g", "ada")); err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func (f Found) DeviceWarnings(now raftstate.Spec) []string {
 		}
 	}
 	for i := range min(len(then.Nets), len(now.Nets)) {
-		if model := then.Nets[i].Model; model.Short() != now.Nets[i].Model.Short() {
+		if model := then.Nets[i].Model; model.Stored() != now.Nets[i].Model.Stored() {
 			flags = append(flags, fmt.Sprintf("--net-model %d=%s", i, textfmt.Shell(string(cmp.Or(model, raftstate.NICVirtio)))))
 		}
 	}

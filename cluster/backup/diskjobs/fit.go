@@ -142,7 +142,7 @@ func (f Found) CheckMemoryFit(s raftstate.Spec) error {
 	if f.MemoryBytes == 0 || f.Description == nil {
 		return errors.New("the snapshot's memory can't be read: " + disksOnlyHint)
 	}
-	if parts := s.Unlike(f.Description.Spec); len(parts) > 0 {
+	if parts := s.HardwareDifferences(f.Description.Spec); len(parts) > 0 {
 		return fmt.Errorf("the snapshot's memory needs the same virtual hardware, which has changed since: %s. Change it back, or %s", strings.Join(parts, ", "), disksOnlyHint)
 	}
 	return nil

@@ -63,7 +63,7 @@ func (d *Manager) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assi
 		if key == "" && d.deps.Keyring.Keys().Enabled() {
 			return errors.New("encryption was enabled meanwhile: run the command again")
 		}
-		if now, _ := d.deps.Node.Guest(a.Guest); len(now.Spec.Unlike(a.Spec)) > 0 {
+		if now, _ := d.deps.Node.Guest(a.Guest); len(now.Spec.HardwareDifferences(a.Spec)) > 0 {
 			return errors.New("the guest's hardware was changed meanwhile: run the command again")
 		}
 		return nil

@@ -318,7 +318,7 @@ func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *ope
 		return nil, err
 	}
 	o.Description.Capture = d.now(a, hostinfo.WasStopped)
-	if o.Description.Time = began; a.Suspended.Stands() {
+	if o.Description.Time = began; a.Suspended.Active() {
 		o.Description.GuestState = hostinfo.WasRunning
 	}
 	files := o.close

@@ -68,7 +68,7 @@ func Limits(bufferBytes, seconds int64) (ipc.ForkLimits, error) {
 // check returns an error if a host can't export a guest's disks.
 func check(host string, a raftstate.Assignment, l ipc.ForkLimits, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
-	case !a.Spec.KeepsState():
+	case !a.Spec.HasWritableDisk():
 		return fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	case a.Mode != raftstate.Protected:
 		return fmt.Errorf("%w: it is %s, and an export needs its replica; `pollux guest backup` does not", errdefs.ErrUnprotected, a.Mode)

@@ -87,7 +87,7 @@ func TestMustEnd(t *testing.T) {
 // replicaHost is the host b, which has the replica of the guest g by the log, and no processes.
 func replicaHost(t *testing.T, memory uint64) (*Drills, raftstate.Assignment) {
 	ctx, cancel := context.WithCancel(t.Context())
-	p := Deps{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}
+	p := Deps{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Node: consensustest.SingleNode(t, "a"), Records: eventqueue.New(zap.NewNop())}
 	p.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
 	p.Supervisors = supervisor.New(supervisor.Deps{Config: p.Config, Log: p.Log, Tasks: p.Tasks})
 	p.SavesMemory = func(string) bool { return false }

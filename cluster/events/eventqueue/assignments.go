@@ -63,22 +63,22 @@ func (r *Assignments) event(d *consensus.Decision) audit.Event {
 			detail[key] = value
 		}
 	}
-	set("mode", string(d.Is.ReportedMode()), d.Is.Guest != "")
-	set("primary", d.Is.Primary.String(), d.Is.Runs())
-	set("replica", d.Is.Replica.String(), d.Is.Mode == raftstate.Protected)
-	set("restarted", true, d.Is.Restarts() && d.Is.Restarted == d.Is.Term)
-	set("from_mode", string(d.Was.ReportedMode()), d.Was.Guest != "")
-	set("from_term", uint64(d.Was.Term), d.Was.Guest != "")
-	set("from_primary", d.Was.Primary.String(), d.Was.Runs())
+	set("mode", string(d.After.ReportedMode()), d.After.Guest != "")
+	set("primary", d.After.Primary.String(), d.After.Runs())
+	set("replica", d.After.Replica.String(), d.After.Mode == raftstate.Protected)
+	set("restarted", true, d.After.Restarts() && d.After.Restarted == d.After.Term)
+	set("from_mode", string(d.Before.ReportedMode()), d.Before.Guest != "")
+	set("from_term", uint64(d.Before.Term), d.Before.Guest != "")
+	set("from_primary", d.Before.Primary.String(), d.Before.Runs())
 	set("asked_by", d.Command.By.String(), !d.Command.By.IsZero())
 	set("epoch", uint64(d.Command.Epoch), d.Command.Epoch != 0)
 	set("reason", d.Command.Reason, d.Command.Reason != "")
 	set("accepted_loss", d.Command.AcceptLoss, d.Command.AcceptLoss != "")
 	set("decided", d.At.UTC(), !d.At.IsZero())
-	if d.Is.Guest == "" {
+	if d.After.Guest == "" {
 		detail["change"] = string(raftstate.Delete)
 	}
-	return audit.Event{Time: time.Now(), Kind: audit.Assignment, Guest: cmp.Or(d.Is.Guest, d.Was.Guest), Term: uint64(d.Is.Term), Actor: "daemon", Detail: detail}
+	return audit.Event{Time: time.Now(), Kind: audit.Assignment, Guest: cmp.Or(d.After.Guest, d.Before.Guest), Term: uint64(d.After.Term), Actor: "daemon", Detail: detail}
 }
 
 // Run writes decisions until ctx ends, skipping those already in the log. Any that remain are replayed from Raft's log

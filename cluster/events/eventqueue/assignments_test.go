@@ -21,7 +21,7 @@ func TestEachAssignmentIsRecordedOnce(t *testing.T) {
 	events := audit.OpenPatient(path, "w", audit.Limits{})
 	defer events.Close()
 	decision := func(index uint64, kind raftstate.Kind, guest string, term raftstate.Term) consensus.Decision {
-		return consensus.Decision{Index: index, Command: raftstate.Command{Kind: kind}, Is: raftstate.Assignment{Guest: guest, Term: term, Mode: raftstate.Solo}}
+		return consensus.Decision{Index: index, Command: raftstate.Command{Kind: kind}, After: raftstate.Assignment{Guest: guest, Term: term, Mode: raftstate.Solo}}
 	}
 	var want []string
 	run := func(cluster string, more []string, all ...consensus.Decision) {

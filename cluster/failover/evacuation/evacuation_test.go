@@ -44,14 +44,14 @@ func newEvacuation(t *testing.T, node *consensus.Node, role pki.Role, plans func
 		Ask: func(_ context.Context, host string) (peers.HostInfo, error) { return plans(host) },
 	}
 	p.Supervisors = supervisor.New(supervisor.Deps{Config: cfg, Log: log, Tasks: p.Tasks, Records: p.Records})
-	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: p.Records, Tasks: p.Tasks, Propose: node.Propose, Out: node.Out, Document: node.Document})
+	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: p.Records, Tasks: p.Tasks, Propose: node.Propose, Out: node.Quarantines, Document: node.Document})
 	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
 	return New(p)
 }
 
 // A guest leaves its host only for a replica that can go on, and whoever shuts the host down reads why it does not.
 func TestMoveOut(t *testing.T) {
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	start, protect := raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1}
 	consensustest.Guest(t, node, "solo", spec, start)
@@ -121,7 +121,7 @@ func TestWhoMayBeLeftToAReplica(t *testing.T) {
 
 // A host without guests is done at once, and gets none from then on. A witness has nothing to end.
 func TestShutDownWithoutGuests(t *testing.T) {
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	nobody := func(host string) (peers.HostInfo, error) {
 		t.Errorf("%s was asked", host)
 		return peers.HostInfo{}, nil
@@ -143,7 +143,7 @@ func TestShutDownWithoutGuests(t *testing.T) {
 
 // A guest has shut down with its host, and what was told of that counts, also while the supervisor still knows the process.
 func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Stop, By: a1})
 	e := newEvacuation(t, node, pki.RoleHost, nil)

@@ -213,7 +213,7 @@ func (f *Fencer) fence(ctx context.Context, host string, device device, begun ti
 // permit asks the cluster for permission to power a host off. The cluster then quarantines the host until release.
 // refused is the reason for a rejection.
 func (f *Fencer) permit(ctx context.Context, host, reason string) (refused string, err error) {
-	v, err := f.deps.Propose(ctx, f.command(raftstate.KeepOut, host, reason))
+	v, err := f.deps.Propose(ctx, f.command(raftstate.QuarantineHost, host, reason))
 	return v.Reason, err
 }
 
@@ -228,7 +228,7 @@ func (f *Fencer) release(ctx context.Context, host string) {
 }
 
 func (f *Fencer) command(kind raftstate.Kind, host, reason string) raftstate.Command {
-	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.ProcessID{Host: f.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
+	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.QuarantineFencing, By: raftstate.ProcessID{Host: f.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
 }
 
 // report logs a stage, also in the event log, and stores it for Info.
@@ -244,9 +244,9 @@ func (f *Fencer) report(host string, stage hostinfo.FenceStage, l Loser, detail 
 
 // ReleaseLeftovers readmits the hosts that an earlier daemon of this host was fencing when it stopped. Whether they
 // were powered off is unknown. out lists the quarantined hosts.
-func (f *Fencer) ReleaseLeftovers(out []raftstate.Out) {
+func (f *Fencer) ReleaseLeftovers(out []raftstate.Quarantine) {
 	for _, o := range out {
-		if o.Kind != raftstate.OutFencing || o.By != f.deps.Host || len(f.losers(o.Host)) > 0 {
+		if o.Kind != raftstate.QuarantineFencing || o.By != f.deps.Host || len(f.losers(o.Host)) > 0 {
 			continue
 		}
 		f.deps.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon stopped while fencing; it is unknown whether the host was powered off"})

@@ -75,7 +75,7 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 	return New(Deps{
 		Host: "b", Config: config.Fencing{When: when, Patience: config.Duration(patience), Hosts: map[string]config.FenceDevice{"a": c}},
 		Log: log, Records: eventqueue.New(zap.NewNop()), Tasks: taskgroup.New(ctx), Grace: 15 * time.Second, Propose: s.propose, Acting: s.acting,
-		Out: func() []raftstate.Out { return nil },
+		Out: func() []raftstate.Quarantine { return nil },
 		Fenced: func(_ context.Context, host string, during time.Duration) string {
 			if host != "a" || during != time.Since(s.begun) {
 				s.did("who has fenced %s in %v?", host, during)
@@ -144,14 +144,14 @@ func (s *scene) propose(_ context.Context, c raftstate.Command) (v raftstate.Ver
 		s.did("disclaim %s", c.Guest)
 		return raftstate.Verdict{Applied: true}, nil
 	}
-	if c.ID == "" || c.Out != raftstate.OutFencing || c.By.Host != "b" {
+	if c.ID == "" || c.Out != raftstate.QuarantineFencing || c.By.Host != "b" {
 		s.did("an odd command: %+v", c)
 	}
 	switch {
 	case c.Kind == raftstate.Readmit:
 		s.did("release %s", c.Other.Host)
 		return raftstate.Verdict{Applied: true}, nil
-	case c.Kind != raftstate.KeepOut:
+	case c.Kind != raftstate.QuarantineHost:
 		s.did("an odd command: %+v", c)
 	case s.refuse > 0:
 		s.refuse--
@@ -312,7 +312,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 func TestLeftovers(t *testing.T) {
 	s := newScene(t, &scene{})
 	f := s.fencer(t.Context(), t, config.FenceAfterDecision, 0)
-	f.ReleaseLeftovers([]raftstate.Out{{Host: "x", Kind: raftstate.OutFencing, By: "c"}, {Host: "y", Kind: raftstate.OutFailing, By: "b"}, {Host: "a", Kind: raftstate.OutFencing, By: "b"}})
+	f.ReleaseLeftovers([]raftstate.Quarantine{{Host: "x", Kind: raftstate.QuarantineFencing, By: "c"}, {Host: "y", Kind: raftstate.QuarantineFailing, By: "b"}, {Host: "a", Kind: raftstate.QuarantineFencing, By: "b"}})
 	if want := []string{"release a"}; !slices.Equal(s.log, want) {
 		t.Errorf("%q", s.log)
 	}

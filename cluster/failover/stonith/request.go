@@ -166,7 +166,7 @@ func (f *Fencer) DeviceInfo(host string) hostinfo.FenceDevice {
 // Info describes this host's fencing, and the quarantined hosts.
 func (f *Fencer) Info() hostinfo.Fencing {
 	info := hostinfo.Fencing{
-		When: string(f.deps.Config.When), Devices: []hostinfo.FenceDevice{}, Reports: f.reports.list(), KeptOut: append([]raftstate.Out{}, f.deps.Out()...),
+		When: string(f.deps.Config.When), Devices: []hostinfo.FenceDevice{}, Reports: f.reports.list(), KeptOut: append([]raftstate.Quarantine{}, f.deps.Out()...),
 		Watchdog: f.deps.Watchdog.Info(),
 	}
 	for _, host := range slices.Sorted(maps.Keys(f.devices)) {

@@ -44,7 +44,7 @@ type Deps struct {
 
 	// Guests and Out list the cluster's guests and the quarantined hosts, according to this member's log.
 	Guests func() []raftstate.Assignment
-	Out    func() []raftstate.Out
+	Out    func() []raftstate.Quarantine
 	// Propose submits a command to Raft and returns the verdict.
 	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
 	// Acting asks a host's daemon which processes there may still run their guests. It returns an error if there is no

@@ -153,7 +153,7 @@ func (p *CPUs) ForStopped(a raftstate.Assignment, c Change) (raftstate.Assignmen
 	if a.Mode != raftstate.Stopped || a.Desired != raftstate.DesiredStopped {
 		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", errdefs.ErrRefused, a.ReportedMode(), a.Desired)
 	}
-	if why := a.KeepsMachine(); why != "" {
+	if why := a.HardwareLocked(); why != "" {
 		return a, fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	requested := a.Spec.CPU

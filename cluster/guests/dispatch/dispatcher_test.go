@@ -50,7 +50,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		defer close(written)
 		noted.Run(ctx, events, nil)
 	}()
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.ProcessID{Host: "a", Incarnation: 1}})
 	p := Deps{
 		Config: cfg, Role: pki.RoleHost, Node: node, Supervisors: supervisor.New(supervisor.Deps{Config: cfg, Log: log, Tasks: group, Records: noted}),

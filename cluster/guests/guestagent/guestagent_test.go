@@ -33,7 +33,7 @@ func TestAGuestWithoutAnAgent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	group := taskgroup.New(ctx)
 	defer func() { cancel(); group.Wait() }()
-	node, cfg, a1 := consensustest.Alone(t, "a"), &config.Config{Name: "a", StateDir: dir, RunDir: dir}, raftstate.ProcessID{Host: "a", Incarnation: 1}
+	node, cfg, a1 := consensustest.SingleNode(t, "a"), &config.Config{Name: "a", StateDir: dir, RunDir: dir}, raftstate.ProcessID{Host: "a", Incarnation: 1}
 	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: a1})
 	age := 0.0
 	g := New(Deps{

@@ -58,7 +58,7 @@ func TestALaterGuestOfTheNameHasNone(t *testing.T) {
 func TestRoom(t *testing.T) {
 	// JSON needs six bytes for some characters.
 	worst, _ := json.Marshal(Body{Labels: Labels{Tags: slices.Repeat([]string{strings.Repeat("x", 32)}, MaxTags), Note: strings.Repeat("<", MaxNoteBytes)}})
-	if len(worst) > docstore.BodyMax {
+	if len(worst) > docstore.MaxBodyBytes {
 		t.Errorf("labels within the limits have %d bytes", len(worst))
 	}
 	all := []docstore.Document{{Name: "a", Body: make([]byte, MaxTotalBytes-10)}, {Name: "b", Body: make([]byte, 20)}}

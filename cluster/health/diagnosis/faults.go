@@ -25,7 +25,7 @@ type Faults struct {
 	seq        uint64                          // number of assignments so far
 	lastFault  map[string]fault                // the last counted fault, by host
 	flap       *fencing.Flap                   // nil if flapping hosts are not quarantined
-	out        map[string]raftstate.Out        // the quarantined hosts at the last call of UpdateQuarantine
+	out        map[string]raftstate.Quarantine // the quarantined hosts at the last call of UpdateQuarantine
 }
 
 type fault struct {
@@ -35,7 +35,7 @@ type fault struct {
 
 // NewFaults returns a counter with the configured limits.
 func NewFaults(c config.Flapping) *Faults {
-	f := &Faults{last: map[string]raftstate.Assignment{}, assignedAt: map[raftstate.ProcessID]uint64{}, lastFault: map[string]fault{}, out: map[string]raftstate.Out{}}
+	f := &Faults{last: map[string]raftstate.Assignment{}, assignedAt: map[raftstate.ProcessID]uint64{}, lastFault: map[string]fault{}, out: map[string]raftstate.Quarantine{}}
 	if !c.Off {
 		f.flap = fencing.NewFlap(c.Faults, c.Within.D())
 	}
@@ -88,9 +88,9 @@ func (f *Faults) trackProcesses(before, now []raftstate.ProcessID) {
 
 // UpdateQuarantine returns the quarantines added and removed since the last call. It forgets the faults of a host that
 // is quarantined for flapping, so that its count restarts after a reset.
-func (f *Faults) UpdateQuarantine(now []raftstate.Out) (added, removed []raftstate.Out) {
+func (f *Faults) UpdateQuarantine(now []raftstate.Quarantine) (added, removed []raftstate.Quarantine) {
 	left := f.out
-	f.out = make(map[string]raftstate.Out, len(now))
+	f.out = make(map[string]raftstate.Quarantine, len(now))
 	for _, o := range now {
 		key := o.Host + " " + string(o.Kind)
 		if was, known := left[key]; !known || was.Since != o.Since {
@@ -98,7 +98,7 @@ func (f *Faults) UpdateQuarantine(now []raftstate.Out) (added, removed []raftsta
 		}
 		delete(left, key)
 		f.out[key] = o
-		if o.Kind == raftstate.OutFlapping && f.flap != nil {
+		if o.Kind == raftstate.QuarantineFlapping && f.flap != nil {
 			f.flap.Forget(o.Host)
 		}
 	}

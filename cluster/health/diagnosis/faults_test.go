@@ -83,12 +83,12 @@ func TestFaultsOfThePast(t *testing.T) {
 
 func TestWhoIsKeptOutIsToldOnce(t *testing.T) {
 	h := NewFaults(config.Flapping{Faults: 2, Within: config.Duration(time.Minute)})
-	one := raftstate.Out{Host: "a", Kind: raftstate.OutFlapping, By: "b", Since: 7}
+	one := raftstate.Quarantine{Host: "a", Kind: raftstate.QuarantineFlapping, By: "b", Since: 7}
 	h.flap.Fault("a", 0)
 	for i, c := range []struct {
-		now        []raftstate.Out
+		now        []raftstate.Quarantine
 		come, gone int
-	}{{nil, 0, 0}, {[]raftstate.Out{one}, 1, 0}, {[]raftstate.Out{one}, 0, 0}, {nil, 0, 1}, {[]raftstate.Out{one}, 1, 0}} {
+	}{{nil, 0, 0}, {[]raftstate.Quarantine{one}, 1, 0}, {[]raftstate.Quarantine{one}, 0, 0}, {nil, 0, 1}, {[]raftstate.Quarantine{one}, 1, 0}} {
 		if come, gone := h.UpdateQuarantine(c.now); len(come) != c.come || len(gone) != c.gone {
 			t.Errorf("look %d: %v, %v", i, come, gone)
 		}

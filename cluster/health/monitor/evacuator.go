@@ -206,7 +206,7 @@ func condition(info peers.HostInfo, p eligibility.Candidate) diagnosis.Condition
 		}
 	}
 	for _, o := range p.Out {
-		if o.Kind == raftstate.OutFailing {
+		if o.Kind == raftstate.QuarantineFailing {
 			c.Failing = o.Reason
 		}
 	}

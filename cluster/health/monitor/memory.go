@@ -26,8 +26,8 @@ func (l *Monitor) watchMemory() {
 // count proposes to quarantine this host if its memory has had too many errors. Its guests then leave it (Evacuator).
 func (l *Monitor) count(fresh []edac.Errors) {
 	host := l.deps.Config.Name
-	quarantined := slices.ContainsFunc(l.deps.Quarantine.On(host), func(o raftstate.Out) bool { return o.Kind == raftstate.OutFailing })
-	if why := l.modules.Count(fresh, quarantined); why != "" && l.deps.Quarantine.Impose(raftstate.OutFailing, host, why) {
+	quarantined := slices.ContainsFunc(l.deps.Quarantine.On(host), func(o raftstate.Quarantine) bool { return o.Kind == raftstate.QuarantineFailing })
+	if why := l.modules.Count(fresh, quarantined); why != "" && l.deps.Quarantine.Impose(raftstate.QuarantineFailing, host, why) {
 		l.deps.Records.Note(audit.Fault, "", 0, map[string]any{"what": "this host's memory is about to fail", "reason": why})
 	}
 }

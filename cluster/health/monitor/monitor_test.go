@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 // A host whose memory has too many errors by somebody's report is kept out. The report is in the event log; one that makes no sense is not.
 func TestReportedMemoryErrors(t *testing.T) {
 	dir, log := t.TempDir(), zap.NewNop()
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	events := audit.OpenPatient(filepath.Join(dir, "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -50,7 +50,7 @@ func TestReportedMemoryErrors(t *testing.T) {
 		cfg := &config.Config{Name: "a", StateDir: dir, RunDir: dir, Predict: config.Predict{Off: off, CorrectableErrors: 10, UncorrectableErrors: 1, Within: config.Duration(time.Hour)}}
 		return New(Deps{
 			Config: cfg, Role: role, Log: log, Records: recorder, Tasks: group, Node: node, Operators: operations.NewLog("a", events, recorder, log),
-			Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: group, Propose: node.Propose, Out: node.Out, Document: node.Document}),
+			Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: group, Propose: node.Propose, Out: node.Quarantines, Document: node.Document}),
 		})
 	}
 	host, few := monitor(pki.RoleHost, false), edac.Errors{Module: "DIMM A1", Corrected: 4}
@@ -70,18 +70,18 @@ func TestReportedMemoryErrors(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out := node.Out(); len(out) != 0 {
+	if out := node.Quarantines(); len(out) != 0 {
 		t.Errorf("kept out after 8 errors of 10: %+v", out)
 	}
 	if err := host.Report(ctx, few, "op"); err != nil {
 		t.Fatal(err)
 	}
-	for begun := time.Now(); len(node.Out()) == 0; time.Sleep(time.Millisecond) { // a poll, not a wait
+	for begun := time.Now(); len(node.Quarantines()) == 0; time.Sleep(time.Millisecond) { // a poll, not a wait
 		if time.Since(begun) > time.Minute {
 			t.Fatal("12 errors, and the host is not kept out")
 		}
 	}
-	if o := node.Out()[0]; o.Host != "a" || o.Kind != raftstate.OutFailing || !strings.Contains(o.Reason, "DIMM A1 (reported)") {
+	if o := node.Quarantines()[0]; o.Host != "a" || o.Kind != raftstate.QuarantineFailing || !strings.Contains(o.Reason, "DIMM A1 (reported)") {
 		t.Errorf("%+v", o)
 	}
 	reports := 0
@@ -126,12 +126,12 @@ func TestCondition(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	want.Failing = "its memory"
-	if got := condition(says, eligibility.Candidate{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
+	if got := condition(says, eligibility.Candidate{Out: []raftstate.Quarantine{{Host: "b", Kind: raftstate.QuarantineFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("its hardware fails, and it takes guests all the same: %+v", got)
 	}
 	for name, got := range map[string]diagnosis.Condition{
 		"it leaves":      condition(peers.HostInfo{Name: "b", Leaving: true}, eligibility.Candidate{}),
-		"it is flapping": condition(peers.HostInfo{Name: "b"}, eligibility.Candidate{Out: []raftstate.Out{{Host: "b", Kind: raftstate.OutFlapping}}}),
+		"it is flapping": condition(peers.HostInfo{Name: "b"}, eligibility.Candidate{Out: []raftstate.Quarantine{{Host: "b", Kind: raftstate.QuarantineFlapping}}}),
 	} {
 		if !got.Closed || !got.Healthy() {
 			t.Errorf("%s: %+v", name, got)

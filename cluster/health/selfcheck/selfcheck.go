@@ -131,7 +131,7 @@ func (c *Check) findProblems() []alarms.Fault {
 		add(alarms.FilesWritable, "who may write to "+dir, text)
 	}
 	for guest, why := range wrong.forbidden {
-		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
+		add(alarms.BootFileRejected, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
 	}
 	add(alarms.FileDescriptorsLow, "descriptors", sensors.Descriptors())
 	if err := c.deps.Memory.Protect(); err != nil {

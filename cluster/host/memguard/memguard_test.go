@@ -32,11 +32,11 @@ func TestAKernelThatZeroesPagesPanicsInstead(t *testing.T) {
 		{"5.10.0-9-amd64", unfixed, "0"}, {"5.16.20", unfixed, "0"}, {"5.14.0-70.el9.x86_64", unfixed, "0"}, {"5.15.0", "", "0"},
 		{"5.14.0-503.el9.x86_64", unfixed + "\n" + fixed, "1"}, {"6.1.0", "", "1"},
 	} {
-		root := host(t, files{"proc/sys/kernel/osrelease": c.release, "proc/kallsyms": c.symbols, recovery: "1"})
+		root := host(t, files{"proc/sys/kernel/osrelease": c.release, "proc/kallsyms": c.symbols, recoverySysctl: "1"})
 		g := New(root)
 		for range 2 { // sysctl resets it in between
-			if err := errors.Join(write("1", root, recovery), g.Apply()); err != nil || read(root, recovery) != c.want {
-				t.Errorf("%s: recovery is %s: %v", c.release, read(root, recovery), err)
+			if err := errors.Join(write("1", root, recoverySysctl), g.Apply()); err != nil || read(root, recoverySysctl) != c.want {
+				t.Errorf("%s: recovery is %s: %v", c.release, read(root, recoverySysctl), err)
 			}
 		}
 	}
@@ -47,7 +47,7 @@ func TestAKernelThatZeroesPagesAndIsReadOnly(t *testing.T) {
 	if err := New(root).Apply(); err != nil {
 		t.Errorf("without CONFIG_MEMORY_FAILURE: %v", err)
 	}
-	if err := os.Symlink("/proc/sys/kernel/ostype", filepath.Join(root, recovery)); err != nil { // not even root can write it
+	if err := os.Symlink("/proc/sys/kernel/ostype", filepath.Join(root, recoverySysctl)); err != nil { // not even root can write it
 		t.Fatal(err)
 	}
 	if err := New(root).Apply(); err == nil || !strings.Contains(err.Error(), "memory_failure_recovery = 0") {
@@ -56,7 +56,7 @@ func TestAKernelThatZeroesPagesAndIsReadOnly(t *testing.T) {
 }
 
 func TestSwap(t *testing.T) {
-	const top, service = cgroups + "/", cgroups + "/system.slice/pollux.service/" + swapMax
+	const top, service = cgroupRoot + "/", cgroupRoot + "/system.slice/pollux.service/" + swapMax
 	swap := files{"proc/swaps": "Filename Type Size Used Priority\n/dev/sda2 partition 999420 0 -2"}
 	v2 := files{top + "cgroup.controllers": "cpu io memory pids", "proc/self/cgroup": "0::/system.slice/pollux.service"}
 	v1 := files{"proc/self/cgroup": "4:memory:/system.slice/pollux.service\n0::/system.slice/pollux.service"}

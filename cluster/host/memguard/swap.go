@@ -13,15 +13,15 @@ import (
 // A cgroup's limit covers what mlock would miss: unmapped pages of a memfd, the daemon's buffers, helpers, and processes that an
 // earlier daemon started. It holds on every NUMA node.
 const (
-	cgroups = "sys/fs/cgroup"
-	swapMax = "memory.swap.max"
-	// ownGroup is created for a daemon in the root cgroup, which has no limits.
-	ownGroup = "/pollux"
+	cgroupRoot = "sys/fs/cgroup"
+	swapMax    = "memory.swap.max"
+	// ownCgroup is created for a daemon in the root cgroup, which has no limits.
+	ownCgroup = "/pollux"
 )
 
 // CanPreventSwapping reports whether the host has the memory controller of cgroup v2.
 func CanPreventSwapping(root string) bool {
-	return strings.Contains(read(root, cgroups, "cgroup.controllers"), "memory")
+	return strings.Contains(read(root, cgroupRoot, "cgroup.controllers"), "memory")
 }
 
 // preventSwapping sets the limit even on a host without swap space, because swap may be added later.
@@ -38,23 +38,23 @@ func (g *Guard) limitSwap() error {
 	if group, _, _ = strings.Cut(group, "\n"); !found || !CanPreventSwapping(g.root) {
 		return errors.New("the host does not use the memory controller of cgroup v2")
 	}
-	top := filepath.Join(g.root, cgroups)
-	for at := path.Clean("/" + group); ; at = path.Dir(at) {
-		if read(top, at, swapMax) == "0" {
+	top := filepath.Join(g.root, cgroupRoot)
+	for dir := path.Clean("/" + group); ; dir = path.Dir(dir) {
+		if read(top, dir, swapMax) == "0" {
 			return nil
 		}
-		if at == "/" {
+		if dir == "/" {
 			break
 		}
 	}
 	if group != "/" || read(top, swapMax) != "" { // the root of a container has limits
 		return write("0", top, group, swapMax)
 	}
-	if err := errors.Join(write("+memory", top, "cgroup.subtree_control"), os.MkdirAll(top+ownGroup, 0o755)); err != nil {
+	if err := errors.Join(write("+memory", top, "cgroup.subtree_control"), os.MkdirAll(top+ownCgroup, 0o755)); err != nil {
 		return err
 	}
-	if err := write("0", top, ownGroup, swapMax); err != nil {
+	if err := write("0", top, ownCgroup, swapMax); err != nil {
 		return err
 	}
-	return write(strconv.Itoa(os.Getpid()), top, ownGroup, "cgroup.procs")
+	return write(strconv.Itoa(os.Getpid()), top, ownCgroup, "cgroup.procs")
 }

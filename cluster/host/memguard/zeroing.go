@@ -8,7 +8,7 @@ import (
 
 // recoverySysctl is 0 if the kernel panics on an uncorrectable memory error. A kernel without the file never replaces a
 // page.
-const recovery = "proc/sys/vm/memory_failure_recovery"
+const recoverySysctl = "proc/sys/vm/memory_failure_recovery"
 
 // ZeroesDamagedPages reports whether the kernel, when it recovers from a memory error, removes the page from its shared
 // memory file, which then reads as zeros. The fix added shmem_error_remove_page to mm/shmem.c. It was reverted before
@@ -24,10 +24,10 @@ func ZeroesDamagedPages(root string) bool {
 
 // preventZeroing makes such a kernel panic instead, so that guests fail over to an intact copy.
 func (g *Guard) preventZeroing() error {
-	if now := read(g.root, recovery); now == "" || now == "0" || !g.zeroes() {
+	if value := read(g.root, recoverySysctl); value == "" || value == "0" || !g.zeroes() {
 		return nil
 	}
-	if err := write("0", g.root, recovery); err != nil {
+	if err := write("0", g.root, recoverySysctl); err != nil {
 		return fmt.Errorf("this kernel can replace damaged guest memory with zeros (%w): update it, or set vm.memory_failure_recovery = 0", err)
 	}
 	return nil

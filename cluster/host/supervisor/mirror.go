@@ -39,7 +39,7 @@ func (k *Supervisor) mirrorOverdue(a raftstate.Assignment) bool {
 // wait.
 func (k *Supervisor) manageRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
 	_, s, _ := p.LastReport()
-	stops := a.Stops() || k.hostShutdown
+	stops := a.ShouldStop() || k.hostShutdown
 	switch {
 	case s.Fact(ipc.FactBooting) != nil:
 		k.host.isUp(a) // starts to poll its agent, for Reported

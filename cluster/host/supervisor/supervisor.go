@@ -406,7 +406,7 @@ func (k *Supervisor) reconcileOnce(ctx context.Context) (done bool) {
 	spare := a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && a.Primary.Host != v.Host && a.Replica.Host != v.Host // this host is not needed before a new log entry
 	k.idle = exists && (p.Left || spare || a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped) && len(procs) == 0 && len(p.Propose) == 0 && !p.Spawn && p.Start == nil &&
 		!k.spawning && len(k.proposing) == 0 && k.startRequest == nil
-	k.protected = exists && a.Mode == raftstate.Protected && !a.Stops() && len(a.Gone) == 0 && !v.ShuttingDown && !k.hostShutdown &&
+	k.protected = exists && a.Mode == raftstate.Protected && !a.ShouldStop() && len(a.Gone) == 0 && !v.ShuttingDown && !k.hostShutdown &&
 		len(procs) == 1 && slices.Contains(a.ProcessIDs(), procs[0].ProcessID) && len(p.Propose) == 0 && len(p.Abandon) == 0 && len(k.proposing) == 0
 	k.proposeAll(ctx, p.Propose)
 	k.dismiss(p, procs, a, exists)
@@ -525,7 +525,7 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 			k.SetNote("")
 		}
 	}
-	if !a.Stops() && !k.hostShutdown && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.shuttingDown.Load()) {
+	if !a.ShouldStop() && !k.hostShutdown && !k.HandsOver(a.Primary) && !(a.Restarts() && k.host.shuttingDown.Load()) {
 		k.setForced("")
 	}
 	k.last = a
@@ -598,7 +598,7 @@ func (k *Supervisor) managePrimary(ctx context.Context, a raftstate.Assignment, 
 	if k.manageRestart(a, p) {
 		return
 	}
-	if !a.Stops() && !k.hostShutdown && !k.HandsOver(self) {
+	if !a.ShouldStop() && !k.hostShutdown && !k.HandsOver(self) {
 		k.stop = stopping{}
 		return
 	}

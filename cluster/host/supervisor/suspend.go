@@ -29,7 +29,7 @@ type savedMemory struct {
 // image returns what Decide needs to know about this host's image.
 func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 	s := a.Suspended
-	if !s.Stands() {
+	if !s.Active() {
 		return i
 	}
 	_, err := os.Lstat(ipc.MemoryFile(k.host.Config.GuestDir(k.Guest), s.Term))

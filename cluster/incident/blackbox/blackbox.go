@@ -61,11 +61,11 @@ func New(p Deps) *Recorder { return &Recorder{p: p, more: make(chan struct{}, 1)
 func (r *Recorder) Decided(d consensus.Decision) {
 	now := time.Now()
 	r.add(func(t *incident.Tracker) []incident.Record {
-		own := slices.Contains(d.Was.Spec.Hosts, r.p.Name)
+		own := slices.Contains(d.Before.Spec.Hosts, r.p.Name)
 		if now.Sub(d.At) > maxAge || !own && !r.p.Votes() {
 			d.Command = raftstate.Command{}
 		}
-		found := t.Decided(&d.Command, &d.Was, &d.Is, d.At, now)
+		found := t.Decided(&d.Command, &d.Before, &d.After, d.At, now)
 		if own && len(found) > 0 && found[0].Mark == incident.MarkChange {
 			r.wanted.Store(true)
 		}

@@ -33,7 +33,7 @@ func alone(t *testing.T) (*Certificates, string) {
 	t.Cleanup(func() { events.Close() })
 	client := rpc.NewClient(a.Identity)
 	t.Cleanup(client.Close)
-	node := consensustest.Alone(t, "a")
+	node := consensustest.SingleNode(t, "a")
 	p := peers.New(node, client)
 	reports := peers.NewReports(p, peers.Deps{Name: "a", Identity: a.Identity, Log: log, Own: func() peers.HostInfo { return peers.HostInfo{Name: "a"} }})
 	return NewCertificates(Deps{

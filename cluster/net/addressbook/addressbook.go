@@ -58,8 +58,8 @@ type entry struct {
 	signed  pki.Signed
 }
 
-// Book holds the addresses that a member knows, including its own.
-type Book struct {
+// Table holds the addresses that a member knows, including its own.
+type Table struct {
 	id   *pki.Identity
 	path string
 
@@ -76,7 +76,7 @@ type file struct {
 }
 
 // Open reads the book at path, or creates it, and records this member's current addresses.
-func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (*Book, error) {
+func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (*Table, error) {
 	b, err := Read(path, id)
 	if err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (
 }
 
 // Read reads the book at path without updating it, for lookups only.
-func Read(path string, id *pki.Identity) (*Book, error) {
-	b := &Book{id: id, path: path, others: map[string]entry{}}
+func Read(path string, id *pki.Identity) (*Table, error) {
+	b := &Table{id: id, path: path, others: map[string]entry{}}
 	var f file
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +110,7 @@ func Read(path string, id *pki.Identity) (*Book, error) {
 	return b, nil
 }
 
-func (b *Book) verify(s pki.Signed) (Contact, error) {
+func (b *Table) verify(s pki.Signed) (Contact, error) {
 	var c Contact
 	who, err := b.id.Open(purpose, s)
 	if err != nil {
@@ -133,7 +133,7 @@ func (b *Book) verify(s pki.Signed) (Contact, error) {
 	return c, nil
 }
 
-func (b *Book) save() error {
+func (b *Table) save() error {
 	b.saving.Lock()
 	defer b.saving.Unlock()
 	b.mu.Lock()
@@ -153,14 +153,14 @@ func (b *Book) save() error {
 }
 
 // Number returns the number of this member's own record.
-func (b *Book) Number() uint64 {
+func (b *Table) Number() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.own.Number
 }
 
 // Find returns the newest record of another member.
-func (b *Book) Find(name string) (Contact, bool) {
+func (b *Table) Find(name string) (Contact, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e, ok := b.others[name]
@@ -168,7 +168,7 @@ func (b *Book) Find(name string) (Contact, bool) {
 }
 
 // Contacts returns the newest records of all other known members, sorted by name.
-func (b *Book) Contacts() []Contact {
+func (b *Table) Contacts() []Contact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var all []Contact
@@ -179,13 +179,13 @@ func (b *Book) Contacts() []Contact {
 }
 
 // ClusterAddress returns a member's last known cluster address, or "".
-func (b *Book) ClusterAddress(name string) string {
+func (b *Table) ClusterAddress(name string) string {
 	c, _ := b.Find(name)
 	return c.ClusterAddress
 }
 
 // NewQuery returns a query for another member, which also announces this member's addresses.
-func (b *Book) NewQuery() (Query, error) {
+func (b *Table) NewQuery() (Query, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	contact, err := b.sign()
@@ -197,7 +197,7 @@ func (b *Book) NewQuery() (Query, error) {
 }
 
 // sign signs this member's record with its current certificate. The caller holds mu.
-func (b *Book) sign() (pki.Signed, error) {
+func (b *Table) sign() (pki.Signed, error) {
 	body, err := json.Marshal(b.own)
 	if err != nil {
 		return pki.Signed{}, fmt.Errorf("encode this member's addresses: %w", err)
@@ -206,7 +206,7 @@ func (b *Book) sign() (pki.Signed, error) {
 }
 
 // Reply handles another member's query.
-func (b *Book) Reply(q Query) (Response, error) {
+func (b *Table) Reply(q Query) (Response, error) {
 	asker, err := b.verify(q.Contact)
 	if err != nil {
 		return Response{}, err
@@ -231,7 +231,7 @@ func (b *Book) Reply(q Query) (Response, error) {
 
 // Learn adds the records of a response and reports whether any had new information. An invalid record does not affect
 // the others.
-func (b *Book) Learn(a Response) (news bool, err error) {
+func (b *Table) Learn(a Response) (news bool, err error) {
 	var errs []error
 	for _, s := range a.Cards {
 		fresh, err := b.Add(s)
@@ -242,7 +242,7 @@ func (b *Book) Learn(a Response) (news bool, err error) {
 }
 
 // Add verifies and stores a record, and reports whether it had new information.
-func (b *Book) Add(s pki.Signed) (news bool, err error) {
+func (b *Table) Add(s pki.Signed) (news bool, err error) {
 	c, err := b.verify(s)
 	if err != nil {
 		return false, err
@@ -255,7 +255,7 @@ func (b *Book) Add(s pki.Signed) (news bool, err error) {
 }
 
 // insert stores a verified record in memory.
-func (b *Book) insert(c Contact, s pki.Signed) (changed, news bool, err error) {
+func (b *Table) insert(c Contact, s pki.Signed) (changed, news bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c.Name == b.own.Name {
@@ -282,7 +282,7 @@ func (b *Book) insert(c Contact, s pki.Signed) (changed, news bool, err error) {
 }
 
 // Retain removes the records of all but the named members.
-func (b *Book) Retain(names []string) error {
+func (b *Table) Retain(names []string) error {
 	b.mu.Lock()
 	before := len(b.others)
 	maps.DeleteFunc(b.others, func(name string, _ entry) bool { return !slices.Contains(names, name) })

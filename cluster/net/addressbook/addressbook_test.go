@@ -36,7 +36,7 @@ func members(t *testing.T) (ids [3]*pki.Identity) {
 func address(n int) string { return fmt.Sprintf("10.0.%d.1:7700", n) }
 
 // at opens a member's book, with the nth of its addresses.
-func at(t *testing.T, path string, id *pki.Identity, n int) *Book {
+func at(t *testing.T, path string, id *pki.Identity, n int) *Table {
 	t.Helper()
 	b, err := Open(path, id, address(n), address(n))
 	if err != nil {
@@ -46,7 +46,7 @@ func at(t *testing.T, path string, id *pki.Identity, n int) *Book {
 }
 
 // meets has one member ask another.
-func (b *Book) meets(t *testing.T, o *Book) {
+func (b *Table) meets(t *testing.T, o *Table) {
 	t.Helper()
 	q, err := b.NewQuery()
 	if err != nil {
@@ -61,7 +61,7 @@ func (b *Book) meets(t *testing.T, o *Book) {
 	}
 }
 
-func (b *Book) knows(t *testing.T, name string, n int) {
+func (b *Table) knows(t *testing.T, name string, n int) {
 	t.Helper()
 	if got := b.ClusterAddress(name); got != address(n) {
 		t.Errorf("%s looks for %s at %q, want %s", b.own.Name, name, got, address(n))

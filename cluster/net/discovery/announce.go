@@ -59,7 +59,7 @@ func (f *Discovery) Unmet() []string {
 // missing returns the members that do not know this member's addresses yet.
 func (f *Discovery) missing(met map[string]uint64) (names []string) {
 	for _, m := range f.Others() {
-		if met[m.Name] != f.p.Book.Number() {
+		if met[m.Name] != f.p.Addresses.Number() {
 			names = append(names, m.Name)
 		}
 	}
@@ -69,12 +69,12 @@ func (f *Discovery) missing(met map[string]uint64) (names []string) {
 // announceRound queries every unreached member, and a few others that may know their addresses. It reports whether it
 // made progress.
 func (f *Discovery) announceRound(met map[string]uint64) (news bool) {
-	q, err := f.p.Book.NewQuery()
+	q, err := f.p.Addresses.NewQuery()
 	if err != nil {
 		f.p.Log.Error("announce this member's addresses", zap.Error(err))
 		return false
 	}
-	number, helpers := f.p.Book.Number(), announceHelpers
+	number, helpers := f.p.Addresses.Number(), announceHelpers
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	// ask queries the named member at an address, or any member there if name is "". It reports whether there was a
@@ -87,7 +87,7 @@ func (f *Discovery) announceRound(met map[string]uint64) (news bool) {
 		if errors.Is(err, rpc.ErrNotSent) || ctx.Err() != nil {
 			return false
 		}
-		fresh, err := f.p.Book.Learn(a)
+		fresh, err := f.p.Addresses.Learn(a)
 		if err != nil {
 			f.p.Log.Debug("invalid addresses", zap.String("from", address), zap.Error(err))
 		}
@@ -123,7 +123,7 @@ func (f *Discovery) announceRound(met map[string]uint64) (news bool) {
 		}
 	}
 	wg.Wait()
-	return news || f.p.Book.Number() != number // a member knew a newer record of this one
+	return news || f.p.Addresses.Number() != number // a member knew a newer record of this one
 }
 
 // Answer handles another member's announcement.
@@ -132,9 +132,9 @@ func (f *Discovery) Answer(_ context.Context, who pki.Peer, body []byte) (any, e
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
-	was := f.p.Book.ClusterAddress(who.Name)
-	a, err := f.p.Book.Reply(q)
-	if is := f.p.Book.ClusterAddress(who.Name); was != "" && is != was {
+	was := f.p.Addresses.ClusterAddress(who.Name)
+	a, err := f.p.Addresses.Reply(q)
+	if is := f.p.Addresses.ClusterAddress(who.Name); was != "" && is != was {
 		f.verifyMove(who, was, is)
 	}
 	return a, err

@@ -28,7 +28,7 @@ func TestUnmetMembersAreMembers(t *testing.T) {
 	a.Cluster.Seeds = []pki.Seed{{Name: "b", ClusterAddress: nobody, GossipAddress: nobody}}
 	ctx, cancel := context.WithCancel(t.Context())
 	f := New(Deps{
-		Config: &config.Config{Name: "a", ClusterAddress: nobody}, Identity: a.Identity, Cluster: a.Cluster, Book: book,
+		Config: &config.Config{Name: "a", ClusterAddress: nobody}, Identity: a.Identity, Cluster: a.Cluster, Addresses: book,
 		Client: rpc.NewClient(a.Identity), Log: zap.NewNop(), Tasks: taskgroup.New(ctx),
 	})
 	ended := make(chan struct{})

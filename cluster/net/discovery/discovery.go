@@ -31,11 +31,11 @@ type Deps struct {
 	Config   *config.Config
 	Identity *pki.Identity
 	// Cluster is the stored cluster information. After Begin, only UpdateCluster may change it.
-	Cluster *pki.Cluster
-	Book    *addressbook.Book // addresses of the other members
-	Client  *rpc.Client
-	Log     *zap.Logger
-	Tasks   *taskgroup.Group
+	Cluster   *pki.Cluster
+	Addresses *addressbook.Table // addresses of the other members
+	Client    *rpc.Client
+	Log       *zap.Logger
+	Tasks     *taskgroup.Group
 }
 
 // Discovery finds the other members.
@@ -86,7 +86,7 @@ func (f *Discovery) Others() []pki.Seed {
 		f.mu.Lock()
 		all = slices.Clone(f.p.Cluster.Seeds) // no cluster state has been applied since startup
 		f.mu.Unlock()
-		for _, c := range f.p.Book.Contacts() {
+		for _, c := range f.p.Addresses.Contacts() {
 			if !slices.ContainsFunc(all, func(s pki.Seed) bool { return s.Name == c.Name }) {
 				all = append(all, pki.Seed{Name: c.Name})
 			}
@@ -94,7 +94,7 @@ func (f *Discovery) Others() []pki.Seed {
 	}
 	all = slices.DeleteFunc(all, func(s pki.Seed) bool { return s.Name == f.p.Config.Name })
 	for i, s := range all {
-		if c, ok := f.p.Book.Find(s.Name); ok {
+		if c, ok := f.p.Addresses.Find(s.Name); ok {
 			all[i].ClusterAddress, all[i].GossipAddress = c.ClusterAddress, c.GossipAddress
 		}
 	}
@@ -135,7 +135,7 @@ func (f *Discovery) saveMembers(members []pki.Seed) {
 	for i, m := range members {
 		names[i] = m.Name
 	}
-	if err := f.p.Book.Retain(names); err != nil {
+	if err := f.p.Addresses.Retain(names); err != nil {
 		f.p.Log.Warn("delete the addresses of removed members", zap.Error(err))
 	}
 	f.mu.Lock()

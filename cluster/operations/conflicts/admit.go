@@ -58,7 +58,7 @@ func ForHosts(a raftstate.Assignment, hosts []string) Request {
 	switch {
 	case a.Mode != raftstate.Protected || slices.Contains(hosts, a.Replica.Host):
 		return Request{Operation: Move}
-	case len(hosts) == 1 || !a.Spec.KeepsState():
+	case len(hosts) == 1 || !a.Spec.HasWritableDisk():
 		return Request{DropReplica, a.Replica.Host}
 	}
 	return Request{Move, a.Replica.Host}
@@ -71,12 +71,12 @@ func ForHardware(a raftstate.Assignment, h raftstate.Hardware) (Request, bool) {
 	if refused != "" {
 		return Request{}, false
 	}
-	after := with.Plugged().Spec
+	after := with.AfterHotplug().Spec
 	if !a.Runs() { // a deferred change would take effect with a restore
 		after = with.Next()
 	}
 	if !slices.Equal(a.Spec.DiskBytes(), after.DiskBytes()) || !slices.Equal(a.Spec.DiskIDs(), after.DiskIDs()) {
 		return Request{Operation: DiskChange}, true
 	}
-	return Request{Operation: HardwareChange}, len(a.Spec.Unlike(after)) > 0
+	return Request{Operation: HardwareChange}, len(a.Spec.HardwareDifferences(after)) > 0
 }

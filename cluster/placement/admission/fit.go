@@ -138,11 +138,11 @@ func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) erro
 
 // PendingWarnings returns warnings about hardware changes that have not taken effect yet.
 func PendingWarnings(a raftstate.Assignment) (warnings []string) {
-	later := a.Plugged()
-	if waits := later.Waits(Size); len(waits) > 0 {
-		warnings = append(later.NeedStop(), "pending until the guest is stopped and started: "+strings.Join(waits, ", "))
+	later := a.AfterHotplug()
+	if waits := later.PendingChanges(Size); len(waits) > 0 {
+		warnings = append(later.HotplugBlockers(), "pending until the guest is stopped and started: "+strings.Join(waits, ", "))
 	}
-	if coming := a.Plugs(Size); len(coming) > 0 {
+	if coming := a.PendingHotplugs(Size); len(coming) > 0 {
 		warnings = append(warnings, "pending until hot plug succeeds or the guest is stopped: "+strings.Join(coming, ", "))
 	}
 	return warnings

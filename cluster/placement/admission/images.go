@@ -128,7 +128,7 @@ func moveToFront(host string, hosts []string) []string {
 // OnlyImage returns a leaving host that may have the only image of a guest that was never started, or "" if there is
 // none.
 func (h *Hosts) OnlyImage(ctx context.Context, a raftstate.Assignment, leaves func(host string) bool) string {
-	if a.Term > 0 || !a.Spec.KeepsState() {
+	if a.Term > 0 || !a.Spec.HasWritableDisk() {
 		return ""
 	}
 	var only string
@@ -180,7 +180,7 @@ func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error
 // another host after the guest was created, or if its copy would overwrite its disk (checkDevices).
 func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 	first := a.CurrentDisk.Host
-	if a.Term > 0 || !a.Spec.KeepsState() || !h.reachable(first) {
+	if a.Term > 0 || !a.Spec.HasWritableDisk() || !h.reachable(first) {
 		return nil
 	}
 	q := imageRequest{Guest: a.Guest, Spec: a.Spec, Created: a.Created}

@@ -75,12 +75,12 @@ var table = [obstacles][purposes]answer{
 // Candidate holds what is known about a host as the location of one guest. Unknown facts never make it ineligible.
 type Candidate struct {
 	Host        string
-	Unfit       string            // why its CPU can't run the guest
-	Out         []raftstate.Out   // its quarantine entries
-	Maintenance *maintenance.Host // nil if it is not in maintenance
-	Silent      string            // why its daemon does not respond
-	Ends        bool              // its daemon is evacuating its guests
-	CutOff      string            // why the guest would have no network there
+	Unfit       string                 // why its CPU can't run the guest
+	Out         []raftstate.Quarantine // its quarantine entries
+	Maintenance *maintenance.Host      // nil if it is not in maintenance
+	Silent      string                 // why its daemon does not respond
+	Ends        bool                   // its daemon is evacuating its guests
+	CutOff      string                 // why the guest would have no network there
 }
 
 // Ineligible returns why a host is not eligible for a purpose, or "".
@@ -124,11 +124,11 @@ func (p *Candidate) describe(o obstacle) string {
 }
 
 // kindOf returns the obstacle for a quarantine entry. An unknown kind from a later version is treated as the worst.
-func kindOf(o raftstate.Out) obstacle {
+func kindOf(o raftstate.Quarantine) obstacle {
 	switch o.Kind {
-	case raftstate.OutFailing:
+	case raftstate.QuarantineFailing:
 		return failing
-	case raftstate.OutFlapping:
+	case raftstate.QuarantineFlapping:
 		return flapping
 	}
 	return fenced

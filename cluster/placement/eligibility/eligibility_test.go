@@ -16,23 +16,23 @@ var update = flag.Bool("update", false, "rewrite the generated blocks of the man
 // with is b as a place with some obstacles.
 func with(all ...obstacle) Candidate {
 	p := Candidate{Host: "b"}
-	out := func(k raftstate.OutKind) {
-		p.Out = append(p.Out, raftstate.Out{Host: "b", Kind: k, By: "a", Reason: "a test"})
+	out := func(k raftstate.QuarantineKind) {
+		p.Out = append(p.Out, raftstate.Quarantine{Host: "b", Kind: k, By: "a", Reason: "a test"})
 	}
 	for _, o := range all {
 		switch o {
 		case unfit:
 			p.Unfit = "its processor lacks avx2"
 		case fenced:
-			out(raftstate.OutFencing)
+			out(raftstate.QuarantineFencing)
 		case unresponsive:
 			p.Silent = "it does not answer"
 		case shuttingDown:
 			p.Ends = true
 		case failing:
-			out(raftstate.OutFailing)
+			out(raftstate.QuarantineFailing)
 		case flapping:
-			out(raftstate.OutFlapping)
+			out(raftstate.QuarantineFlapping)
 		case inMaintenance:
 			p.Maintenance = &maintenance.Host{Name: "b"}
 		case cutOff:
@@ -57,7 +57,7 @@ func TestBars(t *testing.T) {
 			}
 		}
 	}
-	later := Candidate{Host: "b", Out: []raftstate.Out{{Host: "b", Kind: "haunted", By: "a"}}}
+	later := Candidate{Host: "b", Out: []raftstate.Quarantine{{Host: "b", Kind: "haunted", By: "a"}}}
 	if later.Ineligible(LastResort) == "" {
 		t.Error("a reason of a later version is taken for a slight one")
 	}

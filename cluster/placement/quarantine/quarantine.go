@@ -47,7 +47,7 @@ type Deps struct {
 	Tasks    *taskgroup.Group
 
 	// Out lists the quarantined hosts, according to this member's log.
-	Out func() []raftstate.Out
+	Out func() []raftstate.Quarantine
 	// Unfit returns why a host's CPU can't run a guest, or "".
 	Unfit func(a raftstate.Assignment, host string) string
 	// Document returns a replicated document, according to this member's log.
@@ -68,7 +68,7 @@ type Quarantine struct {
 
 type reason struct {
 	host string
-	kind raftstate.OutKind
+	kind raftstate.QuarantineKind
 }
 
 // New returns a Quarantine.
@@ -84,14 +84,14 @@ func (c *Quarantine) Observe(a raftstate.Assignment, exists, live bool) (was raf
 	was, lost, flapping := c.faults.Update(fencing.Boot(), a, exists, live)
 	c.mu.Unlock()
 	if flapping {
-		c.Impose(raftstate.OutFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.deps.Flapping.Faults, c.deps.Flapping.Within))
+		c.Impose(raftstate.QuarantineFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.deps.Flapping.Faults, c.deps.Flapping.Within))
 	}
 	return was, lost
 }
 
 // Impose proposes to quarantine a host, retrying until the cluster has decided. It does not block. It returns false if
 // the same proposal is in progress.
-func (c *Quarantine) Impose(kind raftstate.OutKind, host, why string) bool {
+func (c *Quarantine) Impose(kind raftstate.QuarantineKind, host, why string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	about := reason{host, kind}
@@ -99,7 +99,7 @@ func (c *Quarantine) Impose(kind raftstate.OutKind, host, why string) bool {
 		return false
 	}
 	c.proposing[about] = c.deps.Tasks.Go(func() {
-		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.ProcessID{Host: c.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: why})
+		c.propose(raftstate.Command{Kind: raftstate.QuarantineHost, ID: rand.Text(), Out: kind, By: raftstate.ProcessID{Host: c.deps.Host}, Other: raftstate.ProcessID{Host: host}, Reason: why})
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.proposing, about)
@@ -136,8 +136,8 @@ func (c *Quarantine) LogChanges() (changed bool) {
 }
 
 // On returns the quarantine entries of a host.
-func (c *Quarantine) On(host string) []raftstate.Out {
-	return slices.DeleteFunc(slices.Clone(c.deps.Out()), func(o raftstate.Out) bool { return o.Host != host })
+func (c *Quarantine) On(host string) []raftstate.Quarantine {
+	return slices.DeleteFunc(slices.Clone(c.deps.Out()), func(o raftstate.Quarantine) bool { return o.Host != host })
 }
 
 // Maintenance returns a host's maintenance, if it is in one.

@@ -26,7 +26,7 @@ type quorum struct {
 	mu    sync.Mutex
 	lost  int // proposals that don't reach it
 	asked int
-	out   []raftstate.Out
+	out   []raftstate.Quarantine
 }
 
 func (q *quorum) propose(_ context.Context, c raftstate.Command) (raftstate.Verdict, error) {
@@ -35,11 +35,11 @@ func (q *quorum) propose(_ context.Context, c raftstate.Command) (raftstate.Verd
 	if q.asked++; q.asked <= q.lost {
 		return raftstate.Verdict{}, errors.New("no quorum")
 	}
-	q.out = append(q.out, raftstate.Out{Host: c.Other.Host, Kind: c.Out, By: c.By.Host, Reason: c.Reason, Since: uint64(q.asked)})
+	q.out = append(q.out, raftstate.Quarantine{Host: c.Other.Host, Kind: c.Out, By: c.By.Host, Reason: c.Reason, Since: uint64(q.asked)})
 	return raftstate.Verdict{Applied: true}, nil
 }
 
-func (q *quorum) list() []raftstate.Out {
+func (q *quorum) list() []raftstate.Quarantine {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.out
@@ -77,7 +77,7 @@ func TestAFlappingHostIsKeptOut(t *testing.T) {
 			a.Term += 2
 			c.Observe(a, true, true)
 		}
-		if !c.Impose(raftstate.OutFailing, "a", "old") || c.Impose(raftstate.OutFailing, "a", "older") {
+		if !c.Impose(raftstate.QuarantineFailing, "a", "old") || c.Impose(raftstate.QuarantineFailing, "a", "older") {
 			t.Error("one reason is proposed once at a time")
 		}
 		if c.LogChanges() || c.Ineligible(any, "a", eligibility.NewReplica) != "" {
@@ -109,7 +109,7 @@ func TestTheEndOfTheDaemon(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		q := &quorum{lost: 1 << 30}
 		c := newQuarantine(ctx, q)
-		c.Impose(raftstate.OutFailing, "a", "old")
+		c.Impose(raftstate.QuarantineFailing, "a", "old")
 		time.Sleep(time.Minute)
 		end()
 		c.deps.Tasks.Wait()

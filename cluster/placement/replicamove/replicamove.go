@@ -89,7 +89,7 @@ const maxInterruptions = 10
 func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 	if m.GivenUp != "" {
 		// A guest without a replica keeps every host that could give it one.
-		if a.Mode != raftstate.Solo && !slices.Equal(a.Spec.Hosts, m.Before) && raftstate.Holds(a, notIn(m.Before)) == "" {
+		if a.Mode != raftstate.Solo && !slices.Equal(a.Spec.Hosts, m.Before) && raftstate.NeedsHost(a, notIn(m.Before)) == "" {
 			return Restore, ""
 		}
 		return Wait, ""
@@ -98,7 +98,7 @@ func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 	if protects {
 		after.Mode, after.Replica = raftstate.Solo, raftstate.ProcessID{}
 	}
-	switch holds := raftstate.Holds(after, notIn(m.Hosts)); {
+	switch holds := raftstate.NeedsHost(after, notIn(m.Hosts)); {
 	case m.ForMaintenance() && (!f.Maintenance || !protects):
 		return Forget, ""
 	case holds != "":

@@ -212,7 +212,7 @@ func state(p *clusterview.Guest, g *placement.Guest) placement.State {
 		return placement.Stopped
 	case !a.Runs() || a.IsGone(a.Primary) || g.Primary == placement.None:
 		return placement.Down
-	case a.Mode == raftstate.Solo && raftstate.Holds(*a, func(host string) bool { return host != a.Primary.Host }) != "":
+	case a.Mode == raftstate.Solo && raftstate.NeedsHost(*a, func(host string) bool { return host != a.Primary.Host }) != "":
 		return placement.Down // its list can't change until the new primary has marked its disk
 	case a.Mode == raftstate.Solo:
 		return placement.Solo

@@ -50,13 +50,13 @@ type Change struct {
 
 const (
 	// MaxBodyBytes limits the size of a document, and maxDocuments the number of documents per kind.
-	BodyMax      = 16 << 10
-	documentsMax = 4096
-	kindsMax     = 64
-	nameMax      = 200
-	byMax        = 200
-	// bytesMax limits the total size of all bodies, because every snapshot contains the whole table.
-	bytesMax = 16 << 20
+	MaxBodyBytes = 16 << 10
+	maxDocuments = 4096
+	maxKinds     = 64
+	maxNameBytes = 200
+	maxByBytes   = 200
+	// maxTotalBytes limits the total size of all bodies, because every snapshot contains the whole table.
+	maxTotalBytes = 16 << 20
 )
 
 var kindSyntax = regexp.MustCompile(`^[a-z][a-z0-9-]{0,30}$`)
@@ -80,14 +80,14 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 	if err := c.check(); err != nil {
 		return err.Error()
 	}
-	old, there := t.Documents[c.Kind][c.Name]
+	old, exists := t.Documents[c.Kind][c.Name]
 	remove := len(c.Body) == 0
 	switch {
-	case there && !remove && old.Version > c.Seen && old.same(c), !there && remove && t.Removed[c.Kind] > c.Seen:
+	case exists && !remove && old.Version > c.Seen && old.isResultOf(c), !exists && remove && t.Removed[c.Kind] > c.Seen:
 		return ""
 	case old.Version != c.Replaces:
 		return fmt.Sprintf("%s %q was changed by somebody else at the same moment; look at it again", c.Kind, c.Name)
-	case remove && !there:
+	case remove && !exists:
 		return fmt.Sprintf("there is no %s %q", c.Kind, c.Name)
 	case remove:
 		delete(t.Documents[c.Kind], c.Name)
@@ -102,14 +102,14 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 		}
 		t.Removed[c.Kind] = index
 		return ""
-	case !there && t.Removed[c.Kind] > c.Seen:
+	case !exists && t.Removed[c.Kind] > c.Seen:
 		return fmt.Sprintf("a %s was removed at the same moment; try again", c.Kind)
-	case !there && len(t.Documents[c.Kind]) >= documentsMax:
-		return fmt.Sprintf("there are %d documents of the kind %s already", documentsMax, c.Kind)
-	case !t.knows(c.Kind) && t.kinds() >= kindsMax:
-		return fmt.Sprintf("there are %d kinds of documents already", kindsMax)
-	case t.bytes()-len(old.Body)+len(c.Body) > bytesMax:
-		return fmt.Sprintf("the documents have %d MiB already, which is the most that is kept", bytesMax>>20)
+	case !exists && len(t.Documents[c.Kind]) >= maxDocuments:
+		return fmt.Sprintf("there are %d documents of the kind %s already", maxDocuments, c.Kind)
+	case !t.hasKind(c.Kind) && t.kinds() >= maxKinds:
+		return fmt.Sprintf("there are %d kinds of documents already", maxKinds)
+	case t.bytes()-len(old.Body)+len(c.Body) > maxTotalBytes:
+		return fmt.Sprintf("the documents have %d MiB already, which is the most that is kept", maxTotalBytes>>20)
 	}
 	if t.Documents == nil {
 		t.Documents = map[string]map[string]Document{}
@@ -121,7 +121,7 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 	return ""
 }
 
-func (t *Table) knows(kind string) bool {
+func (t *Table) hasKind(kind string) bool {
 	_, removed := t.Removed[kind]
 	return removed || t.Documents[kind] != nil
 }
@@ -145,7 +145,7 @@ func (t *Table) bytes() (n int) {
 	return n
 }
 
-func (d Document) same(c Change) bool {
+func (d Document) isResultOf(c Change) bool {
 	return bytes.Equal(d.Body, c.Body) && d.By == c.By && d.AtUnix == c.AtUnix
 }
 
@@ -153,14 +153,14 @@ func (c Change) check() error {
 	switch {
 	case !kindSyntax.MatchString(c.Kind):
 		return fmt.Errorf("%q can't be a kind of documents", c.Kind)
-	case c.Name == "" || len(c.Name) > nameMax || !utf8.ValidString(c.Name):
-		return fmt.Errorf("the name of a %s has 1 to %d bytes of UTF-8, not %d", c.Kind, nameMax, len(c.Name))
-	case len(c.Body) > BodyMax:
-		return fmt.Errorf("%s %q has %d bytes; at most %d are possible", c.Kind, c.Name, len(c.Body), BodyMax)
+	case c.Name == "" || len(c.Name) > maxNameBytes || !utf8.ValidString(c.Name):
+		return fmt.Errorf("the name of a %s has 1 to %d bytes of UTF-8, not %d", c.Kind, maxNameBytes, len(c.Name))
+	case len(c.Body) > MaxBodyBytes:
+		return fmt.Errorf("%s %q has %d bytes; at most %d are possible", c.Kind, c.Name, len(c.Body), MaxBodyBytes)
 	case len(c.Body) > 0 && !json.Valid(c.Body):
 		return fmt.Errorf("%s %q is no JSON", c.Kind, c.Name)
-	case len(c.By) > byMax || !utf8.ValidString(c.By):
-		return fmt.Errorf("who changes %s %q has a name of %d bytes; at most %d are possible", c.Kind, c.Name, len(c.By), byMax)
+	case len(c.By) > maxByBytes || !utf8.ValidString(c.By):
+		return fmt.Errorf("who changes %s %q has a name of %d bytes; at most %d are possible", c.Kind, c.Name, len(c.By), maxByBytes)
 	}
 	return nil
 }
@@ -186,12 +186,12 @@ func (t *Table) List(kind string) []Document {
 
 // Check validates a decoded table, such as one from a snapshot.
 func (t *Table) Check() error {
-	if t.kinds() > kindsMax {
-		return fmt.Errorf("%d kinds of documents; at most %d are kept", t.kinds(), kindsMax)
+	if t.kinds() > maxKinds {
+		return fmt.Errorf("%d kinds of documents; at most %d are kept", t.kinds(), maxKinds)
 	}
 	for kind, documents := range t.Documents {
-		if len(documents) > documentsMax {
-			return fmt.Errorf("%d documents of the kind %s; at most %d are kept", len(documents), kind, documentsMax)
+		if len(documents) > maxDocuments {
+			return fmt.Errorf("%d documents of the kind %s; at most %d are kept", len(documents), kind, maxDocuments)
 		}
 		for name, d := range documents {
 			if d.Kind != kind || d.Name != name || len(d.Body) == 0 {

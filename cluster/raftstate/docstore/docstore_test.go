@@ -35,7 +35,7 @@ func TestChanges(t *testing.T) {
 		"a late removal spares what is posted":  {[]step{{3, first, ""}, {4, remove, ""}, {5, post(`2`, 0, 4), ""}, {6, remove, "somebody else"}}, "2"},
 		"a removal of what was never there":     {[]step{{3, post("", 0, 2), "there is no note"}}, ""},
 		"no JSON":                               {[]step{{3, post(`{`, 0, 0), "no JSON"}}, ""},
-		"too long":                              {[]step{{3, post(`"`+strings.Repeat("x", BodyMax)+`"`, 0, 0), "at most"}}, ""},
+		"too long":                              {[]step{{3, post(`"`+strings.Repeat("x", MaxBodyBytes)+`"`, 0, 0), "at most"}}, ""},
 		"a kind that is none":                   {[]step{{3, Change{Kind: "A b", Name: "n", Body: json.RawMessage("1")}, "can't be a kind"}}, ""},
 		"a name that is none":                   {[]step{{3, Change{Kind: "note", Body: json.RawMessage("1")}, "1 to 200"}}, ""},
 		"spaces and signs are as in a snapshot": {[]step{{3, post(`{ "a" : "<" }`, 0, 0), ""}}, `{"a":"\u003c"}`},
@@ -65,24 +65,24 @@ func TestChanges(t *testing.T) {
 
 func TestStoreLimits(t *testing.T) {
 	var table Table
-	for i := range documentsMax + 1 {
+	for i := range maxDocuments + 1 {
 		refused := table.Apply(Change{Kind: "note", Name: fmt.Sprint(i), Body: json.RawMessage("1")}, uint64(i+1))
-		if (refused == "") != (i < documentsMax) {
+		if (refused == "") != (i < maxDocuments) {
 			t.Fatalf("document %d: %q", i, refused)
 		}
 	}
 	table = Table{}
-	for i := range kindsMax + 1 {
+	for i := range maxKinds + 1 {
 		c := Change{Kind: fmt.Sprintf("k%d", i), Name: "n", Body: json.RawMessage("1")}
-		if refused := table.Apply(c, uint64(i+1)); (refused == "") != (i < kindsMax) {
+		if refused := table.Apply(c, uint64(i+1)); (refused == "") != (i < maxKinds) {
 			t.Fatalf("kind %d: %q", i, refused)
 		}
 	}
 	table = Table{}
-	body := json.RawMessage(`"` + strings.Repeat("x", BodyMax-2) + `"`)
-	for i := range bytesMax/BodyMax + 1 {
+	body := json.RawMessage(`"` + strings.Repeat("x", MaxBodyBytes-2) + `"`)
+	for i := range maxTotalBytes/MaxBodyBytes + 1 {
 		refused := table.Apply(Change{Kind: "note", Name: fmt.Sprint(i), Body: body}, uint64(i+1))
-		if (refused == "") != (i < bytesMax/BodyMax) {
+		if (refused == "") != (i < maxTotalBytes/MaxBodyBytes) {
 			t.Fatalf("document %d of %d bytes: %q", i, len(body), refused)
 		}
 	}
@@ -91,7 +91,7 @@ func TestStoreLimits(t *testing.T) {
 // A snapshot writes some characters with six bytes. What is in the document store has room in it, or else no member could read it.
 func TestASnapshotHasRoomForADocument(t *testing.T) {
 	var table Table
-	for i, n := range []int{10, BodyMax/6 - 1, BodyMax/6 + 1, BodyMax - 2} {
+	for i, n := range []int{10, MaxBodyBytes/6 - 1, MaxBodyBytes/6 + 1, MaxBodyBytes - 2} {
 		refused := table.Apply(Change{Kind: "note", Name: fmt.Sprint(i), Body: json.RawMessage(`"` + strings.Repeat("<", n) + `"`)}, uint64(i+1))
 		if err := table.Check(); (refused == "") != (i < 2) || err != nil {
 			t.Errorf("%d characters: %q, %v", n, refused, err)

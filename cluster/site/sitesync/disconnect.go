@@ -34,7 +34,7 @@ func (h *heartbeat) disconnect(ctx context.Context, guest string) error {
 	var change raftstate.Hardware
 	for i, nic := range a.Spec.Nets {
 		if !nic.Pulled {
-			change.Cards = append(change.Cards, raftstate.CardChange{Card: i, Cable: raftstate.Pulled})
+			change.Cards = append(change.Cards, raftstate.NICConnectionChange{Card: i, Cable: raftstate.Pulled})
 		}
 	}
 	if len(change.Cards) == 0 || !a.Runs() && a.Desired == raftstate.DesiredStopped {

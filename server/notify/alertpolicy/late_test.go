@@ -236,7 +236,7 @@ func TestLateAddressesHaveALimit(t *testing.T) {
 	r = r.Missed(Message{Over: news[:10]}, 1, misses).Missed(Message{New: news[10:]}, 2, misses)
 	b, err := json.Marshal(r)
 	var back Record
-	if err != nil || len(b) > docstore.BodyMax || json.Unmarshal(b, &back) != nil || back.ActiveCount() != 20 || len(back.Late) != 20 {
+	if err != nil || len(b) > docstore.MaxBodyBytes || json.Unmarshal(b, &back) != nil || back.ActiveCount() != 20 || len(back.Late) != 20 {
 		t.Errorf("%d bytes, %v, %d told, %d late", len(b), err, back.ActiveCount(), len(back.Late))
 	}
 }

@@ -173,7 +173,7 @@ func TestRecordsHaveALimit(t *testing.T) {
 		r = r.Failed(fmt.Sprint("host", i), int64(i), long)
 	}
 	b, err := json.Marshal(r)
-	if err != nil || len(b) > docstore.BodyMax {
+	if err != nil || len(b) > docstore.MaxBodyBytes {
 		t.Fatalf("%d bytes, %v", len(b), err)
 	}
 	var back Record

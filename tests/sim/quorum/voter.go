@@ -81,13 +81,13 @@ func (v *voter) take() func(raft.RPC) {
 	return func(rpc raft.RPC) {
 		ok := true
 		if !unguarded {
-			rpc.Command, ok = consensus.Ballot(rpc.Command, id, r.GetConfiguration().Configuration().Servers)
+			rpc.Command, ok = consensus.FilterVoteRequest(rpc.Command, id, r.GetConfiguration().Configuration().Servers)
 		}
 		if !ok {
 			rpc.Respond(nil, errNoVote)
 			return
 		}
-		consensus.Hand(rpc, r, log, t.give)
+		consensus.DispatchRPC(rpc, r, log, t.give)
 	}
 }
 

@@ -39,7 +39,7 @@ var (
 )
 
 // evaluateMembers checks the cluster that decides which host runs a guest.
-func evaluateMembers(s *console.ClusterStatus, quarantined []raftstate.Out, here, there string) []qualify.Check {
+func evaluateMembers(s *console.ClusterStatus, quarantined []raftstate.Quarantine, here, there string) []qualify.Check {
 	checks := []qualify.Check{evaluateQuorum(s), evaluateVersions(s.Members)}
 	for _, o := range quarantined {
 		if o.Host == here || o.Host == there {

@@ -56,10 +56,10 @@ func TestMembers(t *testing.T) {
 		change(s)
 		return s
 	}
-	out := []raftstate.Out{{Host: "b", Kind: raftstate.OutFlapping, Reason: "it has lost guests"}, {Host: "c", Kind: raftstate.OutFlapping}}
+	out := []raftstate.Quarantine{{Host: "b", Kind: raftstate.QuarantineFlapping, Reason: "it has lost guests"}, {Host: "c", Kind: raftstate.QuarantineFlapping}}
 	for _, c := range []struct {
 		name   string
-		out    []raftstate.Out
+		out    []raftstate.Quarantine
 		change func(*console.ClusterStatus)
 		want   []answer
 	}{

@@ -41,7 +41,7 @@ type pair struct {
 	Options
 	here        string // this host's name
 	status      *console.ClusterStatus
-	quarantined []raftstate.Out
+	quarantined []raftstate.Quarantine
 	a, b        *console.Survey // surveys of this host and of the other
 	run         *steps.Runner
 }

@@ -155,7 +155,7 @@ func Decide(v View) Steps {
 	}
 	allGone := a.Runs() && a.IsGone(a.Primary) && (a.Mode == raftstate.Solo || a.IsGone(a.Replica))
 	switch {
-	case a.Suspended.Stands():
+	case a.Suspended.Active():
 		v.suspended(&p)
 	case a.Mode == raftstate.Stopped || allGone:
 		v.idle(&p, allGone)
@@ -267,7 +267,7 @@ func (v View) idle(p *Steps, allGone bool) {
 // StartBlocker returns why this host may not start the guest from its disks, or "" if it may.
 func (v View) StartBlocker() string {
 	a := v.Guest
-	if !a.Spec.KeepsState() {
+	if !a.Spec.HasWritableDisk() {
 		if a.CurrentDisk.Host != v.Host {
 			return fmt.Sprintf("%s starts it", a.CurrentDisk.Host)
 		}

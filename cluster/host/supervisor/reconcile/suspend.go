@@ -69,7 +69,7 @@ func (v View) imageReports() []raftstate.Command {
 	case v.Disk.Missing != "":
 		// The right storage may return. Only the preferred host makes way for the other, so that both never give up
 		// their images at once.
-		if a.Desired != raftstate.DesiredRunning || len(s.Hosts) == 1 || a.Resumer(s.Has) != v.Host {
+		if a.Desired != raftstate.DesiredRunning || len(s.Hosts) == 1 || a.ResumeHost(s.Has) != v.Host {
 			return nil
 		}
 		c.Reason = v.Disk.Missing

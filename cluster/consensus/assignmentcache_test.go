@@ -131,26 +131,26 @@ func TestWhoOverseesAndIsAsked(t *testing.T) {
 		servers = append(servers, s)
 	}
 	servers[19].ID = raft.ServerID(raftID(pki.RoleWitness, "spare", "1"))
-	if got := overseers(servers[:AllOversee]); got != nil {
+	if got := monitorNames(servers[:MaxAllMonitors]); got != nil {
 		t.Errorf("of a small cluster: %v", got)
 	}
-	if got := overseers(servers); !slices.Equal(got, []string{"h0", "h1", "h2", "h3", "h4", "spare"}) {
+	if got := monitorNames(servers); !slices.Equal(got, []string{"h0", "h1", "h2", "h3", "h4", "spare"}) {
 		t.Errorf("of a large one: %v", got)
 	}
-	w, now := memberHealth{away: map[raft.ServerID]time.Time{}}, time.Now()
+	w, now := memberHealth{unhealthySince: map[raft.ServerID]time.Time{}}, time.Now()
 	asks := func(what string, want int) {
 		t.Helper()
-		if got := len(w.toAsk(servers, now)); got != want {
+		if got := len(w.serversToPoll(servers, now)); got != want {
 			t.Errorf("%s: the leader asks %d, want %d", what, got, want)
 		}
 	}
 	asks("at first", 20)
 	asks("while all voters are well", 6)
-	w.away[servers[9].ID] = now
+	w.unhealthySince[servers[9].ID] = now
 	asks("while a host that stands by is away", 6)
-	now = now.Add(standbysEvery)
+	now = now.Add(standbyPollInterval)
 	asks("from time to time", 20)
-	w.away[servers[1].ID] = now
+	w.unhealthySince[servers[1].ID] = now
 	asks("while a voter is away", 20)
 	servers[1].Suffrage = raft.Nonvoter
 	asks("while its seat is empty", 20)

@@ -11,7 +11,7 @@ import (
 
 // holdsMemory reports whether a process or a saved image may hold the guest's memory, which is valid only for the
 // current hardware.
-func (a Assignment) holdsMemory() bool { return a.Mode != Stopped || a.Suspended.Stands() }
+func (a Assignment) holdsMemory() bool { return a.Mode != Stopped || a.Suspended.Active() }
 
 // Next returns the guest's spec with the pending changes applied.
 func (a Assignment) Next() Spec {
@@ -21,7 +21,7 @@ func (a Assignment) Next() Spec {
 
 // With returns the assignment with the hardware change applied or queued, or why the change is rejected.
 func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
-	if h.Devices() || h.TakeBack && a.Waiting.Devices() {
+	if h.ChangesDevices() || h.TakeBack && a.Waiting.ChangesDevices() {
 		a.Plugging = Plugging{Turn: a.Plugging.Turn + 1}
 	}
 	if h.TakeBack {
@@ -30,20 +30,20 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	if h, refused = a.splitDrops(h); refused != "" {
 		return a, refused
 	}
-	if h, refused = a.place(h); refused != "" {
+	if h, refused = a.assignSlots(h); refused != "" {
 		return a, refused
 	}
 	if !a.holdsMemory() {
-		if h.cold(a.Spec) && a.Desired != DesiredStopped {
+		if h.needsRestart(a.Spec) && a.Desired != DesiredStopped {
 			return a, "the guest is about to start; stop it first"
 		}
-		refused = a.fit(h.unplugged())
+		refused = a.applyHardware(h.unplugged())
 		return a, refused
 	}
-	if a.Suspended.Stands() && !a.Spec.has(Hardware{DiskBytes: h.DiskBytes}) {
-		return a, a.KeepsMachine()
+	if a.Suspended.Active() && !a.Spec.reflects(Hardware{DiskBytes: h.DiskBytes}) {
+		return a, a.HardwareLocked()
 	}
-	if refused = a.fit(Hardware{DiskBytes: h.DiskBytes, Cards: h.Cards}); refused != "" {
+	if refused = a.applyHardware(Hardware{DiskBytes: h.DiskBytes, Cards: h.Cards}); refused != "" {
 		return a, refused
 	}
 	h.DiskBytes, h.Cards = nil, nil
@@ -94,41 +94,41 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 		w.BootDisk = next.BootDisk
 	}
 	disks := min(len(a.Spec.Disks)-len(a.Waiting.RemoveDisks), len(before.Disks)-len(h.RemoveDisks))
-	cards := min(len(a.Spec.Nets)-len(a.Waiting.RemoveCards), len(before.Nets)-len(h.RemoveCards))
-	w.DiskBuses = otherBuses(a.Spec.Disks, next.Disks[:disks])
-	w.PhysicalBlocks, w.NICs = otherPhysicalBlocks(a.Spec.Disks, next.Disks[:disks]), otherNICs(a.Spec.Nets, next.Nets[:cards])
-	w.RemoveDisks, w.AddDisks = exchange(a.Spec.Disks, next.Disks, disks)
-	w.RemoveCards, w.AddCards = exchange(a.Spec.Nets, next.Nets, cards)
+	nics := min(len(a.Spec.Nets)-len(a.Waiting.RemoveCards), len(before.Nets)-len(h.RemoveCards))
+	w.DiskBuses = diffBuses(a.Spec.Disks, next.Disks[:disks])
+	w.PhysicalBlocks, w.NICs = diffPhysicalBlocks(a.Spec.Disks, next.Disks[:disks]), diffNICs(a.Spec.Nets, next.Nets[:nics])
+	w.RemoveDisks, w.AddDisks = diffDevices(a.Spec.Disks, next.Disks, disks)
+	w.RemoveCards, w.AddCards = diffDevices(a.Spec.Nets, next.Nets, nics)
 	a.Waiting = w
 	return a, ""
 }
 
 // diffDevices returns the devices to remove and add to turn current into next, given that the first keep devices
 // remain.
-func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
-	for n := stay; n < len(now); n++ {
+func diffDevices[T any](current, next []T, keep int) (remove []int, add []T) {
+	for n := keep; n < len(current); n++ {
 		remove = append(remove, n)
 	}
-	return remove, append(add, next[stay:]...)
+	return remove, append(add, next[keep:]...)
 }
 
-// fit applies a hardware change to the Spec immediately.
-func (a *Assignment) fit(h Hardware) (refused string) {
+// applyHardware applies a hardware change to the Spec immediately.
+func (a *Assignment) applyHardware(h Hardware) (refused string) {
 	s, refused := a.Spec.with(h, a.Term)
 	if refused != "" {
 		return refused
 	}
 	// No host has a copy of these disks yet, so earlier markers are irrelevant.
-	if !a.Spec.KeepsState() && s.KeepsState() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) {
+	if !a.Spec.HasWritableDisk() && s.HasWritableDisk() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) {
 		a.CurrentDisk.Term, a.Unproven = 0, nil
 	}
 	a.Spec = s
 	return ""
 }
 
-// endWaiting applies the pending hardware changes if that is possible now.
-func (a *Assignment) endWaiting() {
-	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting.unplugged()) == "" {
+// applyPending applies the pending hardware changes if that is possible now.
+func (a *Assignment) applyPending() {
+	if !a.Waiting.IsZero() && !a.holdsMemory() && a.applyHardware(a.Waiting.unplugged()) == "" {
 		a.Waiting = Hardware{}
 	}
 }
@@ -142,11 +142,11 @@ func (h Hardware) clone() Hardware {
 	return h
 }
 
-// Waits returns human-readable descriptions of the pending changes. size formats a byte count.
-func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
+// PendingChanges returns human-readable descriptions of the pending changes. size formats a byte count.
+func (a Assignment) PendingChanges(size func(bytes uint64) string) (all []string) {
 	w := a.Waiting
-	add := func(is bool, format string, args ...any) {
-		if is {
+	add := func(cond bool, format string, args ...any) {
+		if cond {
 			all = append(all, fmt.Sprintf(format, args...))
 		}
 	}

@@ -2,19 +2,19 @@ package consensus
 
 import "slices"
 
-// seat is a server in the Raft configuration, as the leader sees it.
-type seat struct {
+// serverState is a server in the Raft configuration, as the leader sees it.
+type serverState struct {
 	id      string
 	witness bool
 	votes   bool
-	well    bool // responsive and caught up; always true for the leader
+	healthy bool // responsive and caught up; always true for the leader
 	lost    bool // unhealthy for longer than the grace period for voters
 }
 
-// step is one change to the Raft configuration.
-type step struct {
-	id   string
-	vote bool // true to promote, false to demote
+// suffrageChange is one change to the Raft configuration.
+type suffrageChange struct {
+	id      string
+	promote bool // true to promote, false to demote
 }
 
 // voterTarget returns how many of n members should vote. The number is odd, because an even number tolerates no more
@@ -29,53 +29,53 @@ func voterTarget(n int) int {
 	return 1
 }
 
-// nextStep returns the next change that improves the voters' fault tolerance, or false if there is none. It never
+// nextSuffrageChange returns the next change that improves the voters' fault tolerance, or false if there is none. It never
 // changes the leader. Non-voters replicate the log like the others, and act as standbys.
 //
 // Changes are made one at a time, and none may make a failure fatal that the cluster could survive before. So a lost
 // voter is demoted before its replacement is promoted; in the opposite order, the quorum would also need the new voter
 // until the lost one is demoted. If all members involved are healthy, promotion comes first, for the same reason.
-func nextStep(seats []seat, leader string) (step, bool) {
-	voters, target := 0, voterTarget(len(seats))
-	for _, s := range seats {
+func nextSuffrageChange(servers []serverState, leader string) (suffrageChange, bool) {
+	voters, target := 0, voterTarget(len(servers))
+	for _, s := range servers {
 		if s.votes {
 			voters++
 		}
 	}
-	spare, spares := nextVoter(seats)
-	var steps []step
-	for _, s := range seats {
+	spare, spares := nextVoter(servers)
+	var candidates []suffrageChange
+	for _, s := range servers {
 		if s.votes && s.lost && s.id != leader && (spares > 0 || voters > 3 && voters%2 == 0) {
-			steps = append(steps, step{id: s.id})
+			candidates = append(candidates, suffrageChange{id: s.id})
 		}
 	}
 	switch {
 	case voters < target:
 		// Grow only if the next odd number can be reached. The even number in between is less safe than either.
 		if spares >= 2 || spares == 1 && voters%2 == 0 {
-			steps = append(steps, step{spare.id, true})
+			candidates = append(candidates, suffrageChange{spare.id, true})
 		}
 	case voters > target && voters%2 == 0:
-		steps = append(steps, step{id: surplus(seats, leader)})
-	case voters%2 == 1 && spares > 0 && (spare.witness && witnesses(seats) == 0 || !spare.witness && witnesses(seats) > 1):
+		candidates = append(candidates, suffrageChange{id: voterToDemote(servers, leader)})
+	case voters%2 == 1 && spares > 0 && (spare.witness && votingWitnesses(servers) == 0 || !spare.witness && votingWitnesses(servers) > 1):
 		// Exactly one witness should vote. It becomes the leader, so that the loss of a host needs no election. A
 		// second witness should not take a host's vote, so that hosts which reach each other but no witness keep a
 		// quorum. Another voter is demoted in the next step, so a leader that is the only voter makes no such swap.
-		if after := given(seats, spare.id); surplus(after, leader) != spare.id {
-			steps = append(steps, step{spare.id, true})
+		if after := withVoter(servers, spare.id); voterToDemote(after, leader) != spare.id {
+			candidates = append(candidates, suffrageChange{spare.id, true})
 		}
 	}
-	for _, next := range steps {
-		if next.id != "" && harmless(seats, next) {
+	for _, next := range candidates {
+		if next.id != "" && isSafeChange(servers, next) {
 			return next, true
 		}
 	}
-	return step{}, false
+	return suffrageChange{}, false
 }
 
 // withVoter returns a copy of servers in which id is a voter.
-func given(seats []seat, id string) []seat {
-	after := slices.Clone(seats)
+func withVoter(servers []serverState, id string) []serverState {
+	after := slices.Clone(servers)
 	for i := range after {
 		after[i].votes = after[i].votes || after[i].id == id
 	}
@@ -84,83 +84,83 @@ func given(seats []seat, id string) []seat {
 
 // nextVoter returns the best server to promote, and the number of eligible ones. It prefers a witness if no healthy
 // witness votes, then hosts, then other witnesses.
-func nextVoter(seats []seat) (best seat, ready int) {
-	first := witnesses(seats) == 0
-	for _, s := range seats {
-		if s.votes || !s.well {
+func nextVoter(servers []serverState) (best serverState, ready int) {
+	wantWitness := votingWitnesses(servers) == 0
+	for _, s := range servers {
+		if s.votes || !s.healthy {
 			continue
 		}
-		if ready++; ready == 1 || s.witness == first && best.witness != first {
+		if ready++; ready == 1 || s.witness == wantWitness && best.witness != wantWitness {
 			best = s
 		}
 	}
 	return best, ready
 }
 
-// witnesses counts the healthy voters that are witnesses.
-func witnesses(seats []seat) int {
+// votingWitnesses counts the healthy voters that are witnesses.
+func votingWitnesses(servers []serverState) int {
 	n := 0
-	for _, s := range seats {
-		if s.votes && s.well && s.witness {
+	for _, s := range servers {
+		if s.votes && s.healthy && s.witness {
 			n++
 		}
 	}
 	return n
 }
 
-// surplus returns the best voter to demote: an unhealthy one, then a second witness, then a host.
-func surplus(seats []seat, leader string) string {
+// voterToDemote returns the best voter to demote: an unhealthy one, then a second witness, then a host.
+func voterToDemote(servers []serverState, leader string) string {
 	var id string
-	least := 0
-	for _, s := range seats {
+	bestRank := 0
+	for _, s := range servers {
 		rank := 1
 		switch {
 		case !s.votes || s.id == leader:
 			continue
-		case !s.well:
+		case !s.healthy:
 			rank = 3
-		case s.witness && witnesses(seats) > 1:
+		case s.witness && votingWitnesses(servers) > 1:
 			rank = 2
 		case s.witness:
 			rank = 0
 		}
-		if rank >= least {
-			id, least = s.id, rank
+		if rank >= bestRank {
+			id, bestRank = s.id, rank
 		}
 	}
 	return id
 }
 
-// harmless reports whether the healthy servers can commit the change, and whether every single failure that is
+// isSafeChange reports whether the healthy servers can commit the change, and whether every single failure that is
 // survivable now remains so afterwards. A cluster with one voter is exempt from the second condition, because it could
 // not grow otherwise.
-func harmless(seats []seat, next step) bool {
+func isSafeChange(servers []serverState, next suffrageChange) bool {
 	majority := func(after bool, without string) bool {
-		voters, there := 0, 0
-		for _, s := range seats {
+		voters, available := 0, 0
+		for _, s := range servers {
 			if after && s.id == next.id {
-				s.votes = next.vote
+				s.votes = next.promote
 			}
 			if !s.votes {
 				continue
 			}
 			voters++
-			if s.well && s.id != without {
-				there++
+			if s.healthy && s.id != without {
+				available++
 			}
 		}
-		return there > voters/2
+		return available > voters/2
 	}
 	if !majority(true, "") {
 		return false
 	}
 	voters := 0
-	for _, s := range seats {
+	for _, s := range servers {
 		if s.votes {
 			voters++
 		}
 	}
-	for _, s := range seats {
+	for _, s := range servers {
 		if voters > 1 && majority(false, s.id) && !majority(true, s.id) {
 			return false
 		}

@@ -15,17 +15,17 @@ import (
 // next entry, which the leader and then the follower would first have to write to disk. So the leader sends the same
 // message itself, as soon as an entry is committed.
 
-// tellFollowers sends the commit index to the followers after each commit. An unresponsive follower does not delay the
+// notifyFollowers sends the commit index to the followers after each commit. An unresponsive follower does not delay the
 // others.
-func (n *Node) tellFollowers(ctx context.Context) {
-	tellers := map[raft.ServerID]chan raft.ServerAddress{}
-	untold := make(chan struct{}, 1)
-	n.wg.Go(func() { n.tellByEntry(ctx, untold) })
+func (n *Node) notifyFollowers(ctx context.Context) {
+	queues := map[raft.ServerID]chan raft.ServerAddress{}
+	failed := make(chan struct{}, 1)
+	n.wg.Go(func() { n.notifyByEntry(ctx, failed) })
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.nudge:
+		case <-n.committed:
 		}
 		if n.raft.State() != raft.Leader {
 			continue
@@ -34,14 +34,14 @@ func (n *Node) tellFollowers(ctx context.Context) {
 			if string(s.ID) == n.o.Self.RaftID {
 				continue
 			}
-			due, ok := tellers[s.ID]
+			queue, ok := queues[s.ID]
 			if !ok {
-				due = make(chan raft.ServerAddress, 1)
-				tellers[s.ID] = due
-				n.wg.Go(func() { n.tellFollower(ctx, s.ID, due, untold) })
+				queue = make(chan raft.ServerAddress, 1)
+				queues[s.ID] = queue
+				n.wg.Go(func() { n.notifyFollower(ctx, s.ID, queue, failed) })
 			}
 			select {
-			case due <- s.Address:
+			case queue <- s.Address:
 			default: // a notification is already queued, and covers this commit too
 			}
 		}
@@ -50,53 +50,53 @@ func (n *Node) tellFollowers(ctx context.Context) {
 
 // notifyFollower sends the commit index to one follower each time that queue delivers its address. On failure it
 // signals failed.
-func (n *Node) tellFollower(ctx context.Context, id raft.ServerID, due <-chan raft.ServerAddress, untold chan struct{}) {
+func (n *Node) notifyFollower(ctx context.Context, id raft.ServerID, queue <-chan raft.ServerAddress, failed chan struct{}) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case at := <-due:
+		case at := <-queue:
 			commit := n.raft.CommitIndex()
-			if !n.trans.tellCommitted(id, at, commit, n.raft.CurrentTerm()) && n.raft.State() == raft.Leader {
-				poke(untold)
+			if !n.trans.sendCommitIndex(id, at, commit, n.raft.CurrentTerm()) && n.raft.State() == raft.Leader {
+				signal(failed)
 			}
 		}
 	}
 }
 
-// tellByEntry commits an empty entry, which carries the commit index to the followers that could not be notified, once
+// notifyByEntry commits an empty entry, which carries the commit index to the followers that could not be notified, once
 // they are reachable. One entry serves all of them, because in a large cluster many are behind at any time.
-func (n *Node) tellByEntry(ctx context.Context, untold <-chan struct{}) {
+func (n *Node) notifyByEntry(ctx context.Context, failed <-chan struct{}) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-untold:
-			n.commitNothing(ctx)
+		case <-failed:
+			n.commitNoOp(ctx)
 		}
 	}
 }
 
-// commitNothing commits an empty entry, which also flushes whatever the library holds back until the next entry.
-func (n *Node) commitNothing(ctx context.Context) {
+// commitNoOp commits an empty entry, which also flushes whatever the library holds back until the next entry.
+func (n *Node) commitNoOp(ctx context.Context) {
 	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.NoOp, ID: "noop"}})
 	if err != nil {
 		n.log.Error("encode the empty entry", zap.Error(err))
 		return
 	}
-	_ = answer(ctx, n.raft.Apply(b, time.Second)) // on failure, the next leader does the same
+	_ = awaitFuture(ctx, n.raft.Apply(b, time.Second)) // on failure, the next leader does the same
 }
 
-// tellCommitted sends the commit index to a member. It returns false if the member may not have learned it.
+// sendCommitIndex sends the commit index to a member. It returns false if the member may not have learned it.
 //
 // term must be this node's term, read after the commit index. If the library has sent entries in that term, this node
 // was its leader, and no other node can have committed anything since. So the committed entries are in the log that the
 // member has been sent.
-func (t *transport) tellCommitted(id raft.ServerID, at raft.ServerAddress, commit, term uint64) bool {
+func (t *transport) sendCommitIndex(id raft.ServerID, at raft.ServerAddress, commit, term uint64) bool {
 	t.mu.Lock()
 	q, ok := t.sent[id]
 	t.mu.Unlock()
-	if !ok || q.Term != term || q.PrevLogEntry < commit || t.stuck() {
+	if !ok || q.Term != term || q.PrevLogEntry < commit || t.isLogStalled() {
 		return false
 	}
 	q.LeaderCommitIndex = commit
@@ -104,9 +104,9 @@ func (t *transport) tellCommitted(id raft.ServerID, at raft.ServerAddress, commi
 	return t.NetworkTransport.AppendEntries(id, at, &q, &a) == nil && a.Success
 }
 
-// sends records the newest entry that the library sends to a member, in the form of an empty request that would follow
+// recordSent records the newest entry that the library sends to a member, in the form of an empty request that would follow
 // that entry.
-func (t *transport) sends(id raft.ServerID, q *raft.AppendEntriesRequest) {
+func (t *transport) recordSent(id raft.ServerID, q *raft.AppendEntriesRequest) {
 	if len(q.Entries) == 0 {
 		return
 	}

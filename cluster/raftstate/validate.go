@@ -42,12 +42,12 @@ const (
 	MaxMTU         = 65521
 	MaxCPUs        = 64
 	MaxMemoryBytes = 4 << 40
-	// LeastMemoryBytes is the smallest plausible size. A smaller number is probably meant in MiB.
-	LeastMemoryBytes = 1 << 20
-	MaxDiskBytes     = 64 << 40
-	MaxTextBytes     = 4096 // for a path or a command line
-	PageBytes        = 4096
-	SectorBytes      = 512
+	// MinMemoryBytes is the smallest plausible size. A smaller number is probably meant in MiB.
+	MinMemoryBytes = 1 << 20
+	MaxDiskBytes   = 64 << 40
+	MaxTextBytes   = 4096 // for a path or a command line
+	PageBytes      = 4096
+	SectorBytes    = 512
 	// Default and maximum block sizes of a disk, in bytes.
 	DefaultLogicalBlock  = 512
 	DefaultPhysicalBlock = 4096
@@ -65,7 +65,7 @@ func (s Spec) check() error {
 	if len(s.Kernel) > MaxTextBytes || len(s.Initrd) > MaxTextBytes || len(s.Cmdline) > MaxTextBytes {
 		return fmt.Errorf("kernel, initrd or cmdline is longer than %d bytes", MaxTextBytes)
 	}
-	if err := s.Identity.size(); err != nil {
+	if err := s.Identity.checkLengths(); err != nil {
 		return err
 	}
 	if len(s.Clock) > 64 {
@@ -125,8 +125,8 @@ func (d DiskSpec) CheckBlocks() error {
 	return nil
 }
 
-// KeepsState reports whether the guest has a writable disk, so that a start from a stale copy would lose data.
-func (s Spec) KeepsState() bool {
+// HasWritableDisk reports whether the guest has a writable disk, so that a start from a stale copy would lose data.
+func (s Spec) HasWritableDisk() bool {
 	return slices.ContainsFunc(s.AllDisks(), func(d DiskSpec) bool { return !d.ReadOnly })
 }
 
@@ -139,7 +139,7 @@ func (s Spec) Validate() error {
 			errs = append(errs, errdefs.At(field, fmt.Errorf(format, a...)))
 		}
 	}
-	take := func(field string, err error, format string, a ...any) {
+	wrap := func(field string, err error, format string, a ...any) {
 		if err != nil {
 			errs = append(errs, errdefs.At(field, fmt.Errorf("%s: %w", fmt.Sprintf(format, a...), err)))
 		}
@@ -151,10 +151,10 @@ func (s Spec) Validate() error {
 	need("kernel", s.Kernel == "" || s.Firmware == "", "kernel and firmware are both given; a guest boots from one of them")
 	need("firmware", s.Firmware == "" || s.Firmware == FirmwareUEFI || s.Firmware == FirmwareBIOS, "firmware = %q: use \"uefi\" or \"bios\"", s.Firmware)
 	if s.Kernel != "" {
-		take("kernel", names.File(s.Kernel), "kernel")
+		wrap("kernel", names.File(s.Kernel), "kernel")
 	}
 	if s.Initrd != "" {
-		take("initrd", names.File(s.Initrd), "initrd")
+		wrap("initrd", names.File(s.Initrd), "initrd")
 	}
 	need("cmdline", !strings.Contains(s.Cmdline, "\x00"), "cmdline has a zero byte: the guest would see no more than what stands before it")
 	need("screen", s.Firmware != "" || !s.Screen, "a screen needs firmware = \"uefi\" or \"bios\", which switches it on; a guest that boots a kernel has its serial console")
@@ -168,28 +168,28 @@ func (s Spec) Validate() error {
 			errs = append(errs, errdefs.At("clock", err))
 		}
 	}
-	need("memory_bytes", s.MemoryBytes >= LeastMemoryBytes && s.MemoryBytes%PageBytes == 0 && s.MemoryBytes <= MaxMemoryBytes,
-		"memory_bytes = %d: give a multiple of %d, between %d and %d", s.MemoryBytes, PageBytes, LeastMemoryBytes, uint64(MaxMemoryBytes))
+	need("memory_bytes", s.MemoryBytes >= MinMemoryBytes && s.MemoryBytes%PageBytes == 0 && s.MemoryBytes <= MaxMemoryBytes,
+		"memory_bytes = %d: give a multiple of %d, between %d and %d", s.MemoryBytes, PageBytes, MinMemoryBytes, uint64(MaxMemoryBytes))
 	need("cpus", s.CPUs >= 1 && s.CPUs <= MaxCPUs, "cpus = %d: between 1 and %d", s.CPUs, MaxCPUs)
 	for i, d := range s.Disks {
 		need(DiskField(i, "size_bytes"), d.SizeBytes > 0 && d.SizeBytes%SectorBytes == 0 && d.SizeBytes <= MaxDiskBytes,
 			"disk %d: size_bytes = %d: give a multiple of %d, at most %d", i, d.SizeBytes, SectorBytes, uint64(MaxDiskBytes))
-		take(DiskField(i, "serial"), names.Serial(d.Serial), "disk %d: serial", i)
-		take(DiskField(i, "logical_block"), d.CheckBlocks(), "disk %d", i)
-		take(DiskField(i, "storage"), d.CheckStorage(), "disk %d: storage", i)
-		take(DiskField(i, "bus"), d.Bus.CheckDisk(), "disk %d", i)
+		wrap(DiskField(i, "serial"), names.Serial(d.Serial), "disk %d: serial", i)
+		wrap(DiskField(i, "logical_block"), d.CheckBlocks(), "disk %d", i)
+		wrap(DiskField(i, "storage"), d.CheckStorage(), "disk %d: storage", i)
+		wrap(DiskField(i, "bus"), d.Bus.CheckDisk(), "disk %d", i)
 		need(DiskField(i, "queues"), d.Queues >= 0 && d.Queues <= MaxQueues, "disk %d: queues = %d: at most %d", i, d.Queues, MaxQueues)
 	}
 	for i, n := range s.Nets {
 		if _, err := names.MAC(n.MAC); err != nil {
-			take(NetField(i, "mac"), err, "network card %d: mac", i)
+			wrap(NetField(i, "mac"), err, "network card %d: mac", i)
 		} else {
 			need(NetField(i, "mac"), macSyntax.MatchString(n.MAC), "network card %d: mac = %q: write it with colons, like 52:54:00:12:34:56", i, n.MAC)
 		}
-		take(NetField(i, "bridge"), names.Network(n.Bridge), "network card %d: bridge", i)
-		take(NetField(i, "model"), n.checkModel(), "network card %d", i)
+		wrap(NetField(i, "bridge"), names.Network(n.Bridge), "network card %d: bridge", i)
+		wrap(NetField(i, "model"), n.checkModel(), "network card %d", i)
 		need(NetField(i, "slot_number"), n.SlotNumber == 0 || n.Slot == 0 && s.Firmware != "", "network card %d: slot_number is only for NICs that a guest with firmware is created with", i)
-		take(NetField(i, "vlan"), CheckVLAN(n.VLAN), "network card %d", i)
+		wrap(NetField(i, "vlan"), CheckVLAN(n.VLAN), "network card %d", i)
 		need(NetField(i, "queues"), n.Queues >= 0 && n.Queues <= MaxQueues, "network card %d: queues = %d: at most %d pairs", i, n.Queues, MaxQueues)
 		need(NetField(i, "mtu"), n.MTU == 0 || n.MTU >= MinMTU && n.MTU <= MaxMTU, "network card %d: mtu = %d: between %d and %d, or none for 1500", i, n.MTU, MinMTU, MaxMTU)
 		for j, o := range s.Nets[:i] {

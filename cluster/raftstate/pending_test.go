@@ -11,7 +11,7 @@ import (
 )
 
 func waits(a Assignment) string {
-	return strings.Join(a.Waits(func(bytes uint64) string { return fmt.Sprint(bytes>>20, "M") }), "; ")
+	return strings.Join(a.PendingChanges(func(bytes uint64) string { return fmt.Sprint(bytes>>20, "M") }), "; ")
 }
 
 func TestWhatWaits(t *testing.T) {
@@ -86,7 +86,7 @@ func TestWaitingChangesAddUp(t *testing.T) {
 			if waits, holds := runs.try(set), stopped.try(set); waits.Applied != holds.Applied {
 				rt.Fatalf("%+v: %q while it runs, and %q after its stop", h, waits.Reason, holds.Reason)
 			}
-			runs.s = reborn(rt, runs.s)
+			runs.s = roundTrip(rt, runs.s)
 		}
 		got, want := runs.must(stop).Spec, stopped.now().Spec
 		for _, s := range []Spec{got, want} { // the slots may differ: those of the devices that ran were not free
@@ -116,7 +116,7 @@ func TestARestoreOfASuspendedGuest(t *testing.T) {
 	if why := w.refused(restore); !strings.Contains(why, "other disks wait") {
 		t.Error(why)
 	}
-	if a = w.must(Command{Kind: SetHardware, Hardware: Hardware{TakeBack: true, CPUs: 2}}, restore); a.Suspended.Stands() || a.Spec.CPUs != 2 {
+	if a = w.must(Command{Kind: SetHardware, Hardware: Hardware{TakeBack: true, CPUs: 2}}, restore); a.Suspended.Active() || a.Spec.CPUs != 2 {
 		t.Errorf("%+v", a)
 	}
 	w.refused(Command{Kind: Start, By: b2, Resume: true})

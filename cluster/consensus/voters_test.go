@@ -10,13 +10,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// seated reads seats: a name that begins with w is a witness, "+" votes, "?" is not well, "!" is lost.
-func seated(text string) []seat {
-	var all []seat
+// parseServers reads seats: a name that begins with w is a witness, "+" votes, "?" is not well, "!" is lost.
+func parseServers(text string) []serverState {
+	var all []serverState
 	for f := range strings.FieldsSeq(text) {
-		all = append(all, seat{
+		all = append(all, serverState{
 			id: strings.Trim(f, "+?!"), witness: f[0] == 'w', votes: strings.Contains(f, "+"),
-			well: !strings.ContainsAny(f, "?!"), lost: strings.Contains(f, "!"),
+			healthy: !strings.ContainsAny(f, "?!"), lost: strings.Contains(f, "!"),
 		})
 	}
 	return all
@@ -53,8 +53,8 @@ func TestNextStep(t *testing.T) {
 		{"no majority", "a+ b+! w1+! w2", "a", ""},
 	} {
 		got := ""
-		if s, ok := nextStep(seated(c.seats), c.leader); ok {
-			got = map[bool]string{true: "+", false: "-"}[s.vote] + s.id
+		if s, ok := nextSuffrageChange(parseServers(c.seats), c.leader); ok {
+			got = map[bool]string{true: "+", false: "-"}[s.promote] + s.id
 		}
 		if got != c.want {
 			t.Errorf("%s: %s led by %s: %q, want %q", c.what, c.seats, c.leader, got, c.want)
@@ -68,9 +68,9 @@ func TestStepsAreHarmless(t *testing.T) {
 	seed := rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 3000 {
-		seats := seated([]string{"a+ b w1", "a+ w1"}[rng.IntN(2)])
+		seats := parseServers([]string{"a+ b w1", "a+ w1"}[rng.IntN(2)])
 		for i := range rng.IntN(4) {
-			seats = append(seats, seat{id: fmt.Sprintf("x%d", i), witness: rng.IntN(2) == 0})
+			seats = append(seats, serverState{id: fmt.Sprintf("x%d", i), witness: rng.IntN(2) == 0})
 		}
 		var story []string
 		for range 30 {
@@ -78,21 +78,21 @@ func TestStepsAreHarmless(t *testing.T) {
 			i := rng.IntN(len(seats))
 			was := slices.Clone(seats)
 			switch s := &seats[i]; {
-			case !s.well:
-				s.well, s.lost = true, false
+			case !s.healthy:
+				s.healthy, s.lost = true, false
 			case rng.IntN(2) == 0:
-				s.well = false
+				s.healthy = false
 			}
 			if !decides(seats, "") {
 				seats = was
 			}
 			for j := range seats {
-				seats[j].lost = !seats[j].well && rng.IntN(3) > 0
+				seats[j].lost = !seats[j].healthy && rng.IntN(3) > 0
 			}
 			story = append(story, fmt.Sprint(seats))
 			leader := leads(seats, rng)
 			for steps := 0; ; steps++ {
-				next, ok := nextStep(seats, leader)
+				next, ok := nextSuffrageChange(seats, leader)
 				if !ok {
 					break
 				}
@@ -101,9 +101,9 @@ func TestStepsAreHarmless(t *testing.T) {
 				}
 				story = append(story, fmt.Sprint(next))
 				before := slices.Clone(seats)
-				k := slices.IndexFunc(seats, func(s seat) bool { return s.id == next.id })
-				seats[k].votes = next.vote
-				if next.id == leader || before[k].votes == next.vote || !decides(seats, "") {
+				k := slices.IndexFunc(seats, func(s serverState) bool { return s.id == next.id })
+				seats[k].votes = next.promote
+				if next.id == leader || before[k].votes == next.promote || !decides(seats, "") {
 					t.Fatalf("seed %d: a step that makes no sense\n%s", seed, strings.Join(story, "\n"))
 				}
 				for _, s := range seats {
@@ -118,17 +118,17 @@ func TestStepsAreHarmless(t *testing.T) {
 }
 
 // settled checks where the steps have led to.
-func settled(t *testing.T, seats []seat, story func() string) {
+func settled(t *testing.T, seats []serverState, story func() string) {
 	t.Helper()
 	well, lost, waits := 0, 0, 0
 	for _, s := range seats {
-		if s.well {
+		if s.healthy {
 			well++
 		}
 		if s.votes && s.lost {
 			lost++
 		}
-		if !s.votes && s.well {
+		if !s.votes && s.healthy {
 			waits++
 		}
 	}
@@ -137,27 +137,27 @@ func settled(t *testing.T, seats []seat, story func() string) {
 		t.Fatalf("somebody who is well stands by, and a lost machine votes\n%s", story())
 	case well == len(seats) && n != voterTarget(len(seats)):
 		t.Fatalf("all are well, and %d vote\n%s", n, story())
-	case well == len(seats) && len(seats) > 2 && !slices.ContainsFunc(seats, func(s seat) bool { return s.votes && s.witness }):
+	case well == len(seats) && len(seats) > 2 && !slices.ContainsFunc(seats, func(s serverState) bool { return s.votes && s.witness }):
 		t.Fatalf("no witness votes\n%s", story())
 	}
 }
 
 // decides says whether those who are well are a majority of the voters, where one more is lost.
-func decides(seats []seat, without string) bool {
+func decides(seats []serverState, without string) bool {
 	for_, all := 0, 0
 	for _, s := range seats {
 		if !s.votes {
 			continue
 		}
 		all++
-		if s.well && s.id != without {
+		if s.healthy && s.id != without {
 			for_++
 		}
 	}
 	return 2*for_ > all
 }
 
-func voting(seats []seat) int {
+func voting(seats []serverState) int {
 	n := 0
 	for _, s := range seats {
 		if s.votes {
@@ -168,9 +168,9 @@ func voting(seats []seat) int {
 }
 
 // leads is a voter that is well.
-func leads(seats []seat, rng *rand.Rand) string {
+func leads(seats []serverState, rng *rand.Rand) string {
 	for {
-		if s := seats[rng.IntN(len(seats))]; s.votes && s.well {
+		if s := seats[rng.IntN(len(seats))]; s.votes && s.healthy {
 			return s.id
 		}
 	}

@@ -19,18 +19,18 @@ import (
 )
 
 // electionTimeout limits the wait for the node to become the leader. No test result depends on its value.
-const patience = time.Minute
+const electionTimeout = time.Minute
 
 // SingleNode starts a cluster whose only member is the host name, and returns its node. The node is closed when the
 // test ends.
-func Alone(t testing.TB, name string) *consensus.Node {
+func SingleNode(t testing.TB, name string) *consensus.Node {
 	t.Helper()
-	n, _ := Member(t, name)
+	n, _ := SingleNodeWithIdentity(t, name)
 	return n
 }
 
 // SingleNodeWithIdentity is like SingleNode, but also returns the member's identity, for signing.
-func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
+func SingleNodeWithIdentity(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -51,9 +51,9 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 	ms := func(n int) config.Duration { return config.Duration(time.Duration(n) * time.Millisecond) }
 	node, err := consensus.Open(consensus.Options{
 		Identity: id, Port: port, Client: client, Dir: filepath.Join(dir, "raft"), Log: zap.NewNop(),
-		Timeouts: config.Timeouts{RaftHeartbeat: ms(100), RaftElection: ms(100), RaftLease: ms(80), Standby: ms(1000), Propose: ms(5000)},
-		Self:     consensus.Member{Name: name, Role: pki.RoleHost, ClusterAddress: "127.0.0.1:1", GossipAddress: "127.0.0.1:1"},
-		Found:    cluster.Founder, Founded: func() error { return nil },
+		Timeouts:  config.Timeouts{RaftHeartbeat: ms(100), RaftElection: ms(100), RaftLease: ms(80), Standby: ms(1000), Propose: ms(5000)},
+		Self:      consensus.Member{Name: name, Role: pki.RoleHost, ClusterAddress: "127.0.0.1:1", GossipAddress: "127.0.0.1:1"},
+		Bootstrap: cluster.Founder, Bootstrapped: func() error { return nil },
 	})
 	check(err)
 	t.Cleanup(func() {
@@ -61,12 +61,12 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 			t.Errorf("close the node: %v", err)
 		}
 	})
-	for begun := time.Now(); ; time.Sleep(5 * time.Millisecond) { // polls the condition
+	for started := time.Now(); ; time.Sleep(5 * time.Millisecond) { // polls the condition
 		if _, member := node.Member(name); member && node.Current() {
 			return node, id
 		}
-		if time.Since(begun) > patience {
-			t.Fatalf("timed out: %s does not lead its cluster within %v: %+v", name, patience, node.Status())
+		if time.Since(started) > electionTimeout {
+			t.Fatalf("timed out: %s does not lead its cluster within %v: %+v", name, electionTimeout, node.Status())
 		}
 	}
 }

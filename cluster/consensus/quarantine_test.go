@@ -12,22 +12,22 @@ import (
 func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 	a, w := pki.Peer{Name: "a", Role: pki.RoleHost}, pki.Peer{Name: "w", Role: pki.RoleWitness}
 	out := func(kind raftstate.Kind, by, operator string) raftstate.Command {
-		return raftstate.Command{Kind: kind, Out: raftstate.OutFlapping, By: raftstate.ProcessID{Host: by}, Other: raftstate.ProcessID{Host: "b"}, Operator: operator}
+		return raftstate.Command{Kind: kind, Out: raftstate.QuarantineFlapping, By: raftstate.ProcessID{Host: by}, Other: raftstate.ProcessID{Host: "b"}, Operator: operator}
 	}
 	for i, c := range []struct {
 		who pki.Peer
 		cmd raftstate.Command
 		may bool
 	}{
-		{a, out(raftstate.KeepOut, "a", ""), true},
-		{w, out(raftstate.KeepOut, "w", ""), true},
-		{a, out(raftstate.KeepOut, "c", ""), false},
-		{w, out(raftstate.KeepOut, "a", "op"), false},
+		{a, out(raftstate.QuarantineHost, "a", ""), true},
+		{w, out(raftstate.QuarantineHost, "w", ""), true},
+		{a, out(raftstate.QuarantineHost, "c", ""), false},
+		{w, out(raftstate.QuarantineHost, "a", "op"), false},
 		{a, out(raftstate.Readmit, "a", ""), true}, // whether it is its to end, the Raft state decides
 		{a, out(raftstate.Readmit, "c", ""), false},
 		{w, out(raftstate.Readmit, "", "op"), true},
 	} {
-		if err := mayPropose(c.who, c.cmd); (err == nil) != c.may {
+		if err := checkProposer(c.who, c.cmd); (err == nil) != c.may {
 			t.Errorf("%d: %s by %s for %s: %v", i, c.cmd.Kind, c.who.Name, c.cmd.By.Host, err)
 		}
 	}
@@ -35,12 +35,12 @@ func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 
 func TestWhoIsKeptOutIsInTheSnapshot(t *testing.T) {
 	f := newFSM()
-	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.KeepOut, ID: "1", Out: raftstate.OutFlapping, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}}})
+	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.QuarantineHost, ID: "1", Out: raftstate.QuarantineFlapping, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := apply(f, 5, b); !v.Applied || len(f.out()) != 1 {
-		t.Fatalf("%+v %+v", v, f.out())
+	if v := apply(f, 5, b); !v.Applied || len(f.quarantines()) != 1 {
+		t.Fatalf("%+v %+v", v, f.quarantines())
 	}
 	s, err := f.Snapshot()
 	if err != nil {
@@ -50,7 +50,7 @@ func TestWhoIsKeptOutIsInTheSnapshot(t *testing.T) {
 	if err := again.Restore(io.NopCloser(bytes.NewReader(s.(snapshotBytes)))); err != nil {
 		t.Fatal(err)
 	}
-	if o := again.out(); len(o) != 1 || o[0].Host != "b" || o[0].Since != 5 {
+	if o := again.quarantines(); len(o) != 1 || o[0].Host != "b" || o[0].Since != 5 {
 		t.Errorf("%+v", o)
 	}
 }

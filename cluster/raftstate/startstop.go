@@ -53,8 +53,8 @@ func CheckStartAfter(guest string, after []string, find func(name string) ([]str
 	}
 	// Other guests may still depend on deleted guests, including this one if it is being recreated.
 	seen := map[string]bool{}
-	var leads func(name string) []string
-	leads = func(name string) []string {
+	var pathToGuest func(name string) []string
+	pathToGuest = func(name string) []string {
 		if name == guest {
 			return []string{name}
 		}
@@ -64,23 +64,23 @@ func CheckStartAfter(guest string, after []string, find func(name string) ([]str
 		seen[name] = true
 		next, _ := find(name)
 		for _, n := range next {
-			if way := leads(n); way != nil {
-				return append(way, name)
+			if path := pathToGuest(n); path != nil {
+				return append(path, name)
 			}
 		}
 		return nil
 	}
 	for _, name := range after {
-		if way := leads(name); way != nil {
-			slices.Reverse(way)
-			return fmt.Errorf("start_after: a circle, in which nobody could start first: %s after %v", guest, way)
+		if path := pathToGuest(name); path != nil {
+			slices.Reverse(path)
+			return fmt.Errorf("start_after: a circle, in which nobody could start first: %s after %v", guest, path)
 		}
 	}
 	return nil
 }
 
-// mayFollow runs CheckStartAfter against the guests in s.
-func (s *State) mayFollow(guest string, after []string) string {
+// checkStartAfter runs CheckStartAfter against the guests in s.
+func (s *State) checkStartAfter(guest string, after []string) string {
 	err := CheckStartAfter(guest, after, func(name string) ([]string, bool) {
 		g, ok := s.guests[name]
 		if !ok {

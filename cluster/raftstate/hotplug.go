@@ -12,9 +12,9 @@ import (
 // change.
 
 const (
-	// builtIn is the number of PCI slots for the standard devices: console, entropy, balloon, watchdog, and the
+	// builtInSlots is the number of PCI slots for the standard devices: console, entropy, balloon, watchdog, and the
 	// optional CD-ROM drive.
-	builtIn = 5
+	builtInSlots = 5
 	// LastSlot is the last PCI slot that the chipset leaves free.
 	LastSlot = 30
 )
@@ -77,7 +77,7 @@ type Step struct {
 
 // FirstSlot returns the first PCI slot for devices that are added after the guest's creation.
 func (s Spec) FirstSlot() int {
-	return 1 + len(s.Disks) + len(s.Nets) - len(s.Placed()) + builtIn
+	return 1 + len(s.Disks) + len(s.Nets) - len(s.Placed()) + builtInSlots
 }
 
 // Placed returns the devices that have a Place.
@@ -99,15 +99,15 @@ func (s Spec) Placed() (all []Device) {
 func (s Spec) checkPlaces() error {
 	taken, last := map[int]bool{}, Device{}
 	for _, d := range s.Placed() {
-		slot, behind := d.Place().Slot, len(s.Disks)-d.Number
+		slot, remaining := d.Place().Slot, len(s.Disks)-d.Number
 		if d.Card != nil {
-			behind = len(s.Nets) - d.Number
+			remaining = len(s.Nets) - d.Number
 		}
 		switch {
 		case slot < s.FirstSlot() || slot > LastSlot || taken[slot]:
 			return fmt.Errorf("%v: slot = %d: a free one between %d and %d, or none", d, slot, s.FirstSlot(), LastSlot)
 		case last != Device{} && (last.Card == nil) == (d.Card == nil) && last.Place().Slot > slot,
-			behind > 1 && (d.Card != nil && s.Nets[d.Number+1].Slot == 0 || d.Disk != nil && s.Disks[d.Number+1].Slot == 0):
+			remaining > 1 && (d.Card != nil && s.Nets[d.Number+1].Slot == 0 || d.Disk != nil && s.Disks[d.Number+1].Slot == 0):
 			return fmt.Errorf("%v: slot = %d: each device needs a later slot than the one of its kind before it", d, slot)
 		}
 		taken[slot], last = true, d
@@ -115,15 +115,15 @@ func (s Spec) checkPlaces() error {
 	return nil
 }
 
-// place assigns PCI slots to the devices that h adds. The guest may keep its current devices for a while, so their
+// assignSlots assigns PCI slots to the devices that h adds. The guest may keep its current devices for a while, so their
 // slots count as taken.
-func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
+func (a *Assignment) assignSlots(h Hardware) (_ Hardware, refused string) {
 	h = h.clone()
 	taken, next := map[int]bool{}, a.Numbered()
 	for _, d := range slices.Concat(a.Spec.Placed(), next.Placed()) {
 		taken[d.Place().Slot] = true
 	}
-	give := func(p *Place, after int) int {
+	assign := func(p *Place, after int) int {
 		slot := max(after+1, a.Spec.FirstSlot())
 		for taken[slot] {
 			slot++
@@ -136,19 +136,19 @@ func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 		*p = Place{Slot: slot, Plug: a.Plugging.Turn}
 		return slot
 	}
-	var disk, card int // slots of the last disk and the last NIC that remain
+	var disk, nic int // slots of the last disk and the last NIC that remain
 	if n := len(next.Disks) - len(h.RemoveDisks); n > 0 {
 		disk = next.Disks[n-1].Slot
 	}
 	if n := len(next.Nets) - len(h.RemoveCards); n > 0 {
-		card = next.Nets[n-1].Slot
+		nic = next.Nets[n-1].Slot
 	}
 	for i := range h.AddDisks {
-		disk = give(&h.AddDisks[i].Place, disk)
+		disk = assign(&h.AddDisks[i].Place, disk)
 		a.Spec.assignID(&h.AddDisks[i], len(next.Disks)-len(h.RemoveDisks)+i)
 	}
 	for i := range h.AddCards {
-		card = give(&h.AddCards[i].Place, card)
+		nic = assign(&h.AddCards[i].Place, nic)
 	}
 	return h, refused
 }
@@ -166,49 +166,49 @@ func (h Hardware) unplugged() Hardware {
 	return h
 }
 
-// Devices reports whether h adds or removes disks or NICs.
-func (h Hardware) Devices() bool {
+// ChangesDevices reports whether h adds or removes disks or NICs.
+func (h Hardware) ChangesDevices() bool {
 	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.DropDisks)+len(h.AddCards)+len(h.RemoveCards) > 0
 }
 
 // Steps returns the next pending disk change and the next pending NIC change, if they can be made while the guest runs.
 func (a Assignment) Steps() (all []Step) {
-	for _, s := range a.next() {
-		if a.Runs() && a.needsStop(s) == "" {
+	for _, s := range a.nextSteps() {
+		if a.Runs() && a.hotplugBlocker(s) == "" {
 			all = append(all, s)
 		}
 	}
 	return all
 }
 
-// Plugged returns the assignment as it will be after all Steps.
-func (a Assignment) Plugged() Assignment {
+// AfterHotplug returns the assignment as it will be after all Steps.
+func (a Assignment) AfterHotplug() Assignment {
 	a = a.Clone()
-	for steps := a.Steps(); len(steps) > 0 && a.take(steps[0]) == ""; {
+	for steps := a.Steps(); len(steps) > 0 && a.applyStep(steps[0]) == ""; {
 		steps = a.Steps()
 	}
 	return a
 }
 
 // PendingHotplugs returns the PendingChanges that need no stop.
-func (a Assignment) Plugs(size func(bytes uint64) string) []string {
-	later := a.Plugged().Waits(size)
-	return slices.DeleteFunc(a.Waits(size), func(what string) bool { return slices.Contains(later, what) })
+func (a Assignment) PendingHotplugs(size func(bytes uint64) string) []string {
+	later := a.AfterHotplug().PendingChanges(size)
+	return slices.DeleteFunc(a.PendingChanges(size), func(what string) bool { return slices.Contains(later, what) })
 }
 
-// NeedStop returns why the next pending disk change and NIC change can't be made while the guest runs.
-func (a Assignment) NeedStop() (all []string) {
-	for _, s := range a.next() {
-		if why := a.needsStop(s); a.Runs() && why != "" {
+// HotplugBlockers returns why the next pending disk change and NIC change can't be made while the guest runs.
+func (a Assignment) HotplugBlockers() (all []string) {
+	for _, s := range a.nextSteps() {
+		if why := a.hotplugBlocker(s); a.Runs() && why != "" {
 			all = append(all, fmt.Sprintf("%v %s", s.Device, why))
 		}
 	}
 	return all
 }
 
-// next returns the first pending disk change and the first pending NIC change. Removals come first, because added
+// nextSteps returns the first pending disk change and the first pending NIC change. Removals come first, because added
 // devices reuse the numbers.
-func (a Assignment) next() (all []Step) {
+func (a Assignment) nextSteps() (all []Step) {
 	w, p := a.Waiting, a.Plugging
 	disk := Step{Ready: Ready{Turn: p.Turn}, Begun: p.Disk == a.Term, Remove: len(w.RemoveDisks) > 0}
 	if n := len(a.Spec.Disks); disk.Remove && n > 0 {
@@ -216,16 +216,16 @@ func (a Assignment) next() (all []Step) {
 	} else if len(w.AddDisks) > 0 {
 		disk.Device = Device{Number: n, Disk: &w.AddDisks[0]}
 	}
-	card := Step{Ready: Ready{Turn: p.Turn, Card: true}, Begun: p.Card == a.Term, Remove: len(w.RemoveCards) > 0}
-	if n := len(a.Spec.Nets); card.Remove && n > 0 {
-		card.Device = Device{Number: n - 1, Card: &a.Spec.Nets[n-1]}
+	nic := Step{Ready: Ready{Turn: p.Turn, Card: true}, Begun: p.Card == a.Term, Remove: len(w.RemoveCards) > 0}
+	if n := len(a.Spec.Nets); nic.Remove && n > 0 {
+		nic.Device = Device{Number: n - 1, Card: &a.Spec.Nets[n-1]}
 	} else if len(w.AddCards) > 0 {
-		card.Device = Device{Number: n, Card: &w.AddCards[0]}
+		nic.Device = Device{Number: n, Card: &w.AddCards[0]}
 	}
-	return slices.DeleteFunc([]Step{disk, card}, func(s Step) bool { return s.Device == Device{} })
+	return slices.DeleteFunc([]Step{disk, nic}, func(s Step) bool { return s.Device == Device{} })
 }
 
-func (a Assignment) needsStop(s Step) string {
+func (a Assignment) hotplugBlocker(s Step) string {
 	others := a.Spec
 	if s.Disk != nil {
 		others.Disks = others.Disks[:s.Number]
@@ -237,7 +237,7 @@ func (a Assignment) needsStop(s Step) string {
 		return "is read-only, and the hosts have to compare their images first"
 	case s.Disk != nil && a.Spec.hasBootDisk(&s.Number):
 		return "is the boot disk"
-	case s.Disk != nil && !others.KeepsState():
+	case s.Disk != nil && !others.HasWritableDisk():
 		return "needs another disk beside it that the guest can write to"
 	}
 	return ""
@@ -255,7 +255,7 @@ func plug(a *Assignment, cmd Command) string {
 	case cmd.By != a.Primary && !steps[i].Begun:
 		return "the primary is not ready yet"
 	case cmd.By != a.Primary || a.Mode == Solo:
-		return a.take(steps[i])
+		return a.applyStep(steps[i])
 	case cmd.Ready.Card:
 		a.Plugging.Card = a.Term
 	default:
@@ -264,8 +264,8 @@ func plug(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// take applies a step to the Spec.
-func (a *Assignment) take(s Step) (refused string) {
+// applyStep applies a step to the Spec.
+func (a *Assignment) applyStep(s Step) (refused string) {
 	var h Hardware
 	w := a.Waiting
 	switch last := func(n int) bool { return n == s.Number }; {
@@ -278,18 +278,18 @@ func (a *Assignment) take(s Step) (refused string) {
 	default:
 		h.AddCards, w.AddCards = w.AddCards[:1], w.AddCards[1:]
 	}
-	if refused = a.fit(h); refused != "" {
+	if refused = a.applyHardware(h); refused != "" {
 		return refused
 	}
 	// Use nil for empty lists, which is how a snapshot restores them.
 	a.Waiting = w
-	a.Waiting.RemoveDisks, a.Waiting.AddDisks = orNone(w.RemoveDisks), orNone(w.AddDisks)
-	a.Waiting.RemoveCards, a.Waiting.AddCards = orNone(w.RemoveCards), orNone(w.AddCards)
+	a.Waiting.RemoveDisks, a.Waiting.AddDisks = nilIfEmpty(w.RemoveDisks), nilIfEmpty(w.AddDisks)
+	a.Waiting.RemoveCards, a.Waiting.AddCards = nilIfEmpty(w.RemoveCards), nilIfEmpty(w.AddCards)
 	a.Plugging = Plugging{Turn: a.Plugging.Turn + 1}
 	return ""
 }
 
-func orNone[T any](list []T) []T {
+func nilIfEmpty[T any](list []T) []T {
 	if len(list) == 0 {
 		return nil
 	}

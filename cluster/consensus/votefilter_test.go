@@ -23,7 +23,7 @@ func TestBallot(t *testing.T) {
 		"one that came back":    {[]raft.Server{a, b, in("self before", raft.Voter)}, false},
 	} {
 		for _, request := range []any{&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Term: 7}, &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Term: 7}} {
-			judged, votes := Ballot(request, "self", c.servers)
+			judged, votes := FilterVoteRequest(request, "self", c.servers)
 			if votes != c.votes {
 				t.Errorf("%s is asked by a %T: it votes %v", name, request, votes)
 			}
@@ -42,7 +42,7 @@ func TestBallot(t *testing.T) {
 			}
 		}
 		entries := &raft.AppendEntriesRequest{Term: 7}
-		if judged, ok := Ballot(entries, "self", c.servers); !ok || judged != any(entries) {
+		if judged, ok := FilterVoteRequest(entries, "self", c.servers); !ok || judged != any(entries) {
 			t.Errorf("%s does not take entries", name)
 		}
 	}

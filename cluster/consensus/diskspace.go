@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// reserved is the disk space preallocated for the log, more than it uses between two snapshots. This keeps
+	// reservedBytes is the disk space preallocated for the log, more than it uses between two snapshots. This keeps
 	// elections and failovers working when something else fills the disk.
-	reserved  = 32 << 20
-	roomEvery = 500 * time.Millisecond
-	// probeEvery is the interval between test writes to a log on a full disk.
-	probeEvery = 2 * time.Second
+	reservedBytes         = 32 << 20
+	diskFullRetryInterval = 500 * time.Millisecond
+	// probeInterval is the interval between test writes to a log on a full disk.
+	probeInterval = 2 * time.Second
 )
 
 // reserve preallocates the log's space. If that fails, for example on a disk that is already full, the log has no
@@ -28,14 +28,14 @@ func reserve(db string) {
 		return
 	}
 	defer f.Close()
-	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, reserved)
+	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, reservedBytes)
 }
 
 // watchSpace keeps LogFull up to date. Preallocation does not help where overwrites need new space: on ZFS, or after a
 // Btrfs snapshot.
 func (n *Node) watchSpace(ctx context.Context) {
-	for throttle.Sleep(ctx, probeEvery) {
-		low, _ := n.full.Get()
+	for throttle.Sleep(ctx, probeInterval) {
+		low, _ := n.lowSpace.Get()
 		n.logFull.Store(low && durable.IsNoSpace(n.store.Set([]byte("probe"), nil)))
 	}
 }
@@ -44,14 +44,14 @@ func (n *Node) watchSpace(ctx context.Context) {
 // receives new entries.
 func (n *Node) LogFull() bool { return n.logFull.Load() }
 
-// withRoom writes a term or a vote, and retries while the disk is full. On an error the library would panic and crash
+// retryWhileFull writes a term or a vote, and retries while the disk is full. On an error the library would panic and crash
 // the daemon. In the meantime this voter is unresponsive, as if its disk were hung.
-func withRoom(write func() error) error {
+func retryWhileFull(write func() error) error {
 	for {
 		err := write()
 		if !durable.IsNoSpace(err) {
 			return err
 		}
-		time.Sleep(roomEvery)
+		time.Sleep(diskFullRetryInterval)
 	}
 }

@@ -21,15 +21,15 @@ import (
 // without the slowest voter. If one of the nodes that have the change then fails, the other needs the vote of the node
 // that lacks it, and neither could ever be elected. Raft itself evaluates a candidate only by its log, and so does the
 // library if it can't identify the candidate.
-func Ballot(request any, self raft.ServerID, servers []raft.Server) (any, bool) {
+func FilterVoteRequest(request any, self raft.ServerID, servers []raft.Server) (any, bool) {
 	switch q := request.(type) {
 	case *raft.RequestVoteRequest:
 		if !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == self }) {
 			return nil, false
 		}
-		anybody := *q
-		anybody.ID = nil
-		return &anybody, true
+		rewritten := *q
+		rewritten.ID = nil
+		return &rewritten, true
 	case *raft.RequestPreVoteRequest:
 		if !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == self }) {
 			return nil, false
@@ -39,9 +39,9 @@ func Ballot(request any, self raft.ServerID, servers []raft.Server) (any, bool) 
 		if i < 0 {
 			return q, true
 		}
-		anybody := *q
-		anybody.ID = []byte(servers[i].ID)
-		return &anybody, true
+		rewritten := *q
+		rewritten.ID = []byte(servers[i].ID)
+		return &rewritten, true
 	}
 	return request, true
 }

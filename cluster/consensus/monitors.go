@@ -7,15 +7,15 @@ import (
 )
 
 // MaxAllMonitors is the largest cluster size at which every member monitors all hosts and guests.
-const AllOversee = 10
+const MaxAllMonitors = 10
 
-// Overseers returns the members that continuously monitor all hosts and guests, even if no user is watching: the voters
+// Monitors returns the members that continuously monitor all hosts and guests, even if no user is watching: the voters
 // and the witnesses. If every member did so, the cost would be quadratic in the cluster's size. It returns nil if the
 // cluster is small enough for all members to do it.
-func (n *Node) Overseers() []string { return overseers(n.servers()) }
+func (n *Node) Monitors() []string { return monitorNames(n.servers()) }
 
-func overseers(servers []raft.Server) (names []string) {
-	if len(servers) <= AllOversee {
+func monitorNames(servers []raft.Server) (names []string) {
+	if len(servers) <= MaxAllMonitors {
 		return nil
 	}
 	for _, s := range servers {

@@ -12,92 +12,92 @@ import (
 )
 
 const (
-	leadEvery   = 300 * time.Millisecond
-	changeLimit = 10 * time.Second
-	// lagMax is how many entries a follower may be behind to count as caught up.
-	lagMax = 64
-	// standbysEvery is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
-	standbysEvery = 10 * time.Second
+	leaderInterval      = 300 * time.Millisecond
+	configChangeTimeout = 10 * time.Second
+	// maxLag is how many entries a follower may be behind to count as caught up.
+	maxLag = 64
+	// standbyPollInterval is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
+	standbyPollInterval = 10 * time.Second
 	// transferDelay is how long a member must have been healthy before leadership is transferred to it. It is also the
 	// initial backoff after leadership has come back from that member. The backoff doubles, up to maxTransferDelay.
 	transferDelay    = 2 * time.Second
-	transferDelayMax = 5 * time.Minute
+	maxTransferDelay = 5 * time.Minute
 )
 
-// lead runs the leader's background tasks. It keeps the Raft configuration in line with the membership table, and
+// leaderLoop runs the leader's background tasks. It keeps the Raft configuration in line with the membership table, and
 // transfers leadership to a witness, so that the loss of a host needs no election.
-func (n *Node) lead(ctx context.Context) {
-	t := time.NewTicker(leadEvery)
+func (n *Node) leaderLoop(ctx context.Context) {
+	t := time.NewTicker(leaderInterval)
 	defer t.Stop()
-	w := memberHealth{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}, pause: transferDelay}
+	w := memberHealth{healthySince: map[raft.ServerID]time.Time{}, unhealthySince: map[raft.ServerID]time.Time{}, transferBackoff: transferDelay}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case up := <-n.notify:
+		case up := <-n.leadership:
 			n.log.Info("leadership", zap.Bool("mine", up))
 			if up {
 				// Entries of earlier terms commit with the first entry of this term. Commit one and notify the
 				// followers.
-				n.wg.Go(func() { n.commitNothing(ctx); poke(n.nudge) })
-				w.gained()
+				n.wg.Go(func() { n.commitNoOp(ctx); signal(n.committed) })
+				w.becameLeader()
 			}
 		case <-n.wake:
 		case <-t.C:
 		}
 		if n.raft.State() != raft.Leader {
-			clear(w.since)
-			clear(w.away)
+			clear(w.healthySince)
+			clear(w.unhealthySince)
 			continue
 		}
-		n.watchHandover(ctx, &w.hangs)
-		n.drawKey(ctx)
-		n.duties(ctx, &w)
+		n.checkTransfer(ctx, &w.transferStuckSince)
+		n.rotateGossipKey(ctx)
+		n.leaderStep(ctx, &w)
 	}
 }
 
 // memberHealth is the leader's record of member health. healthySince holds the time at which each member became
 // healthy.
 type memberHealth struct {
-	since map[raft.ServerID]time.Time
-	away  map[raft.ServerID]time.Time // when each unhealthy member became unhealthy
-	pause time.Duration
-	moved time.Time // when leadership was last transferred to a witness
-	hangs time.Time // when a leadership transfer was first found to be stuck
-	all   time.Time // when the non-voting hosts were last polled
+	healthySince       map[raft.ServerID]time.Time
+	unhealthySince     map[raft.ServerID]time.Time // when each unhealthy member became unhealthy
+	transferBackoff    time.Duration
+	lastTransfer       time.Time // when leadership was last transferred to a witness
+	transferStuckSince time.Time // when a leadership transfer was first found to be stuck
+	lastFullPoll       time.Time // when the non-voting hosts were last polled
 }
 
-// gained updates the backoff when this node becomes the leader. If it transferred leadership recently, leadership has
+// becameLeader updates the backoff when this node becomes the leader. If it transferred leadership recently, leadership has
 // bounced back, and the backoff doubles.
-func (w *memberHealth) gained() {
-	if !w.moved.IsZero() && time.Since(w.moved) < 2*w.pause+time.Minute {
-		w.pause = min(2*w.pause, transferDelayMax)
+func (w *memberHealth) becameLeader() {
+	if !w.lastTransfer.IsZero() && time.Since(w.lastTransfer) < 2*w.transferBackoff+time.Minute {
+		w.transferBackoff = min(2*w.transferBackoff, maxTransferDelay)
 	} else {
-		w.pause = transferDelay
+		w.transferBackoff = transferDelay
 	}
 }
 
-func (n *Node) duties(ctx context.Context, w *memberHealth) {
+func (n *Node) leaderStep(ctx context.Context, w *memberHealth) {
 	servers := n.servers()
-	if n.follow(ctx, servers) {
+	if n.reconcileConfiguration(ctx, servers) {
 		return // one change at a time
 	}
-	if well := n.healthyServers(ctx, servers, w); well != nil && n.seat(ctx, servers, well, w) {
+	if healthy := n.healthyServers(ctx, servers, w); healthy != nil && n.adjustVoters(ctx, servers, healthy, w) {
 		return
 	}
 	n.preferWitness(ctx, servers, w)
 }
 
-// follow makes one change to bring the Raft configuration in line with the membership table. It reports whether it
+// reconcileConfiguration makes one change to bring the Raft configuration in line with the membership table. It reports whether it
 // attempted one.
-func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
-	removed := n.fsm.removed()
+func (n *Node) reconcileConfiguration(ctx context.Context, servers []raft.Server) bool {
+	removed := n.fsm.removedIDs()
 	for _, s := range servers {
 		if !slices.Contains(removed, string(s.ID)) {
 			continue
 		}
 		n.log.Info("remove from the Raft configuration", zap.String("server", string(s.ID)))
-		n.changed(ctx, "remove", s.ID, n.raft.RemoveServer(s.ID, 0, changeLimit))
+		n.awaitConfigChange(ctx, "remove", s.ID, n.raft.RemoveServer(s.ID, 0, configChangeTimeout))
 		return true
 	}
 	for _, m := range n.fsm.members() {
@@ -106,14 +106,14 @@ func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
 		switch {
 		case i < 0:
 			n.log.Info("add to the Raft configuration", zap.String("server", m.RaftID))
-			n.changed(ctx, "add", id, n.raft.AddNonvoter(id, m.at(), 0, changeLimit))
+			n.awaitConfigChange(ctx, "add", id, n.raft.AddNonvoter(id, m.raftAddress(), 0, configChangeTimeout))
 			return true
-		case servers[i].Address != m.at():
-			n.log.Info("address in Raft's configuration", zap.String("server", m.RaftID), zap.String("address", string(m.at())))
+		case servers[i].Address != m.raftAddress():
+			n.log.Info("address in Raft's configuration", zap.String("server", m.RaftID), zap.String("address", string(m.raftAddress())))
 			if servers[i].Suffrage == raft.Voter {
-				n.changed(ctx, "move", id, n.raft.AddVoter(id, m.at(), 0, changeLimit))
+				n.awaitConfigChange(ctx, "move", id, n.raft.AddVoter(id, m.raftAddress(), 0, configChangeTimeout))
 			} else {
-				n.changed(ctx, "move", id, n.raft.AddNonvoter(id, m.at(), 0, changeLimit))
+				n.awaitConfigChange(ctx, "move", id, n.raft.AddNonvoter(id, m.raftAddress(), 0, configChangeTimeout))
 			}
 			return true
 		}
@@ -121,31 +121,31 @@ func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
 	return false
 }
 
-func (n *Node) changed(ctx context.Context, what string, id raft.ServerID, f raft.IndexFuture) bool {
+func (n *Node) awaitConfigChange(ctx context.Context, what string, id raft.ServerID, f raft.IndexFuture) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go n.press(ctx)
-	if err := answer(ctx, f); err != nil {
+	go n.appendUntilCommitted(ctx)
+	if err := awaitFuture(ctx, f); err != nil {
 		n.log.Warn("change of Raft's configuration", zap.String("change", what), zap.String("server", string(id)), zap.Error(err))
 		return false
 	}
-	poke(n.nudge)
-	n.o.Joined()
+	signal(n.committed)
+	n.o.MembershipChanged()
 	return true
 }
 
-// press keeps appending empty entries until a configuration change is committed. A new voter may receive the change
+// appendUntilCommitted keeps appending empty entries until a configuration change is committed. A new voter may receive the change
 // before the library counts it as a voter. The library then waits for it to acknowledge a later entry, and would wait
 // forever if there were none.
-func (n *Node) press(ctx context.Context) {
-	t := time.NewTicker(leadEvery)
+func (n *Node) appendUntilCommitted(ctx context.Context) {
+	t := time.NewTicker(leaderInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			n.commitNothing(ctx)
+			n.commitNoOp(ctx)
 		}
 	}
 }
@@ -160,60 +160,60 @@ func (n *Node) healthyServers(ctx context.Context, servers []raft.Server, w *mem
 	if !need || n.o.Self.Role == pki.RoleWitness && n.allVote(servers) {
 		return nil
 	}
-	type answer struct {
+	type result struct {
 		id raft.ServerID
 		ok bool
 	}
-	answers := make(chan answer, len(servers))
-	asked := 0
+	results := make(chan result, len(servers))
+	polled := 0
 	last := n.raft.LastIndex()
-	for _, s := range w.toAsk(servers, time.Now()) {
+	for _, s := range w.serversToPoll(servers, time.Now()) {
 		if string(s.ID) == n.o.Self.RaftID {
 			continue
 		}
-		asked++
+		polled++
 		go func() {
-			st, err := n.ask(ctx, "raft", string(s.Address), time.Second)
-			answers <- answer{s.ID, err == nil && !st.NoRoom && st.RaftID == string(s.ID) && st.LeaderID == n.o.Self.RaftID && st.knowsItself() && st.Last+lagMax >= last && st.Applied+lagMax >= last}
+			st, err := n.fetchStatus(ctx, "raft", string(s.Address), time.Second)
+			results <- result{s.ID, err == nil && !st.NoRoom && st.RaftID == string(s.ID) && st.LeaderID == n.o.Self.RaftID && st.inOwnConfiguration() && st.Last+maxLag >= last && st.Applied+maxLag >= last}
 		}()
 	}
-	well := map[raft.ServerID]bool{}
-	for range asked {
-		a := <-answers
-		well[a.id] = a.ok
-		is, was := w.since, w.away
+	healthy := map[raft.ServerID]bool{}
+	for range polled {
+		a := <-results
+		healthy[a.id] = a.ok
+		current, previous := w.healthySince, w.unhealthySince
 		if !a.ok {
-			is, was = was, is
+			current, previous = previous, current
 		}
-		delete(was, a.id)
-		if is[a.id].IsZero() {
-			is[a.id] = time.Now()
+		delete(previous, a.id)
+		if current[a.id].IsZero() {
+			current[a.id] = time.Now()
 		}
 	}
-	return well
+	return healthy
 }
 
-// toAsk returns the servers to poll in this round. A server that is not polled can't be promoted in this round.
-func (w *memberHealth) toAsk(servers []raft.Server, now time.Time) []raft.Server {
-	some, voters, missed := overseers(servers), 0, false
+// serversToPoll returns the servers to poll in this round. A server that is not polled can't be promoted in this round.
+func (w *memberHealth) serversToPoll(servers []raft.Server, now time.Time) []raft.Server {
+	monitors, voters, voterUnhealthy := monitorNames(servers), 0, false
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {
-			voters, missed = voters+1, missed || !w.away[s.ID].IsZero()
+			voters, voterUnhealthy = voters+1, voterUnhealthy || !w.unhealthySince[s.ID].IsZero()
 		}
 	}
-	if some == nil || missed || voters != voterTarget(len(servers)) || now.Sub(w.all) >= standbysEvery {
-		w.all = now
+	if monitors == nil || voterUnhealthy || voters != voterTarget(len(servers)) || now.Sub(w.lastFullPoll) >= standbyPollInterval {
+		w.lastFullPoll = now
 		return servers
 	}
 	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool {
 		name, _, _ := splitRaftID(string(s.ID))
-		return !slices.Contains(some, name)
+		return !slices.Contains(monitors, name)
 	})
 }
 
 // inOwnConfiguration reports whether the member is in its own Raft configuration. Until then it grants no votes (see
 // FilterVoteRequest), no matter how few entries it lacks, so as a voter it could block the next election.
-func (s Status) knowsItself() bool {
+func (s Status) inOwnConfiguration() bool {
 	return slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.RaftID == s.RaftID })
 }
 
@@ -222,19 +222,19 @@ func (n *Node) allVote(servers []raft.Server) bool {
 	return len(servers)%2 == 1 && !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
-// seat promotes or demotes one server if necessary, and reports whether it did.
-func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.ServerID]bool, w *memberHealth) bool {
-	seats := make([]seat, 0, len(servers))
+// adjustVoters promotes or demotes one server if necessary, and reports whether it did.
+func (n *Node) adjustVoters(ctx context.Context, servers []raft.Server, healthy map[raft.ServerID]bool, w *memberHealth) bool {
+	states := make([]serverState, 0, len(servers))
 	for _, s := range servers {
 		_, role, _ := splitRaftID(string(s.ID))
 		self := string(s.ID) == n.o.Self.RaftID
-		away := w.away[s.ID]
-		seats = append(seats, seat{
-			id: string(s.ID), witness: role == pki.RoleWitness, votes: s.Suffrage == raft.Voter, well: self || well[s.ID],
-			lost: !self && !away.IsZero() && time.Since(away) > n.o.Timeouts.Standby.D(),
+		unhealthySince := w.unhealthySince[s.ID]
+		states = append(states, serverState{
+			id: string(s.ID), witness: role == pki.RoleWitness, votes: s.Suffrage == raft.Voter, healthy: self || healthy[s.ID],
+			lost: !self && !unhealthySince.IsZero() && time.Since(unhealthySince) > n.o.Timeouts.Standby.D(),
 		})
 	}
-	next, ok := nextStep(seats, n.o.Self.RaftID)
+	next, ok := nextSuffrageChange(states, n.o.Self.RaftID)
 	if !ok {
 		return false
 	}
@@ -242,15 +242,15 @@ func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.Se
 	s := servers[i]
 	name, role, _ := splitRaftID(next.id)
 	var done bool
-	if next.vote {
+	if next.promote {
 		n.log.Info("promote to voter", zap.String("server", next.id))
-		done = n.changed(ctx, "promote", s.ID, n.raft.AddVoter(s.ID, s.Address, 0, changeLimit))
+		done = n.awaitConfigChange(ctx, "promote", s.ID, n.raft.AddVoter(s.ID, s.Address, 0, configChangeTimeout))
 	} else {
-		n.log.Info("demote a voter", zap.String("server", next.id), zap.Bool("lost", seats[i].lost))
-		done = n.changed(ctx, "demote", s.ID, n.raft.DemoteVoter(s.ID, 0, changeLimit))
+		n.log.Info("demote a voter", zap.String("server", next.id), zap.Bool("lost", states[i].lost))
+		done = n.awaitConfigChange(ctx, "demote", s.ID, n.raft.DemoteVoter(s.ID, 0, configChangeTimeout))
 	}
 	if done {
-		n.o.Seated(name, role, next.vote, seats[i].lost)
+		n.o.SuffrageChanged(name, role, next.promote, states[i].lost)
 	}
 	return done
 }
@@ -262,15 +262,15 @@ func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *memb
 	}
 	for _, s := range servers {
 		_, role, _ := splitRaftID(string(s.ID))
-		since := w.since[s.ID]
-		if role != pki.RoleWitness || s.Suffrage != raft.Voter || since.IsZero() || time.Since(since) < w.pause {
+		since := w.healthySince[s.ID]
+		if role != pki.RoleWitness || s.Suffrage != raft.Voter || since.IsZero() || time.Since(since) < w.transferBackoff {
 			continue
 		}
-		w.moved = time.Now()
-		delete(w.since, s.ID)
-		if err := n.handOver(ctx, s); err != nil {
+		w.lastTransfer = time.Now()
+		delete(w.healthySince, s.ID)
+		if err := n.transferLeadership(ctx, s); err != nil {
 			n.log.Info("leadership could not be handed to the witness", zap.Error(err))
-			w.pause = min(2*w.pause, transferDelayMax)
+			w.transferBackoff = min(2*w.transferBackoff, maxTransferDelay)
 			return
 		}
 		n.log.Info("leadership handed to the witness", zap.String("server", string(s.ID)))
@@ -282,7 +282,7 @@ func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *memb
 func (n *Node) register(ctx context.Context) {
 	for {
 		self := n.Self()
-		if n.fsm.registered(self) {
+		if n.fsm.isRegistered(self) {
 			select {
 			case <-ctx.Done():
 				return
@@ -326,20 +326,20 @@ func (n *Node) catchUp(ctx context.Context) {
 			for _, a := range n.fsm.guests() {
 				n.o.Changed(*a, true)
 			}
-			n.o.Joined()
+			n.o.MembershipChanged()
 			return
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(retry):
+		case <-time.After(retryInterval):
 		}
 	}
 }
 
 func (n *Node) caughtUp(ctx context.Context) bool {
 	if n.raft.State() == raft.Leader {
-		return answer(ctx, n.raft.Barrier(time.Second)) == nil
+		return awaitFuture(ctx, n.raft.Barrier(time.Second)) == nil
 	}
 	_, leader := n.raft.LeaderWithID()
 	if leader == "" {
@@ -351,17 +351,17 @@ func (n *Node) caughtUp(ctx context.Context) bool {
 		}
 		// Get the leader's applied index after a fresh barrier. Once that index is applied here, so is everything that
 		// was committed before.
-		st, err := n.ask(ctx, "barrier", string(s.Address), 2*time.Second)
+		st, err := n.fetchStatus(ctx, "barrier", string(s.Address), 2*time.Second)
 		if err != nil {
 			return false
 		}
-		for n.raft.AppliedIndex() < st.Applied || !n.fsm.has(st.Decided) {
+		for n.raft.AppliedIndex() < st.Applied || !n.fsm.hasApplied(st.Decided) {
 			select {
 			case <-ctx.Done():
 				return false
-			case <-time.After(retry):
+			case <-time.After(retryInterval):
 			}
-			if _, now := n.raft.LeaderWithID(); now != leader {
+			if _, current := n.raft.LeaderWithID(); current != leader {
 				return false
 			}
 		}

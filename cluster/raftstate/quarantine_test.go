@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-func keepOut(kind OutKind, host, by string) Command {
-	return Command{Kind: KeepOut, Other: ProcessID{Host: host}, By: ProcessID{Host: by}, Out: kind, Reason: "it was silent"}
+func quarantineCommand(kind QuarantineKind, host, by string) Command {
+	return Command{Kind: QuarantineHost, Other: ProcessID{Host: host}, By: ProcessID{Host: by}, Out: kind, Reason: "it was silent"}
 }
 
-func readmit(kind OutKind, host, by, operator string) Command {
+func readmit(kind QuarantineKind, host, by, operator string) Command {
 	return Command{Kind: Readmit, Other: ProcessID{Host: host}, By: ProcessID{Host: by}, Out: kind, Operator: operator}
 }
 
@@ -31,33 +31,33 @@ func taken(t *testing.T) *world {
 
 func TestWhoIsFencedGetsNothing(t *testing.T) {
 	w := taken(t)
-	w.must(keepOut(OutFencing, "a", "b"))
+	w.must(quarantineCommand(QuarantineFencing, "a", "b"))
 	if why := w.refused(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7}); !strings.Contains(why, "a is kept out (fencing, by b: it was silent)") {
 		t.Error(why)
 	}
-	w.refused(keepOut(OutFencing, "b", "a"))     // who is being fenced does not fence
-	w.refused(keepOut(OutFencing, "a", "c"))     // one at a time
-	w.refused(readmit(OutFencing, "a", "c", "")) // it is b's
-	w.must(keepOut(OutFencing, "a", "b"))        // it is said again
-	w.must(readmit(OutFencing, "a", "b", ""), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
-	if len(w.s.Out()) != 0 {
-		t.Errorf("%+v", w.s.Out())
+	w.refused(quarantineCommand(QuarantineFencing, "b", "a")) // who is being fenced does not fence
+	w.refused(quarantineCommand(QuarantineFencing, "a", "c")) // one at a time
+	w.refused(readmit(QuarantineFencing, "a", "c", ""))       // it is b's
+	w.must(quarantineCommand(QuarantineFencing, "a", "b"))    // it is said again
+	w.must(readmit(QuarantineFencing, "a", "b", ""), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
+	if len(w.s.Quarantines()) != 0 {
+		t.Errorf("%+v", w.s.Quarantines())
 	}
 }
 
 func TestNoFenceAgainstWhoIsNeeded(t *testing.T) {
 	w := taken(t)
-	w.refused(keepOut(OutFencing, "b", "a")) // the primary
-	w.refused(keepOut(OutFencing, "b", "b"))
+	w.refused(quarantineCommand(QuarantineFencing, "b", "a")) // the primary
+	w.refused(quarantineCommand(QuarantineFencing, "b", "b"))
 	w.must(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
-	w.refused(keepOut(OutFencing, "a", "b")) // who may take over
+	w.refused(quarantineCommand(QuarantineFencing, "a", "b")) // who may take over
 	// Of another guest it is the primary: the hosts must not shoot each other.
 	w.must(Command{Kind: GoSolo, By: b1})
 	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: ProcessID{"a", 9}})
-	if why := w.refused(keepOut(OutFencing, "a", "b")); !strings.Contains(why, "primary of guest h") {
+	if why := w.refused(quarantineCommand(QuarantineFencing, "a", "b")); !strings.Contains(why, "primary of guest h") {
 		t.Error(why)
 	}
-	w.must(Command{Kind: Disclaim, Guest: "h", By: ProcessID{"a", 9}}, keepOut(OutFencing, "a", "b"))
+	w.must(Command{Kind: Disclaim, Guest: "h", By: ProcessID{"a", 9}}, quarantineCommand(QuarantineFencing, "a", "b"))
 	// And it does not become one behind the fencer's back.
 	if why := w.refused(Command{Kind: Start, Guest: "h", By: ProcessID{"a", 10}}); !strings.Contains(why, "kept out") {
 		t.Error(why)
@@ -66,43 +66,43 @@ func TestNoFenceAgainstWhoIsNeeded(t *testing.T) {
 
 func TestAFlappingHost(t *testing.T) {
 	w := taken(t)
-	w.must(keepOut(OutFlapping, "a", "b"), keepOut(OutFlapping, "a", "w")) // two may come to see it
+	w.must(quarantineCommand(QuarantineFlapping, "a", "b"), quarantineCommand(QuarantineFlapping, "a", "w")) // two may come to see it
 	w.refused(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
-	w.refused(readmit(OutFlapping, "a", "b", "")) // nobody but an operator ends it
-	w.refused(keepOut("dancing", "a", "b"))
-	w.refused(keepOut(OutFlapping, "A B", "b"))
+	w.refused(readmit(QuarantineFlapping, "a", "b", "")) // nobody but an operator ends it
+	w.refused(quarantineCommand("dancing", "a", "b"))
+	w.refused(quarantineCommand(QuarantineFlapping, "A B", "b"))
 	// What has no other place starts there nevertheless.
 	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: ProcessID{"a", 9}})
-	w.must(readmit(OutFlapping, "a", "", "op"), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
+	w.must(readmit(QuarantineFlapping, "a", "", "op"), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
 	// A right that it has stays: the loss of b is no time for scruples.
-	w.must(keepOut(OutFlapping, "a", "b"), Command{Kind: Promote, By: a2, Epoch: 8})
+	w.must(quarantineCommand(QuarantineFlapping, "a", "b"), Command{Kind: Promote, By: a2, Epoch: 8})
 }
 
 // A host whose hardware is about to fail keeps what it has, and gets nothing new.
 func TestAFailingHost(t *testing.T) {
 	w := taken(t)
-	w.must(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7}, keepOut(OutFailing, "b", "b"))
+	w.must(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7}, quarantineCommand(QuarantineFailing, "b", "b"))
 	w.must(Command{Kind: Switchover, By: b1, Epoch: 9}) // that is what it is for
 	w.must(Command{Kind: Mark, By: a2}, Command{Kind: GoSolo, By: a2})
 	w.refused(Command{Kind: Protect, By: a2, Other: b1, Epoch: 11})
-	w.refused(readmit(OutFailing, "b", "b", ""))
-	w.must(readmit(OutFailing, "b", "", "op"), Command{Kind: Protect, By: a2, Other: b1, Epoch: 11})
+	w.refused(readmit(QuarantineFailing, "b", "b", ""))
+	w.must(readmit(QuarantineFailing, "b", "", "op"), Command{Kind: Protect, By: a2, Other: b1, Epoch: 11})
 }
 
 // A duplicate that comes late does not undo what came after the first.
 func TestLateDuplicatesOfKeepingOut(t *testing.T) {
 	w := taken(t)
-	out, in := keepOut(OutFlapping, "a", "b"), readmit(OutFlapping, "a", "", "op")
+	out, in := quarantineCommand(QuarantineFlapping, "a", "b"), readmit(QuarantineFlapping, "a", "", "op")
 	out.ID, in.ID = "out", "in"
 	w.must(out, in, out)
-	if len(w.s.Out()) != 0 {
-		t.Errorf("kept out again: %+v", w.s.Out())
+	if len(w.s.Quarantines()) != 0 {
+		t.Errorf("kept out again: %+v", w.s.Quarantines())
 	}
-	w.must(keepOut(OutFlapping, "a", "b"), in)
-	if len(w.s.Out()) != 1 {
+	w.must(quarantineCommand(QuarantineFlapping, "a", "b"), in)
+	if len(w.s.Quarantines()) != 1 {
 		t.Error("readmitted again")
 	}
-	other := keepOut(OutFlapping, "c", "w")
+	other := quarantineCommand(QuarantineFlapping, "c", "w")
 	other.ID = "out"
 	w.refused(other)
 }
@@ -110,26 +110,26 @@ func TestLateDuplicatesOfKeepingOut(t *testing.T) {
 // What was refused stays refused, and what was ended is no leave to power a host off: it may run a guest by now.
 func TestFencingIsAskedAgain(t *testing.T) {
 	w := taken(t)
-	no := keepOut(OutFencing, "b", "a") // b is the primary
+	no := quarantineCommand(QuarantineFencing, "b", "a") // b is the primary
 	no.ID = "no"
 	for range 2 {
 		if why := w.refused(no); !strings.Contains(why, "is the primary") {
 			t.Error(why)
 		}
 	}
-	out := keepOut(OutFencing, "a", "b")
+	out := quarantineCommand(QuarantineFencing, "a", "b")
 	out.ID = "out"
-	w.must(out, out, readmit(OutFencing, "a", "", "op"))
+	w.must(out, out, readmit(QuarantineFencing, "a", "", "op"))
 	if why := w.refused(out); !strings.Contains(why, "ended since") {
 		t.Error(why)
 	}
-	w.must(keepOut(OutFencing, "a", "w")) // by another one
+	w.must(quarantineCommand(QuarantineFencing, "a", "w")) // by another one
 	w.refused(out)
 }
 
 func TestKeptOutSurvivesASnapshot(t *testing.T) {
 	w := taken(t)
-	w.must(keepOut(OutFlapping, "a", "b"), keepOut(OutFencing, "a", "b"))
+	w.must(quarantineCommand(QuarantineFlapping, "a", "b"), quarantineCommand(QuarantineFencing, "a", "b"))
 	b, err := w.s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestKeptOutSurvivesASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := s.Out(); len(got) != 2 || got[0].Kind != OutFencing || got[1].Kind != OutFlapping || got[1].By != "b" {
+	if got := s.Quarantines(); len(got) != 2 || got[0].Kind != QuarantineFencing || got[1].Kind != QuarantineFlapping || got[1].By != "b" {
 		t.Errorf("%+v", got)
 	}
 	if _, err := Restore(bytes.Replace(b, []byte(`"kind":"flapping"`), []byte(`"kind":"dancing"`), 1)); err == nil {
@@ -185,7 +185,7 @@ func TestLostBy(t *testing.T) {
 func TestLongReasons(t *testing.T) {
 	for cut, r := range []string{"x", "ж", "€", "😀"} {
 		for before := range 4 {
-			c := keepOut(OutFailing, "b", "a")
+			c := quarantineCommand(QuarantineFailing, "b", "a")
 			c.Reason = strings.Repeat("x", before) + strings.Repeat(r, 600)
 			s := NewState()
 			if v := s.Apply(c, 1); !v.Applied {
@@ -198,7 +198,7 @@ func TestLongReasons(t *testing.T) {
 			if err != nil {
 				t.Errorf("%d bytes of %q and many of %q: %v", before, "x", r, err)
 			}
-			if short := ShortReason(c.Reason); !utf8.ValidString(short) || len(short) > reasonMax || len(short) < reasonMax-cut || !strings.HasPrefix(c.Reason, short) {
+			if short := ShortReason(c.Reason); !utf8.ValidString(short) || len(short) > maxReasonBytes || len(short) < maxReasonBytes-cut || !strings.HasPrefix(c.Reason, short) {
 				t.Errorf("%q became %d bytes: %q", r, len(short), short)
 			}
 		}

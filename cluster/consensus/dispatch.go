@@ -9,15 +9,15 @@ import (
 
 // DispatchRPC passes an incoming RPC to the Raft instance r, whose log is log, and works around requests that the
 // library mishandles. deliver passes an RPC to r, and returns false if the node has shut down.
-func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
+func DispatchRPC(rpc raft.RPC, r *raft.Raft, log raft.LogStore, deliver func(raft.RPC) bool) {
 	switch q := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
-		install(rpc, q, r, log, give)
+		installSnapshot(rpc, q, r, log, deliver)
 		return
 	case *raft.AppendEntriesRequest:
-		rpc.Command = beyond(q, r.AppliedIndex(), log)
+		rpc.Command = skipApplied(q, r.AppliedIndex(), log)
 	}
-	give(rpc)
+	deliver(rpc)
 }
 
 // installSnapshot handles InstallSnapshot. The library installs any snapshot in any state, which causes two problems.
@@ -31,40 +31,40 @@ func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) boo
 // heartbeat, the candidate denies its vote to all others forever, and if its own log is too short to win, no leader is
 // elected. So installSnapshot first delivers a heartbeat in the sender's name. The response to it also shows that the
 // library has processed all earlier requests.
-func install(rpc raft.RPC, q *raft.InstallSnapshotRequest, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
-	heard := make(chan raft.RPCResponse, 1)
-	if !give(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, RespChan: heard}) {
+func installSnapshot(rpc raft.RPC, q *raft.InstallSnapshotRequest, r *raft.Raft, log raft.LogStore, deliver func(raft.RPC) bool) {
+	response := make(chan raft.RPCResponse, 1)
+	if !deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, RespChan: response}) {
 		return
 	}
-	a, ok := (<-heard).Response.(*raft.AppendEntriesResponse)
-	if !ok || !a.Success || r.AppliedIndex() < q.LastLogIndex && !holds(log, q.LastLogIndex, q.LastLogTerm) {
-		give(rpc)
+	a, ok := (<-response).Response.(*raft.AppendEntriesResponse)
+	if !ok || !a.Success || r.AppliedIndex() < q.LastLogIndex && !logContains(log, q.LastLogIndex, q.LastLogTerm) {
+		deliver(rpc)
 		return
 	}
 	_, err := io.Copy(io.Discard, rpc.Reader) // drain it: the next request follows on the same connection
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: a.Term, Success: true}, err)
 }
 
-// beyond rewrites an AppendEntries request whose previous entry is applied but not in the log.
+// skipApplied rewrites an AppendEntries request whose previous entry is applied but not in the log.
 //
 // Before the library appends entries, it looks up the previous entry in its log. If that entry came in a snapshot, it
 // is not there. That is harmless while the library has no later entries, but if a response is lost, the leader resends
 // the same entries. The library rejects them and the earlier ones that the leader tries next, and then receives the
 // same snapshot again, in an endless loop. Applied entries are identical on all nodes, so the entries that follow them
 // need no consistency check.
-func beyond(q *raft.AppendEntriesRequest, applied uint64, log raft.LogStore) *raft.AppendEntriesRequest {
-	if q.PrevLogEntry == 0 || q.PrevLogEntry > applied || holds(log, q.PrevLogEntry, q.PrevLogTerm) {
+func skipApplied(q *raft.AppendEntriesRequest, applied uint64, log raft.LogStore) *raft.AppendEntriesRequest {
+	if q.PrevLogEntry == 0 || q.PrevLogEntry > applied || logContains(log, q.PrevLogEntry, q.PrevLogTerm) {
 		return q
 	}
-	own := *q
-	own.PrevLogEntry, own.PrevLogTerm = 0, 0 // the library then skips the lookup
-	own.Entries = slices.DeleteFunc(slices.Clone(q.Entries), func(l *raft.Log) bool { return l.Index <= applied })
+	rewritten := *q
+	rewritten.PrevLogEntry, rewritten.PrevLogTerm = 0, 0 // the library then skips the lookup
+	rewritten.Entries = slices.DeleteFunc(slices.Clone(q.Entries), func(l *raft.Log) bool { return l.Index <= applied })
 	// Any entries in the log after these are not known to match the leader's, so they must not be committed.
-	own.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
-	return &own
+	rewritten.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
+	return &rewritten
 }
 
-func holds(log raft.LogStore, index, term uint64) bool {
+func logContains(log raft.LogStore, index, term uint64) bool {
 	var l raft.Log
 	return log.GetLog(index, &l) == nil && l.Term == term
 }

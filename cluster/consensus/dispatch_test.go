@@ -33,7 +33,7 @@ func snapshotOf(m *machine) (*raft.SnapshotMeta, []byte) {
 // header is what the leader's requests begin with.
 func header(leader *machine) raft.RPCHeader {
 	l := leader.node.Self()
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.RaftID), Addr: []byte(l.at())}
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.RaftID), Addr: []byte(l.raftAddress())}
 }
 
 // installs sends a snapshot from one machine to another, in the name of the leader.
@@ -46,7 +46,7 @@ func installs(from, to, leader *machine, meta *raft.SnapshotMeta, content []byte
 	}
 	eventually(from.t, to.name+" takes a snapshot", func() bool { // connections of before a cut are dead
 		var a raft.InstallSnapshotResponse
-		return from.node.trans.InstallSnapshot(raft.ServerID(o.RaftID), o.at(), &q, &a, bytes.NewReader(content)) == nil && a.Success
+		return from.node.trans.InstallSnapshot(raft.ServerID(o.RaftID), o.raftAddress(), &q, &a, bytes.NewReader(content)) == nil && a.Success
 	})
 }
 
@@ -107,7 +107,7 @@ func TestEntriesAfterASnapshotComeTwice(t *testing.T) {
 	for _, when := range []string{"first", "second"} {
 		eventually(t, "b takes the entries the "+when+" time", func() bool {
 			var r raft.AppendEntriesResponse
-			return a.node.trans.NetworkTransport.AppendEntries(raft.ServerID(o.RaftID), o.at(), &q, &r) == nil && r.Success && b.node.raft.AppliedIndex() == next.Index
+			return a.node.trans.NetworkTransport.AppendEntries(raft.ServerID(o.RaftID), o.raftAddress(), &q, &r) == nil && r.Success && b.node.raft.AppliedIndex() == next.Index
 		})
 	}
 }
@@ -125,13 +125,13 @@ func TestBeyondWhatIsApplied(t *testing.T) {
 		return &raft.AppendEntriesRequest{PrevLogEntry: prev, PrevLogTerm: term, LeaderCommitIndex: 12, Entries: []*raft.Log{{Index: prev + 1}, {Index: prev + 2}, {Index: prev + 3}}}
 	}
 	for _, q := range []*raft.AppendEntriesRequest{{}, request(8, 2), request(9, 2), request(9, 3)} {
-		if beyond(q, 8, log) != q {
+		if skipApplied(q, 8, log) != q {
 			t.Errorf("changed, though the log has the answer: %+v", q)
 		}
 	}
 	for prev, left := range map[uint64]int{4: 0, 6: 1, 7: 2} {
 		q := request(prev, 1)
-		own := beyond(q, 8, log)
+		own := skipApplied(q, 8, log)
 		if own.PrevLogEntry != 0 || len(own.Entries) != left || own.LeaderCommitIndex != prev+3 || len(q.Entries) != 3 {
 			t.Errorf("after %d: %+v of %+v", prev, own, q)
 		}

@@ -114,8 +114,8 @@ func TestWhatNeedsAStop(t *testing.T) {
 		w.must(toProtected...)
 		h.AddCards, h.CPUs = oneCard.AddCards, 2
 		a := w.set(h)
-		if why := a.NeedStop(); len(why) != 1 || !strings.HasPrefix(why[0], want) || len(a.Steps()) != 1 || fmt.Sprint(a.Plugs(size)) != "[a new NIC 0 on lan]" {
-			t.Errorf("%q, with the steps %q", why, a.Plugs(size))
+		if why := a.HotplugBlockers(); len(why) != 1 || !strings.HasPrefix(why[0], want) || len(a.Steps()) != 1 || fmt.Sprint(a.PendingHotplugs(size)) != "[a new NIC 0 on lan]" {
+			t.Errorf("%q, with the steps %q", why, a.PendingHotplugs(size))
 		}
 	}
 	diskless := Assignment{Mode: Solo, Waiting: Hardware{AddDisks: []DiskSpec{{Place: Place{Slot: 6}}}}}

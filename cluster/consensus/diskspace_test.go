@@ -21,11 +21,11 @@ import (
 
 // A voter whose disk is full goes on in the room that its log has for itself, and starts there. Only snapshots have to wait.
 func TestVoterWithoutRoom(t *testing.T) {
-	t.Run("tmpfs", func(t *testing.T) { voterWithoutRoom(t, loopdev.Tmpfs(t, 48<<20)) })
-	t.Run("btrfs", func(t *testing.T) { voterWithoutRoom(t, loopdev.Mount(t, "btrfs", 256<<20)) })
+	t.Run("tmpfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Tmpfs(t, 48<<20)) })
+	t.Run("btrfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Mount(t, "btrfs", 256<<20)) })
 }
 
-func voterWithoutRoom(t *testing.T, dir string) {
+func voterWithFullDisk(t *testing.T, dir string) {
 	t.Helper()
 	addr, trans := raft.NewInmemTransport("a")
 	fsm := &counting{}
@@ -44,7 +44,7 @@ func voterWithoutRoom(t *testing.T, dir string) {
 		}
 		leads := make(chan bool, 1)
 		c.NotifyCh = leads
-		store := paced{f.store, "raft.db", &durable.LatencyMonitor{}}
+		store := monitoredStore{f.store, "raft.db", &durable.LatencyMonitor{}}
 		r, err := raft.NewRaft(c, fsm, store, store, f.snaps, trans)
 		if err != nil {
 			t.Fatal(err)
@@ -118,13 +118,13 @@ func TestLogWithoutReserveIsReported(t *testing.T) {
 func TestVotesWaitForRoom(t *testing.T) {
 	tries := 0
 	began := time.Now()
-	err := withRoom(func() error {
+	err := retryWhileFull(func() error {
 		if tries++; tries < 3 {
 			return fmt.Errorf("write: %w", unix.ENOSPC)
 		}
 		return unix.EIO
 	})
-	if tries != 3 || !errors.Is(err, unix.EIO) || time.Since(began) < roomEvery {
+	if tries != 3 || !errors.Is(err, unix.EIO) || time.Since(began) < diskFullRetryInterval {
 		t.Errorf("%d tries within %v: %v", tries, time.Since(began), err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // protect assigns a replica that has all state up to the end of the command's epoch.
 func protect(a *Assignment, cmd Command) string {
-	if r := byPrimary(a, cmd); r != "" {
+	if r := requirePrimary(a, cmd); r != "" {
 		return r
 	}
 	other := cmd.Other
@@ -20,7 +20,7 @@ func protect(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("%v is on the primary's own host", other)
 	case !slices.Contains(a.Spec.Hosts, other.Host):
 		return fmt.Sprintf("%s is not among the guest's hosts %v", other.Host, a.Spec.Hosts)
-	case !marked(a):
+	case !primaryDiskCurrent(a):
 		// The replica's disk is about to become a copy of the primary's. If it were still recorded as current, a later
 		// cold start would trust whatever an interrupted sync left on it.
 		return fmt.Sprintf("the primary's disk on %s is not marked as the current one yet (%s is)", a.Primary.Host, a.CurrentDisk.Host)
@@ -33,9 +33,9 @@ func protect(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// marked reports whether the primary's disk copy is current and no other copy can be newer.
-func marked(a *Assignment) bool {
-	return !a.Spec.KeepsState() || len(a.Unproven) == 0 && a.CurrentDisk.Host == a.Primary.Host
+// primaryDiskCurrent reports whether the primary's disk copy is current and no other copy can be newer.
+func primaryDiskCurrent(a *Assignment) bool {
+	return !a.Spec.HasWritableDisk() || len(a.Unproven) == 0 && a.CurrentDisk.Host == a.Primary.Host
 }
 
 // promote applies a failover. Only the assigned replica may take over, and only from an epoch that is not older than
@@ -67,7 +67,7 @@ func promote(a *Assignment, cmd Command) string {
 // goSolo revokes the replica's right to take over. In mode Solo it only increments the term, so that every earlier
 // proposal is rejected.
 func goSolo(a *Assignment, cmd Command) string {
-	if r := byPrimary(a, cmd); r != "" {
+	if r := requirePrimary(a, cmd); r != "" {
 		return r
 	}
 	a.Term++
@@ -78,7 +78,7 @@ func goSolo(a *Assignment, cmd Command) string {
 
 // surrender hands the guest to the replica.
 func surrender(a *Assignment, cmd Command) string {
-	if r := protectedBy(a, cmd); r != "" {
+	if r := requireProtectedPrimary(a, cmd); r != "" {
 		return r
 	}
 	if a.IsGone(a.Replica) {
@@ -92,7 +92,7 @@ func surrender(a *Assignment, cmd Command) string {
 
 // switchover swaps the roles of the primary and the replica. Both hold the final epoch.
 func switchover(a *Assignment, cmd Command) string {
-	if r := protectedBy(a, cmd); r != "" {
+	if r := requireProtectedPrimary(a, cmd); r != "" {
 		return r
 	}
 	switch {
@@ -100,14 +100,14 @@ func switchover(a *Assignment, cmd Command) string {
 		return "the replica holds only the disks: the memory has to be copied first"
 	case a.IsGone(a.Replica):
 		return fmt.Sprintf("the replica %v is gone, nobody could go on", a.Replica)
-	case !marked(a):
+	case !primaryDiskCurrent(a):
 		return fmt.Sprintf("the primary's disk on %s is not marked as the current one yet", a.Primary.Host)
 	case cmd.EpochTerm > a.Term:
 		return fmt.Sprintf("epoch %d is said to be of term %d, the guest is at term %d", cmd.Epoch, cmd.EpochTerm, a.Term)
 	}
 	old := a.Primary
 	base := epochTerm(cmd)
-	install(a, a.Replica)
+	installPrimary(a, a.Replica)
 	a.Replica = old
 	a.Base, a.BaseTerm = cmd.Epoch, base
 	return ""
@@ -116,7 +116,7 @@ func switchover(a *Assignment, cmd Command) string {
 // cancel aborts a switchover whose outcome is unknown. It increments the term, so that no duplicate of the Switchover
 // can be applied later.
 func cancel(a *Assignment, cmd Command) string {
-	if r := protectedBy(a, cmd); r != "" {
+	if r := requireProtectedPrimary(a, cmd); r != "" {
 		return r
 	}
 	a.Term++
@@ -125,7 +125,7 @@ func cancel(a *Assignment, cmd Command) string {
 
 // mark makes the primary's disk the current one.
 func mark(a *Assignment, cmd Command) string {
-	if r := byPrimary(a, cmd); r != "" {
+	if r := requirePrimary(a, cmd); r != "" {
 		return r
 	}
 	// The marker was written in PrimaryTerm or a later term. The command does not say which, so only PrimaryTerm is proven.
@@ -137,15 +137,15 @@ func mark(a *Assignment, cmd Command) string {
 // disclaim records that a process has exited, as reported by its own host or by an operator.
 func disclaim(a *Assignment, cmd Command) string {
 	by := cmd.By
-	processID := a.Runs() && !by.IsZero() && (by == a.Primary || by == a.Replica)
+	isAssigned := a.Runs() && !by.IsZero() && (by == a.Primary || by == a.Replica)
 	claim := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.ProcessID == by })
 	switch {
 	case cmd.NoMarker && cmd.Operator != "":
 		return "only a host itself knows whether its disk bears a marker"
-	case !processID && (claim < 0 || !cmd.NoMarker):
+	case !isAssigned && (claim < 0 || !cmd.NoMarker):
 		return fmt.Sprintf("%v is no party of the guest (primary %v, replica %v)", by, a.Primary, a.Replica)
 	}
-	if processID && !a.IsGone(by) {
+	if isAssigned && !a.IsGone(by) {
 		a.Gone = append(a.Gone, by)
 	}
 	if cmd.NoMarker && claim >= 0 {
