@@ -246,7 +246,7 @@ func (f *frameReader) nextInto(buffer func(size int) []byte) (frameKind, []byte,
 		return 0, nil, fmt.Errorf("%w: frame header checksum mismatch", ErrCorrupt)
 	}
 	if h[5] != Version {
-		return 0, nil, fmt.Errorf("%w: peer speaks %d, this program %d: run the same release on both hosts", ErrVersion, h[5], Version)
+		return 0, nil, fmt.Errorf("%w: the peer has version %d, this binary %d: run the same release on both hosts", ErrVersion, h[5], Version)
 	}
 	if h[6] != 0 || h[7] != 0 {
 		return 0, nil, fmt.Errorf("%w: unknown frame flags %#x", ErrCorrupt, h[6:8])

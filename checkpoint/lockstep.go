@@ -61,7 +61,7 @@ func parseLockstepMessage(k frameKind, p []byte) (Message, error) {
 	case kindRun:
 		m := &Run{Epoch: raftstate.Epoch(c.u64()), Age: time.Duration(c.u64())}
 		if m.Age < 0 || m.Age > maxAge {
-			return nil, fmt.Errorf("%w: epoch %d is said to be %v old", ErrCorrupt, m.Epoch, m.Age)
+			return nil, fmt.Errorf("%w: epoch %d has the invalid age %v", ErrCorrupt, m.Epoch, m.Age)
 		}
 		return m, c.end("run")
 	case kindRunOutput:

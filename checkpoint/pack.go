@@ -80,7 +80,7 @@ func unpack(c *cursor, buf *[]byte, limit int) ([]byte, error) {
 	switch coding {
 	case codingPlain:
 		if len(body) != int(n) {
-			return nil, fmt.Errorf("%w: plain blob of %d bytes says %d", ErrCorrupt, len(body), n)
+			return nil, fmt.Errorf("%w: uncompressed blob of %d bytes declares %d", ErrCorrupt, len(body), n)
 		}
 		return body, nil
 	case codingS2:

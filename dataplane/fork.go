@@ -44,7 +44,7 @@ func Fork(in io.Reader, out io.Writer) error {
 	defer end(nil)
 	p := &forkProcess{end: end, states: make(chan ipc.ForkState)}
 	if err := json.NewDecoder(io.LimitReader(in, ipc.MaxMessageBytes)).Decode(&p.cfg); err != nil {
-		return fmt.Errorf("read what the daemon says of the fork: %w", err)
+		return fmt.Errorf("read the fork's configuration: %w", err)
 	}
 	go func() {
 		_, _ = io.Copy(io.Discard, in)

@@ -198,7 +198,7 @@ func dropIncoming(fd int) error {
 
 // injectLink injects a link fault at this end at an operator's request, which has already been logged.
 func (p *process) injectLink(f *ipc.LinkFault) {
-	err := errors.New("it does not say how")
+	err := errors.New("the command has no link fault")
 	if f != nil {
 		err = p.links.inject(*f)
 	}

@@ -104,7 +104,7 @@ func (p *process) handleMessage(m ipc.Message) {
 			}
 		}
 	default:
-		p.log.Warn("a message of the daemon's that this program does not know")
+		p.log.Warn("unknown message from the daemon")
 	}
 }
 

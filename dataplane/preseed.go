@@ -121,7 +121,7 @@ func (p *process) runPreseed(ctx context.Context, to ipc.Peer, hello checkpoint.
 		if ctx.Err() != nil {
 			return
 		}
-		p.log.Warn("copy the disks ahead", zap.Stringer("to", to.ProcessID), zap.Error(err))
+		p.log.Warn("pre-seed the disks", zap.Stringer("to", to.ProcessID), zap.Error(err))
 		update(func(t *ipc.Preseed) { t.Ready, t.Error = false, err.Error() })
 		if !throttle.Sleep(ctx, pause) {
 			return

@@ -84,7 +84,7 @@ func (f *framebuffer) since(after string) (*Update, error) {
 	for _, r := range changed {
 		b, err := f.encode(r)
 		if err != nil {
-			return nil, fmt.Errorf("encode the picture: %w", err)
+			return nil, fmt.Errorf("encode the frame: %w", err)
 		}
 		p.Parts = append(p.Parts, Part{r.Min.X, r.Min.Y, b})
 	}
@@ -129,7 +129,7 @@ func (f *framebuffer) encode(r image.Rectangle) ([]byte, error) {
 // It validates everything, because the picture comes from a guest's process.
 func (p *Update) Draw(over *image.RGBA) (_ *image.RGBA, changed []image.Rectangle, err error) {
 	if p.Width < 1 || p.Width > MaxWidth || p.Height < 1 || p.Height > MaxHeight || len(p.Parts) > MaxHeight/tileSide+1 {
-		return nil, nil, fmt.Errorf("a picture of %d by %d pixels, in %d parts", p.Width, p.Height, len(p.Parts))
+		return nil, nil, fmt.Errorf("invalid screen update of %d by %d pixels in %d parts", p.Width, p.Height, len(p.Parts))
 	}
 	if all := image.Rect(0, 0, p.Width, p.Height); over == nil || over.Rect != all {
 		over = image.NewRGBA(all)
@@ -137,14 +137,14 @@ func (p *Update) Draw(over *image.RGBA) (_ *image.RGBA, changed []image.Rectangl
 	for _, part := range p.Parts {
 		size, err := png.DecodeConfig(bytes.NewReader(part.PNG))
 		if err != nil {
-			return nil, nil, fmt.Errorf("a part of the picture: %w", err)
+			return nil, nil, fmt.Errorf("part of a screen update: %w", err)
 		}
 		if part.X < 0 || part.Y < 0 || size.Width > p.Width-part.X || size.Height > p.Height-part.Y {
-			return nil, nil, fmt.Errorf("a part of the picture, at %d,%d, lies outside of it", part.X, part.Y)
+			return nil, nil, fmt.Errorf("part of a screen update at %d,%d is outside the screen", part.X, part.Y)
 		}
 		from, err := png.Decode(bytes.NewReader(part.PNG))
 		if err != nil {
-			return nil, nil, fmt.Errorf("a part of the picture: %w", err)
+			return nil, nil, fmt.Errorf("part of a screen update: %w", err)
 		}
 		r := from.Bounds().Add(image.Pt(part.X, part.Y))
 		draw.Draw(over, r, from, image.Point{}, draw.Src)

@@ -175,7 +175,7 @@ func (c *Config) setDefaults() error {
 		return errors.New("lockstep: machine, host and dial must be given")
 	}
 	if c.Self.IsZero() || c.Guest == "" {
-		return errors.New("lockstep: guest and own party must be named")
+		return errors.New("lockstep: the guest and this process's ID are required")
 	}
 	if c.Log == nil {
 		c.Log = zap.NewNop()

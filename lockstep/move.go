@@ -17,7 +17,7 @@ import (
 const failbackTimeout = time.Second
 
 // errStuck means that the link works only from the replica to this host.
-var errStuck = errors.New("nothing that is sent arrives, though the replica is heard")
+var errStuck = errors.New("nothing that is sent arrives, although the replica's messages do")
 
 // move describes a stream that is moving to another link. The old stream's end is not reported to the state machine, so
 // output keeps waiting for acknowledgements.
@@ -94,7 +94,7 @@ func (t *peer) watchStream(s *stream, now time.Duration) {
 	silent, stuck := now-s.lastReceived > t.cfg.Silence*3/4, now-delivered > t.cfg.Silence
 	switch {
 	case silent && s.links.AliveElsewhere(now, s.lastReceived):
-		t.move(s, now, fmt.Sprintf("silent for %v, and the replica is heard over another link", now-s.lastReceived))
+		t.move(s, now, fmt.Sprintf("silent for %v, and the replica responds on another link", now-s.lastReceived))
 	case stuck && s.links.AliveElsewhere(now, delivered):
 		t.move(s, now, errStuck.Error())
 	case s.links.ShouldReturn(now) && t.e.core.Steady() && t.e.memory.copy == nil && len(t.unacked.epochs) == 0 && !t.dialing:

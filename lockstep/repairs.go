@@ -198,7 +198,7 @@ func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
 // expireReads times out block requests that the replica has not answered.
 func (r *repairs) expireReads(s *stream, now time.Duration) {
 	for _, q := range r.reads.Overdue(now) {
-		r.e.log.Warn("the replica does not say what its disk holds", zap.Int64("offset", q.Offset), zap.Uint64("epoch", uint64(q.Epoch)))
+		r.e.log.Warn("the replica did not return its disk's content", zap.Int64("offset", q.Offset), zap.Uint64("epoch", uint64(q.Epoch)))
 		r.e.step(primaryfsm.BlocksCopied{Stream: s.id, Read: q.ID})
 	}
 }

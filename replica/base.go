@@ -54,7 +54,7 @@ func (x *session) handleDiskChanges(m *checkpoint.DiskChanges) error {
 	case x.changes <- m:
 		return nil
 	default:
-		return fmt.Errorf("%w: changes of disks that nobody has asked for", checkpoint.ErrCorrupt)
+		return fmt.Errorf("%w: unsolicited disk changes", checkpoint.ErrCorrupt)
 	}
 }
 

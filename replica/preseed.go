@@ -24,13 +24,13 @@ func (x *session) servePreseed(m *checkpoint.Preseed) error {
 		s.mu.Unlock()
 	}
 	if reason == "" && disks == nil {
-		reason = "this process takes no disks ahead"
+		reason = "this process does not accept pre-seeding"
 	}
 	if reason != "" {
 		return x.refuse(replicafsm.Refuse{Why: reason})
 	}
 	_ = x.conn.SetDeadline(time.Time{})
-	if err := s.cfg.Handler.Log("copy ahead", fmt.Sprintf("the disks are about to be overwritten from %v in term %d", m.Primary, m.Term)); err != nil {
+	if err := s.cfg.Handler.Log("pre-seeding", fmt.Sprintf("the disks are about to be overwritten from %v in term %d", m.Primary, m.Term)); err != nil {
 		return x.refuse(replicafsm.Refuse{Why: "the event log can't be written: " + err.Error()})
 	}
 	target, err := disks.BeginPreseed(m.Term)
@@ -46,7 +46,7 @@ func (x *session) servePreseed(m *checkpoint.Preseed) error {
 	if err == io.EOF {
 		return err
 	}
-	return fmt.Errorf("copy ahead: %w", err)
+	return fmt.Errorf("pre-seed: %w", err)
 }
 
 // PreseedSpaceError returns the error with which pre-seeding ran out of disk space in this process, or nil if it has not.

@@ -216,7 +216,7 @@ func (m *Machine) chooseCPU(sys *kvm.System, c *kvm.VCPU) error {
 			continue
 		}
 		if err := m.vm.EnableCap(c, 1); err != nil {
-			return fmt.Errorf("let KVM tell of all pending events: %w", err)
+			return fmt.Errorf("enable KVM's reporting of all pending events: %w", err)
 		}
 	}
 	return nil

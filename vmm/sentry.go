@@ -31,7 +31,7 @@ type sentry struct {
 var setLateKillPolicy = sync.OnceValue(func() error {
 	_, _, e := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_MCE_KILL, unix.PR_MCE_KILL_SET, unix.PR_MCE_KILL_LATE)
 	if e != 0 && e != syscall.ENOTSUP { // ENOTSUP with cgo, as in race builds: the sysctl then applies
-		return fmt.Errorf("have threads hear of damaged memory late: %w", e)
+		return fmt.Errorf("set the late kill policy for memory errors: %w", e)
 	}
 	return nil
 })
@@ -86,7 +86,7 @@ func (s *sentry) close() error {
 	// The thread blocks the signal, so it stays pending until the thread waits for it. ESRCH means that the thread has
 	// already exited.
 	if err := unix.Tgkill(unix.Getpid(), s.tid, kickSignal); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("end the thread that hears of damaged memory: %w", err)
+		return fmt.Errorf("stop the thread that receives memory errors: %w", err)
 	}
 	<-s.ended
 	return nil

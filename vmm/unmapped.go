@@ -60,7 +60,7 @@ func (l *unmappedLog) note(a busAccess, log *zap.Logger) {
 		delete(l.index, e.access)
 		*e, l.index[a] = unmappedEntry{access: a}, e
 		if l.added++; l.added <= unmappedLogged {
-			log.Debug("the guest looks for a device that is not there", zap.Stringer("access", a))
+			log.Debug("the guest probes for a device that does not exist", zap.Stringer("access", a))
 		}
 	}
 	e.count++

@@ -324,7 +324,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return f.rejectSnapshot(i.Membership.Floor)
 	}
 	if i.Version != snapshotVersion {
-		return fmt.Errorf("the snapshot has version %d, this program reads %d", i.Version, snapshotVersion)
+		return fmt.Errorf("the snapshot has version %d, this binary reads %d", i.Version, snapshotVersion)
 	}
 	p, err := raftstate.Restore(i.State)
 	if err != nil {

@@ -191,7 +191,7 @@ func publicReason(err error) string {
 			return public.Error()
 		}
 	}
-	return "the issuing host can't admit members at the moment; see its log"
+	return "the issuing host can't admit members now; see its log"
 }
 
 type nameError struct{ asked, issued string }

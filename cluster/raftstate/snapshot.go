@@ -53,12 +53,12 @@ func Restore(b []byte) (*State, error) {
 			Version int `json:"version"`
 		}
 		if json.Unmarshal(b, &v) == nil && v.Version != SnapshotVersion {
-			return nil, fmt.Errorf("%w: it has version %d, this program reads %d", ErrSnapshot, v.Version, SnapshotVersion)
+			return nil, fmt.Errorf("%w: it has version %d, this binary reads %d", ErrSnapshot, v.Version, SnapshotVersion)
 		}
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	if snap.Version != SnapshotVersion {
-		return nil, fmt.Errorf("%w: it has version %d, this program reads %d", ErrSnapshot, snap.Version, SnapshotVersion)
+		return nil, fmt.Errorf("%w: it has version %d, this binary reads %d", ErrSnapshot, snap.Version, SnapshotVersion)
 	}
 	if len(snap.Lives) > maxGlobalOutcomes {
 		return nil, fmt.Errorf("%w: it remembers %d lives, at most %d are kept", ErrSnapshot, len(snap.Lives), maxGlobalOutcomes)

@@ -38,7 +38,7 @@ func limit(ownUser bool) error {
 	return errors.Join(errs...)
 }
 
-var errCgo = errors.New("this program was built with cgo, whose threads Go can't reach")
+var errCgo = errors.New("this binary was built with cgo, whose threads Go can't reach")
 
 // onAllThreads makes a system call on every thread. Later threads inherit its effect.
 func onAllThreads(what string, trap, a, b, c uintptr) error {

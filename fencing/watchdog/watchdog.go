@@ -215,11 +215,11 @@ func (d *Watchdog) disarm() {
 	d.file = nil
 	switch {
 	case err != nil:
-		d.report("the watchdog could not be disarmed: the host is reset unless somebody feeds it", err)
+		d.report("the watchdog could not be disarmed: the host will be reset unless another process feeds it", err)
 	case noWayOut:
 		d.report("the watchdog stays armed: the host is reset unless a daemon takes it up in time", ErrNoWayOut)
 	case !d.info.MagicClose:
-		d.report("watchdog closed; its driver does not say that this disarms it", nil)
+		d.report("watchdog closed; its driver does not report that this disarms it", nil)
 	default:
 		d.report("watchdog disarmed", nil)
 	}

@@ -91,7 +91,7 @@ func Read(disk string) (Mark, error) {
 		return bad, fmt.Errorf("%w: %s: %w", ErrDamaged, Path(disk), err)
 	}
 	if m.Format != format {
-		return bad, fmt.Errorf("%w: %s has format %d, this program reads %d", ErrDamaged, Path(disk), m.Format, format)
+		return bad, fmt.Errorf("%w: %s has format %d, this binary reads %d", ErrDamaged, Path(disk), m.Format, format)
 	}
 	switch m.State {
 	case Current, Outdated, Inconsistent:

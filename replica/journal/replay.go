@@ -28,7 +28,7 @@ func (j *Journal) readHeader() error {
 		}
 		v := le.Uint32(b[4:])
 		if v < 1 || v > format {
-			return fmt.Errorf("disk journal has format %d, this program reads up to %d: upgrade this host first", v, format)
+			return fmt.Errorf("disk journal has format %d, this binary reads up to %d: upgrade this host first", v, format)
 		}
 		if s := le.Uint64(b[8:]); !found || s > j.slot {
 			found, j.slot, j.fileFormat = true, s, v

@@ -157,7 +157,7 @@ func Read(from io.Reader, want Identity, ram []byte, progress Progress) (h Heade
 	case string(prefix[:len(magic)]) != magic:
 		return h, damaged(errors.New("it does not begin as an image does"))
 	case v == version+1: // any other number indicates corruption
-		return h, fmt.Errorf("the saved memory has format %d, and this program reads %d: install the version that has suspended the guest", v, version)
+		return h, fmt.Errorf("the saved memory has format %d, and this binary reads %d: install the version that has suspended the guest", v, version)
 	case v != version:
 		return h, damaged(fmt.Errorf("there is no format %d", v))
 	}

@@ -36,7 +36,7 @@ func (c *Core) applied(a raftstate.Assignment) []Action {
 	}
 	switch {
 	case c.blocksStart():
-		return append(out, c.end(EndDiscarded, fmt.Sprintf("the primary of term %d is gone, and only this process's end lets its host say that its disk bears no marker", a.Term))...)
+		return append(out, c.end(EndDiscarded, fmt.Sprintf("the primary of term %d is gone, and only this process's end lets its host report that its disk has no marker", a.Term))...)
 	case a.Mode == raftstate.Stopped:
 		return append(out, c.appliedStopped()...)
 	case a.Primary == c.self:

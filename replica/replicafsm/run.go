@@ -67,7 +67,7 @@ func (i *image) whyUnusable() string {
 	case i.lost:
 		return lostPagesReason
 	case i.run.reported && i.run.failed:
-		return fmt.Sprintf("its run from epoch %d has been heard and has failed, and the primary is not there to send another epoch", i.acked)
+		return fmt.Sprintf("its run from epoch %d has reported output and has failed, and the primary is not there to send another epoch", i.acked)
 	}
 	return ""
 }

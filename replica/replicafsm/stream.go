@@ -23,7 +23,7 @@ func (c *Core) opened(e Opened) []Action {
 	case !c.hasAssignment:
 		return refuse("no assignment has been applied here yet: try again")
 	case e.Host != e.Primary.Host:
-		return refuse("the certificate says %q, the stream says %v", e.Host, e.Primary)
+		return refuse("the certificate names %q, the stream %v", e.Host, e.Primary)
 	case e.Term < c.Term():
 		return refuse("term %d is over", e.Term)
 	case e.Term > c.a.Term:

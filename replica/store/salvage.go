@@ -38,7 +38,7 @@ func (s *Store) Salvage(disk int, offset, n int64, readFailed bool) (skip []chec
 		} else if known {
 			v, corrupt := s.verify(d, r.Offset, r.Bytes)[block]
 			if corrupt && v == noReply {
-				return nil, fmt.Errorf("the block at offset %d does not match its checksum, and the replica does not say whether its copy does", r.Offset)
+				return nil, fmt.Errorf("the block at offset %d does not match its checksum, and the replica did not report whether its copy does", r.Offset)
 			}
 			if corrupt && v == useOther { // also if it could not be written here
 				skip = append(skip, rangeOf(r))

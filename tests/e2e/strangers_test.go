@@ -299,7 +299,7 @@ func (s *siege) certificates(t *testing.T) {
 	}
 	// One host does not pass for the other, whatever it says in its stream.
 	_, w := s.hello(t, g, g.Replica)
-	if w == nil || !strings.Contains(w.Refused, fmt.Sprintf("the certificate says %q", g.Replica)) {
+	if w == nil || !strings.Contains(w.Refused, fmt.Sprintf("the certificate names %q", g.Replica)) {
 		t.Errorf("the answer to a false name is %+v", w)
 	}
 	if now := s.calm(t); now.Term != g.Term {

@@ -43,7 +43,7 @@ func codePages() (pages []int, err error) {
 func (b *bench) heals(ctx context.Context) error {
 	pages, err := codePages()
 	if err != nil {
-		return fmt.Errorf("find the guest's program: %w", err)
+		return fmt.Errorf("find the guest's code: %w", err)
 	}
 	return b.withClients(ctx, healClients, "heal", func(s *demo.Stage, recorder *lincheck.Recorder) error {
 		return b.heal(ctx, s, recorder, pages)
@@ -58,7 +58,7 @@ func (b *bench) heal(ctx context.Context, s *demo.Stage, recorder *lincheck.Reco
 	last := uint64(0)
 	for i, wanted, tries := 0, b.count(60, 15), 0; i < wanted; tries++ {
 		if tries > 4*wanted {
-			return errors.New("the guest uses too little of its program")
+			return errors.New("the guest uses too little of its code")
 		}
 		if err := recorder.AwaitReplies(ctx, recorder.Now(), healClients); err != nil {
 			return err

@@ -63,7 +63,7 @@ func (t thread) times() (on, waited time.Duration, err error) {
 func processCPUTime() (time.Duration, error) {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		return 0, fmt.Errorf("read the processor time of this process: %w", err)
+		return 0, fmt.Errorf("read the CPU time of this process: %w", err)
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), nil
 }

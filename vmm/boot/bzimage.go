@@ -93,7 +93,7 @@ func parseBzImage(k []byte) (*setupHeader, error) {
 	// The header gives the size in units of 16 bytes. A longer file has a signature appended, and a shorter one is
 	// truncated.
 	if size := uint64(le.Uint32(k[0x1f4:])) * 16; size > uint64(len(h.payload))+15 {
-		return nil, fmt.Errorf("%w: the bzImage has %d bytes of code, its header says %d: it is truncated, copy it again",
+		return nil, fmt.Errorf("%w: the bzImage has %d bytes of code, its header declares %d: it is truncated, copy it again",
 			ErrKernel, len(h.payload), size)
 	}
 	if h.loadAddr < kernelMin || h.loadAddr >= memory.LowLimit {

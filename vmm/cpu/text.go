@@ -139,7 +139,7 @@ func newParser(s string) *parser {
 	}
 	version, rest, _ := strings.Cut(s, " ")
 	if p.hyperV = version == hyperVVersion; version != textVersion && !p.hyperV {
-		p.fail("%.20q is not of this program's version (%s)", version, textVersion)
+		p.fail("%.20q is not of this binary's version (%s)", version, textVersion)
 	}
 	p.rest = rest
 	return p
@@ -215,7 +215,7 @@ func (p *parser) model(m *Model) {
 		m.Features[i] = uint32(p.number(w, 16, 32))
 	}
 	if !m.Features.Without(known).IsEmpty() {
-		p.fail("features that this program does not know")
+		p.fail("features that this binary does not know")
 	}
 	for _, item := range list(p.value("xsave")) {
 		item, align := strings.CutSuffix(item, "a")

@@ -92,7 +92,7 @@ func RestoreState(b []byte, parts []Stateful) error {
 		return fmt.Errorf("%w: bad magic %#x", ErrState, m)
 	}
 	if f := binary.LittleEndian.Uint16(body[4:]); f != stateFormat {
-		return fmt.Errorf("%w: format %d, this program reads %d", ErrState, f, stateFormat)
+		return fmt.Errorf("%w: format %d, this binary reads %d", ErrState, f, stateFormat)
 	}
 	if n := int(binary.LittleEndian.Uint16(body[6:])); n != len(parts) {
 		return fmt.Errorf("%w: %d sections for a machine of %d parts", ErrState, n, len(parts))
@@ -114,7 +114,7 @@ func RestoreState(b []byte, parts []Stateful) error {
 			return fmt.Errorf("%w: no section %q", ErrState, p.StateID())
 		}
 		if s.version > p.StateVersion() {
-			return fmt.Errorf("%w: section %q has version %d, this program reads up to %d: upgrade this host first",
+			return fmt.Errorf("%w: section %q has version %d, this binary reads up to %d: upgrade this host first",
 				ErrState, p.StateID(), s.version, p.StateVersion())
 		}
 	}

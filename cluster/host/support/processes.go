@@ -135,7 +135,7 @@ func screen(ctx context.Context, p *process.Process) (string, error) {
 		return "", err
 	}
 	if a.Picture == nil || len(a.Picture.Parts) != 1 {
-		return "", fmt.Errorf("no picture: %s", a.Error)
+		return "", fmt.Errorf("no screenshot: %s", a.Error)
 	}
 	return base64.StdEncoding.EncodeToString(a.Picture.Parts[0].PNG), nil
 }

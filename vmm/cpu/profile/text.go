@@ -169,7 +169,7 @@ func short(s string) string { return s[:min(len(s), 40)] }
 func (p *Profile) validate() error {
 	k := &p.KVM
 	if k.Kernel == "" && (k.Parameters != nil || k.Capabilities != nil || k.CPUID != nil || k.Features != nil || k.MSRs != nil) {
-		return fmt.Errorf("%w: it tells of KVM and names no kernel", ErrText)
+		return fmt.Errorf("%w: it has KVM's features but no kernel", ErrText)
 	}
 	if p.CPUID == nil && k.CPUID == nil {
 		return fmt.Errorf("%w: it has no CPUID leaves: it was cut off, or it is empty", ErrText)
@@ -188,7 +188,7 @@ func (p *Profile) line(s string) error {
 		return add(&p.Notes, strings.Join(strings.Fields(s[1:]), " "), func(string) bool { return false })
 	}
 	if rest == "" {
-		return fmt.Errorf("%q says nothing", short(key))
+		return fmt.Errorf("%q has no value", short(key))
 	}
 	k := &p.KVM
 	f := fields{words: strings.Fields(rest)}
@@ -233,7 +233,7 @@ func (p *Profile) line(s string) error {
 	return f.end()
 }
 
-var errDuplicate = errors.New("it was said before")
+var errDuplicate = errors.New("it is a duplicate")
 
 func once(to *string, s string) error {
 	if *to != "" {

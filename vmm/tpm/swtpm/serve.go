@@ -42,11 +42,11 @@ func connect(socket *os.File) (*net.UnixConn, error) {
 	defer socket.Close()
 	c, err := net.FileConn(socket)
 	if err != nil {
-		return nil, fmt.Errorf("the socket between a guest's process and the minder of its swtpm: %w", err)
+		return nil, fmt.Errorf("the socket between a guest's process and its TPM launcher: %w", err)
 	}
 	u, ok := c.(*net.UnixConn)
 	if !ok {
-		return nil, errors.Join(errors.New("the minder of a swtpm needs a Unix socket"), c.Close())
+		return nil, errors.Join(errors.New("the TPM launcher needs a Unix socket"), c.Close())
 	}
 	return u, nil
 }

@@ -35,7 +35,7 @@ func (n *nodeClaims) start(nodes numa.Topology, c ipc.ProcessConfig, spawn func(
 	case unplaced != nil:
 		p.log.Warn("NUMA placement failed", zap.Error(unplaced))
 	case claim.Node == numa.Interleaved:
-		p.log.Info("no NUMA node has room for the guest: its memory is interleaved")
+		p.log.Info("no NUMA node has enough free memory for the guest: its memory is interleaved")
 	default:
 		p.log.Info("process placed on a NUMA node", zap.Int("node", claim.Node))
 	}
