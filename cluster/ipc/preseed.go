@@ -13,13 +13,13 @@ type Preseed struct {
 	// Round counts from 1. The first round covers the whole disks, and each later one what was written during the
 	// previous round.
 	Round int   `json:"round"`
-	Bytes int64 `json:"bytes"` // covered in this round, out of Total; includes holes
+	Bytes int64 `json:"bytes"` // covered in this round, out of Of; includes holes
 	Of    int64 `json:"of"`
 	Sent  int64 `json:"sent_bytes"` // in all rounds
 	// Ready is true if more rounds would hardly shorten the time without protection.
 	Ready bool   `json:"ready,omitempty"`
 	Error string `json:"error,omitempty"` // of the last attempt, until the next one makes progress
-	// Failures counts the attempts that failed after they began to copy, including those to earlier processes on that
+	// Broke counts the attempts that failed after they began to copy, including those to earlier processes on that
 	// host.
 	Broke int `json:"broke,omitempty"`
 }

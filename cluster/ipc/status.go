@@ -15,7 +15,7 @@ type Status struct {
 	Facts  []Fact `json:"facts,omitzero"` // nil before level 2 if the process set Detail itself
 	// Off is why the guest powered itself off. A primary sets it while it waits for the cluster to record that.
 	Off string `json:"off,omitempty"`
-	// PausedAfter is "crash", "panic" or "watchdog" if the guest stays paused after that event until an operator resets
+	// Kept is "crash", "panic" or "watchdog" if the guest stays paused after that event until an operator resets
 	// or stops it. Otherwise it is empty.
 	Kept string `json:"kept,omitempty"`
 
@@ -75,11 +75,11 @@ type Status struct {
 	// SlowDiskMs is the duration of a recent operation on the guest's disks or journal on this host. It is set only if
 	// one took too long in the last seconds.
 	SlowDiskMs int64 `json:"slow_disk_ms,omitempty"`
-	// LogError is why the process can't write its own log, or empty.
+	// LogTrouble is why the process can't write its own log, or empty.
 	LogTrouble string `json:"log_trouble,omitempty"`
-	// NoSpace describes what is waiting for free space for the guest's disks on this host, or is empty.
+	// NoRoom describes what is waiting for free space for the guest's disks on this host, or is empty.
 	NoRoom string `json:"no_room,omitempty"`
-	// LackedSpace is true if something is waiting for space, or was recently.
+	// LackedRoom is true if something is waiting for space, or was recently.
 	LackedRoom bool `json:"lacked_room,omitempty"`
 
 	// SwitchFrames has an entry for each NIC that has dropped such frames in the last minutes.
@@ -92,7 +92,7 @@ type Status struct {
 	Balloon *Balloon `json:"balloon,omitempty"`
 	// Traffic counts the I/O of the guest's devices. Only a primary sets it, and before level 3 it may be missing.
 	Traffic *Traffic `json:"traffic,omitempty"`
-	// Hotplug is nil unless devices are being added or removed.
+	// Plugging is nil unless devices are being added or removed.
 	Plugging *Hotplug `json:"plugging,omitempty"`
 
 	// Freeze is nil unless guest file systems are frozen, or were until the process thawed them.
@@ -105,7 +105,7 @@ type Status struct {
 	RecentBackups []BackupOutcome `json:"recent_backups,omitempty"`
 	Export        *Export         `json:"export,omitempty"` // the running export, or nil
 
-	// Preseed is the disk copy that a primary makes before its replica moves, or nil. PreseedNoSpace is the error if
+	// Ahead is the disk copy that a primary makes before its replica moves, or nil. AheadFull is the error if
 	// this process had no space to receive such a copy.
 	Ahead     *Preseed `json:"ahead,omitempty"`
 	AheadFull string   `json:"ahead_full,omitempty"`

@@ -34,7 +34,7 @@ type Memory struct {
 	Of    uint64 `json:"of"`
 	// Read is true once the guest can resume in this process.
 	Read bool `json:"read,omitempty"`
-	// NoSpace is true while writing the image waits for free space.
+	// NoRoom is true while writing the image waits for free space.
 	NoRoom bool `json:"no_room,omitempty"`
 }
 

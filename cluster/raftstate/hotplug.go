@@ -47,7 +47,7 @@ type Ready struct {
 // Device is one of a guest's disks or NICs.
 type Device struct {
 	Number int
-	Disk   *DiskSpec // exactly one of Disk and NIC is set
+	Disk   *DiskSpec // exactly one of Disk and Card is set
 	Card   *NetSpec
 }
 
