@@ -91,7 +91,7 @@ func TestHealingIsLimited(t *testing.T) {
 			}
 		})
 	}
-	if awaitCallers(t, "(*guestDisk).mend", 100); fetching.Load() >= 64 {
+	if awaitCallers(t, "(*guestDisk).repairRead", 100); fetching.Load() >= 64 {
 		t.Errorf("%d reads from the replica at a time", fetching.Load())
 	}
 }

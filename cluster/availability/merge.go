@@ -335,7 +335,7 @@ func coalesce(all []Stretch) (out []Stretch) {
 	for _, s := range all {
 		if n := len(out) - 1; n >= 0 {
 			last := out[n]
-			last.Visibility = s.Visibility // Sight no longer matters
+			last.Visibility = s.Visibility // visibility no longer matters
 			if last.Same(s.Observation) && slices.Equal(last.Observers, s.Observers) && slices.Equal(last.Dissenters, s.Dissenters) {
 				out[n].To = s.To
 				continue

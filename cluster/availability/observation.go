@@ -13,7 +13,7 @@ import (
 // the guest.
 type Visibility int
 
-// Levels of Sight, worst first.
+// Levels of Visibility, worst first.
 const (
 	// The member has no quorum, or sees the guest as down but cannot reach its host. Others may know better.
 	Isolated  Visibility = 1
@@ -38,7 +38,7 @@ type Observation struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// EndOfObservation returns the Look that ends a member's observation of a guest that it no longer follows. Its Sight is
+// EndOfObservation returns the Observation that ends a member's observation of a guest that it no longer follows. Its Visibility is
 // zero.
 func EndOfObservation(guest string, at time.Time) Observation {
 	return Observation{At: at, Guest: guest, State: Unknown}

@@ -14,7 +14,7 @@
  * does. Where the two differ it simply gets no further.
  *
  * With MIRROR the primary may stop and resume sending memory at any time that the protocol allows. Odd epochs write to the disk, even ones
- * only answer reads. A restart may lose the latter. This includes staged protection: a fill of the disks alone, ProtectDisks, rounds, ProtectMemory.
+ * only answer reads. A restart may lose the latter. This includes staged protection: a sync of the disks alone, ProtectDisks, rounds, ProtectMemory.
  *
  * What is checked, as assertions:
  *   output commit   an output that has left is in the image from which the guest goes on     (in COMMITTED)
@@ -66,7 +66,7 @@
 #define SWITCH_MIRROR  16 /* a mirrored guest is switched over without a memory copy */
 #define RESTART_NO_RUN 17 /* a restart ignores the disk writes of a run that was heard */
 #define STALE_ROUND    18 /* a round of the memory copy counts as complete, although the guest has written to pages since they were read */
-#define SKIP_STAGE     19 /* Protect promises the memory after a fill of the disks alone */
+#define SKIP_STAGE     19 /* Protect promises the memory after a sync of the disks alone */
 
 #define NONE 2
 #define NEVER 255
@@ -304,7 +304,7 @@ proctype Host(bit h) {
 		:: else
 		fi; n = 0; r = 0 }
 
-	/* A twin is filled: the stream begins with the whole image. Nothing was promised to anybody. */
+	/* Initial sync: the stream begins with the whole image. Nothing has been promised yet. */
 	:: atomic { role[h] == PRIMARY && log[applied[h]].mode == SOLO && !up && !proposed[h] && !deciding[h] && role[1 - h] == IDLE ->
 		up = 1; from = h; toInc = inc[1 - h]; role[1 - h] = REPLICA; filled[1 - h] = 0; epoch[1 - h] = 0;
 		acked[h] = 0; stale[h] = 0;
