@@ -63,7 +63,7 @@ func TestCrashAtEveryByteOfTheLastRecord(t *testing.T) {
 		default:
 			checkRepaired(t, path, 3, string(last[:n]))
 		}
-		// The same where the file system had made room for more than it wrote.
+		// The same, where the file system had allocated more space than it wrote.
 		if n < len(last) {
 			zeros := strings.Repeat("\x00", len(last)-n)
 			checkRepaired(t, writeLog(t, append(append(bytes.Clone(before), last[:n]...), zeros...)), 3, string(last[:n])+zeros)
@@ -105,8 +105,8 @@ func TestDamageIsNotTakenForACrash(t *testing.T) {
 
 var errCrash = errors.New("crash")
 
-// TestCrashInTheRepair stops a repair at each of its writes and syncs. Whatever the moment, a later one
-// must finish it, and the cut bytes must be in the log.
+// TestCrashInTheRepair stops a repair at each of its writes and syncs. Wherever it stops, a later repair must finish
+// it, and the truncated bytes must be in the log.
 func TestCrashInTheRepair(t *testing.T) {
 	_, lines := sample(t, 3)
 	before, part := bytes.Join(lines[:2], nil), string(lines[2][:120])
@@ -204,7 +204,7 @@ func TestWriterRepairsAfterAnother(t *testing.T) {
 
 const childEnv = "POLLUX_AUDIT_TEST_CHILD"
 
-// TestMain lets the test program be a writer of its own, until it is killed.
+// TestMain lets the test binary act as a separate writer until it is killed.
 func TestMain(m *testing.M) {
 	if path := os.Getenv(childEnv); path != "" {
 		l, err := Open(path, "child")
@@ -223,8 +223,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestProcessesAreKilledWhileTheyWrite checks that every acknowledged event of several processes is in
-// the log, whatever moment each was killed at.
+// TestProcessesAreKilledWhileTheyWrite checks that every acknowledged event of several processes is in the log,
+// whenever each was killed.
 func TestProcessesAreKilledWhileTheyWrite(t *testing.T) {
 	path := logPath(t)
 	var wg sync.WaitGroup

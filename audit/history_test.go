@@ -223,7 +223,7 @@ func TestIndexIsDerived(t *testing.T) {
 	}
 }
 
-// Of a log that somebody has changed no changed line is shown, and what is wrong is said.
+// The history of a tampered log shows no changed line, and reports what is wrong.
 func TestHistoryShowsNoChangedLine(t *testing.T) {
 	_, lines := sample(t, 8)
 	lines[7] = append(lines[7], '\n')
@@ -279,7 +279,7 @@ func TestHistoryShowsNoChangedLine(t *testing.T) {
 	}
 }
 
-// A filter may leave out what is behind a line: it is looked at all the same.
+// A line is checked even if the filter excludes what follows it.
 func TestForgedLineAtTheEndOfWhatIsRead(t *testing.T) {
 	path := logPath(t)
 	all := script(t, path, 5000, 400<<10)

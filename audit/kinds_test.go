@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Kinds has every constant: who asks for events of a kind that is not in it is told that there is none.
+// Kinds must list every constant, because a query for an unlisted kind is rejected as unknown.
 func TestKindsAreComplete(t *testing.T) {
 	f, err := parser.ParseFile(token.NewFileSet(), "event.go", nil, 0)
 	if err != nil {

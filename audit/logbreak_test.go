@@ -20,7 +20,8 @@ func copyTo(t *testing.T, path, to string) {
 	}
 }
 
-// What other programs do to a log that is in use. Whoever writes goes on, the log says what has happened, and what is missing shows.
+// Other programs interfere with a log that is in use. Writers continue, the log records what happened, and missing
+// events are detectable.
 func TestLogTakenFromItsWriters(t *testing.T) {
 	must := func(t *testing.T, err error) {
 		t.Helper()
@@ -129,7 +130,7 @@ func TestLogEmptiedUnderALine(t *testing.T) {
 	}
 }
 
-// Nobody hides what he has cut off behind an event of his own making.
+// A forged event cannot hide a truncation.
 func TestForgedBreak(t *testing.T) {
 	path, lines := sample(t, 6)
 	e := Event{Seq: 3, Kind: LogBreak, Prev: genesis, Detail: map[string]any{breakThrough: 2, breakHash: genesis}}

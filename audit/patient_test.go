@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A log that can't be opened is tried again with each use, and says for how long it could not be written.
+// A log that can't be opened is retried on each use, and reports how long it was unwritable.
 func TestLogThatCanBeWrittenLater(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	path := filepath.Join(dir, "events.jsonl")

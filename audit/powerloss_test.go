@@ -57,7 +57,7 @@ func tear(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// checkEvents opens what a loss of power has left, goes on writing, and looks at the whole.
+// checkEvents opens the log left by a power loss, continues writing, and checks the whole log.
 func checkEvents(dir string, notes []string) error {
 	path := filepath.Join(dir, "events.jsonl")
 	want := 0
@@ -94,8 +94,8 @@ func checkEvents(dir string, notes []string) error {
 	return nil
 }
 
-// Whatever moment the power is lost at, and whatever part of the last line is there: the log is repaired, goes
-// on, and has all that was acknowledged.
+// Whenever power is lost, and whatever part of the last line survives, the log is repaired, continues, and has every
+// acknowledged event.
 func TestLogSurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, writeEvents), checkEvents)
 }

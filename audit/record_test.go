@@ -32,7 +32,7 @@ func mustRecord(t *testing.T, l *Log, e Event) {
 	}
 }
 
-// told is how many events the log tells of, those in sums included, and in how many lines.
+// countEvents returns the number of events in the log, including those in summaries, and the number of lines they take.
 func told(t *testing.T, path string, f Filter) (events, lines int) {
 	t.Helper()
 	if _, err := Verify(path); err != nil {
@@ -51,7 +51,7 @@ func told(t *testing.T, path string, f Filter) (events, lines int) {
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 
-// A daemon that dies every 20 seconds says three things at each start, to a log that it has just opened.
+// A daemon that dies every 20 seconds records three events at each start, in a log that it has just opened.
 func TestRestartsInALoopAreCounted(t *testing.T) {
 	path, now := inMemory(t), noon
 	const starts = 4 * 60 * 3 // four hours
@@ -128,7 +128,7 @@ func TestSumSaysWhatItStandsFor(t *testing.T) {
 	}
 }
 
-// What somebody has ordered is never left out, nor what differs.
+// User operations are never omitted, and neither are events that differ.
 func TestWhatIsNotCounted(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)
@@ -159,7 +159,7 @@ func TestWhatIsNotCounted(t *testing.T) {
 	}
 }
 
-// A stranger who makes up a name each time fills nothing, and hides nobody.
+// An unauthenticated client that invents a new name each time can neither flood the log nor hide other clients.
 func TestStrangersNamesAreCounted(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)
@@ -202,7 +202,7 @@ func TestStrangersNamesAreCounted(t *testing.T) {
 	}
 }
 
-// An event may be as long as a line, and say more than a sum can.
+// An event may be as long as a line, and hold more than a summary can.
 func TestLongEventsAreCounted(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)
@@ -339,7 +339,7 @@ func TestCountsSurviveEveryCrash(t *testing.T) {
 	})
 }
 
-// A log that stays open for hours tells no more than one that is opened for each event, and no less.
+// A log that stays open for hours reports the same as one that is opened for each event.
 func TestALongRowIsOneRow(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)

@@ -90,7 +90,7 @@ func TestOnlySomeSegmentsAreKept(t *testing.T) {
 	if _, err := Verify(path); err != nil {
 		t.Fatal(err)
 	}
-	// Nobody else may take segments away.
+	// Nothing else may remove segments.
 	if err := os.Remove(mustSegments(t, path)[0].path); err != nil {
 		t.Fatal(err)
 	}
@@ -206,12 +206,12 @@ func TestFollowGoesOnInTheNextSegment(t *testing.T) {
 	}
 }
 
-// A log whose directory has room for no other name goes on in the file that it has.
+// A log whose directory has no space for another entry continues in its current file.
 func TestSegmentThatCannotBeClosed(t *testing.T) {
 	path := logPath(t)
 	l := mustOpenLimited(t, path, Limits{SegmentBytes: 1})
 	mustAppend(t, l, Event{Kind: Fault})
-	// Somebody has put something where the closed segment would go.
+	// Another file occupies the path of the closed segment.
 	if err := os.WriteFile(segmentPath(path, 1), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

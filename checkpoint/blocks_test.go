@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What a peer says of ranges of disks is bounded, and as its sender summed it up.
+// A peer's messages about disk ranges are bounded, and must match the sender's checksum.
 func TestBadBlockMessages(t *testing.T) {
 	payload := func(m Message) []byte {
 		b, err := appendMessage(nil, m)

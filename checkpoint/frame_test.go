@@ -10,7 +10,7 @@ func TestTryWriteWaitsForNobodyAndLeavesNoGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := io.Pipe()
 		w, always := NewWriter(to), func(int) bool { return true }
-		go func() { _ = w.Write(&Heartbeat{Sequence: 1}) }() // the reader tells of a failure
+		go func() { _ = w.Write(&Heartbeat{Sequence: 1}) }() // the reader reports any failure
 		synctest.Wait()
 		if w.TryWrite(&Heartbeat{Sequence: 8}, always) {
 			t.Error("it has written beside another")

@@ -2,7 +2,7 @@ package checkpoint
 
 import "testing"
 
-// BenchmarkReceivedFrames reads what the replica hears of the requests of 50 clients.
+// BenchmarkReceivedFrames reads the frames that the replica receives for the requests of 50 clients.
 func BenchmarkReceivedFrames(b *testing.B) {
 	m := &Received{}
 	for range 50 {

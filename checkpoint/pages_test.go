@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What a peer says of single pages is bounded, in order and as its sender summed it up.
+// A peer's messages about single pages are bounded and sorted, and must match the sender's checksum.
 func TestBadPageMessages(t *testing.T) {
 	payload := func(m Message) []byte {
 		b, err := appendMessage(nil, m)

@@ -79,7 +79,7 @@ func TestZeroPagesAreGivenBack(t *testing.T) {
 	}
 }
 
-// countingReader looks between any two reads whether an epoch is under way that nobody waits for.
+// countingReader checks between any two reads whether an epoch that no output waits for is in progress.
 type countingReader struct {
 	*bytes.Buffer
 	reader    *Reader
@@ -93,7 +93,8 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return c.Buffer.Read(p)
 }
 
-// An epoch that no output waits for comes in small parts, and is applied in small pieces: whoever takes it can rest between them.
+// An epoch that no output waits for arrives in small batches and is applied in small pieces, so the receiver can pause
+// between them.
 func TestAnUnhurriedEpochComesInPieces(t *testing.T) {
 	const pages = 1000
 	for _, flags := range []Flags{FlagSyncing, 0} {

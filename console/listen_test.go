@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Nobody holds a connection by sending a request for ever.
+// A client can't hold a connection by sending a request forever.
 func TestRequestsAreBounded(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// The files of a backup come one by one. It begins with the last, whatever became of the orders before.
+// The files of a backup arrive one by one. It begins with the last, whatever became of earlier commands.
 func TestFilesForABackupCome(t *testing.T) {
 	const disks = 3
 	var b backups
@@ -68,7 +68,7 @@ func TestFilesForABackupCome(t *testing.T) {
 	}
 	b.update(func(b *ipc.Backup) { b.Done = true })
 
-	// The first order is refused, and the second one comes all the same. Nothing waits for the first then.
+	// The first command is rejected, and the second one still arrives. Nothing waits for the first then.
 	refused := ipc.Backup{Path: "/four", Done: true, Error: "the log can't be written", Turn: 2}
 	b.refuse("/four", refused.Error)
 	waits("/four", 2, true)
@@ -173,7 +173,7 @@ func TestBackupOfAPair(t *testing.T) {
 	}
 }
 
-// A backup is stopped by order, also while nobody takes its data, and the next one is not the worse for it.
+// A backup can be stopped by a command, even while its data is not being read, and that does not affect the next one.
 func TestBackupIsStopped(t *testing.T) {
 	dir := t.TempDir()
 	p := &process{log: zap.NewNop(), events: &events{zap: zap.NewNop(), closed: true}}

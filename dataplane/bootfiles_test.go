@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// The process judges what it reads by its host's rules, whatever the daemon has found before.
+// The process checks what it reads against its host's rules, whatever the daemon found before.
 func TestBootFilesAreJudged(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(secret, []byte("secret"), 0o600); err != nil {

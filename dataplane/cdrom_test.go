@@ -98,7 +98,8 @@ func TestMediaOfTwoDrives(t *testing.T) {
 	}
 }
 
-// What a copy's host lacks keeps the guest from being protected; where the guest runs it is told beside.
+// A medium that the replica's host lacks keeps the guest from being protected. Where the guest runs, it is only
+// reported.
 func TestMissingMediumIsTold(t *testing.T) {
 	p := &process{}
 	if _, is := p.mediumFact(ipc.RoleReplica); is {

@@ -28,7 +28,7 @@ func TestClockOffset(t *testing.T) {
 	}
 }
 
-// The cluster hears of a clock that the guest has set to another time, from the process that runs it, and of no other.
+// When the guest sets its clock, the process that runs it notifies the cluster, and no other process does.
 func TestClockIsRemembered(t *testing.T) {
 	self, other := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	berlin := time.FixedZone("CET", 3600)
@@ -62,7 +62,7 @@ func TestClockIsRemembered(t *testing.T) {
 	}
 }
 
-// It is told once all that the guest writes has settled.
+// It is reported once the guest's writes have settled.
 func TestClockSettles(t *testing.T) {
 	self := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	told := make(chan raftstate.Command, 4)
@@ -110,7 +110,7 @@ func TestClockOfAPair(t *testing.T) {
 	}
 	a.answers(t) // and this answer, from before the next change, stays on the wire
 	_, to = forward(3)
-	r.ask(a, b) // what the guest was when it heard of this is on the other host
+	r.ask(a, b) // the guest's state at the time of this request is on the other host
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b { // it runs there

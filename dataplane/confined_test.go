@@ -15,8 +15,8 @@ import (
 
 const confinedVariable = "POLLUX_TEST_CONFINED_STREAMS"
 
-// All that a process does with its streams, and with links that fail by an operator's order, it can do when it is shut in: here a system call
-// that is not on the list, or has arguments that are not, ends it.
+// A confined process can do all that it needs with its streams, and with link faults that an operator injects. Here a
+// system call that is not on the list, or has arguments that are not, kills it.
 func TestStreamsOfAConfinedProcess(t *testing.T) {
 	if os.Getenv(confinedVariable) != "" {
 		streamsConfined(t)
@@ -45,7 +45,7 @@ func streamsConfined(t *testing.T) {
 	l.call(0)
 	for _, p := range []*process{l.near, l.far} {
 		for _, f := range []ipc.LinkFault{{Link: 0, Kind: ipc.LinkCut, Seconds: 600}, {Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: 1e-9}} {
-			// Some kernels let nobody attach a filter who has no capabilities.
+			// Some kernels don't let a process without capabilities attach a filter.
 			if err := p.links.inject(f); err != nil && !errors.Is(err, unix.EPERM) {
 				t.Fatal(err)
 			}

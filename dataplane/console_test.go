@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A console log whose disk hangs keeps nobody waiting.
+// A console log whose disk hangs blocks no caller.
 func TestConsoleLogHangs(t *testing.T) {
-	r, w, err := os.Pipe() // nobody reads it
+	r, w, err := os.Pipe() // never read
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,8 @@ func kept(t *testing.T, path string) (all []byte) {
 	return all
 }
 
-// say writes numbered lines and waits until the log has taken them, as a disk does that is quick enough.
+// writeNumbered writes numbered lines and waits until the log has taken them, as it does with a disk that is fast
+// enough.
 func say(t *testing.T, c *consoleLog, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
@@ -95,7 +96,7 @@ func TestConsoleLogHasAnEnd(t *testing.T) {
 	}
 }
 
-// A log that a released version has let grow gives its room back, but for the newest part.
+// A log that grew under a released version frees its space, except for the newest part.
 func TestConsoleLogOfARelease(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "console.log")
 	f, err := os.Create(path)
@@ -120,9 +121,9 @@ func TestConsoleLogOfARelease(t *testing.T) {
 	}
 }
 
-// Where the disk is too slow the oldest of what waits is given up, and the log says so.
+// If the disk is too slow, the oldest pending output is dropped, and the log notes that.
 func TestConsoleLogKeepsTheNewest(t *testing.T) {
-	c := &consoleLog{wake: make(chan struct{}, 1)} // nobody writes
+	c := &consoleLog{wake: make(chan struct{}, 1)} // no writer runs
 	for i := range 5000 {
 		c.write(fmt.Appendf(nil, "%08d%s", i, strings.Repeat(".", 992)))
 	}

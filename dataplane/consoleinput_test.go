@@ -22,7 +22,7 @@ func TestKeys(t *testing.T) {
 		got = string(b)
 	}()
 	for n := 0; n == 0; {
-		n = k.add([]byte("y")) // once there is room again
+		n = k.add([]byte("y")) // once there is space again
 	}
 	for len(k.waiting()) > 0 {
 		continue

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// TestCutLinkOfAPair: the link between both hosts of a guest is cut by an operator's order. One of them goes on alone; once the
-// link is good, both are a pair again.
+// TestCutLinkOfAPair: an operator's command cuts the link between a guest's hosts. One of them continues alone. Once
+// the link works, they are a pair again.
 func TestCutLinkOfAPair(t *testing.T) {
 	t.Run("primary wins", func(t *testing.T) { cutLink(t, processA) })
 	t.Run("replica wins", func(t *testing.T) { cutLink(t, processB) })
@@ -44,7 +44,7 @@ func cutLink(t *testing.T, wins raftstate.ProcessID) {
 	if winner == b {
 		a.exited(t, ipc.ExitReplaced) // and the fault with it
 	}
-	loser.drain() // what it was entitled to say before
+	loser.drain() // output that it was entitled to send before
 	if r.ask(a, b) != winner {
 		t.Fatal("the loser answered")
 	}

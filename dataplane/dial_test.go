@@ -66,7 +66,7 @@ func TestSeveralLinks(t *testing.T) {
 	}
 }
 
-// A connection that is made, and on which nothing comes, is told from one that can't be made.
+// A connection that is established but stays silent is distinguished from one that can't be established.
 func TestMute(t *testing.T) {
 	_, id := founded(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -16,8 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// TestDiskFault: a disk that fails under a protected guest hands it over, and the guest hears nothing; one
-// that fails under a guest without a replica is the guest's own trouble.
+// TestDiskFault: a disk that fails under a protected guest hands it over, and the guest sees no error. A guest without
+// a replica gets the error itself.
 func TestDiskFault(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
@@ -57,7 +57,7 @@ func TestDiscardIsMirrored(t *testing.T) {
 	a.p.roles.Outlet.DiskZeroed(0, at+4096+512, hole, true)
 	a.p.machine.Unlock()
 	clear(want[4096+512 : 4096+512+hole])
-	if r.ask(a) != a { // what it says after that is seen only once the replica has it
+	if r.ask(a) != a { // its output after that is visible only once the replica has it
 		t.Fatal("somebody else answered")
 	}
 	r.kill(a)
@@ -71,8 +71,8 @@ func TestDiscardIsMirrored(t *testing.T) {
 	}
 }
 
-// TestReadOnlyDisk: a guest with a disk that it can't write to is protected as any other; where the hosts'
-// images of it differ it is not, and an operator is told why.
+// TestReadOnlyDisk: a guest with a read-only disk is protected like any other. If the hosts' images of that disk
+// differ, it is not, and the reason is reported.
 func TestReadOnlyDisk(t *testing.T) {
 	needsKVM(t)
 	const size = 3*64<<10 + 4096

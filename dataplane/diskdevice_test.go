@@ -100,8 +100,8 @@ func useDevice(t *testing.T, dir string) {
 	}
 }
 
-// A pair keeps a guest's disk in a file on one host and on a device on the other. The device is filled, written to, and taken over from, as the
-// file is.
+// A pair keeps a guest's disk in a file on one host and on a device on the other. Initial sync, writes and failover
+// work with the device as with the file.
 func TestDeviceOfAPair(t *testing.T) {
 	needsKVM(t)
 	certs := certificates(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// The disk of a guest that runs grows on both hosts, and the guest stays protected. What is written behind the old end is there after a takeover, and
-// a process that starts later is its replica.
+// The disk of a running guest grows on both hosts, and the guest stays protected. What is written beyond the old end
+// survives a failover, and a process that starts later becomes its replica.
 func TestDiskOfAPairGrows(t *testing.T) {
 	r, a, b, certs := pairUp(t)
 	now := r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })

@@ -87,8 +87,8 @@ func TestDisksOfAPair(t *testing.T) {
 	}
 }
 
-// TestHangingDiskIsLeft: a disk that does not answer its guest costs a takeover, though the process can't end before the
-// disk has answered.
+// TestHangingDiskIsLeft: a disk that does not answer its guest causes a failover, although the process can't exit
+// before the disk has answered.
 func TestHangingDiskIsLeft(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })

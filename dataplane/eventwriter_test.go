@@ -219,7 +219,7 @@ func TestEndWithoutEventWriter(t *testing.T) {
 	e.Close()
 }
 
-// Nobody waits for an event writer whose disk hangs for longer than he wants to.
+// A caller waits for an event writer whose disk hangs no longer than it wants to.
 func TestEventWriterHangs(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// A process tells what has just happened to an order, and soon no more. One that has nothing to tell says so: a daemon takes the facts of a
-// process without any for those of the version before.
+// A process reports the outcome of a command only for a short time. One with nothing to report states that explicitly,
+// because a daemon takes a process without facts for one of the previous version.
 func TestNoticesPass(t *testing.T) {
 	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1)}
 	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Changed: p.notifyChange, Log: p.log})

@@ -17,11 +17,11 @@ import (
 // countingVariable is where countingFirmware counts, from the start of the flash memory.
 const countingVariable = 0x1000
 
-// counted is what countingFirmware programs and says as its n-th byte.
+// counted is the n-th byte that countingFirmware programs and prints.
 func counted(n int) byte { return byte(n&0x3f + 0x20) }
 
-// countingFirmware is a guest that is nothing but firmware: it programs one byte of its flash memory after the other,
-// and says each on the serial port once it has read it back.
+// countingFirmware is a guest that consists only of firmware. It programs its flash memory byte by byte, and prints
+// each byte on the serial port once it has read it back.
 func countingFirmware(t *testing.T, dir string) ipc.FirmwareImage {
 	t.Helper()
 	le := binary.LittleEndian
@@ -62,7 +62,7 @@ func countingFirmware(t *testing.T, dir string) ipc.FirmwareImage {
 	return i
 }
 
-// said is what a host has let its guest say.
+// serialOutput returns the guest's output that a host has released.
 func (m *member) said(t *testing.T) []byte {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, "console.log"))
@@ -72,8 +72,8 @@ func (m *member) said(t *testing.T) []byte {
 	return b
 }
 
-// TestFirmwareIsMirrored: a guest in its firmware is taken over. It goes on with the code that it had, although the new
-// host's package is another one by then, and each byte that it was heard to have programmed is there.
+// TestFirmwareIsMirrored: a guest fails over while in its firmware. It continues with the code that it had, although
+// the new host's package has changed by then, and every byte that it reported as programmed is there.
 func TestFirmwareIsMirrored(t *testing.T) {
 	needsKVM(t)
 	certs := certificates(t)
@@ -120,7 +120,7 @@ func TestFirmwareIsMirrored(t *testing.T) {
 			t.Fatalf("byte %d of %d that a let the guest report is %#x on b, want %#x", n, len(heard), got, counted(n))
 		}
 	}
-	// It goes on where it was, or with what it had said last and nobody had let out.
+	// It continues where it was, or with its last output that had not been released.
 	first := bytes.IndexByte(flash[countingVariable:], more[0])
 	if first < 0 {
 		t.Fatalf("b lets the guest say %#x, which it has not programmed", more[0])
@@ -132,7 +132,7 @@ func TestFirmwareIsMirrored(t *testing.T) {
 	}
 }
 
-// TestNoFirmware: a host without the package says so at once, before it can become anything.
+// TestNoFirmware: a host without the package reports that at once, before it can take any role.
 func TestNoFirmware(t *testing.T) {
 	needsKVM(t)
 	nowhere := filepath.Join(t.TempDir(), "nothing.fd")

@@ -23,7 +23,7 @@ func TestReplay(t *testing.T) {
 	for name, c := range map[string]struct {
 		guest, fork []byte
 		takes       time.Duration // the fork, to answer
-		full        time.Duration // its card has no room until then
+		full        time.Duration // its NIC has no buffer space until then
 		span        time.Duration
 		want        string
 	}{

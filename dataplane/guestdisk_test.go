@@ -95,7 +95,7 @@ func TestGuestDiskHeals(t *testing.T) {
 		t.Errorf("not given up: %q", worn)
 	}
 
-	// Nobody has it: the guest's trouble, or that of whoever runs it now.
+	// No host has it: the error goes to the guest, or is left to the process that runs it now.
 	refuse = none
 	if _, err := d.ReadAt(got, 0); !errors.Is(err, unix.EIO) || !errors.Is(err, none) {
 		t.Errorf("read: %v", err)

@@ -47,7 +47,8 @@ func (r *raft) takesPlug() bool {
 // the same disks.
 func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	r, a, b, certs := ledgerPair(t, func(s *raftstate.Spec) {
-		// Its guest does not listen for ACPI's events. That it has the slots is known after a takeover by a device in one of them.
+		// Its guest does not listen for ACPI events. After a failover, a device in one of the slots shows that it has
+		// them.
 		s.Disks = append(s.Disks, raftstate.DiskSpec{SizeBytes: 1 << 20, Place: raftstate.Place{Slot: 8}})
 	})
 	members, sent, next := map[string]*member{"a": a, "b": b}, map[string]bool{}, raftstate.Incarnation(0xc0)
@@ -62,7 +63,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 			}
 		}
 	}()
-	// stopAt has the Raft state take so many words on a step, and no more; -1: all.
+	// stopAt makes the Raft state accept the given number of reports on a step, and no more; -1: all.
 	stopAt := func(words int) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -80,7 +81,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	}{
 		{false, 0, true}, {true, 0, true}, {false, 1, true}, {true, 1, true}, {false, 2, true}, {true, 2, true}, {false, 1, false}, {true, 1, false},
 	} {
-		if testing.Short() && (c.words != 1 || !c.primary) { // under emulation: between the two words
+		if testing.Short() && (c.words != 1 || !c.primary) { // under emulation: between the two reports
 			continue
 		}
 		x := until("protected", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected })
@@ -109,7 +110,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 			letGo(x)
 			return len(x.Spec.Disks) == want || r.held
 		})
-		r.ask(members[x.Primary.Host]) // it has booted: it measures its clocks meanwhile, which a takeover would spoil
+		r.ask(members[x.Primary.Host]) // it has booted: during boot it calibrates its clocks, which a failover would spoil
 		r.kill(victim)
 		until("the other one runs it alone", func(x raftstate.Assignment) bool {
 			return x.Mode == raftstate.Solo && x.Primary != victim.p.cfg.ProcessID
@@ -147,7 +148,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	}
 }
 
-// What is written to a disk from the moment at which it was plugged in is on the replica, which was not filled for it.
+// Everything written to a disk since it was plugged in is on the replica, without an initial sync of that disk.
 func TestAPluggedDiskIsMirrored(t *testing.T) {
 	r, a, b, _ := ledgerPair(t)
 	was, sent := r.until("protected", protectedBy(processA)), map[string]bool{}

@@ -73,7 +73,8 @@ func (l *linkedPair) talk(from, to net.Conn) {
 	}
 }
 
-// heard is what the kernel has taken in on a connection, and whether it knows of its end.
+// receivedOn returns how many bytes the kernel has received on a connection, and whether it knows that the connection
+// has ended.
 func heard(t *testing.T, c net.Conn) (bytes uint64, ended bool) {
 	t.Helper()
 	var info *unix.TCPInfo
@@ -87,8 +88,9 @@ func heard(t *testing.T, c net.Conn) (bytes uint64, ended bool) {
 	return info.Bytes_received, info.State != unix.BPF_TCP_ESTABLISHED
 }
 
-// A link that is cut at one end is silent both ways, for connections that there are and for new ones, and nobody is told. The
-// other link works on. After its time the link takes new connections, and what was cut ends.
+// A link that is cut at one end is silent in both directions, for existing and new connections, and neither side gets
+// an error. The other link keeps working. When the fault expires, the link accepts new connections, and those that were
+// cut end.
 func TestLinkFault(t *testing.T) {
 	for name, end := range map[string]func(*linkedPair) (*process, [2]net.Conn, [2]net.Conn){
 		"who calls":     func(l *linkedPair) (*process, [2]net.Conn, [2]net.Conn) { return l.near, l.here, l.there },
@@ -144,7 +146,7 @@ func TestLinkFault(t *testing.T) {
 	}
 }
 
-// An order that makes no sense ends nothing and begins nothing.
+// An invalid command neither ends nor starts a fault.
 func TestLinkFaultRefused(t *testing.T) {
 	l := newLinkedPair(t)
 	if err := l.near.links.inject(ipc.LinkFault{Link: 2, Kind: ipc.LinkCut, Seconds: 1}); err == nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// codePages are the pages of our guest's program, which it never writes and uses for each answer.
+// codePages returns the pages of the test guest's code, which it never writes and uses for each answer.
 func codePages(t *testing.T) (pages []int) {
 	t.Helper()
 	f, err := elf.NewFile(bytes.NewReader(ledger.Image()))
@@ -48,7 +48,7 @@ func poison(t *testing.T, m *member, page int) {
 	}
 }
 
-// awaitLogged waits until a line of a host's event log holds all of the words.
+// awaitLogged waits until a line of a host's event log contains all of the substrings.
 func (m *member) awaitLogged(t *testing.T, words ...string) {
 	t.Helper()
 	for end := time.Now().Add(bound); !m.logged(t, words...); time.Sleep(time.Millisecond) {
@@ -129,7 +129,7 @@ func TestHeal(t *testing.T) {
 	if x := r.until("as before", func(x raftstate.Assignment) bool { return true }); x.Term != before.Term || x.Primary != processA {
 		t.Errorf("healing has moved the guest: %+v, before %+v", x, before)
 	}
-	// The pages that nobody has touched are still bad. The others hold what they held.
+	// The untouched pages are still bad. The others keep their contents.
 	page := make([]byte, memory.PageSize)
 	good := 0
 	for _, p := range pages {
@@ -169,7 +169,7 @@ func TestSurrenderOfADirtyPage(t *testing.T) {
 	a.awaitLogged(t, `"surrender"`, `"to":"`+processB.String(), "written since the last checkpoint")
 }
 
-// TestDamageWithoutReplica: nobody has the page. The guest's end has a name.
+// TestDamageWithoutReplica: no other copy of the page exists. The guest ends with a specific reason.
 func TestDamageWithoutReplica(t *testing.T) {
 	needsKVM(t)
 	r := newRaft(t)
@@ -191,8 +191,8 @@ func TestDamageWithoutReplica(t *testing.T) {
 	a.awaitLogged(t, `"fault"`, `"memory"`)
 }
 
-// TestReplicaLosesAPage: the replica's copy of a page is damaged. It comes again from the primary, and a takeover
-// finds it.
+// TestReplicaLosesAPage: the replica's copy of a page is damaged. The primary sends it again, and it is intact after a
+// failover.
 func TestReplicaLosesAPage(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })

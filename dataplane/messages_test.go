@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// The daemon hears of a change at the next look, and of an idle guest a little less often.
+// The daemon is notified of a change at the next poll, and of an idle guest a little less often.
 func TestIdleStatusIsToldNowAndThen(t *testing.T) {
 	var last sentStatus
 	status := func(epochs uint64) ipc.Status {

@@ -20,12 +20,12 @@ type hungLog chan struct{}
 func (l hungLog) Append(context.Context, audit.Event) error { <-l; return audit.ErrClosed }
 func (l hungLog) Close() error                              { close(l); return nil }
 
-// noMachine is that of a process to which nothing happens but orders.
+// noMachine is the machine of a process that only receives commands.
 type noMachine struct{ roles.Machine }
 
 func (noMachine) RAM() *memory.RAM { return nil }
 
-// An order whose event can't be written keeps no assignment waiting.
+// A command whose event can't be written does not delay assignments.
 func TestOrderWaitsForTheLogAlone(t *testing.T) {
 	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), commands: make(chan ipc.Message, 1)}
 	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 8), closing: make(chan struct{}), done: make(chan struct{})}

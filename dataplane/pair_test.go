@@ -59,7 +59,7 @@ type raft struct {
 	moved *sync.Cond // the assignment or a status has changed
 	mute  bool       // questions get no answer
 	asked uint32     // questions to the guest
-	// plugs is how many more commands of the kind Plug are taken; nil: all. held says that one was not.
+	// plugs is how many more commands of the kind Plug are accepted; nil: all. held is true if one was not.
 	plugs *int
 	held  bool
 
@@ -93,7 +93,7 @@ func newRaft(t *testing.T, change ...func(*raftstate.Spec)) *raft {
 	return r
 }
 
-// propose commits a command and tells every process.
+// propose commits a command and notifies every process.
 func (r *raft) propose(c raftstate.Command) raftstate.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,7 +112,7 @@ func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 	return v
 }
 
-// tell gives everybody the assignment, and primaries their peer; r.mu is held.
+// broadcast sends the assignment to every process, and their peer to primaries. The caller holds r.mu.
 func (r *raft) tell() {
 	a, ok := r.state.Guest("g")
 	if !ok {
@@ -296,8 +296,9 @@ func (r *raft) launch(processID raftstate.ProcessID, dir, certs string) *member 
 	return m
 }
 
-// ask sends the guest a request on both hosts' wires, as a bridge would, and says who answered. Each time another neighbour asks: an answer
-// that has been on its way since before says nothing of what has happened meanwhile.
+// ask sends the guest a request on both hosts' wires, as a bridge would, and returns the member that answered. Each
+// request comes from a different neighbour, because an answer that was already in flight proves nothing about what has
+// happened since.
 func (r *raft) ask(members ...*member) *member {
 	r.t.Helper()
 	r.asked++
@@ -412,7 +413,7 @@ func (m *member) exited(t *testing.T, want int) {
 	}
 }
 
-// TestTakeover: the primary's process is gone from one moment to the next; its guest goes on on the peer.
+// TestFailover: the primary's process disappears abruptly, and its guest continues on the peer.
 func TestTakeover(t *testing.T) {
 	r, a, b, certs := pairUp(t)
 	for range 20 {
@@ -452,7 +453,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 	ahead := 0
 	for i, want := range []raftstate.ProcessID{processB, processA, processB} {
 		before := r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
-		// An order is refused while the stream of the new roles is not there yet: it is given again.
+		// The command is rejected until the stream for the new roles is up, so it is retried.
 		got := r.until(fmt.Sprintf("switchover %d", i), func(x raftstate.Assignment) bool {
 			if x.Primary != want {
 				_ = from.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandSwitchover}})
@@ -462,7 +463,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 		if got.Term != before.Term+1 {
 			t.Errorf("switchover %d: from term %d to %d: it was not protected all the time", i, before.Term, got.Term)
 		}
-		// What the old primary was entitled to say may still be on its wire.
+		// Output that the old primary was entitled to send may still be on its wire.
 		r.until("the old primary has become the replica", func(raftstate.Assignment) bool {
 			return from.status.Role == ipc.RoleReplica && from.status.Term == got.Term
 		})
@@ -509,7 +510,7 @@ func TestLoserExits(t *testing.T) {
 	b.p.streams.close()
 	b.p.roles.Side().Step(replicafsm.Silent{})
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
-	a.drain() // what a was entitled to say before
+	a.drain() // output that a was entitled to send before
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}

@@ -31,7 +31,7 @@ func (r *raft) order(m *member, o ipc.Command) {
 	_ = m.conn.Send(ipc.Message{Command: &o})
 }
 
-// boots counts what the guest has been let say so far.
+// boots counts the boots in the guest's output that has been released so far.
 func (m *member) boots(t *testing.T) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, "console.log"))
@@ -67,7 +67,7 @@ func TestGuestResets(t *testing.T) {
 		}
 		r.until("the event is logged", func(raftstate.Assignment) bool { return len(a.reasons(t, audit.GuestReset)) == n })
 	}
-	a.meets(platform.Crashed) // the policy that nobody has set
+	a.meets(platform.Crashed) // the default policy
 	r.until("the guest has booted again", func(raftstate.Assignment) bool { return a.boots(t) == 5 })
 	now := r.until("protected", protectedBy(processA))
 	if now.Term != before.Term {
@@ -93,7 +93,7 @@ func TestGuestResets(t *testing.T) {
 	}
 }
 
-// What becomes of a guest that has died is said anew while it runs.
+// The policy for a guest that has crashed can be changed while it runs.
 func TestPanicStops(t *testing.T) {
 	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.OnPanic = raftstate.PanicKeep })
 	term := r.until("protected", protectedBy(processA)).Term

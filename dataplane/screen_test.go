@@ -60,7 +60,7 @@ func TestKeysOutliveAHost(t *testing.T) {
 	}
 }
 
-// The last picture of a guest that has crashed waits for a commit, too, though no vCPU runs any more.
+// The last frame of a guest that has crashed also waits for a commit, although no vCPU runs any more.
 func TestACrashedGuestsScreenCanBeSeen(t *testing.T) {
 	r, a, _, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen, s.OnPanic = true, raftstate.PanicKeep })
 	a.meets(platform.Panicked)

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// buttonPressed says whether the guest has a press of its power button before it (PWRBTN_STS).
+// buttonPressed reports whether the guest has a pending power button press (PWRBTN_STS).
 func (m *member) buttonPressed() bool {
 	m.p.machine.Lock()
 	defer m.p.machine.Unlock()

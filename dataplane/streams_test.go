@@ -33,8 +33,8 @@ func (c callers) Serve(conn net.Conn, host string) {
 	c <- host
 }
 
-// Strangers open far more connections than there is room for, and say nothing on them. The peer gets
-// through nevertheless.
+// Unauthenticated clients open far more connections than the limit, and send nothing on them. The peer still gets
+// through.
 func TestStrangersKeepNoPeerOut(t *testing.T) {
 	_, id := founded(t)
 	called := make(callers)

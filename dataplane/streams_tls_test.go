@@ -45,7 +45,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 	} {
 		conn, err := tls.Dial("tcp", s.listeners[0].Addr().String(), c)
 		if err == nil {
-			_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 a client hears of a refusal only now
+			_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 a client learns of a rejection only now
 			conn.Close()
 		}
 		if err == nil {

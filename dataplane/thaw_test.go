@@ -21,7 +21,7 @@ type frozenGuest struct {
 	seen
 }
 
-// seen is what a test looks at.
+// seen is the state that a test checks.
 type seen struct {
 	frozen bool
 	asked  int
@@ -75,7 +75,7 @@ func (g *frozenGuest) set(frozen bool, away error) {
 	g.frozen, g.away = frozen, away
 }
 
-// after lets time pass, and tells what has become of the guest.
+// after lets time pass, and returns the resulting state of the guest.
 func (g *frozenGuest) after(d time.Duration) (s seen) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -100,7 +100,7 @@ func TestFreezeEnds(t *testing.T) {
 		if s := g.thawer.state(); now.frozen || s == nil || !s.Until.IsZero() || !s.Ended.Equal(time.Now()) || s.Why != thawReasonTimeout || now.ended != 1 {
 			t.Fatalf("frozen %v, told %+v, noted %v", now.frozen, s, now.ended)
 		}
-		g.thawer.schedule(0) // whoever froze them has heard of it
+		g.thawer.schedule(0) // the caller that froze them has been notified
 		if s := g.thawer.state(); s != nil {
 			t.Errorf("told %+v", s)
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/tpmtest"
 )
 
-// TestMain has the tests' program stand in for the real one as a TPM launcher.
+// TestMain lets the test binary stand in for the real one as a TPM launcher.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == TPMLauncherCommand {
 		if RunTPMLauncher(os.Args[3]) != nil {
@@ -47,7 +47,7 @@ func processWith(t *testing.T, file, pattern string) int {
 	return 0
 }
 
-// swtpm sees nothing of the host but its programs, and ends with the guest's process even if it hangs.
+// swtpm sees nothing of the host but its binaries, and ends with the guest's process even if it hangs.
 func TestSWTPMIsConfined(t *testing.T) {
 	cfg := ipc.ProcessConfig{
 		Guest: fmt.Sprint("tpm-", os.Getpid()), Spec: raftstate.Spec{Trust: raftstate.Trust{TPM: true}}, Firmware: ipc.FirmwareImage{SWTPM: "/nowhere/swtpm"},

@@ -18,7 +18,7 @@ import (
 
 type event = display.Event
 
-// replica is the running of a Monitor whose epochs are committed when the test says so.
+// replica stands in for the running guest of a Monitor. The test decides when its epochs are committed.
 type replica chan error
 
 func (r replica) running() display.Commit {
@@ -32,7 +32,7 @@ func (r replica) running() display.Commit {
 	}
 }
 
-// viewer keeps a picture up to date.
+// viewer keeps a frame up to date.
 type viewer struct {
 	picture *image.RGBA
 	last    display.Update

@@ -43,8 +43,8 @@ func TestSteady(t *testing.T) {
 	}
 }
 
-// Whatever two cables do, who goes from the one that is lost to the one that works moves rarely. Even where each goes as
-// soon as somebody has come to count on it.
+// Whatever two cables do, a guest that moves from the lost one to the working one moves rarely, even if each fails as
+// soon as it is relied on.
 func TestSteadyBoundsMoves(t *testing.T) {
 	const (
 		patience, least, most = 5 * time.Second, 10 * time.Second, time.Hour

@@ -57,7 +57,7 @@ func TestSilenceGivesTimeForTheFirstContact(t *testing.T) {
 	}
 }
 
-// A process that stood still finds its peer's words unread: it must not take that for silence.
+// A process that stalled finds its peer's messages unread. It must not take that for silence.
 func TestSilenceAfterAnOwnGap(t *testing.T) {
 	s := NewSilence()
 	s.Arm(0, 100*ms, 0)
@@ -99,7 +99,7 @@ func TestGateClosesAfterAGap(t *testing.T) {
 	}
 }
 
-// Whoever comes back first after a gap, nobody passes.
+// No thread passes after a gap, whichever resumes first.
 func TestGateWithManyThreads(t *testing.T) {
 	var now atomic.Int64
 	g := NewGate(100*ms, func() time.Duration { return time.Duration(now.Load()) }, nil)

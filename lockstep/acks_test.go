@@ -15,7 +15,7 @@ func TestAcknowledgementsWait(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
 		b.quiet()
-		// What output waits for its epoch, and how often until looks.
+		// How long output waits for its epoch, and how often until polls.
 		const wait, look = 10 * time.Millisecond, 5 * time.Millisecond
 		reply := string(tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100))
 		var c tcptest.Conn

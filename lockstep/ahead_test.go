@@ -42,8 +42,8 @@ func TestFirstCallAfterASwitchover(t *testing.T) {
 	})
 }
 
-// A switchover was ordered, and refused or given up. The connection that was made for it is on the link that fails now: it is none for
-// the stream that leaves that link.
+// A switchover was requested, and rejected or abandoned. The connection that was made for it is on the link that now
+// fails, so the stream that leaves that link must not use it.
 func TestAStreamDoesNotMoveToWhatWasMadeForASwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, first, _ := twoLinks(t)

@@ -62,8 +62,8 @@ func TestBusyGuestIsFilled(t *testing.T) {
 	})
 }
 
-// A guest that writes more to its disks than the link takes stands still for moments only while its replica is filled, as long as there
-// is room for what it writes.
+// A guest that writes to its disks faster than the link can carry stalls only briefly while its replica is syncing, as
+// long as there is space for what it writes.
 func TestDiskWritesOfAFill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1<<20)

@@ -81,7 +81,8 @@ func (r *fakeRecord) Commit(id checkpoint.BaseID) error {
 	return nil
 }
 
-// digests tells the primary what the disks hold. With a record it first says of what, and hears what the primary's has.
+// digests reports the contents of the disks to the primary. With a record, it first names the record's base, and
+// receives what the primary's record has.
 func (r *fakeReplica) digests(w *fakeWriter, answer <-chan *checkpoint.DiskChanges, stop <-chan struct{}) {
 	var there *checkpoint.DiskChanges
 	if r.record != nil {
@@ -141,8 +142,8 @@ func (r *fakeReplica) recorded(disk int, d *fakeDisk, there *checkpoint.DiskChan
 	return w.Write(&checkpoint.DiskDigests{Disk: uint8(disk), ChunkBytes: fakeRegion, First: chunks, Last: true})
 }
 
-// newRecorded is a bench whose two disk copies are the same but for chunk 3, which the primary has written, and 9, which
-// the replica has; both records say so.
+// newRecorded returns a bench whose two disk copies are the same except for chunk 3, which the primary has written, and
+// 9, which the replica has. Both records reflect that.
 func newRecorded(t *testing.T) (*bench, *fakeRecord) {
 	b := newBench(t, 16*fakeRegion)
 	copy(b.r.disks[0].data, b.m.disks[0].data)
@@ -183,7 +184,7 @@ func TestDisksAreDurableBeforeTheyAreCompared(t *testing.T) {
 		defer b.close()
 		durable := false
 		here.sync = func() error {
-			time.Sleep(2 * time.Second) // of the bubble's time: the disk is slow, and nobody waits for it
+			time.Sleep(2 * time.Second) // of the bubble's time: the disk is slow, and nothing waits for it
 			if b.status().Mode == "protected" {
 				t.Error("the guest is protected already")
 			}
@@ -212,7 +213,7 @@ func TestNewBase(t *testing.T) {
 		if got := here.Since(checkpoint.BaseID{1}); got.Base.IsZero() {
 			t.Error("the old base was given up before the replica had the new one")
 		}
-		// The replica's word is lost with the stream: it is told again, and the same.
+		// The replica's reply is lost with the stream, so the same base is named again.
 		b.r.cut()
 		b.until("the base is named again", func() bool { b.r.mu.Lock(); defer b.r.mu.Unlock(); return len(b.r.named) > 1 })
 		if b.r.named[1] != b.r.named[0] || here.begun != 1 {

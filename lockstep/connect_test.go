@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Another host is to have the replica while the first one is still being filled: that one is left at once.
+// The replica is assigned to another host while the first one is still syncing. The first one is dropped at once.
 func TestAnotherHostIsFilled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// What a replica has acknowledged leaves in several goes. Where a doubt comes up between two of them the rest waits until
-// Raft has settled it: somebody else may run the guest.
+// Output that a replica has acknowledged is released in several batches. If a doubt arises between two of them, the
+// rest waits until Raft has settled it, because another process may run the guest.
 func TestADoubtStopsWhatIsLeaving(t *testing.T) {
 	for what, doubt := range map[string]func(*bench){
 		"somebody speaks of a higher term": func(b *bench) { b.e.ReportTerm(99) },

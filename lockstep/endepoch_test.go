@@ -5,11 +5,11 @@ import (
 	"testing/synctest"
 )
 
-// Whoever ends the running epoch finds it captured; without a replica that follows there is nothing to wait for.
+// When EndEpoch returns, the running epoch is captured. Without a replica that follows, there is nothing to wait for.
 func TestEndEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
-		b.e.EndEpoch() // nobody is there
+		b.e.EndEpoch() // there is no replica
 		b.protect()
 		b.r.setKeep(true) // acknowledges nothing: only so many epochs can be under way
 		for range b.e.cfg.InFlight {

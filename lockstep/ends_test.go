@@ -17,7 +17,8 @@ func (b *bench) quiet() {
 	b.until("nothing in flight", func() bool { s := b.status(); return s.EpochAcked == s.EpochCaptured })
 }
 
-// A process that ends leaves the guest to its replica: it does not ask to go on alone, nor lets out what nobody else has.
+// A process that exits leaves the guest to its replica. It neither asks to continue alone nor releases output that is
+// not replicated.
 func TestLeaveAsksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
@@ -35,7 +36,7 @@ func TestLeaveAsksNothing(t *testing.T) {
 	})
 }
 
-// The last words wait behind others that somebody else is letting out.
+// The last output waits behind earlier output that another goroutine is releasing.
 func TestLastWordsBehindOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
@@ -121,7 +122,7 @@ func duringCapture(t *testing.T) (b *bench, slow chan struct{}) {
 	return b, slow
 }
 
-// The replica's process ends during a capture. next is its successor, or nobody.
+// The replica's process ends during a capture. next is its successor, if any.
 func captureOutlivesStream(t *testing.T, next ipc.Peer) *bench {
 	b, slow := duringCapture(t)
 	b.r.get(func() { b.r.processID, b.r.gone = next.ProcessID, next.ProcessID.IsZero() })
@@ -160,7 +161,7 @@ func TestMirrorModeBeginsDuringACapture(t *testing.T) {
 	})
 }
 
-// protectHost looks at the replica when its entitlement is asked for.
+// protectHost checks the replica when its entitlement is requested.
 type protectHost struct {
 	*fakeHost
 	r     *fakeReplica
@@ -192,7 +193,7 @@ func TestCaptureIsNotTheNextReplicas(t *testing.T) {
 	})
 }
 
-// A disk fails while the process ends: the Engine ends by both, and the race detector has nothing to say.
+// A disk fails while the process exits. Both end the Engine, and the race detector finds nothing.
 func TestAFaultAtTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)

@@ -306,7 +306,7 @@ func TestSwitchoverGivenUp(t *testing.T) {
 		b.until("released", func() bool { return len(b.m.left()) == 1 })
 		b.close()
 	})
-	// An own standstill in between is no reason to wait for longer.
+	// A stall of this process in between is no reason to wait longer.
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
@@ -659,7 +659,7 @@ func TestRefusedReplicaIsCalledAgain(t *testing.T) {
 	})
 }
 
-// A look at the clock takes longer than everything else that is done with a frame that waits.
+// Reading the clock takes longer than everything else that is done with a waiting frame.
 func TestAFrameCostsOneLookAtTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)

@@ -313,7 +313,7 @@ func (m *fakeMachine) GiveUpDamage() {
 }
 func (m *fakeMachine) FoundDamaged(int) {}
 
-// damage lets the page hold nothing of use and tells the Engine, as a machine would.
+// damage corrupts the page and notifies the Engine, as a machine would.
 func (m *fakeMachine) damage(e *Engine, page int) {
 	m.lock.Lock()
 	for i := range m.ram.Page(page) {
@@ -389,7 +389,7 @@ func (m *fakeMachine) left() []string {
 	return append([]string(nil), m.wire...)
 }
 
-// fakeHost is the process: Raft answers at once, unless it is told not to.
+// fakeHost is the process. Raft answers at once, unless it is configured not to.
 type fakeHost struct {
 	t     testing.TB
 	state *raftstate.State
@@ -403,7 +403,7 @@ type fakeHost struct {
 	ended   chan primaryfsm.Outcome
 	refused []string
 	kinds   []raftstate.Kind
-	links   []ipc.Link // told to have changed
+	links   []ipc.Link // reported as changed
 }
 
 func newFakeHost(t testing.TB) *fakeHost {
@@ -437,7 +437,7 @@ func (h *fakeHost) Propose(c raftstate.Command) {
 	go h.commit(c)
 }
 
-// commit applies a command, then tells the Engine as the daemon would.
+// commit applies a command, then notifies the Engine as the daemon would.
 func (h *fakeHost) commit(c raftstate.Command) {
 	h.mu.Lock()
 	v := h.apply(c)
@@ -521,7 +521,7 @@ type fakeReplica struct {
 	deaf       bool            // for questions about them
 	scrubbed   int             // bytes of them, by their sums
 	lost       []checkpoint.BlockRange
-	record     *fakeRecord // of its disks; nil: it says nothing of any
+	record     *fakeRecord // of its disks; nil: it reports none
 	answer     chan *checkpoint.DiskChanges
 	digested   int                   // chunks, by the record
 	named      []checkpoint.DiskBase // by the primary
@@ -620,7 +620,7 @@ func (r *fakeReplica) serve(conn net.Conn) {
 	}
 	welcome := &checkpoint.Welcome{Version: checkpoint.Version, Stream: hello.Stream, ProcessID: r.processID, Refused: r.refuse}
 	if hello.Resume {
-		// What it says here counts as acknowledged.
+		// What it reports here counts as acknowledged.
 		welcome.LastEpoch, welcome.LastDigest = r.last, r.sum
 		r.held = r.state
 		rd.Expect(r.last, r.sum)
@@ -820,7 +820,7 @@ type bench struct {
 	mu sync.Mutex
 	// skew is how far the clock has jumped without anybody running.
 	skew time.Duration
-	// ahead is a connection that the peer has made over the first link; nil: there is none.
+	// preconnected is a connection that the peer has made over the first link, or nil.
 	ahead net.Conn
 }
 
@@ -966,7 +966,7 @@ func (b *bench) same() {
 	}
 }
 
-// jump is a standstill of the whole process.
+// jump simulates a stall of the whole process.
 func (b *bench) jump(d time.Duration) {
 	b.mu.Lock()
 	b.skew += d

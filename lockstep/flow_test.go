@@ -17,8 +17,8 @@ func (b *bench) held() int {
 	return b.e.diskWrites.bytes
 }
 
-// A replica behind a link that is slower than this host's disk is filled no faster than epochs leave: else each would be
-// larger than the one before, and the guest would stand still for it.
+// A replica behind a link that is slower than this host's disk is synced no faster than epochs leave. Otherwise each
+// epoch would be larger than the one before, and the guest would stall for it.
 func TestFillWaitsForTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 64 << 20
@@ -45,7 +45,7 @@ func TestFillWaitsForTheLink(t *testing.T) {
 	})
 }
 
-// While a replica is slow to say whether a stream goes on, the guest's disk writes are not kept without end.
+// While a replica is slow to answer whether a stream continues, the guest's disk writes are not buffered without limit.
 func TestWritesOfAHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1<<20)

@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/epochs"
 )
 
-// On a host with one processor, over a long link, and after a large epoch, an epoch ends when all clients have been answered that ask all the
-// time, or when one of them has stopped and the others have waited for a while.
+// On a host with one CPU, over a long link, and after a large epoch, an epoch ends when all clients that send requests
+// continuously have been answered, or when one of them has stopped and the others have waited for a while.
 func TestEpochsGatherReplies(t *testing.T) {
 	const clients, quick = 10, 20 * time.Microsecond
 	for _, test := range []struct {

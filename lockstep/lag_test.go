@@ -15,7 +15,7 @@ func TestSlowReplicaIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
-		// Said while it runs, and good at once.
+		// Set while it runs, and effective at once.
 		b.h.commit(raftstate.Command{Kind: raftstate.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
 		b.r.setKeep(true)
 		from := time.Now()

@@ -57,7 +57,7 @@ type stagedBench struct {
 
 var stagedPeer = ipc.Peer{ProcessID: processB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
 
-// whileCopying runs a test from the moment at which the guest is mirrored, and then compares the copies.
+// whileCopying runs a test from the point at which the guest is mirrored, and then compares the copies.
 func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *stagedBench)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &stagedBench{bench: newBench(t, 0), noise: rand.NewChaCha8([32]byte{})}

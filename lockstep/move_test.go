@@ -23,7 +23,7 @@ type fakeLink struct {
 	mu     sync.Mutex
 	cut    bool
 	narrow bool // takes no full packets
-	late   bool // who sends hears of it after the other side has got it, and may have answered
+	late   bool // the send returns only after the other side has received it, and may have answered
 	trap   bool // the next call cuts it
 }
 
@@ -98,8 +98,8 @@ func (b *bench) asked(k raftstate.Kind) bool {
 	return slices.Contains(b.h.kinds, k)
 }
 
-// A stream whose link is cut goes on over the other one, and nobody asks Raft. It comes back to the first once that
-// has been good for a while.
+// A stream whose link is cut continues over the other one, without involving Raft. It returns to the first once that
+// has worked for a while.
 func TestStreamMovesToAnotherLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, first, second := twoLinks(t)
@@ -192,7 +192,7 @@ func TestAllLinksCut(t *testing.T) {
 	})
 }
 
-// A peer that ends is no broken link: the next call says so, and nobody waits.
+// A peer that exits is not a broken link: the next call shows that, without any wait.
 func TestPeerEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, _ := twoLinks(t)
@@ -215,8 +215,8 @@ func (b *bench) writeRandom(page int) {
 	}
 }
 
-// Where only small packets arrive, that is noticed and said, and the stream goes elsewhere; where there is nothing
-// else, small ones do.
+// If only small packets arrive, that is detected and reported, and the stream moves to another link. If there is none,
+// it uses small packets.
 func TestFullPacketsVanish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, first, second := twoLinks(t)
@@ -271,7 +271,7 @@ func TestFullPacketsVanishOnTheOnlyLink(t *testing.T) {
 	})
 }
 
-// The whole process stood still, and the replica took over. Nothing is wrong with the link, and nobody is told so.
+// The whole process stalled, and the replica took over. Nothing is wrong with the link, and no link fault is reported.
 func TestAStandstillSaysNothingOfTheLink(t *testing.T) {
 	for name, wakes := range map[string]func(*bench){
 		"the pulse wakes first":    func(*bench) { time.Sleep(ipc.DefaultHeartbeat) },

@@ -42,7 +42,8 @@ func randomSchedule(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	b := newBench(t, 1<<20)
 	b.m.check = func(frame string) {
-		// What the guest said while it was solo may leave late, when the replica has long held the state that led to it.
+		// Output that the guest sent while it was solo may be released late, long after the replica received the state
+		// that produced it.
 		b.m.wireMu.Lock()
 		since := b.m.since[frame]
 		b.m.wireMu.Unlock()

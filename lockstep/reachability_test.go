@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A failure is told for as long as it holds: not once there is a stream, nor once the replica is another one or none.
+// A failure is reported only while it applies: not once there is a stream, nor once the replica has changed or is
+// unassigned.
 func TestReachForgetsWhatIsOver(t *testing.T) {
 	b, next := raftstate.ProcessID{Host: "b", Incarnation: 2}, raftstate.ProcessID{Host: "b", Incarnation: 3}
 	refused := &net.OpError{Op: "dial", Net: "tcp", Addr: &net.TCPAddr{IP: net.IPv4(10, 1, 0, 2), Port: 4001}, Err: syscall.ECONNREFUSED}
@@ -62,7 +63,8 @@ func TestReachTextsStayTheSame(t *testing.T) {
 	}
 }
 
-// The engine tells the truth about its stream through a refusal, a stream, and the loss of the replica.
+// The engine reports its stream's state correctly through a rejection, an established stream, and the loss of the
+// replica.
 func TestWhyThereIsNoStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)

@@ -21,7 +21,7 @@ func (b *bench) read(offset, n int64) (got []byte, done chan error) {
 	return got, done
 }
 
-// A range comes from the replica as it is here: also one that was written a moment ago, and more than a message holds.
+// A range fetched from the replica matches the local data, even if it was just written or is larger than one message.
 func TestFetchBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, readDisk)
@@ -53,7 +53,7 @@ func TestFetchBlocks(t *testing.T) {
 	})
 }
 
-// While nobody can say who goes on a read waits, and the guest is told once it is alone.
+// While it is undecided which side continues, a read waits. The guest gets the result once it is solo.
 func TestFetchBlocksWithoutAReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, readDisk)
@@ -127,7 +127,7 @@ func TestReplicaThatAcknowledgesNothing(t *testing.T) {
 		if a := b.h.now(); a.Mode != "solo" || a.Primary != processA {
 			t.Errorf("%+v", a)
 		}
-		for range 200 { // whatever it says, or does not, from now on
+		for range 200 { // whether or not the guest sends output from now on
 			b.m.writeDisk(0, 4096, make([]byte, 100_000))
 			time.Sleep(100 * time.Millisecond)
 		}

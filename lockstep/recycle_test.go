@@ -13,7 +13,7 @@ import (
 
 // An epoch that was sent may have to be sent again, so its buffers are recycled only once the replica holds it.
 func TestUnacknowledgedWritesKeepTheirBuffers(t *testing.T) {
-	// A pool keeps a buffer for the processor that returned it, and drops it in a collection.
+	// A pool keeps a buffer for the P that returned it, and drops it in a garbage collection.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	synctest.Test(t, func(t *testing.T) {

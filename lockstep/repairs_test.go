@@ -114,8 +114,8 @@ func TestCaptureWaitsForAHeal(t *testing.T) {
 	})
 }
 
-// A page that the replica has lost comes whole with the next epoch, though nobody has written it, and though as
-// many epochs are in flight as may be.
+// A page that the replica has lost is sent in full with the next epoch, though it has not been written and the maximum
+// number of epochs is in flight.
 func TestPageIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)

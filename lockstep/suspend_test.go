@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// The state of a suspended guest has all that was heard of it, with a replica and without.
+// The state of a suspended guest covers all output that was released, with and without a replica.
 func TestSuspendKeepsTheLastState(t *testing.T) {
 	for _, protected := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ func TestWaits(t *testing.T) {
 	var now time.Duration
 	asked := 0
 	clock := func() time.Duration { asked++; return now }
-	w.seal(1) // an epoch in which the guest said nothing
+	w.seal(1) // an epoch without guest output
 	w.release(1, clock)
 	if asked != 0 {
 		t.Error("the clock was asked for nothing")

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/cpuyield"
 )
 
-// crowded is a host on which the guest waits whenever somebody else works.
+// crowded simulates a host on which the guest waits whenever another thread runs.
 type crowded struct{ now time.Duration }
 
 func (c *crowded) Waited() time.Duration { return c.now }

@@ -79,7 +79,7 @@ func TestSameNameAgain(t *testing.T) {
 	a.sees("it runs again", marked)
 }
 
-// A start that is ordered while the guest still shuts down counts: the guest starts again.
+// A start that is requested while the guest is still shutting down takes effect: the guest starts again.
 func TestStartWhileTheGuestStops(t *testing.T) {
 	t.Parallel()
 	a := founder(t)
@@ -129,8 +129,8 @@ func TestDeletedWhileAway(t *testing.T) {
 	}
 }
 
-// An order to start from an old copy that could not be carried out is over when the guest is stopped: later it starts from
-// its current disk.
+// A request to start from an old copy that could not be carried out is cancelled when the guest is stopped: later it
+// starts from its current disk.
 func TestOrderIsTakenBack(t *testing.T) {
 	t.Parallel()
 	a := founder(t)
@@ -183,7 +183,7 @@ func TestOrderIsTakenBack(t *testing.T) {
 	})
 }
 
-// A guest whose only host has burnt can be deleted, and every refusal on the way there says what to do.
+// A guest whose only host is destroyed can be deleted, and every error on the way explains what to do.
 func TestHostHasBurnt(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A cluster tells a receiver of its alarms, by the whole way: API, board, look, delivery, event log. Nobody gets its secrets back.
+// A cluster notifies a receiver of its alarms, end to end: API, document store, poll, delivery, event log. The
+// receiver's secrets are never returned.
 func TestAReceiverIsTold(t *testing.T) {
 	t.Parallel()
 	a := founder(t)
@@ -31,7 +32,7 @@ func TestAReceiverIsTold(t *testing.T) {
 	if test, err := a.client.TestReceiver(t.Context(), "hook", console.TestReceiverRequest{}); err != nil || !test.Arrived || test.Member != "a" {
 		t.Errorf("a test: %+v, %v", test, err)
 	}
-	// It is changed by somebody who does not know its URL, and still reached.
+	// A user who does not know its URL changes the receiver, and it is still reached.
 	changed := console.AddReceiverRequest{Receiver: alert.Receiver{Settings: alert.Settings{Name: "hook", Kind: alert.Webhook, RemindSeconds: 600}}, Replace: true, KeepSecrets: true}
 	if _, err := a.client.AddReceiver(t.Context(), changed); err != nil {
 		t.Fatal(err)

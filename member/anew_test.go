@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A daemon that is opened anew in the same program (run) talks to the guests' processes alone: nothing of the one before it is left to
-// take the conversation away from it.
+// A daemon that is reopened in the same process (run) is the only one that talks to the guests' processes: nothing of
+// the previous daemon is left to take over its connections.
 func TestADaemonThatIsOpenedAnewIsAlone(t *testing.T) {
 	t.Parallel()
 	a, _, _ := trio(t)
@@ -19,7 +19,7 @@ func TestADaemonThatIsOpenedAnewIsAlone(t *testing.T) {
 	a.stop()
 	a.start()
 	a.catchesUp()
-	for range 50 { // each answer is a moment later
+	for range 50 { // each answer is from a later point in time
 		g := a.sees("protected", protectedBy("a", "b"))
 		if said := detail(g, "a"); said != "" && !strings.HasSuffix(said, " 2 daemons") {
 			t.Fatalf("the guest's process has seen more than the old daemon and the new one: %s", said)

@@ -22,7 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/ansible"
 )
 
-// Playbooks make and change guests. In check mode, and when they are run again, they give no order.
+// Playbooks create and change guests. In check mode, and when they are run again, they issue no operation.
 func TestGuestsAreKeptByAnsible(t *testing.T) {
 	parts.Need(t, "ansible-playbook")
 	t.Parallel()

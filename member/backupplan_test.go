@@ -97,7 +97,7 @@ func (p *planned) alarms(want ...string) {
 	})
 }
 
-// A plan keeps what it says, tells when it fails, and its backup can be stopped.
+// A plan retains the backups it specifies and reports failures, and its backup can be stopped.
 func TestBackupPlan(t *testing.T) {
 	t.Parallel()
 	p := newPlanned(t)

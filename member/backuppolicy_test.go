@@ -64,7 +64,7 @@ func TestBackupPolicies(t *testing.T) {
 	gold.Plan.KeepYearly, gold.Reset = 0, true
 	says(t, "a forgotten rule", second(c.SetBackupPolicy(ctx, gold)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
 
-	// Losing the tag costs no backup, until an administrator says so.
+	// Removing the tag deletes no backup until an administrator requests it.
 	if g, err := c.SetLabels(ctx, "g", console.LabelsRequest{RemoveTags: []string{"vital"}}); err != nil || !strings.Contains(strings.Join(g.Warnings, ""), "all replaces backup policy gold") {
 		t.Fatalf("%+v, %v", g, err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Each host decides which of its files guests boot from. A user of the API gets none that he could not read there, and a guest whose replica a
-// host refuses says so.
+// Each host decides which of its files guests may boot from. An API user gets no file that they could not read on that
+// host, and a guest whose replica a host rejects reports that.
 func TestBootFiles(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -86,7 +86,7 @@ func TestBootFiles(t *testing.T) {
 		}
 	}
 
-	// Others than root may write to backups, so what one says that its guest boots from counts as a user's word.
+	// Users other than root may write to backups, so the boot files that a backup names are treated as user input.
 	if _, err := a.client.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true}); err != nil {
 		t.Fatal(err)
 	}

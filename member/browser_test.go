@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
-// browser is somebody who looks at the pages, and uses no mouse.
+// browser simulates a user who views the pages without a mouse.
 type browser struct {
 	t   *testing.T
 	ctx context.Context
@@ -45,7 +45,7 @@ func (b *browser) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// says waits until the page says something. Meanwhile it may become another one.
+// waitForText waits until the page contains text. The browser may navigate to another page meanwhile.
 func (b *browser) says(text string) {
 	b.t.Helper()
 	says := fmt.Sprintf("document.readyState !== 'loading' && document.body.innerText.includes(%q)", text)
@@ -59,7 +59,7 @@ func (b *browser) says(text string) {
 	b.t.Fatalf("the page does not say %q:\n%s", text, page)
 }
 
-// picture keeps what the browser shows, where somebody wants to see it.
+// screenshot saves what the browser shows, if POLLUX_SCREENSHOTS is set.
 func (b *browser) picture(name string) {
 	to := os.Getenv("POLLUX_SCREENSHOTS")
 	if to == "" {

@@ -117,7 +117,7 @@ func TestRenewal(t *testing.T) {
 	}
 	a.sees("protected again", protectedBy("a", "b"))
 
-	// Who has the CA's key needs nobody for that.
+	// A member that holds the CA's key needs no other member for that.
 	a.stop()
 	ends(t, a, a)
 	a.start()
@@ -148,8 +148,9 @@ func ends(t *testing.T, issuer, m *machine) {
 	}
 }
 
-// A revoked host is out at once, whatever it runs: nobody takes its calls. It hears of it, ends its guests, and says what to do, also when it
-// reaches nobody. The cluster can't go on from it, and it comes back with a new token.
+// A revoked host is excluded at once, whatever it runs: no member accepts its calls. It learns of the revocation, ends
+// its guests and reports what to do, even when it reaches no member. The cluster can't be recovered from it, and it
+// rejoins with a new token.
 func TestARevokedHost(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -176,12 +177,12 @@ func TestARevokedHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	open, err := tls.DialWithDialer(&net.Dialer{Timeout: limit}, "tcp", w.cfg.ClusterAddress, stolen.ClientConfig("w", pki.ALPNRaft)) // which nobody closes for being silent
+	open, err := tls.DialWithDialer(&net.Dialer{Timeout: limit}, "tcp", w.cfg.ClusterAddress, stolen.ClientConfig("w", pki.ALPNRaft)) // which is not closed for being idle
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer open.Close()
-	// Where nobody can say whether it was committed, it shows below.
+	// If it is unknown whether the removal was committed, the checks below show it.
 	if m, err := a.client.RemoveMember(ctx, "b", console.RemoveMemberRequest{Confirm: "b", Revoke: true, Operator: "op"}); err != nil && !isCode(err, console.CodeUnknown) {
 		t.Fatalf("%+v %v", m, err)
 	}
@@ -251,7 +252,7 @@ func TestARevokedHost(t *testing.T) {
 		if err != nil || s.Quorum.Voters != 1 || s.Leader == "" {
 			return false
 		}
-		// The vote stays with whoever leads. That is the witness, unless there has just been an election.
+		// The leader keeps its vote. That is the witness, unless there has just been an election.
 		_, err = a.client.RemoveMember(ctx, s.Leader, console.RemoveMemberRequest{DryRun: true})
 		return isCode(err, console.CodeRefused) && strings.Contains(err.Error(), map[string]string{"w": "w is the only voter", "a": "a holds a copy"}[s.Leader])
 	})
@@ -270,7 +271,7 @@ func TestARevokedHost(t *testing.T) {
 	}
 	a.sees("b is back, and has its copy", protectedBy("a", "b"))
 
-	// A token for a member that is off is good until it is back: nobody takes the place of one that lives.
+	// A token for a member that is off is valid until that member is back: a live member can't be replaced.
 	b.stop()
 	a.eventually("a token for its name is to be had", func() bool {
 		tok, err = a.client.Token(ctx, console.TokenRequest{Name: "b", Role: "host"})
@@ -301,13 +302,13 @@ func runningGuests(m *machine) (n int) {
 	return n
 }
 
-// reaches says whether a member takes a connection with an identity.
+// reaches reports whether a member accepts a connection with an identity.
 func reaches(m *machine, id *pki.Identity) bool {
 	return dialMember(m.cfg.ClusterAddress, id.ClientConfig(m.cfg.Name, pki.ALPNRPC)) == nil
 }
 
-// dialMember makes a call, to which any answer is one but that the caller is turned away. With TLS 1.3 a client hears of a refusal
-// only when it reads.
+// dialMember makes a call. Any answer other than a rejection of the caller counts as success. With TLS 1.3 a client
+// learns of a rejection only when it reads.
 func dialMember(address string, c *tls.Config) error {
 	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: limit}, "tcp", address, c)
 	if err != nil {
@@ -331,7 +332,8 @@ func dialMember(address string, c *tls.Config) error {
 	return nil
 }
 
-// The CA's key exists once until somebody has a copy. That is an alarm until the copy is shown, and the copy serves where the key is lost.
+// The CA's key exists only once until a copy is made. That raises an alarm until the copy is confirmed, and the copy
+// can be used if the key is lost.
 func TestTheKeyAndItsCopy(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -368,7 +370,7 @@ func TestTheKeyAndItsCopy(t *testing.T) {
 	for _, m := range []*machine{a, b, w} {
 		m.eventually("the alarm is over", func() bool { return !strings.Contains(m.alarms(), once) })
 	}
-	b.stop() // who has heard of it goes on knowing
+	b.stop() // members that have learned of it still know it
 	if alarms := w.alarms(); strings.Contains(alarms, once) {
 		t.Errorf("without b: %s", alarms)
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A host is lost, and later comes back without what it had recorded. Every member tells the same: since when the guest was without protection, and why.
+// A host is lost, and later comes back without its records. Every member reports the same: since when the guest was
+// unprotected, and why.
 func TestUnprotectedTime(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

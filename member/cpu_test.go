@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// processor is a host's CPU with some bits of leaf 7 EBX: AVX2 is 1<<5, BMI1 1<<3, SMEP 1<<7.
+// fakeHostCPU returns a host CPU with the given bits of leaf 7 EBX: AVX2 is 1<<5, BMI1 1<<3, SMEP 1<<7.
 func processor(t *testing.T, leaf7 uint32) func() (cpu.Host, error) {
 	t.Helper()
 	var msrs cpu.MSRSet
@@ -43,8 +43,8 @@ const (
 	smep = 1 << 7
 )
 
-// A guest's CPU is what its hosts have when it is created, and stays. A host that comes back with another
-// processor is not made its replica, and says why.
+// A guest's CPU is what its hosts support when it is created, and does not change. A host that comes back with another
+// CPU is not made its replica, and reports why.
 func TestACPUForBothHosts(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -124,7 +124,7 @@ func TestACPUForBothHosts(t *testing.T) {
 		return false
 	})
 
-	// Another CPU only by order, and only while the guest is stopped.
+	// The CPU changes only on request, and only while the guest is stopped.
 	if _, err := a.client.SetCPU(ctx, "g", console.SetCPURequest{}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("another CPU under a running guest: %v", err)
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// outsider is a program that knows of the API what its description says, and checks each answer against that.
+// outsider is a client that knows the API only from its description, and checks each response against it.
 type outsider struct {
 	t           *testing.T
 	description *openapi3.T
@@ -70,7 +70,7 @@ func (o *outsider) send(token, pattern, name, body string) (*http.Response, []by
 	return resp, text
 }
 
-// judge says how an answer differs from the description of its route.
+// checkResponse reports how a response differs from the description of its route.
 func (o *outsider) judge(pattern string, resp *http.Response, text []byte) error {
 	method, path, _ := strings.Cut(pattern, " ")
 	item := o.description.Paths.Value(path)
@@ -104,7 +104,7 @@ func (o *outsider) ask(status int, token, pattern, name, body string) []byte {
 	return text
 }
 
-// strictly has a description allow no keys but those that it names. The one that is published leaves room for later versions.
+// strictly makes a description allow only the keys that it names. The published one allows others, for later versions.
 func strictly(part any) {
 	if o, is := part.(map[string]any); is {
 		if o["type"] == "object" && o["properties"] != nil {
@@ -201,7 +201,8 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		{"DELETE" + v1 + "/users/{name}", "otto", `{}`},
 		{"POST" + g + "/support", "g", `{}`},
 		{"POST" + v1 + "/seals/archive", "", `{"for":"a visit"}`},
-		// These come last: a plan's first job begins at once, and other orders about the guest are refused while it runs.
+		// These come last: a plan's first job begins at once, and other operations on the guest are refused while it
+		// runs.
 		{"POST" + g + "/backup-plan", "g", `{"directory":"` + dir + `","when":"daily 02:00"}`},
 		{"POST" + g + "/snapshot-schedule", "g", `{"when":"daily 03:00","keep_seconds":86400}`},
 		{"POST" + g + "/backup-adopt", "g", `{}`},
@@ -227,7 +228,8 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	o.ask(http.StatusConflict, admin, "DELETE"+g, "g", `{"confirm":"g"}`)
 	o.ask(http.StatusPreconditionRequired, admin, "DELETE"+g, "off", `{}`)
 
-	// All routes, also those that are added after this was written: questions and dry runs about the guest, other orders about nothing.
+	// All routes, including those added later: queries and dry runs target the guest, other operations target nothing
+	// that exists.
 	var never []string
 	for _, operation := range api.Routes() {
 		switch {

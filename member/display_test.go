@@ -34,7 +34,7 @@ func (f *fake) answerScreen(m ipc.Message) {
 	go m.Command.Screen.Serve(context.Background(), f.monitor, m.File)
 }
 
-// usesScreen has somebody at the witness use the screen of g, while it moves from a to b.
+// usesScreen has a user at the witness use the screen of g while it moves from a to b.
 func usesScreen(t *testing.T, a, b, w *machine, move func()) {
 	t.Helper()
 	ctx := t.Context()

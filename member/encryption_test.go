@@ -90,7 +90,7 @@ func TestEncryptedBackups(t *testing.T) {
 	fresh.does(fresh.client.Restore(ctx, "g", restore))
 	fresh.diskHolds("g", "disk 0 of "+last.Host)
 
-	// A cluster that only reads with the key writes no plaintext, in any directory, until it is told to.
+	// A cluster that only reads with the key writes no plaintext, in any directory, until that is requested.
 	off := newLoneSite(t, "o")
 	off.eventually("the key is added", func() bool { return second(off.client.AddEncryptionKey(ctx, next)) == nil })
 	off.does(off.client.Restore(ctx, "g", console.RestoreRequest{Directory: last.Directory}))

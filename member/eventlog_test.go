@@ -79,7 +79,8 @@ func TestLogrotateTakesTheEventLog(t *testing.T) {
 		a.stop()
 		a.start()
 		s, err := audit.Verify(log)
-		// A line that the daemon writes after the copy, and before or during the cut, is lost, and that is said.
+		// A line that the daemon writes after the copy, and before or during the truncation, is lost, and the loss is
+		// reported.
 		if lost, is := errors.AsType[*audit.Missing](err); is && copied.Seq > 0 && lost.Through > copied.Seq {
 			continue
 		}
@@ -89,8 +90,8 @@ func TestLogrotateTakesTheEventLog(t *testing.T) {
 	}
 }
 
-// The event log of a host can't be written. Its daemon starts all the same, its guest stays as it is, orders are refused there, and every
-// member says why.
+// The event log of a host can't be written. Its daemon still starts, its guest is unaffected, operations are refused
+// there, and every member reports why.
 func TestAHostWithoutItsEventLog(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -147,7 +148,7 @@ func TestAHostWithoutItsEventLog(t *testing.T) {
 	isAccepted(t, "a", b, w)
 }
 
-// No inode is left where a member keeps its state, and there is room.
+// The file system that holds a member's state has free space but no free inodes.
 func TestAHostWithoutInodes(t *testing.T) {
 	t.Parallel()
 	if !uplinktest.Alone(t, 2*limit) {

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// hasEvidence asks a member for the evidence of guest g, which was taken over and then switched over as a test. The stand-ins for its processes
-// record nothing, so the order is joined with the witness's word.
+// hasEvidence asks a member for the evidence of guest g, which failed over and was then switched over as a test. The
+// stand-ins for its processes record nothing, so the operation is joined with the witness's record.
 func hasEvidence(t *testing.T, m *machine, drill string) {
 	t.Helper()
 	for _, bad := range []string{"two\nlines", " ", strings.Repeat("x", 201)} {

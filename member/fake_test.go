@@ -53,10 +53,11 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == daemonArg {
 		os.Exit(runDaemon(os.Args[2], os.Args[3]))
 	}
-	if os.Getenv("POLLUX_IDLE") == "" { // which looks at what is written to disks
+	if os.Getenv("POLLUX_IDLE") == "" { // that test measures what is written to disks
 		shim.KeepInMemory()
 	}
-	// Clusters wait most of the time: more of them run side by side than there are processors, unless -parallel says how many.
+	// Clusters wait most of the time, so more of them run in parallel than there are CPUs, unless -parallel sets the
+	// number.
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
@@ -65,14 +66,14 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
-	// Dozens of daemons share this process. With a thread for each processor they would get one program's share of a busy machine, and wait for each
-	// other for longer than a leader's lease.
+	// Dozens of daemons share this process. With one thread per CPU they would get a single process's share of a busy
+	// machine, and wait for each other for longer than a leader's lease.
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), 16))
 	os.Exit(m.Run())
 }
 
-// fake behaves as a data-plane process does towards its daemon and its twin. Its guest does nothing, and
-// its checkpoint stream is a TCP connection on which nothing is said.
+// fake behaves as a data-plane process does towards its daemon and its peer. Its guest does nothing, and its checkpoint
+// stream is a TCP connection that carries no data.
 type fake struct {
 	cfg  ipc.ProcessConfig
 	exit chan int
@@ -81,12 +82,12 @@ type fake struct {
 	conn   *ipc.Conn
 	a      raftstate.Assignment
 	peer   ipc.Peer
-	stream net.Conn // to the twin, either way
+	stream net.Conn // to the peer, in either direction
 	lost   bool     // there was one
 	asked  map[string]raftstate.Command
-	faults string              // that were ordered
+	faults string              // that were requested
 	off    string              // the guest has switched itself off
-	full   bool                // its disk finds no room
+	full   bool                // its disk is out of space
 	lacked bool                // or did
 	from   int64               // how long its console's log was at its start
 	alone  raftstate.ProcessID // the replica that was released: it is not called again
@@ -99,7 +100,7 @@ type fake struct {
 	held        []*os.File // those of one that stands still
 	mirror      fakeMirror
 	drive       fakeDrive
-	monitor     *display.Monitor // nil: nobody has asked for the screen
+	monitor     *display.Monitor // nil until the screen is requested
 }
 
 func fakeDataPlane(path string) int {
@@ -212,7 +213,7 @@ func (f *fake) status() {
 	}
 }
 
-// agent is the guest's, once there is a file beside its disk that says that the guest is up.
+// agent runs the guest's agent, once a file beside its disk signals that the guest is up.
 func (f *fake) agent() {
 	for _, err := os.Stat(f.cfg.Disks[0] + guestIsUp); err != nil && f.cfg.Spec.Cmdline == "agent"; _, err = os.Stat(f.cfg.Disks[0] + guestIsUp) {
 		time.Sleep(20 * time.Millisecond) // a poll
@@ -418,7 +419,7 @@ func (f *fake) giveUpBackup(why string) {
 	f.held = nil
 }
 
-// write has the guest say something on its console.
+// write makes the guest print text on its console.
 func (f *fake) write(text string) {
 	log, err := os.OpenFile(f.cfg.ConsoleLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err == nil {

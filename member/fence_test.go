@@ -46,7 +46,7 @@ func power(t *testing.T, dir string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// report is what m last said of its fencing of a host.
+// report returns m's latest report on its fencing of a host.
 func (m *machine) report(host string) string {
 	f, err := m.client.Fencing(m.t.Context())
 	if err != nil {
@@ -78,7 +78,7 @@ func TestALostHostIsPoweredOff(t *testing.T) {
 	a, b, dir, g := fenceableTrio(t)
 	ctx := t.Context()
 
-	// a's process dies, and its daemon says so, before or after the takeover: a is not powered off for that.
+	// a's process dies, and its daemon reports that, before or after the failover: a is not powered off for it.
 	if err := syscall.Kill(process(g, "a").PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestALostHostIsPoweredOff(t *testing.T) {
 		f, err := b.client.Fencing(ctx)
 		return err == nil && len(f.KeptOut) == 0
 	})
-	a.start() // somebody has switched it on
+	a.start() // an operator has switched it on
 	b.sees("protected by a", protectedBy("b", "a"))
 	b.eventually("one fencing, in the event log", func() bool {
 		events, err := b.client.Events(ctx, 1000, "g")
@@ -130,7 +130,7 @@ func TestALostHostIsPoweredOff(t *testing.T) {
 	})
 }
 
-// The operator's word that a host is off does not count against a fence agent that says that it is on.
+// An operator's assertion that a host is off does not override a fence agent that reports it on.
 func TestAWordAgainstTheAgents(t *testing.T) {
 	t.Parallel()
 	a, b, dir, g := fenceableTrio(t)
@@ -216,14 +216,14 @@ func TestADaemonGivesItsGuestsAwayBeforeItsEnd(t *testing.T) {
 	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: spec(), Start: true}); err != nil {
 		t.Fatal(err)
 	}
-	g := a.sees("protected", protectedBy("a", "b")) // by its own log: it gives away what that says
+	g := a.sees("protected", protectedBy("a", "b")) // by a's own log, which determines what it hands over
 	a.stop()
 	b.sees("the roles are exchanged", func(is *console.Guest) bool {
 		return is.Primary == "b" && is.Mode == raftstate.Protected && is.Assignment.Replica == g.Assignment.Primary
 	})
 	a.start()
 	b.sees("as it was, the other way round", protectedBy("b", "a"))
-	// A guest that nobody else can run stays, and the daemon ends nevertheless.
+	// A guest that no other host can run stays, and the daemon still exits.
 	if err := syscall.Kill(process(g, "a").PID, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Who asks for the events of something that does not exist is told. A deleted guest has existed.
+// A query for the events of something that does not exist returns an error. A deleted guest counts as having existed.
 func TestEventsOfWhatDoesNotExist(t *testing.T) {
 	t.Parallel()
 	a := founder(t)

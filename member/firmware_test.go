@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Whoever starts a guest whose host has no firmware for it reads at once which package that takes.
+// Starting a guest whose host has no firmware for it reports at once which package is needed.
 func TestMissingFirmwareIsToldAtOnce(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, "a")

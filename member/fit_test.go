@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
-// says fails the test unless an order has failed with a code, and with all these words.
+// requireError fails the test unless an operation has failed with the given code and a message that contains all of
+// wantTexts.
 func says(t *testing.T, what string, err error, code console.Code, words ...string) {
 	t.Helper()
 	if !isCode(err, code) {
@@ -26,7 +27,8 @@ func says(t *testing.T, what string, err error, code console.Code, words ...stri
 	}
 }
 
-// What no host can give is refused when it is ordered, and what keeps a guest from its start is told as soon as its host knows it.
+// What no host can provide is refused when it is requested, and what prevents a guest's start is reported as soon as
+// its host knows it.
 func TestOrdersThatCanOnlyFail(t *testing.T) {
 	t.Parallel()
 	if !uplinktest.Alone(t, 2*limit) {
@@ -70,7 +72,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		t.Errorf("many processors: %+v %v", g, err)
 	}
 
-	// One of two hosts has the bridge: the guest runs there, and whoever has ordered it hears that it is not protected.
+	// One of two hosts has the bridge: the guest runs there, and the caller is warned that it is not protected.
 	uplinktest.Bridge(t, "br-a")
 	lan.Hosts = []string{"b", "a"}
 	_, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: lan, Start: true})
@@ -95,7 +97,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	a.sees("protected", protectedBy("b", "a"))
 	a.stops()
 
-	// More memory is judged as that of a new guest.
+	// An increase in memory is checked like the memory of a new guest.
 	for _, dry := range []bool{true, false} {
 		_, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: raftstate.Hardware{MemoryBytes: raftstate.MaxMemoryBytes}, DryRun: dry})
 		says(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, but this host has ")
@@ -105,7 +107,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	}
 	a.deletes()
 
-	// A process that ends as soon as it is started says why.
+	// A process that exits as soon as it is started reports why.
 	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: with(func(s *raftstate.Spec) { s.Cmdline = "broken" })}); err != nil {
 		t.Fatal(err)
 	}

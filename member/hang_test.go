@@ -40,7 +40,8 @@ func runDaemon(role, file string) int {
 	return 1
 }
 
-// apart has the machine's daemon run in a process of its own, which writes its log to a pipe and is killed at the end.
+// inOwnProcess makes the machine's daemon run in a process of its own, which writes its log to a pipe and is killed at
+// the end.
 func (m *machine) apart(role string, log *os.File, env ...string) {
 	m.run = func(ctx context.Context, cfg *config.Config) error {
 		b, err := json.Marshal(cfg)
@@ -68,7 +69,7 @@ func (m *machine) apart(role string, log *os.File, env ...string) {
 	}
 }
 
-// fill fills a pipe that nobody reads.
+// fillPipe fills a pipe that is not being read.
 func fill(t *testing.T, pipe *os.File) {
 	t.Helper()
 	fd, err := syscall.Open(fmt.Sprintf("/proc/self/fd/%d", pipe.Fd()), syscall.O_WRONLY|syscall.O_NONBLOCK, 0)
@@ -103,9 +104,9 @@ func deafManager(t *testing.T) (address string) {
 	return address
 }
 
-// A guest is taken over as fast as ever while all hangs that may: nobody reads the logs of the host that takes it and of the witness that
-// leads, their file systems answer nothing, only Raft's own log excepted, the service manager takes no word, the kernel's watchdog can't be
-// opened or written, another guest's process stands still.
+// A guest fails over as fast as usual while everything that may hang does: the logs of the new primary's host and of
+// the leading witness are not read, their file systems do not respond (except for Raft's own log), the service manager
+// accepts no notification, the kernel's watchdog can't be opened or written, and another guest's process is stalled.
 func TestATakeoverWhateverHangs(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Whoever asks for all events gets the lines of the log as they are, whoever follows hears of each new one, and a line that somebody has
-// changed is shown to nobody.
+// A query for all events returns the lines of the log unchanged, a follower receives each new one, and a line that was
+// tampered with is never returned.
 func TestEventsAsTheyAreInTheLog(t *testing.T) {
 	t.Parallel()
 	a := founder(t)

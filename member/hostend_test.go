@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// shutsDown ends all guests of a host, and says what has become of them.
+// shutsDown ends all guests of a host, and returns the outcome for each.
 func (m *machine) shutsDown() map[string]string {
 	m.t.Helper()
 	r, err := m.client.HostShutdown(m.t.Context(), console.HostShutdownRequest{Confirm: m.cfg.Name})
@@ -43,15 +43,15 @@ func (m *machine) finds(name, what string, ok func(*console.Guest) bool) (g *con
 	return g
 }
 
-// runsOn: it may be protected by the time that somebody looks.
+// runsOn also accepts a guest that is already protected by the time it is polled.
 func runsOn(host string) func(*console.Guest) bool {
 	return func(g *console.Guest) bool {
 		return g.Mode != raftstate.Stopped && g.Primary == host && g.Assignment.CurrentDisk.Term > 0
 	}
 }
 
-// A UPS shuts both hosts down: the guests end, those first that have started after others. When power is back they start again, in their
-// order; one that an operator has stopped does not.
+// A UPS shuts both hosts down: the guests end in reverse start order. When power is back they start again in their
+// start order, except for one that an operator has stopped.
 func TestAllHostsShutDown(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -60,7 +60,7 @@ func TestAllHostsShutDown(t *testing.T) {
 	db.Cmdline = "agent"
 	app.Hosts, app.StartAfter = []string{"b", "a"}, []string{"db"}
 	w.make("db", db, protectedBy("a", "b"))
-	w.make("app", app, protectedBy("b", "a")) // at once: an operator has ordered it
+	w.make("app", app, protectedBy("b", "a")) // at once: an operator has requested it
 	w.make("off", off, protectedBy("a", "b"))
 	if _, err := w.client.Stop(ctx, "off", console.StopRequest{}); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestAllHostsShutDown(t *testing.T) {
 	var wg sync.WaitGroup
 	results := make([]map[string]string, 2)
 	for i, m := range []*machine{a, b} {
-		// As it happens where a UPS tells both: neither takes the other's guests.
+		// As when a UPS notifies both hosts: neither takes the other's guests.
 		if _, err := m.client.HostShutdown(ctx, console.HostShutdownRequest{Confirm: m.cfg.Name, Wait: console.Wait{WaitSeconds: -1}}); err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,8 @@ func TestAllHostsShutDown(t *testing.T) {
 	}
 }
 
-// stopped is the time at which a guest's stop was decided, as the log of the host has it that ran it. That one may be written a moment later.
+// stopped returns the time at which a guest's stop was decided, according to the log of the host that ran it. That log
+// may be written slightly later.
 func stopped(t *testing.T, a, b *machine, guest string) (at int64) {
 	t.Helper()
 	a.eventually("somebody has seen the end of "+guest, func() bool {

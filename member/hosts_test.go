@@ -42,7 +42,7 @@ func (m *machine) setHosts(hosts ...string) error {
 	return err
 }
 
-// givesHosts is setHosts for an order that has to be taken. It is given again while somebody is too slow to answer.
+// givesHosts is setHosts for a request that must be accepted. It retries while a member is too slow to answer.
 func (m *machine) givesHosts(hosts ...string) {
 	m.t.Helper()
 	m.eventually("the guest has other hosts", func() bool {
@@ -54,7 +54,8 @@ func (m *machine) givesHosts(hosts ...string) {
 	})
 }
 
-// A server burns, and the new one has a name of its own. Its guest says at once why it is not protected, and gets its replica there.
+// A server is destroyed, and the new one has a different name. Its guest reports at once why it is not protected, and
+// gets its replica there.
 func TestNewServer(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -95,8 +96,8 @@ func TestNewServer(t *testing.T) {
 	a.sees("protected by the new server", protectedBy("a", "c"))
 }
 
-// A replica's host changes while both are well: the new one is filled, the old one has nothing to do with the guest any more, and nothing is
-// lost of it.
+// A replica's host changes while both are healthy: the new one is synced, the old one has nothing to do with the guest
+// any more, and none of the guest's data is lost.
 func TestAnotherHostForTheReplica(t *testing.T) {
 	t.Parallel()
 	a, b, w, c := quartet(t)
@@ -132,7 +133,7 @@ func TestAnotherHostForTheReplica(t *testing.T) {
 			t.Errorf("the guest runs in another process")
 		}
 	}
-	// That copy starts nobody, also where the daemon is new.
+	// No process is started from that copy, even after the daemon restarts.
 	b.stop()
 	b.start()
 	b.sees("its old copy", func(g *console.Guest) bool { return protectedBy("a", "c")(g) && len(g.OldCopies) == 1 })
@@ -167,7 +168,7 @@ func TestAnotherHostWhileAnOldProcessRunsTheGuest(t *testing.T) {
 	a.sees("protected by c", protectedBy("a", "c"))
 }
 
-// A member is not removed without a word while it has what nobody else has.
+// A member is not removed silently while it holds the only copy of a guest.
 func TestRemoveTheOnlyCopy(t *testing.T) {
 	t.Parallel()
 	a, b, _ := trio(t)
@@ -195,7 +196,7 @@ func TestRemoveTheOnlyCopy(t *testing.T) {
 	remove("w", "without w there is no quorum", "b,")
 }
 
-// A host is replaced for all its guests at once: as far as that can be done, and the rest when the order is given again.
+// A host is replaced for all its guests at once, as far as possible, and for the rest when the operation is repeated.
 func TestReplaceAHost(t *testing.T) {
 	t.Parallel()
 	a, _, w, c := quartet(t)
@@ -265,7 +266,7 @@ func TestReplaceAHost(t *testing.T) {
 	is("new", protectedBy("c", "a"))
 }
 
-// Who removes a member stops its daemon next, which may be about to hear of the removal.
+// An operator who removes a member stops its daemon next, possibly just before it learns of the removal.
 func TestARemovedMemberStopsWell(t *testing.T) {
 	t.Parallel()
 	a, _, _, c := quartet(t)

@@ -42,13 +42,13 @@ func effortNow(t *testing.T) effort {
 	return e
 }
 
-// An idle cluster takes next to nothing, whatever is defined. For a long look at many guests:
+// An idle cluster uses almost no resources, whatever is defined. For a long measurement with many guests:
 //
 //	POLLUX_IDLE=10m POLLUX_IDLE_GUESTS=1000 go test -v -run TestIdleCluster -timeout 30m ./member
 func TestIdleCluster(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU())) // as installed
 
-	look, guests, most := 3*time.Second, 40, 0.25 // in a short look what begins counts, too
+	look, guests, most := 3*time.Second, 40, 0.25 // a short sample also includes startup work
 	if text := os.Getenv("POLLUX_IDLE"); text != "" {
 		var err error
 		if look, err = time.ParseDuration(text); err != nil {
@@ -80,7 +80,7 @@ func TestIdleCluster(t *testing.T) {
 	for range 8 {
 		wg.Go(func() {
 			for name := range names {
-				for begun := time.Now(); ; { // on a busy machine leaders change, and nobody can say then whether it was done
+				for begun := time.Now(); ; { // on a busy machine leaders change, and the outcome is then unknown
 					_, err := w.client.Create(t.Context(), console.CreateRequest{Name: name, Spec: spec()})
 					if err == nil || isCode(err, console.CodeExists) {
 						break
@@ -113,7 +113,7 @@ func TestIdleCluster(t *testing.T) {
 		}
 		return size
 	}
-	// What the members have to say of each other is said, and what they look at once is seen.
+	// Let the members finish their initial exchanges and one-time checks.
 	time.Sleep(min(look/3, 15*time.Second))
 	before, said := effortNow(t), logs()
 	time.Sleep(look)

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// An operator puts an image on one host, or on both, and orders the guest from another machine. It starts where the image lies, and
-// no image is overwritten to make a replica.
+// An operator puts an image on one host, or on both, and creates the guest from another machine. It starts where the
+// image is, and no image is overwritten to make a replica.
 func TestGuestStartsWhereItsImageLies(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

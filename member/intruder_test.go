@@ -54,7 +54,7 @@ func (v *victim) restart() {
 	v.catchesUp()
 }
 
-// locks returns a function that says whether the current settings lock a point.
+// locks returns a function that reports whether the current settings lock a point.
 func (v *victim) locks() func(console.RestorePoint) bool {
 	sites, err := v.client.Sites(v.t.Context())
 	v.ok(nil, err)
@@ -73,7 +73,7 @@ func (v *victim) locks() func(console.RestorePoint) bool {
 	}
 }
 
-// beingRemoved reports whether a snapshot that is still listed has left its host's shelf.
+// beingRemoved reports whether a snapshot that is still listed is gone from its host's snapshot store.
 func (v *victim) beingRemoved(p console.RestorePoint) bool {
 	_, err := os.Stat(p.Directory)
 	return err != nil

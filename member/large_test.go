@@ -16,8 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// In a large cluster most hosts follow their own guests alone. Guests among them are protected all the same, and each of them says of any guest
-// what the overseers say.
+// In a large cluster most hosts follow only their own guests. Guests on those hosts are still protected, and each host
+// reports the same of any guest as the overseers do.
 func TestALargeCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("under the race detector so many daemons starve each other")
@@ -77,7 +77,7 @@ func TestALargeCluster(t *testing.T) {
 		log, err := os.ReadFile(primary.cfg.EventLog())
 		return err == nil && strings.Contains(string(log), "the guest is not protected")
 	})
-	for begun := time.Now(); ; time.Sleep(outsider.cfg.Timeouts.Standby.D()) { // a poll, of one who looks seldom
+	for begun := time.Now(); ; time.Sleep(outsider.cfg.Timeouts.Standby.D()) { // an infrequent poll
 		o, err := outsider.client.Guest(ctx, "g")
 		if err == nil && o.State == health.Unprotected && o.Reasons[0].Code == health.HostSilent && o.Reasons[0].Since.After(created) {
 			break

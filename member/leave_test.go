@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A host that has lost another guest again and again gets no new copies. The good one that it has is used before a guest is left off, and all who are
-// asked about that say so.
+// A host that has repeatedly lost another guest gets no new copies. Its good copy is still used rather than leaving a
+// guest off, and every member that is asked reports that.
 func TestAGuestLeavesForAHostThatIsKeptOut(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -45,7 +45,7 @@ func TestAGuestLeavesForAHostThatIsKeptOut(t *testing.T) {
 		})
 	}
 	b.sees("b has it, and says why it is alone", func(g *console.Guest) bool {
-		return runsOn("b")(g) && (g.Mode == raftstate.Protected || strings.Contains(g.Detail, "pollux member reset a")) // a may have been faster than the order
+		return runsOn("b")(g) && (g.Mode == raftstate.Protected || strings.Contains(g.Detail, "pollux member reset a")) // a may have been faster than the operation
 	})
 	if _, err := b.client.Stop(ctx, "g", console.StopRequest{Force: true}); err != nil { // it would keep b from being switched off
 		t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
-// importerVariable names the program to which the test's binary hands images.ImportCommand.
+// importerVariable names the executable to which the test binary hands images.ImportCommand.
 const importerVariable = "POLLUX_TEST_IMPORTER"
 
 const smallOVF = `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1"

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// An open page tells of a takeover as it happens, although a host has fallen silent: nobody who looks waits for that one.
+// An open page shows a failover as it happens, although a host has gone silent: no viewer waits for that host.
 func TestAnOpenPageFollowsATakeover(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, "a")
@@ -71,7 +71,7 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 			}
 		}
 	}()
-	heard := "" // what has come may say several things at once, in any order
+	heard := "" // the received text may contain several messages, in any order
 	says := func(text string) {
 		t.Helper()
 		for end := time.After(limit); !strings.Contains(heard, text); {
@@ -101,6 +101,6 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { _ = syscall.Kill(int(b.pid.Load()), syscall.SIGCONT) })
-	says("is running unprotected") // b says nothing all the while
+	says("is running unprotected") // b is silent all the while
 	says("b is not responding")
 }

@@ -41,7 +41,7 @@ func TestLoadOutlivesHostsAndDaemons(t *testing.T) {
 	onBoth := func(_ []console.HostLoad, g console.GuestLoad) bool { return slices.Equal(g.Hosts, []string{"a", "b"}) }
 	knows(w, "the guest on both hosts", 60, onBoth)
 
-	// Only its files can tell the witness that the guest ran on a. a has lost its own.
+	// The witness can learn only from its own files that the guest ran on a. a has lost its files.
 	w.stop()
 	w.start()
 	knows(w, "the same after a restart", 60, onBoth)

@@ -27,7 +27,7 @@ func (m *machine) trusted() *http.Transport {
 	return &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, ServerName: m.cfg.Name}, DisableKeepAlives: true}
 }
 
-// browser asks a member over TLS, as a program does that is not ours.
+// browser sends requests to a member over TLS, as a third-party client does.
 func (m *machine) browser() func(method, path, token string, body, into any) int {
 	m.t.Helper()
 	tr := m.trusted()
@@ -58,7 +58,8 @@ func (m *machine) browser() func(method, path, token string, body, into any) int
 	}
 }
 
-// Who has logged in at one member is known at the other, until he logs out, and has given his orders himself.
+// A user who has logged in at one member is known at the other until logout, and operations are attributed to that
+// user.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -83,7 +84,7 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s: %d", name, status)
 		}
 	}
-	// Its orders carry the user's name to whoever carries them out.
+	// Its operations carry the user's name to the member that executes them.
 	a.eventually("the session is good at a", func() bool { return atA("GET", "/users", s.Token, nil, nil) == http.StatusOK })
 	decidedThrough(t, a, b, func(m *machine) *console.Client {
 		c, err := console.NewUserClient(m.cfg.Name+"@"+m.cfg.APIAddress, s.Token)

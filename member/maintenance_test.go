@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// All guests leave a host in maintenance. It gets none until it is taken back, also after a restart, and nobody is left without a good copy.
+// All guests leave a host in maintenance. It gets none until maintenance ends, even after a restart, and no guest is
+// left without a good copy.
 func TestMaintenance(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

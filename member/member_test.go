@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// program is what the members of the tests take for their program.
+// program is the Program that the members in the tests run.
 var program = Program{Version: "dev"}
 
 // limit bounds waits for what must come about: on a machine with ten times the work that it can do, three members need minutes to meet.
@@ -38,7 +38,8 @@ type machine struct {
 // addresses counts those that tests have been given.
 var addresses atomic.Uint32
 
-// freeAddress is one that stays free until somebody listens there: no other test gets one of this machine, and no connection leaves from it.
+// freeAddress returns an address that stays free until the test listens on it: no other test gets an address of this
+// machine, and no outgoing connection uses it.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	n := addresses.Add(1)
@@ -120,7 +121,7 @@ func (m *machine) stop() {
 	if err := <-m.done; err != nil {
 		m.t.Errorf("%s: %v", m.cfg.Name, err)
 	}
-	// A process that another test starts at this moment holds copies of the daemon's sockets until it runs its program.
+	// A process that another test starts at the same time holds copies of the daemon's sockets until it calls exec.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	m.cancel = nil
@@ -276,14 +277,14 @@ func TestALifeOfAGuest(t *testing.T) {
 	if err := syscall.Kill(pid, 0); err != nil {
 		t.Fatalf("the guest went with its daemon: %v", err)
 	}
-	a.cfg.Fencing.Watchdog = filepath.Join(a.cfg.StateDir, "no-such-device") // it is looked after beside living guests from the start
+	a.cfg.Fencing.Watchdog = filepath.Join(a.cfg.StateDir, "no-such-device") // the watchdog is serviced alongside live guests from the start
 	a.start()
 	g = a.sees("the guest as it was", protectedBy("a", "b"))
 	if process(g, "a").PID != pid {
 		t.Errorf("another process: %d, was %d", process(g, "a").PID, pid)
 	}
 
-	// The primary's process dies: the twin takes over, and the host gives it a new replica.
+	// The primary's process dies: the replica takes over, and the host gives it a new replica.
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -386,7 +387,7 @@ func TestAHostIsLost(t *testing.T) {
 	a.start()
 	b.sees("protected by a", protectedBy("b", "a"))
 
-	// Without a majority nothing can be changed, and that is said.
+	// Without a majority nothing can be changed, and that is reported.
 	a.stop()
 	w.stop()
 	b.eventually("b is alone", func() bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A host that can't keep guests out of its swap space starts none, says why, and recovers without a restart.
+// A host that can't keep guests out of its swap space starts none, reports why, and recovers without a restart.
 func TestNoGuestStartsWhereItCouldBeSwapped(t *testing.T) {
 	t.Parallel()
 	a, _, _ := trio(t)

@@ -47,7 +47,7 @@ func together(t *testing.T, all ...*machine) {
 	}
 }
 
-// A member that comes back with other addresses has the log at once: nobody sticks to the old ones.
+// A member that comes back with other addresses gets the log at once: no member keeps using the old ones.
 func TestOneMemberMoves(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -67,7 +67,8 @@ func TestOneMemberMoves(t *testing.T) {
 	b.sees("as before", protectedBy("a", "b"))
 }
 
-// A site is renumbered: all members stop, and start with other addresses. One of them is told where another one is.
+// A site is renumbered: all members stop, and start with other addresses. One of them is configured with the address of
+// another.
 func TestAllMembersMove(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -88,7 +89,8 @@ func TestAllMembersMove(t *testing.T) {
 	w.start()
 	together(t, all...)
 
-	// What they were told they remember: they find each other where they find somebody else than they look for.
+	// They remember the addresses they have learned, and find each other even if a different member than expected
+	// answers at each.
 	w.cfg.Peers = nil
 	for _, m := range all {
 		m.stop()
@@ -102,7 +104,7 @@ func TestAllMembersMove(t *testing.T) {
 	}
 	together(t, all...)
 
-	// Who has only moved is not lost, whatever this machine's log says.
+	// A member that has only moved is not lost, whatever this machine's log records.
 	for _, m := range all {
 		m.stop()
 	}
@@ -191,13 +193,13 @@ func TestACopyOfAMember(t *testing.T) {
 	if id() != original {
 		t.Error("the original has lost its vote to the copy")
 	}
-	// The original is switched off for good. All others are there to say so, and the copy takes its place.
+	// The original is switched off for good. All other members are up to confirm that, and the copy takes its place.
 	b.stop()
 	together(t, a, twin, w)
 }
 
-// A cluster is cut in the middle, and its witness started again in the other half: from a copy of its state, or, where it was said that this
-// may happen, from the very same. Half a cluster decides nothing with it.
+// A cluster is partitioned in the middle, and its witness is restarted in the other half: from a copy of its state or,
+// where that was declared possible, from the same state. Half a cluster decides nothing with it.
 func TestAWitnessThatIsStartedElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"copied", "movable"} {

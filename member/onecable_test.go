@@ -11,8 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
-// One cable joins the hosts. While one of them is off it has no carrier, and the system takes the other one's address away. Guests start there all
-// the same, status says why they are not protected, and they are once the cable has two ends.
+// One cable joins the hosts. While one of them is off the cable has no carrier, and the system removes the other one's
+// address. Guests still start there, status reports why they are not protected, and they are protected once both ends
+// are up.
 func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 	t.Parallel()
 	if !uplinktest.Alone(t, 2*limit) {

@@ -67,7 +67,7 @@ func TestTheThirdHostStepsIn(t *testing.T) {
 	w.sees("b can have it now", protectedBy("a", "b"))
 	c.start()
 	c.catchesUp()
-	// What b has said last is that it has a process for the guest.
+	// b's last report is that it has a process for the guest.
 	b.fails()
 	w.sees("c has it", func(g *console.Guest) bool {
 		return g.Mode == raftstate.Protected && g.Primary == "a" && g.Replica == "c"

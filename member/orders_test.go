@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// detail is what a host's process says of itself.
+// detail returns the detail that a host's process reports about itself.
 func detail(g *console.Guest, host string) string {
 	if s := process(g, host).Status; s != nil {
 		return s.Detail
@@ -20,7 +20,8 @@ func detail(g *console.Guest, host string) string {
 	return ""
 }
 
-// orders are what an operator may want of a protected guest that runs on a, with its replica on b.
+// checkOperations tests the operations that an operator may request for a protected guest that runs on a, with its
+// replica on b.
 func orders(t *testing.T, a, b, w *machine) {
 	t.Helper()
 	ctx := t.Context()
@@ -46,7 +47,7 @@ func orders(t *testing.T, a, b, w *machine) {
 		t.Errorf("a fault for more than an hour: %v", err)
 	}
 
-	// What becomes of a slow replica is said anew while the guest runs.
+	// The policy for a slow replica is changed while the guest runs.
 	if _, err := w.client.SetSlow(ctx, "g", console.SetSlowRequest{DropReplicaMS: 10}); !isCode(err, console.CodeInvalid) {
 		t.Errorf("a replica that is dropped after 10 ms: %v", err)
 	}
@@ -60,7 +61,7 @@ func orders(t *testing.T, a, b, w *machine) {
 		return protectedBy("a", "b")(g) && g.Spec.DropReplicaMS == 5000 && strings.Contains(detail(g, "a"), "drops after 5000 ms")
 	})
 
-	// Lockstep says what it costs before it is switched on.
+	// Lockstep reports its cost before it is switched on.
 	if _, err := w.client.SetMode(ctx, "g", console.SetModeRequest{Mode: "colo"}); !isCode(err, console.CodeInvalid) {
 		t.Errorf("a mode that does not exist: %v", err)
 	}
@@ -79,8 +80,8 @@ func orders(t *testing.T, a, b, w *machine) {
 		t.Errorf("%+v %v", g, err)
 	}
 
-	// The replica's process hangs as ordered, but not for longer than there is a daemon that ends it; and a daemon that
-	// finds one that hangs ends that.
+	// The replica's process hangs as requested, but only while there is a daemon to end the hang; a daemon that finds a
+	// hanging process ends the hang.
 	hang := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: "g", Process: &ipc.ProcessFault{Kind: ipc.ProcessHangs, Seconds: 60}}
 	if _, err := w.client.Fault(ctx, "g", hang); err != nil {
 		t.Fatal(err)

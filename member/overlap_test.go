@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Requests and their dry runs are answered as the overlap table says, and the running operation survives unless the table says otherwise.
+// Requests and their dry runs are answered as the overlap table specifies, and the running operation survives unless
+// the table specifies otherwise.
 func TestOverlappingOperations(t *testing.T) {
 	t.Parallel()
 	p := newPlanned(t)
@@ -32,7 +33,7 @@ func TestOverlappingOperations(t *testing.T) {
 		for _, dryRun := range []bool{true, false} {
 			answer, err := request(dryRun)
 			if want == conflicts.Refused {
-				p.w.eventually("the refusal names the operation", func() bool { // a host that answers late refuses in its own words
+				p.w.eventually("the refusal names the operation", func() bool { // a host that answers late refuses with its own message
 					if !isCode(err, console.CodeRefused) || strings.Contains(err.Error(), refusal) {
 						return true
 					}

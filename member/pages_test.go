@@ -40,7 +40,7 @@ func TestFormsOfPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	browser := http.Client{
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // as somebody who has accepted the certificate
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // like a user who has accepted the certificate
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	defer browser.CloseIdleConnections()

@@ -29,7 +29,8 @@ const (
 	picturedGuest = "ehr-database"
 )
 
-// pictured are all pages of the console, by the names of their pictures: those of server/web/pages.go, so that none is forgotten, and some of their uses.
+// pictured returns all pages of the console, by the names of their screenshots: those of server/web/pages.go, so that
+// none is forgotten, and some of their uses.
 func pictured(t *testing.T) (all [][2]string) {
 	t.Helper()
 	source, err := os.ReadFile("../server/web/pages.go")
@@ -52,8 +53,9 @@ func pictured(t *testing.T) (all [][2]string) {
 	}...)
 }
 
-// `make pictures`: every page of a cluster with 0, 3 and 200 guests, in all views. The daemons are real, and guests' processes are stand-ins.
-// POLLUX_PICTURES is a regular expression for the names that are wanted, like ^3-guest. "readme" takes only the picture for docs/images/console.png.
+// `make pictures`: every page of a cluster with 0, 3 and 200 guests, in all views. The daemons are real, and guests'
+// processes are stand-ins. POLLUX_PICTURES is a regular expression for the names that are wanted, like ^3-guest.
+// "readme" takes only the screenshot for docs/images/console.png.
 func TestPicturesOfACluster(t *testing.T) {
 	to, wanted := os.Getenv("POLLUX_SCREENSHOTS"), regexp.MustCompile(os.Getenv("POLLUX_PICTURES"))
 	if to == "" {
@@ -123,7 +125,7 @@ func TestPicturesOfACluster(t *testing.T) {
 		if change != nil {
 			change(&s)
 		}
-		a.eventually(name+" is made", func() bool { // on a busy machine an order's outcome may not be known in time
+		a.eventually(name+" is made", func() bool { // on a busy machine an operation's outcome may not be known in time
 			_, err := a.client.Create(ctx, console.CreateRequest{Name: name, Spec: s})
 			if err != nil && !isCode(err, console.CodeExists) {
 				t.Log(err)

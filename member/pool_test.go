@@ -18,11 +18,11 @@ import (
 
 var wholePool = flag.Bool("pool.whole", false, "seven hosts and forty guests: `make pool`")
 
-// hospital is a pool, and the person who looks after it with the command line.
+// hospital is a pool, and the operator who manages it with the command line.
 type hospital struct {
 	*testing.T
 	pollux    string // the command line
-	installed string // the program of guests' processes
+	installed string // the binary of guests' processes
 	copies    int    // that a host has memory for
 	witness   *machine
 	hosts     map[string]*machine
@@ -59,7 +59,7 @@ func (h *hospital) install() {
 	}
 }
 
-// try runs a command, and returns all that it has said.
+// try runs a command, and returns its combined output.
 func (h *hospital) try(line string) (string, error) {
 	out, err := exec.CommandContext(h.Context(), h.pollux, append([]string{"--socket", h.witness.cfg.Socket()}, strings.Fields(line)...)...).CombinedOutput()
 	return string(out), err
@@ -80,7 +80,7 @@ func (h *hospital) order(line string) string {
 	return h.ask(line)
 }
 
-// join lets a host in, for which the person orders a token.
+// join adds a host, for which the operator requests a token.
 func (h *hospital) join(name string) {
 	h.orders++
 	joinAs(h.T, h.hosts["h1"], name, "host", h.host)
@@ -136,7 +136,8 @@ func (h *hospital) lose(name string, away int) (bare []string) {
 	return bare
 }
 
-// chapter does something, and checks what it has taken: so many orders, and if it was planned no more than one guest without a copy at a time.
+// chapter runs do, and checks its cost: the given number of operations and, if it was planned, no more than one guest
+// without a copy at a time.
 func (h *hospital) chapter(title string, orders int, planned bool, do func()) {
 	h.Helper()
 	began := time.Now()
@@ -170,7 +171,7 @@ func (h *hospital) chapter(title string, orders int, planned bool, do func()) {
 	}
 }
 
-// tells waits until the answer to a question has some words: a member that is slow is missing in one.
+// waitForOutput repeats a query until its output contains all of wants: a slow member may be missing from one answer.
 func (h *hospital) tells(line string, wants ...string) {
 	h.Helper()
 	var out string
@@ -191,13 +192,15 @@ func (h *hospital) says(text string, wants ...string) {
 	}
 }
 
-// Years of a pool: a person gives one order for each thing that he wants, and none for what follows from it or from a fault.
+// Years in the life of a pool: the operator issues one operation for each goal, and none for its consequences or for
+// those of a fault.
 func TestALifeOfAPool(t *testing.T) {
 	if testing.Short() {
 		t.Skip("under the race detector so many daemons starve each other, and the tests beside them")
 	}
-	// Not in parallel: it takes both processors of a small machine, and the clusters of tests beside it would lose their leaders again and again.
-	hosts, guests, copies := 5, 7, 4 // after one loss there is room for all, after two there is not
+	// Not in parallel: it uses both CPUs of a small machine, and the clusters of concurrent tests would keep losing
+	// their leaders.
+	hosts, guests, copies := 5, 7, 4 // after one loss there is capacity for all, after two there is not
 	if *wholePool {
 		hosts, guests, copies = 7, 40, 14
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/versions"
 )
 
-// A program that follows the manual prints the same with the latest release and with the working tree.
+// A client program that follows the manual prints the same with the latest release and with the working tree.
 func TestReleasedPrograms(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

@@ -119,7 +119,7 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 	b.sees("the copy has taken over", func(g *console.Guest) bool { return g.Mode == raftstate.Solo && g.Primary == "b" })
 }
 
-// However many guests there are, each is in the event log before the order is carried out.
+// However many guests there are, each is in the event log before the operation is carried out.
 func TestRecoveryOfManyGuestsIsRecorded(t *testing.T) {
 	long := strings.Repeat("x", 59)
 	for _, n := range []int{0, 1, guestsPerEvent, 10_000} {

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A guest's processes come to the program that an upgrade has installed, one after the other, while the guest runs.
+// A guest's processes move to the binary that an upgrade has installed, one after the other, while the guest runs.
 func TestRenewAGuest(t *testing.T) {
 	t.Parallel()
 	installed := filepath.Join(t.TempDir(), "pollux")

@@ -49,7 +49,7 @@ func TestNoAlarmFromALogThatIsNotReplayedYet(t *testing.T) {
 	if g, err := b.client.Guest(t.Context(), "g"); err != nil || g.Assignment.Spec.Disks[0].Storage == "fast" {
 		t.Fatalf("the snapshot must have the guest as it was before the move: %+v, %v", g, err)
 	}
-	// An alarm about a later fault shows that the first measurements have been judged.
+	// An alarm about a later fault shows that the first measurements have been evaluated.
 	b.seesStorage("it is measured", "b", "fast", func(s console.Storage) bool { return s.TotalBytes > 0 })
 	if err := os.RemoveAll(b.cfg.Storage["spare"]); err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func (m *machine) halts(guest string) *console.Guest {
 	return m.finds(guest, "stopped", func(g *console.Guest) bool { return g.State == "stopped" })
 }
 
-// Restores, clones and snapshots, ordered on the witness. A stand-in's backup says on which host it was made.
+// Restores, clones and snapshots, requested on the witness. A stand-in's backup records on which host it was made.
 func TestRestoresClonesAndSnapshots(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -87,7 +87,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	for _, host := range []string{"b", "a"} {
 		check(second(c.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true, Host: host})))
 		w.sees("the backup is done", func(g *console.Guest) bool {
-			return slices.ContainsFunc(g.Processes, func(p console.Process) bool { // a busy host may not have told of its process
+			return slices.ContainsFunc(g.Processes, func(p console.Process) bool { // a busy host may not have reported its process yet
 				return p.Host == host && p.Status != nil && p.Status.Backup != nil && p.Status.Backup.Done
 			})
 		})
@@ -184,7 +184,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 		t.Errorf("without b: %+v, %v", left, err)
 	}
 	says(t, "without its host", second(c.Clone(ctx, "g", console.RestoreRequest{As: "x", Snapshot: "frozen"})), console.CodeRefused, "unless b has it")
-	// It has left two more: one whose disks were not whole, and one that the cluster has not heard of.
+	// It has left two more: one whose disks were incomplete, and one that the cluster does not know of.
 	check(second(disks.Stage(b.cfg, raftstate.Command{Guest: "half", ID: "half"})))
 	for _, name := range []string{"late", "one"} {
 		left, err := disks.Stage(b.cfg, raftstate.Command{Kind: raftstate.Create, Guest: name, ID: name, Spec: &s, Restoration: &raftstate.Restoration{Host: "b", DiskBytes: s.DiskBytes()}})

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A guest whose disk can't grow goes where it can. Where both hosts are full it stays, and all members say so.
+// A guest whose disk can't grow moves to where it can. If both hosts are full it stays, and all members report that.
 func TestAGuestLeavesAFullHost(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

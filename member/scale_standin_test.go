@@ -19,11 +19,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// standInEvery is how often a stand-in tells its daemon new figures, and repeats a question.
+// standInEvery is how often a stand-in reports new statistics to its daemon, and repeats a request.
 const standInEvery = 2 * time.Second
 
-// standIns returns the program for guests' processes where there are too many for a fake each. A process is then a shell that names its
-// configuration and waits for the test's end, and a goroutine of the test speaks for it. protected is told of guests that are.
+// standIns returns the command for guests' processes where there are too many for a fake each. A process is then a
+// shell that names its configuration and waits for the test's end, and a goroutine of the test acts for it. protected
+// is called for guests that are protected.
 func standIns(t *testing.T, protected func(guest string)) (program []string) {
 	t.Helper()
 	pipe := func(name string) *os.File {
@@ -51,7 +52,8 @@ func standIns(t *testing.T, protected func(guest string)) (program []string) {
 	return []string{"/bin/sh", "-c", fmt.Sprintf(`trap "exit 0" TERM; exec <%s; echo "$$ $3" >%s; read -r end`, lives.Name(), started.Name()), "sh"}
 }
 
-// standIn brings its guest to protection, and from then on tells as many figures as a real process. It has no stream.
+// standIn brings its guest to protection, and from then on reports as many statistics as a real process. It has no
+// stream.
 type standIn struct {
 	cfg       ipc.ProcessConfig
 	pid       int
@@ -114,7 +116,7 @@ func (s *standIn) serve(c *ipc.Conn) {
 	}
 }
 
-// step changes something, asks for what is missing then, and tells the daemon.
+// step applies a change, requests what is then missing, and reports to the daemon.
 func (s *standIn) step(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// scaleWindow is how long a cluster is looked at while nothing happens. All that daemons do every few seconds happens in it.
+	// scaleWindow is how long an idle cluster is measured. It covers everything that daemons do every few seconds.
 	scaleWindow = 30 * time.Second
 	// scaleLimit bounds the time until all guests are protected.
 	scaleLimit = 20 * time.Minute
@@ -111,7 +111,8 @@ func measureScale(t *testing.T, hosts, guests int) {
 	timeOf("nothing new", func() (any, error) { return last.client.StatusOf(t.Context(), page, s.Revision) })
 }
 
-// scaleCluster starts hosts and a witness, which is the second member. Raft waits long for them: they share a few processors.
+// scaleCluster starts hosts and a witness, which is the second member. Raft's timeouts are long, because they share a
+// few CPUs.
 func scaleCluster(t *testing.T, hosts int, program []string) (all []*machine) {
 	as := func(role string) func(*machine) {
 		return func(m *machine) {
@@ -154,8 +155,8 @@ func scaleCluster(t *testing.T, hosts int, program []string) (all []*machine) {
 	return all
 }
 
-// scaleGuests creates and starts guests. Each has three hosts: they run on all in turn, and the two others are drawn, as in a pool that has grown.
-// Only a few are on their way at a time, as all hosts share this machine's processors.
+// scaleGuests creates and starts guests. Each has three hosts: the primary is chosen round-robin and the two others at
+// random, as in a pool that has grown. Only a few start at a time, as all hosts share this machine's CPUs.
 func scaleGuests(t *testing.T, all []*machine, guests int, protected *sync.Map) {
 	hosts, draw := len(all)-1, rand.New(rand.NewPCG(1, 2))
 	orders := make(chan console.CreateRequest)
@@ -194,7 +195,7 @@ func scaleGuests(t *testing.T, all []*machine, guests int, protected *sync.Map) 
 	}
 }
 
-// patiently waits for something that is costly to look at.
+// patiently waits for a condition that is expensive to check.
 func patiently(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(); time.Sleep(3 * time.Second) {
@@ -226,7 +227,7 @@ func loopbackBytes(t *testing.T) uint64 {
 	return lo.Attrs().Statistics.TxBytes
 }
 
-// residentMiB is the memory of a machine's daemon, without the program itself.
+// residentMiB is the memory of a machine's daemon, without the binary itself.
 func residentMiB(t *testing.T, m *machine) uint64 {
 	t.Helper()
 	p, err := procfs.NewProc(int(m.pid.Load()))

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A viewer's token begins a session that lasts for a screen on a wall, and not for a program, which logs in again and again.
+// A viewer's token begins a long-lived session for a wall display, but not for an API client, which logs in repeatedly.
 func TestWhoseSessionsLast(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// systemd is a service manager. heard are the messages to it, each once.
+// systemd fakes a service manager. notifications delivers the messages sent to it, each once.
 func systemd(t *testing.T) (socket string, heard <-chan string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "px") // short: a socket's path has a limit
@@ -75,7 +75,7 @@ func (m *machine) underSystemd() (heard <-chan string) {
 	return heard
 }
 
-// tellsManager waits until the service manager has heard something of a daemon that goes on.
+// waitForNotification waits until the service manager has received a message from a daemon that keeps running.
 func (m *machine) tellsManager(heard <-chan string, what string) {
 	m.t.Helper()
 	m.eventually("the service manager hears: "+what, func() bool {

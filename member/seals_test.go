@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// isProven has the first member make an archive. It proves all that the members' logs have had, and nobody has found anything wrong with them.
+// isProven has the first member make an archive. It proves everything that the members' logs have held, and no member
+// has found anything wrong with them.
 func isProven(t *testing.T, members ...*machine) {
 	t.Helper()
 	var keys []byte

@@ -105,7 +105,7 @@ func TestADaemonWithEverySectionFindsItsGuests(t *testing.T) {
 		"network.probe":                 map[string]netip.Addr{"lan": netip.MustParseAddr("127.0.0.1")},
 		"network.skip_peer_test":        []string{"lan/20"},
 		"timeouts.stream_heartbeat":     config.Duration(50 * time.Millisecond),
-		// Nobody logs in, so neither is asked.
+		// No user logs in, so neither is contacted.
 		"login.ldap.urls":         []string{"ldaps://127.0.0.1:1"},
 		"login.ldap.ca_file":      file("ldap.crt"),
 		"login.ldap.bind_dn":      "cn=pollux,dc=example",

@@ -59,7 +59,7 @@ func TestSeveralGuests(t *testing.T) {
 	gives(console.SeveralRequest{Order: "delete", Tag: "ehr"}, "several guests are protect, reboot, reset, resume, start, stop")
 	gives(console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"app"}}, ", confirm with their names: app, db")
 
-	// The database waits for its application to end. Somebody at another member stops the order meanwhile.
+	// The database waits for its application to end. Meanwhile a user at another member stops the operation.
 	answer := make(chan string, 1)
 	stop := console.SeveralRequest{Order: "stop", Tag: "ehr", Confirm: []string{"db", "app"}, Wait: console.Wait{WaitSeconds: -1}}
 	go func() { answer <- outcomes(otto.OrderSeveral(ctx, stop)) }()

@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
-// why tells the reasons in m's event log for which a guest was switched over to a host.
+// why returns the reasons in m's event log for which a guest was switched over to a host.
 func (m *machine) why(to string) string {
 	events, err := m.client.Events(m.t.Context(), 1000, "g")
 	if err != nil {
@@ -78,7 +78,7 @@ func TestAGuestLeavesALostNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := b.sees("protected", protectedBy("a", "b"))
-	// A switch on the way fails: a's cable keeps its carrier, and nobody answers.
+	// A switch on the path fails: a's cable keeps its carrier, but nothing answers.
 	must(netlink.LinkSetNoMaster(find("port-a")))
 	is := b.sees("the roles are exchanged, and a is no host to come back to", func(g *console.Guest) bool {
 		return g.Primary == "b" && g.Replica == "a" && g.State == health.Unprotected && reason(g, health.NetworkLost, "a")
@@ -90,7 +90,7 @@ func TestAGuestLeavesALostNetwork(t *testing.T) {
 		t.Errorf("the event log says %q", why)
 	}
 	b.eventually("it is an alarm", func() bool { return strings.Contains(b.alarms(), "a has lost the network lan") })
-	// Nobody has it now.
+	// Neither host has it now.
 	must(netlink.LinkSetDown(find("port-b")))
 	a.eventually("another alarm", func() bool {
 		return strings.Contains(a.alarms(), "b has lost the network lan of its guests (br-b: no carrier on eth-b)")
@@ -156,7 +156,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 		t.Errorf("back to it: %v", err)
 	}
 
-	// b's is reported to fail as well, by somebody who watches it: there is no better place now.
+	// An external monitor reports that b's memory is failing as well: there is no better host now.
 	r := console.MemoryErrorsRequest{Module: "DIMM B7", Uncorrected: 1, Operator: "bmc"}
 	if err := b.client.ReportMemoryErrors(ctx, console.MemoryErrorsRequest{Module: "DIMM B7"}); !isCode(err, console.CodeRefused) {
 		t.Errorf("no errors: %v", err)

@@ -51,8 +51,8 @@ func newSiteCertificate(t *testing.T, chain, key, name string) *x509.CertPool {
 	return pool
 }
 
-// Browsers that know nothing of the cluster trust a member that has a certificate of the site's. Clients with a token, and programs that know the
-// cluster's CA, get on as before.
+// Browsers that know nothing of the cluster trust a member that has a site certificate. Clients with a token, and
+// clients that know the cluster's CA, work as before.
 func TestACertificateOfTheSitesOwn(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()

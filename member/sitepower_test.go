@@ -12,7 +12,7 @@ import (
 // losePower ends the guest's processes at once, and the daemons of their hosts.
 func losePower(t *testing.T, g *console.Guest, hosts ...*machine) {
 	t.Helper()
-	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} { // stopped first: nobody takes over
+	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} { // stopped first, so that no replica takes over
 		for _, p := range g.Processes {
 			if err := syscall.Kill(p.PID, sig); err != nil {
 				t.Fatal(err)
@@ -43,7 +43,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 	}
 	losePower(t, b.sees("protected", protectedBy("a", "b")), a, b)
 
-	// The replica's host has no right to the guest, and says who ran it and what would start it here.
+	// The replica's host has no right to the guest, and reports which host ran it and what would start it here.
 	b.start()
 	for _, m := range []*machine{b, w} {
 		m.sees("nobody runs it", func(g *console.Guest) bool {
@@ -68,7 +68,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 	if alarms := a.alarms(); !strings.Contains(alarms, "pollux guest start g --host a --host-off b --accept-loss REASON` starts it from the disk of a, and no flushed write is lost") {
 		t.Errorf("alarms: %s", alarms)
 	}
-	// The order that it names does it.
+	// The command that it suggests starts the guest.
 	if _, err := a.client.Start(ctx, "g", console.StartRequest{Host: "a", HostsOff: []string{"b"}, AcceptLoss: "none", Confirm: "g"}); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,8 @@ func TestASiteLosesItsPower(t *testing.T) {
 	b.sees("protected", protectedBy("a", "b"))
 }
 
-// The daemon beside the replica ends: the replica could not ask for the guest now, and that is said before it has to.
+// The daemon on the replica's host exits: the replica could not request a failover now, and that is reported before it
+// has to.
 func TestAReplicaWithoutItsDaemonProtectsNobody(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)

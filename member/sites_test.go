@@ -68,7 +68,7 @@ func newWAN(t *testing.T, to string) *wan {
 	return w
 }
 
-// copyOf waits until a member says something of a guest's copy at its only site.
+// copyOf waits until a member's report of a guest's copy at its only site satisfies is.
 func (m *machine) copyOf(guest, what string, is func(site.Copy) bool) (c site.Copy) {
 	m.t.Helper()
 	m.eventually(what, func() bool {
@@ -239,7 +239,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	c.does(c.client.Restore(ctx, "app", console.RestoreRequest{Directory: folders[0], As: "probe", Isolated: true}))
 	c.diskHolds("probe", string(bytes.TrimRight(data, "\x00")))
 
-	// The takeover names what it gives up, and wants to be told about bridges and that the site is off.
+	// The failover names what it gives up, and requires the bridges and confirmation that the site is off.
 	order := console.SiteTakeoverRequest{DryRun: true, Before: early, Operator: "ada"}
 	old, err := c.client.TakeOverSite(ctx, "north", order)
 	if err != nil || len(old.Guests) != 2 || !strings.Contains(old.Guests[0].Error, "by then") || !old.Guests[1].Time.Equal(there.Time) || len(old.Warnings) != 1 {

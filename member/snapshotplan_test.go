@@ -44,7 +44,7 @@ func TestSnapshotsByASchedule(t *testing.T) {
 	set(console.SnapshotPlan{})
 	w.sees("without a schedule it expires", func(g *console.Guest) bool { return has(g, "mine") && !has(g, "planned-") })
 
-	plan.Memory = true // which a stand-in can't tell, like a process of the released version
+	plan.Memory = true // which a stand-in can't report, like a process of the released version
 	set(plan)
 	w.eventually("there is an alarm", func() bool {
 		all, err := c.Alarms(ctx)

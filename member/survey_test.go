@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// What two hosts tell of themselves and of the link between them.
+// What two hosts report about themselves and the link between them.
 func TestSurvey(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, "a")

@@ -50,7 +50,8 @@ func (m *machine) user(name string, role auth.Role) *console.Client {
 	return c
 }
 
-// Each member lists the orders that the others have taken, and stops their work. None runs on after its member has ended.
+// Each member lists the operations that the others have accepted, and can stop them. None keeps running after its
+// member has exited.
 func TestTasks(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t, func(m *machine) { m.cfg.APIAddress = freeAddress(t) })
@@ -98,7 +99,7 @@ func TestTasks(t *testing.T) {
 	_, err = otto.StopTask(ctx, snapshot.ID, console.StopTaskRequest{})
 	says(t, "a stop of what is over", err, console.CodeRefused, "its state is done")
 
-	// The witness, in a process of its own, takes an order that waits for the guest, and is killed.
+	// The witness, in a process of its own, accepts an operation that waits for the guest, and is killed.
 	w.make("other", spec(), protectedBy("a", "b"))
 	log, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {

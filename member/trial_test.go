@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A guest of a qualification is there for as long as somebody waits for it, and its faults count against nobody.
+// A qualification guest exists for as long as a caller waits for it, and its faults count against no host.
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -82,7 +82,7 @@ func TestTrial(t *testing.T) {
 	<-over
 	gone(first)
 
-	// The daemon that knew of it ends: the next one finds a guest that nobody waits for.
+	// The daemon that knew of it exits: the next one finds a guest that no caller waits for.
 	second := order()
 	_, over = begin(second)
 	guest(b, second.Name, protectedBy("a", "b"))
@@ -94,7 +94,7 @@ func TestTrial(t *testing.T) {
 	a.start()
 	gone(second)
 
-	// No host is reset because of a trial, nor because a process hangs by order.
+	// No host is reset because of a trial, or because of an injected process hang.
 	device := filepath.Join(t.TempDir(), "watchdog")
 	if err := os.WriteFile(device, nil, 0o600); err != nil {
 		t.Fatal(err)

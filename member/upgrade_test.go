@@ -80,7 +80,7 @@ func whole(all map[string]*machine) {
 	}
 }
 
-// agree waits until all members tell the same of all guests.
+// agree waits until all members report the same for all guests.
 func agree(all map[string]*machine) {
 	said := func(m *machine) string {
 		guests, err := m.client.Guests(m.t.Context())
@@ -99,8 +99,9 @@ func agree(all map[string]*machine) {
 	}
 }
 
-// One member after the other is upgraded while a guest runs and orders are given through old and new members. What needs a level that
-// not all have is refused with their names. At the end all have come to the same state, whichever version reads their logs.
+// One member after the other is upgraded while a guest runs and operations are issued through old and new members. What
+// needs a level that some members lack is refused with their names. At the end all have reached the same state,
+// whichever version reads their logs.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	rollingUpgrade(t, versions.Before(t))
@@ -205,7 +206,7 @@ func rollingUpgrade(t *testing.T, before *versions.Version) {
 	}
 }
 
-// upgraded gives orders after the i-th member in the order was upgraded from a release of the given level.
+// upgraded issues operations after the i-th member in order was upgraded from a release of the given level.
 func upgraded(t *testing.T, all map[string]*machine, order []string, i, level int) {
 	t.Helper()
 	ctx, m := t.Context(), all[order[i]]
@@ -324,7 +325,8 @@ func refusedAtLevel(t *testing.T, m *machine, level int) {
 	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
 }
 
-// downgrade downgrades a host to a release of the same level. It must read what this version has stored, and take orders.
+// downgrade downgrades a host to a release of the same level. It must read what this version has stored, and accept
+// operations.
 func downgrade(t *testing.T, all map[string]*machine, m *machine, before string) {
 	t.Helper()
 	m.stop()

@@ -55,7 +55,8 @@ func decidedThrough(t *testing.T, a, b *machine, ada func(*machine) *console.Cli
 	})
 }
 
-// passedOn gives orders to b that a has to carry out. A user's name counts in a's event log only where his token was shown to b.
+// passedOn sends b operations that a has to carry out. A user's name counts in a's event log only if that user's token
+// was shown to b.
 func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer string) {
 	t.Helper()
 	ctx := t.Context()
@@ -90,7 +91,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 	if !logged("reset", "user:ada", "") || !logged("reset", "member:b", "root") {
 		t.Error("a's event log does not know who has ordered a reset")
 	}
-	// Her order can be followed from b's log into a's, and both say from where it came.
+	// Her operation can be traced from b's log into a's, and both record where it came from.
 	ofAda := func(m *machine, kind string) map[string]any {
 		events, _ := m.client.Events(ctx, 1000, "h")
 		for _, e := range events {
@@ -107,7 +108,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 			t.Errorf("the order is %v, and another of its records %v", given, d)
 		}
 	}
-	// Whoever has b's key, and says that he is ada.
+	// A caller that has b's key and claims to be ada.
 	id, err := pki.Load(b.cfg.PKIDir())
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +125,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 	if !logged("start", "member:b", "user:ada") || logged("start", "user:ada", "") {
 		t.Error("a's event log believes b's word for ada's")
 	}
-	// Whoever has vera's token as well, who only looks, can't have her accept a loss.
+	// A caller that also has the token of vera, a viewer, can't accept a loss in her name.
 	token, err := auth.ParseToken(viewer)
 	if err != nil {
 		t.Fatal(err)
@@ -215,8 +216,8 @@ func TestUsers(t *testing.T) {
 		t.Errorf("a viewer makes a guest: %v", err)
 	}
 
-	// Every kind of change, by a user who says that he is somebody else. Whether it succeeds here does not matter:
-	// what was ordered is in the log.
+	// Every kind of change, by a user who claims to be another. Whether it succeeds does not matter here: the request
+	// is in the log.
 	did := map[string]func() error{
 		"create": func() error {
 			_, err := ada.Create(ctx, console.CreateRequest{Name: "g", Spec: spec(), Operator: "mallory"})
@@ -305,7 +306,7 @@ func TestUsers(t *testing.T) {
 		})
 	})
 
-	// A restart forgets nobody; who was removed stays so.
+	// A restart loses no user, and a removed user stays removed.
 	if _, err := b.client.RemoveUser(ctx, "vera", console.RemoveUserRequest{Operator: "root"}); err != nil {
 		t.Fatal(err)
 	}

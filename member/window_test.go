@@ -26,10 +26,10 @@ func TestMaintenanceAtATime(t *testing.T) {
 	ctx := t.Context()
 	alone := spec()
 	alone.Hosts = []string{"a"}
-	// Through b, which judges the plan by its own copy of the state.
+	// Through b, which evaluates the plan against its own copy of the state.
 	b.make("g", spec(), protectedBy("a", "b"))
 	b.make("alone", alone, func(g *console.Guest) bool { return g.Mode == raftstate.Solo })
-	// soon gives an order with an end that is as near as a busy machine lets it be.
+	// soon issues an operation with an end time that is as near as a busy machine allows.
 	soon := func(give func(until time.Time) error) {
 		t.Helper()
 		for d := 300 * time.Millisecond; ; d *= 2 {

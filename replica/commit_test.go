@@ -61,7 +61,7 @@ func protectedWithHeldDisks(t *testing.T) (*rig, *twin, *heldDisks) {
 	return r, r.protect(), d
 }
 
-// holds looks whether the guest goes on from an epoch with all that belongs to it.
+// holds checks that the guest continues from an epoch with everything that belongs to it.
 func (r *rig) holds(p *twin, i *Image, e raftstate.Epoch, written string) {
 	r.t.Helper()
 	if i.Epoch != e || string(r.ram) != string(p.ram) {
@@ -89,8 +89,8 @@ func (c *deafTwin) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Nobody knows whether an acknowledgement has arrived that broke off: the primary may have let the epoch's output go. So
-// a replica that has said yes holds the epoch, and a takeover goes on from it.
+// It is unknown whether an interrupted acknowledgement has arrived: the primary may have released the epoch's output.
+// So a replica that has begun to acknowledge holds the epoch, and a failover continues from it.
 func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -107,7 +107,8 @@ func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 	})
 }
 
-// An epoch is acknowledged once the journal has room for its disk writes: afterwards nothing may keep it from the disk.
+// An epoch is acknowledged once the journal has space for its disk writes: afterwards nothing may keep it from the
+// disk.
 func TestAnAcknowledgedEpochHasRoomInTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p, d := protectedWithHeldDisks(t)
@@ -178,7 +179,8 @@ func TestANewStreamWaitsForTheLastEpoch(t *testing.T) {
 	}
 }
 
-// This host was the primary, and another one is now, whose disk bears a later marker. The copy here says itself that it is old.
+// This host was the primary, and now another one is, whose disk has a later marker. The local copy itself records that
+// it is outdated.
 func TestADiskThatIsNotCurrentAnyMoreSaysSo(t *testing.T) {
 	r := newRig(t)
 	if err := r.store.WriteMarker(2, 7); err != nil {

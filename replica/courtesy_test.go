@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// neighbours are the other guests of a host. They count who looks after them.
+// neighbours simulates the other guests of a host, and counts how often they are sampled.
 type neighbours struct{ looks atomic.Int64 }
 
 func (n *neighbours) Waited() time.Duration {
@@ -17,8 +17,8 @@ func (n *neighbours) Waited() time.Duration {
 	return 0
 }
 
-// While an image is being filled the other guests of its host come first. They don't once output waits, nor in a small epoch: the next one may
-// hold output.
+// During an image's initial sync the other guests of its host have priority. They don't once output waits, nor in a
+// small epoch: the next one may hold output.
 func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 	var others neighbours
 	var now atomic.Int64

@@ -40,7 +40,7 @@ func newForkRig(t *testing.T, seed uint64) *forkRig {
 	return r
 }
 
-// fill writes noise, or now and then zeros, and says which.
+// randomize fills p with noise, or occasionally with zeros, and reports which.
 func (r *forkRig) fill(p []byte) (zeros bool) {
 	clear(p)
 	if r.chance.IntN(4) == 0 {
@@ -78,7 +78,7 @@ func (r *forkRig) step() {
 	r.twin.acked(r.epoch)
 }
 
-// order orders a fork, and returns its end of the connection. over gets why it has ended.
+// requestFork requests a fork, and returns its end of the connection. over receives the reason why it ended.
 func (r *forkRig) order(room int64) (conn net.Conn, o *fork.Origin, over <-chan error) {
 	here, there := net.Pipe()
 	o = fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, room)
@@ -93,7 +93,7 @@ func (r *forkRig) order(room int64) (conn net.Conn, o *fork.Origin, over <-chan 
 	return here, o, why
 }
 
-// begin lets epochs pass until the fork has its moment.
+// begin lets epochs pass until the fork has its point in time.
 func (r *forkRig) begin(o *fork.Origin) {
 	for r.was[r.epoch] = [2][]byte{slices.Clone(r.twin.ram), slices.Clone(r.disk)}; !o.Begun(); {
 		r.step()
@@ -303,7 +303,7 @@ func TestAForkNeverCostsTheProtection(t *testing.T) {
 	for name, c := range map[string]struct {
 		room int64
 		fork func(net.Conn)
-		why  string // it is dropped; empty: by the takeover only
+		why  string // why it is dropped; empty: only by the failover
 	}{
 		"it never reads": {room: 4 << 20, fork: func(net.Conn) {}},
 		"it hangs in the middle of an answer": {room: 4 << 20, fork: func(c net.Conn) {

@@ -7,7 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// The primary has learned first that a disk is larger, and uses the new room at once. The stream goes on when the replica has learned it too.
+// The primary learns first that a disk is larger, and uses the new space at once. The stream continues when the replica
+// has learned it too.
 func TestThePrimarysDiskGrowsFirst(t *testing.T) {
 	for name, use := range map[string]func(*twin) error{
 		"a write": func(p *twin) error {
@@ -31,7 +32,7 @@ func TestThePrimarysDiskGrowsFirst(t *testing.T) {
 			}
 			for waits := false; !waits; {
 				select {
-				case grown <- struct{}{}: // too early: it looks, and goes on waiting
+				case grown <- struct{}{}: // too early: it checks, and keeps waiting
 					waits = true
 				case _, open := <-p.messages:
 					if !open {

@@ -34,7 +34,7 @@ func hangingRig(t *testing.T) (r *rig, hang func(kinds ...shim.Kind)) {
 	}
 }
 
-// gone follows the process of a replica whose disk does not answer to its end: the primary hears of it at once.
+// gone waits for the end of a replica process whose disk does not respond: the primary learns of it at once.
 func (r *rig) gone(p *twin) {
 	r.t.Helper()
 	await(r.t, r.store.Failed(), "failure")
@@ -63,7 +63,7 @@ func (r *rig) gone(p *twin) {
 	await(r.t, closed, "end of the process")
 }
 
-// A replica whose journal hangs takes what it has room for, and then ends; it does not leave its primary waiting.
+// A replica whose journal hangs accepts what it has space for, and then exits; it does not leave its primary waiting.
 func TestReplicaWithAHangingDisk(t *testing.T) {
 	r, hang := hangingRig(t)
 	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// silent has the Side serve a connection of host a on which nothing is said.
+// silent has the Side serve a connection of host a on which nothing is sent.
 func (r *rig) silent() (here, there net.Conn) {
 	here, there = net.Pipe()
 	r.t.Cleanup(func() { here.Close() })
@@ -30,7 +30,7 @@ func (r *rig) silent() (here, there net.Conn) {
 
 func anyone(net.Conn) bool { return true }
 
-// A connection on which nobody has spoken can be used for a call from here, once.
+// A connection on which nothing has been sent can be used for an outgoing call, once.
 func TestSpare(t *testing.T) {
 	r := newRig(t)
 	if c := r.side.TakeIdleConn("a", anyone); c != nil {

@@ -366,7 +366,7 @@ func TestPatchesAfterADroppedEpochLoseNoPages(t *testing.T) {
 	}
 }
 
-// A page that is known to be wrong rules out a takeover, even if the epoch that showed it is never committed.
+// A page that is known to be wrong rules out a failover, even if the epoch that showed it is never committed.
 func TestNoTakeoverWithADivergedPage(t *testing.T) {
 	for name, run := range map[string]func(*rig, *twin){
 		"a disk write refers to it": func(r *rig, p *twin) {

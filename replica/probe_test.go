@@ -65,7 +65,7 @@ func (r *rig) asks() time.Duration {
 	return time.Since(from)
 }
 
-// A primary that is heard over another link gets time to move its stream there, and not for ever.
+// A primary whose probes arrive over another link gets time to move its stream there, but only a limited time.
 func TestProbesBuyTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := protected(t)
@@ -89,7 +89,8 @@ func TestProbesThatEnd(t *testing.T) {
 	})
 }
 
-// A broken connection is no dead primary where that one speaks elsewhere: its stream goes on, and nobody asks.
+// A broken connection does not mean a dead primary if it is alive on another link: its stream continues, and no
+// failover is requested.
 func TestStreamComesOverAnotherLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, p := protected(t)

@@ -340,7 +340,8 @@ func (d slowDisks) Reserve(writes []checkpoint.DiskWrite, syncing bool) (store.R
 	return d.Disks.Reserve(writes, syncing)
 }
 
-// A replica that waits for its own disks does not hear its primary, which is not silent for that.
+// A replica that waits for its own disks receives nothing from its primary, which must not count as the primary being
+// silent.
 func TestSlowDisksAreNoSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -432,7 +433,7 @@ func TestResume(t *testing.T) {
 	if m, _ := diskstate.Read(r.disk); m.State == diskstate.Inconsistent {
 		t.Errorf("a resumed stream marks the disk %+v", m)
 	}
-	// A second stream of the same primary takes the first one's place, and nobody promotes.
+	// A second stream of the same primary replaces the first, and there is no promotion.
 	q := r.dial(checkpoint.Hello{Term: 3, Resume: true})
 	if q.welcome.LastEpoch != 10 {
 		t.Fatalf("%+v", q.welcome)
@@ -447,7 +448,7 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// TestStreamBeforeItsTerm: after a switchover the peer may call before this host's log says so.
+// After a switchover the peer may connect before this host's log has the new term.
 func TestStreamBeforeItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -577,7 +578,7 @@ func FuzzServe(f *testing.F) {
 			_, _ = here.Write(b)
 			here.Close()
 		}()
-		// An epoch of a term that nobody's log brings is kept for good: the bound ends that.
+		// An epoch of a term that never arrives in the log is held forever: the bound ends that.
 		bound := time.AfterFunc(20*time.Millisecond, s.Close)
 		defer bound.Stop()
 		s.Serve(there, "a")
@@ -609,7 +610,7 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 	}
 }
 
-// What a reset would boot after a takeover is what the primary's guest has booted, or there is no replica.
+// A reset after a failover must boot what the primary's guest has booted, or there is no replica.
 func TestAnotherKernelIsRefused(t *testing.T) {
 	same := checkpoint.BootDigest([]byte("kernel"), []byte("initrd"))
 	r := newRig(t, func(c *Config) { c.Boot = same })

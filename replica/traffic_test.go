@@ -47,7 +47,7 @@ func (r *forkRig) speaks(frames ...[]byte) {
 	r.twin.acked(r.epoch)
 }
 
-// hears forwards frames that the guest gets so many epochs after the acknowledged one.
+// receives forwards frames that the guest gets epochsLater epochs after the acknowledged one.
 func (r *forkRig) hears(ahead raftstate.Epoch, frames ...[]byte) {
 	if err := r.twin.w.Write(&checkpoint.Received{Frames: framesOf(r.epoch+ahead, frames)}); err != nil {
 		r.t.Fatal(err)

@@ -11,10 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// BenchmarkPause measures the pause that a checkpoint costs, beside its baseline: stopping the vCPU,
-// saving its state and copying the same scattered pages, without finding out which they are and
-// without watching them again. Both are medians from the request to the moment at which the vCPU
-// may go on; the two kinds take turns.
+// BenchmarkPause measures the pause that a checkpoint costs, beside its baseline: stopping the vCPU, saving its state
+// and copying the same scattered pages, without finding out which they are and without watching them again. Both are
+// medians from the request until the vCPU may resume; the two kinds alternate.
 func BenchmarkPause(b *testing.B) {
 	for _, cpus := range []int{1, 2} {
 		for _, pages := range []int{10, 100, 1000, 4000} {

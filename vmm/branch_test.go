@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// branched stops a machine that runs, begins a branch, and returns what starts it from the state of that moment. The pages are those of the image that have
-// changed since.
+// branched stops a running machine, begins a branch, and returns a function that starts it from the state at that
+// point. The pages are those of the image that have changed since.
 func branched(t *testing.T, m *Machine, states chan []byte, transmit func(int, []byte)) (again func(changed ...int)) {
 	t.Helper()
 	m.RequestPause()
@@ -91,7 +91,7 @@ func takenBack(t *testing.T) {
 	counts("after a takeover", other, 0, 0)
 }
 
-// The processor must not remember a translation that an epoch has changed.
+// The CPU must not cache a translation that an epoch has changed.
 func TestABranchFollowsPageTablesThatHaveChanged(t *testing.T) {
 	const from, to = guestHeap, guestHeap + 2<<20
 	states := make(chan []byte, 1)

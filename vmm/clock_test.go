@@ -99,7 +99,7 @@ func TestClockGoesOnFromWhatTheGuestSaw(t *testing.T) {
 	}
 }
 
-// The vCPUs of a machine that goes on are in step, by as much as its guest has set them apart itself.
+// The vCPUs of a resumed machine are in sync, except for the offset that the guest itself has set between them.
 func TestTSCOfSeveralCPUs(t *testing.T) {
 	m := newMachine(t, Config{CPUs: 2})
 	if !m.vcpus[0].kvm.HasTSCOffset() || !movesTSC(t) {

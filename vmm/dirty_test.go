@@ -209,7 +209,7 @@ func (c *copier) pause() {
 	}
 }
 
-// hot reports that a page counts as written, whoever has written it.
+// hot reports whether a page counts as written, regardless of what wrote it.
 func (c *copier) hot(p int) bool {
 	l, ok := c.m.dirty.kvm.(*ringLog)
 	return c.m.dirty.kvm.hot().of(p/64)&(1<<(p%64)) != 0 || ok && l.unwatched.Has(p)
@@ -236,8 +236,8 @@ func (c *copier) ask() {
 	}
 }
 
-// Whatever the guest and its devices do while the memory is watched piece by piece and copied, whatever fails, and however
-// often it begins anew: copies and captures add up to the memory, and no capture brings what nobody has written.
+// Whatever the guest and its devices do while the memory is watched piece by piece and copied, whatever fails, and
+// however often it restarts: copies and captures add up to the memory, and no capture includes an unwritten page.
 func TestCopyBesideTheGuest(t *testing.T) {
 	for _, kind := range []struct {
 		name  string

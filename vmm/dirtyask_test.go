@@ -28,7 +28,8 @@ func takenPages(t *testing.T, m *Machine) []uint32 {
 	return c.Pages
 }
 
-// Whoever mends a page with a copy from elsewhere asks first whether it was written. What nobody can tell counts as written.
+// Before a page is repaired with a copy from elsewhere, the caller asks whether it was written. If that is unknown, it
+// counts as written.
 func TestWhatCountsAsWritten(t *testing.T) {
 	eachRecord(t, func(t *testing.T, m *Machine, log *fakeLog) {
 		dirty := func(page int, want bool) {
@@ -91,8 +92,8 @@ func TestAnEmptyRecord(t *testing.T) {
 	})
 }
 
-// The VMM has discarded a page, and the guest has written to it before KVM watched it. Who copies the page then has what the guest wrote:
-// no capture may say after that that it is empty.
+// The VMM has discarded a page, and the guest has written to it before KVM watched it. A copy of the page then has what
+// the guest wrote, so no later capture may report it as empty.
 func TestDiscardedBeforeItWasWatched(t *testing.T) {
 	eachRecord(t, func(t *testing.T, m *Machine, log *fakeLog) {
 		if err := errors.Join(m.Rewatch(), m.ram.DiscardPages(50, 1)); err != nil {

@@ -211,7 +211,7 @@ func (m *Machine) SavedIsNow() error {
 	return err
 }
 
-// SaveApart has each vCPU's thread save all of its state, as on a host with processors to spare.
+// SaveInParallel has each vCPU's thread save all of its state, as on a host with CPUs to spare.
 func (m *Machine) SaveApart() { m.spin, m.parallelSave, m.sharesWork = true, true, true }
 
 // Sleeping is how many vCPUs have executed nothing since their state was saved.

@@ -118,7 +118,7 @@ func (f *fakeLog) ClearDirtyLog(slot uint32, first uint64, pages uint32, bitmap 
 			f.midway()
 		}
 	}
-	// Processors may go on writing until their TLBs have been flushed, which is the last thing that the call does.
+	// CPUs may keep writing until their TLBs have been flushed, which is the last thing that the call does.
 	for i, g := range gone {
 		f.guarded[from+i] |= g
 	}
@@ -184,7 +184,7 @@ func (f *fakeLog) ResetDirtyRings() (n int, err error) {
 	return n, nil
 }
 
-// unmap is memory.RAM.Unmap: KVM is told, and a page that is not mapped is as good as a protected one.
+// unmap mimics memory.RAM.Unmap: KVM is notified, and an unmapped page is as good as a protected one.
 func (f *fakeLog) unmap(page, pages int) error {
 	f.unmapped++
 	for p := page; p < page+pages; p++ {

@@ -89,8 +89,8 @@ func TestHealDamagedPage(t *testing.T) {
 					t.Fatalf("fault %+v, want page %d of vCPU 0", f, page)
 				}
 				at = m.peek(guestData)
-				// A pause still works. It says that it can't save where the access is half done, or the page has to be copied: KVM
-				// itself may map a page writable that the guest only reads, and count it.
+				// A pause still works. It reports that it can't save if the access is half done, or the page has to be
+				// copied: KVM itself may map a page writable that the guest only reads, and count it.
 				half := m.vcpus[0].fault.Load().access
 				dirty, err := m.PageDirty(page)
 				if err != nil {
@@ -159,7 +159,7 @@ func TestCaptureMeetsDamagedPage(t *testing.T) {
 		if f := <-faults; f.Page != victim || f.VCPU != -1 {
 			t.Fatalf("fault %+v, want page %d", f, victim)
 		}
-		for _, w := range []int{victim, other} { // the twin has an older copy: it must not be taken for this one
+		for _, w := range []int{victim, other} { // the peer has an older copy: it must not be mistaken for this one
 			if dirty, err := m.PageDirty(w); err != nil || !dirty {
 				t.Errorf("page %d counts as captured by a capture that failed: %v, %v", w, dirty, err)
 			}
@@ -180,7 +180,7 @@ func TestCaptureMeetsDamagedPage(t *testing.T) {
 	}
 }
 
-// A device that meets a damaged page waits for it, and a page that nobody mends is an error to it.
+// A device that hits a damaged page waits for it, and gets an error if the page is not repaired.
 func TestDeviceMeetsDamagedPage(t *testing.T) {
 	const page = guestHeap/memory.PageSize + 7
 	faults := make(chan MemoryFault, 10)

@@ -10,9 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// tinyFirmware begins in real mode at the reset vector, goes to 32-bit protected mode and does what OVMF does
-// with its flash memory: it finds it, programs a byte and reads it back. All that it reads it says on the serial port.
-// With the byte there already it switches off, else it resets.
+// tinyFirmware begins in real mode at the reset vector, enters 32-bit protected mode and does what OVMF does with its
+// flash memory: it finds it, programs a byte and reads it back. It writes all that it reads to the serial port. If the
+// byte is already there it powers off, otherwise it resets.
 func tinyFirmware() *firmware.Image {
 	const (
 		codeBase = 0x1_0000_0000 - firmware.CodeSize
@@ -66,7 +66,7 @@ func (f *flashFile) WriteAt(p []byte, off int64) (int, error) { return copy(f.b[
 func (f *flashFile) Sync() error                              { return nil }
 func (f *flashFile) Size() int64                              { return int64(len(f.b)) }
 
-// heard collects what a guest says on its console, and mirrors its disk.
+// guestRecorder collects a guest's console output, and mirrors its disk.
 type heard struct {
 	discard
 	mu     sync.Mutex

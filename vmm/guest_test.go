@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Where the tiny test guests keep their things, guest-physical. They run in long mode with memory
-// mapped one to one, at CPL 3 (which every KVM runs natively) unless a test says otherwise.
+// The guest-physical layout of the tiny test guests. They run in long mode with identity-mapped memory, at CPL 3 (which
+// every KVM runs natively) unless a test specifies otherwise.
 const (
 	guestPML4   = 0x1000
 	guestPDPT   = 0x2000
@@ -48,7 +48,7 @@ func requireKVM(t testing.TB) {
 func eachLog(t *testing.T, test func(t *testing.T)) {
 	requireKVM(t)
 	defer func(from uint64, entries int) { ringMinBytes, ringEntries = from, entries }(ringMinBytes, ringEntries)
-	ringEntries = 1024 // the least that KVM takes on every processor
+	ringEntries = 1024 // the minimum that KVM accepts on every CPU
 	for _, kind := range []struct {
 		name string
 		from uint64
@@ -128,8 +128,8 @@ func userEntry() boot.Entry {
 	const cr4 = 1<<5 | 1<<9 | 1<<10                    // PAE, OSFXSR, OSXMMEXCPT
 	return boot.Entry{
 		RIP: guestCode, RSP: guestUser,
-		// IOPL 3 beside the TSS's bitmap: where a software KVM does not keep the former, an emulated processor
-		// (QEMU 7.2) does not take the latter from a TSS that it has not loaded itself.
+		// IOPL 3 as well as the TSS's bitmap: a software KVM does not keep the former, and an emulated CPU (QEMU 7.2)
+		// does not take the latter from a TSS that it has not loaded itself.
 		RFLAGS: 0x3202,
 		CR0:    cr0, CR3: guestPML4, CR4: cr4, EFER: 1<<8 | 1<<10 | 1<<11,
 		CS:   boot.Segment{Selector: selUserCS, Limit: 0xffffffff, Type: 0xb, Present: 1, DPL: 3, S: 1, L: 1, G: 1},
@@ -141,8 +141,8 @@ func userEntry() boot.Entry {
 	}
 }
 
-// besidesTables are the pages without those of the guest's page tables. To nested paging a walk through these is
-// a write, of the accessed bit; so some processors have them dirty again and again.
+// besidesTables returns the pages without those of the guest's page tables. With nested paging, a walk through these
+// writes the accessed bit, so some CPUs dirty them again and again.
 func besidesTables[T int | uint32](pages []T) (others []T) {
 	for _, p := range pages {
 		switch at := uint64(p) * memory.PageSize; {

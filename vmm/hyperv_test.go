@@ -22,7 +22,7 @@ const (
 
 const smallRAM = 2 * guestHeap // it is copied again and again
 
-// forWindows is this host's processor with Hyper-V's interface.
+// forWindows returns this host's CPU with Hyper-V's interface.
 func forWindows(t *testing.T) (*cpu.Model, cpu.Host) {
 	t.Helper()
 	requireKVM(t)
@@ -150,7 +150,8 @@ func TestSyntheticTimersGoOn(t *testing.T) {
 			model, _ := forWindows(t)
 			m, images := capturedWith(t, Config{MemoryBytes: smallRAM, CPU: model})
 			load(t, m, interruptible(), isr)
-			// On a busy machine the timer may expire before the guest's first instruction. Unless it hears of that message, no other one comes.
+			// On a busy machine the timer may expire before the guest's first instruction. Unless the guest receives
+			// that message, no other one comes.
 			enableLAPIC(t, m.vcpus[0].kvm)
 			count := uint64(5 * time.Millisecond / 100)
 			if kind != periodic {
@@ -178,8 +179,8 @@ func TestSyntheticTimersGoOn(t *testing.T) {
 	}
 }
 
-// What a guest computes from its reference page may be ahead of KVM's own clock, and is where its counter is scaled. Its time goes on from
-// there, and by the page: without that, each look at the clock would be an exit.
+// What a guest computes from its reference page may be ahead of KVM's own clock, and is if its counter is scaled. Its
+// time continues from there, and through the page: without that, each clock read would be an exit.
 func TestReferenceTimeNeverGoesBack(t *testing.T) {
 	const ahead, outage = 50 * time.Millisecond, time.Second
 	model, host := forWindows(t)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The first vCPU spins until it is told to halt, and the second is never started.
+// The first vCPU spins until it is signalled to halt, and the second is never started.
 func TestNotifyIdle(t *testing.T) {
 	const halt = guestData + 32
 	m := newMachine(t, Config{CPUs: 2})

@@ -261,13 +261,13 @@ func TestIOAPICWaitsForNobody(t *testing.T) {
 }
 
 // A vCPU that was woken for a lock just before it went to sleep is woken again where its state is loaded: KVM's state
-// does not tell of it.
+// does not record the wakeup.
 func TestWaiterIsWokenAgain(t *testing.T) {
 	code := newAsm().
 		ebx(guestData).
 		label("count").raw(0x48, 0xff, 0x03). // inc qword [rbx]
 		raw(0x48, 0x83, 0x7b, 0x08, 0x00).    // cmp qword [rbx+8], 0
-		je("count").                          // it counts until it is told to sleep
+		je("count").                          // it counts until it is signalled to sleep
 		raw(0xcd, 0x40).                      // int 0x40
 		label("end").jmp("end").
 		bytes()
@@ -288,7 +288,7 @@ func TestWaiterIsWokenAgain(t *testing.T) {
 	eventually(t, "the guest wakes up", func() bool { return m.peek(guestData+16) == 1 })
 }
 
-// The ACPI tables say that the timer's interrupt arrives at input 2 of the IOAPIC, as on every PC.
+// The ACPI tables declare that the timer's interrupt arrives at input 2 of the IOAPIC, as on every PC.
 func TestTimerArrivesAtInput2(t *testing.T) {
 	m := newMachine(t, Config{})
 	c := m.vcpus[0].kvm
@@ -352,8 +352,8 @@ func wired(t *testing.T, m *Machine, line int, trigger uint64, code, isr []byte)
 	eventually(t, "the guest runs", func() bool { return counts(m) })
 }
 
-// An interrupt line that goes up while state is being saved, when the vCPU that it interrupts is out of the guest and another is not yet, is never in
-// the IOAPIC alone: that would wait for an end that no LAPIC ever tells it of.
+// An interrupt line that goes up while state is being saved, when the vCPU that it interrupts is out of the guest and
+// another is not yet, is never in the IOAPIC alone: that would wait for an EOI that no LAPIC ever sends.
 func TestInterruptIsNeverSavedHalf(t *testing.T) {
 	const line = 10
 	c := NewCapture(1 << 15)

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 )
 
-// transcript is an output that keeps what the guest says.
+// transcript is an output that records what the guest sends.
 type transcript struct {
 	mu      sync.Mutex
 	console []byte
@@ -66,7 +66,7 @@ func disk(t *testing.T, size int64) file {
 	return file{f}
 }
 
-// answered says whether the guest has answered an ARP request.
+// answered reports whether the guest has answered an ARP request.
 func (o *transcript) answered() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

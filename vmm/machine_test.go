@@ -121,7 +121,7 @@ func TestRestoreIntoNewMachine(t *testing.T) {
 		t.Errorf("state loaded into a running machine: %v", err)
 	}
 	eventually(t, "the restored guest goes on", func() bool { return other.peek(guestData) > at+1000 })
-	// The guest compares its registers with what it set at its start, and says what differed.
+	// The guest compares its registers with what it set at its start, and reports what differed.
 	if bad := other.peek(guestData + 8); bad != 0 {
 		t.Errorf("registers differ after the restore: mask %#x", bad)
 	}

@@ -65,7 +65,8 @@ func TestMappedLimit(t *testing.T) {
 	}
 }
 
-// BenchmarkUnbranch measures what a takeover waits for the end of a branch that has read all its memory. The baseline is unmapping that memory.
+// BenchmarkUnbranch measures how long a failover waits for the end of a branch that has read all its memory. The
+// baseline is unmapping that memory.
 func BenchmarkUnbranch(b *testing.B) {
 	for _, mib := range []uint32{320, 640, 960} {
 		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) {

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// writeList makes the guest write once to each address of the list at guestData+0x1000 whenever
-// the number at guestData changes, and then say so at guestData+8.
+// writeList makes the guest write once to each address of the list at guestData+0x1000 whenever the number at guestData
+// changes, and then acknowledge that at guestData+8.
 func writeList() []byte {
 	return newAsm().
 		ebx(guestData).
@@ -38,7 +38,7 @@ func writeList() []byte {
 		bytes()
 }
 
-// writer is a guest that writes what it is told to.
+// writer is a guest that writes to the addresses it is given.
 type writer struct {
 	m    *Machine
 	turn uint64
@@ -136,7 +136,7 @@ func dirtyTrackingIsExact(t *testing.T) {
 			t.Errorf("stride %d: captured %d pages, want %d: %v", stride, len(got), len(want), diff(got, want))
 		}
 	}
-	w.list(t, all) // more than a vCPU's list has room for
+	w.list(t, all) // more than a vCPU's list can hold
 	capture()
 	w.write(t)
 	capture()
@@ -536,8 +536,8 @@ func TestPowerEvents(t *testing.T) {
 			if e := <-events; e != c.want {
 				t.Fatalf("power event %v, want %v", e, c.want)
 			}
-			// The last words of the guest can still be captured, and whoever restores them learns
-			// that there is nothing to run.
+			// The guest's final state can still be captured, and a caller that restores it learns that there is nothing
+			// to run.
 			m.RequestPause()
 			state := <-captured
 			other := newMachine(t, Config{OnPower: func(e platform.PowerEvent) { events <- e }})
@@ -580,7 +580,7 @@ func watchBesideTheGuest(t *testing.T) {
 	}
 	start(t, m)
 	w := &writer{m: m}
-	const mailbox = guestData / memory.PageSize // two pages: what the guest is told, and the list
+	const mailbox = guestData / memory.PageSize // two pages: the guest's mailbox, and the list
 	for round := range 2 {                      // the second time the record is on already
 		if err := m.Rewatch(); err != nil {
 			t.Fatal(err)

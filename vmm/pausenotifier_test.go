@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// A guest that has stood still for long is told, by a flag beside its kvmclock, and one that has not is not.
+// A guest that was paused for long is notified by a flag beside its kvmclock; one that was not is not.
 func TestStandstillIsTold(t *testing.T) {
 	const page, flags, stopped = guestHeap, 29, 1 << 1
 	stays := make(chan struct{})

@@ -93,7 +93,7 @@ func TestHotPlug(t *testing.T) {
 	}
 	must(m.Stop())
 
-	// A program that knows no slots loads the first state.
+	// A version without slot support loads the first state.
 	cfg.OnPause = nil
 	old := cfg
 	old.FirstSlot = 0

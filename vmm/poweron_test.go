@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// A guest that boots from a kernel finds all its processors as a firmware leaves them, also those that it starts
-// itself, and again after a reset: memory is cached, devices are not, and string operations are fast.
+// A guest that boots from a kernel finds all its vCPUs as firmware leaves them, including those that it starts itself,
+// and again after a reset: memory is cached, devices are not, and string operations are fast.
 func TestProcessorsAtAKernelsStart(t *testing.T) {
 	power := make(chan platform.PowerEvent, 4)
 	m := newMachine(t, Config{MemoryBytes: 16 << 20, CPUs: 2, Kernel: pvhKernel(resetAtOnce(2)), OnPower: func(e platform.PowerEvent) { power <- e }})

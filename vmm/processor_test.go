@@ -40,7 +40,7 @@ func TestExtendedRegistersSurvive(t *testing.T) {
 	testExtended(t, model, "avx", "avx512f")
 }
 
-// The same, of AVX-512 in particular, so that a report says whether that was there.
+// The same for AVX-512 in particular, so that a test report shows whether it was available.
 func TestAVX512Survives(t *testing.T) {
 	m := newMachine(t, Config{})
 	model := m.CPU()
@@ -253,7 +253,7 @@ func TestMSRsSurvive(t *testing.T) {
 // image is a machine at rest.
 type image struct{ ram, state []byte }
 
-// captured makes a machine that stays in each pause that is asked for, and tells its image then.
+// captured creates a machine that stays in each requested pause, and then sends its image.
 func captured(t *testing.T) (*Machine, <-chan image) { return capturedWith(t, Config{}) }
 
 func capturedWith(t *testing.T, cfg Config) (*Machine, <-chan image) {

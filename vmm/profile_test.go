@@ -9,8 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu/profile"
 )
 
-// The profile of this host says the same of it as the probe that decides what guests it can run, also after
-// it has been sent as text.
+// This host's profile agrees with the probe that decides which guests it can run, even after it has been sent as text.
 func TestProfileOfThisHost(t *testing.T) {
 	host, err := HostCPU()
 	if err != nil {
@@ -42,7 +41,7 @@ func TestProfileOfThisHost(t *testing.T) {
 	}
 }
 
-// Without a KVM the processor's half is there all the same, and the error says what to do.
+// Without KVM the CPU's half is still there, and the error explains what to do.
 func TestProfileNamesTheProcessor(t *testing.T) {
 	p, err := Profile()
 	if !slices.ContainsFunc(p.CPUID, func(l cpu.Leaf) bool { return l.Function == 1 && l.EAX != 0 }) {

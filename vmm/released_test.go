@@ -74,7 +74,7 @@ func TestReleasedVersionTakesStates(t *testing.T) {
 			p := part{binary.LittleEndian.Uint16(h), int(binary.LittleEndian.Uint32(h[2:]))}
 			r = h[6+p.bytes:]
 			if strings.HasPrefix(id, "vcpu") {
-				p.bytes = 0 // it differs with the processor and what the guest does
+				p.bytes = 0 // it varies with the CPU and what the guest does
 			}
 			all[id] = p
 		}

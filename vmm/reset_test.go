@@ -17,7 +17,7 @@ import (
 
 const (
 	kernelBase = 0x10_0000
-	resetPort  = 0x510 // what the guest says arrives here
+	resetPort  = 0x510 // the guest's output arrives here
 	resetMark  = 0x40_0000
 )
 
@@ -53,13 +53,13 @@ func pvhKernel(code []byte) []byte {
 	return append(append(b, code...), note...)
 }
 
-// say writes what lies at an address to resetPort.
+// report writes the value at an address to resetPort.
 func (a *asm) say(address uint32) *asm {
 	return a.imm32([]byte{0xa1}, address).edx(resetPort).raw(0xef)
 }
 
-// resetAtOnce is a guest that says what it finds at resetMark, leaves a mark there and resets; with a second
-// vCPU it starts that one first.
+// resetAtOnce is a guest that reports what it finds at resetMark, leaves a mark there and resets; with a second vCPU it
+// starts that one first.
 func resetAtOnce(cpus int) []byte {
 	const icrHigh, icrLow, flag = 0xfee00310, 0xfee00300, 0x6000
 	a := newAsm().say(resetMark)
@@ -78,7 +78,7 @@ func resetAtOnce(cpus int) []byte {
 		edx(platform.ResetPort).eax(platform.ResetValue).raw(0xee).label("x").jmp("x").bytes()
 }
 
-// sayings collects what a guest says.
+// sayings collects the values that a guest reports.
 type sayings struct {
 	mu   sync.Mutex
 	said []uint32
@@ -109,7 +109,7 @@ func listen(t *testing.T, m *Machine) *sayings {
 	return s
 }
 
-// twin is a replica's memory: it follows by captures alone.
+// replicaMemory is a replica's memory: it is updated by captures alone.
 type twin struct {
 	ram   []byte
 	state []byte
@@ -192,7 +192,7 @@ func TestResetLoop(t *testing.T) {
 	}
 }
 
-// Whoever takes over in the middle of a reset begins it anew.
+// A host that takes over in the middle of a reset restarts it.
 func TestResetInterrupted(t *testing.T) {
 	const size = 16 << 20
 	kernel := pvhKernel(resetAtOnce(1))

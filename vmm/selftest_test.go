@@ -13,7 +13,7 @@ import (
 // selftestRounds is where the guest of package selftest counts the rounds of its first vCPU.
 const selftestRounds = 0x201000
 
-// patience is how long a vCPU may stand still on a host that is emulated, and busy.
+// stallTimeout is how long a vCPU may stall on a busy emulated host.
 const patience = 5 * time.Minute
 
 // The self-test finds what a VMM could do wrong with several vCPUs.

@@ -22,7 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// early lists the threads of this process that hear of damaged memory early, and those that have no policy.
+// early lists the threads of this process that are notified of damaged memory early, and those that have no policy.
 func early(t *testing.T) (early, open []string) {
 	t.Helper()
 	const hasPolicy, hearsEarly = 0x80, 0x0800_0000 // PF_MCE_PROCESS, PF_MCE_EARLY
@@ -111,7 +111,8 @@ func TestSentry(t *testing.T) {
 	}
 }
 
-// breakPage has the kernel take the frame behind a page for broken, as it does when a memory controller says so.
+// breakPage has the kernel treat the frame behind a page as broken, as it does when a memory controller reports an
+// error.
 func breakPage(t *testing.T, page []byte) {
 	t.Helper()
 	if !kvmtest.Emulated() {
@@ -192,13 +193,14 @@ func TestWhatIsHeardOfDamage(t *testing.T) {
 	if f := <-pages; f.Page != 7 || f.GPA != 7*memory.PageSize || !f.Optional {
 		t.Errorf("%+v", f)
 	}
-	m.handleEarlyMCE(address(new(byte))) // the process's own memory: nobody has a copy of that
+	m.handleEarlyMCE(address(new(byte))) // the process's own memory: there is no copy of that
 	if err := <-broken; err == nil {
 		t.Error("no fault")
 	}
 }
 
-// A page that was mended breaks again. Whether it can be read is found out on a thread that lives through the answer: the sentry's does not.
+// A repaired page breaks again. Whether it can be read is tested on a thread that survives the result: the sentry's
+// thread does not.
 func TestSentryHearsOfAMendedPage(t *testing.T) {
 	ram, err := memory.New(memory.MinSize)
 	if err != nil {

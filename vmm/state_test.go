@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// snapshot runs the code until cond holds and returns memory and state of that moment.
+// snapshot runs the code until cond holds and returns the memory and state at that point.
 func snapshot(t testing.TB, cfg Config, code []byte, cond func(*Machine) bool) (*Machine, []byte, []byte) {
 	t.Helper()
 	c := NewCapture(1 << 14)
@@ -261,7 +261,7 @@ func TestGuestTime(t *testing.T) {
 	}
 }
 
-// movesTSC says whether KVM has a TSC offset for guests.
+// movesTSC reports whether KVM has a TSC offset for guests.
 func movesTSC(t *testing.T) bool {
 	fresh := newMachine(t, Config{})
 	c := fresh.vcpus[0].kvm
@@ -276,7 +276,7 @@ func movesTSC(t *testing.T) bool {
 	return one.Entries[0].Value >= 1<<60
 }
 
-// The processor that a guest sees is the configured one, on every start and every host.
+// The CPU that a guest sees is the configured one, on every start and every host.
 func TestOtherCPUsAreRefused(t *testing.T) {
 	_, _, state := snapshot(t, Config{}, countCode, counts)
 	host, err := HostCPU()
@@ -325,8 +325,7 @@ func withoutPOPCNT(t *testing.T, host cpu.Host) cpu.Model {
 	return less.Model
 }
 
-// What KVM tells a vCPU's owner it would show is what the model says, so far as KVM does not fill in what
-// changes while the guest runs.
+// The CPUID that KVM reports for a vCPU matches the model, except where KVM fills in what changes while the guest runs.
 func TestKVMShowsTheModel(t *testing.T) {
 	m := newMachine(t, Config{CPUs: 4})
 	if shows, err := m.vcpus[0].kvm.CPUID(); err != nil {
@@ -351,7 +350,7 @@ func TestKVMShowsTheModel(t *testing.T) {
 			case 1:
 				g.ECX &^= 1 << 27 // OSXSAVE follows CR4
 			case 0xd:
-				g.EBX, w.EBX = 0, 0 // the size for the XCR0 of the moment
+				g.EBX, w.EBX = 0, 0 // the size for the current XCR0
 			case 7:
 				g.ECX &^= 1 << 4 // OSPKE follows CR4
 			}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A thread that shares a processor with a busy one waits for it, and the kernel says for how long and by what name.
+// A thread that shares a CPU with a busy one waits for it, and the kernel reports for how long and under what name.
 func TestThreadTimes(t *testing.T) {
 	if _, err := os.Stat("/proc/thread-self/schedstat"); err != nil {
 		t.Skip("needs a kernel with scheduler statistics")
@@ -28,7 +28,7 @@ func TestThreadTimes(t *testing.T) {
 	var over atomic.Bool
 	for range cap(times) {
 		go func() {
-			runtime.LockOSThread() // for good: it is tied to a processor
+			runtime.LockOSThread() // for good: it is pinned to a CPU
 			var mine threadTimes
 			mine.open()
 			requestShortTimeSlices()
@@ -38,7 +38,7 @@ func TestThreadTimes(t *testing.T) {
 			}
 			_ = unix.SchedSetaffinity(0, &one)
 			times <- mine
-			for !over.Load() { // it wants the processor all the time
+			for !over.Load() { // it wants the CPU all the time
 			}
 		}()
 	}

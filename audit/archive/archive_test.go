@@ -270,7 +270,7 @@ func TestBothVerifiers(t *testing.T) {
 	}
 }
 
-// Somebody changes an archive on its way.
+// An archive is tampered with in transit.
 func TestEveryByte(t *testing.T) {
 	t.Parallel()
 	s, tried := honest(), 0

@@ -61,7 +61,7 @@ func signedHead() (a, b *Signer, h Head) {
 	return a, b, h.With(b.Cosign(h, time.Unix(1679315147, 0)))
 }
 
-// Other programs read heads with the keys as they are printed, and by the words of c2sp.org/tlog-cosignature.
+// Other programs read heads with the keys as printed, following c2sp.org/tlog-cosignature.
 func TestHeadsAreStandard(t *testing.T) {
 	a, b, h := signedHead()
 	n := must(note.Open(h.Bytes(), note.VerifierList(must(note.NewVerifier(a.String())))))

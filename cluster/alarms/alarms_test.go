@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// An alarm is the same one while figures in its words change, and another one for each thing that it is about.
+// An alarm keeps its identity when figures in its text change, and each subject gets a separate alarm.
 func TestIdentity(t *testing.T) {
 	one := New(Alarm{Code: DiskSuspect, Guest: "ehr", Host: "a", Subject: "disk 0", Text: "3 reads have failed"})
 	later := New(Alarm{Code: DiskSuspect, Guest: "ehr", Host: "a", Subject: "disk 0", Text: "4 reads have failed", Severity: Critical})
@@ -43,7 +43,8 @@ func TestLine(t *testing.T) {
 	}
 }
 
-// A later version may tell of what this one has no code for. It is the same alarm all the same, and somebody is told.
+// A later version may report an alarm that this one has no code for. The alarm keeps its identity and still causes a
+// notification.
 func TestACodeOfALaterVersion(t *testing.T) {
 	if a := New(Alarm{Code: "leak-found", Host: "a"}); a.Code != "leak-found" || a.Severity != Warning || a.Manual != New(Alarm{Code: HostOther}).Manual {
 		t.Errorf("%+v", a)

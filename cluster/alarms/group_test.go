@@ -35,7 +35,7 @@ func TestByCause(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	silent.Because = spare.ID // nobody says that, and nobody is lost by it
+	silent.Because = spare.ID // never reported in practice, and no alarm is lost by it
 	if got := ByCause([]Alarm{silent, spare}); len(got) != 2 {
 		t.Errorf("in a circle: %+v", got)
 	}

@@ -49,7 +49,7 @@ func TestCausesComeFirst(t *testing.T) {
 		}
 	}
 	a, b := New(Alarm{Code: NoWitness}), New(Alarm{Code: NoQuorum})
-	a.Because, b.Because = b.ID, a.ID // nobody says that, and nobody waits for ever
+	a.Because, b.Because = b.ID, a.ID // never reported in practice, and must not loop forever
 	Sort([]Alarm{a, b})
 }
 

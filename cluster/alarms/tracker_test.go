@@ -10,7 +10,7 @@ const stays = time.Minute
 
 var begin = time.Unix(1e9, 0).UTC()
 
-// Since when an alarm is there: from its cause, or from the first look at it. A short gap is none.
+// An alarm starts at the time of its cause, or when it was first observed. A short gap does not count.
 func TestBook(t *testing.T) {
 	b := Tracker{ClearAfter: stays}
 	look := func(after time.Duration, all ...Alarm) []Alarm {
@@ -79,7 +79,7 @@ func TestWhoHasKnownForLongest(t *testing.T) {
 	}
 }
 
-// A machine that starts with a wrong time of day tells nobody that an alarm is years old.
+// A host that starts with a wrong time of day does not report an alarm as years old.
 func TestTheClockIsSet(t *testing.T) {
 	b, seen := Tracker{ClearAfter: stays}, New(Alarm{Code: NoWitness})
 	heard := New(Alarm{Code: DiskSlow})

@@ -102,7 +102,7 @@ func TestChanges(t *testing.T) {
 			t.Error(why)
 		}
 	}
-	// A late copy brings nobody back, and removes no later user.
+	// A late copy neither restores a removed user nor removes a later one.
 	refuse("a replayed Add", Change{Add: &first})
 	if why := table.Apply(Change{Add: &second}); why != "" {
 		t.Error(why)
@@ -145,7 +145,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Whatever comes in whatever order: no token that was taken back is good again, and the table has its form.
+// For any changes in any order, no revoked token becomes valid again, and the table stays well-formed.
 func TestNothingComesBack(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var table Table
@@ -185,7 +185,7 @@ func TestNothingComesBack(t *testing.T) {
 	})
 }
 
-// A token ends when it was said to, and only who shows that very token is told so.
+// A token expires at the stated time, and only a client that presents that exact token learns of the expiry.
 func TestATokenEnds(t *testing.T) {
 	var table Table
 	token, u := NewToken(fingerprint, "jane", Viewer, now.Unix())
@@ -210,7 +210,7 @@ func TestATokenEnds(t *testing.T) {
 	}
 }
 
-// There is no moment in which neither the token before nor the new one is good.
+// At all times, either the previous token or the new one is valid.
 func TestRenewal(t *testing.T) {
 	var table Table
 	tokens := []Token{{}}

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// What a month's report says of a guest, with the right values.
+// Checks the values that a monthly report gives for a guest.
 func TestAMonthAsItWas(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Skip("this machine knows no time zones")
 	}
 	const all = 31 * 24 * 60
-	three := func(until int, lines ...string) []Record { // which say the same
+	three := func(until int, lines ...string) []Record { // which all agree
 		return []Record{record(t, "a", until, lines...), record(t, "b", until, lines...), record(t, "w", until, lines...)}
 	}
 	for _, c := range []struct {

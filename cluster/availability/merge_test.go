@@ -33,8 +33,8 @@ func minutes(t *testing.T, text string) int {
 	return d*24*60 + m
 }
 
-// record reads what a member has written: "10 protected 3 a>b", "40 away 60" or "40 off 60". The number behind the state is the sight. It holds until a
-// minute. "starts" is an order to start that nothing has come of yet.
+// record parses a member's entries: "10 protected 3 a>b", "40 away 60" or "40 off 60". The number after the state is
+// the visibility. The record is valid up to the minute until. "starts" is a start operation that has had no effect yet.
 func record(t *testing.T, member string, until int, lines ...string) Record {
 	t.Helper()
 	r := Record{Member: member, Until: at(until)}
@@ -198,7 +198,8 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 	}
 }
 
-// Members notice a change at different times. What only one of them saw for seconds, and nobody before or after it, is no time without protection.
+// Members notice a change at different times. A state that only one member saw for seconds, and none before or after
+// it, does not count as unprotected time.
 func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 	second := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
 	look := func(n int, state string) Entry {
@@ -223,7 +224,7 @@ func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 	}
 }
 
-// A member of an earlier version says as firmly that a guest is down if it does not hear the guest's host.
+// A member of an earlier version reports a guest as down with the same certainty when it cannot reach the guest's host.
 func TestEarlierVersionsMissGuests(t *testing.T) {
 	for text, want := range map[string]string{"a ran it last and does not answer": Unprotected, "a ran it last, and its process has exited": Down} {
 		h := Join([]Record{
@@ -236,8 +237,8 @@ func TestEarlierVersionsMissGuests(t *testing.T) {
 	}
 }
 
-// Whatever members saw: the stretches have no gap and no overlap, the order of the records does not matter, each moment counts once, and the
-// parts of a time have the sum of the whole.
+// Whatever the members observed, the stretches have no gap and no overlap, the order of the records does not matter,
+// each instant counts once, and the parts of a period add up to the whole.
 func TestEachMomentCountsOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var records []Record

@@ -106,7 +106,7 @@ func TestWhatAMemberSees(t *testing.T) {
 	}
 }
 
-// Words for the host that ran a guest do not fit the one that was to hold its replica.
+// The text for the host that ran a guest does not fit the host that was to hold its replica.
 func TestACauseKeepsItsWords(t *testing.T) {
 	c := sum("g", "", []Stretch{
 		{From: at(0), To: at(2), Observation: Observation{State: Unprotected, Code: "host-silent", Host: "a", Primary: "a", Text: "a, which runs it, is silent"}},
@@ -130,7 +130,8 @@ func TestPlannedWorkIsNamed(t *testing.T) {
 	}
 }
 
-// Planned work is told, and counts against an objective only where somebody wants that. So does the time until the replica is there again.
+// Planned work is reported, and counts against an objective only on request. The same goes for the time until the
+// replica is back.
 func TestPlannedWorkAndTheObjective(t *testing.T) {
 	work := Observation{State: Unprotected, Code: Maintenance, Host: "b", Text: "b was in maintenance"}
 	again := Observation{State: Unprotected, Code: Syncing, Text: "its replica was synchronizing"}
@@ -158,7 +159,7 @@ func TestWordsAreShort(t *testing.T) {
 	}
 }
 
-// A guest that was ordered to start a moment ago is meant to run, though nobody knows yet whether that has failed.
+// A guest whose start was just requested is meant to run, although it is not yet known whether the start has failed.
 func TestAGuestThatIsBeingStarted(t *testing.T) {
 	for seconds, want := range map[int]struct {
 		starting bool

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Goes to cluster/availability; fails. Root of the host that runs a guest writes "protected" into that host's record. The witness has seen, and
-// still says, that the guest was unprotected for an hour: the report of all members must not lose that hour.
+// Root on the host that runs a guest writes "protected" into that host's record. The witness observed, and still
+// reports, that the guest was unprotected for an hour. The merged report must not lose that hour.
 func TestOneHostCannotWhitewash(t *testing.T) {
 	at := func(m int) time.Time { return time.Date(2026, 12, 1, 8, m, 0, 0, time.UTC) }
 	look := func(m int, state string, sight Visibility) Entry {

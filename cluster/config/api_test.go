@@ -12,7 +12,7 @@ func TestWhereBrowsersFindTheAPI(t *testing.T) {
 		"":      "",
 		address: "10.77.1.1:7702",
 		address + "api_name = \"pollux-a.example.org\"\n" + files: "pollux-a.example.org:7702",
-		address + "api_name = \"a\"\n":                            "a:7702", // whoever trusts the cluster's CA finds the member by that
+		address + "api_name = \"a\"\n":                            "a:7702", // clients that trust the cluster's CA find the member by this name
 		address + files:                                           "10.77.1.1:7702",
 		files:                                                     "!require api_address",
 		address + "api_name = \"a\"\n" + files:                    "!is the member name",

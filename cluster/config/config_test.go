@@ -39,7 +39,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// One link or several, given in either way, are the same to whoever reads the configuration.
+// Code that reads the configuration sees one link or several in the same form, whichever way they are given.
 func TestReplicationAddresses(t *testing.T) {
 	one := `replication_address = "10.77.2.1"`
 	for text, want := range map[string][]string{

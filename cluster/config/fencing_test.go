@@ -47,7 +47,7 @@ func TestFencing(t *testing.T) {
 	}
 }
 
-// A management board first, and where that does not answer both outlets of a power strip.
+// A BMC first, and if that does not answer, both outlets of a power strip.
 func TestFenceLevels(t *testing.T) {
 	const levels = `
 [fencing.hosts.b]

@@ -7,8 +7,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// FuzzParse: whatever is in the file, it is refused with a reason, or it is a configuration that can be used: it says
-// the same when it is written and read again.
+// FuzzParse checks that any file is either rejected with a reason or is a usable configuration that is unchanged when
+// written and read again.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(good))
 	f.Add([]byte("name = \"a\"\napi_address = \"10.77.1.1:7702\"\n[firmware]\ncode = \"/c\"\n"))

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Whatever is taken for something else than it says, or has no effect, is told. It is no error where an earlier version took it.
+// A setting that is interpreted differently from how it is written, or has no effect, is reported. It is not an error
+// if an earlier version accepted it.
 func TestSettingsWithoutEffect(t *testing.T) {
 	const top = "name = \"a\"\ncluster_address = \"10.77.1.1:7700\"\ngossip_address = \"10.77.1.1:7701\"\nreplication_address = \"10.77.2.1\"\n"
 	const fence = "[fencing.hosts.b]\nagent = \"/usr/sbin/fence_ipmilan\"\n"
@@ -58,7 +59,7 @@ func TestSettingsWithoutEffect(t *testing.T) {
 	}
 }
 
-// Errors say where a key belongs that stands in the wrong table.
+// The error for a key in the wrong table names the right one.
 func TestWhereKeysBelong(t *testing.T) {
 	for text, want := range map[string]string{
 		good + "api_address = \"10.77.1.1:7702\"\n":                                                        "api_address\"; allowed in [timeouts]",

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A host whose configuration was good so far starts after an upgrade, too, and says which lines are of no use.
+// A host whose configuration was valid so far still starts after an upgrade, and reports which lines are useless.
 func TestUselessBridgesAreWarnings(t *testing.T) {
 	c, err := Parse([]byte(strings.Replace(good, `lan = "br0"`, "lan = \"br 0\"\n\"a;b\" = \"br1\"\n\"VM Network\" = \"br2\"", 1)))
 	if err != nil {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A guest that is stopped has as much time as one whose host ends, and more while it needs it, unless somebody has said how long.
+// Unless a timeout is configured, a guest that is stopped gets as much time as one whose host shuts down, and more
+// while it needs it.
 func TestTimeToStop(t *testing.T) {
 	c := Config{}.WithDefaults().WithDefaults()
 	if c.Timeouts.Stop < c.Shutdown.Stop || !c.Timeouts.StopExtends || !c.Shutdown.StopExtends {

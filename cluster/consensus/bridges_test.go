@@ -12,8 +12,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Where a snapshot can't be read Raft's library takes the one before. An earlier program would start from that, and apply half of what
-// follows: so none is left from before the log had what that program does not understand, not even after a loss of power in between.
+// If a snapshot can't be read, the Raft library uses the previous one. An older version would start from that and apply
+// half of what follows. So no snapshot remains from before the log had entries which that version does not understand,
+// even after a power loss in between.
 func TestNoWayBackBehindALevel(t *testing.T) {
 	a := founder(t, newNetwork(), "a")
 	a.must(create("c1"))
@@ -44,7 +45,7 @@ func TestNoWayBackBehindALevel(t *testing.T) {
 	eventually(t, "so it is after a restart", only)
 }
 
-// isOfLevel says whether a snapshot is for programs of a level and later ones only.
+// isOfLevel reports whether a snapshot requires the given level or a later one.
 func isOfLevel(t *testing.T, s snapshots, m *raft.SnapshotMeta, level int) bool {
 	t.Helper()
 	_, r, err := s.Open(m.ID)

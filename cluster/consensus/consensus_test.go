@@ -112,7 +112,7 @@ func TestAMinorityDoesNotKnow(t *testing.T) {
 	a.must(raftstate.Command{Kind: raftstate.Protect, ID: "p1", Term: 1, By: pa, Other: pb})
 	a.sees("the protected guest", func(g raftstate.Assignment) bool { return g.Mode == raftstate.Protected })
 
-	// The leader itself is alone: what it takes it cannot commit, and what becomes of that nobody knows.
+	// The leader itself is isolated: it cannot commit what it accepts, so the outcome is unknown.
 	w.isolate("w", true)
 	s, err := wit.id.Sign(purposePropose, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.SetDesired, Guest: "g", ID: "lost", Desired: raftstate.DesiredRunning}}))
 	if err != nil {
@@ -300,7 +300,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(backup))); err != nil {
 		t.Fatal(err)
 	}
-	// Nobody answers when it starts. It learns what it has forgotten when somebody does, and knows it at its next start.
+	// No member answers when it starts. It learns what it has forgotten once one does, and knows it at its next start.
 	w.isolate("w", true)
 	wit.start()
 	w.isolate("w", false)
@@ -340,7 +340,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	}
 }
 
-// A voter that has forgotten what it promised does not help somebody to lead who never heard of it.
+// A voter that has forgotten what it promised does not help elect a member that never received it.
 func TestALostLogGivesNoVote(t *testing.T) {
 	t.Parallel()
 	w, a, b, wit := trio(t)

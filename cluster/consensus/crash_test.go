@@ -152,8 +152,8 @@ func checkVoter(dir string, notes []string) error {
 	return fsm.err
 }
 
-// Whatever moment the power is lost at: a voter comes back under its id, with every entry that it has
-// acknowledged, or it never was one.
+// Whenever power is lost, a voter either comes back under its ID with every entry that it acknowledged, or was never a
+// voter.
 func TestVoterSurvivesEveryCrash(t *testing.T) {
 	t.Parallel()
 	shim.EveryCrash(t, shim.Record(t, vote), checkVoter)

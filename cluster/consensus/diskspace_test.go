@@ -19,7 +19,8 @@ import (
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
-// A voter whose disk is full goes on in the room that its log has for itself, and starts there. Only snapshots have to wait.
+// A voter whose disk is full keeps running, and can start, in the space reserved for its log. Only snapshots have to
+// wait.
 func TestVoterWithoutRoom(t *testing.T) {
 	t.Run("tmpfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Tmpfs(t, 48<<20)) })
 	t.Run("btrfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Mount(t, "btrfs", 256<<20)) })
@@ -114,7 +115,7 @@ func TestLogWithoutReserveIsReported(t *testing.T) {
 	eventually(t, "the log has space again", func() bool { return !m.node.LogFull() })
 }
 
-// A term or a vote that can't be written is neither lost nor said to be there: whoever writes it waits.
+// A term or vote that can't be written is neither lost nor reported as stored: the writer blocks.
 func TestVotesWaitForRoom(t *testing.T) {
 	tries := 0
 	began := time.Now()

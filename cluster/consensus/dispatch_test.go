@@ -50,7 +50,7 @@ func installs(from, to, leader *machine, meta *raft.SnapshotMeta, content []byte
 	})
 }
 
-// A snapshot that comes late takes nobody back to what was then.
+// A snapshot that arrives late does not roll a member back.
 func TestAnOldSnapshotIsNotInstalled(t *testing.T) {
 	t.Parallel()
 	w := newNetwork()
@@ -71,7 +71,7 @@ func TestAnOldSnapshotIsNotInstalled(t *testing.T) {
 	}
 }
 
-// Whoever asks for votes has no leader, though a lost one's snapshot may have come in between.
+// A candidate has no leader, even if a snapshot from a lost leader arrived in the meantime.
 func TestACandidateForgetsWhoSentASnapshot(t *testing.T) {
 	t.Parallel()
 	w, a, b, wit := trio(t)
@@ -112,8 +112,8 @@ func TestEntriesAfterASnapshotComeTwice(t *testing.T) {
 	}
 }
 
-// Entries that follow on applied ones are taken without a look at the log, and what the log has after them is not committed
-// by that.
+// Entries that follow applied ones are accepted without checking the log, and that does not commit later entries in the
+// log.
 func TestBeyondWhatIsApplied(t *testing.T) {
 	log := raft.NewInmemStore()
 	for i := uint64(8); i <= 12; i++ { // a snapshot has brought the node to 7

@@ -46,7 +46,7 @@ func (m meanwhile) Done() <-chan struct{} {
 	return m.Context.Done()
 }
 
-// A session can be listed, and ended, although one that is over is forgotten at the same moment.
+// A session can be listed and ended while an expired one is being forgotten.
 func TestSessionsComeWhileOthersAreForgotten(t *testing.T) {
 	n := consensustest.SingleNode(t, "a")
 	grant := func(id string) sessions.Grant {

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// A session can be ended whenever it began, and stays so, also once nothing in the list tells of it any more.
+// A session can be ended regardless of when it began, and stays ended even once the list has no trace of it.
 func TestEndedSessionsStayEnded(t *testing.T) {
 	ctx := t.Context()
 	n, id := consensustest.SingleNodeWithIdentity(t, "a")

@@ -148,7 +148,8 @@ func apply(f *fsm, index uint64, b []byte) raftstate.Verdict {
 	return f.Apply(&raft.Log{Index: index, Data: b}).(raftstate.Verdict)
 }
 
-// Who waits for a guest's term gives its process an order next: that process has to know its role by then.
+// A caller that waits for a guest's term sends the guest's process a command next, so that process has to know its role
+// by then.
 func TestATermIsKnownOnceItWasTold(t *testing.T) {
 	f, told := newFSM(), false
 	f.onChange = func(a raftstate.Assignment, _ bool) {
@@ -205,7 +206,7 @@ func TestSnapshotOfAll(t *testing.T) {
 	if !o.hasApplied(3) || o.hasApplied(4) {
 		t.Errorf("three entries, and %d are in it", o.lastApplied())
 	}
-	// A snapshot of a version that did not keep the index keeps nobody waiting for what it may hold.
+	// A snapshot from a version that did not store the index leaves no caller waiting for entries that it may contain.
 	if err := o.Restore(io.NopCloser(strings.NewReader(strings.TrimSuffix(string(b), `,"index":3}`) + "}"))); err != nil || !o.hasApplied(3) || o.lastApplied() != 0 {
 		t.Errorf("without an index: %v, %d", err, o.lastApplied())
 	}

@@ -132,7 +132,7 @@ type machine struct {
 	server  *rpc.Server
 	client  *rpc.Client
 	node    *Node
-	removal chan error // it was told that it was given up
+	removal chan error // signals that the member was removed
 	stalled chan error
 	disk    sync.RWMutex // held: its log can't be written
 
@@ -364,7 +364,7 @@ func (m *machine) must(c raftstate.Command) raftstate.Verdict {
 	return v
 }
 
-// testLog tells what happens where POLLUX_TEST_LOG is set.
+// testLog returns a logger that prints only if POLLUX_TEST_LOG is set.
 func testLog() *zap.Logger {
 	if os.Getenv("POLLUX_TEST_LOG") == "" {
 		return zap.NewNop()

@@ -48,7 +48,8 @@ func forms(v reflect.Type, path, level string, each func(path, level string)) {
 	}
 }
 
-// Every field that a voter of level 1 would refuse says so. testdata/level1.txt are those that it knows: it never changes.
+// Every field that a level 1 voter would reject declares its level. testdata/level1.txt lists the fields that such a
+// voter knows, and never changes.
 func TestEveryNewFieldHasALevel(t *testing.T) {
 	b, err := os.ReadFile("testdata/level1.txt")
 	if err != nil {
@@ -133,7 +134,8 @@ func command(kind raftstate.Kind, id string) entry {
 	return entry{Command: &c}
 }
 
-// What one member does not understand nobody applies, and nothing of it is in the state but that the log went on.
+// No member applies an entry that one member does not understand. Its only effect on the state is that the log
+// advances.
 func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	b := &testLogWriter{t: t, fsm: newFSM()}
 	b.enter("a", 2)
@@ -163,7 +165,7 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	if v := b.propose(command(raftstate.SetPanic, "3")); !v.Applied || v.Assignment.Spec.OnPanic != raftstate.PanicKeep {
 		t.Errorf("%+v", v)
 	}
-	// From now on nobody can follow who does not understand it.
+	// From now on, a member that does not understand it cannot follow the log.
 	for _, name := range []string{"b", "c"} {
 		if v := b.enter(name, 1); v.Applied || !strings.Contains(v.Reason, "too old") {
 			t.Errorf("%s came back with an old version: %+v", name, v)
@@ -174,7 +176,7 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	}
 }
 
-// A member whose program was replaced by an earlier one does not go by half of what was decided.
+// A member whose binary was downgraded does not act on half of what was committed.
 func TestAProgramThatIsTooOld(t *testing.T) {
 	for name, later := range map[string]string{
 		"a field that it does not know": `{"level":%d,"command":{"kind":"noop","id":"1","colour":"red"}}`,
@@ -251,8 +253,8 @@ func TestADocumentsLevelBlocksDowngrades(t *testing.T) {
 	}
 }
 
-// A cluster that has only just begun has no members yet, and its voters refuse what needs a level. Who orders something
-// then waits for the first.
+// A new cluster has no members yet, and its voters reject entries that need a level. An operation submitted then waits
+// for the first member.
 func TestTheFirstOrdersWaitForAMember(t *testing.T) {
 	n := &Node{fsm: newFSM()}
 	if level, behind := n.Level(); level != Level || len(behind) > 0 {

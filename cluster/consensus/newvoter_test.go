@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// A machine has joined and answers heartbeats, and nothing of the log has reached it yet. If it got a vote it would be needed, and would vote for
-// nobody: a leader that lost touch with it for a moment would never be elected again.
+// A host has joined and answers heartbeats, but has received none of the log yet. As a voter it would be needed for a
+// quorum but would vote for no candidate, so a leader that briefly lost contact with it would never be elected again.
 func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	t.Parallel()
 	net := newNetwork()
@@ -21,7 +21,7 @@ func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	b := a.joins("b", pki.RoleHost)
 	eventually(t, "b has the log", func() bool { return len(b.node.servers()) == 2 })
 
-	a.disk.Lock() // so that it enters nobody before entries get lost
+	a.disk.Lock() // so that it registers no member before entries get lost
 	free := sync.OnceFunc(a.disk.Unlock)
 	t.Cleanup(free)
 	w := a.joins("w", pki.RoleWitness)

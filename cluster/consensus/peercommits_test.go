@@ -15,8 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// A log that has gone back in time and can't be put aside (it is a file system of its own, say) ends the daemon, with words on what to do.
-// An error that wraps ErrReverted would have it start again and again.
+// A rolled-back log that can't be moved aside (for example, because it is a file system of its own) ends the daemon
+// with instructions. An error that wraps ErrReverted would make it restart in a loop.
 func TestARevertedLogThatStays(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("r", 250)) // no name is longer than 255
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -29,7 +29,7 @@ func TestARevertedLogThatStays(t *testing.T) {
 	}
 }
 
-// A voter that has gone back in time tells of less than before. That changes nothing of what is remembered, here and after a restart.
+// A voter that was rolled back reports less than before. That does not change what is remembered, even after a restart.
 func TestWhatWasHeardStays(t *testing.T) {
 	dir := t.TempDir()
 	h, err := openPeerCommits(dir)

@@ -25,7 +25,7 @@ func TestAProposalGoesOnToTheNextLeader(t *testing.T) {
 	var both sync.WaitGroup
 	for _, m := range []*machine{a, b} {
 		both.Go(func() {
-			// With one hop left, nobody can do it for the other.
+			// With one hop left, neither member can forward it for the other.
 			if v, err := m.node.route(ctx, signed, []string{"c"}); err != nil || !v.Applied {
 				t.Errorf("through %s it was not applied: %q, %v", m.name, v.Reason, err)
 			}

@@ -88,7 +88,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	wit.start()
-	hear(wit) // from b, before it has said anything
+	hear(wit) // from b, before it has sent anything
 	if a.node != nil || wit.node != nil {
 		t.Error("a member that was given up takes part again")
 	}
@@ -142,7 +142,7 @@ func endure(dir string, note func(string)) error {
 	return nil
 }
 
-// Whatever moment of a recovery the power is lost at: the voter is one of three as before, or alone as ordered.
+// Whenever power is lost during a recovery, the voter is either one of three as before, or alone as requested.
 func TestARecoverySurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, endure), func(dir string, notes []string) error {
 		if !slices.Contains(notes, "one of three") {

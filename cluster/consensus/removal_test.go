@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki/pkitest"
 )
 
-// Each certificate that counts no more is told so, in a way that its owner can tell from a renewal of its own.
+// The owner of each certificate that is no longer valid is notified, in a way that it can distinguish from its own
+// renewal.
 func TestOutcomes(t *testing.T) {
 	r := newMembership()
 	enter := func(name, serial, nonce, replaces string) {
@@ -103,7 +104,7 @@ func TestWhatAMemberIsTold(t *testing.T) {
 	}
 }
 
-// A member is revoked while it is cut off: it hears of that from the first that it reaches, and knows it from then on.
+// A member is revoked while it is cut off. It learns that from the first member that it reaches, and remembers it.
 func TestRevokedWhileCutOff(t *testing.T) {
 	t.Parallel()
 	w, a, b, _ := trio(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// The list of sessions keeps room for new ones, however long those before them were granted for. Whatever goes on stays listed, and what was ended
-// a moment ago stays ended.
+// The session list keeps space for new sessions, however long the earlier ones were granted for. Active sessions stay
+// listed, and recently ended ones stay ended.
 func TestTheListOfSessionsHasRoom(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	list := func(n int, ended bool, since, left time.Duration) (all []docstore.Document) {

@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A leader wants to hand its leadership to a voter that lags behind, and loses it meanwhile. When it leads again it refuses every
-// entry, for ever. It says so, and does its part again once it was started anew.
+// A leader tries to transfer its leadership to a lagging voter, and loses it meanwhile. When it leads again, it rejects
+// every entry forever. It reports that, and works again after a restart.
 func TestTransferThatHangs(t *testing.T) {
 	t.Parallel()
 	net, a, b, w := trio(t)
@@ -25,8 +25,9 @@ func TestTransferThatHangs(t *testing.T) {
 			to = s
 		}
 	}
-	// The library tries the silent voter ever more rarely, and looks at transfers between two tries. One may wait there, the next one
-	// hangs; it is stuck for good if the leadership is lost before the next try.
+	// The library retries the unresponsive voter with growing backoff, and checks for transfers between retries. One
+	// transfer may wait there, and the next one hangs. It is stuck for good if leadership is lost before the next
+	// retry.
 	for deadline := time.Now().Add(limit); !w.node.transferStuck(t.Context()); {
 		if time.Now().After(deadline) {
 			t.Fatal("no transfer was stuck")
@@ -60,14 +61,14 @@ func TestTransferThatHangs(t *testing.T) {
 	a.must(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 }
 
-// creates makes the guest that the tests of a standstill decide about.
+// creates creates the guest that the stall tests make decisions about.
 func (m *machine) creates() {
 	m.t.Helper()
 	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1}
 	m.must(raftstate.Command{Kind: raftstate.Create, Spec: &spec, Desired: raftstate.DesiredStopped})
 }
 
-// The leader's disk hangs: the others elect somebody else and go on. It leads again once its disk answers.
+// The leader's disk hangs: the others elect another leader and continue. It leads again once its disk responds.
 func TestALeaderWhoseDiskHangs(t *testing.T) {
 	t.Parallel()
 	_, a, b, w := trio(t)
@@ -87,7 +88,7 @@ func TestALeaderWhoseDiskHangs(t *testing.T) {
 	ready(t, w, a, b, w)
 }
 
-// The disks of all followers hang, and they still take w for the leader. It says that nothing is decided, until they write again.
+// The disks of all followers hang, and they still consider w the leader. It reports a stall until they write again.
 func TestFollowersWhoseDisksHang(t *testing.T) {
 	t.Parallel()
 	_, a, b, w := trio(t)

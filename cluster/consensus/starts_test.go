@@ -20,7 +20,7 @@ func TestWhichStartCounts(t *testing.T) {
 	say(Start{}, 0, Start{}, "") // an earlier version
 	say(first, 0, Start{}, "")
 	say(second, time.Second, Start{}, "") // it was started again
-	say(first, time.Second, second, "")   // a last word, or a copy: one can't say yet
+	say(first, time.Second, second, "")   // a last message or a copy: not yet known
 	say(second, time.Second, Start{}, "")
 	say(first, time.Second, second, laterRunning)
 	say(copied, time.Second, Start{}, "") // from the same state: one of the two counts

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Who is not in its own log, not even without a vote, may have forgotten what it promised: it helps nobody to lead. Of
-// everybody else the library hears no more of a candidate than its log.
+// A member that is not in its own log, even as a non-voter, may have forgotten what it promised, so it votes for no
+// candidate. On all other members, the library learns nothing about a candidate but its log.
 func TestBallot(t *testing.T) {
 	in := func(id string, s raft.ServerSuffrage) raft.Server {
 		return raft.Server{ID: raft.ServerID(id), Suffrage: s}

@@ -74,7 +74,7 @@ func TestStepsAreHarmless(t *testing.T) {
 		}
 		var story []string
 		for range 30 {
-			// Somebody goes or comes back, as long as a majority is left.
+			// A member goes down or comes back, as long as a majority remains.
 			i := rng.IntN(len(seats))
 			was := slices.Clone(seats)
 			switch s := &seats[i]; {
@@ -142,7 +142,7 @@ func settled(t *testing.T, seats []serverState, story func() string) {
 	}
 }
 
-// decides says whether those who are well are a majority of the voters, where one more is lost.
+// decides reports whether the healthy members are a majority of the voters after one more is lost.
 func decides(seats []serverState, without string) bool {
 	for_, all := 0, 0
 	for _, s := range seats {

@@ -15,11 +15,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki/pkitest"
 )
 
-// Which members may ask what of another one. Whoever adds a call decides it here, too.
+// The roles that may make each call. Every new call must be added here too.
 var asked = map[string]string{
 	"host":     "host witness", // what runs there
-	"hearsay":  "host witness", // what another one has said of that
-	"order":    "host witness", // an operator's order: he may have given it to a witness
+	"hearsay":  "host witness", // what another member has reported about that
+	"order":    "host witness", // an operator's operation, which may have been submitted to a witness
 	"agent":    "host witness", // the same, for the agent in a guest
 	"console":  "host witness", // what a guest has written
 	"screen":   "host witness", // what it shows; input for it
@@ -50,8 +50,8 @@ var asked = map[string]string{
 	"image-progress": "host witness",
 
 	"contacts": "host witness",
-	"renew":    "host witness", // a certificate, for whoever asks and nobody else
-	"propose":  "host witness", // a log entry; consensus judges by who has signed it
+	"renew":    "host witness", // a certificate, for the caller only
+	"propose":  "host witness", // a log entry; consensus authorizes it by its signer
 	"raft":     "host witness",
 	"barrier":  "host witness",
 
@@ -62,16 +62,17 @@ var asked = map[string]string{
 
 	"chronicle": "host witness", // how it saw guests
 	"compared":  "host witness", // how they stand to their objectives
-	"load":      "host witness", // of all hosts and guests, for a member that does not hear them
+	"load":      "host witness", // of all hosts and guests, for a member that cannot reach them
 	"series":    "host witness", // what it knows of the load of a guest or a host
 
 	"backup-directory": "host witness", // whether it can have backups there
 	"backup-mount":     "host witness", // where that directory is mounted
 
-	"stop-task": "host witness", // an operator stops an order that the asked member has taken
+	"stop-task": "host witness", // an operator stops an operation that the called member has accepted
 }
 
-// Every call between members, asked by every kind of caller: also by a member that was revoked, one of another cluster, and nobody.
+// Every call between members is made by every kind of caller, including a revoked member, a member of another cluster,
+// and an unauthenticated client.
 func TestWhoMayCall(t *testing.T) {
 	a := pkitest.Found(t, "a")
 	port, err := rpc.Listen("127.0.0.1:0", a.Identity, a.Issuer, func(p pki.Peer) error {

@@ -7,7 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Of a guest's hosts exactly one wants its replica, as long as all see the same; but a replica that is being filled stays.
+// Exactly one of a guest's hosts wants its replica, as long as all have the same view. A replica that is syncing stays,
+// though.
 func TestWhereAReplicaIsWanted(t *testing.T) {
 	g := raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
 	for name, c := range map[string]struct {

@@ -24,7 +24,7 @@ func TestAddressesAreUsedOnce(t *testing.T) {
 		"the same":          {"copy", card("52:54:00:AA:BB:01", "lan"), false},
 		"on another bridge": {"copy", card("52:54:00:aa:bb:01", "test"), true},
 		"by another name":   {"copy", card("52:54:00:aa:bb:01", "br0"), false},
-		"its own":           {"records", card("52:54:00:aa:bb:01", "lan"), true}, // that there is such a guest is said elsewhere
+		"its own":           {"records", card("52:54:00:aa:bb:01", "lan"), true}, // the existence of such a guest is reported elsewhere
 	} {
 		err := checkAddresses(c.guest, c.nets, there, func() netmap.Bridges { return netmap.Bridges{{"lan": "br0"}} })
 		if c.free != (err == nil) || err != nil && (!errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "NIC 1: the guest records already has the MAC address 52:54:00:aa:bb:01")) {

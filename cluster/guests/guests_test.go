@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// alone are the parts of the host a, which has no other member beside it. Nobody keeps its guests.
+// alone returns the dependencies of host a, the only member. Its guests have no supervisor.
 func alone(t *testing.T) Deps {
 	t.Helper()
 	dir, log := t.TempDir(), zap.NewNop()
@@ -62,7 +62,7 @@ func alone(t *testing.T) Deps {
 	return p
 }
 
-// A guest is made once, keeps the settings that it gets, and is deleted when it is stopped. The event log has each order.
+// A guest is created once, keeps its settings, and is deleted when it is stopped. The event log has each operation.
 func TestRegister(t *testing.T) {
 	p := alone(t)
 	r, ctx := NewRegistry(p), t.Context()
@@ -114,7 +114,7 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-// A host that is in maintenance may be switched off at any moment: no guest starts there.
+// A host in maintenance may be powered off at any time, so no guest starts there.
 func TestNoGuestStartsInMaintenance(t *testing.T) {
 	p, ctx := alone(t), t.Context()
 	r, c := NewRegistry(p), NewControl(p)
@@ -138,7 +138,7 @@ func TestNoGuestStartsInMaintenance(t *testing.T) {
 	}
 }
 
-// An old copy starts only where nobody can still have the guest in memory, as far as the operator says.
+// An old copy starts only if, according to the operator, no host can still have the guest in memory.
 func TestCheckStart(t *testing.T) {
 	p := alone(t)
 	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
@@ -216,7 +216,8 @@ func TestCheckSwitchover(t *testing.T) {
 	}
 }
 
-// A replica's host may leave at once. A host with what nobody else has stays, and the operator reads what to do first.
+// A replica's host may leave at once. A host with data that no other has stays, and the error explains what to do
+// first.
 func TestPlaces(t *testing.T) {
 	p := alone(t)
 	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
@@ -243,14 +244,14 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// A primary that has taken the order to let go of its replica is waited for, whatever else answers meanwhile.
+// A primary that has accepted the command to release its replica is waited for, whatever else answers meanwhile.
 func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	for name, c := range map[string]struct {
 		silent  int   // so many questions find the primary's host too busy to answer
 		refusal error // of the replica's host, when it is to end its process
-		after   int   // the primary goes on alone at this question or order; 0: never
-		ends    int   // orders that end the replica
+		after   int   // the primary continues alone at this query or command; 0: never
+		ends    int   // commands that end the replica
 	}{
 		"its host misses questions":           {silent: 99, after: 3},
 		"it does not know the order":          {silent: 2, after: 4, ends: 1},

@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// What an alarm advises is a command that root pastes. Whatever the guest and its hosts are called, the shell runs this program alone, and
-// hands it the names as they are.
+// An alarm's advice is a command that root pastes. Whatever the guest and its hosts are called, the shell runs only
+// this binary, and passes it the names unchanged.
 func TestAdviceIsOneCommand(t *testing.T) {
 	for _, name := range []string{"ehr", "ehr;reboot #", "$(reboot)", "it's \"a\" \\ name", "a\nreboot", "*", "&& reboot", "می\u200cخواهم", "-rf ~"} {
 		a := raftstate.Assignment{

@@ -42,12 +42,12 @@ func silence(names ...string) func(*Facts) {
 	}
 }
 
-// says has a host answer with these processes.
+// hostReports makes a host answer with these processes.
 func says(name string, ps ...Process) func(*Facts) {
 	return func(f *Facts) { f.Hosts[name] = Host{Processes: ps} }
 }
 
-// ends has a host say that it shuts down.
+// ends makes a host report that it is shutting down.
 func ends(name string) func(*Facts) {
 	return func(f *Facts) {
 		h := f.Hosts[name]
@@ -91,7 +91,7 @@ func TestJudge(t *testing.T) {
 	}{
 		{"all is well", facts(), Protected, "", ""},
 
-		// A takeover would fail.
+		// A failover would fail.
 		{"the witness is away", facts(silence("w")), Unprotected, "no-majority ", "bring the missing voters back"},
 		{"two members, and the guest's host alone votes", facts(silence("w"), func(f *Facts) { f.Voters = []string{"a"} }), Unprotected, "no-majority ", "add a witness"},
 		{"two members, and the replica's host alone votes", facts(silence("w"), func(f *Facts) { f.Voters = []string{"b"} }), Protected, "", ""},
@@ -140,7 +140,7 @@ func TestJudge(t *testing.T) {
 		{"the same without a majority", facts(silence("a", "w"), says("b", saying(onB, "deciding"))), Deciding, "no-majority ", "bring the missing voters back"},
 		{"it has one host", facts(assigned(solo), assigned(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a"} })), Solo, "one-host ", ""},
 
-		// Nobody runs it. After a power cut of the whole site come back:
+		// No process runs it. After a power cut of the whole site, these come back:
 		{"the replica's host", facts(silence("a"), says("b"), gone(onB)), Down, "nobody-runs-it a,nobody-runs-it b",
 			"`pollux guest start ehr --host b --host-off a --accept-loss REASON` starts it from the disk of b, and what the guest wrote in the last moments"},
 		{"the primary's host", facts(silence("b"), says("a"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b",
@@ -158,7 +158,7 @@ func TestJudge(t *testing.T) {
 		{"its disk's host is away", facts(assigned(stopped), silence("a"), notes("b", "the current disk is on a")), Lost, "no-disk a", "can't be started automatically"},
 		{"its hosts are away", facts(assigned(stopped), silence("a", "b"), func(f *Facts) { f.Voters = []string{"w"} }), Lost, "no-disk a", "bring a and b back"},
 
-		// Nobody wants it.
+		// It is not meant to run.
 		{"it stops", facts(assigned(unwanted)), Stopping, "", ""},
 		{"it can't be told to stop", facts(assigned(solo), assigned(unwanted), silence("a")), Stopping, "host-silent a", ""},
 		{"it is stopped", facts(assigned(stopped), assigned(unwanted), silence("a")), Stopped, "", ""},
@@ -198,8 +198,8 @@ func TestDetail(t *testing.T) {
 	}
 }
 
-// Whatever the facts are, a guest is called protected only if a takeover would succeed, and nobody claims that one runs whose processes
-// have all ended.
+// Whatever the facts are, a guest is reported as protected only if a failover would succeed, and never as running if
+// all its processes have ended.
 func TestNoStateLies(t *testing.T) {
 	hosts := []string{"a", "b", "w"}
 	modes := []string{"", "solo", "syncing", "protected", "deciding", "switching"}

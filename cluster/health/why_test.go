@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// nine is a moment that reads "2026-12-21 09:00:00", and the name of its zone, wherever the test runs.
+// nine is a time that reads "2026-12-21 09:00:00", followed by the name of its zone, wherever the test runs.
 var nine = ipc.At(time.Date(2026, 12, 21, 9, 0, 0, 0, time.Local))
 
 var (
@@ -17,7 +17,7 @@ var (
 	sinceNine = " (since 2026-12-21 09:00:00" + zone + ")"
 )
 
-// tells has a's process, which runs the guest in a mode, know facts that began at nine.
+// withFacts makes a's process, which runs the guest in the given mode, report facts that began at nine.
 func tells(mode string, known ...ipc.Fact) func(*Facts) {
 	return func(f *Facts) { f.Hosts["a"] = Host{Processes: []Process{knowing(onA, mode, known...)}} }
 }
@@ -81,7 +81,7 @@ func TestWhy(t *testing.T) {
 		{"the primary is lost", facts(silence("a"), says("b", knowing(onB, "deciding", ipc.Fact{Kind: ipc.FactRequestsFailover, Text: "silence"}))), Deciding,
 			"the cluster is deciding which host runs the guest; b is requesting a failover: silence" + sinceNine, "", ""},
 
-		// Who is to start it says why it does not; the others say only that it is not theirs to start.
+		// The host that is to start it reports why it does not. The others report only that it is not theirs to start.
 		{"it can't start", facts(assigned(stopped), notes("a", "no kernel\nno initrd"), notes("b", "the current disk is on a")), Starting, "a: no kernel; no initrd", "not-started a", "a: no kernel; no initrd"},
 
 		// Beside the reasons stands what people should know of the guest.
@@ -97,7 +97,7 @@ func TestWhy(t *testing.T) {
 		{"the loser still drains", facts(alone, tells("solo", calling), says("b", knowing(onB, "stopped", ipc.Fact{Kind: ipc.FactEnded, Text: "a runs the guest"}))), Solo,
 			"the replica on b is about to synchronize", "", ""},
 
-		// A process of the version before tells no facts, but a sentence.
+		// A process of the previous version reports a sentence instead of facts.
 		{"the version before", facts(alone, func(f *Facts) {
 			f.Hosts["a"].Processes[0].Status.Mode, f.Hosts["a"].Processes[0].Status.Detail = "solo", "no stream: refused"
 		}), Solo, "no stream: refused", "", "no stream: refused"},
@@ -120,7 +120,7 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// Told is one process's sentence, for daemons of the version before as well.
+// Describe returns one process's status as a sentence, also for daemons of the previous version.
 func TestTold(t *testing.T) {
 	p := knowing(onA, "solo", ipc.Fact{Kind: ipc.FactNotice, Text: "a dump is being written"}, ipc.Fact{Kind: ipc.FactStream, Host: "b"}, ipc.Fact{Kind: ipc.FactFault, Text: "disk"})
 	p.Status.NoRoom = "disk 0 waits for room"

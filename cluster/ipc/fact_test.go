@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A fact keeps the moment at which it began for as long as it holds, whatever its text becomes.
+// A fact keeps its start time for as long as it holds, even if its text changes.
 func TestTimeline(t *testing.T) {
 	var line Timeline
 	start := time.Date(2026, 12, 21, 21, 0, 0, 0, time.UTC)
@@ -34,7 +34,7 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// A process that has nothing to tell is none of the version before.
+// A process with no facts to report is not mistaken for one of the previous version.
 func TestNoFactsTravel(t *testing.T) {
 	var line Timeline
 	for _, facts := range [][]Fact{nil, {}} {

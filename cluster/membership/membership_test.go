@@ -62,7 +62,7 @@ func TestVotersWithout(t *testing.T) {
 	}
 }
 
-// An order whose answer was lost is sent again. The member is out then, and that is no error.
+// A request whose answer was lost is sent again. The member is already removed then, which is not an error.
 func TestAMemberIsTakenOutTwice(t *testing.T) {
 	log := zap.NewNop()
 	events := audit.OpenPatient(filepath.Join(t.TempDir(), "events.jsonl"), "a", audit.Limits{})
@@ -73,7 +73,8 @@ func TestAMemberIsTakenOutTwice(t *testing.T) {
 	}
 }
 
-// A host that is kept out for several reasons is let in for all of them, by an operator whose order is in the event log.
+// A host that is quarantined for several reasons is readmitted for all of them, and the operator's operation is in the
+// event log.
 func TestReadmit(t *testing.T) {
 	dir, log := t.TempDir(), zap.NewNop()
 	node, recorder := consensustest.SingleNode(t, "a"), eventqueue.New(log)

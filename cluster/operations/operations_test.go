@@ -21,7 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// An order that waits for the event log is refused while the log can't be written. One that does not wait is recorded once the log is there.
+// An operation that waits for the event log is rejected while the log can't be written. One that does not wait is
+// recorded once the log is available.
 func TestOrdersAreRecorded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "events.jsonl")
@@ -72,7 +73,7 @@ func TestOrdersAreRecorded(t *testing.T) {
 	}
 }
 
-// A signature counts for one order, on one way, by a user who may give it.
+// A signature is valid for one operation, on one route, by a user who may request it.
 func TestWhoHasSignedAnOrder(t *testing.T) {
 	type order struct{ Kind, Operator string }
 	type signedOrder struct { // as 0.3.0 declares its calls
@@ -138,7 +139,8 @@ func TestWhoHasSignedAnOrder(t *testing.T) {
 	}
 }
 
-// A leader that is deposed while it gives a planned order does not say that the order has failed: the next leader may commit it.
+// A leader that is deposed while it submits a planned operation does not report it as failed, because the next leader
+// may commit it.
 func TestOutcomesOfPlannedOrders(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	events := audit.OpenPatient(path, "a", audit.Limits{})

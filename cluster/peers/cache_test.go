@@ -78,8 +78,8 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 	}
 }
 
-// What keeps a replica from its host is told with the time since when, and without it by a member of the version before. Who is silent has been
-// since its last answer.
+// What keeps a replica from its host is reported with its start time, which a member of the previous version omits. A
+// member counts as silent since its last answer.
 func TestSinceWhen(t *testing.T) {
 	now := time.Now()
 	began := ipc.At(now.Add(-time.Hour))
@@ -103,7 +103,8 @@ func TestSinceWhen(t *testing.T) {
 	}
 }
 
-// A host that has said for a while that it can't hold a copy is passed over, and not one that has only just failed to begin.
+// A host that has reported for a while that it can't hold a copy is skipped, but not one that has only just failed to
+// start.
 func TestAHostThatCantHoldACopy(t *testing.T) {
 	now, patience := time.Now(), 10*time.Second
 	for name, c := range map[string]struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// A guest counts as protected, and its host as one that may be switched off, only if the replica's host takes it then. What a host says of itself and
-// what the cluster has decided about it are judged in two places, which must not differ.
+// A guest counts as protected, and its host as safe to power off, only if the replica's host would then take it. A
+// host's own report and the cluster's decisions about it are evaluated in two places, which must agree.
 func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 	r := rand.New(rand.NewPCG(25, 1))
 	kinds := []raftstate.QuarantineKind{raftstate.QuarantineFencing, raftstate.QuarantineFailing, raftstate.QuarantineFlapping, "haunted"}

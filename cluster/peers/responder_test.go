@@ -157,7 +157,8 @@ func TestInterests(t *testing.T) {
 	}
 }
 
-// That a host tells nothing of a guest for which it was not asked does not say that the guest's process has ended.
+// If a host reports nothing about a guest that it was not asked about, that does not mean that the guest's process has
+// ended.
 func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
 	onA, onB := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	h, now := newReportCache(), time.Now()

@@ -16,7 +16,7 @@ func TestCopyOfTheKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := s.join(t, "b", RoleHost) // judges it by the CA's certificate alone
+	b := s.join(t, "b", RoleHost) // verifies it with the CA's certificate alone
 	p, err := ProveCopy(text, time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ func FuzzToken(f *testing.F) {
 	})
 }
 
-// FuzzJoinRequest: what a stranger sends to who lets machines in is bounded, and lets nobody in.
+// FuzzJoinRequest checks that what an unauthenticated client sends to the join server is bounded, and admits no host.
 func FuzzJoinRequest(f *testing.F) {
 	dir := f.TempDir()
 	c, _, err := Found(dir, "a")

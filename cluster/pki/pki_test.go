@@ -229,7 +229,7 @@ func TestTokens(t *testing.T) {
 	wrong.Secret[0] ^= 1
 	refused("wrong secret", "b", wrong.String(), "wrong")
 
-	// Somebody else answers at the address: nothing is told to him.
+	// Another server answers at the address. Nothing is disclosed to it.
 	diverted, _ := ParseToken(s.token(t, "b", RoleHost, time.Minute))
 	diverted.Address = other.address
 	refused("another cluster answers", "b", diverted.String(), "does not belong to the cluster")
@@ -237,7 +237,7 @@ func TestTokens(t *testing.T) {
 	for _, bad := range []string{"", "pollux1.", "pollux1.AAAA", "pollux1.!!!", "x"} {
 		refused("nonsense", "b", bad, "invalid join token")
 	}
-	// What is stored lets nobody in.
+	// The stored data can't be used to join.
 	b, err := os.ReadFile(filepath.Join(s.dir, tokensFile))
 	if err != nil {
 		t.Fatal(err)
@@ -265,7 +265,7 @@ func TestJoinGivesUp(t *testing.T) {
 	defer l.Close()
 	s := found(t, "a")
 	tok, _ := ParseToken(s.token(t, "b", RoleHost, time.Minute))
-	tok.Address = l.Addr().String() // accepts, says nothing
+	tok.Address = l.Addr().String() // accepts, sends nothing
 	ctx, cancel := context.WithCancel(t.Context())
 	context.AfterFunc(ctx, func() {})
 	go func() {
@@ -346,12 +346,12 @@ func TestACertificateIsTakenUpWhenItIsReplaced(t *testing.T) {
 	}
 }
 
-// Where the certificates lie on a disk that hangs, the machine still signs, and judges others.
+// If the certificates are on a disk that hangs, the host still signs, and verifies others.
 func TestADiskThatHangsKeepsNobodyWaiting(t *testing.T) {
 	s := found(t, "a")
 	s.id.loading.Lock() // as a stat does that does not end
 	defer s.id.loading.Unlock()
-	for range 100 { // each would wait for a moment if only the first did not
+	for range 100 { // each would wait briefly, but only the first does
 		signed, err := s.id.Sign("test", []byte("body"))
 		if err != nil {
 			t.Fatal(err)

@@ -63,7 +63,8 @@ func TestOnlyWrongTokensWait(t *testing.T) {
 	}
 }
 
-// Who was not let in is told of, with his address and the name that he gave, but not without end; his token is not.
+// A rejected joiner is reported with its address and the name that it gave, subject to a rate limit. Its token is not
+// reported.
 func TestTheRefusedAreToldOf(t *testing.T) {
 	s := found(t, "a")
 	told := make(chan string, 2*reportBurst)

@@ -66,7 +66,7 @@ func TestRenewalNeedsNoRestart(t *testing.T) {
 	if clientAfter == clientBefore || serverAfter == serverBefore || serverAfter != s.id.Serial() {
 		t.Errorf("b: %s, then %s; a: %s, then %s", clientBefore, clientAfter, serverBefore, serverAfter)
 	}
-	for end := time.Now().Add(time.Minute); other.Serial() != b.Serial(); { // the disk may be slow, and nobody waits for it for long
+	for end := time.Now().Add(time.Minute); other.Serial() != b.Serial(); { // the disk may be slow, and callers wait for it only briefly
 		if time.Now().After(end) {
 			t.Fatalf("another process has %s and not %s", other.Serial(), b.Serial())
 		}
@@ -170,8 +170,8 @@ func TestWhatIsNotInstalled(t *testing.T) {
 	if b.Serial() != before {
 		t.Error("the certificate has changed")
 	}
-	// Who signs decides about the name; what the request says does not count.
-	forged, err := s.id.NewRenewal() // it says a
+	// The signer decides the name. The name in the request is ignored.
+	forged, err := s.id.NewRenewal() // it names a
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -280,7 +280,7 @@ func TestRevoked(t *testing.T) {
 	if got, err := greet(s.address, c.ClientConfig("a", ALPNRPC)); err != nil || got != "c" {
 		t.Errorf("another: %q %v", got, err)
 	}
-	// The other way round: c has heard that a is not to be trusted.
+	// The other way round: c has learned that a is not to be trusted.
 	if err := StoreRevoked(c.dir, []string{s.id.Serial()}); err != nil {
 		t.Fatal(err)
 	}

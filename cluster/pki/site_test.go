@@ -249,7 +249,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	write(t, s.files.Key, keyText(t, second.key), 0o600)
 	shows(second)
 
-	// What can't be used stays out, and somebody is told.
+	// What can't be used is not loaded, and is reported.
 	if err := os.Chmod(s.files.Key, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +270,7 @@ func TestBrowsersGetTheSitesCertificate(t *testing.T) {
 	s.now = s.now.Add(mismatchGrace)
 	troubled("api certificate", "The old one stays in use until")
 
-	// It ends, and is told of in time.
+	// Its expiry is reported in time.
 	s.now = second.cert.NotAfter.Add(-14 * 24 * time.Hour)
 	troubled("api certificate ends", "expires on")
 	s.now = second.cert.NotAfter.Add(time.Hour)
@@ -329,7 +329,7 @@ func TestAKeyInAClosedDirectory(t *testing.T) {
 	}
 }
 
-// textAbout is the trouble of a subject; "": there is none.
+// textAbout returns the text of a subject's fault, or "" if there is none.
 func textAbout(s interface{ Faults() []alarms.Fault }, subject string) string {
 	all := s.Faults()
 	if i := slices.IndexFunc(all, func(o alarms.Fault) bool { return o.Code == alarms.APICertificate && o.Subject == subject }); i >= 0 {

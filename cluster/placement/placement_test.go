@@ -169,7 +169,7 @@ func TestInstead(t *testing.T) {
 	p, rules := sketch([]int64{40, 40, 16, 40}, "ab8", "cb8", "ba8")
 	p.Apply(rules)
 	instead := Replacements(p, 1, 2)
-	// The second has a copy there already, and for the third no room is left.
+	// The second already has a copy there, and no capacity is left for the third.
 	if got := []int{instead(0), instead(1), instead(2)}; !reflect.DeepEqual(got, []int{2, 3, 3}) {
 		t.Errorf("%v", got)
 	}
@@ -192,7 +192,7 @@ func TestRuleCheck(t *testing.T) {
 	}
 }
 
-// BenchmarkHundredHosts has 100 hosts and 2,000 guests, with room for a loss and without.
+// BenchmarkHundredHosts has 100 hosts and 2,000 guests, with and without spare capacity for a loss.
 func BenchmarkHundredHosts(b *testing.B) {
 	for name, spare := range map[string]int64{"roomy": 128, "full": 2} {
 		r, p := rand.New(rand.NewPCG(1, 2)), &Pool{On: true}

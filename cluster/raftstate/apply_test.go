@@ -98,7 +98,7 @@ func TestDuplicatesOfAnOperatorsWill(t *testing.T) {
 	}
 }
 
-// A guest's processor changes only while nobody has the old one, and nobody is about to.
+// A guest's CPU changes only while no process has the old one or is about to.
 func TestSetCPU(t *testing.T) {
 	set := func(model, id string) Command {
 		return Command{Kind: SetCPU, CPU: &CPUSpec{Policy: "pair", Model: model}, ID: id}
@@ -133,7 +133,7 @@ func TestSetCPU(t *testing.T) {
 	}
 }
 
-// What becomes of a guest with a slow replica can be said at any time, and changes no term.
+// The policy for a guest with a slow replica can be set at any time, and changes no term.
 func TestSetSlow(t *testing.T) {
 	w := newWorld(t)
 	w.must(toCreated...)
@@ -271,7 +271,7 @@ func TestAnOrderAgainstTheRules(t *testing.T) {
 	}
 }
 
-// A host has one disk copy, and one claim for it: that of its last tenure.
+// A host has one disk copy, and one claim for it: that of its last term as primary.
 func TestOneClaimAHost(t *testing.T) {
 	w := newWorld(t)
 	w.must(toProtected...)
@@ -378,7 +378,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// Names that nobody could give any more are in logs and snapshots. Every version must apply them alike, and such a guest lives like others.
+// Logs and snapshots contain names that are no longer allowed. Every version must apply them alike, and such a guest
+// works like any other.
 func TestNamesOfOldGuestsCount(t *testing.T) {
 	w := newWorld(t)
 	s := spec()

@@ -35,7 +35,7 @@ func TestSetCDROM(t *testing.T) {
 	}
 }
 
-// An order about one drive leaves the other alone. The bus changes only while the guest is stopped.
+// A command for one drive leaves the other alone. The bus changes only while the guest is stopped.
 func TestDrivesOnSATA(t *testing.T) {
 	w := newWorld(t)
 	order := func(drive int, medium string, bus Bus) Command {
@@ -83,7 +83,7 @@ func TestBusesOfASpec(t *testing.T) {
 	}
 }
 
-// A disk moves to another bus when nobody has the guest's memory any more.
+// A disk moves to another bus once no process has the guest's memory.
 func TestDiskChangesItsBus(t *testing.T) {
 	w := newWorld(t)
 	w.must(toProtected...)

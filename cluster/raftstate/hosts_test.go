@@ -17,14 +17,14 @@ func TestSetHosts(t *testing.T) {
 		"replica-gone":  both,
 		"both-gone":     both,
 		"solo-gone":     append([]string{"a", "a,c"}, both...),
-		"promoted":      both, // b's disk is the newer one only once it has said so
+		"promoted":      both, // b's disk is the newer one only once b has reported that
 		"promoted-mark": append([]string{"b", "b,c"}, both...),
 		"switched":      both,
 		"switched-mark": both,
 		"stopped":       append([]string{"a", "a,c"}, both...),
 		"surrendered":   both,
 		"promoted-gone": both,
-		// Nothing came of b's tenure.
+		// Nothing came of b's term as primary.
 		"promoted-blank": both,
 	}
 	for name, way := range states {

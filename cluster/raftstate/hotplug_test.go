@@ -51,11 +51,11 @@ func TestADeviceComesWhenBothAreReady(t *testing.T) {
 		t.Fatalf("both are ready: %+v", a)
 	}
 	w.set(oneDisk)
-	w.refused(first) // late words on the disk before
+	w.refused(first) // late reports about the previous disk
 	w.refused(last)
 }
 
-// Whoever is a party after a change of roles has to say itself that it is ready.
+// After a change of roles, each of the guest's processes has to report for itself that it is ready.
 func TestWhatWasSaidEndsWithItsTerm(t *testing.T) {
 	for name, c := range map[string]Command{
 		"a takeover":   {Kind: Promote, By: b1, Epoch: 9},

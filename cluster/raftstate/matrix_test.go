@@ -17,7 +17,7 @@ func spec() *Spec {
 	return &Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []DiskSpec{{SizeBytes: 1 << 20}}}
 }
 
-// world drives a State with commands that carry the right term and a fresh ID unless they say otherwise.
+// world drives a State with commands that carry the right term and a fresh ID unless they specify otherwise.
 type world struct {
 	t     testing.TB
 	s     *State
@@ -106,8 +106,8 @@ var (
 	}
 )
 
-// Which commands are applied in which state; all others are refused. Start carries the marker of term 1
-// (a's, from its first tenure) or none; "start/loss" is an operator's order.
+// The commands that are applied in each state; all others are rejected. Start carries the marker of term 1 (a's, from
+// its first term as primary) or none. "start/loss" is an operator's request.
 var allowed = map[string][]string{
 	"created":       {"start a2", "delete", "start/loss a2", "start/loss b2", "start/marker a2"},
 	"solo":          {"stop a1", "protect a1", "go-solo a1", "mark a1", "confirm a1", "disclaim a1"},
@@ -122,7 +122,7 @@ var allowed = map[string][]string{
 	"switched-mark": {"stop b1", "promote a1", "go-solo b1", "surrender b1", "switchover b1", "cancel b1", "mark b1", "confirm b1", "disclaim a1", "disclaim b1"},
 	"stopped":       {"start/marker a2", "start/loss a2", "start/loss b1", "start/loss b2", "delete"},
 	"surrendered":   {"stop b1", "go-solo b1", "mark b1", "confirm b1", "disclaim b1"},
-	// b's disk bears no marker that anybody said to exist; a's word does not count while b might have one.
+	// No marker has been reported for b's disk. a's claim does not count while b might have one.
 	"promoted-gone":  {"delete", "stop b1", "start/loss a2", "start/loss a1", "start/loss b2", "disclaim b1"},
 	"promoted-blank": {"delete", "stop b1", "start/marker a2", "start/marker a1", "start/loss a2", "start/loss a1", "start/loss b2", "disclaim b1"},
 }
@@ -176,7 +176,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 				attempt("start/marker "+p.name, Command{Kind: Start, By: p.p, MarkerTerm: marker})
 			}
 			attempt("delete", Command{Kind: Delete})
-			// In the created state nobody has run yet: every process is a new one.
+			// In the created state no process has run yet, so every process is new.
 			if name == "created" {
 				got = slices.DeleteFunc(got, func(s string) bool { return s[len(s)-2:] == "a1" || s[len(s)-2:] == "b1" })
 			}

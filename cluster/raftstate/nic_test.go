@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Whether a guest may speak to switches is said anew while it runs, for all its cards. It changes no term, nor what was
-// told of the guest before.
+// Whether a guest may send control frames to switches can be changed while it runs, for all its NICs. That changes
+// neither the term nor earlier copies of the guest's assignment.
 func TestSetSwitchControl(t *testing.T) {
 	w := newWorld(t)
 	s := spec()

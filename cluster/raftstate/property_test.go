@@ -18,10 +18,10 @@ func TestProperties(t *testing.T) {
 		processIDs := []ProcessID{{"a", 1}, {"b", 1}, {"a", 2}, {"b", 2}, {"a", 3}, {"b", 3}, {}}
 		primaries := map[Term]ProcessID{} // who was let run in a term
 		marker := map[string]Term{}       // durable markers by host
-		newest := ""                      // the host that wrote the last one: whatever was said outside is on its disk
+		newest := ""                      // the host that wrote the last one: its disk reflects all released output
 		var sent []Command
 		var highest Term
-		images := map[string]Term{} // by host: of which suspension it has said that it has a whole one
+		images := map[string]Term{} // by host: the suspension of which it has reported a complete image
 		if v := s.Apply(Command{Kind: Create, Guest: "g", ID: "c", Spec: spec()}, 1); !v.Applied {
 			rt.Fatal(v.Reason)
 		}
@@ -90,7 +90,7 @@ func TestProperties(t *testing.T) {
 			if dup {
 				cmd = rapid.SampledFrom(sent).Draw(rt, "which")
 				if cmd.Kind == Mark || cmd.Kind == Disclaim {
-					continue // said anew, it would have to be true anew
+					continue // reported again, it would have to be true again
 				}
 			}
 			sent = append(sent, cmd)
@@ -152,8 +152,8 @@ func checkTransition(t *rapid.T, cmd Command, before, after Assignment, newest s
 		if before.Runs() && (!before.IsGone(before.Primary) || before.Mode == Protected && !before.IsGone(before.Replica)) {
 			t.Fatalf("a cold start while %+v", before)
 		}
-		// No stale disk ever starts without an order: the last marker is on the disk that is started from. What an order starts
-		// is the newest only when it has written a marker of its own.
+		// No stale disk ever starts without an operator's request: the last marker is on the disk that is started from.
+		// A disk started on request is the newest only once it has written a marker of its own.
 		if newest != "" && cmd.By.Host != newest && !cmd.Resume && after.Rewound != after.Term {
 			t.Fatalf("started on %s, the newest disk is on %s: %+v", cmd.By.Host, newest, before)
 		}

@@ -38,7 +38,7 @@ func TestWhoIsFencedGetsNothing(t *testing.T) {
 	w.refused(quarantineCommand(QuarantineFencing, "b", "a")) // who is being fenced does not fence
 	w.refused(quarantineCommand(QuarantineFencing, "a", "c")) // one at a time
 	w.refused(readmit(QuarantineFencing, "a", "c", ""))       // it is b's
-	w.must(quarantineCommand(QuarantineFencing, "a", "b"))    // it is said again
+	w.must(quarantineCommand(QuarantineFencing, "a", "b"))    // it is reported again
 	w.must(readmit(QuarantineFencing, "a", "b", ""), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
 	if len(w.s.Quarantines()) != 0 {
 		t.Errorf("%+v", w.s.Quarantines())
@@ -68,7 +68,7 @@ func TestAFlappingHost(t *testing.T) {
 	w := taken(t)
 	w.must(quarantineCommand(QuarantineFlapping, "a", "b"), quarantineCommand(QuarantineFlapping, "a", "w")) // two may come to see it
 	w.refused(Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
-	w.refused(readmit(QuarantineFlapping, "a", "b", "")) // nobody but an operator ends it
+	w.refused(readmit(QuarantineFlapping, "a", "b", "")) // only an operator ends it
 	w.refused(quarantineCommand("dancing", "a", "b"))
 	w.refused(quarantineCommand(QuarantineFlapping, "A B", "b"))
 	// What has no other place starts there nevertheless.

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Restored disks are the current ones from one entry on, and no older copy starts without an order that names a loss.
+// Restored disks are the current ones from one entry on, and no older copy starts without a request that accepts a
+// loss.
 func TestRestoreDisks(t *testing.T) {
 	w := newWorld(t)
 	s := spec()
@@ -42,7 +43,7 @@ func TestRestoreDisks(t *testing.T) {
 	refused(Command{Kind: Start, By: b1, MarkerTerm: before.Term}, "bears a marker")
 	w.must(Command{Kind: Start, By: b1, MarkerTerm: a.Term})
 
-	// A guest whose processes are all gone needs nobody to stop it.
+	// A guest whose processes are all gone does not have to be stopped first.
 	a = w.must(Command{Kind: Disclaim, By: b1}, restore(func(r *Restoration) { r.Host = "a" }))
 	if a.Mode != Stopped || a.CurrentDisk != (DiskCopy{"a", a.Term}) {
 		t.Errorf("%+v", a)

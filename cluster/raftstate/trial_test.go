@@ -2,7 +2,7 @@ package raftstate
 
 import "testing"
 
-// Nobody's guest is taken for a trial, whatever it is called: trials are removed.
+// A user's guest is never taken for a trial, whatever it is called, because trials are removed.
 func TestIsTrial(t *testing.T) {
 	for _, c := range []struct {
 		what   string

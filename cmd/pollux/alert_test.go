@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Whoever is on the way reads what goes by http://, unless there is no way.
+// Traffic over http:// can be read in transit, unless it does not leave the host.
 func TestReadersOnTheWay(t *testing.T) {
 	for site, warned := range map[string]bool{"http://chat.hospital.example/…": true, "http://127.0.0.1:8088/…": false, "https://chat.hospital.example/…": false, "": false} {
 		var out strings.Builder
@@ -24,8 +24,8 @@ func TestReadersOnTheWay(t *testing.T) {
 	}
 }
 
-// Nobody thinks of --zone: the hours are those of this machine, and the answer says which. Hours that are stored without a zone are in UTC, and the
-// list says that.
+// Users tend to omit --zone, so hours are in this host's zone, and the output names it. Hours that are stored without a
+// zone are in UTC, and the list shows that.
 func TestHoursHaveAZone(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Where a guest is to run is clear only where the cluster has two hosts. Otherwise the error says what to give.
+// A guest's hosts are implied only if the cluster has two hosts. Otherwise the error explains what to specify.
 func TestHostsOfANewGuest(t *testing.T) {
 	for names, want := range map[string]string{"a": "--hosts a", "a b": "", "a b c": "3 hosts"} {
 		socket := filepath.Join(t.TempDir(), "s")

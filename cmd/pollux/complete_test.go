@@ -34,7 +34,7 @@ func TestNamesComplete(t *testing.T) {
 	}
 }
 
-// A daemon that takes the question and never answers holds no shell up, and nobody hears of it.
+// A daemon that accepts the request and never answers does not block the shell, and nothing is printed.
 func TestCompletionGivesUp(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)

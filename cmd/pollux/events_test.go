@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 )
 
-// writeLog is the command `log FILE`: an event log with what strangers and guests write.
+// writeLog is the command `log FILE`: it writes an event log with text from unauthenticated clients and guests.
 func writeLog(ts *testscript.TestScript, _ bool, args []string) {
 	l, err := audit.Open(ts.MkAbs(args[0]), "a")
 	ts.Check(err)

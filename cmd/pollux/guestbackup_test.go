@@ -29,7 +29,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &ipc.Status{}}}}
 	for name, c := range map[string]struct {
 		series  bool
-		answers []*console.Guest // one after the other, the last one again and again; nil: the daemon can't say
+		answers []*console.Guest // returned in sequence, the last one repeatedly; nil: the daemon can't answer
 		silence time.Duration
 		code    int
 		says    string

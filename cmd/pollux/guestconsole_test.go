@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// The console goes on where the last answer has ended, also after a moment in which nobody answers.
+// The console continues where the last answer ended, even after a short time without answers.
 func TestFollowAConsole(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)

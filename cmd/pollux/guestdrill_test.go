@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What makes no sense is said before any daemon is asked.
+// Invalid options are reported before any daemon is contacted.
 func TestWrongDrills(t *testing.T) {
 	for options, want := range map[string]string{
 		"--probe tcp:1":               "both --address and --probe",

@@ -32,7 +32,7 @@ func TestWhoGetsAScreen(t *testing.T) {
 			t.Errorf("%q: screen %v: %v", line, spec.Screen, err)
 		}
 	}
-	for firmware, want := range map[string]bool{raftstate.FirmwareUEFI: true, "": false} { // a description says Windows
+	for firmware, want := range map[string]bool{raftstate.FirmwareUEFI: true, "": false} { // a description specifies Windows
 		spec := raftstate.Spec{Firmware: firmware, CPU: raftstate.CPUSpec{HyperV: true}}
 		if err := new(guestSettings).applyTo(&spec, func(string) bool { return false }); err != nil || spec.Screen != want {
 			t.Errorf("firmware %q: screen %v: %v", firmware, spec.Screen, err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Who knows other tools, or mistypes a word, is told the command.
+// A user who types another tool's command, or mistypes a word, is shown the right command.
 func TestWhatIsTypedByHabit(t *testing.T) {
 	t.Setenv(socketVariable, filepath.Join(t.TempDir(), "nobody"))
 	for typed, want := range map[string]string{
@@ -72,7 +72,8 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 	}
 }
 
-// Who types "pollux host" looks for its commands. A service, and whoever gives an option, means the daemon, which reads its configuration first.
+// A user who types "pollux host" wants its subcommands. A service, or a user who passes an option, means the daemon,
+// which reads its configuration first.
 func TestHostIsADaemonOnlyWhereThatIsMeant(t *testing.T) {
 	for _, c := range []struct {
 		terminal bool

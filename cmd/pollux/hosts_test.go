@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Who takes a guest's protection away at a terminal is asked first. Scripts go on as they are, and so does an order that takes nothing away.
+// A user who removes a guest's protection at a terminal is asked first. Scripts are not asked, and neither is an
+// operation that removes nothing.
 func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)

@@ -66,7 +66,7 @@ func TestDisksOfAMachineComeTogether(t *testing.T) {
 	}
 }
 
-// A machine that a stranger gives away takes no file of this host with it, neither by its path nor by a link. An operator may name one.
+// A VM from an untrusted source can't pull in a file of this host, either by path or by link. An operator may name one.
 func TestAPackageNamesNoFileOfThisHost(t *testing.T) {
 	dir := t.TempDir()
 	folder, secret := filepath.Join(dir, "ehr"), filepath.Join(dir, "secret")

@@ -32,7 +32,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(e *testscript.Env) error {
-			// A socket's path has room for 107 bytes, and scripts may work in deep directories.
+			// A socket's path is limited to 107 bytes, and scripts may work in deep directories.
 			dir, err := os.MkdirTemp("", "pollux")
 			if err != nil {
 				return err
@@ -66,8 +66,8 @@ func checkExit(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// serveDaemon is the command `daemon`: from then on a daemon answers as the real one would, from a
-// small cluster that never changes. Requests that it takes are told on its log, requests.txt.
+// serveDaemon is the command `daemon`: from then on a daemon answers as the real one would, from a small cluster that
+// never changes. It logs the requests that it accepts to requests.txt.
 func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 	l, err := net.Listen("unix", ts.Getenv(socketVariable))
 	ts.Check(err)

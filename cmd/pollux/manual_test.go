@@ -22,7 +22,8 @@ import (
 type shown struct {
 	where string
 	words []string
-	// whole says that it is meant to be typed as it stands. Others may leave out arguments, and have NAME in the place of a name.
+	// whole is true if it is meant to be typed as it stands. Others may omit arguments, and have NAME in place of a
+	// name.
 	whole bool
 }
 
@@ -122,7 +123,7 @@ func TestShownCommandsRun(t *testing.T) {
 			continue
 		}
 		path := commandKey(c)
-		if _, asks := commandLines[path]; !asks || slices.Contains(s.words, "--api") { // an address of an example is nobody to talk to
+		if _, asks := commandLines[path]; !asks || slices.Contains(s.words, "--api") { // an example's address must not be contacted
 			continue
 		}
 		if slices.Contains(s.words, "--archive") { // it asks no daemon then; tests/e2e has a cluster make one
@@ -132,7 +133,7 @@ func TestShownCommandsRun(t *testing.T) {
 		if path == "guest create" && !slices.Contains(words, "--hosts") {                                             // the cluster here has no two hosts to choose
 			words = append(words, "--hosts", "a,b")
 		}
-		if slices.Contains(words, "--password") || path == "user password" { // nobody is there to type it
+		if slices.Contains(words, "--password") || path == "user password" { // there is no user to type it
 			words = append(slices.DeleteFunc(words, func(w string) bool { return w == "--password" }), "--password-file", password)
 		}
 		if i := slices.Index(words, "--password-file"); i >= 0 && i+1 < len(words) && words[i+1] == "-" {
@@ -291,7 +292,7 @@ func commandsOfPages(t *testing.T) (all []shown) {
 	return all
 }
 
-// commandsOfMessages are those that the program's own texts have in backquotes.
+// commandsOfMessages returns the commands that appear in backquotes in Pollux's own messages.
 func commandsOfMessages(t *testing.T) (all []shown) {
 	t.Helper()
 	walk(t, ".go", func(path, text string) {
@@ -349,12 +350,12 @@ func walk(t *testing.T, ending string, f func(path, text string)) {
 	}
 }
 
-// substitution matches the output of another program within a command line.
+// substitution matches a command substitution within a command line.
 var substitution = regexp.MustCompile(`\$\([^)]*\)`)
 
-// commandsOf are the program's own among the commands of a line.
+// commandsOf returns the pollux commands among the commands of a line.
 func commandsOf(where, line string, whole bool) (all []shown) {
-	// What is set apart explains the command: in a drawing, or as a comment, which a shell may see as well.
+	// Text after a gap explains the command: in a drawing, or as a comment, which a shell may see as well.
 	line, apart, _ := strings.Cut(line, "  ")
 	apart = strings.TrimSpace(apart)
 	drawn := apart != "" && !strings.HasPrefix(apart, "#")
@@ -376,7 +377,8 @@ func commandsOf(where, line string, whole bool) (all []shown) {
 	return all
 }
 
-// shellWords takes a line apart as a shell does: into commands, and each into its words. Redirections and comments are left out.
+// shellWords splits a line into commands, and each command into words, as a shell does. Redirections and comments are
+// omitted.
 func shellWords(line string) (commands [][]string) {
 	var words []string
 	var word strings.Builder

@@ -20,7 +20,7 @@ import (
 // figures are what Nagios and its heirs read behind the first bar of the first line.
 var figures = regexp.MustCompile(`^POLLUX [A-Z]+ - [^|\n]+ \|( [a-z_]+=\d+(;\d*){0,4})+\n`)
 
-// Whatever somebody has to see to is a warning at least, and what needs somebody now is critical.
+// Anything that needs attention is at least a warning, and anything that needs it now is critical.
 func TestVerdictsForMonitoring(t *testing.T) {
 	calm := &console.ClusterStatus{Sentence: "Any one machine may fail.", Quorum: console.Quorum{Healthy: true, Voters: 3, Reachable: 3, Needed: 2}}
 	lost := &console.ClusterStatus{Quorum: console.Quorum{Voters: 3, Reachable: 1, Needed: 2}}

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// After an upgrade the status says which guests are still to be brought to the new version, and where.
+// After an upgrade, the status shows which guests still have to be brought to the new version, and where.
 func TestStatusNamesGuestsOfTheVersionBefore(t *testing.T) {
 	on := func(host string, outdated bool) console.Process {
 		return console.Process{Host: host, Outdated: outdated}

@@ -22,7 +22,7 @@ func TestProgressTellsTheTimeLeft(t *testing.T) {
 		{100 * time.Millisecond, 101 * gib, 1000 * gib, ""},
 		{100 * time.Second, 200 * gib, 1000 * gib, " 20% of 1000 GiB, 1023 MiB/s, 14 min left"},
 		{1000 * time.Second, 210 * gib, 1000 * gib, " 21% of 1000 GiB, 102.4 MiB/s, 2 h 11 min left"},
-		// Another step begins: the first one's speed says nothing of it.
+		// Another step begins. The speed of the first one does not apply to it.
 		{time.Second, 0, 10 * gib, "  0% of 10 GiB"},
 		{10 * time.Second, 5 * gib, 10 * gib, " 50% of 10 GiB, 512 MiB/s, 11 s left"},
 		{10 * time.Second, 0, 0, ""},

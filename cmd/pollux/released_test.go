@@ -64,7 +64,7 @@ func commandsStay(t *testing.T, file string) {
 	}
 }
 
-// takes says whether a flag still takes a value. Lists are written in brackets, which is no form that users type.
+// takes reports whether a flag still takes a value. Lists are written in brackets, which is not a form that users type.
 // Nor is "as described", a placeholder in the help of guest import.
 func takes(f *pflag.Flag, value string) bool {
 	return value == "" || value == "as described" || strings.HasPrefix(value, "[") || f.Value.Set(value) == nil

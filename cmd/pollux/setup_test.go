@@ -34,12 +34,12 @@ func newBare(t *testing.T, n int) *bare {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return &bare{dir: dir, address: fmt.Sprintf("127.99.%d.%d", os.Getpid()%250, n)} // whose ports nobody else has
+	return &bare{dir: dir, address: fmt.Sprintf("127.99.%d.%d", os.Getpid()%250, n)} // whose ports nothing else uses
 }
 
 func (b *bare) config() string { return filepath.Join(b.dir, "etc", "pollux.toml") }
 
-// setup runs the command, with these answers at its terminal; none: nobody sits there.
+// setup runs the command with these answers at its terminal. With no answers, it runs unattended.
 func (b *bare) setup(t *testing.T, answers string, args ...string) (out, said string, err error) {
 	t.Helper()
 	p := &program{}
@@ -91,7 +91,8 @@ func (b *bare) serve(t *testing.T) *console.Client {
 	return console.NewClient(cfg.Socket())
 }
 
-// Files are named as they lie before whoever types, and a certificate that browsers would not take is told before anything is written.
+// File names are relative to the user's working directory, and a certificate that browsers would reject is reported
+// before anything is written.
 func TestSetupTriesTheCertificate(t *testing.T) {
 	a := newBare(t, 9)
 	t.Chdir(a.dir)
@@ -151,7 +152,7 @@ func TestSetup(t *testing.T) {
 	}
 }
 
-// A script says what it wants. What is there already is used, and never written over.
+// A script specifies what it wants. What already exists is used, and never overwritten.
 func TestSetupByAScript(t *testing.T) {
 	a := newBare(t, 3)
 	if _, _, err := a.setup(t, "", "name", "a"); exitCode(err) != exitUsage || exists(a.config()) {
@@ -181,7 +182,8 @@ func TestSetupByAScript(t *testing.T) {
 	}
 }
 
-// A configuration is good only if the daemon can run with it and all in it has its effect, and the daemon's start says the same.
+// A configuration is valid only if the daemon can run with it and every setting has an effect. The daemon reports the
+// same at startup.
 func TestWhetherAConfigurationFits(t *testing.T) {
 	a := newBare(t, 5)
 	text := func(name, more string) string {

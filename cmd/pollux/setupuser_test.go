@@ -60,7 +60,7 @@ func TestSetupMakesTheFirstUser(t *testing.T) {
 	}
 }
 
-// What the appliance's installer was told is not asked again, and its host uses the watchdog.
+// What was entered in the appliance's installer is not asked again, and its host uses the watchdog.
 func TestSetupOfAnAppliance(t *testing.T) {
 	a := newBare(t, 7)
 	installed := func(role string) {

@@ -62,7 +62,7 @@ func TestShowAfterALoss(t *testing.T) {
 	}
 }
 
-// A guest's state is said once, and what it means behind it.
+// A guest's state is shown once, followed by its meaning.
 func TestGuestShow(t *testing.T) {
 	for _, c := range []struct{ state, sentence, want string }{
 		{"protected", "b takes over if a is lost.", "guest ehr is protected. b takes over if a is lost."},

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestStartLeavesLittleBehind: this program is also the process of each guest. What a package makes before main is there to stay, and each
-// garbage collection looks at it while the guest waits for a processor.
+// TestStartLeavesLittleBehind: this binary is also the process of each guest. What a package allocates before main
+// stays, and each garbage collection scans it while the guest waits for a CPU.
 func TestStartLeavesLittleBehind(t *testing.T) {
 	const most = 2 << 20 // the race detector has pools forget what they hold, and more is made
 	cmd := exec.Command(os.Args[0], "-test.run=^$")

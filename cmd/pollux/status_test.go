@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Monitoring hears of guests without protection, but not of one that is there to be taken over.
+// Monitoring is notified of unprotected guests, but not of one that exists to be failed over.
 func TestCheckStatus(t *testing.T) {
 	guest := func(name, state string) console.Guest {
 		spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", Test: true}
@@ -35,7 +35,7 @@ func TestCheckStatus(t *testing.T) {
 	if want := "guest pacs: solo, term 0 (b: no kernel; the daemon of c does not answer)\nto do: start it on c"; err == nil || err.Error() != want {
 		t.Errorf("%v, want %q", err, want)
 	}
-	// What the daemon says counts: here the loss of a replica's host would leave no majority for a guest that is protected.
+	// The daemon's assessment counts: here the loss of a replica's host would leave no majority for a protected guest.
 	s.Guests, s.AtRisk, s.Troubles = s.Guests[:1], []string{"ehr"}, nil
 	if err := checkStatus(s); !errors.Is(err, &console.Error{Code: console.CodeUnprotected}) || !strings.Contains(err.Error(), "guest ehr") {
 		t.Errorf("with a guest that the daemon names: %v", err)

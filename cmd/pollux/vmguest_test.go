@@ -36,7 +36,7 @@ func assemble(code []byte) []byte {
 	return append(append(h, note...), code...)
 }
 
-// say is code that writes s to the serial port.
+// printSerial returns code that writes s to the serial port.
 func say(s string) (code []byte) {
 	code = append(code, 0x66, 0xba, 0xf8, 0x03) // mov dx, 0x3f8
 	for _, c := range []byte(s) {
@@ -75,7 +75,7 @@ func runGuest(t *testing.T, code []byte, typed string, args ...string) (string, 
 	return runGuestUntil(t, t.Context(), code, typed, func() {}, args...)
 }
 
-// runGuestUntil is runGuest with a look at each piece of output.
+// runGuestUntil is runGuest with a callback for each piece of output.
 func runGuestUntil(t *testing.T, ctx context.Context, code []byte, typed string, seen func(), args ...string) (string, error) {
 	t.Helper()
 	if err := kvmtest.Check(); err != nil {
@@ -153,7 +153,7 @@ func TestGuestResets(t *testing.T) {
 	if out, err := runGuest(t, append(say("r"), reset...), "", "--no-reboot"); err != nil || out != "r" {
 		t.Errorf("with --no-reboot: wrote %q, %v", out, err)
 	}
-	// Without the flag it boots again, until somebody ends it.
+	// Without the flag it boots again until it is canceled.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	boots := 0

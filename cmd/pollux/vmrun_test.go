@@ -53,7 +53,7 @@ func TestTerminalKeys(t *testing.T) {
 	}
 }
 
-// openPTY opens a pseudo terminal: the person's side and the program's.
+// openPTY opens a pseudo terminal, and returns the user's side and the process's side.
 func openPTY(t *testing.T) (person, program *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

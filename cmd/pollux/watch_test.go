@@ -26,7 +26,7 @@ func hospital(guests, alarms int) *console.ClusterStatus {
 	return s
 }
 
-// Whatever there is to tell, the page fits, the most important things are on it, and what is left out is counted.
+// However much there is to show, the page fits, has the most important items, and counts what is omitted.
 func TestThePageFits(t *testing.T) {
 	for _, height := range []int{5, 10, 16, 24, 60} {
 		for _, c := range []struct{ guests, alarms int }{{1, 0}, {1, 1}, {12, 3}, {1000, 200}} {
@@ -52,7 +52,7 @@ func TestThePageFits(t *testing.T) {
 	}
 }
 
-// A page takes the place of the last one without a moment in which the screen is empty.
+// A page replaces the previous one without the screen ever being empty.
 func TestDraw(t *testing.T) {
 	var out bytes.Buffer
 	s := screen{w: &out, rows: func(io.Writer) int { return 4 }}

@@ -29,13 +29,14 @@ import (
 // forged stands at the begin of a line only where a text has broken out of its own.
 const forged = "FORGED"
 
-// said is what users, guests and machine descriptions may have written.
+// untrustedTexts is what users, guests and VM descriptions may have written.
 var said = []string{
 	"x\n" + forged + " guest ehr: protected", "x\r\n" + forged + "\x1b[2J", "x\x1b]0;title\a", "\u009b2J\u202eabc\x7f", "x'; reboot # $(reboot) `reboot` \"\\ && " + forged,
 	"=1+1|" + forged, "می\u200cخواهم 👩🏽\u200d⚕️ 山田　太郎", "שלום", "x\t\u2028" + forged, "%s%d%!(EXTRA " + forged + ")", "yes", "- x: [y] #" + forged, strings.Repeat("x\n"+forged, 1400),
 }
 
-// commandLines has the arguments of each command that asks the daemon. What a user says in them is tame: here the answers are not.
+// commandLines has the arguments of each command that calls the daemon. The user's input is harmless here; the answers
+// are not.
 var commandLines = map[string]string{
 	"alarm acknowledge":     "ehr",
 	"incident acknowledge":  "ehr",
@@ -313,7 +314,7 @@ func checkOutput(t *testing.T, what, format, out string) {
 	}
 }
 
-// truth says whether a text has one of those that were sent, unchanged.
+// truth reports whether a text contains one of the texts that were sent, unchanged.
 func truth(text string) bool {
 	for _, s := range said {
 		if strings.Contains(text, s) {
@@ -339,7 +340,8 @@ func textsOf(v any) (all []string) {
 	return all
 }
 
-// checkPage looks for what acts on a terminal, and for lines that are nobody's. strict: an indented one is none of the page's own either.
+// checkPage looks for terminal control sequences and for forged lines. With strict, an indented one counts as forged
+// too.
 func checkPage(t *testing.T, what, page string, strict bool) {
 	t.Helper()
 	for l := range strings.SplitSeq(page, "\n") {
@@ -354,7 +356,7 @@ func checkPage(t *testing.T, what, page string, strict bool) {
 	}
 }
 
-// liar is a daemon whose answers have the right form, and texts that nobody should believe.
+// liar is a daemon whose answers are well-formed but contain hostile text.
 type liar struct {
 	socket  string
 	answers map[string]reflect.Type // by method and path
@@ -385,7 +387,7 @@ func newLiar(t *testing.T) *liar {
 	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
 	t.Setenv(socketVariable, d.socket)
-	// The client itself tells which question has which answer.
+	// The client's methods determine the answer type of each request.
 	c := reflect.ValueOf(console.NewClient(d.socket))
 	for i := range c.NumMethod() {
 		m := c.Method(i).Type()
@@ -524,7 +526,7 @@ func (d *liar) fill(v reflect.Value, depth int) {
 	}
 }
 
-// foreignMachine is a description in which each § is a text of somebody who is not trusted.
+// foreignMachine is a description in which each § is untrusted text.
 const foreignMachine = `<domain type="§kvm"><name>§</name><title>§</title><memory unit="MiB">512</memory><vcpu current="§1">1</vcpu><cpu mode="§host-model"><model>§</model><feature name="§"/></cpu>
 <os firmware="efi"><type arch="x86_64" machine="§">hvm</type><nvram>§</nvram><boot dev="§hd"/></os><features><hyperv mode="§"/></features><on_reboot>§restart</on_reboot><clock offset="§utc"/><devices>
 <disk type="file" device="disk"><driver name="§qemu" type="raw" cache="§"/><source file="disk.raw"/><target dev="§vda" bus="§virtio"/><serial>§</serial></disk>

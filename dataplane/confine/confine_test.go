@@ -22,7 +22,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// The tests run this program again, as a process that confines itself and then tries what one in a guest's hands would.
+// The tests run this binary again, as a process that confines itself and then tries what a process compromised by its
+// guest would.
 
 const (
 	deedVariable   = "POLLUX_CONFINE_TEST_DEED"
@@ -32,7 +33,7 @@ const (
 	childTimeLimit = time.Minute
 )
 
-// childOrder is what a child is told.
+// childRequest is the input of a child.
 type childOrder struct {
 	Options
 	Own, Foreign string // directories
@@ -204,7 +205,7 @@ func work(o childOrder, r *childReport) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	r.try("make a socket", err)
 	err = unix.Connect(fd, &unix.SockaddrInet4{Port: 1, Addr: [4]byte{127, 0, 0, 1}})
-	if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.ENETUNREACH) { // the way out is open, nobody is there
+	if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.ENETUNREACH) { // the connection was allowed, but nothing listens
 		err = nil
 	}
 	r.try("connect", errors.Join(err, unix.Close(fd)))
@@ -290,7 +291,7 @@ func does(t *testing.T, deed string, o childOrder) childReport {
 	return r
 }
 
-// whole skips the test where Go can't confine this program, and fails it where anything else is missing.
+// whole skips the test if Go can't confine this binary, and fails it if anything else is missing.
 func whole(t *testing.T, r childReport) {
 	t.Helper()
 	if strings.Contains(r.Report.Gaps(), "cgo") {
@@ -351,7 +352,7 @@ func TestOwnUserWithoutOwnFiles(t *testing.T) {
 func TestRootThatCantBePivoted(t *testing.T) {
 	o := place(t)
 	dir := filepath.Dir(o.Own)
-	o.Chroot = dir // not a mount point: pivot_root(2) says EINVAL, as for the initial file system
+	o.Chroot = dir // not a mount point: pivot_root(2) returns EINVAL, as for the initial file system
 	o.Root, o.Own, o.Foreign = "/root", "/own", "/foreign"
 	o.Dirs[0].Path = o.Own
 	r := does(t, "look around", o)
@@ -465,7 +466,7 @@ func TestOrdinaryLife(t *testing.T) {
 	}
 }
 
-// A machine that can't do something says what, and does the rest.
+// A host that can't apply a measure reports which, and applies the rest.
 func TestWhatIsMissingIsNamed(t *testing.T) {
 	o := place(t)
 	o.Root, o.Without, o.User, o.WithoutUser = "", "no mounts", 0, "no user"

@@ -48,7 +48,8 @@ func (r *records) are(t *testing.T, want ...map[string]any) {
 	}
 }
 
-// A process takes a guest over and loses it again. Its record of the takeover waits for the first frame, but neither for ever nor beyond its end.
+// A process takes over a guest and loses it again. Its failover record waits for the first frame, but neither forever
+// nor beyond its end.
 func TestRecordsOfATakeover(t *testing.T) {
 	type m = map[string]any
 	for name, c := range map[string]struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// A process becomes the primary, and is told of its peer, just when the daemon names another peer.
+// A process becomes the primary, and is notified of its peer, just as the daemon names another peer.
 func TestNewerPeerIsNotOvertaken(t *testing.T) {
 	peer := func(address string) ipc.Peer { return ipc.Peer{Address: address} }
 	var b peerBox

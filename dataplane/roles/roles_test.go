@@ -144,7 +144,7 @@ func (b *bench) endsWith(want int) {
 	}
 }
 
-// gives is an assignment by which a party runs the guest alone.
+// gives returns an assignment in which a process runs the guest alone.
 func gives(term raftstate.Term, to raftstate.ProcessID) raftstate.Assignment {
 	return raftstate.Assignment{
 		Guest: "g", Term: term, PrimaryTerm: term, Mode: raftstate.Solo, Primary: to, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
@@ -152,8 +152,8 @@ func gives(term raftstate.Term, to raftstate.ProcessID) raftstate.Assignment {
 	}
 }
 
-// What a replica sends again after a takeover is its first output. At that moment its disk is the current one already, and
-// would be after a loss of power.
+// What a replica resends after a failover is its first output. By then its disk is already the current one, and would
+// be after a power loss.
 func TestOutputFollowsTheMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{})
@@ -175,7 +175,7 @@ func TestOutputFollowsTheMarker(t *testing.T) {
 		if !slices.Equal(left, []string{"again"}) {
 			t.Errorf("left: %q", left)
 		}
-		// Nothing of that second is lost on the guest: not the time, and not what its card had taken.
+		// The guest loses nothing of that second: neither the time nor what its NIC had received.
 		if b.m.clock != time.Second || !slices.Equal(b.m.injected, []string{"request"}) {
 			t.Errorf("its clock went on by %v, and it gets %q", b.m.clock, b.m.injected)
 		}
@@ -211,7 +211,7 @@ func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 	})
 }
 
-// Somebody else is given the guest while it is being loaded here. It does not begin to run.
+// The guest is assigned to another process while it is being loaded here. It does not start to run.
 func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
@@ -229,12 +229,12 @@ func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 	})
 }
 
-// A process has stood still for longer than others wait for it, and finds an old assignment when it wakes. Somebody else may have been
-// given the guest since: it asks before it begins.
+// A process has stalled for longer than others wait for it, and finds an old assignment when it wakes. The guest may
+// have been assigned to another process since, so it asks before it starts.
 func TestNothingBeginsAfterAStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
-		time.Sleep(time.Second) // nobody beats the gate
+		time.Sleep(time.Second) // the gate gets no heartbeat
 		a := gives(5, a1)
 		b.Handle(ipc.Message{Assignment: &a})
 		synctest.Wait()
@@ -275,14 +275,15 @@ func TestThePrimaryHearsWhatTheProcessHears(t *testing.T) {
 	})
 }
 
-// Raft permits a start, and the disk forbids it: its blocks are of different moments. Only an order that says so overrules that.
+// Raft permits a start, and the disk forbids it because its blocks are from different points in time. Only an explicit
+// request overrides that.
 func TestTornDisksDoNotStart(t *testing.T) {
 	for _, c := range []struct {
 		mark, accepted diskstate.State
 		starts         bool
 	}{
 		{diskstate.Current, "", true},
-		{diskstate.Outdated, "", false}, // the current copy, says Raft, is one with another marker
+		{diskstate.Outdated, "", false}, // according to Raft, the current copy has another marker
 		{diskstate.Outdated, diskstate.Outdated, true},
 		{diskstate.Inconsistent, "", false},
 		{diskstate.Inconsistent, diskstate.Outdated, false},
@@ -308,8 +309,8 @@ func TestTornDisksDoNotStart(t *testing.T) {
 	}
 }
 
-// A process has stood still after it was given the guest, and before the guest runs. Somebody else may have been given it since: it asks before
-// anything leaves.
+// A process has stalled after it was assigned the guest, and before the guest runs. The guest may have been assigned to
+// another process since, so it asks before it releases any output.
 func TestNothingLeavesAfterAStandstillAtTheBeginning(t *testing.T) {
 	for name, begin := range map[string]func(*replicaSide) error{
 		"a takeover": func(h *replicaSide) error {

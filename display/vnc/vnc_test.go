@@ -203,7 +203,7 @@ func TestPixelFormats(t *testing.T) {
 	}
 }
 
-// Viewers that don't tell where keys are have applied their own layout, whichever that is.
+// Viewers that don't send key positions have applied their own layout, whichever that is.
 func TestKeysByTheirMeaning(t *testing.T) {
 	const shift, altGr, capsLock = 0xffe1, 0xfe03, 0xffe5
 	shifted := event{Hold: display.LeftShift}

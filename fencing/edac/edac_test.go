@@ -44,7 +44,7 @@ func TestRead(t *testing.T) {
 	}
 	write(t, sys, map[string]string{
 		"mc0/ce_count": "15", "mc0/dimm0/dimm_ce_count": "13",
-		"mc1/ce_count": "2", "mc1/rank2/dimm_ce_count": "2", // somebody has reset them
+		"mc1/ce_count": "2", "mc1/rank2/dimm_ce_count": "2", // they have been reset
 		"mc2/ce_count": "99", "mc2/ue_count": "9", // a driver was loaded
 	})
 	is, err := Read(sys)

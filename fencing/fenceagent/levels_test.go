@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A machine with two power supplies is off only while both devices say so.
+// A host with two power supplies is off only while both devices report that.
 func TestTwoPowerSupplies(t *testing.T) {
 	m1, d1 := newMachine(t, "on")
 	m2, d2 := newMachine(t, "on")
@@ -31,7 +31,7 @@ func TestTwoPowerSupplies(t *testing.T) {
 		t.Errorf("off %t, %v; then %s and %s", off, err, m1.get("power"), m2.get("power"))
 	}
 	m2.set("deaf", "100")
-	d2.Timeout = 1 // it is asked once after each order
+	d2.Timeout = 1 // it is queried once after each command
 	if err := (Levels{{d1, d2}}).PowerOff(t.Context()); err == nil {
 		t.Error("off, though one device has done nothing")
 	}
@@ -62,7 +62,7 @@ func TestPowerOfWhoDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// Where the management board is dead with its machine, the power strip is asked.
+// If the BMC is dead along with its host, the power strip is tried.
 func TestTheNextLevelIsTried(t *testing.T) {
 	board, d1 := newMachine(t, "on")
 	strip, d2 := newMachine(t, "on")

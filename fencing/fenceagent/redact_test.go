@@ -14,7 +14,7 @@ import (
 	"unicode/utf16"
 )
 
-// encodings are ways in which programs repeat what they were told.
+// encodings are ways in which fence agents echo their input.
 var encodings = map[string]func(string) string{
 	"as it is":     func(s string) string { return s },
 	"upper case":   strings.ToUpper,
@@ -152,7 +152,7 @@ func TestShortSecrets(t *testing.T) {
 	}
 }
 
-// What the words' end cuts off is not left either, nor what is spread over the agent's two outputs.
+// A secret is also redacted if the end of the text cuts it off, or if it is spread over the agent's two outputs.
 func TestSecretsInPieces(t *testing.T) {
 	const secret = "open sesame/now"
 	d := Device{Path: "/usr/sbin/fence_x", Secrets: map[string]string{"password": secret}}

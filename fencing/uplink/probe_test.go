@@ -73,7 +73,8 @@ func dropped(t *testing.T, p *Probe, want ...Traffic) {
 	}
 }
 
-// The host keeps its address and its bridge the MTU, and hears nothing; the probe hears nothing of the network either.
+// The host keeps its address, its bridge keeps its MTU, and it receives nothing. Nor does the probe receive anything
+// from the network.
 func TestAProbeDisturbsNobody(t *testing.T) {
 	bridge := ownHost(t)
 	p := openProbe(t, bridge)
@@ -90,7 +91,7 @@ func TestAProbeDisturbsNobody(t *testing.T) {
 		}
 	}
 	dropped(t, p)
-	if n := heard() - before; n < 3 || n >= questions { // its own, and what the kernel says on each interface
+	if n := heard() - before; n < 3 || n >= questions { // its own, and what the kernel sends on each interface
 		t.Errorf("%d frames have reached the probe", n)
 	}
 	uplinktest.Must(t, p.Close())
@@ -112,7 +113,7 @@ func TestABridgeWithVLANs(t *testing.T) {
 	}
 }
 
-// What filters bridged frames on hosts, what is said of it, and that the remedy is one.
+// Checks what filters bridged frames on hosts, how that is reported, and that the remedy works.
 func TestFilters(t *testing.T) {
 	const routed, bridged = "net.bridge.bridge-nf-call-iptables is 1", "of nftables' table bridge"
 	hand := func(t *testing.T, setting, value string) {
@@ -222,7 +223,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// The spanning tree keeps a new port silent, and its setting says for how long.
+// The spanning tree keeps a new port silent, and its setting determines for how long.
 func TestSpanningTree(t *testing.T) {
 	bridge := ownHost(t)
 	silent := func(want time.Duration) {

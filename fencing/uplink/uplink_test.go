@@ -140,7 +140,7 @@ func TestABridgeAndItsGateway(t *testing.T) {
 			t.Errorf("%s answers: %v %v, expected %v", whose, got, err, want)
 		}
 	}
-	ask("10.9.0.1", true, 20*time.Second) // from nobody
+	ask("10.9.0.1", true, 20*time.Second) // from no address
 	ask("10.9.0.2", false, 50*time.Millisecond)
 	own, err := netlink.ParseAddr("10.9.0.7/24")
 	must(err)
@@ -156,7 +156,7 @@ func TestABridgeAndItsGateway(t *testing.T) {
 	cut("no carrier on eth0")
 }
 
-// What strangers send is no answer.
+// What other hosts send is not an answer.
 func TestAnswers(t *testing.T) {
 	whose := netip.MustParseAddr("10.9.0.1")
 	question := newARPRequest([]byte{2, 0, 0, 0, 0, 1}, whose, netip.MustParseAddr("10.9.0.7"))

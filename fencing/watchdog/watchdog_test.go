@@ -16,7 +16,7 @@ type fake struct {
 	noWrites bool
 	noMagic  bool
 	nowayout bool
-	refused  int // orders to stop, with nowayout
+	refused  int // commands to stop, with nowayout
 }
 
 func (f *fake) did(s string) { f.log = append(f.log, s) }
@@ -84,7 +84,7 @@ func (k *kennel) expect(t *testing.T, want string) {
 func TestALifeOfADog(t *testing.T) {
 	k := newKennel()
 	k.Turn("g", false, nil)
-	k.expect(t, "") // nobody needs it
+	k.expect(t, "") // it is not needed
 	k.Turn("g", true, k.word())
 	k.expect(t, "open")
 	k.now += 4 * time.Second
@@ -114,7 +114,7 @@ func TestItIsNotFedByTheDaemonAlone(t *testing.T) {
 		k.now += time.Minute
 		k.Turn("g", true, w)
 	}
-	k.expect(t, "") // the loop turns, and no data plane says anything
+	k.expect(t, "") // the loop runs, and no data plane reports anything
 	k.Turn("g", true, k.word())
 	k.expect(t, "feed")
 }

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Who waits while there is no file descriptor left is let in as soon as there is one, and the log is told once.
+// A client that waits while no file descriptor is left is accepted as soon as there is one, and the error is logged
+// once.
 func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

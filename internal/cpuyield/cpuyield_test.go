@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// crowd is a host on which others have to wait for a part of the time that somebody works.
+// crowd is a host on which other threads have to wait for a part of the time that one works.
 type crowd struct {
 	now, rested time.Duration
 	share       float64
@@ -59,7 +59,7 @@ func TestGiveWay(t *testing.T) {
 	}
 }
 
-// Who has waited once finds a processor soon the next time, too: the work goes on in short pieces for a while.
+// A thread that has waited once gets a CPU soon the next time, too: the work continues in short pieces for a while.
 func TestScarceForAWhile(t *testing.T) {
 	host := &crowd{}
 	w := host.worker(host)
@@ -93,10 +93,10 @@ func TestScarceForAWhile(t *testing.T) {
 	}
 }
 
-// Two threads that share a processor wait for each other.
+// Two threads that share a CPU wait for each other.
 func TestThread(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4)) // the threads are to wait for the host's processor, and not for one of Go's
-	runtime.LockOSThread()                          // for good: the thread is tied to a processor
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4)) // the threads must wait for the host's CPU, not for one of Go's Ps
+	runtime.LockOSThread()                          // never unlocked: the thread is pinned to a CPU
 	var own, one unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &own); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 // limit bounds waits for what must come about.
 const limit = 60 * time.Second
 
-// TestMain lets the test's binary be a program that logs and then ends in one way or another.
+// TestMain lets the test binary act as a process that logs and then exits in one of several ways.
 func TestMain(m *testing.M) {
 	if how := os.Getenv("LOGGING_TEST_END"); how != "" {
 		logAndEnd(how)
@@ -39,7 +39,7 @@ func logAndEnd(how string) {
 	switch how {
 	case "crash":
 		var nothing *zap.Logger
-		go nothing.Core() // a nil pointer, on a goroutine that nobody guards
+		go nothing.Core() // a nil pointer, on an unguarded goroutine
 		select {}
 	case "end":
 		_ = log.Sync()
@@ -50,8 +50,8 @@ func logAndEnd(how string) {
 	os.Exit(0)
 }
 
-// What is said last gets out, whatever the log is written to. A machine that is out of breath may write a line late, and lose it with the
-// crash; not time after time.
+// The last lines get out, whatever the log is written to. An overloaded host may write a line late and lose it in the
+// crash, but not repeatedly.
 func TestLastWords(t *testing.T) {
 	for _, how := range []string{"crash", "end"} {
 		for _, to := range []string{"pipe", "file"} {
@@ -98,8 +98,7 @@ func lastWords(t *testing.T, how, to string) string {
 	return out.String()
 }
 
-// Nobody reads, and the pipe, or the socket that leads to the journal, is full: a process that crashes or has done its work ends all the
-// same.
+// There is no reader, and the pipe or the journal's socket is full. A process that crashes or has finished still exits.
 func TestAnEndThatNobodyReads(t *testing.T) {
 	for _, how := range []string{"crash", "end"} {
 		for _, to := range []string{"pipe", "journal"} {
@@ -204,7 +203,7 @@ func (g *gate) Write(p []byte) (int, error) {
 	return g.text.Write(p)
 }
 
-// account says how many lines are there, and how many are said to be missing. The lines that are there are in order.
+// account returns how many lines are present, and how many are reported missing. Those present must be in order.
 func account(t *testing.T, text string) (there, missing int) {
 	t.Helper()
 	last := -1
@@ -255,7 +254,7 @@ func TestLinesThatNobodyReads(t *testing.T) {
 		t.Errorf("lost %d, %q", q.Lost(), q.Problem())
 	}
 	g.mu.Lock()
-	say(3000) // a thousand find room; each would wait for patience if only the first did not
+	say(3000) // a thousand fit; each of the rest would wait for the timeout, but only the first does
 	if lost := q.Lost(); lost < 1000 || lost > 2500 {
 		t.Errorf("%d lines of 3000 are lost", lost)
 	}

@@ -69,7 +69,7 @@ func TestWhatIsNotTheSame(t *testing.T) {
 	})
 }
 
-// Whatever a peer or a guest makes the log say, what is known of it is bounded.
+// Whatever a peer or a guest causes to be logged, the state kept about it is bounded.
 func TestMoreSeriesThanAreKnown(t *testing.T) {
 	thinned(t, func(log *zap.Logger, seen *observer.ObservedLogs) {
 		for i := range 20 * maxSeries {
@@ -85,7 +85,7 @@ func TestMoreSeriesThanAreKnown(t *testing.T) {
 	})
 }
 
-// The log's file keeps its newest lines, whole, also where it was opened by somebody who did not mean it to be read.
+// The log file keeps its newest lines intact, even if it was opened write-only.
 func TestBoundFile(t *testing.T) {
 	for name, flag := range map[string]int{"read and write": os.O_RDWR, "write only": os.O_WRONLY} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// What others say neither forges a line of the log nor acts on the terminal of whoever reads it.
+// Untrusted text neither forges a log line nor acts on the reader's terminal.
 func TestLinesStayLines(t *testing.T) {
 	const said = "a\nb\x1b[2J\u009b2J\u202eabc\x7f"
 	var out bytes.Buffer

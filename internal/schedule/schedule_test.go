@@ -44,7 +44,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// Whoever looks every ten minutes for a year does the thing once a day, whatever the clocks of the zone do.
+// A caller that polls every ten minutes for a year runs the job once a day, whatever the zone's clock changes.
 func TestOnceADay(t *testing.T) {
 	for _, zone := range []string{"Europe/Berlin", "America/New_York", "America/Santiago", "Australia/Lord_Howe"} {
 		for _, text := range []string{"daily 00:00", "daily 01:30", "daily 02:10"} {

@@ -41,7 +41,7 @@ func TestDirectIsAConnection(t *testing.T) {
 	})
 }
 
-// The primary tells a broken connection from a faulty replica by the kind of the error.
+// The primary distinguishes a broken connection from a faulty replica by the kind of error.
 func TestDirectFailsAsTheNetworkDoes(t *testing.T) {
 	near, far := directPair(t)
 	if err := errors.Join(far.SetLinger(0), far.Close()); err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// However many keys there are, each event is told or counted, and memory is bounded.
+// However many keys there are, each event is reported or counted, and memory is bounded.
 func TestDigestLeavesNothingOut(t *testing.T) {
 	d := NewDigest[int](New(0.1, 2, 100), New(1, 50, 1))
 	now, told, counted := start, 0, 0

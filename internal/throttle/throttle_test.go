@@ -44,7 +44,7 @@ func TestBurstAndRate(t *testing.T) {
 	}
 }
 
-// Who wants several gets them all when he was told, however often he has asked before.
+// A caller that wants several gets them all at the announced time, however often it asked before.
 func TestSeveralAtOnce(t *testing.T) {
 	l, now := New(0.1, 15, 10), start
 	for l.TakeN("a", 3, now) == 0 {

@@ -127,7 +127,7 @@ func TestProbes(t *testing.T) {
 	})
 }
 
-// A call that has taken too long says nothing of its link if this process stood still meanwhile.
+// A call that took too long implies nothing about its link if this process stalled meanwhile.
 func TestAStandstillSaysNothingOfACall(t *testing.T) {
 	for standstill, small := range map[time.Duration]bool{0: true, 8 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {

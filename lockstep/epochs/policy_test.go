@@ -141,7 +141,7 @@ func TestPolicy(t *testing.T) {
 // warm has output wait ten milliseconds for its epochs.
 func warm(p *Policy) { p.delay = 10 * time.Millisecond }
 
-// An epoch that nobody waits for ends by its age.
+// An epoch that no output waits for ends by its age.
 func TestAge(t *testing.T) {
 	protected := Facts{Replica: InSync, Gated: true}
 	filling := Facts{Replica: Syncing}

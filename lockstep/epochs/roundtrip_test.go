@@ -17,7 +17,7 @@ const (
 	lanTakes     = 100 * time.Microsecond // a reply to its client, and the client's next request to the guest
 	requestTakes = 20 * time.Microsecond  // of the guest's time
 	pauseTakes   = 100 * time.Microsecond
-	sendingTakes = 100 * time.Microsecond // to encode an epoch, and for the replica to look at it
+	sendingTakes = 100 * time.Microsecond // to encode an epoch, and for the replica to check it
 )
 
 // pair is a protected guest whose clients ask again as soon as they have been answered.

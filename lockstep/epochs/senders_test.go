@@ -55,7 +55,7 @@ func TestWhatComesOfAcknowledgements(t *testing.T) {
 	s := NewSenders(maphash.MakeSeed())
 	for round, want := range []Demand{Soon, AtOnce, AtOnce, AtOnce, Soon} {
 		epoch := raftstate.Epoch(10 * (round + 1))
-		s.Inbound(c.SendCoalesced(round+1), epoch-1) // the network card gathers as many as have come
+		s.Inbound(c.SendCoalesced(round+1), epoch-1) // the NIC coalesces all that have arrived
 		if got := s.Outbound(c.Acknowledgement(500), epoch); got != want {
 			t.Errorf("round %d, the beginning of a message: %d, not %d", round, got, want)
 		}
@@ -64,7 +64,7 @@ func TestWhatComesOfAcknowledgements(t *testing.T) {
 		}
 		gone := epoch
 		if round == 2 || round == 3 {
-			gone-- // more comes before it has left: that it happens once says little
+			gone-- // more arrives before it has left: a single occurrence means little
 		}
 		s.Inbound(c.Send(80), gone)
 		want = WithReply

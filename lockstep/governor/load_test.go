@@ -57,7 +57,8 @@ func TestALongRestIsShortened(t *testing.T) {
 	}
 }
 
-// More clients wait longer in either mode. Lockstep must not be judged by the checkpoints of fewer.
+// More clients wait longer in either mode. Lockstep must not be compared with checkpoints that were measured with fewer
+// clients.
 func TestLockstepReturnsIfCheckpointsAreSlowerStill(t *testing.T) {
 	for wait, want := range map[time.Duration]State{8 * checkpoint: Trial, 3 * checkpoint: Checkpoints} {
 		var g guest

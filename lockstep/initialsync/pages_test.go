@@ -26,7 +26,7 @@ func newTest(t *testing.T, pages int, disks ...Disk) (*Sync, *memory.RAM) {
 	return f, ram
 }
 
-// resident says how many pages of RAM the host keeps.
+// resident returns how many pages of RAM are resident on the host.
 func resident(t *testing.T, ram *memory.RAM) (n int) {
 	for from := 0; ; {
 		start, end, err := ram.Populated(from, ram.Pages())
@@ -65,7 +65,7 @@ func TestHoles(t *testing.T) {
 			t.Errorf("page %d is copied as %q", page.Index, page.Data[:6])
 		}
 	}
-	if n := resident(t, ram); n > 6 { // the test itself has looked at one more
+	if n := resident(t, ram); n > 6 { // the test itself has read one more
 		t.Errorf("the host keeps %d pages for the guest, which uses 4", n)
 	}
 }
@@ -113,8 +113,8 @@ func TestListsAscend(t *testing.T) {
 	}
 }
 
-// The guest writes to a page that was a hole when the copier last looked. The machine does not record that before it watches the page,
-// so the copy has to hold it.
+// The guest writes to a page that was a hole when the copier last checked. The machine does not record that before it
+// watches the page, so the copy has to include it.
 func TestHolesAreLookedAtAgain(t *testing.T) {
 	f, ram := newTest(t, 256)
 	f.watched = chunkPages

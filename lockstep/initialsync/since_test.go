@@ -14,7 +14,7 @@ type disk struct{}
 func (disk) ReadAt(p []byte, _ int64) (int, error) { clear(p); return len(p), nil }
 func (disk) Size() int64                           { return 16 * region }
 
-// record says that one region of the disk was written: the third.
+// record reports that one region of the disk was written: the third.
 type record struct{}
 
 func (record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A standstill of this process is a break between two looks that is longer than the silence limit. Nothing else changes since when it runs.
+// A stall of this process is a gap between two polls that is longer than the silence limit. Nothing else changes the
+// time since which it has been running.
 func TestAwake(t *testing.T) {
 	const ms = time.Millisecond
 	s := New(1, 100*ms)

@@ -134,7 +134,7 @@ func TestOnlyWhatBothHaveSentLeaves(t *testing.T) {
 	}
 }
 
-// Whatever a replica sends, an Agreement stays within its limit, and lets nothing leave before it has heard anything.
+// Whatever a replica sends, an Agreement stays within its limit, and releases nothing before it has received anything.
 func FuzzAgreement(f *testing.F) {
 	f.Add(wire{flags: syn}.frame(), wire{sequence: 1, flags: ack | fin, data: "ab"}.frame(), []byte{1, 3, 3, 0, 2})
 	f.Add(wire{v6: true, tagged: true, udp: true, data: "a"}.frame(), wire{flags: rst}.frame(), []byte{0, 2, 1, 3, 3})

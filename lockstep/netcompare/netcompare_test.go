@@ -14,7 +14,7 @@ import (
 
 var limits = Limits{Timeout: 10 * time.Second, Bytes: 1 << 12, Repeats: 1 << 12, Flows: 4}
 
-// wire is a frame between the guest's port 5432 and a client's 40000, unless it says otherwise.
+// wire is a frame between the guest's port 5432 and a client's 40000, unless specified otherwise.
 type wire struct {
 	in, udp, v6, tagged bool
 	here, farther       uint16
@@ -273,7 +273,8 @@ func TestStreamsCutAtRandom(t *testing.T) {
 	}
 }
 
-// Whatever guests and strangers send, the comparer stays within its limits, and two sides that send the same never differ.
+// Whatever guests and untrusted clients send, the comparer stays within its limits, and two sides that send the same
+// never differ.
 func FuzzComparer(f *testing.F) {
 	options := []byte{1, 1, optionSACK, 10, 0, 0, 0, 1, 0, 0, 0, 2}
 	f.Add(wire{flags: syn}.frame(), wire{sequence: 1, flags: psh | fin, data: "ab"}.frame(), wire{in: true, flags: ack, options: options}.frame(), []byte{0, 3, 8, 1, 4, 9})

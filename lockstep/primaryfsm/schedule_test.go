@@ -17,9 +17,9 @@ var (
 	schedules = flag.Int("schedules", 4000, "number of random schedules")
 )
 
-// TestSchedules drives the core through random schedules against the real Raft state, a small model of the rest of Raft, of a replica
-// and of a network that loses, delays, repeats and reorders. What must hold is checked against what
-// the model knows, never against what the core says of itself.
+// TestSchedules drives the core through random schedules against the real Raft state and a small model of the rest of
+// Raft, of a replica and of a network that loses, delays, repeats and reorders. Invariants are checked against the
+// model's state, never against what the core reports about itself.
 func TestSchedules(t *testing.T) {
 	if *seedFlag != 0 {
 		w := newWorld(*seedFlag)
@@ -106,8 +106,8 @@ type world struct {
 	promoted    bool
 	promotedAt  raftstate.Epoch
 	surrendered bool            // the promotion is a surrender's
-	told        raftstate.Term  // highest term that anybody told the primary
-	toldOther   bool            // and no assignment has said since that it goes on
+	told        raftstate.Term  // highest term reported to the primary
+	toldOther   bool            // and no assignment has since confirmed that it continues
 	finalTerm   raftstate.Term  // in which a final epoch was captured; the guest must stand still in it
 	gapIDs      map[string]bool // Confirms asked after the last gap or word
 	doubtOpen   bool
@@ -277,14 +277,14 @@ func (w *world) random() error {
 	return nil
 }
 
-// damage makes a page unreadable, or has somebody meet one.
+// damage makes a page unreadable, or simulates an access to such a page.
 func (w *world) damage() error {
 	page := uint32(w.rng.IntN(100))
 	ev := Damaged{Page: page, Dirty: w.dirty && w.maybe(6), Needed: !w.maybe(3)}
 	at, known := w.damaged[page]
 	switch {
 	case known:
-		ev.Dirty = at == 0 // nobody has written it since
+		ev.Dirty = at == 0 // not written since
 	case ev.Dirty:
 		w.damaged[page] = 0
 	case w.capturedN != 0:
@@ -520,7 +520,7 @@ func (w *world) apply(q raftstate.Command) raftstate.Verdict {
 	w.history = append(w.history, after)
 	w.logf("committed: %s %s -> term %d %s primary %s", q.Kind, q.ID, after.Term, after.Mode, after.Primary.Host)
 	if after.Primary == before.Primary || before.Replica != w.r.processID {
-		// Nobody new, or one that is dead: then both have failed, and the guest is lost whatever is done.
+		// No new primary, or a dead one: then both hosts have failed, and the guest is lost whatever is done.
 		return v
 	}
 	switch q.Kind {
@@ -532,7 +532,7 @@ func (w *world) apply(q raftstate.Command) raftstate.Verdict {
 	return v
 }
 
-// forcedStart is an operator's order to start the guest elsewhere, on his word that this host is off.
+// forcedStart simulates an operator who starts the guest elsewhere and asserts that this host is off.
 func (w *world) forcedStart() {
 	a := w.truth()
 	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
@@ -699,7 +699,7 @@ func (w *world) check() error {
 	return nil
 }
 
-// settle heals the network and lets Raft answer everything: nobody may be stuck.
+// settle heals the network and lets Raft answer every request: no process may be stuck.
 func (w *world) settle() error {
 	w.logf("--- healing")
 	for range healRounds {

@@ -102,7 +102,7 @@ func runScript(t *testing.T, script string) string {
 	return out.String()
 }
 
-// words are the arguments of a script line: key=value pairs and bare words.
+// scriptArgs holds the arguments of a script line: key=value pairs and bare words.
 type words struct {
 	keys map[string]string
 	bare []string

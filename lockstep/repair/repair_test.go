@@ -68,7 +68,7 @@ func TestPages(t *testing.T) {
 		t.Errorf("it is replaced with %q, and was damaged at %v", d.Copy, d.Since)
 	}
 	mended := p.Repairing(9)
-	p.GiveUp() // others, of whom nobody hears any more
+	p.GiveUp() // other pages, which are not reported again
 	select {
 	case <-mended:
 		t.Error("a page is mended before it has been replaced")
@@ -125,7 +125,7 @@ func TestLooks(t *testing.T) {
 	if len(kept) != 2 || kept[0].Offset != 200 || kept[0].Zeros != 100 || kept[1].Disk != 1 || l.Pending() {
 		t.Errorf("%+v", kept)
 	}
-	l.Add(0, 500, 10, nil, 2) // the second write may have grown after the look
+	l.Add(0, 500, 10, nil, 2) // the second write may have grown after the sample
 	if kept := l.Take(writes[:2]); len(kept) != 0 {
 		t.Errorf("%+v", kept)
 	}
@@ -208,7 +208,7 @@ func (f *file) Size() int64              { return f.size }
 func (f *file) Fixed() bool              { return f.fixed }
 func (f *file) NextData(off int64) int64 { return max(off, f.hole) }
 
-// Holes are passed over quickly, and disks that nobody writes at once.
+// Holes are skipped quickly, and disks that are never written are skipped at once.
 func TestDiskScrub(t *testing.T) {
 	s := DiskScrub{Disks: []initialsync.Disk{&file{size: 10 << 20, fixed: true}, &file{size: 100 << 20, hole: 90 << 20}}, Bytes: 4 << 20}
 	read := int64(0)

@@ -21,7 +21,7 @@ func (o *ones) ReadAt(p []byte, _ int64) (int, error) {
 	return len(p), nil
 }
 
-// pair is a fork of a memory and a disk. Both ends have room bytes.
+// pair makes a fork of a memory and a disk. Both ends have a capacity of spaceBytes.
 func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *store.Store, room int64) (*Origin, *Fork, *Disk) {
 	here, there := net.Pipe()
 	o := NewOrigin(ctx, there, memory, disks, room)
@@ -127,7 +127,7 @@ func TestTheEndOfADisk(t *testing.T) {
 
 func TestAForkThatWritesTooMuchEnds(t *testing.T) {
 	_, f, disk := pair(t.Context(), t, sized(unit), diskOf(t, 1<<20), 2*unit)
-	for range 3 { // the same place takes room once
+	for range 3 { // the same range uses space only once
 		if _, err := disk.WriteAt(make([]byte, 2*unit), 0); err != nil {
 			t.Fatal(err)
 		}

@@ -81,7 +81,7 @@ func TestEveryCutAndEveryWrongByteIsNoticed(t *testing.T) {
 	unusable := func(what string, at int, b []byte) {
 		t.Helper()
 		clear(got[:4*memory.PageSize])
-		// A compressed block can say the same in other words.
+		// A compressed block can encode the same data in different bytes.
 		if _, err := Read(bytes.NewReader(b), header.Identity, got, goOn); !errors.Is(err, ErrUnusable) && (err != nil || what != "wrong" || !bytes.Equal(got, ram.Bytes())) {
 			t.Fatalf("%s at byte %d of %d: %v", what, at, len(whole), err)
 		}

@@ -166,7 +166,8 @@ func equal(a, c *host) {
 	}
 }
 
-// What is copied ahead is not compared again, but for what was written since. Holes stay holes, and the copy can't be started from.
+// Pre-seeded data is not compared again, except for what was written since. Holes stay holes, and the copy can't be
+// started from.
 func TestOnlyWhatWasWrittenSinceIsLeft(t *testing.T) {
 	const size = 200*chunk + 512
 	a, c := newHost(t, size), newHost(t, size)
@@ -301,7 +302,7 @@ func TestADiskThatHasFailed(t *testing.T) {
 	}
 }
 
-// A third host without room says so at once, and has no base for what it lacks.
+// A third host without space reports that at once, and has no base for what it lacks.
 func TestNoRoom(t *testing.T) {
 	a, c := newHost(t, region), newHost(t, region)
 	a.write(0, 0, []byte("data"))

@@ -372,14 +372,14 @@ func (w *world) trouble() error {
 	case 6:
 		return w.give(TermReported{w.head().Term})
 	case 7:
-		if w.appliedB > 0 { // a daemon that came back tells an old assignment first
+		if w.appliedB > 0 { // a restarted daemon reports an old assignment first
 			return w.give(Applied{w.committed[w.r.IntN(w.appliedB)]})
 		}
 	}
 	return nil
 }
 
-// give lets B take an event, does what it says, and judges it.
+// give delivers an event to B, executes the resulting actions, and checks the outcome.
 func (w *world) give(e Event) error {
 	switch e := e.(type) {
 	case Applied:
@@ -490,7 +490,7 @@ func (w *world) appliedPrimaryB(a raftstate.Assignment) bool {
 	return false
 }
 
-// check judges: nothing that A let out may be missing in what B goes on from.
+// check verifies that nothing A released is missing from the state that B continues from.
 func (w *world) check() error {
 	if w.bActive != 0 && w.a.released > w.bFrom {
 		return fmt.Errorf("A released epoch %d, B goes on from %d", w.a.released, w.bFrom)

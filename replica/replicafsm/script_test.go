@@ -14,9 +14,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Each file in testdata is a story: commands, and under each what the core did. Rewrite a golden file
-// (go test ./replica/replicafsm -update) only when you understand why every changed line changed: these
-// lines are the takeover decisions.
+// Each file in testdata is a script: commands, and under each what the core did. Rewrite a golden file (go test
+// ./replica/replicafsm -update) only when you understand why every changed line changed: these lines are the failover
+// decisions.
 var update = flag.Bool("update", false, "rewrite testdata/*.txt; only when you understand the change")
 
 func TestScripts(t *testing.T) {

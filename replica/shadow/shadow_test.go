@@ -38,7 +38,7 @@ type replica struct {
 	settled chan struct{} // the store has written all that it was given; nil: it always has
 	refuses error         // to load a state
 
-	takes   func(checkpoint.Frame) bool // the stream has room for it at once; nil: never
+	takes   func(checkpoint.Frame) bool // whether the stream has space for it at once; nil: never
 	stalled chan struct{}               // the stream goes on; nil: it never waits
 
 	mu     sync.Mutex
@@ -132,7 +132,7 @@ func withReplica(t *testing.T, test func(*replica)) {
 	})
 }
 
-// order is for a run from the epoch ten times its number, which was captured a millisecond ago.
+// newRequest returns a request for a run from the epoch ten times its number, which was captured a millisecond ago.
 func (r *replica) order(id replicafsm.RunID, pages ...int) Request {
 	return Request{ID: id, Common: 10 * raftstate.Epoch(id), State: fmt.Append(nil, 10*id), Captured: r.cfg.Clock() - time.Millisecond, Pages: slices.Values(pages)}
 }

@@ -134,7 +134,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 	}
 }
 
-// What changes just before the moment of a backup is in it, also where there is nothing any more.
+// A change just before a backup's point in time is in the backup, even if it leaves no data.
 func TestBackupHasTheLastWrites(t *testing.T) {
 	cfg, to := twoDisks(t, diskBytes)
 	s := open(t, cfg)
@@ -200,7 +200,7 @@ func TestBackupsThatFail(t *testing.T) {
 	closed.Close()
 }
 
-// A write that hangs on one disk delays the other's for a moment at most. The backup tries again, but not for ever.
+// A write that hangs on one disk delays the other's only briefly. The backup retries, but not for ever.
 func TestBackupWhileAWriteHangs(t *testing.T) {
 	t.Parallel()
 	for _, recovers := range []bool{true, false} {

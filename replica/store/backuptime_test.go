@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// datedFile notes the time that it is told, and when it got its last data.
+// datedFile records the time that it is given, and when it got its last data.
 type datedFile struct {
 	File
 	asOf, lastData time.Time
@@ -20,7 +20,8 @@ func (f *datedFile) Data(data []byte, off int64) error {
 
 func (f *datedFile) AsOf(t time.Time) { f.asOf = t }
 
-// A replica has acknowledged an epoch that has not reached its disks. The backup has it, or is stopped while it waits. Its time is no later than its moment.
+// A replica has acknowledged an epoch that has not reached its disks. The backup includes it, or is stopped while it
+// waits. The backup's timestamp is no later than the point in time that it captures.
 func TestBackupOfDisksThatLag(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		cfg, to := twoDisks(t, diskBytes)

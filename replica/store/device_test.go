@@ -35,8 +35,8 @@ func refuse(t *testing.T, cfg Config, why string) {
 	}
 }
 
-// A copy on a block device is filled, taken over and found again as one in a file is. Its record of written regions holds for as long as nobody
-// else has written there.
+// A copy on a block device is synced, taken over and found again like one in a file. Its record of written regions is
+// valid as long as nothing else has written to the device.
 func TestLifeOfACopyOnADevice(t *testing.T) {
 	cfg := config(t.TempDir())
 	device := loopdev.New(t, 4<<20, 4096) // larger than the disk, with larger sectors

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// busyGuest writes around the moment that it chooses, and keeps what it overwrites afterwards.
+// busyGuest writes before and after a point in time that it chooses, and keeps what it overwrites afterwards.
 type busyGuest struct {
 	t    *testing.T
 	s    *Store

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// A disk fails as ordered, and is good again when its time is over or another order comes.
+// A disk fails as commanded, and recovers when the fault expires or another command arrives.
 func TestInject(t *testing.T) {
 	d := open(t, config(t.TempDir())).Disks()[0]
 	b := make([]byte, 8192)

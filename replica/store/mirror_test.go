@@ -156,9 +156,9 @@ func (m *mirror) epoch(e raftstate.Epoch, last bool) (writes []checkpoint.DiskWr
 	return writes
 }
 
-// TestMirror runs a guest's writes, discards and zeroed ranges, on several queues and over each other,
-// through the virtio disk, epochs, the journal and the peer's disk: the peer ends as the disk is, and after
-// a loss of power at any moment it is as of an epoch.
+// TestMirror runs a guest's writes, discards and zeroed ranges, overlapping and on several queues, through the virtio
+// disk, epochs, the journal and the peer's disk: the peer's disk ends up equal to the guest's, and after a loss of
+// power at any time it is as of an epoch.
 func TestMirror(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -22,7 +22,7 @@ func TestBackupHasWhatIsCommittedWhenItIsNear(t *testing.T) {
 	to[0] = File{f}
 	before := func() error {
 		busy := make(chan struct{})
-		s.w.submit(func() error { // the disk is slow until somebody waits behind the epoch
+		s.w.submit(func() error { // the disk is slow until a caller waits behind the epoch
 			close(busy)
 			for len(s.w.queue) < 2 && !over.Load() {
 				runtime.Gosched()

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
-// chunksOf are the chunks of which a replica sends digests, given what the primary says.
+// chunksOf returns the chunks for which a replica sends digests, given what the primary reports.
 func chunksOf(t *testing.T, s *Store, there *checkpoint.DiskChanges) (chunks []uint64) {
 	t.Helper()
 	last := false
@@ -106,8 +106,8 @@ func TestRejoin(t *testing.T) {
 	}
 }
 
-// A base says that neither host has to look at older writes again. So it is taken once they are durable, and not where they can't
-// be: a loss of power would bring back what was there before them.
+// A base means that neither host has to compare older writes again. So it is taken once they are durable, and not if
+// they can't be made durable: a loss of power would bring back the data from before them.
 func TestABaseIsOfDurableDisks(t *testing.T) {
 	id := checkpoint.BaseID{7}
 	for name, take := range map[string]func(*Store) bool{
@@ -149,7 +149,7 @@ func unwritable(t *testing.T, s *Store) {
 	}
 }
 
-// TestForeignHands: whoever changes a disk while no guest uses it makes its record worthless.
+// Any change to a disk while no guest uses it invalidates its record.
 func TestForeignHands(t *testing.T) {
 	for name, change := range map[string]func(path string) error{
 		"":                func(string) error { return nil },

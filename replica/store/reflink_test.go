@@ -79,7 +79,7 @@ func (r *reflinkRig) randomWrite(n int) checkpoint.DiskWrite {
 	return checkpoint.DiskWrite{Offset: rand.Int64N(r.disk.Size()-int64(n)) &^ 4095, Data: bytes.Repeat([]byte{byte(rand.Int())}, n)}
 }
 
-// frozenImage is a Frozen whose moment is followed by more writes.
+// frozenImage is a Frozen whose point in time is followed by more writes.
 type frozenImage struct {
 	image  []byte
 	freeze func() error

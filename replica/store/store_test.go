@@ -127,7 +127,7 @@ func TestLifeOfACopy(t *testing.T) {
 	}
 }
 
-// Every time as the primary has a marker of its own: the cluster looks for the one of the last.
+// Each term as the primary has its own marker: the cluster searches for that of the last.
 func TestMarkersFollowTheTerms(t *testing.T) {
 	cfg := config(t.TempDir())
 	s := open(t, cfg)

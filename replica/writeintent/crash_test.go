@@ -55,7 +55,7 @@ func openAt(dir string) (*Record, *os.File, *os.File, error) {
 	return Open(f, Config{Sizes: []int64{crashDisk}, RegionBytes: crashRegion, Now: now}), f, disk, nil
 }
 
-// live lets it happen. "base N" says that the record has base N.
+// live runs the scenario. The note "base N" means that the record has base N.
 func (s *story) live(dir string, note func(string)) error {
 	r, _, disk, err := openAt(dir)
 	if err != nil {

@@ -385,7 +385,7 @@ func (p *pair) switchover() error {
 	return p.replica().disk.Sync()
 }
 
-// fill makes the replica whole, or begins to. What the records say is equal has to be.
+// resync completes the replica, or begins to. Whatever the records show as equal must be equal.
 func (p *pair) fill(ends bool) error {
 	a, b := p.primary(), p.replica()
 	base, _ := b.r.Base()
@@ -433,7 +433,7 @@ func (p *pair) live() error {
 	return nil
 }
 
-// TestRejoinByRecord lets two hosts live through random histories of writes, crashes, takeovers and switchovers.
+// TestRejoinByRecord runs two hosts through random histories of writes, crashes, failovers and switchovers.
 func TestRejoinByRecord(t *testing.T) {
 	const histories = 150
 	byRecord, compared := 0, 0

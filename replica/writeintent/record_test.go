@@ -204,7 +204,7 @@ func TestDoubts(t *testing.T) {
 				return
 			}
 			b.none(baseA, tc.why)
-			// A doubt stays, whatever the next look finds.
+			// The record stays distrusted, whatever the next check finds.
 			b.cfg.LastWrite, b.cfg.DistrustReason = LastWrite{}, ""
 			b.open()
 			if b.regions(baseA, 0) != nil {
@@ -252,7 +252,7 @@ func TestFileFails(t *testing.T) {
 	b.want(baseB, 0, 0, 3)
 }
 
-// Whatever fails while a new base is made, what the file says is right or not believed.
+// Whatever fails while a new base is made, the file's content is either correct or distrusted.
 func TestCommitFails(t *testing.T) {
 	for at := range 12 {
 		for _, forever := range []bool{false, true} {

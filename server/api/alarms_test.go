@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// What a fence agent has said may hold a password: only operators read it, in the alarm and in the sentence.
+// A fence agent's output may contain a password: only operators can read it, in the alarm and in the summary sentence.
 func TestWhatAlarmsHide(t *testing.T) {
 	all := found(alarms.FenceFailed, clusterview.ClusterView{Hosts: map[string]peers.HostInfo{
 		"a": {Fencing: &console.Fencing{Reports: []hostinfo.FenceReport{{Host: "b", Stage: string(hostinfo.FenceFailed), Detail: "login admin:secret refused"}}}},

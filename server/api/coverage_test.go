@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A reader in another time zone says when the month begins and ends there. It stays that month.
+// A reader in another time zone specifies when the month begins and ends there. It stays that month.
 func TestTheReadersMonth(t *testing.T) {
 	now := time.Date(2026, 12, 22, 3, 0, 0, 0, time.UTC)
 	for question, want := range map[string]string{

@@ -68,7 +68,7 @@ type clientCall struct {
 	query           []string
 }
 
-// clientCalls calls every method of the client, with something in each argument, and tells by route what has arrived.
+// clientCalls calls every method of the client, with a value in each argument, and returns by route what has arrived.
 func clientCalls(t *testing.T) map[string][]clientCall {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)

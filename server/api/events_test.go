@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// Somebody has changed the event log. What else it has can still be looked at, and where it was changed.
+// The event log has been tampered with. The rest of it can still be viewed, as can the place of the change.
 func TestADamagedLogCanBeLookedAt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events")
 	log, err := audit.Open(path, "a")

@@ -32,8 +32,8 @@ func requests() map[string]func(*http.Request) (any, error) {
 
 func decode[T any](r *http.Request) (any, error) { return read[T](r) }
 
-// A user's request says that it is his, whatever it says; what can't be read is refused as such; what can is said
-// again in the same words.
+// A user's request is attributed to that user, whatever it claims. An unparsable request is refused as such, and a
+// parsable one survives a round trip unchanged.
 func FuzzRequest(f *testing.F) {
 	f.Add([]byte(`{"name":"g","spec":{"hosts":["a","b"],"kernel":"k","memory_bytes":4096,"cpus":1,"disks":[{"size_bytes":512}],"nets":[{"mac":"52:54:00:12:34:56","bridge":"lan"}]},"start":true}`))
 	f.Add([]byte(`{"host":"b","accept_loss":"all","hosts_off":["a"],"confirm":"g","operator":"root","wait_seconds":-1}`))
@@ -80,7 +80,7 @@ func FuzzRequest(f *testing.F) {
 			if twice, _ := json.Marshal(w); !bytes.Equal(again, twice) {
 				t.Fatalf("%s: %s, then %s", name, again, twice)
 			}
-			// What is looked at before anything is done must not fail in its own way.
+			// The validation that precedes any action must not itself fail.
 			switch q := v.(type) {
 			case console.CreateRequest:
 				_, _ = q.Spec.Validate(), raftstate.ValidGuestName(q.Name)
@@ -99,8 +99,8 @@ type from struct{ net.Conn }
 func (from) RemoteAddr() net.Addr    { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7} }
 func (from) Admit(string, bool) bool { return false }
 
-// FuzzStranger: whatever somebody without a token sends, he learns that the daemon lives, and nothing else, and nothing
-// is done.
+// FuzzUnauthenticated checks that whatever a client without a token sends, it learns only that the daemon is alive, and
+// nothing is done.
 func FuzzStranger(f *testing.F) {
 	token, _ := auth.NewToken(strings.Repeat("ab", 32), "jane", auth.Administrator, 0)
 	for _, s := range []string{

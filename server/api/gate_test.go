@@ -27,7 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// patience bounds what must come about; its length decides no verdict.
+// waitTimeout bounds the wait for what must happen; its length decides no test result.
 const patience = time.Minute
 
 // booth is an API whose answers are the names of its endpoints, open over TLS and at a Unix socket.
@@ -40,7 +40,7 @@ type booth struct {
 	gate   net.Listener
 	server *Server
 	close  func() error
-	fewer  chan struct{} // closed: somebody may do less than before
+	fewer  chan struct{} // closed when a user's permissions are reduced
 
 	mu       sync.Mutex
 	table    auth.Table
@@ -172,7 +172,7 @@ func (b *booth) later(d time.Duration) {
 
 func (b *booth) address() string { return b.gate.Addr().String() }
 
-// tls is how a program that is not ours connects.
+// tls returns the configuration with which a third-party client connects.
 func (b *booth) tls() *tls.Config {
 	return &tls.Config{RootCAs: b.pool, ServerName: "a", MinVersion: tls.VersionTLS12}
 }

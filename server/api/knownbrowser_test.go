@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A user's own browser is told from others behind its address, and from those of other users.
+// A user's own browser is distinguished from others behind its address, and from those of other users.
 func TestKnownBrowsers(t *testing.T) {
 	const site = "10.0.0.9"
 	k := newKnownBrowsers()

@@ -36,7 +36,7 @@ func TestWrongTokens(t *testing.T) {
 	if status, _ := b.ask(c, wrong.String(), "GET", "/api/v1/status", ""); status != http.StatusUnauthorized {
 		t.Errorf("after the time that was told: %d", status)
 	}
-	// However often somebody tries, the event log stays readable, and nothing is left out in silence.
+	// However often a client tries, the event log stays readable, and nothing is omitted silently.
 	for range 3 * recordBurst {
 		b.later(2 * time.Second)
 		b.ask(c, wrong.String(), "GET", "/api/v1/status", "")
@@ -58,7 +58,8 @@ func TestWrongTokens(t *testing.T) {
 	}
 }
 
-// A stranger who tries again and again, from many addresses as well, leaves room for what users are refused.
+// An unauthenticated client that keeps trying, even from many addresses, does not crowd out the records of users'
+// rejected requests.
 func TestRefusalsOfUsersAreRecorded(t *testing.T) {
 	b := openBooth(t)
 	jane := b.user("jane", auth.Viewer)
@@ -106,7 +107,7 @@ func TestRates(t *testing.T) {
 	if n := count(token, "/api/v1/status"); n != userBurst {
 		t.Errorf("a user asks %d times at once", n)
 	}
-	// The address has asked once more than was answered. Nobody needs a token to have used it up.
+	// The address has sent one request more than was answered. No token is needed to use up its limit.
 	if n := count("", "/livez"); n != addressBurst-userBurst-1 {
 		t.Errorf("an address asks %d times more", n)
 	}
@@ -114,7 +115,7 @@ func TestRates(t *testing.T) {
 	if n := count("", "/livez"); n != addressBurst {
 		t.Errorf("an address asks %d times at once", n)
 	}
-	// At the Unix socket nobody counts.
+	// Requests at the Unix socket are not counted.
 	for range addressBurst + 1 {
 		if status, text := b.askLocally("GET", "/api/v1/status", ""); status != http.StatusOK {
 			t.Fatal(status, text)
@@ -122,7 +123,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// One user has so much under way at once, and no more; what ends makes room.
+// One user has a limited number of requests in flight; one that ends frees a slot.
 func TestRequestsUnderWay(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Operator)
@@ -164,7 +165,8 @@ func TestRequestsUnderWay(t *testing.T) {
 	}
 }
 
-// connectionsOfOne and connectionsOfStrangers are what package console lets in: connections of a user, and those on which nobody has shown a token.
+// connectionsOfOne and connectionsUnauthenticated are the limits of package console: connections of one user, and those
+// on which no token has been shown.
 const connectionsOfOne, connectionsOfStrangers = 32, 128
 
 func TestConnectionsOfAUser(t *testing.T) {
@@ -181,7 +183,8 @@ func TestConnectionsOfAUser(t *testing.T) {
 	}
 }
 
-// Strangers who hold connections keep no user out, whether they say nothing or ask without a token.
+// Unauthenticated clients that hold connections keep no user out, whether they are silent or send requests without a
+// token.
 func TestStrangersKeepNobodyOut(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Viewer)
@@ -232,7 +235,7 @@ func TestSeconds(t *testing.T) {
 	}
 }
 
-// Who comes through the Unix socket says who he is, but he can't be a user.
+// A caller at the Unix socket states its own name, but can't pose as a user.
 func TestNobodyPlaysAUser(t *testing.T) {
 	b := openBooth(t)
 	if status, text := b.askLocally("POST", "/api/v1/users", `{"operator":"user:jane"}`); status != http.StatusBadRequest || !strings.Contains(text, "reserved for API users") {
@@ -248,7 +251,7 @@ func TestNobodyPlaysAUser(t *testing.T) {
 	}
 }
 
-// Pages that stay open are no requests under way: with many of them a user can still give orders.
+// Pages that stay open do not count as requests in flight: with many of them a user can still issue operations.
 func TestOpenPagesLeaveRoomForOrders(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Operator)

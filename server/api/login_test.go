@@ -57,8 +57,8 @@ func TestAttemptsAreLimited(t *testing.T) {
 	}
 }
 
-// After some wrong passwords the right one counts when the user was told to try again, even if he could not wait for it. Other names that were
-// refused at his address cost him nothing.
+// After some wrong passwords the right one is accepted at the announced retry time, even if the user tried again
+// earlier. Other names that were refused at the same address cost the user nothing.
 func TestTheNextAttemptIsWhenItWasTold(t *testing.T) {
 	for members := 1; members <= 7; members++ {
 		a, now := newAttempts(), time.Unix(1e9, 0)
@@ -122,7 +122,7 @@ func TestBrowsersAreLedToTheLogin(t *testing.T) {
 	}
 }
 
-// Whoever presses "Log out" leaves no cookie behind, whatever comes of his session.
+// Pressing "Log out" leaves no cookie behind, whatever happens to the session.
 func TestLoggingOutWhereTheSessionCannotEnd(t *testing.T) {
 	s := &Server{log: zap.NewNop(), guard: newGuard(nil, nil)}
 	for _, tc := range []struct {

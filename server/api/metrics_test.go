@@ -31,7 +31,7 @@ import (
 	blocks "github.com/pollux-ha/pollux/tests/manual/generated"
 )
 
-// crowd is a cluster in which a number of guests run on the member that answers. Each metric has something to say about it.
+// crowd is a cluster in which a number of guests run on the member that answers. Every metric has a value for it.
 func crowd(guests int) view {
 	percent := 25.0
 	v := view{&overview.View{ClusterView: &clusterview.ClusterView{}}, &console.ClusterStatus{

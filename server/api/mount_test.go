@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A program that asks for what the API does not have is told so in its own language, whether or not there are pages.
+// A client that requests a route that the API does not have gets an API error, whether or not there are pages.
 func TestUnknownRoutesAreNoPages(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Administrator)
@@ -33,7 +33,8 @@ func TestUnknownRoutesAreNoPages(t *testing.T) {
 	}
 }
 
-// A page that can't do with the whole of an answer hears so when it has asked, and not only while it is written.
+// A page that needs the whole answer learns that it is truncated when it makes the request, not only while the page is
+// written.
 func TestAPageLearnsThatAnAnswerBrokeOff(t *testing.T) {
 	s := &Server{guard: newGuard(nil, func(string, map[string]any) {})}
 	s.mux = s.handler([]endpoint{{pattern: "GET /api/v1/events/log", allow: readers, answer: func(*http.Request) (any, error) {

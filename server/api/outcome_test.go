@@ -25,8 +25,8 @@ func (b *booth) written() []audit.Event {
 	return all
 }
 
-// No route that may change something is forgotten: whether it goes well, is refused by its handler or is not for the caller's role, the event
-// log says who has asked for what, from where, and what has come of it.
+// Every route that may change something is audited: whether it succeeds, is refused by its handler or is not for the
+// caller's role, the event log records who requested what, from where, and the outcome.
 func TestEveryOrderHasAnOutcome(t *testing.T) {
 	b := openBooth(t)
 	tokens := map[string]string{"ada": b.user("ada", auth.Administrator), "vic": b.user("vic", auth.Viewer)}

@@ -17,8 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// A proxy may call the member by another name than the browser. The browser knows that the page is this member's, and where it does not say so, the
-// answer names the setting.
+// A proxy may use another name for the member than the browser does. The browser knows that the page is this member's,
+// and if it does not declare that, the response names the setting.
 func TestAProxyThatChangesTheHost(t *testing.T) {
 	ask := func(headers ...string) *http.Request {
 		r := httptest.NewRequest(http.MethodPost, "https://10.77.1.1:7702/login", nil)
@@ -41,7 +41,8 @@ func TestAProxyThatChangesTheHost(t *testing.T) {
 	}
 }
 
-// What the provider says is shown only to whoever has begun a login there: anybody can make a link with any words in it.
+// The provider's message is shown only to a user who has begun a login there: anyone can make a link with arbitrary
+// text in it.
 func TestALinkPutsNothingOnTheLoginPage(t *testing.T) {
 	s := &Server{log: zap.NewNop(), guard: newGuard(nil, func(string, map[string]any) {}), provider: sso.NewProvider(config.OIDC{}, nil)}
 	shows := func(pending *sso.Pending) string {
@@ -71,7 +72,7 @@ func TestALinkPutsNothingOnTheLoginPage(t *testing.T) {
 	}
 }
 
-// Behind one address there may be a whole site. What one person there gets wrong, or asks too often, keeps nobody else out.
+// A whole site may be behind one address. One user's failed or too frequent requests lock no other user out.
 func TestManyBehindOneAddress(t *testing.T) {
 	const site = "10.0.0.9"
 	a, now := newAttempts(), time.Unix(1e9, 0)

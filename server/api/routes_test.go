@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Who may ask what. Whoever adds an endpoint decides it here, too.
+// allowed lists the roles that may call each route. Every new endpoint needs an entry here.
 var allowed = map[string]string{
 	"GET /api/v1/status":                            "viewer auditor operator administrator",
 	"GET /api/v1/alarms":                            "viewer auditor operator administrator",
@@ -215,7 +215,8 @@ var turnedAway = []struct {
 	{"the Unix socket", 0, "", ""}, // is never turned away
 }
 
-// Every route, asked over TLS and at the Unix socket by every kind of caller. Who is let in is known by his own name, whatever he says.
+// Every route, requested over TLS and at the Unix socket by every kind of caller. An admitted caller is known by its
+// own name, whatever it claims.
 func TestRoutes(t *testing.T) {
 	b := openBooth(t)
 	wrong, _ := auth.NewToken(b.id.CAFingerprint(), "viewer", auth.Administrator, 0)
@@ -309,7 +310,7 @@ func TestTheTableFitsTheRoutes(t *testing.T) {
 				t.Errorf("%s: there is no role %q", e.pattern, r)
 			}
 		}
-		// Nobody who only looks may change anything. An auditor may say that he has looked, and have it recorded that he takes an archive.
+		// Read-only roles may change nothing. An auditor may record a review, and the download of an archive.
 		auditor := slices.Contains(e.allow, auth.Auditor) && e.pattern != "POST /api/v1/reviews" && e.pattern != "POST /api/v1/seals/archive"
 		if !strings.HasPrefix(e.pattern, "GET ") && e.pattern != "/" && !ownSession[e.pattern] && (slices.Contains(e.allow, auth.Viewer) || auditor) {
 			t.Errorf("%s changes something, and is for %v", e.pattern, e.allow)
@@ -322,7 +323,8 @@ func TestTheTableFitsTheRoutes(t *testing.T) {
 	}
 }
 
-// ways are how often each file lets anybody in: the table, and what a machine without a place in its cluster says at its Unix socket.
+// ways counts the entry points in each file: the table, and what a machine that is not a cluster member serves at its
+// Unix socket.
 var ways = map[string]int{"routes.go": 1, "../../console/apart.go": 3}
 
 // There is no way into this package's answers but through the table.

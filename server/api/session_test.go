@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// judge is what the booth's member knows of sessions: users who have begun them with their tokens.
+// sessionVerifier returns what the booth's member knows of sessions: users who have begun them with their tokens.
 func (b *booth) judge() sessions.Verifier {
 	return sessions.Verifier{
 		Open: b.id.Open,
@@ -156,7 +156,7 @@ func TestSessionsEnd(t *testing.T) {
 		}
 		b.later(20 * time.Minute)
 	}
-	// Ended, it is refused, and counts as nobody's attempt.
+	// Once ended, it is refused, and does not count as any user's attempt.
 	s = b.session(token)
 	b.mu.Lock()
 	b.ended = map[string]bool{s.ID: true}
@@ -210,7 +210,7 @@ func TestPagesAskAsTheirReader(t *testing.T) {
 	}
 }
 
-// The page of a member that has died goes on at another one, for whoever was logged in.
+// The page of a member that has died continues at another one, for the user who was logged in.
 func TestHandover(t *testing.T) {
 	b := openBooth(t)
 	s := b.session(b.user("jane", auth.Operator))

@@ -21,7 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/server/overview"
 )
 
-// What is made of the members' answers at each look at a cluster with 1,000 guests, half of which have an alarm.
+// BenchmarkPoll measures the processing of the members' answers at each poll of a cluster with 1,000 guests, half of
+// which have an alarm.
 func BenchmarkLook(b *testing.B) {
 	hosts := map[string]peers.HostInfo{}
 	var all []raftstate.Assignment

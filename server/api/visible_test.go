@@ -14,8 +14,9 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// seen are the texts in what can be looked at, by type and field, and who of those that may ask at all gets them. Whoever adds one decides
-// it here: may it hold a password, in whatever way? A field for operators has the tag `see:"operator"`.
+// seen lists the text fields of everything that can be read, by type and field, and which of the authorized callers get
+// them. Every new one needs an entry here: can it hold a password in any way? A field for operators has the tag
+// `see:"operator"`.
 var seen = map[string]string{
 	"everybody": `
 		tasks.Stop: Effect Role
@@ -175,7 +176,7 @@ var seen = map[string]string{
 		hostinfo.FenceReport: Detail`,
 }
 
-// looks are the answers to all GET requests of users, empty.
+// getResponses are the answers to all GET requests of users, empty.
 var looks = map[string]any{
 	"GET /api/v1/receivers":       []console.Receiver{},
 	"GET /api/v1/seals":           console.Seals{},
@@ -194,7 +195,7 @@ var looks = map[string]any{
 	"GET /api/v1/members/{name}/support": console.Support{},
 
 	"GET /api/v1/guests/{name}/screen":     console.ScreenPicture{},
-	"GET /api/v1/guests/{name}/screenshot": struct{}{}, // a picture
+	"GET /api/v1/guests/{name}/screenshot": struct{}{}, // an image
 
 	"GET /api/v1/status":                console.ClusterStatus{},
 	"GET /api/v1/alarms":                []alarms.Alarm{},
@@ -218,7 +219,7 @@ var looks = map[string]any{
 	"GET /api/v1/session/handover":      console.Handover{},
 	"GET /api/v1/sessions":              []console.UserSession{},
 	"GET /api/v1/openapi.json":          struct{}{}, // the same in every cluster
-	"GET /readyz":                       struct{}{}, // it says yes
+	"GET /readyz":                       struct{}{}, // it only confirms readiness
 
 	"GET /api/v1/guests/{name}/timeline":  &console.Timeline{},
 	"GET /api/v1/guests/{name}/evidence":  &console.Evidence{},
@@ -231,7 +232,7 @@ var looks = map[string]any{
 	"GET /metrics":                             struct{}{}, // numbers, and names that everybody reads in the status
 }
 
-// fill puts a text of its own into every text of a type, and tells where.
+// fillStrings puts a unique text into every string of a type, and records where.
 func fill(v reflect.Value, at string, depth int, texts map[string]bool) {
 	switch v.Kind() {
 	case reflect.String:

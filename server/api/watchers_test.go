@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// A page that stays open ends with what its user may do. An order that has begun does not.
+// A page that stays open ends with its user's permissions. An operation that has begun does not.
 func TestOpenPagesEndWithTheirUser(t *testing.T) {
 	b := openBooth(t)
 	opened, finish, ended := make(chan struct{}), make(chan struct{}), make(chan string, 3)

@@ -25,7 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/deliver"
 )
 
-// hall is a cluster as its desks see it: one document store, some alarms, and what has arrived at receivers.
+// hall is a cluster as its dispatchers see it: one document store, some alarms, and what has arrived at receivers.
 type hall struct {
 	mu        sync.Mutex
 	table     docstore.Table
@@ -149,7 +149,7 @@ func (h *hall) notifier(member string) *Notifier {
 	})
 }
 
-// begin runs the desks of all members. The function that it returns ends one.
+// begin runs the dispatchers of all members. The function that it returns ends one.
 func (h *hall) begin(t *testing.T) (end func(member string)) {
 	stops := map[string]func(){}
 	for _, m := range all {
@@ -220,7 +220,7 @@ func (h *hall) expect(t *testing.T, what string, want ...string) {
 	}
 }
 
-// One member sends, another one goes on when it is lost or reaches nobody, and nothing is told twice or forgotten.
+// One member sends, another takes over when it is lost or reaches no receiver, and nothing is sent twice or dropped.
 func TestOneTells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -253,7 +253,7 @@ func TestOneTells(t *testing.T) {
 	})
 }
 
-// While a message of one member is under way, another one tells more. Its end is told as well.
+// While a message of one member is in flight, another one reports a further alarm. Its end is reported as well.
 func TestOneTellsMoreMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -279,7 +279,7 @@ func TestOneTellsMoreMeanwhile(t *testing.T) {
 	})
 }
 
-// Without a majority members go on telling, and afterwards they agree on what was told.
+// Without a majority members keep notifying, and afterwards they agree on what was sent.
 func TestWithoutAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -291,7 +291,7 @@ func TestWithoutAMajority(t *testing.T) {
 		h.set(func() { h.cut["a"], h.cut["b"], h.cut["w"] = true, true, true })
 		h.raise("no-majority")
 		time.Sleep(10 * time.Minute)
-		// Each has waited for its turn, and has not heard of the others. That is better than silence.
+		// Each has waited for its turn, and has not learned of the others' messages. That is better than silence.
 		if got := h.got(); len(got) == 0 || got[0] != "w night new:no-majority" || len(got) > len(all) {
 			t.Errorf("arrived: %q", got)
 		}
@@ -306,7 +306,8 @@ func TestWithoutAMajority(t *testing.T) {
 	})
 }
 
-// A receiver that nobody reaches is an alarm, which is told to the others. It is tried again, less and less often, and misses nothing.
+// A receiver that no member reaches raises an alarm, which is sent to the other receivers. It is retried with backoff,
+// and misses nothing.
 func TestNobodyReachesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -346,7 +347,7 @@ func TestNobodyReachesIt(t *testing.T) {
 	})
 }
 
-// Programs hear of each alarm at once, and the document store still changes at most once a minute.
+// Automated receivers are notified of each alarm at once, and the document store still changes at most once a minute.
 func TestProgramsAndTheBoard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -379,7 +380,7 @@ func TestProgramsAndTheBoard(t *testing.T) {
 	})
 }
 
-// Who is changed is told anew, and who is removed hears nothing.
+// A changed receiver is notified again, and a removed one gets nothing.
 func TestReceiversChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -411,7 +412,8 @@ func TestReceiversChange(t *testing.T) {
 	})
 }
 
-// Each part may be as long as it is, and all together have no room in the document store. That is said before the order is noted.
+// Each part is within its own limit, but together they do not fit in the document store. That is reported before the
+// operation is logged.
 func TestAReceiverThatIsTooLong(t *testing.T) {
 	r := alert.Receiver{Settings: alert.Settings{Name: "chat", Kind: alert.Webhook, Format: alert.Template, Template: `{"text":"` + strings.Repeat("<", 4000) + `"}`}, Secrets: alert.Secrets{URL: "https://chat.example/x"}}
 	r.SetDefaults()
@@ -425,7 +427,8 @@ func TestAReceiverThatIsTooLong(t *testing.T) {
 	}
 }
 
-// office is a mail server outside of a test's time. refuse says what it answers to an address; empty: it takes the mail.
+// office is a mail server that runs outside of a test's simulated time. refuse returns its reply for an address; empty:
+// it accepts the mail.
 type office struct {
 	net.Listener
 	refuse func(address string) string
@@ -475,7 +478,7 @@ func (o *office) talk(c net.Conn) {
 	}
 }
 
-// tell has a receiver with these addresses at the office told of an alarm.
+// notifyOfAlarm sends an alarm to a receiver with these addresses at the office.
 func (o *office) tell(t *testing.T, h *hall, to ...string) {
 	t.Helper()
 	h.begin(t)
@@ -490,8 +493,8 @@ func (o *office) tell(t *testing.T, h *hall, to ...string) {
 	h.raise("x")
 }
 
-// A mail server puts one of its addresses off for a while. The others are told once, that one as soon as the server takes its mail, and somebody
-// hears that another one is refused.
+// A mail server defers one of its addresses for a while. The others are notified once, and that one as soon as the
+// server accepts its mail. That another address is rejected is reported.
 func TestAnAddressIsToldLater(t *testing.T) {
 	tries := 0
 	o := openOffice(t, func(address string) string {
@@ -518,7 +521,7 @@ func TestAnAddressIsToldLater(t *testing.T) {
 	})
 }
 
-// A server that has put somebody off, and then ends, is not asked again and again for him.
+// A server that has deferred an address and then goes away is not retried again and again for it.
 func TestAServerEndsMeanwhile(t *testing.T) {
 	o := openOffice(t, func(address string) string { return map[string]string{"bob": "451 4.7.1 come back later"}[address] })
 	synctest.Test(t, func(t *testing.T) {

@@ -37,8 +37,9 @@ func TestAnAcknowledgementOfWhatCouldWait(t *testing.T) {
 	}
 }
 
-// A guest that ends with its host raises an alarm that can wait. Who has said once that it needs no second host is not asked again, whether it is stopped
-// for a while or not. With a second host, or without the guest, that is over.
+// A guest that would end with its host raises a non-urgent alarm. Once a user has acknowledged that it needs no second
+// host, the alarm does not return, even if the guest is stopped for a while. The acknowledgement ends with a second
+// host, or with the guest.
 func TestGuestsWithoutASecondHost(t *testing.T) {
 	guest := func(hosts ...string) *raftstate.Assignment {
 		return &raftstate.Assignment{Guest: "lab", Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: hosts}}

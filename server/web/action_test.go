@@ -106,7 +106,7 @@ func TestAnObjectiveStaysAsItIs(t *testing.T) {
 	}
 }
 
-// A refusal says what the API has said, and nobody believes that something was done.
+// A rejection shows the API's message, and does not suggest that anything was done.
 func TestRefusedOrder(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	site.Refuse = console.Errorf(console.CodeUnprotected, "the guest is not protected: run `pollux guest protect pacs`")
@@ -130,10 +130,10 @@ func TestWhatWaitsIsShownAndStays(t *testing.T) {
 	}
 }
 
-// crashed is a guest that stands still, so that its memory can be looked at.
+// crashed is a guest that is paused, so that its memory can be inspected.
 var crashed = invented.M{"name": "crashed", "state": "solo", "primary": "a", "processes": []invented.M{{"host": "a", "status": invented.M{"role": "primary", "kept": "panic"}}}}
 
-// A page offers what can be done now. What would be refused, or is untrue of a guest that nobody runs, is not there.
+// A page offers what can be done now. It omits what would be refused, or is untrue of a guest that is not running.
 func TestOrdersFitTheGuest(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).
 		Set("/guests/lost", invented.M{"name": "lost", "state": "down", "primary": "a"}).
@@ -160,7 +160,7 @@ func TestOrdersFitTheGuest(t *testing.T) {
 	}
 }
 
-// The question whether a takeover would succeed has an answer before the reasons.
+// Whether a failover would succeed is answered before the reasons.
 func TestATakeoverIsAnswered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/waits", invented.M{"name": "waits", "state": "starting", "reasons": []invented.M{{"text": "a has no bridge"}}})
 	for guest, want := range map[string]string{"ehr-web": "Yes.", "ris": "No.", "pacs": "No.", "reports": "The guest is not running.", "waits": "The guest is not running."} {
@@ -171,7 +171,7 @@ func TestATakeoverIsAnswered(t *testing.T) {
 	}
 }
 
-// A setting of 0 is told as what it means: 0 minutes without protection would be a promise.
+// A setting of 0 is shown as what it means: 0 minutes without protection would be a promise.
 func TestSettingsAreToldAsTheyAre(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
 	for _, want := range []string{"not set (no objective)", "not set (the host&#39;s default)", "throttle", "not set", "a, b"} {
@@ -184,7 +184,7 @@ func TestSettingsAreToldAsTheyAre(t *testing.T) {
 // drives is a guest with two CD drives.
 var drives = invented.M{"name": "drives", "state": "protected", "primary": "a", "replica": "b", "spec": invented.M{"cdrom": invented.M{"drive": true, "bus": "sata"}}}
 
-// Every order of the command line about a guest has a button.
+// Every guest operation of the command line has a button.
 func TestEveryOrderIsOffered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting",
 		"assignment": invented.M{"spec": invented.M{"disks": []invented.M{{}, {}}, "nets": []invented.M{{}, {}}, "hosts": []string{"a"}}}})

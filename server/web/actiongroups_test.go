@@ -22,7 +22,7 @@ func TestOrdersAreShelvedByGroup(t *testing.T) {
 	}
 }
 
-// What people look for at night is there without a click, and says what it does.
+// What users need in an emergency is visible without a click, and labelled with what it does.
 func TestButtonsSayWhatTheyDo(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
 	_, page, _ = strings.Cut(page, `<h2 id="do">`)
@@ -36,7 +36,7 @@ func TestButtonsSayWhatTheyDo(t *testing.T) {
 	}
 }
 
-// A guest that says nothing on its serial console leads to where it may be seen, before all else.
+// For a guest that prints nothing on its serial console, the page first of all links to its screen.
 func TestASilentGuestLeadsToItsScreen(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/pacs", invented.WithScreen("pacs"))
 	for guest, want := range map[string]string{"pacs": `/guests/pacs/console">Open screen`, "ris": `/guests/ris/console">Open serial console`} {

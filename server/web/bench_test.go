@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-// BenchmarkOverview makes the overview of a cluster with 1,000 guests, from the API's answers on: what each open page costs a member in a
-// second beside those answers, and what a browser has to take for its first look.
+// BenchmarkOverview renders the overview of a cluster with 1,000 guests from the API's answers: what each open page
+// costs a member per second beyond those answers, and what a browser has to load for its first view.
 func BenchmarkOverview(b *testing.B) {
 	w := New(invented.Many(1000), nil)
 	size := 0

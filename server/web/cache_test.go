@@ -119,7 +119,7 @@ func TestAPageDoesNotWaitForThePast(t *testing.T) {
 	})
 }
 
-// Members write down a moment after a change what has happened: a page that was too early for it has it soon.
+// Members record a change shortly after it happens: a page that was rendered too early shows it soon afterwards.
 func TestAPageTellsOfTheLastChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site := invented.Calm().WithPast(time.Now())

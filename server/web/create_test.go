@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-// The form proposes a guest that the hosts have room for, and sends what it shows.
+// The form proposes a guest that the hosts have capacity for, and sends what it shows.
 func TestAGuestIsCreated(t *testing.T) {
 	site := invented.Calm()
 	w := New(site, nil)
@@ -71,7 +71,7 @@ func TestAWindowsGuestIsCreated(t *testing.T) {
 	}
 }
 
-// What a guest will lack although it is created is told before people look at it.
+// Warnings about a newly created guest are shown before the user goes on to view it.
 func TestAGuestIsCreatedWithWarnings(t *testing.T) {
 	site := invented.Calm().Set("/guests", invented.M{"warnings": []string{"b: this host has no bridge <lan>"}})
 	a := post(New(site, nil), "/create", url.Values{"name": {"ehr"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "net": {"lan"}, "mac": {""}, "host": {"a"}, "copy": {"b"}, "boot": {"disk"}})

@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-// An event is a sentence, and all that it holds is behind a click. Events that were summed up tell when they happened, which is not when they
-// were written down.
+// An event is shown as a sentence, with its details behind a click. Aggregated events show when they happened, which is
+// not when they were recorded.
 func TestEventsAreRead(t *testing.T) {
 	for _, c := range []struct {
 		kind   string
@@ -31,7 +31,8 @@ func TestEventsAreRead(t *testing.T) {
 	}
 }
 
-// A filter that names no guest is told apart from a guest to which nothing has happened, and both from a machine that does not answer.
+// A filter that names no guest is distinguished from a guest without events, and both from a machine that does not
+// answer.
 func TestEventsThatAreNotThere(t *testing.T) {
 	const nothing = "No matching events on any member"
 	for _, c := range []struct {

@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-// given are the orders of the API that pages give: what has to be posted for each, and what offers it on which page.
+// given are the API operations that pages issue: what has to be posted for each, and what offers it on which page.
 var given = map[string]struct {
 	post    string
 	fields  url.Values
@@ -160,7 +160,8 @@ func doneTo(guest, order string, fields url.Values) (g struct {
 	return g
 }
 
-// Whoever adds an order to the API decides here which page gives it, or why none does. Only those are offered it who may give it.
+// Every new API operation needs an entry here: which page issues it, or why none does. It is offered only to roles that
+// may issue it.
 func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 	all := slices.DeleteFunc(api.Routes(), func(o openapi.Operation) bool { return strings.HasPrefix(o.Pattern, "GET ") || len(o.Roles) == 0 })
 	if len(all) < 40 {

@@ -71,7 +71,7 @@ func TestAReceiverIsChanged(t *testing.T) {
 	}
 }
 
-// A new receiver has the hours of this site unless somebody says otherwise, and what is secret is in no page.
+// A new receiver has the hours of this site unless the user sets others, and no page contains a secret.
 func TestANewReceiver(t *testing.T) {
 	t.Setenv("TZ", "Europe/Berlin")
 	site := invented.Night().WithPast(time.Now())

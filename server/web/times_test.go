@@ -29,7 +29,7 @@ func TestMomentsInSentences(t *testing.T) {
 	}
 }
 
-// Who looks in winter for an event of the summer means the time that his clock showed then.
+// A user who searches in winter for a summer event means the time that their clock showed then.
 func TestEventsAreSelectedByTheReadersClock(t *testing.T) {
 	for tz, want := range map[string]string{"Europe/Berlin": "2026-07-01T10:00:00Z", "": "2026-07-01T11:00:00Z", "../Nowhere": "2026-07-01T11:00:00Z"} {
 		if ask, err := historyParams(url.Values{"since": {"2026-07-01T12:00"}, "zone": {"-60"}, "tz": {tz}}); err != nil || ask.Get("since") != want {

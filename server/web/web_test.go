@@ -53,7 +53,7 @@ func TestFirstLineIsTheAnswer(t *testing.T) {
 	}
 }
 
-// hear reads the next message of an open page.
+// readUpdate reads the next message of an open page.
 func hear(t *testing.T, r *bufio.Reader) (n pageUpdate) {
 	t.Helper()
 	for {
@@ -85,7 +85,7 @@ func TestAnOpenPageHearsWhatHasChanged(t *testing.T) {
 	}
 	defer r.Body.Close()
 	in := bufio.NewReader(r.Body)
-	// Nothing is said until something happens: the first message tells of that.
+	// Nothing is sent until something happens, so the first message reports that.
 	night := invented.Night()
 	for _, path := range []string{"/status", "/readiness", "/alarms"} {
 		var doc any
@@ -198,7 +198,8 @@ func TestAnEmptyConsoleSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// An open console has its text from its own stream. The page around it does not ask for all of it again and again, and nobody keeps it.
+// An open console gets its text from its own stream. The page around it does not request all of it repeatedly, and it
+// is not cached.
 func TestAConsoleIsReadOnce(t *testing.T) {
 	site := &slow{Site: invented.Calm().WithPast(time.Now()), path: fmt.Sprintf("/api/v1/guests/ris/console?bytes=%d", consolePageBytes)}
 	w := New(site, nil)
@@ -225,7 +226,8 @@ func TestScreen(t *testing.T) {
 	}
 }
 
-// A machine in the overview shows its fullest file system. Disks of today have more bytes than two of them multiplied have room for.
+// A machine in the overview shows its fullest file system. Today's disks are so large that the product of two sizes
+// overflows.
 func TestTheFullestDiskIsShown(t *testing.T) {
 	site := invented.Calm().Set("/status", invented.M{"host": "a", "members": []invented.M{{"name": "a", "role": "host", "state": "alive", "file_systems": []invented.M{
 		{"path": "/var/lib/pollux", "total_bytes": uint64(252) << 30, "free_bytes": uint64(74) << 30}, {"path": "/run/pollux", "total_bytes": uint64(12) << 30, "free_bytes": uint64(12) << 30},
@@ -264,7 +266,8 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 	})
 }
 
-// Once a host is lost, no page says that its loss would do no harm, or that a guest runs there which has ended with it.
+// Once a host is lost, no page claims that its loss would do no harm, or that a guest that has ended with it runs
+// there.
 func TestALostHost(t *testing.T) {
 	hosts := []judge.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
 	alone := raftstate.Assignment{Guest: "alone", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a"}}}
@@ -302,7 +305,8 @@ func TestCapital(t *testing.T) {
 	}
 }
 
-// Green means that any one machine may fail, and every guest goes on. The overview and the wall say so, as the cluster judges it.
+// Green means that any one machine may fail and every guest continues. The overview and the wall show that as the
+// cluster evaluates it.
 func TestGreenIsForEveryGuest(t *testing.T) {
 	hosts := []judge.Member{{Name: "a", Host: true, Voter: true, Responding: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
 	guest := func(name, state, on string, of ...string) judge.GuestFacts {

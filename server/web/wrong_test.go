@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-// refusing answers questions, and refuses all orders.
+// refusing answers queries, and refuses all operations.
 type refusing struct{ *invented.Site }
 
 const refusal = "the cluster <b>says</b> no"
@@ -25,7 +25,7 @@ func (s refusing) Ask(r *http.Request, method, path string, body, into any) erro
 	return s.Site.Ask(r, method, path, body, into)
 }
 
-// Whatever is wrong with a form, its answer says so, and not that a page can't be made.
+// Whatever is wrong with a form, the response reports that, and not that a page can't be rendered.
 func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 	for order, g := range given {
 		for what, fields := range map[string]url.Values{"as it should be": g.fields, "empty": {}, "nonsense": nonsense(g.fields)} {

@@ -57,7 +57,7 @@ func TestWhatADeviceIsKnownBy(t *testing.T) {
 	}
 }
 
-// A newer kernel tells more of a device. A copy that was made under an older one is found all the same.
+// A newer kernel reports more about a device. A copy that was made under an older one is still found.
 func TestTheSameDeviceUnderANewerKernel(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk0.raw")
 	if err := os.Symlink("/dev/md/ehr", path); err != nil {
@@ -124,7 +124,7 @@ func TestWhoUsesADevice(t *testing.T) {
 	}
 }
 
-// What the kernel counts tells whether anybody has written to a device.
+// The kernel's counters show whether a device has been written to.
 func TestCount(t *testing.T) {
 	path := loopdev.New(t, 1<<20, 512)
 	d, err := Find(path)

@@ -126,7 +126,7 @@ func TestNoFiles(t *testing.T) {
 	}
 }
 
-// The file that was judged is the one that is read, also where its name leads elsewhere by then.
+// The file that was checked is the one that is read, even if its name resolves to another by then.
 func TestAFileThatIsExchanged(t *testing.T) {
 	_, at := host(t, "images/vmlinuz", "secret", "images/link -> /secret")
 	if err := os.Chmod(at("secret"), 0o600); err != nil {
@@ -204,7 +204,7 @@ func TestWhereDumpsGo(t *testing.T) {
 	}
 }
 
-// Only the names are judged here: nothing is made.
+// Only the names are checked here: nothing is created.
 func TestDumpsStayOutOfTheSystem(t *testing.T) {
 	for path, want := range map[string]error{
 		"/etc/cron.d/x": ErrForbidden, "/usr/lib/x": ErrForbidden, "/root/.ssh/authorized_keys": ErrForbidden, "/var/spool/cron/crontabs/root": ErrForbidden,

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A failed write or a crash leaves the stamp and the record apart. Taking that for a rollback would cost a solo guest its only copy.
+// After a failed write or a crash the stamp and the record differ. Mistaking that for a rollback would cost a solo
+// guest its only copy.
 func TestAnInterruptedAdvanceIsNoRollback(t *testing.T) {
 	must := func(errs ...error) {
 		t.Helper()

@@ -96,7 +96,8 @@ func TestLostLaneDuringSync(t *testing.T) {
 	}
 }
 
-// The replica waits for a lane when the primary dies. It has every write that a client was told of, and nothing of the incomplete epoch.
+// The replica is waiting for a lane when the primary dies. It has every write that was acknowledged to a client, and
+// nothing of the incomplete epoch.
 func TestFailoverOnLanes(t *testing.T) {
 	p, g := onLanes(t, "")
 	want, lane := bytes.Clone(g.ram.Bytes()), p.wire.conn(1)

@@ -121,7 +121,7 @@ func TestBurstIsBounded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t, options{ram: GiB, disk: MiB})
 			g := newGuest(p.a.m)
-			if clear(g.ram.Bytes()); zeros { // a real guest takes its page faults on many processors
+			if clear(g.ram.Bytes()); zeros { // a real guest takes its page faults on many CPUs
 				clear(g.noise)
 			}
 			p.protect()

@@ -22,10 +22,10 @@ import (
 // whom it hits, or whom its end concerns.
 type stroke struct {
 	Incident
-	node    *demo.Node     // nil: it is ordered for the guest
+	node    *demo.Node     // nil: it is an operation on the guest
 	guest   *console.Guest // as it was then
 	variant string         // how exactly
-	planned bool           // an order, not a fault
+	planned bool           // an operation, not a fault
 	alone   bool           // nothing else happens at the same time
 	undo    func() error   // nil: nothing is left to be undone
 }
@@ -76,7 +76,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		s.undo = back(func() error { return n.SignalDaemon(unix.SIGCONT) })
 		return n.SignalDaemon(unix.SIGSTOP)
 	case DaemonEnd:
-		// Nothing else happens to this machine, so the daemon that is told to end is the one whose end is waited for.
+		// Nothing else happens to this machine, so the daemon that is signalled is the one whose exit is awaited.
 		end := n.DaemonDone()
 		if err := n.SignalDaemon(unix.SIGTERM); err != nil {
 			return err
@@ -157,7 +157,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		s.undo = func() error { time.Sleep(time.Until(over)); return nil }
 		return err
 	case Switchover:
-		// Something else may have made the daemon stand still just now: an order that nobody takes is given up.
+		// Something else may have just stalled the daemon: a request that is not accepted is abandoned.
 		ctx, cancel := context.WithTimeout(ctx, r.options.times(10*time.Second))
 		defer cancel()
 		return r.stage.Node(s.guest.Primary).Switchover(ctx, s.guest.Name, console.SwitchoverRequest{Operator: "campaign", Wait: console.Wait{WaitSeconds: -1}})
@@ -169,7 +169,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 	return fmt.Errorf("nobody knows how to do %v", s.Incident)
 }
 
-// inject orders a fault of the guest's copy that is hit.
+// inject requests a fault in the guest's copy that is hit.
 func (r *run) inject(ctx context.Context, s *stroke, q console.FaultRequest) error {
 	q.Confirm, q.Operator = s.guest.Name, "campaign"
 	if s.Target == Replica {
@@ -244,7 +244,7 @@ func (r *run) reset(ctx context.Context, g *console.Guest) error {
 	}
 }
 
-// uptime is how long the guest has been up, as it says itself.
+// uptime returns the uptime that the guest reports.
 func (r *run) uptime(ctx context.Context) (time.Duration, error) {
 	c, err := r.stage.Dial(ctx)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// archive holds the last values of keys that nobody writes any more. An incident much later may still lose one: a disk of
-// yesterday that starts, a page that is never sent again.
+// archive holds the last values of keys that are no longer written. A much later incident may still lose one: a start
+// from an outdated disk, or a page that is never sent again.
 type archive struct {
 	random *rand.Rand
 	keys   []string

@@ -21,9 +21,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Options say what a campaign does.
+// Options configure a campaign.
 type Options struct {
-	// Seed settles the plan; 0 draws one. What becomes of an incident depends on the moment, too.
+	// Seed determines the plan; 0 picks a random one. The outcome of an incident also depends on timing.
 	Seed uint64
 	// Length is how long new incidents begin.
 	Length time.Duration
@@ -37,7 +37,7 @@ type Options struct {
 	Emulated bool
 	// Silence is how long a host may be silent before its peer asks; 0: a default that a busy machine does not reach by itself.
 	Silence time.Duration
-	// Patience is how long a state that must come may take; 0: far more than it ever does.
+	// Patience is the timeout for a state that must be reached; 0: far longer than it ever takes.
 	Patience time.Duration
 	Verbose  bool // the daemons log everything
 }
@@ -97,8 +97,8 @@ type run struct {
 	plannedFrom uint64
 }
 
-// Run plays a campaign in this session (testbed.InSession). progress hears of what goes on. The report is there as soon as the
-// cluster was, also where there is an error: then the campaign could not be played.
+// Run runs a campaign in this session (testbed.InSession), and writes its progress to progress. It returns a report if
+// the cluster came up, even with an error, which means that the campaign could not be run.
 func Run(ctx context.Context, o Options, progress io.Writer) (*Report, error) {
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64()
@@ -116,7 +116,7 @@ func Run(ctx context.Context, o Options, progress io.Writer) (*Report, error) {
 		return nil, fmt.Errorf("set the cluster up: %w", err)
 	}
 	err = r.play(ctx)
-	// What went wrong must be possible to find; being told to end is nothing wrong.
+	// Keep what is needed to diagnose a failure; cancellation is not a failure.
 	failed := ctx.Err() == nil && (err != nil || !r.report.Good())
 	if e := r.stage.Close(failed); e != nil {
 		r.tell("%v", e)
@@ -128,8 +128,8 @@ func (r *run) tell(format string, a ...any) {
 	fmt.Fprintf(r.progress, "%7.1f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
-// play is everything with the cluster there. An error says that the campaign could not be played; what the product did wrong
-// is in the report.
+// play runs everything that needs the cluster. An error means that the campaign could not be run; the product's
+// failures are in the report.
 func (r *run) play(ctx context.Context) error {
 	kinds, err := r.possible()
 	if err != nil {
@@ -242,7 +242,7 @@ func (r *run) listen(ctx context.Context) error {
 	return err
 }
 
-// quiet is a moment at which everything is as it should be.
+// quiet is the state at a point in time at which everything is healthy.
 type quiet struct {
 	guest  *console.Guest
 	voices voices
@@ -268,7 +268,8 @@ func (r *run) whole(ctx context.Context) (*quiet, error) {
 		if err != nil {
 			return nil, err
 		}
-		// In one term all the time: then every change of voices up to it has been heard, and none of a later one.
+		// The term has not changed: so every change of the answering host up to it has been observed, and none of a
+		// later term.
 		if after.Term == before.Term {
 			return &quiet{after, v}, nil
 		}
@@ -304,7 +305,7 @@ func (r *run) linked(ctx context.Context) error {
 	})
 }
 
-// incident has something happen, and judges what came of it.
+// incident causes incidents, and evaluates their outcome.
 func (r *run) incident(ctx context.Context, number int, incidents []Incident) *Outcome {
 	o := &Outcome{Number: number, Incidents: incidents}
 	if err := r.live(ctx, o); err != nil {
@@ -314,7 +315,7 @@ func (r *run) incident(ctx context.Context, number int, incidents []Incident) *O
 }
 
 func (r *run) live(ctx context.Context, o *Outcome) error {
-	// On one emulated processor clients that never pause leave none of it to what has to get well again.
+	// On one emulated CPU, clients that never pause leave no CPU time for recovery.
 	if r.load == nil && !r.options.Emulated {
 		load, err := r.stage.StartLoad()
 		if err != nil {
@@ -357,7 +358,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 			return err
 		}
 	}
-	// Whom it hits is settled by what the cluster says now, not by what it said before the pause.
+	// The target is chosen from the cluster's current state, not from its state before the pause.
 	g, err := r.stage.AwaitProtected(ctx)
 	if err != nil {
 		return err
@@ -403,7 +404,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 	return r.judge(ctx, o, w, begin, end)
 }
 
-// patiently does what may take long, and has people hear of it then.
+// patiently runs f, which may take long, and logs what it is waiting for if it does.
 func (r *run) patiently(what string, f func() error) error {
 	defer r.stage.LogWhileWaiting(func() string { return what })()
 	return f()
@@ -458,7 +459,7 @@ func (r *run) repair(strokes []*stroke) error {
 // someKeys is how many old keys are read after each incident.
 const someKeys = 50
 
-// judge has the window's clients finish, and says what was wrong with what they saw.
+// checkWindow lets the window's clients finish, and reports what was wrong with what they saw.
 func (r *run) judge(ctx context.Context, o *Outcome, w *window, begin, end *quiet) error {
 	var j *judgement
 	err := r.patiently("until the clients have ended and every key is read again", func() (err error) {
@@ -496,7 +497,7 @@ func (r *run) judge(ctx context.Context, o *Outcome, w *window, begin, end *quie
 	return nil
 }
 
-// finish reads every key of the campaign once more, and looks at the event logs.
+// finish reads every key of the campaign once more, and checks the event logs.
 func (r *run) finish(ctx context.Context) error {
 	if r.report.failed() {
 		return nil // the cluster is in no state to be asked

@@ -11,5 +11,5 @@
 //	voices.go    who speaks for the guest: two hosts at once are a split
 //	report.go    what is told at the end
 //
-// Nothing is decided by time: patience only says when to give up waiting for a state that must come.
+// No result depends on time: the timeout only bounds the wait for a state that must be reached.
 package campaign

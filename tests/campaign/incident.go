@@ -13,7 +13,7 @@ const (
 	Process    Kind = "process"     // the process that holds the guest's copy is killed
 	Daemon     Kind = "daemon"      // the daemon is killed alone
 	DaemonHang Kind = "daemon-hang" // the daemon stands still alone
-	DaemonEnd  Kind = "daemon-end"  // the daemon is told to end: its guests are switched over
+	DaemonEnd  Kind = "daemon-end"  // the daemon is asked to exit: its guests are switched over
 	Power      Kind = "power"       // the machine is gone at once
 	Hang       Kind = "hang"        // all that runs on the machine stands still
 	Stutter    Kind = "stutter"     // the machine stalls again and again, each time for less than the silence timeout
@@ -24,7 +24,7 @@ const (
 	Mute       Kind = "mute"        // the other way round
 	Loss       Kind = "loss"        // they lose frames, both ways
 	Slow       Kind = "slow"        // they let little through
-	Narrow     Kind = "narrow"      // one of them, or both, take small packets only, and tell nobody
+	Narrow     Kind = "narrow"      // one of them, or both, pass only small packets, and drop others silently
 	Memory     Kind = "memory"      // a page of the guest's memory is damaged
 	Disk       Kind = "disk"        // the guest's disk fails there
 	DiskHang   Kind = "disk-hang"   // the guest's disk stops responding there
@@ -33,14 +33,14 @@ const (
 	Mode       Kind = "mode"        // an operator changes between mirror mode and fault tolerance
 )
 
-// Target is whom it hits, by the role at that moment.
+// Target is what an incident hits, by its role at that time.
 type Target string
 
 const (
 	Primary Target = "primary"
 	Replica Target = "replica"
 	Witness Target = "witness"
-	Guest   Target = "guest" // no machine: it is ordered for the guest
+	Guest   Target = "guest" // no machine: it is an operation on the guest
 )
 
 // Incident is one thing that happens.
@@ -80,7 +80,7 @@ var effects = map[Kind]effect{
 	Disk:       {copy: true},
 	Switchover: {},
 	Mode:       {},
-	// It ends every connection: with it nobody could tell whether something else has ended one.
+	// It ends every connection, which would hide a connection that something else has ended.
 	Reset: {solo: true},
 }
 
@@ -143,7 +143,7 @@ func (s State) Bear(i Incident) (State, error) {
 	case len(next.Copies) > 1:
 		return s, errors.New("no copy of the guest would be left")
 	case len(next.Copies) == 1 && next.Line:
-		// Whoever is not hit may have lost its right to go on when the stream broke.
+		// The copy that is not hit may have lost its right to continue when the stream broke.
 		return s, errors.New("the copy that is left need not be the one that may go on")
 	case len(next.Copies) == 1 && slices.Contains(next.Words, other(next.Copies[0])):
 		return s, errors.New("the copy that is left has nobody who asks the cluster for it")

@@ -96,7 +96,7 @@ func (c *line) set(f func()) {
 	f()
 }
 
-// Close gives the connection back, or ends it where nobody can use it any more.
+// Close returns the connection to its owner, or closes it if it is no longer usable.
 func (c *line) Close() error {
 	l := c.owner
 	l.mu.Lock()

@@ -69,7 +69,7 @@ func TestListenerHearsWhoSpeaks(t *testing.T) {
 	move("a", "del")
 	move("b", "add")
 	expect("b", 1)
-	// A host that is cut off speaks all the same, and is heard.
+	// A host that is cut off still answers, and the listener sees that.
 	if err := hosts["b"].Cut(testbed.Silent); err != nil {
 		t.Fatal(err)
 	}

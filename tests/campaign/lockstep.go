@@ -14,14 +14,15 @@ import (
 
 // Lockstep is how incidents have found a guest whose mode allows that.
 type Lockstep struct {
-	// Incidents began in lockstep. Agreed and Differences are the answers of the moments before them: from the clients' first reply on.
+	// Incidents began in lockstep. Agreed and Differences count the answers in the periods before them, from the
+	// clients' first reply on.
 	Incidents   int    `json:"incidents"`
 	Agreed      uint64 `json:"agreed"`
 	Differences uint64 `json:"differences"`
 }
 
-// differ has the two copies of the guest differ every few milliseconds until ctx ends, so that faults come in the middle of that: each copy numbers a new
-// connection in its own way. Nobody checks these connections.
+// differ makes the two copies of the guest diverge every few milliseconds until ctx ends, so that faults hit during a
+// divergence: each copy numbers a new connection in its own way. These connections are not checked.
 func (r *run) differ(ctx context.Context) {
 	for random := rand.New(rand.NewPCG(r.options.Seed, 1)); ctx.Err() == nil; pause(ctx, random, r.options.times(40*time.Millisecond)) {
 		try, cancel := context.WithTimeout(ctx, r.options.times(time.Second))

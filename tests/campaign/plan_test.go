@@ -14,7 +14,7 @@ func TestWhatIsBornAtOnce(t *testing.T) {
 		{Incident{Process, Primary}, Incident{Process, Replica}, "no copy"},
 		{Incident{Process, Primary}, Incident{Daemon, Witness}, ""},
 		{Incident{Process, Replica}, Incident{Power, Witness}, ""},
-		// Nobody can ask for the replica's promotion.
+		// No daemon can request the replica's promotion.
 		{Incident{Process, Primary}, Incident{Daemon, Replica}, "nobody who asks"},
 		{Incident{Process, Replica}, Incident{DaemonHang, Primary}, "nobody who asks"},
 		{Incident{Power, Primary}, Incident{Isolate, Witness}, "no majority"},
@@ -47,7 +47,7 @@ func TestWhatIsBornAtOnce(t *testing.T) {
 	}
 }
 
-// A cluster that lacks something already bears less: a host that is being filled has no copy to go on with.
+// A cluster that is already degraded tolerates less: a host that is being synced has no copy to continue from.
 func TestWhatAnIncompleteClusterBears(t *testing.T) {
 	filling := State{Copies: []Target{Replica}}
 	for i, want := range map[Incident]bool{

@@ -79,14 +79,14 @@ type Violations struct {
 type Outcome struct {
 	Number    int        `json:"number"`
 	Incidents []Incident `json:"incidents"`
-	// Details say of each on which host it was, and how exactly.
+	// Details describe for each on which host it happened, and how exactly.
 	Details []string `json:"details,omitempty"`
 
 	PrimaryBefore string `json:"primary_before"`
 	PrimaryAfter  string `json:"primary_after"`
 	TermBefore    uint64 `json:"term_before"`
 	TermAfter     uint64 `json:"term_after"`
-	// Restarted says that the guest has failed over to a mirror.
+	// Restarted is true if the guest has failed over to a mirror.
 	Restarted bool `json:"restarted,omitempty"`
 	// GapMs is the longest time between two replies on one connection, until the cluster was whole again.
 	GapMs float64 `json:"client_gap_ms"`
@@ -105,7 +105,7 @@ func (o *Outcome) end(g *console.Guest, took time.Duration) {
 	o.PrimaryAfter, o.TermAfter, o.WholeAgainMs = g.Primary, uint64(g.Term), milliseconds(took)
 }
 
-// tell notes what the strokes were in the end.
+// recordStrokes records what the strokes turned out to be.
 func (o *Outcome) tell(strokes []*stroke) {
 	for _, s := range strokes {
 		text := s.Incident.String()
@@ -119,7 +119,7 @@ func (o *Outcome) tell(strokes []*stroke) {
 	}
 }
 
-// name says what happened.
+// name describes what happened.
 func (o *Outcome) name() string {
 	if len(o.Details) > 0 {
 		return strings.Join(o.Details, " and ")
@@ -216,12 +216,12 @@ func (v Violations) String() string {
 		v.Lost, v.Stale, v.Corrupt, v.Duplicated, v.Order, v.Split, v.Resets, v.ServerErrors)
 }
 
-// failed says whether an incident was not survived.
+// failed reports whether an incident was not survived.
 func (r *Report) failed() bool {
 	return slices.ContainsFunc(r.Incidents, func(o *Outcome) bool { return o.Error != "" })
 }
 
-// Good says whether something happened, and nothing of it did any harm.
+// Good reports whether there were incidents, and none of them did any harm.
 func (r *Report) Good() bool {
 	return len(r.Incidents) > 0 && !r.failed() && r.Error == "" && r.Violations == Violations{}
 }

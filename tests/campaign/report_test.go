@@ -65,7 +65,7 @@ func TestMostChanges(t *testing.T) {
 		most    int
 	}{
 		{0, false, 0}, {0, true, 0},
-		{2, false, 1}, // a takeover, and protected again
+		{2, false, 1}, // a failover, and protected again
 		{4, false, 2}, // there and back
 		{1, true, 1},  // a switchover
 		{3, true, 3},

@@ -54,7 +54,7 @@ const (
 	numberMark  = 0x0a // first byte of a numbered address: locally administered, one station
 )
 
-// asker's addresses. Nobody has them.
+// The asker's addresses, which no machine has.
 var (
 	askerMAC = net.HardwareAddr{0x02, 0x50, 0x4f, 0x4c, 0x4c, 0x58}
 	askerIP  = testbed.LAN.Address(101)
@@ -145,7 +145,7 @@ func (l *listener) ask(ctx context.Context) {
 			number := uint32(len(l.asked))
 			l.asked = append(l.asked, time.Since(l.began))
 			l.mu.Unlock()
-			// A port whose cable is pulled takes nothing: then nobody hears the question.
+			// A port whose cable is pulled accepts nothing: the request is then simply lost.
 			_ = unix.Sendto(l.fd, question(number, l.address), 0, &unix.SockaddrLinklayer{Ifindex: port, Halen: 6})
 		}
 		select {
@@ -164,7 +164,7 @@ func (l *listener) hear(ctx context.Context) {
 		n, from, err := unix.Recvfrom(l.fd, b, 0)
 		switch {
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR), errors.Is(err, unix.ENETDOWN):
-			continue // an interface that goes down tells every socket
+			continue // an interface that goes down notifies every socket
 		case err != nil:
 			l.mu.Lock()
 			l.failed = fmt.Errorf("listen to the hosts' ports: %w", err)
@@ -212,7 +212,7 @@ func (l *listener) await(ctx context.Context, host string) error {
 	}
 }
 
-// waitsFor says what await waits for, for people.
+// waitsFor describes what await is waiting for, for the log.
 func (l *listener) waitsFor(host string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,8 +223,9 @@ func (l *listener) waitsFor(host string) string {
 	return text
 }
 
-// mostChanges is how often the voice may have changed in so many terms, from a protected guest on. A takeover leaves the guest
-// without a replica, and another one needs a Protect in between. Only a planned switchover leaves it protected.
+// mostChanges returns how often the answering host may have changed in so many terms, starting from a protected guest.
+// A failover leaves the guest without a replica, and another one needs a Protect in between. Only a planned switchover
+// leaves it protected.
 func mostChanges(terms int, planned bool) int {
 	if planned {
 		return terms
@@ -232,7 +233,7 @@ func mostChanges(terms int, planned bool) int {
 	return (terms + 1) / 2
 }
 
-// heard is what there was so far.
+// observed returns what has been received so far.
 func (l *listener) heard() (voices, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

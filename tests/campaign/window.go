@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
-// window is the clients of one incident. It begins and ends when nothing else happens: no request is under way at its
-// borders and no other window uses its keys, so that its history is judged alone, and forgotten.
+// window holds the clients of one incident. It begins and ends when nothing else happens: no request is in flight at
+// its boundaries and no other window uses its keys, so its history can be checked on its own and then discarded.
 type window struct {
 	recorder *lincheck.Recorder
 	workload *lincheck.Workload
@@ -19,7 +19,7 @@ type window struct {
 	stop     context.CancelFunc
 }
 
-// checkTime bounds the search for a linearization. A window's histories are short: it takes moments.
+// checkTime bounds the search for a linearization. A window's histories are short, so the search is quick.
 const checkTime = 5 * time.Minute
 
 // openWindow has the clients begin, and returns when each has had a reply.
@@ -31,7 +31,7 @@ func openWindow(ctx context.Context, l *lines, number int, o Options) (*window, 
 		Prefix: fmt.Sprintf("window%d", number), Seed: o.Seed + uint64(number),
 	}
 	go func() {
-		defer close(w.done) // whoever waits for the end once more is not left waiting
+		defer close(w.done) // a second wait for the end does not block
 		w.done <- w.workload.Run(running, 0)
 	}()
 	if err := w.served(ctx, 0, o.patience()); err != nil {
@@ -41,7 +41,7 @@ func openWindow(ctx context.Context, l *lines, number int, o Options) (*window, 
 	return w, nil
 }
 
-// served waits until every client has got a reply to a request that it sent from now on, or since a moment.
+// served waits until every client has got a reply to a request that it sent from now on, or since the given time.
 func (w *window) served(ctx context.Context, since, patience time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -54,13 +54,13 @@ func (w *window) served(ctx context.Context, since, patience time.Duration) erro
 // judgement is what a window's clients saw.
 type judgement struct {
 	lincheck.Report
-	resets   int // connections that ended without their client's wish
+	resets   int // connections that their client did not close
 	errors   int // error replies
 	findings []string
 	values   map[string]string // every key's last value
 }
 
-// close lets the clients finish, reads every key once more, and judges.
+// close lets the clients finish, reads every key once more, and checks the history.
 func (w *window) close(ctx context.Context, patience time.Duration) (*judgement, error) {
 	defer w.stop()
 	w.workload.Stop()

@@ -149,7 +149,7 @@ func TestWindows(t *testing.T) {
 	}
 }
 
-// A request that never gets its reply is not waited for longer than the patience.
+// A request that never gets its reply is not waited for beyond the timeout.
 func TestWindowWithoutReplies(t *testing.T) {
 	s := newServer(t)
 	l := newLines(s.dial)
@@ -158,7 +158,7 @@ func TestWindowWithoutReplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.mu.Lock() // from here on it answers nobody
+	s.mu.Lock() // from here on it answers no request
 	if _, err := w.close(t.Context(), 10*time.Millisecond); err == nil {
 		t.Error("a window without replies is closed as if all were well")
 	}
@@ -166,7 +166,7 @@ func TestWindowWithoutReplies(t *testing.T) {
 	<-w.done
 }
 
-// A client whose time is up between two requests has no connection any more, whoever has it next.
+// A client that times out between two requests loses its connection, whichever client gets it next.
 func TestLineIsLentToOneClient(t *testing.T) {
 	s := newServer(t)
 	l := newLines(s.dial)

@@ -67,7 +67,7 @@ func epochWrites(e raftstate.Epoch) []checkpoint.DiskWrite {
 	return []checkpoint.DiskWrite{{Disk: uint8(e % 2), Offset: int64(e) * 512, Data: data}, {Disk: uint8(e % 2), Offset: 8192, Zeros: 512, Unmap: true}}
 }
 
-// failed waits until the store says that it can't go on, and checks what it says.
+// failed waits until the store reports that it can't continue, and checks its error.
 func failed(t *testing.T, s *store.Store, want error, name string) {
 	t.Helper()
 	select {
@@ -83,7 +83,8 @@ func failed(t *testing.T, s *store.Store, want error, name string) {
 	}
 }
 
-// A replica whose disk or journal can't be written says so and takes nothing more; what was durable is found again.
+// A replica whose disk or journal can't be written reports that and accepts nothing more; what was durable is found
+// again.
 func TestDiskOfAReplicaFails(t *testing.T) {
 	for _, tc := range []struct {
 		kind  shim.Kind
@@ -243,7 +244,7 @@ func TestDiskHangs(t *testing.T) {
 			if err := s.Close(); !errors.Is(err, store.ErrHung) {
 				t.Errorf("closed: %v", err)
 			}
-			// Nobody else opens the disks before the process has ended.
+			// No other process can open the disks before this one has ended.
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
 			if _, err := store.Open(ctx, storeConfig(dir)); !errors.Is(err, store.ErrBusy) {
@@ -253,7 +254,7 @@ func TestDiskHangs(t *testing.T) {
 	}
 }
 
-// A sync that takes long holds back what is said to be durable, and nothing else.
+// A slow sync delays what is reported as durable, and nothing else.
 func TestSlowSync(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, state := firstLife(t, dir, 0)
@@ -265,7 +266,7 @@ func TestSlowSync(t *testing.T) {
 	}
 	s.Commit(r, 2, 4, false)
 	<-g.came
-	for e := raftstate.Epoch(5); e <= 6; e++ { // taken while the disk is busy, as long as the journal has room
+	for e := raftstate.Epoch(5); e <= 6; e++ { // accepted while the disk is busy, as long as the journal has space
 		r, err := s.Reserve(epochWrites(4), false)
 		if err != nil {
 			t.Fatal(err)
@@ -336,7 +337,7 @@ func TestEventLogOnAFailingDisk(t *testing.T) {
 	}
 }
 
-// Who writes to an event log whose disk hangs is told so when his time is up, and must not act.
+// A writer to an event log whose disk hangs gets an error at its timeout, and must not act.
 func TestEventLogHangs(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	path := filepath.Join(dir, "events.jsonl")

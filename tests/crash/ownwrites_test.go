@@ -71,7 +71,7 @@ func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 		}
 		first := writes[own+1]
 		if durable == own && got[first.Disk][first.Offset] == 0 {
-			return nil // nothing of the twin's is there, and of its own the guest was promised nothing
+			return nil // nothing of the peer's is there, and the guest was promised nothing about its own writes
 		}
 		later++
 		if !slices.Contains(states[durable:], got) {

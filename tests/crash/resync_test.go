@@ -13,8 +13,9 @@ import (
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-// A replica that has followed for a while is filled anew by the same process, because its primary could not go on from its image.
-// While its mark still says "outdated" an operator may start from its disks: they must be whole, as of an epoch.
+// A replica that has followed for a while is resynced by the same process, because its primary could not continue from
+// its image. While its marker is still "outdated" an operator may start from its disks: they must be consistent, as of
+// an epoch.
 func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 	const whole, end = raftstate.Epoch(4), raftstate.Epoch(12)
 	l := newLife()

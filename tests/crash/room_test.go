@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-// growing are an epoch's writes, the first of which needs room that no earlier one had.
+// growing returns an epoch's writes, the first of which needs space that no earlier one allocated.
 func growing(e raftstate.Epoch) []checkpoint.DiskWrite {
 	return []checkpoint.DiskWrite{
 		{Disk: 1, Offset: 12288 + 512*int64(e%8), Data: bytes.Repeat([]byte{byte(e)}, 512)},
@@ -23,7 +23,7 @@ func growing(e raftstate.Epoch) []checkpoint.DiskWrite {
 	}
 }
 
-// await waits until the store says what it should.
+// await waits until the store reaches the expected state.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
@@ -33,7 +33,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// fill commits epochs from 4 on until the store refuses one, and returns the last that it has taken.
+// commitUntilFull commits epochs from 4 on until the store refuses one, and returns the last that it has accepted.
 func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
 	t.Helper()
 	for e := raftstate.Epoch(4); ; e++ {
@@ -50,8 +50,8 @@ func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
 	}
 }
 
-// A replica whose disks can't grow keeps what it has acknowledged, takes what its journal can hold, and then lets the
-// primary go on alone. It goes on by itself when there is room.
+// A replica whose disks can't grow keeps what it has acknowledged, accepts what its journal can hold, and then lets the
+// primary continue alone. It resumes by itself when there is space.
 func TestReplicaWithoutRoom(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, state := firstLife(t, dir, 0)
@@ -80,7 +80,8 @@ func TestReplicaWithoutRoom(t *testing.T) {
 	}
 }
 
-// Its journal may have room for hours of what the guest writes. A takeover would have to wait for the disks, so no more is taken after some seconds.
+// Its journal may have space for hours of the guest's writes. A failover would have to wait for the disks, so nothing
+// more is accepted after some seconds.
 func TestReplicaDoesNotWaitForRoomForLong(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -104,7 +105,8 @@ func TestReplicaDoesNotWaitForRoomForLong(t *testing.T) {
 	})
 }
 
-// A process that ends while its disks are full leaves the rest to the journal, and to whoever comes when there is room.
+// A process that ends while its disks are full leaves the rest in the journal, for the next process to apply when there
+// is space.
 func TestReplicaEndsWithoutRoom(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, state := firstLife(t, dir, 0)
@@ -128,7 +130,7 @@ func TestReplicaEndsWithoutRoom(t *testing.T) {
 	}
 }
 
-// Whose copy is the current one can be written down on a full disk: a takeover does not wait for room that it does not need.
+// Which copy is current can be recorded on a full disk: a failover does not wait for space that it does not need.
 func TestMarksWithoutRoom(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, _ := firstLife(t, dir, 0)

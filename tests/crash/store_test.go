@@ -1,5 +1,6 @@
-// Package crash looks whether what the product keeps on disks survives a loss of power at every operation, and
-// a disk that fails, is full or hangs: the real code on a file system that records and breaks (package shim).
+// Package crash checks whether what the product keeps on disks survives a loss of power at every operation, and a disk
+// that fails, is full or hangs. It runs the real code on a file system that records operations and injects faults
+// (package shim).
 package crash
 
 import (
@@ -35,7 +36,7 @@ func storeConfig(dir string) store.Config {
 	}
 }
 
-// twins are the contents of both disks.
+// diskPair holds the contents of both disks.
 type twins [2][diskBytes]byte
 
 func (d *twins) do(writes []checkpoint.DiskWrite) {

@@ -103,7 +103,7 @@ func (s *site) start(t *testing.T, wanted func(*console.ClusterStatus) bool, arg
 		t.Fatal(err)
 	}
 	go func() {
-		_ = d.cmd.Wait() // what it said tells more
+		_ = d.cmd.Wait() // its output is more informative
 		close(d.over)
 	}()
 	t.Cleanup(func() {
@@ -192,7 +192,7 @@ func TestConfigurationsThatCantBeUsed(t *testing.T) {
 	run(t, "", pollux, "host", "--config", "/nonexistent/pollux.toml").refused(t, 2, "/nonexistent/pollux.toml", "no such file")
 }
 
-// A daemon that can't start says why; it does not hang, and what runs already goes on.
+// A daemon that can't start reports why; it does not hang, and what is already running continues.
 func TestDaemonsThatCantStart(t *testing.T) {
 	pollux := builtProgram(t)
 	a := newSite(t, "a")
@@ -240,7 +240,7 @@ func TestDaemonsThatCantStart(t *testing.T) {
 	run(t, "", pollux, "events", "verify", filepath.Join(a.state, "events.jsonl")).done(t)
 }
 
-// Tokens that are wrong let nobody in and say what to do; the daemon that is asked goes on.
+// Wrong tokens admit no member, and the error explains what to do; the daemon that is asked keeps running.
 func TestTokensThatLetNobodyIn(t *testing.T) {
 	pollux := builtProgram(t)
 	a := newSite(t, "a")
@@ -277,7 +277,7 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 	join(b, change(-1, b.address+":7700")).refused(t, 1, "connection refused", "systemctl status pollux")
 	join(b, change(-1, "somewhere")).refused(t, 1, "incomplete or was modified")
 
-	// Somebody else's token is used up by the attempt.
+	// Another host's token is used up by the attempt.
 	join(newSite(t, "q"), token).refused(t, 1, `issued for "b"`, `called "q"`, "new one")
 	join(b, token).refused(t, 1, haveNew)
 
@@ -294,7 +294,7 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 	run(t, "", pollux, "--socket", a.socket, "token", "a").refused(t, 9, "a is this host")
 	run(t, "", pollux, "--socket", b.socket, "status").refused(t, 10, "is not responding", "systemctl start pollux")
 
-	// Nobody takes the place of a member that lives. Once it is out it says so, and begins no cluster of its own.
+	// A live member can't be replaced. Once it is removed it reports that, and starts no cluster of its own.
 	there := b.start(t, healthy, pollux, "host", "--config", b.config)
 	run(t, "", pollux, "--socket", a.socket, "token", "b").refused(t, 9, "b is a member and is responding", "pollux member remove b")
 	run(t, "", pollux, "--socket", a.socket, "member", "revoke", "b", "--yes").done(t)
@@ -326,7 +326,7 @@ func TestStateThatCantBeWritten(t *testing.T) {
 		in(readOnly(s.state), command).refused(t, 1, s.state, "read-only", "can be written")
 	}
 	in(tiny(s.state, "8k"), "init").refused(t, 1, s.state, "no space left", "free up disk space")
-	// What was begun there is no obstacle once there is room.
+	// The partial state is no obstacle once there is space.
 	run(t, "", "unshare", "-m", "sh", "-c", `mount -t tmpfs -o size=8k none "$0" && ! "$1" init --config "$2" && mount -o remount,size=1m "$0" && "$1" init --config "$2"`,
 		s.state, pollux, s.config).done(t)
 	if err := errors.Join(os.Remove(s.state), os.WriteFile(s.state, nil, 0o600)); err != nil {
@@ -337,8 +337,8 @@ func TestStateThatCantBeWritten(t *testing.T) {
 	}
 }
 
-// A disk that fills up under a running daemon: changes are refused, nothing ends, and all is well again once
-// there is room.
+// A disk that fills up under a running daemon: changes are refused, nothing exits, and everything recovers once there
+// is space.
 func TestStateFillsUp(t *testing.T) {
 	needRoot(t, "to mount a small file system")
 	pollux := builtProgram(t)
@@ -362,7 +362,7 @@ func TestStateFillsUp(t *testing.T) {
 		}
 		return false
 	})
-	// The logs' files have some room of their own.
+	// The logs' files have some space of their own.
 	for i := 0; ; i++ {
 		e := run(t, "", pollux, "--socket", s.socket, "guest", "create", fmt.Sprint("g", i), "--hosts", "a", "--kernel", "builtin:ledger")
 		if e.code != 0 {

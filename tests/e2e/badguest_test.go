@@ -38,7 +38,7 @@ func bzImage() []byte {
 	return b
 }
 
-// What is wrong with a guest is said by `pollux vm run` before any machine is made.
+// `pollux vm run` reports what is wrong with a guest before it creates a VM.
 func TestGuestsThatCantRun(t *testing.T) {
 	pollux := builtProgram(t)
 	dir := t.TempDir()
@@ -96,7 +96,7 @@ func TestGuestsThatCantRun(t *testing.T) {
 	}
 }
 
-// A guest that its machine has no room for.
+// A guest that its host has no capacity for.
 func TestGuestsThatDontFit(t *testing.T) {
 	pollux := builtProgram(t)
 	if err := kvmtest.Check(); err != nil {
@@ -110,7 +110,7 @@ func TestGuestsThatDontFit(t *testing.T) {
 	run(t, "", append(vm, "--memory", "3M", "--initrd", initrd)...).refused(t, 1, "initrd", "does not fit")
 }
 
-// Hosts on which no guest can run say why, and what to do.
+// Hosts on which no guest can run report why, and what to do.
 func TestNoKVM(t *testing.T) {
 	needRealKVM(t, "it is taken away here")
 	needRoot(t, "to take /dev/kvm away")

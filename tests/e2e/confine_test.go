@@ -21,8 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// In every cluster of these tests a system call that guests' processes are not known to need ends the process: what the
-// list has forgotten shows as a takeover that nobody ordered.
+// In every cluster of these tests, a system call that guests' processes are not known to need kills the process: an
+// omission in the list shows as an unexpected failover.
 func init() { os.Setenv(demo.StrictVariable, "1") }
 
 // The processes that hold guests are shut in, on both hosts, and can't reach another guest's disk.
@@ -57,8 +57,8 @@ func TestProcessesAreConfined(t *testing.T) {
 	checkEventWritersReplaced(ctx, t, stage)
 }
 
-// checkEventWritersReplaced kills the processes that write the guest's events. The daemons start others, without which no order
-// is followed.
+// checkEventWritersReplaced kills the processes that write the guest's events. The daemons start others, without which
+// no command is executed.
 func checkEventWritersReplaced(ctx context.Context, t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	for _, host := range []string{"a", "b"} {
@@ -187,7 +187,7 @@ func checkConfined(t *testing.T, proc, foreign, lab, host string) {
 	if err != nil || seen < 4 {
 		t.Errorf("%s: it sees %d files: %v", proc, seen, err)
 	}
-	// And all that it has open: devices, sockets, files of its own, and how long its own threads wait for a processor.
+	// And all that it has open: devices, sockets, its own files, and how long its own threads wait for a CPU.
 	times, err := regexp.Compile(`^(/proc)?/` + pid + `/task/[0-9]+/schedstat$`)
 	if err != nil || pid == "" {
 		t.Fatalf("%s: it has the number %q: %v", proc, pid, err)
@@ -201,7 +201,8 @@ func checkConfined(t *testing.T, proc, foreign, lab, host string) {
 		if err != nil {
 			continue // it has just been closed
 		}
-		// File systems of devices and of processes are out of sight: their names have lost their beginning, for /proc by the kernel's version.
+		// The device and process file systems are not visible: their paths have lost their prefix, for /proc depending
+		// on the kernel's version.
 		own := strings.Contains(to, "/guests/ledger") || strings.HasPrefix(to, "/dev/") || to == "/net/tun" || to == "/kvm" || strings.HasPrefix(to, "/sys/fs/cgroup/") || strings.HasPrefix(to, "/memfd:") || times.MatchString(to)
 		if filepath.IsAbs(to) && !own {
 			t.Errorf("%s: it has %s open", proc, to)

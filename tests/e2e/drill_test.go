@@ -38,7 +38,8 @@ type drilling struct {
 	comparisons int
 }
 
-// A drill has the data of its moment and changes nothing. Whatever ends in the middle of one, nothing is left of it, and the guest's client notices nothing.
+// A drill has the data of its point in time and changes nothing. Whatever ends in the middle of one, nothing is left of
+// it, and the guest's client notices nothing.
 func TestDrills(t *testing.T) {
 	if !session(t) {
 		return
@@ -174,8 +175,8 @@ func (d *drilling) count() (stop func()) {
 	}
 }
 
-// leavingRoom is a pause between two questions. An emulated host has one processor for everything, and a fork gets only what the others
-// leave of it.
+// pollInterval returns the pause between two queries. An emulated host has one CPU for everything, and a fork gets only
+// the time that the others leave.
 func leavingRoom(pause time.Duration) time.Duration {
 	if testing.Short() {
 		return time.Second
@@ -222,7 +223,7 @@ func (d *drilling) ownMoment() {
 	d.holds("of-the-drill", "")
 }
 
-// planned gives the guest a plan like its last drill, and takes it away again. All members tell of both.
+// planned gives the guest a plan like its last drill, and removes it again. All members report both.
 func (d *drilling) planned() {
 	for _, c := range []struct{ schedule, status string }{{"every 366d", "drills every 366d (UTC); the next one is due"}, {"off", "passed with epoch"}} {
 		if _, err := d.replica.Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--schedule", c.schedule, "--zone", "UTC"); err != nil {
@@ -260,7 +261,7 @@ func (d *drilling) brokenOff(why string, happens func() error) {
 	d.await("the end of the drill's processes", func() bool { return len(d.forks()) == 0 })
 }
 
-// command orders a drill at the witness.
+// command requests a drill at the witness.
 func (d *drilling) command(options ...string) (string, error) {
 	w := d.Node("w")
 	out, err := w.Exec(d.t.Context(), "", testbed.Binary, slices.Concat([]string{"--socket", w.Config.Socket(), "guest", "drill", d.guest.Name}, drillOptions, options)...)

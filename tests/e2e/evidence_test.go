@@ -19,12 +19,14 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// basisAfter is what the evidence of a takeover can rest on: a process that is killed, or whose host loses its power, says nothing any more.
+// basisAfter is what the evidence of a failover can rest on: a process that is killed, or whose host loses power,
+// reports nothing more.
 var basisAfter = map[demo.Fault]evidence.Basis{
 	demo.Kill: evidence.Rule, demo.Power: evidence.Rule, demo.Hang: evidence.Measured, demo.Isolate: evidence.Measured, demo.Link: evidence.Measured,
 }
 
-// compareEvidence joins the logs that a demo has kept, and compares what they prove of each takeover with what the demo's clients saw.
+// compareEvidence joins the logs that a demo has kept, and compares what they prove of each failover with what the
+// demo's clients saw.
 func compareEvidence(t *testing.T, r *demo.Result, told string) {
 	t.Helper()
 	kept := regexp.MustCompile(`logs are kept in (.+)`).FindStringSubmatch(told)
@@ -57,7 +59,8 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 			t.Errorf("the clients have lost nothing, and the evidence says: %s", e.Move.Contradictions)
 		}
 	}
-	// On a machine that stands still now and then, a takeover may come just before the fault, and be taken for its doing. Not in every round.
+	// On a machine that stalls now and then, a failover may come just before the fault, and be attributed to it. That
+	// does not happen in every round.
 	var differ []string
 	moved := 0
 	for _, s := range r.Strikes {
@@ -77,7 +80,7 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 	}
 }
 
-// differs says how the evidence of a takeover differs from what was seen from outside; "": it does not.
+// differs describes how the evidence of a failover differs from what was seen from outside; "": it does not.
 func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 	if e == nil || e.Kind != evidence.Failover || e.Move.From != s.PrimaryBefore || e.Move.To != s.PrimaryAfter || e.Move.Survivor == nil || e.Move.Decision == nil {
 		return fmt.Sprintf("no takeover from %s to %s with the records of survivor and witness: %+v", s.PrimaryBefore, s.PrimaryAfter, e)
@@ -111,7 +114,8 @@ func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 	return ""
 }
 
-// proveSwitchover looks at the evidence of a guest that has just left its primary: at the witness, in an archive, and once that host is away.
+// proveSwitchover checks the evidence of a guest that has just left its primary: at the witness, in an archive, and
+// once that host is gone.
 func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	t.Helper()
 	const proven = "nothing lost (measured)"

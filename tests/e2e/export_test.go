@@ -19,7 +19,8 @@ import (
 // exporting is a cluster whose guest's disks are exported.
 type exporting struct{ drilling }
 
-// exports gives a guest that has lost a host its replica back, and has backup programs read its disks while it writes on. In the end it loses the other one.
+// exports gives a guest that has lost a host its replica back, and has backup tools read its disks while it keeps
+// writing. In the end it loses the other host.
 func exports(t *testing.T, stage *demo.Stage, lost string) {
 	if testing.Short() {
 		t.Skip("too much for one emulated processor")
@@ -107,7 +108,7 @@ func (x *exporting) during(script string, happens func(), options ...string) (er
 	return err
 }
 
-// told waits until the witness tells something of the guest's export.
+// awaitExport waits until the witness's report of the guest's export satisfies is.
 func (x *exporting) told(what string, is func(*console.Export) bool) {
 	x.t.Helper()
 	x.await(what, func() bool {

@@ -1,5 +1,5 @@
-// Package e2e runs the built program as a user would: a real cluster with a real guest, real faults, and
-// checkers that know nothing of Pollux.
+// Package e2e runs the built binary as a user would: a real cluster with a real guest, real faults, and checkers that
+// know nothing of Pollux.
 package e2e
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// program is bin/pollux, as `make build` leaves it.
+// polluxBinary returns bin/pollux, as `make build` leaves it.
 func program(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -34,7 +34,7 @@ func play(t *testing.T, args ...string) demo.Result {
 	return r
 }
 
-// playAloud also returns what the demo has told meanwhile.
+// playAloud also returns what the demo has printed meanwhile.
 func playAloud(t *testing.T, args ...string) (demo.Result, string) {
 	t.Helper()
 	path := program(t)
@@ -68,8 +68,8 @@ func rounds() string {
 	return "2"
 }
 
-// patient is for faults that must change nothing, or need a replica. A machine that stands still for a tenth of a
-// second is reason enough for a takeover by default, and would be taken for the fault's doing.
+// patient is for faults that must change nothing, or need a replica. By default a machine that stalls for a tenth of a
+// second causes a failover, which would be attributed to the fault.
 var patient = []string{"--silence", "2s"}
 
 func TestFaults(t *testing.T) {

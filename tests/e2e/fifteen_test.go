@@ -19,8 +19,9 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// The fifteen questions that audits ask, each answered by one command, after a day in the life of a guest. With -v it prints questions, commands
-// and answers. The auditor, eve, asks as a user from another machine, and nobody but her verifies the archive.
+// The fifteen questions that audits ask, each answered by one command, after a day in the life of a guest. With -v it
+// prints questions, commands and answers. The auditor, eve, asks as a user from another machine, and only she verifies
+// the archive.
 func TestFifteenQuestions(t *testing.T) {
 	if !session(t) {
 		return
@@ -140,7 +141,7 @@ func (v *visit) aDayPasses() {
 	refused(v.as("vic", "guest", "stop", "ehr"))
 	refused(v.root("guest", "delete", "ehr", "--yes"))
 	v.looksAtTheConsole("ada")
-	// On a busy machine a host may have no time to say that it is there.
+	// On a busy machine a host may be too slow to report that it is alive.
 	v.until(func() (string, error) {
 		return v.as("ada", "guest", "switchover", "ehr", "--drill", "quarterly test, ticket 4711")
 	})
@@ -202,7 +203,8 @@ func (v *visit) reviews() {
 	v.await("the alarm ends", func() bool { return !strings.Contains(v.must(alarms()), "have not been reviewed") })
 }
 
-// ask has the auditor put a question until its answer has all that is wanted: records follow a moment after what they tell of.
+// ask has the auditor repeat a question until the answer has all that is wanted: records lag slightly behind the events
+// that they describe.
 func (v *visit) ask(number int, question, command string, wanted ...string) string {
 	v.t.Helper()
 	args := strings.Fields(command)

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// idleClients each increment a counter of their own when told to.
+// idleClients each increment a counter of their own on request.
 type idleClients struct {
 	t     *testing.T
 	conns []*net.TCPConn

@@ -16,7 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// What Pollux says that a real guest has taken is what the kernel and the guest's client have counted, also after a switchover.
+// The resource usage that Pollux reports for a real guest matches what the kernel and the guest's client have counted,
+// also after a switchover.
 func TestLoadIsTrue(t *testing.T) {
 	needRealKVM(t, "the kernel accounts for guest time")
 	if !session(t) {
@@ -101,7 +102,7 @@ func TestLoadIsTrue(t *testing.T) {
 		_, err := conn.Do(command...)
 		must(err)
 	}
-	// spend repeats something until the primary has taken more processor time, and returns how much it was in the end.
+	// spend repeats something until the primary has used more CPU time, and returns how much it was in the end.
 	spend := func(more time.Duration, again func()) float64 {
 		begun, err := stage.CPUTime(primary.Name)
 		used := begun
@@ -126,7 +127,7 @@ func TestLoadIsTrue(t *testing.T) {
 	for name, total := range after.counted {
 		counted, told := total-before.counted[name], grown(after.told, name)
 		t.Logf("%s: %.4g told, %.4g counted", name, told, counted)
-		if math.Abs(told-counted) > 0.1*counted+0.05 { // the kernel counts processor time in ticks, and headers of segments on the cable
+		if math.Abs(told-counted) > 0.1*counted+0.05 { // the kernel counts CPU time in ticks, and headers of segments on the cable
 			t.Errorf("%s add up to %v, and the kernel has counted %v", name, told, counted)
 		}
 	}

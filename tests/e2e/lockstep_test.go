@@ -20,7 +20,8 @@ type counter struct {
 	count int64
 }
 
-// until asks again and again, until the primary says what is wanted. With differs the answer is the time in microseconds.
+// until repeats requests until the primary reports the wanted status. With differs the answer is the time in
+// microseconds.
 func (c *counter) until(what string, differs bool, wanted func(*ipc.Status) bool) *ipc.Status {
 	c.t.Helper()
 	for began := time.Now(); time.Since(began) < 4*patience; {
@@ -66,7 +67,7 @@ func (c *counter) says(want ...string) {
 	}
 }
 
-// What a guest's status says of lockstep is what happens, and no answer that has left in it is forgotten.
+// A guest's status reports lockstep accurately, and no answer that was released in lockstep is forgotten.
 func TestLockstep(t *testing.T) {
 	if !session(t) {
 		return

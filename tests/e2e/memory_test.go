@@ -53,7 +53,7 @@ func TestMemoryErrors(t *testing.T) {
 		}
 		return err
 	}
-	// It is not marked as a test guest, and nobody can be asked.
+	// It is not marked as a test guest, and there is no user to ask for confirmation.
 	if err := inject("--page", "300"); err == nil || !strings.Contains(err.Error(), "exit status 8") {
 		t.Fatalf("without a confirmation: %v, want exit code 8", err)
 	}
@@ -73,7 +73,7 @@ func TestMemoryErrors(t *testing.T) {
 			healed++
 		}
 	}
-	const entry = 0x10a300 >> 12 // our guest's program
+	const entry = 0x10a300 >> 12 // our guest's code
 	heal("--page", strconv.Itoa(entry))
 	heal("--page", strconv.Itoa(entry))
 	heal("--state", "clean")

@@ -168,7 +168,7 @@ func troubleMirror(t *testing.T, fault func(*mirrored)) {
 	}
 }
 
-// stalls freezes the primary's host until the status says that the mirror is waiting. The connection survives.
+// stalls freezes the primary's host until the status shows that the mirror is waiting. The connection survives.
 func (m *mirrored) stalls() {
 	m.guest("restart-delay", "1m")
 	before := m.protected()

@@ -65,7 +65,7 @@ func (m *mover) must(err error) {
 
 func (m *mover) dir(host string) string { return m.Node(host).Config.GuestDir(demo.GuestName) }
 
-// order gives one on the witness, which has no part in a move.
+// runOnWitness runs a command on the witness, which has no part in a move.
 func (m *mover) order(words ...string) (string, error) {
 	return m.Node("w").Command(m.t.Context(), "", words...)
 }
@@ -141,7 +141,8 @@ func (m *mover) same(a, b string) {
 	}
 }
 
-// gap gives an order by which a's replica gets to a host, and returns how many MiB of the disks were compared while the guest was without protection.
+// gap runs an operation that moves a's replica to a host, and returns how many MiB of the disks were compared while the
+// guest was unprotected.
 func (m *mover) gap(to string, order func() error) (compared int) {
 	m.t.Helper()
 	received := func() uint64 {
@@ -172,7 +173,7 @@ func (m *mover) forget(host string) {
 	m.must(os.RemoveAll(m.dir(host)))
 }
 
-// hosts is such an order.
+// hosts returns such an operation.
 func (m *mover) hosts(lists ...string) func() error {
 	return func() (err error) {
 		for _, list := range lists {

@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// Something on the way to the witness takes smaller packets than the interfaces send, and nobody says so: the status names the MTU, and
-// the members go on talking to each other.
+// The path to the witness silently drops packets of the size that the interfaces send: the status names the MTU, and
+// the members keep communicating.
 func TestAWayThatTakesSmallPackets(t *testing.T) {
 	if !sessionOfMachines(t) {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// plugIn gives a guest that runs one more disk and one more network card.
+// plugIn gives a running guest one more disk and one more NIC.
 func plugIn(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	t.Helper()
 	out, err := stage.Node("w").Command(t.Context(), "", "guest", "set", g.Name, "--add-disk", "size=8M", "--add-net", "bridge="+g.Spec.Nets[0].Bridge+",queues=2")
@@ -20,7 +20,7 @@ func plugIn(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	awaitDevices(t, stage)
 }
 
-// awaitDevices waits until no disk or card is on its way.
+// awaitDevices waits until no disk or NIC change is pending.
 func awaitDevices(t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	err := stage.Await(t.Context(), "the end of hot plug", func(*ipc.Status) bool {
@@ -32,7 +32,8 @@ func awaitDevices(t *testing.T, stage *demo.Stage) {
 	}
 }
 
-// plugOut takes away what plugIn has given. Pollux' own guest ejects nothing: the status says so, and a reset ends its hold.
+// plugOut removes what plugIn has added. Pollux' own guest ejects nothing: the status reports that, and a reset
+// releases the devices.
 func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	t.Helper()
 	w, ordered := stage.Node("w"), make(chan error, 1)

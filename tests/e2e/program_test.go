@@ -15,10 +15,10 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// patience bounds what takes moments, on a machine that is out of breath.
+// waitTimeout bounds steps that are normally quick, with a margin for an overloaded machine.
 const patience = 30 * time.Second
 
-// builtProgram is the built program: bin/pollux, as `make build` leaves it, or what POLLUX_E2E_PROGRAM names.
+// builtBinary returns bin/pollux, as `make build` leaves it, or what POLLUX_E2E_PROGRAM names.
 func builtProgram(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv("POLLUX_E2E_PROGRAM")
@@ -50,7 +50,7 @@ func needRealKVM(t *testing.T, why string) {
 	}
 }
 
-// publicCopy is a copy of the program that every user can run, and that no build replaces meanwhile.
+// publicCopy returns a copy of the binary that every user can run, and that no build replaces meanwhile.
 func publicCopy(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "pollux-e2e-")
@@ -125,7 +125,7 @@ func crashed(text string) bool {
 	return strings.Contains(text, "goroutine ") || strings.Contains(text, "panic:") || strings.Contains(text, "fatal error:")
 }
 
-// refused checks that a command ended with that code and said these things, on standard error only.
+// refused checks that a command exited with that code and printed wantTexts, on standard error only.
 func (e ending) refused(t *testing.T, code int, say ...string) {
 	t.Helper()
 	if e.code != code {

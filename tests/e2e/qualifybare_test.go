@@ -17,8 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// Two hosts are qualified that have no bridge for a guest of theirs, and perhaps no KVM: what can be looked at is. Who interrupts it, at
-// whatever moment, is told so, and nothing is left.
+// Two hosts that have no bridge for a guest, and perhaps no KVM, are qualified: what can be checked is. An interruption
+// at any time is reported, and leaves nothing behind.
 func TestQualifyPairWithoutGuests(t *testing.T) {
 	if !sessionOfMachines(t) {
 		return

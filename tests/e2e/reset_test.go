@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// An operator resets a protected guest, on each of its hosts: what it has acknowledged is there after every boot,
-// and nobody takes it for a fault.
+// An operator resets a protected guest, on each of its hosts: what it has acknowledged is there after every boot, and
+// the reset is not mistaken for a fault.
 func TestGuestReset(t *testing.T) {
 	if !session(t) {
 		return

@@ -39,7 +39,7 @@ func TestGoingBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// bothHold looks at each host's disk: the guest reads it when it boots.
+	// bothHold checks each host's disk: the guest reads it when it boots.
 	bothHold := func(want string) {
 		t.Helper()
 		for _, then := range []func(){func() { switchover(); stop(); run("start", g.Name) }, func() {}} {

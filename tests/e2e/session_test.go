@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// programVariable tells the test in its session which program the machines run.
+// programVariable passes to the test in its session which binary the machines run.
 const programVariable = "POLLUX_E2E_PROGRAM"
 
 // sessionTime ends a session that hangs. It is twice what the longest one takes on an emulated host.

@@ -18,7 +18,7 @@ import (
 
 // These are parts of TestSuspend: a guest that goes back to a snapshot with its memory is resumed.
 
-// snapshot gives an order about one.
+// snapshot runs a snapshot command.
 func (s *sleeper) snapshot(wanted bool, says, verb string, more ...string) {
 	s.t.Helper()
 	out, err := s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", "snapshot", verb, s.name}, more...)...)
@@ -30,7 +30,8 @@ func (s *sleeper) snapshot(wanted bool, says, verb string, more ...string) {
 	}
 }
 
-// keep makes a snapshot while the guest writes to its disk. The connection that is returned has said nothing since, so it goes on after a revert.
+// keep makes a snapshot while the guest writes to its disk. The returned connection has been idle since, so it
+// continues after a revert.
 func (s *sleeper) keep(name string) (kept *sleeper, goesOn func(), n console.Snapshot) {
 	s.t.Helper()
 	kept = &sleeper{t: s.t, stage: s.stage, name: s.name, conn: connect(s.t, s.stage)}

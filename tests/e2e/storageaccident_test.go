@@ -37,7 +37,7 @@ type accident struct {
 	name string
 	// with returns that directory. old is a copy of the victim's bulk from before the last writes.
 	with func(a *accidents, victim, old string) string
-	// usable says that the storage stays available, and harmless that the copy on it is current.
+	// usable is true if the storage stays available, and harmless if the copy on it is current.
 	usable, harmless bool
 }
 
@@ -49,7 +49,7 @@ var allAccidents = []accident{
 	{name: "duplicate of its own drive", usable: true, harmless: true, with: func(a *accidents, victim, _ string) string { return a.copyOf(victim) }},
 }
 
-// An outage says who loses power.
+// An outage specifies which machines lose power.
 type outage string
 
 const (

@@ -35,7 +35,7 @@ const (
 // storageUpgrade is a cluster of the last release with two guests on the storage bulk.
 type storageUpgrade struct {
 	*accidents
-	// programs are the links through which the members run Pollux.
+	// binaries are the links through which the members run Pollux.
 	programs map[string]string
 }
 
@@ -119,7 +119,7 @@ func (u *storageUpgrade) command(args ...string) {
 	u.must(err)
 }
 
-// fill writes random data to the second disk of a stopped guest on a.
+// writeRandom writes random data to the second disk of a stopped guest on a.
 func (u *storageUpgrade) fill(guest string) {
 	f, err := os.OpenFile(filepath.Join(u.Node("a").Config.GuestDir(guest), "disk1.raw"), os.O_WRONLY, 0)
 	u.must(err)

@@ -28,15 +28,15 @@ import (
 	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
-// Somebody on the pair's networks, without a certificate, with a wrong one, and at last with the primary's
-// own: a client of the guest must not notice, and the guest is protected again after each.
+// An intruder on the pair's networks, without a certificate, with a wrong one, and finally with the primary's own: a
+// client of the guest must not notice, and the guest is protected again after each.
 func TestStrangers(t *testing.T) {
 	if session(t) {
 		besiege(t)
 	}
 }
 
-// siege is a cluster with a stranger on its networks, and a client of its guest.
+// siege is a cluster with an intruder on its networks, and a client of its guest.
 type siege struct {
 	stage    *demo.Stage
 	stranger *testbed.Machine
@@ -142,7 +142,7 @@ func (s *siege) dial(network, address string) (net.Conn, error) {
 	return s.stranger.Dial(ctx, network, address)
 }
 
-// twins are the primary's and the replica's process.
+// processPair returns the primary's and the replica's process.
 func twins(t *testing.T, g *console.Guest) (primary, replica console.Process) {
 	t.Helper()
 	for _, p := range g.Processes {
@@ -159,8 +159,8 @@ func twins(t *testing.T, g *console.Guest) (primary, replica console.Process) {
 	return primary, replica
 }
 
-// idle holds far more connections open than there is room for, on every port, and opens new ones as they are
-// closed, while the roles are exchanged twice: that takes new checkpoint streams and Raft's word.
+// idle holds far more connections open than the limit allows, on every port, and opens new ones as they are closed,
+// while the roles are exchanged twice: that needs new checkpoint streams and Raft's decision.
 func (s *siege) idle(t *testing.T) {
 	primary, replica := twins(t, s.calm(t))
 	ports := []string{primary.Address, replica.Address}
@@ -287,7 +287,7 @@ func (s *siege) certificates(t *testing.T) {
 		// Members don't use the ports for other things either.
 		s.turnedAway(t, p.Address, gullible(s.identity(t, "w").ClientConfig(p.Host, pki.ALPNRPC)))
 	}
-	// Whoever calls one member does not talk to another.
+	// A client that dials one member does not talk to another.
 	conn, err := s.dial("tcp4", replica.Address)
 	if err != nil {
 		t.Fatal(err)
@@ -297,7 +297,7 @@ func (s *siege) certificates(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), g.Replica) {
 		t.Errorf("%s passes for %s: %v", g.Replica, g.Primary, err)
 	}
-	// One host does not pass for the other, whatever it says in its stream.
+	// One host can't pose as the other, whatever it claims in its stream.
 	_, w := s.hello(t, g, g.Replica)
 	if w == nil || !strings.Contains(w.Refused, fmt.Sprintf("the certificate names %q", g.Replica)) {
 		t.Errorf("the answer to a false name is %+v", w)
@@ -324,8 +324,8 @@ type thief struct {
 	reader *checkpoint.Reader
 }
 
-// hello opens a stream to the replica, with the certificate of a host, and says that it is the primary's. nil:
-// the replica has closed it without an answer.
+// hello opens a stream to the replica with the certificate of a host, and claims to be the primary. nil: the replica
+// has closed it without an answer.
 func (s *siege) hello(t *testing.T, g *console.Guest, host string) (*thief, *checkpoint.Welcome) {
 	t.Helper()
 	_, replica := twins(t, g)

@@ -32,7 +32,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// planter puts secrets into a cluster, and looks for them in its support bundles.
+// planter puts secrets into a cluster, and searches its support bundles for them.
 type planter struct {
 	t       *testing.T
 	stage   *demo.Stage
@@ -104,7 +104,7 @@ func (p *planter) echoServer() (address string) {
 	return l.Addr().String()
 }
 
-// configure gives a host the configuration's secrets, and programs that print them.
+// configure gives a host the configuration's secrets, and commands that print them.
 func (p *planter) configure(host, other, server string) {
 	n := p.stage.Node(host)
 	agent := p.file("#!/bin/sh\ncat >&2\nexit 1")

@@ -31,7 +31,7 @@ func (p *planter) kernel(code string) string {
 	return p.file(b.String())
 }
 
-// A bundle says where a guest hangs or has crashed, and disturbs no guest in any mode.
+// A bundle shows where a guest hangs or has crashed, and disturbs no guest in any mode.
 func TestSupportBundleOfAHungGuest(t *testing.T) {
 	if !session(t) {
 		return

@@ -25,7 +25,7 @@ type sleeper struct {
 	conn  *lincheck.Conn
 }
 
-// order gives one through the witness, which stays on.
+// runOnWitness runs a command through the witness, which stays on.
 func (s *sleeper) order(verb string, more ...string) (string, error) {
 	return s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", verb, s.name}, more...)...)
 }
@@ -133,8 +133,8 @@ func (s *sleeper) power(host string, on bool) {
 	}
 }
 
-// ownFileSystem moves the guest's directory on a host that is off to a file system of its own, as `cp -a` does it. What is returned gives that a size
-// with so much room.
+// ownFileSystem moves the guest's directory on a host that is off to a file system of its own, as `cp -a` does. The
+// returned function resizes it to have that much free space.
 func (s *sleeper) ownFileSystem(host string) (room func(bytes uint64)) {
 	s.t.Helper()
 	check := func(err error) {

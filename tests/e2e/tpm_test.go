@@ -28,8 +28,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/tpmtest"
 )
 
-// tpmFirmware is a guest that is nothing but firmware. In each round it extends a PCR and raises a counter that its TPM keeps for good. It says
-// the round, the PCR's first bytes, the counter and its own name, with letters for digits.
+// tpmFirmware is a guest that is nothing but firmware. In each round it extends a PCR and increments a persistent
+// counter in its TPM. It prints the round, the PCR's first bytes, the counter and its own name, with letters for
+// digits.
 func tpmFirmware(name byte) []byte {
 	le, be := binary.LittleEndian, binary.BigEndian
 	const (
@@ -73,7 +74,7 @@ func tpmFirmware(name byte) []byte {
 	return code
 }
 
-// tpmRound is what that guest says.
+// tpmRound is what that guest prints.
 type tpmRound struct {
 	round, counter uint64
 	firmware       string
@@ -87,7 +88,7 @@ type trusting struct {
 	stage *demo.Stage
 }
 
-// pollux gives an order, and returns all that is said of it.
+// pollux runs a command, and returns all its output.
 func (s trusting) pollux(wanted bool, line string) string {
 	s.t.Helper()
 	out, err := s.stage.Node("a").Command(s.t.Context(), "", strings.Fields(line)...)
@@ -125,7 +126,7 @@ func (s trusting) protected(guest, on string) (primary string) {
 	return primary
 }
 
-// hear waits for another whole round of a guest, and checks that its PCR has been extended once in each.
+// awaitRound waits for another whole round of a guest, and checks that its PCR has been extended once in each.
 func (s trusting) hear(guest, on string) (r tpmRound) {
 	s.t.Helper()
 	path := filepath.Join(s.stage.Lab.Dir, s.protected(guest, on), "state", "guests", guest, "console.log")

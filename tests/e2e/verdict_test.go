@@ -14,8 +14,8 @@ var (
 	verdictLine = regexp.MustCompile(`^ *--- (PASS|SKIP): (\S+)`)
 )
 
-// adoptVerdicts repeats in t the verdicts of a run of the same test in another process, which has exited with 0.
-// That exit code does not tell a pass from a skip.
+// adoptVerdicts repeats in t the verdicts of a run of the same test in another process, which has exited with 0. That
+// exit code does not distinguish a pass from a skip.
 func adoptVerdicts(t *testing.T, output string) {
 	t.Helper()
 	reasons := make(map[string]string)

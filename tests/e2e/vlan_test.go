@@ -95,7 +95,7 @@ func (p *accessPort) count(f guestFrame) int {
 	return p.seen[f]
 }
 
-// A client on a VLAN keeps its connection through a takeover, and through changes of the VLAN that it follows.
+// A client on a VLAN keeps its connection through a failover, and through changes of the VLAN that it follows.
 func TestVLAN(t *testing.T) {
 	if !session(t) {
 		return

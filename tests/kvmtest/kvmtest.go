@@ -1,4 +1,4 @@
-// Package kvmtest says whether tests can have guests on this machine.
+// Package kvmtest reports whether tests can run guests on this machine.
 package kvmtest
 
 import (
@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// errPVM is why a machine with kvm_pvm runs no tests: that module needs no processor that can run guests, and has only programs made for it run.
-// Pollux' own guest is one. Guests that look at what KVM does with their processors end there.
+// errPVM is why a machine with kvm_pvm runs no tests: that module needs no CPU with virtualization support, and runs
+// only guests made for it. Pollux' own guest is one. Guests that check what KVM does with their vCPUs fail there.
 var errPVM = errors.New("kvm_pvm is no kvm_intel or kvm_amd")
 
 // Check is nil where there is an ordinary KVM that Pollux can use.

@@ -132,7 +132,7 @@ func TestAppliance(t *testing.T) {
 	s.bootUEFIGuest(ctx, b)
 }
 
-// here runs a program on this machine.
+// here runs a command on this machine.
 func (s *site) here(ctx context.Context, argv ...string) string {
 	s.Helper()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -222,7 +222,7 @@ func (s *site) expect(ctx context.Context, m *server, command, stdin string, suc
 	}
 }
 
-// insists has him give an order until it is carried out. The other machines can be too busy to answer.
+// insists has the operator repeat a command until it succeeds. The other machines can be too busy to answer.
 func (s *site) insists(ctx context.Context, m *server, command string) {
 	s.Helper()
 	s.until(ctx, m.name+"# "+command, 3*time.Second, func() (bool, error) {
@@ -231,7 +231,7 @@ func (s *site) insists(ctx context.Context, m *server, command string) {
 	})
 }
 
-// patience gives a daemon the timeouts that emulated machines need.
+// relaxTimeouts gives a daemon the timeouts that emulated machines need.
 func (s *site) patience(ctx context.Context, m *server) {
 	s.Helper()
 	more := s.l.patientTimeouts()
@@ -242,7 +242,7 @@ func (s *site) patience(ctx context.Context, m *server) {
 	s.insists(ctx, m, "pollux status | grep ': healthy,'")
 }
 
-// inspect looks at what the manual says of an installed machine.
+// inspect checks an installed machine against the manual.
 func (s *site) inspect(ctx context.Context, a, b, w *server) {
 	s.Helper()
 	has := func(m *server, command string, want ...string) {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// driveReader says again and again how many sectors the guest's drive has, and what stands on its last blocks.
+// driveReader repeatedly prints how many sectors the guest's drive has, and the content of its last blocks.
 const driveReader = `export PATH=/bin:/sbin
 while true; do
 	echo "drive: $(cat /sys/block/vda/size) $(dd if=/dev/vda bs=2048 skip=20 count=1 2>/dev/null | head -c 5);"

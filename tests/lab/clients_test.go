@@ -51,8 +51,8 @@ func (c *clients) answers(ctx context.Context) {
 	c.s.must("all clients have an answer", c.recorder.AwaitReplies(ctx, c.recorder.Now(), servedClients))
 }
 
-// judge ends the clients, reads everything that was ever written, and fails the test if anything was lost, doubled, or out of order,
-// or if a connection did not live through it all.
+// verifyHistory ends the clients, reads everything that was ever written, and fails the test if anything was lost,
+// duplicated or out of order, or if a connection did not survive.
 func (c *clients) judge(ctx context.Context) {
 	c.s.Helper()
 	c.workload.Stop()

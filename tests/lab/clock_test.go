@@ -11,8 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// A protected guest keeps more processors busy than one that is alone. The ratio of the two means something only if a processor's speed does
-// not depend on the others. The host's clock counts instructions, so how busy this machine is does not matter.
+// A protected guest keeps more CPUs busy than one that is alone. The ratio of the two is meaningful only if a CPU's
+// speed does not depend on the others. The host's clock counts instructions, so the load on this machine does not
+// matter.
 func TestAProcessorIsAsFastBesideOthers(t *testing.T) {
 	needTools(t)
 	if Processor("").quick() {
@@ -36,7 +37,8 @@ func TestAProcessorIsAsFastBesideOthers(t *testing.T) {
 	}
 }
 
-// countBeside returns the seconds in which the first processor counts to a fixed number, while the other three repeat a command.
+// countBeside returns the seconds in which the first CPU counts to a fixed number, while the other three repeat a
+// command.
 func countBeside(ctx context.Context, t *testing.T, m *emulator.Machine, command string) float64 {
 	t.Helper()
 	script := fmt.Sprintf(`for mask in 2 4 8; do taskset $mask sh -c 'while :; do %s; done' >/dev/null 2>&1 & others="$others $!"; done

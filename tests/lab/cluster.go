@@ -139,7 +139,7 @@ func (c *Cluster) found(ctx context.Context, h *Host) error {
 	return c.leads(ctx, h)
 }
 
-// leads waits until a host that is alone in its cluster takes orders.
+// leads waits until a host that is alone in its cluster accepts operations.
 func (c *Cluster) leads(ctx context.Context, h *Host) error {
 	return until(ctx, "host "+h.Name+" leads its own cluster", time.Second, func() (bool, error) {
 		s, err := c.statusOn(ctx, h)
@@ -155,8 +155,8 @@ func (c *Cluster) boot(ctx context.Context, h *Host) error {
 // waitLimit ends a wait whose caller has set no deadline.
 const waitLimit = 30 * time.Minute
 
-// until asks again and again until done; the last error is told where ctx ends first. It asks less often as time goes by, since the answers take
-// the time of hosts that have too little.
+// until polls until done, and returns the last error if ctx ends first. It backs off over time, since answering costs
+// the hosts CPU time that they are short of.
 func until(ctx context.Context, what string, every time.Duration, ask func() (bool, error)) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -333,7 +333,7 @@ func (c *Cluster) statusOn(ctx context.Context, h *Host) (*console.ClusterStatus
 	return s, json.Unmarshal([]byte(out), s)
 }
 
-// DaemonLog is what a host's daemon, or the witness, has said.
+// DaemonLog returns what a host's daemon, or the witness, has logged.
 func (c *Cluster) DaemonLog(name string) string {
 	b, err := os.ReadFile(filepath.Join(c.lab.Dir, name, "daemon.log"))
 	if err != nil {

@@ -24,7 +24,8 @@ func (b bare) command(ctx context.Context, argv ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "unshare", append([]string{"--mount", "--pid", "--fork", "--kill-child", "sh", "-c", enter, string(b)}, argv...)...)
 }
 
-// Somebody has the program and nothing else, on a machine without KVM. It says what to install; after that, an ordinary user sees the demo.
+// A user has only the binary, on a machine without KVM. It prints what to install; after that, an ordinary user sees
+// the demo.
 func TestDemoOfAProgramAlone(t *testing.T) {
 	Need(t)
 	ctx := t.Context()
@@ -67,7 +68,7 @@ func TestDemoOfAProgramAlone(t *testing.T) {
 	if !result.Good() || result.Rounds != 1 || result.Acknowledged == 0 || len(result.Strikes) != 1 || !result.Strikes[0].HitPrimary {
 		t.Errorf("the demo's result: %s", out)
 	}
-	// What was to be kept is where it says, and nothing else is left.
+	// What was to be kept is at the reported path, and nothing else is left.
 	left, err := os.ReadDir(filepath.Join(string(b), "tmp"))
 	if err != nil || len(left) != 1 || !strings.Contains(progress.String(), "/tmp/"+left[0].Name()) {
 		t.Fatalf("left behind: %v, %v", left, err)

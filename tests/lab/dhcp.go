@@ -153,7 +153,7 @@ func (s *dhcpServer) lease(mac string, take bool) (byte, bool) {
 	return last, true
 }
 
-// Lease waits until the card with this MAC has taken its address on the LAN, and returns that.
+// Lease waits until the NIC with this MAC has taken its address on the LAN, and returns that.
 func (l *Lab) Lease(ctx context.Context, mac string) (net.IP, error) {
 	s := l.dhcp
 	for {

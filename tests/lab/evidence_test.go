@@ -34,7 +34,7 @@ func TestEvidenceOfATakeover(t *testing.T) {
 	s.must("the archive is here", os.CopyFS(office+"/archive", os.DirFS(s.machines["a"].Root+"/tmp/archive")))
 	s.must("the keys are here", os.WriteFile(filepath.Join(office, "keys"), []byte(keys), 0o600))
 
-	// check has both verifiers judge the archive, and returns the page.
+	// check runs both verifiers on the archive, and returns the page.
 	check := func(proven bool) (page string) {
 		for _, argv := range [][]string{
 			{"python3", "-I", "archive/verify.py", "archive"}, {program, "events", "verify", "archive"}, {program, "evidence", "g", "--archive", "archive"},
@@ -59,7 +59,7 @@ func TestEvidenceOfATakeover(t *testing.T) {
 		}
 	}
 
-	// Somebody makes the gap look shorter.
+	// Tamper with the records to make the gap look shorter.
 	logs, _ := filepath.Glob(filepath.Join(office, "archive", "a.*.events.*", "records.jsonl")) // the pattern is good
 	if len(logs) != 1 {
 		t.Fatalf("the logs of a: %q", logs)

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// What the guest does: at the first boot it leaves a variable and reboots, at the second it looks for it.
+// What the guest does: at the first boot it sets a variable and reboots, at the second it checks for it.
 const firmwareScript = `[ "$(cat /sys/class/dmi/id/product_uuid)" = 5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10 ] || echo "L2: FAILED identity: $(cat /sys/class/dmi/id/product_uuid /sys/class/dmi/id/sys_vendor)"
 mkdir /efi
 mount -t efivarfs efivarfs /efi || echo "L2: FAILED efivarfs"
@@ -83,7 +83,8 @@ func bootFromDisk(t *testing.T, cpus int) {
 	}
 }
 
-// changeMedium runs a guest from an empty disk and an installation medium, and takes the medium out and puts it in again when the guest says so.
+// changeMedium runs a guest from an empty disk and an installation medium, and ejects and reinserts the medium when the
+// guest's output calls for it.
 const changeMedium = `
 pollux vm run --firmware uefi --disk /disk --cdrom /medium.iso --memory 320M --no-reboot </dev/null >/said 2>&1 &
 p=$!

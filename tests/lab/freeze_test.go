@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
-// saving is a guest with a stock agent that writes to its file system every half second, and says so.
+// saving is a guest with a stock agent that writes to its file system every half second, and prints that.
 const saving = `export PATH=/bin:/sbin
 /sbin/mke2fs -q -F -t ext4 -E lazy_itable_init=1 /dev/vda
 mkdir -p /mnt /run /var/run
@@ -18,7 +18,8 @@ qemu-ga -m virtio-serial -p $port -t /run >/tmp/ga 2>&1 &
 n=0; while true; do n=$((n+1)); echo $n >/mnt/n && sync && echo "saved $n"; usleep 500000; done
 `
 
-// A copy of a guest's disks begins with a freeze. Whoever makes it may die before the thaw, alone or with the host: the guest goes on.
+// A copy of a guest's disks begins with a freeze. The process that makes it may die before the thaw, alone or with the
+// host: the guest continues.
 func TestFreezeOutlivesNobody(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)

@@ -12,8 +12,9 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// writer fills its disk with files, each durable before it is told of. It looks again and again whether all are as they were written.
-// It pauses between files: on a slow emulated host it would otherwise dirty memory faster than a sync can send it.
+// writer fills its disk with files, each durable before it is reported. It repeatedly checks that all are as they were
+// written. It pauses between files: on a slow emulated host it would otherwise dirty memory faster than a sync can send
+// it.
 const writer = `export PATH=/bin:/sbin
 mkdir -p /tmp /mnt; mkfs.ext4 -q -F -E lazy_itable_init=1 /dev/vda && mount -t ext4 -o errors=remount-ro /dev/vda /mnt
 n=0; failed=0; lost=0
@@ -28,7 +29,8 @@ done
 
 var wrote = regexp.MustCompile(`file (\d+), failed (\d+), lost (\d+), /mnt ext4 (r.)\r?\n`)
 
-// Two equal hosts run out of room at the same time, and have some again a while later. The guest waits and goes on.
+// Two equal hosts run out of disk space at the same time, and have some again a while later. The guest waits and
+// continues.
 func TestHostsRunOutOfRoom(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
@@ -36,7 +38,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 	s.start(ctx, ofStock("--memory", "192M", "--cpus", "1", "--disk", "size=600M", "--net", "bridge=lan")...)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 
-	// last is what the guest has said last, on whichever host it ran: files written, and the state of its disk.
+	// last returns what the guest has printed last, on whichever host it ran: files written, and the state of its disk.
 	last := func() (n int, state string) {
 		for _, h := range s.l.Hosts() {
 			said, _ := h.Exec(ctx, "sh", "-c", "tail -c 4000 /data/pollux/guests/g/console.log")
@@ -53,7 +55,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 		_, err := h.Exec(ctx, "sh", "-c", `fallocate -l $(($(df -m /data | tail -1 | awk '{print $4}')-3))M /data/other`)
 		s.must(h.Name+" is full", err)
 	}
-	// Whoever is asked says that the guest waits, and why.
+	// Every member reports that the guest waits, and why.
 	waits := func(s *console.ClusterStatus) bool {
 		alarmed := false
 		for _, a := range s.Alarms {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Hosts of two generations protect a guest, which has the processor that they share: it outlives the older host on the newer one, and
-// goes back to it.
+// Hosts of two generations protect a guest, which has the CPU features that they share: it survives the older host on
+// the newer one, and moves back to it.
 func TestGenerations(t *testing.T) {
 	Need(t)
 	if Processor("").quick() {

@@ -40,8 +40,8 @@ func (c *Cluster) Stop(ctx context.Context, name string, force bool) error {
 	return err
 }
 
-// Switchover exchanges primary and replica, and returns once the guest runs on the host that held its copy. A
-// host that stood still at the wrong moment makes it wait and try again.
+// Switchover exchanges primary and replica, and returns once the guest runs on the host that held its copy. If a host
+// stalled at the wrong time, it waits and retries.
 func (c *Cluster) Switchover(ctx context.Context, name string) error {
 	began, err := c.Wait(ctx, name, "is protected", protected)
 	if err != nil {
@@ -117,7 +117,7 @@ func (c *Cluster) WaitPrimary(ctx context.Context, name string, h *Host) error {
 	return err
 }
 
-// Address waits until a guest's first network card has its address on the LAN.
+// Address waits until a guest's first NIC has its address on the LAN.
 func (c *Cluster) Address(ctx context.Context, name string) (net.IP, error) {
 	g, err := c.Status(ctx, name)
 	if err != nil {

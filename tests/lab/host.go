@@ -77,7 +77,7 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 
 func (h *Host) disk() string { return filepath.Join(h.Dir, "data."+h.make.DiskFormat()) }
 
-// mac is the card's on a network.
+// mac returns the address of the host's NIC on a network.
 func (h *Host) mac(n Network) string {
 	return fmt.Sprintf("52:54:00:4c:%02x:%02x", n.index(), h.Number)
 }
@@ -85,7 +85,7 @@ func (h *Host) mac(n Network) string {
 // cable is the name of the switch's end. Names of interfaces have 15 characters at most.
 func (h *Host) cable(n Network) string { return fmt.Sprintf("host%d-%s", h.Number, n) }
 
-// Replace puts the disk and the network cards of a host that is off into a machine with another processor, of the same emulator.
+// Replace puts the disk and the NICs of a host that is off into a machine with another CPU, of the same emulator.
 func (h *Host) Replace(ctx context.Context, p Processor) error {
 	if h.On() {
 		return fmt.Errorf("host %s is on: switch it off first", h.Name)
@@ -163,7 +163,7 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		for _, name := range []string{firmware.DefaultCode, firmware.DefaultVars} {
 			files[name] = name
 		}
-		if _, err := firmware.ReadBIOS("", ""); err == nil { // the tests that need it say so
+		if _, err := firmware.ReadBIOS("", ""); err == nil { // the tests that need it report that
 			files[firmware.DefaultBIOS], files[firmware.DefaultVGABIOS] = firmware.DefaultBIOS, firmware.DefaultVGABIOS
 		}
 	}
@@ -196,7 +196,7 @@ func (h *Host) running() *emulator.Machine {
 	return h.machine
 }
 
-// On says whether the host has power.
+// On reports whether the host has power.
 func (h *Host) On() bool { return h.running() != nil }
 
 // PowerCut pulls the plug and returns when the host is gone.
@@ -243,8 +243,8 @@ func (h *Host) up() (*emulator.Machine, error) {
 	return nil, fmt.Errorf("host %s is off: %w", h.Name, emulator.ErrPower)
 }
 
-// Exec runs a program on the host and returns its standard output. The error of one that ends with a code other
-// than 0 is an *emulator.ExitError.
+// Exec runs a command on the host and returns its standard output. The error of one that exits with a code other than 0
+// is an *emulator.ExitError.
 func (h *Host) Exec(ctx context.Context, argv ...string) (string, error) {
 	m, err := h.up()
 	if err != nil {
@@ -253,7 +253,7 @@ func (h *Host) Exec(ctx context.Context, argv ...string) (string, error) {
 	return m.Exec(ctx, nil, argv...)
 }
 
-// Start starts a program on the host.
+// Start starts a command on the host.
 func (h *Host) Start(c emulator.Command) (*emulator.Process, error) {
 	m, err := h.up()
 	if err != nil {
@@ -262,7 +262,7 @@ func (h *Host) Start(c emulator.Command) (*emulator.Process, error) {
 	return m.Start(c)
 }
 
-// Run runs a program on the host to its end.
+// Run runs a command on the host to completion.
 func (h *Host) Run(ctx context.Context, c emulator.Command) error {
 	m, err := h.up()
 	if err != nil {
@@ -307,10 +307,10 @@ func (h *Host) SlowDisk(writes int) error {
 	return m.SlowDisk(0, writes)
 }
 
-// Cut makes the host's cable to a network carry nothing, without losing its carrier, until Mend.
+// Cut makes the host's cable to a network carry nothing, without losing its carrier, until Reconnect.
 func (h *Host) Cut(n Network) error { return h.plug(n, false) }
 
-// Mend ends what Cut began.
+// Reconnect undoes Cut.
 func (h *Host) Mend(n Network) error { return h.plug(n, true) }
 
 // Limit limits what the host receives from a network until its next boot. rate is as for tc.

@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// hyperVScript runs the probe, and tells again and again by what the kernel keeps time, and how often each CPU's synthetic timer has fired.
+// hyperVScript runs the probe, and repeatedly prints the kernel's clock source, and how often each CPU's synthetic
+// timer has fired.
 const hyperVScript = `ifconfig eth0 up
 udhcpc -q -t 20 -T 2 -i eth0 -s /dhcp
 /probe 10 &
@@ -25,9 +26,9 @@ done
 
 var hyperVLine = regexp.MustCompile(`L2: (\S+) +HVS:([ 0-9]+)Hyper-V`)
 
-// A stock kernel takes a machine that is made for Windows for Hyper-V, and uses all of it that Windows does, but for messages. The clocks and
-// timers of all its CPUs go on through a switchover and a takeover. With HOST=intel the hosts' time stamp counters have different rates, so one
-// of them scales the guest's.
+// A stock kernel detects a machine that is made for Windows as Hyper-V, and uses all of it that Windows does, except
+// for messages. The clocks and timers of all its CPUs continue through a switchover and a failover. With HOST=intel the
+// hosts' time stamp counters have different rates, so one of them scales the guest's.
 func TestStockKernelOnHyperV(t *testing.T) {
 	for _, cpus := range []int{1, 2, 4} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) { onHyperV(t, cpus) })

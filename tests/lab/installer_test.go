@@ -97,7 +97,8 @@ func copyFile(to, from string) error {
 	return os.WriteFile(to, b, 0o600)
 }
 
-// addToInitrd appends an archive with one program to a compressed initial RAM disk. The kernel unpacks one after the other.
+// addToInitrd appends an archive with one executable to a compressed initial RAM disk. The kernel unpacks one after the
+// other.
 func addToInitrd(initrd, name, program string) error {
 	f, err := os.OpenFile(initrd, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package lab runs Pollux on emulated machines in which ordinary kvm-amd works, so that stock guests can be
-// protected, and their hosts lose power, anywhere. README.md says what a lab is and what it costs.
+// Package lab runs Pollux on emulated machines in which ordinary kvm-amd works, so that stock guests can be protected,
+// and their hosts lose power, anywhere. README.md describes what a lab is and what it costs.
 package lab
 
 import (
@@ -21,17 +21,17 @@ import (
 // Variable is set by `make lab-test`. Without it tests of the lab skip themselves: they take minutes.
 const Variable = "POLLUX_LAB_TEST"
 
-// ProgramVariable names the program under test where it is not to be built from the working tree.
+// ProgramVariable names the binary under test if it is not to be built from the working tree.
 const ProgramVariable = "POLLUX_LAB_PROGRAM"
 
-// DirVariable names a directory in which tests leave what their labs have said, and the disks, one directory for each
-// test. Keep it short: sockets lie in it.
+// DirVariable names a directory in which tests leave their labs' output and disks, one directory for each test. Keep it
+// short: it holds sockets.
 const DirVariable = "POLLUX_LAB_DIR"
 
 // ModeVariable names the mode of all guests of a lab's cluster, as `guest create --mode` does.
 const ModeVariable = "POLLUX_LAB_MODE"
 
-// Options say what a lab is to be. The zero value is two hosts a and b.
+// Options configure a lab. The zero value is two hosts a and b.
 type Options struct {
 	Hosts []HostOptions
 	// CPUs and MemoryMiB of each host that has none of its own: 1 and 1024. More CPUs than one make a host slower, not
@@ -59,8 +59,7 @@ type Options struct {
 	Pages bool
 	// Kernel of the hosts: artifacts.Ordinary or artifacts.Cloud, their emulator's where it is empty.
 	Kernel string
-	// Pollux is the program under test; empty: what POLLUX_LAB_PROGRAM names, or else it is built from the
-	// working tree.
+	// Pollux is the binary under test; empty: what POLLUX_LAB_PROGRAM names, or else it is built from the working tree.
 	Pollux string
 	// Dir keeps consoles, disks and logs; empty: a temporary directory, which goes with the lab.
 	Dir string
@@ -69,10 +68,11 @@ type Options struct {
 // HostOptions are a host's own.
 type HostOptions struct {
 	Name                     string
-	Processor                Processor // empty: what POLLUX_LAB_HOST says, or else AMD
+	Processor                Processor // empty: the value of POLLUX_LAB_HOST, or else AMD
 	CPUs, MemoryMiB, DiskMiB int
 	Data                     map[string]string // besides Options.Data
-	// Slower lowers the rate of its time stamp counter by so many percent. Only Bochs does that; QEMU's processors could not scale it.
+	// Slower lowers the rate of its time stamp counter by so many percent. Only Bochs does that; QEMU's CPUs could not
+	// scale it.
 	Slower int
 	// Nodes is the number of NUMA nodes of an AMD host.
 	Nodes int
@@ -165,7 +165,7 @@ func Need(t testing.TB) {
 	}
 }
 
-// Open makes a lab with its hosts switched off. logf hears of what happens.
+// Open makes a lab with its hosts switched off. logf receives progress messages.
 func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_ *Lab, err error) {
 	l := &Lab{Dir: o.Dir, options: o.withDefaults(), logf: logf, machines: make(map[string]*Machine),
 		fatal: func(a ...any) { panic(fmt.Sprint(a...)) }}
@@ -175,7 +175,7 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 		}
 	}()
 	if l.Dir == "" {
-		// Short: it holds sockets, whose paths have room for 107 bytes.
+		// Short: it holds sockets, whose paths are limited to 107 bytes.
 		if l.Dir, err = os.MkdirTemp("", "lab."); err != nil {
 			return nil, err
 		}
@@ -209,7 +209,7 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 	return l, nil
 }
 
-// Program is the one under test.
+// Program returns the binary under test.
 func Program(ctx context.Context) (string, error) {
 	if p := os.Getenv(ProgramVariable); p != "" {
 		return p, nil
@@ -281,8 +281,8 @@ func (l *Lab) Close() error {
 	return nil
 }
 
-// explain gathers what the hosts' consoles and the cluster's daemons and guests have said: in the lab's directory where
-// that is kept, and in the test's log where it has failed.
+// explain gathers the output of the hosts' consoles and of the cluster's daemons and guests: in the lab's directory if
+// that is kept, and in the test's log if it has failed.
 func (l *Lab) explain(tell bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), l.Long(patience))
 	defer cancel()
@@ -306,7 +306,7 @@ func (l *Lab) explain(tell bool) {
 	}
 }
 
-// patience bounds what takes moments unless something is broken.
+// waitTimeout bounds steps that are quick unless something is broken.
 const patience = 30 * time.Second
 
 // Long is how long something may take on this lab's hosts that takes d at most on AMD ones.

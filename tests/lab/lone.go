@@ -15,8 +15,8 @@ import (
 const loneMemoryMiB = 3072
 
 // Lone switches on a host that is alone, without networks and disk, with these files in it (path there: file of this
-// machine), and hands it to use. The host ends with that. It needs no root. Where use fails otherwise than by
-// a program's exit code, logf gets the host's console.
+// machine), and hands it to use. The host ends when use returns. It needs no root. If use fails other than by a
+// command's exit code, logf gets the host's console.
 func Lone(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error {
 	return lone(ctx, artifacts.Host{Files: files}, emulator.Spec{}, logf, use)
 }

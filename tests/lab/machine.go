@@ -21,7 +21,7 @@ type Machine struct {
 	Name   string
 	Number byte // last byte of its addresses
 	Dir    string
-	// Root is the directory tree in which Command runs programs, a Debian one perhaps; empty: this machine's own.
+	// Root is the directory tree in which Command runs commands, perhaps a Debian one; empty: this machine's own.
 	Root string
 
 	lab *Lab
@@ -70,10 +70,10 @@ func (m *Machine) cable(n Network) string { return fmt.Sprintf("machine%d-%d", m
 // Address is the machine's on a network.
 func (m *Machine) Address(n Network) net.IP { return n.Address(m.Number) }
 
-// Command is a program to be run on the machine, in its Root. It and all that it has started end with ctx, and with
-// the lab's process.
+// Command returns a command to be run on the machine, in its Root. It and all that it has started end with ctx, and
+// with the lab's process.
 func (m *Machine) Command(ctx context.Context, argv ...string) *exec.Cmd {
-	// A process namespace ends as a whole; the shell mounts what a program expects where it has a root of its own.
+	// A process namespace ends as a whole; the shell mounts what a command expects if it has a root of its own.
 	enter := `mount -t proc proc "$0/proc" && exec "$@"`
 	root := "/"
 	words := argv
@@ -100,12 +100,12 @@ func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, 
 // Do runs f on a thread in the machine's network. f must not wait: whatever else is done there waits for it.
 func (m *Machine) Do(f func() error) error { return m.ns.Do(f) }
 
-// Cut makes the machine's cable to a network carry nothing until Mend.
+// Cut makes the machine's cable to a network carry nothing until Reconnect.
 func (m *Machine) Cut(n Network) error {
 	return m.lab.switches.Do(func() error { return setMaster(m.cable(n), n, false) })
 }
 
-// Mend ends what Cut began.
+// Reconnect undoes Cut.
 func (m *Machine) Mend(n Network) error {
 	return m.lab.switches.Do(func() error { return setMaster(m.cable(n), n, true) })
 }

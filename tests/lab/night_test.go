@@ -31,9 +31,9 @@ const (
 	mailLimit = 15 * time.Minute
 )
 
-// An operator's night: from packages on bare machines to a protected guest; a host loses power, a mail says so, its link leads to what to do, the host
-// comes back; then an upgrade and the month's report. No client of the guest loses a reply or its connection. With POLLUX_SCREENSHOTS=DIRECTORY
-// there are pictures of the pages that he sees.
+// An operator's night: from packages on bare machines to a protected guest; a host loses power, a mail reports it, its
+// link leads to what to do, the host comes back; then an upgrade and the month's report. No client of the guest loses a
+// reply or its connection. With POLLUX_SCREENSHOTS=DIRECTORY it saves screenshots of the pages that the operator sees.
 func TestOperatorsNight(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
@@ -92,7 +92,7 @@ func (n *night) install(ctx context.Context, deb string) {
 	n.Logf("FROM THE FIRST COMMAND TO PROTECTED: %.0f s", time.Since(n.began).Seconds())
 }
 
-// wantsMail has the cluster tell the operator of alarms, at a real mail server.
+// wantsMail has the cluster notify the operator of alarms, through a real mail server.
 func (n *night) wantsMail(ctx context.Context) {
 	n.Helper()
 	desk := n.l.Client("client")
@@ -161,7 +161,7 @@ func (n *night) repairs(ctx context.Context) {
 	n.insists(ctx, "b", "pollux guest protect ehr")
 }
 
-// upgrades brings all members to a newer version, in the order that the program says.
+// upgrades brings all members to a newer version, in the order that pollux recommends.
 func (n *night) upgrades(ctx context.Context, deb string) {
 	n.Helper()
 	next := regexp.MustCompile(`(?m)^Next.*: on ([a-z]) install version`)

@@ -21,7 +21,7 @@ type reader struct {
 	*night
 	tab      context.Context
 	pictures string
-	site     string // https://ADDRESS:PORT of the member that he looks at
+	site     string // https://ADDRESS:PORT of the member that the operator views
 }
 
 // opens has him open the link of a mail, and log in.
@@ -55,13 +55,13 @@ func (r *reader) is(expression string) {
 	chromium.Is(r, r.tab, pageLimit, expression)
 }
 
-// reads waits until the page says something.
+// reads waits until the page contains text.
 func (r *reader) reads(text string) {
 	r.Helper()
 	r.is("document.body && document.body.innerText.includes('" + text + "')")
 }
 
-// sees takes a picture, and checks that the page can be read and used.
+// sees takes a screenshot, and checks that the page can be read and used.
 func (r *reader) sees(name string) {
 	r.Helper()
 	chromium.Picture(r, r.tab, r.pictures, "night-"+name, true)
@@ -77,7 +77,7 @@ func (r *reader) goes(path string) {
 	r.does("open "+path, chromedp.Navigate(r.site+path), chromedp.WaitVisible(chromedp.CSS("h1")))
 }
 
-// takesTheAlarm reads what has happened and what to do, and says that he takes care of it.
+// takesTheAlarm reads what has happened and what to do, and acknowledges the alarm.
 func (r *reader) takesTheAlarm() {
 	r.Helper()
 	r.reads("What to do")
@@ -92,7 +92,7 @@ func (r *reader) takesTheAlarm() {
 	chromium.Picture(r, r.tab, r.pictures, "night-manual", false)
 }
 
-// orders has him order a switchover, and read the guest's console.
+// switchesOver has the operator request a switchover, and read the guest's console.
 func (r *reader) orders(to string) {
 	r.Helper()
 	r.goes("/guests/ehr")

@@ -20,7 +20,7 @@ type operator struct {
 	daemons  map[string]*exec.Cmd
 }
 
-// newOperator powers on three bare machines, and installs a program on them unless it is "".
+// newOperator powers on three bare machines, and installs binaryPath on them unless it is "".
 func newOperator(ctx context.Context, t *testing.T, program string) *operator {
 	o := &operator{newTrial(ctx, t, New(t, Options{Hosts: []HostOptions{}})), map[string]*container{}, map[string]*exec.Cmd{}}
 	for _, name := range []string{"a", "b", "w"} {
@@ -41,7 +41,7 @@ func newOperator(ctx context.Context, t *testing.T, program string) *operator {
 	return o
 }
 
-// simulated builds the program with the simulated KVM.
+// simulated builds the binary with the simulated KVM.
 func simulated(t *testing.T, version string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "pollux")
@@ -72,7 +72,8 @@ func (o *operator) types(ctx context.Context, machine, command, stdin string) st
 	return out.String()
 }
 
-// insists has him give an order that may be refused for a while, until it is carried out. The other machines can be too busy to answer.
+// insists has the operator repeat a command that may be refused for a while, until it succeeds. The other machines can
+// be too busy to answer.
 func (o *operator) insists(ctx context.Context, machine, command string) {
 	o.Helper()
 	o.until(ctx, machine+"# "+command, 3*time.Second, func() (bool, error) {

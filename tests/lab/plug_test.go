@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// deviceWatcher tells again and again which network cards the guest has, and which disks beside the first. It writes a word to a disk that has none,
-// reads it past the cache, and sends on each card.
+// deviceWatcher repeatedly prints which NICs the guest has, and which disks besides the first. It writes a word to a
+// disk that has none, reads it bypassing the cache, and sends on each NIC.
 const deviceWatcher = `while :; do
 	has=
 	for d in /sys/block/vd[b-z]; do
@@ -34,7 +34,8 @@ const deviceWatcher = `while :; do
 done
 `
 
-// A stock kernel sees a disk and a network card come and go, and keeps them when it goes on from a state, and over a reset.
+// A stock kernel sees a disk and a NIC come and go, and keeps them when it resumes from a saved state and across a
+// reset.
 func TestStockKernelTakesHotPlug(t *testing.T) {
 	needTools(t)
 	for _, from := range []string{"kernel", "uefi"} {

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// Processor is the emulated processor of a host, and with it the emulator.
+// Processor is the emulated CPU of a host, and selects the emulator.
 type Processor string
 
 const (
@@ -26,7 +26,7 @@ const (
 	KVM       Processor = "kvm"       // this machine's, by nested virtualization
 )
 
-// ProcessorVariable names the processor of hosts that have none of their own; without it they are AMD's.
+// ProcessorVariable names the CPU of hosts that specify none; if it is unset, they get AMD's.
 const ProcessorVariable = artifacts.HostVariable
 
 // qemuModels are QEMU's.
@@ -40,12 +40,12 @@ var models = map[Processor]bochs.Bochs{
 	Ryzen:     {Model: "ryzen", KVM: "kvm_amd"},
 }
 
-// orDefault is the processor, or that of hosts that have none of their own.
+// orDefault returns p, or the default CPU if p is empty.
 func (p Processor) orDefault() Processor {
 	return cmp.Or(p, Processor(os.Getenv(ProcessorVariable)), AMD)
 }
 
-// Emulator fetches the emulator of hosts with a processor; "" is the one of hosts that have none of their own.
+// Emulator fetches the emulator for hosts with a given CPU; "" means the default CPU.
 func Emulator(ctx context.Context, p Processor) (emulator.Backend, error) {
 	p = p.orDefault()
 	if p == KVM {
@@ -65,10 +65,10 @@ func Emulator(ctx context.Context, p Processor) (emulator.Backend, error) {
 	return b, err
 }
 
-// quick says that QEMU runs it.
+// quick reports whether QEMU runs it.
 func (p Processor) quick() bool { return qemuModels[p.orDefault()] != "" || p.orDefault() == KVM }
 
-// kernel is that of hosts on a network: Debian's kernel for clouds has no driver for the network cards that Bochs emulates.
+// kernel returns the kernel for networked hosts: Debian's cloud kernel has no driver for the NICs that Bochs emulates.
 func (p Processor) kernel() string {
 	if p.quick() {
 		return DefaultKernel

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A stock kernel outlives its host: the plug of the primary is pulled while a client talks to the guest, the host comes
-// back and is filled, and the guest is switched over to it again.
+// A stock kernel outlives its host: the primary loses power while a client talks to the guest, the host comes back and
+// is synced, and the guest is switched over to it again.
 func TestStockKernelOutlivesItsHost(t *testing.T) {
 	for _, cpus := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) { outlive(t, cpus) })

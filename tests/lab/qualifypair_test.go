@@ -15,8 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// Two machines are qualified as a pair, each with a processor generation, a clock and a disk of its own. They are fit; then much is wrong
-// with them at once, and each fault is named; and at last one has a processor of another maker.
+// Two hosts are qualified as a pair, each with its own CPU generation, clock and disk. First they pass; then they have
+// many faults at once, and each is named; finally one has a CPU from another vendor.
 func TestQualifyAPair(t *testing.T) {
 	Need(t)
 	needEmulation(t)
@@ -41,7 +41,7 @@ func TestQualifyAPair(t *testing.T) {
 		_, err := h.Exec(ctx, "sh", "-c", command)
 		must(err)
 	}
-	// qualify compares what did not pass with what should not have, by ID, host and words of what was seen.
+	// check compares the checks that did not pass with those expected to fail, by ID, host and observed text.
 	check := func(name string, code int, wrong [][3]string, args ...string) (r qualify.Report) {
 		t.Helper()
 		begun := time.Now()

@@ -8,8 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// A server burns while its guest is in use, and one with another name takes its place. The guest outlives the next host as well: on the new
-// one, with the same connection and all that it had made durable. At each moment every member says how the guest is.
+// A server is destroyed while its guest is in use, and one with another name replaces it. The guest survives the next
+// host failure as well: on the new host, with the same connection and all that it had made durable. At each stage every
+// member reports the guest's state.
 func TestServerIsReplaced(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)

@@ -16,8 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/chromium"
 )
 
-// installerMenu waits for somebody, whose first choice would be the wrong one. The installer is for a German keyboard, and says nothing on
-// the serial port by itself.
+// installerMenu waits for the user, and its first entry is the wrong one. The installer is set up for a German
+// keyboard, and prints nothing on the serial port by itself.
 var installerMenu = `insmod efi_gop
 menuentry "Switch off" { halt }
 menuentry "Graphical install" {
@@ -58,7 +58,7 @@ func (o onlooker) reads(text string, meanwhile func()) {
 	})
 }
 
-// sees waits for a picture that stays as it is, and keeps the page. The cursor of a text may blink.
+// sees waits for a stable frame, and saves the page. A text cursor may blink.
 func (o onlooker) sees(name string, right func(*image.RGBA) bool) {
 	o.Helper()
 	var before *image.RGBA
@@ -76,7 +76,7 @@ func (o onlooker) sees(name string, right func(*image.RGBA) bool) {
 	chromium.Picture(o, o.tab, os.Getenv("POLLUX_SCREENSHOTS"), "screen-"+name, false)
 }
 
-// grey accepts a picture of which a share is grey, with a brightness in a range.
+// grey accepts a frame of which a given share is grey, with a brightness in a range.
 func grey(from, to byte, least, most float64) func(*image.RGBA) bool {
 	return func(p *image.RGBA) bool {
 		n := 0
@@ -95,8 +95,8 @@ func (o onlooker) presses(strokes string) {
 	chromium.Press(o, o.tab, strings.Fields(strokes)...)
 }
 
-// Somebody installs Debian in a browser: the firmware's menu, the boot loader's, then the graphical installer with the mouse and a German
-// keyboard. The guest's host loses its power while he types a name.
+// A user installs Debian in a browser: the firmware's menu, the boot loader's, then the graphical installer with the
+// mouse and a German keyboard. The guest's host loses power while the user types a name.
 func TestInstallerOnTheScreen(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)

@@ -20,19 +20,19 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// server is an emulated machine as it comes from its maker: UEFI, empty disks, and a serial port at which somebody may type.
+// server is an emulated server as shipped by its vendor: UEFI, empty disks, and a serial port that accepts input.
 type server struct {
 	*trial
 	name   string
 	number byte      // last byte of its addresses
-	cables []Network // one for each card
+	cables []Network // one for each NIC
 	secure bool      // it has Secure Boot, with Microsoft's keys
 	tpm    bool      // its state is in file("tpm")
 	drives []string  // options of the emulator
 
 	port net.Conn
 	mu   sync.Mutex
-	said bytes.Buffer // what nobody has read yet
+	said bytes.Buffer // output that has not been read yet
 	gone chan struct{}
 	cmd  *exec.Cmd
 

@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// counting is a guest with a service that counts on its disk, and tells each number once it is there. A press of the power button before the service
-// is up is lost on it, as on any guest that boots. The service takes its time to end.
+// counting is a guest with a service that counts on its disk, and prints each number once it is stored. A press of the
+// power button before the service is up is lost, as on any booting guest. The service is slow to stop.
 const counting = `set -- $(dd if=/dev/vda bs=512 count=1 2>/dev/null | tr -d '\000'); n=${1:-0}; how=${2:-new}
 printf '%-511s' "$n cut-off" | dd of=/dev/vda bs=512 conv=notrunc,fsync 2>/dev/null
 echo "found $n $how"
@@ -28,8 +28,8 @@ printf '%-511s' "$n in-order" | dd of=/dev/vda bs=512 conv=notrunc,fsync 2>/dev/
 echo "power off"; poweroff -f
 `
 
-// stopping is what systemd does to a service when it shuts a machine down: it says so when it is asked, and sends SIGTERM. What is left of the
-// service then is killed. "left" has how many processes of guests that were.
+// stopping mimics what systemd does to a service at shutdown: it reports "stopping" when asked, and sends SIGTERM. What
+// remains of the service is then killed. "left" holds how many of those were guest processes.
 const stopping = `mkdir -p /run/systemd/system
 printf '#!/bin/sh\necho stopping\nexit 1\n' >/bin/systemctl; chmod 755 /bin/systemctl
 find() { for p in /proc/[0-9]*; do [ "$(cat $p/cmdline 2>/dev/null | tr '\000' ' ' | grep -c "$1")" = 1 ] && echo ${p#/proc/}; done; }
@@ -38,8 +38,8 @@ while [ -e /proc/$d ]; do usleep 200000; done
 echo "left $(find 'dataplane[ ]--config' | wc -l)"
 `
 
-// A UPS shuts both hosts down, and power comes back. The guest's service ends in order, nothing that it has told is lost, and it starts again by
-// itself. Then it is stopped while it boots.
+// A UPS shuts both hosts down, and power comes back. The guest's service stops cleanly, nothing that it has reported is
+// lost, and it restarts by itself. Then it is stopped while it boots.
 func TestSiteShutsDown(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
@@ -61,7 +61,7 @@ func TestSiteShutsDown(t *testing.T) {
 	says("saved 3")
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 
-	// Both hosts at once. The witness tells what is.
+	// Both hosts at once. The witness reports the state.
 	type outcome struct {
 		host, left string
 		err        error
@@ -82,7 +82,7 @@ func TestSiteShutsDown(t *testing.T) {
 				t.Errorf("%s: %s processes of guests are killed", e.host, e.left)
 			}
 			left--
-		case <-time.After(300 * time.Millisecond): // to look again
+		case <-time.After(300 * time.Millisecond): // poll again
 			st, err := s.c.ClusterStatus(ctx)
 			told = told || err == nil && len(st.Guests) == 1 && strings.Contains(st.Guests[0].Detail, "is shutting down: the guest moves to its replica, or stops")
 		}
@@ -138,7 +138,7 @@ func (s *served) shutDownReplica(ctx context.Context) {
 	}
 }
 
-// lastNumber is the highest that the guest has told.
+// lastNumber returns the highest number that the guest has printed.
 func lastNumber(t *testing.T, said, what string) int {
 	t.Helper()
 	last := -1

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// SecondSite makes one more host on the lab's networks, which is a cluster of its own, and switches it on. It is none of Hosts. api is where the
-// other hosts reach its API. Its PowerOn returns when it takes orders.
+// SecondSite creates one more host on the lab's networks, as a cluster of its own, and powers it on. It is not in
+// Hosts. api is where the other hosts reach its API. Its PowerOn returns once it accepts commands.
 func (l *Lab) SecondSite(ctx context.Context, o HostOptions) (h *Host, api string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, l.Long(10*time.Minute))
 	defer cancel()

@@ -18,7 +18,8 @@ func answers(ctx context.Context, s *trial) (found int64) {
 	return r.Found
 }
 
-// fails pulls the plugs of the hosts, in this order, and returns how many blocks the guest had told the client of.
+// fails cuts the power of the hosts, in this order, and returns how many blocks the guest had acknowledged to the
+// client.
 func fails(s *trial, hosts ...*Host) (told int64) {
 	s.Helper()
 	for _, h := range hosts {
@@ -29,8 +30,8 @@ func fails(s *trial, hosts ...*Host) (told int64) {
 	return r.Blocks
 }
 
-// A site loses its power, and its machines come back in one order after the other until the guest can run again. It has all that it had made
-// durable, and at each moment every member says how it is.
+// A site loses power, and its hosts come back in various orders until the guest can run again. It has all that it had
+// made durable, and at each stage every member reports its state.
 func TestSiteLosesItsPower(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
@@ -46,7 +47,8 @@ func TestSiteLosesItsPower(t *testing.T) {
 	s.everywhere(ctx, health.Unknown, "quorum needs") // the witness alone
 	s.must("the primary's host is back", a.PowerOn(ctx))
 	s.everywhere(ctx, health.Down, "pollux guest start g --host a --host-off b --accept-loss", a)
-	// The status says "down" before Raft has committed a's report. Without that report, b cannot know that the primary has exited.
+	// The status shows "down" before Raft has committed a's report. Without that report, b cannot know that the primary
+	// has exited.
 	_, err := s.c.Wait(ctx, "g", "has no primary process", func(g *console.Guest) bool { return g.Assignment.IsGone(g.Assignment.Primary) })
 	s.must("the primary's exit is committed", err)
 	s.must("its plug is pulled again", a.PowerCut())

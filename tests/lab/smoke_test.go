@@ -129,7 +129,7 @@ func smoke(t *testing.T, cpus int) {
 	}
 }
 
-// transcript is what a program has said, and does something once when a word has come.
+// transcript records a process's output, and runs an action once when a given word appears.
 type transcript struct {
 	bytes.Buffer
 	word string

@@ -14,10 +14,11 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// stillMost is the longest time, in milliseconds, for which the guest of TestGuestAnswersWhileItBecomesProtected may give no answer. What
-// grows with a guest's memory takes longer: with 1 GiB it stood still for 3,500 ms while its free pages were cleared, and for 500 ms
-// when the record of written pages began in one pause. An answer took 75 ms when output began to wait while megabytes were still on their way to
-// the replica; the next longest silence of that run, 24 ms, was the one processor of that machine, which the guest shares with both hosts.
+// stillMost is the longest time, in milliseconds, for which the guest of TestGuestAnswersWhileItBecomesProtected may
+// give no answer. Work that grows with a guest's memory takes longer: with 1 GiB it stalled for 3,500 ms while its free
+// pages were cleared, and for 500 ms when dirty page logging was enabled in one pause. An answer took 75 ms when output
+// buffering began while megabytes were still in transit to the replica; the next longest silence of that run, 24 ms,
+// was due to that machine's single CPU, which the guest shares with both hosts.
 const stillMost = 100
 
 // A stock guest does not stand still when its protection begins, however much memory it has. The time is that of an emulated

@@ -33,7 +33,7 @@ func (s *served) protected(ctx context.Context) {
 // outlives pulls the plug of the guest's host. The guest goes on on the other one, with the same connections.
 func (s *served) outlives(ctx context.Context, host, other *Host) {
 	s.Helper()
-	s.must("it runs on "+host.Name, s.c.WaitPrimary(ctx, "g", host)) // or pulling the plug would be no takeover
+	s.must("it runs on "+host.Name, s.c.WaitPrimary(ctx, "g", host)) // or the power cut would cause no failover
 	began := s.recorder.Now()
 	s.must("the plug of "+host.Name+" is pulled", host.PowerCut())
 	s.answers(ctx)
@@ -41,8 +41,8 @@ func (s *served) outlives(ctx context.Context, host, other *Host) {
 	s.Logf("the clients had no answer for %.1f s", s.recorder.LongestSilence(began, s.recorder.Now()).Duration().Seconds())
 }
 
-// A guest survives a shutdown of its replica's host and a power cut of its own: no acknowledged write is lost, and no connection.
-// HOST says whose processors these are.
+// A guest survives a shutdown of its replica's host and a power cut of its own: no acknowledged write is lost, and no
+// connection. HOST selects the CPU vendor.
 func TestTakeover(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
@@ -56,7 +56,8 @@ func TestTakeover(t *testing.T) {
 	s.judge(ctx)
 }
 
-// tells checks what a host says of the guest's last change, and that the month's report has the guest.
+// checkReports checks what a host reports about the guest's last change, and that the monthly report includes the
+// guest.
 func (s *served) tells(ctx context.Context, host *Host, want string) {
 	s.Helper()
 	story, err := host.Exec(ctx, "pollux", "why", "g")

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/caller"
 )
 
-// trial is a cluster of the lab's machines that protects one guest, g. Its log tells when each step was done.
+// trial is a cluster of lab hosts that protects one guest, g. Its log shows when each step was done.
 type trial struct {
 	*testing.T
 	l        *Lab
@@ -59,7 +59,7 @@ func try(ctx context.Context, t *testing.T, options Options) *trial {
 	return s
 }
 
-// must ends the test where something has failed, and tells when it was done.
+// must ends the test if something has failed, and otherwise logs when it was done.
 func (s *trial) must(what string, err error) {
 	s.Helper()
 	if err != nil {
@@ -101,8 +101,8 @@ func (s *trial) connect(ctx context.Context, pause time.Duration) {
 	})
 }
 
-// everywhere waits until these hosts, and the witness if it has power, say that the guest is in a state, with that in an alarm. Without one
-// there must be no alarm that the guest is not protected.
+// everywhere waits until these hosts, and the witness if it has power, report that the guest is in a state, with an
+// alarm that contains the given text. Without such a text there must be no alarm that the guest is not protected.
 func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*Host) {
 	s.Helper()
 	ask := map[string]func(context.Context) (*console.ClusterStatus, error){}
@@ -143,8 +143,8 @@ func stock(ctx context.Context, t *testing.T, rest string) map[string]string {
 	})
 }
 
-// scripted are the files of a guest with a stock kernel that runs a shell script, with these programs (path in the guest: file of this machine)
-// and what they need, and these kernel modules.
+// scripted returns the files of a guest with a stock kernel that runs a shell script, with these binaries (guest path
+// to local file) and their dependencies, and these kernel modules.
 func scripted(ctx context.Context, t *testing.T, script string, programs map[string]string, modules ...string) map[string]string {
 	t.Helper()
 	files := map[string]string{}

@@ -20,8 +20,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// trustScript tells what the kernel finds of Secure Boot and of the TPM, and runs the sealer. The TPM has PCRs of SHA-384 and SHA-512, too, for
-// which Debian's kernel has only modules while it starts.
+// trustScript prints what the kernel detects of Secure Boot and the TPM, and runs the sealer. The TPM also has SHA-384
+// and SHA-512 PCRs, for which Debian's kernel has only modules while it starts.
 const trustScript = `mkdir /efi
 mount -t efivarfs efivarfs /efi
 mount -t securityfs securityfs /sys/kernel/security
@@ -41,7 +41,7 @@ for n in net pid; do [ $(readlink /proc/$p/ns/$n) != $(readlink /proc/1/ns/$n) ]
 
 var sealerLine = regexp.MustCompile(`L2: boot (\S+) round (\d+) secret (\S+)\.`)
 
-// sealing is what the sealer has said last.
+// sealing is the sealer's latest report.
 type sealing struct {
 	boot   string
 	round  int
@@ -54,7 +54,8 @@ type trustTrial struct {
 	last sealing
 }
 
-// hear waits until a guest has been through another round of its TPM on the host that runs it. Its secret is always the same.
+// awaitRound waits until a guest has completed another TPM round on the host that runs it. Its secret must never
+// change.
 func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (said string) {
 	s.Helper()
 	var first sealing
@@ -89,7 +90,7 @@ func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (s
 	return said
 }
 
-// bootedSecurely looks at what a guest has said while it booted.
+// bootedSecurely checks a guest's boot output.
 func bootedSecurely(t *testing.T, said string) {
 	t.Helper()
 	t.Log(said)
@@ -112,8 +113,8 @@ kill -9 $p
 cat /said
 `
 
-// Debian's shim, GRUB and kernel boot with Secure Boot, and a program without a signature does not. The guest seals a secret to what has booted, as
-// BitLocker does, and has it again after its process was killed.
+// Debian's shim, GRUB and kernel boot with Secure Boot, and an unsigned binary does not. The guest seals a secret to
+// what has booted, as BitLocker does, and recovers it after its process was killed.
 func TestSecureBootAndTPMAlone(t *testing.T) {
 	Need(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
@@ -219,8 +220,8 @@ func TestSecureBootAndTPM(t *testing.T) {
 	s.hear(ctx, "copy", "and in a guest that is made of a backup", true)
 }
 
-// signedDisks are two disks: the first has a boot loader that nobody has signed, the second Debian's, with its kernel and the sealer. other.fd is
-// firmware that the guest would notice: it does not boot.
+// signedDisks returns two disks: the first has an unsigned boot loader, the second Debian's, with its kernel and the
+// sealer. other.fd is firmware that the guest would notice: it does not boot.
 func signedDisks(ctx context.Context, t *testing.T) map[string]string {
 	t.Helper()
 	image, err := firmware.ReadImage("", "")

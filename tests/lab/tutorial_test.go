@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// step is a command of the tutorial, on one of its machines. Without a command somebody pulls the machine's plug.
+// step is a command of the tutorial, on one of its hosts. Without a command, the host's power is cut.
 type step struct{ machine, command, prints string }
 
 var (
 	onMachine = regexp.MustCompile(`^On machine \*([a-z])\*:$`)
 	pullPlug  = regexp.MustCompile(`Pull the plug of \*([a-z])\*`)
-	// redisCLI is a command for the client machine, and what the page says that it prints.
+	// redisCLI matches a command for the client host, and the output that the page documents for it.
 	redisCLI = regexp.MustCompile("`(redis-cli [^`]+)`(?: prints `([^`]+)`)?")
 )
 

@@ -23,7 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// screenScript paints the screen, and tells what comes from keyboard and mouse.
+// screenScript paints the screen, and prints keyboard and mouse input.
 const screenScript = `dmesg | grep -iE 'i8042|psmouse|input:|efifb|ACPI.*(error|warning)' | sed 's/^/L2: /'
 printf '\033[47m\033[30m\033[2J\033[Hname: ' >/dev/tty1
 echo "L2: asks"
@@ -94,7 +94,7 @@ func useScreen(ctx context.Context, s *trial, m *emulator.Machine) {
 	join := func(in io.Reader, out io.Writer) {
 		_ = m.Run(ctx, emulator.Command{Argv: []string{"relay", "/vnc"}, Stdin: in, Stdout: out, Stderr: io.Discard})
 	}
-	// Keys and motions come from a viewer that asks for no picture.
+	// Keys and motions come from a viewer that requests no frames.
 	in, hands := io.Pipe()
 	defer hands.Close()
 	go join(in, io.Discard)
@@ -142,7 +142,7 @@ func useScreen(ctx context.Context, s *trial, m *emulator.Machine) {
 	s.must("Ctrl-Alt-Del resets the guest", <-over)
 }
 
-// capture has gtk-vnc, which knows only TCP, save the picture of a server with which join connects it.
+// capture has gtk-vnc, which supports only TCP, save a screenshot of the server to which join connects it.
 func capture(ctx context.Context, file string, join func(io.Reader, io.Writer)) (*image.RGBA, error) {
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {

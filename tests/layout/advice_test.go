@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// Messages tell root which command to run. Where a value stands in one it is quoted for the shell, by textfmt.Shell, and the command itself
-// stands in backquotes: so people see where it ends, and this test too.
+// Messages suggest commands for root to run. A value in such a command is quoted for the shell by textfmt.Shell, and
+// the command itself is in backquotes, so that users and this test can see where it ends.
 func TestAdviceIsQuoted(t *testing.T) {
 	if found := adviceIn(t, "../.."); len(found) > 0 {
 		t.Errorf("%d commands in messages have a value that a shell may take for something else:\n%s", len(found), strings.Join(found, "\n"))

@@ -1,4 +1,4 @@
-// Package layout checks the house plan of ARCHITECTURE.md: which room may know of which.
+// Package layout checks the package structure in ARCHITECTURE.md: which package may import which.
 package layout
 
 import (
@@ -89,7 +89,7 @@ func TestRoomsDependOneWay(t *testing.T) {
 		"tools/bench":       {"tools/v2v", "tools/sandbox"},
 		"tools/demo":        {"tools/v2v", "tools/sandbox"},
 		"tools/v2v":         {"lockstep", "replica"},
-		// Other programs import it, and want no daemon with it.
+		// External clients import it, and must not pull in the daemon with it.
 		"console": append([]string{"server", "cluster/consensus", "cluster/config", "cluster/daemon", "fencing"}, data...),
 	}
 	pkgs := list(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 )
 
-// What is there only for older members says so (see consensus.Level), and goes with them.
+// Code that exists only for older members is marked as such (see consensus.Level), and is removed when they are no
+// longer supported.
 func TestNothingIsKeptForNobody(t *testing.T) {
 	due, early := keptIn(t, "../..", consensus.MinLevel, consensus.Level)
 	if len(due) > 0 {

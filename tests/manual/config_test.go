@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// top and tables are the least that a configuration has to say, so that a part of one can be read.
+// top and tables are the minimal configuration, so that a fragment of one can be parsed.
 const (
 	top = `
 name = "a"

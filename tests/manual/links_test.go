@@ -1,5 +1,6 @@
-// Package manual checks the pages that people read, without running the product: links lead somewhere, and messages are quoted as the
-// program prints them. What the pages show of commands and configurations is checked beside the command tree (cmd/pollux/manual_test.go).
+// Package manual checks the documentation without running the product: links resolve, and messages are quoted as pollux
+// prints them. The commands and configurations that the pages show are checked beside the command tree
+// (cmd/pollux/manual_test.go).
 package manual
 
 import (
@@ -100,7 +101,7 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	}
 }
 
-// broken says what is wrong with a link of a page; "": nothing. Links to other places are not followed.
+// broken returns what is wrong with a link on a page, or "" if nothing is. External links are not followed.
 func broken(page, link string, anchors map[string][]string) string {
 	if strings.Contains(link, "://") || strings.HasPrefix(link, "mailto:") {
 		return ""

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The protocol page explains every state of a replica, and every command that says who runs a guest or may take it over.
+// The protocol page explains every state of a replica, and every command that determines who runs a guest or may take
+// it over.
 func TestProtocolPageIsComplete(t *testing.T) {
 	sources := files(t, ".go", ".md")
 	page := sources["docs/protocol.md"]

@@ -61,7 +61,7 @@ func goalsOf(makefile string) map[string]bool {
 	return goals
 }
 
-// untested says why a `go test` would run nothing; "": it runs something.
+// untested returns why a `go test` would run nothing, or "" if it runs something.
 func untested(t *testing.T, pkg, line string) string {
 	pkg, all := strings.CutSuffix(pkg, "/...")
 	tests, err := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))

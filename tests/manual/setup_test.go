@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Whoever builds with the Go of an older distribution reads which one he needs.
+// A user who builds with an older distribution's Go learns which version is needed.
 func TestOldGoIsNamed(t *testing.T) {
 	mod := files(t, "go.mod")["go.mod"]
 	_, rest, _ := strings.Cut(mod, "\ngo ")

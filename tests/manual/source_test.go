@@ -68,7 +68,7 @@ func TestLostPlacesAreFound(t *testing.T) {
 	}
 }
 
-// lostPlaces says what a text names of the source and the source does not have.
+// lostPlaces returns a text's references to source locations that do not exist.
 func lostPlaces(text string, read func(path string) (text string, exists bool)) (wrong []string, places, functions int) {
 	for _, m := range inSource.FindAllStringSubmatch(text, -1) {
 		places++

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// Messages are quoted as the program prints them, so that people find them: `> text`, with … for what varies.
+// Messages are quoted as pollux prints them, so that users can find them: `> text`, with … for what varies.
 func TestMessagesAreTheProgram(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
 	if err != nil {
@@ -44,7 +44,8 @@ func TestMessagesAreTheProgram(t *testing.T) {
 // joints are where the parts of a message meet: values, and a text and its remedy.
 var joints = regexp.MustCompile("…|: |; ")
 
-// The page of troubles has every alarm of the cluster's status: the longest part of its text that does not vary, or the begin of that.
+// The troubleshooting page has every alarm of the cluster's status: the longest fixed part of its text, or the
+// beginning of that.
 func TestAlarmsAreExplained(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
 	if err != nil {
@@ -85,7 +86,7 @@ func TestAlarmsAreExplained(t *testing.T) {
 	}
 }
 
-// Each code of an alarm leads to an entry of the page of troubles.
+// Each alarm code leads to an entry on the troubleshooting page.
 func TestAlarmsHaveAnEntry(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
 	if err != nil {
@@ -108,7 +109,7 @@ func TestAlarmsHaveAnEntry(t *testing.T) {
 
 var verb = regexp.MustCompile(`%[-+.\[\]0-9]*[a-z]`)
 
-// isRaise says whether it is the function that makes an alarm.
+// isRaise reports whether e is the function that creates an alarm.
 func isRaise(e ast.Expr) bool {
 	i, ok := e.(*ast.Ident)
 	return ok && i.Name == "raise"
@@ -149,7 +150,7 @@ func literals(t *testing.T) (all []string) {
 	return all
 }
 
-// What scripts look for stands in the manual, all of it.
+// Every value that scripts match on is in the manual.
 func TestStableWordsAreExplained(t *testing.T) {
 	for _, c := range []struct{ page, source, one string }{
 		{"docs/readiness.md", "cluster/health/health.go", "Protected"},
@@ -175,7 +176,7 @@ func TestStableWordsAreExplained(t *testing.T) {
 
 var (
 	identifier = regexp.MustCompile(`^[a-z][a-z0-9]*(_[a-z0-9]+)+$`)
-	// foreign are names of other programs that the source has no need of.
+	// foreign lists names from other software that the source does not use.
 	foreign = []string{"allow_smaller_maxphyaddr", "io_uring", "module_defaults"}
 )
 

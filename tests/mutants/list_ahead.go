@@ -1,6 +1,6 @@
 package mutants
 
-// ahead are mistakes in what is trusted of disks that were copied ahead of a replica's move.
+// preseeding returns the mistakes in what is trusted of disks that were pre-seeded for a replica's move.
 func ahead() []Mutant {
 	return []Mutant{
 		{

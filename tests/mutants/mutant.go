@@ -14,12 +14,12 @@ import (
 type Mutant struct {
 	Name string // what the product does wrong with it
 	File string // from the root of the module
-	// There is a text that File has exactly once, and Wrong stands in its place. Where Wrong says `mistaken` there is a
-	// boolean: false while the mistake is asleep, when Wrong has to do what There does.
+	// There is a text that occurs exactly once in File, and Wrong replaces it. In Wrong, `mistaken` is a boolean: false
+	// while the mistake is inactive, when Wrong has to behave like There.
 	There, Wrong string
 	// Package and Run name the tests that have to find it, as for `go test`.
 	Package, Run string
-	// Harmless says why no test has to: nobody could tell the difference. Package and Run are empty then.
+	// Harmless explains why no test has to: the difference is not observable. Package and Run are empty then.
 	Harmless string
 }
 

@@ -10,7 +10,7 @@ import (
 
 const root = "../.."
 
-// Every mistake changes something that is there, and is looked for by tests that are there.
+// Every mistake changes text that exists, and names tests that exist.
 func TestListIsTrue(t *testing.T) {
 	all := make(map[int]Mutant)
 	for i, m := range All() {
@@ -70,7 +70,7 @@ func TestSkipped(t *testing.T) { t.Skip("needs a sum") }
 `,
 }
 
-// What is said of each mistake is so, and an answer that means nothing is none.
+// The result for each mistake is correct, and no meaningless result is reported.
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range small {

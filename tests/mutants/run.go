@@ -38,8 +38,8 @@ type tests struct{ pkg, run string }
 
 func (m Mutant) tests() tests { return tests{m.Package, m.Run} }
 
-// Run looks for the mistakes of the module at root, so many at a time, and calls found with each result. Their numbers are the
-// keys. An error says that no answer can be had: a mistake is not one any more, or the unchanged tree fails.
+// Run tests the mistakes of the module at root, workers at a time, and calls found with each result. Their numbers are
+// the keys. An error means that no result is possible: a mistake no longer applies, or the unchanged tree fails.
 func Run(ctx context.Context, root string, all map[int]Mutant, workers int, found func(Result)) error {
 	dir, err := os.MkdirTemp("", "pollux-mutants-")
 	if err != nil {
@@ -104,7 +104,7 @@ func each[T any](workers int, all []T, f func(T) error) error {
 	return errors.Join(errs...)
 }
 
-// build makes the test program of every package that is to find something, and returns where they are.
+// build builds the test binary of every package that is to find a mistake, and returns their paths.
 func build(ctx context.Context, root, dir string, all map[int]Mutant) (map[string]string, error) {
 	flag, err := overlayFlag(root, dir, all)
 	if err != nil {
@@ -185,7 +185,7 @@ func execute(ctx context.Context, root, program string, t tests, mistake int, li
 	return out + err.Error(), "its start"
 }
 
-// tail is the end of what somebody has said.
+// tail returns the end of a command's output.
 func tail(out string) string {
 	const most = 30
 	lines := strings.Split(strings.TrimSpace(out), "\n")

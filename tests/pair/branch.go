@@ -11,15 +11,16 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// branch is a replica's machine while it runs the guest too. In lockstep the primary's guest gets a frame for each of its steps, with the number of the
-// moment that it comes to. A run that gets this frame mostly comes to the same moment, and sometimes draws lots of its own.
+// branch is a replica's machine while it runs the guest too. In lockstep the primary's guest gets a frame for each of
+// its steps, with the number of the state that it reaches. A run that gets this frame usually reaches the same state,
+// and sometimes makes its own random choice.
 type branch struct {
 	to      vmm.Branch
 	written *memory.PageSet // since the last Rewind
 	dice    *dice
-	fed     uint64 // the moment of the last frame
-	// wrong is what was not as in the common state when the run began. That may be, if the next epoch was on its way into the image: nobody hears
-	// such a run. So it counts only where a takeover goes on from it.
+	fed     uint64 // the state of the last frame
+	// wrong is what differed from the common state when the run began. That can happen if the next epoch was being
+	// applied to the image; such a run's output is never released. So it counts only if a failover resumes from it.
 	wrong string
 }
 
@@ -111,7 +112,7 @@ func (m *machine) Feed(_ int, frame []byte) {
 	m.follow(next)
 }
 
-// follow has a run do what the primary's guest has done to come to its next moment; the lock is held.
+// follow has a run do what the primary's guest did to reach its next state; the lock is held.
 func (m *machine) follow(next *moment) {
 	for page, value := range next.ram {
 		if value != m.now.ram[page] {

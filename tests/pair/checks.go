@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-// next is the moment after one, to be filled in.
+// next returns the state after m, for the caller to complete.
 func (w *world) next(m *moment) *moment {
 	n := *m
 	n.id, n.serial, n.prev = w.last.Add(1), m.serial+1, m
@@ -25,8 +25,9 @@ func (w *world) keep(m *moment) {
 	w.moments[m.id] = m
 }
 
-// loads is the moment whose state a process loads; nil: it has none that it could go on from. One that had to wait for its disks may be
-// so late that the guest has booted elsewhere meanwhile. It is beaten then, and judged by what it lets out.
+// loads returns the guest state that a process loads, or nil if it has none to resume from. A process that had to wait
+// for its disks may be so late that the guest has booted elsewhere meanwhile. It is superseded then, and only its
+// output is checked.
 func (w *world) loads(p *process, id uint64) *moment {
 	beaten := w.assignment().Primary != p.processID
 	w.mu.Lock()
@@ -38,13 +39,13 @@ func (w *world) loads(p *process, id uint64) *moment {
 	return w.moments[id]
 }
 
-// endLife makes room for the guest's next life; the mutex is held.
+// endLife prepares for the guest's next life; the mutex is held.
 func (w *world) endLife() {
 	maps.Copy(w.former, w.moments)
 	w.life, w.unheard = newLife(), nil
 }
 
-// hears is what anybody outside checks: one guest speaks, and never unsays anything.
+// checkOutput checks what an outside observer would: only one guest sends output, and never contradicts it.
 func (w *world) hears(p *process, frame []byte) {
 	if at := p.unasked.Load(); at != 0 && at < int64(w.now()) {
 		w.violation("voice", "%v stood still for longer than its replica waits, and lets something out without having asked", p)
@@ -83,7 +84,8 @@ func (w *world) hears(p *process, frame []byte) {
 	}
 }
 
-// checkMark looks once in a tenure whether the disk's marker would survive a loss of power now that something leaves.
+// checkMark checks, once per period as primary, whether the disk's marker would survive a power loss now that output is
+// released.
 func (w *world) checkMark(p *process) {
 	a, _ := p.roles.Applied()
 	if a.Primary != p.processID || a.PrimaryTerm == 0 || p.marked.Swap(uint64(a.PrimaryTerm)) == uint64(a.PrimaryTerm) {
@@ -99,8 +101,8 @@ func (w *world) checkMark(p *process) {
 	}
 }
 
-// goesOn checks a takeover or switchover: everything that was seen outside has to be in the image. A process that was slow to load
-// it may have been beaten meanwhile. It runs until it learns that, and is judged by what it lets out.
+// goesOn checks a failover or switchover: everything that was seen outside has to be in the image. A process that was
+// slow to load it may have been superseded meanwhile. It runs until it learns that, and only its output is checked.
 func (w *world) goesOn(p *process, now *moment) {
 	w.trace("%v goes on from step %d", p, now.serial)
 	w.mu.Lock()
@@ -118,8 +120,9 @@ func (w *world) goesOn(p *process, now *moment) {
 	w.violation("output commit", "%v goes on from step %d; outside the guest was heard at step %d", p, now.serial, seen.serial)
 }
 
-// boots checks a cold start: the disk holds what the guest had in its last life, unless an operator has ordered the start from
-// another copy. Until something is heard of the guest after such an order or a restart on a mirror, the copy of the life before it is still the current one.
+// boots checks a cold start: the disk holds what the guest had in its last life, unless an operator has forced a start
+// from another copy. Until the guest's first output after such a start or a restart on a mirror, the copy from the
+// previous life is still the current one.
 func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.trace("%v boots the guest", p)
 	applied, _ := p.roles.Applied()
@@ -155,9 +158,9 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.violation("disk", "%v boots from a disk whose block %d holds %d in sector %d; it held %d at step %d, and that was acknowledged", p, block, found[block][at], at, least.disk[block], least.serial)
 }
 
-// checkDisk looks at what a host's disk holds when a process has opened it and replayed its journal. Unless it is marked as being
-// overwritten it is as a machine's own disk after a loss of power: all that the guest knew to be durable when it wrote the newest
-// block is there, or something later.
+// checkDisk checks what a host's disk holds when a process has opened it and replayed its journal. Unless it is marked
+// as being overwritten, it is like a physical disk after a power loss: all that the guest knew to be durable when it
+// wrote the newest block is there, or something later.
 func (w *world) checkDisk(p *process, m diskstate.Mark) {
 	if m.State == diskstate.None || m.State == diskstate.Inconsistent {
 		return
@@ -171,7 +174,7 @@ func (w *world) checkDisk(p *process, m diskstate.Mark) {
 		}
 		v, whole := blockValue(b)
 		if !whole {
-			return // in the midst of a write: a cold start looks at it sector by sector
+			return // in the middle of a write: a cold start checks it sector by sector
 		}
 		found[i], newest = v, max(newest, v)
 	}

@@ -39,7 +39,7 @@ func (m *machine) spoil(page int) {
 	}
 }
 
-// PageDirty and the other methods here are what lockstep needs of a machine that can be mended.
+// PageDirty and the other methods here are what lockstep needs of a machine whose pages can be repaired.
 func (m *machine) PageDirty(page int) (bool, error) {
 	m.lock.Lock()
 	defer m.lock.Unlock()

@@ -60,7 +60,7 @@ func (p *process) shutDown() {
 	}
 }
 
-// heard is the newest moment that clients know of.
+// lastSeen returns the newest guest state that clients know of.
 func (w *world) heard() *moment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,7 +79,7 @@ func (w *world) checkCleanEnd(p *process) {
 	}
 }
 
-// checkHolds checks that a disk has what the guest had written at a moment, or something later.
+// checkHolds checks that a disk has what the guest had written in a given state, or something later.
 func (w *world) checkHolds(what string, disk io.ReaderAt, least *moment) {
 	b := make([]byte, blockBytes)
 	for block := range usedBlocks {

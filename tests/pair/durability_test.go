@@ -66,7 +66,7 @@ func (p *process) reportsLag() bool {
 	return slices.ContainsFunc(p.roles.Facts(), func(f ipc.Fact) bool { return f.Kind == ipc.FactLag })
 }
 
-// Epochs share an fsync, so the journal keeps up and a takeover waits for a few fsyncs only.
+// Epochs share an fsync, so the journal keeps up and a failover waits for a few fsyncs only.
 func TestSlowFsyncs(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		const fsync = 100 * time.Millisecond

@@ -19,7 +19,8 @@ const (
 	sector     = 512
 )
 
-// moment is the guest after one of its steps. Moments are never changed: a guest that goes on from an earlier one makes a branch.
+// guestState is the guest after one of its steps. States are immutable: a guest that resumes from an earlier one
+// creates a branch.
 type moment struct {
 	id, serial uint64
 	prev       *moment
@@ -35,7 +36,7 @@ type write struct {
 	value uint32
 }
 
-// has says that o is m, or came before it.
+// has reports whether o is m or one of its ancestors.
 func (m *moment) has(o *moment) bool {
 	for ; m != nil && m.serial >= o.serial; m = m.prev {
 		if m == o {
@@ -49,7 +50,7 @@ func (m *moment) writing(block int) bool {
 	return slices.ContainsFunc(m.flight, func(w write) bool { return w.block == block })
 }
 
-// maybe says that a block may hold a value: the completed one, or one on its way there.
+// maybe reports whether a block may hold a value: the completed one, or one in flight.
 func (m *moment) maybe(block int, value uint32) bool {
 	return m.disk[block] == value || slices.Contains(m.flight, write{block, value})
 }

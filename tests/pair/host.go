@@ -58,8 +58,8 @@ type host struct {
 	relief   diagnosis.Planner
 }
 
-// marks are those beside the host's disks as it has read them last. They are read again when anything has been done to its disks since: all
-// reads go through the kernel and back, and a daemon looks far more often than something changes.
+// marks caches the markers beside the host's disks as last read. They are read again after any operation on its disks:
+// all reads go through the kernel and back, and a daemon polls far more often than anything changes.
 type marks struct {
 	volume     *shim.Volume
 	operations int
@@ -114,7 +114,7 @@ func (h *host) nudge() {
 	}
 }
 
-// run is the daemon: it applies the log, tells its processes, and keeps the guest.
+// run is the daemon: it applies the log, notifies its processes, and supervises the guest.
 func (h *host) run() {
 	d := h.w.dice("daemon "+h.name, 0)
 	for {
@@ -139,7 +139,7 @@ func (h *host) run() {
 	}
 }
 
-// follow applies what the log has, and tells the processes of each entry.
+// follow applies the log's entries, and notifies the processes of each.
 func (h *host) follow() {
 	if h.older.Load() && !h.behind.Load() {
 		h.older.Store(false)
@@ -160,11 +160,11 @@ func (h *host) follow() {
 	}
 }
 
-// tell gives the processes the assignment.
+// notify sends the assignment to the processes.
 func (h *host) tell() {
 	if a, ok := h.state.Guest(guestName); ok {
 		if a.Restarts() && h.w.seed%2 == 0 {
-			a.Spec.StartAfter = []string{"another"} // see CommandBoot in look
+			a.Spec.StartAfter = []string{"another"} // see CommandBoot in supervise
 		}
 		for _, p := range h.living() {
 			p.inbox <- ipc.Message{Assignment: &a}
@@ -172,7 +172,7 @@ func (h *host) tell() {
 	}
 }
 
-// look is a supervisor's.
+// supervise is one reconcile pass of the supervisor.
 func (h *host) look(d *dice) {
 	a, exists := h.state.Guest(guestName)
 	if h.behind.Load() {
@@ -216,8 +216,8 @@ func (h *host) look(d *dice) {
 		case !known:
 			h.unwanted[p.processID] = time.Now()
 		case time.Since(since) > grace && !exists:
-			// A primary does not hear that its guest was deleted where a snapshot has taken the place of the entries that say so. The daemon
-			// ends it by force.
+			// A primary does not learn that its guest was deleted if a snapshot has replaced the entries that record
+			// it. The daemon kills it.
 			h.killAll()
 			return
 		case time.Since(since) > grace && !h.w.hardware.broken(h.name):
@@ -228,7 +228,7 @@ func (h *host) look(d *dice) {
 	if !exists && h.idle() && h.last.Guest != "" && !volume.Broken() {
 		err := disks.SetAside(configOf(volume), guestName, h.last.Created)
 		if blockfile.IsNoSpace(err) {
-			return // and looks again
+			return // and polls again
 		}
 		if err != nil && !volume.Off() {
 			h.w.violation("start", "%s can't put away a deleted guest: %v", h.name, err)

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A request for the memory ends with its lease, and a switchover that was ordered too early is not remembered.
+// A request for the memory ends with its lease, and a switchover that was requested too early is not remembered.
 func TestMemoryLeaseExpires(t *testing.T) {
 	whileMirrored(t, func(w *world, a raftstate.Assignment) {
 		e := w.process(a.Primary).roles.Engine()

@@ -3,15 +3,15 @@ package pair
 // life is the guest from one start from a disk to the next, and what is known of it outside.
 type life struct {
 	moments map[uint64]*moment
-	seen    *moment // the newest that anybody outside has heard of
+	seen    *moment // the newest that any client has seen
 	seenBy  *process
 	lost    map[string]bool // hosts that have lost their power since then
 }
 
 func newLife() life { return life{moments: map[uint64]*moment{}, lost: map[string]bool{}} }
 
-// least is the oldest moment whose disk a host may start the guest from: all that was seen outside, or after a loss of power
-// all that the guest was told is durable.
+// least returns the oldest state whose disk a host may start the guest from: all that was seen outside, or after a
+// power loss all that was acknowledged to the guest as durable.
 func (l *life) least(h *host) *moment {
 	if l.seen == nil {
 		return &moment{} // its first start
@@ -30,7 +30,8 @@ func (l *life) least(h *host) *moment {
 // sectors is what the used blocks of a disk hold.
 type sectors [usedBlocks][blockBytes / sector]uint32
 
-// may says that a block may hold a value where the disk has all that it had at a moment: the value of then, or a later one.
+// may reports whether a block may hold a value if the disk has all that it had in a given state: that state's value, or
+// a later one.
 func (l *life) may(least *moment, block int, value uint32) bool {
 	if least.maybe(block, value) {
 		return true
@@ -43,7 +44,8 @@ func (l *life) may(least *moment, block int, value uint32) bool {
 	return false
 }
 
-// misses is a place where a disk holds neither what the guest had at a moment nor anything later; ok: there is none.
+// misses returns a place where a disk holds neither what the guest had in a given state nor anything later; ok means
+// that there is none.
 func (l *life) misses(least *moment, found *sectors) (block, at int, ok bool) {
 	for block := range found {
 		for at, v := range found[block] {

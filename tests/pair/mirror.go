@@ -102,7 +102,7 @@ func (w *world) interruptCopy(i incident, interrupt func()) {
 type restart struct {
 	by     *process
 	before life
-	last   uint64 // no moment before the boot has a higher id
+	last   uint64 // no state before the boot has a higher id
 	disk   *sectors
 }
 
@@ -117,7 +117,8 @@ func (w *world) checkRestart(p *process, restarts bool, found *sectors) {
 	}
 }
 
-// allowsLate reports whether a frame of the guest's life before the restart may still leave: it is no stale read, and tells of no lost write.
+// allowsLate reports whether a frame of the guest's life before the restart may still leave: it is not a stale read,
+// and acknowledges no lost write.
 func (r *restart) allowsLate(p *process, id uint64) bool {
 	f := r.before.moments[id]
 	if f == nil || p == r.by || id > r.last {

@@ -155,7 +155,8 @@ func TestMirrorForgetsDamagedPages(t *testing.T) {
 	})
 }
 
-// The stream moves to the second link at each moment of a memory copy. The guest is idle, so no later write hides a page that was not resent.
+// The stream moves to the second link at each point of a memory copy. The guest is idle, so no later write hides a page
+// that was not resent.
 func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)

@@ -51,7 +51,7 @@ type chunk struct {
 	held bool // by a process that stands still: it has not done that yet
 }
 
-// turn wakes whoever waits for this end; the mutex is held.
+// turn wakes the goroutines that wait on this end; the mutex is held.
 func (c *conn) turn() {
 	close(c.changed)
 	c.changed = make(chan struct{})
@@ -66,7 +66,7 @@ func (n *network) turnAll() {
 	}
 }
 
-// wait gives the mutex back until something happens to the end, or a moment comes.
+// wait releases the mutex until something happens to this end, or the deadline passes.
 func (c *conn) wait(until time.Time) {
 	changed := c.changed
 	c.n.mu.Unlock()
@@ -135,7 +135,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	now := time.Now()
 	switch {
 	case c.owner.dead():
-		return len(p), nil // nobody is there any more who would write
+		return len(p), nil // the writing process is gone
 	case c.closed:
 		return 0, net.ErrClosed
 	case !c.write.IsZero() && !now.Before(c.write) && !c.owner.frozen():
@@ -168,7 +168,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Empty says that the other end has read all that was written, as a socket does that its peer has acknowledged it.
+// Empty reports whether the other end has read all that was written, as a socket reports that its peer has acknowledged
+// it.
 func (c *conn) Empty() bool {
 	c.n.mu.Lock()
 	defer c.n.mu.Unlock()
@@ -199,7 +200,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// hangUp is the end of a process's connections as its host's kernel makes it. A host without power says nothing.
+// hangUp closes a process's connections as its host's kernel would. A host without power does not notify the peers.
 func (n *network) hangUp(p *process, says bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -297,7 +298,7 @@ func (p *process) ready(twin raftstate.ProcessID) (net.Conn, int) {
 	return c, 0
 }
 
-// switchover is what the process does when an operator orders one.
+// switchover is what the process does when an operator requests one.
 func (p *process) switchover() {
 	if !p.dead() && !p.frozen() {
 		p.roles.Switchover()

@@ -6,8 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// places has an operator take a host from the guest, and give it back after a while with whatever copy it has then. The order is refused where
-// nobody else has what the host holds.
+// places has an operator remove a host from the guest, and add it back after a while with whatever copy it has then.
+// The removal is rejected if no other host has what this one holds.
 func (w *world) places(i incident) {
 	fewer := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return name == i.host })
 	for range 10 {

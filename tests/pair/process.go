@@ -41,18 +41,18 @@ type process struct {
 	freeze  sync.Mutex
 	stands  chan struct{} // closed when it goes on; nil: it runs
 	stood   atomic.Int64  // since when on its clock; 0: it runs
-	unasked atomic.Int64  // as the primary it went on then after a standstill, and has heard of no decision since; 0: it has
+	unasked atomic.Int64  // when it resumed as the primary after a stall, if it has received no decision since; otherwise 0
 
 	from    atomic.Pointer[moment] // from which it went on as the primary; nil: it did not, or from its disk
 	wasUsed atomic.Bool
-	marked  atomic.Uint64 // tenure in which its disk was seen to be marked before something left
+	marked  atomic.Uint64 // primary term in which its disk was seen to be marked before output left
 }
 
 func (p *process) String() string {
 	return fmt.Sprintf("%s%d", p.processID.Host, p.processID.Incarnation)
 }
 
-// dead says that nothing that the process does has any effect any more.
+// dead reports whether the process can no longer have any effect.
 func (p *process) dead() bool { return p.killed.Load() || p.disks.Off() }
 
 func (p *process) frozen() bool { return p.stood.Load() != 0 }
@@ -151,7 +151,7 @@ func (h *host) start(a raftstate.Assignment, processID raftstate.ProcessID, volu
 	return p, nil
 }
 
-// listen takes what the daemon says.
+// listen handles the daemon's messages.
 func (p *process) listen(ctx context.Context) {
 	for {
 		select {
@@ -185,7 +185,7 @@ func (p *process) end(code int, why string) {
 	}
 }
 
-// ends says whether the caller is the one to end it.
+// ends reports whether the caller is the one to end it.
 func (p *process) ends() (first bool) {
 	p.ending.Do(func() { first = true })
 	return first
@@ -212,7 +212,7 @@ func (p *process) kill(power bool) {
 	p.w.net.hangUp(p, !power)
 	p.host.ended(p, -1)
 	if p.ends() {
-		go func() { // what is left of it in this program
+		go func() { // what is left of it in the test process
 			p.thawed()
 			p.roles.Stop()
 			p.stop()

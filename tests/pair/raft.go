@@ -27,7 +27,7 @@ func (w *world) entry(after uint64) (c raftstate.Command, index uint64, ok bool)
 	return r.log[after], after + 1, true
 }
 
-// snapshot is the state as somebody gets it who lacks entries.
+// snapshot returns the state as sent to a member that lacks entries.
 func (w *world) snapshot() *raftstate.State {
 	r := &w.leader
 	r.mu.Lock()

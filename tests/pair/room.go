@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// outgrown has the replica's host run out of room for a while, and watches the guest.
+// outgrown has the replica's host run out of disk space for a while, and watches the guest.
 func (w *world) outgrown() {
 	const standstill = 8 * time.Second
 	a := w.assignment()

@@ -2,7 +2,8 @@ package pair
 
 import "testing"
 
-// A guest does not wait for its peer's disk: where only the replica's host is full it goes on alone. With room again it is protected.
+// A guest does not wait for its peer's disk: if only the replica's host is full, it continues alone. Once there is
+// space again, it is protected.
 func TestReplicaRunsOutOfRoom(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	lives(t, "replica runs out of room")

@@ -73,8 +73,8 @@ func (s story) Write(p []byte) (int, error) {
 
 func (s story) Sync() error { return nil }
 
-// A seed gives the same incidents at the same moments. What goroutines do at one moment they do in any order, so a rule that
-// is broken once in a schedule may need some tries to be broken again.
+// A seed gives the same incidents at the same times. Goroutines that run at the same time do so in any order, so a rule
+// that is broken once in a schedule may need several tries to be broken again.
 const tries = 4
 
 // shrink leaves out incidents while the same rule breaks, and returns what is left with its story.

@@ -302,8 +302,8 @@ func (w *world) stops(i incident, deletes bool) {
 	}
 }
 
-// order is what an operator does who has lost all hosts but one: he says that they are off, and has that one start the guest from
-// its disks.
+// operatorCommand acts as an operator who has lost all hosts but one: it declares them powered off, and has the
+// remaining one start the guest from its disks.
 func (w *world) order(i incident) {
 	for _, name := range w.names {
 		if name != i.host {
@@ -354,10 +354,10 @@ func (w *world) create() {
 	}
 }
 
-// patience is within what time the guest is protected when all is well.
+// recoveryTimeout is the time within which the guest must be protected when there are no faults.
 const patience = 30 * time.Second
 
-// respite waits until the guest is protected. What was ordered for later goes on.
+// respite waits until the guest is protected. What was scheduled for later continues.
 func (w *world) respite() {
 	var a raftstate.Assignment
 	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(20 * time.Millisecond) {

@@ -101,7 +101,7 @@ func (m *machine) commit(f write) bool {
 	return err == nil
 }
 
-// advance takes the guest to its next moment; the lock is held.
+// advance takes the guest to its next state; the lock is held.
 func (m *machine) advance(change func(next *moment)) {
 	next := m.p.w.next(m.now)
 	next.speaks = false
@@ -110,7 +110,7 @@ func (m *machine) advance(change func(next *moment)) {
 	m.arrive(next)
 }
 
-// status has the facts that the process would tell its daemon.
+// status returns the facts that the process would report to its daemon.
 func (p *process) status() *ipc.Status {
 	s := &ipc.Status{Facts: p.roles.Facts()}
 	if e := p.roles.Engine(); e != nil {

@@ -48,8 +48,9 @@ func (h *host) outage() {
 
 var measure = flag.Int("pair.measure", 0, "of how many schedules the processor's time is measured, beside 100 times as many of the simulation")
 
-// TestModelsAreInStep has the drivers and the simulation's models of them live through the same incidents. Both have to give the decisions the
-// same events, in the same order. The cores tell of them in a program that it builds for itself.
+// TestModelsAreInStep runs the drivers and the simulation's models of them through the same incidents. Both must give
+// the state machines the same events, in the same order. The test builds its own binary, in which the cores report
+// those events.
 func TestModelsAreInStep(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
@@ -71,7 +72,7 @@ func TestModelsAreInStep(t *testing.T) {
 		costs(t, "the models", 100**measure, func(seed uint64) { _ = sim.NewWorld(sim.NewPlan(seed), nil, false).Run() })
 		return
 	}
-	// What looks like a difference after a few runs has to stand after many: no chance makes one.
+	// An apparent difference after a few runs must persist after many, so that chance cannot cause one.
 	const few, many, seeds = 2, 16, 50
 	for _, name := range sim.Incidents() {
 		var drivers, models []*heard.Log
@@ -95,7 +96,7 @@ func TestModelsAreInStep(t *testing.T) {
 	}
 }
 
-// costs measures what schedules take of the processors, and of how many events.
+// costs measures the CPU time that schedules take, and their number of events.
 func costs(t *testing.T, who string, schedules int, live func(seed uint64)) {
 	t.Helper()
 	used := func() time.Duration {

@@ -35,7 +35,7 @@ type world struct {
 	calm  chan struct{} // closed when all is to be well
 	over  chan struct{}
 
-	last   atomic.Uint64 // number of a moment, a process, or a command
+	last   atomic.Uint64 // number of a guest state, a process, or a command
 	mute   atomic.Bool   // Raft has no majority
 	leader raft
 
@@ -56,12 +56,12 @@ type world struct {
 	counts  map[string]int
 	procs   map[raftstate.ProcessID]*process
 	life                                 // the guest's present one
-	unheard []life                       // those before it, where it began by order or on a mirror and nothing was heard of it yet
+	unheard []life                       // earlier lives, if this one began by a forced start or on a mirror and has had no output yet
 	former  map[uint64]*moment           // of all lives that are over
 	restart restart                      // the newest failover to a mirror
 	mayBoot map[raftstate.ProcessID]bool // got the guest by a start, or by the failover of a mirrored guest
 	highest raftstate.Term               // of any guest of the name
-	rewound raftstate.ProcessID          // that was started from whatever its disks hold, by order
+	rewound raftstate.ProcessID          // that was force-started from whatever its disks hold
 }
 
 // mistake is one of the machine's, to show that the checks find it.
@@ -70,8 +70,8 @@ type mistake int
 const (
 	noMistake   mistake = iota
 	lostPage            // a page that was written is not captured
-	earlyOutput         // what the guest says leaves at once
-	emptySync           // the guest is told that its disk is durable, and it is not
+	earlyOutput         // the guest's output is released at once
+	emptySync           // the guest's flush is acknowledged, though its disk is not durable
 )
 
 // violation is a broken rule.
@@ -142,7 +142,7 @@ func (w *world) count(what string) {
 	w.counts[what]++
 }
 
-// tell is the story's end.
+// traceTail returns the last lines of the trace.
 func (w *world) tell(lines int) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -199,13 +199,13 @@ func (w *world) chosen(a raftstate.Assignment) string {
 	return ""
 }
 
-// waits says that the process is a replica, or may become one.
+// waits reports whether the process is a replica, or may become one.
 func (p *process) waits() bool {
 	state, _, _ := p.roles.Side().State()
 	return slices.Contains([]replicafsm.State{replicafsm.Waiting, replicafsm.Syncing, replicafsm.Replica, replicafsm.Promoting}, state)
 }
 
-// used says that it has had a role.
+// used reports whether it has had a role.
 func (p *process) used() bool {
 	state, _, _ := p.roles.Side().State()
 	if state != replicafsm.Waiting {

@@ -10,7 +10,7 @@ import (
 // Tests get ports below those from which Linux opens connections: none of these takes a port before its server listens.
 const firstPort, lastPort = 20000, 32767
 
-// given counts the ports that were looked at.
+// given counts the ports that were tried.
 var given atomic.Int32
 
 // Address is a free one of this machine, for TCP and for UDP. No other call returns it again: a server may listen there later.

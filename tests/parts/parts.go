@@ -1,4 +1,4 @@
-// Package parts helps the tests that run Pollux beside real servers. README.md says how they are run.
+// Package parts helps the tests that run Pollux beside real servers. README.md describes how to run them.
 package parts
 
 import (

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Release makes the packages of a version from a program, and returns their directory. root is that of the repository. With a key it is a
-// repository of packages.
+// Release builds the packages of a version from a binary, and returns their directory. root is the repository's root.
+// With a key, the result is a package repository.
 func Release(t testing.TB, root, program, version, key string) string {
 	t.Helper()
 	dist := filepath.Join(t.TempDir(), "dist")

@@ -21,10 +21,10 @@ import (
 	"time"
 )
 
-// Patience is for servers that start and write on a busy machine.
+// Patience is the timeout for servers that start and write on a busy machine.
 const Patience = time.Minute
 
-// Server is a program that runs until the test ends, and what it prints.
+// Server is a process that runs until the test ends, and its output.
 type Server struct{ lines chan string }
 
 // Start starts a server.

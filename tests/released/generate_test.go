@@ -142,7 +142,7 @@ func (r *fixtureRig) runLedger(t *testing.T) {
 	_, err := r.machines["a"].Exec(t.Context(), "", testbed.Binary, "--socket", r.socket("a"),
 		"backup", "plan", "set", "ledger", "--to", fixtureDir+"/backups", "--when", "every 366d", "--zone", "UTC")
 	noError(t, err)
-	// This counter is only in memory: it tells a resumed guest from a rebooted one.
+	// This counter is only in memory: it distinguishes a resumed guest from a rebooted one.
 	r.redis(t, "LEDGER.BURN", "1")
 	r.await(t, "the guest to count", func() bool { return r.redis(t, "LEDGER.COUNT").Number > 0 })
 	r.redis(t, "LEDGER.BURN", "0")

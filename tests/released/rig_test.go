@@ -38,7 +38,7 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 	})
 }
 
-// newRig calls fill when fixtureDir exists.
+// newRig calls populate once fixtureDir exists.
 func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
 	testbed.Binary, testbed.InitCommand = "/srv/program", []string{"demo", "keeper"}
 	program := read(t, binary)

@@ -5,8 +5,9 @@
 //
 //	report [-found PROBE] [-elsewhere FILE]
 //
-// With -found the tests ran on another machine, one that has what that probe looks for. -elsewhere adds the tests that
-// were skipped for the want of a KVM or a kernel feature to a file, package and name on a line, so that they can run in an emulated host.
+// With -found, the tests ran on another machine, one that has what that probe checks for. -elsewhere appends the tests
+// that were skipped for lack of KVM or a kernel feature to a file, one package and name per line, so that they can run
+// in an emulated host.
 //
 // If POLLUX_TEST_RESULTS names a file, every verdict is appended to it, for tests/suites.
 package main
@@ -36,7 +37,7 @@ type event struct {
 	FailedBuild string
 }
 
-// slow is the number of seconds from which a test is named: who has to make room for a new one begins with these.
+// slow is the number of seconds from which a test is listed: these are the first to shorten when a new test needs time.
 const slow = 60
 
 type key struct{ pkg, test string }
@@ -157,7 +158,7 @@ func (r *report) take(e event) {
 	}
 }
 
-// endPackage prints the package's own line, or all that it said where it failed without a failed test.
+// endPackage prints the package's own line, or all its output if it failed without a failed test.
 func (r *report) endPackage(k key, e event) {
 	for _, l := range r.lines[k] {
 		if e.Action == "fail" || strings.HasPrefix(l, "ok ") {
@@ -183,7 +184,8 @@ func (r *report) endPackage(k key, e event) {
 	}
 }
 
-// reason is what a test said when it skipped itself: what it needs, if it said that, or else the last that it logged.
+// reason returns what a test logged when it skipped itself: what it needs, if it stated that, or else its last log
+// line.
 func reason(lines []string) string {
 	var said []string // behind the place in the source that comes next
 	last := ""
@@ -208,7 +210,7 @@ func reason(lines []string) string {
 	return cmp.Or(last, strings.Join(said, " "), "no reason given")
 }
 
-// finish prints the summary and says whether all is well.
+// finish prints the summary and reports whether all is well.
 func (r *report) finish(ps []probe) bool {
 	good := r.failed == 0
 	slices.SortFunc(r.skips, func(a, b skip) int {

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 )
 
-// probe looks for something that tests need.
+// probe checks for something that tests need.
 type probe struct {
 	name  string
 	needs []string // what a skipped test calls it in its reason

@@ -54,7 +54,7 @@ func (c *call) awaitJob(job *console.DiskJobBegun, err error) error {
 // backup has both hosts add to one series, which changes now and then to keep chains short.
 func (c *call) backup(host string) error {
 	series := "manual-"
-	if host == "" { // only the directory tells two backups on one host apart
+	if host == "" { // only the directory distinguishes two backups on one host
 		series = "any-host-"
 	}
 	return c.backupTo(c.directory(fmt.Sprint(series, c.number/25)), host)
@@ -156,7 +156,7 @@ func (c *call) clone() error {
 	return c.awaitJob(c.client.Clone(c.ctx, guest, console.RestoreRequest{As: name, Isolated: true}))
 }
 
-// checkClone accepts the disks of any moment since the request, because a clone states no time.
+// checkClone accepts the disks of any point in time since the request, because a clone states no time.
 func (c *call) checkClone(name string) {
 	var g *console.Guest
 	c.eventually(func(ctx context.Context) (err error) {

@@ -46,7 +46,7 @@ type layout struct {
 	sizes []uint64
 }
 
-// model is everything that clients and operators were told about the guest's disks.
+// model is everything that was reported to clients and operators about the guest's disks.
 type model struct {
 	mu      sync.Mutex
 	events  []*event

@@ -29,12 +29,12 @@ func Checks() []string {
 	return []string{checkOutput, checkVoice, checkEntitled, checkStale, checkWrites, checkRead, checkTolerant, checkRestart, checkHarm, checkMemory, checkLog, checkProgress}
 }
 
-// checks is what somebody outside could see of a guest, and what must hold of it.
+// checks holds what an outside observer could see of a guest, and what must be true of it.
 type checks struct {
 	w        *World
 	g        *guest
 	frontier *event // the newest that was seen outside
-	saved    *event // the newest write that somebody outside was told is on the disk
+	saved    *event // the newest write that was acknowledged to a client as being on the disk
 	// voice is who has emitted anything under a term.
 	voice map[raftstate.Term]raftstate.ProcessID
 	// starts are the times at which the guest began to run.
@@ -51,7 +51,7 @@ type started struct {
 	restart int
 }
 
-// acknowledged notes what a replica holds when it has said that it holds more.
+// acknowledged records what a replica holds when it has reported that it holds more.
 func (c *checks) acknowledged(p *process, e *event) { c.held[p.processID] = e }
 
 // holds is what a process is known to hold: what it runs, or what it has acknowledged.
@@ -62,7 +62,7 @@ func (c *checks) holds(p raftstate.ProcessID) *event {
 	return c.held[p]
 }
 
-// committed looks at every entry that raises the term.
+// committed checks every entry that raises the term.
 func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assignment) {
 	w := c.w
 	if after.Term <= before.Term {
@@ -96,11 +96,11 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 		}
 	}
 	if after.Runs() {
-		c.g.ordered = false // an order is for what the operator has seen: a guest that nobody runs
+		c.g.ordered = false // a request applies to what the operator saw: a guest that no host runs
 	}
 }
 
-// started looks at every guest that begins to run. cold: from a disk.
+// started checks every guest that begins to run. cold means from a disk.
 func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	w := c.w
 	from := p.machine.state
@@ -120,7 +120,7 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 		s.restart = w.steps
 		c.restarted(p, a, from)
 	}
-	// One that was beaten before it began may run for a moment; what it then emits is looked at.
+	// A process that was superseded before it began may run briefly; what it then emits is checked.
 	if c.g.truth().Term == a.Term {
 		c.goesOn(p, a, from, cold)
 	}
@@ -140,7 +140,7 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	c.starts = append(c.starts, s)
 }
 
-// goesOn looks at what the one who has the guest goes on from.
+// goesOn checks the state from which the guest's new owner resumes.
 func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold bool) {
 	w := c.w
 	if a.Rewound == a.Term {
@@ -166,12 +166,12 @@ func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold b
 	w.fail(check, "%s goes on from event %d, which lacks event %d that was seen outside", short(p.processID), from.number(), c.frontier.number())
 }
 
-// abandoned looks at processes that are ended by order before they have come to anything: now and then that happens,
-// over and over it is a loop.
+// abandoned checks processes that are commanded to exit before they have achieved anything: that happens now and then,
+// but if it repeats it is a loop.
 func (c *checks) abandoned(p *process) {
 	h := p.host
 	if p.vain || p.engine != nil || p.side.conns != 0 {
-		return // a daemon that comes back says it again to one that has not ended
+		return // a restarted daemon repeats the command to a process that has not exited
 	}
 	p.vain = true
 	h.vain = append(h.vain, c.w.now)
@@ -183,7 +183,7 @@ func (c *checks) abandoned(p *process) {
 // vainMax is how many processes may be started in vain within a second. Each loss of both copies at once costs one.
 const vainMax = 10
 
-// emitted looks at everything that leaves a host; a is what the process believes.
+// emitted checks everything that leaves a host; a is what the process believes.
 func (c *checks) emitted(p *process, a raftstate.Assignment, f *event) {
 	w := c.w
 	w.Stats.Outputs++
@@ -226,7 +226,7 @@ func (c *checks) emitted(p *process, a raftstate.Assignment, f *event) {
 	}
 }
 
-// final looks at what is left when all is over.
+// final checks what is left at the end.
 func (c *checks) final() {
 	t := c.g.truth()
 	for _, h := range c.g.hosts {
@@ -236,7 +236,7 @@ func (c *checks) final() {
 	}
 }
 
-// stuck says why the guest is not where it should be, once nothing is in its way; "": it is.
+// stuck returns why the guest is not in the expected state once nothing is in its way, or "" if it is.
 func (c *checks) stuck() string {
 	w := c.w
 	t := c.g.truth()

@@ -11,7 +11,7 @@ import (
 type eventLog struct {
 	broken bool // its disk is full, or gone
 	lines  []line
-	missed []line // that could not be written; what they tell of did not wait for them
+	missed []line // that could not be written; the events that they record did not wait for them
 }
 
 // line is an event in a log.
@@ -59,8 +59,8 @@ func (l *eventLog) note(w *World, p *process, x line) {
 
 func (l *eventLog) has(x line) bool { return slices.Contains(l.lines, x) }
 
-// tried says that the line is there, or could not be written.
+// tried reports whether the line is there, or could not be written.
 func (l *eventLog) tried(x line) bool { return l.has(x) || slices.Contains(l.missed, x) }
 
-// noteLimit is how long a line may take that follows what it tells of.
+// noteLimit is how long a line may take that is written after the event it records.
 const noteLimit = 100 * time.Millisecond

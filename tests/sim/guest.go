@@ -12,11 +12,11 @@ type event struct {
 	output bool  // seen outside, if it gets out
 	reads  bool  // it has not written to the disk
 	born   int   // the step of the schedule in which it happened first
-	lived  bool  // by a primary, whose flushes saves tells of
+	lived  bool  // by a primary, whose flushes are recorded in saves
 	page   uint8 // of its memory, that it has written
 }
 
-// contains says whether a guest in state e has done o. Every guest has done nothing at all.
+// contains reports whether a guest in state e has done o. Every guest contains the empty state.
 func (e *event) contains(o *event) bool {
 	if o == nil {
 		return true
@@ -60,7 +60,7 @@ func common(a, b *event) *event {
 	return a
 }
 
-// guest is a protected guest: its copies on the two hosts, what Raft has said of it, and what was seen of it.
+// guest is a protected guest: its copies on the two hosts, what Raft has committed about it, and what was seen of it.
 type guest struct {
 	w       *World
 	index   int
@@ -68,7 +68,7 @@ type guest struct {
 	hosts   [2]*host
 	history []raftstate.Assignment // all that was ever committed; the last is the truth
 	checks  *checks
-	// ordered: the operator has ordered a start from a disk that may be stale, and nobody has run the guest since.
+	// forced: the operator has forced a start from a disk that may be stale, and no host has run the guest since.
 	ordered bool
 	order   hostsOrder
 }

@@ -32,7 +32,7 @@ type host struct {
 	exitedIn        raftstate.Term // see mirrorOverdue
 	exitedAt        time.Duration
 	spawning        bool
-	remoteProcesses []remoteProcess // what the other host's daemon has told last
+	remoteProcesses []remoteProcess // as last reported by the other host's daemon
 	order           *reconcile.StartRequest
 	vain            []time.Duration // when processes were abandoned that had never done anything
 }
@@ -67,7 +67,7 @@ func (h *host) forget() {
 	h.startID, h.spawning, h.remoteProcesses, h.order = "", false, nil, nil
 }
 
-// forward tells a process the newest assignment, and nothing of those in between.
+// forward sends a process the newest assignment, and none of those in between.
 func (h *host) forward(p *process) {
 	if !h.works() {
 		return
@@ -75,7 +75,7 @@ func (h *host) forward(p *process) {
 	life := h.life
 	p.after(h.w.small(), func() {
 		if h.life == life && h.seen >= 0 {
-			p.assigned(h.newest()) // the newest: what is said keeps its order
+			p.assigned(h.newest()) // the newest: messages stay in order
 		}
 	})
 }
@@ -101,7 +101,7 @@ func (h *host) ask(p *process, c raftstate.Command) {
 	})
 }
 
-// ended is told of a process's end.
+// ended is called when a process exits.
 func (h *host) ended(p *process) {
 	h.procs = slices.DeleteFunc(h.procs, func(o *process) bool { return o == p })
 	h.w.after(h.w.small(), h.look)
@@ -135,7 +135,7 @@ func (h *host) spawn(cold bool, resumes raftstate.Term) {
 	})
 }
 
-// say proposes what only this host can say.
+// report proposes what only this host can report.
 func (h *host) say(key aim, c raftstate.Command, then func(*raftstate.Verdict)) {
 	if h.saying[key] {
 		return
@@ -164,7 +164,7 @@ func (h *host) newID() string {
 	return h.name + "-d" + strconv.Itoa(h.w.ids)
 }
 
-// look compares what is with what should be.
+// supervise compares the actual state with the desired state.
 func (h *host) look() {
 	if !h.works() {
 		return
@@ -180,7 +180,8 @@ func (h *host) look() {
 	h.follow(a)
 }
 
-// reportRemoteProcess tells the other host's daemon of this one's processes. Such messages are late, lost, and overtake one another.
+// reportRemoteProcess reports this host's processes to the other host's daemon. Such messages are delayed, lost and
+// reordered.
 func (h *host) reportRemoteProcess() {
 	if !h.on || !h.daemonUp || h.w.disturbed(calmLost, 8) {
 		return

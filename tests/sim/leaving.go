@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// hostsAgain is how soon an operator's order for a guest's hosts is given again, and hostsMax how often.
+// hostsAgain is how soon an operator's request to change a guest's hosts is repeated, and hostsMax how often.
 const (
 	hostsAgain = 50 * time.Millisecond
 	hostsMax   = 20
@@ -79,7 +79,7 @@ func (g *guest) changeHosts() {
 	})
 }
 
-// left looks at hosts that leave a guest: somebody who stays has to have it.
+// left checks hosts that leave a guest: a remaining host must have it.
 func (c *checks) left(before, after raftstate.Assignment) {
 	leaves := func(host string) bool { return !slices.Contains(after.Spec.Hosts, host) }
 	for _, p := range before.ProcessIDs() {

@@ -26,7 +26,7 @@ func (w *World) alike(e *event) *event {
 	return e.next
 }
 
-// What travels on a stream for lockstep. The wish for a run is in sent.
+// Messages on a stream for lockstep. The request for a run is in sent.
 type (
 	said struct {
 		common raftstate.Epoch
@@ -35,14 +35,15 @@ type (
 	halted struct{}
 )
 
-// agreement is a model of lockstep's, but for the choice of the mode: chance makes that. It leaves it to the core whose words count.
+// agreement models lockstep's, except that the mode is chosen at random. It leaves it to the core whose reported output
+// counts.
 type agreement struct {
 	asked bool // for a run from the newest epoch, and frames wait for it
 	words []said
 	waits int // numbers the timers: the last one counts
 }
 
-// wishes reports whether the replica is to run from an epoch that is being sealed.
+// wantsRun reports whether the replica is to run from an epoch that is being sealed.
 func (e *engine) wishes(final bool) bool {
 	e.agree.asked = e.w.lockstep() && !final && e.core.Assignment().FaultTolerant() && !e.w.one(8)
 	return e.agree.asked
@@ -78,7 +79,7 @@ func (e *engine) hears(m said) {
 	e.match()
 }
 
-// match has the held frames leave that the run has said.
+// match releases the held frames that the run has also sent.
 func (e *engine) match() {
 	for e.stream != nil && len(e.out.Unsealed()) > 0 {
 		before := len(e.out.Unsealed())
@@ -126,7 +127,7 @@ func (s *side) runFrom(id replicafsm.RunID) {
 	s.p.after(s.w.small(), func() { s.live(r) })
 }
 
-// live is the run's next moment. It is quicker than the guest, so that either may be ahead.
+// live is the run's next step. It is quicker than the guest, so that either may be ahead.
 func (s *side) live(r *run) {
 	if s.run != r || r.halted || s.closed {
 		return
@@ -167,7 +168,7 @@ func (s *side) sessionsInOrder() (all []*session) {
 	return all
 }
 
-// say tells the primary what the run has sent.
+// reportOutput reports to the primary what the run has sent.
 func (s *side) say(a replicafsm.ReportOutput) {
 	r, x := s.run, s.sessions[a.Conn]
 	for ; x != nil && r != nil && r.told < len(r.frames); r.told++ {

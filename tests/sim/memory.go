@@ -21,14 +21,14 @@ const allPages = pageSet(1<<pages - 1)
 
 func (s pageSet) has(page int) bool { return s&(1<<page) != 0 }
 
-// memory is what the pages of a machine, or of a replica's image, really hold: each the event that has written it
-// last. It is copied as pages are, and never looked up in the guest's history: so an old copy shows when it is read.
+// memory is what the pages of a machine, or of a replica's image, really hold: for each, the event that wrote it last.
+// It is copied as pages are, and never looked up in the guest's history, so a stale copy shows when it is read.
 type memory struct {
 	holds [pages]*event
 	bad   pageSet // can't be read
 }
 
-// rot is content that nobody has written.
+// rot is content that was never written.
 var rot = &event{}
 
 // wrote is the event that has written a page last, in a guest of state e: what the guest must find there.
@@ -93,8 +93,8 @@ func (e *engine) damaged(page int, needed bool) {
 	})
 }
 
-// unreadable says whether a capture meets a damaged page, and reports it then. The next one has all that this one
-// should have had.
+// unreadable reports whether a capture hits a damaged page, and if so reports the damage. The next capture has all that
+// this one should have had.
 func (e *engine) unreadable(filling bool) bool {
 	m := &e.p.machine
 	meets := m.dirty
@@ -147,7 +147,7 @@ func (e *engine) copied(s *stream, m pageCopy) {
 	e.step(primaryfsm.Copied{Stream: s.id, Page: uint32(m.page), Epoch: m.epoch, Good: m.good})
 }
 
-// mend puts the copy that came last into the place of a page, if that is still damaged.
+// repair replaces a page with the copy that arrived last, if the page is still damaged.
 func (e *engine) mend(page int) {
 	holds := e.copies[page]
 	e.epochs.Readable()
@@ -232,7 +232,8 @@ func (x *session) askAgain() {
 	}
 }
 
-// damagePage has the memory under a page fail. Who uses it may find out by himself, or is told by the kernel.
+// damagePage makes the memory under a page fail. The process that uses it may find out by itself, or is notified by the
+// kernel.
 func (t *trouble) damagePage() bool {
 	p := t.process()
 	if p == nil || p.ending {

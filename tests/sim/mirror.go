@@ -69,7 +69,7 @@ var (
 
 // mirror models the engine's part in mirror mode.
 type mirror struct {
-	wanted   bool          // as the core was told
+	wanted   bool          // as last reported to the core
 	fallback time.Duration // until then the replica counts as too slow for memory
 	memory   memoryMode
 	uncopied pageSet

@@ -10,7 +10,7 @@ import (
 // makes none.
 type Mutant struct {
 	Name string
-	// Stuck: it endangers nobody, the guest just does not come back.
+	// Stuck: it endangers nothing, the guest just does not come back.
 	Stuck bool
 	check string // that has to find it; empty: any
 
@@ -22,27 +22,27 @@ type Mutant struct {
 
 	ungated         bool            // emits whatever the core calls blocked
 	staleDisk       bool            // starts from any disk
-	disclaimsLiving bool            // says of processes that they have ended, and does not look
+	disclaimsLiving bool            // reports processes as ended without checking
 	loses           raftstate.Epoch // every so many epochs one is acknowledged and not applied
 	tears           bool            // takes over with half of the epoch that was on its way
 	unflushed       bool            // writes the marker before the journal is on the disk
-	flushLies       bool            // tells the guest that its writes are durable at once
+	flushLies       bool            // acknowledges the guest's writes as durable at once
 	silentStart     bool            // starts a guest without a word in the event log
 	silentTakeover  bool
 	vain            bool               // starts successors of a replica while its right has not ended, and ends them at once
-	staleOrder      bool               // follows an operator's order that was given before the guest ran again elsewhere
+	staleOrder      bool               // obeys an operator's request that was made before the guest ran again elsewhere
 	wrongCopy       bool               // gives away copies of pages that it knows to be wrong
 	olderCopy       bool               // answers for pages before the newest epoch has been applied
 	forgetsHarvest  bool               // takes pages that a failed capture has harvested for clean
 	forgetsFlight   bool               // takes pages that are on their way to the replica for its own
-	earlyImage      bool               // saves the last epoch that was captured before the order to suspend
+	earlyImage      bool               // saves the last epoch that was captured before the suspend command
 	credulous       bool               // takes any word of a run for the frame that waits
 	runsOn          bool               // lets a run go on after the next epoch
 	forgetsPage     bool               // takes over without all that a run has written
 	dropsMemory     func(*engine) bool // stops sending memory although the core needs it
 	freeReads       bool               // lets output out at once if the mirror has all writes before it
-	ignoresHealth   bool               // does not tell the replica's core that it is impaired
-	unlogged        bool               // follows an operator's order that it could not log
+	ignoresHealth   bool               // does not notify the replica's core that it is impaired
+	unlogged        bool               // obeys an operator's request that it could not log
 }
 
 func (m *Mutant) toPrimary(e *engine, ev primaryfsm.Event) primaryfsm.Event {

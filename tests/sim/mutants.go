@@ -185,7 +185,8 @@ func replicaMutants() []*Mutant {
 		{
 			Name: "acknowledges before it has verified",
 			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
-				// What it says it has before the state machine has looked: an epoch of an older stream, or one that is dropped.
+				// It acknowledges before the state machine has checked: an epoch of an older stream, or one that is
+				// dropped.
 				for i := range a {
 					if d, ok := a[i].(replicafsm.Defer); ok {
 						if x := s.sessions[d.Conn]; x != nil && x.waiting != nil {

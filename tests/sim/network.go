@@ -36,7 +36,7 @@ type packet struct {
 	what any // a message, or an error: the end
 }
 
-// dial makes a connection to a process; nobody may be there.
+// dial connects to a process, which may not exist.
 func (w *World) dial(from *process, to *process) *conn {
 	c := &conn{w: w}
 	for i, p := range []*process{from, to} {
@@ -137,10 +137,10 @@ func (c *conn) reset() {
 	}
 }
 
-// linkUp says whether the way from one host to the other works.
+// linkUp reports whether the path from one host to the other works.
 func (w *World) linkUp(from, to *node) bool { return from == to || !w.cut[from.index] }
 
-// cutLink cuts the way from a host to its peer for a while; healLink mends it.
+// cutLink cuts the path from a host to its peer for a while; healLink restores it.
 func (w *World) cutLink(from int, d time.Duration) {
 	w.cut[from] = true
 	w.cuts[from]++

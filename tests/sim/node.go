@@ -29,7 +29,8 @@ type node struct {
 
 	events eventLog
 
-	// The clock of its processes: base at the moment since, and so many thousandths of true time from there on.
+	// The clock of its processes: base at the time since, and from then on it advances at rate thousandths of true
+	// time.
 	base, since time.Duration
 	rate        int
 }
@@ -45,7 +46,7 @@ func newNode(w *World, index int, name string) *node {
 
 func (n *node) other() *node { return n.w.nodes[1-n.index] }
 
-// clock is what the machine's own clock says.
+// clock returns the time on the node's own clock.
 func (n *node) clock() time.Duration { return n.base + (n.w.now-n.since)*time.Duration(n.rate)/1000 }
 
 // real is how long a stretch of the machine's time takes.
@@ -59,7 +60,7 @@ func (n *node) pulse() {
 	n.w.after(lookEvery, n.pulse)
 }
 
-// applied says that the machine's log may have come to an index by now.
+// applied records that the node's log may have reached an index by now.
 func (n *node) applied(at int) {
 	if at <= n.log {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// forceStart is an operator who gives up one host, switches it off, says so, and has the other one start the
-// guest from whatever its disk holds: the Start of cluster/guests with an accepted loss.
+// forceStart acts as an operator who gives up one host, switches it off, declares it off, and has the other one start
+// the guest from whatever its disk holds: the Start of cluster/guests with an accepted loss.
 func (t *trouble) forceStart() bool {
 	g := t.guest()
 	h := g.hosts[t.rng.IntN(2)]
@@ -28,8 +28,9 @@ func (t *trouble) forceStart() bool {
 	return true
 }
 
-// force is the operator's order, as the daemon takes it: logged first, or not done; then who is off is committed, and
-// the wish; and only when this host's log has come that far does its supervisor hear of it. The other host is off.
+// force handles the operator's request as the daemon does: it is logged first, or not done; then the powered-off host
+// and the desired state are committed; and only when this host's log has caught up is its supervisor notified. The
+// other host is off.
 func (h *host) force(inconsistent bool) {
 	if !h.events.log(line{kind: lineOperator, guest: h.g}) && !h.w.mutant.unlogged {
 		return
@@ -49,7 +50,7 @@ func (h *host) force(inconsistent bool) {
 		c := commands[0]
 		h.w.raft.propose(h.node, c, func(v *raftstate.Verdict) {
 			if h.life != life || v == nil || !v.Applied {
-				return // the operator is told that it was not done
+				return // the operator gets an error
 			}
 			if commands = commands[1:]; len(commands) > 0 {
 				next()
@@ -61,7 +62,7 @@ func (h *host) force(inconsistent bool) {
 	next()
 }
 
-// given waits until this host's log has come to where the cluster was when the order was committed.
+// given waits until this host's log has reached where the cluster was when the request was committed.
 func (h *host) given(life, at int, inconsistent bool) {
 	switch {
 	case h.life != life:
@@ -98,7 +99,8 @@ func (w *World) operators() {
 		if a.Desired != raftstate.DesiredRunning || g.hosts[0].order != nil || g.hosts[1].order != nil {
 			continue
 		}
-		// The Raft state knows the newest copy. Only where that one is torn to pieces, or never was, must somebody choose.
+		// The Raft state knows the newest copy. The operator must choose only if that one is inconsistent, or never
+		// existed.
 		for _, h := range g.hosts {
 			current := a.CurrentDisk.Host == h.name && len(a.Unproven) == 0
 			if current && h.works() && (h.disk.state == "inconsistent" || h.disk.state == "outdated" || h.disk.term < a.CurrentDisk.Term) {

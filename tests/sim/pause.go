@@ -5,7 +5,7 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// epochLimits are lockstep's. Nobody writes enough here to meet those of pages and bytes.
+// epochLimits are lockstep's. No guest writes enough here to reach the page and byte limits.
 var epochLimits = epochs.Limits{
 	InFlight: inFlight, DemandInFlight: demandInFlight, DirtyBudget: 1 << 20, WriteBytes: 1 << 20, MaxEpoch: maxEpoch, Heartbeat: heartbeat,
 }

@@ -123,7 +123,7 @@ func NewPlan(seed uint64) Plan {
 	rng.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	kinds = kinds[:1+rng.IntN(min(len(kinds), 14))]
 	if !slices.ContainsFunc(kinds, func(k int) bool { return !faultKinds[k].order }) {
-		kinds = append(kinds, 0) // orders alone are no faults
+		kinds = append(kinds, 0) // operations alone are not faults
 	}
 	if p.Calm&calmMirror == 0 {
 		kinds = append(kinds, slices.Repeat([]int{modeChange}, 1+len(kinds)/4)...)

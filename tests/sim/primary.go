@@ -40,7 +40,7 @@ type engine struct {
 	begun, over, closed, done bool
 
 	epochs   epochs.Policy
-	patience int // how often output was told to wait for a while
+	patience int // how often output was delayed for a while
 
 	inflight  []*epoch
 	peer      ipc.Peer
@@ -54,7 +54,7 @@ type engine struct {
 	mirroring bool
 	logging   bool
 	copies    [pages]*event // that the replica has sent
-	healing   pageSet       // being mended
+	healing   pageSet       // being repaired
 	captured  *event        // the state that was captured last
 
 	contact, lastPulse, lastAsked, switchedAt time.Duration
@@ -119,7 +119,7 @@ func (e *engine) begin(s start) {
 	e.connect()
 }
 
-// step feeds the core and does what it says, up to what has to wait for unlock.
+// step feeds the core and performs its actions, except those that have to wait for unlock.
 func (e *engine) step(ev primaryfsm.Event) {
 	ev = e.w.mutant.toPrimary(e, ev)
 	if ev == nil {
@@ -268,7 +268,7 @@ func (e *engine) beUrgent() {
 	if patience == 0 {
 		return
 	}
-	e.patience++ // there is one timer, for what was said last
+	e.patience++ // there is one timer, for the latest delay
 	of := e.patience
 	e.p.timer(patience, func() {
 		if of == e.patience {
@@ -395,7 +395,7 @@ func (e *engine) tick() {
 	}
 }
 
-// measure tells the policy of epochs whether the guest has done anything.
+// measure reports to the epoch policy whether the guest has done anything.
 func (e *engine) measure() {
 	if !e.logging || e.epochs.StaysPaused() || e.over {
 		return

@@ -43,7 +43,7 @@ type process struct {
 	host      *host
 	processID raftstate.ProcessID
 	cold      bool // was started for a cold start
-	// accepts: by an operator's order it may start from a disk whose blocks are of different moments.
+	// accepts: at an operator's request it may start from a disk whose blocks are from different points in time.
 	accepts bool
 	// resumes is the suspension for which it was started. It has loaded its image, and has resumed the guest.
 	resumes         raftstate.Term
@@ -59,15 +59,15 @@ type process struct {
 
 	machine machine
 	side    *side
-	live    func() // the guest's next moment
+	live    func() // the guest's next step
 	engine  *engine
 	newest  raftstate.Assignment
 	peer    ipc.Peer
 	told    ipc.Peer // by the daemon, last
 	last    raftstate.Epoch
-	stood   bool // it may not have run since alived, and its gate has not looked at the clock yet
+	stood   bool // it may not have run since alived, and its gate has not checked the clock yet
 	alived  time.Duration
-	saved   *event // up to here the guest was told that its writes are on the disk
+	saved   *event // up to here the guest's writes were acknowledged as being on the disk
 	failed  bool   // the disk has failed under it
 }
 
@@ -121,7 +121,7 @@ func (p *process) freeze(d time.Duration) {
 	p.frozenUntil = max(p.frozenUntil, p.w.now+d)
 }
 
-// die ends the process at once. silent: its host says nothing to its peers, either.
+// die ends the process at once. silent means that its host does not notify its peers either.
 func (p *process) die(silent bool) {
 	if !p.alive {
 		return
@@ -143,8 +143,8 @@ func (p *process) die(silent bool) {
 	p.host.ended(p)
 }
 
-// standStill is called before the process stops running, or its clock jumps. What looks at the clock all the time, the
-// gate and the silence detector, has looked shortly before, and will shortly after; in between nothing comes of it.
+// standStill is called before the process stops running, or its clock jumps. The gate and the silence detector read the
+// clock continuously, so they read it shortly before and shortly after; nothing happens in between.
 func (p *process) standStill() {
 	if p.frozen() {
 		return
@@ -274,7 +274,7 @@ func (p *process) guest() {
 	default:
 		at := p.w.rng.IntN(3 * pages * pages)
 		writes, reads, next := at%pages, at/pages%pages, p.w.alike(m.state)
-		if next != nil && next.lived { // by the primary before: it would tell of flushes that this one has not made
+		if next != nil && next.lived { // by the previous primary: it would report flushes that this one has not made
 			next = nil
 		}
 		if next != nil {
@@ -323,8 +323,8 @@ func (p *process) flush() {
 	})
 }
 
-// diskError is dataplane's: while a replica is entitled, the guest never hears of it. Alone, it is told,
-// and tries again.
+// diskError models dataplane's: while a replica is entitled, the guest never sees the error. Alone, the guest gets it,
+// and retries.
 func (p *process) diskError() {
 	if !p.failed && p.newest.Mode == raftstate.Protected {
 		p.failed = true
@@ -364,7 +364,7 @@ func (p *process) end(how replicafsm.ExitReason, why string) {
 		p.engine.close()
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.side.sessions)) {
-		p.side.sessions[id].end.close() // in an order: each draws a delay
+		p.side.sessions[id].end.close() // in a fixed order: each draws a delay
 	}
 	p.after(p.w.small(), func() { p.die(false) })
 }

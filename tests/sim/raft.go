@@ -9,9 +9,9 @@ import (
 
 const proposeTimeout = time.Second
 
-// raft is Raft by its contract: commands are late, lost, doubled, or of unknown outcome; those that are
-// committed are in one order, and each machine's log follows at its own pace. Without a majority nothing is
-// committed, and whoever has proposed something does not know.
+// raft models Raft by its contract: commands are late, lost, duplicated, or of unknown outcome; those that are
+// committed are totally ordered, and each node's log follows at its own pace. Without a majority nothing is committed,
+// and the proposer does not learn the outcome.
 type raft struct {
 	w       *World
 	state   *raftstate.State
@@ -28,10 +28,10 @@ type logged struct {
 
 func newRaft(w *World) *raft { return &raft{w: w, state: raftstate.NewState()} }
 
-// stalled says that there is no majority now.
+// stalled reports whether there is no majority now.
 func (r *raft) stalled() bool { return r.without > r.w.now }
 
-// propose passes a command on for a machine. The answer may say that the outcome is not known (nil), or never come.
+// propose forwards a command for a node. The answer may be nil, for an unknown outcome, or never come.
 func (r *raft) propose(n *node, c raftstate.Command, answer func(*raftstate.Verdict)) {
 	w := r.w
 	if n.mute {
@@ -112,7 +112,7 @@ func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 	return v
 }
 
-// same says that a command has changed nothing of an assignment.
+// same reports whether a command has left an assignment unchanged.
 func same(a, b *raftstate.Assignment) bool {
 	return a.Guest == b.Guest && a.Term == b.Term && a.Mode == b.Mode && a.Primary == b.Primary && a.Replica == b.Replica && a.Base == b.Base && a.BaseTerm == b.BaseTerm &&
 		a.CleanStop == b.CleanStop && a.CurrentDisk == b.CurrentDisk && slices.Equal(a.Unproven, b.Unproven) && a.PrimaryTerm == b.PrimaryTerm && slices.Equal(a.Gone, b.Gone) && a.Rewound == b.Rewound && a.Desired == b.Desired && a.Spec.Mode == b.Spec.Mode &&

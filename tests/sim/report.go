@@ -126,7 +126,8 @@ func (r *Report) add(w *World) bool {
 	return s.Faulty && s.Troubled >= ShortEvents
 }
 
-// Idle says that too many schedules count for nothing. A few do: the last fault can leave a guest that says no more.
+// Idle reports whether too many schedules count for nothing. A few do: the last fault can leave a guest without further
+// output.
 func (r *Report) Idle() bool { return r.NoFault+r.Short > 1+r.Schedules/1000 }
 
 func (r *Report) tally(applied map[raftstate.Kind]int, reached map[State]int) {

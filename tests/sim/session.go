@@ -81,7 +81,7 @@ func (x *session) epoch(m *sent) {
 		return
 	}
 	if x.s.p.host.disk.broken {
-		// This host's own disk has no room for it: it must not ask for a guest that it could not run.
+		// This host's own disk has no space for it: it must not ask for a guest that it could not run.
 		x.s.step(replicafsm.Failed{Err: "the disk can't be written"})
 		x.lost("the disk can't be written", true)
 		return

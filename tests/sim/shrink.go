@@ -1,8 +1,8 @@
 package sim
 
-// Shrink looks for a smaller schedule that breaks the same rule: it leaves out faults, guests and disturbances for as
-// long as it goes on failing. tries bounds the schedules that it lives through. Leaving something out gives all that
-// follows other delays; so each candidate has some environments to fail in.
+// Shrink searches for a smaller schedule that breaks the same rule: it removes faults, guests and disturbances for as
+// long as the schedule still fails. tries bounds the number of schedules that it runs. Removing something changes all
+// later delays, so each candidate is tried in several environments.
 func Shrink(p Plan, m *Mutant, check string, tries int) Plan {
 	const salts = 6
 	fails := func(c Plan) (Plan, bool) {

@@ -25,7 +25,7 @@ type side struct {
 	conns     replicafsm.Conn
 	image     image
 	run       *run    // from the image; nil: none
-	losing    pageSet // pages of the image that were found damaged, and no session has heard of it
+	losing    pageSet // pages of the image that were found damaged, and not yet reported to a session
 	work      []func(done func())
 	again     int               // numbers the timers: the last one counts
 	preparing []replicafsm.Conn // streams for which the disks are being made ready
@@ -56,7 +56,7 @@ func newSide(p *process) *side {
 	}
 }
 
-// watch looks at the silence detector while it is armed, as often as it takes to notice in time.
+// watch polls the silence detector while it is armed, often enough to notice in time.
 func (s *side) watch() {
 	s.watching = false
 	s.look()
@@ -324,7 +324,7 @@ func (s *side) activate(a replicafsm.Activate, decided time.Duration, done func(
 	})
 }
 
-// handOver tells that the guest runs, a little after it has begun to.
+// handOver reports that the guest runs, shortly after it has begun to.
 func (s *side) handOver(done func()) {
 	s.p.after(s.w.small(), func() {
 		s.step(replicafsm.Activated{})
@@ -379,7 +379,7 @@ func (s *side) markCleanStop() {
 	}
 }
 
-// tell gives a decision to the session that waits for it.
+// notify passes a decision to the session that waits for it.
 func (s *side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		x.decided(a)

@@ -47,7 +47,7 @@ func TestChecksFindMistakes(t *testing.T) {
 	}
 }
 
-// TestAgain: a seed is a schedule, whoever lives through it and how often.
+// TestAgain: a seed determines a schedule, wherever and however often it is run.
 func TestAgain(t *testing.T) {
 	for seed := range uint64(200) {
 		first, second := NewWorld(NewPlan(seed), nil, true), NewWorld(NewPlan(seed), nil, true)

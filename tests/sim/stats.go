@@ -15,11 +15,11 @@ type Stats struct {
 	Troubled     int // of Events, those before all was well
 	Time         time.Duration
 	Faults       [maxFaultKinds]int // by kind
-	Faulty       bool               // there was a fault among them, not orders alone
+	Faulty       bool               // there was a fault among them, not only operations
 	Starts       int                // a guest began to run
 	Outputs      int                // that were seen outside
 	Healed       int                // pages, with the replica's copy
-	Agreed       int                // of Outputs, those that left because a run had said them too
+	Agreed       int                // of Outputs, those that left because a run had sent them too
 	TakenFromRun int                // of Starts, those from a run
 	Restarts     int                // of Starts, those on a mirror
 	LoneStarts   int                // committed starts without the mirror
@@ -29,7 +29,7 @@ type Stats struct {
 	Reached      map[State]int
 }
 
-// State is where a guest is: what Raft says, and what its processes on both hosts are.
+// State is a guest's state: its mode according to Raft, and the state of its processes on both hosts.
 type State struct {
 	Mode          raftstate.Mode
 	First, Second string // the primary's host and the other one

@@ -30,7 +30,7 @@ type stream struct {
 	lastHeard, lastSent, lastAck time.Duration
 }
 
-// fill is a synchronization.
+// resync is a synchronization of the replica.
 type fill struct {
 	left int // epochs that it still takes
 }
@@ -84,7 +84,7 @@ func (e *engine) call(processID raftstate.ProcessID, resume bool) {
 	})
 }
 
-// move leaves a stream for one over another link. The core hears nothing of it, unless that one fails or is late.
+// move replaces a stream with one over another link. The core is not notified, unless the new one fails or is late.
 func (s *stream) move() {
 	e := s.e
 	s.over, s.up, e.moving = true, false, s
@@ -152,7 +152,7 @@ func (s *stream) close() {
 	s.e.p.after(s.e.w.small(), func() { s.finish("closed here") })
 }
 
-// lose tells the core at once of a stream that has failed.
+// lose notifies the core at once of a stream that has failed.
 func (s *stream) lose() {
 	s.up = false
 	s.e.step(primaryfsm.StreamDown{Stream: s.id, Why: s.why})
@@ -170,7 +170,8 @@ func (e *engine) forgetImage() {
 // outgrown is how many events a guest may live through without a stream, for one to go on from what the replica holds.
 const outgrown = 200
 
-// wrote is called when the guest has written something. Nobody comes back for too much of it.
+// wrote is called when the guest has written something. If the replica is gone and too much has been written since the
+// last capture, its image is forgotten.
 func (e *engine) wrote() {
 	gone := e.stream == nil || !e.stream.up && e.core.Entitled().IsZero()
 	if gone && e.mirroring && e.p.machine.state.number()-e.captured.number() > outgrown {

@@ -11,7 +11,7 @@ import (
 // aim is what a command that this host proposes is about. Each is proposed once at a time.
 type aim struct {
 	kind     raftstate.Kind
-	by       raftstate.ProcessID // nobody: whoever starts the guest
+	by       raftstate.ProcessID // zero: whichever process starts the guest
 	term     raftstate.Term
 	unmarked bool
 }
@@ -39,7 +39,7 @@ func (h *host) follow(a *raftstate.Assignment) {
 	}
 }
 
-// decide asks the plan. Mistaken hosts tell it something else than what is, or do something else than what it says.
+// decide asks the planner. Mutant hosts give it a false view, or deviate from its steps.
 func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
 	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, StartRequest: h.order, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
@@ -89,7 +89,7 @@ func (h *host) start(c raftstate.Command) {
 	})
 }
 
-// dismiss ends processes that are not wanted: by order first, by force after a while.
+// dismiss ends unwanted processes: first by command, after a while by force.
 func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.ProcessID) {
 	for _, o := range slices.Backward(h.procs) {
 
@@ -114,7 +114,7 @@ func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.Proce
 	}
 }
 
-// meet tells a primary where its peer is.
+// meet sends a primary its peer's address.
 func (h *host) meet(p *process, a *raftstate.Assignment) {
 	var peer ipc.Peer
 	for _, t := range h.remoteProcesses {

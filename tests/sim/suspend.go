@@ -117,7 +117,8 @@ func (s *side) resume(a raftstate.Assignment, decided time.Duration, done func()
 	s.handOver(done)
 }
 
-// seeImage tells the plan what this host knows of a suspended guest. Hosts that don't reach each other both try to resume it.
+// seeImage gives the planner what this host knows of a suspended guest. Hosts that can't reach each other both try to
+// resume it.
 func (h *host) seeImage(v *reconcile.View) {
 	s, o := v.Guest.Suspended, h.other()
 	if !s.Active() {

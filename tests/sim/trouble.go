@@ -60,7 +60,7 @@ var respite = len(faultKinds) - 1
 // These two come only in schedules with mirror mode.
 var modeChange, isolation = respite - 2, respite - 1
 
-// trouble is a fault as it happens, with choices of its own.
+// activeFault is a fault as it happens, with its own random choices.
 type trouble struct {
 	w   *World
 	rng *rand.Rand
@@ -158,7 +158,7 @@ func (t *trouble) cutOne() bool {
 	return true
 }
 
-// swizzle cuts a selection of all ways, one after the other, and mends them in another order.
+// swizzle cuts a selection of all paths, one after the other, and restores them in a different order.
 func (t *trouble) swizzle() bool {
 	for i, n := range t.w.nodes {
 		for way := range 3 {

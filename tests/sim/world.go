@@ -74,7 +74,7 @@ func (w *World) tracef(format string, args ...any) {
 	}
 }
 
-// Story is what happened, if the world was told to keep it.
+// Story returns the trace of what happened, if the world was set to keep it.
 func (w *World) Story() []string { return w.trace }
 
 // Violation is a rule that was broken.
@@ -95,7 +95,7 @@ func (w *World) fail(check, format string, args ...any) {
 
 func (w *World) one(in int) bool { return w.rng.IntN(in) == 0 }
 
-// disturbed says whether a disturbance of the given kind happens now.
+// disturbed reports whether a disturbance of the given kind happens now.
 func (w *World) disturbed(c Calm, in int) bool {
 	is := w.rng.IntN(in) == 0
 	return is && w.hostile && w.plan.Calm&c == 0

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// tier says when a job runs.
+// tier determines when a job runs.
 type tier string
 
 const (

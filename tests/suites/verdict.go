@@ -30,8 +30,8 @@ var (
 	labStep = regexp.MustCompile(`^ *\d+\.\d s  `)
 )
 
-// classify judges the output of a job that has failed, or that hung until its limit. It is a timeout only if every failure in it is
-// one, so an unknown message is never retried.
+// classify classifies the output of a job that has failed, or that hung until its limit. It is a timeout only if every
+// failure in it is one, so an unknown message is never retried.
 func classify(root fs.FS, output string, hung bool) verdict {
 	const goTimeout = "panic: test timed out"
 	hung = hung || strings.Contains(output, goTimeout)
@@ -54,7 +54,8 @@ func classify(root fs.FS, output string, hung bool) verdict {
 	return failed
 }
 
-// logLines returns a function that tells from the source whether a message came from t.Log: `go test` prints t.Error in the same way.
+// logLines returns a function that determines from the source whether a message came from t.Log: `go test` prints
+// t.Error in the same way.
 func logLines(root fs.FS) func(file, line string) bool {
 	logs, fails := make(map[string]bool), make(map[string]bool)
 	_ = walkSources(root, ".go", func(name string, source []byte) error { // messages from an unreadable file count as failures

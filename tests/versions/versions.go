@@ -88,13 +88,13 @@ func root(t testing.TB) string {
 	return ""
 }
 
-// Pollux is the program that operators install.
+// Pollux returns the binary that operators install.
 func (v *Version) Pollux(t testing.TB) string {
 	t.Helper()
 	return v.build(t, "pollux", "-ldflags", "-s -w", "./cmd/pollux")
 }
 
-// Member runs the daemon of a member, and has nothing else of the program in it: testdata/member.go.txt.
+// Member returns a binary that runs a member's daemon and contains nothing else of pollux: testdata/member.go.txt.
 func (v *Version) Member(t testing.TB) string {
 	t.Helper()
 	return v.Program(t, "member")
@@ -106,7 +106,7 @@ func (v *Version) Program(t testing.TB, name string) string {
 	return v.build(t, name, "-ldflags", "-s -w", "-overlay", v.overlay(t, name), "./cluster/upgrade/"+name)
 }
 
-// build builds a program, once for each Version.
+// build builds a binary, once for each Version.
 func (v *Version) build(t testing.TB, name string, args ...string) string {
 	t.Helper()
 	v.building.Lock()
@@ -149,7 +149,7 @@ func in(t testing.TB, dir, name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// Run runs a program to its end and returns what it writes.
+// Run runs a command to completion and returns its output.
 func Run(t testing.TB, stdin []byte, name string, args ...string) []byte {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), name, args...)

@@ -18,8 +18,8 @@ import (
 type bench struct {
 	file     string
 	damaged  error
-	swapAt   int    // from this look on, another disk has the name sda
-	failing  string // a program that fails
+	swapAt   int    // from this scan on, another disk has the name sda
+	failing  string // a command that fails
 	looks    int
 	done     []installplan.Step
 	released bool

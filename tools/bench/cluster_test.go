@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/demo"
 )
 
-// Takeovers that cost an election are told apart from those that the target is for.
+// Failovers that need an election are reported separately from those that the target applies to.
 func TestTakeoverRows(t *testing.T) {
 	strike := func(leader string, ms float64) demo.Strike {
 		return demo.Strike{Host: "a", HitPrimary: true, RaftLeader: leader, TakeoverMs: ms / 2, WaitMs: ms, PhasesUs: map[string]float64{"detect": 1000, "decide": 2000}}

@@ -15,8 +15,8 @@ func newBench() *bench {
 	return &bench{report: newReport("dev"), quick: true, progress: io.Discard, began: time.Now()}
 }
 
-// What is measured is what is promised to be: so many pages, arrived as they were sent. No figure is
-// judged here.
+// The measurement covers what it claims to: the stated number of pages, received as they were sent. No figure is
+// evaluated here.
 func TestInProcessRows(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)
@@ -39,7 +39,7 @@ func TestInProcessRows(t *testing.T) {
 	}
 }
 
-// A guest becomes protected while it works, with all that it has in memory. No figure is judged here.
+// A guest becomes protected while it works, with all that it has in memory. No figure is evaluated here.
 func TestFilling(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)

@@ -52,7 +52,7 @@ func TestPlotsAreXMLWithTheirText(t *testing.T) {
 	}
 }
 
-// textsOf parses a picture and returns the texts in it.
+// textsOf parses a plot and returns the texts in it.
 func textsOf(t *testing.T, path string) (texts []string) {
 	t.Helper()
 	f, err := os.Open(path)

@@ -48,7 +48,7 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// The JSON is a contract: programs read it.
+// The JSON is a contract: other tools read it.
 func TestReportAsJSON(t *testing.T) {
 	var b bytes.Buffer
 	if err := sample().WriteJSON(&b); err != nil {

@@ -14,7 +14,7 @@ func good() *Result {
 		{HitPrimary: true, TakeoverMs: 30, ProtectedAgain: true},
 		{HitPrimary: true, TakeoverMs: 10, ProtectedAgain: true},
 		{HitPrimary: true, TakeoverMs: 20, ProtectedAgain: true},
-		{HitPrimary: false, TakeoverMs: 500, ProtectedAgain: true}, // says nothing of takeovers
+		{HitPrimary: false, TakeoverMs: 500, ProtectedAgain: true}, // does not count toward failovers
 	}}
 	r.summarize()
 	return r

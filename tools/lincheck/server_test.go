@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// server is a small Redis that can be told to misbehave in one way. All commands run one after the
-// other under its lock, so that without a fault every history is linearizable.
+// server is a small Redis that can be set to misbehave in one way. All commands run one after the other under its lock,
+// so that without a fault every history is linearizable.
 type server struct {
 	listener net.Listener
 	wg       sync.WaitGroup
@@ -24,7 +24,7 @@ type server struct {
 	misdeed misdeed
 }
 
-// misdeed says what to do wrong, and at which of the command's calls.
+// misdeed specifies what to do wrong, and at which of the command's calls.
 type misdeed struct {
 	command string
 	at      int
@@ -137,7 +137,7 @@ func (s *server) execute(args []string) (string, bool) {
 		s.before[key] = old
 	}
 	s.data[key] = value
-	if wrong == "forget" { // the whole state falls back, as a takeover from an old epoch would
+	if wrong == "forget" { // the whole state rolls back, as after a failover from an old epoch
 		maps.Copy(s.data, s.before)
 	}
 	if wrong == "reset-after" {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// record runs a workload of some thousand requests against a server, and judges it.
+// record runs a workload of several thousand requests against a server, and checks it.
 func record(t *testing.T, dial func(context.Context) (net.Conn, error)) (*Workload, Report) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -69,8 +69,8 @@ func TestMisdeedsAreFound(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			// One misdeed may show nothing (a set that is lost just before another one), or show only
-			// to the check that looks at everything at once. Then the next is tried.
+			// One misdeed may show nothing (a set that is lost just before another one), or show only to the check of
+			// the whole history. Then the next is tried.
 			for n := range 100 {
 				wrong := c.wrong
 				wrong.at += 7 * (n % 30)

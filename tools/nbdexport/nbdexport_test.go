@@ -23,7 +23,7 @@ import (
 
 const unit = backupstore.ClusterBytes
 
-// bench is a directory in which programs are run on exports.
+// bench is a directory in which commands are run on exports.
 type bench struct {
 	*testing.T
 	dir string
@@ -53,7 +53,7 @@ func (b bench) file(name string) []byte {
 	return data
 }
 
-// run has a script read a moment. `uri DISK` in it is the address of a disk.
+// run has a script read a snapshot. `uri DISK` in it is the address of a disk.
 func (b bench) run(m Snapshot, o Options, script string) error {
 	o.Guest, o.Dir, o.Stderr = "g", b.path("sockets"), b.Output()
 	o.Program = []string{"sh", "-ec", `cd "$0"; uri() { echo "nbd+unix:///?socket=$POLLUX_EXPORT/$1.nbd"; }; ` + script, b.dir}
@@ -154,7 +154,7 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 	}
 }
 
-// lost is a disk whose moment is over when its second half is read.
+// lost is a disk whose snapshot has ended by the time its second half is read.
 type lost struct {
 	size int64
 	end  context.CancelCauseFunc
@@ -168,7 +168,8 @@ func (l lost) ReadAt(p []byte, off int64) (int, error) {
 	return 0, io.ErrUnexpectedEOF
 }
 
-// A program that reads from a pipe would take a failure before it for the end of the disk, and keep half of it as a backup.
+// A command that reads from a pipe would mistake an upstream failure for the end of the disk, and keep half of it as a
+// backup.
 func TestAProgramIsEndedBeforeItsReadFails(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// forkOf returns the present moment of a store's only disk.
+// forkOf returns a snapshot of the current state of a store's only disk.
 func (b bench) forkOf(s *store.Store) Snapshot {
 	here, there := net.Pipe()
 	o := fork.NewOrigin(b.Context(), there, io.NewSectionReader(nil, 0, 0), s, 1<<20)
@@ -32,7 +32,8 @@ func (b bench) forkOf(s *store.Store) Snapshot {
 	return m
 }
 
-// Reading the holes of this disk would take many minutes. Holes and changes are those of the moment, whatever follows it.
+// Reading the holes of this disk would take many minutes. Holes and changes are those of the snapshot, whatever happens
+// after it.
 func TestExportOfALargeSparseDisk(t *testing.T) {
 	t.Parallel()
 	const size, far = 512<<30 + 512, 300 << 30

@@ -143,7 +143,7 @@ func TestLook(t *testing.T) {
 	if f.Joined || f.Name != "" || !slices.Equal(f.Lacks, []string{"192.0.2.1"}) || !slices.Equal(f.Taken, []string{c.ClusterAddress}) || !f.Own["127.0.0.1"].IsValid() {
 		t.Errorf("%+v", f)
 	}
-	if w := slices.Collect(maps.Values(f.Wrong)); len(w) != 1 || w[0] != open+" is not a directory" { // the rest is looked at on the machine that the file is for
+	if w := slices.Collect(maps.Values(f.Wrong)); len(w) != 1 || w[0] != open+" is not a directory" { // the rest is checked on the host that the file is for
 		t.Errorf("%q", w)
 	}
 	here := c

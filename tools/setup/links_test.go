@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
-// What the kernel tells of a network is what Machine says.
+// Machine matches what the kernel reports about the network.
 func TestTheKernelsAnswers(t *testing.T) {
 	uplinktest.Namespace(t)
 	must := func(err error) {
@@ -51,7 +51,7 @@ func TestTheKernelsAnswers(t *testing.T) {
 	}}))
 	must(netlink.RouteAdd(&netlink.Route{Dst: all(32), Type: unix.RTN_UNREACHABLE, Priority: 400}))
 
-	// A card with a device, and one of the same name in another network namespace.
+	// A NIC with a device, and one of the same name in another network namespace.
 	sys := t.TempDir()
 	for name, number := range map[string]int{"eno1": uplinktest.Find(t, "eno1").Attrs().Index, "eno2": 4711} {
 		dir := filepath.Join(sys, "class", "net", name)

@@ -43,7 +43,8 @@ func (n *draft) out(name string, metric int) {
 	n.Defaults = append(n.Defaults, Route{Interface: n.index(name), Metric: metric})
 }
 
-// What is proposed for servers as there are, in the words "address, links for copies, NETWORK=BRIDGE …", and what the advice has to say.
+// What is proposed for typical servers, in the form "address, links for copies, NETWORK=BRIDGE …", and what the advice
+// must contain.
 func TestServers(t *testing.T) {
 	for name, c := range map[string]struct {
 		make   func(*draft)

@@ -19,8 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The test binary plays all the parts: the program whose session it is, the init processes and what runs
-// on the machines.
+// The test binary plays all roles: the process that owns the session, the init processes and what runs on the machines.
 const (
 	scenarioVariable = "LAB_TEST_SCENARIO"
 	dirVariable      = "LAB_TEST_DIR"
@@ -91,7 +90,7 @@ func askOnce(address string) error {
 		if time.Now().After(deadline) {
 			return err
 		}
-		time.Sleep(5 * time.Millisecond) // nothing tells when the other machine listens
+		time.Sleep(5 * time.Millisecond) // nothing signals when the other machine listens
 	}
 }
 
@@ -360,7 +359,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// However the program ends, nothing of its session is left.
+// However the process ends, nothing of its session is left.
 func TestNothingIsLeft(t *testing.T) {
 	for _, s := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGKILL} {
 		t.Run(unix.SignalName(s), func(t *testing.T) {
@@ -385,7 +384,7 @@ func TestNothingIsLeft(t *testing.T) {
 				t.Fatal(err)
 			}
 			cmd.Wait()
-			// The program's end is not quite the end of the last process.
+			// The last process of the session exits slightly after the main one.
 			for deadline := time.Now().Add(waitTimeout); len(marked(t)) > 0; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("processes are left: %v", marked(t))

@@ -282,7 +282,7 @@ func TestLongRead(t *testing.T) {
 	d.want("a read into too little memory", why, 0x052400)
 }
 
-// The guest hears of each change, by an event and by an error, and of one that it makes itself.
+// The guest is notified of each change, by an event and by an error, and of one that it makes itself.
 func TestMediumChanges(t *testing.T) {
 	a, _ := medium(t, 1, 20)
 	b, fileB := medium(t, 2, 30)

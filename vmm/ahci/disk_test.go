@@ -247,7 +247,7 @@ func TestWriteInFlightAtATakeover(t *testing.T) {
 	}
 }
 
-// The replica's disk has only the reported pieces when the takeover comes.
+// The replica's disk has only the reported pieces when the failover happens.
 func TestTakeoverBetweenPiecesOfQueuedWrites(t *testing.T) {
 	const commands, size = 3, pieceBytes + 512
 	data := diskiotest.Pattern(99, commands*size)

@@ -117,7 +117,7 @@ func TestACPICompilerAgrees(t *testing.T) {
 	}
 }
 
-// Systems look for a keyboard only where the tables tell of one. Those of other machines stay as they were.
+// Operating systems probe for a keyboard only if the tables declare one. The tables of other machines are unchanged.
 func TestKeyboardAndMouseAreDeclared(t *testing.T) {
 	for _, ps2 := range []bool{false, true} {
 		tables := ACPITables(ACPIConfig{CPUs: 1, ECAM: 0xe000_0000, PS2: ps2}).Tables

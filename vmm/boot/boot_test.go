@@ -114,7 +114,7 @@ func TestBzImageEntersInLongMode(t *testing.T) {
 			}
 		}
 	}
-	// The GDT in memory says what the hidden parts say.
+	// The GDT in memory matches the hidden parts of the segment registers.
 	g := view(t, ram, e.GDT.Base, uint64(e.GDT.Limit)+1)
 	if c, d := le.Uint64(g[0x10:]), le.Uint64(g[0x18:]); c != 0x00af9b000000ffff || d != 0x00cf93000000ffff {
 		t.Errorf("GDT code %#x, data %#x", c, d)
@@ -205,7 +205,7 @@ func TestMemoryMapFitsTheRAM(t *testing.T) {
 			}
 			if e.kind == e820RAM {
 				usable += e.size
-				// Not by a look into it, which would take all of that memory from the machine that runs the test.
+				// Checked without reading it, which would allocate all of that memory on the host that runs the test.
 				if !slices.ContainsFunc(ram.Regions(), func(r memory.Region) bool { return e.addr >= r.GPA && e.addr+e.size <= r.GPA+r.Size }) {
 					t.Errorf("%d bytes: the map calls RAM what is none: %+v", size, e)
 				}

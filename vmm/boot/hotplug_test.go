@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Only the slots for hot plug are declared. A network card in a slot with a number would get another name in the guest.
+// Only the hot-plug slots are declared. A NIC in a numbered slot would get a different name in the guest.
 func TestOnlyFreeSlotsAreOffered(t *testing.T) {
 	b := dsdt(ACPIConfig{CPUs: 1, FirstSlot: 8})
 	if n := bytes.Count(b, []byte("_SUN")); n != 23 || bytes.Count(b, []byte("_EJ0")) != n || bytes.Contains(b, []byte("SL07")) || !bytes.Contains(b, []byte("SL30")) {
@@ -13,8 +13,8 @@ func TestOnlyFreeSlotsAreOffered(t *testing.T) {
 	}
 }
 
-// TestNothingIsOfferedForHotPlug in a machine without slots for it: an operating system takes for removable what has one of these methods or
-// objects (ACPI 6.3, 6.3), and no event could tell it of a change.
+// TestNothingIsOfferedForHotPlug in a machine without hot-plug slots: an operating system treats a device with one of
+// these methods or objects as removable (ACPI 6.3, 6.3), and no event could notify it of a change.
 func TestNothingIsOfferedForHotPlug(t *testing.T) {
 	b := dsdt(ACPIConfig{CPUs: MaxCPUs})
 	for _, name := range []string{"_EJ0", "_EJD", "_RMV", "_LCK", "_OST", "_SUN", "PCNT"} {

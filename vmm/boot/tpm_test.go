@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Intel's compiler finds in the TPM's tables what drivers look for.
+// Intel's compiler finds in the TPM's tables what drivers expect.
 func TestTablesOfTheTPM(t *testing.T) {
 	iasl, err := exec.LookPath("iasl")
 	if err != nil {

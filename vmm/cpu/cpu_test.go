@@ -16,8 +16,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew; look at what changed")
 
-// The models of real processors, alone, in pairs and as levels. A change of the golden file changes what
-// existing guests' successors see: read it as such.
+// The models of real CPUs, alone, in pairs and as levels. A change to the golden file changes what existing guests'
+// successors see: review it as such.
 func TestGoldenModels(t *testing.T) {
 	var b strings.Builder
 	show := func(p Policy, names ...string) {
@@ -93,7 +93,7 @@ func TestWhatAGuestMustNotSee(t *testing.T) {
 	}
 }
 
-// For the hosts' order does not count, nobody sees what a host lacks, and all of them can run the result.
+// The order of the hosts does not matter, no guest sees what a host lacks, and all hosts can run the result.
 func TestCommonIsCommutativeAndASubset(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 1))
 	any := func() Host {
@@ -203,7 +203,7 @@ func TestForRefuses(t *testing.T) {
 			t.Errorf("%s: %v, want %q", tc.policy, err, tc.want)
 		}
 	}
-	// One that scales follows one that does not, whoever comes first.
+	// A host that can scale follows one that can't, whichever comes first.
 	scales := fixture(t, "icelake-sp")
 	for _, order := range [][]Host{{slow, scales}, {scales, slow}} {
 		if m, err := For(Pair, order); err != nil || m.TSCKHz != slow.TSCKHz {
@@ -215,7 +215,7 @@ func TestForRefuses(t *testing.T) {
 	}
 }
 
-// A host with an old kernel runs guests of each policy that its processor can have.
+// A host with an old kernel runs guests of each policy that its CPU supports.
 func TestEveryPolicyStartsOnLinux510(t *testing.T) {
 	for _, f := range fixtures {
 		h := fixture(t, f)
@@ -301,7 +301,7 @@ func TestLeaves(t *testing.T) {
 	if c, k := leaf(t, l, 0x15, 0), leaf(t, l, 0x4000_0010, 0); c.ECX != apicBusHz || int(k.EAX) != h.TSCKHz {
 		t.Errorf("rates: %+v %+v", c, k)
 	}
-	// A processor without it is still told which one it is.
+	// A vCPU without it is still given its identity.
 	if s := leaf(t, l, 0x8000_0001, 0); s.EAX != h.Signature || s.EDX&0x0183_f3ff != h.Features[w1EDX]&0x0183_f3ff {
 		t.Errorf("leaf 0x80000001: %+v", s)
 	}
@@ -403,7 +403,7 @@ func TestMSRs(t *testing.T) {
 	}
 }
 
-// What a host's kernel tells of more than the guest has does not get into a checkpoint.
+// Whatever a host's kernel reports beyond what the guest has does not get into a checkpoint.
 func TestTrimXSAVE(t *testing.T) {
 	avx := Component{ID: xAVX, Size: 256, Offset: 576}
 	with := &Model{Features: featureSet("xsave avx"), XSAVE: []Component{avx}}

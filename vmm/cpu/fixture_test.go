@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// fixtures are the hosts of testdata/hosts.txt, the oldest processor of each vendor first.
+// fixtures are the hosts of testdata/hosts.txt, the oldest CPU of each vendor first.
 var fixtures = []string{"sandybridge", "skylake-sp", "icelake-sp", "zen2", "zen3", "zen4"}
 
-// fixture is one of them. Package profile has derived them, from what processors answer and kernels make of it.
+// fixture returns one of them. Package profile derived them from what CPUs report and what kernels make of it.
 func fixture(t testing.TB, name string) Host {
 	t.Helper()
 	b, err := os.ReadFile("testdata/hosts.txt")

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// A processor and a kernel that offer what no checkpoint carries (shadow stacks and branch tracking, AMX, MPX, protection
-// keys of the supervisor, performance counters, tracing, SGX, nested virtualization) give the guest the CPU that it has without them.
+// A CPU and a kernel that offer what no checkpoint carries (shadow stacks and branch tracking, AMX, MPX, supervisor
+// protection keys, performance counters, tracing, SGX, nested virtualization) give the guest the same CPU as without
+// them.
 func TestHiddenStateChangesNothing(t *testing.T) {
 	offered := []struct {
 		function, index    uint32

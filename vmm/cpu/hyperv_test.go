@@ -27,7 +27,7 @@ func TestModelForWindows(t *testing.T) {
 			switch {
 			case l.Function == 0x4000_0001:
 				hypervisor = append(hypervisor, registersText(l.EAX))
-			case l.Function&^0xff00 == 0x4000_0000: // where guests look for one
+			case l.Function&^0xff00 == 0x4000_0000: // where guests probe for one
 				hypervisor = append(hypervisor, registersText(l.EBX, l.ECX, l.EDX))
 			}
 		}
@@ -37,7 +37,8 @@ func TestModelForWindows(t *testing.T) {
 	}
 }
 
-// A host says that it offers the interface in a way that earlier versions read, and one of these is refused in words.
+// A host advertises the interface in a form that earlier versions can parse, and a host of such a version is rejected
+// with an explanation.
 func TestHyperVAndOlderVersions(t *testing.T) {
 	old, err := ParseHost(oldSkylake)
 	if err != nil {

@@ -63,8 +63,9 @@ func TestOlderVersionsKnowWhatIsStored(t *testing.T) {
 	}
 }
 
-// Linux 4.18 of RHEL 8 tells guests of registers that KVM does not have (ArchCaps 0x400e6b, with bits 9 to 11), and the first version passed
-// that on. Such a guest runs on hosts of both versions, also after an update of the kernel that ends this.
+// Linux 4.18 of RHEL 8 advertises registers to guests that KVM does not have (ArchCaps 0x400e6b, with bits 9 to 11),
+// and the first version passed that on. Such a guest runs on hosts of both versions, even after a kernel update that
+// fixes this.
 func TestGuestThatWasShownTooMuch(t *testing.T) {
 	const registers = 7 << 9
 	old := fixture(t, "icelake-sp")

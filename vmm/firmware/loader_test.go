@@ -130,7 +130,7 @@ func TestTablesAsFirmwareLoadsThem(t *testing.T) {
 	}
 }
 
-// TestFilesFollowTheChipset: the tables are those of the moment in which they are asked for.
+// TestFilesFollowTheChipset: the tables reflect the state at the time they are requested.
 func TestFilesFollowTheChipset(t *testing.T) {
 	ecam, on := uint64(0xb000_0000), true
 	m := Machine{CPUs: 2, ECAM: func() (uint64, bool) { return ecam, on }, HighWindow: func() (uint64, uint64) { return 0, 0 }, RAM: newRAM(t)}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A thread that waits in a guarded system call lives through a SIGBUS, and tells of it. Go's handler would end the process.
+// A thread that waits in a guarded system call survives a SIGBUS, and reports it. Go's handler would end the process.
 func TestGuardedCallLivesThroughBusErrors(t *testing.T) {
 	if err := catchBusErrors(); err != nil {
 		t.Fatal(err)

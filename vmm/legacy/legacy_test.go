@@ -37,7 +37,7 @@ func newPC(t testing.TB) *pc {
 			t.Fatal(err)
 		}
 		m.rtc.now = func() time.Time { return m.now }
-		m.rtc.after = func(time.Duration, func()) stopper { return &asleep{} } // time passes where a test says so
+		m.rtc.after = func(time.Duration, func()) stopper { return &asleep{} } // time passes only when a test advances it
 		m.acpi.clock = func() time.Duration { return m.clock }
 	})
 	return m
@@ -330,7 +330,7 @@ func TestPMTimer(t *testing.T) {
 	}
 }
 
-// A hidden controller is none for firmware that looks for a keyboard, and still the reset line.
+// A hidden controller is absent to firmware that probes for a keyboard, but still provides the reset line.
 func TestHiddenKeyboard(t *testing.T) {
 	m := platformtest.New(t, 1<<20)
 	m.Do(func() {

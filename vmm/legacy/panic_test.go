@@ -86,7 +86,7 @@ func TestGeneration(t *testing.T) {
 		t.Fatal("the event stays after it was cleared")
 	}
 
-	// A takeover keeps the ID, whatever the other host would have begun with.
+	// A failover keeps the ID, whatever the other host would have begun with.
 	to := newPC(t)
 	other := make1(to, first)
 	state := m.Save(g)
@@ -100,7 +100,7 @@ func TestGeneration(t *testing.T) {
 	if to.In(gpe, 2) != 0 {
 		t.Error("a takeover is told as a change")
 	}
-	// A guest that goes on from a snapshot hears of its new ID before its first instruction.
+	// A guest that resumes from a snapshot is notified of its new ID before its first instruction.
 	if err := to.Restore(other, state); err != nil {
 		t.Fatal(err)
 	}

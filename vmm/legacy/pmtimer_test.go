@@ -13,7 +13,7 @@ const (
 	carryTime    = 599932 * time.Millisecond // 2^31 ticks, less a part of a millisecond
 )
 
-// TMR_STS is set whenever the timer's highest bit has changed, on whichever host and however long nobody has looked.
+// TMR_STS is set whenever the timer's highest bit has changed, on any host and however long it has not been read.
 func TestPMTimerStatus(t *testing.T) {
 	m := newPC(t)
 	m.activate(t)

@@ -12,7 +12,7 @@ import (
 
 type event = display.Event
 
-// desk is a machine with keyboard and mouse, and does with them what drivers do.
+// ps2Rig is a machine with keyboard and mouse, and uses them as drivers do.
 type desk struct {
 	*platformtest.Machine
 	t     testing.TB

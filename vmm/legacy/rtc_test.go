@@ -181,7 +181,7 @@ func TestHostsClockIsSet(t *testing.T) {
 	}
 }
 
-// An alarm rings on the host that the guest has moved to, also one that was due while nobody ran it.
+// An alarm fires on the host that the guest has moved to, even one that was due while no host ran it.
 func TestAlarmMoves(t *testing.T) {
 	for _, outage := range []time.Duration{0, time.Minute} {
 		m := newPC(t)
@@ -235,7 +235,7 @@ func TestUpdateInProgress(t *testing.T) {
 	}
 }
 
-// What the guest makes of its clock is told: it is kept for the next cold start.
+// The guest's changes to its clock are reported, so that they are kept for the next cold start.
 func TestClockTellsItsOffset(t *testing.T) {
 	m := newPC(t)
 	var told time.Duration

@@ -17,7 +17,7 @@ func poison(t *testing.T, r *RAM, page int) {
 	}
 }
 
-// Whoever reads or writes damaged memory for the guest waits until it is mended, and then does all of it.
+// A read or write of damaged memory on the guest's behalf waits until it is repaired, and then completes in full.
 func TestAccessMends(t *testing.T) {
 	r := newRAM(t, 1<<20)
 	data := bytes.Repeat([]byte{7}, 4*PageSize)
@@ -57,7 +57,7 @@ func TestAccessMends(t *testing.T) {
 	}
 }
 
-// Where nobody mends it, it is an error of the access, and nothing counts as written that was not.
+// If it is not repaired, the access fails, and nothing counts as written that was not.
 func TestAccessFails(t *testing.T) {
 	r := newRAM(t, 1<<20)
 	lost := errors.New("lost")

@@ -46,7 +46,7 @@ func TestDiscard(t *testing.T) {
 			t.Errorf("%d bytes at %#x could be discarded", bad[1], bad[0])
 		}
 	}
-	// What a harvest was told of is corrected by the next one.
+	// What one harvest reported is corrected by the next.
 	d, z := NewPageSet(r.Pages()), NewPageSet(r.Pages())
 	if err := r.Discard(20*PageSize, 2*PageSize); err != nil {
 		t.Fatal(err)
@@ -105,8 +105,8 @@ func TestClear(t *testing.T) {
 	}
 }
 
-// TestHolesAreRead: what lseek takes for a hole while the kernel moves its page is found by reading, as nobody can make the
-// kernel move a page at the right moment.
+// TestHolesAreRead: what lseek mistakes for a hole while the kernel moves its page is found by reading, since a test
+// can't make the kernel move a page at the right time.
 func TestHolesAreRead(t *testing.T) {
 	r := newRAM(t, 8<<20)
 	if got := r.firstUsed(0, r.Pages()); got != r.Pages() {
@@ -166,7 +166,7 @@ func TestPopulatedFindsWholeRuns(t *testing.T) {
 	}
 }
 
-// What it takes to find a short run does not grow with the memory that is looked at.
+// The cost of finding a short run does not grow with the memory that is scanned.
 func BenchmarkShortRuns(b *testing.B) {
 	for _, mib := range []int{8, 128} {
 		b.Run(fmt.Sprintf("%d_MiB", mib), func(b *testing.B) {

@@ -124,7 +124,7 @@ func (d *driver) submit(q int, commands ...command) {
 	d.Out32(0x1000+8*uint64(q), p.tail)
 }
 
-// has says whether a completion has come. The device lock is held.
+// has reports whether a completion has arrived. The device lock is held.
 func (d *driver) has(q int) bool {
 	p := &d.queues[q]
 	return le.Uint16(d.RAM().Bytes()[cqAt(q)+16*uint64(p.head)+14:])&1 == p.phase
@@ -315,7 +315,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// A write is durable before the guest hears of it where the guest has asked for that, in any of four ways.
+// A write is durable before its completion reaches the guest if the guest has asked for that, in any of four ways.
 func TestDurability(t *testing.T) {
 	d := started(t, false)
 	write, wrote, synced := transfer(1, 1, 1, dataAt), "write 512+512", "sync 0+0"
@@ -394,7 +394,8 @@ func TestDiscardOfAWholeDisk(t *testing.T) {
 	d.logs("zero 0+4096", fmt.Sprintf("zero 8192+%d", 256<<20), fmt.Sprintf("zero %d+%d", 8192+256<<20, 256<<20), fmt.Sprintf("zero %d+%d", 8192+512<<20, 88<<20-8192))
 }
 
-// A driver hears that its disk has grown if it wants to, once until it has read the log; also where the disk grew while the guest moved.
+// A driver that asks for it is notified that its disk has grown, only once until it has read the log; also if the disk
+// grew while the guest moved.
 func TestGrowth(t *testing.T) {
 	d := started(t, false)
 	d.MoveOnAccess = true
@@ -426,7 +427,8 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-// A write waits for room while reads go on, and its guest stands still. A failure is told, unless it is held for the other host.
+// A write waits for space while reads continue, and its guest is paused. A failure is reported, unless it is held for
+// the other host.
 func TestTroubleWithTheFile(t *testing.T) {
 	hold := make(chan bool, 1)
 	d := newDriver(t, diskio.Config{Failed: func(diskio.Error) bool { return <-hold }}, true)

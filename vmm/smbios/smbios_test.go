@@ -107,7 +107,7 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// What a machine says of itself where nobody has chosen anything stays for ever: a guest may have noted it.
+// A machine's default identity must never change: a guest may have recorded it.
 func TestDefaultIdentity(t *testing.T) {
 	const id = "00112233-4455-6677-8899-aabbccddeeff"
 	entry, b := Machine{Identity: Identity{UUID: id}, CPUs: 1, Memory: []Range{{0, 64 << 20}}, UEFI: true}.Tables(0)

@@ -38,7 +38,7 @@ func open(t *testing.T, o Options) (*Tap, string) {
 	return p, name
 }
 
-// empty says whether a queue has no frame and is there to be read.
+// empty checks that a queue has no frame and can be read.
 func empty(t *testing.T, f *os.File) {
 	t.Helper()
 	raw, err := f.SyscallConn()

@@ -252,7 +252,7 @@ func (e *engine) signal(t *testing.T, s syscall.Signal) {
 	}
 }
 
-// gated is an engine that tells when it has carried a command out, and waits then.
+// gated is an engine that signals when it has executed a command, and then waits.
 type gated struct {
 	tpm.Engine
 	done, goOn chan struct{}
@@ -289,7 +289,7 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// What the guest was told is there after a loss of power, on both hosts' disks, and for the same firmware only.
+// What was acknowledged to the guest is there after a power loss, on both hosts' disks, and for the same firmware only.
 func TestColdStart(t *testing.T) {
 	e := newEngine(t)
 	a := sealed(t, e)
@@ -310,7 +310,8 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// A reset clears the PCRs, also one that has only just come before a takeover. It never counts as a wrong password, of which three lock the TPM.
+// A reset clears the PCRs, even one that came just before a failover. It never counts as a wrong password, three of
+// which lock the TPM.
 func TestResets(t *testing.T) {
 	e := newEngine(t)
 	h := newHost(t, e, nil).boot()
@@ -333,7 +334,8 @@ func TestResets(t *testing.T) {
 	}
 }
 
-// A command under way has happened once for whoever goes on, and not at all after a reset. A machine that stands still writes nothing.
+// A command in flight has happened exactly once for the host that resumes, and not at all after a reset. A paused
+// machine writes nothing.
 func TestCommandUnderWay(t *testing.T) {
 	g := newGated(t)
 	a := sealed(t, g)
@@ -392,7 +394,7 @@ func TestSWTPMFails(t *testing.T) {
 	h.has(9, "killed")
 }
 
-// It takes as long as the engine's patience, which has to be enough for a slow machine.
+// It takes as long as the engine's timeout, which has to be enough for a slow machine.
 func TestSWTPMHangs(t *testing.T) {
 	t.Parallel()
 	e := engineOf(t, 4*time.Second)
@@ -484,7 +486,8 @@ func TestDamagedState(t *testing.T) {
 	}
 }
 
-// A guest with a replica never hears that its host's disk has failed. One without does, and the last durable state is not written over.
+// A guest with a replica never sees that its host's disk has failed. One without does, and the last durable state is
+// not overwritten.
 func TestDiskFails(t *testing.T) {
 	h := newHost(t, counter{}, nil).boot()
 	durable := bytes.Clone(h.disk.durable[:offset+1<<18])

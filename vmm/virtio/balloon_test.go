@@ -139,7 +139,7 @@ func TestBalloonInflates(t *testing.T) {
 			t.Errorf("after a takeover: %+v", s)
 		}
 	})
-	// The guest boots again: the wish stays, what was given is the guest's again.
+	// The guest reboots: the target stays, and the pages that it gave up are the guest's again.
 	to.Do(func() { to.b.Suspend(); to.b.Reset() })
 	to.Activate(t, to.b)
 	to.Do(func() {
@@ -258,8 +258,8 @@ func TestBalloonStatistics(t *testing.T) {
 	}
 }
 
-// Hosts of the last release have guests hint their free pages. A driver that is in the midst of it when it comes here is told to
-// stop, and goes on with everything else.
+// Hosts of the last release have guests hint their free pages. A driver that is in the middle of that when it arrives
+// here is asked to stop, and continues with everything else.
 func TestBalloonEndsHints(t *testing.T) {
 	r := startBalloon(t)
 	const asked = 7 // the command ID
@@ -362,6 +362,6 @@ func FuzzBalloonRings(f *testing.F) {
 			t.Fatal("a restore changes the state")
 		}
 		r.Activate(t, r.b)
-		r.Do(func() { r.b.setStatus(0) }) // who still looks at a queue finds none
+		r.Do(func() { r.b.setStatus(0) }) // code that still accesses a queue finds none
 	})
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/virtio/virtiotest"
 )
 
-// TestBlkWriteOfDamagedPage: what the guest wants to write lies in a page that nobody can mend. The disk keeps what it holds.
+// TestBlkWriteOfDamagedPage: the data that the guest wants to write is in a page that can't be repaired. The disk keeps
+// what it holds.
 func TestBlkWriteOfDamagedPage(t *testing.T) {
 	r := newRig(t)
 	old := bytes.Repeat([]byte{7}, memory.PageSize)

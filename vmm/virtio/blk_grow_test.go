@@ -8,7 +8,7 @@ func (f *memFile) grow(n int) {
 	f.data = append(f.data, make([]byte, n)...)
 }
 
-// A guest hears at once that its disk has grown. If it has not heard before a takeover, it hears after it.
+// A guest is notified at once that its disk has grown. If it was not notified before a failover, it is afterwards.
 func TestBlkGrows(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)

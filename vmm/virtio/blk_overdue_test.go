@@ -16,8 +16,8 @@ func (d *disk) oneList(list uint64, n uint32) req {
 	return r
 }
 
-// A driver that uses one list for all discards has changed it while the first is in flight. Neither a host that takes over nor this one after a
-// standstill may discard what the list says by then.
+// A driver that uses one list for all discards has changed it while the first is in flight. Neither a host that takes
+// over nor this one after a pause may discard what the list contains by then.
 func TestBlkDiscardOfAListThatHasChanged(t *testing.T) {
 	r := newRig(t)
 	r.file.exact = true
@@ -54,8 +54,8 @@ func TestBlkDiscardOfAListThatHasChanged(t *testing.T) {
 	}
 }
 
-// A guest has given up a write that waits for room, and uses its memory for something else. What lands in the end is what it submitted, in
-// two parts here.
+// A guest has given up a write that waits for space, and uses its memory for something else. What is finally written is
+// what it submitted, in two parts here.
 func TestBlkWriteThatWaitsKeepsItsData(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Retry = time.Millisecond
@@ -89,7 +89,7 @@ func TestBlkWriteThatWaitsKeepsItsData(t *testing.T) {
 	})
 }
 
-// What waits for room is bounded: a disk takes no more requests then.
+// What waits for space is bounded: at the limit a disk accepts no more requests.
 func TestBlkKeepsSoMuchForWantOfRoom(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Retry = time.Millisecond
@@ -113,7 +113,7 @@ func TestBlkKeepsSoMuchForWantOfRoom(t *testing.T) {
 	d.queue().Wait(t, n)
 }
 
-// A guest stands still while one of its requests waits for long: for room, or for storage that does not answer.
+// A guest is paused while one of its requests waits for long: for space, or for unresponsive storage.
 func TestBlkTellsOfOverdueRequests(t *testing.T) {
 	for name, stop := range map[string]func(*rig) (goOn func()){
 		"no room": func(r *rig) func() {
@@ -145,7 +145,7 @@ func TestBlkTellsOfOverdueRequests(t *testing.T) {
 			d.queue().Kick()
 			r.Wait(t, "the guest is to stand still", func() bool { return stands == 1 })
 
-			// In a standstill of the whole machine the disk says nothing, and begins anew after it.
+			// While the whole machine is paused the disk reports nothing, and it starts over afterwards.
 			r.Do(r.blk.Suspend)
 			r.Do(func() {
 				if stands != 0 {
@@ -161,7 +161,7 @@ func TestBlkTellsOfOverdueRequests(t *testing.T) {
 	}
 }
 
-// Requests that are done in time keep nobody.
+// Requests that complete in time do not hold up the guest.
 func TestBlkIsNotOverdue(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Check = time.Microsecond
@@ -175,7 +175,7 @@ func TestBlkIsNotOverdue(t *testing.T) {
 	}
 }
 
-// A disc that can't be read is no reason for a guest to stand still: it hears of an error, and nothing of what is read in the end.
+// An unreadable disc is no reason to pause a guest: it gets an error, and none of the data that is eventually read.
 func TestDriveGivesUpAStuckMedium(t *testing.T) {
 	m, file := medium(t, 'a', 20)
 	r := startDrive(t, m)

@@ -137,7 +137,8 @@ func (p *player) request(i, place int) (expect func()) {
 	return expect
 }
 
-// discarded takes what has become of a discard that a takeover may have come between: each of its ranges is zero or as it was.
+// discarded accepts the outcome of a discard that a failover may have interrupted: each of its ranges is zero or
+// unchanged.
 func (p *player) discarded(at, n int) {
 	p.r.Do(func() {
 		for _, z := range [][2]int{{at, at + sectorSize}, {at + sectorSize, at + n}} {
@@ -204,7 +205,7 @@ func (p *player) round() {
 	})
 }
 
-// move goes on in another machine, on the mirror of the disk, as a takeover does.
+// move continues in another machine, on the mirror of the disk, as a failover does.
 func (p *player) move() {
 	p.r.Do(p.r.blk.Suspend)
 	p.r.blk.Drain()
@@ -219,9 +220,9 @@ func (p *player) move() {
 	to.activate(p.t)
 }
 
-// TestBlkRandom plays requests of every kind on several queues, side by side and over each other, with
-// copies between and takeovers in their midst: the guest finds what it wrote, no two accesses to the file
-// meet where one of them changes it, what finds no room waits for it, and what is reported makes the mirror what the disk is.
+// TestBlkRandom plays requests of every kind on several queues, concurrent and overlapping, with copies in between and
+// failovers in their midst: the guest finds what it wrote, no two accesses to the file overlap if one of them changes
+// it, what finds no space waits for it, and what is reported makes the mirror equal to the disk.
 func TestBlkRandom(t *testing.T) {
 	base, n := rand.Uint64N(1<<40), 12
 	if *seedFlag != 0 {

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitShort waits until so many requests wait for room.
+// awaitShort waits until n requests wait for space.
 func awaitShort(t *testing.T, r *rig, n int) {
 	t.Helper()
 	r.Wait(t, "requests that wait for room", func() bool { got, _ := r.blk.WaitingForSpace(); return got == n })
 }
 
-// A disk whose file can't grow: what the guest writes waits, however much it is, and the rest goes on. When there is room
-// the writes land in the order in which they came.
+// A disk whose file can't grow: what the guest writes waits, however much it is, and the rest continues. When there is
+// space, the writes land in the order in which they came.
 func TestBlkWaitsForRoom(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Retry = time.Millisecond

@@ -181,7 +181,7 @@ func TestBlkZeroFails(t *testing.T) {
 	}
 }
 
-// A file whose sync has failed once has lost writes: no later flush may say otherwise.
+// A file whose sync has failed once has lost writes: no later flush may report success.
 func TestBlkFlushFailsForGood(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)
@@ -341,13 +341,13 @@ func TestCopyRangeOfHoles(t *testing.T) {
 	}
 }
 
-// hollowFile says that it holds nothing at all.
+// hollowFile claims to hold no data at all.
 type hollowFile struct{ *memFile }
 
 func (f hollowFile) NextData(int64) int64 { return int64(len(f.data)) }
 
-// TestCopyRangeBelievesNoHoles: a copy is what the disk holds, whatever the file system says of its holes. Who only compares
-// reads none.
+// TestCopyRangeBelievesNoHoles: a copy is what the disk holds, whatever the file system reports about its holes. A
+// caller that only compares reads no holes.
 func TestCopyRangeBelievesNoHoles(t *testing.T) {
 	r := newRig(t)
 	for _, at := range []int{0, diskio.CopyBytes - 1, 3 * diskio.CopyBytes, len(r.file.data) - 1} {
@@ -383,7 +383,7 @@ func TestCopyRangeBelievesNoHoles(t *testing.T) {
 	}
 }
 
-// Sizes of blocks are told as somebody has chosen them. Requests count sectors of 512 bytes all the same.
+// Block sizes are reported as configured. Requests still count sectors of 512 bytes.
 func TestBlkBlocks(t *testing.T) {
 	r := newRig(t)
 	var large *Blk

@@ -46,7 +46,7 @@ func (p *ports) send(id uint32, event, value uint16) {
 	q.Take()
 }
 
-// heard returns the control messages that have come: "id event value name".
+// received returns the control messages that have arrived: "id event value name".
 func (p *ports) heard() (out []string) {
 	events := map[uint16]string{controlAdd: "add", controlConsole: "console", controlOpen: "open", controlName: "name"}
 	for _, u := range p.d.Queues[consoleControlRX].Take() {
@@ -116,7 +116,7 @@ func TestAgentPort(t *testing.T) {
 		t.Fatalf("console %q", &r.Text)
 	}
 
-	// A takeover: the agent stays, and what it has not read yet.
+	// A failover: the agent stays, and so does what it has not read yet.
 	agent(r, "late")
 	to := r.move(t)
 	p.d = p.d.CloneOn(to.Machine)
@@ -141,7 +141,7 @@ func TestAgentPort(t *testing.T) {
 	}
 }
 
-// TestControlMessagesWait: a driver asks for more than it makes room for, and a takeover comes between.
+// TestControlMessagesWait: a driver asks for more than it provides buffers for, and a failover comes in between.
 func TestControlMessagesWait(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)
@@ -167,7 +167,7 @@ func TestControlMessagesWait(t *testing.T) {
 	p.d.Queues[consoleControlRX].Kick()
 	p.expect("1 add", "0 console", "1 name "+AgentPort+"\x00", "0 open", "1 open")
 
-	// A driver that knows of one port only is told nothing.
+	// A driver that supports only one port gets no messages.
 	to.Do(func() { to.console.resetDevice() })
 	p.d.Start(t, 0)
 	p.send(0, controlReady, 1)

@@ -80,7 +80,7 @@ func (r *driveRig) set(t *testing.T, m *diskio.Medium) {
 	}
 }
 
-// sectors is the capacity that the guest reads, and changes how often it was told of another one.
+// sectors is the capacity that the guest reads, and changes is how often it was notified of a new one.
 func (r *driveRig) sectors() uint64 { return r.Load(r.disk.Device, 8) }
 func (r *driveRig) changes() uint64 { return r.disk.Read(fieldGeneration, 1) }
 
@@ -184,7 +184,7 @@ func TestDriveChangesUnderARequest(t *testing.T) {
 	}
 }
 
-// A guest goes on where its medium is, and hears of it where there is another one, or none.
+// A guest continues on a host that has its medium, and is notified on one that has another medium, or none.
 func TestDriveOnAnotherHost(t *testing.T) {
 	a, file := medium(t, 'a', 20)
 	copied, _ := medium(t, 'a', 20)

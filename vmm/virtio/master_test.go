@@ -78,7 +78,7 @@ func TestMasteryComesLast(t *testing.T) {
 	}
 }
 
-// Who declines FLUSH has no way to ask for what is written: it is durable when the guest hears of it.
+// A driver that declines FLUSH has no way to request durability, so a write is durable by the time it completes.
 func TestWriteThrough(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)

@@ -325,7 +325,7 @@ func TestEmit(t *testing.T) {
 	if n, err := unix.Read(r.wire, p[:]); err != nil || !bytes.Equal(p[:n], frame(1)) {
 		t.Fatalf("%q, %v", p[:n], err)
 	}
-	for range 10000 { // a wire that nobody reads: frames are dropped, not an error
+	for range 10000 { // a wire with no reader: frames are dropped, not an error
 		if err := r.net.Emit(frame(2)); err != nil {
 			t.Fatal(err)
 		}

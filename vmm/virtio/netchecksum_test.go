@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 )
 
-// datagram is a UDP frame whose checksum is left to whoever needs it, with its header.
+// datagram returns a UDP frame with its header, whose checksum is left to be computed when it is needed.
 func datagram(version int, tag string, port uint16, data string) []byte {
 	be := binary.BigEndian
 	length := uint16(netio.UDPHeader + len(data))

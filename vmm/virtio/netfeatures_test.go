@@ -38,7 +38,7 @@ func segments(version, n int) []byte {
 	return f
 }
 
-// tell sends a command and returns the answer.
+// sendControl sends a command and returns the answer.
 func tell(t testing.TB, d *virtiotest.Driver, queue int, class, command byte, data []byte) byte {
 	t.Helper()
 	q := d.Queues[queue]
@@ -204,7 +204,7 @@ func TestPairs(t *testing.T) {
 		t.Fatalf("injected %v", n)
 	}
 	to := r.move(t)
-	leaves(to, 0) // its tap has not been told yet
+	leaves(to, 0) // its tap has not been configured yet
 	to.activate(t)
 	leaves(to, 1)
 	// Without the pair, the first does its work.
@@ -274,7 +274,7 @@ func TestOffloads(t *testing.T) {
 	}
 }
 
-// A driver that does not know of checksums hears of none.
+// A driver without checksum support gets no checksum flags.
 func TestDataValid(t *testing.T) {
 	for features, want := range map[uint64]byte{0: 0, netGuestCSUM: netio.DataValid} {
 		r := newRig(t)
@@ -336,7 +336,7 @@ func TestMergeableBuffers(t *testing.T) {
 	if got := d.Get(bufs[4]+netio.HeaderBytes, uint64(used[4].Len-netio.HeaderBytes)); !bytes.Equal(got, frame(2)[netio.HeaderBytes:]) {
 		t.Errorf("then %q", got)
 	}
-	// A frame for which a full queue has no room is dropped, and the next one received.
+	// A frame for which a full queue has no space is dropped, and the next one received.
 	for range int(q.Size) {
 		q.Add(virtiotest.Desc{Addr: bufs[0], Len: netio.HeaderBytes, Flags: writable})
 	}
@@ -347,7 +347,7 @@ func TestMergeableBuffers(t *testing.T) {
 	if used := q.Take(); len(used) != (len(frame(3))+netio.HeaderBytes-1)/netio.HeaderBytes {
 		t.Errorf("%d buffers used", len(used))
 	}
-	// A first buffer without room for the header is the driver's mistake.
+	// A first buffer without space for the header is the driver's mistake.
 	d = nic(t, r, everything)
 	addRX(d, 1, netio.HeaderBytes-1)
 	addRX(d, 1, 2048)
@@ -389,7 +389,7 @@ func TestAnnounce(t *testing.T) {
 	}
 }
 
-// A tap that does not do what was negotiated has no carrier, and at a takeover is an error.
+// A tap that does not do what was negotiated has no carrier, and is an error at a failover.
 func TestTapRefuses(t *testing.T) {
 	r := newRig(t)
 	r.activate(t)

@@ -56,7 +56,7 @@ func openTap(t *testing.T, name string, o tap.Options) (*tap.Tap, netlink.Link) 
 	return p, l
 }
 
-// card is a guest with one NIC.
+// nicGuest is a guest with one NIC.
 type card struct {
 	*platformtest.Machine
 	net *Net
@@ -205,8 +205,8 @@ var (
 	withSegments = netio.Header{Flags: netio.NeedsChecksum, CsumStart: 34, CsumOffset: netio.TCPChecksum, GSO: netio.GSOTCPv4, Segment: 1400, Length: 54}
 )
 
-// TestSegmentsOnABridge sends TCP that is still to be segmented to a bridge, at whose other port nobody
-// can do anything with that: there the kernel has done the work.
+// TestSegmentsOnABridge sends unsegmented TCP to a bridge whose other port can't handle that, so the kernel has
+// segmented it by the time it arrives there.
 func TestSegmentsOnABridge(t *testing.T) {
 	world(t)
 	br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}

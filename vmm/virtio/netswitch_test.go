@@ -56,7 +56,8 @@ func TestSwitchProtocol(t *testing.T) {
 	}
 }
 
-// A guest's spanning-tree frame leaves neither the card nor, where another host held it, the host that has taken the guest over.
+// A guest's spanning-tree frame leaves neither the NIC nor, if another host held it, the host that has taken the guest
+// over.
 func TestFramesForSwitches(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		r := newRigWith(t, 1, taptest.New(t, 1), netio.Config{SwitchControl: allowed})

@@ -52,7 +52,7 @@ func newRigOf(t testing.TB, queues int) *rig {
 	return newRigWith(t, queues, taptest.New(t, 1), netio.Config{})
 }
 
-// newRigWith makes one whose NIC, moreover, is on a tap and has what c says.
+// newRigWith creates one whose NIC is also on a tap, and configured by c.
 func newRigWith(t testing.TB, queues int, tap *taptest.Tap, c netio.Config) *rig {
 	t.Helper()
 	r := &rig{Machine: platformtest.New(t, ramSize), file: newMemFile(1 << 20)}
@@ -136,7 +136,7 @@ type memFile struct {
 	data  []byte
 	log   []string // what was done, in order
 	fail  error    // of the next operations
-	short int      // so many of the next writes find no room for their second half; below 0: all
+	short int      // this many of the next writes find no space for their second half; below 0: all
 	gate  chan struct{}
 	begun chan string // receives each operation as it begins, while gated
 
@@ -239,7 +239,7 @@ func (f *memFile) Zero(off, n int64, unmap bool) error {
 
 func (f *memFile) Size() int64 { return int64(len(f.data)) }
 
-// setShort says how many of the next writes find no room; below 0: all.
+// setShort sets how many of the next writes find no space; below 0: all.
 func (f *memFile) setShort(n int) {
 	f.mu.Lock()
 	f.short = n

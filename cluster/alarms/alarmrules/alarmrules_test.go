@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// What a guest suffers from is told before the guest, and once, if nothing else is wrong with it.
+// The cause of a guest's problem is reported before the guest, and only once if nothing else is wrong with the guest.
 func TestWhatFollowsFromWhat(t *testing.T) {
 	silentB := health.Reason{Code: health.HostSilent, Host: "b", Text: "b is not responding"}
 	short := health.Reason{Code: health.NoMajority, Text: "two voters have to answer"}

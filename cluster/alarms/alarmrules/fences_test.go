@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/peers"
 )
 
-// What one member finds wrong with fencing is an alarm on all, and a host that two have tried to switch off is told of once.
+// A fencing problem that one member finds is an alarm on all members. A host that two members tried to power off is
+// reported once.
 func TestFencesOfAllMembers(t *testing.T) {
 	failed := func(at int64) []hostinfo.FenceReport {
 		return []hostinfo.FenceReport{{Host: "c", Stage: string(hostinfo.FenceFailed), Time: time.Unix(at, 0)}}
@@ -18,7 +19,7 @@ func TestFencesOfAllMembers(t *testing.T) {
 		"a": {Fencing: &hostinfo.Fencing{Reports: failed(1)}},
 		"b": {Fencing: &hostinfo.Fencing{Reports: failed(2), Devices: []hostinfo.FenceDevice{{Host: "a", Error: "timeout"}, {Host: "c"}}}},
 		"w": {Fencing: &hostinfo.Fencing{Watchdog: hostinfo.Watchdog{Error: "no such device"}}},
-		"x": {}, // of a version that does not tell
+		"x": {}, // runs a version that does not report it
 	}))
 	want := []string{
 		"the fence device of a is not responding to b: timeout; run `pollux fence test a` on b",

@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Somebody has to get up for a guest that the next fault takes down, unless its protection is on the way or a colleague works on its other host.
+// A guest that the next fault would take down needs immediate action, unless its protection is being established or its
+// other host is under maintenance.
 func TestSeverityOfGuests(t *testing.T) {
 	a := raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is not responding", Remedy: "start it", Since: ipc.Timestamp{}}}

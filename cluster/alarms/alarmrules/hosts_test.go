@@ -45,7 +45,7 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// Whoever is asked names the same machines, also one of those itself.
+// Every member that is asked names the same hosts, even if it is one of them.
 func TestAllNameTheSameMachine(t *testing.T) {
 	for _, asked := range []struct {
 		name string
@@ -61,7 +61,7 @@ func TestAllNameTheSameMachine(t *testing.T) {
 	}
 }
 
-// A broken link is one alarm, however many guests have noticed it; a twin that is gone is no broken link.
+// A broken link is one alarm, however many guests have noticed it. A peer that is gone is not a broken link.
 func TestLinks(t *testing.T) {
 	guest := func(all ...ipc.Link) peers.ProcessInfo {
 		return peers.ProcessInfo{Status: &ipc.Status{Links: all}}
@@ -84,7 +84,8 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// What keeps a guest from its network is told once: here where it runs, and as a reason of the guest where its replica is.
+// A problem that keeps a guest from its network is reported once: here for the host that runs it, and as one of the
+// guest's reasons for the replica's host.
 func TestNetworks(t *testing.T) {
 	hosts := map[string]peers.HostInfo{
 		"a": {NICs: map[string][]diagnosis.NIC{"ehr": {{Network: "lan", Reason: "its tap is gone"}}, "pacs": {{Network: "lan", Reason: "another guest's"}}}},

@@ -39,7 +39,7 @@ func TestHours(t *testing.T) {
 	}
 }
 
-// What can't work is refused when it is ordered, and not at night.
+// A receiver that can't work is rejected when it is configured, not when an alert is due.
 func TestReceiversAreChecked(t *testing.T) {
 	good := func() Receiver {
 		r := Receiver{Settings: Settings{Name: "night", Kind: Email, Server: "mail.example", To: []string{"ann@hospital.example"}}}
@@ -72,7 +72,8 @@ func TestReceiversAreChecked(t *testing.T) {
 	}
 }
 
-// What is dangerous or can't work is refused to whoever orders it. A receiver that was stored before such a rule goes on.
+// A new receiver that is dangerous or can't work is rejected. A receiver that was stored before such a rule keeps
+// working.
 func TestNewReceiversAreCheckedMore(t *testing.T) {
 	hook := func(address, secret string) Receiver {
 		return Receiver{Settings{Name: "h", Kind: Webhook}, Secrets{URL: address, Secret: secret}}

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// Whoever shows the right password and may not log in is told why, in the words of the directory that he has.
+// A user who gives the right password but may not log in gets the reason, in the terms of the directory in use.
 func TestWhyADirectoryKeepsSomebodyOut(t *testing.T) {
 	controller := func(code string) string {
 		return "80090308: LdapErr: DSID-0C090439, comment: AcceptSecurityContext error, data " + code + ", v4563\x00"

@@ -30,7 +30,7 @@ func on(t *testing.T, n *consensus.Node) *Users {
 	return New(n, strings.Repeat("ab", 32), operations.NewLog("a", events, eventqueue.New(zap.NewNop()), zap.NewNop()))
 }
 
-// A token of level 1 has no key. It is good for requests, and whoever logs in with it learns what to do.
+// A level 1 token has no key. It is valid for requests, and a user who logs in with it gets instructions.
 func TestTokensThatBeginNoSession(t *testing.T) {
 	s := alone(t)
 	old, u := auth.NewToken(s.caFingerprint, "ada", auth.Operator, time.Now().Unix())

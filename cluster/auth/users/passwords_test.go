@@ -24,7 +24,7 @@ func (m meanwhile) Done() <-chan struct{} {
 	return m.Context.Done()
 }
 
-// Of a new password and new one-time codes at the same moment neither undoes the other.
+// When a new password and new one-time codes are set concurrently, neither undoes the other.
 func TestAPasswordAndCodesAtOnce(t *testing.T) {
 	s := alone(t)
 	ctx := t.Context()
@@ -54,7 +54,8 @@ func TestAPasswordAndCodesAtOnce(t *testing.T) {
 	}
 }
 
-// A session that another password has ended is not listed any more, also where both came within a second, or the clock of its member was ahead.
+// A session that was ended by a password change is no longer listed, even if both happened within a second or its
+// member's clock was ahead.
 func TestTheListKnowsWhatAPasswordHasEnded(t *testing.T) {
 	s := alone(t)
 	ctx := t.Context()

@@ -10,7 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/availability"
 )
 
-// Objectives cost the members a look at the whole month, so it is a rare one. A new objective still counts at once.
+// Evaluating objectives makes the members read the whole month, so it is done rarely. A new objective still counts at
+// once.
 func TestObjectivesAreLookedAtSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "a", "b")

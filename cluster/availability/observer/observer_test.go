@@ -104,7 +104,7 @@ func (s *site) begin(name string) {
 	})
 }
 
-// pass has the time go on, and all members look each minute.
+// pass advances the time. All members poll once a minute.
 func (s *site) pass(minutes int) {
 	s.t.Helper()
 	for range minutes {
@@ -129,7 +129,7 @@ func (s *site) look() {
 	}
 }
 
-// tell is what a member answers about the whole time, in minutes since the start.
+// report returns a member's answer for the whole period, in minutes since the start.
 func (s *site) tell(member string) string {
 	s.t.Helper()
 	m := s.members[member].c
@@ -175,7 +175,8 @@ func TestALostHost(t *testing.T) {
 	s.wants("a", want+", 30-35 protected")
 }
 
-// A daemon that was not there for a while does not guess, and says what it saw before. The last minute before an unclean end may be missing.
+// A daemon that was down for a while does not guess, and reports what it observed before. The last minute before an
+// unclean exit may be missing.
 func TestADaemonThatWasAway(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
@@ -205,7 +206,7 @@ func TestAPowerCut(t *testing.T) {
 	}
 }
 
-// Somebody sets the clock. What was seen before keeps its length.
+// The clock is set. Earlier observations keep their duration.
 func TestAClockThatIsSet(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
@@ -215,7 +216,7 @@ func TestAClockThatIsSet(t *testing.T) {
 	s.wants("a", "0-10 protected, 10-70 unknown, 70-80 protected")
 }
 
-// A month's file holds what held at its beginning, and each month can be told by itself.
+// A month's file includes the state at its beginning, so each month can be reported on its own.
 func TestTheTurnOfTheYear(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(1)
@@ -234,7 +235,8 @@ func TestTheTurnOfTheYear(t *testing.T) {
 	}
 }
 
-// A guest that changes all the time has a bounded number of entries, and its state is never told better than it was.
+// A guest that changes all the time has a bounded number of entries, and its state is never reported as better than it
+// was.
 func TestAGuestThatChangesAllTheTime(t *testing.T) {
 	s := newSite(t, "a")
 	for i := range 3000 {
@@ -320,7 +322,7 @@ func TestRunWritesAndEnds(t *testing.T) {
 	}
 }
 
-// A guest that is ordered to start and can't is down from the order on.
+// A guest that fails to start counts as down from the time of the start request.
 func TestAStartThatFails(t *testing.T) {
 	s := newSite(t, "a", "w")
 	runs := s.guest
@@ -337,7 +339,7 @@ func TestAStartThatFails(t *testing.T) {
 	s.wants("a", "0-10 stopped, 10-70 down starting, 70-80 protected")
 }
 
-// A guest is stopped and deleted between two looks. Its last state does not go on for ever.
+// A guest is stopped and deleted between two polls. Its last state does not continue forever.
 func TestADeletedGuest(t *testing.T) {
 	s := newSite(t, "a", "w")
 	s.pass(10)
@@ -346,7 +348,8 @@ func TestADeletedGuest(t *testing.T) {
 	s.wants("a", "0-10 protected, 10-20 stopped")
 }
 
-// Nobody was there when the month began. What was before tells that there was a guest, and the days without a word are counted.
+// No member was running when the month began. Earlier records show that there was a guest, and the days without
+// observations are counted.
 func TestNobodyIsThereWhenAMonthBegins(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
@@ -366,7 +369,7 @@ func TestNobodyIsThereWhenAMonthBegins(t *testing.T) {
 	}
 }
 
-// What a member whose clock is ahead says of the time to come does not count.
+// What a member whose clock is ahead reports about the future does not count.
 func TestAMemberFromTheFuture(t *testing.T) {
 	s := newSite(t, "a", "w")
 	s.members["w"].c.Now = func() time.Time { return s.now.Add(time.Hour) }

@@ -10,7 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// The disk takes nothing for a while, and the guest changes meanwhile. What holds afterwards is told although nothing changes then.
+// Disk writes fail for a while, and the guest changes meanwhile. The resulting state is reported although it does not
+// change again.
 func TestADiskThatFails(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
@@ -53,7 +54,8 @@ func TestADiskThatHangs(t *testing.T) {
 	s.wants("a", "0-10 protected, 10-20 unknown, 20-30 unprotected host-silent")
 }
 
-// The month has had more changes than are kept. The last state that was written does not go on for ever, whoever is asked, until a new month begins.
+// The month has had more changes than are kept. Whichever member is asked, the last state that was written does not
+// continue indefinitely, until a new month begins.
 func TestAFullMonth(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
@@ -86,7 +88,8 @@ func TestAFullMonth(t *testing.T) {
 	}
 }
 
-// A machine boots with a clock that is a month ahead, and sets it right a little later. That spoils neither this month's report nor the next one's.
+// A host boots with its clock a month ahead, and corrects it shortly after. That corrupts neither this month's report
+// nor the next one's.
 func TestAClockThatWasAhead(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)

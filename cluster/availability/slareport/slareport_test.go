@@ -108,7 +108,7 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
-// What users and guests have said is text, also for a spreadsheet and a browser.
+// Strings from users and guests are treated as plain text, also in a spreadsheet and a browser.
 func TestTextsStayTexts(t *testing.T) {
 	var b strings.Builder
 	if err := december(t).CSV(&b); err != nil {
@@ -144,7 +144,7 @@ func TestAMonthWithOneBadSecondIsNotPerfect(t *testing.T) {
 	}
 }
 
-// Who is being started is not among those that nobody wants to run.
+// A guest that is being started does not count as one that is not meant to run.
 func TestAGuestThatIsBeingStarted(t *testing.T) {
 	r, err := New("2026-12", time.Date(2026, 12, 22, 14, 5, 0, 0, time.UTC), []availability.Coverage{{Guest: "ehr2", Starting: true}, {Guest: "nodisk"}})
 	if err != nil {

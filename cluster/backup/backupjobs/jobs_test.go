@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// A host that comes back after days tries the backups that were missed, and nobody has to order that. What real daemons make of an attempt is
-// tested in package member.
+// A host that comes back after days automatically attempts the missed backups. Package member tests how real daemons
+// handle an attempt.
 func TestWhatWasMissedIsTried(t *testing.T) {
 	node, ctx := consensustest.SingleNode(t, "a"), t.Context()
 	group := taskgroup.New(ctx)

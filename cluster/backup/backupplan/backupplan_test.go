@@ -75,7 +75,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// Where every attempt fails, each night has five, at the times that people are told.
+// If every attempt fails, there are five per night, at the times shown to users.
 func TestAttemptsAreBounded(t *testing.T) {
 	s, nights := planned(t), map[int]int{}
 	for now := night.Add(-time.Minute); now.Before(night.Add(2 * day)); now = now.Add(2 * time.Second) {

@@ -221,7 +221,7 @@ func TestDamage(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm  func(t *testing.T, path func(int) string)
 		wrong []int  // of three backups
-		next  string // what is said of the next one
+		next  string // the note expected for the next backup
 	}{
 		"nothing": {func(*testing.T, func(int) string) {}, nil, "differ from d.3.qcow2"},
 		"data":    {func(t *testing.T, path func(int) string) { flip(t, path(2), ClusterBytes+5) }, []int{2, 3}, "differ from"},
@@ -278,14 +278,14 @@ func TestDamage(t *testing.T) {
 				}
 			}
 			disk[0] = 77
-			if err := os.RemoveAll(filepath.Join(dir, verificationDir)); err != nil { // as if nobody had checked
+			if err := os.RemoveAll(filepath.Join(dir, verificationDir)); err != nil { // as if it had never been verified
 				t.Fatal(err)
 			}
 			if note := backup(t, dir, []string{"d"}, [][]byte{disk}); !strings.Contains(note, c.next) {
 				t.Errorf("of the next one is said: %s; want %q", note, c.next)
 			}
 			if name == "data" {
-				return // nobody reads all data of the one before: a check does
+				return // only a verification reads all data of the previous backup
 			}
 			if !bytes.Equal(read(t, path(4)), disk) {
 				t.Error("the next one is not what the disk was")

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// shelf is a directory with folders of a plan.
+// planDir is a directory with the folders of a plan.
 type shelf struct {
 	Folders
 	t    *testing.T
@@ -37,7 +37,7 @@ func (s *shelf) ok(errs ...error) {
 	}
 }
 
-// fill makes a folder with so many backups of two disks.
+// fill creates a folder with the given number of backups of two disks.
 func (s *shelf) fill(day string, backups int) string {
 	s.t.Helper()
 	all, err := s.List(s.t.Context())
@@ -64,7 +64,7 @@ func (s *shelf) has(want string) {
 	}
 }
 
-// Folders are in the order in which they were made, whatever the clock said, and only backups count that can be restored.
+// Folders are sorted in creation order, regardless of the clock, and only restorable backups count.
 func TestFoldersCountWhatIsWhole(t *testing.T) {
 	s := newShelf(t)
 	first, second := s.fill("2036-01-01", 3), s.fill("2026-12-24", 2)

@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// All images of a backup have the time of its moment, however much later they are written. People are told that they lose what came after it.
+// All images of a backup carry its point in time, however much later they are written. Users are warned that they lose
+// what came after it.
 func TestTimeOfABackup(t *testing.T) {
 	began := time.Now().Truncate(time.Second)
 	for name, c := range map[string]struct {

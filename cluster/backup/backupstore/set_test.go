@@ -72,7 +72,7 @@ func TestDirectoriesOfASeries(t *testing.T) {
 		t.Errorf("%d bytes, %q", len(got), got[99996:])
 	}
 
-	// Somebody who may write to the directory puts other things there.
+	// A user with write access to the directory puts other files there.
 	if err := os.Symlink("/etc/hostname", at("link.partial")); err != nil {
 		t.Fatal(err)
 	}

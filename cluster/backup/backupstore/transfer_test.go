@@ -180,7 +180,8 @@ func TestEqualDisksArrive(t *testing.T) {
 	p.gives(cmp.Or(p.to.Inspect(t.Context(), d), p.to.Admit(t.Context(), d)), "", 1)
 }
 
-// A takeover restores the last of Held. Backup 3 builds on backup 1, so it is the later one, whatever the sender's clock has said.
+// A failover restores the last entry of Held. Backup 3 builds on backup 1, so it is the later one, regardless of the
+// sender's clock.
 func TestTheNewestCopyIsLastThoughTheSendersClockWasSetBack(t *testing.T) {
 	p := post{T: t, from: t.TempDir()}
 	p.to = Folders{Dir: p.open(t.TempDir()), Owner: Owner{Guest: "g"}}

@@ -22,7 +22,7 @@ func found() Found {
 	}}}
 }
 
-// verdict fails the test unless an error has the wanted words; "": there is to be none.
+// verdict fails the test unless the error contains the wanted text. "" means that no error is expected.
 func verdict(t *testing.T, what string, err error, want string) {
 	t.Helper()
 	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -132,7 +132,7 @@ func TestFormOfAnOrder(t *testing.T) {
 	verdict(t, "scheduled reflinks have their own limit", CheckAdd(full, "a", "x", true), "")
 }
 
-// A job ends when the room does.
+// A job ends when free space runs out.
 func TestAJobIsStoppedInTime(t *testing.T) {
 	ctx, stop := context.WithCancelCause(t.Context())
 	j := &job{stop: stop}

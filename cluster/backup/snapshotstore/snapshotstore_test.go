@@ -40,7 +40,7 @@ func keepAndDelete(dir string, note func(string)) error {
 	return nil
 }
 
-// Whatever moment the power is lost at: what is listed is whole, what was kept is listed, and nothing else takes room.
+// Whenever power is lost, listed snapshots are complete, kept snapshots are listed, and nothing else takes up space.
 func TestShelfSurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, keepAndDelete), func(dir string, notes []string) error {
 		s, err := Open("a", dir)

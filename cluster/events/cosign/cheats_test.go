@@ -107,7 +107,8 @@ func TestRootOfOneHostCheats(t *testing.T) {
 	}
 }
 
-// A member whose program does not give its log up, and goes on signing, gets no cosignature. Both of its heads are kept as proof.
+// A member whose binary does not abandon its log, and keeps signing, gets no cosignature. Both of its heads are kept as
+// proof.
 func TestAMemberSignsWhatItLikes(t *testing.T) {
 	t.Parallel()
 	a, b, _ := trio(t)
@@ -166,7 +167,8 @@ func TestCountsAreDeleted(t *testing.T) {
 	w.notices("a", "4 of the kind access")
 }
 
-// A machine is restored from a backup. That is an alarm until an operator says why, at another member. Nothing that the others had is lost.
+// A host is restored from a backup. That is an alarm until an operator gives the reason at another member. Nothing that
+// the others had is lost.
 func TestARestoredMachine(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
@@ -208,7 +210,7 @@ func TestARestoredMachine(t *testing.T) {
 	}
 }
 
-// pass lets time pass for the alarms that need patience.
+// pass advances time for the alarms that are raised only after a timeout.
 func (m *machine) pass(d time.Duration) (troubles string) {
 	for ; d >= 0; d -= m.Timing.SilenceTimeout / 10 {
 		m.mu.Lock()

@@ -39,7 +39,7 @@ func (n *Cosigner) feedAll() error {
 	return errors.Join(n.feed(context.Background(), n.feeds[0], false), n.feed(context.Background(), n.feeds[1], false))
 }
 
-// Whatever moment the power is lost at, a member has all that it has shown to others, and goes on with the same logs.
+// Whenever power is lost, a member keeps everything that it has shown to others, and continues with the same logs.
 func TestHeadsSurviveEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, func(dir string, note func(string)) error {
 		n, err := alone(dir)
@@ -159,7 +159,7 @@ func BenchmarkSealing(b *testing.B) {
 	})
 }
 
-// effort is the processor time of this process, and the bytes that it has had written to disks.
+// effort returns the CPU time of this process, and the bytes that it has written to disks.
 func effort(t testing.TB) (cpu time.Duration, written int64) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

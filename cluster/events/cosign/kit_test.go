@@ -37,7 +37,7 @@ type cluster struct {
 
 	mu       sync.Mutex
 	machines map[string]*machine
-	// refuses says which questions don't get through; may be nil.
+	// refuses reports which requests don't get through; may be nil.
 	refuses func(from, to, what string) bool
 }
 
@@ -248,7 +248,7 @@ func (c *cluster) running() (all []*machine) {
 	return all
 }
 
-// settle waits until all that run have sealed what their files have, hold the same, and have judged it.
+// settle waits until all running members have sealed the contents of their files, hold the same, and have evaluated it.
 func (c *cluster) settle() {
 	c.t.Helper()
 	all := c.running()
@@ -267,7 +267,7 @@ func (c *cluster) settle() {
 	})
 }
 
-// knows says whether m has taken note of all that another member shows, and that one has the cosignature.
+// knows reports whether m has recorded everything that another member shows, and that member has the cosignature.
 func (m *machine) knows(o *machine) bool {
 	o.mu.Lock()
 	events, reports, counts := o.own[seal.Events].sealed, o.own[seal.Reports].sealed, o.counts
@@ -293,7 +293,7 @@ func (m *machine) notices(member, text string) {
 	})
 }
 
-// calm says that nobody has found anything.
+// calm checks that no member has found a fault.
 func (c *cluster) calm() {
 	c.t.Helper()
 	c.settle()

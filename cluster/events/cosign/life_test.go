@@ -123,7 +123,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	}
 }
 
-// Logs that exist are sealed as they stand, however long they are, and the archive says what was wrong with them before.
+// Existing logs are sealed as they are, whatever their length, and the archive reports what was wrong with them before.
 func TestALogThatExists(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -158,7 +158,7 @@ func TestAllMachinesAreReplaced(t *testing.T) {
 		t.Errorf("%+v\n%s", r, events)
 	}
 
-	// What a member has written can be read while it is away, and the archive says that it was.
+	// What a member has written can be read while it is away, and the archive notes its absence.
 	c.machines["a"].stop()
 	var copied []string
 	copies := w.Copies(seal.Events)
@@ -179,7 +179,8 @@ func TestAllMachinesAreReplaced(t *testing.T) {
 	}
 }
 
-// A member that seems gone for a moment is watched anew. The answer that its former watch still holds has fewer counts than were seen since.
+// A member that briefly seems gone gets a new watch. The answer that its former watch still holds has lower counts than
+// were seen since.
 func TestALateAnswerIsNoForgery(t *testing.T) {
 	t.Parallel()
 	a, b, _ := trio(t)

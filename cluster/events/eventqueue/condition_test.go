@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// What is wrong with the event log is told while it is so. A damage is told for a day, and stands in the log.
+// A fault of the event log is reported while it lasts. Damage is reported for a day, and is recorded in the log.
 func TestTroublesOfTheEventLog(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "events.jsonl")

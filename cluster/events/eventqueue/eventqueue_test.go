@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 )
 
-// What happens while the log can't be written is in it later, in its order; what was noted before the end is written at the end.
+// Events that occur while the log can't be written are written later, in order. Events queued before shutdown are
+// written at shutdown.
 func TestEventsWaitForTheLog(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "events.jsonl")

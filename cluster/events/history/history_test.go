@@ -159,7 +159,7 @@ func TestPagesLoseNothing(t *testing.T) {
 	}
 }
 
-// Whatever is missing is said, and the rest is shown.
+// Whatever is missing is reported, and the rest is shown.
 func TestWhatIsMissingIsSaid(t *testing.T) {
 	c := newTrio(t)
 	c.write("a", at(1)...)
@@ -214,7 +214,8 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 	c.is(Query{}, "! a1 w2")
 }
 
-// A host that loses its power leaves a question without an answer. Nobody waits for that once the host is known to be silent.
+// A host that loses power leaves a request unanswered. The caller stops waiting once the host is known to be
+// unresponsive.
 func TestAMemberFallsSilent(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 
 var a1, b1 = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 
-// newEvacuation makes one of host a. The other hosts say of themselves what plans returns.
+// newEvacuation returns an Evacuation of host a. The other hosts report what plans returns.
 func newEvacuation(t *testing.T, node *consensus.Node, role pki.Role, plans func(host string) (peers.HostInfo, error)) *Evacuation {
 	dir, log := t.TempDir(), zap.NewNop()
 	cfg := &config.Config{Name: "a", StateDir: dir, RunDir: dir}
@@ -49,7 +49,8 @@ func newEvacuation(t *testing.T, node *consensus.Node, role pki.Role, plans func
 	return New(p)
 }
 
-// A guest leaves its host only for a replica that can go on, and whoever shuts the host down reads why it does not.
+// A guest leaves its host only for a replica that can take over. Otherwise the user who shuts the host down is given
+// the reason.
 func TestMoveOut(t *testing.T) {
 	node := consensustest.SingleNode(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
@@ -103,8 +104,9 @@ func TestMoveOut(t *testing.T) {
 	}
 }
 
-// A process is ended for the sake of its replica only if it says itself that it has one. The daemon may have started just before its host shuts down, and
-// know of a replica that was lost long ago: the guest would be switched off without a warning.
+// A process is ended in favor of its replica only if the process itself reports that it has one. The daemon may have
+// started just before its host shuts down, and know of a replica that was lost long ago: the guest would be powered off
+// without warning.
 func TestWhoMayBeLeftToAReplica(t *testing.T) {
 	pair := raftstatetest.Guest(raftstatetest.Protected)
 	stops := pair
@@ -141,7 +143,7 @@ func TestShutDownWithoutGuests(t *testing.T) {
 	}
 }
 
-// A guest has shut down with its host, and what was told of that counts, also while the supervisor still knows the process.
+// A guest has shut down with its host. The reported outcome stands, even while the supervisor still knows the process.
 func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
 	node := consensustest.SingleNode(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}

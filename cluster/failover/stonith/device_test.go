@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// Of several ways to a host's power one that can't be used, because its password is gone, keeps nobody from the next.
+// If one of a host's fence devices can't be used because its password is gone, the next one is still tried.
 func TestAWayToThePowerThatCantBeUsed(t *testing.T) {
 	agent, err := filepath.Abs("../../../fencing/fenceagent/testdata/fence_fake")
 	if err != nil {

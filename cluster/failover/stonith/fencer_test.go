@@ -54,7 +54,7 @@ func newScene(t *testing.T, s *scene) *scene {
 	return s
 }
 
-// fencer makes one that patience and this scene are given to.
+// fencer returns a Fencer for this scene with the given timeout.
 func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen, patience time.Duration) *Fencer {
 	t.Helper()
 	path, err := filepath.Abs("../../../fencing/fenceagent/testdata/fence_fake")
@@ -85,7 +85,7 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 	})
 }
 
-// did notes something, after what the agent was told since the last time.
+// did records a step, after the commands that the agent has received since the last call.
 func (s *scene) did(format string, a ...any) {
 	orders, _ := os.ReadFile(filepath.Join(s.dir, "log"))
 	s.mu.Lock()
@@ -259,7 +259,8 @@ func TestFencerEndsWithTheDaemon(t *testing.T) {
 	}
 }
 
-// An operator powers a host off that the cluster can do without, or says that he knows better. The host is let in again afterwards.
+// An operator powers off a host that the cluster can do without, or overrides that check. The host is readmitted
+// afterwards.
 func TestAnOperatorCutsThePower(t *testing.T) {
 	on := []raftstate.Assignment{{Guest: "g", Mode: raftstate.Solo, Term: 1, Primary: losers[0].ProcessID}}
 	mirrored := []raftstate.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].ProcessID}, {Guest: "i", Mirrored: true, Primary: losers[2].ProcessID}}
@@ -308,7 +309,7 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 	}
 }
 
-// What a daemon has left behind that ended while it was fencing is ended, and nobody else's.
+// What a daemon left behind when it exited during fencing is ended, and nothing else.
 func TestLeftovers(t *testing.T) {
 	s := newScene(t, &scene{})
 	f := s.fencer(t.Context(), t, config.FenceAfterDecision, 0)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A machine shuts down when systemd says so, and not when it can't be asked.
+// A host is shutting down if systemd reports so, and not if systemd can't be queried.
 func TestSystemdStops(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {

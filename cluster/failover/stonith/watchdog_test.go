@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
 )
 
-// The loop of each guest tells the watchdog that it goes round. It goes on where the device does not answer.
+// Each guest's loop signals to the watchdog that it is running. It continues if the device does not respond.
 func TestAWatchdogThatHangs(t *testing.T) {
 	device := filepath.Join(t.TempDir(), "watchdog")
-	if err := unix.Mkfifo(device, 0o600); err != nil { // to open it takes until somebody reads
+	if err := unix.Mkfifo(device, 0o600); err != nil { // opening it blocks until there is a reader
 		t.Fatal(err)
 	}
 	c := &config.Config{Name: "a", SysDir: t.TempDir(), Fencing: config.Fencing{Watchdog: device, WatchdogTimeout: config.Duration(time.Minute)}}
@@ -55,8 +55,8 @@ func TestAWatchdogThatHangs(t *testing.T) {
 	}
 }
 
-// An earlier daemon has died and left a watchdog armed of which the kernel tells nothing, as that of IPMI. No guest needs it now, and the host must
-// not be reset: neither where a daemon runs, nor where it ends before it has come that far.
+// An earlier daemon died and left a watchdog armed whose state the kernel does not report, such as IPMI's. No guest
+// needs it now, and the host must not be reset, whether the daemon runs or exits before it gets that far.
 func TestAWatchdogThatTheKernelDoesNotTellOf(t *testing.T) {
 	for name, use := range map[string]func(context.Context, *Watchdog){
 		"a daemon runs":      func(ctx context.Context, w *Watchdog) { w.Run(ctx) },

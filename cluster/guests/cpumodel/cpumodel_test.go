@@ -18,7 +18,7 @@ const (
 	avx2 = 1 << 5
 )
 
-// processor is a host's CPU with some bits of leaf 7 EBX.
+// hostCPU returns a host's CPU with the given bits of leaf 7 EBX.
 func processor(t *testing.T, leaf7 uint32, hyperV bool) Probe {
 	t.Helper()
 	var msrs cpu.MSRSet
@@ -72,7 +72,7 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 	}
 }
 
-// A guest keeps Hyper-V's interface until somebody says otherwise, and runs only where that is offered.
+// A guest keeps the Hyper-V interface until it is reconfigured, and runs only where that is offered.
 func TestAGuestForWindows(t *testing.T) {
 	with := New("a", Detect(processor(t, bmi1, true), zap.NewNop(), nil), nil)
 	without := New("a", Detect(processor(t, bmi1, false), zap.NewNop(), nil), nil)

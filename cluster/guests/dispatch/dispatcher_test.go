@@ -73,7 +73,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	kinds := append([]string{Start, BackupSeries, ipc.CommandBackup, ipc.CommandDump, ipc.CommandDamage, ipc.CommandDiskFault, ipc.CommandLinkFault, ipc.CommandProcessFault}, forOperators...)
 	for _, kind := range kinds {
 		o := Request{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, DiskFault: &ipc.DiskFault{}, Drill: &drill.Request{}}
-		// Nobody runs the guest, so that an order to its process fails.
+		// The guest is not running, so a command to its process fails.
 		if err := give(dispatcher, o); err != nil && strings.Contains(err.Error(), "unknown request") {
 			t.Errorf("%s is not known: %v", kind, err)
 		}
@@ -84,7 +84,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	if err := give(dispatcher, Request{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("an order that does not exist: %v", err)
 	}
-	// The guest has moved here, and this host learns of it later than who gives the order.
+	// The guest has moved here, and this host learns of that later than the sender of the operation.
 	guest, _ := node.Guest("g")
 	moved, soon := Request{Kind: ipc.CommandReset, Guest: "g", Term: guest.Term + 1}, 10*time.Millisecond
 	brief, cancelBrief := context.WithTimeout(t.Context(), soon)

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// A fault is refused where it could not happen, in the words of what is wrong.
+// A fault that could not happen is rejected, with a message that names the problem.
 func TestWhatCanFail(t *testing.T) {
 	pair := raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Spec: raftstate.Spec{Hosts: []string{"a", "b"}, MemoryBytes: 2 * ipc.PageBytes, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}}
 	solo, single := pair, pair

@@ -64,7 +64,7 @@ func TestBetterOff(t *testing.T) {
 	}
 }
 
-// A guest whose card is silent leaves, alone, and goes where its card is not.
+// A guest whose NIC is silent moves, on its own, to a host where its NIC is not.
 func TestAGuestLeavesForItsCard(t *testing.T) {
 	g, other := raftstatetest.Guest(raftstatetest.Protected), raftstatetest.Guest(raftstatetest.Protected)
 	other.Guest = "other"
@@ -107,7 +107,7 @@ func TestBetterOffIsAnOrder(t *testing.T) {
 			c.Failing = "old"
 		}
 		c.LastResort = r.IntN(2) == 0
-		if r.IntN(4) == 0 { // nobody comes to a host that is emptied
+		if r.IntN(4) == 0 { // no guest moves to a host that is being emptied
 			c.Draining, c.Closed, c.LastResort = "new fans", true, false
 		}
 		return c
@@ -149,7 +149,7 @@ func TestRelief(t *testing.T) {
 			at = append(at, now)
 		}
 	}
-	// After 1 s; then 10, 20, 40 … 600 s later, or a second more where nobody has answered.
+	// After 1 s; then 10, 20, 40 … 600 s later, or a second more if there was no answer.
 	if len(at) < 9 || len(at) > 12 || at[0] != time.Second || at[1]-at[0] > 11*time.Second || at[len(at)-1]-at[len(at)-2] < 10*time.Minute {
 		t.Errorf("a switchover that does not come about was ordered at %v", at)
 	}

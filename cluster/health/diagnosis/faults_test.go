@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
 )
 
-// takeover is a guest's next assignment after its replica has taken it over, and protection after that by a new
-// process of the host that has lost it.
+// afterFailover returns a guest's next assignment after a failover to its replica, and the one after that, in which a
+// new process on the host that lost the guest protects it.
 func takeover(a raftstate.Assignment) (lost, again raftstate.Assignment) {
 	lost = a.Clone()
 	lost.Term++
@@ -124,7 +124,7 @@ func TestOneCauseIsOneFault(t *testing.T) {
 		"one guest again and again":                   {[]loss{{0, 0, true}, {0, 1, true}, {0, 2, true}, {0, 3, true}}, 4},
 		"one guest twice, and then all by the second": {append([]loss{{0, 0, true}}, each(time.Second, 0, false)...), 2},
 	} {
-		f := NewFaults(config.Flapping{Faults: 1, Within: config.Duration(24 * time.Hour)}) // so each that counts is told
+		f := NewFaults(config.Flapping{Faults: 1, Within: config.Duration(24 * time.Hour)}) // so each fault that counts is reported
 		var is [guests]raftstate.Assignment
 		for i := range is {
 			is[i] = raftstatetest.Guest(raftstatetest.Protected)

@@ -16,7 +16,7 @@ func TestNetworks(t *testing.T) {
 	now := time.Hour
 	lan, inside := NetworkSample{Bridge: "br0", HasUplink: true, Certain: true}, NetworkSample{Bridge: "br1", Certain: true, Reason: "the bridge has no uplink"}
 	var back []string
-	// look looks once a second, and returns the states that were told.
+	// poll polls once a second, and returns the states that were reported.
 	look := func(seconds int) (told string) {
 		for range seconds {
 			now += time.Second
@@ -70,7 +70,7 @@ func TestNetworks(t *testing.T) {
 		t.Errorf("nothing could be seen since then, and it is %+v", i)
 	}
 
-	n = NewNetworks(5 * time.Second) // the daemon has started after the card had gone
+	n = NewNetworks(5 * time.Second) // the daemon started after the NIC had gone
 	lan.ExpectsUplink = true
 	expect("there is another sign that it leads out", look(7), "lan lost the bridge has no uplink", fencing.Lost)
 	inside.ExpectsUplink = true
@@ -85,7 +85,7 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// A card's tap that is put back on its bridge is watched, and one that is taken away again and again is told.
+// A NIC's tap that is put back on its bridge is watched, and one that is removed repeatedly is reported.
 func TestCards(t *testing.T) {
 	c := NewNICs(5 * time.Second)
 	now := time.Hour

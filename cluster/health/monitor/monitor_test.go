@@ -36,7 +36,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// A host whose memory has too many errors by somebody's report is kept out. The report is in the event log; one that makes no sense is not.
+// A host that is reported to have too many memory errors is quarantined. The report is in the event log; an invalid one
+// is not.
 func TestReportedMemoryErrors(t *testing.T) {
 	dir, log := t.TempDir(), zap.NewNop()
 	node := consensustest.SingleNode(t, "a")
@@ -95,7 +96,7 @@ func TestReportedMemoryErrors(t *testing.T) {
 	}
 }
 
-// What a host needs room for: its own directories, and each disk that its guests write to.
+// A host needs space for its own directories, and for each disk that its guests write to.
 func TestPlaces(t *testing.T) {
 	cfg := &config.Config{Name: "a", StateDir: "/state", RunDir: "/run/p"}
 	guests := []*raftstate.Assignment{{Guest: "elsewhere", Spec: raftstate.Spec{Hosts: []string{"b", "c"}, Disks: []raftstate.DiskSpec{{}}}}}
@@ -112,7 +113,8 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// Of a host counts what it says of itself and what the cluster has decided about it, and nothing that is about others.
+// A host's condition consists of what it reports about itself and what the cluster has decided about it, and nothing
+// about other hosts.
 func TestCondition(t *testing.T) {
 	free := uint64(7)
 	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.NIC{"g": {{Network: "lan"}}}

@@ -81,7 +81,7 @@ func TestJudge(t *testing.T) {
 		{"b is lost", pair("b"), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "a", "")}, "2 guests would not survive the loss of host a.", false, "a:ehr,pacs", ""},
 		{"a replica is filled", pair(), []GuestFacts{ehr, guest("pacs", health.Syncing, "b", "")}, "Guest pacs would not survive the loss of host b.", false, "b:pacs", "a:ehr"},
 		{"both hosts have one without a replica", pair(), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "b", "")}, "2 guests would not survive the loss of a host.", false, "a:ehr b:pacs", ""},
-		// Whoever loses its replica has to ask whether it may go on: without a majority it stands still.
+		// A primary that loses its replica has to ask whether it may continue. Without a majority it stalls.
 		{"the witness is lost", pair("w"), []GuestFacts{guest("ehr", health.Unprotected, "a", "b")}, "Guest ehr would not survive the loss of a host.", false, "a:ehr b:ehr", ""},
 		{"one is down", pair("a"), []GuestFacts{guest("ehr", health.Down, "a", ""), pacs}, "Guest ehr is down.", false, "", ""},
 		{"two can't be started", pair("a"), []GuestFacts{guest("ehr", health.Lost, "a", ""), guest("pacs", health.Down, "a", "")}, "2 guests are down.", false, "", ""},
@@ -119,7 +119,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// What the loss of a machine would do, in words.
+// The texts that describe the effect of losing a host.
 func TestLosses(t *testing.T) {
 	const another = " Until it is back they would not survive another failure."
 	five := append(pair(), Member{Name: "w2", Voter: true, Responding: true}, Member{Name: "w3", Voter: true, Responding: true})
@@ -152,7 +152,7 @@ func TestLosses(t *testing.T) {
 	}
 }
 
-// A guest with a third host gets its copy there. Nobody has to wait for the lost one.
+// A guest with a third host gets its copy there, without waiting for the lost one.
 func TestAThirdHost(t *testing.T) {
 	four := append(pair(), Member{Name: "c", Host: true, Responding: true})
 	ehr, pacs := guest("ehr", health.Protected, "a", "b"), guest("pacs", health.Protected, "a", "b")
@@ -191,7 +191,7 @@ func TestAGuestThatHasNotStarted(t *testing.T) {
 	}
 }
 
-// How far a replica is, and what else is against a takeover, all at once.
+// A replica's progress is reported together with the other obstacles to a failover.
 func TestGuestThatIsFilled(t *testing.T) {
 	g := guest("ehr", health.Syncing, "a", "")
 	g.Health.Against = []health.Reason{{Code: health.NoMajority}, {Code: health.NetworkLost, Host: "b"}}
@@ -207,7 +207,7 @@ func TestGuestThatIsFilled(t *testing.T) {
 	}
 }
 
-// What would not make a takeover fail is told apart from what would.
+// Problems that would not make a failover fail are distinguished from those that would.
 func TestCautions(t *testing.T) {
 	all := []alarms.Alarm{
 		alarms.New(alarms.Alarm{Code: alarms.ClockDiffers, Host: "b", Text: "the clock of b is wrong", Remedy: "set it"}),

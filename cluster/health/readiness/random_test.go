@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// world is a cluster as it is, and what is said of it follows from that.
+// world is the actual state of a cluster, from which its reports are derived.
 type world struct {
 	members []Member
 	guests  []raftstate.Assignment
@@ -92,7 +92,8 @@ func (w *world) facts() Facts {
 	return f
 }
 
-// goesOn says whether a guest runs once a machine is lost, or "" for none. It knows the cluster's rules, and nothing of what is to be tested.
+// goesOn reports whether a guest runs after a host is lost ("" for none). It implements the cluster's rules
+// independently of the code under test.
 func (w *world) goesOn(a raftstate.Assignment, lost string) bool {
 	there, voters := 0, 0
 	for _, m := range w.members {

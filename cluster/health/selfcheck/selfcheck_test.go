@@ -23,7 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// The event log's fsyncs are watched, and one that takes long is told with the file's name while it still does.
+// The event log's fsyncs are watched, and a slow one is reported with the file's name while it is still in progress.
 func TestASlowEventLogIsNamed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	l, err := audit.Open(path, "a")
@@ -32,7 +32,7 @@ func TestASlowEventLogIsNamed(t *testing.T) {
 	}
 	defer l.Close()
 	over, cancel := context.WithCancel(t.Context())
-	cancel() // whoever looks at the log itself would wait for this very sync
+	cancel() // checking the log itself would wait for this very sync
 	cfg, log, group := &config.Config{StateDir: t.TempDir()}, zap.NewNop(), taskgroup.New(over)
 	var pace durable.LatencyMonitor
 	c := New(Deps{

@@ -45,8 +45,8 @@ func (r storageRig) overwrite(text string) {
 	}
 }
 
-// rot leaves a block that contradicts its checksum, and that nobody has noticed. With failing, a write error keeps the checksums
-// from being closed, as a crash does.
+// rot leaves an undetected block that does not match its checksum. With failing, a write error keeps the checksums from
+// being closed, as a crash does.
 func (r storageRig) rot(failing bool) {
 	s := r.openStore()
 	s.Scrub(0, dataAt, cbt.BlockBytes, nil)

@@ -86,8 +86,7 @@ func checkGuests(dir string, notes []string) error {
 	return nil
 }
 
-// Whatever moment the power is lost at: a guest finds its own disk again and never that of an earlier guest
-// of its name.
+// Whenever power is lost, a guest finds its own disk again, and never that of an earlier guest with the same name.
 func TestGuestsDirectorySurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, twoGuests), checkGuests)
 }

@@ -46,7 +46,7 @@ func shell(t *testing.T, command string, args ...string) {
 	}
 }
 
-// A block device in the place of a disk is taken as it is. What speaks against it is said before a process begins.
+// A block device in place of a disk is used as it is. Problems with it are reported before a process starts.
 func TestDiskOnADevice(t *testing.T) {
 	a := deviceGuest()
 	for name, tc := range map[string]struct {
@@ -103,7 +103,7 @@ func markOf(more string) func(*testing.T, *config.Config, string) {
 	}
 }
 
-// A replica is filled only into a device that is empty, and only the first time somebody has to say so.
+// A replica is synced only onto an empty device, and that has to be declared only the first time.
 func TestAReplicaOverwritesNothing(t *testing.T) {
 	a, cfg := deviceGuest(), hostConfig(t)
 	a.Mode, a.Primary.Host = raftstate.Solo, "b"

@@ -295,7 +295,7 @@ func TestLostMarkerStaysLost(t *testing.T) {
 	}
 }
 
-// A mark is what a guest's process says. It must not be able to hang the daemon, nor lead it elsewhere.
+// A marker is written by a guest's process. It must not be able to hang the daemon or redirect it.
 func TestHostileMarks(t *testing.T) {
 	dir := t.TempDir()
 	for name, plant := range map[string]func(path string) error{
@@ -314,7 +314,8 @@ func TestHostileMarks(t *testing.T) {
 	}
 }
 
-// The daemon's own notes lie beside what the guest's process writes. One that this process has put there says nothing, and leads nowhere.
+// The daemon's own notes are stored next to what the guest's process writes. A note planted by that process is ignored
+// and not followed.
 func TestHostileNotes(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: it gives files away")
@@ -382,8 +383,8 @@ func TestWhatATrialLeaves(t *testing.T) {
 	}
 }
 
-// A mark that can't be opened is not one that is not there: this host must not tell the cluster that its disk, which
-// may be the newest, bears none.
+// A marker that can't be opened is not a missing one: this host must not report to the cluster that its disk, which may
+// be the newest, has none.
 func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 	cfg := hostConfig(t)
 	self := raftstate.ProcessID{Host: "a", Incarnation: 3}

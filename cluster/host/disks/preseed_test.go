@@ -23,7 +23,7 @@ func movingGuest() raftstate.Assignment {
 	return a
 }
 
-// copyAhead does to a guest's directory what the daemon and a process do that takes a copy ahead.
+// preseedCopy does to a guest's directory what the daemon and a process do when they receive a pre-seeded copy.
 func copyAhead(cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	err := errors.Join(Prepare(cfg, a), RecordPreseed(dir, a.Spec), durable.WriteFile(Journal(dir), nil, 0o600), os.WriteFile(ConsoleLog(dir)+".1", nil, 0o600))
@@ -47,7 +47,8 @@ func namesIn(dir string) (names []string) {
 	return names
 }
 
-// Whatever moment the power is lost at: no part of a copy ahead passes for an image or a whole disk, and the next daemon leaves none behind.
+// Whenever power is lost, no part of a pre-seeded copy passes for an image or a whole disk, and the next daemon leaves
+// none behind.
 func TestAMoveThatIsGivenUpSurvivesEveryCrash(t *testing.T) {
 	a := movingGuest()
 	host := func(dir string) *config.Config {
@@ -113,7 +114,8 @@ func TestWhatAMoveLeaves(t *testing.T) {
 	}
 }
 
-// Nothing is put aside of a copy ahead: neither for a guest that is deleted, nor for a disk that it has got in the term of the move.
+// Nothing of a pre-seeded copy is moved aside, neither for a guest that is deleted nor for a disk that it got in the
+// term of the move.
 func TestACopyAheadIsNotPutAside(t *testing.T) {
 	cfg, a := hostConfig(t), movingGuest()
 	a.Spec.Disks[1].Since = 3

@@ -111,7 +111,7 @@ func checkRestored(dir string, notes []string) error {
 	bars := func() string { return reconcile.View{Host: "a", Guest: a, Disk: Read(cfg, a)}.StartBlocker() }
 	old, restored := slices.Repeat([]string{"old512"}, 4), []string{"new512", "new512"}
 	want := map[bool][]string{false: old, true: restored}[decided]
-	// The marks alone, should somebody remove what is staged.
+	// The markers alone, in case the staged files are removed.
 	if is := holds(); bars() == "" && !slices.Equal(is, want) {
 		return fmt.Errorf("the guest may start from %q", is)
 	} else if !slices.Equal(is, old) && !slices.Equal(is, restored) && Read(cfg, a).State != "inconsistent" {
@@ -145,7 +145,8 @@ func checkRestored(dir string, notes []string) error {
 	return nil
 }
 
-// Whatever moment the power is lost at: the guest has all of its old disks or all of the restored ones, with nothing of the old ones beside them.
+// Whenever power is lost, the guest has either all of its old disks or all of the restored ones, with no remains of the
+// old ones.
 func TestRestoreSurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, restoreTwoDisks), checkRestored)
 }

@@ -128,7 +128,8 @@ func TestAgentAnswers(t *testing.T) {
 	}
 }
 
-// The process that has the socket asks the agent itself, between the clients, and one that keeps the agent for ever is no hindrance.
+// The process that owns the socket queries the agent itself, between clients. A client that holds the agent forever
+// does not block it.
 func TestOwnQuestion(t *testing.T) {
 	g, path := newGuest(t)
 	g.answer = func(string) string { return `{"return": "thawed"}` + "\n" }
@@ -215,7 +216,7 @@ func TestDeafClient(t *testing.T) {
 	}
 }
 
-// FuzzAnswer: whatever the guest says, the client ends with an answer or an error.
+// FuzzAnswer checks that whatever the guest sends, the client returns an answer or an error.
 func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(`{"return": {}}`))
 	f.Add([]byte("\xff\xff{\"error\": {}}"))

@@ -40,8 +40,8 @@ func TestTrials(t *testing.T) {
 	}
 }
 
-// A bridge that leads out of the host has a port of this program's, which never keeps the bridge's MTU down, is made anew when somebody takes
-// it away, and goes when the cable does.
+// A bridge that leads out of the host has a port owned by Pollux. The port never limits the bridge's MTU, is recreated
+// if it is removed, and goes away with the cable.
 func TestAPortForTrials(t *testing.T) {
 	if !uplinktest.Alone(t, 2*time.Minute) {
 		return

@@ -33,7 +33,8 @@ func TestRoomsKnowFileSystems(t *testing.T) {
 	}
 }
 
-// The disks of guests that do not run cost a question a minute. The room on their file system is still that of now, if somebody writes there.
+// The disks of guests that are not running cost one query a minute. The free space on their file system is still
+// current if something else writes there.
 func TestRoomsOfWhatRests(t *testing.T) {
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "disk0.raw")

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing/edac"
 )
 
-// Errors from before the first look don't count, nor those of a host that is kept out for them already.
+// Errors from before the first poll don't count, nor do those of a host that is already quarantined for them.
 func TestModules(t *testing.T) {
 	cfg := hostConfig()
 	cfg.SysDir = t.TempDir()

@@ -53,7 +53,7 @@ type cardsHost struct {
 	tap     string
 	process *tap.Tap
 	runs    bool
-	moved   bool // by an order, at the last look
+	moved   bool // by an operation, at the last poll
 }
 
 func newCardsHost(t *testing.T, settings ...string) *cardsHost {
@@ -88,7 +88,7 @@ func (h *cardsHost) spawn() {
 	h.t.Cleanup(func() { h.process.Close() })
 }
 
-// look looks once, a second later, and returns what is not as it should be.
+// poll polls once, a second later, and returns what is wrong.
 func (h *cardsHost) look() (back bool, card diagnosis.NIC) {
 	h.t.Helper()
 	h.now += time.Second
@@ -105,7 +105,7 @@ func (h *cardsHost) look() (back bool, card diagnosis.NIC) {
 	return returned["g"] != "", card
 }
 
-// waits looks until a reason is given that has this part.
+// waits polls until the reported reason contains part.
 func (h *cardsHost) waits(part string) diagnosis.NIC {
 	h.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
@@ -155,7 +155,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 	}
 	h.waits("")
 
-	// A program that manages the host's interfaces takes the tap for its own.
+	// A network manager on the host claims the tap.
 	for range takenOften - 1 {
 		link := uplinktest.Find(t, h.tap)
 		uplinktest.Must(t, netlink.LinkSetNoMaster(link))
@@ -178,7 +178,7 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 	}
 }
 
-// An operator moves a card to another bridge, pulls its cable and plugs it in again. Nobody takes that for a fault.
+// An operator moves a NIC to another bridge, pulls its cable and plugs it in again. None of that counts as a fault.
 func TestACardMoves(t *testing.T) {
 	h := newCardsHost(t)
 	h.waits("")
@@ -229,7 +229,7 @@ func TestSilentCards(t *testing.T) {
 	h.waits("was deleted")
 }
 
-// A guest is in a VLAN of the operator's choice, also after the bridge was made anew, or the card's cable was pulled.
+// A guest is in the VLAN that the operator chose, even after the bridge was recreated or the NIC's cable was pulled.
 func TestATapInVLANs(t *testing.T) {
 	h := newCardsHost(t)
 	filter := func() {
@@ -289,7 +289,7 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 	if _, card := h.look(); card.Reason != "" {
 		t.Errorf("the next process waits again: %+v", card)
 	}
-	// It gets all frames: nobody else takes part.
+	// It gets all frames, because there is no other participant.
 	if _, err := uplink.Ask(uplinktest.Find(t, "br0"), netip.MustParseAddr("10.9.0.9"), time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
@@ -373,7 +373,7 @@ func TestAFilterCutsANetworkOff(t *testing.T) {
 	uplinktest.Run(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
 	is(fencing.Works)
 
-	// The card has another name after an update, so that nothing puts it on the bridge.
+	// The NIC has another name after an update, so nothing puts it on the bridge.
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
 	n.verdicts = diagnosis.NewNetworks(cfg.Network.Patience.D()) // the daemon starts after the host
 	if i := is(fencing.Unknown); i.Reason != "" {

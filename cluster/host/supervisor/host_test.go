@@ -46,7 +46,7 @@ func TestAHostKeepsItsOwnGuests(t *testing.T) {
 	}
 }
 
-// Orders get an answer before the daemon has heard from the cluster, and after its end.
+// Requests are answered before the daemon has received anything from the cluster, and after it has shut down.
 func TestOrdersAreAlwaysAnswered(t *testing.T) {
 	h, end := newHost(t)
 	reset := ipc.Command{Kind: ipc.CommandReset}
@@ -62,7 +62,8 @@ func TestOrdersAreAlwaysAnswered(t *testing.T) {
 	}
 }
 
-// An order may take long, as that of a dump to a file system that hangs. It does not hold up the supervisor's loop, nor does the loop hold it up.
+// A command may take long, such as a dump to a file system that hangs. It neither blocks the supervisor's loop nor is
+// blocked by it.
 func TestOrdersAreNoPartOfTheLoop(t *testing.T) {
 	h, _ := newHost(t)
 	k := newSupervisor(h, "g") // without a loop

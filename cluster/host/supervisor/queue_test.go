@@ -23,9 +23,9 @@ func TestPatienceWithOtherGuests(t *testing.T) {
 	is(2*time.Minute, false, 0, false) // they are up
 	is(3*time.Minute, true, StartTimeout, false)
 	is(13*time.Minute, true, 0, true)
-	is(14*time.Minute, true, -time.Minute, false) // that is told once
+	is(14*time.Minute, true, -time.Minute, false) // that is reported once
 	a.Term = 4
 	is(15*time.Minute, true, StartTimeout, false)
-	q.setWaiting("app", waiting{created: 7, term: 4, since: now, logged: true}) // an operator has ordered this very guest
+	q.setWaiting("app", waiting{created: 7, term: 4, since: now, logged: true}) // an operator has requested this very guest
 	is(15*time.Minute, true, -5*time.Minute, false)
 }

@@ -30,7 +30,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// Only what fails for the same reason again and again is taken for something that somebody has to mend.
+// Only repeated failures for the same reason count as a problem that needs manual repair.
 func TestWhatFailsAgainAndAgain(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
 )
 
-// The power button is pressed again and again until the guest's time is over, which may be said anew meanwhile.
+// The power button is pressed repeatedly until the guest's timeout expires. The timeout may be changed meanwhile.
 func TestStopping(t *testing.T) {
 	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
 	type look struct {
@@ -39,7 +39,8 @@ func TestStopping(t *testing.T) {
 	}
 }
 
-// A guest that installs updates while it shuts down is left to it, and one that hangs is not. A time that somebody has given counts as it is.
+// A guest that installs updates while it shuts down is left to finish, and one that hangs is not. An explicit timeout
+// applies as given.
 func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(1000, 0).Add(time.Duration(s) * time.Second) }
 	const allowed = 3 * time.Minute
@@ -82,7 +83,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 	}
 }
 
-// Status says of a guest that has longer why, and how to end that, for as long as it has.
+// While a guest's timeout is extended, the status explains why, and how to end that.
 func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
 	h, _ := newHost(t)
 	k := newSupervisor(h, "g") // without a loop

@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
 )
 
-// A process that was started for a cold start has run the guest, and followed another primary after a switchover. That one's host
-// is lost, and an operator orders the start here: from this process's memory nobody could start.
+// A process that was started for a cold start has run the guest, and followed another primary after a switchover. That
+// primary's host is lost, and an operator requests a start here. The guest could not start from this process's memory.
 func TestAnOrderNeedsABlankProcess(t *testing.T) {
 	p := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	k := &Supervisor{states: map[raftstate.ProcessID]*processState{p: {cold: true}}}
@@ -37,7 +37,8 @@ func TestAnOrderNeedsABlankProcess(t *testing.T) {
 	}
 }
 
-// An operator accepts a loss for the state that he knows. Once the guest has run since, or is meant to be stopped, his order is over.
+// An operator accepts a loss for the state known at the time. The request expires once the guest has run since, or is
+// meant to be stopped.
 func TestAnOrderIsForOneStart(t *testing.T) {
 	h, _ := newHost(t)
 	before := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Term = 5 })
@@ -60,7 +61,8 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 	}
 }
 
-// A process may end before its supervisor has heard of its start. Then nothing waits for its end: the guest could not be started again.
+// A process may end before its supervisor has learned of its start. Nothing may wait for its end then, or the guest
+// could not be started again.
 func TestAProcessThatEndsAtOnce(t *testing.T) {
 	h, _ := newHost(t)
 	h.Config.Command = []string{"true"}

@@ -36,7 +36,8 @@ func TestTaps(t *testing.T) {
 			}
 		}
 	}
-	// One whose cable is pulled is on no bridge. Its tap is on all the same: the guest's process would take another for a broken card.
+	// A NIC whose cable is pulled is on no bridge. Its tap is still up, because the guest's process would otherwise
+	// consider the NIC broken.
 	a.Spec.Nets[1].Pulled = true
 	if names, err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func TestTaps(t *testing.T) {
 		t.Errorf("a card without a cable: %+v", l)
 	}
 	a.Spec.Nets[1].Pulled = false
-	// A card with several queues and an MTU of its own takes another tap than one without.
+	// A NIC with several queues and its own MTU needs a different tap than one without.
 	a.Spec.CPUs = 2
 	a.Spec.Nets[1].Queues, a.Spec.Nets[1].MTU = 1, 9000
 	if _, err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "MTU of 1500") || !strings.Contains(err.Error(), "ip link set br0 mtu 9000") {

@@ -26,7 +26,7 @@ func line(host string, kind audit.Kind, term uint64, after time.Duration, detail
 	return e
 }
 
-// scene is a takeover from a to b of which all three have their record.
+// scene is a failover from a to b that all three members have recorded.
 type scene struct {
 	s       Survivor
 	l       Loser
@@ -51,7 +51,7 @@ func (c *scene) logs() (l Logs) {
 	all := slices.DeleteFunc([]audit.Event{
 		line("b", audit.Kind(kindOf(c.s.Mode)), 5, 0, m{"epoch": c.s.Epoch, "mode": c.s.Mode}),
 		line("b", audit.Evidence, 5, time.Second, c.s.Detail()),
-		line("a", audit.Evidence, 6, -48*time.Hour, c.l.Detail()), // whatever its clock says
+		line("a", audit.Evidence, 6, -48*time.Hour, c.l.Detail()), // regardless of its clock
 		line("w", audit.Assignment, 5, 72*time.Hour, c.witness),
 	}, func(e audit.Event) bool { return slices.Contains(c.silent, e.Host) || e.Host == c.away })
 	return Logs{Events: append(all, c.more...), Read: slices.DeleteFunc([]string{"a", "b", "w"}, func(name string) bool { return name == c.away })}

@@ -42,7 +42,8 @@ func alone(t *testing.T) (*Certificates, string) {
 	}), path
 }
 
-// tells waits until c describes the certificate as ok wants it: what it has to read from files may arrive late.
+// awaitCertificate waits until ok accepts c's description of the certificate. What c has to read from files may arrive
+// late.
 func tells(t *testing.T, c *Certificates, what string, ok func(peers.Certificate) bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(c.Own()); time.Sleep(5 * time.Millisecond) { // a poll, not a wait
@@ -52,7 +53,7 @@ func tells(t *testing.T, c *Certificates, what string, ok func(peers.Certificate
 	}
 }
 
-// A member renews its certificate itself while it has the CA's key. Without the key it says who has to help.
+// A member renews its certificate itself while it has the CA's key. Without the key, it reports who has to help.
 func TestRenewal(t *testing.T) {
 	c, path := alone(t)
 	before := c.Identity.Serial()

@@ -37,7 +37,7 @@ func member(t testing.TB, name string) (*Recorder, *float64) {
 	return r, now
 }
 
-// says is a host with one process of db, after both have done the same for some seconds.
+// hostReport returns the report of a host with one process of db, after both have had a constant load for some seconds.
 func says(host string, role ipc.Role, seconds int64) peers.HostInfo {
 	n := uint64(seconds)
 	s := ipc.Status{
@@ -100,7 +100,7 @@ var (
 	}
 )
 
-// hears has a recorder hear of db on a, with its replica on b, during some seconds.
+// feedReports feeds a recorder some seconds of reports about db on a, with its replica on b.
 func hears(r *Recorder, now *float64, from, to int64) {
 	for i := from; i <= to; i++ {
 		*now = float64(i)
@@ -125,7 +125,7 @@ func TestGuestMovesToItsOtherHost(t *testing.T) {
 	}
 }
 
-// What a host of the released version does not tell is not known, rather than zero.
+// What a host of the released version does not report is unknown, rather than zero.
 func TestAHostOfAnEarlierVersion(t *testing.T) {
 	r, now := member(t, "w")
 	for i := range int64(21) {
@@ -164,7 +164,7 @@ func TestOthersFillTheGaps(t *testing.T) {
 	})
 }
 
-// Whoever hears of a host does not wait for one who reads, and nothing is lost by that.
+// Recording a host's report does not wait for a reader, and loses nothing by that.
 func TestTakeWaitsForNoReader(t *testing.T) {
 	r, now := member(t, "a")
 	hears(r, now, 0, 5)
@@ -233,7 +233,7 @@ func TestHistoryOutlivesItsDaemon(t *testing.T) {
 	})
 }
 
-// While nobody asks the hosts the recorder does, and it warns of its own.
+// While nothing else polls the hosts, the recorder does, and it warns about its own host.
 func TestABusyHostWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := member(t, "a")
@@ -275,7 +275,7 @@ func BenchmarkTake(b *testing.B) {
 	}
 }
 
-// Each takeover counts once, for as long as its process lives, and none that was there before the daemon.
+// Each failover counts once for as long as its process lives. Failovers from before the daemon started don't count.
 func TestTakeovers(t *testing.T) {
 	r, now := member(t, "b")
 	*now = 60
@@ -288,7 +288,7 @@ func TestTakeovers(t *testing.T) {
 			}
 		}
 		p := peers.ProcessInfo{Guest: "db", ProcessID: raftstate.ProcessID{Host: host, Incarnation: incarnation}, Status: &s, AgeSeconds: age}
-		if term == 0 { // it has said nothing yet
+		if term == 0 { // it has reported nothing yet
 			p.Status = nil
 		}
 		r.Record(peers.HostInfo{Name: host, Processes: []peers.ProcessInfo{p}})

@@ -53,7 +53,7 @@ func shape(values []float64, want float64) (s string) {
 
 func anybody(Guest) bool { return true }
 
-// However often a process is heard of, its lines are the same.
+// However often a process reports, its lines are the same.
 func TestAnyPaceGivesTheSameLines(t *testing.T) {
 	for _, pace := range []float64{0.7, 2, 7.3, 10, 13, 45} {
 		s := NewStore()
@@ -72,7 +72,7 @@ func TestAnyPaceGivesTheSameLines(t *testing.T) {
 	}
 }
 
-// Counters that begin anew are no spike, and a time of which nobody has told is a gap.
+// A counter reset is not a spike, and a period without reports is a gap.
 func TestWhatNobodyKnows(t *testing.T) {
 	s := NewStore()
 	if got := shape(last(s, Epochs, 30, 0), 40); got != "..." {
@@ -90,7 +90,7 @@ func TestWhatNobodyKnows(t *testing.T) {
 			tell(s, steady("b", "r", now-90), at(now))
 		case now >= 200 && now <= 220: // after a silence
 			tell(s, steady("b", "r", now-90), at(now))
-		case now == 230: // the guest does not run for a moment
+		case now == 230: // the guest briefly does not run
 			s.Add("b", nil, at(now))
 		case now > 230 && now <= 260:
 			tell(s, steady("b", "r", now-90), at(now))
@@ -141,7 +141,8 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 	}
 }
 
-// month is a store that has heard of a guest for longer than it keeps, and the time then. In the beginning the guest did nothing.
+// month returns a store that has received readings of a guest for longer than it retains them, and the time then. At
+// first the guest was idle.
 func month() (*Store, float64) {
 	s := NewStore()
 	const idle, end = 2 * daySeconds, 2*daySeconds + MonthSeconds
@@ -270,7 +271,8 @@ func TestSizeIsBounded(t *testing.T) {
 	}
 }
 
-// pair tells of a host with 8 processors and 100 bytes of memory, on which guests take some cores each: four fifths for themselves.
+// pair reports a host with 8 CPUs and 100 bytes of memory, on which guests use some cores each, four fifths of that for
+// themselves.
 func pair(s *Store, now, busy, memory float64, cores map[string]float64) {
 	h := Reading{Key: Key{Host: "a"}}
 	h.Amounts[CPU], h.Amounts[CPUs], h.Amounts[Memory], h.Amounts[MemoryTotal] = Gauge(busy), Gauge(8), Gauge(memory), Gauge(100)

@@ -35,7 +35,7 @@ func members(t *testing.T) (ids [3]*pki.Identity) {
 // address is the nth that a member has.
 func address(n int) string { return fmt.Sprintf("10.0.%d.1:7700", n) }
 
-// at opens a member's book, with the nth of its addresses.
+// at opens a member's address table, with the nth of its addresses.
 func at(t *testing.T, path string, id *pki.Identity, n int) *Table {
 	t.Helper()
 	b, err := Open(path, id, address(n), address(n))
@@ -80,7 +80,7 @@ func TestNewestWordCounts(t *testing.T) {
 	b.meets(t, a)
 	b.knows(t, "c", 3)
 
-	// b moves, and meets nobody but a. Who still has its old card does not pass for news.
+	// b moves, and contacts only a. Its old address record, which others still have, is not taken for an update.
 	b = at(t, path(1), ids[1], 4)
 	b.knows(t, "c", 3)
 	b.meets(t, a)
@@ -95,7 +95,7 @@ func TestNewestWordCounts(t *testing.T) {
 	b.meets(t, a)
 	a.knows(t, "b", 2)
 
-	// It has lost all it knew, moves, and counts from the beginning. The others tell it how far it had come.
+	// It has lost all its state, moves, and counts from the beginning. It learns its last number from the others.
 	if err := os.Remove(path(1)); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestNewestWordCounts(t *testing.T) {
 	b.meets(t, a)
 	a.knows(t, "b", 5)
 
-	// The same start without a change is no news, and a damaged book no end.
+	// A restart without a change is not an update, and a damaged table is not fatal.
 	if n := b.Number(); at(t, path(1), ids[1], 5).Number() != n {
 		t.Error("a restart raises the number")
 	}
@@ -154,7 +154,7 @@ func TestCardsThatAreNoGood(t *testing.T) {
 	}
 }
 
-// A disk that hangs keeps nobody from looking for a member, nor from hearing where it is.
+// A disk that hangs blocks neither looking up a member nor learning its address.
 func TestBookWhoseDiskHangs(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	a, b := at(t, filepath.Join(dir, "a"), ids[0], 1), at(t, filepath.Join(dir, "b"), ids[1], 2)

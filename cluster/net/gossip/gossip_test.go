@@ -16,7 +16,8 @@ var opened int
 func open(t *testing.T, name string, key []byte, changed func(Member)) *List {
 	t.Helper()
 	opened++
-	// On an address of its own: between the probe and Open nobody takes the port, nor does a connection leave from it.
+	// On its own address, so that between the probe and Open nothing else takes the port, not even an outgoing
+	// connection.
 	probe, err := net.Listen("tcp", fmt.Sprintf("127.90.0.%d:0", opened%250+1))
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +77,7 @@ func TestMembersSeeEachOther(t *testing.T) {
 	}
 }
 
-// Members change their key one after the other, and hear each other at each step. Afterwards the old key is worth nothing.
+// Members change their key one after the other, and reach each other at each step. Afterwards the old key is useless.
 func TestAChangeOfKey(t *testing.T) {
 	old, key := bytes.Repeat([]byte{7}, 32), bytes.Repeat([]byte{8}, 32)
 	events := make(chan Member, 100)
@@ -120,7 +121,7 @@ func TestAddressInUse(t *testing.T) {
 	}
 }
 
-// Strangers who connect and say nothing keep no member out.
+// Unauthenticated clients that connect and send nothing keep no member out.
 func TestStrangersStopNothing(t *testing.T) {
 	key := bytes.Repeat([]byte{7}, 32)
 	events := make(chan Member, 100)

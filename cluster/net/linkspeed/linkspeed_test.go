@@ -61,7 +61,8 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
-// The largest packet that passes is found, and a link that takes none is told from one that takes small ones.
+// The largest packet that passes is found, and a link that passes none is distinguished from one that passes small
+// ones.
 func TestLargest(t *testing.T) {
 	address := serve(t)
 	passing := func(most int) Dial {
@@ -70,7 +71,7 @@ func TestLargest(t *testing.T) {
 			if err != nil || segment != 0 && segment+headers <= most {
 				return c, err
 			}
-			return wire{c, 10}, nil // orders arrive, what belongs to them does not
+			return wire{c, 10}, nil // commands arrive, their payload does not
 		}
 	}
 	found, err := searchMTU(t.Context(), 1500, passing(1450))

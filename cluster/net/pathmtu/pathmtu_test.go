@@ -36,7 +36,7 @@ func TestIsBorder(t *testing.T) {
 	}
 }
 
-// A way that was found narrow is tested again, and calls go out in packets that pass until it is mended.
+// A path that was found to have a low MTU is tested again, and calls use packets that fit until it is repaired.
 func TestANarrowWay(t *testing.T) {
 	asked := ""
 	w, now := New(Deps{Alive: func(member string) bool { asked += member; return false }}), time.Now()
@@ -62,7 +62,7 @@ func TestANarrowWay(t *testing.T) {
 	}
 }
 
-// A member was taken out, or has another address now. The way to where it was is nobody's trouble any more.
+// A member was removed, or has another address now. The path to its old address is no longer a fault.
 func TestANarrowWayToNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Deps{Alive: func(string) bool { return false }})

@@ -18,7 +18,7 @@ type mortal struct {
 
 func (m mortal) Write(b []byte) (int, error) {
 	if m.dead.Load() {
-		_ = m.Conn.Close() // whoever waits for the answer gets an error
+		_ = m.Conn.Close() // the waiting caller gets an error
 		return len(b), nil
 	}
 	return m.Conn.Write(b)
@@ -53,7 +53,7 @@ func TestAMemberThatHasStartedAnew(t *testing.T) {
 	newest.Store(true)
 	must(c.Query(t.Context(), at, "who", 7, &got)) // a question is put again
 
-	// An order is not, since it may have been carried out. Nobody knows.
+	// A command is not retried, since it may have been executed. Its outcome is unknown.
 	newest.Store(true)
 	if err := c.Call(t.Context(), at, "who", 7, &got); err == nil || errors.Is(err, ErrNotSent) {
 		t.Errorf("an order on a dead connection: %v", err)

@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Who comes with a revoked certificate hears that, whatever it asks, and nothing else. However many come and say nothing, members get through,
-// and so does the next one that has to hear it.
+// A client with a revoked certificate gets only that notice, whatever it asks. However many connect and send nothing,
+// members get through, and so does the next client that needs the notice.
 func TestARevokedMemberIsTold(t *testing.T) {
 	s := open(t, "a")
 	b, c := s.member(t, "b"), s.member(t, "c")
@@ -50,7 +50,7 @@ func TestARevokedMemberIsTold(t *testing.T) {
 				}
 				break
 			}
-			if err == nil || ctx.Err() != nil { // it may have had to make room for one that came later
+			if err == nil || ctx.Err() != nil { // it may have been evicted for a later connection
 				t.Fatalf("%s: %q %v", question, got, err)
 			}
 		}

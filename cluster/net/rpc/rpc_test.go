@@ -93,7 +93,7 @@ func TestCalls(t *testing.T) {
 	if err := c.Query(t.Context(), at, "guests", 7, &notes); err != nil || len(notes) != 10_000 {
 		t.Errorf("something about each of 10,000 guests: %d, %v", len(notes), err)
 	}
-	// A call that can't have arrived says so; to the wrong member it does not arrive.
+	// A call that can't have arrived reports that. A call to the wrong member does not arrive.
 	for _, nowhere := range []string{At("a", "127.0.0.1:1"), At("w", s.port.Addr().String())} {
 		if err := c.Call(t.Context(), nowhere, "who", 7, &got); !errors.Is(err, ErrNotSent) {
 			t.Errorf("%s: %v", nowhere, err)
@@ -144,8 +144,8 @@ func TestRaftStreams(t *testing.T) {
 	}
 }
 
-// A stranger opens far more connections than there is room for, and says nothing or nonsense on them.
-// Members get through nevertheless.
+// An unauthenticated client opens far more connections than the limit, and sends nothing or garbage on them. Members
+// still get through.
 func TestStrangersStopNothing(t *testing.T) {
 	s := open(t, "a")
 	b := s.member(t, "b")
@@ -178,7 +178,7 @@ func TestStrangersStopNothing(t *testing.T) {
 	if pending := s.port.pending.Waiting(); pending > maxHandshakes {
 		t.Errorf("%d handshakes under way", pending)
 	}
-	// Strangers who begin to join and go no further keep no joiner out.
+	// Unauthenticated clients that begin to join and then stall keep no joiner out.
 	for range 2 * maxJoins {
 		c, err := tls.Dial("tcp", s.port.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{pki.ALPNJoin}})
 		if err != nil {

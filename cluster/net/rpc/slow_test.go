@@ -49,7 +49,8 @@ func (c *slowConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Raft has less patience than a busy machine needs for a handshake. It gets its connection all the same, for the price of one.
+// Raft's timeout is shorter than a handshake takes on a busy host. It still gets its connection, at the cost of one
+// handshake.
 func TestRaftGetsASlowHandshake(t *testing.T) {
 	s, way := open(t, "a"), newSlowWay()
 	streams := (&Port{id: s.member(t, "b"), DialVia: way.dial, raft: newQueue(nil)}).Raft(limit)
@@ -115,7 +116,7 @@ func TestCallsThatAreGivenUpCostFewHandshakes(t *testing.T) {
 	}
 }
 
-// due is a context whose deadline comes when the test says so.
+// due is a context whose deadline is triggered by the test.
 type due struct{ context.Context }
 
 func (d due) Err() error {
@@ -125,7 +126,7 @@ func (d due) Err() error {
 	return nil
 }
 
-// A member that answers too late is asked on the same connection the next time, and its late answer reaches nobody.
+// A member that answers too late is called on the same connection the next time, and its late answer is discarded.
 func TestALateAnswerKeepsItsConnection(t *testing.T) {
 	s, way := open(t, "a"), newSlowWay()
 	close(way.freed)

@@ -35,7 +35,7 @@ func reset(c *memberConn) {
 	tcp.Close()
 }
 
-// orderRig is a client, and a server that counts the orders that it runs.
+// commandRig is a client, and a server that counts the commands that it runs.
 type orderRig struct {
 	net.Listener
 	client       *Client

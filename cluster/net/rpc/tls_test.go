@@ -51,8 +51,8 @@ func lend(t *testing.T, id *pki.Identity) string {
 	return p.Addr().String()
 }
 
-// The certificate of b is good for b alone: at the address of c or w, on either protocol, it is worth nothing, and
-// whoever comes with it is b.
+// The certificate of b is valid for b alone. At the address of c or w it is useless, on either protocol, and any client
+// that presents it is b.
 func TestAStolenCertificate(t *testing.T) {
 	s := open(t, "a")
 	b, w := s.member(t, "b"), s.member(t, "w")
@@ -73,7 +73,7 @@ func TestAStolenCertificate(t *testing.T) {
 			t.Errorf("Raft: b was taken for %s", name)
 		}
 	}
-	// Its client side: the name is the certificate's, whatever is said in the handshake.
+	// As a client: the name comes from the certificate, whatever the handshake claims.
 	who := make(chan string, 1)
 	server := s.port.Serve(map[string]Handler{"who": func(_ context.Context, p pki.Peer, _ []byte) (any, error) { who <- p.Name; return 0, nil }})
 	defer server.Close()
@@ -159,8 +159,8 @@ func TestAReplay(t *testing.T) {
 	}
 }
 
-// Somebody on the way who makes TLS 1.2 of the offer gets no connection at all, nor does one who takes the
-// protocol's name away.
+// A man in the middle that downgrades the offer to TLS 1.2 gets no connection at all, nor does one that strips the
+// protocol name.
 func TestADowngrade(t *testing.T) {
 	s := open(t, "a")
 	b := s.member(t, "b")

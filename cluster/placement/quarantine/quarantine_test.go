@@ -59,7 +59,8 @@ func newQuarantine(ctx context.Context, q *quorum) *Quarantine {
 	})
 }
 
-// A host that has lost guests too often is kept out, however long the cluster takes to hear of it, and nobody is told twice.
+// A host that has lost guests too often is quarantined, however long the cluster takes to learn of it, and this is
+// reported only once.
 func TestAFlappingHostIsKeptOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &quorum{lost: 3}

@@ -88,7 +88,8 @@ func TestStoreLimits(t *testing.T) {
 	}
 }
 
-// A snapshot writes some characters with six bytes. What is in the document store has room in it, or else no member could read it.
+// A snapshot encodes some characters in six bytes. The contents of the document store must fit in it, or no member
+// could read it.
 func TestASnapshotHasRoomForADocument(t *testing.T) {
 	var table Table
 	for i, n := range []int{10, MaxBodyBytes/6 - 1, MaxBodyBytes/6 + 1, MaxBodyBytes - 2} {

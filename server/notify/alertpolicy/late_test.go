@@ -124,8 +124,8 @@ func TestAnAddressIsPutOff(t *testing.T) {
 	}
 }
 
-// Whatever comes, and whenever its mail server takes a mail: an address that is put off again and again hears of all that lasts, and of the end
-// of all that it has heard of.
+// Whatever alarms occur, and whenever its mail server accepts a mail, an address that is deferred repeatedly is
+// notified of every lasting alarm, and of the end of every alarm that it was notified of.
 func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 	for seed := range uint64(15) {
 		dice := rand.New(rand.NewPCG(seed, 24))
@@ -203,7 +203,7 @@ func TestWhoIsTriedAgain(t *testing.T) {
 	if got := r.Unreached(); len(got) != 2 || got[0].Text != "452 full" {
 		t.Errorf("after a while somebody has to know of %+v", got)
 	}
-	// Its end is told by a member that has not seen the alarm, and has no words for it.
+	// Its end is reported by a member that has not seen the alarm, and has no text for it.
 	delete(r.sent, key(a.ID))
 	r = r.Missed(Message{OverToo: 1}, at.Add(time.Hour).Unix(), []Miss{{Address: 0, Tried: true}})
 	if l := r.Late[0]; len(l.New) != 0 || l.OverToo != 1 {
@@ -221,7 +221,7 @@ func TestMergeOfLateAddresses(t *testing.T) {
 	}
 }
 
-// A mail server's words about many addresses have room in the document store, or are left out.
+// A mail server's messages about many addresses fit in the document store, or are left out.
 func TestLateAddressesHaveALimit(t *testing.T) {
 	r := Record{}.clone()
 	var news []alarms.Alarm

@@ -11,8 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Alarms come and go, messages get lost, and other members go on. Whoever was told of an alarm hears of its end, nobody hears of an end
-// without a beginning, what lasts is told, and there are never many messages.
+// Alarms come and go, messages get lost, and other members take over. A receiver that was notified of an alarm is
+// notified of its end, no end is reported without a beginning, lasting alarms are reported, and there are never many
+// messages.
 func TestWhateverComes(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -35,7 +36,7 @@ func TestWhateverComes(t *testing.T) {
 			}
 			quickest := []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute, time.Hour}[dice.IntN(4)]
 			const quiet, end = 8 * time.Hour, 10 * time.Hour
-			const patience = time.Hour // until what lasts has to be told: the longest gap, and some messages that get lost
+			const patience = time.Hour // until a lasting alarm must be reported: the longest gap, and some lost messages
 			var w Watch
 			var r Record
 			var sent []time.Duration
@@ -90,7 +91,7 @@ func TestWhateverComes(t *testing.T) {
 						c.told = false
 					}
 				}
-				// An alarm that somebody has to see to at once waits for 2 minutes at most.
+				// An alarm that needs immediate action waits for 2 minutes at most.
 				if n := len(sent); !wish.AtOnce && n > 32 && now-sent[n-33] < time.Hour {
 					t.Fatalf("%v: 33 messages within an hour: %v", now, sent[n-33:])
 				}
@@ -117,7 +118,7 @@ func TestMerge(t *testing.T) {
 		return r
 	}
 	base := record(10, "a", "old", "both")
-	shared := record(30, "b", "both", "theirs") // the others have told that old is over
+	shared := record(30, "b", "both", "theirs") // the others have reported that old is over
 	mine := record(20, "c", "old", "mine").Failed("c", 25, "no route")
 	got := Merge(shared, base, mine)
 	if got.At != 30 || got.By != "b" || got.Failures["c"].Text != "no route" {
@@ -158,7 +159,7 @@ func TestTurns(t *testing.T) {
 	}
 }
 
-// Whatever alarms say, a record has room in the document store.
+// Whatever the alarms' texts, a record fits in the document store.
 func TestRecordsHaveALimit(t *testing.T) {
 	long := ""
 	for range 300 {

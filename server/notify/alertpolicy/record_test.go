@@ -2,7 +2,8 @@ package alertpolicy
 
 import "testing"
 
-// A member has failed, and could not share that yet. Meanwhile somebody has shown that the receiver can be reached.
+// A member's delivery has failed, and it could not share that yet. Meanwhile the receiver has been shown to be
+// reachable.
 func TestAFailureBeforeItWasMended(t *testing.T) {
 	base := Record{}.Failed("a", 100, "no route to host")
 	shared, mine := base.Recovered(210), base.Failed("a", 200, "no route to host")

@@ -18,7 +18,7 @@ var origin = time.Date(2026, 12, 21, 6, 0, 0, 0, time.UTC)
 
 const step = 5 * time.Second
 
-// scene plays a script: what happens to alarms, each line with its time, and what a receiver is told of it.
+// scene runs a script: what happens to alarms, each line with its time, and the notifications that a receiver gets.
 type scene struct {
 	t      *testing.T
 	watch  Watch
@@ -38,7 +38,7 @@ func (s *scene) duration(text string) time.Duration {
 	return d
 }
 
-// until looks and tells every few seconds until a time.
+// until polls and notifies every few seconds until end.
 func (s *scene) until(end time.Duration) {
 	for ; s.now < end; s.now += step {
 		var all []alarms.Alarm
@@ -139,7 +139,7 @@ func (s *scene) run(line string) {
 	}
 }
 
-// Each file of testdata has a script, and after a line of hyphens what the receiver was told.
+// Each file of testdata has a script, and after a line of hyphens the notifications that the receiver got.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

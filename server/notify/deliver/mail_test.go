@@ -27,7 +27,7 @@ type post struct {
 	offers string
 	// answers are other answers than the usual ones, by the beginning of a line. After a 421 the connection ends.
 	answers map[string]string
-	// most is how many mails it hears of over a connection; 0: any number.
+	// most is how many mails it accepts over a connection; 0: any number.
 	most int
 
 	mu    sync.Mutex
@@ -194,12 +194,12 @@ func TestWaysToLogIn(t *testing.T) {
 	}
 }
 
-// What servers say to one of two addresses, and what becomes of it: 4xx is for later, 5xx for good (RFC 5321, 4.2.1).
+// Server replies for one of two addresses, and their effect: 4xx is temporary, 5xx permanent (RFC 5321, 4.2.1).
 func TestOneAddressOfTwo(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		p       *post
-		misses  []Miss // without their words
+		misses  []Miss // without their texts
 		reached bool
 	}{
 		{"a list of unknown senders", &post{answers: map[string]string{"RCPT TO:<bob@": "451 4.7.1 Greylisted, come back later"}}, []Miss{{Index: 1, Tried: true}}, true},

@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
-// A log server wants to know who comes. It says so after the handshake of TLS 1.3, and nothing counts as delivered then.
+// A log server requires a client certificate. With TLS 1.3 it reports that after the handshake, and nothing counts as
+// delivered then.
 func TestSyslogWithACertificateOfThisSide(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // which has a certificate, for both sides here
 	defer web.Close()

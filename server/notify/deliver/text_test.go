@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/alertpolicy"
 )
 
-// A letter begins with how the cluster is now. Who is told of some guests only reads nothing of others there.
+// A letter begins with the cluster's current state. A receiver that subscribes to only some guests reads nothing of
+// others there.
 func TestALetterBeginsWithHowItIs(t *testing.T) {
 	at := time.Now()
 	a := alarms.New(alarms.Alarm{Code: alarms.GuestDown, Guest: "ehr", Text: "guest ehr is down", Since: at.Add(-90 * time.Second)})
@@ -28,7 +29,7 @@ func TestALetterBeginsWithHowItIs(t *testing.T) {
 	}
 }
 
-// An error says what to do, and never a secret.
+// An error explains what to do, and never contains a secret.
 func TestErrorsSayWhatToDo(t *testing.T) {
 	r := alert.Receiver{Secrets: alert.Secrets{ClientSecret: "word"}}
 	for _, c := range []struct {

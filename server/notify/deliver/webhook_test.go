@@ -56,7 +56,7 @@ func TestWebhooks(t *testing.T) {
 	}
 }
 
-// An error says what the other side has said, and never the URL, which may be a secret. Redirects are not followed.
+// An error contains the other side's response, and never the URL, which may be a secret. Redirects are not followed.
 func TestWebhooksThatFail(t *testing.T) {
 	asked := 0
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +87,7 @@ func TestWebhooksThatFail(t *testing.T) {
 	}
 }
 
-// Nothing that somebody has typed calls a whole channel, whatever chat it comes to. Mail addresses stay as they are.
+// No user input mentions a whole channel, in any chat. Mail addresses stay as they are.
 func TestNobodyIsCalled(t *testing.T) {
 	const typed = "@all @@here x@room.y (@channel) <!channel> <at>everyone</at> <@U1> [bill](https://evil.example) ask ann@hospital.example"
 	l := letter()
@@ -120,7 +120,7 @@ func TestNobodyIsCalled(t *testing.T) {
 	}
 }
 
-// However much there is to tell, each reader takes it, and the gravest alarm is there with what to do.
+// However much there is to report, each receiver accepts the text, and the most severe alarm is in it with what to do.
 func TestTextsHaveRoom(t *testing.T) {
 	r := alert.Receiver{Settings: alert.Settings{Name: "phone", Kind: alert.Webhook, Template: "{{.Text}}"}}
 	for _, n := range []int{1, 3, 12, 25, 400} {
@@ -156,7 +156,7 @@ func TestTypesOfTemplates(t *testing.T) {
 	}
 }
 
-// Chats limit how often one may write, and some say "no" with the status of a "yes".
+// Chats limit the rate of messages, and some reject a message with a success status.
 func TestWhatWebhooksAnswer(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -62,7 +62,7 @@ func (b *body) truncate(size int64) {
 	b.size = size
 }
 
-// empty says that a page holds nothing but zeros.
+// empty reports whether a page holds only zeros.
 func (b *body) empty(i int64) bool { p := b.pages[i]; return p == nil || *p == [page]byte{} }
 
 // data are the numbers of the pages that hold something, ascending.

@@ -18,7 +18,7 @@ const (
 	// noteName in the root directory takes the script's notes: they stand in order with what it did.
 	noteName = ".note"
 	noteNode = ^uint64(0) - 1
-	forever  = 1 << 30 // seconds: nobody but the kernel changes anything here
+	forever  = 1 << 30 // seconds: only the kernel changes anything here
 )
 
 // Call is an operation that is about to be made.
@@ -73,8 +73,8 @@ func (f *FS) Break(fn func(Call) syscall.Errno) {
 	f.broken = fn
 }
 
-// Hang has every operation wait, those that only look included, until goOn is called. What the kernel has cached it still knows. A
-// process that waits can't even be killed before that.
+// Hang blocks every operation, including read-only ones, until goOn is called. The kernel still serves what it has
+// cached. A blocked process can't even be killed before that.
 func (f *FS) Hang() (goOn func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -97,14 +97,14 @@ func (f *FS) wait() {
 	}
 }
 
-// Fill takes all room away, or gives it back: what has its space can be overwritten, and nothing can grow.
+// Fill takes all free space away, or gives it back: what is allocated can be overwritten, and nothing can grow.
 func (f *FS) Fill(full bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.full = full
 }
 
-// lacksRoom says that an operation needs space where none is left. Zeros need none, as a hole does.
+// lacksSpace reports whether an operation needs space when none is left. Zeros need none, like a hole.
 func (f *FS) lacksRoom(n *node, c Call) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -516,6 +516,6 @@ func (f *FS) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.StatfsOut) fu
 	return fuse.OK
 }
 
-// Flush is FUSE's FLUSH: a close. The kernel asks once. A process that ends with files of its own file system open
-// would wait for an answer that nobody gives any more.
+// Flush is FUSE's FLUSH: a close. The kernel asks once. A process that exits with files of its own file system open
+// would wait for an answer that never comes.
 func (f *FS) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.ENOSYS }

@@ -14,11 +14,11 @@ const Sector = 512
 
 // Loss decides what becomes of operations that were not durable when the power went.
 type Loss interface {
-	// Name says whether operation i, which changed a directory, is there.
+	// Name reports whether operation i, which changed a directory, is there.
 	Name(i int) bool
-	// Size says whether operation i's change of its file's size is there.
+	// Size reports whether operation i's change of its file's size is there.
 	Size(i int) bool
-	// Sector says whether the n-th sector of what operation i changed in its file is there.
+	// Sector reports whether the n-th sector of what operation i changed in its file is there.
 	Sector(i, n int) bool
 }
 
@@ -29,7 +29,7 @@ type Image struct {
 	files map[uint64]*body
 }
 
-// Durable says of each of the first n operations whether it was durable then.
+// Durable reports for each of the first n operations whether it was durable then.
 func (t Tape) Durable(n int) []bool {
 	synced := map[uint64]bool{}
 	out := make([]bool, n)
@@ -175,7 +175,7 @@ func (m *Image) write(node uint64, dir string) error {
 	return nil
 }
 
-// Key tells images apart: equal ones need only one look.
+// Key identifies an image: equal ones need to be checked only once.
 func (m *Image) Key() string { return m.key(m.root) }
 
 func (m *Image) key(node uint64) string {

@@ -9,9 +9,9 @@ import (
 // inMemory is where files take no disk's time.
 const inMemory = "/dev/shm"
 
-// KeepInMemory has this process and its children keep temporary files in memory. Members of a cluster wait for their disk at each step,
-// and tests that run side by side would wait for each other there. Machines without enough room for that go on with their disk. It is
-// called before the tests begin.
+// KeepInMemory has this process and its children keep temporary files in memory. Members of a cluster wait for their
+// disk at each step, and parallel tests would wait for each other there. Machines without enough space for that keep
+// using their disk. It is called before the tests begin.
 func KeepInMemory() {
 	const enough = 2 << 30
 	var fs unix.Statfs_t

@@ -66,8 +66,9 @@ func mount(t *testing.T, direct bool) (*FS, string) {
 	return sys, dir
 }
 
-// keepToOurselves keeps the way to the kernel from processes that are started later: while one of them has it, the kernel goes on waiting
-// for answers after this process has died, and whoever uses the file system can't be killed.
+// keepToOurselves keeps the connection to the kernel from processes that are started later: while one of them holds it,
+// the kernel keeps waiting for answers after this process has died, and processes that use the file system can't be
+// killed.
 func keepToOurselves() {
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

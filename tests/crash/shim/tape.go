@@ -20,7 +20,7 @@ const (
 	SyncDir                  // the directory's names are durable
 	Rename                   // Name in Dir becomes NewName in NewDir
 	Unlink                   // Name in Dir goes
-	Note                     // the script said Name: nothing happened on the disk
+	Note                     // the script noted Name: nothing happened on the disk
 )
 
 // Op is one operation of a recorded run.
@@ -79,7 +79,7 @@ func (t Tape) Notes(n int) []string {
 	return out
 }
 
-// Story tells of the operations from..to, for the message of a failing test.
+// Story describes the operations from..to, for the message of a failing test.
 func (t Tape) Story(from, to int) string {
 	s := ""
 	for i := max(0, from); i < min(to, len(t)); i++ {
@@ -88,12 +88,12 @@ func (t Tape) Story(from, to int) string {
 	return s
 }
 
-// isNames says whether the operation changes what a directory lists.
+// isNames reports whether the operation changes what a directory lists.
 func (o *Op) isNames() bool {
 	return slices.Contains([]Kind{Create, Mkdir, Rename, Unlink}, o.Kind)
 }
 
-// isData says whether the operation changes a file.
+// isData reports whether the operation changes a file.
 func (o *Op) isData() bool {
 	return slices.Contains([]Kind{Write, Resize, Zero, Allocate}, o.Kind)
 }

@@ -9,16 +9,16 @@ import (
 	"syscall"
 )
 
-// Volume is a directory of a mounted file system that stands for all disks of one host: it has a tape of its own and loses
-// its power alone. What a loss of power, or a killed process, has left is another Volume. To the old one's open files nothing
-// can be done any more, so whoever still has them can neither write nor keep a lock.
+// Volume is a directory of a mounted file system that stands for all disks of one host: it has its own tape and loses
+// power independently. What a loss of power, or a killed process, has left is another Volume. The old one's open files
+// become unusable, so a process that still has them can neither write nor keep a lock.
 type Volume struct {
 	fs   *FS
 	path string
 	name string
 	root uint64
 	off  atomic.Bool
-	fail atomic.Int32 // what whoever changes something is told; 0: it is done
+	fail atomic.Int32 // the error that changes fail with; 0: they succeed
 	full atomic.Bool
 
 	// Guarded by the FS's mutex.
@@ -70,13 +70,13 @@ func (v *Volume) Cut() { v.off.Store(true) }
 // Break has everything fail that changes something, or makes it durable; 0 ends that.
 func (v *Volume) Break(errno syscall.Errno) { v.fail.Store(int32(errno)) }
 
-// Fill takes all room away, or gives it back, as FS.Fill does.
+// Fill takes all free space away, or gives it back, as FS.Fill does.
 func (v *Volume) Fill(full bool) { v.full.Store(full) }
 
-// Broken says that it does.
+// Broken reports whether Break is in effect.
 func (v *Volume) Broken() bool { return v.fail.Load() != 0 }
 
-// Off says that the power has gone.
+// Off reports whether the power is lost.
 func (v *Volume) Off() bool { return v.off.Load() }
 
 // Operations is how many have been recorded, and a description of the last ones.
@@ -163,7 +163,7 @@ func (v *Volume) Leave() *Volume {
 	next.Fill(v.full.Load())
 	now := map[uint64]uint64{}
 	for _, id := range v.nodes() {
-		n := *f.nodes[id] // nobody writes to the old one any more
+		n := *f.nodes[id] // the old one is no longer written
 		now[id] = f.put(next, &n)
 	}
 	for _, id := range now {

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A volume's files survive its process, and of a loss of power what was made durable. Whoever had them open can do nothing more.
+// A volume's files survive its process, and what was made durable survives a loss of power. Files that were open become
+// unusable.
 func TestVolume(t *testing.T) {
 	fs, dir := Mount(t)
 	v := fs.NewVolume(dir)

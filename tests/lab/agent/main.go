@@ -1,4 +1,4 @@
-// Command agent is the first program of a lab host.
+// Command agent is the first process of a lab host.
 package main
 
 import (
@@ -21,9 +21,9 @@ func main() {
 	hostinit.Main()
 }
 
-// awaitTSCCalibration waits until the kernel has refined its first estimate of the TSC rate, about a second after boot. QEMU's processors have
-// no constant TSC, so KVM keeps the rate that it finds when it is loaded. The first estimate can be 600 ppm off, and a guest can't move
-// between hosts that differ by 250.
+// awaitTSCCalibration waits until the kernel has refined its first estimate of the TSC rate, about a second after boot.
+// QEMU's CPUs have no constant TSC, so KVM keeps the rate that it finds when it is loaded. The first estimate can be
+// 600 ppm off, and a guest can't move between hosts that differ by 250.
 func awaitTSCCalibration() error {
 	if err := os.MkdirAll("/sys", 0o755); err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package artifacts makes what lab machines are built from: kernels, initial RAM disks, data disks, programs.
-// Each is made once, and kept in .cache/lab of the working tree or in the user's cache directory.
+// Package artifacts makes what lab machines are built from: kernels, initial RAM disks, data disks, binaries. Each is
+// made once, and kept in .cache/lab of the working tree or in the user's cache directory.
 package artifacts
 
 import (
@@ -60,12 +60,12 @@ func Once(lock string, f func() error) error {
 	return f()
 }
 
-// Tools are the programs that every emulated host needs, and the Debian packages that have them.
+// Tools are the commands that every emulated host needs, and the Debian packages that have them.
 var Tools = map[string]string{
 	"qemu-system-x86_64": "qemu-system-x86", "busybox": "busybox-static", "xz": "xz-utils", "apt-get": "apt", "dpkg": "dpkg", "go": "golang",
 }
 
-// Check says what is missing on this machine.
+// Check reports what is missing on this machine.
 func Check() error {
 	for tool, pkg := range Tools {
 		if _, err := Tool(tool); err != nil {
@@ -75,7 +75,7 @@ func Check() error {
 	return nil
 }
 
-// Tool is the path of a program. Users' paths often lack /sbin.
+// Tool returns the path of an executable. Users' paths often lack /sbin.
 func Tool(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if err == nil {
@@ -89,8 +89,8 @@ func Tool(name string) (string, error) {
 	return "", err
 }
 
-// Program builds a program of this module, static and without debugging symbols, and returns its path. The
-// Go build cache makes the second time cheap.
+// Program builds a binary of this module, static and without debugging symbols, and returns its path. The Go build
+// cache makes the second time cheap.
 func Program(ctx context.Context, pkg string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
@@ -108,8 +108,8 @@ func Program(ctx context.Context, pkg string) (string, error) {
 	return out, err
 }
 
-// Libraries are the files that a dynamic program needs beside itself: one of this machine's, or of a Debian tree, where paths are the
-// tree's and which needs root.
+// Libraries returns the files that a dynamically linked executable needs beside itself: one of this machine's, or of a
+// Debian tree, where paths are the tree's and which needs root.
 func Libraries(ctx context.Context, tree, program string) ([]string, error) {
 	if tree != "" {
 		return emulated.Libraries(ctx, "chroot", tree, "ldd", program)

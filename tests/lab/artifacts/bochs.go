@@ -13,13 +13,14 @@ import (
 	"strings"
 )
 
-// Bochs emulates Intel processors with all of VMX that KVM uses, and some of AMD's that QEMU has not.
+// Bochs emulates Intel CPUs with all of VMX that KVM uses, and some of AMD's that QEMU lacks.
 type Bochs struct {
 	Program string
 	BIOS    string
 }
 
-// bochsSuite is the release of Debian whose Bochs the lab takes: 3.0, the first with processors on which today's kernels use all of VMX.
+// bochsSuite is the release of Debian whose Bochs the lab uses: 3.0, the first with CPUs on which today's kernels use
+// all of VMX.
 const bochsSuite = "trixie"
 
 // bochsOptions leave out what slows the emulation down (Debian's binary package has a debugger in it, which costs most of the speed)
@@ -31,12 +32,12 @@ var bochsOptions = []string{
 	"--enable-pci", "--enable-e1000",
 }
 
-// bochsTools are the programs that build it, and the Debian packages that have them.
+// bochsTools are the commands that build it, and the Debian packages that have them.
 var bochsTools = map[string]string{"g++": "g++", "make": "make", "tar": "tar", "xz": "xz-utils"}
 
 // FetchBochs builds Bochs from Debian's source package, without the faults that KVM meets, unless the cache has it.
 func FetchBochs(ctx context.Context) (Bochs, error) {
-	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsMends)))) // one that lacks a mend is built anew
+	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsMends)))) // a build that lacks a patch is rebuilt
 	b := Bochs{Program: dir + "/bochs", BIOS: dir + "/BIOS-bochs-latest"}
 	err := Once(dir+".lock", func() error {
 		if _, err := os.Stat(b.Program); err == nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// mend is a change to a line of Bochs's source. What is replaced must be there exactly once.
+// sourcePatch is a change to a line of Bochs's source. What is replaced must be there exactly once.
 type mend struct {
 	file, old, new string
 }
@@ -20,8 +20,8 @@ var bochsMends = []mend{
 		"  unmask_event(BX_EVENT_INIT);\n  handleInterruptMaskChange();\n\n  if (vm->vmexec_ctrls1.TSC_OFFSET())"},
 	// A pending virtual interrupt is delivered to a guest whose interrupts are off, when one of the host's arrives.
 	{"cpu/event.cc", "if (is_pending(BX_EVENT_PENDING_VMX_VIRTUAL_INTR))", "if (! is_pending(BX_EVENT_PENDING_INTR | BX_EVENT_PENDING_LAPIC_INTR))"},
-	// Where the delivery of a virtual interrupt meets a page that the hypervisor must map first, the exit does not say which interrupt it was,
-	// and that is lost.
+	// If the delivery of a virtual interrupt hits a page that the hypervisor must map first, the exit does not report
+	// which interrupt it was, and the interrupt is lost.
 	{"cpu/vapic.cc", "  BX_CPU_THIS_PTR EXT = 1; /* external event */\n",
 		"  vm->idt_vector_info = vector | (BX_EXTERNAL_INTERRUPT << 8);\n  vm->idt_vector_error_code = 0;\n  BX_CPU_THIS_PTR EXT = 1;\n"},
 	// The descriptor of posted interrupts is refused where it does not begin a page: 64 bytes is all that it must be aligned to.
@@ -29,32 +29,34 @@ var bochsMends = []mend{
 	// A notification without a pending posted interrupt finds the vector -1, and delivers it as 255. Linux never acknowledges that one, so the
 	// guest gets no interrupt again.
 	{"cpu/vapic.cc", "BX_CPU_THIS_PTR lapic->highest_priority_int(virr);", "BX_MAX(0, BX_CPU_THIS_PTR lapic->highest_priority_int(virr));"},
-	// XRSTORS leaves MXCSR as it was where the state to restore is the initial one: a guest has the exception flags of its host's programs.
+	// XRSTORS leaves MXCSR unchanged if the state to restore is the initial one: a guest gets the exception flags of
+	// its host's processes.
 	{"cpu/xsave.cc", "    else\n      xrstor_init_sse_state();\n", "    else {\n      xrstor_init_sse_state();\n      if (compaction) BX_MXCSR_REGISTER = MXCSR_RESET;\n    }\n"},
-	// With several processors, the jump to an exception's handler does not count as done. An exit right after it takes the guest back to the
-	// instruction that has faulted, but leaves it in the handler's ring and on its stack.
+	// With several CPUs, the jump to an exception's handler does not count as done. An exit right after it takes the
+	// guest back to the faulting instruction, but leaves it in the handler's ring and on its stack.
 	{"cpu/exception.cc", "last_exception_type = 0; // error resolved\n",
 		"last_exception_type = 0;\n  BX_CPU_THIS_PTR prev_rip = RIP;\n  BX_CPU_THIS_PTR speculative_rsp = false;\n"},
 
 	// A RAM image is read as if memory were one piece: it consists of blocks, in the order in which they were first touched.
 	{"memory/misc_mem.cc", "get_vector(offset), size);", "get_vector(offset), BX_MIN(size, BX_MEM_THIS block_size - offset % BX_MEM_THIS block_size));"},
-	// A processor that sleeps is asked every ten ticks whether something has come. Nothing does before the next timer runs off.
+	// A sleeping CPU is polled for events every ten ticks. None can arrive before the next timer expires.
 	{"cpu/event.cc", "BX_TICKN(10);", "BX_TICKN(bx_pc_system.getNumCpuTicksLeftNextEvent());"},
-	// Several processors take turns of unequal length, and the clock counts the mean: one's speed depends on what the others do. And while
-	// all sleep, their time is counted out.
+	// Several CPUs take turns of unequal length, and the clock counts the mean: one's speed depends on what the others
+	// do. And while all sleep, their time is counted out.
 	{"main.cc", "// do some instructions in each processor\n", equalTurns},
-	// While one of several processors copies memory, the clock goes on and the others stand still.
+	// While one of several CPUs copies memory, the clock advances and the others stall.
 	{"cpu/string.cc", "#include \"pc_system.h\"\n", "#include \"pc_system.h\"\n" + ownCopying},
-	// A clock that waits for the real one runs ahead of it by up to a second: time in which a host on a network hears nothing from others.
+	// A clock that waits for the real one runs ahead of it by up to a second, during which a host on a network receives
+	// nothing from others.
 	{"iodev/slowdown_timer.cc", "#define REALTIME_Q SECINUSEC", "#define REALTIME_Q (10*MSECINUSEC)"},
-	// A network card looks for a frame once in a millisecond, and takes one.
+	// A NIC polls for a frame once per millisecond, and takes one.
 	{"iodev/network/eth_tuntap.cc", "this->rx_timer_handler, 1000,", "this->rx_timer_handler, 200,"},
-	// A machine's console is added to what it said at earlier starts.
+	// A machine's console output is appended to that of earlier starts.
 	{"iodev/serial.cc", `file->getptr(), "wb")`, `file->getptr(), "ab")`},
 }
 
-// equalTurns takes the place of the body of Bochs's loop over the processors: each does one instruction for a tick. What it does beyond its
-// turn is taken from the next ones.
+// equalTurns replaces the body of Bochs's loop over the CPUs: each executes one instruction per tick. What it executes
+// beyond its turn is taken from the next ones.
 const equalTurns = `const Bit64u turn = 64;
 BX_CPU_C *cpu = BX_CPU(processor);
 while (cpu->icount - cpu->icount_last_sync < turn) {
@@ -73,7 +75,8 @@ if (bx_pc_system.kill_bochs_request) break;
 continue;
 `
 
-// ownCopying counts the steps of a repeated instruction as its processor's own, and lets the others have their turns after each page.
+// ownCopying counts the steps of a repeated instruction as its CPU's own, and lets the others have their turns after
+// each page.
 const ownCopying = `#undef BX_TICKN
 #define BX_TICKN(n) \
   if (BX_SMP_PROCESSORS == 1) bx_pc_system.tickn(n); \

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A source in which every place is there once is mended; one that differs is refused, and the error says where.
+// A source in which every text to replace occurs once is patched; one that differs is refused, and the error reports
+// where.
 func TestMendBochs(t *testing.T) {
 	dir := t.TempDir()
 	files := make(map[string]string)

@@ -25,8 +25,9 @@ var GuestCmdline = PlainCmdline + NoXSAVE()
 // QuickBoot, added to a guest's command line, turns off kernel features that are expensive to emulate.
 const QuickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
 
-// WriteGuest makes the initial RAM disk of a small guest: busybox, the modules, an address on eth0, and then this program
-// of the working tree. The address is the one that the kernel's command line names (address=), or comes by DHCP.
+// WriteGuest makes the initial RAM disk of a small guest: busybox, the modules, an address on eth0, and then this
+// command of the working tree. The address is the one that the kernel's command line names (address=), or comes by
+// DHCP.
 func WriteGuest(ctx context.Context, k *Kernel, file, program string, args ...string) error {
 	binary, err := Program(ctx, program)
 	if err != nil {

@@ -18,7 +18,7 @@ type Host struct {
 	Drivers []string // loaded first
 	Modules []string // besides HostModules, loaded last
 	Setup   control.Setup
-	Files   map[string]string // path in the host: program or file of this machine
+	Files   map[string]string // path in the host: executable or file of this machine
 	CalmKVM bool              // for guests with firmware: see CalmKVM
 }
 

@@ -44,7 +44,7 @@ func CalmKVM(module []byte) ([]byte, error) {
 	return nil, fmt.Errorf("module kvm-amd has no %s", function)
 }
 
-// unsigned is a module without its signature, which no longer holds. The kernel loads it and says so.
+// unsigned returns a module without its signature, which is no longer valid. The kernel loads it and logs that.
 func unsigned(module []byte) ([]byte, error) {
 	const (
 		magic  = "~Module signature appended~\n"

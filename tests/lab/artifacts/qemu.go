@@ -22,8 +22,8 @@ func (q QEMU) Firmware(name string) (string, error) {
 	return "", fmt.Errorf("%s has no %s", q.Binary, name)
 }
 
-// Emulator returns this machine's QEMU, or a newer one from Debian's backports, unpacked into the cache, where
-// this one is too old; either as injectOnce mends it.
+// Emulator returns this machine's QEMU, or a newer one from Debian's backports, unpacked into the cache, if this one is
+// too old; either as patched by injectOnce.
 func Emulator(ctx context.Context) (QEMU, error) {
 	q, err := newEnough(ctx)
 	if err == nil {

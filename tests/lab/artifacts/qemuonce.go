@@ -18,7 +18,8 @@ import (
 // exit from the nested guest, as it does for a timer of a machine whose clock counts instructions, that one is delivered too, though
 // interrupts be off: the guest's kernel is in the interrupt's handler and waits for a lock that it holds. Here nothing is noted.
 //
-// It also has the patches of acceptBusyTSS and nativeCRC. One in which none applies is taken as it is. What the program comes with is linked to its copy, which looks for it there.
+// It also has the patches of acceptBusyTSS and nativeCRC. A binary to which none applies is used as it is. The binary's
+// support files are linked next to its copy, which searches for them there.
 func injectOnce(program string) (string, error) {
 	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-patched-3") // the number of patches
 	to := filepath.Join(own, "usr/bin", filepath.Base(program))
@@ -50,13 +51,15 @@ func injectOnce(program string) (string, error) {
 	return to, nil
 }
 
-// notes says whether code begins with what notes an event: mov vector,index(cpu); movl $0,is_int(cpu); movq $-1,next_eip(cpu).
+// notes reports whether code begins with the instructions that record an event: mov vector,index(cpu); movl
+// $0,is_int(cpu); movq $-1,next_eip(cpu).
 func notes(code []byte) bool {
 	return len(code) >= 27 && code[0] == 0x89 && code[6] == 0xc7 && bytes.Equal(code[12:18], []byte{0, 0, 0, 0, 0x48, 0xc7}) &&
 		bytes.Equal(code[23:27], []byte{0xff, 0xff, 0xff, 0xff})
 }
 
-// forgetInjected takes out of QEMU's code what notes an interrupt that VMRUN has delivered, and says whether it was there.
+// forgetInjected removes from QEMU's code the instructions that record an interrupt that VMRUN has delivered, and
+// reports whether they were there.
 func forgetInjected(program []byte) bool {
 	code, vmrun := exportedFunction(program, "helper_vmrun")
 	_, deliver := exportedFunction(program, "do_interrupt_x86_hardirq")
@@ -106,13 +109,14 @@ func nativeCRC(program []byte) bool {
 	return true
 }
 
-// exportedFunction returns the part of an ELF program that is this function, and its address. Both are zero if there is none.
+// exportedFunction returns the part of an ELF binary that is this function, and its address. Both are zero if there is
+// none.
 func exportedFunction(program []byte, name string) (code []byte, address uint64) {
 	f, err := elf.NewFile(bytes.NewReader(program))
 	if err != nil {
 		return nil, 0
 	}
-	symbols, _ := f.DynamicSymbols() // a static program has none
+	symbols, _ := f.DynamicSymbols() // a static binary has none
 	for _, s := range symbols {
 		if s.Name == name && s.Size > 0 && int(s.Section) < len(f.Sections) {
 			section := f.Sections[s.Section]

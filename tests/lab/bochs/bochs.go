@@ -1,4 +1,4 @@
-// Package bochs emulates lab machines with processors that QEMU has not: Intel's, and some of AMD's features.
+// Package bochs emulates lab machines with CPUs that QEMU lacks: Intel's, and some of AMD's features.
 package bochs
 
 import (
@@ -17,7 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// Bochs makes machines with one of its processor models. One thread emulates all of a machine, some 100 million instructions a second.
+// Bochs makes machines with one of its CPU models. One thread emulates all of a machine, some 100 million instructions
+// a second.
 type Bochs struct {
 	artifacts.Bochs
 	Model string // `bochs --help cpu` names them
@@ -26,9 +27,9 @@ type Bochs struct {
 	Slower int
 }
 
-// A machine's clock counts instructions. One that is alone never waits: while its processor is idle time passes as fast as it can be
-// counted. One that talks to others over a network waits for them: its time passes as theirs does, or slower where it has more to do than
-// can be emulated.
+// A machine's clock counts instructions. One that is alone never waits: while its CPU is idle, time passes as fast as
+// it can be counted. One that talks to others over a network waits for them: its time passes as theirs does, or slower
+// if it has more to do than can be emulated.
 const (
 	// aloneHz is below 2^32/10, up to which KVM uses the VMX preemption timer.
 	aloneHz     = 400_000_000
@@ -60,7 +61,8 @@ func (Bochs) Port() string { return "ttyS1" }
 // BootTimeout is described at emulator.Backend. A start takes 10 to 20 s on a machine that has nothing else to do, and took 4 minutes on one that had.
 func (Bochs) BootTimeout() time.Duration { return 10 * time.Minute }
 
-// ParallelCPUs is described at emulator.Backend. Bochs has its processors take turns of as many instructions each, and its clock counts those of one.
+// ParallelCPUs is described at emulator.Backend. Bochs has its CPUs take turns of equally many instructions, and its
+// clock counts those of one.
 func (Bochs) ParallelCPUs() int { return 4 }
 
 // Launch is described at emulator.Backend.
@@ -112,7 +114,7 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 	if err := start(cmd); err != nil {
 		return nil, err
 	}
-	// It connects at once, or ends and says why.
+	// It connects at once, or exits and prints why.
 	go func() {
 		_ = unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil)
 		l.Close()
@@ -141,8 +143,8 @@ func letGo(tap *os.File) (string, error) {
 	return name.Name(), tap.Close()
 }
 
-// configure writes what the machine starts from into dir, and returns Bochs's configuration. wire is where its second serial port leads,
-// taps are where its cards do.
+// configure writes what the machine starts from into dir, and returns Bochs's configuration. wire is where its second
+// serial port leads, taps are where its NICs do.
 func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (string, error) {
 	hz := aloneHz
 	sync := "none"
@@ -154,13 +156,13 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 	}
 	hz -= hz / 100 * b.Slower
 	memory := min(s.MemoryMiB, bochsMemoryMiB)
-	// CPUID tells the clock rate of the real processor.
+	// CPUID reports the clock rate of the real CPU.
 	line := fmt.Sprintf("console=ttyS0,115200 panic=-1 mitigations=off cryptomgr.notests quiet transparent_hugepage=always rdinit=/init nokaslr no_timer_check edd=off tsc_early_khz=%d", hz/1000)
 	if !s.Counted { // benchmarks measure the kernel's default
 		line = "init_on_alloc=0 " + line
 	}
 	if s.CPUs > 1 {
-		line += " idle=halt" // an idle processor returns from MWAIT at once, and takes as long to emulate as a busy one
+		line += " idle=halt" // an idle CPU returns from MWAIT at once, and takes as long to emulate as a busy one
 	}
 	images, err := bootImages(s.Kernel, s.Initrd, line, memory, dir)
 	if err != nil {

@@ -37,7 +37,7 @@ func TestBochsClock(t *testing.T) {
 				t.Errorf("%s: there is no %q in\n%s", name, want, config)
 			}
 		}
-		// The kernel is told the same.
+		// The kernel is given the same rate.
 		setup, err := os.ReadFile(filepath.Join(dir, "setup"))
 		if err != nil || !strings.HasSuffix(string(setup), " tsc_early_khz="+c.khz+"\x00") {
 			t.Errorf("%s: the kernel does not hear of %s kHz (%v)", name, c.khz, err)

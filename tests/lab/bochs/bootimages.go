@@ -76,7 +76,8 @@ func bootImages(kernel, initrd, cmdline string, memoryMiB int, dir string) (imag
 	return i, nil
 }
 
-// splitKernel returns the kernel's setup code with what a boot loader tells it, up to the end of the command line; and the kernel itself.
+// splitKernel returns the kernel's setup code with the parameters that a boot loader passes, up to the end of the
+// command line; and the kernel itself.
 func splitKernel(k []byte, cmdline string, initrdBase, initrdSize int) (low, high []byte, err error) {
 	const (
 		setupSectors = 0x1f1

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// kernelFile is a bzImage without a kernel: a setup header, and words where code would be.
+// kernelFile is a bzImage without a kernel: a setup header, and text where code would be.
 func kernelFile(t *testing.T, dir string) string {
 	t.Helper()
 	k := make([]byte, 5*512, 5*512+10)

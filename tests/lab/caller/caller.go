@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Report is what the guest's probe says; see tests/lab/probe.
+// Report is what the guest's probe reports; see tests/lab/probe.
 type Report struct {
 	Line, Boot        string
 	Uptime            int64
@@ -31,7 +31,7 @@ type Caller struct {
 
 	mu      sync.Mutex
 	n       int
-	gap     time.Duration // the longest between two answers, since the last look
+	gap     time.Duration // the longest between two answers, since the last sample
 	answer  time.Time
 	last    Report
 	trouble error
@@ -116,7 +116,7 @@ func (c *Caller) More(ctx context.Context, answers int) error {
 	}
 }
 
-// Look returns the longest gap since the last look, and the newest report.
+// Sample returns the longest gap since the last sample, and the newest report.
 func (c *Caller) Look() (time.Duration, Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The disk's layout, in bytes. The EFI system partition has room for a boot loader and little else.
+// The disk's layout, in bytes. The EFI system partition has space for a boot loader and little else.
 const (
 	diskBytes  = 1 << 30
 	espStart   = 1 << 20

@@ -18,7 +18,7 @@ type Image struct {
 	Disk   string // raw, with UEFI boot loader
 	Kernel string
 	Initrd string
-	// Cmdline is what the kernel wants to be told when it is booted directly.
+	// Cmdline is the command line that the kernel needs when it is booted directly.
 	Cmdline string
 	// Key is the private key for ssh as root.
 	Key string
@@ -65,7 +65,7 @@ func Orthanc(ctx context.Context, cache string, logf func(string, ...any)) (Imag
 	return builder{cache, logf}.image(ctx, "orthanc", orthancRecipe)
 }
 
-// Server is a Debian server with nothing but tools that tell what machine it is in, built if need be.
+// Server is a Debian server with nothing but tools that identify the machine it runs in, built if necessary.
 func Server(ctx context.Context, cache string, logf func(string, ...any)) (Image, error) {
 	return builder{cache, logf}.image(ctx, "server", serverRecipe)
 }
@@ -122,7 +122,7 @@ func (b builder) forget(path string) {
 	others, _ := filepath.Glob(name + "-????????????????*")
 	for _, o := range others {
 		if !strings.HasPrefix(o, path) {
-			os.RemoveAll(o) // it only takes room
+			os.RemoveAll(o) // it only wastes space
 		}
 	}
 }

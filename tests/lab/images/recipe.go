@@ -76,7 +76,7 @@ func (r *recipe) digest() string {
 func (s step) text() string {
 	text, err := scripts.ReadFile("recipe/" + s.script)
 	if err != nil {
-		panic(err) // it is in the program
+		panic(err) // it is embedded in the binary
 	}
 	return string(text)
 }

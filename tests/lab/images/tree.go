@@ -143,7 +143,7 @@ func (b builder) chroot(ctx context.Context, dir string, s step, env []string) e
 func run(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
-	// exec looks with this process's own PATH, on which Debian's users have no sbin.
+	// exec searches this process's own PATH, on which Debian's users have no sbin.
 	if cmd.Err != nil {
 		for _, dir := range []string{"/usr/sbin", "/sbin"} {
 			if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
@@ -154,7 +154,7 @@ func run(ctx context.Context, name string, args ...string) error {
 	return runCommand(cmd)
 }
 
-// runCommand runs it; an error has the end of what it said.
+// runCommand runs cmd; an error includes the end of its output.
 func runCommand(cmd *exec.Cmd) error {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out

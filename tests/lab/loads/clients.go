@@ -18,7 +18,7 @@ type clients struct {
 	dir string
 }
 
-// run runs a program to its end and returns what it has said. env is added to its environment.
+// run runs a command to completion and returns its output. env is added to its environment.
 func (c clients) run(ctx context.Context, env []string, argv ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), env...)

@@ -42,7 +42,7 @@ func (d *dicomServer) rate(took time.Duration, err error) (Result, error) {
 	return Result{Rate: float64(d.newest.Images) / took.Seconds()}, nil
 }
 
-// client runs one of DCMTK's programs: its options, the server's address, and what more it takes.
+// client runs one of DCMTK's tools with its options, the server's address, and further arguments.
 func (d *dicomServer) client(ctx context.Context, program string, options []string, more ...string) error {
 	argv := append([]string{program, "-aet", images.ClientTitle, "-aec", images.DICOMTitle}, options...)
 	argv = append(argv, Address, fmt.Sprint(images.DICOMPort))
@@ -84,7 +84,7 @@ func (d *dicomServer) store(ctx context.Context, images int) (time.Duration, err
 	return time.Since(began), err
 }
 
-// fetch has the server return the newest study, looks at every image, and returns how long it took to come.
+// fetch has the server return the newest study, checks every image, and returns how long the transfer took.
 func (d *dicomServer) fetch(ctx context.Context) (time.Duration, error) {
 	dir, err := d.emptyDir("fetched")
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package loads has stock clients work with stock servers in a guest, and says how fast that went.
+// Package loads runs stock clients against stock servers in a guest, and reports their performance.
 package loads
 
 import (
@@ -28,7 +28,7 @@ const (
 type Server interface {
 	// Ask returns nil once the server answers.
 	Ask(ctx context.Context) error
-	// WarmUp has it read its programs and data.
+	// WarmUp has it read its binaries and data.
 	WarmUp(ctx context.Context) error
 	Cases() []Case
 }
@@ -52,10 +52,10 @@ func (c Case) Load(id string) bench.Load {
 // Result is of one measurement.
 type Result struct {
 	Rate   float64       // in the case's unit
-	Median time.Duration // that a request has taken; 0: the clients are too many for that to say something of the server
+	Median time.Duration // that a request has taken; 0: there are too many clients for that to reflect the server
 }
 
-// Options say how much the clients ask.
+// Options set how much load the clients generate.
 type Options struct {
 	Only         *regexp.Regexp // nil: all cases
 	Transactions int
@@ -81,7 +81,7 @@ func (o *Options) Flags(f *flag.FlagSet) {
 	f.BoolVar(&o.NoDelay, "nodelay", false, Orthanc+": client and server send small segments at once (TCP_NODELAY), as Debian's don't")
 }
 
-// Check says what is wrong with them.
+// Check reports what is wrong with the options.
 func (o Options) Check() error {
 	if o.Images < 1 || o.Side < 1 || o.Transactions < 1 {
 		return errors.New("--images, --side, --transactions: at least 1")

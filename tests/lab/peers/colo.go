@@ -96,7 +96,7 @@ func (t *trial) protect(ctx context.Context, p *pair, primary *qmp.Conn) (*qmp.C
 		qmpOrder{"migrate-incoming", qmp.Args{"uri": fmt.Sprintf("tcp:0.0.0.0:%d", migrationPort)}}); err != nil {
 		return secondary, err
 	}
-	// The guest stands still until COLO lets it go: until then its answers would have nobody to be compared with.
+	// The guest is paused until COLO resumes it: until then there would be nothing to compare its answers with.
 	if err := give(ctx, primary, qmpOrder{"stop", nil},
 		filter("filter-mirror", "m0", qmp.Args{"netdev": "lan", "queue": "tx", "outdev": "mirror0"}),
 		filter("filter-redirector", "redire0", qmp.Args{"netdev": "lan", "queue": "rx", "indev": "compare_out"}),
@@ -112,7 +112,8 @@ func (t *trial) protect(ctx context.Context, p *pair, primary *qmp.Conn) (*qmp.C
 	return secondary, primary.AwaitMigration(ctx, "colo")
 }
 
-// takeOver cuts the power of the primary's host and has the secondary go on. COLO itself does not notice a loss: it is told at once.
+// takeOver cuts the power of the primary's host and has the secondary continue. COLO itself does not detect a loss: it
+// is notified at once.
 func takeOver(ctx context.Context, p *pair, secondary *qmp.Conn) error {
 	off, err := cutPower(p.a)
 	if err != nil {

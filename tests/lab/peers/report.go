@@ -10,9 +10,9 @@ import (
 	"text/tabwriter"
 )
 
-// report is what all trials have given. Its JSON form is for programs.
+// report holds the results of all trials. Its JSON form is for tools.
 type report struct {
-	Pollux     string    `json:"pollux"` // versions, as the programs tell them
+	Pollux     string    `json:"pollux"` // versions, as the binaries report them
 	QEMU       string    `json:"qemu"`
 	Processors int       `json:"processors"` // that all hosts and clients share
 	Systems    []*system `json:"systems"`
@@ -31,7 +31,7 @@ type system struct {
 	Unanswered int `json:"requests_unanswered"`
 	Wrong      int `json:"wrong_answers"`
 
-	// Failures say what went wrong, in the words of who failed.
+	// Failures holds the error messages of whatever failed.
 	Failures []string `json:"failures,omitempty"`
 }
 
@@ -43,8 +43,8 @@ type served struct {
 	SpentUs   []float64 `json:"processor_us,omitempty"` // for a request: of the primary's host, and of the other one
 }
 
-// pauses are the times that the guest stands still for a checkpoint while it serves its clients. How long they are Pollux tells of its last
-// 1,024 checkpoints, and so of some before that, too.
+// pauses describes the guest's checkpoint pauses while it serves its clients. Pollux reports the durations of its last
+// 1,024 checkpoints, so some earlier ones are included.
 type pauses struct {
 	PerSecond float64 `json:"per_second"`
 	MedianMs  float64 `json:"median_ms"`
@@ -110,7 +110,7 @@ func (r *report) writeTable(w io.Writer) {
 	}
 }
 
-// What a cell says of something that was not measured, or does not exist, and of something that did not work.
+// Cell text for something that was not measured or does not exist, and for something that failed.
 const (
 	none   = "-"
 	failed = "failed"

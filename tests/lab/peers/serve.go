@@ -12,8 +12,9 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// serve measures how the guest serves its clients, on these hosts: the primary's, and the other one if that has a copy. check says after each
-// case whether the system still is what it was: if not, the last figure is not its own, and there are no more.
+// serve measures how the guest serves its clients on these hosts: the primary's, and the other one if it has a copy.
+// After each case, check reports whether the system is still in the same state. If not, the last figure is not valid
+// for it, and no more are measured.
 func (t *trial) serve(ctx context.Context, s *system, check func(context.Context) error, hosts ...*testbed.Machine) error {
 	for _, c := range t.Of(t.clients) {
 		f, err := t.measure(ctx, c, hosts)

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// The guest. Everybody runs it from the same files, with one processor.
+// The guest. Every system runs it from the same files, with one vCPU.
 const (
 	guestKernel = "/guest/vmlinuz"
 	guestInitrd = "/guest/initrd"
@@ -26,10 +26,11 @@ func (t *trial) guestMiB() int {
 	return 320
 }
 
-// patience is for what must come: a guest's first answer, a first copy, replies after a fault. An idle lab host's time flies.
+// waitTimeout bounds the wait for what must happen: a guest's first reply, a first copy, replies after a fault. An idle
+// lab host's clock runs fast.
 const patience = 2 * time.Minute
 
-// trial measures what one program does with the guest.
+// trial measures how one hypervisor runs the guest.
 type trial struct {
 	options
 	began   time.Time
@@ -62,7 +63,7 @@ func (t *trial) fail(s *system, what string, err error) {
 	s.Failures = append(s.Failures, fmt.Sprintf("%s: %v", what, err))
 }
 
-// tell says how far it is.
+// logf prints a progress line.
 func (t *trial) tell(format string, a ...any) {
 	fmt.Fprintf(os.Stderr, "%7.2f s  %s\n", time.Since(t.began).Seconds(), fmt.Sprintf(format, a...))
 }
@@ -84,7 +85,8 @@ func (t *trial) dial(ctx context.Context) (net.Conn, error) {
 	return t.lab.Dial(ctx, demo.GuestAddress)
 }
 
-// cutPower takes the power from a host, of which nobody hears: first its cables fall silent. What it returns tells when all is gone there.
+// cutPower cuts a host's power without its peers being notified: its links go silent first. The returned channel
+// reports when everything on the host has stopped.
 func cutPower(m *testbed.Machine) (<-chan error, error) {
 	if err := m.Cut(testbed.Silent); err != nil {
 		return nil, err

@@ -72,7 +72,7 @@ func (t *trial) watch(ctx context.Context, s *system, e event, load bool, happen
 	}
 
 	work.Stop()
-	giveUp := time.AfterFunc(5*time.Second, stop) // somebody may wait for a reply that does not come
+	giveUp := time.AfterFunc(5*time.Second, stop) // a client may be waiting for a reply that never comes
 	defer giveUp.Stop()
 	if err := <-over; err != nil {
 		return errors.Join(failure, err)
@@ -91,7 +91,7 @@ func everybodyServed(ctx context.Context, r *lincheck.Recorder) error {
 	return nil
 }
 
-// judge looks at all replies that the clients got, with what the server says of each key now.
+// verify checks all replies that the clients got, together with the server's current value of each key.
 func (t *trial) judge(ctx context.Context, s *system, e event, work *lincheck.Workload) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

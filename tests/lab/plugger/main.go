@@ -1,5 +1,6 @@
-// Command plugger runs on a host of the lab. It boots the guest of tests/lab/plug_test.go, plugs a disk and a network card in and out, and checks what
-// the guest says of them. Its arguments are a kernel, an initial RAM disk and a command line, or a disk for the firmware to boot.
+// Command plugger runs on a lab host. It boots the guest of tests/lab/plug_test.go, plugs and unplugs a disk and a NIC,
+// and checks what the guest prints about them. Its arguments are a kernel, an initial RAM disk and a command line, or a
+// disk for the firmware to boot.
 package main
 
 import (
@@ -43,7 +44,7 @@ func open(path string, size int64) file {
 	return file{f, info.Size()}
 }
 
-// output keeps what the guest says, and counts its frames.
+// output records what the guest prints, and counts its frames.
 type output struct {
 	mu     sync.Mutex
 	said   []byte
@@ -62,7 +63,7 @@ func (o *output) Console(p []byte) {
 	fmt.Print(string(p))
 }
 
-// says waits until the guest says something, from now on.
+// expect waits until the guest prints a text, ignoring earlier output.
 func (o *output) says(words string) {
 	o.mu.Lock()
 	o.said = nil
@@ -111,7 +112,7 @@ func main() {
 	must(err)
 	m, err := vmm.New(cfg)
 	must(err)
-	// goOn has the guest go on from a state, as after a takeover.
+	// goOn resumes the guest from a saved state, as after a failover.
 	goOn := func() {
 		m.RequestPause()
 		state := <-states

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Report is what the probe says with each echoed line.
+// Report is what the probe sends with each echoed line.
 type Report struct {
 	Line string
 	// Boot is different after each start of the probe.
@@ -55,8 +55,8 @@ func (s *state) change(f func(r *Report)) {
 	f(&s.r)
 }
 
-// pause lies between two pages that are rewritten; between two looks and two writes it is some times as long. For guests on slow hosts
-// the argument says how many times as long as usual it is.
+// pause is the delay between two page rewrites; between two checks and between two writes it is several times as long.
+// For guests on slow hosts, the argument gives a multiplier.
 var pause = time.Millisecond
 
 func main() {
@@ -158,7 +158,7 @@ func (s *state) watch(cpu int) {
 	}
 }
 
-// churn rewrites pages and looks whether they still hold what they should.
+// churn rewrites pages and checks that they still hold what they should.
 func (s *state) churn() {
 	const pages, size = 512, 4096
 	memory := make([]byte, pages*size)
@@ -184,7 +184,7 @@ const (
 	blocks    = 1024 // that are written in turn
 )
 
-// fill makes block n, which says which one it is.
+// fill generates block n, whose contents identify it.
 func fill(block []byte, n int64) {
 	for i := range block {
 		block[i] = byte(int64(i) + n*31)
@@ -268,7 +268,7 @@ func put(f *os.File, block []byte, n, at int64) error {
 	return holds(f, block, n, at)
 }
 
-// holds says what is wrong with a block that was written; block is room to read it into.
+// holds reports what is wrong with a block that was written; block is the buffer to read it into.
 func holds(f *os.File, block []byte, n, at int64) error {
 	clear(block)
 	if _, err := f.ReadAt(block, at); err != nil {

@@ -1,5 +1,5 @@
-// Command records keeps a guest's disk and CD drive busy, and says on the console what it has made durable. On a host it checks that against
-// the disk's file.
+// Command records keeps a guest's disk and CD drive busy, and prints on the console what it has made durable. On a host
+// it checks that against the disk's file.
 //
 //	records write DISK DRIVE        each block of the medium has its number in its last four bytes
 //	records check FILE N N N N      the numbers of a line "durable:"

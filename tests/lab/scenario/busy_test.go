@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// busyWork keeps a Debian guest busy: packages, archives, a compiler, and what they leave in its page cache. Each round does
-// something else to other files. What its programs say is in busyLog, so that one sees it get on within a round.
+// busyWork keeps a Debian guest busy: packages, archives, a compiler, and what they leave in its page cache. Each round
+// does something different to different files. The commands' output goes to busyLog, so that progress within a round is
+// visible.
 const busyWork = `set -e
 cd /srv
 exec >` + busyLog + ` 2>&1
@@ -32,8 +33,8 @@ done`
 // busyLog is in the guest's memory: writing it is not a part of the work on its disk.
 const busyLog = "/run/busy.log"
 
-// A guest that works hard is mirrored without divergence, also by way of a takeover: once it stands still, memory and disk
-// are the same on both hosts.
+// A heavily loaded guest is mirrored without divergence, including across a failover: once it is halted, memory and
+// disk are the same on both hosts.
 func TestBusyGuestIsMirrored(t *testing.T) {
 	for _, cpus := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
-// reading is what the guest's program says; see inside/clock.go.
+// reading is what the helper in the guest reports; see inside/clock.go.
 type reading struct {
 	MonotonicNs     int64  `json:"monotonic_ns"`
 	RealtimeNs      int64  `json:"realtime_ns"`
@@ -27,7 +27,7 @@ type reading struct {
 	RealtimeJumpNs  int64  `json:"realtime_jump_ns"`
 }
 
-// sample is a reading of the guest's clocks, somewhere between two moments of the client's.
+// sample is a reading of the guest's clocks, taken between two times on the client's clock.
 type sample struct {
 	asked, answered time.Time
 	reading
@@ -117,8 +117,8 @@ const rateTolerance = 0.005
 // slack is the resolution of that comparison.
 const slack = 2 * time.Millisecond
 
-// timely checks that between any reading before a moment and any one after it the guest's clocks have advanced by no more than the
-// time between the question for the one and the answer to the other.
+// timely checks that between any reading before a point in time and any reading after it, the guest's clocks have
+// advanced by no more than the time from the first request to the second reply.
 func (c *clock) timely(samples []sample, moment time.Time) {
 	c.s.Helper()
 	const window = 40
@@ -147,8 +147,8 @@ func (c *clock) timely(samples []sample, moment time.Time) {
 		last.answered.Sub(samples[0].asked)-time.Duration(last.MonotonicNs-samples[0].MonotonicNs))
 }
 
-// A program in the guest that looks at the clock all the time sees no step back and no jump beyond the real outage, over
-// a takeover and a switchover.
+// A guest process that reads the clock continuously sees no step back and no jump beyond the real outage, across a
+// failover and a switchover.
 func TestGuestTime(t *testing.T) {
 	for _, cpus := range []int{2, 1} {
 		t.Run(fmt.Sprintf("%d-cpu", cpus), func(t *testing.T) {

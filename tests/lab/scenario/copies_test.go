@@ -16,16 +16,17 @@ import (
 // backupDir is where each host keeps the backups that are made by hand.
 const backupDir = "/data/backup"
 
-// moment is a copy of the guest's disks that was made under a load.
+// diskCopy is a point-in-time copy of the guest's disks, made under load.
 type moment struct {
 	load *load
 	host *lab.Host // that has made it
-	// ordered and done are when the command began and ended. clock is the host's meanwhile.
+	// began and done are when the command began and ended. clock is the host's clock during that time.
 	ordered, done time.Time
 	clock         timetable
 }
 
-// copyUnder gives an order that has a host copy the guest's disks. The load goes on afterwards, so that there is something to lose.
+// copyUnder runs a command that makes a host copy the guest's disks. The load continues afterwards, so that there is
+// something to lose.
 func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
 	s := l.s
 	s.Helper()
@@ -39,8 +40,8 @@ func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
 	return m
 }
 
-// check looks at a guest that has started from the copy. It has all that was acknowledged before the order, and before the time since which Pollux has
-// said that writes are lost, if it has named one.
+// check verifies a guest that has started from the copy. It must have all that was acknowledged before the command, and
+// before the time from which Pollux reported writes as lost, if it reported one.
 func (m *moment) check(named time.Time) {
 	s := m.load.s
 	s.Helper()
@@ -53,7 +54,7 @@ func (m *moment) check(named time.Time) {
 	m.load.checkAsOf(s.Context(), from, m.done)
 }
 
-// copying says that a restore, a clone or a snapshot has written some of its data.
+// copying reports whether a restore, a clone or a snapshot has written some of its data.
 func copying(g *console.Guest) bool {
 	return slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done && !j.Final && j.Percent() >= 5 })
 }
@@ -141,7 +142,7 @@ func (s *stage) restore() {
 
 var lostSince = regexp.MustCompile(`everything that ` + guestName + ` has written since (.*) UTC is lost`)
 
-// goBack gives the guest the disks of a moment, by a restore or a revert, which has to say before what it gives up.
+// goBack returns the guest's disks to a copy, by a restore or a revert, which must first report what it discards.
 func (s *stage) goBack(m *moment, words ...string) {
 	s.Helper()
 	s.pollux("guest", "stop", guestName, "--force", "--yes", "--wait", "10m")
@@ -162,7 +163,7 @@ func (s *stage) goBack(m *moment, words ...string) {
 	m.check(named)
 }
 
-// cutInCopy has the replica's host die while it copies the guest's disks for an order, and come back.
+// cutInCopy makes the replica's host fail while it copies the guest's disks for an operation, and come back.
 func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
 	s.Helper()
 	_, replica = s.hosts()
@@ -192,7 +193,8 @@ func (s *stage) snapshot() {
 	s.pollux("guest", "snapshot", "delete", guestName, name, "--yes")
 }
 
-// The host that makes a clone dies. Then it makes one, which serves the database of its moment beside the original, under an address of its own.
+// The host that makes a clone fails. Then it makes one, which serves the database as of the copy beside the original,
+// under its own address.
 func (s *stage) clone() {
 	const clone = "copy"
 	_, replica := s.hosts()

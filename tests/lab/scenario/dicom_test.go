@@ -58,7 +58,7 @@ func (s *stage) fetch(d dicom.Study, move bool) *program {
 	return s.start(mark, argv...)
 }
 
-// fetched waits until a study has come and looks at every image.
+// fetched waits until a study has arrived and checks every image.
 func (s *stage) fetched(d dicom.Study, p *program) {
 	s.Helper()
 	p.end()

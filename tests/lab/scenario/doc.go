@@ -11,7 +11,7 @@
 //	TestUpkeep                     a host dies in a drill, a change of hardware, a backup, a restore, a snapshot, a clone, a site's takeover
 //	TestSuspend                    suspended under pgbench, resumed on the other host with its connections and the right time
 //
-// Each scenario can be run alone and says how long its steps took; no time decides a verdict. Tests that follow each
-// other and want the same guest share a lab. The programs that look for harm know nothing of Pollux: they compare what a
-// client was told with what the guest has.
+// Each scenario can be run alone and logs how long its steps took; no verdict depends on timing. Consecutive tests that
+// want the same guest share a lab. The checkers know nothing of Pollux: they compare what was acknowledged to a client
+// with what the guest has.
 package scenario

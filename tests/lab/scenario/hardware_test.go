@@ -21,8 +21,8 @@ func (s *stage) hasEnd(disk string, size uint64) {
 	}
 }
 
-// changeDisk gives an order after which a disk has a size. The guest learns of it from the host that takes over, and finds what it writes there on
-// the host that has died, too.
+// changeDisk runs a command that gives a disk a size. The guest learns of it from the host that takes over, and finds
+// what it writes there on the failed host, too.
 func (s *stage) changeDisk(disk string, size uint64, options ...string) {
 	l := s.busy()
 	dead, _ := s.cutInChange(append([]string{"guest", "set", guestName}, options...)...)
@@ -42,9 +42,10 @@ func (s *stage) addDisk() {
 	s.changeDisk(fmt.Sprint("/dev/disk/by-id/virtio-pollux-", len(s.status().Spec.Disks)), 16<<20, "--add-disk", "size=16M")
 }
 
-// The card moves to a bridge that has only the host on it, where the host that takes over has to put it. Then it moves back.
+// The NIC moves to a bridge that has only the host on it, and the host that takes over has to attach it there. Then it
+// moves back.
 func (s *stage) moveCard() {
-	asker := lab.LAN.Address(17).String() // nobody has it
+	asker := lab.LAN.Address(17).String() // an unused address
 	for _, h := range s.lab.Hosts() {
 		s.onHost(h, "ip link show dmz >/dev/null 2>&1 || { ip link add dmz type bridge && ip addr add "+asker+"/32 dev dmz && ip link set dmz up; }")
 	}

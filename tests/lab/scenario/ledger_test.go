@@ -37,8 +37,8 @@ INSERT INTO ledger (client, seq) VALUES (:run * 100 + :client_id, :seq);
 END;
 `
 
-// database is how programs reach the guest's. A connection whose server has gone without a word is found out by
-// keepalives; one that stands still for minutes is not.
+// database returns the connection string for the guest's database. Keepalives detect a connection whose server has
+// vanished silently, but do not end one that stalls for minutes.
 func (s *stage) database() string {
 	plain := ""
 	if s.options.upkeep { // without TLS the comparison of a drill sees the server's answers, and not its random numbers
@@ -77,7 +77,7 @@ type load struct {
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced with each line
-	done    float64       // transactions, as far as pgbench has told
+	done    float64       // transactions, as reported by pgbench so far
 	said    bytes.Buffer
 }
 
@@ -179,7 +179,7 @@ func (l *load) end() {
 	l.s.step("pgbench has ended")
 }
 
-// acknowledged reads from pgbench's log how many transactions each client saw committed before a moment.
+// acknowledged reads from pgbench's log how many transactions each client saw committed before a given time.
 func (l *load) acknowledged(before time.Time) map[int]int {
 	l.s.Helper()
 	logs, err := filepath.Glob(l.s.outside(fmt.Sprint("log", l.run)) + ".*")
@@ -217,13 +217,14 @@ func (l *load) acknowledged(before time.Time) map[int]int {
 	return count
 }
 
-// check compares the ledger with what the client knows, and the books with each other.
+// check compares the ledger with what the client knows, and the balances with each other.
 func (l *load) check(ctx context.Context) {
 	l.s.Helper()
 	l.checkAsOf(ctx, time.Now(), time.Now())
 }
 
-// checkAsOf is check for disks of some moment between from and to. What was acknowledged later than from may be lost.
+// checkAsOf is check for disks from some point in time between from and to. What was acknowledged after from may be
+// lost.
 func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 	s := l.s
 	s.Helper()
@@ -287,7 +288,7 @@ func (l *load) total() (all int) {
 	return all
 }
 
-// amcheck has every table and index of the database looked at.
+// amcheck checks every table and index of the database.
 func (s *stage) amcheck(ctx context.Context) {
 	s.Helper()
 	found, err := s.run(ctx, nil, "env", "PGPASSWORD="+images.Password, "/usr/lib/postgresql/15/bin/pg_amcheck",

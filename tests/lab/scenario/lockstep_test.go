@@ -30,7 +30,8 @@ func TestPostgresInLockstep(t *testing.T) {
 	second.check(ctx)
 }
 
-// cutInLockstep runs a load, cuts the primary's power once replies leave by agreement, and checks the survivor's record of the takeover.
+// cutInLockstep runs a load, cuts the primary's power once replies leave by agreement, and checks the survivor's record
+// of the failover.
 func (s *stage) cutInLockstep() (*load, *lab.Host) {
 	s.Helper()
 	l := s.startLoad()

@@ -103,7 +103,8 @@ func (l *load) endAfterFailover() (restarted bool) {
 	return restarted
 }
 
-// isolatePrimary cuts the primary off from the cluster and leaves it on the clients' network. Its guest runs on, and must not be heard.
+// isolatePrimary cuts the primary off from the cluster and leaves it on the clients' network. Its guest keeps running,
+// and its output must not reach clients.
 func (s *stage) isolatePrimary() {
 	ctx, cancel := context.WithTimeout(s.Context(), 3*patience)
 	defer cancel()

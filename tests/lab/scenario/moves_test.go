@@ -29,8 +29,8 @@ const (
 	recordsSerial = "records-0042"
 )
 
-// identity has a machine say what it is: its numbers, its disks in their order, its network card, and how far its hardware clock is from
-// its own time.
+// identity makes a VM print its identity: its identifiers, its disks in order, its NIC, and the offset of its hardware
+// clock from its system time.
 const identity = `for k in uuid serial-number manufacturer; do echo "is: $k $(dmidecode -s system-$k)"; done
 lsblk -dno NAME,SIZE,SERIAL | tr -s ' ' | sed 's/^/is: disk /; s/ *$//'
 ip -o link | sed -nE 's/^[0-9]+: ([^:]+):.*ether ([0-9a-f:]+).*/is: card \1 \2/p'
@@ -41,7 +41,7 @@ echo "is: all"
 // isLine is a line of it. A shell may have written codes for the terminal before.
 var isLine = regexp.MustCompile(`(?m)^(?:\x1b\[[?0-9;]*[a-zA-Z])*is: (.*?)\s*$`)
 
-// said is the identity in what a machine has written.
+// parseIdentity extracts the identity from a VM's output.
 func said(out string) []string {
 	var all []string
 	for _, m := range isLine.FindAllStringSubmatch(strings.ReplaceAll(out, "\r", ""), -1) {
@@ -50,7 +50,7 @@ func said(out string) []string {
 	return all
 }
 
-// atHome starts the machine as its old hypervisor did, and has it say what it is.
+// atHome starts the VM as its old hypervisor did, and has it print its identity.
 func atHome(t *testing.T, dir string, system, records string) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -159,7 +159,7 @@ func sources(t *testing.T, dir, system, records string) map[string]string {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"system.vmdk", "records.vmdk"} {
-		os.Remove(filepath.Join(dir, name)) // they only take room
+		os.Remove(filepath.Join(dir, name)) // they only take up space
 	}
 	for _, d := range []struct{ from, name string }{{system, "system"}, {records, "records"}} {
 		convert(d.from, "-O", "vhdx", at(d.name+".vhdx"))
@@ -190,8 +190,9 @@ func (s *stage) openForImport(o lab.Options) (a, b *lab.Host) {
 	return a, b
 }
 
-// A Debian server that ran on another hypervisor moves in: as an OVA with VMDKs, as VHDX disks, and as qcow2 with libvirt's description. It
-// says of itself what it said at home, protected, and after its host has lost power.
+// A Debian server that ran on another hypervisor is imported: as an OVA with VMDKs, as VHDX disks, and as qcow2 with
+// libvirt's description. It reports the same identity as on the old hypervisor, while protected and after its host has
+// lost power.
 func TestMovesIn(t *testing.T) {
 	lab.Need(t)
 	s := emptyStage(t)
@@ -285,7 +286,7 @@ const machineXML = `<domain type='kvm'>
 </domain>
 `
 
-// What exports as OVA leave out, the options of the import say.
+// The import options supply what OVA exports leave out.
 const machineOVF = `<?xml version="1.0" encoding="UTF-8"?>
 <Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1" xmlns:vbox="http://www.virtualbox.org/ovf/machine"
   xmlns:rasd="http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2/CIM_ResourceAllocationSettingData" xmlns:vmw="http://www.vmware.com/schema/ovf">

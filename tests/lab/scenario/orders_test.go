@@ -24,7 +24,7 @@ const (
 	exitBrokenOff  = 13
 )
 
-// copyTimeout bounds an order that goes through the guest's disk, once or several times.
+// copyTimeout bounds an operation that passes over the guest's disk, once or several times.
 const copyTimeout = 3 * patience
 
 // exitCode is that of a command on the witness or on a host; -1: it has none.
@@ -42,14 +42,15 @@ func exitCode(err error) int {
 	return -1
 }
 
-// tooBusy says that an order was not taken because a host had no time to answer, as happens to emulated ones. Nothing has changed then.
+// tooBusy reports whether a command was rejected because a host did not answer in time, as happens with emulated hosts.
+// Nothing has changed in that case.
 func tooBusy(err error) bool {
 	return exitCode(err) == exitNoMajority || err != nil && unanswered.MatchString(err.Error())
 }
 
 var unanswered = regexp.MustCompile(`check the resources of`)
 
-// order types a command on the witness, and again for as long as the hosts are too busy to take it.
+// runCommand runs a command on the witness, and retries while the hosts are too busy to accept it.
 func (s *stage) order(ctx context.Context, words ...string) (string, error) {
 	for {
 		out, err := s.cluster.OnWitness(ctx, words...)
@@ -60,7 +61,7 @@ func (s *stage) order(ctx context.Context, words ...string) (string, error) {
 	}
 }
 
-// pollux gives an order that has to succeed.
+// pollux runs a command that must succeed.
 func (s *stage) pollux(words ...string) string {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
@@ -79,7 +80,8 @@ func decode[T any](s *stage, out string) (v T) {
 	return v
 }
 
-// cutIn gives an order, and pulls a host's plug once the guest's status shows it under way. It returns the command's exit code.
+// cutIn runs a command, and cuts a host's power once the guest's status shows the operation in progress. It returns the
+// command's exit code.
 func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words ...string) int {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
@@ -111,7 +113,7 @@ func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words
 	return exitCode(err)
 }
 
-// progress says how far the guest's orders are.
+// progress describes the progress of the guest's operations.
 func progress(g *console.Guest) string {
 	for _, j := range g.DiskJobs {
 		if !j.Done {
@@ -128,8 +130,9 @@ func progress(g *console.Guest) string {
 	return "the guest " + g.State
 }
 
-// cutInChange gives an order for other hardware, and pulls the primary's plug when the cluster has decided for it. Such an order takes moments. To hold
-// it in the middle, the cable between primary and replica carries nothing meanwhile: the replica goes on from a checkpoint that is older than the change.
+// cutInChange requests a hardware change, and cuts the primary's power once the cluster has committed it. Such a change
+// completes very quickly. To hold it midway, the link between primary and replica carries nothing meanwhile, so the
+// replica resumes from a checkpoint that is older than the change.
 func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
@@ -219,7 +222,8 @@ func (s *stage) watchClock(h *lab.Host) (end func() timetable) {
 	return func() timetable { cancel(); return <-done }
 }
 
-// before is the last moment of this machine of which it is known that the host's clock had not reached a time; zero: there is none.
+// before returns the last local time at which the host's clock is known not to have reached there, or zero if there is
+// none.
 func (t timetable) before(there time.Time) (here time.Time) {
 	for _, r := range t {
 		if !r.notYet.After(there) {

@@ -40,7 +40,7 @@ func TestPostgresOutlivesItsHosts(t *testing.T) {
 	s.sound(s.disks())
 }
 
-// sound looks at both copies of the guest's disk: they are equal, and their file system is whole.
+// sound checks that both copies of the guest's disk are equal and that their file system is intact.
 func (s *stage) sound(copies map[string]string) {
 	s.Helper()
 	sums := make(map[string]string)
@@ -70,7 +70,7 @@ func digestOf(s *stage, path string) string {
 	return fmt.Sprintf("%x", h.Sum(nil)[:8])
 }
 
-// fsck looks at the root file system of a disk that was shut down in an orderly way: nothing is to be put right.
+// fsck checks the root file system of a disk that was shut down cleanly: nothing may need repair.
 func fsck(ctx context.Context, disk string) error {
 	path, err := artifacts.Tool("e2fsck")
 	if err != nil {

@@ -32,8 +32,8 @@ func TestPowerLossOfBothHosts(t *testing.T) {
 	l.more(60)
 	w.more(30)
 	primary, twin := s.hosts()
-	// The replica first: what it has not yet written to its disk is lost as well, and the primary still runs for the moment
-	// between the two.
+	// The replica first: what it has not yet written to its disk is lost as well, and the primary keeps running briefly
+	// between the two cuts.
 	if err := twin.PowerCut(); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestPowerLossOfBothHosts(t *testing.T) {
 
 	s.coldStart(primary, twin)
 	s.databaseUp()
-	// The server has forgotten the connections, and says so as soon as pgbench sends something.
+	// The server has forgotten the connections, and resets them as soon as pgbench sends something.
 	<-l.over
 	s.step("pgbench has seen its connections break")
 	s.check(files)

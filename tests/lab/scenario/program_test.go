@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// program is a client's program that runs beside the test and tells of its progress.
+// clientProcess is a process on the client that runs alongside the test and reports its progress.
 type program struct {
 	s    *stage
 	name string
@@ -26,7 +26,7 @@ type program struct {
 	changed chan struct{}
 }
 
-// start starts a program of the client's. Lines of its output with mark in them are counted.
+// start starts a process on the client. Output lines that contain mark are counted.
 func (s *stage) start(mark string, argv ...string) *program {
 	s.Helper()
 	p := &program{s: s, name: argv[0], mark: mark, over: make(chan struct{}), changed: make(chan struct{})}
@@ -61,7 +61,7 @@ func (p *program) hear(line string) {
 	p.changed = make(chan struct{})
 }
 
-// said is the end of what it said besides its steps.
+// outputTail returns the end of its output, without the progress lines.
 func (p *program) said() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

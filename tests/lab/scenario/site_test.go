@@ -13,8 +13,9 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab"
 )
 
-// A copy of the guest reaches a second cluster. While the next one is on its way, the first site loses power. The second one loses it in the middle of
-// its takeover, and takes the guest over when it is back. The guest has all that was acknowledged before the time that was named.
+// A copy of the guest reaches a second cluster. While the next one is in transit, the first site loses power. The
+// second site loses power in the middle of its failover, and takes the guest over when it is back. The guest has all
+// that was acknowledged before the reported time.
 func (s *stage) secondSite() {
 	s.spent = true
 	south, api, err := s.lab.SecondSite(s.Context(), lab.HostOptions{Name: "c"})
@@ -66,7 +67,7 @@ func (s *stage) secondSite() {
 	})
 	m.check(named)
 	select {
-	case <-lost.over: // the server knows nothing of its connections, and says so
+	case <-lost.over: // the server no longer knows its connections, and resets them
 	case <-time.After(patience):
 		s.Fatal("pgbench does not notice that its connections are gone")
 	}
@@ -78,7 +79,7 @@ func (s *stage) secondSite() {
 	s.busy().unharmed()
 }
 
-// copyIs waits until the first site says something of the guest's copy at the second one.
+// copyIs waits until the first site reports the wanted status for the guest's copy at the second site.
 func (s *stage) copyIs(what string, wanted func(site.Copy) bool) (c site.Copy) {
 	s.Helper()
 	s.advancing(what, func(ctx context.Context) (string, error) {

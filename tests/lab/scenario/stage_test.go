@@ -40,7 +40,7 @@ const (
 	clockOnly = "clock"
 )
 
-// patience bounds a step that nobody waits for without end.
+// waitTimeout bounds a step that could otherwise wait forever.
 const patience = 10 * time.Minute
 
 // patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
@@ -56,7 +56,7 @@ type stage struct {
 	client  *lab.Machine
 	image   images.Image
 	address string  // the guest's
-	scratch string  // a directory that client programs know by the same path
+	scratch string  // a directory that client processes see at the same path
 	runs    int     // of pgbench
 	backup  *moment // the newest one that a test has made
 	spent   bool    // its cluster is of no use to another test
@@ -64,7 +64,7 @@ type stage struct {
 	last    time.Time
 }
 
-// options say what differs between scenarios.
+// options holds what differs between scenarios.
 type options struct {
 	image  string // one of the images above
 	cpus   int
@@ -74,7 +74,7 @@ type options struct {
 	realTime bool
 	// upkeep gives the hosts the memory and the settings for a drill.
 	upkeep bool
-	// lockstep has the guest in lockstep at each power cut, whatever mode says, and makes clients insist on TLS.
+	// lockstep puts the guest in lockstep for each power cut, regardless of mode, and makes clients require TLS.
 	lockstep bool
 }
 
@@ -151,7 +151,7 @@ func newStage(t *testing.T, o options) *stage {
 	return s
 }
 
-// explain tells what the daemons and guests have said, if the test has failed.
+// explain logs the output of the daemons and guests if the test has failed.
 func (s *stage) explain() {
 	if !s.Failed() || s.cluster == nil {
 		return
@@ -287,7 +287,7 @@ func (s *stage) startGuest() {
 	}
 }
 
-// makeScratch makes the directory that is shared with client programs, with the key for ssh in it.
+// makeScratch creates the directory that is shared with client processes, with the ssh key in it.
 func (s *stage) makeScratch(tree images.Tree) {
 	s.Helper()
 	dir, err := os.MkdirTemp(filepath.Join(tree.Dir, "tmp"), "lab.")
@@ -310,10 +310,10 @@ func (s *stage) makeScratch(tree images.Tree) {
 // outside is the path of a scratch file on this machine.
 func (s *stage) outside(name string) string { return filepath.Join(s.client.Root, s.scratch, name) }
 
-// inside is its path for a client's program.
+// inside returns its path as a client process sees it.
 func (s *stage) inside(name string) string { return filepath.Join(s.scratch, name) }
 
-// step says that something is done, and how long it took.
+// step logs that something is done, and how long it took.
 func (s *stage) step(format string, a ...any) {
 	s.Helper()
 	now := time.Now()
@@ -336,8 +336,8 @@ func (s *stage) eventually(what string, ask func(ctx context.Context) error) {
 	s.advancing(what, func(ctx context.Context) (string, error) { return "", ask(ctx) })
 }
 
-// advancing asks until there is no error, however long that takes: it gives up only when the answers have told nothing new for
-// as long as patience. An empty answer tells nothing.
+// advancing polls until there is no error, however long that takes: it gives up only when the answers have shown no
+// progress for waitTimeout. An empty answer does not count as progress.
 func (s *stage) advancing(what string, ask func(ctx context.Context) (progress string, err error)) {
 	s.Helper()
 	ctx, cancel := context.WithCancel(s.Context())
@@ -363,7 +363,7 @@ func (s *stage) advancing(what string, ask func(ctx context.Context) (progress s
 	}
 }
 
-// run runs a program of the client's and returns what it says.
+// run runs a command on the client and returns its output.
 func (s *stage) run(ctx context.Context, in io.Reader, argv ...string) (string, error) {
 	cmd := s.client.Command(ctx, argv...)
 	var out, errs bytes.Buffer
@@ -406,7 +406,7 @@ func (s *stage) protected() {
 	s.must("the guest is protected", s.cluster.WaitProtected(ctx, guestName))
 }
 
-// primary and its twin, as the witness has it.
+// hosts returns the primary and its peer, according to the witness.
 func (s *stage) hosts() (primary, other *lab.Host) {
 	s.Helper()
 	g, err := s.cluster.Status(s.Context(), guestName)
@@ -426,7 +426,7 @@ func (s *stage) hosts() (primary, other *lab.Host) {
 	return primary, other
 }
 
-// mirror says what the mirroring costs: the primary's own account of its recent epochs.
+// mirror logs the cost of mirroring: the primary's own account of its recent epochs.
 func (s *stage) mirror() {
 	s.Helper()
 	g, err := s.cluster.Status(s.Context(), guestName)
@@ -459,7 +459,7 @@ func (s *stage) pullPlug() (dead, alive *lab.Host) {
 	return dead, alive
 }
 
-// inLockstep waits until the guest is, and tells what that has brought.
+// inLockstep waits until the guest is in lockstep, and logs its effect.
 func (s *stage) inLockstep() {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
@@ -471,7 +471,7 @@ func (s *stage) inLockstep() {
 	s.Log(strings.Join(g.Lockstep(), " "))
 }
 
-// install puts the program for the guest there.
+// install copies the helper binary into the guest.
 func (s *stage) install() {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
@@ -535,7 +535,7 @@ func (s *stage) disks() map[string]string {
 	return copies
 }
 
-// tool runs a program of this machine. e2fsck's codes 1 and 2 say that it has put right what it found.
+// tool runs a local command. e2fsck's exit codes 1 and 2 mean that it has repaired what it found.
 func tool(ctx context.Context, argv ...string) error {
 	path, err := artifacts.Tool(argv[0])
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab"
 )
 
-// ports of the program in the guest.
+// Ports of the helper in the guest.
 const (
 	treePort  = "7001"
 	clockPort = "7002"
 )
 
-// treeDir is where the guest's program writes, and treeSeed what.
+// treeDir is where the helper in the guest writes, and treeSeed determines what.
 const (
 	treeDir  = "/srv/tree"
 	treeSeed = 20261122
 )
 
-// writer is a connection to the guest's program that writes a tree.
+// writer is a connection to the helper in the guest that writes a tree.
 type writer struct {
 	s    *stage
 	conn net.Conn
@@ -120,7 +120,7 @@ func (w *writer) acknowledged() int {
 	return w.files
 }
 
-// check has the guest look at the files that were acknowledged.
+// check has the guest verify the files that were acknowledged.
 func (s *stage) check(files int) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)

@@ -53,8 +53,8 @@ func (s *stage) agree() {
 	s.Logf("%d pages of memory and disk are equal", pages)
 }
 
-// alike compares the copies while the guest runs. What the primary's host holds before and after the replica's is looked at
-// is there, too, as soon as the replica has caught up: so what differs is looked at until it does not.
+// alike compares the copies while the guest runs. Whatever the primary's host holds both before and after the replica's
+// is read must be on the replica too, once it has caught up. So differences are checked again until they are gone.
 func (s *stage) alike() {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
@@ -62,7 +62,7 @@ func (s *stage) alike() {
 	s.lookInside(ctx)
 	primary, replica := s.hosts()
 	for _, what := range held {
-		var differ []int // all the time; none: it was not looked yet
+		var differ []int // in every comparison so far; none: not compared yet
 		s.eventually(what+" is the same on both hosts", func(ctx context.Context) error {
 			pids, err := s.copies(ctx)
 			if err != nil {
@@ -91,7 +91,7 @@ func (s *stage) alike() {
 	}
 }
 
-// lookInside puts the program on the hosts that looks at what they hold.
+// installInspector copies to the hosts the binary that inspects their copies of the guest.
 func (s *stage) lookInside(ctx context.Context) {
 	s.Helper()
 	program, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")

@@ -99,7 +99,7 @@ func (s *stage) busy() *load {
 	return l
 }
 
-// unharmed ends a load that has to go on over the connections that it began with, and to find all that it was told.
+// unharmed ends a load that must have kept its original connections, and must find all that was acknowledged to it.
 func (l *load) unharmed() {
 	l.s.Helper()
 	l.more(clients)
@@ -166,7 +166,7 @@ func TestSuspend(t *testing.T) {
 	l.unharmed()
 }
 
-// quickest is the one of the last n samples whose moment is known best.
+// quickest returns the one of the last n samples whose time is known most precisely.
 func quickest(samples []sample, n int) sample {
 	best := samples[len(samples)-1]
 	for _, x := range samples[len(samples)-n:] {

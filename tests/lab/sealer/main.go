@@ -1,5 +1,6 @@
-// Command sealer is a small guest's program. It seals a secret to what the firmware has measured, unless its TPM has one, as BitLocker does. Then it
-// extends a PCR and unseals the secret again and again, and says so on its console. Port 80 answers when it has done that once more.
+// Command sealer runs in a small guest. It seals a secret to the firmware's measurements, as BitLocker does, unless its
+// TPM already has one. Then it repeatedly extends a PCR and unseals the secret, and logs that on its console. Port 80
+// answers after the next such round.
 package main
 
 import (
@@ -81,7 +82,7 @@ func answer(l net.Listener, rounds <-chan struct{}) {
 		if err != nil {
 			log.Fatal("L2: FAILED ", err)
 		}
-		_, _ = c.Read(make([]byte, 4096)) // the client tells what is amiss
+		_, _ = c.Read(make([]byte, 4096)) // the client reports any failure
 		<-rounds
 		<-rounds
 		_, _ = fmt.Fprint(c, "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")

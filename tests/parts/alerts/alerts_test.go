@@ -1,4 +1,4 @@
-// Package alerts has Pollux tell real receivers of alarms: a mail server, a syslog server with TLS, an SNMP manager.
+// Package alerts has Pollux send alarms to real receivers: a mail server, a syslog server with TLS, an SNMP manager.
 package alerts
 
 import (
@@ -35,7 +35,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// port is one of this machine's that nobody else is given.
+// port returns a local port that no other caller is given.
 func port(t *testing.T) string {
 	t.Helper()
 	_, p, err := net.SplitHostPort(parts.Address(t))

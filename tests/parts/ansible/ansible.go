@@ -25,8 +25,8 @@ type Controller struct {
 	secrets []string
 }
 
-// Install installs the collection of the repository at root as the manual says. env is added to Ansible's environment. No output may have
-// one of the secrets.
+// Install installs the collection of the repository at root as the manual describes. env is added to Ansible's
+// environment. No output may contain any of the secrets.
 func Install(t *testing.T, root string, env []string, secrets ...string) *Controller {
 	t.Helper()
 	parts.Need(t, "ansible-galaxy", "ansible-playbook")
@@ -52,7 +52,7 @@ func (c *Controller) Write(name, text string) {
 	}
 }
 
-// Run runs one of Ansible's commands, which has to succeed, and returns all that it has said.
+// Run runs one of Ansible's commands, which must succeed, and returns all its output.
 func (c *Controller) Run(command string, args ...string) string {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), command, args...)
@@ -71,7 +71,7 @@ func (c *Controller) Run(command string, args ...string) string {
 
 var recap = regexp.MustCompile(`(?m)^localhost +: ok=\d+ +changed=(\d+) `)
 
-// Play runs a playbook, with all that Ansible can be made to say, and wants so many tasks to change something.
+// Play runs a playbook at Ansible's highest verbosity, and expects the given number of tasks to change something.
 func (c *Controller) Play(changes int, args ...string) string {
 	c.t.Helper()
 	out := c.Run("ansible-playbook", append([]string{"-vvvv", "--diff"}, args...)...)

@@ -1,4 +1,4 @@
-// Package chromium drives Debian's Chromium, for tests that look at the pages as people do.
+// Package chromium drives Debian's Chromium, for tests that view the pages as users do.
 package chromium
 
 import (
@@ -46,7 +46,7 @@ func Is(t testing.TB, ctx context.Context, limit time.Duration, expression strin
 	t.Fatalf("never: %s\n%s", expression, Text(ctx))
 }
 
-// Text is the page's title and what it says.
+// Text returns the page's title and text.
 func Text(ctx context.Context) string {
 	text, err := chromedp.Run(ctx, chromedp.Evaluate[string]("document.title + '\\n' + document.body.innerText"))
 	if err != nil {
@@ -58,7 +58,7 @@ func Text(ctx context.Context) string {
 //go:embed rules.js
 var rules string
 
-// Wrong finds what keeps somebody from reading or using the page.
+// Wrong finds what keeps a user from reading or using the page.
 func Wrong(t testing.TB, ctx context.Context) []string {
 	t.Helper()
 	wrong, err := chromedp.Run(ctx, chromedp.Evaluate[[]string](rules))
@@ -68,7 +68,8 @@ func Wrong(t testing.TB, ctx context.Context) []string {
 	return wrong
 }
 
-// Picture writes the whole page, or what is on the screen of it, to DIRECTORY/NAME.png. Without a directory it does nothing.
+// Picture saves a screenshot of the whole page, or of its visible part, to DIRECTORY/NAME.png. Without a directory it
+// does nothing.
 func Picture(t testing.TB, ctx context.Context, directory, name string, whole bool) {
 	t.Helper()
 	if directory == "" {

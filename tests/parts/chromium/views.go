@@ -8,7 +8,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// View is a screen, and the colours in which somebody looks.
+// View is a screen and a colour scheme.
 type View struct {
 	Name          string
 	Width, Height int64
@@ -22,7 +22,7 @@ var (
 	Widths = []View{wide, {"narrow", 1000, 700, "light"}, phone}
 )
 
-// longest is how much of a page its picture has, in pixels.
+// longest is how much of a page its screenshot covers, in pixels.
 const longest = 3000
 
 // Inspect fails the test for what is wrong with the open page in some views. Where a directory is given, it gets NAME-VIEW.png of each.

@@ -150,7 +150,7 @@ var patterns = map[string][5]string{
 	"Delete": {"D", "delete", "110150", "custodian", "AUT"},
 }
 
-// balp says which profile a resource claims, and whether it meets that.
+// balp returns the profile that a resource claims, and whether it meets it.
 func balp(b []byte) (profile string, meets bool) {
 	type coding struct{ Code string }
 	var r struct {

@@ -29,7 +29,7 @@ func write(t *testing.T, path, text string) string {
 	return path
 }
 
-// eventually waits until look has nothing to complain of.
+// eventually waits until poll returns no complaint.
 func eventually(t *testing.T, look func() (complaint string)) {
 	t.Helper()
 	for end := time.Now().Add(3 * parts.Patience); ; time.Sleep(200 * time.Millisecond) { // a poll
@@ -75,7 +75,7 @@ func TestRsyslog(t *testing.T) {
 		out, err := exec.Command(program, append([]string{"--socket", in("run/pollux.sock")}, args...)...).CombinedOutput()
 		return string(out), err
 	}
-	// says waits until a command succeeds, and prints a text or does not.
+	// awaitOutput waits until a command succeeds and its output contains, or lacks, a text.
 	says := func(text string, has bool, args ...string) {
 		t.Helper()
 		eventually(t, func() string {

@@ -1,4 +1,4 @@
-// Package console looks at the pages as people do: with Debian's Chromium.
+// Package console views the pages as users do: with Debian's Chromium.
 package console
 
 import (
@@ -41,7 +41,7 @@ func serve(t *testing.T, site *invented.Site) string {
 	return s.URL
 }
 
-// shown are all pages, by the name of their pictures.
+// shown lists all pages, by the name of their screenshots.
 var shown = []struct {
 	name, path string
 	site       func() *invented.Site
@@ -127,7 +127,8 @@ func inventory() *invented.Site { return night().WithInventory() }
 
 func night() *invented.Site { return invented.Night().WithPast(time.Now()) }
 
-// Every page can be read and used on every screen, in both colours. With POLLUX_SCREENSHOTS=DIRECTORY there are pictures of them.
+// Every page can be read and used on every screen, in both colour schemes. With POLLUX_SCREENSHOTS=DIRECTORY,
+// screenshots are saved.
 func TestPages(t *testing.T) {
 	ctx := tab(t)
 	to := os.Getenv("POLLUX_SCREENSHOTS")
@@ -136,11 +137,11 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// inspect opens a page in some views, and keeps its pictures in a directory, where one is given.
+// inspect opens a page in some views, and saves its screenshots in a directory, if one is given.
 func inspect(t *testing.T, ctx context.Context, name, at, to string, views []chromium.View) {
 	t.Helper()
 	do(t, ctx, name, chromedp.Navigate(at), chromedp.WaitVisible(chromedp.CSS("h1")))
-	is(t, ctx, "!document.querySelector('[data-screen]') || !!document.querySelector('[data-screen] span, [data-screen].away')") // a console has its text a moment later
+	is(t, ctx, "!document.querySelector('[data-screen]') || !!document.querySelector('[data-screen] span, [data-screen].away')") // a console's text arrives slightly later
 	if strings.HasSuffix(name, "-open") {
 		is(t, ctx, "[...document.querySelectorAll('details')].every((d) => d.open = true)")
 	}

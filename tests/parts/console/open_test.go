@@ -33,7 +33,7 @@ func is(t *testing.T, ctx context.Context, expression string) {
 	chromium.Is(t, ctx, time.Minute, expression)
 }
 
-// What somebody has opened, typed and focused stays as it is while the page around it changes.
+// What the user has opened, typed and focused stays as it is while the page around it changes.
 func TestAnOpenPageKeepsItsReader(t *testing.T) {
 	ctx := tab(t)
 	site := invented.Calm().WithPast(time.Now())
@@ -84,7 +84,7 @@ func TestManyTabs(t *testing.T) {
 	}
 }
 
-// A tab that nobody sees asks now and then. Where it is refused, it does not claim to be live.
+// A hidden tab polls now and then. If it is rejected, it does not claim to be live.
 func TestATabThatIsRefused(t *testing.T) {
 	ctx := tab(t)
 	pages := web.New(invented.Calm(), nil)
@@ -108,7 +108,7 @@ func TestATabThatIsRefused(t *testing.T) {
 	is(t, ctx, "document.getElementById('live').textContent === 'live'")
 }
 
-// Whoever goes back to a form after an order can give it again: browsers may show the page as it was left.
+// A user who goes back to a form after submitting it can submit it again: browsers may show the page as it was left.
 func TestAFormWorksAfterGoingBack(t *testing.T) {
 	ctx := tab(t)
 	do(t, ctx, "give an order", chromedp.Navigate(serve(t, night())+"/guests/ehr-web/do/switchover"), chromedp.Click(chromedp.CSS("form button.first")))

@@ -49,7 +49,7 @@ func (s *screened) Ask(r *http.Request, method, path string, body, into any) err
 	return err
 }
 
-// Somebody uses a guest's screen, keyboard and mouse, also while it is taken over.
+// A user works with a guest's screen, keyboard and mouse, including during a failover.
 func TestScreen(t *testing.T) {
 	type event = display.Event
 	ctx := tab(t)

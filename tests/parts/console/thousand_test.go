@@ -37,7 +37,7 @@ func TestAThousandGuests(t *testing.T) {
 		t.Errorf("the first paint takes %.0f ms", best)
 	}
 
-	// An open page has all that it wants, and hears only that its member is there.
+	// An open page is up to date, and receives only its member's keepalives.
 	const idle = 15 * time.Second
 	page, err := http.Get(s.URL + "/")
 	if err != nil {

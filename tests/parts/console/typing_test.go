@@ -62,7 +62,7 @@ func (s *tty) says(text string) {
 	s.said += text
 }
 
-// hears waits until the guest has got some keys.
+// expectKeys waits until the guest has received some keys.
 func (s *tty) hears(t *testing.T, want string) {
 	t.Helper()
 	got := ""
@@ -78,7 +78,7 @@ func (s *tty) hears(t *testing.T, want string) {
 	t.Fatalf("the guest has heard %q, wanted %q", got, want)
 }
 
-// Somebody types on a guest's console, and sees what it makes of that.
+// A user types on a guest's console, and sees its response.
 func TestTyping(t *testing.T) {
 	ctx := tab(t)
 	site := &tty{Site: night(), host: "a", said: "<b>Debian</b>\r\nehr-web login: "}
@@ -120,7 +120,7 @@ func TestTyping(t *testing.T) {
 	site.says("\x1b[6n") // a question to the terminal
 	site.hears(t, "\x1b[1;4R")
 
-	// It moves, and is out of reach for a moment.
+	// It moves, and is briefly unreachable.
 	site.mu.Lock()
 	site.host, site.unreached = "b", console.Errorf(console.CodeUnavailable, "a is not responding")
 	site.mu.Unlock()
@@ -141,7 +141,8 @@ func TestTyping(t *testing.T) {
 	site.hears(t, "\x1bOB")
 }
 
-// A member that opens no more consoles leaves nobody before an empty one without a word. Once it does, the word goes.
+// If a member opens no more consoles, the user sees a message rather than just an empty console. Once it opens one, the
+// message disappears.
 func TestAConsoleThatDoesNotOpen(t *testing.T) {
 	ctx := tab(t)
 	var opens atomic.Bool

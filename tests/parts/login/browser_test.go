@@ -24,7 +24,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
-// person is somebody at a browser.
+// person is a user at a browser.
 type person struct {
 	t   *testing.T
 	ctx context.Context
@@ -113,7 +113,7 @@ func (p *person) picture(name string) {
 	}
 }
 
-// Somebody logs in, sees to his own account, and goes on where he was after his session has ended.
+// A user logs in, manages their own account, and returns to the same page after the session has ended.
 func TestLoginInABrowser(t *testing.T) {
 	parts.Need(t, "chromium")
 	address := parts.Address(t)
@@ -174,13 +174,15 @@ func TestLoginInABrowser(t *testing.T) {
 	q.fill("/login", "name", "ada", "password", second, "code", q.code())
 	q.is(fmt.Sprintf("location.pathname + location.search === %q", here))
 
-	// One ends the session of the other, whose page leaves by itself. Chromium refuses an order that comes at that moment, so it gets none.
+	// One ends the session of the other, whose page navigates away by itself. Chromium rejects a command that arrives
+	// just then, so it gets none.
 	p.do("open the account", chromedp.Navigate(s.url+"/account"))
 	p.do("end the other session", chromedp.Click(chromedp.CSS("button[aria-label^='Log out the session']")))
 	p.is("document.querySelectorAll('form[action=\"/account/logout\"]').length === 1")
 	q.sees("Log in to Pollux")
 
-	// Whoever guesses has to wait, and is told for how long. Ada's own browser, behind the same address, is not kept out.
+	// A client that guesses passwords has to wait, and is shown for how long. Ada's own browser, behind the same
+	// address, is not locked out.
 	guesser := s.browser()
 	until(t, "whoever guesses has to wait", func() bool {
 		_, answer := s.form(guesser, "/login", url.Values{"name": {"ada"}, "password": {"a guess of somebody's"}})

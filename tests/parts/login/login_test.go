@@ -30,7 +30,7 @@ import (
 
 const (
 	providerModule = "github.com/zitadel/oidc/v3/example/server@v3.55.1"
-	inside         = "POLLUX_TEST_NETWORK" // set in a network namespace of the test's own, with the provider's program
+	inside         = "POLLUX_TEST_NETWORK" // set in the test's own network namespace, to the provider's binary
 	patience       = time.Minute
 )
 
@@ -240,7 +240,7 @@ func TestSingleSignOn(t *testing.T) {
 	if status, text := login(c, "test-user2"); status != http.StatusUnauthorized || !strings.Contains(text, "None of your groups has a role") || s.who(c).Name != "" {
 		t.Errorf("somebody without a role: %d %s", status, text)
 	}
-	// An answer that nobody here has asked for.
+	// An unsolicited response.
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/login/provider/back?state=x&code=y", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// guest stands for a guest's process where there is no KVM. It tells its daemon what a busy guest's would, and ends with the daemon.
+// guest stands in for a guest's process where there is no KVM. It reports to its daemon what a busy guest's process
+// would, and exits with the daemon.
 type guest struct {
 	cfg  ipc.ProcessConfig
 	conn *ipc.Conn
@@ -74,7 +75,7 @@ func beGuest(path string) error {
 	}
 }
 
-// work counts a few checkpoints, and tells the daemon.
+// work counts a few checkpoints, and reports them to the daemon.
 func (g *guest) work() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -31,7 +31,7 @@ const (
 	page  = "../../../docs/metrics.md"
 )
 
-// eventually polls until ok says "", and fails with the last that it said.
+// eventually polls until ok returns "", and otherwise fails with its last result.
 func eventually(t *testing.T, what string, ok func() string) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) { // a poll, not a wait
@@ -202,8 +202,8 @@ func TestPrometheus(t *testing.T) {
 		has(expr)
 	}
 
-	// Every metric of the manual is there, but for those of what this guest has not: a replica that is being filled, an objective, and copies of any
-	// kind. The tests of package api have a guest with all of these.
+	// Every metric in the manual is present, except those for what this guest lacks: a replica that is being synced, an
+	// objective, and copies of any kind. The tests of package api have a guest with all of these.
 	copies := regexp.MustCompile(`^pollux_(guest_(snapshot|disk_job|backup|export|drill)|site_copy)_`)
 	manual, err := os.ReadFile(page)
 	if err != nil {

@@ -89,7 +89,7 @@ func (m *machine) command(args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append(environment, args...)...)
 }
 
-// run runs a command that must succeed, and returns all that it has said.
+// run runs a command that must succeed, and returns all its output.
 func (m *machine) run(t *testing.T, args ...string) string {
 	t.Helper()
 	return output(t, m.command(args...))
@@ -105,7 +105,7 @@ func (m *machine) fails(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// has says whether a command in the machine succeeds now.
+// has reports whether a command in the machine succeeds now.
 func (m *machine) has(args ...string) bool { return m.command(args...).Run() == nil }
 
 func output(t *testing.T, cmd *exec.Cmd) string {

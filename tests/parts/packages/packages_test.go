@@ -82,7 +82,7 @@ func judge(t *testing.T, dist string) {
 	if err := json.Unmarshal(b, &list); err != nil {
 		t.Fatal(err)
 	}
-	// The program itself knows what it was made of.
+	// The binary itself records what it was built from.
 	list.Components = slices.DeleteFunc(list.Components, func(c struct{ Name, Version, Purl string }) bool { return strings.HasPrefix(c.Purl, "pkg:npm/") }) // of the pages
 	made := output(t, exec.Command("go", "version", "-m", filepath.Join(root(t), "bin", "pollux")))
 	for _, c := range list.Components {
@@ -174,7 +174,8 @@ func life(t *testing.T, older, repository string) {
 		t.Errorf("an upgrade by rpm takes the daemon from process %s to %s and %s", before, restarted, after)
 	}
 
-	// Where the machine's policy forbids restarts the old program goes on, and needrestart does not restart it either.
+	// If the machine's policy forbids restarts, the old binary keeps running, and needrestart does not restart it
+	// either.
 	put("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
 	before = daemon()
 	m.run(t, append(apt, "install", "--reinstall", "pollux")...)

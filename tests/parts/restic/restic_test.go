@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
-// cut is a disk whose moment is over when its second half is read.
+// cut is a disk whose snapshot has ended by the time its second half is read.
 type cut struct {
 	*bytes.Reader
 	end context.CancelCauseFunc

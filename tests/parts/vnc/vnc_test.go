@@ -1,4 +1,4 @@
-// Package vnc has Debian's VNC viewers look at a screen.
+// Package vnc tests a screen with Debian's VNC viewers.
 package vnc
 
 import (
@@ -49,7 +49,7 @@ func run(t *testing.T, argv ...string) {
 	}
 }
 
-// gtk-vnc is the viewer of virt-manager. It takes the picture in ZRLE.
+// gtk-vnc is the viewer of virt-manager. It receives the frame in ZRLE.
 func TestGtkVNCSeesEveryPixel(t *testing.T) {
 	parts.Need(t, "gvnccapture")
 	m, port := serve(t)
@@ -71,7 +71,7 @@ func TestGtkVNCSeesEveryPixel(t *testing.T) {
 	}
 }
 
-// Net::VNC tells what keys mean, and where its pointer is. It leaves with a key and a button down.
+// Net::VNC sends keys by their meaning, and its pointer position. It disconnects with a key and a button down.
 func TestPerlTypes(t *testing.T) {
 	type event = display.Event
 	parts.Need(t, "perl")

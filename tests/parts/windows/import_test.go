@@ -175,7 +175,7 @@ func (o outcome) check(t *testing.T, p phony, before, after string) {
 	}
 }
 
-// pollux returns all that a command says, and its exit code.
+// pollux returns a command's whole output, and its exit code.
 func pollux(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	cmd := exec.Command(program, args...)
@@ -206,7 +206,7 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 			"[\\ControlSet001\\Services\\viostor\\StartOverride]\n\"0\"=dword:00000003\n", image)
 	}
 	noOverride := map[string]string{"/ControlSet001/Services/viostor/StartOverride/0": ""}
-	// CompactOS keeps programs in a form that ntfs-3g can't read.
+	// CompactOS stores binaries in a form that ntfs-3g can't read.
 	packed := func(t *testing.T, c string) {
 		const overlay = "\x17\x00\x00\x80\x10\x00\x00\x00" + "\x01\x00\x00\x00\x02\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00"
 		for _, file := range []string{put(t, c+"/Windows/System32/cmd.exe", "cmd"), c + "/Windows/" + strings.ReplaceAll(strings.TrimPrefix(inStore, `\SystemRoot\`), `\`, "/")} {

@@ -1,5 +1,5 @@
-// Package windows imports phony Windows disks: real NTFS, FAT and hives with what an import looks at, and no Windows. What it has written is read
-// back by programs that share no code with those that wrote it: The Sleuth Kit and reglookup.
+// Package windows imports phony Windows disks: real NTFS, FAT and hives with what an import inspects, and no Windows.
+// What it writes is read back by tools that share no code with those that wrote it: The Sleuth Kit and reglookup.
 package windows
 
 import (
@@ -35,7 +35,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// run returns the output of a program that has to succeed.
+// run returns the output of a command that must succeed.
 func run(t *testing.T, stdin string, argv ...string) string {
 	t.Helper()
 	cmd := exec.Command(argv[0], argv[1:]...)
@@ -227,7 +227,7 @@ func (p phony) content(t *testing.T) map[string]string {
 	return files
 }
 
-// ntfs makes a volume, and lets fill write to it.
+// ntfs creates a volume, and lets populate write to it.
 func ntfs(t *testing.T, sectors int64, fill func(c string)) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -12,7 +12,7 @@ import (
 // cores are the files in which a core takes its events, and what it calls them there.
 var cores = map[string]string{"lockstep/primaryfsm/primaryfsm.go": "ev", "replica/replicafsm/replicafsm.go": "e"}
 
-// Build makes the test program of a package of the module at root, with cores that tell Saw of their events.
+// Build builds the test binary of a package of the module at root, with cores that report their events to Saw.
 func Build(t *testing.T, root, pkg string) (program string) {
 	t.Helper()
 	root, err := filepath.Abs(root)

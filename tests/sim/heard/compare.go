@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Compare says in what the product's drivers differ from the models, each in some runs of an incident. Much is up to chance on both sides. So a
-// difference is what a core is given in all runs of the one and in none of the other, or in another order in all of them.
+// Compare reports how the product's drivers differ from the models, each over several runs of an incident. Much is
+// random on both sides. So a difference is an event that a core is given in all runs of one side and in none of the
+// other, or in a different order in all of them.
 func Compare(drivers, models []*Log) (differences []string) {
 	there, here := count(drivers), count(models)
 	for _, what := range slices.Sorted(maps.Keys(there)) {

@@ -31,7 +31,7 @@ var (
 	events    atomic.Int64
 )
 
-// Record has the cores of this program, which Build has made, write to an empty log.
+// Record makes the cores of this binary, which Build has built, write to an empty log.
 func Record() *Log {
 	l := &Log{names: map[raftstate.ProcessID]string{}, hosts: map[string]int{}, over: map[raftstate.ProcessID]bool{}, opened: map[string]bool{}, cores: map[string][]string{}, given: map[string]bool{}, old: map[string]bool{}}
 	recording.Store(l)
@@ -41,7 +41,7 @@ func Record() *Log {
 // Stop ends that. Events are still counted.
 func Stop() { recording.Store(nil) }
 
-// Events is how many all cores of this program have been given.
+// Events returns how many events all cores of this binary have been given.
 func Events() int64 { return events.Load() }
 
 // Saw is what the cores call with each event.
@@ -65,7 +65,8 @@ func (l *Log) Begin() {
 	clear(l.cores)
 }
 
-// Ends says that the incident has killed a process: what is left of it in this program may be given this and that, which has no effect.
+// Ends records that the incident has killed a process: what is left of it in the test process may still be given
+// events, which have no effect.
 func (l *Log) Ends(p raftstate.ProcessID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +85,7 @@ func (l *Log) add(self raftstate.ProcessID, event any) {
 	if c := e.FieldByName("Conn"); c.IsValid() {
 		stream := fmt.Sprint(self, c)
 		if l.opened[stream] = l.opened[stream] || e.Type().Name() == "Opened"; !l.opened[stream] {
-			return // a connection that was made ahead for a switchover, and on which no stream began
+			return // a connection that was made in advance for a switchover, and on which no stream began
 		}
 	}
 	if l.names[self] == "" {
@@ -109,7 +110,7 @@ func describe(e reflect.Value) string {
 	case "Again", "Retry", "HeardTerm", "Word", "Acked", "Abandon":
 		return ""
 	case "Lost":
-		if e.FieldByName("Alive").Bool() { // a stream that somebody did not want, or wanted too early
+		if e.FieldByName("Alive").Bool() { // a stream that was not wanted, or was requested too early
 			return ""
 		}
 	case "Captured", "Staged":

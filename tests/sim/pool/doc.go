@@ -6,5 +6,6 @@
 //	rules_test.go    what has to hold
 //	pool_test.go     the runs, and the deliberate mistakes
 //
-// `make sim-pool` runs 1,000,000 clusters. A failure names its seed: -pool.from SEED -pool.clusters 1 -v tells its story.
+// `make sim-pool` runs 1,000,000 clusters. A failure names its seed: -pool.from SEED -pool.clusters 1 -v prints its
+// trace.
 package pool

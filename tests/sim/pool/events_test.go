@@ -157,7 +157,7 @@ func (w *world) newRule(g *guest) *placement.Rule {
 	return r
 }
 
-// addGuest has an operator create one: in the pool, or on hosts that he chooses without a look at their memory.
+// addGuest has an operator create a guest: in the pool, or on hosts chosen without checking their memory.
 func (w *world) addGuest() {
 	n := len(w.guests)
 	if n == guestsMax {

@@ -6,7 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
-// leader is a member that takes itself for the leader. What Raft has decided it knows once it has its turn; what hosts say may be ten seconds old.
+// leader is a member that believes it is the leader. It knows what Raft has decided once it has its turn; the hosts'
+// reports may be ten seconds old.
 type leader struct {
 	heard [hostsMax]report
 	has   [guestsMax][hostsMax]bool
@@ -36,7 +37,7 @@ func (w *world) listen(l *leader) {
 	}
 }
 
-// picture is the pool as a leader sees it.
+// view returns the pool as a leader sees it.
 func (w *world) picture(l *leader) *placement.Pool {
 	p := &l.pool
 	p.On, p.Unsettled = true, w.now-w.stirred <= 1
@@ -109,7 +110,7 @@ func (w *world) lead() (stepped bool) {
 	return stepped
 }
 
-// carryOut gives the order of a step, which is refused as the real one is.
+// carryOut runs the operation of a step, which is rejected as the real one would be.
 func (w *world) carryOut(l *leader) (done bool) {
 	s := l.step
 	i, to := l.pool.Find(s.Guest), int(s.To[1]-'a')

@@ -72,8 +72,8 @@ func TestRandomClusters(t *testing.T) {
 	}
 }
 
-// In these a new guest goes down with its host before its disks were copied, and another one needs the room; or several hosts that are wrong about
-// their room fail one move.
+// In these, a new guest goes down with its host before its disks were copied, and another one needs the space; or
+// several hosts that misreport their free space fail one move.
 func TestRareClusters(t *testing.T) {
 	for _, seed := range []uint64{246207, 321829, 506499, 714572, 864112, 931270} {
 		if broken := new(runner).run(seed, mistake{}, nil); broken != "" {
@@ -82,7 +82,8 @@ func TestRareClusters(t *testing.T) {
 	}
 }
 
-// mistake is one that a placer might make: it overlooks something in the picture, or does something else than was decided.
+// mistake is one that a placer might make: it overlooks something in the cluster view, or does something other than
+// what was decided.
 type mistake struct {
 	picture, forecast func(*placement.Pool)
 	step              func(*world, *placement.Step)

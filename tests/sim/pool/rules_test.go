@@ -77,7 +77,7 @@ func (w *world) checkStep(l *leader, g *guest, to int) {
 	}
 }
 
-// checkLetGo is about the moment in which a move takes protection away.
+// checkLetGo checks the point at which a move removes protection.
 func (w *world) checkLetGo(g *guest) {
 	for i := range w.guests {
 		// One that has started in this very tick is not known to the leader yet.
@@ -109,7 +109,8 @@ func (w *world) home(g *guest, enough func(h int) bool) int {
 	return none
 }
 
-// spoken is the memory that guests may take on a host at any moment because it is in their lists, and that booked does not count.
+// spoken is the memory that guests may take on a host at any time because it is in their lists, and that booked does
+// not count.
 func (w *world) spoken(h int) (bytes int64) {
 	for i := range w.guests {
 		g := &w.guests[i]

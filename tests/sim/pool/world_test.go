@@ -40,10 +40,10 @@ type guest struct {
 	state            placement.State // never Spoilt
 	list             []int
 	primary, replica int
-	coming           int // where its disks are copied ahead to
-	left             int // ticks until a filling or a copying ahead is done
+	coming           int // the host to which its disks are being pre-seeded
+	left             int // ticks until a sync or a pre-seed is done
 	planned          bool
-	has, unable      [hostsMax]bool // hosts with its disks; those on which a filling has failed
+	has, unable      [hostsMax]bool // hosts with its disks; those on which a sync has failed
 	refused          [hostsMax]bool // those that the placer does not try for a while
 	changed          int            // the tick
 	moves, begun     int            // of its replica since the last event: those that came about, and all
@@ -53,13 +53,13 @@ type world struct {
 	*rand.Rand
 	mistake mistake
 	count   *tally
-	tell    func(string, ...any) // nil: nobody listens
+	tell    func(string, ...any) // nil: no logging
 
 	now     int
 	hosts   []host
 	guests  []guest
 	leaders []*leader
-	honest  bool // no host is wrong about its room, and all links work
+	honest  bool // no host misreports its free space, and all links work
 	stirred int  // when a guest last lacked a copy that was on its way
 	evened  bool // since the last event no replica has moved but to even the hosts out
 }
@@ -75,7 +75,7 @@ func (w *world) chance(n int) bool { return w.IntN(n) == 0 }
 
 func (w *world) takes(h int) bool { return w.hosts[h].up && !w.hosts[h].worked }
 
-// roomFor says whether a guest's disks fit on a host.
+// spaceFor reports whether a guest's disks fit on a host.
 func (w *world) roomFor(g *guest, h int) bool { return g.has[h] || g.disk <= w.hosts[h].free }
 
 // begin begins to copy a guest's disks to a host, if that can be done.
@@ -91,7 +91,7 @@ func (w *world) begin(g *guest, h int) bool {
 	return true
 }
 
-// lose is the sudden loss of a host, with the takeovers that follow.
+// lose is the sudden loss of a host, with the failovers that follow.
 func (w *world) lose(h int) {
 	w.hosts[h].up, w.hosts[h].downSince = false, w.now
 	for i := range w.guests {
@@ -183,7 +183,7 @@ func (w *world) booked(h int) (bytes int64) {
 	return bytes
 }
 
-// lacks says that a guest should have a copy, and has none.
+// lacks reports whether a guest should have a copy, and has none.
 func (g *guest) lacks() bool {
 	return g.state != placement.Stopped && g.state != placement.Protected && (g.rule != nil || len(g.list) > 1)
 }
@@ -195,7 +195,7 @@ func (w *world) settle(ticks int) (rests bool) {
 		stepped := w.lead()
 		if busy := w.daemons(); busy || stepped || w.awaits() {
 			calm = 0
-		} else if calm++; calm == 2 { // by then all pictures are of it, and nobody waits
+		} else if calm++; calm == 2 { // by then all views reflect it, and no host is awaited
 			return true
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 const outcomeLimit = time.Second
 
-// client proposes in the name of one host's processes what such a host could have a reason for, by what its own
-// voter has applied. It knows of nobody's rights: to refuse is the Raft state's task.
+// client proposes, on behalf of one host's processes, what such a host could have a reason to propose, given what its
+// own voter has applied. It checks no permissions: rejecting commands is the Raft state's task.
 type client struct {
 	c     *cluster
 	v     *voter
@@ -50,7 +50,7 @@ func (c *client) once() {
 	_, m := c.v.up()
 	l := c.c.leader(c.v)
 	if m == nil || l == nil {
-		time.Sleep(time.Millisecond) // nothing to do but to look again
+		time.Sleep(time.Millisecond) // nothing to do but poll again
 		return
 	}
 	a, _ := m.guest()

@@ -10,7 +10,7 @@ import (
 )
 
 // TestALatecomerVotes: a voter is replaced while another one is cut off, and then the leader is lost. The new voter has
-// all that was committed and needs the vote of the one who has never heard of it.
+// all that was committed and needs the vote of the member that never learned of it.
 func TestALatecomerVotes(t *testing.T) {
 	try(t, "the leader keeps its lead until the new voter is there", func() bool { return latecomer(t) })
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// TestVoteWithoutALog: a voter that comes back without its log has another ID, yet Raft asks whoever is at the old
-// one's address for its vote. If that is given, what was committed is lost; so it must not be.
+// TestVoteWithoutALog: a voter that comes back without its log has a new ID, yet Raft asks the member at the old one's
+// address for its vote. If that vote is granted, committed entries are lost; so it must not be.
 func TestVoteWithoutALog(t *testing.T) {
 	t.Run("given", func(t *testing.T) {
 		c := lostLog(t, true)
 		defer c.close()
-		// b has never heard of the guest. With the vote of who has forgotten it, it leads.
+		// b has never learned of the guest. With the vote of the member that has forgotten it, b becomes the leader.
 		limit := time.Now().Add(hangLimit)
 		for n := 0; c.r.err() == nil && time.Now().Before(limit); n++ {
 			if l, _ := c.voters[1].up(); l.State() == raft.Leader {

@@ -61,14 +61,14 @@ func (n *network) heal() {
 	n.mu.Unlock()
 }
 
-// reach says whether a way works.
+// reach reports whether a path works.
 func (n *network) reach(from, to raft.ServerAddress) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return from == to || !n.cut[[2]raft.ServerAddress{from, to}]
 }
 
-// fate decides what becomes of one message.
+// disposition decides what happens to one message.
 func (n *network) fate(from, to raft.ServerAddress) (t *transport, twice bool, delay time.Duration, lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -28,8 +28,8 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// live has a cluster live through d of trouble. It returns how many commands were applied, and of how many
-// the outcome was unknown.
+// live runs a cluster under faults for d. It returns how many commands were applied, and for how many the outcome was
+// unknown.
 func live(t *testing.T, seed uint64, d time.Duration) (applied, unknown int) {
 	t.Helper()
 	c, err := newCluster(seed, 0)
@@ -119,7 +119,7 @@ func settle(t *testing.T, c *cluster, seed uint64) {
 	}
 }
 
-// trouble makes faults until the given time, two kinds at once as a rule.
+// injectFaults injects faults until the given time, usually two kinds at once.
 func trouble(c *cluster, seed uint64, until time.Time) (map[string]int, error) {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	faults := map[string]int{}

@@ -64,7 +64,7 @@ func (r *record) applied(voter string, index uint64, data []byte, c raftstate.Co
 	r.rules(c, before, after)
 }
 
-// rules are the Raft state's, as somebody outside would put them.
+// rules checks the Raft state's rules, as an outside observer would state them.
 func (r *record) rules(c raftstate.Command, before, after raftstate.Assignment) {
 	if after.Guest == "" {
 		return
@@ -98,7 +98,7 @@ func (r *record) restored(voter string, index uint64, snapshot []byte) {
 	}
 }
 
-// answered notes that somebody was told that a command was committed at an index.
+// answered records that a client was notified that a command was committed at an index.
 func (r *record) answered(c raftstate.Command, v raftstate.Verdict) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +111,7 @@ func (r *record) answered(c raftstate.Command, v raftstate.Verdict) {
 	}
 }
 
-// machine is a voter's state: the Raft state, and what the record is told of it.
+// machine is a voter's state: the Raft state, and what is reported of it to the record.
 type machine struct {
 	voter string
 	r     *record

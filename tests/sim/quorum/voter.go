@@ -168,7 +168,7 @@ func (c *cluster) leader(from *voter) *raft.Raft {
 	return nil
 }
 
-// describe says how the voters are.
+// describe describes the state of the voters.
 func (c *cluster) describe() string {
 	var b strings.Builder
 	for _, v := range c.voters {
@@ -204,7 +204,7 @@ func (c *cluster) replace(v *voter) error {
 	return nil
 }
 
-// knowsItself says whether a voter finds itself in its own log.
+// knowsItself reports whether a voter finds itself in its own log.
 func (v *voter) knowsItself() bool {
 	r, _ := v.up()
 	f := r.GetConfiguration()

@@ -127,7 +127,7 @@ func (h *half) run(ctx context.Context) (err error) {
 	)
 }
 
-// replace puts a copy of a program where a file is, as install does: processes that run the old one go on with it.
+// replace replaces a file with a copy of a binary, as install does: processes that run the old one keep running it.
 func replace(file, program string) error {
 	from, err := os.Open(program)
 	if err != nil {
@@ -243,7 +243,7 @@ func (h *half) serves(ctx context.Context) error {
 	return nil
 }
 
-// protected waits until both guests are, and tells by which versions.
+// protected waits until both guests are protected, and logs by which versions.
 func (h *half) protected(ctx context.Context) error {
 	for _, name := range h.guests {
 		g, err := h.await(ctx, name, "is protected", isProtected)
@@ -263,13 +263,13 @@ func (h *half) protected(ctx context.Context) error {
 	return h.serves(ctx)
 }
 
-// version says which program a process runs that holds a copy of a guest.
+// version returns the version of a process that holds a copy of a guest.
 func (h *half) version(ctx context.Context, guest string, p raftstate.ProcessID) (string, error) {
 	if !slices.Contains(h.upgraded, p.Host) {
 		return "before", nil
 	}
 	var i int
-	// Members of the version before don't pass on what others say of it.
+	// Members of the previous version don't forward what others report about it.
 	g, err := h.ask(ctx, p.Host, guest, func(g *console.Guest) bool {
 		i = slices.IndexFunc(g.Processes, func(is console.Process) bool {
 			return is.Host == p.Host && is.Incarnation == fmt.Sprintf("%016x", uint64(p.Incarnation))
@@ -285,7 +285,8 @@ func (h *half) version(ctx context.Context, guest string, p raftstate.ProcessID)
 	return "now", nil
 }
 
-// install has a machine run a program from now on, as operators are told to: its file is replaced and the daemon started anew.
+// install makes a host run a binary from now on, as operators are instructed to: its file is replaced and the daemon
+// restarted.
 func (h *half) install(ctx context.Context, machine, program string) error {
 	if err := replace(h.programs[machine], program); err != nil {
 		return err
@@ -400,7 +401,7 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 	return h.protected(ctx)
 }
 
-// judge ends the clients and looks at what they have seen.
+// verify stops the clients and checks what they have seen.
 func (h *half) judge(ctx context.Context) error {
 	// versions.SameStates needs an entry of the highest level in the log: removing the first of two disks makes one.
 	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--disk", "1M", "--disk", "1M", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {

@@ -12,7 +12,7 @@ import (
 // ours are names of functions and types of this module, such as lockstep.(*peer).sendSome or checkpoint.parseMessage.
 var ours = regexp.MustCompile(`^(vmm|lockstep|replica|checkpoint|dataplane)\.(?:\(\*(\w+)\)\.?)?(\w*)$`)
 
-// A rule that names a function that is gone finds nothing any more, and nobody would notice.
+// A rule that names a removed function would silently match nothing.
 func TestRulesNameWhatIsThere(t *testing.T) {
 	for _, r := range slices.Concat(primaryRules, replicaRules) {
 		for _, names := range r.in {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// useProcessor computes until this thread has had so much of a processor's time.
+// burnCPU computes until this thread has used the given CPU time.
 //
 //go:noinline
 func useProcessor(t *testing.T, d time.Duration) {

@@ -11,7 +11,7 @@ func TestTimeWithoutAProcessorIsNoHang(t *testing.T) {
 	const limit = 90 * time.Second
 	for _, test := range []struct {
 		what    string
-		starved float64 // so much of its time it waits for a processor
+		starved float64 // the share of its time that it waits for a CPU
 		least   time.Duration
 		most    time.Duration
 	}{

@@ -18,13 +18,13 @@ type stance struct {
 	Score string
 }
 
-// TestMain lets the test program be its own child.
+// TestMain lets the test binary act as its own child.
 func TestMain(m *testing.M) {
 	switch len(os.Args) {
 	case 3:
 		switch os.Args[2] {
 		case "stance":
-			for ; ; time.Sleep(time.Millisecond) { // it is told a moment after its start
+			for ; ; time.Sleep(time.Millisecond) { // it is set shortly after its start
 				nice, _ := unix.Getpriority(unix.PRIO_PROCESS, 0)
 				b, _ := os.ReadFile("/proc/self/oom_score_adj")
 				if s := (stance{20 - nice, strings.TrimSpace(string(b))}); s.Score != "0" {
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 		case "dies":
 			panic("the guest has taken it along")
 		case "waits":
-			for { // where nothing can ever happen, the runtime ends the program
+			for { // if nothing can ever happen, the runtime ends the process
 				time.Sleep(time.Hour)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/steps"
 )
 
-// Nobody is told to give a witness KVM, or a bridge for guests. What it does need is looked at.
+// There is no advice to give a witness KVM, or a bridge for guests. What it does need is checked.
 func TestAWitnessRunsNoGuests(t *testing.T) {
 	cfg := config.Config{Name: "w", StateDir: t.TempDir()}.WithDefaults()
 	r := qualify.New("1", "alice", time.Now())

@@ -52,7 +52,7 @@ flags		: fpu constant_tsc nonstop_tsc vmx
 		t.Errorf("%+v", p)
 	}
 	if h := s.hypervisor(p, "KVMKVMKVM"); h != "" {
-		t.Errorf("a real machine is taken for one of %s", h) // a processor answers anything to a leaf that it does not have
+		t.Errorf("a real machine is taken for one of %s", h) // a CPU may return anything for a leaf that it does not have
 	}
 	p.flags = append(p.flags, "hypervisor")
 	if h := s.hypervisor(p, "VMwareVMware"); h != "VMware" {

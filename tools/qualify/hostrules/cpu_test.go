@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// oldHost is a host whose processor has what every 64-bit one has, and nothing since. msrs says that its KVM saves registers.
+// oldHost is a host whose CPU has the baseline 64-bit features, and nothing newer. msrs is whether its KVM saves MSRs.
 func oldHost(t *testing.T, msrs bool) *cpu.Host {
 	t.Helper()
 	f := cpu.Facts{TSCKHz: 2_100_000}
@@ -29,7 +29,7 @@ func oldHost(t *testing.T, msrs bool) *cpu.Host {
 }
 
 func TestProcessor(t *testing.T) {
-	// What Linux 6.12 says of a Xeon Gold 6230 with current microcode.
+	// What Linux 6.12 reports for a Xeon Gold 6230 with current microcode.
 	remedied := map[string]string{
 		"gather_data_sampling": "Mitigation: Microcode", "itlb_multihit": "KVM: Mitigation: VMX disabled", "l1tf": "Not affected", "mds": "Not affected",
 		"mmio_stale_data": "Mitigation: Clear CPU buffers; SMT vulnerable", "retbleed": "Mitigation: Enhanced IBRS",

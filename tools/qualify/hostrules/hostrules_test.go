@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// answer is what a check must say: "warning kernel.version", and a part of its words.
+// answer is what a check must report: "warning kernel.version", and a part of its text.
 type answer struct{ what, says string }
 
 // expect holds checks to the answers. Every check that does not pass must be among them, so that nothing cries wolf.

@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
-// answer is one that did not pass: "failed pair.clock", and words of what was seen or advised.
+// answer is a check that did not pass: "failed pair.clock", and part of the observation or advice.
 type answer struct{ what, says string }
 
-// expect compares the answers that did not pass with those that should be. Each has to say what to do.
+// expect compares the checks that did not pass with the expected ones. Each must give advice.
 func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
 	t.Helper()
 	var got []string
@@ -307,7 +307,7 @@ func TestTakeovers(t *testing.T) {
 	}
 }
 
-// An order that got lost on a busy network is no takeover that failed.
+// A command that was lost on a busy network is not a failed failover.
 func TestOrdersGetLost(t *testing.T) {
 	ask := question("takeover.killed", "Process killed")
 	for _, c := range []struct {

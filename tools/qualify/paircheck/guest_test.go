@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/steps"
 )
 
-// A guest that is gone ends what is done with it, and the report says why; an interruption stays one.
+// If the guest disappears, the work on it ends and the report explains why; an interruption stays an interruption.
 func TestWhile(t *testing.T) {
 	wait := func(ctx context.Context) ([]qualify.Check, error) {
 		<-ctx.Done()

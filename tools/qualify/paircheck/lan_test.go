@@ -88,7 +88,7 @@ func TestPlug(t *testing.T) {
 	}
 }
 
-// An address that somebody has is not taken, and a network in which everybody answers is told.
+// An address in use is not taken, and a network in which every address answers is reported.
 func TestFreeAddress(t *testing.T) {
 	var first netip.Addr
 	a, err := freeAddress(func(a netip.Addr) (bool, error) {

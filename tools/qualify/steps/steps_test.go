@@ -64,7 +64,7 @@ func TestDo(t *testing.T) {
 	}
 }
 
-// Ctrl-C in the middle of a step leaves what was found before, and says that there is more to do.
+// Ctrl-C in the middle of a step keeps the earlier findings, and reports that there is more to do.
 func TestInterruptedMeanwhile(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	r := qualify.New("1", "ann", time.Now())
@@ -79,7 +79,7 @@ func TestInterruptedMeanwhile(t *testing.T) {
 	}
 }
 
-// A disk that does not answer holds up whoever writes to it, whatever he is told.
+// An unresponsive disk blocks the step that writes to it, even if that is cancelled.
 func TestStuckStepIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := qualify.New("1", "ann", time.Now())

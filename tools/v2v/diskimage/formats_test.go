@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forms are images as programs write them: a name, and what qemu-img is told.
+// forms are images as tools write them: a name, and the arguments for qemu-img.
 var forms = []struct {
 	name string
 	args []string
@@ -46,7 +46,7 @@ func written(t testing.TB, raw, image string, args []string) {
 	}
 }
 
-// What a program has written comes back as it was, and is taken for nothing else.
+// What a tool has written comes back unchanged, and is not mistaken for another format.
 func TestImagesInEveryForm(t *testing.T) {
 	needTool(t)
 	for _, form := range forms {
@@ -78,8 +78,8 @@ func TestImagesInEveryForm(t *testing.T) {
 	}
 }
 
-// cutOff imports the beginnings of an image. A program that reads behind the end of a file finds zeros there,
-// and nothing wrong.
+// cutOff imports truncated copies of an image. A tool that reads past the end of a file finds zeros there, and no
+// error.
 func cutOff(t *testing.T, dir string, whole, want []byte) {
 	for _, keep := range []int{len(whole) - 512, len(whole) * 3 / 4, len(whole) / 4} {
 		// By its name, since the beginning of a fixed VHD is a raw disk.
@@ -93,7 +93,7 @@ func cutOff(t *testing.T, dir string, whole, want []byte) {
 	}
 }
 
-// notRaw looks whether an image is refused where a raw disk is needed.
+// notRaw checks that an image is rejected where a raw disk is needed.
 func notRaw(t *testing.T, image string, runs bool) {
 	if _, err := Resize(image, 1<<30, ResizeOptions{}); !errors.Is(err, ErrNotRaw) {
 		t.Errorf("resize: %v", err)
@@ -181,7 +181,7 @@ func TestAVMDKOfSeveralFiles(t *testing.T) {
 		if _, err := Import(t.Context(), image, back, Options{Replace: true}); err == nil || !strings.Contains(err.Error(), "copy it to the same directory") {
 			t.Errorf("%s without its data: %v", form, err)
 		}
-		// Somebody may lead the name elsewhere.
+		// The name may be a symlink to somewhere else.
 		if err := os.Symlink(raw, parts[0]); err != nil {
 			t.Fatal(err)
 		}
@@ -191,8 +191,8 @@ func TestAVMDKOfSeveralFiles(t *testing.T) {
 	}
 }
 
-// The text of a VMDK comes from a stranger. QEMU reads it in its own way, which takes more for a file's name
-// than a reader of lines does.
+// The text of a VMDK is untrusted input. QEMU parses it in its own way, and accepts more as a file name than a
+// line-based reader does.
 func TestAVMDKNamesNothingElsewhere(t *testing.T) {
 	secret := file(t, "secret", bytes.Repeat([]byte("secret"), 4096))
 	for name, text := range map[string]string{
@@ -252,12 +252,12 @@ func TestThereIsRoomForAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// As much data as nobody has room for, in the words of a file system that promises it.
+	// More data than there is space for, as reported by a file system that promises it.
 	p := &target{path: image, dir: dir}
 	if err := p.resize(SectorBytes, func(int64) (int64, error) { return free * 2, nil }); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("twice of what is free: %v", err)
 	}
-	// Where it looks tight, zeros that are written in the image do not count.
+	// When space is tight, zeros that are written in the image do not count.
 	zeros := make([]byte, 1<<20)
 	copy(zeros[8192:], "data")
 	s, err := openDisk(file(t, "zeros", zeros), Options{})

@@ -54,7 +54,7 @@ func described(sizes int64, files ...string) []byte {
 		items.String() + `</VirtualHardwareSection></VirtualSystem></Envelope>`)
 }
 
-// Files of an archive lie in any order, and people and programs write their names in many ways.
+// The files of an archive come in any order, and people and tools write their names in many ways.
 func TestArchivesAsPeoplePackThem(t *testing.T) {
 	a, b := bytes.Repeat([]byte("a"), 4096), bytes.Repeat([]byte("b"), 8192)
 	for name, c := range map[string]struct {
@@ -117,7 +117,7 @@ func TestManifestsAreChecked(t *testing.T) {
 		{fmt.Sprintf("SHA2-256 (./a.img) = %x\n", sha256.Sum256(img)), true},
 		{fmt.Sprintf("SHA512(a.img)= %x", sha512.Sum512(img)), true},
 		{fmt.Sprintf("%x  a.img\n", sha256.Sum256(img)), true},
-		{"MD5(a.img)= 00112233445566778899aabbccddeeff\n", true}, // nothing that says anything
+		{"MD5(a.img)= 00112233445566778899aabbccddeeff\n", true}, // no usable checksum
 		{fmt.Sprintf("SHA1(m.ovf)= %x\nSHA1(a.img)= %x\n", sha1.Sum(ovf), sha1.Sum(ovf)), false},
 		{fmt.Sprintf("SHA256(a.img)= %x\n", sha256.Sum256(nil)), false},
 		{fmt.Sprintf("SHA512(a.img)= %x\n", sha512.Sum512(nil)), false},

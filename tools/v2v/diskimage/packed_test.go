@@ -101,7 +101,7 @@ func TestPackedImagesAreUnpacked(t *testing.T) {
 	}
 }
 
-// A small packed image can hold more than there is room for. That is found out before it has filled the file system.
+// A small packed image can hold more than there is space for. That is detected before it has filled the file system.
 func TestAPackedImageThatDoesNotFit(t *testing.T) {
 	pattern := bytes.Repeat([]byte("pattern "), 1<<20) // 8 MiB, which are 16 KiB when packed
 	noise := make([]byte, 8<<20)
@@ -149,8 +149,7 @@ func TestBzip2IsUnpacked(t *testing.T) {
 	}
 }
 
-// A raw disk whose guest has written the beginning of a packed file stays what it is, unless somebody has
-// said with the name that it is packed.
+// A raw disk whose guest has written the beginning of a packed file stays raw, unless its file name marks it as packed.
 func TestRawMeansRaw(t *testing.T) {
 	packed := gzipped(t, make([]byte, 100_000))
 	back := filepath.Join(t.TempDir(), "back")
@@ -220,7 +219,7 @@ func TestWhatIsNoDiskIsRefused(t *testing.T) {
 	}
 }
 
-// nothingLeft looks for what an import should have removed.
+// nothingLeft checks for files that an import should have removed.
 func nothingLeft(t *testing.T, dir string) {
 	t.Helper()
 	if left, err := filepath.Glob(filepath.Join(dir, ".*")); err != nil || len(left) != 0 {
@@ -228,7 +227,7 @@ func nothingLeft(t *testing.T, dir string) {
 	}
 }
 
-// vhdFooter is the last sector of a VHD that a program made.
+// vhdFooter is the last sector of a VHD made by the given creator.
 func vhdFooter(creator string, kind uint32, size int64) []byte {
 	b := make([]byte, SectorBytes)
 	copy(b, vhdCookie)

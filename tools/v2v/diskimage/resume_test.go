@@ -81,7 +81,7 @@ func TestAnImportGoesOn(t *testing.T) {
 	}
 }
 
-// However early somebody ends an import, there is no disk: above all no empty one.
+// However early an import is cancelled, there is no disk: above all no empty one.
 func TestAnImportThatIsEndedAtOnce(t *testing.T) {
 	needTool(t)
 	dir := t.TempDir()

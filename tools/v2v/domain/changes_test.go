@@ -11,7 +11,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the generated blocks of the manual")
 
-// The manual says what the import prints.
+// The manual lists what the import prints.
 func TestTheManualListsAllChanges(t *testing.T) {
 	for block, system := range map[string]string{"windows": Windows, "linux": Linux} {
 		var list strings.Builder
@@ -24,7 +24,7 @@ func TestTheManualListsAllChanges(t *testing.T) {
 	}
 }
 
-// What a system in the machine will miss is told for that system, however the description calls it.
+// What the VM's operating system will miss is reported for that system, whatever the description calls it.
 func TestChangesOfASystem(t *testing.T) {
 	vmx := func(system, lines string) string {
 		return "guestOS = \"" + system + "\"\nmemSize = \"1024\"\nfirmware = \"efi\"\nethernet0.present = \"1\"\nethernet0.virtualDev = \"e1000e\"\n" + lines
@@ -62,7 +62,7 @@ func TestChangesOfASystem(t *testing.T) {
 	if about(d, moreDisks.What) == "" || about(d, newNIC.What) == "" || !d.Nets[0].Foreign || !d.Disks[1].Foreign {
 		t.Errorf("nothing is said of disks and cards: %v", d.Left)
 	}
-	// A virtio card is a new one for Windows, too.
+	// A virtio NIC is a new one for Windows, too.
 	if d = parse(t, "memory: 1024\nbios: ovmf\nostype: win11\nnet0: virtio=BC:24:11:10:20:30,bridge=lan\n"); about(d, newNIC.What) != newNIC.Windows {
 		t.Errorf("nothing is said of the card: %v", d.Left)
 	}

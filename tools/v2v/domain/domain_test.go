@@ -40,7 +40,7 @@ func TestLibvirt(t *testing.T) {
 	if !reflect.DeepEqual(d, want) {
 		t.Errorf("got  %+v\nwant %+v", d, want)
 	}
-	// What changes the guest is told, and nothing else.
+	// What changes the guest is reported, and nothing else.
 	expect(t, left, "<currentMemory>", "<nvram>/var/lib/libvirt/qemu/nvram/radiology_VARS.fd", `<features>: <hyperv mode="custom">`, `<cpu mode="host-passthrough">`,
 		"<cpu>: <topology>", `<disk type="file" device="cdrom">`,
 		`<graphics type="vnc">`, "<video>", `<hostdev type="pci" mode="subsystem">`, `<watchdog model="ib700">`, `<launchSecurity type="sev">`)

@@ -195,9 +195,9 @@ func TestNetworkCards(t *testing.T) {
 	}
 }
 
-// Whatever is put into a description that this package does not know is told, wherever it stands.
+// Anything in a description that this package does not know is reported, wherever it appears.
 func TestNothingIsLostInSilence(t *testing.T) {
-	// These are told as a whole, or the guest notices nothing of what is in them.
+	// These are reported as a whole, or the guest notices nothing of what is in them.
 	whole := map[string]bool{"address": true, "emulator": true, "memballoon": true, "rng": true, "panic": true, "graphics": true, "video": true, "hostdev": true, "serial": true,
 		"console": true, "channel": true, "input": true, "watchdog": true, "launchSecurity": true, "hyperv": true, "uuid": true, "acpi": true, "apic": true}
 	var text string
@@ -249,7 +249,7 @@ func TestSeveralMachines(t *testing.T) {
 	}
 }
 
-// What programs and editors make of a file.
+// What tools and editors make of a file.
 func TestEncodings(t *testing.T) {
 	text := strings.Replace(machine(disk("vda", "")), "/vda", "/Röntgen", 1)
 	wide := func(order binary.AppendByteOrder, mark bool, s string) []byte {
@@ -321,7 +321,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// Thousands of devices are read, counted and told. Where their number counted by its square this would take a minute.
+// Thousands of devices are read, counted and reported. If that took quadratic time, this would take a minute.
 func TestDescriptionsFullOfDevices(t *testing.T) {
 	const many = 5000
 	repeat := func(begin, end string, device func(i int) string) string {
@@ -398,7 +398,7 @@ func TestProxmox(t *testing.T) {
 	expect(t, left, "screen", "cpu: host", "boot order", "NIC 0: firewall=1", "settings parallel0")
 }
 
-// What the hardware clock shows, as each hypervisor says it, or takes it for granted.
+// What the hardware clock shows, as each hypervisor specifies it or assumes by default.
 func TestClocks(t *testing.T) {
 	libvirt := func(clock string) string {
 		return "<domain><name>a</name><memory>1048576</memory><os firmware='efi'/>" + clock + "</domain>"

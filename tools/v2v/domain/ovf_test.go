@@ -56,7 +56,7 @@ func TestOVFMemory(t *testing.T) {
 	}
 }
 
-// Whoever knows how much memory a machine has says it where the description does not.
+// The caller can specify a VM's memory size if the description does not.
 func TestMemoryThatIsNotDescribed(t *testing.T) {
 	for text, want := range map[string]uint64{envelope("", "", ""): 2 << 30, envelope("", "", gibibyte): 1 << 30} {
 		if d, err := Parse([]byte(text), Options{MemoryBytes: 2 << 30}); err != nil || d.MemoryBytes != want {
@@ -116,7 +116,7 @@ func TestOVFDisks(t *testing.T) {
 	}
 }
 
-// Programs give disks other resource types than VMware's, and name them in other ways.
+// Other tools give disks different resource types than VMware does, and name them in other ways.
 func TestOVFDisksOfOthers(t *testing.T) {
 	other := func(kind string, fields ...string) string {
 		return item("", append([]string{"InstanceID", "d2", "ElementName", "disk", "ResourceType", kind}, fields...)...)
@@ -137,7 +137,7 @@ func TestOVFDisksOfOthers(t *testing.T) {
 		"one on a website": {other("17", "HostResource", "ovf:/file/f4"), Disk{Source: "four .img", Elsewhere: "download it from https://example.org/four%20.img to the directory of the VM definition"}},
 	} {
 		text := strings.Replace(envelope("", "", gibibyte+c.item), "</References>", `<File ovf:id="f3" ovf:href="three%20.img"/><File ovf:id="f4" ovf:href="https://example.org/four%20.img"/></References>`, 1)
-		c.want.Name, c.want.Bundled, c.want.Foreign = "disk", c.want.Source != "", true // none says that it is virtio
+		c.want.Name, c.want.Bundled, c.want.Foreign = "disk", c.want.Source != "", true // none is declared as virtio
 		if d := parse(t, text); len(d.Disks) != 1 || d.Disks[0] != c.want {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, d.Disks, c.want)
 		}
@@ -205,7 +205,7 @@ func TestOVFCollections(t *testing.T) {
 	if d, err := Parse([]byte(several), Options{Machine: "n"}); err != nil || d.Name != "n" || about(d, `VM "m"`) == "" {
 		t.Errorf("the second one: %+v, %v", d, err)
 	}
-	// Machines of one name are told apart by their ids.
+	// VMs with the same name are distinguished by their ids.
 	alike := strings.ReplaceAll(several, "<VirtualHardwareSection>", "<Name>records</Name><VirtualHardwareSection>")
 	if _, err := Parse([]byte(alike), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), `select one with --machine: ["m" "n"]`) {
 		t.Errorf("two of one name: %v", err)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A machine keeps its Secure Boot, and does not get one that its firmware only could have done. It is told that its TPM is a new one.
+// A VM keeps its Secure Boot, and does not get it merely because its firmware supports it. The import reports that its
+// TPM is a new one.
 func TestSecureBootAndTPM(t *testing.T) {
 	libvirt := func(os, devices string) string {
 		return `<domain type="kvm"><name>m</name><memory unit="GiB">1</memory><os firmware="efi"><type>hvm</type>` + os + `</os><devices>` + devices + `</devices></domain>`

@@ -17,7 +17,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew; do it only when you understand each line that changes")
 
-// kind is a host with all others that decide alike: the same processor under kernels that make the same of it, as a rule.
+// kind is a host together with all others that decide alike: usually the same CPU under kernels that treat it the same
+// way.
 type kind struct {
 	cpu.Host // the first of them
 	members  []member
@@ -57,7 +58,7 @@ func derive(t testing.TB, name string, p Processor, k Kernel, s Settings) cpu.Ho
 	return h
 }
 
-// Every processor under every kernel starts a guest of the policies that ask for nothing in particular.
+// Every CPU under every kernel starts a guest with the policies that ask for nothing in particular.
 func TestEveryHostStartsAGuest(t *testing.T) {
 	names, processors := read(t, "processors")
 	n := 0
@@ -83,7 +84,8 @@ func TestEveryHostStartsAGuest(t *testing.T) {
 	t.Logf("%d hosts", n)
 }
 
-// Every policy meets every host alone and every two of them. The golden file says which start and in what words the others are refused.
+// Every policy is tried on every single host and every pair of hosts. The golden file records which start, and the
+// messages with which the others are rejected.
 func TestPolicies(t *testing.T) {
 	names, processors := read(t, "processors")
 	var kinds []*kind
@@ -204,7 +206,8 @@ var settings = []struct {
 	{name: "A hypervisor", guest: true},
 }
 
-// guestOf is the processor that a guest sees to which a host's KVM gives all that it can: such a guest can be a host of Pollux, too.
+// guestOf returns the CPU that a guest sees when a host's KVM gives it all that it can: such a guest can be a Pollux
+// host, too.
 func guestOf(p *Profile) Processor {
 	// The secondary controls that KVM gives to guests with VMX (nested_vmx_setup_secondary_ctls in arch/x86/kvm/vmx/nested.c).
 	const controls = 1<<1 | 1<<2 | 1<<3 | 1<<4 | 1<<6 | 1<<8 | 1<<9 | 1<<11 | 1<<12 | 1<<13 | 1<<16 | 1<<17 | 1<<20 | 1<<25 | 1<<26
@@ -246,8 +249,8 @@ func TestHostsForPackageCPU(t *testing.T) {
 	golden(t, "../../testdata/hosts.txt", b.String())
 }
 
-// Hosts whose profiles were sent meet every policy, and every other host. What the rules of their kernel would have made of their processors stands
-// beside what was measured: where the rules promise more, they are wrong.
+// Hosts whose profiles were sent in are tried with every policy, and every other host. What their kernel's rules would
+// have made of their CPUs is shown beside what was measured: where the rules promise more, they are wrong.
 func TestSentProfiles(t *testing.T) {
 	names, processors := read(t, "processors")
 	sent, profiles := read(t, "hosts")
@@ -280,7 +283,7 @@ func TestSentProfiles(t *testing.T) {
 	golden(t, "sent.golden", b.String())
 }
 
-// compare says how a measured host differs from what the rules make of its processor.
+// compare describes how a measured host differs from what the rules make of its CPU.
 func compare(t *testing.T, p *Profile, measured cpu.Host) string {
 	k, ok := KernelOf(p.KVM.Kernel)
 	if !ok {
@@ -292,7 +295,8 @@ func compare(t *testing.T, p *Profile, measured cpu.Host) string {
 	}
 	own := p.Processor
 	for _, v := range p.KVM.Features {
-		// Few profiles have the processor's own registers. What KVM offers of VMX to guests is a part of what the processor has.
+		// Few profiles have the CPU's own registers. The VMX features that KVM offers to guests are a subset of the
+		// CPU's.
 		if v.Index != cpu.MSRArchCaps && slices.Contains(Own, v.Index) && own.register(v.Index) == 0 {
 			own.Registers = append(slices.Clone(own.Registers), v)
 		}
@@ -363,7 +367,7 @@ func kernelTable(b *strings.Builder, started [][]int) {
 	b.WriteByte('\n')
 }
 
-// outcomes counts who starts, and the words in which the others are refused. A refusal may consist of several.
+// outcomes counts the starts, and the messages with which the others are rejected. A rejection may consist of several.
 type outcomes struct {
 	started, refused int
 	words            map[string]*saying

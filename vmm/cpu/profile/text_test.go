@@ -53,7 +53,7 @@ func TestTextIsReadAndWritten(t *testing.T) {
 	if m := p.KVM.MSR(0x48); m != (MSR{Index: 0x48}) {
 		t.Errorf("a register that nobody asked for: %+v", m)
 	}
-	// What mail programs make of it.
+	// What mail clients make of it.
 	mailed := "\ufeff\r\n" + strings.ReplaceAll(small, "\n", "  \r\n\r\n")
 	if again, err := Parse(strings.NewReader(mailed)); err != nil || !reflect.DeepEqual(p, again) {
 		t.Errorf("mailed: %v\n%+v", err, again)
@@ -94,7 +94,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 	}
 }
 
-// What is written can be read, whatever a host's files say.
+// What is written can be read back, whatever a host's files contain.
 func TestStrangeWordsDoNoHarm(t *testing.T) {
 	p := &Profile{Notes: []string{"", "two\nlines"}, Processor: Processor{
 		Brand: " Intel\x00(R)\n cpuid ", Microcode: strings.Repeat("0", 5000), CPUID: []cpu.Leaf{{EAX: 1}},
@@ -124,7 +124,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// An invented processor: CPUID asks for every index that there is and for nothing else, and tells nobody which machine it was.
+// A fake CPU: CPUID is queried for every index that exists and for nothing else, and the result does not identify the
+// machine.
 func TestCPUIDIsWholeAndAnonymous(t *testing.T) {
 	answers := map[[2]uint32][4]uint32{
 		{0, 0}: {0xd, 1, 2, 3}, {1, 0}: {0x50654, 0x2a10_0800, 0, 0}, {3, 0}: {0, 0, 0x1234, 0x5678},

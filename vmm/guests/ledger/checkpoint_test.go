@@ -98,8 +98,8 @@ func TestRequestsDirtyFewPages(t *testing.T) {
 	}
 }
 
-// Stopped at any moment under load and carried over into a new machine, the guest goes on: the same
-// connections, no reset, no acknowledged write lost.
+// Stopped at any point under load and carried over into a new machine, the guest continues: the same connections, no
+// reset, no acknowledged write lost.
 func TestCarriedOver(t *testing.T) {
 	needKVM(t)
 	network(t)

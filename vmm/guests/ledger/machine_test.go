@@ -26,7 +26,7 @@ func (d diskFile) Size() int64 {
 	return st.Size()
 }
 
-// passing lets out all that the guest says.
+// passing releases all of the guest's output.
 type passing struct {
 	console *watcher
 	machine *vmm.Machine // set before the guest runs

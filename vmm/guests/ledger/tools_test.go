@@ -75,7 +75,7 @@ var hosted struct {
 	out []byte
 }
 
-// hostedPrograms builds the hosted programs, once for all tests, and returns their folder.
+// hostedBinaries builds the hosted binaries, once for all tests, and returns their directory.
 func hostedPrograms(t *testing.T) string {
 	t.Helper()
 	needTools(t, "gcc", "make")
@@ -101,7 +101,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// watcher collects output and wakes whoever waits for a word in it.
+// watcher collects output and wakes the goroutines that wait for a text in it.
 type watcher struct {
 	mu   sync.Mutex
 	text bytes.Buffer

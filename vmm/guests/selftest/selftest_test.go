@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// patience is how long a vCPU may stand still on a host that is emulated, and busy.
+// stallTimeout is how long a vCPU may stall on a busy emulated host.
 const patience = 5 * time.Minute
 
 func TestGuestPasses(t *testing.T) {
@@ -46,8 +46,8 @@ func TestGuestPasses(t *testing.T) {
 	}
 }
 
-// A host is blamed for damage that the run has not made, and for no other: several vCPUs may meet a damaged page, and the last of them may
-// say so when it has been replaced.
+// A host is blamed only for damage that the run has not caused: several vCPUs may hit a damaged page, and the last of
+// them may report it after it has been replaced.
 func TestDamageIsToldFromTheHosts(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)

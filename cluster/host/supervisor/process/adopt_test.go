@@ -20,8 +20,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// A guest's process is found whatever the daemon calls its run_dir now: a daemon that does not know it would tell the cluster that
-// it has ended, and the guest could be started a second time.
+// A guest's process is found whatever the daemon's run_dir is called now. A daemon that missed it would report to the
+// cluster that it has ended, and the guest could be started a second time.
 func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 	top := t.TempDir()
 	old, pki := filepath.Join(top, "run", "guests"), filepath.Join(top, "state", "pki")
@@ -39,7 +39,7 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 	if err := writeConfig(file, ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.A1, PKI: pki, Spec: raftstate.Spec{MemoryBytes: 4096}}); err != nil {
 		t.Fatal(err)
 	}
-	// It has the command line of a data plane, and says when it is there.
+	// It has the command line of a data plane, and signals when it is running.
 	cmd := exec.Command("/bin/sh", "-c", "echo; read wait", "dataplane", "--config", file)
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -89,8 +89,9 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 	}
 }
 
-// Anybody can start a program with a data plane's command line. What it names is not read unless a daemon has written it: a pipe would
-// keep the daemon from starting for ever, and a file of somebody else's would give him a guest's place.
+// Any user can start a process with a data plane's command line. The file that it names is not read unless a daemon
+// wrote it: a pipe would block the daemon's start forever, and another user's file would give that user a guest's
+// place.
 func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
 	top := t.TempDir()
 	pki := filepath.Join(top, "pki")

@@ -76,7 +76,7 @@ func TestEveryGuestHasAUserOfItsOwn(t *testing.T) {
 	if users["db"] == users["web"] || users["web"] == users["mail"] || users["db"] == users["mail"] {
 		t.Errorf("two guests have one user: %v", users)
 	}
-	// A deleted guest's disks are somebody's still.
+	// A deleted guest's disks still have an owner.
 	aside := filepath.Join(c.cfg.StateDir, "deleted")
 	if err := errors.Join(os.Mkdir(aside, 0o700), os.Rename(c.cfg.GuestDir("web"), filepath.Join(aside, "web-7")), os.Mkdir(c.cfg.GuestDir("new"), 0o700)); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func fileOfADump(t *testing.T) {
 	if _, err := os.Stat(path); err != nil {
 		t.Error(err)
 	}
-	// A file that is there already is nobody's to overwrite.
+	// An existing file is never overwritten.
 	if err := p.Dump(order, targets); !errors.Is(err, os.ErrExist) {
 		t.Errorf("%v, want that it exists", err)
 	}
@@ -70,14 +70,15 @@ func fileOfADump(t *testing.T) {
 	if _, err := os.Stat(path); err != nil {
 		t.Errorf("another file was removed: %v", err)
 	}
-	// A process that opens files itself gets the order alone.
+	// A process that opens files itself gets only the command.
 	old := &Process{log: p.log, wakeup: make(chan struct{}, 1), hello: &ipc.Hello{}}
 	if err := old.Dump(ipc.Command{Kind: ipc.CommandDump, Path: path + "2"}, targets); err != nil || len(old.commands) != 1 || old.commands[0].File != nil {
 		t.Errorf("%+v, %v", old.commands, err)
 	}
 }
 
-// A dump has failed, and is ordered once more with the same path. What the process still says of the first one is not the end of the second.
+// A dump has failed, and is requested again with the same path. What the process still reports about the first one is
+// not the end of the second.
 func TestADumpOnceMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "dump")

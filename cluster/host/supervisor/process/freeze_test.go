@@ -117,7 +117,8 @@ func TestFreezeHasALimit(t *testing.T) {
 	}
 }
 
-// Windows ends a freeze after ten seconds. Nobody is promised more, and the time in which it gets ready does not count.
+// Windows ends a freeze after ten seconds. No caller is promised more, and the time that it needs to get ready does not
+// count.
 func TestFreezeOfWindows(t *testing.T) {
 	const getsReady = 70 * time.Second
 	for name, c := range map[string]struct {

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A process gets the file of the newest medium, or hears why there is none. A word that is overtaken while its file is being opened is not sent.
+// A process gets the file of the newest medium, or the reason why there is none. A message that is superseded while its
+// file is being opened is not sent.
 func TestProcessGetsTheMedium(t *testing.T) {
 	p := &Process{wakeup: make(chan struct{}, 1), exited: make(chan struct{})}
 	defer close(p.exited)

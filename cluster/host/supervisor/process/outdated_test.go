@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// A process whose program's file is replaced, as an upgrade does, is outdated from then on.
+// A process is outdated once its binary is replaced, as in an upgrade.
 func TestOutdatedProcess(t *testing.T) {
 	sleep, err := exec.LookPath("sleep")
 	if err != nil {

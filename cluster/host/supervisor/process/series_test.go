@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// The process tells the daemon what its disks hold, and hears what has become of it. Nothing that is not whole keeps a name.
+// The process sends the contents of its disks to the daemon, and receives the outcome. No incomplete file keeps a name.
 func TestSeriesOfAProcess(t *testing.T) {
 	dir := t.TempDir()
 	p := &Process{
@@ -34,7 +34,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 		set, err := backupstore.Begin(root, names)
 		if err == nil {
-			go func() { _ = backupstore.Receive(set, conn) }() // the process hears the error
+			go func() { _ = backupstore.Receive(set, conn) }() // the process receives the error
 		}
 		return err
 	}
@@ -43,7 +43,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	}
 	p.hello.Capabilities = append(p.hello.Capabilities, ipc.CapBackupStreams)
 	turn := 0
-	// begin gives the order, and takes its files as the process does.
+	// begin sends the command, and takes its files as the process does.
 	begin := func() (disks []*ipc.BackupDisk) {
 		t.Helper()
 		if err := order(); err != nil {
@@ -91,7 +91,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	}
 	end(disks)
 
-	// It ends in the midst of it, or says what can't be. The next one is whole.
+	// It exits midway, or sends something invalid. The next backup is complete.
 	disks = begin()
 	if err := disks[0].Truncate(1 << 20); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile/hostfiletest"
 )
 
-// Processes that can't be looked for are not gone.
+// A failed search for processes does not mean that they are gone.
 func TestProcessesThatCantBeLookedForAreNotGone(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "g-0000000000000003"+configSuffix)

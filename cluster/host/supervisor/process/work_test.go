@@ -57,7 +57,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// BenchmarkUsage is what a look at one process costs.
+// BenchmarkUsage measures the cost of sampling one process.
 func BenchmarkUsage(b *testing.B) {
 	p := &Process{proc: &os.Process{Pid: os.Getpid()}}
 	for b.Loop() {

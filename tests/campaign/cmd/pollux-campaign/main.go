@@ -28,7 +28,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// programVariable tells the session which program the machines run.
+// programVariable passes to the session which binary the machines run.
 const programVariable = "POLLUX_CAMPAIGN_PROGRAM"
 
 type arguments struct {
@@ -104,7 +104,7 @@ func run(ctx context.Context, a *arguments) (int, error) {
 	return 0, nil
 }
 
-// outside runs this program again in a session of its own.
+// outside runs this executable again in a session of its own.
 func outside(ctx context.Context, a *arguments) (int, error) {
 	if err := demo.Preflight(); err != nil {
 		return 1, err
@@ -124,8 +124,8 @@ func outside(ctx context.Context, a *arguments) (int, error) {
 	return code, nil
 }
 
-// publicCopy copies the program to where every user can run it (guests' processes are users of their own), and no build
-// replaces it meanwhile.
+// publicCopy copies the binary to where every user can run it (guests' processes run as their own users), and where no
+// build replaces it meanwhile.
 func publicCopy(from string) (_ string, err error) {
 	if from == "" {
 		self, err := os.Executable()

@@ -19,13 +19,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
-// say is for people.
+// logf prints a message for the user.
 func say(format string, a ...any) { fmt.Fprintf(os.Stderr, format+"\n", a...) }
 
-// patience is what tests and their demos are told of a machine that is emulated and whose clock goes on while it stands still.
+// slowMachineEnv configures tests and their demos for an emulated machine whose clock advances while it is stalled.
 var patience = []string{demo.SilenceVariable + "=3s", "POLLUX_E2E_ROUNDS=1"}
 
-// runShell runs a shell command in a host that has pollux and, where this machine has them, the programs of its tests.
+// runShell runs a shell command in a host that has pollux and, if this machine has them, the tools that its tests use.
 func runShell(ctx context.Context, args []string) error {
 	return runOn(ctx, lab.Lone, patience, time.Hour, append([]string{"sh", "-c"}, strings.Join(args, " ")))
 }
@@ -36,10 +36,10 @@ func runDemo(ctx context.Context, args []string) error {
 	return runOn(ctx, lab.LoneBatch, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
-// programs are what tests and demo use of this machine's.
+// hostTools are this machine's commands that tests and the demo use.
 var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
-// countedClock tells people what they are in for.
+// countedClock warns the user how long a measurement takes.
 const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
 
 // runBench runs `pollux bench`, by a clock that means something.
@@ -70,7 +70,7 @@ func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
 	return k.Image, initrd, artifacts.WriteGuest(ctx, k, initrd, "./tests/lab/probe")
 }
 
-// withPrograms are pollux and the programs of this machine's that it has; it must have those that are needed.
+// withTools returns pollux and those of hostTools that this machine has; it must have those that are needed.
 func withPrograms(ctx context.Context, needed ...string) (map[string]string, error) {
 	pollux, err := lab.Program(ctx)
 	if err != nil {
@@ -120,7 +120,7 @@ func runCampaign(ctx context.Context, args []string) error {
 	})
 }
 
-// addProgram adds a program of this machine with its libraries.
+// addExecutable adds an executable of this machine with its libraries.
 func addProgram(ctx context.Context, files map[string]string, name string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -171,7 +171,7 @@ func runTest(ctx context.Context, args []string) error {
 	if err := addTree(files, filepath.Join(dir, "testdata")); err != nil {
 		return err
 	}
-	// Tests of the program as a user has it look for it here.
+	// End-to-end tests expect the binary here.
 	if p := filepath.Join(artifacts.Root(), "bin", "pollux"); exists(p) {
 		files[p] = p
 	}
@@ -182,7 +182,7 @@ func runTest(ctx context.Context, args []string) error {
 	}
 	for _, name := range wanted {
 		if err := addProgram(ctx, files, name); err != nil {
-			say("lab: %v", err) // its tests say that they need it
+			say("lab: %v", err) // the tests that need it report that
 		}
 	}
 	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {

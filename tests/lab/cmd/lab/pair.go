@@ -21,7 +21,7 @@ const pairHelp = `orders:  a COMMAND    a shell command on host a (or b)
          status       the cluster, as the witness knows it
          end`
 
-// runPair sets up two hosts and a witness and takes orders.
+// runPair sets up two hosts and a witness and accepts commands.
 func runPair(ctx context.Context) error {
 	l, err := lab.Open(ctx, lab.Options{RealTime: true}, say)
 	if err != nil {

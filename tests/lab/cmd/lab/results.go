@@ -13,10 +13,10 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// results is a directory of an emulated host with files that somebody wants on this machine.
+// results is a directory of an emulated host with files that are to be fetched to this machine.
 type results struct{ there, here string }
 
-// runWithResults runs a program that measures, and fetches the files that its options ask for.
+// runWithResults runs a benchmark, and fetches the files that its options ask for.
 func runWithResults(ctx context.Context, m *emulator.Machine, argv []string) error {
 	argv, wanted := resultOptions(argv)
 	err := m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
@@ -29,7 +29,8 @@ func runWithResults(ctx context.Context, m *emulator.Machine, argv []string) err
 	return err
 }
 
-// resultOptions has a program write its files into directories of the host that it runs on, and says which they are.
+// resultOptions makes a command write its files into directories of the host that it runs on, and returns those
+// directories.
 func resultOptions(args []string) (inHost []string, wanted []results) {
 	for i := 0; i < len(args); i++ {
 		option, dir, joined := strings.Cut(args[i], "=")

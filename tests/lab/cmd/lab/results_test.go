@@ -16,7 +16,7 @@ func TestResultOptions(t *testing.T) {
 			inHost: []string{"--profile", "/results/profile", "--quick", "--plots", "/results/plots"},
 			wanted: []results{{"/results/profile", "out/p"}, {"/results/plots", "here"}},
 		},
-		{args: []string{"--profile"}, inHost: []string{"--profile"}}, // the program says what is missing
+		{args: []string{"--profile"}, inHost: []string{"--profile"}}, // the command reports what is missing
 	} {
 		if inHost, wanted := resultOptions(c.args); !reflect.DeepEqual(inHost, c.inHost) || !reflect.DeepEqual(wanted, c.wanted) {
 			t.Errorf("%q: %q, %v", c.args, inHost, wanted)

@@ -1,4 +1,4 @@
-// Command build makes the lab's images ahead of the tests, and says where they are.
+// Command build makes the lab's images before the tests, and prints where they are.
 //
 //	go run ./tests/lab/images/build [-cache DIR] [postgres|orthanc|server|client|vmware]...
 package main

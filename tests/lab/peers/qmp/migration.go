@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// AwaitMigration waits until the migration that was ordered has come to a state, as "completed" or "colo".
+// AwaitMigration waits until the requested migration reaches a state, such as "completed" or "colo".
 func (c *Conn) AwaitMigration(ctx context.Context, state string) error {
 	for {
 		b, err := c.Do(ctx, "query-migrate", nil)

@@ -1,4 +1,4 @@
-// Package qmp gives a running QEMU orders, and hears what it tells of its guest, by the QEMU Machine Protocol.
+// Package qmp sends commands to a running QEMU and receives its guest's events, over the QEMU Machine Protocol.
 package qmp
 
 import (
@@ -14,7 +14,7 @@ import (
 // Args are a command's arguments.
 type Args = map[string]any
 
-// patience is for answers. Most commands have theirs at once, and none waits for the guest.
+// replyTimeout bounds the wait for a reply. Most commands reply at once, and none waits for the guest.
 const patience = time.Minute
 
 // Conn is a connection to a QEMU. One command is under way at a time.
@@ -26,7 +26,7 @@ type Conn struct {
 	events []event
 }
 
-// answer is anything that QEMU says: an answer to a command, an event, or the greeting, which has neither.
+// answer is any message from QEMU: a reply to a command, an event, or the greeting, which is neither.
 type answer struct {
 	Return json.RawMessage `json:"return"`
 	Error  *struct {
@@ -73,7 +73,7 @@ func Dial(ctx context.Context, socket string) (*Conn, error) {
 // Close ends the connection. QEMU goes on.
 func (c *Conn) Close() error { return c.conn.Close() }
 
-// listen sorts what QEMU says until the connection ends.
+// listen dispatches QEMU's messages until the connection ends.
 func (c *Conn) listen() {
 	defer close(c.answers)
 	words := json.NewDecoder(c.conn)
@@ -93,10 +93,10 @@ func (c *Conn) listen() {
 	}
 }
 
-// errGone says that QEMU has ended, or closed the connection.
+// errGone means that QEMU has exited or closed the connection.
 var errGone = errors.New("QEMU is gone")
 
-// Do gives an order and returns the answer. Where none comes the connection is of no more use.
+// Do sends a command and returns the reply. If none arrives, the connection is no longer usable.
 func (c *Conn) Do(ctx context.Context, command string, arguments Args) (json.RawMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -122,7 +122,7 @@ func (c *Conn) Do(ctx context.Context, command string, arguments Args) (json.Raw
 	}
 }
 
-// Happened returns what QEMU told with the first event of a kind, and whether there was one.
+// Happened returns the data of the first event of a kind, and whether there was one.
 func (c *Conn) Happened(kind string) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +134,7 @@ func (c *Conn) Happened(kind string) (string, bool) {
 	return "", false
 }
 
-// Pauses are the times that the guest stood still, of those that began since a moment and are over.
+// Pauses returns the durations of the guest's completed pauses that began after since.
 func (c *Conn) Pauses(since time.Time) []time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// qemu answers each command as it is told, and says what stands before an answer first.
+// qemu is a fake that answers each command as scripted, and first sends whatever precedes the reply.
 func qemu(t *testing.T, answers map[string][]string) *Conn {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "qmp")

@@ -23,7 +23,7 @@ const (
 
 // Study is a series of CT slices.
 type Study struct {
-	Number int // tells studies apart
+	Number int // distinguishes studies
 	Images int
 	Side   int // pixels of a slice's edge, 16 bits each
 }
@@ -56,7 +56,7 @@ func (s Study) Write(dir string) error {
 	return nil
 }
 
-// Check looks at what a client has fetched into dir: every image, and no other, with the pixels that it had. DCMTK's tools
+// Check verifies what a client has fetched into dir: every image, and no other, with its original pixels. DCMTK's tools
 // name a file by its modality and the image's UID.
 func (s Study) Check(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "*"))

@@ -14,8 +14,8 @@ import (
 type Reading struct {
 	MonotonicNs int64 `json:"monotonic_ns"`
 	RealtimeNs  int64 `json:"realtime_ns"`
-	// Since the program began: how often both clocks were read, how far they stepped back at most, from one
-	// reading to the next, and how far ahead.
+	// Since the process started: how often both clocks were read, and their largest steps backward and forward between
+	// consecutive readings.
 	Samples         uint64 `json:"samples"`
 	MonotonicBackNs int64  `json:"monotonic_back_ns"`
 	RealtimeBackNs  int64  `json:"realtime_back_ns"`
@@ -23,7 +23,7 @@ type Reading struct {
 	RealtimeJumpNs  int64  `json:"realtime_jump_ns"`
 }
 
-// watch reads the clocks, through the vDSO as programs do, and through the system call.
+// watch reads the clocks, through the vDSO as applications do, and through the system call.
 type watch struct {
 	mu         sync.Mutex
 	start      time.Time

@@ -1,11 +1,11 @@
-// Command inside runs in the lab's guest: it does work whose outcome a client can check, and says over TCP what it has
-// done.
+// Command inside runs in the lab's guest: it does work whose outcome a client can check, and reports over TCP what it
+// has done.
 //
 //	inside tree ADDRESS DIR       writes files for each client that connects, and acknowledges each
 //	inside check DIR SEED N       looks at the first N files of a tree
 //	inside clock ADDRESS          reads the clocks all the time, and for each line that a client sends
 //
-// On the hosts it looks at what they hold of a guest:
+// On the hosts it inspects their copies of a guest:
 //
 //	inside pages FILE OUT         writes a digest of each page of a file, or of those in the JSON array on standard input
 package main

@@ -88,7 +88,7 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// checkTree says which of a tree's first n files are missing or wrong.
+// checkTree reports which of a tree's first n files are missing or wrong.
 func checkTree(dir string, seed uint64, n int) error {
 	var wrong []string
 	for i := range n {

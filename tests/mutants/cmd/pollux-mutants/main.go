@@ -1,4 +1,5 @@
-// Command pollux-mutants puts small mistakes into the product's source, one after the other, and says which test finds each.
+// Command pollux-mutants puts small mistakes into the product's source, one after the other, and reports which test
+// finds each.
 //
 //	pollux-mutants              all; it fails where one is not found
 //	pollux-mutants -only 3,7    these

@@ -2,7 +2,7 @@ package invented
 
 import "time"
 
-// withAccount has the user who looks have one: with a password, one-time codes and a token.
+// withAccount gives the logged-in user an account with a password, one-time codes and a token.
 func (s *Site) withAccount(now time.Time) *Site {
 	const secret = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 	return s.Set("/session/account", M{

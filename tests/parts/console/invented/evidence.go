@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// WithEvidence gives a guest a takeover in term 5 of which both hosts have their record, one in term 7 after a loss of power, and a drill.
+// WithEvidence gives a guest a failover in term 5 of which both hosts have a record, one in term 7 after a power loss,
+// and a drill.
 func (s *Site) WithEvidence(guest string, now time.Time) *Site {
 	logs := evidence.Logs{Read: []string{"a", "b", "w"}, Remarks: []string{"Made by a, of the event logs of a, b, w."}}
 	add := func(host string, kind audit.Kind, term raftstate.Term, ago time.Duration, detail M) {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// WithPast gives each guest what its own page shows, and the cluster events, users and a report. Now is the moment at which people look.
+// WithPast gives each guest what its own page shows, and the cluster events, users and a report. now is the time at
+// which the pages are viewed.
 func (s *Site) WithPast(now time.Time) *Site {
 	var st, ready M
 	_ = s.Ask(nil, http.MethodGet, "/status", nil, &st)
@@ -71,7 +72,7 @@ func (s *Site) WithPast(now time.Time) *Site {
 	}).withAccount(now)
 }
 
-// History is the answer to a question for events. end has what its last line says beside the log of b.
+// History is the response to a query for events. end holds the fields of its last line, besides the log of b.
 func History(end M, events ...M) string {
 	var b strings.Builder
 	for _, e := range events {
@@ -86,7 +87,7 @@ func History(end M, events ...M) string {
 	return b.String() + string(text) + "\n"
 }
 
-// receivers are some of those who are told of alarms. One can't be reached.
+// receivers returns some alarm receivers. One is unreachable.
 func receivers(now time.Time) []M {
 	return []M{
 		{"name": "chat", "kind": "webhook", "site": "https://chat.hospital.example/…", "format": "slack", "last": now.Add(-3 * time.Hour), "by": "b", "open": 1,

@@ -2,7 +2,7 @@ package invented
 
 import "time"
 
-// WithIncident gives the site a host failure that nobody has acknowledged. open says that the host is still down.
+// WithIncident gives the site an unacknowledged host failure. open means that the host is still down.
 func (s *Site) WithIncident(now time.Time, open bool) *Site {
 	at := now.Add(-9 * time.Minute)
 	i := M{

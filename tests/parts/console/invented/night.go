@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Began is the night of which the invented clusters tell.
+// Began is the night in which the invented clusters' events take place.
 var Began = time.Date(2026, 12, 3, 2, 14, 0, 0, time.UTC)
 
 func guest(name, state, primary, replica string) M {

@@ -1,5 +1,5 @@
-// Package invented is a cluster that there is not: it answers the questions of pages as the API does, and keeps what they order. So pages can be
-// looked at in states into which no real cluster is brought quickly.
+// Package invented is a fake cluster: it answers the pages' queries as the API does, and records the operations that
+// they request. So pages can be viewed in states that a real cluster cannot be brought into quickly.
 package invented
 
 import (
@@ -15,7 +15,7 @@ import (
 // M is a JSON object.
 type M = map[string]any
 
-// Order is what a page has asked to be done.
+// Order is an operation that a page has requested.
 type Order struct {
 	Method, Path string
 	Body         M
@@ -26,7 +26,7 @@ type Site struct {
 	mu     sync.Mutex
 	docs   map[string]any // answers by path, without what is asked in the query
 	orders []Order
-	Refuse *console.Error // orders with that, where there is one
+	Refuse *console.Error // if set, operations fail with this error
 }
 
 // New makes a site in which nothing is known yet.
@@ -42,7 +42,7 @@ func (s *Site) Set(path string, answer any) *Site {
 	return s
 }
 
-// Orders are all that were given.
+// Orders returns all requested operations.
 func (s *Site) Orders() []Order {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +65,7 @@ func (s *Site) Ask(_ *http.Request, method, path string, body, into any) error {
 		}
 	}
 	doc, known := s.docs[path]
-	if _, list := doc.([]any); list && method != http.MethodGet { // the list at a path is no answer to an order there
+	if _, list := doc.([]any); list && method != http.MethodGet { // the list at a path is not the response to an operation on it
 		known = false
 	}
 	switch {

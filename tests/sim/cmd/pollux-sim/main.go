@@ -144,7 +144,7 @@ func one(o options, m *sim.Mutant) error {
 	return err
 }
 
-// tell prints a schedule as a story: its last part, if it is long.
+// printTrace prints a schedule's trace, or its last part if it is long.
 func tell(p sim.Plan, m *sim.Mutant) {
 	const most = 150
 	w := sim.NewWorld(p, m, true)

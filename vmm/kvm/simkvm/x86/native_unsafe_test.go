@@ -73,7 +73,7 @@ func wrap(instruction []byte) []byte {
 	)
 }
 
-// undefinedFlags are those that processors may set differently.
+// undefinedFlags are those that CPUs may set differently.
 var undefinedFlags = map[x86asm.Op]uint64{
 	x86asm.SHL: flagOF, x86asm.SHR: flagOF, x86asm.SAR: flagOF, x86asm.SHRD: flagOF, x86asm.ROL: flagOF,
 	x86asm.MUL: flagZF | flagSF, x86asm.IMUL: flagZF | flagSF, x86asm.BT: flagSF | flagOF, x86asm.TZCNT: flagSF | flagOF,
@@ -90,7 +90,8 @@ func onlyRegisters(inst x86asm.Inst, in instruction) bool {
 	return system(inst) == nil && !slices.Contains([]x86asm.Op{x86asm.JMP, x86asm.CALL, x86asm.RET, x86asm.PUSH, x86asm.POP}, inst.Op)
 }
 
-// The interpreter knows every instruction of the guest, and computes what this machine's processor does for those that use only registers.
+// The interpreter knows every instruction of the guest, and for those that use only registers it computes what this
+// host's CPU does.
 func TestAgainstTheProcessor(t *testing.T) {
 	page, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE|unix.PROT_EXEC, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
