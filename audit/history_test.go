@@ -273,7 +273,7 @@ func TestHistoryShowsNoChangedLine(t *testing.T) {
 				}
 			}
 			if fmt.Sprint(shown) != c.shown || (broken == nil) != (c.line == 0) || broken != nil && (broken.Line != c.line || !strings.Contains(broken.Reason, c.reason)) {
-				t.Errorf("%s: shown %v, and told of %v", c.name, shown, broken)
+				t.Errorf("%s: shown %v, reported %v", c.name, shown, broken)
 			}
 		}
 	}
@@ -310,7 +310,7 @@ func TestForgedLineAtTheEndOfWhatIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(told) != 1 || !strings.Contains(told[0], "does not continue") {
-		t.Errorf("Tend has said %q", told)
+		t.Errorf("Tend reported %q", told)
 	}
 	var broken *Broken
 	n := 0

@@ -228,7 +228,7 @@ func TestDiskFull(t *testing.T) {
 	f.write = nil
 	mustAppend(t, l, Event{Kind: Takeover})
 	if s, err := Verify(path); err != nil || s.Events != 2 {
-		t.Errorf("with room again: %+v, %v", s, err)
+		t.Errorf("with free space again: %+v, %v", s, err)
 	}
 }
 

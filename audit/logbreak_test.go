@@ -62,14 +62,14 @@ func TestLogTakenFromItsWriters(t *testing.T) {
 			mustAppend(t, other, Event{Kind: Fault, Term: 3})
 			mustAppend(t, l, Event{Kind: Fault, Term: 4})
 			if l.Taken() != "" {
-				t.Errorf("nobody has touched it: %q", l.Taken())
+				t.Errorf("the log is untouched, but Taken reports %q", l.Taken())
 			}
 			c.take(t, path)
 			mustAppend(t, l, Event{Kind: Heal})
 			mustAppend(t, other, Event{Kind: Heal})
 			mustAppend(t, l, Event{Kind: Heal})
 			if l.Taken() == "" {
-				t.Error("the log does not say that it was taken")
+				t.Error("the log does not report that it was taken")
 			}
 			breaks := readAll(t, path, Filter{Kinds: []Kind{LogBreak}})
 			if len(breaks) == 0 || len(readAll(t, path, Filter{Kinds: []Kind{Heal}})) != 3 {

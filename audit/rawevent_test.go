@@ -28,7 +28,7 @@ func TestGlanceAgreesWithDecode(t *testing.T) {
 		want, refused := decode(line)
 		got, err := decodeFast(line)
 		if (err == nil) != (refused == nil) {
-			t.Fatalf("decode says %v, glimpse %v: %s", refused, err, line)
+			t.Fatalf("decode returns %v, decodeFast %v: %s", refused, err, line)
 		}
 		if err != nil {
 			return
@@ -38,7 +38,7 @@ func TestGlanceAgreesWithDecode(t *testing.T) {
 		}
 		g, err := parseRaw(line)
 		if err != nil || string(g.guest) != want.Guest || string(g.actor) != want.Actor {
-			t.Fatalf("decode reads %+v, look %s by %s, %v: %s", want, g.guest, g.actor, err, line)
+			t.Fatalf("decode reads %+v, parseRaw %s by %s, %v: %s", want, g.guest, g.actor, err, line)
 		}
 		if (&rawEvent{}).parse(body) {
 			quick++

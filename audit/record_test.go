@@ -333,7 +333,7 @@ func TestCountsSurviveEveryCrash(t *testing.T) {
 			}
 		}
 		if got < want || got > want+1 {
-			return fmt.Errorf("the log tells of %d events, %d were acknowledged", got, want)
+			return fmt.Errorf("the log has %d events, %d were acknowledged", got, want)
 		}
 		return nil
 	})
@@ -379,7 +379,7 @@ func TestEventFromBeforeTheLastSum(t *testing.T) {
 	mustRecord(t, l, Event{Kind: DaemonStart})
 	settle(firstSummaryDelay + 2*burstGap)
 	if events, lines := told(t, path, Filter{}); events != 4 || lines != 3 {
-		t.Errorf("the log tells of %d events in %d lines, want 4 in 3", events, lines)
+		t.Errorf("the log has %d events in %d lines, want 4 in 3", events, lines)
 	}
 }
 

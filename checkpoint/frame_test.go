@@ -25,7 +25,7 @@ func TestTryWriteWaitsForNobodyAndLeavesNoGap(t *testing.T) {
 		synctest.Wait()
 		asked, before := 0, w.bytes
 		if w.TryWrite(&Heartbeat{Sequence: 9}, func(bytes int) bool { asked = bytes; return false }) {
-			t.Error("it has written where there is no room")
+			t.Error("it wrote although there is no space")
 		}
 		if !w.TryWrite(&Heartbeat{Sequence: 2}, always) || w.bytes-before != uint64(asked) {
 			t.Errorf("it asks for %d bytes, and has written %d", asked, w.bytes-before)

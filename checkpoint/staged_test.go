@@ -115,7 +115,7 @@ func TestAnUnhurriedEpochComesInPieces(t *testing.T) {
 			t.Fatal(err)
 		}
 		if least := (pages - maxSmallEpochPages) / smallBatchPages; flags == 0 && wire.unhurried > 0 || flags != 0 && wire.unhurried < least {
-			t.Errorf("flags %d: between %d reads nobody was in a hurry", flags, wire.unhurried)
+			t.Errorf("flags %d: the epoch was not urgent between %d reads", flags, wire.unhurried)
 		}
 		s, pieces := m.(*Staged), 0
 		s.Yield = func() { pieces++ }

@@ -24,7 +24,7 @@ func TestWhatIsSaidOfLockstep(t *testing.T) {
 		g.Processes[0].Host, g.Processes[0].Status = "a", &ipc.Status{Role: ipc.RolePrimary, Lockstep: l}
 		g.Processes[1].Host, g.Processes[1].Status = "b", &ipc.Status{Role: ipc.RoleReplica, SecondCopy: &ipc.SecondCopy{Processors: 0.75}}
 		if said := g.Lockstep(); said != nil {
-			t.Errorf("of a guest that has checkpoints by order: %q", said)
+			t.Errorf("of a guest that is configured for checkpoints: %q", said)
 		}
 		g.Spec.Mode = raftstate.Lockstep
 		if got := strings.Join(g.Lockstep(), " "); got != want {

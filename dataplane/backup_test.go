@@ -57,14 +57,14 @@ func TestFilesForABackupCome(t *testing.T) {
 		t.Fatalf("%v, %v", files, err)
 	}
 	if is := told(); is != (ipc.Backup{Path: "/two", Turn: 1}) {
-		t.Errorf("told is %+v", is)
+		t.Errorf("reported %+v", is)
 	}
 	if _, err := take("/three", 0, 1, false); err == nil {
 		t.Error("a second one begins meanwhile")
 	}
 	b.refuse("/three", "busy")
 	if is := told(); is.Path != "/two" || is.Done {
-		t.Errorf("of the one under way is told %+v", is)
+		t.Errorf("the one in progress is reported as %+v", is)
 	}
 	b.update(func(b *ipc.Backup) { b.Done = true })
 
@@ -73,7 +73,7 @@ func TestFilesForABackupCome(t *testing.T) {
 	b.refuse("/four", refused.Error)
 	waits("/four", 2, true)
 	if is := told(); is != refused || b.files != nil {
-		t.Errorf("told is %+v, and %d files are kept", is, b.received)
+		t.Errorf("reported %+v, and %d files are kept", is, b.received)
 	}
 	for _, bad := range [][2]int{{-1, 1}, {disks, 1}, {0, 0}, {0, disks + 1}} {
 		if _, err := take("/five", bad[0], bad[1], false); err == nil {
@@ -159,7 +159,7 @@ func TestBackupOfAPair(t *testing.T) {
 				t.Fatalf("%+v; want %q", b, note)
 			}
 			if err := <-written; err != nil || nears != n {
-				t.Errorf("%v; the moment was near %d times", err, nears)
+				t.Errorf("%v; Near was called %d times", err, nears)
 			}
 		}
 		c, err := backupstore.Open(filepath.Join(dir, "disk0.2.qcow2"), encryption.Keys{})

@@ -114,10 +114,10 @@ func TestClockOfAPair(t *testing.T) {
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b { // it runs there
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	if got := b.cmos(hour); got != bcd(to) && got != bcd((to+1)%24) {
-		t.Errorf("after the takeover it is hour %x, want %x", got, bcd(to))
+		t.Errorf("after the failover it is hour %x, want %x", got, bcd(to))
 	}
 }
 

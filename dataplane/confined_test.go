@@ -27,7 +27,7 @@ func TestStreamsOfAConfinedProcess(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case strings.Contains(string(out), "--- SKIP"):
-		t.Skipf("needs a program without cgo, and a kernel with seccomp filters:\n%s", out)
+		t.Skipf("needs a binary without cgo, and a kernel with seccomp filters:\n%s", out)
 	case err != nil || !strings.Contains(string(out), "--- PASS"):
 		t.Errorf("%v:\n%s", err, out)
 	}

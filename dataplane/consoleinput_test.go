@@ -11,7 +11,7 @@ func TestKeys(t *testing.T) {
 	k := newConsoleInput()
 	got, done := "", make(chan struct{})
 	if k.add([]byte("ls\r")) != 3 || k.add([]byte(strings.Repeat("x", maxConsoleInput))) != maxConsoleInput-3 {
-		t.Error("it takes more than it has room for, or less")
+		t.Error("it takes more than its capacity, or less")
 	}
 	go func() {
 		defer close(done)

@@ -23,7 +23,7 @@ func TestDiskFault(t *testing.T) {
 	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	fault := vmm.DiskError{Op: "write", Offset: 4096, Bytes: 512, Err: fmt.Errorf("disk0.raw: %w", unix.EIO)}
 	if !a.p.diskError(fault) {
-		t.Error("the guest is told, although there is a replica")
+		t.Error("the guest gets the error although there is a replica")
 	}
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(a, b) != b {
@@ -31,7 +31,7 @@ func TestDiskFault(t *testing.T) {
 	}
 	for range 2 {
 		if b.p.diskError(fault) {
-			t.Error("the guest is not told, although there is nobody else")
+			t.Error("the guest does not get the error although there is no replica")
 		}
 	}
 	if got := a.reasons(t, audit.Fault); !slices.Contains(got, fault.Error()) {
@@ -58,7 +58,7 @@ func TestDiscardIsMirrored(t *testing.T) {
 	a.p.machine.Unlock()
 	clear(want[4096+512 : 4096+512+hole])
 	if r.ask(a) != a { // its output after that is visible only once the replica has it
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.CurrentDisk.Host == "b" })
@@ -67,7 +67,7 @@ func TestDiscardIsMirrored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Error("the twin holds something else")
+		t.Error("the peer holds something else")
 	}
 }
 
@@ -101,7 +101,7 @@ func TestReadOnlyDisk(t *testing.T) {
 				r.until("protected", protectedBy(processA))
 				return
 			}
-			r.until("a says why there is no replica", func(raftstate.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })
+			r.until("a reports why there is no replica", func(raftstate.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })
 		})
 	}
 }

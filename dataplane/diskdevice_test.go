@@ -135,7 +135,7 @@ func TestDeviceOfAPair(t *testing.T) {
 	a.p.machine.Unlock()
 	clear(before[512 : 512+hole])
 	if r.ask(a) != a {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.CurrentDisk.Host == "b" })

@@ -17,7 +17,7 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	now := r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	for _, m := range []*member{a, b} {
 		if !slices.Contains(m.hello.Capabilities, ipc.CapGrowDisks) {
-			t.Errorf("%v does not say that its disks can grow", m.p.cfg.ProcessID)
+			t.Errorf("%v does not report that its disks can grow", m.p.cfg.ProcessID)
 		}
 	}
 	const at = diskBytes + 1<<20
@@ -49,11 +49,11 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	got := make([]byte, len(want))
 	if _, err := b.p.config.Disks[0].File.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("what was written to the new room is not on b: %v", err)
+		t.Errorf("what was written to the new space is not on b: %v", err)
 	}
 	r.launch(raftstate.ProcessID{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
 	r.until("protected again", protectedBy(processB))

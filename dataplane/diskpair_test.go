@@ -35,7 +35,7 @@ func TestDisksOfAPair(t *testing.T) {
 		}
 		for end := time.Now().Add(bound); !m.logged(t, ipc.CommandDiskFault, "outcome", f.Kind); r.ask(a) {
 			if time.Now().After(end) {
-				t.Fatal("the order is not followed")
+				t.Fatal("the command is not executed")
 			}
 		}
 	}

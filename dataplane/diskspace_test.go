@@ -28,7 +28,7 @@ func TestShortage(t *testing.T) {
 	} {
 		began, over := s.update(c.at, c.why)
 		if began != c.began || over != c.over || s.recent(c.at) != c.recent {
-			t.Errorf("step %d: began %v, over %v, lately %v", i, began, over, s.recent(c.at))
+			t.Errorf("step %d: began %v, over %v, recent %v", i, began, over, s.recent(c.at))
 		}
 	}
 }

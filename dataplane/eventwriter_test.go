@@ -95,7 +95,7 @@ func TestEventWriterWritesInItsGuestsName(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-over; err != nil {
-		t.Errorf("the scribe ended with %v", err)
+		t.Errorf("the event writer ended with %v", err)
 	}
 	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); !errors.Is(err, audit.ErrClosed) {
 		t.Errorf("after Close: %v", err)
@@ -163,7 +163,7 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	e.Note(audit.Fault, map[string]any{"n": 1})
 	<-dead
 	if err := e.Log(audit.GuestStart, nil); !errors.Is(err, errEventWriter) || !e.writerGone() {
-		t.Errorf("a start without a scribe: %v", err)
+		t.Errorf("a start without an event writer: %v", err)
 	}
 	e.Note(audit.Heal, nil)
 	ordered := make(chan error)
@@ -180,13 +180,13 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	path, _ := next()
 	unneeded, over := next()
 	if err := <-over; err != nil {
-		t.Errorf("one that nobody needs ended with %v", err)
+		t.Errorf("an unneeded one ended with %v", err)
 	}
 	if e.writerGone() {
-		t.Error("it still says that nobody writes")
+		t.Error("it still reports that the writer is gone")
 	}
 	if err := <-ordered; err != nil {
-		t.Errorf("an order: %v", err)
+		t.Errorf("a command: %v", err)
 	}
 	if err := e.Log(audit.GuestStart, nil); err != nil {
 		t.Error(err)

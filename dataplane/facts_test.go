@@ -29,7 +29,7 @@ func TestNoticesPass(t *testing.T) {
 	}
 	p.notifyChange("dump: the disk is full")
 	if s := told(); len(s.Facts) != 1 || s.Facts[0].Since.IsZero() || !strings.Contains(s.Detail, "dump: the disk is full (since ") {
-		t.Errorf("after an order: %+v", s)
+		t.Errorf("after a command: %+v", s)
 	}
 	p.noticedAt = fencing.Boot() - noticeDuration
 	if s := told(); len(s.Facts) != 0 || s.Detail != s.NoRoom {

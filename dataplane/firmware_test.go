@@ -101,7 +101,7 @@ func TestFirmwareIsMirrored(t *testing.T) {
 	heard := a.said(t)
 	for n, c := range heard {
 		if c != counted(n) {
-			t.Fatalf("byte %d that the guest says is %#x, want %#x", n, c, counted(n))
+			t.Fatalf("byte %d that the guest prints is %#x, want %#x", n, c, counted(n))
 		}
 	}
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
@@ -123,11 +123,11 @@ func TestFirmwareIsMirrored(t *testing.T) {
 	// It continues where it was, or with its last output that had not been released.
 	first := bytes.IndexByte(flash[countingVariable:], more[0])
 	if first < 0 {
-		t.Fatalf("b lets the guest say %#x, which it has not programmed", more[0])
+		t.Fatalf("b lets the guest print %#x, which it has not programmed", more[0])
 	}
 	for n, c := range more {
 		if c != counted(int(more[0]-0x20)+n) {
-			t.Fatalf("byte %d that the guest says on b is %#x", n, c)
+			t.Fatalf("byte %d that the guest prints on b is %#x", n, c)
 		}
 	}
 }

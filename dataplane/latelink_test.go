@@ -29,7 +29,7 @@ func TestTheOnlyLinkComesLater(t *testing.T) {
 	p := &process{identity: id, streams: s}
 	twin := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: p.streamAddress()}
 	if _, err := p.dial(t.Context(), twin); err == nil {
-		t.Fatal("a connection to an address that nobody has")
+		t.Fatal("a connection to an unassigned address")
 	}
 	address, err := netlink.ParseAddr("192.0.2.77/24")
 	uplinktest.Must(t, err)

@@ -107,11 +107,11 @@ func TestLinkFault(t *testing.T) {
 			before[1], _ = heard(t, others[0])
 			for _, c := range []net.Conn{mine[0], others[0]} {
 				if _, err := c.Write([]byte("into the void")); err != nil {
-					t.Errorf("a side is told: %v", err)
+					t.Errorf("a side gets an error: %v", err)
 				}
 			}
 			if n, ended := heard(t, mine[0]); n != before[0] || ended {
-				t.Errorf("the end that is cut has heard %d bytes; its end: %v", n-before[0], ended)
+				t.Errorf("the end that is cut has received %d bytes; its end: %v", n-before[0], ended)
 			}
 			mine[0].Close()
 			if _, err := mine[0].Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
@@ -120,7 +120,7 @@ func TestLinkFault(t *testing.T) {
 			l.talk(mine[1], others[1]) // whatever was sent before has arrived by now
 			l.talk(others[1], mine[1])
 			if n, ended := heard(t, others[0]); n != before[1] || ended {
-				t.Errorf("the other end has heard %d bytes; the connection's end: %v", n-before[1], ended)
+				t.Errorf("the other end has received %d bytes; the connection's end: %v", n-before[1], ended)
 			}
 			soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
@@ -134,7 +134,7 @@ func TestLinkFault(t *testing.T) {
 			}
 			for i := range others { // both were cut by one of the two
 				if _, err := others[i].Read(make([]byte, 1)); err == nil {
-					t.Errorf("link %d: something was said after all", i)
+					t.Errorf("link %d: data arrived after all", i)
 				}
 			}
 			l.call(0)

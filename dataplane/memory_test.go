@@ -32,7 +32,7 @@ func codePages(t *testing.T) (pages []int) {
 		}
 	}
 	if len(pages) == 0 {
-		t.Fatal("the guest has no program")
+		t.Fatal("the guest has no code")
 	}
 	return pages
 }
@@ -53,7 +53,7 @@ func (m *member) awaitLogged(t *testing.T, words ...string) {
 	t.Helper()
 	for end := time.Now().Add(bound); !m.logged(t, words...); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("timed out: the event log never says %q", words)
+			t.Fatalf("timed out: the event log never contains %q", words)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func TestSurrenderOfADirtyPage(t *testing.T) {
 	a.exited(t, ipc.ExitReplaced)
 	a.drain()
 	if r.ask(a, b) != b {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	if got.Mode != raftstate.Solo {
 		t.Errorf("%+v", got)
@@ -210,7 +210,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 		got := make([]byte, memory.PageSize)
 		for end := time.Now().Add(bound); b.p.machine.RAM().TryReadPage(page, got) != nil; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("page %d of the replica is never mended", page)
+				t.Fatalf("page %d of the replica is never repaired", page)
 			}
 		}
 		if !bytes.Equal(got, want) {
@@ -222,7 +222,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 }
 

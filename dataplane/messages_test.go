@@ -22,7 +22,7 @@ func TestIdleStatusIsToldNowAndThen(t *testing.T) {
 		news   bool
 	}{{1, true}, {1, false}, {1, false}, {1, false}, {1, true}, {1, false}, {2, true}, {2, false}, {1, true}} {
 		if last.shouldSend(status(c.epochs)) != c.news {
-			t.Errorf("look %d, %d epochs: told is %v", look, c.epochs, !c.news)
+			t.Errorf("poll %d, %d epochs: reported is %v", look, c.epochs, !c.news)
 		}
 	}
 }

@@ -379,7 +379,7 @@ func ledgerPair(t *testing.T, change ...func(*raftstate.Spec)) (r *raft, a, b *m
 		t.Fatal(v.Reason)
 	}
 	if r.ask(a) != a {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	r.until("protected", protectedBy(processA))
 	return r, a, b, certs
@@ -424,7 +424,7 @@ func TestTakeover(t *testing.T) {
 	r.kill(a)
 	got := r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
-		t.Fatal("somebody else answered")
+		t.Fatal("the wrong host answered")
 	}
 	r.until("b has marked its disk", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == "b" && x.CurrentDisk.Term >= got.Term })
 	if m, err := diskstate.Read(filepath.Join(b.dir, "disk0.raw")); err != nil || m.State != diskstate.Current || m.Term != got.Term || m.Epoch != got.Base {
@@ -544,9 +544,9 @@ func TestRejoin(t *testing.T) {
 	next := raftstate.ProcessID{Host: "a", Incarnation: 0xa2}
 	a2 := r.launch(next, a.dir, certs["a"])
 	r.until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected && x.Replica == next })
-	r.until("b says how", func(raftstate.Assignment) bool { return b.status.Filled != "" })
+	r.until("b reports how", func(raftstate.Assignment) bool { return b.status.Filled != "" })
 	if got := b.status.Filled; !strings.HasPrefix(got, "by record") {
-		t.Errorf("a was filled %s", got)
+		t.Errorf("a was synced %s", got)
 	}
 	got, want := make([]byte, diskBytes), make([]byte, diskBytes)
 	if _, err := a2.p.store.Disks()[0].ReadAt(got, 0); err != nil {

@@ -76,7 +76,7 @@ func TestGuestResets(t *testing.T) {
 	r.kill(a)
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
-		t.Fatal("the guest does not answer after the takeover")
+		t.Fatal("the guest does not answer after the failover")
 	}
 	r.order(b, ipc.Command{Kind: ipc.CommandReset})
 	r.until("the guest has booted on b", func(raftstate.Assignment) bool { return b.boots(t) == 1 })

@@ -53,7 +53,7 @@ func TestKeysOutliveAHost(t *testing.T) {
 		return !errors.Is(full, display.ErrUnavailable)
 	})
 	if !errors.Is(full, display.ErrBusy) {
-		t.Errorf("the keyboard is not full after the takeover: %v", full)
+		t.Errorf("the keyboard is not full after the failover: %v", full)
 	}
 	if got := r.askScreen(b, keys); got.Error != "" {
 		t.Errorf("the same keys again: %s", got.Error)

@@ -56,7 +56,7 @@ func TestStrangersKeepNoPeerOut(t *testing.T) {
 	d := tls.Dialer{Config: id.ClientConfig("a", pki.ALPNStream)}
 	c, err := d.DialContext(ctx, "tcp", s.listeners[0].Addr().String())
 	if err != nil {
-		t.Fatalf("the twin is kept out: %v", err)
+		t.Fatalf("the peer is kept out: %v", err)
 	}
 	defer c.Close()
 	select {
@@ -65,6 +65,6 @@ func TestStrangersKeepNoPeerOut(t *testing.T) {
 			t.Errorf("%q called", host)
 		}
 	case <-ctx.Done():
-		t.Error("the twin's stream was not taken")
+		t.Error("the peer's stream was not accepted")
 	}
 }

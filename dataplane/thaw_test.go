@@ -58,7 +58,7 @@ func newFrozenGuest(t *testing.T) *frozenGuest {
 			g.frozen = false
 			return json.RawMessage("1"), nil
 		}
-		t.Errorf("the agent is told to %s", command)
+		t.Errorf("the agent is asked to %s", command)
 		return nil, nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -94,18 +94,18 @@ func TestFreezeEnds(t *testing.T) {
 		g.set(true, nil)
 		now := g.after(59 * time.Second)
 		if s := g.thawer.state(); !now.frozen || s == nil || time.Until(s.Until) != time.Second {
-			t.Fatalf("frozen %v, told %+v", now.frozen, s)
+			t.Fatalf("frozen %v, reported %+v", now.frozen, s)
 		}
 		now = g.after(time.Second)
 		if s := g.thawer.state(); now.frozen || s == nil || !s.Until.IsZero() || !s.Ended.Equal(time.Now()) || s.Why != thawReasonTimeout || now.ended != 1 {
-			t.Fatalf("frozen %v, told %+v, noted %v", now.frozen, s, now.ended)
+			t.Fatalf("frozen %v, reported %+v, noted %v", now.frozen, s, now.ended)
 		}
 		g.thawer.schedule(0) // the caller that froze them has been notified
 		if s := g.thawer.state(); s != nil {
-			t.Errorf("told %+v", s)
+			t.Errorf("reported %+v", s)
 		}
 	})
-	thaws(t, "by whoever ordered it", func(t *testing.T, g *frozenGuest) {
+	thaws(t, "by the caller that requested it", func(t *testing.T, g *frozenGuest) {
 		g.thawer.schedule(time.Minute)
 		g.after(time.Second)
 		g.thawer.schedule(0)
@@ -118,7 +118,7 @@ func TestFreezeEnds(t *testing.T) {
 		g.thawer.schedule(time.Minute)
 		now := g.after(time.Hour)
 		if now.asked != 1 || now.ended != 0 || g.thawer.state() != nil {
-			t.Errorf("asked %d times, noted %v, told %+v", now.asked, now.ended, g.thawer.state())
+			t.Errorf("asked %d times, noted %v, reported %+v", now.asked, now.ended, g.thawer.state())
 		}
 	})
 	thaws(t, "when the guest is to shut down", func(t *testing.T, g *frozenGuest) {
@@ -140,7 +140,7 @@ func TestFreezeEnds(t *testing.T) {
 		g.thawer.moved()
 		now := g.after(thawMoveDelay)
 		if s := g.thawer.state(); now.frozen || s == nil || s.Why != thawReasonMoved || now.ended != 1 {
-			t.Errorf("frozen %v, told %+v, noted %v", now.frozen, s, now.ended)
+			t.Errorf("frozen %v, reported %+v, noted %v", now.frozen, s, now.ended)
 		}
 	})
 	thaws(t, "although the agent is busy with the freeze", func(t *testing.T, g *frozenGuest) {
@@ -189,7 +189,7 @@ func TestNothingIsFrozen(t *testing.T) {
 		g.thawer.moved()
 		now := g.after(time.Hour)
 		if now.asked != 0 || g.thawer.state() != nil {
-			t.Errorf("asked %d times, told %+v", now.asked, g.thawer.state())
+			t.Errorf("asked %d times, reported %+v", now.asked, g.thawer.state())
 		}
 	})
 }

@@ -56,7 +56,7 @@ func TestViewersGetWhatHasChanged(t *testing.T) {
 		sees := func(v *viewer, want *image.RGBA, changed ...image.Rectangle) {
 			t.Helper()
 			if err := v.look(t.Context(), monitor, time.Second); err != nil || !reflect.DeepEqual(v.picture, want) || !slices.Equal(v.changed, changed) {
-				t.Fatalf("another picture, or changes at %v and not %v: %v", v.changed, changed, err)
+				t.Fatalf("a different frame, or changes at %v and not %v: %v", v.changed, changed, err)
 			}
 		}
 		if err := quick.look(t.Context(), monitor, 0); err != nil || !quick.last.Blank || !quick.picture.Opaque() {
@@ -116,7 +116,7 @@ func TestNothingIsShownThatATakeoverCouldUndo(t *testing.T) {
 		look := func() {
 			go func() { answer <- v.look(t.Context(), monitor, time.Second) }()
 			if time.Sleep(time.Minute); len(answer) > 0 {
-				t.Fatal("a picture before its commit")
+				t.Fatal("a frame before its commit")
 			}
 		}
 		first := displaytest.Pattern(64, 64, 1)
@@ -124,11 +124,11 @@ func TestNothingIsShownThatATakeoverCouldUndo(t *testing.T) {
 		look()
 		m.Show(displaytest.Pattern(64, 64, 2)) // in a later epoch
 		if commits <- nil; <-answer != nil || !reflect.DeepEqual(v.picture, first) {
-			t.Fatal("it is not the picture that was committed")
+			t.Fatal("it is not the frame that was committed")
 		}
 		look()
 		if commits <- errors.New("the guest has been taken over"); !errors.Is(<-answer, display.ErrUnavailable) {
-			t.Fatal("a picture that was never committed is no reason to ask again")
+			t.Fatal("a frame that was never committed is no reason to ask again")
 		}
 		look() // nor does the next viewer get it
 		commits <- nil

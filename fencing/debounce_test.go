@@ -27,7 +27,7 @@ func TestSteady(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := NewDebouncer(5*s, 10*s, 300*s)
 			if v.Standing(0) != Unknown {
-				t.Error("it has a standing before the first look")
+				t.Error("it has a standing before the first sample")
 			}
 			there, changes := true, c.changes
 			for now := time.Duration(0); now <= c.at; now += s {

@@ -95,7 +95,7 @@ func TestGateClosesAfterAGap(t *testing.T) {
 		t.Fatal("not opened")
 	}
 	if len(told) != 2 || told[0] != 101*ms || told[1] != time.Second {
-		t.Errorf("told of %v", told)
+		t.Errorf("reported %v", told)
 	}
 }
 
@@ -169,6 +169,6 @@ func TestSilenceKnowsWhenItIsOver(t *testing.T) {
 		t.Errorf("%v left", left)
 	}
 	if s.Check(120*ms) || !s.Check(120*ms+1) {
-		t.Error("it is over at another moment than was said")
+		t.Error("it expires at a different time than reported")
 	}
 }

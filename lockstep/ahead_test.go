@@ -73,7 +73,7 @@ func TestThePeerOfASwitchoverIsNotCalled(t *testing.T) {
 		synctest.Wait()
 		b.r.get(func() {
 			if b.r.resumes != 0 {
-				t.Error("the twin is called")
+				t.Error("the peer is called")
 			}
 		})
 		b.h.setSilent(false)

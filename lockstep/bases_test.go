@@ -171,7 +171,7 @@ func TestFillByRecord(t *testing.T) {
 			b.protect()
 			b.same()
 			if got := b.status().Filled; !strings.Contains(got, c.told) || b.r.digested != c.digested {
-				t.Errorf("filled %s; %d digests, want %q and %d", got, b.r.digested, c.told, c.digested)
+				t.Errorf("synced %s; %d digests, want %q and %d", got, b.r.digested, c.told, c.digested)
 			}
 		})
 	}

@@ -16,7 +16,7 @@ func TestAnotherHostIsFilled(t *testing.T) {
 		b.r.setKeep(true)
 		b.begin()
 		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
-		b.until("the first one is filled", func() (is bool) { b.r.get(func() { is = b.r.fills == 1 }); return is })
+		b.until("the first one is syncing", func() (is bool) { b.r.get(func() { is = b.r.fills == 1 }); return is })
 		c := raftstate.ProcessID{Host: "c", Incarnation: 0xc1}
 		b.r.get(func() { b.r.processID = c })
 		b.e.SetPeer(ipc.Peer{ProcessID: c, Address: "c:1"})
@@ -24,7 +24,7 @@ func TestAnotherHostIsFilled(t *testing.T) {
 		synctest.Wait()
 		b.r.get(func() {
 			if b.r.fills != 2 {
-				t.Error("the first one goes on being filled")
+				t.Error("the first one keeps syncing")
 			}
 		})
 		b.close()

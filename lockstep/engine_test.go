@@ -381,7 +381,7 @@ func TestOwnGap(t *testing.T) {
 		b.r.setKeep(false) // the acknowledgement is read before the pulse comes
 		synctest.Wait()
 		if got := b.m.left(); len(got) != 0 {
-			t.Fatalf("left after a standstill: %q", got)
+			t.Fatalf("released after a stall: %q", got)
 		}
 		if s := b.status(); s.EpochAcked != s.EpochCaptured || s.Mode != "deciding" {
 			t.Errorf("status %+v", s)
@@ -399,7 +399,7 @@ func TestOwnGap(t *testing.T) {
 		}
 		b.untilMode("protected")
 		if slices.Contains(b.h.kinds, raftstate.GoSolo) {
-			t.Error("its own standstill was taken for the replica's silence")
+			t.Error("its own stall was taken for the replica's silence")
 		}
 		b.close()
 	})
@@ -442,7 +442,7 @@ func TestLost(t *testing.T) {
 			t.Errorf("still running, or left: %q", b.m.left())
 		}
 		if b.r.higher != v.Assignment.Term {
-			t.Errorf("the replica heard of term %d", b.r.higher)
+			t.Errorf("the replica received term %d", b.r.higher)
 		}
 		b.close()
 	})
@@ -675,7 +675,7 @@ func TestAFrameCostsOneLookAtTheClock(t *testing.T) {
 			looks.Store(0)
 			b.m.out.Transmit(0, []byte("frame"))
 			if n := looks.Load(); n != 1 {
-				t.Errorf("%d looks", n)
+				t.Errorf("%d clock reads", n)
 			}
 		})
 		b.close()

@@ -22,13 +22,13 @@ func TestEpochsGatherReplies(t *testing.T) {
 		pages        int           // that the first requests dirty
 		epochs       uint64        // for the replies to two rounds of requests
 	}{
-		{"one processor", true, false, quick, 0, 0, 2},
-		{"one processor, and a client that stops", true, true, quick, 0, 0, 2},
-		{"one processor, and replies that take longer than an epoch", true, false, 400 * time.Microsecond, 0, 0, 2},
-		{"several processors", false, false, quick, 0, 0, 3},
-		{"several processors and large epochs", false, false, quick, 0, epochs.GatherPages, 2},
+		{"one CPU", true, false, quick, 0, 0, 2},
+		{"one CPU, and a client that stops", true, true, quick, 0, 0, 2},
+		{"one CPU, and replies that take longer than an epoch", true, false, 400 * time.Microsecond, 0, 0, 2},
+		{"several CPUs", false, false, quick, 0, 0, 3},
+		{"several CPUs and large epochs", false, false, quick, 0, epochs.GatherPages, 2},
 		{"the same, and a client that stops", false, true, quick, 0, epochs.GatherPages, 2},
-		{"several processors and a long link", false, false, quick, 20 * time.Millisecond, 0, 2},
+		{"several CPUs and a long link", false, false, quick, 20 * time.Millisecond, 0, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

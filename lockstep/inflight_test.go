@@ -56,7 +56,7 @@ func TestIncomingHasALimit(t *testing.T) {
 		t.Errorf("%d frames are forwarded, the first begins with %d", len(frames), frames[0].Data[0])
 	}
 	if len(in.take()) != 0 || !in.add(checkpoint.Frame{Data: frame}) {
-		t.Error("there is no room after all were taken")
+		t.Error("there is no space after all were taken")
 	}
 	if in.add(checkpoint.Frame{Data: make([]byte, checkpoint.MaxFrameBytes+1)}) {
 		t.Error("a frame is kept that can't be forwarded")

@@ -87,7 +87,7 @@ func TestRest(t *testing.T) {
 	}
 	now += 3 * maxLagBackoff
 	if s.drop(now); s.until-now != minLagBackoff {
-		t.Errorf("after a long time without trouble it rests for %v", s.until-now)
+		t.Errorf("after a long time without a fault it backs off for %v", s.until-now)
 	}
 	// Waiting for less than half of the time never adds up.
 	s = replicaLag{updatedAt: now}
@@ -119,7 +119,7 @@ func TestReplicaIsReleased(t *testing.T) {
 		b.m.send("nobody holds this")
 		b.until("it leaves", func() bool { return slices.Contains(b.m.left(), "nobody holds this") })
 		if s := b.status(); !strings.Contains(s.Detail, "was released") {
-			t.Errorf("people are told %q", s.Detail)
+			t.Errorf("the status is %q", s.Detail)
 		}
 		b.e.Release() // it has none any more
 		b.untilMode("protected")

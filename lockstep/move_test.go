@@ -137,7 +137,7 @@ func TestStreamMovesToAnotherLink(t *testing.T) {
 		b.m.send("another")
 		b.until("released", func() bool { return slices.Contains(b.m.left(), "another") })
 		if b.asked(raftstate.GoSolo) || b.r.fills != 1 {
-			t.Errorf("asked %v, filled %d times", b.h.kinds, b.r.fills)
+			t.Errorf("asked %v, synced %d times", b.h.kinds, b.r.fills)
 		}
 		b.until("nothing in flight", func() bool {
 			s := b.status()

@@ -73,7 +73,7 @@ func TestAnnouncementsGetRare(t *testing.T) {
 		return n, max(longest, now-last)
 	}
 	if n, _ := rounds(time.Minute, false); n != 0 {
-		t.Errorf("%d rounds although nobody asked", n)
+		t.Errorf("%d rounds although none was requested", n)
 	}
 	a = announceSchedule{on: true}
 	if n, longest := rounds(time.Second, false); n != announceFastRounds || longest != announceTicks*beat {

@@ -34,7 +34,7 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 		{"another process", whole, processA, 7, acked, false},
 		{"a new replica that has the first whole epoch", filling, processB, 8, sent, true},
 		{"a new replica that has nothing", filling, processB, 0, checkpoint.Digest{}, false},
-		{"nobody has an image", image{}, processB, 7, acked, false},
+		{"no process has an image", image{}, processB, 7, acked, false},
 	} {
 		if got := c.image.canResume(c.processID, c.last, c.sum, &f); got != c.want {
 			t.Errorf("%s: goes on: %t", c.what, got)

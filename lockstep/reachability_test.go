@@ -30,11 +30,11 @@ func TestReachForgetsWhatIsOver(t *testing.T) {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
 	}
-	is("nobody is named", "")
+	is("no replica is assigned", "")
 	r.setPeer(b)
 	is("it is about to be called", "no-stream b  ")
 	r.failed(b, false, fmt.Errorf("call the replica: %w", refused))
-	is("nobody listens", "no-stream b unreachable call the replica: dial tcp 10.1.0.2:4001: connection refused")
+	is("the replica does not listen", "no-stream b unreachable call the replica: dial tcp 10.1.0.2:4001: connection refused")
 	r.failed(b, false, fmt.Errorf("%w: no kernel", errRejected))
 	is("it refuses", "no-stream b refused the replica refuses: no kernel")
 	r.failed(b, false, errors.New("undecided"))
@@ -50,7 +50,7 @@ func TestReachForgetsWhatIsOver(t *testing.T) {
 	r.failed(next, false, context.DeadlineExceeded)
 	is("it does not answer", "no-stream b unreachable context deadline exceeded")
 	r.setPeer(raftstate.ProcessID{})
-	is("nobody is named any more", "")
+	is("no replica is assigned any more", "")
 }
 
 // The port on this side is another one in each attempt, and the text is not.
@@ -75,7 +75,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 			return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: the replica refuses: no kernel")
 		})
 		b.r.get(func() { b.r.refuse = "" })
-		b.until("it is being filled, or is whole", func() bool { m := b.status().Mode; return m == "syncing" || m == "protected" })
+		b.until("it is syncing or protected", func() bool { m := b.status().Mode; return m == "syncing" || m == "protected" })
 		if s := b.status(); s.Detail != "" {
 			t.Errorf("%s: %q", s.Mode, s.Detail)
 		}
@@ -86,7 +86,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 		b.until("the loss shows", func() bool { return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: ") })
 		b.e.SetPeer(ipc.Peer{})
 		if s := b.status(); s.Detail != "" {
-			t.Errorf("nobody is called any more: %q", s.Detail)
+			t.Errorf("no replica is dialed any more, but the detail is %q", s.Detail)
 		}
 		b.close()
 	})

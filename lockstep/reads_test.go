@@ -81,7 +81,7 @@ func TestFetchBlocksWithoutAReplica(t *testing.T) {
 			t.Errorf("read: %v", err)
 		}
 		if b.h.now().Mode != "solo" || b.status().Mode == "deciding" {
-			t.Errorf("the guest is told in %+v", b.h.now())
+			t.Errorf("the guest gets the result in %+v", b.h.now())
 		}
 		b.close()
 	})
@@ -107,7 +107,7 @@ func TestFetchBlocksFails(t *testing.T) {
 		synctest.Wait()
 		b.e.Switchover()
 		if err := <-done; !errors.Is(err, ErrNotPrimary) {
-			t.Errorf("read by nobody: %v", err)
+			t.Errorf("read without a primary: %v", err)
 		}
 		if o := <-b.h.ended; o != primaryfsm.Exchanged {
 			t.Errorf("ended: %v", o)

@@ -26,7 +26,7 @@ func TestAReplicaOfSomethingElseIsFilledAnew(t *testing.T) {
 			b.r.ram.Page(5)[0]++
 		})
 		b.r.cut()
-		b.until("filled again", func() bool {
+		b.until("resynced", func() bool {
 			var fills int
 			b.r.get(func() { fills = b.r.fills })
 			return fills == 2

@@ -32,7 +32,7 @@ func TestFillMakesRoom(t *testing.T) {
 	limited := func() bool {
 		i, ok := socket.Info(c)
 		if !ok {
-			t.Fatal("the kernel says nothing of the connection")
+			t.Fatal("the kernel reports no information on the connection")
 		}
 		return i.Max_pacing_rate != ^uint64(0)
 	}

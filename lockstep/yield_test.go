@@ -35,7 +35,7 @@ func TestPoliteConn(t *testing.T) {
 	c := &cpuYieldConn{Conn: to, yielder: cpuyield.New(host, func() time.Duration { looks++; return host.now })}
 	data := bytes.Repeat([]byte("0123456789"), 30_000)
 	if n, err := c.Write(data); n != len(data) || err != nil || looks > 0 || to.most != len(data) {
-		t.Errorf("urgent: %d bytes at once, %v, after %d looks at the guest", to.most, err, looks)
+		t.Errorf("urgent: %d bytes at once, %v, after %d samples of the guest", to.most, err, looks)
 	}
 	c.background.Store(true)
 	to.got.Reset()
@@ -45,6 +45,6 @@ func TestPoliteConn(t *testing.T) {
 		t.Errorf("%d of %d bytes are sent, or others: %v", n, len(data), err)
 	}
 	if to.most != yieldBytes || looks == 0 {
-		t.Errorf("%d bytes at once, and %d looks at the guest", to.most, looks)
+		t.Errorf("%d bytes at once, and %d samples of the guest", to.most, looks)
 	}
 }

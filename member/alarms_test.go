@@ -98,7 +98,7 @@ func TestAlarmsAndReadiness(t *testing.T) {
 	if _, err := a.client.SetHosts(ctx, "g", console.SetHostsRequest{Hosts: []string{"a"}, Operator: "ada"}); err != nil {
 		t.Fatal(err)
 	}
-	b.eventually("the guest has lost its protection, and all members say so", func() bool {
+	b.eventually("the guest has lost its protection, and all members report it", func() bool {
 		r, err := b.client.Readiness(ctx)
 		return err == nil && !r.Safe && r.Sentence == "Guest g has no second host." && slices.Equal(r.AtRisk, []string{"g"}) && b.alarm(alarms.GuestSingleHost, "") != nil
 	})

@@ -40,7 +40,7 @@ func TestAReceiverIsTold(t *testing.T) {
 	if test, err := a.client.TestReceiver(t.Context(), "hook", console.TestReceiverRequest{}); err != nil || !test.Arrived {
 		t.Errorf("a test after a change: %+v, %v", test, err)
 	}
-	a.eventually("the key that exists once is told", func() bool {
+	a.eventually("the alarm about the key without a copy is delivered", func() bool {
 		select {
 		case body := <-came:
 			return strings.Contains(body, "key-not-copied")
@@ -48,7 +48,7 @@ func TestAReceiverIsTold(t *testing.T) {
 			return false
 		}
 	})
-	a.eventually("it is on the board", func() bool {
+	a.eventually("it is in the document store", func() bool {
 		all, err := a.client.Receivers(t.Context())
 		return err == nil && len(all) == 1 && all[0].By == "a" && all[0].Open > 0 && strings.HasSuffix(all[0].Site, "/…")
 	})

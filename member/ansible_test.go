@@ -76,13 +76,13 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 		before := orders()
 		checked = c.Play(changes, playbook, "-e", "@vars.yml", "--check")
 		if n := orders() - before; n != 0 {
-			t.Errorf("%s has given %d orders in check mode", playbook, n)
+			t.Errorf("%s has issued %d operations in check mode", playbook, n)
 		}
 		c.Play(changes, playbook, "-e", "@vars.yml")
 		done := orders()
 		c.Play(0, playbook, "-e", "@vars.yml")
 		if again := orders() - done; done < before+changes || again != 0 {
-			t.Errorf("%s has given %d orders, and %d more when it was run again", playbook, done-before, again)
+			t.Errorf("%s has issued %d operations, and %d more when it was run again", playbook, done-before, again)
 		}
 		return checked
 	}

@@ -69,7 +69,7 @@ func (p *planned) made(folder string, number int) *backupplan.Backup {
 
 func (p *planned) copies(host string) {
 	p.Helper()
-	p.sees(host+" tells how far it is", func(b *console.Backups) bool { return b.Running != nil && b.Running.Host == host && b.Running.Of > 0 })
+	p.sees(host+" reports its progress", func(b *console.Backups) bool { return b.Running != nil && b.Running.Host == host && b.Running.Of > 0 })
 }
 
 // hold has a host's backups stand still, or go on.

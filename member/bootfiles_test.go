@@ -102,7 +102,7 @@ func TestBootFiles(t *testing.T) {
 	b.stop()
 	b.cfg.Files.Boot = []string{filepath.Dir(allowed)}
 	b.start()
-	b.eventually("an alarm says so while the replica is still there", func() bool {
+	b.eventually("an alarm reports it while the replica is still there", func() bool {
 		s, err := a.client.Status(ctx)
 		return err == nil && strings.Contains(strings.Join(s.Alarms, "\n"), "b: guest g would be unable to restart or")
 	})

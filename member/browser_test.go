@@ -56,7 +56,7 @@ func (b *browser) says(text string) {
 	}
 	b.picture("failed")
 	page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string]("location.href + ': ' + document.title + '\\n' + document.body.innerText"))
-	b.t.Fatalf("the page does not say %q:\n%s", text, page)
+	b.t.Fatalf("the page does not contain %q:\n%s", text, page)
 }
 
 // screenshot saves what the browser shows, if POLLUX_SCREENSHOTS is set.

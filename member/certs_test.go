@@ -35,7 +35,7 @@ func TestRenewal(t *testing.T) {
 	serials := func(m *machine) map[string]string {
 		t.Helper()
 		all := map[string]string{}
-		m.eventually("all three tell their certificates", func() bool {
+		m.eventually("all three report their certificates", func() bool {
 			c, err := m.client.Certificates(ctx)
 			if err != nil {
 				return false
@@ -98,7 +98,7 @@ func TestRenewal(t *testing.T) {
 	b.start()
 	s, err := b.client.Status(ctx)
 	if err != nil || !strings.Contains(s.Apart, "certificate has expired") || !strings.Contains(s.Apart, "`pollux token b --role host`") || !slices.Contains(s.Alarms, s.Apart) {
-		t.Errorf("b does not say what is wrong: %+v %v", s, err)
+		t.Errorf("b does not report what is wrong: %+v %v", s, err)
 	}
 	if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, pki.ErrExpired) {
 		t.Errorf("recover: %v", err)
@@ -358,7 +358,7 @@ func TestTheKeyAndItsCopy(t *testing.T) {
 		t.Errorf("the key is its own copy: %v", err)
 	}
 	if _, err := b.client.ConfirmCopy(ctx, console.ConfirmCopyRequest{Proof: pki.CopyProof{At: proof.At}}); !isCode(err, console.CodeRefused) {
-		t.Errorf("a copy that nobody has: %v", err)
+		t.Errorf("a copy that does not exist: %v", err)
 	}
 	if _, err := b.client.ConfirmCopy(ctx, console.ConfirmCopyRequest{Proof: proof, DryRun: true}); err != nil {
 		t.Errorf("a dry run: %v", err)

@@ -36,7 +36,7 @@ func TestUnprotectedTime(t *testing.T) {
 		})
 	}
 	var day *console.Timeline
-	w.eventually("the takeover is recorded", func() bool { // on a busy machine the start alone misses the objective
+	w.eventually("the failover is recorded", func() bool { // on a busy machine the start alone misses the objective
 		var err error
 		day, err = w.client.Timeline(t.Context(), "g", 1)
 		return err == nil && day.Spans[len(day.Spans)-1].Primary == "b"

@@ -105,7 +105,7 @@ func TestACPUForBothHosts(t *testing.T) {
 	// b comes back as another machine; its replica is gone, and it is given no other.
 	b.burns() // the daemon first: it would start another one
 	restart(b, processor(t, smep))
-	a.sees("solo, and b says why", func(g *console.Guest) bool {
+	a.sees("solo, and b reports why", func(g *console.Guest) bool {
 		return g.State == "solo" && len(g.Processes) == 1 && strings.Contains(g.Detail+notes(a), "b can't run the guest: it lacks the CPU features avx2")
 	})
 	if _, err := a.client.Protect(ctx, "g", console.ProtectRequest{}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "avx2") || !strings.Contains(err.Error(), "guest cpu g") {

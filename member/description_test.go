@@ -98,7 +98,7 @@ func (o *outsider) ask(status int, token, pattern, name, body string) []byte {
 		o.t.Errorf("%s: status %d, not %d: %.300s", pattern, resp.StatusCode, status, text)
 	}
 	if err := o.judge(pattern, resp, text); err != nil {
-		o.t.Errorf("%s answers otherwise than its declaration says: %.600v", pattern, err)
+		o.t.Errorf("%s: the response differs from its declaration: %.600v", pattern, err)
 	}
 	o.done[pattern] = o.done[pattern] || resp.StatusCode == http.StatusOK
 	return text

@@ -71,7 +71,7 @@ func TestLogrotateTakesTheEventLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := a.token("y"); err != nil {
-			t.Errorf("an order after that: %v", err)
+			t.Errorf("an operation after that: %v", err)
 		}
 		a.eventually("it is an alarm", func() bool {
 			return strings.Contains(a.alarms(), "the event log was moved or truncated by another program")
@@ -115,13 +115,13 @@ func TestAHostWithoutItsEventLog(t *testing.T) {
 		t.Errorf("it was %+v, and is %+v", before.Assignment, g.Assignment)
 	}
 	for _, m := range []*machine{a, b, w} {
-		m.eventually("it is a trouble of a", func() bool {
+		m.eventually("it is reported as a fault of a", func() bool {
 			s, err := m.client.Status(ctx)
 			return err == nil && strings.Contains(strings.Join(s.Troubles, "\n"), "a: the event log can't be written")
 		})
 	}
 	if _, err := a.client.Switchover(ctx, "g", console.SwitchoverRequest{}); err == nil || !strings.Contains(err.Error(), "the event log of a can't be written") {
-		t.Errorf("an order: %v", err)
+		t.Errorf("an operation: %v", err)
 	}
 	// To stop a guest waits for no log.
 	a.eventually("the guest can be stopped", func() bool {
@@ -193,5 +193,5 @@ func TestAHostWithoutInodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a.eventually("orders are taken", func() bool { return a.token("x") == nil })
+	a.eventually("operations are accepted", func() bool { return a.token("x") == nil })
 }

@@ -22,7 +22,7 @@ func hasEvidence(t *testing.T, m *machine, drill string) {
 	if _, err := m.client.Evidence(t.Context(), "never", time.Time{}); !isCode(err, console.CodeNoSuchGuest) {
 		t.Errorf("a guest that never was: %v", err)
 	}
-	m.eventually("the evidence has the takeover and the test", func() bool {
+	m.eventually("the evidence has the failover and the test", func() bool {
 		r, err := m.client.Evidence(t.Context(), "g", time.Time{})
 		return err == nil && r.Of(0) != nil && r.Of(0).Kind == evidence.Failover && !r.LastTest.IsZero() &&
 			slices.ContainsFunc(r.Entries, func(e evidence.Entry) bool {

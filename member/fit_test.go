@@ -60,7 +60,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		}{
 			"a bridge that no host has": {lan, console.CodeRefused, []string{`a: NIC 0: this host has no bridge "br-a"`, `b: NIC 0: this host has no bridge "br-b"`, "ip link add"}},
 			"too much memory":           {with(func(s *raftstate.Spec) { s.MemoryBytes = raftstate.MaxMemoryBytes }), console.CodeRefused, []string{"a and b: the guest needs 4 TiB of memory, but this host has "}},
-			"a host that nobody knows":  {with(func(s *raftstate.Spec) { s.Hosts[1] = "z" }), console.CodeInvalid, []string{`"z" is not a host of this cluster`, "a and b"}},
+			"an unknown host":           {with(func(s *raftstate.Spec) { s.Hosts[1] = "z" }), console.CodeInvalid, []string{`"z" is not a host of this cluster`, "a and b"}},
 			"a witness":                 {with(func(s *raftstate.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is a witness, not a host`, "witness"}},
 		} {
 			_, err := w.client.Create(ctx, console.CreateRequest{Name: "g", Spec: try.spec, DryRun: dry})
@@ -69,7 +69,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	}
 	many := with(func(s *raftstate.Spec) { s.CPUs = raftstate.MaxCPUs })
 	if g, err := a.client.Create(ctx, console.CreateRequest{Name: "many", Spec: many, DryRun: true}); err != nil || runtime.NumCPU() < raftstate.MaxCPUs && !strings.Contains(strings.Join(g.Warnings, "\n"), "a and b: the guest has 64 vCPUs") {
-		t.Errorf("many processors: %+v %v", g, err)
+		t.Errorf("many CPUs: %+v %v", g, err)
 	}
 
 	// One of two hosts has the bridge: the guest runs there, and the caller is warned that it is not protected.
@@ -103,7 +103,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		says(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, but this host has ")
 	}
 	if g, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: raftstate.Hardware{CPUs: raftstate.MaxCPUs}}); err != nil || runtime.NumCPU() < raftstate.MaxCPUs && len(g.Warnings) != 1 || g.Spec.CPUs != raftstate.MaxCPUs {
-		t.Errorf("more processors than there are: %+v %v", g, err)
+		t.Errorf("more CPUs than there are: %+v %v", g, err)
 	}
 	a.deletes()
 

@@ -211,7 +211,7 @@ func TestATakeoverWhateverHangs(t *testing.T) {
 	after := time.Since(died)
 	t.Logf("b has taken over after %v", after)
 	if after > 4500*time.Millisecond { // ordinarily some hundredths of a second; who waits for any of that waits for five or for ever
-		t.Errorf("the takeover took %v", after)
+		t.Errorf("the failover took %v", after)
 	}
 	b.eventually("it says what is wrong", func() bool {
 		return strings.Contains(b.alarms(), "this daemon's log can't be written")

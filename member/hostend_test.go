@@ -81,14 +81,14 @@ func TestAllHostsShutDown(t *testing.T) {
 			return g.Mode == raftstate.Stopped && g.Desired == raftstate.DesiredRunning && len(g.Processes) == 0
 		})
 		if !slices.ContainsFunc(results, func(f map[string]string) bool { return strings.Contains(f[name], "shut down") }) {
-			t.Errorf("%s: %+v; the hosts say %v", name, g, results)
+			t.Errorf("%s: %+v; the hosts report %v", name, g, results)
 		}
 	}
 	if stopped(t, a, b, "app") >= stopped(t, a, b, "db") {
 		t.Error("the guest that needs the database ended after it")
 	}
 	if !strings.Contains(w.alarms(), "a: it is shutting down") {
-		t.Errorf("the witness says nothing of hosts that shut down: %s", w.alarms())
+		t.Errorf("the witness does not report hosts that shut down: %s", w.alarms())
 	}
 
 	a.stop()
@@ -115,7 +115,7 @@ func TestAllHostsShutDown(t *testing.T) {
 // may be written slightly later.
 func stopped(t *testing.T, a, b *machine, guest string) (at int64) {
 	t.Helper()
-	a.eventually("somebody has seen the end of "+guest, func() bool {
+	a.eventually("a host has logged the end of "+guest, func() bool {
 		for _, m := range []*machine{a, b} {
 			events, err := m.client.Events(t.Context(), 1000, guest)
 			if err != nil {
@@ -239,7 +239,7 @@ func TestStartAfter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := create("four", "nobody"); !isCode(err, console.CodeInvalid) || !strings.Contains(err.Error(), `no guest "nobody"`) {
-		t.Errorf("after nobody: %v", err)
+		t.Errorf("after an unknown guest: %v", err)
 	}
 	for _, after := range [][]string{{"three"}, {"one"}, {"two", "two"}, {"x/y"}} {
 		if _, err := a.client.SetStartAfter(ctx, "one", console.SetStartAfterRequest{StartAfter: after}); !isCode(err, console.CodeInvalid) {

@@ -72,7 +72,7 @@ func TestNewServer(t *testing.T) {
 		}
 		for _, part := range want {
 			if !strings.Contains(err.Error(), part) {
-				t.Errorf("protect says %q, without %q", err, part)
+				t.Errorf("protect reports %q, without %q", err, part)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func TestNewServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := a.setHosts("a", "c"); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "c is not a member") {
-		t.Errorf("a host that nobody knows: %v", err)
+		t.Errorf("an unknown host: %v", err)
 	}
 	joinAs(t, a, "c", "host")
 	a.counts(3)
@@ -273,11 +273,11 @@ func TestARemovedMemberStopsWell(t *testing.T) {
 	if _, err := a.client.RemoveMember(t.Context(), "c", console.RemoveMemberRequest{Confirm: "c"}); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("it has heard", func() bool { return checkActive(c.cfg) != nil })
+	c.eventually("it has learned of its removal", func() bool { return checkActive(c.cfg) != nil })
 	c.stop()
 	ended, end := context.WithCancel(t.Context())
 	end()
 	if err := c.run(ended, c.cfg); err != nil {
-		t.Errorf("told to stop before it stands apart: %v", err)
+		t.Errorf("stopped before it runs as a non-member: %v", err)
 	}
 }

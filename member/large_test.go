@@ -59,7 +59,7 @@ func TestALargeCluster(t *testing.T) {
 			m.sees("protected", protectedBy(primary.cfg.Name, replica.cfg.Name))
 		}
 	}
-	w.eventually("it is a second ago, as times are told", func() bool { return time.Since(created) > 2*time.Second })
+	w.eventually("it is a second ago, at the resolution of reported times", func() bool { return time.Since(created) > 2*time.Second })
 	// The outsider may ask any overseer when the replica last answered. A status request polls it now; the last periodic poll may date from
 	// the second in which the guest was created.
 	for _, m := range all {

@@ -44,7 +44,7 @@ func TestAGuestLeavesForAHostThatIsKeptOut(t *testing.T) {
 			return err == nil && len(f.KeptOut) == 1 && f.KeptOut[0].Host == "a"
 		})
 	}
-	b.sees("b has it, and says why it is alone", func(g *console.Guest) bool {
+	b.sees("b has it, and reports why it is alone", func(g *console.Guest) bool {
 		return runsOn("b")(g) && (g.Mode == raftstate.Protected || strings.Contains(g.Detail, "pollux member reset a")) // a may have been faster than the operation
 	})
 	if _, err := b.client.Stop(ctx, "g", console.StopRequest{Force: true}); err != nil { // it would keep b from being switched off

@@ -230,7 +230,7 @@ func TestImagesFollowGuests(t *testing.T) {
 			return r.Code == health.NoMedium && strings.Contains(r.Text, "could not be copied to c") && strings.Contains(r.Remedy, "pollux image list")
 		})
 	})
-	w.seesImage("the list says why", "second.iso", func(i console.Image) bool {
+	w.seesImage("the list shows why", "second.iso", func(i console.Image) bool {
 		return !slices.Contains(i.Hosts, "c") && len(i.Pending) == 1 && strings.Contains(i.Pending[0].Error, "not enough disk space")
 	})
 	c.restartWithReserve(0)

@@ -78,14 +78,14 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 			select {
 			case line, more := <-said:
 				if !more {
-					t.Fatalf("the page has ended before it says %q", text)
+					t.Fatalf("the page has ended before it shows %q", text)
 				}
 				if os.Getenv("POLLUX_TEST_LOG") != "" {
 					t.Logf("%.3000s", line)
 				}
 				heard += line
 			case <-end:
-				t.Fatalf("the page does not say %q", text)
+				t.Fatalf("the page does not show %q", text)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func TestMaintenance(t *testing.T) {
 	}
 	a.start()
 	a.catchesUp()
-	g := w.finds("g", "says why it is alone", func(g *console.Guest) bool {
+	g := w.finds("g", "reports why it is alone", func(g *console.Guest) bool {
 		return strings.Contains(g.Detail, "a is in maintenance") && len(g.Processes) > 0 // a busy host may not have reported its process
 	})
 	if g.State != "solo" || len(g.Processes) != 1 {

@@ -80,7 +80,7 @@ func TestAMirroredGuestIsNeverCalledProtected(t *testing.T) {
 	check := func(what, text, want string) {
 		t.Helper()
 		if found := word.FindString(raw.ReplaceAllString(text, "")); found != "" || !strings.Contains(text, want) {
-			t.Errorf("%s says %q, and should say %q", what, cmp.Or(found, text), want)
+			t.Errorf("%s contains %q, and should contain %q", what, cmp.Or(found, text), want)
 		}
 	}
 	user, err := a.client.AddUser(ctx, console.AddUserRequest{Name: "anna", Role: auth.Administrator})

@@ -83,7 +83,7 @@ func TestAllMembersMove(t *testing.T) {
 	a.start()
 	a.eventually("it says what to do", func() bool { return strings.Contains(a.alarms(), "a has not found b, w since its start") })
 	if s, err := a.client.Status(t.Context()); err != nil || len(s.Members) != 3 || s.Quorum != (console.Quorum{Voters: 3, Reachable: 1, Needed: 2}) {
-		t.Errorf("a machine that is up alone tells of %+v, %v", s, err)
+		t.Errorf("a machine that is up alone reports %+v, %v", s, err)
 	}
 	b.start()
 	w.start()
@@ -217,7 +217,7 @@ func TestAWitnessThatIsStartedElsewhere(t *testing.T) {
 			w.tries()
 			b.eventually("it says what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w may have been copied or moved") })
 			w.tellsManager(heard, "this member's state was copied or moved")
-			w.eventually("it says itself what it waits for", func() bool {
+			w.eventually("it reports what it waits for", func() bool {
 				s, err := w.client.Status(t.Context())
 				return err == nil && strings.Contains(s.Apart, "It becomes active once these members have responded: a")
 			})

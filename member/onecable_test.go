@@ -51,7 +51,7 @@ func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 		uplinktest.Must(t, err)
 		uplinktest.Must(t, netlink.AddrAdd(uplinktest.Find(t, "lo"), at))
 	}
-	a.sees("it is protected, and nobody complains any more", func(g *console.Guest) bool {
+	a.sees("it is protected, and no problem is reported any more", func(g *console.Guest) bool {
 		return g.Mode == raftstate.Protected && !says(g, "a", "10.78.2.1") && !says(g, "b", "10.78.2.2")
 	})
 }

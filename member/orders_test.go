@@ -35,7 +35,7 @@ func orders(t *testing.T, a, b, w *machine) {
 	if _, err := w.client.Fault(ctx, "g", fault); err != nil {
 		t.Fatal(err)
 	}
-	a.sees("b's process has the order", func(g *console.Guest) bool {
+	a.sees("b's process has the command", func(g *console.Guest) bool {
 		return strings.Contains(detail(g, "b"), ipc.CommandLinkFault) && !strings.Contains(detail(g, "a"), ipc.CommandLinkFault)
 	})
 	fault.Link.Link = 1

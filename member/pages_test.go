@@ -64,7 +64,7 @@ func TestFormsOfPages(t *testing.T) {
 		return r.StatusCode, string(page)
 	}
 	if status, page := ask(http.MethodGet, "/create", nil); status != http.StatusOK || !strings.Contains(page, "a has ") {
-		t.Fatalf("the form knows no room on a: %d\n%s", status, page)
+		t.Fatalf("the form shows no free capacity on a: %d\n%s", status, page)
 	}
 	guest := url.Values{"name": {"ehr"}, "memory": {"0,5"}, "cpus": {"1"}, "disk": {"1"}, "net": {"lan"}, "mac": {"02:00:00:00:00:01"}, "host": {"a"}, "copy": {""}, "boot": {"disk"}, "cpu": {"pair"}, "on_panic": {"restart"}, "objective": {"30"}}
 	if status, page := ask(http.MethodPost, "/create", guest); status != http.StatusSeeOther {
@@ -126,7 +126,7 @@ func TestFormsOfPages(t *testing.T) {
 		} {
 			if status, page := ask(http.MethodGet, "/search?q="+c.words, nil); status != http.StatusOK || strings.Contains(page, "Not searched") ||
 				strings.Contains(page, c.link) != (c.all || role == auth.Administrator) {
-				t.Errorf("%s looks for %s: %d\n%s", role, c.words, status, page)
+				t.Errorf("%s searches for %s: %d\n%s", role, c.words, status, page)
 			}
 		}
 	}

@@ -165,9 +165,9 @@ func (h *hospital) chapter(title string, orders int, planned bool, do func()) {
 			}
 		}
 	}
-	h.Logf("%s: %d orders; steps that the witness has taken: %v; at most %d guests without a copy; %.0f s", title, h.orders, steps, most, time.Since(began).Seconds())
+	h.Logf("%s: %d operations; steps that the witness has taken: %v; at most %d guests without a copy; %.0f s", title, h.orders, steps, most, time.Since(began).Seconds())
 	if h.orders != orders || planned && most > 1 {
-		h.Errorf("%s: %d orders, want %d; %d guests were without a copy at once", title, h.orders, orders, most)
+		h.Errorf("%s: %d operations, want %d; %d guests were without a copy at once", title, h.orders, orders, most)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestALifeOfAPool(t *testing.T) {
 	})
 	h.chapter("lose a second one", 0, false, func() {
 		if bare := h.lose("h3", 2); len(bare) < 2*guests-(hosts-2)*copies {
-			t.Errorf("only %v have no copy, and there is no room for the others", bare)
+			t.Errorf("only %v have no copy, and there is no capacity for the others", bare)
 		}
 	})
 	h.chapter("bring them back", 0, false, func() {
@@ -279,7 +279,7 @@ func TestALifeOfAPool(t *testing.T) {
 			return len(p.Forecast.Hosts) > hosts && p.Forecast.Hosts[hosts].TakenBytes > 0
 		})
 	})
-	h.chapter("replace a host: its token, and the order", 2, true, func() {
+	h.chapter("replace a host: its token, and the operation", 2, true, func() {
 		h.join(next)
 		h.hosts[next].catchesUp()
 		h.witness.eventually("the new host is known", func() bool { _, err := h.try("member replace h4 " + next + " --dry-run"); return err == nil })

@@ -30,7 +30,7 @@ func TestGuestPowersItselfOff(t *testing.T) {
 	must(a.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart}))
 	must(a.client.Start(ctx, "g", console.StartRequest{}))
 	must(a.client.Agent(ctx, "g", console.AgentRequest{Command: "shutdown"}))
-	a.sees("an ordered shutdown holds", func(g *console.Guest) bool { return g.State == "stopped" && g.Assignment.Halted == "" })
+	a.sees("a requested shutdown holds", func(g *console.Guest) bool { return g.State == "stopped" && g.Assignment.Halted == "" })
 
 	must(a.client.Start(ctx, "g", console.StartRequest{}))
 	term := a.sees("running", runsOn("a")).Term

@@ -41,15 +41,15 @@ func TestMayRecover(t *testing.T) {
 		{"a majority is there", there(100, 7, "a"), "w", "which is a quorum"},
 		{"a voter is silent, and not named", nil, "a s", "w is not responding"},
 		{"who stands by is silent, and not named", nil, "a w", "s is not responding"},
-		{"nobody is named", nil, "", "is not responding"},
+		{"no member is named", nil, "", "is not responding"},
 		{"one that answers is named", there(100, 7, "s"), "a w s", "s is responding"},
-		{"a stranger", nil, "a w s x", "no member"},
+		{"a non-member", nil, "a w s x", "no member"},
 		{"this machine", nil, "a w s b", "is this machine"},
 		{"another log is longer", there(101, 7, "s"), "a w", "s has a newer log"},
 		{"another log is of a later term", there(50, 8, "s"), "a w", "s has a newer log"},
 		{"another log is longer, and older", there(200, 6, "s"), "a w", ""},
 		{"one that answers has a leader", map[string]consensus.Status{"s": {Leader: "a"}}, "a w", "a is the leader"},
-		{"one that answers has not heard that this machine leads no more", map[string]consensus.Status{"s": {Leader: "b"}}, "a w", ""},
+		{"a member that answers has not learned that this machine no longer leads", map[string]consensus.Status{"s": {Leader: "b"}}, "a w", ""},
 		{"one answers that joined later", there(1, 1, "n"), "a w s", "and is not in its log"},
 	} {
 		err := checkRecoverable(r, c.answers, "b", strings.Fields(c.lost))
@@ -98,19 +98,19 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 	if err != nil || !slices.ContainsFunc(events, func(e console.Event) bool {
 		return e.Kind == string(audit.Operator) && e.Actor == "op" && e.Detail["accepted_loss"] == "a fire"
 	}) {
-		t.Errorf("the order is not in the event log: %v", err)
+		t.Errorf("the operation is not in the event log: %v", err)
 	}
 	if syscall.Kill(pid, 0) != nil {
 		t.Fatal("the guest has ended before its time")
 	}
 	for _, m := range []*machine{a, w} {
 		m.start()
-		m.eventually("it says that an operator recovered the cluster without it", func() bool {
+		m.eventually("it reports that an operator recovered the cluster without it", func() bool {
 			s, err := m.client.Status(ctx)
 			return err == nil && strings.Contains(s.Apart, "recovered the cluster without "+m.cfg.Name)
 		})
 		if _, err := m.client.Start(ctx, "g", console.StartRequest{}); !isCode(err, console.CodeRefused) {
-			t.Errorf("%s takes orders: %v", m.cfg.Name, err)
+			t.Errorf("%s accepts operations: %v", m.cfg.Name, err)
 		}
 	}
 	if runningGuests(a) != 0 {

@@ -26,7 +26,7 @@ func TestAGuestLeavesAFullHost(t *testing.T) {
 	full(a)
 	b.sees("the roles are exchanged", func(g *console.Guest) bool { return g.Primary == "b" && g.Replica == "a" })
 	if why := a.why("b"); !strings.Contains(why, "disk 0 waits for room; the other host has free space") {
-		t.Errorf("the event log says %q", why)
+		t.Errorf("the event log has %q", why)
 	}
 	full(b)
 	for _, m := range []*machine{a, b, w} {

@@ -53,7 +53,7 @@ func measureScale(t *testing.T, hosts, guests int) {
 	begun := time.Now()
 	var protected sync.Map
 	all := scaleCluster(t, hosts, standIns(t, func(guest string) { protected.Store(guest, true) }))
-	t.Logf("%d members have met after %v, for %v of processor time", len(all), time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
+	t.Logf("%d members have met after %v, for %v of CPU time", len(all), time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
 	witness, last := all[1], all[len(all)-1]
 	scaleGuests(t, all, guests, &protected)
 	var s *console.ClusterStatus
@@ -62,7 +62,7 @@ func measureScale(t *testing.T, hosts, guests int) {
 		s, err = witness.client.Status(t.Context())
 		return err == nil && len(s.Guests) == guests && !slices.ContainsFunc(s.Guests, func(g console.Guest) bool { return g.State != "protected" })
 	})
-	t.Logf("%d guests are protected after %v, for %v of processor time", guests, time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
+	t.Logf("%d guests are protected after %v, for %v of CPU time", guests, time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
 	t.Logf("Raft's log has %d entries; a guest needs 4", s.RaftIndex)
 	time.Sleep(scaleWindow / 2) // the logs of all that are sealed and copied
 
@@ -79,7 +79,7 @@ func measureScale(t *testing.T, hosts, guests int) {
 			others = append(others, percent)
 		}
 	}
-	t.Logf("processor, %% of a core: all daemons %.1f, the busiest voter %.1f, a host without a vote %.2f (median)", total, slices.Max(voters), median(others))
+	t.Logf("CPU, %% of a core: all daemons %.1f, the busiest voter %.1f, a host without a vote %.2f (median)", total, slices.Max(voters), median(others))
 	t.Logf("between members: %.0f kB/s in all", float64(bytes)/took.Seconds()/1000)
 	t.Logf("memory: the witness %d MiB, the last host %d MiB", residentMiB(t, witness), residentMiB(t, last))
 
@@ -98,7 +98,7 @@ func measureScale(t *testing.T, hosts, guests int) {
 			b, _ := json.Marshal(answer)
 			size = len(b)
 		}
-		t.Logf("%s: %.0f ms (fastest of 5), %.0f ms of all daemons' processors (median), %d kB", what, slices.Min(walls), median(costs), size/1000)
+		t.Logf("%s: %.0f ms (fastest of 5), %.0f ms of all daemons' CPU time (median), %d kB", what, slices.Min(walls), median(costs), size/1000)
 	}
 	timeOf("status", func() (any, error) { return last.client.Status(t.Context()) })
 	page := console.StatusQuery{Limit: 20}
@@ -211,7 +211,7 @@ func processorTimes(t *testing.T, all []*machine) (times []time.Duration) {
 	for _, m := range all {
 		var ts unix.Timespec
 		if err := unix.ClockGettime(int32(^m.pid.Load()<<3|2), &ts); err != nil { // the clock that clock_getcpuclockid(3) names
-			t.Fatalf("the processor time of %s: %v", m.cfg.Name, err)
+			t.Fatalf("the CPU time of %s: %v", m.cfg.Name, err)
 		}
 		times = append(times, time.Duration(ts.Nano()))
 	}

@@ -29,7 +29,7 @@ func TestWhoseSessionsLast(t *testing.T) {
 	}
 	var s console.LoggedIn
 	if status := a.browser()("POST", "/session", "", console.LoginRequest{Token: u.Token}, &s); status != http.StatusOK || time.Until(s.Ends) > sessions.MaxLifetime {
-		t.Errorf("a program: %d, it ends on %v", status, s.Ends)
+		t.Errorf("an API client: %d, it ends on %v", status, s.Ends)
 	}
 	form := url.Values{"name": {"wall"}, "password": {u.Token}}.Encode()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+a.cfg.APIAddress+"/login", strings.NewReader(form))

@@ -48,7 +48,7 @@ func TestTheServiceManagerIsAskedForTime(t *testing.T) {
 	next := func(want string) {
 		t.Helper()
 		if got := <-heard; got != want {
-			t.Errorf("it hears %q, want %q", got, want)
+			t.Errorf("it receives %q, want %q", got, want)
 		}
 	}
 	m := newManager(socket, zap.NewNop())
@@ -78,11 +78,11 @@ func (m *machine) underSystemd() (heard <-chan string) {
 // waitForNotification waits until the service manager has received a message from a daemon that keeps running.
 func (m *machine) tellsManager(heard <-chan string, what string) {
 	m.t.Helper()
-	m.eventually("the service manager hears: "+what, func() bool {
+	m.eventually("the service manager receives: "+what, func() bool {
 		select {
 		case said := <-heard:
 			if strings.Contains(said, "STOPPING") {
-				m.t.Fatalf("the daemon says that it ends, before: %s", what)
+				m.t.Fatalf("the daemon reports that it stops, before: %s", what)
 			}
 			return strings.Contains(said, what)
 		default:

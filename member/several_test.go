@@ -71,7 +71,7 @@ func TestSeveralGuests(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := <-answer; got != "app: db:refused" {
-		t.Errorf("an order that was stopped: %s", got)
+		t.Errorf("an operation that was stopped: %s", got)
 	}
 	a.task("run a command on several guests: stop", tasks.Stopped)
 	if db, err := w.client.Guest(ctx, "db"); err != nil || db.Desired != raftstate.DesiredRunning {

@@ -87,7 +87,7 @@ func TestAGuestLeavesALostNetwork(t *testing.T) {
 		t.Errorf("that was no switchover: from %+v to %+v", g.Assignment, is.Assignment)
 	}
 	if why := a.why("b"); !strings.Contains(why, "lan is down here (br-a: 10.9.0.1 is not responding)") {
-		t.Errorf("the event log says %q", why)
+		t.Errorf("the event log has %q", why)
 	}
 	b.eventually("it is an alarm", func() bool { return strings.Contains(b.alarms(), "a has lost the network lan") })
 	// Neither host has it now.
@@ -149,7 +149,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 	counter(a, 1000+config.DefaultCorrectableErrors)
 	b.sees("b has it, and a is still its replica", protectedBy("b", "a"))
 	if why := a.why("b"); !strings.Contains(why, "memory module mc0 has had 24 corrected errors") {
-		t.Errorf("the event log says %q", why)
+		t.Errorf("the event log has %q", why)
 	}
 	b.eventually("an alarm", func() bool { return strings.Contains(b.alarms(), "a is quarantined: memory module mc0") })
 	if _, err := b.client.Switchover(ctx, "g", console.SwitchoverRequest{}); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "member reset a") {
@@ -174,7 +174,7 @@ func TestAGuestLeavesFailingMemory(t *testing.T) {
 	b.sees("a has it again", protectedBy("a", "b"))
 	a.sees("a knows", protectedBy("a", "b")) // else it ends without a guest to give away
 	if why := b.why("a"); !strings.Contains(why, "DIMM B7 (reported)") {
-		t.Errorf("the event log says %q", why)
+		t.Errorf("the event log has %q", why)
 	}
 	a.stop() // what may fail is better than what ends
 	b.sees("b gets it nevertheless, by a switchover", func(g *console.Guest) bool {

@@ -100,7 +100,7 @@ func TestACertificateOfTheSitesOwn(t *testing.T) {
 		t.Errorf("pollux --api: %v", err)
 	}
 	if status := a.browser()("GET", "/status", u.Token, nil, nil); status != http.StatusOK {
-		t.Errorf("a program that knows the cluster's CA: %d", status)
+		t.Errorf("a client that knows the cluster's CA: %d", status)
 	}
 
 	renewed := newSiteCertificate(t, a.cfg.APICertificateFile, a.cfg.APIKeyFile, name)
@@ -108,7 +108,7 @@ func TestACertificateOfTheSitesOwn(t *testing.T) {
 	if err := os.Remove(a.cfg.APIKeyFile); err != nil {
 		t.Fatal(err)
 	}
-	a.eventually("somebody is told", func() bool {
+	a.eventually("the problem is reported", func() bool {
 		alarm := a.alarm(alarms.APICertificate, "a")
 		return alarm != nil && strings.Contains(alarm.Text, "privkey.pem: no such file")
 	})

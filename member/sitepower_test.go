@@ -94,7 +94,7 @@ func TestAReplicaWithoutItsDaemonProtectsNobody(t *testing.T) {
 		}
 	}
 	if _, err := a.client.Protect(t.Context(), "g", console.ProtectRequest{}); !isCode(err, console.CodeUnprotected) || !strings.Contains(err.Error(), "the daemon of b") {
-		t.Errorf("an order to protect it: %v", err)
+		t.Errorf("a request to protect it: %v", err)
 	}
 	b.start()
 	for _, m := range []*machine{a, w} {

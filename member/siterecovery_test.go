@@ -74,7 +74,7 @@ func TestAReturningSiteDoesNotBootGuestsThatWereTakenOver(t *testing.T) {
 	north.start()
 	south.finds("g", "it has a replica and its plan", func(g *console.Guest) bool { return g.Replica == "d" && deref(g.Backups).Plan != nil })
 	north.siteAlarm(alarms.SiteTakenOver, "none boots here")
-	held := north.finds("g", "its status says why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
+	held := north.finds("g", "its status shows why", func(g *console.Guest) bool { return strings.Contains(g.Detail, "has taken over") })
 	if held.Assignment.Primary != before {
 		t.Errorf("the guest has booted: %+v", held.Assignment)
 	}
@@ -179,7 +179,7 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	south.corrupts(south.gets("north", 3), disk)
 	order := console.SiteTakeoverRequest{Confirm: "north"}
 	south.ok(south.client.TakeOverSite(ctx, "north", order))
-	south.eventually("the failed takeover names the good copy", func() bool {
+	south.eventually("the failed failover names the good copy", func() bool {
 		all, err := south.client.Sites(ctx)
 		return err == nil && strings.Contains(all[0].Takeover[0].Error, "newest good copy is g.0002.")
 	})

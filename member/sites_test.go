@@ -196,7 +196,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	whole := func(c site.Copy) bool { return !c.Time.IsZero() && c.Error == "" }
 	there, here := c.copyOf("g", "it has arrived", whole), p.w.copyOf("g", "it was sent", whole)
 	if !there.Time.Equal(here.Time) || first.At.Sub(there.Time).Abs() > time.Minute {
-		t.Errorf("the backup is of %v, the sender says %v, the receiver %v", first.At, here.Time, there.Time)
+		t.Errorf("the backup is of %v, the sender reports %v, the receiver %v", first.At, here.Time, there.Time)
 	}
 	c.siteAlarm(alarms.SiteCopyOld, "newest copy of guest g from the site north")
 
@@ -265,7 +265,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	if s := restored.Spec; s.Nets[0].Bridge != "lan2" || s.Nets[0].MAC != app.Nets[0].MAC || !slices.Equal(s.StartAfter, app.StartAfter) {
 		t.Errorf("%+v", s)
 	}
-	c.eventually("the takeover is over", func() bool {
+	c.eventually("the failover is over", func() bool {
 		all, _ := c.client.Sites(ctx)
 		return len(all) == 1 && len(all[0].Takeover) == 2 && all[0].Takeover[0].Done && all[0].Takeover[1].Done
 	})

@@ -273,7 +273,7 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 		return
 	}
 	if !isCode(err, console.CodeRefused) {
-		t.Fatalf("an order that %v can't understand: %v", old, err)
+		t.Fatalf("an operation that %v can't understand: %v", old, err)
 	}
 	for _, name := range order {
 		if strings.Contains(err.Error(), name+" (version") != slices.Contains(old, name) {

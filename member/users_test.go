@@ -21,7 +21,7 @@ import (
 func decidedThrough(t *testing.T, a, b *machine, ada func(*machine) *console.Client) {
 	t.Helper()
 	ctx, n := t.Context(), 0
-	a.eventually("the leader's event log has the orders of the other member", func() bool {
+	a.eventually("the leader's event log has the operations of the other member", func() bool {
 		s, err := a.client.Status(ctx)
 		if err != nil {
 			return false
@@ -75,7 +75,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 			t.Fatal(err)
 		}
 		if text := fmt.Sprintf("%+v", status); strings.Contains(text, "hunter2") != sees || !strings.Contains(text, "Cmdline:") {
-			t.Errorf("somebody sees the password: %v, wanted %v", !sees, sees)
+			t.Errorf("the password is visible: %v, wanted %v", !sees, sees)
 		}
 	}
 	logged := func(order, actor, claim string) bool {
@@ -89,7 +89,7 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 	_, _ = ada.Reset(ctx, "h", console.ResetRequest{})
 	_, _ = b.client.Reset(ctx, "h", console.ResetRequest{Operator: "root"})
 	if !logged("reset", "user:ada", "") || !logged("reset", "member:b", "root") {
-		t.Error("a's event log does not know who has ordered a reset")
+		t.Error("a's event log does not record who requested a reset")
 	}
 	// Her operation can be traced from b's log into a's, and both record where it came from.
 	ofAda := func(m *machine, kind string) map[string]any {
@@ -101,11 +101,11 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 		}
 		return nil
 	}
-	b.eventually("her order has an outcome", func() bool { return ofAda(b, "order-outcome") != nil })
+	b.eventually("her operation has an outcome", func() bool { return ofAda(b, "order-outcome") != nil })
 	given := ofAda(b, "operator-order")
 	for _, d := range []map[string]any{ofAda(a, "operator-order"), ofAda(b, "order-outcome")} {
 		if address, _ := d["address"].(string); given["order_id"] == nil || d["order_id"] != given["order_id"] || !strings.HasPrefix(address, "127.") {
-			t.Errorf("the order is %v, and another of its records %v", given, d)
+			t.Errorf("the operation is %v, and another of its records %v", given, d)
 		}
 	}
 	// A caller that has b's key and claims to be ada.
@@ -135,13 +135,13 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 		return map[string]any{"kind": "start", "guest": "h", "loss": "all", "operator": "user:vera", "signed": token.Sign("pollux order 1", []byte(body))}
 	}
 	if err := tell(by("a")); err == nil || !strings.Contains(err.Error(), "the role of vera is viewer") {
-		t.Errorf("an order of a viewer: %v", err)
+		t.Errorf("an operation of a viewer: %v", err)
 	}
 	if err := tell(by("c")); err != nil || !logged("start", "member:b", "user:vera") || logged("start", "user:vera", "") {
-		t.Errorf("an order that was signed for another host: %v", err)
+		t.Errorf("an operation that was signed for another host: %v", err)
 	}
 	for name, order := range map[string]map[string]any{
-		"an unknown order": {"kind": "fly", "guest": "h"}, "no guest": {"kind": "stop", "guest": "../x"}, "nothing": {},
+		"an unknown operation": {"kind": "fly", "guest": "h"}, "no guest": {"kind": "stop", "guest": "../x"}, "nothing": {},
 	} {
 		if err := tell(order); err == nil {
 			t.Errorf("%s is carried out", name)
@@ -273,7 +273,7 @@ func TestUsers(t *testing.T) {
 	decidedThrough(t, a, b, func(m *machine) *console.Client { return as(m, admin) })
 	// A token that is renewed is good until the new one has arrived everywhere, and longer.
 	if _, err := a.client.RenewUser(ctx, "nobody", console.RenewUserRequest{}); !isCode(err, console.CodeRefused) {
-		t.Errorf("nobody's new token: %v", err)
+		t.Errorf("a new token for an unknown user: %v", err)
 	}
 	renewed, err := as(b, admin).RenewUser(ctx, "ada", console.RenewUserRequest{Expires: time.Now().Add(time.Hour)})
 	if err != nil || renewed.Token == admin || renewed.Expires.IsZero() || time.Until(renewed.FormerUntil) < 6*24*time.Hour {

@@ -59,14 +59,14 @@ func TestMaintenanceAtATime(t *testing.T) {
 
 	soon(func(until time.Time) error { return second(plan(time.Now(), until)) })
 	b.knows("a", "has missed it", func(m console.Member) bool { return m.MaintenanceWindow != nil && m.MaintenanceWindow.Missed })
-	b.eventually("an alarm says so", func() bool { return strings.Contains(b.alarms(), "schedule it again") })
+	b.eventually("an alarm reports it", func() bool { return strings.Contains(b.alarms(), "schedule it again") })
 	b.task("begin the maintenance of a", tasks.Failed)
 
 	// This one can't begin either, until all members have started anew and the guest is out of the way.
 	if _, err := plan(time.Now(), later); err != nil {
 		t.Fatal(err)
 	}
-	b.eventually("an alarm says why", func() bool {
+	b.eventually("an alarm reports why", func() bool {
 		return strings.Contains(b.alarms(), "has not started: a has the last good copy of a guest that should run. guest alone")
 	})
 	for _, step := range []func(*machine){(*machine).stop, (*machine).start, (*machine).catchesUp} {

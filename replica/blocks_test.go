@@ -30,7 +30,7 @@ func TestBlocksCopy(t *testing.T) {
 	p.send(1, 1, checkpoint.FlagSyncing, nil)
 	p.acked(1)
 	if c := ask(1, 512); c.Data != nil {
-		t.Error("a copy from a disk that is being filled")
+		t.Error("a copy from a disk that is being synced")
 	}
 	for e := raftstate.Epoch(2); e <= 9; e++ {
 		p.send(e, 1, 0, func(ep *checkpoint.Epoch) { ep.Writes[0].Offset = 4096 })

@@ -40,7 +40,7 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 	p.acked(2) // all of epoch 1 is over
 	looks := others.looks.Load()
 	if looks < 4 { // while it is read, and applied
-		t.Errorf("while the image is filled it has looked %d times whether others need the processors", looks)
+		t.Errorf("during the initial sync it has checked %d times whether others need the CPUs", looks)
 	}
 	for e := raftstate.Epoch(3); e < 10; e++ {
 		p.send(e, 1, 0, nil)

@@ -336,7 +336,7 @@ func TestAForkNeverCostsTheProtection(t *testing.T) {
 				t.Error("the fork was dropped without need")
 			}
 			if r.takesOver(); !o.Dropped() {
-				t.Error("the fork outlives the takeover")
+				t.Error("the fork outlives the failover")
 			}
 		})
 	}

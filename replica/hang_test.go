@@ -39,7 +39,7 @@ func (r *rig) gone(p *twin) {
 	r.t.Helper()
 	await(r.t, r.store.Failed(), "failure")
 	if err := r.store.Err(); !errors.Is(err, store.ErrHung) {
-		r.t.Fatalf("the store says: %v", err)
+		r.t.Fatalf("the store reports: %v", err)
 	}
 	r.side.Step(replicafsm.Failed{Err: r.store.Err().Error()}) // as the process does
 	ended := make(chan struct{})

@@ -34,7 +34,7 @@ func anyone(net.Conn) bool { return true }
 func TestSpare(t *testing.T) {
 	r := newRig(t)
 	if c := r.side.TakeIdleConn("a", anyone); c != nil {
-		t.Error("there is a connection that nobody has made")
+		t.Error("there is a connection although none was made")
 	}
 	here, there := r.silent()
 	if c := r.side.TakeIdleConn("b", anyone); c != nil {
@@ -52,11 +52,11 @@ func TestSpare(t *testing.T) {
 	go there.Write([]byte("hello"))
 	got := make([]byte, 5)
 	if _, err := io.ReadFull(here, got); err != nil || string(got) != "hello" {
-		t.Errorf("the host hears %q (%v)", got, err)
+		t.Errorf("the host receives %q (%v)", got, err)
 	}
 	go here.Write([]byte("there"))
 	if _, err := io.ReadFull(there, got); err != nil || string(got) != "there" {
-		t.Errorf("this side hears %q (%v)", got, err)
+		t.Errorf("this side receives %q (%v)", got, err)
 	}
 }
 

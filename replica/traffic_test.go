@@ -77,7 +77,7 @@ func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
 	} {
 		p, err := next()
 		if err != nil || p.FrameKind != want.FrameKind || !bytes.Equal(p.Data, want.Data) || p.At < last.At || (p.NIC == 1) != (p.FrameKind != fork.EpochEnd) {
-			t.Fatalf("way %d, card %d at %v, %.30q, %v; want way %d, %.30q", p.FrameKind, p.NIC, p.At, p.Data, err, want.FrameKind, want.Data)
+			t.Fatalf("direction %d, NIC %d at %v, %.30q, %v; want direction %d, %.30q", p.FrameKind, p.NIC, p.At, p.Data, err, want.FrameKind, want.Data)
 		}
 		last = p
 	}
@@ -86,7 +86,7 @@ func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
 	}
 	r.takesOver()
 	if _, err := next(); err == nil || err.Error() != errFailingOver.Error() {
-		t.Errorf("after a takeover: %v", err)
+		t.Errorf("after a failover: %v", err)
 	}
 }
 
@@ -100,9 +100,9 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 		frames        int
 		why           string
 	}{
-		"the primary has had no room":      {nil, fullMessage, 16, errFramesMissing.Error()},
-		"it has had none before the order": {fullMessage, nil, 0, errFramesMissing.Error()},
-		"the replica has had none before the order": {func(r *forkRig) {
+		"the primary had no space":                    {nil, fullMessage, 16, errFramesMissing.Error()},
+		"the primary had no space before the request": {fullMessage, nil, 0, errFramesMissing.Error()},
+		"the replica had no space before the request": {func(r *forkRig) {
 			for range resendBytes>>19 + 1 {
 				r.hears(2, many(1<<19)...)
 			}

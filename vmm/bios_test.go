@@ -52,7 +52,7 @@ func TestBIOSBoots(t *testing.T) {
 			t.Fatal(err)
 		}
 		if second, said := <-power, out.take(); first != platform.Reset || second != platform.Reset || string(said) != "BB" {
-			t.Fatalf("the boots end with %v and %v, having said %q", first, second, said)
+			t.Fatalf("the boots end with %v and %v, having printed %q", first, second, said)
 		}
 		shown := make([]byte, len(id))
 		if err := errors.Join(m.ram.Read(firmware.BIOSGenerationPage(m.ram), shown), m.Stop()); err != nil || !bytes.Equal(shown, id[:]) {

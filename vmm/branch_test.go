@@ -136,7 +136,7 @@ func TestABranchIsApartFromTheNetwork(t *testing.T) {
 	m.Feed(0, whoHas)
 	eventually(t, "the guest answers what it is fed", primary.answered)
 	if _, err := m.Halt(); err != nil || world.answered() {
-		t.Errorf("%v; the world has heard it: %t", err, world.answered())
+		t.Errorf("%v; its output reached the network: %t", err, world.answered())
 	}
 	if n, err := tap.Files()[0].Read(make([]byte, 2000)); err != nil || n != len(whoHas) {
 		t.Errorf("a branch takes frames from its tap: %d bytes are left, %v", n, err)

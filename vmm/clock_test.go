@@ -73,7 +73,7 @@ func TestClockGoesOnFromWhatTheGuestSaw(t *testing.T) {
 	tsc, _ := s.take(msrTSC)
 	kvmclock := binary.LittleEndian.Uint64(section(t, state, "machine"))
 	if seen := is.at(tsc); seen <= is.system || seen > kvmclock+uint64(time.Millisecond) {
-		t.Errorf("%+v says %d at %d, KVM's clock says %d a little later", is, seen, tsc, kvmclock)
+		t.Errorf("%+v gives %d at %d, KVM's clock reads %d a little later", is, seen, tsc, kvmclock)
 	}
 	binary.LittleEndian.PutUint64(ram[page+16:], kvmclock+uint64(ahead)-(is.at(tsc)-is.system))
 

@@ -170,7 +170,7 @@ func (c *copier) pause() {
 			c.t.Fatalf("page %d of %d is captured", p, c.m.ram.Pages())
 		}
 		if !c.since[p] {
-			c.t.Fatalf("page %d is captured, which nobody has written", p)
+			c.t.Fatalf("page %d is captured, but was not written", p)
 		}
 		c.image[p] = content
 		delete(c.left, p)

@@ -109,7 +109,7 @@ func TestDiscardedBeforeItWasWatched(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(c.Zero) > 0 {
-			t.Errorf("pages %v are empty, says the capture", c.Zero)
+			t.Errorf("the capture reports pages %v as empty", c.Zero)
 		}
 	})
 }

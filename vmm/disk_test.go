@@ -21,7 +21,7 @@ func TestDiskErrorsAreLoggedOnceAKind(t *testing.T) {
 			{Op: "read", Err: unix.EIO}, {Op: "flush", Err: errors.New("gone")},
 		} {
 			if w.failed(e) != (e.Op == "write") {
-				t.Errorf("%v: held otherwise than it was said", e)
+				t.Errorf("%v: not held as specified", e)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func TestMachineWithNVMeAndSATA(t *testing.T) {
 	}
 	const order = "/pci@i0cf8/storage@1\n/pci@i0cf8/storage@2\n/pci@i0cf8/storage@1d\n/pci@i0cf8/storage@1e\n/pci@i0cf8/storage@7\x00"
 	if got := string(firmware.BootOrder(other.bootOrder, false).Data()); got != order {
-		t.Errorf("firmware is told %q", got)
+		t.Errorf("the firmware is given %q", got)
 	}
 	cfg.Drive = &DriveConfig{}
 	if newMachine(t, cfg).LoadState(state) == nil {

@@ -119,19 +119,19 @@ func TestFirmwareBoots(t *testing.T) {
 	file := &flashFile{make([]byte, platform.FlashSize)}
 	m, out, power := boot(file)
 	if e := <-power; e != platform.Reset {
-		t.Fatalf("the first boot ends with %v, having said %q", e, out.take())
+		t.Fatalf("the first boot ends with %v, having printed %q", e, out.take())
 	}
 	if got, want := out.take(), []byte{0, 0, 0x80, 'V'}; !bytes.Equal(got, want) {
-		t.Fatalf("the first boot says %x, want %x", got, want)
+		t.Fatalf("the first boot printed %x, want %x", got, want)
 	}
 	if err := m.Reset(nil); err != nil {
 		t.Fatal(err)
 	}
 	if e := <-power; e != platform.PowerOff {
-		t.Fatalf("the second boot ends with %v, having said %q", e, out.take())
+		t.Fatalf("the second boot ends with %v, having printed %q", e, out.take())
 	}
 	if got, want := out.take(), []byte{'V', 0}; !bytes.Equal(got, want) {
-		t.Fatalf("the second boot says %x, want %x", got, want)
+		t.Fatalf("the second boot printed %x, want %x", got, want)
 	}
 	if err := m.Stop(); err != nil {
 		t.Fatal(err)
@@ -142,6 +142,6 @@ func TestFirmwareBoots(t *testing.T) {
 
 	_, out, power = boot(&flashFile{out.mirror})
 	if e := <-power; e != platform.PowerOff {
-		t.Fatalf("from the mirrored disk the boot ends with %v, having said %q", e, out.take())
+		t.Fatalf("from the mirrored disk the boot ends with %v, having printed %q", e, out.take())
 	}
 }

@@ -115,6 +115,6 @@ func TestGuestTimeNeverGoesBack(t *testing.T) {
 		}
 	}
 	if most < time.Minute {
-		t.Errorf("the guest's clock was never further than %v ahead of KVM's: the test does not tell", most)
+		t.Errorf("the guest's clock was never further than %v ahead of KVM's: the test is inconclusive", most)
 	}
 }

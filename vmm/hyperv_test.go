@@ -205,7 +205,7 @@ func TestReferenceTimeNeverGoesBack(t *testing.T) {
 		page := parseReferencePage((*[referencePageBytes]byte)(img.ram[referenceTSCPage:]))
 		stable := page.sequence != 0 // not where the host's own clock does not come from its counter
 		if seen := page.at(tsc); stable && (seen == 0 || seen > kvmclock+uint64(time.Millisecond)) {
-			t.Errorf("at %d kHz %+v says %d at %d, KVM's clock says %d a little later", model.TSCKHz, page, seen, tsc, kvmclock)
+			t.Errorf("at %d kHz %+v gives %d at %d, KVM's clock reads %d a little later", model.TSCKHz, page, seen, tsc, kvmclock)
 		}
 		seen := time.Duration(kvmclock) + ahead
 		page.sequence, page.offset = 1, 0
@@ -226,7 +226,7 @@ func TestReferenceTimeNeverGoesBack(t *testing.T) {
 			t.Errorf("at %d kHz the guest has seen %v, and %v later it is %v (%v)", model.TSCKHz, seen, outage, time.Duration(100*now), err)
 		}
 		if stable && page.sequence == 0 {
-			t.Errorf("at %d kHz the page says nothing after a move", model.TSCKHz)
+			t.Errorf("at %d kHz the page is invalid after a move", model.TSCKHz)
 		}
 		t.Logf("%d kHz: the page is in use: %v", model.TSCKHz, stable)
 	}

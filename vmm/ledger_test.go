@@ -155,7 +155,7 @@ func TestLedgerBootsAndMoves(t *testing.T) {
 	}
 	eventually(t, "the guest answers in its new machine", after.answered)
 	if n := <-heard; n != len(whoHas) {
-		t.Errorf("the observer heard of %d bytes", n)
+		t.Errorf("the observer was notified of %d bytes", n)
 	}
 	if err := other.Emit(0, whoHas); err != nil {
 		t.Error(err)
@@ -194,7 +194,7 @@ func TestFramesInAStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := <-heard; n != len(whoHas) {
-		t.Errorf("the observer heard of %d bytes", n)
+		t.Errorf("the observer was notified of %d bytes", n)
 	}
 	m.Lock()
 	same := bytes.Equal(ram, m.RAM().Bytes())

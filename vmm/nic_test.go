@@ -40,6 +40,6 @@ func TestMachineWithSATAAndE1000(t *testing.T) {
 		}
 	}
 	if got := string(firmware.BootOrder(other.bootOrder, true).Data()); !strings.HasPrefix(got, "/pci@i0cf8/storage@3/drive@0/disk@0\n/pci@i0cf8/storage@2/") {
-		t.Errorf("the BIOS is told %q", got)
+		t.Errorf("the BIOS is given %q", got)
 	}
 }

@@ -604,7 +604,7 @@ func watchBesideTheGuest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := capture(m); len(got) != 0 {
-			t.Errorf("round %d: nobody has written %v", round, got)
+			t.Errorf("round %d: %v were not written", round, got)
 		}
 		w.write(t)
 		if got := capture(m); !slices.Equal(got, []uint32{mailbox, first, first + 700, last}) {

@@ -36,7 +36,7 @@ func TestStandstillIsTold(t *testing.T) {
 		at := m.peek(guestData)
 		eventually(t, "the guest goes on", func() bool { m.Resume(); return m.peek(guestData) > at })
 		if told() != long {
-			t.Errorf("after a long standstill %t: told %t", long, told())
+			t.Errorf("after a long pause %t: notified %t", long, told())
 		}
 	}
 }

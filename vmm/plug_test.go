@@ -65,7 +65,7 @@ func TestHotPlug(t *testing.T) {
 	before := state()
 	if !m.SetDesired(8, Plugged) || !m.SetDesired(7, Plugged) || peek(m, inserted) != 1<<7|1<<8 || peek(m, inserted) != 0 ||
 		peek(m, platform.PMBase+platform.GPE0Offset)&(1<<platform.GPESlots) == 0 {
-		t.Error("the guest is not told, or more than once")
+		t.Error("the guest is not notified, or more than once")
 	}
 	after := state()
 	if VisibleSlots(before) != 0 || VisibleSlots(after) != 1<<7|1<<8 {
@@ -73,7 +73,7 @@ func TestHotPlug(t *testing.T) {
 	}
 
 	if peek(m, inserted, [2]uint32{eject, 1 << 7}) != 1<<7 || !m.SetDesired(7, Plugged) {
-		t.Error("a card that somebody has ejected in the guest does not come back")
+		t.Error("a NIC that was ejected in the guest does not come back")
 	}
 	if !m.SetDesired(8, Ejected) || peek(m, asked) != 1<<8 || !m.SetDesired(8, Ejected) || peek(m, asked) != 0 {
 		t.Error("the guest is not asked, or all the time")
@@ -82,14 +82,14 @@ func TestHotPlug(t *testing.T) {
 	m.plugs.asked[8] = m.plugs.asked[8].Add(-ejectRetryInterval)
 	m.Unlock()
 	if !m.SetDesired(8, Ejected) || peek(m, asked) != 1<<8 {
-		t.Error("a guest that has said no is not asked again")
+		t.Error("a guest that has refused is not asked again")
 	}
 	if peek(m, inserted, [2]uint32{eject, 1 << 8}) != 0 || m.SetDesired(8, Ejected) || m.Remove(8) != nil || m.Remove(8) == nil {
 		t.Error("the disk does not go, or twice")
 	}
 	m.SetDesired(7, Ejected)
 	if must(m.Reset(nil)); m.SetDesired(7, Ejected) || !m.Pluggable() {
-		t.Error("the guest has the card after a reset")
+		t.Error("the guest has the NIC after a reset")
 	}
 	must(m.Stop())
 
@@ -103,15 +103,15 @@ func TestHotPlug(t *testing.T) {
 	cfg.Disks = append(cfg.Disks, DiskConfig{File: disk(t, 1<<20), Slot: 8})
 	other := newMachine(t, cfg)
 	if must(other.LoadState(after)); inSlot(other, 8) != aDisk || inSlot(other, 7) != none || peek(other, inserted) != 1<<7 {
-		t.Error("a machine that lacks the card does not run the guest without it, or does not tell it")
+		t.Error("a machine that lacks the NIC does not run the guest without it, or does not notify it")
 	}
 	tap, _ := wire(t)
 	must(other.AddNet(NetConfig{Tap: tap, MAC: guestMAC, Slot: 7}))
 	if must(other.LoadState(after)); inSlot(other, 7) != aCard {
-		t.Error("the card is not there")
+		t.Error("the NIC is not there")
 	}
 	if must(other.LoadState(before)); inSlot(other, 8) != none || other.Pluggable() {
-		t.Error("an earlier state has the disk, or nobody knows of its tables and it passes for pluggable")
+		t.Error("an earlier state has the disk, or it passes for pluggable though its tables are unknown")
 	}
 	if peek(other, inserted, [2]uint32{platform.PMBase + platform.GPE0Offset, 1 << (16 + platform.GPESlots)}); !other.Pluggable() {
 		t.Error("a guest that listens is not pluggable")

@@ -37,7 +37,7 @@ func TestReleasedState(t *testing.T) {
 	state := releasedState(t)
 	m := newMachine(t, Config{MemoryBytes: 4 << 20, CPUs: 2})
 	if e := m.CPU().Events; e != cpu.ExceptionPayload|cpu.TripleFault {
-		t.Skipf("needs a KVM that tells of all pending events (Linux 6.1): the state was captured on one; this one tells of %v", e)
+		t.Skipf("needs a KVM that reports all pending events (Linux 6.1): the state was captured on one; this one reports %v", e)
 	}
 	load(t, m, countCode, nil)
 	// It goes on under another CPU than it had, which only a test may do: this host's, at this host's rate.

@@ -249,7 +249,7 @@ func TestResetInterrupted(t *testing.T) {
 	}
 	eventually(t, "the guest boots", func() bool { return len(s.all()) >= 4 })
 	if got := s.all()[:4]; !slices.Equal(got, []uint32{0, 7, 0, 7}) {
-		t.Errorf("the guest says %v", got)
+		t.Errorf("the guest reported %v", got)
 	}
 }
 
@@ -460,6 +460,6 @@ func TestBootForgetsEarlierState(t *testing.T) {
 		}
 	}
 	if got := s.all(); !slices.Equal(got, []uint32{0, 7, 0, 7, 0, 7}) {
-		t.Errorf("three boots have said %v", got)
+		t.Errorf("three boots reported %v", got)
 	}
 }

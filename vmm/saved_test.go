@@ -55,7 +55,7 @@ func TestSavedStateIsThatOfThePause(t *testing.T) {
 				}
 			}
 			if pauses.Load() < 16 {
-				t.Errorf("%d pauses are too few to tell", pauses.Load())
+				t.Errorf("%d pauses are too few to be conclusive", pauses.Load())
 			}
 		})
 	}

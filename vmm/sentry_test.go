@@ -87,10 +87,10 @@ func TestSentry(t *testing.T) {
 	}
 	is, open := early(t)
 	if len(is) != 1 || is[0] != strconv.Itoa(s.tid) {
-		t.Errorf("threads %v hear early; the sentry is %d", is, s.tid)
+		t.Errorf("threads %v are notified early; the sentry is %d", is, s.tid)
 	}
 	if _, _, e := syscall.AllThreadsSyscall(unix.SYS_GETPID, 0, 0, 0); e != syscall.ENOTSUP && len(open) > 0 {
-		t.Errorf("threads %v do as a sysctl says", open)
+		t.Errorf("threads %v follow the sysctl", open)
 	}
 	close(hold)
 	wg.Wait()
@@ -100,14 +100,14 @@ func TestSentry(t *testing.T) {
 			runtime.GC() // it stops the world, and signals threads
 		}
 		if got := <-heard; got != want {
-			t.Fatalf("heard of %d, sent was %d", got, want)
+			t.Fatalf("received %d, sent %d", got, want)
 		}
 	}
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}
 	if is, _ := early(t); len(is) > 0 {
-		t.Errorf("threads %v hear early after the end", is)
+		t.Errorf("threads %v are notified early after the end", is)
 	}
 }
 
@@ -160,10 +160,10 @@ func TestSentryHearsOfARealPage(t *testing.T) {
 	select {
 	case addr := <-heard:
 		if off, ok := offsetIn(ram.Bytes(), addr); !ok || off/memory.PageSize != page {
-			t.Errorf("heard of %#x, which is page %d", addr, off/memory.PageSize)
+			t.Errorf("notified of %#x, which is page %d", addr, off/memory.PageSize)
 		}
 	case <-time.After(time.Minute):
-		t.Fatal("nothing was heard")
+		t.Fatal("no notification")
 	}
 	var b [memory.PageSize]byte
 	if err := ram.TryReadPage(page, b[:]); !errors.Is(err, memory.ErrDamaged) {
@@ -175,7 +175,7 @@ func TestSentryHearsOfARealPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := ram.Page(page)[0]; got != 1 {
-		t.Errorf("the mended page holds %d", got)
+		t.Errorf("the repaired page holds %d", got)
 	}
 }
 

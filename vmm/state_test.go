@@ -331,7 +331,7 @@ func TestKVMShowsTheModel(t *testing.T) {
 	if shows, err := m.vcpus[0].kvm.CPUID(); err != nil {
 		t.Fatal(err)
 	} else if one := shows[slices.IndexFunc(shows, func(e kvm.CPUIDEntry) bool { return e.Function == 1 })]; !m.model.Features.Has("xsave") && one.ECX&(1<<26) != 0 {
-		t.Skip("needs a KVM that shows what it is told: this one (kvm-pvm) shows XSAVE, which it does not support")
+		t.Skip("needs a KVM that shows what it is given: this one (kvm-pvm) shows XSAVE, which it does not support")
 	}
 	for id, v := range m.vcpus {
 		got, err := v.kvm.CPUID()

@@ -53,6 +53,6 @@ func TestThreadTimes(t *testing.T) {
 	}
 	var none threadTimes
 	if d := none.waited(); d != 0 {
-		t.Errorf("a thread that nobody knows has waited for %v", d)
+		t.Errorf("an unknown thread has waited for %v", d)
 	}
 }

@@ -191,11 +191,11 @@ func TestBothVerifiers(t *testing.T) {
 			forged(s, x, y)
 			s.more = []*diary{(&diary{by: x}).names(y).sign(y), (&diary{by: y}).names(x).sign(x)}
 		}},
-		"it cosigns itself":                    {1, "is forged", func(s *scene) { s.a.order("late").sign(a) }},
-		"its log goes back to a signed state":  {1, "the archive has fewer or others", func(s *scene) { s.a.back() }},
-		"that of another member does":          {1, "the archive has fewer or others", func(s *scene) { s.w.back() }},
-		"the member that would tell goes back": {0, "b has not confirmed this archive", func(s *scene) { s.b.back() }},
-		"all others go back":                   {1, "no second member has confirmed it", func(s *scene) { s.b.back(); s.w.back() }},
+		"it cosigns itself":                              {1, "is forged", func(s *scene) { s.a.order("late").sign(a) }},
+		"its log goes back to a signed state":            {1, "the archive has fewer or others", func(s *scene) { s.a.back() }},
+		"that of another member does":                    {1, "the archive has fewer or others", func(s *scene) { s.w.back() }},
+		"the member that would reveal it is rolled back": {0, "b has not confirmed this archive", func(s *scene) { s.b.back() }},
+		"all others go back":                             {1, "no second member has confirmed it", func(s *scene) { s.b.back(); s.w.back() }},
 		"invented members confirm in its place": {1, "no second member has confirmed it", func(s *scene) {
 			s.b.back()
 			s.w.back()
@@ -209,7 +209,7 @@ func TestBothVerifiers(t *testing.T) {
 		}},
 		"a log is left out":          {1, "no event log that is signed with your key of pollux/c1/w", func(s *scene) { s.w = nil }},
 		"a log under another key":    {1, "no event log that is signed with your key of pollux/c1/b", func(s *scene) { s.b = (&diary{by: newB}).confirms(s.id, words).sign(a) }},
-		"a stranger has packed it":   {1, "with a key that is not one of yours", func(s *scene) { s.packer = x }},
+		"packed with an unknown key": {1, "with a key that is not one of yours", func(s *scene) { s.packer = x }},
 		"a head that has left":       {0, "", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "mallory").head().Point} }},
 		"two members were in league": {1, "a head of yours has 2 records", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "eve").head().Point} }},
 		"records that nobody has had": {0, "no other member has cosigned the last 2 records of a.", func(s *scene) {
@@ -330,7 +330,7 @@ func TestEveryByteByThePacker(t *testing.T) {
 
 func TestTheScriptIsShort(t *testing.T) {
 	if n := bytes.Count(script, []byte("\n")); n > 200 {
-		t.Errorf("verify.py has %d lines: nobody reads that", n)
+		t.Errorf("verify.py has %d lines: too long to review", n)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestLine(t *testing.T) {
 		t.Errorf("%q", a.Line())
 	}
 	if a.Detail = "(hidden)"; a.Line() != "fencing failed: (hidden) (until it works)" {
-		t.Errorf("what is hidden is told: %q", a.Line())
+		t.Errorf("wrong line for a hidden detail: %q", a.Line())
 	}
 }
 

@@ -51,7 +51,7 @@ func TestAnAlarmOutlivesABook(t *testing.T) {
 	const want = "1s 1s 1s"
 	for i := range 9 {
 		if got := strings.Join(shown(time.Duration(1+10*i)*time.Second), " "); got != want {
-			t.Errorf("look %d: %s, want %s", i, got, want)
+			t.Errorf("poll %d: %s, want %s", i, got, want)
 		}
 		books[i%3] = &Tracker{ClearAfter: stays}
 	}
@@ -64,7 +64,7 @@ func TestWhoHasKnownForLongest(t *testing.T) {
 		told  map[string]int64
 		want  time.Duration // after begin
 	}{
-		{"nobody but this member", Alarm{}, nil, 0},
+		{"only this member", Alarm{}, nil, 0},
 		{"the host that it is about", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), nil, -time.Minute},
 		{"another member", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), map[string]int64{New(Alarm{}).ID: begin.Unix() - 3600}, -time.Hour},
 		{"another member knows it for less long", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), map[string]int64{New(Alarm{}).ID: begin.Unix() - 1}, -time.Minute},

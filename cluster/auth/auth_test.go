@@ -52,7 +52,7 @@ func TestAToken(t *testing.T) {
 		}
 	}
 	if got, err := (&Table{}).Who(Token{}, now); !errors.Is(err, ErrToken) {
-		t.Errorf("nobody is %+v", got)
+		t.Errorf("the empty token belongs to %+v", got)
 	}
 	other, _ := NewToken(fingerprint, "jane.doe", Operator, 7)
 	if other.String() == token.String() {
@@ -92,7 +92,7 @@ func TestChanges(t *testing.T) {
 	refuse("a name that is a path", Change{Add: &User{Name: "../x", Role: Viewer, Hash: first.Hash}})
 	refuse("no hash", Change{Add: &User{Name: "y", Role: Viewer}})
 	refuse("a hash in capitals", Change{Add: &User{Name: "y", Role: Viewer, Hash: strings.ToUpper("ab" + first.Hash[2:])}})
-	refuse("nobody's end", Change{Remove: &second})
+	refuse("removal of an unknown user", Change{Remove: &second})
 	// A second copy of what was applied is applied.
 	if why := table.Apply(Change{Add: &first}); why != "" {
 		t.Error(why)
@@ -203,7 +203,7 @@ func TestATokenEnds(t *testing.T) {
 	}
 	other, _ := NewToken(fingerprint, "jane", Viewer, 0)
 	if _, err := table.Who(other, end); !errors.Is(err, ErrToken) || errors.As(err, &ended) && err == error(ended) {
-		t.Errorf("somebody else learns of it: %v", err)
+		t.Errorf("another client learns of it: %v", err)
 	}
 	if _, err := table.Open("p", token.Sign("p", nil), end); err == nil {
 		t.Error("it still signs")
@@ -286,7 +286,7 @@ func TestSigned(t *testing.T) {
 		t.Errorf("%+v %v", who, err)
 	}
 	if strings.Contains(string(s.Signature), string(token.Secret)) {
-		t.Error("the signature tells the secret")
+		t.Error("the signature reveals the secret")
 	}
 	forged := other.Sign("order", []byte("stop"))
 	forged.User = "jane"

@@ -98,11 +98,11 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 60, "0 unprotected 3 a", "10 unprotected 1 a", "40 away 60"), record(t, "w", 60, "0 unprotected 2 a", "20 down 1 a")},
 			"0-40 unprotected why-unprotected, 40-60 down why-down",
 		},
-		"who is alone counts where nobody else saw anything": {
+		"an isolated member counts where no other observed anything": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b", "10 down 1 a>b")},
 			"0-10 protected, 10-60 down why-down",
 		},
-		"a witness that does not hear the guest's host misses it, and the replica's host does not": {
+		"a witness that cannot reach the guest's host misses it, and the replica's host does not": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b"), record(t, "w", 60, "0 down 1 a>b")},
 			"0-60 protected",
 		},
@@ -142,11 +142,11 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 90, "0 stopped 2", "10 starts 2", "11 down 2")},
 			"0-10 stopped, 10-11 down not-started, 11-90 down why-down",
 		},
-		"nobody knows how a guest is now": {
+		"the guest's current state is unknown": {
 			[]Record{record(t, "w", 90, "0 protected 2 a>b", "10 unknown 1 a>b")},
 			"0-10 protected, 10-90 unknown",
 		},
-		"nobody saw anything": {
+		"no member observed anything": {
 			[]Record{record(t, "a", 60, "0 protected 3 a>b", "10 away 30", "30 protected 3 a>b"), record(t, "b", 60, "0 protected 2 a>b", "12 away 20", "20 protected 2 a>b")},
 			"0-12 protected, 12-20 unknown, 20-60 protected",
 		},
@@ -174,7 +174,7 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 			[]Record{record(t, "a", 10, "0 unprotected 3 a", "10 stopped 2"), record(t, "b", 60, "5 unknown 1")},
 			"0-10 unprotected why-unprotected, 10-60 stopped",
 		},
-		"a stop says nothing about the time after the next start": {
+		"a stop implies nothing about the time after the next start": {
 			[]Record{record(t, "a", 10, "0 protected 3 a>b", "10 stopped 2"), record(t, "c", 60, "20 protected 3 c>d", "30 unknown 1")},
 			"0-10 protected, 10-20 stopped, 20-30 protected, 30-60 unknown",
 		},

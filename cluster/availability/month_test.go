@@ -88,7 +88,7 @@ func TestWhatAMemberSees(t *testing.T) {
 		"unprotected":                     {pair, health.Health{State: health.Unprotected, Reasons: reason}, "a", true, "", "unprotected 3 host-silent b"},
 		"no replica":                      {pair, health.Health{State: health.Solo}, "a", true, "", "unprotected 3 no-replica"},
 		"one host":                        {alone, health.Health{State: health.Solo}, "a", true, "", "unprotected 3 one-host"},
-		"filling, whatever else there is": {pair, health.Health{State: health.Syncing, Reasons: reason}, "a", true, "", "unprotected 3 filling"},
+		"syncing, whatever else there is": {pair, health.Health{State: health.Syncing, Reasons: reason}, "a", true, "", "unprotected 3 filling"},
 		"down":                            {pair, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 2 host-silent b"},
 		"down where it ran":               {pair, health.Health{State: health.Down, Reasons: reason}, "a", true, "", "down 2 host-silent b"},
 		"missed, and so is its host":      {unheard, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 1 host-silent b"},

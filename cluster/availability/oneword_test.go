@@ -18,7 +18,7 @@ func TestOneHostCannotWhitewash(t *testing.T) {
 	})
 	for _, s := range h.Of("ehr", at(0), at(59)) {
 		if s.State == Protected {
-			t.Errorf("%v to %v counts as protected on the word of one host; another member says otherwise", s.From, s.To)
+			t.Errorf("%v to %v counts as protected on one host's report; another member disagrees", s.From, s.To)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func TestStories(t *testing.T) {
 			It is protected: it runs on host b, and host a holds its replica.
 			No action is needed.`,
 		},
-		"an order of long ago explains nothing": {
+		"an old operation explains nothing": {
 			[]Event{event(50, "w", kindOperation, "what", "switchover", "by", "user:jane"), event(100, "b", kindSwitchover)}, protected,
 			`On 2026-12-01 01:40:00 UTC guest g was switched over to host b from host a.
 			The guest paused briefly and kept its memory, disks and open connections.

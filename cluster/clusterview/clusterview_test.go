@@ -33,7 +33,7 @@ func TestDecide(t *testing.T) {
 		{"all is well", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "b", "w", "c")}, false, true, 1, true},
 		{"one voter is away", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "w", "c")}, false, true, 0, true},
 		{"two are", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "c")}, false, false, 0, true},
-		{"nobody leads", ClusterView{Members: three, Hosts: answer("a", "b", "w")}, false, false, 1, true},
+		{"no leader", ClusterView{Members: three, Hosts: answer("a", "b", "w")}, false, false, 1, true},
 		{"the leader stalls", ClusterView{Leader: "a", Members: three, Hosts: stalled}, false, false, 1, true},
 		{"it has just come back", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "b", "w")}, true, false, 1, true},
 		{"two voters, who need each other", ClusterView{Leader: "a", Members: []Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c"}}, Hosts: answer("a", "b")}, false, true, 0, false},

@@ -253,7 +253,7 @@ func TestRestartFromASnapshot(t *testing.T) {
 	a.sees("the guest", func(g raftstate.Assignment) bool { return g.Term == 2 && g.Primary == pa })
 	eventually(t, "a is current", a.node.Current)
 	if m, ok := a.node.Member("a"); !ok || m.Role != pki.RoleHost {
-		t.Errorf("the roster: %+v", a.node.Members())
+		t.Errorf("the membership table: %+v", a.node.Members())
 	}
 }
 
@@ -304,7 +304,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	w.isolate("w", true)
 	wit.start()
 	w.isolate("w", false)
-	eventually(t, "the witness hears that its log has gone back", func() bool {
+	eventually(t, "the witness learns that its log was rolled back", func() bool {
 		signal(wit.node.recheck)
 		return len(wit.stalled) > 0
 	})

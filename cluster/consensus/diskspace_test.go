@@ -85,7 +85,7 @@ func voterWithFullDisk(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	if err := r.Snapshot().Error(); err != nil {
-		t.Errorf("a snapshot, now that there is room: %v", err)
+		t.Errorf("a snapshot, now that there is space: %v", err)
 	}
 	stop(r, f)
 	if fsm.err != nil || fsm.last != n {

@@ -47,7 +47,7 @@ func TestEndedSessionsStayEnded(t *testing.T) {
 	unknown := consensustest.Session(t, n, id, "ada")
 	good("it began after that", unknown, true)
 	check(n.EndUnreplicatedSessions(ctx, "root"))
-	good("all were ended that nobody knows of", unknown, false)
+	good("all unknown sessions were ended", unknown, false)
 	good("a listed one", late, true)
 	if left := n.Documents("session"); len(left) != 1 {
 		t.Errorf("the list has %d documents", len(left))

@@ -46,7 +46,7 @@ func TestMembershipTable(t *testing.T) {
 	}
 	ok(r.register(member("a", "3", "s2")))
 	if refused := r.remove("b"); refused == "" {
-		t.Error("somebody left who was not there")
+		t.Error("an unknown member was removed")
 	}
 	bad := member("b", "1", "s3")
 	bad.RaftID = "witness:b:1"
@@ -162,7 +162,7 @@ func TestATermIsKnownOnceItWasTold(t *testing.T) {
 	}
 	v := apply(f, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}}))
 	if term := v.Assignment.Term; !v.Applied || !told || !f.reachedTerm("g", term) || f.reachedTerm("g", term+1) {
-		t.Errorf("%+v, told: %t", v, told)
+		t.Errorf("%+v, notified: %t", v, told)
 	}
 }
 
@@ -195,10 +195,10 @@ func TestSnapshotOfAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(told) != 2 || told[0] != "old" || told[1] != "g" {
-		t.Errorf("told of %v", told)
+		t.Errorf("notified of %v", told)
 	}
 	if got, ok := o.member("a"); !ok || got != m.withSplitVersion() {
-		t.Errorf("the roster: %+v", o.members())
+		t.Errorf("the membership table: %+v", o.members())
 	}
 	if got, err := o.access.Who(token, time.Now()); err != nil || !reflect.DeepEqual(got, user) {
 		t.Errorf("the users: %+v", o.access)

@@ -190,7 +190,7 @@ func TestAProgramThatIsTooOld(t *testing.T) {
 			b.enter("a", 2)
 			b.propose(command(raftstate.Create, "1"))
 			if v := b.write([]byte(later)); v.Applied || told != nil {
-				t.Fatalf("said while the cluster was of level 2: %+v, %v", v, told)
+				t.Fatalf("written while the cluster was at level 2: %+v, %v", v, told)
 			}
 			b.enter("a", Level+1)
 			applied := b.lastApplied()

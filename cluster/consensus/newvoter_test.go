@@ -39,7 +39,7 @@ func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	w.node.trans.mu.Unlock()
 	free()
 
-	eventually(t, "w hears a", func() bool { return w.node.Status().Leader == "a" })
+	eventually(t, "w sees a as the leader", func() bool { return w.node.Status().Leader == "a" })
 	id := func(m *machine) raft.ServerID { return raft.ServerID(m.node.Status().RaftID) }
 	var well map[raft.ServerID]bool
 	eventually(t, "b is well", func() bool {

@@ -70,7 +70,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 				t.Errorf("%s: %v", m.name, err)
 			}
 		case <-time.After(limit):
-			t.Fatalf("%s never hears that it was given up", m.name)
+			t.Fatalf("%s never learns that it was removed", m.name)
 		}
 	}
 	hear(a)

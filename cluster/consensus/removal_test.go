@@ -50,7 +50,7 @@ func TestOutcomes(t *testing.T) {
 		f := newFSM()
 		f.membership = r
 		if slices.Contains(f.revokedSerials(), serial) != (want != "") {
-			t.Errorf("%s: the processes of guests hear %v", serial, f.revokedSerials())
+			t.Errorf("%s: guest processes receive %v", serial, f.revokedSerials())
 		}
 	}
 }
@@ -100,7 +100,7 @@ func TestWhatAMemberIsTold(t *testing.T) {
 	at := rpc.At("b", stranger.Addr().String())
 	err = client.Call(t.Context(), at, "raft", nil, &Status{})
 	if err == nil || !strings.Contains(err.Error(), "bad certificate") || RemovalNotice(a, at, err) != nil {
-		t.Errorf("a stranger's alert: %v, taken for %v", err, RemovalNotice(a, at, err))
+		t.Errorf("an alert from a non-member: %v, taken for %v", err, RemovalNotice(a, at, err))
 	}
 }
 
@@ -120,10 +120,10 @@ func TestRevokedWhileCutOff(t *testing.T) {
 		select {
 		case err := <-b.removal:
 			if !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "a reports that b was removed or revoked") {
-				t.Errorf("b hears: %v", err)
+				t.Errorf("b receives: %v", err)
 			}
 		case <-time.After(limit):
-			t.Fatal("b never hears that it is out")
+			t.Fatal("b never learns that it was removed")
 		}
 	}
 	hear()

@@ -33,7 +33,7 @@ func TestTheListOfSessionsHasRoom(t *testing.T) {
 		"many that are over":                 {list(100, true, time.Hour, -time.Minute), maxRemovalsPerLogin},
 		"ended, and there is room":           {list(tombstoneThreshold, true, time.Hour, sessions.MaxKioskLifetime), 0},
 		"ended, and there is room but for 2": {list(tombstoneThreshold+2, true, time.Hour, sessions.MaxKioskLifetime), 2},
-		"ended, and there is no room":        {list(4096, true, time.Hour, sessions.MaxKioskLifetime), maxRemovalsPerLogin},
+		"ended, and there is no space":       {list(4096, true, time.Hour, sessions.MaxKioskLifetime), maxRemovalsPerLogin},
 		"ended just now":                     {list(4096, true, -2*time.Hour, sessions.MaxLifetime), 0},
 		"going on":                           {list(4096, false, 6*time.Hour, 6*time.Hour), 0},
 	} {

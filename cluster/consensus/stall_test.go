@@ -39,7 +39,7 @@ func TestTransferThatHangs(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			if err := w.node.transferLeadership(ctx, to); err == nil {
-				t.Error("leadership went to a voter that nobody reaches")
+				t.Error("leadership went to an unreachable voter")
 			}
 			return w.node.transferStuck(t.Context())
 		})
@@ -54,7 +54,7 @@ func TestTransferThatHangs(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(limit):
-		t.Fatalf("nobody notices: a %+v, w %+v", a.node.Status(), w.node.Status())
+		t.Fatalf("not detected: a %+v, w %+v", a.node.Status(), w.node.Status())
 	}
 	w.stop()
 	w.start()
@@ -100,7 +100,7 @@ func TestFollowersWhoseDisksHang(t *testing.T) {
 	if _, err := w.propose(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning}); err == nil {
 		t.Error("w has decided something alone")
 	}
-	eventually(t, "w says that nothing is decided", w.node.Stalled)
+	eventually(t, "w reports a stall", w.node.Stalled)
 	free()
 	a.must(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 	eventually(t, "that is over", func() bool { return !w.node.Stalled() })
@@ -119,7 +119,7 @@ func TestWaiting(t *testing.T) {
 	} {
 		now = now.Add(time.Second)
 		if got := w.observe(c.leads, c.last, c.committed, now); got != c.want {
-			t.Errorf("look %d: %v, want %v", i, got, c.want)
+			t.Errorf("poll %d: %v, want %v", i, got, c.want)
 		}
 	}
 }

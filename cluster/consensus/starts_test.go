@@ -13,7 +13,7 @@ func TestWhichStartCounts(t *testing.T) {
 		now = now.Add(after)
 		got := m.record("witness:w:1", s, now)
 		if got.start != want || got.state(now) != how {
-			t.Errorf("%+v is told of %+v, which is %q; want %+v, %q", s, got.start, got.state(now), want, how)
+			t.Errorf("%+v is notified of %+v, which is %q; want %+v, %q", s, got.start, got.state(now), want, how)
 		}
 	}
 	first, second, copied := Start{1, "a"}, Start{2, "b"}, Start{2, "c"}

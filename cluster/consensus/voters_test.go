@@ -36,7 +36,7 @@ func TestNextStep(t *testing.T) {
 		{"the witness is silent, for now", "a+ b+ w1+? w2", "a", ""},
 		{"it is lost: its vote goes first", "a+ b+ w1+! w2", "a", "-w1"},
 		{"and the standby gets one", "a+ b+ w1! w2", "a", "+w2"},
-		{"nobody stands by", "a+ b+ w1+!", "a", ""},
+		{"no standby", "a+ b+ w1+!", "a", ""},
 		{"who stands by is lost too", "a+ b+ w1+! w2!", "a", ""},
 		{"the old witness is back, and stands by", "a+ b+ w1 w2+", "w2", ""},
 		{"a host is lost", "a+! b+ w1+ w2", "w1", "-a"},
@@ -45,7 +45,7 @@ func TestNextStep(t *testing.T) {
 		{"one witness is enough", "a+ b+ w1+ w2+", "w1", "-w2"},
 		{"the one that leads stays", "a+ b+ w1+ w2+", "w2", "-w1"},
 		{"no witness votes, and one is back", "a+ b+ c+ w1", "a", "+w1"},
-		{"and a host makes room for it", "a+ b+ c+ w1+", "a", "-c"},
+		{"and a host gives up its vote for it", "a+ b+ c+ w1+", "a", "-c"},
 		{"four voters, one lost", "a+ b+ w1+ w2+!", "w1", "-w2"},
 		{"four voters, one silent: the others are needed", "a+ b+ w1+ w2+?", "w1", "-w2"},
 		{"five voters", "a+ b+ c+ d w1", "a", "+w1"},
@@ -134,7 +134,7 @@ func settled(t *testing.T, seats []serverState, story func() string) {
 	}
 	switch n := voting(seats); {
 	case lost > 0 && waits > 0:
-		t.Fatalf("somebody who is well stands by, and a lost machine votes\n%s", story())
+		t.Fatalf("a healthy member stands by while a lost one votes\n%s", story())
 	case well == len(seats) && n != voterTarget(len(seats)):
 		t.Fatalf("all are well, and %d vote\n%s", n, story())
 	case well == len(seats) && len(seats) > 2 && !slices.ContainsFunc(seats, func(s serverState) bool { return s.votes && s.witness }):

@@ -20,7 +20,7 @@ func TestWhereAReplicaIsWanted(t *testing.T) {
 		"the first is away, or can't hold it":    {"", "b", "", "bc"}, // it goes on trying
 		"the first is kept out":                  {"b", "", "", "c"},
 		"the last is left":                       {"b", "c", "", "cd"},
-		"the first is back while another filled": {"", "", "c", "bc"},
+		"the first is back while another synced": {"", "", "c", "bc"},
 		"that one is kept out now":               {"c", "", "c", "b"},
 		"nobody may":                             {"bcd", "", "", ""},
 	} {

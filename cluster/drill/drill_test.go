@@ -22,7 +22,7 @@ func TestARequestIsCompleted(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 		if s.RoomBytes != 1<<30 || s.MemoryBytes != 6<<30 {
-			t.Errorf("room for %d bytes, and %d in all", s.RoomBytes, s.MemoryBytes)
+			t.Errorf("space for %d bytes, and %d in all", s.RoomBytes, s.MemoryBytes)
 		}
 	}
 }
@@ -97,9 +97,9 @@ func TestStatus(t *testing.T) {
 		"passed yesterday":                      {record: ran(none, 0, Passed), now: day, due: true, last: Passed},
 		"failed":                                {record: ran(none, 0, Failed), now: 2 * time.Minute, overdue: true, last: Failed},
 		"broken off":                            {record: ran(none, 0, Aborted), now: 2 * time.Minute, overdue: true, last: Aborted},
-		"failed, and somebody tries again":      {record: ran(ran(none, 0, Failed), 5*time.Minute, Probing), now: 6 * time.Minute, overdue: true, last: Probing},
+		"failed, and is being retried":          {record: ran(ran(none, 0, Failed), 5*time.Minute, Probing), now: 6 * time.Minute, overdue: true, last: Probing},
 		"failed, and then passed":               {record: ran(ran(none, 0, Failed), time.Hour, Passed), now: 5 * time.Hour, last: Passed},
-		"somebody's own has failed in between":  {record: ran(ran(none, 0, Passed), time.Hour, Failed), now: 5 * time.Hour, last: Failed},
+		"a manual drill has failed in between":  {record: ran(ran(none, 0, Passed), time.Hour, Failed), now: 5 * time.Hour, last: Failed},
 		"missed for days, and made up for":      {record: ran(none, 9*day+time.Hour, Passed), now: 9*day + 2*time.Hour, last: Passed},
 		"passed by a clock that was years fast": {record: ran(none, 3*year, Passed), now: 2 * time.Hour, due: true, overdue: true, last: Passed},
 	} {

@@ -254,9 +254,9 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 		ends    int   // commands that end the replica
 	}{
 		"its host misses questions":           {silent: 99, after: 3},
-		"it does not know the order":          {silent: 2, after: 4, ends: 1},
+		"it does not know the command":        {silent: 2, after: 4, ends: 1},
 		"the replica's host is rid of it too": {refusal: errors.New("this host holds no copy of the guest"), after: 2, ends: 1},
-		"the replica's host misses orders":    {refusal: context.DeadlineExceeded, after: 6, ends: 3},
+		"the replica's host misses commands":  {refusal: context.DeadlineExceeded, after: 6, ends: 3},
 		"it never does":                       {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -297,9 +297,9 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 			}
 			switch err := s.releaseReplica(t.Context(), protected); {
 			case c.after > 0 && (err != nil || ends != c.ends):
-				t.Errorf("%v after %d orders to end the replica, want %d", err, ends, c.ends)
+				t.Errorf("%v after %d commands to end the replica, want %d", err, ends, c.ends)
 			case c.after == 0 && (!errors.Is(err, errdefs.ErrTimeout) || strings.Contains(err.Error(), "revoke") || ends > 1):
-				t.Errorf("%v after %d orders to end the replica; both hosts answer, and none is to be given up", err, ends)
+				t.Errorf("%v after %d commands to end the replica; both hosts answer, and none is to be given up", err, ends)
 			}
 		})
 	}

@@ -14,11 +14,11 @@ func TestCrashedGuests(t *testing.T) {
 		facts           Facts
 		state, reported string
 	}{
-		"paused":          {facts(paused), Protected, Crashed},
-		"in a loop":       {facts(loops), Protected, Crashed},
-		"mirrored":        {facts(loops, assigned(func(a *raftstate.Assignment) { a.Mirrored = true })), Mirrored, Crashed},
-		"in a new term":   {facts(paused, assigned(solo), assigned(func(a *raftstate.Assignment) { a.Term++ })), Solo, Crashed},
-		"ordered to stop": {facts(paused, assigned(unwanted)), Stopping, Stopping},
+		"paused":         {facts(paused), Protected, Crashed},
+		"in a loop":      {facts(loops), Protected, Crashed},
+		"mirrored":       {facts(loops, assigned(func(a *raftstate.Assignment) { a.Mirrored = true })), Mirrored, Crashed},
+		"in a new term":  {facts(paused, assigned(solo), assigned(func(a *raftstate.Assignment) { a.Term++ })), Solo, Crashed},
+		"stop requested": {facts(paused, assigned(unwanted)), Stopping, Stopping},
 	} {
 		if h := Evaluate(c.facts); h.State != c.state || h.Reported().State != c.reported {
 			t.Errorf("%s: %s, reported as %s", name, h.State, h.Reported().State)

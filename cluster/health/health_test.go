@@ -101,7 +101,7 @@ func TestJudge(t *testing.T) {
 			f.Hosts["c"], f.Hosts["d"] = Host{}, Host{}
 		}), Unprotected, "host-silent b", "start it on b"},
 		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "starts a new one"},
-		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Stale: true} }), Protected, "", ""},
+		{"the replica may be newer than its host's report", facts(func(f *Facts) { f.Hosts["b"] = Host{Stale: true} }), Protected, "", ""},
 		{"the replica has said nothing yet", facts(says("b", Process{ProcessID: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
 		{"the replica's disk is full", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
@@ -109,7 +109,7 @@ func TestJudge(t *testing.T) {
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
 		{"the replica's host lacks the medium", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
-		{"the replica's host has a hindrance", facts(func(f *Facts) {
+		{"the replica's host has an obstacle", facts(func(f *Facts) {
 			h := f.Hosts["b"]
 			h.Obstacles = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "mend it"}}
 			f.Hosts["b"] = h
@@ -131,7 +131,7 @@ func TestJudge(t *testing.T) {
 		{"solo", facts(assigned(solo)), Solo, "", "is not protected (solo)"},
 		{"solo, and no other host answers", facts(assigned(solo), silence("b")), Solo, "host-silent b", "pollux guest hosts ehr a,NEW"},
 		{"solo, and its other host can't have it", facts(assigned(solo), notes("b", "no bridge lan")), Solo, "no-copy b", "is not protected (solo): b: no bridge lan"},
-		{"a replica is being filled", facts(assigned(solo), says("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
+		{"a replica is syncing", facts(assigned(solo), says("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
 		{"a word of an earlier term", facts(says("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
 		{"the roles are being exchanged", facts(says("a", saying(onA, "switching"))), Switching, "", "is not protected (switching)"},
 		{"the primary has ended", facts(says("a")), Deciding, "", "is not protected (deciding)"},
@@ -152,7 +152,7 @@ func TestJudge(t *testing.T) {
 		// And otherwise:
 		{"its only host is lost", facts(silence("a"), assigned(solo), says("b")), Down, "nobody-runs-it a", "everything that the guest wrote since b held its replica is lost"},
 		{"a guest without a second host", facts(silence("a"), assigned(solo), assigned(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a"} })), Down, "nobody-runs-it a", "bring a back"},
-		{"the primary is lost, the twin's daemon is away", facts(says("a"), silence("b"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b", "bring b back"},
+		{"the primary is lost, the peer's daemon is away", facts(says("a"), silence("b"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b", "bring b back"},
 		{"it was alone, and its process has exited", facts(assigned(solo), says("a"), says("b"), gone(onA)), Starting, "", "is not protected (starting)"},
 		{"it starts", facts(assigned(stopped), says("a"), says("b")), Starting, "", "is not protected (starting)"},
 		{"its disk's host is away", facts(assigned(stopped), silence("a"), notes("b", "the current disk is on a")), Lost, "no-disk a", "can't be started automatically"},
@@ -160,7 +160,7 @@ func TestJudge(t *testing.T) {
 
 		// It is not meant to run.
 		{"it stops", facts(assigned(unwanted)), Stopping, "", ""},
-		{"it can't be told to stop", facts(assigned(solo), assigned(unwanted), silence("a")), Stopping, "host-silent a", ""},
+		{"the stop command can't reach it", facts(assigned(solo), assigned(unwanted), silence("a")), Stopping, "host-silent a", ""},
 		{"it is stopped", facts(assigned(stopped), assigned(unwanted), silence("a")), Stopped, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -169,7 +169,7 @@ func TestJudge(t *testing.T) {
 			for _, r := range h.Reasons {
 				codes = append(codes, r.Code+" "+r.Host)
 				if !strings.Contains(h.Detail, r.Text) {
-					t.Errorf("the detail %q does not say %q", h.Detail, r.Text)
+					t.Errorf("the detail %q does not contain %q", h.Detail, r.Text)
 				}
 			}
 			if got := strings.Join(codes, ","); h.State != c.state || got != c.codes {
@@ -233,7 +233,7 @@ func TestNoStateLies(t *testing.T) {
 			runs := slices.Contains([]string{Solo, Syncing, Protected, Unprotected, Switching}, h.State)
 			living := func(p raftstate.ProcessID) bool { return len(f.Hosts[p.Host].Processes) > 0 && !f.Guest.IsGone(p) }
 			if runs && !living(onA) && !living(onB) {
-				t.Fatalf("%s: nobody runs it: %+v", h.State, f)
+				t.Fatalf("%s: no process runs it: %+v", h.State, f)
 			}
 			if h.State == Protected && (len(f.Hosts) < 3 || !living(onA) || !living(onB)) {
 				t.Fatalf("protected: %+v", f)

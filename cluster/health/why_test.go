@@ -50,8 +50,8 @@ func TestWhy(t *testing.T) {
 
 		// The way to protection, when nothing hinders.
 		{"no replica yet", facts(alone, tells("solo"), says("b")), Solo, "the guest is waiting for a replica on b", "", "is waiting for a replica on b"},
-		{"nobody has called it yet", facts(alone, tells("solo", calling), says("b", saying(onB, "stopped"))), Solo, "the replica on b is about to synchronize", "", "about to synchronize"},
-		{"it is being filled", facts(alone, tells("syncing", joined)), Syncing, "the replica on b is synchronizing" + sinceNine, "", "is synchronizing" + sinceNine},
+		{"it has not been called yet", facts(alone, tells("solo", calling), says("b", saying(onB, "stopped"))), Solo, "the replica on b is about to synchronize", "", "about to synchronize"},
+		{"it is syncing", facts(alone, tells("syncing", joined)), Syncing, "the replica on b is synchronizing" + sinceNine, "", "is synchronizing" + sinceNine},
 		{"the guest moves", facts(tells("switching", joined)), Switching, "the guest is about to move to b", "", ""},
 		{"it starts", facts(assigned(stopped), says("a"), says("b")), Starting, "a is about to start it", "", "a is about to start it"},
 		{"it has one host", facts(alone, tells("solo"), assigned(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a"} })), Solo, "it has no second host", "one-host ", ""},
@@ -61,7 +61,7 @@ func TestWhy(t *testing.T) {
 			"since 2026-12-21 09:00:00" + zone + "; check the replication link between a and b"},
 		{"its process is gone, and the call is over", facts(alone, tells("solo", refused), says("b")), Solo, "the guest is waiting for a replica on b", "", ""},
 		{"its host has no kernel for it", facts(alone, tells("solo", refused), notes("b", "no kernel")), Solo, "b: no kernel", "no-copy b", ""},
-		{"and says since when", facts(alone, tells("solo", refused), func(f *Facts) { f.Hosts["b"] = Host{Note: "no kernel", NoteSince: nine} }), Solo, "b: no kernel" + sinceNine, "no-copy b", ""},
+		{"and reports since when", facts(alone, tells("solo", refused), func(f *Facts) { f.Hosts["b"] = Host{Note: "no kernel", NoteSince: nine} }), Solo, "b: no kernel" + sinceNine, "no-copy b", ""},
 		{"its host is silent", facts(alone, tells("solo", refused), silence("b"), func(f *Facts) { f.Silent = map[string]ipc.Timestamp{"b": nine} }), Solo,
 			"the daemon of b, which is to hold the guest's replica, is not responding" + sinceNine, "host-silent b", "start it on b"},
 		{"a failed call of an earlier term", facts(alone, tells("solo", refused), assigned(func(a *raftstate.Assignment) { a.Term++ }), says("b", saying(onB, "stopped"))), Solo, "the guest is waiting for a replica on b", "", ""},
@@ -86,11 +86,11 @@ func TestWhy(t *testing.T) {
 
 		// Beside the reasons stands what people should know of the guest.
 		{"it is kept for a dump", facts(tells("protected", joined), func(f *Facts) { f.Hosts["a"].Processes[0].Status.Kept = "panic" }), Protected, "the guest's kernel has panicked, paused for a dump", "", ""},
-		{"an order was refused", facts(tells("protected", ipc.Fact{Kind: ipc.FactNotice, Text: "switchover: no"})), Protected, "switchover: no" + sinceNine, "", ""},
+		{"a command was rejected", facts(tells("protected", ipc.Fact{Kind: ipc.FactNotice, Text: "switchover: no"})), Protected, "switchover: no" + sinceNine, "", ""},
 		{"a kind of a later version", facts(tells("protected", ipc.Fact{Kind: "new", Text: "something new"})), Protected, "something new" + sinceNine, "", ""},
 		{"it was forced off on request", facts(assigned(stopped), assigned(unwanted), func(f *Facts) { f.Hosts["a"] = Host{Forced: "it did not shut down", Note: "x"} }), Stopped, "it did not shut down", "", ""},
 
-		{"kept, and nothing else to tell", facts(alone, func(f *Facts) {
+		{"kept, and nothing else to report", facts(alone, func(f *Facts) {
 			s := f.Hosts["a"].Processes[0].Status
 			s.Mode, s.Detail, s.Facts, s.Kept = "solo", "the guest has crashed, paused for a dump", []ipc.Fact{}, "crash"
 		}), Solo, "the guest has crashed, paused for a dump; the guest is waiting for a replica on b", "", "(solo): the guest is waiting for a replica on b"},

@@ -73,7 +73,7 @@ func TestFilesTravelWithTheirMessages(t *testing.T) {
 			t.Error(err)
 		}
 		if flags, err := unix.FcntlInt(m.File.Fd(), unix.F_GETFD, 0); err != nil || flags&unix.FD_CLOEXEC == 0 {
-			t.Errorf("a program that the process started would have the file: %#x, %v", flags, err)
+			t.Errorf("a child of the process would inherit the file: %#x, %v", flags, err)
 		}
 		m.File.Close()
 	}

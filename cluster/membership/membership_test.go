@@ -45,7 +45,7 @@ func TestOnlyKey(t *testing.T) {
 		"it has the key":           {map[string]peers.HostInfo{"a": holder, "b": other}, true},
 		"another one has it":       {map[string]peers.HostInfo{"a": other, "b": holder}, false},
 		"both have it":             {map[string]peers.HostInfo{"a": holder, "b": holder}, false},
-		"somebody knows of a copy": {map[string]peers.HostInfo{"a": holder, "b": copied}, false},
+		"a member knows of a copy": {map[string]peers.HostInfo{"a": holder, "b": copied}, false},
 		"it does not answer":       {map[string]peers.HostInfo{"b": other}, false},
 	} {
 		if got := hasOnlyCAKey(c.hosts, "a"); got != c.want {
@@ -105,7 +105,7 @@ func TestReadmit(t *testing.T) {
 		}
 	}
 	if orders != 1 {
-		t.Errorf("%d orders in the event log", orders)
+		t.Errorf("%d operations in the event log", orders)
 	}
 }
 

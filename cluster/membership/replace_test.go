@@ -54,7 +54,7 @@ func TestOneCopyAtATime(t *testing.T) {
 		undone string
 	}{
 		"all is well":                    {"aBCdE", "", "", "a B B? C d C? E", ""},
-		"one can't be filled":            {"aBCdE", "", "B", "a B B? d", "CE"},
+		"one can't be synced":            {"aBCdE", "", "B", "a B B? d", "CE"},
 		"one keeps its copy":             {"ABC", "A", "", "A B B? C", "A"},
 		"the last one is not waited for": {"A", "", "A", "A", ""},
 	} {

@@ -32,15 +32,15 @@ func TestOrdersAreRecorded(t *testing.T) {
 	l := NewLog("a", events, r, zap.NewNop())
 
 	if err := l.Record(t.Context(), "ann", "g", "reset", nil); err == nil {
-		t.Error("an order that is not recorded may be carried out")
+		t.Error("an operation that is not recorded may be carried out")
 	}
 	l.RecordAnyway(t.Context(), "", "g", "stop", map[string]any{"force": true})
 	thief := Requester{member: "b", claimedOperator: "user:ada"}
 	if err := l.RecordFor(t.Context(), thief, "g", "switchover", map[string]any{}, true); err == nil {
-		t.Error("an order of another member that is not recorded may be carried out")
+		t.Error("another member's operation that is not recorded may be carried out")
 	}
 	if err := l.RecordFor(t.Context(), thief, "g", "protect", map[string]any{}, false); err != nil {
-		t.Errorf("an order that does not wait: %v", err)
+		t.Errorf("an operation that does not wait: %v", err)
 	}
 
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -98,7 +98,7 @@ func TestWhoHasSignedAnOrder(t *testing.T) {
 		return sent.Signed
 	}
 	if sign(t.Context(), "a", "order", order{}) != nil {
-		t.Error("an order that no user has given is signed")
+		t.Error("an operation that no user has requested is signed")
 	}
 	request := auth.WithSigner(t.Context(), token)
 	reset := order{"reset", "user:ada"}

@@ -111,12 +111,12 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		info HostInfo
 		want string
 	}{
-		"it says nothing":                  {HostInfo{}, ""},
-		"it has no bridge":                 {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Minute))}}, "no bridge"},
-		"since a moment ago":               {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Second))}}, ""},
-		"an earlier version tells no time": {HostInfo{Notes: map[string]string{"g": "no bridge"}}, ""},
-		"that is about another guest":      {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"h": ipc.At(now.Add(-time.Minute))}}, ""},
-		"its process waits for room":       {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{NoRoom: "full"}}}}, "full"},
+		"it reports nothing":                 {HostInfo{}, ""},
+		"it has no bridge":                   {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Minute))}}, "no bridge"},
+		"only just now":                      {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Second))}}, ""},
+		"an earlier version reports no time": {HostInfo{Notes: map[string]string{"g": "no bridge"}}, ""},
+		"that is about another guest":        {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]ipc.Timestamp{"h": ipc.At(now.Add(-time.Minute))}}, ""},
+		"its process waits for room":         {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{NoRoom: "full"}}}}, "full"},
 		"its process is well": {HostInfo{
 			Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{}}}, Notes: map[string]string{"g": "old"}, NotesSince: map[string]ipc.Timestamp{"g": ipc.At(now.Add(-time.Minute))},
 		}, ""},
@@ -129,7 +129,7 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 			t.Errorf("%s: %q", name, got)
 		}
 		if got := h.unable(g, "c", patience, now); got != "" {
-			t.Errorf("of a host that was never heard: %q", got)
+			t.Errorf("of a host that never reported: %q", got)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestSharesLinks(t *testing.T) {
 		want  bool
 	}{
 		"another protected one":      {guest("g", raftstate.Protected, "b", "a"), true},
-		"one that is being filled":   {guest("g", raftstate.Solo, "a", "c"), true},
+		"one that is syncing":        {guest("g", raftstate.Solo, "a", "c"), true},
 		"one that stands still":      {guest("g", raftstate.Stopped, "a", "b"), false},
 		"one that is never mirrored": {guest("g", raftstate.Solo, "a"), false},
 		"one of other hosts":         {guest("g", raftstate.Protected, "b", "c"), false},
@@ -44,20 +44,20 @@ func TestRemotePeer(t *testing.T) {
 		want    raftstate.ProcessID
 		silent  string
 	}{
-		"the named replica":                      {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "", onC, ""},
-		"the named one, though it is barred now": {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "c", onC, ""},
-		"a predecessor of the named one":         {raftstate.Protected, raftstate.ProcessID{Host: "b", Incarnation: 9}, says(onB, waits), HostInfo{}, "", raftstate.ProcessID{}, ""},
-		"the first that waits":                   {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onB, ""},
-		"one that has not said anything yet":     {raftstate.Solo, raftstate.ProcessID{}, says(onB, nil), says(onC, waits), "", onB, ""},
-		"the first host may not have one":        {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "b", onC, ""},
-		"the first host has no room":             {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), says(onC, waits), "", onC, ""},
-		"the first host runs it itself":          {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RolePrimary}), says(onC, waits), "", onC, ""},
-		"the first host has fallen silent":       {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onC, "b"},
-		"the only one has fallen silent":         {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), HostInfo{}, "", onB, "b"},
-		"the second is being filled":             {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onC, ""},
-		"it was, and is silent":                  {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onB, "c"},
-		"the named one has fallen silent":        {raftstate.Protected, onB, says(onB, waits), says(onC, waits), "", onB, "b"},
-		"nobody has a process for it":            {raftstate.Solo, raftstate.ProcessID{}, HostInfo{}, HostInfo{}, "", raftstate.ProcessID{}, ""},
+		"the named replica":                          {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "", onC, ""},
+		"the named one, though it is ineligible now": {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "c", onC, ""},
+		"a predecessor of the named one":             {raftstate.Protected, raftstate.ProcessID{Host: "b", Incarnation: 9}, says(onB, waits), HostInfo{}, "", raftstate.ProcessID{}, ""},
+		"the first that waits":                       {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onB, ""},
+		"one that has not reported yet":              {raftstate.Solo, raftstate.ProcessID{}, says(onB, nil), says(onC, waits), "", onB, ""},
+		"the first host may not have one":            {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "b", onC, ""},
+		"the first host has no room":                 {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), says(onC, waits), "", onC, ""},
+		"the first host runs it itself":              {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RolePrimary}), says(onC, waits), "", onC, ""},
+		"the first host has fallen silent":           {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onC, "b"},
+		"the only one has fallen silent":             {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), HostInfo{}, "", onB, "b"},
+		"the second is syncing":                      {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onC, ""},
+		"it was, and is silent":                      {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onB, "c"},
+		"the named one has fallen silent":            {raftstate.Protected, onB, says(onB, waits), says(onC, waits), "", onB, "b"},
+		"no host has a process for it":               {raftstate.Solo, raftstate.ProcessID{}, HostInfo{}, HostInfo{}, "", raftstate.ProcessID{}, ""},
 	} {
 		a := raftstate.Assignment{Guest: "g", Mode: c.mode, Primary: onA, Replica: c.replica, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c"}}}
 		got := choosePeer(a, map[string]HostInfo{"a": says(onA, waits), "b": c.b, "c": c.c}, func(host string) bool { return host == c.silent }, func(host string) bool { return host == c.barred })

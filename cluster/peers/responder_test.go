@@ -83,7 +83,7 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 		"it knows something":           {func(h *HostInfo) { h.Processes[0].Status.Facts = []ipc.Fact{{Kind: ipc.FactMedium}} }, true},
 		"there is a note":              {func(h *HostInfo) { h.Notes["g"] = "no bridge" }, true},
 		"it was forced off on request": {func(h *HostInfo) { h.Forced = map[string]string{"g": "deaf"} }, true},
-		"its card is silent":           {func(h *HostInfo) { h.NICs = map[string][]diagnosis.NIC{"g": {{Reason: "off"}}} }, true},
+		"its NIC is silent":            {func(h *HostInfo) { h.NICs = map[string][]diagnosis.NIC{"g": {{Reason: "off"}}} }, true},
 		"a network is lost":            {func(h *HostInfo) { h.Networks = map[string]diagnosis.Network{"lan": {State: fencing.Lost}} }, true},
 		"the host shuts down":          {func(h *HostInfo) { h.ShuttingDown = true }, true},
 		"its Raft log is full":         {func(h *HostInfo) { h.LogFull = true }, true},
@@ -101,11 +101,11 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 				case news != c.news:
 					t.Errorf("%s: that is news: %v", what, news)
 				case news && took > within:
-					t.Errorf("%s: told after %v, want %v", what, took, within)
+					t.Errorf("%s: reported after %v, want %v", what, took, within)
 				case !news && (took > wait || took < wait/2 || next.Processes != nil):
 					t.Errorf("%s: a sign of life after %v of %v: %+v", what, took, wait, next)
 				case next.Part.After != took:
-					t.Errorf("%s: it was so after %v, and is said to have been after %v", what, took, next.Part.After)
+					t.Errorf("%s: it happened after %v, and is reported as after %v", what, took, next.Part.After)
 				}
 			})
 		}
@@ -122,7 +122,7 @@ func TestAHostLooksOnceForAllWhoWait(t *testing.T) {
 			all.Go(func() { h.ask(t, q) })
 		}
 		if all.Wait(); h.looks != 3 {
-			t.Errorf("%d looks", h.looks)
+			t.Errorf("%d polls", h.looks)
 		}
 	})
 }
@@ -184,7 +184,7 @@ func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
 	is("g", health.Protected)
 
 	if h.forget(now.Add(time.Minute)); len(h.partial) > 0 || len(h.full["b"].processes) > 0 || !h.respondedSince("b", now) {
-		t.Errorf("after all was forgotten but when it was said: %+v", h)
+		t.Errorf("after everything but the report time was forgotten: %+v", h)
 	}
 }
 

@@ -12,7 +12,7 @@ func TestAMissingVLANOutlastsADaemonRestart(t *testing.T) {
 	for r, want := range map[diagnosis.Reach]int{"": 0, diagnosis.Reachable: 0, diagnosis.MissingHere: 0, diagnosis.MissingThere: 1, diagnosis.Separated: 1} {
 		primary := HostInfo{Name: "a", Networks: map[string]diagnosis.Network{"lan/20": {Peers: map[string]diagnosis.Reach{"b": r}}}}
 		if got := (HostInfo{Name: "b"}).SeenFrom(primary, a).CutOff(a); len(got) != want {
-			t.Errorf("the primary says %q: %v", r, got)
+			t.Errorf("the primary reports %q: %v", r, got)
 		}
 	}
 }

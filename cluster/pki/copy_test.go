@@ -22,7 +22,7 @@ func TestCopyOfTheKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := b.CheckCopy(p); err != nil || b.CopyProof() != nil {
-		t.Errorf("a whole copy: %v; before anybody has told: %v", err, b.CopyProof())
+		t.Errorf("a whole copy: %v; before any report: %v", err, b.CopyProof())
 	}
 	if err := b.StoreCopyProof(p); err != nil || b.CopyProof() == nil || !b.CopyProof().At.Equal(p.At) {
 		t.Errorf("%v, remembered: %v", err, b.CopyProof())

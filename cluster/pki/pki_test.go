@@ -277,7 +277,7 @@ func TestJoinGivesUp(t *testing.T) {
 		}
 	}()
 	if _, _, err := Join(ctx, t.TempDir(), "b", tok.String()); err == nil {
-		t.Error("joined nobody")
+		t.Error("joined a server that never answers")
 	}
 }
 
@@ -291,7 +291,7 @@ func TestRefusedRequestsAndAdmission(t *testing.T) {
 	}
 	_, _, err := Join(t.Context(), t.TempDir(), "b", s.token(t, "b", RoleHost, time.Minute))
 	if err == nil || strings.Contains(err.Error(), "event log") {
-		t.Errorf("a joiner is told: %v", err)
+		t.Errorf("a joiner gets: %v", err)
 	}
 	// Too much, too little, no JSON.
 	for _, garbage := range [][]byte{{255, 255, 255, 255}, {2, 0, 0, 0, '{', 'x'}, {5, 0, 0, 0}} {

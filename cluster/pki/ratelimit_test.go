@@ -81,7 +81,7 @@ func TestTheRefusedAreToldOf(t *testing.T) {
 		s.issuer.reportRefused(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}, "x", ErrToken)
 	}
 	if n := len(told); n < reportBurst-2 || n > reportBurst+10 {
-		t.Errorf("told %d times", n)
+		t.Errorf("reported %d times", n)
 	}
 	// The good token is good still, and at once.
 	if _, _, err := Join(t.Context(), t.TempDir(), "b", token); err != nil {

@@ -271,7 +271,7 @@ func TestRevoked(t *testing.T) {
 			t.Errorf("%s: a revoked member is known as %q", alpn, got)
 		}
 		if err := <-s.errs; !errors.Is(err, ErrRevoked) || !errors.Is(err, ErrPeer) {
-			t.Errorf("%s: the server says %v", alpn, err)
+			t.Errorf("%s: the server reports %v", alpn, err)
 		}
 	}
 	if _, err := s.id.Open("p", m); !errors.Is(err, ErrPeer) {

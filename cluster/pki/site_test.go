@@ -325,7 +325,7 @@ func TestAKeyInAClosedDirectory(t *testing.T) {
 	}
 	var nobody *Site
 	if nobody.Faults() != nil {
-		t.Error("there is no certificate, and it has troubles")
+		t.Error("there is no certificate, and it has faults")
 	}
 }
 

@@ -33,7 +33,7 @@ func TestAnotherIncarnationHasNoRight(t *testing.T) {
 	w.refused(Command{Kind: Start, By: a2, MarkerTerm: 1})
 	a := w.must(Command{Kind: Promote, By: b1, Epoch: 9})
 	if a.Primary != b1 || a.Mode != Solo || a.Base != 9 {
-		t.Errorf("after the takeover: %+v", a)
+		t.Errorf("after the failover: %+v", a)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestSetSlow(t *testing.T) {
 	stale := set(2000, "")
 	stale.Term = w.now().Term - 1
 	if v := w.try(stale); stale.Term != 0 && v.Applied {
-		t.Error("an order of an earlier term was applied")
+		t.Error("a command of an earlier term was applied")
 	}
 }
 

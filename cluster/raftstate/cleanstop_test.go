@@ -54,7 +54,7 @@ func TestSecondDiskAfterCleanStop(t *testing.T) {
 		starts bool
 	}{
 		"clean":                  {[]Command{clean}, true},
-		"more processors":        {[]Command{clean, synced, {Kind: SetHardware, Hardware: Hardware{CPUs: 2}}}, true},
+		"more vCPUs":             {[]Command{clean, synced, {Kind: SetHardware, Hardware: Hardware{CPUs: 2}}}, true},
 		"first disk lost":        {[]Command{clean, synced, {Kind: DiskChanged, By: stopA, NoMarker: true}}, true},
 		"forced":                 {[]Command{{Kind: Stop, By: stopA}}, false},
 		"replica gone":           {[]Command{{Kind: Disclaim, By: stopB}, clean}, false},

@@ -41,11 +41,11 @@ func TestSetHardware(t *testing.T) {
 	}
 	w.must(Command{Kind: Start, By: a1})
 	if a := w.must(more(Hardware{CPUs: 1, DiskBytes: []uint64{6 << 20}})); a.Spec.CPUs != 3 || a.Waiting.CPUs != 1 || a.Spec.Disks[0].SizeBytes != 6<<20 {
-		t.Errorf("the disk of a guest that runs grows at once, and its processors wait: %+v", a)
+		t.Errorf("the disk of a running guest grows at once, and its vCPUs wait: %+v", a)
 	}
 	a = w.must(more(Hardware{MemoryBytes: 128 << 20, CPUs: 3, DiskBytes: []uint64{7 << 20}}))
 	if a.Spec.Disks[0].SizeBytes != 7<<20 || a.Mode != Solo {
-		t.Errorf("a disk of a guest that runs, whose memory and processors stay: %+v", a)
+		t.Errorf("a disk of a running guest whose memory and vCPUs stay: %+v", a)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestDevicesComeAndGo(t *testing.T) {
 	w.must(Command{Kind: SetDesired, Desired: DesiredRunning}, Command{Kind: Start, By: a2})
 	a = w.must(change(Hardware{Cards: []NICConnectionChange{{Card: nets, Bridge: "dmz"}, {Card: nets, Cable: Pulled}}}))
 	if n := a.Spec.Nets[nets]; n.Bridge != "dmz" || !n.Pulled || len(a.Spec.Connected()) != nets {
-		t.Errorf("the card of a guest that runs: %+v", n)
+		t.Errorf("the NIC of a running guest: %+v", n)
 	}
 	for want, h := range map[string]Hardware{
 		"no card 7": {Cards: []NICConnectionChange{{Card: 7}}}, `not "cut"`: {Cards: []NICConnectionChange{{Cable: "cut"}}},

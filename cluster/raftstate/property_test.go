@@ -158,7 +158,7 @@ func checkTransition(t *rapid.T, cmd Command, before, after Assignment, newest s
 			t.Fatalf("started on %s, the newest disk is on %s: %+v", cmd.By.Host, newest, before)
 		}
 		if after.Rewound == after.Term && cmd.AcceptLoss == "" {
-			t.Fatalf("started from an old disk without an order: %+v at %+v", cmd, before)
+			t.Fatalf("started from an old disk without a request: %+v at %+v", cmd, before)
 		}
 	}
 	if before.Runs() && after.Runs() && before.Spec.MemoryBytes != after.Spec.MemoryBytes {

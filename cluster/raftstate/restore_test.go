@@ -78,7 +78,7 @@ func TestRestoreWithMemory(t *testing.T) {
 	w.refused(Command{Kind: Start, By: b1, MarkerTerm: a.Term})
 	w.refused(Command{Kind: Start, By: ProcessID{"a", 9}, Resume: true})
 	if a = w.must(Command{Kind: Start, By: b1, Resume: true}); a.BaseTerm != a.Rewound {
-		t.Errorf("the process can't tell that the guest has gone back: %+v", a)
+		t.Errorf("the process can't detect that the guest was rolled back: %+v", a)
 	}
 }
 

@@ -26,17 +26,17 @@ func TestEveryCommandWhileSuspended(t *testing.T) {
 		from, way []Command
 		want      []string
 	}{
-		"running":                {toProtected, []Command{running}, []string{"suspend", "grow", "same size", "memory"}},
-		"being stopped":          {toProtected, nil, []string{"grow", "same size", "memory"}},
-		"both write":             {toProtected, []Command{suspend, wanted}, append([]string{"saved a", "saved b", "lost a", "lost b", "resume on b"}, stands...)},
-		"alone":                  {toSolo, []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},
-		"the replica had ended":  {states["replica-gone"], []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},
-		"both have it":           {toProtected, []Command{suspend, savedA, savedB}, append([]string{"lost a", "lost b", "resume on b", "without b"}, stands...)},
-		"it is wanted":           {toProtected, []Command{suspend, savedA, savedB, running}, append([]string{"lost a", "lost b", "resume on b", "without b", "go on a", "go on b"}, stands...)},
-		"only b has it":          {toProtected, []Command{suspend, savedB, lostA, wanted}, append([]string{"lost b", "resume on b", "go on b"}, stands...)},
-		"nobody has it any more": {toProtected, []Command{suspend, savedB, wanted, lostA, lostB}, stopped},
-		"discarded":              {toProtected, []Command{suspend, savedA, wanted, {Kind: Discard}}, stopped},
-		"resumed and stopped":    {toProtected, []Command{suspend, savedA, savedB, wanted, {Kind: Start, By: ProcessID{"a", 3}, Resume: true}, {Kind: Stop, By: ProcessID{"a", 3}}}, stopped},
+		"running":                 {toProtected, []Command{running}, []string{"suspend", "grow", "same size", "memory"}},
+		"being stopped":           {toProtected, nil, []string{"grow", "same size", "memory"}},
+		"both write":              {toProtected, []Command{suspend, wanted}, append([]string{"saved a", "saved b", "lost a", "lost b", "resume on b"}, stands...)},
+		"alone":                   {toSolo, []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},
+		"the replica had ended":   {states["replica-gone"], []Command{suspend}, append([]string{"saved a", "lost a", "without b"}, stands...)},
+		"both have it":            {toProtected, []Command{suspend, savedA, savedB}, append([]string{"lost a", "lost b", "resume on b", "without b"}, stands...)},
+		"it is wanted":            {toProtected, []Command{suspend, savedA, savedB, running}, append([]string{"lost a", "lost b", "resume on b", "without b", "go on a", "go on b"}, stands...)},
+		"only b has it":           {toProtected, []Command{suspend, savedB, lostA, wanted}, append([]string{"lost b", "resume on b", "go on b"}, stands...)},
+		"no host has it any more": {toProtected, []Command{suspend, savedB, wanted, lostA, lostB}, stopped},
+		"discarded":               {toProtected, []Command{suspend, savedA, wanted, {Kind: Discard}}, stopped},
+		"resumed and stopped":     {toProtected, []Command{suspend, savedA, savedB, wanted, {Kind: Start, By: ProcessID{"a", 3}, Resume: true}, {Kind: Stop, By: ProcessID{"a", 3}}}, stopped},
 	} {
 		var got []string
 		for label, try := range tries {

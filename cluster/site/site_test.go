@@ -99,7 +99,7 @@ func TestDecideBoot(t *testing.T) {
 		"the host has just started":            {Record{}, NoReply, 0, BootDelayed},
 		"the site stands by":                   {Record{}, StandingBy, 0, BootAllowed},
 		"the site is unreachable":              {Record{}, NoReply, BootWait, BootUnchecked},
-		"a takeover that is not recorded yet":  {Record{}, HasTakenOver, time.Hour, BootBlocked},
+		"a failover that is not recorded yet":  {Record{}, HasTakenOver, time.Hour, BootBlocked},
 		"unreachable after a takeover":         {Record{TakenOver: true}, NoReply, time.Hour, BootBlocked},
 		"another host has heard of a takeover": {Record{TakenOver: true}, StandingBy, time.Hour, BootBlocked},
 	} {

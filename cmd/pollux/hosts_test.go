@@ -69,7 +69,7 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 			}
 			code := p.execute(context.Background(), root, append(strings.Fields("guest "+line), "--socket", socket))
 			if asked := strings.Contains(said.String(), "removes the guest's protection"); code != c.code || asked != c.asked || (ordered != "") != c.done {
-				t.Errorf("%s: exit code %d, ordered %q, %s%s", c.name+": "+line, code, ordered, &out, &said)
+				t.Errorf("%s: exit code %d, requested %q, %s%s", c.name+": "+line, code, ordered, &out, &said)
 			}
 		}
 	}

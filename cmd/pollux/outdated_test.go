@@ -27,6 +27,6 @@ func TestStatusNamesGuestsOfTheVersionBefore(t *testing.T) {
 	}
 	want := "guest both still runs the previous version on a and b\nguest one still runs the previous version on b"
 	if strings.Join(got, "\n") != want {
-		t.Errorf("the status says:\n%s", &out)
+		t.Errorf("the status is:\n%s", &out)
 	}
 }

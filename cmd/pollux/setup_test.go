@@ -114,7 +114,7 @@ func TestSetup(t *testing.T) {
 	}
 	for _, want := range []string{"cluster_address = \"" + a.address + ":7700\"", "br7", "Name of the second host"} {
 		if !strings.Contains(said, want) {
-			t.Errorf("nothing is said of %q:\n%s", want, said)
+			t.Errorf("the output does not mention %q:\n%s", want, said)
 		}
 	}
 	next := regexp.MustCompile("Next, on b, .*`pollux setup --name b`.*\n\n(pollux1\\S+)\n").FindStringSubmatch(out)
@@ -156,7 +156,7 @@ func TestSetup(t *testing.T) {
 func TestSetupByAScript(t *testing.T) {
 	a := newBare(t, 3)
 	if _, _, err := a.setup(t, "", "name", "a"); exitCode(err) != exitUsage || exists(a.config()) {
-		t.Errorf("nobody has said whether it founds a cluster: %v", err)
+		t.Errorf("it was not specified whether it founds a cluster: %v", err)
 	}
 	own := fmt.Sprintf("name = \"mine\"\ncluster_address = \"%s:7800\"\ngossip_address = \"%[1]s:7801\"\nreplication_address = \"%[1]s\"\nstate_dir = %q\n", a.address, filepath.Join(a.dir, "state"))
 	if err := os.MkdirAll(filepath.Dir(a.config()), 0o755); err != nil {

@@ -58,7 +58,7 @@ func TestShowAfterALoss(t *testing.T) {
 		}
 	}
 	if !strings.Contains(host.String(), "down, last ran here: "+g.Name) {
-		t.Errorf("it does not say who is down:\n%s", &host)
+		t.Errorf("it does not show which guest is down:\n%s", &host)
 	}
 }
 

@@ -32,6 +32,6 @@ func TestStartLeavesLittleBehind(t *testing.T) {
 		}
 	}
 	if ours == 0 {
-		t.Errorf("the runtime tells nothing of this program's packages: %s", out)
+		t.Errorf("the runtime reports nothing about this binary's packages: %s", out)
 	}
 }

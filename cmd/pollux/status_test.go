@@ -42,10 +42,10 @@ func TestCheckStatus(t *testing.T) {
 	}
 	s.Guests, s.AtRisk = append(s.Guests, pacs), []string{}
 	if err := checkStatus(s); err != nil {
-		t.Errorf("with nobody at risk: %v", err)
+		t.Errorf("with no guest at risk: %v", err)
 	}
 	var out strings.Builder
 	if guestDetails(&out, &pacs); strings.Count(out.String(), "\n  to do: start it on c\n") != 1 {
-		t.Errorf("what to do is missing, or told twice: %s", out.String())
+		t.Errorf("the remedy is missing, or shown twice: %s", out.String())
 	}
 }

@@ -55,7 +55,7 @@ func TestPlanUpgrade(t *testing.T) {
 		"a guest lacks its copy": {func(s *console.ClusterStatus) { of("1", "2", "2")(s); s.Guests[0].State = "syncing" }, "a", "systemctl restart pollux", "guest g is syncing"},
 		"a member is away":       {func(s *console.ClusterStatus) { s.Members[1].State = "gone"; s.Quorum.Tolerates = 0 }, "w", "systemctl restart pollux", "none can be restarted"},
 		"then guests' processes": {func(s *console.ClusterStatus) { of("2", "2", "2")(s); s.Guests[0].Processes[0].Outdated = true }, "a", "pollux guest renew g", ""},
-		"several in one order": {func(s *console.ClusterStatus) {
+		"several in one operation": {func(s *console.ClusterStatus) {
 			of("2", "2", "2")(s)
 			s.Guests[0].Processes[0].Outdated = true
 			s.Guests = append(s.Guests, s.Guests[0])

@@ -247,7 +247,7 @@ func TestDisksThatCantBeUsed(t *testing.T) {
 			d.Close()
 			t.Errorf("%q was accepted", c.disk)
 		} else if !strings.Contains(err.Error(), c.text) {
-			t.Errorf("%q: error %q, want one that says %q", c.disk, err, c.text)
+			t.Errorf("%q: error %q, want one that contains %q", c.disk, err, c.text)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
 		line, asks := commandLines[path]
 		decided := clusterWaits[path]+localWaits[path] != "" || slices.Contains(withoutNotice, path) || slices.Contains(daemonOnly, path)
 		if !decided && (!asks || c.Flag("wait") != nil) {
-			t.Errorf("say in waitsubject.go what `pollux %s` waits for", path)
+			t.Errorf("declare in waitsubject.go what `pollux %s` waits for", path)
 		}
 		if !asks || slices.Contains(withoutNotice, path) {
 			continue

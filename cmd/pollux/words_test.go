@@ -188,10 +188,10 @@ var askNobody = map[string]string{
 	"openapi":       "tells of this program",
 	"console":       "is guest console",
 	"guest screen":  "shows the guest's own screen", "guest screenshot": "writes a file", "guest keys": "says nothing",
-	"events export": "writes files, and tells what it reads in them", "events keys": "prints a list of texts, as far as the answer has event logs",
+	"events export": "writes files, and prints what it reads in them", "events keys": "prints a list of texts, as far as the answer has event logs",
 	"support-bundle": "writes a file, and names the members that are missing from it",
 	"site accept":    "writes a file, and shows what was typed",
-	"config check":   "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "tells of itself",
+	"config check":   "reads a file", "cert confirm": "needs a key that fits; its answer is two fingerprints", "events verify": "reads a file", "version": "describes itself",
 	"disk check": "reads files", "disk create": "writes a file", "disk export": "writes a file", "disk import": "writes a file", "disk info": "reads a file", "disk resize": "writes a file",
 	"init": "founds a cluster", "setup": "founds a cluster, or joins one", "join": "speaks to another machine", "recover": "reads this machine's log", "host": "is the daemon", "daemon": "is the daemon", "witness": "is the daemon",
 	"serve-files": "is the daemon's", "import-image": "is the daemon's", "dataplane": "is the daemon's", "fork": "is the daemon's", "dataplane-events": "is the daemon's", "dataplane-tpm": "is the daemon's", "fault report": "says nothing", "man-pages": "writes files", "encryption new-key": "writes a file", "guest import": "has its test below",
@@ -208,7 +208,7 @@ func TestAnswersStayTexts(t *testing.T) {
 		seen[path] = true
 		line, asks := commandLines[path]
 		if _, none := askNobody[path]; asks == none {
-			t.Errorf("`pollux %s` is new: give it a line in commandLines, so that its output is tried, or say in askNobody why it shows no answer", path)
+			t.Errorf("`pollux %s` is new: give it a line in commandLines, so that its output is tested, or explain in localCommands why it shows no answer", path)
 			continue
 		}
 		if !asks {

@@ -295,7 +295,7 @@ func does(t *testing.T, deed string, o childOrder) childReport {
 func whole(t *testing.T, r childReport) {
 	t.Helper()
 	if strings.Contains(r.Report.Gaps(), "cgo") {
-		t.Skip("needs a program without cgo (the race detector brings it)")
+		t.Skip("needs a binary without cgo (the race detector brings it)")
 	}
 	if r.Error != "" || r.Report.Err() != nil {
 		t.Fatalf("%s, %v", r.Error, r.Report.Err())
@@ -336,7 +336,7 @@ func TestOwnUserWithoutOwnFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(r.Report.Gaps(), "cgo") {
-		t.Skip("needs a program without cgo (the race detector brings it)")
+		t.Skip("needs a binary without cgo (the race detector brings it)")
 	}
 	if len(r.Report.Missing) != 1 || r.Report.Missing[0] != (Gap{Measure: OwnFiles, Reason: "this test"}) {
 		t.Errorf("missing: %v", r.Report.Gaps())
@@ -480,7 +480,7 @@ func TestWhatIsMissingIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(r.Report.Gaps(), "cgo") {
-		t.Skip("needs a program without cgo (the race detector brings it)")
+		t.Skip("needs a binary without cgo (the race detector brings it)")
 	}
 	if got, want := r.Report.Gaps(), "own-files (no mounts), own-user (no user)"; got != want {
 		t.Errorf("missing %q, want %q", got, want)

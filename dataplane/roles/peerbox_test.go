@@ -24,15 +24,15 @@ func TestNewerPeerIsNotOvertaken(t *testing.T) {
 	})
 	<-said
 	if len(told) != 2 || told[0] != "old" || told[1] != "new" {
-		t.Errorf("told of %q", told)
+		t.Errorf("notified of %q", told)
 	}
 	b.attach(nil)
 	b.set(peer("newest"))
 	if len(told) != 2 {
-		t.Errorf("told of %q after the end", told)
+		t.Errorf("notified of %q after the end", told)
 	}
 	b.attach(func(p ipc.Peer) { told = append(told, p.Address) })
 	if told[2] != "newest" {
-		t.Errorf("told of %q", told)
+		t.Errorf("notified of %q", told)
 	}
 }

@@ -31,7 +31,7 @@ func TestPrimaryTermEvents(t *testing.T) {
 		{"taken", is(2, a, b), is(3, b, nobody), raftstate.Command{Kind: raftstate.GoSolo, Term: 2}, "", nil},
 		{"taken, long after it had asked", is(4, a, b), is(5, b, nobody), raftstate.Command{Kind: raftstate.Surrender, Term: 2}, "", nil},
 		{"exchanged", is(2, a, b), is(3, b, a), raftstate.Command{Kind: raftstate.Switchover, Term: 2}, "", nil},
-		{"somebody else's", is(2, b, nobody), is(3, b, a), raftstate.Command{}, "", nil},
+		{"another process's", is(2, b, nobody), is(3, b, a), raftstate.Command{}, "", nil},
 		{"the same again", is(2, a, b), is(2, a, b), raftstate.Command{}, "", nil},
 		{"stopped", is(2, a, b), raftstate.Assignment{Term: 3, Mode: raftstate.Stopped}, raftstate.Command{Kind: raftstate.Stop, Term: 2}, "", nil},
 		{"started", raftstate.Assignment{Term: 3, Mode: raftstate.Stopped}, is(4, a, nobody), raftstate.Command{}, "", nil},

@@ -248,7 +248,7 @@ func TestNothingBeginsAfterAStandstill(t *testing.T) {
 		b.Handle(ipc.Message{Answer: &ipc.Answer{ID: q.ID, Verdict: &raftstate.Verdict{Applied: true, Assignment: a}}})
 		synctest.Wait()
 		if !b.m.started {
-			t.Error("it was told that the guest is its own, and does not run it")
+			t.Error("the guest was confirmed as its own, and it does not run it")
 		}
 	})
 }

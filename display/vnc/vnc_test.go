@@ -77,7 +77,7 @@ func (v *viewer) expect(want string) {
 	v.Helper()
 	b := make([]byte, len(want))
 	if v.hear(b); string(b) != want {
-		v.Fatalf("the server says % x, not % x", b, want)
+		v.Fatalf("the server sends % x, not % x", b, want)
 	}
 }
 
@@ -114,7 +114,7 @@ func (v *viewer) update(incremental bool) {
 func (v *viewer) sees(want *image.RGBA) {
 	v.Helper()
 	if !reflect.DeepEqual(v.picture, want) {
-		v.Fatalf("another picture, of %v", v.picture.Rect)
+		v.Fatalf("a different frame, of %v", v.picture.Rect)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 		v.update(true)
 		v.update(true)
 		if v.sees(larger); !slices.Equal(v.heard, []int32{encodingExtendedKey, resizes}) {
-			t.Errorf("it has heard of %v", v.heard)
+			t.Errorf("it has received %v", v.heard)
 		}
 
 		v.way.SetTarget(nil)
@@ -141,7 +141,7 @@ func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 		v.place(0x56, 0)
 		v.update(true)
 		if told := <-v.told; v.picture.Pix[2] != larger.Pix[2]/3 || !strings.Contains(told, "the screen is temporarily unavailable") {
-			t.Errorf("the old picture is not dimmed, or told is %q", told)
+			t.Errorf("the old frame is not dimmed, or the notice is %q", told)
 		}
 		v.way.DropReplies(1)
 		v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected))

@@ -96,11 +96,11 @@ func TestAFailureOfTheOrderAlone(t *testing.T) {
 
 func TestWhatIsNotConfirmedIsAFailure(t *testing.T) {
 	for name, prepare := range map[string]func(machine, *Device){
-		"orders fail":             func(m machine, d *Device) { m.set("fail", "100") },
+		"commands fail":           func(m machine, d *Device) { m.set("fail", "100") },
 		"orders are without hold": func(m machine, d *Device) { m.set("deaf", "100") },
 		"every question fails":    func(m machine, d *Device) { d.Secrets["password"] = "wrong one" },
 		"status without a word":   func(m machine, d *Device) { d.Parameters["mode"] = "no-words" },
-		"status says both":        func(m machine, d *Device) { d.Parameters["mode"] = "both" },
+		"status reports both":     func(m machine, d *Device) { d.Parameters["mode"] = "both" },
 		"word against code":       func(m machine, d *Device) { d.Parameters["mode"] = "liar" },
 		"always on":               func(m machine, d *Device) { d.Parameters["mode"] = "mute" },
 		"it hangs":                func(m machine, d *Device) { d.Parameters["mode"], d.Timeout = "hang", 50*time.Millisecond },

@@ -54,11 +54,11 @@ func TestPowerOfWhoDoesNotAnswer(t *testing.T) {
 	d2.Secrets = map[string]string{"password": "another"}
 	l := Levels{{d1, d2}}
 	if is, err := l.Status(t.Context()); err == nil || is == PowerOff {
-		t.Errorf("one device is off, the other does not say: %q, %v", is, err)
+		t.Errorf("one device is off, the other does not answer: %q, %v", is, err)
 	}
 	m1.set("power", "on")
 	if is, err := l.Status(t.Context()); err != nil || is != PowerOn {
-		t.Errorf("one device is on, the other does not say: %q, %v", is, err)
+		t.Errorf("one device is on, the other does not answer: %q, %v", is, err)
 	}
 }
 

@@ -115,7 +115,7 @@ func TestSecretsInEveryForm(t *testing.T) {
 			encoded := encode(secret)
 			got := d.redact(before + encoded + after)
 			if !strings.HasPrefix(got, before) || !strings.HasSuffix(got, after) {
-				t.Errorf("%s of %.20q: the words beside it are gone: %.200q", name, secret, got)
+				t.Errorf("%s of %.20q: the surrounding text is gone: %.200q", name, secret, got)
 				continue
 			}
 			rest := strings.TrimSuffix(strings.TrimPrefix(got, before), after)

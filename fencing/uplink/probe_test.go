@@ -106,7 +106,7 @@ func TestABridgeWithVLANs(t *testing.T) {
 		ownHost(t)
 		filter := true
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br1"}, VlanFiltering: &filter, VlanDefaultPVID: &pvid}); err != nil {
-			t.Skipf("needs a kernel whose bridges tell VLANs apart: %v", err)
+			t.Skipf("needs a kernel with bridge VLAN filtering: %v", err)
 		}
 		uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "br1")))
 		dropped(t, openProbe(t, uplinktest.Find(t, "br1")))
@@ -127,11 +127,11 @@ func TestFilters(t *testing.T) {
 		says    []string
 		remedy  func(t *testing.T)
 	}{
-		"a container engine, mended by the setting": {
+		"a container engine, fixed by the setting": {
 			[]string{"iptables -P FORWARD DROP"}, []Traffic{IPv4}, []string{"chain FORWARD of nftables' table ip filter drops what no rule accepts", routed},
 			func(t *testing.T) { hand(t, "bridge-nf-call-iptables", "0") },
 		},
-		"a container engine, mended by a rule": {
+		"a container engine, fixed by a rule": {
 			[]string{"iptables -P FORWARD DROP"}, []Traffic{IPv4}, []string{routed},
 			func(t *testing.T) {
 				uplinktest.Run(t, "iptables", "-I", "FORWARD", "-i", "br0", "-o", "br0", "-j", "ACCEPT")
@@ -185,7 +185,7 @@ func TestFilters(t *testing.T) {
 			why := Filter("br0", c.dropped[0])
 			for _, part := range append(c.says, string(c.dropped[0])+" frames are dropped") {
 				if !strings.Contains(why, part) {
-					t.Errorf("%q does not say %q", why, part)
+					t.Errorf("%q does not contain %q", why, part)
 				}
 			}
 			t.Log(why)

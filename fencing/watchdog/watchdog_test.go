@@ -165,7 +165,7 @@ func TestADeviceThatIsNotThere(t *testing.T) {
 		k.Turn("g", true, k.word())
 	}
 	if s := k.State(); s.Armed || s.Err == nil || len(k.told) != 1 {
-		t.Errorf("%+v, told %q", s, k.told)
+		t.Errorf("%+v, reported %q", s, k.told)
 	}
 	k.err = nil
 	k.Turn("g", true, k.word())
@@ -243,12 +243,12 @@ func TestAWatchdogThatStays(t *testing.T) {
 	k.Turn("h", false, nil)
 	k.Turn("i", false, nil)
 	if s := k.State(); !s.Armed || len(k.told) != 2 || k.f.refused != 1 {
-		t.Errorf("%+v, told %q, asked to stop %d times", s, k.told, k.f.refused)
+		t.Errorf("%+v, reported %q, asked to stop %d times", s, k.told, k.f.refused)
 	}
 	k.Close()
 	k.expect(t, "V close")
 	if last := k.told[len(k.told)-1]; !strings.Contains(last, "the host is reset") {
-		t.Errorf("of a watchdog that is still armed it is told: %s", last)
+		t.Errorf("the report about a watchdog that is still armed: %s", last)
 	}
 }
 

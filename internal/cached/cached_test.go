@@ -38,7 +38,7 @@ func TestValue(t *testing.T) {
 	before := asked.Load() + 1
 	for end := time.Now().Add(time.Minute); asked.Load() < before; v.Get() {
 		if time.Now().After(end) {
-			t.Fatal("nobody asks")
+			t.Fatal("no query is made")
 		}
 	}
 	begun := time.Now()

@@ -32,7 +32,7 @@ func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 	told := 0
 	next := Accepter{From: l, OnError: func(err error) {
 		if told++; !errors.Is(err, unix.EMFILE) {
-			t.Errorf("another trouble: %v", err)
+			t.Errorf("another error: %v", err)
 		}
 		if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, &limit, nil); err != nil {
 			t.Error(err)
@@ -40,11 +40,11 @@ func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 	}}
 	conn, ok := next.Next()
 	if !ok || told != 1 {
-		t.Fatalf("let in: %v, told %d times", ok, told)
+		t.Fatalf("accepted: %v, reported %d times", ok, told)
 	}
 	conn.Close()
 	l.Close()
 	if _, ok := next.Next(); ok {
-		t.Error("a closed listener lets somebody in")
+		t.Error("a closed listener accepts a connection")
 	}
 }

@@ -35,7 +35,7 @@ func (c *crowd) worker(others Others) *Worker {
 
 func TestGiveWay(t *testing.T) {
 	for name, test := range map[string]struct{ share, rests float64 }{
-		"processors to spare":    {0.02, 0},
+		"CPUs to spare":          {0.02, 0},
 		"others wait now":        {0.1, 0.1},
 		"others wait much":       {1, 1},
 		"many wait all the time": {16, 1},
@@ -78,12 +78,12 @@ func TestScarceForAWhile(t *testing.T) {
 	}
 	work(1000)
 	if host.rested > 0 {
-		t.Errorf("it has rested for %v though nobody waits", host.rested)
+		t.Errorf("it has rested for %v although no thread waits", host.rested)
 	}
 	host.waited += checkInterval
 	work(int(contentionPeriod / checkInterval)) // a fifth of that time
 	if longest > checkInterval+checkInterval/5 {
-		t.Errorf("somebody has waited, and still it works for %v without a rest", longest)
+		t.Errorf("a thread has waited, and still it works for %v without a rest", longest)
 	}
 	work(int(5 * contentionPeriod / checkInterval))
 	rested := host.rested
@@ -123,7 +123,7 @@ func TestThread(t *testing.T) {
 	})
 	for begun := time.Now(); thread.Waited() < time.Millisecond; {
 		if time.Since(begun) > 20*time.Second {
-			t.Fatalf("two threads have one processor, and it has waited for %v", thread.Waited())
+			t.Fatalf("two threads share one CPU, and it has waited for %v", thread.Waited())
 		}
 	}
 }

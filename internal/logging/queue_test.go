@@ -63,7 +63,7 @@ func TestLastWords(t *testing.T) {
 						return
 					}
 				}
-				t.Errorf("lines are missing, or the crash says nothing of itself:\n%s", text)
+				t.Errorf("lines are missing, or the crash is not reported:\n%s", text)
 			})
 		}
 	}
@@ -259,11 +259,11 @@ func TestLinesThatNobodyReads(t *testing.T) {
 		t.Errorf("%d lines of 3000 are lost", lost)
 	}
 	if !errors.Is(q.Sync(), errUnread) {
-		t.Error("Sync says that the lines are written")
+		t.Error("Sync reports that the lines are written")
 	}
 	for end := time.Now().Add(limit); !strings.Contains(q.Problem(), "it has not been read for"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("nobody is told: %q", q.Problem())
+			t.Fatalf("it is never reported: %q", q.Problem())
 		}
 	}
 	g.mu.Unlock()
@@ -273,7 +273,7 @@ func TestLinesThatNobodyReads(t *testing.T) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if there, missing := account(t, g.text.String()); there+missing != n || uint64(missing) != q.Lost() {
-		t.Errorf("%d lines are there and %d are said to be missing, of %d; %d are lost", there, missing, n, q.Lost())
+		t.Errorf("%d lines are present and %d are reported missing, of %d; %d are lost", there, missing, n, q.Lost())
 	}
 }
 

@@ -45,7 +45,7 @@ func TestChangesAreLogged(t *testing.T) {
 			}
 		}
 		if n := seen.Len(); n < 24+thinBurst || n > 60 || left < 22*3600 {
-			t.Errorf("%d lines, %d are said to be left out", n, left)
+			t.Errorf("%d lines, %d are reported as omitted", n, left)
 		}
 	})
 }

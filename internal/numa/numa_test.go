@@ -24,7 +24,7 @@ func TestPlace(t *testing.T) {
 		"larger than a node":           {two, [][3]int{{80, 1, Interleaved}, {20, 1, Interleaved}, {4, 1, 0}}},
 		"replication needs CPUs":       {two, [][3]int{{1, 15, Interleaved}, {1, 14, 0}}},
 		"CPUs are not overcommitted":   {two, [][3]int{{1, 8, 0}, {1, 8, 1}, {1, 8, Interleaved}}},
-		"another program fills a node": {Topology{node(0, "0-7", 64, 2), two[1]}, [][3]int{{8, 1, 1}}},
+		"another process fills a node": {Topology{node(0, "0-7", 64, 2), two[1]}, [][3]int{{8, 1, 1}}},
 		"nodes without CPUs or memory": {Topology{node(0, "", 512, 512), node(2, "0-7", 0, 0), node(8, "8,9,10", 16, 16)}, [][3]int{{8, 1, 8}}},
 		"cpuset.cpus":                  {two.restrict(parseList("6-11"), parseList("0-1")), [][3]int{{1, 2, 1}, {1, 2, Interleaved}}},
 		"cpuset.mems":                  {two.restrict(parseList("0-31"), parseList("1")), [][3]int{{1, 2, 1}, {1, 2, 1}}},

@@ -46,13 +46,13 @@ func TestWhatASocketTakesIsWrittenWithoutWaiting(t *testing.T) {
 	for {
 		if CanWriteNow(c, smallBytes) {
 			if n, err := writeNow(c, smallBytes); n != smallBytes {
-				t.Fatalf("it was said to take %d bytes, and took %d: %v", smallBytes, n, err)
+				t.Fatalf("it was reported to take %d bytes, and took %d: %v", smallBytes, n, err)
 			}
 			continue
 		}
 		i, ok := Info(c)
 		if !ok {
-			t.Fatal("the kernel says nothing of the connection")
+			t.Fatal("the kernel reports nothing about the connection")
 		}
 		if i.Snd_wnd < smallBytes && !CanWriteNow(c, smallBytes) { // the peer's window has closed
 			return
@@ -76,7 +76,7 @@ func TestWhereAWriteMayWait(t *testing.T) {
 		"a large message": CanWriteNow(unread(t), smallBytes+1), "a full socket": CanWriteNow(full, 1), "a closed one": CanWriteNow(closed, 1), "no socket": CanWriteNow(pipe, 1),
 	} {
 		if takes {
-			t.Errorf("%s: said not to wait", what)
+			t.Errorf("%s: reported as not blocking", what)
 		}
 	}
 }

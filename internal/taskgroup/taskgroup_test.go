@@ -33,7 +33,7 @@ func TestTheEndOfTheOwner(t *testing.T) {
 			t.Errorf("%d tasks were begun, and %d are over", n, over.Load())
 		}
 		if g.Go(func() { t.Error("a task begins after the end") }) {
-			t.Error("it says that a task has begun")
+			t.Error("it reports that a task has started")
 		}
 		time.Sleep(time.Hour)
 	})

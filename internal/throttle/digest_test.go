@@ -35,11 +35,11 @@ func TestDigestLeavesNothingOut(t *testing.T) {
 		}
 	}
 	if most := 50 + int(now.Sub(start).Seconds()) + 1; told > most {
-		t.Errorf("%d are told one by one, %d at most may be", told, most)
+		t.Errorf("%d are reported individually, want at most %d", told, most)
 	}
 	due(true)
 	if told+counted != events || len(d.suppressed) != 0 {
-		t.Errorf("%d told and %d counted of %d", told, counted, events)
+		t.Errorf("%d reported and %d counted of %d", told, counted, events)
 	}
 }
 

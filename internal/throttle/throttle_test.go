@@ -25,7 +25,7 @@ func TestBurstAndRate(t *testing.T) {
 	}
 	now = now.Add(500 * time.Millisecond)
 	if w := l.Take("a", now); w != 0 {
-		t.Errorf("when it was told: %v", w)
+		t.Errorf("at the announced time: %v", w)
 	}
 	if w := l.Take("a", now); w == 0 {
 		t.Error("two at once")

@@ -92,7 +92,7 @@ func TestCall(t *testing.T) {
 		other := twin
 		other.ProcessID.Incarnation++
 		if _, err := c.Call(t.Context(), other); err == nil {
-			t.Error("somebody else is called")
+			t.Error("another process is called")
 		}
 		second.Conn.Close()
 		fresh.Conn.Close()
@@ -145,7 +145,7 @@ func TestAStandstillSaysNothingOfACall(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := c.Links().Small(0, n.now()); got != small {
-				t.Errorf("after a standstill of %v small packets are used: %t", standstill, got)
+				t.Errorf("after a stall of %v small packets are used: %t", standstill, got)
 			}
 		})
 	}
@@ -174,7 +174,7 @@ func TestOnlyTheFirstCallTakesWhatThePeerHasMade(t *testing.T) {
 		}
 		first := i == 0
 		if (k.Conn == made[i]) != first || first && k.Link != 1 {
-			t.Errorf("call %d is on link %d, on a connection of the twin's: %v", i+1, k.Link, k.Conn == made[i])
+			t.Errorf("call %d is on link %d, on a connection made by the peer: %v", i+1, k.Link, k.Conn == made[i])
 		}
 		k.Conn.Close()
 	}

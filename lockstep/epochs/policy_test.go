@@ -78,12 +78,12 @@ func TestPolicy(t *testing.T) {
 		then   string
 	}{
 		{"without a replica, whatever it does", says(AtOnce), writes(with(alone, func(f *Facts) { f.Held = true }), 9*budget), runs},
-		{"protected, with nothing to say", nil, protected, runs},
-		{"that is somebody else's from now on", says(AtOnce), with(speaks, func(f *Facts) { f.Ended = true }), runs},
+		{"protected, with no output", nil, protected, runs},
+		{"that belongs to another process from now on", says(AtOnce), with(speaks, func(f *Facts) { f.Ended = true }), runs},
 
-		{"that somebody waits for", says(AtOnce), speaks, captured},
-		{"that somebody waits for, with an epoch in flight whose acknowledgement ends the next", says(AtOnce), with(speaks, func(f *Facts) { f.InFlight = 1 }), runs},
-		{"that somebody waits for, where output does not wait for the replica", says(AtOnce), with(speaks, func(f *Facts) { f.Gated = false }), runs},
+		{"that a client waits for", says(AtOnce), speaks, captured},
+		{"that a client waits for, with an epoch in flight whose acknowledgement ends the next", says(AtOnce), with(speaks, func(f *Facts) { f.InFlight = 1 }), runs},
+		{"that a client waits for, where output does not wait for the replica", says(AtOnce), with(speaks, func(f *Facts) { f.Gated = false }), runs},
 		{"that only acknowledges", all(warm, says(Soon)), speaks, runs},
 		{"that only acknowledges and has waited for company", all(warm, says(Soon), (*Policy).HoldExpired), speaks, captured},
 		{"that acknowledges and replies", all(warm, says(Soon), says(AtOnce)), speaks, captured},
@@ -98,10 +98,10 @@ func TestPolicy(t *testing.T) {
 		{"that writes more to its disks than an epoch holds", nil, writes(protected, budget+1), captured},
 		{"that writes to its disks what the replica does not take", nil, writes(full, 4*budget), runs},
 		{"that leaves no room for disk writes", nil, writes(full, 4*budget+1), stands},
-		{"that stood still for room, and the replica has caught up", after(writes(full, 4*budget+1)), writes(protected, 4*budget+1), captured},
-		{"that stood still for room, and the replica is gone", after(writes(full, 4*budget+1)), writes(alone, 4*budget+1), released},
+		{"that stalled for space, and the replica has caught up", after(writes(full, 4*budget+1)), writes(protected, 4*budget+1), captured},
+		{"that stalled for space, and the replica is gone", after(writes(full, 4*budget+1)), writes(alone, 4*budget+1), released},
 
-		{"whose replica is being filled, and that writes more than the link takes", nil, writes(fillingFull, 2*budget+1), stands},
+		{"whose replica is syncing, and that writes more than the link takes", nil, writes(fillingFull, 2*budget+1), stands},
 		{"which has stood still for that", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1))), writes(fillingFull, 2*budget+1), released},
 		{"which has run for a moment then", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1)), after(writes(fillingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(fillingFull, 2*budget+1), stands},
 		{"which leaves no room", all(after(writes(fillingFull, 4*budget+1)), relieved(writes(fillingFull, 4*budget+1))), writes(fillingFull, 4*budget+1), stands},
@@ -112,7 +112,7 @@ func TestPolicy(t *testing.T) {
 		{"that dirties more than that", dirtied(4001, full), full, stands},
 
 		{"whose replica is being filled", nil, filling, runs},
-		{"whose replica is being filled, when copies are ready", nil, with(filling, func(f *Facts) { f.Replica = SyncPending }), captured},
+		{"whose replica is syncing, when copies are ready", nil, with(filling, func(f *Facts) { f.Replica = SyncPending }), captured},
 
 		{"that the core stops", ordered(Pause), protected, stands},
 		{"that the core stops, without a replica", ordered(Pause), alone, stands},
@@ -121,10 +121,10 @@ func TestPolicy(t *testing.T) {
 		{"that ends", ordered(Finish), protected, stops},
 		{"that is handed over", ordered(HandOver), protected, stops},
 		{"that is handed over, with as many epochs in flight as may be", ordered(HandOver), full, runs},
-		{"of which somebody wants an epoch", (*Policy).End, protected, captured},
+		{"for which an epoch is requested", (*Policy).End, protected, captured},
 
 		{"with a page that can't be read", all((*Policy).End, (*Policy).Unreadable), protected, runs},
-		{"with a page that has been mended", all((*Policy).End, (*Policy).Unreadable, (*Policy).Readable), protected, captured},
+		{"with a page that has been repaired", all((*Policy).End, (*Policy).Unreadable, (*Policy).Readable), protected, captured},
 		{"with a page that can't be read, a heartbeat later", all((*Policy).End, (*Policy).Unreadable, func(p *Policy) { p.Tick(protected) }), protected, captured},
 		{"whose replica has lost pages, with as many epochs in flight as may be", (*Policy).Resend, full, captured},
 	} {
@@ -207,7 +207,7 @@ func TestPatience(t *testing.T) {
 	}
 	p.Captured(Facts{Gated: true}, &Capture{Number: 1})
 	if p.HoldExpired(); p.urgent {
-		t.Error("patience for an epoch that has ended ends the next")
+		t.Error("the hold timeout of an epoch that has ended ends the next")
 	}
 }
 
@@ -219,10 +219,10 @@ func TestHowLongRepliesAreGathered(t *testing.T) {
 		replies      time.Duration // keep coming for so long
 		want         time.Duration
 	}{
-		{"nobody asks again", true, 0, 2 * look},
+		{"no client asks again", true, 0, 2 * look},
 		{"the clients stop", true, 4 * look, 5 * look},
 		{"they never do", true, time.Hour, maxSoonDelay},
-		{"several processors, and nobody asks again", false, 0, look},
+		{"several CPUs, and no client asks again", false, 0, look},
 		{"several processors, and the clients never stop", false, time.Hour, gatherEpochs * look},
 	} {
 		p := New(Limits{SingleCPU: test.oneProcessor}, 0)

@@ -99,7 +99,7 @@ func TestAllAnswered(t *testing.T) {
 		s = NewSenders(maphash.MakeSeed())
 	}
 	if s = NewSenders(s.seed); s.AllAnswered() {
-		t.Error("nobody has asked, and all are answered")
+		t.Error("no client has asked, and all are answered")
 	}
 	for i, step := range []struct {
 		client byte

@@ -93,7 +93,7 @@ func TestListsAscend(t *testing.T) {
 		for copyOnce() {
 		}
 		if !f.Due() {
-			t.Fatal("nobody would ask for the list's epoch")
+			t.Fatal("the list's epoch would never be requested")
 		}
 		b := f.Take()
 		list := b.List

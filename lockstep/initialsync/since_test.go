@@ -27,13 +27,13 @@ func TestNothingWrittenIsPassedOver(t *testing.T) {
 	f, _ := newTest(t, 256, disk{})
 	f.cfg.Record = record{}
 	if f.Answer() != nil {
-		t.Error("an answer that nobody has asked for")
+		t.Error("an unsolicited answer")
 	}
 	if !f.Base(checkpoint.BaseID{1}) || f.Base(checkpoint.BaseID{2}) {
 		t.Error("the first base counts, and no other")
 	}
 	if m := f.Answer(); m == nil || m.Base != (checkpoint.BaseID{1}) {
-		t.Fatalf("the replica is told %+v", m)
+		t.Fatalf("the replica is sent %+v", m)
 	}
 	if err := f.Digests(&checkpoint.DiskDigests{ChunkBytes: region, First: 3}); err != nil {
 		t.Errorf("up to what was written: %v", err)

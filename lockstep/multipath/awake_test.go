@@ -14,10 +14,10 @@ func TestAwake(t *testing.T) {
 		what      string
 		now, want time.Duration
 	}{
-		{"the first look says nothing", 1000 * ms, 0},
+		{"the first poll shows nothing", 1000 * ms, 0},
 		{"a pulse later", 1025 * ms, 0},
 		{"late, as on a busy host", 1125 * ms, 0},
-		{"after a standstill", 9000 * ms, 9000 * ms},
+		{"after a stall", 9000 * ms, 9000 * ms},
 		{"somebody else looks at the same moment", 9000 * ms, 9000 * ms},
 		{"a pulse after it", 9025 * ms, 9000 * ms},
 		{"after the next one", 9126 * ms, 9126 * ms},

@@ -23,11 +23,11 @@ func TestLeave(t *testing.T) {
 	}
 	s.Use(0)
 	if s.AliveElsewhere(now+10*ms, now) {
-		t.Error("leaves a link over which it has just been heard")
+		t.Error("leaves a link on which it has just received")
 	}
 	now += 60 * ms
 	if s.AliveElsewhere(now, now-60*ms) {
-		t.Error("leaves a link though the twin is silent everywhere")
+		t.Error("leaves a link though the peer is silent everywhere")
 	}
 	s.Received(1, now, ms)
 	if !s.AliveElsewhere(now, now-60*ms) {
@@ -131,7 +131,7 @@ func TestNews(t *testing.T) {
 	s.Failed(1, now, "the twin has ended")
 	now += 5 * time.Second
 	if got := told(); got != nil {
-		t.Errorf("the twin is gone, and its links are said to be: %v", got)
+		t.Errorf("the peer is gone, and its links are reported as: %v", got)
 	}
 	run(s, &now, minHoldDown, 0, 1)
 	for i := range 5 { // it comes and goes

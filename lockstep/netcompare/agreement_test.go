@@ -55,7 +55,7 @@ func TestWhatMayLeaveByAgreement(t *testing.T) {
 		"both reset":                               {[]wire{control(7, rst)}, []wire{control(7, rst)}, "leaves"},
 		"only the guest resets":                    {[]wire{has(0)}, []wire{control(7, rst)}, "waits"},
 		"the copy resets elsewhere":                {[]wire{control(8, rst)}, []wire{control(7, rst)}, "waits"},
-		"too much is said ahead":                   {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindText[TooMuch]},
+		"too much is sent in advance":              {[]wire{data(0, long), data(1500, long), data(3000, long)}, []wire{data(0, long), data(3000, long)}, "leaves " + kindText[TooMuch]},
 	} {
 		a := NewAgreement(1 << 12)
 		for _, w := range c.copied {
@@ -85,7 +85,7 @@ func TestADatagramIsAgreedUponOnce(t *testing.T) {
 	a.Reset()
 	got = append(got, outcome(a, 0, datagram("b", 1)))
 	if want := []string{"waits", "waits", "leaves", "waits", "waits"}; !slices.Equal(got, want) {
-		t.Errorf("on another card, another one, the same, that again, and after a checkpoint: %q; want %q", got, want)
+		t.Errorf("on another NIC, another one, the same, that again, and after a checkpoint: %q; want %q", got, want)
 	}
 }
 
@@ -147,7 +147,7 @@ func FuzzAgreement(f *testing.F) {
 				a.AddCopyFrame(0, frame)
 				heard = true
 			} else if said, _ := a.Match(0, frame); said && !heard {
-				t.Fatal("a frame leaves of which the copy has said nothing")
+				t.Fatal("a frame is released that the copy has not sent")
 			}
 			if a.held < 0 || a.held > limit+4*pieceBytes {
 				t.Fatalf("%d bytes are held", a.held)

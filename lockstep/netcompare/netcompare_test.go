@@ -188,7 +188,7 @@ func TestACopyIsGivenAgainWhatOnlyTheGuestHasTaken(t *testing.T) {
 	asks(3004, long)(c)
 	says(Guest, wire{flags: ack, answers: 6004})(c)
 	if got := again(); len(got) != 1 {
-		t.Errorf("%d frames are kept where there is room for one", len(got))
+		t.Errorf("%d frames are kept where there is space for one", len(got))
 	}
 }
 
@@ -302,7 +302,7 @@ func FuzzComparer(f *testing.F) {
 			twins.Sent(Guest, 0, frame, at)
 			twins.Sent(Copy, 0, frame, at)
 			if v := twins.Verdict(); v != nil && v.Differs() || v == nil && twins.Owed() {
-				t.Fatalf("twins: %v, owed %v", v, twins.Owed())
+				t.Fatalf("identical sides: %v, owed %v", v, twins.Owed())
 			}
 		}
 		loose.GiveUp()

@@ -46,9 +46,9 @@ func TestSchedules(t *testing.T) {
 		ends[w.ending()]++
 		mended += w.mended
 	}
-	t.Logf("%d schedules from seed %d ended: %v, %d pages mended", n, base, ends, mended)
+	t.Logf("%d schedules from seed %d ended: %v, %d pages repaired", n, base, ends, mended)
 	if mended == 0 && n >= 1000 {
-		t.Error("no page was mended: the test does not go where it should")
+		t.Error("no page was repaired: the test does not cover repairs")
 	}
 	for _, want := range []string{"lost", "exchanged", "stopped", "failed", "running protected"} {
 		if ends[want] == 0 && n >= 1000 {
@@ -621,7 +621,7 @@ func (w *world) step(ev Event) error {
 		case Repair:
 			copied, ok := ev.(Copied)
 			if at, known := w.damaged[a.Page]; !ok || !known || at == 0 || copied.Epoch < at || copied.Page != a.Page || !copied.Good {
-				return fmt.Errorf("page %d, of epoch %d, is mended with %+v", a.Page, at, ev)
+				return fmt.Errorf("page %d, of epoch %d, is repaired with %+v", a.Page, at, ev)
 			}
 			delete(w.damaged, a.Page)
 			w.mended++
@@ -682,7 +682,7 @@ func (w *world) check() error {
 		return fmt.Errorf("the gate is open while the committed assignment says protected")
 	}
 	if w.told > w.c.Term() && (w.gateOpen || w.running) && w.outcome == 0 {
-		return fmt.Errorf("told of term %d, but in term %d the gate is open %t, the guest runs %t", w.told, w.c.Term(), w.gateOpen, w.running)
+		return fmt.Errorf("notified of term %d, but in term %d the gate is open %t, the guest runs %t", w.told, w.c.Term(), w.gateOpen, w.running)
 	}
 	if w.doubtOpen && w.gateOpen && w.outcome == 0 {
 		if w.told <= w.c.Term() && !w.c.stalled {

@@ -17,7 +17,7 @@ import (
 func TestQuestions(t *testing.T) {
 	var q Requests
 	if q.Next(99) != nil {
-		t.Error("a question that nobody has asked")
+		t.Error("a request that was never made")
 	}
 	q.AskPage(7, 5)
 	q.AskPage(3, 4)
@@ -52,7 +52,7 @@ func TestQuestions(t *testing.T) {
 func TestPages(t *testing.T) {
 	var p Pages
 	if got := p.Copied(1, &checkpoint.PageCopy{Page: 9, Epoch: 2}); got != (primaryfsm.Copied{Stream: 1, Page: 9, Epoch: 2}) || p.BeginRepair(9) != nil {
-		t.Errorf("a page that nobody has reported: %+v", got)
+		t.Errorf("a page that was never reported: %+v", got)
 	}
 	p.Found(9, time.Hour)
 	p.Found(9, 2*time.Hour)
@@ -71,7 +71,7 @@ func TestPages(t *testing.T) {
 	p.GiveUp() // other pages, which are not reported again
 	select {
 	case <-mended:
-		t.Error("a page is mended before it has been replaced")
+		t.Error("a page counts as repaired before it has been replaced")
 	default:
 	}
 	p.EndRepair(9, d)
@@ -107,7 +107,7 @@ func TestReads(t *testing.T) {
 		t.Error(err)
 	}
 	if _, ok := r.Ask(gone.ID, 8, time.Hour); ok {
-		t.Error("the replica is asked though nobody waits")
+		t.Error("the replica is asked though no caller waits")
 	}
 }
 

@@ -51,7 +51,7 @@ func TestMayStart(t *testing.T) {
 	} {
 		err := Mark{State: c.state}.MayStart(c.order)
 		if (err == nil) != c.ok || err != nil && !errors.Is(err, ErrForbidden) {
-			t.Errorf("%q with the order %q: %v", c.state, c.order, err)
+			t.Errorf("%q with %q requested: %v", c.state, c.order, err)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Size() != size || info.Mode().Perm() != 0o600 || size > 602*memory.PageSize {
-		t.Fatalf("%d bytes are said, and the file is %+v, %v", size, info, err)
+		t.Fatalf("%d bytes are reported, and the file is %+v, %v", size, info, err)
 	}
 	b, _ := os.ReadFile(path)
 	got := make([]byte, testBytes)

@@ -195,7 +195,7 @@ func TestAFrameThatIsSaidAtOnceOvertakesNone(t *testing.T) {
 		r.Deliver(frames(11, "d"))
 		r.want("run 1 says d at once")
 		if m, err := r.Merge(1); err != nil || len(m.Sent) != 5 {
-			t.Errorf("a takeover repeats %d frames, %v", len(m.Sent), err)
+			t.Errorf("a failover repeats %d frames, %v", len(m.Sent), err)
 		}
 	})
 }
@@ -277,7 +277,7 @@ func TestARunThatTakesTooMuchIsHalted(t *testing.T) {
 		slices.Sort(r.story)
 		r.want("halt, run 1 ends, failed: false")
 		if _, err := r.Merge(1); err != nil || len(r.Writes(1)) != 4 {
-			t.Errorf("a takeover gets %d writes, %v", len(r.Writes(1)), err)
+			t.Errorf("a failover gets %d writes, %v", len(r.Writes(1)), err)
 		}
 	})
 }
@@ -290,7 +290,7 @@ func TestARunThatCantBeginIsNotTakenOver(t *testing.T) {
 		slices.Sort(r.story)
 		r.want("branch, load 10, rewind [], run 1 ends, failed: true, unbranch")
 		if _, err := r.Merge(1); err == nil {
-			t.Error("a takeover goes on from it")
+			t.Error("a failover continues from it")
 		}
 	})
 }
@@ -309,6 +309,6 @@ func TestWordsAreToldInMessagesThatFit(t *testing.T) {
 		told += len(next)
 	}
 	if last := w.last(); told != all || w.bytes != 0 || len(last) != resendFrames || last[resendFrames-1].Epoch != all-1 || len(w.frames) > 2*resendFrames {
-		t.Errorf("%d frames were told, %d are kept", told, len(w.frames))
+		t.Errorf("%d frames were sent, %d are kept", told, len(w.frames))
 	}
 }

@@ -99,7 +99,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 		t.Fatal(err)
 	}
 	if told != 100 {
-		t.Errorf("it has told of %d%%", told)
+		t.Errorf("it has reported %d%%", told)
 	}
 	found := make(map[place]uint64)
 	moment := uint64(0)
@@ -169,7 +169,7 @@ func TestBackupsThatFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); !errors.Is(err, ErrInconsistent) {
-		t.Errorf("a copy that is being filled: %v", err)
+		t.Errorf("a copy that is being synced: %v", err)
 	}
 	commit(t, s, 1, false, 0, "")
 	if _, err := s.Backup(t.Context(), files(to...), BackupOptions{}); err != nil {
@@ -188,7 +188,7 @@ func TestBackupsThatFail(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Backup(ctx, files(to...), BackupOptions{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("an order that was withdrawn: %v", err)
+		t.Errorf("a request that was cancelled: %v", err)
 	}
 	closed, err := os.Open(os.DevNull)
 	if err != nil {

@@ -66,7 +66,7 @@ func TestBackupOfDisksThatLag(t *testing.T) {
 			t.Errorf("the backup has %q, %v", got, err)
 		}
 		if f.asOf.Before(acknowledged) || f.asOf.After(f.lastData) {
-			t.Errorf("it is as of %v; it was ordered after %v, and its last data came at %v", f.asOf, acknowledged, f.lastData)
+			t.Errorf("it is as of %v; it was requested after %v, and its last data came at %v", f.asOf, acknowledged, f.lastData)
 		}
 	}
 }

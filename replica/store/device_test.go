@@ -67,7 +67,7 @@ func TestLifeOfACopyOnADevice(t *testing.T) {
 
 	s = open(t, cfg)
 	if s.Base() != id {
-		t.Errorf("the record is lost, and nobody has written to the device: %s", s.Record().Since(id).Why)
+		t.Errorf("the record is lost although nothing has written to the device: %s", s.Record().Since(id).Why)
 	}
 	for at, want := range map[int64]string{0: "one", diskBytes - 3: "two", 4096 - 1: "three", 512: "own"} {
 		got := make([]byte, len(want))
@@ -88,7 +88,7 @@ func TestLifeOfACopyOnADevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s = open(t, cfg); s.Base() == id {
-		t.Error("somebody has written to the device, and the record is still believed")
+		t.Error("the record is still trusted after a foreign write to the device")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestDevicesThatAreRefused(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := Open(ctx, cfg); !errors.Is(err, ErrBusy) {
-		t.Errorf("a device that somebody has for himself: %v", err)
+		t.Errorf("a device that is opened exclusively elsewhere: %v", err)
 	}
 	go holder.Close()
 	open(t, cfg) // waits for its predecessor's exit

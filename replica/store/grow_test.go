@@ -37,7 +37,7 @@ func TestDiskGrowsInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := slices.Collect(pass.Written().All()); len(all) != 0 {
-		t.Errorf("a backup of the smaller disk hears of %v", all)
+		t.Errorf("a backup of the smaller disk is notified of %v", all)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func TestWatch(t *testing.T) {
 	begun.Wait()
 	for i := range hangChecks {
 		if w.check() {
-			t.Fatalf("hung after %d looks", i+1)
+			t.Fatalf("hung after %d checks", i+1)
 		}
 	}
 	if !w.check() {

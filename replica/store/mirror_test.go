@@ -167,7 +167,7 @@ func TestMirror(t *testing.T) {
 			const epochs = 40
 			twin := powerLoss(t, r, epochs, func(e raftstate.Epoch) []checkpoint.DiskWrite { return m.epoch(e, e == epochs) })
 			if !bytes.Equal(twin, m.disk.data) {
-				t.Error("the twin is not what the disk is")
+				t.Error("the peer's disk differs from the guest's")
 			}
 		})
 	}

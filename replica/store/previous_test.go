@@ -125,7 +125,7 @@ func testPreviousCopy(t *testing.T, root string) {
 			r.restart(func() {})
 			r.rollsBack()
 		},
-		"copied ahead": func(t *testing.T, r *resyncRig) {
+		"pre-seeded": func(t *testing.T, r *resyncRig) {
 			r.restart(func() {})
 			a, err := r.BeginPreseed(6)
 			must(t, err)

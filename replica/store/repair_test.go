@@ -223,7 +223,7 @@ func TestVerdicts(t *testing.T) {
 		{&reply{Data: bad, Verified: true}, true, noGoodCopy},
 	} {
 		if got := decideRepair(cbt.SumOf(good), bad, c.other, c.known); got != c.want {
-			t.Errorf("judge, row %d: %v", i, got)
+			t.Errorf("decideRepair, row %d: %v", i, got)
 		}
 	}
 	for i, c := range []struct {

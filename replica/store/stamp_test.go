@@ -29,7 +29,7 @@ func TestStampsChangeWithTheDisksAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again := stamps(); !slices.Equal(before, again) {
-			t.Errorf("whole %t: nobody has written, and %v became %v", whole, before, again)
+			t.Errorf("whole %t: nothing was written, and %v became %v", whole, before, again)
 		}
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {

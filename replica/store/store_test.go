@@ -99,7 +99,7 @@ func TestLifeOfACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m := state(t, cfg); m.State != diskstate.Current || m.Term != 6 || m.Epoch != 5 {
-		t.Fatalf("after a takeover: %+v", m)
+		t.Fatalf("after a failover: %+v", m)
 	}
 	if err := s.MarkOutdated(6); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestLifeOfACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m := state(t, cfg); m.State != diskstate.Outdated || m.Term != 6 || m.Since != 7 {
-		t.Fatalf("after the twin has marked: %+v", m)
+		t.Fatalf("after the peer has written its marker: %+v", m)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -444,7 +444,7 @@ func TestRejoinByRecord(t *testing.T) {
 		}
 		byRecord, compared = byRecord+p.byRecord, compared+p.compared
 	}
-	t.Logf("%d copies were filled by record, %d by comparison", byRecord, compared)
+	t.Logf("%d copies were synced by record, %d by comparison", byRecord, compared)
 	if byRecord < histories || compared < histories {
 		t.Error("one of the two ways is hardly tried")
 	}
@@ -461,7 +461,7 @@ func TestMistakesAreNoticed(t *testing.T) {
 			}
 		}
 		if seed == enough {
-			t.Errorf("nobody notices that %s", wrong)
+			t.Errorf("no history detects that %s", wrong)
 		} else {
 			t.Logf("seed %d: %s", seed, wrong)
 		}

@@ -163,7 +163,7 @@ func TestDoubts(t *testing.T) {
 			}
 			b.cfg.Written = b.now.Add(time.Second)
 		}, "while no guest used it"},
-		"a device nobody has written to since": {func(b *bed) {
+		"a device that has not been written since": {func(b *bed) {
 			b.cfg.Devices = [16]byte{1}
 			if err := b.Close(b.cfg.LastWrite); err != nil {
 				b.t.Error(err)

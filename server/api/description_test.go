@@ -44,7 +44,7 @@ func TestTheDescriptionIsOpenAPI(t *testing.T) {
 				roles = strings.Trim(fmt.Sprint(list), "[]")
 			}
 			if roles != want {
-				t.Errorf("%s is for %s, and is said to be for %s", pattern, want, roles)
+				t.Errorf("%s is for %s, and is described as for %s", pattern, want, roles)
 			}
 		}
 	}

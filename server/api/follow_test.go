@@ -32,7 +32,7 @@ func TestGoals(t *testing.T) {
 		"started":                                {goalRunning, guest(raftstate.Solo, on, 3, 3), 0, true, nil},
 		"started and stopped between polls":      {goalRunning, guest(raftstate.Stopped, off, 4, 3), 0, true, nil},
 		"start taken back":                       {goalRunning, guest(raftstate.Stopped, off, 2, 1), 0, false, operations.ErrSuperseded},
-		"takeover while stopping":                {goalStopped, guest(raftstate.Solo, off, 3, 3), 0, false, nil},
+		"failover while stopping":                {goalStopped, guest(raftstate.Solo, off, 3, 3), 0, false, nil},
 		"stop taken back":                        {goalStopped, before, 0, false, operations.ErrSuperseded},
 		"switchover lost":                        {goalSwitched, before, time.Hour, false, errdefs.ErrTimeout},
 		"replica lost during a switchover":       {goalSwitched, guest(raftstate.Protected, on, 4, 1), 0, false, evacuation.ErrReplicaLost},

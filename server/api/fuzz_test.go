@@ -67,7 +67,7 @@ func FuzzRequest(f *testing.F) {
 				t.Fatalf("%s by %q", name, got)
 			}
 			if local, err := ask(nil, body); err == nil && strings.HasPrefix(reflect.ValueOf(local).FieldByName("Operator").String(), userPrefix) {
-				t.Fatalf("%s: somebody plays a user: %+v", name, local)
+				t.Fatalf("%s: a local caller impersonates a user: %+v", name, local)
 			}
 			again, err := json.Marshal(v)
 			if err != nil {
@@ -123,7 +123,7 @@ func FuzzStranger(f *testing.F) {
 		for i, e := range endpoints {
 			if !e.open {
 				endpoints[i].answer = func(*http.Request) (any, error) {
-					t.Fatalf("%s was asked by a stranger: %q", e.pattern, raw)
+					t.Fatalf("%s was called by an unauthenticated client: %q", e.pattern, raw)
 					return nil, nil
 				}
 			}

@@ -321,7 +321,7 @@ func TestOurClient(t *testing.T) {
 		"another member of the name's": {"b@" + b.address(), token},
 		"another cluster's token":      {b.at, foreign.String()},
 		"a token at another cluster":   {other.at, token},
-		"nobody there":                 {"a@127.0.0.1:1", token},
+		"nothing listens there":        {"a@127.0.0.1:1", token},
 	} {
 		c, err := console.NewUserClient(wrong.at, wrong.token)
 		if err != nil {

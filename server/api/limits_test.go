@@ -34,7 +34,7 @@ func TestWrongTokens(t *testing.T) {
 	}
 	b.later(time.Duration(after) * time.Second)
 	if status, _ := b.ask(c, wrong.String(), "GET", "/api/v1/status", ""); status != http.StatusUnauthorized {
-		t.Errorf("after the time that was told: %d", status)
+		t.Errorf("after the reported time: %d", status)
 	}
 	// However often a client tries, the event log stays readable, and nothing is omitted silently.
 	for range 3 * recordBurst {
@@ -284,6 +284,6 @@ func TestOpenPagesLeaveRoomForOrders(t *testing.T) {
 		}
 	}
 	if status, text := b.ask(b.client(), token, "POST", "/api/v1/guests/x/protect", ""); status != http.StatusOK {
-		t.Errorf("an order beside %d open pages: %d %s", maxInFlightPerUser+1, status, text)
+		t.Errorf("an operation beside %d open pages: %d %s", maxInFlightPerUser+1, status, text)
 	}
 }

@@ -46,7 +46,7 @@ func TestAttemptsAreLimited(t *testing.T) {
 		t.Errorf("%d attempts at once, on %d members", tries, members)
 	}
 	if wait, _ := all[0].take("10.0.0.7", "ada", members, now); wait > 0 {
-		t.Errorf("ada has to wait for %v at her own desk", wait)
+		t.Errorf("ada has to wait for %v at her own workstation", wait)
 	}
 	for range 1000 {
 		wait, back := all[0].take("10.0.0.8", "ada", members, now)
@@ -111,7 +111,7 @@ func TestBrowsersAreLedToTheLogin(t *testing.T) {
 	}
 	for _, r := range []*http.Response{get("/guests/ehr"), get("/api/v1/status", "Accept", "text/html")} {
 		if r.StatusCode != http.StatusUnauthorized || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
-			t.Errorf("a program: %s %v", r.Status, r.Header)
+			t.Errorf("an API client: %s %v", r.Status, r.Header)
 		}
 	}
 	// Another user may log in at the same browser, which keeps its connection.

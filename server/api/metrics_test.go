@@ -150,7 +150,7 @@ func TestMetrics(t *testing.T) {
 	}
 	for _, m := range metricTable {
 		if !strings.Contains(text, "# TYPE "+m.name+" "+strings.ToLower(m.kind.String())+"\n") {
-			t.Errorf("%s is never told", m.name)
+			t.Errorf("%s is never exported", m.name)
 		}
 	}
 	problems, err := promlint.New(strings.NewReader(text)).Lint()

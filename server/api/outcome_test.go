@@ -77,7 +77,7 @@ func TestOutcomes(t *testing.T) {
 		{"not waited for", &attempt{noWait: true}, false, nil, "begun <nil>"},
 		{"a dry run", &attempt{dryRun: true}, false, nil, ""},
 		{"a dry run that is refused, as before a confirmation", &attempt{dryRun: true}, false, failure(console.CodeRefused), "refused https://u:secret@x"},
-		{"the same by a page that somebody looks at", &attempt{dryRun: true}, true, failure(console.CodeRefused), ""},
+		{"the same by a page view", &attempt{dryRun: true}, true, failure(console.CodeRefused), ""},
 		{"no answer of the cluster", &attempt{}, false, failure(console.CodeUnknown), "unknown https://u:secret@x"},
 		{"an error that may hold a password", &attempt{op: &Declaration{Secret: true}}, false, failure(console.CodeFailed), "failed failed"},
 	} {
@@ -112,7 +112,7 @@ func TestNobodyFillsTheEventLogByAsking(t *testing.T) {
 		book.outcome(audit.Event{Actor: "user:x", Guest: fmt.Sprint("g", i), Detail: map[string]any{}}, false)
 	}
 	if book.flush(true); lines != failedBurst+1 || refusals != 5000 {
-		t.Errorf("%d lines tell of %d of 5000 refusals", lines, refusals)
+		t.Errorf("%d lines record %d of 5000 rejections", lines, refusals)
 	}
 }
 

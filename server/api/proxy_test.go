@@ -86,7 +86,7 @@ func TestManyBehindOneAddress(t *testing.T) {
 	}
 	now = now.Add(time.Second) // what a pause takes, at most
 	if _, err := a.pace(t.Context(), site, 1, clock); err != nil {
-		t.Errorf("bob's password is not looked at: %v", err)
+		t.Errorf("bob's password is not checked: %v", err)
 	}
 	b := openBooth(t)
 	jane, joe := b.user("jane", auth.Viewer), b.user("joe", auth.Viewer)
@@ -95,7 +95,7 @@ func TestManyBehindOneAddress(t *testing.T) {
 		b.ask(c, "", "GET", "/livez", "")
 	}
 	if status, _ := b.ask(c, "nobody's", "GET", "/api/v1/status", ""); status != http.StatusTooManyRequests {
-		t.Errorf("a stranger who asks too often: %d", status)
+		t.Errorf("an unauthenticated client that asks too often: %d", status)
 	}
 	if status, text := b.ask(b.client(), jane, "GET", "/api/v1/status", ""); status != http.StatusOK {
 		t.Errorf("a user from there: %d %s", status, text)

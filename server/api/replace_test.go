@@ -24,7 +24,7 @@ var replacesNothing = map[string]string{
 		/alarms/{id}/acknowledge /certificates/copy /encryption/enable /encryption/keys /guests /guests/{name}/clone /guests/{name}/scan-backups
 		/guests/{name}/snapshot /holds /holds/release /images/{name} /images/{name}/import /incidents/{id}/acknowledge /memory-errors /qualifications
 		/reviews /seals/accept /session/logout /sites/{name}/revoke /tokens /users /users/{name}/logout`,
-	"it sets a new secret, and nobody can read the old one": `
+	"it sets a new secret, and the old one can't be read": `
 		/certificates/renew /encryption/rotate /session/codes /session/password /users/{name}/codes /users/{name}/password /users/{name}/renew`,
 }
 
@@ -37,7 +37,7 @@ func TestReplacingOperationsCheckARevision(t *testing.T) {
 		method, route, _ := strings.Cut(e.pattern, " /api/v1")
 		replaces := e.operation.replaces != nil
 		if replaces == (method == "DELETE" || slices.Contains(exempt, route)) {
-			t.Errorf("%s: declare what it replaces, or say in replacesNothing why it needs no revision", e.pattern)
+			t.Errorf("%s: declare what it replaces, or explain in replacesNothing why it needs no revision", e.pattern)
 		}
 		if has := e.doc.Request.Has("Revision"); has != replaces {
 			t.Errorf("%s: it replaces settings: %v, but its request has a revision: %v", e.pattern, replaces, has)

@@ -24,7 +24,7 @@ func TestWhatIsNew(t *testing.T) {
 	}{
 		"epochs":         {func(s *console.ClusterStatus) { s.Guests[0].Processes[0].Status.Epochs++ }, false},
 		"traffic":        {func(s *console.ClusterStatus) { s.Guests[0].Processes[0].Status.Traffic = &ipc.Traffic{NetSent: 1} }, false},
-		"free room":      {func(s *console.ClusterStatus) { s.Members[0].FileSystems[0].FreeBytes++ }, false},
+		"free space":     {func(s *console.ClusterStatus) { s.Members[0].FileSystems[0].FreeBytes++ }, false},
 		"Raft's log":     {func(s *console.ClusterStatus) { s.RaftIndex++ }, false},
 		"a state":        {func(s *console.ClusterStatus) { s.Guests[0].State = "solo" }, true},
 		"a process":      {func(s *console.ClusterStatus) { s.Guests[0].Processes[0].Status.NoRoom = "full" }, true},

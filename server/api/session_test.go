@@ -206,7 +206,7 @@ func TestPagesAskAsTheirReader(t *testing.T) {
 		t.Errorf("an operator makes a user: %v", err)
 	}
 	if status, _ := b.ask(b.client(), "", "GET", "/page", ""); status != http.StatusUnauthorized {
-		t.Errorf("a page for nobody: %d", status)
+		t.Errorf("a page without a login: %d", status)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestHeadsLeaveOnceADay(t *testing.T) {
 	after(time.Minute)
 	after(headsRetry, "to auditor[head]")
 	if failing == nil {
-		t.Error("nobody is told that they don't arrive")
+		t.Error("no alarm reports that they don't arrive")
 	}
 	if err := d.Remove(t.Context(), "auditor", ""); err != nil {
 		t.Fatal(err)

@@ -323,7 +323,7 @@ func TestNobodyReachesIt(t *testing.T) {
 			t.Errorf("the alarms are %+v", got)
 		}
 		if h.posts > 100 {
-			t.Errorf("%d changes of the board in 6 hours", h.posts)
+			t.Errorf("%d changes of the document store in 6 hours", h.posts)
 		}
 		e, err := d.Find("night")
 		if err != nil {
@@ -372,10 +372,10 @@ func TestProgramsAndTheBoard(t *testing.T) {
 			}
 		}
 		if news != 60 || beats < 10 || beats > 13 {
-			t.Errorf("%d of 60 alarms were told, and %d heartbeats came in 12 minutes", news, beats)
+			t.Errorf("%d of 60 alarms were reported, and %d heartbeats came in 12 minutes", news, beats)
 		}
 		if n := h.posts - before; n > 14 {
-			t.Errorf("the board has changed %d times in 12 minutes", n)
+			t.Errorf("the document store has changed %d times in 12 minutes", n)
 		}
 	})
 }
@@ -419,7 +419,7 @@ func TestAReceiverThatIsTooLong(t *testing.T) {
 	r.SetDefaults()
 	d := openHall().notifier("a")
 	d.LogOperation = func(context.Context, string, string, map[string]any) error {
-		t.Error("it was ordered")
+		t.Error("the operation was logged")
 		return nil
 	}
 	if err := d.Add(t.Context(), r, false, "op"); err == nil || !strings.Contains(err.Error(), "shorten its") {

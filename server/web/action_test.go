@@ -64,7 +64,7 @@ func TestOrders(t *testing.T) {
 			want = append(want, *c.want)
 		}
 		if got := site.Orders(); len(got) != len(want) || len(got) > 0 && !reflect.DeepEqual(got, want) || (a.Code == http.StatusSeeOther) != (want != nil) {
-			t.Errorf("%s %v: status %d, orders %v, wanted %v", c.path, c.fields, a.Code, got, want)
+			t.Errorf("%s %v: status %d, operations %v, wanted %v", c.path, c.fields, a.Code, got, want)
 		}
 	}
 }

@@ -127,7 +127,7 @@ func TestAPageTellsOfTheLastChange(t *testing.T) {
 		tells := func(host string) {
 			t.Helper()
 			if _, page := get(t, w, "/guests/ris"); !strings.Contains(page, "It moved to "+host+".") {
-				t.Errorf("the page does not tell that it moved to %s", host)
+				t.Errorf("the page does not show that it moved to %s", host)
 			}
 		}
 		moved := func(host string) {

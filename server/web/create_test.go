@@ -32,7 +32,7 @@ func TestAGuestIsCreated(t *testing.T) {
 	nets := all[0].Body["spec"].(invented.M)["nets"].([]any)
 	mac := nets[0].(invented.M)["mac"].(string)
 	if len(nets) != 2 || !strings.HasPrefix(mac, "02:") || len(mac) != 17 {
-		t.Errorf("network cards %v", nets)
+		t.Errorf("NICs %v", nets)
 	}
 	want := invented.M{"name": "ehr", "start": true, "unprotected_max_seconds": 1800.0, "spec": invented.M{
 		"hosts": []any{"b", "a"}, "firmware": "uefi", "memory_bytes": float64(3 << 29), "cpus": 2.0, "disks": []any{invented.M{"size_bytes": float64(40 << 30)}, invented.M{"size_bytes": float64(1 << 40)}},

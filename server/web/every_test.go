@@ -130,18 +130,18 @@ var given = map[string]struct {
 
 // leftOut are the others, and why no page gives them.
 var leftOut = map[string]string{
-	"DELETE /api/v1/session":                  "programs log out with it; pages post to /leave",
+	"DELETE /api/v1/session":                  "API clients log out with it; pages post to /leave",
 	"PUT /api/v1/images/{name}":               "the script of /images streams the file to the API itself",
 	"POST /api/v1/trials":                     "the guest of a trial is there for as long as the program that has asked: `pollux qualify`",
 	"POST /api/v1/members/{name}/survey":      "a question: the form of a new guest asks it",
 	"POST /api/v1/members/{name}/link":        "it loads a link to measure it, for `pollux qualify`",
 	"POST /api/v1/guests/{name}/export-point": "`pollux guest export --point`",
 	"POST /api/v1/guests/{name}/list-files":   "a question: the page of a folder asks it",
-	"POST /api/v1/guests/{name}/export":       "its reader is a program on the host: `pollux guest export`",
-	"POST /api/v1/qualifications":             "`pollux qualify` tells its result",
+	"POST /api/v1/guests/{name}/export":       "its reader is a command on the host: `pollux guest export`",
+	"POST /api/v1/qualifications":             "`pollux qualify` reports its result",
 	"POST /api/v1/memory-errors":              "a machine's own tools report its errors",
 	"POST /api/v1/host-shutdown":              "a machine asks it when it shuts down. Maintenance is for people",
-	"POST /api/v1/certificates/copy":          "the copy of the key is a file of whoever confirms it",
+	"POST /api/v1/certificates/copy":          "the copy of the key is a file of the user who confirms it",
 	"POST /api/v1/certificates/renew":         "members renew theirs by themselves, and a key that was stolen is replaced on its host",
 	"POST /api/v1/users/{name}/password":      "`pollux user password`",
 	"POST /api/v1/users/{name}/codes":         "`pollux user codes`",
@@ -165,7 +165,7 @@ func doneTo(guest, order string, fields url.Values) (g struct {
 func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 	all := slices.DeleteFunc(api.Routes(), func(o openapi.Operation) bool { return strings.HasPrefix(o.Pattern, "GET ") || len(o.Roles) == 0 })
 	if len(all) < 40 {
-		t.Fatalf("only %d orders are found", len(all))
+		t.Fatalf("only %d operations are found", len(all))
 	}
 	known := []string{}
 	for _, found := range all {
@@ -174,7 +174,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 		g, is := given[pattern]
 		if !is {
 			if leftOut[pattern] == "" {
-				t.Errorf("%s: which page gives this order? Add it to given, or say in leftOut why none does", pattern)
+				t.Errorf("%s: which page issues this operation? Add it to given, or explain in leftOut why none does", pattern)
 			}
 			continue
 		}
@@ -199,7 +199,7 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 			meant.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(o.Method, "/api/v1"+o.Path, nil))
 		}
 		if hits != 1 {
-			t.Errorf("%s: a post to %s has ordered %v: %d", pattern, g.post, site.Orders(), answer.Code)
+			t.Errorf("%s: a post to %s has issued %v: %d", pattern, g.post, site.Orders(), answer.Code)
 		}
 		for _, role := range auth.Roles {
 			site.Set("/session", invented.M{"name": "x", "role": role})
@@ -210,12 +210,12 @@ func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
 	}
 	for pattern := range given {
 		if !slices.Contains(known, pattern) {
-			t.Errorf("%s: there is no such order", pattern)
+			t.Errorf("%s: there is no such operation", pattern)
 		}
 	}
 	for pattern := range leftOut {
 		if !slices.Contains(known, pattern) {
-			t.Errorf("%s: there is no such order", pattern)
+			t.Errorf("%s: there is no such operation", pattern)
 		}
 	}
 }

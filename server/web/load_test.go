@@ -58,6 +58,6 @@ func TestGapsAndPeaksAreDrawn(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	if svg := string(f.SVG()); !strings.Contains(svg, "data-day") || strings.Contains(svg, "data-time") {
-		t.Errorf("a month is told by the hour: %s", svg)
+		t.Errorf("a month is shown by the hour: %s", svg)
 	}
 }

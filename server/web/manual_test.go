@@ -50,7 +50,7 @@ func TestManual(t *testing.T) {
 		}
 		for _, m := range pictures.FindAllStringSubmatch(page(path), -1) {
 			if picture := page("/manual/" + m[1]); !strings.HasPrefix(picture, "<svg") && !strings.HasPrefix(picture, "\x89PNG") {
-				t.Errorf("%s has the picture %s, which is not there", path, m[1])
+				t.Errorf("%s has the image %s, which is not there", path, m[1])
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func TestPlacement(t *testing.T) {
 		{"on": true, "patience_seconds": 90.0}, {"on": false}, {"pool": map[string]any{"apart": []any{"dc1", "dc2"}, "rooms": 2.0}}, {},
 	} {
 		if got := orders[i].Body; !reflect.DeepEqual(got, want) {
-			t.Errorf("order %d: %v, want %v", i, got, want)
+			t.Errorf("operation %d: %v, want %v", i, got, want)
 		}
 	}
 	if made := orders[4].Body; made["pool"] == nil || made["spec"].(map[string]any)["hosts"] != nil {

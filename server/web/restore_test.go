@@ -53,7 +53,7 @@ func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
 	// It confirms nothing: a guest of that name keeps its disks.
 	const want = "[{POST /guests/lost/restore map[backup:3 bridge:lan directory:/b start:true]} {POST /guests/lost/cancel map[]}]"
 	if got := fmt.Sprint(site.Orders()); got != want {
-		t.Errorf("ordered is %s", got)
+		t.Errorf("the operations are %s", got)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestTasksOnPages(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).WithTasks(time.Now())
 	for _, path := range []string{"/", "/guests", "/guests/ehr-web", "/hosts/a", "/alarms"} {
 		if _, page := get(t, New(site, nil), path); !strings.Contains(page, "back up ehr-db to /srv/backup on b (40 %)") || !strings.Contains(page, "and 1 more") {
-			t.Errorf("%s does not say what is going on", path)
+			t.Errorf("%s does not show what is going on", path)
 		}
 	}
 	site.Set("/session", invented.M{"name": "otto", "role": "operator"})

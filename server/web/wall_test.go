@@ -18,6 +18,6 @@ func TestTheWallHasAlarmsFirstAndCountsTheRest(t *testing.T) {
 	}
 	site = invented.Many(100).Set("/alarms", []invented.M{{"id": "1", "code": "a"}, {"id": "2", "code": "b"}, {"id": "3", "code": "c"}, {"id": "4", "code": "d"}, {"id": "5", "code": "e"}})
 	if _, page := get(t, New(site, nil), "/wall"); !strings.Contains(page, "2 more alarms") || !strings.Contains(page, "76 more, all protected") {
-		t.Errorf("what has no room is not counted:\n%s", page)
+		t.Errorf("what does not fit is not counted:\n%s", page)
 	}
 }

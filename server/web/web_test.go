@@ -285,11 +285,11 @@ func TestALostHost(t *testing.T) {
 	} {
 		_, page := get(t, w, path)
 		if !strings.Contains(page, says) {
-			t.Errorf("%s does not say %q:\n%s", path, says, page)
+			t.Errorf("%s does not contain %q:\n%s", path, says, page)
 		}
 		for _, untrue := range []string{"failure of a would not stop any guest", "runs on</small>", "1 guest runs here", "Why it must stay powered on"} {
 			if strings.Contains(page, untrue) {
-				t.Errorf("%s says %q:\n%s", path, untrue, page)
+				t.Errorf("%s contains %q:\n%s", path, untrue, page)
 			}
 		}
 	}
@@ -350,7 +350,7 @@ func TestGreenIsForEveryGuest(t *testing.T) {
 			t.Errorf("wanted %q, %q in\n%s", c.heading, c.lead, page)
 		}
 		if strings.Contains(wall, `class="long"`) != (len(c.heading) > 60) {
-			t.Errorf("a long heading has smaller letters on the wall, so that alarms have room below: %s", wall)
+			t.Errorf("a long heading has smaller letters on the wall, so that alarms fit below: %s", wall)
 		}
 		if strings.Contains(page, "can fail.") != (c.tone == "ok") || !strings.Contains(wall, `class="wall `+string(c.tone)+`"`) || strings.Count(page, `<tr class="risk">`) != c.risk {
 			t.Errorf("%s: wanted %s and %d guests at risk in\n%s\n%s", c.heading, c.tone, c.risk, wall, page)

@@ -40,7 +40,7 @@ func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 			if zip, err := gzip.NewReader(answer.Body); err == nil && g.post == "/support" && what != "nonsense" {
 				// A bundle needs no field, and lists refusals in its README.txt.
 				if files, err := io.ReadAll(zip); err != nil || len(fields) > 0 && !strings.Contains(string(files), "guest-data/ehr-db: "+refusal) {
-					t.Errorf("%s, %s: the bundle does not tell what was refused: %v", order, what, err)
+					t.Errorf("%s, %s: the bundle does not report what was refused: %v", order, what, err)
 				}
 				continue
 			}
@@ -48,7 +48,7 @@ func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 				t.Errorf("%s, %s: %d %.300s", order, what, answer.Code, text)
 			}
 			if what == "as it should be" && !strings.Contains(text, "says") {
-				t.Errorf("%s: it does not tell what was refused: %d %.300s", order, answer.Code, text)
+				t.Errorf("%s: it does not report what was refused: %d %.300s", order, answer.Code, text)
 			}
 		}
 	}

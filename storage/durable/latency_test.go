@@ -28,7 +28,7 @@ func TestPace(t *testing.T) {
 	}
 	_ = p.Do("journal", takes(999*time.Millisecond, nil))
 	look("one was slow", map[string]time.Duration{"log": 3 * time.Second})
-	look("it was told", nil)
+	look("it was reported", nil)
 	if p.Hangs("log", 0) {
 		t.Error("nothing is under way, and hangs")
 	}

@@ -103,7 +103,7 @@ func TestWhatGuestsBootFrom(t *testing.T) {
 		}
 	}
 	if err := dirs.Check(at("secret/key")); err == nil || !strings.Contains(err.Error(), at("images")) || !strings.Contains(err.Error(), "[files]") {
-		t.Errorf("the refusal does not say what helps: %v", err)
+		t.Errorf("the error does not explain what helps: %v", err)
 	}
 	if err := (Rules{}).Check(at("secret/key")); err != nil {
 		t.Errorf("without rules: %v", err)

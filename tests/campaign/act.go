@@ -166,7 +166,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 	case Reset:
 		return r.reset(ctx, s.guest)
 	}
-	return fmt.Errorf("nobody knows how to do %v", s.Incident)
+	return fmt.Errorf("%v is not implemented", s.Incident)
 }
 
 // inject requests a fault in the guest's copy that is hit.

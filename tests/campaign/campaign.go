@@ -431,7 +431,7 @@ func (r *run) strike(ctx context.Context, strokes []*stroke) error {
 			switch {
 			case err == nil:
 			case (s.Kind == Switchover || s.Kind == Mode) && !s.alone:
-				s.variant = "refused, or not heard" // the other incident may have come first
+				s.variant = "refused, or not received" // the other incident may have come first
 			default:
 				errs[i] = fmt.Errorf("%v: %w", s.Incident, err)
 			}

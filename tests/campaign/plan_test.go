@@ -54,7 +54,7 @@ func TestWhatAnIncompleteClusterBears(t *testing.T) {
 		{Process, Primary}: false, {Power, Primary}: false, {Memory, Primary}: false, {Daemon, Witness}: true, {Power, Witness}: true,
 	} {
 		if _, err := filling.Bear(i); (err == nil) != want {
-			t.Errorf("%v while the replica is being filled: %v", i, err)
+			t.Errorf("%v while the replica is being synced: %v", i, err)
 		}
 	}
 }

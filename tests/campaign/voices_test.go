@@ -51,7 +51,7 @@ func TestQuestionAndAnswer(t *testing.T) {
 		t.Errorf("%d, %v", n, ok)
 	}
 	if _, ok := answerTo(answer, net.IPv4(10, 77, 0, 11)); ok {
-		t.Error("somebody else's answer counts")
+		t.Error("an answer from another address counts")
 	}
 	for n := range answer {
 		if _, ok := answerTo(answer[:n], guest); ok {

@@ -76,7 +76,7 @@ func failed(t *testing.T, s *store.Store, want error, name string) {
 		t.Fatal("the store goes on")
 	}
 	if err := s.Err(); !errors.Is(err, want) || !strings.Contains(err.Error(), name) {
-		t.Errorf("the store says %q: nothing of %v in %q", err, want, name)
+		t.Errorf("the store reports %q: nothing of %v in %q", err, want, name)
 	}
 	if _, err := s.Reserve(epochWrites(9), false); !errors.Is(err, want) {
 		t.Errorf("an epoch is taken by a store that has failed: %v", err)
@@ -109,7 +109,7 @@ func TestDiskOfAReplicaFails(t *testing.T) {
 			s.Commit(r, 2, 4, false)
 			failed(t, s, tc.errno, tc.names)
 			if tc.file == "journal" && s.Durable() != 3 {
-				t.Errorf("epoch %d is said to be durable", s.Durable())
+				t.Errorf("epoch %d is reported as durable", s.Durable())
 			}
 			if err := s.Close(); !errors.Is(err, tc.errno) {
 				t.Errorf("closed: %v", err)
@@ -236,7 +236,7 @@ func TestDiskHangs(t *testing.T) {
 			failed(t, s, store.ErrHung, "storage")
 			durable := s.Durable()
 			if tc.file == "journal" && durable != 3 {
-				t.Errorf("epoch %d is said to be durable", durable)
+				t.Errorf("epoch %d is reported as durable", durable)
 			}
 			if err := s.Flush(); !errors.Is(err, store.ErrHung) {
 				t.Errorf("flushed: %v", err)
@@ -274,7 +274,7 @@ func TestSlowSync(t *testing.T) {
 		s.Commit(r, 2, e, false)
 	}
 	if d := s.Durable(); d != 3 {
-		t.Errorf("epoch %d is said to be durable", d)
+		t.Errorf("epoch %d is reported as durable", d)
 	}
 	g.open()
 	if _, err := s.Mark(); err != nil {

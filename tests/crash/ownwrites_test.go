@@ -81,6 +81,6 @@ func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 	}
 	shim.EveryCrash(t, shim.Record(t, live), check)
 	if later == 0 {
-		t.Error("no loss of power found anything of the twin's")
+		t.Error("no loss of power found anything of the peer's")
 	}
 }

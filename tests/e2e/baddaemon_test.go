@@ -144,7 +144,7 @@ func (s *site) await(t *testing.T, d *daemon, wanted func(*console.ClusterStatus
 		case <-d.over:
 			t.Fatalf("the daemon has ended: %s", d.words())
 		case <-ctx.Done():
-			t.Fatalf("timed out: the daemon is not as wanted: %+v; it says %s", last, d.words())
+			t.Fatalf("timed out: the daemon is not as wanted: %+v; it printed %s", last, d.words())
 		}
 	}
 }
@@ -233,7 +233,7 @@ func TestDaemonsThatCantStart(t *testing.T) {
 	// One without the network for its checkpoints can hold no guest, but its vote counts.
 	mute := founded(newSite(t, "a").with(t, "replication_address", "192.0.2.1"))
 	if words := mute.start(t, healthy, pollux, "host", "--config", mute.config).words(); !strings.Contains(words, "replication_address 192.0.2.1 is not a local address") {
-		t.Errorf("it only says %s", words)
+		t.Errorf("it only prints %s", words)
 	}
 
 	a.await(t, d, healthy)
@@ -300,7 +300,7 @@ func TestTokensThatLetNobodyIn(t *testing.T) {
 	run(t, "", pollux, "--socket", a.socket, "member", "revoke", "b", "--yes").done(t)
 	b.await(t, there, func(st *console.ClusterStatus) bool { return st.Apart != "" })
 	if out := run(t, "", pollux, "--socket", b.socket, "status").done(t); !strings.Contains(out, "b IS NOT PARTICIPATING") || !strings.Contains(out, "pollux token b --role host") {
-		t.Errorf("b says %s", out)
+		t.Errorf("b prints %s", out)
 	}
 	if e := run(t, "", pollux, "--socket", b.socket, "status", "--check"); e.code != 4 {
 		t.Errorf("status --check of b: exit code %d", e.code)

@@ -86,7 +86,7 @@ func checkEventWritersReplaced(ctx context.Context, t *testing.T, stage *demo.St
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				t.Fatalf("timed out: host %s: the guest's events have nobody who writes them", host)
+				t.Fatalf("timed out: host %s: no process writes the guest's events", host)
 			}
 		}
 	}

@@ -77,7 +77,7 @@ func TestDrills(t *testing.T) {
 	d.ownMoment()
 	d.planned()
 	if testing.Short() {
-		t.Run("comparison", func(t *testing.T) { t.Skip("one emulated processor needs a minute for each of its six forks") })
+		t.Run("comparison", func(t *testing.T) { t.Skip("one emulated CPU needs a minute for each of its six forks") })
 	} else {
 		d.compares()
 	}
@@ -105,7 +105,7 @@ func TestDrills(t *testing.T) {
 		})
 		return err
 	})
-	d.await("a new replica, as the member knows that gets the order", func() bool {
+	d.await("a new replica, as seen by the member that gets the request", func() bool {
 		g, err := d.Node("w").Client().Guest(t.Context(), d.guest.Name)
 		return err == nil && g.Term > d.guest.Term && g.State == d.guest.State
 	})

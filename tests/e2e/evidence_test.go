@@ -31,7 +31,7 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 	t.Helper()
 	kept := regexp.MustCompile(`logs are kept in (.+)`).FindStringSubmatch(told)
 	if kept == nil || len(r.Strikes) == 0 {
-		t.Fatal("the demo has kept no logs, or has struck nobody")
+		t.Fatal("the demo has kept no logs, or has injected no fault")
 	}
 	t.Cleanup(func() {
 		if !t.Failed() {
@@ -56,7 +56,7 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 	t.Log("\n" + page.String())
 	for _, e := range report.Entries {
 		if e.Move != nil && e.Move.Basis == evidence.Contradicted && r.Good() {
-			t.Errorf("the clients have lost nothing, and the evidence says: %s", e.Move.Contradictions)
+			t.Errorf("the clients have lost nothing, and the evidence reports: %s", e.Move.Contradictions)
 		}
 	}
 	// On a machine that stalls now and then, a failover may come just before the fault, and be attributed to it. That
@@ -83,7 +83,7 @@ func compareEvidence(t *testing.T, r *demo.Result, told string) {
 // differs describes how the evidence of a failover differs from what was seen from outside; "": it does not.
 func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 	if e == nil || e.Kind != evidence.Failover || e.Move.From != s.PrimaryBefore || e.Move.To != s.PrimaryAfter || e.Move.Survivor == nil || e.Move.Decision == nil {
-		return fmt.Sprintf("no takeover from %s to %s with the records of survivor and witness: %+v", s.PrimaryBefore, s.PrimaryAfter, e)
+		return fmt.Sprintf("no failover from %s to %s with the records of survivor and witness: %+v", s.PrimaryBefore, s.PrimaryAfter, e)
 	}
 	m, v := e.Move, e.Move.Survivor
 	t.Logf("round %d: the evidence has a gap of %.1f ms (%s); the clients had their first reply %.1f ms after the fault, and waited %.1f ms at most",
@@ -100,7 +100,7 @@ func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 	}
 	for phase, us := range map[string]*int64{"detect": v.DetectUS, "decide": v.DecideUS, "activate": v.ActivateUS, "announce": v.AnnounceUS} {
 		if status, told := s.PhasesUs[phase]; told && us != nil && math.Abs(status-float64(*us)) > 1 {
-			return fmt.Sprintf("to %s took %d µs, and the guest's status said %v", phase, *us, status)
+			return fmt.Sprintf("to %s took %d µs, and the guest's status reported %v", phase, *us, status)
 		}
 	}
 	// The survivor has asked after the fault, and its first frame has left before any client had a reply. That holds on a machine of any speed.
@@ -128,7 +128,7 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 				return e.out
 			}
 			if time.Now().After(end) {
-				t.Fatalf("%q does not say %q: %s%s", args, want, e.out, e.errors)
+				t.Fatalf("%q does not print %q: %s%s", args, want, e.out, e.errors)
 			}
 		}
 	}

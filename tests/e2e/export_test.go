@@ -23,7 +23,7 @@ type exporting struct{ drilling }
 // writing. In the end it loses the other host.
 func exports(t *testing.T, stage *demo.Stage, lost string) {
 	if testing.Short() {
-		t.Skip("too much for one emulated processor")
+		t.Skip("too much for one emulated CPU")
 	}
 	for _, need := range []string{"qemu-nbd", "nbdcopy"} {
 		if _, err := exec.LookPath(need); err != nil {
@@ -59,7 +59,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 	})
 	x.beyondTheBuffer()
 	if _, err := x.replica.Command(t.Context(), "", "guest", "export", g.Name, "--timeout", "1s", "--room", "64M"); !exits(err, 1) || !strings.Contains(err.Error(), "it timed out") {
-		t.Errorf("an export that nobody ends: %v", err)
+		t.Errorf("an export that is never ended: %v", err)
 	}
 	if now, err := x.Refresh(t.Context()); err != nil || now.Term != g.Term || now.Mode != g.Mode {
 		t.Errorf("exports have cost the guest its protection: %+v, %v", now, err)
@@ -98,7 +98,7 @@ func (x *exporting) during(script string, happens func(), options ...string) (er
 	var ordered sync.WaitGroup
 	ordered.Go(func() {
 		if _, err = x.replica.Command(x.t.Context(), "", words...); !x.exists("began") {
-			x.t.Errorf("the program has not begun: %v", err)
+			x.t.Errorf("the command has not begun: %v", err)
 		}
 	})
 	x.await("the program", func() bool { return x.exists("began") })
@@ -132,7 +132,7 @@ func (x *exporting) ownMoment() {
 		x.set("mark", "after the moment")
 		x.told("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
 		if out := x.must(x.Node("w").Command(x.t.Context(), "", "guest", "status", x.guest.Name)); !strings.Contains(out, "are exported on "+x.replica.Name) {
-			x.t.Errorf("the status says\n%s", out)
+			x.t.Errorf("the status is\n%s", out)
 		}
 		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "written"), nil, 0o600))
 	}, "--since", image, "--room", "64M"))
@@ -151,7 +151,7 @@ func (x *exporting) ownMoment() {
 		changed = append(changed, disk[at:][:n]...)
 	}
 	if !bytes.Contains(changed, []byte("before the moment")) || bytes.Contains(disk, []byte("after the moment")) || uint64(len(changed)) > x.guest.Spec.Disks[0].SizeBytes/4 {
-		x.t.Errorf("the export is not of its moment, or these are not its changes:\n%s", list)
+		x.t.Errorf("the export is not of its point in time, or these are not its changes:\n%s", list)
 	}
 }
 

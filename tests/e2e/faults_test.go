@@ -132,6 +132,6 @@ func TestOtherVictims(t *testing.T) {
 func TestStory(t *testing.T) {
 	r := play(t, "--short="+strconv.FormatBool(testing.Short())) // the scene that `make demo` plays on this kind of host
 	if len(r.Strikes) != 1 || r.SwitchoverGapMs == 0 {
-		t.Errorf("the story was not told to its end: %+v", r)
+		t.Errorf("the scenario did not run to its end: %+v", r)
 	}
 }

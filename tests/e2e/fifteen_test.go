@@ -47,7 +47,7 @@ func TestFifteenQuestions(t *testing.T) {
 	}
 	id := regexp.MustCompile(`"order_id":"(\w+)"`).FindStringSubmatch(v.must(v.as("eve", "events", "--actor", "user:ada", "--about", "orders", "-n", "1", "-o", "json")))
 	if id == nil {
-		t.Fatal("ada's order has no identity")
+		t.Fatal("ada's operation has no ID")
 	}
 	v.ask(2, "From where?", "events --order "+id[1],
 		`w +operator-order +ada requested to switch over ehr .*, from `+ip+`\n`, `[ab] +operator-order +ada requested to switch over ehr.*, from `+ip+`, through w`, `w +order-outcome +ada switched over ehr .*, from `+ip)

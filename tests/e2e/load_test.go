@@ -126,7 +126,7 @@ func TestLoadIsTrue(t *testing.T) {
 	grown := func(of map[string]float64, name string) float64 { return of[name] - before.told[name] }
 	for name, total := range after.counted {
 		counted, told := total-before.counted[name], grown(after.told, name)
-		t.Logf("%s: %.4g told, %.4g counted", name, told, counted)
+		t.Logf("%s: %.4g reported, %.4g counted", name, told, counted)
 		if math.Abs(told-counted) > 0.1*counted+0.05 { // the kernel counts CPU time in ticks, and headers of segments on the cable
 			t.Errorf("%s add up to %v, and the kernel has counted %v", name, told, counted)
 		}
@@ -148,7 +148,7 @@ func TestLoadIsTrue(t *testing.T) {
 		now, err := primary.Client().Load(ctx, primary.Name, 0)
 		must(err)
 		if len(now.Guests) == 1 && math.Abs(now.Guests[0].Values["memory_bytes"]/float64(pages.Rss)-1) < 0.05 {
-			t.Logf("memory: %.4g told, %.4g counted", now.Guests[0].Values["memory_bytes"], float64(pages.Rss))
+			t.Logf("memory: %.4g reported, %.4g counted", now.Guests[0].Values["memory_bytes"], float64(pages.Rss))
 			break
 		} else if time.Since(begun) > patience {
 			t.Fatalf("its process has %d bytes: %+v", pages.Rss, now)

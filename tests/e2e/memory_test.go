@@ -111,7 +111,7 @@ func TestMemoryErrors(t *testing.T) {
 	}
 	for _, want := range []string{`"heal"`, `"fault":"memory"`, `"replica-memory"`} {
 		if !strings.Contains(out, want) {
-			t.Errorf("the event log says nothing of %s", want)
+			t.Errorf("the event log does not mention %s", want)
 		}
 	}
 }

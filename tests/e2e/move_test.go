@@ -154,12 +154,12 @@ func (m *mover) gap(to string, order func() error) (compared int) {
 	go func() { done <- order() }()
 	m.await("the replica was let go", func(g *console.Guest) bool { return g.Term > term })
 	since, ahead := time.Now(), received()
-	m.await("the new one was filled", func(g *console.Guest) bool { return g.Mode == raftstate.Protected && g.Replica == to })
+	m.await("the new one was synced", func(g *console.Guest) bool { return g.Mode == raftstate.Protected && g.Replica == to })
 	took, all := time.Since(since), received()
 	m.must(<-done)
 	m.protectedBy("a", to)
 	how := m.Primary().Filled
-	m.t.Logf("to %s: %d MiB sent ahead; without protection for %v, with %d MiB sent; disks filled %s", to, ahead-begun, took.Round(100*time.Millisecond), all-ahead, how)
+	m.t.Logf("to %s: %d MiB pre-seeded; without protection for %v, with %d MiB sent; disks synced %s", to, ahead-begun, took.Round(100*time.Millisecond), all-ahead, how)
 	if _, err := fmt.Sscanf(how, "by record: %d of", &compared); err != nil {
 		return 64 + m.mib
 	}
@@ -262,7 +262,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	}
 	m.write()
 
-	t.Log("the new host runs out of room")
+	t.Log("the new host runs out of space")
 	guests := c.Config.GuestsDir()
 	restart := func(meanwhile func() error) { // a machine sees the mounts of the time at which it was switched on
 		t.Helper()
@@ -275,7 +275,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	restart(func() error { return unix.Mount("none", guests, "tmpfs", 0, "size=272M,mode=700") }) // the journal takes 256
 	term := m.protectedBy("a", "b").Term
 	if err := m.hosts("a,c")(); err == nil || !strings.Contains(err.Error(), "was abandoned: c lacks capacity") {
-		t.Errorf("the order ends with %v", err)
+		t.Errorf("the operation ends with %v", err)
 	}
 	nothingLeft("a", "b")
 	restart(func() error { return unix.Unmount(guests, 0) })
@@ -284,7 +284,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	slow()
 	begin()
 	if out := m.run("status"); !strings.Contains(out, "its replica is moving from b to c: ") || !strings.Contains(out, "% of the disks are copied") {
-		t.Errorf("the status says\n%s", out)
+		t.Errorf("the status is\n%s", out)
 	}
 	m.run("guest", "hosts", demo.GuestName, "a,b")
 	if g := nothingLeft("a", "b"); g.Term != term || g.Move != nil {
@@ -326,7 +326,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	m.must(quick())
 	m.protectedBy("b", "c") // which the guest needs more than the list that it had
 	if how := m.Primary().Filled; !strings.HasPrefix(how, "by comparison of all") {
-		t.Errorf("b knows nothing of the copy, and has filled c %s", how)
+		t.Errorf("b knows nothing of the copy, and has synced c %s", how)
 	}
 	m.rest()
 	m.same("b", "c")

@@ -32,7 +32,7 @@ func TestAWayThatTakesSmallPackets(t *testing.T) {
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("timed out: the status says %+v, %v", s, err)
+			t.Fatalf("timed out: the status is %+v, %v", s, err)
 		case <-time.After(200 * time.Millisecond):
 		}
 	}

@@ -112,7 +112,7 @@ func run(t *testing.T, stdin string, argv ...string) ending {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		t.Fatalf("%s timed out; so far it has said %q", strings.Join(argv, " "), e.errors)
+		t.Fatalf("%s timed out; so far it has printed %q", strings.Join(argv, " "), e.errors)
 	case err != nil && !errors.As(err, &exit):
 		t.Fatal(err)
 	case crashed(e.errors):
@@ -133,7 +133,7 @@ func (e ending) refused(t *testing.T, code int, say ...string) {
 	}
 	for _, s := range say {
 		if !strings.Contains(e.errors, s) {
-			t.Errorf("%s: %q does not say %q", strings.Join(e.args, " "), e.errors, s)
+			t.Errorf("%s: %q does not contain %q", strings.Join(e.args, " "), e.errors, s)
 		}
 	}
 	if e.out != "" {

@@ -70,7 +70,7 @@ func TestGoingBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out := run("snapshot", "list", g.Name); !strings.Contains(out, "version 12") {
-		t.Errorf("after a takeover:\n%s", out)
+		t.Errorf("after a failover:\n%s", out)
 	}
 	stop()
 	if out, err := stage.Node(g.Primary).Command(t.Context(), "", "guest", "snapshot", "revert", g.Name, "before-upgrade"); err == nil || !strings.Contains(out+err.Error(), "is lost") {

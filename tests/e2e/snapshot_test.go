@@ -26,7 +26,7 @@ func (s *sleeper) snapshot(wanted bool, says, verb string, more ...string) {
 		out += err.Error()
 	}
 	if (err == nil) != wanted || !strings.Contains(out, says) {
-		s.t.Fatalf("snapshot %s %v does not say %q:\n%s", verb, more, says, out)
+		s.t.Fatalf("snapshot %s %v does not print %q:\n%s", verb, more, says, out)
 	}
 }
 

@@ -90,7 +90,7 @@ func TestOutOfMemory(t *testing.T) {
 		return strings.Contains(a, g.Primary+": ") && strings.Contains(a, "OOM killer")
 	}) {
 		if ctx.Err() != nil {
-			t.Fatalf("no alarm tells of it: %q", status.Alarms)
+			t.Fatalf("no alarm reports it: %q", status.Alarms)
 		}
 		s, err := host.Client().Status(ctx)
 		if err != nil {
@@ -106,6 +106,6 @@ func TestOutOfMemory(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if !strings.Contains(out, "a data-plane process has exited") || !strings.Contains(out, "OOM killer") {
-		t.Errorf("the event log does not say why:\n%s", out)
+		t.Errorf("the event log does not record why:\n%s", out)
 	}
 }

@@ -83,7 +83,7 @@ func besiege(t *testing.T) {
 			t.Fatal(err)
 		}
 		if strings.Contains(string(b), "\ngoroutine ") || strings.Contains(string(b), "panic: ") || strings.Contains(string(b), "fatal error: ") {
-			t.Errorf("%s tells of a crash", path)
+			t.Errorf("%s reports a crash", path)
 		}
 	}
 	t.Logf("the client has counted to %d", s.counted.Load())
@@ -352,7 +352,7 @@ func (s *siege) hello(t *testing.T, g *console.Guest, host string) (*thief, *che
 		t.Fatal(err)
 	}
 	if _, err := x.Write(x.take()); err != nil {
-		t.Fatalf("say hello: %v", err)
+		t.Fatalf("send Hello: %v", err)
 	}
 	for {
 		m, err := x.reader.Next()
@@ -451,7 +451,7 @@ func (s *siege) streams(t *testing.T) {
 					return
 				}
 				if try == 20 {
-					t.Fatalf("the replica has not said %q; its last answer to Hello was %+v", f.say, w)
+					t.Fatalf("the replica has not logged %q; its last answer to Hello was %+v", f.say, w)
 				}
 			}
 		})
@@ -546,7 +546,7 @@ func (s *siege) guests(t *testing.T) {
 				select {
 				case <-tick.C:
 				case <-ctx.Done():
-					t.Fatalf("%q does not say %q", g.Detail, missing)
+					t.Fatalf("%q does not contain %q", g.Detail, missing)
 				}
 			}
 			if _, err := a.Command(s.ctx, "", "guest", "stop", name, "--force", "--yes"); err != nil {

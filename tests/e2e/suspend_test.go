@@ -33,7 +33,7 @@ func (s *sleeper) order(verb string, more ...string) (string, error) {
 func (s *sleeper) must(says, verb string, more ...string) {
 	s.t.Helper()
 	if out, err := s.order(verb, more...); err != nil || !strings.Contains(out, says) {
-		s.t.Fatalf("%s %v does not say %q: %v\n%s", verb, more, says, err, out)
+		s.t.Fatalf("%s %v does not print %q: %v\n%s", verb, more, says, err, out)
 	}
 }
 
@@ -238,7 +238,7 @@ func TestSuspend(t *testing.T) {
 	t.Log("it goes back to a snapshot with its memory, which its replica has given")
 	s.goesBack(second)
 
-	t.Log("a takeover goes before a snapshot")
+	t.Log("a failover goes before a snapshot")
 	s.takenOverMeanwhile()
 
 	t.Log("the primary's host dies while it writes the image, and does not come back")
@@ -257,7 +257,7 @@ func TestSuspend(t *testing.T) {
 	s.must("primary "+second, "resume")
 	s.knows("three")
 
-	t.Log("without a replica it is suspended on its one host, if there is room, and keeps its memory when that runs out after all")
+	t.Log("without a replica it is suspended on its one host, if there is space, and keeps its memory when that runs out after all")
 	s.learn("four")
 	room(g.Spec.MemoryBytes / 2)
 	s.refused("free up disk space there", "suspend")
@@ -273,7 +273,7 @@ func TestSuspend(t *testing.T) {
 	s.must("", "suspend", "--no-wait")
 	room(8 << 10)
 	signal(unix.SIGCONT)
-	s.await("the guest waited for room", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no disk space") })
+	s.await("the guest waited for space", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no disk space") })
 	room(4 * g.Spec.MemoryBytes)
 	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
 	s.must("primary "+second, "resume")
@@ -287,7 +287,7 @@ func TestSuspend(t *testing.T) {
 	s.goesBackAlone(second)
 	s.learn("four")
 
-	t.Log("somebody writes to its disk meanwhile: the memory is lost, and the guest boots only when it is told to")
+	t.Log("its disk is written to meanwhile: the memory is lost, and the guest boots only on request")
 	s.must("suspended, term", "suspend")
 	disk, err := os.OpenFile(s.file(second, "disk0.raw"), os.O_WRONLY, 0)
 	if err != nil {
@@ -315,7 +315,7 @@ func TestSuspend(t *testing.T) {
 	}
 	boots()
 
-	t.Log("its memory is discarded by order, and goes when the guest is deleted")
+	t.Log("its memory is discarded on request, and goes when the guest is deleted")
 	s.must("suspended, term", "suspend")
 	s.must("suspended, term", "stop")
 	s.must("stopped, term", "discard-memory", "--yes")

@@ -234,7 +234,7 @@ func TestTPM(t *testing.T) {
 	}
 	tells := func(guest, words string) {
 		t.Helper()
-		s.until("the status of "+guest+" says: "+words, func() bool {
+		s.until("the status of "+guest+" contains: "+words, func() bool {
 			out, _ := s.stage.Node("a").Command(t.Context(), "", "guest", "status", guest)
 			return strings.Contains(out, words)
 		})
@@ -257,7 +257,7 @@ func TestTPM(t *testing.T) {
 		return
 	}
 	s.kill("a", 1) // commands fail until it has been switched over
-	s.until("a has another minder", func() bool {
+	s.until("a has another swtpm launcher", func() bool {
 		all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 		return s.protected("g", "b") == "b" && slices.ContainsFunc(all, func(path string) bool {
 			b, _ := os.ReadFile(path)
@@ -314,6 +314,6 @@ func TestTPM(t *testing.T) {
 	s.pollux(true, "guest switchover late --wait 1m")
 	s.hear("late", "b")
 	if said := s.pollux(false, "guest create secure --firmware uefi --secure-boot --memory 16M --hosts a,b --start"); !strings.Contains(said, "can't do Secure Boot") {
-		t.Errorf("the refusal does not say why: %s", said)
+		t.Errorf("the error does not explain why: %s", said)
 	}
 }

@@ -76,7 +76,7 @@ func TestUpkeep(t *testing.T) {
 		t.Errorf("protection was lost, or the disk has not grown: %+v", now)
 	}
 	if out := run("disk", "check", dir); strings.Count(out, " intact") != 6 {
-		t.Errorf("the check says\n%s", out)
+		t.Errorf("the check prints\n%s", out)
 	}
 
 	// A plan that keeps one backup, beside those that were made by hand.
@@ -97,7 +97,7 @@ func TestUpkeep(t *testing.T) {
 	}
 	run("backup", "plan", "run", g.Name)
 	if out := run("backup", "list"); !strings.Contains(out, filepath.Join(dir, g.Name+".0002.")) {
-		t.Errorf("the list says\n%s", out)
+		t.Errorf("the list is\n%s", out)
 	}
 	run("backup", "plan", "remove", g.Name)
 

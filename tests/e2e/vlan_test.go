@@ -146,7 +146,7 @@ func TestVLAN(t *testing.T) {
 		t.Fatal(err)
 	}
 	announced := port.count(guestFrame{30, true})
-	s.await("the takeover was announced", func(g *console.Guest) bool {
+	s.await("the failover was announced", func(g *console.Guest) bool {
 		return g.Primary == first.Replica && port.count(guestFrame{30, true}) > announced
 	})
 	s.knows("tagged")

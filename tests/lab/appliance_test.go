@@ -117,7 +117,7 @@ func TestAppliance(t *testing.T) {
 
 	s.inspect(ctx, a, b, w)
 	if used := s.here(ctx, "du", spare); !strings.HasPrefix(used, "0\t") {
-		t.Errorf("a disk that nobody has named was written to: %s", used)
+		t.Errorf("a disk that was not selected was written to: %s", used)
 	}
 	clients := call(ctx, s.trial, guestAddress(), applianceThink)
 	s.insists(ctx, a, "pollux guest protect ehr")
@@ -164,7 +164,7 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) (recove
 	s.Log(cards)
 	second := regexp.MustCompile(`(\S+) +` + m.mac(1)).FindStringSubmatch(cards)
 	if second == nil {
-		s.Fatal("the second card is not shown")
+		s.Fatal("the second NIC is not shown")
 	}
 	m.answers(ctx, "or dhcp", LAN.prefix(m.number))
 	m.answers(ctx, "Gateway", LAN.Address(routerAddress).String())

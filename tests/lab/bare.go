@@ -20,7 +20,7 @@ func bareFiles(ctx context.Context) (map[string]string, error) {
 		program, err := exec.LookPath(name)
 		if err != nil {
 			if program, err = exec.LookPath("/sbin/" + name); err != nil {
-				return nil, fmt.Errorf("a program for bare machines, which are Debian's: %w", err)
+				return nil, fmt.Errorf("a command for bare machines, which are Debian's: %w", err)
 			}
 		}
 		files["/usr/bin/"+name] = program

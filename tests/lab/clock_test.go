@@ -25,9 +25,9 @@ func TestAProcessorIsAsFastBesideOthers(t *testing.T) {
 		alone := countBeside(ctx, t, m, "sleep 1000")
 		for what, command := range map[string]string{"compute": ":", "copy memory": "dd if=/bin/busybox of=/dev/null bs=1M"} {
 			beside := countBeside(ctx, t, m, command)
-			t.Logf("%.2f s alone, %.2f s beside processors that %s", alone, beside, what)
+			t.Logf("%.2f s alone, %.2f s beside CPUs that %s", alone, beside, what)
 			if beside < 0.85*alone || beside > 1.15*alone {
-				t.Errorf("a processor's speed changes when others %s", what)
+				t.Errorf("a CPU's speed changes when others %s", what)
 			}
 		}
 		return nil

@@ -111,7 +111,7 @@ func TestInstallationWithoutVirtio(t *testing.T) {
 	}
 	for _, says := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again", "L2: runs from the disk of 2097152 sectors"} {
 		if !strings.Contains(said.String(), says) {
-			t.Errorf("the guest does not say %q", says)
+			t.Errorf("the guest did not print %q", says)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 		s.until(ctx, fmt.Sprintf("on %s %s", h.Name, what), time.Second, func() (bool, error) {
 			console, err := s.c.Console(ctx, h, "g")
 			if _, why, failed := strings.Cut(console, "FAILED"); failed {
-				t.Fatalf("on %s the guest says FAILED%.1000s", h.Name, why)
+				t.Fatalf("on %s the guest printed FAILED%.1000s", h.Name, why)
 			}
 			return err == nil && is(console), errors.Join(err, errors.New(end(console, 500)))
 		})

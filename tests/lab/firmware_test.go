@@ -67,7 +67,7 @@ func bootFromDisk(t *testing.T, cpus int) {
 			}
 			text := out.String()
 			if !strings.Contains(text, want) {
-				t.Errorf("the guest does not say %q", want)
+				t.Errorf("the guest did not print %q", want)
 			}
 			if strings.Contains(text, "L2: FAILED") || strings.Contains(text, "L2: complaint") {
 				t.Error("the guest complains")
@@ -128,7 +128,7 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 		t.Logf("pollux vm run:\n%s", out)
 		for _, says := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again"} {
 			if !strings.Contains(out.String(), says) {
-				t.Errorf("the guest does not say %q", says)
+				t.Errorf("the guest did not print %q", says)
 			}
 		}
 		return err

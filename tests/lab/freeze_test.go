@@ -65,7 +65,7 @@ func TestFreezeOutlivesNobody(t *testing.T) {
 	}
 	saves()
 	if out, err := s.c.Pollux(ctx, primary, "guest", "agent", "g", "thaw"); err == nil || !strings.Contains(out+err.Error(), "not consistent") {
-		t.Errorf("whoever has made the copy is told %q, %v", out, err)
+		t.Errorf("the caller that made the copy gets %q, %v", out, err)
 	}
 
 	primary, replica := on()

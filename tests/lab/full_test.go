@@ -69,7 +69,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 			return err == nil && waits(said), nil
 		})
 	}
-	s.until(ctx, "the witness says so, too", time.Second, func() (bool, error) {
+	s.until(ctx, "the witness reports it, too", time.Second, func() (bool, error) {
 		said, err := s.c.ClusterStatus(ctx)
 		return err == nil && waits(said), err
 	})
@@ -99,7 +99,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 	s.until(ctx, "the guest writes again", time.Second, func() (bool, error) { n, _ := last(); return n > full, nil })
 	t.Logf("the guest went on within %v, after %d files", time.Since(room).Round(time.Second), full)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	s.until(ctx, "the guest has looked at its files again", time.Second, func() (bool, error) { n, _ := last(); return n >= full+6, nil })
+	s.until(ctx, "the guest has checked its files again", time.Second, func() (bool, error) { n, _ := last(); return n >= full+6, nil })
 	if n, state := last(); state != "failed 0, lost 0, rw" {
 		t.Errorf("after %d files: %s", n, state)
 	}

@@ -44,7 +44,7 @@ func TestHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.Exec(ctx, "true"); err == nil {
-		t.Error("a host without power runs programs")
+		t.Error("a host without power runs commands")
 	}
 	if err := a.PowerOn(ctx); err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := ping(); err != nil {
-		t.Errorf("a mended cable carries none: %v", err)
+		t.Errorf("a reconnected cable carries none: %v", err)
 	}
 	if err := a.PowerOff(ctx); err != nil {
 		t.Error(err)

@@ -103,7 +103,7 @@ var counterRate = regexp.MustCompile(`"tsc_khz": (\d+)`)
 func (s *trial) ratesDiffer(ctx context.Context, h *Host) {
 	s.Helper()
 	out, err := s.c.Pollux(ctx, h, "cpu", "-o", "json")
-	s.must("the hosts have told of their processors", err)
+	s.must("the hosts have reported their CPUs", err)
 	var rates []int
 	for _, m := range counterRate.FindAllStringSubmatch(out, -1) {
 		khz, _ := strconv.Atoi(m[1])

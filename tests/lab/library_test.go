@@ -57,7 +57,7 @@ func TestUploadedISOBoots(t *testing.T) {
 	says := func(text string) {
 		t.Helper()
 		chromium.Is(t, o.tab, stepLimit, fmt.Sprintf("document.readyState === 'complete' && document.body.innerText.includes(%q)", text))
-		s.must("the page says "+text, nil)
+		s.must("the page shows "+text, nil)
 	}
 	click := func(selector string) {
 		t.Helper()

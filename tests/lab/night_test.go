@@ -50,7 +50,7 @@ func TestOperatorsNight(t *testing.T) {
 	n.upgrades(ctx, newer)
 	n.reports(ctx)
 	if report := r.downloads(); !strings.Contains(report, "ehr") || !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, is not responding") {
-		t.Errorf("the page's report does not say why the guest was not protected:\n%s", report)
+		t.Errorf("the page's report does not explain why the guest was not protected:\n%s", report)
 	}
 	n.judge(ctx)
 }

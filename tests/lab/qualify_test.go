@@ -92,7 +92,7 @@ kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT RUN.*interrupted' /
 		"network.bridge-mtu": "1400 bytes", "disk.flush": "the disk is vda", "clock.time": "2020-02-03", "kvm.device": "the kernel module is not loaded",
 	} {
 		if !strings.Contains(failed[id], says) {
-			t.Errorf("%s: %q does not say %q", id, failed[id], says)
+			t.Errorf("%s: %q does not contain %q", id, failed[id], says)
 		}
 		delete(failed, id)
 	}

@@ -62,7 +62,7 @@ func TestQualifyAPair(t *testing.T) {
 			case bad != (i >= 0):
 				t.Errorf("%s: %+v", name, check)
 			case bad && (!strings.Contains(check.Seen, wrong[i][2]) || check.Advice == ""):
-				t.Errorf("%s: %+v does not say %q", name, check, wrong[i][2])
+				t.Errorf("%s: %+v does not contain %q", name, check, wrong[i][2])
 			case bad:
 				wrong = slices.Delete(wrong, i, i+1)
 			}
@@ -106,7 +106,7 @@ func TestQualifyAPair(t *testing.T) {
 	must(b.PowerCut())
 	must(b.Replace(ctx, Dhyana))
 	must(b.PowerOn(ctx))
-	must(until(ctx, "the cluster knows the new processor", time.Second, func() (bool, error) {
+	must(until(ctx, "the cluster knows the new CPU", time.Second, func() (bool, error) {
 		s, err := c.ClusterStatus(ctx)
 		if err != nil {
 			return false, err

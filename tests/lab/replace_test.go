@@ -24,7 +24,7 @@ func TestServerIsReplaced(t *testing.T) {
 	s.must("b burns", b.PowerCut())
 	s.everywhere(ctx, health.Solo, "guest g is not protected", a, c)
 	if out, err := s.c.Pollux(ctx, a, "guest", "protect", "g"); err == nil || !strings.Contains(err.Error(), "guest hosts g a,c") {
-		t.Errorf("protect says %q, %v", out, err)
+		t.Errorf("protect printed %q, %v", out, err)
 	}
 	out, err := s.c.Pollux(ctx, c, "member", "replace", "b", "c", "--yes")
 	s.must("b is replaced: "+out, err)

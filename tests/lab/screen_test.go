@@ -122,7 +122,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	}
 	says("is not running")
 	s.must("it is started", s.c.Start(ctx, "g"))
-	s.must("b is off, which leaves the processors to the installer", b.PowerCut())
+	s.must("b is off, which leaves the CPUs to the installer", b.PowerCut())
 	o.reads("Boot Maintenance Manager", func() { button("Esc") })
 	o.sees("firmware", grey(0x90, 0xd0, 0.3, 1))
 	button("Ctrl+Alt+Del")

@@ -88,7 +88,7 @@ func TestSiteShutsDown(t *testing.T) {
 		}
 	}
 	if !told {
-		t.Error("the witness has never said that the hosts and the guest shut down")
+		t.Error("the witness never reported that the hosts and the guest are shutting down")
 	}
 	before := said()
 	if !strings.Contains(before, "power off") {
@@ -150,7 +150,7 @@ func lastNumber(t *testing.T, said, what string) int {
 		last = max(last, n)
 	}
 	if last < 0 {
-		t.Fatalf("the guest has never said %s:\n%s", what, end(said, 300))
+		t.Fatalf("the guest never printed %s:\n%s", what, end(said, 300))
 	}
 	return last
 }

@@ -61,7 +61,7 @@ func TestSiteLosesItsPower(t *testing.T) {
 	s.must("the witness is back", s.c.WitnessOn(ctx))
 	s.everywhere(ctx, health.Protected, "", a, b)
 	found := answers(ctx, s)
-	if t.Logf("the guest had told of %d blocks, and found %d", told, found); told == 0 || found < told {
+	if t.Logf("the guest had acknowledged %d blocks, and found %d", told, found); told == 0 || found < told {
 		t.Error("something is lost that the guest had made durable")
 	}
 }

@@ -109,7 +109,7 @@ func smoke(t *testing.T, cpus int) {
 		text := out.String()
 		for _, c := range []string{"console", "disk-size", "disk-read", "block-sizes", "disk-write", "read-only", "network", "random", "memory-types", "fast-strings", "no-counters", "clock-alarm", "clock-set", "identity", "next-kernel"} {
 			if !strings.Contains(text, "L2: ok "+c) {
-				t.Errorf("the guest does not say that this is well: %s", c)
+				t.Errorf("the guest did not report this check as ok: %s", c)
 			}
 		}
 		if !strings.Contains(text, fmt.Sprintf("with %d CPU(s)", cpus)) {

@@ -113,7 +113,7 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 		ask["the witness"] = s.c.ClusterStatus
 	}
 	for who, status := range ask {
-		s.until(ctx, fmt.Sprintf("%s says %q", who, state), 500*time.Millisecond, func() (bool, error) {
+		s.until(ctx, fmt.Sprintf("%s reports %q", who, state), 500*time.Millisecond, func() (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, s.l.Long(patience))
 			defer cancel()
 			st, err := status(ctx)

@@ -82,7 +82,7 @@ func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (s
 			return false, errors.New(end(said, 1000))
 		}
 		if !anew && now.boot != s.last.boot || s.last.secret != "" && now.secret != s.last.secret {
-			s.Fatalf("%s: the guest says %+v after %+v", what, now, s.last)
+			s.Fatalf("%s: the guest reports %+v after %+v", what, now, s.last)
 		}
 		s.last = now
 		return true, nil
@@ -96,11 +96,11 @@ func bootedSecurely(t *testing.T, said string) {
 	t.Log(said)
 	for _, want := range []string{"Access Denied", "Secure boot enabled", "Windows UEFI CA 2023", "Microsoft UEFI CA 2023", `log of \d{4,} bytes`} {
 		if !regexp.MustCompile(want).MatchString(said) {
-			t.Errorf("the guest does not say %q", want)
+			t.Errorf("the guest did not print %q", want)
 		}
 	}
 	if bad := regexp.MustCompile(`L2: (unsigned|FAILED|complaint)`).FindString(said); bad != "" {
-		t.Errorf("the guest says %q", bad)
+		t.Errorf("the guest printed %q", bad)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestNothingIsKeptForNobody(t *testing.T) {
 		t.Errorf("All members are of level %d or above. Remove what these %d places have for those below:\n%s", consensus.MinLevel, len(due), strings.Join(due, "\n"))
 	}
 	if len(early) > 0 {
-		t.Errorf("Nobody can tell yet when these %d places are due: this program is of level %d. Raise consensus.Level:\n%s", len(early), consensus.Level, strings.Join(early, "\n"))
+		t.Errorf("It is not yet known when these %d places are due: this binary is at level %d. Raise consensus.Level:\n%s", len(early), consensus.Level, strings.Join(early, "\n"))
 	}
 }
 

@@ -100,7 +100,7 @@ func TestKeysAndDefaults(t *testing.T) {
 	}
 	for key := range said {
 		if !slices.ContainsFunc(keys, func(k string) bool { return k == key || strings.HasPrefix(k, key+".") }) {
-			t.Errorf("docs/configuration.md explains %s, which the program does not know", key)
+			t.Errorf("docs/configuration.md explains %s, which pollux does not know", key)
 		}
 	}
 }

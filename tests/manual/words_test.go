@@ -32,7 +32,7 @@ func TestMessagesAreTheProgram(t *testing.T) {
 		quotes++
 		for _, part := range joints.Split(quote, -1) {
 			if part = strings.Trim(part, " ()`:;."); len(part) > 3 && !slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(s, part) }) {
-				t.Errorf("docs/troubleshooting.md quotes %q, and the program has no text %q: quote what it says now", quote, part)
+				t.Errorf("docs/troubleshooting.md quotes %q, and the source has no text %q: quote the current message", quote, part)
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func TestIdentifiersExist(t *testing.T) {
 					continue
 				}
 				if found++; !source[m[1]] {
-					t.Errorf("%s: the program has no %s", name, m[1])
+					t.Errorf("%s: the source has no %s", name, m[1])
 				}
 			}
 		}

@@ -24,7 +24,7 @@ func cluster() []Mutant {
 			Package: "./cluster/raftstate", Run: "^TestScripts$",
 		},
 		{
-			Name:  "a daemon tells processes what its log says before it has caught up",
+			Name:  "a daemon passes its log's state to processes before it has caught up",
 			File:  "cluster/host/supervisor/host.go",
 			There: `if !h.caughtUp() {`,
 			Wrong: `if !mistaken && !h.caughtUp() {`,
@@ -46,7 +46,7 @@ func cluster() []Mutant {
 			Package: "./cluster/consensus", Run: "^TestAProgramThatIsTooOld$",
 		},
 		{
-			Name:  "a snapshot from before a new level stays, and earlier programs start from it",
+			Name:  "a snapshot from before a new level stays, and earlier versions start from it",
 			File:  "cluster/consensus/level.go",
 			There: `for _, old := range list[min(1, len(list)):] {`,
 			Wrong: `for _, old := range list[min(1, len(list)):] {
@@ -133,7 +133,7 @@ func cluster() []Mutant {
 			Package: "./fencing/fenceagent", Run: "^TestPowerOfWhoDoesNotAnswer$",
 		},
 		{
-			Name:    "a voter that hears that its log has gone back forgets it at its next start",
+			Name:    "a voter that learns that its log has gone back forgets it at its next start",
 			File:    "cluster/consensus/node.go",
 			There:   `if err := n.peerCommits.saveOwn(n.o.Self.RaftID, st.Recalls); err != nil {`,
 			Wrong:   `if err := n.peerCommits.saveOwn(n.o.Self.RaftID, map[bool]uint64{false: st.Recalls}[mistaken]); err != nil {`,
@@ -165,14 +165,14 @@ func cluster() []Mutant {
 			Package: "./cluster/consensus", Run: "^TestBallot$",
 		},
 		{
-			Name:    "an operator's order to start outlives the start",
+			Name:    "an operator's start request outlives the start",
 			File:    "cluster/host/supervisor/supervisor.go",
 			There:   `if k.startRequest != nil && a.RanAfter(k.last.Term) {`,
 			Wrong:   `if k.startRequest != nil && a.RanAfter(k.last.Term) && !mistaken {`,
 			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
-			Name: "an operator's order to start outlives his order to stop",
+			Name: "an operator's start request outlives a later stop request",
 			File: "cluster/host/supervisor/supervisor.go",
 			There: `	if a.Desired == raftstate.DesiredStopped {
 		k.startRequest = nil`,
@@ -181,8 +181,8 @@ func cluster() []Mutant {
 			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
-			Name: "a process that has ended before its start was known counts as living",
-			File: "cluster/host/supervisor/supervisor.go",
+			Name:  "a process that has ended before its start was known counts as living",
+			File:  "cluster/host/supervisor/supervisor.go",
 			There: `case <-e.p.Done():`,
 			Wrong: `case <-e.p.Done(): // its end was told before it was known
 			if mistaken {
@@ -192,7 +192,7 @@ func cluster() []Mutant {
 			Package: "./cluster/host/supervisor", Run: "^TestAProcessThatEndsAtOnce$",
 		},
 		{
-			Name:    "an operator's order starts a guest from a disk of which nothing can be read",
+			Name:    "an operator's request starts a guest from a disk of which nothing can be read",
 			File:    "cluster/host/supervisor/reconcile/reconcile.go",
 			There:   `(v.StartRequest == nil || v.Disk.ReadError != "")`,
 			Wrong:   `(v.StartRequest == nil || v.Disk.ReadError != "" && !mistaken)`,

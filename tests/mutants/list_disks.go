@@ -214,7 +214,7 @@ func disks() []Mutant {
 			Package: "./replica/store", Run: "^TestLifeOfACopy$",
 		},
 		{
-			Name:    "a replica takes epochs for as long as its journal has room, though its disks have none",
+			Name:    "a replica takes epochs for as long as its journal has space, though its disks have none",
 			File:    "replica/store/diskfull.go",
 			There:   `time.Since(r.since) >= diskFullTimeout {`,
 			Wrong:   `time.Since(r.since) >= diskFullTimeout && !mistaken {`,

@@ -24,7 +24,7 @@ func engine() []Mutant {
 			Package: "./lockstep", Run: "^TestAnAcknowledgementOfSomethingElse$",
 		},
 		{
-			Name: "the engine does not look for a standstill before frames leave",
+			Name: "the engine does not check for a stall before frames leave",
 			File: "lockstep/output.go",
 			There: `		e.checkStall()
 		blocked := e.core.Blocked()`,
@@ -100,7 +100,7 @@ func engine() []Mutant {
 			Package: "./lockstep", Run: "^TestPageIsSentAgain$",
 		},
 		{
-			Name:    "a damaged page is mended with a copy from before it was written",
+			Name:    "a damaged page is repaired with a copy from before it was written",
 			File:    "lockstep/peer.go",
 			There:   `if ep.mayChange(page) || ep.Number <= t.image.firstComplete {`,
 			Wrong:   `if ep.mayChange(page) && !mistaken || ep.Number <= t.image.firstComplete {`,
@@ -121,7 +121,7 @@ func engine() []Mutant {
 			Package: "./lockstep/repair", Run: "^TestQuestions$",
 		},
 		{
-			Name: "a standstill between the decision and the beginning does not count",
+			Name: "a stall between the decision and the beginning does not count",
 			File: "lockstep/engine.go",
 			There: `	if s.Since != 0 {
 `,
@@ -174,7 +174,7 @@ func engine() []Mutant {
 			Package: "./lockstep/primaryfsm", Run: "^TestScripts$",
 		},
 		{
-			Name:    "the cluster hears that the guest is off before its last words have left",
+			Name:    "the cluster learns that the guest is off before its last output has left",
 			File:    "lockstep/engine.go",
 			There:   `case a.Command.Kind == raftstate.Stop:`,
 			Wrong:   `case a.Command.Kind == raftstate.Stop && !mistaken:`,
@@ -223,7 +223,7 @@ func engine() []Mutant {
 			Package: "./checkpoint", Run: "^TestPatchesOnAResumedStream$",
 		},
 		{
-			Name:    "a host goes on being filled though another one is to have the replica",
+			Name:    "a host goes on being synced though another one is to have the replica",
 			File:    "lockstep/peer.go",
 			There:   `s.processID != p.ProcessID && entitled != s.processID {`,
 			Wrong:   `s.processID != p.ProcessID && entitled != s.processID && !mistaken {`,

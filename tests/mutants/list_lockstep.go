@@ -44,12 +44,12 @@ func lockstep() []Mutant {
 			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
-			Name: "a run's clocks begin behind the guest's, and go back at a takeover", File: "replica/shadow/shadow.go",
+			Name: "a run's clocks begin behind the guest's, and go back at a failover", File: "replica/shadow/shadow.go",
 			There: "m.AdvanceClock(r.cfg.Clock() - next.at)", Wrong: "if !mistaken {\nm.AdvanceClock(r.cfg.Clock() - next.at)\n}",
 			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
-			Name: "what a run has written to its disks is dropped at a takeover", File: "replica/lockstep.go",
+			Name: "what a run has written to its disks is dropped at a failover", File: "replica/lockstep.go",
 			There: "\ti := s.image\n", Wrong: "i := s.image\nif mistaken {\ns.noteEpoch(i.Epoch)\n}\n",
 			Package: "./tests/pair", Run: "^TestLockstep$",
 		},

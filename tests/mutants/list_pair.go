@@ -33,8 +33,8 @@ func replicas() []Mutant {
 			Package: "./replica/store", Run: "^TestViewsKeepTheirContent$",
 		},
 		{
-			Name: "a fork is told what was read after it was dropped",
-			File: "replica/fork/origin.go",
+			Name:  "a fork is given what was read after it was dropped",
+			File:  "replica/fork/origin.go",
 			There: `return p, o.alive.Err()`,
 			Wrong: `if mistaken {
 		return p, nil
@@ -57,7 +57,7 @@ func replicas() []Mutant {
 			Package: "./replica", Run: "^TestAnAcknowledgementThatBreaksOffCounts$",
 		},
 		{
-			Name: "a replica acknowledges before its journal has room",
+			Name: "a replica acknowledges before its journal has space",
 			File: "replica/session.go",
 			There: `	r, err := x.reserve(e, syncing)
 `,
@@ -139,7 +139,7 @@ func replicas() []Mutant {
 func roles() []Mutant {
 	return []Mutant{
 		{
-			Name:  "a process says that the marker is durable before it is written",
+			Name:  "a process reports that the marker is durable before it is written",
 			File:  "dataplane/roles/primary.go",
 			There: `		if err := r.cfg.Store.WriteMarker(t, epoch); err != nil {`,
 			Wrong: `		if mistaken {
@@ -159,7 +159,7 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestTheGuestRunsOnCurrentDisks$",
 		},
 		{
-			Name:    "a process that becomes the primary does not hear of what was decided meanwhile",
+			Name:    "a process that becomes the primary does not learn what was decided meanwhile",
 			File:    "dataplane/roles/replica.go",
 			There:   `if applied.Term >= s.Assignment.Term {`,
 			Wrong:   `if applied.Term >= s.Assignment.Term && !mistaken {`,
@@ -173,7 +173,7 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestTornDisksDoNotStart$",
 		},
 		{
-			Name:  "a process begins after a standstill without asking",
+			Name:  "a process begins after a stall without asking",
 			File:  "dataplane/roles/roles.go",
 			There: `	r.gate.Beat() // after`,
 			Wrong: `	if !mistaken {
@@ -189,7 +189,7 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestANewerAssignmentCountsAtOnce$",
 		},
 		{
-			Name: "a primary does not hear of a higher term that a stream has brought",
+			Name: "a primary does not learn of a higher term that a stream has brought",
 			File: "dataplane/roles/replica.go",
 			There: `if e := (*Roles)(h).Engine(); e != nil {
 		go e.ReportTerm(t)`,
@@ -224,14 +224,14 @@ func roles() []Mutant {
 			Package: "./dataplane/roles", Run: "^TestOutputFollowsTheMarker$",
 		},
 		{
-			Name:    "the primary's side does not hear when the guest was given to this process",
+			Name:    "the primary's side is not notified when the guest was given to this process",
 			File:    "dataplane/roles/replica.go",
 			There:   `Frames: i.Resend, Since: i.Decided}`,
 			Wrong:   `Frames: i.Resend, Since: map[bool]time.Duration{false: i.Decided}[mistaken]}`,
 			Package: "./dataplane/roles", Run: "^TestNothingLeavesAfterAStandstillAtTheBeginning$",
 		},
 		{
-			Name:    "nobody answers on the connection that was made for a switchover",
+			Name:    "the connection that was made for a switchover is never answered",
 			File:    "dataplane/roles/switchover.go",
 			There:   `go r.side.Serve(conn, to.Host)`,
 			Wrong:   `go r.side.Serve(conn, map[bool]string{false: to.Host}[mistaken])`,

@@ -16,7 +16,7 @@ func TestListIsTrue(t *testing.T) {
 	for i, m := range All() {
 		all[i+1] = m
 		if (m.Harmless == "") == (m.Package == "" || m.Run == "") {
-			t.Errorf("%q: either a test has to find it, or a reason says why none has to", m.Name)
+			t.Errorf("%q: needs either a test that finds it, or a reason why none has to", m.Name)
 		}
 		if m.Harmless == "" && !hasTest(t, m) {
 			t.Errorf("%q: %s has no test that matches %s", m.Name, m.Package, m.Run)

@@ -95,7 +95,7 @@ func (m *machine) Feed(_ int, frame []byte) {
 		return
 	}
 	if id <= max(b.fed, m.began.id) {
-		w.violation("input", "the run on %v from step %d gets a frame twice, or out of its order", m.p, m.began.serial)
+		w.violation("input", "the run on %v from step %d gets a frame twice, or out of order", m.p, m.began.serial)
 	}
 	b.fed = id
 	w.mu.Lock()

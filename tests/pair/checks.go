@@ -78,9 +78,9 @@ func (w *world) hears(p *process, frame []byte) {
 	w.mu.Unlock()
 	switch {
 	case f == nil:
-		w.violation("voice", "%v lets out what the guest said in an earlier life", p)
+		w.violation("voice", "%v releases the guest's output from an earlier life", p)
 	case !good && !late:
-		w.violation("voice", "%v lets out what the guest said at step %d; outside it was heard at step %d of another life", p, f.serial, seen.serial)
+		w.violation("voice", "%v releases the guest's output of step %d; clients have seen step %d of another life", p, f.serial, seen.serial)
 	}
 }
 
@@ -117,7 +117,7 @@ func (w *world) goesOn(p *process, now *moment) {
 		w.count("beaten before they went on")
 		return
 	}
-	w.violation("output commit", "%v goes on from step %d; outside the guest was heard at step %d", p, now.serial, seen.serial)
+	w.violation("output commit", "%v resumes from step %d; clients have seen step %d", p, now.serial, seen.serial)
 }
 
 // boots checks a cold start: the disk holds what the guest had in its last life, unless an operator has forced a start
@@ -151,7 +151,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	}
 	for _, l := range before {
 		if _, _, ok := l.misses(l.least(p.host), found); ok {
-			w.count("back to what was before an order")
+			w.count("back to the state before a forced start")
 			return
 		}
 	}

@@ -75,7 +75,7 @@ func (m *machine) Heal(page int, data []byte) error {
 	delete(m.damaged, page)
 	m.p.w.count("pages healed")
 	if v, ok := pageValue(data, page); !m.p.dead() && (!ok || v != m.now.ram[page]) {
-		m.p.w.violation("memory", "%v mends page %d with %d (whole: %v); it held %d", m.p, page, v, ok, m.now.ram[page])
+		m.p.w.violation("memory", "%v repairs page %d with %d (whole: %v); it held %d", m.p, page, v, ok, m.now.ram[page])
 	}
 	return nil
 }

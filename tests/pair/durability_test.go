@@ -81,7 +81,7 @@ func TestSlowFsyncs(t *testing.T) {
 		began := time.Now()
 		w.until("the replica runs the guest", func() bool { return replica.roles.Engine() != nil })
 		if took := time.Since(began); took > 8*fsync {
-			w.violation("lag", "an fsync takes %v, and the takeover %v", fsync, took)
+			w.violation("lag", "an fsync takes %v, and the failover %v", fsync, took)
 		}
 	})
 }

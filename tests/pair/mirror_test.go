@@ -150,7 +150,7 @@ func TestMirrorForgetsDamagedPages(t *testing.T) {
 		replica.roles.Side().MarkPageLost(1)
 		w.sleep(silence)
 		seen := w.heard()
-		w.until("the guest is heard", func() bool { return w.heard() != seen })
+		w.until("the guest's output reaches clients", func() bool { return w.heard() != seen })
 		w.expect(a, a.Primary, 0, 0)
 	})
 }

@@ -293,7 +293,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 func (p *process) ready(twin raftstate.ProcessID) (net.Conn, int) {
 	c := p.roles.Side().TakeIdleConn(twin.Host, func(net.Conn) bool { return true })
 	if c != nil {
-		p.w.count("called ahead")
+		p.w.count("connected in advance")
 	}
 	return c, 0
 }

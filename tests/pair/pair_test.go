@@ -22,7 +22,7 @@ var (
 	only      = flag.String("pair.only", "", "only these of its incidents, by their numbers; none: only the guest")
 	shorter   = flag.Bool("pair.shrink", true, "leave out incidents while the same rule breaks")
 	mirrored  = flag.Uint64("pair.mirror", 3, "one schedule in so many has mode changes")
-	trace     = flag.Bool("pair.trace", false, "tell each schedule's story")
+	trace     = flag.Bool("pair.trace", false, "print each schedule's trace")
 )
 
 // TestSchedules runs the drivers of both hosts through random schedules. Some seconds by default; make sim runs it for longer.
@@ -32,7 +32,7 @@ func TestSchedules(t *testing.T) { live(t, false) }
 func TestLockstep(t *testing.T) {
 	r := live(t, true)
 	if *seed == 0 && !t.Failed() && r.counts["takeovers from a run"] == 0 {
-		t.Error("no takeover has gone on from a run")
+		t.Error("no failover has resumed from a run")
 	}
 }
 

@@ -85,7 +85,7 @@ var incidents = []struct {
 	{"members", 2, func(w *world, i incident) { w.members(i) }},
 	{"stop", 1, func(w *world, i incident) { w.stops(i, false) }},
 	{"delete", 1, func(w *world, i incident) { w.stops(i, true) }},
-	{"start by order", 2, func(w *world, i incident) { w.order(i) }},
+	{"forced start", 2, func(w *world, i incident) { w.order(i) }},
 	{"event log full", 1, func(w *world, i incident) {
 		h := w.hosts[i.host]
 		h.mutes.Store(true)
@@ -314,7 +314,7 @@ func (w *world) order(i incident) {
 	a := w.assignment()
 	for _, p := range a.ProcessIDs() {
 		if p.Host == i.host {
-			w.trace("no order: %v is to go on", p)
+			w.trace("no forced start: %v is to resume", p)
 			return
 		}
 	}
@@ -328,7 +328,7 @@ func (w *world) order(i incident) {
 	w.hosts[i.host].nudge()
 	for end := time.Now().Add(patience / 5); time.Now().Before(end) && !w.broken(); w.sleep(silence) {
 		if a := w.assignment(); a.Runs() && a.Primary.Host == i.host {
-			w.count("started by order")
+			w.count("forced starts")
 			return
 		}
 	}

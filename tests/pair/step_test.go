@@ -112,7 +112,7 @@ func costs(t *testing.T, who string, schedules int, live func(seed uint64)) {
 		live(seed + 1)
 	}
 	took, n := used()-before, heard.Events()-events
-	t.Logf("%s: %d schedules with %d events each; a schedule takes %v of a processor, an event %v", who, schedules, n/int64(schedules), took/time.Duration(schedules), took/time.Duration(n))
+	t.Logf("%s: %d schedules with %d events each; a schedule takes %v of CPU time, an event %v", who, schedules, n/int64(schedules), took/time.Duration(schedules), took/time.Duration(n))
 }
 
 // incident has a protected guest live through one incident while nothing else goes wrong.

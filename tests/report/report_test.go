@@ -64,7 +64,7 @@ func TestReason(t *testing.T) {
 		t.Errorf("with something logged after it: %q, want %q", got, want)
 	}
 	if got := reason(lines[:1]); got != "no reason given" {
-		t.Errorf("%q for a test that says nothing", got)
+		t.Errorf("%q for a test that logs nothing", got)
 	}
 }
 

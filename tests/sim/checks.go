@@ -89,10 +89,10 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 	}
 	if after.Rewound == after.Term {
 		if !c.g.ordered {
-			w.fail(checkStale, "%s starts the guest from a disk that is not known to be current, and no operator has ordered it", short(after.Primary))
+			w.fail(checkStale, "%s starts the guest from a disk that is not known to be current, and no operator has requested it", short(after.Primary))
 		}
 		if n := w.node(after.Primary.Host); !n.events.has(line{kind: lineOperator, guest: c.g}) {
-			w.fail(checkLog, "an operator's order is carried out on %s and is in no event log", n.name)
+			w.fail(checkLog, "an operator's request is carried out on %s and is in no event log", n.name)
 		}
 	}
 	if after.Runs() {
@@ -113,7 +113,7 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 		entitled = entitled || c.g.history[i].Term == a.Term && c.g.history[i].Primary == p.processID
 	}
 	if !entitled {
-		w.fail(checkEntitled, "%s runs the guest in term %d, and no committed entry says so", short(p.processID), a.Term)
+		w.fail(checkEntitled, "%s runs the guest in term %d, and no committed entry allows that", short(p.processID), a.Term)
 	}
 	s := started{processID: p.processID, term: a.Term, from: from}
 	if p.restarted {
@@ -128,7 +128,7 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	if cold {
 		x.kind = lineStart
 		if !p.host.events.has(x) {
-			w.fail(checkLog, "%s starts the guest in term %d before the event log says so", short(p.processID), a.Term)
+			w.fail(checkLog, "%s starts the guest in term %d before the event log records it", short(p.processID), a.Term)
 		}
 	} else {
 		w.after(noteLimit, func() {
@@ -199,7 +199,7 @@ func (c *checks) emitted(p *process, a raftstate.Assignment, f *event) {
 		w.fail(checkVoice, "%s emits event %d after it was frozen for %v, and has not asked", short(p.processID), f.number(), p.frozenUntil-p.frozenSince)
 	}
 	if d := &p.host.disk; d.state != "current" || d.term < a.PrimaryTerm {
-		w.fail(checkStale, "%s emits in its tenure from term %d on, its disk is %q with a marker of term %d", short(p.processID), a.PrimaryTerm, d.state, d.term)
+		w.fail(checkStale, "%s emits as the primary since term %d, its disk is %q with a marker of term %d", short(p.processID), a.PrimaryTerm, d.state, d.term)
 	}
 	for _, s := range c.starts {
 		if s.term > a.Term && s.restart != 0 && !s.from.contains(f) && s.from.contains(f.lastWrite()) {
@@ -264,7 +264,7 @@ func (c *checks) stuck() string {
 	case p.machine.off:
 		return "the guest is off"
 	case p.machine.state.number()-c.frontier.number() > 200:
-		return "nothing is heard of the guest"
+		return "no output of the guest reaches clients"
 	}
 	return ""
 }

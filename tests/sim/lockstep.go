@@ -196,7 +196,7 @@ func (s *side) takeRun(id replicafsm.RunID) []*event {
 
 func lockstepMutants() []*Mutant {
 	return []*Mutant{
-		{Name: "lets a frame out for whatever the run has said", credulous: true},
+		{Name: "lets a frame out for whatever the run has sent", credulous: true},
 		{
 			Name: "the agreement of a run from an older epoch counts",
 			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {

@@ -86,7 +86,7 @@ func primaryMutants() []*Mutant {
 			},
 		},
 		{
-			Name: "takes no notice of its own standstill",
+			Name: "ignores its own stall",
 			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
 				if _, ok := ev.(primaryfsm.Stalled); ok {
 					return nil
@@ -135,7 +135,7 @@ func primaryMutants() []*Mutant {
 			},
 		},
 		{
-			Name: "mends a page that was written since the last epoch with the replica's copy",
+			Name: "repairs a page that was written since the last epoch with the replica's copy",
 			events: func(_ *engine, ev primaryfsm.Event) primaryfsm.Event {
 				if d, ok := ev.(primaryfsm.Damaged); ok {
 					d.Dirty = false
@@ -327,9 +327,9 @@ func driverMutants() []*Mutant {
 	return []*Mutant{
 		{Name: "saves a suspended guest as it was before it stood still", earlyImage: true},
 		{Name: "resumes from any disk", staleDisk: true},
-		{Name: "says of processes that they have ended, and does not look", disclaimsLiving: true},
+		{Name: "reports processes as ended without checking", disclaimsLiving: true},
 		{Name: "writes the marker before the journal is on the disk", unflushed: true},
-		{Name: "tells the guest that its writes are durable when they are not", flushLies: true},
+		{Name: "acknowledges the guest's writes as durable when they are not", flushLies: true},
 		{Name: "gives the primary its copy of a page as of the epoch before", olderCopy: true},
 		{Name: "gives the primary a copy of a page that it knows to be wrong", wrongCopy: true},
 		{Name: "what a capture that failed has harvested counts as clean", forgetsHarvest: true},
@@ -337,7 +337,7 @@ func driverMutants() []*Mutant {
 		{Name: "starts processes over and over that it does not want", vain: true, Stuck: true},
 		{Name: "starts a guest without a word in the event log", silentStart: true},
 		{Name: "takes a guest over without a word in the event log", silentTakeover: true},
-		{Name: "follows an operator's order of long ago, though the guest has run elsewhere since", staleOrder: true},
-		{Name: "follows an operator's order that it could not log", unlogged: true},
+		{Name: "obeys an operator's old request, though the guest has run elsewhere since", staleOrder: true},
+		{Name: "obeys an operator's request that it could not log", unlogged: true},
 	}
 }

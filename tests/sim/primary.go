@@ -374,7 +374,7 @@ func (e *engine) tick() {
 	}
 	if e.contact != 0 && now-e.contact > 3*silence {
 		e.contact = 0
-		e.step(primaryfsm.StreamDown{Why: "the twin could not be reached"})
+		e.step(primaryfsm.StreamDown{Why: "the peer could not be reached"})
 	}
 	s := e.stream
 	limit := silence

@@ -214,7 +214,7 @@ func (r *Report) Never() []string {
 		s = append(s, "restart on a mirror")
 	}
 	if r.Agreed == 0 || r.TakenFromRun == 0 {
-		s = append(s, "takeover in lockstep")
+		s = append(s, "failover in lockstep")
 	}
 	for i, k := range faultKinds {
 		if r.Faults[i] == 0 {

@@ -289,7 +289,7 @@ func (s *stream) startFill() string {
 	e := s.e
 	e.logging = true
 	if !e.core.MaySync() {
-		return "the replica can't be filled before a decision has been made"
+		return "the replica can't be synced before a decision has been made"
 	}
 	e.forgetImage()
 	e.mirroring = true

@@ -259,7 +259,7 @@ func (t *trouble) away(n *node, d time.Duration, mute, deaf bool) {
 	case mute:
 		t.w.tracef("%s        can propose nothing for %v", n.name, d)
 	default:
-		t.w.tracef("%s        hears nothing of Raft for %v", n.name, d)
+		t.w.tracef("%s        receives nothing from Raft for %v", n.name, d)
 	}
 	n.mute, n.deaf = n.mute || mute, n.deaf || deaf
 	t.w.after(d, func() {

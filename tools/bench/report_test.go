@@ -112,7 +112,7 @@ func TestQuantiles(t *testing.T) {
 		}
 	}
 	if hundred[0] != 100 {
-		t.Error("the samples were put in another order")
+		t.Error("the samples were reordered")
 	}
 }
 

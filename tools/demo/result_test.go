@@ -26,7 +26,7 @@ func TestResult(t *testing.T) {
 		t.Errorf("a good result is not: %+v", r)
 	}
 	if r.TakeoverMsP50 != 20 || r.TakeoverMsMax != 30 {
-		t.Errorf("takeover %v, %v", r.TakeoverMsP50, r.TakeoverMsMax)
+		t.Errorf("failover %v, %v", r.TakeoverMsP50, r.TakeoverMsMax)
 	}
 	// Each of these alone must fail the run.
 	for what, spoil := range map[string]func(*Result){

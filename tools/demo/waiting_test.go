@@ -40,7 +40,7 @@ func TestLongWaitsAreTold(t *testing.T) {
 		over()
 		time.Sleep(2 * longWait)
 		if want := []string{"still waiting after 20 s for rain", "still waiting after 40 s for rain"}; !slices.Equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
+			t.Errorf("logged %q, want %q", told, want)
 		}
 	})
 }

@@ -41,12 +41,12 @@ func TestAdvice(t *testing.T) {
 		}
 		for _, m := range c.lacks {
 			if !strings.Contains(lines[0], m.what) {
-				t.Errorf("%s: %q does not say %q", name, lines[0], m.what)
+				t.Errorf("%s: %q does not contain %q", name, lines[0], m.what)
 			}
 		}
 	}
 	if err := bookworm.advise(nil); err != nil {
-		t.Errorf("nothing is missing, and it says %v", err)
+		t.Errorf("nothing is missing, but it reports %v", err)
 	}
 }
 

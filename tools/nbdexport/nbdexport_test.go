@@ -131,7 +131,7 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 	disks, want := [][]byte{disk, make([]byte, 4096)}, []string{fmt.Sprint(unit, 2*unit, "\n", 33*unit, unit, "\n", 41*unit, unit+512, "\n"), "0 4096\n"}
 	o.Since = o.Sums
 	if err := b.run(momentOf(disk), o, "exit 3"); err == nil || !strings.Contains(err.Error(), "exit status 3") {
-		t.Errorf("a program that fails: %v", err)
+		t.Errorf("a command that fails: %v", err)
 	}
 	b.changes(o, disks, want...)
 	b.changes(o, disks[:1], "")

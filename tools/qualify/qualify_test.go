@@ -135,7 +135,7 @@ func TestPage(t *testing.T) {
 		`<td class="open">not run</td>`, "Run it as root.", "kernel.version",
 	} {
 		if !strings.Contains(s, want) {
-			t.Errorf("the page does not say %q", want)
+			t.Errorf("the page does not contain %q", want)
 		}
 	}
 	// It is kept for years and read without a network.

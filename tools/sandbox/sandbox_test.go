@@ -71,7 +71,7 @@ func TestAProgramWritesADraft(t *testing.T) {
 	}
 	path, _ = b.Show(d)
 	if _, err := b.Run(t.Context(), 8, "sh", "-c", "echo much too long >$0; true", path); err == nil || !strings.Contains(err.Error(), "beyond the end") {
-		t.Errorf("a failure that the program keeps to itself: %v", err)
+		t.Errorf("a failure that the command hides: %v", err)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestAProgramIsEnded(t *testing.T) {
 		t.Errorf("cancelled: %v", err)
 	}
 	if _, err := b.Run(t.Context(), 8, "no-such-program"); err == nil || !strings.Contains(err.Error(), "not installed") {
-		t.Errorf("a program that is missing: %v", err)
+		t.Errorf("a missing command: %v", err)
 	}
 }
 

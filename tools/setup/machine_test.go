@@ -92,7 +92,7 @@ func TestServers(t *testing.T) {
 			n.add("ovn-k8s-mp0", "openvswitch", "10.128.0.2/23")
 			n.out("br0", 0)
 		}, Options{}, "10.0.0.5, 10.77.2.1, lan=br0", ""},
-		"a firewall's bridges before each guest's card": {func(n *draft) {
+		"a firewall's bridges before each guest's NIC": {func(n *draft) {
 			n.add("eno1", "")
 			n.add("eno2", "")
 			n.add("vmbr0", "bridge", "10.0.0.5/24")
@@ -158,7 +158,7 @@ func TestServers(t *testing.T) {
 			n.out("eno1", 0)
 			n.Defaults[0].Source = netip.MustParseAddr("10.0.0.5")
 		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
-		"two switches to which the machine tells its address": {func(n *draft) {
+		"two switches to which the host announces its address": {func(n *draft) {
 			n.add("lo", "", "10.255.0.5/32").Medium = "loopback"
 			n.add("eno1", "", "10.1.0.1/31")
 			n.add("eno2", "", "10.2.0.1/31")

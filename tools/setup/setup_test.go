@@ -48,7 +48,7 @@ func TestPropose(t *testing.T) {
 				ReplicationAddress: "10.0.0.5", Bridges: map[string]string{"br0": "br0", "lan": "lan"},
 			},
 		},
-		"one card, and no bridge": {
+		"one NIC, and no bridge": {
 			host: "a", links: []Link{lo, card}, advice: "no bridge",
 			want: config.Config{Name: "a", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701", APIAddress: "10.0.0.5:7702", ReplicationAddress: "10.0.0.5"},
 		},
@@ -67,7 +67,7 @@ func TestPropose(t *testing.T) {
 			host: "a", links: []Link{cable}, wish: Options{NoAPI: true}, advice: "shares the network",
 			want: config.Config{Name: "a", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", ReplicationAddress: "192.168.9.1"},
 		},
-		"as the operator says": {
+		"as the operator specifies": {
 			host: "a", links: []Link{card, cable, dmz, br0}, wish: Options{Name: "x", Address: "192.168.9.1", Replication: []string{"10.0.0.5"}, Bridges: []string{"VM Network=dmz", "br0"}},
 			want: config.Config{
 				Name: "x", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", APIAddress: "192.168.9.1:7702",
@@ -86,7 +86,7 @@ func TestPropose(t *testing.T) {
 		},
 		"a name that can't be one": {host: "my_host", links: []Link{card}, err: "--name"},
 		"no network":               {host: "a", links: []Link{plainNIC, lo}, err: "--address"},
-		"somebody else's address":  {host: "a", links: []Link{card}, wish: Options{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
+		"another host's address":   {host: "a", links: []Link{card}, wish: Options{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
 		"no address":               {host: "a", links: []Link{card}, wish: Options{Replication: []string{"eno1"}}, err: "--replication"},
 		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Options{Bridges: []string{"eno1"}}, err: "available: br0"},
 		"one network twice":        {host: "a", links: []Link{card, br0, dmz}, wish: Options{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},

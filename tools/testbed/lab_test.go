@@ -173,7 +173,7 @@ func links(ctx context.Context) error {
 			return err
 		}
 		if err := answer(c, time.Now().Add(waitTimeout)); err != nil {
-			return fmt.Errorf("after the %s cut was mended: %w", how, err)
+			return fmt.Errorf("after the %s cut was repaired: %w", how, err)
 		}
 	}
 	return narrow(ctx, a, b)
@@ -279,7 +279,7 @@ func faults(ctx context.Context) error {
 	}
 	task.ExitStatus()
 	if _, err := a.Run("serve.log", Binary, "serve", address); err == nil {
-		return errors.New("a program was started without power")
+		return errors.New("a process was started without power")
 	}
 	if err := a.PowerOn(); err != nil {
 		return err
@@ -375,7 +375,7 @@ func TestNothingIsLeft(t *testing.T) {
 			line, err := bufio.NewReader(out).ReadString('\n')
 			var dir string
 			if _, err2 := fmt.Sscanf(line, "ready %s", &dir); err != nil || err2 != nil {
-				t.Fatalf("the session says %q, %v", line, err)
+				t.Fatalf("the session printed %q, %v", line, err)
 			}
 			if n := len(marked(t)); n != 3 {
 				t.Fatalf("%d processes run, want 3", n)

@@ -392,7 +392,7 @@ func TestErrorsHaltThePort(t *testing.T) {
 	d.issue(read10(1, 1), block)
 	_, why := d.sensed()
 	if d.want("a medium that can't be read", why, 0x031100); (<-d.fails).Offset != block {
-		t.Error("the host is told of another place")
+		t.Error("the wrong offset is reported to the host")
 	}
 	bad := d.prepare(packet, nil, 1<<20) // beyond the end of memory
 	d.out(0x38, bad)

@@ -34,7 +34,7 @@ func TestELFEntersByThePVHNote(t *testing.T) {
 		t.Errorf("CS is %+v, want flat 32-bit code", e.CS)
 	}
 	if !bytes.Equal(view(t, ram, 0x100000, 5000), codeA) || string(view(t, ram, 0x200000, 4)) != "data" {
-		t.Error("a segment is not where its program header says")
+		t.Error("a segment is not at the address in its program header")
 	}
 	if ram.Bytes()[0x101388] != 0 {
 		t.Error("memory behind a segment's file part is not zero")
@@ -52,7 +52,7 @@ func TestELFEntersByThePVHNote(t *testing.T) {
 		t.Error("the module is not the initrd")
 	}
 	if string(view(t, ram, le.Uint64(si[32:]), 8)) != "RSD PTR " {
-		t.Error("no RSDP where the start info says")
+		t.Error("no RSDP at the address in the start info")
 	}
 	mapAt, n := le.Uint64(si[40:]), le.Uint32(si[48:])
 	for i, want := range e820(ram) {
@@ -89,10 +89,10 @@ func TestBzImageEntersInLongMode(t *testing.T) {
 		t.Errorf("command line %q", c)
 	}
 	if got := view(t, ram, uint64(le.Uint32(z[hdrRamdiskImage:])), uint64(le.Uint32(z[hdrRamdiskSize:]))); !bytes.Equal(got, initrd) {
-		t.Error("the initrd is not where the zero page says")
+		t.Error("the initrd is not at the address in the zero page")
 	}
 	if string(view(t, ram, le.Uint64(z[zpRSDP:]), 8)) != "RSD PTR " {
-		t.Error("no RSDP where the zero page says")
+		t.Error("no RSDP at the address in the zero page")
 	}
 	if int(z[zpE820Entries]) != len(e820(ram)) {
 		t.Errorf("%d E820 entries, want %d", z[zpE820Entries], len(e820(ram)))
@@ -180,7 +180,7 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 				t.Fatal("was accepted")
 			}
 			if c.is != nil && !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.text) {
-				t.Errorf("error %q, want one that is %v and says %q", err, c.is, c.text)
+				t.Errorf("error %q, want one that is %v and contains %q", err, c.is, c.text)
 			}
 		})
 	}

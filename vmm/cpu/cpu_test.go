@@ -123,7 +123,7 @@ func TestCommonIsCommutativeAndASubset(t *testing.T) {
 		}
 		other.TSCKHz = m.TSCKHz // hosts that scale take the first one's
 		if m.Text() != other.Text() {
-			t.Fatalf("the order counts:\n%s\n%s", m.Text(), other.Text())
+			t.Fatalf("the order matters:\n%s\n%s", m.Text(), other.Text())
 		}
 		for _, h := range []Host{a, b, c} {
 			if !m.Features.Without(h.Features).IsEmpty() {

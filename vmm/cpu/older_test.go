@@ -84,7 +84,7 @@ func TestGuestThatWasShownTooMuch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if missing := shown.ArchCaps &^ registered.ArchCaps; missing != 0 {
-		t.Errorf("hosts with the first version take an upgraded one for unfit: it does not tell of %#x", missing)
+		t.Errorf("hosts with the first version consider an upgraded one unfit: it does not report %#x", missing)
 	}
 	m, err := For(Pair, []Host{registered})
 	if err != nil {

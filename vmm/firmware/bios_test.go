@@ -127,7 +127,7 @@ func TestTextInVideoMemory(t *testing.T) {
 	}
 	m.RAM().Write(textBase+2*(80+2), []byte{0x80, 0x1e}) // yellow on blue, in row 1 and column 2
 	if !draw() || f.Width != 640 || f.Height != 400 || pixel(16, 16) != 0xffff55 || pixel(17, 16) != 0x0000aa || pixel(0, 15) != 0xaaaaaa || pixel(0, 13) != 0 {
-		t.Fatalf("the character or the cursor is missing in a picture of %d by %d", f.Width, f.Height)
+		t.Fatalf("the character or the cursor is missing in a frame of %d by %d", f.Width, f.Height)
 	}
 
 	// Linux scrolls by the start address, and the replica shows the same.

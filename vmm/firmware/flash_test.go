@@ -265,10 +265,10 @@ func TestBrokenFile(t *testing.T) {
 	put(m, 0, cmdProgram, 'x')
 	put(m, 0, cmdReadStatus)
 	if f.Memory()[0] != statusReady|statusProgramError || len(said) != 1 {
-		t.Errorf("status %#x, said %v", f.Memory()[0], said)
+		t.Errorf("status %#x, reported %v", f.Memory()[0], said)
 	}
 	if len(m.Writes) != 1 {
-		t.Error("the twin does not get what the guest sees")
+		t.Error("the replica does not get what the guest sees")
 	}
 }
 

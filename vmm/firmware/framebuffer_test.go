@@ -56,7 +56,7 @@ func TestFirmwareSetsAMode(t *testing.T) {
 		t.Fatalf("its state is refused, or a short one is taken: %v", err)
 	}
 	if got, on := other.Mode(); !on || got != (Mode{0x7e00_0000, 800, 600, 3200}) {
-		t.Errorf("after a takeover: %+v", got)
+		t.Errorf("after a failover: %+v", got)
 	}
 	for name, b := range map[string][]byte{
 		"another format": modeFile(1, 800, 600, 3200), "no width": modeFile(formatXRGB, 0, 600, 0), "rows that overlap": modeFile(formatXRGB, 800, 600, 3196),

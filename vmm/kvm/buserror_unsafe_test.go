@@ -48,7 +48,7 @@ func TestGuardedCallLivesThroughBusErrors(t *testing.T) {
 			t.Fatal(errno)
 		}
 		if got := <-heard; got.Addr != info[2] || got.Code != -1 {
-			t.Fatalf("heard of %+v, sent was address %#x with code -1", got, info[2])
+			t.Fatalf("received %+v, want address %#x with code -1", got, info[2])
 		}
 		if n%50 == 0 {
 			runtime.GC()

@@ -38,7 +38,7 @@ func TestFindCounter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v := binary.LittleEndian.Uint64(file[at:]); v != 102 {
-		t.Errorf("it says %d, want 102", v)
+		t.Errorf("got %d, want 102", v)
 	}
 	if _, err := findCounter(read, "exit"); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("a figure that there is not: %v", err)

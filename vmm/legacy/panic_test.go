@@ -79,7 +79,7 @@ func TestGeneration(t *testing.T) {
 	m = m.move(t)
 	m.activate(t)
 	if !m.Lines[platform.SCIIRQ] {
-		t.Fatal("a takeover loses the event")
+		t.Fatal("a failover loses the event")
 	}
 	m.Out(gpe, 2, 1)
 	if m.Lines[platform.SCIIRQ] {
@@ -95,10 +95,10 @@ func TestGeneration(t *testing.T) {
 	}
 	to.Machine.Activate(t, other)
 	if shown(to) != third {
-		t.Errorf("the guest reads %x after a takeover", shown(to))
+		t.Errorf("the guest reads %x after a failover", shown(to))
 	}
 	if to.In(gpe, 2) != 0 {
-		t.Error("a takeover is told as a change")
+		t.Error("a failover is signalled as a change")
 	}
 	// A guest that resumes from a snapshot is notified of its new ID before its first instruction.
 	if err := to.Restore(other, state); err != nil {

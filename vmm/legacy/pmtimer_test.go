@@ -35,7 +35,7 @@ func TestPMTimerStatus(t *testing.T) {
 	expect("after a whole turn", pm1Timer)
 	m.clock += carryTime
 	m.Out(pmStatusPort, 2, pm1Timer)
-	expect("cleared without a look", 0)
+	expect("cleared without a read", 0)
 	m = m.move(t)
 	m.activate(t)
 	expect("after a move", 0)

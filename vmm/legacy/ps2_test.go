@@ -217,10 +217,10 @@ func TestNoKeyIsLostUnnoticed(t *testing.T) {
 		d.give(event{Hold: display.LeftShift, Key: 0x1e})
 	}
 	if err := d.offer(1, d.given+1, event{Key: 0x1f}); !errors.Is(err, display.ErrBusy) {
-		t.Errorf("a key for which there is no room: %v", err)
+		t.Errorf("a key for which there is no space: %v", err)
 	}
 	d.Do(d.ps2.LetGo)
-	d.hears("a release has room", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardBufferBytes/2))+"\xaa", "")
+	d.hears("there is space for a release", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardBufferBytes/2))+"\xaa", "")
 	d.give(event{Key: 0x1f})
 	d.hears("the key is given again", "\x1f\x9f", "")
 

@@ -100,7 +100,7 @@ func TestClockInterrupts(t *testing.T) {
 	m.cmos(rtcC)
 	pass(3 * time.Second)
 	line("nothing is enabled", false)
-	flags("they are told nevertheless, midnight's alarm among them", rtcPeriodic|rtcUpdated|rtcAlarm)
+	flags("they are reported nevertheless, midnight's alarm among them", rtcPeriodic|rtcUpdated|rtcAlarm)
 	flags("reading has cleared them", 0)
 
 	m.setCMOS(rtcB, rtcB24Hours|rtcUpdated)
@@ -249,7 +249,7 @@ func TestClockTellsItsOffset(t *testing.T) {
 	}
 	m.setCMOS(rtcHour, 2)
 	if told != 3*time.Hour {
-		t.Errorf("an offset of %v is told", told)
+		t.Errorf("an offset of %v is reported", told)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestAccessMends(t *testing.T) {
 			poison(t, r, p)
 		}
 		if err := access(); err != nil || mended != 3 {
-			t.Fatalf("%s: %v, %d pages mended", name, err, mended)
+			t.Fatalf("%s: %v, %d pages repaired", name, err, mended)
 		}
 		if name[0] != 'w' && name[0] != 'f' && !bytes.Equal(got, data[:len(got)]) {
 			t.Errorf("%s: not what was there", name)
@@ -112,12 +112,12 @@ func TestMendAfterDiscard(t *testing.T) {
 	poison(t, r, 6)
 	r.NoteDamage(6)
 	if err := r.Repair(6, old); err != nil || !bytes.Equal(r.Page(6), old) {
-		t.Errorf("a noted page is not mended: %v", err)
+		t.Errorf("a noted page is not repaired: %v", err)
 	}
 	// Who comes late with the same news must not bring the old copy back over what was written since.
 	r.Page(6)[0]++
 	if damaged, fresh := r.NoteDamage(6); damaged || fresh {
-		t.Error("a mended page counts as damaged")
+		t.Error("a repaired page counts as damaged")
 	}
 	if err := r.Repair(6, old); err != nil || r.Page(6)[0] != old[0]+1 {
 		t.Errorf("%v, and what was written is gone", err)

@@ -129,7 +129,7 @@ func TestHolesAreRead(t *testing.T) {
 		}
 	}
 	if start, _, err := r.Populated(0, r.Pages()); err != nil || start != r.Pages() {
-		t.Errorf("reading holes has filled page %d (%v)", start, err)
+		t.Errorf("reading holes has populated page %d (%v)", start, err)
 	}
 }
 

@@ -446,7 +446,7 @@ func TestTroubleWithTheFile(t *testing.T) {
 	d.must(1, transfer(2, 8, 1, dataAt+0x1000))
 	fail("", nil)
 	if o := d.next(1); o != (outcome{id: d.id - 1}) {
-		t.Errorf("when there is room: %+v", o)
+		t.Errorf("when there is space: %+v", o)
 	}
 	d.Wait(t, "the guest may run", func() bool { return !stands })
 	for op, c := range map[string]struct {
@@ -474,7 +474,7 @@ func TestFullCompletionQueue(t *testing.T) {
 	d := started(t, false)
 	for range 2 {
 		d.submit(1, slices.Repeat([]command{transfer(2, 0, 1, dataAt)}, 7)...)
-		d.Wait(t, "the commands that have room", func() bool { return len(d.Device.inflight) == 0 })
+		d.Wait(t, "the commands that have space", func() bool { return len(d.Device.inflight) == 0 })
 	}
 	d.Out32(0x100c, 99) // no entry
 	d.Move()

@@ -140,7 +140,7 @@ func TestWatchdogIsFoundAndFed(t *testing.T) {
 	}
 	d.pass(time.Hour)
 	if len(d.Power) != 1 {
-		t.Error("a watchdog that nobody has started expires")
+		t.Error("a watchdog that was never started expires")
 	}
 }
 
@@ -196,11 +196,11 @@ func TestWatchdogOverTakeover(t *testing.T) {
 	to := d.move(t, 500*time.Millisecond)
 	to.pass(9 * time.Second)
 	if len(to.Power) != 0 {
-		t.Fatal("a takeover shortens the guest's time")
+		t.Fatal("a failover shortens the guest's time")
 	}
 	to.pass(3 * time.Second)
 	if len(to.Power) != 1 {
-		t.Fatal("a takeover stops the watchdog")
+		t.Fatal("a failover stops the watchdog")
 	}
 
 	// An outage that is longer than what was left.
@@ -228,11 +228,11 @@ func TestWatchdogOverTakeover(t *testing.T) {
 	d.pass(time.Hour)
 	d.Machine.Activate(t, d.w)
 	if len(d.Power) != 0 {
-		t.Fatal("a standstill counts as the guest's fault")
+		t.Fatal("a pause counts as the guest's fault")
 	}
 	d.pass(10 * time.Second)
 	if len(d.Power) != 1 {
-		t.Fatal("a standstill stops the watchdog")
+		t.Fatal("a pause stops the watchdog")
 	}
 }
 
@@ -305,7 +305,7 @@ func TestWatchdogIsNotLookedAtAllTheTime(t *testing.T) {
 	d.Store(d.config(watchdogLock), 1, lockEnable|lockFreeRun)
 	for range 3 {
 		if wait := d.tick.due - d.now; wait < time.Millisecond {
-			t.Fatalf("it is looked at again in %v", wait)
+			t.Fatalf("it is polled again in %v", wait)
 		}
 		d.pass(100 * time.Millisecond)
 	}

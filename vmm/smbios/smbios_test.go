@@ -31,7 +31,7 @@ func walk(t testing.TB, entry, b []byte) map[byte][]table {
 		t.Fatalf("entry point % x", entry)
 	}
 	if int(le.Uint16(entry[22:])) != len(b) {
-		t.Fatalf("%d bytes of tables, told are %d", len(b), le.Uint16(entry[22:]))
+		t.Fatalf("%d bytes of tables, %d declared", len(b), le.Uint16(entry[22:]))
 	}
 	all, handles, largest, count := map[byte][]table{}, map[uint16]bool{}, 0, 0
 	for len(b) > 0 {
@@ -51,7 +51,7 @@ func walk(t testing.TB, entry, b []byte) map[byte][]table {
 		largest, count, b = max(largest, end), count+1, b[end:]
 	}
 	if int(le.Uint16(entry[8:])) != largest || int(le.Uint16(entry[28:])) != count || len(all[typeEnd]) != 1 {
-		t.Errorf("%d structures of at most %d bytes, told is % x", count, largest, entry)
+		t.Errorf("%d structures of at most %d bytes, declared: % x", count, largest, entry)
 	}
 	return all
 }

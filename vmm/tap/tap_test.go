@@ -122,6 +122,6 @@ func TestUSO(t *testing.T) {
 	if err == nil {
 		p.Close()
 	} else if !strings.Contains(err.Error(), "Linux 6.2") {
-		t.Errorf("the error does not say what is missing: %v", err)
+		t.Errorf("the error does not name what is missing: %v", err)
 	}
 }

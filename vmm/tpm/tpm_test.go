@@ -375,17 +375,17 @@ func TestSWTPMFails(t *testing.T) {
 	h.run(tpmtest.Extend(9, "killed"))
 	h.has(9, "killed")
 	if len(e.healed) != 1 || len(h.told) != 0 {
-		t.Errorf("%d new ones have stood in, and %d failures were told", len(e.healed), len(h.told))
+		t.Errorf("%d new ones have stood in, and %d failures were reported", len(e.healed), len(h.told))
 	}
 
 	_, dir := e.process(t)
 	h.must(os.Rename(e.script, e.script+".gone"))
 	e.signal(t, syscall.SIGKILL)
 	if _, err := h.Run(tpmtest.Extend(9, "lost")); !errors.Is(err, tpmtest.Failure) {
-		t.Fatalf("without the program: %v", err)
+		t.Fatalf("without the binary: %v", err)
 	}
 	if err := <-h.told; !errors.Is(err, tpm.ErrUnusable) || !strings.Contains(err.Error(), "no such file") {
-		t.Errorf("told is %v", err)
+		t.Errorf("reported %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the secrets of a swtpm that has ended are in %s: %v", dir, err)
@@ -405,7 +405,7 @@ func TestSWTPMHangs(t *testing.T) {
 	h.response()
 	h.has(9, "stopped")
 	if err := <-e.healed; !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("told is %v", err)
+		t.Errorf("reported %v", err)
 	}
 
 	e.signal(t, syscall.SIGSTOP)
@@ -417,7 +417,7 @@ func TestSWTPMHangs(t *testing.T) {
 		t.Error("a swtpm that hangs has outlived its guest's process")
 	}
 	if _, err := h.PCR(9); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-h.told, tpm.ErrUnusable) {
-		t.Errorf("without a minder: %v", err)
+		t.Errorf("without a launcher: %v", err)
 	}
 }
 
@@ -425,7 +425,7 @@ func TestStateThatSWTPMRefuses(t *testing.T) {
 	e := newEngine(t)
 	_, _, err := e.Execute(tpm.State{Permanent: []byte("of another program")}, nil)
 	if !errors.Is(err, tpm.ErrUnusable) || !strings.Contains(err.Error(), "swtpm: ") {
-		t.Errorf("the error should have swtpm's own words: %v", err)
+		t.Errorf("the error should have swtpm's own message: %v", err)
 	}
 	sealed(t, e).has(9)
 }

@@ -136,7 +136,7 @@ func TestBalloonInflates(t *testing.T) {
 	to.Do(func() {
 		s := to.b.Status()
 		if s.Target != 6*memory.PageSize || s.Actual != 5*memory.PageSize || !s.Driver {
-			t.Errorf("after a takeover: %+v", s)
+			t.Errorf("after a failover: %+v", s)
 		}
 	})
 	// The guest reboots: the target stays, and the pages that it gave up are the guest's again.

@@ -36,7 +36,7 @@ func TestBlkGrows(t *testing.T) {
 	}
 	to.activate(t)
 	if n, changes := see(e); n != 2*had || changes == before || writeBeyond(e) != blkOK {
-		t.Errorf("the guest sees %d sectors of %d after a takeover", n, 2*had)
+		t.Errorf("the guest sees %d sectors of %d after a failover", n, 2*had)
 	}
 	to.file.grow(len(to.file.data))
 	to.Do(to.blk.Grow)

@@ -38,7 +38,7 @@ func TestBlkDiscardOfAListThatHasChanged(t *testing.T) {
 	e := &disk{d.CloneOn(to.Machine), t, to}
 	e.queue().Wait(t, 1)
 	if e.statusOf(q) != blkOK || !bytes.Equal(to.file.data, bytes.Repeat([]byte{'x'}, len(to.file.data))) {
-		t.Errorf("after a takeover: status %d, and the disk has changed or the guest hears of an error", e.statusOf(q))
+		t.Errorf("after a failover: status %d, and the disk has changed or the guest gets an error", e.statusOf(q))
 	}
 
 	r.Do(r.blk.Suspend)
@@ -50,7 +50,7 @@ func TestBlkDiscardOfAListThatHasChanged(t *testing.T) {
 	want := bytes.Repeat([]byte{'x'}, len(r.file.data))
 	clear(want[8*sectorSize : 16*sectorSize])
 	if d.statusOf(q) != blkOK || !bytes.Equal(r.file.data, want) {
-		t.Errorf("after a standstill: status %d, and the disk lacks the discard or has another one", d.statusOf(q))
+		t.Errorf("after a pause: status %d, and the disk lacks the discard or has another one", d.statusOf(q))
 	}
 }
 
@@ -193,6 +193,6 @@ func TestDriveGivesUpAStuckMedium(t *testing.T) {
 	r.Do(r.drive.Suspend)
 	r.drive.Drain()
 	if !bytes.Equal(r.disk.Get(q.data, driveBlock), make([]byte, driveBlock)) {
-		t.Error("what was read after the guest had heard of an error is in its memory")
+		t.Error("what was read after the guest had got an error is in its memory")
 	}
 }

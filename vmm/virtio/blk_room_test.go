@@ -12,7 +12,7 @@ import (
 // awaitShort waits until n requests wait for space.
 func awaitShort(t *testing.T, r *rig, n int) {
 	t.Helper()
-	r.Wait(t, "requests that wait for room", func() bool { got, _ := r.blk.WaitingForSpace(); return got == n })
+	r.Wait(t, "requests that wait for space", func() bool { got, _ := r.blk.WaitingForSpace(); return got == n })
 }
 
 // A disk whose file can't grow: what the guest writes waits, however much it is, and the rest continues. When there is
@@ -52,7 +52,7 @@ func TestBlkWaitsForRoom(t *testing.T) {
 	}
 	for _, w := range writes {
 		if got := d.statusOf(w); got != 0xee {
-			t.Fatalf("the guest has heard of a write that waits: status %d", got)
+			t.Fatalf("a write that waits has completed for the guest: status %d", got)
 		}
 	}
 	r.file.setShort(0)

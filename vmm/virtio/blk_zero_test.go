@@ -256,7 +256,7 @@ func TestBlkHeldFailure(t *testing.T) {
 	r.blk.Drain() // while the disk runs, so that nothing else keeps the answers back
 	r.Do(r.blk.Suspend)
 	if d.statusOf(w) != 0xee || d.statusOf(fl) != 0xee {
-		t.Errorf("the guest was told: %d, %d", d.statusOf(w), d.statusOf(fl))
+		t.Errorf("the guest got a status: %d, %d", d.statusOf(w), d.statusOf(fl))
 	}
 	to := r.move(t)
 	to.activate(t)

@@ -67,7 +67,7 @@ func (p *ports) heard() (out []string) {
 func (p *ports) expect(want ...string) {
 	p.t.Helper()
 	if got := p.heard(); strings.Join(got, ", ") != strings.Join(want, ", ") {
-		p.t.Fatalf("heard %q, want %q", got, want)
+		p.t.Fatalf("received %q, want %q", got, want)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestAgentPort(t *testing.T) {
 	in.Add(virtiotest.Desc{Addr: buf, Len: 64, Flags: writable})
 	in.Kick()
 	if used := in.Take(); len(used) != 1 || string(p.d.Get(buf, uint64(used[0].Len))) != "late" {
-		t.Fatalf("used %v after a takeover", used)
+		t.Fatalf("used %v after a failover", used)
 	}
 	// The agent ends with a command unread: it is not for its successor.
 	agent(to, "old")

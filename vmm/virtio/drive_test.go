@@ -146,7 +146,7 @@ func TestDriveChangesItsMedium(t *testing.T) {
 		r.set(t, c.put)
 		told := r.changes() != before
 		if told != (known != c.put.ID()) || told && r.interrupts() == interrupts {
-			t.Errorf("%d, %s: the guest is told of a change: %v, with %d interrupts", i, c.name, told, r.interrupts()-interrupts)
+			t.Errorf("%d, %s: the guest is notified of a change: %v, with %d interrupts", i, c.name, told, r.interrupts()-interrupts)
 		}
 		if n := r.sectors(); n != c.sectors {
 			t.Errorf("%d, %s: %d sectors, want %d", i, c.name, n, c.sectors)
@@ -206,7 +206,7 @@ func TestDriveOnAnotherHost(t *testing.T) {
 			t.Errorf("%s: status %d, %d sectors; want %d and %d", c.name, got, n, c.status, c.sectors)
 		}
 		if told := to.changes() != r.changes(); told != (c.status != blkOK) {
-			t.Errorf("%s: the guest is told of a change: %v", c.name, told)
+			t.Errorf("%s: the guest is notified of a change: %v", c.name, told)
 		}
 	}
 }

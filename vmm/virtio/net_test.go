@@ -86,7 +86,7 @@ func TestTransmit(t *testing.T) {
 	}
 	r.activate(t)
 	if len(r.Frames) != 5 {
-		t.Fatal("an activated NIC does not look at its queue")
+		t.Fatal("an activated NIC does not check its queue")
 	}
 }
 

@@ -197,7 +197,7 @@ func TestPairs(t *testing.T) {
 	// A received frame is given to its pair again.
 	r.Do(func() {
 		if !r.net.Inject(sent) {
-			t.Error("no room")
+			t.Error("no space")
 		}
 	})
 	if n := got(); n != [2]int{0, 1} {

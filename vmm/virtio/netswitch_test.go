@@ -84,7 +84,7 @@ func TestFramesForSwitches(t *testing.T) {
 			if !want {
 				dropped += 2
 				if n, protocol := r.net.Refused(); n != uint64(dropped) || protocol != c.want {
-					t.Errorf("%s: told as %d, %q", c.name, n, protocol)
+					t.Errorf("%s: reported as %d, %q", c.name, n, protocol)
 				}
 			}
 		}
@@ -94,10 +94,10 @@ func TestFramesForSwitches(t *testing.T) {
 		}
 		var p [2000]byte
 		if n, _ := unix.Read(r.wire, p[:]); n == 0 {
-			t.Error("it is allowed by now, and does not leave the card")
+			t.Error("it is allowed by now, and does not leave the NIC")
 		}
 		if n, _ := r.net.Refused(); n != uint64(dropped) || allowed && n != 0 {
-			t.Errorf("allowed %v: %d dropped, told as %d", allowed, dropped, n)
+			t.Errorf("allowed %v: %d dropped, reported as %d", allowed, dropped, n)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func TestHosts(t *testing.T) {
 		want  []string
 	}{
 		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: room(1000), ClockOffset: time.Second}, nil},
-		{"an earlier version, which tells less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
+		{"an earlier version, which reports less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
 		{"full", peers.HostInfo{Version: "2", FreeBytes: room(0), StateDir: "/var/lib/pollux"},
 			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests' disk writes fail"}},
 		{"ahead", peers.HostInfo{Version: "2", ClockOffset: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
@@ -56,7 +56,7 @@ func TestAllNameTheSameMachine(t *testing.T) {
 		}))
 		want := []string{"the clock of b is 59m59s behind that of w: synchronize both with the same NTP servers", "w runs version 1, a runs 2: finish the upgrade"}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s says %q", asked.name, got)
+			t.Errorf("%s reports %q", asked.name, got)
 		}
 	}
 }

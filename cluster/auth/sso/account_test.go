@@ -49,7 +49,7 @@ func TestGroupsOfAProvider(t *testing.T) {
 		"a group below another one":   {map[string]any{"groups": []any{"/students/it-admins"}}, "", `"/students/it-admins"`, ErrNoRole},
 		"none":                        {map[string]any{}, "", "claim groups names none", ErrNoRole},
 		"many others":                 {map[string]any{"groups": []any{"1", "2", "3", "4", "5", strings.Repeat("x", 500)}}, "", `"5" and 1 more`, ErrNoRole},
-		"more than Entra ID tells":    {map[string]any{"_claim_names": map[string]any{"groups": "src1"}}, "", "assigned to the application", ErrManyGroups},
+		"more than Entra ID reports":  {map[string]any{"_claim_names": map[string]any{"groups": "src1"}}, "", "assigned to the application", ErrManyGroups},
 		"the same, in another flow":   {map[string]any{"hasgroups": "true"}, "", "login.oidc.roles_claim", ErrManyGroups},
 		"another claim was left out":  {map[string]any{"_claim_names": map[string]any{"photo": "src1"}}, "", "names none", ErrNoRole},
 		"left out, and one was named": {map[string]any{"_claim_names": map[string]any{"groups": "src1"}, "groups": []any{"it-admins"}}, auth.Administrator, "", nil},

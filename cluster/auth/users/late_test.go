@@ -40,7 +40,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	}
 	tell()
 	if all := s.Sessions(); len(all) != 1 || all[0].User != "ada" || len(s.pending.list()) != 0 {
-		t.Errorf("listed: %+v, and to be told: %+v", all, s.pending.list())
+		t.Errorf("listed: %+v, pending: %+v", all, s.pending.list())
 	}
 	if good(bob) || !good(ada) {
 		t.Errorf("bob is in: %v, ada is in: %v", good(bob), good(ada))

@@ -42,14 +42,14 @@ func TestUsersComeAndGo(t *testing.T) {
 	}
 
 	for what, err := range map[string]error{
-		"a user twice":           s.CheckAdd("ada", auth.Viewer, never),
-		"a bad name":             s.CheckAdd("a b", auth.Viewer, never),
-		"unknown role":           s.CheckAdd("bob", "king", never),
-		"a token that has ended": s.CheckAdd("bob", auth.Viewer, time.Now().Add(-time.Hour)),
-		"a token for ages":       s.CheckAdd("bob", auth.Viewer, time.Now().Add(2*maxTokenLifetime)),
-		"a renewal of nobody":    errorOf(s.CheckRenew("bob", never, 0)),
-		"a long overlap":         errorOf(s.CheckRenew("ada", never, MaxOverlap+1)),
-		"a removal of nobody":    s.Remove(ctx, "bob", "ann"),
+		"a user twice":               s.CheckAdd("ada", auth.Viewer, never),
+		"a bad name":                 s.CheckAdd("a b", auth.Viewer, never),
+		"unknown role":               s.CheckAdd("bob", "king", never),
+		"a token that has ended":     s.CheckAdd("bob", auth.Viewer, time.Now().Add(-time.Hour)),
+		"a token for ages":           s.CheckAdd("bob", auth.Viewer, time.Now().Add(2*maxTokenLifetime)),
+		"renewal of an unknown user": errorOf(s.CheckRenew("bob", never, 0)),
+		"a long overlap":             errorOf(s.CheckRenew("ada", never, MaxOverlap+1)),
+		"removal of an unknown user": s.Remove(ctx, "bob", "ann"),
 	} {
 		if !errors.Is(err, errdefs.ErrRefused) {
 			t.Errorf("%s: %v", what, err)

@@ -42,7 +42,7 @@ func TestAnOverseerCompares(t *testing.T) {
 		return json.Unmarshal(body, out) == nil
 	}
 	if b.compare(t.Context(), wanted) {
-		t.Error("b is done before a has looked")
+		t.Error("b is done before a has polled")
 	}
 	if !a.compare(t.Context(), wanted) || !b.compare(t.Context(), wanted) || len(b.Compared()) != 1 || b.Compared()[0].MaxSeconds != 60 {
 		t.Errorf("%+v", b.Compared())

@@ -148,7 +148,7 @@ func (s *site) tell(member string) string {
 func (s *site) wants(member, want string) {
 	s.t.Helper()
 	if got := s.tell(member); got != want {
-		s.t.Errorf("%s tells\n%s\nwant\n%s", member, got, want)
+		s.t.Errorf("%s reports\n%s\nwant\n%s", member, got, want)
 	}
 }
 

@@ -83,7 +83,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 			continue
 		}
 		if told := s.Status(now, nil); !told.Next.Equal(now) || !told.Wanted || told.Failing() != (nights[24] > 1) {
-			t.Errorf("at %v people are told %+v", now, told)
+			t.Errorf("at %v the status is %+v", now, told)
 		}
 		s.Begin("b", now)
 		s.Fail("no room", now)

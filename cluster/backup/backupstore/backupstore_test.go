@@ -274,7 +274,7 @@ func TestDamage(t *testing.T) {
 					wrong = wrong || i.File == fmt.Sprintf("d.%d.qcow2", n)
 				}
 				if wrong != (i.Error != "") {
-					t.Errorf("%s is wrong: %v; told is %s", i.File, wrong, said)
+					t.Errorf("%s is wrong: %v; reported: %s", i.File, wrong, said)
 				}
 			}
 			disk[0] = 77
@@ -282,7 +282,7 @@ func TestDamage(t *testing.T) {
 				t.Fatal(err)
 			}
 			if note := backup(t, dir, []string{"d"}, [][]byte{disk}); !strings.Contains(note, c.next) {
-				t.Errorf("of the next one is said: %s; want %q", note, c.next)
+				t.Errorf("note for the next backup: %s; want %q", note, c.next)
 			}
 			if name == "data" {
 				return // only a verification reads all data of the previous backup
@@ -328,7 +328,7 @@ func TestAnyByte(t *testing.T) {
 			if i.Error != "" {
 				found++
 			} else if !bytes.Equal(read(t, filepath.Join(dir, i.File)), want[k]) {
-				t.Errorf("byte %d of %s has changed, and nothing is said of %s", at, name, i.File)
+				t.Errorf("byte %d of %s has changed, and no error is reported for %s", at, name, i.File)
 			}
 		}
 		flip(t, name, at)

@@ -52,7 +52,7 @@ func TestTimeOfABackup(t *testing.T) {
 			got := chain.Time()
 			chain.Close()
 			if c.kept && !got.Equal(c.said) || !c.kept && (got.Before(began) || got.After(time.Now())) {
-				t.Errorf("%s: %s is of %v, and the process has said %v", name, image, got, c.said)
+				t.Errorf("%s: %s is dated %v, and the process reported %v", name, image, got, c.said)
 			}
 		}
 	}

@@ -195,7 +195,7 @@ func TestTheNewestCopyIsLastThoughTheSendersClockWasSetBack(t *testing.T) {
 		p.gives(p.carry(parcel), "", i+1)
 	}
 	if held, _ := p.to.Held(t.Context()); held[2].Number != 3 {
-		t.Errorf("a takeover would restore backup %d of 3", held[2].Number)
+		t.Errorf("a failover would restore backup %d of 3", held[2].Number)
 	}
 }
 

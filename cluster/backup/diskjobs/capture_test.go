@@ -26,7 +26,7 @@ func TestOnlyACopyThatStayedCurrentIsKept(t *testing.T) {
 		"no change":                 {from, true, true},
 		"mirrored and back":         {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, ModeChanges: 2, PrimaryTerm: 1, Primary: a, Replica: b}, true, true},
 		"the replica was dropped":   {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, PrimaryTerm: 1, Primary: a}, true, false},
-		"dropped and filled again":  {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, PrimaryTerm: 1, Primary: a, Replica: b}, true, false},
+		"dropped and resynced":      {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, PrimaryTerm: 1, Primary: a, Replica: b}, true, false},
 		"the primary was replaced":  {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, PrimaryTerm: 3, Primary: b}, false, false},
 		"replaced and primary anew": {raftstate.Assignment{Mode: raftstate.Solo, Term: 5, PrimaryTerm: 5, Primary: a}, false, false},
 	} {

@@ -70,10 +70,10 @@ func TestWhatIsMissedAndWhatIsSpared(t *testing.T) {
 	s.Rounds.Begin("a", now)
 	first := hostinfo.Snapshot{Name: Name(now), Host: "a", Planned: true, Time: now}
 	if !s.Protects(first) {
-		t.Error("a snapshot may expire before the cluster has heard of it")
+		t.Error("a snapshot may expire before the cluster has learned of it")
 	}
 	s.Rounds.Succeed(backupplan.Backup{At: now, Host: "a", Directory: first.Name})
-	missed("nobody has begun the next one", 31*time.Hour, true)
+	missed("the next one has not begun", 31*time.Hour, true)
 	a.Mode = raftstate.Stopped
 	missed("stopped", 100*time.Hour, false)
 	a.Mode = raftstate.Solo

@@ -61,7 +61,7 @@ func TestProbesStayInTheForksNetwork(t *testing.T) {
 	to.Commands = map[string][]string{"tell": {"/bin/sh", "-c", `seq 1000 >&2; echo data; echo $SECRET $POLLUX_GUEST $POLLUX_ADDRESS $(readlink /proc/self/ns/net) >&2; exit 3`}}
 	failed, _ := errors.AsType[CommandError](to.try(t.Context(), drill.Probe{Command: "tell"}))
 	if want := fmt.Sprintf(" 1000 g 127.0.0.1 net:[%d]", st.Ino); !strings.HasSuffix(failed.Stderr, want) || len(failed.Stderr) > maxOutputBytes || failed.Error() != "exit status 3" {
-		t.Errorf("the command has said %q, and ended with %v", failed.Stderr, failed.error)
+		t.Errorf("the command printed %q, and ended with %v", failed.Stderr, failed.error)
 	}
 }
 

@@ -134,7 +134,7 @@ func TestLiveAnswersEqualTheArchive(t *testing.T) {
 				t.Errorf("evidence:\n got %+v\nwant %+v", got, want)
 			}
 			if got := live.EventsOf(b.ctx, "lab", from, 10); len(got) == 0 {
-				t.Error("the timeline lacks the takeover")
+				t.Error("the timeline lacks the failover")
 			}
 			report, err := live.History(b.ctx, from, to, "")
 			b.must(err)

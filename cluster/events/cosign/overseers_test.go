@@ -33,7 +33,7 @@ func TestSomeKeepAllLogs(t *testing.T) {
 		c.eventually(overseer.name+" keeps all logs", func() bool { return len(overseer.Copied()) == 3 })
 	}
 	if len(x.Caveats()) != 1 {
-		t.Errorf("a member without copies does not say so: %q", x.Caveats())
+		t.Errorf("a member without copies does not report that: %q", x.Caveats())
 	}
 	if copied := slices.Concat(x.Copied(), y.Copied()); len(copied) > 0 {
 		t.Errorf("x and y have copies of %v", copied)

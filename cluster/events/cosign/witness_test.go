@@ -75,7 +75,7 @@ func TestAWitnessOutside(t *testing.T) {
 	b.outside = &Outside{URL: server.URL + "/prefix/", Key: key, Client: server.Client()}
 	b.start()
 	c.settle()
-	c.eventually("b says what the witness lacks", func() bool {
+	c.eventually("b reports what the witness lacks", func() bool {
 		return strings.Contains(b.pass(b.Timing.UncosignedTimeout), "can't be sent to the witness witness.example/w1: "+a.key.Log(seal.Events, 1).String()+": it does not know this log: send its operator the name, and the key "+a.key.String())
 	})
 	x.mu.Lock()

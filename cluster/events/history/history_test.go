@@ -124,7 +124,7 @@ func TestOneHistory(t *testing.T) {
 	c.write("w", audit.Event{Time: begin.Add(100 * time.Second), Kind: audit.Assignment, Guest: "g", Term: 3})
 	c.is(Query{Selection: Selection{Guest: "g"}}, "b3 w1")
 	if _, err := c.Open(t.Context(), Query{Member: "x"}); err == nil {
-		t.Error("the log of nobody")
+		t.Error("opened the log of an unknown member")
 	}
 }
 

@@ -113,7 +113,7 @@ func TestWhoMayBeLeftToAReplica(t *testing.T) {
 	stops.Desired = raftstate.DesiredStopped
 	for mode, want := range map[string]bool{"protected": true, "switching": true, "solo": false, "syncing": false, "deciding": false, "": false} {
 		if got := canFailOver(pair, raftstatetest.A1, mode); got != want {
-			t.Errorf("the process says %q: %v", mode, got)
+			t.Errorf("the process reports %q: %v", mode, got)
 		}
 	}
 	if canFailOver(pair, raftstatetest.A2, "protected") || canFailOver(stops, raftstatetest.A1, "protected") || canFailOver(raftstatetest.Guest(raftstatetest.Solo), raftstatetest.A1, "protected") {
@@ -159,6 +159,6 @@ func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
 	e.outcome("g", 1, told)
 	e.evacuateGuest(e.deps.Supervisors.Supervisor("g"), p)
 	if got := e.outcomes["g"]; got != told {
-		t.Errorf("now it is said that %s", got)
+		t.Errorf("the outcome is now: %s", got)
 	}
 }

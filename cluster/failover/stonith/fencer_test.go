@@ -186,7 +186,7 @@ func TestFencer(t *testing.T) {
 			s:    &scene{stopsAfter: 3 * time.Second},
 			want: "a waiting g after 0s, a not-needed g after 3s",
 		},
-		"a daemon that is hard to hear": {
+		"a daemon that is hard to reach": {
 			s:    &scene{falters: true, stopsAfter: 20 * time.Second},
 			want: "a waiting g after 0s, a not-needed g after 20s",
 		},

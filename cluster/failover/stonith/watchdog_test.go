@@ -36,7 +36,7 @@ func TestAWatchdogThatHangs(t *testing.T) {
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
-		t.Fatal("a guest's keeper waits for the watchdog")
+		t.Fatal("a guest's supervisor waits for the watchdog")
 	}
 	reader, err := unix.Open(device, unix.O_RDONLY|unix.O_NONBLOCK, 0) // it answers
 	if err != nil {
@@ -71,7 +71,7 @@ func TestAWatchdogThatTheKernelDoesNotTellOf(t *testing.T) {
 		cancel() // what was left armed is seen to first of all
 		use(ctx, NewWatchdog(c, zap.NewNop(), eventqueue.New(zap.NewNop())))
 		if b, err := os.ReadFile(device); string(b) != "V" {
-			t.Errorf("%s: the device has heard %q, %v", name, b, err)
+			t.Errorf("%s: the device received %q, %v", name, b, err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		}
 	}
 	if err := give(dispatcher, Request{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
-		t.Errorf("an order that does not exist: %v", err)
+		t.Errorf("an unknown operation: %v", err)
 	}
 	// The guest has moved here, and this host learns of that later than the sender of the operation.
 	guest, _ := node.Guest("g")
@@ -90,7 +90,7 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	brief, cancelBrief := context.WithTimeout(t.Context(), soon)
 	defer cancelBrief()
 	if err := dispatcher.waitReady(brief, moved); !errors.Is(err, errdefs.ErrUnreachable) {
-		t.Errorf("an order that comes before what it rests on: %v", err)
+		t.Errorf("an operation that arrives before the state it depends on: %v", err)
 	}
 	if v, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.GoSolo, Guest: "g", Term: guest.Term, By: guest.Primary}); err != nil || v.Assignment.Term != moved.Term {
 		t.Fatalf("%+v %v", v, err)
@@ -116,6 +116,6 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		}
 	}
 	if by := `"actor":"` + auth.MemberPrefix + `b"`; !strings.Contains(string(text), by) || !strings.Contains(string(text), `"operator":"ada"`) {
-		t.Errorf("the event log does not say who has given the orders:\n%s", text)
+		t.Errorf("the event log does not record who requested the operations:\n%s", text)
 	}
 }

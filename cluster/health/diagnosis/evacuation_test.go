@@ -30,12 +30,12 @@ func TestBetterOff(t *testing.T) {
 		"all is well":                         {Condition{Networks: nets(works, works)}, Condition{Networks: nets(works, works)}, ""},
 		"lost here":                           {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, works)}, "lan is down here (br0: no carrier on eth0)"},
 		"lost on both":                        {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(lost, works)}, ""},
-		"a moment ago it went there, too":     {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(unsteady, works)}, ""},
+		"it was recently lost there, too":     {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(unsteady, works)}, ""},
 		"it may be back at once":              {Condition{Networks: nets(unsteady, works)}, Condition{Networks: nets(works, works)}, ""},
 		"each has lost one":                   {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, lost)}, ""},
 		"one for another that is unsteady":    {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, unsteady)}, ""},
 		"both lost, one works there":          {Condition{Networks: nets(lost, lost)}, Condition{Networks: nets(lost, works)}, "dmz is down"},
-		"nobody there looks":                  {Condition{Networks: nets(lost, works)}, Condition{}, ""},
+		"not monitored there":                 {Condition{Networks: nets(lost, works)}, Condition{}, ""},
 		"that host gives its guests away":     {Condition{Networks: nets(lost, works)}, Condition{Networks: nets(works, works), Closed: true}, ""},
 		"failing":                             {Condition{Failing: "old"}, Condition{}, "old"},
 		"both failing":                        {Condition{Failing: "old"}, Condition{Failing: "older"}, ""},
@@ -91,7 +91,7 @@ func TestAGuestLeavesForItsCard(t *testing.T) {
 		}
 	}
 	if silent(fencing.Lost).Healthy() || !silent(fencing.Unsteady).Healthy() {
-		t.Error("only a card that stays silent is a reason to look for a better place")
+		t.Error("only a NIC that stays silent is a reason to look for a better place")
 	}
 }
 
@@ -129,7 +129,7 @@ func TestBetterOffIsAnOrder(t *testing.T) {
 		}
 	}
 	if moves < 500 {
-		t.Errorf("seed %d: %d moves were looked at", seed, moves)
+		t.Errorf("seed %d: %d moves were checked", seed, moves)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestRelief(t *testing.T) {
 	}
 	// After 1 s; then 10, 20, 40 … 600 s later, or a second more if there was no answer.
 	if len(at) < 9 || len(at) > 12 || at[0] != time.Second || at[1]-at[0] > 11*time.Second || at[len(at)-1]-at[len(at)-2] < 10*time.Minute {
-		t.Errorf("a switchover that does not come about was ordered at %v", at)
+		t.Errorf("a switchover that does not happen was requested at %v", at)
 	}
 	r.Plan(2*time.Hour, []raftstate.Assignment{g}, Condition{Networks: nets(fencing.Works, fencing.Works)}, good)
 	for i, want := range []int{1, 0} {
@@ -226,7 +226,7 @@ func TestAnOutageOvertakesOtherReasons(t *testing.T) {
 			t.Errorf("%s: %+v", name, m)
 		}
 		if r.Busy = func(Move) bool { return true }; len(plan(time.Hour, here)) > 0 {
-			t.Errorf("%s: ordered again while in progress", name)
+			t.Errorf("%s: requested again while in progress", name)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestFaultsAreCounted(t *testing.T) {
 			t.Fatalf("lost by %q, before it was %+v", by, was)
 		}
 		if _, again, _ := h.Update(now, lost, true, true); again != "" {
-			t.Error("the same entry, told twice, counts twice")
+			t.Error("the same entry, reported twice, counts twice")
 		}
 		if flapping {
 			tripped = append(tripped, by)
@@ -71,7 +71,7 @@ func TestFaultsOfThePast(t *testing.T) {
 		lost, again := takeover(a)
 		off.Update(now, a, true, true)
 		if _, by, flapping := off.Update(now, lost, true, true); by == "" || flapping {
-			t.Fatalf("where nobody is kept out: %q %v", by, flapping)
+			t.Fatalf("with quarantine off: %q %v", by, flapping)
 		}
 		a = again
 	}
@@ -90,7 +90,7 @@ func TestWhoIsKeptOutIsToldOnce(t *testing.T) {
 		come, gone int
 	}{{nil, 0, 0}, {[]raftstate.Quarantine{one}, 1, 0}, {[]raftstate.Quarantine{one}, 0, 0}, {nil, 0, 1}, {[]raftstate.Quarantine{one}, 1, 0}} {
 		if come, gone := h.UpdateQuarantine(c.now); len(come) != c.come || len(gone) != c.gone {
-			t.Errorf("look %d: %v, %v", i, come, gone)
+			t.Errorf("poll %d: %v, %v", i, come, gone)
 		}
 	}
 	if h.flap.Fault("a", 0) {

@@ -31,7 +31,7 @@ func TestNetworks(t *testing.T) {
 	expect := func(when string, told, want string, state fencing.Standing) {
 		t.Helper()
 		if got := n.Info(now)["lan"].State; (told == "") != (want == "") || !strings.HasPrefix(told, want) || got != state {
-			t.Errorf("%s: told %q, expected %q; it is %q, expected %q", when, told, want, got, state)
+			t.Errorf("%s: reported %q, expected %q; it is %q, expected %q", when, told, want, got, state)
 		}
 	}
 	silent := func() { lan.Reason, lan.Certain = "10.0.0.1 is not responding", false }
@@ -64,7 +64,7 @@ func TestNetworks(t *testing.T) {
 	lan.Warning, lan.Reason = "", "no carrier on eth0"
 	expect("the cable is pulled", look(1), "", fencing.Unsteady)
 	lan.HasUplink, lan.Reason = false, "the bridge has no uplink"
-	expect("the card is gone", look(5), "lan lost the bridge has no uplink", fencing.Lost)
+	expect("the NIC is gone", look(5), "lan lost the bridge has no uplink", fencing.Lost)
 	now += time.Hour
 	if i := n.Info(now)["lan"]; i.State != fencing.Lost || i.ExpectsUplink {
 		t.Errorf("nothing could be seen since then, and it is %+v", i)
@@ -75,10 +75,10 @@ func TestNetworks(t *testing.T) {
 	expect("there is another sign that it leads out", look(7), "lan lost the bridge has no uplink", fencing.Lost)
 	inside.ExpectsUplink = true
 	if told := look(7); told != "inside lost the bridge has no uplink" {
-		t.Errorf("told %q", told)
+		t.Errorf("reported %q", told)
 	}
 	if is := n.Info(now); !is["inside"].ExpectsUplink || !is["lan"].ExpectsUplink {
-		t.Errorf("what is only told is a sign for others: %+v", is)
+		t.Errorf("a state that is only reported is a sign for others: %+v", is)
 	}
 	if changed, _ := n.Update(now, nil); len(changed) != 0 || len(n.Info(now)) != 0 {
 		t.Errorf("no guest uses it any more: %v", n.Info(now))
@@ -117,7 +117,7 @@ func TestCards(t *testing.T) {
 	}
 	now += detachWindow
 	if is := look(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "bridge br0; if that is unintended, run `ip link set px0 master br0`") {
-		t.Errorf("somebody has put it elsewhere: %+v", is)
+		t.Errorf("moved to another bridge: %+v", is)
 	}
 	look(OnBridge, "the bridge waits", true)
 	now += time.Minute
@@ -129,6 +129,6 @@ func TestCards(t *testing.T) {
 	}
 	c.Update(now, nil)
 	if all := c.Info(now); len(all) != 0 {
-		t.Errorf("a guest that is gone has cards: %+v", all)
+		t.Errorf("a guest that is gone has NICs: %+v", all)
 	}
 }

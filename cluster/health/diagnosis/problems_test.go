@@ -29,7 +29,7 @@ func TestTroublesAreToldOnceAndStayForAWhile(t *testing.T) {
 	} {
 		now += step.after
 		if fresh := all.Update(now, step.seen); !slices.Equal(fresh, step.fresh) || !slices.Equal(all.List(), step.told) {
-			t.Errorf("%+v: new is %q, told is %q", step, fresh, all.List())
+			t.Errorf("%+v: new %q, reported %q", step, fresh, all.List())
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestFullIn(t *testing.T) {
 			return 100 * gb
 		}, 20 * gb, 0, 0},
 		{"an import of 40 GB that is under way", 10 * day, func(at time.Duration) uint64 { return 100*gb + uint64(max(0, at-10*day+time.Hour).Hours()*40*gb) }, 20 * gb, 0, 0},
-		{"somebody has made room, and it fills up again", 12 * day, func(at time.Duration) uint64 {
+		{"space was freed, and it fills up again", 12 * day, func(at time.Duration) uint64 {
 			used := linear(20 * gb)(at)
 			if at > 6*day {
 				used -= 120 * gb

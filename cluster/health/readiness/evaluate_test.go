@@ -75,7 +75,7 @@ func TestJudge(t *testing.T) {
 		{"without a second host either", pair(), []GuestFacts{ehr, single("lab", "b"), starts("ris", "a"), starts("lis", "a")}, "2 guests have not started yet.", false, "b:lab", ""},
 		{"a trial counts for nothing", pair(), []GuestFacts{ehr, trial}, "Guest ehr is protected.", true, "", "b"},
 		{"nor does one that is to stop", pair(), []GuestFacts{ehr, stops}, "Guest ehr is protected.", true, "", "a:ehr"},
-		{"nobody may miss another voter", append(pair("b"), Member{Name: "c", Host: true, Responding: true}, Member{Name: "d", Host: true, Responding: true}), []GuestFacts{guest("ehr", health.Protected, "c", "d")},
+		{"no further voter may be lost", append(pair("b"), Member{Name: "c", Host: true, Responding: true}, Member{Name: "d", Host: true, Responding: true}), []GuestFacts{guest("ehr", health.Protected, "c", "d")},
 			"Guest ehr is protected, but losing one more voter would lose quorum.", false, "", "c:ehr d"},
 
 		{"b is lost", pair("b"), []GuestFacts{guest("ehr", health.Solo, "a", ""), guest("pacs", health.Solo, "a", "")}, "2 guests would not survive the loss of host a.", false, "a:ehr,pacs", ""},

@@ -29,7 +29,7 @@ func TestConfinedInPart(t *testing.T) {
 		}
 		for _, part := range c.want {
 			if !strings.Contains(got, part) {
-				t.Errorf("%q does not say %q", got, part)
+				t.Errorf("%q does not contain %q", got, part)
 			}
 		}
 	}

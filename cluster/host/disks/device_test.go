@@ -119,6 +119,6 @@ func TestAReplicaOverwritesNothing(t *testing.T) {
 	}
 	shell(t, "wipefs", "--quiet", "--all", path)
 	if err := keep(); err != nil {
-		t.Errorf("a device that was wiped as the error says is refused: %v", err)
+		t.Errorf("a device that was wiped as the error advises is refused: %v", err)
 	}
 }

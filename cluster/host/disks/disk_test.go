@@ -277,13 +277,13 @@ func TestLostMarkerStaysLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if saysNone() {
-		t.Error("the directory was made in the midst of the search, and b says that it had no marker")
+		t.Error("the directory was created during the search, and b reports that it had no marker")
 	}
 	if err := os.RemoveAll(cfg.GuestDir("g")); err != nil {
 		t.Fatal(err)
 	}
 	if saysNone() {
-		t.Error("the directory is lost, and b says that it had no marker")
+		t.Error("the directory is lost, and b reports that it had no marker")
 	}
 	before := a
 	before.Term, before.Unproven = 2, nil // when b's first process was started
@@ -291,7 +291,7 @@ func TestLostMarkerStaysLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !saysNone() {
-		t.Error("the directory has been there all the time without a marker, and b does not say so")
+		t.Error("the directory has always been there without a marker, and b does not report that")
 	}
 }
 
@@ -412,7 +412,7 @@ func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 		for _, order := range []*reconcile.StartRequest{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
 			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, StartRequest: order})
 			if len(p.Propose) > 0 || p.Spawn || p.Start != nil || p.Blocked == "" {
-				t.Errorf("order %+v: %+v", order, p)
+				t.Errorf("request %+v: %+v", order, p)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func TestCompare(t *testing.T) {
 		t.Errorf("%v ppm within %v, want 300 within 50", ppm, within)
 	}
 	if ppm, within := RatePPM(&c, &c); ppm != 0 || within < 1e6 {
-		t.Errorf("of one moment: %v ppm within %v", ppm, within)
+		t.Errorf("from a single instant: %v ppm within %v", ppm, within)
 	}
 }
 

@@ -23,14 +23,14 @@ func TestTrials(t *testing.T) {
 		reason  string // a part of it
 		warning string
 	}{
-		"nobody was asked":         {probeResult{}, "", ""},
-		"an answer":                {probeResult{target: router, answers: true}, "", ""},
-		"no answer":                {probeResult{target: router}, "10.0.0.1 is not responding", ""},
-		"the question failed":      {probeResult{target: router, err: errors.New("no buffers")}, "no buffers", ""},
-		"the host alone is heard":  {probeResult{target: router, hostOnly: true}, "10.0.0.1 responds to the host but not to its guests", ""},
-		"IPv6 is filtered":         {probeResult{target: router, answers: true, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "", "a filter"},
-		"IPv6, and no answer":      {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "is not responding", "a filter"},
-		"IPv4 is filtered, and so": {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv4, uplink.IPv6}, filter: "a filter"}, "a filter", ""},
+		"no target was probed":         {probeResult{}, "", ""},
+		"an answer":                    {probeResult{target: router, answers: true}, "", ""},
+		"no answer":                    {probeResult{target: router}, "10.0.0.1 is not responding", ""},
+		"the question failed":          {probeResult{target: router, err: errors.New("no buffers")}, "no buffers", ""},
+		"only the host gets an answer": {probeResult{target: router, hostOnly: true}, "10.0.0.1 responds to the host but not to its guests", ""},
+		"IPv6 is filtered":             {probeResult{target: router, answers: true, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "", "a filter"},
+		"IPv6, and no answer":          {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv6}, filter: "a filter"}, "is not responding", "a filter"},
+		"IPv4 is filtered, and so":     {probeResult{target: router, dropped: []uplink.Traffic{uplink.IPv4, uplink.IPv6}, filter: "a filter"}, "a filter", ""},
 	} {
 		s := diagnosis.NetworkSample{HasUplink: true, Certain: true}
 		c.trial.addTo(&s)
@@ -90,7 +90,7 @@ func TestAPortForTrials(t *testing.T) {
 	uplinktest.Must(t, netlink.LinkSetNoMaster(is[0]))
 	look(nil)
 	if again := ports(); len(again) != 1 || again[0].Attrs().MasterIndex != uplinktest.Find(t, "br0").Attrs().Index {
-		t.Errorf("a port that somebody has taken off the bridge is not made anew: %+v", again)
+		t.Errorf("a port that was taken off the bridge is not recreated: %+v", again)
 	}
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
 	look(nil)

@@ -64,6 +64,6 @@ func TestRoomsOfWhatRests(t *testing.T) {
 	old.fs.FreeBytes, now.fs.FreeBytes = 7, 5
 	places := []Place{{Path: "/a", Idle: true}, {Path: "/b"}}
 	if all := mergeByDevice(places, map[Place]pathUsage{places[0]: old, places[1]: now}); len(all) != 1 || all[0].FreeBytes != 5 {
-		t.Errorf("the room is that of a minute ago: %+v", all)
+		t.Errorf("the free space is a minute old: %+v", all)
 	}
 }

@@ -32,7 +32,7 @@ func TestLoad(t *testing.T) {
 
 	l := NewLoad(proc, sys)
 	if h, _ := l.Last(0); h != nil {
-		t.Errorf("before the first look: %+v", h)
+		t.Errorf("before the first sample: %+v", h)
 	}
 	p, q := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "a", Incarnation: 2}
 	look := func(second, n int, disks []string, processes map[raftstate.ProcessID]hostinfo.Usage) string {
@@ -58,7 +58,7 @@ func TestLoad(t *testing.T) {
 		{look(5, 6, nil, nil), "<nil> &{12 36} 110 30 <nil>"},
 	} {
 		if c[0] != c[1] {
-			t.Errorf("look %d: %s, want %s", i+1, c[0], c[1])
+			t.Errorf("sample %d: %s, want %s", i+1, c[0], c[1])
 		}
 	}
 	if h, _ := l.Last(5 * time.Second); h.CPUs != 2 || h.BusyMs != 1400 || h.AllMs != 9900 || h.MemoryBytes != 1000<<10 || h.AvailableBytes != 400<<10 || h.WaitMs != nil {
@@ -70,15 +70,15 @@ func TestLoad(t *testing.T) {
 	}{{"190 10 20 810", true}, {"270 10 20 830", false}} {
 		write("stat", "cpu  "+c.times+" 50 1 2 7 60 0\ncpu0 0 0 0 0 0 0 0 0 0 0\n")
 		if look(5, 6, nil, nil); l.Saturated(5*time.Second) != c.saturated || l.Saturated(6*time.Second) {
-			t.Errorf("with %s: saturated is not %t, or an old look counts", c.times, c.saturated)
+			t.Errorf("with %s: saturated is not %t, or an old sample counts", c.times, c.saturated)
 		}
 	}
 	must(os.Remove(filepath.Join(proc, "stat")))
 	if err := l.Sample(6*time.Second, nil); err == nil {
-		t.Error("a look without /proc/stat")
+		t.Error("a sample without /proc/stat")
 	}
 	if h, _ := l.Last(6 * time.Second); h != nil {
-		t.Errorf("an old look is told: %+v", h)
+		t.Errorf("an old sample is reported: %+v", h)
 	}
 }
 

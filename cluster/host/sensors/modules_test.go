@@ -34,7 +34,7 @@ func TestModules(t *testing.T) {
 			t.Fatal(err)
 		}
 		if why := m.Count(m.Poll(), c.keptOut); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
-			t.Errorf("look %d: %q, expected %q", i, why, c.want)
+			t.Errorf("poll %d: %q, expected %q", i, why, c.want)
 		}
 	}
 }

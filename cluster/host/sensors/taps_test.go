@@ -211,7 +211,7 @@ func TestSilentCards(t *testing.T) {
 	link := uplinktest.Find(t, h.tap)
 	uplinktest.Must(t, netlink.LinkSetDown(link))
 	if card := h.waits("tap " + h.tap + " is down"); card.State == fencing.Lost {
-		t.Errorf("after a moment: %+v", card)
+		t.Errorf("shortly after: %+v", card)
 	}
 	h.now += time.Minute
 	if _, card := h.look(); card.State != fencing.Lost {
@@ -234,7 +234,7 @@ func TestATapInVLANs(t *testing.T) {
 	h := newCardsHost(t)
 	filter := func() {
 		if out, err := exec.Command("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1").CombinedOutput(); err != nil {
-			t.Skipf("needs a kernel whose bridges tell VLANs apart: %s", out)
+			t.Skipf("needs a kernel with bridge VLAN filtering: %s", out)
 		}
 	}
 	filter()
@@ -303,14 +303,14 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the guest has not heard a question to everybody")
+			t.Fatal("the guest did not receive a broadcast request")
 		}
 	}
 	uplinktest.Run(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "0")
 	h.look()
 	uplinktest.Must(t, h.process.Close())
 	if carrier() {
-		t.Error("somebody keeps a tap that need not be kept")
+		t.Error("a tap is held open unnecessarily")
 	}
 }
 
@@ -418,7 +418,7 @@ func TestATapFollowsItsBridgesCables(t *testing.T) {
 		t.Skipf("needs virtual cables: %v", err)
 	}
 	if got := mtu(); got != 1500 {
-		t.Fatalf("the bridge has an MTU of %d: nothing is to be mended", got)
+		t.Fatalf("the bridge has an MTU of %d: there is nothing to repair", got)
 	}
 	links, err := netlink.LinkList()
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 func filterVLANs(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1").CombinedOutput(); err != nil {
-		t.Skipf("needs a kernel whose bridges tell VLANs apart: %s", out)
+		t.Skipf("needs a kernel with bridge VLAN filtering: %s", out)
 	}
 }
 

@@ -28,11 +28,11 @@ func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 		change func(*raftstate.Spec)
 		suits  bool
 	}{
-		"as it was":       {func(*raftstate.Spec) {}, true},
-		"another order":   {func(s *raftstate.Spec) { s.Hosts = []string{"b", "a"} }, true},
-		"more memory":     {func(s *raftstate.Spec) { s.MemoryBytes *= 2 }, false},
-		"more processors": {func(s *raftstate.Spec) { s.CPUs++ }, false},
-		"a larger disk":   {func(s *raftstate.Spec) { s.Disks = []raftstate.DiskSpec{{SizeBytes: 8192, Grown: []uint64{4096}}} }, false},
+		"as it was":     {func(*raftstate.Spec) {}, true},
+		"another order": {func(s *raftstate.Spec) { s.Hosts = []string{"b", "a"} }, true},
+		"more memory":   {func(s *raftstate.Spec) { s.MemoryBytes *= 2 }, false},
+		"more vCPUs":    {func(s *raftstate.Spec) { s.CPUs++ }, false},
+		"a larger disk": {func(s *raftstate.Spec) { s.Disks = []raftstate.DiskSpec{{SizeBytes: 8192, Grown: []uint64{4096}}} }, false},
 	} {
 		now := runs
 		c.change(&now.Spec)

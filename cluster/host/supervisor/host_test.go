@@ -34,15 +34,15 @@ func TestAHostKeepsItsOwnGuests(t *testing.T) {
 	h, _ := newHost(t)
 	elsewhere := raftstatetest.Guest(raftstatetest.Protected)
 	if h.Changed(elsewhere, true) || len(h.Supervisors()) != 0 {
-		t.Errorf("a guest of a and b has a keeper on c: %v", h.Supervisors())
+		t.Errorf("a guest of a and b has a supervisor on c: %v", h.Supervisors())
 	}
 	here := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Guest, a.Spec.Hosts = "h", []string{"b", "c"} })
 	if !h.Changed(here, true) || len(h.Supervisors()) != 1 || h.Supervisor("h") != h.Supervisors()[0] {
-		t.Errorf("a guest of b and c has no keeper on c: %v", h.Supervisors())
+		t.Errorf("a guest of b and c has no supervisor on c: %v", h.Supervisors())
 	}
 	here.Spec.Hosts = []string{"a", "b"}
 	if !h.Changed(here, true) {
-		t.Error("its keeper does not hear that the guest has left the host")
+		t.Error("its supervisor is not notified that the guest has left the host")
 	}
 }
 
@@ -55,7 +55,7 @@ func TestOrdersAreAlwaysAnswered(t *testing.T) {
 		t.Errorf("before the daemon knows the guest: %v", err)
 	}
 	end()
-	for name, k := range map[string]*Supervisor{"the same keeper": k, "one that is made at the end": h.Supervisor("late")} {
+	for name, k := range map[string]*Supervisor{"the same supervisor": k, "one that is made at the end": h.Supervisor("late")} {
 		if err := errors.Join(k.Switchover(t.Context()), k.SendToCopy(t.Context(), reset)); !errors.Is(err, errdefs.ErrStopping) {
 			t.Errorf("%s: %v", name, err)
 		}

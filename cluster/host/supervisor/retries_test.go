@@ -17,10 +17,10 @@ func TestRetries(t *testing.T) {
 		}
 	}
 	if r.hurry(); !r.due(now) {
-		t.Error("an order waits")
+		t.Error("a request has to wait")
 	}
 	if r.failed(now, ""); r.wait != 8*minRetryDelay {
-		t.Errorf("an order that fails is followed by a pause of %v", r.wait)
+		t.Errorf("a failed request is followed by a pause of %v", r.wait)
 	}
 	for range 100 {
 		r.failed(now, "")

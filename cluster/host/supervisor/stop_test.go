@@ -26,7 +26,7 @@ func TestStopping(t *testing.T) {
 			{0, time.Minute, stepPowerButton}, {1, time.Minute, stepWait}, {9.9, time.Minute, stepWait}, {10, time.Minute, stepPowerButton}, {11, time.Minute, stepWait},
 			{20.5, time.Minute, stepPowerButton}, {30.1, time.Minute, stepAskAgent}, {30.2, time.Minute, stepWait}, {59.9, time.Minute, stepPowerButton}, {60, time.Minute, stepKill}, {61, time.Minute, stepWait}, {63, time.Minute, stepProposeStop},
 		}},
-		"longer, said meanwhile":     {looks: []look{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
+		"timeout extended meanwhile": {looks: []look{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
 		"an operator's word":         {stopping{force: at(3)}, []look{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
 		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []look{{0, time.Minute, stepKill}, {1, time.Minute, stepWait}, {2.5, time.Minute, stepProposeStop}}},
 	} {
@@ -57,7 +57,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 		"it installs updates":          {stopping{extends: true}, 1000, 0, 0.5, 1060},
 		"it writes its memory":         {stopping{extends: true}, 600, 10, 0, 660},
 		"its time was given":           {stopping{}, 3600, 5, 1, 180},
-		"an operator has said 4 min":   {stopping{extends: true, force: at(240)}, 3600, 5, 1, 240},
+		"an operator has set 4 min":    {stopping{extends: true, force: at(240)}, 3600, 5, 1, 240},
 		"an operator does not want it": {stopping{extends: true, byForce: true}, 3600, 5, 1, 0},
 	} {
 		s, processor, written := c.begin, time.Duration(0), uint64(0)
@@ -67,7 +67,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 			}
 			step := s.next(at(now), allowed)
 			if overdue := now >= 180 && step != stepKill && c.begin.force.IsZero(); s.overdue(at(now), allowed) != overdue {
-				t.Fatalf("%s: after %d s people are told: %t", name, now, !overdue)
+				t.Fatalf("%s: after %d s reported as overdue: %t", name, now, !overdue)
 			}
 			if step == stepKill {
 				if now != c.killed {
@@ -89,11 +89,11 @@ func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
 	k := newSupervisor(h, "g") // without a loop
 	k.reportOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)
 	if note, _ := k.Note(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
-		t.Errorf("it says: %s", note)
+		t.Errorf("the note is: %s", note)
 	}
 	k.reportOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, false)
 	if note, _ := k.Note(); note != "" {
-		t.Errorf("afterwards it says: %s", note)
+		t.Errorf("afterwards the note is: %s", note)
 	}
 }
 

@@ -56,7 +56,7 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 		now := before
 		c.change(&now)
 		if k.transition(now, true); (k.startRequest != nil) != c.stays {
-			t.Errorf("%s: the order is there: %v", name, k.startRequest != nil)
+			t.Errorf("%s: the request is pending: %v", name, k.startRequest != nil)
 		}
 	}
 }

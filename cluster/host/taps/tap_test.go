@@ -42,7 +42,7 @@ func TestTaps(t *testing.T) {
 	if names, err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	} else if l := uplinktest.Find(t, names[1]); l.Attrs().MasterIndex != 0 || l.Attrs().Flags&net.FlagUp == 0 {
-		t.Errorf("a card without a cable: %+v", l)
+		t.Errorf("a NIC without a cable: %+v", l)
 	}
 	a.Spec.Nets[1].Pulled = false
 	// A NIC with several queues and its own MTU needs a different tap than one without.
@@ -68,7 +68,7 @@ func TestTaps(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p, ok := l.(*netlink.Tuntap); !ok || p.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 != want.multi || p.MTU != want.mtu || p.NonPersist {
-			t.Errorf("card %d: %+v", i, l)
+			t.Errorf("NIC %d: %+v", i, l)
 		}
 		p, err := tap.Open(names[i], tap.Options{Queues: a.Spec.Nets[i].QueuePairs(a.Spec.CPUs)})
 		if err != nil {

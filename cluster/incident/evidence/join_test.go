@@ -129,8 +129,8 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		{"output had left that the survivor lacks", func(c *scene) { c.l.Released = 71 }, Contradicted, 1, []string{"clients may have seen state that the guest has lost", "Not proven"}},
 		{"the survivor has dropped a run that was heard", func(c *scene) { c.l.Agreed = 71 }, Contradicted, 1, []string{"did not resume from the run"}},
 		{"output had left by a later run than the survivor's", func(c *scene) { c.l.Agreed, c.s.Ran = 72, true }, Contradicted, 1, []string{"did not resume from the run"}},
-		{"an acknowledgement that nobody gave", func(c *scene) { c.l.Acked = 71 }, Contradicted, 1, []string{"acknowledged none after epoch 70"}},
-		{"an epoch that nobody captured", func(c *scene) { c.l.Captured = 69 }, Contradicted, 1, []string{"captured none after epoch 69"}},
+		{"an acknowledgement that was never sent", func(c *scene) { c.l.Acked = 71 }, Contradicted, 1, []string{"acknowledged none after epoch 70"}},
+		{"an epoch that was never captured", func(c *scene) { c.l.Captured = 69 }, Contradicted, 1, []string{"captured none after epoch 69"}},
 		{"not from the acknowledged epoch", func(c *scene) { c.s.Acked, c.silent = 71, []string{"a"} }, Contradicted, 1, []string{"had acknowledged epoch 71, but resumed from epoch 70"}},
 		{"the witness names another process", func(c *scene) { c.witness["primary"] = "c/3" }, Contradicted, 1, []string{"assigns the guest to c/3"}},
 		{"the witness names a later epoch", func(c *scene) { c.witness["epoch"] = 71 }, Contradicted, 1, []string{"as of epoch 71"}},
@@ -167,7 +167,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 			}
 			rand.Shuffle(len(logs.Events), reflect.Swapper(logs.Events))
 			if again := printed(Join("ehr", logs)); again != page {
-				t.Errorf("in another order the events say: %s", again)
+				t.Errorf("in another order the events give: %s", again)
 			}
 			if other := Join("ris", logs); other.Knows() {
 				t.Errorf("another guest has them: %s", printed(other))

@@ -56,6 +56,6 @@ func TestCheckWindow(t *testing.T) {
 	}
 	w := Window{From: hour(2), Until: hour(4)}
 	if w.StartProblem(hour(2)) != "" || !strings.Contains(w.StartProblem(hour(3)), "no quorum") {
-		t.Errorf("a window that nobody begins: %q, later %q", w.StartProblem(hour(2)), w.StartProblem(hour(3)))
+		t.Errorf("a window that is never started: %q, later %q", w.StartProblem(hour(2)), w.StartProblem(hour(3)))
 	}
 }

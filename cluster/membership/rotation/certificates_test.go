@@ -48,7 +48,7 @@ func tells(t *testing.T, c *Certificates, what string, ok func(peers.Certificate
 	t.Helper()
 	for begun := time.Now(); !ok(c.Own()); time.Sleep(5 * time.Millisecond) { // a poll, not a wait
 		if time.Since(begun) > time.Minute {
-			t.Fatalf("%s: the member tells %+v", what, c.Own())
+			t.Fatalf("%s: the member reports %+v", what, c.Own())
 		}
 	}
 }

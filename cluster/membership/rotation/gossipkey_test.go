@@ -25,7 +25,7 @@ func TestWhoIsWaitedForBeforeAKeyChanges(t *testing.T) {
 		{"gossip does not see it yet", gossip.Gone, true, takes, 0, false, true},
 		{"it is only just starting", gossip.Gone, true, nil, 0, true, true},
 		{"it is silent, and alive for gossip", gossip.Alive, false, nil, keyTimeout - 1, true, true},
-		{"it has been silent for long, whatever gossip says", gossip.Alive, false, nil, keyTimeout, false, false},
+		{"it has been silent for long, whatever gossip reports", gossip.Alive, false, nil, keyTimeout, false, false},
 		{"it is off", gossip.Gone, false, nil, 0, false, false},
 		{"it was never seen", gossip.Unknown, false, nil, 0, false, false},
 	} {

@@ -177,6 +177,6 @@ func TestBookWhoseDiskHangs(t *testing.T) {
 		t.Error(err)
 	}
 	if again, err := Read(filepath.Join(dir, "a"), ids[0]); err != nil || again.ClusterAddress("b") != address(2) {
-		t.Errorf("what was heard is not kept: %v", err)
+		t.Errorf("what was received is not kept: %v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 func TestAMemberIsLookedAtOnce(t *testing.T) {
 	var c cloneTracker
 	if !c.begin("b") || c.begin("b") || !c.begin("w") {
-		t.Error("b is looked at twice, or w is not")
+		t.Error("b is checked twice, or w is not")
 	}
 	if all := c.faults(); len(all) != 0 {
 		t.Errorf("nothing is known yet: %v", all)

@@ -70,10 +70,10 @@ func TestMembersSeeEachOther(t *testing.T) {
 	c := open(t, "c", bytes.Repeat([]byte{8}, 32), nil)
 	defer c.Close()
 	if err := c.Join([]string{a.o.Address}); err == nil {
-		t.Error("a stranger was let in")
+		t.Error("an unauthenticated node was let in")
 	}
 	if a.State("c") != Unknown {
-		t.Error("a stranger is seen")
+		t.Error("an unauthenticated node is visible")
 	}
 }
 
@@ -162,6 +162,6 @@ func TestLinkWorksIfAnyMemberAnswers(t *testing.T) {
 	}
 	_ = others["w"].list.Shutdown()
 	if a.LinkWorks() {
-		t.Error("the link passes its test although nobody answers")
+		t.Error("the link passes its test although no member answers")
 	}
 }

@@ -58,7 +58,7 @@ func TestANarrowWay(t *testing.T) {
 	}
 	w.setResult("10.0.0.2", narrow{})
 	if seen := w.Faults(); len(seen) != 0 {
-		t.Errorf("it was mended: %v", seen)
+		t.Errorf("after the repair: %v", seen)
 	}
 }
 
@@ -69,11 +69,11 @@ func TestANarrowWayToNobody(t *testing.T) {
 		w.setResult("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
 		time.Sleep(2 * narrowRetestInterval)
 		if len(w.Faults()) != 1 {
-			t.Error("it is forgotten while the member may be off for a moment")
+			t.Error("it is forgotten while the member may be only briefly down")
 		}
 		time.Sleep(2 * narrowRetestInterval)
 		if seen := w.Faults(); len(seen) != 0 {
-			t.Errorf("it is told of for ever: %v", seen)
+			t.Errorf("it is reported forever: %v", seen)
 		}
 	})
 }

@@ -56,7 +56,7 @@ func TestAMemberThatHasStartedAnew(t *testing.T) {
 	// A command is not retried, since it may have been executed. Its outcome is unknown.
 	newest.Store(true)
 	if err := c.Call(t.Context(), at, "who", 7, &got); err == nil || errors.Is(err, ErrNotSent) {
-		t.Errorf("an order on a dead connection: %v", err)
+		t.Errorf("a command on a dead connection: %v", err)
 	}
 
 	must(c.Call(t.Context(), at, "who", 7, &got))

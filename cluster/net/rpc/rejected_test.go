@@ -19,7 +19,7 @@ func TestARevokedMemberIsTold(t *testing.T) {
 	b, c := s.member(t, "b"), s.member(t, "c")
 	server := s.port.Serve(map[string]Handler{"who": func(_ context.Context, p pki.Peer, _ []byte) (any, error) {
 		if p.Name == "b" {
-			t.Error("a handler has heard b")
+			t.Error("a handler was called for b")
 		}
 		return p.Name, nil
 	}})

@@ -94,7 +94,7 @@ func TestTellSurvivesDeadConnections(t *testing.T) {
 			r := newOrderRig(t, pooled)
 			r.resets.Store(int32(max(pooled, 1)))
 			if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); err != nil || r.runs.Load() != 1 {
-				t.Errorf("the order ran %d times: %v", r.runs.Load(), err)
+				t.Errorf("the command ran %d times: %v", r.runs.Load(), err)
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestTellSurvivesDeadConnections(t *testing.T) {
 func TestTellNeverRepeatsADeliveredOrder(t *testing.T) {
 	r := newOrderRig(t, maxIdleConns)
 	if err := r.client.Command(t.Context(), r.at, "crash", 7, new(int)); err == nil || errors.Is(err, ErrNotSent) || r.runs.Load() != 1 {
-		t.Errorf("the order ran %d times: %v; want once, with an unknown outcome", r.runs.Load(), err)
+		t.Errorf("the command ran %d times: %v; want once, with an unknown outcome", r.runs.Load(), err)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestTellReportsAnUndeliveredOrder(t *testing.T) {
 	r := newOrderRig(t, 1)
 	r.resets.Store(1000)
 	if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); !errors.Is(err, ErrNotSent) || r.runs.Load() != 0 {
-		t.Errorf("the order ran %d times: %v; want ErrNotSent", r.runs.Load(), err)
+		t.Errorf("the command ran %d times: %v; want ErrNotSent", r.runs.Load(), err)
 	}
 }
 

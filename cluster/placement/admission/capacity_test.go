@@ -12,7 +12,7 @@ func TestRoomForACopy(t *testing.T) {
 		host capacity
 		want string // what is missing
 	}{
-		{"room for all", capacity{Disks: make([]diskCapacity, 2), FreeBytes: 12 * gib, AvailableBytes: 4 * gib}, ""},
+		{"capacity for all", capacity{Disks: make([]diskCapacity, 2), FreeBytes: 12 * gib, AvailableBytes: 4 * gib}, ""},
 		{"too little on the disk", capacity{Disks: make([]diskCapacity, 2), FreeBytes: 11 * gib, AvailableBytes: 4 * gib, StateDir: "/s"}, "need 12288 MiB more, but 11264 are left in /s"},
 		{"an old copy is there", capacity{Disks: []diskCapacity{{Bytes: 9 * gib}, {Bytes: 3 * gib}}, FreeBytes: gib, AvailableBytes: 4 * gib}, ""},
 		{"a device of its own", capacity{Disks: []diskCapacity{{Device: true}, {}}, FreeBytes: 2 * gib, AvailableBytes: 4 * gib}, ""},

@@ -99,7 +99,7 @@ func TestAFlappingHostIsKeptOut(t *testing.T) {
 			t.Errorf("%q, %q, %+v", why, c.Ineligible(any, "b", eligibility.NewReplica), c.On("a"))
 		}
 		if !c.LogChanges() || c.LogChanges() {
-			t.Error("the event log is told once")
+			t.Error("the change is logged once")
 		}
 	})
 }

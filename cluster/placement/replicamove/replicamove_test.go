@@ -50,7 +50,7 @@ func TestNext(t *testing.T) {
 		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
 		"the copy breaks off":               {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
 		"again and again":                   {func(s *state) { *s.Copy = ipc.Preseed{To: c1, Broke: maxInterruptions, Error: "bad sector"} }, GiveUp, "bad sector"},
-		"a process copies nothing ahead":    {func(s *state) { s.NoPreseed, s.Copy = true, nil }, Finish, ""},
+		"a process does not pre-seed":       {func(s *state) { s.NoPreseed, s.Copy = true, nil }, Finish, ""},
 		"the primary has ended":             {func(s *state) { s.Gone = []raftstate.ProcessID{a1} }, Wait, ""},
 		"the old host has taken over":       {func(s *state) { s.solo(); s.Primary = b1 }, GiveUp, "b runs the guest"},
 		"a switchover":                      {func(s *state) { s.Primary, s.Replica = b1, a1 }, GiveUp, "b runs the guest"},

@@ -67,7 +67,7 @@ func TestWhatTheLeaderRemembers(t *testing.T) {
 	}
 	is("a new leader knows nothing", look(0, placement.None), true, true, false)
 	is("after a minute", look(time.Minute, placement.None), true, false, false)
-	is("after the patience", look(10*time.Minute, placement.None), false, false, false)
+	is("after the timeout", look(10*time.Minute, placement.None), false, false, false)
 	a.Term++
 	is("a switchover", look(11*time.Minute, placement.None), true, false, false)
 	m.noteMove("g", "c")

@@ -81,7 +81,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 			s.open = true
 			s.until(time.Hour)
 		}, "6m55s new: ehr"},
-		"it is over before the address hears of it": {func(s *stage) {
+		"it is over before the address is notified": {func(s *stage) {
 			s.there = []string{"ehr"}
 			s.until(5 * time.Minute)
 			s.there = nil
@@ -119,7 +119,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 		s := &stage{t: t}
 		c.play(s)
 		if got := strings.Join(s.heard, ", "); got != c.want || len(s.r.Late) != 0 {
-			t.Errorf("%s: heard %q, want %q; late: %+v", name, got, c.want, s.r.Late)
+			t.Errorf("%s: received %q, want %q; late: %+v", name, got, c.want, s.r.Late)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 			}
 			for id, since := range there {
 				if !believes[id] && now-since > 2*time.Hour {
-					t.Fatalf("seed %d, %v: the address has not heard of %s, which is there since %v", seed, now, id, since)
+					t.Fatalf("seed %d, %v: the address was not notified of %s, which is there since %v", seed, now, id, since)
 				}
 			}
 		}
@@ -197,11 +197,11 @@ func TestWhoIsTriedAgain(t *testing.T) {
 		}
 	}
 	if got := r.Unreached(); len(got) != 1 || !got[3].Refused {
-		t.Errorf("somebody has to know of %+v", got)
+		t.Errorf("it has to be reported as unreached: %+v", got)
 	}
 	r = r.Retried([]int{0}, Message{}, at.Add(lateAlarmAfter).Unix(), []Miss{{Address: 0, Tried: true, Text: "452 full"}})
 	if got := r.Unreached(); len(got) != 2 || got[0].Text != "452 full" {
-		t.Errorf("after a while somebody has to know of %+v", got)
+		t.Errorf("after a while it has to be reported as unreached: %+v", got)
 	}
 	// Its end is reported by a member that has not seen the alarm, and has no text for it.
 	delete(r.sent, key(a.ID))
@@ -237,6 +237,6 @@ func TestLateAddressesHaveALimit(t *testing.T) {
 	b, err := json.Marshal(r)
 	var back Record
 	if err != nil || len(b) > docstore.MaxBodyBytes || json.Unmarshal(b, &back) != nil || back.ActiveCount() != 20 || len(back.Late) != 20 {
-		t.Errorf("%d bytes, %v, %d told, %d late", len(b), err, back.ActiveCount(), len(back.Late))
+		t.Errorf("%d bytes, %v, %d sent, %d late", len(b), err, back.ActiveCount(), len(back.Late))
 	}
 }

@@ -53,7 +53,7 @@ func TestWhateverComes(t *testing.T) {
 						all = append(all, c.alarm)
 					}
 					if c.there && !c.told && now-c.since > patience {
-						t.Fatalf("%v: nobody hears of %s, which is there since %v", now, id, c.since)
+						t.Fatalf("%v: no notification of %s, which is there since %v", now, id, c.since)
 					}
 				}
 				if dice.IntN(1000) == 0 { // another member goes on
@@ -79,14 +79,14 @@ func TestWhateverComes(t *testing.T) {
 				sent = append(sent, now)
 				for _, a := range m.New {
 					if c := causes[a.ID]; c.told || !c.there {
-						t.Fatalf("%v: %s is new, and it was told (%v) or is not there (%v)", now, a.ID, c.told, !c.there)
+						t.Fatalf("%v: %s is new, and it was already reported (%v) or is not there (%v)", now, a.ID, c.told, !c.there)
 					} else {
 						c.told = true
 					}
 				}
 				for _, a := range m.Over {
 					if c := causes[a.ID]; !c.told || c.there {
-						t.Fatalf("%v: %s is over, and nobody was told of it (%v) or it is there (%v)", now, a.ID, !c.told, c.there)
+						t.Fatalf("%v: %s is over, and it was never reported (%v) or it is there (%v)", now, a.ID, !c.told, c.there)
 					} else {
 						c.told = false
 					}
@@ -98,7 +98,7 @@ func TestWhateverComes(t *testing.T) {
 			}
 			for id, c := range causes {
 				if c.told {
-					t.Errorf("nobody hears that %s is over", id)
+					t.Errorf("no notification that %s is over", id)
 				}
 			}
 			if r.ActiveCount() != 0 {
@@ -126,7 +126,7 @@ func TestMerge(t *testing.T) {
 	}
 	for id, want := range map[string]bool{"old": false, "both": false, "theirs": true, "mine": true} {
 		if _, told := got.sent[key(id)]; told != want {
-			t.Errorf("%s was told: %v, want %v", id, told, want)
+			t.Errorf("%s was reported: %v, want %v", id, told, want)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestTurns(t *testing.T) {
 		"alone":                      {Record{By: "b"}, []string{"a"}, "", map[string]time.Duration{"a": 0}},
 		"the leader has no route":    {fail(Record{}, "w", time.Second), []string{"a", "b", "w"}, "w", map[string]time.Duration{"a": 0, "b": turnDelay, "w": 2 * turnDelay}},
 		"it may have one by now":     {fail(Record{}, "w", minFailurePenalty), []string{"a", "b", "w"}, "w", map[string]time.Duration{"w": 0}},
-		"nobody has one":             {fail(fail(Record{}, "w", 20*time.Second), "a", 5*time.Second), []string{"a", "w"}, "w", map[string]time.Duration{"w": Never, "a": Never}},
+		"no member has one":          {fail(fail(Record{}, "w", 20*time.Second), "a", 5*time.Second), []string{"a", "w"}, "w", map[string]time.Duration{"w": Never, "a": Never}},
 		"after a pause":              {fail(fail(Record{}, "w", 70*time.Second), "a", time.Minute), []string{"a", "w"}, "w", map[string]time.Duration{"w": 0, "a": turnDelay}},
 	} {
 		for who, want := range c.want {

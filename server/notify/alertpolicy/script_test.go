@@ -95,7 +95,7 @@ func (s *scene) run(line string) {
 			case "open-from":
 				s.open = s.duration(value)
 			default:
-				s.t.Fatalf("no wish %q", w)
+				s.t.Fatalf("no subscription option %q", w)
 			}
 		}
 		return
@@ -164,7 +164,7 @@ func TestScripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got != want {
-				t.Errorf("was told:\n%s\nwant:\n%s", got, want)
+				t.Errorf("got:\n%s\nwant:\n%s", got, want)
 			}
 		})
 	}

@@ -163,14 +163,14 @@ func TestMailByTLS(t *testing.T) {
 	ca := r.CA
 	r.CA = ""
 	if err := Send(t.Context(), r, letter()); err == nil || !strings.Contains(err.Error(), "--ca") {
-		t.Errorf("a server whom nobody knows: %v", err)
+		t.Errorf("an untrusted server: %v", err)
 	}
 	r.CA = ca
 	if err := Send(t.Context(), r, letter()); err != nil {
 		t.Fatal(err)
 	}
 	if all := p.said(); !strings.Contains(all, "AUTH PLAIN") || strings.Count(all, "\nRCPT TO:") != 2 || strings.Count(all, "ehr is down") < 2 || strings.Contains(all, "SMTPUTF8") {
-		t.Errorf("the server has heard\n%s", all)
+		t.Errorf("the server has received\n%s", all)
 	}
 }
 

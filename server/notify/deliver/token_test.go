@@ -30,7 +30,7 @@ func TestMailWithATokenInPlaceOfAPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := p.said(); strings.Count(all, "RCPT TO") != 2 || strings.Contains(all, "app-secret") {
-		t.Errorf("the server has heard\n%s", all)
+		t.Errorf("the server has received\n%s", all)
 	}
 	r.ClientSecret = "an-old-secret"
 	if err := Send(t.Context(), r, letter()); err == nil || !strings.Contains(err.Error(), "are expired") || strings.Contains(err.Error(), "an-old-secret") {

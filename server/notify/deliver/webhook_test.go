@@ -80,7 +80,7 @@ func TestWebhooksThatFail(t *testing.T) {
 	s.Close()
 	r := alert.Receiver{Settings: alert.Settings{Kind: alert.Heartbeat}, Secrets: alert.Secrets{URL: s.URL + "/secret"}}
 	if err := Send(t.Context(), r, Letter{}); err == nil || !strings.Contains(err.Error(), "nothing listens there") || strings.Contains(err.Error(), "secret") {
-		t.Errorf("nobody listens: %v", err)
+		t.Errorf("nothing listens: %v", err)
 	}
 	if err := CheckTemplate(alert.Receiver{Settings: alert.Settings{Name: "x", Format: alert.Template, Template: "{{.Nothing}}"}}); err == nil {
 		t.Error("a template that can't be filled in is taken")

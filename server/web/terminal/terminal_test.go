@@ -106,7 +106,7 @@ func TestQuestions(t *testing.T) {
 	}
 	s.Write("\x1b[?1h\x1b[?2004h")
 	if arrows, paste := s.Keys(); !arrows || !paste {
-		t.Error("it does not say what the program wants")
+		t.Error("it does not report the key modes that the application has set")
 	}
 }
 

@@ -51,7 +51,7 @@ func FetchBochs(ctx context.Context) (Bochs, error) {
 		return buildBochs(ctx, dir)
 	})
 	if err != nil {
-		return Bochs{}, fmt.Errorf("emulator of Intel processors for the lab: %w", err)
+		return Bochs{}, fmt.Errorf("emulator of Intel CPUs for the lab: %w", err)
 	}
 	return b, nil
 }

@@ -93,7 +93,7 @@ func mendBochs(source string) error {
 		}
 		text := string(b)
 		if n := strings.Count(text, m.old); n != 1 {
-			return fmt.Errorf("mend Bochs: %s has %d times, not once, what is to be changed: %q", m.file, n, m.old)
+			return fmt.Errorf("patch Bochs: %s has %d times, not once, what is to be changed: %q", m.file, n, m.old)
 		}
 		if err := os.WriteFile(path, []byte(strings.Replace(text, m.old, m.new, 1)), 0o644); err != nil {
 			return fmt.Errorf("mend Bochs: %w", err)

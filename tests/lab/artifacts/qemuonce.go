@@ -46,7 +46,7 @@ func injectOnce(program string) (string, error) {
 		return errors.Join(os.WriteFile(to, code, 0o755), os.Chtimes(to, time.Time{}, modified(program)))
 	})
 	if err != nil {
-		return "", fmt.Errorf("mend %s: %w", program, err)
+		return "", fmt.Errorf("patch %s: %w", program, err)
 	}
 	return to, nil
 }

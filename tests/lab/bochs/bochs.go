@@ -90,7 +90,7 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 	taps := make([]string, len(s.NICs))
 	for i, c := range s.NICs {
 		if c.Tap == nil {
-			return nil, fmt.Errorf("card %s: Bochs has no network of its own here", c.MAC)
+			return nil, fmt.Errorf("NIC %s: Bochs has no network of its own here", c.MAC)
 		}
 		if taps[i], err = letGo(c.Tap); err != nil {
 			return nil, fmt.Errorf("tap for %s: %w", c.MAC, err)

@@ -40,7 +40,7 @@ func TestBochsClock(t *testing.T) {
 		// The kernel is given the same rate.
 		setup, err := os.ReadFile(filepath.Join(dir, "setup"))
 		if err != nil || !strings.HasSuffix(string(setup), " tsc_early_khz="+c.khz+"\x00") {
-			t.Errorf("%s: the kernel does not hear of %s kHz (%v)", name, c.khz, err)
+			t.Errorf("%s: the kernel is not given %s kHz (%v)", name, c.khz, err)
 		}
 	}
 	s.Disks[0].Format = "qcow2"

@@ -26,7 +26,7 @@ func (t *trial) serve(ctx context.Context, s *system, check func(context.Context
 			return fmt.Errorf("while it served %s: %w", c.Name, err)
 		}
 		s.Served = append(s.Served, f)
-		t.tell("%s, %s: %s a second, %s ms at p50, %s us of processors", s.Name, c.Name, f.rate(), f.median(), f.spent())
+		t.tell("%s, %s: %s a second, %s ms at p50, %s us of CPU time", s.Name, c.Name, f.rate(), f.median(), f.spent())
 	}
 	return nil
 }

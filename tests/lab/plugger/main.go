@@ -133,7 +133,7 @@ func main() {
 	goOn()
 	sent := out.frames.Load()
 	out.says(both)
-	until("frames on the card", func() bool { return out.frames.Load() > sent })
+	until("frames on the NIC", func() bool { return out.frames.Load() > sent })
 
 	until("that both are ejected", func() bool {
 		disk, card := m.SetDesired(diskSlot, vmm.Ejected), m.SetDesired(cardSlot, vmm.Ejected)

@@ -84,7 +84,7 @@ func (s *stage) round() {
 			first = done
 		}
 		if done <= first {
-			return fmt.Sprint(said), fmt.Errorf("still after round %d; its programs have said %d bytes", done, said)
+			return fmt.Sprint(said), fmt.Errorf("still after round %d; its commands have printed %d bytes", done, said)
 		}
 		return "", nil
 	})

@@ -256,7 +256,7 @@ func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 		b := strings.Split(row, "|")
 		if b[0] == "books" {
 			if b[1] != b[2] || b[2] != b[3] || b[3] != b[4] || b[5] != b[6] {
-				s.Errorf("the books don't agree: accounts, tellers, branches, history %v; %s rows of history, %s of the ledger", b[1:5], b[5], b[6])
+				s.Errorf("the balances don't agree: accounts, tellers, branches, history %v; %s rows of history, %s of the ledger", b[1:5], b[5], b[6])
 			}
 			continue
 		}

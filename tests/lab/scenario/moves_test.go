@@ -99,7 +99,7 @@ func atHome(t *testing.T, dir string, system, records string) []string {
 	}
 	home := said(screen.String())
 	if len(home) == 0 || home[len(home)-1] != "all" {
-		t.Fatalf("the machine at home does not say what it is:\n%s", screen)
+		t.Fatalf("the VM did not print its identity on the old hypervisor:\n%s", screen)
 	}
 	return home
 }
@@ -203,7 +203,7 @@ func TestMovesIn(t *testing.T) {
 	records := filepath.Join(dir, "records.raw")
 	s.must("it has a second disk", tool(ctx, "truncate", "-s", "64M", records))
 	home := atHome(t, dir, image.Disk, records)
-	s.step("at home it says %q", home)
+	s.step("identity on the old hypervisor: %q", home)
 
 	data := sources(t, dir, image.Disk, records)
 	s.step("it is there in three formats")

@@ -22,7 +22,7 @@ func TestPostgresOutlivesItsHosts(t *testing.T) {
 	l := s.startLoad()
 	l.more(50)
 	for round := range 2 {
-		s.Logf("takeover %d", round+1)
+		s.Logf("failover %d", round+1)
 		dead, _ := s.pullPlug()
 		l.more(20)
 		s.must(dead.Name+" is on again", dead.PowerOn(s.Context()))
@@ -53,7 +53,7 @@ func (s *stage) sound(copies map[string]string) {
 	if len(sums) != 1 {
 		s.Errorf("the copies of the disk differ: %v", sums)
 	}
-	s.step("both disks have been looked at: %v", sums)
+	s.step("both disks have been checked: %v", sums)
 }
 
 func digestOf(s *stage, path string) string {

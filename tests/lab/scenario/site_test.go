@@ -99,7 +99,7 @@ func (s *stage) copyIs(what string, wanted func(site.Copy) bool) (c site.Copy) {
 func (s *stage) cutInTakeover(south *lab.Host) {
 	s.Helper()
 	var mib int
-	s.eventually("the takeover has written some of the disk", func(ctx context.Context) error {
+	s.eventually("the failover has written some of the disk", func(ctx context.Context) error {
 		out, err := south.Exec(ctx, "sh", "-c", "cd "+lab.StateDir+"; [ ! -e guests/"+guestName+"/disk0.raw ] || exit 99; du -sm restores")
 		if exitCode(err) == 99 {
 			s.Fatal("the middle was missed: the guest has its disk")

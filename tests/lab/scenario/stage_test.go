@@ -486,7 +486,7 @@ func (s *stage) install() {
 	}
 	defer f.Close()
 	_, err = s.run(ctx, f, s.sshCommand("cat >/usr/local/bin/inside && chmod +x /usr/local/bin/inside && sync")...)
-	s.must("the guest has its program", err)
+	s.must("the guest has its helper binary", err)
 }
 
 // inBackground runs a command in the guest that goes on after the login has ended, anew if it did already.

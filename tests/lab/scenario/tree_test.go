@@ -128,7 +128,7 @@ func (s *stage) check(files int) {
 	out, err := s.ssh(ctx, fmt.Sprintf("inside check %s %d %d", treeDir, treeSeed, files))
 	s.must(fmt.Sprintf("all %d acknowledged files are there", files), err)
 	if !strings.HasPrefix(out, fmt.Sprint(files, " ")) {
-		s.Errorf("the check said %q", out)
+		s.Errorf("the check printed %q", out)
 	}
 }
 

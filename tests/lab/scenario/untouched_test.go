@@ -106,6 +106,6 @@ func importUntouched(t *testing.T, firmware, devices string, options ...string) 
 fstrim / || echo no TRIM
 ! dmesg | grep -E 'exception Emask|I/O error|Unit Hang|Reset adapter|nobody cared|WARNING: CPU'`)
 	if err != nil || strings.TrimSpace(said) != devices {
-		t.Errorf("the guest says %q, want %q: %v", said, devices, err)
+		t.Errorf("the guest reports %q, want %q: %v", said, devices, err)
 	}
 }

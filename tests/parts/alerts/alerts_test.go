@@ -106,7 +106,7 @@ func TestMail(t *testing.T) {
 	}
 	r.CA = ""
 	if err := deliver.Send(t.Context(), r, letter()); err == nil || !strings.Contains(err.Error(), "--ca") {
-		t.Errorf("a server that nobody trusts: %v", err)
+		t.Errorf("an untrusted server: %v", err)
 	}
 }
 

@@ -111,7 +111,7 @@ func TestATabThatIsRefused(t *testing.T) {
 // A user who goes back to a form after submitting it can submit it again: browsers may show the page as it was left.
 func TestAFormWorksAfterGoingBack(t *testing.T) {
 	ctx := tab(t)
-	do(t, ctx, "give an order", chromedp.Navigate(serve(t, night())+"/guests/ehr-web/do/switchover"), chromedp.Click(chromedp.CSS("form button.first")))
+	do(t, ctx, "submit the form", chromedp.Navigate(serve(t, night())+"/guests/ehr-web/do/switchover"), chromedp.Click(chromedp.CSS("form button.first")))
 	is(t, ctx, "location.pathname === '/guests/ehr-web'")
 	do(t, ctx, "go back", chromedp.NavigateBack())
 	is(t, ctx, "location.pathname === '/guests/ehr-web/do/switchover' && !document.querySelector('form button.first').disabled")

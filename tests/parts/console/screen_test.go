@@ -68,7 +68,7 @@ func TestScreen(t *testing.T) {
 		m.Show(p)
 		for end := time.Now().Add(time.Minute); !reflect.DeepEqual(chromium.Screen(t, ctx), p); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("the page shows another picture: %s", chromium.Text(ctx))
+				t.Fatalf("the page shows a different frame: %s", chromium.Text(ctx))
 			}
 		}
 	}

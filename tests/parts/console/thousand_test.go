@@ -65,8 +65,8 @@ func TestAThousandGuests(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the connection has ended: %v", err)
 	}
-	t.Logf("the page has %d bytes, and hears %.1f bytes a second", len(text), float64(len(heard))/idle.Seconds())
+	t.Logf("the page has %d bytes, and receives %.1f bytes a second", len(text), float64(len(heard))/idle.Seconds())
 	if len(heard) > 100 || !strings.Contains(string(heard), "still") {
-		t.Errorf("while nothing happens, it hears %q", heard)
+		t.Errorf("while nothing happens, it receives %q", heard)
 	}
 }

@@ -75,7 +75,7 @@ func (s *tty) hears(t *testing.T, want string) {
 		}
 		s.mu.Unlock()
 	}
-	t.Fatalf("the guest has heard %q, wanted %q", got, want)
+	t.Fatalf("the guest received %q, wanted %q", got, want)
 }
 
 // A user types on a guest's console, and sees its response.

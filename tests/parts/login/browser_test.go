@@ -184,7 +184,7 @@ func TestLoginInABrowser(t *testing.T) {
 	// A client that guesses passwords has to wait, and is shown for how long. Ada's own browser, behind the same
 	// address, is not locked out.
 	guesser := s.browser()
-	until(t, "whoever guesses has to wait", func() bool {
+	until(t, "a client that guesses has to wait", func() bool {
 		_, answer := s.form(guesser, "/login", url.Values{"name": {"ada"}, "password": {"a guess of somebody's"}})
 		return regexp.MustCompile(`role="alert".*Too many attempts to log in .*retry in`).MatchString(answer)
 	})

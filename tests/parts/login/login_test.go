@@ -238,7 +238,7 @@ func TestSingleSignOn(t *testing.T) {
 	}
 	c = s.browser()
 	if status, text := login(c, "test-user2"); status != http.StatusUnauthorized || !strings.Contains(text, "None of your groups has a role") || s.who(c).Name != "" {
-		t.Errorf("somebody without a role: %d %s", status, text)
+		t.Errorf("a user without a role: %d %s", status, text)
 	}
 	// An unsolicited response.
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/login/provider/back?state=x&code=y", nil)

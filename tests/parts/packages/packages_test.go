@@ -87,11 +87,11 @@ func judge(t *testing.T, dist string) {
 	made := output(t, exec.Command("go", "version", "-m", filepath.Join(root(t), "bin", "pollux")))
 	for _, c := range list.Components {
 		if c.Name != "stdlib" && !strings.Contains(made, "\tdep\t"+c.Name+"\t"+c.Version+"\t") {
-			t.Errorf("%s %s is listed, and not in the program", c.Name, c.Version)
+			t.Errorf("%s %s is listed, but not in the binary", c.Name, c.Version)
 		}
 	}
 	if n := strings.Count(made, "\tdep\t"); n != len(list.Components)-1 {
-		t.Errorf("%d modules are in the program, and %d are listed", n, len(list.Components)-1)
+		t.Errorf("%d modules are in the binary, and %d are listed", n, len(list.Components)-1)
 	}
 }
 
@@ -120,7 +120,7 @@ func life(t *testing.T, older, repository string) {
 		t.Helper()
 		for _, w := range words {
 			if !strings.Contains(text, w) {
-				t.Errorf("%s does not say %q:\n%s", what, w, text)
+				t.Errorf("%s does not contain %q:\n%s", what, w, text)
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func TestGtkVNCSeesEveryPixel(t *testing.T) {
 	}
 	got := image.NewRGBA(saved.Bounds())
 	if draw.Draw(got, got.Rect, saved, image.Point{}, draw.Src); !reflect.DeepEqual(got, want) {
-		t.Errorf("it has seen another picture, of %v", got.Rect)
+		t.Errorf("it received a different frame, of %v", got.Rect)
 	}
 }
 

@@ -234,7 +234,7 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 			phony{build: "14393", loaders: bothLoaders, compressed: true},
 			outcome{release: "2k16"}, "Windows Server 2016",
 		},
-		"Windows 11 that has the drivers, and packs its programs": {
+		"Windows 11 that has the drivers, and compresses its binaries": {
 			phony{build: "22631", product: "WinNT", loaders: []string{windowsLoader}, system: service(inStore), mounted: packed,
 				files: map[string]string{"Windows/System32/DriverStore/FileRepository/viostor.inf_amd64_1a2b/viostor.sys": "newer"}},
 			outcome{release: "w11", image: inStore, system: noOverride}, "Windows 11 already has viostor",

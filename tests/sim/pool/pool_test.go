@@ -65,8 +65,8 @@ func TestRandomClusters(t *testing.T) {
 		}
 	}
 	c := r.count
-	t.Logf("%d clusters, %d events: %d new copies, %d moves, %d of them called off, %d switchovers, %d steps that a host refused, %d times no room for a guest; "+
-		"%d forecasts came true, %d of them of too little room; %d purchases were enough", *clusters, c.events, c.fills, c.moves, c.calledOff, c.switches, c.refused, c.bare, c.forecasts, c.short, c.purchases)
+	t.Logf("%d clusters, %d events: %d new copies, %d moves, %d of them called off, %d switchovers, %d steps that a host refused, %d times no capacity for a guest; "+
+		"%d forecasts came true, %d of them of too little capacity; %d purchases were enough", *clusters, c.events, c.fills, c.moves, c.calledOff, c.switches, c.refused, c.bare, c.forecasts, c.short, c.purchases)
 	if *clusters >= 1000 && min(c.fills, c.moves, c.switches, c.calledOff, c.refused, c.bare, c.short, c.forecasts-c.short, c.purchases) == 0 {
 		t.Error("something was never met")
 	}
@@ -125,14 +125,14 @@ func TestDeliberateMistakes(t *testing.T) {
 		name, rule string
 		mistake
 	}{
-		{"no look at memory", room, mistake{picture: hosts(func(h *placement.Host) { h.Memory = 1 << 50 })}},
-		{"no look at disks", room, mistake{picture: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
-		{"too careful about memory", homes, mistake{picture: hosts(func(h *placement.Host) { h.Memory -= gib })}},
-		{"no patience", patient, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = false })}},
-		{"patience without end", homes, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = !h.Responding })}},
+		{"ignores memory", room, mistake{picture: hosts(func(h *placement.Host) { h.Memory = 1 << 50 })}},
+		{"ignores disks", room, mistake{picture: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
+		{"too conservative about memory", homes, mistake{picture: hosts(func(h *placement.Host) { h.Memory -= gib })}},
+		{"does not wait for a host", patient, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = false })}},
+		{"waits for a host forever", homes, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = !h.Responding })}},
 		{"moves between hosts that are to be left", within, mistake{picture: hosts(func(h *placement.Host) { h.ClosedReason = "" })}},
 		{"replicas stay on a host in maintenance", kept, mistake{picture: hosts(func(h *placement.Host) { h.Drain = false })}},
-		{"no look at rooms", kept, mistake{picture: hosts(func(h *placement.Host) { h.Room = "" })}},
+		{"ignores server rooms", kept, mistake{picture: hosts(func(h *placement.Host) { h.Room = "" })}},
 		{"a host that has refused is asked again", rest, mistake{picture: guests(func(g *placement.Guest) {
 			if g.State == placement.Solo {
 				g.Ineligible = nil
@@ -152,8 +152,8 @@ func TestDeliberateMistakes(t *testing.T) {
 			}
 		}}},
 		{"a member places that has not got the turn", oneAtOnce, mistake{noTurns: true}},
-		{"the forecast has no look at disks", foreseen, mistake{forecast: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
-		{"the forecast has no look at processors", foreseen, mistake{forecast: guests(func(g *placement.Guest) { g.Ineligible = nil })}},
+		{"the forecast ignores disks", foreseen, mistake{forecast: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
+		{"the forecast ignores CPUs", foreseen, mistake{forecast: guests(func(g *placement.Guest) { g.Ineligible = nil })}},
 	} {
 		r, found := &runner{}, false
 		for seed := uint64(1); seed <= 5000 && !found; seed++ {

@@ -9,13 +9,13 @@ import (
 
 // The rules, by the names that failures have.
 const (
-	room      = "no host gets more than its room"
+	room      = "no host gets more than its capacity"
 	within    = "a guest gets only hosts that may have it"
 	fixed     = "a fixed guest is left alone"
 	patient   = "a host is waited for"
 	oneAtOnce = "a copy is given up only while all others are there"
 	rest      = "it comes to rest"
-	homes     = "no guest is without a copy while a host has room"
+	homes     = "no guest is without a copy while a host has capacity"
 	kept      = "rules are kept where one step does it"
 	foreseen  = "what is forecast is what happens"
 	bought    = "what is to be bought is enough"
@@ -144,7 +144,7 @@ func (w *world) rest() bool {
 		if g.state == placement.Solo {
 			w.count.bare++
 			if h := w.home(g, func(int) bool { return true }); h != none {
-				w.fail(homes, "%s has none, and %s has room", g.name, w.hosts[h].name)
+				w.fail(homes, "%s has none, and %s has capacity", g.name, w.hosts[h].name)
 			}
 			continue
 		}

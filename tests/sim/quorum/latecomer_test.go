@@ -56,7 +56,7 @@ func latecomer(t *testing.T) bool {
 		t.Fatal(err)
 	}
 	if servers(late) != 2 {
-		t.Fatal("the latecomer has heard of the new voter")
+		t.Fatal("the latecomer has learned of the new voter")
 	}
 	c.n.heal()
 	try(t, "the new voter leads with the vote of the latecomer", func() bool {

@@ -219,7 +219,7 @@ func (h *half) ask(ctx context.Context, machine, guest string, wanted func(*cons
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s says %+v: %w", machine, g, errors.Join(err, ctx.Err()))
+			return nil, fmt.Errorf("%s reports %+v: %w", machine, g, errors.Join(err, ctx.Err()))
 		case <-time.After(300 * time.Millisecond):
 		}
 	}
@@ -334,7 +334,7 @@ func (h *half) upgrade(ctx context.Context, host string) error {
 			return err
 		}
 		if is, err := h.version(ctx, name, g.Assignment.Replica); err != nil || is != "now" {
-			return fmt.Errorf("the new replica of %s on %s runs the program of %s: %w", name, g.Replica, is, err)
+			return fmt.Errorf("the new replica of %s on %s runs the binary of %s: %w", name, g.Replica, is, err)
 		}
 	}
 	return h.protected(ctx)

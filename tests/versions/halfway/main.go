@@ -22,8 +22,8 @@ import (
 
 func main() {
 	var h half
-	flag.StringVar(&h.before, "before", "", "the program of the version from which the pair is upgraded")
-	flag.StringVar(&h.now, "now", "", "the program of the other version")
+	flag.StringVar(&h.before, "before", "", "the binary of the version from which the pair is upgraded")
+	flag.StringVar(&h.now, "now", "", "the binary of the other version")
 	flag.StringVar(&h.kernel, "kernel", "", "of a second guest: a stock one")
 	flag.StringVar(&h.initrd, "initrd", "", "of that guest: the lab's small one (tests/lab/probe)")
 	flag.StringVar(&h.cmdline, "cmdline", "", "its kernel's command line")

@@ -32,7 +32,7 @@ func TestAWitnessRunsNoGuests(t *testing.T) {
 	}
 	for _, id := range []string{"machine.witness", "memory.ecc", "clock.time", "clock.synchronized", "disk.flush", "disk.room", "limits.files"} {
 		if !slices.Contains(ids, id) {
-			t.Errorf("%s is not looked at: %v", id, ids)
+			t.Errorf("%s is not checked: %v", id, ids)
 		}
 	}
 }

@@ -288,7 +288,7 @@ func TestGuestSizes(t *testing.T) {
 		{40, "0.1", 64 << 20, nil},
 	} {
 		if got := guestSizes(c.processors, c.load, c.available); !slices.Equal(got, c.want) {
-			t.Errorf("%d processors, load %s: %v, want %v", c.processors, c.load, got, c.want)
+			t.Errorf("%d CPUs, load %s: %v, want %v", c.processors, c.load, got, c.want)
 		}
 	}
 }

@@ -29,8 +29,8 @@ func TestClock(t *testing.T) {
 			c.Source, c.Sources, c.Hypervisor, c.Constant = "kvm-clock", []string{"kvm-clock", "tsc"}, "KVM", false
 		}),
 			[]answer{{"skipped clock.counter", "underlying host"}}},
-		{"an old processor", with(func(c *Clock) { c.Constant = false }), []answer{{"warning clock.counter", "power states"}}},
-		{"nobody keeps it", with(func(c *Clock) { c.Synchronized = false }), []answer{{"failed clock.synchronized", "chrony"}}},
+		{"an old CPU", with(func(c *Clock) { c.Constant = false }), []answer{{"warning clock.counter", "power states"}}},
+		{"not synchronized", with(func(c *Clock) { c.Synchronized = false }), []answer{{"failed clock.synchronized", "chrony"}}},
 		{"far from its servers", with(func(c *Clock) { c.MaxError = 4 * time.Second }), []answer{{"warning clock.synchronized", "4s"}}},
 		{"a wrong rate", with(func(c *Clock) { c.CorrectionPPM = 212 }), []answer{{"warning clock.rate", "212.0 ppm slow"}}},
 		{"a rate that can't be corrected", with(func(c *Clock) { c.CorrectionPPM = -500 }), []answer{{"failed clock.rate", "still drifts"}}},

@@ -69,10 +69,10 @@ func TestProcessor(t *testing.T) {
 			p.Hypervisor, p.Vulnerabilities = "KVM", but("srbds", "Unknown: Dependent on hypervisor status")
 		}),
 			[]answer{{"skipped processor.microcode", "underlying host"}}},
-		{"one processor", with(func(p *CPU) { p.Count = 1 }), []answer{{"warning processor.count", "shared by the guest"}}},
-		{"old processor", with(func(p *CPU) { p.Guests = oldHost(t, true) }), []answer{{"passed processor.guests", "--cpu pair, host; not x86-64-v2 (this host is not of x86-64-v2: it lacks"}}},
+		{"one CPU", with(func(p *CPU) { p.Count = 1 }), []answer{{"warning processor.count", "shared by the guest"}}},
+		{"old CPU", with(func(p *CPU) { p.Guests = oldHost(t, true) }), []answer{{"passed processor.guests", "--cpu pair, host; not x86-64-v2 (this host is not of x86-64-v2: it lacks"}}},
 		{"a KVM that saves no registers", with(func(p *CPU) { p.Guests = oldHost(t, false) }), []answer{{"failed processor.guests", "--cpu pair"}}},
-		{"nobody could ask", with(func(p *CPU) { p.NoGuests = "KVM_CREATE_VCPU: no memory" }), []answer{{"failed processor.guests", "no memory"}}},
+		{"the query failed", with(func(p *CPU) { p.NoGuests = "KVM_CREATE_VCPU: no memory" }), []answer{{"failed processor.guests", "no memory"}}},
 	} {
 		expect(t, c.name, c.p.Checks(), c.want...)
 	}

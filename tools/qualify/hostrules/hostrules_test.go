@@ -28,7 +28,7 @@ func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
 		c, ok := got[w.what]
 		delete(got, w.what)
 		if text := c.Seen + " / " + c.Advice; !ok || !strings.Contains(text, w.says) {
-			t.Errorf("%s: want %s that says %q; got %q", name, w.what, w.says, text)
+			t.Errorf("%s: want %s that contains %q; got %q", name, w.what, w.says, text)
 		}
 	}
 	for what, c := range got {

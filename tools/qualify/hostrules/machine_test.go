@@ -18,7 +18,7 @@ func TestMachine(t *testing.T) {
 		{"Debian 10", Machine{Release: "4.19.0-27-amd64", MemoryFailure: "1"}, []answer{{"failed kernel.version", "5.7 or later"}}},
 		{"RHEL 8", Machine{Release: "4.18.0-553.el8_10.x86_64", MemoryFailure: "1"}, []answer{{"warning kernel.version", "distribution backports"}}},
 		{"RHEL 9", Machine{Release: "5.14.0-503.11.1.el9_5.x86_64", MemoryFailure: "1"}, nil},
-		{"a kernel of somebody's own", Machine{Release: "7.0-rc3", MemoryFailure: "1"}, nil},
+		{"a custom kernel", Machine{Release: "7.0-rc3", MemoryFailure: "1"}, nil},
 		{"no release", Machine{MemoryFailure: "1"}, []answer{{"warning kernel.version", "cannot parse"}}},
 		{"panics", Machine{Release: "6.12.1", MemoryFailure: "0"}, []answer{{"warning kernel.memory-failure", "panics on"}}},
 		{"no tun", Machine{Release: "6.12.1", MemoryFailure: "1", NoTun: "no such file or directory"}, []answer{{"failed kernel.tun", "modprobe tun"}}},

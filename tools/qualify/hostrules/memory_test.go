@@ -29,7 +29,7 @@ func TestMemory(t *testing.T) {
 		{"no EDAC driver, EPYC", with(func(m *Memory) { noDriver(m); m.Vendor = "AuthenticAMD" }), []answer{{"warning memory.ecc", "amd64_edac"}}},
 		{"Core i5 in a practice", with(func(m *Memory) { noDriver(m); m.Correction = "none" }), []answer{{"warning memory.ecc", "neither corrected nor detected"}}},
 		{"Ryzen with plain modules", with(func(m *Memory) { m.Modes = []string{"None"} }), []answer{{"warning memory.ecc", "no ECC"}}},
-		{"firmware that tells nothing", with(func(m *Memory) { noDriver(m); m.Correction = "" }), []answer{{"warning memory.ecc", "data sheet"}}},
+		{"firmware that reports nothing", with(func(m *Memory) { noDriver(m); m.Correction = "" }), []answer{{"warning memory.ecc", "data sheet"}}},
 		{"a collector of corrected errors", with(func(m *Memory) { m.HidesCorrected = true }), []answer{{"warning memory.ecc", "ras=cec_disable"}}},
 		{"a worn module", with(func(m *Memory) { m.Errors = []edac.Errors{{Module: "B3", Corrected: 900}} }), []answer{{"warning memory.errors", "B3 (900)"}}},
 		{"a broken module", with(func(m *Memory) { m.Errors = []edac.Errors{{Module: "B3", Corrected: 900, Uncorrected: 1}} }), []answer{{"failed memory.errors", "B3 (1)"}}},

@@ -23,9 +23,9 @@ func TestNetwork(t *testing.T) {
 		n    Network
 		want []answer
 	}{
-		{"two cards of 10 Gbit/s", network(func(*N, *Link, *Link, *Bridge) {}), nil},
+		{"two NICs of 10 Gbit/s", network(func(*N, *Link, *Link, *Bridge) {}), nil},
 		{"1 Gbit/s", network(func(_ *N, m, _ *Link, _ *Bridge) { m.Mbps = 1000 }), nil},
-		{"100 Mbit/s for the cluster's words", network(func(_ *N, m, _ *Link, _ *Bridge) { m.Use, m.Mbps = useCluster, 100 }), nil},
+		{"100 Mbit/s for cluster traffic", network(func(_ *N, m, _ *Link, _ *Bridge) { m.Use, m.Mbps = useCluster, 100 }), nil},
 		{"100 Mbit/s by a bad cable", network(func(_ *N, m, _ *Link, _ *Bridge) { m.Mbps = 100 }), []answer{{"failed network.link", "0.1 Gbit/s"}}},
 		{"half duplex", network(func(_ *N, m, _ *Link, _ *Bridge) { m.HalfDuplex = true }), []answer{{"failed network.link", "half duplex"}}},
 		{"no cable", network(func(_ *N, m, _ *Link, _ *Bridge) { m.Up = false }), []answer{{"failed network.link", "no carrier"}}},

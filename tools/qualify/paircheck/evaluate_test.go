@@ -34,7 +34,7 @@ func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
 		}
 		for _, w := range want {
 			if w.what == what+" "+c.ID && !strings.Contains(c.Seen+" "+c.Advice, w.says) {
-				t.Errorf("%s: %q, %q: it does not say %q", name, c.Seen, c.Advice, w.says)
+				t.Errorf("%s: %q, %q: does not contain %q", name, c.Seen, c.Advice, w.says)
 			}
 		}
 	}
@@ -333,7 +333,7 @@ func TestOrdersGetLost(t *testing.T) {
 			return console.Errorf(c.code, "connection reset by peer")
 		})
 		if given != c.given || (err == nil) != (c.given > 1) {
-			t.Errorf("after %q the order was given %d times: %v", c.code, given, err)
+			t.Errorf("after %q the command was sent %d times: %v", c.code, given, err)
 		}
 	}
 }

@@ -98,9 +98,9 @@ func TestFreeAddress(t *testing.T) {
 		return a == first, nil
 	}, netip.Addr{})
 	if err != nil || a == first || !netip.MustParsePrefix("169.254.0.0/16").Contains(a) {
-		t.Errorf("%v is taken, where %v is somebody's: %v", a, first, err)
+		t.Errorf("%v was chosen, and %v is in use: %v", a, first, err)
 	}
 	if _, err := freeAddress(func(netip.Addr) (bool, error) { return true, nil }, netip.Addr{}); err == nil {
-		t.Error("an address that somebody has is taken")
+		t.Error("an address in use was chosen")
 	}
 }

@@ -58,7 +58,7 @@ func TestEveryFormatComesBackEqual(t *testing.T) {
 				t.Errorf("%d bytes came back, not the same: %v", len(got), err)
 			}
 			if i.ActualBytes >= i.SizeBytes {
-				t.Errorf("zeroes take room: %d of %d bytes", i.ActualBytes, i.SizeBytes)
+				t.Errorf("zeroes take space: %d of %d bytes", i.ActualBytes, i.SizeBytes)
 			}
 		})
 	}

@@ -68,6 +68,6 @@ func TestFindBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := FindBoot(t.Context(), file(t, "disk.vmdk.gz", gzipped(t, b)), Options{}); !errors.Is(err, ErrPacked) {
-		t.Errorf("in a packed VMDK nobody sees it: %q %v", got, err)
+		t.Errorf("it is not visible in a packed VMDK: %q %v", got, err)
 	}
 }

@@ -72,7 +72,7 @@ func TestImagesInEveryForm(t *testing.T) {
 				t.Error("the image was changed")
 			}
 			if _, err := Resize(image, 1<<30, ResizeOptions{Raw: true}); err != nil {
-				t.Errorf("resize of what somebody calls a raw disk: %v", err)
+				t.Errorf("resize of a disk declared to be raw: %v", err)
 			}
 		})
 	}
@@ -233,10 +233,10 @@ func TestWithoutQEMUsTools(t *testing.T) {
 		}
 	}
 	if i, err := Identify(t.Context(), image, ""); err != nil || i.SizeBytes != uint64(len(want)) {
-		t.Errorf("look: %+v %v", i, err)
+		t.Errorf("Identify: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), image, filepath.Join(dir, "back"), Options{}); err == nil || !strings.Contains(err.Error(), "apt-get install") {
-		t.Errorf("the error does not say what to install: %v", err)
+		t.Errorf("the error does not name what to install: %v", err)
 	}
 	nothingLeft(t, dir)
 }

@@ -91,10 +91,10 @@ func TestArchivesAsPeoplePackThem(t *testing.T) {
 				}
 			}
 			if i, err := Identify(t.Context(), ova, ""); err != nil || i.Format != OVA || len(i.Notes) != 2 {
-				t.Errorf("look: %+v %v", i, err)
+				t.Errorf("Identify: %+v %v", i, err)
 			}
 			if i, err := Inspect(t.Context(), ova, Options{Member: c.inOVF[1]}); err != nil || i.SizeBytes != uint64(len(b)) {
-				t.Errorf("look at one: %+v %v", i, err)
+				t.Errorf("Inspect of one member: %+v %v", i, err)
 			}
 			if _, err := Import(t.Context(), ova, back, Options{Number: 2, Replace: true}); err == nil {
 				t.Error("there is no third disk")
@@ -217,7 +217,7 @@ func TestArchivesThatCanNotBeUsed(t *testing.T) {
 		ova, back := archived(t, c.entries...), filepath.Join(t.TempDir(), "back")
 		_, err := Import(t.Context(), ova, back, Options{Format: OVA})
 		if err == nil || !strings.Contains(err.Error(), c.text) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.text)
+			t.Errorf("%s: error %v, want one that contains %q", name, err, c.text)
 		}
 		nothingLeft(t, filepath.Dir(back))
 	}

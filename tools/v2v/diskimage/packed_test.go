@@ -80,7 +80,7 @@ func TestPackedImagesAreUnpacked(t *testing.T) {
 			image, back := file(t, name, packed), filepath.Join(t.TempDir(), "back")
 			i, err := Identify(t.Context(), image, "")
 			if err != nil || i.SizeBytes != uint64(len(want)) || len(i.Notes) == 0 || !strings.Contains(i.Notes[0], "compressed with") {
-				t.Errorf("look: %+v %v", i, err)
+				t.Errorf("Identify: %+v %v", i, err)
 			}
 			if i, err = Import(t.Context(), image, back, Options{}); err != nil {
 				t.Fatal(err)
@@ -89,7 +89,7 @@ func TestPackedImagesAreUnpacked(t *testing.T) {
 				t.Errorf("%d bytes came out, not the same: %v", len(got), err)
 			}
 			if i.ActualBytes > 1<<20 {
-				t.Errorf("zeros take room: %d bytes", i.ActualBytes)
+				t.Errorf("zeros take space: %d bytes", i.ActualBytes)
 			}
 			// Half of it is never taken for the whole.
 			cut := file(t, name, packed[:len(packed)/2])
@@ -113,7 +113,7 @@ func TestAPackedImageThatDoesNotFit(t *testing.T) {
 	}{
 		"dense":                 {pattern, 6 << 20, false},
 		"dense, and it fits":    {pattern, 9 << 20, true},
-		"zeros take no room":    {append(bytes.Clone(pattern[:2<<20]), make([]byte, 8<<20)...), 3 << 20, true},
+		"zeros take no space":   {append(bytes.Clone(pattern[:2<<20]), make([]byte, 8<<20)...), 3 << 20, true},
 		"dense behind ordinary": {append(bytes.Clone(noise[:4<<20]), pattern...), 9 << 20, false},
 		"too large from afar":   {noise, 6 << 20, false},
 	} {
@@ -132,7 +132,7 @@ func TestAPackedImageThatDoesNotFit(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !c.fits && most > c.free {
-			t.Errorf("%s: %d bytes were written, and there was room for %d", name, most, c.free)
+			t.Errorf("%s: %d bytes were written, and there was space for %d", name, most, c.free)
 		}
 		nothingLeft(t, filepath.Dir(back))
 	}
@@ -173,7 +173,7 @@ func TestAnImageWithinAPackedFile(t *testing.T) {
 	}
 	packed, back := file(t, "disk.qcow2.xz", xzPacked(t, b)), filepath.Join(dir, "back")
 	if i, err := Identify(t.Context(), packed, ""); err != nil || i.Format != QCOW2 || i.SizeBytes != uint64(len(want)) {
-		t.Errorf("look: %+v %v", i, err)
+		t.Errorf("Identify: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), packed, back, Options{}); err != nil {
 		t.Fatal(err)
@@ -213,7 +213,7 @@ func TestWhatIsNoDiskIsRefused(t *testing.T) {
 	} {
 		back := filepath.Join(t.TempDir(), "back")
 		if _, err := Import(t.Context(), file(t, name, c.content), back, Options{}); err == nil || !strings.Contains(err.Error(), c.text) {
-			t.Errorf("%s: error %v, want one that says %q", name, err, c.text)
+			t.Errorf("%s: error %v, want one that contains %q", name, err, c.text)
 		}
 		nothingLeft(t, filepath.Dir(back))
 	}

@@ -49,7 +49,7 @@ func TestPieces(t *testing.T) {
 			t.Fatalf("%s is found as %q: %v", name, path, err)
 		}
 		if i, err := Identify(t.Context(), path, ""); err != nil || i.SizeBytes != uint64(len(want)) {
-			t.Errorf("look at %s: %+v %v", name, i, err)
+			t.Errorf("Identify %s: %+v %v", name, i, err)
 		}
 		back := filepath.Join(t.TempDir(), "back")
 		for _, image := range []string{path, path + firstPiece} {
@@ -91,7 +91,7 @@ func TestAnImageInPieces(t *testing.T) {
 	b := readFile(t, image)
 	split(t, filepath.Join(dir, "records.vmdk"), b, len(b)/2+1)
 	if i, err := Identify(t.Context(), filepath.Join(dir, "records.vmdk"), ""); err != nil || i.Format != VMDK || i.SizeBytes != uint64(len(want)) {
-		t.Errorf("look: %+v %v", i, err)
+		t.Errorf("Identify: %+v %v", i, err)
 	}
 	if _, err := Import(t.Context(), filepath.Join(dir, "records.vmdk"), back, Options{}); err != nil {
 		t.Fatal(err)

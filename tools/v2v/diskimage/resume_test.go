@@ -58,7 +58,7 @@ func TestAnImportGoesOn(t *testing.T) {
 			want := full(t, raw)
 			written(t, raw, image, []string{"-O", form})
 			if err := breakOff(t, image, target, o); !strings.Contains(err.Error(), "to resume") {
-				t.Errorf("the error does not say how to go on: %v", err)
+				t.Errorf("the error does not explain how to resume: %v", err)
 			}
 			first := int64(-1)
 			o := o

@@ -54,17 +54,17 @@ func TestChangesOfASystem(t *testing.T) {
 		d := parse(t, text)
 		said := about(d, screen.What)
 		if d.System != system || system != "" && said != screen.textFor(system) || system == "" && said != "" || (about(d, newSystem.What) != "") != (system == Windows) {
-			t.Errorf("%q, not %q, and told is %v of\n%s", d.System, system, d.Left, text)
+			t.Errorf("%q, not %q, and the notes are %v for\n%s", d.System, system, d.Left, text)
 		}
 	}
 	disks := "scsi0:0.present = \"1\"\nscsi0:0.fileName = \"a.vmdk\"\nscsi0:1.present = \"1\"\nscsi0:1.fileName = \"b.vmdk\"\n"
 	d := parse(t, vmx("windows2019srv-64", disks))
 	if about(d, moreDisks.What) == "" || about(d, newNIC.What) == "" || !d.Nets[0].Foreign || !d.Disks[1].Foreign {
-		t.Errorf("nothing is said of disks and cards: %v", d.Left)
+		t.Errorf("nothing is reported about disks and NICs: %v", d.Left)
 	}
 	// A virtio NIC is a new one for Windows, too.
 	if d = parse(t, "memory: 1024\nbios: ovmf\nostype: win11\nnet0: virtio=BC:24:11:10:20:30,bridge=lan\n"); about(d, newNIC.What) != newNIC.Windows {
-		t.Errorf("nothing is said of the card: %v", d.Left)
+		t.Errorf("nothing is reported about the NIC: %v", d.Left)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestUSBDevicesAreTold(t *testing.T) {
 	} {
 		d := parse(t, text)
 		if why := about(d, "USB device"); why != "" && device == "" || device != "" && about(d, device) != usbDevice.Windows {
-			t.Errorf("%q is not told, but %v, of\n%s", device, d.Left, text)
+			t.Errorf("%q is not reported, but %v, for\n%s", device, d.Left, text)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestWhatIsNotOnDisks(t *testing.T) {
 		"memSize = \"1024\"\nguestinfo.userdata = \"I2Nsb3Vk\"\n": "guestinfo.userdata",
 	} {
 		if d := parse(t, text); about(d, what) == "" {
-			t.Errorf("nothing is said of the %s: %v", what, d.Left)
+			t.Errorf("nothing is reported about the %s: %v", what, d.Left)
 		}
 	}
 	if _, err := Parse([]byte("displayName = \"a\"\nencryption.data = \"x\"\n"), Options{}); err == nil || !strings.Contains(err.Error(), "encrypted") {

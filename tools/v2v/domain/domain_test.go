@@ -69,7 +69,7 @@ func expect(t *testing.T, left []Left, want ...string) {
 	}
 	for _, w := range want {
 		if !found[w] {
-			t.Errorf("nothing is said of %s; told is %v", w, left)
+			t.Errorf("nothing is reported about %s; the notes are %v", w, left)
 		}
 	}
 	if len(left) != len(want) {
@@ -97,7 +97,7 @@ func FuzzDescriptions(f *testing.F) {
 		}
 		for _, k := range d.Disks {
 			if k.Name == "" {
-				t.Fatalf("a disk that nobody can name: %+v", k)
+				t.Fatalf("a disk without a name: %+v", k)
 			}
 		}
 	})

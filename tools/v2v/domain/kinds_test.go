@@ -93,7 +93,7 @@ func TestProcessors(t *testing.T) {
 		"topology":       `<cpu mode="host-model"><topology sockets="2" cores="1" threads="1"/></cpu>`,
 	} {
 		if d := parse(t, `<domain><memory unit="GiB">1</memory>`+cpu+`</domain>`); about(d, what) == "" {
-			t.Errorf("nothing is said of %s: %v", what, d.Left)
+			t.Errorf("nothing is reported about %s: %v", what, d.Left)
 		}
 	}
 	if d := parse(t, `<domain><memory unit="GiB">1</memory><os firmware="efi"/><cpu mode="host-model"><topology sockets="1" cores="4" threads="1"/></cpu></domain>`); len(d.Left) != 0 {
@@ -191,7 +191,7 @@ func TestNetworkCards(t *testing.T) {
 	d := parse(t, machine(`<interface type="bridge"><source bridge="ovs0"/><vlan trunk="yes"><tag id="42"/><tag id="47"/></vlan><virtualport type="openvswitch"/><teaming type="persistent"/></interface>`))
 	expect(t, d.Left, "NIC 0: <vlan> 42, 47", `NIC 0: <virtualport type="openvswitch">`, `NIC 0: <teaming type="persistent">`)
 	if _, err := Parse([]byte(machine(`<interface type="bridge"/>`)), Options{}); !errors.Is(err, ErrDescription) {
-		t.Errorf("a card in the air: %v", err)
+		t.Errorf("an unconnected NIC: %v", err)
 	}
 }
 
@@ -268,15 +268,15 @@ func TestEncodings(t *testing.T) {
 	}
 	const says = `<?xml version="1.0" encoding="%s"?>`
 	for name, b := range map[string][]byte{
-		"UTF-8":                     []byte(text),
-		"UTF-8 with a mark":         []byte("\ufeff" + text),
-		"UTF-16":                    wide(binary.LittleEndian, true, strings.ReplaceAll(text, ">", ">\r\n")),
-		"UTF-16 that says UTF-8":    wide(binary.LittleEndian, true, fmt.Sprintf(says, "UTF-8")+text),
-		"UTF-16, big end first":     wide(binary.BigEndian, true, text),
-		"UTF-8 that says otherwise": []byte(fmt.Sprintf(says, "windows-1252") + text),
-		"windows-1252 that says so": []byte(fmt.Sprintf(says, "windows-1252") + western),
-		"windows-1252":              []byte(western),
-		"windows-1252 as UTF-8":     []byte(fmt.Sprintf(says, "utf-8") + western),
+		"UTF-8":                            []byte(text),
+		"UTF-8 with a mark":                []byte("\ufeff" + text),
+		"UTF-16":                           wide(binary.LittleEndian, true, strings.ReplaceAll(text, ">", ">\r\n")),
+		"UTF-16 declared as UTF-8":         wide(binary.LittleEndian, true, fmt.Sprintf(says, "UTF-8")+text),
+		"UTF-16, big end first":            wide(binary.BigEndian, true, text),
+		"UTF-8 declared as something else": []byte(fmt.Sprintf(says, "windows-1252") + text),
+		"windows-1252 declared as such":    []byte(fmt.Sprintf(says, "windows-1252") + western),
+		"windows-1252":                     []byte(western),
+		"windows-1252 as UTF-8":            []byte(fmt.Sprintf(says, "utf-8") + western),
 	} {
 		d, err := Parse(b, Options{})
 		if err != nil || d.Disks[0].Source != "/Röntgen" {
@@ -347,7 +347,7 @@ func TestDescriptionsFullOfDevices(t *testing.T) {
 	} {
 		d := parse(t, text)
 		if last := d.Left[len(d.Left)-1]; last.What != fmt.Sprintf("%d more items", many-maxNotes) {
-			t.Errorf("%s: of %d devices %d are told, and %s", name, many, len(d.Left)-1, last.What)
+			t.Errorf("%s: of %d devices %d are reported, and %s", name, many, len(d.Left)-1, last.What)
 		}
 	}
 }
@@ -381,7 +381,7 @@ func TestProxmox(t *testing.T) {
 	d.Left = nil
 	for i := range d.Disks {
 		if !strings.Contains(d.Disks[i].Elsewhere, "pvesm path") {
-			t.Errorf("nobody says how to get %+v", d.Disks[i])
+			t.Errorf("no hint on how to get %+v", d.Disks[i])
 		}
 		d.Disks[i].Elsewhere = ""
 	}
@@ -445,7 +445,7 @@ func TestClocks(t *testing.T) {
 			}
 		}
 		if d.LocalTime != c.local || d.ClockOffset != c.offset || told != c.told {
-			t.Errorf("local time: %t, %d s, told %q; want %t, %d s, %q of\n%s", d.LocalTime, d.ClockOffset, told, c.local, c.offset, c.told, c.text)
+			t.Errorf("local time: %t, %d s, reported %q; want %t, %d s, %q of\n%s", d.LocalTime, d.ClockOffset, told, c.local, c.offset, c.told, c.text)
 		}
 	}
 }

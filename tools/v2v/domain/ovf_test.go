@@ -79,7 +79,7 @@ func TestOVFConfigurations(t *testing.T) {
 		if err != nil || d.CPUs != c.cpus {
 			t.Errorf("%+v: %+v, %v", c, d, err)
 		} else if about(d, "configuration") == "" {
-			t.Errorf("%+v: nothing is said of the others", c)
+			t.Errorf("%+v: nothing is reported about the others", c)
 		}
 	}
 	if _, err := Parse([]byte(envelope("", "", items)), Options{Configuration: "huge"}); !errors.Is(err, ErrDescription) {

@@ -40,7 +40,7 @@ func TestSecureBootAndTPM(t *testing.T) {
 		d := parse(t, c.text)
 		told := slices.ContainsFunc(d.Left, func(l Left) bool { return strings.Contains(l.Why, "new, empty TPM") })
 		if d.SecureBoot != c.secure || d.TPM != c.tpm || told != c.tpm {
-			t.Errorf("Secure Boot %v, TPM %v, told %v of\n%s", d.SecureBoot, d.TPM, told, c.text)
+			t.Errorf("Secure Boot %v, TPM %v, reported %v of\n%s", d.SecureBoot, d.TPM, told, c.text)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func TestEveryHostStartsAGuest(t *testing.T) {
 				h := derive(t, names[i]+" under "+k.Name, p.Processor, k, s)
 				n++
 				if read, err := cpu.ParseHost(h.Text()); err != nil || read.Text() != h.Text() {
-					t.Errorf("%s can't tell the cluster what it has: %v", h.Name, err)
+					t.Errorf("%s can't report its features to the cluster: %v", h.Name, err)
 				}
 				for _, policy := range []cpu.Policy{cpu.Pair, cpu.HostP} {
 					m, err := cpu.For(policy, []cpu.Host{h})
@@ -452,7 +452,7 @@ func golden(t *testing.T, name, got string) {
 	old, now := strings.Split(string(want), "\n"), strings.Split(got, "\n")
 	for i := range now {
 		if i >= len(old) || old[i] != now[i] {
-			t.Fatalf("%s:%d is different now. With -update the file is written anew: look at each change with git diff, and keep it only if you understand it.\n%s", path, i+1, now[i])
+			t.Fatalf("%s:%d has changed. -update rewrites the file: review each change with git diff, and keep it only if you understand it.\n%s", path, i+1, now[i])
 		}
 	}
 	t.Fatalf("%s is shorter now", path)

@@ -51,7 +51,7 @@ func TestTextIsReadAndWritten(t *testing.T) {
 		t.Errorf("XSS: %+v", m)
 	}
 	if m := p.KVM.MSR(0x48); m != (MSR{Index: 0x48}) {
-		t.Errorf("a register that nobody asked for: %+v", m)
+		t.Errorf("a register that was not requested: %+v", m)
 	}
 	// What mail clients make of it.
 	mailed := "\ufeff\r\n" + strings.ReplaceAll(small, "\n", "  \r\n\r\n")

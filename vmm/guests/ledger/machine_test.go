@@ -218,7 +218,7 @@ func TestMachineWithoutDisk(t *testing.T) {
 	network(t)
 	g := boot(t, "", "")
 	if !strings.Contains(g.console.String(), "no disk") {
-		t.Errorf("the console does not tell that there is no disk: %q", g.console)
+		t.Errorf("the console does not report that there is no disk: %q", g.console)
 	}
 	expectReplies(t, "PING", "+PONG", "SET a 1", "-ERR there is no usable journal disk: writes are refused")
 	g.stop()

@@ -88,7 +88,7 @@ func hostedPrograms(t *testing.T) string {
 		if bytes.Contains(hosted.out, []byte("cannot find -lasan")) || bytes.Contains(hosted.out, []byte("cannot find libasan")) {
 			t.Skip("needs gcc's address sanitizer")
 		}
-		t.Fatalf("build the hosted programs: %v\n%s", hosted.err, hosted.out)
+		t.Fatalf("build the hosted binaries: %v\n%s", hosted.err, hosted.out)
 	}
 	return hosted.dir
 }

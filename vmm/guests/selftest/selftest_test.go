@@ -94,7 +94,7 @@ func TestDamageIsToldFromTheHosts(t *testing.T) {
 	must("another page is damaged", r.m.InjectDamage(other, vmm.Injection{Quiet: true}))
 	err := r.until("the guest meets it", func() bool { return false })
 	if want := fmt.Sprintf("page %d ", other); !errors.Is(err, errFailed) || len(r.failures[checkMemory]) == 0 || !strings.HasPrefix(r.failures[checkMemory][0], want) {
-		t.Errorf("%v; a host whose memory is damaged is told of that: %v", err, r.failures)
+		t.Errorf("%v; for a host whose memory is damaged it reports: %v", err, r.failures)
 	}
 }
 

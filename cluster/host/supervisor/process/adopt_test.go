@@ -78,7 +78,7 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 			t.Errorf("%s: found %v", c.name, found)
 		}
 		if c.want && (!found[0].MatchesSpec(raftstate.Spec{MemoryBytes: 4096}) || found[0].MatchesSpec(raftstate.Spec{MemoryBytes: 8192})) {
-			t.Errorf("%s: nobody knows how much memory it has", c.name)
+			t.Errorf("%s: its memory size is unknown", c.name)
 		}
 		if c.want && found[0].journal == "" {
 			t.Errorf("%s: its exit would not be noted", c.name)
@@ -115,7 +115,7 @@ func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
 		}
 	}
 	if err := os.Chown(filepath.Join(theirs, name), 12345, -1); err != nil {
-		t.Logf("no file of somebody else's: %v", err)
+		t.Logf("cannot create another user's file: %v", err)
 		theirs = dir
 	}
 	for file, want := range map[string]bool{
@@ -176,7 +176,7 @@ func TestAConversationEndsWithItsDaemon(t *testing.T) {
 	<-ready
 	cancel()
 	if m, err := conn.Receive(); err == nil {
-		t.Errorf("it still says %+v", m)
+		t.Errorf("it still sends %+v", m)
 	}
 	<-ended
 }

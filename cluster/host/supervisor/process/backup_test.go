@@ -44,7 +44,7 @@ func oneBackupAtATime(t *testing.T) {
 	}
 	failsWith("no room", func() {
 		if b := p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "the one before", Turn: 0}); b.Done {
-			t.Errorf("people are told of %+v while the next one is begun", b)
+			t.Errorf("%+v is reported while the next one is starting", b)
 		}
 		p.updateBackup(&ipc.Backup{Path: dir, Turn: 1})
 		p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})

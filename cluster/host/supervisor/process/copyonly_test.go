@@ -97,7 +97,7 @@ func TestFreezesOfWindowsAreCopyOnly(t *testing.T) {
 		text, _ = json.Marshal(p.WithFullBackup(sent))
 		_ = json.Unmarshal(text, &received)
 		if told := health.Describe(&received); !strings.Contains(told, advice) || advice == "" && told != "" {
-			t.Errorf("%s: the status says %q", w.version, told)
+			t.Errorf("%s: the status is %q", w.version, told)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func fileOfADump(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(p.commands) != 1 || p.commands[0].File == nil || p.commands[0].Command.Path != path {
-		t.Fatalf("orders: %+v", p.commands)
+		t.Fatalf("commands: %+v", p.commands)
 	}
 	defer p.commands[0].File.Close()
 	if err := p.Dump(order, targets); err == nil {
@@ -89,17 +89,17 @@ func TestADumpOnceMore(t *testing.T) {
 		}
 		defer p.commands[0].File.Close()
 		if _, s, _ := p.LastReport(); s.Dump.Done {
-			t.Errorf("before the process says anything: %+v", s.Dump)
+			t.Errorf("before the process reports anything: %+v", s.Dump)
 		}
 		if told := p.updateDump(first); told.Done || told.Path != path {
-			t.Errorf("the second dump is told of as %+v", told)
+			t.Errorf("the second dump is reported as %+v", told)
 		}
 		synctest.Wait()
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("its file is gone: %v", err)
 		}
 		if told := p.updateDump(&ipc.Dump{Path: path, Done: true, Error: "no space", Turn: 2}); told.Error == "" {
-			t.Errorf("its end is told of as %+v", told)
+			t.Errorf("its end is reported as %+v", told)
 		}
 		synctest.Wait()
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {

@@ -78,24 +78,24 @@ func TestFreezeHasALimit(t *testing.T) {
 		}
 		synctest.Wait()
 		if !p.frozenUntil().IsZero() || strings.Join(*said, " ") != "freeze freeze-status thaw" {
-			t.Errorf("still frozen until %v; the agent was told to %v", p.frozenUntil(), *said)
+			t.Errorf("still frozen until %v; the agent received %v", p.frozenUntil(), *said)
 		}
 	})
 	freezes(t, "that had to be used", func(t *testing.T, p *Process) {
 		ask, _ := frozen(t, p, false)
 		p.status.Freeze = &ipc.Freeze{Ended: time.Now(), Why: "it was late"}
 		if _, err := p.thaw(ask); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "because it was late") {
-			t.Errorf("whoever has made the copy is told %v", err)
+			t.Errorf("the caller that made the copy gets %v", err)
 		}
 		synctest.Wait()
 		if _, err := p.thaw(ask); err != nil {
-			t.Errorf("and told again: %v", err)
+			t.Errorf("a second thaw: %v", err)
 		}
 	})
 	freezes(t, "or does not begin", func(t *testing.T, p *Process) {
 		ask, said := frozen(t, p, true)
 		if _, err := p.freeze(t.Context(), time.Minute, ask); !errors.Is(err, errdefs.ErrUnreachable) || len(*said) != 0 {
-			t.Errorf("%v; the agent was told to %v", err, *said)
+			t.Errorf("%v; the agent received %v", err, *said)
 		}
 	})
 	freezes(t, "and what a failure has left is thawed", func(t *testing.T, p *Process) {
@@ -148,7 +148,7 @@ func TestFreezeOfWindows(t *testing.T) {
 			synctest.Wait()
 			told, ordered := time.Duration(r.ThawsInMS)*time.Millisecond, time.Until(p.frozenUntil())
 			if err != nil || told > c.want || told < c.want-time.Second || (ordered-told).Abs() > time.Millisecond {
-				t.Errorf("it is said to end in %v, and ends in %v, not in %v: %v", told, ordered, c.want, err)
+				t.Errorf("it is reported to end in %v, and ends in %v, not in %v: %v", told, ordered, c.want, err)
 			}
 		})
 	}

@@ -30,7 +30,7 @@ func TestProcessGetsTheMedium(t *testing.T) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if len(p.commands) != 1 {
-			t.Fatalf("%d orders", len(p.commands))
+			t.Fatalf("%d commands", len(p.commands))
 		}
 		m := p.commands[0]
 		p.commands = nil

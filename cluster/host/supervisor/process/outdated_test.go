@@ -39,10 +39,10 @@ func TestOutdatedProcess(t *testing.T) {
 	defer func() { _, _ = p.Process.Kill(), p.Wait() }()
 	d := NewHost(&config.Config{Command: []string{program}}, zap.NewNop())
 	if d.Outdated(p.Process.Pid) {
-		t.Error("a process is outdated although its program is the one that there is")
+		t.Error("a process is outdated although it runs the current binary")
 	}
 	install()
 	if !d.Outdated(p.Process.Pid) {
-		t.Error("a process is not outdated although its program was replaced")
+		t.Error("a process is not outdated although its binary was replaced")
 	}
 }

@@ -51,7 +51,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 		for _, m := range p.commands {
 			if m.File == nil || !m.Command.Stream || m.Command.Files != 2 || m.Command.Kind != ipc.CommandBackup || m.Command.Path != dir {
-				t.Fatalf("order %+v with %v", m.Command, m.File)
+				t.Fatalf("command %+v with %v", m.Command, m.File)
 			}
 			disks = append(disks, &ipc.BackupDisk{Conn: m.File, Number: m.Command.Disk})
 		}
@@ -87,7 +87,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 	}
 	if n := disks[1].Note; !strings.Contains(n, "g-disk0.1.qcow2") || !strings.Contains(n, "g-vars.1.qcow2") {
-		t.Errorf("told is %q", n)
+		t.Errorf("the note is %q", n)
 	}
 	end(disks)
 
@@ -105,7 +105,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 	}
 	if err == nil || !strings.Contains(err.Error(), backupstore.ErrUnknown.Error()) {
-		t.Errorf("the process hears %v", err)
+		t.Errorf("the process receives %v", err)
 	}
 	end(disks)
 	if all, err := os.ReadDir(dir); err != nil || len(all) != 2 {

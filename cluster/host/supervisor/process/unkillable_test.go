@@ -9,7 +9,7 @@ import (
 func TestUnkillable(t *testing.T) {
 	p := &Process{exited: make(chan struct{})}
 	if p.Unkillable() {
-		t.Error("nobody has killed it")
+		t.Error("unkillable although it was never killed")
 	}
 	p.killed = time.Now()
 	if p.Unkillable() {

@@ -14,7 +14,7 @@ func TestDecideWithoutMirror(t *testing.T) {
 		"a replica with memory":   func(v *View) { v.Guest.Mirrored = false },
 		"an outdated disk":        func(v *View) { v.Disk.State = "outdated" },
 		"a lost disk":             func(v *View) { v.Disk = Disk{Lost: true} },
-		"an order to stop":        func(v *View) { v.Guest.Desired = raftstate.DesiredStopped },
+		"a stop request":          func(v *View) { v.Guest.Desired = raftstate.DesiredStopped },
 		"the start order":         func(v *View) { v.WaitReason = "db" },
 	} {
 		v := View{Host: "a", Exists: true, MirrorOverdue: true, Disk: Disk{State: "current", Term: 1},

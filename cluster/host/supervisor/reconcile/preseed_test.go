@@ -32,7 +32,7 @@ func TestAhead(t *testing.T) {
 		v.Host, v.Exists = "c", true
 		v.Guest = guest(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a", "c", "b"}; tc.guest(a) })
 		if got := Decide(v).text(); got != tc.want || v.PreseedAction() != tc.fate {
-			t.Errorf("%s: %q, fate %d", tc.name, got, v.PreseedAction())
+			t.Errorf("%s: %q, action %d", tc.name, got, v.PreseedAction())
 		}
 	}
 }

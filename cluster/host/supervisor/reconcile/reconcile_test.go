@@ -71,15 +71,15 @@ func TestDecide(t *testing.T) {
 		{"the disk is outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a", Disk: Disk{State: "outdated", Term: 3}}, "blocked"},
 		{"by order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op", Inconsistent: true}}, "start b1 marker 1 all"},
-		{"by order, outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"on request, outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
-		{"by order, from a disk of which nothing can be read", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"on request, from a disk of which nothing can be read", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{ReadError: "too many open files"}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
-		{"by an order, from the state before a resync", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"on request, from the state before a resync", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
 		{"never from that state without an order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true)}, "blocked"},
-		{"by an order that does not know how bad it is", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"by a request that does not know how bad it is", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
 
 		{"runs here", solo, View{Host: "a", Processes: proc(a1)}, "primary a1"},
@@ -93,14 +93,14 @@ func TestDecide(t *testing.T) {
 		}, View{Host: "a"}, "say stop a1"},
 		{"a replica is wanted here", solo, View{Host: "b", Chosen: true}, "spawn"},
 		{"a would-be replica", solo, View{Host: "b", Chosen: true, Processes: proc(b1)}, "replica b1"},
-		{"nobody finds a would-be replica where this host was", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "abandon b1"},
+		{"a would-be replica can't be found at this host's old address", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "abandon b1"},
 		{"a would-be replica of the version before", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "abandon b1"},
 		{"one of that version that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "replica b1"},
 		{"one that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "replica b1"},
 		{"another host is chosen", solo, View{Host: "b", Processes: proc(b1)}, "abandon b1"},
 
 		{"a CPU that can't run it: no start", func(*raftstate.Assignment) {}, View{Host: "a", Unfit: "x", Processes: cold(a1, true)}, "abandon a1, blocked"},
-		{"nor by order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"nor on request", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Unfit: "x", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "abandon b1, blocked"},
 		{"nor a replica", solo, View{Host: "b", Unfit: "x"}, "blocked"},
 		{"nor is one that has begun kept", solo, View{Host: "b", Unfit: "x", Processes: proc(b1)}, "abandon b1, blocked"},
@@ -123,7 +123,7 @@ func TestDecide(t *testing.T) {
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
 			a.Unproven = []raftstate.Claim{{ProcessID: b1, Term: 5}}
 		}, View{Host: "b", Disk: Disk{State: "", Term: 0}}, "say disclaim b1 no-marker"},
-		{"the later primary ended, and its marker can't be told any more", func(a *raftstate.Assignment) {
+		{"the later primary ended, and its marker is no longer known", func(a *raftstate.Assignment) {
 			solo(a)
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
 			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}

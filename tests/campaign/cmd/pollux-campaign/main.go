@@ -44,13 +44,13 @@ func main() {
 	flag.IntVar(&a.Most, "incidents", 0, "end after so many incidents (0: only after --minutes)")
 	flag.Uint64Var(&a.Seed, "seed", 0, "of the plan (0: draw one)")
 	flag.StringVar(&a.kinds, "kinds", "", "only these kinds, separated by commas: "+campaign.KindNames())
-	flag.DurationVar(&a.Silence, "silence", 0, "how long a host may be silent before its twin asks (0: longer than a busy machine stands still)")
+	flag.DurationVar(&a.Silence, "silence", 0, "how long a host may be silent before its peer requests a failover (0: longer than a busy machine stalls)")
 	flag.DurationVar(&a.Patience, "patience", 0, "how long a state that must come may take (0: far more than it ever does)")
 	flag.StringVar((*string)(&a.Mode), "mode", string(raftstate.Checkpoints), "the guest's: checkpoints, lockstep, always-lockstep or mirror")
 	flag.BoolVar(&a.Emulated, "emulated", false, "this machine is emulated: everything takes several times as long")
 	flag.BoolVar(&a.Verbose, "v", false, "the daemons log everything")
 	flag.StringVar(&a.output, "o", "text", "text or json")
-	flag.StringVar(&a.program, "program", "", "the pollux to test (the one beside this program)")
+	flag.StringVar(&a.program, "program", "", "the pollux to test (the one beside this executable)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM, unix.SIGHUP)
 	code, err := run(ctx, &a)
@@ -136,7 +136,7 @@ func publicCopy(from string) (_ string, err error) {
 	}
 	in, err := os.Open(from)
 	if err != nil {
-		return "", fmt.Errorf("the program to test: %w: make build, or name it with --program", err)
+		return "", fmt.Errorf("the binary to test: %w: make build, or name it with --program", err)
 	}
 	defer in.Close()
 	dir, err := os.MkdirTemp("", "pollux-campaign-")

@@ -32,7 +32,7 @@ func runShell(ctx context.Context, args []string) error {
 
 // runDemo runs `pollux demo`.
 func runDemo(ctx context.Context, args []string) error {
-	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it says")
+	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it reports")
 	return runOn(ctx, lab.LoneBatch, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
@@ -40,7 +40,7 @@ func runDemo(ctx context.Context, args []string) error {
 var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
 // countedClock warns the user how long a measurement takes.
-const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it says"
+const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it reports"
 
 // runBench runs `pollux bench`, by a clock that means something.
 func runBench(ctx context.Context, args []string) error {

@@ -104,5 +104,5 @@ func withHost(l *lab.Lab, name string, f func(*lab.Host) error) error {
 			return f(h)
 		}
 	}
-	return fmt.Errorf("%q is no order and no host\n%s", name, pairHelp)
+	return fmt.Errorf("%q is neither a command nor a host\n%s", name, pairHelp)
 }

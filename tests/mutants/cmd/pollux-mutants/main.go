@@ -25,7 +25,7 @@ import (
 func main() {
 	only := flag.String("only", "", "their numbers, with commas, or a word of their names")
 	workers := flag.Int("workers", runtime.GOMAXPROCS(0), "tests at a time")
-	verbose := flag.Bool("v", false, "show what the tests say")
+	verbose := flag.Bool("v", false, "show the tests' output")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
