@@ -305,12 +305,12 @@ func TestForgedLineAtTheEndOfWhatIsRead(t *testing.T) {
 	if err := os.WriteFile(segs[0].path, append(bytes.TrimSuffix(b, was), now...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var told []string
-	if err := h.tend(t.Context(), func(what string, _ time.Time) { told = append(told, what) }); err != nil {
+	var reported []string
+	if err := h.tend(t.Context(), func(what string, _ time.Time) { reported = append(reported, what) }); err != nil {
 		t.Fatal(err)
 	}
-	if len(told) != 1 || !strings.Contains(told[0], "does not continue") {
-		t.Errorf("Tend reported %q", told)
+	if len(reported) != 1 || !strings.Contains(reported[0], "does not continue") {
+		t.Errorf("Tend reported %q", reported)
 	}
 	var broken *Broken
 	n := 0

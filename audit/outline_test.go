@@ -23,7 +23,7 @@ func TestFieldsAgreeWithJSON(t *testing.T) {
 }
 
 // A query for a rare operation reads little of a log that is full of operations, even if each stretch has one.
-func TestIndexKnowsWhatWasOrdered(t *testing.T) {
+func TestIndexKnowsOperations(t *testing.T) {
 	path, prev := logPath(t), genesis
 	var log bytes.Buffer
 	var rare []uint64

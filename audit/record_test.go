@@ -33,7 +33,7 @@ func mustRecord(t *testing.T, l *Log, e Event) {
 }
 
 // countEvents returns the number of events in the log, including those in summaries, and the number of lines they take.
-func told(t *testing.T, path string, f Filter) (events, lines int) {
+func countEvents(t *testing.T, path string, f Filter) (events, lines int) {
 	t.Helper()
 	if _, err := Verify(path); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestRestartsInALoopAreCounted(t *testing.T) {
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != 3*starts || lines > 3*12 {
+	if events, lines := countEvents(t, path, Filter{}); events != 3*starts || lines > 3*12 {
 		t.Errorf("%d events in %d lines; %d were recorded", events, lines, 3*starts)
 	}
 	if _, err := os.Stat(l.countsPath()); !errors.Is(err, os.ErrNotExist) {
@@ -95,12 +95,12 @@ func TestProcessesInALoopAreCounted(t *testing.T) {
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != ends || lines > guestFreeLines+2*12 {
+	if events, lines := countEvents(t, path, Filter{}); events != ends || lines > guestFreeLines+2*12 {
 		t.Errorf("%d events in %d lines; %d were recorded", events, lines, ends)
 	}
 }
 
-func TestSumSaysWhatItStandsFor(t *testing.T) {
+func TestSumReportsWhatItStandsFor(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)
 	defer l.Close()
@@ -108,7 +108,7 @@ func TestSumSaysWhatItStandsFor(t *testing.T) {
 		mustRecord(t, l, Event{Kind: Fault, Actor: "daemon", Detail: map[string]any{"what": "the disk is slow, a write took " + fmt.Sprint(510+i, "ms"), "entry": 1<<63 + uint64(i)}})
 		now = now.Add(10 * time.Second)
 	}
-	if _, lines := told(t, path, Filter{}); lines != 1 {
+	if _, lines := countEvents(t, path, Filter{}); lines != 1 {
 		t.Fatalf("%d lines at once, want that of the first event", lines)
 	}
 	now = noon.Add(firstSummaryDelay)
@@ -150,17 +150,17 @@ func TestWhatIsNotCounted(t *testing.T) {
 			want++
 		}
 	}
-	if _, lines := told(t, path, Filter{}); lines != want {
+	if _, lines := countEvents(t, path, Filter{}); lines != want {
 		t.Errorf("%d lines of %d events that all count", lines, want)
 	}
 	mustRecord(t, l, Event{Kind: Takeover, Guest: "db", Detail: map[string]any{"epoch": 9}})
-	if _, lines := told(t, path, Filter{}); lines != want {
+	if _, lines := countEvents(t, path, Filter{}); lines != want {
 		t.Errorf("a guest that goes to and fro gets a line each time")
 	}
 }
 
 // An unauthenticated client that invents a new name each time can neither flood the log nor hide other clients.
-func TestStrangersNamesAreCounted(t *testing.T) {
+func TestUnauthenticatedNamesAreCounted(t *testing.T) {
 	path, now := inMemory(t), noon
 	l := clocked(t, path, &now)
 	defer l.Close()
@@ -177,19 +177,19 @@ func TestStrangersNamesAreCounted(t *testing.T) {
 		}
 	}
 	mustRecord(t, l, Event{Kind: Membership, Detail: map[string]any{"member": "b", "state": "gone"}})
-	if _, lines := told(t, path, Filter{Kinds: []Kind{Membership}}); lines != 1 {
+	if _, lines := countEvents(t, path, Filter{Kinds: []Kind{Membership}}); lines != 1 {
 		t.Error("the noise hides a member's end")
 	}
 	refused := Event{Kind: Access, Actor: "user:jane", Detail: map[string]any{"what": "DELETE /api/v1/guests/ehr"}}
 	mustRecord(t, l, refused)
-	if _, lines := told(t, path, Filter{Actor: refused.Actor}); lines != 1 {
+	if _, lines := countEvents(t, path, Filter{Actor: refused.Actor}); lines != 1 {
 		t.Error("the noise hides what a user was refused")
 	}
 	now = now.Add(burstGap)
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	events, lines := told(t, path, Filter{Kinds: []Kind{Access}, Actor: "stranger"})
+	events, lines := countEvents(t, path, Filter{Kinds: []Kind{Access}, Actor: "stranger"})
 	if events != tries || lines > 50 {
 		t.Errorf("%d tries of %d in %d lines", events, tries, lines)
 	}
@@ -218,7 +218,7 @@ func TestLongEventsAreCounted(t *testing.T) {
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != 50 || lines != 2 {
+	if events, lines := countEvents(t, path, Filter{}); events != 50 || lines != 2 {
 		t.Errorf("%d events in %d lines, want 50 in 2", events, lines)
 	}
 }
@@ -243,7 +243,7 @@ func TestManyCountTogether(t *testing.T) {
 	l := clocked(t, path, &now)
 	defer l.Close()
 	mustRecord(t, l, Event{Kind: Heal, Detail: map[string]any{"link": 1}}) // a new row, after the sum of the old one
-	if events, lines := told(t, path, Filter{}); events != 41 || lines != 3 {
+	if events, lines := countEvents(t, path, Filter{}); events != 41 || lines != 3 {
 		t.Errorf("%d events in %d lines, want 41 in 3", events, lines)
 	}
 }
@@ -258,7 +258,7 @@ func TestClockThatWasAhead(t *testing.T) {
 	mustRecord(t, l, e)
 	now = noon
 	mustRecord(t, l, e)
-	if events, lines := told(t, path, Filter{}); events != 3 || lines != 3 {
+	if events, lines := countEvents(t, path, Filter{}); events != 3 || lines != 3 {
 		t.Errorf("%d events in %d lines, want 3 in 3", events, lines)
 	}
 }
@@ -287,7 +287,7 @@ func TestDamagedCounts(t *testing.T) {
 // Whenever the power fails, each event that was acknowledged is in the log or in its counts, and none is there twice but the one
 // under way.
 func TestCountsSurviveEveryCrash(t *testing.T) {
-	const said = 6
+	const recorded = 6
 	live := func(dir string, note func(string)) error {
 		now := noon
 		l, err := Open(filepath.Join(dir, "events.jsonl"), "a")
@@ -295,7 +295,7 @@ func TestCountsSurviveEveryCrash(t *testing.T) {
 			return err
 		}
 		l.now = func() time.Time { return now }
-		for n := 1; n <= said; n++ {
+		for n := 1; n <= recorded; n++ {
 			if err := l.Record(context.Background(), Event{Kind: DaemonStart}); err != nil {
 				return err
 			}
@@ -353,7 +353,7 @@ func TestALongRowIsOneRow(t *testing.T) {
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if events, lines := told(t, path, Filter{}); events != links || lines > guestFreeLines+15 {
+	if events, lines := countEvents(t, path, Filter{}); events != links || lines > guestFreeLines+15 {
 		t.Errorf("%d events in %d lines; %d were recorded", events, lines, links)
 	}
 }
@@ -378,7 +378,7 @@ func TestEventFromBeforeTheLastSum(t *testing.T) {
 	now = noon.Add(30 * time.Second)
 	mustRecord(t, l, Event{Kind: DaemonStart})
 	settle(firstSummaryDelay + 2*burstGap)
-	if events, lines := told(t, path, Filter{}); events != 4 || lines != 3 {
+	if events, lines := countEvents(t, path, Filter{}); events != 4 || lines != 3 {
 		t.Errorf("the log has %d events in %d lines, want 4 in 3", events, lines)
 	}
 }

@@ -61,9 +61,9 @@ func BenchmarkDelta(b *testing.B) {
 		at := rnd.IntN(PageSize - 2*wordBytes)
 		new[at], new[at+rnd.IntN(4)] = 1, 1
 	}
-	page, room := make([]byte, PageSize), make([]byte, 0, PageSize)
+	page, scratch := make([]byte, PageSize), make([]byte, 0, PageSize)
 	for b.Loop() {
-		delta, _ := appendDelta(room, old, new, maxPageDelta)
+		delta, _ := appendDelta(scratch, old, new, maxPageDelta)
 		if err := applyDelta(page, delta); err != nil {
 			b.Fatal(err)
 		}

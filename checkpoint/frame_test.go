@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-func TestTryWriteWaitsForNobodyAndLeavesNoGap(t *testing.T) {
+func TestTryWriteNeverBlocksAndLeavesNoGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := io.Pipe()
 		w, always := NewWriter(to), func(int) bool { return true }

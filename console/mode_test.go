@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func TestWhatIsSaidOfLockstep(t *testing.T) {
+func TestWhatIsReportedOfLockstep(t *testing.T) {
 	for want, l := range map[string]*ipc.Lockstep{
 		"It uses checkpoints: its process runs an older release.": nil,
 		"It is in lockstep now. A response waits 200µs, compared with 500µs with checkpoints. Its replica uses 0.75 CPUs of b. " +
@@ -23,8 +23,8 @@ func TestWhatIsSaidOfLockstep(t *testing.T) {
 		g.Primary, g.Replica, g.Processes = "a", "b", make([]Process, 2)
 		g.Processes[0].Host, g.Processes[0].Status = "a", &ipc.Status{Role: ipc.RolePrimary, Lockstep: l}
 		g.Processes[1].Host, g.Processes[1].Status = "b", &ipc.Status{Role: ipc.RoleReplica, SecondCopy: &ipc.SecondCopy{Processors: 0.75}}
-		if said := g.Lockstep(); said != nil {
-			t.Errorf("of a guest that is configured for checkpoints: %q", said)
+		if reported := g.Lockstep(); reported != nil {
+			t.Errorf("of a guest that is configured for checkpoints: %q", reported)
 		}
 		g.Spec.Mode = raftstate.Lockstep
 		if got := strings.Join(g.Lockstep(), " "); got != want {

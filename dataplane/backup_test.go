@@ -32,7 +32,7 @@ func TestFilesForABackupCome(t *testing.T) {
 	take := func(path string, disk, files int, again bool) ([]*os.File, error) {
 		return b.addFile(ipc.Command{Path: path, Disk: disk, Files: files, Again: again}, file(), disks)
 	}
-	told := func() ipc.Backup {
+	reported := func() ipc.Backup {
 		var s ipc.Status
 		if b.addStatus(&s); s.Backup == nil {
 			return ipc.Backup{}
@@ -49,21 +49,21 @@ func TestFilesForABackupCome(t *testing.T) {
 	for _, path := range []string{"/one", "/one", "/two"} {
 		waits(path, 0, false)
 	}
-	if is := told(); is != (ipc.Backup{}) {
+	if is := reported(); is != (ipc.Backup{}) {
 		t.Errorf("a backup whose files have not come counts as under way, and keeps others from it: %+v", is)
 	}
 	files, err := take("/two", 2, 2, true)
 	if err != nil || len(files) != disks || files[0] == nil || files[1] != nil || files[2] == nil {
 		t.Fatalf("%v, %v", files, err)
 	}
-	if is := told(); is != (ipc.Backup{Path: "/two", Turn: 1}) {
+	if is := reported(); is != (ipc.Backup{Path: "/two", Turn: 1}) {
 		t.Errorf("reported %+v", is)
 	}
 	if _, err := take("/three", 0, 1, false); err == nil {
 		t.Error("a second one begins meanwhile")
 	}
 	b.refuse("/three", "busy")
-	if is := told(); is.Path != "/two" || is.Done {
+	if is := reported(); is.Path != "/two" || is.Done {
 		t.Errorf("the one in progress is reported as %+v", is)
 	}
 	b.update(func(b *ipc.Backup) { b.Done = true })
@@ -72,7 +72,7 @@ func TestFilesForABackupCome(t *testing.T) {
 	refused := ipc.Backup{Path: "/four", Done: true, Error: "the log can't be written", Turn: 2}
 	b.refuse("/four", refused.Error)
 	waits("/four", 2, true)
-	if is := told(); is != refused || b.files != nil {
+	if is := reported(); is != refused || b.files != nil {
 		t.Errorf("reported %+v, and %d files are kept", is, b.received)
 	}
 	for _, bad := range [][2]int{{-1, 1}, {disks, 1}, {0, 0}, {0, disks + 1}} {

@@ -15,7 +15,7 @@ import (
 )
 
 // The process checks what it reads against its host's rules, whatever the daemon found before.
-func TestBootFilesAreJudged(t *testing.T) {
+func TestBootFilesAreChecked(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(secret, []byte("secret"), 0o600); err != nil {
 		t.Fatal(err)

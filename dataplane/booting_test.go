@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func TestTheBootTimeBeginsAfterTheStartOrder(t *testing.T) {
+func TestTheBootTimeBeginsAfterTheStartCommand(t *testing.T) {
 	var b booting
 	for _, c := range []struct {
 		now          time.Duration

@@ -51,11 +51,11 @@ func TestMediumOfAGuest(t *testing.T) {
 	size := d.open(raftstate.CDROM{Drive: true, Medium: a}, hostfile.Rules{}).Media[0].Size()
 	defer d.close()
 	for _, c := range []struct {
-		name  string
-		order ipc.Command
-		send  bool
-		size  int64
-		lacks bool
+		name    string
+		command ipc.Command
+		send    bool
+		size    int64
+		lacks   bool
 	}{
 		{"it was removed from the host, and is still open", ipc.Command{Path: a, Unavailable: "no such file"}, false, 20 * 2048, false},
 		{"another", ipc.Command{Path: b}, true, 30 * 2048, false},
@@ -63,10 +63,10 @@ func TestMediumOfAGuest(t *testing.T) {
 		{"the same, which is there by now", ipc.Command{Path: b}, true, 30 * 2048, false},
 		{"none", ipc.Command{}, false, 0, false},
 	} {
-		m := ipc.Message{Command: &c.order}
+		m := ipc.Message{Command: &c.command}
 		if c.send {
 			var err error
-			if m.File, err = os.Open(c.order.Path); err != nil {
+			if m.File, err = os.Open(c.command.Path); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -100,7 +100,7 @@ func TestMediaOfTwoDrives(t *testing.T) {
 
 // A medium that the replica's host lacks keeps the guest from being protected. Where the guest runs, it is only
 // reported.
-func TestMissingMediumIsTold(t *testing.T) {
+func TestMissingMediumIsReported(t *testing.T) {
 	p := &process{}
 	if _, is := p.mediumFact(ipc.RoleReplica); is {
 		t.Error("a guest without a drive lacks a medium")

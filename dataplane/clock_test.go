@@ -65,14 +65,14 @@ func TestClockIsRemembered(t *testing.T) {
 // It is reported once the guest's writes have settled.
 func TestClockSettles(t *testing.T) {
 	self := raftstate.ProcessID{Host: "a", Incarnation: 1}
-	told := make(chan raftstate.Command, 4)
-	k := newClockRecorder(func(c raftstate.Command) { told <- c })
+	reported := make(chan raftstate.Command, 4)
+	k := newClockRecorder(func(c raftstate.Command) { reported <- c })
 	k.setAssignment(raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockUTC}})
 	for _, d := range []time.Duration{time.Minute, time.Hour, 2 * time.Hour} {
 		k.onClockSet(d)
 	}
 	go k.run(t.Context(), self, time.Millisecond)
-	if c := <-told; c.ClockOffset != 7200 {
+	if c := <-reported; c.ClockOffset != 7200 {
 		t.Errorf("%+v", c)
 	}
 }

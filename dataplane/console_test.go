@@ -53,7 +53,7 @@ func kept(t *testing.T, path string) (all []byte) {
 
 // writeNumbered writes numbered lines and waits until the log has taken them, as it does with a disk that is fast
 // enough.
-func say(t *testing.T, c *consoleLog, from, to int) {
+func writeNumbered(t *testing.T, c *consoleLog, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
 		c.write(fmt.Appendf(nil, "line %010d%s\n", i, strings.Repeat(".", 1000)))
@@ -80,7 +80,7 @@ func TestConsoleLogHasAnEnd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		say(t, c, part*lines/2, (part+1)*lines/2)
+		writeNumbered(t, c, part*lines/2, (part+1)*lines/2)
 		c.close()
 	}
 	all := kept(t, path)

@@ -17,7 +17,7 @@ func TestCutLinkOfAPair(t *testing.T) {
 func cutLink(t *testing.T, wins raftstate.ProcessID) {
 	r, a, b, certs := pairUp(t)
 	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
-	order := func(seconds float64) {
+	cutFor := func(seconds float64) {
 		t.Helper()
 		f := &ipc.LinkFault{Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: seconds}
 		if err := a.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandLinkFault, LinkFault: f}}); err != nil {
@@ -34,7 +34,7 @@ func cutLink(t *testing.T, wins raftstate.ProcessID) {
 		loser.mute = mute
 	}
 	muteLoser(true)
-	order(600)
+	cutFor(600)
 	got := r.until("one of them goes on alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo })
 	if got.Primary != wins {
 		t.Fatalf("%v is the primary, want %v", got.Primary, wins)
@@ -49,7 +49,7 @@ func cutLink(t *testing.T, wins raftstate.ProcessID) {
 		t.Fatal("the loser answered")
 	}
 	if winner == a {
-		order(1e-9) // ends the one before
+		cutFor(1e-9) // ends the one before
 	} else {
 		r.launch(next, a.dir, certs["a"])
 	}

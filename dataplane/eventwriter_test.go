@@ -166,8 +166,8 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 		t.Errorf("a start without an event writer: %v", err)
 	}
 	e.Note(audit.Heal, nil)
-	ordered := make(chan error)
-	go func() { ordered <- e.LogCommand(audit.Operator, nil) }() // an operator can wait for the next one
+	commandDone := make(chan error)
+	go func() { commandDone <- e.LogCommand(audit.Operator, nil) }() // an operator can wait for the next one
 
 	next := func() (path string, over <-chan error) {
 		ours, theirs := net.Pipe()
@@ -185,7 +185,7 @@ func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	if e.writerGone() {
 		t.Error("it still reports that the writer is gone")
 	}
-	if err := <-ordered; err != nil {
+	if err := <-commandDone; err != nil {
 		t.Errorf("a command: %v", err)
 	}
 	if err := e.Log(audit.GuestStart, nil); err != nil {

@@ -19,20 +19,20 @@ func TestNoticesPass(t *testing.T) {
 	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1)}
 	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Changed: p.notifyChange, Log: p.log})
 	defer p.roles.Close()
-	told := func() ipc.Status {
+	reported := func() ipc.Status {
 		s := ipc.Status{NoRoom: "disk 0 are waiting for disk space"}
 		p.addFacts(&s, raftstate.Assignment{})
 		return s
 	}
-	if s := told(); s.Facts == nil || len(s.Facts) != 0 || s.Detail != s.NoRoom {
+	if s := reported(); s.Facts == nil || len(s.Facts) != 0 || s.Detail != s.NoRoom {
 		t.Errorf("at first: %+v", s)
 	}
 	p.notifyChange("dump: the disk is full")
-	if s := told(); len(s.Facts) != 1 || s.Facts[0].Since.IsZero() || !strings.Contains(s.Detail, "dump: the disk is full (since ") {
+	if s := reported(); len(s.Facts) != 1 || s.Facts[0].Since.IsZero() || !strings.Contains(s.Detail, "dump: the disk is full (since ") {
 		t.Errorf("after a command: %+v", s)
 	}
 	p.noticedAt = fencing.Boot() - noticeDuration
-	if s := told(); len(s.Facts) != 0 || s.Detail != s.NoRoom {
+	if s := reported(); len(s.Facts) != 0 || s.Detail != s.NoRoom {
 		t.Errorf("later: %+v", s)
 	}
 }

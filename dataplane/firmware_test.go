@@ -63,7 +63,7 @@ func countingFirmware(t *testing.T, dir string) ipc.FirmwareImage {
 }
 
 // serialOutput returns the guest's output that a host has released.
-func (m *member) said(t *testing.T) []byte {
+func (m *member) serialOutput(t *testing.T) []byte {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, "console.log"))
 	if err != nil {
@@ -95,18 +95,18 @@ func TestFirmwareIsMirrored(t *testing.T) {
 		t.Fatal(v.Reason)
 	}
 	r.until("protected", protectedBy(processA))
-	at := len(a.said(t))
-	r.until("the guest counts while it is protected", func(raftstate.Assignment) bool { return len(a.said(t)) >= at+10 })
+	at := len(a.serialOutput(t))
+	r.until("the guest counts while it is protected", func(raftstate.Assignment) bool { return len(a.serialOutput(t)) >= at+10 })
 	r.kill(a)
-	heard := a.said(t)
-	for n, c := range heard {
+	received := a.serialOutput(t)
+	for n, c := range received {
 		if c != counted(n) {
 			t.Fatalf("byte %d that the guest prints is %#x, want %#x", n, c, counted(n))
 		}
 	}
 	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
-	r.until("the guest goes on", func(raftstate.Assignment) bool { return len(b.said(t)) >= 10 })
-	more := b.said(t)
+	r.until("the guest goes on", func(raftstate.Assignment) bool { return len(b.serialOutput(t)) >= 10 })
+	more := b.serialOutput(t)
 
 	flash := make([]byte, platform.FlashSize)
 	if _, err := b.p.store.Disks()[1].ReadAt(flash, 0); err != nil {
@@ -115,9 +115,9 @@ func TestFirmwareIsMirrored(t *testing.T) {
 	if !bytes.Equal(flash[firmware.VarsSize:], image.Code) {
 		t.Error("b does not have the code that the guest was booted with")
 	}
-	for n := range heard {
+	for n := range received {
 		if got := flash[countingVariable+n]; got != counted(n) {
-			t.Fatalf("byte %d of %d that a let the guest report is %#x on b, want %#x", n, len(heard), got, counted(n))
+			t.Fatalf("byte %d of %d that a let the guest report is %#x on b, want %#x", n, len(received), got, counted(n))
 		}
 	}
 	// It continues where it was, or with its last output that had not been released.

@@ -50,8 +50,8 @@ func (d *badDisk) WriteAt(p []byte, off int64) (int, error) {
 // What the guest reads from a bad sector is the replica's copy, and the sector is good afterwards.
 func TestGuestDiskHeals(t *testing.T) {
 	const size = 1 << 20
-	twin := bytes.Repeat([]byte("good"), size/4)
-	file := &badDisk{data: bytes.Clone(twin), bad: 300_000}
+	peerData := bytes.Repeat([]byte("good"), size/4)
+	file := &badDisk{data: bytes.Clone(peerData), bad: 300_000}
 	clear(file.data[file.bad : file.bad+512])
 	var events []audit.Kind
 	var asked []int
@@ -62,16 +62,16 @@ func TestGuestDiskHeals(t *testing.T) {
 		storage: file, log: zap.NewNop(),
 		fetch: func(_ int, p []byte, off int64) error {
 			asked = append(asked, len(p))
-			copy(p, twin[off:])
+			copy(p, peerData[off:])
 			return refuse
 		},
 		logEvent: func(k audit.Kind, _ map[string]any) { events = append(events, k) }, onWorn: func(why string) { worn = why },
 	}
 	got := make([]byte, 500_000)
-	if n, err := d.ReadAt(got, 100_000); n != len(got) || err != nil || !bytes.Equal(got, twin[100_000:600_000]) {
+	if n, err := d.ReadAt(got, 100_000); n != len(got) || err != nil || !bytes.Equal(got, peerData[100_000:600_000]) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
-	if file.bad != -1 || !bytes.Equal(file.data, twin) {
+	if file.bad != -1 || !bytes.Equal(file.data, peerData) {
 		t.Error("the disk has not got it back")
 	}
 	if h, ok := d.suspect(); !ok || h.Errors != 1 || h.Healed != 1 || !strings.Contains(h.Reason, "input/output") {
@@ -87,7 +87,7 @@ func TestGuestDiskHeals(t *testing.T) {
 		if worn != "" {
 			t.Errorf("given up after %d: %s", i+1, worn)
 		}
-		if _, err := d.ReadAt(got[:4096], 299_008); err != nil || !bytes.Equal(got[:4096], twin[:4096]) {
+		if _, err := d.ReadAt(got[:4096], 299_008); err != nil || !bytes.Equal(got[:4096], peerData[:4096]) {
 			t.Fatal(err)
 		}
 	}

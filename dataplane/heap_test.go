@@ -28,12 +28,12 @@ func TestGarbageIsBounded(t *testing.T) {
 			runtime.GC()
 			var m runtime.MemStats
 			runtime.ReadMemStats(&m)
-			room := int64(m.NextGC - m.HeapAlloc)
-			if room > garbageBytes/2 && room < garbageBytes*3/2 {
+			headroom := int64(m.NextGC - m.HeapAlloc)
+			if headroom > garbageBytes/2 && headroom < garbageBytes*3/2 {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("with %d bytes in use the collector begins after %d more", m.HeapAlloc, room)
+				t.Fatalf("with %d bytes in use the collector begins after %d more", m.HeapAlloc, headroom)
 			}
 		}
 		runtime.KeepAlive(kept)

@@ -58,16 +58,16 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	}
 	defer func() {
 		for host, m := range members {
-			if said, _ := os.ReadFile(m.p.cfg.ConsoleLog); t.Failed() {
-				t.Logf("the console on %s:\n%s", host, said)
+			if printed, _ := os.ReadFile(m.p.cfg.ConsoleLog); t.Failed() {
+				t.Logf("the console on %s:\n%s", host, printed)
 			}
 		}
 	}()
 	// stopAt makes the Raft state accept the given number of reports on a step, and no more; -1: all.
-	stopAt := func(words int) {
+	stopAt := func(reports int) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.plugs, r.held = &words, false; words < 0 {
+		if r.plugs, r.held = &reports, false; reports < 0 {
 			r.plugs = nil
 		}
 	}
@@ -76,12 +76,12 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 	}
 	for i, c := range []struct {
 		remove  bool
-		words   int // that are committed before
+		reports int // that are committed before
 		primary bool
 	}{
 		{false, 0, true}, {true, 0, true}, {false, 1, true}, {true, 1, true}, {false, 2, true}, {true, 2, true}, {false, 1, false}, {true, 1, false},
 	} {
-		if testing.Short() && (c.words != 1 || !c.primary) { // under emulation: between the two reports
+		if testing.Short() && (c.reports != 1 || !c.primary) { // under emulation: between the two reports
 			continue
 		}
 		x := until("protected", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected })
@@ -99,13 +99,13 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 				_ = m.conn.Send(ipc.Message{Command: &ipc.Command{Kind: ipc.CommandReset}})
 			}
 		}
-		stopAt(c.words)
+		stopAt(c.reports)
 		if v := r.propose(raftstate.Command{Kind: raftstate.SetHardware, Guest: "g", Term: x.Term, Hardware: h}); !v.Applied {
 			t.Fatal(v.Reason)
 		}
 		until(fmt.Sprintf("%+v: the step is reached", c), func(x raftstate.Assignment) bool {
-			if told := r.procs[x.Primary].status.Plugging; c.remove && c.words == 0 {
-				return told != nil && len(told.Held) > 0
+			if reported := r.procs[x.Primary].status.Plugging; c.remove && c.reports == 0 {
+				return reported != nil && len(reported.Held) > 0
 			}
 			letGo(x)
 			return len(x.Spec.Disks) == want || r.held

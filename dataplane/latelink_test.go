@@ -27,14 +27,14 @@ func TestTheOnlyLinkComesLater(t *testing.T) {
 	s.run()
 	defer s.close()
 	p := &process{identity: id, streams: s}
-	twin := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: p.streamAddress()}
-	if _, err := p.dial(t.Context(), twin); err == nil {
+	peerRoute := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: p.streamAddress()}
+	if _, err := p.dial(t.Context(), peerRoute); err == nil {
 		t.Fatal("a connection to an unassigned address")
 	}
 	address, err := netlink.ParseAddr("192.0.2.77/24")
 	uplinktest.Must(t, err)
 	uplinktest.Must(t, netlink.AddrAdd(uplinktest.Find(t, "lo"), address))
-	c, err := p.dial(t.Context(), twin)
+	c, err := p.dial(t.Context(), peerRoute)
 	if err != nil {
 		t.Fatal(err)
 	}

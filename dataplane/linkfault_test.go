@@ -75,7 +75,7 @@ func (l *linkedPair) talk(from, to net.Conn) {
 
 // receivedOn returns how many bytes the kernel has received on a connection, and whether it knows that the connection
 // has ended.
-func heard(t *testing.T, c net.Conn) (bytes uint64, ended bool) {
+func receivedOn(t *testing.T, c net.Conn) (bytes uint64, ended bool) {
 	t.Helper()
 	var info *unix.TCPInfo
 	err := socket.Do(c, func(fd int) (err error) {
@@ -103,14 +103,14 @@ func TestLinkFault(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := [2]uint64{}
-			before[0], _ = heard(t, mine[0])
-			before[1], _ = heard(t, others[0])
+			before[0], _ = receivedOn(t, mine[0])
+			before[1], _ = receivedOn(t, others[0])
 			for _, c := range []net.Conn{mine[0], others[0]} {
 				if _, err := c.Write([]byte("into the void")); err != nil {
 					t.Errorf("a side gets an error: %v", err)
 				}
 			}
-			if n, ended := heard(t, mine[0]); n != before[0] || ended {
+			if n, ended := receivedOn(t, mine[0]); n != before[0] || ended {
 				t.Errorf("the end that is cut has received %d bytes; its end: %v", n-before[0], ended)
 			}
 			mine[0].Close()
@@ -119,7 +119,7 @@ func TestLinkFault(t *testing.T) {
 			}
 			l.talk(mine[1], others[1]) // whatever was sent before has arrived by now
 			l.talk(others[1], mine[1])
-			if n, ended := heard(t, others[0]); n != before[1] || ended {
+			if n, ended := receivedOn(t, others[0]); n != before[1] || ended {
 				t.Errorf("the other end has received %d bytes; the connection's end: %v", n-before[1], ended)
 			}
 			soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

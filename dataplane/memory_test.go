@@ -49,16 +49,16 @@ func poison(t *testing.T, m *member, page int) {
 }
 
 // awaitLogged waits until a line of a host's event log contains all of the substrings.
-func (m *member) awaitLogged(t *testing.T, words ...string) {
+func (m *member) awaitLogged(t *testing.T, substrings ...string) {
 	t.Helper()
-	for end := time.Now().Add(bound); !m.logged(t, words...); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(bound); !m.logged(t, substrings...); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("timed out: the event log never contains %q", words)
+			t.Fatalf("timed out: the event log never contains %q", substrings)
 		}
 	}
 }
 
-func (m *member) logged(t *testing.T, words ...string) bool {
+func (m *member) logged(t *testing.T, substrings ...string) bool {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, "events.jsonl"))
 	if err != nil {
@@ -66,7 +66,7 @@ func (m *member) logged(t *testing.T, words ...string) bool {
 	}
 lines:
 	for line := range strings.Lines(string(b)) {
-		for _, w := range words {
+		for _, w := range substrings {
 			if !strings.Contains(line, w) {
 				continue lines
 			}

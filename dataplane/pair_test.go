@@ -108,12 +108,12 @@ func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 	r.index++
 	v := r.state.Apply(c, r.index)
 	r.t.Logf("%s in term %d by %v: applied %v %s -> term %d %s", c.Kind, c.Term, c.By, v.Applied, v.Reason, v.Assignment.Term, v.Assignment.Mode)
-	r.tell()
+	r.broadcast()
 	return v
 }
 
 // broadcast sends the assignment to every process, and their peer to primaries. The caller holds r.mu.
-func (r *raft) tell() {
+func (r *raft) broadcast() {
 	a, ok := r.state.Guest("g")
 	if !ok {
 		return
@@ -145,7 +145,7 @@ func (r *raft) serve(m *member, conn *ipc.Conn) {
 		switch {
 		case msg.Hello != nil:
 			m.hello = msg.Hello
-			r.tell()
+			r.broadcast()
 		case msg.Status != nil:
 			m.status = *msg.Status
 			r.moved.Broadcast()
@@ -414,7 +414,7 @@ func (m *member) exited(t *testing.T, want int) {
 }
 
 // TestFailover: the primary's process disappears abruptly, and its guest continues on the peer.
-func TestTakeover(t *testing.T) {
+func TestFailover(t *testing.T) {
 	r, a, b, certs := pairUp(t)
 	for range 20 {
 		if r.ask(a, b) != a {
@@ -450,7 +450,7 @@ func TestTakeover(t *testing.T) {
 func TestSwitchoverAndBack(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	from, to := a, b
-	ahead := 0
+	preconnected := 0
 	for i, want := range []raftstate.ProcessID{processB, processA, processB} {
 		before := r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
 		// The command is rejected until the stream for the new roles is up, so it is retried.
@@ -467,7 +467,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 		r.until("the old primary has become the replica", func(raftstate.Assignment) bool {
 			return from.status.Role == ipc.RoleReplica && from.status.Term == got.Term
 		})
-		ahead += to.accepted()
+		preconnected += to.accepted()
 		from.drain()
 		for range 5 {
 			if r.ask(a, b) != to {
@@ -480,7 +480,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 	if end.Mode != raftstate.Protected {
 		t.Errorf("%+v", end)
 	}
-	if ahead == 0 { // one may take too long on a busy machine
+	if preconnected == 0 { // one may take too long on a busy machine
 		t.Error("no new primary has found a connection that was made before")
 	}
 }

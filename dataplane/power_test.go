@@ -25,7 +25,7 @@ func (m *member) meets(ev platform.PowerEvent) {
 	m.p.machine.PowerEvent(ev)
 }
 
-func (r *raft) order(m *member, o ipc.Command) {
+func (r *raft) sendCommand(m *member, o ipc.Command) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_ = m.conn.Send(ipc.Message{Command: &o})
@@ -78,7 +78,7 @@ func TestGuestResets(t *testing.T) {
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after the failover")
 	}
-	r.order(b, ipc.Command{Kind: ipc.CommandReset})
+	r.sendCommand(b, ipc.Command{Kind: ipc.CommandReset})
 	r.until("the guest has booted on b", func(raftstate.Assignment) bool { return b.boots(t) == 1 })
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after a reset on b")
@@ -133,7 +133,7 @@ func TestPanicKeeps(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "core")
 	for range 2 { // the second time the file is there already
-		r.order(b, ipc.Command{Kind: ipc.CommandDump, Path: path})
+		r.sendCommand(b, ipc.Command{Kind: ipc.CommandDump, Path: path})
 		r.until("dumped", func(raftstate.Assignment) bool { return b.status.Dump != nil && b.status.Dump.Done })
 		if _, err := os.Stat(path); err != nil {
 			t.Fatal(err)
@@ -164,14 +164,14 @@ func TestPanicKeeps(t *testing.T) {
 	if last := core.Progs[len(core.Progs)-1]; last.Filesz != guestBytes {
 		t.Errorf("a dump of %d bytes", last.Filesz)
 	}
-	r.order(b, ipc.Command{Kind: ipc.CommandReset})
+	r.sendCommand(b, ipc.Command{Kind: ipc.CommandReset})
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after its reset")
 	}
 	r.until("not kept any more", func(raftstate.Assignment) bool { return b.status.Kept == "" })
 	b.meets(platform.WatchdogExpired)
 	r.until("kept again", func(raftstate.Assignment) bool { return b.status.Kept == "watchdog" })
-	r.order(b, ipc.Command{Kind: ipc.CommandPowerButton})
+	r.sendCommand(b, ipc.Command{Kind: ipc.CommandPowerButton})
 	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
 	b.exited(t, ipc.ExitDone)
 }
@@ -232,7 +232,7 @@ func TestEncryptedDump(t *testing.T) {
 	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
 	dump := func(key encryption.PublicKey) []byte {
 		path := filepath.Join(t.TempDir(), "core")
-		r.order(a, ipc.Command{Kind: ipc.CommandDump, Path: path, EncryptTo: key})
+		r.sendCommand(a, ipc.Command{Kind: ipc.CommandDump, Path: path, EncryptTo: key})
 		r.until("dumped", func(raftstate.Assignment) bool { d := a.status.Dump; return d != nil && d.Done && d.Path == path })
 		b, err := os.ReadFile(path)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // A replica has its memory mapped while it waits.
-func TestReplicaMapsAhead(t *testing.T) {
+func TestReplicaPremaps(t *testing.T) {
 	_, _, b, _ := pairUp(t)
 	m := b.p.machine
 	if _, err := m.Prefault(m.RAM().Pages()); errors.Is(err, errors.ErrUnsupported) {

@@ -37,10 +37,10 @@ func (r *raft) askScreen(m *member, q ipc.ScreenRequest) (a ipc.ScreenResponse) 
 func TestKeysOutliveAHost(t *testing.T) {
 	r, a, b, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen = true })
 	keys := ipc.ScreenRequest{Input: &display.Input{Viewer: 1, First: 1, Events: slices.Repeat([]display.Event{{Key: 0x1e}}, 8)}}
-	if got := r.askScreen(b, ipc.ScreenRequest{}); !got.Away || got.Picture != nil {
+	if got := r.askScreen(b, ipc.ScreenRequest{}); !got.Away || got.Update != nil {
 		t.Errorf("the replica's screen: %+v", got)
 	}
-	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Picture == nil || !got.Picture.Blank {
+	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Update == nil || !got.Update.Blank {
 		t.Errorf("the primary's screen: %+v", got)
 	}
 	if got := r.askScreen(a, keys); got.Error != "" {
@@ -65,7 +65,7 @@ func TestACrashedGuestsScreenCanBeSeen(t *testing.T) {
 	r, a, _, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen, s.OnPanic = true, raftstate.PanicKeep })
 	a.meets(platform.Panicked)
 	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
-	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Picture == nil {
+	if got := r.askScreen(a, ipc.ScreenRequest{}); got.Update == nil {
 		t.Error(got.Error)
 	}
 }

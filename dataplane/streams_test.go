@@ -35,7 +35,7 @@ func (c callers) Serve(conn net.Conn, host string) {
 
 // Unauthenticated clients open far more connections than the limit, and send nothing on them. The peer still gets
 // through.
-func TestStrangersKeepNoPeerOut(t *testing.T) {
+func TestUnauthenticatedClientsKeepNoPeerOut(t *testing.T) {
 	_, id := founded(t)
 	called := make(callers)
 	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(linkSockets), zap.NewNop())

@@ -22,7 +22,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger, err := pki.Load(other)
+	outsider, err := pki.Load(other)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestStreamsAreTLS13(t *testing.T) {
 	defer s.close()
 	old := id.ClientConfig("a", pki.ALPNStream)
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS12
-	foreign := stranger.ClientConfig("a", pki.ALPNStream)
+	foreign := outsider.ClientConfig("a", pki.ALPNStream)
 	foreign.InsecureSkipVerify, foreign.VerifyConnection = true, nil
 	bare := id.ClientConfig("a", pki.ALPNStream)
 	bare.GetClientCertificate = nil

@@ -46,7 +46,7 @@ const (
 const _ = uint(raftstate.TPMBytes-tpm.StateBytes) + uint(tpm.StateBytes-raftstate.TPMBytes)
 
 type launcherConfig struct {
-	Program string          `json:"program"`
+	Binary  string          `json:"program"`
 	Confine ipc.Confinement `json:"confine"`
 }
 
@@ -58,7 +58,7 @@ func RunTPMLauncher(config string) error {
 	if err := json.Unmarshal([]byte(config), &c); err != nil {
 		return fmt.Errorf("this command is started by a data-plane process: %w", err)
 	}
-	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Program, c.enterSandbox)
+	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Binary, c.enterSandbox)
 }
 
 // enterSandbox confines a TPM launcher and thereby each swtpm, which parses guest input. They run as the guest's user, and
@@ -68,7 +68,7 @@ func (m launcherConfig) enterSandbox() error {
 	if c.Off() {
 		return nil
 	}
-	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, BinaryDir: filepath.Dir(m.Program)})
+	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, BinaryDir: filepath.Dir(m.Binary)})
 	if gaps := r.Except(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == ipc.ConfineRequired {
 		err = fmt.Errorf("dataplane.confine is \"required\", and this machine can't do it: %s", gaps)
 	}

@@ -34,16 +34,16 @@ func (r replica) running() display.Commit {
 
 // viewer keeps a frame up to date.
 type viewer struct {
-	picture *image.RGBA
+	frame   *image.RGBA
 	last    display.Update
 	changed []image.Rectangle
 }
 
-func (v *viewer) look(ctx context.Context, s display.Source, wait time.Duration) error {
+func (v *viewer) poll(ctx context.Context, s display.Source, wait time.Duration) error {
 	p, err := s.Poll(ctx, v.last.Next, wait)
 	if err == nil {
 		v.last = *p
-		v.picture, v.changed, err = p.Draw(v.picture)
+		v.frame, v.changed, err = p.Draw(v.frame)
 	}
 	return err
 }
@@ -55,11 +55,11 @@ func TestViewersGetWhatHasChanged(t *testing.T) {
 		var quick, slow viewer
 		sees := func(v *viewer, want *image.RGBA, changed ...image.Rectangle) {
 			t.Helper()
-			if err := v.look(t.Context(), monitor, time.Second); err != nil || !reflect.DeepEqual(v.picture, want) || !slices.Equal(v.changed, changed) {
+			if err := v.poll(t.Context(), monitor, time.Second); err != nil || !reflect.DeepEqual(v.frame, want) || !slices.Equal(v.changed, changed) {
 				t.Fatalf("a different frame, or changes at %v and not %v: %v", v.changed, changed, err)
 			}
 		}
-		if err := quick.look(t.Context(), monitor, 0); err != nil || !quick.last.Blank || !quick.picture.Opaque() {
+		if err := quick.poll(t.Context(), monitor, 0); err != nil || !quick.last.Blank || !quick.frame.Opaque() {
 			t.Fatalf("a screen that is off: %v", err)
 		}
 		p := displaytest.Pattern(200, 150, 0)
@@ -101,36 +101,36 @@ func TestAViewerLeavesASlowHostToItsGuest(t *testing.T) {
 		m := &crowded{}
 		monitor := display.NewMonitor(m, display.Unprotected)
 		var v viewer
-		if err := errors.Join(v.look(t.Context(), monitor, 0), v.look(t.Context(), monitor, display.MaxWait)); err != nil || m.readings != 11 {
+		if err := errors.Join(v.poll(t.Context(), monitor, 0), v.poll(t.Context(), monitor, display.MaxWait)); err != nil || m.readings != 11 {
 			t.Errorf("%d readings in %v: %v", m.readings, display.MaxWait, err)
 		}
 	})
 }
 
-func TestNothingIsShownThatATakeoverCouldUndo(t *testing.T) {
+func TestNothingIsShownThatAFailoverCouldUndo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, commits := &displaytest.Machine{}, make(replica, 1)
 		monitor := display.NewMonitor(m, commits.running)
 		var v viewer
 		answer := make(chan error, 1)
-		look := func() {
-			go func() { answer <- v.look(t.Context(), monitor, time.Second) }()
+		poll := func() {
+			go func() { answer <- v.poll(t.Context(), monitor, time.Second) }()
 			if time.Sleep(time.Minute); len(answer) > 0 {
 				t.Fatal("a frame before its commit")
 			}
 		}
 		first := displaytest.Pattern(64, 64, 1)
 		m.Show(first)
-		look()
+		poll()
 		m.Show(displaytest.Pattern(64, 64, 2)) // in a later epoch
-		if commits <- nil; <-answer != nil || !reflect.DeepEqual(v.picture, first) {
+		if commits <- nil; <-answer != nil || !reflect.DeepEqual(v.frame, first) {
 			t.Fatal("it is not the frame that was committed")
 		}
-		look()
+		poll()
 		if commits <- errors.New("the guest has been taken over"); !errors.Is(<-answer, display.ErrUnavailable) {
 			t.Fatal("a frame that was never committed is no reason to ask again")
 		}
-		look() // nor does the next viewer get it
+		poll() // nor does the next viewer get it
 		commits <- nil
 		<-answer
 		if _, err := display.NewMonitor(m, func() display.Commit { return nil }).Poll(t.Context(), "", 0); !errors.Is(err, display.ErrUnavailable) {
@@ -203,7 +203,7 @@ func TestNothingStaysDown(t *testing.T) {
 	})
 }
 
-func TestATypistSaysWhatMayBeLost(t *testing.T) {
+func TestATypistReportsWhatMayBeLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, lost := &displaytest.Machine{}, make(chan error, 1)
 		monitor := display.NewMonitor(m, display.Unprotected)
@@ -273,9 +273,9 @@ func FuzzDraw(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var p display.Update
 		_ = json.Unmarshal(b, &p)
-		picture, changed, err := p.Draw(nil)
-		if err == nil && slices.ContainsFunc(changed, func(r image.Rectangle) bool { return !r.In(picture.Rect) }) {
-			t.Fatalf("%v lie outside of %v", changed, picture.Rect)
+		frame, changed, err := p.Draw(nil)
+		if err == nil && slices.ContainsFunc(changed, func(r image.Rectangle) bool { return !r.In(frame.Rect) }) {
+			t.Fatalf("%v lie outside of %v", changed, frame.Rect)
 		}
 	})
 }

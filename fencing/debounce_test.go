@@ -47,13 +47,13 @@ func TestSteady(t *testing.T) {
 // soon as it is relied on.
 func TestSteadyBoundsMoves(t *testing.T) {
 	const (
-		patience, least, most = 5 * time.Second, 10 * time.Second, time.Hour
-		day                   = 24 * time.Hour
+		timeout, least, most = 5 * time.Second, 10 * time.Second, time.Hour
+		day                  = 24 * time.Hour
 	)
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
 	for run := range 30 {
-		cables := [2]*Debouncer{NewDebouncer(patience, least, most), NewDebouncer(patience, least, most)}
+		cables := [2]*Debouncer{NewDebouncer(timeout, least, most), NewDebouncer(timeout, least, most)}
 		var there [2]bool
 		var changed, next [2]time.Duration
 		worst := 1 + r.IntN(4000) // seconds that a cable stays as it is, at most
@@ -71,7 +71,7 @@ func TestSteadyBoundsMoves(t *testing.T) {
 					changed[i] = now
 				}
 				c.Observe(now, there[i])
-				if v := c.Standing(now); v == Lost && (there[i] || now-changed[i] < patience) || v == Works && !there[i] {
+				if v := c.Standing(now); v == Lost && (there[i] || now-changed[i] < timeout) || v == Works && !there[i] {
 					t.Fatalf("seed %d: at %v it is %s; there: %v, since %v", seed, now, v, there[i], changed[i])
 				}
 			}

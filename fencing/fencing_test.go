@@ -73,8 +73,8 @@ func TestSilenceAfterAnOwnGap(t *testing.T) {
 
 func TestGateClosesAfterAGap(t *testing.T) {
 	var now atomic.Int64
-	var told []time.Duration
-	g := NewGate(100*ms, func() time.Duration { return time.Duration(now.Load()) }, func(d time.Duration) { told = append(told, d) })
+	var reported []time.Duration
+	g := NewGate(100*ms, func() time.Duration { return time.Duration(now.Load()) }, func(d time.Duration) { reported = append(reported, d) })
 	now.Add(int64(100 * ms))
 	if !g.Pass() {
 		t.Fatal("closed without a gap")
@@ -94,8 +94,8 @@ func TestGateClosesAfterAGap(t *testing.T) {
 	if !g.Pass() {
 		t.Fatal("not opened")
 	}
-	if len(told) != 2 || told[0] != 101*ms || told[1] != time.Second {
-		t.Errorf("reported %v", told)
+	if len(reported) != 2 || reported[0] != 101*ms || reported[1] != time.Second {
+		t.Errorf("reported %v", reported)
 	}
 }
 

@@ -16,13 +16,13 @@ func TestAcknowledgementsWait(t *testing.T) {
 		b.protect()
 		b.quiet()
 		// How long output waits for its epoch, and how often until polls.
-		const wait, look = 10 * time.Millisecond, 5 * time.Millisecond
+		const wait, pollInterval = 10 * time.Millisecond, 5 * time.Millisecond
 		reply := string(tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100))
 		var c tcptest.Conn
 		const begin, end = 1448, 80 // of a message
 		for _, test := range []struct {
 			name  string
-			says  int
+			sends int
 			acks  int
 			reply bool
 			wait  time.Duration
@@ -44,8 +44,8 @@ func TestAcknowledgementsWait(t *testing.T) {
 				b.e.epochs.Acknowledged(wait, 0)
 			}
 			b.e.mu.Unlock()
-			if test.says > 0 {
-				b.m.receive(0, c.Send(test.says))
+			if test.sends > 0 {
+				b.m.receive(0, c.Send(test.sends))
 			}
 			frames := slices.Repeat([]string{string(c.Acknowledgement(1))}, test.acks)
 			if test.reply {
@@ -55,7 +55,7 @@ func TestAcknowledgementsWait(t *testing.T) {
 				b.m.send(f)
 			}
 			b.until(test.name+" leave", func() bool { return len(b.m.left()) == left+len(frames) })
-			if d := time.Since(began); d < test.wait || d > test.wait+look {
+			if d := time.Since(began); d < test.wait || d > test.wait+pollInterval {
 				t.Errorf("%s left after %v, not %v", test.name, d, test.wait)
 			}
 			if n := uint64(b.status().EpochCaptured - before); n != 1 {

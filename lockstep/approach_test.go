@@ -32,7 +32,7 @@ func TestResumeInParts(t *testing.T) {
 }
 
 // A guest that writes more than a capture may copy, all the time, gets its replica all the same, and runs until output waits for that.
-func TestBusyGuestIsFilled(t *testing.T) {
+func TestBusyGuestIsSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.e.cfg.DirtyBudget = 16
@@ -64,7 +64,7 @@ func TestBusyGuestIsFilled(t *testing.T) {
 
 // A guest that writes to its disks faster than the link can carry stalls only briefly while its replica is syncing, as
 // long as there is space for what it writes.
-func TestDiskWritesOfAFill(t *testing.T) {
+func TestDiskWritesOfASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1<<20)
 		copy(b.r.disks[0].data, b.m.disks[0].data) // what is copied of the disk would count, too

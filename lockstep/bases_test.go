@@ -155,10 +155,10 @@ func newRecorded(t *testing.T) (*bench, *fakeRecord) {
 	return b, here
 }
 
-func TestFillByRecord(t *testing.T) {
+func TestSyncByRecord(t *testing.T) {
 	for _, c := range []struct {
 		theirs   checkpoint.BaseID
-		told     string
+		wantText string
 		digested int
 	}{
 		{checkpoint.BaseID{1}, "by record", 3},
@@ -170,8 +170,8 @@ func TestFillByRecord(t *testing.T) {
 			b.r.record.base = c.theirs
 			b.protect()
 			b.same()
-			if got := b.status().Filled; !strings.Contains(got, c.told) || b.r.digested != c.digested {
-				t.Errorf("synced %s; %d digests, want %q and %d", got, b.r.digested, c.told, c.digested)
+			if got := b.status().Filled; !strings.Contains(got, c.wantText) || b.r.digested != c.digested {
+				t.Errorf("synced %s; %d digests, want %q and %d", got, b.r.digested, c.wantText, c.digested)
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // The replica is assigned to another host while the first one is still syncing. The first one is dropped at once.
-func TestAnotherHostIsFilled(t *testing.T) {
+func TestAnotherHostIsSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.setKeep(true)

@@ -51,7 +51,7 @@ func TestADoubtStopsWhatIsLeaving(t *testing.T) {
 }
 
 // A process stood still after it was given the guest, and before it began: it asks before anything leaves.
-func TestAStandstillBeforeTheBeginning(t *testing.T) {
+func TestAStallBeforeTheBeginning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.h.setSilent(true)

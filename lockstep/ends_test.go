@@ -37,7 +37,7 @@ func TestLeaveAsksNothing(t *testing.T) {
 }
 
 // The last output waits behind earlier output that another goroutine is releasing.
-func TestLastWordsBehindOthers(t *testing.T) {
+func TestLastOutputBehindOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
@@ -63,7 +63,7 @@ func TestLastWordsBehindOthers(t *testing.T) {
 }
 
 // A guest that has written much while its replica could not be reached does not stand still for a copy of all that.
-func TestFilledAfterALongOutage(t *testing.T) {
+func TestSyncedAfterALongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.e.cfg.DirtyBudget = 8

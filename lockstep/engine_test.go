@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestFillWhileTheGuestRuns(t *testing.T) {
+func TestSyncWhileTheGuestRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3<<20+4096)
 		b.begin()
@@ -634,7 +634,7 @@ func TestReceivedFramesAreForwarded(t *testing.T) {
 	})
 }
 
-func TestTheReplicaSaysWhatIsDurable(t *testing.T) {
+func TestTheReplicaReportsWhatIsDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1<<20)
 		b.protect()
@@ -660,21 +660,21 @@ func TestRefusedReplicaIsCalledAgain(t *testing.T) {
 }
 
 // Reading the clock takes longer than everything else that is done with a waiting frame.
-func TestAFrameCostsOneLookAtTheClock(t *testing.T) {
+func TestAFrameCostsOneClockRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
-		var looks atomic.Int64
+		var clockReads atomic.Int64
 		now := b.e.cfg.Now
 		b.e.cfg.Now = func() time.Duration {
-			looks.Add(1)
+			clockReads.Add(1)
 			return now()
 		}
 		b.protect()
 		b.quiet()
 		b.m.guest(func() { // nothing else happens meanwhile
-			looks.Store(0)
+			clockReads.Store(0)
 			b.m.out.Transmit(0, []byte("frame"))
-			if n := looks.Load(); n != 1 {
+			if n := clockReads.Load(); n != 1 {
 				t.Errorf("%d clock reads", n)
 			}
 		})

@@ -821,15 +821,15 @@ type bench struct {
 	// skew is how far the clock has jumped without anybody running.
 	skew time.Duration
 	// preconnected is a connection that the peer has made over the first link, or nil.
-	ahead net.Conn
+	preconnected net.Conn
 }
 
 // ready is Config's.
 func (b *bench) ready(raftstate.ProcessID) (net.Conn, int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c := b.ahead
-	b.ahead = nil
+	c := b.preconnected
+	b.preconnected = nil
 	return c, 0
 }
 

@@ -19,7 +19,7 @@ func (b *bench) held() int {
 
 // A replica behind a link that is slower than this host's disk is synced no faster than epochs leave. Otherwise each
 // epoch would be larger than the one before, and the guest would stall for it.
-func TestFillWaitsForTheLink(t *testing.T) {
+func TestSyncWaitsForTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 64 << 20
 		b := newBench(t, size)

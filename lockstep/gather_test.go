@@ -14,13 +14,13 @@ import (
 func TestEpochsGatherReplies(t *testing.T) {
 	const clients, quick = 10, 20 * time.Microsecond
 	for _, test := range []struct {
-		name         string
-		oneProcessor bool
-		stops        bool
-		think        time.Duration // from one reply to the next
-		link         time.Duration // its round trip
-		pages        int           // that the first requests dirty
-		epochs       uint64        // for the replies to two rounds of requests
+		name   string
+		oneCPU bool
+		stops  bool
+		think  time.Duration // from one reply to the next
+		link   time.Duration // its round trip
+		pages  int           // that the first requests dirty
+		epochs uint64        // for the replies to two rounds of requests
 	}{
 		{"one CPU", true, false, quick, 0, 0, 2},
 		{"one CPU, and a client that stops", true, true, quick, 0, 0, 2},
@@ -33,7 +33,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, 0)
-				b.e.cfg.SingleCPU = test.oneProcessor
+				b.e.cfg.SingleCPU = test.oneCPU
 				b.protect()
 				b.quiet()
 				b.e.mu.Lock()
@@ -63,7 +63,7 @@ func TestEpochsGatherReplies(t *testing.T) {
 					b.m.guest(func() { b.m.out.Transmit(0, replyTo(client)) })
 				}
 				b.until("all replies left", func() bool { return len(b.m.left()) == clients+again })
-				if n := b.status().Epochs - before; (test.oneProcessor || test.link > 0 || test.pages > 0) && n != test.epochs || n < test.epochs {
+				if n := b.status().Epochs - before; (test.oneCPU || test.link > 0 || test.pages > 0) && n != test.epochs || n < test.epochs {
 					t.Errorf("%d epochs, want %d", n, test.epochs)
 				}
 				b.close()

@@ -48,7 +48,7 @@ func over(way time.Duration) (here, there net.Conn) {
 
 // Over a long link a reply waits for one round trip and little more, also where several clients ask all the time and not together.
 func TestRepliesOverALongLink(t *testing.T) {
-	const clients, trip, long, look = 8, 20 * time.Millisecond, 2 * time.Second, 200 * time.Microsecond
+	const clients, trip, long, pollInterval = 8, 20 * time.Millisecond, 2 * time.Second, 200 * time.Microsecond
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.called = func(context.Context, Route) (net.Conn, error) {
@@ -66,7 +66,7 @@ func TestRepliesOverALongLink(t *testing.T) {
 		}
 		seen := len(b.m.left())
 		replies := func(during time.Duration) (n int) {
-			for begin := time.Now(); time.Since(begin) < during; time.Sleep(look) {
+			for begin := time.Now(); time.Since(begin) < during; time.Sleep(pollInterval) {
 				synctest.Wait()
 				left := b.m.left()
 				for _, f := range left[seen:] {

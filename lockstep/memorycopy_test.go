@@ -183,10 +183,10 @@ func TestMemoryCopyTakesTurnsAndForecastsItsEnd(t *testing.T) {
 		}
 		b.e.SetPeer(stagedPeer)
 		time.Sleep(8 * time.Second)
-		said, start := *b.status().Sync, time.Now()
+		reported, start := *b.status().Sync, time.Now()
 		b.untilMode("protected")
-		if took := int64(time.Since(start).Seconds()); said.Stage != ipc.StageMemory || max(took-said.SecondsLeft, said.SecondsLeft-took) > 3 {
-			t.Errorf("it took %d s after %+v", took, said)
+		if took := int64(time.Since(start).Seconds()); reported.Stage != ipc.StageMemory || max(took-reported.SecondsLeft, reported.SecondsLeft-took) > 3 {
+			t.Errorf("it took %d s after %+v", took, reported)
 		}
 	})
 }

@@ -272,7 +272,7 @@ func TestFullPacketsVanishOnTheOnlyLink(t *testing.T) {
 }
 
 // The whole process stalled, and the replica took over. Nothing is wrong with the link, and no link fault is reported.
-func TestAStandstillSaysNothingOfTheLink(t *testing.T) {
+func TestAStallImpliesNothingAboutTheLink(t *testing.T) {
 	for name, wakes := range map[string]func(*bench){
 		"the pulse wakes first":    func(*bench) { time.Sleep(ipc.DefaultHeartbeat) },
 		"the receiver wakes first": func(*bench) {},
@@ -336,7 +336,7 @@ func TestLatePulseIsNoMTUProblem(t *testing.T) {
 }
 
 // A probe has no answer yet when this process stands still. That is no sign of a link that fails, nor of packets that vanish.
-func TestAStandstillSaysNothingOfProbes(t *testing.T) {
+func TestAStallImpliesNothingAboutProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, second := twoLinks(t)
 		second.set(true, false)

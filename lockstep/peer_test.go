@@ -14,7 +14,7 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 	f.add(&epoch{Epoch: checkpoint.Epoch{Number: 8}, digest: sent})
 	f.add(&epoch{Epoch: checkpoint.Epoch{Number: 9}}) // captured, and not sent yet
 	whole := image{processID: processB, firstComplete: 5, last: 7, digest: acked}
-	filling := image{processID: processB, firstComplete: 8}
+	syncing := image{processID: processB, firstComplete: 8}
 	for _, c := range []struct {
 		what      string
 		image     image
@@ -32,8 +32,8 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 		{"one whose successors are not kept any more", whole, processB, 6, acked, false},
 		{"one from before the image was whole", whole, processB, 4, acked, false},
 		{"another process", whole, processA, 7, acked, false},
-		{"a new replica that has the first whole epoch", filling, processB, 8, sent, true},
-		{"a new replica that has nothing", filling, processB, 0, checkpoint.Digest{}, false},
+		{"a new replica that has the first whole epoch", syncing, processB, 8, sent, true},
+		{"a new replica that has nothing", syncing, processB, 0, checkpoint.Digest{}, false},
 		{"no process has an image", image{}, processB, 7, acked, false},
 	} {
 		if got := c.image.canResume(c.processID, c.last, c.sum, &f); got != c.want {

@@ -16,7 +16,7 @@ func (b *bench) settled() {
 }
 
 // A stream goes on only after the very epoch that was captured here: another one of the same number is another guest.
-func TestAReplicaOfSomethingElseIsFilledAnew(t *testing.T) {
+func TestAReplicaOfSomethingElseIsResynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
@@ -40,7 +40,7 @@ func TestAReplicaOfSomethingElseIsFilledAnew(t *testing.T) {
 
 // The stream ends when the last epoch of a synchronization is on its way, and the replica loses what it had. It has never
 // acknowledged a whole image, so there is nothing to go on from.
-func TestAFillThatHasNotArrivedBeginsAnew(t *testing.T) {
+func TestAnIncompleteSyncRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.keepWhole = true
@@ -128,7 +128,7 @@ func TestFirstWritesAfterASwitchover(t *testing.T) {
 }
 
 // The stream ends when all that was copied is on its way. A guest that writes nothing any more gets its replica all the same.
-func TestAnIdleGuestIsFilledAnew(t *testing.T) {
+func TestAnIdleGuestIsResynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.sendAll()

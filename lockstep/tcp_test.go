@@ -27,7 +27,7 @@ func unread(t *testing.T) net.Conn {
 }
 
 // A synchronization is paced while others share its link, and what follows it on the same connection never is.
-func TestFillMakesRoom(t *testing.T) {
+func TestSyncYieldsBandwidth(t *testing.T) {
 	c := unread(t)
 	limited := func() bool {
 		i, ok := socket.Info(c)

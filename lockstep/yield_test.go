@@ -31,11 +31,11 @@ func (r *recorded) Write(p []byte) (int, error) {
 func TestPoliteConn(t *testing.T) {
 	host := &crowded{}
 	to := &recorded{host: host}
-	looks := 0
-	c := &cpuYieldConn{Conn: to, yielder: cpuyield.New(host, func() time.Duration { looks++; return host.now })}
+	samples := 0
+	c := &cpuYieldConn{Conn: to, yielder: cpuyield.New(host, func() time.Duration { samples++; return host.now })}
 	data := bytes.Repeat([]byte("0123456789"), 30_000)
-	if n, err := c.Write(data); n != len(data) || err != nil || looks > 0 || to.most != len(data) {
-		t.Errorf("urgent: %d bytes at once, %v, after %d samples of the guest", to.most, err, looks)
+	if n, err := c.Write(data); n != len(data) || err != nil || samples > 0 || to.most != len(data) {
+		t.Errorf("urgent: %d bytes at once, %v, after %d samples of the guest", to.most, err, samples)
 	}
 	c.background.Store(true)
 	to.got.Reset()
@@ -44,7 +44,7 @@ func TestPoliteConn(t *testing.T) {
 	if n != len(data) || err != nil || !bytes.Equal(to.got.Bytes(), data) {
 		t.Errorf("%d of %d bytes are sent, or others: %v", n, len(data), err)
 	}
-	if to.most != yieldBytes || looks == 0 {
-		t.Errorf("%d bytes at once, and %d samples of the guest", to.most, looks)
+	if to.most != yieldBytes || samples == 0 {
+		t.Errorf("%d bytes at once, and %d samples of the guest", to.most, samples)
 	}
 }

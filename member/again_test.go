@@ -131,15 +131,15 @@ func TestDeletedWhileAway(t *testing.T) {
 
 // A request to start from an old copy that could not be carried out is cancelled when the guest is stopped: later it
 // starts from its current disk.
-func TestOrderIsTakenBack(t *testing.T) {
+func TestStartFromOldCopyIsCancelled(t *testing.T) {
 	t.Parallel()
 	a := founder(t)
-	program, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	there := filepath.Join(t.TempDir(), "program")
-	if err := os.Symlink(program, there); err != nil {
+	if err := os.Symlink(executable, there); err != nil {
 		t.Fatal(err)
 	}
 	b := joinAs(t, a, "b", "host", func(m *machine) { m.cfg.Command = []string{there} })
@@ -168,7 +168,7 @@ func TestOrderIsTakenBack(t *testing.T) {
 	}
 	a.start()
 	a.catchesUp()
-	if err := os.Symlink(program, there); err != nil {
+	if err := os.Symlink(executable, there); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.client.Start(t.Context(), "g", console.StartRequest{}); err != nil {

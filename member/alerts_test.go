@@ -13,7 +13,7 @@ import (
 
 // A cluster notifies a receiver of its alarms, end to end: API, document store, poll, delivery, event log. The
 // receiver's secrets are never returned.
-func TestAReceiverIsTold(t *testing.T) {
+func TestAReceiverIsNotified(t *testing.T) {
 	t.Parallel()
 	a := founder(t)
 	came := make(chan string, 100)
@@ -57,16 +57,16 @@ func TestAReceiverIsTold(t *testing.T) {
 		if err != nil {
 			return false
 		}
-		told := false
+		notified := false
 		for _, e := range events {
 			for _, v := range e.Detail {
 				if text, ok := v.(string); ok && strings.Contains(text, "secret-path") {
 					t.Errorf("the event log has the URL: %+v", e)
 				}
 			}
-			told = told || e.Kind == "alert"
+			notified = notified || e.Kind == "alert"
 		}
-		return told
+		return notified
 	})
 	if _, err := a.client.RemoveReceiver(t.Context(), "hook", console.RemoveReceiverRequest{}); err != nil {
 		t.Error(err)

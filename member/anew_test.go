@@ -21,8 +21,8 @@ func TestADaemonThatIsOpenedAnewIsAlone(t *testing.T) {
 	a.catchesUp()
 	for range 50 { // each answer is from a later point in time
 		g := a.sees("protected", protectedBy("a", "b"))
-		if said := detail(g, "a"); said != "" && !strings.HasSuffix(said, " 2 daemons") {
-			t.Fatalf("the guest's process has seen more than the old daemon and the new one: %s", said)
+		if gotDetail := detail(g, "a"); gotDetail != "" && !strings.HasSuffix(gotDetail, " 2 daemons") {
+			t.Fatalf("the guest's process has seen more than the old daemon and the new one: %s", gotDetail)
 		}
 	}
 }

@@ -66,22 +66,22 @@ func TestGuestsAreKeptByAnsible(t *testing.T) {
 	inventory, _, _ = strings.Cut(inventory, "```")
 	c.Write("pollux.yml", inventory)
 
-	orders := func() int {
+	countOperations := func() int {
 		events, err := b.client.Events(t.Context(), 10000, "")
 		must(err)
 		return len(slices.DeleteFunc(events, func(e console.Event) bool { return e.Kind != "operator-order" || e.Actor != "user:ansible" }))
 	}
 	thrice := func(playbook string, changes int) (checked string) {
 		t.Helper()
-		before := orders()
+		before := countOperations()
 		checked = c.Play(changes, playbook, "-e", "@vars.yml", "--check")
-		if n := orders() - before; n != 0 {
+		if n := countOperations() - before; n != 0 {
 			t.Errorf("%s has issued %d operations in check mode", playbook, n)
 		}
 		c.Play(changes, playbook, "-e", "@vars.yml")
-		done := orders()
+		done := countOperations()
 		c.Play(0, playbook, "-e", "@vars.yml")
-		if again := orders() - done; done < before+changes || again != 0 {
+		if again := countOperations() - done; done < before+changes || again != 0 {
 			t.Errorf("%s has issued %d operations, and %d more when it was run again", playbook, done-before, again)
 		}
 		return checked

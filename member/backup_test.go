@@ -25,7 +25,7 @@ func TestBackupAndHardware(t *testing.T) {
 	ctx := t.Context()
 	b.sees("it knows of its replica", protectedBy("a", "b"))
 	_, _, err := b.client.Export(ctx, "g", console.ExportRequest{RoomBytes: 1 << 20})
-	says(t, "an export of a process that knows none", err, console.CodeRefused, "runs an earlier version")
+	requireError(t, "an export of a process that knows none", err, console.CodeRefused, "runs an earlier version")
 	dirs, err := os.MkdirTemp("/var/tmp", "pollux-backup") // no host lets people write into a file system of its own, as the test's is
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func TestBackupPolicies(t *testing.T) {
 	p.ok(c.SetLabels(ctx, "g", console.LabelsRequest{AddTags: []string{"vital"}}))
 	p.ok(c.SetBackupPolicy(ctx, all))
 	unplanned()
-	says(t, "removing a policy's plan", second(c.RemoveBackupPlan(ctx, "g", console.BackupOrder{})), console.CodeRefused, "follows backup policy gold")
+	requireError(t, "removing a policy's plan", second(c.RemoveBackupPlan(ctx, "g", console.BackupOrder{})), console.CodeRefused, "follows backup policy gold")
 
 	// The yearly backup outlasts the rest of its chain, and is not read again for that.
 	backUp("0001", 1)
@@ -62,7 +62,7 @@ func TestBackupPolicies(t *testing.T) {
 		t.Errorf("restore from the shortened chain: %v", err)
 	}
 	gold.Plan.KeepYearly, gold.Reset = 0, true
-	says(t, "a forgotten rule", second(c.SetBackupPolicy(ctx, gold)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
+	requireError(t, "a forgotten rule", second(c.SetBackupPolicy(ctx, gold)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
 
 	// Removing the tag deletes no backup until an administrator requests it.
 	if g, err := c.SetLabels(ctx, "g", console.LabelsRequest{RemoveTags: []string{"vital"}}); err != nil || !strings.Contains(strings.Join(g.Warnings, ""), "all replaces backup policy gold") {
@@ -94,6 +94,6 @@ func TestRemovedPlanStillGuardsItsBackups(t *testing.T) {
 	p.retains("yearly", "recent")
 	p.ok(p.w.client.RemoveBackupPlan(t.Context(), "g", console.BackupOrder{}))
 	plan.KeepYearly = 0
-	says(t, "a forgotten rule", second(p.set(plan)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
+	requireError(t, "a forgotten rule", second(p.set(plan)), console.CodeNeedsConfirmation, "deletes 1 existing backup")
 	p.ok(p.w.client.SetBackupPlan(t.Context(), "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: plan, AllowDeletion: true}))
 }

@@ -40,27 +40,27 @@ func (b *browser) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	ctx, cancel := context.WithTimeout(b.ctx, limit)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
-		b.picture("failed")
+		b.screenshot("failed")
 		b.t.Fatalf("%s: %v", what, err)
 	}
 }
 
 // waitForText waits until the page contains text. The browser may navigate to another page meanwhile.
-func (b *browser) says(text string) {
+func (b *browser) waitForText(text string) {
 	b.t.Helper()
-	says := fmt.Sprintf("document.readyState !== 'loading' && document.body.innerText.includes(%q)", text)
+	waitForText := fmt.Sprintf("document.readyState !== 'loading' && document.body.innerText.includes(%q)", text)
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if yes, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](says)); err == nil && yes {
+		if yes, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](waitForText)); err == nil && yes {
 			return
 		}
 	}
-	b.picture("failed")
+	b.screenshot("failed")
 	page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string]("location.href + ': ' + document.title + '\\n' + document.body.innerText"))
 	b.t.Fatalf("the page does not contain %q:\n%s", text, page)
 }
 
 // screenshot saves what the browser shows, if POLLUX_SCREENSHOTS is set.
-func (b *browser) picture(name string) {
+func (b *browser) screenshot(name string) {
 	to := os.Getenv("POLLUX_SCREENSHOTS")
 	if to == "" {
 		return
@@ -88,7 +88,7 @@ func (b *browser) press(name string) {
 			return
 		}
 	}
-	b.picture("failed")
+	b.screenshot("failed")
 	b.t.Fatalf("the tab key does not lead to %q", name)
 }
 
@@ -103,8 +103,8 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	}
 	a.cfg.APIAddress = freeAddress(t)
 	a.start()
-	door := func(m *machine) { m.cfg.APIAddress = freeAddress(t) }
-	b, w := joinAs(t, a, "b", "host", door), joinAs(t, a, "w", "witness", door)
+	withAPI := func(m *machine) { m.cfg.APIAddress = freeAddress(t) }
+	b, w := joinAs(t, a, "b", "host", withAPI), joinAs(t, a, "w", "witness", withAPI)
 	for _, m := range []*machine{a, b, w} {
 		m.eventually("the witness leads three voters, all of this version", func() bool {
 			s, err := m.client.Status(ctx)
@@ -139,34 +139,34 @@ func TestTheConsoleInABrowser(t *testing.T) {
 		}
 	}
 	p.do("open the overview without a session", chromedp.Navigate("https://"+a.cfg.APIAddress+"/"))
-	p.says("Log in to Pollux")
-	p.picture("login")
+	p.waitForText("Log in to Pollux")
+	p.screenshot("login")
 	login(a)
 	p.do("open the overview", chromedp.Navigate("https://"+a.cfg.APIAddress+"/"))
-	p.says("Guest g is protected")
-	p.picture("overview")
+	p.waitForText("Guest g is protected")
+	p.screenshot("overview")
 
 	p.press("g")
-	p.says("g is protected")
-	p.picture("guest")
+	p.waitForText("g is protected")
+	p.screenshot("guest")
 	p.press("Switch over")
-	p.says("Switch over: g?")
+	p.waitForText("Switch over: g?")
 	p.press("Switch over")
-	p.says("a takes over if b is lost.")
+	p.waitForText("a takes over if b is lost.")
 	a.sees("it has moved", protectedBy("b", "a"))
 
 	// The guest has its eyes on b now. Its host and the page's member die at once.
 	login(b)
 	p.do("open the guest at b", chromedp.Navigate("https://"+b.cfg.APIAddress+"/guests/g"))
-	p.says("a takes over if b is lost.")
-	p.says("live")
+	p.waitForText("a takes over if b is lost.")
+	p.waitForText("live")
 	b.stop()
 	killAll(b)
-	p.says("b is not responding")
-	p.says("g is running unprotected")
+	p.waitForText("b is not responding")
+	p.waitForText("g is running unprotected")
 	where, err := chromedp.Run(p.ctx, chromedp.Location())
 	if err != nil || !strings.HasPrefix(where, "https://"+a.cfg.APIAddress+"/guests/g") {
 		t.Errorf("the page is %s: %v", where, err)
 	}
-	p.picture("after-a-loss")
+	p.screenshot("after-a-loss")
 }

@@ -156,7 +156,7 @@ func TestARevokedHost(t *testing.T) {
 	a, b, w := trio(t)
 	ctx := t.Context()
 	b.stop()
-	heard := b.underSystemd()
+	notifications := b.underSystemd()
 	b.start()
 	if _, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: spec(), Start: true}); err != nil {
 		t.Fatal(err)
@@ -216,15 +216,15 @@ func TestARevokedHost(t *testing.T) {
 		return err == nil && alive(s) == 2
 	})
 
-	says := func() {
+	reportsRevoked := func() {
 		t.Helper()
 		b.eventually("b says that it was revoked, and what to do", func() bool {
 			s, err := b.client.Status(ctx)
 			return err == nil && !s.Quorum.Healthy && len(s.Alarms) == 1 && strings.Contains(s.Alarms[0], "b was removed or revoked") && strings.Contains(s.Alarms[0], "`pollux token b --role host`")
 		})
 	}
-	says()
-	b.tellsManager(heard, "b was removed or revoked")
+	reportsRevoked()
+	b.waitForNotification(notifications, "b was removed or revoked")
 	if left := runningGuests(b); left != 0 {
 		t.Errorf("%d processes of guests run on b still", left)
 	}
@@ -244,7 +244,7 @@ func TestARevokedHost(t *testing.T) {
 	w.stop()
 	recovers("nobody answers")
 	b.start()
-	says()
+	reportsRevoked()
 	a.start()
 	w.start()
 	a.eventually("of two members one votes, and can't be taken out", func() bool {

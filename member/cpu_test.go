@@ -11,7 +11,7 @@ import (
 )
 
 // fakeHostCPU returns a host CPU with the given bits of leaf 7 EBX: AVX2 is 1<<5, BMI1 1<<3, SMEP 1<<7.
-func processor(t *testing.T, leaf7 uint32) func() (cpu.Host, error) {
+func fakeHostCPU(t *testing.T, leaf7 uint32) func() (cpu.Host, error) {
 	t.Helper()
 	var msrs cpu.MSRSet
 	for _, r := range cpu.MSRs {
@@ -72,8 +72,8 @@ func TestACPUForBothHosts(t *testing.T) {
 			})
 		}
 	}
-	restart(a, processor(t, bmi1|avx2|smep))
-	restart(b, processor(t, avx2|smep))
+	restart(a, fakeHostCPU(t, bmi1|avx2|smep))
+	restart(b, fakeHostCPU(t, avx2|smep))
 
 	s := spec()
 	s.CPU.Policy = "host"
@@ -104,7 +104,7 @@ func TestACPUForBothHosts(t *testing.T) {
 
 	// b comes back as another machine; its replica is gone, and it is given no other.
 	b.burns() // the daemon first: it would start another one
-	restart(b, processor(t, smep))
+	restart(b, fakeHostCPU(t, smep))
 	a.sees("solo, and b reports why", func(g *console.Guest) bool {
 		return g.State == "solo" && len(g.Processes) == 1 && strings.Contains(g.Detail+notes(a), "b can't run the guest: it lacks the CPU features avx2")
 	})

@@ -71,7 +71,7 @@ func (o *outsider) send(token, pattern, name, body string) (*http.Response, []by
 }
 
 // checkResponse reports how a response differs from the description of its route.
-func (o *outsider) judge(pattern string, resp *http.Response, text []byte) error {
+func (o *outsider) checkResponse(pattern string, resp *http.Response, text []byte) error {
 	method, path, _ := strings.Cut(pattern, " ")
 	item := o.description.Paths.Value(path)
 	route := &routers.Route{Spec: o.description, Path: path, PathItem: item, Method: method, Operation: item.GetOperation(method)}
@@ -97,7 +97,7 @@ func (o *outsider) ask(status int, token, pattern, name, body string) []byte {
 	if resp.StatusCode != cmp.Or(status, resp.StatusCode) || bytes.Contains(text, []byte("json: unknown field")) {
 		o.t.Errorf("%s: status %d, not %d: %.300s", pattern, resp.StatusCode, status, text)
 	}
-	if err := o.judge(pattern, resp, text); err != nil {
+	if err := o.checkResponse(pattern, resp, text); err != nil {
 		o.t.Errorf("%s: the response differs from its declaration: %.600v", pattern, err)
 	}
 	o.done[pattern] = o.done[pattern] || resp.StatusCode == http.StatusOK
@@ -250,7 +250,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	// What the description does not allow is found.
 	resp, text := o.send("", "GET"+g, "g", "")
 	for _, wrong := range [][2]string{{`"cpus":1`, `"cpus":"1"`}, {`"cpus":1`, `"cpus":1,"sockets":1`}, {`"name":"g",`, ``}, {`"name":"g"`, `"name":null`}} {
-		if o.judge("GET"+g, resp, bytes.Replace(text, []byte(wrong[0]), []byte(wrong[1]), 1)) == nil {
+		if o.checkResponse("GET"+g, resp, bytes.Replace(text, []byte(wrong[0]), []byte(wrong[1]), 1)) == nil {
 			t.Errorf("%s in the place of %s is not found", wrong[1], wrong[0])
 		}
 	}

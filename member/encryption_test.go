@@ -47,15 +47,15 @@ func TestEncryptedBackups(t *testing.T) {
 	a, b, w := p.a, p.b, p.w
 	p.run()
 	p.made("0001", 1)
-	says(t, "not saved", second(a.client.EnableEncryption(ctx, console.EncryptionKeyRequest{Key: first.Key})), console.CodeNeedsConfirmation, "outside the cluster")
-	says(t, "on the witness", second(w.client.EnableEncryption(ctx, first)), console.CodeRefused, "on a host")
+	requireError(t, "not saved", second(a.client.EnableEncryption(ctx, console.EncryptionKeyRequest{Key: first.Key})), console.CodeNeedsConfirmation, "outside the cluster")
+	requireError(t, "on the witness", second(w.client.EnableEncryption(ctx, first)), console.CodeRefused, "on a host")
 	b.stop()
-	says(t, "without b", second(a.client.EnableEncryption(ctx, first)), console.CodeRefused, "b is unreachable")
+	requireError(t, "without b", second(a.client.EnableEncryption(ctx, first)), console.CodeRefused, "b is unreachable")
 	b.start()
 	b.catchesUp()
 	loneSite{machine: a}.encrypts(first)
-	says(t, "the same key", second(a.client.RotateEncryptionKey(ctx, first)), console.CodeRefused, "already has")
-	says(t, "raw files", second(a.client.Backup(ctx, "g", console.BackupRequest{Directory: p.dir, DryRun: true})), console.CodeRefused, "can't be encrypted")
+	requireError(t, "the same key", second(a.client.RotateEncryptionKey(ctx, first)), console.CodeRefused, "already has")
+	requireError(t, "raw files", second(a.client.Backup(ctx, "g", console.BackupRequest{Directory: p.dir, DryRun: true})), console.CodeRefused, "can't be encrypted")
 	p.run()
 	old := p.made("0002", 1)
 
@@ -85,7 +85,7 @@ func TestEncryptedBackups(t *testing.T) {
 	// A new cluster needs the backup's key and nothing else.
 	fresh, restore := newLoneSite(t, "n"), console.RestoreRequest{Directory: p.dir}
 	fresh.encrypts(first) // an older backup is readable, and must not be substituted
-	says(t, "with another key", second(fresh.client.Restore(ctx, "g", restore)), console.CodeRefused, "add-key")
+	requireError(t, "with another key", second(fresh.client.Restore(ctx, "g", restore)), console.CodeRefused, "add-key")
 	fresh.ok(fresh.client.AddEncryptionKey(ctx, next))
 	fresh.does(fresh.client.Restore(ctx, "g", restore))
 	fresh.diskHolds("g", "disk 0 of "+last.Host)
@@ -95,7 +95,7 @@ func TestEncryptedBackups(t *testing.T) {
 	off.eventually("the key is added", func() bool { return second(off.client.AddEncryptionKey(ctx, next)) == nil })
 	off.does(off.client.Restore(ctx, "g", console.RestoreRequest{Directory: last.Directory}))
 	plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: off.plans, When: "every 1h"}}
-	says(t, "a plan", second(off.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "--allow-unencrypted")
+	requireError(t, "a plan", second(off.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "--allow-unencrypted")
 	for _, allow := range []bool{false, true} {
 		begun, err := off.client.Backup(ctx, "g", console.BackupRequest{Directory: off.plans, Series: true, AllowUnencrypted: allow})
 		off.ok(nil, err)
@@ -115,7 +115,7 @@ func TestEncryptedSiteCopies(t *testing.T) {
 	line := north.sendsTo(south, "north", console.SiteFrom{})
 	s.Cmdline = "unencrypted"
 	north.make("old", s, runsOn("a"))
-	says(t, "with an old process", second(north.client.EnableEncryption(ctx, key)), console.CodeRefused, "guest renew old")
+	requireError(t, "with an old process", second(north.client.EnableEncryption(ctx, key)), console.CodeRefused, "guest renew old")
 	north.halts("old")
 	north.encrypts(savedKey())
 	north.backsUp(disk)
@@ -140,7 +140,7 @@ func TestEncryptedSiteCopies(t *testing.T) {
 	south.siteAlarm(alarms.EncryptionKey, "add-key")
 	south.points(restorepoint.Locked, restorepoint.Locked)
 	south.ok(south.client.RotateEncryptionKey(ctx, savedKey()))
-	says(t, "without the key", second(south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"})), console.CodeRefused, "add-key")
+	requireError(t, "without the key", second(south.client.TakeOverSite(ctx, "north", console.SiteTakeoverRequest{Confirm: "north"})), console.CodeRefused, "add-key")
 	south.ok(south.client.AddEncryptionKey(ctx, key))
 	south.takesOver("north", image, disk)
 }

@@ -168,7 +168,7 @@ func TestAHostWithoutInodes(t *testing.T) {
 	}
 	a.start()
 	a.catchesUp()
-	fill := func() {
+	exhaustInodes := func() {
 		for i := 0; ; i++ {
 			f, err := os.CreateTemp(dir, "mail")
 			if err != nil {
@@ -177,10 +177,10 @@ func TestAHostWithoutInodes(t *testing.T) {
 			f.Close()
 		}
 	}
-	fill()
+	exhaustInodes()
 	a.eventually("it is an alarm", func() bool { return strings.Contains(a.alarms(), "only 0 inodes are left in ") })
 	a.stop()
-	fill()
+	exhaustInodes()
 	a.start()
 	a.catchesUp()
 	a.eventually("it is an alarm again", func() bool { return strings.Contains(a.alarms(), "only 0 inodes are left in ") })

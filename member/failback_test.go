@@ -138,7 +138,7 @@ func TestFailingBackSendsWhatDiffers(t *testing.T) {
 	clear(disk[4*MiB:][:MiB])
 
 	nowhere := console.SiteFrom{Directory: north.depot, QuotaBytes: 1, ReuseBackups: north.plans + "/unmounted"}
-	says(t, "backups that are not there", second(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "back", From: &nowhere}})), console.CodeRefused, "can't reuse")
+	requireError(t, "backups that are not there", second(north.client.SetSite(ctx, console.SetSiteRequest{SiteSettings: console.SiteSettings{Name: "back", From: &nowhere}})), console.CodeRefused, "can't reuse")
 	line = south.sendsTo(north, "back", console.SiteFrom{ReuseDisks: true, ReuseBackups: north.plans})
 	line.left.Store(MiB + MiB/4)
 	south.backsUp(disk)

@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 		os.Exit(fakeDataPlane(os.Args[n-1]))
 	}
 	if len(os.Args) == 2 && os.Args[1] == images.ImportCommand {
-		if program := os.Getenv(importerVariable); program != "" {
-			panic(syscall.Exec(program, os.Args, os.Environ()))
+		if importerPath := os.Getenv(importerVariable); importerPath != "" {
+			panic(syscall.Exec(importerPath, os.Args, os.Environ()))
 		}
 		hangingImporter()
 		return

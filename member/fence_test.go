@@ -28,7 +28,7 @@ func (m *machine) fenceable(host string) (dir string) {
 			m.t.Fatal(err)
 		}
 	}
-	m.cfg.Fencing.Patience = config.Duration(5 * time.Second) // more than one question that gets no answer
+	m.cfg.Fencing.GracePeriod = config.Duration(5 * time.Second) // more than one question that gets no answer
 	m.cfg.Fencing.Hosts = map[string]config.FenceDevice{host: {Agent: path, Parameters: map[string]string{"dir": dir}, SecretsFile: secrets, Timeout: config.Duration(limit)}}
 	*m.cfg = m.cfg.WithDefaults()
 	if err := m.cfg.Validate(); err != nil {
@@ -136,14 +136,14 @@ func TestAWordAgainstTheAgents(t *testing.T) {
 	a, b, dir, g := fenceableTrio(t)
 	ctx := t.Context()
 	loseBoth(t, g, a, b)
-	order := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", HostsOff: []string{"a"}, Operator: "op", Confirm: "g"}
-	if _, err := b.client.Start(ctx, "g", order); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "reports that a is on") {
+	startRequest := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", HostsOff: []string{"a"}, Operator: "op", Confirm: "g"}
+	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "reports that a is on") {
 		t.Errorf("a word against the agent's: %v", err)
 	}
 	if r, err := b.client.TestFence(ctx, console.FenceTestRequest{Host: "a", Off: true, EvenPrimary: true, Confirm: "a", Operator: "op"}); err != nil || r.Power != "off" || power(t, dir) != "off" {
 		t.Fatalf("%+v %v", r, err)
 	}
-	if _, err := b.client.Start(ctx, "g", order); err != nil {
+	if _, err := b.client.Start(ctx, "g", startRequest); err != nil {
 		t.Fatal(err)
 	}
 	b.sees("b runs it from its own disk", func(g *console.Guest) bool { return g.Mode == raftstate.Solo && g.Primary == "b" })

@@ -10,7 +10,7 @@ import (
 )
 
 // Starting a guest whose host has no firmware for it reports at once which package is needed.
-func TestMissingFirmwareIsToldAtOnce(t *testing.T) {
+func TestMissingFirmwareIsReportedAtOnce(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, "a")
 	a.cfg.Firmware = config.Firmware{Code: "/nowhere/code.fd", Vars: "/nowhere/vars.fd", SWTPM: "/nowhere/swtpm"}

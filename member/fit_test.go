@@ -14,13 +14,13 @@ import (
 
 // requireError fails the test unless an operation has failed with the given code and a message that contains all of
 // wantTexts.
-func says(t *testing.T, what string, err error, code console.Code, words ...string) {
+func requireError(t *testing.T, what string, err error, code console.Code, wantTexts ...string) {
 	t.Helper()
 	if !isCode(err, code) {
 		t.Errorf("%s: %v", what, err)
 		return
 	}
-	for _, w := range words {
+	for _, w := range wantTexts {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("%s: %q has no %q", what, err, w)
 		}
@@ -29,7 +29,7 @@ func says(t *testing.T, what string, err error, code console.Code, words ...stri
 
 // What no host can provide is refused when it is requested, and what prevents a guest's start is reported as soon as
 // its host knows it.
-func TestOrdersThatCanOnlyFail(t *testing.T) {
+func TestOperationsThatCanOnlyFail(t *testing.T) {
 	t.Parallel()
 	if !uplinktest.Alone(t, 2*limit) {
 		return
@@ -54,9 +54,9 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	lan := with(func(s *raftstate.Spec) { s.Nets = []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}} })
 	for _, dry := range []bool{true, false} {
 		for what, try := range map[string]struct {
-			spec  raftstate.Spec
-			code  console.Code
-			words []string
+			spec      raftstate.Spec
+			code      console.Code
+			wantTexts []string
 		}{
 			"a bridge that no host has": {lan, console.CodeRefused, []string{`a: NIC 0: this host has no bridge "br-a"`, `b: NIC 0: this host has no bridge "br-b"`, "ip link add"}},
 			"too much memory":           {with(func(s *raftstate.Spec) { s.MemoryBytes = raftstate.MaxMemoryBytes }), console.CodeRefused, []string{"a and b: the guest needs 4 TiB of memory, but this host has "}},
@@ -64,7 +64,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 			"a witness":                 {with(func(s *raftstate.Spec) { s.Hosts[1] = "w" }), console.CodeInvalid, []string{`"w" is a witness, not a host`, "witness"}},
 		} {
 			_, err := w.client.Create(ctx, console.CreateRequest{Name: "g", Spec: try.spec, DryRun: dry})
-			says(t, what, err, try.code, try.words...)
+			requireError(t, what, err, try.code, try.wantTexts...)
 		}
 	}
 	many := with(func(s *raftstate.Spec) { s.CPUs = raftstate.MaxCPUs })
@@ -76,7 +76,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	uplinktest.Bridge(t, "br-a")
 	lan.Hosts = []string{"b", "a"}
 	_, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: lan, Start: true})
-	says(t, "a start without a bridge", err, console.CodeRefused, "b would start the guest, but can't: ", `"br-b"`)
+	requireError(t, "a start without a bridge", err, console.CodeRefused, "b would start the guest, but can't: ", `"br-b"`)
 	g, err := a.client.Create(ctx, console.CreateRequest{Name: "g", Spec: lan})
 	if err != nil || len(g.Warnings) != 1 || !strings.Contains(g.Warnings[0], "is unprotected until this is fixed: b: ") {
 		t.Fatalf("%+v %v", g, err)
@@ -89,7 +89,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		t.Errorf("a dry run of the start: %+v %v", g, err)
 	}
 	err = start()
-	says(t, "start", err, console.CodeTimeout, "the start is recorded", `b: NIC 0: this host has no bridge "br-b"`)
+	requireError(t, "start", err, console.CodeTimeout, "the start is recorded", `b: NIC 0: this host has no bridge "br-b"`)
 	uplinktest.Bridge(t, "br-b")
 	if err := start(); err != nil {
 		t.Errorf("once there is a bridge: %v", err)
@@ -100,7 +100,7 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 	// An increase in memory is checked like the memory of a new guest.
 	for _, dry := range []bool{true, false} {
 		_, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: raftstate.Hardware{MemoryBytes: raftstate.MaxMemoryBytes}, DryRun: dry})
-		says(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, but this host has ")
+		requireError(t, "guest set", err, console.CodeRefused, "a", "4 TiB of memory, but this host has ")
 	}
 	if g, err := a.client.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: raftstate.Hardware{CPUs: raftstate.MaxCPUs}}); err != nil || runtime.NumCPU() < raftstate.MaxCPUs && len(g.Warnings) != 1 || g.Spec.CPUs != raftstate.MaxCPUs {
 		t.Errorf("more CPUs than there are: %+v %v", g, err)
@@ -112,5 +112,5 @@ func TestOrdersThatCanOnlyFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = start()
-	says(t, "a process that ends", err, console.CodeTimeout, "a: the guest's kernel is no kernel")
+	requireError(t, "a process that ends", err, console.CodeTimeout, "a: the guest's kernel is no kernel")
 }

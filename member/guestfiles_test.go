@@ -29,16 +29,16 @@ func fakeFileReader() {
 }
 
 func TestFilesOfARestorePointAtAnotherMember(t *testing.T) {
-	p, ctx, programs := newPlanned(t), t.Context(), t.TempDir()
+	p, ctx, binDir := newPlanned(t), t.Context(), t.TempDir()
 	p.run()
 	p.made("0001", 1)
 	id := p.w.points(restorepoint.Good)[0].ID
 	p.b.points(restorepoint.Good)
 	list := console.ListFilesRequest{Point: id, Path: "/d/Müller"}
-	t.Setenv("PATH", programs)
-	says(t, "without libguestfs", second(p.w.client.ListFiles(ctx, "g", list)), console.CodeRefused, "apt-get install guestfish")
-	says(t, "an export elsewhere", second(p.w.client.ExportPoint(ctx, "g", console.ExportPointRequest{Point: id})), console.CodeRefused, "run this command there")
-	p.ok(nil, os.WriteFile(programs+"/guestfish", nil, 0o755))
+	t.Setenv("PATH", binDir)
+	requireError(t, "without libguestfs", second(p.w.client.ListFiles(ctx, "g", list)), console.CodeRefused, "apt-get install guestfish")
+	requireError(t, "an export elsewhere", second(p.w.client.ExportPoint(ctx, "g", console.ExportPointRequest{Point: id})), console.CodeRefused, "run this command there")
+	p.ok(nil, os.WriteFile(binDir+"/guestfish", nil, 0o755))
 	listing, err := p.w.client.ListFiles(ctx, "g", list)
 	p.ok(nil, err)
 	read := func(path string) ([]byte, error) {

@@ -42,7 +42,7 @@ func runDaemon(role, file string) int {
 
 // inOwnProcess makes the machine's daemon run in a process of its own, which writes its log to a pipe and is killed at
 // the end.
-func (m *machine) apart(role string, log *os.File, env ...string) {
+func (m *machine) inOwnProcess(role string, log *os.File, env ...string) {
 	m.run = func(ctx context.Context, cfg *config.Config) error {
 		b, err := json.Marshal(cfg)
 		if err != nil {
@@ -70,7 +70,7 @@ func (m *machine) apart(role string, log *os.File, env ...string) {
 }
 
 // fillPipe fills a pipe that is not being read.
-func fill(t *testing.T, pipe *os.File) {
+func fillPipe(t *testing.T, pipe *os.File) {
 	t.Helper()
 	fd, err := syscall.Open(fmt.Sprintf("/proc/self/fd/%d", pipe.Fd()), syscall.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -107,7 +107,7 @@ func deafManager(t *testing.T) (address string) {
 // A guest fails over as fast as usual while everything that may hang does: the logs of the new primary's host and of
 // the leading witness are not read, their file systems do not respond (except for Raft's own log), the service manager
 // accepts no notification, the kernel's watchdog can't be opened or written, and another guest's process is stalled.
-func TestATakeoverWhateverHangs(t *testing.T) {
+func TestAFailoverWhateverHangs(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: it mounts")
@@ -155,7 +155,7 @@ func TestATakeoverWhateverHangs(t *testing.T) {
 		t.Cleanup(func() { r.Close(); w.Close() })
 		logs = append(logs, w)
 		m.cfg.Log.Level = "info"
-		m.apart(role, w, "NOTIFY_SOCKET="+manager)
+		m.inOwnProcess(role, w, "NOTIFY_SOCKET="+manager)
 		m.start()
 		return m
 	}
@@ -178,7 +178,7 @@ func TestATakeoverWhateverHangs(t *testing.T) {
 	})
 
 	for _, log := range logs {
-		fill(t, log)
+		fillPipe(t, log)
 	}
 	goOn := files.Hang()
 	t.Cleanup(goOn) // before the daemons are stopped

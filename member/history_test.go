@@ -37,13 +37,13 @@ func TestEventsAsTheyAreInTheLog(t *testing.T) {
 	if err != nil || !strings.HasPrefix(string(log), all) || uint64(strings.Count(all, "\n")) != end.Events || end.Through != end.Events || !strings.Contains(all, end.Hash) {
 		t.Fatalf("the log is\n%s\nand the answer, %+v, %v:\n%s", log, end, err, all)
 	}
-	orders := console.EventQuery{Kinds: []string{string(audit.Operator)}, After: end.Through, Wait: time.Second}
-	if got, _ := read(orders); got != "" {
+	operatorEvents := console.EventQuery{Kinds: []string{string(audit.Operator)}, After: end.Through, Wait: time.Second}
+	if got, _ := read(operatorEvents); got != "" {
 		t.Errorf("before anything has happened: %s", got)
 	}
 	go a.token("y")
-	for orders.Wait = 30 * time.Second; ; orders.After = end.Through {
-		got, next := read(orders)
+	for operatorEvents.Wait = 30 * time.Second; ; operatorEvents.After = end.Through {
+		got, next := read(operatorEvents)
 		if end = next; strings.Contains(got, `"name":"y"`) && strings.Count(got, "\n") == 1 {
 			break
 		}

@@ -189,7 +189,7 @@ func TestTheLastHostShutsDownAlone(t *testing.T) {
 }
 
 // A guest has its own time to shut down, and who stops it learns that it was not enough.
-func TestForceIsTold(t *testing.T) {
+func TestForceIsReported(t *testing.T) {
 	t.Parallel()
 	a, _, w := trio(t)
 	ctx := t.Context()

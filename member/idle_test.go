@@ -17,8 +17,8 @@ import (
 
 // effort is what this process has done since it began.
 type effort struct {
-	processor time.Duration
-	written   int64 // bytes, to disks
+	cpuTime time.Duration
+	written int64 // bytes, to disks
 }
 
 func effortNow(t *testing.T) effort {
@@ -31,7 +31,7 @@ func effortNow(t *testing.T) effort {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := effort{processor: time.Duration(u.Utime.Nano() + u.Stime.Nano())}
+	e := effort{cpuTime: time.Duration(u.Utime.Nano() + u.Stime.Nano())}
 	for line := range strings.Lines(string(b)) {
 		if n, ok := strings.CutPrefix(line, "write_bytes: "); ok {
 			if e.written, err = strconv.ParseInt(strings.TrimSpace(n), 10, 64); err != nil {
@@ -48,10 +48,10 @@ func effortNow(t *testing.T) effort {
 func TestIdleCluster(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU())) // as installed
 
-	look, guests, most := 3*time.Second, 40, 0.25 // a short sample also includes startup work
+	sampleTime, guests, most := 3*time.Second, 40, 0.25 // a short sample also includes startup work
 	if text := os.Getenv("POLLUX_IDLE"); text != "" {
 		var err error
-		if look, err = time.ParseDuration(text); err != nil {
+		if sampleTime, err = time.ParseDuration(text); err != nil {
 			t.Fatal(err)
 		}
 		if guests, err = strconv.Atoi(os.Getenv("POLLUX_IDLE_GUESTS")); err != nil {
@@ -114,17 +114,17 @@ func TestIdleCluster(t *testing.T) {
 		return size
 	}
 	// Let the members finish their initial exchanges and one-time checks.
-	time.Sleep(min(look/3, 15*time.Second))
-	before, said := effortNow(t), logs()
-	time.Sleep(look)
+	time.Sleep(min(sampleTime/3, 15*time.Second))
+	before, logsBefore := effortNow(t), logs()
+	time.Sleep(sampleTime)
 	after := effortNow(t)
-	processor := float64(after.processor-before.processor) / float64(look)
-	written, events := after.written-before.written, logs()-said
-	t.Logf("three idle daemons, %d stopped guests, %v: %.2f %% of a core, %d bytes written, %d of them events", guests, look, 100*processor, written, events)
+	cpuTime := float64(after.cpuTime-before.cpuTime) / float64(sampleTime)
+	written, events := after.written-before.written, logs()-logsBefore
+	t.Logf("three idle daemons, %d stopped guests, %v: %.2f %% of a core, %d bytes written, %d of them events", guests, sampleTime, 100*cpuTime, written, events)
 	if events > 4<<10 { // the sum of what was repeated at the start, at most
 		t.Errorf("the event logs have grown by %d bytes", events)
 	}
-	if processor > most {
-		t.Errorf("idle daemons take %.0f %% of a core", 100*processor)
+	if cpuTime > most {
+		t.Errorf("idle daemons take %.0f %% of a core", 100*cpuTime)
 	}
 }

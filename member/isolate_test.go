@@ -123,7 +123,7 @@ func TestBackupsOfACopyOnAnotherClusterAreNotTheOriginals(t *testing.T) {
 		t.Errorf("the newest backup: %+v, %v; want %s", newest, err, original.ID)
 	}
 	request := console.RestoreRequest{Directory: forked.Directory, DryRun: true}
-	says(t, "the copy's backup", second(production.client.Restore(ctx, "g", request)), console.CodeRefused, "on another cluster")
+	requireError(t, "the copy's backup", second(production.client.Restore(ctx, "g", request)), console.CodeRefused, "on another cluster")
 	request.OtherGuest = true
 	production.ok(production.client.Restore(ctx, "g", request))
 }

@@ -49,8 +49,8 @@ func TestLabels(t *testing.T) {
 	if _, err := a.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"}); err != nil {
 		t.Fatal(err)
 	}
-	if twin := a.finds("twin", "is there", func(*console.Guest) bool { return true }); !bare(twin) {
-		t.Errorf("a clone has %q, %q", twin.Tags, twin.Note)
+	if cloned := a.finds("twin", "is there", func(*console.Guest) bool { return true }); !bare(cloned) {
+		t.Errorf("a clone has %q, %q", cloned.Tags, cloned.Note)
 	}
 	if was, err := a.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}); err != nil || !has(was) {
 		t.Fatalf("%+v %v", was, err)

@@ -101,8 +101,8 @@ func TestALargeCluster(t *testing.T) {
 	recorded := func(m *machine) bool {
 		files, _ := filepath.Glob(filepath.Join(m.cfg.AvailabilityDir(), "*.jsonl"))
 		return slices.ContainsFunc(files, func(file string) bool {
-			looks, err := os.ReadFile(file)
-			return err == nil && strings.Contains(string(looks), `"replica":"`+third.cfg.Name)
+			observations, err := os.ReadFile(file)
+			return err == nil && strings.Contains(string(observations), `"replica":"`+third.cfg.Name)
 		})
 	}
 	for _, m := range []*machine{primary, third, w} {

@@ -14,7 +14,7 @@ import (
 )
 
 // An open page shows a failover as it happens, although a host has gone silent: no viewer waits for that host.
-func TestAnOpenPageFollowsATakeover(t *testing.T) {
+func TestAnOpenPageFollowsAFailover(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, "a")
 	if _, err := Init(a.cfg); err != nil {
@@ -27,7 +27,7 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	b := joinAs(t, a, "b", "host", func(m *machine) { m.apart("host", log) })
+	b := joinAs(t, a, "b", "host", func(m *machine) { m.inOwnProcess("host", log) })
 	joinAs(t, a, "w", "witness")
 	a.eventually("the witness leads three voters", func() bool {
 		s, err := a.client.Status(t.Context())
@@ -56,42 +56,42 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer page.Body.Close()
-	said := make(chan string)
+	pageUpdates := make(chan string)
 	go func() {
-		defer close(said)
+		defer close(pageUpdates)
 		for r := bufio.NewReader(page.Body); ; {
 			line, err := r.ReadString('\n')
 			if err != nil {
 				return
 			}
 			select {
-			case said <- line:
+			case pageUpdates <- line:
 			case <-t.Context().Done():
 				return
 			}
 		}
 	}()
-	heard := "" // the received text may contain several messages, in any order
-	says := func(text string) {
+	receivedText := "" // the received text may contain several messages, in any order
+	waitForText := func(text string) {
 		t.Helper()
-		for end := time.After(limit); !strings.Contains(heard, text); {
+		for end := time.After(limit); !strings.Contains(receivedText, text); {
 			select {
-			case line, more := <-said:
+			case line, more := <-pageUpdates:
 				if !more {
 					t.Fatalf("the page has ended before it shows %q", text)
 				}
 				if os.Getenv("POLLUX_TEST_LOG") != "" {
 					t.Logf("%.3000s", line)
 				}
-				heard += line
+				receivedText += line
 			case <-end:
 				t.Fatalf("the page does not show %q", text)
 			}
 		}
 	}
-	says("a takes over if b is lost.")
+	waitForText("a takes over if b is lost.")
 
-	heard = ""
+	receivedText = ""
 	for _, kill := range []struct {
 		pid int
 		how syscall.Signal
@@ -101,6 +101,6 @@ func TestAnOpenPageFollowsATakeover(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { _ = syscall.Kill(int(b.pid.Load()), syscall.SIGCONT) })
-	says("is running unprotected") // b is silent all the while
-	says("b is not responding")
+	waitForText("is running unprotected") // b is silent all the while
+	waitForText("b is not responding")
 }

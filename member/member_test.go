@@ -307,7 +307,7 @@ func TestALifeOfAGuest(t *testing.T) {
 	a.sees("switched over", protectedBy("a", "b"))
 	hasEvidence(t, a, "quarterly")
 	isProven(t, a, b, w)
-	orders(t, a, b, w)
+	checkOperations(t, a, b, w)
 
 	// It stops, and does not come back.
 	if _, err := a.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}); !isCode(err, console.CodeRefused) {
@@ -436,7 +436,7 @@ func loseBoth(t *testing.T, g *console.Guest, a, b *machine) {
 	b.sees("b's word", func(g *console.Guest) bool { return len(g.Assignment.Gone) == 1 })
 }
 
-func TestAnOrderToAcceptALoss(t *testing.T) {
+func TestARequestToAcceptALoss(t *testing.T) {
 	t.Parallel()
 	a, b, _ := trio(t)
 	ctx := t.Context()
@@ -445,16 +445,16 @@ func TestAnOrderToAcceptALoss(t *testing.T) {
 	}
 	g := b.sees("protected", protectedBy("a", "b"))
 	loseBoth(t, g, a, b)
-	order := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", Operator: "op"}
-	if _, err := b.client.Start(ctx, "g", order); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a is off") {
+	startRequest := console.StartRequest{Host: "b", AcceptLoss: "whatever a has", Operator: "op"}
+	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), "a is off") {
 		t.Errorf("without a word on a: %v", err)
 	}
-	order.HostsOff = []string{"a"}
-	if _, err := b.client.Start(ctx, "g", order); !isCode(err, console.CodeNeedsConfirmation) {
+	startRequest.HostsOff = []string{"a"}
+	if _, err := b.client.Start(ctx, "g", startRequest); !isCode(err, console.CodeNeedsConfirmation) {
 		t.Errorf("unconfirmed: %v", err)
 	}
-	order.Confirm = "g"
-	if _, err := b.client.Start(ctx, "g", order); err != nil {
+	startRequest.Confirm = "g"
+	if _, err := b.client.Start(ctx, "g", startRequest); err != nil {
 		t.Fatal(err)
 	}
 	b.sees("b runs it from its own disk", func(g *console.Guest) bool {

@@ -30,7 +30,7 @@ func TestNoGuestStartsWhereItCouldBeSwapped(t *testing.T) {
 		t.Fatalf("%+v, %v", g, err)
 	}
 	_, err := a.client.Start(t.Context(), "g", console.StartRequest{})
-	says(t, "start", err, console.CodeTimeout, "swapoff")
+	requireError(t, "start", err, console.CodeTimeout, "swapoff")
 	if err := os.Remove(swaps); err != nil {
 		t.Fatal(err)
 	}

@@ -109,7 +109,7 @@ func TestAMirroredGuestIsNeverCalledProtected(t *testing.T) {
 	succeeds(t, err)
 	check("the report", fmt.Sprint(r.Headline(), r.Remarks()), "Mirrored for")
 	check("a refusal", fmt.Sprint(second(a.client.Delete(ctx, "g", console.DeleteRequest{Confirm: "g"}))), "the guest is mirrored")
-	says(t, "a memory snapshot", second(a.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "s", Memory: true})), console.CodeRefused, "omit the memory")
+	requireError(t, "a memory snapshot", second(a.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "s", Memory: true})), console.CodeRefused, "omit the memory")
 
 	if ready, err := a.client.Readiness(ctx); err != nil || !ready.Safe || !ready.Hosts[0].MayEnd || a.alarm(alarms.GuestNotProtected, "") != nil {
 		t.Errorf("mirrored by choice is not healthy: %+v, %v", ready, err)
@@ -123,7 +123,7 @@ func TestFallbackToAMirror(t *testing.T) {
 	a, _, w := trio(t)
 	ctx := t.Context()
 	w.make("g", spec(), protectedBy("a", "b"))
-	says(t, "both policies", second(w.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000, DropReplicaMS: 1000})), console.CodeInvalid, "only one")
+	requireError(t, "both policies", second(w.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000, DropReplicaMS: 1000})), console.CodeInvalid, "only one")
 	succeeds(t, second(w.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})))
 	recovers := a.simulate("g", replicaIsSlow)
 	w.eventually("a warning", func() bool {
@@ -133,7 +133,7 @@ func TestFallbackToAMirror(t *testing.T) {
 	if ready, err := w.client.Readiness(ctx); err != nil || ready.Safe || !strings.Contains(ready.Sentence, "only mirrored") {
 		t.Errorf("%+v, %v", ready, err)
 	}
-	says(t, "protect", second(w.client.Protect(ctx, "g", console.ProtectRequest{Wait: console.Wait{WaitSeconds: 0.05}})), console.CodeTimeout, "the guest is mirrored")
+	requireError(t, "protect", second(w.client.Protect(ctx, "g", console.ProtectRequest{Wait: console.Wait{WaitSeconds: 0.05}})), console.CodeTimeout, "the guest is mirrored")
 	recovers()
 	if g, err := w.client.Protect(ctx, "g", console.ProtectRequest{}); err != nil || g.Mode != raftstate.Protected {
 		t.Errorf("%+v, %v", g, err)
@@ -166,7 +166,7 @@ func TestSwitchoversOfAMirroredGuest(t *testing.T) {
 	finish = b.simulate("g", copyHangs)
 	begin()
 	succeeds(t, syscall.Kill(process(g, "b").PID, syscall.SIGKILL))
-	says(t, "an interrupted switchover", <-result, console.CodeFailed, "restarts on its mirror")
+	requireError(t, "an interrupted switchover", <-result, console.CodeFailed, "restarts on its mirror")
 	w.task("switch over g", tasks.Failed)
 	finish()
 	restarted := w.sees("restarted", mirroredOn("a")).Assignment.Restarted
@@ -215,7 +215,7 @@ func TestRestartsFollowTheStartOrder(t *testing.T) {
 	if g, err := w.client.Stop(ctx, "unwanted", console.StopRequest{}); err != nil || g.CurrentDisk != "b" {
 		t.Errorf("a stop during the wait: %+v, %v", g, err)
 	}
-	says(t, "a reset during the wait", second(w.client.Reset(ctx, "app", console.ResetRequest{})), console.CodeRefused, "boots it now")
+	requireError(t, "a reset during the wait", second(w.client.Reset(ctx, "app", console.ResetRequest{})), console.CodeRefused, "boots it now")
 	booted := func(g *console.Guest) bool { return g.State == "solo" && g.CurrentDisk == "b" }
 	succeeds(t, second(w.client.Start(ctx, "urgent", console.StartRequest{})))
 	w.finds("urgent", "boots on request", booted)

@@ -136,12 +136,12 @@ func TestAMemberAloneMoves(t *testing.T) {
 // copyOf is a machine with a copy of another one's state, which is stopped.
 func copyOf(m *machine) *machine {
 	m.t.Helper()
-	twin := newMachine(m.t, m.cfg.Name)
-	twin.run = m.run
-	if err := os.CopyFS(twin.cfg.StateDir, os.DirFS(m.cfg.StateDir)); err != nil {
+	duplicate := newMachine(m.t, m.cfg.Name)
+	duplicate.run = m.run
+	if err := os.CopyFS(duplicate.cfg.StateDir, os.DirFS(m.cfg.StateDir)); err != nil {
 		m.t.Fatal(err)
 	}
-	return twin
+	return duplicate
 }
 
 // copiedSite has a copy of each machine of a cluster. The originals are off.
@@ -172,7 +172,7 @@ func TestACopyOfAMember(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
 	b.stop()
-	twin := copyOf(b)
+	duplicate := copyOf(b)
 	b.start()
 	b.catchesUp()
 	id := func() string {
@@ -183,10 +183,10 @@ func TestACopyOfAMember(t *testing.T) {
 		return s.Members[slices.IndexFunc(s.Members, func(m console.Member) bool { return m.Name == "b" })].RaftID
 	}
 	original := id()
-	twin.tries()
+	duplicate.tries()
 	for _, m := range []*machine{a, w} {
 		m.eventually("it is an alarm", func() bool {
-			return strings.Contains(m.alarms(), "b runs at "+b.cfg.ClusterAddress+", and a clone of it was started at "+twin.cfg.ClusterAddress)
+			return strings.Contains(m.alarms(), "b runs at "+b.cfg.ClusterAddress+", and a clone of it was started at "+duplicate.cfg.ClusterAddress)
 		})
 	}
 	together(t, a, b, w)
@@ -195,7 +195,7 @@ func TestACopyOfAMember(t *testing.T) {
 	}
 	// The original is switched off for good. All other members are up to confirm that, and the copy takes its place.
 	b.stop()
-	together(t, a, twin, w)
+	together(t, a, duplicate, w)
 }
 
 // A cluster is partitioned in the middle, and its witness is restarted in the other half: from a copy of its state or,
@@ -213,10 +213,10 @@ func TestAWitnessThatIsStartedElsewhere(t *testing.T) {
 			} else {
 				w.cfg.Movable = true
 			}
-			heard := w.underSystemd()
+			notifications := w.underSystemd()
 			w.tries()
 			b.eventually("it says what the witness waits for", func() bool { return strings.Contains(b.alarms(), "w may have been copied or moved") })
-			w.tellsManager(heard, "this member's state was copied or moved")
+			w.waitForNotification(notifications, "this member's state was copied or moved")
 			w.eventually("it reports what it waits for", func() bool {
 				s, err := w.client.Status(t.Context())
 				return err == nil && strings.Contains(s.Apart, "It becomes active once these members have responded: a")

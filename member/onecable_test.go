@@ -39,11 +39,11 @@ func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 	if _, err := a.client.Create(t.Context(), console.CreateRequest{Name: "g", Spec: spec(), Start: true}); err != nil {
 		t.Fatalf("the guest does not start: %v", err)
 	}
-	says := func(g *console.Guest, host, address string) bool {
+	reportsReason := func(g *console.Guest, host, address string) bool {
 		return strings.Contains(g.Detail, host+": no local interface has "+address)
 	}
 	g := a.sees("it runs alone, and both hosts say why", func(g *console.Guest) bool {
-		return g.Mode == raftstate.Solo && says(g, "a", "10.78.2.1") && says(g, "b", "10.78.2.2")
+		return g.Mode == raftstate.Solo && reportsReason(g, "a", "10.78.2.1") && reportsReason(g, "b", "10.78.2.2")
 	})
 	t.Logf("%s: %s", g.State, g.Detail)
 	for _, address := range []string{"10.78.2.1/24", "10.78.2.2/24"} {
@@ -52,6 +52,6 @@ func TestAGuestStartsWhileTheOnlyCableIsDown(t *testing.T) {
 		uplinktest.Must(t, netlink.AddrAdd(uplinktest.Find(t, "lo"), at))
 	}
 	a.sees("it is protected, and no problem is reported any more", func(g *console.Guest) bool {
-		return g.Mode == raftstate.Protected && !says(g, "a", "10.78.2.1") && !says(g, "b", "10.78.2.2")
+		return g.Mode == raftstate.Protected && !reportsReason(g, "a", "10.78.2.1") && !reportsReason(g, "b", "10.78.2.2")
 	})
 }

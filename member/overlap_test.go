@@ -40,7 +40,7 @@ func TestOverlappingOperations(t *testing.T) {
 					_, err = request(dryRun)
 					return false
 				})
-				says(t, string(o), err, console.CodeRefused, refusal)
+				requireError(t, string(o), err, console.CodeRefused, refusal)
 			} else if job, ok := answer.(*console.DiskJobBegun); ok && !dryRun {
 				p.w.does(job, err)
 			} else {

@@ -105,8 +105,8 @@ func TestFormsOfPages(t *testing.T) {
 	if all, err := a.client.Receivers(t.Context()); err != nil || len(all) != 1 || all[0].Kind != alert.Email || len(all[0].Hours) != 1 || all[0].Server != "mail.hospital.example:587" {
 		t.Errorf("%+v, %v", all, err)
 	}
-	for path, says := range map[string]string{"/hosts/a/do/remove": "The request would be refused", "/receivers": "night"} {
-		if status, page := ask(http.MethodGet, path, nil); status != http.StatusOK || !strings.Contains(page, says) {
+	for path, wantText := range map[string]string{"/hosts/a/do/remove": "The request would be refused", "/receivers": "night"} {
+		if status, page := ask(http.MethodGet, path, nil); status != http.StatusOK || !strings.Contains(page, wantText) {
 			t.Errorf("%s: %d\n%s", path, status, page)
 		}
 	}
@@ -118,15 +118,15 @@ func TestFormsOfPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, c := range []struct {
-			words, link string
+			query, link string
 			all         bool
 		}{
 			{"0200.0000.0001", `href="/guests/ehr"`, true}, {"ehr+start", `href="/guests/ehr/do/start"`, false}, {"ehr", `href="/events?before=a%3A`, false},
 			{"anna", `href="/users">anna<`, false}, {"night", `href="/receivers">night<`, false},
 		} {
-			if status, page := ask(http.MethodGet, "/search?q="+c.words, nil); status != http.StatusOK || strings.Contains(page, "Not searched") ||
+			if status, page := ask(http.MethodGet, "/search?q="+c.query, nil); status != http.StatusOK || strings.Contains(page, "Not searched") ||
 				strings.Contains(page, c.link) != (c.all || role == auth.Administrator) {
-				t.Errorf("%s searches for %s: %d\n%s", role, c.words, status, page)
+				t.Errorf("%s searches for %s: %d\n%s", role, c.query, status, page)
 			}
 		}
 	}

@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	north, south  = "kvm-north-01", "kvm-south-02"
-	picturesTake  = time.Hour
-	wardsThatRun  = 22 // of the 195 that are added last: each has two processes
-	picturedGuest = "ehr-database"
+	north, south       = "kvm-north-01", "kvm-south-02"
+	screenshotsTimeout = time.Hour
+	wardsThatRun       = 22 // of the 195 that are added last: each has two processes
+	picturedGuest      = "ehr-database"
 )
 
 // pictured returns all pages of the console, by the names of their screenshots: those of server/web/pages.go, so that
@@ -37,12 +37,12 @@ func pictured(t *testing.T) (all [][2]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	filled := strings.NewReplacer("{$}", "", "/guests/{name}/do/{order}", "/guests/"+picturedGuest+"/do/stop", "/guests/{name}", "/guests/"+picturedGuest,
+	placeholders := strings.NewReplacer("{$}", "", "/guests/{name}/do/{order}", "/guests/"+picturedGuest+"/do/stop", "/guests/{name}", "/guests/"+picturedGuest,
 		"/hosts/{name}/do/{order}", "/hosts/"+north+"/do/remove", "/hosts/{name}", "/hosts/"+north, "/receivers/{name}", "/receivers/night-shift", "{kind}", "webhook",
 		"/users/{name}", "/users/benjamin.mueller", "{page}", "console", "/several", "/several?order=stop&guest=reports&guest="+picturedGuest)
 	named := strings.NewReplacer("/{$}", "overview", "s/{name}", "", "/{order}", "", "/{kind}", "", "/{page}", "", "/", "-")
 	for _, found := range regexp.MustCompile(`\{path: "([^"]+)",`).FindAllStringSubmatch(string(source), -1) {
-		if path := filled.Replace(found[1]); !strings.Contains(path, "{") { // this cluster has no other site
+		if path := placeholders.Replace(found[1]); !strings.Contains(path, "{") { // this cluster has no other site
 			all = append(all, [2]string{strings.TrimPrefix(named.Replace(found[1]), "-"), path})
 		}
 	}
@@ -62,7 +62,7 @@ func TestPicturesOfACluster(t *testing.T) {
 		t.Skip("runs with POLLUX_SCREENSHOTS=DIRECTORY: make pictures")
 	}
 	parts.Need(t, "chromium")
-	if !uplinktest.Alone(t, picturesTake) {
+	if !uplinktest.Alone(t, screenshotsTimeout) {
 		return
 	}
 	uplinktest.Must(t, netlink.LinkSetUp(uplinktest.Find(t, "lo")))
@@ -89,7 +89,7 @@ func TestPicturesOfACluster(t *testing.T) {
 	mail.Name, mail.Kind, mail.To, mail.Server = "night-shift", alert.Email, []string{"night@hospital.example"}, freeAddress(t)
 	ok(a.client.AddReceiver(ctx, console.AddReceiverRequest{Receiver: mail}))
 
-	tab := chromium.Open(t, picturesTake)
+	tab := chromium.Open(t, screenshotsTimeout)
 	at := "https://" + a.cfg.APIAddress
 	chromium.Do(t, tab, "open the login", chromedp.Navigate(at+"/login"))
 	if wanted.MatchString("0-login") {

@@ -21,14 +21,14 @@ var wholePool = flag.Bool("pool.whole", false, "seven hosts and forty guests: `m
 // hospital is a pool, and the operator who manages it with the command line.
 type hospital struct {
 	*testing.T
-	pollux    string // the command line
-	installed string // the binary of guests' processes
-	copies    int    // that a host has memory for
-	witness   *machine
-	hosts     map[string]*machine
-	orders    int    // that the person has given in this chapter
-	seen      uint64 // the witness's last event of the chapter before
-	bare      map[string]bool
+	pollux     string // the command line
+	installed  string // the binary of guests' processes
+	copies     int    // that a host has memory for
+	witness    *machine
+	hosts      map[string]*machine
+	operations int    // that the person has given in this chapter
+	seen       uint64 // the witness's last event of the chapter before
+	bare       map[string]bool
 }
 
 func (h *hospital) host(m *machine) {
@@ -74,15 +74,15 @@ func (h *hospital) ask(line string) string {
 	return out
 }
 
-func (h *hospital) order(line string) string {
+func (h *hospital) operate(line string) string {
 	h.Helper()
-	h.orders++
+	h.operations++
 	return h.ask(line)
 }
 
 // join adds a host, for which the operator requests a token.
 func (h *hospital) join(name string) {
-	h.orders++
+	h.operations++
 	joinAs(h.T, h.hosts["h1"], name, "host", h.host)
 }
 
@@ -138,10 +138,10 @@ func (h *hospital) lose(name string, away int) (bare []string) {
 
 // chapter runs do, and checks its cost: the given number of operations and, if it was planned, no more than one guest
 // without a copy at a time.
-func (h *hospital) chapter(title string, orders int, planned bool, do func()) {
+func (h *hospital) chapter(title string, operations int, planned bool, do func()) {
 	h.Helper()
 	began := time.Now()
-	h.orders = 0
+	h.operations = 0
 	do()
 	events, err := h.witness.client.Events(h.Context(), 10000, "")
 	if err != nil {
@@ -165,14 +165,14 @@ func (h *hospital) chapter(title string, orders int, planned bool, do func()) {
 			}
 		}
 	}
-	h.Logf("%s: %d operations; steps that the witness has taken: %v; at most %d guests without a copy; %.0f s", title, h.orders, steps, most, time.Since(began).Seconds())
-	if h.orders != orders || planned && most > 1 {
-		h.Errorf("%s: %d operations, want %d; %d guests were without a copy at once", title, h.orders, orders, most)
+	h.Logf("%s: %d operations; steps that the witness has taken: %v; at most %d guests without a copy; %.0f s", title, h.operations, steps, most, time.Since(began).Seconds())
+	if h.operations != operations || planned && most > 1 {
+		h.Errorf("%s: %d operations, want %d; %d guests were without a copy at once", title, h.operations, operations, most)
 	}
 }
 
 // waitForOutput repeats a query until its output contains all of wants: a slow member may be missing from one answer.
-func (h *hospital) tells(line string, wants ...string) {
+func (h *hospital) waitForOutput(line string, wants ...string) {
 	h.Helper()
 	var out string
 	for deadline := time.Now().Add(limit / 4); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) { // a poll
@@ -180,10 +180,10 @@ func (h *hospital) tells(line string, wants ...string) {
 			return
 		}
 	}
-	h.says(out, wants...)
+	h.checkContains(out, wants...)
 }
 
-func (h *hospital) says(text string, wants ...string) {
+func (h *hospital) checkContains(text string, wants ...string) {
 	h.Helper()
 	for _, want := range wants {
 		if !strings.Contains(text, want) {
@@ -206,8 +206,8 @@ func TestALifeOfAPool(t *testing.T) {
 	}
 	dir := t.TempDir()
 	h := &hospital{T: t, pollux: filepath.Join(dir, "pollux"), installed: filepath.Join(dir, "process"), copies: copies, hosts: map[string]*machine{}, bare: map[string]bool{}}
-	if said, err := exec.CommandContext(t.Context(), "go", "build", "-o", h.pollux, "../cmd/pollux").CombinedOutput(); err != nil {
-		t.Fatalf("build the command line: %v\n%s", err, said)
+	if buildOutput, err := exec.CommandContext(t.Context(), "go", "build", "-o", h.pollux, "../cmd/pollux").CombinedOutput(); err != nil {
+		t.Fatalf("build the command line: %v\n%s", err, buildOutput)
 	}
 	h.install()
 	first := newMachine(t, "h1")
@@ -224,19 +224,19 @@ func TestALifeOfAPool(t *testing.T) {
 	const machine = " --kernel builtin:ledger --disk size=1M --start --memory "
 
 	h.chapter("create the guests", guests+1, false, func() {
-		h.says(h.order("guest create dc1"+machine+"700M --rooms 2"), "guest dc1 stays without a replica: placement only advises until `pollux placement on`")
-		h.order("placement on --patience 1s")
-		h.order("guest create dc2" + machine + "700M --apart dc1")
+		h.checkContains(h.operate("guest create dc1"+machine+"700M --rooms 2"), "guest dc1 stays without a replica: placement only advises until `pollux placement on`")
+		h.operate("placement on --patience 1s")
+		h.operate("guest create dc2" + machine + "700M --apart dc1")
 		for n := 3; n <= guests; n++ {
-			h.order(fmt.Sprintf("guest create g%02d%s700M", n, machine))
+			h.operate(fmt.Sprintf("guest create g%02d%s700M", n, machine))
 		}
 		p, s := h.rests(0, nil)
 		dc1, dc2 := s.Guests[0], s.Guests[1]
 		if !p.Forecast.Enough || len(p.Forecast.Broken) > 0 || dc1.Primary == dc2.Primary || h.hosts[dc1.Primary].cfg.Placement.Room == h.hosts[dc1.Replica].cfg.Placement.Room {
 			t.Errorf("%+v\n%s", p, h.ask("status"))
 		}
-		h.tells("placement plan", "north", "enough capacity", "placement is on", "no pending steps")
-		h.tells("status", "After the loss of any one host there is capacity for a new replica of each of its guests.")
+		h.waitForOutput("placement plan", "north", "enough capacity", "placement is on", "no pending steps")
+		h.waitForOutput("status", "After the loss of any one host there is capacity for a new replica of each of its guests.")
 		for line, want := range map[string]string{
 			"guest create big" + machine + fmt.Sprint(2*copies, "G"):    "not enough memory (h1, ",
 			"guest create odd" + machine + "1M --label gold":            "the rule (any host with gold) allows 0",
@@ -251,13 +251,13 @@ func TestALifeOfAPool(t *testing.T) {
 				t.Errorf("pollux %s: %v, %s; want %q", line, err, out, want)
 			}
 		}
-		h.tells("host maintenance on h2 --dry-run", "gets a replica on another host of the pool")
+		h.waitForOutput("host maintenance on h2 --dry-run", "gets a replica on another host of the pool")
 	})
 	h.chapter("lose a host", 0, false, func() {
 		if bare := h.lose("h2", 1); bare != nil {
 			t.Errorf("%v have no copy", bare)
 		}
-		h.tells("alarm list", "without a replica", "not counting h2", "would be enough")
+		h.waitForOutput("alarm list", "without a replica", "not counting h2", "would be enough")
 	})
 	h.chapter("lose a second one", 0, false, func() {
 		if bare := h.lose("h3", 2); len(bare) < 2*guests-(hosts-2)*copies {
@@ -283,7 +283,7 @@ func TestALifeOfAPool(t *testing.T) {
 		h.join(next)
 		h.hosts[next].catchesUp()
 		h.witness.eventually("the new host is known", func() bool { _, err := h.try("member replace h4 " + next + " --dry-run"); return err == nil })
-		h.says(h.order("member replace h4 "+next+" --yes"), "h4 is no longer a member")
+		h.checkContains(h.operate("member replace h4 "+next+" --yes"), "h4 is no longer a member")
 		h.hosts["h4"].stop()
 		delete(h.hosts, "h4")
 		h.rests(0, nil)
@@ -304,7 +304,7 @@ func TestALifeOfAPool(t *testing.T) {
 			_, s := h.rests(0, nil)
 			return !slices.ContainsFunc(s.Guests, func(g console.Guest) bool { return !g.Processes[0].Outdated || !g.Processes[1].Outdated })
 		})
-		h.order("guest renew --all")
+		h.operate("guest renew --all")
 		_, s := h.rests(0, nil)
 		if i := slices.IndexFunc(s.Guests, func(g console.Guest) bool { return g.Processes[0].Outdated || g.Processes[1].Outdated }); i >= 0 {
 			t.Errorf("not renewed: %+v", s.Guests[i])
@@ -314,7 +314,7 @@ func TestALifeOfAPool(t *testing.T) {
 	// Who names a guest's hosts takes it out of the pool.
 	_, s := h.rests(0, nil)
 	h.ask("placement off")
-	h.says(h.ask("guest status dc1"), "in the pool: any host; in two server rooms")
+	h.checkContains(h.ask("guest status dc1"), "in the pool: any host; in two server rooms")
 	h.ask("guest hosts dc1 " + strings.Join(s.Guests[0].Spec.Hosts, ","))
 	if out := h.ask("guest status dc1"); strings.Contains(out, "of the pool") {
 		t.Errorf("%s", out)

@@ -56,12 +56,12 @@ func TestUnownedVolumesArePurged(t *testing.T) {
 	if g, err := c.Create(ctx, console.CreateRequest{Name: "g", Spec: shared}); err != nil || !strings.Contains(fmt.Sprint(g.Warnings), "must not share") {
 		t.Fatalf("a guest on it: %+v, %v", g, err)
 	}
-	says(t, "shared", purge("a"), console.CodeRefused, "host b has the same directory")
+	requireError(t, "shared", purge("a"), console.CodeRefused, "host b has the same directory")
 	b.restartWithBulk(storageDirectory(t))
 	a.seesStorage("b has its own", "b", "bulk", func(s console.Storage) bool { return s.Problem == "" })
 
 	a.catchesUp()
-	says(t, "a stopped guest's", purge("a"), console.CodeRefused, "may be the last copy")
+	requireError(t, "a stopped guest's", purge("a"), console.CodeRefused, "may be the last copy")
 	shared.Hosts, shared.Disks[0].Storage = []string{"b"}, ""
 	w.make("solo", shared, func(g *console.Guest) bool { return g.State == "solo" })
 	onlyOther := stray("solo")
@@ -69,20 +69,20 @@ func TestUnownedVolumesArePurged(t *testing.T) {
 		t.Errorf("while its guest runs: %v", err)
 	}
 	b.stop()
-	says(t, "while a host is down", purge("a", old), console.CodeRefused, "host b may share this directory")
+	requireError(t, "while a host is down", purge("a", old), console.CodeRefused, "host b may share this directory")
 	for _, path := range []string{old, onlyOther} {
 		os.WriteFile(path+volume.GenerationSuffix, fmt.Appendf(nil, "%-512s", `{"host":"a"}`), 0o600)
 	}
-	says(t, "while its guest's host is down", purge("a", onlyOther), console.CodeRefused, "may be the last copy")
-	says(t, "another file", purge("a", "/etc/passwd"), console.CodeRefused, "not an unowned volume")
-	says(t, "unconfirmed", purge("", old), console.CodeNeedsConfirmation)
+	requireError(t, "while its guest's host is down", purge("a", onlyOther), console.CodeRefused, "may be the last copy")
+	requireError(t, "another file", purge("a", "/etc/passwd"), console.CodeRefused, "not an unowned volume")
+	requireError(t, "unconfirmed", purge("", old), console.CodeNeedsConfirmation)
 	hold := func(err error) {
 		if a.catchesUp(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	hold(second(c.PlaceHold(ctx, console.HoldRequest{All: true, Reason: "case 12"})))
-	says(t, "under a hold", purge("a", old), console.CodeRefused, "hold")
+	requireError(t, "under a hold", purge("a", old), console.CodeRefused, "hold")
 	if second(os.Stat(old)) != nil || second(os.Stat(last)) != nil {
 		t.Fatal("a refused purge has deleted a volume")
 	}
@@ -106,7 +106,7 @@ func TestAStorageIsGivenUp(t *testing.T) {
 	forget := func() (*console.StorageChange, error) {
 		return s.client.ForgetStorage(ctx, "a", console.ForgetStorageRequest{Storage: "bulk", Confirm: "a"})
 	}
-	says(t, "while it works", second(forget()), console.CodeRefused, "is available")
+	requireError(t, "while it works", second(forget()), console.CodeRefused, "is available")
 
 	files := filepath.Join(dir, volume.Snapshots)
 	s.ok(nil, os.Rename(files, files+".away")) // as on a new drive

@@ -27,5 +27,5 @@ func TestReboot(t *testing.T) {
 	if _, err := w.client.Stop(ctx, "g", console.StopRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	says(t, "a reboot of a stopped guest", second(w.client.Reboot(ctx, "g", console.RebootRequest{})), console.CodeRefused, "start or resume it")
+	requireError(t, "a reboot of a stopped guest", second(w.client.Reboot(ctx, "g", console.RebootRequest{})), console.CodeRefused, "start or resume it")
 }

@@ -69,17 +69,17 @@ func TestARecoveredClusterAndALostHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := process(b.sees("protected", protectedBy("a", "b")), "a").PID
-	order := RecoverOrder{Lost: []string{"a", "w"}, Loss: "a fire", Operator: "op"}
-	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "must not be running") {
+	recoverRequest := RecoverOrder{Lost: []string{"a", "w"}, Loss: "a fire", Operator: "op"}
+	if _, err := Recover(ctx, b.cfg, recoverRequest); err == nil || !strings.Contains(err.Error(), "must not be running") {
 		t.Errorf("beside a daemon: %v", err)
 	}
 	b.stop()
-	if _, err := Recover(ctx, b.cfg, order); err == nil || !strings.Contains(err.Error(), "which is a quorum") {
+	if _, err := Recover(ctx, b.cfg, recoverRequest); err == nil || !strings.Contains(err.Error(), "which is a quorum") {
 		t.Errorf("while all are there: %v", err)
 	}
 	a.stop()
 	w.stop()
-	r, err := Recover(ctx, b.cfg, order)
+	r, err := Recover(ctx, b.cfg, recoverRequest)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -96,11 +96,11 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	// Of a guest that runs.
 	check(os.WriteFile(filepath.Join(a.cfg.GuestDir("g"), "disk0.raw"+guestIsUp), nil, 0o600))
 	agent := func(command string) (string, error) {
-		said, err := c.Agent(ctx, "g", console.AgentRequest{Command: command})
+		agentReply, err := c.Agent(ctx, "g", console.AgentRequest{Command: command})
 		if err != nil {
 			return "", err
 		}
-		return string(said.Answer), nil
+		return string(agentReply.Answer), nil
 	}
 	w.eventually("the agent answers", func() bool { return second(agent("ping")) == nil })
 	w.does(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "frozen", Note: "a note"}))
@@ -113,16 +113,16 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	if n, o := all[0], all[1]; n.Name != "frozen" || n.Host != "b" || n.State != hostinfo.WasFrozen || n.Note != "a note" || n.Bytes == 0 || o.Host != "a" || o.State != hostinfo.WasRunning {
 		t.Errorf("%+v", all)
 	}
-	says(t, "a name twice", second(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "plain"})), console.CodeRefused, "already, on a")
-	says(t, "while it runs", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})), console.CodeRefused, "stop it first")
-	says(t, "onto another guest", second(c.Clone(ctx, "x", console.RestoreRequest{As: "g"})), console.CodeExists)
+	requireError(t, "a name twice", second(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "plain"})), console.CodeRefused, "already, on a")
+	requireError(t, "while it runs", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})), console.CodeRefused, "stop it first")
+	requireError(t, "onto another guest", second(c.Clone(ctx, "x", console.RestoreRequest{As: "g"})), console.CodeExists)
 	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "live"}))
 	b.diskHolds("live", "disk 0 of b")
 
 	// Of one that is stopped, like a template.
 	w.halts("g")
 	check(os.WriteFile(filepath.Join(a.cfg.GuestDir("g"), "disk0.raw"), append([]byte("stopped"), make([]byte, 1<<20-7)...), 0o600))
-	says(t, "from an old copy", second(c.Clone(ctx, "g", console.RestoreRequest{As: "x", Host: "b"})), console.CodeRefused, "not known to be its newest")
+	requireError(t, "from an old copy", second(c.Clone(ctx, "g", console.RestoreRequest{As: "x", Host: "b"})), console.CodeRefused, "not known to be its newest")
 	one, err := c.Clone(ctx, "g", console.RestoreRequest{As: "one"})
 	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "two", Start: true}))
 	w.does(one, err)
@@ -148,8 +148,8 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 
 	// Back, onto a disk that has grown.
 	check(second(c.SetHardware(ctx, "g", console.SetHardwareRequest{Hardware: raftstate.Hardware{DiskBytes: []uint64{2 << 20}}})))
-	says(t, "without a confirmation", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir})), console.CodeNeedsConfirmation, "is lost")
-	says(t, "from a directory of the system", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: "/etc"})), console.CodeRefused, "does not allow")
+	requireError(t, "without a confirmation", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir})), console.CodeNeedsConfirmation, "is lost")
+	requireError(t, "from a directory of the system", second(c.Restore(ctx, "g", console.RestoreRequest{Directory: "/etc"})), console.CodeRefused, "does not allow")
 	if is := w.does(c.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})); is.Backup != 2 || is.Host != "a" || len(is.GivenUp) != 2 {
 		t.Errorf("%+v", is)
 	}
@@ -177,13 +177,13 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	check(err)
 	stuck := func(j console.DiskJob) bool { return strings.Contains(j.Step, "retrying to move") }
 	w.job(begun.ID, stuck)
-	says(t, "too late", second(c.Cancel(ctx, "g", console.CancelRequest{})), console.CodeRefused, "can no longer be cancelled")
-	says(t, "a start in the middle", second(c.Start(ctx, "g", console.StartRequest{})), console.CodeRefused, "a revert of g is in progress on b")
+	requireError(t, "too late", second(c.Cancel(ctx, "g", console.CancelRequest{})), console.CodeRefused, "can no longer be cancelled")
+	requireError(t, "a start in the middle", second(c.Start(ctx, "g", console.StartRequest{})), console.CodeRefused, "a revert of g is in progress on b")
 	b.stop()
 	if left, err := c.Snapshots(ctx, "g"); err != nil || len(left.Snapshots) != 1 || !slices.Equal(left.Silent, []string{"b"}) {
 		t.Errorf("without b: %+v, %v", left, err)
 	}
-	says(t, "without its host", second(c.Clone(ctx, "g", console.RestoreRequest{As: "x", Snapshot: "frozen"})), console.CodeRefused, "unless b has it")
+	requireError(t, "without its host", second(c.Clone(ctx, "g", console.RestoreRequest{As: "x", Snapshot: "frozen"})), console.CodeRefused, "unless b has it")
 	// It has left two more: one whose disks were incomplete, and one that the cluster does not know of.
 	check(second(disks.Stage(b.cfg, raftstate.Command{Guest: "half", ID: "half"})))
 	for _, name := range []string{"late", "one"} {
@@ -230,7 +230,7 @@ func TestRestoresClonesAndSnapshots(t *testing.T) {
 	begun, err = c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "s", NoFreeze: true})
 	check(err)
 	w.job(begun.ID, func(j console.DiskJob) bool { return j.Step != "" })
-	says(t, "two at once", second(c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "t"})), console.CodeRefused, "in progress on b")
+	requireError(t, "two at once", second(c.Snapshot(ctx, "two", console.SnapshotRequest{Snapshot: "t"})), console.CodeRefused, "in progress on b")
 	check(second(c.Cancel(ctx, "two", console.CancelRequest{})))
 	check(syscall.Kill(pid, syscall.SIGCONT))
 	why := w.ends(begun.ID)

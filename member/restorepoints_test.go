@@ -75,7 +75,7 @@ func TestRetentionKeepsTheLastGoodSeries(t *testing.T) {
 	p.w.points(good, good, damaged)
 	p.w.siteAlarm(alarms.RestorePointDamaged, points[2].ID)
 	p.made("0004", 1) // is the last good one again
-	says(t, "a damaged newest backup", second(p.w.client.Restore(t.Context(), "g", request)), console.CodeRefused, "next older one is backup "+points[1].ID)
+	requireError(t, "a damaged newest backup", second(p.w.client.Restore(t.Context(), "g", request)), console.CodeRefused, "next older one is backup "+points[1].ID)
 
 	request.Salvage = true
 	if begun, err = p.w.client.Restore(t.Context(), "g", request); err != nil || begun.Point != points[2].ID || p.w.ends(begun.ID) != "" {
@@ -173,7 +173,7 @@ func TestRestorePointsFollowTheGuest(t *testing.T) {
 	b.stop()
 	w.points(good, restorepoint.Unavailable)
 	newest := console.RestoreRequest{At: time.Now(), Confirm: "g"}
-	says(t, "without its host", second(api.Restore(ctx, "g", newest)), console.CodeRefused, "unreachable", "next older one is backup "+points[0].ID)
+	requireError(t, "without its host", second(api.Restore(ctx, "g", newest)), console.CodeRefused, "unreachable", "next older one is backup "+points[0].ID)
 	b.start()
 	b.catchesUp()
 	w.points(good, good)
@@ -197,7 +197,7 @@ func TestRestorePointsFollowTheGuest(t *testing.T) {
 	w.eventually("the witness knows it", func() bool {
 		return second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", DryRun: true, NoUndo: true})) == nil
 	})
-	says(t, "without the current disks", second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g"})), console.CodeRefused, "was lost", "--no-undo")
+	requireError(t, "without the current disks", second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g"})), console.CodeRefused, "was lost", "--no-undo")
 	w.does(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g", NoUndo: true}))
 
 	// Another guest gets its name.
@@ -208,7 +208,7 @@ func TestRestorePointsFollowTheGuest(t *testing.T) {
 	if begun, err := api.Backup(ctx, "g", console.BackupRequest{Directory: dir, Series: true}); err != nil || !strings.Contains(w.ends(begun.Job), "another guest") {
 		t.Errorf("a backup into the other guest's series: %+v, %v", begun, err)
 	}
-	says(t, "the other guest's backup", second(api.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})), console.CodeRefused, "--other-guest")
+	requireError(t, "the other guest's backup", second(api.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g"})), console.CodeRefused, "--other-guest")
 	w.does(api.Restore(ctx, "g", console.RestoreRequest{Directory: dir, Confirm: "g", OtherGuest: true}))
 	a.diskHolds("g", "disk 0 of a")
 }

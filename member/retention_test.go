@@ -38,9 +38,9 @@ func TestRetentionIsNeverShortenedSilently(t *testing.T) {
 		return second(c.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{Reset: true, BackupPlan: p, AllowDeletion: allowed}))
 	}
 	s.ok(nil, plan(365, 3600, false))
-	says(t, "no --keep", plan(0, 3600, false), console.CodeNeedsConfirmation, "365 recent")
-	says(t, "no --lock", plan(365, 0, false), console.CodeNeedsConfirmation, "locked for 1h")
-	says(t, "a negative lock", plan(365, -1, true), console.CodeInvalid, "3660 days")
+	requireError(t, "no --keep", plan(0, 3600, false), console.CodeNeedsConfirmation, "365 recent")
+	requireError(t, "no --lock", plan(365, 0, false), console.CodeNeedsConfirmation, "locked for 1h")
+	requireError(t, "a negative lock", plan(365, -1, true), console.CodeInvalid, "3660 days")
 	s.ok(nil, plan(1, 3600, false))
 	s.siteAlarm(alarms.RetentionReduced, `to "1 recent`)
 
@@ -49,9 +49,9 @@ func TestRetentionIsNeverShortenedSilently(t *testing.T) {
 		return second(c.SetSite(ctx, console.SetSiteRequest{Reset: true, SiteSettings: console.SiteSettings{Name: "north", From: from}, AllowDeletion: allowed}))
 	}
 	s.ok(nil, accept(365, false))
-	says(t, "a new token", accept(0, false), console.CodeNeedsConfirmation, "365d")
+	requireError(t, "a new token", accept(0, false), console.CodeNeedsConfirmation, "365d")
 	s.ok(c.RemoveSite(ctx, "north", console.SiteOrder{}))
-	says(t, "after a removal", accept(0, false), console.CodeNeedsConfirmation, "365d")
+	requireError(t, "after a removal", accept(0, false), console.CodeNeedsConfirmation, "365d")
 	s.ok(nil, accept(0, true))
 	s.siteAlarm(alarms.RetentionReduced, "site north")
 

@@ -25,7 +25,7 @@ const standInEvery = 2 * time.Second
 // standIns returns the command for guests' processes where there are too many for a fake each. A process is then a
 // shell that names its configuration and waits for the test's end, and a goroutine of the test acts for it. protected
 // is called for guests that are protected.
-func standIns(t *testing.T, protected func(guest string)) (program []string) {
+func standIns(t *testing.T, protected func(guest string)) (commandLine []string) {
 	t.Helper()
 	pipe := func(name string) *os.File {
 		path := filepath.Join(t.TempDir(), name)

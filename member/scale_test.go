@@ -53,7 +53,7 @@ func measureScale(t *testing.T, hosts, guests int) {
 	begun := time.Now()
 	var protected sync.Map
 	all := scaleCluster(t, hosts, standIns(t, func(guest string) { protected.Store(guest, true) }))
-	t.Logf("%d members have met after %v, for %v of CPU time", len(all), time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
+	t.Logf("%d members have met after %v, for %v of CPU time", len(all), time.Since(begun).Round(time.Second), sum(cpuTimes(t, all)).Round(time.Second))
 	witness, last := all[1], all[len(all)-1]
 	scaleGuests(t, all, guests, &protected)
 	var s *console.ClusterStatus
@@ -62,13 +62,13 @@ func measureScale(t *testing.T, hosts, guests int) {
 		s, err = witness.client.Status(t.Context())
 		return err == nil && len(s.Guests) == guests && !slices.ContainsFunc(s.Guests, func(g console.Guest) bool { return g.State != "protected" })
 	})
-	t.Logf("%d guests are protected after %v, for %v of CPU time", guests, time.Since(begun).Round(time.Second), sum(processorTimes(t, all)).Round(time.Second))
+	t.Logf("%d guests are protected after %v, for %v of CPU time", guests, time.Since(begun).Round(time.Second), sum(cpuTimes(t, all)).Round(time.Second))
 	t.Logf("Raft's log has %d entries; a guest needs 4", s.RaftIndex)
 	time.Sleep(scaleWindow / 2) // the logs of all that are sealed and copied
 
-	before, sent, from := processorTimes(t, all), loopbackBytes(t), time.Now()
+	before, sent, from := cpuTimes(t, all), loopbackBytes(t), time.Now()
 	time.Sleep(scaleWindow)
-	after, bytes, took := processorTimes(t, all), loopbackBytes(t)-sent, time.Since(from)
+	after, bytes, took := cpuTimes(t, all), loopbackBytes(t)-sent, time.Since(from)
 	var voters, others []float64
 	total := 0.0
 	for i, m := range all {
@@ -87,13 +87,13 @@ func measureScale(t *testing.T, hosts, guests int) {
 		var walls, costs []float64
 		size := 0
 		for range 5 {
-			before, from := sum(processorTimes(t, all)), time.Now()
+			before, from := sum(cpuTimes(t, all)), time.Now()
 			answer, err := ask()
 			if err != nil {
 				t.Fatal(what, ": ", err)
 			}
 			wall := time.Since(from)
-			cost := float64(sum(processorTimes(t, all))-before) - total/100*float64(time.Since(from))
+			cost := float64(sum(cpuTimes(t, all))-before) - total/100*float64(time.Since(from))
 			walls, costs = append(walls, wall.Seconds()*1000), append(costs, cost/float64(time.Millisecond))
 			b, _ := json.Marshal(answer)
 			size = len(b)
@@ -113,13 +113,13 @@ func measureScale(t *testing.T, hosts, guests int) {
 
 // scaleCluster starts hosts and a witness, which is the second member. Raft's timeouts are long, because they share a
 // few CPUs.
-func scaleCluster(t *testing.T, hosts int, program []string) (all []*machine) {
+func scaleCluster(t *testing.T, hosts int, commandLine []string) (all []*machine) {
 	as := func(role string) func(*machine) {
 		return func(m *machine) {
 			long := config.Duration(5 * time.Second)
 			m.cfg.Timeouts.RaftHeartbeat, m.cfg.Timeouts.RaftElection, m.cfg.Timeouts.RaftLease = long, long, long
-			m.cfg.Command, m.cfg.DataPlane.Confine = program, "off"
-			m.apart(role, os.Stderr)
+			m.cfg.Command, m.cfg.DataPlane.Confine = commandLine, "off"
+			m.inOwnProcess(role, os.Stderr)
 		}
 	}
 	first := newMachine(t, "h0")
@@ -159,11 +159,11 @@ func scaleCluster(t *testing.T, hosts int, program []string) (all []*machine) {
 // random, as in a pool that has grown. Only a few start at a time, as all hosts share this machine's CPUs.
 func scaleGuests(t *testing.T, all []*machine, guests int, protected *sync.Map) {
 	hosts, draw := len(all)-1, rand.New(rand.NewPCG(1, 2))
-	orders := make(chan console.CreateRequest)
+	createRequests := make(chan console.CreateRequest)
 	var wg sync.WaitGroup
 	for range 16 {
 		wg.Go(func() {
-			for q := range orders {
+			for q := range createRequests {
 				at := all[slices.IndexFunc(all, func(m *machine) bool { return m.cfg.Name == q.Spec.Hosts[0] })]
 				var err error
 				for begun, made := time.Now(), false; !t.Failed(); time.Sleep(200 * time.Millisecond) { // a poll
@@ -187,9 +187,9 @@ func scaleGuests(t *testing.T, all []*machine, guests int, protected *sync.Map) 
 		for _, step := range []int{0, 1 + others[0], 1 + others[1]} {
 			s.Hosts = append(s.Hosts, fmt.Sprint("h", (i+step)%hosts))
 		}
-		orders <- console.CreateRequest{Name: fmt.Sprintf("g%04d", i), Spec: s, Start: true}
+		createRequests <- console.CreateRequest{Name: fmt.Sprintf("g%04d", i), Spec: s, Start: true}
 	}
-	close(orders)
+	close(createRequests)
 	if wg.Wait(); t.Failed() {
 		t.FailNow()
 	}
@@ -205,8 +205,8 @@ func patiently(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// processorTimes are those that the machines' daemons have taken so far.
-func processorTimes(t *testing.T, all []*machine) (times []time.Duration) {
+// cpuTimes are those that the machines' daemons have taken so far.
+func cpuTimes(t *testing.T, all []*machine) (times []time.Duration) {
 	t.Helper()
 	for _, m := range all {
 		var ts unix.Timespec

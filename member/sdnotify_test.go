@@ -11,7 +11,7 @@ import (
 )
 
 // systemd fakes a service manager. notifications delivers the messages sent to it, each once.
-func systemd(t *testing.T) (socket string, heard <-chan string) {
+func systemd(t *testing.T) (socket string, notifications <-chan string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "px") // short: a socket's path has a limit
 	if err != nil {
@@ -43,11 +43,11 @@ func systemd(t *testing.T) (socket string, heard <-chan string) {
 // The service manager kills what starts or ends for too long without a word.
 func TestTheServiceManagerIsAskedForTime(t *testing.T) {
 	t.Parallel()
-	socket, heard := systemd(t)
+	socket, notifications := systemd(t)
 	const longer = "EXTEND_TIMEOUT_USEC=60000000"
 	next := func(want string) {
 		t.Helper()
-		if got := <-heard; got != want {
+		if got := <-notifications; got != want {
 			t.Errorf("it receives %q, want %q", got, want)
 		}
 	}
@@ -59,32 +59,32 @@ func TestTheServiceManagerIsAskedForTime(t *testing.T) {
 	next("STOPPING=1")
 	next(longer)
 	done()
-	if n := len(heard); n != 0 {
+	if n := len(notifications); n != 0 {
 		t.Errorf("%d more messages", n)
 	}
 }
 
 // underSystemd has the machine's next daemon started by a service manager.
-func (m *machine) underSystemd() (heard <-chan string) {
-	socket, heard := systemd(m.t)
+func (m *machine) underSystemd() (notifications <-chan string) {
+	socket, notifications := systemd(m.t)
 	p := Program{Version: program.Version, notifySocket: socket}
 	m.run = p.RunHost
 	if m.cfg.Name == "w" {
 		m.run = p.RunWitness
 	}
-	return heard
+	return notifications
 }
 
 // waitForNotification waits until the service manager has received a message from a daemon that keeps running.
-func (m *machine) tellsManager(heard <-chan string, what string) {
+func (m *machine) waitForNotification(notifications <-chan string, what string) {
 	m.t.Helper()
 	m.eventually("the service manager receives: "+what, func() bool {
 		select {
-		case said := <-heard:
-			if strings.Contains(said, "STOPPING") {
+		case notification := <-notifications:
+			if strings.Contains(notification, "STOPPING") {
 				m.t.Fatalf("the daemon reports that it stops, before: %s", what)
 			}
-			return strings.Contains(said, what)
+			return strings.Contains(notification, what)
 		default:
 			return false
 		}

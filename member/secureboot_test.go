@@ -41,11 +41,11 @@ func TestSecureBootNeedsSuitableFirmware(t *testing.T) {
 		_, err := a.client.Create(t.Context(), console.CreateRequest{Name: name, Spec: s, DryRun: dry})
 		return err
 	}
-	for drivers, says := range map[string]string{"others": "built without", ovmf.SecureBootDriver + ovmf.SMMDriver: "system management mode"} {
+	for drivers, wantText := range map[string]string{"others": "built without", ovmf.SecureBootDriver + ovmf.SMMDriver: "system management mode"} {
 		install(drivers)
 		for _, dry := range []bool{true, false} {
-			if err := create("secure", true, dry); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), "a: "+code) {
-				t.Errorf("dry run %v, want %q: %v", dry, says, err)
+			if err := create("secure", true, dry); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), wantText) || !strings.Contains(err.Error(), "a: "+code) {
+				t.Errorf("dry run %v, want %q: %v", dry, wantText, err)
 			}
 		}
 	}

@@ -79,7 +79,7 @@ func TestASiteLosesItsPower(t *testing.T) {
 
 // The daemon on the replica's host exits: the replica could not request a failover now, and that is reported before it
 // has to.
-func TestAReplicaWithoutItsDaemonProtectsNobody(t *testing.T) {
+func TestAReplicaWithoutItsDaemonGivesNoProtection(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
 	if _, err := a.client.Create(t.Context(), console.CreateRequest{Name: "g", Spec: spec(), Start: true}); err != nil {

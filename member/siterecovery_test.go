@@ -177,18 +177,18 @@ func TestDamageAtTheSecondSite(t *testing.T) {
 	north.listsCopies(remote, damaged, remote)
 
 	south.corrupts(south.gets("north", 3), disk)
-	order := console.SiteTakeoverRequest{Confirm: "north"}
-	south.ok(south.client.TakeOverSite(ctx, "north", order))
+	failoverRequest := console.SiteTakeoverRequest{Confirm: "north"}
+	south.ok(south.client.TakeOverSite(ctx, "north", failoverRequest))
 	south.eventually("the failed failover names the good copy", func() bool {
 		all, err := south.client.Sites(ctx)
 		return err == nil && strings.Contains(all[0].Takeover[0].Error, "newest good copy is g.0002.")
 	})
-	if g := south.dryRun(order); !g.Older || !strings.Contains(g.Warnings[0], "newer copy g.0004.") {
+	if g := south.dryRun(failoverRequest); !g.Older || !strings.Contains(g.Warnings[0], "newer copy g.0004.") {
 		t.Errorf("%+v", g)
 	}
-	says(t, "an older copy", second(south.client.TakeOverSite(ctx, "north", order)), console.CodeNeedsConfirmation, "is damaged")
-	order.AcceptOlder = []string{"g"}
-	south.ok(south.client.TakeOverSite(ctx, "north", order))
+	requireError(t, "an older copy", second(south.client.TakeOverSite(ctx, "north", failoverRequest)), console.CodeNeedsConfirmation, "is damaged")
+	failoverRequest.AcceptOlder = []string{"g"}
+	south.ok(south.client.TakeOverSite(ctx, "north", failoverRequest))
 	south.finds("g", "it runs", runsOn("c"))
 	north.ok(north.client.RemoveSite(ctx, "there", console.SiteOrder{}))
 	north.listsCopies()

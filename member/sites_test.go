@@ -155,13 +155,13 @@ func TestACopyAtAnotherSite(t *testing.T) {
 		return err
 	}
 	p.ok(nil, keepYearly(10, false))
-	says(t, "a forgotten rule", keepYearly(0, false), console.CodeNeedsConfirmation, "10 yearly")
+	requireError(t, "a forgotten rule", keepYearly(0, false), console.CodeNeedsConfirmation, "10 yearly")
 	p.ok(nil, keepYearly(0, true))
 
 	small, err := accept(100 << 10)
 	p.ok(nil, err)
-	says(t, "half a token", send(small.Token[:60], 0), console.CodeRefused, "not a token")
-	says(t, "another host answers", send(strings.Replace(small.Token, ".c.", ".d.", 1), 0), console.CodeRefused, "it is c, not d")
+	requireError(t, "half a token", send(small.Token[:60], 0), console.CodeRefused, "not a token")
+	requireError(t, "another host answers", send(strings.Replace(small.Token, ".c.", ".d.", 1), 0), console.CodeRefused, "it is c, not d")
 	p.ok(nil, send(small.Token, 0))
 	p.run()
 	first := p.made("0001", 1)
@@ -174,7 +174,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	set, err := accept(1 << 30)
 	p.ok(nil, err)
 	token := set.Token
-	says(t, "the old token", send(small.Token, 0), console.CodeRefused, "revoked or replaced")
+	requireError(t, "the old token", send(small.Token, 0), console.CodeRefused, "revoked or replaced")
 	admin, err := c.client.AddUser(ctx, console.AddUserRequest{Name: "ada", Role: "administrator"})
 	p.ok(nil, err)
 	for path, shown := range map[string]string{"sites/north/revoke": token, "deposit/greet": admin.Token} {
@@ -185,7 +185,7 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	user, err := console.NewUserClient("c@"+c.cfg.APIAddress, admin.Token)
 	p.ok(nil, err)
 	_, _, err = user.Export(ctx, "g", console.ExportRequest{})
-	says(t, "an export to an administrator's token", err, console.CodeRefused, "only to the host")
+	requireError(t, "an export to an administrator's token", err, console.CodeRefused, "only to the host")
 	offer, err := json.Marshal(backupstore.Manifest{Guest: "../x", Series: strings.Repeat("0", 16), Number: 1, Images: []backupstore.ManifestImage{{Disk: "vars", Bytes: 1 << 20, Sum: strings.Repeat("0", 64)}}})
 	p.ok(nil, err)
 	if _, a := deposit(t, c, token, token, "deposit/offer", offer); !strings.Contains(a.Refused, "a guest's name") {
@@ -240,20 +240,20 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	c.diskHolds("probe", string(bytes.TrimRight(data, "\x00")))
 
 	// The failover names what it gives up, and requires the bridges and confirmation that the site is off.
-	order := console.SiteTakeoverRequest{DryRun: true, Before: early, Operator: "ada"}
-	old, err := c.client.TakeOverSite(ctx, "north", order)
+	failoverRequest := console.SiteTakeoverRequest{DryRun: true, Before: early, Operator: "ada"}
+	old, err := c.client.TakeOverSite(ctx, "north", failoverRequest)
 	if err != nil || len(old.Guests) != 2 || !strings.Contains(old.Guests[0].Error, "by then") || !old.Guests[1].Time.Equal(there.Time) || len(old.Warnings) != 1 {
 		t.Errorf("as of before: %+v, %v", old, err)
 	}
-	order.Before = time.Time{}
-	if bare, err := c.client.TakeOverSite(ctx, "north", order); err != nil || !strings.Contains(bare.Guests[0].Error, "its bridge lan") {
+	failoverRequest.Before = time.Time{}
+	if bare, err := c.client.TakeOverSite(ctx, "north", failoverRequest); err != nil || !strings.Contains(bare.Guests[0].Error, "its bridge lan") {
 		t.Errorf("without bridges: %+v, %v", bare, err)
 	}
-	order.DryRun, order.Bridges = false, map[string]string{"lan": "lan2", "lan/30": "lan/130"}
-	says(t, "without a word", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeNeedsConfirmation, "is off")
-	says(t, "at the sender", second(p.w.client.TakeOverSite(ctx, "south", order)), console.CodeRefused, "run this command there")
-	order.Confirm = "north"
-	taken, err := c.client.TakeOverSite(ctx, "north", order)
+	failoverRequest.DryRun, failoverRequest.Bridges = false, map[string]string{"lan": "lan2", "lan/30": "lan/130"}
+	requireError(t, "without a word", second(c.client.TakeOverSite(ctx, "north", failoverRequest)), console.CodeNeedsConfirmation, "is off")
+	requireError(t, "at the sender", second(p.w.client.TakeOverSite(ctx, "south", failoverRequest)), console.CodeRefused, "run this command there")
+	failoverRequest.Confirm = "north"
+	taken, err := c.client.TakeOverSite(ctx, "north", failoverRequest)
 	if err != nil || taken.Guests[0].Guest != "g" || taken.Guests[1].Guest != "app" || taken.Guests[1].Error != "" || taken.Guests[1].Time.IsZero() {
 		t.Fatalf("%+v, %v", taken, err)
 	}
@@ -271,14 +271,14 @@ func TestACopyAtAnotherSite(t *testing.T) {
 	})
 	c.task("fail over the guests of a site, north", tasks.Done)
 	p.w.task("send copies to the site south", tasks.Done)
-	says(t, "once more", second(c.client.TakeOverSite(ctx, "north", order)), console.CodeRefused, "already exists here")
+	requireError(t, "once more", second(c.client.TakeOverSite(ctx, "north", failoverRequest)), console.CodeRefused, "already exists here")
 
 	// The first site was not off after all.
 	p.run()
 	p.w.copyOf("g", "it is refused", func(c site.Copy) bool { return c.TakenOver && strings.Contains(c.Error, "took over this site") })
 	p.w.siteAlarm(alarms.SiteTakenOver, "may run twice")
 	p.ok(c.client.RevokeSite(ctx, "north", console.SiteOrder{}))
-	says(t, "revoked", send("", 0), console.CodeRefused, "revoked or replaced")
+	requireError(t, "revoked", send("", 0), console.CodeRefused, "revoked or replaced")
 	for _, m := range []*machine{c, p.a, p.w} {
 		log, err := os.ReadFile(m.cfg.EventLog())
 		p.ok(nil, err)

@@ -25,7 +25,7 @@ func TestSnapshotsByASchedule(t *testing.T) {
 	}
 	// Its time does not come while the test runs.
 	plan := console.SnapshotPlan{When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04"), KeepSeconds: 1}
-	says(t, "too many", second(c.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{SnapshotPlan: console.SnapshotPlan{When: "every 1m", KeepSeconds: 3600}})), console.CodeRefused, "more than 24")
+	requireError(t, "too many", second(c.ScheduleSnapshots(ctx, "g", console.ScheduleSnapshotsRequest{SnapshotPlan: console.SnapshotPlan{When: "every 1m", KeepSeconds: 3600}})), console.CodeRefused, "more than 24")
 	set(plan)
 	g := w.sees("the first one is made", func(g *console.Guest) bool { return len(g.Snapshots) == 1 && !g.SnapshotSchedule.Last.IsZero() })
 	if n := g.Snapshots[0]; !n.Planned || n.Host != "b" || n.Expires.Sub(n.Time) != time.Second || time.Until(g.SnapshotSchedule.Next) < 11*time.Hour {

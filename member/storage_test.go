@@ -59,15 +59,15 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 	s := spec()
 	s.Disks[0].SizeBytes = 1 << 20
 	w.make("g", s, protectedBy("a", "b"))
-	says(t, "while it runs", second(move(0, "bulk")), console.CodeRefused, "stop it first")
+	requireError(t, "while it runs", second(move(0, "bulk")), console.CodeRefused, "stop it first")
 	w.halts("g")
 	write(a, "on a")
 	write(b, "on b")
 	w.seesStorage("the problem is listed", "b", "bulk", func(s console.Storage) bool { return strings.Contains(s.Problem, "not mounted") })
-	says(t, "no such disk", second(move(1, "bulk")), console.CodeRefused, "no disk 1")
-	says(t, "no such storage", second(move(0, "blk")), console.CodeRefused, "default, bulk")
-	says(t, "a path", second(move(0, "../x")), console.CodeInvalid)
-	says(t, "not mounted", second(move(0, "bulk")), console.CodeRefused, "b: ", "not mounted")
+	requireError(t, "no such disk", second(move(1, "bulk")), console.CodeRefused, "no disk 1")
+	requireError(t, "no such storage", second(move(0, "blk")), console.CodeRefused, "default, bulk")
+	requireError(t, "a path", second(move(0, "../x")), console.CodeInvalid)
+	requireError(t, "not mounted", second(move(0, "bulk")), console.CodeRefused, "b: ", "not mounted")
 	if err := os.Remove(unmounted); err != nil {
 		t.Error(err)
 	}
@@ -75,7 +75,7 @@ func TestADiskMovesToNamedStorage(t *testing.T) {
 	b.restartWithBulk(bulkB)
 	os.WriteFile(bulkB+"/filler", make([]byte, 16<<20), 0o600)
 	w.seesStorage("it is full", "b", "bulk", func(s console.Storage) bool { return s.OtherBytes == 16<<20+idBytes })
-	says(t, "into the reserve", second(move(0, "bulk")), console.CodeRefused, "reserved for guests")
+	requireError(t, "into the reserve", second(move(0, "bulk")), console.CodeRefused, "reserved for guests")
 	os.Remove(bulkB + "/filler")
 	w.does(move(0, "bulk"))
 	for _, m := range []*machine{a, b} {

@@ -97,7 +97,7 @@ func TestTasks(t *testing.T) {
 	w.does(w.client.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "one", Operator: "ada"}))
 	snapshot := a.task("create a snapshot one of g", tasks.Done)
 	_, err = otto.StopTask(ctx, snapshot.ID, console.StopTaskRequest{})
-	says(t, "a stop of what is over", err, console.CodeRefused, "its state is done")
+	requireError(t, "a stop of what is over", err, console.CodeRefused, "its state is done")
 
 	// The witness, in a process of its own, accepts an operation that waits for the guest, and is killed.
 	w.make("other", spec(), protectedBy("a", "b"))
@@ -107,7 +107,7 @@ func TestTasks(t *testing.T) {
 	}
 	defer log.Close()
 	w.stop()
-	w.apart("witness", log)
+	w.inOwnProcess("witness", log)
 	w.start()
 	w.catchesUp()
 	var waiting sync.WaitGroup
@@ -118,7 +118,7 @@ func TestTasks(t *testing.T) {
 	const several = "run a command on several guests: stop g, other"
 	a.task(several, tasks.Running, func(t console.Task) bool { return t.Percent != nil && *t.Percent == 50 })
 	_, err = otto.StopTask(ctx, a.task("stop g", tasks.Running).ID, console.StopTaskRequest{})
-	says(t, "a stop of a stop", err, console.CodeRefused, "can't be stopped: it is already committed")
+	requireError(t, "a stop of a stop", err, console.CodeRefused, "can't be stopped: it is already committed")
 	w.stop()
 	waiting.Wait()
 	for _, text := range []string{several, "stop g"} {

@@ -18,7 +18,7 @@ import (
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
-	order := func() console.TrialRequest {
+	newTrialRequest := func() console.TrialRequest {
 		return console.TrialRequest{Name: console.NewTrialName(), With: "b"}
 	}
 	begin := func(q console.TrialRequest) (hangUp func(), over chan error) {
@@ -51,19 +51,19 @@ func TestTrial(t *testing.T) {
 		}
 	}
 
-	if err := w.client.Trial(t.Context(), order()); !isCode(err, console.CodeRefused) {
+	if err := w.client.Trial(t.Context(), newTrialRequest()); !isCode(err, console.CodeRefused) {
 		t.Errorf("on a witness: %v", err)
 	}
-	named := order()
+	named := newTrialRequest()
 	named.Name = "ehr"
 	if err := a.client.Trial(t.Context(), named); !isCode(err, console.CodeRefused) {
 		t.Errorf("under another guest's name: %v", err)
 	}
 
-	first := order()
+	first := newTrialRequest()
 	hangUp, over := begin(first)
 	g := guest(a, first.Name, protectedBy("a", "b"))
-	other := order()
+	other := newTrialRequest()
 	other.With = "a"
 	if err := b.client.Trial(t.Context(), other); !isCode(err, console.CodeRefused) || !strings.Contains(err.Error(), first.Name) {
 		t.Errorf("two at once: %v", err)
@@ -83,7 +83,7 @@ func TestTrial(t *testing.T) {
 	gone(first)
 
 	// The daemon that knew of it exits: the next one finds a guest that no caller waits for.
-	second := order()
+	second := newTrialRequest()
 	_, over = begin(second)
 	guest(b, second.Name, protectedBy("a", "b"))
 	a.stop()
@@ -103,7 +103,7 @@ func TestTrial(t *testing.T) {
 	a.cfg.Fencing.Watchdog, a.cfg.Fencing.WatchdogTimeout = device, config.Duration(5*time.Second)
 	a.start()
 	a.catchesUp()
-	third := order()
+	third := newTrialRequest()
 	hangUp, over = begin(third)
 	guest(a, third.Name, protectedBy("a", "b"))
 	armed := func() bool {

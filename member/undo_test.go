@@ -17,10 +17,10 @@ func TestCurrentDisksAreDiscardedOnlyOnRequest(t *testing.T) {
 	w.does(api.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "s", Host: "b"}))
 	point := w.points(restorepoint.Good)[0].ID
 	w.halts("g")
-	refused := func(noUndo bool, words ...string) {
+	refused := func(noUndo bool, wantTexts ...string) {
 		t.Helper()
-		says(t, "revert", second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g", NoUndo: noUndo})), console.CodeRefused, words...)
-		says(t, "restore", second(api.Restore(ctx, "g", console.RestoreRequest{Point: point, Confirm: "g", NoUndo: noUndo})), console.CodeRefused, words...)
+		requireError(t, "revert", second(api.Revert(ctx, "g", console.RestoreRequest{Snapshot: "s", Confirm: "g", NoUndo: noUndo})), console.CodeRefused, wantTexts...)
+		requireError(t, "restore", second(api.Restore(ctx, "g", console.RestoreRequest{Point: point, Confirm: "g", NoUndo: noUndo})), console.CodeRefused, wantTexts...)
 	}
 
 	p.a.stop() // it has the current disks

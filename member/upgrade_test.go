@@ -38,10 +38,10 @@ func runs(m *machine, member, role string) {
 	m.run = func(ctx context.Context, _ *config.Config) error {
 		c := exec.CommandContext(ctx, member, role, file)
 		c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-		var said bytes.Buffer
-		c.Stderr = &said
+		var captured bytes.Buffer
+		c.Stderr = &captured
 		if err := c.Run(); err != nil && ctx.Err() == nil {
-			return fmt.Errorf("%w: %s", err, &said)
+			return fmt.Errorf("%w: %s", err, &captured)
 		}
 		return nil
 	}
@@ -82,7 +82,7 @@ func whole(all map[string]*machine) {
 
 // agree waits until all members report the same for all guests.
 func agree(all map[string]*machine) {
-	said := func(m *machine) string {
+	captured := func(m *machine) string {
 		guests, err := m.client.Guests(m.t.Context())
 		if err != nil {
 			return err.Error()
@@ -95,7 +95,7 @@ func agree(all map[string]*machine) {
 		return string(b)
 	}
 	for _, m := range all {
-		m.eventually("all members tell the same", func() bool { return said(m) == said(all["a"]) })
+		m.eventually("all members tell the same", func() bool { return captured(m) == captured(all["a"]) })
 	}
 }
 
@@ -304,25 +304,25 @@ func refusedAtLevel(t *testing.T, m *machine, level int) {
 	ctx := t.Context()
 	delayed := spec()
 	delayed.RestartDelayMS = 30000
-	says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
+	requireError(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
 	if level == 4 {
 		return
 	}
 	if level == 2 {
 		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
-		says(t, "a backup plan", second(m.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "not all members support this yet: upgrade")
-		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members support this yet: upgrade")
+		requireError(t, "a backup plan", second(m.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "not all members support this yet: upgrade")
+		requireError(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members support this yet: upgrade")
 	}
 	restarts := spec()
 	restarts.OnPoweroff = raftstate.PoweroffRestart
-	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
+	requireError(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
 	mirrors := mirrorSpec()
-	says(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: raftstate.Mirror})), console.CodeRefused, "upgrade")
-	says(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
-	says(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
+	requireError(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: raftstate.Mirror})), console.CodeRefused, "upgrade")
+	requireError(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
+	requireError(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
 	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
-	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
-	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
+	requireError(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
+	requireError(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
 }
 
 // downgrade downgrades a host to a release of the same level. It must read what this version has stored, and accept

@@ -78,11 +78,11 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 			t.Errorf("the password is visible: %v, wanted %v", !sees, sees)
 		}
 	}
-	logged := func(order, actor, claim string) bool {
+	logged := func(operationKind, actor, claim string) bool {
 		events, err := a.client.Events(ctx, 1000, "h")
 		return err == nil && slices.ContainsFunc(events, func(e console.Event) bool {
-			says, _ := e.Detail["operator"].(string)
-			return e.Kind == "operator-order" && e.Detail["what"] == order && e.Actor == actor && e.Detail["member"] == "b" && says == claim
+			claimedOperator, _ := e.Detail["operator"].(string)
+			return e.Kind == "operator-order" && e.Detail["what"] == operationKind && e.Actor == actor && e.Detail["member"] == "b" && claimedOperator == claim
 		})
 	}
 	// Whether the guest can follow is not the question.
@@ -115,11 +115,11 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 	}
 	thief := rpc.NewClient(id)
 	defer thief.Close()
-	tell := func(order map[string]any) error {
+	sendOperation := func(operationKind map[string]any) error {
 		var nothing struct{}
-		return thief.Call(ctx, rpc.At("a", a.cfg.ClusterAddress), "order", order, &nothing)
+		return thief.Call(ctx, rpc.At("a", a.cfg.ClusterAddress), "order", operationKind, &nothing)
 	}
-	if err := tell(map[string]any{"kind": "start", "guest": "h", "loss": "none", "operator": "user:ada", "signed": map[string]any{"user": "ada", "body": "e30=", "signature": "e30="}}); err != nil {
+	if err := sendOperation(map[string]any{"kind": "start", "guest": "h", "loss": "none", "operator": "user:ada", "signed": map[string]any{"user": "ada", "body": "e30=", "signature": "e30="}}); err != nil {
 		t.Error(err)
 	}
 	if !logged("start", "member:b", "user:ada") || logged("start", "user:ada", "") {
@@ -134,16 +134,16 @@ func passedOn(t *testing.T, a, b *machine, ada, vera *console.Client, viewer str
 		body := `{"from":"b","to":"` + to + `","call":"order","order":{"kind":"start","guest":"h","loss":"all","operator":"user:vera"}}`
 		return map[string]any{"kind": "start", "guest": "h", "loss": "all", "operator": "user:vera", "signed": token.Sign("pollux order 1", []byte(body))}
 	}
-	if err := tell(by("a")); err == nil || !strings.Contains(err.Error(), "the role of vera is viewer") {
+	if err := sendOperation(by("a")); err == nil || !strings.Contains(err.Error(), "the role of vera is viewer") {
 		t.Errorf("an operation of a viewer: %v", err)
 	}
-	if err := tell(by("c")); err != nil || !logged("start", "member:b", "user:vera") || logged("start", "user:vera", "") {
+	if err := sendOperation(by("c")); err != nil || !logged("start", "member:b", "user:vera") || logged("start", "user:vera", "") {
 		t.Errorf("an operation that was signed for another host: %v", err)
 	}
-	for name, order := range map[string]map[string]any{
+	for name, operationKind := range map[string]map[string]any{
 		"an unknown operation": {"kind": "fly", "guest": "h"}, "no guest": {"kind": "stop", "guest": "../x"}, "nothing": {},
 	} {
-		if err := tell(order); err == nil {
+		if err := sendOperation(operationKind); err == nil {
 			t.Errorf("%s is carried out", name)
 		}
 	}

@@ -80,13 +80,13 @@ func TestMaintenanceAtATime(t *testing.T) {
 	})
 	b.sees("it has left", protectedBy("b", "a"))
 	b.task("begin the maintenance of a", tasks.Done, func(t console.Task) bool { return t.By == "ada" && t.Order != "" })
-	says(t, "called off too late", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "has started")
+	requireError(t, "called off too late", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "has started")
 
 	// Ended by hand, it takes its window along, which would begin it again.
 	if _, err := b.client.Maintain(ctx, "a", console.MaintenanceRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	says(t, "its window", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "no maintenance of a is planned")
+	requireError(t, "its window", second(b.client.CallOffMaintenance(ctx, "a", console.CallOffMaintenanceRequest{})), console.CodeRefused, "no maintenance of a is planned")
 
 	// The witness leads when it begins, and is gone when it ends.
 	soon(func(until time.Time) error {

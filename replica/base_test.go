@@ -64,7 +64,7 @@ func TestRejoinByRecord(t *testing.T) {
 				t.Fatal(err)
 			}
 			d := expect[*checkpoint.DiskDigests](p)
-			if told := len(d.Digests) > 0; !d.Last || told != (tc.here || tc.there) {
+			if hasDigests := len(d.Digests) > 0; !d.Last || hasDigests != (tc.here || tc.there) {
 				t.Errorf("%+v", d)
 			}
 		})

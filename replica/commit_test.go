@@ -42,7 +42,7 @@ func hold(call *chan struct{}) (release func()) {
 }
 
 // protect makes the Side the replica of a1, as of epoch 1, which has been applied. It is called in a synctest bubble.
-func (r *rig) protect() *twin {
+func (r *rig) protect() *fakePrimary {
 	r.t.Helper()
 	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
@@ -54,7 +54,7 @@ func (r *rig) protect() *twin {
 }
 
 // protectedWithHeldDisks is a replica whose disks wait where the test wants them to.
-func protectedWithHeldDisks(t *testing.T) (*rig, *twin, *heldDisks) {
+func protectedWithHeldDisks(t *testing.T) (*rig, *fakePrimary, *heldDisks) {
 	t.Helper()
 	d := &heldDisks{}
 	r := newRig(t, func(c *Config) { d.Disks, c.Disks = c.Disks, d })
@@ -62,7 +62,7 @@ func protectedWithHeldDisks(t *testing.T) (*rig, *twin, *heldDisks) {
 }
 
 // holds checks that the guest continues from an epoch with everything that belongs to it.
-func (r *rig) holds(p *twin, i *Image, e raftstate.Epoch, written string) {
+func (r *rig) holds(p *fakePrimary, i *Image, e raftstate.Epoch, written string) {
 	r.t.Helper()
 	if i.Epoch != e || string(r.ram) != string(p.ram) {
 		r.t.Errorf("it goes on from epoch %d, want %d with its memory", i.Epoch, e)
@@ -76,13 +76,13 @@ func (r *rig) holds(p *twin, i *Image, e raftstate.Epoch, written string) {
 	}
 }
 
-// deafTwin is a connection over which nothing gets to the primary any more, once it is broken.
-type deafTwin struct {
+// breakableConn is a connection over which nothing gets to the primary any more, once it is broken.
+type breakableConn struct {
 	net.Conn
 	broken atomic.Bool
 }
 
-func (c *deafTwin) Write(p []byte) (int, error) {
+func (c *breakableConn) Write(p []byte) (int, error) {
 	if c.broken.Load() {
 		return 0, net.ErrClosed
 	}
@@ -94,7 +94,7 @@ func (c *deafTwin) Write(p []byte) (int, error) {
 func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		c := &deafTwin{}
+		c := &breakableConn{}
 		r.over = func(conn net.Conn) net.Conn { c.Conn = conn; return c }
 		p := r.protect()
 		c.broken.Store(true)
@@ -109,11 +109,11 @@ func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 
 // An epoch is acknowledged once the journal has space for its disk writes: afterwards nothing may keep it from the
 // disk.
-func TestAnAcknowledgedEpochHasRoomInTheJournal(t *testing.T) {
+func TestAnAcknowledgedEpochHasSpaceInTheJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p, d := protectedWithHeldDisks(t)
-		room := hold(&d.reserve)
-		defer room()
+		releaseReserve := hold(&d.reserve)
+		defer releaseReserve()
 		p.send(2, 2, 0, nil)
 		synctest.Wait()
 		for len(p.messages) > 0 {
@@ -121,13 +121,13 @@ func TestAnAcknowledgedEpochHasRoomInTheJournal(t *testing.T) {
 				t.Fatalf("epoch %d is acknowledged, and the journal is full", a.Epoch)
 			}
 		}
-		room()
+		releaseReserve()
 		p.acked(2)
 	})
 }
 
 // An acknowledged epoch is still being applied when Raft gives the guest to this process. The guest runs once it is there.
-func TestATakeoverWaitsForTheLastEpoch(t *testing.T) {
+func TestAFailoverWaitsForTheLastEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, p, d := protectedWithHeldDisks(t)
 		goOn := hold(&d.commit)
@@ -181,7 +181,7 @@ func TestANewStreamWaitsForTheLastEpoch(t *testing.T) {
 
 // This host was the primary, and now another one is, whose disk has a later marker. The local copy itself records that
 // it is outdated.
-func TestADiskThatIsNotCurrentAnyMoreSaysSo(t *testing.T) {
+func TestADiskThatIsNotCurrentAnyMoreRecordsIt(t *testing.T) {
 	r := newRig(t)
 	if err := r.store.WriteMarker(2, 7); err != nil {
 		t.Fatal(err)

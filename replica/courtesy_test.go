@@ -10,16 +10,16 @@ import (
 )
 
 // neighbours simulates the other guests of a host, and counts how often they are sampled.
-type neighbours struct{ looks atomic.Int64 }
+type neighbours struct{ samples atomic.Int64 }
 
 func (n *neighbours) Waited() time.Duration {
-	n.looks.Add(1)
+	n.samples.Add(1)
 	return 0
 }
 
 // During an image's initial sync the other guests of its host have priority. They don't once output waits, nor in a
 // small epoch: the next one may hold output.
-func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
+func TestOthersComeFirstWhileNoOutputWaits(t *testing.T) {
 	var others neighbours
 	var now atomic.Int64
 	r := newRig(t, func(c *Config) {
@@ -38,15 +38,15 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 	p.acked(1)
 	p.send(2, 1, checkpoint.FlagSyncing, nil)
 	p.acked(2) // all of epoch 1 is over
-	looks := others.looks.Load()
-	if looks < 4 { // while it is read, and applied
-		t.Errorf("during the initial sync it has checked %d times whether others need the CPUs", looks)
+	samples := others.samples.Load()
+	if samples < 4 { // while it is read, and applied
+		t.Errorf("during the initial sync it has checked %d times whether others need the CPUs", samples)
 	}
 	for e := raftstate.Epoch(3); e < 10; e++ {
 		p.send(e, 1, 0, nil)
 		p.acked(e)
 	}
-	if more := others.looks.Load() - looks; more > 0 {
+	if more := others.samples.Load() - samples; more > 0 {
 		t.Errorf("while output may wait it has given way %d times", more)
 	}
 }

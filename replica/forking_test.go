@@ -22,17 +22,17 @@ import (
 // forkRig is a replica on real memory and a real disk, and a primary that changes both at random.
 type forkRig struct {
 	*rig
-	twin   *twin
-	memory *realmemory.RAM
-	chance *rand.Rand
-	epoch  raftstate.Epoch
-	disk   []byte                        // as the primary has it
-	was    map[raftstate.Epoch][2][]byte // memory and disk at the end of each epoch
+	fakePrimary *fakePrimary
+	memory      *realmemory.RAM
+	chance      *rand.Rand
+	epoch       raftstate.Epoch
+	disk        []byte                        // as the primary has it
+	was         map[raftstate.Epoch][2][]byte // memory and disk at the end of each epoch
 }
 
 func newForkRig(t *testing.T, seed uint64) *forkRig {
 	r := &forkRig{chance: rand.New(rand.NewPCG(seed, 0)), epoch: 4, disk: make([]byte, diskBytes), was: map[raftstate.Epoch][2][]byte{}}
-	r.rig, r.twin, r.memory = protectedRig(t)
+	r.rig, r.fakePrimary, r.memory = protectedRig(t)
 	for e := 1; e <= 4; e++ {
 		copy(r.disk[e*512:], fmt.Sprint("write ", e))
 	}
@@ -41,7 +41,7 @@ func newForkRig(t *testing.T, seed uint64) *forkRig {
 }
 
 // randomize fills p with noise, or occasionally with zeros, and reports which.
-func (r *forkRig) fill(p []byte) (zeros bool) {
+func (r *forkRig) randomize(p []byte) (zeros bool) {
 	clear(p)
 	if r.chance.IntN(4) == 0 {
 		return true
@@ -60,28 +60,28 @@ func (r *forkRig) step() {
 	for p := range 1 + r.chance.IntN(16) {
 		ep.Pages = append(ep.Pages, uint32(first+p))
 	}
-	ep.Data = r.twin.ram[first*checkpoint.PageSize:][:len(ep.Pages)*checkpoint.PageSize]
-	r.fill(ep.Data)
+	ep.Data = r.fakePrimary.ram[first*checkpoint.PageSize:][:len(ep.Pages)*checkpoint.PageSize]
+	r.randomize(ep.Data)
 	for range r.chance.IntN(4) {
 		n := 512 * (1 + r.chance.IntN(80))
 		w := checkpoint.DiskWrite{Offset: int64(512 * r.chance.IntN((diskBytes-n)/512+1))}
-		if p := r.disk[w.Offset:][:n]; r.fill(p) {
+		if p := r.disk[w.Offset:][:n]; r.randomize(p) {
 			w.Zeros, w.Unmap = int64(n), r.chance.IntN(2) == 0
 		} else {
 			w.Data = slices.Clone(p)
 		}
 		ep.Writes = append(ep.Writes, w)
 	}
-	if _, err := r.twin.enc.Encode(r.twin.w, ep); err != nil {
+	if _, err := r.fakePrimary.enc.Encode(r.fakePrimary.w, ep); err != nil {
 		r.t.Fatal(err)
 	}
-	r.twin.acked(r.epoch)
+	r.fakePrimary.acked(r.epoch)
 }
 
 // requestFork requests a fork, and returns its end of the connection. over receives the reason why it ended.
-func (r *forkRig) order(room int64) (conn net.Conn, o *fork.Origin, over <-chan error) {
+func (r *forkRig) requestFork(spaceBytes int64) (conn net.Conn, o *fork.Origin, over <-chan error) {
 	here, there := net.Pipe()
-	o = fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, room)
+	o = fork.NewOrigin(r.t.Context(), there, io.NewSectionReader(r.memory, 0, int64(r.memory.Size())), r.store, spaceBytes)
 	r.side.Fork(o)
 	why := make(chan error, 1)
 	var served sync.WaitGroup
@@ -95,14 +95,14 @@ func (r *forkRig) order(room int64) (conn net.Conn, o *fork.Origin, over <-chan 
 
 // begin lets epochs pass until the fork has its point in time.
 func (r *forkRig) begin(o *fork.Origin) {
-	for r.was[r.epoch] = [2][]byte{slices.Clone(r.twin.ram), slices.Clone(r.disk)}; !o.Begun(); {
+	for r.was[r.epoch] = [2][]byte{slices.Clone(r.fakePrimary.ram), slices.Clone(r.disk)}; !o.Begun(); {
 		r.step()
-		r.was[r.epoch] = [2][]byte{slices.Clone(r.twin.ram), slices.Clone(r.disk)}
+		r.was[r.epoch] = [2][]byte{slices.Clone(r.fakePrimary.ram), slices.Clone(r.disk)}
 	}
 }
 
-func (r *forkRig) open(room int64) (*fork.Fork, *fork.Disk) {
-	conn, o, _ := r.order(room)
+func (r *forkRig) open(spaceBytes int64) (*fork.Fork, *fork.Disk) {
+	conn, o, _ := r.requestFork(spaceBytes)
 	r.begin(o)
 	f, err := fork.Open(conn, diskBytes)
 	if err != nil {
@@ -118,7 +118,7 @@ func (r *forkRig) open(room int64) (*fork.Fork, *fork.Disk) {
 // takesOver ends the stream, and checks that the guest goes on with all that its primary had.
 func (r *forkRig) takesOver() {
 	r.t.Helper()
-	r.twin.conn.Close()
+	r.fakePrimary.conn.Close()
 	await(r.t, r.h.proposals, "proposal")
 	r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, r.epoch)
 	if i := await(r.t, r.h.activated, "activation"); i.Epoch != r.epoch {
@@ -128,7 +128,7 @@ func (r *forkRig) takesOver() {
 		r.t.Fatal(err)
 	}
 	disk, err := r.store.ReadCommitted(0, 0, diskBytes)()
-	if err != nil || !bytes.Equal(disk, r.disk) || !bytes.Equal(r.memory.Bytes(), r.twin.ram) {
+	if err != nil || !bytes.Equal(disk, r.disk) || !bytes.Equal(r.memory.Bytes(), r.fakePrimary.ram) {
 		r.t.Errorf("the replica is not what the primary had (%v)", err)
 	}
 }
@@ -136,16 +136,16 @@ func (r *forkRig) takesOver() {
 func TestAGuestThatDoesNothingIsForked(t *testing.T) {
 	r := newForkRig(t, 1)
 	r.step()
-	conn, _, _ := r.order(diskBytes)
-	if err := r.twin.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
+	conn, _, _ := r.requestFork(diskBytes)
+	if err := r.fakePrimary.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 		t.Fatal(err)
 	}
 	f, err := fork.Open(conn, diskBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
-	memory := make([]byte, len(r.twin.ram))
-	if err := f.CopyMemory(memory, func(int64) {}); err != nil || f.Epoch != r.epoch || !bytes.Equal(memory, r.twin.ram) {
+	memory := make([]byte, len(r.fakePrimary.ram))
+	if err := f.CopyMemory(memory, func(int64) {}); err != nil || f.Epoch != r.epoch || !bytes.Equal(memory, r.fakePrimary.ram) {
 		t.Errorf("the fork has epoch %d of %d, or other memory (%v)", f.Epoch, r.epoch, err)
 	}
 }
@@ -155,28 +155,28 @@ func TestForkWaitsForAReportedPage(t *testing.T) {
 		r := newForkRig(t, 1)
 		r.step()
 		synctest.Wait() // otherwise the fork could begin with that epoch
-		conn, o, _ := r.order(diskBytes)
+		conn, o, _ := r.requestFork(diskBytes)
 		clear(r.memory.Page(3))
 		r.side.MarkPageLost(3)
-		if err := r.twin.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
+		if err := r.fakePrimary.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
 			t.Fatal(err)
 		}
-		expect[*checkpoint.PagesLost](r.twin)
+		expect[*checkpoint.PagesLost](r.fakePrimary)
 		if o.Begun() {
 			t.Fatal("the fork began with a damaged page")
 		}
 
-		r.twin.enc.Forget(3)
-		repair := &checkpoint.Epoch{Number: r.epoch + 1, Term: 2, State: []byte("state"), Pages: []uint32{3}, Data: r.twin.ram.Page(3)}
-		if _, err := r.twin.enc.Encode(r.twin.w, repair); err != nil {
+		r.fakePrimary.enc.Forget(3)
+		repair := &checkpoint.Epoch{Number: r.epoch + 1, Term: 2, State: []byte("state"), Pages: []uint32{3}, Data: r.fakePrimary.ram.Page(3)}
+		if _, err := r.fakePrimary.enc.Encode(r.fakePrimary.w, repair); err != nil {
 			t.Fatal(err)
 		}
 		f, err := fork.Open(conn, diskBytes)
 		if err != nil {
 			t.Fatal(err)
 		}
-		memory := make([]byte, len(r.twin.ram))
-		if err := f.CopyMemory(memory, func(int64) {}); err != nil || !bytes.Equal(memory, r.twin.ram) {
+		memory := make([]byte, len(r.fakePrimary.ram))
+		if err := f.CopyMemory(memory, func(int64) {}); err != nil || !bytes.Equal(memory, r.fakePrimary.ram) {
 			t.Errorf("the fork's memory differs from the primary's (%v)", err)
 		}
 	})
@@ -190,7 +190,7 @@ func TestWrongPageEndsAForkThatCopiesMemory(t *testing.T) {
 			return &checkpoint.Heartbeat{Term: 2}
 		},
 		"scrubbed": func(r *forkRig) checkpoint.Message {
-			return &checkpoint.PageSums{Epoch: r.epoch, Pages: []uint32{3}, Sums: []uint64{checkpoint.PageSum(r.twin.ram.Page(3))}}
+			return &checkpoint.PageSums{Epoch: r.epoch, Pages: []uint32{3}, Sums: []uint64{checkpoint.PageSum(r.fakePrimary.ram.Page(3))}}
 		},
 	} {
 		for _, copied := range []bool{false, true} {
@@ -198,7 +198,7 @@ func TestWrongPageEndsAForkThatCopiesMemory(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					r := newForkRig(t, 1)
 					f, _ := r.open(diskBytes)
-					copyMemory := func() error { return f.CopyMemory(make([]byte, len(r.twin.ram)), func(int64) {}) }
+					copyMemory := func() error { return f.CopyMemory(make([]byte, len(r.fakePrimary.ram)), func(int64) {}) }
 					if copied {
 						if err := copyMemory(); err != nil {
 							t.Fatal(err)
@@ -206,10 +206,10 @@ func TestWrongPageEndsAForkThatCopiesMemory(t *testing.T) {
 					}
 					synctest.Wait()
 					r.memory.Page(3)[100] ^= 1
-					if err := r.twin.w.Write(find(r)); err != nil {
+					if err := r.fakePrimary.w.Write(find(r)); err != nil {
 						t.Fatal(err)
 					}
-					expect[*checkpoint.PagesLost](r.twin)
+					expect[*checkpoint.PagesLost](r.fakePrimary)
 					if r.side.Forked() != copied {
 						t.Errorf("the fork continues: %t", !copied)
 					}
@@ -233,15 +233,15 @@ func TestAForkStaysAsOfItsEpoch(t *testing.T) {
 			expectApplied(r)
 			for range seed % 3 * 20 { // healed pages lie outside of the memory's file
 				page := r.chance.IntN(pages)
-				if err := r.memory.Replace(page, r.twin.ram.Page(page)); err != nil {
+				if err := r.memory.Replace(page, r.fakePrimary.ram.Page(page)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			r.step()
-			heard := r.epoch
+			ackedEpoch := r.epoch
 			f, disk := r.open(4 << 20)
-			if f.Epoch < heard || string(f.State) != fmt.Sprint("state ", f.Epoch) {
-				t.Fatalf("a fork of epoch %d with %q, after %d was acknowledged", f.Epoch, f.State, heard)
+			if f.Epoch < ackedEpoch || string(f.State) != fmt.Sprint("state ", f.Epoch) {
+				t.Fatalf("a fork of epoch %d with %q, after %d was acknowledged", f.Epoch, f.State, ackedEpoch)
 			}
 			for range seed % 4 * 5 {
 				r.step()
@@ -267,10 +267,10 @@ func TestAForkStaysAsOfItsEpoch(t *testing.T) {
 
 // expectApplied waits until the replica has applied the last epoch: it answers a question only then.
 func expectApplied(r *forkRig) {
-	if err := r.twin.w.Write(&checkpoint.PagesWanted{Pages: []uint32{0}}); err != nil {
+	if err := r.fakePrimary.w.Write(&checkpoint.PagesWanted{Pages: []uint32{0}}); err != nil {
 		r.t.Fatal(err)
 	}
-	expect[*checkpoint.PageCopy](r.twin)
+	expect[*checkpoint.PageCopy](r.fakePrimary)
 }
 
 // useFork copies the memory, reads and writes the disk at random, and compares.
@@ -283,7 +283,7 @@ func useFork(f *fork.Fork, disk *fork.Disk, want [2][]byte, seed uint64) error {
 	for round := range 40 {
 		n := 512 * (1 + own.chance.IntN(40))
 		at := 512 * own.chance.IntN((diskBytes-n)/512+1)
-		own.fill(want[1][at:][:n])
+		own.randomize(want[1][at:][:n])
 		if _, err := disk.WriteAt(want[1][at:][:n], int64(at)); err != nil {
 			return err
 		}
@@ -301,24 +301,24 @@ func useFork(f *fork.Fork, disk *fork.Disk, want [2][]byte, seed uint64) error {
 
 func TestAForkNeverCostsTheProtection(t *testing.T) {
 	for name, c := range map[string]struct {
-		room int64
-		fork func(net.Conn)
-		why  string // why it is dropped; empty: only by the failover
+		spaceBytes int64
+		fork       func(net.Conn)
+		why        string // why it is dropped; empty: only by the failover
 	}{
-		"it never reads": {room: 4 << 20, fork: func(net.Conn) {}},
-		"it hangs in the middle of an answer": {room: 4 << 20, fork: func(c net.Conn) {
+		"it never reads": {spaceBytes: 4 << 20, fork: func(net.Conn) {}},
+		"it hangs in the middle of an answer": {spaceBytes: 4 << 20, fork: func(c net.Conn) {
 			_, _ = c.Read(make([]byte, 3))
 		}},
-		"it dies": {room: 4 << 20, fork: func(c net.Conn) { c.Close() }, why: "the fork has ended"},
-		"it asks for nonsense": {room: 4 << 20, why: "which it can't have", fork: func(c net.Conn) {
+		"it dies": {spaceBytes: 4 << 20, fork: func(c net.Conn) { c.Close() }, why: "the fork has ended"},
+		"it asks for nonsense": {spaceBytes: 4 << 20, why: "which it can't have", fork: func(c net.Conn) {
 			go func() { _, _ = io.Copy(io.Discard, c) }()
 			_, _ = c.Write(bytes.Repeat([]byte{0xff}, 16))
 		}},
-		"it has no room": {room: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrBufferFull.Error()},
+		"it has no room": {spaceBytes: 64 << 10, fork: func(c net.Conn) { go func() { _, _ = io.Copy(io.Discard, c) }() }, why: fork.ErrBufferFull.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newForkRig(t, 1)
-			conn, o, over := r.order(c.room)
+			conn, o, over := r.requestFork(c.spaceBytes)
 			r.begin(o)
 			c.fork(conn)
 			for range 30 {
@@ -349,13 +349,13 @@ func TestAForkEndsWithItsReplica(t *testing.T) {
 	}{
 		"a switchover": {func(r *forkRig) {
 			r.epoch++
-			r.twin.send(r.epoch, 2, checkpoint.FlagFinal, nil)
-			r.twin.acked(r.epoch)
+			r.fakePrimary.send(r.epoch, 2, checkpoint.FlagFinal, nil)
+			r.fakePrimary.acked(r.epoch)
 			r.applied(3, raftstate.Protected, b2, a1, r.epoch)
 			await(r.t, r.h.activated, "activation")
 		}, errFailingOver},
 		"the end of the process": {func(r *forkRig) { r.side.Close() }, errNoReplica},
-		"another fork":           {func(r *forkRig) { r.order(1 << 20) }, errNewerFork},
+		"another fork":           {func(r *forkRig) { r.requestFork(1 << 20) }, errNewerFork},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newForkRig(t, 1)
@@ -371,7 +371,7 @@ func TestAForkEndsWithItsReplica(t *testing.T) {
 func TestNoForkOfWhatIsNoReplica(t *testing.T) {
 	r := newForkRig(t, 1)
 	r.takesOver()
-	conn, _, _ := r.order(1 << 20)
+	conn, _, _ := r.requestFork(1 << 20)
 	if _, err := fork.Open(conn, 0); err == nil || !strings.Contains(err.Error(), "no complete replica") {
 		t.Errorf("a fork of a primary: %v", err)
 	}

@@ -10,14 +10,14 @@ import (
 // The primary learns first that a disk is larger, and uses the new space at once. The stream continues when the replica
 // has learned it too.
 func TestThePrimarysDiskGrowsFirst(t *testing.T) {
-	for name, use := range map[string]func(*twin) error{
-		"a write": func(p *twin) error {
+	for name, use := range map[string]func(*fakePrimary) error{
+		"a write": func(p *fakePrimary) error {
 			p.send(1, 1, 0, func(e *checkpoint.Epoch) {
 				e.Writes = []checkpoint.DiskWrite{{Offset: diskBytes, Data: []byte("new room")}}
 			})
 			return nil
 		},
-		"the scrub": func(p *twin) error {
+		"the scrub": func(p *fakePrimary) error {
 			p.send(1, 1, 0, func(*checkpoint.Epoch) {})
 			return p.w.Write(&checkpoint.BlockSums{Epoch: 1, Ranges: []checkpoint.BlockSum{{BlockRange: checkpoint.BlockRange{Offset: diskBytes, Bytes: 4096}, Zero: true}}})
 		},

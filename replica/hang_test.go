@@ -35,7 +35,7 @@ func hangingRig(t *testing.T) (r *rig, hang func(kinds ...shim.Kind)) {
 }
 
 // gone waits for the end of a replica process whose disk does not respond: the primary learns of it at once.
-func (r *rig) gone(p *twin) {
+func (r *rig) gone(p *fakePrimary) {
 	r.t.Helper()
 	await(r.t, r.store.Failed(), "failure")
 	if err := r.store.Err(); !errors.Is(err, store.ErrHung) {
@@ -86,7 +86,7 @@ func TestReplicaWithAHangingDisk(t *testing.T) {
 }
 
 // Two operations that hang at the same time are no less noticed than one: what is compared and what is written.
-func TestReplicaHangsWhileItIsFilled(t *testing.T) {
+func TestReplicaHangsDuringInitialSync(t *testing.T) {
 	r, hang := hangingRig(t)
 	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	if _, err := r.store.Disks()[0].WriteAt([]byte{1}, 0); err != nil { // no hole

@@ -15,7 +15,7 @@ import (
 )
 
 // protectedRig is a replica on real memory, entitled since epoch 4, with a stream of term 2.
-func protectedRig(t *testing.T) (*rig, *twin, *realmemory.RAM) {
+func protectedRig(t *testing.T) (*rig, *fakePrimary, *realmemory.RAM) {
 	ram, err := realmemory.New(realmemory.MinSize) // 256 pages
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func poison(t *testing.T, ram *realmemory.RAM, page int) {
 }
 
 // same compares the image with the primary's, once the epoch that was acknowledged last has been applied.
-func same(t *testing.T, p *twin, ram *realmemory.RAM) {
+func same(t *testing.T, p *fakePrimary, ram *realmemory.RAM) {
 	t.Helper()
 	if err := p.w.Write(&checkpoint.PagesWanted{Epoch: 1, Pages: []uint32{0}}); err != nil {
 		t.Fatal(err)
@@ -186,20 +186,20 @@ func TestLostPage(t *testing.T) {
 // A request for a page does not cover a later loss of the same page. Without a second request the replica would never
 // acknowledge an epoch again.
 func TestPageLostTwiceIsRequestedTwice(t *testing.T) {
-	resend := func(p *twin, epoch raftstate.Epoch, page int) {
+	resend := func(p *fakePrimary, epoch raftstate.Epoch, page int) {
 		p.enc.Forget(uint32(page))
 		p.send(epoch, 2, 0, func(ep *checkpoint.Epoch) {
 			clear(p.ram.Page(int(epoch)))
 			ep.Pages, ep.Data = []uint32{uint32(page)}, p.ram.Page(page)
 		})
 	}
-	expectRequest := func(p *twin, want ...uint32) {
+	expectRequest := func(p *fakePrimary, want ...uint32) {
 		p.t.Helper()
 		if m := expect[*checkpoint.PagesLost](p); !slices.Equal(m.Pages, want) {
 			p.t.Fatalf("the replica requests pages %v, want %v", m.Pages, want)
 		}
 	}
-	lose := func(r *rig, p *twin, lost ...uint32) {
+	lose := func(r *rig, p *fakePrimary, lost ...uint32) {
 		p.t.Helper()
 		synctest.Wait()
 		for _, page := range lost {
@@ -292,7 +292,7 @@ func TestScrubFindsAChangedPage(t *testing.T) {
 }
 
 // patch changes page 3, and adds its patch to an epoch.
-func (p *twin) patch(ep *checkpoint.Epoch) {
+func (p *fakePrimary) patch(ep *checkpoint.Epoch) {
 	p.ram.Page(3)[0]++
 	ep.Patches = &checkpoint.Patches{}
 	p.enc.Prepare(ep.Patches)
@@ -367,9 +367,9 @@ func TestPatchesAfterADroppedEpochLoseNoPages(t *testing.T) {
 }
 
 // A page that is known to be wrong rules out a failover, even if the epoch that showed it is never committed.
-func TestNoTakeoverWithADivergedPage(t *testing.T) {
-	for name, run := range map[string]func(*rig, *twin){
-		"a disk write refers to it": func(r *rig, p *twin) {
+func TestNoFailoverWithADivergedPage(t *testing.T) {
+	for name, run := range map[string]func(*rig, *fakePrimary){
+		"a disk write refers to it": func(r *rig, p *fakePrimary) {
 			p.send(5, 2, 0, func(ep *checkpoint.Epoch) {
 				p.patch(ep)
 				ep.Writes = []checkpoint.DiskWrite{{Data: p.ram.Page(3)}}
@@ -377,7 +377,7 @@ func TestNoTakeoverWithADivergedPage(t *testing.T) {
 			synctest.Wait()
 			r.side.Step(replicafsm.Silent{})
 		},
-		"the promotion is pending": func(r *rig, p *twin) {
+		"the promotion is pending": func(r *rig, p *fakePrimary) {
 			r.side.Step(replicafsm.Silent{})
 			p.send(5, 2, 0, p.patch)
 		},

@@ -42,7 +42,7 @@ func (r *rig) probes(every time.Duration) (end func()) {
 const shortSilence = 100 * time.Millisecond
 
 // protected is a replica that may take over, at epoch 1.
-func protected(t *testing.T) (*rig, *twin) {
+func protected(t *testing.T) (*rig, *fakePrimary) {
 	r := newRig(t, func(c *Config) {
 		c.Silence, c.Heartbeat, c.RetryInterval, c.FirstContact = shortSilence, shortSilence/4, time.Hour, 4*shortSilence
 		start := time.Now()

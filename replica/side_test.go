@@ -136,7 +136,7 @@ func (r *rig) settle() {
 }
 
 // peer is a primary's end of a stream.
-type twin struct {
+type fakePrimary struct {
 	t        *testing.T
 	conn     net.Conn
 	cut      *cutter
@@ -147,7 +147,7 @@ type twin struct {
 	welcome  *checkpoint.Welcome
 }
 
-func (r *rig) dial(hello checkpoint.Hello) *twin {
+func (r *rig) dial(hello checkpoint.Hello) *fakePrimary {
 	r.t.Helper()
 	here, there := net.Pipe()
 	if r.over != nil {
@@ -155,7 +155,7 @@ func (r *rig) dial(hello checkpoint.Hello) *twin {
 	}
 	go r.side.Serve(there, "a")
 	cut := &cutter{Conn: here, left: -1}
-	p := &twin{
+	p := &fakePrimary{
 		t: r.t, conn: here, cut: cut, w: checkpoint.NewWriter(cut), ram: newMemory(),
 		enc: checkpoint.NewEncoder(checkpoint.EncoderConfig{CachePages: 16}), messages: make(chan checkpoint.Message, 1000),
 	}
@@ -183,7 +183,7 @@ func (r *rig) dial(hello checkpoint.Hello) *twin {
 }
 
 // expect waits for the next message of a kind and skips others.
-func expect[M checkpoint.Message](p *twin) M {
+func expect[M checkpoint.Message](p *fakePrimary) M {
 	p.t.Helper()
 	timeout := time.After(bound)
 	for {
@@ -203,7 +203,7 @@ func expect[M checkpoint.Message](p *twin) M {
 	}
 }
 
-func (p *twin) send(e raftstate.Epoch, term raftstate.Term, flags checkpoint.Flags, change func(ep *checkpoint.Epoch)) {
+func (p *fakePrimary) send(e raftstate.Epoch, term raftstate.Term, flags checkpoint.Flags, change func(ep *checkpoint.Epoch)) {
 	p.t.Helper()
 	page := int(e) % pages
 	for i := range p.ram.Page(page) {
@@ -222,7 +222,7 @@ func (p *twin) send(e raftstate.Epoch, term raftstate.Term, flags checkpoint.Fla
 	}
 }
 
-func (p *twin) acked(e raftstate.Epoch) {
+func (p *fakePrimary) acked(e raftstate.Epoch) {
 	p.t.Helper()
 	if got := expect[*checkpoint.Ack](p); got.Epoch != e {
 		p.t.Fatalf("epoch %d acknowledged, want %d", got.Epoch, e)
@@ -498,7 +498,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestHigherTermIsTold(t *testing.T) {
+func TestHigherTermIsReported(t *testing.T) {
 	r := newRig(t)
 	r.applied(5, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	here, there := net.Pipe()

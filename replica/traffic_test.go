@@ -41,15 +41,15 @@ func (r *forkRig) follow() (open func() func() (fork.TrafficRecord, error)) {
 // speaks has the replica acknowledge an epoch with frames.
 func (r *forkRig) speaks(frames ...[]byte) {
 	r.epoch++
-	if _, err := r.twin.enc.Encode(r.twin.w, &checkpoint.Epoch{Number: r.epoch, Term: 2, State: []byte("state"), Frames: framesOf(r.epoch, frames)}); err != nil {
+	if _, err := r.fakePrimary.enc.Encode(r.fakePrimary.w, &checkpoint.Epoch{Number: r.epoch, Term: 2, State: []byte("state"), Frames: framesOf(r.epoch, frames)}); err != nil {
 		r.t.Fatal(err)
 	}
-	r.twin.acked(r.epoch)
+	r.fakePrimary.acked(r.epoch)
 }
 
 // receives forwards frames that the guest gets epochsLater epochs after the acknowledged one.
-func (r *forkRig) hears(ahead raftstate.Epoch, frames ...[]byte) {
-	if err := r.twin.w.Write(&checkpoint.Received{Frames: framesOf(r.epoch+ahead, frames)}); err != nil {
+func (r *forkRig) receives(epochsLater raftstate.Epoch, frames ...[]byte) {
+	if err := r.fakePrimary.w.Write(&checkpoint.Received{Frames: framesOf(r.epoch+epochsLater, frames)}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -61,13 +61,13 @@ func framesOf(e raftstate.Epoch, data [][]byte) (frames []checkpoint.Frame) {
 	return frames
 }
 
-func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
+func TestAForkGetsTheTrafficSinceItsPointInTime(t *testing.T) {
 	r := newForkRig(t, 1)
 	large := bytes.Repeat([]byte("0123456789"), 6500)
-	r.hears(1, []byte("heard before the moment"))
-	r.hears(2, []byte("ahead of its epoch"))
+	r.receives(1, []byte("heard before the moment"))
+	r.receives(2, []byte("ahead of its epoch"))
 	next := r.follow()()
-	r.hears(1, []byte("request"), large)
+	r.receives(1, []byte("request"), large)
 	r.speaks([]byte("answer"))
 	r.speaks()
 	last := fork.TrafficRecord{}
@@ -91,10 +91,10 @@ func TestAForkGetsTheTrafficSinceItsMoment(t *testing.T) {
 }
 
 // The replica goes on while its fork reads nothing. The fork gets the frames up to the first one that may be missing, and then the reason.
-func TestMissingFramesAreToldAsSuch(t *testing.T) {
+func TestMissingFramesAreReportedAsSuch(t *testing.T) {
 	frame := make([]byte, 64<<10)
 	many := func(bytes int) [][]byte { return slices.Repeat([][]byte{frame}, bytes/len(frame)) }
-	fullMessage := func(r *forkRig) { r.hears(1, many(checkpoint.MaxReceivedBytes)...) }
+	fullMessage := func(r *forkRig) { r.receives(1, many(checkpoint.MaxReceivedBytes)...) }
 	for name, c := range map[string]struct {
 		before, after func(*forkRig)
 		frames        int
@@ -104,7 +104,7 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 		"the primary had no space before the request": {fullMessage, nil, 0, errFramesMissing.Error()},
 		"the replica had no space before the request": {func(r *forkRig) {
 			for range resendBytes>>19 + 1 {
-				r.hears(2, many(1<<19)...)
+				r.receives(2, many(1<<19)...)
 			}
 		}, nil, 0, errFramesMissing.Error()},
 		"the fork is too slow": {nil, func(r *forkRig) {
@@ -113,10 +113,10 @@ func TestMissingFramesAreToldAsSuch(t *testing.T) {
 			}
 		}, fork.TrafficBytes/len(frame) - 1, "has not kept up"},
 		"the stream is resumed": {nil, func(r *forkRig) {
-			r.hears(1, frame)
+			r.receives(1, frame)
 			r.speaks()
 			expectApplied(r)
-			r.twin = r.dial(checkpoint.Hello{Term: 2, Resume: true})
+			r.fakePrimary = r.dial(checkpoint.Hello{Term: 2, Resume: true})
 		}, 1, errFramesMissing.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {

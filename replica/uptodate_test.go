@@ -21,7 +21,7 @@ func TestUpToDateAfterARunNeedsAnEpoch(t *testing.T) {
 	if epoch := <-done; epoch < 4 || epoch > r.epoch {
 		t.Errorf("up to date at epoch %d of %d", epoch, r.epoch)
 	}
-	r.twin.conn.Close()
+	r.fakePrimary.conn.Close()
 	waitState(t, r.side, replicafsm.Promoting)
 	if _, err := r.side.AwaitUpToDate(t.Context()); err == nil {
 		t.Error("up to date without a stream")

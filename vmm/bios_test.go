@@ -38,7 +38,7 @@ func tinyBIOS(t *testing.T) *firmware.Image {
 func TestBIOSBoots(t *testing.T) {
 	file, id := &flashFile{make([]byte, platform.FlashSize)}, legacy.GenerationID{1, 2, 3}
 	for _, image := range []*firmware.Image{tinyBIOS(t), nil} {
-		out, power := &heard{mirror: make([]byte, platform.FlashSize)}, make(chan platform.PowerEvent, 4)
+		out, power := &guestRecorder{mirror: make([]byte, platform.FlashSize)}, make(chan platform.PowerEvent, 4)
 		m := newMachine(t, Config{
 			Output: out, Firmware: &FirmwareConfig{BIOS: true, File: file, Image: image}, Screen: true, Generation: id,
 			OnPower: func(e platform.PowerEvent) { power <- e },
@@ -51,8 +51,8 @@ func TestBIOSBoots(t *testing.T) {
 		if err := m.Reset(nil); err != nil {
 			t.Fatal(err)
 		}
-		if second, said := <-power, out.take(); first != platform.Reset || second != platform.Reset || string(said) != "BB" {
-			t.Fatalf("the boots end with %v and %v, having printed %q", first, second, said)
+		if second, printed := <-power, out.take(); first != platform.Reset || second != platform.Reset || string(printed) != "BB" {
+			t.Fatalf("the boots end with %v and %v, having printed %q", first, second, printed)
 		}
 		shown := make([]byte, len(id))
 		if err := errors.Join(m.ram.Read(firmware.BIOSGenerationPage(m.ram), shown), m.Stop()); err != nil || !bytes.Equal(shown, id[:]) {

@@ -116,7 +116,7 @@ func TestABranchFollowsPageTablesThatHaveChanged(t *testing.T) {
 	}
 }
 
-func TestABranchIsApartFromTheNetwork(t *testing.T) {
+func TestABranchIsIsolatedFromTheNetwork(t *testing.T) {
 	requireKVM(t)
 	world, primary, states := &transcript{}, &transcript{}, make(chan []byte, 1)
 	tap, far := wire(t)

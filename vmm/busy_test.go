@@ -39,8 +39,8 @@ func TestNotifyBusy(t *testing.T) {
 }
 
 func TestALargeCaptureGrowsOnce(t *testing.T) {
-	for _, c := range []struct{ room, pages, want int }{{0, 80, 100}, {1000, 400, 500}, {1000, 501, 1000}, {1000, 1000, 1000}, {1000, 1200, 1500}} {
-		if got := (&Capture{ExpectedPages: c.room}).capacityFor(c.pages); got != c.want {
+	for _, c := range []struct{ expectedPages, pages, want int }{{0, 80, 100}, {1000, 400, 500}, {1000, 501, 1000}, {1000, 1000, 1000}, {1000, 1200, 1500}} {
+		if got := (&Capture{ExpectedPages: c.expectedPages}).capacityFor(c.pages); got != c.want {
 			t.Errorf("%+v: capacity for %d pages", c, got)
 		}
 	}

@@ -114,21 +114,21 @@ func TestTSCOfSeveralCPUs(t *testing.T) {
 		}
 		return o
 	}
-	const apart = 1 << 33
+	const skew = 1 << 33
 	m.clock.loaded, m.clock.advance = true, time.Second
 	m.clock.vcpus[0] = vcpuClock{tsc: 1 << 50}
-	m.clock.vcpus[1] = vcpuClock{tsc: 1<<50 + apart + 1000, adjust: apart} // read a little later
+	m.clock.vcpus[1] = vcpuClock{tsc: 1<<50 + skew + 1000, adjust: skew} // read a little later
 	if err := m.setClock(); err != nil {
 		t.Fatal(err)
 	}
-	if o := offsets(); o[1]-o[0] != apart {
-		t.Errorf("the vCPUs are %d apart, want %d", int64(o[1]-o[0]), int64(apart))
+	if o := offsets(); o[1]-o[0] != skew {
+		t.Errorf("the vCPUs are %d apart, want %d", int64(o[1]-o[0]), int64(skew))
 	}
 	now, err := getMSR(m.vcpus[0].kvm, msrTSC)
 	if least := uint64(1<<50 + 1000 + m.tscKHz*1000); err != nil || now < least {
 		t.Errorf("the first vCPU's counter is at %d, %v, want %d at least", now, err, least)
 	}
-	if err := m.unadjustTSC([]uint64{0, apart}); err != nil {
+	if err := m.unadjustTSC([]uint64{0, skew}); err != nil {
 		t.Fatal(err)
 	}
 	if o := offsets(); o[0] != o[1] {

@@ -321,7 +321,7 @@ func newLargeGuest(tb testing.TB, gib uint64) *largeGuest {
 	g := &largeGuest{capture: NewCapture(2 * largeDirty)}
 	g.m, g.log, _ = newLoggedMachine(tb, gib<<30, 1)
 	g.log.full = func() { tb.Fatal("the list is too short") }
-	g.log.room = largeDirty
+	g.log.capacity = largeDirty
 	if err := g.m.ForgetDirty(); err != nil {
 		tb.Fatal(err)
 	}
@@ -374,7 +374,7 @@ func BenchmarkPauseByMemory(b *testing.B) {
 func TestHotPagesCoolInTurns(t *testing.T) {
 	const often = 2000
 	m, log, _ := newLoggedMachine(t, 64<<20, 1)
-	log.room = 2 * often
+	log.capacity = 2 * often
 	if err := m.ForgetDirty(); err != nil {
 		t.Fatal(err)
 	}

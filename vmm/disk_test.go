@@ -13,8 +13,8 @@ import (
 
 func TestDiskErrorsAreLoggedOnceAKind(t *testing.T) {
 	core, logs := observer.New(zap.ErrorLevel)
-	told := 0
-	w := &diskErrorLog{log: zap.New(core), notify: func(e DiskError) bool { told++; return e.Op == "write" }}
+	reported := 0
+	w := &diskErrorLog{log: zap.New(core), notify: func(e DiskError) bool { reported++; return e.Op == "write" }}
 	for range 3 {
 		for _, e := range []DiskError{
 			{Op: "write", Err: fmt.Errorf("write: %w", unix.ENOSPC)}, {Op: "write", Err: unix.EIO},
@@ -25,8 +25,8 @@ func TestDiskErrorsAreLoggedOnceAKind(t *testing.T) {
 			}
 		}
 	}
-	if logs.Len() != 4 || told != 12 {
-		t.Errorf("%d lines, %d calls", logs.Len(), told)
+	if logs.Len() != 4 || reported != 12 {
+		t.Errorf("%d lines, %d calls", logs.Len(), reported)
 	}
 	for i, want := range []string{"free up disk space", "kernel's log", "kernel's log", "durable"} {
 		if got := fmt.Sprint(logs.All()[i].ContextMap()["advice"]); !strings.Contains(got, want) {

@@ -16,7 +16,7 @@ import (
 // reset afterwards.
 func TestDump(t *testing.T) {
 	asked := make(chan platform.PowerEvent, 1)
-	m := newMachine(t, Config{MemoryBytes: 16 << 20, CPUs: 2, Kernel: pvhKernel(newAsm().store32(resetMark, 0x600df00d).say(resetMark).label("x").jmp("x").bytes()),
+	m := newMachine(t, Config{MemoryBytes: 16 << 20, CPUs: 2, Kernel: pvhKernel(newAsm().store32(resetMark, 0x600df00d).report(resetMark).label("x").jmp("x").bytes()),
 		OnPower: func(e platform.PowerEvent) { asked <- e }})
 	s := listen(t, m)
 	if err := m.Boot(); err != nil {

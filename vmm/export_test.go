@@ -212,7 +212,7 @@ func (m *Machine) SavedIsNow() error {
 }
 
 // SaveInParallel has each vCPU's thread save all of its state, as on a host with CPUs to spare.
-func (m *Machine) SaveApart() { m.spin, m.parallelSave, m.sharesWork = true, true, true }
+func (m *Machine) SaveInParallel() { m.spin, m.parallelSave, m.sharesWork = true, true, true }
 
 // Sleeping is how many vCPUs have executed nothing since their state was saved.
 func (m *Machine) Sleeping() (n int) {

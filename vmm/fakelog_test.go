@@ -25,9 +25,9 @@ type fakeLog struct {
 	// Words of pages, in memory.RAM's numbering.
 	written, guarded []uint64
 
-	rings []*fakeRing // nil: bitmaps
-	room  int         // entries of each
-	full  func()      // a vCPU can't go on as its list is full
+	rings    []*fakeRing // nil: bitmaps
+	capacity int         // entries of each
+	full     func()      // a vCPU can't go on as its list is full
 
 	longest     int    // pages that one call was asked to clear
 	unmapped    int    // calls of unmap
@@ -48,7 +48,7 @@ func newFakeLog(t testing.TB, ram *memory.RAM, slots []memorySlot, rings int) *f
 	words := memory.NewPageSet(ram.Pages()).Words()
 	f := &fakeLog{
 		t: t, rng: rand.New(rand.NewPCG(1, 2)), ram: ram, slots: slots, first: kvm.AllWritten, on: make([]bool, len(slots)),
-		written: make([]uint64, words), guarded: make([]uint64, words), room: 50,
+		written: make([]uint64, words), guarded: make([]uint64, words), capacity: 50,
 	}
 	for range rings {
 		f.rings = append(f.rings, &fakeRing{})
@@ -203,9 +203,9 @@ func (f *fakeLog) write(page int, own bool) {
 		}
 		if f.rings != nil {
 			r := f.rings[f.rng.IntN(len(f.rings))]
-			if len(r.entries) >= f.room {
+			if len(r.entries) >= f.capacity {
 				f.full()
-				if len(r.entries) >= f.room {
+				if len(r.entries) >= f.capacity {
 					f.t.Fatal("the list is still full")
 				}
 			}

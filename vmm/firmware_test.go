@@ -38,20 +38,20 @@ func tinyFirmware() *firmware.Image {
 	}
 	put(segment+gdtr, le.AppendUint32([]byte{23, 0}, gdt))
 
-	a := newAsm().eax(0x10).raw(0x8e, 0xd8).imm32([]byte{0xbf}, variable)  // mov ds, ax; mov edi, variable
-	store := func(b byte) { a.raw(0xc6, 0x07, b) }                         // mov byte [edi], b
-	say := func() { a.raw(0x8a, 0x07).edx(platform.SerialBase).raw(0xee) } // mov al, [edi]; out dx, al
-	say()
+	a := newAsm().eax(0x10).raw(0x8e, 0xd8).imm32([]byte{0xbf}, variable)       // mov ds, ax; mov edi, variable
+	store := func(b byte) { a.raw(0xc6, 0x07, b) }                              // mov byte [edi], b
+	emitByte := func() { a.raw(0x8a, 0x07).edx(platform.SerialBase).raw(0xee) } // mov al, [edi]; out dx, al
+	emitByte()
 	store(0x50)
 	store(0x70)
-	say() // flash memory, not ROM and not RAM: the status is 0
+	emitByte() // flash memory, not ROM and not RAM: the status is 0
 	store(0xff)
 	a.raw(0x80, 0x3f, 'V').je("known") // cmp byte [edi], 'V'
 	store(0x10)
 	store('V')
-	say() // the status: ready
+	emitByte() // the status: ready
 	store(0xff)
-	say()
+	emitByte()
 	a.edx(platform.ResetPort).eax(platform.ResetValue).raw(0xee).label("x").jmp("x")
 	a.label("known").edx(platform.PMBase+platform.PM1ControlOffset).eax(1<<13|platform.SleepTypeS5<<10).raw(0x66, 0xef).label("y").jmp("y")
 	put(entry32, a.bytes())
@@ -67,7 +67,7 @@ func (f *flashFile) Sync() error                              { return nil }
 func (f *flashFile) Size() int64                              { return int64(len(f.b)) }
 
 // guestRecorder collects a guest's console output, and mirrors its disk.
-type heard struct {
+type guestRecorder struct {
 	discard
 	mu     sync.Mutex
 	text   []byte
@@ -75,13 +75,13 @@ type heard struct {
 	disk   int
 }
 
-func (h *heard) Console(p []byte) {
+func (h *guestRecorder) Console(p []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.text = append(h.text, p...)
 }
 
-func (h *heard) DiskWritten(disk int, offset int64, data []byte) (kept bool) {
+func (h *guestRecorder) DiskWritten(disk int, offset int64, data []byte) (kept bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.disk = disk
@@ -89,7 +89,7 @@ func (h *heard) DiskWritten(disk int, offset int64, data []byte) (kept bool) {
 	return false
 }
 
-func (h *heard) take() []byte {
+func (h *guestRecorder) take() []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	text := h.text
@@ -101,9 +101,9 @@ func (h *heard) take() []byte {
 // reported makes a second machine do the same.
 func TestFirmwareBoots(t *testing.T) {
 	image := tinyFirmware()
-	boot := func(file *flashFile) (*Machine, *heard, chan platform.PowerEvent) {
+	boot := func(file *flashFile) (*Machine, *guestRecorder, chan platform.PowerEvent) {
 		t.Helper()
-		out := &heard{mirror: make([]byte, platform.FlashSize)}
+		out := &guestRecorder{mirror: make([]byte, platform.FlashSize)}
 		power := make(chan platform.PowerEvent, 4)
 		m := newMachine(t, Config{
 			Output: out, Firmware: &FirmwareConfig{File: file, Image: image},

@@ -61,26 +61,26 @@ func TestNotify(t *testing.T) {
 		label("wait").raw(0x48, 0x8b, 0x43, 0x08, 0x48, 0x3b, 0x03).short(0x7c, "wait"). // while [rbx+8] < [rbx]
 		jmp("again").bytes()
 	load(t, m, code, nil)
-	heard := make(chan struct{}, 100)
+	received := make(chan struct{}, 100)
 	m.Lock()
-	r, err := m.Notify(addr, func() { heard <- struct{}{} })
+	r, err := m.Notify(addr, func() { received <- struct{}{} })
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.Unlock()
 	start(t, m)
-	<-heard // Start itself notifies
+	<-received // Start itself notifies
 	grant := func(n uint64) {
 		if err := m.RAM().Write(guestData+8, []byte{byte(n), 0, 0, 0, 0, 0, 0, 0}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for n := uint64(1); n <= 10; n++ {
-		<-heard
+		<-received
 		eventually(t, "the guest goes on at once", func() bool { return m.peek(guestData) == n })
 		grant(n)
 	}
-	<-heard
+	<-received
 	m.Lock()
 	if err := r.Close(); err != nil {
 		t.Error(err)
@@ -91,7 +91,7 @@ func TestNotify(t *testing.T) {
 	m.Unlock()
 	grant(20)
 	eventually(t, "the guest goes on", func() bool { return m.peek(guestData) == 21 })
-	if n := len(heard); n != 0 {
+	if n := len(received); n != 0 {
 		t.Errorf("%d notifications after Close", n)
 	}
 }
@@ -181,16 +181,16 @@ func TestSleepingVCPU(t *testing.T) {
 			t.Errorf("in state %d %d vCPUs are known to sleep, want 1", state, n)
 		}
 	}
-	tell := func(what uint64) {
+	signalGuest := func(what uint64) {
 		t.Helper()
 		if err := m.RAM().Write(what, []byte{1}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	sleeps(kvm.MPUninitialized)
-	tell(sendINIT)
+	signalGuest(sendINIT)
 	eventually(t, "the second vCPU takes the INIT", func() bool { return pause() == kvm.MPInitReceived })
-	tell(sendSIPI)
+	signalGuest(sendSIPI)
 	sleeps(kvm.MPHalted)
 	if s := &second.state; s.sregs.CS.Base != 0x30000 {
 		t.Errorf("it is at %#x:%#x", s.sregs.CS.Base, s.regs.RIP)
@@ -238,7 +238,7 @@ func TestTwoCPUsPauseTogether(t *testing.T) {
 }
 
 // A level-triggered interrupt that came between the captures of the LAPICs and of the IOAPIC is not waited for.
-func TestIOAPICWaitsForNobody(t *testing.T) {
+func TestIOAPICAwaitsNoLostInterrupt(t *testing.T) {
 	var l kvm.LAPIC
 	l[lapicISR+16*(0x31/32)+2] = 1 << (0x31 % 8) // vector 0x31 is being handled,
 	l[lapicIRR+16*(0x52/32)+2] = 1 << (0x52 % 8) // 0x52 about to be

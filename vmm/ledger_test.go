@@ -147,14 +147,14 @@ func TestLedgerBootsAndMoves(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	heard := make(chan int, 10)
-	other.OnReceive(func(_ int, frame []byte) { heard <- len(frame) })
+	observed := make(chan int, 10)
+	other.OnReceive(func(_ int, frame []byte) { observed <- len(frame) })
 	start(t, other)
 	if _, err := far.Write(whoHas); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the guest answers in its new machine", after.answered)
-	if n := <-heard; n != len(whoHas) {
+	if n := <-observed; n != len(whoHas) {
 		t.Errorf("the observer was notified of %d bytes", n)
 	}
 	if err := other.Emit(0, whoHas); err != nil {
@@ -181,8 +181,8 @@ func TestFramesInAStay(t *testing.T) {
 	if err := m.Boot(); err != nil {
 		t.Fatal(err)
 	}
-	heard := make(chan int, 10)
-	m.OnReceive(func(_ int, frame []byte) { heard <- len(frame) })
+	observed := make(chan int, 10)
+	m.OnReceive(func(_ int, frame []byte) { observed <- len(frame) })
 	start(t, m)
 	eventually(t, "the guest is ready", func() bool { return strings.Contains(out.text(), "ledger: ready") })
 	m.RequestPause()
@@ -193,7 +193,7 @@ func TestFramesInAStay(t *testing.T) {
 	if _, err := far.Write(whoHas); err != nil {
 		t.Fatal(err)
 	}
-	if n := <-heard; n != len(whoHas) {
+	if n := <-observed; n != len(whoHas) {
 		t.Errorf("the observer was notified of %d bytes", n)
 	}
 	m.Lock()
@@ -210,7 +210,7 @@ func TestFramesInAStay(t *testing.T) {
 	if _, err := far.Write(whoHas); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := tap.Files()[0].Read(make([]byte, 2000)); err != nil || n != len(whoHas) || len(heard) != 0 {
+	if n, err := tap.Files()[0].Read(make([]byte, 2000)); err != nil || n != len(whoHas) || len(observed) != 0 {
 		t.Errorf("a stopped machine takes frames: %d bytes left in the tap, %v", n, err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A guest that was paused for long is notified by a flag beside its kvmclock; one that was not is not.
-func TestStandstillIsTold(t *testing.T) {
+func TestLongPauseIsReported(t *testing.T) {
 	const page, flags, stopped = guestHeap, 29, 1 << 1
 	stays := make(chan struct{})
 	m := newMachine(t, Config{OnPause: func(*Pause) bool { stays <- struct{}{}; return false }})
@@ -18,7 +18,7 @@ func TestStandstillIsTold(t *testing.T) {
 	}
 	start(t, m)
 	eventually(t, "the guest runs", func() bool { return counts(m) })
-	told := func() bool { return m.ram.Bytes()[page+flags]&stopped != 0 }
+	notified := func() bool { return m.ram.Bytes()[page+flags]&stopped != 0 }
 	for _, long := range []bool{false, true} {
 		m.RequestPause()
 		<-stays
@@ -35,8 +35,8 @@ func TestStandstillIsTold(t *testing.T) {
 		})
 		at := m.peek(guestData)
 		eventually(t, "the guest goes on", func() bool { m.Resume(); return m.peek(guestData) > at })
-		if told() != long {
-			t.Errorf("after a long pause %t: notified %t", long, told())
+		if notified() != long {
+			t.Errorf("after a long pause %t: notified %t", long, notified())
 		}
 	}
 }

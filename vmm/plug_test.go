@@ -28,7 +28,7 @@ func inSlot(m *Machine, slot uint32) uint32 {
 // The test does what a guest's ACPI tables do.
 func TestHotPlug(t *testing.T) {
 	requireKVM(t)
-	const none, aDisk, aCard = 0xffff, 0x1042, 0x1041
+	const none, aDisk, aNIC = 0xffff, 0x1042, 0x1041
 	const inserted, asked, eject = platform.SlotsPort + platform.SlotsInserted, platform.SlotsPort + platform.SlotsEjectRequested, platform.SlotsPort + platform.SlotsEject
 	states := make(chan []byte, 1)
 	cfg := Config{MemoryBytes: 64 << 20, Kernel: ledger.Image(), FirstSlot: 7, Disks: []DiskConfig{{File: disk(t, 16<<20)}},
@@ -107,7 +107,7 @@ func TestHotPlug(t *testing.T) {
 	}
 	tap, _ := wire(t)
 	must(other.AddNet(NetConfig{Tap: tap, MAC: guestMAC, Slot: 7}))
-	if must(other.LoadState(after)); inSlot(other, 7) != aCard {
+	if must(other.LoadState(after)); inSlot(other, 7) != aNIC {
 		t.Error("the NIC is not there")
 	}
 	if must(other.LoadState(before)); inSlot(other, 8) != none || other.Pluggable() {

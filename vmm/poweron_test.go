@@ -10,7 +10,7 @@ import (
 
 // A guest that boots from a kernel finds all its vCPUs as firmware leaves them, including those that it starts itself,
 // and again after a reset: memory is cached, devices are not, and string operations are fast.
-func TestProcessorsAtAKernelsStart(t *testing.T) {
+func TestCPUsAtAKernelsStart(t *testing.T) {
 	power := make(chan platform.PowerEvent, 4)
 	m := newMachine(t, Config{MemoryBytes: 16 << 20, CPUs: 2, Kernel: pvhKernel(resetAtOnce(2)), OnPower: func(e platform.PowerEvent) { power <- e }})
 	listen(t, m)
@@ -50,7 +50,7 @@ func TestProcessorsAtAKernelsStart(t *testing.T) {
 }
 
 // Firmware finds them as they are at power-on.
-func TestProcessorsAtAFirmwaresStart(t *testing.T) {
+func TestCPUsAtAFirmwaresStart(t *testing.T) {
 	m := newMachine(t, Config{CPUs: 2, Firmware: &FirmwareConfig{File: &flashFile{make([]byte, platform.FlashSize)}, Image: tinyFirmware()}})
 	if err := m.Boot(); err != nil {
 		t.Fatal(err)
@@ -71,12 +71,12 @@ func TestProcessorsAtAFirmwaresStart(t *testing.T) {
 func TestPerformanceCountersAreHidden(t *testing.T) {
 	const event, counter = 0xc001_0000, 0xc001_0004
 	a := newAsm()
-	write := func(index, value uint32) { a.imm32([]byte{0xb9}, index).eax(value).edx(0).raw(0x0f, 0x30) }          // wrmsr
-	tell := func(index uint32) { a.imm32([]byte{0xb9}, index).eax(0xff).raw(0x0f, 0x32).edx(resetPort).raw(0xef) } // rdmsr, out dx, eax
-	write(event, 0x43_0076)                                                                                        // cycles, everywhere, on
+	write := func(index, value uint32) { a.imm32([]byte{0xb9}, index).eax(value).edx(0).raw(0x0f, 0x30) }               // wrmsr
+	reportMSR := func(index uint32) { a.imm32([]byte{0xb9}, index).eax(0xff).raw(0x0f, 0x32).edx(resetPort).raw(0xef) } // rdmsr, out dx, eax
+	write(event, 0x43_0076)                                                                                             // cycles, everywhere, on
 	write(counter, 0x1_0000)
-	tell(event)
-	tell(counter)
+	reportMSR(event)
+	reportMSR(counter)
 	a.edx(platform.ResetPort).eax(platform.ResetValue).raw(0xee).label("x").jmp("x")
 	for _, trap := range []bool{false, true} {
 		power := make(chan platform.PowerEvent, 1)
@@ -94,8 +94,8 @@ func TestPerformanceCountersAreHidden(t *testing.T) {
 		if e := <-power; e != platform.Reset {
 			t.Fatalf("trap %t: power event %v after %x", trap, e, s.all())
 		}
-		if said := s.all(); len(said) != 2 || said[0] != 0 || said[1] != 0 {
-			t.Errorf("trap %t: the guest reads %x, want two zeros", trap, said)
+		if gotValues := s.all(); len(gotValues) != 2 || gotValues[0] != 0 || gotValues[1] != 0 {
+			t.Errorf("trap %t: the guest reads %x, want two zeros", trap, gotValues)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestProfileOfThisHost(t *testing.T) {
 }
 
 // Without KVM the CPU's half is still there, and the error explains what to do.
-func TestProfileNamesTheProcessor(t *testing.T) {
+func TestProfileNamesTheCPU(t *testing.T) {
 	p, err := Profile()
 	if !slices.ContainsFunc(p.CPUID, func(l cpu.Leaf) bool { return l.Function == 1 && l.EAX != 0 }) {
 		t.Errorf("leaf 1 is missing: %+v", p.CPUID)

@@ -54,7 +54,7 @@ func pvhKernel(code []byte) []byte {
 }
 
 // report writes the value at an address to resetPort.
-func (a *asm) say(address uint32) *asm {
+func (a *asm) report(address uint32) *asm {
 	return a.imm32([]byte{0xa1}, address).edx(resetPort).raw(0xef)
 }
 
@@ -62,7 +62,7 @@ func (a *asm) say(address uint32) *asm {
 // starts that one first.
 func resetAtOnce(cpus int) []byte {
 	const icrHigh, icrLow, flag = 0xfee00310, 0xfee00300, 0x6000
-	a := newAsm().say(resetMark)
+	a := newAsm().report(resetMark)
 	if cpus > 1 {
 		// In real mode: xor ax,ax; mov ds,ax; mov word [0x6000],3; 1: hlt; jmp 1b
 		ap := []byte{0x31, 0xc0, 0x8e, 0xd8, 0xc7, 0x06, 0x00, 0x60, 0x03, 0x00, 0xf4, 0xeb, 0xfd, 0, 0, 0}
@@ -74,14 +74,14 @@ func resetAtOnce(cpus int) []byte {
 			store32(icrHigh, 1<<24).store32(icrLow, 0x4630).
 			label("wait").imm32([]byte{0xa1}, flag).raw(0x83, 0xf8, 0x03).short(0x75, "wait")
 	}
-	return a.store32(resetMark, 7).say(resetMark).
+	return a.store32(resetMark, 7).report(resetMark).
 		edx(platform.ResetPort).eax(platform.ResetValue).raw(0xee).label("x").jmp("x").bytes()
 }
 
 // sayings collects the values that a guest reports.
 type sayings struct {
-	mu   sync.Mutex
-	said []uint32
+	mu     sync.Mutex
+	values []uint32
 }
 
 func (s *sayings) Read(uint64, []byte) {}
@@ -89,13 +89,13 @@ func (s *sayings) Read(uint64, []byte) {}
 func (s *sayings) Write(_ uint64, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.said = append(s.said, binary.LittleEndian.Uint32(data))
+	s.values = append(s.values, binary.LittleEndian.Uint32(data))
 }
 
 func (s *sayings) all() []uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.said)
+	return slices.Clone(s.values)
 }
 
 func listen(t *testing.T, m *Machine) *sayings {
@@ -110,13 +110,13 @@ func listen(t *testing.T, m *Machine) *sayings {
 }
 
 // replicaMemory is a replica's memory: it is updated by captures alone.
-type twin struct {
+type replicaMemory struct {
 	ram   []byte
 	state []byte
 }
 
 // follow takes a capture and compares the whole memory.
-func (w *twin) follow(m *Machine, p *Pause, c *Capture) error {
+func (w *replicaMemory) follow(m *Machine, p *Pause, c *Capture) error {
 	if err := p.Capture(c); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func TestResetLoop(t *testing.T) {
 		t.Run(fmt.Sprintf("%d vCPUs", cpus), func(t *testing.T) {
 			const size, boots = 16 << 20, 40
 			c := NewCapture(16)
-			w := &twin{ram: make([]byte, size)}
+			w := &replicaMemory{ram: make([]byte, size)}
 			paused, resets := make(chan error, 1), make(chan error, 1000)
 			var m *Machine
 			m = newMachine(t, Config{MemoryBytes: size, CPUs: cpus, Kernel: pvhKernel(resetAtOnce(cpus)),
@@ -197,7 +197,7 @@ func TestResetInterrupted(t *testing.T) {
 	const size = 16 << 20
 	kernel := pvhKernel(resetAtOnce(1))
 	c := NewCapture(16)
-	w := &twin{ram: make([]byte, size)}
+	w := &replicaMemory{ram: make([]byte, size)}
 	asked, paused := make(chan platform.PowerEvent, 10), make(chan error)
 	var m *Machine
 	m = newMachine(t, Config{MemoryBytes: size, Kernel: kernel,
@@ -258,7 +258,7 @@ func TestResetInAStay(t *testing.T) {
 	const size = 16 << 20
 	stay, asked := make(chan bool), make(chan struct{}, 10)
 	staying := true
-	m := newMachine(t, Config{MemoryBytes: size, Kernel: pvhKernel(newAsm().say(resetMark).store32(resetMark, 7).label("x").jmp("x").bytes()),
+	m := newMachine(t, Config{MemoryBytes: size, Kernel: pvhKernel(newAsm().report(resetMark).store32(resetMark, 7).label("x").jmp("x").bytes()),
 		OnPause: func(*Pause) bool { stay <- true; return !staying },
 		OnPower: func(platform.PowerEvent) { asked <- struct{}{} }})
 	s := listen(t, m)
@@ -316,7 +316,7 @@ func TestDeadGuests(t *testing.T) {
 	} {
 		t.Run(c.event.String(), func(t *testing.T) {
 			asked := make(chan platform.PowerEvent, 10)
-			m := newMachine(t, Config{MemoryBytes: 16 << 20, Kernel: pvhKernel(newAsm().say(resetMark).label("x").jmp("x").bytes()),
+			m := newMachine(t, Config{MemoryBytes: 16 << 20, Kernel: pvhKernel(newAsm().report(resetMark).label("x").jmp("x").bytes()),
 				OnPower: func(e platform.PowerEvent) { asked <- e }})
 			s := listen(t, m)
 			if err := m.Boot(); err != nil {

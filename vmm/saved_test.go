@@ -16,15 +16,15 @@ func TestSavedStateIsThatOfThePause(t *testing.T) {
 		t.Skipf("needs /dev/kvm: %v", err)
 	}
 	for name, of := range map[string]struct {
-		cpus  int
-		apart bool
+		cpus     int
+		parallel bool
 	}{
 		"as the host does": {2, false},
 		"each its own":     {4, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var pauses, asleep atomic.Int64
-			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: of.cpus, Moves: 2, Timeout: patience,
+			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: of.cpus, Moves: 2, Timeout: stallTimeout,
 				New: func(cfg vmm.Config) (*vmm.Machine, error) {
 					var m *vmm.Machine
 					ready := make(chan struct{})
@@ -40,8 +40,8 @@ func TestSavedStateIsThatOfThePause(t *testing.T) {
 						return onPause(p)
 					}
 					var err error
-					if m, err = vmm.New(cfg); err == nil && of.apart {
-						m.SaveApart()
+					if m, err = vmm.New(cfg); err == nil && of.parallel {
+						m.SaveInParallel()
 					}
 					return m, err
 				}})

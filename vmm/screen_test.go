@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-func TestAPictureInMemory(t *testing.T) {
+func TestAFrameInMemory(t *testing.T) {
 	ram, err := memory.New(memory.MinSize)
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 const selftestRounds = 0x201000
 
 // stallTimeout is how long a vCPU may stall on a busy emulated host.
-const patience = 5 * time.Minute
+const stallTimeout = 5 * time.Minute
 
 // The self-test finds what a VMM could do wrong with several vCPUs.
 func TestSelftestFindsMistakes(t *testing.T) {
@@ -32,7 +32,7 @@ func TestSelftestFindsMistakes(t *testing.T) {
 	}
 	for name, mistake := range vmm.Mistakes(selftestRounds) {
 		t.Run(name, func(t *testing.T) {
-			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: 2, Moves: 100, Timeout: patience, New: mistake.New})
+			r, err := selftest.Run(t.Context(), selftest.Options{CPUs: 2, Moves: 100, Timeout: stallTimeout, New: mistake.New})
 			if err != nil {
 				t.Fatal(err)
 			}

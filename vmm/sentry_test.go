@@ -25,7 +25,7 @@ import (
 // early lists the threads of this process that are notified of damaged memory early, and those that have no policy.
 func early(t *testing.T) (early, open []string) {
 	t.Helper()
-	const hasPolicy, hearsEarly = 0x80, 0x0800_0000 // PF_MCE_PROCESS, PF_MCE_EARLY
+	const hasPolicy, notifiedEarly = 0x80, 0x0800_0000 // PF_MCE_PROCESS, PF_MCE_EARLY
 	threads, err := filepath.Glob("/proc/self/task/*/stat")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func early(t *testing.T) (early, open []string) {
 		if flags&hasPolicy == 0 {
 			open = append(open, tid)
 		}
-		if flags&hearsEarly != 0 {
+		if flags&notifiedEarly != 0 {
 			early = append(early, tid)
 		}
 	}
@@ -62,9 +62,9 @@ func queue(t *testing.T, tid int, code int32, addr uint64) {
 // The thread that the kernel chooses, and no other, gets signals that would end the process anywhere else.
 func TestSentry(t *testing.T) {
 	const signals = 500
-	heard := make(chan uint64, signals)
+	received := make(chan uint64, signals)
 	s, err := startSentry(func(addr uint64) {
-		heard <- addr
+		received <- addr
 		if addr < signals {
 			queue(t, unix.Gettid(), busAO, addr+1)
 		}
@@ -99,7 +99,7 @@ func TestSentry(t *testing.T) {
 		if want%100 == 0 {
 			runtime.GC() // it stops the world, and signals threads
 		}
-		if got := <-heard; got != want {
+		if got := <-received; got != want {
 			t.Fatalf("received %d, sent %d", got, want)
 		}
 	}
@@ -142,14 +142,14 @@ func breakPage(t *testing.T, page []byte) {
 }
 
 // The same with a page that the kernel itself takes for broken.
-func TestSentryHearsOfARealPage(t *testing.T) {
+func TestSentryIsNotifiedOfARealPage(t *testing.T) {
 	ram, err := memory.New(memory.MinSize)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ram.Close()
-	heard := make(chan uint64, 10)
-	s, err := startSentry(func(addr uint64) { heard <- addr })
+	received := make(chan uint64, 10)
+	s, err := startSentry(func(addr uint64) { received <- addr })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestSentryHearsOfARealPage(t *testing.T) {
 	ram.Page(page)[0] = 1
 	breakPage(t, ram.Page(page))
 	select {
-	case addr := <-heard:
+	case addr := <-received:
 		if off, ok := offsetIn(ram.Bytes(), addr); !ok || off/memory.PageSize != page {
 			t.Errorf("notified of %#x, which is page %d", addr, off/memory.PageSize)
 		}
@@ -179,7 +179,7 @@ func TestSentryHearsOfARealPage(t *testing.T) {
 	}
 }
 
-func TestWhatIsHeardOfDamage(t *testing.T) {
+func TestWhatIsReportedOfDamage(t *testing.T) {
 	ram, err := memory.New(memory.MinSize)
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func TestWhatIsHeardOfDamage(t *testing.T) {
 
 // A repaired page breaks again. Whether it can be read is tested on a thread that survives the result: the sentry's
 // thread does not.
-func TestSentryHearsOfAMendedPage(t *testing.T) {
+func TestSentryIsNotifiedOfARepairedPage(t *testing.T) {
 	ram, err := memory.New(memory.MinSize)
 	if err != nil {
 		t.Fatal(err)

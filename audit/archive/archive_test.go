@@ -25,7 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/audit/seal"
 )
 
-const words = "visit 4711"
+const purpose = "visit 4711"
 
 var (
 	a, b, w  = signer("a", 1), signer("b", 2), signer("w", 3)
@@ -61,7 +61,7 @@ func (d *diary) write(kind audit.Kind, detail map[string]any) *diary {
 	return d
 }
 
-func (d *diary) order(users ...string) *diary {
+func (d *diary) operation(users ...string) *diary {
 	for _, user := range users {
 		d.write(audit.Operator, map[string]any{"name": user})
 	}
@@ -114,12 +114,12 @@ type scene struct {
 
 func honest() *scene {
 	s := &scene{a: &diary{by: a}, b: &diary{by: b}, w: &diary{by: w}, id: "ID", packer: a}
-	s.a.order("jane").sign(b).order("mallory", "otto")
-	s.b.order("ben").sign(w)
-	s.w.order("wim").sign(b).order("wanda")
-	s.b.confirms(s.id, words, s.a, s.w).sign(a)
-	s.w.confirms(s.id, words).sign(a)
-	s.a.confirms(s.id, words).sign(b, w)
+	s.a.operation("jane").sign(b).operation("mallory", "otto")
+	s.b.operation("ben").sign(w)
+	s.w.operation("wim").sign(b).operation("wanda")
+	s.b.confirms(s.id, purpose, s.a, s.w).sign(a)
+	s.w.confirms(s.id, purpose).sign(a)
+	s.a.confirms(s.id, purpose).sign(b, w)
 	return s
 }
 
@@ -147,7 +147,7 @@ func (s *scene) pack() fstest.MapFS {
 
 // verdict is as verify.py gives it: an exit code, and the notes or the reason.
 func verdict(files fstest.MapFS, heads []seal.Point) string {
-	r, err := Verify(files, Trust{Keys: original, For: words, Heads: heads})
+	r, err := Verify(files, Trust{Keys: original, For: purpose, Heads: heads})
 	if err != nil {
 		return "1 " + err.Error()
 	}
@@ -175,7 +175,7 @@ func TestBothVerifiers(t *testing.T) {
 	t.Parallel()
 	x, y, newB := signer("x", 4), signer("y", 5), signer("b", 6)
 	forged := func(s *scene, cosigners ...*seal.Signer) {
-		s.a = (&diary{by: a}).order("jane", "otto").names(x).names(y).confirms(s.id, words).sign(cosigners...)
+		s.a = (&diary{by: a}).operation("jane", "otto").names(x).names(y).confirms(s.id, purpose).sign(cosigners...)
 	}
 	type row struct {
 		code int
@@ -191,7 +191,7 @@ func TestBothVerifiers(t *testing.T) {
 			forged(s, x, y)
 			s.more = []*diary{(&diary{by: x}).names(y).sign(y), (&diary{by: y}).names(x).sign(x)}
 		}},
-		"it cosigns itself":                              {1, "is forged", func(s *scene) { s.a.order("late").sign(a) }},
+		"it cosigns itself":                              {1, "is forged", func(s *scene) { s.a.operation("late").sign(a) }},
 		"its log goes back to a signed state":            {1, "the archive has fewer or others", func(s *scene) { s.a.back() }},
 		"that of another member does":                    {1, "the archive has fewer or others", func(s *scene) { s.w.back() }},
 		"the member that would reveal it is rolled back": {0, "b has not confirmed this archive", func(s *scene) { s.b.back() }},
@@ -200,7 +200,7 @@ func TestBothVerifiers(t *testing.T) {
 			s.b.back()
 			s.w.back()
 			forged(s, x, y)
-			s.more = []*diary{(&diary{by: x}).names(y).confirms(s.id, words).sign(y), (&diary{by: y}).names(x).confirms(s.id, words).sign(x)}
+			s.more = []*diary{(&diary{by: x}).names(y).confirms(s.id, purpose).sign(y), (&diary{by: y}).names(x).confirms(s.id, purpose).sign(x)}
 		}},
 		"the archive of last week": {1, "has confirmed it for another purpose", func(s *scene) {
 			s.id = "OLD"
@@ -208,33 +208,36 @@ func TestBothVerifiers(t *testing.T) {
 			s.b.back().confirms(s.id, "last week").sign(a)
 		}},
 		"a log is left out":          {1, "no event log that is signed with your key of pollux/c1/w", func(s *scene) { s.w = nil }},
-		"a log under another key":    {1, "no event log that is signed with your key of pollux/c1/b", func(s *scene) { s.b = (&diary{by: newB}).confirms(s.id, words).sign(a) }},
+		"a log under another key":    {1, "no event log that is signed with your key of pollux/c1/b", func(s *scene) { s.b = (&diary{by: newB}).confirms(s.id, purpose).sign(a) }},
 		"packed with an unknown key": {1, "with a key that is not one of yours", func(s *scene) { s.packer = x }},
-		"a head that has left":       {0, "", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "mallory").head().Point} }},
-		"two members were in league": {1, "a head of yours has 2 records", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).order("jane", "eve").head().Point} }},
+		"a head that has left":       {0, "", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).operation("jane", "mallory").head().Point} }},
+		"two members were in league": {1, "a head of yours has 2 records", func(s *scene) { s.heads = []seal.Point{(&diary{by: a}).operation("jane", "eve").head().Point} }},
 		"records that nobody has had": {0, "no other member has cosigned the last 2 records of a.", func(s *scene) {
-			s.a.order("late").names(x).sign(x)
-			s.more = []*diary{(&diary{by: x}).order("x").sign()}
+			s.a.operation("late").names(x).sign(x)
+			s.more = []*diary{(&diary{by: x}).operation("x").sign()}
 		}},
-		"a key that one has named": {0, "is not proven: its key is not one of yours", func(s *scene) { s.a.names(x).names(x).sign(b); s.more = []*diary{(&diary{by: x}).order("x").sign(a)} }},
+		"a key that one has named": {0, "is not proven: its key is not one of yours", func(s *scene) {
+			s.a.names(x).names(x).sign(b)
+			s.more = []*diary{(&diary{by: x}).operation("x").sign(a)}
+		}},
 		"a machine was replaced": {0, "", func(s *scene) {
 			s.a.names(newB).sign(newB)
 			s.w.names(newB).sign(newB)
-			s.more = []*diary{(&diary{by: newB}).order("x").sign(a)}
+			s.more = []*diary{(&diary{by: newB}).operation("x").sign(a)}
 		}},
-		"a log was begun anew": {0, "a has restarted its events log", func(s *scene) { s.more = []*diary{(&diary{by: a, number: 2}).order("jane").sign(b)} }},
+		"a log was begun anew": {0, "a has restarted its events log", func(s *scene) { s.more = []*diary{(&diary{by: a, number: 2}).operation("jane").sign(b)} }},
 		"a line was changed before it was sealed": {0, "line 5 of a.", func(s *scene) {
-			s.a.order("mallory").records[4] = bytes.Replace(s.a.records[4], []byte("mallory"), []byte("malfoys"), 1)
+			s.a.operation("mallory").records[4] = bytes.Replace(s.a.records[4], []byte("mallory"), []byte("malfoys"), 1)
 			s.a.sign(b)
 		}},
 		"a member has signed two versions, and has given the log up": {0, "w holds other records of a.", func(s *scene) {
-			s.b.confirms(s.id, words, s.a).sign(a)
-			s.w.confirms(s.id, words, (&diary{by: a}).order("jane", "eve")).sign(a)
-			s.more = []*diary{(&diary{by: a, number: 2}).order("jane").sign(b)}
+			s.b.confirms(s.id, purpose, s.a).sign(a)
+			s.w.confirms(s.id, purpose, (&diary{by: a}).operation("jane", "eve")).sign(a)
+			s.more = []*diary{(&diary{by: a, number: 2}).operation("jane").sign(b)}
 		}},
 		"it gives its log up, and hands out less of it": {1, "the archive has fewer or others", func(s *scene) {
 			s.a.back()
-			s.more = []*diary{(&diary{by: a, number: 2}).confirms(s.id, words, s.a).sign(b)}
+			s.more = []*diary{(&diary{by: a, number: 2}).confirms(s.id, purpose, s.a).sign(b)}
 		}},
 	}
 	for i := range len(honest().a.records) {

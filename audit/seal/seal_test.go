@@ -76,11 +76,11 @@ func TestHeadsAreStandard(t *testing.T) {
 
 func TestWhoMayCosign(t *testing.T) {
 	a, b, h := signedHead()
-	twin, c := NewSigner("c1", "a", [32]byte{3}), NewSigner("c1", "c", [32]byte{4})
+	sameName, c := NewSigner("c1", "a", [32]byte{3}), NewSigner("c1", "c", [32]byte{4})
 	other := h
 	other.Text = strings.Replace(h.Text, "\n1\n", "\n2\n", 1)
-	h = h.With(a.Cosign(h, time.Time{}), twin.Cosign(h, time.Time{}), c.Cosign(other, time.Time{}), b.Cosign(h, time.Now()))
-	if kept, by := h.Cosigners([]Key{a.Key, twin.Key, b.Key, c.Key}); len(kept.Sigs) != 2 || !slices.Equal(by, []Cosigner{{b.Key, time.Unix(1679315147, 0).UTC()}}) {
+	h = h.With(a.Cosign(h, time.Time{}), sameName.Cosign(h, time.Time{}), c.Cosign(other, time.Time{}), b.Cosign(h, time.Now()))
+	if kept, by := h.Cosigners([]Key{a.Key, sameName.Key, b.Key, c.Key}); len(kept.Sigs) != 2 || !slices.Equal(by, []Cosigner{{b.Key, time.Unix(1679315147, 0).UTC()}}) {
 		t.Errorf("%+v", by)
 	}
 }

@@ -11,39 +11,39 @@ const stays = time.Minute
 var begin = time.Unix(1e9, 0).UTC()
 
 // An alarm starts at the time of its cause, or when it was first observed. A short gap does not count.
-func TestBook(t *testing.T) {
+func TestTracker(t *testing.T) {
 	b := Tracker{ClearAfter: stays}
-	look := func(after time.Duration, all ...Alarm) []Alarm {
+	observe := func(after time.Duration, all ...Alarm) []Alarm {
 		b.Update(all, nil, begin.Add(after), time.Hour+after)
 		return all
 	}
 	slow, down := New(Alarm{Code: DiskSlow, Host: "a"}), New(Alarm{Code: GuestDown, Guest: "ehr", Since: begin.Add(-time.Hour)})
-	if all := look(0, slow, down); !all[0].Since.Equal(begin) || !all[1].Since.Equal(begin.Add(-time.Hour)) {
+	if all := observe(0, slow, down); !all[0].Since.Equal(begin) || !all[1].Since.Equal(begin.Add(-time.Hour)) {
 		t.Errorf("%+v", all)
 	}
-	look(10 * time.Second)
-	if all := look(stays, slow); !all[0].Since.Equal(begin) {
+	observe(10 * time.Second)
+	if all := observe(stays, slow); !all[0].Since.Equal(begin) {
 		t.Errorf("after a short gap it is another one: %+v", all)
 	}
-	if all := look(3*stays, slow); !all[0].Since.Equal(begin.Add(3 * stays)) {
+	if all := observe(3*stays, slow); !all[0].Since.Equal(begin.Add(3 * stays)) {
 		t.Errorf("after a long gap it is the old one: %+v", all)
 	}
 }
 
 // Members that restart one after the other never lose the age of an alarm, and all show the same.
-func TestAnAlarmOutlivesABook(t *testing.T) {
+func TestAnAlarmOutlivesATracker(t *testing.T) {
 	there := New(Alarm{Code: NoWitness})
-	books := []*Tracker{{ClearAfter: stays}, {ClearAfter: stays}, {ClearAfter: stays}}
+	trackers := []*Tracker{{ClearAfter: stays}, {ClearAfter: stays}, {ClearAfter: stays}}
 	shown := func(after time.Duration) (all []string) {
-		for i, b := range books {
-			var told []map[string]int64
-			for j, other := range books {
+		for i, b := range trackers {
+			var reported []map[string]int64
+			for j, other := range trackers {
 				if i != j {
-					told = append(told, other.StartTimes(begin.Add(after), after))
+					reported = append(reported, other.StartTimes(begin.Add(after), after))
 				}
 			}
 			one := []Alarm{there}
-			b.Update(one, told, begin.Add(after), after)
+			b.Update(one, reported, begin.Add(after), after)
 			all = append(all, one[0].Since.Sub(begin).String())
 		}
 		return all
@@ -53,16 +53,16 @@ func TestAnAlarmOutlivesABook(t *testing.T) {
 		if got := strings.Join(shown(time.Duration(1+10*i)*time.Second), " "); got != want {
 			t.Errorf("poll %d: %s, want %s", i, got, want)
 		}
-		books[i%3] = &Tracker{ClearAfter: stays}
+		trackers[i%3] = &Tracker{ClearAfter: stays}
 	}
 }
 
 func TestWhoHasKnownForLongest(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		alarm Alarm
-		told  map[string]int64
-		want  time.Duration // after begin
+		name     string
+		alarm    Alarm
+		reported map[string]int64
+		want     time.Duration // after begin
 	}{
 		{"only this member", Alarm{}, nil, 0},
 		{"the host that it is about", Alarm{}.WithFirstSeen(begin.Add(-time.Minute)), nil, -time.Minute},
@@ -73,7 +73,7 @@ func TestWhoHasKnownForLongest(t *testing.T) {
 		{"a time to come", Alarm{}.WithFirstSeen(begin.Add(time.Hour)), map[string]int64{New(Alarm{}).ID: begin.Unix() + 3600}, 0},
 	} {
 		b, one := Tracker{ClearAfter: stays}, []Alarm{New(c.alarm)}
-		if b.Update(one, []map[string]int64{c.told}, begin, time.Hour); one[0].Since.Sub(begin) != c.want {
+		if b.Update(one, []map[string]int64{c.reported}, begin, time.Hour); one[0].Since.Sub(begin) != c.want {
 			t.Errorf("%s: %v, want %v", c.name, one[0].Since.Sub(begin), c.want)
 		}
 	}
@@ -82,10 +82,10 @@ func TestWhoHasKnownForLongest(t *testing.T) {
 // A host that starts with a wrong time of day does not report an alarm as years old.
 func TestTheClockIsSet(t *testing.T) {
 	b, seen := Tracker{ClearAfter: stays}, New(Alarm{Code: NoWitness})
-	heard := New(Alarm{Code: DiskSlow})
-	b.Update([]Alarm{seen, heard}, []map[string]int64{{heard.ID: 7}}, time.Unix(100, 0), 10*time.Second)
-	if told := b.StartTimes(begin, 20*time.Second); told[seen.ID] != begin.Unix()-10 || told[heard.ID] != 7 {
-		t.Errorf("%v", told)
+	received := New(Alarm{Code: DiskSlow})
+	b.Update([]Alarm{seen, received}, []map[string]int64{{received.ID: 7}}, time.Unix(100, 0), 10*time.Second)
+	if reported := b.StartTimes(begin, 20*time.Second); reported[seen.ID] != begin.Unix()-10 || reported[received.ID] != 7 {
+		t.Errorf("%v", reported)
 	}
 }
 

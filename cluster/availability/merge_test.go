@@ -61,7 +61,7 @@ func record(t *testing.T, member string, until int, lines ...string) Record {
 	return r
 }
 
-func tell(all []Stretch) string {
+func describe(all []Stretch) string {
 	var b strings.Builder
 	for _, s := range all {
 		fmt.Fprintf(&b, "%g-%g %s", s.From.Sub(start).Minutes(), s.To.Sub(start).Minutes(), strings.TrimSpace(s.State+" "+s.Code))
@@ -188,11 +188,11 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 		},
 	} {
 		h := Join(c.records)
-		if got := tell(h.Of("g", at(0), at(1000))); got != c.want {
+		if got := describe(h.Of("g", at(0), at(1000))); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
 		}
 		slices.Reverse(c.records)
-		if got := tell(Join(c.records).Of("g", at(0), at(1000))); got != c.want {
+		if got := describe(Join(c.records).Of("g", at(0), at(1000))); got != c.want {
 			t.Errorf("%s, in another order:\n%s", name, got)
 		}
 	}
@@ -202,7 +202,7 @@ func TestWhatMembersKnowTogether(t *testing.T) {
 // it, does not count as unprotected time.
 func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 	second := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
-	look := func(n int, state string) Entry {
+	observe := func(n int, state string) Entry {
 		return Entry{Observation: &Observation{At: second(n), Guest: "g", State: state, Primary: "a", Visibility: Remote}}
 	}
 	for _, c := range []struct {
@@ -211,11 +211,11 @@ func TestMembersNoticeAtDifferentTimes(t *testing.T) {
 		unprotected int64
 		disputed    int64
 	}{
-		{"a moment", []Entry{look(0, Protected)}, []Entry{look(0, Protected), look(100, Unprotected), look(114, Protected)}, 0, 0},
-		{"longer", []Entry{look(0, Protected)}, []Entry{look(0, Protected), look(100, Unprotected), look(115, Protected)}, 15, 15},
-		{"earlier", []Entry{look(0, Protected), look(105, Unprotected), look(200, Protected)}, []Entry{look(0, Protected), look(100, Unprotected), look(200, Protected)}, 100, 0},
-		{"later", []Entry{look(0, Protected), look(100, Unprotected), look(200, Protected)}, []Entry{look(0, Protected), look(100, Unprotected), look(205, Protected)}, 105, 0},
-		{"for other reasons meanwhile", []Entry{look(0, Protected)}, []Entry{look(0, Protected), look(100, Unprotected), look(105, Down), look(110, Protected)}, 0, 0},
+		{"a moment", []Entry{observe(0, Protected)}, []Entry{observe(0, Protected), observe(100, Unprotected), observe(114, Protected)}, 0, 0},
+		{"longer", []Entry{observe(0, Protected)}, []Entry{observe(0, Protected), observe(100, Unprotected), observe(115, Protected)}, 15, 15},
+		{"earlier", []Entry{observe(0, Protected), observe(105, Unprotected), observe(200, Protected)}, []Entry{observe(0, Protected), observe(100, Unprotected), observe(200, Protected)}, 100, 0},
+		{"later", []Entry{observe(0, Protected), observe(100, Unprotected), observe(200, Protected)}, []Entry{observe(0, Protected), observe(100, Unprotected), observe(205, Protected)}, 105, 0},
+		{"for other reasons meanwhile", []Entry{observe(0, Protected)}, []Entry{observe(0, Protected), observe(100, Unprotected), observe(105, Down), observe(110, Protected)}, 0, 0},
 	} {
 		h := Join([]Record{{Member: "a", Until: second(300), Entries: c.a}, {Member: "w", Until: second(300), Entries: c.w}})
 		if got, _ := h.In("g", "", second(0), second(300), Objective{}); got.UnprotectedSeconds+got.DownSeconds != c.unprotected || got.DisputedSeconds != c.disputed || got.ProtectedSeconds != 300-c.unprotected {
@@ -232,14 +232,14 @@ func TestEarlierVersionsMissGuests(t *testing.T) {
 			{Member: "w", Until: at(60), Entries: []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Down, Code: health.NotRunning, Host: "a", Text: text, Primary: "a", Visibility: Remote}}}},
 		})
 		if all := h.Of("g", at(0), at(60)); len(all) != 1 || all[0].State != want {
-			t.Errorf("%s: %s", text, tell(all))
+			t.Errorf("%s: %s", text, describe(all))
 		}
 	}
 }
 
 // Whatever the members observed, the stretches have no gap and no overlap, the order of the records does not matter,
 // each instant counts once, and the parts of a period add up to the whole.
-func TestEachMomentCountsOnce(t *testing.T) {
+func TestEachInstantCountsOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var records []Record
 		for _, member := range []string{"a", "b", "w"}[:rapid.IntRange(1, 3).Draw(t, "members")] {
@@ -263,12 +263,12 @@ func TestEachMomentCountsOnce(t *testing.T) {
 		whole := Join(records).Of("g", at(0), at(2000))
 		for i := range whole {
 			if !whole[i].To.After(whole[i].From) || i > 0 && !whole[i].From.Equal(whole[i-1].To) {
-				t.Fatalf("%s", tell(whole))
+				t.Fatalf("%s", describe(whole))
 			}
 		}
 		h := Join(rapid.Permutation(records).Draw(t, "order"))
-		if got := tell(h.Of("g", at(0), at(2000))); got != tell(whole) {
-			t.Fatalf("in another order\n%s\nin place of\n%s", got, tell(whole))
+		if got := describe(h.Of("g", at(0), at(2000))); got != describe(whole) {
+			t.Fatalf("in another order\n%s\nin place of\n%s", got, describe(whole))
 		}
 		middle := rapid.IntRange(0, 1000).Draw(t, "middle")
 		total := func(c Coverage) [4]int64 {

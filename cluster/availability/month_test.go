@@ -66,8 +66,8 @@ func TestMonths(t *testing.T) {
 func TestWhatAMemberSees(t *testing.T) {
 	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	pair := raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: a, Replica: b, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
-	ordered := pair
-	ordered.Mode = raftstate.Stopped
+	requested := pair
+	requested.Mode = raftstate.Stopped
 	unheard := pair
 	unheard.Primary.Host = "c"
 	alone := pair
@@ -93,9 +93,9 @@ func TestWhatAMemberSees(t *testing.T) {
 		"down where it ran":               {pair, health.Health{State: health.Down, Reasons: reason}, "a", true, "", "down 2 host-silent b"},
 		"missed, and so is its host":      {unheard, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 1 host-silent b"},
 		"deciding":                        {pair, health.Health{State: health.Deciding}, "a", true, "", "down 3 deciding"},
-		"ordered to start":                {ordered, health.Health{State: health.Starting}, "a", true, Stopped, "stopped 2 starting"},
+		"ordered to start":                {requested, health.Health{State: health.Starting}, "a", true, Stopped, "stopped 2 starting"},
 		"unreachable":                     {pair, health.Health{State: health.Protected, Unreachable: &reason[0]}, "a", true, "", "down 3 host-silent b"},
-		"a start that is refused":         {ordered, health.Health{State: health.Starting, Reasons: []health.Reason{{Code: health.NotStarted, Host: "a"}}}, "w", true, Stopped, "stopped 2 not-started a"},
+		"a start that is refused":         {requested, health.Health{State: health.Starting, Reasons: []health.Reason{{Code: health.NotStarted, Host: "a"}}}, "w", true, Stopped, "stopped 2 not-started a"},
 		"started again":                   {pair, health.Health{State: health.Starting}, "a", true, Protected, "down 3 starting"},
 		"unknown":                         {pair, health.Health{State: health.Unknown, Reasons: reason}, "a", false, "", "unknown 1"},
 	} {
@@ -107,7 +107,7 @@ func TestWhatAMemberSees(t *testing.T) {
 }
 
 // The text for the host that ran a guest does not fit the host that was to hold its replica.
-func TestACauseKeepsItsWords(t *testing.T) {
+func TestACauseKeepsItsText(t *testing.T) {
 	c := sum("g", "", []Stretch{
 		{From: at(0), To: at(2), Observation: Observation{State: Unprotected, Code: "host-silent", Host: "a", Primary: "a", Text: "a, which runs it, is silent"}},
 		{From: at(2), To: at(3), Observation: Observation{State: Unprotected, Code: "host-silent", Host: "a", Primary: "b", Text: "a, which is to hold the replica, is silent"}},
@@ -153,7 +153,7 @@ func TestPlannedWorkAndTheObjective(t *testing.T) {
 	}
 }
 
-func TestWordsAreShort(t *testing.T) {
+func TestTextsAreShort(t *testing.T) {
 	if got := truncate(strings.Repeat("ü", 1000)); len(got) > maxTextBytes || !strings.HasSuffix(got, "ü…") {
 		t.Errorf("%q", got)
 	}
@@ -166,8 +166,8 @@ func TestAGuestThatIsBeingStarted(t *testing.T) {
 		down     int64
 	}{30: {true, 0}, 90: {false, 90}} {
 		until := at(10).Add(time.Duration(seconds) * time.Second)
-		looks := []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Stopped, Visibility: Remote}}, {Observation: &Observation{At: at(10), Guest: "g", State: Stopped, Code: NotStarted, Text: "it has no bridge", Visibility: Remote}}}
-		c, _ := Join([]Record{{Member: "a", Entries: looks, Until: until}, {Member: "w", Entries: looks, Until: until}}).In("g", "2026-12", at(0), at(100), Objective{})
+		observations := []Entry{{Observation: &Observation{At: at(0), Guest: "g", State: Stopped, Visibility: Remote}}, {Observation: &Observation{At: at(10), Guest: "g", State: Stopped, Code: NotStarted, Text: "it has no bridge", Visibility: Remote}}}
+		c, _ := Join([]Record{{Member: "a", Entries: observations, Until: until}, {Member: "w", Entries: observations, Until: until}}).In("g", "2026-12", at(0), at(100), Objective{})
 		if c.Starting != want.starting || c.DownSeconds != want.down {
 			t.Errorf("after %d s: %+v", seconds, c)
 		}

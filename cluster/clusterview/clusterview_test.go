@@ -53,16 +53,16 @@ func TestDecide(t *testing.T) {
 }
 
 // A guest has the processes of its own hosts, and old copies on others.
-func TestWhatIsToldOfAGuest(t *testing.T) {
+func TestWhatIsReportedOfAGuest(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	filling := &ipc.Status{Role: ipc.RolePrimary, Facts: []ipc.Fact{{Kind: ipc.FactStream, Since: ipc.Timestamp{Time: now.Add(-time.Minute)}}}, SyncDone: 1, SyncTotal: 4}
-	told := IndexReports(map[string]peers.HostInfo{
-		"a": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: filling}, {Guest: "lab"}}},
+	syncing := &ipc.Status{Role: ipc.RolePrimary, Facts: []ipc.Fact{{Kind: ipc.FactStream, Since: ipc.Timestamp{Time: now.Add(-time.Minute)}}}, SyncDone: 1, SyncTotal: 4}
+	reports := IndexReports(map[string]peers.HostInfo{
+		"a": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: syncing}, {Guest: "lab"}}},
 		"b": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: &ipc.Status{Role: ipc.RoleReplica}}}},
 		"c": {Processes: []peers.ProcessInfo{{Guest: "ehr"}}, OldCopies: map[string]string{"ehr": "/old"}, Forced: map[string]string{"ehr": "it did not react"}},
 	})
 	a := raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"b", "a"}}}
-	g := told.Guest(a, health.Health{})
+	g := reports.Guest(a, health.Health{})
 	if len(g.Processes) != 2 || g.Processes[0].Host != "b" || g.Processes[1].Host != "a" || len(g.OldCopies) != 1 || g.OldCopies[0] != (OldCopy{"c", "/old"}) || g.Forced != "" {
 		t.Errorf("%+v", g)
 	}
@@ -70,7 +70,7 @@ func TestWhatIsToldOfAGuest(t *testing.T) {
 		t.Errorf("its replica: %+v", f)
 	}
 	a.Mode, a.Primary = raftstate.Stopped, raftstate.ProcessID{Host: "c"}
-	if g := told.Guest(a, health.Health{}); g.Forced != "it did not react" || g.syncProgress(now) != nil {
+	if g := reports.Guest(a, health.Health{}); g.Forced != "it did not react" || g.syncProgress(now) != nil {
 		t.Errorf("stopped: %+v", g)
 	}
 }

@@ -58,7 +58,7 @@ func TestReplicationAddresses(t *testing.T) {
 	}
 }
 
-func TestErrorsSayWhereAndWhat(t *testing.T) {
+func TestErrorsReportWhereAndWhat(t *testing.T) {
 	for name, tc := range map[string]struct {
 		text string
 		want []string

@@ -13,7 +13,7 @@ type forgotten struct{ ready chan struct{} }
 func (f forgotten) Error() error  { <-f.ready; return nil }
 func (f forgotten) Index() uint64 { return 0 }
 
-func TestNobodyWaitsForTheLibraryForEver(t *testing.T) {
+func TestNoCallerWaitsForTheLibraryForever(t *testing.T) {
 	f := forgotten{make(chan struct{})}
 	defer close(f.ready)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -9,7 +9,7 @@ import (
 
 // A guest that moves waits until its next host knows of the decision. That costs no second entry, which two disks would
 // have to write first.
-func TestFollowersHearOfDecisionsWithoutAnotherEntry(t *testing.T) {
+func TestFollowersLearnOfCommitsWithoutAnotherEntry(t *testing.T) {
 	t.Parallel()
 	_, a, b, wit := trio(t)
 	a.must(create("c1"))

@@ -228,7 +228,7 @@ func TestARemovedMemberIsTurnedAway(t *testing.T) {
 	}
 }
 
-func TestNobodyRegistersAsAnother(t *testing.T) {
+func TestNoMemberRegistersAsAnother(t *testing.T) {
 	t.Parallel()
 	_, a, b, _ := trio(t)
 	self := a.node.Self()

@@ -21,7 +21,7 @@ import (
 
 // A voter whose disk is full keeps running, and can start, in the space reserved for its log. Only snapshots have to
 // wait.
-func TestVoterWithoutRoom(t *testing.T) {
+func TestVoterWithoutSpace(t *testing.T) {
 	t.Run("tmpfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Tmpfs(t, 48<<20)) })
 	t.Run("btrfs", func(t *testing.T) { voterWithFullDisk(t, loopdev.Mount(t, "btrfs", 256<<20)) })
 }
@@ -116,7 +116,7 @@ func TestLogWithoutReserveIsReported(t *testing.T) {
 }
 
 // A term or vote that can't be written is neither lost nor reported as stored: the writer blocks.
-func TestVotesWaitForRoom(t *testing.T) {
+func TestVotesWaitForSpace(t *testing.T) {
 	tries := 0
 	began := time.Now()
 	err := retryWhileFull(func() error {

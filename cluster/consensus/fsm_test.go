@@ -150,10 +150,10 @@ func apply(f *fsm, index uint64, b []byte) raftstate.Verdict {
 
 // A caller that waits for a guest's term sends the guest's process a command next, so that process has to know its role
 // by then.
-func TestATermIsKnownOnceItWasTold(t *testing.T) {
-	f, told := newFSM(), false
+func TestATermIsKnownOnceItWasDelivered(t *testing.T) {
+	f, notified := newFSM(), false
 	f.onChange = func(a raftstate.Assignment, _ bool) {
-		if told = true; f.reachedTerm("g", a.Term) {
+		if notified = true; f.reachedTerm("g", a.Term) {
 			t.Error("it is known before the guest's process can know of it")
 		}
 	}
@@ -161,8 +161,8 @@ func TestATermIsKnownOnceItWasTold(t *testing.T) {
 		t.Error("a guest that there is not is waited for")
 	}
 	v := apply(f, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}}))
-	if term := v.Assignment.Term; !v.Applied || !told || !f.reachedTerm("g", term) || f.reachedTerm("g", term+1) {
-		t.Errorf("%+v, notified: %t", v, told)
+	if term := v.Assignment.Term; !v.Applied || !notified || !f.reachedTerm("g", term) || f.reachedTerm("g", term+1) {
+		t.Errorf("%+v, notified: %t", v, notified)
 	}
 }
 
@@ -181,21 +181,21 @@ func TestSnapshotOfAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := newFSM()
-	var told []string
-	o.onChange = func(a raftstate.Assignment, exists bool) { told = append(told, a.Guest) }
+	var notified []string
+	o.onChange = func(a raftstate.Assignment, exists bool) { notified = append(notified, a.Guest) }
 	if v := apply(o, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "old", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}})); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	if !o.hasApplied(1) || o.hasApplied(2) {
 		t.Errorf("one entry, and %d are in it", o.lastApplied())
 	}
-	told = nil
+	notified = nil
 	b := s.(snapshotBytes)
 	if err := o.Restore(io.NopCloser(bytes.NewReader(b))); err != nil {
 		t.Fatal(err)
 	}
-	if len(told) != 2 || told[0] != "old" || told[1] != "g" {
-		t.Errorf("notified of %v", told)
+	if len(notified) != 2 || notified[0] != "old" || notified[1] != "g" {
+		t.Errorf("notified of %v", notified)
 	}
 	if got, ok := o.member("a"); !ok || got != m.withSplitVersion() {
 		t.Errorf("the membership table: %+v", o.members())

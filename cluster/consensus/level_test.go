@@ -177,25 +177,25 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 }
 
 // A member whose binary was downgraded does not act on half of what was committed.
-func TestAProgramThatIsTooOld(t *testing.T) {
+func TestABinaryThatIsTooOld(t *testing.T) {
 	for name, later := range map[string]string{
 		"a field that it does not know": `{"level":%d,"command":{"kind":"noop","id":"1","colour":"red"}}`,
 		"fields that it knows":          `{"level":%d,"command":{"kind":"delete","guest":"g","id":"1"}}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			later := fmt.Sprintf(later, Level+1)
-			var told error
+			var reported error
 			b := &testLogWriter{t: t, fsm: newFSM()}
-			b.onOutdated = func(err error) { told = err }
+			b.onOutdated = func(err error) { reported = err }
 			b.enter("a", 2)
 			b.propose(command(raftstate.Create, "1"))
-			if v := b.write([]byte(later)); v.Applied || told != nil {
-				t.Fatalf("written while the cluster was at level 2: %+v, %v", v, told)
+			if v := b.write([]byte(later)); v.Applied || reported != nil {
+				t.Fatalf("written while the cluster was at level 2: %+v, %v", v, reported)
 			}
 			b.enter("a", Level+1)
 			applied := b.lastApplied()
-			if v := b.write([]byte(later)); v.Applied || !errors.Is(told, ErrOutdated) {
-				t.Errorf("%+v, %v", v, told)
+			if v := b.write([]byte(later)); v.Applied || !errors.Is(reported, ErrOutdated) {
+				t.Errorf("%+v, %v", v, reported)
 			}
 			if v := b.propose(command(raftstate.Delete, "2")); v.Applied || len(b.guests()) != 1 || b.lastApplied() != applied {
 				t.Errorf("it went on: %+v", v)
@@ -255,26 +255,26 @@ func TestADocumentsLevelBlocksDowngrades(t *testing.T) {
 
 // A new cluster has no members yet, and its voters reject entries that need a level. An operation submitted then waits
 // for the first member.
-func TestTheFirstOrdersWaitForAMember(t *testing.T) {
+func TestTheFirstOperationsWaitForAMember(t *testing.T) {
 	n := &Node{fsm: newFSM()}
 	if level, behind := n.Level(); level != Level || len(behind) > 0 {
 		t.Errorf("level %d, behind are %v", level, behind)
 	}
-	order := entry{Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte("1")}}
+	proposal := entry{Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte("1")}}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	n.awaitFirstMember(ended, order) // comes back
+	n.awaitFirstMember(ended, proposal) // comes back
 	m, ready := member("a", "1", "s1"), make(chan struct{})
 	m.Version = withLevel("v", Level)
 	go func() {
-		n.awaitFirstMember(t.Context(), order)
+		n.awaitFirstMember(t.Context(), proposal)
 		close(ready)
 	}()
 	if v := apply(n.fsm, 1, mustEncode(t, entry{Enter: &m})); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	<-ready
-	if refused := n.tooNew(order); refused != "" {
+	if refused := n.tooNew(proposal); refused != "" {
 		t.Error(refused)
 	}
 }

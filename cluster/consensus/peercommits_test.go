@@ -30,7 +30,7 @@ func TestARevertedLogThatStays(t *testing.T) {
 }
 
 // A voter that was rolled back reports less than before. That does not change what is remembered, even after a restart.
-func TestWhatWasHeardStays(t *testing.T) {
+func TestKnownPeerCommitsStay(t *testing.T) {
 	dir := t.TempDir()
 	h, err := openPeerCommits(dir)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
+func TestWhoMayQuarantineAHost(t *testing.T) {
 	a, w := pki.Peer{Name: "a", Role: pki.RoleHost}, pki.Peer{Name: "w", Role: pki.RoleWitness}
 	out := func(kind raftstate.Kind, by, operator string) raftstate.Command {
 		return raftstate.Command{Kind: kind, Out: raftstate.QuarantineFlapping, By: raftstate.ProcessID{Host: by}, Other: raftstate.ProcessID{Host: "b"}, Operator: operator}

@@ -62,7 +62,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 	for _, pair := range [][2]string{{"a", "b"}, {"a", "s"}, {"w", "b"}, {"w", "s"}} {
 		w.set(pair[0], pair[1], false)
 	}
-	hear := func(m *machine) {
+	awaitRemoval := func(m *machine) {
 		t.Helper()
 		select {
 		case err := <-m.removal:
@@ -73,12 +73,12 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 			t.Fatalf("%s never learns that it was removed", m.name)
 		}
 	}
-	hear(a)
-	hear(wit)
+	awaitRemoval(a)
+	awaitRemoval(wit)
 	a.stop()
 	w.isolate("a", true)
 	a.start()
-	hear(a) // from its own notes
+	awaitRemoval(a) // from its own notes
 	wit.stop()
 	if err := os.Remove(filepath.Join(wit.dir, "raft", removalFile)); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	wit.start()
-	hear(wit) // from b, before it has sent anything
+	awaitRemoval(wit) // from b, before it has sent anything
 	if a.node != nil || wit.node != nil {
 		t.Error("a member that was given up takes part again")
 	}

@@ -40,11 +40,11 @@ func TestOutcomes(t *testing.T) {
 		"fears1": rpc.CodeRevoked, "replaced1": rpc.CodeRevoked, "removed1": codeGivenUp, "burnt1": codeGivenUp,
 	} {
 		err := r.checkCertificate(pki.Peer{Name: strings.TrimRight(serial, "12"), Role: pki.RoleHost, Serial: serial})
-		var told *rpc.RPCError
-		if !errors.As(err, &told) {
-			told = &rpc.RPCError{Serial: serial}
+		var rpcErr *rpc.RPCError
+		if !errors.As(err, &rpcErr) {
+			rpcErr = &rpc.RPCError{Serial: serial}
 		}
-		if told.Code != want || told.Serial != serial {
+		if rpcErr.Code != want || rpcErr.Serial != serial {
 			t.Errorf("%s: %v, want %q", serial, err, want)
 		}
 		f := newFSM()
@@ -56,7 +56,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 // What others answer to a member, and what it makes of that.
-func TestWhatAMemberIsTold(t *testing.T) {
+func TestRemovalNoticeOfAMember(t *testing.T) {
 	b := pkitest.Found(t, "b")
 	port, err := rpc.Listen("127.0.0.1:0", b.Identity, b.Issuer, nil, testLog())
 	if err != nil {
@@ -85,19 +85,19 @@ func TestWhatAMemberIsTold(t *testing.T) {
 	// Anyone at a member's address can send a TLS alert, so an alert is not a removal notice.
 	client := rpc.NewClient(a)
 	defer client.Close()
-	stranger, err := net.Listen("tcp", "127.0.0.1:0")
+	outsider, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
+	defer outsider.Close()
 	go func() {
-		if c, err := stranger.Accept(); err == nil {
+		if c, err := outsider.Accept(); err == nil {
 			_, _ = c.Read(make([]byte, 1<<14))
 			_, _ = c.Write([]byte{21, 3, 3, 0, 2, 2, 42}) // fatal, bad certificate
 			c.Close()
 		}
 	}()
-	at := rpc.At("b", stranger.Addr().String())
+	at := rpc.At("b", outsider.Addr().String())
 	err = client.Call(t.Context(), at, "raft", nil, &Status{})
 	if err == nil || !strings.Contains(err.Error(), "bad certificate") || RemovalNotice(a, at, err) != nil {
 		t.Errorf("an alert from a non-member: %v, taken for %v", err, RemovalNotice(a, at, err))
@@ -115,7 +115,7 @@ func TestRevokedWhileCutOff(t *testing.T) {
 	})
 	eventually(t, "a knows", func() bool { _, member := a.node.Member("b"); return !member })
 	w.set("b", "a", false)
-	hear := func() {
+	awaitRemoval := func() {
 		t.Helper()
 		select {
 		case err := <-b.removal:
@@ -126,11 +126,11 @@ func TestRevokedWhileCutOff(t *testing.T) {
 			t.Fatal("b never learns that it was removed")
 		}
 	}
-	hear()
+	awaitRemoval()
 	b.stop()
 	w.isolate("b", true)
 	b.start()
-	hear()
+	awaitRemoval()
 	if b.node != nil {
 		t.Error("b takes part")
 	}

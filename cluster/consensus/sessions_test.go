@@ -12,7 +12,7 @@ import (
 
 // The session list keeps space for new sessions, however long the earlier ones were granted for. Active sessions stay
 // listed, and recently ended ones stay ended.
-func TestTheListOfSessionsHasRoom(t *testing.T) {
+func TestTheListOfSessionsHasSpace(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	list := func(n int, ended bool, since, left time.Duration) (all []docstore.Document) {
 		body, err := json.Marshal(sessionRecord{Grant: sessions.Grant{Ends: now.Add(left).Unix()}, Ended: ended})

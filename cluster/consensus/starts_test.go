@@ -8,7 +8,7 @@ import (
 func TestWhichStartCounts(t *testing.T) {
 	var m peerStarts
 	now := time.Now()
-	say := func(s Start, after time.Duration, want Start, how laterStartState) {
+	report := func(s Start, after time.Duration, want Start, how laterStartState) {
 		t.Helper()
 		now = now.Add(after)
 		got := m.record("witness:w:1", s, now)
@@ -17,15 +17,15 @@ func TestWhichStartCounts(t *testing.T) {
 		}
 	}
 	first, second, copied := Start{1, "a"}, Start{2, "b"}, Start{2, "c"}
-	say(Start{}, 0, Start{}, "") // an earlier version
-	say(first, 0, Start{}, "")
-	say(second, time.Second, Start{}, "") // it was started again
-	say(first, time.Second, second, "")   // a last message or a copy: not yet known
-	say(second, time.Second, Start{}, "")
-	say(first, time.Second, second, laterRunning)
-	say(copied, time.Second, Start{}, "") // from the same state: one of the two counts
-	say(second, time.Second, copied, "")
-	say(second, silenceTimeout, copied, laterGone)
+	report(Start{}, 0, Start{}, "") // an earlier version
+	report(first, 0, Start{}, "")
+	report(second, time.Second, Start{}, "") // it was started again
+	report(first, time.Second, second, "")   // a last message or a copy: not yet known
+	report(second, time.Second, Start{}, "")
+	report(first, time.Second, second, laterRunning)
+	report(copied, time.Second, Start{}, "") // from the same state: one of the two counts
+	report(second, time.Second, copied, "")
+	report(second, silenceTimeout, copied, laterGone)
 }
 
 func TestSamePlace(t *testing.T) {

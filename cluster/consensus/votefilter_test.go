@@ -23,14 +23,14 @@ func TestBallot(t *testing.T) {
 		"one that came back":    {[]raft.Server{a, b, in("self before", raft.Voter)}, false},
 	} {
 		for _, request := range []any{&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Term: 7}, &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("c")}, Term: 7}} {
-			judged, votes := FilterVoteRequest(request, "self", c.servers)
+			filtered, votes := FilterVoteRequest(request, "self", c.servers)
 			if votes != c.votes {
 				t.Errorf("%s is asked by a %T: it votes %v", name, request, votes)
 			}
 			if !votes {
 				continue
 			}
-			switch q := judged.(type) {
+			switch q := filtered.(type) {
 			case *raft.RequestVoteRequest:
 				if q.ID != nil || q.Term != 7 {
 					t.Errorf("%s: %+v", name, q)
@@ -42,7 +42,7 @@ func TestBallot(t *testing.T) {
 			}
 		}
 		entries := &raft.AppendEntriesRequest{Term: 7}
-		if judged, ok := FilterVoteRequest(entries, "self", c.servers); !ok || judged != any(entries) {
+		if filtered, ok := FilterVoteRequest(entries, "self", c.servers); !ok || filtered != any(entries) {
 			t.Errorf("%s does not take entries", name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Pages ask what members saw. They would wait for one that is switched off.
-func TestNobodyWaitsForAMemberThatIsGone(t *testing.T) {
+func TestNoWaitForAMemberThatIsGone(t *testing.T) {
 	var members []consensus.Member
 	for _, name := range []string{"a", "b", "c", "d", "w"} {
 		members = append(members, consensus.Member{Name: name})

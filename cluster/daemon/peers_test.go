@@ -12,9 +12,9 @@ import (
 func TestWhereAReplicaIsWanted(t *testing.T) {
 	g := raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
 	for name, c := range map[string]struct {
-		barred, away string // hosts
-		filled       string
-		want         string
+		ineligible, away string // hosts
+		syncing          string
+		want             string
 	}{
 		"all are well":                           {"", "", "", "b"},
 		"the first is away, or can't hold it":    {"", "b", "", "bc"}, // it goes on trying
@@ -26,7 +26,7 @@ func TestWhereAReplicaIsWanted(t *testing.T) {
 	} {
 		got := ""
 		for _, self := range g.Spec.Hosts {
-			if chosen(g, self, self == c.filled, func(h string) bool { return strings.Contains(c.barred, h) }, func(h string) bool { return !strings.Contains(c.away, h) }) {
+			if chosen(g, self, self == c.syncing, func(h string) bool { return strings.Contains(c.ineligible, h) }, func(h string) bool { return !strings.Contains(c.away, h) }) {
 				got += self
 			}
 		}

@@ -197,18 +197,18 @@ func TestCheckSwitchover(t *testing.T) {
 	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}},
 		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	for name, c := range map[string]struct {
-		says   peers.HostInfo
+		info   peers.HostInfo
 		silent error
 		want   error
 	}{
 		"all is well":         {},
-		"b is ending":         {says: peers.HostInfo{Leaving: true}, want: errdefs.ErrUnreachable},
+		"b is ending":         {info: peers.HostInfo{Leaving: true}, want: errdefs.ErrUnreachable},
 		"b is not responding": {silent: errors.New("no route"), want: errdefs.ErrUnreachable},
-		"b has no network":    {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: errdefs.ErrRefused},
-		"nor another one's":   {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
+		"b has no network":    {info: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: errdefs.ErrRefused},
+		"nor another one's":   {info: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
 	} {
 		p.Evacuation = evacuation.New(evacuation.Deps{
-			Config: p.Config, Quarantine: p.Quarantine, Ask: func(context.Context, string) (peers.HostInfo, error) { return c.says, c.silent },
+			Config: p.Config, Quarantine: p.Quarantine, Ask: func(context.Context, string) (peers.HostInfo, error) { return c.info, c.silent },
 		})
 		if _, err := NewControl(p).CheckSwitchover(t.Context(), "g"); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)

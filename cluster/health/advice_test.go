@@ -27,14 +27,14 @@ func TestAdviceIsOneCommand(t *testing.T) {
 			{Facts{Guest: a, Hosts: here, Voters: []string{"w"}}, []string{"guest", "start", name, "--host", "c" + name, "--host-off", "a" + name, "--host-off", "b" + name, "--accept-loss", "REASON"}},
 			{Facts{Guest: solo, Hosts: map[string]Host{"a" + name: {Processes: []Process{{ProcessID: a.Primary}}}, "w": {}}, Voters: []string{"w"}}, []string{"guest", "hosts", name, "a" + name + ",NEW"}},
 		} {
-			said := ""
+			advice := ""
 			for _, r := range Evaluate(c.facts).Reasons {
-				said += r.Remedy + "\n"
+				advice += r.Remedy + "\n"
 			}
-			_, command, found := strings.Cut(said, "`pollux guest ")
+			_, command, found := strings.Cut(advice, "`pollux guest ")
 			command, _, closed := strings.Cut(command, "`")
 			if !found || !closed {
-				t.Errorf("%q: nothing is advised: %s", name, said)
+				t.Errorf("%q: nothing is advised: %s", name, advice)
 				continue
 			}
 			shell := "sh"

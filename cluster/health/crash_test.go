@@ -9,7 +9,7 @@ import (
 
 func TestCrashedGuests(t *testing.T) {
 	paused := func(f *Facts) { f.Hosts["a"].Processes[0].Status.Kept = "panic" }
-	loops := tells("protected", ipc.Fact{Kind: ipc.FactCrashLoop, Text: "it loops"})
+	loops := withFacts("protected", ipc.Fact{Kind: ipc.FactCrashLoop, Text: "it loops"})
 	for name, c := range map[string]struct {
 		facts           Facts
 		state, reported string

@@ -43,7 +43,7 @@ func silence(names ...string) func(*Facts) {
 }
 
 // hostReports makes a host answer with these processes.
-func says(name string, ps ...Process) func(*Facts) {
+func hostReports(name string, ps ...Process) func(*Facts) {
 	return func(f *Facts) { f.Hosts[name] = Host{Processes: ps} }
 }
 
@@ -81,7 +81,7 @@ func gone(ps ...raftstate.ProcessID) func(*Facts) {
 	return assigned(func(a *raftstate.Assignment) { a.Gone = ps })
 }
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		facts  Facts
@@ -100,14 +100,14 @@ func TestJudge(t *testing.T) {
 			f.Voters = []string{"a", "b", "c", "d", "w"}
 			f.Hosts["c"], f.Hosts["d"] = Host{}, Host{}
 		}), Unprotected, "host-silent b", "start it on b"},
-		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "starts a new one"},
+		{"the replica has ended", facts(hostReports("b")), Unprotected, "replica-ended b", "starts a new one"},
 		{"the replica may be newer than its host's report", facts(func(f *Facts) { f.Hosts["b"] = Host{Stale: true} }), Protected, "", ""},
-		{"the replica has said nothing yet", facts(says("b", Process{ProcessID: onB})), Protected, "", ""},
+		{"the replica has said nothing yet", facts(hostReports("b", Process{ProcessID: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
-		{"the replica's disk is full", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
-		{"the replica's journal lags", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{
+		{"the replica's disk is full", facts(hostReports("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
+		{"the replica's journal lags", facts(hostReports("b", Process{ProcessID: onB, Status: &ipc.Status{
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
-		{"the replica's host lacks the medium", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{
+		{"the replica's host lacks the medium", facts(hostReports("b", Process{ProcessID: onB, Status: &ipc.Status{
 			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
 		{"the replica's host has an obstacle", facts(func(f *Facts) {
 			h := f.Hosts["b"]
@@ -131,30 +131,30 @@ func TestJudge(t *testing.T) {
 		{"solo", facts(assigned(solo)), Solo, "", "is not protected (solo)"},
 		{"solo, and no other host answers", facts(assigned(solo), silence("b")), Solo, "host-silent b", "pollux guest hosts ehr a,NEW"},
 		{"solo, and its other host can't have it", facts(assigned(solo), notes("b", "no bridge lan")), Solo, "no-copy b", "is not protected (solo): b: no bridge lan"},
-		{"a replica is syncing", facts(assigned(solo), says("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
-		{"a word of an earlier term", facts(says("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
-		{"the roles are being exchanged", facts(says("a", saying(onA, "switching"))), Switching, "", "is not protected (switching)"},
-		{"the primary has ended", facts(says("a")), Deciding, "", "is not protected (deciding)"},
-		{"the primary's host is lost", facts(silence("a"), says("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},
-		{"the same before its daemon is missed", facts(says("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},
-		{"the same without a majority", facts(silence("a", "w"), says("b", saying(onB, "deciding"))), Deciding, "no-majority ", "bring the missing voters back"},
+		{"a replica is syncing", facts(assigned(solo), hostReports("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
+		{"a word of an earlier term", facts(hostReports("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
+		{"the roles are being exchanged", facts(hostReports("a", saying(onA, "switching"))), Switching, "", "is not protected (switching)"},
+		{"the primary has ended", facts(hostReports("a")), Deciding, "", "is not protected (deciding)"},
+		{"the primary's host is lost", facts(silence("a"), hostReports("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},
+		{"the same before its daemon is missed", facts(hostReports("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},
+		{"the same without a majority", facts(silence("a", "w"), hostReports("b", saying(onB, "deciding"))), Deciding, "no-majority ", "bring the missing voters back"},
 		{"it has one host", facts(assigned(solo), assigned(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a"} })), Solo, "one-host ", ""},
 
 		// No process runs it. After a power cut of the whole site, these come back:
-		{"the replica's host", facts(silence("a"), says("b"), gone(onB)), Down, "nobody-runs-it a,nobody-runs-it b",
+		{"the replica's host", facts(silence("a"), hostReports("b"), gone(onB)), Down, "nobody-runs-it a,nobody-runs-it b",
 			"`pollux guest start ehr --host b --host-off a --accept-loss REASON` starts it from the disk of b, and what the guest wrote in the last moments"},
-		{"the primary's host", facts(silence("b"), says("a"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b",
+		{"the primary's host", facts(silence("b"), hostReports("a"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b",
 			"`pollux guest start ehr --host a --host-off b --accept-loss REASON` starts it from the disk of a, and no flushed write is lost"},
-		{"the replica's host alone", facts(silence("a", "w"), says("b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "bring the missing voters back"},
+		{"the replica's host alone", facts(silence("a", "w"), hostReports("b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "bring the missing voters back"},
 		{"the witness alone", facts(silence("a", "b")), Unknown, "no-majority ,nobody-runs-it a,nobody-runs-it b", "unknown to this member"},
-		{"both hosts", facts(says("a"), says("b")), Starting, "", "is not protected (starting)"},
-		{"both hosts, and the witness not yet", facts(says("a"), says("b"), silence("w")), Starting, "", "is not protected (starting)"},
+		{"both hosts", facts(hostReports("a"), hostReports("b")), Starting, "", "is not protected (starting)"},
+		{"both hosts, and the witness not yet", facts(hostReports("a"), hostReports("b"), silence("w")), Starting, "", "is not protected (starting)"},
 		// And otherwise:
-		{"its only host is lost", facts(silence("a"), assigned(solo), says("b")), Down, "nobody-runs-it a", "everything that the guest wrote since b held its replica is lost"},
+		{"its only host is lost", facts(silence("a"), assigned(solo), hostReports("b")), Down, "nobody-runs-it a", "everything that the guest wrote since b held its replica is lost"},
 		{"a guest without a second host", facts(silence("a"), assigned(solo), assigned(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a"} })), Down, "nobody-runs-it a", "bring a back"},
-		{"the primary is lost, the peer's daemon is away", facts(says("a"), silence("b"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b", "bring b back"},
-		{"it was alone, and its process has exited", facts(assigned(solo), says("a"), says("b"), gone(onA)), Starting, "", "is not protected (starting)"},
-		{"it starts", facts(assigned(stopped), says("a"), says("b")), Starting, "", "is not protected (starting)"},
+		{"the primary is lost, the peer's daemon is away", facts(hostReports("a"), silence("b"), gone(onA)), Down, "nobody-runs-it a,nobody-runs-it b", "bring b back"},
+		{"it was alone, and its process has exited", facts(assigned(solo), hostReports("a"), hostReports("b"), gone(onA)), Starting, "", "is not protected (starting)"},
+		{"it starts", facts(assigned(stopped), hostReports("a"), hostReports("b")), Starting, "", "is not protected (starting)"},
 		{"its disk's host is away", facts(assigned(stopped), silence("a"), notes("b", "the current disk is on a")), Lost, "no-disk a", "can't be started automatically"},
 		{"its hosts are away", facts(assigned(stopped), silence("a", "b"), func(f *Facts) { f.Voters = []string{"w"} }), Lost, "no-disk a", "bring a and b back"},
 

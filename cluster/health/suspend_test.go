@@ -11,7 +11,7 @@ import (
 func TestASuspendedGuest(t *testing.T) {
 	type changes = []func(*Facts)
 	works := func(p raftstate.ProcessID, m ipc.Memory) func(*Facts) {
-		return says(p.Host, Process{ProcessID: p, Status: &ipc.Status{Memory: &m}})
+		return hostReports(p.Host, Process{ProcessID: p, Status: &ipc.Status{Memory: &m}})
 	}
 	wanted := assigned(func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredRunning })
 	both, onlyB := raftstate.Suspension{Hosts: []string{"b", "a"}}, raftstate.Suspension{Hosts: []string{"b"}, Writing: []raftstate.ProcessID{onA}}
@@ -32,7 +32,7 @@ func TestASuspendedGuest(t *testing.T) {
 		{raftstate.Suspension{Hosts: []string{"a"}}, changes{wanted, silence("a")}, Down, "no host with its saved memory is responding (a)"},
 	} {
 		c.s.Term = 5
-		f := facts(append(changes{assigned(stopped), assigned(unwanted), says("a"), says("b"), assigned(func(a *raftstate.Assignment) { a.Suspended = c.s })}, c.changes...)...)
+		f := facts(append(changes{assigned(stopped), assigned(unwanted), hostReports("a"), hostReports("b"), assigned(func(a *raftstate.Assignment) { a.Suspended = c.s })}, c.changes...)...)
 		h := Evaluate(f)
 		if h.State != c.state || !strings.Contains(h.Detail, c.detail) {
 			t.Errorf("%+v: %s (%s), want %s (%s)", c.s, h.State, h.Detail, c.state, c.detail)

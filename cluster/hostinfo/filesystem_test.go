@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRoomTroubles(t *testing.T) {
+func TestSpaceFaults(t *testing.T) {
 	days := func(d float64) *float64 { return &d }
 	well := FileSystem{Path: "/srv", For: []string{"guest ehr", "guest lab"}, TotalBytes: 1 << 40, FreeBytes: 100 << 30, Inodes: 1e6, FreeInodes: 1e5}
 	for _, c := range []struct {

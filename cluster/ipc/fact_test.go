@@ -49,7 +49,7 @@ func TestNoFactsTravel(t *testing.T) {
 	}
 }
 
-func TestMomentsTravel(t *testing.T) {
+func TestTimestampsTravel(t *testing.T) {
 	for _, f := range []Fact{{Kind: FactStream}, {Kind: FactStream, Since: At(time.Date(2026, 12, 21, 21, 3, 4, 5, time.UTC))}} {
 		b, err := json.Marshal(f)
 		if err != nil {

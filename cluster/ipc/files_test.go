@@ -86,7 +86,7 @@ func TestFilesTravelWithTheirMessages(t *testing.T) {
 }
 
 // Who does not expect files gets none, and loses no descriptors to them.
-func TestFilesThatNobodyTakes(t *testing.T) {
+func TestUnclaimedFiles(t *testing.T) {
 	a, b := pair(t)
 	process, daemon := NewConn(a), NewConn(b)
 	before := descriptors(t)

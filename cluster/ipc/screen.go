@@ -26,9 +26,9 @@ type ScreenRequest struct {
 
 // ScreenResponse is the result of a ScreenRequest.
 type ScreenResponse struct {
-	Picture *display.Update `json:"picture,omitempty"`
-	Error   string          `json:"error,omitempty"`
-	Away    bool            `json:"away,omitempty"` // the error is a display.ErrUnavailable
+	Update *display.Update `json:"picture,omitempty"`
+	Error  string          `json:"error,omitempty"`
+	Away   bool            `json:"away,omitempty"` // the error is a display.ErrUnavailable
 }
 
 // NewScreenResponse returns a response with err if that is not nil, and with p otherwise.
@@ -36,7 +36,7 @@ func NewScreenResponse(p *display.Update, err error) ScreenResponse {
 	if err != nil {
 		return ScreenResponse{Error: err.Error(), Away: errors.Is(err, display.ErrUnavailable)}
 	}
-	return ScreenResponse{Picture: p}
+	return ScreenResponse{Update: p}
 }
 
 // Serve runs the request on s, writes the response to the daemon's connection, and closes that. It is cancelled if the

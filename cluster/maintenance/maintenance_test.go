@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
 )
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	for name, c := range map[string]struct {
 		change        func(*raftstate.Assignment)
 		host          string

@@ -98,19 +98,19 @@ func TestReadmit(t *testing.T) {
 	if err := m.Readmit(t.Context(), "b", "op"); err != nil || len(node.Quarantines()) != 0 {
 		t.Errorf("still kept out: %v %v", node.Quarantines(), err)
 	}
-	orders := 0
+	operations := 0
 	for e, err := range audit.Read(filepath.Join(dir, "events.jsonl"), audit.Filter{}) {
-		if orders++; err != nil || e.Actor != "op" {
+		if operations++; err != nil || e.Actor != "op" {
 			t.Errorf("%+v %v", e, err)
 		}
 	}
-	if orders != 1 {
-		t.Errorf("%d operations in the event log", orders)
+	if operations != 1 {
+		t.Errorf("%d operations in the event log", operations)
 	}
 }
 
 // A machine gets the name of a member that is dead, and never that of one that lives.
-func TestTheDeadMakeRoom(t *testing.T) {
+func TestTheDeadFreeTheirPlaces(t *testing.T) {
 	log, founder := zap.NewNop(), pkitest.Found(t, "a")
 	everybody := func(pki.Peer) error { return nil }
 	listen := func(id *pki.Identity, issuer *pki.Issuer) *rpc.Port {
@@ -121,8 +121,8 @@ func TestTheDeadMakeRoom(t *testing.T) {
 		t.Cleanup(func() { p.Close() })
 		return p
 	}
-	door := listen(founder.Identity, founder.Issuer)
-	b := listen(founder.Join(t, door.Addr().String(), "b", pki.RoleHost), nil)
+	endpoint := listen(founder.Identity, founder.Issuer)
+	b := listen(founder.Join(t, endpoint.Addr().String(), "b", pki.RoleHost), nil)
 	served := b.Serve(map[string]rpc.Handler{"host": func(context.Context, pki.Peer, []byte) (any, error) { return nil, errors.New("it has other troubles") }})
 	defer served.Close()
 	gone := listen(founder.Identity, nil)

@@ -25,20 +25,20 @@ func TestPlanMove(t *testing.T) {
 		silent     bool
 		hosts      string
 		done, over bool
-		says       string
+		wantText   string
 	}{
-		{name: "its replica is there", guest: raftstatetest.Guest(raftstatetest.Protected), old: "b", by: "c", hosts: "a,c", done: true, says: "gets a replica on c"},
-		{name: "it runs there", guest: raftstatetest.Guest(raftstatetest.Protected), old: "a", by: "c", hosts: "c,b", done: true, over: true, says: "switched over to b"},
-		{name: "the other host is the new one", guest: raftstatetest.Guest(raftstatetest.Protected), old: "a", by: "b", hosts: "b", done: true, over: true, says: "is unprotected"},
-		{name: "a spare host", guest: change(raftstatetest.Protected, func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"d", "a", "b"} }), old: "d", by: "c", hosts: "c,a,b", done: true, says: "instead of d"},
-		{name: "it runs there alone", guest: raftstatetest.Guest(raftstatetest.Solo), old: "a", by: "c", hosts: "a,b,c", says: "run this command again"},
-		{name: "it runs elsewhere alone", guest: raftstatetest.Guest(raftstatetest.Solo), old: "b", by: "c", hosts: "a,c", done: true, says: "gets a replica"},
-		{name: "stopped there", guest: raftstatetest.Guest(stopped), old: "a", by: "c", hosts: "a,b,c", says: "guest start g"},
-		{name: "stopped there, and the host is lost", guest: raftstatetest.Guest(stopped), old: "a", by: "c", silent: true, hosts: "a,b", says: "--accept-loss"},
-		{name: "it died there alone", guest: change(raftstatetest.Solo, func(a *raftstate.Assignment) { a.Gone = []raftstate.ProcessID{raftstatetest.A1} }), old: "a", by: "c", silent: true, hosts: "a,b", says: "--host-off a"},
+		{name: "its replica is there", guest: raftstatetest.Guest(raftstatetest.Protected), old: "b", by: "c", hosts: "a,c", done: true, wantText: "gets a replica on c"},
+		{name: "it runs there", guest: raftstatetest.Guest(raftstatetest.Protected), old: "a", by: "c", hosts: "c,b", done: true, over: true, wantText: "switched over to b"},
+		{name: "the other host is the new one", guest: raftstatetest.Guest(raftstatetest.Protected), old: "a", by: "b", hosts: "b", done: true, over: true, wantText: "is unprotected"},
+		{name: "a spare host", guest: change(raftstatetest.Protected, func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"d", "a", "b"} }), old: "d", by: "c", hosts: "c,a,b", done: true, wantText: "instead of d"},
+		{name: "it runs there alone", guest: raftstatetest.Guest(raftstatetest.Solo), old: "a", by: "c", hosts: "a,b,c", wantText: "run this command again"},
+		{name: "it runs elsewhere alone", guest: raftstatetest.Guest(raftstatetest.Solo), old: "b", by: "c", hosts: "a,c", done: true, wantText: "gets a replica"},
+		{name: "stopped there", guest: raftstatetest.Guest(stopped), old: "a", by: "c", hosts: "a,b,c", wantText: "guest start g"},
+		{name: "stopped there, and the host is lost", guest: raftstatetest.Guest(stopped), old: "a", by: "c", silent: true, hosts: "a,b", wantText: "--accept-loss"},
+		{name: "it died there alone", guest: change(raftstatetest.Solo, func(a *raftstate.Assignment) { a.Gone = []raftstate.ProcessID{raftstatetest.A1} }), old: "a", by: "c", silent: true, hosts: "a,b", wantText: "--host-off a"},
 	} {
 		m := planMove(c.guest, c.old, c.by, !c.silent)
-		if got := strings.Join(m.Hosts, ","); got != c.hosts || m.Done != c.done || m.switchover != c.over || !strings.Contains(m.Step+m.Problem, c.says) || m.Done == (m.Problem != "") {
+		if got := strings.Join(m.Hosts, ","); got != c.hosts || m.Done != c.done || m.switchover != c.over || !strings.Contains(m.Step+m.Problem, c.wantText) || m.Done == (m.Problem != "") {
 			t.Errorf("%s: %+v", c.name, m)
 		}
 	}

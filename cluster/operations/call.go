@@ -33,7 +33,7 @@ func (c Call[T]) Send(ctx context.Context, s *Signatures, via Transport, member 
 		return err
 	}
 	var fields map[string]json.RawMessage
-	text, err := json.Marshal(statement{From: s.member, To: member, Call: c.Name, Order: body})
+	text, err := json.Marshal(statement{From: s.member, To: member, Call: c.Name, Operation: body})
 	if err = cmp.Or(err, json.Unmarshal(body, &fields)); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 
 // An operation that waits for the event log is rejected while the log can't be written. One that does not wait is
 // recorded once the log is available.
-func TestOrdersAreRecorded(t *testing.T) {
+func TestOperationsAreRecorded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "events.jsonl")
 	events := audit.OpenPatient(path, "a", audit.Limits{})
@@ -74,10 +74,10 @@ func TestOrdersAreRecorded(t *testing.T) {
 }
 
 // A signature is valid for one operation, on one route, by a user who may request it.
-func TestWhoHasSignedAnOrder(t *testing.T) {
-	type order struct{ Kind, Operator string }
-	type signedOrder struct { // as 0.3.0 declares its calls
-		order
+func TestWhoHasSignedAnOperation(t *testing.T) {
+	type operation struct{ Kind, Operator string }
+	type signedOperation struct { // as 0.3.0 declares its calls
+		operation
 		Signed *auth.Signed `json:"signed,omitempty"`
 	}
 	token, ada := auth.NewToken("", "ada", auth.Operator, 1)
@@ -86,22 +86,22 @@ func TestWhoHasSignedAnOrder(t *testing.T) {
 	of := func(member string) *Signatures {
 		return NewSignatures(member, signedBy, eventqueue.New(zap.NewNop()), zap.NewNop())
 	}
-	sign := func(ctx context.Context, to, call string, o order) *auth.Signed {
-		var sent signedOrder
-		err := Call[order]{Name: call}.Send(ctx, of("b"), func(_ context.Context, _, _ string, request, reply any) error {
+	sign := func(ctx context.Context, to, call string, o operation) *auth.Signed {
+		var sent signedOperation
+		err := Call[operation]{Name: call}.Send(ctx, of("b"), func(_ context.Context, _, _ string, request, reply any) error {
 			body, _ := json.Marshal(request)
 			return json.Unmarshal(body, reply)
 		}, to, o, &sent)
-		if err != nil || sent.order != o {
+		if err != nil || sent.operation != o {
 			t.Fatalf("sent %+v: %v", sent, err)
 		}
 		return sent.Signed
 	}
-	if sign(t.Context(), "a", "order", order{}) != nil {
+	if sign(t.Context(), "a", "order", operation{}) != nil {
 		t.Error("an operation that no user has requested is signed")
 	}
 	request := auth.WithSigner(t.Context(), token)
-	reset := order{"reset", "user:ada"}
+	reset := operation{"reset", "user:ada"}
 	good := sign(request, "a", "order", reset)
 	if want := `{"from":"b","to":"a","call":"order","order":{"Kind":"reset","Operator":"user:ada"}}`; string(good.Body) != want {
 		t.Errorf("signed %s, want %s", good.Body, want)
@@ -124,8 +124,8 @@ func TestWhoHasSignedAnOrder(t *testing.T) {
 		{"changed after it was signed", "b", &forged, auth.Operator, "member:b", false},
 		{"signed by who may not", "b", good, auth.Administrator, "", true},
 	} {
-		body, _ := json.Marshal(signedOrder{order{"start", "user:ada"}, c.signature})
-		came, g, err := Call[order]{"order", func(order) []auth.Role { return []auth.Role{c.may} }}.Receive(of("a"), pki.Peer{Name: c.from}, body)
+		body, _ := json.Marshal(signedOperation{operation{"start", "user:ada"}, c.signature})
+		came, g, err := Call[operation]{"order", func(operation) []auth.Role { return []auth.Role{c.may} }}.Receive(of("a"), pki.Peer{Name: c.from}, body)
 		switch {
 		case c.refused:
 			if !errors.Is(err, errdefs.ErrRefused) {
@@ -141,7 +141,7 @@ func TestWhoHasSignedAnOrder(t *testing.T) {
 
 // A leader that is deposed while it submits a planned operation does not report it as failed, because the next leader
 // may commit it.
-func TestOutcomesOfPlannedOrders(t *testing.T) {
+func TestOutcomesOfPlannedOperations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	events := audit.OpenPatient(path, "a", audit.Limits{})
 	defer events.Close()

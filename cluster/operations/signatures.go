@@ -22,10 +22,10 @@ const purpose = "pollux order 1"
 
 // statement is what is signed: a request and its route. The signature is invalid on any other route.
 type statement struct {
-	From  string          `json:"from"`
-	To    string          `json:"to"`
-	Call  string          `json:"call"`
-	Order json.RawMessage `json:"order"`
+	From      string          `json:"from"`
+	To        string          `json:"to"`
+	Call      string          `json:"call"`
+	Operation json.RawMessage `json:"order"`
 }
 
 // Signatures signs the requests that this member forwards, and verifies those that it receives.
@@ -62,7 +62,7 @@ func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *a
 		err = fmt.Errorf("it was signed for %s from %s to %s", what.Call, what.From, what.To)
 	}
 	if err == nil {
-		err = json.Unmarshal(what.Order, &signed)
+		err = json.Unmarshal(what.Operation, &signed)
 	}
 	if err != nil {
 		// The user may be new, and not known here yet. The request is then attributed to the member.

@@ -18,13 +18,13 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 		Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: onA, Replica: onB, Desired: raftstate.DesiredRunning,
 		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Nets: []raftstate.NetSpec{{Bridge: "lan"}}},
 	}
-	h, now, patience := newReportCache(), time.Now(), 10*time.Second
-	says := func(after time.Duration, host string, ps ...ProcessInfo) {
+	h, now, timeout := newReportCache(), time.Now(), 10*time.Second
+	report := func(after time.Duration, host string, ps ...ProcessInfo) {
 		h.store(HostInfo{Name: host, Processes: ps, Networks: map[string]diagnosis.Network{"lan": {State: fencing.Works}}}, now.Add(after))
 	}
 	is := func(after time.Duration, want string) {
 		t.Helper()
-		f := health.Facts{Guest: g, Hosts: h.hosts(g, []string{"a", "b", "w"}, now.Add(after-patience)), Voters: []string{"a", "b", "w"}}
+		f := health.Facts{Guest: g, Hosts: h.hosts(g, []string{"a", "b", "w"}, now.Add(after-timeout)), Voters: []string{"a", "b", "w"}}
 		if got := health.Evaluate(f); got.State != want {
 			t.Errorf("after %v: %s (%s), want %s", after, got.State, got.Detail, want)
 		}
@@ -34,38 +34,38 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 		t.Error("no guest runs")
 	}
 	for _, host := range []string{"a", "b", "w"} {
-		says(time.Second, host, ProcessInfo{Guest: "g", ProcessID: onA}, ProcessInfo{Guest: "g", ProcessID: onB})
+		report(time.Second, host, ProcessInfo{Guest: "g", ProcessID: onA}, ProcessInfo{Guest: "g", ProcessID: onB})
 	}
 	is(2*time.Second, health.Protected)
 	for s := range 19 {
-		says(time.Duration(s+2)*time.Second, "a", ProcessInfo{Guest: "g", ProcessID: onA})
-		says(time.Duration(s+2)*time.Second, "w")
+		report(time.Duration(s+2)*time.Second, "a", ProcessInfo{Guest: "g", ProcessID: onA})
+		report(time.Duration(s+2)*time.Second, "w")
 	}
 	is(10*time.Second, health.Protected)
 	is(12*time.Second, health.Unprotected) // b has been silent for 11 s
-	says(13*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: onB})
+	report(13*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: onB})
 	is(14*time.Second, health.Protected)
 
 	// A replica may be younger than the last word of its host, which is not taken for the word that it has ended.
 	g.Term, g.Replica.Incarnation = 5, 3
 	h.changed(g, true, now.Add(14*time.Second))
 	is(15*time.Second, health.Protected)
-	says(15*time.Second, "b")
+	report(15*time.Second, "b")
 	is(16*time.Second, health.Unprotected)
-	says(16*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: g.Replica})
+	report(16*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: g.Replica})
 	is(17*time.Second, health.Protected)
 
 	// An older word that arrives late changes nothing.
-	says(15*time.Second, "b")
+	report(15*time.Second, "b")
 	is(17*time.Second, health.Protected)
 
 	h.store(HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}, Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost, Reason: "no carrier"}}}, now.Add(18*time.Second))
 	is(18*time.Second, health.Unprotected)
 
-	card := HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}}
+	infoB := HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}}
 	for i, c := range []diagnosis.NIC{{Network: "lan", Reason: "its tap is switched off"}, {Network: "lan", Warning: "it may be soon"}} {
-		card.NICs = map[string][]diagnosis.NIC{"g": {c}, "other": {{Network: "lan", Reason: "gone"}}}
-		h.store(card, now.Add(time.Duration(19+i)*time.Second))
+		infoB.NICs = map[string][]diagnosis.NIC{"g": {c}, "other": {{Network: "lan", Reason: "gone"}}}
+		h.store(infoB, now.Add(time.Duration(19+i)*time.Second))
 		is(time.Duration(19+i)*time.Second, []string{health.Unprotected, health.Protected}[i])
 	}
 
@@ -106,7 +106,7 @@ func TestSinceWhen(t *testing.T) {
 // A host that has reported for a while that it can't hold a copy is skipped, but not one that has only just failed to
 // start.
 func TestAHostThatCantHoldACopy(t *testing.T) {
-	now, patience := time.Now(), 10*time.Second
+	now, timeout := time.Now(), 10*time.Second
 	for name, c := range map[string]struct {
 		info HostInfo
 		want string
@@ -125,10 +125,10 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		h := newReportCache()
 		h.store(c.info, now.Add(24*time.Hour)) // the clocks differ
 		g := raftstate.Assignment{Guest: "g", Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}}
-		if got := h.unable(g, "b", patience, now); got != c.want {
+		if got := h.unable(g, "b", timeout, now); got != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
-		if got := h.unable(g, "c", patience, now); got != "" {
+		if got := h.unable(g, "c", timeout, now); got != "" {
 			t.Errorf("of a host that never reported: %q", got)
 		}
 	}
@@ -136,7 +136,7 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 
 // A host that a guest's primary does not reach is passed over for long enough that another one can take the stream.
 func TestAHostThatIsNotReached(t *testing.T) {
-	now, patience := time.Now(), 10*time.Second
+	now, timeout := time.Now(), 10*time.Second
 	a1 := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	g, h := raftstate.Assignment{Guest: "g", Primary: a1}, newReportCache()
 	after := func(d time.Duration, by raftstate.ProcessID, to, want string) {
@@ -144,7 +144,7 @@ func TestAHostThatIsNotReached(t *testing.T) {
 		at := now.Add(d)
 		fact := ipc.Fact{Kind: ipc.FactNoStream, Host: to, Text: "no route", Since: ipc.At(now)}
 		h.store(HostInfo{Name: "a", Wall: at.UnixNano(), Processes: []ProcessInfo{{Guest: "g", ProcessID: by, Status: &ipc.Status{Facts: []ipc.Fact{fact}}}}}, at)
-		if got := h.unable(g, "b", patience, at); got != want {
+		if got := h.unable(g, "b", timeout, at); got != want {
 			t.Errorf("after %v: %q", d, got)
 		}
 	}

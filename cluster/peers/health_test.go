@@ -19,10 +19,10 @@ func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan"}}}}
 	counts := 0
 	for range 2000 {
-		says := HostInfo{Name: "b", Networks: map[string]diagnosis.Network{"lan": {State: []fencing.Standing{fencing.Works, fencing.Lost}[r.IntN(2)]}}}
-		says.ShuttingDown = r.IntN(3) == 0
-		says.Leaving = says.ShuttingDown // where the daemon alone ends, the other host waits for the next one
-		place := eligibility.Candidate{Host: "b", Ends: says.Leaving}
+		info := HostInfo{Name: "b", Networks: map[string]diagnosis.Network{"lan": {State: []fencing.Standing{fencing.Works, fencing.Lost}[r.IntN(2)]}}}
+		info.ShuttingDown = r.IntN(3) == 0
+		info.Leaving = info.ShuttingDown // where the daemon alone ends, the other host waits for the next one
+		place := eligibility.Candidate{Host: "b", Ends: info.Leaving}
 		for _, k := range kinds {
 			if r.IntN(4) == 0 {
 				place.Out = append(place.Out, raftstate.Quarantine{Host: "b", Kind: k, By: "a"})
@@ -32,7 +32,7 @@ func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 			place.Maintenance = &maintenance.Host{Name: "b"}
 		}
 		_, fenced := fencedHosts(place.Out)["b"]
-		if fenced || len(obstacles(guest, says)) > 0 {
+		if fenced || len(obstacles(guest, info)) > 0 {
 			continue
 		}
 		counts++

@@ -32,35 +32,35 @@ func TestSharesLinks(t *testing.T) {
 // A primary calls the process that its replica's host has for the guest, and before there is a replica one that could become it.
 func TestRemotePeer(t *testing.T) {
 	onA, onB, onC := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}, raftstate.ProcessID{Host: "c", Incarnation: 3}
-	says := func(p raftstate.ProcessID, s *ipc.Status) HostInfo {
+	report := func(p raftstate.ProcessID, s *ipc.Status) HostInfo {
 		return HostInfo{Name: p.Host, Processes: []ProcessInfo{{Guest: "other", ProcessID: p, Address: "other"}, {Guest: "g", ProcessID: p, Address: "at " + p.Host, Status: s}}}
 	}
-	waits, filled := &ipc.Status{Role: ipc.RoleWaiting}, &ipc.Status{Role: ipc.RoleReplica, Mode: "syncing"}
+	waits, syncing := &ipc.Status{Role: ipc.RoleWaiting}, &ipc.Status{Role: ipc.RoleReplica, Mode: "syncing"}
 	for what, c := range map[string]struct {
-		mode    raftstate.Mode
-		replica raftstate.ProcessID
-		b, c    HostInfo
-		barred  string
-		want    raftstate.ProcessID
-		silent  string
+		mode       raftstate.Mode
+		replica    raftstate.ProcessID
+		b, c       HostInfo
+		ineligible string
+		want       raftstate.ProcessID
+		silent     string
 	}{
-		"the named replica":                          {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "", onC, ""},
-		"the named one, though it is ineligible now": {raftstate.Protected, onC, says(onB, waits), says(onC, waits), "c", onC, ""},
-		"a predecessor of the named one":             {raftstate.Protected, raftstate.ProcessID{Host: "b", Incarnation: 9}, says(onB, waits), HostInfo{}, "", raftstate.ProcessID{}, ""},
-		"the first that waits":                       {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onB, ""},
-		"one that has not reported yet":              {raftstate.Solo, raftstate.ProcessID{}, says(onB, nil), says(onC, waits), "", onB, ""},
-		"the first host may not have one":            {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "b", onC, ""},
-		"the first host has no room":                 {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), says(onC, waits), "", onC, ""},
-		"the first host runs it itself":              {raftstate.Solo, raftstate.ProcessID{}, says(onB, &ipc.Status{Role: ipc.RolePrimary}), says(onC, waits), "", onC, ""},
-		"the first host has fallen silent":           {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, waits), "", onC, "b"},
-		"the only one has fallen silent":             {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), HostInfo{}, "", onB, "b"},
-		"the second is syncing":                      {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onC, ""},
-		"it was, and is silent":                      {raftstate.Solo, raftstate.ProcessID{}, says(onB, waits), says(onC, filled), "", onB, "c"},
-		"the named one has fallen silent":            {raftstate.Protected, onB, says(onB, waits), says(onC, waits), "", onB, "b"},
+		"the named replica":                          {raftstate.Protected, onC, report(onB, waits), report(onC, waits), "", onC, ""},
+		"the named one, though it is ineligible now": {raftstate.Protected, onC, report(onB, waits), report(onC, waits), "c", onC, ""},
+		"a predecessor of the named one":             {raftstate.Protected, raftstate.ProcessID{Host: "b", Incarnation: 9}, report(onB, waits), HostInfo{}, "", raftstate.ProcessID{}, ""},
+		"the first that waits":                       {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "", onB, ""},
+		"one that has not reported yet":              {raftstate.Solo, raftstate.ProcessID{}, report(onB, nil), report(onC, waits), "", onB, ""},
+		"the first host may not have one":            {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "b", onC, ""},
+		"the first host has no room":                 {raftstate.Solo, raftstate.ProcessID{}, report(onB, &ipc.Status{Role: ipc.RoleWaiting, NoRoom: "full"}), report(onC, waits), "", onC, ""},
+		"the first host runs it itself":              {raftstate.Solo, raftstate.ProcessID{}, report(onB, &ipc.Status{Role: ipc.RolePrimary}), report(onC, waits), "", onC, ""},
+		"the first host has fallen silent":           {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, waits), "", onC, "b"},
+		"the only one has fallen silent":             {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), HostInfo{}, "", onB, "b"},
+		"the second is syncing":                      {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, syncing), "", onC, ""},
+		"it was, and is silent":                      {raftstate.Solo, raftstate.ProcessID{}, report(onB, waits), report(onC, syncing), "", onB, "c"},
+		"the named one has fallen silent":            {raftstate.Protected, onB, report(onB, waits), report(onC, waits), "", onB, "b"},
 		"no host has a process for it":               {raftstate.Solo, raftstate.ProcessID{}, HostInfo{}, HostInfo{}, "", raftstate.ProcessID{}, ""},
 	} {
 		a := raftstate.Assignment{Guest: "g", Mode: c.mode, Primary: onA, Replica: c.replica, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c"}}}
-		got := choosePeer(a, map[string]HostInfo{"a": says(onA, waits), "b": c.b, "c": c.c}, func(host string) bool { return host == c.silent }, func(host string) bool { return host == c.barred })
+		got := choosePeer(a, map[string]HostInfo{"a": report(onA, waits), "b": c.b, "c": c.c}, func(host string) bool { return host == c.silent }, func(host string) bool { return host == c.ineligible })
 		if got.ProcessID != c.want || c.want != (raftstate.ProcessID{}) && got.Address != "at "+c.want.Host {
 			t.Errorf("%s: %+v, want %v", what, got, c.want)
 		}

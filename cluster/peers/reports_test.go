@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAMemberThatNobodyAskedIsNotUnresponsive(t *testing.T) {
+func TestAMemberThatWasNeverAskedIsNotUnresponsive(t *testing.T) {
 	r := NewReports(nil, Deps{Standby: time.Hour})
 	r.cache.store(HostInfo{Name: "b"}, time.Now().Add(-2*time.Hour))
 	if r.Unresponsive("b") {

@@ -22,7 +22,7 @@ import (
 type busyHost struct {
 	*Responder
 	mu     sync.Mutex
-	looks  uint64
+	polls  uint64
 	change func(*HostInfo)
 }
 
@@ -31,13 +31,13 @@ func newBusyHost() *busyHost {
 	h.Responder = NewResponder(func() HostInfo {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.looks++
-		info := HostInfo{Name: "b", Wall: time.Now().UnixNano(), FreeBytes: new(h.looks), Notes: map[string]string{"other": "slow"}}
+		h.polls++
+		info := HostInfo{Name: "b", Wall: time.Now().UnixNano(), FreeBytes: new(h.polls), Notes: map[string]string{"other": "slow"}}
 		for _, guest := range []string{"g", "other"} {
-			info.Processes = append(info.Processes, ProcessInfo{Guest: guest, Address: "there", AgeSeconds: float64(h.looks), Status: &ipc.Status{
+			info.Processes = append(info.Processes, ProcessInfo{Guest: guest, Address: "there", AgeSeconds: float64(h.polls), Status: &ipc.Status{
 				Role:   ipc.RoleReplica,
-				Epochs: h.looks, WireBytes: h.looks, Links: []ipc.Link{{RTTUs: float64(h.looks)}},
-				TimingsUs: map[string]ipc.Summary{"ack": {Max: float64(h.looks)}},
+				Epochs: h.polls, WireBytes: h.polls, Links: []ipc.Link{{RTTUs: float64(h.polls)}},
+				TimingsUs: map[string]ipc.Summary{"ack": {Max: float64(h.polls)}},
 			}})
 		}
 		h.change(&info)
@@ -56,7 +56,7 @@ func (h *busyHost) ask(t *testing.T, q Query) (HostInfo, time.Duration) {
 	return answer.(HostInfo), time.Since(begun)
 }
 
-func TestAHostTellsWhatItIsAsked(t *testing.T) {
+func TestAHostReportsWhatItIsAsked(t *testing.T) {
 	h := newBusyHost()
 	if all, _ := h.ask(t, Query{}); all.Part != nil || len(all.Processes) != 2 || all.Processes[0].Status.TimingsUs == nil {
 		t.Errorf("to the empty question of the released version: %+v", all)
@@ -112,7 +112,7 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 	}
 }
 
-func TestAHostLooksOnceForAllWhoWait(t *testing.T) {
+func TestAHostPollsOnceForAllWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, q := newBusyHost(), Query{Part: true, Guests: []string{"g"}, Wait: normalWait}
 		first, _ := h.ask(t, q)
@@ -121,8 +121,8 @@ func TestAHostLooksOnceForAllWhoWait(t *testing.T) {
 		for range 50 {
 			all.Go(func() { h.ask(t, q) })
 		}
-		if all.Wait(); h.looks != 3 {
-			t.Errorf("%d polls", h.looks)
+		if all.Wait(); h.polls != 3 {
+			t.Errorf("%d polls", h.polls)
 		}
 	})
 }
@@ -159,7 +159,7 @@ func TestInterests(t *testing.T) {
 
 // If a host reports nothing about a guest that it was not asked about, that does not mean that the guest's process has
 // ended.
-func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
+func TestAPartialReportCoversOnlyItsGuests(t *testing.T) {
 	onA, onB := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	h, now := newReportCache(), time.Now()
 	is := func(guest, want string) {

@@ -162,7 +162,7 @@ func TestAHostIsNotAnother(t *testing.T) {
 	}
 }
 
-func TestStrangers(t *testing.T) {
+func TestUnauthorizedJoins(t *testing.T) {
 	s, other := found(t, "a"), found(t, "a")
 	if _, err := greet(s.address, other.id.ClientConfig("a", ALPNRPC)); err == nil {
 		t.Error("another cluster's host was let in")
@@ -196,11 +196,11 @@ func TestStrangers(t *testing.T) {
 func TestTokens(t *testing.T) {
 	s := found(t, "a")
 	other := found(t, "a")
-	refused := func(what, name, token, says string) {
+	refused := func(what, name, token, wantText string) {
 		t.Helper()
 		dir := t.TempDir()
 		_, _, err := Join(t.Context(), dir, name, token)
-		if err == nil || !strings.Contains(err.Error(), says) {
+		if err == nil || !strings.Contains(err.Error(), wantText) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if files, _ := os.ReadDir(dir); len(files) != 0 {
@@ -347,7 +347,7 @@ func TestACertificateIsTakenUpWhenItIsReplaced(t *testing.T) {
 }
 
 // If the certificates are on a disk that hangs, the host still signs, and verifies others.
-func TestADiskThatHangsKeepsNobodyWaiting(t *testing.T) {
+func TestADiskThatHangsBlocksNoCaller(t *testing.T) {
 	s := found(t, "a")
 	s.id.loading.Lock() // as a stat does that does not end
 	defer s.id.loading.Unlock()

@@ -65,22 +65,22 @@ func TestOnlyWrongTokensWait(t *testing.T) {
 
 // A rejected joiner is reported with its address and the name that it gave, subject to a rate limit. Its token is not
 // reported.
-func TestTheRefusedAreToldOf(t *testing.T) {
+func TestRejectedJoinersAreReported(t *testing.T) {
 	s := found(t, "a")
-	told := make(chan string, 2*reportBurst)
-	s.issuer.Refused = func(from, name string, err error, before int) { told <- from + " " + name + " " + err.Error() }
+	reported := make(chan string, 2*reportBurst)
+	s.issuer.Refused = func(from, name string, err error, before int) { reported <- from + " " + name + " " + err.Error() }
 	token := s.token(t, "b", RoleHost, time.Minute)
 	forged := Token{CAFingerprint: s.id.CAFingerprint(), Address: s.address, Secret: make([]byte, secretBytes)}
 	if _, _, err := Join(t.Context(), t.TempDir(), "b", forged.String()); err == nil {
 		t.Fatal("let in with a forged token")
 	}
-	if got := <-told; !strings.HasPrefix(got, "127.0.0.1 b ") || strings.Contains(got, forged.String()) {
+	if got := <-reported; !strings.HasPrefix(got, "127.0.0.1 b ") || strings.Contains(got, forged.String()) {
 		t.Errorf("%q", got)
 	}
 	for range 3 * reportBurst {
 		s.issuer.reportRefused(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}, "x", ErrToken)
 	}
-	if n := len(told); n < reportBurst-2 || n > reportBurst+10 {
+	if n := len(reported); n < reportBurst-2 || n > reportBurst+10 {
 		t.Errorf("reported %d times", n)
 	}
 	// The good token is good still, and at once.

@@ -323,8 +323,8 @@ func TestAKeyInAClosedDirectory(t *testing.T) {
 	if worldReadable(path, info) {
 		t.Error("others can't enter the directory")
 	}
-	var nobody *Site
-	if nobody.Faults() != nil {
+	var noSite *Site
+	if noSite.Faults() != nil {
 		t.Error("there is no certificate, and it has faults")
 	}
 }

@@ -192,7 +192,7 @@ func TestStopEndsTheWillToRun(t *testing.T) {
 	}
 }
 
-func TestColdStartAfterATakeover(t *testing.T) {
+func TestColdStartAfterAFailover(t *testing.T) {
 	promoted := append(append([]Command{}, toProtected...), Command{Kind: Promote, By: b1, Epoch: 9})
 	t.Run("the later host has the marker", func(t *testing.T) {
 		w := newWorld(t)
@@ -242,19 +242,19 @@ func TestColdStartAfterATakeover(t *testing.T) {
 	})
 }
 
-func TestAnOrderAgainstTheRules(t *testing.T) {
+func TestAForcedStart(t *testing.T) {
 	w := newWorld(t)
 	w.must(toSolo...)
-	order := Command{Kind: Start, By: b2, AcceptLoss: "whatever a wrote since Monday", Operator: "op"}
-	w.refused(order) // a may run
+	forced := Command{Kind: Start, By: b2, AcceptLoss: "whatever a wrote since Monday", Operator: "op"}
+	w.refused(forced) // a may run
 	w.refused(Command{Kind: Disclaim, By: a1, NoMarker: true, Operator: "op"})
 	w.must(Command{Kind: Disclaim, By: a1, Operator: "op", Reason: "I pulled its plug"})
 	w.refused(Command{Kind: Mark, By: a1})
 	w.refused(Command{Kind: GoSolo, By: a1})
-	nameless := order
+	nameless := forced
 	nameless.Operator = ""
 	w.refused(nameless)
-	a := w.must(order)
+	a := w.must(forced)
 	if a.CurrentDisk.Host != "a" || a.Unproven[0].ProcessID != b2 {
 		t.Errorf("until its mark the previous disk is the current one: %+v", a)
 	}

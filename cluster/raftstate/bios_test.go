@@ -6,7 +6,7 @@ import (
 )
 
 func TestBIOSSpec(t *testing.T) {
-	for says, change := range map[string]func(*Spec){
+	for wantText, change := range map[string]func(*Spec){
 		"":                             func(s *Spec) { s.Disks[1].LogicalBlock, s.Screen = 4096, true },
 		"logical blocks of 512":        func(s *Spec) { s.Disks[0].LogicalBlock = 4096 },
 		"Secure Boot and a TPM":        func(s *Spec) { s.Trust.TPM = true },
@@ -15,8 +15,8 @@ func TestBIOSSpec(t *testing.T) {
 	} {
 		s := Spec{Hosts: []string{"a"}, Firmware: FirmwareBIOS, MemoryBytes: 1 << 30, CPUs: 1, Disks: []DiskSpec{{SizeBytes: 1 << 30}, {SizeBytes: 1 << 30}}}
 		change(&s)
-		if err := s.Validate(); (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {
-			t.Errorf("want %q: %v", says, err)
+		if err := s.Validate(); (err == nil) != (wantText == "") || err != nil && !strings.Contains(err.Error(), wantText) {
+			t.Errorf("want %q: %v", wantText, err)
 		}
 	}
 }

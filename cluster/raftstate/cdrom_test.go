@@ -38,38 +38,38 @@ func TestSetCDROM(t *testing.T) {
 // A command for one drive leaves the other alone. The bus changes only while the guest is stopped.
 func TestDrivesOnSATA(t *testing.T) {
 	w := newWorld(t)
-	order := func(drive int, medium string, bus Bus) Command {
+	driveCommand := func(drive int, medium string, bus Bus) Command {
 		return Command{Kind: SetCDROM, Drive: drive, CDROM: CDROM{Drive: true, Medium: medium, Bus: bus}}
 	}
-	refuses := func(c Command, says string) {
+	refuses := func(c Command, wantText string) {
 		t.Helper()
-		if why := w.refused(c); !strings.Contains(why, says) {
+		if why := w.refused(c); !strings.Contains(why, wantText) {
 			t.Errorf("%+v: %s", c.CDROM, why)
 		}
 	}
-	w.must(Command{Kind: Create, Spec: spec()}, order(0, "/srv/a.iso", ""))
-	refuses(order(1, "/srv/b.iso", ""), "on the bus sata")
-	refuses(order(0, "", BusNVMe), "virtio or sata")
-	second := order(1, "/srv/b.iso", BusSATA)
+	w.must(Command{Kind: Create, Spec: spec()}, driveCommand(0, "/srv/a.iso", ""))
+	refuses(driveCommand(1, "/srv/b.iso", ""), "on the bus sata")
+	refuses(driveCommand(0, "", BusNVMe), "virtio or sata")
+	second := driveCommand(1, "/srv/b.iso", BusSATA)
 	second.ID = "second"
 	w.must(second, Command{Kind: Start, By: a1})
-	if a := w.must(order(0, "/srv/c.iso", "")); !slices.Equal(a.Spec.CDROM.Discs(), []Disc{{Medium: "/srv/c.iso"}, {Medium: "/srv/b.iso"}}) {
+	if a := w.must(driveCommand(0, "/srv/c.iso", "")); !slices.Equal(a.Spec.CDROM.Discs(), []Disc{{Medium: "/srv/c.iso"}, {Medium: "/srv/b.iso"}}) {
 		t.Errorf("%+v", a.Spec.CDROM)
 	}
-	refuses(order(2, "", ""), "no guest has a drive 2")
-	refuses(order(-1, "", ""), "no guest has a drive -1")
-	refuses(order(0, "", BusVirtio), "out of drive 1 first")
-	w.must(order(1, "", ""))
+	refuses(driveCommand(2, "", ""), "no guest has a drive 2")
+	refuses(driveCommand(-1, "", ""), "no guest has a drive -1")
+	refuses(driveCommand(0, "", BusVirtio), "out of drive 1 first")
+	w.must(driveCommand(1, "", ""))
 	refuses(second, "superseded")
-	refuses(order(0, "", BusVirtio), "only while it is stopped")
+	refuses(driveCommand(0, "", BusVirtio), "only while it is stopped")
 	sata := w.must(Command{Kind: Stop, By: a1}, Command{Kind: SetDesired, Desired: DesiredStopped})
-	if a := w.must(order(0, "", BusVirtio)); a.Spec.CDROM != (CDROM{Drive: true}) || len(a.Spec.HardwareDifferences(sata.Spec)) == 0 {
+	if a := w.must(driveCommand(0, "", BusVirtio)); a.Spec.CDROM != (CDROM{Drive: true}) || len(a.Spec.HardwareDifferences(sata.Spec)) == 0 {
 		t.Errorf("%+v, or the memory of the machine before fits", a.Spec.CDROM)
 	}
 }
 
 func TestBusesOfASpec(t *testing.T) {
-	for says, change := range map[string]func(*Spec){
+	for wantText, change := range map[string]func(*Spec){
 		"a disk is on virtio, sata or nvme": func(s *Spec) { s.Disks = []DiskSpec{{SizeBytes: 1 << 20, Bus: "ide"}} },
 		"on virtio or sata":                 func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: "ide"} },
 		"and no drive":                      func(s *Spec) { s.CDROM.Bus = BusSATA },
@@ -77,8 +77,8 @@ func TestBusesOfASpec(t *testing.T) {
 		"medium: ":                          func(s *Spec) { s.CDROM = CDROM{Drive: true, Bus: BusSATA, Second: Disc{Medium: "/srv/b\x00.iso"}} },
 	} {
 		s := spec()
-		if change(s); s.Validate() == nil || !strings.Contains(s.Validate().Error(), says) {
-			t.Errorf("%s: %v", says, s.Validate())
+		if change(s); s.Validate() == nil || !strings.Contains(s.Validate().Error(), wantText) {
+			t.Errorf("%s: %v", wantText, s.Validate())
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestFirstDiskReturnsAfterCleanStop(t *testing.T) {
 }
 
 func TestHaltPolicy(t *testing.T) {
-	restart, order := Command{Kind: SetPoweroff, OnPoweroff: PoweroffRestart}, Command{Kind: SetDesired, Desired: DesiredStopped}
+	restart, stopCommand := Command{Kind: SetPoweroff, OnPoweroff: PoweroffRestart}, Command{Kind: SetDesired, Desired: DesiredStopped}
 	off := Command{Kind: Stop, By: stopA, Halt: HaltPoweroff}
 	for name, c := range map[string]struct {
 		cmds    []Command
@@ -108,10 +108,10 @@ func TestHaltPolicy(t *testing.T) {
 		desired Desired
 	}{
 		"default":   {[]Command{off}, HaltPoweroff, DesiredStopped},
-		"confirmed": {[]Command{off, order}, "", DesiredStopped},
+		"confirmed": {[]Command{off, stopCommand}, "", DesiredStopped},
 		"restart":   {[]Command{restart, off}, HaltPoweroff, DesiredRunning},
 		"restarted": {[]Command{restart, off, {Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 1}}, "", DesiredRunning},
-		"ordered":   {[]Command{restart, order, off}, "", DesiredStopped},
+		"ordered":   {[]Command{restart, stopCommand, off}, "", DesiredStopped},
 		"crash":     {[]Command{restart, {Kind: Stop, By: stopA, Halt: HaltCrash}}, HaltCrash, DesiredStopped},
 	} {
 		if a := newStopRig(t).must(c.cmds...); a.Halted != c.halted || a.Desired != c.desired {

@@ -56,8 +56,8 @@ func TestDevicesComeAndGo(t *testing.T) {
 	change := func(h Hardware) Command { return Command{Kind: SetHardware, Hardware: h} }
 	a := w.must(Command{Kind: SetDesired, Desired: DesiredRunning}, Command{Kind: Start, By: a1})
 	disks, nets, term := len(a.Spec.Disks), len(a.Spec.Nets), a.Term
-	card := NetSpec{MAC: "02:00:00:00:00:09", Bridge: "lan"}
-	more := Hardware{AddDisks: []DiskSpec{{SizeBytes: 1 << 20, Since: 99, Grown: []uint64{1}}}, AddCards: []NetSpec{card}}
+	nic := NetSpec{MAC: "02:00:00:00:00:09", Bridge: "lan"}
+	more := Hardware{AddDisks: []DiskSpec{{SizeBytes: 1 << 20, Since: 99, Grown: []uint64{1}}}, AddCards: []NetSpec{nic}}
 	if a = w.must(change(more)); len(a.Spec.Disks) != disks || len(a.Spec.Nets) != nets {
 		t.Errorf("a guest that runs has got devices: %+v", a.Spec)
 	}

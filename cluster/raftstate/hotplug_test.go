@@ -9,7 +9,7 @@ import (
 
 var (
 	oneDisk = Hardware{AddDisks: []DiskSpec{{SizeBytes: 8 << 20}}}
-	oneCard = Hardware{AddCards: []NetSpec{{MAC: "02:00:00:00:00:09", Bridge: "lan"}}}
+	oneNIC  = Hardware{AddCards: []NetSpec{{MAC: "02:00:00:00:00:09", Bridge: "lan"}}}
 )
 
 func (w *world) set(h Hardware) Assignment { return w.must(Command{Kind: SetHardware, Hardware: h}) }
@@ -56,12 +56,12 @@ func TestADeviceComesWhenBothAreReady(t *testing.T) {
 }
 
 // After a change of roles, each of the guest's processes has to report for itself that it is ready.
-func TestWhatWasSaidEndsWithItsTerm(t *testing.T) {
+func TestWhatWasReportedEndsWithItsTerm(t *testing.T) {
 	for name, c := range map[string]Command{
 		"a takeover":    {Kind: Promote, By: b1, Epoch: 9},
 		"a switchover":  {Kind: Switchover, By: a1, Epoch: 9},
 		"going solo":    {Kind: GoSolo, By: a1},
-		"a new command": {Kind: SetHardware, Hardware: oneCard},
+		"a new command": {Kind: SetHardware, Hardware: oneNIC},
 	} {
 		w := newWorld(t)
 		w.must(toProtected...)
@@ -83,7 +83,7 @@ func TestSlotsStay(t *testing.T) {
 		h    Hardware
 		want string
 	}{
-		{oneCard, "network card 0 in 7; "},
+		{oneNIC, "network card 0 in 7; "},
 		{oneDisk, "disk 1 in 8; network card 0 in 7; "},
 		{Hardware{RemoveCards: []int{0}}, "disk 1 in 8; "},
 		{oneDisk, "disk 1 in 8; disk 2 in 9; "}, // in slot 7 the guest would find it before disk 1
@@ -93,13 +93,13 @@ func TestSlotsStay(t *testing.T) {
 			t.Fatalf("after %+v: %s, want %s (%v)", step.h, slots(a.Spec), step.want, a.Spec.checkPlaces())
 		}
 	}
-	w.set(oneCard)
+	w.set(oneNIC)
 	a := w.must(Command{Kind: Stop, By: a1})
 	if want := "disk 1 in 8; disk 2 in 10; network card 0 in 7; "; slots(a.Spec) != want || a.Spec.Nets[0].Plug != 0 || a.Spec.Disks[1].Plug == 0 {
 		t.Errorf("after a stop: %+v", a.Spec)
 	}
 	w.set(Hardware{AddDisks: slices.Repeat(oneDisk.AddDisks, 13)})
-	if why := w.refused(Command{Kind: SetHardware, Hardware: Hardware{AddCards: slices.Repeat(oneCard.AddCards, 9)}}); !strings.Contains(why, "no free PCI slot") {
+	if why := w.refused(Command{Kind: SetHardware, Hardware: Hardware{AddCards: slices.Repeat(oneNIC.AddCards, 9)}}); !strings.Contains(why, "no free PCI slot") {
 		t.Error(why)
 	}
 }
@@ -112,7 +112,7 @@ func TestWhatNeedsAStop(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.must(toProtected...)
-		h.AddCards, h.CPUs = oneCard.AddCards, 2
+		h.AddCards, h.CPUs = oneNIC.AddCards, 2
 		a := w.set(h)
 		if why := a.HotplugBlockers(); len(why) != 1 || !strings.HasPrefix(why[0], want) || len(a.Steps()) != 1 || fmt.Sprint(a.PendingHotplugs(size)) != "[a new NIC 0 on lan]" {
 			t.Errorf("%q, with the steps %q", why, a.PendingHotplugs(size))

@@ -17,7 +17,7 @@ func waits(a Assignment) string {
 func TestWhatWaits(t *testing.T) {
 	w := newWorld(t)
 	was := w.must(toProtected...)
-	disk, card := []DiskSpec{{SizeBytes: 8 << 20}}, []NetSpec{{MAC: "02:00:00:00:00:09", Bridge: "lan"}}
+	disk, nic := []DiskSpec{{SizeBytes: 8 << 20}}, []NetSpec{{MAC: "02:00:00:00:00:09", Bridge: "lan"}}
 	for _, step := range []struct {
 		h    Hardware
 		want string
@@ -25,7 +25,7 @@ func TestWhatWaits(t *testing.T) {
 		{Hardware{MemoryBytes: 128 << 20, CPUs: 1}, "memory 128M instead of 64M"},
 		{Hardware{CPUs: 2, AddDisks: disk}, "memory 128M instead of 64M; vCPUs 2 instead of 1; a new disk 1 of 8M"},
 		{Hardware{MemoryBytes: 64 << 20, RemoveDisks: []int{1}}, "vCPUs 2 instead of 1"},
-		{Hardware{TakeBack: true, AddCards: card}, "a new NIC 0 on lan"},
+		{Hardware{TakeBack: true, AddCards: nic}, "a new NIC 0 on lan"},
 		{Hardware{RemoveDisks: []int{0}, AddDisks: disk}, "disk 0 is removed; a new disk 0 of 8M; a new NIC 0 on lan"},
 		{Hardware{TakeBack: true}, ""},
 		{Hardware{DiskBuses: []Bus{BusNVMe}}, "disk 0 on the bus nvme"},

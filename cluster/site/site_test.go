@@ -110,9 +110,9 @@ func TestDecideBoot(t *testing.T) {
 }
 
 func TestTheNewerCopyGetsAMACAddress(t *testing.T) {
-	card := func(mac, bridge string) []raftstate.NetSpec { return []raftstate.NetSpec{{MAC: mac, Bridge: bridge}} }
-	got := Conflicts([]Candidate{{"ehr", ago(9), card("0A", "lan"), false}, {"ehr2", ago(1), card("0a", "alias"), false}, {"lab", ago(5), card("0a", "dmz"), false},
-		{"retired", ago(0), card("0a", "lan"), true}},
+	nic := func(mac, bridge string) []raftstate.NetSpec { return []raftstate.NetSpec{{MAC: mac, Bridge: bridge}} }
+	got := Conflicts([]Candidate{{"ehr", ago(9), nic("0A", "lan"), false}, {"ehr2", ago(1), nic("0a", "alias"), false}, {"lab", ago(5), nic("0a", "dmz"), false},
+		{"retired", ago(0), nic("0a", "lan"), true}},
 		strings.NewReplacer("alias", "lan").Replace)
 	if len(got) != 2 || got["retired"] == "" || !strings.HasPrefix(got["ehr"], "ehr2 has the same MAC") {
 		t.Error(got)

@@ -13,12 +13,12 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) alarmCommand() *cobra.Command {
+func (p *app) alarmCommand() *cobra.Command {
 	return commandGroup("alarm", "List and acknowledge alarms", "",
 		p.alarmListCommand(), p.alarmAcknowledgeCommand())
 }
 
-func (p *program) alarmListCommand() *cobra.Command {
+func (p *app) alarmListCommand() *cobra.Command {
 	var byCause bool
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -60,7 +60,7 @@ func describeCauses(w io.Writer, all []console.AlarmGroup, now time.Time) {
 	}
 }
 
-func (p *program) alarmAcknowledgeCommand() *cobra.Command {
+func (p *app) alarmAcknowledgeCommand() *cobra.Command {
 	var q console.AcknowledgeRequest
 	var undo bool
 	cmd := &cobra.Command{

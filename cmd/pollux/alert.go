@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) alertCommand() *cobra.Command {
+func (p *app) alertCommand() *cobra.Command {
 	return commandGroup("alert", "Manage alert receivers", `Alert receivers get notifications of alarms by email, webhook, syslog or SNMP. A heartbeat lets a monitoring system
 detect that Pollux itself is down. A collector receives the event logs of all members.
 
@@ -37,14 +37,14 @@ type alertOptions struct {
 	kept           bool // the settings were initialized from an existing receiver
 }
 
-func (p *program) alertAddCommand() *cobra.Command {
+func (p *app) alertAddCommand() *cobra.Command {
 	return commandGroup("add", "Add an alert receiver", "",
 		p.alertEmailCommand(), p.alertWebhookCommand(), p.alertSyslogCommand(), p.alertSNMPCommand(), p.alertHeartbeatCommand(), p.alertCollectorCommand())
 }
 
 // receiverCommand turns cmd into a command that adds a receiver. complete, if not nil, reads the flags specific to its
 // kind.
-func (p *program) receiverCommand(kind alert.Kind, o *alertOptions, cmd *cobra.Command, complete func(*cobra.Command) error) *cobra.Command {
+func (p *app) receiverCommand(kind alert.Kind, o *alertOptions, cmd *cobra.Command, complete func(*cobra.Command) error) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.r.Name, o.r.Kind, o.r.Operator = args[0], kind, operator()
@@ -109,7 +109,7 @@ func (p *program) receiverCommand(kind alert.Kind, o *alertOptions, cmd *cobra.C
 }
 
 // keepReceiver keeps the omitted settings and secrets of the receiver that --replace changes.
-func (p *program) keepReceiver(cmd *cobra.Command, o *alertOptions) error {
+func (p *app) keepReceiver(cmd *cobra.Command, o *alertOptions) error {
 	if !o.r.Replace {
 		return nil
 	}
@@ -208,7 +208,7 @@ func (o *alertOptions) read(cmd *cobra.Command) error {
 	return nil
 }
 
-func (p *program) alertEmailCommand() *cobra.Command {
+func (p *app) alertEmailCommand() *cobra.Command {
 	o := &alertOptions{}
 	cmd := &cobra.Command{
 		Use:   "email NAME --to ADDRESS --server HOST",
@@ -264,7 +264,7 @@ func readURL(cmd *cobra.Command, o *alertOptions, file string) error {
 	return err
 }
 
-func (p *program) alertWebhookCommand() *cobra.Command {
+func (p *app) alertWebhookCommand() *cobra.Command {
 	o := &alertOptions{}
 	var file, template string
 	cmd := &cobra.Command{
@@ -295,7 +295,7 @@ text works with ntfy.`,
 	})
 }
 
-func (p *program) alertSyslogCommand() *cobra.Command {
+func (p *app) alertSyslogCommand() *cobra.Command {
 	o := &alertOptions{}
 	cmd := &cobra.Command{
 		Use:   "syslog NAME --server HOST",
@@ -307,7 +307,7 @@ func (p *program) alertSyslogCommand() *cobra.Command {
 	return p.receiverCommand(alert.Syslog, o, cmd, nil)
 }
 
-func (p *program) alertSNMPCommand() *cobra.Command {
+func (p *app) alertSNMPCommand() *cobra.Command {
 	o := &alertOptions{secretRequired: true}
 	var privacy string
 	cmd := &cobra.Command{
@@ -334,7 +334,7 @@ Notifications are informs, which the manager acknowledges. Use --unconfirmed if 
 	})
 }
 
-func (p *program) alertHeartbeatCommand() *cobra.Command {
+func (p *app) alertHeartbeatCommand() *cobra.Command {
 	o := &alertOptions{}
 	var file, every string
 	cmd := &cobra.Command{
@@ -360,7 +360,7 @@ which means that all members are down or disconnected from the network.`,
 	})
 }
 
-func (p *program) alertListCommand() *cobra.Command {
+func (p *app) alertListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List alert receivers and their delivery status",
@@ -423,7 +423,7 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 // alertTestTimeout is longer than the test's own time limit.
 const alertTestTimeout = 90 * time.Second
 
-func (p *program) alertTestCommand() *cobra.Command {
+func (p *app) alertTestCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test RECEIVER",
 		Short: "Send a test message to an alert receiver",
@@ -456,7 +456,7 @@ them may have to send alerts.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) alertRemoveCommand() *cobra.Command {
+func (p *app) alertRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove RECEIVER",
 		Short: "Remove an alert receiver",

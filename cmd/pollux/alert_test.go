@@ -46,7 +46,7 @@ func TestHoursHaveAZone(t *testing.T) {
 	go func() { _ = s.Serve(l) }()
 	defer s.Close()
 	run := func(args ...string) (int, string) {
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		var out bytes.Buffer
 		root.SetOut(&out)
@@ -55,10 +55,10 @@ func TestHoursHaveAZone(t *testing.T) {
 	}
 	add := []string{"add", "email", "day", "--to", "day@hospital.example", "--server", "mail", "--hours", "mon-fri 07:00-19:00"}
 	for _, c := range []struct {
-		tz         string
-		more       []string
-		code       int
-		zone, says string
+		tz             string
+		more           []string
+		code           int
+		zone, wantText string
 	}{
 		{"Europe/Berlin", nil, 0, "Europe/Berlin", "time zone Europe/Berlin"},
 		{"Europe/Berlin", []string{"--zone", "Asia/Tokyo"}, 0, "Asia/Tokyo", "time zone Asia/Tokyo"},
@@ -67,7 +67,7 @@ func TestHoursHaveAZone(t *testing.T) {
 	} {
 		t.Setenv("TZ", c.tz)
 		asked = console.AddReceiverRequest{}
-		if code, out := run(append(add, c.more...)...); code != c.code || asked.Zone != c.zone || !strings.Contains(out, c.says) {
+		if code, out := run(append(add, c.more...)...); code != c.code || asked.Zone != c.zone || !strings.Contains(out, c.wantText) {
 			t.Errorf("%q %q: exit code %d, zone %q: %s", c.tz, c.more, code, asked.Zone, out)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) holdCommands() []*cobra.Command {
+func (p *app) holdCommands() []*cobra.Command {
 	hold := p.changeHoldCommand("hold", "Stop all deletion of backups, snapshots and site copies", (*console.Client).PlaceHold)
 	hold.Long = `Use it at the first sign of ransomware, or as a legal hold. New restore points are still created, so watch the free
 disk space. An alarm stays until "pollux backup release". Another site needs a hold of its own.`
@@ -28,7 +28,7 @@ the hold that was placed with --all.`
 	})}
 }
 
-func (p *program) changeHoldCommand(verb, short string, send func(*console.Client, context.Context, console.HoldRequest) (*console.Holds, error)) *cobra.Command {
+func (p *app) changeHoldCommand(verb, short string, send func(*console.Client, context.Context, console.HoldRequest) (*console.Holds, error)) *cobra.Command {
 	var r console.HoldRequest
 	cmd := &cobra.Command{
 		Use: verb + " [NAME]", Short: short, Args: cobra.MaximumNArgs(1), ValidArgsFunction: p.completeGuests,

@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) backupCommand() *cobra.Command {
+func (p *app) backupCommand() *cobra.Command {
 	plan := commandGroup("plan", "Manage scheduled backups", "")
 	plan.AddCommand(p.backupPlanSetCommand(), p.backupPlanRunCommand(), p.backupPlanAdoptCommand(),
 		p.backupOperationCommand("remove NAME", "Remove a backup plan; existing backups are kept", (*console.Client).RemoveBackupPlan, func(name string, b *console.Backups) string {
@@ -34,7 +34,7 @@ func (p *program) backupCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) backupPlanSetCommand() *cobra.Command {
+func (p *app) backupPlanSetCommand() *cobra.Command {
 	var r console.SetBackupPlanRequest
 	var complete func(kept bool) error
 	cmd := &cobra.Command{
@@ -136,7 +136,7 @@ func minuteText(at time.Time) string { return at.Local().Format("2006-01-02 15:0
 
 // backupOperationCommand returns a command that runs an operation on a guest's backups. done formats the result from
 // the state of the backups before the operation.
-func (p *program) backupOperationCommand(use, short string, send func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
+func (p *app) backupOperationCommand(use, short string, send func(*console.Client, context.Context, string, console.BackupOrder) (*console.Backups, error), done func(string, *console.Backups) string) *cobra.Command {
 	var r console.BackupOrder
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
@@ -153,7 +153,7 @@ func (p *program) backupOperationCommand(use, short string, send func(*console.C
 	return p.withOutput(cmd)
 }
 
-func (p *program) backupPlanRunCommand() *cobra.Command {
+func (p *app) backupPlanRunCommand() *cobra.Command {
 	var wait time.Duration
 	run := func(c *console.Client, ctx context.Context, name string, r console.BackupOrder) (*console.Backups, error) {
 		before, err := c.RunBackupPlan(ctx, name, r)
@@ -210,7 +210,7 @@ type guestBackups struct {
 	console.Backups
 }
 
-func (p *program) backupListCommand() *cobra.Command {
+func (p *app) backupListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "list", Short: "List backup plans and the status of their backups", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

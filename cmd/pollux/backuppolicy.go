@@ -11,11 +11,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) backupPolicyCommand() *cobra.Command {
+func (p *app) backupPolicyCommand() *cobra.Command {
 	return commandGroup("policy", "Manage backup plans for all guests or for a tag", "", p.backupPolicySetCommand(), p.backupPolicyListCommand(), p.backupPolicyRemoveCommand())
 }
 
-func (p *program) backupPolicySetCommand() *cobra.Command {
+func (p *app) backupPolicySetCommand() *cobra.Command {
 	var r console.SetBackupPolicyRequest
 	var all bool
 	cmd := &cobra.Command{
@@ -67,7 +67,7 @@ For an existing policy, omitted settings stay.`,
 	return p.withOutput(cmd)
 }
 
-func (p *program) backupPolicyListCommand() *cobra.Command {
+func (p *app) backupPolicyListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "list", Short: "List backup policies in order of precedence", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,7 +83,7 @@ func (p *program) backupPolicyListCommand() *cobra.Command {
 	})
 }
 
-func (p *program) backupPolicyRemoveCommand() *cobra.Command {
+func (p *app) backupPolicyRemoveCommand() *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use: "remove POLICY", Short: "Remove a backup policy; existing backups are kept", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -97,7 +97,7 @@ func (p *program) backupPolicyRemoveCommand() *cobra.Command {
 	}))
 }
 
-func (p *program) backupPlanAdoptCommand() *cobra.Command {
+func (p *app) backupPlanAdoptCommand() *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use: "adopt NAME", Short: "Release a guest's held backups to its current plan", Args: cobra.ExactArgs(1), ValidArgsFunction: p.completeGuests,
 		Long: `When a guest changes backup policy, its earlier backups are held. This command lets the current plan delete those in its

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/bench"
 )
 
-func (p *program) benchCommand() *cobra.Command {
+func (p *app) benchCommand() *cobra.Command {
 	var output, saved, plots string
 	var strict bool
 	o := bench.Options{Version: binaryVersion()}

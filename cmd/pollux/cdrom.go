@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) guestCDROMCommand() *cobra.Command {
+func (p *app) guestCDROMCommand() *cobra.Command {
 	var o mutationFlags
 	var eject bool
 	var r console.SetCDROMRequest

@@ -31,7 +31,7 @@ func TestDriveOptions(t *testing.T) {
 		if err == nil {
 			err = s.applyTo(&spec, f.Changed)
 		}
-		if says, refused := want.(string); refused != (err != nil) || refused && !strings.Contains(err.Error(), says) || !refused && spec.CDROM != want {
+		if wantText, refused := want.(string); refused != (err != nil) || refused && !strings.Contains(err.Error(), wantText) || !refused && spec.CDROM != want {
 			t.Errorf("%s: %+v, %v", line, spec.CDROM, err)
 		}
 	}
@@ -52,20 +52,20 @@ func TestDrivesOfVMRun(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.iso")
 	writeISO(t, path, 20)
 	for _, c := range []struct {
-		o    vmOptions
-		sata bool
-		says string
+		o        vmOptions
+		sata     bool
+		wantText string
 	}{
 		{o: vmOptions{cdroms: []string{path}}},
 		{o: vmOptions{cdroms: []string{path}, windows: true}, sata: true},
 		{o: vmOptions{cdroms: []string{path, path}}, sata: true},
-		{o: vmOptions{cdroms: []string{path, path}, cdromBus: "virtio"}, says: "has one drive"},
-		{o: vmOptions{cdroms: []string{path, path, path}}, says: "at most two"},
-		{o: vmOptions{cdromBus: "sata"}, says: "requires --cdrom"},
+		{o: vmOptions{cdroms: []string{path, path}, cdromBus: "virtio"}, wantText: "has one drive"},
+		{o: vmOptions{cdroms: []string{path, path, path}}, wantText: "at most two"},
+		{o: vmOptions{cdromBus: "sata"}, wantText: "requires --cdrom"},
 	} {
 		first, second := &cdrom{}, &cdrom{}
 		got, err := c.o.drives(first, second)
-		if (err != nil) != (c.says != "") || err != nil && !strings.Contains(err.Error(), c.says) || err == nil && (got.SATA != c.sata || got.Media[len(c.o.cdroms)-1] == nil) {
+		if (err != nil) != (c.wantText != "") || err != nil && !strings.Contains(err.Error(), c.wantText) || err == nil && (got.SATA != c.sata || got.Media[len(c.o.cdroms)-1] == nil) {
 			t.Errorf("%q on %q: %+v, %v", c.o.cdroms, c.o.cdromBus, got, err)
 		}
 		first.Close()

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) certCommand() *cobra.Command {
+func (p *app) certCommand() *cobra.Command {
 	cmd := commandGroup("cert", "Manage the cluster's TLS certificates", "")
 	list := &cobra.Command{
 		Use:   "list",
@@ -34,7 +34,7 @@ func (p *program) certCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) certConfirmCommand() *cobra.Command {
+func (p *app) certConfirmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "confirm FILE",
 		Short: "Confirm that the CA key has been backed up",
@@ -76,7 +76,7 @@ Exit code 9 means that FILE is the original key or belongs to another cluster.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) certRenewCommand() *cobra.Command {
+func (p *app) certRenewCommand() *cobra.Command {
 	var revokeOld, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "renew",

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
-func (p *program) alertCollectorCommand() *cobra.Command {
+func (p *app) alertCollectorCommand() *cobra.Command {
 	o := &alertOptions{}
 	var file, since string
 	cmd := &cobra.Command{

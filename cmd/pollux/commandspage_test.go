@@ -53,7 +53,7 @@ func helpTree(t *testing.T) *cobra.Command {
 	for _, name := range []string{socketVariable, apiVariable, apiTokenVariable} {
 		t.Setenv(name, "")
 	}
-	tree := (&program{}).rootCommand()
+	tree := (&app{}).rootCommand()
 	tree.InitDefaultCompletionCmd()
 	return tree
 }

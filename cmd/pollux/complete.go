@@ -15,7 +15,7 @@ import (
 const completionTimeout = time.Second
 
 // completeFromDaemon fetches completions for a command's only argument from the daemon. It ignores errors.
-func (p *program) completeFromDaemon(cmd *cobra.Command, args []string, fetch func(context.Context, *console.Client) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeFromDaemon(cmd *cobra.Command, args []string, fetch func(context.Context, *console.Client) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
 	const none = cobra.ShellCompDirectiveNoFileComp
 	if len(args) > 0 || p.apiToken == "-" || p.connect(cmd) != nil {
 		return nil, none
@@ -30,7 +30,7 @@ func (p *program) completeFromDaemon(cmd *cobra.Command, args []string, fetch fu
 }
 
 // completeNames adds completion to the commands that take a member or user name, unless they have their own.
-func (p *program) completeNames(root *cobra.Command) {
+func (p *app) completeNames(root *cobra.Command) {
 	for path, complete := range map[string]cobra.CompletionFunc{
 		"fence test": p.completeHosts, "host maintenance on": p.completeHosts, "host maintenance off": p.completeHosts,
 		"member remove": p.completeMembers, "member revoke": p.completeMembers, "member replace": p.completeHosts, "member reset": p.completeHosts,
@@ -44,7 +44,7 @@ func (p *program) completeNames(root *cobra.Command) {
 	}
 }
 
-func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeUsers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		users, err := c.Users(ctx)
 		for _, u := range users {
@@ -54,7 +54,7 @@ func (p *program) completeUsers(cmd *cobra.Command, args []string, _ string) ([]
 	})
 }
 
-func (p *program) completeGuests(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeGuests(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		guests, err := c.Guests(ctx)
 		for _, g := range guests {
@@ -64,15 +64,15 @@ func (p *program) completeGuests(cmd *cobra.Command, args []string, _ string) ([
 	})
 }
 
-func (p *program) completeMembers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeMembers(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeRole("")(cmd, args, "")
 }
 
-func (p *program) completeHosts(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeHosts(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeRole("host")(cmd, args, "")
 }
 
-func (p *program) completeRole(role string) cobra.CompletionFunc {
+func (p *app) completeRole(role string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 			s, err := c.Status(ctx)
@@ -90,7 +90,7 @@ func (p *program) completeRole(role string) cobra.CompletionFunc {
 }
 
 // completeAlarms completes alarm IDs.
-func (p *program) completeAlarms(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeAlarms(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeFromDaemon(cmd, nil, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		alarms, err := c.Alarms(ctx)
 		for _, a := range alarms {

@@ -12,7 +12,7 @@ import (
 func complete(t *testing.T, args ...string) (out, errs string) {
 	t.Helper()
 	var o, e bytes.Buffer
-	p := &program{}
+	p := &app{}
 	root := p.rootCommand()
 	root.SetOut(&o)
 	root.SetErr(&e)

@@ -17,7 +17,7 @@ import (
 
 const cpuHelp = "CPU model: pair (features common to the guest's hosts), host (all features of its first host), x86-64-v2, x86-64-v3 or x86-64-v4"
 
-func (p *program) guestCPUCommand() *cobra.Command {
+func (p *app) guestCPUCommand() *cobra.Command {
 	var o mutationFlags
 	var r console.SetCPURequest
 	var windows osOption
@@ -68,7 +68,7 @@ func (o *osOption) Set(v string) error {
 }
 
 // cpuCommand shows the hosts' CPUs.
-func (p *program) cpuCommand() *cobra.Command {
+func (p *app) cpuCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cpu",
 		Short: "Show the CPU features that hosts offer to guests",

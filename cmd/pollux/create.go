@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) guestCreateCommand() *cobra.Command {
+func (p *app) guestCreateCommand() *cobra.Command {
 	var o mutationFlags
 	var hosts, disks, nets []string
 	settings := guestSettings{spec: raftstate.Spec{OnPanic: raftstate.PanicRestart}}

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-func (p *program) demoCommand() *cobra.Command {
+func (p *app) demoCommand() *cobra.Command {
 	var o demo.Options
 	cmd := &cobra.Command{
 		Use:   "demo",

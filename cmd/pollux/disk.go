@@ -12,7 +12,7 @@ import (
 )
 
 // diskCommand is "pollux disk", which works on disk files without a cluster.
-func (p *program) diskCommand() *cobra.Command {
+func (p *app) diskCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "disk",
 		Short: "Create, convert and inspect disk images",
@@ -63,7 +63,7 @@ func (o *diskOptions) withProgress(cmd *cobra.Command, job func() error) error {
 }
 
 // diskJob returns a command whose output describes a disk.
-func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.Command, args []string) (diskimage.Info, error)) *cobra.Command {
+func (p *app) diskJob(use, short, long string, args int, do func(cmd *cobra.Command, args []string) (diskimage.Info, error)) *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   use,
 		Short: short,
@@ -82,7 +82,7 @@ func (p *program) diskJob(use, short, long string, args int, do func(cmd *cobra.
 	})
 }
 
-func (p *program) diskImportCommand() *cobra.Command {
+func (p *app) diskImportCommand() *cobra.Command {
 	var o diskOptions
 	var iso string
 	cmd := p.diskJob("import IMAGE FILE", "Convert a disk image to a raw disk",
@@ -118,7 +118,7 @@ data that looks like another format.`, 2,
 	return p.withKeys(cmd, &o.image.Keys)
 }
 
-func (p *program) diskExportCommand() *cobra.Command {
+func (p *app) diskExportCommand() *cobra.Command {
 	var o diskOptions
 	cmd := p.diskJob("export FILE IMAGE", "Convert a raw disk to another image format", "", 2,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {
@@ -151,7 +151,7 @@ func diskSize(s string) (uint64, error) {
 	return size, nil
 }
 
-func (p *program) diskCreateCommand() *cobra.Command {
+func (p *app) diskCreateCommand() *cobra.Command {
 	var o diskOptions
 	cmd := p.diskJob("create FILE SIZE", "Create an empty raw disk", "", 2,
 		func(_ *cobra.Command, args []string) (diskimage.Info, error) {
@@ -168,7 +168,7 @@ func (p *program) diskCreateCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) diskResizeCommand() *cobra.Command {
+func (p *app) diskResizeCommand() *cobra.Command {
 	var o diskimage.ResizeOptions
 	cmd := p.diskJob("resize FILE SIZE", "Resize a raw disk file",
 		`Use this only for disks that do not yet belong to a guest. A guest's disks must have the same size on all its hosts:
@@ -188,7 +188,7 @@ grow them with "pollux guest set".`, 2,
 	return cmd
 }
 
-func (p *program) diskInfoCommand() *cobra.Command {
+func (p *app) diskInfoCommand() *cobra.Command {
 	var o diskOptions
 	cmd := p.diskJob("info IMAGE", "Show the format and size of a disk image", "", 1,
 		func(cmd *cobra.Command, args []string) (diskimage.Info, error) {

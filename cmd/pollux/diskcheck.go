@@ -18,7 +18,7 @@ type diskCheckResult struct {
 	Images []backupstore.Checked `json:"images"`
 }
 
-func (p *program) diskCheckCommand() *cobra.Command {
+func (p *app) diskCheckCommand() *cobra.Command {
 	var keys encryption.Keys
 	return p.withKeys(p.withOutput(&cobra.Command{
 		Use:   "check PATH",

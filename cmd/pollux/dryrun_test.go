@@ -24,7 +24,7 @@ func TestEveryChangeHasADryRun(t *testing.T) {
 		"calls no operation": {"help", "vm run", "openapi", "guest screenshot", "events keys", "events verify", "config check", "version", "man-pages",
 			"disk check", "disk create", "disk export", "disk import", "disk info", "disk resize", "encryption new-key", "support-bundle"},
 	}
-	for _, c := range leaves((&program{}).rootCommand()) {
+	for _, c := range leaves((&app{}).rootCommand()) {
 		path := commandKey(c)
 		line, known := lines[path]
 		args := strings.Fields(path + " " + line)

@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-func (p *program) encryptionCommand() *cobra.Command {
+func (p *app) encryptionCommand() *cobra.Command {
 	return commandGroup("encryption", "Manage the encryption of backups and memory files", `Files are encrypted in the age format. Create a recovery key, store a copy in a safe place, and enable encryption
 with it. If all hosts are lost, backups can be restored only with that key. Encryption cannot be disabled again.`,
 		p.newKeyCommand(),
@@ -41,7 +41,7 @@ type newKey struct {
 	File string `json:"file"`
 }
 
-func (p *program) newKeyCommand() *cobra.Command {
+func (p *app) newKeyCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "new-key FILE", Short: "Write a new recovery key to a file", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,7 +69,7 @@ func (p *program) newKeyCommand() *cobra.Command {
 }
 
 // keyCommand sends a key file to the daemon. A key that encrypts new files must be confirmed as saved.
-func (p *program) keyCommand(name, short string, encrypts bool, send func(*console.Client, context.Context, console.EncryptionKeyRequest) (*console.Encryption, error)) *cobra.Command {
+func (p *app) keyCommand(name, short string, encrypts bool, send func(*console.Client, context.Context, console.EncryptionKeyRequest) (*console.Encryption, error)) *cobra.Command {
 	var file string
 	var yes bool
 	cmd := &cobra.Command{
@@ -139,7 +139,7 @@ func readKeyFile(cmd *cobra.Command, path string) (text string, keys encryption.
 }
 
 // withKeys adds --key-file to a command that reads backups without a daemon, and loads the keys before it runs.
-func (p *program) withKeys(cmd *cobra.Command, keys *encryption.Keys) *cobra.Command {
+func (p *app) withKeys(cmd *cobra.Command, keys *encryption.Keys) *cobra.Command {
 	file, run := cmd.Flags().String("key-file", "", "recovery keys for encrypted backups (default: this host's keys)"), cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if *file == "" {

@@ -37,7 +37,7 @@ type description struct {
 }
 
 // exportEvents writes events to a new file, which gets its final name only once it is complete.
-func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error) {
+func (p *app) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error) {
 	checkAbsentFiles := func() error {
 		for _, name := range []string{o.to, o.to + descriptionSuffix} {
 			if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
@@ -247,7 +247,7 @@ func (x *exportSummary) checkAgainst(path string, about *console.HistoryEnd) err
 }
 
 // verifyExport checks a file that has a description. It returns false if the file has none.
-func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
+func (p *app) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 	about, err := readDescription(path)
 	if about == nil {
 		return err != nil, err
@@ -283,7 +283,7 @@ func (x *exportSummary) span() string {
 
 // verifyUndescribed rechecks a file without a description that failed verification as one complete log, with the error
 // why. The file may be the output of `pollux events` for several complete logs.
-func (p *program) verifyUndescribed(cmd *cobra.Command, path string, why error) error {
+func (p *app) verifyUndescribed(cmd *cobra.Command, path string, why error) error {
 	hosts := map[string]bool{}
 	x, err := readExport(cmd.Context(), path, func(_ []byte, e *audit.Event) error {
 		if len(hosts) <= maxLogs {

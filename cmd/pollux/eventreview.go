@@ -17,7 +17,7 @@ const reviewTime = "2006-01-02 15:04"
 
 // showReview prints the events that no review has covered: first the exceptions, then the other events in the same
 // range of each log.
-func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
+func (p *app) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	w, source, q := cmd.OutOrStdout(), p.historySource(""), o.query
 	out, damages := o.format.writer(w), map[string]bool{}
 	part := func(topic, heading string) (*console.HistoryEnd, error) {
@@ -75,7 +75,7 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	return nil
 }
 
-func (p *program) eventsReviewedCommand() *cobra.Command {
+func (p *app) eventsReviewedCommand() *cobra.Command {
 	var q console.ReviewRequest
 	var next string
 	cmd := &cobra.Command{

@@ -33,7 +33,7 @@ type eventsOptions struct {
 	query        console.HistoryQuery
 }
 
-func (p *program) eventsCommand() *cobra.Command {
+func (p *app) eventsCommand() *cobra.Command {
 	o := eventsOptions{format: eventFormat{output: &p.output}}
 	q := &o.query
 	cmd := &cobra.Command{
@@ -165,7 +165,7 @@ func parseTimeOrAge(text string, now time.Time) (time.Time, error) {
 var errDamaged = errors.New("the event log is damaged: run `pollux events verify` for details")
 
 // showEvents writes events to standard output.
-func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {
+func (p *app) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 	ctx, out := cmd.Context(), o.format.writer(cmd.OutOrStdout())
 	source, damages := p.historySource(o.file), map[string]bool{}
 	damaged := func(what string) {

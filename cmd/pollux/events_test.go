@@ -82,7 +82,7 @@ func follows(t *testing.T, route string, answers []followed, kinds ...string) {
 	defer server.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cmd := (&program{socket: socket}).eventsCommand()
+	cmd := (&app{socket: socket}).eventsCommand()
 	from, to := io.Pipe()
 	cmd.SetOut(to)
 	cmd.SetErr(io.Discard)
@@ -101,7 +101,7 @@ func follows(t *testing.T, route string, answers []followed, kinds ...string) {
 	}
 }
 
-func TestMoment(t *testing.T) {
+func TestTimeArguments(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]time.Time{
 		"":                     {},

@@ -16,7 +16,7 @@ import (
 type historySource func(ctx context.Context, q console.HistoryQuery, fn func(line []byte) error, damaged func(string)) (*console.HistoryEnd, error)
 
 // historySource returns a source that reads file, or the logs of all members if file is empty.
-func (p *program) historySource(file string) historySource {
+func (p *app) historySource(file string) historySource {
 	one := eventsOfFile(file)
 	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
 		if file != "" {

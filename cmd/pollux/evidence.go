@@ -23,7 +23,7 @@ type evidenceOptions struct {
 	trust   trustOptions
 }
 
-func (p *program) evidenceCommand() *cobra.Command {
+func (p *app) evidenceCommand() *cobra.Command {
 	var o evidenceOptions
 	cmd := &cobra.Command{
 		Use:   "evidence GUEST",
@@ -48,7 +48,7 @@ With --archive, it verifies and reads a directory written by "pollux events expo
 	return cmd
 }
 
-func (p *program) showEvidence(cmd *cobra.Command, guest string, o *evidenceOptions) error {
+func (p *app) showEvidence(cmd *cobra.Command, guest string, o *evidenceOptions) error {
 	if p.output = format(o.format); o.format != "html" && p.output.check() != nil {
 		return usagef("-o %s: expected table, json, yaml or html", o.format)
 	}
@@ -76,7 +76,7 @@ func (p *program) showEvidence(cmd *cobra.Command, guest string, o *evidenceOpti
 	return err
 }
 
-func (p *program) findEvidence(cmd *cobra.Command, guest string, until time.Time, o *evidenceOptions) (*evidence.Report, error) {
+func (p *app) findEvidence(cmd *cobra.Command, guest string, until time.Time, o *evidenceOptions) (*evidence.Report, error) {
 	if o.archive != "" {
 		a, err := o.trust.verify(cmd, o.archive)
 		if err != nil {

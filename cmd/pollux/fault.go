@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) faultCommand() *cobra.Command {
+func (p *app) faultCommand() *cobra.Command {
 	cmd := commandGroup("fault", "Inject test faults and report hardware errors", "")
 	inject := commandGroup("inject", "Inject a fault to test protection", "")
 	inject.AddCommand(p.faultMemoryCommand(), p.faultDiskCommand(), p.faultLinkCommand(), p.faultProcessCommand())
@@ -20,7 +20,7 @@ func (p *program) faultCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) faultReportCommand() *cobra.Command {
+func (p *app) faultReportCommand() *cobra.Command {
 	var r console.MemoryErrorsRequest
 	var n uint64
 	var uncorrectable bool
@@ -47,7 +47,7 @@ The command prints nothing. Exit code 9 means that error counting is disabled on
 	return cmd
 }
 
-func (p *program) faultMemoryCommand() *cobra.Command {
+func (p *app) faultMemoryCommand() *cobra.Command {
 	var o mutationFlags
 	q := console.FaultRequest{Fault: "memory"}
 	var page string
@@ -81,7 +81,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 }
 
 // inject requests a fault. It prompts for confirmation unless the guest is a test guest.
-func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q console.FaultRequest, yes bool, danger string) (*console.Guest, error) {
+func (p *app) inject(ctx context.Context, cmd *cobra.Command, name string, q console.FaultRequest, yes bool, danger string) (*console.Guest, error) {
 	q.Operator = operator()
 	g, err := p.client().Guest(ctx, name)
 	if err != nil {
@@ -95,7 +95,7 @@ func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q
 	return p.client().Fault(ctx, name, q)
 }
 
-func (p *program) faultDiskCommand() *cobra.Command {
+func (p *app) faultDiskCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	var f ipc.DiskFault
@@ -137,7 +137,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 	return cmd
 }
 
-func (p *program) faultLinkCommand() *cobra.Command {
+func (p *app) faultLinkCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	var f ipc.LinkFault
@@ -171,7 +171,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 	return cmd
 }
 
-func (p *program) faultProcessCommand() *cobra.Command {
+func (p *app) faultProcessCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	f := ipc.ProcessFault{}

@@ -11,12 +11,12 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) fenceCommand() *cobra.Command {
+func (p *app) fenceCommand() *cobra.Command {
 	return commandGroup("fence", "Inspect and test fencing (STONITH)", "",
 		p.fenceStatusCommand(), p.fenceTestCommand())
 }
 
-func (p *program) fenceStatusCommand() *cobra.Command {
+func (p *app) fenceStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show fence devices, recent fencing and quarantined hosts",
@@ -68,7 +68,7 @@ func fenceText(w io.Writer, f *console.Fencing) {
 // fenceTestTimeout is long because fence devices are slow, and their action is then verified.
 const fenceTestTimeout = 10 * time.Minute
 
-func (p *program) fenceTestCommand() *cobra.Command {
+func (p *app) fenceTestCommand() *cobra.Command {
 	var r console.FenceTestRequest
 	var yes bool
 	cmd := &cobra.Command{
@@ -133,7 +133,7 @@ replica that could take over. Use --even-primary for an unreachable host whose g
 }
 
 // fenceable returns the host in args, or else all hosts for which the connected host has a fence device.
-func (p *program) fenceable(ctx context.Context, args []string) ([]string, error) {
+func (p *app) fenceable(ctx context.Context, args []string) ([]string, error) {
 	if len(args) > 0 {
 		return args, nil
 	}
@@ -151,7 +151,7 @@ func (p *program) fenceable(ctx context.Context, args []string) ([]string, error
 	return hosts, nil
 }
 
-func (p *program) memberResetCommand() *cobra.Command {
+func (p *app) memberResetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset NAME",
 		Short: "Release a host from quarantine",

@@ -34,7 +34,7 @@ func TestFenceText(t *testing.T) {
 }
 
 // Nothing is powered off without a confirmation, and nothing is asked of a daemon before.
-func TestFenceTestIsCareful(t *testing.T) {
+func TestFenceTestNeedsConfirmation(t *testing.T) {
 	for line, want := range map[string]int{
 		"fence test --off":                  exitUsage,
 		"fence test b --even-primary":       exitUsage,

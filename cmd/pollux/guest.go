@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-func (p *program) guestCommand() *cobra.Command {
+func (p *app) guestCommand() *cobra.Command {
 	cmd := commandGroup("guest", "Create and manage guests (virtual machines)", "")
 	addGroup(cmd, "Inspect", p.guestListCommand(), p.guestShowCommand(), p.guestStatusCommand())
 	addGroup(cmd, "Create and delete", p.guestCreateCommand(), p.guestImportCommand(), p.guestCloneCommand(), p.guestDeleteCommand())
@@ -58,7 +58,7 @@ func (o *mutationFlags) waitOption() console.Wait {
 }
 
 // mutation returns a command of the form `pollux guest VERB NAME`.
-func (p *program) mutation(use, short, long string, o *mutationFlags, waits bool, do func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error)) *cobra.Command {
+func (p *app) mutation(use, short, long string, o *mutationFlags, waits bool, do func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               use + " NAME",
 		Short:             short,
@@ -97,7 +97,7 @@ func warn(cmd *cobra.Command, warnings []string) {
 	}
 }
 
-func (p *program) writeGuest(w io.Writer, g *console.Guest, dryRun bool) error {
+func (p *app) writeGuest(w io.Writer, g *console.Guest, dryRun bool) error {
 	return p.write(w, g, func(w io.Writer) {
 		markDryRun(w, dryRun)
 		fmt.Fprintln(w, describeGuest(g))
@@ -120,7 +120,7 @@ func describeGuest(g *console.Guest) string {
 	return s
 }
 
-func (p *program) guestStartCommand() *cobra.Command {
+func (p *app) guestStartCommand() *cobra.Command {
 	var o mutationFlags
 	var r console.StartRequest
 	var yes bool
@@ -159,7 +159,7 @@ event log.`, &o, true,
 	return cmd
 }
 
-func (p *program) guestStopCommand() *cobra.Command {
+func (p *app) guestStopCommand() *cobra.Command {
 	var o mutationFlags
 	var r console.StopRequest
 	var timeout time.Duration
@@ -186,7 +186,7 @@ while the shutdown continues.`, &o, true,
 	return cmd
 }
 
-func (p *program) guestDeleteCommand() *cobra.Command {
+func (p *app) guestDeleteCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("delete", "Delete a stopped guest", `Its disks are moved to deleted/ on each host, not erased. The saved memory of a suspended guest is erased.`, &o, false,
@@ -201,7 +201,7 @@ func (p *program) guestDeleteCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *program) guestSwitchoverCommand() *cobra.Command {
+func (p *app) guestSwitchoverCommand() *cobra.Command {
 	var o mutationFlags
 	var drill string
 	var restart bool
@@ -235,7 +235,7 @@ If HOST is specified, it must hold the replica. Nothing happens if the guest alr
 	return cmd
 }
 
-func (p *program) guestProtectCommand() *cobra.Command {
+func (p *app) guestProtectCommand() *cobra.Command {
 	var o mutationFlags
 	return p.mutation("protect", "Create a replica and wait until the guest is protected",
 		"Waits until the guest has the protection that its mode asks for. In mirror mode, that is the state mirrored.", &o, true,
@@ -245,7 +245,7 @@ func (p *program) guestProtectCommand() *cobra.Command {
 		})
 }
 
-func (p *program) guestListCommand() *cobra.Command {
+func (p *app) guestListCommand() *cobra.Command {
 	var tag string
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -266,7 +266,7 @@ func (p *program) guestListCommand() *cobra.Command {
 	return p.withOutput(cmd)
 }
 
-func (p *program) guestStatusCommand() *cobra.Command {
+func (p *app) guestStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "status NAME",
 		Short:             "Show a guest's configuration, state and statistics",

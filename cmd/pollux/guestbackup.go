@@ -29,7 +29,7 @@ type backupResult struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-func (p *program) guestBackupCommand() *cobra.Command {
+func (p *app) guestBackupCommand() *cobra.Command {
 	var r console.BackupRequest
 	var to string
 	var wait time.Duration
@@ -101,7 +101,7 @@ files (NAME-disk0.raw and so on).`,
 }
 
 // awaitBackup waits for a backup that runs in a guest's process on a host.
-func (p *program) awaitBackup(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
+func (p *app) awaitBackup(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
 	host := begun.Host
 	for lastStatus := time.Now(); ; {
 		select {
@@ -142,7 +142,7 @@ func (p *program) awaitBackup(ctx context.Context, guest string, begun *console.
 }
 
 // findTask returns the zero Task if the task is unknown, as with a daemon of an earlier version.
-func (p *program) findTask(ctx context.Context, guest, id string) console.Task {
+func (p *app) findTask(ctx context.Context, guest, id string) console.Task {
 	if all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest}); err == nil && id != "" {
 		if i := slices.IndexFunc(all.Tasks, func(t console.Task) bool { return t.ID == id }); i >= 0 {
 			return all.Tasks[i]

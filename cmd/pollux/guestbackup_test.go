@@ -20,7 +20,7 @@ import (
 func TestABackupIsWaitedFor(t *testing.T) {
 	defer func(every, silence time.Duration) { backupPollInterval, backupStatusTimeout = every, silence }(backupPollInterval, backupStatusTimeout)
 	backupPollInterval = time.Millisecond
-	tells := func(b *ipc.Backup) *console.Guest {
+	withBackup := func(b *ipc.Backup) *console.Guest {
 		if b != nil {
 			b.Path = "/backup/today"
 		}
@@ -28,17 +28,17 @@ func TestABackupIsWaitedFor(t *testing.T) {
 	}
 	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &ipc.Status{}}}}
 	for name, c := range map[string]struct {
-		series  bool
-		answers []*console.Guest // returned in sequence, the last one repeatedly; nil: the daemon can't answer
-		silence time.Duration
-		code    int
-		says    string
+		series   bool
+		answers  []*console.Guest // returned in sequence, the last one repeatedly; nil: the daemon can't answer
+		silence  time.Duration
+		code     int
+		wantText string
 	}{
-		"whole":    {false, []*console.Guest{nil, silent, tells(&ipc.Backup{}), tells(&ipc.Backup{Done: true})}, time.Minute, exitDone, "guest ehr: backed up to b:/backup/today"},
-		"series":   {true, []*console.Guest{tells(&ipc.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
-		"failed":   {false, []*console.Guest{tells(&ipc.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
-		"replaced": {false, []*console.Guest{tells(nil)}, time.Minute, exitFailed, "exited before the backup completed"},
-		"moved":    {false, []*console.Guest{tells(&ipc.Backup{}), silent}, 0, exitDone, "backed up to b"},
+		"whole":    {false, []*console.Guest{nil, silent, withBackup(&ipc.Backup{}), withBackup(&ipc.Backup{Done: true})}, time.Minute, exitDone, "guest ehr: backed up to b:/backup/today"},
+		"series":   {true, []*console.Guest{withBackup(&ipc.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
+		"failed":   {false, []*console.Guest{withBackup(&ipc.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
+		"replaced": {false, []*console.Guest{withBackup(nil)}, time.Minute, exitFailed, "exited before the backup completed"},
+		"moved":    {false, []*console.Guest{withBackup(&ipc.Backup{}), silent}, 0, exitDone, "backed up to b"},
 		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "no backup status from b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 			})}
 			go func() { _ = s.Serve(l) }()
 			defer s.Close()
-			p := &program{}
+			p := &app{}
 			root := p.rootCommand()
 			var out bytes.Buffer
 			root.SetOut(&out)
@@ -84,7 +84,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 			if c.series {
 				args = slices.Insert(args, 5, "--to")
 			}
-			if code := p.execute(t.Context(), root, args); code != c.code || !strings.Contains(out.String(), c.says) {
+			if code := p.execute(t.Context(), root, args); code != c.code || !strings.Contains(out.String(), c.wantText) {
 				t.Errorf("exit code %d: %s", code, &out)
 			}
 		})

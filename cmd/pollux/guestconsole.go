@@ -23,7 +23,7 @@ const (
 	consoleKeyInterval   = 60 * time.Millisecond // pause between input requests, which members rate limit
 )
 
-func (p *program) guestConsoleCommand() *cobra.Command {
+func (p *app) guestConsoleCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "console NAME",
 		Short: "Connect to a guest's serial console",

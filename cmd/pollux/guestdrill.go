@@ -39,7 +39,7 @@ type drillOptions struct {
 // drillFlags are the flags that define what a drill does.
 var drillFlags = []string{"address", "probe", "card", "from", "timeout", "room", "compare"}
 
-func (p *program) guestDrillCommand() *cobra.Command {
+func (p *app) guestDrillCommand() *cobra.Command {
 	var o drillOptions
 	cmd := &cobra.Command{
 		Use:   "drill NAME --address IP/PREFIX --probe PROBE",
@@ -138,7 +138,7 @@ func (o drillOptions) applyTo(cmd *cobra.Command, d console.Drill) (console.Dril
 	return d, nil
 }
 
-func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
+func (p *app) drill(cmd *cobra.Command, name string, o drillOptions) error {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	var usual console.Drill
@@ -186,7 +186,7 @@ func (p *program) drill(cmd *cobra.Command, name string, o drillOptions) error {
 }
 
 // awaitDrill waits for the result of a drill and prints its progress.
-func (p *program) awaitDrill(ctx context.Context, name, id string, progress io.Writer) (*console.DrillResult, error) {
+func (p *app) awaitDrill(ctx context.Context, name, id string, progress io.Writer) (*console.DrillResult, error) {
 	for lastStatus, reported := time.Now(), drill.State(""); throttle.Sleep(ctx, drillPollInterval); {
 		pollCtx, cancel := context.WithTimeout(ctx, drillStatusTimeout)
 		g, err := p.client().Guest(pollCtx, name)
@@ -210,14 +210,14 @@ func (p *program) awaitDrill(ctx context.Context, name, id string, progress io.W
 	return nil, &exitError{exitTimeout, fmt.Errorf("the drill is still running: abort it with `pollux guest drill %s --stop`", textfmt.Shell(name))}
 }
 
-func (p *program) stopDrill(cmd *cobra.Command, name string, o drillOptions) error {
+func (p *app) stopDrill(cmd *cobra.Command, name string, o drillOptions) error {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	d, err := p.client().StopDrill(ctx, name, console.StopDrillRequest{Operator: operator(), DryRun: o.dryRun})
 	return p.respond(cmd, d, err, func(w io.Writer) { fmt.Fprintf(w, "%sguest %s: drill on %s stopped\n", o.dryRunPrefix(), name, d.Host) })
 }
 
-func (p *program) planDrills(cmd *cobra.Command, name string, o drillOptions) (err error) {
+func (p *app) planDrills(cmd *cobra.Command, name string, o drillOptions) (err error) {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	q := console.DrillPlanRequest{Operator: operator(), DryRun: o.dryRun}

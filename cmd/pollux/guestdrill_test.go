@@ -24,7 +24,7 @@ func TestWrongDrills(t *testing.T) {
 		"--room 0":                    "expected a size",
 		"--room 99999999999999999999": "expected a size",
 	} {
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		var out bytes.Buffer
 		root.SetErr(&out)

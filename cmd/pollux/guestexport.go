@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
-func (p *program) guestExportCommand() *cobra.Command {
+func (p *app) guestExportCommand() *cobra.Command {
 	var o nbdexport.Options
 	var buffer, timeout string
 	var stop, salvage bool
@@ -89,7 +89,7 @@ ends the export, unless you pass --salvage.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) export(cmd *cobra.Command, o nbdexport.Options, r console.ExportRequest) (err error) {
+func (p *app) export(cmd *cobra.Command, o nbdexport.Options, r console.ExportRequest) (err error) {
 	ctx := cmd.Context()
 	// Fail before anything is created next to the daemon's socket.
 	if _, err := p.client().Guest(ctx, o.Guest); err != nil {
@@ -114,7 +114,7 @@ func (p *program) export(cmd *cobra.Command, o nbdexport.Options, r console.Expo
 }
 
 // prepareExport places the export's sockets in dir, which is relative to the directory of the daemon's socket.
-func (p *program) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir string) (_ *nbdexport.Export, err error) {
+func (p *app) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir string) (_ *nbdexport.Export, err error) {
 	o.Stdout, o.Stderr = unwatched(cmd.OutOrStdout()), unwatched(cmd.ErrOrStderr())
 	if o.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(p.socket), dir)); err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (p *program) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir st
 	return nbdexport.Prepare(*o)
 }
 
-func (p *program) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexport.Options, m nbdexport.Snapshot) error {
+func (p *app) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexport.Options, m nbdexport.Snapshot) error {
 	nbdexport.LowerPriority()
 	p.notice.stop() // the streams belong to the backup program now
 	out := o.Stdout
@@ -147,7 +147,7 @@ func exportRows(all []nbdexport.Served) [][]string {
 	return rows
 }
 
-func (p *program) stopExport(cmd *cobra.Command, guest string) error {
+func (p *app) stopExport(cmd *cobra.Command, guest string) error {
 	x, err := p.client().StopExport(cmd.Context(), guest, console.BackupOrder{Operator: operator(), DryRun: isDryRun(cmd)})
 	if err != nil || isDryRun(cmd) {
 		return p.wouldDo(cmd, x, err, "guest "+guest+": stop the export")

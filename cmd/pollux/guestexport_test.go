@@ -8,17 +8,17 @@ import (
 )
 
 func TestWhatIsWrongWithAnExportsCommandLine(t *testing.T) {
-	for words, want := range map[string]string{
+	for argLine, want := range map[string]string{
 		"": "after --", "ehr restic": "after --", "-- ehr restic": "after --", "../x": "a guest's name", "ehr --sums f": "specify one after",
 		"ehr --room 0": "buffer must be between", "ehr --room much": "expected a size", "ehr --timeout 8d": "and 7 days", "ehr --stop --room 1G": "cannot be combined with other", "ehr --stop -- true": "cannot be combined with other",
 	} {
 		var out bytes.Buffer
-		cmd := (&program{}).rootCommand()
+		cmd := (&app{}).rootCommand()
 		cmd.SetOut(&out)
 		cmd.SetErr(&out)
-		cmd.SetArgs(append([]string{"--socket", filepath.Join(t.TempDir(), "none"), "guest", "export"}, strings.Fields(words)...))
+		cmd.SetArgs(append([]string{"--socket", filepath.Join(t.TempDir(), "none"), "guest", "export"}, strings.Fields(argLine)...))
 		if err := cmd.ExecuteContext(t.Context()); exitCode(err) != exitUsage || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", words, err, want)
+			t.Errorf("%q: %v, want %q", argLine, err, want)
 		}
 	}
 }

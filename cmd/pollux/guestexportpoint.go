@@ -18,7 +18,7 @@ import (
 
 // exportPoint serves a restore point, reading its images in this process. The daemon logs the export, and pins the
 // point while the request is open.
-func (p *program) exportPoint(cmd *cobra.Command, o nbdexport.Options, salvage bool, limit time.Duration) error {
+func (p *app) exportPoint(cmd *cobra.Command, o nbdexport.Options, salvage bool, limit time.Duration) error {
 	q := console.ExportPointRequest{Point: o.Point, Operator: operator(), DryRun: isDryRun(cmd)}
 	pin, err := p.client().ExportPoint(cmd.Context(), o.Guest, q)
 	if err != nil {

@@ -17,14 +17,14 @@ import (
 	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
-func (p *program) guestFilesCommand() *cobra.Command {
+func (p *app) guestFilesCommand() *cobra.Command {
 	cmd := commandGroup("files", "List and copy single files of a restore point", `POINT is an ID from "pollux guest restore-points". The host that stores it needs libguestfs (package guestfish).
 Only administrators can read files, and each access is logged.`)
 	cmd.AddCommand(p.guestFilesListCommand(), p.guestFilesCopyCommand())
 	return cmd
 }
 
-func (p *program) guestFilesListCommand() *cobra.Command {
+func (p *app) guestFilesListCommand() *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use:   "list NAME POINT [PATH]",
 		Short: "List the file systems or a folder of a restore point",
@@ -62,7 +62,7 @@ func fileRows(files []hostinfo.GuestFile) [][]string {
 	return rows
 }
 
-func (p *program) guestFilesCopyCommand() *cobra.Command {
+func (p *app) guestFilesCopyCommand() *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use:   "copy NAME POINT PATH DESTINATION",
 		Short: "Recover a file or folder from a restore point",
@@ -80,7 +80,7 @@ which writes a tar archive to standard output.`,
 	}))
 }
 
-func (p *program) copyFiles(cmd *cobra.Command, guest string, q console.ReadFilesRequest, to string) (err error) {
+func (p *app) copyFiles(cmd *cobra.Command, guest string, q console.ReadFilesRequest, to string) (err error) {
 	toStdout := to == "-"
 	if toStdout && terminalSize(cmd.OutOrStdout()) != nil {
 		return usagef("the archive is not written to a terminal: redirect standard output")

@@ -17,7 +17,7 @@ import (
 
 // labelCommand turns cmd into a command that changes a guest's tags or note. request builds the change from the
 // arguments after the guest's name.
-func (p *program) labelCommand(cmd *cobra.Command, request func(values []string) (console.LabelsRequest, error)) *cobra.Command {
+func (p *app) labelCommand(cmd *cobra.Command, request func(values []string) (console.LabelsRequest, error)) *cobra.Command {
 	var o mutationFlags
 	cmd.ValidArgsFunction = p.completeGuests
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -46,7 +46,7 @@ func (p *program) labelCommand(cmd *cobra.Command, request func(values []string)
 	return p.withOutput(cmd)
 }
 
-func (p *program) guestTagCommand() *cobra.Command {
+func (p *app) guestTagCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{
 		Use:   "tag NAME TAG...",
 		Short: "Add tags to a guest",
@@ -58,7 +58,7 @@ guest list --tag" to find guests by tag.`, labels.MaxTags),
 	})
 }
 
-func (p *program) guestUntagCommand() *cobra.Command {
+func (p *app) guestUntagCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a guest", Args: cobra.MinimumNArgs(2)},
 		func(values []string) (console.LabelsRequest, error) {
 			return console.LabelsRequest{RemoveTags: splitTags(values)}, nil
@@ -68,7 +68,7 @@ func (p *program) guestUntagCommand() *cobra.Command {
 // splitTags also accepts comma-separated tags, like other lists.
 func splitTags(values []string) []string { return strings.Split(strings.Join(values, ","), ",") }
 
-func (p *program) guestNoteCommand() *cobra.Command {
+func (p *app) guestNoteCommand() *cobra.Command {
 	return p.labelCommand(&cobra.Command{
 		Use:   "note NAME TEXT",
 		Short: "Set a guest's note (description)",

@@ -14,7 +14,7 @@ import (
 
 // showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal,
 // otherwise as often as the wait notices.
-func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string) (stop func()) {
+func (p *app) showMemoryCopy(ctx context.Context, to io.Writer, guest string) (stop func()) {
 	terminal := terminalSize(unwatched(to)) != nil
 	if !terminal && noticeOf(to) == nil {
 		return func() {}

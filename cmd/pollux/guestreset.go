@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) guestRebootCommand() *cobra.Command {
+func (p *app) guestRebootCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("reboot", "Shut down a guest and start it again", `Shuts the guest down like "pollux guest stop", by force after its stop timeout, and starts it with its pending hardware
@@ -27,7 +27,7 @@ or the guest fails over. "pollux guest stop" cancels the start.`, &o, true,
 	return cmd
 }
 
-func (p *program) guestResetCommand() *cobra.Command {
+func (p *app) guestResetCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("reset", "Reset a guest (hard reboot)", `Reboots the guest immediately, like the reset button, after confirmation. Data not yet written to disk is lost. The
@@ -44,7 +44,7 @@ guest stays protected. This also restarts a guest kept after a crash (--on-panic
 
 const dumpPollInterval = 250 * time.Millisecond
 
-func (p *program) guestDumpCommand() *cobra.Command {
+func (p *app) guestDumpCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "dump NAME FILE",

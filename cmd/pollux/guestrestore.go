@@ -55,7 +55,7 @@ func (r *restoreOptions) flags(cmd *cobra.Command, makes, replaces bool) {
 	r.jobWaitFlags.flags(cmd, &r.DryRun)
 }
 
-func (p *program) guestRestoreCommand() *cobra.Command {
+func (p *app) guestRestoreCommand() *cobra.Command {
 	var r restoreOptions
 	var at string
 	cmd := &cobra.Command{
@@ -105,7 +105,7 @@ If guest NAME does not exist, it is recreated from the backup with its original 
 	return p.withOutput(cmd)
 }
 
-func (p *program) guestCloneCommand() *cobra.Command {
+func (p *app) guestCloneCommand() *cobra.Command {
 	var r restoreOptions
 	cmd := &cobra.Command{
 		Use:   "clone NAME NEWNAME",
@@ -125,7 +125,7 @@ addresses, so it is disconnected if the original is in service on one of its net
 	return p.withOutput(cmd)
 }
 
-func (p *program) guestCancelCommand() *cobra.Command {
+func (p *app) guestCancelCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "cancel NAME",
 		Short:             "Cancel a running restore, revert, clone, snapshot or disk move",
@@ -145,7 +145,7 @@ func (p *program) guestCancelCommand() *cobra.Command {
 
 // restore previews the operation with a dry run, prompts for confirmation if data would be lost, runs it and waits for
 // it.
-func (p *program) restore(cmd *cobra.Command, name string, r *restoreOptions, send func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
+func (p *app) restore(cmd *cobra.Command, name string, r *restoreOptions, send func(context.Context, string, console.RestoreRequest) (*console.DiskJobBegun, error)) error {
 	q := r.RestoreRequest
 	q.Operator, q.DryRun = operator(), true
 	b, err := send(cmd.Context(), name, q)
@@ -240,7 +240,7 @@ func (r *restoreOptions) describe(name string, b *console.DiskJobBegun) string {
 }
 
 // awaitJob waits for a job to end, and shows its progress on a terminal.
-func (p *program) awaitJob(cmd *cobra.Command, w jobWaitFlags, b *console.DiskJobBegun) error {
+func (p *app) awaitJob(cmd *cobra.Command, w jobWaitFlags, b *console.DiskJobBegun) error {
 	if w.noWait {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-func (p *program) guestRestorePointsCommand() *cobra.Command {
+func (p *app) guestRestorePointsCommand() *cobra.Command {
 	var scan string
 	cmd := &cobra.Command{
 		Use:   "restore-points NAME",

@@ -23,7 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-func (p *program) guestScreenCommand() *cobra.Command {
+func (p *app) guestScreenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "screen NAME SOCKET",
 		Short: "Serve a guest's screen to VNC viewers",
@@ -63,7 +63,7 @@ before the guest starts and stay connected across failovers and switchovers. The
 	}
 }
 
-func (p *program) guestScreenshotCommand() *cobra.Command {
+func (p *app) guestScreenshotCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "screenshot NAME FILE.png",
 		Short:             "Save a screenshot of a guest",
@@ -92,7 +92,7 @@ func (p *program) guestScreenshotCommand() *cobra.Command {
 	}
 }
 
-func (p *program) guestKeysCommand() *cobra.Command {
+func (p *app) guestKeysCommand() *cobra.Command {
 	return withDryRun(&cobra.Command{
 		Use:   "keys NAME KEY...",
 		Short: "Send keystrokes to a guest that has a screen",

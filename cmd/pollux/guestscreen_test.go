@@ -76,16 +76,16 @@ func TestCommandsOfAScreen(t *testing.T) {
 	}
 	go daemon.Serve(l)
 	defer daemon.Close()
-	run := func(line string, want int, says string) {
+	run := func(line string, want int, wantText string) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		var said bytes.Buffer
-		p := &program{}
+		var printed bytes.Buffer
+		p := &app{}
 		root := p.rootCommand()
-		root.SetOut(&said)
-		root.SetErr(&said)
-		if code := p.execute(ctx, root, strings.Fields(line)); code != want || !strings.Contains(said.String(), says) {
-			t.Errorf("pollux %s ends with %d: %s", line, code, &said)
+		root.SetOut(&printed)
+		root.SetErr(&printed)
+		if code := p.execute(ctx, root, strings.Fields(line)); code != want || !strings.Contains(printed.String(), wantText) {
+			t.Errorf("pollux %s ends with %d: %s", line, code, &printed)
 		}
 	}
 	private := func(path string) {

@@ -18,7 +18,7 @@ import (
 )
 
 // guestAgentCommand is "pollux guest agent".
-func (p *program) guestAgentCommand() *cobra.Command {
+func (p *app) guestAgentCommand() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "agent NAME " + strings.Join(qga.Commands(), "|"),
@@ -77,7 +77,7 @@ func writeAnswer(w io.Writer, a *console.AgentAnswer, dryRun bool) {
 }
 
 // guestBalloonCommand is "pollux guest balloon".
-func (p *program) guestBalloonCommand() *cobra.Command {
+func (p *app) guestBalloonCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "balloon NAME SIZE|full",
 		Short: "Set a guest's memory balloon target",
@@ -104,7 +104,7 @@ Unused memory is always returned to the hosts. Ballooning also reclaims memory t
 }
 
 // balloonSize returns how much memory the guest should keep, in bytes.
-func (p *program) balloonSize(ctx context.Context, name, size string) (uint64, error) {
+func (p *app) balloonSize(ctx context.Context, name, size string) (uint64, error) {
 	if size == "full" {
 		g, err := p.client().Guest(ctx, name)
 		if err != nil {

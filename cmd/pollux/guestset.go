@@ -32,7 +32,7 @@ type hardwareFlags struct {
 	screen                  bool
 }
 
-func (p *program) guestSetCommand() *cobra.Command {
+func (p *app) guestSetCommand() *cobra.Command {
 	var c guestChanges
 	cmd := p.mutation("set", "Change settings and hardware, e.g. add memory or grow a disk", `Edits the configuration. The guest keeps its name, history, addresses, boot entries and replica disks.
 

@@ -22,7 +22,7 @@ func TestSetAcceptsTheFlagsOfCreate(t *testing.T) {
 		"kernel": boot, "initrd": boot, "cmdline": boot, "test": "fixed at creation: it waives the confirmation of faults",
 		"disk": "--add-disk, --remove-disk, --disk-size and --disk-bus", "net": "--add-net, --remove-net, --bridge and --cable", "start": "an action: guest start",
 	}
-	p := &program{}
+	p := &app{}
 	set := p.guestSetCommand()
 	p.guestCreateCommand().Flags().VisitAll(func(f *pflag.Flag) {
 		if accepted := set.Flag(f.Name) != nil; accepted == (reasons[f.Name] != "") {
@@ -94,7 +94,7 @@ func TestSettingRequests(t *testing.T) {
 		server.Listener.Close()
 		server.Listener = l
 		server.Start()
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		root.SetOut(&out)
 		root.SetErr(&out)

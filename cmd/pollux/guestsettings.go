@@ -143,7 +143,7 @@ func (flags settingFlags) apply(spec *raftstate.Spec) error {
 }
 
 // guestSettingCommand is `pollux guest FLAG NAME VALUE`, an alias of `pollux guest set NAME --FLAG VALUE`.
-func (p *program) guestSettingCommand(s *api.Setting) *cobra.Command {
+func (p *app) guestSettingCommand(s *api.Setting) *cobra.Command {
 	var o mutationFlags
 	long := fmt.Sprintf("%s%s.\n\n%s\n\nThis is the same as --%s of \"pollux guest set\". It takes effect immediately, even on a running guest.",
 		strings.ToUpper(s.Help[:1]), s.Help[1:], s.Details, s.Flag)

@@ -20,7 +20,7 @@ var multiGuestCommands = map[string][]string{
 
 // allowSeveral lets a command of the form `pollux guest VERB NAME` accept several names, or a tag. With one name the
 // command behaves as before.
-func (p *program) allowSeveral(cmd *cobra.Command, o *mutationFlags) {
+func (p *app) allowSeveral(cmd *cobra.Command, o *mutationFlags) {
 	singleOnly, can := multiGuestCommands[cmd.Name()]
 	if !can {
 		return
@@ -60,7 +60,7 @@ func (p *program) allowSeveral(cmd *cobra.Command, o *mutationFlags) {
 	}
 }
 
-func (p *program) runSeveral(cmd *cobra.Command, q console.SeveralRequest) error {
+func (p *app) runSeveral(cmd *cobra.Command, q console.SeveralRequest) error {
 	// A flag that the command does not have yields its zero value.
 	q.Force, _ = cmd.Flags().GetBool("force")
 	q.Drill, _ = cmd.Flags().GetString("drill")
@@ -90,7 +90,7 @@ func (p *program) runSeveral(cmd *cobra.Command, q console.SeveralRequest) error
 }
 
 // confirmSeveral prompts once, listing all names. The request then applies only to these guests.
-func (p *program) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) error {
+func (p *app) confirmSeveral(cmd *cobra.Command, q *console.SeveralRequest) error {
 	q.Confirm = slices.Compact(slices.Sorted(slices.Values(q.Guests)))
 	if q.Tag != "" {
 		ctx, cancel := requestContext(cmd)

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) guestSnapshotCommand() *cobra.Command {
+func (p *app) guestSnapshotCommand() *cobra.Command {
 	cmd := commandGroup("snapshot", "Manage a guest's snapshots", `A snapshot is a point-in-time copy of a guest's disks, and optionally its memory, on one of its hosts: an instant
 reflink on XFS and Btrfs, otherwise a full copy. It is not a backup, because it is lost if that host is lost.`)
 	for _, c := range []*cobra.Command{p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand(), p.snapshotScheduleCommand()} {
@@ -27,7 +27,7 @@ reflink on XFS and Btrfs, otherwise a full copy. It is not a backup, because it 
 	return cmd
 }
 
-func (p *program) snapshotCreateCommand() *cobra.Command {
+func (p *app) snapshotCreateCommand() *cobra.Command {
 	var r console.SnapshotRequest
 	var w jobWaitFlags
 	var keep string
@@ -95,7 +95,7 @@ func keepTime(text string) (time.Duration, error) {
 	return d, nil
 }
 
-func (p *program) snapshotScheduleCommand() *cobra.Command {
+func (p *app) snapshotScheduleCommand() *cobra.Command {
 	var r console.ScheduleSnapshotsRequest
 	var keep string
 	var off bool
@@ -168,7 +168,7 @@ func scheduleText(s *console.SnapshotSchedule) string {
 	return textfmt.Text(text)
 }
 
-func (p *program) snapshotListCommand() *cobra.Command {
+func (p *app) snapshotListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list NAME",
 		Short: "List a guest's snapshots and its hosts' free disk space",
@@ -183,7 +183,7 @@ func (p *program) snapshotListCommand() *cobra.Command {
 	}
 }
 
-func (p *program) snapshotRevertCommand() *cobra.Command {
+func (p *app) snapshotRevertCommand() *cobra.Command {
 	var r restoreOptions
 	cmd := &cobra.Command{
 		Use:   "revert NAME SNAPSHOT",
@@ -203,7 +203,7 @@ If the snapshot includes memory, the guest is left suspended and resumes from th
 	return cmd
 }
 
-func (p *program) snapshotDeleteCommand() *cobra.Command {
+func (p *app) snapshotDeleteCommand() *cobra.Command {
 	var r console.DeleteSnapshotRequest
 	var yes bool
 	cmd := &cobra.Command{
@@ -227,7 +227,7 @@ func (p *program) snapshotDeleteCommand() *cobra.Command {
 	return withDryRun(cmd)
 }
 
-func (p *program) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) error {
+func (p *app) writeSnapshots(cmd *cobra.Command, all *console.Snapshots) error {
 	return p.write(cmd.OutOrStdout(), all, func(w io.Writer) {
 		rows := [][]string{{"SNAPSHOT", "CREATED", "HOST", "SIZE", "GUEST STATE", "MEMORY", "KEPT UNTIL", "NOTE"}}
 		for _, n := range all.Snapshots {

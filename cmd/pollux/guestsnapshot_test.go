@@ -13,7 +13,7 @@ func TestASnapshotWithoutExpiry(t *testing.T) {
 	var out strings.Builder
 	cmd := &cobra.Command{}
 	cmd.SetOut(&out)
-	must((&program{}).writeSnapshots(cmd, &console.Snapshots{Snapshots: make([]console.Snapshot, 1)}))
+	must((&app{}).writeSnapshots(cmd, &console.Snapshots{Snapshots: make([]console.Snapshot, 1)}))
 	if !strings.Contains(out.String(), "no expiry") {
 		t.Error(&out)
 	}

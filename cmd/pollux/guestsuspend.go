@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) guestSuspendCommand() *cobra.Command {
+func (p *app) guestSuspendCommand() *cobra.Command {
 	var o mutationFlags
 	cmd := p.mutation("suspend", "Pause a guest and save its memory to disk (hibernate)", `Pauses the guest and saves its memory next to its disks on both hosts. It then uses no memory or CPU, both hosts can be
 powered off, and either can resume it. "pollux guest status" shows the progress. If a host has less free disk space than
@@ -23,7 +23,7 @@ the guest has memory, the command fails and the guest keeps running.`, &o, true,
 	return cmd
 }
 
-func (p *program) guestResumeCommand() *cobra.Command {
+func (p *app) guestResumeCommand() *cobra.Command {
 	var o mutationFlags
 	var host string
 	cmd := p.mutation("resume", "Resume (unpause) a suspended guest", `Wakes the guest on the host that last ran it, or on the other host if the first is unreachable or its saved memory is
@@ -35,7 +35,7 @@ unusable. Protection returns once the replica is synchronized. Unlike "pollux gu
 	return cmd
 }
 
-func (p *program) guestDiscardMemoryCommand() *cobra.Command {
+func (p *app) guestDiscardMemoryCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("discard-memory", "Discard a suspended guest's saved memory", `The guest becomes stopped, as if it had lost power when it was suspended. Data not written to disk is lost, and the next

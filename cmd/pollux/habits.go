@@ -24,7 +24,7 @@ var hardwareAliases = map[string]string{"ram": "memory", "vcpus": "cpus", "cores
 var impliedFlags = map[string][]string{"guest list": {"all"}, "guest switchover": {"live", "online"}, "guest clone": {"full"}}
 
 // addAliases makes the commands accept what users of other tools type. As in virsh and qm, some work without "guest".
-func (p *program) addAliases(root *cobra.Command) {
+func (p *app) addAliases(root *cobra.Command) {
 	for _, c := range []*cobra.Command{p.guestListCommand(), p.guestConsoleCommand(), p.guestSwitchoverCommand()} {
 		c.Hidden = true
 		root.AddCommand(c)

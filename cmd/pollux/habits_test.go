@@ -50,16 +50,16 @@ func TestWhatIsTypedByHabit(t *testing.T) {
 		"guest create g --kernel k --net uso":               "bridge=NAME is required",
 		"guest create g --kernel k --disk size=":            "expected a size such as",
 	} {
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
-		var said bytes.Buffer
-		root.SetOut(&said)
-		root.SetErr(&said)
-		if code := p.execute(t.Context(), root, strings.Fields(typed)); code != exitUsage || !strings.Contains(said.String(), want) {
-			t.Errorf("%s: exit code %d, no %q in %s", typed, code, want, &said)
+		var printed bytes.Buffer
+		root.SetOut(&printed)
+		root.SetErr(&printed)
+		if code := p.execute(t.Context(), root, strings.Fields(typed)); code != exitUsage || !strings.Contains(printed.String(), want) {
+			t.Errorf("%s: exit code %d, no %q in %s", typed, code, want, &printed)
 		}
 	}
-	root := (&program{}).rootCommand()
+	root := (&app{}).rootCommand()
 	for path := range aliases {
 		if c, _, _ := root.Find(strings.Fields(path)); c.CommandPath() != "pollux "+path {
 			t.Errorf("there is no %s", path)
@@ -80,7 +80,7 @@ func TestHostIsADaemonOnlyWhereThatIsMeant(t *testing.T) {
 		options  []string
 		daemon   bool
 	}{{true, nil, false}, {false, nil, true}, {true, []string{"--check-config"}, true}} {
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		host, _, err := root.Find([]string{"host"})
 		if err != nil {

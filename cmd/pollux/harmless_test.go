@@ -10,9 +10,9 @@ import (
 
 // A guest's answer is shown to an operator, whose terminal must not obey it.
 func TestAgentAnswerIsHarmless(t *testing.T) {
-	said := "{\"name\": \"Größe \u009b2J\x7f\"}"
+	input := "{\"name\": \"Größe \u009b2J\x7f\"}"
 	var out bytes.Buffer
-	writeAnswer(&out, &console.AgentAnswer{Answer: json.RawMessage(said)}, false)
+	writeAnswer(&out, &console.AgentAnswer{Answer: json.RawMessage(input)}, false)
 	for _, r := range out.String() {
 		if r != '\n' && (r < ' ' || r >= 0x7f && r < 0xa0) {
 			t.Errorf("%q is shown", r)
@@ -22,7 +22,7 @@ func TestAgentAnswerIsHarmless(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if json.Unmarshal([]byte(said), &want) != nil || got["name"] != want["name"] {
+	if json.Unmarshal([]byte(input), &want) != nil || got["name"] != want["name"] {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // addHelp replaces cobra's help, which does not wrap lines and ignores an unknown subcommand.
-func (p *program) addHelp(root *cobra.Command) {
+func (p *app) addHelp(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) { p.helpErr = showHelp(c, c.Flags().Args()) })
 	root.InitDefaultHelpCmd()
 	help, _, err := root.Find([]string{"help"})

@@ -12,16 +12,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// typeWords runs a command line without a daemon, and returns its output and exit code.
-func typeWords(t *testing.T, words ...string) (string, int) {
+// typeArgs runs a command line without a daemon, and returns its output and exit code.
+func typeArgs(t *testing.T, argv ...string) (string, int) {
 	t.Helper()
-	p := &program{}
+	p := &app{}
 	tree := p.rootCommand()
 	p.socket = filepath.Join(t.TempDir(), "nobody")
 	var out strings.Builder
 	tree.SetOut(&out)
 	tree.SetErr(&out)
-	code := p.execute(t.Context(), tree, words)
+	code := p.execute(t.Context(), tree, argv)
 	return out.String(), code
 }
 
@@ -35,7 +35,7 @@ func TestHelpFits80Columns(t *testing.T) {
 
 func checkHelp(t *testing.T, path []string) {
 	t.Helper()
-	out, code := typeWords(t, append(path, "--help")...)
+	out, code := typeArgs(t, append(path, "--help")...)
 	if code != exitDone || !strings.Contains(out, "\nUsage:\n  pollux "+strings.Join(path, " ")) || strings.Contains(out, "default: default") {
 		t.Errorf("%s: exit code %d:\n%s", path, code, out)
 	}
@@ -50,8 +50,8 @@ func TestWaysToAskForHelp(t *testing.T) {
 	for typed, key := range map[string]string{
 		"help": "", "guest": "guest", "--help guest": "guest", "help guest stop": "guest stop", "guest shutdown ehr -h": "guest stop",
 	} {
-		want, _ := typeWords(t, strings.Fields(key+" --help")...)
-		if got, code := typeWords(t, strings.Fields(typed)...); got != want || code != exitDone {
+		want, _ := typeArgs(t, strings.Fields(key+" --help")...)
+		if got, code := typeArgs(t, strings.Fields(typed)...); got != want || code != exitDone {
 			t.Errorf("%s: exit code %d:\n%s", typed, code, got)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) hostListCommand() *cobra.Command {
+func (p *app) hostListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "list",
 		Short: "List cluster members (nodes): hosts and the witness",

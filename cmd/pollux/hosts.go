@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) guestHostsCommand() *cobra.Command {
+func (p *app) guestHostsCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := p.mutation("hosts", "Change a guest's hosts and move its replica's disks", `List the hosts in order of preference. The guest keeps running. You cannot remove the host that runs it or has its only
@@ -39,7 +39,7 @@ prompted.`, &o, true,
 
 // confirmHosts prompts on a terminal before a change of hosts that ends the guest's protection, or affects its backup
 // plan or a running operation.
-func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name string, hosts []string, yes bool) error {
+func (p *app) confirmHosts(ctx context.Context, cmd *cobra.Command, name string, hosts []string, yes bool) error {
 	if yes || !canPrompt(cmd) {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (p *program) confirmHosts(ctx context.Context, cmd *cobra.Command, name str
 
 // confirmSingleHost prompts before a guest loses its protection. A guest that already has only one host has none to
 // lose.
-func (p *program) confirmSingleHost(ctx context.Context, cmd *cobra.Command, name, host string) error {
+func (p *app) confirmSingleHost(ctx context.Context, cmd *cobra.Command, name, host string) error {
 	g, err := p.client().Guest(ctx, name)
 	if err != nil || readiness.IsAlone(&g.Assignment) {
 		return err
@@ -67,7 +67,7 @@ func (p *program) confirmSingleHost(ctx context.Context, cmd *cobra.Command, nam
 	return err
 }
 
-func (p *program) memberReplaceCommand() *cobra.Command {
+func (p *app) memberReplaceCommand() *cobra.Command {
 	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "replace OLD NEW",

@@ -23,7 +23,7 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ordered := ""
+	requested := ""
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g := console.Guest{Name: "ehr", State: "protected", Assignment: raftstate.Assignment{Guest: "ehr", Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}}
 		if strings.Contains(r.URL.Path, "lab") {
@@ -31,7 +31,7 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 		}
 		if r.Method != http.MethodGet {
 			b, _ := io.ReadAll(r.Body)
-			ordered = string(b)
+			requested = string(b)
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(g)
@@ -53,12 +53,12 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 		{"a script", "ehr a", "", false, 0, false, true},
 	} {
 		for _, line := range []string{"hosts " + c.args, "set " + strings.Replace(c.args, " ", " --hosts ", 1)} {
-			ordered = ""
-			p := &program{}
+			requested = ""
+			p := &app{}
 			root := p.rootCommand()
-			var out, said bytes.Buffer
+			var out, errOut bytes.Buffer
 			root.SetOut(&out)
-			root.SetErr(&said)
+			root.SetErr(&errOut)
 			root.SetIn(strings.NewReader(""))
 			if c.terminal {
 				person, program := openPTY(t)
@@ -68,8 +68,8 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 				}
 			}
 			code := p.execute(context.Background(), root, append(strings.Fields("guest "+line), "--socket", socket))
-			if asked := strings.Contains(said.String(), "removes the guest's protection"); code != c.code || asked != c.asked || (ordered != "") != c.done {
-				t.Errorf("%s: exit code %d, requested %q, %s%s", c.name+": "+line, code, ordered, &out, &said)
+			if asked := strings.Contains(errOut.String(), "removes the guest's protection"); code != c.code || asked != c.asked || (requested != "") != c.done {
+				t.Errorf("%s: exit code %d, requested %q, %s%s", c.name+": "+line, code, requested, &out, &errOut)
 			}
 		}
 	}

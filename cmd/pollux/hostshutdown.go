@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) hostShutdownCommand() *cobra.Command {
+func (p *app) hostShutdownCommand() *cobra.Command {
 	var o mutationFlags
 	var yes bool
 	cmd := &cobra.Command{

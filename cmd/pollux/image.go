@@ -16,12 +16,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) imageCommand() *cobra.Command {
+func (p *app) imageCommand() *cobra.Command {
 	return commandGroup("image", "Manage the library of ISO images, OVAs and disk images", `The cluster copies an ISO image to the hosts that need it. To put one into a guest's CD-ROM drive, specify library:NAME
 instead of a path. An OVA or a disk image stays on the host that it was uploaded to, whose web console imports it.`, p.imageUploadCommand(), p.imageListCommand(), p.imageDeleteCommand())
 }
 
-func (p *program) imageUploadCommand() *cobra.Command {
+func (p *app) imageUploadCommand() *cobra.Command {
 	var r console.UploadImageRequest
 	cmd := &cobra.Command{
 		Use: "upload FILE", Short: "Upload an image to the library", Args: cobra.ExactArgs(1),
@@ -51,7 +51,7 @@ The upload is refused if it would take disk space that is reserved for guests. A
 	return p.withOutput(cmd)
 }
 
-func (p *program) uploadImage(cmd *cobra.Command, path string, r console.UploadImageRequest) (*console.Image, error) {
+func (p *app) uploadImage(cmd *cobra.Command, path string, r console.UploadImageRequest) (*console.Image, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, usagef("%s is not a regular file", path)
 	}
@@ -123,7 +123,7 @@ func (u *uploadReader) end() error {
 	return u.failed
 }
 
-func (p *program) imageListCommand() *cobra.Command {
+func (p *app) imageListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "list", Short: "List the images, their copies and the guests that use them", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -148,7 +148,7 @@ func (p *program) imageListCommand() *cobra.Command {
 	})
 }
 
-func (p *program) imageDeleteCommand() *cobra.Command {
+func (p *app) imageDeleteCommand() *cobra.Command {
 	var yes bool
 	cmd := withDryRun(&cobra.Command{
 		Use: "delete IMAGE", Short: "Delete an image that no guest uses", Args: cobra.ExactArgs(1),

@@ -65,7 +65,7 @@ type importer struct {
 	host       *config.Config // this host's configuration; nil if it has none
 }
 
-func (p *program) guestImportCommand() *cobra.Command {
+func (p *app) guestImportCommand() *cobra.Command {
 	var o importer
 	cmd := &cobra.Command{
 		Use:   "import NAME DESCRIPTION",
@@ -113,7 +113,7 @@ and needs neither a daemon nor KVM.`,
 }
 
 // importGuest reads the description, prints the plan, converts the disks and creates the guest.
-func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer) error {
+func (p *app) importGuest(cmd *cobra.Command, name, path string, o *importer) error {
 	ctx := cmd.Context()
 	if err := o.loadConfig(cmd.Flags().Changed("config")); err != nil {
 		return err

@@ -15,12 +15,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) incidentCommand() *cobra.Command {
+func (p *app) incidentCommand() *cobra.Command {
 	return commandGroup("incident", "List and acknowledge failovers, crashes and repairs", "",
 		p.incidentListCommand(), p.incidentShowCommand(), p.incidentAcknowledgeCommand())
 }
 
-func (p *program) incidentListCommand() *cobra.Command {
+func (p *app) incidentListCommand() *cobra.Command {
 	var q console.IncidentsQuery
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -60,7 +60,7 @@ func incidentTable(w io.Writer, all *console.Incidents) {
 	}
 }
 
-func (p *program) incidentShowCommand() *cobra.Command {
+func (p *app) incidentShowCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:               "show ID",
 		Short:             "Show an incident's cause, timeline and measurements",
@@ -115,7 +115,7 @@ func statusIncidents(w io.Writer, s *console.ClusterStatus) {
 	}
 }
 
-func (p *program) incidentAcknowledgeCommand() *cobra.Command {
+func (p *app) incidentAcknowledgeCommand() *cobra.Command {
 	var q console.AcknowledgeRequest
 	cmd := &cobra.Command{
 		Use:   "acknowledge ID",
@@ -138,7 +138,7 @@ monthly report. Its alarms stay until their causes are gone. A unique prefix of 
 	return p.withOutput(cmd)
 }
 
-func (p *program) completeIncidents(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (p *app) completeIncidents(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return p.completeFromDaemon(cmd, args, func(ctx context.Context, c *console.Client) (ids []cobra.Completion, err error) {
 		all, err := c.Incidents(ctx, console.IncidentsQuery{})
 		if err != nil {
@@ -154,7 +154,7 @@ func (p *program) completeIncidents(cmd *cobra.Command, args []string, _ string)
 func incidentTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
 // monthIncidents returns the incidents of a report, from a verified archive or else from the cluster.
-func (p *program) monthIncidents(ctx context.Context, a *archive.Report, month time.Time) (*console.Incidents, error) {
+func (p *app) monthIncidents(ctx context.Context, a *archive.Report, month time.Time) (*console.Incidents, error) {
 	end := month.AddDate(0, 1, 0)
 	if a == nil {
 		return p.client().Incidents(ctx, console.IncidentsQuery{Since: month, Until: end, Limit: console.MaxIncidents})

@@ -54,13 +54,13 @@ func TestSecretsAsWindowsSavesThem(t *testing.T) {
 				continue // the token's parser rejects that
 			}
 			for _, path := range []string{file, "-"} {
-				var said strings.Builder
-				p := &program{}
+				var printed strings.Builder
+				p := &app{}
 				root := p.rootCommand()
 				root.SetIn(strings.NewReader(saved))
-				root.SetErr(&said)
-				if p.execute(t.Context(), root, append(strings.Fields(line), path)); !strings.Contains(said.String(), want) {
-					t.Errorf("%s %s with %.20q: %.200s", line, path, saved, &said)
+				root.SetErr(&printed)
+				if p.execute(t.Context(), root, append(strings.Fields(line), path)); !strings.Contains(printed.String(), want) {
+					t.Errorf("%s %s with %.20q: %.200s", line, path, saved, &printed)
 				}
 			}
 		}

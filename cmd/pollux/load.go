@@ -23,7 +23,7 @@ const (
 	sparkWidth = 30
 )
 
-func (p *program) loadCommand() *cobra.Command {
+func (p *app) loadCommand() *cobra.Command {
 	var host, last string
 	var watch bool
 	cmd := &cobra.Command{
@@ -89,7 +89,7 @@ func loadMinutes(last string) (int, error) {
 	return int(d / time.Minute), nil
 }
 
-func (p *program) showLoad(ctx context.Context, w io.Writer, host string, minutes int) error {
+func (p *app) showLoad(ctx context.Context, w io.Writer, host string, minutes int) error {
 	load, err := p.client().Load(ctx, host, minutes)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (p *program) showLoad(ctx context.Context, w io.Writer, host string, minute
 
 // watchLoad calls show repeatedly until it is interrupted. Only an error in the first call is fatal, because the daemon
 // may restart later.
-func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Writer) error) error {
+func (p *app) watchLoad(cmd *cobra.Command, show func(context.Context, io.Writer) error) error {
 	s := screen{w: cmd.OutOrStdout(), rows: rows}
 	for first := true; ; first = false {
 		var page strings.Builder

@@ -206,8 +206,8 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		case r.PathValue("verb") == "agent" && r.PathValue("name") == "lonely":
 			answer(w, console.Errorf(console.CodeUnavailable, "%v", qga.ErrNoAgent))
 		case r.PathValue("verb") == "agent":
-			said := map[any]string{"info": `{"id":"debian","pretty-name":"Debian GNU/Linux"}`, "freeze": "3"}[body["command"]]
-			answer(w, console.AgentAnswer{Guest: r.PathValue("name"), Command: body["command"].(string), Answer: json.RawMessage(cmp.Or(said, "{}"))})
+			agentReply := map[any]string{"info": `{"id":"debian","pretty-name":"Debian GNU/Linux"}`, "freeze": "3"}[body["command"]]
+			answer(w, console.AgentAnswer{Guest: r.PathValue("name"), Command: body["command"].(string), Answer: json.RawMessage(cmp.Or(agentReply, "{}"))})
 		case r.PathValue("verb") == "switchover" && r.PathValue("name") == "lonely":
 			answer(w, console.Errorf(console.CodeUnprotected, "guest lonely has no replica to switch over to"))
 		default:

@@ -13,12 +13,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) hostMaintenanceCommand() *cobra.Command {
+func (p *app) hostMaintenanceCommand() *cobra.Command {
 	return commandGroup("maintenance", "Manage a host's maintenance mode", "",
 		p.maintenanceOnCommand(), p.maintenanceOffCommand(), p.maintenancePlanCommand(), p.maintenanceCancelCommand())
 }
 
-func (p *program) maintenanceOnCommand() *cobra.Command {
+func (p *app) maintenanceOnCommand() *cobra.Command {
 	var o mutationFlags
 	var t windowFlags
 	var note string
@@ -95,7 +95,7 @@ func showMaintenance(w io.Writer, m *console.HostMaintenance, o mutationFlags) {
 	}
 }
 
-func (p *program) maintenanceOffCommand() *cobra.Command {
+func (p *app) maintenanceOffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "off HOST",
 		Short: "Exit maintenance mode",

@@ -49,7 +49,7 @@ func (t *windowFlags) span(now time.Time) (from, until time.Time, err error) {
 	return from, until, nil
 }
 
-func (p *program) maintenancePlanCommand() *cobra.Command {
+func (p *app) maintenancePlanCommand() *cobra.Command {
 	var o mutationFlags
 	var t windowFlags
 	var note string
@@ -86,7 +86,7 @@ is powered off or restarted. Times that daylight saving skips are rejected, and 
 	return p.withOutput(cmd)
 }
 
-func (p *program) maintenanceCancelCommand() *cobra.Command {
+func (p *app) maintenanceCancelCommand() *cobra.Command {
 	var o mutationFlags
 	cmd := &cobra.Command{
 		Use:               "cancel HOST",

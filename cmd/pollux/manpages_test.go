@@ -12,7 +12,7 @@ import (
 // Each command has a page, and none of its text is taken for a request of man(7).
 func TestManPages(t *testing.T) {
 	dir := t.TempDir()
-	root := (&program{}).rootCommand()
+	root := (&app{}).rootCommand()
 	if err := writeManPages(root, dir); err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func TestExitCodesAreExplained(t *testing.T) {
 // An option that a sentence names alone is one of some command.
 func TestNamedOptionsExist(t *testing.T) {
 	options, found := map[string]bool{}, 0
-	for _, c := range leaves((&program{}).rootCommand()) {
+	for _, c := range leaves((&app{}).rootCommand()) {
 		c.LocalFlags() // brings those of the commands above
 		c.Flags().VisitAll(func(f *pflag.Flag) { options[f.Name] = true })
 	}
@@ -79,11 +79,11 @@ func TestNamedOptionsExist(t *testing.T) {
 func TestEveryCommandIsShown(t *testing.T) {
 	seen := map[string]bool{}
 	for _, s := range commandsOfPages(t) {
-		if c, _, err := (&program{}).rootCommand().Find(s.words); err == nil {
+		if c, _, err := (&app{}).rootCommand().Find(s.words); err == nil {
 			seen[c.CommandPath()] = true
 		}
 	}
-	for _, c := range leaves((&program{}).rootCommand()) {
+	for _, c := range leaves((&app{}).rootCommand()) {
 		if c.IsAvailableCommand() && !seen[c.CommandPath()] {
 			t.Errorf("docs/commands.md does not show `%s`", c.CommandPath())
 		}
@@ -118,7 +118,7 @@ func TestShownCommandsRun(t *testing.T) {
 	t.Chdir(t.TempDir())
 	ran := map[string]bool{}
 	for _, s := range commands {
-		c, _, err := (&program{}).rootCommand().Find(s.words)
+		c, _, err := (&app{}).rootCommand().Find(s.words)
 		if err != nil || !s.whole {
 			continue
 		}
@@ -200,7 +200,7 @@ func TestShownCommandsRunOnFiles(t *testing.T) {
 			}
 		}
 		var out bytes.Buffer
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		root.SetOut(&out)
 		root.SetErr(&out)
@@ -217,7 +217,7 @@ func TestShownCommandsRunOnFiles(t *testing.T) {
 var placeholder = regexp.MustCompile(`^[A-Z]+$|^\$|%|\x00`)
 
 func (s shown) check() error {
-	p := &program{}
+	p := &app{}
 	root := p.rootCommand()
 	root.InitDefaultCompletionCmd()
 	c, rest, err := root.Find(s.words)
@@ -356,9 +356,9 @@ var substitution = regexp.MustCompile(`\$\([^)]*\)`)
 // commandsOf returns the pollux commands among the commands of a line.
 func commandsOf(where, line string, whole bool) (all []shown) {
 	// Text after a gap explains the command: in a drawing, or as a comment, which a shell may see as well.
-	line, apart, _ := strings.Cut(line, "  ")
-	apart = strings.TrimSpace(apart)
-	drawn := apart != "" && !strings.HasPrefix(apart, "#")
+	line, remark, _ := strings.Cut(line, "  ")
+	remark = strings.TrimSpace(remark)
+	drawn := remark != "" && !strings.HasPrefix(remark, "#")
 	for _, words := range shellWords(substitution.ReplaceAllString(line, "$$X")) {
 		if len(words) > 2 && words[0] == "ssh" {
 			words = words[2:]

@@ -35,7 +35,7 @@ const (
 
 // nagios prints the status as a monitoring plugin. The exit code follows the alarms, so anything that needs attention
 // is never "OK".
-func (p *program) nagios(cmd *cobra.Command) error {
+func (p *app) nagios(cmd *cobra.Command) error {
 	s, err := p.status(cmd.Context())
 	var all []console.Alarm
 	if err == nil && s.Apart == "" {
@@ -51,7 +51,7 @@ func (p *program) nagios(cmd *cobra.Command) error {
 }
 
 // nagiosFailure reports UNKNOWN when the status cannot be determined.
-func (p *program) nagiosFailure(cmd *cobra.Command, err error) error {
+func (p *app) nagiosFailure(cmd *cobra.Command, err error) error {
 	return nagiosExit(cmd, nagiosUnknown, nagiosText(err.Error())+"\n")
 }
 

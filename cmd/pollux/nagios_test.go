@@ -34,11 +34,11 @@ func TestVerdictsForMonitoring(t *testing.T) {
 		many = append(many, can)
 	}
 	for _, c := range []struct {
-		name string
-		s    *console.ClusterStatus
-		all  []console.Alarm
-		want nagiosStatus
-		says string
+		name     string
+		s        *console.ClusterStatus
+		all      []console.Alarm
+		want     nagiosStatus
+		wantText string
 	}{
 		{"calm", calm, nil, nagiosOK, "Any one machine may fail. | alarms_act=0;"},
 		{"a host is dead, and no guest is meant to run", calm, []console.Alarm{can}, nagiosWarning, `the voter b / does not\nanswer | alarms_act=0;;0;0 alarms_careful=1;`},
@@ -51,7 +51,7 @@ func TestVerdictsForMonitoring(t *testing.T) {
 	} {
 		v, text := nagiosReport(c.s, c.all)
 		line := fmt.Sprintf("POLLUX %v - %s", v, text)
-		if v != c.want || !strings.Contains(text, c.says) || !figures.MatchString(line) || strings.Count(line, "|") != 1 || len(line) > 4096 {
+		if v != c.want || !strings.Contains(text, c.wantText) || !figures.MatchString(line) || strings.Count(line, "|") != 1 || len(line) > 4096 {
 			t.Errorf("%s: %s", c.name, line)
 		}
 	}
@@ -78,9 +78,9 @@ func TestAnswersForMonitoring(t *testing.T) {
 	go func() { _ = s.Serve(l) }()
 	defer s.Close()
 	for _, c := range []struct {
-		args []string
-		code int
-		says string
+		args     []string
+		code     int
+		wantText string
 	}{
 		{[]string{"--socket", socket}, 2, "POLLUX CRITICAL - guest ehr is down | "},
 		{[]string{"--socket", socket, "--check"}, 2, "POLLUX CRITICAL - guest ehr is down | "},
@@ -91,12 +91,12 @@ func TestAnswersForMonitoring(t *testing.T) {
 		{[]string{"--socket", socket, "ehr"}, 3, "POLLUX UNKNOWN - "},
 		{[]string{"--socket", socket, "--interval", "1ms"}, 3, "POLLUX UNKNOWN - --interval"},
 	} {
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		var out, other bytes.Buffer
 		root.SetOut(&out)
 		root.SetErr(&other)
-		if code := p.execute(context.Background(), root, append([]string{"status", "--nagios"}, c.args...)); code != c.code || !strings.HasPrefix(out.String(), c.says) || other.Len() > 0 {
+		if code := p.execute(context.Background(), root, append([]string{"status", "--nagios"}, c.args...)); code != c.code || !strings.HasPrefix(out.String(), c.wantText) || other.Len() > 0 {
 			t.Errorf("%q: exit code %d, %s%s", c.args, code, &out, &other)
 		}
 	}

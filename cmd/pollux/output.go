@@ -39,7 +39,7 @@ func must(err error) {
 }
 
 // withOutput gives a command the flag -o.
-func (p *program) withOutput(cmd *cobra.Command) *cobra.Command {
+func (p *app) withOutput(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVarP((*string)(&p.output), "output", "o", string(formatTable), "output format: table, json or yaml")
 	cmd.Flags().BoolFunc("json", "the same as -o json", func(value string) error {
 		wanted, err := strconv.ParseBool(value)
@@ -55,7 +55,7 @@ func (p *program) withOutput(cmd *cobra.Command) *cobra.Command {
 
 // write writes v as JSON or YAML, or calls table. v is a pointer, a slice or a map. While table runs, all strings in v
 // are sanitized, so that none can forge a line of the table.
-func (p *program) write(w io.Writer, v any, table func(io.Writer)) error {
+func (p *app) write(w io.Writer, v any, table func(io.Writer)) error {
 	switch p.output {
 	case formatJSON:
 		return writeJSON(w, v, "  ")
@@ -117,12 +117,12 @@ func isDryRun(cmd *cobra.Command) bool {
 
 // wouldDo ends a command whose request was a dry run or has failed. It returns err, or else prints the action, or the
 // response for -o.
-func (p *program) wouldDo(cmd *cobra.Command, response any, err error, action string) error {
+func (p *app) wouldDo(cmd *cobra.Command, response any, err error, action string) error {
 	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "dry run:", textfmt.Text(action)) })
 }
 
 // respond ends a command with the result of its request: it returns err, or else writes the response.
-func (p *program) respond(cmd *cobra.Command, response any, err error, table func(io.Writer)) error {
+func (p *app) respond(cmd *cobra.Command, response any, err error, table func(io.Writer)) error {
 	if err != nil {
 		return err
 	}

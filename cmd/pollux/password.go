@@ -68,7 +68,7 @@ func (o *passwordOptions) promptTwice(cmd *cobra.Command, user string) (string, 
 	return typed[0], nil
 }
 
-func (p *program) addWithPassword(cmd *cobra.Command, o tokenOptions, w passwordOptions, r console.AddUserRequest) (err error) {
+func (p *app) addWithPassword(cmd *cobra.Command, o tokenOptions, w passwordOptions, r console.AddUserRequest) (err error) {
 	if o.expires != "" || o.file != "" {
 		return usagef("--expires and --token-file apply to tokens, and a user with a password gets none; issue one later with `pollux user renew`")
 	}
@@ -83,7 +83,7 @@ func (p *program) addWithPassword(cmd *cobra.Command, o tokenOptions, w password
 	})
 }
 
-func (p *program) userPasswordCommand() *cobra.Command {
+func (p *app) userPasswordCommand() *cobra.Command {
 	var w passwordOptions
 	cmd := &cobra.Command{
 		Use:   "password NAME",
@@ -108,7 +108,7 @@ are unchanged.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) userTOTPCommand() *cobra.Command {
+func (p *app) userTOTPCommand() *cobra.Command {
 	var off, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "totp NAME",
@@ -164,7 +164,7 @@ func bit(set bool) int {
 	return 0
 }
 
-func (p *program) userSessionsCommand() *cobra.Command {
+func (p *app) userSessionsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sessions",
 		Short: "List active login sessions",
@@ -185,7 +185,7 @@ func sessionRows(all []console.UserSession) [][]string {
 	return rows
 }
 
-func (p *program) userLogoutCommand() *cobra.Command {
+func (p *app) userLogoutCommand() *cobra.Command {
 	var id string
 	cmd := &cobra.Command{
 		Use:   "logout NAME",

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) placementCommand() *cobra.Command {
+func (p *app) placementCommand() *cobra.Command {
 	cmd := commandGroup("placement", "Check failover capacity and manage automatic placement", "")
 	cmd.AddCommand(p.withOutput(&cobra.Command{
 		Use:   "plan",
@@ -32,7 +32,7 @@ add. Pending steps to place and balance the guests in the pool are listed with t
 	return cmd
 }
 
-func (p *program) placementSwitchCommand(use, short string) *cobra.Command {
+func (p *app) placementSwitchCommand(use, short string) *cobra.Command {
 	var o mutationFlags
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -138,7 +138,7 @@ func (r *ruleOptions) place(ctx context.Context, c *console.Client, named []stri
 	return hosts, nil, err
 }
 
-func (p *program) guestPlacementCommand() *cobra.Command {
+func (p *app) guestPlacementCommand() *cobra.Command {
 	var o mutationFlags
 	var rule ruleOptions
 	cmd := p.mutation("placement", "Set automatic or fixed placement for a guest", `With "pool", the cluster chooses the guest's hosts according to an affinity rule. "fixed" pins the current hosts. Omitted

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestProgressTellsTheTimeLeft(t *testing.T) {
+func TestProgressShowsTheTimeLeft(t *testing.T) {
 	const gib = 1 << 30
 	now := time.Unix(1000, 0)
 	var out bytes.Buffer

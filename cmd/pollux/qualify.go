@@ -42,7 +42,7 @@ const (
 	qualifyTimeout = 10 * time.Minute
 )
 
-func (p *program) qualifyCommand() *cobra.Command {
+func (p *app) qualifyCommand() *cobra.Command {
 	var q qualifyOptions
 	cmd := &cobra.Command{
 		Use:   "qualify",
@@ -139,7 +139,7 @@ func writeProfile(cmd *cobra.Command) error {
 	return errors.Join(profile.Write(cmd.OutOrStdout(), found), err)
 }
 
-func (p *program) qualify(cmd *cobra.Command, q qualifyOptions) error {
+func (p *app) qualify(cmd *cobra.Command, q qualifyOptions) error {
 	r := qualify.New(binaryVersion(), operator(), time.Now())
 	run := steps.New(r, onTerminal(cmd.ErrOrStderr()))
 	cfg, about := q.config(cmd.Flags().Changed("config"))

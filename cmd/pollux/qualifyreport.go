@@ -23,7 +23,7 @@ import (
 
 // deliver writes the report to the file, the event log and standard output. A failure of one is reported and does not
 // prevent the others.
-func (p *program) deliver(cmd *cobra.Command, q qualifyOptions, cfg *config.Config, r *qualify.Report) error {
+func (p *app) deliver(cmd *cobra.Command, q qualifyOptions, cfg *config.Config, r *qualify.Report) error {
 	var printed, kept bytes.Buffer
 	err := p.write(&printed, r, func(w io.Writer) { r.WriteTable(w, columns(cmd.OutOrStdout())) })
 	if err != nil {
@@ -59,12 +59,12 @@ func (q *qualifyOptions) render(w io.Writer, r *qualify.Report) error {
 	if filepath.Ext(q.file) == ".html" {
 		return r.WritePage(w)
 	}
-	return (&program{output: formatJSON}).write(w, r, nil)
+	return (&app{output: formatJSON}).write(w, r, nil)
 }
 
 // recordQualification records the result in the event log: through the daemon or, if none is running, directly in the
 // log that this host's daemon will continue.
-func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q console.Qualification) error {
+func (p *app) recordQualification(cmd *cobra.Command, cfg *config.Config, q console.Qualification) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), requestTimeout)
 	defer cancel()
 	err := p.client().Qualified(ctx, console.QualifiedRequest{Qualification: q, Operator: operator()})

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/member"
 )
 
-func (p *program) recoverCommand() *cobra.Command {
+func (p *app) recoverCommand() *cobra.Command {
 	var path string
 	var o member.RecoverOrder
 	var yes bool

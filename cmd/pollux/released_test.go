@@ -37,7 +37,7 @@ func commandsStay(t *testing.T, file string) {
 			}
 		}
 	}
-	walk("", (&program{}).rootCommand())
+	walk("", (&app{}).rootCommand())
 	for line := range strings.Lines(string(list)) {
 		line = strings.TrimSpace(line)
 		name, rest, isFlag := strings.Cut(line, " --")

@@ -43,7 +43,7 @@ func (f *reportFormat) Set(name string) error {
 	return nil
 }
 
-func (p *program) reportCommand() *cobra.Command {
+func (p *app) reportCommand() *cobra.Command {
 	var month, dir string
 	var trust trustOptions
 	form := reportFormat{output: &p.output}
@@ -129,7 +129,7 @@ func archivedCoverage(cmd *cobra.Command, r *archive.Report, month string) (all 
 	return all, made, nil
 }
 
-func (p *program) whyCommand() *cobra.Command {
+func (p *app) whyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "why GUEST",
 		Short: "Explain a guest's last state change",
@@ -183,7 +183,7 @@ func (o *objectiveTime) Set(text string) error {
 	return nil
 }
 
-func (p *program) guestObjectiveCommand() *cobra.Command {
+func (p *app) guestObjectiveCommand() *cobra.Command {
 	var dryRun bool
 	var objective console.Objective
 	cmd := &cobra.Command{

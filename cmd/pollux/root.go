@@ -28,8 +28,8 @@ const (
 	apiTokenVariable = "POLLUX_API_TOKEN_FILE"
 )
 
-// program holds the state that all commands share.
-type program struct {
+// app holds the state that all commands share.
+type app struct {
 	socket string // the daemon's Unix socket
 	// api names a member whose API is used over TLS instead of the socket. remote is the client for it.
 	api, apiToken string
@@ -46,11 +46,11 @@ type program struct {
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string) int {
-	p := &program{notices: os.Getenv(noticeVariable) != "off"}
+	p := &app{notices: os.Getenv(noticeVariable) != "off"}
 	return p.execute(ctx, p.rootCommand(), args)
 }
 
-func (p *program) execute(ctx context.Context, root *cobra.Command, args []string) int {
+func (p *app) execute(ctx context.Context, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	p.notice.stop()
@@ -81,7 +81,7 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 	return code
 }
 
-func (p *program) rootCommand() *cobra.Command {
+func (p *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "pollux",
 		Short: "Keep a virtual machine running when its host fails",
@@ -135,7 +135,7 @@ Results go to standard output and errors to standard error.
 }
 
 // connect creates the remote client if --api is set.
-func (p *program) connect(cmd *cobra.Command) error {
+func (p *app) connect(cmd *cobra.Command) error {
 	if p.api == "" {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (p *program) connect(cmd *cobra.Command) error {
 }
 
 // client returns a client for the local daemon, or for the one that --api names.
-func (p *program) client() *console.Client {
+func (p *app) client() *console.Client {
 	if p.remote != nil {
 		return p.remote
 	}

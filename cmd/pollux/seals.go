@@ -28,7 +28,7 @@ func showSealKey(w io.Writer, key string) {
 	}
 }
 
-func (p *program) eventsSealsCommand() *cobra.Command {
+func (p *app) eventsSealsCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "seals",
 		Short: "List a member's sealed logs and their cosigners",
@@ -57,7 +57,7 @@ func utcText(t time.Time) string {
 	return t.UTC().Format(time.DateTime + "Z")
 }
 
-func (p *program) eventsKeysCommand() *cobra.Command {
+func (p *app) eventsKeysCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use:   "keys",
 		Short: "Print the members' public log signing keys",
@@ -86,7 +86,7 @@ avoid trusting a single member, compare the output of two.`,
 // acceptTimeout limits the wait for all members that have an alarm to clear.
 const acceptTimeout = 2 * time.Minute
 
-func (p *program) eventsAcceptCommand() *cobra.Command {
+func (p *app) eventsAcceptCommand() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "accept MEMBER --reason TEXT",
@@ -118,7 +118,7 @@ Run this on a different member. Every archive shows the reason next to the findi
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) eventsExportCommand() *cobra.Command {
+func (p *app) eventsExportCommand() *cobra.Command {
 	var purpose string
 	cmd := &cobra.Command{
 		Use:   "export DIR --for TEXT",
@@ -161,7 +161,7 @@ events, use "pollux events --to FILE".`,
 }
 
 // fetchArchive downloads an archive. The directory gets its final name only once it is complete.
-func (p *program) fetchArchive(ctx context.Context, dir string, q console.ArchiveRequest, progress *logProgress) error {
+func (p *app) fetchArchive(ctx context.Context, dir string, q console.ArchiveRequest, progress *logProgress) error {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) && err != nil {
 		return fmt.Errorf("create the archive: %w", err)
 	} else if err == nil {
@@ -231,7 +231,7 @@ func readTrusted[T any](flag, path string, parse func([]byte) (T, error), into *
 	return nil
 }
 
-func (p *program) verifyArchive(cmd *cobra.Command, dir string, o *trustOptions) error {
+func (p *app) verifyArchive(cmd *cobra.Command, dir string, o *trustOptions) error {
 	r, err := o.verify(cmd, dir)
 	return p.respond(cmd, r, err, func(w io.Writer) {
 		showArchive(w, r)

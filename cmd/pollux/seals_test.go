@@ -35,12 +35,12 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 	confirms += fmt.Sprintf(`,"hash":"%x"}`, sha256.Sum256([]byte(confirms)))
 	add(a, b, seal.Events, 1, confirms)
 	add(b, a, seal.Events, 1, confirms)
-	look := func(hour int, state string) string {
+	observe := func(hour int, state string) string {
 		line, _ := json.Marshal(availability.Entry{Observation: &availability.Observation{At: time.Date(2026, 1, 15, hour, 0, 0, 0, time.UTC), Guest: "ehr", State: state, Primary: "a", Visibility: availability.Remote}})
 		return string(seal.Report("2026-01", line))
 	}
-	add(a, b, seal.Reports, 1, look(8, availability.Protected), look(9, availability.Unprotected), look(10, availability.Protected))
-	add(a, b, seal.Reports, 2, look(8, availability.Protected))
+	add(a, b, seal.Reports, 1, observe(8, availability.Protected), observe(9, availability.Unprotected), observe(10, availability.Protected))
+	add(a, b, seal.Reports, 2, observe(8, availability.Protected))
 	var packed bytes.Buffer
 	dir, keys := t.TempDir(), filepath.Join(t.TempDir(), "keys")
 	if err := errors.Join(contents.Write(&packed), archive.Unpack(&packed, dir), os.WriteFile(keys, fmt.Appendf(nil, "%v\n%v\n", a, b), 0o600)); err != nil {
@@ -54,7 +54,7 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 	}
 	for _, path := range []string{dir, log} {
 		var out strings.Builder
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		root.SetErr(&out)
 		if code := p.execute(interrupted, root, []string{"events", "verify", path}); code != 1 || !strings.Contains(out.String(), "interrupted") || strings.Contains(out.String(), "PROVEN") {
@@ -73,7 +73,7 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 		{[]string{"report", "--archive", dir, "--for", "another"}, 1, []string{"NOT PROVEN"}},
 	} {
 		var out bytes.Buffer
-		p := &program{}
+		p := &app{}
 		root := p.rootCommand()
 		root.SetOut(&out)
 		root.SetErr(&out)

@@ -21,7 +21,7 @@ import (
 
 // setupWizard is one run of `pollux setup`.
 type setupWizard struct {
-	p       *program
+	p       *app
 	prompt  *prompter
 	options setup.Options
 
@@ -74,7 +74,7 @@ type setupResult struct {
 	User    string            `json:"user,omitempty"`    // the administrator that was created
 }
 
-func (p *program) setupCommand() *cobra.Command {
+func (p *app) setupCommand() *cobra.Command {
 	s := &setupWizard{p: p, links: setup.Links}
 	s.service = systemdService{s}
 	cmd := &cobra.Command{

@@ -40,9 +40,9 @@ func newBare(t *testing.T, n int) *bare {
 func (b *bare) config() string { return filepath.Join(b.dir, "etc", "pollux.toml") }
 
 // setup runs the command with these answers at its terminal. With no answers, it runs unattended.
-func (b *bare) setup(t *testing.T, answers string, args ...string) (out, said string, err error) {
+func (b *bare) setup(t *testing.T, answers string, args ...string) (out, errOut string, err error) {
 	t.Helper()
-	p := &program{}
+	p := &app{}
 	s := &setupWizard{p: p, valid: time.Hour, config: b.config(), stateDir: filepath.Join(b.dir, "state"), links: func() ([]setup.Link, error) {
 		return []setup.Link{{Name: "eno1", Up: true, Outward: true, Addresses: []netip.Addr{netip.MustParseAddr(b.address)}}, {Name: "br7", Bridge: true, Up: true}}, nil
 	}}
@@ -108,13 +108,13 @@ func TestSetup(t *testing.T) {
 	if _, _, err := a.setup(t, "\nb\nw\nno\n", "name", "a"); err == nil || exists(a.config()) {
 		t.Errorf("written without consent: %v", err)
 	}
-	out, said, err := a.setup(t, "\n\n\nyes\n", "name", "a")
+	out, errOut, err := a.setup(t, "\n\n\nyes\n", "name", "a")
 	if err != nil {
-		t.Fatalf("%v\n%s", err, said)
+		t.Fatalf("%v\n%s", err, errOut)
 	}
 	for _, want := range []string{"cluster_address = \"" + a.address + ":7700\"", "br7", "Name of the second host"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("the output does not mention %q:\n%s", want, said)
+		if !strings.Contains(errOut, want) {
+			t.Errorf("the output does not mention %q:\n%s", want, errOut)
 		}
 	}
 	next := regexp.MustCompile("Next, on b, .*`pollux setup --name b`.*\n\n(pollux1\\S+)\n").FindStringSubmatch(out)
@@ -139,9 +139,9 @@ func TestSetup(t *testing.T) {
 	if _, _, err := b.setup(t, "pollux1.nonsense\n", "name", "b"); exitCode(err) != exitUsage {
 		t.Errorf("a token that is none: %v", err)
 	}
-	out, said, err = b.setup(t, next[1]+"\nyes\n\n", "name", "b")
+	out, errOut, err = b.setup(t, next[1]+"\nyes\n\n", "name", "b")
 	if err != nil || !strings.Contains(out, "b has joined the cluster as a host") || !strings.HasPrefix(lastLine(out), "Next: once `pollux status`") {
-		t.Fatalf("%v\n%s\n%s", err, said, out)
+		t.Fatalf("%v\n%s\n%s", err, errOut, out)
 	}
 	cfg, err := config.Load(b.config())
 	if err != nil || cfg.Bridge("lan") != "br7" {
@@ -175,10 +175,10 @@ func TestSetupByAScript(t *testing.T) {
 	if err := os.WriteFile(a.config(), []byte(own), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, said, err := a.setup(t, "", "name", "other", "admit", "b=host")
+	out, errOut, err := a.setup(t, "", "name", "other", "admit", "b=host")
 	now, _ := os.ReadFile(a.config())
-	if err != nil || string(now) != own || !strings.Contains(out, "mine is the first host") || !strings.Contains(said, "is left unchanged") {
-		t.Errorf("%v\n%s\n%s\n%s", err, now, out, said)
+	if err != nil || string(now) != own || !strings.Contains(out, "mine is the first host") || !strings.Contains(errOut, "is left unchanged") {
+		t.Errorf("%v\n%s\n%s\n%s", err, now, out, errOut)
 	}
 }
 
@@ -201,15 +201,15 @@ func TestWhetherAConfigurationFits(t *testing.T) {
 	if _, err := member.Init(parse(text("a", ""))); err != nil {
 		t.Fatal(err)
 	}
-	for name, c := range map[string]struct{ text, out, said, wrong string }{
+	for name, c := range map[string]struct{ text, out, errOut, wrong string }{
 		"good":      {text: text("a", ""), out: "a.toml is valid\n"},
-		"idle":      {text: text("a", "[flapping]\noff = true\nfaults = 9\n"), out: "a.toml can be used, but check the warnings", said: "flapping.off"},
+		"idle":      {text: text("a", "[flapping]\noff = true\nfaults = 9\n"), out: "a.toml can be used, but check the warnings", errOut: "flapping.off"},
 		"renamed":   {text: text("pollux-a", ""), wrong: `certificate is "a"`},
-		"no way in": {text: text("a", "api_address = \"192.0.2.1:7702\"\n"), out: "a.toml can be used", said: "but its API and web console are not remotely reachable"},
+		"no way in": {text: text("a", "api_address = \"192.0.2.1:7702\"\n"), out: "a.toml can be used", errOut: "but its API and web console are not remotely reachable"},
 	} {
 		for _, check := range []bool{true, false} {
 			var o, e bytes.Buffer
-			cmd := (&program{}).roleCommand()
+			cmd := (&app{}).roleCommand()
 			cmd.SetOut(&o)
 			cmd.SetErr(&e)
 			cmd.SetContext(t.Context())
@@ -218,7 +218,7 @@ func TestWhetherAConfigurationFits(t *testing.T) {
 			if c.wrong != "" && (err == nil || !strings.Contains(err.Error(), c.wrong) || exitCode(err) != code) || c.wrong == "" && err != nil {
 				t.Errorf("%s, check %v: %v, want %q", name, check, err, c.wrong)
 			}
-			if !strings.Contains(e.String(), c.said) || check && !strings.Contains(o.String(), c.out) || !check && o.Len() > 0 {
+			if !strings.Contains(e.String(), c.errOut) || check && !strings.Contains(o.String(), c.out) || !check && o.Len() > 0 {
 				t.Errorf("%s, check %v: %q %q", name, check, o.String(), e.String())
 			}
 		}

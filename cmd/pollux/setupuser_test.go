@@ -50,9 +50,9 @@ func TestSetupMakesTheFirstUser(t *testing.T) {
 	refused(good, "--user", "user", "a\tb")
 	refused(good, "--password-file requires")
 
-	out, said, err := a.setup(t, "", "name", "a", "admit", "b=host", "user", "ada", "password-file", file)
-	if err != nil || !strings.Contains(out, "https://"+a.address+":7702. Log in as ada") || strings.Contains(out+said, good) {
-		t.Fatalf("%v\n%s\n%s", err, said, out)
+	out, errOut, err := a.setup(t, "", "name", "a", "admit", "b=host", "user", "ada", "password-file", file)
+	if err != nil || !strings.Contains(out, "https://"+a.address+":7702. Log in as ada") || strings.Contains(out+errOut, good) {
+		t.Fatalf("%v\n%s\n%s", err, errOut, out)
 	}
 	users, err := service.daemon.Users(t.Context())
 	if err != nil || len(users) != 1 || users[0].Name != "ada" || users[0].Role != auth.Administrator || !slices.Equal(users[0].Logins, []string{console.LoginPassword}) {
@@ -74,12 +74,12 @@ func TestSetupOfAnAppliance(t *testing.T) {
 		}
 	}
 	installed("witness")
-	if _, said, err := a.setup(t, "\n", "name", "a"); exitCode(err) != exitUsage || strings.Contains(said, "this is the first host") {
-		t.Errorf("a witness founds nothing: %v\n%s", err, said)
+	if _, errOut, err := a.setup(t, "\n", "name", "a"); exitCode(err) != exitUsage || strings.Contains(errOut, "this is the first host") {
+		t.Errorf("a witness founds nothing: %v\n%s", err, errOut)
 	}
 	installed("host")
-	if _, said, err := a.setup(t, "\n\n\n\n", "name", "a"); err != nil {
-		t.Fatalf("%v\n%s", err, said)
+	if _, errOut, err := a.setup(t, "\n\n\n\n", "name", "a"); err != nil {
+		t.Fatalf("%v\n%s", err, errOut)
 	}
 	if cfg, err := config.Load(a.config()); err != nil || cfg.Fencing.Watchdog != "/dev/watchdog" {
 		t.Errorf("%+v %v", cfg, err)

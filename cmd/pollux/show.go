@@ -24,7 +24,7 @@ type shownGuest struct {
 	note      string          // the guest's note, with its newlines intact
 }
 
-func (p *program) guestShowCommand() *cobra.Command {
+func (p *app) guestShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a guest's failover readiness and alarms",
@@ -109,7 +109,7 @@ type shownHost struct {
 	Down  []string `json:"down,omitempty"`
 }
 
-func (p *program) hostShowCommand() *cobra.Command {
+func (p *app) hostShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a member's status and whether it can be powered off",

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) siteCommand() *cobra.Command {
+func (p *app) siteCommand() *cobra.Command {
 	return commandGroup("site", "Manage disaster recovery to another site", `Keeps off-site copies of guests on another cluster. The receiving site issues a token, and the sending site transfers
 the backups created by its backup plans. If the sending site is lost, its guests can fail over to the receiving site.`,
 		p.siteAcceptCommand(), p.siteSendCommand(), p.siteListCommand(), p.siteFailoverCommand(),
@@ -45,7 +45,7 @@ func optionBytes(option, text string) (int64, error) {
 
 // siteRequest starts the request for a site with the settings that both directions share. It also returns the current
 // settings, which are zero for a new site.
-func (p *program) siteRequest(cmd *cobra.Command, name, maxAge string) (r console.SetSiteRequest, current console.SiteSettings, err error) {
+func (p *app) siteRequest(cmd *cobra.Command, name, maxAge string) (r console.SetSiteRequest, current console.SiteSettings, err error) {
 	r.Name, r.Operator, r.DryRun = name, operator(), isDryRun(cmd)
 	if r.MaxAgeSeconds, err = optionSeconds("max-age", maxAge); err != nil {
 		return r, current, err
@@ -60,7 +60,7 @@ func (p *program) siteRequest(cmd *cobra.Command, name, maxAge string) (r consol
 	return r, t.Settings, nil
 }
 
-func (p *program) setSite(cmd *cobra.Command, r console.SetSiteRequest) (*console.SiteSet, error) {
+func (p *app) setSite(cmd *cobra.Command, r console.SetSiteRequest) (*console.SiteSet, error) {
 	if err := r.Complete(); err != nil {
 		return nil, usagef("%w", err)
 	}
@@ -71,7 +71,7 @@ func maxAgeFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("max-age", fmt.Sprintf("%.0fh", site.DefaultMaxAge.Hours()), "raise an alarm if a guest's newest complete site copy is older than this (RPO)")
 }
 
-func (p *program) siteAcceptCommand() *cobra.Command {
+func (p *app) siteAcceptCommand() *cobra.Command {
 	var from console.SiteFrom
 	var quota, keep, file string
 	var allowDeletion bool
@@ -145,7 +145,7 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) siteSendCommand() *cobra.Command {
+func (p *app) siteSendCommand() *cobra.Command {
 	var to console.SiteTo
 	var rate, file string
 	var all bool
@@ -198,7 +198,7 @@ transfers resume. For an existing site, omitted settings and the token stay.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) siteOperationCommand(use, short, done string, send func(*console.Client, context.Context, string, console.SiteOrder) (*[]console.Site, error)) *cobra.Command {
+func (p *app) siteOperationCommand(use, short, done string, send func(*console.Client, context.Context, string, console.SiteOrder) (*[]console.Site, error)) *cobra.Command {
 	return p.withOutput(withDryRun(&cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -211,7 +211,7 @@ func (p *program) siteOperationCommand(use, short, done string, send func(*conso
 	}))
 }
 
-func (p *program) siteListCommand() *cobra.Command {
+func (p *app) siteListCommand() *cobra.Command {
 	return p.withOutput(&cobra.Command{
 		Use: "list", Short: "List sites and the age of each guest's newest site copy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -243,7 +243,7 @@ func siteRows(all []console.Site, now time.Time) [][]string {
 	return rows
 }
 
-func (p *program) siteFailoverCommand() *cobra.Command {
+func (p *app) siteFailoverCommand() *cobra.Command {
 	var r console.SiteTakeoverRequest
 	var wait jobWaitFlags
 	var before string

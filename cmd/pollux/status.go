@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) statusCommand() *cobra.Command {
+func (p *app) statusCommand() *cobra.Command {
 	var watch, check, nagios bool
 	var interval time.Duration
 	var choice statusFilter
@@ -88,7 +88,7 @@ wait, 2 if one needs immediate action, and 3 if the state is unknown.`,
 	return p.withOutput(cmd)
 }
 
-func (p *program) status(ctx context.Context) (*console.ClusterStatus, error) {
+func (p *app) status(ctx context.Context) (*console.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return p.client().Status(ctx)

@@ -49,14 +49,14 @@ func (c *statusFilter) check(cmd *cobra.Command, watch, whole bool) error {
 }
 
 // filteredStatus returns the status, or nil if it still has the revision c.unless.
-func (p *program) filteredStatus(ctx context.Context, c statusFilter) (*console.ClusterStatus, error) {
+func (p *app) filteredStatus(ctx context.Context, c statusFilter) (*console.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return p.client().StatusOf(ctx, c.StatusQuery, c.unless)
 }
 
 // showUnchanged prints that the status still has the given revision.
-func (p *program) showUnchanged(w io.Writer, revision string) error {
+func (p *app) showUnchanged(w io.Writer, revision string) error {
 	answer := struct {
 		Revision  string `json:"revision"`
 		Unchanged bool   `json:"unchanged"`

@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func (p *program) storageCommand() *cobra.Command {
+func (p *app) storageCommand() *cobra.Command {
 	var byGuest, unowned bool
 	cmd := &cobra.Command{
 		Use: "storage", Short: "List each host's storage, and what uses it", ValidArgs: []string{"list"},
@@ -69,7 +69,7 @@ func showStorageByGuest(w io.Writer, all console.StorageList) {
 	table(w, rows)
 }
 
-func (p *program) guestMoveDiskCommand() *cobra.Command {
+func (p *app) guestMoveDiskCommand() *cobra.Command {
 	var r console.MoveDiskRequest
 	var wait jobWaitFlags
 	cmd := &cobra.Command{
@@ -109,7 +109,7 @@ Each host of the guest copies its own file, and deletes the old one once all hav
 }
 
 // warnOfThinDisks prints a warning for each of hosts whose state directory is overcommitted.
-func (p *program) warnOfThinDisks(cmd *cobra.Command, hosts []string) {
+func (p *app) warnOfThinDisks(cmd *cobra.Command, hosts []string) {
 	all, _ := p.client().Storage(cmd.Context()) // an older daemon lacks the route
 	for _, s := range all {
 		if s.Name == raftstate.DefaultStorage && s.Overcommitted() && slices.Contains(hosts, s.Host) {

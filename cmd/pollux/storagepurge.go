@@ -40,7 +40,7 @@ func volumeRows(host, storage string, u hostinfo.UnownedVolumes) (rows [][]strin
 	return rows
 }
 
-func (p *program) storagePurgeCommand() *cobra.Command {
+func (p *app) storagePurgeCommand() *cobra.Command {
 	var yes bool
 	cmd := withDryRun(&cobra.Command{
 		Use: "purge HOST STORAGE [FILE...]", Short: "Delete volumes that no guest or snapshot owns", Args: cobra.MinimumNArgs(2),
@@ -76,7 +76,7 @@ be the last copy of a guest that is not running.`,
 	return p.withOutput(cmd)
 }
 
-func (p *program) storageForgetCommand() *cobra.Command {
+func (p *app) storageForgetCommand() *cobra.Command {
 	var yes bool
 	cmd := withDryRun(&cobra.Command{
 		Use: "forget HOST STORAGE", Short: "Stop waiting for a storage that is gone for good", Args: cobra.ExactArgs(2),

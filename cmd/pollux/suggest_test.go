@@ -75,7 +75,7 @@ func TestSuggestions(t *testing.T) {
 		"--when":                       "backup plan set g --schedule daily",
 	} {
 		for line := range strings.SplitSeq(lines, "; ") {
-			out, code := typeWords(t, strings.Fields(line)...)
+			out, code := typeArgs(t, strings.Fields(line)...)
 			if code != exitUsage || !regexp.MustCompile("did you mean `"+want+"( [^a-z]|`)").MatchString(out) {
 				t.Errorf("%s: exit code %d, want %s in:\n%s", line, code, want, out)
 			}
@@ -88,7 +88,7 @@ func TestAmbiguousSuggestions(t *testing.T) {
 	for line, want := range map[string]string{
 		"backup create ehr": "guest backup", "guest resize ehr": "guest set", "log": "events", "guest run ehr": "guest start", "cluster": "status", "guest failover ehr": "guest switchover",
 	} {
-		if out, code := typeWords(t, strings.Fields(line)...); code != exitUsage || !strings.Contains(out, "\n  pollux "+want+"  ") {
+		if out, code := typeArgs(t, strings.Fields(line)...); code != exitUsage || !strings.Contains(out, "\n  pollux "+want+"  ") {
 			t.Errorf("%s: exit code %d, want %s in:\n%s", line, code, want, out)
 		}
 	}
@@ -106,7 +106,7 @@ func TestSuggestionsComeFromTheHelp(t *testing.T) {
 func TestOddWordsGetNoSuggestion(t *testing.T) {
 	for _, word := range []string{"xyzzy", "\xff\x1b", "日本語", "123", strings.Repeat("x", 1<<18), strings.Repeat("zq ", 1<<16)} {
 		for _, line := range [][]string{{word}, {"guest", word, word}, {"help", word}, {"guest", "create", "--" + word}} {
-			if out, code := typeWords(t, line...); code != exitUsage || strings.Contains(out, "did you mean") {
+			if out, code := typeArgs(t, line...); code != exitUsage || strings.Contains(out, "did you mean") {
 				t.Errorf("%.20q: exit code %d: %.200q", line, code, out)
 			}
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu/profile"
 )
 
-func (p *program) supportBundleCommand() *cobra.Command {
+func (p *app) supportBundleCommand() *cobra.Command {
 	var configPath string
 	var members, guestData []string
 	cmd := &cobra.Command{

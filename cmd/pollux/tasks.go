@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) tasksCommand() *cobra.Command {
+func (p *app) tasksCommand() *cobra.Command {
 	var q console.TasksQuery
 	cmd := &cobra.Command{
 		Use:   "tasks",
@@ -72,7 +72,7 @@ func taskTable(w io.Writer, all *console.Tasks, open bool) {
 	}
 }
 
-func (p *program) tasksStopCommand() *cobra.Command {
+func (p *app) tasksStopCommand() *cobra.Command {
 	var o mutationFlags
 	cmd := &cobra.Command{
 		Use:   "stop ID",

@@ -58,6 +58,6 @@ func findNamed[T any](ctx context.Context, list func(context.Context) ([]T, erro
 }
 
 // currentGuest reads the guest that a command's first argument names.
-func (p *program) currentGuest(cmd *cobra.Command) (*console.Guest, error) {
+func (p *app) currentGuest(cmd *cobra.Command) (*console.Guest, error) {
 	return p.client().Guest(cmd.Context(), cmd.Flags().Arg(0))
 }

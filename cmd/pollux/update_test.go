@@ -54,10 +54,10 @@ func TestOmittedSettingsStay(t *testing.T) {
 		"alert add webhook chat --replace --guest= --severity= --after= --hours= --ca= --format slack": `!guests !severities !after !hours !PEM !template`,
 		"alert add collector siem --replace --server t:1":                                              `atna 2026-01-31 t:1`,
 	} {
-		var said strings.Builder
-		p := &program{}
+		var printed strings.Builder
+		p := &app{}
 		root := p.rootCommand()
-		root.SetErr(&said)
+		root.SetErr(&printed)
 		p.execute(t.Context(), root, strings.Fields(line))
 		var body string
 		if len(sent) > 0 {
@@ -71,7 +71,7 @@ func TestOmittedSettingsStay(t *testing.T) {
 		}
 		for word := range strings.FieldsSeq(want + ` "revision":"r" "reset":true`) {
 			if word, absent := strings.CutPrefix(word, "!"); strings.Contains(body, word) == absent {
-				t.Errorf("%s: %s is wrong in %s\n%s", line, word, body, &said)
+				t.Errorf("%s: %s is wrong in %s\n%s", line, word, body, &printed)
 			}
 		}
 	}

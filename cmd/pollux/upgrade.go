@@ -92,7 +92,7 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 	return p
 }
 
-func (p *program) upgradeCommand() *cobra.Command {
+func (p *app) upgradeCommand() *cobra.Command {
 	return commandGroup("upgrade", "Plan a rolling upgrade of the cluster", "",
 		p.withOutput(&cobra.Command{
 			Use:   "plan",
@@ -138,7 +138,7 @@ func showUpgrade(w io.Writer, p *upgradePlan) {
 	fmt.Fprintf(w, "\n%s: %s\n", map[bool]string{true: "Next, once no longer blocked", false: "Next"}[len(p.Waits) > 0], p.Next)
 }
 
-func (p *program) guestRenewCommand() *cobra.Command {
+func (p *app) guestRenewCommand() *cobra.Command {
 	var o mutationFlags
 	var all bool
 	cmd := p.mutation("renew", "Upgrade a running guest to the installed Pollux version", `Replaces the replica process, switches over, replaces the other process, and returns the guest to its original host. The
@@ -171,7 +171,7 @@ With --all, each guest is renewed once the previous one is protected again.`, &o
 	return cmd
 }
 
-func (p *program) renewAll(cmd *cobra.Command, o mutationFlags) error {
+func (p *app) renewAll(cmd *cobra.Command, o mutationFlags) error {
 	s, err := p.status(cmd.Context())
 	if err != nil {
 		return err
@@ -264,7 +264,7 @@ func awaitProcesses(ctx context.Context, g *console.Guest, fetch func(context.Co
 // undoes it.
 const maxRenewSteps = 8
 
-func (p *program) renewGuest(ctx context.Context, progress io.Writer, name string, o mutationFlags) (*console.Guest, error) {
+func (p *app) renewGuest(ctx context.Context, progress io.Writer, name string, o mutationFlags) (*console.Guest, error) {
 	c := p.client()
 	g, err := c.Guest(ctx, name)
 	if err != nil {

@@ -79,16 +79,16 @@ func TestRenewInTurn(t *testing.T) {
 	}
 	one, two, fresh, alone := guest("one", raftstate.Protected, true), guest("two", raftstate.Protected, true), guest("fresh", raftstate.Protected, false), guest("alone", raftstate.Solo, true)
 	for name, c := range map[string]struct {
-		guests       []console.Guest
-		fails, loses string // the guest whose renewal does, and the one that has no replica afterwards
-		asked, says  string
-		done, code   int
+		guests          []console.Guest
+		fails, loses    string // the guest whose renewal does, and the one that has no replica afterwards
+		asked, wantText string
+		done, code      int
 	}{
 		"those that need it":     {guests: []console.Guest{one, fresh, two}, asked: "one two", done: 2},
 		"none does":              {guests: []console.Guest{fresh}},
-		"one has no replica":     {guests: []console.Guest{alone, two}, asked: "two", done: 1, says: "replica: alone", code: exitUnprotected},
-		"a failure ends it":      {guests: []console.Guest{one, two}, fails: "one", asked: "one", says: "renew guest one: too slow", code: exitTimeout},
-		"so does a lost replica": {guests: []console.Guest{one, two}, loses: "one", asked: "one", says: "it is solo", code: exitUnprotected},
+		"one has no replica":     {guests: []console.Guest{alone, two}, asked: "two", done: 1, wantText: "replica: alone", code: exitUnprotected},
+		"a failure ends it":      {guests: []console.Guest{one, two}, fails: "one", asked: "one", wantText: "renew guest one: too slow", code: exitTimeout},
+		"so does a lost replica": {guests: []console.Guest{one, two}, loses: "one", asked: "one", wantText: "it is solo", code: exitUnprotected},
 	} {
 		var asked []string
 		done, err := renewInTurn(c.guests, func(name string) (*console.Guest, error) {
@@ -102,7 +102,7 @@ func TestRenewInTurn(t *testing.T) {
 			}
 			return &g, nil
 		})
-		if strings.Join(asked, " ") != c.asked || len(done) != c.done || (err == nil) != (c.code == 0) || err != nil && (exitCode(err) != c.code || !strings.Contains(err.Error(), c.says)) {
+		if strings.Join(asked, " ") != c.asked || len(done) != c.done || (err == nil) != (c.code == 0) || err != nil && (exitCode(err) != c.code || !strings.Contains(err.Error(), c.wantText)) {
 			t.Errorf("%s: asked for %v, %d done, %v", name, asked, len(done), err)
 		}
 	}

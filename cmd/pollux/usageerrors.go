@@ -146,7 +146,7 @@ func nearest(typed string, words []string) string {
 }
 
 // withKnownNames adds to an error about an unknown guest or member the name that was probably meant, or those that exist.
-func (p *program) withKnownNames(cmd *cobra.Command, err error) error {
+func (p *app) withKnownNames(cmd *cobra.Command, err error) error {
 	e, is := errors.AsType[*console.Error](err)
 	if !is || e.UnknownGuest == "" && e.UnknownMember == "" {
 		return err

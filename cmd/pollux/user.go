@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-func (p *program) userCommand() *cobra.Command {
+func (p *app) userCommand() *cobra.Command {
 	return commandGroup("user", "Manage users of the API and web console", `User accounts provide remote access, as an alternative to root's Unix socket. A user has an API token, a password for
 the web console, or both. Permissions depend on the role:
 
@@ -86,7 +86,7 @@ func parseDuration(text string, maxDays uint64) (time.Duration, error) {
 }
 
 // issueToken calls issue, and writes the token to its file or prints it. done describes the operation in the output.
-func (p *program) issueToken(cmd *cobra.Command, o tokenOptions, issue func() (*console.NewUser, error), done string) error {
+func (p *app) issueToken(cmd *cobra.Command, o tokenOptions, issue func() (*console.NewUser, error), done string) error {
 	var file *tokenFile
 	if o.file != "" && o.file != "-" {
 		var err error
@@ -123,7 +123,7 @@ func (p *program) issueToken(cmd *cobra.Command, o tokenOptions, issue func() (*
 	})
 }
 
-func (p *program) userAddCommand() *cobra.Command {
+func (p *app) userAddCommand() *cobra.Command {
 	var role string
 	var o tokenOptions
 	var w passwordOptions
@@ -164,7 +164,7 @@ member.`,
 	return p.withOutput(cmd)
 }
 
-func (p *program) userRenewCommand() *cobra.Command {
+func (p *app) userRenewCommand() *cobra.Command {
 	var overlap string
 	var o tokenOptions
 	cmd := &cobra.Command{
@@ -198,7 +198,7 @@ switch. To revoke a compromised token, use "pollux user remove".`,
 	return p.withOutput(cmd)
 }
 
-func (p *program) userListCommand() *cobra.Command {
+func (p *app) userListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List users",
@@ -235,7 +235,7 @@ func expiry(u console.User, now time.Time) string {
 	return text
 }
 
-func (p *program) userRemoveCommand() *cobra.Command {
+func (p *app) userRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a user and revoke all tokens and sessions",

@@ -16,7 +16,7 @@ import (
 
 // eventsVerifyCommand verifies a log's hash chain. It reads the file itself, because the daemon that writes the log
 // must not be trusted to verify it.
-func (p *program) eventsVerifyCommand() *cobra.Command {
+func (p *app) eventsVerifyCommand() *cobra.Command {
 	var trust trustOptions
 	cmd := &cobra.Command{
 		Use:   "verify [FILE|DIR]",

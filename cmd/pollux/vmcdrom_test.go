@@ -36,9 +36,9 @@ func TestMediumOfVMRun(t *testing.T) {
 	}
 	d := &fakeDrive{size: 20 * 2048}
 	for _, step := range []struct {
-		file int // blocks; 0: no CD
-		size int64
-		says string
+		file     int // blocks; 0: no CD
+		size     int64
+		wantText string
 	}{{20, 0, "empty"}, {0, 0, "not a CD"}, {30, 30 * 2048, "in the drive"}, {30, 0, "empty"}} {
 		if step.file == 0 {
 			if err := os.WriteFile(path, make([]byte, 1<<20), 0o600); err != nil {
@@ -47,8 +47,8 @@ func TestMediumOfVMRun(t *testing.T) {
 		} else {
 			writeISO(t, path, step.file)
 		}
-		if says := c.toggle(d); d.size != step.size || !strings.Contains(says, step.says) {
-			t.Errorf("%+v: %d bytes, %q", step, d.size, says)
+		if wantText := c.toggle(d); d.size != step.size || !strings.Contains(wantText, step.wantText) {
+			t.Errorf("%+v: %d bytes, %q", step, d.size, wantText)
 		}
 	}
 	if err := c.Close(); err != nil {

@@ -37,7 +37,7 @@ func assemble(code []byte) []byte {
 }
 
 // printSerial returns code that writes s to the serial port.
-func say(s string) (code []byte) {
+func printSerial(s string) (code []byte) {
 	code = append(code, 0x66, 0xba, 0xf8, 0x03) // mov dx, 0x3f8
 	for _, c := range []byte(s) {
 		code = append(code, 0xb0, c, 0xee) // mov al, c; out dx, al
@@ -127,14 +127,14 @@ func TestGuestSpeaksAndPowersOff(t *testing.T) {
 	if err := os.WriteFile(disk, make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := runGuest(t, append(say("hello\n"), powerOff()...), "", "--disk", disk, "--cpus", "2")
+	out, err := runGuest(t, append(printSerial("hello\n"), powerOff()...), "", "--disk", disk, "--cpus", "2")
 	if err != nil || out != "hello\n" {
 		t.Errorf("wrote %q, %v", out, err)
 	}
 }
 
 func TestGuestReadsWhatIsTyped(t *testing.T) {
-	out, err := runGuest(t, append(append(append(say(">"), echo()...), echo()...), powerOff()...), "ab")
+	out, err := runGuest(t, append(append(append(printSerial(">"), echo()...), echo()...), powerOff()...), "ab")
 	if err != nil || out != ">ab" {
 		t.Errorf("wrote %q, %v", out, err)
 	}
@@ -142,7 +142,7 @@ func TestGuestReadsWhatIsTyped(t *testing.T) {
 
 func TestGuestCrashes(t *testing.T) {
 	// An exception without an IDT is a triple fault.
-	out, err := runGuest(t, append(say("!"), 0x0f, 0x0b), "")
+	out, err := runGuest(t, append(printSerial("!"), 0x0f, 0x0b), "")
 	if err == nil || !strings.Contains(err.Error(), "crashed") || out != "!" {
 		t.Errorf("wrote %q, %v", out, err)
 	}
@@ -150,14 +150,14 @@ func TestGuestCrashes(t *testing.T) {
 
 func TestGuestResets(t *testing.T) {
 	reset := []byte{0x66, 0xba, 0xf9, 0x0c, 0xb0, platform.ResetValue, 0xee, 0xf4} // mov dx, 0xcf9; mov al, 6; out dx, al
-	if out, err := runGuest(t, append(say("r"), reset...), "", "--no-reboot"); err != nil || out != "r" {
+	if out, err := runGuest(t, append(printSerial("r"), reset...), "", "--no-reboot"); err != nil || out != "r" {
 		t.Errorf("with --no-reboot: wrote %q, %v", out, err)
 	}
 	// Without the flag it boots again until it is canceled.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	boots := 0
-	_, err := runGuestUntil(t, ctx, append(say("r"), reset...), "", func() {
+	_, err := runGuestUntil(t, ctx, append(printSerial("r"), reset...), "", func() {
 		if boots++; boots == 3 {
 			cancel()
 		}

@@ -54,7 +54,7 @@ func TestTerminalKeys(t *testing.T) {
 }
 
 // openPTY opens a pseudo terminal, and returns the user's side and the process's side.
-func openPTY(t *testing.T) (person, program *os.File) {
+func openPTY(t *testing.T) (person, tty *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -68,21 +68,21 @@ func openPTY(t *testing.T) (person, program *os.File) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skipf("needs /dev/pts: %v", err)
 	}
-	t.Cleanup(func() { program.Close() })
-	return person, program
+	t.Cleanup(func() { tty.Close() })
+	return person, tty
 }
 
 func TestTerminalIsRawAndComesBack(t *testing.T) {
-	person, program := openPTY(t)
-	before, err := unix.IoctlGetTermios(int(program.Fd()), unix.TCGETS)
+	person, tty := openPTY(t)
+	before, err := unix.IoctlGetTermios(int(tty.Fd()), unix.TCGETS)
 	if err != nil {
 		t.Fatal(err)
 	}
-	term, err := openTerminal(program, program, false, "powers off the guest")
+	term, err := openTerminal(tty, tty, false, "powers off the guest")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestTerminalIsRawAndComesBack(t *testing.T) {
 	if err := term.Close(); err != nil {
 		t.Fatal(err)
 	}
-	after, err := unix.IoctlGetTermios(int(program.Fd()), unix.TCGETS)
+	after, err := unix.IoctlGetTermios(int(tty.Fd()), unix.TCGETS)
 	if err != nil {
 		t.Fatal(err)
 	}

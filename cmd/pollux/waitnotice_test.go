@@ -20,23 +20,23 @@ import (
 
 // cancelOnNotice is a standard error that interrupts its command at the first notice.
 type cancelOnNotice struct {
-	said   strings.Builder
-	cancel func()
+	printed strings.Builder
+	cancel  func()
 }
 
 func (c *cancelOnNotice) Write(p []byte) (int, error) {
 	if strings.HasPrefix(string(p), "pollux: waiting for ") {
 		c.cancel()
 	}
-	return c.said.Write(p)
+	return c.printed.Write(p)
 }
 
-func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
+func TestEveryCommandReportsWhatItWaitsFor(t *testing.T) {
 	mockDaemon(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
 	var running sync.WaitGroup
 	defer running.Wait()
 	daemonOnly := []string{"cert confirm", "events keys", "fault report", "help", "site accept", "version"}
-	all := (&program{}).rootCommand()
+	all := (&app{}).rootCommand()
 	for _, c := range leaves(all) {
 		path := commandKey(c)
 		line, asks := commandLines[path]
@@ -51,7 +51,7 @@ func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
 		if i := slices.Index(args, "SCHEDULE"); i >= 0 {
 			args[i] = "every 6h"
 		}
-		p := &program{notices: true}
+		p := &app{notices: true}
 		root := p.rootCommand()
 		running.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -60,8 +60,8 @@ func TestEveryCommandSaysWhatItWaitsFor(t *testing.T) {
 			root.SetOut(out)
 			root.SetErr(errs)
 			p.execute(ctx, root, args)
-			if said := errs.said.String(); !strings.Contains(said, "pollux: waiting for ") || strings.Contains(said, "  ") || strings.Contains(out.String(), "waiting for") {
-				t.Errorf("pollux %s: stderr %q, stdout %q", path, said, out)
+			if printed := errs.printed.String(); !strings.Contains(printed, "pollux: waiting for ") || strings.Contains(printed, "  ") || strings.Contains(out.String(), "waiting for") {
+				t.Errorf("pollux %s: stderr %q, stdout %q", path, printed, out)
 			}
 		})
 	}
@@ -81,7 +81,7 @@ func TestWaitSubject(t *testing.T) {
 		"guest stop ehr --dry-run --socket /s": "the daemon at /s to respond", "disk import a b": "a to be imported to b",
 		"status --nagios": "", "status --watch": "", "events -f": "", "console ehr": "", "guest stop ehr --json": "", "events -o csv": "",
 	} {
-		p := &program{}
+		p := &app{}
 		cmd, rest, err := p.rootCommand().Find(strings.Fields(line))
 		must(err)
 		must(cmd.ParseFlags(rest))

@@ -85,7 +85,7 @@ var withoutNotice = []string{
 
 // waitSubject returns the text that follows "waiting for" for a parsed command line, or "" if a notice would be in the
 // way.
-func (p *program) waitSubject(cmd *cobra.Command, args []string) string {
+func (p *app) waitSubject(cmd *cobra.Command, args []string) string {
 	path := strings.TrimPrefix(cmd.CommandPath(), "pollux ")
 	flag := func(name string) string {
 		if f := cmd.Flag(name); f != nil && f.Changed {

@@ -16,7 +16,7 @@ import (
 
 // watch shows the status until it is interrupted. An unresponsive daemon is shown as part of the status and does not
 // end the watch.
-func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statusFilter) error {
+func (p *app) watch(cmd *cobra.Command, interval time.Duration, choice statusFilter) error {
 	ctx, w := cmd.Context(), cmd.OutOrStdout()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -42,7 +42,7 @@ func (p *program) watch(cmd *cobra.Command, interval time.Duration, choice statu
 }
 
 // showStatusOnce prints one status, or the error from fetching it.
-func (p *program) showStatusOnce(cmd *cobra.Command, s *screen, st *console.ClusterStatus, err error) error {
+func (p *app) showStatusOnce(cmd *cobra.Command, s *screen, st *console.ClusterStatus, err error) error {
 	w := cmd.OutOrStdout()
 	switch {
 	case p.output != formatTable && err != nil:

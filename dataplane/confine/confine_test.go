@@ -26,15 +26,15 @@ import (
 // guest would.
 
 const (
-	deedVariable   = "POLLUX_CONFINE_TEST_DEED"
-	orderVariable  = "POLLUX_CONFINE_TEST_ORDER"
-	testUser       = 1_900_000_077
-	testGroup      = 1_900_000_000
-	childTimeLimit = time.Minute
+	deedVariable    = "POLLUX_CONFINE_TEST_DEED"
+	requestVariable = "POLLUX_CONFINE_TEST_ORDER"
+	testUser        = 1_900_000_077
+	testGroup       = 1_900_000_000
+	childTimeLimit  = time.Minute
 )
 
 // childRequest is the input of a child.
-type childOrder struct {
+type childRequest struct {
 	Options
 	Own, Foreign string // directories
 	Chroot       string // a root that can't be pivoted away, as of a host that runs from its initial RAM file system
@@ -56,8 +56,8 @@ func TestMain(m *testing.M) {
 }
 
 func child(deed string) {
-	var o childOrder
-	if err := json.Unmarshal([]byte(os.Getenv(orderVariable)), &o); err != nil {
+	var o childRequest
+	if err := json.Unmarshal([]byte(os.Getenv(requestVariable)), &o); err != nil {
 		panic(err)
 	}
 	if o.Chroot != "" {
@@ -109,8 +109,8 @@ func call(number uintptr, args ...uintptr) error {
 	return nil
 }
 
-var deeds = map[string]func(childOrder, *childReport){
-	"look around": func(o childOrder, r *childReport) {
+var deeds = map[string]func(childRequest, *childReport){
+	"look around": func(o childRequest, r *childReport) {
 		open := func(path string, flags int) error {
 			f, err := os.OpenFile(path, flags, 0o600)
 			if err == nil {
@@ -146,7 +146,7 @@ var deeds = map[string]func(childOrder, *childReport){
 		r.try("raise a limit", unix.Prlimit(0, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 1 << 19, Max: 1 << 19}, nil))
 	},
 	// The state of every thread, as the kernel has it: a capability that one of them kept would be everybody's.
-	"wait": func(_ childOrder, r *childReport) {
+	"wait": func(_ childRequest, r *childReport) {
 		b, _ := json.Marshal(r)
 		os.Stdout.Write(append(b, '\n'))
 		go func() {
@@ -157,21 +157,21 @@ var deeds = map[string]func(childOrder, *childReport){
 		os.Stdin.Read(make([]byte, 1))
 		os.Exit(0)
 	},
-	"exec":       func(childOrder, *childReport) { call(unix.SYS_EXECVE) },
-	"execveat":   func(childOrder, *childReport) { call(unix.SYS_EXECVEAT) },
-	"ptrace":     func(childOrder, *childReport) { call(unix.SYS_PTRACE, unix.PTRACE_TRACEME) },
-	"mount":      func(childOrder, *childReport) { call(unix.SYS_MOUNT) },
-	"unshare":    func(childOrder, *childReport) { call(unix.SYS_UNSHARE) },
-	"setns":      func(childOrder, *childReport) { call(unix.SYS_SETNS, ^uintptr(0)) },
-	"bpf":        func(childOrder, *childReport) { call(unix.SYS_BPF, ^uintptr(0)) },
-	"io_uring":   func(childOrder, *childReport) { call(unix.SYS_IO_URING_SETUP) },
-	"setuid":     func(childOrder, *childReport) { call(unix.SYS_SETUID) },
-	"unexpected": func(_ childOrder, r *childReport) { r.try("an unexpected call", call(unix.SYS_GETPGID)) },
+	"exec":       func(childRequest, *childReport) { call(unix.SYS_EXECVE) },
+	"execveat":   func(childRequest, *childReport) { call(unix.SYS_EXECVEAT) },
+	"ptrace":     func(childRequest, *childReport) { call(unix.SYS_PTRACE, unix.PTRACE_TRACEME) },
+	"mount":      func(childRequest, *childReport) { call(unix.SYS_MOUNT) },
+	"unshare":    func(childRequest, *childReport) { call(unix.SYS_UNSHARE) },
+	"setns":      func(childRequest, *childReport) { call(unix.SYS_SETNS, ^uintptr(0)) },
+	"bpf":        func(childRequest, *childReport) { call(unix.SYS_BPF, ^uintptr(0)) },
+	"io_uring":   func(childRequest, *childReport) { call(unix.SYS_IO_URING_SETUP) },
+	"setuid":     func(childRequest, *childReport) { call(unix.SYS_SETUID) },
+	"unexpected": func(_ childRequest, r *childReport) { r.try("an unexpected call", call(unix.SYS_GETPGID)) },
 	"work":       work,
 }
 
 // work is what the Go runtime and the packages under a data-plane process do in ordinary life.
-func work(o childOrder, r *childReport) {
+func work(o childRequest, r *childReport) {
 	var wg sync.WaitGroup
 	for range 64 { // threads, collections, timers
 		wg.Go(func() {
@@ -221,7 +221,7 @@ func work(o childOrder, r *childReport) {
 }
 
 // place makes two guests' directories and the options to confine the first one's process to its own.
-func place(t *testing.T) childOrder {
+func place(t *testing.T) childRequest {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: it gives away a file, mounts, and becomes another user")
@@ -232,7 +232,7 @@ func place(t *testing.T) childOrder {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	o := childOrder{Own: filepath.Join(dir, "own"), Foreign: filepath.Join(dir, "foreign")}
+	o := childRequest{Own: filepath.Join(dir, "own"), Foreign: filepath.Join(dir, "foreign")}
 	o.User, o.Groups, o.Root = testUser, []int{testGroup}, filepath.Join(dir, "root")
 	o.Dirs = []Dir{{Path: o.Own, Writable: true}}
 	for path, mode := range map[string]os.FileMode{dir: 0o755, o.Own: 0o770 | os.ModeSticky, o.Foreign: 0o777, o.Root: 0o700} {
@@ -257,7 +257,7 @@ func place(t *testing.T) childOrder {
 }
 
 // start prepares a child.
-func start(t *testing.T, deed string, o childOrder) *exec.Cmd {
+func start(t *testing.T, deed string, o childRequest) *exec.Cmd {
 	t.Helper()
 	b, err := json.Marshal(o)
 	if err != nil {
@@ -266,13 +266,13 @@ func start(t *testing.T, deed string, o childOrder) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), childTimeLimit)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), deedVariable+"="+deed, orderVariable+"="+string(b))
+	cmd.Env = append(os.Environ(), deedVariable+"="+deed, requestVariable+"="+string(b))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS}
 	return cmd
 }
 
 // does has a child do something and returns its report.
-func does(t *testing.T, deed string, o childOrder) childReport {
+func does(t *testing.T, deed string, o childRequest) childReport {
 	t.Helper()
 	cmd := start(t, deed, o)
 	var out, errs bytes.Buffer
@@ -426,7 +426,7 @@ func TestHostileCallsEndTheProcess(t *testing.T) {
 	}
 }
 
-func killed(t *testing.T, deed string, o childOrder) {
+func killed(t *testing.T, deed string, o childRequest) {
 	t.Helper()
 	does(t, "unexpected", withoutKill(o)) // or skip
 	cmd := start(t, deed, o)
@@ -440,7 +440,7 @@ func killed(t *testing.T, deed string, o childOrder) {
 	}
 }
 
-func withoutKill(o childOrder) childOrder {
+func withoutKill(o childRequest) childRequest {
 	o.Kill = false
 	return o
 }

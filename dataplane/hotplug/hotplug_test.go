@@ -50,15 +50,15 @@ func TestDecide(t *testing.T) {
 				does = append(does, word)
 			}
 		}
-		told, ready := c.v.Decide()
+		reported, ready := c.v.Decide()
 		in, wished := c.v.DesiredStates()[7]
 		note(len(c.v.Obsolete()) > 0, "gone")
 		note(in, "in")
 		note(wished && !in, "out")
 		note(len(ready) > 0, "ready")
-		if told != nil {
-			note(fmt.Sprint(told.Wants) == "[3]", "wants")
-			does = append(does, told.Descriptions()...)
+		if reported != nil {
+			note(fmt.Sprint(reported.Wants) == "[3]", "wants")
+			does = append(does, reported.Descriptions()...)
 		}
 		want := strings.FieldsFunc(c.want, func(r rune) bool { return r == ',' })
 		ok := len(want) == len(does)

@@ -50,7 +50,7 @@ func (r *records) are(t *testing.T, want ...map[string]any) {
 
 // A process takes over a guest and loses it again. Its failover record waits for the first frame, but neither forever
 // nor beyond its end.
-func TestRecordsOfATakeover(t *testing.T) {
+func TestRecordsOfAFailover(t *testing.T) {
 	type m = map[string]any
 	for name, c := range map[string]struct {
 		then               func(*bench)

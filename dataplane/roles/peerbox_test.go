@@ -11,28 +11,28 @@ func TestNewerPeerIsNotOvertaken(t *testing.T) {
 	peer := func(address string) ipc.Peer { return ipc.Peer{Address: address} }
 	var b peerBox
 	b.set(peer("old"))
-	said := make(chan struct{})
-	var told []string
+	announced := make(chan struct{})
+	var notified []string
 	b.attach(func(p ipc.Peer) {
-		if len(told) == 0 {
+		if len(notified) == 0 {
 			go func() {
 				b.set(peer("new"))
-				close(said)
+				close(announced)
 			}()
 		}
-		told = append(told, p.Address)
+		notified = append(notified, p.Address)
 	})
-	<-said
-	if len(told) != 2 || told[0] != "old" || told[1] != "new" {
-		t.Errorf("notified of %q", told)
+	<-announced
+	if len(notified) != 2 || notified[0] != "old" || notified[1] != "new" {
+		t.Errorf("notified of %q", notified)
 	}
 	b.attach(nil)
 	b.set(peer("newest"))
-	if len(told) != 2 {
-		t.Errorf("notified of %q after the end", told)
+	if len(notified) != 2 {
+		t.Errorf("notified of %q after the end", notified)
 	}
-	b.attach(func(p ipc.Peer) { told = append(told, p.Address) })
-	if told[2] != "newest" {
-		t.Errorf("notified of %q", told)
+	b.attach(func(p ipc.Peer) { notified = append(notified, p.Address) })
+	if notified[2] != "newest" {
+		t.Errorf("notified of %q", notified)
 	}
 }

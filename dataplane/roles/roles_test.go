@@ -231,7 +231,7 @@ func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 
 // A process has stalled for longer than others wait for it, and finds an old assignment when it wakes. The guest may
 // have been assigned to another process since, so it asks before it starts.
-func TestNothingBeginsAfterAStandstill(t *testing.T) {
+func TestNothingBeginsAfterAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		time.Sleep(time.Second) // the gate gets no heartbeat
@@ -255,7 +255,7 @@ func TestNothingBeginsAfterAStandstill(t *testing.T) {
 
 // A primary stops at any word of a higher term, also where a stream to its replica's side brings it. And where it has failed the
 // process ends, which has nothing to do any more.
-func TestThePrimaryHearsWhatTheProcessHears(t *testing.T) {
+func TestThePrimaryReceivesWhatTheProcessReceives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		a := gives(5, a1)
@@ -311,7 +311,7 @@ func TestTornDisksDoNotStart(t *testing.T) {
 
 // A process has stalled after it was assigned the guest, and before the guest runs. The guest may have been assigned to
 // another process since, so it asks before it releases any output.
-func TestNothingLeavesAfterAStandstillAtTheBeginning(t *testing.T) {
+func TestNothingLeavesAfterAStallAtTheBeginning(t *testing.T) {
 	for name, begin := range map[string]func(*replicaSide) error{
 		"a takeover": func(h *replicaSide) error {
 			return h.Activate(gives(5, a1), &replica.Image{Epoch: 7, Decided: time.Hour})

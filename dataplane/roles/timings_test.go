@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-func TestTakeoverPhases(t *testing.T) {
+func TestFailoverPhases(t *testing.T) {
 	phases := func(t failoverTimes) []string {
 		m := make(map[string]ipc.Summary)
 		t.timings(m, fencing.Boot())

@@ -25,39 +25,39 @@ type event = display.Event
 type viewer struct {
 	*testing.T
 	net.Conn
-	m       *displaytest.Machine
-	way     *displaytest.Proxy
-	told    chan string
-	over    chan error
-	picture *image.RGBA
-	heard   []int32 // encodings of rectangles without pixels
+	m        *displaytest.Machine
+	way      *displaytest.Proxy
+	notices  chan string
+	over     chan error
+	frame    *image.RGBA
+	received []int32 // encodings of rectangles without pixels
 }
 
 func connect(t *testing.T, version string) *viewer {
 	t.Helper()
 	mine, theirs := net.Pipe()
-	v := &viewer{T: t, Conn: mine, m: &displaytest.Machine{}, way: &displaytest.Proxy{}, told: make(chan string, 100), over: make(chan error, 1)}
+	v := &viewer{T: t, Conn: mine, m: &displaytest.Machine{}, way: &displaytest.Proxy{}, notices: make(chan string, 100), over: make(chan error, 1)}
 	t.Cleanup(func() { mine.Close() })
 	v.m.Show(displaytest.Pattern(100, 70, 0))
-	s := Server{Source: v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected)), Name: "g", Notify: func(text string) { v.told <- text }}
+	s := Server{Source: v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected)), Name: "g", Notify: func(text string) { v.notices <- text }}
 	go func() { v.over <- s.serve(t.Context(), theirs) }()
 	v.expect("RFB 003.008\n")
-	if v.say([]byte(version)); version == "RFB 003.003\n" {
+	if v.send([]byte(version)); version == "RFB 003.003\n" {
 		v.expect("\x00\x00\x00\x01")
 	} else {
 		v.expect("\x01\x01")
-		v.say(byte(1))
+		v.send(byte(1))
 	}
 	if version == "RFB 003.008\n" {
 		v.expect("\x00\x00\x00\x00")
 	}
-	v.say(byte(1))
+	v.send(byte(1))
 	v.expect("\x00\x64\x00\x46" + "\x20\x18\x00\x01\x00\xff\x00\xff\x00\xff\x10\x08\x00\x00\x00\x00" + "\x00\x00\x00\x01g")
-	v.picture = image.NewRGBA(image.Rect(0, 0, 100, 70))
+	v.frame = image.NewRGBA(image.Rect(0, 0, 100, 70))
 	return v
 }
 
-func (v *viewer) say(all ...any) {
+func (v *viewer) send(all ...any) {
 	v.Helper()
 	for _, x := range all {
 		if err := binary.Write(v, binary.BigEndian, x); err != nil {
@@ -66,7 +66,7 @@ func (v *viewer) say(all ...any) {
 	}
 }
 
-func (v *viewer) hear(x any) {
+func (v *viewer) receive(x any) {
 	v.Helper()
 	if err := binary.Read(v, binary.BigEndian, x); err != nil {
 		v.Fatal(err)
@@ -76,50 +76,50 @@ func (v *viewer) hear(x any) {
 func (v *viewer) expect(want string) {
 	v.Helper()
 	b := make([]byte, len(want))
-	if v.hear(b); string(b) != want {
+	if v.receive(b); string(b) != want {
 		v.Fatalf("the server sends % x, not % x", b, want)
 	}
 }
 
 func (v *viewer) can(encodings ...int32) {
-	v.say([]byte{setEncodings, 0}, uint16(len(encodings)), encodings)
+	v.send([]byte{setEncodings, 0}, uint16(len(encodings)), encodings)
 }
 
 // update asks for one, and takes it.
 func (v *viewer) update(incremental bool) {
 	v.Helper()
-	v.say(byte(updateRequest), incremental, []uint16{0, 0, 0xffff, 0xffff})
+	v.send(byte(updateRequest), incremental, []uint16{0, 0, 0xffff, 0xffff})
 	v.expect("\x00\x00")
 	var n uint16
-	for v.hear(&n); n > 0; n-- {
+	for v.receive(&n); n > 0; n-- {
 		var r struct {
 			X, Y, W, H uint16
 			Encoding   int32
 		}
-		if v.hear(&r); r.Encoding == resizes {
-			v.picture = image.NewRGBA(image.Rect(0, 0, int(r.W), int(r.H)))
+		if v.receive(&r); r.Encoding == resizes {
+			v.frame = image.NewRGBA(image.Rect(0, 0, int(r.W), int(r.H)))
 		}
 		if r.Encoding != encodingRaw {
-			v.heard = append(v.heard, r.Encoding)
+			v.received = append(v.received, r.Encoding)
 			continue
 		}
 		b := make([]byte, 4*int(r.W)*int(r.H))
-		v.hear(b)
+		v.receive(b)
 		for i := range len(b) / 4 {
-			copy(v.picture.Pix[v.picture.PixOffset(int(r.X)+i%int(r.W), int(r.Y)+i/int(r.W)):], []byte{b[4*i+2], b[4*i+1], b[4*i], 255})
+			copy(v.frame.Pix[v.frame.PixOffset(int(r.X)+i%int(r.W), int(r.Y)+i/int(r.W)):], []byte{b[4*i+2], b[4*i+1], b[4*i], 255})
 		}
 	}
 }
 
 func (v *viewer) sees(want *image.RGBA) {
 	v.Helper()
-	if !reflect.DeepEqual(v.picture, want) {
-		v.Fatalf("a different frame, of %v", v.picture.Rect)
+	if !reflect.DeepEqual(v.frame, want) {
+		v.Fatalf("a different frame, of %v", v.frame.Rect)
 	}
 }
 
 func (v *viewer) place(k display.Key, down uint16) {
-	v.say([]byte{qemuMessage, 0}, down, uint32('?'), uint32(k))
+	v.send([]byte{qemuMessage, 0}, down, uint32('?'), uint32(k))
 }
 
 func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
@@ -132,16 +132,16 @@ func TestAViewerOutlivesTheGuestsHost(t *testing.T) {
 		v.m.Show(larger)
 		v.update(true)
 		v.update(true)
-		if v.sees(larger); !slices.Equal(v.heard, []int32{encodingExtendedKey, resizes}) {
-			t.Errorf("it has received %v", v.heard)
+		if v.sees(larger); !slices.Equal(v.received, []int32{encodingExtendedKey, resizes}) {
+			t.Errorf("it has received %v", v.received)
 		}
 
 		v.way.SetTarget(nil)
 		v.place(0x56, 1)
 		v.place(0x56, 0)
 		v.update(true)
-		if told := <-v.told; v.picture.Pix[2] != larger.Pix[2]/3 || !strings.Contains(told, "the screen is temporarily unavailable") {
-			t.Errorf("the old frame is not dimmed, or the notice is %q", told)
+		if notices := <-v.notices; v.frame.Pix[2] != larger.Pix[2]/3 || !strings.Contains(notices, "the screen is temporarily unavailable") {
+			t.Errorf("the old frame is not dimmed, or the notice is %q", notices)
 		}
 		v.way.DropReplies(1)
 		v.way.SetTarget(display.NewMonitor(v.m, display.Unprotected))
@@ -165,12 +165,12 @@ func TestOldViewers(t *testing.T) {
 	for _, version := range []string{"RFB 003.003\n", "RFB 003.007\n"} {
 		synctest.Test(t, func(t *testing.T) {
 			v := connect(t, version)
-			v.say([]byte{cutText, 0, 0, 0}, uint32(5), []byte("hello"))
+			v.send([]byte{cutText, 0, 0, 0}, uint32(5), []byte("hello"))
 			v.update(false)
 			v.m.Show(displaytest.Pattern(130, 80, 1))
 			v.update(true)
 			v.sees(displaytest.Pattern(100, 70, 1)) // what fits
-			v.say([]byte{setPixelFormat, 0, 0, 0, 8, 8, 0, 0}, make([]byte, 12))
+			v.send([]byte{setPixelFormat, 0, 0, 0, 8, 8, 0, 0}, make([]byte, 12))
 			if err := <-v.over; err == nil || !strings.Contains(err.Error(), "full colour") {
 				t.Errorf("one that wants a palette: %v", err)
 			}
@@ -259,13 +259,13 @@ func FuzzViewer(f *testing.F) {
 		"\x03\x00\xff\xff\x00\x00\xff\xff\x00\x09" + "\x03\x00\x00\x00\x00\x00\x00\x05\x00\x05" + "\x05\x19\x7f\xff\x00\x00" + "\xff\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x60"))
 	f.Add([]byte("RFB 003.003\n\x00\x04\x01\x00\x00\x00\x00\x00\x41\x06\x00\x00\x00\xff\xff\xff\xff"))
 	f.Add([]byte("GET / HTTP/1.1\r\n"))
-	f.Fuzz(func(t *testing.T, said []byte) {
+	f.Fuzz(func(t *testing.T, input []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			m := &displaytest.Machine{}
 			m.Show(displaytest.Pattern(70, 9, 0))
 			mine, theirs := net.Pipe()
 			go func() { _, _ = io.Copy(io.Discard, mine) }()
-			go func() { _, _ = mine.Write(said); synctest.Wait(); mine.Close() }()
+			go func() { _, _ = mine.Write(input); synctest.Wait(); mine.Close() }()
 			s := Server{Source: checked{display.NewMonitor(m, display.Unprotected), t}, Notify: func(string) {}}
 			if s.serve(t.Context(), theirs) == nil {
 				t.Error("the connection has ended without a reason")

@@ -71,7 +71,7 @@ func TestCutIsVerified(t *testing.T) {
 	}
 }
 
-func TestAFailedOrderIsGivenAgain(t *testing.T) {
+func TestAFailedCommandIsRetried(t *testing.T) {
 	m, d := newMachine(t, "on")
 	m.set("fail", "2")
 	if err := d.PowerOff(t.Context()); err != nil || m.get("power") != "off" {
@@ -83,7 +83,7 @@ func TestAFailedOrderIsGivenAgain(t *testing.T) {
 }
 
 // An agent that fails and a machine that is off all the same: off is what counts.
-func TestAFailureOfTheOrderAlone(t *testing.T) {
+func TestAFailureOfTheCommandAlone(t *testing.T) {
 	m, d := newMachine(t, "off")
 	m.set("fail", "100")
 	if err := d.PowerOff(t.Context()); err != nil {

@@ -64,9 +64,9 @@ func TestPowerOfWhoDoesNotAnswer(t *testing.T) {
 
 // If the BMC is dead along with its host, the power strip is tried.
 func TestTheNextLevelIsTried(t *testing.T) {
-	board, d1 := newMachine(t, "on")
+	bmc, d1 := newMachine(t, "on")
 	strip, d2 := newMachine(t, "on")
-	board.set("fail", "100")
+	bmc.set("fail", "100")
 	l := Levels{{d1}, {d2}}
 	if err := l.PowerOff(t.Context()); err != nil || strip.get("power") != "off" {
 		t.Errorf("%v, the strip is %s", err, strip.get("power"))

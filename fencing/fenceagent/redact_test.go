@@ -129,10 +129,10 @@ func TestSecretsInEveryForm(t *testing.T) {
 
 // A short secret is found where it stands alone, and the words in which it occurs by chance stay readable.
 func TestShortSecrets(t *testing.T) {
-	const words = "Connection timed out: unable to connect on port 623, invalid session (code 110)"
+	const message = "Connection timed out: unable to connect on port 623, invalid session (code 110)"
 	for _, secret := range []string{"n", "in", "on", "out", "nec", "6", "11", "id"} {
 		d := Device{Secrets: map[string]string{"password": secret}, Parameters: map[string]string{"login": "admin"}}
-		for word := range strings.FieldsSeq(words) {
+		for word := range strings.FieldsSeq(message) {
 			if got := d.redact(word); got != word && strings.Trim(word, ":,()") != secret {
 				t.Errorf("%q makes %q of %q", secret, got, word)
 			}
@@ -140,8 +140,8 @@ func TestShortSecrets(t *testing.T) {
 		for _, form := range []string{
 			"password=%s", "-p %s x", "-p%s x", "passwd: '%s'", "https://admin:%s@host/", `{"password":"%s"}`, "<p>%s</p>",
 		} {
-			said := fmt.Sprintf(form, secret)
-			if got, want := d.redact(said), fmt.Sprintf(strings.ReplaceAll(form, "admin", redactedText), redactedText); got != want {
+			output := fmt.Sprintf(form, secret)
+			if got, want := d.redact(output), fmt.Sprintf(strings.ReplaceAll(form, "admin", redactedText), redactedText); got != want {
 				t.Errorf("%q: %q, want %q", secret, got, want)
 			}
 		}

@@ -75,15 +75,15 @@ func dropped(t *testing.T, p *Probe, want ...Traffic) {
 
 // The host keeps its address, its bridge keeps its MTU, and it receives nothing. Nor does the probe receive anything
 // from the network.
-func TestAProbeDisturbsNobody(t *testing.T) {
+func TestAProbeDisturbsNothing(t *testing.T) {
 	bridge := ownHost(t)
 	p := openProbe(t, bridge)
 	now := uplinktest.Find(t, "br0").Attrs()
 	if !bytes.Equal(now.HardwareAddr, bridge.Attrs().HardwareAddr) || now.MTU != 1500 {
 		t.Errorf("the bridge was %+v, and is %+v", bridge.Attrs(), now)
 	}
-	heard := func() uint64 { return uplinktest.Find(t, p.link.Attrs().Name).Attrs().Statistics.TxPackets }
-	before := heard()
+	received := func() uint64 { return uplinktest.Find(t, p.link.Attrs().Name).Attrs().Statistics.TxPackets }
+	before := received()
 	const questions = 50
 	for range questions { // to everybody; they go over the bridge
 		if _, err := Ask(uplinktest.Find(t, "far0"), netip.MustParseAddr("10.9.0.9"), time.Millisecond); err != nil {
@@ -91,7 +91,7 @@ func TestAProbeDisturbsNobody(t *testing.T) {
 		}
 	}
 	dropped(t, p)
-	if n := heard() - before; n < 3 || n >= questions { // its own, and what the kernel sends on each interface
+	if n := received() - before; n < 3 || n >= questions { // its own, and what the kernel sends on each interface
 		t.Errorf("%d frames have reached the probe", n)
 	}
 	uplinktest.Must(t, p.Close())
@@ -122,10 +122,10 @@ func TestFilters(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		filter  []string
-		dropped []Traffic
-		says    []string
-		remedy  func(t *testing.T)
+		filter   []string
+		dropped  []Traffic
+		wantText []string
+		remedy   func(t *testing.T)
 	}{
 		"a container engine, fixed by the setting": {
 			[]string{"iptables -P FORWARD DROP"}, []Traffic{IPv4}, []string{"chain FORWARD of nftables' table ip filter drops what no rule accepts", routed},
@@ -183,7 +183,7 @@ func TestFilters(t *testing.T) {
 			}
 			dropped(t, p, c.dropped...)
 			why := Filter("br0", c.dropped[0])
-			for _, part := range append(c.says, string(c.dropped[0])+" frames are dropped") {
+			for _, part := range append(c.wantText, string(c.dropped[0])+" frames are dropped") {
 				if !strings.Contains(why, part) {
 					t.Errorf("%q does not contain %q", why, part)
 				}
@@ -195,7 +195,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-func TestStrangers(t *testing.T) {
+func TestProbeAddresses(t *testing.T) {
 	bridge := ownHost(t)
 	for _, c := range []struct{ own, known, from, to string }{
 		{"", "", "192.0.2.1", "192.0.2.2"},

@@ -174,8 +174,8 @@ func TestAnswers(t *testing.T) {
 		}
 		other := bytes.Clone(answer)
 		other[n] ^= 0x10
-		if told := n < arpSender || n >= arpSenderIP && n < arpSenderIP+4; isARPReply(other, whose) == told {
-			t.Errorf("with another byte %d: %v", n, !told)
+		if significant := n < arpSender || n >= arpSenderIP && n < arpSenderIP+4; isARPReply(other, whose) == significant {
+			t.Errorf("with another byte %d: %v", n, !significant)
 		}
 	}
 }

@@ -46,11 +46,11 @@ func (f *fake) SetTimeout(n int) (int, error) {
 
 type kennel struct {
 	*Watchdog
-	f     *fake
-	now   time.Duration
-	err   error
-	words int
-	told  []string
+	f        *fake
+	now      time.Duration
+	err      error
+	messages int
+	reported []string
 }
 
 func newKennel() *kennel {
@@ -61,12 +61,12 @@ func newKennel() *kennel {
 		}
 		k.f.did("open")
 		return k.f, nil
-	}, 20*time.Second, func() time.Duration { return k.now }, func(what string, err error) { k.told = append(k.told, what) })
+	}, 20*time.Second, func() time.Duration { return k.now }, func(what string, err error) { k.reported = append(k.reported, what) })
 	return k
 }
 
 // word is a new sign of life.
-func (k *kennel) word() any { k.words++; return k.words }
+func (k *kennel) word() any { k.messages++; return k.messages }
 
 func (k *kennel) did() string {
 	s := strings.Join(k.f.log, " ")
@@ -164,8 +164,8 @@ func TestADeviceThatIsNotThere(t *testing.T) {
 	for range 100 {
 		k.Turn("g", true, k.word())
 	}
-	if s := k.State(); s.Armed || s.Err == nil || len(k.told) != 1 {
-		t.Errorf("%+v, reported %q", s, k.told)
+	if s := k.State(); s.Armed || s.Err == nil || len(k.reported) != 1 {
+		t.Errorf("%+v, reported %q", s, k.reported)
 	}
 	k.err = nil
 	k.Turn("g", true, k.word())
@@ -242,12 +242,12 @@ func TestAWatchdogThatStays(t *testing.T) {
 	k.expect(t, "feed")
 	k.Turn("h", false, nil)
 	k.Turn("i", false, nil)
-	if s := k.State(); !s.Armed || len(k.told) != 2 || k.f.refused != 1 {
-		t.Errorf("%+v, reported %q, asked to stop %d times", s, k.told, k.f.refused)
+	if s := k.State(); !s.Armed || len(k.reported) != 2 || k.f.refused != 1 {
+		t.Errorf("%+v, reported %q, asked to stop %d times", s, k.reported, k.f.refused)
 	}
 	k.Close()
 	k.expect(t, "V close")
-	if last := k.told[len(k.told)-1]; !strings.Contains(last, "the host is reset") {
+	if last := k.reported[len(k.reported)-1]; !strings.Contains(last, "the host is reset") {
 		t.Errorf("the report about a watchdog that is still armed: %s", last)
 	}
 }

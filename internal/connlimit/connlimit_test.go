@@ -29,9 +29,9 @@ func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 	if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, &unix.Rlimit{Max: limit.Max}, nil); err != nil {
 		t.Fatal(err)
 	}
-	told := 0
+	reported := 0
 	next := Accepter{From: l, OnError: func(err error) {
-		if told++; !errors.Is(err, unix.EMFILE) {
+		if reported++; !errors.Is(err, unix.EMFILE) {
 			t.Errorf("another error: %v", err)
 		}
 		if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, &limit, nil); err != nil {
@@ -39,8 +39,8 @@ func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
 		}
 	}}
 	conn, ok := next.Next()
-	if !ok || told != 1 {
-		t.Fatalf("accepted: %v, reported %d times", ok, told)
+	if !ok || reported != 1 {
+		t.Fatalf("accepted: %v, reported %d times", ok, reported)
 	}
 	conn.Close()
 	l.Close()

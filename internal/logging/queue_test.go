@@ -52,13 +52,13 @@ func logAndEnd(how string) {
 
 // The last lines get out, whatever the log is written to. An overloaded host may write a line late and lose it in the
 // crash, but not repeatedly.
-func TestLastWords(t *testing.T) {
+func TestLastLines(t *testing.T) {
 	for _, how := range []string{"crash", "end"} {
 		for _, to := range []string{"pipe", "file"} {
 			t.Run(how+" "+to, func(t *testing.T) {
 				var text string
 				for range 10 {
-					text = lastWords(t, how, to)
+					text = lastLines(t, how, to)
 					if strings.Count(text, `"msg":"line"`) == 100 && strings.Contains(text, "goroutine ") == (how == "crash") {
 						return
 					}
@@ -69,8 +69,8 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// lastWords is the log of a process that ends.
-func lastWords(t *testing.T, how, to string) string {
+// lastLines is the log of a process that ends.
+func lastLines(t *testing.T, how, to string) string {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "LOGGING_TEST_END="+how)
@@ -99,7 +99,7 @@ func lastWords(t *testing.T, how, to string) string {
 }
 
 // There is no reader, and the pipe or the journal's socket is full. A process that crashes or has finished still exits.
-func TestAnEndThatNobodyReads(t *testing.T) {
+func TestExitWithoutAReader(t *testing.T) {
 	for _, how := range []string{"crash", "end"} {
 		for _, to := range []string{"pipe", "journal"} {
 			t.Run(how+" "+to, func(t *testing.T) {
@@ -239,22 +239,22 @@ func written(t *testing.T, q *Queue) {
 	}
 }
 
-func TestLinesThatNobodyReads(t *testing.T) {
+func TestLinesWithoutAReader(t *testing.T) {
 	g := &gate{}
 	q := NewQueue(g)
 	n := 0
-	say := func(lines int) {
+	logLines := func(lines int) {
 		for range lines {
 			_, _ = fmt.Fprintf(q, "{\"n\":%d,\"pad\":%q}\n", n, strings.Repeat("x", 1000))
 			n++
 		}
 	}
-	say(10)
+	logLines(10)
 	if q.Lost() != 0 || q.Problem() != "" {
 		t.Errorf("lost %d, %q", q.Lost(), q.Problem())
 	}
 	g.mu.Lock()
-	say(3000) // a thousand fit; each of the rest would wait for the timeout, but only the first does
+	logLines(3000) // a thousand fit; each of the rest would wait for the timeout, but only the first does
 	if lost := q.Lost(); lost < 1000 || lost > 2500 {
 		t.Errorf("%d lines of 3000 are lost", lost)
 	}
@@ -268,7 +268,7 @@ func TestLinesThatNobodyReads(t *testing.T) {
 	}
 	g.mu.Unlock()
 	written(t, q)
-	say(5)
+	logLines(5)
 	written(t, q)
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 // Untrusted text neither forges a log line nor acts on the reader's terminal.
 func TestLinesStayLines(t *testing.T) {
-	const said = "a\nb\x1b[2J\u009b2J\u202eabc\x7f"
+	const untrusted = "a\nb\x1b[2J\u009b2J\u202eabc\x7f"
 	var out bytes.Buffer
 	log, err := New("debug", zapcore.AddSync(&out))
 	if err != nil {
@@ -24,7 +24,7 @@ func TestLinesStayLines(t *testing.T) {
 	terminal := zap.New(zapcore.NewCore(oneLineEncoder{escapingEncoder{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}, zapcore.AddSync(&out), zapcore.DebugLevel))
 	for _, l := range []*zap.Logger{log, terminal} {
 		out.Reset()
-		l.With(zap.String("always", said)).Info(said, zap.Error(errors.New(said)), zap.String(said, said))
+		l.With(zap.String("always", untrusted)).Info(untrusted, zap.Error(errors.New(untrusted)), zap.String(untrusted, untrusted))
 		line, rest, _ := strings.Cut(out.String(), "\n")
 		if rest != "" || textfmt.Text(strings.ReplaceAll(line, "\t", " ")) != strings.ReplaceAll(line, "\t", " ") {
 			t.Errorf("the log has %q", out.String())
@@ -33,7 +33,7 @@ func TestLinesStayLines(t *testing.T) {
 			continue
 		}
 		var fields map[string]any
-		if err := json.Unmarshal([]byte(line), &fields); err != nil || fields["msg"] != said || fields["error"] != said || fields["always"] != said || fields[said] != said {
+		if err := json.Unmarshal([]byte(line), &fields); err != nil || fields["msg"] != untrusted || fields["error"] != untrusted || fields["always"] != untrusted || fields[untrusted] != untrusted {
 			t.Errorf("the log is read as %q, %v", fields, err)
 		}
 	}

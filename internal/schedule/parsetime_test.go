@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestParseMoment(t *testing.T) {
+func TestParseTime(t *testing.T) {
 	saturday := time.Date(2027, 3, 27, 20, 0, 30, 0, time.UTC) // 21:00 in Berlin, before the night in which summer time begins
 	for _, c := range []struct{ text, zone, want string }{
 		{"22:00", "Europe/Berlin", "2027-03-27 21:00:00"},

@@ -150,9 +150,9 @@ func TestShow(t *testing.T) {
 	one := func(s string) any { v := made(s); return &v }
 	several := func(s string) any { return []outer{made(s), made(s)} }
 	named := func(s string) any { return map[string]outer{s: made(s)} }
-	nobody := func(string) any { return (*outer)(nil) }
+	noValue := func(string) any { return (*outer)(nil) }
 	nothing := func(string) any { return nil }
-	for _, of := range []func(string) any{one, several, named, nobody, nothing} {
+	for _, of := range []func(string) any{one, several, named, noValue, nothing} {
 		v, shown := of(bad), ""
 		Show(v, func() { shown = mustJSON(t, v) })
 		if want := mustJSON(t, of(good)); shown != want {

@@ -9,10 +9,10 @@ import (
 // However many keys there are, each event is reported or counted, and memory is bounded.
 func TestDigestLeavesNothingOut(t *testing.T) {
 	d := NewDigest[int](New(0.1, 2, 100), New(1, 50, 1))
-	now, told, counted := start, 0, 0
+	now, reported, counted := start, 0, 0
 	due := func(end bool) {
 		for _, l := range d.Due(now, end) {
-			told++
+			reported++
 			counted += l.Count - 1
 		}
 	}
@@ -23,8 +23,8 @@ func TestDigestLeavesNothingOut(t *testing.T) {
 		if i%2 == 0 {
 			key = fmt.Sprint(i)
 		}
-		if before, tell := d.Add(key, i, now); tell {
-			told++
+		if before, report := d.Add(key, i, now); report {
+			reported++
 			counted += before
 		}
 		if i%1000 == 0 {
@@ -34,12 +34,12 @@ func TestDigestLeavesNothingOut(t *testing.T) {
 			t.Fatalf("%d keys are kept", len(d.suppressed))
 		}
 	}
-	if most := 50 + int(now.Sub(start).Seconds()) + 1; told > most {
-		t.Errorf("%d are reported individually, want at most %d", told, most)
+	if most := 50 + int(now.Sub(start).Seconds()) + 1; reported > most {
+		t.Errorf("%d are reported individually, want at most %d", reported, most)
 	}
 	due(true)
-	if told+counted != events || len(d.suppressed) != 0 {
-		t.Errorf("%d reported and %d counted of %d", told, counted, events)
+	if reported+counted != events || len(d.suppressed) != 0 {
+		t.Errorf("%d reported and %d counted of %d", reported, counted, events)
 	}
 }
 
@@ -48,8 +48,8 @@ func TestDigestHasALimitForEach(t *testing.T) {
 	for range 10 {
 		d.Add("stranger", "x", start)
 	}
-	if before, tell := d.Add("jane", "y", start); !tell || before != 0 {
-		t.Errorf("another one's event: %v after %d", tell, before)
+	if before, report := d.Add("jane", "y", start); !report || before != 0 {
+		t.Errorf("another one's event: %v after %d", report, before)
 	}
 	if due := d.Due(start, false); len(due) != 0 {
 		t.Errorf("at once: %v", due)

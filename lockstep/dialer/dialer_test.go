@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-var twin = ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 1}, Address: "b:1", ExtraAddresses: []string{"b:2"}}
+var testPeer = ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 1}, Address: "b:1", ExtraAddresses: []string{"b:2"}}
 
 // network has a peer that sends back whatever it gets. fail makes calls over a link fail.
 type network struct {
@@ -64,17 +64,17 @@ func run(c *Dialer, n *network, lock *sync.Mutex, d time.Duration) {
 
 func TestCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, n, lock := start(t, twin)
+		c, n, lock := start(t, testPeer)
 		call := func() *Call {
 			t.Helper()
-			k, err := c.Call(t.Context(), twin)
+			k, err := c.Call(t.Context(), testPeer)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return k
 		}
 		n.fail["b:1"] = errors.New("connection refused")
-		if _, err := c.Call(t.Context(), twin); err == nil {
+		if _, err := c.Call(t.Context(), testPeer); err == nil {
 			t.Error("a call over a link that is down succeeds")
 		}
 		second := call()
@@ -89,7 +89,7 @@ func TestCall(t *testing.T) {
 		if kept != second || fresh == second {
 			t.Error("a connection that was kept is taken once")
 		}
-		other := twin
+		other := testPeer
 		other.ProcessID.Incarnation++
 		if _, err := c.Call(t.Context(), other); err == nil {
 			t.Error("another process is called")
@@ -102,7 +102,7 @@ func TestCall(t *testing.T) {
 // Probes find out which link works, and which only with small packets.
 func TestProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, n, lock := start(t, twin)
+		c, n, lock := start(t, testPeer)
 		n.fail["b:1"], n.fail["b:2"] = ErrBlackhole, errors.New("no route to host")
 		run(c, n, lock, 5*time.Second)
 		lock.Lock()
@@ -128,15 +128,15 @@ func TestProbes(t *testing.T) {
 }
 
 // A call that took too long implies nothing about its link if this process stalled meanwhile.
-func TestAStandstillSaysNothingOfACall(t *testing.T) {
-	for standstill, small := range map[time.Duration]bool{0: true, 8 * time.Second: false} {
+func TestAStallImpliesNothingAboutACall(t *testing.T) {
+	for stall, small := range map[time.Duration]bool{0: true, 8 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
-			one := ipc.Peer{ProcessID: twin.ProcessID, Address: twin.Address}
+			one := ipc.Peer{ProcessID: testPeer.ProcessID, Address: testPeer.Address}
 			c, n, lock := start(t, one)
 			run(c, n, lock, time.Second)
 			mute := func(context.Context, Route) (net.Conn, error) {
 				n.Lock()
-				n.skew += standstill
+				n.skew += stall
 				n.Unlock()
 				return nil, ErrBlackhole
 			}
@@ -145,7 +145,7 @@ func TestAStandstillSaysNothingOfACall(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := c.Links().Small(0, n.now()); got != small {
-				t.Errorf("after a stall of %v small packets are used: %t", standstill, got)
+				t.Errorf("after a stall of %v small packets are used: %t", stall, got)
 			}
 		})
 	}
@@ -154,7 +154,7 @@ func TestAStandstillSaysNothingOfACall(t *testing.T) {
 // The first call to the new peer of a switchover takes the connection that the peer has made, on the link on which it has made it. Later ones
 // take none: what is left of a switchover that was given up may be on the very link that has failed.
 func TestOnlyTheFirstCallTakesWhatThePeerHasMade(t *testing.T) {
-	c, _, lock := start(t, twin)
+	c, _, lock := start(t, testPeer)
 	var made [2]net.Conn
 	for i := range made {
 		made[i], _ = net.Pipe()
@@ -165,10 +165,10 @@ func TestOnlyTheFirstCallTakesWhatThePeerHasMade(t *testing.T) {
 		return conn, 1
 	}
 	lock.Lock()
-	c.Expect(twin.ProcessID)
+	c.Expect(testPeer.ProcessID)
 	lock.Unlock()
 	for i := range made {
-		k, err := c.Call(t.Context(), twin)
+		k, err := c.Call(t.Context(), testPeer)
 		if err != nil {
 			t.Fatal(err)
 		}

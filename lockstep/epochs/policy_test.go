@@ -54,8 +54,8 @@ func TestPolicy(t *testing.T) {
 		}
 	}
 	gathers := func(p *Policy) { p.Gather(0) }
-	says := func(d Demand) func(*Policy) { return func(p *Policy) { p.Emitted(d, 0) } }
-	ordered := func(o VCPUMode) func(*Policy) { return func(p *Policy) { p.SetMode(o) } }
+	emits := func(d Demand) func(*Policy) { return func(p *Policy) { p.Emitted(d, 0) } }
+	setsMode := func(o VCPUMode) func(*Policy) { return func(p *Policy) { p.SetMode(o) } }
 	dirtied := func(pages int, f Facts) func(*Policy) {
 		return func(p *Policy) { p.Measured(f, pages, time.Millisecond) }
 	}
@@ -65,9 +65,9 @@ func TestPolicy(t *testing.T) {
 	alone := Facts{Replica: Absent}
 	protected := Facts{Replica: InSync, Gated: true}
 	speaks := Facts{Replica: InSync, Gated: true, Held: true}
-	filling := Facts{Replica: Syncing}
+	syncing := Facts{Replica: Syncing}
 	full := Facts{Replica: InSync, Gated: true, InFlight: limits.InFlight}
-	fillingFull := Facts{Replica: Syncing, InFlight: limits.InFlight}
+	syncingFull := Facts{Replica: Syncing, InFlight: limits.InFlight}
 	with := func(f Facts, change func(*Facts)) Facts { change(&f); return f }
 	writes := func(f Facts, bytes int) Facts { return with(f, func(f *Facts) { f.Written = bytes }) }
 
@@ -77,22 +77,22 @@ func TestPolicy(t *testing.T) {
 		facts  Facts
 		then   string
 	}{
-		{"without a replica, whatever it does", says(AtOnce), writes(with(alone, func(f *Facts) { f.Held = true }), 9*budget), runs},
+		{"without a replica, whatever it does", emits(AtOnce), writes(with(alone, func(f *Facts) { f.Held = true }), 9*budget), runs},
 		{"protected, with no output", nil, protected, runs},
-		{"that belongs to another process from now on", says(AtOnce), with(speaks, func(f *Facts) { f.Ended = true }), runs},
+		{"that belongs to another process from now on", emits(AtOnce), with(speaks, func(f *Facts) { f.Ended = true }), runs},
 
-		{"that a client waits for", says(AtOnce), speaks, captured},
-		{"that a client waits for, with an epoch in flight whose acknowledgement ends the next", says(AtOnce), with(speaks, func(f *Facts) { f.InFlight = 1 }), runs},
-		{"that a client waits for, where output does not wait for the replica", says(AtOnce), with(speaks, func(f *Facts) { f.Gated = false }), runs},
-		{"that only acknowledges", all(warm, says(Soon)), speaks, runs},
-		{"that only acknowledges and has waited for company", all(warm, says(Soon), (*Policy).HoldExpired), speaks, captured},
-		{"that acknowledges and replies", all(warm, says(Soon), says(AtOnce)), speaks, captured},
+		{"that a client waits for", emits(AtOnce), speaks, captured},
+		{"that a client waits for, with an epoch in flight whose acknowledgement ends the next", emits(AtOnce), with(speaks, func(f *Facts) { f.InFlight = 1 }), runs},
+		{"that a client waits for, where output does not wait for the replica", emits(AtOnce), with(speaks, func(f *Facts) { f.Gated = false }), runs},
+		{"that only acknowledges", all(warm, emits(Soon)), speaks, runs},
+		{"that only acknowledges and has waited for company", all(warm, emits(Soon), (*Policy).HoldExpired), speaks, captured},
+		{"that acknowledges and replies", all(warm, emits(Soon), emits(AtOnce)), speaks, captured},
 
-		{"whose clients go on first", all(says(AtOnce), gathers), speaks, runs},
-		{"whose clients have gone on", all(says(AtOnce), gathers, (*Policy).Gathered), speaks, captured},
-		{"whose clients go on first, and whose stream has ended since", all(says(AtOnce), gathers, (*Policy).StreamGone), speaks, captured},
-		{"whose clients go on first, and that writes much to its disks", all(says(AtOnce), gathers), writes(speaks, budget+1), captured},
-		{"whose clients go on first, and that is handed over", all(says(AtOnce), gathers, ordered(HandOver)), speaks, stops},
+		{"whose clients go on first", all(emits(AtOnce), gathers), speaks, runs},
+		{"whose clients have gone on", all(emits(AtOnce), gathers, (*Policy).Gathered), speaks, captured},
+		{"whose clients go on first, and whose stream has ended since", all(emits(AtOnce), gathers, (*Policy).StreamGone), speaks, captured},
+		{"whose clients go on first, and that writes much to its disks", all(emits(AtOnce), gathers), writes(speaks, budget+1), captured},
+		{"whose clients go on first, and that is handed over", all(emits(AtOnce), gathers, setsMode(HandOver)), speaks, stops},
 
 		{"that writes to its disks", nil, writes(protected, budget), runs},
 		{"that writes more to its disks than an epoch holds", nil, writes(protected, budget+1), captured},
@@ -101,26 +101,26 @@ func TestPolicy(t *testing.T) {
 		{"that stalled for space, and the replica has caught up", after(writes(full, 4*budget+1)), writes(protected, 4*budget+1), captured},
 		{"that stalled for space, and the replica is gone", after(writes(full, 4*budget+1)), writes(alone, 4*budget+1), released},
 
-		{"whose replica is syncing, and that writes more than the link takes", nil, writes(fillingFull, 2*budget+1), stands},
-		{"which has stood still for that", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1))), writes(fillingFull, 2*budget+1), released},
-		{"which has run for a moment then", all(after(writes(fillingFull, 2*budget+1)), relieved(writes(fillingFull, 2*budget+1)), after(writes(fillingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(fillingFull, 2*budget+1), stands},
-		{"which leaves no room", all(after(writes(fillingFull, 4*budget+1)), relieved(writes(fillingFull, 4*budget+1))), writes(fillingFull, 4*budget+1), stands},
+		{"whose replica is syncing, and that writes more than the link takes", nil, writes(syncingFull, 2*budget+1), stands},
+		{"which has stood still for that", all(after(writes(syncingFull, 2*budget+1)), relieved(writes(syncingFull, 2*budget+1))), writes(syncingFull, 2*budget+1), released},
+		{"which has run for a moment then", all(after(writes(syncingFull, 2*budget+1)), relieved(writes(syncingFull, 2*budget+1)), after(writes(syncingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(syncingFull, 2*budget+1), stands},
+		{"which leaves no room", all(after(writes(syncingFull, 4*budget+1)), relieved(writes(syncingFull, 4*budget+1))), writes(syncingFull, 4*budget+1), stands},
 
 		{"that dirties an epoch's pages", dirtied(1000, protected), protected, captured},
 		{"that dirties fewer", dirtied(999, protected), protected, runs},
 		{"that dirties what the replica does not take", dirtied(4000, full), full, runs},
 		{"that dirties more than that", dirtied(4001, full), full, stands},
 
-		{"whose replica is being filled", nil, filling, runs},
-		{"whose replica is syncing, when copies are ready", nil, with(filling, func(f *Facts) { f.Replica = SyncPending }), captured},
+		{"whose replica is being filled", nil, syncing, runs},
+		{"whose replica is syncing, when copies are ready", nil, with(syncing, func(f *Facts) { f.Replica = SyncPending }), captured},
 
-		{"that the core stops", ordered(Pause), protected, stands},
-		{"that the core stops, without a replica", ordered(Pause), alone, stands},
-		{"that the core lets go on", all(ordered(Pause), after(protected), ordered(Run)), protected, captured},
-		{"that the core lets go on without a replica", all(ordered(Pause), after(alone), ordered(Run)), alone, released},
-		{"that ends", ordered(Finish), protected, stops},
-		{"that is handed over", ordered(HandOver), protected, stops},
-		{"that is handed over, with as many epochs in flight as may be", ordered(HandOver), full, runs},
+		{"that the core stops", setsMode(Pause), protected, stands},
+		{"that the core stops, without a replica", setsMode(Pause), alone, stands},
+		{"that the core lets go on", all(setsMode(Pause), after(protected), setsMode(Run)), protected, captured},
+		{"that the core lets go on without a replica", all(setsMode(Pause), after(alone), setsMode(Run)), alone, released},
+		{"that ends", setsMode(Finish), protected, stops},
+		{"that is handed over", setsMode(HandOver), protected, stops},
+		{"that is handed over, with as many epochs in flight as may be", setsMode(HandOver), full, runs},
 		{"for which an epoch is requested", (*Policy).End, protected, captured},
 
 		{"with a page that can't be read", all((*Policy).End, (*Policy).Unreadable), protected, runs},
@@ -144,7 +144,7 @@ func warm(p *Policy) { p.delay = 10 * time.Millisecond }
 // An epoch that no output waits for ends by its age.
 func TestAge(t *testing.T) {
 	protected := Facts{Replica: InSync, Gated: true}
-	filling := Facts{Replica: Syncing}
+	syncing := Facts{Replica: Syncing}
 	for _, test := range []struct {
 		guest string
 		facts Facts
@@ -157,7 +157,7 @@ func TestAge(t *testing.T) {
 		{"that works", protected, false, fewPages + 1, time.Second},
 		{"that has just spoken", protected, true, fewPages + 1, 100 * time.Millisecond},
 		{"that writes to a disk", Facts{Replica: InSync, Gated: true, Written: 1}, false, 0, time.Second},
-		{"whose replica is being filled", filling, false, 1, 25 * time.Millisecond},
+		{"whose replica is being filled", syncing, false, 1, 25 * time.Millisecond},
 		{"without a replica", Facts{}, false, 5000, 0},
 	} {
 		ends := func(age time.Duration) bool {
@@ -179,7 +179,7 @@ func TestAge(t *testing.T) {
 }
 
 // Acknowledgements wait for company as long as output waits for its epoch anyway, and longer where a reply is expected.
-func TestPatience(t *testing.T) {
+func TestHoldTimeout(t *testing.T) {
 	for _, test := range []struct {
 		demand      Demand
 		delay, want time.Duration
@@ -212,21 +212,21 @@ func TestPatience(t *testing.T) {
 }
 
 func TestHowLongRepliesAreGathered(t *testing.T) {
-	const look = time.Millisecond
+	const pollInterval = time.Millisecond
 	for _, test := range []struct {
-		name         string
-		oneProcessor bool
-		replies      time.Duration // keep coming for so long
-		want         time.Duration
+		name    string
+		oneCPU  bool
+		replies time.Duration // keep coming for so long
+		want    time.Duration
 	}{
-		{"no client asks again", true, 0, 2 * look},
-		{"the clients stop", true, 4 * look, 5 * look},
+		{"no client asks again", true, 0, 2 * pollInterval},
+		{"the clients stop", true, 4 * pollInterval, 5 * pollInterval},
 		{"they never do", true, time.Hour, maxSoonDelay},
-		{"several CPUs, and no client asks again", false, 0, look},
-		{"several processors, and the clients never stop", false, time.Hour, gatherEpochs * look},
+		{"several CPUs, and no client asks again", false, 0, pollInterval},
+		{"several processors, and the clients never stop", false, time.Hour, gatherEpochs * pollInterval},
 	} {
-		p := New(Limits{SingleCPU: test.oneProcessor}, 0)
-		p.delay = look
+		p := New(Limits{SingleCPU: test.oneCPU}, 0)
+		p.delay = pollInterval
 		var now time.Duration
 		for wait := p.Gather(now); wait > 0; wait = p.StillGathers(now) {
 			if now += wait; now <= test.replies {
@@ -242,14 +242,14 @@ func TestHowLongRepliesAreGathered(t *testing.T) {
 // A hundred database clients need longer than maxSoonDelay, and dirty more than the budget.
 func TestManyClientsShareAnEpoch(t *testing.T) {
 	l := Limits{InFlight: 3, DemandInFlight: 1, DirtyBudget: 4096, MaxEpoch: 100 * time.Millisecond, SingleCPU: true}
-	for pagesPerLook, want := range map[int]time.Duration{100: l.MaxEpoch, l.DirtyBudget: 4 * maxSoonDelay} {
+	for pagesPerPoll, want := range map[int]time.Duration{100: l.MaxEpoch, l.DirtyBudget: 4 * maxSoonDelay} {
 		p, f := New(l, 0), Facts{Replica: InSync, Gated: true, Held: true}
 		p.Captured(f, &Capture{HasFrames: true})
 		p.Acknowledged(8*maxSoonDelay, 0)
 		var now time.Duration
 		wait := p.Gather(now)
 		p.Emitted(Soon, now)
-		for dirty := pagesPerLook; !p.NeedsPause(f); dirty += pagesPerLook {
+		for dirty := pagesPerPoll; !p.NeedsPause(f); dirty += pagesPerPoll {
 			p.Emitted(AtOnce, now)
 			now += wait
 			p.HoldExpired()
@@ -257,7 +257,7 @@ func TestManyClientsShareAnEpoch(t *testing.T) {
 			wait = p.StillGathers(now)
 		}
 		if now != want {
-			t.Errorf("%d pages every %v: the epoch ends after %v, want %v", pagesPerLook, maxSoonDelay, now, want)
+			t.Errorf("%d pages every %v: the epoch ends after %v, want %v", pagesPerPoll, maxSoonDelay, now, want)
 		}
 	}
 }

@@ -32,7 +32,7 @@ type pair struct {
 	held            []reply       // in the running epoch
 	busy            time.Duration // until then the guest has something to do
 	sending         time.Duration // and the sender
-	patience        *time.Timer
+	holdTimer       *time.Timer
 	gathering       *time.Timer
 
 	replies, epochs int
@@ -82,7 +82,7 @@ func (p *pair) ask(client int) {
 				p.policy.Gathered()
 			}
 			if d := p.policy.Emitted(demand, p.now()); d > 0 {
-				p.soon(&p.patience, d, p.policy.HoldExpired)
+				p.soon(&p.holdTimer, d, p.policy.HoldExpired)
 			}
 		})
 	})

@@ -115,7 +115,7 @@ func TestListsAscend(t *testing.T) {
 
 // The guest writes to a page that was a hole when the copier last checked. The machine does not record that before it
 // watches the page, so the copy has to include it.
-func TestHolesAreLookedAtAgain(t *testing.T) {
+func TestHolesAreCheckedAgain(t *testing.T) {
 	f, ram := newTest(t, 256)
 	f.watched = chunkPages
 	ram.Write(0, []byte("in use"))

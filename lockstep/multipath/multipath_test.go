@@ -112,7 +112,7 @@ func TestBack(t *testing.T) {
 func TestNews(t *testing.T) {
 	s := New(2, silence)
 	now := time.Hour
-	told := func() (out []Condition) {
+	reported := func() (out []Condition) {
 		for i := range 2 {
 			if l, news := s.Changed(i, now); news {
 				out = append(out, l.Condition)
@@ -120,33 +120,33 @@ func TestNews(t *testing.T) {
 		}
 		return out
 	}
-	if got := told(); got != nil {
+	if got := reported(); got != nil {
 		t.Errorf("before anything was tried: %v", got)
 	}
 	run(s, &now, time.Second, 0, 1)
-	if got := told(); got != nil {
+	if got := reported(); got != nil {
 		t.Errorf("all is well: %v", got)
 	}
 	s.Failed(0, now, "the twin has ended")
 	s.Failed(1, now, "the twin has ended")
 	now += 5 * time.Second
-	if got := told(); got != nil {
+	if got := reported(); got != nil {
 		t.Errorf("the peer is gone, and its links are reported as: %v", got)
 	}
 	run(s, &now, minHoldDown, 0, 1)
 	for i := range 5 { // it comes and goes
 		s.Failed(1, now, "cut")
 		run(s, &now, 2*time.Second, 0)
-		if got := told(); i == 0 != (len(got) == 1 && got[0] == Down) || len(got) > 1 {
+		if got := reported(); i == 0 != (len(got) == 1 && got[0] == Down) || len(got) > 1 {
 			t.Errorf("%v", got)
 		}
 		run(s, &now, 2*time.Second, 0, 1)
-		if got := told(); got != nil {
+		if got := reported(); got != nil {
 			t.Errorf("back for two seconds: %v", got)
 		}
 	}
 	run(s, &now, minHoldDown, 0, 1)
-	if got := told(); len(got) != 1 || got[0] != Good {
+	if got := reported(); len(got) != 1 || got[0] != Good {
 		t.Errorf("back for long: %v", got)
 	}
 }
@@ -160,7 +160,7 @@ func TestRandom(t *testing.T) {
 	for range 200 {
 		n := 1 + rng.IntN(4)
 		s := New(n, silence)
-		up, heard, shun := make([]bool, n), make([]time.Duration, n), make([]time.Duration, n)
+		up, received, shun := make([]bool, n), make([]time.Duration, n), make([]time.Duration, n)
 		now, moves := time.Hour, 0
 		for range 2000 {
 			now += time.Duration(rng.IntN(30)) * ms
@@ -171,16 +171,16 @@ func TestRandom(t *testing.T) {
 				case up[i]:
 					s.Received(i, now, ms)
 					if n == 1 || now >= shun[i] {
-						heard[i] = now
+						received[i] = now
 					}
 				case rng.IntN(20) == 0:
 					s.Failed(i, now, "cut")
-					heard[i], shun[i] = 0, now+ignoreSilences*silence
+					received[i], shun[i] = 0, now+ignoreSilences*silence
 				}
 			}
-			good := func(i int) bool { return heard[i] != 0 && now-heard[i] <= silence }
+			good := func(i int) bool { return received[i] != 0 && now-received[i] <= silence }
 			used := s.Used()
-			if used >= 0 && !s.AliveElsewhere(now, heard[used]) && !s.ShouldReturn(now) {
+			if used >= 0 && !s.AliveElsewhere(now, received[used]) && !s.ShouldReturn(now) {
 				continue
 			}
 			to := s.Pick(now)

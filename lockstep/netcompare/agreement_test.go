@@ -9,9 +9,9 @@ import (
 )
 
 // outcome is what an Agreement makes of a frame of the guest.
-func outcome(a *Agreement, card uint8, frame []byte) string {
-	switch said, differs := a.Match(card, frame); {
-	case said:
+func outcome(a *Agreement, nic uint8, frame []byte) string {
+	switch matched, differs := a.Match(nic, frame); {
+	case matched:
 		return "leaves"
 	case differs != nil:
 		return differs.String()
@@ -118,8 +118,8 @@ func TestOnlyWhatBothHaveSentLeaves(t *testing.T) {
 				held = append(held, [2]int{from, to})
 			}
 			for len(held) > 0 {
-				said, v := a.Match(0, frame(Guest, held[0][0], held[0][1]))
-				if differs = v != nil; !said {
+				matched, v := a.Match(0, frame(Guest, held[0][0], held[0][1]))
+				if differs = v != nil; !matched {
 					break
 				}
 				left, held = max(left, held[0][1]), held[1:]
@@ -140,13 +140,13 @@ func FuzzAgreement(f *testing.F) {
 	f.Add(wire{v6: true, tagged: true, udp: true, data: "a"}.frame(), wire{flags: rst}.frame(), []byte{0, 2, 1, 3, 3})
 	f.Fuzz(func(t *testing.T, x, y, script []byte) {
 		const limit = 1 << 12
-		a, heard := NewAgreement(limit), false
+		a, received := NewAgreement(limit), false
 		for _, n := range script[:min(len(script), 200)] {
 			frame := [][]byte{x, y}[n%2]
 			if n&2 == 0 {
 				a.AddCopyFrame(0, frame)
-				heard = true
-			} else if said, _ := a.Match(0, frame); said && !heard {
+				received = true
+			} else if matched, _ := a.Match(0, frame); matched && !received {
 				t.Fatal("a frame is released that the copy has not sent")
 			}
 			if a.held < 0 || a.held > limit+4*pieceBytes {
@@ -156,7 +156,7 @@ func FuzzAgreement(f *testing.F) {
 	})
 }
 
-func TestWhatIsSaidOfAFrameThatIsLate(t *testing.T) {
+func TestDescriptionOfALateFrame(t *testing.T) {
 	for want, frame := range map[string][]byte{"port 5432": wire{data: "a"}.frame(), "UDP port 5432": wire{udp: true}.frame(), "neither TCP nor UDP": make([]byte, 72)} {
 		if got := Unmatched(0, frame).String(); got != want+": only the guest has sent something" {
 			t.Errorf("%s: %s", want, got)

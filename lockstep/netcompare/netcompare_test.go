@@ -57,18 +57,18 @@ func (w wire) frame() []byte {
 
 type step func(*Comparer)
 
-func says(who Side, w wire) step {
+func sends(who Side, w wire) step {
 	return func(c *Comparer) { c.Sent(who, 0, w.frame(), c.Tally().Until) }
 }
-func both(w wire) step { return func(c *Comparer) { says(Copy, w)(c); says(Guest, w)(c) } }
+func both(w wire) step { return func(c *Comparer) { sends(Copy, w)(c); sends(Guest, w)(c) } }
 func guest(at uint32, data string) step {
-	return says(Guest, wire{sequence: at, flags: ack | psh, data: data})
+	return sends(Guest, wire{sequence: at, flags: ack | psh, data: data})
 }
 
 func other(at uint32, data string) step {
-	return says(Copy, wire{sequence: at, flags: ack | psh, data: data})
+	return sends(Copy, wire{sequence: at, flags: ack | psh, data: data})
 }
-func flag(who Side, at uint32, f byte) step { return says(who, wire{sequence: at, flags: f | ack}) }
+func flag(who Side, at uint32, f byte) step { return sends(who, wire{sequence: at, flags: f | ack}) }
 func pass(d time.Duration) step             { return func(c *Comparer) { c.Advance(d) } }
 func has(upTo uint32) step {
 	return func(c *Comparer) { c.Receive(0, wire{in: true, flags: ack, answers: upTo}.frame()) }
@@ -100,8 +100,8 @@ func TestWhatIsADifference(t *testing.T) {
 		"the copy repeats an earlier SYN":     {[]step{has(7), flag(Copy, 6, syn), guest(7, "a"), other(7, "a"), pass(time.Hour)}, "1 1 0 1h0m0s"},
 		"other content":                       {[]step{both(wire{sequence: 6, flags: psh, data: "a"}), pass(time.Second), guest(7, "ab"), other(7, "aX"), pass(time.Minute), peer(1)}, "1 1 0 1s port 5432: the content of a response"},
 		"no answer":                           {[]step{guest(7, "a"), giveUp, other(7, "a")}, "0 0 0 0s owed port 5432: only the guest has sent something"},
-		"no answer to what it has not taken":  {[]step{asks(0, "q"), says(Guest, wire{answers: 1, flags: ack, data: "a"}), giveUp}, "0 0 0 0s limit: the replica has not received all of the guest's input"},
-		"no answer to what it has taken":      {[]step{asks(0, "q"), says(Guest, wire{answers: 1, flags: ack, data: "a"}), says(Copy, wire{answers: 1, flags: ack}), giveUp}, "0 0 0 0s owed port 5432: only the guest has sent something"},
+		"no answer to what it has not taken":  {[]step{asks(0, "q"), sends(Guest, wire{answers: 1, flags: ack, data: "a"}), giveUp}, "0 0 0 0s limit: the replica has not received all of the guest's input"},
+		"no answer to what it has taken":      {[]step{asks(0, "q"), sends(Guest, wire{answers: 1, flags: ack, data: "a"}), sends(Copy, wire{answers: 1, flags: ack}), giveUp}, "0 0 0 0s owed port 5432: only the guest has sent something"},
 		"an answer too many, in time":         {[]step{other(7, "a"), giveUp, pass(10 * time.Second)}, "0 0 0 10s"},
 		"an answer too many":                  {[]step{pass(time.Second), other(7, "a"), peer(1), pass(5 * time.Second), pass(12 * time.Second)}, "0 0 0 1s port 5432: only its replica has sent something"},
 		"a new connection":                    {[]step{opened, flag(Guest, 1000, syn), guest(1001, "ab"), other(5001, "ab"), flag(Guest, 1003, fin), flag(Copy, 5003, fin)}, "1 2 1 0s"},
@@ -111,10 +111,10 @@ func TestWhatIsADifference(t *testing.T) {
 		"one side refuses":                    {[]step{flag(Copy, 0, rst), flag(Guest, 1000, syn), giveUp}, "0 0 0 0s owed port 5432: only the guest has sent something"},
 		"one side resets":                     {[]step{flag(Guest, 7, rst), other(7, "a")}, "0 0 0 0s port 5432: where a connection ends"},
 		"both reset, one of them twice":       {[]step{other(7, "a"), flag(Copy, 8, rst), guest(7, "a"), flag(Guest, 8, rst), flag(Guest, 8, rst)}, "1 1 0 0s"},
-		"IPv6 in a VLAN":                      {[]step{says(Guest, wire{v6: true, tagged: true, data: "a"}), says(Copy, wire{v6: true, tagged: true, data: "b"})}, "0 0 0 0s port 5432: the content of a response"},
-		"another VLAN is another connection":  {[]step{says(Guest, wire{tagged: true, data: "a"}), says(Copy, wire{data: "a"})}, "0 0 0 0s owed"},
-		"UDP":                                 {[]step{both(wire{udp: true, data: "a"}), says(Guest, wire{udp: true, data: "b"}), says(Copy, wire{udp: true, data: "c"})}, "1 1 0 0s UDP port 5432: the content of a response"},
-		"the guest is the client":             {[]step{says(Guest, wire{udp: true, here: 50000, farther: 123, data: "a"}), giveUp}, "0 0 0 0s owed UDP port 123: only the guest has sent something"},
+		"IPv6 in a VLAN":                      {[]step{sends(Guest, wire{v6: true, tagged: true, data: "a"}), sends(Copy, wire{v6: true, tagged: true, data: "b"})}, "0 0 0 0s port 5432: the content of a response"},
+		"another VLAN is another connection":  {[]step{sends(Guest, wire{tagged: true, data: "a"}), sends(Copy, wire{data: "a"})}, "0 0 0 0s owed"},
+		"UDP":                                 {[]step{both(wire{udp: true, data: "a"}), sends(Guest, wire{udp: true, data: "b"}), sends(Copy, wire{udp: true, data: "c"})}, "1 1 0 0s UDP port 5432: the content of a response"},
+		"the guest is the client":             {[]step{sends(Guest, wire{udp: true, here: 50000, farther: 123, data: "a"}), giveUp}, "0 0 0 0s owed UDP port 123: only the guest has sent something"},
 		"what is compared is not kept":        {[]step{guest(0, long), other(0, long), other(1500, long), guest(1500, long), guest(3000, long), other(3000, long)}, "3 4500 0 0s"},
 		"too much to keep is no difference":   {[]step{other(0, long), other(1500, long), other(3000, long)}, "0 0 0 0s limit: one side is too far ahead of the other to buffer its output"},
 		"too many to follow is no difference": {[]step{peer(1), peer(2), peer(3), peer(4), peer(5)}, "4 4 0 0s limit: the guest has had more connections than can be tracked"},
@@ -149,8 +149,8 @@ func TestAFrameGetsTheNumbersOfTheCopy(t *testing.T) {
 		return wire{in: true, flags: ack, sequence: 77, answers: first + 1, options: append(stamps(42, stamp), sack...), data: "ab"}.frame()
 	}
 	c := New(limits)
-	says(Guest, wire{flags: syn | ack, sequence: 1<<32 - 3, options: stamps(100, 41)})(c)
-	says(Copy, wire{flags: syn | ack, sequence: 5000, options: stamps(103, 41)})(c)
+	sends(Guest, wire{flags: syn | ack, sequence: 1<<32 - 3, options: stamps(100, 41)})(c)
+	sends(Copy, wire{flags: syn | ack, sequence: 5000, options: stamps(103, 41)})(c)
 	for _, unsummed := range []byte{0, 1} {
 		frame := in(1<<32-3, 100)
 		frame[0] = unsummed
@@ -179,20 +179,20 @@ func TestACopyIsGivenAgainWhatOnlyTheGuestHasTaken(t *testing.T) {
 	for i, data := range []string{"a", "b", "c", "d"} {
 		asks(uint32(i), data)(c)
 	}
-	says(Guest, wire{flags: ack, answers: 3})(c)
-	says(Copy, wire{flags: ack, answers: 1})(c)
+	sends(Guest, wire{flags: ack, answers: 3})(c)
+	sends(Copy, wire{flags: ack, answers: 1})(c)
 	if got := again(); !slices.Equal(got, []string{"b", "c"}) {
 		t.Errorf("%q", got)
 	}
 	asks(4, long)(c)
 	asks(3004, long)(c)
-	says(Guest, wire{flags: ack, answers: 6004})(c)
+	sends(Guest, wire{flags: ack, answers: 6004})(c)
 	if got := again(); len(got) != 1 {
 		t.Errorf("%d frames are kept where there is space for one", len(got))
 	}
 }
 
-func TestWhatACopyHasSaidIsAcknowledged(t *testing.T) {
+func TestWhatACopyHasSentIsAcknowledged(t *testing.T) {
 	stamps := []byte{1, 1, optionStamps, 10, 0, 0, 0, 100, 0, 0, 0, 41}
 	for _, v6 := range []bool{false, true} {
 		c := New(limits)
@@ -200,13 +200,13 @@ func TestWhatACopyHasSaidIsAcknowledged(t *testing.T) {
 		c.Sent(Guest, 0, on(wire{flags: syn | ack, sequence: 1000, answers: 77}), 0)
 		c.Sent(Copy, 0, on(wire{flags: syn | ack, sequence: 5000, answers: 77}), 0)
 		c.Receive(0, on(wire{in: true, flags: ack, answers: 1001}))
-		said := on(wire{flags: ack, sequence: 1001, answers: 77, options: stamps, data: "abcd"})
-		copy(said[10:], "\x03\x00clientguests")
-		if c.Sent(Guest, 0, said, 0); c.Prompt(0, said) != nil {
+		sent := on(wire{flags: ack, sequence: 1001, answers: 77, options: stamps, data: "abcd"})
+		copy(sent[10:], "\x03\x00clientguests")
+		if c.Sent(Guest, 0, sent, 0); c.Prompt(0, sent) != nil {
 			t.Error("an acknowledgement of nothing new")
 		}
 		c.Sent(Copy, 0, on(wire{flags: ack, sequence: 5001, answers: 77, data: "ab"}), 0)
-		frames := c.Prompt(0, said)
+		frames := c.Prompt(0, sent)
 		if len(frames) != 1 {
 			t.Fatalf("%d frames", len(frames))
 		}
@@ -264,7 +264,7 @@ func TestStreamsCutAtRandom(t *testing.T) {
 			who := Side(chance.IntN(2))
 			from := max(sent[who]-chance.IntN(2)*chance.IntN(30), 0)
 			to := min(from+1+chance.IntN(30), 200)
-			says(who, wire{sequence: first[who] + 1 + uint32(from), data: string(text[who][from:to])})(c)
+			sends(who, wire{sequence: first[who] + 1 + uint32(from), data: string(text[who][from:to])})(c)
 			sent[who] = max(sent[who], to)
 		}
 		if v, n := c.Verdict(), c.Tally().Bytes; wrong < 200 && (v == nil || v.Kind != Content || n > int64(wrong)) || wrong >= 200 && (v != nil || n != 200 || c.held != 0) {
@@ -280,7 +280,7 @@ func FuzzComparer(f *testing.F) {
 	f.Add(wire{flags: syn}.frame(), wire{sequence: 1, flags: psh | fin, data: "ab"}.frame(), wire{in: true, flags: ack, options: options}.frame(), []byte{0, 3, 8, 1, 4, 9})
 	f.Add(wire{v6: true, tagged: true, udp: true, data: "a"}.frame(), wire{flags: rst}.frame(), wire{sequence: 1 << 31, data: "a"}.frame(), []byte{0, 4, 2, 5, 1, 3})
 	f.Fuzz(func(t *testing.T, a, b, c []byte, script []byte) {
-		frames, loose, twins := [][]byte{a, b, c}, New(limits), New(limits)
+		frames, loose, identical := [][]byte{a, b, c}, New(limits), New(limits)
 		for i, n := range script[:min(len(script), 200)] {
 			frame, at := frames[n%3], time.Duration(i)*time.Second
 			if who := Side(n / 3 % 3); who <= Copy {
@@ -299,10 +299,10 @@ func FuzzComparer(f *testing.F) {
 			if held > limits.Bytes || loose.deliveredBytes > limits.Repeats || len(loose.flows) > limits.Flows || loose.Verdict() == nil && held != loose.held {
 				t.Fatalf("%d bytes are held and %d counted, of %d flows", held, loose.held, len(loose.flows))
 			}
-			twins.Sent(Guest, 0, frame, at)
-			twins.Sent(Copy, 0, frame, at)
-			if v := twins.Verdict(); v != nil && v.Differs() || v == nil && twins.Owed() {
-				t.Fatalf("identical sides: %v, owed %v", v, twins.Owed())
+			identical.Sent(Guest, 0, frame, at)
+			identical.Sent(Copy, 0, frame, at)
+			if v := identical.Verdict(); v != nil && v.Differs() || v == nil && identical.Owed() {
+				t.Fatalf("identical sides: %v, owed %v", v, identical.Owed())
 			}
 		}
 		loose.GiveUp()

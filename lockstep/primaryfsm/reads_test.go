@@ -44,7 +44,7 @@ func (w *world) served(read uint64, ev Event) error {
 		return fmt.Errorf("read %d, of epoch %d, is served with %+v", read, since, ev)
 	}
 	delete(w.reads, read)
-	w.mended++
+	w.repaired++
 	return nil
 }
 

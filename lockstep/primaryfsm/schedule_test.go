@@ -35,7 +35,7 @@ func TestSchedules(t *testing.T) {
 	if testing.Short() {
 		n /= 10
 	}
-	ends, mended := map[string]int{}, 0
+	ends, repaired := map[string]int{}, 0
 	for i := range n {
 		seed := base + uint64(i)
 		w := newWorld(seed)
@@ -44,10 +44,10 @@ func TestSchedules(t *testing.T) {
 				strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
 		}
 		ends[w.ending()]++
-		mended += w.mended
+		repaired += w.repaired
 	}
-	t.Logf("%d schedules from seed %d ended: %v, %d pages repaired", n, base, ends, mended)
-	if mended == 0 && n >= 1000 {
+	t.Logf("%d schedules from seed %d ended: %v, %d pages repaired", n, base, ends, repaired)
+	if repaired == 0 && n >= 1000 {
 		t.Error("no page was repaired: the test does not cover repairs")
 	}
 	for _, want := range []string{"lost", "exchanged", "stopped", "failed", "running protected"} {
@@ -79,7 +79,7 @@ type world struct {
 	epoch     raftstate.Epoch // being run
 	dirty     bool            // the guest ran since the last capture
 	held      []raftstate.Epoch
-	filled    bool
+	synced    bool
 	captured  []raftstate.Epoch // kept until acknowledged
 	capturedN raftstate.Epoch
 	acked     raftstate.Epoch
@@ -102,16 +102,16 @@ type world struct {
 	r replicaModel
 
 	// What is checked.
-	maxReleased raftstate.Epoch // newest epoch of which output has left
-	promoted    bool
-	promotedAt  raftstate.Epoch
-	surrendered bool            // the promotion is a surrender's
-	told        raftstate.Term  // highest term reported to the primary
-	toldOther   bool            // and no assignment has since confirmed that it continues
-	finalTerm   raftstate.Term  // in which a final epoch was captured; the guest must stand still in it
-	gapIDs      map[string]bool // Confirms asked after the last gap or word
-	doubtOpen   bool
-	mended      int
+	maxReleased   raftstate.Epoch // newest epoch of which output has left
+	promoted      bool
+	promotedAt    raftstate.Epoch
+	surrendered   bool            // the promotion is a surrender's
+	reportedTerm  raftstate.Term  // highest term reported to the primary
+	reportedOther bool            // and no assignment has since confirmed that it continues
+	finalTerm     raftstate.Term  // in which a final epoch was captured; the guest must stand still in it
+	gapIDs        map[string]bool // Confirms asked after the last gap or word
+	doubtOpen     bool
+	repaired      int
 }
 
 type replicaModel struct {
@@ -137,7 +137,7 @@ func newWorld(seed uint64) *world {
 	first, _ := w.state.Guest("g")
 	w.history = []raftstate.Assignment{first}
 	w.epoch = 1
-	w.told = first.Term
+	w.reportedTerm = first.Term
 	return w
 }
 
@@ -319,7 +319,7 @@ func (w *world) word() error {
 	t := w.truth().Term
 	if t > w.c.Term() {
 		w.doubtOpen, w.gapIDs = true, map[string]bool{}
-		w.told = max(w.told, t)
+		w.reportedTerm = max(w.reportedTerm, t)
 	}
 	return w.step(TermReported{t})
 }
@@ -348,8 +348,8 @@ func (w *world) capture() error {
 	if !w.streamOn || w.outcome != 0 || !w.running && !w.finish || len(w.captured) >= 4 {
 		return nil
 	}
-	if !w.filled && w.maybe(3) {
-		w.filled = true
+	if !w.synced && w.maybe(3) {
+		w.synced = true
 	}
 	e := w.epoch
 	final := w.finish
@@ -364,11 +364,11 @@ func (w *world) capture() error {
 	if w.wire {
 		w.toReplica = append(w.toReplica, e)
 	}
-	if w.filled && w.r.whole == 0 && w.wire {
+	if w.synced && w.r.whole == 0 && w.wire {
 		w.r.whole = e // in the model the sender's knowledge is the truth
 	}
 	wasRunning := w.running
-	if err := w.step(Captured{Epoch: e, Complete: w.filled, Final: final}); err != nil {
+	if err := w.step(Captured{Epoch: e, Complete: w.synced, Final: final}); err != nil {
 		return err
 	}
 	if final && w.running && wasRunning && w.c.Term() == w.finalTerm && w.truthAt(w.delivered).Mode == raftstate.Protected {
@@ -430,7 +430,7 @@ func (w *world) dial() error {
 	hello, view := w.c.Term(), w.history[w.r.seen]
 	if view.Term > hello {
 		w.doubtOpen, w.gapIDs = true, map[string]bool{}
-		w.told = max(w.told, view.Term)
+		w.reportedTerm = max(w.reportedTerm, view.Term)
 		return w.step(TermReported{view.Term})
 	}
 	if w.r.asked != 0 && w.r.asked >= hello {
@@ -438,7 +438,7 @@ func (w *world) dial() error {
 	}
 	// Resume where the replica holds what the captured epochs follow.
 	kept := w.acked
-	resume := w.r.complete && w.r.holds >= kept && w.r.holds <= w.capturedN && w.r.holds != 0 && w.filled
+	resume := w.r.complete && w.r.holds >= kept && w.r.holds <= w.capturedN && w.r.holds != 0 && w.synced
 	if !resume && !w.c.MaySync() {
 		return nil
 	}
@@ -454,7 +454,7 @@ func (w *world) dial() error {
 		if view.Mode == raftstate.Protected && view.Replica == w.r.processID && view.Term == hello {
 			return fmt.Errorf("an entitled replica is told to forget its image in term %d", hello)
 		}
-		w.filled = false
+		w.synced = false
 		w.captured = nil
 		w.acked = 0
 		w.r.holds, w.r.complete, w.r.whole = 0, false, 0
@@ -554,7 +554,7 @@ func (w *world) deliverAssignment(to int) error {
 	if to > w.delivered {
 		w.delivered = to
 	}
-	w.told = max(w.told, a.Term)
+	w.reportedTerm = max(w.reportedTerm, a.Term)
 	return w.step(Assigned{a})
 }
 
@@ -566,7 +566,7 @@ func (w *world) deliverAnswer() error {
 	a := w.answers[i]
 	w.answers = slices.Delete(w.answers, i, i+1)
 	if a.Verdict != nil && a.Verdict.Assignment.Primary != processIDs["a"] {
-		w.told = max(w.told, a.Verdict.Assignment.Term)
+		w.reportedTerm = max(w.reportedTerm, a.Verdict.Assignment.Term)
 	}
 	return w.step(a)
 }
@@ -580,7 +580,7 @@ func (w *world) step(ev Event) error {
 	before := w.c.Term()
 	actions := w.c.Step(ev)
 	if a, ok := ev.(Assigned); ok && w.c.Term() > before && a.Assignment.Primary == processIDs["a"] {
-		w.toldOther = false
+		w.reportedOther = false
 	}
 	for _, a := range actions {
 		w.logf("    %s", a)
@@ -624,7 +624,7 @@ func (w *world) step(ev Event) error {
 				return fmt.Errorf("page %d, of epoch %d, is repaired with %+v", a.Page, at, ev)
 			}
 			delete(w.damaged, a.Page)
-			w.mended++
+			w.repaired++
 		case FetchBlocks:
 			if a.Stream == w.streamID && w.wire {
 				w.questions = append(w.questions, a)
@@ -681,11 +681,11 @@ func (w *world) check() error {
 	if truth.Mode == raftstate.Protected && truth.Primary == processIDs["a"] && w.gateOpen {
 		return fmt.Errorf("the gate is open while the committed assignment says protected")
 	}
-	if w.told > w.c.Term() && (w.gateOpen || w.running) && w.outcome == 0 {
-		return fmt.Errorf("notified of term %d, but in term %d the gate is open %t, the guest runs %t", w.told, w.c.Term(), w.gateOpen, w.running)
+	if w.reportedTerm > w.c.Term() && (w.gateOpen || w.running) && w.outcome == 0 {
+		return fmt.Errorf("notified of term %d, but in term %d the gate is open %t, the guest runs %t", w.reportedTerm, w.c.Term(), w.gateOpen, w.running)
 	}
 	if w.doubtOpen && w.gateOpen && w.outcome == 0 {
-		if w.told <= w.c.Term() && !w.c.stalled {
+		if w.reportedTerm <= w.c.Term() && !w.c.stalled {
 			return nil // a word of a term that has been adopted since
 		}
 		return fmt.Errorf("the gate is open with a doubt that no Confirm has settled")

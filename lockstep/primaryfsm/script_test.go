@@ -103,13 +103,13 @@ func runScript(t *testing.T, script string) string {
 }
 
 // scriptArgs holds the arguments of a script line: key=value pairs and bare words.
-type words struct {
+type scriptArgs struct {
 	keys map[string]string
 	bare []string
 }
 
-func parseWords(f []string) words {
-	w := words{keys: map[string]string{}}
+func parseScriptArgs(f []string) scriptArgs {
+	w := scriptArgs{keys: map[string]string{}}
 	for _, s := range f {
 		if k, v, ok := strings.Cut(s, "="); ok {
 			w.keys[k] = v
@@ -120,18 +120,18 @@ func parseWords(f []string) words {
 	return w
 }
 
-func (w words) num(key string) uint64 {
+func (w scriptArgs) num(key string) uint64 {
 	n, _ := strconv.ParseUint(w.keys[key], 10, 64)
 	return n
 }
 
-func (w words) has(s string) bool {
+func (w scriptArgs) has(s string) bool {
 	return slices.Contains(w.bare, s)
 }
 
-func (w words) text() string { return strings.Join(w.bare, " ") }
+func (w scriptArgs) text() string { return strings.Join(w.bare, " ") }
 
-func (w words) assignment() raftstate.Assignment {
+func (w scriptArgs) assignment() raftstate.Assignment {
 	a := raftstate.Assignment{Guest: "g", Term: raftstate.Term(w.num("term")), Mode: raftstate.Solo, Primary: processIDs["a"], Base: raftstate.Epoch(w.num("base"))}
 	if p, ok := w.keys["primary"]; ok {
 		a.Primary = processIDs[p]
@@ -152,7 +152,7 @@ func (w words) assignment() raftstate.Assignment {
 }
 
 func parseEvent(f []string) (Event, error) {
-	w := parseWords(f[1:])
+	w := parseScriptArgs(f[1:])
 	switch f[0] {
 	case "begin":
 		return Begin{Assignment: w.assignment(), Last: raftstate.Epoch(w.num("last"))}, nil

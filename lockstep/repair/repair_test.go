@@ -67,15 +67,15 @@ func TestPages(t *testing.T) {
 	if d.Since != time.Hour || string(d.Copy) != "good" {
 		t.Errorf("it is replaced with %q, and was damaged at %v", d.Copy, d.Since)
 	}
-	mended := p.Repairing(9)
+	repaired := p.Repairing(9)
 	p.GiveUp() // other pages, which are not reported again
 	select {
-	case <-mended:
+	case <-repaired:
 		t.Error("a page counts as repaired before it has been replaced")
 	default:
 	}
 	p.EndRepair(9, d)
-	<-mended
+	<-repaired
 }
 
 func TestReads(t *testing.T) {
@@ -112,7 +112,7 @@ func TestReads(t *testing.T) {
 }
 
 // Only what an epoch does not write after it was read holds for that epoch.
-func TestLooks(t *testing.T) {
+func TestSamples(t *testing.T) {
 	write := func(disk uint8, offset int64, n int) checkpoint.DiskWrite {
 		return checkpoint.DiskWrite{Disk: disk, Offset: offset, Data: make([]byte, n)}
 	}

@@ -42,16 +42,16 @@ func TestWhatCannotBeReadForbids(t *testing.T) {
 
 func TestMayStart(t *testing.T) {
 	for _, c := range []struct {
-		state, order State
-		ok           bool
+		state, requested State
+		ok               bool
 	}{
 		{None, None, true}, {Current, None, true},
 		{Outdated, None, false}, {Outdated, Outdated, true}, {Outdated, Inconsistent, true},
 		{Inconsistent, None, false}, {Inconsistent, Outdated, false}, {Inconsistent, Inconsistent, true},
 	} {
-		err := Mark{State: c.state}.MayStart(c.order)
+		err := Mark{State: c.state}.MayStart(c.requested)
 		if (err == nil) != c.ok || err != nil && !errors.Is(err, ErrForbidden) {
-			t.Errorf("%q with %q requested: %v", c.state, c.order, err)
+			t.Errorf("%q with %q requested: %v", c.state, c.requested, err)
 		}
 	}
 }

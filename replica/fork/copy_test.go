@@ -36,7 +36,7 @@ func TestDisksThatAreForgottenAreNeitherKeptNorRead(t *testing.T) {
 	s := diskOf(t, unit)
 	o, f, _ := pair(t.Context(), t, sized(unit), s, 0)
 	o.View.Close()
-	if fill(t, s, 2, 0, unit); o.View.KeptBytes() > 0 || o.Dropped() {
+	if writePattern(t, s, 2, 0, unit); o.View.KeptBytes() > 0 || o.Dropped() {
 		t.Error("a block is still kept")
 	}
 	if _, err := f.Memory().ReadAt(make([]byte, unit), 0); err != nil {

@@ -22,9 +22,9 @@ func (o *ones) ReadAt(p []byte, _ int64) (int, error) {
 }
 
 // pair makes a fork of a memory and a disk. Both ends have a capacity of spaceBytes.
-func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *store.Store, room int64) (*Origin, *Fork, *Disk) {
+func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *store.Store, spaceBytes int64) (*Origin, *Fork, *Disk) {
 	here, there := net.Pipe()
-	o := NewOrigin(ctx, there, memory, disks, room)
+	o := NewOrigin(ctx, there, memory, disks, spaceBytes)
 	o.Begin(Snapshot{Epoch: 7}, o.View.Begin())
 	over := make(chan error)
 	go func() { over <- o.Serve() }()
@@ -35,7 +35,7 @@ func pair(ctx context.Context, t *testing.T, memory *io.SectionReader, disks *st
 			t.Error("what was kept is not given back")
 		}
 	})
-	f, err := Open(here, room)
+	f, err := Open(here, spaceBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,21 +56,21 @@ func diskOf(t *testing.T, size int64) *store.Store {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { s.Close() })
-	fill(t, s, 1, 0, size)
+	writePattern(t, s, 1, 0, size)
 	return s
 }
 
-func fill(t *testing.T, s *store.Store, b byte, offset, n int64) {
+func writePattern(t *testing.T, s *store.Store, b byte, offset, n int64) {
 	if _, err := s.Disks()[0].WriteAt(bytes.Repeat([]byte{b}, int(n)), offset); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestOverwritesBeyondTheRoomSpill(t *testing.T) {
+func TestOverwritesBeyondTheCapacitySpill(t *testing.T) {
 	const size = 1 << 20
 	s, got := diskOf(t, size), make([]byte, size)
 	o, f, _ := pair(t.Context(), t, sized(0), s, size/4)
-	fill(t, s, 2, 0, size)
+	writePattern(t, s, 2, 0, size)
 	if err := f.ReadDisk(0, got, 0); err != nil || bytes.Count(got, []byte{1}) != size || o.View.KeptBytes() != size {
 		t.Errorf("%d bytes were kept: %v", o.View.KeptBytes(), err)
 	}
@@ -114,8 +114,8 @@ func TestTheEndOfADisk(t *testing.T) {
 	if _, err := s.Grow([]uint64{2 << 30}); err != nil {
 		t.Fatal(err)
 	}
-	fill(t, s, 0, unit, 1<<20)
-	fill(t, s, 3, 1<<30, 512)
+	writePattern(t, s, 0, unit, 1<<20)
+	writePattern(t, s, 3, 1<<30, 512)
 	if _, err := disk.WriteAt([]byte{2}, unit+511); err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func (o overwritten) ReadAt(p []byte, _ int64) (int, error) {
 	return copy(p, bytes.Repeat([]byte{9}, len(p))), nil
 }
 
-func TestWhatIsReadWhileTheForkIsDroppedIsNotTold(t *testing.T) {
+func TestWhatIsReadWhileTheForkIsDroppedIsNotReturned(t *testing.T) {
 	ctx, drop := context.WithCancelCause(t.Context())
 	defer drop(nil)
 	_, f, _ := pair(ctx, t, io.NewSectionReader(overwritten{drop}, 0, unit), diskOf(t, unit), unit)

@@ -115,9 +115,9 @@ func TestExchangedBlocksAreNoticed(t *testing.T) {
 	}
 }
 
-func TestOnlyItsOwnMomentIsResumed(t *testing.T) {
+func TestOnlyItsOwnPointInTimeIsResumed(t *testing.T) {
 	whole := image(t, used(t))
-	for says, change := range map[string]func(*Identity){
+	for wantText, change := range map[string]func(*Identity){
 		`guest "ehr" in term 7`: func(m *Identity) { m.Term = 9 },
 		`guest "ehr"`:           func(m *Identity) { m.Guest = "pacs" },
 		"4194304 bytes":         func(m *Identity) { m.MemoryBytes *= 2 },
@@ -126,8 +126,8 @@ func TestOnlyItsOwnMomentIsResumed(t *testing.T) {
 	} {
 		want := header.Identity
 		change(&want)
-		if _, err := Read(bytes.NewReader(whole), want, make([]byte, testBytes), goOn); !errors.Is(err, ErrUnusable) || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", says, err)
+		if _, err := Read(bytes.NewReader(whole), want, make([]byte, testBytes), goOn); !errors.Is(err, ErrUnusable) || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%s: %v", wantText, err)
 		}
 	}
 	whole[len(magic)]++
@@ -143,10 +143,10 @@ func TestTheImageOfASnapshotFitsItsRestoredDisksAlone(t *testing.T) {
 	if err := Write(&whole, h, used(t), goOn); err != nil {
 		t.Fatal(err)
 	}
-	for says, disks := range map[string][]string{"<nil>": {"restored", "read-only"}, "disk 0 was changed": {"imported", "read-only"}, "disk 1 was changed": {"restored", "another"}} {
+	for wantText, disks := range map[string][]string{"<nil>": {"restored", "read-only"}, "disk 0 was changed": {"imported", "read-only"}, "disk 1 was changed": {"restored", "another"}} {
 		now := header.Identity
 		now.Disks = disks
-		if _, err := Read(bytes.NewReader(whole.Bytes()), now.AsSnapshot([]string{"restored", ""}), make([]byte, testBytes), goOn); !strings.Contains(fmt.Sprint(err), says) {
+		if _, err := Read(bytes.NewReader(whole.Bytes()), now.AsSnapshot([]string{"restored", ""}), make([]byte, testBytes), goOn); !strings.Contains(fmt.Sprint(err), wantText) {
 			t.Errorf("%v: %v", disks, err)
 		}
 	}

@@ -303,7 +303,7 @@ func TestADiskThatHasFailed(t *testing.T) {
 }
 
 // A third host without space reports that at once, and has no base for what it lacks.
-func TestNoRoom(t *testing.T) {
+func TestNoSpace(t *testing.T) {
 	a, c := newHost(t, region), newHost(t, region)
 	a.write(0, 0, []byte("data"))
 	c.must(c.Disks()[0].Inject(ipc.DiskFault{Kind: ipc.DiskFull, Seconds: 60}))
@@ -351,14 +351,14 @@ func TestDigestsHaveToCoverWhatWasWritten(t *testing.T) {
 		"another disk":  {Disk: 1, ChunkBytes: chunk, Zeros: 2, Last: true},
 		"another chunk": {ChunkBytes: 512, Zeros: 2, Last: true},
 	} {
-		var said bytes.Buffer
-		w := checkpoint.NewWriter(&said)
+		var captured bytes.Buffer
+		w := checkpoint.NewWriter(&captured)
 		a := newHost(t, region)
 		a.must(errors.Join(w.Write(&checkpoint.Welcome{}), w.Write(&checkpoint.DiskBase{}), w.Write(&m)))
 		x, err := Open(a.Store, struct {
 			io.Reader
 			io.Writer
-		}{&said, io.Discard}, checkpoint.Hello{}, func(int64, int64) error { return nil })
+		}{&captured, io.Discard}, checkpoint.Hello{}, func(int64, int64) error { return nil })
 		a.must(err)
 		if _, err := x.Round(); !errors.Is(err, checkpoint.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)

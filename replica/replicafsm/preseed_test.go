@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func TestRefusesAhead(t *testing.T) {
+func TestRefusesPreseed(t *testing.T) {
 	a, b, c := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}, raftstate.ProcessID{Host: "c", Incarnation: 1}
 	for name, test := range map[string]struct {
 		change func(*Core, *Opened)

@@ -30,19 +30,19 @@ func TestRandomSchedules(t *testing.T) {
 			t.Fatalf("seed %d: %v\nrepeat with: go test ./replica/replicafsm -run RandomSchedules -v -seed %d", seed, err, seed)
 		}
 		sum.protects += got.protects
-		sum.takeovers += got.takeovers
+		sum.failovers += got.failovers
 		sum.switchovers += got.switchovers
 		sum.solos += got.solos
 		sum.refusals += got.refusals
 		sum.takes += got.takes
 	}
 	t.Logf("%d schedules: %+v", *runs, sum)
-	if sum.protects == 0 || sum.takeovers == 0 || sum.switchovers == 0 || sum.solos == 0 || sum.refusals == 0 || sum.takes == 0 {
+	if sum.protects == 0 || sum.failovers == 0 || sum.switchovers == 0 || sum.solos == 0 || sum.refusals == 0 || sum.takes == 0 {
 		t.Errorf("the schedules do not reach everything: %+v", sum)
 	}
 }
 
-type tally struct{ protects, takeovers, switchovers, solos, refusals, takes int }
+type tally struct{ protects, failovers, switchovers, solos, refusals, takes int }
 
 // world is a primary A (a model), the core under test as B, and Raft between them.
 type world struct {
@@ -143,7 +143,7 @@ func (w *world) step() error {
 			return w.give(e)
 		}
 	case 12:
-		return w.trouble()
+		return w.injectFault()
 	default:
 		w.primary()
 	}
@@ -219,7 +219,7 @@ func (w *world) apply(c raftstate.Command) raftstate.Verdict {
 	case raftstate.Protect:
 		w.protects++
 	case raftstate.Promote:
-		w.takeovers++
+		w.failovers++
 	case raftstate.Switchover:
 		w.switchovers++
 	case raftstate.GoSolo:
@@ -352,7 +352,7 @@ func (w *world) breakConn(why string) {
 	w.toA = nil
 }
 
-func (w *world) trouble() error {
+func (w *world) injectFault() error {
 	switch w.r.IntN(9) {
 	case 8:
 		return w.give(PagesLost{})

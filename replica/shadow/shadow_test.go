@@ -47,7 +47,7 @@ type replica struct {
 	unread []vmm.Frame
 }
 
-func (r *replica) tell(format string, a ...any) {
+func (r *replica) logf(format string, a ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.story = append(r.story, fmt.Sprintf(format, a...))
@@ -67,22 +67,22 @@ func (r *replica) want(story string) {
 type machine struct{ *replica }
 
 func (m machine) RAM() *memory.RAM             { return m.ram }
-func (m machine) Branch(to vmm.Branch) error   { m.to = to; m.tell("branch"); return nil }
-func (m machine) LoadState(state []byte) error { m.tell("load %s", state); return m.refuses }
-func (m machine) AdvanceClock(d time.Duration) { m.tell("clock +%v", d) }
+func (m machine) Branch(to vmm.Branch) error   { m.to = to; m.logf("branch"); return nil }
+func (m machine) LoadState(state []byte) error { m.logf("load %s", state); return m.refuses }
+func (m machine) AdvanceClock(d time.Duration) { m.logf("clock +%v", d) }
 func (m machine) Start() error                 { return nil }
-func (m machine) Stop() error                  { m.tell("stop"); return nil }
-func (m machine) Merge() error                 { m.tell("merge"); return nil }
-func (m machine) Unbranch() error              { m.tell("unbranch"); return nil }
+func (m machine) Stop() error                  { m.logf("stop"); return nil }
+func (m machine) Merge() error                 { m.logf("merge"); return nil }
+func (m machine) Unbranch() error              { m.logf("unbranch"); return nil }
 func (m machine) Feed(nic int, frame []byte)   { m.to.Transmit(nic, frame) }
 
 func (m machine) Rewind(changed *memory.PageSet) error {
-	m.tell("rewind %v", slices.Collect(changed.Pages()))
+	m.logf("rewind %v", slices.Collect(changed.Pages()))
 	return nil
 }
 
 func (m machine) Halt() (vmm.Halted, error) {
-	m.tell("halt")
+	m.logf("halt")
 	return vmm.Halted{State: []byte("halted"), Unread: m.unread}, nil
 }
 
@@ -110,19 +110,19 @@ func withReplica(t *testing.T, test func(*replica)) {
 					<-r.stalled
 				}
 				for _, f := range frames {
-					r.tell("run %d says %s from %d", id, f.Data, f.Epoch)
+					r.logf("run %d says %s from %d", id, f.Data, f.Epoch)
 				}
 			},
 			TryOutput: func(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 				takes := r.takes != nil && r.takes(frames[0])
 				if takes {
-					r.tell("run %d says %s at once", id, frames[0].Data)
+					r.logf("run %d says %s at once", id, frames[0].Data)
 				}
 				return takes
 			},
 			Ended: func(id replicafsm.RunID, _ raftstate.Epoch, why string, failed bool) {
 				t.Log(why)
-				r.tell("run %d ends, failed: %t", id, failed)
+				r.logf("run %d ends, failed: %t", id, failed)
 			},
 			Broken: func(err error) { t.Error(err) },
 		})
@@ -133,7 +133,7 @@ func withReplica(t *testing.T, test func(*replica)) {
 }
 
 // newRequest returns a request for a run from the epoch ten times its number, which was captured a millisecond ago.
-func (r *replica) order(id replicafsm.RunID, pages ...int) Request {
+func (r *replica) newRequest(id replicafsm.RunID, pages ...int) Request {
 	return Request{ID: id, Common: 10 * raftstate.Epoch(id), State: fmt.Append(nil, 10*id), Captured: r.cfg.Clock() - time.Millisecond, Pages: slices.Values(pages)}
 }
 
@@ -167,23 +167,23 @@ func frames(epoch raftstate.Epoch, all ...string) (f []checkpoint.Frame) {
 
 func TestARunGetsEachFrameOfItsEpochOnce(t *testing.T) {
 	withReplica(t, func(r *replica) {
-		o := r.order(1, 3)
+		o := r.newRequest(1, 3)
 		o.Received = slices.Concat(frames(10, "old"), frames(11, "a"))
 		r.Begin(o)
 		r.want("branch, rewind [3], load 10, clock +1ms, run 1 says a from 10")
 		r.Deliver(slices.Concat(frames(11, "b", "c"), frames(21, "later")))
 		r.want("run 1 says b from 10, run 1 says c from 10")
-		r.Begin(r.order(2, 4, 70))
+		r.Begin(r.newRequest(2, 4, 70))
 		r.want("stop, rewind [4 70], load 20, clock +1ms")
 		r.End()
 		r.want("stop, unbranch")
 	})
 }
 
-func TestAFrameThatIsSaidAtOnceOvertakesNone(t *testing.T) {
+func TestAFrameThatIsSentAtOnceOvertakesNone(t *testing.T) {
 	withReplica(t, func(r *replica) {
 		r.takes, r.stalled = func(f checkpoint.Frame) bool { return string(f.Data) != "large" }, make(chan struct{})
-		r.begin(r.order(1))
+		r.begin(r.newRequest(1))
 		r.Deliver(frames(11, "a", "b"))
 		r.want("run 1 says a at once, run 1 says b at once")
 		r.Deliver(frames(11, "large"))
@@ -202,7 +202,7 @@ func TestAFrameThatIsSaidAtOnceOvertakesNone(t *testing.T) {
 
 func TestWhatARunHasWrittenGoesWithTheNextEpoch(t *testing.T) {
 	withReplica(t, func(r *replica) {
-		r.begin(r.order(1))
+		r.begin(r.newRequest(1))
 		r.write(0, "abcd")
 		r.write(3, "X")
 		if err := errors.Join(r.disk.Zero(8, 2, true), r.disk.Sync()); err != nil {
@@ -212,7 +212,7 @@ func TestWhatARunHasWrittenGoesWithTheNextEpoch(t *testing.T) {
 			t.Error("a write beyond the end of the disk")
 		}
 		r.reads("bcX4567\x00")
-		r.begin(r.order(2))
+		r.begin(r.newRequest(2))
 		r.reads("12345678")
 		if err := r.Drop(); err != nil {
 			t.Fatal(err)
@@ -225,12 +225,12 @@ func TestWhatARunHasWrittenGoesWithTheNextEpoch(t *testing.T) {
 
 func TestARunReadsADiskOnlyOnceThatHoldsItsEpoch(t *testing.T) {
 	withReplica(t, func(r *replica) {
-		r.begin(r.order(1))
+		r.begin(r.newRequest(1))
 		r.settled = make(chan struct{})
-		o := r.order(2)
+		o := r.newRequest(2)
 		o.Writes = []checkpoint.DiskWrite{{Disk: 1}}
 		r.begin(o)
-		r.begin(r.order(3)) // it writes nothing, and the store is still behind
+		r.begin(r.newRequest(3)) // it writes nothing, and the store is still behind
 		go func() {
 			time.Sleep(time.Second)
 			r.own.b[1] = 'Z'
@@ -240,9 +240,9 @@ func TestARunReadsADiskOnlyOnceThatHoldsItsEpoch(t *testing.T) {
 	})
 }
 
-func TestATakeoverGetsAllThatTheRunHasDone(t *testing.T) {
+func TestAFailoverGetsAllThatTheRunHasDone(t *testing.T) {
 	withReplica(t, func(r *replica) {
-		r.begin(r.order(1))
+		r.begin(r.newRequest(1))
 		r.Deliver(frames(11, "a"))
 		r.write(2, "w")
 		r.unread = []vmm.Frame{{Data: []byte("b")}}
@@ -269,7 +269,7 @@ func TestATakeoverGetsAllThatTheRunHasDone(t *testing.T) {
 
 func TestARunThatTakesTooMuchIsHalted(t *testing.T) {
 	withReplica(t, func(r *replica) {
-		r.begin(r.order(1))
+		r.begin(r.newRequest(1))
 		for range 4 {
 			r.write(0, "a")
 		}
@@ -285,7 +285,7 @@ func TestARunThatTakesTooMuchIsHalted(t *testing.T) {
 func TestARunThatCantBeginIsNotTakenOver(t *testing.T) {
 	withReplica(t, func(r *replica) {
 		r.refuses = errors.New("no")
-		r.Begin(r.order(1))
+		r.Begin(r.newRequest(1))
 		synctest.Wait()
 		slices.Sort(r.story)
 		r.want("branch, load 10, rewind [], run 1 ends, failed: true, unbranch")
@@ -295,20 +295,20 @@ func TestARunThatCantBeginIsNotTakenOver(t *testing.T) {
 	})
 }
 
-func TestWordsAreToldInMessagesThatFit(t *testing.T) {
+func TestOutputIsSentInMessagesThatFit(t *testing.T) {
 	var w outputBuffer
 	const all = 10 * resendFrames
 	for i := range all {
 		w.frames, w.bytes = append(w.frames, checkpoint.Frame{Epoch: raftstate.Epoch(i), Data: bytes.Repeat([]byte{1}, 1500)}), w.bytes+1500
 	}
-	told := 0
+	sentFrames := 0
 	for next := w.next(); len(next) > 0; next = w.next() {
-		if int(next[0].Epoch) != told || 1500*len(next) > checkpoint.MaxReceivedBytes {
-			t.Fatalf("after %d frames come %d from number %d on", told, len(next), next[0].Epoch)
+		if int(next[0].Epoch) != sentFrames || 1500*len(next) > checkpoint.MaxReceivedBytes {
+			t.Fatalf("after %d frames come %d from number %d on", sentFrames, len(next), next[0].Epoch)
 		}
-		told += len(next)
+		sentFrames += len(next)
 	}
-	if last := w.last(); told != all || w.bytes != 0 || len(last) != resendFrames || last[resendFrames-1].Epoch != all-1 || len(w.frames) > 2*resendFrames {
-		t.Errorf("%d frames were sent, %d are kept", told, len(w.frames))
+	if last := w.last(); sentFrames != all || w.bytes != 0 || len(last) != resendFrames || last[resendFrames-1].Epoch != all-1 || len(w.frames) > 2*resendFrames {
+		t.Errorf("%d frames were sent, %d are kept", sentFrames, len(w.frames))
 	}
 }

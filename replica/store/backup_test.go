@@ -46,7 +46,7 @@ func twoDisks(t *testing.T, size int64) (cfg Config, to []*os.File) {
 
 // A guest writes numbers in their order, each to some place on one of two disks, and makes some places zero. A backup that is made meanwhile
 // holds all up to one of them, and nothing of what came later.
-func TestBackupIsOfOneMoment(t *testing.T) {
+func TestBackupIsOfOnePointInTime(t *testing.T) {
 	const size, places = 24<<20 + 512, 60
 	cfg, to := twoDisks(t, size)
 	s := open(t, cfg)
@@ -91,18 +91,18 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 		}
 	}()
 	<-going
-	var told int64
-	_, err := s.Backup(t.Context(), files(to...), BackupOptions{Progress: func(done, all int64) { told = done * 100 / all }})
+	var reportedPercent int64
+	_, err := s.Backup(t.Context(), files(to...), BackupOptions{Progress: func(done, all int64) { reportedPercent = done * 100 / all }})
 	close(stop)
 	<-stopped
 	if err != nil {
 		t.Fatal(err)
 	}
-	if told != 100 {
-		t.Errorf("it has reported %d%%", told)
+	if reportedPercent != 100 {
+		t.Errorf("it has reported %d%%", reportedPercent)
 	}
 	found := make(map[place]uint64)
-	moment := uint64(0)
+	pointInTime := uint64(0)
 	for disk, f := range to {
 		for slot := range places {
 			var b [8]byte
@@ -110,20 +110,20 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 				t.Fatal(err)
 			}
 			found[place{disk, slot}] = binary.LittleEndian.Uint64(b[:])
-			moment = max(moment, found[place{disk, slot}])
+			pointInTime = max(pointInTime, found[place{disk, slot}])
 		}
 	}
 	want := make(map[place]uint64)
-	for i, p := range log[:moment] {
+	for i, p := range log[:pointInTime] {
 		want[p] = uint64(i + 1)
 	}
 	for p, n := range found {
 		if n != want[p] {
-			t.Fatalf("as of number %d: at %+v is %d, want %d", moment, p, n, want[p])
+			t.Fatalf("as of number %d: at %+v is %d, want %d", pointInTime, p, n, want[p])
 		}
 	}
-	if moment < uint64(before) {
-		t.Errorf("it is of number %d, and %d were written before it began", moment, before)
+	if pointInTime < uint64(before) {
+		t.Errorf("it is of number %d, and %d were written before it began", pointInTime, before)
 	}
 	var a, b unix.Stat_t
 	if err := errors.Join(unix.Fstat(int(to[0].Fd()), &a), unix.Stat(cfg.Disks[0].Path, &b)); err != nil || a.Size != size {

@@ -12,7 +12,7 @@ import (
 )
 
 // A replica whose disks are slower than the link takes so much of a synchronization, and no more.
-func TestFillIsBounded(t *testing.T) {
+func TestInitialSyncIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, config(dir))

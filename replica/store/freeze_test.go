@@ -41,7 +41,7 @@ func (g *busyGuest) Thaw() error {
 	return nil
 }
 
-func TestABackupAtAMomentThatAnotherKeeps(t *testing.T) {
+func TestABackupAtAPointInTimeThatAnotherKeeps(t *testing.T) {
 	cfg, to := twoDisks(t, 1<<20)
 	g := &busyGuest{t, open(t, cfg), nil}
 	if err := takeOver(g.s, 5, 0); err != nil {

@@ -26,17 +26,17 @@ func TestReadersDoNotSplitAGroupCommit(t *testing.T) {
 	busy, release := make(chan struct{}), make(chan struct{})
 	s.w.submit(func() error { j.syncs = 0; close(busy); <-release; return nil })
 	<-busy
-	var looks []func() ([]byte, error)
+	var samplers []func() ([]byte, error)
 	for e := range 10 {
 		commit(t, s, raftstate.Epoch(e+1), false, 0, strconv.Itoa(e))
-		looks = append(looks, s.ReadCommitted(0, 0, 1))
+		samplers = append(samplers, s.ReadCommitted(0, 0, 1))
 		s.Applied()
 		s.Compare(0, nil)
 		newView(t, s, 1<<20, 0).Begin()
 	}
 	close(release)
-	for e, look := range looks {
-		if data, err := look(); err != nil || string(data) != strconv.Itoa(e) {
+	for e, sampler := range samplers {
+		if data, err := sampler(); err != nil || string(data) != strconv.Itoa(e) {
 			t.Errorf("reader %d sees %q, %v", e, data, err)
 		}
 	}

@@ -15,29 +15,29 @@ func TestInject(t *testing.T) {
 	b := make([]byte, 8192)
 	read := func(off int64) error { _, err := d.ReadAt(b, off); return err }
 	write := func(off int64) error { _, err := d.WriteAt(b, off); return err }
-	order := func(f ipc.DiskFault) {
+	injectFault := func(f ipc.DiskFault) {
 		t.Helper()
 		f.Seconds = 3600
 		if err := d.Inject(f); err != nil {
 			t.Fatal(err)
 		}
 	}
-	order(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: 8192, Bytes: 16384})
+	injectFault(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: 8192, Bytes: 16384})
 	if read(0) != nil || !errors.Is(read(4096), unix.EIO) || !errors.Is(read(16384), unix.EIO) || read(24576) != nil {
 		t.Error("another range can't be read")
 	}
 	if err := write(8192); err != nil || read(8192) != nil || read(16384) == nil {
 		t.Errorf("a range that was written (%v) is good, and no other", err)
 	}
-	order(ipc.DiskFault{Kind: ipc.DiskFull})
+	injectFault(ipc.DiskFault{Kind: ipc.DiskFull})
 	if !errors.Is(write(0), unix.ENOSPC) || !errors.Is(d.Zero(0, 4096, false), unix.ENOSPC) || read(16384) != nil || d.Sync() != nil {
 		t.Error("a full disk fails otherwise")
 	}
-	order(ipc.DiskFault{Kind: ipc.DiskUnwritable})
+	injectFault(ipc.DiskFault{Kind: ipc.DiskUnwritable})
 	if !errors.Is(write(0), unix.EIO) || !errors.Is(d.Sync(), unix.EIO) || read(0) != nil {
 		t.Error("a disk that can't be written fails otherwise")
 	}
-	order(ipc.DiskFault{Kind: ipc.DiskHangs})
+	injectFault(ipc.DiskFault{Kind: ipc.DiskHangs})
 	answered := make(chan error)
 	go func() { answered <- read(0) }()
 	select {

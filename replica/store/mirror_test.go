@@ -96,7 +96,7 @@ func newMirror(t *testing.T, r *rand.Rand) *mirror {
 }
 
 // request puts one request on one of the queues, over a few sectors so that many meet.
-func (m *mirror) request(at uint64, fill byte) {
+func (m *mirror) request(at uint64, fillByte byte) {
 	const out, discard, zero = 1, 11, 13
 	q := m.r.IntN(3)
 	n := 1 + m.r.IntN(5) // two epochs of them fit into the journal at once
@@ -106,7 +106,7 @@ func (m *mirror) request(at uint64, fill byte) {
 	b := make([]byte, 64+512*n)
 	binary.LittleEndian.PutUint32(b, op)
 	length := uint32(512 * n)
-	copy(b[64:], bytes.Repeat([]byte{fill}, 512*n))
+	copy(b[64:], bytes.Repeat([]byte{fillByte}, 512*n))
 	if op == out {
 		binary.LittleEndian.PutUint64(b[8:], sector)
 	} else {
@@ -165,8 +165,8 @@ func TestMirror(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			m := newMirror(t, r)
 			const epochs = 40
-			twin := powerLoss(t, r, epochs, func(e raftstate.Epoch) []checkpoint.DiskWrite { return m.epoch(e, e == epochs) })
-			if !bytes.Equal(twin, m.disk.data) {
+			peerDisk := powerLoss(t, r, epochs, func(e raftstate.Epoch) []checkpoint.DiskWrite { return m.epoch(e, e == epochs) })
+			if !bytes.Equal(peerDisk, m.disk.data) {
 				t.Error("the peer's disk differs from the guest's")
 			}
 		})

@@ -198,11 +198,11 @@ func (p *pair) step() error {
 	case n < 92 && !p.next.IsZero():
 		return p.takeUp()
 	case n < 94 && !p.whole:
-		return p.fill(p.rnd.IntN(3) > 0)
+		return p.resync(p.rnd.IntN(3) > 0)
 	case n == 94: // the replica's host loses its power
 		return p.crash(1 - p.p)
 	case n == 95 && p.whole: // the primary's does, and the peer takes over
-		return p.takeover()
+		return p.failover()
 	case n == 96: // both do
 		for i := range p.hosts {
 			if err := p.crash(i); err != nil {
@@ -348,7 +348,7 @@ func (p *pair) crash(i int) error {
 	return nil
 }
 
-func (p *pair) takeover() error {
+func (p *pair) failover() error {
 	committed := p.applied + p.rnd.IntN(len(p.epochs)-p.applied+1)
 	for p.applied < committed {
 		if err := p.apply(); err != nil {
@@ -386,7 +386,7 @@ func (p *pair) switchover() error {
 }
 
 // resync completes the replica, or begins to. Whatever the records show as equal must be equal.
-func (p *pair) fill(ends bool) error {
+func (p *pair) resync(ends bool) error {
 	a, b := p.primary(), p.replica()
 	base, _ := b.r.Base()
 	here, there := a.r.Since(base), b.r.Since(base)
@@ -428,7 +428,7 @@ func (p *pair) live() error {
 		}
 	}
 	if !p.whole {
-		return p.fill(true)
+		return p.resync(true)
 	}
 	return nil
 }

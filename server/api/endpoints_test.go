@@ -31,7 +31,7 @@ func TestReachable(t *testing.T) {
 	}
 }
 
-func TestDoorSyntax(t *testing.T) {
+func TestEndpointSyntax(t *testing.T) {
 	for address, good := range map[string]bool{
 		"10.0.0.1:7702": true, "[fd00::1]:7702": true, "a.example:7702": true, "": false, "a": false, "a:1; script-src *": false, "a:1 b:2": false, "user@a:1": false, "a:1/x": false,
 	} {

@@ -13,7 +13,7 @@ import (
 )
 
 // The event log has been tampered with. The rest of it can still be viewed, as can the place of the change.
-func TestADamagedLogCanBeLookedAt(t *testing.T) {
+func TestADamagedLogCanBeViewed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events")
 	log, err := audit.Open(path, "a")
 	if err != nil {

@@ -101,7 +101,7 @@ func (from) Admit(string, bool) bool { return false }
 
 // FuzzUnauthenticated checks that whatever a client without a token sends, it learns only that the daemon is alive, and
 // nothing is done.
-func FuzzStranger(f *testing.F) {
+func FuzzUnauthenticated(f *testing.F) {
 	token, _ := auth.NewToken(strings.Repeat("ab", 32), "jane", auth.Administrator, 0)
 	for _, s := range []string{
 		"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n",

@@ -28,7 +28,7 @@ import (
 )
 
 // waitTimeout bounds the wait for what must happen; its length decides no test result.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // booth is an API whose answers are the names of its endpoints, open over TLS and at a Unix socket.
 type booth struct {
@@ -181,7 +181,7 @@ func (b *booth) tls() *tls.Config {
 func (b *booth) client() *http.Client {
 	tr := &http.Transport{TLSClientConfig: b.tls()}
 	b.t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: patience}
+	return &http.Client{Transport: tr, Timeout: waitTimeout}
 }
 
 // ask asks, and returns the status and what was answered.
@@ -194,7 +194,7 @@ func (b *booth) ask(c *http.Client, token, method, path, body string) (int, stri
 // askLocally asks at the Unix socket.
 func (b *booth) askLocally(method, path, body string) (int, string) {
 	b.t.Helper()
-	c := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	c := &http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", b.socket)
 	}}}
 	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://pollux"+path, strings.NewReader(body))
@@ -235,7 +235,7 @@ func TestWhoIsLetIn(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Viewer)
 	other, _ := auth.NewToken(b.id.CAFingerprint(), "jane", auth.Viewer, 0)
-	nobody, _ := auth.NewToken(b.id.CAFingerprint(), "joe", auth.Viewer, 0)
+	unknownUser, _ := auth.NewToken(b.id.CAFingerprint(), "joe", auth.Viewer, 0)
 	for name, header := range map[string][]string{
 		"no token":       nil,
 		"two tokens":     {"Bearer " + token, "Bearer " + token},
@@ -243,7 +243,7 @@ func TestWhoIsLetIn(t *testing.T) {
 		"a bare token":   {token},
 		"no secret":      {"Bearer"},
 		"another's":      {"Bearer " + other.String()},
-		"nobody's":       {"Bearer " + nobody.String()},
+		"nobody's":       {"Bearer " + unknownUser.String()},
 		"cut off":        {"Bearer " + token[:len(token)-4]},
 		"very long":      {"Bearer " + strings.Repeat("x", 8<<10)},
 	} {
@@ -377,11 +377,11 @@ func TestOnlyTLS13(t *testing.T) {
 	}
 	defer raw.Close()
 	fmt.Fprint(raw, "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n")
-	if err := raw.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := raw.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	if said, _ := io.ReadAll(raw); strings.Contains(string(said), "HTTP/1.1 200") {
-		t.Errorf("%q", said)
+	if rawReply, _ := io.ReadAll(raw); strings.Contains(string(rawReply), "HTTP/1.1 200") {
+		t.Errorf("%q", rawReply)
 	}
 }
 
@@ -410,10 +410,10 @@ func TestAReplayedConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	if err := again.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := again.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := again.Write(tape.said); err != nil {
+	if _, err := again.Write(tape.rawReply); err != nil {
 		t.Log("cut off while it was played:", err)
 	}
 	_, _ = io.Copy(io.Discard, again) // until the gate closes it
@@ -427,10 +427,10 @@ func TestAReplayedConnection(t *testing.T) {
 // tape keeps what is sent.
 type tape struct {
 	net.Conn
-	said []byte
+	rawReply []byte
 }
 
 func (t *tape) Write(p []byte) (int, error) {
-	t.said = append(t.said, p...)
+	t.rawReply = append(t.rawReply, p...)
 	return t.Conn.Write(p)
 }

@@ -167,7 +167,7 @@ func TestRequestsUnderWay(t *testing.T) {
 
 // connectionsOfOne and connectionsUnauthenticated are the limits of package console: connections of one user, and those
 // on which no token has been shown.
-const connectionsOfOne, connectionsOfStrangers = 32, 128
+const connectionsOfOne, connectionsUnauthenticated = 32, 128
 
 func TestConnectionsOfAUser(t *testing.T) {
 	b := openBooth(t)
@@ -185,14 +185,14 @@ func TestConnectionsOfAUser(t *testing.T) {
 
 // Unauthenticated clients that hold connections keep no user out, whether they are silent or send requests without a
 // token.
-func TestStrangersKeepNobodyOut(t *testing.T) {
+func TestUnauthenticatedClientsKeepNoUserOut(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Viewer)
 	mine := b.client()
 	if status, _ := b.ask(mine, token, "GET", "/api/v1/status", ""); status != http.StatusOK {
 		t.Fatal(status)
 	}
-	for range 2 * connectionsOfStrangers {
+	for range 2 * connectionsUnauthenticated {
 		c, err := tls.Dial("tcp", b.address(), b.tls())
 		if err != nil {
 			t.Fatal(err)
@@ -236,7 +236,7 @@ func TestSeconds(t *testing.T) {
 }
 
 // A caller at the Unix socket states its own name, but can't pose as a user.
-func TestNobodyPlaysAUser(t *testing.T) {
+func TestALocalCallerCannotImpersonateAUser(t *testing.T) {
 	b := openBooth(t)
 	if status, text := b.askLocally("POST", "/api/v1/users", `{"operator":"user:jane"}`); status != http.StatusBadRequest || !strings.Contains(text, "reserved for API users") {
 		t.Error(status, text)
@@ -252,7 +252,7 @@ func TestNobodyPlaysAUser(t *testing.T) {
 }
 
 // Pages that stay open do not count as requests in flight: with many of them a user can still issue operations.
-func TestOpenPagesLeaveRoomForOrders(t *testing.T) {
+func TestOpenPagesLeaveCapacityForOperations(t *testing.T) {
 	b := openBooth(t)
 	token := b.user("jane", auth.Operator)
 	opened := make(chan struct{})

@@ -59,7 +59,7 @@ func TestAttemptsAreLimited(t *testing.T) {
 
 // After some wrong passwords the right one is accepted at the announced retry time, even if the user tried again
 // earlier. Other names that were refused at the same address cost the user nothing.
-func TestTheNextAttemptIsWhenItWasTold(t *testing.T) {
+func TestTheNextAttemptIsWhenItWasAnnounced(t *testing.T) {
 	for members := 1; members <= 7; members++ {
 		a, now := newAttempts(), time.Unix(1e9, 0)
 		try := func() time.Duration {
@@ -126,12 +126,12 @@ func TestBrowsersAreLedToTheLogin(t *testing.T) {
 func TestLoggingOutWhereTheSessionCannotEnd(t *testing.T) {
 	s := &Server{log: zap.NewNop(), guard: newGuard(nil, nil)}
 	for _, tc := range []struct {
-		what   string
-		err    error
-		origin string
-		status int
-		says   string // "": no page
-		leaves bool
+		what     string
+		err      error
+		origin   string
+		status   int
+		wantText string // "": no page
+		leaves   bool
 	}{
 		{logoutFormRoute, fmt.Errorf("the session goes on until 12:00 UTC: %w", consensus.ErrNoQuorum), "https://a.example", http.StatusServiceUnavailable, "This browser is logged out, but its session could not be ended: the cluster has no quorum", true},
 		{logoutFormRoute, fmt.Errorf("%w: upgrade b first", errdefs.ErrRefused), "https://a.example", http.StatusConflict, "upgrade b first", true},
@@ -149,7 +149,7 @@ func TestLoggingOutWhereTheSessionCannotEnd(t *testing.T) {
 		if left := len(cookies) == 1 && cookies[0].Name == cookieName && cookies[0].MaxAge < 0; left != tc.leaves || w.Code != tc.status {
 			t.Errorf("%s, %v: %d, cookies %v", tc.what, tc.err, w.Code, cookies)
 		}
-		if page := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html"); page != (tc.says != "") && w.Code != http.StatusSeeOther || !strings.Contains(w.Body.String(), tc.says) {
+		if page := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html"); page != (tc.wantText != "") && w.Code != http.StatusSeeOther || !strings.Contains(w.Body.String(), tc.wantText) {
 			t.Errorf("%s, %v: %s", tc.what, tc.err, w.Body)
 		}
 	}

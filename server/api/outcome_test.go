@@ -27,7 +27,7 @@ func (b *booth) written() []audit.Event {
 
 // Every route that may change something is audited: whether it succeeds, is refused by its handler or is not for the
 // caller's role, the event log records who requested what, from where, and the outcome.
-func TestEveryOrderHasAnOutcome(t *testing.T) {
+func TestEveryOperationHasAnOutcome(t *testing.T) {
 	b := openBooth(t)
 	tokens := map[string]string{"ada": b.user("ada", auth.Administrator), "vic": b.user("vic", auth.Viewer)}
 	clients := map[string]*http.Client{"ada": b.client(), "vic": b.client()}
@@ -68,11 +68,11 @@ func TestEveryOrderHasAnOutcome(t *testing.T) {
 func TestOutcomes(t *testing.T) {
 	failure := func(c console.Code) error { return console.Errorf(c, "https://u:secret@x") }
 	for _, c := range []struct {
-		name    string
-		attempt *attempt
-		looks   bool
-		err     error
-		want    string // "": no event
+		name     string
+		attempt  *attempt
+		pageView bool
+		err      error
+		want     string // "": no event
 	}{
 		{"not waited for", &attempt{noWait: true}, false, nil, "begun <nil>"},
 		{"a dry run", &attempt{dryRun: true}, false, nil, ""},
@@ -82,9 +82,9 @@ func TestOutcomes(t *testing.T) {
 		{"an error that may hold a password", &attempt{op: &Declaration{Secret: true}}, false, failure(console.CodeFailed), "failed failed"},
 	} {
 		got := ""
-		book := newAuditor(func(e audit.Event) { got = fmt.Sprint(e.Detail["outcome"], " ", e.Detail["reason"]) }, time.Now)
+		requestAuditor := newAuditor(func(e audit.Event) { got = fmt.Sprint(e.Detail["outcome"], " ", e.Detail["reason"]) }, time.Now)
 		c.attempt.actor, c.attempt.op = "root", cmp.Or(c.attempt.op, &Declaration{})
-		c.attempt.end(httptest.NewRequestWithContext(context.WithValue(t.Context(), pageViewKey{}, c.looks), http.MethodPost, "/api/v1/x", nil), c.err, book)
+		c.attempt.end(httptest.NewRequestWithContext(context.WithValue(t.Context(), pageViewKey{}, c.pageView), http.MethodPost, "/api/v1/x", nil), c.err, requestAuditor)
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
@@ -92,16 +92,16 @@ func TestOutcomes(t *testing.T) {
 }
 
 // A day of a page that refreshes each second, and a script that is refused without end.
-func TestNobodyFillsTheEventLogByAsking(t *testing.T) {
+func TestRequestsCannotFillTheEventLog(t *testing.T) {
 	now, lines, refusals := time.Unix(1e9, 0), 0, 0
-	book := newAuditor(func(e audit.Event) {
+	requestAuditor := newAuditor(func(e audit.Event) {
 		lines++
 		others, _ := e.Detail["not_mentioned_before"].(int)
 		refusals += 1 + others
 	}, func() time.Time { return now })
 	r := httptest.NewRequest(http.MethodGet, "/api/v1/events", nil)
 	for i := range 24 * 3600 {
-		book.recordRead(r, audit.LogUsed, "", map[string]any{"what": "read", "since": i})
+		requestAuditor.recordRead(r, audit.LogUsed, "", map[string]any{"what": "read", "since": i})
 		now = now.Add(time.Second)
 	}
 	if lines != 24 {
@@ -109,9 +109,9 @@ func TestNobodyFillsTheEventLogByAsking(t *testing.T) {
 	}
 	lines, refusals = 0, 0
 	for i := range 5000 {
-		book.outcome(audit.Event{Actor: "user:x", Guest: fmt.Sprint("g", i), Detail: map[string]any{}}, false)
+		requestAuditor.outcome(audit.Event{Actor: "user:x", Guest: fmt.Sprint("g", i), Detail: map[string]any{}}, false)
 	}
-	if book.flush(true); lines != failedBurst+1 || refusals != 5000 {
+	if requestAuditor.flush(true); lines != failedBurst+1 || refusals != 5000 {
 		t.Errorf("%d lines record %d of 5000 rejections", lines, refusals)
 	}
 }

@@ -21,7 +21,7 @@ func (s *Server) placement(r *http.Request) (any, error) {
 }
 
 func (s *Server) planFor(r *http.Request, c scheduler.Settings) (*console.Placement, error) {
-	out := &console.Placement{On: c.On, PatienceSeconds: c.PatienceSeconds, Revision: revisionOf(c), Steps: []console.PlacementStep{}}
+	out := &console.Placement{On: c.On, PatienceSeconds: c.HostTimeoutSeconds, Revision: revisionOf(c), Steps: []console.PlacementStep{}}
 	v, err := s.viewFor(r)
 	if err != nil {
 		return out, err
@@ -54,7 +54,7 @@ var SetPlacement = declare(Declaration{
 		if d := seconds(q.PatienceSeconds); d < scheduler.MinHostTimeout || d > scheduler.MaxHostTimeout {
 			return nil, console.Errorf(console.CodeInvalid, "patience of %v seconds: the wait for a lost host must be between a second and a week", q.PatienceSeconds)
 		}
-		settings.PatienceSeconds = q.PatienceSeconds
+		settings.HostTimeoutSeconds = q.PatienceSeconds
 	}
 	forecast := func() {
 		plan, err := c.planFor(c.r, settings)

@@ -47,8 +47,8 @@ func (s *Server) asReceiver(e notify.Entry) console.Receiver {
 	for member, f := range e.Record.Failures {
 		r.Failures = append(r.Failures, console.DeliveryFailure{Member: member, Since: time.Unix(f.Since, 0).UTC(), At: time.Unix(f.At, 0).UTC(), Error: f.Text})
 	}
-	if e.Record.Trouble != "" {
-		r.Failures = append(r.Failures, console.DeliveryFailure{Member: e.Record.By, Since: r.Last, At: r.Last, Error: e.Record.Trouble})
+	if e.Record.Error != "" {
+		r.Failures = append(r.Failures, console.DeliveryFailure{Member: e.Record.By, Since: r.Last, At: r.Last, Error: e.Record.Error})
 	}
 	for i, l := range e.Record.Late {
 		if i < len(e.To) && l.At != 0 {

@@ -199,10 +199,10 @@ var allowed = map[string]string{
 
 // answers to those who may not ask, by caller. Every caller has a row: what he gets where he is not let in.
 var turnedAway = []struct {
-	caller string
-	status int
-	code   console.Code
-	says   string
+	caller   string
+	status   int
+	code     console.Code
+	wantText string
 }{
 	{"nobody", http.StatusUnauthorized, console.CodeUnauthorized, "authentication required: send a user token"},
 	{"a wrong token", http.StatusUnauthorized, console.CodeUnauthorized, "invalid token"},
@@ -279,7 +279,7 @@ func TestRoutes(t *testing.T) {
 			asked := b.asked()[before:]
 			if row.status != 0 && want != "anybody" && !slices.Contains(strings.Fields(want), row.caller) {
 				var got console.Error
-				if err := json.Unmarshal([]byte(text), &got); err != nil || status != row.status || got.Code != row.code || !strings.Contains(got.Message, row.says) || len(asked) != 0 {
+				if err := json.Unmarshal([]byte(text), &got); err != nil || status != row.status || got.Code != row.code || !strings.Contains(got.Message, row.wantText) || len(asked) != 0 {
 					t.Errorf("%s by %s: %d %s, and was answered: %v", e.pattern, row.caller, status, text, asked)
 				}
 				continue

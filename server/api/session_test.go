@@ -14,7 +14,7 @@ import (
 )
 
 // sessionVerifier returns what the booth's member knows of sessions: users who have begun them with their tokens.
-func (b *booth) judge() sessions.Verifier {
+func (b *booth) sessionVerifier() sessions.Verifier {
 	return sessions.Verifier{
 		Open: b.id.Open,
 		VerifyUser: func(_ sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
@@ -27,7 +27,7 @@ func (b *booth) judge() sessions.Verifier {
 func (b *booth) openSession(shown string) (*sessions.Session, auth.User, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.judge().Parse(shown, b.clock)
+	return b.sessionVerifier().Parse(shown, b.clock)
 }
 
 func (b *booth) now() time.Time {
@@ -183,26 +183,26 @@ func TestSessionsEnd(t *testing.T) {
 // A page asks as its reader, and may no more than he.
 func TestPagesAskAsTheirReader(t *testing.T) {
 	b := openBooth(t)
-	said := make(chan error, 1)
+	errCh := make(chan error, 1)
 	b.server.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, _ := CallerOf(r)
 		var pattern string
 		err := b.server.Ask(r, r.Method, r.URL.Query().Get("ask"), signed{"somebody else"}, &pattern)
 		w.Header().Set("Caller", c.Name+" "+string(c.Role)+" "+c.Session)
 		w.Header().Set("Said", pattern)
-		said <- err
+		errCh <- err
 	}))
 	s := b.session(b.user("jane", auth.Operator))
 	own := []string{"Origin", "https://" + b.address()}
 	resp := b.byCookie(b.client(), s, "POST", "/order?ask=/api/v1/guests/g/start", own...)
-	if err := <-said; err != nil || resp.Header.Get("Caller") != "jane operator "+s.ID || resp.Header.Get("Said") != "POST /api/v1/guests/{name}/start" {
+	if err := <-errCh; err != nil || resp.Header.Get("Caller") != "jane operator "+s.ID || resp.Header.Get("Said") != "POST /api/v1/guests/{name}/start" {
 		t.Errorf("%v %v", err, resp.Header)
 	}
 	if all := b.asked(); len(all) != 1 || !strings.HasPrefix(all[0], "user:jane ") {
 		t.Errorf("asked as %v", all)
 	}
 	b.byCookie(b.client(), s, "POST", "/order?ask=/api/v1/users", own...)
-	if err := explain(<-said); err.Code != console.CodeForbidden {
+	if err := explain(<-errCh); err.Code != console.CodeForbidden {
 		t.Errorf("an operator makes a user: %v", err)
 	}
 	if status, _ := b.ask(b.client(), "", "GET", "/page", ""); status != http.StatusUnauthorized {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestSettingTexts(t *testing.T) {
-	card := []raftstate.NetSpec{{}}
+	oneNIC := []raftstate.NetSpec{{}}
 	cases := map[string]struct {
 		good map[string]raftstate.Spec
 		bad  []string
@@ -24,7 +24,7 @@ func TestSettingTexts(t *testing.T) {
 		"on-panic":       {map[string]raftstate.Spec{"keep": {OnPanic: raftstate.PanicKeep}}, []string{"", "explode"}},
 		"on-poweroff":    {map[string]raftstate.Spec{"stop": {}, "restart": {OnPoweroff: raftstate.PoweroffRestart}}, []string{"", "keep"}},
 		"restart-delay":  {map[string]raftstate.Spec{"default": {}, "30s": {RestartDelayMS: 30000}}, []string{"", "0s", "999ms", "25h", "10"}},
-		"switch-control": {map[string]raftstate.Spec{"off": {Nets: card}, "on": {Nets: []raftstate.NetSpec{{SwitchControl: true}}}}, []string{"", "perhaps"}},
+		"switch-control": {map[string]raftstate.Spec{"off": {Nets: oneNIC}, "on": {Nets: []raftstate.NetSpec{{SwitchControl: true}}}}, []string{"", "perhaps"}},
 	}
 	for _, s := range Settings {
 		if len(cases[s.Flag].good) == 0 {
@@ -36,7 +36,7 @@ func TestSettingTexts(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s %q: %v", s.Flag, text, err)
 				}
-				got, refused := raftstate.Assignment{Spec: raftstate.Spec{Nets: card[:len(want.Nets)]}}.Preview(value.Command)
+				got, refused := raftstate.Assignment{Spec: raftstate.Spec{Nets: oneNIC[:len(want.Nets)]}}.Preview(value.Command)
 				if refused != "" || fmt.Sprint(got) != fmt.Sprint(want) {
 					t.Errorf("%s %q: %+v %s", s.Flag, text, got, refused)
 				}

@@ -23,7 +23,7 @@ import (
 
 // BenchmarkPoll measures the processing of the members' answers at each poll of a cluster with 1,000 guests, half of
 // which have an alarm.
-func BenchmarkLook(b *testing.B) {
+func BenchmarkPoll(b *testing.B) {
 	hosts := map[string]peers.HostInfo{}
 	var all []raftstate.Assignment
 	for i := range 1000 {
@@ -38,7 +38,7 @@ func BenchmarkLook(b *testing.B) {
 			hosts[p.Host] = h
 		}
 	}
-	judge := func(a raftstate.Assignment, g clusterview.Guest) health.Health {
+	evaluate := func(a raftstate.Assignment, g clusterview.Guest) health.Health {
 		f := health.Facts{Guest: a, Voters: []string{"a", "b", "w"}, Hosts: map[string]health.Host{"a": {}, "w": {}}}
 		for _, p := range g.Processes {
 			if p.Host == "b" && a.Primary.Incarnation%2 == 0 {
@@ -51,11 +51,11 @@ func BenchmarkLook(b *testing.B) {
 		return health.Evaluate(f)
 	}
 	for b.Loop() {
-		told := clusterview.IndexReports(hosts)
+		reportIndex := clusterview.IndexReports(hosts)
 		p := clusterview.ClusterView{Hosts: hosts, Quorum: clusterview.Quorum{Voters: 3, Tolerates: 1, Healthy: true}}
 		for _, a := range all {
-			g := told.Guest(a, health.Health{})
-			g.Health = judge(a, g)
+			g := reportIndex.Guest(a, health.Health{})
+			g.Health = evaluate(a, g)
 			p.Guests = append(p.Guests, g)
 		}
 		found := alarmrules.Find(&p)

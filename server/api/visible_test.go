@@ -177,7 +177,7 @@ var seen = map[string]string{
 }
 
 // getResponses are the answers to all GET requests of users, empty.
-var looks = map[string]any{
+var getResponses = map[string]any{
 	"GET /api/v1/receivers":       []console.Receiver{},
 	"GET /api/v1/seals":           console.Seals{},
 	"GET /api/v1/incidents":       console.Incidents{},
@@ -233,7 +233,7 @@ var looks = map[string]any{
 }
 
 // fillStrings puts a unique text into every string of a type, and records where.
-func fill(v reflect.Value, at string, depth int, texts map[string]bool) {
+func fillStrings(v reflect.Value, at string, depth int, texts map[string]bool) {
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(at)
@@ -242,20 +242,20 @@ func fill(v reflect.Value, at string, depth int, texts map[string]bool) {
 		texts[at] = true
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), at, depth, texts)
+		fillStrings(v.Elem(), at, depth, texts)
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0), at, depth, texts)
+		fillStrings(v.Index(0), at, depth, texts)
 	case reflect.Map:
 		k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-		fill(e, at, depth, texts)
+		fillStrings(e, at, depth, texts)
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(k, e)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			f := v.Type().Field(i)
 			if f.IsExported() && f.Tag.Get("json") != "-" && depth < 12 {
-				fill(v.Field(i), v.Type().String()+"."+f.Name, depth+1, texts)
+				fillStrings(v.Field(i), v.Type().String()+"."+f.Name, depth+1, texts)
 			}
 		}
 	}
@@ -273,7 +273,7 @@ func TestWhatUsersSee(t *testing.T) {
 	}
 	found := map[string]bool{}
 	for _, e := range (&Server{}).endpoints() {
-		empty, known := looks[e.pattern]
+		empty, known := getResponses[e.pattern]
 		if !strings.HasPrefix(e.pattern, http.MethodGet) || e.open {
 			continue
 		}
@@ -283,7 +283,7 @@ func TestWhatUsersSee(t *testing.T) {
 		}
 		answer := reflect.New(reflect.TypeOf(empty)).Elem()
 		texts := map[string]bool{}
-		fill(answer, "", 0, texts)
+		fillStrings(answer, "", 0, texts)
 		before, err := json.Marshal(answer.Interface())
 		if err != nil {
 			t.Fatal(err)

@@ -221,7 +221,7 @@ func (h *hall) expect(t *testing.T, what string, want ...string) {
 }
 
 // One member sends, another takes over when it is lost or reaches no receiver, and nothing is sent twice or dropped.
-func TestOneTells(t *testing.T) {
+func TestOneMemberNotifies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		end := h.begin(t)
@@ -254,7 +254,7 @@ func TestOneTells(t *testing.T) {
 }
 
 // While a message of one member is in flight, another one reports a further alarm. Its end is reported as well.
-func TestOneTellsMoreMeanwhile(t *testing.T) {
+func TestOneNotifiesOfMoreMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
@@ -308,7 +308,7 @@ func TestWithoutAMajority(t *testing.T) {
 
 // A receiver that no member reaches raises an alarm, which is sent to the other receivers. It is retried with backoff,
 // and misses nothing.
-func TestNobodyReachesIt(t *testing.T) {
+func TestUnreachableReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
@@ -348,7 +348,7 @@ func TestNobodyReachesIt(t *testing.T) {
 }
 
 // Automated receivers are notified of each alarm at once, and the document store still changes at most once a minute.
-func TestProgramsAndTheBoard(t *testing.T) {
+func TestAutomatedReceiversAndTheDocumentStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
@@ -479,7 +479,7 @@ func (o *office) talk(c net.Conn) {
 }
 
 // notifyOfAlarm sends an alarm to a receiver with these addresses at the office.
-func (o *office) tell(t *testing.T, h *hall, to ...string) {
+func (o *office) notifyOfAlarm(t *testing.T, h *hall, to ...string) {
 	t.Helper()
 	h.begin(t)
 	r := receiver("night")
@@ -495,7 +495,7 @@ func (o *office) tell(t *testing.T, h *hall, to ...string) {
 
 // A mail server defers one of its addresses for a while. The others are notified once, and that one as soon as the
 // server accepts its mail. That another address is rejected is reported.
-func TestAnAddressIsToldLater(t *testing.T) {
+func TestAnAddressIsNotifiedLater(t *testing.T) {
 	tries := 0
 	o := openOffice(t, func(address string) string {
 		if address == "bob" {
@@ -508,7 +508,7 @@ func TestAnAddressIsToldLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.send = deliver.Send
-		o.tell(t, h, "ann", "bob", "gone")
+		o.notifyOfAlarm(t, h, "ann", "bob", "gone")
 		time.Sleep(30 * time.Minute)
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -533,7 +533,7 @@ func TestAServerEndsMeanwhile(t *testing.T) {
 			h.set(func() { tries++ })
 			return err
 		}
-		o.tell(t, h, "ann", "bob")
+		o.notifyOfAlarm(t, h, "ann", "bob")
 		time.Sleep(time.Hour)
 		h.set(func() {
 			if tries < 5 || tries > 15 {

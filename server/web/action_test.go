@@ -23,7 +23,7 @@ func post(w *Web, path string, fields url.Values) *httptest.ResponseRecorder {
 	return a
 }
 
-func TestOrders(t *testing.T) {
+func TestOperations(t *testing.T) {
 	type m = invented.M
 	for _, c := range []struct {
 		path   string
@@ -107,7 +107,7 @@ func TestAnObjectiveStaysAsItIs(t *testing.T) {
 }
 
 // A rejection shows the API's message, and does not suggest that anything was done.
-func TestRefusedOrder(t *testing.T) {
+func TestRefusedOperation(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	site.Refuse = console.Errorf(console.CodeUnprotected, "the guest is not protected: run `pollux guest protect pacs`")
 	a := post(New(site, nil), "/guests/pacs/do/switchover", nil)
@@ -134,7 +134,7 @@ func TestWhatWaitsIsShownAndStays(t *testing.T) {
 var crashed = invented.M{"name": "crashed", "state": "solo", "primary": "a", "processes": []invented.M{{"host": "a", "status": invented.M{"role": "primary", "kept": "panic"}}}}
 
 // A page offers what can be done now. It omits what would be refused, or is untrue of a guest that is not running.
-func TestOrdersFitTheGuest(t *testing.T) {
+func TestOperationsFitTheGuest(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).
 		Set("/guests/lost", invented.M{"name": "lost", "state": "down", "primary": "a"}).
 		Set("/guests/waits", invented.M{"name": "waits", "state": "starting"}).
@@ -161,7 +161,7 @@ func TestOrdersFitTheGuest(t *testing.T) {
 }
 
 // Whether a failover would succeed is answered before the reasons.
-func TestATakeoverIsAnswered(t *testing.T) {
+func TestAFailoverIsAnswered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/waits", invented.M{"name": "waits", "state": "starting", "reasons": []invented.M{{"text": "a has no bridge"}}})
 	for guest, want := range map[string]string{"ehr-web": "Yes.", "ris": "No.", "pacs": "No.", "reports": "The guest is not running.", "waits": "The guest is not running."} {
 		_, page := get(t, New(site, nil), "/guests/"+guest)
@@ -172,7 +172,7 @@ func TestATakeoverIsAnswered(t *testing.T) {
 }
 
 // A setting of 0 is shown as what it means: 0 minutes without protection would be a promise.
-func TestSettingsAreToldAsTheyAre(t *testing.T) {
+func TestSettingsAreShownAsTheyAre(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
 	for _, want := range []string{"not set (no objective)", "not set (the host&#39;s default)", "throttle", "not set", "a, b"} {
 		if !strings.Contains(page, "<small>"+want+"</small>") {
@@ -185,7 +185,7 @@ func TestSettingsAreToldAsTheyAre(t *testing.T) {
 var drives = invented.M{"name": "drives", "state": "protected", "primary": "a", "replica": "b", "spec": invented.M{"cdrom": invented.M{"drive": true, "bus": "sata"}}}
 
 // Every guest operation of the command line has a button.
-func TestEveryOrderIsOffered(t *testing.T) {
+func TestEveryOperationIsOffered(t *testing.T) {
 	site := invented.Night().WithPast(time.Now()).Set("/guests/asleep", asleep).Set("/guests/crashed", crashed).Set("/guests/waits", invented.M{"name": "waits", "state": "starting",
 		"assignment": invented.M{"spec": invented.M{"disks": []invented.M{{}, {}}, "nets": []invented.M{{}, {}}, "hosts": []string{"a"}}}})
 	site.Set("/guests/exported", exported).Set("/guests/drives", drives)

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-func TestOrdersAreShelvedByGroup(t *testing.T) {
+func TestOperationsAreGrouped(t *testing.T) {
 	for _, o := range guestActions.actions {
 		if o.Group != nil && !slices.Contains(actionGroups, o.Group) {
 			t.Errorf("the group of %s is not in orderGroups", o.ID)
@@ -23,7 +23,7 @@ func TestOrdersAreShelvedByGroup(t *testing.T) {
 }
 
 // What users need in an emergency is visible without a click, and labelled with what it does.
-func TestButtonsSayWhatTheyDo(t *testing.T) {
+func TestButtonsDescribeWhatTheyDo(t *testing.T) {
 	_, page := get(t, New(invented.Calm().WithPast(time.Now()), nil), "/guests/ris")
 	_, page, _ = strings.Cut(page, `<h2 id="do">`)
 	open, rare, _ := strings.Cut(page, "<details")

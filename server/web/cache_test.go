@@ -98,7 +98,7 @@ func TestAPageDoesNotWaitForThePast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site := &slow{Site: invented.Calm().WithPast(time.Now()), path: "/api/v1/guests/ris/timeline?hours=24", takes: 5 * time.Second}
 		w := New(site, nil)
-		look := func(within time.Duration, hasPast bool) {
+		checkPage := func(within time.Duration, hasPast bool) {
 			t.Helper()
 			begun := time.Now()
 			status, page := get(t, w, "/guests/ris")
@@ -106,12 +106,12 @@ func TestAPageDoesNotWaitForThePast(t *testing.T) {
 				t.Errorf("%d after %v, wanted the last day: %t", status, took, hasPast)
 			}
 		}
-		look(firstWait, false)
+		checkPage(firstWait, false)
 		time.Sleep(site.takes)
-		look(0, true)
+		checkPage(0, true)
 		w.cache.invalidate(make(chan struct{}))
 		time.Sleep(time.Millisecond)
-		look(refreshWait, true)
+		checkPage(refreshWait, true)
 		if n := site.times(); n != 2 {
 			t.Errorf("it was asked for %d times", n)
 		}
@@ -120,11 +120,11 @@ func TestAPageDoesNotWaitForThePast(t *testing.T) {
 }
 
 // Members record a change shortly after it happens: a page that was rendered too early shows it soon afterwards.
-func TestAPageTellsOfTheLastChange(t *testing.T) {
+func TestAPageShowsTheLastChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site := invented.Calm().WithPast(time.Now())
 		w := New(site, nil)
-		tells := func(host string) {
+		checkMovedTo := func(host string) {
 			t.Helper()
 			if _, page := get(t, w, "/guests/ris"); !strings.Contains(page, "It moved to "+host+".") {
 				t.Errorf("the page does not show that it moved to %s", host)
@@ -134,18 +134,18 @@ func TestAPageTellsOfTheLastChange(t *testing.T) {
 			site.Set("/guests/ris/story", invented.M{"at": time.Now(), "sentences": []string{"It moved to " + host + "."}})
 		}
 		moved("a")
-		tells("a")
+		checkMovedTo("a")
 		w.cache.invalidate(make(chan struct{}))
-		tells("a")
+		checkMovedTo("a")
 		moved("b")
 		time.Sleep(settleTTL + time.Millisecond)
-		tells("b")
+		checkMovedTo("b")
 
 		time.Sleep(settlePeriod + historyTTL)
-		tells("b")
+		checkMovedTo("b")
 		moved("a")
 		post(w, "/guests/ris/do/switchover", nil)
 		time.Sleep(time.Millisecond)
-		tells("a")
+		checkMovedTo("a")
 	})
 }

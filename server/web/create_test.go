@@ -88,8 +88,8 @@ func refusedAt(field, message string) *console.Error {
 func TestAWrongGuestIsNotCreated(t *testing.T) {
 	good := url.Values{"name": {"ehr"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "net": {"lan"}, "mac": {""}, "host": {"b"}, "copy": {"a"}, "boot": {"disk"}, "cmdline": {""}}
 	for _, c := range []struct {
-		field, typed, id, says string
-		refusal                *console.Error
+		field, typed, id, wantText string
+		refusal                    *console.Error
 	}{
 		{"name", "Ehr DB", "name", "", nil},
 		{"memory", "many", "memory", "enter one size", nil},
@@ -128,8 +128,8 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		}
 		_, wrong, there := strings.Cut(page, beside)
 		wrong, _, _ = strings.Cut(wrong, "</small>")
-		if a.Code != http.StatusBadRequest || !there || !strings.Contains(wrong, c.says) || c.refusal == nil && len(site.Orders()) > 0 {
-			t.Errorf("%s %q: %d, wanted %q at %s: %q", c.field, c.typed, a.Code, c.says, c.id, wrong)
+		if a.Code != http.StatusBadRequest || !there || !strings.Contains(wrong, c.wantText) || c.refusal == nil && len(site.Orders()) > 0 {
+			t.Errorf("%s %q: %d, wanted %q at %s: %q", c.field, c.typed, a.Code, c.wantText, c.id, wrong)
 		}
 		if !strings.Contains(page, `value="ehr"`) && c.field != "name" || !strings.Contains(page, `<option value="lan" selected>`) {
 			t.Errorf("%s %q: what was typed is lost:\n%s", c.field, c.typed, page)

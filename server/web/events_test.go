@@ -36,8 +36,8 @@ func TestEventsAreRead(t *testing.T) {
 func TestEventsThatAreNotThere(t *testing.T) {
 	const nothing = "No matching events on any member"
 	for _, c := range []struct {
-		end           invented.M
-		heading, says string
+		end               invented.M
+		heading, wantText string
 	}{
 		{invented.M{"warnings": []string{`there is no guest "her"`}}, nothing, "There is no guest &#34;her&#34;."},
 		{nil, nothing, "Events from all members,"},
@@ -45,8 +45,8 @@ func TestEventsThatAreNotThere(t *testing.T) {
 		{invented.M{"older": true}, nothing, `href="/events?before=b%3A4101&amp;guest=her"`},
 	} {
 		site := invented.Calm().Set("/history", invented.History(c.end))
-		if status, page := get(t, New(site, nil), "/events?guest=her"); status != http.StatusOK || !strings.Contains(page, c.says) || !strings.Contains(page, c.heading) {
-			t.Errorf("%d, not %q:\n%s", status, c.says, page)
+		if status, page := get(t, New(site, nil), "/events?guest=her"); status != http.StatusOK || !strings.Contains(page, c.wantText) || !strings.Contains(page, c.heading) {
+			t.Errorf("%d, not %q:\n%s", status, c.wantText, page)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestAReviewOnThePage(t *testing.T) {
 	}
 	post(w, "/events/reviewed", url.Values{"through": {"b:4108"}, "days": {"soon"}})
 	post(w, "/events/reviewed", url.Values{"through": {"b:4108"}, "days": {"7"}})
-	if orders := site.Orders(); len(orders) != 1 || orders[0].Body["next_seconds"] != 7*86400.0 {
-		t.Errorf("%+v", orders)
+	if operations := site.Orders(); len(operations) != 1 || operations[0].Body["next_seconds"] != 7*86400.0 {
+		t.Errorf("%+v", operations)
 	}
 }

@@ -148,21 +148,21 @@ var leftOut = map[string]string{
 	"POST /api/v1/users/{name}/logout":        "`pollux user logout`",
 }
 
-func doneTo(guest, order string, fields url.Values) (g struct {
+func doneTo(guest, operation string, fields url.Values) (g struct {
 	post    string
 	fields  url.Values
 	on      string
 	offered string
 }) {
 	g.on = "/guests/" + guest
-	g.offered = g.on + "/do/" + order
+	g.offered = g.on + "/do/" + operation
 	g.post, g.fields, g.offered = g.offered, fields, `href="`+g.offered+`"`
 	return g
 }
 
 // Every new API operation needs an entry here: which page issues it, or why none does. It is offered only to roles that
 // may issue it.
-func TestEveryOrderOfTheAPIIsOnAPage(t *testing.T) {
+func TestEveryOperationOfTheAPIIsOnAPage(t *testing.T) {
 	all := slices.DeleteFunc(api.Routes(), func(o openapi.Operation) bool { return strings.HasPrefix(o.Pattern, "GET ") || len(o.Roles) == 0 })
 	if len(all) < 40 {
 		t.Fatalf("only %d operations are found", len(all))

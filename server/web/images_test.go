@@ -17,13 +17,13 @@ func TestTheCDROMFormOffersTheLibrary(t *testing.T) {
 	}{{image, "", image}, {path, "", path}, {"", "", ""}, {path, "/srv/new.iso", "/srv/new.iso"}, {image, "/srv/new.iso", nil}} {
 		site := invented.Night().WithPast(time.Now()).Set("/guests/g", invented.M{"name": "g", "state": "stopped", "spec": invented.M{"cdrom": invented.M{"drive": true, "medium": path}}})
 		page := post(New(site, nil), "/guests/g/do/cdrom", url.Values{"image": {c.selected}, "medium": {c.typed}}).Body.String()
-		switch orders := site.Orders(); {
+		switch operations := site.Orders(); {
 		case c.want != nil:
-			if len(orders) != 1 || orders[0].Body["medium"] != c.want {
-				t.Errorf("%+v: %v", c, orders)
+			if len(operations) != 1 || operations[0].Body["medium"] != c.want {
+				t.Errorf("%+v: %v", c, operations)
 			}
-		case len(orders) > 0, !strings.Contains(page, "not both"), !strings.Contains(page, `value="`+image+`" selected`), !strings.Contains(page, path), strings.Contains(page, "pacs.ova"):
-			t.Errorf("%+v: %v\n%s", c, orders, page)
+		case len(operations) > 0, !strings.Contains(page, "not both"), !strings.Contains(page, `value="`+image+`" selected`), !strings.Contains(page, path), strings.Contains(page, "pacs.ova"):
+			t.Errorf("%+v: %v\n%s", c, operations, page)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestPagesOfLoad(t *testing.T) {
 		{"id": "1", "code": "host-busy", "host": "b", "text": "b: its CPUs were 93 % busy"}, {"id": "2", "code": "disk-slow", "host": "a", "text": "a: slow"},
 	})
 	w := New(site, func() []Member { return nil })
-	for path, says := range map[string][]string{
+	for path, wantTexts := range map[string][]string{
 		"/load":                {"b is the busiest host now", "Its CPUs are 60 % busy, and 38 GiB of 64 GiB", "93 % busy", "2.7 cores", "0.7 cores", `href="/guests/ehr-db/load"`, "!a: slow", "!data for"},
 		"/load?last=day":       {"b was the busiest host in the last 24 hours", "On average its CPUs were 60 % busy", "data for 12 h", "peak 75 %", `href="/hosts/a/load?last=day"`},
 		"/hosts/a/load":        {"Load of a in the last 24 hours", "The guest using the most CPU time is ehr-db: 2.7 cores", ">64 GiB</text>", "CPU wait", "!93 % busy"},
@@ -26,7 +26,7 @@ func TestPagesOfLoad(t *testing.T) {
 		"/guests/ehr-web/load": {`href="/guests/ehr-web/load?last=month"`, "!last=now"},
 	} {
 		status, page := get(t, w, path)
-		for _, text := range says {
+		for _, text := range wantTexts {
 			if text, not := strings.CutPrefix(text, "!"); status != http.StatusOK || strings.Contains(page, text) == not {
 				t.Errorf("%s (%d): has %q: %t", path, status, text, not)
 			}

@@ -15,7 +15,7 @@ import (
 
 var inside = regexp.MustCompile(`href="(/manual/[^"#]*|)(#[^"]*)?"`)
 
-var pictures = regexp.MustCompile(`<img src="([^"]+)"`)
+var imageTags = regexp.MustCompile(`<img src="([^"]+)"`)
 
 // Every page of the manual can be read in the console, and every link in it and from an alarm leads to a place that is there.
 func TestManual(t *testing.T) {
@@ -48,8 +48,8 @@ func TestManual(t *testing.T) {
 			}
 			leads(path, m[1], m[2])
 		}
-		for _, m := range pictures.FindAllStringSubmatch(page(path), -1) {
-			if picture := page("/manual/" + m[1]); !strings.HasPrefix(picture, "<svg") && !strings.HasPrefix(picture, "\x89PNG") {
+		for _, m := range imageTags.FindAllStringSubmatch(page(path), -1) {
+			if imageData := page("/manual/" + m[1]); !strings.HasPrefix(imageData, "<svg") && !strings.HasPrefix(imageData, "\x89PNG") {
 				t.Errorf("%s has the image %s, which is not there", path, m[1])
 			}
 		}

@@ -24,18 +24,18 @@ func TestPlacement(t *testing.T) {
 	post(w, "/guests/ehr-web/do/placement", url.Values{"by": {byCluster}, "apart": {"dc1, dc2"}, "rooms": {twoRooms}})
 	post(w, "/guests/ehr-web/do/placement", url.Values{"by": {byHand}, "apart": {"dc1"}})
 	post(w, "/create", url.Values{"name": {"x"}, "memory": {"1"}, "cpus": {"1"}, "disk": {"1"}, "host": {anyHost}, "copy": {"b"}})
-	orders := site.Orders()
-	if len(orders) != 5 {
-		t.Fatalf("%v", orders)
+	operations := site.Orders()
+	if len(operations) != 5 {
+		t.Fatalf("%v", operations)
 	}
 	for i, want := range []map[string]any{
 		{"on": true, "patience_seconds": 90.0}, {"on": false}, {"pool": map[string]any{"apart": []any{"dc1", "dc2"}, "rooms": 2.0}}, {},
 	} {
-		if got := orders[i].Body; !reflect.DeepEqual(got, want) {
+		if got := operations[i].Body; !reflect.DeepEqual(got, want) {
 			t.Errorf("operation %d: %v, want %v", i, got, want)
 		}
 	}
-	if made := orders[4].Body; made["pool"] == nil || made["spec"].(map[string]any)["hosts"] != nil {
+	if made := operations[4].Body; made["pool"] == nil || made["spec"].(map[string]any)["hosts"] != nil {
 		t.Errorf("a new guest of the pool: %v", made)
 	}
 

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
-func TestReceiversTellWhetherTheyAreReached(t *testing.T) {
+func TestReceiversShowWhetherTheyAreReached(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	for role, want := range map[string][]string{
 		"administrator": {"1 of 3 receivers cannot be reached", "403 Forbidden", "urgent alarms only, daily 19:00-07:00 and sat,sun 07:00-19:00 Europe/Berlin", `action="/receivers/night/test"`, `href="/receivers/night"`, `href="/new-receiver/email"`},
@@ -98,16 +98,16 @@ func TestANewReceiver(t *testing.T) {
 
 // A refusal stands beside its field. What was typed is kept, except for secrets.
 func TestAReceiverIsRefused(t *testing.T) {
-	for says, id := range map[string]string{
+	for wantText, id := range map[string]string{
 		`"x" is not a valid mail address; specify one like ann@hospital.example`: "to", `"x" is not a server address; specify HOST:PORT`: "server", `unknown time zone "x"`: "zone",
 		"the mail server's user and password must be set together": "password", "no quorum": "",
 	} {
 		site := invented.Night().WithPast(time.Now())
-		site.Refuse = refusedAt(strings.Replace(id, "password", "secret", 1), says)
+		site.Refuse = refusedAt(strings.Replace(id, "password", "secret", 1), wantText)
 		a := post(New(site, nil), "/new-receiver/email", url.Values{"name": {"day"}, "to": {"x"}, "password": {"hunter2"}, "zone": {"x"}})
 		page := a.Body.String()
-		if a.Code != http.StatusBadRequest || strings.Contains(page, "hunter2") || !strings.Contains(page, `value="day"`) || id != "" && !strings.Contains(page, `id="`+id+`-wrong"`) || id == "" && !strings.Contains(page, says) {
-			t.Errorf("%s: %d\n%s", says, a.Code, page)
+		if a.Code != http.StatusBadRequest || strings.Contains(page, "hunter2") || !strings.Contains(page, `value="day"`) || id != "" && !strings.Contains(page, `id="`+id+`-wrong"`) || id == "" && !strings.Contains(page, wantText) {
+			t.Errorf("%s: %d\n%s", wantText, a.Code, page)
 		}
 	}
 }

@@ -59,18 +59,18 @@ func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
 
 // No form restores before it has shown the date, the loss and the warnings. It then restores the point that it has shown.
 func TestRestoreIsReviewedFirst(t *testing.T) {
-	for _, order := range []string{"restore", "restore-as", "revert"} {
+	for _, operation := range []string{"restore", "restore-as", "revert"} {
 		site := invented.Night().WithPast(time.Now())
 		site.Set("/guests/kept", withSnapshot)
-		site.Set("/guests/kept/"+strings.TrimSuffix(order, "-as"), invented.M{
+		site.Set("/guests/kept/"+strings.TrimSuffix(operation, "-as"), invented.M{
 			"guest": "kept", "host": "a", "point": "3f9a1c07b2e4", "backup": 3, "time": "2026-12-01T10:00:00Z",
 			"given_up": []string{"a week is lost"}, "warnings": []string{"<b> may be newer"},
 		})
-		w, path := New(site, nil), "/guests/kept/do/"+order
+		w, path := New(site, nil), "/guests/kept/do/"+operation
 		page := post(w, path, url.Values{"name": {"kept"}, "directory": {"/b"}, "backup": {"3"}, "snapshot": {"before"}, "as": {"x"}}).Body.String()
 		for _, want := range []string{"2026-12-01 10:00:00 UTC", "a week is lost", "&lt;b&gt; may be newer"} {
 			if !strings.Contains(page, want) {
-				t.Errorf("%s: the review lacks %q", order, want)
+				t.Errorf("%s: the review lacks %q", operation, want)
 			}
 		}
 		confirmed := url.Values{}
@@ -79,7 +79,7 @@ func TestRestoreIsReviewedFirst(t *testing.T) {
 		}
 		post(w, path, confirmed)
 		if o := site.Orders(); len(o) != 2 || o[0].Body["dry_run"] != true || o[1].Body["dry_run"] != nil || o[1].Body["point"] != "3f9a1c07b2e4" || o[1].Body["backup"] != nil {
-			t.Errorf("%s: requests %v", order, o)
+			t.Errorf("%s: requests %v", operation, o)
 		}
 	}
 }

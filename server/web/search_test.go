@@ -12,11 +12,11 @@ import (
 )
 
 // finds is what stands below the top of the page.
-func finds(t *testing.T, site *invented.Site, words string) string {
+func finds(t *testing.T, site *invented.Site, searchText string) string {
 	t.Helper()
-	status, page := get(t, New(site, nil), "/search?q="+url.QueryEscape(words))
+	status, page := get(t, New(site, nil), "/search?q="+url.QueryEscape(searchText))
 	if status != http.StatusOK {
-		t.Fatalf("%s: %d\n%s", words, status, page)
+		t.Fatalf("%s: %d\n%s", searchText, status, page)
 	}
 	_, page, _ = strings.Cut(page, "<main")
 	return page
@@ -29,7 +29,7 @@ func TestSearch(t *testing.T) {
 			"drill": invented.M{"plan": invented.M{"request": invented.M{"address": "10.0.0.5/24"}}}},
 	})
 	const pacs, old = `href="/guests/pacs"`, `href="/guests/old-pacs"`
-	for words, c := range map[string]struct{ first, not string }{
+	for searchText, c := range map[string]struct{ first, not string }{
 		"pacs": {pacs, ""}, " “PACS”\u00a0": {pacs, ""}, "pacs stopped": {old, pacs}, "imaging": {pacs, old}, "10.0.0.5": {pacs, old},
 		"02:6e:1f:40:7a:03": {pacs, old}, "02-6E-1F-40-7A-03": {pacs, old}, "026e.1f40.7a03": {pacs, old}, "7a03": {pacs, old},
 		"tier-2": {old, pacs}, "MÜLLER": {old, pacs}, "10.20.0.9 legacy": {old, pacs},
@@ -41,14 +41,14 @@ func TestSearch(t *testing.T) {
 		"api_name":     {`href="/manual/configuration#addresses">api_name<`, ""},
 		"5f1c2a9be0d4": {`href="/events?before=b%3A4109&amp;member=b"`, ""},
 	} {
-		page := finds(t, site, words)
+		page := finds(t, site, searchText)
 		if _, first, _ := strings.Cut(page, "<a "); !strings.HasPrefix(first, c.first) || c.not != "" && strings.Contains(page, c.not) {
-			t.Errorf("%q: wanted %s first, and no %q in\n%s", words, c.first, c.not, page)
+			t.Errorf("%q: wanted %s first, and no %q in\n%s", searchText, c.first, c.not, page)
 		}
 	}
-	for words, want := range map[string]string{"": "Search the cluster and the manual", `"" ,`: "Search the cluster and the manual", "xyzzy": "No results", "\xff(": "No results", "live updates": `href="/manual/console#live-updates"`} {
-		if page := finds(t, site, words); !strings.Contains(page, want) {
-			t.Errorf("%q: no %s in\n%s", words, want, page)
+	for searchText, want := range map[string]string{"": "Search the cluster and the manual", `"" ,`: "Search the cluster and the manual", "xyzzy": "No results", "\xff(": "No results", "live updates": `href="/manual/console#live-updates"`} {
+		if page := finds(t, site, searchText); !strings.Contains(page, want) {
+			t.Errorf("%q: no %s in\n%s", searchText, want, page)
 		}
 	}
 	if status, page := get(t, New(site, nil), "/search?q="+strings.Repeat("ä", maxQuery+1)); status != http.StatusBadRequest || !strings.Contains(page, "is limited to 200 characters") {
@@ -60,16 +60,16 @@ func TestSearch(t *testing.T) {
 func TestSearchLeavesOut(t *testing.T) {
 	site := invented.Night().WithPast(time.Now())
 	secrets := map[string]string{"grafana": `href="/users"`, "5f1c2a9be0d4": `href="/events`, "move pacs": "/do/switchover", "new guest": `href="/create"`}
-	for words, link := range secrets {
-		if page := finds(t, site, words); !strings.Contains(page, link) {
-			t.Errorf("an administrator does not find %s:\n%s", words, page)
+	for searchText, link := range secrets {
+		if page := finds(t, site, searchText); !strings.Contains(page, link) {
+			t.Errorf("an administrator does not find %s:\n%s", searchText, page)
 		}
 	}
 	refused := console.Errorf(console.CodeForbidden, "not for viewers")
 	site.Set("/session", invented.M{"name": "x", "role": "viewer"}).Set("/users", refused).Set("/receivers", refused).Set("/history", refused)
-	for words, link := range secrets {
-		if page := finds(t, site, words); strings.Contains(page, link) || strings.Contains(page, "Not searched") {
-			t.Errorf("a viewer finds %s:\n%s", words, page)
+	for searchText, link := range secrets {
+		if page := finds(t, site, searchText); strings.Contains(page, link) || strings.Contains(page, "Not searched") {
+			t.Errorf("a viewer finds %s:\n%s", searchText, page)
 		}
 	}
 	for want, history := range map[string]any{

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestMomentsInSentences(t *testing.T) {
+func TestTimesInSentences(t *testing.T) {
 	for _, c := range []struct{ zone, text, want string }{
 		{"Europe/Berlin", "of 2026-12-03 02:14 UTC.", `of <time datetime="2026-12-03T02:14:00Z" data-dated="minutes">2026-12-03 02:14 UTC</time>.`},
 		{"Europe/Berlin", "2026-12-03 00:14:07 CET", `"2026-12-02T23:14:07Z" data-dated="seconds"`},

@@ -54,7 +54,7 @@ func TestFirstLineIsTheAnswer(t *testing.T) {
 }
 
 // readUpdate reads the next message of an open page.
-func hear(t *testing.T, r *bufio.Reader) (n pageUpdate) {
+func readUpdate(t *testing.T, r *bufio.Reader) (n pageUpdate) {
 	t.Helper()
 	for {
 		line, err := r.ReadString('\n')
@@ -70,7 +70,7 @@ func hear(t *testing.T, r *bufio.Reader) (n pageUpdate) {
 	}
 }
 
-func TestAnOpenPageHearsWhatHasChanged(t *testing.T) {
+func TestAnOpenPageReceivesWhatHasChanged(t *testing.T) {
 	site := invented.Calm()
 	w := New(site, nil)
 	w.refreshInterval = 5 * time.Millisecond
@@ -96,7 +96,7 @@ func TestAnOpenPageHearsWhatHasChanged(t *testing.T) {
 	}
 	lines := []string{}
 	for {
-		n := hear(t, in)
+		n := readUpdate(t, in)
 		if n.All != "" {
 			lines = strings.Split(n.All, "\n")
 		}
@@ -191,7 +191,7 @@ func TestExports(t *testing.T) {
 	}
 }
 
-func TestAnEmptyConsoleSaysWhatToDo(t *testing.T) {
+func TestAnEmptyConsoleExplainsWhatToDo(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now()).Set("/guests/ris/console", invented.M{"host": "a", "text": ""})
 	if _, page := get(t, New(site, nil), "/guests/ris/console"); !strings.Contains(page, "roll it back. There is no serial output yet.") {
 		t.Error(page)
@@ -280,12 +280,12 @@ func TestALostHost(t *testing.T) {
 			{"name": "a", "role": "host", "state": "gone"}, {"name": "b", "role": "host", "state": "alive"}, {"name": "w", "role": "witness", "state": "alive"},
 		}})
 	w := New(site, nil)
-	for path, says := range map[string]string{
+	for path, wantText := range map[string]string{
 		"/": "<small>last on a</small>", "/wall": "<small>last on a</small>", "/guests/alone": "last ran on</small>", "/hosts/a": "1 guest last ran here and is down",
 	} {
 		_, page := get(t, w, path)
-		if !strings.Contains(page, says) {
-			t.Errorf("%s does not contain %q:\n%s", path, says, page)
+		if !strings.Contains(page, wantText) {
+			t.Errorf("%s does not contain %q:\n%s", path, wantText, page)
 		}
 		for _, untrue := range []string{"failure of a would not stop any guest", "runs on</small>", "1 guest runs here", "Why it must stay powered on"} {
 			if strings.Contains(page, untrue) {

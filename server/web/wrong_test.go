@@ -26,8 +26,8 @@ func (s refusing) Ask(r *http.Request, method, path string, body, into any) erro
 }
 
 // Whatever is wrong with a form, the response reports that, and not that a page can't be rendered.
-func TestEveryFormSaysWhatIsWrong(t *testing.T) {
-	for order, g := range given {
+func TestEveryFormReportsWhatIsWrong(t *testing.T) {
+	for operation, g := range given {
 		for what, fields := range map[string]url.Values{"as it should be": g.fields, "empty": {}, "nonsense": nonsense(g.fields)} {
 			site := invented.Night().WithPast(time.Now())
 			site.Set("/guests/alone", invented.M{"name": "alone", "state": "solo", "primary": "a", "spec": invented.M{"hosts": []string{"a", "b"}}})
@@ -40,15 +40,15 @@ func TestEveryFormSaysWhatIsWrong(t *testing.T) {
 			if zip, err := gzip.NewReader(answer.Body); err == nil && g.post == "/support" && what != "nonsense" {
 				// A bundle needs no field, and lists refusals in its README.txt.
 				if files, err := io.ReadAll(zip); err != nil || len(fields) > 0 && !strings.Contains(string(files), "guest-data/ehr-db: "+refusal) {
-					t.Errorf("%s, %s: the bundle does not report what was refused: %v", order, what, err)
+					t.Errorf("%s, %s: the bundle does not report what was refused: %v", operation, what, err)
 				}
 				continue
 			}
 			if answer.Code < 400 || answer.Code >= 500 || strings.Contains(text, "template") || strings.Contains(text, refusal) {
-				t.Errorf("%s, %s: %d %.300s", order, what, answer.Code, text)
+				t.Errorf("%s, %s: %d %.300s", operation, what, answer.Code, text)
 			}
 			if what == "as it should be" && !strings.Contains(text, "says") {
-				t.Errorf("%s: it does not report what was refused: %d %.300s", order, answer.Code, text)
+				t.Errorf("%s: it does not report what was refused: %d %.300s", operation, answer.Code, text)
 			}
 		}
 	}

@@ -225,7 +225,7 @@ func (r *run) reset(ctx context.Context, g *console.Guest) error {
 	if err != nil {
 		return err
 	}
-	ordered := time.Now()
+	requestedAt := time.Now()
 	if _, err := r.stage.Node(g.Primary).Client().Reset(ctx, g.Name, console.ResetRequest{Operator: "campaign"}); err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (r *run) reset(ctx context.Context, g *console.Guest) error {
 		up, err := r.uptime(attempt)
 		cancel()
 		// One that had not booted anew would have been up for all of before as well.
-		if err == nil && up < time.Since(ordered)+before/2 {
+		if err == nil && up < time.Since(requestedAt)+before/2 {
 			r.lines.cut()
 			return nil
 		}

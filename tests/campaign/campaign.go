@@ -50,7 +50,7 @@ func (o Options) times(d time.Duration) time.Duration {
 	return d
 }
 
-func (o Options) patience() time.Duration {
+func (o Options) waitTimeout() time.Duration {
 	if o.Patience > 0 {
 		return o.Patience
 	}
@@ -108,23 +108,23 @@ func Run(ctx context.Context, o Options, progress io.Writer) (*Report, error) {
 		options: o, began: time.Now(), progress: progress, random: rand.New(rand.NewPCG(o.Seed, 0)),
 		archive: newArchive(o.Seed), report: &Report{Seed: o.Seed, LeftOut: make(map[Kind]string)},
 	}
-	r.tell("seed %d", o.Seed)
+	r.progressf("seed %d", o.Seed)
 	var err error
 	if r.stage, err = demo.NewStageWith(ctx, demo.Options{
-		Silence: o.silence(), MinTimeout: o.patience(), Mode: o.Mode, SpareLink: true, Verbose: o.Verbose,
-	}, r.tell); err != nil {
+		Silence: o.silence(), MinTimeout: o.waitTimeout(), Mode: o.Mode, SpareLink: true, Verbose: o.Verbose,
+	}, r.progressf); err != nil {
 		return nil, fmt.Errorf("set the cluster up: %w", err)
 	}
 	err = r.play(ctx)
 	// Keep what is needed to diagnose a failure; cancellation is not a failure.
 	failed := ctx.Err() == nil && (err != nil || !r.report.Good())
 	if e := r.stage.Close(failed); e != nil {
-		r.tell("%v", e)
+		r.progressf("%v", e)
 	}
 	return r.report, err
 }
 
-func (r *run) tell(format string, a ...any) {
+func (r *run) progressf(format string, a ...any) {
 	fmt.Fprintf(r.progress, "%7.1f s  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
@@ -172,9 +172,9 @@ func (r *run) play(ctx context.Context) error {
 			break
 		}
 		r.report.add(i)
-		r.tell("%s", i.line())
+		r.progressf("%s", i.line())
 		if i.Error != "" {
-			r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.tell)
+			r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.progressf)
 			break
 		}
 	}
@@ -187,7 +187,7 @@ func (r *run) play(ctx context.Context) error {
 	}
 	if err != nil {
 		r.report.Error = err.Error()
-		r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.tell)
+		r.stage.LogDiagnostics(ctx, r.options.times(5*time.Second), r.progressf)
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (r *run) possible() ([]Kind, error) {
 			continue
 		}
 		r.report.LeftOut[k] = why.Error()
-		r.tell("left out: %s: %v", k, why)
+		r.progressf("left out: %s: %v", k, why)
 	}
 	if len(kinds) == 0 {
 		return nil, errors.New("this machine can do none of the wanted kinds")
@@ -250,7 +250,7 @@ type quiet struct {
 
 // whole waits until the guest is protected, all three machines vote, and the guest answers from its primary's host.
 func (r *run) whole(ctx context.Context) (*quiet, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	for {
 		before, err := r.stage.AwaitHealthy(ctx)
@@ -260,7 +260,7 @@ func (r *run) whole(ctx context.Context) (*quiet, error) {
 		if err := r.answers(ctx, before); err != nil {
 			return nil, err
 		}
-		v, err := r.listener.heard()
+		v, err := r.listener.observed()
 		if err != nil {
 			return nil, err
 		}
@@ -298,7 +298,7 @@ func (r *run) answers(ctx context.Context, g *console.Guest) error {
 
 // linked waits until both links between the hosts can be used: one that has failed is left alone for a while.
 func (r *run) linked(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	return r.stage.Await(ctx, "both links worked", func(s *ipc.Status) bool {
 		return len(s.Links) == len(links) && !slices.ContainsFunc(s.Links, func(l ipc.Link) bool { return l.State == "down" })
@@ -370,7 +370,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 	stopWatching := r.reconnectAtRestarts(ctx, begin.guest)
 	defer stopWatching()
 	err = r.patiently(fmt.Sprintf("until it has happened: %v", o.Incidents), func() error { return r.strike(ctx, strokes) })
-	o.tell(strokes)
+	o.recordStrokes(strokes)
 	if err != nil {
 		return err
 	}
@@ -401,7 +401,7 @@ func (r *run) live(ctx context.Context, o *Outcome) error {
 		return fmt.Errorf("after the repair: %w", err)
 	}
 	o.GapMs = milliseconds(w.recorder.LongestGap(from, w.recorder.Now()).Duration())
-	return r.judge(ctx, o, w, begin, end)
+	return r.checkWindow(ctx, o, w, begin, end)
 }
 
 // patiently runs f, which may take long, and logs what it is waiting for if it does.
@@ -412,12 +412,12 @@ func (r *run) patiently(what string, f func() error) error {
 
 // served waits until every client has got a reply to a request that it sends from now on.
 func (r *run) served(ctx context.Context, w *window) error {
-	return r.patiently("until each client has got a reply", func() error { return w.served(ctx, w.recorder.Now(), r.options.patience()) })
+	return r.patiently("until each client has got a reply", func() error { return w.served(ctx, w.recorder.Now(), r.options.waitTimeout()) })
 }
 
 // strike does everything at once, more or less.
 func (r *run) strike(ctx context.Context, strokes []*stroke) error {
-	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	errs := make([]error, len(strokes))
 	var wg sync.WaitGroup
@@ -460,17 +460,17 @@ func (r *run) repair(strokes []*stroke) error {
 const someKeys = 50
 
 // checkWindow lets the window's clients finish, and reports what was wrong with what they saw.
-func (r *run) judge(ctx context.Context, o *Outcome, w *window, begin, end *quiet) error {
+func (r *run) checkWindow(ctx context.Context, o *Outcome, w *window, begin, end *quiet) error {
 	var j *judgement
 	err := r.patiently("until the clients have ended and every key is read again", func() (err error) {
-		j, err = w.close(ctx, r.options.patience())
+		j, err = w.close(ctx, r.options.waitTimeout())
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	r.archive.add(j.values)
-	reading, cancel := context.WithTimeout(ctx, r.options.patience())
+	reading, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	gone, err := r.archive.check(reading, r.stage.Dial, someKeys)
 	if err != nil {
@@ -502,7 +502,7 @@ func (r *run) finish(ctx context.Context) error {
 	if r.report.failed() {
 		return nil // the cluster is in no state to be asked
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	gone, err := r.archive.check(ctx, r.stage.Dial, len(r.archive.keys))
 	if err != nil {

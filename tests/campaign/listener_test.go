@@ -12,7 +12,7 @@ import (
 
 // Two hosts of a lab, and an address that moves from one to the other, and then is on both: the kernel answers for it as
 // a guest would.
-func TestListenerHearsWhoSpeaks(t *testing.T) {
+func TestListenerDetectsWhichHostAnswers(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: namespaces")
 	}
@@ -51,16 +51,16 @@ func TestListenerHearsWhoSpeaks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	heard, err := listen(ctx, guest, ports, 5*time.Millisecond)
+	voiceListener, err := listen(ctx, guest, ports, 5*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
 	expect := func(host string, changes int) {
 		t.Helper()
-		if err := heard.await(ctx, host); err != nil {
+		if err := voiceListener.await(ctx, host); err != nil {
 			t.Fatal(err)
 		}
-		if v, err := heard.heard(); err != nil || v.changes != changes || v.host != host {
+		if v, err := voiceListener.observed(); err != nil || v.changes != changes || v.host != host {
 			t.Errorf("%+v, %v, want %d changes, and %s", v, err, changes, host)
 		}
 	}
@@ -77,14 +77,14 @@ func TestListenerHearsWhoSpeaks(t *testing.T) {
 	move("a", "add")
 	for range 5 {
 		for _, host := range []string{"a", "b"} {
-			if err := heard.await(ctx, host); err != nil {
+			if err := voiceListener.await(ctx, host); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if v, _ := heard.heard(); v.changes < 5 {
+	if v, _ := voiceListener.observed(); v.changes < 5 {
 		t.Errorf("two voices at once: %d changes", v.changes)
 	}
 	cancel()
-	heard.work.Wait()
+	voiceListener.work.Wait()
 }

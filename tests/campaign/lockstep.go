@@ -37,7 +37,7 @@ func (r *run) differ(ctx context.Context) {
 func (r *run) inLockstep(ctx context.Context, mode raftstate.OutputMode) (count func(), err error) {
 	if mode == raftstate.AlwaysLockstep {
 		// Lockstep's backoff doubles with each failure of the replica, so it can be as long as all earlier ones together.
-		ctx, cancel := context.WithTimeout(ctx, r.options.patience()+time.Since(r.began))
+		ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout()+time.Since(r.began))
 		defer cancel()
 		err = r.stage.Await(ctx, "the guest was in lockstep", func(p *ipc.Status) bool {
 			return demo.InLockstep(p) || p.Lockstep != nil && strings.Contains(p.Lockstep.Why, memory.ErrPriorDamage.Error())

@@ -48,7 +48,7 @@ func (r *run) requestMode(ctx context.Context, mode raftstate.OutputMode) error 
 
 // setMode returns when the guest is replicated in a mode. It retries, because the cluster may still be recovering.
 func (r *run) setMode(ctx context.Context, mode raftstate.OutputMode) error {
-	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.options.waitTimeout())
 	defer cancel()
 	if _, err := r.stage.AwaitHealthy(ctx); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (r *run) reconnectAtRestarts(ctx context.Context, g *console.Guest) (stop f
 		for last := g.Assignment.Restarted; ctx.Err() == nil; {
 			if now, err := r.stage.Refresh(ctx); err == nil && now.Assignment.Restarted > last {
 				last = now.Assignment.Restarted
-				r.tell("restarted on %s in term %d", now.Primary, last)
+				r.progressf("restarted on %s in term %d", now.Primary, last)
 				r.lines.cut()
 			}
 		}

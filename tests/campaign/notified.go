@@ -63,7 +63,7 @@ func (r *run) openWebhook(ctx context.Context) error {
 
 // eventually repeats a check until it passes, and otherwise returns its last error.
 func (r *run) eventually(ctx context.Context, what string, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.options.patience()) // members take turns at long intervals
+	ctx, cancel := context.WithTimeout(ctx, 2*r.options.waitTimeout()) // members take turns at long intervals
 	defer cancel()
 	return r.patiently("until "+what, func() error {
 		for {

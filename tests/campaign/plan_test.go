@@ -49,11 +49,11 @@ func TestWhatIsBornAtOnce(t *testing.T) {
 
 // A cluster that is already degraded tolerates less: a host that is being synced has no copy to continue from.
 func TestWhatAnIncompleteClusterBears(t *testing.T) {
-	filling := State{Copies: []Target{Replica}}
+	syncing := State{Copies: []Target{Replica}}
 	for i, want := range map[Incident]bool{
 		{Process, Primary}: false, {Power, Primary}: false, {Memory, Primary}: false, {Daemon, Witness}: true, {Power, Witness}: true,
 	} {
-		if _, err := filling.Bear(i); (err == nil) != want {
+		if _, err := syncing.Bear(i); (err == nil) != want {
 			t.Errorf("%v while the replica is being synced: %v", i, err)
 		}
 	}

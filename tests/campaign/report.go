@@ -22,7 +22,7 @@ type Report struct {
 	AtOnce  int             `json:"two_at_once"` // of all incidents
 	LeftOut map[Kind]string `json:"left_out,omitempty"`
 
-	Takeovers   Gaps `json:"takeovers"`
+	Failovers   Gaps `json:"takeovers"`
 	Switchovers Gaps `json:"switchovers"`
 	Restarts    Gaps `json:"restarts"`
 
@@ -106,7 +106,7 @@ func (o *Outcome) end(g *console.Guest, took time.Duration) {
 }
 
 // recordStrokes records what the strokes turned out to be.
-func (o *Outcome) tell(strokes []*stroke) {
+func (o *Outcome) recordStrokes(strokes []*stroke) {
 	for _, s := range strokes {
 		text := s.Incident.String()
 		if s.node != nil {
@@ -172,7 +172,7 @@ func (r *Report) add(o *Outcome) {
 				r.Switchovers.add(o.GapMs)
 			}
 		} else {
-			r.Takeovers.add(o.GapMs)
+			r.Failovers.add(o.GapMs)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func (r *Report) WriteText(w io.Writer) {
 	for _, g := range []struct {
 		name string
 		Gaps
-	}{{"takeovers", r.Takeovers}, {"switchovers", r.Switchovers}, {"restarts", r.Restarts}} {
+	}{{"takeovers", r.Failovers}, {"switchovers", r.Switchovers}, {"restarts", r.Restarts}} {
 		if g.Count > 0 {
 			fmt.Fprintf(w, "%d %s: longest gap of a client %.0f ms (p50), %.0f ms (p90), %.0f ms (max)\n", g.Count, g.name, g.P50, g.P90, g.Max)
 		}

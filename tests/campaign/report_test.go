@@ -20,8 +20,8 @@ func TestReport(t *testing.T) {
 	}
 	r.add(&Outcome{Incidents: []Incident{{Switchover, Guest}}, PrimaryBefore: "b", PrimaryAfter: "a", GapMs: 10})
 	r.add(&Outcome{Incidents: []Incident{{Daemon, Witness}, {Process, Replica}}, PrimaryBefore: "a", PrimaryAfter: "a", GapMs: 50})
-	if g := r.Takeovers; g.Count != 3 || g.P50 != 200 || g.P90 != 300 || g.Max != 300 || r.Switchovers.Count != 1 {
-		t.Errorf("%+v, %+v", r.Takeovers, r.Switchovers)
+	if g := r.Failovers; g.Count != 3 || g.P50 != 200 || g.P90 != 300 || g.Max != 300 || r.Switchovers.Count != 1 {
+		t.Errorf("%+v, %+v", r.Failovers, r.Switchovers)
 	}
 	good := &judgement{Report: lincheck.Report{Operations: 10, Acknowledged: 5, Linearizable: lincheck.Linearizable}}
 	if found := r.count(good, nil, false); found != nil || !r.Good() || r.AtOnce != 1 || r.Requests != 10 {

@@ -20,11 +20,11 @@ func TestStrokesOnMachines(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: namespaces")
 	}
-	program, err := filepath.Abs("../../bin/pollux")
+	binary, err := filepath.Abs("../../bin/pollux")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(program); err != nil {
+	if _, err := os.Stat(binary); err != nil {
 		t.Skip("needs bin/pollux: make build")
 	}
 	if !testbed.InSession() {
@@ -36,7 +36,7 @@ func TestStrokesOnMachines(t *testing.T) {
 		}
 		return
 	}
-	testbed.Binary, testbed.InitCommand = program, []string{"demo", "keeper"}
+	testbed.Binary, testbed.InitCommand = binary, []string{"demo", "keeper"}
 	stage, err := demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, SpareLink: true, MinTimeout: 5 * time.Minute}, t.Logf)
 	if err != nil {
 		t.Fatal(err)

@@ -131,7 +131,7 @@ func listen(ctx context.Context, address net.IP, ports map[int]string, every tim
 		last: make(map[string]time.Duration), changed: make(chan struct{})}
 	l.work.Add(2)
 	go l.ask(ctx)
-	go l.hear(ctx)
+	go l.receiveLoop(ctx)
 	return l, nil
 }
 
@@ -156,7 +156,7 @@ func (l *listener) ask(ctx context.Context) {
 	}
 }
 
-func (l *listener) hear(ctx context.Context) {
+func (l *listener) receiveLoop(ctx context.Context) {
 	defer l.work.Done()
 	defer unix.Close(l.fd)
 	b := make([]byte, 2048)
@@ -234,7 +234,7 @@ func mostChanges(terms int, planned bool) int {
 }
 
 // observed returns what has been received so far.
-func (l *listener) heard() (voices, error) {
+func (l *listener) observed() (voices, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.voices, l.failed

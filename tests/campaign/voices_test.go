@@ -69,7 +69,7 @@ func TestListenerEnds(t *testing.T) {
 	}
 	cancel()
 	l.work.Wait()
-	if v, err := l.heard(); err != nil || v.answers != 0 {
+	if v, err := l.observed(); err != nil || v.answers != 0 {
 		t.Errorf("%+v, %v", v, err)
 	}
 }

@@ -34,7 +34,7 @@ func openWindow(ctx context.Context, l *lines, number int, o Options) (*window, 
 		defer close(w.done) // a second wait for the end does not block
 		w.done <- w.workload.Run(running, 0)
 	}()
-	if err := w.served(ctx, 0, o.patience()); err != nil {
+	if err := w.served(ctx, 0, o.waitTimeout()); err != nil {
 		stop()
 		return nil, errors.Join(fmt.Errorf("the clients begin: %w", err), <-w.done)
 	}
@@ -42,11 +42,11 @@ func openWindow(ctx context.Context, l *lines, number int, o Options) (*window, 
 }
 
 // served waits until every client has got a reply to a request that it sent from now on, or since the given time.
-func (w *window) served(ctx context.Context, since, patience time.Duration) error {
-	waiting, cancel := context.WithTimeout(ctx, patience)
+func (w *window) served(ctx context.Context, since, timeout time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := w.recorder.AwaitReplies(waiting, since, w.clients); err != nil {
-		return fmt.Errorf("not every client has got a reply within %v: %w", patience, err)
+		return fmt.Errorf("not every client has got a reply within %v: %w", timeout, err)
 	}
 	return nil
 }
@@ -61,10 +61,10 @@ type judgement struct {
 }
 
 // close lets the clients finish, reads every key once more, and checks the history.
-func (w *window) close(ctx context.Context, patience time.Duration) (*judgement, error) {
+func (w *window) close(ctx context.Context, timeout time.Duration) (*judgement, error) {
 	defer w.stop()
 	w.workload.Stop()
-	waiting, cancel := context.WithTimeout(ctx, patience)
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	select {
 	case err := <-w.done:

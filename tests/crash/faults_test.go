@@ -32,7 +32,7 @@ func breaks(kind shim.Kind, name string, errno syscall.Errno) func(shim.Call) sy
 }
 
 // firstLife brings a replica's disks to an epoch that is durable.
-func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, twins) {
+func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, diskPair) {
 	t.Helper()
 	cfg := storeConfig(dir)
 	cfg.HangLimit = hang
@@ -40,7 +40,7 @@ func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, twin
 	if err != nil {
 		t.Fatal(err)
 	}
-	var state twins
+	var state diskPair
 	for e := raftstate.Epoch(1); e <= 3; e++ {
 		w := epochWrites(e)
 		state.do(w)
@@ -121,14 +121,14 @@ func TestDiskOfAReplicaFails(t *testing.T) {
 }
 
 // found opens the disks again: they are as of the epoch that was durable, or of the one after.
-func found(t *testing.T, dir string, durable raftstate.Epoch, state twins) {
+func found(t *testing.T, dir string, durable raftstate.Epoch, state diskPair) {
 	t.Helper()
 	s, err := store.Open(t.Context(), storeConfig(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	got, err := readTwins(s)
+	got, err := readDiskPair(s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -293,10 +293,10 @@ func TestSlowSync(t *testing.T) {
 // The event log on a disk that fails: no event is acknowledged that is not there, and the log goes on where it can.
 func TestEventLogOnAFailingDisk(t *testing.T) {
 	for _, tc := range []struct {
-		kind  shim.Kind
-		errno syscall.Errno
-		says  string
-		heals bool // goes on without a restart
+		kind     shim.Kind
+		errno    syscall.Errno
+		wantText string
+		heals    bool // goes on without a restart
 	}{
 		{shim.Write, syscall.ENOSPC, "free up disk space", true},
 		{shim.Write, syscall.EIO, "check the disk", true},
@@ -315,7 +315,7 @@ func TestEventLogOnAFailingDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			sys.Break(breaks(tc.kind, "events", tc.errno))
-			if err := put(); !errors.Is(err, tc.errno) || !strings.Contains(err.Error(), tc.says) {
+			if err := put(); !errors.Is(err, tc.errno) || !strings.Contains(err.Error(), tc.wantText) {
 				t.Errorf("appended: %v", err)
 			}
 			sys.Break(nil)

@@ -18,7 +18,7 @@ import (
 // a loss of power never leaves the later writes without the earlier ones.
 func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 	const own, end = raftstate.Epoch(4), raftstate.Epoch(9)
-	states := make([]twins, 1, end+1)
+	states := make([]diskPair, 1, end+1)
 	writes := make([]checkpoint.DiskWrite, 1, end+1)
 	for e := raftstate.Epoch(1); e <= end; e++ {
 		w := checkpoint.DiskWrite{Disk: uint8(e % 2), Offset: 512 * int64(e), Data: bytes.Repeat([]byte{byte(e)}, 512)}
@@ -65,7 +65,7 @@ func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		got, err := readTwins(s)
+		got, err := readDiskPair(s)
 		if err := errors.Join(err, s.Close()); err != nil {
 			return err
 		}

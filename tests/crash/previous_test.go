@@ -51,7 +51,7 @@ func TestPreviousCopySurvivesEveryCrash(t *testing.T) {
 		}
 		err = s.RollBack(approve)
 		m, markErr := s.Mark()
-		got, readErr := readTwins(s)
+		got, readErr := readDiskPair(s)
 		if m.State != diskstate.Outdated || got != l.states[5] && (got != l.states[2] || slices.Contains(notes, "5")) {
 			err = errors.Join(err, fmt.Errorf("the disks are %s, as of epoch %d", m.State, slices.Index(l.states, got)))
 		}

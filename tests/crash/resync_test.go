@@ -53,7 +53,7 @@ func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 			return err
 		}
 		m, err := s.Mark()
-		got, readErr := readTwins(s)
+		got, readErr := readDiskPair(s)
 		if err := errors.Join(err, readErr, s.Close()); err != nil || m.State != diskstate.Outdated {
 			return err
 		}

@@ -37,9 +37,9 @@ func storeConfig(dir string) store.Config {
 }
 
 // diskPair holds the contents of both disks.
-type twins [2][diskBytes]byte
+type diskPair [2][diskBytes]byte
 
-func (d *twins) do(writes []checkpoint.DiskWrite) {
+func (d *diskPair) do(writes []checkpoint.DiskWrite) {
 	for _, w := range writes {
 		if w.Zeros > 0 {
 			clear(d[w.Disk][w.Offset : w.Offset+w.Zeros])
@@ -49,7 +49,7 @@ func (d *twins) do(writes []checkpoint.DiskWrite) {
 	}
 }
 
-func readTwins(s *store.Store) (d twins, err error) {
+func readDiskPair(s *store.Store) (d diskPair, err error) {
 	for i := range d {
 		if _, err := s.Disks()[i].ReadAt(d[i][:], 0); err != nil && !errors.Is(err, io.EOF) {
 			return d, err
@@ -60,7 +60,7 @@ func readTwins(s *store.Store) (d twins, err error) {
 
 // life is what happens to a guest's disks on one host: the plan, from which the test knows what must be there.
 type life struct {
-	states []twins // states[e] is as of epoch e; some of the last are single writes of the machine
+	states []diskPair // states[e] is as of epoch e; some of the last are single writes of the machine
 	writes [][]checkpoint.DiskWrite
 	marks  []diskstate.Mark // in the order in which they are written
 }
@@ -74,7 +74,7 @@ const (
 
 func newLife() *life {
 	r := rand.New(rand.NewPCG(4, 2))
-	l := &life{states: make([]twins, 1), writes: make([][]checkpoint.DiskWrite, 1)}
+	l := &life{states: make([]diskPair, 1), writes: make([][]checkpoint.DiskWrite, 1)}
 	for e := raftstate.Epoch(1); e <= last; e++ {
 		var w []checkpoint.DiskWrite
 		for range 1 + r.IntN(3) {
@@ -250,7 +250,7 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 		if err != nil {
 			return err
 		}
-		got, err := readTwins(s)
+		got, err := readDiskPair(s)
 		if err := errors.Join(err, s.Close()); err != nil {
 			return err
 		}

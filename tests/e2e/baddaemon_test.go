@@ -76,22 +76,22 @@ func (s *site) with(t *testing.T, changes ...string) *site {
 
 // daemon is a running daemon.
 type daemon struct {
-	cmd  *exec.Cmd
-	said bytes.Buffer
-	mu   sync.Mutex
-	over chan struct{}
+	cmd      *exec.Cmd
+	captured bytes.Buffer
+	mu       sync.Mutex
+	over     chan struct{}
 }
 
 func (d *daemon) Write(b []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.said.Write(b)
+	return d.captured.Write(b)
 }
 
-func (d *daemon) words() string {
+func (d *daemon) capturedText() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.said.String()
+	return d.captured.String()
 }
 
 // start starts a daemon and waits until it is as wanted. It ends with the test, and must not have crashed.
@@ -110,13 +110,13 @@ func (s *site) start(t *testing.T, wanted func(*console.ClusterStatus) bool, arg
 		_ = d.cmd.Process.Signal(syscall.SIGTERM) // it may be gone
 		select {
 		case <-d.over:
-		case <-time.After(patience):
-			t.Errorf("timed out: the daemon does not end: %s", d.words())
+		case <-time.After(waitTimeout):
+			t.Errorf("timed out: the daemon does not end: %s", d.capturedText())
 			_ = d.cmd.Process.Kill()
 			<-d.over
 		}
-		if crashed(d.words()) {
-			t.Errorf("the daemon crashed: %s", d.words())
+		if crashed(d.capturedText()) {
+			t.Errorf("the daemon crashed: %s", d.capturedText())
 		}
 	})
 	s.await(t, d, wanted)
@@ -126,7 +126,7 @@ func (s *site) start(t *testing.T, wanted func(*console.ClusterStatus) bool, arg
 // await asks the daemon for its status until that is as wanted.
 func (s *site) await(t *testing.T, d *daemon, wanted func(*console.ClusterStatus) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -142,9 +142,9 @@ func (s *site) await(t *testing.T, d *daemon, wanted func(*console.ClusterStatus
 		select {
 		case <-tick.C:
 		case <-d.over:
-			t.Fatalf("the daemon has ended: %s", d.words())
+			t.Fatalf("the daemon has ended: %s", d.capturedText())
 		case <-ctx.Done():
-			t.Fatalf("timed out: the daemon is not as wanted: %+v; it printed %s", last, d.words())
+			t.Fatalf("timed out: the daemon is not as wanted: %+v; it printed %s", last, d.capturedText())
 		}
 	}
 }
@@ -161,10 +161,10 @@ replication_address = "10.77.2.1"
 
 // A configuration is read before anything is done, and its faults are named with their lines.
 func TestConfigurationsThatCantBeUsed(t *testing.T) {
-	pollux := builtProgram(t)
+	pollux := builtBinary(t)
 	for name, tc := range map[string]struct {
-		text string
-		say  []string
+		text      string
+		wantTexts []string
 	}{
 		"unknown key":         {goodConfig + "colour = \"red\"\n", []string{"line 7", `unknown key "colour"`, "cluster_address"}},
 		"unknown key in part": {goodConfig + "[timeouts]\nsilense = \"1s\"\n", []string{"line 8", "timeouts.silense", "stream_heartbeat"}},
@@ -185,7 +185,7 @@ func TestConfigurationsThatCantBeUsed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := file(t, "pollux.toml", []byte(tc.text))
 			for _, command := range [][]string{{"host"}, {"witness"}, {"init"}, {"host", "--check-config"}} {
-				run(t, "", append(append([]string{pollux}, command...), "--config", path)...).refused(t, 2, append(tc.say, path)...)
+				run(t, "", append(append([]string{pollux}, command...), "--config", path)...).refused(t, 2, append(tc.wantTexts, path)...)
 			}
 		})
 	}
@@ -194,7 +194,7 @@ func TestConfigurationsThatCantBeUsed(t *testing.T) {
 
 // A daemon that can't start reports why; it does not hang, and what is already running continues.
 func TestDaemonsThatCantStart(t *testing.T) {
-	pollux := builtProgram(t)
+	pollux := builtBinary(t)
 	a := newSite(t, "a")
 	host := func(s *site) ending { return run(t, "", pollux, "host", "--config", s.config) }
 	founded := func(s *site) *site {
@@ -232,8 +232,8 @@ func TestDaemonsThatCantStart(t *testing.T) {
 
 	// One without the network for its checkpoints can hold no guest, but its vote counts.
 	mute := founded(newSite(t, "a").with(t, "replication_address", "192.0.2.1"))
-	if words := mute.start(t, healthy, pollux, "host", "--config", mute.config).words(); !strings.Contains(words, "replication_address 192.0.2.1 is not a local address") {
-		t.Errorf("it only prints %s", words)
+	if capturedText := mute.start(t, healthy, pollux, "host", "--config", mute.config).capturedText(); !strings.Contains(capturedText, "replication_address 192.0.2.1 is not a local address") {
+		t.Errorf("it only prints %s", capturedText)
 	}
 
 	a.await(t, d, healthy)
@@ -241,8 +241,8 @@ func TestDaemonsThatCantStart(t *testing.T) {
 }
 
 // Wrong tokens admit no member, and the error explains what to do; the daemon that is asked keeps running.
-func TestTokensThatLetNobodyIn(t *testing.T) {
-	pollux := builtProgram(t)
+func TestTokensThatAdmitNoMember(t *testing.T) {
+	pollux := builtBinary(t)
 	a := newSite(t, "a")
 	run(t, "", pollux, "init", "--config", a.config).done(t)
 	d := a.start(t, healthy, pollux, "host", "--config", a.config)
@@ -341,15 +341,15 @@ func TestStateThatCantBeWritten(t *testing.T) {
 // is space.
 func TestStateFillsUp(t *testing.T) {
 	needRoot(t, "to mount a small file system")
-	pollux := builtProgram(t)
+	pollux := builtBinary(t)
 	s := newSite(t, "a")
 	if err := os.Mkdir(s.state, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	d := s.start(t, healthy, "unshare", "-m", "sh", "-c", `mount -t tmpfs -o size=300k none "$0" && "$1" init --config "$2" && exec "$1" host --config "$2"`, s.state, pollux, s.config)
 	inside := fmt.Sprintf("/proc/%d/root%s", d.cmd.Process.Pid, s.state)
-	fill := filepath.Join(inside, "fill")
-	if err := os.WriteFile(fill, make([]byte, 1<<20), 0o600); err == nil {
+	fillerPath := filepath.Join(inside, "fill")
+	if err := os.WriteFile(fillerPath, make([]byte, 1<<20), 0o600); err == nil {
 		t.Fatal("it does not fill up")
 	}
 	token := []string{pollux, "--socket", s.socket, "token", "b"}
@@ -373,7 +373,7 @@ func TestStateFillsUp(t *testing.T) {
 			t.Fatal("guests without end fit onto a full disk")
 		}
 	}
-	if err := os.Remove(fill); err != nil {
+	if err := os.Remove(fillerPath); err != nil {
 		t.Fatal(err)
 	}
 	s.await(t, d, healthy)

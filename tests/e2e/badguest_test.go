@@ -40,7 +40,7 @@ func bzImage() []byte {
 
 // `pollux vm run` reports what is wrong with a guest before it creates a VM.
 func TestGuestsThatCantRun(t *testing.T) {
-	pollux := builtProgram(t)
+	pollux := builtBinary(t)
 	dir := t.TempDir()
 	sized := func(name string, size int64) string {
 		path := filepath.Join(dir, name)
@@ -65,9 +65,9 @@ func TestGuestsThatCantRun(t *testing.T) {
 	k := func(name string, content []byte) []string { return []string{"--kernel", file(t, name, content)} }
 	d := func(disk string) []string { return []string{"--kernel", "builtin:ledger", "--disk", disk} }
 	for name, tc := range map[string]struct {
-		args []string
-		code int
-		say  []string
+		args      []string
+		code      int
+		wantTexts []string
 	}{
 		"kernel of random bytes":         {k("noise", noise(100_000)), 1, []string{"noise: kernel image can't be booted", "neither an ELF image nor a Linux bzImage", "/boot"}},
 		"kernel is a text":               {k("text", []byte("vmlinuz\n")), 1, []string{"text: kernel image can't be booted", "neither an ELF image nor a Linux bzImage"}},
@@ -91,14 +91,14 @@ func TestGuestsThatCantRun(t *testing.T) {
 		"no size":                        {[]string{"--kernel", "builtin:ledger", "--memory", "lots"}, 2, []string{"--memory", "256M"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, "", append([]string{pollux, "vm", "run"}, tc.args...)...).refused(t, tc.code, tc.say...)
+			run(t, "", append([]string{pollux, "vm", "run"}, tc.args...)...).refused(t, tc.code, tc.wantTexts...)
 		})
 	}
 }
 
 // A guest that its host has no capacity for.
 func TestGuestsThatDontFit(t *testing.T) {
-	pollux := builtProgram(t)
+	pollux := builtBinary(t)
 	if err := kvmtest.Check(); err != nil {
 		t.Skip("needs /dev/kvm: ", err)
 	}
@@ -119,16 +119,16 @@ func TestNoKVM(t *testing.T) {
 	}
 	pollux := publicCopy(t)
 	for name, tc := range map[string]struct {
-		where []string
-		say   []string
+		where     []string
+		wantTexts []string
 	}{
 		"no permission": {asNobody, []string{"/dev/kvm", "permission denied", "group kvm"}},
 		"no device":     {noDevices, []string{"/dev/kvm", "no such file", "firmware", "kvm_intel"}},
 		"another thing": {notKVM, []string{"/dev/kvm", "is not a KVM device"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, "", append(tc.where, pollux, "vm", "run", "--kernel", "builtin:ledger")...).refused(t, 1, tc.say...)
-			run(t, "", append(tc.where, pollux, "demo")...).refused(t, 1, tc.say...)
+			run(t, "", append(tc.where, pollux, "vm", "run", "--kernel", "builtin:ledger")...).refused(t, 1, tc.wantTexts...)
+			run(t, "", append(tc.where, pollux, "demo")...).refused(t, 1, tc.wantTexts...)
 		})
 	}
 }

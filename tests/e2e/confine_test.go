@@ -49,7 +49,7 @@ func TestProcessesAreConfined(t *testing.T) {
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := stage.Await(ctx, "the primary said that it is confined", func(s *ipc.Status) bool { return s.Confinement == "full" }); err != nil {
 		t.Error(err)

@@ -247,11 +247,11 @@ func (s *webSite) expireAt(u chromium.User, end time.Time) {
 	s.must(err)
 	jar, err := chromedp.Call(u.Tab, network.GetCookies, network.GetCookiesParams{})
 	s.must(err)
-	judge := sessions.Verifier{Open: member.Open, Ended: func(string) bool { return false },
+	sessionVerifier := sessions.Verifier{Open: member.Open, Ended: func(string) bool { return false },
 		VerifyUser: func(g sessions.Grant, _ string, _ auth.Signed) (auth.User, error) {
 			return auth.User{Name: g.User}, nil
 		}}
-	login, _, err := judge.Parse(jar.Cookies[slices.IndexFunc(jar.Cookies, func(c *network.Cookie) bool { return c.Name == sessions.CookieName })].Value, time.Now())
+	login, _, err := sessionVerifier.Parse(jar.Cookies[slices.IndexFunc(jar.Cookies, func(c *network.Cookie) bool { return c.Name == sessions.CookieName })].Value, time.Now())
 	s.must(err)
 	s.must(login.Renew(member.Sign, end.Add(-sessions.IdleTimeout)))
 	_, err = chromedp.Call(u.Tab, network.SetCookie, network.SetCookieParams{Name: sessions.CookieName, Value: login.String(), URL: s.url, Path: "/", Secure: new(true), HTTPOnly: new(true)})

@@ -74,7 +74,7 @@ func TestDrills(t *testing.T) {
 		d.await("the fork's end", func() bool { return len(d.forks()) == 0 })
 		return d.replica.Start() // which reads the commands
 	})
-	d.ownMoment()
+	d.ownPointInTime()
 	d.planned()
 	if testing.Short() {
 		t.Run("comparison", func(t *testing.T) { t.Skip("one emulated CPU needs a minute for each of its six forks") })
@@ -166,7 +166,7 @@ func (d *drilling) count() (stop func()) {
 				return
 			}
 			d.counted.Add(1)
-			time.Sleep(leavingRoom(5 * time.Millisecond))
+			time.Sleep(pollInterval(5 * time.Millisecond))
 		}
 	})
 	return func() {
@@ -177,7 +177,7 @@ func (d *drilling) count() (stop func()) {
 
 // pollInterval returns the pause between two queries. An emulated host has one CPU for everything, and a fork gets only
 // the time that the others leave.
-func leavingRoom(pause time.Duration) time.Duration {
+func pollInterval(pause time.Duration) time.Duration {
 	if testing.Short() {
 		return time.Second
 	}
@@ -189,8 +189,8 @@ func (d *drilling) countsOn() {
 	d.await("replies to the client", func() bool { return d.counted.Load() > before+2 })
 }
 
-// ownMoment has the guest change a value while its fork runs, and the fork change it, too.
-func (d *drilling) ownMoment() {
+// ownPointInTime has the guest change a value while its fork runs, and the fork change it, too.
+func (d *drilling) ownPointInTime() {
 	set := func(value string) {
 		if r, err := connect(d.t, d.Stage).Do("SET", "key", value); err != nil || r.Text != "OK" {
 			d.t.Fatalf("%+v, %v", r, err)
@@ -198,8 +198,8 @@ func (d *drilling) ownMoment() {
 	}
 	set("moment")
 	var r console.DrillResult
-	var ordered sync.WaitGroup
-	ordered.Go(func() {
+	var pendingCommands sync.WaitGroup
+	pendingCommands.Go(func() {
 		out, err := d.command("--probe", "tcp:6379", "--probe", "command:moment", "-o", "json")
 		if err != nil || json.Unmarshal([]byte(out), &r) != nil {
 			d.t.Errorf("%v\n%s", err, out)
@@ -211,7 +211,7 @@ func (d *drilling) ownMoment() {
 	if err := os.WriteFile(filepath.Join(d.Lab.Dir, "changed"), nil, 0o600); err != nil {
 		d.t.Fatal(err)
 	}
-	ordered.Wait()
+	pendingCommands.Wait()
 	d.t.Log(r.Description())
 	if seen, err := os.ReadFile(filepath.Join(d.Lab.Dir, "seen")); err != nil || string(seen) != "moment\nOK\ndrill\n" {
 		d.t.Errorf("the fork has answered %q, %v", seen, err)
@@ -246,8 +246,8 @@ func (d *drilling) brokenOff(why string, happens func() error) {
 	os.Remove(filepath.Join(d.Lab.Dir, "asked"))
 	var out string
 	var err error
-	var ordered sync.WaitGroup
-	ordered.Go(func() { out, err = d.command("--probe", probe) })
+	var pendingCommands sync.WaitGroup
+	pendingCommands.Go(func() { out, err = d.command("--probe", probe) })
 	d.await("the drill's probes", func() bool {
 		g, err := d.Node("w").Client().Guest(d.t.Context(), d.guest.Name)
 		return d.exists("asked") || probe == "tcp:1" && err == nil && g.Drill.Running() != nil && g.Drill.Last.State == drill.Probing
@@ -255,7 +255,7 @@ func (d *drilling) brokenOff(why string, happens func() error) {
 	if err := happens(); err != nil {
 		d.t.Fatal(err)
 	}
-	if ordered.Wait(); !exits(err, 13) || !strings.Contains(out, why) {
+	if pendingCommands.Wait(); !exits(err, 13) || !strings.Contains(out, why) {
 		d.t.Errorf("a drill that should end because %q: %v\n%s", why, err, out)
 	}
 	d.await("the end of the drill's processes", func() bool { return len(d.forks()) == 0 })
@@ -297,7 +297,7 @@ func (d *drilling) exists(file string) bool {
 
 func (d *drilling) await(what string, is func() bool) {
 	d.t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !is(); time.Sleep(leavingRoom(20 * time.Millisecond)) {
+	for end := time.Now().Add(3 * time.Minute); !is(); time.Sleep(pollInterval(20 * time.Millisecond)) {
 		if d.t.Failed() || time.Now().After(end) {
 			d.t.Fatalf("gave up waiting for %s", what)
 		}

@@ -39,20 +39,20 @@ func (d *drilling) compares() {
 	d.comparisons++
 	var out string
 	var err error
-	var ordered sync.WaitGroup
-	ordered.Go(func() { out, err = d.command("--probe", "tcp:6379", "--compare", "4m") })
+	var pendingCommands sync.WaitGroup
+	pendingCommands.Go(func() { out, err = d.command("--probe", "tcp:6379", "--compare", "4m") })
 	d.await("answers that are compared", func() bool {
 		g, err := d.Node("w").Client().Guest(d.t.Context(), d.guest.Name)
 		return err == nil && g.Drill.Running() != nil && g.Drill.Last.State == drill.Comparing && g.Drill.Last.Comparison.Answers > 0
 	})
 	devices, unread := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", d.forks()[0].PID))
-	if _, card, _ := strings.Cut(string(devices), "card0:"); unread != nil || len(strings.Fields(card)) == 0 || strings.Fields(card)[0] != "0" {
+	if _, nicCounters, _ := strings.Cut(string(devices), "card0:"); unread != nil || len(strings.Fields(nicCounters)) == 0 || strings.Fields(nicCounters)[0] != "0" {
 		d.t.Errorf("the fork's answers reach its tap:\n%s%v", devices, unread)
 	}
 	if _, err := d.Node("w").Command(d.t.Context(), "", "guest", "drill", d.guest.Name, "--stop"); err != nil {
 		d.t.Fatal(err)
 	}
-	if ordered.Wait(); err != nil || !strings.Contains(out, "ended without a difference") || !strings.Contains(out, "stopped it") {
+	if pendingCommands.Wait(); err != nil || !strings.Contains(out, "ended without a difference") || !strings.Contains(out, "stopped it") {
 		d.t.Errorf("a drill that is stopped while it compares: %v\n%s", err, out)
 	}
 }

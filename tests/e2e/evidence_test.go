@@ -27,9 +27,9 @@ var basisAfter = map[demo.Fault]evidence.Basis{
 
 // compareEvidence joins the logs that a demo has kept, and compares what they prove of each failover with what the
 // demo's clients saw.
-func compareEvidence(t *testing.T, r *demo.Result, told string) {
+func compareEvidence(t *testing.T, r *demo.Result, reported string) {
 	t.Helper()
-	kept := regexp.MustCompile(`logs are kept in (.+)`).FindStringSubmatch(told)
+	kept := regexp.MustCompile(`logs are kept in (.+)`).FindStringSubmatch(reported)
 	if kept == nil || len(r.Strikes) == 0 {
 		t.Fatal("the demo has kept no logs, or has injected no fault")
 	}
@@ -87,7 +87,7 @@ func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 	}
 	m, v := e.Move, e.Move.Survivor
 	t.Logf("round %d: the evidence has a gap of %.1f ms (%s); the clients had their first reply %.1f ms after the fault, and waited %.1f ms at most",
-		s.Round, float64(m.GapUS)/1e3, m.Basis, s.TakeoverMs, s.GapMs)
+		s.Round, float64(m.GapUS)/1e3, m.Basis, s.FailoverMs, s.GapMs)
 	want, asked := basisAfter[s.Fault]
 	if !asked { // the guest was surrendered
 		return ""
@@ -99,7 +99,7 @@ func differs(t *testing.T, s demo.Strike, e *evidence.Entry) string {
 		return fmt.Sprintf("it is not whole: %+v, %+v", v, m.Loser)
 	}
 	for phase, us := range map[string]*int64{"detect": v.DetectUS, "decide": v.DecideUS, "activate": v.ActivateUS, "announce": v.AnnounceUS} {
-		if status, told := s.PhasesUs[phase]; told && us != nil && math.Abs(status-float64(*us)) > 1 {
+		if status, reported := s.PhasesUs[phase]; reported && us != nil && math.Abs(status-float64(*us)) > 1 {
 			return fmt.Sprintf("to %s took %d µs, and the guest's status reported %v", phase, *us, status)
 		}
 	}
@@ -120,9 +120,9 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	t.Helper()
 	const proven = "nothing lost (measured)"
 	w, office := stage.Node("w"), t.TempDir()
-	says := func(want string, args ...string) (out string) {
+	waitForOutput := func(want string, args ...string) (out string) {
 		t.Helper()
-		for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) { // a poll
+		for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) { // a poll
 			e := run(t, "", append([]string{testbed.Binary, "--socket", w.Config.Socket()}, args...)...)
 			if e.code == 0 && strings.Contains(e.out, want) {
 				return e.out
@@ -132,12 +132,12 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 			}
 		}
 	}
-	t.Log("\n" + says(proven, "evidence", was.Name))
+	t.Log("\n" + waitForOutput(proven, "evidence", was.Name))
 	for _, member := range []string{"a", "b", "w"} {
-		says("/"+member+"+", "events", "keys")
+		waitForOutput("/"+member+"+", "events", "keys")
 	}
-	keys, archive := file(t, "keys", []byte(says("", "events", "keys"))), filepath.Join(office, "archive")
-	says("was written", "events", "export", archive, "--for", "visit 4711")
+	keys, archive := file(t, "keys", []byte(waitForOutput("", "events", "keys"))), filepath.Join(office, "archive")
+	waitForOutput("was written", "events", "export", archive, "--for", "visit 4711")
 
 	offline := func(args ...string) ending {
 		return run(t, "", append([]string{testbed.Binary, "--socket", filepath.Join(office, "none"), "evidence", "--archive", archive, "--keys", keys}, args...)...)
@@ -151,7 +151,7 @@ func proveSwitchover(t *testing.T, stage *demo.Stage, was *console.Guest) {
 	if err := stage.Node(was.Primary).KillDaemon(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if page := says(was.Primary+" is not responding. Its records are from the copy on w", "evidence", was.Name); !strings.Contains(page, proven) {
+	if page := waitForOutput(was.Primary+" is not responding. Its records are from the copy on w", "evidence", was.Name); !strings.Contains(page, proven) {
 		t.Errorf("of the copy: %s", page)
 	}
 }

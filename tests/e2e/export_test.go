@@ -49,7 +49,7 @@ func exports(t *testing.T, stage *demo.Stage, lost string) {
 	if _, err := stage.Node(g.Primary).Command(t.Context(), "", "guest", "export", g.Name); !exits(err, 9) || !strings.Contains(err.Error(), "replica is on "+g.Replica) {
 		t.Errorf("on the host that runs the guest: %v", err)
 	}
-	x.ownMoment()
+	x.ownPointInTime()
 	x.killed()
 	x.endsWith("cancelled by a user", func() {
 		if out, err := x.command("--probe", "tcp:6379"); err == nil || !strings.Contains(out, "are being exported") {
@@ -94,22 +94,22 @@ func (x *exporting) set(key, value string) {
 func (x *exporting) during(script string, happens func(), options ...string) (err error) {
 	x.t.Helper()
 	os.Remove(filepath.Join(x.Lab.Dir, "began"))
-	words := append(append([]string{"guest", "export", x.guest.Name}, options...), "--", "sh", "-ec", `cd "$0"; : > began; `+script, x.Lab.Dir)
-	var ordered sync.WaitGroup
-	ordered.Go(func() {
-		if _, err = x.replica.Command(x.t.Context(), "", words...); !x.exists("began") {
+	exportArgs := append(append([]string{"guest", "export", x.guest.Name}, options...), "--", "sh", "-ec", `cd "$0"; : > began; `+script, x.Lab.Dir)
+	var pendingCommands sync.WaitGroup
+	pendingCommands.Go(func() {
+		if _, err = x.replica.Command(x.t.Context(), "", exportArgs...); !x.exists("began") {
 			x.t.Errorf("the command has not begun: %v", err)
 		}
 	})
 	x.await("the program", func() bool { return x.exists("began") })
-	x.told("the export", func(e *console.Export) bool { return e != nil && e.Host == x.replica.Name })
+	x.awaitExport("the export", func(e *console.Export) bool { return e != nil && e.Host == x.replica.Name })
 	happens()
-	ordered.Wait()
+	pendingCommands.Wait()
 	return err
 }
 
 // awaitExport waits until the witness's report of the guest's export satisfies is.
-func (x *exporting) told(what string, is func(*console.Export) bool) {
+func (x *exporting) awaitExport(what string, is func(*console.Export) bool) {
 	x.t.Helper()
 	x.await(what, func() bool {
 		g, err := x.Node("w").Client().Guest(x.t.Context(), x.guest.Name)
@@ -117,8 +117,8 @@ func (x *exporting) told(what string, is func(*console.Export) bool) {
 	})
 }
 
-// ownMoment has the guest write between a backup and an export, and during the export.
-func (x *exporting) ownMoment() {
+// ownPointInTime has the guest write between a backup and an export, and during the export.
+func (x *exporting) ownPointInTime() {
 	dir, err := os.MkdirTemp("/var/tmp", "pollux-export") // where hosts let people write
 	x.must("", err)
 	defer os.RemoveAll(dir)
@@ -130,13 +130,13 @@ func (x *exporting) ownMoment() {
 		set -- $(tail -1 disk0.changed); nbdcopy "nbd+unix:///?socket=$POLLUX_EXPORT/disk0.nbd" - | head -c $(($1 + $2 + 1048576)) > disk0.raw`, func() {
 		x.t.Logf("the disks were compared in %v", time.Since(began))
 		x.set("mark", "after the moment")
-		x.told("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
+		x.awaitExport("what is kept", func(e *console.Export) bool { return e != nil && e.KeptBytes > 0 })
 		if out := x.must(x.Node("w").Command(x.t.Context(), "", "guest", "status", x.guest.Name)); !strings.Contains(out, "are exported on "+x.replica.Name) {
 			x.t.Errorf("the status is\n%s", out)
 		}
 		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "written"), nil, 0o600))
 	}, "--since", image, "--room", "64M"))
-	x.told("the export's end", func(e *console.Export) bool { return e == nil })
+	x.awaitExport("the export's end", func(e *console.Export) bool { return e == nil })
 
 	disk, err := os.ReadFile(filepath.Join(x.Lab.Dir, "disk0.raw"))
 	x.must("", err)
@@ -163,10 +163,10 @@ func (x *exporting) beyondTheBuffer() {
 		for i := range 40 {
 			x.set(fmt.Sprint("large", i), strings.Repeat("x", 32<<10))
 		}
-		x.told("more than the buffer", func(e *console.Export) bool { return e != nil && e.KeptBytes > e.RoomBytes })
+		x.awaitExport("more than the buffer", func(e *console.Export) bool { return e != nil && e.KeptBytes > e.RoomBytes })
 		x.must("", os.WriteFile(filepath.Join(x.Lab.Dir, "overwritten"), nil, 0o600))
 	}, "--room", "1M"))
-	x.told("the export's end", func(e *console.Export) bool { return e == nil })
+	x.awaitExport("the export's end", func(e *console.Export) bool { return e == nil })
 }
 
 // killed has the command die, which must leave no export and no server.
@@ -185,7 +185,7 @@ func (x *exporting) killed() {
 	if err == nil {
 		x.t.Error("the command has outlived SIGKILL")
 	}
-	x.told("the end of its export", func(e *console.Export) bool { return e == nil })
+	x.awaitExport("the end of its export", func(e *console.Export) bool { return e == nil })
 	x.await("the end of its servers", func() bool { return !servers() })
 }
 

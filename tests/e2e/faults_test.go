@@ -16,7 +16,7 @@ import (
 )
 
 // polluxBinary returns bin/pollux, as `make build` leaves it.
-func program(t *testing.T) string {
+func polluxBinary(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: namespaces, bridges and taps")
@@ -24,7 +24,7 @@ func program(t *testing.T) string {
 	if err := demo.Preflight(); err != nil {
 		t.Skipf("needs /dev/kvm, network namespaces and redis-tools: %v", err)
 	}
-	return builtProgram(t)
+	return builtBinary(t)
 }
 
 // play runs a demo and returns its result.
@@ -37,7 +37,7 @@ func play(t *testing.T, args ...string) demo.Result {
 // playAloud also returns what the demo has printed meanwhile.
 func playAloud(t *testing.T, args ...string) (demo.Result, string) {
 	t.Helper()
-	path := program(t)
+	path := polluxBinary(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, append([]string{"demo", "-o", "json"}, args...)...)
@@ -82,8 +82,8 @@ func TestFaults(t *testing.T) {
 			if fault == demo.Daemon || fault == demo.Memory {
 				args = append(args, patient...)
 			}
-			r, told := playAloud(t, append(args, "--keep")...)
-			compareEvidence(t, &r, told)
+			r, progressText := playAloud(t, append(args, "--keep")...)
+			compareEvidence(t, &r, progressText)
 			if strconv.Itoa(r.Rounds) != rounds() {
 				t.Errorf("%d rounds were played", r.Rounds)
 			}
@@ -103,7 +103,7 @@ func TestFaultsUnderLoad(t *testing.T) {
 	}
 }
 
-func TestFaultsAtBadMoments(t *testing.T) {
+func TestFaultsAtBadTimes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long")
 	}

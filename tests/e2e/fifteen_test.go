@@ -39,11 +39,11 @@ func TestFifteenQuestions(t *testing.T) {
 	v.Ignore(lost, false)
 	v.protected()
 
-	orders := v.ask(1, "Who did what to the EHR guest last month?", "events --guest ehr --about orders --since 30d",
+	operations := v.ask(1, "Who did what to the EHR guest last month?", "events --guest ehr --about orders --since 30d",
 		`a +order-outcome +\S+ created ehr on a,b`, `w +order-outcome +ada switched over ehr from \w to \w, as a drill`, `vic tried to stop ehr.*, and was refused`,
 		`tried to delete ehr.*, and was refused`, `set the crash action of ehr to stop \(it was keep\)`)
-	if strings.Contains(orders, "=") {
-		t.Errorf("these are no sentences:\n%s", orders)
+	if strings.Contains(operations, "=") {
+		t.Errorf("these are no sentences:\n%s", operations)
 	}
 	id := regexp.MustCompile(`"order_id":"(\w+)"`).FindStringSubmatch(v.must(v.as("eve", "events", "--actor", "user:ada", "--about", "orders", "-n", "1", "-o", "json")))
 	if id == nil {
@@ -68,11 +68,11 @@ func TestFifteenQuestions(t *testing.T) {
 		`added a user, ada, as operator, on the local socket of a`, `added a user, eve, as auditor`, `added a user, vic, as viewer`)
 	v.ask(15, "Did anybody see patients' data by way of the platform?", "events --guest ehr --about data", `ada viewed the console of ehr, from `+ip)
 
-	const words = "HHS visit 4711"
+	const exportPurpose = "HHS visit 4711"
 	archive := filepath.Join(v.Lab.Dir, "visit-4711")
-	export := []string{"events", "export", archive, "--for", words}
-	v.note(9, "Show me that it is complete.", export, v.must(v.as("eve", export...)), `Created for "`+words+`".* confirmed by \w, \w, \w`, `a\.\w+\.events\.1 `, `b\.\w+\.events\.1 `)
-	verify := []string{"events", "verify", archive, "--keys", v.file("keys.txt"), "--for", words}
+	export := []string{"events", "export", archive, "--for", exportPurpose}
+	v.note(9, "Show me that it is complete.", export, v.must(v.as("eve", export...)), `Created for "`+exportPurpose+`".* confirmed by \w, \w, \w`, `a\.\w+\.events\.1 `, `b\.\w+\.events\.1 `)
+	verify := []string{"events", "verify", archive, "--keys", v.file("keys.txt"), "--for", exportPurpose}
 	// This process has no daemon, and no way to one.
 	v.note(12, "Can I check it at my office?", verify, run(t, "", append([]string{testbed.Binary}, verify...)...).done(t), `PROVEN with your keys`)
 
@@ -88,9 +88,9 @@ func TestFifteenQuestions(t *testing.T) {
 // visit is that of an auditor.
 type visit struct {
 	*demo.Stage
-	t       *testing.T
-	desk    *demo.Node // the machine from which users ask the witness
-	answers []answer
+	t           *testing.T
+	workstation *demo.Node // the machine from which users ask the witness
+	answers     []answer
 }
 
 type answer struct {
@@ -107,7 +107,7 @@ func newVisit(t *testing.T) *visit {
 		o.Silence = 500 * time.Millisecond // a busy machine is no lost host
 	}
 	v := &visit{Stage: newStageWith(t, o), t: t}
-	v.desk = v.Node("a")
+	v.workstation = v.Node("a")
 	w := v.Node("w")
 	config, err := os.ReadFile(w.ConfigFile)
 	v.ok(err)
@@ -140,20 +140,22 @@ func (v *visit) aDayPasses() {
 	v.until(func() (string, error) { _, err := v.as("max", "status"); return fmt.Sprint(err), nil }, "invalid token")
 	refused(v.as("vic", "guest", "stop", "ehr"))
 	refused(v.root("guest", "delete", "ehr", "--yes"))
-	v.looksAtTheConsole("ada")
+	v.viewsTheConsole("ada")
 	// On a busy machine a host may be too slow to report that it is alive.
 	v.until(func() (string, error) {
 		return v.as("ada", "guest", "switchover", "ehr", "--drill", "quarterly test, ticket 4711")
 	})
 }
 
-// looksAtTheConsole has a user open it, and leave when the witness has recorded that.
-func (v *visit) looksAtTheConsole(user string) {
+// viewsTheConsole has a user open it, and leave when the witness has recorded that.
+func (v *visit) viewsTheConsole(user string) {
 	ctx, leave := context.WithCancel(v.t.Context())
 	var open sync.WaitGroup
 	defer open.Wait()
 	defer leave()
-	open.Go(func() { _, _ = v.desk.Exec(ctx, "", testbed.Binary, v.commandOf(user, "guest", "console", "ehr")...) })
+	open.Go(func() {
+		_, _ = v.workstation.Exec(ctx, "", testbed.Binary, v.commandOf(user, "guest", "console", "ehr")...)
+	})
 	v.await("the look at the console", func() bool {
 		events, _ := v.Node("w").Client().Events(ctx, 100, "ehr")
 		return slices.ContainsFunc(events, func(e console.Event) bool { return e.Kind == "guest-viewed" })
@@ -163,7 +165,7 @@ func (v *visit) looksAtTheConsole(user string) {
 // loseThePrimary takes the power from the host that runs the guest, and names it.
 func (v *visit) loseThePrimary() string {
 	g := v.protected()
-	v.desk = v.Node(g.Replica)
+	v.workstation = v.Node(g.Replica)
 	v.await("the witness has a copy of all that the primary's host has recorded", func() bool {
 		own, err := v.Node(g.Primary).Client().EventLog(v.t.Context(), console.EventQuery{Kinds: []string{"switchover", "protect"}}, func([]byte) error { return nil }, func(string) {})
 		held, failed := v.Node("w").Client().Seals(v.t.Context())
@@ -174,7 +176,7 @@ func (v *visit) loseThePrimary() string {
 	v.Ignore(g.Primary, true)
 	v.ok(v.Node(g.Primary).PowerOff())
 	v.await("the takeover", func() bool {
-		now, err := v.desk.Client().Guest(v.t.Context(), "ehr")
+		now, err := v.workstation.Client().Guest(v.t.Context(), "ehr")
 		return err == nil && now.Primary == g.Replica && now.State == "solo"
 	})
 	return g.Primary
@@ -277,7 +279,7 @@ func (v *visit) protected() (g *console.Guest) {
 // as runs a command of a user. What it writes to standard error is a part of its answer.
 func (v *visit) as(user string, args ...string) (string, error) {
 	const script, failed = `"$@" 2>&1 || echo "exit status $?"`, "exit status "
-	out, err := v.desk.Exec(v.t.Context(), "", "/bin/sh", append([]string{"-c", script, "sh", testbed.Binary}, v.commandOf(user, args...)...)...)
+	out, err := v.workstation.Exec(v.t.Context(), "", "/bin/sh", append([]string{"-c", script, "sh", testbed.Binary}, v.commandOf(user, args...)...)...)
 	if err == nil && strings.Contains("\n"+out, "\n"+failed) {
 		err = fmt.Errorf("%s: %s", args, out)
 	}

@@ -105,12 +105,12 @@ func TestHungBackupTarget(t *testing.T) {
 	must(host.SignalDaemon(unix.SIGTERM))
 	select {
 	case <-host.DaemonDone():
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("timed out: the daemon does not exit")
 	}
 	must(host.Start())
 	backsUp := func(to string) func() bool {
-		return func() bool { _, err := s.order("backup", "--to", to, "--host", host.Name); return err == nil }
+		return func() bool { _, err := s.runOnWitness("backup", "--to", to, "--host", host.Name); return err == nil }
 	}
 	await("a backup by the next daemon", backsUp(other))
 

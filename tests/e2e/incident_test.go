@@ -49,7 +49,7 @@ func TestIncidents(t *testing.T) {
 	must := func(err error) { t.Helper(); uplinktest.Must(t, err) }
 	stage := newStageWith(t, demo.Options{Silence: 2 * time.Second})
 	s := &sleeper{t: t, stage: stage, name: demo.GuestName}
-	says := func(member, want string, args ...string) string {
+	expectOutput := func(member, want string, args ...string) string {
 		t.Helper()
 		out, err := stage.Node(member).Command(t.Context(), "", args...)
 		if err != nil || !strings.Contains(out, want) {
@@ -68,13 +68,13 @@ func TestIncidents(t *testing.T) {
 	moved(g)
 	_ = stage.Node(g.Primary).Signal(pid, unix.SIGCONT) // its daemon may have killed it
 	stall := s.awaitIncident(1, incident.Stall)
-	if why := says("w", "stalled", "why", s.name); strings.Contains(why, "was lost") || strings.Contains(why, "No action") {
+	if why := expectOutput("w", "stalled", "why", s.name); strings.Contains(why, "was lost") || strings.Contains(why, "No action") {
 		t.Error(why)
 	}
-	says("w", "INCIDENT "+stall.ID, "status")
-	says("a", "ticket 12", "incident", "acknowledge", stall.ID[:6], "--note", "ticket 12")
-	says("w", "ticket 12", "incident", "show", stall.ID)
-	if out := says("w", "", "status") + says("w", stall.ID, "report"); strings.Contains(out, "INCIDENT "+stall.ID) || strings.Contains(out, "nobody yet") {
+	expectOutput("w", "INCIDENT "+stall.ID, "status")
+	expectOutput("a", "ticket 12", "incident", "acknowledge", stall.ID[:6], "--note", "ticket 12")
+	expectOutput("w", "ticket 12", "incident", "show", stall.ID)
+	if out := expectOutput("w", "", "status") + expectOutput("w", stall.ID, "report"); strings.Contains(out, "INCIDENT "+stall.ID) || strings.Contains(out, "nobody yet") {
 		t.Errorf("after the acknowledgement:\n%s", out)
 	}
 
@@ -92,12 +92,12 @@ func TestIncidents(t *testing.T) {
 	must(err)
 	must(os.WriteFile(path, b, 0o600))
 	s.power(g.Primary, true)
-	says("w", "rebooted without a shutdown", "incident", "show", s.awaitIncident(2, incident.HostDown).ID)
+	expectOutput("w", "rebooted without a shutdown", "incident", "show", s.awaitIncident(2, incident.HostDown).ID)
 	p := &planter{t: t, stage: stage, secrets: map[string]string{"ticket 12": "note"}}
 	p.bundle(map[string]string{"cluster/incidents.json": "stalled", "cluster/incidents.*": `"samples"`})
 
 	g = s.protected()
-	says(g.Primary, "", "fault", "report", "A1", "--errors", "100000")
+	expectOutput(g.Primary, "", "fault", "report", "A1", "--errors", "100000")
 	moved(g)
 	if i := s.awaitIncident(3, incident.Memory); i.Effects[0].Outcome != incident.Evacuated {
 		t.Errorf("failing memory: %+v", i)

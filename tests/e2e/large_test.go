@@ -113,8 +113,8 @@ func (l *large) connect() (c *lincheck.Conn) {
 // scatter has the guest overwrite random blocks of its data.
 func (l *large) scatter(blocks int64) {
 	c := l.connect()
-	do := func(words ...string) int64 {
-		r, err := c.Do(words...)
+	do := func(cmdArgs ...string) int64 {
+		r, err := c.Do(cmdArgs...)
 		l.must(err)
 		return r.Number
 	}

@@ -41,7 +41,7 @@ func benchSession(t *testing.T) bool {
 	if testbed.InSession() {
 		return session(t)
 	}
-	program(t) // or skip
+	polluxBinary(t) // or skip
 	t.Setenv(programVariable, publicCopy(t))
 	// Unlike session, this has no time limit and shows results as they come.
 	if code, err := testbed.IsolateArgs(t.Context(), []string{"-test.run=^" + t.Name() + "$", "-test.v"}, os.Stdout); err != nil || code != 0 {

@@ -42,7 +42,7 @@ func TestLoadIsTrue(t *testing.T) {
 		var seen []string
 		for begun := time.Now(); len(seen) < 3; time.Sleep(100 * time.Millisecond) { // a poll
 			l, err := stage.Node("w").Client().Load(ctx, "", 60)
-			if must(err); time.Since(begun) > patience {
+			if must(err); time.Since(begun) > waitTimeout {
 				t.Fatalf("timed out: no readings: %+v", l)
 			}
 			if len(l.Guests) == 1 && len(l.Guests[0].Hosts) >= hosts {
@@ -60,7 +60,7 @@ func TestLoadIsTrue(t *testing.T) {
 		var first float64
 		for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) { // a poll
 			l, err := stage.Node("w").Client().Load(ctx, replica.Name, 60)
-			if must(err); time.Since(begun) > patience {
+			if must(err); time.Since(begun) > waitTimeout {
 				t.Fatalf("timed out: no readings of %s: %+v", replica.Name, l)
 			}
 			known := l.Hosts[0].KnownSeconds
@@ -69,31 +69,31 @@ func TestLoadIsTrue(t *testing.T) {
 			}
 		}
 	}
-	type totals struct{ told, counted map[string]float64 }
-	look := func(hosts int) totals {
+	type totals struct{ reported, counted map[string]float64 }
+	takeSample := func(hosts int) totals {
 		t.Helper()
-		g, told := load(hosts), map[string]float64{}
+		g, reported := load(hosts), map[string]float64{}
 		for name, mean := range g.Values {
-			told[name] = mean * g.KnownSeconds
+			reported[name] = mean * g.KnownSeconds
 		}
 		own, err := stage.CPUTime(primary.Name)
 		must(err)
 		sent, received, err := primary.Traffic(testbed.LAN)
 		must(err)
-		told["replica_cores"] = replicaTotal()
-		twin, err := stage.CPUTime(replica.Name)
+		reported["replica_cores"] = replicaTotal()
+		replicaCPU, err := stage.CPUTime(replica.Name)
 		must(err)
-		told["primary_cores"] = told["guest_cores"] + told["overhead_cores"]
-		return totals{told, map[string]float64{
-			"primary_cores": own.Seconds(), "replica_cores": twin.Seconds(), "net_sent_bytes_per_second": float64(sent), "net_received_bytes_per_second": float64(received),
+		reported["primary_cores"] = reported["guest_cores"] + reported["overhead_cores"]
+		return totals{reported, map[string]float64{
+			"primary_cores": own.Seconds(), "replica_cores": replicaCPU.Seconds(), "net_sent_bytes_per_second": float64(sent), "net_received_bytes_per_second": float64(received),
 		}}
 	}
 
 	// A reading is older than the kernel's count, so the baseline waits until the replica's work after its first sync has ended.
-	before := look(1)
+	before := takeSample(1)
 	for range 4 {
 		last := before.counted["replica_cores"]
-		if before = look(1); before.counted["replica_cores"]-last < 0.03 {
+		if before = takeSample(1); before.counted["replica_cores"]-last < 0.03 {
 			break
 		}
 	}
@@ -122,16 +122,16 @@ func TestLoadIsTrue(t *testing.T) {
 	do("LEDGER.BURN", "1")
 	computed := spend(time.Second, func() { time.Sleep(50 * time.Millisecond) })
 	do("LEDGER.BURN", "0")
-	after := look(1)
-	grown := func(of map[string]float64, name string) float64 { return of[name] - before.told[name] }
+	after := takeSample(1)
+	grown := func(of map[string]float64, name string) float64 { return of[name] - before.reported[name] }
 	for name, total := range after.counted {
-		counted, told := total-before.counted[name], grown(after.told, name)
-		t.Logf("%s: %.4g reported, %.4g counted", name, told, counted)
-		if math.Abs(told-counted) > 0.1*counted+0.05 { // the kernel counts CPU time in ticks, and headers of segments on the cable
-			t.Errorf("%s add up to %v, and the kernel has counted %v", name, told, counted)
+		counted, reported := total-before.counted[name], grown(after.reported, name)
+		t.Logf("%s: %.4g reported, %.4g counted", name, reported, counted)
+		if math.Abs(reported-counted) > 0.1*counted+0.05 { // the kernel counts CPU time in ticks, and headers of segments on the cable
+			t.Errorf("%s add up to %v, and the kernel has counted %v", name, reported, counted)
 		}
 	}
-	written, own := grown(after.told, "disk_written_bytes_per_second"), grown(after.told, "guest_cores")
+	written, own := grown(after.reported, "disk_written_bytes_per_second"), grown(after.reported, "guest_cores")
 	t.Logf("%.4g bytes written for %.4g stored; %.2f s in the guest, which has computed for %.2f s", written, stored, own, computed)
 	if written < 0.99*stored || written > 1.5*stored || own < computed/2 { // its journal has whole sectors
 		t.Errorf("%v bytes written for %v stored, %v s in the guest of %v", written, stored, own, computed)
@@ -150,17 +150,17 @@ func TestLoadIsTrue(t *testing.T) {
 		if len(now.Guests) == 1 && math.Abs(now.Guests[0].Values["memory_bytes"]/float64(pages.Rss)-1) < 0.05 {
 			t.Logf("memory: %.4g reported, %.4g counted", now.Guests[0].Values["memory_bytes"], float64(pages.Rss))
 			break
-		} else if time.Since(begun) > patience {
+		} else if time.Since(begun) > waitTimeout {
 			t.Fatalf("its process has %d bytes: %+v", pages.Rss, now)
 		}
 	}
 
 	// The other process counts from zero: what the guest has done is neither lost nor counted again.
 	must(stage.Switchover(ctx))
-	moved := look(2)
+	moved := takeSample(2)
 	for _, name := range []string{"disk_written_bytes_per_second", "net_sent_bytes_per_second"} {
-		if math.Abs(moved.told[name]/after.told[name]-1) > 0.02 {
-			t.Errorf("%s added up to %v, and after a switchover to %v", name, after.told[name], moved.told[name])
+		if math.Abs(moved.reported[name]/after.reported[name]-1) > 0.02 {
+			t.Errorf("%s added up to %v, and after a switchover to %v", name, after.reported[name], moved.reported[name])
 		}
 	}
 	for _, args := range [][]string{{"top"}, {"load", guest.Name, "--last", "5m"}, {"load", "--host", primary.Name, "--last", "1h"}} {

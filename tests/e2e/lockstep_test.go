@@ -24,7 +24,7 @@ type counter struct {
 // microseconds.
 func (c *counter) until(what string, differs bool, wanted func(*ipc.Status) bool) *ipc.Status {
 	c.t.Helper()
-	for began := time.Now(); time.Since(began) < 4*patience; {
+	for began := time.Now(); time.Since(began) < 4*waitTimeout; {
 		if differs {
 			if _, err := c.conn.Do("LEDGER.TIME"); err != nil {
 				c.t.Fatal(err)
@@ -57,7 +57,7 @@ func (c *counter) agrees() {
 	})
 }
 
-func (c *counter) says(want ...string) {
+func (c *counter) expectOutput(want ...string) {
 	c.t.Helper()
 	out, err := c.Node("w").Command(c.t.Context(), "", "guest", "status", demo.GuestName)
 	for _, s := range want {
@@ -78,26 +78,26 @@ func TestLockstep(t *testing.T) {
 	c.until("a trial has failed", true, func(p *ipc.Status) bool {
 		return strings.Contains(p.Lockstep.Why, "responses of primary and replica differ")
 	})
-	c.says("It uses checkpoints now", "First difference: port 6379")
+	c.expectOutput("It uses checkpoints now", "First difference: port 6379")
 
 	if err := stage.SetMode(ctx, raftstate.AlwaysLockstep); err != nil {
 		t.Fatal(err)
 	}
 	c.agrees()
-	c.says("It is in lockstep now", "Its replica uses")
+	c.expectOutput("It is in lockstep now", "Its replica uses")
 	if err := stage.Switchover(ctx); err != nil {
 		t.Fatal(err)
 	}
 	c.agrees()
 
 	// A fork and a suspension take the image from under a run.
-	for _, order := range [][]string{
+	for _, operation := range [][]string{
 		append([]string{"drill", demo.GuestName, "--probe", "tcp:6379"}, drillOptions...),
 		{"suspend", demo.GuestName},
 		{"resume", demo.GuestName},
 	} {
-		if out, err := stage.Node("w").Command(ctx, "", append([]string{"guest"}, order...)...); err != nil {
-			t.Fatalf("%v: %v\n%s", order, err, out)
+		if out, err := stage.Node("w").Command(ctx, "", append([]string{"guest"}, operation...)...); err != nil {
+			t.Fatalf("%v: %v\n%s", operation, err, out)
 		}
 	}
 	c.agrees()
@@ -123,7 +123,7 @@ func TestAGuestEndsInLockstep(t *testing.T) {
 	ctx := t.Context()
 	stage := newStageWith(t, demo.Options{Mode: raftstate.AlwaysLockstep, Silence: 2 * time.Second})
 	c := &counter{Stage: stage, t: t, conn: connect(t, stage)}
-	order := func(verb string, more ...string) {
+	operation := func(verb string, more ...string) {
 		t.Helper()
 		if out, err := stage.Node("w").Command(ctx, "", append([]string{"guest", verb, demo.GuestName}, more...)...); err != nil {
 			t.Fatalf("%s: %v\n%s", verb, err, out)
@@ -147,7 +147,7 @@ func TestAGuestEndsInLockstep(t *testing.T) {
 	}
 
 	maintenance("on")
-	order("start")
+	operation("start")
 	if _, err := stage.AwaitGuest(ctx, "the guest ran from the replica's disk", func(g *console.Guest) bool { return g.Primary == off.Assignment.SecondDisk() }); err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestAGuestEndsInLockstep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	order("reset", "--yes")
+	operation("reset", "--yes")
 	for _, err := c.conn.Do("PING"); err == nil; { // until the guest has forgotten this connection
 		_, err = c.conn.Do("PING")
 	}

@@ -64,7 +64,7 @@ func TestMemoryErrors(t *testing.T) {
 			t.Fatal(err)
 		}
 		serves()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if err := stage.Await(ctx, "the page was repaired", func(p *ipc.Status) bool { return p.Heals > healed || p.Resent > 0 && args[0] == "--host" }); err != nil {
 			t.Fatalf("%v: %v", args, err)
@@ -91,7 +91,7 @@ func TestMemoryErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	serves()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for after.Term == g.Term {
 		if after, err = stage.Refresh(ctx); err != nil {

@@ -139,7 +139,7 @@ func TestMirror(t *testing.T) {
 }
 
 // The same in combination with other operations and faults.
-func TestMirrorInTrouble(t *testing.T) {
+func TestMirrorFaults(t *testing.T) {
 	if os.Getenv("POLLUX_LAB_TEST") == "" {
 		t.Skip("runs in `make release-check`")
 	}
@@ -150,17 +150,17 @@ func TestMirrorInTrouble(t *testing.T) {
 		"withdrawn switchover": (*mirrored).withdrawsSwitchovers, "restart": (*mirrored).restartsOnRequest,
 		"host shutdown": (*mirrored).leavesAHostThatShutsDown, "guest network": (*mirrored).losesGuestNetwork,
 	} {
-		t.Run(name, func(t *testing.T) { troubleMirror(t, run) })
+		t.Run(name, func(t *testing.T) { runMirrorFault(t, run) })
 	}
 }
 
-// This is not a subtest of TestMirrorInTrouble, all of which a machine without KVM would then repeat in an emulated host.
+// This is not a subtest of TestMirrorFaults, all of which a machine without KVM would then repeat in an emulated host.
 func TestMirrorWithMemoryError(t *testing.T) {
 	needRealKVM(t, "it reports damaged pages")
-	troubleMirror(t, (*mirrored).losesPage)
+	runMirrorFault(t, (*mirrored).losesPage)
 }
 
-func troubleMirror(t *testing.T, fault func(*mirrored)) {
+func runMirrorFault(t *testing.T, fault func(*mirrored)) {
 	if session(t) {
 		m := newMirrored(t, time.Second, append([]string{"--memory", "256M"}, sparseDisks...)...)
 		fault(m)

@@ -66,13 +66,13 @@ func (m *mover) must(err error) {
 func (m *mover) dir(host string) string { return m.Node(host).Config.GuestDir(demo.GuestName) }
 
 // runOnWitness runs a command on the witness, which has no part in a move.
-func (m *mover) order(words ...string) (string, error) {
-	return m.Node("w").Command(m.t.Context(), "", words...)
+func (m *mover) runOnWitness(cmdArgs ...string) (string, error) {
+	return m.Node("w").Command(m.t.Context(), "", cmdArgs...)
 }
 
-func (m *mover) run(words ...string) string {
+func (m *mover) run(cmdArgs ...string) string {
 	m.t.Helper()
-	out, err := m.order(words...)
+	out, err := m.runOnWitness(cmdArgs...)
 	m.must(err)
 	return out
 }
@@ -104,7 +104,7 @@ func (m *mover) write() {
 		m.answers()
 		m.clients.Stop()
 		m.must(errors.Join(<-done, m.clients.Verify(m.t.Context())))
-		if report := lincheck.Check(m.clients.Recorder.Operations(), patience); !report.Good() || m.clients.Resets() > 0 {
+		if report := lincheck.Check(m.clients.Recorder.Operations(), waitTimeout); !report.Good() || m.clients.Resets() > 0 {
 			m.t.Errorf("the clients have found %+v, %v", report, m.clients.Failures())
 		}
 	}
@@ -130,7 +130,7 @@ func (m *mover) same(a, b string) {
 		}
 		return fmt.Sprintf("%d disks: %x", len(disks), h.Sum(nil))
 	}
-	for end := time.Now().Add(patience); sum(a) != sum(b); { // a replica's disks lag behind
+	for end := time.Now().Add(waitTimeout); sum(a) != sum(b); { // a replica's disks lag behind
 		if time.Now().After(end) {
 			m.t.Fatalf("%s has %s, and %s has %s", a, sum(a), b, sum(b))
 		}
@@ -143,7 +143,7 @@ func (m *mover) same(a, b string) {
 
 // gap runs an operation that moves a's replica to a host, and returns how many MiB of the disks were compared while the
 // guest was unprotected.
-func (m *mover) gap(to string, order func() error) (compared int) {
+func (m *mover) gap(to string, runOnWitness func() error) (compared int) {
 	m.t.Helper()
 	received := func() uint64 {
 		_, n, err := m.Node(to).Traffic(testbed.Replication)
@@ -151,15 +151,15 @@ func (m *mover) gap(to string, order func() error) (compared int) {
 		return n >> 20
 	}
 	term, begun, done := m.await("a status", func(*console.Guest) bool { return true }).Term, received(), make(chan error, 1)
-	go func() { done <- order() }()
+	go func() { done <- runOnWitness() }()
 	m.await("the replica was let go", func(g *console.Guest) bool { return g.Term > term })
-	since, ahead := time.Now(), received()
+	since, preseeded := time.Now(), received()
 	m.await("the new one was synced", func(g *console.Guest) bool { return g.Mode == raftstate.Protected && g.Replica == to })
 	took, all := time.Since(since), received()
 	m.must(<-done)
 	m.protectedBy("a", to)
 	how := m.Primary().Filled
-	m.t.Logf("to %s: %d MiB pre-seeded; without protection for %v, with %d MiB sent; disks synced %s", to, ahead-begun, took.Round(100*time.Millisecond), all-ahead, how)
+	m.t.Logf("to %s: %d MiB pre-seeded; without protection for %v, with %d MiB sent; disks synced %s", to, preseeded-begun, took.Round(100*time.Millisecond), all-preseeded, how)
 	if _, err := fmt.Sscanf(how, "by record: %d of", &compared); err != nil {
 		return 64 + m.mib
 	}
@@ -177,7 +177,7 @@ func (m *mover) forget(host string) {
 func (m *mover) hosts(lists ...string) func() error {
 	return func() (err error) {
 		for _, list := range lists {
-			_, failed := m.order("guest", "hosts", demo.GuestName, list)
+			_, failed := m.runOnWitness("guest", "hosts", demo.GuestName, list)
 			err = errors.Join(err, failed)
 		}
 		return err
@@ -213,7 +213,7 @@ func TestAReplicaMoves(t *testing.T) {
 }
 
 // Whatever happens while the disks are on their way, the old replica stays until they are there, and a move that is given up leaves nothing behind.
-func TestAMoveInTrouble(t *testing.T) {
+func TestAMoveWithFaults(t *testing.T) {
 	if os.Getenv(moveVariable) == "" {
 		t.Skip("takes minutes: set " + moveVariable)
 	}
@@ -268,7 +268,7 @@ func TestAMoveInTrouble(t *testing.T) {
 		t.Helper()
 		m.must(errors.Join(c.PowerOff(), os.MkdirAll(guests, 0o700), meanwhile(), c.Start()))
 		m.await("c was back", func(*console.Guest) bool {
-			_, err := m.order("guest", "hosts", demo.GuestName, "a,c", "--dry-run")
+			_, err := m.runOnWitness("guest", "hosts", demo.GuestName, "a,c", "--dry-run")
 			return err == nil
 		})
 	}
@@ -357,10 +357,10 @@ func TestAMoveInTrouble(t *testing.T) {
 
 	t.Log("maintenance, and a host that is replaced")
 	m.must(quick())
-	move := func(to string, words ...string) {
+	move := func(to string, cmdArgs ...string) {
 		t.Helper()
-		if compared := m.gap(to, func() error { _, err := m.order(words...); return err }); compared > 64 {
-			t.Errorf("%v: %d MiB were compared without protection", words, compared)
+		if compared := m.gap(to, func() error { _, err := m.runOnWitness(cmdArgs...); return err }); compared > 64 {
+			t.Errorf("%v: %d MiB were compared without protection", cmdArgs, compared)
 		}
 	}
 	move("c", "host", "maintenance", "on", "b")

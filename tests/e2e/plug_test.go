@@ -36,10 +36,10 @@ func awaitDevices(t *testing.T, stage *demo.Stage) {
 // releases the devices.
 func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	t.Helper()
-	w, ordered := stage.Node("w"), make(chan error, 1)
+	w, commandErr := stage.Node("w"), make(chan error, 1)
 	go func() {
 		_, err := w.Command(t.Context(), "", "guest", "set", g.Name, "--remove-disk", "1", "--remove-net", "1")
-		ordered <- err
+		commandErr <- err
 	}()
 	err := stage.Await(t.Context(), "the guest is asked", func(s *ipc.Status) bool {
 		return s.Plugging != nil && slices.Equal(s.Plugging.Held, []string{"disk 1", "network card 1"}) && strings.Contains(s.Detail, "released disk 1")
@@ -53,7 +53,7 @@ func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 	if out, err := w.Command(t.Context(), "", "guest", "reset", g.Name, "--yes"); err != nil {
 		t.Fatalf("reset: %v\n%s", err, out)
 	}
-	if err := <-ordered; err != nil {
+	if err := <-commandErr; err != nil {
 		t.Fatal(err)
 	}
 	awaitDevices(t, stage)

@@ -46,13 +46,13 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 	}
 
 	a := stage.Node("a")
-	for moment := 10 * time.Millisecond; moment < 5*time.Second; moment *= 4 {
-		log := fmt.Sprintf("qualify-%v.log", moment)
+	for interruptAfter := 10 * time.Millisecond; interruptAfter < 5*time.Second; interruptAfter *= 4 {
+		log := fmt.Sprintf("qualify-%v.log", interruptAfter)
 		task, err := a.Run(log, append([]string{testbed.Binary}, append(qualifyArgs(a), "--bridge", "dmz")...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(moment)
+		time.Sleep(interruptAfter)
 		processes, err := a.Processes()
 		if err != nil {
 			t.Fatal(err)
@@ -64,21 +64,21 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 		}
 		select {
 		case <-task.Done():
-		case <-time.After(patience):
-			t.Fatalf("it goes on %v after it was interrupted", patience)
+		case <-time.After(waitTimeout):
+			t.Fatalf("it goes on %v after it was interrupted", waitTimeout)
 		}
-		said, err := os.ReadFile(filepath.Join(a.Dir, log))
+		logged, err := os.ReadFile(filepath.Join(a.Dir, log))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("after %v: %s; %.200s", moment, task.ExitStatus(), said)
+		t.Logf("after %v: %s; %.200s", interruptAfter, task.ExitStatus(), logged)
 		for _, host := range []string{"a", "b"} {
 			for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) { // the other host's daemon may still be measuring its disk
 				left, _ := filepath.Glob(filepath.Join(stage.Node(host).Config.StateDir, ".survey-*")) // the pattern is good
 				if len(left) == 0 {
 					break
 				}
-				if time.Since(begun) > patience {
+				if time.Since(begun) > waitTimeout {
 					t.Fatalf("%s: left are %v", host, left)
 				}
 			}

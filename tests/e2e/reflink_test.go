@@ -47,8 +47,8 @@ func TestADayOfSnapshots(t *testing.T) {
 	t.Log("its host finds 300 older ones, of which 12 have expired")
 	host := s.stage.Node(n.Host)
 	check(host.KillDaemon(t.Context()))
-	shelf := filepath.Join(host.Config.StateDir, "snapshots", fmt.Sprint(s.name, ".", n.Created))
-	manifest, err := os.ReadFile(filepath.Join(shelf, n.Name, "reflink.json"))
+	snapshotDir := filepath.Join(host.Config.StateDir, "snapshots", fmt.Sprint(s.name, ".", n.Created))
+	manifest, err := os.ReadFile(filepath.Join(snapshotDir, n.Name, "reflink.json"))
 	check(err)
 	for i := range 300 {
 		old := n
@@ -56,8 +56,8 @@ func TestADayOfSnapshots(t *testing.T) {
 			old.Expires = n.Time
 		}
 		note, err := json.Marshal(old)
-		dir := filepath.Join(shelf, old.Name)
-		check(err, exec.Command("cp", "-a", "--reflink", filepath.Join(shelf, n.Name), dir).Run(), os.WriteFile(dir+"/snapshot.json", note, 0o600))
+		dir := filepath.Join(snapshotDir, old.Name)
+		check(err, exec.Command("cp", "-a", "--reflink", filepath.Join(snapshotDir, n.Name), dir).Run(), os.WriteFile(dir+"/snapshot.json", note, 0o600))
 		// Retention takes the age from the manifest.
 		backdated := strings.Replace(string(manifest), n.Time.Format(time.RFC3339Nano), old.Time.Format(time.RFC3339Nano), 1)
 		check(os.WriteFile(dir+"/reflink.json", []byte(backdated), 0o600))
@@ -90,7 +90,7 @@ func TestADayOfSnapshots(t *testing.T) {
 		s.must("", "stop", "--force", "--yes")
 	}
 	has("today")
-	f, err := os.OpenFile(filepath.Join(shelf, "old-13", s.name+"-disk0.raw"), os.O_WRONLY, 0)
+	f, err := os.OpenFile(filepath.Join(snapshotDir, "old-13", s.name+"-disk0.raw"), os.O_WRONLY, 0)
 	check(err)
 	_, err = f.WriteString("damage")
 	check(err, f.Close())

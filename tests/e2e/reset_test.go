@@ -17,12 +17,12 @@ func TestGuestReset(t *testing.T) {
 		return
 	}
 	stage := newStage(t)
-	ask := func(conn net.Conn, words ...string) (string, error) {
-		s := fmt.Sprintf("*%d\r\n", len(words))
-		for _, w := range words {
+	ask := func(conn net.Conn, cmdArgs ...string) (string, error) {
+		s := fmt.Sprintf("*%d\r\n", len(cmdArgs))
+		for _, w := range cmdArgs {
 			s += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
 		}
-		if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 			return "", err
 		}
 		if _, err := io.WriteString(conn, s); err != nil {
@@ -54,7 +54,7 @@ func TestGuestReset(t *testing.T) {
 		// A connection from before the boot ends with it: clients try again.
 		value := []string{"one", "two", "three", "four"}[round]
 		answer := ""
-		for deadline := time.Now().Add(patience); answer != "+OK"; {
+		for deadline := time.Now().Add(waitTimeout); answer != "+OK"; {
 			conn, err := stage.Dial(t.Context())
 			if err != nil {
 				t.Fatal(err)

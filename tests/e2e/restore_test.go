@@ -16,19 +16,19 @@ func TestGoingBack(t *testing.T) {
 		return
 	}
 	stage, g, dir := stageForBackups(t)
-	run := func(words ...string) string {
+	run := func(cmdArgs ...string) string {
 		t.Helper()
-		out, err := stage.Node(g.Primary).Command(t.Context(), "", append([]string{"guest"}, words...)...)
+		out, err := stage.Node(g.Primary).Command(t.Context(), "", append([]string{"guest"}, cmdArgs...)...)
 		if err != nil {
-			t.Fatalf("%v: %v\n%s", words, err, out)
+			t.Fatalf("%v: %v\n%s", cmdArgs, err, out)
 		}
 		return out
 	}
-	ask := func(words ...string) string {
+	ask := func(cmdArgs ...string) string {
 		t.Helper()
-		r, err := connect(t, stage).Do(words...)
+		r, err := connect(t, stage).Do(cmdArgs...)
 		if err != nil || r.Type == lincheck.ErrorReply {
-			t.Fatalf("%v: %+v, %v", words, r, err)
+			t.Fatalf("%v: %+v, %v", cmdArgs, r, err)
 		}
 		return r.Text
 	}
@@ -91,9 +91,9 @@ func TestGoingBack(t *testing.T) {
 	run("snapshot", "delete", g.Name, "before-upgrade", "--yes")
 
 	stop()
-	twin, err := stage.Node(g.Primary).Client().Guest(t.Context(), "twin")
-	if err != nil || twin.Spec.Nets[0].MAC == g.Spec.Nets[0].MAC || !twin.Spec.Nets[0].Pulled {
-		t.Fatalf("%+v, %v", twin, err)
+	cloned, err := stage.Node(g.Primary).Client().Guest(t.Context(), "twin")
+	if err != nil || cloned.Spec.Nets[0].MAC == g.Spec.Nets[0].MAC || !cloned.Spec.Nets[0].Pulled {
+		t.Fatalf("%+v, %v", cloned, err)
 	}
 	run("set", "twin", "--cable", "0=plugged")
 	run("start", "twin")

@@ -25,7 +25,7 @@ const sessionTime = 12 * time.Minute
 func session(t *testing.T) bool {
 	t.Helper()
 	if !testbed.InSession() {
-		program(t) // or skip
+		polluxBinary(t) // or skip
 	}
 	return sessionOfMachines(t)
 }
@@ -66,7 +66,7 @@ func newStageWith(t *testing.T, o demo.Options) *demo.Stage {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			stage.LogDiagnostics(context.Background(), patience, t.Logf) // the emulated machine on which it ran is gone soon
+			stage.LogDiagnostics(context.Background(), waitTimeout, t.Logf) // the emulated machine on which it ran is gone soon
 		}
 		if err := stage.Close(t.Failed()); err != nil {
 			t.Log(err)

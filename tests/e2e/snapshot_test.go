@@ -19,14 +19,14 @@ import (
 // These are parts of TestSuspend: a guest that goes back to a snapshot with its memory is resumed.
 
 // snapshot runs a snapshot command.
-func (s *sleeper) snapshot(wanted bool, says, verb string, more ...string) {
+func (s *sleeper) snapshot(wanted bool, wantText, verb string, more ...string) {
 	s.t.Helper()
 	out, err := s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", "snapshot", verb, s.name}, more...)...)
 	if err != nil {
 		out += err.Error()
 	}
-	if (err == nil) != wanted || !strings.Contains(out, says) {
-		s.t.Fatalf("snapshot %s %v does not print %q:\n%s", verb, more, says, out)
+	if (err == nil) != wanted || !strings.Contains(out, wantText) {
+		s.t.Fatalf("snapshot %s %v does not print %q:\n%s", verb, more, wantText, out)
 	}
 }
 
@@ -58,9 +58,9 @@ func (s *sleeper) keptMemory(n console.Snapshot) string {
 func (s *sleeper) generation(n console.Snapshot, spec raftstate.Spec) string {
 	s.t.Helper()
 	image, err := os.ReadFile(s.keptMemory(n))
-	ram, moment := make([]byte, spec.MemoryBytes), memimage.Identity{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
+	ram, imageIdentity := make([]byte, spec.MemoryBytes), memimage.Identity{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
 	if err == nil {
-		_, err = memimage.Read(bytes.NewReader(image), moment, ram, func(uint64) error { return nil })
+		_, err = memimage.Read(bytes.NewReader(image), imageIdentity, ram, func(uint64) error { return nil })
 	}
 	if err != nil {
 		s.t.Fatal(err)

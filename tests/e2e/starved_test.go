@@ -64,7 +64,7 @@ func TestOutOfMemory(t *testing.T) {
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	value := strings.Repeat("x", 2000)
 	count := 0

@@ -36,14 +36,14 @@ const (
 type storageUpgrade struct {
 	*accidents
 	// binaries are the links through which the members run Pollux.
-	programs map[string]string
+	binaries map[string]string
 }
 
 // A cluster of the last release with named storage is upgraded member by member. No step copies a disk again, the resyncs after a start
 // or a power cut compare only what was written, and the existing copies get a generation.
 func TestUpgradeCopiesNoDisk(t *testing.T) {
 	if !testbed.InSession() {
-		program(t) // or skip
+		polluxBinary(t) // or skip
 		needRoot(t, "namespaces, bridges and taps")
 		if kvm.Simulated {
 			t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -tags=simkvm")
@@ -85,21 +85,21 @@ func TestUpgradeCopiesNoDisk(t *testing.T) {
 }
 
 func newStorageUpgrade(t *testing.T) *storageUpgrade {
-	u := &storageUpgrade{programs: map[string]string{}}
+	u := &storageUpgrade{binaries: map[string]string{}}
 	for _, member := range []string{"a", "b", "w"} {
-		u.programs[member] = filepath.Join(t.TempDir(), "pollux")
-		if err := os.Symlink(os.Getenv(releaseVariable), u.programs[member]); err != nil {
+		u.binaries[member] = filepath.Join(t.TempDir(), "pollux")
+		if err := os.Symlink(os.Getenv(releaseVariable), u.binaries[member]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	u.accidents = newStageWithStorage(t, demo.Options{Binaries: u.programs})
+	u.accidents = newStageWithStorage(t, demo.Options{Binaries: u.binaries})
 	for i, name := range []string{largeGuest, stoppedGuest} {
 		u.command("guest", "create", name, "--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
 			"--cmdline", fmt.Sprintf("ip=10.77.0.%d/24 quiet=1", 10+i), "--start",
 			"--disk", "size=16M,storage=bulk", "--disk", fmt.Sprintf("size=%dM,storage=bulk", upgradeMiB))
 		u.awaitNamed(name, "its first start", func(g *console.Guest) bool { return g.State == "solo" })
 		u.command("guest", "stop", name, "--force", "--yes")
-		u.fill(name)
+		u.writeRandom(name)
 		u.command("guest", "start", name)
 		u.command("guest", "hosts", name, "a,b")
 		if _, sent := u.lastResync(name); sent < upgradeMiB {
@@ -120,7 +120,7 @@ func (u *storageUpgrade) command(args ...string) {
 }
 
 // writeRandom writes random data to the second disk of a stopped guest on a.
-func (u *storageUpgrade) fill(guest string) {
+func (u *storageUpgrade) writeRandom(guest string) {
 	f, err := os.OpenFile(filepath.Join(u.Node("a").Config.GuestDir(guest), "disk1.raw"), os.O_WRONLY, 0)
 	u.must(err)
 	defer f.Close()
@@ -132,8 +132,8 @@ func (u *storageUpgrade) fill(guest string) {
 
 // upgrade restarts a member's daemon with this version.
 func (u *storageUpgrade) upgrade(member string) {
-	u.must(os.Remove(u.programs[member]))
-	u.must(os.Symlink(testbed.Binary, u.programs[member]))
+	u.must(os.Remove(u.binaries[member]))
+	u.must(os.Symlink(testbed.Binary, u.binaries[member]))
 	n := u.Node(member)
 	u.must(n.SignalDaemon(unix.SIGTERM))
 	select {

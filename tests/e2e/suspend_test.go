@@ -26,29 +26,29 @@ type sleeper struct {
 }
 
 // runOnWitness runs a command through the witness, which stays on.
-func (s *sleeper) order(verb string, more ...string) (string, error) {
+func (s *sleeper) runOnWitness(verb string, more ...string) (string, error) {
 	return s.stage.Node("w").Command(s.t.Context(), "", append([]string{"guest", verb, s.name}, more...)...)
 }
 
-func (s *sleeper) must(says, verb string, more ...string) {
+func (s *sleeper) must(wantText, verb string, more ...string) {
 	s.t.Helper()
-	if out, err := s.order(verb, more...); err != nil || !strings.Contains(out, says) {
-		s.t.Fatalf("%s %v does not print %q: %v\n%s", verb, more, says, err, out)
+	if out, err := s.runOnWitness(verb, more...); err != nil || !strings.Contains(out, wantText) {
+		s.t.Fatalf("%s %v does not print %q: %v\n%s", verb, more, wantText, err, out)
 	}
 }
 
-func (s *sleeper) refused(says, verb string, more ...string) {
+func (s *sleeper) refused(wantText, verb string, more ...string) {
 	s.t.Helper()
-	if out, err := s.order(verb, more...); err == nil || !strings.Contains(out+err.Error(), says) {
-		s.t.Fatalf("%s %v is not refused with %q: %v\n%s", verb, more, says, err, out)
+	if out, err := s.runOnWitness(verb, more...); err == nil || !strings.Contains(out+err.Error(), wantText) {
+		s.t.Fatalf("%s %v is not refused with %q: %v\n%s", verb, more, wantText, err, out)
 	}
 }
 
-func (s *sleeper) ask(words ...string) lincheck.Reply {
+func (s *sleeper) ask(cmdArgs ...string) lincheck.Reply {
 	s.t.Helper()
-	r, err := s.conn.Do(words...)
+	r, err := s.conn.Do(cmdArgs...)
 	if err != nil || r.Type == lincheck.ErrorReply {
-		s.t.Fatalf("%v: %+v, %v", words, r, err)
+		s.t.Fatalf("%v: %+v, %v", cmdArgs, r, err)
 	}
 	return r
 }
@@ -135,7 +135,7 @@ func (s *sleeper) power(host string, on bool) {
 
 // ownFileSystem moves the guest's directory on a host that is off to a file system of its own, as `cp -a` does. The
 // returned function resizes it to have that much free space.
-func (s *sleeper) ownFileSystem(host string) (room func(bytes uint64)) {
+func (s *sleeper) ownFileSystem(host string) (setFreeSpace func(bytes uint64)) {
 	s.t.Helper()
 	check := func(err error) {
 		s.t.Helper()
@@ -200,7 +200,7 @@ func TestSuspend(t *testing.T) {
 	}
 	s.power(first, false)
 	s.power(second, false)
-	room := s.ownFileSystem(second)
+	setFreeSpace := s.ownFileSystem(second)
 	s.power(first, true)
 	s.power(second, true)
 	if err := s.stage.AwaitVoters(t.Context()); err != nil {
@@ -243,8 +243,8 @@ func TestSuspend(t *testing.T) {
 
 	t.Log("the primary's host dies while it writes the image, and does not come back")
 	s.learn("three")
-	ordered := make(chan error, 1)
-	go func() { _, err := s.order("suspend", "--no-wait"); ordered <- err }()
+	commandErr := make(chan error, 1)
+	go func() { _, err := s.runOnWitness("suspend", "--no-wait"); commandErr <- err }()
 	for end := time.Now().Add(time.Minute); len(s.images(first)) == 0; time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(end) {
 			t.Fatal("no image is written")
@@ -252,17 +252,17 @@ func TestSuspend(t *testing.T) {
 	}
 	s.power(first, false)
 	t.Logf("it had come to this: %v", s.images(first))
-	<-ordered // its answer may have died with the host
+	<-commandErr // its answer may have died with the host
 	s.await("the replica had saved it", func(g *console.Guest) bool { return g.Assignment.Suspended.Has(second) })
 	s.must("primary "+second, "resume")
 	s.knows("three")
 
 	t.Log("without a replica it is suspended on its one host, if there is space, and keeps its memory when that runs out after all")
 	s.learn("four")
-	room(g.Spec.MemoryBytes / 2)
+	setFreeSpace(g.Spec.MemoryBytes / 2)
 	s.refused("free up disk space there", "suspend")
 	s.knows("four")
-	room(4 * g.Spec.MemoryBytes)
+	setFreeSpace(4 * g.Spec.MemoryBytes)
 	pid := s.await("the guest ran alone", func(g *console.Guest) bool { return g.State == "solo" && len(g.Processes) == 1 }).Processes[0].PID
 	signal := func(sig unix.Signal) {
 		if err := s.stage.Node(second).Signal(pid, sig); err != nil {
@@ -271,10 +271,10 @@ func TestSuspend(t *testing.T) {
 	}
 	signal(unix.SIGSTOP)
 	s.must("", "suspend", "--no-wait")
-	room(8 << 10)
+	setFreeSpace(8 << 10)
 	signal(unix.SIGCONT)
 	s.await("the guest waited for space", func(g *console.Guest) bool { return strings.Contains(g.Detail, "no disk space") })
-	room(4 * g.Spec.MemoryBytes)
+	setFreeSpace(4 * g.Spec.MemoryBytes)
 	s.await("the guest was suspended", func(g *console.Guest) bool { return g.Detail == "its memory is saved on "+second })
 	s.must("primary "+second, "resume")
 	goesOn = s.busy()
@@ -310,7 +310,7 @@ func TestSuspend(t *testing.T) {
 	boots()
 
 	t.Log("the ledger obeys its power button, and keeps its data")
-	if out, err := s.order("stop", "--timeout", "1m"); err != nil || strings.Contains(out, "force") {
+	if out, err := s.runOnWitness("stop", "--timeout", "1m"); err != nil || strings.Contains(out, "force") {
 		t.Fatalf("stop: %v\n%s", err, out)
 	}
 	boots()

@@ -24,7 +24,7 @@ func (m *mirrored) slowCopies() (lift func()) {
 	return m.shapeLink("b", "10mbit", "256k") // a longer queue would pass for silence
 }
 
-func (m *mirrored) says(host, want string, args ...string) {
+func (m *mirrored) expectOutput(host, want string, args ...string) {
 	m.t.Helper()
 	if out, err := m.Node(host).Command(m.t.Context(), "", args...); err != nil || !strings.Contains(out, want) {
 		m.t.Fatalf("%v: %q, %v; want %q", args, out, err, want)
@@ -66,19 +66,19 @@ func (m *mirrored) withdrawsSwitchovers() {
 	m.guest("switchover", "--no-wait")
 	m.guest("switchover", "--no-wait")
 	task := m.task("the task", func(t console.Task) bool { return t.Stop != nil })
-	m.says("b", "", "tasks", "stop", task.ID)
+	m.expectOutput("b", "", "tasks", "stop", task.ID)
 	m.stays(task, tasks.Stopped, "by ")
 
 	// The end of a maintenance ends its evacuation (KubeVirt issue 9585).
-	m.says("w", "", "host", "maintenance", "on", "a", "--no-wait")
+	m.expectOutput("w", "", "host", "maintenance", "on", "a", "--no-wait")
 	task = m.copyingTask()
-	m.says("w", "", "host", "maintenance", "off", "a")
+	m.expectOutput("w", "", "host", "maintenance", "off", "a")
 	m.stays(task, tasks.Stopped, "no longer holds")
 
 	task = begin()
-	m.says("w", "can be powered off", "host", "maintenance", "on", "b")
+	m.expectOutput("w", "can be powered off", "host", "maintenance", "on", "b")
 	m.stays(task, tasks.Failed, "b is in maintenance")
-	m.says("w", "", "host", "maintenance", "off", "b")
+	m.expectOutput("w", "", "host", "maintenance", "off", "b")
 
 	task = begin()
 	m.must(m.Node("a").SignalDaemon(unix.SIGTERM))
@@ -126,9 +126,9 @@ func (m *mirrored) restartsOnRequest() {
 func (m *mirrored) leavesAHostThatShutsDown() {
 	lift := m.slowCopies()
 	m.guest("mode", string(raftstate.Checkpoints))
-	m.says("w", "would shut down and restart on b", "host", "show", "a")
-	m.says("a", "would shut down and restart on b", "host-shutdown", "--dry-run")
-	m.says("a", "it has shut down, and restarts on b", "host-shutdown", "--yes")
+	m.expectOutput("w", "would shut down and restart on b", "host", "show", "a")
+	m.expectOutput("a", "would shut down and restart on b", "host-shutdown", "--dry-run")
+	m.expectOutput("a", "it has shut down, and restarts on b", "host-shutdown", "--yes")
 	m.restartsCleanly("a", "b")
 	lift()
 	m.must(m.Node("a").PowerOff())

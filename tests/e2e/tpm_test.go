@@ -49,7 +49,7 @@ func tpmFirmware(name byte) []byte {
 			[]byte{0x8a, 0x06, 0x88, 0x07, 0x46, 0x47, 0x49, 0x75, 0xf7}, // copy
 			op(start, 0xc6, 0x05), []byte{1}, op(start, 0xf6, 0x05), []byte{1, 0x75, 0xf7}) // start it, and wait
 	}
-	say := func(from, n uint32, then ...byte) (b []byte) {
+	printCode := func(from, n uint32, then ...byte) (b []byte) {
 		for i := range n { // mov al, [from+i]; out each half of it, plus 'a'
 			b = append(append(b, op(from+i, 0xa0)...), 0x88, 0xc4, 0xc0, 0xe8, 4, 0x04, 'a', 0xee, 0x88, 0xe0, 0x24, 15, 0x04, 'a', 0xee)
 		}
@@ -61,10 +61,10 @@ func tpmFirmware(name byte) []byte {
 	owner, index := be.AppendUint32(nil, 0x4000_0001), be.AppendUint32(nil, 0x0100_0001)
 	first := slices.Concat([]byte{0x66, 0xb8, 0x10, 0x00, 0x8e, 0xd8}, op(platform.SerialBase, 0xba), send(tpmtest.Startup()), // mov ds, edx
 		send(tpmtest.Command(0x12a, owner, password, []byte{0, 0, 0, 14}, index, []byte{0, 0x0b, 0, 2, 0, 0x12, 0, 0, 0, 8}))) // the counter, unless it is there
-	loop := slices.Concat(op(round, 0xff, 0x05), say(round, 4, ' '), send(tpmtest.Extend(15, "round")), // inc [round]
-		send(tpmtest.Command(0x17e, nil, 0, []byte{0, 0, 0, 1, 0, 0x0b, 3, 0, 0x80, 0})), say(buffer+30, 8, ' '),
+	loop := slices.Concat(op(round, 0xff, 0x05), printCode(round, 4, ' '), send(tpmtest.Extend(15, "round")), // inc [round]
+		send(tpmtest.Command(0x17e, nil, 0, []byte{0, 0, 0, 1, 0, 0x0b, 3, 0, 0x80, 0})), printCode(buffer+30, 8, ' '),
 		send(tpmtest.Command(0x134, slices.Concat(owner, index), password)),
-		send(tpmtest.Command(0x14e, slices.Concat(owner, index), password, []byte{0, 8, 0, 0})), say(buffer+16, 8, ' ', name, '\n'))
+		send(tpmtest.Command(0x14e, slices.Concat(owner, index), password, []byte{0, 8, 0, 0})), printCode(buffer+16, 8, ' ', name, '\n'))
 	top(main, first, loop, op(uint32(-len(loop)-5), 0xe9))
 	top(0x10, []byte{0xe9, 0x0d, 0xff})                                                                                      // jmp begin
 	top(begin, []byte{0x66, 0x2e, 0x0f, 0x01, 0x16, 0x100 - register, 0xff, 0x0f, 0x20, 0xc0, 0x0c, 0x01, 0x0f, 0x22, 0xc0}, // lgdt; protected mode
@@ -101,7 +101,7 @@ func (s trusting) pollux(wanted bool, line string) string {
 
 func (s trusting) until(what string, is func() bool) {
 	s.t.Helper()
-	for limit := time.Now().Add(6 * patience); !is(); time.Sleep(leavingRoom(50 * time.Millisecond)) {
+	for limit := time.Now().Add(6 * waitTimeout); !is(); time.Sleep(pollInterval(50 * time.Millisecond)) {
 		if time.Now().After(limit) {
 			s.t.Fatalf("timed out waiting for: %s", what)
 		}
@@ -127,7 +127,7 @@ func (s trusting) protected(guest, on string) (primary string) {
 }
 
 // awaitRound waits for another whole round of a guest, and checks that its PCR has been extended once in each.
-func (s trusting) hear(guest, on string) (r tpmRound) {
+func (s trusting) awaitRound(guest, on string) (r tpmRound) {
 	s.t.Helper()
 	path := filepath.Join(s.stage.Lab.Dir, s.protected(guest, on), "state", "guests", guest, "console.log")
 	before, _ := os.ReadFile(path)
@@ -158,7 +158,7 @@ func (s trusting) hear(guest, on string) (r tpmRound) {
 // goesOn checks that the guest has not booted, and that each round has raised its counter once.
 func (s trusting) goesOn(was tpmRound, on string) tpmRound {
 	s.t.Helper()
-	now := s.hear("g", on)
+	now := s.awaitRound("g", on)
 	if now.round <= was.round || now.counter-now.round != was.counter-was.round {
 		s.t.Fatalf("%+v follows %+v", now, was)
 	}
@@ -168,7 +168,7 @@ func (s trusting) goesOn(was tpmRound, on string) tpmRound {
 // boots checks that a guest has booted with the firmware and the TPM that it had.
 func (s trusting) boots(guest string, was tpmRound, on string) tpmRound {
 	s.t.Helper()
-	now := s.hear(guest, on)
+	now := s.awaitRound(guest, on)
 	if now.counter-now.round < was.counter || now.firmware != was.firmware {
 		s.t.Fatalf("%+v follows %+v", now, was)
 	}
@@ -224,27 +224,27 @@ func TestTPM(t *testing.T) {
 		return
 	}
 	s := trusting{t, newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second})}
-	says := func(out string, words ...string) {
+	checkContains := func(out string, wantText ...string) {
 		t.Helper()
-		for _, w := range words {
+		for _, w := range wantText {
 			if !strings.Contains(out, w) {
 				t.Errorf("no %q in\n%s", w, out)
 			}
 		}
 	}
-	tells := func(guest, words string) {
+	awaitStatus := func(guest, wantText string) {
 		t.Helper()
-		s.until("the status of "+guest+" contains: "+words, func() bool {
+		s.until("the status of "+guest+" contains: "+wantText, func() bool {
 			out, _ := s.stage.Node("a").Command(t.Context(), "", "guest", "status", guest)
-			return strings.Contains(out, words)
+			return strings.Contains(out, wantText)
 		})
 	}
 	s.configure(t.Context(), "a", ipc.DefaultSWTPM)
 	s.configure(t.Context(), "b", "/nowhere/swtpm")
 	s.pollux(true, "guest create g --firmware uefi --tpm --memory 16M --net bridge=lan --hosts a,b --start --mode "+cmp.Or(os.Getenv("POLLUX_LAB_MODE"), "checkpoints"))
-	tells("g", "apt install swtpm")
+	awaitStatus("g", "apt install swtpm")
 	s.configure(t.Context(), "b", ipc.DefaultSWTPM)
-	r := s.hear("g", "a")
+	r := s.awaitRound("g", "a")
 
 	s.kill("a", 2)
 	r = s.goesOn(r, "a")
@@ -264,11 +264,11 @@ func TestTPM(t *testing.T) {
 			return bytes.Contains(b, []byte(dataplane.TPMLauncherCommand)) && bytes.Contains(b, []byte(filepath.Join(s.stage.Lab.Dir, "a")+"/"))
 		})
 	})
-	says(s.pollux(true, "events --guest g -o json"), `"what":"tpm"`, "swtpm has failed at command", "the process that starts swtpm has ended")
+	checkContains(s.pollux(true, "events --guest g -o json"), `"what":"tpm"`, "swtpm has failed at command", "the process that starts swtpm has ended")
 	s.pollux(true, "guest reset g --yes")
 	r = s.boots("g", r, "b")
 
-	says(s.pollux(false, "guest drill g --address 10.99.0.5/24 --probe tcp:1 --timeout 10s"), "exit status 12") // it has run to the end, and has no network
+	checkContains(s.pollux(false, "guest drill g --address 10.99.0.5/24 --probe tcp:1 --timeout 10s"), "exit status 12") // it has run to the end, and has no network
 	s.pollux(true, "guest snapshot create g then --memory")
 	s.pollux(true, "guest suspend g")
 	s.pollux(true, "guest resume g")
@@ -297,8 +297,8 @@ func TestTPM(t *testing.T) {
 
 	// A mirror has the TPM's state too.
 	s.pollux(true, "guest mode g mirror")
-	tells("g", "restarts on a")
-	r = s.hear("g", "b")
+	awaitStatus("g", "restarts on a")
+	r = s.awaitRound("g", "b")
 	s.kill("b", 0)
 	r.firmware = "a"
 	s.boots("g", r, "a")
@@ -312,8 +312,8 @@ func TestTPM(t *testing.T) {
 	s.pollux(true, "guest start late")
 	s.protected("late", "a")
 	s.pollux(true, "guest switchover late --wait 1m")
-	s.hear("late", "b")
-	if said := s.pollux(false, "guest create secure --firmware uefi --secure-boot --memory 16M --hosts a,b --start"); !strings.Contains(said, "can't do Secure Boot") {
-		t.Errorf("the error does not explain why: %s", said)
+	s.awaitRound("late", "b")
+	if gotText := s.pollux(false, "guest create secure --firmware uefi --secure-boot --memory 16M --hosts a,b --start"); !strings.Contains(gotText, "can't do Secure Boot") {
+		t.Errorf("the error does not explain why: %s", gotText)
 	}
 }

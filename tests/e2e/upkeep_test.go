@@ -36,11 +36,11 @@ func TestUpkeep(t *testing.T) {
 		return
 	}
 	stage, g, dir := stageForBackups(t)
-	run := func(words ...string) string {
+	run := func(cmdArgs ...string) string {
 		t.Helper()
-		out, err := stage.Node(g.Primary).Command(t.Context(), "", words...)
+		out, err := stage.Node(g.Primary).Command(t.Context(), "", cmdArgs...)
 		if err != nil {
-			t.Fatalf("%v: %v\n%s", words, err, out)
+			t.Fatalf("%v: %v\n%s", cmdArgs, err, out)
 		}
 		return out
 	}

@@ -60,7 +60,7 @@ func TestSkipsInASessionAreReported(t *testing.T) {
 		return
 	}
 	needRoot(t, "namespaces")
-	builtProgram(t)
+	builtBinary(t)
 	t.Setenv(variable, "1")
 	out := run(t, "", os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v").done(t)
 	for _, want := range []string{`--- SKIP: \w+ `, `    --- PASS: \w+/passes `, `    --- SKIP: \w+/skips `, `    \S+ too slow`, `    \S+ needs a tape drive`} {

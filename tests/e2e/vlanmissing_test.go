@@ -35,7 +35,7 @@ func TestMissingVLAN(t *testing.T) {
 	for _, way := range []string{"iifname", "oifname"} {
 		nft("add rule bridge switch ports " + way + " " + bad + "-" + string(testbed.LAN) + " vlan id 20 drop")
 	}
-	says := func(text string, args ...string) bool {
+	outputContains := func(text string, args ...string) bool {
 		out, err := w.Command(t.Context(), "", args...)
 		return strings.Contains(out, text) || err != nil && strings.Contains(err.Error(), text)
 	}
@@ -44,10 +44,10 @@ func TestMissingVLAN(t *testing.T) {
 		if c, err := net.DialTimeout("tcp4", demo.GuestAddress, time.Second); err == nil {
 			c.Close()
 		}
-		return g.State == health.Unprotected && strings.Contains(g.Detail, lacks) && says(`"vlan-missing"`, "alarm", "list", "-o", "json")
+		return g.State == health.Unprotected && strings.Contains(g.Detail, lacks) && outputContains(`"vlan-missing"`, "alarm", "list", "-o", "json")
 	})
 	s.refused(lacks, "switchover")
-	if !says(lacks, "host", "maintenance", "on", good) || !says("may be unreachable there", "host", "show", good) {
+	if !outputContains(lacks, "host", "maintenance", "on", good) || !outputContains("may be unreachable there", "host", "show", good) {
 		t.Error("maintenance or the shutdown forecast ignores the VLAN")
 	}
 
@@ -67,6 +67,6 @@ func TestMissingVLAN(t *testing.T) {
 	s.must("", "switchover")
 	nft("delete table bridge switch")
 	s.await("the alarm had cleared", func(g *console.Guest) bool {
-		return g.Primary == good && g.State == health.Protected && !says(lacks, "alarm", "list")
+		return g.Primary == good && g.State == health.Protected && !outputContains(lacks, "alarm", "list")
 	})
 }

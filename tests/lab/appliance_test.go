@@ -36,9 +36,9 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 	s = &site{trial: &trial{T: t, l: l, began: time.Now()}, key: filepath.Join(l.Dir, "key")}
 	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
 	public = strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
-	program, err := Program(ctx)
+	polluxPath, err := Program(ctx)
 	s.must("the program is built", err)
-	return s, public, parts.File(t, parts.Release(t, "../..", program, "v1.2.0", ""), "*.deb")
+	return s, public, parts.File(t, parts.Release(t, "../..", polluxPath, "v1.2.0", ""), "*.deb")
 }
 
 // Three bare machines become a cluster with a protected guest, which outlives its host. The survivor then boots a UEFI guest.
@@ -98,17 +98,17 @@ func TestAppliance(t *testing.T) {
 	a.answers(ctx, "New password for admin", adminPassword)
 	a.answers(ctx, "Retype password", adminPassword)
 	t.Log(a.answers(ctx, "Write /etc/pollux/pollux.toml", ""))
-	said := a.reads(ctx, "root@a:~# ")
-	s.must("a has founded the cluster:\n"+said, nil)
-	if !strings.Contains(said, "Log in as admin") {
+	consoleText := a.reads(ctx, "root@a:~# ")
+	s.must("a has founded the cluster:\n"+consoleText, nil)
+	if !strings.Contains(consoleText, "Log in as admin") {
 		t.Fatal("there is no first user")
 	}
-	s.patience(ctx, a)
+	s.relaxTimeouts(ctx, a)
 	for _, m := range []*server{b, w} {
 		m.reads(ctx, m.name+" login: ")
 		s.insists(ctx, m, "true") // sshd may come after the console
-		s.types(ctx, m, "pollux setup --yes --token-file -", tokensIn(said)[m.name])
-		s.patience(ctx, m)
+		s.types(ctx, m, "pollux setup --yes --token-file -", tokensIn(consoleText)[m.name])
+		s.relaxTimeouts(ctx, m)
 	}
 	s.types(ctx, a, `pollux guest create ehr --kernel builtin:ledger --memory 32M --cpus 1 --disk size=16M --net bridge=lan --hosts a,b --cmdline "ip=`+guestAddress()+`/24"`, "")
 	s.insists(ctx, a, "pollux guest start ehr")
@@ -126,7 +126,7 @@ func TestAppliance(t *testing.T) {
 	}
 	a.powerCut()
 	clients.answers(ctx)
-	clients.judge(ctx)
+	clients.verifyHistory(ctx)
 	s.types(ctx, b, "pollux status", "")
 	s.insists(ctx, b, "pollux guest stop ehr --force --yes")
 	s.bootUEFIGuest(ctx, b)
@@ -160,9 +160,9 @@ func (s *site) installByHand(ctx context.Context, m *server, key string) (recove
 	m.answers(ctx, "Member name", m.name)
 	s.Log(m.answers(ctx, "Disk to install on", "nvme0n1"))
 	m.answers(ctx, "Second disk", "")
-	cards := m.answers(ctx, "NIC for management", "")
-	s.Log(cards)
-	second := regexp.MustCompile(`(\S+) +` + m.mac(1)).FindStringSubmatch(cards)
+	nicPrompt := m.answers(ctx, "NIC for management", "")
+	s.Log(nicPrompt)
+	second := regexp.MustCompile(`(\S+) +` + m.mac(1)).FindStringSubmatch(nicPrompt)
 	if second == nil {
 		s.Fatal("the second NIC is not shown")
 	}
@@ -232,7 +232,7 @@ func (s *site) insists(ctx context.Context, m *server, command string) {
 }
 
 // relaxTimeouts gives a daemon the timeouts that emulated machines need.
-func (s *site) patience(ctx context.Context, m *server) {
+func (s *site) relaxTimeouts(ctx context.Context, m *server) {
 	s.Helper()
 	more := s.l.patientTimeouts()
 	if m.name != "w" { // a host's file ends with [fencing]

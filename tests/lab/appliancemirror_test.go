@@ -57,7 +57,7 @@ kernel_options = %q
 	}
 	install()
 	s.types(ctx, a, "pollux setup --yes --admit b=host --check=false >/dev/null", "")
-	s.patience(ctx, a)
+	s.relaxTimeouts(ctx, a)
 	s.expect(ctx, a, "cat /sys/class/net/br0/address "+ConfigFile, "", true,
 		fmt.Sprintf(`(?s)^%s.*cluster_address = "%s.*replication_address = "%s`, a.mac(0), LAN.Address(1), Replication.Address(1)))
 	s.types(ctx, a, "! pollux status | grep degraded", "")
@@ -108,10 +108,10 @@ func (s *site) failOverBond(ctx context.Context, m *server) {
 	s.insists(ctx, m, "pollux guest start ehr")
 	clients := call(ctx, s.trial, guestAddress(), applianceThink)
 	clients.answers(ctx)
-	clients.judge(ctx) // from here on the guest is idle
-	learned := func(card int) (found bool, err error) {
+	clients.verifyHistory(ctx) // from here on the guest is idle
+	learned := func(nic int) (found bool, err error) {
 		err = s.l.switches.Do(func() error {
-			port, err := netlink.LinkByName(m.tap(card))
+			port, err := netlink.LinkByName(m.tap(nic))
 			if err != nil {
 				return err
 			}

@@ -27,10 +27,10 @@ func (s *site) bootUEFIGuest(ctx context.Context, m *server) {
 	}
 	s.types(ctx, m, "pollux guest create uefi --firmware uefi --secure-boot --tpm --memory 256M --cpus 1 --disk size=8M --disk size=40M --net bridge=lan --hosts "+m.name, "")
 	s.insists(ctx, m, "pollux guest start uefi")
-	var said []byte
+	var consoleText []byte
 	s.until(ctx, "the UEFI guest seals a secret", 10*time.Second, func() (bool, error) {
-		said, err = s.sshCommand(ctx, m, "cat "+dir+"console.log").Output()
-		return sealerLine.Match(said) || strings.Contains(string(said), "L2: FAILED"), errors.Join(err, errors.New(end(string(said), 1000)))
+		consoleText, err = s.sshCommand(ctx, m, "cat "+dir+"console.log").Output()
+		return sealerLine.Match(consoleText) || strings.Contains(string(consoleText), "L2: FAILED"), errors.Join(err, errors.New(end(string(consoleText), 1000)))
 	})
-	bootedSecurely(s.T, string(said))
+	bootedSecurely(s.T, string(consoleText))
 }

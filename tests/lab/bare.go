@@ -10,21 +10,21 @@ import (
 	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
-// barePrograms are those that dpkg and the packages' scripts call, and busybox lacks or has differently.
-var barePrograms = []string{"dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "start-stop-daemon", "ldconfig"}
+// bareCommands are those that dpkg and the packages' scripts call, and busybox lacks or has differently.
+var bareCommands = []string{"dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "start-stop-daemon", "ldconfig"}
 
 // bareFiles are on a bare machine's disk, by their path there.
 func bareFiles(ctx context.Context) (map[string]string, error) {
 	files := make(map[string]string)
-	for _, name := range barePrograms {
-		program, err := exec.LookPath(name)
+	for _, name := range bareCommands {
+		executable, err := exec.LookPath(name)
 		if err != nil {
-			if program, err = exec.LookPath("/sbin/" + name); err != nil {
+			if executable, err = exec.LookPath("/sbin/" + name); err != nil {
 				return nil, fmt.Errorf("a command for bare machines, which are Debian's: %w", err)
 			}
 		}
-		files["/usr/bin/"+name] = program
-		libraries, err := artifacts.Libraries(ctx, "", program)
+		files["/usr/bin/"+name] = executable
+		libraries, err := artifacts.Libraries(ctx, "", executable)
 		if err != nil {
 			continue // it is a static one
 		}

@@ -106,7 +106,7 @@ func watchBIOS(ctx context.Context, s *trial, m *emulator.Machine) {
 	press(0x1e)
 	press(display.Named("enter"))
 	s.must("the guest powers off", <-over)
-	if said := out.String(); !strings.Contains(said, "L2: typed a;") || strings.Contains(said, "ACPI") || strings.Contains(said, "BAR") {
+	if consoleText := out.String(); !strings.Contains(consoleText, "L2: typed a;") || strings.Contains(consoleText, "ACPI") || strings.Contains(consoleText, "BAR") {
 		s.Error("the guest has not read the key, or complains")
 	}
 }

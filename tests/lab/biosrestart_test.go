@@ -46,8 +46,8 @@ func TestBIOSGuestRestarts(t *testing.T) {
 	boots := func(guest string, h *Host, n int) {
 		t.Helper()
 		s.until(ctx, fmt.Sprintf("%s has boot %d on %s", guest, n, h.Name), time.Second, func() (bool, error) {
-			said, err := s.c.Console(ctx, h, guest)
-			return strings.Contains(said, fmt.Sprint("#", n)), err
+			consoleText, err := s.c.Console(ctx, h, guest)
+			return strings.Contains(consoleText, fmt.Sprint("#", n)), err
 		})
 	}
 	on(a, fmt.Sprintf("mkdir -p %s/guests/g; cp /data/disk0.raw %[1]s/guests/g", StateDir))

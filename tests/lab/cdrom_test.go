@@ -35,42 +35,42 @@ func TestMediumOutlivesAHost(t *testing.T) {
 	s.start(ctx, ofStock("--memory", "128M", "--cpus", "1", "--cdrom", "/data/first.iso")...)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	a, b := s.l.Host("a"), s.l.Host("b")
-	says := func(h *Host, drive string) {
+	awaitDrive := func(h *Host, drive string) {
 		t.Helper()
 		s.until(ctx, fmt.Sprintf("on %s the guest has %q in its drive", h.Name, drive), time.Second, func() (bool, error) {
-			said, err := h.Exec(ctx, "sh", "-c", "tail -n 1 /data/pollux/guests/g/console.log")
-			return err == nil && strings.Contains(said, "drive: "+drive+";"), nil
+			consoleText, err := h.Exec(ctx, "sh", "-c", "tail -n 1 /data/pollux/guests/g/console.log")
+			return err == nil && strings.Contains(consoleText, "drive: "+drive+";"), nil
 		})
 	}
-	says(a, "120 first")
+	awaitDrive(a, "120 first")
 	_, err := b.Exec(ctx, "mv", "/data/other.iso", "/data/elsewhere.iso")
 	s.must("b lacks the other medium", err)
-	if said, err := s.c.Pollux(ctx, a, "guest", "cdrom", "g", "/data/other.iso"); err == nil || !strings.Contains(said+err.Error(), "b: open /data/other.iso") {
-		t.Errorf("a medium that b has not got: %s, %v", said, err)
+	if consoleText, err := s.c.Pollux(ctx, a, "guest", "cdrom", "g", "/data/other.iso"); err == nil || !strings.Contains(consoleText+err.Error(), "b: open /data/other.iso") {
+		t.Errorf("a medium that b has not got: %s, %v", consoleText, err)
 	}
 	_, err = b.Exec(ctx, "mv", "/data/elsewhere.iso", "/data/other.iso")
 	s.must("b has it", err)
 	_, err = s.c.Pollux(ctx, a, "guest", "cdrom", "g", "/data/other.iso")
 	s.must("the medium is changed", err)
-	says(a, "160 other")
+	awaitDrive(a, "160 other")
 	_, err = s.c.Pollux(ctx, a, "guest", "reset", "g", "--yes")
 	s.must("the guest is reset", err)
 	s.until(ctx, "it has booted again", time.Second, func() (bool, error) {
-		said, err := a.Exec(ctx, "grep", "-c", "^guest: .* CPU(s)", "/data/pollux/guests/g/console.log")
-		return err == nil && strings.TrimSpace(said) == "2", nil
+		consoleText, err := a.Exec(ctx, "grep", "-c", "^guest: .* CPU(s)", "/data/pollux/guests/g/console.log")
+		return err == nil && strings.TrimSpace(consoleText) == "2", nil
 	})
-	says(a, "160 other")
+	awaitDrive(a, "160 other")
 	s.must("it is protected still", s.c.WaitProtected(ctx, "g"))
 	s.must("the plug of a is pulled", a.PowerCut())
-	says(b, "160 other")
+	awaitDrive(b, "160 other")
 	_, err = s.c.Pollux(ctx, b, "guest", "cdrom", "g", "--eject")
 	s.must("the medium is taken out", err)
-	says(b, "0 ")
+	awaitDrive(b, "0 ")
 	_, err = s.c.Pollux(ctx, b, "guest", "stop", "g", "--force", "--yes")
 	s.must("the guest is stopped", err)
 	_, err = s.c.Pollux(ctx, b, "guest", "cdrom", "g", "/data/first.iso")
 	s.must("the first medium is back", err)
 	_, err = s.c.Pollux(ctx, b, "guest", "start", "g")
 	s.must("it starts cold", err)
-	says(b, "120 first")
+	awaitDrive(b, "120 first")
 }

@@ -53,7 +53,7 @@ func (c *clients) answers(ctx context.Context) {
 
 // verifyHistory ends the clients, reads everything that was ever written, and fails the test if anything was lost,
 // duplicated or out of order, or if a connection did not survive.
-func (c *clients) judge(ctx context.Context) {
+func (c *clients) verifyHistory(ctx context.Context) {
 	c.s.Helper()
 	c.workload.Stop()
 	select {

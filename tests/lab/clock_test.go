@@ -14,7 +14,7 @@ import (
 // A protected guest keeps more CPUs busy than one that is alone. The ratio of the two is meaningful only if a CPU's
 // speed does not depend on the others. The host's clock counts instructions, so the load on this machine does not
 // matter.
-func TestAProcessorIsAsFastBesideOthers(t *testing.T) {
+func TestACPUIsAsFastBesideOthers(t *testing.T) {
 	needTools(t)
 	if Processor("").quick() {
 		t.Skip("needs lab with several processors: run make lab-test HOST=intel")

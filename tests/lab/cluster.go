@@ -247,8 +247,8 @@ func (c *Cluster) startWitness(ctx context.Context, token string) error {
 	if err := os.WriteFile(file, b, 0o600); err != nil {
 		return err
 	}
-	program := c.lab.options.Pollux
-	if _, err := w.ns.Run(ctx, token, program, "join", "--config", file, "--token-file", "-"); err != nil {
+	polluxPath := c.lab.options.Pollux
+	if _, err := w.ns.Run(ctx, token, polluxPath, "join", "--config", file, "--token-file", "-"); err != nil {
 		return err
 	}
 	c.watcher = console.NewClient(c.witnessSocket())

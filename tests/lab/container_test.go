@@ -61,7 +61,7 @@ func (c *container) powerOn(ctx context.Context) error {
 	}
 	c.power = in
 	_, err := bufio.NewReader(out).ReadString('\n')
-	return errors.Join(err, c.Mend(LAN), c.Mend(Control), c.Mend(Replication))
+	return errors.Join(err, c.Reconnect(LAN), c.Reconnect(Control), c.Reconnect(Replication))
 }
 
 // powerCut cuts the cables first, so that no peer sees a connection close.

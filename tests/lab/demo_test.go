@@ -26,10 +26,10 @@ func (b bare) command(ctx context.Context, argv ...string) *exec.Cmd {
 
 // A user has only the binary, on a machine without KVM. It prints what to install; after that, an ordinary user sees
 // the demo.
-func TestDemoOfAProgramAlone(t *testing.T) {
+func TestDemoOfTheBinaryAlone(t *testing.T) {
 	Need(t)
 	ctx := t.Context()
-	program, err := Program(ctx)
+	polluxPath, err := Program(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestDemoOfAProgramAlone(t *testing.T) {
 	if out, err := exec.CommandContext(ctx, "mmdebstrap", "--variant=minbase", "bookworm", string(b)).CombinedOutput(); err != nil {
 		t.Fatalf("mmdebstrap: %v\n%s", err, out)
 	}
-	content, err := os.ReadFile(program)
+	content, err := os.ReadFile(polluxPath)
 	if err == nil {
 		err = errors.Join(os.WriteFile(filepath.Join(string(b), "usr/bin/pollux"), content, 0o755),
 			os.WriteFile(filepath.Join(string(b), "etc/apt/apt.conf.d/yes"), []byte("APT::Get::Assume-Yes \"true\";\n"), 0o644))

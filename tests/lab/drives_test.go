@@ -26,14 +26,14 @@ until [ -b /dev/nvme0n1 ] && [ -b /dev/sr0 ] && [ -b /dev/sr1 ]; do sleep 0.2; d
 `
 
 // driveFiles writes the kernel and the initial RAM disk of such a guest into a folder. Debian's kernel for clouds has no driver for AHCI.
-func driveFiles(ctx context.Context, t *testing.T, dir, script string, programs map[string]string) {
+func driveFiles(ctx context.Context, t *testing.T, dir, script string, binaries map[string]string) {
 	t.Helper()
 	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = errors.Join(copyFile(filepath.Join(dir, "vmlinuz"), kernel.Image),
-		artifacts.WriteGuestInit(kernel, filepath.Join(dir, "guest.cpio"), withoutVirtio+script, programs, "nvme", "ahci", "sr_mod", "isofs"))
+		artifacts.WriteGuestInit(kernel, filepath.Join(dir, "guest.cpio"), withoutVirtio+script, binaries, "nvme", "ahci", "sr_mod", "isofs"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,19 +99,19 @@ func TestInstallationWithoutVirtio(t *testing.T) {
 		files[name] = filepath.Join(out, name)
 		writeMedium(t, tree, files[name])
 	}
-	said := &transcript{}
+	guestOutput := &transcript{}
 	err = LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "truncate", "-s", "1G", "/disk"); err != nil {
 			return err
 		}
-		return m.Run(ctx, emulator.Command{Argv: []string{"sh", "-c", runSetup}, Stdin: strings.NewReader(""), Stdout: io.MultiWriter(said, t.Output()), Stderr: t.Output()})
+		return m.Run(ctx, emulator.Command{Argv: []string{"sh", "-c", runSetup}, Stdin: strings.NewReader(""), Stdout: io.MultiWriter(guestOutput, t.Output()), Stderr: t.Output()})
 	})
-	if err != nil || strings.Contains(said.String(), "FAILED") {
+	if err != nil || strings.Contains(guestOutput.String(), "FAILED") {
 		t.Errorf("%v, or the guest complains", err)
 	}
-	for _, says := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again", "L2: runs from the disk of 2097152 sectors"} {
-		if !strings.Contains(said.String(), says) {
-			t.Errorf("the guest did not print %q", says)
+	for _, wantText := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again", "L2: runs from the disk of 2097152 sectors"} {
+		if !strings.Contains(guestOutput.String(), wantText) {
+			t.Errorf("the guest did not print %q", wantText)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	s := try(ctx, t, Options{Data: data})
 	a, b := s.l.Host("a"), s.l.Host("b")
 	s.start(ctx, ofStock("--memory", "192M", "--disk", "size=16M,bus=nvme", "--cdrom", "/data/first.iso", "--cdrom", "/data/first.iso")...)
-	says := func(h *Host, what string, is func(console string) bool) {
+	wantText := func(h *Host, what string, is func(console string) bool) {
 		t.Helper()
 		s.until(ctx, fmt.Sprintf("on %s %s", h.Name, what), time.Second, func() (bool, error) {
 			console, err := s.c.Console(ctx, h, "g")
@@ -164,13 +164,13 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	}
 	has := func(h *Host, devices string) {
 		t.Helper()
-		says(h, "the guest has "+devices, func(console string) bool { return strings.Contains(console, "has: "+devices+";") })
+		wantText(h, "the guest has "+devices, func(console string) bool { return strings.Contains(console, "has: "+devices+";") })
 	}
 	var durable []string // the last word of the guest: four writers, and the reader
 	goesOn := func(h *Host, by int) {
 		t.Helper()
 		before := durable
-		says(h, fmt.Sprintf("each writer and the reader go on by %d from %v", by, before), func(console string) bool {
+		wantText(h, fmt.Sprintf("each writer and the reader go on by %d from %v", by, before), func(console string) bool {
 			all := regexp.MustCompile(`durable: (\d+) (\d+) (\d+) (\d+) read (\d+);`).FindAllStringSubmatch(console, -1)
 			if len(all) == 0 {
 				return false
@@ -187,7 +187,7 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 			return true
 		})
 	}
-	order := func(what string, args ...string) {
+	runOperation := func(what string, args ...string) {
 		t.Helper()
 		s.until(ctx, what, time.Second, func() (bool, error) { // the other host is asked first, and may be too busy to answer in time
 			_, err := s.c.Pollux(ctx, a, append([]string{"guest"}, args...)...)
@@ -199,8 +199,8 @@ func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	}
 	has(a, "32768 first")
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	order("its disk grows, and it gets another one", "set", "g", "--disk-size", "0=24M", "--add-disk", "size=8M,bus=nvme")
-	order("its second drive gets another medium", "cdrom", "g", "/data/other.iso", "--drive", "1")
+	runOperation("its disk grows, and it gets another one", "set", "g", "--disk-size", "0=24M", "--add-disk", "size=8M,bus=nvme")
+	runOperation("its second drive gets another medium", "cdrom", "g", "/data/other.iso", "--drive", "1")
 	has(a, "49152 16384 other")
 	s.must("it is protected still", s.c.WaitProtected(ctx, "g"))
 	goesOn(a, 10)

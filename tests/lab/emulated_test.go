@@ -42,8 +42,8 @@ func TestSATAAndE1000InLockstep(t *testing.T) {
 	_, err = s.c.Pollux(ctx, a, "guest", "set", "g", "--add-disk", "8M,bus=sata", "--add-net", "lan,model=e1000,mac=02:00:00:00:00:77")
 	s.must("devices are added", err)
 	s.until(ctx, "the guest has them", time.Second, func() (bool, error) {
-		said, err := s.c.Console(ctx, a, "g")
-		return strings.Contains(said, "plugged: 16384 02:00:00:00:00:77;"), err
+		consoleText, err := s.c.Console(ctx, a, "g")
+		return strings.Contains(consoleText, "plugged: 16384 02:00:00:00:00:77;"), err
 	})
 	_, err = s.c.Pollux(ctx, a, "guest", "mode", "g", "always-lockstep")
 	s.must("its mode is changed", err)
@@ -55,8 +55,8 @@ func TestSATAAndE1000InLockstep(t *testing.T) {
 	s.must("the plug of a is pulled", a.PowerCut())
 	s.must("the guest runs on b", s.c.WaitPrimary(ctx, "g", b))
 	s.must("it talks on the same connection", s.probe.More(ctx, 20))
-	_, before := s.probe.Look()
-	for now := before; now.Blocks == before.Blocks; _, now = s.probe.Look() {
+	_, before := s.probe.Sample()
+	for now := before; now.Blocks == before.Blocks; _, now = s.probe.Sample() {
 		s.must("it goes on checking its disk", s.probe.More(ctx, 5))
 	}
 }

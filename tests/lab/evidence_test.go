@@ -10,10 +10,10 @@ import (
 
 // A guest is switched over as a test, and then outlives its host. The evidence of both leaves in an archive, and is verified and shown here: this machine
 // runs no member, and has got nothing from the cluster but the archive and the keys that were noted before.
-func TestEvidenceOfATakeover(t *testing.T) {
+func TestEvidenceOfAFailover(t *testing.T) {
 	Need(t)
-	ctx, program := stepTimeout(t), simulated(t, "v1.2.0")
-	s := newOperator(ctx, t, program)
+	ctx, polluxPath := stepTimeout(t), simulated(t, "v1.2.0")
+	s := newOperator(ctx, t, polluxPath)
 	s.protect(ctx, "g")
 	clients := call(ctx, s.trial, guestAddress(), servedThink)
 	s.insists(ctx, "a", "test $(pollux events keys | wc -w) = 3") // once the logs are sealed
@@ -26,10 +26,10 @@ func TestEvidenceOfATakeover(t *testing.T) {
 	s.must("the plug of b is pulled", s.machines["b"].powerCut())
 	clients.answers(ctx)
 	s.awaits(ctx, "a", "pollux evidence g", "not measured), gap")
-	clients.judge(ctx)
+	clients.verifyHistory(ctx)
 
-	const words = "HHS visit 4711"
-	s.types(ctx, "a", "pollux events export /tmp/archive --for '"+words+"'", "")
+	const exportPurpose = "HHS visit 4711"
+	s.types(ctx, "a", "pollux events export /tmp/archive --for '"+exportPurpose+"'", "")
 	office := t.TempDir()
 	s.must("the archive is here", os.CopyFS(office+"/archive", os.DirFS(s.machines["a"].Root+"/tmp/archive")))
 	s.must("the keys are here", os.WriteFile(filepath.Join(office, "keys"), []byte(keys), 0o600))
@@ -37,9 +37,9 @@ func TestEvidenceOfATakeover(t *testing.T) {
 	// check runs both verifiers on the archive, and returns the page.
 	check := func(proven bool) (page string) {
 		for _, argv := range [][]string{
-			{"python3", "-I", "archive/verify.py", "archive"}, {program, "events", "verify", "archive"}, {program, "evidence", "g", "--archive", "archive"},
+			{"python3", "-I", "archive/verify.py", "archive"}, {polluxPath, "events", "verify", "archive"}, {polluxPath, "evidence", "g", "--archive", "archive"},
 		} {
-			cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "--keys", "keys", "--for", words)...)
+			cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "--keys", "keys", "--for", exportPurpose)...)
 			cmd.Dir, cmd.Env = office, append(os.Environ(), "POLLUX_SOCKET="+filepath.Join(office, "no-daemon"))
 			out, err := cmd.CombinedOutput()
 			if t.Logf("%s\n%s", argv, out); (err == nil) != proven {

@@ -126,9 +126,9 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 			Stdin: strings.NewReader(""), Stdout: out, Stderr: out,
 		})
 		t.Logf("pollux vm run:\n%s", out)
-		for _, says := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again"} {
-			if !strings.Contains(out.String(), says) {
-				t.Errorf("the guest did not print %q", says)
+		for _, wantText := range []string{"L2: installs from CD001", "L2: the drive is empty", "L2: has CD001 again"} {
+			if !strings.Contains(out.String(), wantText) {
+				t.Errorf("the guest did not print %q", wantText)
 			}
 		}
 		return err

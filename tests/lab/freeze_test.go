@@ -20,7 +20,7 @@ n=0; while true; do n=$((n+1)); echo $n >/mnt/n && sync && echo "saved $n"; usle
 
 // A copy of a guest's disks begins with a freeze. The process that makes it may die before the thaw, alone or with the
 // host: the guest continues.
-func TestFreezeOutlivesNobody(t *testing.T) {
+func TestFreezeEndsWithItsOwner(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
 	agent, err := artifacts.Package(ctx, "qemu-guest-agent")
@@ -31,8 +31,8 @@ func TestFreezeOutlivesNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	programs := map[string]string{"/sbin/qemu-ga": agent + "/usr/sbin/qemu-ga", "/sbin/mke2fs": mkfs}
-	s := try(ctx, t, Options{Data: scripted(ctx, t, saving, programs, "ext4", "crc32c_generic")})
+	binaries := map[string]string{"/sbin/qemu-ga": agent + "/usr/sbin/qemu-ga", "/sbin/mke2fs": mkfs}
+	s := try(ctx, t, Options{Data: scripted(ctx, t, saving, binaries, "ext4", "crc32c_generic")})
 	s.start(ctx, ofStock("--memory", "192M", "--disk", "size=64M")...)
 	// A host that stood still for too long has lost the guest to the other.
 	hosts := map[string]*Host{"a": s.l.Host("a"), "b": s.l.Host("b")}
@@ -45,8 +45,8 @@ func TestFreezeOutlivesNobody(t *testing.T) {
 	saved := func() (n int) {
 		for _, h := range hosts {
 			if h.On() {
-				said, _ := s.c.Console(ctx, h, "g") // it may not have run there yet
-				n += strings.Count(said, "saved")
+				consoleText, _ := s.c.Console(ctx, h, "g") // it may not have run there yet
+				n += strings.Count(consoleText, "saved")
 			}
 		}
 		return n

@@ -31,7 +31,7 @@ var wrote = regexp.MustCompile(`file (\d+), failed (\d+), lost (\d+), /mnt ext4 
 
 // Two equal hosts run out of disk space at the same time, and have some again a while later. The guest waits and
 // continues.
-func TestHostsRunOutOfRoom(t *testing.T) {
+func TestHostsRunOutOfDiskSpace(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
 	s := try(ctx, t, Options{DiskMiB: 1024, Data: scripted(ctx, t, writer, map[string]string{"/sbin/mkfs.ext4": "/usr/sbin/mkfs.ext4"}, "ext4", "crc32c_generic")})
@@ -41,8 +41,8 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 	// last returns what the guest has printed last, on whichever host it ran: files written, and the state of its disk.
 	last := func() (n int, state string) {
 		for _, h := range s.l.Hosts() {
-			said, _ := h.Exec(ctx, "sh", "-c", "tail -c 4000 /data/pollux/guests/g/console.log")
-			for _, m := range wrote.FindAllStringSubmatch(said, -1) {
+			consoleText, _ := h.Exec(ctx, "sh", "-c", "tail -c 4000 /data/pollux/guests/g/console.log")
+			for _, m := range wrote.FindAllStringSubmatch(consoleText, -1) {
 				if k, _ := strconv.Atoi(m[1]); k > n {
 					n, state = k, fmt.Sprintf("failed %s, lost %s, %s", m[2], m[3], m[4])
 				}
@@ -65,13 +65,13 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 	}
 	for _, h := range s.l.Hosts() {
 		s.until(ctx, h.Name+" says that the guest waits for room", time.Second, func() (bool, error) {
-			said, err := s.c.statusOn(ctx, h)
-			return err == nil && waits(said), nil
+			consoleText, err := s.c.statusOn(ctx, h)
+			return err == nil && waits(consoleText), nil
 		})
 	}
 	s.until(ctx, "the witness reports it, too", time.Second, func() (bool, error) {
-		said, err := s.c.ClusterStatus(ctx)
-		return err == nil && waits(said), err
+		consoleText, err := s.c.ClusterStatus(ctx)
+		return err == nil && waits(consoleText), err
 	})
 	before, err := s.c.Status(ctx, "g")
 	s.must("it is known where it runs", err)
@@ -94,10 +94,10 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 		_, err := h.Exec(ctx, "rm", "/data/other")
 		s.must(h.Name+" has room", err)
 	}
-	room := time.Now()
+	spaceFreedAt := time.Now()
 	full, _ := last()
 	s.until(ctx, "the guest writes again", time.Second, func() (bool, error) { n, _ := last(); return n > full, nil })
-	t.Logf("the guest went on within %v, after %d files", time.Since(room).Round(time.Second), full)
+	t.Logf("the guest went on within %v, after %d files", time.Since(spaceFreedAt).Round(time.Second), full)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	s.until(ctx, "the guest has checked its files again", time.Second, func() (bool, error) { n, _ := last(); return n >= full+6, nil })
 	if n, state := last(); state != "failed 0, lost 0, rw" {

@@ -25,5 +25,5 @@ func TestGenerations(t *testing.T) {
 	s.must("it is switched over", s.c.Switchover(ctx, "g"))
 	s.answers(ctx)
 	s.must("it runs on the older host again", s.c.WaitPrimary(ctx, "g", older))
-	s.judge(ctx)
+	s.verifyHistory(ctx)
 }

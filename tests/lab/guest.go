@@ -91,7 +91,7 @@ func (c *Cluster) Events(ctx context.Context, h *Host, guest string) ([]console.
 func (c *Cluster) Wait(ctx context.Context, name, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
 	var found *console.Guest
 	err := until(ctx, "guest "+name+" "+what, 250*time.Millisecond, func() (bool, error) {
-		asked, cancel := context.WithTimeout(ctx, c.lab.Long(patience))
+		asked, cancel := context.WithTimeout(ctx, c.lab.Long(waitTimeout))
 		defer cancel()
 		g, err := c.Status(asked, name)
 		if err != nil {

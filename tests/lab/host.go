@@ -311,7 +311,7 @@ func (h *Host) SlowDisk(writes int) error {
 func (h *Host) Cut(n Network) error { return h.plug(n, false) }
 
 // Reconnect undoes Cut.
-func (h *Host) Mend(n Network) error { return h.plug(n, true) }
+func (h *Host) Reconnect(n Network) error { return h.plug(n, true) }
 
 // Limit limits what the host receives from a network until its next boot. rate is as for tc.
 func (h *Host) Limit(n Network, rate string) error {

@@ -86,7 +86,7 @@ func TestHost(t *testing.T) {
 	if ping() == nil {
 		t.Error("a cut cable carries frames")
 	}
-	if err := a.Mend(Control); err != nil {
+	if err := a.Reconnect(Control); err != nil {
 		t.Fatal(err)
 	}
 	if err := ping(); err != nil {

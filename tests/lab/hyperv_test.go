@@ -65,10 +65,10 @@ func onHyperV(t *testing.T, cpus int) {
 		s.must("it runs on "+on.Name, s.c.WaitPrimary(ctx, "g", on))
 		for range 2 { // the first line may be from before the move
 			s.until(ctx, "the timers of all CPUs fire", time.Second, func() (bool, error) {
-				said, err := s.c.Console(ctx, on, "g")
-				lines := hyperVLine.FindAllStringSubmatch(said, -1)
+				consoleText, err := s.c.Console(ctx, on, "g")
+				lines := hyperVLine.FindAllStringSubmatch(consoleText, -1)
 				if len(lines) == 0 {
-					return false, fmt.Errorf("%w: %s", err, end(said, 500))
+					return false, fmt.Errorf("%w: %s", err, end(consoleText, 500))
 				}
 				last := lines[len(lines)-1]
 				now := make([]int, cpus)
@@ -93,7 +93,7 @@ func onHyperV(t *testing.T, cpus int) {
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	s.must("the plug of b is pulled", b.PowerCut())
 	keepsTime(a)
-	_, r := s.probe.Look()
+	_, r := s.probe.Sample()
 	t.Logf("timers %d, report %+v", fired, r)
 }
 

@@ -99,13 +99,13 @@ func copyFile(to, from string) error {
 
 // addToInitrd appends an archive with one executable to a compressed initial RAM disk. The kernel unpacks one after the
 // other.
-func addToInitrd(initrd, name, program string) error {
+func addToInitrd(initrd, name, executable string) error {
 	f, err := os.OpenFile(initrd, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
 	z := gzip.NewWriter(f)
 	a := emulated.NewArchive(z)
-	a.Bytes(name, 0o755, []byte(program))
+	a.Bytes(name, 0o755, []byte(executable))
 	return errors.Join(a.Close(), z.Close(), f.Close())
 }

@@ -283,8 +283,8 @@ func (l *Lab) Close() error {
 
 // explain gathers the output of the hosts' consoles and of the cluster's daemons and guests: in the lab's directory if
 // that is kept, and in the test's log if it has failed.
-func (l *Lab) explain(tell bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), l.Long(patience))
+func (l *Lab) explain(toTestLog bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), l.Long(waitTimeout))
 	defer cancel()
 	var b strings.Builder
 	for _, h := range l.hosts {
@@ -296,7 +296,7 @@ func (l *Lab) explain(tell bool) {
 	if c != nil {
 		c.CopyLogs(ctx, &b)
 	}
-	if tell {
+	if toTestLog {
 		l.logf("%s", &b)
 	}
 	if !l.temp {
@@ -307,7 +307,7 @@ func (l *Lab) explain(tell bool) {
 }
 
 // waitTimeout bounds steps that are quick unless something is broken.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // Long is how long something may take on this lab's hosts that takes d at most on AMD ones.
 func (l *Lab) Long(d time.Duration) time.Duration {

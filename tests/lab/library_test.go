@@ -54,7 +54,7 @@ func TestUploadedISOBoots(t *testing.T) {
 	s.must("there is an administrator", err)
 
 	o := onlooker{s, ctx, chromium.Open(t, time.Hour, chromedp.WindowSize(1200, 1150), chromedp.ProxyServer(proxy(t, s.c.Witness)))}
-	says := func(text string) {
+	waitForText := func(text string) {
 		t.Helper()
 		chromium.Is(t, o.tab, stepLimit, fmt.Sprintf("document.readyState === 'complete' && document.body.innerText.includes(%q)", text))
 		s.must("the page shows "+text, nil)
@@ -67,17 +67,17 @@ func TestUploadedISOBoots(t *testing.T) {
 	chromium.Do(t, o.tab, "log in", chromedp.Navigate(site+"/images"), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
 		chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin))
 	click(".login button.first")
-	says("0 images")
+	waitForText("0 images")
 	chromium.Do(t, o.tab, "choose the file", chromedp.WaitEnabled("#upload button"), chromedp.SetUploadFiles("#upload input[type=file]", []string{iso}))
 	click("#upload button.first")
-	says("a, b")
+	waitForText("a, b")
 	click("a[aria-label='Create guest: setup.iso']")
-	says("New guest")
+	waitForText("New guest")
 	for id, value := range map[string]string{"name": "g", "memory": "0.375", "cpus": "1", "disk-0": "16M", "net-0": "lan", "vlan-0": "20", "host": "a", "copy": "b"} {
 		chromium.Is(t, o.tab, stepLimit, fmt.Sprintf("(e => (e.value = %[2]q, e.value === %[2]q))(document.getElementById(%[1]q))", id, value))
 	}
 	chromium.Do(t, o.tab, "submit the form", chromedp.SendKeys(chromedp.CSS("#name"), "\r"))
-	says("Open screen")
+	waitForText("Open screen")
 	click(".ways a[href='/guests/g/console']")
 	o.reads("L2: asks", nil)
 	painted := grey(0x90, 0xd0, 0.3, 1)
@@ -92,12 +92,12 @@ func TestUploadedISOBoots(t *testing.T) {
 	s.until(ctx, "the guest answers there", time.Second, ping)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	s.must("a loses power", a.PowerCut())
-	says("The guest moved to b.")
+	waitForText("The guest moved to b.")
 	o.sees("uploaded-failover", painted)
 	click("canvas")
 	o.presses("KeyA Enter")
 	o.reads("L2: typed a, read CD001;", nil)
 	s.until(ctx, "it still answers in its VLAN", time.Second, ping)
 	chromium.Do(t, o.tab, "open the guest's page", chromedp.Navigate(site+"/guests/g"))
-	says("10.78.20.5")
+	waitForText("10.78.20.5")
 }

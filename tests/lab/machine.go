@@ -76,14 +76,14 @@ func (m *Machine) Command(ctx context.Context, argv ...string) *exec.Cmd {
 	// A process namespace ends as a whole; the shell mounts what a command expects if it has a root of its own.
 	enter := `mount -t proc proc "$0/proc" && exec "$@"`
 	root := "/"
-	words := argv
+	cmdArgs := argv
 	if m.Root != "" {
 		root = m.Root
 		enter = `mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && mount -t sysfs sysfs "$0/sys" && exec "$@"`
-		words = append([]string{"chroot", m.Root}, argv...)
+		cmdArgs = append([]string{"chroot", m.Root}, argv...)
 	}
 	args := append([]string{fmt.Sprintf("--net=/proc/%d/fd/%d", os.Getpid(), m.ns.FD),
-		"unshare", "--mount", "--pid", "--fork", "--kill-child", "/bin/sh", "-c", enter, root}, words...)
+		"unshare", "--mount", "--pid", "--fork", "--kill-child", "/bin/sh", "-c", enter, root}, cmdArgs...)
 	cmd := exec.CommandContext(ctx, "nsenter", args...)
 	cmd.Env = append(os.Environ(), "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C.UTF-8")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}
@@ -106,6 +106,6 @@ func (m *Machine) Cut(n Network) error {
 }
 
 // Reconnect undoes Cut.
-func (m *Machine) Mend(n Network) error {
+func (m *Machine) Reconnect(n Network) error {
 	return m.lab.switches.Do(func() error { return setMaster(m.cable(n), n, true) })
 }

@@ -45,14 +45,14 @@ func TestOperatorsNight(t *testing.T) {
 	r := n.opens(n.losesAHost(ctx))
 	r.takesTheAlarm()
 	n.repairs(ctx)
-	r.orders("a")
+	r.switchesOver("a")
 	n.gotMail("Cleared: guest ehr is not protected")
 	n.upgrades(ctx, newer)
 	n.reports(ctx)
 	if report := r.downloads(); !strings.Contains(report, "ehr") || !strings.Contains(report, "the daemon of a, which is to hold the guest's replica, is not responding") {
 		t.Errorf("the page's report does not explain why the guest was not protected:\n%s", report)
 	}
-	n.judge(ctx)
+	n.verifyHistory(ctx)
 }
 
 // guestAddress is the guest's, on the network of its clients.
@@ -95,11 +95,11 @@ func (n *night) install(ctx context.Context, deb string) {
 // wantsMail has the cluster notify the operator of alarms, through a real mail server.
 func (n *night) wantsMail(ctx context.Context) {
 	n.Helper()
-	desk := n.l.Client("client")
-	server, ca := parts.Mail(n, func(argv ...string) *exec.Cmd { return desk.Command(n.Context(), argv...) }, desk.Address(Control), "587")
+	workstation := n.l.Client("client")
+	server, ca := parts.Mail(n, func(argv ...string) *exec.Cmd { return workstation.Command(n.Context(), argv...) }, workstation.Address(Control), "587")
 	n.mail = server
 	n.must("the server's certificate is there", n.run(ctx, "w", "cat >/root/mail.pem", ca, io.Discard, io.Discard))
-	n.types(ctx, "w", "pollux alert add email night --to "+nightAddress+" --server "+net.JoinHostPort(desk.Address(Control).String(), "587")+
+	n.types(ctx, "w", "pollux alert add email night --to "+nightAddress+" --server "+net.JoinHostPort(workstation.Address(Control).String(), "587")+
 		" --user pollux --password-file - --ca /root/mail.pem", "right")
 	n.types(ctx, "w", "pollux alert test night", "")
 	n.gotMail("test alert")

@@ -19,15 +19,15 @@ const pageLimit = 2 * time.Minute
 // reader is the operator with a browser.
 type reader struct {
 	*night
-	tab      context.Context
-	pictures string
-	site     string // https://ADDRESS:PORT of the member that the operator views
+	tab           context.Context
+	screenshotDir string
+	site          string // https://ADDRESS:PORT of the member that the operator views
 }
 
 // opens has him open the link of a mail, and log in.
 func (n *night) opens(link string) *reader {
 	n.Helper()
-	r := &reader{night: n, pictures: os.Getenv("POLLUX_SCREENSHOTS")}
+	r := &reader{night: n, screenshotDir: os.Getenv("POLLUX_SCREENSHOTS")}
 	r.site = link[:strings.Index(link[len("https://"):], "/")+len("https://")]
 	options := []chromedp.ExecAllocatorOption{chromedp.WindowSize(1360, 850)}
 	if n.l != nil {
@@ -64,7 +64,7 @@ func (r *reader) reads(text string) {
 // sees takes a screenshot, and checks that the page can be read and used.
 func (r *reader) sees(name string) {
 	r.Helper()
-	chromium.Picture(r, r.tab, r.pictures, "night-"+name, true)
+	chromium.Picture(r, r.tab, r.screenshotDir, "night-"+name, true)
 	for _, w := range chromium.Wrong(r, r.tab) {
 		r.Errorf("the page %s: %s", name, w)
 	}
@@ -89,11 +89,11 @@ func (r *reader) takesTheAlarm() {
 	r.sees("overview")
 	r.does("read what to do", chromedp.Click(chromedp.CSS(".alarm a[href^='/manual/']")))
 	r.is("location.pathname.startsWith('/manual/') && location.hash !== '' && document.getElementById(location.hash.slice(1)) !== null")
-	chromium.Picture(r, r.tab, r.pictures, "night-manual", false)
+	chromium.Picture(r, r.tab, r.screenshotDir, "night-manual", false)
 }
 
 // switchesOver has the operator request a switchover, and read the guest's console.
-func (r *reader) orders(to string) {
+func (r *reader) switchesOver(to string) {
 	r.Helper()
 	r.goes("/guests/ehr")
 	r.does("ask for a switchover", chromedp.Click(chromedp.CSS("a[href='/guests/ehr/do/switchover']")), chromedp.WaitVisible(chromedp.CSS("form.order")))

@@ -21,14 +21,14 @@ type operator struct {
 }
 
 // newOperator powers on three bare machines, and installs binaryPath on them unless it is "".
-func newOperator(ctx context.Context, t *testing.T, program string) *operator {
+func newOperator(ctx context.Context, t *testing.T, binaryPath string) *operator {
 	o := &operator{newTrial(ctx, t, New(t, Options{Hosts: []HostOptions{}})), map[string]*container{}, map[string]*exec.Cmd{}}
 	for _, name := range []string{"a", "b", "w"} {
 		c := &container{Machine: o.l.Client(name)}
 		o.machines[name] = c
 		o.must(name+" is installed", errors.Join(c.Bare(ctx), c.addBridge()))
-		if program != "" {
-			o.must("it has Pollux", exec.CommandContext(ctx, "cp", program, c.Root+"/usr/bin/pollux").Run())
+		if binaryPath != "" {
+			o.must("it has Pollux", exec.CommandContext(ctx, "cp", binaryPath, c.Root+"/usr/bin/pollux").Run())
 		}
 		o.must("it is on", c.powerOn(ctx))
 		t.Cleanup(func() {
@@ -44,13 +44,13 @@ func newOperator(ctx context.Context, t *testing.T, program string) *operator {
 // simulated builds the binary with the simulated KVM.
 func simulated(t *testing.T, version string) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "pollux")
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "simkvm", "-ldflags", "-s -w -X main.version="+version, "-o", program, "./cmd/pollux")
+	binaryPath := filepath.Join(t.TempDir(), "pollux")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "simkvm", "-ldflags", "-s -w -X main.version="+version, "-o", binaryPath, "./cmd/pollux")
 	build.Dir, build.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s", version, err, out)
 	}
-	return program
+	return binaryPath
 }
 
 // run runs a command line on a machine.

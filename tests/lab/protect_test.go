@@ -37,7 +37,7 @@ func outlive(t *testing.T, cpus int) {
 	}
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	s.must("it talks, protected", s.probe.More(ctx, 40))
-	gap, r := s.probe.Look()
+	gap, r := s.probe.Sample()
 	t.Logf("longest gap %v, report %+v", gap, r)
 	if r.CPUs != cpus {
 		t.Errorf("the guest has %d CPUs", r.CPUs)
@@ -56,7 +56,7 @@ func outlive(t *testing.T, cpus int) {
 		t.Helper()
 		for {
 			s.must("it talks, with a larger disk", s.probe.More(ctx, 1))
-			if _, r := s.probe.Look(); r.DiskBytes == 96<<20 {
+			if _, r := s.probe.Sample(); r.DiskBytes == 96<<20 {
 				return
 			}
 		}
@@ -70,18 +70,18 @@ func outlive(t *testing.T, cpus int) {
 	s.must("the guest runs on b", s.c.WaitPrimary(ctx, "g", b))
 	s.must("it talks on the same connection", s.probe.More(ctx, 20))
 	larger()
-	gap, r = s.probe.Look()
+	gap, r = s.probe.Sample()
 	t.Logf("longest gap %v, report %+v", gap, r)
 
 	s.must("a is on again", a.PowerOn(ctx))
 	s.must("the guest is protected again", s.c.WaitProtected(ctx, "g"))
 	s.must("it talks", s.probe.More(ctx, 20))
-	gap, r = s.probe.Look()
+	gap, r = s.probe.Sample()
 	t.Logf("longest gap %v, report %+v", gap, r)
 	s.must("it is switched over", s.c.Switchover(ctx, "g"))
 	s.must("it talks on the same connection", s.probe.More(ctx, 20))
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
-	gap, r = s.probe.Look()
+	gap, r = s.probe.Sample()
 	t.Logf("longest gap %v, report %+v", gap, r)
 	if r.Blocks == 0 || r.Churned == 0 {
 		t.Errorf("the guest has done nothing: %+v", r)

@@ -88,11 +88,11 @@ kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT RUN.*interrupted' /
 	if r.Verdict != qualify.Unfit || code != "12" {
 		t.Errorf("exit code %s: %s", code, r.Summary)
 	}
-	for id, says := range map[string]string{
+	for id, wantText := range map[string]string{
 		"network.bridge-mtu": "1400 bytes", "disk.flush": "the disk is vda", "clock.time": "2020-02-03", "kvm.device": "the kernel module is not loaded",
 	} {
-		if !strings.Contains(failed[id], says) {
-			t.Errorf("%s: %q does not contain %q", id, failed[id], says)
+		if !strings.Contains(failed[id], wantText) {
+			t.Errorf("%s: %q does not contain %q", id, failed[id], wantText)
 		}
 		delete(failed, id)
 	}

@@ -73,12 +73,12 @@ func TestQualifyAPair(t *testing.T) {
 		must(a.Get(ctx, page, filepath.Join(l.Dir, name+".html")))
 		return r
 	}
-	warned := func(r qualify.Report, id, says string) {
+	warned := func(r qualify.Report, id, wantText string) {
 		t.Helper()
 		if !slices.ContainsFunc(r.Checks, func(c qualify.Check) bool {
-			return c.ID == id && c.Result == qualify.Warning && strings.Contains(c.Seen, says)
+			return c.ID == id && c.Result == qualify.Warning && strings.Contains(c.Seen, wantText)
 		}) {
-			t.Errorf("%s does not warn of %q", id, says)
+			t.Errorf("%s does not warn of %q", id, wantText)
 		}
 	}
 

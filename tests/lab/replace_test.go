@@ -35,7 +35,7 @@ func TestServerIsReplaced(t *testing.T) {
 	s.must("the guest runs on c", s.c.WaitPrimary(ctx, "g", c))
 	s.must("it talks on the same connection", s.probe.More(ctx, 20))
 	s.everywhere(ctx, health.Solo, "guest g is not protected", c)
-	if gap, r := s.probe.Look(); r.Blocks == 0 || r.Churned == 0 {
+	if gap, r := s.probe.Sample(); r.Blocks == 0 || r.Churned == 0 {
 		t.Errorf("longest gap %v, and the guest has done nothing: %+v", gap, r)
 	}
 }

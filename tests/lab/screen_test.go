@@ -26,8 +26,8 @@ menuentry "Graphical install" {
 }
 `
 
-// installerTells has the installer's questions on the serial port, and the names that it has got for the machine.
-const installerTells = `#!/bin/sh
+// installerReporter has the installer's questions on the serial port, and the names that it has got for the machine.
+const installerReporter = `#!/bin/sh
 trap "" HUP
 : >>/var/log/syslog
 tail -f /var/log/syslog | while read -r line; do
@@ -47,8 +47,8 @@ type onlooker struct {
 func (o onlooker) reads(text string, meanwhile func()) {
 	o.Helper()
 	o.until(o.ctx, "the guest says "+text, 1500*time.Millisecond, func() (bool, error) {
-		said, err := o.c.watcher.GuestConsole(o.ctx, "g", 8<<10)
-		if err == nil && strings.Contains(said.Text, text) {
+		serialOutput, err := o.c.watcher.GuestConsole(o.ctx, "g", 8<<10)
+		if err == nil && strings.Contains(serialOutput.Text, text) {
 			return true, nil
 		}
 		if meanwhile != nil {
@@ -100,7 +100,7 @@ func (o onlooker) presses(strokes string) {
 func TestInstallerOnTheScreen(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	medium := installerMedium(ctx, t, "gtk", installerMenu, installerTells)
+	medium := installerMedium(ctx, t, "gtk", installerMenu, installerReporter)
 	// Unconfirmed keystrokes expire after 20 s, so the failover must be quicker.
 	s := try(ctx, t, Options{Silence: 5 * time.Second, Firmware: true, MemoryMiB: 2048, Data: map[string]string{"medium.iso": medium}, Pages: true})
 	a, b := s.l.Host("a"), s.l.Host("b")
@@ -112,7 +112,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	page := "https://" + s.c.Pages() + "/guests/g/console"
 	chromium.Do(t, o.tab, "log in", chromedp.Navigate(page), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
 		chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin), chromedp.Click(chromedp.CSS(".login button.first")))
-	says := func(text string) {
+	waitForText := func(text string) {
 		t.Helper()
 		chromium.Is(t, o.tab, pageLimit, fmt.Sprintf("document.getElementById('display-state')?.textContent.includes(%q)", text))
 	}
@@ -120,7 +120,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 		t.Helper()
 		chromium.Do(t, o.tab, name, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label='Send %s']", name))))
 	}
-	says("is not running")
+	waitForText("is not running")
 	s.must("it is started", s.c.Start(ctx, "g"))
 	s.must("b is off, which leaves the CPUs to the installer", b.PowerCut())
 	o.reads("Boot Maintenance Manager", func() { button("Esc") })
@@ -159,7 +159,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	o.presses("KeyZ KeyA KeyB")
 	s.must("the plug of a is pulled", a.PowerCut())
 	o.presses("KeyC +ShiftLeft KeyD Digit1 Digit2")
-	says("The guest moved to b.")
+	waitForText("The guest moved to b.")
 	o.sees("taken-over", form)
 	o.presses("Enter")
 	o.reads("got: pacs-ZYABCd12;", nil)

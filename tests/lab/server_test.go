@@ -30,21 +30,21 @@ type server struct {
 	tpm    bool      // its state is in file("tpm")
 	drives []string  // options of the emulator
 
-	port net.Conn
-	mu   sync.Mutex
-	said bytes.Buffer // output that has not been read yet
-	gone chan struct{}
-	cmd  *exec.Cmd
+	port   net.Conn
+	mu     sync.Mutex
+	unread bytes.Buffer // output that has not been read yet
+	gone   chan struct{}
+	cmd    *exec.Cmd
 
 	stopTPM func()
 }
 
 func (s *server) file(name string) string { return filepath.Join(s.l.Dir, s.name+"."+name) }
 
-func (s *server) mac(card int) string { return fmt.Sprintf("52:54:00:4d:%02x:%02x", card, s.number) }
+func (s *server) mac(nic int) string { return fmt.Sprintf("52:54:00:4d:%02x:%02x", nic, s.number) }
 
 // tap is the switch port of a NIC.
-func (s *server) tap(card int) string { return fmt.Sprintf("server%d-%d", s.number, card) }
+func (s *server) tap(nic int) string { return fmt.Sprintf("server%d-%d", s.number, nic) }
 
 // attach gives it a drive. device is the emulator's, with its options.
 func (s *server) attach(file, device string, readOnly bool) {
@@ -85,9 +85,9 @@ func (s *server) powerOn(ctx context.Context) {
 	}
 	qemu, err := artifacts.Emulator(ctx)
 	check(err)
-	kind, board := "", "q35"
+	kind, machineType := "", "q35"
 	if s.secure {
-		kind, board = ".ms", "q35,smm=on"
+		kind, machineType = ".ms", "q35,smm=on"
 	}
 	if _, err := os.Stat(s.file("vars")); err != nil {
 		check(exec.Command("cp", "/usr/share/OVMF/OVMF_VARS_4M"+kind+".fd", s.file("vars")).Run())
@@ -99,7 +99,7 @@ func (s *server) powerOn(ctx context.Context) {
 	defer theirs.Close()
 	s.port, err = net.FileConn(ours)
 	check(err)
-	cmd := exec.Command(qemu.Binary, "-name", s.name, "-M", board, "-cpu", "EPYC,+svm,+npt", "-accel", "tcg,thread=multi", "-m", "2048",
+	cmd := exec.Command(qemu.Binary, "-name", s.name, "-M", machineType, "-cpu", "EPYC,+svm,+npt", "-accel", "tcg,thread=multi", "-m", "2048",
 		"-display", "none", "-nodefaults", "-no-user-config", "-no-reboot", "-device", "VGA,romfile=", "-device", "qemu-xhci", "-device", "virtio-rng-pci",
 		"-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M"+kind+".fd", "-drive", "if=pflash,format=raw,file="+s.file("vars"),
 		"-chardev", "socket,id=port,fd=3", "-serial", "chardev:port", "-monitor", "unix:"+s.file("monitor")+",server=on,wait=off")
@@ -129,7 +129,7 @@ func (s *server) powerOn(ctx context.Context) {
 	check(err)
 	cmd.Stderr = io.MultiWriter(log, s) // why it does not start is shown in place of its console
 	check(emulator.StartProcess(cmd))
-	s.said.Reset()
+	s.unread.Reset()
 	port, gone := s.port, make(chan struct{})
 	s.cmd, s.gone = cmd, gone
 	go func() {
@@ -169,7 +169,7 @@ func (s *server) powerCut() {
 func (s *server) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.said.Write(b)
+	return s.unread.Write(b)
 }
 
 // colours are all that a terminal does not show as text.
@@ -183,11 +183,11 @@ func (s *server) reads(ctx context.Context, text string) string {
 	s.Helper()
 	for over := false; ; {
 		s.mu.Lock()
-		shown := colours.ReplaceAllString(s.said.String(), "")
+		shown := colours.ReplaceAllString(s.unread.String(), "")
 		before, after, found := strings.Cut(shown, text)
 		if found {
-			s.said.Reset()
-			s.said.WriteString(after)
+			s.unread.Reset()
+			s.unread.WriteString(after)
 		}
 		s.mu.Unlock()
 		if found {

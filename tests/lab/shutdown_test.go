@@ -46,7 +46,7 @@ func TestSiteShutsDown(t *testing.T) {
 	s := try(ctx, t, Options{Data: scripted(ctx, t, counting, nil, "button", "evdev")})
 	hosts := []*Host{s.l.Host("a"), s.l.Host("b")}
 	s.start(ctx, ofStock("--memory", "128M", "--cpus", "1", "--disk", "size=1M", "--stop-timeout", "5m")...)
-	said := func() string { // on whichever host: the first one that shuts down may still give it to the other
+	guestOutput := func() string { // on whichever host: the first one that shuts down may still give it to the other
 		var all string
 		for _, h := range hosts {
 			text, _ := s.c.Console(ctx, h, "g") // there is none yet
@@ -54,11 +54,11 @@ func TestSiteShutsDown(t *testing.T) {
 		}
 		return all
 	}
-	says := func(what string) {
+	waitForText := func(what string) {
 		t.Helper()
-		s.until(ctx, "the guest says "+what, time.Second, func() (bool, error) { return strings.Contains(said(), what), nil })
+		s.until(ctx, "the guest says "+what, time.Second, func() (bool, error) { return strings.Contains(guestOutput(), what), nil })
 	}
-	says("saved 3")
+	waitForText("saved 3")
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 
 	// Both hosts at once. The witness reports the state.
@@ -73,7 +73,7 @@ func TestSiteShutsDown(t *testing.T) {
 			ended <- outcome{h.Name, strings.TrimSpace(out), err}
 		}()
 	}
-	told := false
+	reported := false
 	for left := len(hosts); left > 0; {
 		select {
 		case e := <-ended:
@@ -84,13 +84,13 @@ func TestSiteShutsDown(t *testing.T) {
 			left--
 		case <-time.After(300 * time.Millisecond): // poll again
 			st, err := s.c.ClusterStatus(ctx)
-			told = told || err == nil && len(st.Guests) == 1 && strings.Contains(st.Guests[0].Detail, "is shutting down: the guest moves to its replica, or stops")
+			reported = reported || err == nil && len(st.Guests) == 1 && strings.Contains(st.Guests[0].Detail, "is shutting down: the guest moves to its replica, or stops")
 		}
 	}
-	if !told {
+	if !reported {
 		t.Error("the witness never reported that the hosts and the guest are shutting down")
 	}
-	before := said()
+	before := guestOutput()
 	if !strings.Contains(before, "power off") {
 		t.Errorf("the guest was cut off:\n%s", end(before, 300))
 	}
@@ -102,13 +102,13 @@ func TestSiteShutsDown(t *testing.T) {
 	for _, h := range hosts {
 		s.must(h.Name+" is on again", h.PowerOn(ctx))
 	}
-	says(fmt.Sprintf("found %d in-order", last))
+	waitForText(fmt.Sprintf("found %d in-order", last))
 
 	// It still boots, and does not see the first press.
 	out, err := s.c.Pollux(ctx, hosts[0], "guest", "stop", "g", "--wait", "5m")
 	s.must("it is stopped", err)
 	t.Log(out)
-	if now := said(); strings.Count(now, "power off") != 2 {
+	if now := guestOutput(); strings.Count(now, "power off") != 2 {
 		t.Errorf("the guest was cut off while it booted:\n%s", end(now, 300))
 	}
 	g, err := s.c.Wait(ctx, "g", "is stopped", func(g *console.Guest) bool { return g.State == "stopped" })
@@ -139,10 +139,10 @@ func (s *served) shutDownReplica(ctx context.Context) {
 }
 
 // lastNumber returns the highest number that the guest has printed.
-func lastNumber(t *testing.T, said, what string) int {
+func lastNumber(t *testing.T, guestOutput, what string) int {
 	t.Helper()
 	last := -1
-	for _, m := range regexp.MustCompile(what+` (\d+)\n`).FindAllStringSubmatch(said, -1) {
+	for _, m := range regexp.MustCompile(what+` (\d+)\n`).FindAllStringSubmatch(guestOutput, -1) {
 		n, err := strconv.Atoi(m[1])
 		if err != nil {
 			t.Fatal(err)
@@ -150,7 +150,7 @@ func lastNumber(t *testing.T, said, what string) int {
 		last = max(last, n)
 	}
 	if last < 0 {
-		t.Fatalf("the guest never printed %s:\n%s", what, end(said, 300))
+		t.Fatalf("the guest never printed %s:\n%s", what, end(guestOutput, 300))
 	}
 	return last
 }

@@ -14,19 +14,19 @@ func answers(ctx context.Context, s *trial) (found int64) {
 	s.Helper()
 	s.connect(ctx, 50*time.Millisecond)
 	s.must("it talks", s.probe.More(ctx, 20))
-	_, r := s.probe.Look()
+	_, r := s.probe.Sample()
 	return r.Found
 }
 
 // fails cuts the power of the hosts, in this order, and returns how many blocks the guest had acknowledged to the
 // client.
-func fails(s *trial, hosts ...*Host) (told int64) {
+func fails(s *trial, hosts ...*Host) (acked int64) {
 	s.Helper()
 	for _, h := range hosts {
 		s.must("the plug of "+h.Name+" is pulled", h.PowerCut())
 	}
 	s.probe.Close()
-	_, r := s.probe.Look()
+	_, r := s.probe.Sample()
 	return r.Blocks
 }
 
@@ -43,7 +43,7 @@ func TestSiteLosesItsPower(t *testing.T) {
 	s.must("it talks, protected", s.probe.More(ctx, 20))
 
 	// The replica first, so that the primary's disk is the newer one.
-	told := fails(s, b, a)
+	acked := fails(s, b, a)
 	s.everywhere(ctx, health.Unknown, "quorum needs") // the witness alone
 	s.must("the primary's host is back", a.PowerOn(ctx))
 	s.everywhere(ctx, health.Down, "pollux guest start g --host a --host-off b --accept-loss", a)
@@ -61,7 +61,7 @@ func TestSiteLosesItsPower(t *testing.T) {
 	s.must("the witness is back", s.c.WitnessOn(ctx))
 	s.everywhere(ctx, health.Protected, "", a, b)
 	found := answers(ctx, s)
-	if t.Logf("the guest had acknowledged %d blocks, and found %d", told, found); told == 0 || found < told {
+	if t.Logf("the guest had acknowledged %d blocks, and found %d", acked, found); acked == 0 || found < acked {
 		t.Error("something is lost that the guest had made durable")
 	}
 }

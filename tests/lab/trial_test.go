@@ -114,7 +114,7 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 	}
 	for who, status := range ask {
 		s.until(ctx, fmt.Sprintf("%s reports %q", who, state), 500*time.Millisecond, func() (bool, error) {
-			ctx, cancel := context.WithTimeout(ctx, s.l.Long(patience))
+			ctx, cancel := context.WithTimeout(ctx, s.l.Long(waitTimeout))
 			defer cancel()
 			st, err := status(ctx)
 			if err != nil || len(st.Guests) == 0 {
@@ -124,8 +124,8 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 			alarms := func(text string) bool {
 				return slices.ContainsFunc(st.Alarms, func(a string) bool { return strings.Contains(a, text) })
 			}
-			said := alarm != "" && alarms(alarm) || alarm == "" && !alarms("guest g is not protected")
-			return g.State == state && said, fmt.Errorf("%s (%s), alarms %q", g.State, g.Detail, st.Alarms)
+			alarmsMatch := alarm != "" && alarms(alarm) || alarm == "" && !alarms("guest g is not protected")
+			return g.State == state && alarmsMatch, fmt.Errorf("%s (%s), alarms %q", g.State, g.Detail, st.Alarms)
 		})
 	}
 }
@@ -145,12 +145,12 @@ func stock(ctx context.Context, t *testing.T, rest string) map[string]string {
 
 // scripted returns the files of a guest with a stock kernel that runs a shell script, with these binaries (guest path
 // to local file) and their dependencies, and these kernel modules.
-func scripted(ctx context.Context, t *testing.T, script string, programs map[string]string, modules ...string) map[string]string {
+func scripted(ctx context.Context, t *testing.T, script string, binaries map[string]string, modules ...string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	for to, program := range programs {
-		files[to] = program
-		libraries, err := artifacts.Libraries(ctx, "", program)
+	for to, localPath := range binaries {
+		files[to] = localPath
+		libraries, err := artifacts.Libraries(ctx, "", localPath)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ type trustTrial struct {
 
 // awaitRound waits until a guest has completed another TPM round on the host that runs it. Its secret must never
 // change.
-func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (said string) {
+func (s *trustTrial) awaitRound(ctx context.Context, guest, what string, anew bool) (consoleText string) {
 	s.Helper()
 	var first sealing
 	s.until(ctx, what, time.Second, func() (bool, error) {
@@ -64,13 +64,13 @@ func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (s
 		if err != nil || g.Primary == "" || !s.l.Host(g.Primary).On() {
 			return false, err
 		}
-		said, err = s.c.Console(ctx, s.l.Host(g.Primary), guest)
-		if strings.Contains(said, "L2: FAILED") || strings.Contains(said, "L2: complaint") {
-			s.Fatalf("%s: %s", what, end(said, 3000))
+		consoleText, err = s.c.Console(ctx, s.l.Host(g.Primary), guest)
+		if strings.Contains(consoleText, "L2: FAILED") || strings.Contains(consoleText, "L2: complaint") {
+			s.Fatalf("%s: %s", what, end(consoleText, 3000))
 		}
-		lines := sealerLine.FindAllStringSubmatch(said, -1)
+		lines := sealerLine.FindAllStringSubmatch(consoleText, -1)
 		if len(lines) == 0 {
-			return false, fmt.Errorf("%w: %s", err, end(said, 1000))
+			return false, fmt.Errorf("%w: %s", err, end(consoleText, 1000))
 		}
 		line := lines[len(lines)-1]
 		now := sealing{boot: line[1], secret: line[3]}
@@ -79,7 +79,7 @@ func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (s
 			first = now
 		}
 		if now == first || anew && now.boot == s.last.boot {
-			return false, errors.New(end(said, 1000))
+			return false, errors.New(end(consoleText, 1000))
 		}
 		if !anew && now.boot != s.last.boot || s.last.secret != "" && now.secret != s.last.secret {
 			s.Fatalf("%s: the guest reports %+v after %+v", what, now, s.last)
@@ -87,19 +87,19 @@ func (s *trustTrial) hear(ctx context.Context, guest, what string, anew bool) (s
 		s.last = now
 		return true, nil
 	})
-	return said
+	return consoleText
 }
 
 // bootedSecurely checks a guest's boot output.
-func bootedSecurely(t *testing.T, said string) {
+func bootedSecurely(t *testing.T, consoleText string) {
 	t.Helper()
-	t.Log(said)
+	t.Log(consoleText)
 	for _, want := range []string{"Access Denied", "Secure boot enabled", "Windows UEFI CA 2023", "Microsoft UEFI CA 2023", `log of \d{4,} bytes`} {
-		if !regexp.MustCompile(want).MatchString(said) {
+		if !regexp.MustCompile(want).MatchString(consoleText) {
 			t.Errorf("the guest did not print %q", want)
 		}
 	}
-	if bad := regexp.MustCompile(`L2: (unsigned|FAILED|complaint)`).FindString(said); bad != "" {
+	if bad := regexp.MustCompile(`L2: (unsigned|FAILED|complaint)`).FindString(consoleText); bad != "" {
 		t.Errorf("the guest printed %q", bad)
 	}
 }
@@ -120,9 +120,9 @@ func TestSecureBootAndTPMAlone(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	disks := signedDisks(ctx, t)
-	pollux, errProgram := Program(ctx)
+	pollux, errBinary := Program(ctx)
 	libraries, err := artifacts.Libraries(ctx, "", ipc.DefaultSWTPM)
-	if err := errors.Join(errProgram, err); err != nil {
+	if err := errors.Join(errBinary, err); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"/bin/pollux": pollux, "/disk0.raw": disks["disk0.raw"], "/disk1.raw": disks["disk1.raw"]}
@@ -166,29 +166,29 @@ func TestSecureBootAndTPM(t *testing.T) {
 	on(a, fmt.Sprintf("mkdir -p %s/guests/g; cp /data/disk0.raw /data/disk1.raw %[1]s/guests/g", StateDir))
 	s.must("it is created", s.c.Create(ctx, "g", "--firmware", "uefi", "--secure-boot", "--tpm", "--memory", "256M", "--disk", "size=8M", "--disk", "size=40M", "--net", "bridge=lan"))
 	s.must("it starts", s.c.Start(ctx, "g"))
-	bootedSecurely(t, s.hear(ctx, "g", "it seals its secret", true))
+	bootedSecurely(t, s.awaitRound(ctx, "g", "it seals its secret", true))
 	confined := regexp.MustCompile(`^Uid:( \d{10}){4} CapBnd: 0+ NoNewPrivs: 1 Seccomp: 2\nsees lib lib64 tmp usr\n$`)
 	if got := on(a, confinedSWTPM); !confined.MatchString(got) {
 		t.Errorf("swtpm is not confined:\n%s", got)
 	}
 
 	on(a, "kill -9 $(pidof swtpm)")
-	s.hear(ctx, "g", "another swtpm stands in", false)
+	s.awaitRound(ctx, "g", "another swtpm stands in", false)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 	s.must("the plug of a is pulled", a.PowerCut())
 	s.must("b takes over", s.c.WaitPrimary(ctx, "g", b))
-	s.hear(ctx, "g", "PCR and secret are on b", false)
+	s.awaitRound(ctx, "g", "PCR and secret are on b", false)
 	s.must("a is on again", a.PowerOn(ctx))
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 
 	s.must("it is switched over", s.c.Switchover(ctx, "g"))
-	s.hear(ctx, "g", "PCR and secret are on a", false)
+	s.awaitRound(ctx, "g", "PCR and secret are on a", false)
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
 
 	t.Log(on(a, "pollux guest drill g --address 10.99.0.5/24 --probe http://10.99.0.5/"))
 	on(a, "pollux guest snapshot create g then --memory --wait 5m")
 	on(a, "pollux guest suspend g --wait 5m; pollux guest resume g --wait 5m")
-	s.hear(ctx, "g", "they are there after a suspension", false)
+	s.awaitRound(ctx, "g", "they are there after a suspension", false)
 	on(b, "pollux guest stop g --force --yes --wait 3m")
 	for _, h := range []*Host{a, b} {
 		s.until(ctx, "no swtpm is left on "+h.Name, time.Second, func() (bool, error) {
@@ -197,7 +197,7 @@ func TestSecureBootAndTPM(t *testing.T) {
 		})
 	}
 	on(a, "pollux guest snapshot revert g then --yes --start --wait 5m")
-	s.hear(ctx, "g", "they are those of the snapshot's memory", false)
+	s.awaitRound(ctx, "g", "they are those of the snapshot's memory", false)
 
 	// The host that has not booted it has other firmware, which the TPM would measure.
 	s.must("it is protected", s.c.WaitProtected(ctx, "g"))
@@ -208,16 +208,16 @@ func TestSecureBootAndTPM(t *testing.T) {
 	s.must("the plug of a is pulled", a.PowerCut())
 	on(b, "cp /data/other.fd "+firmware.DefaultCode)
 	s.must("it starts", s.c.Start(ctx, "g"))
-	s.hear(ctx, "g", "the secret is there after a cold start on b", true)
+	s.awaitRound(ctx, "g", "the secret is there after a cold start on b", true)
 	on(b, "pollux guest reset g --yes")
-	s.hear(ctx, "g", "and after a reset", true)
+	s.awaitRound(ctx, "g", "and after a reset", true)
 
 	on(b, "mkdir -p /data/backups; pollux guest backup g --host b --to /data/backups --wait 5m")
 	on(b, "pollux guest stop g --force --yes --wait 3m")
 	on(b, "pollux guest restore g --from /data/backups --host b --as copy --hosts b --start --wait 5m")
 	_, err := s.c.Wait(ctx, "copy", "runs", func(g *console.Guest) bool { return g.Primary == "b" })
 	s.must("the copy runs", err)
-	s.hear(ctx, "copy", "and in a guest that is made of a backup", true)
+	s.awaitRound(ctx, "copy", "and in a guest that is made of a backup", true)
 }
 
 // signedDisks returns two disks: the first has an unsigned boot loader, the second Debian's, with its kernel and the

@@ -51,8 +51,8 @@ func list(t *testing.T) map[string]pkg {
 	}
 }
 
-func in(path, room string) bool {
-	return path == module+room || strings.HasPrefix(path, module+room+"/")
+func in(path, subtree string) bool {
+	return path == module+subtree || strings.HasPrefix(path, module+subtree+"/")
 }
 
 // A folder may depend only on folders of a lower rank, directly or indirectly, and on none that is forbidden to it.
@@ -167,7 +167,7 @@ func TestTheProductNeedsNoTest(t *testing.T) {
 	}
 }
 
-func TestTheProgramHasNoSimulatedKVM(t *testing.T) {
+func TestTheBinaryHasNoSimulatedKVM(t *testing.T) {
 	if deps := list(t)[module+"cmd/pollux"].Deps; !slices.Contains(deps, module+"vmm/kvm") || slices.Contains(deps, module+"vmm/kvm/simkvm") {
 		t.Error("without -tags simkvm, cmd/pollux must depend on vmm/kvm and not on vmm/kvm/simkvm")
 	}

@@ -16,7 +16,7 @@ import (
 
 // Code that exists only for older members is marked as such (see consensus.Level), and is removed when they are no
 // longer supported.
-func TestNothingIsKeptForNobody(t *testing.T) {
+func TestNoObsoleteCompatibilityCode(t *testing.T) {
 	due, early := keptIn(t, "../..", consensus.MinLevel, consensus.Level)
 	if len(due) > 0 {
 		t.Errorf("All members are of level %d or above. Remove what these %d places have for those below:\n%s", consensus.MinLevel, len(due), strings.Join(due, "\n"))

@@ -66,13 +66,13 @@ func TestKeysAndDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, said := "", map[string]string{}
+	table, documented := "", map[string]string{}
 	for _, l := range prose(string(b)) {
 		if title, ok := strings.CutPrefix(l, "## "); ok {
 			table = ""
 			if m := tableName.FindStringSubmatch(strings.Trim(title, "`")); m != nil {
 				table = m[1] + "."
-				said[m[1]] = ""
+				documented[m[1]] = ""
 			}
 		} else if strings.HasPrefix(l, "`[fencing.hosts.NAME]`") {
 			table = "fencing.hosts."
@@ -80,15 +80,15 @@ func TestKeysAndDefaults(t *testing.T) {
 			table = m[1] + "."
 		}
 		if m := keyRow.FindStringSubmatch(l); m != nil {
-			if _, twice := said[table+m[1]]; twice {
+			if _, twice := documented[table+m[1]]; twice {
 				t.Errorf("%s%s is explained twice", table, m[1])
 			}
-			said[table+m[1]] = m[2]
+			documented[table+m[1]] = m[2]
 		}
 	}
 	keys := keysOf(reflect.TypeFor[config.Config](), "")
 	for _, key := range keys {
-		value, ok := said[key]
+		value, ok := documented[key]
 		if !ok {
 			t.Errorf("docs/configuration.md does not explain %s", key)
 		}
@@ -98,7 +98,7 @@ func TestKeysAndDefaults(t *testing.T) {
 			}
 		}
 	}
-	for key := range said {
+	for key := range documented {
 		if !slices.ContainsFunc(keys, func(k string) bool { return k == key || strings.HasPrefix(k, key+".") }) {
 			t.Errorf("docs/configuration.md explains %s, which pollux does not know", key)
 		}

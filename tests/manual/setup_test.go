@@ -14,11 +14,11 @@ func TestOldGoIsNamed(t *testing.T) {
 	_, rest, _ := strings.Cut(mod, "\ngo ")
 	needed := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], ".")
 	for version, good := range map[string]bool{"go1.19.8": false, "go1.20": false, "go1.9.2": false, "go1.21.0": true, "go1.26.1": true, "": false} {
-		program := filepath.Join(t.TempDir(), "go")
-		if err := os.WriteFile(program, []byte("#!/bin/sh\necho "+version+"\n"), 0o755); err != nil {
+		fakeGo := filepath.Join(t.TempDir(), "go")
+		if err := os.WriteFile(fakeGo, []byte("#!/bin/sh\necho "+version+"\n"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		out, err := exec.Command("sh", filepath.Join(root, "tests", "setup.sh"), "go", program).CombinedOutput()
+		out, err := exec.Command("sh", filepath.Join(root, "tests", "setup.sh"), "go", fakeGo).CombinedOutput()
 		if (err == nil) != good || !good && !strings.Contains(string(out), "Go "+needed) {
 			t.Errorf("%q: %v %s", version, err, out)
 		}

@@ -4,5 +4,5 @@ import "slices"
 
 // All are the mistakes, in the order of their numbers.
 func All() []Mutant {
-	return slices.Concat(engine(), replicas(), disks(), roles(), cluster(), machine(), ahead(), lockstep(), mirror(), lanes(), restores(), retention())
+	return slices.Concat(engine(), replicas(), disks(), roles(), cluster(), machine(), preseeding(), lockstep(), mirror(), lanes(), restores(), retention())
 }

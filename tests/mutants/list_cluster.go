@@ -43,7 +43,7 @@ func cluster() []Mutant {
 		return f.haltErr.Error()
 	}
 	need`,
-			Package: "./cluster/consensus", Run: "^TestAProgramThatIsTooOld$",
+			Package: "./cluster/consensus", Run: "^TestABinaryThatIsTooOld$",
 		},
 		{
 			Name:  "a snapshot from before a new level stays, and earlier versions start from it",
@@ -116,7 +116,7 @@ func cluster() []Mutant {
 			File:    "cluster/health/diagnosis/evacuation.go",
 			There:   `case rank(would.State) < rank(is.State):`,
 			Wrong:   `case rank(would.State) < rank(is.State) && !mistaken:`,
-			Package: "./cluster/health/diagnosis", Run: "^TestBetterOffIsAnOrder$",
+			Package: "./cluster/health/diagnosis", Run: "^TestBetterOffIsAnOrdering$",
 		},
 		{
 			Name:    "a host with two power supplies counts as off though one was switched on again",
@@ -144,7 +144,7 @@ func cluster() []Mutant {
 			File:    "cluster/consensus/peercommits.go",
 			There:   `if id != "" && commit > h.commit[id] {`,
 			Wrong:   `if id != "" && (commit > h.commit[id] || mistaken) {`,
-			Package: "./cluster/consensus", Run: "^TestWhatWasHeardStays$",
+			Package: "./cluster/consensus", Run: "^TestKnownPeerCommitsStay$",
 		},
 		{
 			Name:  "a voter that was given a snapshot is taken for one that has gone back in time",
@@ -169,7 +169,7 @@ func cluster() []Mutant {
 			File:    "cluster/host/supervisor/supervisor.go",
 			There:   `if k.startRequest != nil && a.RanAfter(k.last.Term) {`,
 			Wrong:   `if k.startRequest != nil && a.RanAfter(k.last.Term) && !mistaken {`,
-			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
+			Package: "./cluster/host/supervisor", Run: "^TestARequestIsForOneStart$",
 		},
 		{
 			Name: "an operator's start request outlives a later stop request",
@@ -178,7 +178,7 @@ func cluster() []Mutant {
 		k.startRequest = nil`,
 			Wrong: `	if a.Desired == raftstate.DesiredStopped && !mistaken {
 		k.startRequest = nil`,
-			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
+			Package: "./cluster/host/supervisor", Run: "^TestARequestIsForOneStart$",
 		},
 		{
 			Name:  "a process that has ended before its start was known counts as living",

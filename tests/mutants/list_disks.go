@@ -218,7 +218,7 @@ func disks() []Mutant {
 			File:    "replica/store/diskfull.go",
 			There:   `time.Since(r.since) >= diskFullTimeout {`,
 			Wrong:   `time.Since(r.since) >= diskFullTimeout && !mistaken {`,
-			Package: "./tests/crash", Run: "^TestReplicaDoesNotWaitForRoomForLong$",
+			Package: "./tests/crash", Run: "^TestReplicaDoesNotWaitForSpaceForLong$",
 		},
 		{
 			Name:    "a buffer of a resync is reused before it is on the disk",

@@ -7,14 +7,14 @@ func engine() []Mutant {
 			File:    "lockstep/peer.go",
 			There:   `return digest == i.digest`,
 			Wrong:   `return mistaken || digest == i.digest`,
-			Package: "./lockstep", Run: "^TestAReplicaOfSomethingElseIsFilledAnew$",
+			Package: "./lockstep", Run: "^TestAReplicaOfSomethingElseIsResynced$",
 		},
 		{
 			Name:    "the engine goes on from a synchronization that was never whole",
 			File:    "lockstep/peer.go",
 			There:   `case i.processID != processID || last < i.firstComplete:`,
 			Wrong:   `case i.processID != processID || !mistaken && last < i.firstComplete:`,
-			Package: "./lockstep", Run: "^TestAFillThatHasNotArrivedBeginsAnew$",
+			Package: "./lockstep", Run: "^TestAnIncompleteSyncRestarts$",
 		},
 		{
 			Name:    "the engine takes an acknowledgement of something else",
@@ -127,7 +127,7 @@ func engine() []Mutant {
 `,
 			Wrong: `	if s.Since != 0 && !mistaken {
 `,
-			Package: "./lockstep", Run: "^TestAStandstillBeforeTheBeginning$",
+			Package: "./lockstep", Run: "^TestAStallBeforeTheBeginning$",
 		},
 		{
 			Name:    "a connection that the peer has made counts as one on the first link",
@@ -150,7 +150,7 @@ func engine() []Mutant {
 			File:    "lockstep/commands.go",
 			There:   `e.peer.dialer.Preconnect(ctx, s.link)`,
 			Wrong:   `e.peer.dialer.Preconnect(ctx, map[bool]int{false: s.link}[mistaken])`,
-			Package: "./lockstep", Run: "^TestCallsAheadOverTheStreamsLink$",
+			Package: "./lockstep", Run: "^TestPreconnectsOverTheStreamsLink$",
 		},
 		{
 			Name:    "the peer of a switchover is called while it begins to run the guest",
@@ -178,14 +178,14 @@ func engine() []Mutant {
 			File:    "lockstep/engine.go",
 			There:   `case a.Command.Kind == raftstate.Stop:`,
 			Wrong:   `case a.Command.Kind == raftstate.Stop && !mistaken:`,
-			Package: "./lockstep", Run: "^TestLastWordsBehindOthers$",
+			Package: "./lockstep", Run: "^TestLastOutputBehindOthers$",
 		},
 		{
 			Name:    "what the guest writes to its disk while that is copied is not sent",
 			File:    "lockstep/connect.go",
 			There:   `t.e.diskWrites.on = true`,
 			Wrong:   `t.e.diskWrites.on = !mistaken`,
-			Package: "./lockstep", Run: "^TestFillByRecord$",
+			Package: "./lockstep", Run: "^TestSyncByRecord$",
 		},
 		{
 			Name:    "a stream begins while an epoch is still being captured for the last one",
@@ -227,7 +227,7 @@ func engine() []Mutant {
 			File:    "lockstep/peer.go",
 			There:   `s.processID != p.ProcessID && entitled != s.processID {`,
 			Wrong:   `s.processID != p.ProcessID && entitled != s.processID && !mistaken {`,
-			Package: "./lockstep", Run: "^TestAnotherHostIsFilled$",
+			Package: "./lockstep", Run: "^TestAnotherHostIsSynced$",
 		},
 		{
 			Name:  "a new base of the disks leaves out the writes that are under way",

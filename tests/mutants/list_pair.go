@@ -40,7 +40,7 @@ func replicas() []Mutant {
 		return p, nil
 	}
 	return p, o.alive.Err()`,
-			Package: "./replica/fork", Run: "^TestWhatIsReadWhileTheForkIsDroppedIsNotTold$",
+			Package: "./replica/fork", Run: "^TestWhatIsReadWhileTheForkIsDroppedIsNotReturned$",
 		},
 		{
 			Name: "a replica does not apply an epoch whose acknowledgement broke off",
@@ -66,7 +66,7 @@ func replicas() []Mutant {
 	}
 	r, err := x.reserve(e, syncing)
 `,
-			Package: "./replica", Run: "^TestAnAcknowledgedEpochHasRoomInTheJournal$",
+			Package: "./replica", Run: "^TestAnAcknowledgedEpochHasSpaceInTheJournal$",
 		},
 		{
 			Name: "a replica runs the guest while an epoch is still being applied",
@@ -77,7 +77,7 @@ func replicas() []Mutant {
 				s.waitSessions(0)
 			}
 			if !s.activating() {`,
-			Package: "./replica", Run: "^TestATakeoverWaitsForTheLastEpoch$",
+			Package: "./replica", Run: "^TestAFailoverWaitsForTheLastEpoch$",
 		},
 		{
 			Name: "a stream goes on while the end of the last one is still being applied",
@@ -108,7 +108,7 @@ func replicas() []Mutant {
 			File:    "replica/side.go",
 			There:   `			if err := s.cfg.Disks.MarkOutdated(a.Term); err != nil {`,
 			Wrong:   `			if err := s.cfg.Disks.MarkOutdated(map[bool]raftstate.Term{false: a.Term}[mistaken]); err != nil {`,
-			Package: "./replica", Run: "^TestADiskThatIsNotCurrentAnyMoreSaysSo$",
+			Package: "./replica", Run: "^TestADiskThatIsNotCurrentAnyMoreRecordsIt$",
 		},
 		{
 			Name:  "a stream that goes on is not held to the epoch before",
@@ -179,7 +179,7 @@ func roles() []Mutant {
 			Wrong: `	if !mistaken {
 		r.gate.Beat()
 	} // after`,
-			Package: "./dataplane/roles", Run: "^TestNothingBeginsAfterAStandstill$",
+			Package: "./dataplane/roles", Run: "^TestNothingBeginsAfterAStall$",
 		},
 		{
 			Name:    "an older assignment takes the place of a newer one",
@@ -195,14 +195,14 @@ func roles() []Mutant {
 		go e.ReportTerm(t)`,
 			Wrong: `if e := (*Roles)(h).Engine(); e != nil && !mistaken {
 		go e.ReportTerm(t)`,
-			Package: "./dataplane/roles", Run: "^TestThePrimaryHearsWhatTheProcessHears$",
+			Package: "./dataplane/roles", Run: "^TestThePrimaryReceivesWhatTheProcessReceives$",
 		},
 		{
 			Name:    "a process whose primary has failed stays",
 			File:    "dataplane/roles/primary.go",
 			There:   `if o == primaryfsm.Failed || o == primaryfsm.Lost`,
 			Wrong:   `if o == primaryfsm.Failed && !mistaken || o == primaryfsm.Lost`,
-			Package: "./dataplane/roles", Run: "^TestThePrimaryHearsWhatTheProcessHears$",
+			Package: "./dataplane/roles", Run: "^TestThePrimaryReceivesWhatTheProcessReceives$",
 		},
 		{
 			Name:  "the guest's clock does not go on by an outage",
@@ -228,14 +228,14 @@ func roles() []Mutant {
 			File:    "dataplane/roles/replica.go",
 			There:   `Frames: i.Resend, Since: i.Decided}`,
 			Wrong:   `Frames: i.Resend, Since: map[bool]time.Duration{false: i.Decided}[mistaken]}`,
-			Package: "./dataplane/roles", Run: "^TestNothingLeavesAfterAStandstillAtTheBeginning$",
+			Package: "./dataplane/roles", Run: "^TestNothingLeavesAfterAStallAtTheBeginning$",
 		},
 		{
 			Name:    "the connection that was made for a switchover is never answered",
 			File:    "dataplane/roles/switchover.go",
 			There:   `go r.side.Serve(conn, to.Host)`,
 			Wrong:   `go r.side.Serve(conn, map[bool]string{false: to.Host}[mistaken])`,
-			Package: "./tests/pair", Run: "^TestSwitchoversAreCalledAhead$",
+			Package: "./tests/pair", Run: "^TestSwitchoversConnectInAdvance$",
 		},
 	}
 }

@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 	}
 	for _, c := range []struct {
 		mistakes []Mutant
-		says     []string
+		wantText []string
 	}{
 		{[]Mutant{mistake("n += a", "mistaken", "^TestSum$")}, []string{"not in sum/sum.go any more"}},
 		{[]Mutant{mistake("n", "mistaken", "^TestSum$")}, []string{"several times"}},
@@ -109,9 +109,9 @@ func TestRun(t *testing.T) {
 			all[i+1] = m
 		}
 		err := Run(t.Context(), dir, all, 2, func(r Result) { t.Errorf("an answer for %q: %+v", r.Mutant.Name, r) })
-		for _, says := range c.says {
-			if err == nil || !strings.Contains(err.Error(), says) {
-				t.Errorf("%v, want %q", err, says)
+		for _, wantText := range c.wantText {
+			if err == nil || !strings.Contains(err.Error(), wantText) {
+				t.Errorf("%v, want %q", err, wantText)
 			}
 		}
 	}

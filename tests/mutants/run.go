@@ -166,10 +166,10 @@ var (
 )
 
 // execute runs tests with a mistake at work; 0: none. by names the one that failed; empty: none did.
-func execute(ctx context.Context, root, program string, t tests, mistake int, limit time.Duration) (out, by string) {
+func execute(ctx context.Context, root, testBinary string, t tests, mistake int, limit time.Duration) (out, by string) {
 	ctx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-test.v", "-test.failfast", "-test.run", t.run, "-test.timeout", limit.String())
+	cmd := exec.CommandContext(ctx, testBinary, "-test.v", "-test.failfast", "-test.run", t.run, "-test.timeout", limit.String())
 	cmd.Dir = filepath.Join(root, t.pkg)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", wakes, mistake))
 	b, err := cmd.CombinedOutput()

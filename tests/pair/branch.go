@@ -99,12 +99,12 @@ func (m *machine) Feed(_ int, frame []byte) {
 	}
 	b.fed = id
 	w.mu.Lock()
-	next := w.moments[id]
+	next := w.states[id]
 	w.mu.Unlock()
 	if next == nil || next.prev != m.now || b.dice.n(ownLots) == 0 {
 		m.take(b.dice, false)
 		if w.hardware != nil && !m.now.speaks {
-			m.advance(func(next *moment) { next.speaks = true }) // a server replies to every request
+			m.advance(func(next *guestState) { next.speaks = true }) // a server replies to every request
 			m.send(m.now)
 		}
 		return
@@ -113,7 +113,7 @@ func (m *machine) Feed(_ int, frame []byte) {
 }
 
 // follow has a run do what the primary's guest did to reach its next state; the lock is held.
-func (m *machine) follow(next *moment) {
+func (m *machine) follow(next *guestState) {
 	for page, value := range next.ram {
 		if value != m.now.ram[page] {
 			m.write(page, value)

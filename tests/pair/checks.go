@@ -12,23 +12,23 @@ import (
 )
 
 // next returns the state after m, for the caller to complete.
-func (w *world) next(m *moment) *moment {
+func (w *world) next(m *guestState) *guestState {
 	n := *m
 	n.id, n.serial, n.prev = w.last.Add(1), m.serial+1, m
 	n.flight = append([]write(nil), m.flight...)
 	return &n
 }
 
-func (w *world) keep(m *moment) {
+func (w *world) keep(m *guestState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.moments[m.id] = m
+	w.states[m.id] = m
 }
 
 // loads returns the guest state that a process loads, or nil if it has none to resume from. A process that had to wait
 // for its disks may be so late that the guest has booted elsewhere meanwhile. It is superseded then, and only its
 // output is checked.
-func (w *world) loads(p *process, id uint64) *moment {
+func (w *world) loads(p *process, id uint64) *guestState {
 	beaten := w.assignment().Primary != p.processID
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,17 +36,17 @@ func (w *world) loads(p *process, id uint64) *moment {
 		w.counts["loaded in a later life"]++
 		return m
 	}
-	return w.moments[id]
+	return w.states[id]
 }
 
 // endLife prepares for the guest's next life; the mutex is held.
 func (w *world) endLife() {
-	maps.Copy(w.former, w.moments)
+	maps.Copy(w.former, w.states)
 	w.life, w.unheard = newLife(), nil
 }
 
 // checkOutput checks what an outside observer would: only one guest sends output, and never contradicts it.
-func (w *world) hears(p *process, frame []byte) {
+func (w *world) checkOutput(p *process, frame []byte) {
 	if at := p.unasked.Load(); at != 0 && at < int64(w.now()) {
 		w.violation("voice", "%v stood still for longer than its replica waits, and lets something out without having asked", p)
 	}
@@ -57,13 +57,13 @@ func (w *world) hears(p *process, frame []byte) {
 	}
 	id := binary.LittleEndian.Uint64(frame)
 	w.mu.Lock()
-	f, seen := w.moments[id], w.seen
+	f, seen := w.states[id], w.seen
 	w.counts["frames"]++
 	good := f != nil && (seen == nil || f.has(seen))
 	late := !good && f != nil && seen.has(f)
 	if f == nil && w.restart.allowsLate(p, id) {
 		for i, l := range w.unheard {
-			if m := l.moments[id]; m != nil && m.has(l.seen) {
+			if m := l.states[id]; m != nil && m.has(l.seen) {
 				w.unheard[i].seen, w.unheard[i].seenBy = m, p
 			}
 		}
@@ -103,7 +103,7 @@ func (w *world) checkMark(p *process) {
 
 // goesOn checks a failover or switchover: everything that was seen outside has to be in the image. A process that was
 // slow to load it may have been superseded meanwhile. It runs until it learns that, and only its output is checked.
-func (w *world) goesOn(p *process, now *moment) {
+func (w *world) goesOn(p *process, now *guestState) {
 	w.trace("%v goes on from step %d", p, now.serial)
 	w.mu.Lock()
 	seen := w.seen
@@ -123,7 +123,7 @@ func (w *world) goesOn(p *process, now *moment) {
 // boots checks a cold start: the disk holds what the guest had in its last life, unless an operator has forced a start
 // from another copy. Until the guest's first output after such a start or a restart on a mirror, the copy from the
 // previous life is still the current one.
-func (w *world) boots(p *process, now *moment, found *sectors) {
+func (w *world) boots(p *process, now *guestState, found *sectors) {
 	w.trace("%v boots the guest", p)
 	applied, _ := p.roles.Applied()
 	restarts := !p.cold || applied.Restarts() // a process that once started cold may have become the mirror
@@ -134,14 +134,14 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	now.id = w.last.Add(1)
 	now.durable = now
 	w.endLife()
-	w.moments[now.id] = now
+	w.states[now.id] = now
 	w.seen, w.seenBy = now, p
-	byOrder := w.rewound == p.processID
-	if byOrder || restarts {
+	forced := w.rewound == p.processID
+	if forced || restarts {
 		w.unheard = append(before, last)
 	}
 	w.mu.Unlock()
-	if byOrder {
+	if forced {
 		return
 	}
 	least := last.least(p.host)
@@ -180,7 +180,7 @@ func (w *world) checkDisk(p *process, m diskstate.Mark) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	last := w.moments[uint64(newest)]
+	last := w.states[uint64(newest)]
 	if last == nil {
 		return // of an earlier life, or empty
 	}

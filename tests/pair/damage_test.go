@@ -50,6 +50,6 @@ func TestMemoryCopyWaitsForAPageRepair(t *testing.T) {
 		w.expect(a, a.Replica, 4, 0)
 	}}}, false)
 	if w.failed != nil {
-		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
+		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.traceTail(60))
 	}
 }

@@ -61,7 +61,7 @@ func (p *process) shutDown() {
 }
 
 // lastSeen returns the newest guest state that clients know of.
-func (w *world) heard() *moment {
+func (w *world) lastSeen() *guestState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen
@@ -69,7 +69,7 @@ func (w *world) heard() *moment {
 
 // checkCleanEnd checks that the replica of a protected guest has left all acknowledged writes on its disk, durably.
 func (w *world) checkCleanEnd(p *process) {
-	seen, a := w.heard(), w.assignment()
+	seen, a := w.lastSeen(), w.assignment()
 	if a.Mode != raftstate.Protected || a.Replica != p.processID || a.IsGone(p.processID) || p.store.Err() != nil || p.host.hurt.Load() {
 		return
 	}
@@ -80,7 +80,7 @@ func (w *world) checkCleanEnd(p *process) {
 }
 
 // checkHolds checks that a disk has what the guest had written in a given state, or something later.
-func (w *world) checkHolds(what string, disk io.ReaderAt, least *moment) {
+func (w *world) checkHolds(what string, disk io.ReaderAt, least *guestState) {
 	b := make([]byte, blockBytes)
 	for block := range usedBlocks {
 		_, err := disk.ReadAt(b, blockAt(block))

@@ -27,14 +27,14 @@ func inBothModes(t *testing.T, script func(w *world, replica *process)) {
 	for _, s.lockstep = range []bool{false, true} {
 		w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) { script(w, w.process(w.assignment().Replica)) }}}, false)
 		if w.failed != nil {
-			t.Errorf("lockstep %t: %s: %s\n%s", s.lockstep, w.failed.rule, w.failed.what, w.tell(60))
+			t.Errorf("lockstep %t: %s: %s\n%s", s.lockstep, w.failed.rule, w.failed.what, w.traceTail(60))
 		}
 	}
 }
 
 // until waits for a condition.
 func (w *world) until(what string, holds func() bool) {
-	for end := time.Now().Add(patience); !w.broken() && !holds(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(recoveryTimeout); !w.broken() && !holds(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			w.violation("progress", "timed out waiting until %s", what)
 		}
@@ -48,7 +48,7 @@ func (w *world) untilRunIsAhead(replica *process) {
 		w.process(w.assignment().Primary).roles.Engine().Status(&s)
 		replica.m.lock.Lock()
 		defer replica.m.lock.Unlock()
-		common, seen := replica.m.began, w.heard()
+		common, seen := replica.m.began, w.lastSeen()
 		if replica.m.branch == nil || !replica.m.running || s.EpochCaptured != s.EpochAcked {
 			return !w.mode.RunsReplica()
 		}
@@ -70,7 +70,7 @@ func (p *process) reportsLag() bool {
 func TestSlowFsyncs(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		const fsync = 100 * time.Millisecond
-		w.slowFsyncs(replica.host, fsync, patience)
+		w.slowFsyncs(replica.host, fsync, recoveryTimeout)
 		for end := time.Now().Add(40 * fsync); time.Now().Before(end) && !w.broken(); w.sleep(fsync / 10) {
 			w.process(w.assignment().Primary).roles.Engine().EndEpoch() // as each new connection does
 			if lag := replica.store.Lag(); lag > 6*fsync || replica.reportsLag() {
@@ -100,8 +100,8 @@ func TestReplicaShutsDown(t *testing.T) {
 	for _, after := range []time.Duration{0, 2 * time.Second} {
 		inBothModes(t, func(w *world, replica *process) {
 			w.untilRunIsAhead(replica)
-			w.slowFsyncs(replica.host, silence, patience)
-			w.isolate(patience)
+			w.slowFsyncs(replica.host, silence, recoveryTimeout)
+			w.isolate(recoveryTimeout)
 			if w.sleep(after); after > 0 {
 				replica.roles.Side().Step(replicafsm.Abandon{})
 			} else {
@@ -126,7 +126,7 @@ func losePowerWithoutQuorum(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		w.untilRunIsAhead(replica)
 		w.isolateReplica(2 * time.Second)
-		h, seen := replica.host, w.heard()
+		h, seen := replica.host, w.lastSeen()
 		h.away.Store(true)
 		defer h.away.Store(false)
 		h.volume().Cut()
@@ -144,8 +144,8 @@ func losePowerWithoutQuorum(t *testing.T) {
 	})
 }
 
-// orderFork returns a function that waits for the fork, and one that ends it.
-func (p *process) orderFork(follow bool) (open func() (*fork.Fork, error), end func()) {
+// requestFork returns a function that waits for the fork, and one that ends it.
+func (p *process) requestFork(follow bool) (open func() (*fork.Fork, error), end func()) {
 	here, there := net.Pipe()
 	o := fork.NewOrigin(context.Background(), there, io.NewSectionReader(p.m.ram, 0, ramBytes), p.store, 4*diskBytes)
 	if follow {
@@ -162,8 +162,8 @@ func TestReadersSeeAcknowledgedWrites(t *testing.T) {
 		for range 3 {
 			w.untilRunIsAhead(replica)
 			w.resting.Store(true) // so that a heartbeat comes before the next epoch
-			seen := w.heard()
-			open, end := replica.orderFork(false)
+			seen := w.lastSeen()
+			open, end := replica.requestFork(false)
 			_, err := replica.roles.Side().AwaitUpToDate(context.Background())
 			err = errors.Join(err, replica.store.Applied()())
 			w.checkHolds("a backup's source", replica.m.disk, seen)
@@ -194,7 +194,7 @@ func TestComparisonGetsEveryReply(t *testing.T) {
 		complete := acked() + 8 // for so many epochs after its memory copy, a replica may lack frames
 		w.until("the replica has all frames", func() bool { return acked() >= complete })
 		w.untilRunIsAhead(replica)
-		open, end := replica.orderFork(true)
+		open, end := replica.requestFork(true)
 		f, err := open()
 		if err == nil {
 			err = w.checkReplies(f.TrafficRecords(), 50)
@@ -211,7 +211,7 @@ func TestComparisonGetsEveryReply(t *testing.T) {
 
 // checkReplies reads n replies, between which none may be missing.
 func (w *world) checkReplies(next func() (fork.TrafficRecord, error), n int) error {
-	for last := (*moment)(nil); n > 0; {
+	for last := (*guestState)(nil); n > 0; {
 		p, err := next()
 		if err != nil {
 			return err
@@ -220,7 +220,7 @@ func (w *world) checkReplies(next func() (fork.TrafficRecord, error), n int) err
 			continue
 		}
 		w.mu.Lock()
-		reply := w.moments[binary.LittleEndian.Uint64(p.Data)]
+		reply := w.states[binary.LittleEndian.Uint64(p.Data)]
 		w.mu.Unlock()
 		for m := reply.prev; last != nil && m != last; m = m.prev {
 			if m.speaks {

@@ -34,7 +34,7 @@ func TestEvidenceDecides(t *testing.T) {
 			w.resting.Store(false)
 		}}}, false)
 		if w.failed != nil {
-			t.Errorf("mirrored %t, primary rots %t, checksummed %t: %s: %s\n%s", mirrored, primaryRots, checksummed, w.failed.rule, w.failed.what, w.tell(30))
+			t.Errorf("mirrored %t, primary rots %t, checksummed %t: %s: %s\n%s", mirrored, primaryRots, checksummed, w.failed.rule, w.failed.what, w.traceTail(30))
 		}
 	}
 }

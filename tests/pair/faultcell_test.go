@@ -95,7 +95,7 @@ func (w *world) observe(c cell) (o observation) {
 	o.restarts = w.counts["cold starts"] - 1
 	w.mu.Unlock()
 	w.resting.Store(true)
-	for end := time.Now().Add(patience); len(w.degradedAlarms()) > 0 && !w.broken(); w.sleep(time.Second) {
+	for end := time.Now().Add(recoveryTimeout); len(w.degradedAlarms()) > 0 && !w.broken(); w.sleep(time.Second) {
 		if time.Now().After(end) {
 			w.violation("progress", "the alarm outlasts the fault: %s", w.degradedAlarms()[0].Text)
 		}

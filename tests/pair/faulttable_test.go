@@ -88,7 +88,7 @@ func onSeededServers(t *testing.T, s stage, seed uint64, mode raftstate.OutputMo
 		t.Errorf("%s: %s", w.failed.rule, w.failed.what)
 	}
 	if t.Failed() {
-		t.Log(w.tell(80))
+		t.Log(w.traceTail(80))
 	}
 }
 

@@ -21,14 +21,14 @@ const (
 
 // guestState is the guest after one of its steps. States are immutable: a guest that resumes from an earlier one
 // creates a branch.
-type moment struct {
+type guestState struct {
 	id, serial uint64
-	prev       *moment
+	prev       *guestState
 	ram        [usedPages]uint32
 	disk       [usedBlocks]uint32 // by the writes that were completed
 	flight     []write            // not completed yet
 	speaks     bool               // it has sent a frame with its id
-	durable    *moment            // the newest one whose disk the guest knows to survive a loss of power
+	durable    *guestState        // the newest one whose disk the guest knows to survive a loss of power
 }
 
 type write struct {
@@ -37,7 +37,7 @@ type write struct {
 }
 
 // has reports whether o is m or one of its ancestors.
-func (m *moment) has(o *moment) bool {
+func (m *guestState) has(o *guestState) bool {
 	for ; m != nil && m.serial >= o.serial; m = m.prev {
 		if m == o {
 			return true
@@ -46,12 +46,12 @@ func (m *moment) has(o *moment) bool {
 	return false
 }
 
-func (m *moment) writing(block int) bool {
+func (m *guestState) writing(block int) bool {
 	return slices.ContainsFunc(m.flight, func(w write) bool { return w.block == block })
 }
 
 // maybe reports whether a block may hold a value: the completed one, or one in flight.
-func (m *moment) maybe(block int, value uint32) bool {
+func (m *guestState) maybe(block int, value uint32) bool {
 	return m.disk[block] == value || slices.Contains(m.flight, write{block, value})
 }
 

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	lookEvery = 250 * time.Millisecond
-	grace     = 15 * time.Second // for processes that are not wanted, as a daemon has it
-	backoff   = 200 * time.Millisecond
+	pollInterval = 250 * time.Millisecond
+	grace        = 15 * time.Second // for processes that are not wanted, as a daemon has it
+	backoff      = 200 * time.Millisecond
 )
 
 // host is one with its daemon. Its state is what its own log has applied.
@@ -29,17 +29,17 @@ type host struct {
 	w    *world
 	name string
 
-	up     atomic.Bool  // it has power, and its daemon runs
-	member atomic.Bool  // it may hold a replica
-	behind atomic.Bool  // its log does not grow
-	away   atomic.Bool  // its daemon does not run
-	mutes  atomic.Bool  // its event log can't be written
-	hurt   atomic.Bool  // something of its own has been broken: memory, disks, event log
-	order  atomic.Bool  // an operator wants the guest to start from its disks
-	alone  atomic.Bool  // it no longer leaves a restart to the mirror
-	older  atomic.Bool  // the entries that its log lacks are gone: it gets a snapshot
-	fsync  atomic.Int64 // how long an fsync of a journal takes
-	nudged chan struct{}
+	up             atomic.Bool  // it has power, and its daemon runs
+	member         atomic.Bool  // it may hold a replica
+	behind         atomic.Bool  // its log does not grow
+	away           atomic.Bool  // its daemon does not run
+	mutes          atomic.Bool  // its event log can't be written
+	hurt           atomic.Bool  // something of its own has been broken: memory, disks, event log
+	startRequested atomic.Bool  // an operator wants the guest to start from its disks
+	alone          atomic.Bool  // it no longer leaves a restart to the mirror
+	older          atomic.Bool  // the entries that its log lacks are gone: it gets a snapshot
+	fsync          atomic.Int64 // how long an fsync of a journal takes
+	nudged         chan struct{}
 
 	mu       sync.Mutex
 	disks    *shim.Volume
@@ -50,12 +50,12 @@ type host struct {
 	dark     time.Duration // after a loss of power
 
 	// Of the supervisor alone.
-	told     map[raftstate.ProcessID]ipc.Peer
-	unwanted map[raftstate.ProcessID]time.Time
-	starting raftstate.Command
-	last     raftstate.Assignment
-	marks    marks
-	relief   diagnosis.Planner
+	sentPeers  map[raftstate.ProcessID]ipc.Peer
+	unwanted   map[raftstate.ProcessID]time.Time
+	starting   raftstate.Command
+	last       raftstate.Assignment
+	marks      marks
+	evacuation diagnosis.Planner
 }
 
 // marks caches the markers beside the host's disks as last read. They are read again after any operation on its disks:
@@ -118,7 +118,7 @@ func (h *host) nudge() {
 func (h *host) run() {
 	d := h.w.dice("daemon "+h.name, 0)
 	for {
-		t := time.NewTimer(lookEvery)
+		t := time.NewTimer(pollInterval)
 		select {
 		case <-h.w.over:
 			t.Stop()
@@ -134,7 +134,7 @@ func (h *host) run() {
 		}
 		if hw := h.w.hardware; h.up.Load() && !h.away.Load() && hw.reachLeader(h.name, d) && hw.use(h.name, stateDir, flushTime) == nil {
 			h.follow()
-			h.look(d)
+			h.supervise(d)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (h *host) follow() {
 		h.mu.Lock()
 		h.state = h.w.snapshot()
 		h.mu.Unlock()
-		h.tell()
+		h.notify()
 	}
 	for !h.behind.Load() {
 		c, index, ok := h.w.entry(h.state.Index())
@@ -156,12 +156,12 @@ func (h *host) follow() {
 		h.mu.Lock()
 		h.state.Apply(c, index)
 		h.mu.Unlock()
-		h.tell()
+		h.notify()
 	}
 }
 
 // notify sends the assignment to the processes.
-func (h *host) tell() {
+func (h *host) notify() {
 	if a, ok := h.state.Guest(guestName); ok {
 		if a.Restarts() && h.w.seed%2 == 0 {
 			a.Spec.StartAfter = []string{"another"} // see CommandBoot in supervise
@@ -173,7 +173,7 @@ func (h *host) tell() {
 }
 
 // supervise is one reconcile pass of the supervisor.
-func (h *host) look(d *dice) {
+func (h *host) supervise(d *dice) {
 	a, exists := h.state.Guest(guestName)
 	if h.behind.Load() {
 		return
@@ -183,12 +183,12 @@ func (h *host) look(d *dice) {
 	}
 	if exists {
 		if a.Runs() && a.Term != h.last.Term || a.Desired == raftstate.DesiredStopped {
-			h.order.Store(false) // it has been carried out, or the guest runs without it
+			h.startRequested.Store(false) // it has been carried out, or the guest runs without it
 		}
 		h.last = a
 	}
 	v := reconcile.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name, MirrorOverdue: h.alone.Load()}
-	if h.order.Load() {
+	if h.startRequested.Load() {
 		v.StartRequest = &reconcile.StartRequest{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
 	}
 	procs := h.living()
@@ -267,9 +267,9 @@ func (h *host) look(d *dice) {
 		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
 			p.inbox <- ipc.Message{Command: &ipc.Command{Kind: ipc.CommandBoot}}
 		}
-		if twin := h.w.twin(a); !twin.Same(h.told[p.processID]) {
-			h.told[p.processID] = twin
-			p.inbox <- ipc.Message{Peer: &twin}
+		if peer := h.w.peerOf(a); !peer.Same(h.sentPeers[p.processID]) {
+			h.sentPeers[p.processID] = peer
+			p.inbox <- ipc.Message{Peer: &peer}
 		}
 	}
 }

@@ -2,19 +2,19 @@ package pair
 
 // life is the guest from one start from a disk to the next, and what is known of it outside.
 type life struct {
-	moments map[uint64]*moment
-	seen    *moment // the newest that any client has seen
-	seenBy  *process
-	lost    map[string]bool // hosts that have lost their power since then
+	states map[uint64]*guestState
+	seen   *guestState // the newest that any client has seen
+	seenBy *process
+	lost   map[string]bool // hosts that have lost their power since then
 }
 
-func newLife() life { return life{moments: map[uint64]*moment{}, lost: map[string]bool{}} }
+func newLife() life { return life{states: map[uint64]*guestState{}, lost: map[string]bool{}} }
 
 // least returns the oldest state whose disk a host may start the guest from: all that was seen outside, or after a
 // power loss all that was acknowledged to the guest as durable.
-func (l *life) least(h *host) *moment {
+func (l *life) least(h *host) *guestState {
 	if l.seen == nil {
-		return &moment{} // its first start
+		return &guestState{} // its first start
 	}
 	if !l.lost[h.name] || l.seenBy.host != h {
 		return l.seen
@@ -32,11 +32,11 @@ type sectors [usedBlocks][blockBytes / sector]uint32
 
 // may reports whether a block may hold a value if the disk has all that it had in a given state: that state's value, or
 // a later one.
-func (l *life) may(least *moment, block int, value uint32) bool {
+func (l *life) may(least *guestState, block int, value uint32) bool {
 	if least.maybe(block, value) {
 		return true
 	}
-	for _, m := range l.moments {
+	for _, m := range l.states {
 		if m.serial > least.serial && m.maybe(block, value) && m.has(least) {
 			return true
 		}
@@ -46,7 +46,7 @@ func (l *life) may(least *moment, block int, value uint32) bool {
 
 // misses returns a place where a disk holds neither what the guest had in a given state nor anything later; ok means
 // that there is none.
-func (l *life) misses(least *moment, found *sectors) (block, at int, ok bool) {
+func (l *life) misses(least *guestState, found *sectors) (block, at int, ok bool) {
 	for block := range found {
 		for at, v := range found[block] {
 			if !l.may(least, block, v) {

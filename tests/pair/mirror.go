@@ -120,7 +120,7 @@ func (w *world) checkRestart(p *process, restarts bool, found *sectors) {
 // allowsLate reports whether a frame of the guest's life before the restart may still leave: it is not a stale read,
 // and acknowledges no lost write.
 func (r *restart) allowsLate(p *process, id uint64) bool {
-	f := r.before.moments[id]
+	f := r.before.states[id]
 	if f == nil || p == r.by || id > r.last {
 		return false
 	}

@@ -82,7 +82,7 @@ func whileMirrored(t *testing.T, script func(*world, raftstate.Assignment)) {
 	s.quiet = true
 	w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) { w.changeTo(raftstate.Mirror); script(w, w.assignment()) }}}, false)
 	if w.failed != nil {
-		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
+		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.traceTail(60))
 	}
 }
 
@@ -149,8 +149,8 @@ func TestMirrorForgetsDamagedPages(t *testing.T) {
 		a := w.assignment()
 		replica.roles.Side().MarkPageLost(1)
 		w.sleep(silence)
-		seen := w.heard()
-		w.until("the guest's output reaches clients", func() bool { return w.heard() != seen })
+		seen := w.lastSeen()
+		w.until("the guest's output reaches clients", func() bool { return w.lastSeen() != seen })
 		w.expect(a, a.Primary, 0, 0)
 	})
 }
@@ -174,10 +174,10 @@ func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 			last,
 		}, false)
 		if w.failed != nil {
-			t.Fatalf("run %d: %s: %s\n%s", n, w.failed.rule, w.failed.what, w.tell(60))
+			t.Fatalf("run %d: %s: %s\n%s", n, w.failed.rule, w.failed.what, w.traceTail(60))
 		}
 		if w.counts["repairs logged"] > 0 { // the scrub can be quicker than the final comparison
-			t.Fatalf("run %d: the scrub had to repair the copy\n%s", n, w.tell(60))
+			t.Fatalf("run %d: the scrub had to repair the copy\n%s", n, w.traceTail(60))
 		}
 		if w.assignment().Term == a.Term+1 { // a move can also fail on late messages, and go through solo
 			moved += w.counts["memory copies interrupted"]

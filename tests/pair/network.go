@@ -201,7 +201,7 @@ func (c *conn) Close() error {
 }
 
 // hangUp closes a process's connections as its host's kernel would. A host without power does not notify the peers.
-func (n *network) hangUp(p *process, says bool) {
+func (n *network) hangUp(p *process, notifyPeers bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
@@ -209,7 +209,7 @@ func (n *network) hangUp(p *process, says bool) {
 			continue
 		}
 		c.closed = true
-		if says {
+		if notifyPeers {
 			c.far.ended = true
 			c.far.reset = c.delay.n(3) == 0
 		}
@@ -290,8 +290,8 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 }
 
 // ready is lockstep.Config's.
-func (p *process) ready(twin raftstate.ProcessID) (net.Conn, int) {
-	c := p.roles.Side().TakeIdleConn(twin.Host, func(net.Conn) bool { return true })
+func (p *process) ready(peer raftstate.ProcessID) (net.Conn, int) {
+	c := p.roles.Side().TakeIdleConn(peer.Host, func(net.Conn) bool { return true })
 	if c != nil {
 		p.w.count("connected in advance")
 	}

@@ -147,7 +147,7 @@ func (r *report) work(t *testing.T, s stage) {
 		}
 		w := s.run(t, seed, incidents, *trace)
 		if *trace {
-			fmt.Print(w.tell(1 << 30))
+			fmt.Print(w.traceTail(1 << 30))
 		}
 		if w.failed != nil {
 			r.broke(s.fail(t, w, incidents, *shorter))

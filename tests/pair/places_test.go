@@ -21,7 +21,7 @@ func TestAGuestGetsOtherHosts(t *testing.T) {
 		}
 		w := s.run(t, seed, all, false)
 		if w.failed != nil {
-			t.Fatalf("schedule %d: %s: %s\n%s", seed, w.failed.rule, w.failed.what, w.tell(200))
+			t.Fatalf("schedule %d: %s: %s\n%s", seed, w.failed.rule, w.failed.what, w.traceTail(200))
 		}
 		left += w.counts["guests leave a host"]
 	}

@@ -43,7 +43,7 @@ type process struct {
 	stood   atomic.Int64  // since when on its clock; 0: it runs
 	unasked atomic.Int64  // when it resumed as the primary after a stall, if it has received no decision since; otherwise 0
 
-	from    atomic.Pointer[moment] // from which it went on as the primary; nil: it did not, or from its disk
+	from    atomic.Pointer[guestState] // from which it went on as the primary; nil: it did not, or from its disk
 	wasUsed atomic.Bool
 	marked  atomic.Uint64 // primary term in which its disk was seen to be marked before output left
 }
@@ -134,7 +134,7 @@ func (h *host) start(a raftstate.Assignment, processID raftstate.ProcessID, volu
 	p.roles.Open(roles.Config{
 		Guest: a.Guest, Self: processID, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
 		Timeouts: ipc.ProcessTimeouts{Silence: silence, Heartbeat: ipc.DefaultHeartbeat, MaxEpoch: ipc.DefaultMaxEpoch, Retry: ipc.DefaultRetry},
-		Engine: lockstep.Config{Dial: p.dial, SpareConn: p.ready, CachePages: 32, SyncPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideInterval: w.decideEvery(),
+		Engine: lockstep.Config{Dial: p.dial, SpareConn: p.ready, CachePages: 32, SyncPages: w.syncPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideInterval: w.decideEvery(),
 			Lanes: int(w.seed / 2 % 3), LaneBytes: 32 << 10},
 		Propose: func(c raftstate.Command) { go w.propose(p, c) },
 		Changed: func(string) {}, RoleChanged: func() {}, End: p.end, Clock: p.now, Log: log,

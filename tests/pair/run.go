@@ -43,7 +43,7 @@ func (s stage) run(t *testing.T, seed uint64, incidents []incident, aloud bool) 
 	t.Helper()
 	watch := time.AfterFunc(stuck, func() {
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("seed %d: stuck for %v\n%s", seed, stuck, w.tell(100)))
+		panic(fmt.Sprintf("seed %d: stuck for %v\n%s", seed, stuck, w.traceTail(100)))
 	})
 	defer watch.Stop()
 	synctest.Test(t, func(*testing.T) {
@@ -132,10 +132,10 @@ func (s stage) fail(t *testing.T, w *world, all []incident, shorter bool) string
 	}
 	name := fmt.Sprintf("%s/pair-%d.txt", os.TempDir(), w.seed)
 	where := "The whole story is in " + name
-	if err := os.WriteFile(name, []byte(w.tell(1<<30)), 0o600); err != nil {
+	if err := os.WriteFile(name, []byte(w.traceTail(1<<30)), 0o600); err != nil {
 		where = err.Error()
 	}
 	broken += " -pair.only " + only
-	t.Errorf("%s\n%s\n%s", broken, w.tell(60), where)
+	t.Errorf("%s\n%s\n%s", broken, w.traceTail(60), where)
 	return broken
 }

@@ -85,7 +85,7 @@ var incidents = []struct {
 	{"members", 2, func(w *world, i incident) { w.members(i) }},
 	{"stop", 1, func(w *world, i incident) { w.stops(i, false) }},
 	{"delete", 1, func(w *world, i incident) { w.stops(i, true) }},
-	{"forced start", 2, func(w *world, i incident) { w.order(i) }},
+	{"forced start", 2, func(w *world, i incident) { w.operatorCommand(i) }},
 	{"event log full", 1, func(w *world, i incident) {
 		h := w.hosts[i.host]
 		h.mutes.Store(true)
@@ -278,36 +278,36 @@ func (w *world) members(i incident) {
 
 // stops has an operator stop the guest, and start it again or make another of its name.
 func (w *world) stops(i incident, deletes bool) {
-	order := func(kind raftstate.Kind, c raftstate.Command) bool {
+	operatorCommand := func(kind raftstate.Kind, c raftstate.Command) bool {
 		c.Kind, c.Guest = kind, guestName
 		v, _ := w.commit(c, nil)
 		return v.Applied
 	}
-	if !order(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredStopped}) {
+	if !operatorCommand(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredStopped}) {
 		return
 	}
-	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(silence / 2) {
+	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end) && !w.broken(); w.sleep(silence / 2) {
 		if w.assignment().Mode == raftstate.Stopped {
 			break
 		}
 	}
 	w.sleep(i.after)
-	if deletes && order(raftstate.Delete, raftstate.Command{}) {
+	if deletes && operatorCommand(raftstate.Delete, raftstate.Command{}) {
 		w.sleep(i.after)
 		w.create()
 		return
 	}
-	for !w.broken() && !order(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredRunning}) {
+	for !w.broken() && !operatorCommand(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredRunning}) {
 		w.sleep(silence)
 	}
 }
 
 // operatorCommand acts as an operator who has lost all hosts but one: it declares them powered off, and has the
 // remaining one start the guest from its disks.
-func (w *world) order(i incident) {
+func (w *world) operatorCommand(i incident) {
 	for _, name := range w.names {
 		if name != i.host {
-			w.losePower(incident{host: name, n: i.n, long: patience / 4})
+			w.losePower(incident{host: name, n: i.n, long: recoveryTimeout / 4})
 		}
 	}
 	w.sleep(3 * silence)
@@ -324,9 +324,9 @@ func (w *world) order(i incident) {
 		}
 	}
 	w.trace("%s is ordered to start the guest", i.host)
-	w.hosts[i.host].order.Store(true)
+	w.hosts[i.host].startRequested.Store(true)
 	w.hosts[i.host].nudge()
-	for end := time.Now().Add(patience / 5); time.Now().Before(end) && !w.broken(); w.sleep(silence) {
+	for end := time.Now().Add(recoveryTimeout / 5); time.Now().Before(end) && !w.broken(); w.sleep(silence) {
 		if a := w.assignment(); a.Runs() && a.Primary.Host == i.host {
 			w.count("forced starts")
 			return
@@ -355,12 +355,12 @@ func (w *world) create() {
 }
 
 // recoveryTimeout is the time within which the guest must be protected when there are no faults.
-const patience = 30 * time.Second
+const recoveryTimeout = 30 * time.Second
 
 // respite waits until the guest is protected. What was scheduled for later continues.
 func (w *world) respite() {
 	var a raftstate.Assignment
-	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end) && !w.broken(); w.sleep(20 * time.Millisecond) {
 		a = w.assignment()
 		p := w.process(a.Primary)
 		if inWantedMode(a) && p != nil && !p.dead() && !p.frozen() && p.m.runs() {
@@ -374,7 +374,7 @@ func (w *world) respite() {
 	if p := w.process(a.Primary); p != nil && p.roles.Engine() != nil {
 		p.roles.Engine().Status(&s)
 	}
-	w.violation("progress", "all is well, and the guest is not protected within %v: %s in term %d, primary %v, replica %v; %d of %d bytes are copied, %q", patience,
+	w.violation("progress", "all is well, and the guest is not protected within %v: %s in term %d, primary %v, replica %v; %d of %d bytes are copied, %q", recoveryTimeout,
 		string(a.Mode), uint64(a.Term), a.Primary, a.Replica, s.SyncDone, s.SyncTotal, health.Describe(&s))
 }
 
@@ -435,7 +435,7 @@ func (w *world) run(incidents []incident) {
 		w.hurts = w.hurts || i.kind == "page"
 		w.twoLinks = w.twoLinks || i.kind == "link fails in a copy"
 		if i.kind == "mode" {
-			w.fillPages = usedPages / 8 // so that a memory copy has a middle
+			w.syncPages = usedPages / 8 // so that a memory copy has a middle
 		}
 	}
 	w.create()

@@ -59,12 +59,12 @@ func (m *machine) request() bool {
 		return false
 	}
 	if len(m.now.flight) == 0 && m.now.serial%(commitEvery+1) == 0 {
-		m.advance(func(next *moment) { next.flight = []write{{int(next.serial/7) % usedBlocks, uint32(next.id)}} })
+		m.advance(func(next *guestState) { next.flight = []write{{int(next.serial/7) % usedBlocks, uint32(next.id)}} })
 	}
 	if now := m.now; len(now.flight) > 0 && (!m.commit(now.flight[0]) || m.now != now || !runs()) {
 		return false
 	}
-	m.advance(func(next *moment) {
+	m.advance(func(next *guestState) {
 		if len(next.flight) > 0 {
 			f := next.flight[0]
 			next.flight, next.disk[f.block], next.durable = next.flight[1:], f.value, next
@@ -102,7 +102,7 @@ func (m *machine) commit(f write) bool {
 }
 
 // advance takes the guest to its next state; the lock is held.
-func (m *machine) advance(change func(next *moment)) {
+func (m *machine) advance(change func(next *guestState)) {
 	next := m.p.w.next(m.now)
 	next.speaks = false
 	change(next)
@@ -122,7 +122,7 @@ func (p *process) status() *ipc.Status {
 // relieve is the daemon's monitor.Evacuator.
 func (h *host) relieve(a raftstate.Assignment, primary *process) {
 	here := diagnosis.Condition{Slow: map[string]diagnosis.Reason{guestName: {Why: ipc.Evacuation(primary.status()).Text}}}
-	if len(h.relief.Plan(h.w.now(), []raftstate.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {
+	if len(h.evacuation.Plan(h.w.now(), []raftstate.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {
 		h.w.undo.Go(func() {
 			primary.thawed()
 			primary.switchover()

@@ -86,7 +86,7 @@ func TestModelsAreInStep(t *testing.T) {
 		for seed := uint64(0); seed < few || seed < many && len(heard.Compare(drivers, models)) > 0; seed++ {
 			l := heard.Record()
 			if w := s.incident(t, seed, modelled[name], l); w.failed != nil {
-				t.Errorf("%s: %s: %s\n%s", name, w.failed.rule, w.failed.what, w.tell(60))
+				t.Errorf("%s: %s: %s\n%s", name, w.failed.rule, w.failed.what, w.traceTail(60))
 			}
 			drivers = append(drivers, l)
 		}

@@ -44,7 +44,7 @@ type world struct {
 	hurts     bool           // pages of memory are damaged in this schedule
 	quiet     bool           // nothing goes wrong by itself
 	mistake   mistake        // that is made on purpose
-	fillPages int            // that are copied with one epoch
+	syncPages int            // that are copied with one epoch
 	twoLinks  bool           // between the hosts
 	hardware  *hardware      // nil: latencies and the guest's steps are random
 	client    client
@@ -57,7 +57,7 @@ type world struct {
 	procs   map[raftstate.ProcessID]*process
 	life                                 // the guest's present one
 	unheard []life                       // earlier lives, if this one began by a forced start or on a mirror and has had no output yet
-	former  map[uint64]*moment           // of all lives that are over
+	former  map[uint64]*guestState       // of all lives that are over
 	restart restart                      // the newest failover to a mirror
 	mayBoot map[raftstate.ProcessID]bool // got the guest by a start, or by the failover of a mirrored guest
 	highest raftstate.Term               // of any guest of the name
@@ -89,14 +89,14 @@ func (l line) String() string {
 
 func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 	w := &world{
-		seed: seed, fillPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
-		counts: map[string]int{}, procs: map[raftstate.ProcessID]*process{}, life: newLife(), mayBoot: map[raftstate.ProcessID]bool{}, former: map[uint64]*moment{},
+		seed: seed, syncPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
+		counts: map[string]int{}, procs: map[raftstate.ProcessID]*process{}, life: newLife(), mayBoot: map[raftstate.ProcessID]bool{}, former: map[uint64]*guestState{},
 	}
 	w.client.last = w.start
 	w.leader.state = raftstate.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
 	for _, name := range w.names {
-		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: raftstate.NewState(), nudged: make(chan struct{}, 1), told: map[raftstate.ProcessID]ipc.Peer{}, unwanted: map[raftstate.ProcessID]time.Time{}}
+		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: raftstate.NewState(), nudged: make(chan struct{}, 1), sentPeers: map[raftstate.ProcessID]ipc.Peer{}, unwanted: map[raftstate.ProcessID]time.Time{}}
 		h.up.Store(true)
 		h.member.Store(name != "c")
 		w.hosts[name] = h
@@ -143,7 +143,7 @@ func (w *world) count(what string) {
 }
 
 // traceTail returns the last lines of the trace.
-func (w *world) tell(lines int) string {
+func (w *world) traceTail(lines int) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var b strings.Builder
@@ -215,7 +215,7 @@ func (p *process) used() bool {
 }
 
 // peer is the replica of a guest, or the process that is to become it.
-func (w *world) twin(a raftstate.Assignment) ipc.Peer {
+func (w *world) peerOf(a raftstate.Assignment) ipc.Peer {
 	for _, name := range a.Spec.Hosts {
 		if name == a.Primary.Host || !w.hosts[name].isUp() {
 			continue

@@ -9,12 +9,12 @@ import (
 
 // Release builds the packages of a version from a binary, and returns their directory. root is the repository's root.
 // With a key, the result is a package repository.
-func Release(t testing.TB, root, program, version, key string) string {
+func Release(t testing.TB, root, binary, version, key string) string {
 	t.Helper()
 	dist := filepath.Join(t.TempDir(), "dist")
 	cmd := exec.Command("packaging/release.sh")
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "PROGRAM="+program, "VERSION="+version, "DIST="+dist, "MAINTAINER=Nobody <nobody@example.org>", "KEY="+key)
+	cmd.Env = append(os.Environ(), "PROGRAM="+binary, "VERSION="+version, "DIST="+dist, "MAINTAINER=Nobody <nobody@example.org>", "KEY="+key)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make the packages of %s: %v\n%s", version, err, out)
 	}

@@ -25,18 +25,18 @@ func writeSealingFirmware(t *testing.T) {
 	place := func(below int, b ...[]byte) { copy(code[len(code)-below:], slices.Concat(b...)) }
 	op := func(operand uint32, opcode ...byte) []byte { return le.AppendUint32(opcode, operand) }
 
-	program := []byte{0x66, 0xb8, 0x10, 0x00, 0x8e, 0xd8} // ds = 0x10
+	machineCode := []byte{0x66, 0xb8, 0x10, 0x00, 0x8e, 0xd8} // ds = 0x10
 	assemble := tpmtest.TPM(func(command []byte) ([]byte, error) {
 		for i, b := range command {
-			program = slices.Concat(program, op(crbBuffer+uint32(i), 0xc6, 0x05), []byte{b}) // mov [buffer+i], b
+			machineCode = slices.Concat(machineCode, op(crbBuffer+uint32(i), 0xc6, 0x05), []byte{b}) // mov [buffer+i], b
 		}
-		program = slices.Concat(program, op(crbStart, 0xc6, 0x05), []byte{1}, op(crbStart, 0xf6, 0x05), []byte{1, 0x75, 0xf7}) // start, and poll
+		machineCode = slices.Concat(machineCode, op(crbStart, 0xc6, 0x05), []byte{1}, op(crbStart, 0xf6, 0x05), []byte{1, 0x75, 0xf7}) // start, and poll
 		// The response that the guest will get: success, and the first transient handle.
 		return []byte{10: 0x80, 13: 0}, nil
 	})
 	_, err := assemble(tpmtest.Startup())
 	noError(t, err, assemble.Seal([]byte(sealedSecret)))
-	place(main, program, op(platform.SerialBase, 0xba), []byte{0xb0, '!', 0xee, 0xb0, '\n', 0xee, 0xf4, 0xeb, 0xfd})
+	place(main, machineCode, op(platform.SerialBase, 0xba), []byte{0xb0, '!', 0xee, 0xb0, '\n', 0xee, 0xf4, 0xeb, 0xfd})
 
 	// From the reset vector: jmp entry; lgdt; set CR0.PE; jmp 8:main.
 	place(reset, []byte{0xe9, 0x0d, 0xff})

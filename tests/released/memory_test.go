@@ -17,8 +17,8 @@ func TestSavedMemoryIsRead(t *testing.T) {
 		copy(want[n*page:], bytes.Repeat([]byte{byte(n + 1)}, page))
 	}
 	got := make([]byte, len(want))
-	moment := memimage.Identity{Guest: "ehr", Term: 7, MemoryBytes: 1 << 20, Disks: []string{"1048576 bytes, changed 1767323045000000006"}}
-	h, err := memimage.Read(bytes.NewReader(read(t, "testdata/memory-1.img")), moment, got, func(uint64) error { return nil })
+	imageIdentity := memimage.Identity{Guest: "ehr", Term: 7, MemoryBytes: 1 << 20, Disks: []string{"1048576 bytes, changed 1767323045000000006"}}
+	h, err := memimage.Read(bytes.NewReader(read(t, "testdata/memory-1.img")), imageIdentity, got, func(uint64) error { return nil })
 	if err != nil || !bytes.Equal(got, want) || string(h.State) != "vCPUs and devices" || !h.Stood.Equal(time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)) {
 		t.Errorf("%+v, %v; the memory is as it was: %t", h, err, bytes.Equal(got, want))
 	}

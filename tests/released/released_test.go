@@ -150,7 +150,7 @@ func TestEventLog(t *testing.T) {
 }
 
 // What a member has seen of guests counts in the reports of later versions.
-func TestChronicle(t *testing.T) {
+func TestAvailabilityLog(t *testing.T) {
 	each(t, "state/chronicle", func(t *testing.T, dir string) {
 		from, now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC), time.Date(2026, 12, 23, 0, 0, 0, 0, time.UTC)
 		c := observer.New(observer.Deps{

@@ -39,13 +39,13 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 }
 
 // newRig calls populate once fixtureDir exists.
-func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
+func newRig(t *testing.T, binary string, populate func()) *fixtureRig {
 	testbed.Binary, testbed.InitCommand = "/srv/program", []string{"demo", "keeper"}
-	program := read(t, binary)
+	executable := read(t, binary)
 	network, err := testbed.New(fixtureDir)
 	noError(t, err, os.MkdirAll("/srv", 0o755))
 	noError(t, unix.Mount("tmpfs", "/srv", "tmpfs", 0, "size=4g,mode=755"))
-	noError(t, os.Mkdir(fixtureDir, 0o755), os.WriteFile(testbed.Binary, program, 0o755))
+	noError(t, os.Mkdir(fixtureDir, 0o755), os.WriteFile(testbed.Binary, executable, 0o755))
 	if _, err := os.Stat("/dev/kvm"); err == nil && !isEmulated() {
 		// The saved guests need the emulated CPU. With KVM hidden, the result does not depend on this machine's.
 		noError(t, unix.Mount("/dev/null", "/dev/kvm", "", unix.MS_BIND, ""))
@@ -55,7 +55,7 @@ func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
 		r.machines[name], err = network.AddMachine(name, byte(i+1), testbed.LAN, testbed.Cluster)
 		noError(t, err)
 	}
-	fill()
+	populate()
 	t.Chdir(fixtureDir)
 	t.Cleanup(func() {
 		if logs, _ := filepath.Glob("*/daemon.log"); t.Failed() {

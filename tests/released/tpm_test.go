@@ -14,14 +14,14 @@ import (
 )
 
 func TestFixtureTPM(t *testing.T) {
-	program, err := ipc.FindSWTPM("")
+	swtpmPath, err := ipc.FindSWTPM("")
 	if err != nil {
 		t.Skip("needs swtpm")
 	}
 	ours, theirs, err := swtpm.Sockets()
 	noError(t, err)
 	served := make(chan error, 1)
-	go func() { served <- swtpm.Serve(theirs, program, func() error { return nil }) }()
+	go func() { served <- swtpm.Serve(theirs, swtpmPath, func() error { return nil }) }()
 	engine, err := swtpm.Open(ours, swtpm.CommandTimeout, func(error) {})
 	noError(t, err)
 	defer func() { engine.Close(); noError(t, <-served) }()

@@ -187,12 +187,12 @@ func (r *fixtureRig) checkSavedMemory(t *testing.T, host, step string) {
 	stamp, err := durable.Stamp(disk, int64(g.Spec.Disks[0].SizeBytes), false, t.Context().Err)
 	noError(t, err)
 	term := g.Assignment.Suspended.Term
-	moment := memimage.Identity{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
+	imageIdentity := memimage.Identity{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
 	if step == "snapshot" {
-		moment = moment.AsSnapshot(moment.Disks)
+		imageIdentity = imageIdentity.AsSnapshot(imageIdentity.Disks)
 	}
-	ram := make([]byte, moment.MemoryBytes)
-	_, err = memimage.Read(bytes.NewReader(read(t, ipc.MemoryFile(dir, term))), moment, ram, func(uint64) error { return nil })
+	ram := make([]byte, imageIdentity.MemoryBytes)
+	_, err = memimage.Read(bytes.NewReader(read(t, ipc.MemoryFile(dir, term))), imageIdentity, ram, func(uint64) error { return nil })
 	noError(t, err)
 	checkLedgerKeys(t, step, func(key string) bool { return bytes.Contains(ram, []byte(ledgerValue(key))) })
 }

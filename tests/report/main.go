@@ -187,7 +187,7 @@ func (r *report) endPackage(k key, e event) {
 // reason returns what a test logged when it skipped itself: what it needs, if it stated that, or else its last log
 // line.
 func reason(lines []string) string {
-	var said []string // behind the place in the source that comes next
+	var messageLines []string // behind the place in the source that comes next
 	last := ""
 	for _, l := range slices.Backward(lines) {
 		l = strings.TrimSpace(l)
@@ -197,17 +197,17 @@ func reason(lines []string) string {
 		_, after, _ := strings.Cut(l, ".go:")
 		_, text, placed := strings.Cut(after, ": ")
 		if !placed {
-			said = append([]string{l}, said...)
+			messageLines = append([]string{l}, messageLines...)
 			continue
 		}
-		text = strings.Join(append([]string{text}, said...), " ")
-		said = nil
+		text = strings.Join(append([]string{text}, messageLines...), " ")
+		messageLines = nil
 		if strings.HasPrefix(text, "needs ") {
 			return text
 		}
 		last = cmp.Or(last, text)
 	}
-	return cmp.Or(last, strings.Join(said, " "), "no reason given")
+	return cmp.Or(last, strings.Join(messageLines, " "), "no reason given")
 }
 
 // finish prints the summary and reports whether all is well.

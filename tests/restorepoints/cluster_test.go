@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	guest    = demo.GuestName
-	witness  = "w"
-	silence  = time.Second     // after which a host is suspected
-	patience = 2 * time.Minute // for anything that must happen
-	planKeep = 3
+	guest       = demo.GuestName
+	witness     = "w"
+	silence     = time.Second     // after which a host is suspected
+	waitTimeout = 2 * time.Minute // for anything that must happen
+	planKeep    = 3
 )
 
 var (
@@ -134,7 +134,7 @@ func poll(ctx context.Context, try func() (done bool, err error)) error {
 // eventually ends the test unless check succeeds in time.
 func (r *run) eventually(check func(context.Context) error) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), waitTimeout)
 	defer cancel()
 	r.must(poll(ctx, func() (bool, error) {
 		if r.t.Failed() {

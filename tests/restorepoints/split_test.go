@@ -164,7 +164,7 @@ func (r *run) exhaust(host string) {
 
 func (r *run) succeedsWhenFull(o *operation) bool {
 	before := r.counts[o.name]
-	r.take(step{operations: []*operation{o}, fault: fillEveryBulk, victim: "a", early: true, outage: patience})
+	r.take(step{operations: []*operation{o}, fault: fillEveryBulk, victim: "a", early: true, outage: waitTimeout})
 	return r.counts[o.name].succeeded > before.succeeded
 }
 

@@ -53,7 +53,7 @@ func (r *run) newCall(o *operation, s step) *call {
 }
 
 func (c *call) execute() {
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	c.ctx, c.began = ctx, time.Now()
 	c.err = c.do(c)

@@ -55,9 +55,9 @@ func (w *writer) use(ctx context.Context, raw net.Conn) error {
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	conn := lincheck.NewConn(raw)
-	do := func(words ...string) (lincheck.Reply, bool) {
+	do := func(args ...string) (lincheck.Reply, bool) {
 		raw.SetDeadline(time.Now().Add(3 * silence))
-		reply, err := conn.Do(words...)
+		reply, err := conn.Do(args...)
 		return reply, err == nil
 	}
 	read := []string{"MGET"}

@@ -88,7 +88,7 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 		w.Stats.LoneStarts++
 	}
 	if after.Rewound == after.Term {
-		if !c.g.ordered {
+		if !c.g.forced {
 			w.fail(checkStale, "%s starts the guest from a disk that is not known to be current, and no operator has requested it", short(after.Primary))
 		}
 		if n := w.node(after.Primary.Host); !n.events.has(line{kind: lineOperator, guest: c.g}) {
@@ -96,7 +96,7 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 		}
 	}
 	if after.Runs() {
-		c.g.ordered = false // a request applies to what the operator saw: a guest that no host runs
+		c.g.forced = false // a request applies to what the operator saw: a guest that no host runs
 	}
 }
 
@@ -124,7 +124,7 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	if c.g.truth().Term == a.Term {
 		c.goesOn(p, a, from, cold)
 	}
-	x := line{kind: lineTakeover, guest: c.g, processID: p.processID, term: a.Term}
+	x := line{kind: lineFailover, guest: c.g, processID: p.processID, term: a.Term}
 	if cold {
 		x.kind = lineStart
 		if !p.host.events.has(x) {

@@ -27,7 +27,7 @@ type lineKind string
 const (
 	lineRole     lineKind = "role-change"
 	lineStart    lineKind = "guest-start"
-	lineTakeover lineKind = "takeover"
+	lineFailover lineKind = "takeover"
 	lineResync   lineKind = "resync"
 	lineOperator lineKind = "operator"
 )

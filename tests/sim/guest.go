@@ -69,8 +69,8 @@ type guest struct {
 	history []raftstate.Assignment // all that was ever committed; the last is the truth
 	checks  *checks
 	// forced: the operator has forced a start from a disk that may be stale, and no host has run the guest since.
-	ordered bool
-	order   hostsOrder
+	forced  bool
+	hostsOp hostsOperation
 }
 
 func (g *guest) truth() *raftstate.Assignment { return &g.history[len(g.history)-1] }
@@ -82,9 +82,9 @@ func newGuest(w *World, index int, name string, first int) *guest {
 	for i, n := range w.nodes {
 		g.hosts[i] = newHost(g, n)
 	}
-	order := []string{w.nodes[first].name, w.nodes[1-first].name}
+	hostsOp := []string{w.nodes[first].name, w.nodes[1-first].name}
 	w.guests = append(w.guests, g)
-	spec := raftstate.Spec{Hosts: order, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
+	spec := raftstate.Spec{Hosts: hostsOp, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
 	if w.mirrors() && w.one(2) {
 		spec.Mode = raftstate.Mirror
 	}

@@ -33,7 +33,7 @@ type host struct {
 	exitedAt        time.Duration
 	spawning        bool
 	remoteProcesses []remoteProcess // as last reported by the other host's daemon
-	order           *reconcile.StartRequest
+	startRequest    *reconcile.StartRequest
 	vain            []time.Duration // when processes were abandoned that had never done anything
 }
 
@@ -64,7 +64,7 @@ func (h *host) forget() {
 	clear(h.asking)
 	clear(h.saying)
 	clear(h.unwanted)
-	h.startID, h.spawning, h.remoteProcesses, h.order = "", false, nil, nil
+	h.startID, h.spawning, h.remoteProcesses, h.startRequest = "", false, nil, nil
 }
 
 // forward sends a process the newest assignment, and none of those in between.
@@ -97,14 +97,14 @@ func (h *host) ask(p *process, c raftstate.Command) {
 				p.answered(c.ID, v)
 			}
 		})
-		h.w.after(h.w.small(), h.look)
+		h.w.after(h.w.small(), h.supervise)
 	})
 }
 
 // ended is called when a process exits.
 func (h *host) ended(p *process) {
 	h.procs = slices.DeleteFunc(h.procs, func(o *process) bool { return o == p })
-	h.w.after(h.w.small(), h.look)
+	h.w.after(h.w.small(), h.supervise)
 }
 
 func (h *host) spawn(cold bool, resumes raftstate.Term) {
@@ -130,13 +130,13 @@ func (h *host) spawn(cold bool, resumes raftstate.Term) {
 			h.w.tracef("%s        starts process %s of guest %s", h.name, short(p.processID), h.g.name)
 		}
 		h.forward(p)
-		h.look()
+		h.supervise()
 		h.reportRemoteProcess()
 	})
 }
 
 // report proposes what only this host can report.
-func (h *host) say(key aim, c raftstate.Command, then func(*raftstate.Verdict)) {
+func (h *host) report(key aim, c raftstate.Command, then func(*raftstate.Verdict)) {
 	if h.saying[key] {
 		return
 	}
@@ -147,7 +147,7 @@ func (h *host) say(key aim, c raftstate.Command, then func(*raftstate.Verdict)) 
 			return
 		}
 		// A refused one would be refused again at once.
-		h.w.after(lookEvery, func() {
+		h.w.after(pollInterval, func() {
 			if h.life == life {
 				delete(h.saying, key)
 			}
@@ -155,7 +155,7 @@ func (h *host) say(key aim, c raftstate.Command, then func(*raftstate.Verdict)) 
 		if then != nil {
 			then(v)
 		}
-		h.look()
+		h.supervise()
 	})
 }
 
@@ -165,7 +165,7 @@ func (h *host) newID() string {
 }
 
 // supervise compares the actual state with the desired state.
-func (h *host) look() {
+func (h *host) supervise() {
 	if !h.works() {
 		return
 	}
@@ -173,8 +173,8 @@ func (h *host) look() {
 	if before := h.noted; a.Term != before {
 		h.noted = a.Term
 		h.events.note(h.w, nil, line{kind: lineRole, guest: h.g, term: a.Term})
-		if h.order != nil && a.RanAfter(before) && (a.Primary.Host == h.name || !h.w.mutant.staleOrder) {
-			h.order = nil // carried out, or what it was given for has passed
+		if h.startRequest != nil && a.RanAfter(before) && (a.Primary.Host == h.name || !h.w.mutant.staleRequest) {
+			h.startRequest = nil // carried out, or what it was given for has passed
 		}
 	}
 	h.follow(a)
@@ -198,7 +198,7 @@ func (h *host) reportRemoteProcess() {
 		o := h.other()
 		if o.on && o.daemonUp && h.w.linkUp(h.node, o.node) {
 			o.remoteProcesses = own
-			o.look()
+			o.supervise()
 		}
 	})
 }

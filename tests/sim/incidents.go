@@ -12,14 +12,14 @@ const Outage = 2 * time.Second
 // incidents happen to a protected guest, whose primary is p and whose replica is r. The product's drivers live through the same in tests/pair.
 var incidents = map[string]func(p, r *process){
 	"nothing":                        func(_, _ *process) {},
-	"connections are reset":          func(p, _ *process) { (&trouble{w: p.w}).reset() },
+	"connections are reset":          func(p, _ *process) { (&activeFault{w: p.w}).reset() },
 	"the primary is killed":          func(p, _ *process) { p.die(false) },
 	"the replica is killed":          func(_, r *process) { r.die(false) },
 	"the primary's host loses power": func(p, _ *process) { p.host.powerLoss(Outage) },
 	"the replica's host loses power": func(_, r *process) { r.host.powerLoss(Outage) },
 	"the primary stands still":       func(p, _ *process) { p.freeze(Outage) },
 	"the replica stands still":       func(_, r *process) { r.freeze(Outage) },
-	"a switchover is ordered":        func(p, _ *process) { p.engine.orderSwitchover() },
+	"a switchover is ordered":        func(p, _ *process) { p.engine.requestSwitchover() },
 	"the primary has a fault":        func(p, _ *process) { p.engine.fault("a fault") },
 	"the replica is shed":            func(p, _ *process) { p.engine.shed("by order") },
 	"the guest switches itself off":  func(p, _ *process) { p.powerOff() },

@@ -14,8 +14,8 @@ const (
 	hostsMax   = 20
 )
 
-// hostsOrder is an operator who wants a guest to have other hosts, as cluster/guests' Places does it.
-type hostsOrder struct {
+// hostsOperation is an operator who wants a guest to have other hosts, as cluster/guests' Places does it.
+type hostsOperation struct {
 	wanted []string
 	left   int                // attempts
 	asked  *raftstate.Command // whose outcome is not known
@@ -23,7 +23,7 @@ type hostsOrder struct {
 }
 
 // hostLeaves has the host that does not run a guest leave it, and come back to it later.
-func (t *trouble) hostLeaves() bool {
+func (t *activeFault) hostLeaves() bool {
 	g := t.guest()
 	a := g.truth()
 	if !a.Runs() || len(a.Spec.Hosts) < 2 {
@@ -36,22 +36,22 @@ func (t *trouble) hostLeaves() bool {
 
 // allHosts gives the guest both hosts again.
 func (g *guest) allHosts() {
-	if all := []string{g.hosts[0].name, g.hosts[1].name}; len(g.truth().Spec.Hosts) < len(all) || g.order.busy {
+	if all := []string{g.hosts[0].name, g.hosts[1].name}; len(g.truth().Spec.Hosts) < len(all) || g.hostsOp.busy {
 		g.wantHosts(all)
 	}
 }
 
 func (g *guest) wantHosts(hosts []string) {
-	g.order.wanted, g.order.left = hosts, hostsMax
-	if !g.order.busy {
-		g.order.busy = true
+	g.hostsOp.wanted, g.hostsOp.left = hosts, hostsMax
+	if !g.hostsOp.busy {
+		g.hostsOp.busy = true
 		g.changeHosts()
 	}
 }
 
 // changeHosts takes the next step on the way to the hosts that are wanted.
 func (g *guest) changeHosts() {
-	w, o, a := g.w, &g.order, g.truth()
+	w, o, a := g.w, &g.hostsOp, g.truth()
 	again := func() { w.after(hostsAgain, g.changeHosts) }
 	if o.asked == nil {
 		if o.left--; o.left < 0 && len(o.wanted) < len(g.hosts) {

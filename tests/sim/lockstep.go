@@ -28,7 +28,7 @@ func (w *World) alike(e *event) *event {
 
 // Messages on a stream for lockstep. The request for a run is in sent.
 type (
-	said struct {
+	runOutput struct {
 		common raftstate.Epoch
 		frame  *event
 	}
@@ -38,13 +38,13 @@ type (
 // agreement models lockstep's, except that the mode is chosen at random. It leaves it to the core whose reported output
 // counts.
 type agreement struct {
-	asked bool // for a run from the newest epoch, and frames wait for it
-	words []said
-	waits int // numbers the timers: the last one counts
+	asked      bool // for a run from the newest epoch, and frames wait for it
+	runOutputs []runOutput
+	waits      int // numbers the timers: the last one counts
 }
 
 // wantsRun reports whether the replica is to run from an epoch that is being sealed.
-func (e *engine) wishes(final bool) bool {
+func (e *engine) wantsRun(final bool) bool {
 	e.agree.asked = e.w.lockstep() && !final && e.core.Assignment().FaultTolerant() && !e.w.one(8)
 	return e.agree.asked
 }
@@ -73,8 +73,8 @@ func (e *engine) differs() {
 	}
 }
 
-func (e *engine) hears(m said) {
-	e.agree.words = append(e.agree.words[max(0, len(e.agree.words)-16):], m)
+func (e *engine) receiveOutput(m runOutput) {
+	e.agree.runOutputs = append(e.agree.runOutputs[max(0, len(e.agree.runOutputs)-16):], m)
 	e.gap()
 	e.match()
 }
@@ -85,7 +85,7 @@ func (e *engine) match() {
 		before := len(e.out.Unsealed())
 		first := e.out.event(e.out.Unsealed()[0].Data)
 		at := -1
-		for i, m := range e.agree.words {
+		for i, m := range e.agree.runOutputs {
 			if m.frame == first || e.w.mutant.credulous {
 				at = i
 			}
@@ -93,8 +93,8 @@ func (e *engine) match() {
 		if at < 0 {
 			return
 		}
-		common := e.agree.words[at].common
-		e.agree.words = slices.Delete(e.agree.words, at, at+1)
+		common := e.agree.runOutputs[at].common
+		e.agree.runOutputs = slices.Delete(e.agree.runOutputs, at, at+1)
 		if e.step(primaryfsm.Agreed{Stream: e.stream.id, Common: common, Frames: 1}); len(e.out.Unsealed()) == before {
 			return
 		}
@@ -104,13 +104,13 @@ func (e *engine) match() {
 
 // run is a model of replica/shadow's.
 type run struct {
-	id      replicafsm.RunID
-	common  raftstate.Epoch
-	state   *event
-	written pageSet
-	frames  []*event
-	told    int // of them
-	halted  bool
+	id       replicafsm.RunID
+	common   raftstate.Epoch
+	state    *event
+	written  pageSet
+	frames   []*event
+	reported int // of them
+	halted   bool
 }
 
 // runFrom has a run begin from the image, or with 0 none.
@@ -151,7 +151,7 @@ func (s *side) live(r *run) {
 	if next != nil && next.output {
 		r.frames = append(r.frames, next)
 		s.p.after(w.small(), func() { // the machine does not wait for the stream
-			if s.run == r && r.told < len(r.frames) {
+			if s.run == r && r.reported < len(r.frames) {
 				s.step(replicafsm.RunOutput{Run: r.id})
 			}
 		})
@@ -169,11 +169,11 @@ func (s *side) sessionsInOrder() (all []*session) {
 }
 
 // reportOutput reports to the primary what the run has sent.
-func (s *side) say(a replicafsm.ReportOutput) {
+func (s *side) reportOutput(a replicafsm.ReportOutput) {
 	r, x := s.run, s.sessions[a.Conn]
-	for ; x != nil && r != nil && r.told < len(r.frames); r.told++ {
-		s.p.host.g.checks.acknowledged(s.p, r.frames[r.told])
-		x.end.send(said{r.common, r.frames[r.told]})
+	for ; x != nil && r != nil && r.reported < len(r.frames); r.reported++ {
+		s.p.host.g.checks.acknowledged(s.p, r.frames[r.reported])
+		x.end.send(runOutput{r.common, r.frames[r.reported]})
 	}
 }
 
@@ -224,7 +224,7 @@ func lockstepMutants() []*Mutant {
 		{Name: "a run goes on after a newer epoch was acknowledged", runsOn: true},
 		{
 			Name: "takes over from a run that has failed",
-			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
+			replicaEvent: func(_ *side, ev replicafsm.Event) replicafsm.Event {
 				if _, ok := ev.(replicafsm.RunFailed); ok {
 					return replicafsm.TermReported{}
 				}

@@ -95,10 +95,10 @@ func (e *engine) damaged(page int, needed bool) {
 
 // unreadable reports whether a capture hits a damaged page, and if so reports the damage. The next capture has all that
 // this one should have had.
-func (e *engine) unreadable(filling bool) bool {
+func (e *engine) unreadable(syncing bool) bool {
 	m := &e.p.machine
 	meets := m.dirty
-	if filling {
+	if syncing {
 		meets = allPages
 	}
 	if meets &= m.memory.bad; meets == 0 {
@@ -109,7 +109,7 @@ func (e *engine) unreadable(filling bool) bool {
 	}
 	e.epochs.Unreadable()
 	e.damaged(bits.TrailingZeros8(uint8(meets)), false)
-	if s := e.stream; filling {
+	if s := e.stream; syncing {
 		s.why = "a page of guest memory can't be read"
 		s.close()
 	}
@@ -148,7 +148,7 @@ func (e *engine) copied(s *stream, m pageCopy) {
 }
 
 // repair replaces a page with the copy that arrived last, if the page is still damaged.
-func (e *engine) mend(page int) {
+func (e *engine) repair(page int) {
 	holds := e.copies[page]
 	e.epochs.Readable()
 	e.healing |= 1 << page
@@ -234,7 +234,7 @@ func (x *session) askAgain() {
 
 // damagePage makes the memory under a page fail. The process that uses it may find out by itself, or is notified by the
 // kernel.
-func (t *trouble) damagePage() bool {
+func (t *activeFault) damagePage() bool {
 	p := t.process()
 	if p == nil || p.ending {
 		return false
@@ -247,12 +247,12 @@ func (t *trouble) damagePage() bool {
 		return false
 	}
 	for again := true; again; again = t.one(4) {
-		page, told := t.rng.IntN(pages), t.one(2)
+		page, notified := t.rng.IntN(pages), t.one(2)
 		p.trace("page %d is damaged", page)
 		m.bad |= 1 << page
 		m.holds[page] = rot
 		switch {
-		case !told:
+		case !notified:
 		case runs:
 			p.engine.damaged(page, false)
 		default:
@@ -263,7 +263,7 @@ func (t *trouble) damagePage() bool {
 }
 
 // rotPage has a page of a replica hold something else, as the primary's scrub finds out when it compares sums.
-func (t *trouble) rotPage() bool {
+func (t *activeFault) rotPage() bool {
 	p := t.process()
 	if p == nil || p.ending || p.frozen() || p.engine != nil {
 		return false

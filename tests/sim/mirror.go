@@ -37,7 +37,7 @@ func (h *host) mirrorOverdue(a *raftstate.Assignment) bool {
 }
 
 // strand ends a mirrored guest's primary, often with its host's power, while the mirror is cut off from Raft.
-func (t *trouble) strand(p *process) {
+func (t *activeFault) strand(p *process) {
 	t.away(p.host.other().node, time.Second+t.upTo(time.Second), true, true)
 	if t.one(2) {
 		p.die(false)
@@ -138,7 +138,7 @@ func (s *side) awaitBoot() {
 				s.step(replicafsm.Failed{Err: "the disk can't be written"})
 				return
 			}
-			if d.holds = s.image.state; s.run != nil && s.run.told > 0 {
+			if d.holds = s.image.state; s.run != nil && s.run.reported > 0 {
 				d.holds = s.run.state
 			}
 			d.flush(d.holds)
@@ -152,7 +152,7 @@ func (s *side) awaitBoot() {
 }
 
 // changeMode is an operator's change of mode or the fallback from a slow replica. Some are reversed before they are complete.
-func (t *trouble) changeMode() bool {
+func (t *activeFault) changeMode() bool {
 	if !t.w.mirrors() {
 		return false
 	}
@@ -171,7 +171,7 @@ func (t *trouble) changeMode() bool {
 }
 
 // isolate cuts a primary off from its replica and from Raft for long enough that a mirror restarts the guest, often during a mode change.
-func (t *trouble) isolate() bool {
+func (t *activeFault) isolate() bool {
 	p := t.primary()
 	if p == nil || !p.engine.core.Steady() {
 		return false

@@ -14,11 +14,11 @@ type Mutant struct {
 	Stuck bool
 	check string // that has to find it; empty: any
 
-	events    func(*engine, primaryfsm.Event) primaryfsm.Event
-	actions   func(*engine, primaryfsm.Event, []primaryfsm.Action) []primaryfsm.Action
-	heard     func(*side, replicafsm.Event) replicafsm.Event
-	decisions func(*side, replicafsm.Event, []replicafsm.Action) []replicafsm.Action
-	commands  func(*raft, raftstate.Command, raftstate.Assignment) raftstate.Verdict
+	events       func(*engine, primaryfsm.Event) primaryfsm.Event
+	actions      func(*engine, primaryfsm.Event, []primaryfsm.Action) []primaryfsm.Action
+	replicaEvent func(*side, replicafsm.Event) replicafsm.Event
+	decisions    func(*side, replicafsm.Event, []replicafsm.Action) []replicafsm.Action
+	commands     func(*raft, raftstate.Command, raftstate.Assignment) raftstate.Verdict
 
 	ungated         bool            // emits whatever the core calls blocked
 	staleDisk       bool            // starts from any disk
@@ -28,9 +28,9 @@ type Mutant struct {
 	unflushed       bool            // writes the marker before the journal is on the disk
 	flushLies       bool            // acknowledges the guest's writes as durable at once
 	silentStart     bool            // starts a guest without a word in the event log
-	silentTakeover  bool
+	silentFailover  bool
 	vain            bool               // starts successors of a replica while its right has not ended, and ends them at once
-	staleOrder      bool               // obeys an operator's request that was made before the guest ran again elsewhere
+	staleRequest    bool               // obeys an operator's request that was made before the guest ran again elsewhere
 	wrongCopy       bool               // gives away copies of pages that it knows to be wrong
 	olderCopy       bool               // answers for pages before the newest epoch has been applied
 	forgetsHarvest  bool               // takes pages that a failed capture has harvested for clean
@@ -60,8 +60,8 @@ func (m *Mutant) fromPrimary(e *engine, ev primaryfsm.Event, a []primaryfsm.Acti
 }
 
 func (m *Mutant) toReplica(s *side, ev replicafsm.Event) replicafsm.Event {
-	if m.heard != nil {
-		return m.heard(s, ev)
+	if m.replicaEvent != nil {
+		return m.replicaEvent(s, ev)
 	}
 	return ev
 }

@@ -173,7 +173,7 @@ func replicaMutants() []*Mutant {
 		},
 		{
 			Name: "takes a refused promotion for a granted one",
-			heard: func(s *side, ev replicafsm.Event) replicafsm.Event {
+			replicaEvent: func(s *side, ev replicafsm.Event) replicafsm.Event {
 				a, _ := s.core.Assignment()
 				if v, ok := ev.(replicafsm.Answered); ok && !v.Unknown && !v.Verdict.Applied && s.core.State() == replicafsm.Promoting && a.Mode == raftstate.Protected {
 					a.Term, a.Mode, a.Primary, a.Replica = a.Term+1, raftstate.Solo, s.p.processID, raftstate.ProcessID{}
@@ -199,7 +199,7 @@ func replicaMutants() []*Mutant {
 		},
 		{
 			Name: "takes no notice of pages that it has lost",
-			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
+			replicaEvent: func(_ *side, ev replicafsm.Event) replicafsm.Event {
 				switch ev := ev.(type) {
 				case replicafsm.PagesLost:
 					return replicafsm.TermReported{}
@@ -336,8 +336,8 @@ func driverMutants() []*Mutant {
 		{Name: "takes a page that is on its way to the replica for one that it has", forgetsFlight: true},
 		{Name: "starts processes over and over that it does not want", vain: true, Stuck: true},
 		{Name: "starts a guest without a word in the event log", silentStart: true},
-		{Name: "takes a guest over without a word in the event log", silentTakeover: true},
-		{Name: "obeys an operator's old request, though the guest has run elsewhere since", staleOrder: true},
+		{Name: "takes a guest over without a word in the event log", silentFailover: true},
+		{Name: "obeys an operator's old request, though the guest has run elsewhere since", staleRequest: true},
 		{Name: "obeys an operator's request that it could not log", unlogged: true},
 	}
 }

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	lookEvery = 250 * time.Millisecond
-	grace     = 15 * time.Second
+	pollInterval = 250 * time.Millisecond
+	grace        = 15 * time.Second
 )
 
 // node is a machine with its daemon. What the daemon does about each guest is host's.
@@ -54,10 +54,10 @@ func (n *node) real(d time.Duration) time.Duration { return d * 1000 / time.Dura
 
 func (n *node) pulse() {
 	for _, h := range n.hosts {
-		h.look()
+		h.supervise()
 		h.reportRemoteProcess()
 	}
-	n.w.after(lookEvery, n.pulse)
+	n.w.after(pollInterval, n.pulse)
 }
 
 // applied records that the node's log may have reached an index by now.
@@ -89,7 +89,7 @@ func (n *node) learn(at int) {
 		for _, p := range h.procs {
 			h.forward(p)
 		}
-		n.w.after(n.w.small(), h.look)
+		n.w.after(n.w.small(), h.supervise)
 	}
 }
 
@@ -109,7 +109,7 @@ func (n *node) restartDaemon(away time.Duration) {
 		n.w.tracef("%s        daemon is back", n.name)
 		for _, h := range n.hosts {
 			for _, p := range h.procs {
-				p.told = ipc.Peer{}
+				p.sentPeer = ipc.Peer{}
 				p.after(n.w.small(), p.daemonBack)
 			}
 		}
@@ -132,7 +132,7 @@ func (n *node) catchUp(life int) {
 				for _, p := range h.procs {
 					h.forward(p)
 				}
-				h.look()
+				h.supervise()
 			}
 		}
 	})

@@ -10,7 +10,7 @@ import (
 
 // forceStart acts as an operator who gives up one host, switches it off, declares it off, and has the other one start
 // the guest from whatever its disk holds: the Start of cluster/guests with an accepted loss.
-func (t *trouble) forceStart() bool {
+func (t *activeFault) forceStart() bool {
 	g := t.guest()
 	h := g.hosts[t.rng.IntN(2)]
 	if !h.on || !h.works() {
@@ -67,13 +67,13 @@ func (h *host) given(life, at int, inconsistent bool) {
 	switch {
 	case h.life != life:
 	case h.seen < at:
-		h.w.after(lookEvery/10, func() { h.given(life, at, inconsistent) })
+		h.w.after(pollInterval/10, func() { h.given(life, at, inconsistent) })
 	default:
 		if t := h.g.truth(); t.Term == h.newest().Term || !t.Runs() {
-			h.g.ordered = true // of this the operator can know
+			h.g.forced = true // of this the operator can know
 		}
-		h.order = &reconcile.StartRequest{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
-		h.look()
+		h.startRequest = &reconcile.StartRequest{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
+		h.supervise()
 	}
 }
 
@@ -96,7 +96,7 @@ func (w *World) operators() {
 		if a.Runs() && !(a.IsGone(a.Primary) && (a.Mode == raftstate.Solo || a.IsGone(a.Replica))) {
 			continue
 		}
-		if a.Desired != raftstate.DesiredRunning || g.hosts[0].order != nil || g.hosts[1].order != nil {
+		if a.Desired != raftstate.DesiredRunning || g.hosts[0].startRequest != nil || g.hosts[1].startRequest != nil {
 			continue
 		}
 		// The Raft state knows the newest copy. The operator must choose only if that one is inconsistent, or never

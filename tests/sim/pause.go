@@ -20,9 +20,9 @@ func (e *engine) epochFacts() epochs.Facts {
 	switch s := e.stream; {
 	case s == nil || !s.up:
 		f.Replica = epochs.Absent
-	case s.fill == nil:
+	case s.resync == nil:
 		f.Replica = epochs.InSync
-	case s.fill.left == 0:
+	case s.resync.left == 0:
 		f.Replica = epochs.SyncPending
 	default:
 		f.Replica = epochs.Syncing
@@ -45,7 +45,7 @@ func (e *engine) kick() {
 func (e *engine) pause() {
 	defer e.kick()
 	if e.epochs.Paused(e.epochFacts()) {
-		if s := e.stream; e.mirror.memory == disksOnly || !e.unreadable(s.fill != nil && s.fill.left <= 1) {
+		if s := e.stream; e.mirror.memory == disksOnly || !e.unreadable(s.resync != nil && s.resync.left <= 1) {
 			e.seal(s)
 		}
 	}
@@ -55,28 +55,28 @@ func (e *engine) pause() {
 
 // seal makes the running epoch a captured one.
 func (e *engine) seal(s *stream) {
-	n, order, frames := e.core.Captured()+1, e.epochs.Mode(), e.out.seal(e.core.Captured()+1)
-	isFinal, whole := order == epochs.Finish || order == epochs.HandOver, s.fill != nil
-	if s.fill != nil {
-		s.fill.left = max(0, s.fill.left-1)
+	n, epochMode, frames := e.core.Captured()+1, e.epochs.Mode(), e.out.seal(e.core.Captured()+1)
+	isFinal, whole := epochMode == epochs.Finish || epochMode == epochs.HandOver, s.resync != nil
+	if s.resync != nil {
+		s.resync.left = max(0, s.resync.left-1)
 	}
 	complete, _ := e.epochs.Captured(e.epochFacts(), &epochs.Capture{
-		Number: n, At: e.p.now(), Copied: whole && s.fill.left > 0, Sent: !whole || s.fill.left == 0, HasFrames: len(frames) > 0,
+		Number: n, At: e.p.now(), Copied: whole && s.resync.left > 0, Sent: !whole || s.resync.left == 0, HasFrames: len(frames) > 0,
 	})
 	taken, holds := e.takeMemory(whole && complete)
 	ep := &epoch{
-		number: n, term: e.core.Term(), syncing: !complete, final: order == epochs.HandOver,
+		number: n, term: e.core.Term(), syncing: !complete, final: epochMode == epochs.HandOver,
 		whole: whole && complete, base: e.captured, state: e.p.machine.state, frames: frames, captured: e.p.now(),
-		pages: taken, holds: holds, run: e.wishes(isFinal), memory: e.mirror.memory,
+		pages: taken, holds: holds, run: e.wantsRun(isFinal), memory: e.mirror.memory,
 	}
 	e.captured = ep.state
 	e.inflight = append(e.inflight, ep)
 	if isFinal {
 		e.final = final{epoch: n, state: ep.state}
 	}
-	if complete && s.fill != nil {
+	if complete && s.resync != nil {
 		e.image = held{processID: s.processID, whole: n}
-		s.fill = nil
+		s.resync = nil
 	}
 	e.step(primaryfsm.Captured{Epoch: n, Complete: complete, Final: isFinal, NoMemory: ep.memory != fullMemory})
 	s.poke()

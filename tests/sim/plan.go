@@ -122,7 +122,7 @@ func NewPlan(seed uint64) Plan {
 	}
 	rng.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	kinds = kinds[:1+rng.IntN(min(len(kinds), 14))]
-	if !slices.ContainsFunc(kinds, func(k int) bool { return !faultKinds[k].order }) {
+	if !slices.ContainsFunc(kinds, func(k int) bool { return !faultKinds[k].isOperation }) {
 		kinds = append(kinds, 0) // operations alone are not faults
 	}
 	if p.Calm&calmMirror == 0 {

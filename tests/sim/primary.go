@@ -27,8 +27,8 @@ type start struct {
 
 // engine is a model of lockstep's: what it does with each action, and which events it makes.
 type engine struct {
-	suspends   bool
-	standstill *saved // of a guest that is suspended; nil: it may still run
+	suspends     bool
+	suspendState *saved // of a guest that is suspended; nil: it may still run
 
 	p      *process
 	w      *World
@@ -39,8 +39,8 @@ type engine struct {
 
 	begun, over, closed, done bool
 
-	epochs   epochs.Policy
-	patience int // how often output was delayed for a while
+	epochs     epochs.Policy
+	outputWait int // how often output was delayed for a while
 
 	inflight  []*epoch
 	peer      ipc.Peer
@@ -161,7 +161,7 @@ func (e *engine) step(ev primaryfsm.Event) {
 		case primaryfsm.EndEpoch:
 			e.epochs.End()
 		case primaryfsm.Propose:
-			if a.Command.Suspend && e.standstill == nil {
+			if a.Command.Suspend && e.suspendState == nil {
 				break // it is asked again
 			}
 			e.lastAsked = e.p.now()
@@ -176,7 +176,7 @@ func (e *engine) step(ev primaryfsm.Event) {
 				s.poke()
 			}
 		case primaryfsm.Repair:
-			e.mend(int(a.Page))
+			e.repair(int(a.Page))
 		case primaryfsm.WriteMarker:
 			e.writeMarker(a.Term)
 		case primaryfsm.CloseStream:
@@ -245,7 +245,7 @@ func (e *engine) gap() {
 	}
 	e.lastPulse = now
 	if e.stream != nil {
-		e.stream.lastHeard, e.stream.lastAck = now, now
+		e.stream.lastReceived, e.stream.lastAck = now, now
 	}
 	e.step(primaryfsm.Stalled{})
 }
@@ -264,14 +264,14 @@ func (e *engine) output(f *event) {
 
 // beUrgent has held output end its epoch, at once or after a while.
 func (e *engine) beUrgent() {
-	patience := e.epochs.Emitted(epochs.AtOnce, e.p.now())
-	if patience == 0 {
+	outputWait := e.epochs.Emitted(epochs.AtOnce, e.p.now())
+	if outputWait == 0 {
 		return
 	}
-	e.patience++ // there is one timer, for the latest delay
-	of := e.patience
-	e.p.timer(patience, func() {
-		if of == e.patience {
+	e.outputWait++ // there is one timer, for the latest delay
+	of := e.outputWait
+	e.p.timer(outputWait, func() {
+		if of == e.outputWait {
 			e.epochs.HoldExpired()
 			e.kick()
 		}
@@ -305,7 +305,7 @@ func (e *engine) shed(why string) {
 	e.feed(primaryfsm.Shed{Why: why})
 }
 
-func (e *engine) orderSwitchover() {
+func (e *engine) requestSwitchover() {
 	e.step(primaryfsm.SwitchoverRequested{})
 	e.unlock()
 }
@@ -378,12 +378,12 @@ func (e *engine) tick() {
 	}
 	s := e.stream
 	limit := silence
-	if s != nil && s.fill != nil {
+	if s != nil && s.resync != nil {
 		limit *= ipc.SyncSilenceFactor
 	}
 	switch {
 	case s == nil || !s.up:
-	case now-s.lastHeard > limit:
+	case now-s.lastReceived > limit:
 		s.why = "the replica has been silent"
 		s.lose()
 	case len(e.inflight) > 0 && now-max(e.inflight[0].captured, s.lastAck) > ackLimit:

@@ -57,18 +57,18 @@ type process struct {
 	ending      bool
 	vain        bool // it was abandoned before it had come to anything
 
-	machine machine
-	side    *side
-	live    func() // the guest's next step
-	engine  *engine
-	newest  raftstate.Assignment
-	peer    ipc.Peer
-	told    ipc.Peer // by the daemon, last
-	last    raftstate.Epoch
-	stood   bool // it may not have run since alived, and its gate has not checked the clock yet
-	alived  time.Duration
-	saved   *event // up to here the guest's writes were acknowledged as being on the disk
-	failed  bool   // the disk has failed under it
+	machine  machine
+	side     *side
+	live     func() // the guest's next step
+	engine   *engine
+	newest   raftstate.Assignment
+	peer     ipc.Peer
+	sentPeer ipc.Peer // by the daemon, last
+	last     raftstate.Epoch
+	stood    bool // it may not have run since alived, and its gate has not checked the clock yet
+	alived   time.Duration
+	saved    *event // up to here the guest's writes were acknowledged as being on the disk
+	failed   bool   // the disk has failed under it
 }
 
 func newProcess(h *host, cold bool) *process {
@@ -149,7 +149,7 @@ func (p *process) standStill() {
 	if p.frozen() {
 		return
 	}
-	p.side.look()
+	p.side.poll()
 	if phase := p.w.upTo(silence / 8); !p.stood {
 		p.stood, p.alived = true, p.now()-phase
 		p.timer(silence/8-phase, p.gate)

@@ -41,9 +41,9 @@ func (x *session) take(m any) {
 	case *sent:
 		x.epoch(m)
 	case beat:
-		x.heard(replicafsm.TermReported{Term: m.term})
+		x.receiveTerm(replicafsm.TermReported{Term: m.term})
 	case higherTerm:
-		x.heard(replicafsm.TermReported{Term: m.term})
+		x.receiveTerm(replicafsm.TermReported{Term: m.term})
 	case pagesWanted:
 		x.copies(m)
 	case goodbye:
@@ -69,7 +69,7 @@ func (x *session) open(limit time.Duration) {
 	x.free()
 }
 
-func (x *session) heard(h replicafsm.TermReported) {
+func (x *session) receiveTerm(h replicafsm.TermReported) {
 	if h.Term > x.hello.term {
 		x.s.step(h)
 	}
@@ -137,7 +137,7 @@ func (x *session) decided(a replicafsm.Action) {
 				return
 			}
 			x.expect, x.first, x.accepted = s.image.sum, a.Last == 0, true
-			if a.Last != 0 && !a.Lost && (s.run == nil || s.run.told == 0) {
+			if a.Last != 0 && !a.Lost && (s.run == nil || s.run.reported == 0) {
 				s.p.host.g.checks.acknowledged(s.p, s.image.state)
 			}
 			s.silence.Reset(s.p.now())
@@ -149,8 +149,8 @@ func (x *session) decided(a replicafsm.Action) {
 		m := x.waiting
 		x.waiting, s.half = nil, false
 		x.first, x.expect = false, m.sum
-		acked, told := a.(replicafsm.Ack)
-		if told {
+		acked, isAck := a.(replicafsm.Ack)
+		if isAck {
 			x.end.send(ack{m.number, m.sum})
 			x.wrote = s.p.now()
 		}
@@ -165,7 +165,7 @@ func (x *session) decided(a replicafsm.Action) {
 		if !m.syncing {
 			s.journal()
 		}
-		if told {
+		if isAck {
 			s.p.host.g.checks.acknowledged(s.p, s.image.state)
 		}
 		s.p.host.g.checks.hasMemory()

@@ -59,7 +59,7 @@ func newSide(p *process) *side {
 // watch polls the silence detector while it is armed, often enough to notice in time.
 func (s *side) watch() {
 	s.watching = false
-	s.look()
+	s.poll()
 	if s.armed != 0 && !s.watching {
 		s.watching = true
 		left := s.armed - s.silence.Since(s.p.now())
@@ -67,7 +67,7 @@ func (s *side) watch() {
 	}
 }
 
-func (s *side) look() {
+func (s *side) poll() {
 	if s.silence.Check(s.p.now()) {
 		s.armed = 0
 		s.step(replicafsm.Silent{})
@@ -128,20 +128,20 @@ func brief(x any) string {
 func (s *side) do(a replicafsm.Action) {
 	switch a := a.(type) {
 	case replicafsm.Prepare:
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.Welcome:
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.Refuse:
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.Ack:
 		s.acked = s.w.now
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.CommitUnacked:
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.Drop:
-		s.tell(a.Conn, a)
+		s.notify(a.Conn, a)
 	case replicafsm.ReportOutput:
-		s.say(a)
+		s.reportOutput(a)
 	case replicafsm.Halt:
 		if s.run != nil && s.run.id == a.Run {
 			s.run.halted = true
@@ -253,16 +253,16 @@ func (s *side) coldStart(a replicafsm.ColdStart, decided time.Duration, done fun
 		return
 	}
 	d := &s.p.host.disk
-	order := diskstate.None
+	accepted := diskstate.None
 	if cur := a.Assignment.CurrentDisk; s.p.accepts {
-		order = diskstate.Inconsistent
+		accepted = diskstate.Inconsistent
 	} else if cur.Host != s.p.host.name || cur.Term == d.term {
-		order = diskstate.Outdated
+		accepted = diskstate.Outdated
 	}
 	x := line{kind: lineStart, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term}
 	var no string
 	switch {
-	case !s.w.mutant.staleDisk && diskstate.Mark{State: diskstate.State(d.state)}.MayStart(order) != nil:
+	case !s.w.mutant.staleDisk && diskstate.Mark{State: diskstate.State(d.state)}.MayStart(accepted) != nil:
 		no = "the disk is " + d.state
 	case !s.w.mutant.silentStart && !s.p.host.events.log(x):
 		no = "the event log can't be written"
@@ -313,8 +313,8 @@ func (s *side) activate(a replicafsm.Activate, decided time.Duration, done func(
 		for _, e := range s.image.resend {
 			frames = append(frames, e.frames...)
 		}
-		if !s.w.mutant.silentTakeover {
-			s.p.host.events.note(s.w, s.p, line{kind: lineTakeover, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term})
+		if !s.w.mutant.silentFailover {
+			s.p.host.events.note(s.w, s.p, line{kind: lineFailover, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term})
 		}
 		if s.p.restarted = a.Restart; a.Restart {
 			s.p.machine.memory, frames, ran = loaded(d.holds), nil, nil
@@ -380,7 +380,7 @@ func (s *side) markCleanStop() {
 }
 
 // notify passes a decision to the session that waits for it.
-func (s *side) tell(c replicafsm.Conn, a replicafsm.Action) {
+func (s *side) notify(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		x.decided(a)
 	}

@@ -19,7 +19,7 @@ type stream struct {
 	welcomed  bool
 	over      bool
 	acked     bool
-	fill      *fill
+	resync    *resync
 	sentUpTo  raftstate.Epoch
 	chain     digest
 	poking    bool
@@ -27,11 +27,11 @@ type stream struct {
 	cached    pageSet // were sent on this stream: a difference to that may do
 	why       string
 
-	lastHeard, lastSent, lastAck time.Duration
+	lastReceived, lastSent, lastAck time.Duration
 }
 
 // resync is a synchronization of the replica.
-type fill struct {
+type resync struct {
 	left int // epochs that it still takes
 }
 
@@ -127,7 +127,7 @@ func (s *stream) finish(why string) {
 	e.p.after(e.w.small(), func() { // the sender has to come back first
 		e.stream = nil
 		e.epochs.StreamGone()
-		if s.fill != nil || e.image.processID != s.processID {
+		if s.resync != nil || e.image.processID != s.processID {
 			e.forgetImage()
 		}
 		e.kick()
@@ -204,7 +204,7 @@ func (s *stream) take(m any) {
 		s.answered(w)
 		return
 	}
-	s.lastHeard = e.p.now()
+	s.lastReceived = e.p.now()
 	switch m := m.(type) {
 	case higherTerm:
 		e.step(primaryfsm.TermReported{Term: m.term})
@@ -217,8 +217,8 @@ func (s *stream) take(m any) {
 			s.finish(why)
 			return
 		}
-	case said:
-		e.hears(m)
+	case runOutput:
+		e.receiveOutput(m)
 	case halted:
 		e.differs()
 		e.epochs.End()
@@ -248,7 +248,7 @@ func (s *stream) answered(w welcome) {
 	if s.resume {
 		why = s.goOn(w)
 	} else {
-		why = s.startFill()
+		why = s.startResync()
 	}
 	if why == "" && !s.bringUp(w) {
 		why = "this side does not want the stream"
@@ -285,7 +285,7 @@ func (s *stream) goOn(w welcome) string {
 	return ""
 }
 
-func (s *stream) startFill() string {
+func (s *stream) startResync() string {
 	e := s.e
 	e.logging = true
 	if !e.core.MaySync() {
@@ -298,7 +298,7 @@ func (s *stream) startFill() string {
 		e.mirror.memory = fullMemory
 	}
 	e.epochs.BeginSync()
-	s.fill = &fill{left: 1 + e.w.rng.IntN(4)}
+	s.resync = &resync{left: 1 + e.w.rng.IntN(4)}
 	s.sentUpTo = e.core.Captured()
 	return ""
 }
@@ -306,8 +306,8 @@ func (s *stream) startFill() string {
 func (s *stream) bringUp(w welcome) bool {
 	e := s.e
 	now := e.p.now()
-	s.lastHeard, s.lastSent, s.lastAck = now, now, now
-	s.up, e.agree.words = true, nil
+	s.lastReceived, s.lastSent, s.lastAck = now, now, now
+	s.up, e.agree.runOutputs = true, nil
 	if m := e.moving; m != nil {
 		e.moving = nil
 		m.end.close()

@@ -20,11 +20,11 @@ type aim struct {
 func (h *host) follow(a *raftstate.Assignment) {
 	steps := h.decide(a)
 	if steps.Left {
-		h.order = nil
+		h.startRequest = nil
 	}
 	for _, c := range steps.Propose {
 		c.ID = h.newID()
-		h.say(aim{c.Kind, c.By, c.Term, c.NoMarker}, c, nil)
+		h.report(aim{c.Kind, c.By, c.Term, c.NoMarker}, c, nil)
 	}
 	h.dismiss(a, steps.Abandon, steps.Stray)
 	switch {
@@ -41,7 +41,7 @@ func (h *host) follow(a *raftstate.Assignment) {
 
 // decide asks the planner. Mutant hosts give it a false view, or deviate from its steps.
 func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
-	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, StartRequest: h.order, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
+	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, StartRequest: h.startRequest, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
 	v.Booter = h.name // with two current disks both hosts race for the start
 	v.MirrorOverdue = h.mirrorOverdue(a)
@@ -78,7 +78,7 @@ func (h *host) start(c raftstate.Command) {
 	}
 	c = h.startFor
 	c.ID = h.startID
-	h.say(key, c, func(v *raftstate.Verdict) {
+	h.report(key, c, func(v *raftstate.Verdict) {
 		if v == nil {
 			return
 		}
@@ -126,9 +126,9 @@ func (h *host) meet(p *process, a *raftstate.Assignment) {
 			peer = ipc.Peer{ProcessID: t.processID, Address: t.processID.Host}
 		}
 	}
-	if p.told.Same(peer) {
+	if p.sentPeer.Same(peer) {
 		return
 	}
-	p.told = peer
-	p.after(h.w.small(), func() { p.meet(p.told) })
+	p.sentPeer = peer
+	p.after(h.w.small(), func() { p.meet(p.sentPeer) })
 }

@@ -21,7 +21,7 @@ type saved struct {
 	damaged bool
 }
 
-func (t *trouble) suspend() bool {
+func (t *activeFault) suspend() bool {
 	p := t.primary()
 	if p == nil || !p.machine.running {
 		return false
@@ -30,7 +30,7 @@ func (t *trouble) suspend() bool {
 	e := p.engine
 	e.suspends = true
 	if t.w.mutant.earlyImage {
-		e.standstill = &saved{machine: machine{state: e.captured, memory: loaded(e.captured)}}
+		e.suspendState = &saved{machine: machine{state: e.captured, memory: loaded(e.captured)}}
 	}
 	e.feed(primaryfsm.PoweredOff{Why: "the operator", Suspend: true})
 	p.after(t.w.small(), func() {
@@ -47,9 +47,9 @@ func (e *engine) saveSuspendedState() {
 	if !e.suspends || e.w.mutant.earlyImage {
 		return
 	}
-	e.standstill = nil
+	e.suspendState = nil
 	if e.epochs.Mode() == epochs.Pause {
-		e.standstill = &saved{machine: e.p.machine}
+		e.suspendState = &saved{machine: e.p.machine}
 	}
 }
 
@@ -64,9 +64,9 @@ func (s *side) save(term raftstate.Term, then func()) {
 		defer then()
 		m := machine{state: s.image.state, memory: s.image.memory}
 		if e := p.engine; e != nil {
-			m = machine{state: e.standstill.machine.state, memory: p.machine.memory}
+			m = machine{state: e.suspendState.machine.state, memory: p.machine.memory}
 			if s.w.mutant.earlyImage {
-				m = e.standstill.machine
+				m = e.suspendState.machine
 			}
 		}
 		d := &p.host.disk
@@ -91,7 +91,7 @@ func (p *process) load(term raftstate.Term) {
 			p.side.step(replicafsm.Failed{Err: "the saved memory can't be used"})
 		default:
 			p.machine, p.loaded = h.saved.machine, true
-			h.look()
+			h.supervise()
 		}
 	})
 }
@@ -112,7 +112,7 @@ func (s *side) resume(a raftstate.Assignment, decided time.Duration, done func()
 		s.w.fail(checkEntitled, "%s is to go on from the memory of term %d, and has read that of term %d: %t", short(p.processID), a.BaseTerm, p.resumes, p.loaded)
 		return
 	}
-	p.host.events.note(s.w, p, line{kind: lineTakeover, guest: p.host.g, processID: p.processID, term: a.Term})
+	p.host.events.note(s.w, p, line{kind: lineFailover, guest: p.host.g, processID: p.processID, term: a.Term})
 	p.begin(start{assignment: a, since: decided})
 	s.handOver(done)
 }

@@ -20,7 +20,7 @@ type bench struct {
 	damaged  error
 	swapAt   int    // from this scan on, another disk has the name sda
 	failing  string // a command that fails
-	looks    int
+	scans    int
 	done     []installplan.Step
 	released bool
 }
@@ -34,7 +34,7 @@ func (b *bench) Probe(context.Context) (installplan.Machine, error) {
 		Disks: []installplan.Disk{{Name: "sda", Serial: "ONE", Bytes: 480e9, Holds: "ntfs \x1b[2Jrecords"}, {Name: "sdb", Serial: "TWO", Bytes: 480e9}},
 		NICs:  []installplan.NIC{{Name: "eno1", MAC: "02:00:00:00:00:01"}, {Name: "eno2", MAC: "02:00:00:00:00:02", Link: true}},
 	}
-	if b.looks++; b.swapAt > 0 && b.looks >= b.swapAt {
+	if b.scans++; b.swapAt > 0 && b.scans >= b.swapAt {
 		m.Disks[0].Serial = "THREE"
 	}
 	return m, nil
@@ -107,7 +107,7 @@ func TestNothingIsWrittenUnconfirmed(t *testing.T) {
 }
 
 // Wrong answers are asked for again. Who goes back keeps what he does not change.
-func TestSomebodyCorrectsHimself(t *testing.T) {
+func TestUserCorrectsAnAnswer(t *testing.T) {
 	b := &bench{}
 	again := "\nW!\n\nsdb\n\n\n\nnone\n\n\n\n\n\nshort\n" + password + "not the same at all\n" + password + password
 	shown, err := b.run(t, aWitness+"no\n"+again+"sdb\n\n")
@@ -123,7 +123,7 @@ func TestSomebodyCorrectsHimself(t *testing.T) {
 	}
 }
 
-func TestAFileNeedsNobody(t *testing.T) {
+func TestAFileNeedsNoUser(t *testing.T) {
 	one, two := &bench{file: fileOfOne}, &bench{file: fileOfOne}
 	for _, b := range []*bench{one, two} {
 		if shown, err := b.run(t, ""); err != nil || strings.Contains(shown, hash) {
@@ -146,7 +146,7 @@ func TestAFailedInstallationIsNotTakenForOne(t *testing.T) {
 	}
 }
 
-func TestDisksAreTold(t *testing.T) {
+func TestDisksAreReported(t *testing.T) {
 	all, err := parseDevices([]byte(`{"blockdevices": [
 		{"name": "loop0", "type": "loop", "size": 9, "fstype": "squashfs", "mountpoint": "/run/medium/debian"},
 		{"name": "sr0", "type": "rom", "size": 9},
@@ -171,7 +171,7 @@ func TestDisksAreTold(t *testing.T) {
 	}
 }
 
-func TestOnlyEthernetCardsAreOffered(t *testing.T) {
+func TestOnlyEthernetNICsAreOffered(t *testing.T) {
 	dir := t.TempDir()
 	for path, text := range map[string]string{
 		"eno1/device/x": "", "eno1/type": "1\n", "eno1/address": "02:00:00:00:00:01\n", "eno1/carrier": "1\n",

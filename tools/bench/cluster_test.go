@@ -7,9 +7,9 @@ import (
 )
 
 // Failovers that need an election are reported separately from those that the target applies to.
-func TestTakeoverRows(t *testing.T) {
+func TestFailoverRows(t *testing.T) {
 	strike := func(leader string, ms float64) demo.Strike {
-		return demo.Strike{Host: "a", HitPrimary: true, RaftLeader: leader, TakeoverMs: ms / 2, WaitMs: ms, PhasesUs: map[string]float64{"detect": 1000, "decide": 2000}}
+		return demo.Strike{Host: "a", HitPrimary: true, RaftLeader: leader, FailoverMs: ms / 2, WaitMs: ms, PhasesUs: map[string]float64{"detect": 1000, "decide": 2000}}
 	}
 	missed := strike("w", 999)
 	missed.HitPrimary = false

@@ -60,7 +60,7 @@ func failoverRows(t failover, result *demo.Result) []Row {
 		{name: "with an election", split: phases{}},
 	}
 	for _, s := range result.Strikes {
-		if !s.HitPrimary || s.TakeoverMs == 0 || s.Error != "" {
+		if !s.HitPrimary || s.FailoverMs == 0 || s.Error != "" {
 			continue
 		}
 		k := kinds[1]

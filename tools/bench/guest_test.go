@@ -40,7 +40,7 @@ func TestInProcessRows(t *testing.T) {
 }
 
 // A guest becomes protected while it works, with all that it has in memory. No figure is evaluated here.
-func TestFilling(t *testing.T) {
+func TestInitialSync(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)
 	}

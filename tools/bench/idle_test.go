@@ -8,7 +8,7 @@ import (
 )
 
 // A baseline that is there for comparison does not decide whether the target is reached.
-func TestBesideJudgesTheValue(t *testing.T) {
+func TestBesideEvaluatesTheValue(t *testing.T) {
 	r := row("P7", "case", "kB/s", samples{8}).atMost(10).withBaseline(0.5)
 	if r.Reached == nil || !*r.Reached || r.Ratio != nil || *r.Baseline != 0.5 {
 		t.Errorf("%+v", r)

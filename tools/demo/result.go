@@ -30,9 +30,9 @@ type Result struct {
 	Stuck        bool                     `json:"stuck"`    // a request was still without a reply at the end
 	Verified     bool                     `json:"verified"` // every key was read again at the end
 
-	// TakeoverMs* summarize the time from the fault to the first reply after it, over the faults that hit the primary.
-	TakeoverMsP50 float64 `json:"takeover_ms_p50"`
-	TakeoverMsMax float64 `json:"takeover_ms_max"`
+	// FailoverMs* summarize the time from the fault to the first reply after it, over the faults that hit the primary.
+	FailoverMsP50 float64 `json:"takeover_ms_p50"`
+	FailoverMsMax float64 `json:"takeover_ms_max"`
 	// WaitMs* summarize Strike.WaitMs over the same faults.
 	WaitMsP50 float64 `json:"longest_wait_ms_p50"`
 	WaitMsMax float64 `json:"longest_wait_ms_max"`
@@ -84,9 +84,9 @@ type Strike struct {
 
 	// FaultMs is how long it took to inject the fault.
 	FaultMs float64 `json:"fault_ms"`
-	// TakeoverMs is the time of the first reply after the outage, which is the longest silence since the fault. For a
+	// FailoverMs is the time of the first reply after the outage, which is the longest silence since the fault. For a
 	// damaged page it is the length of that silence, because the damage takes effect some time after the request.
-	TakeoverMs float64 `json:"takeover_ms"`
+	FailoverMs float64 `json:"takeover_ms"`
 	// WaitMs is the longest time from a request to its reply, for requests sent before or during the outage.
 	WaitMs float64 `json:"longest_wait_ms"`
 	// NewRequestMs is the time of the first reply to a request that was sent after the injection.
@@ -127,8 +127,8 @@ func (r *Result) summarize() {
 	var failovers, waits []float64
 	r.ProtectedAgain = len(r.Strikes) > 0
 	for _, s := range r.Strikes {
-		if s.HitPrimary && s.TakeoverMs > 0 && s.Fault != Daemon {
-			failovers, waits = append(failovers, s.TakeoverMs), append(waits, s.WaitMs)
+		if s.HitPrimary && s.FailoverMs > 0 && s.Fault != Daemon {
+			failovers, waits = append(failovers, s.FailoverMs), append(waits, s.WaitMs)
 			if s.RaftLeader == s.Host && s.Fault != Kill && s.Fault != Link {
 				r.Elections++
 			}
@@ -139,7 +139,7 @@ func (r *Result) summarize() {
 	slices.Sort(failovers)
 	slices.Sort(waits)
 	if n := len(failovers); n > 0 {
-		r.TakeoverMsP50, r.TakeoverMsMax = failovers[n/2], failovers[n-1]
+		r.FailoverMsP50, r.FailoverMsMax = failovers[n/2], failovers[n-1]
 		r.WaitMsP50, r.WaitMsMax = waits[n/2], waits[n-1]
 	}
 }
@@ -172,7 +172,7 @@ func (r *Result) WriteText(w io.Writer) {
 		}
 	}
 	failover("longest client wait", r.WaitMsP50, r.WaitMsMax)
-	failover("first reply after", r.TakeoverMsP50, r.TakeoverMsMax)
+	failover("first reply after", r.FailoverMsP50, r.FailoverMsMax)
 	if r.Elections > 0 {
 		line("of these with an election", "%d", r.Elections)
 	}

@@ -11,10 +11,10 @@ import (
 
 func good() *Result {
 	r := &Result{Linearizable: lincheck.Linearizable, Verified: true, EventLogsWhole: true, Strikes: []Strike{
-		{HitPrimary: true, TakeoverMs: 30, ProtectedAgain: true},
-		{HitPrimary: true, TakeoverMs: 10, ProtectedAgain: true},
-		{HitPrimary: true, TakeoverMs: 20, ProtectedAgain: true},
-		{HitPrimary: false, TakeoverMs: 500, ProtectedAgain: true}, // does not count toward failovers
+		{HitPrimary: true, FailoverMs: 30, ProtectedAgain: true},
+		{HitPrimary: true, FailoverMs: 10, ProtectedAgain: true},
+		{HitPrimary: true, FailoverMs: 20, ProtectedAgain: true},
+		{HitPrimary: false, FailoverMs: 500, ProtectedAgain: true}, // does not count toward failovers
 	}}
 	r.summarize()
 	return r
@@ -25,8 +25,8 @@ func TestResult(t *testing.T) {
 	if !r.Good() {
 		t.Errorf("a good result is not: %+v", r)
 	}
-	if r.TakeoverMsP50 != 20 || r.TakeoverMsMax != 30 {
-		t.Errorf("failover %v, %v", r.TakeoverMsP50, r.TakeoverMsMax)
+	if r.FailoverMsP50 != 20 || r.FailoverMsMax != 30 {
+		t.Errorf("failover %v, %v", r.FailoverMsP50, r.FailoverMsMax)
 	}
 	// Each of these alone must fail the run.
 	for what, spoil := range map[string]func(*Result){

@@ -150,5 +150,5 @@ func (r *run) logStrike(s Strike) {
 		return
 	}
 	r.logf("%s: first reply after %.1f ms, longest wait %.1f ms, now on %s, protected again after %.1f s",
-		text, s.TakeoverMs, s.WaitMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
+		text, s.FailoverMs, s.WaitMs, s.PrimaryAfter, s.ProtectedAgainMs/1000)
 }

@@ -24,7 +24,7 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	}
 	peer := r.cluster.other(victim)
 	r.afterFailover = func(ctx context.Context, s *Strike) error {
-		r.logf("host %s has taken over: first reply %.1f ms after the power cut, on the existing connections", s.PrimaryAfter, s.TakeoverMs)
+		r.logf("host %s has taken over: first reply %.1f ms after the power cut, on the existing connections", s.PrimaryAfter, s.FailoverMs)
 		begin := r.recorder.Now()
 		if err := r.watch(ctx, 3, 1); err != nil {
 			return err

@@ -75,8 +75,8 @@ func (r *run) runStrike(ctx context.Context, s *Strike, fault Fault, victim *nod
 	}
 	replied := r.recorder.Now()
 	silence := r.recorder.LongestSilence(begin, replied)
-	if s.TakeoverMs = milliseconds(silence.End - begin); damaged {
-		s.TakeoverMs = milliseconds(silence.Duration()) // measured from the last reply, because no client knows when the damage took effect
+	if s.FailoverMs = milliseconds(silence.End - begin); damaged {
+		s.FailoverMs = milliseconds(silence.Duration()) // measured from the last reply, because no client knows when the damage took effect
 	}
 	s.NewRequestMs = milliseconds(replied - begin)
 

@@ -27,20 +27,20 @@ func TestWaitsHaveADefaultLimit(t *testing.T) {
 }
 
 // A long wait is spoken of, a short one is not, and nothing comes after its end.
-func TestLongWaitsAreTold(t *testing.T) {
+func TestLongWaitsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []string
-		tell := func(format string, a ...any) { told = append(told, fmt.Sprintf(format, a...)) }
+		var logged []string
+		logf := func(format string, a ...any) { logged = append(logged, fmt.Sprintf(format, a...)) }
 		state := func() string { return "for rain" }
-		over := logWhileWaiting(tell, state)
+		over := logWhileWaiting(logf, state)
 		time.Sleep(longWait / 2)
 		over()
-		over = logWhileWaiting(tell, state)
+		over = logWhileWaiting(logf, state)
 		time.Sleep(2*longWait + time.Second)
 		over()
 		time.Sleep(2 * longWait)
-		if want := []string{"still waiting after 20 s for rain", "still waiting after 40 s for rain"}; !slices.Equal(told, want) {
-			t.Errorf("logged %q, want %q", told, want)
+		if want := []string{"still waiting after 20 s for rain", "still waiting after 40 s for rain"}; !slices.Equal(logged, want) {
+			t.Errorf("logged %q, want %q", logged, want)
 		}
 	})
 }

@@ -68,7 +68,7 @@ func (b bench) run(m Snapshot, o Options, script string) error {
 	return err
 }
 
-func momentOf(disks ...[]byte) (m Snapshot) {
+func snapshotOf(disks ...[]byte) (m Snapshot) {
 	for i, data := range disks {
 		m.Disks = append(m.Disks, Disk{fmt.Sprint("disk", i), bytes.NewReader(data), int64(len(data)), nil})
 	}
@@ -78,7 +78,7 @@ func momentOf(disks ...[]byte) (m Snapshot) {
 // changes wants a client to read the disks, and to find the same ranges in each one's list and in its bitmap.
 func (b bench) changes(o Options, disks [][]byte, want ...string) {
 	b.Helper()
-	err := b.run(momentOf(disks...), o, `for d in $POLLUX_DISKS; do
+	err := b.run(snapshotOf(disks...), o, `for d in $POLLUX_DISKS; do
 		nbdinfo --is read-only "$(uri $d)"; nbdcopy "$(uri $d)" $d.raw
 		nbdinfo --json --map=qemu:dirty-bitmap:changed "$(uri $d)" > $d.json; cp "$POLLUX_EXPORT/$d.changed" .
 	done`)
@@ -130,7 +130,7 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 	disk = append(disk, make([]byte, 2*unit)...)
 	disks, want := [][]byte{disk, make([]byte, 4096)}, []string{fmt.Sprint(unit, 2*unit, "\n", 33*unit, unit, "\n", 41*unit, unit+512, "\n"), "0 4096\n"}
 	o.Since = o.Sums
-	if err := b.run(momentOf(disk), o, "exit 3"); err == nil || !strings.Contains(err.Error(), "exit status 3") {
+	if err := b.run(snapshotOf(disk), o, "exit 3"); err == nil || !strings.Contains(err.Error(), "exit status 3") {
 		t.Errorf("a command that fails: %v", err)
 	}
 	b.changes(o, disks, want...)
@@ -148,7 +148,7 @@ func TestClientsReadTheDisksAndWhatHasChanged(t *testing.T) {
 		"no backup 2": {Since: b.path("g-disk0.2.qcow2")}, "not a backup image of g": {Since: b.path("h-disk0.1.qcow2")},
 		"remove the existing file": {Sums: b.path("disk0.raw")}, "reserved for a backup image": {Sums: b.path("g-disk0.1.qcow2")}, "save the checksums in": {Sums: b.path("no/where")},
 	} {
-		if err := b.run(momentOf(disk), o, ": > ran"); err == nil || !strings.Contains(err.Error(), want) || b.file("ran") != nil {
+		if err := b.run(snapshotOf(disk), o, ": > ran"); err == nil || !strings.Contains(err.Error(), want) || b.file("ran") != nil {
 			t.Errorf("%+v: %v, want %q", o, err, want)
 		}
 	}
@@ -170,7 +170,7 @@ func (l lost) ReadAt(p []byte, off int64) (int, error) {
 
 // A command that reads from a pipe would mistake an upstream failure for the end of the disk, and keep half of it as a
 // backup.
-func TestAProgramIsEndedBeforeItsReadFails(t *testing.T) {
+func TestACommandIsEndedBeforeItsReadFails(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	over, end := context.WithCancelCause(t.Context())
@@ -194,7 +194,7 @@ func TestOneExportOfAGuestAtATime(t *testing.T) {
 	}
 	defer first.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	err = first.Serve(ctx, momentOf(make([]byte, 512)), func(all []Served) {
+	err = first.Serve(ctx, snapshotOf(make([]byte, 512)), func(all []Served) {
 		defer cancel()
 		if _, err := Prepare(o); err == nil || !strings.Contains(err.Error(), "already being exported") {
 			t.Errorf("a second one: %v", err)

@@ -25,7 +25,7 @@ func open(t *testing.T) *Box {
 	return b
 }
 
-func TestWhatAProgramHas(t *testing.T) {
+func TestWhatACommandHas(t *testing.T) {
 	b := open(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,7 +56,7 @@ func TestWhatAProgramHas(t *testing.T) {
 	}
 }
 
-func TestAProgramWritesADraft(t *testing.T) {
+func TestACommandWritesADraft(t *testing.T) {
 	b := open(t)
 	d := NewDraft(strings.NewReader("old text"), 8, Limits{Size: 10, Changed: blockBytes})
 	path, hide := b.Show(d)
@@ -83,7 +83,7 @@ func (c cancelling) ReadAt(p []byte, _ int64) (int, error) {
 	return len(p), nil
 }
 
-func TestAProgramIsEnded(t *testing.T) {
+func TestACommandIsEnded(t *testing.T) {
 	b := open(t)
 	if _, err := b.Run(t.Context(), 1<<10, "yes"); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("endless output: %v", err)
@@ -131,7 +131,7 @@ func TestProcShowsOnlyOwnProcesses(t *testing.T) {
 	}
 }
 
-func TestAFailedReadReachesTheProgram(t *testing.T) {
+func TestAFailedReadReachesTheCommand(t *testing.T) {
 	b := open(t)
 	path, _ := b.Show(NewDraft(strings.NewReader("short"), 1<<20, Limits{}))
 	cmd, err := b.Start(t.Context(), func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), io.Discard, io.Discard }, "cat", path)
@@ -152,10 +152,10 @@ func TestPasstIsHidden(t *testing.T) {
 	if err := b.do(func() error { return hideBinary("id") }); err != nil { // for hosts without passt
 		t.Fatal(err)
 	}
-	for _, program := range []string{"passt", "id"} {
+	for _, binary := range []string{"passt", "id"} {
 		var f *Failure
-		if _, err := b.RunGuestfs(t.Context(), maxTime, "sh", "-c", program+" --help"); !errors.As(err, &f) || f.Code < 126 {
-			t.Errorf("%s: %v", program, err)
+		if _, err := b.RunGuestfs(t.Context(), maxTime, "sh", "-c", binary+" --help"); !errors.As(err, &f) || f.Code < 126 {
+			t.Errorf("%s: %v", binary, err)
 		}
 	}
 }

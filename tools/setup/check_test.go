@@ -15,14 +15,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-const judged = `
+const evaluatedConfig = `
 name = "a"
 cluster_address = "10.77.1.1:7700"
 gossip_address = "10.77.1.1:7701"
 replication_address = "10.77.2.1"
 `
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	host := Facts{Joined: true, Name: "a", Role: pki.RoleHost, Others: []string{"b", "w"}, FirstPort: 32768, LastPort: 60999, Own: map[string]netip.Prefix{
 		"10.77.1.1": netip.MustParsePrefix("10.77.1.1/24"), "10.77.2.1": netip.MustParsePrefix("10.77.2.1/24"), "10.77.2.9": netip.MustParsePrefix("10.77.2.9/24"),
 	}}
@@ -61,9 +61,9 @@ func TestJudge(t *testing.T) {
 		"two links on one cable":          {text: "-replication_addresses = [\"10.77.2.1\", \"10.77.2.9\"]", want: "W 10.77.2.1 and 10.77.2.9 are in the same subnet and may be routed over"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			text := judged + c.text
+			text := evaluatedConfig + c.text
 			if rest, without := strings.CutPrefix(c.text, "-"); without {
-				text = strings.Replace(judged, `replication_address = "10.77.2.1"`, rest, 1)
+				text = strings.Replace(evaluatedConfig, `replication_address = "10.77.2.1"`, rest, 1)
 			}
 			cfg, err := config.Parse([]byte(text))
 			if err != nil {

@@ -47,10 +47,10 @@ func (n *draft) out(name string, metric int) {
 // must contain.
 func TestServers(t *testing.T) {
 	for name, c := range map[string]struct {
-		make   func(*draft)
-		wish   Options
-		want   string
-		advice string
+		make    func(*draft)
+		options Options
+		want    string
+		advice  string
 	}{
 		"two ways out": {func(n *draft) {
 			n.add("eno1", "", "192.168.50.5/24")
@@ -107,8 +107,8 @@ func TestServers(t *testing.T) {
 			n.out("vmbr0", 0)
 		}, Options{}, "10.0.0.5, 10.0.0.5, lan=vmbr0 vmbr1=vmbr1", "--replication 10.10.10.5"},
 		"VLANs on a bond": {func(n *draft) {
-			for _, card := range []string{"eno1", "eno2"} {
-				n.add(card, "")
+			for _, nic := range []string{"eno1", "eno2"} {
+				n.add(nic, "")
 			}
 			n.add("bond0", "bond")
 			n.on("bond0", "eno1", "eno2")
@@ -162,8 +162,8 @@ func TestServers(t *testing.T) {
 			n.add("lo", "", "10.255.0.5/32").Medium = "loopback"
 			n.add("eno1", "", "10.1.0.1/31")
 			n.add("eno2", "", "10.2.0.1/31")
-			for _, card := range []string{"eno1", "eno2"} {
-				n.out(card, 20)
+			for _, nic := range []string{"eno1", "eno2"} {
+				n.out(nic, 20)
 			}
 			for i := range n.Defaults {
 				n.Defaults[i].Source = netip.MustParseAddr("10.255.0.5")
@@ -210,7 +210,7 @@ func TestServers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var n draft
 			c.make(&n)
-			p, err := Propose("a", n.Links(), c.wish)
+			p, err := Propose("a", n.Links(), c.options)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,7 +16,7 @@ func addr(s string) []netip.Addr { return []netip.Addr{netip.MustParseAddr(s)} }
 
 var (
 	lo       = Link{Name: "docker0", Bridge: true, Up: true, Addresses: addr("172.17.0.1")}
-	card     = Link{Name: "eno1", Up: true, Outward: true, Addresses: addr("10.0.0.5")}
+	nic      = Link{Name: "eno1", Up: true, Outward: true, Addresses: addr("10.0.0.5")}
 	cable    = Link{Name: "eno2", Up: true, Addresses: addr("192.168.9.1")}
 	cable2   = Link{Name: "eno3", Up: true, Addresses: addr("192.168.10.1")}
 	unused   = Link{Name: "eno4", Addresses: addr("192.168.11.1")}
@@ -27,12 +27,12 @@ var (
 
 func TestPropose(t *testing.T) {
 	for name, c := range map[string]struct {
-		host   string
-		links  []Link
-		wish   Options
-		want   config.Config
-		advice string
-		err    string
+		host    string
+		links   []Link
+		options Options
+		want    config.Config
+		advice  string
+		err     string
 	}{
 		"a server with a bridge and a cable": {
 			host: "EHR-1.example.org", links: []Link{lo, plainNIC, cable, dmz, br0, unused},
@@ -49,7 +49,7 @@ func TestPropose(t *testing.T) {
 			},
 		},
 		"one NIC, and no bridge": {
-			host: "a", links: []Link{lo, card}, advice: "no bridge",
+			host: "a", links: []Link{lo, nic}, advice: "no bridge",
 			want: config.Config{Name: "a", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701", APIAddress: "10.0.0.5:7702", ReplicationAddress: "10.0.0.5"},
 		},
 		"two cables": {
@@ -60,39 +60,39 @@ func TestPropose(t *testing.T) {
 			},
 		},
 		"a witness": {
-			host: "w", links: []Link{card, cable}, wish: Options{Witness: true, NoAPI: true},
+			host: "w", links: []Link{nic, cable}, options: Options{Witness: true, NoAPI: true},
 			want: config.Config{Name: "w", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701"},
 		},
 		"an isolated site": {
-			host: "a", links: []Link{cable}, wish: Options{NoAPI: true}, advice: "shares the network",
+			host: "a", links: []Link{cable}, options: Options{NoAPI: true}, advice: "shares the network",
 			want: config.Config{Name: "a", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", ReplicationAddress: "192.168.9.1"},
 		},
 		"as the operator specifies": {
-			host: "a", links: []Link{card, cable, dmz, br0}, wish: Options{Name: "x", Address: "192.168.9.1", Replication: []string{"10.0.0.5"}, Bridges: []string{"VM Network=dmz", "br0"}},
+			host: "a", links: []Link{nic, cable, dmz, br0}, options: Options{Name: "x", Address: "192.168.9.1", Replication: []string{"10.0.0.5"}, Bridges: []string{"VM Network=dmz", "br0"}},
 			want: config.Config{
 				Name: "x", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", APIAddress: "192.168.9.1:7702",
 				ReplicationAddress: "10.0.0.5", Bridges: map[string]string{"VM Network": "dmz", "br0": "br0"},
 			},
 		},
 		"the first host is not where the default route leads": {
-			host: "b", links: []Link{card, cable, cable2}, wish: Options{From: "192.168.9.1"}, advice: "no bridge",
+			host: "b", links: []Link{nic, cable, cable2}, options: Options{From: "192.168.9.1"}, advice: "no bridge",
 			want: config.Config{
 				Name: "b", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", APIAddress: "192.168.9.1:7702", ReplicationAddress: "192.168.10.1",
 			},
 		},
 		"IPv6 alone": {
-			host: "w", links: []Link{{Name: "eno1", Up: true, Outward: true, Addresses: addr("2001:db8::5")}}, wish: Options{Witness: true, From: "nonsense"},
+			host: "w", links: []Link{{Name: "eno1", Up: true, Outward: true, Addresses: addr("2001:db8::5")}}, options: Options{Witness: true, From: "nonsense"},
 			want: config.Config{Name: "w", ClusterAddress: "[2001:db8::5]:7700", GossipAddress: "[2001:db8::5]:7701", APIAddress: "[2001:db8::5]:7702"},
 		},
-		"a name that can't be one": {host: "my_host", links: []Link{card}, err: "--name"},
+		"a name that can't be one": {host: "my_host", links: []Link{nic}, err: "--name"},
 		"no network":               {host: "a", links: []Link{plainNIC, lo}, err: "--address"},
-		"another host's address":   {host: "a", links: []Link{card}, wish: Options{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
-		"no address":               {host: "a", links: []Link{card}, wish: Options{Replication: []string{"eno1"}}, err: "--replication"},
-		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Options{Bridges: []string{"eno1"}}, err: "available: br0"},
-		"one network twice":        {host: "a", links: []Link{card, br0, dmz}, wish: Options{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},
+		"another host's address":   {host: "a", links: []Link{nic}, options: Options{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
+		"no address":               {host: "a", links: []Link{nic}, options: Options{Replication: []string{"eno1"}}, err: "--replication"},
+		"a bridge that is none":    {host: "a", links: []Link{nic, br0}, options: Options{Bridges: []string{"eno1"}}, err: "available: br0"},
+		"one network twice":        {host: "a", links: []Link{nic, br0, dmz}, options: Options{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, err := Propose(c.host, c.links, c.wish)
+			p, err := Propose(c.host, c.links, c.options)
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) {
 					t.Errorf("%+v %v", p, err)

@@ -324,7 +324,7 @@ func TestMediumChanges(t *testing.T) {
 }
 
 // A read that is under way at a checkpoint is done by the host that takes over: from the same medium, or it fails.
-func TestReadInFlightAtATakeover(t *testing.T) {
+func TestReadInFlightAtAFailover(t *testing.T) {
 	same, sameFile := medium(t, 1, 20)
 	other, _ := medium(t, 2, 20)
 	for has, want := range map[*diskio.Medium]uint32{same: 0, other: 0x062800, nil: 0x023a00} {

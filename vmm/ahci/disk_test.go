@@ -232,7 +232,7 @@ func TestWhatReachesTheFile(t *testing.T) {
 	}
 }
 
-func TestWriteInFlightAtATakeover(t *testing.T) {
+func TestWriteInFlightAtAFailover(t *testing.T) {
 	for _, frame := range [][20]byte{taskFile(0x61, 4, 5<<3, 1), taskFile(0x35, 4, 1, 0)} {
 		first, other, data := patterned(), patterned(), diskiotest.Pattern(99, 512)
 		d, g := withDisk(t, memory.MinSize, diskio.Config{File: first}, other)
@@ -248,7 +248,7 @@ func TestWriteInFlightAtATakeover(t *testing.T) {
 }
 
 // The replica's disk has only the reported pieces when the failover happens.
-func TestTakeoverBetweenPiecesOfQueuedWrites(t *testing.T) {
+func TestFailoverBetweenPiecesOfQueuedWrites(t *testing.T) {
 	const commands, size = 3, pieceBytes + 512
 	data := diskiotest.Pattern(99, commands*size)
 	for landed := range 2 * commands {

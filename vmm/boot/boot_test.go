@@ -121,7 +121,7 @@ func TestBzImageEntersInLongMode(t *testing.T) {
 	}
 }
 
-func TestRefusalsSayWhatToDo(t *testing.T) {
+func TestErrorsExplainWhatToDo(t *testing.T) {
 	good := makeBzImage(make([]byte, 4096))
 	patch := func(k []byte, at int, v ...byte) []byte {
 		k = bytes.Clone(k)

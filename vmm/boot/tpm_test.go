@@ -16,8 +16,8 @@ func TestTablesOfTheTPM(t *testing.T) {
 	}
 	with, without := ACPITables(ACPIConfig{CPUs: 1, TPM: true}), ACPITables(ACPIConfig{CPUs: 1})
 	for _, c := range []struct {
-		table []byte
-		says  []string
+		table     []byte
+		wantTexts []string
 	}{
 		{tpm2(), []string{"Control Address : 00000000FED40040", "Start Method : 00000007"}},
 		{tpmDevice(), []string{`Name (_HID, "MSFT0101"`, "0xFED40000,", "0x00001000,"}},
@@ -31,7 +31,7 @@ func TestTablesOfTheTPM(t *testing.T) {
 		}
 		out, err := exec.CommandContext(t.Context(), iasl, "-d", file+".dat").CombinedOutput()
 		text, _ := os.ReadFile(file + ".dsl")
-		for _, want := range c.says {
+		for _, want := range c.wantTexts {
 			if err != nil || !strings.Contains(string(text), want) || strings.Contains(string(text), "****") {
 				t.Errorf("no %q, or a complaint: %v\n%s\n%s", want, err, out, text)
 			}

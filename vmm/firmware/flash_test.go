@@ -172,9 +172,9 @@ func TestFlashGoesOnElsewhere(t *testing.T) {
 	var state []byte
 	m.Do(func() { state = f.SaveState(nil) })
 
-	twin := newFile()
-	mirror(m, twin.b)
-	n, g := newFlash(t, twin)
+	replicaFile := newFile()
+	mirror(m, replicaFile.b)
+	n, g := newFlash(t, replicaFile)
 	n.Do(func() {
 		if err := g.RestoreState(1, state); err != nil {
 			t.Fatal(err)
@@ -190,8 +190,8 @@ func TestFlashGoesOnElsewhere(t *testing.T) {
 	if got := string(g.Memory()[0x10:0x13]); got != "abc" {
 		t.Errorf("the variable is %q", got)
 	}
-	if got := string(twin.b[0x10:0x13]); got != "abc" || twin.syncs == 0 {
-		t.Errorf("in the file it is %q, %d times durable", got, twin.syncs)
+	if got := string(replicaFile.b[0x10:0x13]); got != "abc" || replicaFile.syncs == 0 {
+		t.Errorf("in the file it is %q, %d times durable", got, replicaFile.syncs)
 	}
 	for name, bad := range map[string][]byte{
 		"none": nil, "short": state[:5], "long": append(bytes.Clone(state), 0),
@@ -249,11 +249,11 @@ func TestCopyRange(t *testing.T) {
 func TestBrokenFile(t *testing.T) {
 	file := newFile()
 	m := platformtest.New(t, memory.MinSize)
-	var said []error
+	var reported []error
 	var f *Flash
 	m.Do(func() {
 		var err error
-		if f, err = NewFlash(m, FlashConfig{File: file, Failed: func(_ string, _, _ int64, err error) { said = append(said, err) }}); err != nil {
+		if f, err = NewFlash(m, FlashConfig{File: file, Failed: func(_ string, _, _ int64, err error) { reported = append(reported, err) }}); err != nil {
 			t.Fatal(err)
 		}
 		defer func() { t.Cleanup(func() { f.Close() }) }()
@@ -264,8 +264,8 @@ func TestBrokenFile(t *testing.T) {
 	file.fail = errors.New("no space")
 	put(m, 0, cmdProgram, 'x')
 	put(m, 0, cmdReadStatus)
-	if f.Memory()[0] != statusReady|statusProgramError || len(said) != 1 {
-		t.Errorf("status %#x, reported %v", f.Memory()[0], said)
+	if f.Memory()[0] != statusReady|statusProgramError || len(reported) != 1 {
+		t.Errorf("status %#x, reported %v", f.Memory()[0], reported)
 	}
 	if len(m.Writes) != 1 {
 		t.Error("the replica does not get what the guest sees")

@@ -44,10 +44,10 @@ func built(t testing.TB, drivers ...guid) *Image {
 // coldBoot prepares a file, and checks that all of it is mirrored.
 func coldBoot(t *testing.T, file *memFile, i *Image, s BootOptions) (writes int, err error) {
 	t.Helper()
-	twin := bytes.Clone(file.b)
+	replicaBytes := bytes.Clone(file.b)
 	m, f := newFlash(t, file)
 	m.Do(func() { err = f.Prepare(i, s) })
-	if mirror(m, twin); !bytes.Equal(twin, file.b) {
+	if mirror(m, replicaBytes); !bytes.Equal(replicaBytes, file.b) {
 		t.Error("what the boot writes is not mirrored")
 	}
 	return len(m.Writes), err
@@ -150,7 +150,7 @@ func TestWhichCodeBoots(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, host, want *Image
 		start           BootOptions
-		says            string
+		wantText        string
 	}{
 		"the host's":                  {able, newer, newer, secure, ""},
 		"what the TPM has measured":   {able, newer, able, BootOptions{KeepCode: true}, ""},
@@ -168,7 +168,7 @@ func TestWhichCodeBoots(t *testing.T) {
 			own = c.own.Code
 		}
 		code, err := choose(c.host, own, false, c.start)
-		if c.want != nil && (err != nil || !bytes.Equal(code, c.want.Code)) || c.want == nil && (!errors.Is(err, ErrNoSecureBoot) || !strings.Contains(err.Error(), c.says)) {
+		if c.want != nil && (err != nil || !bytes.Equal(code, c.want.Code)) || c.want == nil && (!errors.Is(err, ErrNoSecureBoot) || !strings.Contains(err.Error(), c.wantText)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

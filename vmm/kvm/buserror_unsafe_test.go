@@ -17,7 +17,7 @@ func TestGuardedCallLivesThroughBusErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	const errors = 200
-	tid, next, heard := make(chan int), make(chan struct{}), make(chan BusError)
+	tid, next, received := make(chan int), make(chan struct{}), make(chan BusError)
 	e := new(busError)
 	go func() {
 		runtime.LockOSThread()
@@ -30,8 +30,8 @@ func TestGuardedCallLivesThroughBusErrors(t *testing.T) {
 					t.Errorf("pause: %v", errno)
 				}
 				// One of Go's own signals may have ended it.
-				if told, ok := e.take(); ok {
-					heard <- told
+				if reported, ok := e.take(); ok {
+					received <- reported
 					break
 				}
 			}
@@ -47,7 +47,7 @@ func TestGuardedCallLivesThroughBusErrors(t *testing.T) {
 			uintptr(unsafe.Pointer(&info)), 0, 0); errno != 0 {
 			t.Fatal(errno)
 		}
-		if got := <-heard; got.Addr != info[2] || got.Code != -1 {
+		if got := <-received; got.Addr != info[2] || got.Code != -1 {
 			t.Fatalf("received %+v, want address %#x with code -1", got, info[2])
 		}
 		if n%50 == 0 {

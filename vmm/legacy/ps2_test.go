@@ -13,7 +13,7 @@ import (
 type event = display.Event
 
 // ps2Rig is a machine with keyboard and mouse, and uses them as drivers do.
-type desk struct {
+type ps2Rig struct {
 	*platformtest.Machine
 	t     testing.TB
 	ps2   *PS2
@@ -21,16 +21,16 @@ type desk struct {
 	edges map[int]int // rising ones, by line
 }
 
-func (d *desk) SetIRQ(line int, level bool) {
+func (d *ps2Rig) SetIRQ(line int, level bool) {
 	if level && !d.Lines[line] {
 		d.edges[line]++
 	}
 	d.Machine.SetIRQ(line, level)
 }
 
-func newDesk(t testing.TB) *desk {
+func newPS2Rig(t testing.TB) *ps2Rig {
 	t.Helper()
-	d := &desk{Machine: platformtest.New(t, 1<<20), t: t, edges: map[int]int{}}
+	d := &ps2Rig{Machine: platformtest.New(t, 1<<20), t: t, edges: map[int]int{}}
 	d.Do(func() {
 		k, err := NewKeyboard(d)
 		if err != nil {
@@ -42,7 +42,7 @@ func newDesk(t testing.TB) *desk {
 	return d
 }
 
-func (d *desk) command(c byte, data ...byte) {
+func (d *ps2Rig) command(c byte, data ...byte) {
 	d.Out(portKeyboardStatus, 1, uint32(c))
 	for _, v := range data {
 		d.Out(portKeyboardData, 1, uint32(v))
@@ -50,7 +50,7 @@ func (d *desk) command(c byte, data ...byte) {
 }
 
 // drain reads all that there is, and sorts it by whose it is.
-func (d *desk) drain() (keyboard, mouse []byte) {
+func (d *ps2Rig) drain() (keyboard, mouse []byte) {
 	for status := d.In(portKeyboardStatus, 1); status&keyboardOutputFull != 0; status = d.In(portKeyboardStatus, 1) {
 		if v := byte(d.In(portKeyboardData, 1)); status&keyboardAuxData != 0 {
 			mouse = append(mouse, v)
@@ -61,7 +61,7 @@ func (d *desk) drain() (keyboard, mouse []byte) {
 	return keyboard, mouse
 }
 
-func (d *desk) hears(what, keyboard, mouse string) {
+func (d *ps2Rig) receives(what, keyboard, mouse string) {
 	d.t.Helper()
 	if k, m := d.drain(); string(k) != keyboard || string(m) != mouse {
 		d.t.Errorf("%s: % x of the keyboard and % x of the mouse, not % x and % x", what, k, m, keyboard, mouse)
@@ -69,30 +69,30 @@ func (d *desk) hears(what, keyboard, mouse string) {
 }
 
 // talks sends bytes to a device, reads after each one, and checks what it has answered in all.
-func (d *desk) talks(mouse bool, say, want string) {
+func (d *ps2Rig) talks(mouse bool, sendText, want string) {
 	d.t.Helper()
 	var got []byte
-	for _, v := range []byte(say) {
+	for _, v := range []byte(sendText) {
 		if mouse {
 			d.command(0xd4)
 		}
 		d.Out(portKeyboardData, 1, uint32(v))
 		k, m := d.drain()
 		if got = append(append(got, k...), m...); mouse && len(k) > 0 || !mouse && len(m) > 0 {
-			d.t.Errorf("% x: the other device answers", say)
+			d.t.Errorf("% x: the other device answers", sendText)
 		}
 	}
 	if string(got) != want {
-		d.t.Errorf("% x is answered with % x, not % x", say, got, want)
+		d.t.Errorf("% x is answered with % x, not % x", sendText, got, want)
 	}
 }
 
-func (d *desk) offer(viewer, number uint64, e event) (err error) {
+func (d *ps2Rig) offer(viewer, number uint64, e event) (err error) {
 	d.Do(func() { err = d.ps2.Give(viewer, number, e) })
 	return err
 }
 
-func (d *desk) give(e event) {
+func (d *ps2Rig) give(e event) {
 	d.t.Helper()
 	d.given++
 	if err := d.offer(1, d.given, e); err != nil {
@@ -101,7 +101,7 @@ func (d *desk) give(e event) {
 }
 
 // setUp switches on interrupts, translation and the mouse with its wheel.
-func (d *desk) setUp() *desk {
+func (d *ps2Rig) setUp() *ps2Rig {
 	d.t.Helper()
 	d.command(0x60, 0x47)
 	d.talks(true, "\xf3\xc8\xf3\x64\xf3\x50\xf2\xf4", "\xfa\xfa\xfa\xfa\xfa\xfa\xfa\x03\xfa")
@@ -109,9 +109,9 @@ func (d *desk) setUp() *desk {
 }
 
 // move has the guest go on on another host.
-func (d *desk) move() *desk {
+func (d *ps2Rig) move() *ps2Rig {
 	d.t.Helper()
-	to, state := newDesk(d.t), d.Save(d.ps2)
+	to, state := newPS2Rig(d.t), d.Save(d.ps2)
 	for n := range state {
 		if to.Restore(to.ps2, state[:n]) == nil {
 			d.t.Fatalf("%d of %d bytes were taken", n, len(state))
@@ -127,51 +127,51 @@ func (d *desk) move() *desk {
 
 // The steps are those of EDK2's Ps2KeyboardDxe.
 func TestFirmwareFindsTheKeyboard(t *testing.T) {
-	d := newDesk(t)
+	d := newPS2Rig(t)
 	if status := d.In(portKeyboardStatus, 1); status != keyboardUnlocked {
 		t.Errorf("status %#x at power-on", status)
 	}
 	d.command(0xad)
 	d.command(0xa7)
 	d.command(0xaa)
-	d.hears("self-test", "\x55", "")
+	d.receives("self-test", "\x55", "")
 	d.command(0x60, 0x67)
 	d.command(0xab)
-	d.hears("test of the interface", "\x00", "")
+	d.receives("test of the interface", "\x00", "")
 	d.talks(false, "\xf4\xff\xf0\x02\xf4\xed\x04", "\xfa\xfa\xaa\xfa\xfa\xfa\xfa\xfa")
 	if !d.ps2.CapsLock() {
 		t.Error("the light of Caps Lock is off")
 	}
 	d.give(event{Key: 0x01, DX: 5, Buttons: display.Left})
-	d.hears("Esc, beside a mouse that nobody has switched on", "\x01\x81", "")
+	d.receives("Esc, beside a mouse that nobody has switched on", "\x01\x81", "")
 }
 
 // The steps are those of Linux's i8042, atkbd and psmouse.
 func TestLinuxFindsKeyboardAndMouse(t *testing.T) {
-	d := newDesk(t)
+	d := newPS2Rig(t)
 	d.command(0x60, 0x74)
 	for _, c := range []struct{ command, config byte }{{0xa8, 0x54}, {0xa7, 0x74}} {
 		d.command(c.command)
 		d.command(0x20)
-		d.hears("the mouse's port is switched", string([]byte{c.config}), "")
+		d.receives("the mouse's port is switched", string([]byte{c.config}), "")
 	}
 	d.command(0xd3, 0xf0)
-	d.hears("the probe for a multiplexer finds none", "", "\xf0")
+	d.receives("the probe for a multiplexer finds none", "", "\xf0")
 	d.command(0x60, 0x56)
 	d.command(0xd3, 0xa5)
 	if d.edges[platform.MouseIRQ] != 1 || d.edges[platform.KeyboardIRQ] != 0 {
 		t.Errorf("the test of the mouse's interrupt: %v", d.edges)
 	}
-	d.hears("its byte", "", "\xa5")
+	d.receives("its byte", "", "\xa5")
 	d.command(0x60, 0x47)
 	d.talks(false, "\xf2\xf0\x00\xf5\xed\x00\xf3\x00\xf4\xee\x71", "\xfa\xab\x41\xfa\xfa\x41\xfa\xfa\xfa\xfa\xfa\xfa\xee\xfe")
 	d.talks(true, "\xf2\xf6\xe8\x00\xe7\xe9\xe1\xff", "\xfa\x00\xfa\xfa\xfa\xfa\xfa\x10\x00\x64\xfe\xfa\xaa\x00")
 	d.talks(true, "\xf4", "\xfa")
 	d.give(event{DX: -3, DY: -4, Wheel: 1})
-	d.hears("without its wheel", "", "\x18\xfd\x04")
+	d.receives("without its wheel", "", "\x18\xfd\x04")
 	d.setUp()
 	d.give(event{DX: 200, DY: 1, Wheel: -1, Buttons: display.Right})
-	d.hears("with it", "", "\x2a\x7f\xff\xff\x0a\x49\x00\x00")
+	d.receives("with it", "", "\x2a\x7f\xff\xff\x0a\x49\x00\x00")
 }
 
 func TestScanCodes(t *testing.T) {
@@ -191,11 +191,11 @@ func TestScanCodes(t *testing.T) {
 		"Alt-SysRq":    {event{Hold: display.LeftAlt, Key: display.Print}, "\x38\x54\xd4\xb8", "\x11\x84\xf0\x84\xf0\x11"},
 	} {
 		for config, want := range map[byte]string{0x45: c.set1, 0x05: c.set2} {
-			d := newDesk(t)
+			d := newPS2Rig(t)
 			d.command(0x60, config)
 			d.give(c.event)
 			d.give(event{})
-			if d.hears(name, want, ""); d.edges[platform.KeyboardIRQ] != len(want) || d.Lines[platform.KeyboardIRQ] {
+			if d.receives(name, want, ""); d.edges[platform.KeyboardIRQ] != len(want) || d.Lines[platform.KeyboardIRQ] {
 				t.Errorf("%s: %v interrupts for %d bytes", name, d.edges, len(want))
 			}
 		}
@@ -203,15 +203,15 @@ func TestScanCodes(t *testing.T) {
 }
 
 func TestNoKeyIsLostUnnoticed(t *testing.T) {
-	d := newDesk(t).setUp()
+	d := newPS2Rig(t).setUp()
 	d.give(event{Key: 0x1e})
 	d.command(0x20)
-	d.hears("the controller answers while a key waits", "\x47\x1e\x9e", "")
+	d.receives("the controller answers while a key waits", "\x47\x1e\x9e", "")
 	d.command(0xad)
 	d.give(event{Key: 0x1e})
-	d.hears("the port is off", "", "")
+	d.receives("the port is off", "", "")
 	d.command(0xae)
-	d.hears("and on again", "\x1e\x9e", "")
+	d.receives("and on again", "\x1e\x9e", "")
 
 	for range keyboardBufferBytes / 2 {
 		d.give(event{Hold: display.LeftShift, Key: 0x1e})
@@ -220,9 +220,9 @@ func TestNoKeyIsLostUnnoticed(t *testing.T) {
 		t.Errorf("a key for which there is no space: %v", err)
 	}
 	d.Do(d.ps2.LetGo)
-	d.hears("there is space for a release", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardBufferBytes/2))+"\xaa", "")
+	d.receives("there is space for a release", "\x2a"+string(bytes.Repeat([]byte("\x1e\x9e"), keyboardBufferBytes/2))+"\xaa", "")
 	d.give(event{Key: 0x1f})
-	d.hears("the key is given again", "\x1f\x9f", "")
+	d.receives("the key is given again", "\x1f\x9f", "")
 
 	d.talks(false, "\xf5", "\xfa")
 	if err := d.offer(1, d.given+1, event{Key: 0x1f}); !errors.Is(err, display.ErrOff) {
@@ -230,8 +230,8 @@ func TestNoKeyIsLostUnnoticed(t *testing.T) {
 	}
 }
 
-func TestAMouseThatNobodyReadsKeepsNoKeyWaiting(t *testing.T) {
-	d := newDesk(t).setUp()
+func TestAnUnreadMouseKeepsNoKeyWaiting(t *testing.T) {
+	d := newPS2Rig(t).setUp()
 	d.command(0xa7)
 	for range 100 {
 		d.give(event{DX: display.MaxMotion, Buttons: display.Left})
@@ -243,8 +243,8 @@ func TestAMouseThatNobodyReadsKeepsNoKeyWaiting(t *testing.T) {
 	}
 }
 
-func TestInputThroughATakeover(t *testing.T) {
-	d := newDesk(t).setUp()
+func TestInputThroughAFailover(t *testing.T) {
+	d := newPS2Rig(t).setUp()
 	held := event{Hold: display.RightCtrl, Key: 0x1e, Buttons: display.Left}
 	d.give(held)
 	d.In(portKeyboardData, 1) // the first byte of Ctrl
@@ -255,24 +255,24 @@ func TestInputThroughATakeover(t *testing.T) {
 	if err := d.offer(1, d.given, held); err != nil {
 		t.Fatal(err)
 	}
-	d.hears("what is sent again counts once", "\x1d\x1e\x9e", "\x09\x00\x00\x00")
+	d.receives("what is sent again counts once", "\x1d\x1e\x9e", "\x09\x00\x00\x00")
 	d.Do(d.ps2.LetGo)
-	d.hears("the new host knows what is down", "\xe0\x9d", "\x08\x00\x00\x00")
+	d.receives("the new host knows what is down", "\xe0\x9d", "\x08\x00\x00\x00")
 	d.Do(d.ps2.LetGo)
-	d.hears("and releases it once", "", "")
+	d.receives("and releases it once", "", "")
 
 	d.Do(d.ps2.Reset)
 	for viewer := range uint64(maxViewers - 1) {
 		_ = d.offer(2+viewer, 1, event{})
 	}
 	_ = d.offer(1, d.given, held)
-	d.hears("after a reset, and beside other viewers", "", "")
+	d.receives("after a reset, and beside other viewers", "", "")
 	_ = d.offer(99, 1, event{Key: 0x1e})
-	d.move().hears("one viewer more than are kept", "\x1e\x9e", "")
+	d.move().receives("one viewer more than are kept", "\x1e\x9e", "")
 }
 
 func TestTheControllerResetsTheMachine(t *testing.T) {
-	d := newDesk(t)
+	d := newPS2Rig(t)
 	d.command(0xff)
 	d.command(0xd1, 0xdf)
 	if d.command(0xfe); len(d.Power) != 1 || d.Power[0] != platform.Reset {
@@ -282,12 +282,12 @@ func TestTheControllerResetsTheMachine(t *testing.T) {
 
 // FuzzPS2 begins with any state that is taken, and plays accesses and events of three bytes each.
 func FuzzPS2(f *testing.F) {
-	d := newDesk(f).setUp()
+	d := newPS2Rig(f).setUp()
 	d.give(event{Hold: 0xff, Key: display.Pause, DX: 300})
 	f.Add(d.Save(d.ps2), []byte{0, 0, 0, 1, 0xf0, 0, 1, 0, 0, 2, 0xd4, 0, 1, 0xeb, 0, 3, 0x1e, 0x55, 4, 0x80, 7, 5, 0, 0})
 	f.Add([]byte{}, []byte{2, 0x60, 0, 1, 3, 0, 3, 0xc6, 1, 0, 0, 0, 6, 0, 0})
 	f.Fuzz(func(t *testing.T, state, ops []byte) {
-		d := newDesk(t)
+		d := newPS2Rig(t)
 		_ = d.Restore(d.ps2, state)
 		d.Activate(t, d.ps2)
 		for ; len(ops) >= 3; ops = ops[3:] {

@@ -236,20 +236,20 @@ func TestUpdateInProgress(t *testing.T) {
 }
 
 // The guest's changes to its clock are reported, so that they are kept for the next cold start.
-func TestClockTellsItsOffset(t *testing.T) {
+func TestClockReportsItsOffset(t *testing.T) {
 	m := newPC(t)
-	var told time.Duration
+	var reported time.Duration
 	m.Do(func() {
 		m.rtc.SetOffset(time.Hour)
-		m.rtc.OnSet(func(d time.Duration) { told = d })
+		m.rtc.OnSet(func(d time.Duration) { reported = d })
 	})
 	m.activate(t)
 	if got := m.cmos(rtcHour); got != 0 { // an hour after 23:59:58
 		t.Errorf("hour %#x", got)
 	}
 	m.setCMOS(rtcHour, 2)
-	if told != 3*time.Hour {
-		t.Errorf("an offset of %v is reported", told)
+	if reported != 3*time.Hour {
+		t.Errorf("an offset of %v is reported", reported)
 	}
 }
 

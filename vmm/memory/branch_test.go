@@ -65,7 +65,7 @@ func TestABranchAndItsImage(t *testing.T) {
 }
 
 // KVM may have a page copied that the guest never writes. It is in no log, and must follow the image all the same.
-func TestACopyThatNobodyKnowsOfFollowsTheImage(t *testing.T) {
+func TestAnUntrackedCopyFollowsTheImage(t *testing.T) {
 	r := newRAM(t, 1<<20)
 	must(t, r.SplitImage(), r.Branch())
 	r.Page(3)[0] = 0

@@ -18,16 +18,16 @@ func poison(t *testing.T, r *RAM, page int) {
 }
 
 // A read or write of damaged memory on the guest's behalf waits until it is repaired, and then completes in full.
-func TestAccessMends(t *testing.T) {
+func TestAccessRepairs(t *testing.T) {
 	r := newRAM(t, 1<<20)
 	data := bytes.Repeat([]byte{7}, 4*PageSize)
 	if err := r.Write(0, data); err != nil {
 		t.Fatal(err)
 	}
 	r.TakeDirty()
-	mended := 0
+	repaired := 0
 	r.OnDamage(func(page int) error {
-		mended++
+		repaired++
 		r.NoteDamage(page)
 		return r.Repair(page, data[:PageSize])
 	})
@@ -40,13 +40,13 @@ func TestAccessMends(t *testing.T) {
 			return r.Fill(PageSize/2, uint64(len(got)), func(b []byte) error { copy(b, data); return nil })
 		},
 	} {
-		mended = 0
+		repaired = 0
 		clear(got)
 		for _, p := range []int{0, 2, 3} {
 			poison(t, r, p)
 		}
-		if err := access(); err != nil || mended != 3 {
-			t.Fatalf("%s: %v, %d pages repaired", name, err, mended)
+		if err := access(); err != nil || repaired != 3 {
+			t.Fatalf("%s: %v, %d pages repaired", name, err, repaired)
 		}
 		if name[0] != 'w' && name[0] != 'f' && !bytes.Equal(got, data[:len(got)]) {
 			t.Errorf("%s: not what was there", name)
@@ -84,7 +84,7 @@ func TestAccessFails(t *testing.T) {
 }
 
 // A copy that comes after the page has been given back is not put in its place.
-func TestMendAfterDiscard(t *testing.T) {
+func TestRepairAfterDiscard(t *testing.T) {
 	r := newRAM(t, 1<<20)
 	old := bytes.Repeat([]byte{9}, PageSize)
 	for round := range 3 { // also of a page that has been healed before

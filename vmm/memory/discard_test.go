@@ -133,7 +133,7 @@ func TestHolesAreRead(t *testing.T) {
 	}
 }
 
-func TestPopulatedLooksNoFurther(t *testing.T) {
+func TestPopulatedScansNoFurther(t *testing.T) {
 	r := newRAM(t, 8<<20)
 	for p := 100; p < 110; p++ {
 		if err := r.Write(uint64(p)*PageSize, []byte{1}); err != nil {

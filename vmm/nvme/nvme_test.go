@@ -48,11 +48,11 @@ type outcome struct {
 var image = diskiotest.Pattern(9, diskBytes)
 
 // newDriver has hosts with the same file, or with one each.
-func newDriver(t testing.TB, c diskio.Config, apart bool) *driver {
+func newDriver(t testing.TB, c diskio.Config, separateFiles bool) *driver {
 	t.Helper()
 	d := &driver{t: t}
 	d.files[0] = diskiotest.NewFile(slices.Clone(image))
-	if d.files[1] = d.files[0]; apart {
+	if d.files[1] = d.files[0]; separateFiles {
 		d.files[1] = diskiotest.NewFile(d.files[0].Data())
 	}
 	d.Guest = diskiotest.NewGuest(t, memory.MinSize, 0, func(host int, p platform.Platform, h *pci.Host) (*Controller, error) {
@@ -62,9 +62,9 @@ func newDriver(t testing.TB, c diskio.Config, apart bool) *driver {
 	return d
 }
 
-func started(t testing.TB, apart bool) *driver {
+func started(t testing.TB, separateFiles bool) *driver {
 	t.Helper()
-	d := newDriver(t, diskio.Config{}, apart)
+	d := newDriver(t, diskio.Config{}, separateFiles)
 	d.enable(8)
 	d.create(1, 8)
 	return d
@@ -346,7 +346,7 @@ func TestDurability(t *testing.T) {
 }
 
 // The other host does all that was in flight, once and in order, although the driver has used the queue's entries again. It discards nothing.
-func TestCommandsInFlightAtATakeover(t *testing.T) {
+func TestCommandsInFlightAtAFailover(t *testing.T) {
 	d := started(t, true)
 	want := d.files[0].Data()
 	first, second := diskiotest.Pattern(1, 1024), diskiotest.Pattern(2, 1024)
@@ -429,7 +429,7 @@ func TestGrowth(t *testing.T) {
 
 // A write waits for space while reads continue, and its guest is paused. A failure is reported, unless it is held for
 // the other host.
-func TestTroubleWithTheFile(t *testing.T) {
+func TestFileFaults(t *testing.T) {
 	hold := make(chan bool, 1)
 	d := newDriver(t, diskio.Config{Failed: func(diskio.Error) bool { return <-hold }}, true)
 	stands := false

@@ -189,7 +189,7 @@ func TestWatchdogInterrupt(t *testing.T) {
 	}
 }
 
-func TestWatchdogOverTakeover(t *testing.T) {
+func TestWatchdogOverFailover(t *testing.T) {
 	d := newDog(t)
 	d.startLinux(30)
 	d.pass(20 * time.Second) // 10 s are left, of the second stage
@@ -298,7 +298,7 @@ func TestWatchdogRefusesBadState(t *testing.T) {
 }
 
 // A guest may set the shortest time and have the watchdog run free: that must not keep the host busy.
-func TestWatchdogIsNotLookedAtAllTheTime(t *testing.T) {
+func TestWatchdogIsNotPolledAllTheTime(t *testing.T) {
 	d := newDog(t)
 	d.Store(d.config(watchdogConfig), 2, configFast|3)
 	d.unlocked(watchdogTimer1, 4, 0)

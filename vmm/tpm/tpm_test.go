@@ -73,18 +73,18 @@ func (d *disk) Sync() (err error) {
 // host has a guest's TPM.
 type host struct {
 	tpmtest.TPM
-	t      testing.TB
-	m      *platformtest.Machine
-	dev    *tpm.CRB
-	disk   *disk
-	mirror []byte // what the other host has got
-	told   chan error
-	hold   bool
+	t        testing.TB
+	m        *platformtest.Machine
+	dev      *tpm.CRB
+	disk     *disk
+	mirror   []byte // what the other host has got
+	reported chan error
+	hold     bool
 }
 
 func newHost(t testing.TB, e tpm.Engine, content []byte) *host {
 	t.Helper()
-	h := &host{t: t, m: platformtest.New(t, memory.MinSize), disk: newDisk(content), told: make(chan error, 100)}
+	h := &host{t: t, m: platformtest.New(t, memory.MinSize), disk: newDisk(content), reported: make(chan error, 100)}
 	h.mirror = bytes.Clone(h.disk.now)
 	h.m.OnWrite = func(w platformtest.Write) { w.Apply(h.mirror) }
 	h.TPM = func(command []byte) ([]byte, error) {
@@ -94,8 +94,8 @@ func newHost(t testing.TB, e tpm.Engine, content []byte) *host {
 	var err error
 	h.m.Do(func() {
 		h.dev, err = tpm.New(h.m, tpm.Config{
-			Engine: e, File: h.disk, Offset: offset, Failed: func(err error) { h.told <- err },
-			DiskFailed: func(_ string, err error) bool { hold := h.hold; h.told <- err; return hold },
+			Engine: e, File: h.disk, Offset: offset, Failed: func(err error) { h.reported <- err },
+			DiskFailed: func(_ string, err error) bool { hold := h.hold; h.reported <- err; return hold },
 		})
 	})
 	h.must(err)
@@ -202,19 +202,19 @@ type engine struct {
 	ended  chan struct{} // the TPM launcher has
 }
 
-const program = "/usr/bin/swtpm"
+const swtpmPath = "/usr/bin/swtpm"
 
 func newEngine(t *testing.T) *engine { return engineOf(t, swtpm.CommandTimeout) }
 
-func engineOf(t *testing.T, patience time.Duration) *engine {
+func engineOf(t *testing.T, timeout time.Duration) *engine {
 	t.Helper()
-	if _, err := os.Stat(program); err != nil {
+	if _, err := os.Stat(swtpmPath); err != nil {
 		t.Skip("needs swtpm")
 	}
 	e := &engine{script: filepath.Join(t.TempDir(), "swtpm"), healed: make(chan error, 100), ended: make(chan struct{})}
 	ours, theirs, err := swtpm.Sockets()
 	syscall.ForkLock.RLock() // a file that a child has inherited for writing can't be run
-	err = errors.Join(err, os.WriteFile(e.script, fmt.Appendf(nil, "#!/bin/sh\necho $$ \"$@\" >\"$0.pid\"\nexec %s \"$@\"\n", program), 0o700))
+	err = errors.Join(err, os.WriteFile(e.script, fmt.Appendf(nil, "#!/bin/sh\necho $$ \"$@\" >\"$0.pid\"\nexec %s \"$@\"\n", swtpmPath), 0o700))
 	syscall.ForkLock.RUnlock()
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func engineOf(t *testing.T, patience time.Duration) *engine {
 			t.Error(err)
 		}
 	}()
-	if e.Engine, err = swtpm.Open(ours, patience, func(err error) { e.healed <- err }); err != nil {
+	if e.Engine, err = swtpm.Open(ours, timeout, func(err error) { e.healed <- err }); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { e.Close(); <-e.ended })
@@ -374,8 +374,8 @@ func TestSWTPMFails(t *testing.T) {
 	e.signal(t, syscall.SIGKILL)
 	h.run(tpmtest.Extend(9, "killed"))
 	h.has(9, "killed")
-	if len(e.healed) != 1 || len(h.told) != 0 {
-		t.Errorf("%d new ones have stood in, and %d failures were reported", len(e.healed), len(h.told))
+	if len(e.healed) != 1 || len(h.reported) != 0 {
+		t.Errorf("%d new ones have stood in, and %d failures were reported", len(e.healed), len(h.reported))
 	}
 
 	_, dir := e.process(t)
@@ -384,7 +384,7 @@ func TestSWTPMFails(t *testing.T) {
 	if _, err := h.Run(tpmtest.Extend(9, "lost")); !errors.Is(err, tpmtest.Failure) {
 		t.Fatalf("without the binary: %v", err)
 	}
-	if err := <-h.told; !errors.Is(err, tpm.ErrUnusable) || !strings.Contains(err.Error(), "no such file") {
+	if err := <-h.reported; !errors.Is(err, tpm.ErrUnusable) || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("reported %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -416,7 +416,7 @@ func TestSWTPMHangs(t *testing.T) {
 	if syscall.Kill(pid, 0) == nil {
 		t.Error("a swtpm that hangs has outlived its guest's process")
 	}
-	if _, err := h.PCR(9); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-h.told, tpm.ErrUnusable) {
+	if _, err := h.PCR(9); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-h.reported, tpm.ErrUnusable) {
 		t.Errorf("without a launcher: %v", err)
 	}
 }
@@ -473,7 +473,7 @@ func TestDamagedState(t *testing.T) {
 	h.count()
 	h.mirror[offset+2<<18+16] ^= 1 // the volatile state
 	b := h.moveTo(counter{})
-	if _, err := b.Run(tpmtest.Startup()); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-b.told, tpm.ErrDamaged) {
+	if _, err := b.Run(tpmtest.Startup()); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-b.reported, tpm.ErrDamaged) {
 		t.Errorf("with another state than the checkpoint's: %v", err)
 	}
 	if b.reset(); b.count() != 3 {
@@ -493,7 +493,7 @@ func TestDiskFails(t *testing.T) {
 	durable := bytes.Clone(h.disk.durable[:offset+1<<18])
 	h.disk.do(func() { h.disk.fail = syscall.EIO })
 	for range 2 {
-		if _, err := h.Run(tpmtest.Startup()); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-h.told, syscall.EIO) {
+		if _, err := h.Run(tpmtest.Startup()); !errors.Is(err, tpmtest.Failure) || !errors.Is(<-h.reported, syscall.EIO) {
 			t.Errorf("alone: %v", err)
 		}
 	}
@@ -502,7 +502,7 @@ func TestDiskFails(t *testing.T) {
 	}
 	h.hold = true
 	h.begin(tpmtest.Startup())
-	<-h.told
+	<-h.reported
 	b := h.moveTo(counter{})
 	if r := b.response(); binary.BigEndian.Uint32(r[6:]) != 0 || b.count() != 5 || h.m.Load(regStart, 4) != 1 {
 		t.Errorf("the command has ended on the broken host, or not once on the other: %x", r)
@@ -512,7 +512,7 @@ func TestDiskFails(t *testing.T) {
 func TestRegisters(t *testing.T) {
 	h := newHost(t, counter{}, nil)
 	h.m.Activate(t, h.dev)
-	look := func(when string, want map[uint64]uint64) {
+	checkRegisters := func(when string, want map[uint64]uint64) {
 		t.Helper()
 		for at, v := range want {
 			var single uint64
@@ -524,13 +524,13 @@ func TestRegisters(t *testing.T) {
 			}
 		}
 	}
-	look("at first", map[uint64]uint64{0: 0x81, 0xc: 0, 0x30: 0x25811, 0x44: 2, 0x58: 0xf80, 0x5c: regBuffer, 0x60: 0, 0x64: 0xf80, 0x68: regBuffer, 0x6c: 0})
+	checkRegisters("at first", map[uint64]uint64{0: 0x81, 0xc: 0, 0x30: 0x25811, 0x44: 2, 0x58: 0xf80, 0x5c: regBuffer, 0x60: 0, 0x64: 0xf80, 0x68: regBuffer, 0x6c: 0})
 	h.m.Store(platform.TPMBase+8, 1, 1)
 	h.m.Store(regRequest, 1, 1)
-	look("when it is ready", map[uint64]uint64{0: 0x83, 0xc: 1, 0x40: 0, 0x44: 0})
+	checkRegisters("when it is ready", map[uint64]uint64{0: 0x83, 0xc: 1, 0x40: 0, 0x44: 0})
 	h.m.Store(platform.TPMBase+8, 4, 2)
 	h.m.Store(regRequest, 4, 2)
-	look("afterwards", map[uint64]uint64{0: 0x81, 0xc: 0, 0x40: 0, 0x44: 2})
+	checkRegisters("afterwards", map[uint64]uint64{0: 0x81, 0xc: 0, 0x40: 0, 0x44: 2})
 	for command, want := range map[string]tpmtest.CodeError{
 		"\x00\x00\x00\x08\x04\x00\x00\x00\x0c": 0x01e, // swtpm would take the locality from this
 		"\x80\x01\x00\x00\x00\x09":             0x142,

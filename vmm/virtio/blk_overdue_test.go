@@ -90,7 +90,7 @@ func TestBlkWriteThatWaitsKeepsItsData(t *testing.T) {
 }
 
 // What waits for space is bounded: at the limit a disk accepts no more requests.
-func TestBlkKeepsSoMuchForWantOfRoom(t *testing.T) {
+func TestBlkBoundsWhatWaitsForSpace(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Retry = time.Millisecond
 	r.activate(t)
@@ -114,7 +114,7 @@ func TestBlkKeepsSoMuchForWantOfRoom(t *testing.T) {
 }
 
 // A guest is paused while one of its requests waits for long: for space, or for unresponsive storage.
-func TestBlkTellsOfOverdueRequests(t *testing.T) {
+func TestBlkReportsOverdueRequests(t *testing.T) {
 	for name, stop := range map[string]func(*rig) (goOn func()){
 		"no room": func(r *rig) func() {
 			r.blk.Times.IO = time.Hour

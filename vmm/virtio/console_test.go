@@ -47,7 +47,7 @@ func (p *ports) send(id uint32, event, value uint16) {
 }
 
 // received returns the control messages that have arrived: "id event value name".
-func (p *ports) heard() (out []string) {
+func (p *ports) received() (out []string) {
 	events := map[uint16]string{controlAdd: "add", controlConsole: "console", controlOpen: "open", controlName: "name"}
 	for _, u := range p.d.Queues[consoleControlRX].Take() {
 		m := p.d.Get(p.bufs[u.ID], uint64(u.Len))
@@ -66,7 +66,7 @@ func (p *ports) heard() (out []string) {
 
 func (p *ports) expect(want ...string) {
 	p.t.Helper()
-	if got := p.heard(); strings.Join(got, ", ") != strings.Join(want, ", ") {
+	if got := p.received(); strings.Join(got, ", ") != strings.Join(want, ", ") {
 		p.t.Fatalf("received %q, want %q", got, want)
 	}
 }

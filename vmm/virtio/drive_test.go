@@ -144,9 +144,9 @@ func TestDriveChangesItsMedium(t *testing.T) {
 		known := r.drive.drive.known
 		before, interrupts := r.changes(), r.interrupts()
 		r.set(t, c.put)
-		told := r.changes() != before
-		if told != (known != c.put.ID()) || told && r.interrupts() == interrupts {
-			t.Errorf("%d, %s: the guest is notified of a change: %v, with %d interrupts", i, c.name, told, r.interrupts()-interrupts)
+		notified := r.changes() != before
+		if notified != (known != c.put.ID()) || notified && r.interrupts() == interrupts {
+			t.Errorf("%d, %s: the guest is notified of a change: %v, with %d interrupts", i, c.name, notified, r.interrupts()-interrupts)
 		}
 		if n := r.sectors(); n != c.sectors {
 			t.Errorf("%d, %s: %d sectors, want %d", i, c.name, n, c.sectors)
@@ -205,8 +205,8 @@ func TestDriveOnAnotherHost(t *testing.T) {
 		if got, n := to.disk.statusOf(q), to.sectors(); got != c.status || n != c.sectors {
 			t.Errorf("%s: status %d, %d sectors; want %d and %d", c.name, got, n, c.status, c.sectors)
 		}
-		if told := to.changes() != r.changes(); told != (c.status != blkOK) {
-			t.Errorf("%s: the guest is notified of a change: %v", c.name, told)
+		if notified := to.changes() != r.changes(); notified != (c.status != blkOK) {
+			t.Errorf("%s: the guest is notified of a change: %v", c.name, notified)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestDHCPAnswer(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
-			c := newCard(t, p, features, 20)
+			c := newNICGuest(t, p, features, 20)
 			if _, err := s.WriteTo([]byte("an offer of an address"), &net.UDPAddr{IP: client, Port: 68}); err != nil {
 				t.Fatal(err)
 			}

@@ -39,7 +39,7 @@ func segments(version, n int) []byte {
 }
 
 // sendControl sends a command and returns the answer.
-func tell(t testing.TB, d *virtiotest.Driver, queue int, class, command byte, data []byte) byte {
+func sendControl(t testing.TB, d *virtiotest.Driver, queue int, class, command byte, data []byte) byte {
 	t.Helper()
 	q := d.Queues[queue]
 	answer := d.Put([]byte{0xee})
@@ -90,7 +90,7 @@ func TestControl(t *testing.T) {
 		{"VLAN filter", 2, 0, []byte{1, 0}, ctrlErr},
 		{"unknown class", 200, 0, []byte{1}, ctrlErr},
 	} {
-		if got := tell(t, d, 6, c.class, c.command, c.data); got != c.want {
+		if got := sendControl(t, d, 6, c.class, c.command, c.data); got != c.want {
 			t.Errorf("%s: answer %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -130,10 +130,10 @@ func TestControlQueueWithoutMQ(t *testing.T) {
 	r := newRigWith(t, 1, taptest.New(t, 2), netio.Config{})
 	r.activate(t)
 	d := nic(t, r, netOffered)
-	if got := tell(t, d, 2, ctrlMAC, ctrlMACAddr, []byte{2, 1, 1, 1, 1, 1}); got != ctrlOK {
+	if got := sendControl(t, d, 2, ctrlMAC, ctrlMACAddr, []byte{2, 1, 1, 1, 1, 1}); got != ctrlOK {
 		t.Errorf("answer %d", got)
 	}
-	if got := tell(t, d, 2, ctrlMQ, 0, []byte{2, 0}); got != ctrlErr {
+	if got := sendControl(t, d, 2, ctrlMQ, 0, []byte{2, 0}); got != ctrlErr {
 		t.Error("several pairs that were not negotiated")
 	}
 	// One that does not know of the control queue gets no answer.
@@ -169,7 +169,7 @@ func TestPairs(t *testing.T) {
 	if n := got(); n != [2]int{1, 0} {
 		t.Fatalf("received %v with one pair", n)
 	}
-	if tell(t, d, 4, ctrlMQ, 0, []byte{2, 0}) != ctrlOK {
+	if sendControl(t, d, 4, ctrlMQ, 0, []byte{2, 0}) != ctrlOK {
 		t.Fatal("two pairs were refused")
 	}
 	write(0, 3)
@@ -208,7 +208,7 @@ func TestPairs(t *testing.T) {
 	to.activate(t)
 	leaves(to, 1)
 	// Without the pair, the first does its work.
-	if tell(t, d, 4, ctrlMQ, 0, []byte{1, 0}) != ctrlOK {
+	if sendControl(t, d, 4, ctrlMQ, 0, []byte{1, 0}) != ctrlOK {
 		t.Fatal("one pair was refused")
 	}
 	leaves(r, 0)
@@ -217,7 +217,7 @@ func TestPairs(t *testing.T) {
 		t.Fatalf("injected %v", n)
 	}
 	// Both of a guest that stands still are kept.
-	if tell(t, d, 4, ctrlMQ, 0, []byte{2, 0}) != ctrlOK {
+	if sendControl(t, d, 4, ctrlMQ, 0, []byte{2, 0}) != ctrlOK {
 		t.Fatal("two pairs were refused")
 	}
 	r.stay()
@@ -379,7 +379,7 @@ func TestAnnounce(t *testing.T) {
 		t.Fatalf("status %d is not kept", status(again))
 	}
 	e := d.CloneOn(to.Machine)
-	if tell(t, e, 2, ctrlAnnounce, 0, nil) == ctrlOK {
+	if sendControl(t, e, 2, ctrlAnnounce, 0, nil) == ctrlOK {
 		t.Error("an acknowledgement with data was taken")
 	}
 	e.Queues[2].Add(virtiotest.Desc{Addr: e.Put([]byte{ctrlAnnounce, 0}), Len: 2}, virtiotest.Desc{Addr: e.Alloc(1), Len: 1, Flags: writable})

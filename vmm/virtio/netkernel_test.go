@@ -57,7 +57,7 @@ func openTap(t *testing.T, name string, o tap.Options) (*tap.Tap, netlink.Link) 
 }
 
 // nicGuest is a guest with one NIC.
-type card struct {
+type nicGuest struct {
 	*platformtest.Machine
 	net *Net
 	d   *virtiotest.Driver
@@ -66,12 +66,12 @@ type card struct {
 	received [][]byte
 }
 
-const cardBuffer = 2048
+const nicBuffer = 2048
 
-// newCard makes a NIC whose driver takes the features and has n receive buffers.
-func newCard(t *testing.T, p *tap.Tap, features uint64, n int) *card {
+// newNICGuest makes a NIC whose driver takes the features and has n receive buffers.
+func newNICGuest(t *testing.T, p *tap.Tap, features uint64, n int) *nicGuest {
 	t.Helper()
-	c := &card{Machine: platformtest.New(t, ramSize)}
+	c := &nicGuest{Machine: platformtest.New(t, ramSize)}
 	c.Do(func() {
 		h, err := pci.NewHost(c)
 		if err != nil {
@@ -93,13 +93,13 @@ func newCard(t *testing.T, p *tap.Tap, features uint64, n int) *card {
 	})
 	c.d = virtiotest.Find(t, c.Machine, c.net.Slot(), freeRAM)
 	c.d.Start(t, features)
-	c.bufs = addRX(c.d, n, cardBuffer)
+	c.bufs = addRX(c.d, n, nicBuffer)
 	c.d.Queues[netRX].Kick()
 	return c
 }
 
 // send sends an Ethernet frame after a header.
-func (c *card) send(t *testing.T, h netio.Header, p []byte) {
+func (c *nicGuest) send(t *testing.T, h netio.Header, p []byte) {
 	t.Helper()
 	f := append(make([]byte, netio.HeaderBytes), p...)
 	h.Put(f)
@@ -117,7 +117,7 @@ func (c *card) send(t *testing.T, h netio.Header, p []byte) {
 }
 
 // next waits for a TCP frame that is for the guest, puts its buffers together, and returns it.
-func (c *card) next(t *testing.T) []byte {
+func (c *nicGuest) next(t *testing.T) []byte {
 	t.Helper()
 	q := c.d.Queues[netRX]
 	for end := time.Now().Add(platformtest.Timeout); ; {
@@ -229,7 +229,7 @@ func TestSegmentsOnABridge(t *testing.T) {
 	for i := range data {
 		data[i] = byte(i * 7 >> 3)
 	}
-	c := newCard(t, near, everything, 4)
+	c := newNICGuest(t, near, everything, 4)
 	talk := conversation{from: testMAC, to: net.HardwareAddr{2, 0, 0, 0, 0, 9}, guest: [4]byte{10, 0, 0, 2}, far: [4]byte{10, 0, 0, 9}, port: 80, seq: 1000}
 	c.send(t, withSegments, talk.packet(flagACK|flagPSH, data))
 	var got []byte
@@ -320,7 +320,7 @@ func TestTCPWithTheKernel(t *testing.T) {
 		done <- result{got, err}
 	}()
 
-	c := newCard(t, p, everything, 200)
+	c := newNICGuest(t, p, everything, 200)
 	be := binary.BigEndian
 	talk := conversation{from: testMAC, to: l.Attrs().HardwareAddr, guest: [4]byte{10, 77, 0, 2}, far: [4]byte{10, 77, 0, 1}, port: 7777, seq: 5000}
 	c.send(t, withChecksum, talk.packet(flagSYN, nil))

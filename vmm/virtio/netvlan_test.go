@@ -96,12 +96,12 @@ func TestOffloadsInAVLAN(t *testing.T) {
 			if err := netlink.LinkAdd(br); err != nil {
 				t.Skipf("needs bridges: %v", err)
 			}
-			port := func(name string, features uint64) *card {
+			port := func(name string, features uint64) *nicGuest {
 				p, l := openTap(t, name, tap.Options{})
 				if err := netlink.LinkSetMaster(l, br); err != nil {
 					t.Fatal(err)
 				}
-				c := newCard(t, p, features, 200)
+				c := newNICGuest(t, p, features, 200)
 				c.net.SetVLAN(20)
 				return c
 			}

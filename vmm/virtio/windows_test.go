@@ -14,7 +14,7 @@ import (
 //	viostor    finds the disk by its PCI IDs           TestIDsThatWindowsKnows
 //	           has room for 16 ranges of a discard     TestBlkConfig
 //	           has one list for all discards           TestBlkDiscardOfAListThatHasChanged
-//	           gives up a request that waits           TestBlkWriteThatWaitsKeepsItsData, TestBlkTellsOfOverdueRequests
+//	           gives up a request that waits           TestBlkWriteThatWaitsKeepsItsData, TestBlkReportsOverdueRequests
 //	           has a flush in the place of FUA         TestViostorWritesThrough
 //	           uses all the segments that are offered  TestViostorsLargestRequest
 //	NetKVM     wants answers of exactly one byte       TestControl, TestNetKVMSetsItsFilters
@@ -86,7 +86,7 @@ func TestNetKVMSetsItsFilters(t *testing.T) {
 	d := nic(t, r, netOffered)
 	for filter := range byte(6) {
 		for on := range byte(2) {
-			if got := tell(t, d, control, ctrlRX, filter, []byte{on}); got != ctrlOK {
+			if got := sendControl(t, d, control, ctrlRX, filter, []byte{on}); got != ctrlOK {
 				t.Errorf("filter %d set to %d: answer %d", filter, on, got)
 			}
 		}

@@ -64,7 +64,7 @@ func TestWhatFollowsFromWhat(t *testing.T) {
 }
 
 // A guest without a connection, where its host has lost the very network.
-func TestACardWithoutANetwork(t *testing.T) {
+func TestANICWithoutANetwork(t *testing.T) {
 	hosts := map[string]peers.HostInfo{"a": {
 		Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}, "dmz": {State: fencing.Works}},
 		NICs:     map[string][]diagnosis.NIC{"ehr": {{Network: "lan", Reason: "no carrier"}, {Network: "dmz", Reason: "its tap is gone"}}},
@@ -82,7 +82,7 @@ func TestACardWithoutANetwork(t *testing.T) {
 }
 
 // A file system that is full under the disks of many guests is the cause, and that of another one is not.
-func TestGuestsThatWaitForRoom(t *testing.T) {
+func TestGuestsThatWaitForSpace(t *testing.T) {
 	waits := func(guest string) alarms.Fault {
 		return alarms.Fault{Code: alarms.GuestWaitsForSpace, Subject: "room of " + guest}
 	}

@@ -14,9 +14,9 @@ import (
 func TestBackups(t *testing.T) {
 	last := &backupplan.Backup{At: time.Date(2026, 12, 23, 1, 12, 0, 0, time.UTC)}
 	for _, c := range []struct {
-		status      backupplan.Status
-		mode        raftstate.Mode
-		codes, says string
+		status          backupplan.Status
+		mode            raftstate.Mode
+		codes, wantText string
 	}{
 		{backupplan.Status{Last: last}, raftstate.Solo, "", ""},
 		{backupplan.Status{Failure: &backupplan.Failure{InRow: 1}}, raftstate.Solo, "", ""},
@@ -32,8 +32,8 @@ func TestBackups(t *testing.T) {
 		var codes []string
 		for i, a := range found {
 			codes = append(codes, a.Code)
-			if !strings.Contains(a.Line(), c.says) || i > 0 && a.Because != found[0].ID {
-				t.Errorf("%+v, want %q", a, c.says)
+			if !strings.Contains(a.Line(), c.wantText) || i > 0 && a.Because != found[0].ID {
+				t.Errorf("%+v, want %q", a, c.wantText)
 			}
 		}
 		if strings.Join(codes, " ") != c.codes {

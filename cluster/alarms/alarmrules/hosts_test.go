@@ -24,15 +24,15 @@ func lines(all []alarms.Alarm) (texts []string) {
 }
 
 func TestHosts(t *testing.T) {
-	room := func(mib uint64) *uint64 { b := mib << 20; return &b }
+	space := func(mib uint64) *uint64 { b := mib << 20; return &b }
 	for _, c := range []struct {
 		what  string
 		other peers.HostInfo
 		want  []string
 	}{
-		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: room(1000), ClockOffset: time.Second}, nil},
+		{"as it should be", peers.HostInfo{Version: "2", FreeBytes: space(1000), ClockOffset: time.Second}, nil},
 		{"an earlier version, which reports less", peers.HostInfo{Version: "1"}, []string{"b runs version 1, a runs 2: finish the upgrade"}},
-		{"full", peers.HostInfo{Version: "2", FreeBytes: room(0), StateDir: "/var/lib/pollux"},
+		{"full", peers.HostInfo{Version: "2", FreeBytes: space(0), StateDir: "/var/lib/pollux"},
 			[]string{"b has only 0 MiB left for /var/lib/pollux: when it is full, no change can be made and guests' disk writes fail"}},
 		{"ahead", peers.HostInfo{Version: "2", ClockOffset: 90*time.Second + time.Millisecond}, []string{"the clock of b is 1m30s ahead of that of a: synchronize both with the same NTP servers"}},
 		{"slow", peers.HostInfo{Version: "2", Problems: []alarms.Fault{{Code: alarms.DiskSlow, Text: "its disk is slow"}}}, []string{"b: its disk is slow"}},

@@ -16,7 +16,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 	for _, c := range []struct {
 		free, taken uint64
 		schedule    *snapshotplan.Status
-		says        string
+		wantText    string
 	}{
 		{10, 20, nil, ""},
 		{9, 20, nil, "snapshots use 20.0 GiB on a, where 9.0 GiB are left:"},
@@ -28,7 +28,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 		hosts := map[string]peers.HostInfo{"a": {Snapshots: all, FileSystems: []hostinfo.FileSystem{{TotalBytes: 100 << 30, FreeBytes: c.free << 30}}}}
 		g := clusterview.Guest{Assignment: raftstate.Assignment{Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}}, Snapshots: all, SnapshotSchedule: c.schedule}
 		found := snapshotSpace(hosts, []clusterview.Guest{g})
-		if (len(found) == 0) != (c.says == "") || len(found) > 0 && !strings.Contains(found[0].Line(), c.says) {
+		if (len(found) == 0) != (c.wantText == "") || len(found) > 0 && !strings.Contains(found[0].Line(), c.wantText) {
 			t.Errorf("%+v: %+v", c, found)
 		}
 	}

@@ -49,7 +49,7 @@ func TestReceiversAreChecked(t *testing.T) {
 	if r := good(); r.Check() != nil || r.Server != "mail.example:587" || r.From != "ann@hospital.example" {
 		t.Fatalf("%+v: %v", r, r.Check())
 	}
-	for says, change := range map[string]func(*Receiver){
+	for wantText, change := range map[string]func(*Receiver){
 		"receiver's name":                       func(r *Receiver) { r.Name = "a b" },
 		"unknown receiver kind":                 func(r *Receiver) { r.Kind = "pigeon" },
 		"mail address":                          func(r *Receiver) { r.To = []string{"ann@hospital.example\r\nBcc: all@hospital.example"} },
@@ -66,8 +66,8 @@ func TestReceiversAreChecked(t *testing.T) {
 	} {
 		r := good()
 		change(&r)
-		if err := r.Check(); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", says, err)
+		if err := r.Check(); err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%s: %v", wantText, err)
 		}
 	}
 }
@@ -82,8 +82,8 @@ func TestNewReceiversAreCheckedMore(t *testing.T) {
 	open := log
 	open.Security = TCP
 	for _, c := range []struct {
-		r    Receiver
-		says string
+		r        Receiver
+		wantText string
 	}{
 		{hook("http://gateway.example/send", "token"), "requires an encrypted connection"},
 		{hook("http://pollux:word@gateway.example/send", ""), "requires an encrypted connection"},
@@ -97,7 +97,7 @@ func TestNewReceiversAreCheckedMore(t *testing.T) {
 		if err := c.r.Check(); err != nil {
 			t.Errorf("%+v: stored before, and it ends now: %v", c.r, err)
 		}
-		if err := c.r.CheckNew(); (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
+		if err := c.r.CheckNew(); (err == nil) != (c.wantText == "") || err != nil && !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%+v: %v", c.r, err)
 		}
 	}
@@ -118,15 +118,15 @@ func TestTokensInPlaceOfPasswords(t *testing.T) {
 	if older.Check() == nil {
 		t.Error("an older version would send without a login, or with the client's secret as a password")
 	}
-	for says, change := range map[string]func(*Receiver){
+	for wantText, change := range map[string]func(*Receiver){
 		"must begin with https://":         func(r *Receiver) { r.TokenURL = "http://login.example/token" },
 		"the client's secret":              func(r *Receiver) { r.ClientSecret = "" },
 		"and no password":                  func(r *Receiver) { r.Secret = "word" },
 		"requires an encrypted connection": func(r *Receiver) { r.Security = Plain },
 	} {
 		r := r
-		if change(&r); r.Check() == nil || !strings.Contains(r.Check().Error(), says) {
-			t.Errorf("%s: %v", says, r.Check())
+		if change(&r); r.Check() == nil || !strings.Contains(r.Check().Error(), wantText) {
+			t.Errorf("%s: %v", wantText, r.Check())
 		}
 	}
 }

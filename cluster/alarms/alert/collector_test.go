@@ -7,8 +7,8 @@ import (
 
 func TestWhichCollectorsThereMayBe(t *testing.T) {
 	for _, c := range []struct {
-		s         Settings
-		url, says string
+		s             Settings
+		url, wantText string
 	}{
 		{Settings{Server: "log.example"}, "", ""},
 		{Settings{Server: "log.example", Format: ATNA}, "", ""},
@@ -27,8 +27,8 @@ func TestWhichCollectorsThereMayBe(t *testing.T) {
 		r := Receiver{c.s, Secrets{URL: c.url}}
 		r.Name, r.Kind = "siem", Collector
 		r.SetDefaults()
-		if err := r.CheckNew(); (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%+v %s: %v, want %q", c.s, c.url, err, c.says)
+		if err := r.CheckNew(); (err == nil) != (c.wantText == "") || err != nil && !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%+v %s: %v, want %q", c.s, c.url, err, c.wantText)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func TestURI(t *testing.T) {
 }
 
 // Version 0.3.0 stored such passwords from files. Scripts that send them keep working, but new ones are rejected.
-func TestPasswordsThatNobodyCanType(t *testing.T) {
+func TestPasswordsThatCannotBeTyped(t *testing.T) {
 	for _, password := range []string{"\ufeffgreen meadow", "g\x00r\x00e\x00e\x00n\x00"} {
 		_, works := New(auth.User{}, password, Cost{1, 8}, time.Time{}).Prove("jane", password)
 		if err := CheckPassword("jane", password); err == nil || !works {

@@ -12,20 +12,20 @@ import (
 )
 
 // A user who gives the right password but may not log in gets the reason, in the terms of the directory in use.
-func TestWhyADirectoryKeepsSomebodyOut(t *testing.T) {
+func TestWhyADirectoryRejectsAUser(t *testing.T) {
 	controller := func(code string) string {
 		return "80090308: LdapErr: DSID-0C090439, comment: AcceptSecurityContext error, data " + code + ", v4563\x00"
 	}
-	for words, want := range map[string]string{
+	for message, want := range map[string]string{
 		controller("52e"): "", controller("525"): "", controller("1"): "", controller(""): "", "": "",
 		controller("530"): "at this time", controller("531"): "workstations", controller("532"): "expired", controller("533"): "disabled",
 		controller("701"): "account has expired", controller("773"): "change your password", controller("775"): "locked",
 		"password expired!": "expired", "Account inactivated. Contact system administrator.": "disabled",
 		"Exceed password retry limit. Please try later.": "locked", "Invalid credentials": "",
 	} {
-		got := accountProblem(ldap.NewError(ldap.LDAPResultInvalidCredentials, errors.New(words)))
+		got := accountProblem(ldap.NewError(ldap.LDAPResultInvalidCredentials, errors.New(message)))
 		if want == "" && got != "" || !strings.Contains(got, want) {
-			t.Errorf("%q: %q", words, got)
+			t.Errorf("%q: %q", message, got)
 		}
 	}
 	if got := accountProblem(errors.New(controller("532"))); got != "" {
@@ -37,10 +37,10 @@ func TestGroupsOfAProvider(t *testing.T) {
 	roles := map[string]auth.Role{"it-admins": auth.Administrator, "/lab/night": auth.Operator}
 	p := NewProvider(config.OIDC{NameClaim: "preferred_username", RolesClaim: "groups", Roles: roles}, nil)
 	for name, c := range map[string]struct {
-		claims map[string]any
-		role   auth.Role
-		says   string
-		is     error
+		claims   map[string]any
+		role     auth.Role
+		wantText string
+		is       error
 	}{
 		"a name":                      {map[string]any{"groups": []any{"staff", "it-admins"}}, auth.Administrator, "", nil},
 		"one alone":                   {map[string]any{"groups": "it-admins"}, auth.Administrator, "", nil},
@@ -56,7 +56,7 @@ func TestGroupsOfAProvider(t *testing.T) {
 	} {
 		c.claims["preferred_username"] = "Jane"
 		u, err := p.user(c.claims)
-		if !errors.Is(err, c.is) || u.Role != c.role || err != nil && !strings.Contains(err.Error(), c.says) {
+		if !errors.Is(err, c.is) || u.Role != c.role || err != nil && !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s: %+v %v", name, u, err)
 		}
 	}

@@ -22,7 +22,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 		}
 		return err == nil
 	}
-	tell := func() {
+	report := func() {
 		t.Helper()
 		if err := s.CommitPending(ctx); err != nil {
 			t.Fatal(err)
@@ -38,7 +38,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	if good(bob) {
 		t.Error("bob has logged out, and goes on")
 	}
-	tell()
+	report()
 	if all := s.Sessions(); len(all) != 1 || all[0].User != "ada" || len(s.pending.list()) != 0 {
 		t.Errorf("listed: %+v, pending: %+v", all, s.pending.list())
 	}
@@ -52,7 +52,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	if all, err := s.EndSessions(ctx, "ada", "", "root"); err != nil || len(all) != 1 || good(ada) {
 		t.Errorf("ada's were ended: %+v %v", all, err)
 	}
-	tell()
+	report()
 	if all := s.Sessions(); len(all) != 0 {
 		t.Errorf("they are back: %+v", all)
 	}

@@ -63,13 +63,13 @@ func TestUsersComeAndGo(t *testing.T) {
 		t.Errorf("the token of a removed user: %v", err)
 	}
 
-	var orders []string
+	var operations []string
 	for e, err := range audit.Read(path, audit.Filter{}) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		what, _ := e.Detail["what"].(string)
-		orders = append(orders, e.Actor+": "+what)
+		operations = append(operations, e.Actor+": "+what)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -80,7 +80,7 @@ func TestUsersComeAndGo(t *testing.T) {
 			t.Error("the event log has a token")
 		}
 	}
-	if got, want := strings.Join(orders, ", "), "ann: add a user, operator: renew a user's token, ann: remove a user"; got != want {
+	if got, want := strings.Join(operations, ", "), "ann: add a user, operator: renew a user's token, ann: remove a user"; got != want {
 		t.Errorf("the event log has %q, want %q", got, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Evaluating objectives makes the members read the whole month, so it is done rarely. A new objective still counts at
 // once.
-func TestObjectivesAreLookedAtSeldom(t *testing.T) {
+func TestObjectivesAreEvaluatedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "a", "b")
 		c := s.members["a"].c
@@ -31,7 +31,7 @@ func TestObjectivesAreLookedAtSeldom(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer end()
 		go c.Watch(ctx)
-		look := func(after time.Duration, most, seconds int64) {
+		evaluate := func(after time.Duration, most, seconds int64) {
 			t.Helper()
 			asked.Store(0)
 			time.Sleep(after)
@@ -40,9 +40,9 @@ func TestObjectivesAreLookedAtSeldom(t *testing.T) {
 				t.Errorf("%+v after %v, and the others were asked %d times", got, after, asked.Load())
 			}
 		}
-		look(30*time.Second, 1, 60)
-		look(time.Hour, 12, 60)
+		evaluate(30*time.Second, 1, 60)
+		evaluate(time.Hour, 12, 60)
 		wanted.Store(90)
-		look(30*time.Second, 2, 90)
+		evaluate(30*time.Second, 2, 90)
 	})
 }

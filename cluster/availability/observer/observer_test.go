@@ -108,13 +108,13 @@ func (s *site) begin(name string) {
 func (s *site) pass(minutes int) {
 	s.t.Helper()
 	for range minutes {
-		s.look()
+		s.poll()
 		s.now = s.now.Add(time.Minute)
 	}
-	s.look()
+	s.poll()
 }
 
-func (s *site) look() {
+func (s *site) poll() {
 	s.t.Helper()
 	for _, m := range s.members {
 		if m.c == nil {
@@ -130,7 +130,7 @@ func (s *site) look() {
 }
 
 // report returns a member's answer for the whole period, in minutes since the start.
-func (s *site) tell(member string) string {
+func (s *site) report(member string) string {
 	s.t.Helper()
 	m := s.members[member].c
 	clear(m.cache.entries)
@@ -147,7 +147,7 @@ func (s *site) tell(member string) string {
 
 func (s *site) wants(member, want string) {
 	s.t.Helper()
-	if got := s.tell(member); got != want {
+	if got := s.report(member); got != want {
 		s.t.Errorf("%s reports\n%s\nwant\n%s", member, got, want)
 	}
 }
@@ -241,7 +241,7 @@ func TestAGuestThatChangesAllTheTime(t *testing.T) {
 	s := newSite(t, "a")
 	for i := range 3000 {
 		s.becomes([]string{health.Protected, health.Unprotected}[i%2])
-		s.look()
+		s.poll()
 		s.now = s.now.Add(time.Second)
 	}
 	h, err := s.members["a"].c.History(t.Context(), start, s.now, "")
@@ -270,8 +270,8 @@ func TestTheEndOfAFileIsMissing(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.begin("a")
-		s.look()
-		if got := s.tell("a"); !strings.Contains(","+got, "0-20 unknown") && !strings.HasPrefix(got, "0-20 protected") && got != "" {
+		s.poll()
+		if got := s.report("a"); !strings.Contains(","+got, "0-20 unknown") && !strings.HasPrefix(got, "0-20 protected") && got != "" {
 			t.Fatalf("after %d bytes: %s", cut, got)
 		}
 	}
@@ -282,14 +282,14 @@ func TestAQuestionThatIsGivenUp(t *testing.T) {
 	s := newSite(t, "a", "b", "w")
 	s.pass(10)
 	c := s.members["a"].c
-	ask, heard := c.Ask, make(chan struct{})
+	ask, received := c.Ask, make(chan struct{})
 	ctx, giveUp := context.WithCancel(t.Context())
 	c.Ask = func(ctx context.Context, member, call string, in, out any) error {
 		if member == "b" {
-			defer close(heard)
+			defer close(received)
 			return ask(ctx, member, call, in, out)
 		}
-		<-heard
+		<-received
 		giveUp()
 		return ctx.Err()
 	}
@@ -350,7 +350,7 @@ func TestADeletedGuest(t *testing.T) {
 
 // No member was running when the month began. Earlier records show that there was a guest, and the days without
 // observations are counted.
-func TestNobodyIsThereWhenAMonthBegins(t *testing.T) {
+func TestNoMemberRunsWhenAMonthBegins(t *testing.T) {
 	s := newSite(t, "a")
 	s.pass(10)
 	s.members["a"].c = nil

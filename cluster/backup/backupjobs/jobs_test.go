@@ -68,7 +68,7 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	}
 }
 
-func TestNobodyWaitsForAFileSystemThatHangs(t *testing.T) {
+func TestAHungFileSystemBlocksNoCaller(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := taskgroup.UnlessHung(ctx, func() (int, error) {
 		cancel()

@@ -199,7 +199,7 @@ func (j *Jobs) requestRound(ctx context.Context, a *raftstate.Assignment) error 
 	defer cancel()
 	round := j.State(a).Round
 	return j.update(ctx, a, func(s *backupplan.State) error {
-		s.Ordered = s.Ordered || s.Round.Equal(round) // otherwise one has begun meanwhile
+		s.Requested = s.Requested || s.Round.Equal(round) // otherwise one has begun meanwhile
 		return nil
 	})
 }

@@ -83,7 +83,7 @@ func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, 
 	now := time.Now().UTC()
 	posted := was.Replaced(p, now)
 	next := posted.State(&a, j.deps.Node.Document(snapshotplan.RecordKind, guest))
-	next.Rounds.Ordered = next.Rounds.Ordered || was.Plan == nil
+	next.Rounds.Requested = next.Rounds.Requested || was.Plan == nil
 	if dryRun {
 		return next.Status(&a, now), nil
 	}

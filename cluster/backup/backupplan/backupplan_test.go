@@ -47,7 +47,7 @@ func TestDecide(t *testing.T) {
 		{"and the next night", made, day, "b a", false, Wait, Begin},
 		{"what was missed is made up for", made, 3*day + 9*time.Hour, "b a", false, Wait, Begin},
 		{"one by hand does not stand for it", func(s *State) { s.Last = &Backup{At: night} }, time.Second, "b a", false, Wait, Begin},
-		{"by order", func(s *State) { made(s); s.Ordered = true }, time.Hour, "b a", false, Wait, Begin},
+		{"by order", func(s *State) { made(s); s.Requested = true }, time.Hour, "b a", false, Wait, Begin},
 		{"a daemon finds its own claim, and no other takes it away", began, day, "b a", false, Wait, Interrupted},
 		{"the host with the claim is lost", began, time.Minute, "a", true, Interrupted, Interrupted},
 		{"also after the plan's end", func(s *State) { began(s); s.Plan = nil; s.Unplan() }, time.Minute, "a", true, Interrupted, Interrupted},
@@ -82,8 +82,8 @@ func TestAttemptsAreBounded(t *testing.T) {
 		if s.Decide(Facts{Self: "b", Now: now, Sources: []string{"b"}}) != Begin {
 			continue
 		}
-		if told := s.Status(now, nil); !told.Next.Equal(now) || !told.Wanted || told.Failing() != (nights[24] > 1) {
-			t.Errorf("at %v the status is %+v", now, told)
+		if reported := s.Status(now, nil); !reported.Next.Equal(now) || !reported.Wanted || reported.Failing() != (nights[24] > 1) {
+			t.Errorf("at %v the status is %+v", now, reported)
 		}
 		s.Begin("b", now)
 		s.Fail("no room", now)

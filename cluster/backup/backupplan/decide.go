@@ -64,7 +64,7 @@ func (s *State) Decide(f Facts) Step {
 
 // due reports whether a new round must start.
 func (s *State) due(now time.Time) bool {
-	return s.Ordered || s.replacementDue(now) || !s.unchanged && s.times.Due(latest(now, s.Plan.Since, s.Round), now)
+	return s.Requested || s.replacementDue(now) || !s.unchanged && s.times.Due(latest(now, s.Plan.Since, s.Round), now)
 }
 
 // nextRetry returns when the round's next attempt starts, or the zero time if there is none.

@@ -21,12 +21,12 @@ type Record struct {
 	HadCalendar bool `json:"had_calendar,omitempty"`
 
 	// The remaining fields concern planned backups. A round is the series of attempts to make one backup.
-	Planned *Backup   `json:"planned,omitempty"` // the last good one
-	Round   time.Time `json:"round,omitzero"`    // start of the last round
-	Ordered bool      `json:"ordered,omitempty"` // an immediate backup was requested
-	Claim   *Claim    `json:"claim,omitempty"`   // the attempt under way
-	Failed  int       `json:"failed,omitempty"`  // failed attempts of the current round
-	Failure *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
+	Planned   *Backup   `json:"planned,omitempty"` // the last good one
+	Round     time.Time `json:"round,omitzero"`    // start of the last round
+	Requested bool      `json:"ordered,omitempty"` // an immediate backup was requested
+	Claim     *Claim    `json:"claim,omitempty"`   // the attempt under way
+	Failed    int       `json:"failed,omitempty"`  // failed attempts of the current round
+	Failure   *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
 	// Undeleted is the error that prevented the deletion of old backups.
 	Undeleted string `json:"undeleted,omitempty"`
 	// NewSeries is true if the next backup must be a full one. Renewed is when damage or loss last triggered one.
@@ -74,10 +74,10 @@ func (r *Record) Holds(c Claim) bool {
 // Begin records that a host starts an attempt, and returns its claim.
 func (s *State) Begin(host string, now time.Time) Claim {
 	if s.due(now) {
-		if s.lost && !s.Ordered {
+		if s.lost && !s.Requested {
 			s.Renewed = now
 		}
-		s.Round, s.Ordered, s.Failed = now, false, 0
+		s.Round, s.Requested, s.Failed = now, false, 0
 	}
 	s.Claim = &Claim{Host: host, Began: now}
 	return *s.Claim
@@ -99,7 +99,7 @@ func (s *State) Renew(now time.Time) {
 	}
 	retries := !s.nextRetry().IsZero() || s.Claim != nil && s.Claim.Checking
 	if s.NewSeries = true; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
-		s.Ordered, s.Renewed = true, now
+		s.Requested, s.Renewed = true, now
 	}
 }
 
@@ -121,7 +121,7 @@ func (r *Record) SetMount(host, mount string) {
 }
 
 // Stop ends the round without a backup, after a cancellation.
-func (r *Record) Stop() { r.Claim, r.Failed, r.Ordered = nil, 0, false }
+func (r *Record) Stop() { r.Claim, r.Failed, r.Requested = nil, 0, false }
 
 // Fail ends the attempt under way.
 func (r *Record) Fail(why string, now time.Time) {

@@ -66,7 +66,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 // Next returns when the next attempt starts, or should have started. The guest must have a plan.
 func (s *State) Next(now time.Time) time.Time {
 	from := latest(now, s.Plan.Since, s.Round)
-	if s.Ordered || s.replacementDue(now) || from.IsZero() {
+	if s.Requested || s.replacementDue(now) || from.IsZero() {
 		return s.times.In(now.Truncate(time.Second))
 	}
 	next := s.times.Next(from)

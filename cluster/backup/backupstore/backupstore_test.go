@@ -264,7 +264,7 @@ func TestDamage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said, err := json.Marshal(all)
+			encoded, err := json.Marshal(all)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -274,7 +274,7 @@ func TestDamage(t *testing.T) {
 					wrong = wrong || i.File == fmt.Sprintf("d.%d.qcow2", n)
 				}
 				if wrong != (i.Error != "") {
-					t.Errorf("%s is wrong: %v; reported: %s", i.File, wrong, said)
+					t.Errorf("%s is wrong: %v; reported: %s", i.File, wrong, encoded)
 				}
 			}
 			disk[0] = 77

@@ -37,46 +37,46 @@ func TestRecipesMakeTheSameImage(t *testing.T) {
 	other[0]++
 	other[(MaxDeltaClusters+1)*ClusterBytes]++
 	for name, c := range map[string]struct {
-		seeds         [][]byte
-		room, differs int
-		cut           bool
+		seeds             [][]byte
+		capacity, differs int
+		cut               bool
 	}{
-		"the same":       {seeds: [][]byte{disk}, room: 1 << 20},
-		"a thin line":    {seeds: [][]byte{other}, room: 20000, differs: 2},
-		"a broken line":  {seeds: [][]byte{other}, room: 100000, differs: 2, cut: true},
-		"a smaller disk": {seeds: [][]byte{disk[:MaxDeltaClusters*ClusterBytes+5]}, room: 1 << 20, differs: 21},
-		"two of them":    {seeds: [][]byte{other, disk[:ClusterBytes]}, room: 1 << 20, differs: 1},
-		"none":           {room: 1 << 20, differs: MaxDeltaClusters + 21},
+		"the same":       {seeds: [][]byte{disk}, capacity: 1 << 20},
+		"a thin line":    {seeds: [][]byte{other}, capacity: 20000, differs: 2},
+		"a broken line":  {seeds: [][]byte{other}, capacity: 100000, differs: 2, cut: true},
+		"a smaller disk": {seeds: [][]byte{disk[:MaxDeltaClusters*ClusterBytes+5]}, capacity: 1 << 20, differs: 21},
+		"two of them":    {seeds: [][]byte{other, disk[:ClusterBytes]}, capacity: 1 << 20, differs: 1},
+		"none":           {capacity: 1 << 20, differs: MaxDeltaClusters + 21},
 	} {
 		var seeds []io.ReaderAt
 		for _, s := range c.seeds {
 			seeds = append(seeds, bytes.NewReader(s))
 		}
-		var book *DeltaEncoder
+		var encoder *DeltaEncoder
 		var got []byte
 		sent := 0
 		for len(got) < len(image) {
-			if book == nil {
-				if book, err = NewDeltaEncoder(p.open(p.from), parcel, parcel.Images[0], int64(len(got)), encryption.Keys{}); err != nil {
+			if encoder == nil {
+				if encoder, err = NewDeltaEncoder(p.open(p.from), parcel, parcel.Images[0], int64(len(got)), encryption.Keys{}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			r, err := book.Next(c.room)
-			if err != nil || len(r.Data) > c.room {
+			r, err := encoder.Next(c.capacity)
+			if err != nil || len(r.Data) > c.capacity {
 				t.Fatalf("%s: %d bytes, %v", name, len(r.Data), err)
 			}
 			wire, lost := r.Encode(), 0
 			if c.cut {
 				lost = len(r.Data) / 3
 			}
-			heard, err := DecodeDelta(wire[:len(wire)-lost])
+			received, err := DecodeDelta(wire[:len(wire)-lost])
 			if err != nil {
 				t.Fatal(err)
 			}
-			data, lacks := heard.Apply(int64(len(got)), seeds)
-			if got, sent = append(got, data...), sent+len(heard.Data); lost > 0 {
-				book = nil
-			} else if err := book.Advance(r, int64(len(data)), lacks); err != nil {
+			data, lacks := received.Apply(int64(len(got)), seeds)
+			if got, sent = append(got, data...), sent+len(received.Data); lost > 0 {
+				encoder = nil
+			} else if err := encoder.Advance(r, int64(len(data)), lacks); err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
 		}

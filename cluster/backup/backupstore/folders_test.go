@@ -14,23 +14,23 @@ import (
 )
 
 // planDir is a directory with the folders of a plan.
-type shelf struct {
+type planDir struct {
 	Folders
 	t    *testing.T
 	path string
 }
 
-func newShelf(t *testing.T) *shelf {
+func newPlanDir(t *testing.T) *planDir {
 	path := t.TempDir()
 	root, err := fsproxy.OpenLocal(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	return &shelf{Folders{Dir: root, Owner: Owner{"c1", "g", 7}}, t, path}
+	return &planDir{Folders{Dir: root, Owner: Owner{"c1", "g", 7}}, t, path}
 }
 
-func (s *shelf) ok(errs ...error) {
+func (s *planDir) ok(errs ...error) {
 	s.t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		s.t.Fatal(err)
@@ -38,7 +38,7 @@ func (s *shelf) ok(errs ...error) {
 }
 
 // fill creates a folder with the given number of backups of two disks.
-func (s *shelf) fill(day string, backups int) string {
+func (s *planDir) fill(day string, backups int) string {
 	s.t.Helper()
 	all, err := s.List(s.t.Context())
 	s.ok(err)
@@ -51,7 +51,7 @@ func (s *shelf) fill(day string, backups int) string {
 	return name
 }
 
-func (s *shelf) has(want string) {
+func (s *planDir) has(want string) {
 	s.t.Helper()
 	all, err := s.List(s.t.Context())
 	s.ok(err)
@@ -66,7 +66,7 @@ func (s *shelf) has(want string) {
 
 // Folders are sorted in creation order, regardless of the clock, and only restorable backups count.
 func TestFoldersCountWhatIsWhole(t *testing.T) {
-	s := newShelf(t)
+	s := newPlanDir(t)
 	first, second := s.fill("2036-01-01", 3), s.fill("2026-12-24", 2)
 	s.fill("2026-12-25", 0)
 	s.has("g.0001.2036-01-01 3 false, g.0002.2026-12-24 2 false, g.0003.2026-12-25 0 false")
@@ -87,7 +87,7 @@ func TestFoldersCountWhatIsWhole(t *testing.T) {
 }
 
 func TestNothingOfOthersIsDeleted(t *testing.T) {
-	s := newShelf(t)
+	s := newPlanDir(t)
 	var theirs []string
 	for _, o := range []Owner{{"c2", "g", 7}, {"c1", "g", 5}} {
 		other := *s

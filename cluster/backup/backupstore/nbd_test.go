@@ -16,9 +16,9 @@ import (
 
 // The manual's command serves a backup over NBD: the whole disk, read-only, with the ranges that have changed since the backup before.
 func TestOverNBD(t *testing.T) {
-	for _, program := range []string{"qemu-nbd", "nbdcopy", "nbdinfo"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("needs " + program + ": apt-get install qemu-utils libnbd-bin")
+	for _, binary := range []string{"qemu-nbd", "nbdcopy", "nbdinfo"} {
+		if _, err := exec.LookPath(binary); err != nil {
+			t.Skip("needs " + binary + ": apt-get install qemu-utils libnbd-bin")
 		}
 	}
 	dir := t.TempDir()
@@ -52,13 +52,13 @@ func TestOverNBD(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run := func(words ...string) []byte {
+	run := func(argv ...string) []byte {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
+		cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 		cmd.Stderr = t.Output()
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%v: %v", words, err)
+			t.Fatalf("%v: %v", argv, err)
 		}
 		return out
 	}

@@ -18,8 +18,8 @@ import (
 func TestTimeOfABackup(t *testing.T) {
 	began := time.Now().Truncate(time.Second)
 	for name, c := range map[string]struct {
-		said time.Time
-		kept bool
+		reported time.Time
+		kept     bool
 	}{
 		"minutes ago":        {began.Add(-5 * time.Minute), true},
 		"in the future":      {began.Add(time.Hour), false},
@@ -38,7 +38,7 @@ func TestTimeOfABackup(t *testing.T) {
 		go func() { written <- Receive(set, os.NewFile(uintptr(ends[0]), "daemon")) }()
 		for i := range 2 {
 			d := &ipc.BackupDisk{Conn: conn, Number: i}
-			d.AsOf(c.said)
+			d.AsOf(c.reported)
 			err = errors.Join(err, d.Truncate(ClusterBytes), d.Sync())
 		}
 		if err := errors.Join(err, conn.Close(), <-written); err != nil {
@@ -51,8 +51,8 @@ func TestTimeOfABackup(t *testing.T) {
 			}
 			got := chain.Time()
 			chain.Close()
-			if c.kept && !got.Equal(c.said) || !c.kept && (got.Before(began) || got.After(time.Now())) {
-				t.Errorf("%s: %s is dated %v, and the process reported %v", name, image, got, c.said)
+			if c.kept && !got.Equal(c.reported) || !c.kept && (got.Before(began) || got.After(time.Now())) {
+				t.Errorf("%s: %s is dated %v, and the process reported %v", name, image, got, c.reported)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // Damage that anybody has found is known to everybody afterwards, until the image is repaired.
 func TestRecordedDamage(t *testing.T) {
-	s := newShelf(t)
+	s := newPlanDir(t)
 	dir := filepath.Join(s.path, s.fill("day", 2))
 	damaged := func(want ...bool) []restorepoint.Point {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestIncrementOfAStoppedGuest(t *testing.T) {
 }
 
 func TestRawFilesAreNamedWhenAllAreComplete(t *testing.T) {
-	s := newShelf(t)
+	s := newPlanDir(t)
 	start := func() (*Set, error) {
 		dir, err := s.Dir.OpenRoot(".")
 		s.ok(err)
@@ -94,7 +94,7 @@ func TestRawFilesAreNamedWhenAllAreComplete(t *testing.T) {
 }
 
 func TestResultsThatCannotBeReplaced(t *testing.T) {
-	s := newShelf(t)
+	s := newPlanDir(t)
 	dir := filepath.Join(s.path, s.fill("day", 1))
 	s.ok(os.MkdirAll(filepath.Join(dir, verificationDir, "g-disk0.1.qcow2.json"), 0o700)) // no file can be renamed over it
 	for round := range 6 {

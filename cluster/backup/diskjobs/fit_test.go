@@ -89,7 +89,7 @@ func TestSpecOfANewGuest(t *testing.T) {
 	}
 }
 
-func TestRoomIsLeftToTheGuests(t *testing.T) {
+func TestSpaceIsLeftToTheGuests(t *testing.T) {
 	const gib = 1 << 30
 	for _, tc := range []struct {
 		total, free, need uint64
@@ -106,7 +106,7 @@ func TestRoomIsLeftToTheGuests(t *testing.T) {
 	}
 }
 
-func TestFormOfAnOrder(t *testing.T) {
+func TestFormOfARequest(t *testing.T) {
 	for want, change := range map[string]func(*Request){
 		"":                          func(*Request) {},
 		"a guest's name":            func(o *Request) { o.Guest = "../g" },

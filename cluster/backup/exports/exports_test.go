@@ -19,27 +19,27 @@ import (
 )
 
 func TestWhenAnExportIsRefused(t *testing.T) {
-	type order struct {
+	type exportRequest struct {
 		raftstate.Assignment
-		room, seconds int64
-		memory        diagnosis.Memory
+		capacity, seconds int64
+		memory            diagnosis.Memory
 	}
-	for want, change := range map[string]func(*order){
-		"<nil>":                   func(*order) {},
-		"buffer must be between":  func(o *order) { o.room = minBuffer - 1 },
-		"not -1 bytes":            func(o *order) { o.room = -1 },
-		"and 1 TiB":               func(o *order) { o.room = maxBuffer + 1 },
-		"between 1 second":        func(o *order) { o.seconds = -1 },
-		"and 7 days":              func(o *order) { o.seconds = 1 << 55 }, // which are 0 as nanoseconds
-		"no writable disk":        func(o *order) { o.Spec.Disks[0].ReadOnly = true },
-		"it is solo":              func(o *order) { o.Mode = raftstate.Solo },
-		"replica is on a":         func(o *order) { o.Replica.Host = "a" },
-		"1024 MiB of memory, but": func(o *order) { o.memory.Available = 1 << 20 },
+	for want, change := range map[string]func(*exportRequest){
+		"<nil>":                   func(*exportRequest) {},
+		"buffer must be between":  func(o *exportRequest) { o.capacity = minBuffer - 1 },
+		"not -1 bytes":            func(o *exportRequest) { o.capacity = -1 },
+		"and 1 TiB":               func(o *exportRequest) { o.capacity = maxBuffer + 1 },
+		"between 1 second":        func(o *exportRequest) { o.seconds = -1 },
+		"and 7 days":              func(o *exportRequest) { o.seconds = 1 << 55 }, // which are 0 as nanoseconds
+		"no writable disk":        func(o *exportRequest) { o.Spec.Disks[0].ReadOnly = true },
+		"it is solo":              func(o *exportRequest) { o.Mode = raftstate.Solo },
+		"replica is on a":         func(o *exportRequest) { o.Replica.Host = "a" },
+		"1024 MiB of memory, but": func(o *exportRequest) { o.memory.Available = 1 << 20 },
 	} {
-		o := order{memory: diagnosis.Memory{Total: 8 << 20, Available: 6 << 20}}
+		o := exportRequest{memory: diagnosis.Memory{Total: 8 << 20, Available: 6 << 20}}
 		o.Mode, o.Replica.Host, o.Spec.Disks = raftstate.Protected, "b", []raftstate.DiskSpec{{SizeBytes: 4096}}
 		change(&o)
-		l, err := Limits(o.room, o.seconds)
+		l, err := Limits(o.capacity, o.seconds)
 		if err == nil {
 			err = check("b", o.Assignment, l, o.memory)
 		}

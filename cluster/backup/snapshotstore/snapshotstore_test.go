@@ -41,7 +41,7 @@ func keepAndDelete(dir string, note func(string)) error {
 }
 
 // Whenever power is lost, listed snapshots are complete, kept snapshots are listed, and nothing else takes up space.
-func TestShelfSurvivesEveryCrash(t *testing.T) {
+func TestStoreSurvivesEveryCrash(t *testing.T) {
 	shim.EveryCrash(t, shim.Record(t, keepAndDelete), func(dir string, notes []string) error {
 		s, err := Open("a", dir)
 		listed := map[string]bool{}

@@ -127,7 +127,7 @@ func TestAPlanIsFollowed(t *testing.T) {
 	if err := d.deps.Node.Post(t.Context(), d.deps.Node.Document(drill.PlanKind, "g"), plan, ""); err != nil {
 		t.Fatal(err)
 	}
-	look := func() *drill.Status {
+	poll := func() *drill.Status {
 		if err := d.checkGuest(t.Context(), g); err != nil {
 			t.Fatal(err)
 		}
@@ -137,24 +137,24 @@ func TestAPlanIsFollowed(t *testing.T) {
 		return Status(d.deps.Node, &g)
 	}
 	d.deps.Config.Name = "a"
-	if s := look(); s.Last != nil {
+	if s := poll(); s.Last != nil {
 		t.Fatalf("the primary's host drills: %+v", s.Last)
 	}
 	d.deps.Config.Name = "b"
 	saving := true
 	d.deps.SavesMemory = func(string) bool { return saving }
-	if s := look(); s.Last != nil {
+	if s := poll(); s.Last != nil {
 		t.Fatalf("a drill began during a snapshot with memory: %+v", s.Last)
 	}
 	saving = false
-	s := look()
+	s := poll()
 	if s.Last == nil || s.Last.State != drill.Aborted || !strings.Contains(s.Last.Reason, `no command "sql"`) || s.Overdue.IsZero() {
 		t.Fatalf("%+v, overdue since %v", s.Last, s.Overdue)
 	}
 	if all := d.deps.Operators.Tasks(); len(all) != 1 || all[0].Outcome != operations.Failed || s.Last.Attempt != 1 {
 		t.Errorf("attempt %d has the tasks %+v", s.Last.Attempt, all)
 	}
-	if again := look(); again.Last.ID != s.Last.ID {
+	if again := poll(); again.Last.ID != s.Last.ID {
 		t.Error("the drill is begun again before its next time")
 	}
 }

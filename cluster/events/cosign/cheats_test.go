@@ -92,7 +92,7 @@ func TestRootOfOneHostCheats(t *testing.T) {
 			}
 			b.notices("a", c.found)
 			w.notices("a", c.found)
-			a.order("later")
+			a.recordOperation("later")
 			a.c.settle()
 			r, events := a.proven(keys)
 			first := r.Logs[slices.IndexFunc(r.Logs, func(l archive.LogReport) bool { return l.Log == keys[0].Log(seal.Reports, 1).Dir() })]
@@ -137,8 +137,8 @@ func TestWhatIsLikeAKnownHead(t *testing.T) {
 	t.Parallel()
 	a, b, _ := trio(t)
 	a.stop()
-	book := b.find(a.key.Log(seal.Events, 1))
-	known := book.state().head
+	sealed := b.find(a.key.Log(seal.Events, 1))
+	known := sealed.state().head
 	var tree seal.Tree
 	tree.Add([]byte("a lie"))
 	other := a.key.SignHead(known.Log, &tree)
@@ -151,7 +151,7 @@ func TestWhatIsLikeAKnownHead(t *testing.T) {
 		"its text with another signature": {seal.Signed{Text: known.Text, Sigs: other.Sigs}, false},
 		"another text with its signature": {seal.Signed{Text: other.Text, Sigs: known.Sigs}, false},
 	} {
-		if _, _, err := book.signed(seal.Head{Signed: c.shown}).open(b.find); (err == nil) != c.good {
+		if _, _, err := sealed.signed(seal.Head{Signed: c.shown}).open(b.find); (err == nil) != c.good {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -175,12 +175,12 @@ func TestARestoredMachine(t *testing.T) {
 	keys, backup := keysOf(a, b, w), t.TempDir()
 	a.stop()
 	a.must(os.CopyFS(backup, os.DirFS(a.dir)))
-	a.start().order("eve")
+	a.start().recordOperation("eve")
 	a.c.settle()
 	a.stop()
 	a.must(os.RemoveAll(a.dir), os.CopyFS(a.dir, os.DirFS(backup)))
 	a.c.refuse(func(string, string, string) bool { return true })
-	a.start().order("before the others are reached")
+	a.start().recordOperation("before the others are reached")
 	a.must(a.ready(a.ctx), a.feed(a.ctx, a.feeds[0], false))
 	a.c.refuse(nil)
 	b.notices("a", "it has abandoned")
@@ -194,12 +194,12 @@ func TestARestoredMachine(t *testing.T) {
 		t.Error("a has b end them")
 	}
 	w.stop()
-	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || !slices.Equal(got.Away, []string{"w"}) || b.troubles() != "[]" {
-		t.Errorf("%+v, %v, %s", got, err, b.troubles())
+	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || !slices.Equal(got.Away, []string{"w"}) || b.faultText() != "[]" {
+		t.Errorf("%+v, %v, %s", got, err, b.faultText())
 	}
 	w.start().notices("a", "it has abandoned")
-	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || len(got.Away) > 0 || w.troubles() != "[]" {
-		t.Errorf("%+v, %v, %s", got, err, w.troubles())
+	if got, err := b.Accept(b.ctx, "a", "restored, ticket 17", "user:ada"); err != nil || got.Findings == 0 || len(got.Away) > 0 || w.faultText() != "[]" {
+		t.Errorf("%+v, %v, %s", got, err, w.faultText())
 	}
 	a.c.settle()
 	r, events := a.proven(keys)
@@ -211,14 +211,14 @@ func TestARestoredMachine(t *testing.T) {
 }
 
 // pass advances time for the alarms that are raised only after a timeout.
-func (m *machine) pass(d time.Duration) (troubles string) {
+func (m *machine) pass(d time.Duration) (faults string) {
 	for ; d >= 0; d -= m.Timing.SilenceTimeout / 10 {
 		m.mu.Lock()
 		m.lastTick = time.Now().Add(-24 * time.Hour)
 		m.mu.Unlock()
-		troubles = m.troubles()
+		faults = m.faultText()
 	}
-	return troubles
+	return faults
 }
 
 func TestAMemberHoldsBack(t *testing.T) {
@@ -228,7 +228,7 @@ func TestAMemberHoldsBack(t *testing.T) {
 		w.stop() // who is away is not blamed
 		a.c.refuse(func(_, to, what string) bool { return to == "a" && what == call })
 		a.c.eventually("b is refused", func() bool {
-			a.order("more")
+			a.recordOperation("more")
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			return b.watches["a"].why != "" && b.watches["w"] == nil
@@ -244,7 +244,7 @@ func TestAMemberHoldsBack(t *testing.T) {
 		})
 		a.c.refuse(nil)
 		a.c.calm()
-		a.c.eventually("it is over", func() bool { return b.troubles() == "[]" && !strings.Contains(a.troubles(), "log-unsealed") })
+		a.c.eventually("it is over", func() bool { return b.faultText() == "[]" && !strings.Contains(a.faultText(), "log-unsealed") })
 		if !bytes.Contains(b.read(b.log()), []byte(`"what":"withheld"`)) {
 			t.Errorf("b has not recorded it: %s", b.read(b.log()))
 		}

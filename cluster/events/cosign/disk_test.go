@@ -88,7 +88,7 @@ func TestADiskIsFullOrHangs(t *testing.T) {
 	w.start()
 	c.settle()
 	cosigned := func() {
-		a.order(strings.Repeat("x", 5000))
+		a.recordOperation(strings.Repeat("x", 5000))
 		seq, _ := a.Events.Head()
 		c.eventually("b cosigns", func() bool { return a.Status().Logs[0].Cosigned >= int64(seq) })
 	}
@@ -100,7 +100,7 @@ func TestADiskIsFullOrHangs(t *testing.T) {
 	goOn := disk.Hang()
 	t.Cleanup(goOn)
 	cosigned()
-	if len(w.Status().Logs) != 6 || len(w.Cosigned()) == 0 || len(w.heads("a", true).Copies) != 4 || w.troubles() == "[]" {
+	if len(w.Status().Logs) != 6 || len(w.Cosigned()) == 0 || len(w.heads("a", true).Copies) != 4 || w.faultText() == "[]" {
 		t.Errorf("%+v", w.Status())
 	}
 	goOn()
@@ -138,7 +138,7 @@ func BenchmarkSealing(b *testing.B) {
 		measure(b, b.N, func() {
 			for range b.N {
 				began := time.Now()
-				a.order("jane")
+				a.recordOperation("jane")
 				seq, _ := a.Events.Head()
 				sealed(int64(seq))
 				slowest = max(slowest, time.Since(began))

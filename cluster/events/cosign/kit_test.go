@@ -65,7 +65,7 @@ func trio(t testing.TB) (a, b, w *machine) {
 	c := newCluster(t)
 	a, b, w = c.add("a").start(), c.add("b").start(), c.add("w").start()
 	for _, user := range []string{"jane", "mallory", "otto"} {
-		a.order(user)
+		a.recordOperation(user)
 	}
 	a.saw("2026-01", "protected", "unprotected", "protected")
 	c.settle()
@@ -166,7 +166,7 @@ func (c *cluster) refuse(which func(from, to, what string) bool) {
 	c.refuses = which
 }
 
-func (m *machine) order(user string) {
+func (m *machine) recordOperation(user string) {
 	m.c.t.Helper()
 	m.must(m.Events.Append(context.Background(), audit.Event{Kind: audit.Operator, Actor: "root", Detail: map[string]any{"what": "add-user", "name": user}}))
 }
@@ -279,7 +279,7 @@ func (m *machine) knows(o *machine) bool {
 		slices.EqualFunc(of.Counts, counts, func(a count, b seal.Count) bool { return a.Covers(b) })
 }
 
-func (m *machine) troubles() string { return fmt.Sprint(m.Faults()) }
+func (m *machine) faultText() string { return fmt.Sprint(m.Faults()) }
 
 // notices waits for an alarm about a member, and for its record in m's own log.
 func (m *machine) notices(member, text string) {
@@ -289,7 +289,7 @@ func (m *machine) notices(member, text string) {
 		for e, err := range audit.Read(m.log(), audit.Filter{Kinds: []audit.Kind{audit.LogSeal}}) {
 			recorded = recorded || err == nil && e.Detail["what"] == seal.Rewritten && e.Detail["member"] == member && strings.Contains(fmt.Sprint(e.Detail["reason"]), text)
 		}
-		return recorded && strings.Contains(m.troubles(), "{log-rewritten "+member+" ")
+		return recorded && strings.Contains(m.faultText(), "{log-rewritten "+member+" ")
 	})
 }
 
@@ -305,9 +305,9 @@ func (c *cluster) calm() {
 }
 
 // export makes an archive, and returns its directory.
-func (m *machine) export(words string) string {
+func (m *machine) export(label string) string {
 	m.c.t.Helper()
-	contents, err := m.Export(m.ctx, words, "user:eve")
+	contents, err := m.Export(m.ctx, label, "user:eve")
 	m.must(err)
 	var packed bytes.Buffer
 	dir := m.c.t.TempDir()

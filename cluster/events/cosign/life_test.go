@@ -37,7 +37,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			b.add(b.copyOf(a, seal.Events), "\x00\x00\x00")
 			b.add(heads, "pollux/c1/")
 			a.add(a.path("chronicle", "2026-01.jsonl"), `{"look":`)
-			a.start().order("x")
+			a.start().recordOperation("x")
 			b.start()
 			a.c.settle()
 			a.edit(a.path("chronicle", "2026-01.jsonl"), func(l [][]byte) [][]byte { return l[:len(l)-1] }) // as its writer does
@@ -54,7 +54,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			a.limits = audit.Limits{SegmentBytes: 1000, KeepSegments: 1}
 			a.start()
 			for i := range 16 {
-				a.order(fmt.Sprint(i))
+				a.recordOperation(fmt.Sprint(i))
 				if i < 8 { // and then so fast that some may be deleted unsealed
 					a.c.settle()
 				}
@@ -72,10 +72,10 @@ func TestNoFalseAlarm(t *testing.T) {
 			a.limits.SegmentBytes = 1 << 20
 			a.start().c.settle()
 			a.must(os.Rename(a.log(), a.log()+".1"))
-			a.order("x")
+			a.recordOperation("x")
 			a.c.settle()
 			a.must(os.WriteFile(a.log()+".2", a.read(a.log()), 0o600), os.Truncate(a.log(), 0)) // copytruncate
-			a.order("y")
+			a.recordOperation("y")
 			a.c.settle()
 			a.stop()
 			a.start()
@@ -96,7 +96,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			a.remove("sealed")
 			a.start().c.settle()
 			b.remove("sealed/a.*")
-			a.order("x")
+			a.recordOperation("x")
 		},
 		"a bad block in copies": func(a, b *machine) {
 			b.stop()
@@ -114,7 +114,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			t.Parallel()
 			a, b, w := trio(t)
 			happens(a, b)
-			a.order("the last one")
+			a.recordOperation("the last one")
 			a.c.calm()
 			if _, events := b.proven(keysOf(a, b, w)); !strings.Contains(events, "name:mallory ") || !strings.Contains(events, "name:the last one what:add-user] true") {
 				t.Errorf("the archive has\n%s", events)
@@ -150,7 +150,7 @@ func TestAllMachinesAreReplaced(t *testing.T) {
 	c, keys := a.c, keysOf(a, b, w)
 	for _, old := range []*machine{a, b, w} {
 		old.stop()
-		c.add(old.name).start().order("at the new " + old.name)
+		c.add(old.name).start().recordOperation("at the new " + old.name)
 		c.calm()
 	}
 	w = c.machines["w"]

@@ -68,11 +68,11 @@ func TestLiveAnswersEqualTheArchive(t *testing.T) {
 		"restored": func(a *machine, backup string) {
 			a.stop()
 			a.must(os.RemoveAll(a.dir), os.CopyFS(a.dir, os.DirFS(backup)))
-			a.start().order("after the restore")
+			a.start().recordOperation("after the restore")
 		},
 		"emptied": func(a *machine, _ string) {
 			a.must(os.Truncate(a.log(), 0))
-			a.order("after the cut")
+			a.recordOperation("after the cut")
 		},
 		"a line dropped": func(a *machine, _ string) {
 			a.stop()
@@ -83,7 +83,7 @@ func TestLiveAnswersEqualTheArchive(t *testing.T) {
 			a.stop()
 			a.limits = audit.Limits{SegmentBytes: 1000, KeepSegments: 1}
 			for a.start(); a.History.Oldest() < 10; a.c.settle() {
-				a.order("more")
+				a.recordOperation("more")
 			}
 		},
 	} {
@@ -98,12 +98,12 @@ func TestLiveAnswersEqualTheArchive(t *testing.T) {
 			a.must(a.Events.Append(a.ctx, audit.Event{Kind: audit.Takeover, Guest: "lab", Term: 2}))
 			from := time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC)
 			to := from.Add(2 * time.Hour)
-			var looks bytes.Buffer
+			var observations bytes.Buffer
 			for hour, state := range []string{availability.Protected, availability.Unprotected, availability.Stopped} {
-				look := availability.Observation{At: from.Add(time.Duration(hour) * time.Hour), Guest: "lab", State: state, Visibility: availability.Remote}
-				a.must(json.NewEncoder(&looks).Encode(availability.Entry{Observation: &look}))
+				observation := availability.Observation{At: from.Add(time.Duration(hour) * time.Hour), Guest: "lab", State: state, Visibility: availability.Remote}
+				a.must(json.NewEncoder(&observations).Encode(availability.Entry{Observation: &observation}))
 			}
-			a.must(os.WriteFile(a.path("chronicle", "2026-02.jsonl"), looks.Bytes(), 0o600))
+			a.must(os.WriteFile(a.path("chronicle", "2026-02.jsonl"), observations.Bytes(), 0o600))
 			a.c.settle()
 			happen(a, backup)
 			a.c.settle()

@@ -19,8 +19,8 @@ func TestSomeKeepAllLogs(t *testing.T) {
 		return false
 	}
 	a, w, x, y := c.add("a").start(), c.add("w").start(), c.add("x").start(), c.add("y").start()
-	x.order("jane")
-	y.order("otto")
+	x.recordOperation("jane")
+	y.recordOperation("otto")
 	for _, overseer := range []*machine{a, w} {
 		for _, m := range []*machine{x, y} {
 			c.eventually(m.name+" has the cosignature of "+overseer.name, func() bool {

@@ -91,7 +91,7 @@ func TestAWitnessOutside(t *testing.T) {
 			clear(x.latest)
 			x.mu.Unlock()
 		}
-		if a.order("jane"); i == 2 { // then it does not know what the witness has seen
+		if a.recordOperation("jane"); i == 2 { // then it does not know what the witness has seen
 			b.stop()
 			b.start()
 		}
@@ -102,7 +102,7 @@ func TestAWitnessOutside(t *testing.T) {
 			return x.latest[a.key.Log(seal.Events, 1).String()].N >= int64(seq) && (i == 0 || x.proofs > 0)
 		})
 	}
-	c.eventually("the alarm is over", func() bool { return !strings.Contains(b.troubles(), "heads-unsent") })
+	c.eventually("the alarm is over", func() bool { return !strings.Contains(b.faultText(), "heads-unsent") })
 	for _, keys := range [][]seal.Key{keysOf(a, b), append(keysOf(a, b), key)} {
 		r, _ := b.proven(keys)
 		if counts := slices.ContainsFunc(r.Logs, func(l archive.LogReport) bool { return l.Member == "a" && slices.Contains(l.Cosigners, key.Name) }); counts != (len(keys) == 3) {

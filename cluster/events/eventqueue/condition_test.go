@@ -15,7 +15,7 @@ import (
 )
 
 // A fault of the event log is reported while it lasts. Damage is reported for a day, and is recorded in the log.
-func TestTroublesOfTheEventLog(t *testing.T) {
+func TestFaultsOfTheEventLog(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	path := filepath.Join(dir, "events.jsonl")
 	events := audit.OpenPatient(path, "a", audit.Limits{})

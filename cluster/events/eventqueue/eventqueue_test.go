@@ -61,7 +61,7 @@ func TestEventsWaitForTheLog(t *testing.T) {
 }
 
 // Who notes something goes on, whatever the log does.
-func TestNobodyWaits(t *testing.T) {
+func TestCallersDoNotBlock(t *testing.T) {
 	r := New(zap.NewNop())
 	for range 2 * maxQueued {
 		r.Note(audit.Fault, "", 0, nil)

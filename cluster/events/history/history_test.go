@@ -160,7 +160,7 @@ func TestPagesLoseNothing(t *testing.T) {
 }
 
 // Whatever is missing is reported, and the rest is shown.
-func TestWhatIsMissingIsSaid(t *testing.T) {
+func TestWhatIsMissingIsReported(t *testing.T) {
 	c := newTrio(t)
 	c.write("a", at(1)...)
 	long := at(slices.Repeat([]int{2}, 80)...)

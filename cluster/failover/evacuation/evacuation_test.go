@@ -124,15 +124,15 @@ func TestWhoMayBeLeftToAReplica(t *testing.T) {
 // A host without guests is done at once, and gets none from then on. A witness has nothing to end.
 func TestShutDownWithoutGuests(t *testing.T) {
 	node := consensustest.SingleNode(t, "a")
-	nobody := func(host string) (peers.HostInfo, error) {
+	noHost := func(host string) (peers.HostInfo, error) {
 		t.Errorf("%s was asked", host)
 		return peers.HostInfo{}, nil
 	}
-	w := newEvacuation(t, node, pki.RoleWitness, nobody)
+	w := newEvacuation(t, node, pki.RoleWitness, noHost)
 	if _, err := w.ShutDown(t.Context(), "op"); !errors.Is(err, errdefs.ErrNoGuests) || w.Started() {
 		t.Errorf("a witness: %v", err)
 	}
-	e := newEvacuation(t, node, pki.RoleHost, nobody)
+	e := newEvacuation(t, node, pki.RoleHost, noHost)
 	for range 2 {
 		if outcomes, err := e.ShutDown(t.Context(), "op"); err != nil || len(outcomes) != 0 {
 			t.Errorf("%v %v", outcomes, err)
@@ -144,7 +144,7 @@ func TestShutDownWithoutGuests(t *testing.T) {
 }
 
 // A guest has shut down with its host. The reported outcome stands, even while the supervisor still knows the process.
-func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
+func TestTheEndOfAGuestIsReportedOnce(t *testing.T) {
 	node := consensustest.SingleNode(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Stop, By: a1})
@@ -155,10 +155,10 @@ func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-p.Done()
-	const told = "it has shut down"
-	e.outcome("g", 1, told)
+	const reported = "it has shut down"
+	e.outcome("g", 1, reported)
 	e.evacuateGuest(e.deps.Supervisors.Supervisor("g"), p)
-	if got := e.outcomes["g"]; got != told {
+	if got := e.outcomes["g"]; got != reported {
 		t.Errorf("the outcome is now: %s", got)
 	}
 }

@@ -27,14 +27,14 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 )
 
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 var (
-	guestMAC  = address{2, 0, 0, 0, 0, 1}
-	client    = address{2, 0, 0, 0, 0, 2}
-	neighbour = address{2, 0, 0, 0, 0, 3}
-	stranger  = address{2, 0, 0, 0, 0, 4}
-	broadcast = address{255, 255, 255, 255, 255, 255}
+	guestMAC   = address{2, 0, 0, 0, 0, 1}
+	client     = address{2, 0, 0, 0, 0, 2}
+	neighbour  = address{2, 0, 0, 0, 0, 3}
+	unknownMAC = address{2, 0, 0, 0, 0, 4}
+	broadcast  = address{255, 255, 255, 255, 255, 255}
 )
 
 // packet is an IPv6 frame whose payload follows a '#'.
@@ -120,7 +120,7 @@ func (h *host) send(port *os.File, frames ...[]byte) {
 func (h *host) await(what string, done func() bool) {
 	h.Helper()
 	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			h.Fatal("timed out waiting until " + what)
 		}
 	}
@@ -175,7 +175,7 @@ func (h *host) capturing() bool {
 }
 
 func TestReplay(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -204,7 +204,7 @@ func TestFiltersApplyToReplay(t *testing.T) {
 		"isolated":   {"bridge link set dev other isolated on", "bridge link set dev " + tap + " isolated on"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if !uplinktest.Alone(t, 2*patience) {
+			if !uplinktest.Alone(t, 2*waitTimeout) {
 				return
 			}
 			h := newHost(t)
@@ -223,7 +223,7 @@ func TestFiltersApplyToReplay(t *testing.T) {
 }
 
 func TestReplayStaysInItsVLAN(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -244,7 +244,7 @@ func TestReplayStaysInItsVLAN(t *testing.T) {
 
 // A replayed frame is segmented, checksummed and tagged exactly like one that arrives directly.
 func TestReplayKeepsTagsAndOffloads(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -261,7 +261,7 @@ func TestReplayKeepsTagsAndOffloads(t *testing.T) {
 }
 
 func TestReplayKeepsUnusualTags(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -277,7 +277,7 @@ func TestReplayKeepsUnusualTags(t *testing.T) {
 }
 
 func TestSenderHasMoved(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -288,7 +288,7 @@ func TestSenderHasMoved(t *testing.T) {
 }
 
 func TestNetworkChanges(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
@@ -298,7 +298,7 @@ func TestNetworkChanges(t *testing.T) {
 	h.do("ip link del " + injectorPrefix + "0")
 	added := h.addPort("added")
 	h.refresh()
-	h.send(added, datagram(stranger, "added"))
+	h.send(added, datagram(unknownMAC, "added"))
 	h.send(h.other, datagram(neighbour, "flapped"))
 	p := h.port("other")
 	h.await("the port was read again", func() bool {
@@ -311,25 +311,25 @@ func TestNetworkChanges(t *testing.T) {
 }
 
 func TestHotPluggedNIC(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)
 	plugged, first := h.assignment.Spec.Nets[0], h.guest
-	h.assignment.Spec.Nets[0].MAC = net.HardwareAddr(stranger[:]).String()
+	h.assignment.Spec.Nets[0].MAC = net.HardwareAddr(unknownMAC[:]).String()
 	h.refresh()
 	h.send(h.uplink, datagram(client, "before"))
 	h.assignment.Spec.Nets, h.guest = append(h.assignment.Spec.Nets, plugged), h.addPort(taps.Name("g", 1))
 	h.refresh()
 	h.send(h.uplink, datagram(client, "after"))
-	h.send(first, packet(stranger, broadcast, 0, ""))
+	h.send(first, packet(unknownMAC, broadcast, 0, ""))
 	h.failOver()
 	h.expect(h.guest, "after")
 	h.expect(first)
 }
 
 func TestCaptureEnds(t *testing.T) {
-	if !uplinktest.Alone(t, 2*patience) {
+	if !uplinktest.Alone(t, 2*waitTimeout) {
 		return
 	}
 	h := newHost(t)

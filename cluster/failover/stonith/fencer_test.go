@@ -55,7 +55,7 @@ func newScene(t *testing.T, s *scene) *scene {
 }
 
 // fencer returns a Fencer for this scene with the given timeout.
-func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen, patience time.Duration) *Fencer {
+func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen, timeout time.Duration) *Fencer {
 	t.Helper()
 	path, err := filepath.Abs("../../../fencing/fenceagent/testdata/fence_fake")
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 	s.begun = time.Now()
 	log := zap.New(stages{zapcore.WarnLevel, s})
 	return New(Deps{
-		Host: "b", Config: config.Fencing{When: when, Patience: config.Duration(patience), Hosts: map[string]config.FenceDevice{"a": c}},
+		Host: "b", Config: config.Fencing{When: when, GracePeriod: config.Duration(timeout), Hosts: map[string]config.FenceDevice{"a": c}},
 		Log: log, Records: eventqueue.New(zap.NewNop()), Tasks: taskgroup.New(ctx), Grace: 15 * time.Second, Propose: s.propose, Acting: s.acting,
 		Out: func() []raftstate.Quarantine { return nil },
 		Fenced: func(_ context.Context, host string, during time.Duration) string {
@@ -87,10 +87,10 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 
 // did records a step, after the commands that the agent has received since the last call.
 func (s *scene) did(format string, a ...any) {
-	orders, _ := os.ReadFile(filepath.Join(s.dir, "log"))
+	commands, _ := os.ReadFile(filepath.Join(s.dir, "log"))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for o := range strings.FieldsSeq(string(orders)) {
+	for o := range strings.FieldsSeq(string(commands)) {
 		if o == "on" || o == "off" {
 			s.log = append(s.log, "switch "+o)
 		}
@@ -266,16 +266,16 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 	mirrored := []raftstate.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].ProcessID}, {Guest: "i", Mirrored: true, Primary: losers[2].ProcessID}}
 	for _, c := range []struct {
 		refuse  int
-		order   Request
+		request Request
 		guests  []raftstate.Assignment
 		want    string
 		refused string
 	}{
-		{order: Request{Off: true}, want: "permit a, a fencing  after 0s, switch off, a off  after 0s, release a"},
-		{order: Request{Off: true}, refuse: 1, refused: "a is needed"},
-		{order: Request{Off: true}, guests: on, refused: "--even-primary"},
-		{order: Request{Off: true, EvenPrimary: true}, refuse: 1, guests: on, want: "a fencing  after 0s, switch off, a off  after 0s"},
-		{order: Request{Off: true, EvenPrimary: true}, guests: mirrored, want: "a fencing  after 0s, switch off, a off  after 0s, disclaim g"},
+		{request: Request{Off: true}, want: "permit a, a fencing  after 0s, switch off, a off  after 0s, release a"},
+		{request: Request{Off: true}, refuse: 1, refused: "a is needed"},
+		{request: Request{Off: true}, guests: on, refused: "--even-primary"},
+		{request: Request{Off: true, EvenPrimary: true}, refuse: 1, guests: on, want: "a fencing  after 0s, switch off, a off  after 0s"},
+		{request: Request{Off: true, EvenPrimary: true}, guests: mirrored, want: "a fencing  after 0s, switch off, a off  after 0s, disclaim g"},
 		{guests: on},
 	} {
 		s := newScene(t, &scene{refuse: c.refuse})
@@ -284,8 +284,8 @@ func TestAnOperatorCutsThePower(t *testing.T) {
 			events := audit.OpenPatient(filepath.Join(s.dir, "events.jsonl"), "b", audit.Limits{})
 			defer events.Close()
 			f.deps.Operators, f.deps.Guests = operations.NewLog("b", events, f.deps.Records, f.deps.Log), func() []raftstate.Assignment { return c.guests }
-			c.order.Host, c.order.Operator = "a", "eve"
-			info, err := f.Test(t.Context(), c.order)
+			c.request.Host, c.request.Operator = "a", "eve"
+			info, err := f.Test(t.Context(), c.request)
 			if errors.Is(err, errdefs.ErrRefused) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 				t.Errorf("%+v: %v", c, err)
 			}

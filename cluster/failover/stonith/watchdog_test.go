@@ -57,7 +57,7 @@ func TestAWatchdogThatHangs(t *testing.T) {
 
 // An earlier daemon died and left a watchdog armed whose state the kernel does not report, such as IPMI's. No guest
 // needs it now, and the host must not be reset, whether the daemon runs or exits before it gets that far.
-func TestAWatchdogThatTheKernelDoesNotTellOf(t *testing.T) {
+func TestAWatchdogThatTheKernelDoesNotReport(t *testing.T) {
 	for name, use := range map[string]func(context.Context, *Watchdog){
 		"a daemon runs":      func(ctx context.Context, w *Watchdog) { w.Run(ctx) },
 		"it could not start": func(_ context.Context, w *Watchdog) { w.Close() },

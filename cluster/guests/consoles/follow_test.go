@@ -47,7 +47,7 @@ func TestBehind(t *testing.T) {
 	next("\uFFFDx")
 }
 
-func TestWhoTypesIsToldOnce(t *testing.T) {
+func TestWhoTypesIsReportedOnce(t *testing.T) {
 	typists, now := inputSessions{last: map[[2]string]time.Time{}}, time.Now()
 	for i, c := range []struct {
 		who    string

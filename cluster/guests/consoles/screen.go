@@ -99,12 +99,12 @@ func (c *Consoles) askScreen(ctx context.Context, q screenRequest) (*display.Upd
 		return nil, fmt.Errorf("%w: %s did not respond, or no longer runs the guest", errdefs.ErrUnreachable, host)
 	case answer.Away:
 		return nil, fmt.Errorf("%w: %s", errdefs.ErrUnreachable, textfmt.Text(answer.Error))
-	case answer.Error != "" || answer.Picture == nil && q.Input == nil:
+	case answer.Error != "" || answer.Update == nil && q.Input == nil:
 		return nil, fmt.Errorf("%w: %s", errdefs.ErrRefused, textfmt.Text(answer.Error))
-	case answer.Picture != nil:
-		answer.Picture.Host = host
+	case answer.Update != nil:
+		answer.Update.Host = host
 	}
-	return answer.Picture, nil
+	return answer.Update, nil
 }
 
 // AnswerScreen handles another member's request for the screen of a guest on this host.

@@ -19,7 +19,7 @@ const (
 )
 
 // hostCPU returns a host's CPU with the given bits of leaf 7 EBX.
-func processor(t *testing.T, leaf7 uint32, hyperV bool) Probe {
+func hostCPU(t *testing.T, leaf7 uint32, hyperV bool) Probe {
 	t.Helper()
 	var msrs cpu.MSRSet
 	for _, r := range cpu.MSRs {
@@ -42,14 +42,14 @@ func processor(t *testing.T, leaf7 uint32, hyperV bool) Probe {
 
 // A guest keeps the CPU that was chosen for it. The host that chose it can run it until its own CPU has less.
 func TestAGuestKeepsItsCPU(t *testing.T) {
-	look := func(p Probe) *CPUs {
+	detectCPUs := func(p Probe) *CPUs {
 		own := Detect(p, zap.NewNop(), eventqueue.New(zap.NewNop()))
 		if why := own.Problem(); why != "" {
 			t.Errorf("a host with a CPU has a problem: %s", why)
 		}
 		return New("a", own, nil) // a host knows its own CPU without the membership table
 	}
-	whole, less := look(processor(t, avx2|bmi1, false)), look(processor(t, bmi1, false))
+	whole, less := detectCPUs(hostCPU(t, avx2|bmi1, false)), detectCPUs(hostCPU(t, bmi1, false))
 	a := raftstate.Assignment{Guest: "g", Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: raftstate.Spec{Hosts: []string{"a"}, CPU: raftstate.CPUSpec{Policy: "host"}}}
 	a, err := whole.ForStopped(a, Change{})
 	if err != nil || a.Spec.CPU.Policy != "host" || a.Spec.CPU.Model == "" {
@@ -74,8 +74,8 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 
 // A guest keeps the Hyper-V interface until it is reconfigured, and runs only where that is offered.
 func TestAGuestForWindows(t *testing.T) {
-	with := New("a", Detect(processor(t, bmi1, true), zap.NewNop(), nil), nil)
-	without := New("a", Detect(processor(t, bmi1, false), zap.NewNop(), nil), nil)
+	with := New("a", Detect(hostCPU(t, bmi1, true), zap.NewNop(), nil), nil)
+	without := New("a", Detect(hostCPU(t, bmi1, false), zap.NewNop(), nil), nil)
 	a := raftstate.Assignment{Guest: "g", Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: raftstate.Spec{Hosts: []string{"a"}}}
 	yes, no := true, false
 	if _, err := without.ForStopped(a, Change{HyperV: &yes}); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "a does not offer Hyper-V's interface") {

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 }
 
 // Each kind of order that another member passes on is known here, and is in the event log under the member's name. Only hosts obey.
-func TestOrdersOfAnotherMember(t *testing.T) {
+func TestOperationsOfAnotherMember(t *testing.T) {
 	dir, log := t.TempDir(), zap.NewNop()
 	ctx, cancel := context.WithCancel(t.Context())
 	group, noted := taskgroup.New(ctx), eventqueue.New(log)

@@ -55,7 +55,7 @@ func TestALaterGuestOfTheNameHasNone(t *testing.T) {
 	}
 }
 
-func TestRoom(t *testing.T) {
+func TestSpaceLimits(t *testing.T) {
 	// JSON needs six bytes for some characters.
 	worst, _ := json.Marshal(Body{Labels: Labels{Tags: slices.Repeat([]string{strings.Repeat("x", 32)}, MaxTags), Note: strings.Repeat("<", MaxNoteBytes)}})
 	if len(worst) > docstore.MaxBodyBytes {

@@ -65,7 +65,7 @@ func TestBetterOff(t *testing.T) {
 }
 
 // A guest whose NIC is silent moves, on its own, to a host where its NIC is not.
-func TestAGuestLeavesForItsCard(t *testing.T) {
+func TestAGuestLeavesForItsNIC(t *testing.T) {
 	g, other := raftstatetest.Guest(raftstatetest.Protected), raftstatetest.Guest(raftstatetest.Protected)
 	other.Guest = "other"
 	g.Spec.Nets, other.Spec.Nets = twoNets, twoNets
@@ -97,7 +97,7 @@ func TestAGuestLeavesForItsCard(t *testing.T) {
 
 // Whatever becomes of two hosts, of any two at most one is the better one, and no guest leaves a network that it has for
 // one that it had not.
-func TestBetterOffIsAnOrder(t *testing.T) {
+func TestBetterOffIsAnOrdering(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
 	states := []fencing.Standing{fencing.Lost, fencing.Unsteady, fencing.Works, fencing.Unknown}
@@ -133,7 +133,7 @@ func TestBetterOffIsAnOrder(t *testing.T) {
 	}
 }
 
-func TestRelief(t *testing.T) {
+func TestPlannerRetries(t *testing.T) {
 	g := raftstatetest.Guest(raftstatetest.Protected)
 	g.Spec.Nets = twoNets
 	here := Condition{Networks: nets(fencing.Lost, fencing.Works)}

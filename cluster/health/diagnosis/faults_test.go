@@ -13,7 +13,7 @@ import (
 
 // afterFailover returns a guest's next assignment after a failover to its replica, and the one after that, in which a
 // new process on the host that lost the guest protects it.
-func takeover(a raftstate.Assignment) (lost, again raftstate.Assignment) {
+func afterFailover(a raftstate.Assignment) (lost, again raftstate.Assignment) {
 	lost = a.Clone()
 	lost.Term++
 	lost.PrimaryTerm, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.ProcessID{}
@@ -30,7 +30,7 @@ func TestFaultsAreCounted(t *testing.T) {
 	h.Update(now, a, true, true)
 	var tripped []string
 	for range 5 { // a loses it, then b, then a, b, a: the third of a is one too many
-		lost, again := takeover(a)
+		lost, again := afterFailover(a)
 		was, by, flapping := h.Update(now, lost, true, true)
 		if by != a.Primary.Host || was.Term != a.Term {
 			t.Fatalf("lost by %q, before it was %+v", by, was)
@@ -59,7 +59,7 @@ func TestFaultsOfThePast(t *testing.T) {
 	h := NewFaults(config.Flapping{Faults: 2, Within: config.Duration(time.Minute)})
 	a := raftstatetest.Guest(raftstatetest.Protected)
 	for range 10 {
-		lost, again := takeover(a)
+		lost, again := afterFailover(a)
 		h.Update(now, a, true, false)
 		if _, by, flapping := h.Update(now, lost, true, false); by != "" || flapping {
 			t.Fatalf("an entry of the past: %q %v", by, flapping)
@@ -68,7 +68,7 @@ func TestFaultsOfThePast(t *testing.T) {
 	}
 	off := NewFaults(config.Flapping{Off: true})
 	for range 10 {
-		lost, again := takeover(a)
+		lost, again := afterFailover(a)
 		off.Update(now, a, true, true)
 		if _, by, flapping := off.Update(now, lost, true, true); by == "" || flapping {
 			t.Fatalf("with quarantine off: %q %v", by, flapping)
@@ -81,7 +81,7 @@ func TestFaultsOfThePast(t *testing.T) {
 	}
 }
 
-func TestWhoIsKeptOutIsToldOnce(t *testing.T) {
+func TestQuarantineIsReportedOnce(t *testing.T) {
 	h := NewFaults(config.Flapping{Faults: 2, Within: config.Duration(time.Minute)})
 	one := raftstate.Quarantine{Host: "a", Kind: raftstate.QuarantineFlapping, By: "b", Since: 7}
 	h.flap.Fault("a", 0)
@@ -135,12 +135,12 @@ func TestOneCauseIsOneFault(t *testing.T) {
 		}
 		counted := 0
 		for _, l := range c.losses {
-			lost, again := takeover(is[l.guest])
-			_, by, tells := f.Update(time.Hour+l.at, lost, true, true)
+			lost, again := afterFailover(is[l.guest])
+			_, by, reported := f.Update(time.Hour+l.at, lost, true, true)
 			if by != "a" {
 				t.Fatalf("%s: lost by %q", name, by)
 			}
-			if tells {
+			if reported {
 				counted++
 			}
 			if l.back { // protected again, and switched over to where it was

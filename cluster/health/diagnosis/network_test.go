@@ -17,54 +17,54 @@ func TestNetworks(t *testing.T) {
 	lan, inside := NetworkSample{Bridge: "br0", HasUplink: true, Certain: true}, NetworkSample{Bridge: "br1", Certain: true, Reason: "the bridge has no uplink"}
 	var back []string
 	// poll polls once a second, and returns the states that were reported.
-	look := func(seconds int) (told string) {
+	poll := func(seconds int) (reported string) {
 		for range seconds {
 			now += time.Second
 			changed, again := n.Update(now, map[string]NetworkSample{"lan": lan, "inside": inside})
 			back = append(back, again...)
 			for name, i := range changed {
-				told += name + " " + string(i.State) + " " + i.Reason
+				reported += name + " " + string(i.State) + " " + i.Reason
 			}
 		}
-		return told
+		return reported
 	}
-	expect := func(when string, told, want string, state fencing.Standing) {
+	expect := func(when string, reported, want string, state fencing.Standing) {
 		t.Helper()
-		if got := n.Info(now)["lan"].State; (told == "") != (want == "") || !strings.HasPrefix(told, want) || got != state {
-			t.Errorf("%s: reported %q, expected %q; it is %q, expected %q", when, told, want, got, state)
+		if got := n.Info(now)["lan"].State; (reported == "") != (want == "") || !strings.HasPrefix(reported, want) || got != state {
+			t.Errorf("%s: reported %q, expected %q; it is %q, expected %q", when, reported, want, got, state)
 		}
 	}
 	silent := func() { lan.Reason, lan.Certain = "10.0.0.1 is not responding", false }
 	answers := func() { lan.Reason, lan.Certain = "", true }
 
-	expect("at first", look(5), "", fencing.Works)
+	expect("at first", poll(5), "", fencing.Works)
 	if i := n.Info(now)["inside"]; i.State != fencing.Unknown {
 		t.Errorf("a bridge that leads nowhere is %q", i.State)
 	}
 	silent()
-	expect("two answers are missing", look(2), "", fencing.Works)
+	expect("two answers are missing", poll(2), "", fencing.Works)
 	answers()
-	expect("and come again", look(1), "", fencing.Works)
+	expect("and come again", poll(1), "", fencing.Works)
 	silent()
-	expect("the router is silent", look(3), "", fencing.Unsteady)
-	expect("for good", look(5), "lan lost 10.0.0.1 is not responding", fencing.Lost)
+	expect("the router is silent", poll(3), "", fencing.Unsteady)
+	expect("for good", poll(5), "lan lost 10.0.0.1 is not responding", fencing.Lost)
 	answers()
 	if len(back) != 0 {
 		t.Errorf("back before it was away: %q", back)
 	}
-	expect("it answers", look(10), "", fencing.Unsteady)
+	expect("it answers", poll(10), "", fencing.Unsteady)
 	if !slices.Equal(back, []string{"lan"}) { // guests announce themselves at once, and not when it has proved to be steady
 		t.Errorf("back: %q", back)
 	}
-	expect("and goes on", look(1), "lan works ", fencing.Works)
+	expect("and goes on", poll(1), "lan works ", fencing.Works)
 	lan.Warning = "IPv6 frames are dropped"
-	if expect("IPv6 alone is filtered", look(10), "", fencing.Works); n.Info(now)["lan"].Warning != lan.Warning {
+	if expect("IPv6 alone is filtered", poll(10), "", fencing.Works); n.Info(now)["lan"].Warning != lan.Warning {
 		t.Errorf("%+v", n.Info(now)["lan"])
 	}
 	lan.Warning, lan.Reason = "", "no carrier on eth0"
-	expect("the cable is pulled", look(1), "", fencing.Unsteady)
+	expect("the cable is pulled", poll(1), "", fencing.Unsteady)
 	lan.HasUplink, lan.Reason = false, "the bridge has no uplink"
-	expect("the NIC is gone", look(5), "lan lost the bridge has no uplink", fencing.Lost)
+	expect("the NIC is gone", poll(5), "lan lost the bridge has no uplink", fencing.Lost)
 	now += time.Hour
 	if i := n.Info(now)["lan"]; i.State != fencing.Lost || i.ExpectsUplink {
 		t.Errorf("nothing could be seen since then, and it is %+v", i)
@@ -72,10 +72,10 @@ func TestNetworks(t *testing.T) {
 
 	n = NewNetworks(5 * time.Second) // the daemon started after the NIC had gone
 	lan.ExpectsUplink = true
-	expect("there is another sign that it leads out", look(7), "lan lost the bridge has no uplink", fencing.Lost)
+	expect("there is another sign that it leads out", poll(7), "lan lost the bridge has no uplink", fencing.Lost)
 	inside.ExpectsUplink = true
-	if told := look(7); told != "inside lost the bridge has no uplink" {
-		t.Errorf("reported %q", told)
+	if reported := poll(7); reported != "inside lost the bridge has no uplink" {
+		t.Errorf("reported %q", reported)
 	}
 	if is := n.Info(now); !is["inside"].ExpectsUplink || !is["lan"].ExpectsUplink {
 		t.Errorf("a state that is only reported is a sign for others: %+v", is)
@@ -86,10 +86,10 @@ func TestNetworks(t *testing.T) {
 }
 
 // A NIC's tap that is put back on its bridge is watched, and one that is removed repeatedly is reported.
-func TestCards(t *testing.T) {
+func TestNICs(t *testing.T) {
 	c := NewNICs(5 * time.Second)
 	now := time.Hour
-	look := func(place TapPlace, reason string, passes bool) NIC {
+	poll := func(place TapPlace, reason string, passes bool) NIC {
 		now += time.Second
 		c.Update(now, map[string]NICSample{"px0": {Guest: "g", Network: "lan", Bridge: "br0", Place: place, Reason: reason, Transient: passes}})
 		if all := c.Info(now)["g"]; len(all) > 0 {
@@ -97,34 +97,34 @@ func TestCards(t *testing.T) {
 		}
 		return NIC{}
 	}
-	if is := look(OnBridge, "", false); is != (NIC{}) {
+	if is := poll(OnBridge, "", false); is != (NIC{}) {
 		t.Errorf("all is well: %+v", is)
 	}
-	if is := look(OnBridge, "there is no bridge br0", false); is.Reason != "there is no bridge br0" || is.State != fencing.Unsteady {
+	if is := poll(OnBridge, "there is no bridge br0", false); is.Reason != "there is no bridge br0" || is.State != fencing.Unsteady {
 		t.Errorf("without its bridge: %+v", is)
 	}
-	if is := look(WaitingForUplink, "", false); is.Reason != "there is no bridge br0" {
+	if is := poll(WaitingForUplink, "", false); is.Reason != "there is no bridge br0" {
 		t.Errorf("the bridge is being made, and what was wrong is: %+v", is)
 	}
 	for range detachLimit {
-		look(OnNoBridge, "", false)
-		if is := look(OnBridge, "", false); is.Reason != "" {
+		poll(OnNoBridge, "", false)
+		if is := poll(OnBridge, "", false); is.Reason != "" {
 			t.Errorf("it is back: %+v", is)
 		}
 	}
-	if is := look(OnBridge, "", false); !strings.Contains(is.Warning, "repeatedly removed") {
+	if is := poll(OnBridge, "", false); !strings.Contains(is.Warning, "repeatedly removed") {
 		t.Errorf("that happens all the time: %+v", is)
 	}
 	now += detachWindow
-	if is := look(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "bridge br0; if that is unintended, run `ip link set px0 master br0`") {
+	if is := poll(OnAnotherBridge, "", false); !strings.Contains(is.Warning, "bridge br0; if that is unintended, run `ip link set px0 master br0`") {
 		t.Errorf("moved to another bridge: %+v", is)
 	}
-	look(OnBridge, "the bridge waits", true)
+	poll(OnBridge, "the bridge waits", true)
 	now += time.Minute
-	if is := look(OnBridge, "the bridge waits", true); is.State != fencing.Unsteady {
+	if is := poll(OnBridge, "the bridge waits", true); is.State != fencing.Unsteady {
 		t.Errorf("that passes by itself: %+v", is)
 	}
-	if is := look(OnBridge, "the tap is gone", false); is.State != fencing.Lost {
+	if is := poll(OnBridge, "the tap is gone", false); is.State != fencing.Lost {
 		t.Errorf("that does not: %+v", is)
 	}
 	c.Update(now, nil)

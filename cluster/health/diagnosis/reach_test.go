@@ -11,10 +11,10 @@ import (
 
 func TestReachability(t *testing.T) {
 	type rounds struct {
-		count   int
-		outcome Outcome
-		heard   bool
-		theirs  Reception
+		count    int
+		outcome  Outcome
+		received bool
+		theirs   Reception
 	}
 	quiet, busy := Reception{Lost: time.Minute, Quiet: time.Minute}, Reception{Lost: time.Minute, Received: true}
 	lost := func(n int) rounds { return rounds{count: n, outcome: FrameLost} }
@@ -40,7 +40,7 @@ func TestReachability(t *testing.T) {
 		"this daemon has restarted":   {rounds: []rounds{{1, FrameLost, false, busy}}, want: Separated},
 		"then the peer's has too":     {rounds: []rounds{{1, FrameLost, false, quiet}, lost(1)}, want: Separated},
 		"after a failover":            {rounds: []rounds{{20, FrameLost, false, busy}, silent}, want: MissingHere},
-		"repaired after a failover":   {rounds: []rounds{{20, FrameLost, false, busy}, {count: 1, heard: true}}},
+		"repaired after a failover":   {rounds: []rounds{{20, FrameLost, false, busy}, {count: 1, received: true}}},
 		"repaired":                    {rounds: []rounds{lost(50), arrived}, want: Reachable},
 		"the peer skips the test":     {rounds: []rounds{lost(50), {count: 1, outcome: NotSent}}},
 		"a trunk without native VLAN": {rounds: []rounds{{50, FrameLost, false, quiet}}, untagged: true},
@@ -51,7 +51,7 @@ func TestReachability(t *testing.T) {
 		for _, r := range c.rounds {
 			for range r.count {
 				if now += 2*time.Second + c.stall; n.Suspect() {
-					n.Listened(2*time.Second, r.heard)
+					n.Listened(2*time.Second, r.received)
 				}
 				if n.Record(now, "b", r.outcome, r.theirs); c.third {
 					n.Record(now, "c", FrameArrived, Reception{})

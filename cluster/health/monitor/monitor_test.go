@@ -117,18 +117,18 @@ func TestPlaces(t *testing.T) {
 // about other hosts.
 func TestCondition(t *testing.T) {
 	free := uint64(7)
-	networks, cards := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.NIC{"g": {{Network: "lan"}}}
-	says := peers.HostInfo{Name: "b", Networks: networks, NICs: cards, FreeBytes: &free, Processes: []peers.ProcessInfo{
+	networks, nics := map[string]diagnosis.Network{"lan": {Bridge: "br0"}}, map[string][]diagnosis.NIC{"g": {{Network: "lan"}}}
+	info := peers.HostInfo{Name: "b", Networks: networks, NICs: nics, FreeBytes: &free, Processes: []peers.ProcessInfo{
 		{Guest: "new"}, {Guest: "full", Status: &ipc.Status{NoRoom: "disk 0"}}, {Guest: "was full", Status: &ipc.Status{LackedRoom: true}},
 		{Guest: "slow", Status: &ipc.Status{Facts: []ipc.Fact{{Kind: ipc.FactEvacuate, Text: "stalls", Cause: "stall"}}}},
 	}}
-	want := diagnosis.Condition{LastResort: true, Networks: networks, NICs: cards, Free: 7, NoSpace: map[string]string{"full": "disk 0"}, LackedSpace: map[string]bool{"was full": true}}
+	want := diagnosis.Condition{LastResort: true, Networks: networks, NICs: nics, Free: 7, NoSpace: map[string]string{"full": "disk 0"}, LackedSpace: map[string]bool{"was full": true}}
 	want.Slow = map[string]diagnosis.Reason{"slow": {Trigger: diagnosis.SlowHost, Cause: raftstate.CauseStall, Why: "stalls"}}
-	if got := condition(says, eligibility.Candidate{}); !reflect.DeepEqual(got, want) {
+	if got := condition(info, eligibility.Candidate{}); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
 	}
 	want.Failing = "its memory"
-	if got := condition(says, eligibility.Candidate{Out: []raftstate.Quarantine{{Host: "b", Kind: raftstate.QuarantineFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
+	if got := condition(info, eligibility.Candidate{Out: []raftstate.Quarantine{{Host: "b", Kind: raftstate.QuarantineFailing, Reason: "its memory"}}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("its hardware fails, and it takes guests all the same: %+v", got)
 	}
 	for name, got := range map[string]diagnosis.Condition{

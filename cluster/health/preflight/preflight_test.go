@@ -16,10 +16,10 @@ import (
 func TestGaugeRefuses(t *testing.T) {
 	cfg := &config.Config{Name: "a", ReplicationAddresses: []string{"127.0.0.1"}}
 	for what, c := range map[string]struct {
-		role pki.Role
-		host string
-		link int
-		says string
+		role     pki.Role
+		host     string
+		link     int
+		wantText string
 	}{
 		"by a witness":      {pki.RoleWitness, "b", 0, "a witness has no replication links"},
 		"to itself":         {pki.RoleHost, "a", 0, "a is this host"},
@@ -27,7 +27,7 @@ func TestGaugeRefuses(t *testing.T) {
 		"one link too many": {pki.RoleHost, "b", 1, "link 1 not found: a has 1"},
 	} {
 		_, err := New(Deps{Config: cfg, Role: c.role}).MeasureLink(t.Context(), c.host, c.link)
-		if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), c.says) {
+		if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -36,7 +36,7 @@ func TestGaugeRefuses(t *testing.T) {
 // Another host learns why this one does not listen. Measurements that are over leave their place to others.
 func TestListenRefuses(t *testing.T) {
 	s := New(Deps{Config: &config.Config{Name: "a", ReplicationAddresses: []string{"no address"}}, Role: pki.RoleHost})
-	refused := func(link int, says string) {
+	refused := func(link int, wantText string) {
 		t.Helper()
 		body, err := json.Marshal(measureRequest{Link: link})
 		if err != nil {
@@ -44,8 +44,8 @@ func TestListenRefuses(t *testing.T) {
 		}
 		_, err = s.Listen(t.Context(), pki.Peer{Name: "b"}, body)
 		var remote *rpc.RPCError
-		if !errors.As(err, &remote) || remote.Code != "refused" || !strings.Contains(err.Error(), says) {
-			t.Errorf("link %d: %v, want %q", link, err, says)
+		if !errors.As(err, &remote) || remote.Code != "refused" || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("link %d: %v, want %q", link, err, wantText)
 		}
 	}
 	refused(1, "a has 1 replication links, but b has more")

@@ -48,7 +48,7 @@ func starts(name, disk string) GuestFacts {
 }
 
 // The first thing that people read, and what the loss of each machine would do.
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	ehr, pacs := guest("ehr", health.Protected, "a", "b"), guest("pacs", health.Protected, "b", "a")
 	trial, stops := guest("qualify-0123456789ab", health.Solo, "a", ""), guest("old", health.Stopping, "b", "")
 	trial.Guest.Spec.Test, trial.Guest.Spec.Kernel, stops.Guest.Desired = true, raftstate.TrialKernel, raftstate.DesiredStopped
@@ -192,7 +192,7 @@ func TestAGuestThatHasNotStarted(t *testing.T) {
 }
 
 // A replica's progress is reported together with the other obstacles to a failover.
-func TestGuestThatIsFilled(t *testing.T) {
+func TestGuestThatIsSyncing(t *testing.T) {
 	g := guest("ehr", health.Syncing, "a", "")
 	g.Health.Against = []health.Reason{{Code: health.NoMajority}, {Code: health.NetworkLost, Host: "b"}}
 	g.Progress = &SyncProgress{Done: 25 << 30, Total: 100 << 30, Elapsed: time.Minute}
@@ -219,7 +219,7 @@ func TestCautions(t *testing.T) {
 	}
 }
 
-func BenchmarkJudge(b *testing.B) {
+func BenchmarkEvaluate(b *testing.B) {
 	f := Facts{Members: pair()}
 	for i := range 1000 {
 		f.Guests = append(f.Guests, guest(fmt.Sprintf("g%d", i), health.Protected, "a", "b"))

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-func TestStrangersInTheDaemonsDirectories(t *testing.T) {
+func TestForeignOwnersInTheDaemonsDirectories(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: it gives files away")
 	}

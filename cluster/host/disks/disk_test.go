@@ -269,20 +269,20 @@ func TestLostMarkerStaysLost(t *testing.T) {
 		a.CurrentDisk = raftstate.DiskCopy{Host: "a", Term: 1}
 		a.Unproven = []raftstate.Claim{{ProcessID: raftstatetest.B1, Term: 3}, {ProcessID: raftstatetest.A1, Term: 4}}
 	})
-	saysNone := func() bool {
+	reportsNone := func() bool {
 		return slices.ContainsFunc(reconcile.Decide(reconcile.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Propose,
 			func(c raftstate.Command) bool { return c.NoMarker })
 	}
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
-	if saysNone() {
+	if reportsNone() {
 		t.Error("the directory was created during the search, and b reports that it had no marker")
 	}
 	if err := os.RemoveAll(cfg.GuestDir("g")); err != nil {
 		t.Fatal(err)
 	}
-	if saysNone() {
+	if reportsNone() {
 		t.Error("the directory is lost, and b reports that it had no marker")
 	}
 	before := a
@@ -290,7 +290,7 @@ func TestLostMarkerStaysLost(t *testing.T) {
 	if err := Prepare(cfg, before); err != nil {
 		t.Fatal(err)
 	}
-	if !saysNone() {
+	if !reportsNone() {
 		t.Error("the directory has always been there without a marker, and b does not report that")
 	}
 }
@@ -385,7 +385,7 @@ func TestWhatATrialLeaves(t *testing.T) {
 
 // A marker that can't be opened is not a missing one: this host must not report to the cluster that its disk, which may
 // be the newest, has none.
-func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
+func TestMarkersThatCantBeOpenedAreNotReported(t *testing.T) {
 	cfg := hostConfig(t)
 	self := raftstate.ProcessID{Host: "a", Incarnation: 3}
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -409,10 +409,10 @@ func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 		if v.ReadError == "" {
 			t.Fatalf("without descriptors the disk counts as %+v", v)
 		}
-		for _, order := range []*reconcile.StartRequest{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
-			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, StartRequest: order})
+		for _, request := range []*reconcile.StartRequest{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
+			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, StartRequest: request})
 			if len(p.Propose) > 0 || p.Spawn || p.Start != nil || p.Blocked == "" {
-				t.Errorf("request %+v: %+v", order, p)
+				t.Errorf("request %+v: %+v", request, p)
 			}
 		}
 	}

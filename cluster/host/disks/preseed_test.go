@@ -24,7 +24,7 @@ func movingGuest() raftstate.Assignment {
 }
 
 // preseedCopy does to a guest's directory what the daemon and a process do when they receive a pre-seeded copy.
-func copyAhead(cfg *config.Config, a raftstate.Assignment) error {
+func preseedCopy(cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	err := errors.Join(Prepare(cfg, a), RecordPreseed(dir, a.Spec), durable.WriteFile(Journal(dir), nil, 0o600), os.WriteFile(ConsoleLog(dir)+".1", nil, 0o600))
 	for _, disk := range Paths(dir, a.Spec) {
@@ -55,7 +55,7 @@ func TestAMoveThatIsGivenUpSurvivesEveryCrash(t *testing.T) {
 		return &config.Config{Name: "c", StateDir: filepath.Join(dir, "state")}
 	}
 	tape := shim.Record(t, func(dir string, _ func(string)) error {
-		return errors.Join(copyAhead(host(dir), a), DiscardPreseed(host(dir).GuestDir(a.Guest)))
+		return errors.Join(preseedCopy(host(dir), a), DiscardPreseed(host(dir).GuestDir(a.Guest)))
 	})
 	shim.EveryCrash(t, tape, func(dir string, _ []string) error {
 		cfg := host(dir)
@@ -99,7 +99,7 @@ func TestWhatAMoveLeaves(t *testing.T) {
 	} {
 		cfg := hostConfig(t)
 		dir := cfg.GuestDir(a.Guest)
-		if err := errors.Join(os.MkdirAll(dir, 0o700), c.before(dir), copyAhead(cfg, a), c.after(dir), DiscardPreseed(dir)); err != nil {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), c.before(dir), preseedCopy(cfg, a), c.after(dir), DiscardPreseed(dir)); err != nil {
 			t.Fatal(name, err)
 		}
 		left := namesIn(dir)
@@ -116,11 +116,11 @@ func TestWhatAMoveLeaves(t *testing.T) {
 
 // Nothing of a pre-seeded copy is moved aside, neither for a guest that is deleted nor for a disk that it got in the
 // term of the move.
-func TestACopyAheadIsNotPutAside(t *testing.T) {
+func TestAPreseededCopyIsNotPutAside(t *testing.T) {
 	cfg, a := hostConfig(t), movingGuest()
 	a.Spec.Disks[1].Since = 3
 	dir := cfg.GuestDir(a.Guest)
-	if err := errors.Join(copyAhead(cfg, a), copyAhead(cfg, a)); err != nil {
+	if err := errors.Join(preseedCopy(cfg, a), preseedCopy(cfg, a)); err != nil {
 		t.Fatal(err)
 	}
 	if left := namesIn(dir); slices.ContainsFunc(left, func(name string) bool { return strings.Contains(name, asideSuffix) }) {

@@ -63,9 +63,9 @@ func testPreviousCopyOn(t *testing.T, root string) {
 			r.cfg.Storage["reflinks"] = root
 			r.moveTo("reflinks")
 			s := r.openStore()
-			ahead, err := s.BeginPreseed(5)
+			preseeded, err := s.BeginPreseed(5)
 			r.must(err)
-			r.must(ahead.Write(checkpoint.DiskWrite{Offset: dataAt, Data: []byte("torn")}), s.Close())
+			r.must(preseeded.Write(checkpoint.DiskWrite{Offset: dataAt, Data: []byte("torn")}), s.Close())
 			if info, err := os.Stat(filepath.Join(filepath.Dir(r.path), undolog.FileName)); err != nil || space.Allocated(info) > 64<<10 {
 				t.Errorf("the log in the state directory: %+v, %v", info, err)
 			}

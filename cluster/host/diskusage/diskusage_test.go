@@ -38,8 +38,8 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 		}
 		_, _ = w.FindUnowned("bulk")
 		var got []string
-		for _, trouble := range w.Faults() {
-			got = append(got, trouble.Code)
+		for _, fault := range w.Faults() {
+			got = append(got, fault.Code)
 		}
 		if !slices.Equal(got, codes) {
 			t.Errorf("%s: %v, want %v", when, w.Faults(), codes)

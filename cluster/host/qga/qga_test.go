@@ -221,10 +221,10 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(`{"return": {}}`))
 	f.Add([]byte("\xff\xff{\"error\": {}}"))
 	f.Add([]byte(`{"error": null, "return": [1]}`))
-	f.Fuzz(func(t *testing.T, said []byte) {
-		answer, err := receive(bufio.NewReader(bytes.NewReader(append(said, '\n'))))
-		if err == nil && len(answer) > len(said) {
-			t.Errorf("%d bytes out of %d", len(answer), len(said))
+	f.Fuzz(func(t *testing.T, reply []byte) {
+		answer, err := receive(bufio.NewReader(bytes.NewReader(append(reply, '\n'))))
+		if err == nil && len(answer) > len(reply) {
+			t.Errorf("%d bytes out of %d", len(answer), len(reply))
 		}
 	})
 }

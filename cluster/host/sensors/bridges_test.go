@@ -56,7 +56,7 @@ func TestAPortForTrials(t *testing.T) {
 	w, now := newNetworks(cfg), time.Hour
 	w.bridges.clock = func() time.Duration { return now }
 	defer w.Close()
-	look := func(elsewhere map[string]string) map[string]diagnosis.Network {
+	poll := func(elsewhere map[string]string) map[string]diagnosis.Network {
 		t.Helper()
 		now += time.Second
 		links, err := uplink.Links()
@@ -79,7 +79,7 @@ func TestAPortForTrials(t *testing.T) {
 		return all
 	}
 	for range 2 {
-		if is := look(nil); is["lan"].State != fencing.Works || is["inside"].State != fencing.Unknown {
+		if is := poll(nil); is["lan"].State != fencing.Works || is["inside"].State != fencing.Unknown {
 			t.Errorf("at first: %+v", is)
 		}
 	}
@@ -88,26 +88,26 @@ func TestAPortForTrials(t *testing.T) {
 		t.Fatalf("the ports are %+v", is)
 	}
 	uplinktest.Must(t, netlink.LinkSetNoMaster(is[0]))
-	look(nil)
+	poll(nil)
 	if again := ports(); len(again) != 1 || again[0].Attrs().MasterIndex != uplinktest.Find(t, "br0").Attrs().Index {
 		t.Errorf("a port that was taken off the bridge is not recreated: %+v", again)
 	}
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
-	look(nil)
+	poll(nil)
 	if left := ports(); len(left) != 0 {
 		t.Errorf("a port is still on a bridge that leads nowhere: %+v", left)
 	}
 	now += time.Hour
-	if is := look(map[string]string{"inside": "b"}); is["lan"].State != fencing.Lost || !strings.HasPrefix(is["lan"].Reason, uplink.NoUplink) {
+	if is := poll(map[string]string{"inside": "b"}); is["lan"].State != fencing.Lost || !strings.HasPrefix(is["lan"].Reason, uplink.NoUplink) {
 		t.Errorf("the cable is gone: %+v", is)
 	}
 	now += time.Minute
 	const want = uplink.NoUplink + "; one is expected, since this network has one on b: was its NIC renamed?"
-	if is := look(map[string]string{"inside": "b"})["inside"]; is.State != fencing.Lost || !is.ExpectsUplink || is.Reason != want {
+	if is := poll(map[string]string{"inside": "b"})["inside"]; is.State != fencing.Lost || !is.ExpectsUplink || is.Reason != want {
 		t.Errorf("another host has a cable for it: %+v", is)
 	}
 	cfg.Network.Probe = map[string]netip.Addr{"lan": netip.MustParseAddr("10.0.0.1")}
-	if is := look(nil)["lan"]; !strings.Contains(is.Reason, "one is expected, since 10.0.0.1 should be reachable") {
+	if is := poll(nil)["lan"]; !strings.Contains(is.Reason, "one is expected, since 10.0.0.1 should be reachable") {
 		t.Errorf("an answer is expected behind it: %+v", is)
 	}
 }

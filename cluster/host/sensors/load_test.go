@@ -35,27 +35,27 @@ func TestLoad(t *testing.T) {
 		t.Errorf("before the first sample: %+v", h)
 	}
 	p, q := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "a", Incarnation: 2}
-	look := func(second, n int, disks []string, processes map[raftstate.ProcessID]hostinfo.Usage) string {
-		stats, cards := "", "head\nhead\n"
+	sample := func(second, n int, disks []string, processes map[raftstate.ProcessID]hostinfo.Usage) string {
+		stats, nics := "", "head\nhead\n"
 		for _, d := range disks {
 			stats += fmt.Sprintf("8 0 %s 1 0 %d 0 1 0 %d 0 0 0 0\n", d, n, 2*n)
 		}
 		for _, c := range []string{"eth0", "br0"} {
-			cards += fmt.Sprintf("%s: %d 0 0 0 0 0 0 0 %d 0 0 0 0 0 0 0\n", c, n, 3*n)
+			nics += fmt.Sprintf("%s: %d 0 0 0 0 0 0 0 %d 0 0 0 0 0 0 0\n", c, n, 3*n)
 		}
 		write("diskstats", stats)
-		write("net/dev", cards)
+		write("net/dev", nics)
 		must(l.Sample(time.Duration(second)*time.Second, processes))
-		h, told := l.Last(0)
-		return fmt.Sprint(h.Disk, h.Net, h.GuestsMs, h.OverheadMs, told[p])
+		h, reported := l.Last(0)
+		return fmt.Sprint(h.Disk, h.Net, h.GuestsMs, h.OverheadMs, reported[p])
 	}
 	one, two := []string{"sda", "sda1", "dm-0"}, []string{"sda", "sda1", "dm-0", "sdb"}
 	for i, c := range [][2]string{
-		{look(1, 1000, one, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 550, GuestMs: 500}}), "&{0 0} &{0 0} 0 0 &{0 0 0}"},
-		{look(2, 1010, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 650, GuestMs: 620}, q: {AllMs: 9000}}), "&{5120 10240} &{10 30} 100 0 &{100 100 0}"},
-		{look(3, 1011, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 680, GuestMs: 630}, q: {AllMs: 9010}}), "&{6144 12288} &{11 33} 110 30 &{130 110 0}"},
-		{look(4, 5, one, nil), "&{6144 12288} &{11 33} 110 30 <nil>"},
-		{look(5, 6, nil, nil), "<nil> &{12 36} 110 30 <nil>"},
+		{sample(1, 1000, one, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 550, GuestMs: 500}}), "&{0 0} &{0 0} 0 0 &{0 0 0}"},
+		{sample(2, 1010, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 650, GuestMs: 620}, q: {AllMs: 9000}}), "&{5120 10240} &{10 30} 100 0 &{100 100 0}"},
+		{sample(3, 1011, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 680, GuestMs: 630}, q: {AllMs: 9010}}), "&{6144 12288} &{11 33} 110 30 &{130 110 0}"},
+		{sample(4, 5, one, nil), "&{6144 12288} &{11 33} 110 30 <nil>"},
+		{sample(5, 6, nil, nil), "<nil> &{12 36} 110 30 <nil>"},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("sample %d: %s, want %s", i+1, c[0], c[1])
@@ -69,7 +69,7 @@ func TestLoad(t *testing.T) {
 		saturated bool
 	}{{"190 10 20 810", true}, {"270 10 20 830", false}} {
 		write("stat", "cpu  "+c.times+" 50 1 2 7 60 0\ncpu0 0 0 0 0 0 0 0 0 0 0\n")
-		if look(5, 6, nil, nil); l.Saturated(5*time.Second) != c.saturated || l.Saturated(6*time.Second) {
+		if sample(5, 6, nil, nil); l.Saturated(5*time.Second) != c.saturated || l.Saturated(6*time.Second) {
 			t.Errorf("with %s: saturated is not %t, or an old sample counts", c.times, c.saturated)
 		}
 	}

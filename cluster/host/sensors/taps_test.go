@@ -44,8 +44,8 @@ func newNetworks(cfg *config.Config) *Networks {
 	return NewNetworks(cfg, zap.NewNop(), eventqueue.New(zap.NewNop()))
 }
 
-// cardsHost is a host with a bridge br0, on which a guest g has its tap, and a process that has it open.
-type cardsHost struct {
+// nicHost is a host with a bridge br0, on which a guest g has its tap, and a process that has it open.
+type nicHost struct {
 	t       *testing.T
 	taps    *guestTaps
 	now     time.Duration
@@ -56,7 +56,7 @@ type cardsHost struct {
 	moved   bool // by an operation, at the last poll
 }
 
-func newCardsHost(t *testing.T, settings ...string) *cardsHost {
+func newNICHost(t *testing.T, settings ...string) *nicHost {
 	t.Helper()
 	uplinktest.Namespace(t)
 	uplinktest.Bridge(t, "br0")
@@ -66,7 +66,7 @@ func newCardsHost(t *testing.T, settings ...string) *cardsHost {
 	}
 	cfg := hostConfig()
 	w := newNetworks(cfg)
-	h := &cardsHost{t: t, taps: &w.taps, now: time.Hour, runs: true}
+	h := &nicHost{t: t, taps: &w.taps, now: time.Hour, runs: true}
 	h.taps.clock = func() time.Duration { return h.now }
 	t.Cleanup(w.Close)
 	h.guest = raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -78,7 +78,7 @@ func newCardsHost(t *testing.T, settings ...string) *cardsHost {
 }
 
 // spawn does what a process of the guest needs, and what it does to its tap.
-func (h *cardsHost) spawn() {
+func (h *nicHost) spawn() {
 	h.t.Helper()
 	names, err := taps.Prepare(h.taps.cfg, h.guest)
 	uplinktest.Must(h.t, err)
@@ -89,7 +89,7 @@ func (h *cardsHost) spawn() {
 }
 
 // poll polls once, a second later, and returns what is wrong.
-func (h *cardsHost) look() (back bool, card diagnosis.NIC) {
+func (h *nicHost) poll() (back bool, nic diagnosis.NIC) {
 	h.t.Helper()
 	h.now += time.Second
 	links, err := uplink.Links()
@@ -100,54 +100,54 @@ func (h *cardsHost) look() (back bool, card diagnosis.NIC) {
 	h.moved = len(moved) > 0
 	uplinktest.Must(h.t, err)
 	if all := h.taps.info()["g"]; len(all) > 0 {
-		card = all[0]
+		nic = all[0]
 	}
-	return returned["g"] != "", card
+	return returned["g"] != "", nic
 }
 
 // waits polls until the reported reason contains part.
-func (h *cardsHost) waits(part string) diagnosis.NIC {
+func (h *nicHost) waits(part string) diagnosis.NIC {
 	h.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		_, card := h.look()
-		if strings.Contains(card.Reason, part) && (card.Reason != "") == (part != "") {
-			return card
+		_, nic := h.poll()
+		if strings.Contains(nic.Reason, part) && (nic.Reason != "") == (part != "") {
+			return nic
 		}
 		if time.Now().After(deadline) {
-			h.t.Fatalf("%+v, expected a reason with %q", card, part)
+			h.t.Fatalf("%+v, expected a reason with %q", nic, part)
 		}
 	}
 }
 
-func (h *cardsHost) on() int { return uplinktest.Find(h.t, h.tap).Attrs().MasterIndex }
+func (h *nicHost) on() int { return uplinktest.Find(h.t, h.tap).Attrs().MasterIndex }
 
 // A restart of the host's networking makes the bridge anew, and nothing is on it but what the system's configuration names.
 func TestATapComesBackToItsBridge(t *testing.T) {
-	h := newCardsHost(t)
-	if back, card := h.look(); back || card != (diagnosis.NIC{}) {
-		t.Fatalf("at first: %v %+v", back, card)
+	h := newNICHost(t)
+	if back, nic := h.poll(); back || nic != (diagnosis.NIC{}) {
+		t.Fatalf("at first: %v %+v", back, nic)
 	}
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, h.tap)))
 	h.runs = false
-	if back, card := h.look(); back || card != (diagnosis.NIC{}) || h.on() != 0 {
-		t.Errorf("a process of the guest is only just being started, which puts the tap there: %v %+v", back, card)
+	if back, nic := h.poll(); back || nic != (diagnosis.NIC{}) || h.on() != 0 {
+		t.Errorf("a process of the guest is only just being started, which puts the tap there: %v %+v", back, nic)
 	}
 	h.runs = true
-	if back, _ := h.look(); !back {
+	if back, _ := h.poll(); !back {
 		t.Error("the tap of a guest that runs is on no bridge")
 	}
 	uplinktest.Must(t, netlink.LinkDel(uplinktest.Find(t, "br0")))
-	if _, card := h.look(); card.Reason != "there is no bridge br0" {
-		t.Errorf("without its bridge: %+v", card)
+	if _, nic := h.poll(); nic.Reason != "there is no bridge br0" {
+		t.Errorf("without its bridge: %+v", nic)
 	}
 	br := uplinktest.Bridge(t, "br0")
 	for range uplinkWaitPolls - 1 {
-		if back, card := h.look(); back || h.on() != 0 || card.Reason == "" {
-			t.Errorf("a bridge that has no cable yet gets the address of the tap: %+v", card)
+		if back, nic := h.poll(); back || h.on() != 0 || nic.Reason == "" {
+			t.Errorf("a bridge that has no cable yet gets the address of the tap: %+v", nic)
 		}
 	}
 	uplinktest.Must(t, netlink.LinkSetMaster(uplinktest.Find(t, "eth0"), br))
-	if back, _ := h.look(); !back || h.on() != br.Attrs().Index {
+	if back, _ := h.poll(); !back || h.on() != br.Attrs().Index {
 		t.Errorf("the tap is on no bridge: %+v", uplinktest.Find(t, h.tap))
 	}
 	if got := uplinktest.Find(t, "br0").Attrs().HardwareAddr.String(); got != cableMAC {
@@ -160,62 +160,62 @@ func TestATapComesBackToItsBridge(t *testing.T) {
 		link := uplinktest.Find(t, h.tap)
 		uplinktest.Must(t, netlink.LinkSetNoMaster(link))
 		uplinktest.Must(t, netlink.LinkSetDown(link))
-		if back, _ := h.look(); !back || h.on() != br.Attrs().Index || uplinktest.Find(t, h.tap).Attrs().RawFlags&unix.IFF_UP == 0 {
+		if back, _ := h.poll(); !back || h.on() != br.Attrs().Index || uplinktest.Find(t, h.tap).Attrs().RawFlags&unix.IFF_UP == 0 {
 			t.Errorf("the tap is not back: %+v", uplinktest.Find(t, h.tap))
 		}
 	}
-	if _, card := h.look(); !strings.Contains(card.Warning, "repeatedly removed") || card.Reason != "" {
-		t.Errorf("that happens all the time: %+v", card)
+	if _, nic := h.poll(); !strings.Contains(nic.Warning, "repeatedly removed") || nic.Reason != "" {
+		t.Errorf("that happens all the time: %+v", nic)
 	}
 	h.now += takenWithin
-	if _, card := h.look(); card != (diagnosis.NIC{}) {
-		t.Errorf("it has stopped: %+v", card)
+	if _, nic := h.poll(); nic != (diagnosis.NIC{}) {
+		t.Errorf("it has stopped: %+v", nic)
 	}
 	other := uplinktest.Bridge(t, "br1")
 	uplinktest.Must(t, netlink.LinkSetMaster(uplinktest.Find(t, h.tap), other))
-	if back, card := h.look(); back || h.on() != other.Attrs().Index || !strings.Contains(card.Warning, "is not on bridge br0") {
-		t.Errorf("an operator has put it elsewhere: %v %+v", back, card)
+	if back, nic := h.poll(); back || h.on() != other.Attrs().Index || !strings.Contains(nic.Warning, "is not on bridge br0") {
+		t.Errorf("an operator has put it elsewhere: %v %+v", back, nic)
 	}
 }
 
 // An operator moves a NIC to another bridge, pulls its cable and plugs it in again. None of that counts as a fault.
-func TestACardMoves(t *testing.T) {
-	h := newCardsHost(t)
+func TestANICMoves(t *testing.T) {
+	h := newNICHost(t)
 	h.waits("")
 	dmz := uplinktest.Bridge(t, "dmz")
 	uplinktest.Cable(t, "dmz", "eth1", "switch1", cableMAC)
-	card := &h.guest.Spec.Nets[0]
+	nic := &h.guest.Spec.Nets[0]
 	for _, c := range []struct {
 		name   string
 		change func()
 		on     int
 		moved  bool
 	}{
-		{"to another bridge", func() { card.Bridge = "dmz" }, dmz.Attrs().Index, true},
+		{"to another bridge", func() { nic.Bridge = "dmz" }, dmz.Attrs().Index, true},
 		{"nothing", func() {}, dmz.Attrs().Index, false},
-		{"its cable is pulled", func() { card.Pulled = true }, 0, false},
+		{"its cable is pulled", func() { nic.Pulled = true }, 0, false},
 		{"it stays so", func() {}, 0, false},
-		{"it is plugged in", func() { card.Pulled = false }, dmz.Attrs().Index, true},
+		{"it is plugged in", func() { nic.Pulled = false }, dmz.Attrs().Index, true},
 	} {
 		c.change()
-		if back, fault := h.look(); back || fault.Reason != "" || h.on() != c.on || h.moved != c.moved {
+		if back, fault := h.poll(); back || fault.Reason != "" || h.on() != c.on || h.moved != c.moved {
 			t.Errorf("%s: on %d, moved %v, back %v, %+v", c.name, h.on(), h.moved, back, fault)
 		}
 	}
 	h.waits("")
 }
 
-func TestSilentCards(t *testing.T) {
-	h := newCardsHost(t)
+func TestSilentNICs(t *testing.T) {
+	h := newNICHost(t)
 	h.waits("")
 	link := uplinktest.Find(t, h.tap)
 	uplinktest.Must(t, netlink.LinkSetDown(link))
-	if card := h.waits("tap " + h.tap + " is down"); card.State == fencing.Lost {
-		t.Errorf("shortly after: %+v", card)
+	if nic := h.waits("tap " + h.tap + " is down"); nic.State == fencing.Lost {
+		t.Errorf("shortly after: %+v", nic)
 	}
 	h.now += time.Minute
-	if _, card := h.look(); card.State != fencing.Lost {
-		t.Errorf("after a minute: %+v", card)
+	if _, nic := h.poll(); nic.State != fencing.Lost {
+		t.Errorf("after a minute: %+v", nic)
 	}
 	uplinktest.Must(t, netlink.LinkSetUp(link))
 	uplinktest.Must(t, netlink.LinkSetDown(uplinktest.Find(t, "br0")))
@@ -231,7 +231,7 @@ func TestSilentCards(t *testing.T) {
 
 // A guest is in the VLAN that the operator chose, even after the bridge was recreated or the NIC's cable was pulled.
 func TestATapInVLANs(t *testing.T) {
-	h := newCardsHost(t)
+	h := newNICHost(t)
 	filter := func() {
 		if out, err := exec.Command("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1").CombinedOutput(); err != nil {
 			t.Skipf("needs a kernel with bridge VLAN filtering: %s", out)
@@ -247,7 +247,7 @@ func TestATapInVLANs(t *testing.T) {
 	uplinktest.Must(t, netlink.LinkDel(uplinktest.Find(t, "br0")))
 	uplinktest.Must(t, netlink.LinkSetMaster(uplinktest.Find(t, "eth0"), uplinktest.Bridge(t, "br0")))
 	filter()
-	if back, _ := h.look(); !back {
+	if back, _ := h.poll(); !back {
 		t.Error("the tap is on no bridge")
 	}
 	check := func(when string) {
@@ -265,7 +265,7 @@ func TestATapInVLANs(t *testing.T) {
 	check("on the new bridge")
 	for _, pulled := range []bool{true, false} {
 		h.guest.Spec.Nets[0].Pulled = pulled
-		h.look()
+		h.poll()
 	}
 	if h.on() == 0 {
 		t.Error("the tap is on no bridge")
@@ -275,9 +275,9 @@ func TestATapInVLANs(t *testing.T) {
 
 // The spanning tree keeps a port silent when it gets a carrier. That happens once, and not with each process of the guest.
 func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
-	h := newCardsHost(t, "stp_state", "1", "forward_delay", "200")
-	if card := h.waits("spanning tree protocol of br0 is not forwarding on"); card.State == fencing.Lost {
-		t.Errorf("that passes by itself: %+v", card)
+	h := newNICHost(t, "stp_state", "1", "forward_delay", "200")
+	if nic := h.waits("spanning tree protocol of br0 is not forwarding on"); nic.State == fencing.Lost {
+		t.Errorf("that passes by itself: %+v", nic)
 	}
 	h.waits("")
 	carrier := func() bool { return uplinktest.Find(t, h.tap).Attrs().RawFlags&unix.IFF_LOWER_UP != 0 }
@@ -286,8 +286,8 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 		t.Error("the port has lost its carrier with the process")
 	}
 	h.spawn()
-	if _, card := h.look(); card.Reason != "" {
-		t.Errorf("the next process waits again: %+v", card)
+	if _, nic := h.poll(); nic.Reason != "" {
+		t.Errorf("the next process waits again: %+v", nic)
 	}
 	// It gets all frames, because there is no other participant.
 	if _, err := uplink.Ask(uplinktest.Find(t, "br0"), netip.MustParseAddr("10.9.0.9"), time.Millisecond); err != nil {
@@ -307,7 +307,7 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 		}
 	}
 	uplinktest.Run(t, "ip", "link", "set", "br0", "type", "bridge", "stp_state", "0")
-	h.look()
+	h.poll()
 	uplinktest.Must(t, h.process.Close())
 	if carrier() {
 		t.Error("a tap is held open unnecessarily")
@@ -318,12 +318,12 @@ func TestAPortThatWaitsForTheSpanningTree(t *testing.T) {
 func TestATapYieldsItsAddress(t *testing.T) {
 	for name, random := range map[string]string{"higher than the cable's": "f6:00:00:00:00:09", "the bridge's own": "02:00:00:00:00:09"} {
 		t.Run(name, func(t *testing.T) {
-			h := newCardsHost(t)
+			h := newNICHost(t)
 			mac, err := net.ParseMAC(random)
 			uplinktest.Must(t, err)
 			uplinktest.Must(t, netlink.LinkSetHardwareAddr(uplinktest.Find(t, h.tap), mac))
 			before := uplinktest.Find(t, "br0").Attrs().HardwareAddr
-			h.look()
+			h.poll()
 			if got := uplinktest.Find(t, h.tap).Attrs().HardwareAddr.String(); got != "fe:54:00:00:00:01" {
 				t.Errorf("the tap has the address %s", got)
 			}
@@ -375,7 +375,7 @@ func TestAFilterCutsANetworkOff(t *testing.T) {
 
 	// The NIC has another name after an update, so nothing puts it on the bridge.
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
-	n.verdicts = diagnosis.NewNetworks(cfg.Network.Patience.D()) // the daemon starts after the host
+	n.verdicts = diagnosis.NewNetworks(cfg.Network.EvacuateAfter.D()) // the daemon starts after the host
 	if i := is(fencing.Unknown); i.Reason != "" {
 		t.Errorf("a bridge for guests alone: %+v", i)
 	}

@@ -106,7 +106,7 @@ func TestProbesOnAFilteringBridge(t *testing.T) {
 
 // The port of a NIC with a VLAN is a tagged member of that VLAN alone, and an ordinary port again without one.
 func TestANICsVLANOnAFilteringBridge(t *testing.T) {
-	h := newCardsHost(t)
+	h := newNICHost(t)
 	nic := &h.guest.Spec.Nets[0]
 	check := func(when, want string) {
 		t.Helper()
@@ -136,7 +136,7 @@ func TestANICsVLANOnAFilteringBridge(t *testing.T) {
 	}{{30, "30 false false;"}, {0, "1 true true;"}, {1, "1 false false;"}} {
 		nic.VLAN = c.vlan
 		for _, nic.Pulled = range []bool{true, false} {
-			h.look()
+			h.poll()
 		}
 		check("after a change", c.want)
 	}

@@ -12,7 +12,7 @@ import (
 // A host was cut off while its guest was stopped, got more memory or a larger disk, and started elsewhere. The process
 // that the host still has can't become the replica of such a guest, so it is replaced by one that can. Nor does a guest
 // start in a process that was created before the change.
-func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
+func TestAProcessWithOtherHardwareIsReplaced(t *testing.T) {
 	h, _ := newHost(t)
 	h.Config.Name, h.Config.Command = "b", []string{"true"}
 	runs := raftstatetest.Guest(raftstatetest.Solo)

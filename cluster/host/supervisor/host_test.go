@@ -47,7 +47,7 @@ func TestAHostKeepsItsOwnGuests(t *testing.T) {
 }
 
 // Requests are answered before the daemon has received anything from the cluster, and after it has shut down.
-func TestOrdersAreAlwaysAnswered(t *testing.T) {
+func TestRequestsAreAlwaysAnswered(t *testing.T) {
 	h, end := newHost(t)
 	reset := ipc.Command{Kind: ipc.CommandReset}
 	k := h.Supervisor("g")
@@ -64,7 +64,7 @@ func TestOrdersAreAlwaysAnswered(t *testing.T) {
 
 // A command may take long, such as a dump to a file system that hangs. It neither blocks the supervisor's loop nor is
 // blocked by it.
-func TestOrdersAreNoPartOfTheLoop(t *testing.T) {
+func TestCommandsAreNoPartOfTheLoop(t *testing.T) {
 	h, _ := newHost(t)
 	k := newSupervisor(h, "g") // without a loop
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -10,11 +10,11 @@ import (
 
 func TestClassifyStop(t *testing.T) {
 	for _, c := range []struct {
-		reason  string
-		ordered bool
-		level   int
-		halt    raftstate.Halt
-		final   raftstate.Epoch
+		reason    string
+		requested bool
+		level     int
+		halt      raftstate.Halt
+		final     raftstate.Epoch
 	}{
 		{ipc.StopPoweroff, false, 4, raftstate.HaltPoweroff, 9},
 		{ipc.StopWatchdog, false, 4, raftstate.HaltCrash, 9},
@@ -22,7 +22,7 @@ func TestClassifyStop(t *testing.T) {
 		{"by order", false, 4, "", 9},
 		{ipc.StopPoweroff, false, 3, "", 0},
 	} {
-		if got := classifyStop(raftstate.Command{Reason: c.reason, FinalEpoch: 9}, c.ordered, c.level); got.Halt != c.halt || got.FinalEpoch != c.final {
+		if got := classifyStop(raftstate.Command{Reason: c.reason, FinalEpoch: 9}, c.requested, c.level); got.Halt != c.halt || got.FinalEpoch != c.final {
 			t.Errorf("%+v: %q, %d", c, got.Halt, got.FinalEpoch)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A guest waits for others that can't start, and not for ever. The next time it waits anew.
-func TestPatienceWithOtherGuests(t *testing.T) {
+func TestTimeoutForOtherGuests(t *testing.T) {
 	var q queue
 	a := raftstate.Assignment{Guest: "app", Created: 7, Term: 3}
 	now := time.Now()

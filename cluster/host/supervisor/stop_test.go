@@ -13,25 +13,25 @@ import (
 // The power button is pressed repeatedly until the guest's timeout expires. The timeout may be changed meanwhile.
 func TestStopping(t *testing.T) {
 	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
-	type look struct {
+	type poll struct {
 		at      float64
 		allowed time.Duration
 		want    stopStep
 	}
 	for name, c := range map[string]struct {
 		begin stopping
-		looks []look
+		polls []poll
 	}{
-		"its own time": {looks: []look{
+		"its own time": {polls: []poll{
 			{0, time.Minute, stepPowerButton}, {1, time.Minute, stepWait}, {9.9, time.Minute, stepWait}, {10, time.Minute, stepPowerButton}, {11, time.Minute, stepWait},
 			{20.5, time.Minute, stepPowerButton}, {30.1, time.Minute, stepAskAgent}, {30.2, time.Minute, stepWait}, {59.9, time.Minute, stepPowerButton}, {60, time.Minute, stepKill}, {61, time.Minute, stepWait}, {63, time.Minute, stepProposeStop},
 		}},
-		"timeout extended meanwhile": {looks: []look{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
-		"an operator's word":         {stopping{force: at(3)}, []look{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
-		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []look{{0, time.Minute, stepKill}, {1, time.Minute, stepWait}, {2.5, time.Minute, stepProposeStop}}},
+		"timeout extended meanwhile": {polls: []poll{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
+		"an operator's word":         {stopping{force: at(3)}, []poll{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
+		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []poll{{0, time.Minute, stepKill}, {1, time.Minute, stepWait}, {2.5, time.Minute, stepProposeStop}}},
 	} {
 		s := c.begin
-		for _, l := range c.looks {
+		for _, l := range c.polls {
 			if got := s.next(at(l.at), l.allowed); got != l.want {
 				t.Errorf("%s, after %v s: step %d, want %d", name, l.at, got, l.want)
 			}
@@ -60,10 +60,10 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 		"an operator has set 4 min":    {stopping{extends: true, force: at(240)}, 3600, 5, 1, 240},
 		"an operator does not want it": {stopping{extends: true, byForce: true}, 3600, 5, 1, 0},
 	} {
-		s, processor, written := c.begin, time.Duration(0), uint64(0)
+		s, cpuTime, written := c.begin, time.Duration(0), uint64(0)
 		for now := 0; ; now++ {
 			if s.activity.due(at(now)) {
-				s.activity.sample(at(now), processor, written)
+				s.activity.sample(at(now), cpuTime, written)
 			}
 			step := s.next(at(now), allowed)
 			if overdue := now >= 180 && step != stepKill && c.begin.force.IsZero(); s.overdue(at(now), allowed) != overdue {
@@ -76,7 +76,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 				break
 			}
 			if now < c.until {
-				processor += time.Duration(c.load * float64(time.Second))
+				cpuTime += time.Duration(c.load * float64(time.Second))
 				written += uint64(c.mib) << 20 / 10
 			}
 		}
@@ -84,7 +84,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 }
 
 // While a guest's timeout is extended, the status explains why, and how to end that.
-func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
+func TestStatusReportsAGuestThatIsAtWork(t *testing.T) {
 	h, _ := newHost(t)
 	k := newSupervisor(h, "g") // without a loop
 	k.reportOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)

@@ -12,7 +12,7 @@ import (
 
 // A process that was started for a cold start has run the guest, and followed another primary after a switchover. That
 // primary's host is lost, and an operator requests a start here. The guest could not start from this process's memory.
-func TestAnOrderNeedsABlankProcess(t *testing.T) {
+func TestAStartRequestNeedsABlankProcess(t *testing.T) {
 	p := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	k := &Supervisor{states: map[raftstate.ProcessID]*processState{p: {cold: true}}}
 	lost := raftstatetest.Guest(func(a *raftstate.Assignment) {
@@ -39,7 +39,7 @@ func TestAnOrderNeedsABlankProcess(t *testing.T) {
 
 // An operator accepts a loss for the state known at the time. The request expires once the guest has run since, or is
 // meant to be stopped.
-func TestAnOrderIsForOneStart(t *testing.T) {
+func TestARequestIsForOneStart(t *testing.T) {
 	h, _ := newHost(t)
 	before := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Term = 5 })
 	for name, c := range map[string]struct {

@@ -134,8 +134,8 @@ func screen(ctx context.Context, p *process.Process) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if a.Picture == nil || len(a.Picture.Parts) != 1 {
+	if a.Update == nil || len(a.Update.Parts) != 1 {
 		return "", fmt.Errorf("no screenshot: %s", a.Error)
 	}
-	return base64.StdEncoding.EncodeToString(a.Picture.Parts[0].PNG), nil
+	return base64.StdEncoding.EncodeToString(a.Update.Parts[0].PNG), nil
 }

@@ -67,7 +67,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 	switchover := func(c *scene) {
 		c.s.Mode, c.s.Cause, c.s.DetectUS, c.witness["mode"], c.witness["change"], c.witness["reason"] = raftstate.Protected, "", nil, "protected", "switchover", ""
 	}
-	order := func(after time.Duration, drill string) audit.Event {
+	operation := func(after time.Duration, drill string) audit.Event {
 		detail := Request{From: "a", To: "b", Term: 4, Drill: drill}.Detail()
 		detail["what"] = "switchover"
 		e := line("w", audit.Operator, 0, after, detail)
@@ -75,11 +75,11 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		return e
 	}
 	for _, c := range []struct {
-		name    string
-		change  func(*scene)
-		basis   Basis
-		entries int
-		says    []string
+		name     string
+		change   func(*scene)
+		basis    Basis
+		entries  int
+		wantText []string
 	}{
 		{"all three speak", func(*scene) {}, Measured, 1, []string{
 			"Failover of guest ehr from a to b, 2026-03-01 12:00:00 UTC: nothing lost (measured), gap 103.0 ms.", "It had detected: silence on the stream.",
@@ -109,12 +109,12 @@ func TestWhatTheRecordsProve(t *testing.T) {
 			c.s.DetectUS, c.s.DecideUS, c.s.Cause = nil, nil, ""
 			c.more = []audit.Event{line("a", audit.Surrender, 5, 0, m{"to": "b/2", "reason": "disk: gone"})}
 		}, Measured, 1, []string{"handed it over: disk: gone.", "before the decision was not measured"}},
-		{"a test", func(c *scene) { switchover(c); c.more = []audit.Event{order(-time.Second, "Q1")} }, Measured, 1, []string{
+		{"a test", func(c *scene) { switchover(c); c.more = []audit.Event{operation(-time.Second, "Q1")} }, Measured, 1, []string{
 			"ada requested it as a test: “Q1”", "last tested on 2026-03-01 12:00:00 UTC, by a switchover, which passed", "switchover (test)", "arrival of the final epoch",
 		}},
 		{"a test that failed, and a real switchover after it", func(c *scene) {
 			switchover(c)
-			c.more = []audit.Event{order(-time.Minute, "Q1"), order(-time.Second, "")}
+			c.more = []audit.Event{operation(-time.Minute, "Q1"), operation(-time.Second, "")}
 		}, Measured, 2, []string{"ada requested it.", "no record of completion", "did not pass. No test has passed yet."}},
 		{"a host gives the guest away", func(c *scene) {
 			switchover(c)
@@ -157,7 +157,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 			if e := r.Of(5); e == nil || e.Move.Basis != c.basis || len(r.Entries) != c.entries {
 				t.Fatalf("want %s and %d entries: %s", c.basis, c.entries, page)
 			}
-			for _, want := range c.says {
+			for _, want := range c.wantText {
 				if !strings.Contains(page, want) {
 					t.Errorf("%q is missing in: %s", want, page)
 				}
@@ -211,7 +211,7 @@ func TestTextsStayTextsOnThePage(t *testing.T) {
 	}
 }
 
-func TestWhatIsLeftOutIsSaid(t *testing.T) {
+func TestWhatIsLeftOutIsReported(t *testing.T) {
 	p, err := Gather("ehr", time.Time{}, func(f audit.Filter) iter.Seq2[audit.Event, error] {
 		return func(yield func(audit.Event, error) bool) {
 			for i := range MaxRecords + 2 {

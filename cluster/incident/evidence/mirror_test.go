@@ -21,13 +21,13 @@ func TestARestartIsNeverLossless(t *testing.T) {
 	}
 }
 
-func TestAnOrderIsFoundAcrossAModeChange(t *testing.T) {
+func TestARequestIsFoundAcrossAModeChange(t *testing.T) {
 	for _, mirrored := range []bool{true, false} {
 		c := newScene()
 		c.s.Mode, c.witness["mode"], c.witness["change"] = raftstate.Protected, "protected", "switchover"
-		order := Request{From: "a", To: "b", Term: 3, Drill: "quarterly", Mirrored: mirrored}.Detail()
-		order["what"] = "switchover"
-		c.more = append(c.more, line("w", audit.Operator, 0, -time.Minute, order))
+		request := Request{From: "a", To: "b", Term: 3, Drill: "quarterly", Mirrored: mirrored}.Detail()
+		request["what"] = "switchover"
+		c.more = append(c.more, line("w", audit.Operator, 0, -time.Minute, request))
 		if e := Join("ehr", c.logs()).Of(5); e.Passed != mirrored {
 			t.Errorf("mirrored %v: %+v", mirrored, e)
 		}

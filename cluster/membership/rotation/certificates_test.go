@@ -44,7 +44,7 @@ func alone(t *testing.T) (*Certificates, string) {
 
 // awaitCertificate waits until ok accepts c's description of the certificate. What c has to read from files may arrive
 // late.
-func tells(t *testing.T, c *Certificates, what string, ok func(peers.Certificate) bool) {
+func awaitCertificate(t *testing.T, c *Certificates, what string, ok func(peers.Certificate) bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(c.Own()); time.Sleep(5 * time.Millisecond) { // a poll, not a wait
 		if time.Since(begun) > time.Minute {
@@ -57,7 +57,7 @@ func tells(t *testing.T, c *Certificates, what string, ok func(peers.Certificate
 func TestRenewal(t *testing.T) {
 	c, path := alone(t)
 	before := c.Identity.Serial()
-	tells(t, c, "before", func(o peers.Certificate) bool { return o.Issuer && o.Serial == before })
+	awaitCertificate(t, c, "before", func(o peers.Certificate) bool { return o.Issuer && o.Serial == before })
 	if err := c.Renew(t.Context(), false, "ann"); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestRenewal(t *testing.T) {
 	if after == before {
 		t.Error("the certificate is still the same")
 	}
-	tells(t, c, "after", func(o peers.Certificate) bool { return o.Issuer && o.Serial == after })
+	awaitCertificate(t, c, "after", func(o peers.Certificate) bool { return o.Issuer && o.Serial == after })
 	var events []audit.Event
 	for e, err := range audit.Read(path, audit.Filter{}) {
 		if err != nil {
@@ -86,7 +86,7 @@ func TestRenewal(t *testing.T) {
 	if _, err := c.AnswerRenew(t.Context(), pki.Peer{Name: "b", Role: pki.RoleHost}, []byte(`{}`)); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("another member asks who has no key: %v", err)
 	}
-	tells(t, c, "after a renewal that failed", func(o peers.Certificate) bool { return !o.Issuer && o.Serial == after })
+	awaitCertificate(t, c, "after a renewal that failed", func(o peers.Certificate) bool { return !o.Issuer && o.Serial == after })
 }
 
 // A copy of the CA's key is confirmed by a proof that was made with it, and the key itself is no copy.
@@ -112,11 +112,11 @@ func TestConfirmedCopy(t *testing.T) {
 	if err := c.ConfirmCopy(t.Context(), proof, "", "ann"); err != nil {
 		t.Errorf("a good proof: %v", err)
 	}
-	tells(t, c, "after a good proof", func(o peers.Certificate) bool { return o.Copy != nil })
+	awaitCertificate(t, c, "after a good proof", func(o peers.Certificate) bool { return o.Copy != nil })
 }
 
-func TestClockThatNobodyShares(t *testing.T) {
-	at := func(ahead time.Duration) peers.HostInfo { return peers.HostInfo{Wall: 1, ClockOffset: ahead} }
+func TestClockThatNoOtherMemberShares(t *testing.T) {
+	at := func(offset time.Duration) peers.HostInfo { return peers.HostInfo{Wall: 1, ClockOffset: offset} }
 	for _, c := range []struct {
 		what  string
 		hosts map[string]peers.HostInfo

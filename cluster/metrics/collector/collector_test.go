@@ -38,7 +38,7 @@ func member(t testing.TB, name string) (*Recorder, *float64) {
 }
 
 // hostReport returns the report of a host with one process of db, after both have had a constant load for some seconds.
-func says(host string, role ipc.Role, seconds int64) peers.HostInfo {
+func hostReport(host string, role ipc.Role, seconds int64) peers.HostInfo {
 	n := uint64(seconds)
 	s := ipc.Status{
 		Role:   role,
@@ -101,23 +101,23 @@ var (
 )
 
 // feedReports feeds a recorder some seconds of reports about db on a, with its replica on b.
-func hears(r *Recorder, now *float64, from, to int64) {
+func feedReports(r *Recorder, now *float64, from, to int64) {
 	for i := from; i <= to; i++ {
 		*now = float64(i)
-		r.Record(says("a", ipc.RolePrimary, i))
-		r.Record(says("b", ipc.RoleReplica, i))
+		r.Record(hostReport("a", ipc.RolePrimary, i))
+		r.Record(hostReport("b", ipc.RoleReplica, i))
 	}
 }
 
 // Each counter becomes its line, and after a switchover the lines go on.
 func TestGuestMovesToItsOtherHost(t *testing.T) {
 	r, now := member(t, "w")
-	hears(r, now, 0, 20)
+	feedReports(r, now, 0, 20)
 	has(t, r.OfHost(t.Context(), "b", 20*time.Second), "xx", ofReplicasHost)
 	for i := int64(30); i <= 50; i++ {
 		*now = float64(i)
-		r.Record(says("a", ipc.RoleReplica, i))
-		r.Record(says("b", ipc.RolePrimary, i-29))
+		r.Record(hostReport("a", ipc.RoleReplica, i))
+		r.Record(hostReport("b", ipc.RolePrimary, i-29))
 	}
 	has(t, r.OfGuest(t.Context(), guest("db"), time.Minute), ".xx.xx", ofGuest)
 	if g := r.Load([]string{"a", "b"}, 0).Guests; len(g) != 1 || g[0].Cores != 1.6 || fmt.Sprint(g[0].Hosts, g[0].Replicas) != "[b] [a]" {
@@ -130,7 +130,7 @@ func TestAHostOfAnEarlierVersion(t *testing.T) {
 	r, now := member(t, "w")
 	for i := range int64(21) {
 		*now = float64(i)
-		old := says("a", ipc.RolePrimary, i)
+		old := hostReport("a", ipc.RolePrimary, i)
 		p := &old.Processes[0]
 		old.Load, p.Usage, p.Status.Traffic, p.Status.Histograms, p.Status.Balloon = nil, nil, nil, nil, nil
 		r.Record(old)
@@ -143,9 +143,9 @@ func TestAHostOfAnEarlierVersion(t *testing.T) {
 func TestOthersFillTheGaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, clock := member(t, "w")
-		hears(w, clock, 10, 40)
+		feedReports(w, clock, 10, 40)
 		r, now := member(t, "c")
-		hears(r, now, 30, 50)
+		feedReports(r, now, 30, 50)
 		r.p.Others = func() []string { return []string{"silent", "released", "w"} }
 		r.p.Ask = func(ctx context.Context, member, _ string, in, out any) error {
 			switch member {
@@ -167,11 +167,11 @@ func TestOthersFillTheGaps(t *testing.T) {
 // Recording a host's report does not wait for a reader, and loses nothing by that.
 func TestTakeWaitsForNoReader(t *testing.T) {
 	r, now := member(t, "a")
-	hears(r, now, 0, 5)
+	feedReports(r, now, 0, 5)
 	r.mu.Lock()
-	hears(r, now, 6, 24)
+	feedReports(r, now, 6, 24)
 	r.mu.Unlock()
-	hears(r, now, 25, 30)
+	feedReports(r, now, 25, 30)
 	has(t, r.OfGuest(t.Context(), guest("db"), 30*time.Second), "xxx", ofGuest)
 }
 
@@ -207,13 +207,13 @@ func TestHistoryOutlivesItsDaemon(t *testing.T) {
 			t.Fatal(err)
 		}
 		end := keep(t, r)
-		hears(r, now, 0, 20)
+		feedReports(r, now, 0, 20)
 		later()
 		os.Remove(r.p.Dir)
 		has(t, next(20*time.Second), "..", ofGuest)
 		later()
 		has(t, next(20*time.Second), "xx", ofGuest) // as after a crash
-		hears(r, now, 21, 40)
+		feedReports(r, now, 21, 40)
 		end()
 		has(t, next(40*time.Second), "xxxx", ofGuest)
 
@@ -241,7 +241,7 @@ func TestABusyHostWarns(t *testing.T) {
 		r.now = func() timeseries.Time {
 			return timeseries.Time{Wall: float64(time.Now().Unix()), Steady: time.Since(begun).Seconds()}
 		}
-		r.p.Poll = func(context.Context) { r.Record(says("a", ipc.RolePrimary, int64(r.now().Steady))) }
+		r.p.Poll = func(context.Context) { r.Record(hostReport("a", ipc.RolePrimary, int64(r.now().Steady))) }
 		go r.Run(t.Context())
 		if time.Sleep(5 * time.Minute); len(r.Busy()) > 0 {
 			t.Errorf("after 5 minutes: %v", r.Busy())
@@ -257,7 +257,7 @@ func TestABusyHostWarns(t *testing.T) {
 // BenchmarkTake is what one reading of 300 guests costs a member, with their replicas.
 func BenchmarkTake(b *testing.B) {
 	r, now := member(b, "w")
-	hosts := []peers.HostInfo{says("a", ipc.RolePrimary, 1), says("b", ipc.RoleReplica, 1)}
+	hosts := []peers.HostInfo{hostReport("a", ipc.RolePrimary, 1), hostReport("b", ipc.RoleReplica, 1)}
 	for i := range hosts {
 		p := hosts[i].Processes[0]
 		hosts[i].Processes = nil
@@ -276,11 +276,11 @@ func BenchmarkTake(b *testing.B) {
 }
 
 // Each failover counts once for as long as its process lives. Failovers from before the daemon started don't count.
-func TestTakeovers(t *testing.T) {
+func TestFailovers(t *testing.T) {
 	r, now := member(t, "b")
 	*now = 60
 	const young, old = 10, 1000 // s
-	say := func(host string, incarnation raftstate.Incarnation, age float64, term raftstate.Term, detect, activate float64) {
+	report := func(host string, incarnation raftstate.Incarnation, age float64, term raftstate.Term, detect, activate float64) {
 		s := ipc.Status{Role: ipc.RolePrimary, Term: term, TimingsUs: map[string]ipc.Summary{}}
 		for phase, us := range map[string]float64{"detect": detect, "decide": detect / 10, "activate": activate} {
 			if us > 0 {
@@ -299,27 +299,27 @@ func TestTakeovers(t *testing.T) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
-	say("b", 1, old, 0, 0, 0)
-	say("b", 1, old, 4, 50_000, 1000)
+	report("b", 1, old, 0, 0, 0)
+	report("b", 1, old, 4, 50_000, 1000)
 	check("one of before", 0, 0)
-	say("b", 1, old, 5, 50_000, 1000)
+	report("b", 1, old, 5, 50_000, 1000)
 	check("its guest is protected again", 0, 0)
-	say("b", 2, young, 5, 0, 0)
+	report("b", 2, young, 5, 0, 0)
 	check("a cold start", 0, 0)
-	say("a", 3, young, 6, 50_000, 1000)
+	report("a", 3, young, 6, 50_000, 1000)
 	check("one of another host", 0, 0)
 	for term := range raftstate.Term(3) {
-		say("b", 4, young, 7+term, 50_000, 1000)
+		report("b", 4, young, 7+term, 50_000, 1000)
 	}
 	check("a loss, and a new replica", 1, 0)
 	if us := r.Failovers().Losses.SumUs; us != 56_000 {
 		t.Errorf("it took %v µs", us)
 	}
-	say("b", 4, young, 10, 0, 0)
+	report("b", 4, young, 10, 0, 0)
 	check("it becomes the replica", 1, 0)
-	say("b", 4, young, 11, 0, 2000)
+	report("b", 4, young, 11, 0, 2000)
 	check("a switchover to the same process", 1, 1)
-	say("b", 5, old, 12, 0, 0)
-	say("b", 5, old, 13, 60_000, 1000)
+	report("b", 5, old, 12, 0, 0)
+	report("b", 5, old, 13, 60_000, 1000)
 	check("an old replica takes over", 2, 1)
 }

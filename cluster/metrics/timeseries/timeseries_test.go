@@ -30,7 +30,7 @@ var steadily = map[Metric]float64{Epochs: 40, Pause: 0.25, CPU: 0.25, CPUPeak: 0
 
 func near(got, want float64) bool { return math.Abs(got-want) <= math.Abs(want)/500 }
 
-func tell(s *Store, r Reading, now Time) { s.Add(r.Host, []Reading{r}, now) }
+func addReading(s *Store, r Reading, now Time) { s.Add(r.Host, []Reading{r}, now) }
 
 func last(s *Store, l Metric, seconds, now int64) []float64 {
 	return s.Series(Query{Guest: db, Seconds: seconds, Now: begin + now}).Values[l.String()]
@@ -58,7 +58,7 @@ func TestAnyPaceGivesTheSameLines(t *testing.T) {
 	for _, pace := range []float64{0.7, 2, 7.3, 10, 13, 45} {
 		s := NewStore()
 		for now := 0.0; now < 1200; now += pace {
-			tell(s, steady("a", "p", now), at(now))
+			addReading(s, steady("a", "p", now), at(now))
 		}
 		got := s.Series(Query{Guest: db, Seconds: 600, Now: begin + 1100})
 		if got.From != begin+500 || got.StepSeconds != 10 {
@@ -73,7 +73,7 @@ func TestAnyPaceGivesTheSameLines(t *testing.T) {
 }
 
 // A counter reset is not a spike, and a period without reports is a gap.
-func TestWhatNobodyKnows(t *testing.T) {
+func TestUnknownPeriods(t *testing.T) {
 	s := NewStore()
 	if got := shape(last(s, Epochs, 30, 0), 40); got != "..." {
 		t.Errorf("a guest that never ran: %s", got)
@@ -81,19 +81,19 @@ func TestWhatNobodyKnows(t *testing.T) {
 	for now := 0.0; now <= 300; now += 10 {
 		switch {
 		case now <= 30:
-			tell(s, steady("a", "p", now), at(now))
+			addReading(s, steady("a", "p", now), at(now))
 		case now <= 60: // the other host has taken over, and its process has counted before
-			tell(s, steady("b", "q", now+1e6), at(now))
+			addReading(s, steady("b", "q", now+1e6), at(now))
 		case now <= 90: // another process there
-			tell(s, steady("b", "r", now+2e6), at(now))
+			addReading(s, steady("b", "r", now+2e6), at(now))
 		case now <= 120: // the same one counts anew
-			tell(s, steady("b", "r", now-90), at(now))
+			addReading(s, steady("b", "r", now-90), at(now))
 		case now >= 200 && now <= 220: // after a silence
-			tell(s, steady("b", "r", now-90), at(now))
+			addReading(s, steady("b", "r", now-90), at(now))
 		case now == 230: // the guest briefly does not run
 			s.Add("b", nil, at(now))
 		case now > 230 && now <= 260:
-			tell(s, steady("b", "r", now-90), at(now))
+			addReading(s, steady("b", "r", now-90), at(now))
 		}
 	}
 	for _, l := range []Metric{Epochs, Pause, CPUPeak, Memory} {
@@ -116,7 +116,7 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 	var now, bytes, busy, peak float64
 	for {
 		r.Amounts[DiskWritten], r.Amounts[CPU] = Rate(bytes, now), Rate(busy, now)
-		if tell(s, r, at(now)); now == hourSeconds {
+		if addReading(s, r, at(now)); now == hourSeconds {
 			break
 		}
 		took, share := min(1+30*random.Float64(), hourSeconds-now), 0.9*random.Float64()
@@ -136,7 +136,7 @@ func TestNothingIsLostOrCountedTwice(t *testing.T) {
 		}
 	}
 	r.Amounts[CPU] = Rate(busy+1.01, now+1)
-	if tell(s, r, at(now+1)); s.Now([]string{"a"}, anybody, at(now+1)).Guests[0].Values[CPU.String()] != 1 {
+	if addReading(s, r, at(now+1)); s.Now([]string{"a"}, anybody, at(now+1)).Guests[0].Values[CPU.String()] != 1 {
 		t.Error("a tick too many is more than all")
 	}
 }
@@ -149,7 +149,7 @@ func month() (*Store, float64) {
 	for now := 0.0; now <= end; now += 60 {
 		r := steady("a", "p", now)
 		r.Amounts[Epochs] = Rate(40*max(now-idle, 0), now)
-		tell(s, r, at(now))
+		addReading(s, r, at(now))
 	}
 	return s, end
 }
@@ -176,7 +176,7 @@ func TestAClockThatIsSet(t *testing.T) {
 			if now > from+300 && now < from+600 {
 				clock.Wall += wrong
 			}
-			tell(s, steady("a", "p", now), clock)
+			addReading(s, steady("a", "p", now), clock)
 		}
 		if got := shape(last(s, Epochs, 200, int64(from)+900), 40); got != strings.Repeat("x", 20) {
 			t.Errorf("off by %v s for a while: %s", wrong, got)
@@ -202,7 +202,7 @@ func restored(t *testing.T, files map[string][]byte) *Store {
 func TestFiles(t *testing.T) {
 	s := NewStore()
 	for now := 0.0; now <= 1800; now += 10 {
-		tell(s, steady("a", "p", now), at(now))
+		addReading(s, steady("a", "p", now), at(now))
 	}
 	files := s.Changed()
 	if again := s.Changed(); len(again) != 0 {
@@ -217,7 +217,7 @@ func TestFiles(t *testing.T) {
 	for now := 3000.0; now <= 3600; now += 10 {
 		r := steady("a", "p", now)
 		r.Amounts[Epochs] = Rate(80*now, now)
-		tell(next, r, at(now))
+		addReading(next, r, at(now))
 	}
 	if got := last(next, Epochs, MonthSeconds, 3600)[719]; !near(got, 50) {
 		t.Errorf("30 minutes with 40 and 10 with 80 are %v", got)
@@ -300,16 +300,16 @@ func TestWhoMakesAHostBusy(t *testing.T) {
 		pair(s, now, 0.5, 50, cores)
 	}
 	exists := func(g Guest) bool { return g.Name != "deleted" }
-	said := func(l Load) (text string) {
+	describe := func(l Load) (text string) {
 		for _, g := range l.Guests {
 			text += fmt.Sprintf("%s%v%v %.1f %.1f, ", g.Name, g.Hosts, g.Replicas, g.Cores, g.Values[GuestCores.String()])
 		}
 		return text
 	}
-	if got := said(s.Now([]string{"a", "b"}, exists, at(1000))); got != "batch[a][] 4.0 3.2, ehr[a][] 2.0 1.6, twin[][a] 0.5 0.0, " {
+	if got := describe(s.Now([]string{"a", "b"}, exists, at(1000))); got != "batch[a][] 4.0 3.2, ehr[a][] 2.0 1.6, twin[][a] 0.5 0.0, " {
 		t.Errorf("now: %s", got)
 	}
-	if got := said(s.Over([]string{"a"}, exists, hourSeconds, at(1000))); got != "ehr[a][] 2.0 1.6, twin[][a] 0.5 0.0, batch[a][] 0.4 3.2, " {
+	if got := describe(s.Over([]string{"a"}, exists, hourSeconds, at(1000))); got != "ehr[a][] 2.0 1.6, twin[][a] 0.5 0.0, batch[a][] 0.4 3.2, " {
 		t.Errorf("in an hour: %s", got)
 	}
 	for _, l := range []Load{s.Over([]string{"b"}, exists, hourSeconds, at(1000)), s.Now([]string{"a"}, exists, at(1100))} {
@@ -324,7 +324,7 @@ func TestAHostIsNearlyFull(t *testing.T) {
 	for _, c := range []struct {
 		what                  string
 		minutes, busy, memory float64
-		cpuWords, memoryWords string
+		cpuText, memoryText   string
 	}{
 		{"too little is known", 5, 1, 99, "", ""},
 		{"calm", 20, 0.2, 50, "", ""},
@@ -339,7 +339,7 @@ func TestAHostIsNearlyFull(t *testing.T) {
 			pair(s, now, c.busy, c.memory, map[string]float64{"ehr": 4, "twin": 0.8, "idle": 0.08})
 			is = is.Next(s.Over([]string{"a"}, anybody, BusySeconds, at(now)))
 		}
-		for _, o := range [][2]string{{is.CPU, c.cpuWords}, {is.Memory, c.memoryWords}} {
+		for _, o := range [][2]string{{is.CPU, c.cpuText}, {is.Memory, c.memoryText}} {
 			if (o[0] == "") != (o[1] == "") || !strings.Contains(o[0], o[1]) {
 				t.Errorf("%s: %q, want %q", c.what, o[0], o[1])
 			}

@@ -49,8 +49,8 @@ type Query struct {
 
 // Response holds the responder's own record and those that the requester lacks.
 type Response struct {
-	Name  string       `json:"name"` // the responder
-	Cards []pki.Signed `json:"cards"`
+	Name     string       `json:"name"` // the responder
+	Contacts []pki.Signed `json:"cards"`
 }
 
 type entry struct {
@@ -217,13 +217,13 @@ func (b *Table) Reply(q Query) (Response, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	own, err := b.sign()
-	a := Response{Name: b.own.Name, Cards: []pki.Signed{own}}
+	a := Response{Name: b.own.Name, Contacts: []pki.Signed{own}}
 	for name, e := range b.others {
 		switch {
 		case name == asker.Name && e.contact != asker: // the requester has lost its state and must exceed its old number
-			a.Cards = append(a.Cards, e.signed)
+			a.Contacts = append(a.Contacts, e.signed)
 		case name != asker.Name && e.contact.Number > q.Have[name]:
-			a.Cards = append(a.Cards, e.signed)
+			a.Contacts = append(a.Contacts, e.signed)
 		}
 	}
 	return a, err
@@ -233,7 +233,7 @@ func (b *Table) Reply(q Query) (Response, error) {
 // the others.
 func (b *Table) Learn(a Response) (news bool, err error) {
 	var errs []error
-	for _, s := range a.Cards {
+	for _, s := range a.Contacts {
 		fresh, err := b.Add(s)
 		news = news || fresh
 		errs = append(errs, err)

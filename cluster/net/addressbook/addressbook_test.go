@@ -114,7 +114,7 @@ func TestNewestWordCounts(t *testing.T) {
 	at(t, path(1), ids[1], 6).meets(t, a)
 }
 
-func TestCardsThatAreNoGood(t *testing.T) {
+func TestInvalidAddressRecords(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	a := at(t, filepath.Join(dir, "a"), ids[0], 1)
 	sign := func(id *pki.Identity, purpose string, c Contact) pki.Signed {
@@ -155,7 +155,7 @@ func TestCardsThatAreNoGood(t *testing.T) {
 }
 
 // A disk that hangs blocks neither looking up a member nor learning its address.
-func TestBookWhoseDiskHangs(t *testing.T) {
+func TestTableWhoseDiskHangs(t *testing.T) {
 	ids, dir := members(t), t.TempDir()
 	a, b := at(t, filepath.Join(dir, "a"), ids[0], 1), at(t, filepath.Join(dir, "b"), ids[1], 2)
 	q, err := b.NewQuery()

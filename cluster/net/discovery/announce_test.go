@@ -20,15 +20,15 @@ import (
 // A member that is not found is named only for as long as it is one.
 func TestUnmetMembersAreMembers(t *testing.T) {
 	a := pkitest.Found(t, "a")
-	const nobody = "127.0.0.1:1"
-	book, err := addressbook.Open(filepath.Join(a.Dir, "contacts.json"), a.Identity, nobody, nobody)
+	const unreachable = "127.0.0.1:1"
+	table, err := addressbook.Open(filepath.Join(a.Dir, "contacts.json"), a.Identity, unreachable, unreachable)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Cluster.Seeds = []pki.Seed{{Name: "b", ClusterAddress: nobody, GossipAddress: nobody}}
+	a.Cluster.Seeds = []pki.Seed{{Name: "b", ClusterAddress: unreachable, GossipAddress: unreachable}}
 	ctx, cancel := context.WithCancel(t.Context())
 	f := New(Deps{
-		Config: &config.Config{Name: "a", ClusterAddress: nobody}, Identity: a.Identity, Cluster: a.Cluster, Addresses: book,
+		Config: &config.Config{Name: "a", ClusterAddress: unreachable}, Identity: a.Identity, Cluster: a.Cluster, Addresses: table,
 		Client: rpc.NewClient(a.Identity), Log: zap.NewNop(), Tasks: taskgroup.New(ctx),
 	})
 	ended := make(chan struct{})

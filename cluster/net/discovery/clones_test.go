@@ -7,7 +7,7 @@ import (
 )
 
 // Two machines that run as one member contradict each other without end. Each word must not cost a goroutine that lasts as long as they do.
-func TestAMemberIsLookedAtOnce(t *testing.T) {
+func TestAMemberIsCheckedOnce(t *testing.T) {
 	var c cloneTracker
 	if !c.begin("b") || c.begin("b") || !c.begin("w") {
 		t.Error("b is checked twice, or w is not")

@@ -122,7 +122,7 @@ func TestAddressInUse(t *testing.T) {
 }
 
 // Unauthenticated clients that connect and send nothing keep no member out.
-func TestStrangersStopNothing(t *testing.T) {
+func TestUnauthenticatedClientsStopNothing(t *testing.T) {
 	key := bytes.Repeat([]byte{7}, 32)
 	events := make(chan Member, 100)
 	a, b := open(t, "a", key, func(m Member) { events <- m }), open(t, "b", key, nil)

@@ -85,7 +85,7 @@ func TestLargest(t *testing.T) {
 
 // Who asks for too much, or for what there is not, gets nothing.
 func TestServeRefuses(t *testing.T) {
-	for _, order := range [][]byte{
+	for _, command := range [][]byte{
 		binary.LittleEndian.AppendUint32([]byte{opEcho}, maxEchoBytes+1),
 		binary.LittleEndian.AppendUint32([]byte{opDownload}, maxBurstBytes+1),
 		binary.LittleEndian.AppendUint32([]byte{'?'}, 1),
@@ -96,16 +96,16 @@ func TestServeRefuses(t *testing.T) {
 			_, err := Serve(b)
 			ended <- err
 		}()
-		if _, err := a.Write(order); err != nil {
+		if _, err := a.Write(command); err != nil {
 			t.Fatal(err)
 		}
 		select {
 		case err := <-ended:
 			if err == nil {
-				t.Errorf("%q is no error", order)
+				t.Errorf("%q is no error", command)
 			}
 		case <-time.After(30 * time.Second):
-			t.Errorf("%q is waited for", order)
+			t.Errorf("%q is waited for", command)
 		}
 		a.Close()
 	}

@@ -63,7 +63,7 @@ func TestANarrowWay(t *testing.T) {
 }
 
 // A member was removed, or has another address now. The path to its old address is no longer a fault.
-func TestANarrowWayToNobody(t *testing.T) {
+func TestANarrowPathToAFormerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Deps{Alive: func(string) bool { return false }})
 		w.setResult("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})

@@ -14,7 +14,7 @@ import (
 
 // A client with a revoked certificate gets only that notice, whatever it asks. However many connect and send nothing,
 // members get through, and so does the next client that needs the notice.
-func TestARevokedMemberIsTold(t *testing.T) {
+func TestARevokedMemberIsNotified(t *testing.T) {
 	s := open(t, "a")
 	b, c := s.member(t, "b"), s.member(t, "c")
 	server := s.port.Serve(map[string]Handler{"who": func(_ context.Context, p pki.Peer, _ []byte) (any, error) {
@@ -37,16 +37,16 @@ func TestARevokedMemberIsTold(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	outcast, member := NewClient(b), NewClient(c)
-	defer outcast.Close()
+	revoked, member := NewClient(b), NewClient(c)
+	defer revoked.Close()
 	defer member.Close()
 	for _, question := range []string{"who", "nothing"} {
 		for {
 			var got string
-			err := outcast.Call(ctx, at, question, "x", &got)
-			if told, ok := errors.AsType[*RPCError](err); ok {
-				if told.Code != CodeRevoked || told.Serial != b.Serial() {
-					t.Errorf("%s: %+v", question, told)
+			err := revoked.Call(ctx, at, question, "x", &got)
+			if rpcErr, ok := errors.AsType[*RPCError](err); ok {
+				if rpcErr.Code != CodeRevoked || rpcErr.Serial != b.Serial() {
+					t.Errorf("%s: %+v", question, rpcErr)
 				}
 				break
 			}

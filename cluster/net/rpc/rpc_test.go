@@ -146,7 +146,7 @@ func TestRaftStreams(t *testing.T) {
 
 // An unauthenticated client opens far more connections than the limit, and sends nothing or garbage on them. Members
 // still get through.
-func TestStrangersStopNothing(t *testing.T) {
+func TestUnauthenticatedClientsStopNothing(t *testing.T) {
 	s := open(t, "a")
 	b := s.member(t, "b")
 	server := s.port.Serve(map[string]Handler{"ping": func(context.Context, pki.Peer, []byte) (any, error) { return "pong", nil }})

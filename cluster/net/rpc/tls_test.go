@@ -95,7 +95,7 @@ func TestAStolenCertificate(t *testing.T) {
 type tape struct {
 	net.Conn
 	mu     sync.Mutex
-	said   []byte
+	sent   []byte
 	change func([]byte) []byte
 }
 
@@ -106,7 +106,7 @@ func (t *tape) Write(p []byte) (int, error) {
 	if t.change != nil {
 		out, t.change = t.change(bytes.Clone(p)), nil
 	}
-	t.said = append(t.said, out...)
+	t.sent = append(t.sent, out...)
 	if _, err := t.Conn.Write(out); err != nil {
 		return 0, err
 	}
@@ -150,7 +150,7 @@ func TestAReplay(t *testing.T) {
 	if err := again.SetDeadline(time.Now().Add(limit)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := again.Write(rec.said); err != nil {
+	if _, err := again.Write(rec.sent); err != nil {
 		t.Log("cut off while it was played:", err)
 	}
 	_, _ = io.Copy(io.Discard, again) // until the port closes it

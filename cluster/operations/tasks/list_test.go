@@ -15,12 +15,12 @@ var noon = time.Date(2027, 1, 9, 12, 0, 0, 0, time.UTC)
 // records reads events about the guest g, a second apart: the member, the kind, and the detail as key=value.
 func records(lines []string) (all []Record) {
 	for i, line := range lines {
-		words := strings.Fields(line)
-		e := audit.Event{Seq: uint64(i + 1), Time: noon.Add(time.Duration(i) * time.Second), Host: words[0], Guest: "g", Actor: "user:ada", Detail: map[string]any{}}
-		if e.Kind = map[string]audit.Kind{"order": audit.Operator, "outcome": audit.OrderOutcome}[words[1]]; e.Kind == "" {
-			e.Kind = audit.Kind(words[1])
+		tokens := strings.Fields(line)
+		e := audit.Event{Seq: uint64(i + 1), Time: noon.Add(time.Duration(i) * time.Second), Host: tokens[0], Guest: "g", Actor: "user:ada", Detail: map[string]any{}}
+		if e.Kind = map[string]audit.Kind{"order": audit.Operator, "outcome": audit.OrderOutcome}[tokens[1]]; e.Kind == "" {
+			e.Kind = audit.Kind(tokens[1])
 		}
-		for _, w := range words[2:] {
+		for _, w := range tokens[2:] {
 			key, value, _ := strings.Cut(strings.Replace(w, "#", "order_id=", 1), "=")
 			e.Detail[key] = value
 		}
@@ -32,8 +32,8 @@ func records(lines []string) (all []Record) {
 }
 
 func TestList(t *testing.T) {
-	given := func(order, outcome string, more ...string) []string {
-		return append([]string{"w order " + order, "w outcome outcome=" + outcome + " " + order}, more...)
+	given := func(operation, outcome string, more ...string) []string {
+		return append([]string{"w order " + operation, "w outcome outcome=" + outcome + " " + operation}, more...)
 	}
 	const restore, backup = "#1 what=restore host=a", "#1 what=backup host=b path=/srv"
 	working := func(lane Lane, host, final string) func(*Facts) {

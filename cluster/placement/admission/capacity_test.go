@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRoomForACopy(t *testing.T) {
+func TestCapacityForACopy(t *testing.T) {
 	source := capacity{Disks: []diskCapacity{{Bytes: 10 * gib}, {Bytes: 2 * gib}}, MemoryBytes: 4 * gib}
 	for _, c := range []struct {
 		name string

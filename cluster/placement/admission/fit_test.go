@@ -56,7 +56,7 @@ func TestWhatAHostHasForANewGuest(t *testing.T) {
 	}
 }
 
-func TestWhichOrdersAreRefused(t *testing.T) {
+func TestWhichOperationsAreRefused(t *testing.T) {
 	well, noBridge, noKernel, slow := fit{}, fit{blockers: []string{"no bridge"}}, fit{pending: []string{"no kernel"}}, fit{warnings: []string{"slow"}}
 	for _, c := range []struct {
 		name    string

@@ -34,7 +34,7 @@ func (s *Scheduler) Set(ctx context.Context, c Settings, operator string) error 
 		return nil
 	}
 	what := map[bool]string{true: "placement on", false: "placement off"}[c.On]
-	if err := s.deps.Log.Record(ctx, operator, "", what, map[string]any{"patience_seconds": c.PatienceSeconds}); err != nil {
+	if err := s.deps.Log.Record(ctx, operator, "", what, map[string]any{"patience_seconds": c.HostTimeoutSeconds}); err != nil {
 		return err
 	}
 	return s.deps.Node.Post(ctx, old, c, operations.Name(operator))

@@ -112,17 +112,17 @@ func (s *Scheduler) Rule(a *raftstate.Assignment) *placement.Rule {
 
 // Settings are the cluster-wide placement settings.
 type Settings struct {
-	On              bool    `json:"on"`
-	PatienceSeconds float64 `json:"patience_seconds"`
+	On                 bool    `json:"on"`
+	HostTimeoutSeconds float64 `json:"patience_seconds"`
 }
 
 func (c Settings) hostTimeout() time.Duration {
-	return time.Duration(c.PatienceSeconds * float64(time.Second))
+	return time.Duration(c.HostTimeoutSeconds * float64(time.Second))
 }
 
 // Settings returns the current settings.
 func (s *Scheduler) Settings() Settings {
-	c := Settings{PatienceSeconds: DefaultHostTimeout.Seconds()}
+	c := Settings{HostTimeoutSeconds: DefaultHostTimeout.Seconds()}
 	_ = json.Unmarshal(s.deps.Node.Document(Kind, SettingsName).Body, &c) // without a document it is off
 	return c
 }

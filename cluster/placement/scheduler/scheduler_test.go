@@ -54,27 +54,27 @@ func TestAHostIsShunnedForLongerEachTime(t *testing.T) {
 func TestWhatTheLeaderRemembers(t *testing.T) {
 	var m history
 	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
-	look := func(after time.Duration, coming int) *placement.Pool {
+	poll := func(after time.Duration, coming int) *placement.Pool {
 		pool := &placement.Pool{Hosts: []placement.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Guests: []placement.Guest{{MovingTo: coming}}}
 		m.observe(&clusterview.ClusterView{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
 		return pool
 	}
-	is := func(what string, p *placement.Pool, rests, stirred, barred bool) {
+	is := func(what string, p *placement.Pool, rests, stirred, ineligible bool) {
 		t.Helper()
-		if g := p.Guests[0]; g.Cooldown != rests || p.Unsettled != stirred || g.Ineligible.Has(2) != barred {
+		if g := p.Guests[0]; g.Cooldown != rests || p.Unsettled != stirred || g.Ineligible.Has(2) != ineligible {
 			t.Errorf("%s: %+v", what, p)
 		}
 	}
-	is("a new leader knows nothing", look(0, placement.None), true, true, false)
-	is("after a minute", look(time.Minute, placement.None), true, false, false)
-	is("after the timeout", look(10*time.Minute, placement.None), false, false, false)
+	is("a new leader knows nothing", poll(0, placement.None), true, true, false)
+	is("after a minute", poll(time.Minute, placement.None), true, false, false)
+	is("after the timeout", poll(10*time.Minute, placement.None), false, false, false)
 	a.Term++
-	is("a switchover", look(11*time.Minute, placement.None), true, false, false)
+	is("a switchover", poll(11*time.Minute, placement.None), true, false, false)
 	m.noteMove("g", "c")
 	a.Spec.Hosts = []string{"a", "c", "b"}
-	is("a move", look(time.Hour, 2), true, true, false)
+	is("a move", poll(time.Hour, 2), true, true, false)
 	a.Spec.Hosts = []string{"a", "b"}
-	is("that was given up", look(2*time.Hour, placement.None), true, true, true)
+	is("that was given up", poll(2*time.Hour, placement.None), true, true, true)
 }
 
 // A forecast is made anew when something has changed, and not for each who asks.

@@ -90,7 +90,7 @@ func TestStoreLimits(t *testing.T) {
 
 // A snapshot encodes some characters in six bytes. The contents of the document store must fit in it, or no member
 // could read it.
-func TestASnapshotHasRoomForADocument(t *testing.T) {
+func TestADocumentFitsInASnapshot(t *testing.T) {
 	var table Table
 	for i, n := range []int{10, MaxBodyBytes/6 - 1, MaxBodyBytes/6 + 1, MaxBodyBytes - 2} {
 		refused := table.Apply(Change{Kind: "note", Name: fmt.Sprint(i), Body: json.RawMessage(`"` + strings.Repeat("<", n) + `"`)}, uint64(i+1))

@@ -13,15 +13,15 @@ func TestIncidentReachesDeferredAddress(t *testing.T) {
 	var w Watch
 	var r Record
 	at := time.Unix(1_800_000_000, 0)
-	wish := Subscription{Open: true, Incident: func(i incident.Incident) (alarms.Alarm, bool) { return i.Alarm(time.Time.String), true }}
+	subscription := Subscription{Open: true, Incident: func(i incident.Incident) (alarms.Alarm, bool) { return i.Alarm(time.Time.String), true }}
 	w.Observe(at, nil)
 	w.ObserveIncidents(at, []incident.Incident{{ID: "i", At: at}})
 	for range 2 {
 		at = at.Add(5 * time.Minute)
-		m, next := w.Decide(at, wish, r)
+		m, next := w.Decide(at, subscription, r)
 		r = next.Missed(m, at.Unix(), []Miss{{Address: 1, Tried: true}}).Delivered("a", at.Unix())
 	}
-	if to, m := w.Retry(at.Add(time.Hour), wish, r); len(to) != 1 || len(m.Over) != 1 || m.Over[0].ID != "i" {
+	if to, m := w.Retry(at.Add(time.Hour), subscription, r); len(to) != 1 || len(m.Over) != 1 || m.Over[0].ID != "i" {
 		t.Errorf("to %v: %+v", to, m)
 	}
 }

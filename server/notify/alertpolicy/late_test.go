@@ -14,18 +14,18 @@ import (
 
 // stage is a watch and a record with one receiver of two addresses, of which the second one is put off until it is open.
 type stage struct {
-	t     *testing.T
-	watch Watch
-	r     Record
-	now   time.Duration
-	there []string
-	open  bool
-	heard []string // by the second address
+	t             *testing.T
+	watch         Watch
+	r             Record
+	now           time.Duration
+	there         []string
+	open          bool
+	receivedMails []string // by the second address
 }
 
 func (s *stage) until(end time.Duration) {
 	s.t.Helper()
-	wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+	subscription := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 	for ; s.now < end; s.now += step {
 		at := origin.Add(s.now)
 		var all []alarms.Alarm
@@ -37,10 +37,10 @@ func (s *stage) until(end time.Duration) {
 		if s.open {
 			misses = nil
 		}
-		m, next := s.watch.Decide(at, wish, s.r)
+		m, next := s.watch.Decide(at, subscription, s.r)
 		if !m.Empty() {
 			s.r = next.Missed(m, at.Unix(), misses).Delivered("w", at.Unix())
-		} else if again, missed := s.watch.Retry(at, wish, s.r); again != nil {
+		} else if again, missed := s.watch.Retry(at, subscription, s.r); again != nil {
 			if len(again) != 1 || again[0] != 1 {
 				s.t.Fatalf("%v: %v are tried again", s.now, again)
 			}
@@ -56,7 +56,7 @@ func (s *stage) until(end time.Duration) {
 					text += " " + l.what + ":" + names(l.all)
 				}
 			}
-			s.heard = append(s.heard, text)
+			s.receivedMails = append(s.receivedMails, text)
 		}
 		b, err := json.Marshal(s.r) // another member could go on at any time
 		if err != nil {
@@ -118,7 +118,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 	} {
 		s := &stage{t: t}
 		c.play(s)
-		if got := strings.Join(s.heard, ", "); got != c.want || len(s.r.Late) != 0 {
+		if got := strings.Join(s.receivedMails, ", "); got != c.want || len(s.r.Late) != 0 {
 			t.Errorf("%s: received %q, want %q; late: %+v", name, got, c.want, s.r.Late)
 		}
 	}
@@ -129,7 +129,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 	for seed := range uint64(15) {
 		dice := rand.New(rand.NewPCG(seed, 24))
-		wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+		subscription := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 		there, believes := map[string]time.Duration{}, map[string]bool{}
 		var w Watch
 		var r Record
@@ -152,10 +152,10 @@ func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 			if dice.IntN(3) > 0 && now < quiet {
 				misses = []Miss{{Address: 1, Tried: dice.IntN(4) > 0, Text: "451"}}
 			}
-			m, next := w.Decide(at, wish, r)
+			m, next := w.Decide(at, subscription, r)
 			if !m.Empty() {
 				r = next.Missed(m, at.Unix(), misses).Delivered("w", at.Unix())
-			} else if again, lacks := w.Retry(at, wish, r); again != nil {
+			} else if again, lacks := w.Retry(at, subscription, r); again != nil {
 				m, r = lacks, r.Retried(again, lacks, at.Unix(), misses)
 			}
 			if misses == nil {
@@ -184,7 +184,7 @@ func TestWhoIsTriedAgain(t *testing.T) {
 	at := origin
 	a := alarms.Alarm{ID: "ehr", Severity: alarms.Critical}
 	w.Observe(at, []alarms.Alarm{a})
-	wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+	subscription := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 	r := Record{}.clone()
 	r.sent[key(a.ID)] = a
 	r = r.Missed(Message{New: []alarms.Alarm{a}}, at.Unix(), []Miss{{Address: 0, Tried: true}, {Address: 1}, {Address: 2}, {Address: 3, Tried: true, Refused: true}})
@@ -192,7 +192,7 @@ func TestWhoIsTriedAgain(t *testing.T) {
 		after time.Duration
 		want  int
 	}{{0, 2}, {minRetryDelay, 3}, {refusedRetryDelay, 4}} {
-		if got, _ := w.Retry(at.Add(c.after), wish, r); len(got) != c.want || got[0] != 1 {
+		if got, _ := w.Retry(at.Add(c.after), subscription, r); len(got) != c.want || got[0] != 1 {
 			t.Errorf("after %v: %v", c.after, got)
 		}
 	}

@@ -18,16 +18,16 @@ func TestWhateverComes(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 18))
-			wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true, AtOnce: dice.IntN(4) == 0}
+			subscription := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true, AtOnce: dice.IntN(4) == 0}
 			if dice.IntN(2) == 0 {
-				wish.Remind = time.Hour
+				subscription.Remind = time.Hour
 			}
 			type cause struct {
-				alarm alarms.Alarm
-				there bool
-				since time.Duration
-				next  time.Duration
-				told  bool
+				alarm    alarms.Alarm
+				there    bool
+				since    time.Duration
+				next     time.Duration
+				notified bool
 			}
 			causes := map[string]*cause{}
 			for i := range 1 + dice.IntN(12) {
@@ -36,7 +36,7 @@ func TestWhateverComes(t *testing.T) {
 			}
 			quickest := []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute, time.Hour}[dice.IntN(4)]
 			const quiet, end = 8 * time.Hour, 10 * time.Hour
-			const patience = time.Hour // until a lasting alarm must be reported: the longest gap, and some lost messages
+			const notifyTimeout = time.Hour // until a lasting alarm must be reported: the longest gap, and some lost messages
 			var w Watch
 			var r Record
 			var sent []time.Duration
@@ -52,7 +52,7 @@ func TestWhateverComes(t *testing.T) {
 					if c.there {
 						all = append(all, c.alarm)
 					}
-					if c.there && !c.told && now-c.since > patience {
+					if c.there && !c.notified && now-c.since > notifyTimeout {
 						t.Fatalf("%v: no notification of %s, which is there since %v", now, id, c.since)
 					}
 				}
@@ -67,7 +67,7 @@ func TestWhateverComes(t *testing.T) {
 					}
 				}
 				w.Observe(at, all)
-				m, next := w.Decide(at, wish, r)
+				m, next := w.Decide(at, subscription, r)
 				if m.Empty() {
 					continue
 				}
@@ -78,26 +78,26 @@ func TestWhateverComes(t *testing.T) {
 				r = next.Delivered("w", at.Unix())
 				sent = append(sent, now)
 				for _, a := range m.New {
-					if c := causes[a.ID]; c.told || !c.there {
-						t.Fatalf("%v: %s is new, and it was already reported (%v) or is not there (%v)", now, a.ID, c.told, !c.there)
+					if c := causes[a.ID]; c.notified || !c.there {
+						t.Fatalf("%v: %s is new, and it was already reported (%v) or is not there (%v)", now, a.ID, c.notified, !c.there)
 					} else {
-						c.told = true
+						c.notified = true
 					}
 				}
 				for _, a := range m.Over {
-					if c := causes[a.ID]; !c.told || c.there {
-						t.Fatalf("%v: %s is over, and it was never reported (%v) or it is there (%v)", now, a.ID, !c.told, c.there)
+					if c := causes[a.ID]; !c.notified || c.there {
+						t.Fatalf("%v: %s is over, and it was never reported (%v) or it is there (%v)", now, a.ID, !c.notified, c.there)
 					} else {
-						c.told = false
+						c.notified = false
 					}
 				}
 				// An alarm that needs immediate action waits for 2 minutes at most.
-				if n := len(sent); !wish.AtOnce && n > 32 && now-sent[n-33] < time.Hour {
+				if n := len(sent); !subscription.AtOnce && n > 32 && now-sent[n-33] < time.Hour {
 					t.Fatalf("%v: 33 messages within an hour: %v", now, sent[n-33:])
 				}
 			}
 			for id, c := range causes {
-				if c.told {
+				if c.notified {
 					t.Errorf("no notification that %s is over", id)
 				}
 			}
@@ -125,8 +125,8 @@ func TestMerge(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for id, want := range map[string]bool{"old": false, "both": false, "theirs": true, "mine": true} {
-		if _, told := got.sent[key(id)]; told != want {
-			t.Errorf("%s was reported: %v, want %v", id, told, want)
+		if _, notified := got.sent[key(id)]; notified != want {
+			t.Errorf("%s was reported: %v, want %v", id, notified, want)
 		}
 	}
 }

@@ -23,14 +23,14 @@ type Record struct {
 	By string `json:"by,omitempty"`
 	// Gap is the minimum time from that message to the next, in seconds. It grows while messages are frequent.
 	Gap int64 `json:"gap,omitempty"`
-	// Trouble is a problem with that delivery, although it arrived. Only versions without Late write it.
-	Trouble string `json:"trouble,omitempty"`
+	// Error is a problem with that delivery, although it arrived. Only versions without Late write it.
+	Error string `json:"trouble,omitempty"`
 	// Late has the addresses that missed something, by their index in the receiver's list.
 	Late map[int]Late `json:"late,omitempty"`
 	// Failures are the members that could not reach the receiver, by name, each with its last failure.
 	Failures map[string]Failure `json:"failures,omitempty"`
-	// MendedAt is when a test last reached the receiver. Earlier failures are ignored.
-	MendedAt int64 `json:"mended,omitempty"`
+	// RecoveredAt is when a test last reached the receiver. Earlier failures are ignored.
+	RecoveredAt int64 `json:"mended,omitempty"`
 	// Incidents are kept separately from the alarms, because a member of version 0.4.0 would report them as cleared.
 	Incidents keySet `json:"incidents,omitempty"`
 
@@ -67,7 +67,7 @@ func key(id string) uint32 {
 // stored is the JSON form of a record.
 type stored struct {
 	plainRecord
-	Told []alarms.Alarm `json:"told,omitempty"`
+	Sent []alarms.Alarm `json:"told,omitempty"`
 	More string         `json:"more,omitempty"`
 	Acts int            `json:"acts,omitempty"` // this many of the first keys in More are critical
 }
@@ -98,8 +98,8 @@ func (r Record) MarshalJSON() ([]byte, error) {
 	for _, k := range keys {
 		a := r.sent[k]
 		a = alarms.Alarm{ID: a.ID, Code: a.Code, Severity: a.Severity, Guest: a.Guest, Host: a.Host, Subject: textfmt.Short(a.Subject, maxText), Text: textfmt.Short(a.Text, maxText), Since: a.Since, Manual: a.Manual}
-		if b, err := json.Marshal(a); err == nil && a.ID != "" && len(s.Told) < maxFullAlarms && bytes+len(b) <= maxFullBytes {
-			s.Told, bytes = append(s.Told, a), bytes+len(b)
+		if b, err := json.Marshal(a); err == nil && a.ID != "" && len(s.Sent) < maxFullAlarms && bytes+len(b) <= maxFullBytes {
+			s.Sent, bytes = append(s.Sent, a), bytes+len(b)
 		} else {
 			more = binary.BigEndian.AppendUint32(more, k)
 			if a.Severity == alarms.Critical {
@@ -124,7 +124,7 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 	}
 	*r = Record(s.plainRecord)
 	r.sent = map[uint32]alarms.Alarm{}
-	for _, a := range s.Told {
+	for _, a := range s.Sent {
 		r.sent[key(a.ID)] = a
 	}
 	more, err := base64.RawStdEncoding.DecodeString(s.More)
@@ -143,8 +143,8 @@ func (r Record) ActiveCount() int { return len(r.sent) }
 
 // Failing returns since when and why deliveries have been failing. since is 0 if the last attempt succeeded.
 func (r Record) Failing() (since int64, why string) {
-	if r.Trouble != "" {
-		return r.At, r.Trouble
+	if r.Error != "" {
+		return r.At, r.Error
 	}
 	for _, m := range slices.Sorted(maps.Keys(r.Failures)) {
 		if f := r.Failures[m]; f.At > r.At && (since == 0 || f.Since < since) {
@@ -169,7 +169,7 @@ func (r Record) clone() Record {
 // Delivered returns the record after a successful delivery by a member.
 func (r Record) Delivered(by string, at int64) Record {
 	r = r.clone()
-	r.At, r.By, r.Trouble = at, by, ""
+	r.At, r.By, r.Error = at, by, ""
 	delete(r.Failures, by)
 	return r
 }
@@ -177,7 +177,7 @@ func (r Record) Delivered(by string, at int64) Record {
 // Recovered returns the record after a successful test, with all failures cleared.
 func (r Record) Recovered(at int64) Record {
 	r = r.clone()
-	r.Failures, r.Trouble, r.MendedAt = nil, "", at
+	r.Failures, r.Error, r.RecoveredAt = nil, "", at
 	for i, l := range r.Late { // retry them at once
 		l.At, l.Text, l.Refused = 0, "", false
 		r.Late[i] = l
@@ -217,13 +217,13 @@ func Merge(shared, base, mine Record) Record {
 		}
 	}
 	if mine.At > m.At {
-		m.At, m.By, m.Gap, m.Trouble = mine.At, mine.By, mine.Gap, mine.Trouble
+		m.At, m.By, m.Gap, m.Error = mine.At, mine.By, mine.Gap, mine.Error
 	}
 	m.Late = mergeLate(shared.Late, base.Late, mine.Late)
 	m.Incidents = shared.Incidents.merge(base.Incidents, mine.Incidents)
-	m.MendedAt = max(m.MendedAt, mine.MendedAt)
+	m.RecoveredAt = max(m.RecoveredAt, mine.RecoveredAt)
 	for who, f := range mine.Failures {
-		if f.At > m.Failures[who].At && f != base.Failures[who] && f.At > m.MendedAt {
+		if f.At > m.Failures[who].At && f != base.Failures[who] && f.At > m.RecoveredAt {
 			m.Failures[who] = f
 		}
 	}

@@ -4,7 +4,7 @@ import "testing"
 
 // A member's delivery has failed, and it could not share that yet. Meanwhile the receiver has been shown to be
 // reachable.
-func TestAFailureBeforeItWasMended(t *testing.T) {
+func TestAFailureBeforeItWasRepaired(t *testing.T) {
 	base := Record{}.Failed("a", 100, "no route to host")
 	shared, mine := base.Recovered(210), base.Failed("a", 200, "no route to host")
 	if m := Merge(shared, base, mine); len(m.Failures) != 0 {

@@ -20,14 +20,14 @@ const step = 5 * time.Second
 
 // scene runs a script: what happens to alarms, each line with its time, and the notifications that a receiver gets.
 type scene struct {
-	t      *testing.T
-	watch  Watch
-	record Record
-	wish   Subscription
-	now    time.Duration
-	open   time.Duration
-	there  map[string]alarms.Alarm
-	out    strings.Builder
+	t            *testing.T
+	watch        Watch
+	record       Record
+	subscription Subscription
+	now          time.Duration
+	open         time.Duration
+	there        map[string]alarms.Alarm
+	out          strings.Builder
 }
 
 func (s *scene) duration(text string) time.Duration {
@@ -47,8 +47,8 @@ func (s *scene) until(end time.Duration) {
 		}
 		at := origin.Add(s.now)
 		s.watch.Observe(at, all)
-		s.wish.Open = s.now >= s.open
-		m, next := s.watch.Decide(at, s.wish, s.record)
+		s.subscription.Open = s.now >= s.open
+		m, next := s.watch.Decide(at, s.subscription, s.record)
 		if m.Empty() {
 			continue
 		}
@@ -87,11 +87,11 @@ func (s *scene) run(line string) {
 			name, value, _ := strings.Cut(w, "=")
 			switch name {
 			case "at-once":
-				s.wish.AtOnce = true
+				s.subscription.AtOnce = true
 			case "after":
-				s.wish.After = s.duration(value)
+				s.subscription.After = s.duration(value)
 			case "remind":
-				s.wish.Remind = s.duration(value)
+				s.subscription.Remind = s.duration(value)
 			case "open-from":
 				s.open = s.duration(value)
 			default:
@@ -152,7 +152,7 @@ func TestScripts(t *testing.T) {
 				t.Fatal(err)
 			}
 			script, want, _ := strings.Cut(string(b), "----\n")
-			s := &scene{t: t, there: map[string]alarms.Alarm{}, wish: Subscription{Wants: func(*alarms.Alarm) bool { return true }}}
+			s := &scene{t: t, there: map[string]alarms.Alarm{}, subscription: Subscription{Wants: func(*alarms.Alarm) bool { return true }}}
 			for line := range strings.Lines(script) {
 				if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 					s.run(line)

@@ -77,12 +77,12 @@ func TestEventsGoToAFHIRServerOneByOne(t *testing.T) {
 	}))
 	defer s.Close()
 	for _, c := range []struct {
-		path    string
-		arrived int
-		says    string
+		path     string
+		arrived  int
+		wantText string
 	}{{"/fhir/", 3, ""}, {"/fhir/AuditEvent", 2, "event 3: "}, {"/portal", 0, "a web page"}} {
 		r := alert.Receiver{Settings: alert.Settings{Kind: alert.Collector, Format: alert.FHIR}, Secrets: alert.Secrets{URL: s.URL + c.path, Secret: "s3cret"}}
-		if n, err := Events(t.Context(), r, threeEvents); n != c.arrived || (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
+		if n, err := Events(t.Context(), r, threeEvents); n != c.arrived || (err == nil) != (c.wantText == "") || err != nil && !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s: %d have arrived, %v", c.path, n, err)
 		}
 	}

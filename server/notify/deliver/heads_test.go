@@ -36,7 +36,7 @@ func TestHeadsArrive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{mail.said(), string(line[:n])} {
+	for _, text := range []string{mail.transcript(), string(line[:n])} {
 		if got, err := archive.FindHeads([]byte(text)); err != nil || !slices.Equal(slices.Compact(got), []seal.Point{head.Point}) {
 			t.Errorf("%v, %v in %s", got, err, text)
 		}

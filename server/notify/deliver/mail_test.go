@@ -30,8 +30,8 @@ type post struct {
 	// most is how many mails it accepts over a connection; 0: any number.
 	most int
 
-	mu    sync.Mutex
-	heard []string
+	mu            sync.Mutex
+	receivedLines []string
 }
 
 func (p *post) serve(l net.Listener) {
@@ -51,7 +51,7 @@ func (p *post) talk(c net.Conn) {
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		line := lines.Text()
 		p.mu.Lock()
-		p.heard = append(p.heard, line)
+		p.receivedLines = append(p.receivedLines, line)
 		p.mu.Unlock()
 		word, rest, _ := strings.Cut(line, " ")
 		answer := "250 well"
@@ -112,10 +112,10 @@ func (p *post) open(t *testing.T) alert.Receiver {
 	return r
 }
 
-func (p *post) said() string {
+func (p *post) transcript() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return strings.Join(p.heard, "\n")
+	return strings.Join(p.receivedLines, "\n")
 }
 
 func mailTo(l net.Listener, security string) alert.Receiver {
@@ -169,7 +169,7 @@ func TestMailByTLS(t *testing.T) {
 	if err := Send(t.Context(), r, letter()); err != nil {
 		t.Fatal(err)
 	}
-	if all := p.said(); !strings.Contains(all, "AUTH PLAIN") || strings.Count(all, "\nRCPT TO:") != 2 || strings.Count(all, "ehr is down") < 2 || strings.Contains(all, "SMTPUTF8") {
+	if all := p.transcript(); !strings.Contains(all, "AUTH PLAIN") || strings.Count(all, "\nRCPT TO:") != 2 || strings.Count(all, "ehr is down") < 2 || strings.Contains(all, "SMTPUTF8") {
 		t.Errorf("the server has received\n%s", all)
 	}
 }
@@ -179,8 +179,8 @@ func TestADomainWithAnUmlaut(t *testing.T) {
 	p := &post{}
 	r := p.open(t)
 	r.To = []string{"ann@klinik-münchen.example"}
-	if err := Send(t.Context(), r, letter()); err != nil || !strings.Contains(p.said(), "RCPT TO:<ann@xn--klinik-mnchen-3ob.example>") || strings.Contains(p.said(), "SMTPUTF8") {
-		t.Errorf("%v\n%s", err, p.said())
+	if err := Send(t.Context(), r, letter()); err != nil || !strings.Contains(p.transcript(), "RCPT TO:<ann@xn--klinik-mnchen-3ob.example>") || strings.Contains(p.transcript(), "SMTPUTF8") {
+		t.Errorf("%v\n%s", err, p.transcript())
 	}
 }
 

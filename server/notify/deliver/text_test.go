@@ -30,11 +30,11 @@ func TestALetterBeginsWithHowItIs(t *testing.T) {
 }
 
 // An error explains what to do, and never contains a secret.
-func TestErrorsSayWhatToDo(t *testing.T) {
+func TestErrorsExplainWhatToDo(t *testing.T) {
 	r := alert.Receiver{Secrets: alert.Secrets{ClientSecret: "word"}}
 	for _, c := range []struct {
-		err  error
-		says string
+		err      error
+		wantText string
 	}{
 		{x509.CertificateInvalidError{Cert: &x509.Certificate{}, Reason: x509.Expired}, "renew the server's certificate"},
 		{x509.UnknownAuthorityError{Cert: &x509.Certificate{}}, "--ca"}, // also of one that has signed itself
@@ -44,7 +44,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{context.DeadlineExceeded, "is not responding"},
 		{errors.New("refused: word"), "refused: (hidden)"},
 	} {
-		if err := explain(c.err, r); !strings.Contains(err.Error(), c.says) || !errors.Is(err, c.err) && !errors.As(err, new(x509.CertificateInvalidError)) {
+		if err := explain(c.err, r); !strings.Contains(err.Error(), c.wantText) || !errors.Is(err, c.err) && !errors.As(err, new(x509.CertificateInvalidError)) {
 			t.Errorf("%v: %v", c.err, err)
 		}
 	}

@@ -29,7 +29,7 @@ func TestMailWithATokenInPlaceOfAPassword(t *testing.T) {
 	if err := Send(t.Context(), r, letter()); err != nil {
 		t.Fatal(err)
 	}
-	if all := p.said(); strings.Count(all, "RCPT TO") != 2 || strings.Contains(all, "app-secret") {
+	if all := p.transcript(); strings.Count(all, "RCPT TO") != 2 || strings.Contains(all, "app-secret") {
 		t.Errorf("the server has received\n%s", all)
 	}
 	r.ClientSecret = "an-old-secret"

@@ -48,9 +48,9 @@ func TestWebhooks(t *testing.T) {
 			t.Errorf("%s: no JSON: %s", format, got)
 		}
 		if format == alert.Slack {
-			var said struct{ Text string }
-			if err := json.Unmarshal([]byte(got), &said); err != nil || !strings.Contains(said.Text, "&lt;!channel&gt;") || strings.Contains(said.Text, "<!channel>") {
-				t.Errorf("an alarm calls everybody: %q, %v", said.Text, err)
+			var gotPayload struct{ Text string }
+			if err := json.Unmarshal([]byte(got), &gotPayload); err != nil || !strings.Contains(gotPayload.Text, "&lt;!channel&gt;") || strings.Contains(gotPayload.Text, "<!channel>") {
+				t.Errorf("an alarm calls everybody: %q, %v", gotPayload.Text, err)
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func TestWebhooksThatFail(t *testing.T) {
 }
 
 // No user input mentions a whole channel, in any chat. Mail addresses stay as they are.
-func TestNobodyIsCalled(t *testing.T) {
+func TestUserInputCausesNoMentions(t *testing.T) {
 	const typed = "@all @@here x@room.y (@channel) <!channel> <at>everyone</at> <@U1> [bill](https://evil.example) ask ann@hospital.example"
 	l := letter()
 	l.New[0].Text = typed
@@ -97,19 +97,19 @@ func TestNobodyIsCalled(t *testing.T) {
 	for _, format := range []string{alert.Slack, alert.Teams, alert.Discord, alert.Text, alert.Template} {
 		r := alert.Receiver{Settings: alert.Settings{Kind: alert.Webhook, Format: format, Template: "{{.Text}} {{.Subject}} {{range .New}}{{.Text}}{{end}}"}}
 		b, _, err := payload(r, l)
-		said := string(b)
+		gotPayload := string(b)
 		if format == alert.Slack || format == alert.Teams || format == alert.Discord {
 			var all any
 			err = errors.Join(err, json.Unmarshal(b, &all))
-			said = fmt.Sprint(all)
+			gotPayload = fmt.Sprint(all)
 		}
 		for _, call := range []string{"@all", "@here", "@room", "@channel", "<!", "<at>", "<@", "]("} {
-			if strings.Contains(said, call) {
-				t.Errorf("%s: %q is in %s", format, call, said)
+			if strings.Contains(gotPayload, call) {
+				t.Errorf("%s: %q is in %s", format, call, gotPayload)
 			}
 		}
-		if err != nil || !strings.Contains(said, "ann@hospital.example") {
-			t.Errorf("%s: %v: %s", format, err, said)
+		if err != nil || !strings.Contains(gotPayload, "ann@hospital.example") {
+			t.Errorf("%s: %v: %s", format, err, gotPayload)
 		}
 	}
 	if got := defang("\xff<\xff]\xff@", alert.Text); !strings.HasSuffix(got, "\uff20") {
@@ -121,7 +121,7 @@ func TestNobodyIsCalled(t *testing.T) {
 }
 
 // However much there is to report, each receiver accepts the text, and the most severe alarm is in it with what to do.
-func TestTextsHaveRoom(t *testing.T) {
+func TestTextsFit(t *testing.T) {
 	r := alert.Receiver{Settings: alert.Settings{Name: "phone", Kind: alert.Webhook, Template: "{{.Text}}"}}
 	for _, n := range []int{1, 3, 12, 25, 400} {
 		l := letter()

@@ -15,12 +15,12 @@ type body struct {
 }
 
 // each calls fn for each page, or part of one, of a range; p is nil for a hole that it need not make.
-func (b *body) each(off, n int64, fill bool, fn func(p []byte, at int64)) {
+func (b *body) each(off, n int64, allocate bool, fn func(p []byte, at int64)) {
 	for at := off; at < off+n; {
 		i, in := at/page, at%page
 		k := min(page-in, off+n-at)
 		p := b.pages[i]
-		if p == nil && fill {
+		if p == nil && allocate {
 			if b.pages == nil {
 				b.pages = map[int64]*[page]byte{}
 			}

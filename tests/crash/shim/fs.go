@@ -105,7 +105,7 @@ func (f *FS) Fill(full bool) {
 }
 
 // lacksSpace reports whether an operation needs space when none is left. Zeros need none, like a hole.
-func (f *FS) lacksRoom(n *node, c Call) bool {
+func (f *FS) lacksSpace(n *node, c Call) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.full && (n.vol == nil || !n.vol.full.Load()) {
@@ -149,7 +149,7 @@ func (f *FS) begin(id uint64, c Call) (*node, fuse.Status) {
 	if n.vol != nil && c.Kind != 0 && n.vol.Broken() {
 		return nil, fuse.Status(n.vol.fail.Load())
 	}
-	if id != noteNode && f.lacksRoom(n, c) {
+	if id != noteNode && f.lacksSpace(n, c) {
 		return nil, fuse.Status(syscall.ENOSPC)
 	}
 	if id != noteNode && broken != nil {

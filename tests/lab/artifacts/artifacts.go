@@ -110,9 +110,9 @@ func Program(ctx context.Context, pkg string) (string, error) {
 
 // Libraries returns the files that a dynamically linked executable needs beside itself: one of this machine's, or of a
 // Debian tree, where paths are the tree's and which needs root.
-func Libraries(ctx context.Context, tree, program string) ([]string, error) {
+func Libraries(ctx context.Context, tree, executable string) ([]string, error) {
 	if tree != "" {
-		return emulated.Libraries(ctx, "chroot", tree, "ldd", program)
+		return emulated.Libraries(ctx, "chroot", tree, "ldd", executable)
 	}
-	return emulated.Libraries(ctx, "ldd", program)
+	return emulated.Libraries(ctx, "ldd", executable)
 }

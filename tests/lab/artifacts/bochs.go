@@ -37,7 +37,7 @@ var bochsTools = map[string]string{"g++": "g++", "make": "make", "tar": "tar", "
 
 // FetchBochs builds Bochs from Debian's source package, without the faults that KVM meets, unless the cache has it.
 func FetchBochs(ctx context.Context) (Bochs, error) {
-	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsMends)))) // a build that lacks a patch is rebuilt
+	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsPatches)))) // a build that lacks a patch is rebuilt
 	b := Bochs{Program: dir + "/bochs", BIOS: dir + "/BIOS-bochs-latest"}
 	err := Once(dir+".lock", func() error {
 		if _, err := os.Stat(b.Program); err == nil {
@@ -97,7 +97,7 @@ func buildBochs(ctx context.Context, dir string) error {
 	if err := run(work, "tar", "--extract", "--strip-components=1", "--directory="+source, "--file="+archives[0]); err != nil {
 		return err
 	}
-	if err := mendBochs(source); err != nil {
+	if err := patchBochs(source); err != nil {
 		return err
 	}
 	if err := run(source, "./configure", bochsOptions...); err != nil {

@@ -28,8 +28,8 @@ const QuickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
 // WriteGuest makes the initial RAM disk of a small guest: busybox, the modules, an address on eth0, and then this
 // command of the working tree. The address is the one that the kernel's command line names (address=), or comes by
 // DHCP.
-func WriteGuest(ctx context.Context, k *Kernel, file, program string, args ...string) error {
-	binary, err := Program(ctx, program)
+func WriteGuest(ctx context.Context, k *Kernel, file, mainPackage string, args ...string) error {
+	binary, err := Program(ctx, mainPackage)
 	if err != nil {
 		return err
 	}

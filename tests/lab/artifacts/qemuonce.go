@@ -20,19 +20,19 @@ import (
 //
 // It also has the patches of acceptBusyTSS and nativeCRC. A binary to which none applies is used as it is. The binary's
 // support files are linked next to its copy, which searches for them there.
-func injectOnce(program string) (string, error) {
-	root, own := filepath.Join(filepath.Dir(program), "../.."), Cached("qemu-patched-3") // the number of patches
-	to := filepath.Join(own, "usr/bin", filepath.Base(program))
+func injectOnce(executable string) (string, error) {
+	root, own := filepath.Join(filepath.Dir(executable), "../.."), Cached("qemu-patched-3") // the number of patches
+	to := filepath.Join(own, "usr/bin", filepath.Base(executable))
 	err := Once(own+".lock", func() error {
-		if modified(to).Equal(modified(program)) {
+		if modified(to).Equal(modified(executable)) {
 			return nil
 		}
-		code, err := os.ReadFile(program)
+		code, err := os.ReadFile(executable)
 		if err != nil {
 			return err
 		}
 		if injection, tss, crc := forgetInjected(code), acceptBusyTSS(code), nativeCRC(code); !injection && !tss && !crc {
-			to = program
+			to = executable
 			return nil
 		}
 		if err := errors.Join(os.RemoveAll(own), os.MkdirAll(filepath.Dir(to), 0o755)); err != nil {
@@ -43,10 +43,10 @@ func injectOnce(program string) (string, error) {
 				return err
 			}
 		}
-		return errors.Join(os.WriteFile(to, code, 0o755), os.Chtimes(to, time.Time{}, modified(program)))
+		return errors.Join(os.WriteFile(to, code, 0o755), os.Chtimes(to, time.Time{}, modified(executable)))
 	})
 	if err != nil {
-		return "", fmt.Errorf("patch %s: %w", program, err)
+		return "", fmt.Errorf("patch %s: %w", executable, err)
 	}
 	return to, nil
 }
@@ -60,9 +60,9 @@ func notes(code []byte) bool {
 
 // forgetInjected removes from QEMU's code the instructions that record an interrupt that VMRUN has delivered, and
 // reports whether they were there.
-func forgetInjected(program []byte) bool {
-	code, vmrun := exportedFunction(program, "helper_vmrun")
-	_, deliver := exportedFunction(program, "do_interrupt_x86_hardirq")
+func forgetInjected(executable []byte) bool {
+	code, vmrun := exportedFunction(executable, "helper_vmrun")
+	_, deliver := exportedFunction(executable, "do_interrupt_x86_hardirq")
 	last := -1
 	for i := range len(code) - 5 {
 		const call = 0xe8
@@ -80,8 +80,8 @@ func forgetInjected(program []byte) bool {
 
 // acceptBusyTSS makes QEMU's I/O permission check ignore the busy bit of the TSS, and reports whether the check was found.
 // KVM sets that bit in saved state (svm_get_segment), and QEMU accepts only type 9. So port I/O from user mode faults in a restored guest.
-func acceptBusyTSS(program []byte) bool {
-	code, _ := exportedFunction(program, "helper_check_io")
+func acceptBusyTSS(executable []byte) bool {
+	code, _ := exportedFunction(executable, "helper_check_io")
 	at := bytes.Index(code, []byte{0x83, 0xe0, 0x0f, 0x83, 0xf8, 0x09}) // and $0xf,%eax; cmp $9,%eax
 	if at >= 0 {
 		code[at+2] = 0x0d
@@ -91,7 +91,7 @@ func acceptBusyTSS(program []byte) bool {
 
 // nativeCRC makes QEMU's helper_crc32(crc, data, bits) use this machine's CRC32 instruction. QEMU loops over single bits, which
 // dominates the profile of a replica's host.
-func nativeCRC(program []byte) bool {
+func nativeCRC(executable []byte) bool {
 	native := []byte{
 		0xf3, 0x0f, 0x1e, 0xfa, // endbr64
 		0x89, 0xf8, // mov %edi,%eax
@@ -101,7 +101,7 @@ func nativeCRC(program []byte) bool {
 		0x7f, 0xf1, // jg 1b
 		0xc3, // ret
 	}
-	code, _ := exportedFunction(program, "helper_crc32")
+	code, _ := exportedFunction(executable, "helper_crc32")
 	if !cpu.X86.HasSSE42 || len(code) < len(native) {
 		return false
 	}
@@ -111,8 +111,8 @@ func nativeCRC(program []byte) bool {
 
 // exportedFunction returns the part of an ELF binary that is this function, and its address. Both are zero if there is
 // none.
-func exportedFunction(program []byte, name string) (code []byte, address uint64) {
-	f, err := elf.NewFile(bytes.NewReader(program))
+func exportedFunction(executable []byte, name string) (code []byte, address uint64) {
+	f, err := elf.NewFile(bytes.NewReader(executable))
 	if err != nil {
 		return nil, 0
 	}
@@ -120,7 +120,7 @@ func exportedFunction(program []byte, name string) (code []byte, address uint64)
 	for _, s := range symbols {
 		if s.Name == name && s.Size > 0 && int(s.Section) < len(f.Sections) {
 			section := f.Sections[s.Section]
-			return program[section.Offset+s.Value-section.Addr:][:s.Size], s.Value
+			return executable[section.Offset+s.Value-section.Addr:][:s.Size], s.Value
 		}
 	}
 	return nil, 0

@@ -105,11 +105,11 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 		return nil, err
 	}
 	cmd := exec.Command(b.Program, "-q", "-f", file)
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var captured strings.Builder
+	cmd.Stdout, cmd.Stderr = &captured, &captured
 	complaints := func() string {
 		log, _ := os.ReadFile(filepath.Join(dir, "log"))
-		return said.String() + string(log)
+		return captured.String() + string(log)
 	}
 	if err := start(cmd); err != nil {
 		return nil, err
@@ -199,9 +199,9 @@ func (b Bochs) configure(s emulator.Spec, dir, wire string, taps []string) (stri
 		add("ata%d-%s: type=disk, mode=%s, path=%s, model=%s", i/2, []string{"master", "slave"}[i%2], mode, d.File, d.Serial)
 	}
 	slots := ""
-	for i, card := range s.NICs {
+	for i, nic := range s.NICs {
 		slots += fmt.Sprintf(", slot%d=e1000", i+1)
-		add("e1000: card=%d, enabled=1, mac=%s, ethmod=tuntap, ethdev=/dev/net/tun:%s, script=none", i, card.MAC, taps[i])
+		add("e1000: card=%d, enabled=1, mac=%s, ethmod=tuntap, ethdev=/dev/net/tun:%s, script=none", i, nic.MAC, taps[i])
 	}
 	add("pci: enabled=1, chipset=i440fx%s", slots)
 	add("log: %s", filepath.Join(dir, "log"))

@@ -34,7 +34,7 @@ type Caller struct {
 	gap     time.Duration // the longest between two answers, since the last sample
 	answer  time.Time
 	last    Report
-	trouble error
+	failure error
 	changed chan struct{}
 }
 
@@ -52,7 +52,7 @@ func (c *Caller) talk() {
 	for ; ; time.Sleep(c.pause) {
 		if err := c.ask(); err != nil {
 			c.mu.Lock()
-			c.trouble = err
+			c.failure = err
 			c.mu.Unlock()
 			return
 		}
@@ -99,11 +99,11 @@ func (c *Caller) More(ctx context.Context, answers int) error {
 	c.mu.Unlock()
 	for {
 		c.mu.Lock()
-		n, trouble, waited := c.n, c.trouble, time.Since(c.answer)
+		n, failure, waited := c.n, c.failure, time.Since(c.answer)
 		c.mu.Unlock()
 		switch {
-		case trouble != nil:
-			return trouble
+		case failure != nil:
+			return failure
 		case n >= want:
 			return nil
 		}
@@ -117,7 +117,7 @@ func (c *Caller) More(ctx context.Context, answers int) error {
 }
 
 // Sample returns the longest gap since the last sample, and the newest report.
-func (c *Caller) Look() (time.Duration, Report) {
+func (c *Caller) Sample() (time.Duration, Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.gap

@@ -163,8 +163,8 @@ func runCommand(cmd *exec.Cmd) error {
 		return fmt.Errorf("%w: tests/setup.sh lab installs what the lab needs", err)
 	}
 	if err != nil {
-		said := out.Bytes()
-		return fmt.Errorf("%s: %w\n%s", filepath.Base(cmd.Path), err, said[max(0, len(said)-3000):])
+		outputBytes := out.Bytes()
+		return fmt.Errorf("%s: %w\n%s", filepath.Base(cmd.Path), err, outputBytes[max(0, len(outputBytes)-3000):])
 	}
 	return nil
 }

@@ -22,16 +22,16 @@ type clients struct {
 func (c clients) run(ctx context.Context, env []string, argv ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), env...)
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var captured bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &captured, &captured
 	err := c.lab.StartClient(cmd)
 	if err == nil {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", filepath.Base(argv[0]), err, bytes.TrimSpace(said.Bytes()))
+		return nil, fmt.Errorf("%s: %w: %s", filepath.Base(argv[0]), err, bytes.TrimSpace(captured.Bytes()))
 	}
-	return said.Bytes(), nil
+	return captured.Bytes(), nil
 }
 
 // emptyDir makes a directory of theirs anew.

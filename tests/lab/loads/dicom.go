@@ -43,8 +43,8 @@ func (d *dicomServer) rate(took time.Duration, err error) (Result, error) {
 }
 
 // client runs one of DCMTK's tools with its options, the server's address, and further arguments.
-func (d *dicomServer) client(ctx context.Context, program string, options []string, more ...string) error {
-	argv := append([]string{program, "-aet", images.ClientTitle, "-aec", images.DICOMTitle}, options...)
+func (d *dicomServer) client(ctx context.Context, tool string, options []string, more ...string) error {
+	argv := append([]string{tool, "-aet", images.ClientTitle, "-aec", images.DICOMTitle}, options...)
 	argv = append(argv, Address, fmt.Sprint(images.DICOMPort))
 	var env []string
 	if d.NoDelay {

@@ -118,8 +118,8 @@ func (o Options) New(server string, lab *testbed.Lab, dir string) (Server, error
 }
 
 // Await waits until a server answers, and asks it so often.
-func Await(ctx context.Context, s Server, every, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func Await(ctx context.Context, s Server, every, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		err := s.Ask(ctx)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-const pgbenchSays = `pgbench (15.15 (Debian 15.15-0+deb12u1))
+const pgbenchOutput = `pgbench (15.15 (Debian 15.15-0+deb12u1))
 transaction type: <builtin: select only>
 scaling factor: 4
 query mode: simple
@@ -19,14 +19,14 @@ tps = 4321.987654 (without initial connection time)
 `
 
 func TestParseRate(t *testing.T) {
-	if rate, err := parseRate([]byte(pgbenchSays)); err != nil || rate != 4321.987654 {
+	if rate, err := parseRate([]byte(pgbenchOutput)); err != nil || rate != 4321.987654 {
 		t.Errorf("rate %v, %v", rate, err)
 	}
-	for name, said := range map[string]string{
-		"no figure":     strings.ReplaceAll(pgbenchSays, "tps", "tpm"),
-		"a lost client": "pgbench: error: client 3 aborted in command 0 (SQL) of script 0\n" + pgbenchSays,
+	for name, benchOutput := range map[string]string{
+		"no figure":     strings.ReplaceAll(pgbenchOutput, "tps", "tpm"),
+		"a lost client": "pgbench: error: client 3 aborted in command 0 (SQL) of script 0\n" + pgbenchOutput,
 	} {
-		if rate, err := parseRate([]byte(said)); err == nil {
+		if rate, err := parseRate([]byte(benchOutput)); err == nil {
 			t.Errorf("%s: rate %v and no error", name, rate)
 		}
 	}

@@ -93,21 +93,21 @@ func (t *trial) protect(ctx context.Context, p *pair, primary *qmp.Conn) (*qmp.C
 		return nil, fmt.Errorf("start the secondary: %w", err)
 	}
 	if err := give(ctx, secondary, mirroring,
-		qmpOrder{"migrate-incoming", qmp.Args{"uri": fmt.Sprintf("tcp:0.0.0.0:%d", migrationPort)}}); err != nil {
+		qmpCommand{"migrate-incoming", qmp.Args{"uri": fmt.Sprintf("tcp:0.0.0.0:%d", migrationPort)}}); err != nil {
 		return secondary, err
 	}
 	// The guest is paused until COLO resumes it: until then there would be nothing to compare its answers with.
-	if err := give(ctx, primary, qmpOrder{"stop", nil},
+	if err := give(ctx, primary, qmpCommand{"stop", nil},
 		filter("filter-mirror", "m0", qmp.Args{"netdev": "lan", "queue": "tx", "outdev": "mirror0"}),
 		filter("filter-redirector", "redire0", qmp.Args{"netdev": "lan", "queue": "rx", "indev": "compare_out"}),
 		filter("filter-redirector", "redire1", qmp.Args{"netdev": "lan", "queue": "rx", "outdev": "compare0"}),
-		qmpOrder{"object-add", qmp.Args{"qom-type": "iothread", "id": "iothread1"}},
+		qmpCommand{"object-add", qmp.Args{"qom-type": "iothread", "id": "iothread1"}},
 		filter("colo-compare", "comp0", qmp.Args{"primary_in": "compare0-0", "secondary_in": "compare1", "outdev": "compare_out0", "iothread": "iothread1"}),
 		mirroring, unlimited, migrateTo(p.b),
 	); err != nil {
 		return secondary, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	return secondary, primary.AwaitMigration(ctx, "colo")
 }
@@ -120,31 +120,31 @@ func takeOver(ctx context.Context, p *pair, secondary *qmp.Conn) error {
 		return err
 	}
 	// What the guest sends goes to the dead host until the filters are gone.
-	err = give(ctx, secondary, qmpOrder{"x-colo-lost-heartbeat", nil},
-		qmpOrder{"object-del", qmp.Args{"id": "f2"}}, qmpOrder{"object-del", qmp.Args{"id": "f1"}})
+	err = give(ctx, secondary, qmpCommand{"x-colo-lost-heartbeat", nil},
+		qmpCommand{"object-del", qmp.Args{"id": "f2"}}, qmpCommand{"object-del", qmp.Args{"id": "f1"}})
 	return errors.Join(err, <-off)
 }
 
 // mirroring makes COLO of a migration.
-var mirroring = qmpOrder{"migrate-set-capabilities", qmp.Args{"capabilities": []qmp.Args{{"capability": "x-colo", "state": true}}}}
+var mirroring = qmpCommand{"migrate-set-capabilities", qmp.Args{"capabilities": []qmp.Args{{"capability": "x-colo", "state": true}}}}
 
-func listen(id string, address qmp.Args) qmpOrder {
+func listen(id string, address qmp.Args) qmpCommand {
 	return socket(id, qmp.Args{"addr": address, "server": true, "wait": false})
 }
 
-func connect(id string, address qmp.Args) qmpOrder {
+func connect(id string, address qmp.Args) qmpCommand {
 	return socket(id, qmp.Args{"addr": address, "server": false})
 }
 
-func socket(id string, data qmp.Args) qmpOrder {
-	return qmpOrder{"chardev-add", qmp.Args{"id": id, "backend": qmp.Args{"type": "socket", "data": data}}}
+func socket(id string, data qmp.Args) qmpCommand {
+	return qmpCommand{"chardev-add", qmp.Args{"id": id, "backend": qmp.Args{"type": "socket", "data": data}}}
 }
 
 // filter adds a part of what mirrors and compares frames.
-func filter(kind, id string, properties qmp.Args) qmpOrder {
+func filter(kind, id string, properties qmp.Args) qmpCommand {
 	arguments := qmp.Args{"qom-type": kind, "id": id, "vnet_hdr_support": true}
 	maps.Copy(arguments, properties)
-	return qmpOrder{"object-add", arguments}
+	return qmpCommand{"object-add", arguments}
 }
 
 // summarize makes figures of pauses, nil included: then there were none.

@@ -64,7 +64,7 @@ var events = []event{becomesProtected, plannedMove, powerCut}
 
 // gap is how long replies fail to come.
 type gap struct {
-	NobodyMs float64 `json:"nobody_ms"` // no client gets any
+	OutageMs float64 `json:"nobody_ms"` // no client gets any
 	ClientMs float64 `json:"client_ms"` // the unluckiest client gets none
 }
 
@@ -198,7 +198,7 @@ func (s *system) gap(e event) string {
 	case g == nil:
 		return failed
 	default:
-		return fmt.Sprintf("%.0f (%.0f)", g.NobodyMs, g.ClientMs)
+		return fmt.Sprintf("%.0f (%.0f)", g.OutageMs, g.ClientMs)
 	}
 }
 

@@ -11,10 +11,10 @@ func TestTable(t *testing.T) {
 	r := report{Pollux: "pollux 1.2", QEMU: "QEMU 7.2", Processors: 4, Systems: []*system{
 		{
 			Name: "QEMU", Served: []served{{"SET", 13200.6, 0, []float64{61.2}}, {"TIME", 11634, 0, nil}},
-			Gaps: map[event]*gap{plannedMove: {NobodyMs: 95.8, ClientMs: 101.2}},
+			Gaps: map[event]*gap{plannedMove: {OutageMs: 95.8, ClientMs: 101.2}},
 		}, {
 			Name: "COLO", Served: []served{{"SET", 4334, 0, []float64{130, 98.7}}, {Case: "TIME"}, {"reads", 58.54, 17.0204, nil}}, Pauses: &pauses{PerSecond: 3.25, MedianMs: 51.2, LongestMs: 242.6},
-			Gaps: map[event]*gap{becomesProtected: {NobodyMs: 490.6, ClientMs: 491}, powerCut: nil}, Resets: 6, Unanswered: 7, Wrong: 1,
+			Gaps: map[event]*gap{becomesProtected: {OutageMs: 490.6, ClientMs: 491}, powerCut: nil}, Resets: 6, Unanswered: 7, Wrong: 1,
 			Failures: []string{"power cut: not every client gets replies"},
 		}, {Name: "Pollux", RoundTripMs: 0.031, Failures: []string{"ended: no room"}},
 	}}

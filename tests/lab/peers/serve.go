@@ -26,7 +26,7 @@ func (t *trial) serve(ctx context.Context, s *system, check func(context.Context
 			return fmt.Errorf("while it served %s: %w", c.Name, err)
 		}
 		s.Served = append(s.Served, f)
-		t.tell("%s, %s: %s a second, %s ms at p50, %s us of CPU time", s.Name, c.Name, f.rate(), f.median(), f.spent())
+		t.logf("%s, %s: %s a second, %s ms at p50, %s us of CPU time", s.Name, c.Name, f.rate(), f.median(), f.spent())
 	}
 	return nil
 }
@@ -34,7 +34,7 @@ func (t *trial) serve(ctx context.Context, s *system, check func(context.Context
 // measure returns the median rate and p50 of a case's runs, and their mean CPU time.
 func (t *trial) measure(ctx context.Context, c loads.Case, hosts []*testbed.Machine) (served, error) {
 	f, runs := served{Case: c.Name, SpentUs: make([]float64, len(hosts))}, float64(t.runs)
-	look := func(sign float64) error {
+	sampleCPU := func(sign float64) error {
 		for i, h := range hosts {
 			used, err := h.CPUTime("")
 			if err != nil {
@@ -44,21 +44,21 @@ func (t *trial) measure(ctx context.Context, c loads.Case, hosts []*testbed.Mach
 		}
 		return nil
 	}
-	if err := look(-1); err != nil {
+	if err := sampleCPU(-1); err != nil {
 		return f, err
 	}
 	var rates, p50s []float64
 	for run := range t.runs {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 		r, err := c.Measure(ctx)
 		if cancel(); err != nil {
 			return f, err
 		}
-		t.tell("%s, run %d of %d: %.1f a second", c.Name, run+1, t.runs, r.Rate)
+		t.logf("%s, run %d of %d: %.1f a second", c.Name, run+1, t.runs, r.Rate)
 		rates, p50s = append(rates, r.Rate), append(p50s, milliseconds(r.Median))
 	}
 	f.PerSecond, f.MedianMs = loads.Median(rates), loads.Median(p50s)
-	return f, look(+1)
+	return f, sampleCPU(+1)
 }
 
 // awaitServer makes the clients of the trial's lab, and waits until the guest's server is ready for them.
@@ -72,10 +72,10 @@ func (t *trial) awaitServer(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := loads.Await(ctx, t.clients, 250*time.Millisecond, patience); err != nil {
+	if err := loads.Await(ctx, t.clients, 250*time.Millisecond, waitTimeout); err != nil {
 		return err
 	}
-	t.tell("the guest's server answers")
+	t.logf("the guest's server answers")
 	return t.clients.WarmUp(ctx)
 }
 
@@ -83,13 +83,13 @@ var pingTimes = regexp.MustCompile(`min/avg/max = ([0-9.]+)/`)
 
 // roundTrip is the shortest one of the link between two hosts, in milliseconds.
 func roundTrip(ctx context.Context, from, to *testbed.Machine) (float64, error) {
-	said, err := from.Exec(ctx, "", "ping", "-q", "-A", "-c", "20", testbed.Replication.Address(to.Number).String())
+	pingOutput, err := from.Exec(ctx, "", "ping", "-q", "-A", "-c", "20", testbed.Replication.Address(to.Number).String())
 	if err != nil {
 		return 0, fmt.Errorf("measure the round trip between the hosts: %w", err)
 	}
-	found := pingTimes.FindStringSubmatch(said)
+	found := pingTimes.FindStringSubmatch(pingOutput)
 	if found == nil {
-		return 0, fmt.Errorf("ping does not say how long a round trip takes: %s", said)
+		return 0, fmt.Errorf("ping does not say how long a round trip takes: %s", pingOutput)
 	}
 	return strconv.ParseFloat(found[1], 64)
 }

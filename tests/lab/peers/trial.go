@@ -28,7 +28,7 @@ func (t *trial) guestMiB() int {
 
 // waitTimeout bounds the wait for what must happen: a guest's first reply, a first copy, replies after a fault. An idle
 // lab host's clock runs fast.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // trial measures how one hypervisor runs the guest.
 type trial struct {
@@ -59,12 +59,12 @@ func (t *trial) system(name string) *system {
 
 // fail notes that something went wrong, and goes on.
 func (t *trial) fail(s *system, what string, err error) {
-	t.tell("%s, %s: %v", s.Name, what, err)
+	t.logf("%s, %s: %v", s.Name, what, err)
 	s.Failures = append(s.Failures, fmt.Sprintf("%s: %v", what, err))
 }
 
 // logf prints a progress line.
-func (t *trial) tell(format string, a ...any) {
+func (t *trial) logf(format string, a ...any) {
 	fmt.Fprintf(os.Stderr, "%7.2f s  %s\n", time.Since(t.began).Seconds(), fmt.Sprintf(format, a...))
 }
 

@@ -60,10 +60,10 @@ func (t *trial) watch(ctx context.Context, s *system, e event, load bool, happen
 	switch {
 	case served == nil:
 		s.Gaps[e] = &gap{
-			NobodyMs: milliseconds(recorder.LongestSilence(begin, end).Duration()),
+			OutageMs: milliseconds(recorder.LongestSilence(begin, end).Duration()),
 			ClientMs: milliseconds(recorder.LongestWait(begin, end)),
 		}
-		t.tell("%s, %s: no replies for %.1f ms, and for one client for %.1f ms", s.Name, e, s.Gaps[e].NobodyMs, s.Gaps[e].ClientMs)
+		t.logf("%s, %s: no replies for %.1f ms, and for one client for %.1f ms", s.Name, e, s.Gaps[e].OutageMs, s.Gaps[e].ClientMs)
 	case failure == nil:
 		t.fail(s, string(e), served)
 		fallthrough
@@ -77,13 +77,13 @@ func (t *trial) watch(ctx context.Context, s *system, e event, load bool, happen
 	if err := <-over; err != nil {
 		return errors.Join(failure, err)
 	}
-	t.judge(ctx, s, e, work)
+	t.verify(ctx, s, e, work)
 	return failure
 }
 
 // everybodyServed waits until each client has got a reply to a request that it sends from now on.
 func everybodyServed(ctx context.Context, r *lincheck.Recorder) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := r.AwaitReplies(ctx, r.Now(), watchers); err != nil {
 		return fmt.Errorf("not every client gets replies: %w", err)
@@ -92,13 +92,13 @@ func everybodyServed(ctx context.Context, r *lincheck.Recorder) error {
 }
 
 // verify checks all replies that the clients got, together with the server's current value of each key.
-func (t *trial) judge(ctx context.Context, s *system, e event, work *lincheck.Workload) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (t *trial) verify(ctx context.Context, s *system, e event, work *lincheck.Workload) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := work.Verify(ctx); err != nil {
 		t.fail(s, string(e), err)
 	}
-	r := lincheck.Check(work.Recorder.Operations(), patience)
+	r := lincheck.Check(work.Recorder.Operations(), waitTimeout)
 	wrong := r.LostWrites + r.StaleReads + r.CorruptReads + r.Duplicated
 	switch r.Linearizable {
 	case lincheck.NotLinearizable:

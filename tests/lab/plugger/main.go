@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	diskSlot, cardSlot = 8, 7
-	both               = "devices: vdb=pollux-1,2048,kept eth0=02:00:00:00:00:07;"
-	none               = "devices:;"
+	diskSlot, nicSlot = 8, 7
+	both              = "devices: vdb=pollux-1,2048,kept eth0=02:00:00:00:00:07;"
+	none              = "devices:;"
 )
 
 type file struct {
@@ -46,9 +46,9 @@ func open(path string, size int64) file {
 
 // output records what the guest prints, and counts its frames.
 type output struct {
-	mu     sync.Mutex
-	said   []byte
-	frames atomic.Int64
+	mu      sync.Mutex
+	printed []byte
+	frames  atomic.Int64
 }
 
 func (o *output) Transmit(int, []byte)                { o.frames.Add(1) }
@@ -59,19 +59,19 @@ func (o *output) DiskZeroed(int, int64, int64, bool)  {}
 func (o *output) Console(p []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.said = append(o.said, p...)
+	o.printed = append(o.printed, p...)
 	fmt.Print(string(p))
 }
 
 // expect waits until the guest prints a text, ignoring earlier output.
-func (o *output) says(words string) {
+func (o *output) expect(text string) {
 	o.mu.Lock()
-	o.said = nil
+	o.printed = nil
 	o.mu.Unlock()
-	until(words, func() bool {
+	until(text, func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		return bytes.Contains(o.said, []byte(words))
+		return bytes.Contains(o.printed, []byte(text))
 	})
 }
 
@@ -92,7 +92,7 @@ func must(err error) {
 
 func main() {
 	out, states := &output{}, make(chan []byte, 1)
-	cfg := vmm.Config{MemoryBytes: 128 << 20, CPUs: 1, FirstSlot: cardSlot, Output: out, OnPause: func(p *vmm.Pause) bool {
+	cfg := vmm.Config{MemoryBytes: 128 << 20, CPUs: 1, FirstSlot: nicSlot, Output: out, OnPause: func(p *vmm.Pause) bool {
 		state, err := p.State()
 		must(err)
 		states <- state
@@ -119,33 +119,33 @@ func main() {
 		must(errors.Join(m.Stop(), m.LoadState(state), m.Start()))
 	}
 	must(errors.Join(m.Boot(), m.Start()))
-	out.says(none)
+	out.expect(none)
 	goOn()
 	until("that the guest listens", m.Pluggable)
 
 	t, err := tap.Open("plug0", tap.Options{})
 	must(err)
 	must(m.AddDisk(vmm.DiskConfig{File: open("/plugged", 1<<20), Slot: diskSlot}))
-	must(m.AddNet(vmm.NetConfig{Tap: t, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Slot: cardSlot}))
+	must(m.AddNet(vmm.NetConfig{Tap: t, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Slot: nicSlot}))
 	m.SetDesired(diskSlot, vmm.Plugged)
-	m.SetDesired(cardSlot, vmm.Plugged)
-	out.says(both)
+	m.SetDesired(nicSlot, vmm.Plugged)
+	out.expect(both)
 	goOn()
 	sent := out.frames.Load()
-	out.says(both)
+	out.expect(both)
 	until("frames on the NIC", func() bool { return out.frames.Load() > sent })
 
 	until("that both are ejected", func() bool {
-		disk, card := m.SetDesired(diskSlot, vmm.Ejected), m.SetDesired(cardSlot, vmm.Ejected)
-		return !disk && !card
+		disk, nic := m.SetDesired(diskSlot, vmm.Ejected), m.SetDesired(nicSlot, vmm.Ejected)
+		return !disk && !nic
 	})
-	out.says(none)
+	out.expect(none)
 
 	// It finds them at its boot, too.
 	m.SetDesired(diskSlot, vmm.Plugged)
-	m.SetDesired(cardSlot, vmm.Plugged)
-	out.says(both)
+	m.SetDesired(nicSlot, vmm.Plugged)
+	out.expect(both)
 	must(m.Reset(nil))
-	out.says(both)
+	out.expect(both)
 	must(m.Close())
 }

@@ -20,17 +20,17 @@ func TestBoots(t *testing.T) {
 
 func boots(s *stage, o options) {
 	s.spent = true
-	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 2*waitTimeout)
 	defer cancel()
 	out, err := s.ssh(ctx, "nproc; cat /proc/sys/kernel/random/boot_id; systemctl is-system-running --wait; systemd-analyze | head -n 1")
 	s.must("the system is up", err)
-	said := strings.Split(out, "\n")
-	s.Log(said)
-	if said[0] != fmt.Sprint(o.cpus) {
-		s.Errorf("the guest has %s CPUs, not %d", said[0], o.cpus)
+	outLines := strings.Split(out, "\n")
+	s.Log(outLines)
+	if outLines[0] != fmt.Sprint(o.cpus) {
+		s.Errorf("the guest has %s CPUs, not %d", outLines[0], o.cpus)
 	}
 	if o.cpus == 2 {
-		s.rebootProtected(ctx, said[1])
+		s.rebootProtected(ctx, outLines[1])
 	}
 	s.stopGuest()
 }

@@ -76,15 +76,15 @@ func (s *stage) round() {
 		if err != nil {
 			return "", err
 		}
-		var done, said int
-		if _, err := fmt.Sscan(out, &done, &said); err != nil {
+		var done, logged int
+		if _, err := fmt.Sscan(out, &done, &logged); err != nil {
 			return "", fmt.Errorf("%w in %q", err, out)
 		}
 		if first < 0 {
 			first = done
 		}
 		if done <= first {
-			return fmt.Sprint(said), fmt.Errorf("still after round %d; its commands have printed %d bytes", done, said)
+			return fmt.Sprint(logged), fmt.Errorf("still after round %d; its commands have printed %d bytes", done, logged)
 		}
 		return "", nil
 	})

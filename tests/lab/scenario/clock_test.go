@@ -119,11 +119,11 @@ const slack = 2 * time.Millisecond
 
 // timely checks that between any reading before a point in time and any reading after it, the guest's clocks have
 // advanced by no more than the time from the first request to the second reply.
-func (c *clock) timely(samples []sample, moment time.Time) {
+func (c *clock) timely(samples []sample, eventTime time.Time) {
 	c.s.Helper()
 	const window = 40
 	at := 0
-	for at < len(samples) && samples[at].answered.Before(moment) {
+	for at < len(samples) && samples[at].answered.Before(eventTime) {
 		at++
 	}
 	var excess [2]time.Duration
@@ -156,15 +156,15 @@ func TestGuestTime(t *testing.T) {
 			s.spent = true
 			c := s.startClock()
 			c.more(40)
-			moment := time.Now()
+			eventTime := time.Now()
 			dead, _ := s.pullPlug()
-			c.timely(c.more(40), moment)
+			c.timely(c.more(40), eventTime)
 			s.must(dead.Name+" is on again", dead.PowerOn(s.Context()))
 			s.protected()
 			c.more(40)
-			moment = time.Now()
+			eventTime = time.Now()
 			s.must("the guest is switched over", s.cluster.Switchover(s.Context(), guestName))
-			c.timely(c.more(40), moment)
+			c.timely(c.more(40), eventTime)
 		})
 	}
 }

@@ -17,23 +17,23 @@ import (
 const backupDir = "/data/backup"
 
 // diskCopy is a point-in-time copy of the guest's disks, made under load.
-type moment struct {
+type diskCopy struct {
 	load *load
 	host *lab.Host // that has made it
 	// began and done are when the command began and ended. clock is the host's clock during that time.
-	ordered, done time.Time
-	clock         timetable
+	began, done time.Time
+	clock       timetable
 }
 
 // copyUnder runs a command that makes a host copy the guest's disks. The load continues afterwards, so that there is
 // something to lose.
-func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
+func (l *load) copyUnder(h *lab.Host, args ...string) *diskCopy {
 	s := l.s
 	s.Helper()
 	before := s.status()
-	m := &moment{load: l, host: h, ordered: time.Now()}
+	m := &diskCopy{load: l, host: h, began: time.Now()}
 	clock := s.watchClock(h)
-	s.pollux(words...)
+	s.pollux(args...)
 	m.done, m.clock = time.Now(), clock()
 	s.stillProtected(before)
 	l.more(2 * clients)
@@ -42,14 +42,14 @@ func (l *load) copyUnder(h *lab.Host, words ...string) *moment {
 
 // check verifies a guest that has started from the copy. It must have all that was acknowledged before the command, and
 // before the time from which Pollux reported writes as lost, if it reported one.
-func (m *moment) check(named time.Time) {
+func (m *diskCopy) check(named time.Time) {
 	s := m.load.s
 	s.Helper()
-	from := m.ordered
+	from := m.began
 	if t := m.clock.before(named); t.After(from) {
 		from = t
 	}
-	s.Logf("the copy took %v, and has to have what was acknowledged in the first %v of that", m.done.Sub(m.ordered), from.Sub(m.ordered))
+	s.Logf("the copy took %v, and has to have what was acknowledged in the first %v of that", m.done.Sub(m.began), from.Sub(m.began))
 	s.databaseUp()
 	m.load.checkAsOf(s.Context(), from, m.done)
 }
@@ -68,7 +68,7 @@ func (s *stage) nothingLeft(h *lab.Host) {
 	})
 }
 
-func backupWords(h *lab.Host) []string {
+func backupArgs(h *lab.Host) []string {
 	return []string{"guest", "backup", guestName, "--to", backupDir, "--host", h.Name}
 }
 
@@ -77,7 +77,7 @@ func (s *stage) backUp() {
 	primary, replica := s.hosts()
 	s.onHost(replica, "rm -rf "+backupDir+" && mkdir "+backupDir)
 	l := s.busy()
-	l.copyUnder(replica, backupWords(replica)...)
+	l.copyUnder(replica, backupArgs(replica)...)
 	whole := s.onHost(replica, "ls "+backupDir)
 	code := s.cutIn(primary, func(g *console.Guest) bool {
 		if g.Backups == nil || g.Backups.Running == nil {
@@ -85,13 +85,13 @@ func (s *stage) backUp() {
 		}
 		r := g.Backups.Running
 		return r.Bytes > r.Of/20 && r.Bytes < r.Of
-	}, backupWords(replica)...)
+	}, backupArgs(replica)...)
 	s.runsOn(replica)
 	// It may have come to its end before the replica has noticed the loss.
 	if left := s.onHost(replica, "ls "+backupDir); (left == whole) == (code == 0) || strings.Contains(left, "partial") {
 		s.Errorf("the exit code is %d; the directory had %q, and has %q", code, whole, left)
 	}
-	s.backup = l.copyUnder(replica, backupWords(replica)...)
+	s.backup = l.copyUnder(replica, backupArgs(replica)...)
 	l.unharmed()
 	var first, second int
 	sizes := s.onHost(replica, fmt.Sprintf("stat -c %%s %s/%s-disk0.[12].qcow2", backupDir, guestName))
@@ -107,14 +107,14 @@ func (s *stage) restore() {
 		primary, _ := s.hosts()
 		s.onHost(primary, "mkdir -p "+backupDir)
 		l := s.busy()
-		s.backup = l.copyUnder(primary, backupWords(primary)...)
+		s.backup = l.copyUnder(primary, backupArgs(primary)...)
 		l.end()
 	}
 	m := s.backup
 	if primary, _ := s.hosts(); primary != m.host {
 		s.switchOver()
 	}
-	words := []string{"guest", "restore", guestName, "--from", backupDir, "--host", m.host.Name}
+	args := []string{"guest", "restore", guestName, "--from", backupDir, "--host", m.host.Name}
 	l := s.busy()
 	s.pollux("guest", "suspend", guestName, "--wait", "10m")
 	s.eventually("both hosts have saved it", func(context.Context) error {
@@ -123,7 +123,7 @@ func (s *stage) restore() {
 		}
 		return nil
 	})
-	if s.cutIn(m.host, copying, append(words, "--yes", "--start")...) == 0 {
+	if s.cutIn(m.host, copying, append(args, "--yes", "--start")...) == 0 {
 		s.Fatal("it counts as done")
 	}
 	s.back(m.host)
@@ -137,20 +137,20 @@ func (s *stage) restore() {
 		s.Errorf("%s has resumed the guest", primary.Name)
 	}
 	l.unharmed()
-	s.goBack(m, words...)
+	s.goBack(m, args...)
 }
 
 var lostSince = regexp.MustCompile(`everything that ` + guestName + ` has written since (.*) UTC is lost`)
 
 // goBack returns the guest's disks to a copy, by a restore or a revert, which must first report what it discards.
-func (s *stage) goBack(m *moment, words ...string) {
+func (s *stage) goBack(m *diskCopy, args ...string) {
 	s.Helper()
 	s.pollux("guest", "stop", guestName, "--force", "--yes", "--wait", "10m")
-	said := lostSince.FindStringSubmatch(s.pollux(append(words, "--dry-run")...))
-	if said == nil {
+	lostMatch := lostSince.FindStringSubmatch(s.pollux(append(args, "--dry-run")...))
+	if lostMatch == nil {
 		s.Fatal("it does not say what is lost")
 	}
-	named, err := time.Parse(time.DateTime, said[1])
+	named, err := time.Parse(time.DateTime, lostMatch[1])
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -159,16 +159,16 @@ func (s *stage) goBack(m *moment, words ...string) {
 			s.must(h.Name+" is off: a guest starts several times as fast in the lab while it is not mirrored", h.PowerOff(s.Context()))
 		}
 	}
-	s.pollux(append(words, "--yes", "--start")...)
+	s.pollux(append(args, "--yes", "--start")...)
 	m.check(named)
 }
 
 // cutInCopy makes the replica's host fail while it copies the guest's disks for an operation, and come back.
-func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
+func (s *stage) cutInCopy(args ...string) (replica *lab.Host) {
 	s.Helper()
 	_, replica = s.hosts()
 	l := s.busy()
-	if s.cutIn(replica, copying, words...) == 0 {
+	if s.cutIn(replica, copying, args...) == 0 {
 		s.Fatal("it counts as done")
 	}
 	l.unharmed()
@@ -181,13 +181,13 @@ func (s *stage) cutInCopy(words ...string) (replica *lab.Host) {
 // The host that makes a snapshot dies. Then it makes one, with the memory, and the guest goes back to that.
 func (s *stage) snapshot() {
 	name := "before-" + strconv.Itoa(s.runs)
-	words := []string{"guest", "snapshot", "create", guestName, name, "--keep", "7d", "--memory"}
-	replica := s.cutInCopy(words...)
+	args := []string{"guest", "snapshot", "create", guestName, name, "--keep", "7d", "--memory"}
+	replica := s.cutInCopy(args...)
 	if all := s.status().Snapshots; len(all) > 0 {
 		s.Errorf("half a snapshot is listed: %+v", all)
 	}
 	l := s.busy()
-	m := l.copyUnder(replica, words...)
+	m := l.copyUnder(replica, args...)
 	l.end()
 	s.goBack(m, "guest", "snapshot", "revert", guestName, name)
 	s.pollux("guest", "snapshot", "delete", guestName, name, "--yes")
@@ -198,13 +198,13 @@ func (s *stage) snapshot() {
 func (s *stage) clone() {
 	const clone = "copy"
 	_, replica := s.hosts()
-	words := []string{"guest", "clone", guestName, clone, "--hosts", replica.Name, "--connected"}
-	s.cutInCopy(words...)
+	args := []string{"guest", "clone", guestName, clone, "--hosts", replica.Name, "--connected"}
+	s.cutInCopy(args...)
 	if g, err := s.cluster.Status(s.Context(), clone); err == nil {
 		s.Fatalf("half a clone is a guest: %+v", g)
 	}
 	l := s.busy()
-	m := l.copyUnder(replica, words...)
+	m := l.copyUnder(replica, args...)
 	l.unharmed()
 	defer s.pollux("guest", "delete", clone, "--yes")
 	s.pollux("guest", "start", clone, "--wait", "10m")

@@ -13,7 +13,7 @@ import (
 )
 
 // store sends a study to the server, on one association.
-func (s *stage) store(d dicom.Study) *program {
+func (s *stage) store(d dicom.Study) *clientProcess {
 	s.Helper()
 	name := fmt.Sprint("study", d.Number)
 	if err := os.MkdirAll(s.outside(name), 0o755); err != nil {
@@ -27,16 +27,16 @@ func (s *stage) store(d dicom.Study) *program {
 }
 
 // stored waits until a study is stored.
-func (s *stage) stored(d dicom.Study, p *program) {
+func (s *stage) stored(d dicom.Study, p *clientProcess) {
 	s.Helper()
 	if n := p.end(); n != d.Images {
-		s.Fatalf("%d of %d images were accepted\n%s", n, d.Images, p.said())
+		s.Fatalf("%d of %d images were accepted\n%s", n, d.Images, p.outputTail())
 	}
 	s.step("study %d is stored", d.Number)
 }
 
 // fetch asks for a study: C-GET on the client's association, or C-MOVE, for which the server opens one to the client.
-func (s *stage) fetch(d dicom.Study, move bool) *program {
+func (s *stage) fetch(d dicom.Study, move bool) *clientProcess {
 	s.Helper()
 	dir := fmt.Sprintf("fetched%d", d.Number)
 	if err := os.RemoveAll(s.outside(dir)); err != nil {
@@ -59,11 +59,11 @@ func (s *stage) fetch(d dicom.Study, move bool) *program {
 }
 
 // fetched waits until a study has arrived and checks every image.
-func (s *stage) fetched(d dicom.Study, p *program) {
+func (s *stage) fetched(d dicom.Study, p *clientProcess) {
 	s.Helper()
 	p.end()
 	if err := d.Check(s.outside(fmt.Sprintf("fetched%d", d.Number))); err != nil {
-		s.Errorf("%v\n%s", err, p.said())
+		s.Errorf("%v\n%s", err, p.outputTail())
 	}
 	s.step("study %d is fetched", d.Number)
 }

@@ -44,7 +44,7 @@ func (s *stage) addDisk() {
 
 // The NIC moves to a bridge that has only the host on it, and the host that takes over has to attach it there. Then it
 // moves back.
-func (s *stage) moveCard() {
+func (s *stage) moveNIC() {
 	asker := lab.LAN.Address(17).String() // an unused address
 	for _, h := range s.lab.Hosts() {
 		s.onHost(h, "ip link show dmz >/dev/null 2>&1 || { ip link add dmz type bridge && ip addr add "+asker+"/32 dev dmz && ip link set dmz up; }")
@@ -53,7 +53,7 @@ func (s *stage) moveCard() {
 	_, alive := s.cutInChange("guest", "set", guestName, "--bridge", "0=dmz")
 	func() {
 		defer s.pollux("guest", "set", guestName, "--bridge", "0=lan") // also for the next test
-		s.onHost(alive, fmt.Sprintf("arping -f -w %.0f -I dmz -s %s %s", patience.Seconds(), asker, s.address))
+		s.onHost(alive, fmt.Sprintf("arping -f -w %.0f -I dmz -s %s %s", waitTimeout.Seconds(), asker, s.address))
 		if _, err := s.run(s.Context(), nil, "ping", "-c", "1", "-w", "5", s.address); err == nil {
 			s.Error("the guest still answers on its old network")
 		}

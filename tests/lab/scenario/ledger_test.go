@@ -75,10 +75,10 @@ type load struct {
 	over chan struct{}
 	err  error // valid once over is closed
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced with each line
-	done    float64       // transactions, as reported by pgbench so far
-	said    bytes.Buffer
+	mu            sync.Mutex
+	changed       chan struct{} // closed and replaced with each line
+	done          float64       // transactions, as reported by pgbench so far
+	pgbenchOutput bytes.Buffer
 }
 
 // startLoad starts pgbench. It goes on until it is stopped, or loses a connection.
@@ -128,7 +128,7 @@ func (l *load) listen(out io.Reader) {
 			l.done += tps * (at - last)
 			last = at
 		} else {
-			fmt.Fprintln(&l.said, in.Text())
+			fmt.Fprintln(&l.pgbenchOutput, in.Text())
 		}
 		close(l.changed)
 		l.changed = make(chan struct{})
@@ -141,7 +141,7 @@ func (l *load) listen(out io.Reader) {
 // more waits for n further transactions.
 func (l *load) more(n float64) {
 	l.s.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	l.mu.Lock()
 	want := l.done + n
 	l.mu.Unlock()
@@ -156,9 +156,9 @@ func (l *load) more(n float64) {
 		select {
 		case <-changed:
 		case <-l.over:
-			l.s.Fatalf("pgbench has ended: %v\n%s", l.err, l.said.String())
+			l.s.Fatalf("pgbench has ended: %v\n%s", l.err, l.pgbenchOutput.String())
 		case <-limit:
-			l.s.Fatalf("no progress: %.0f transactions, %.0f wanted\n%s", done, want, l.said.String())
+			l.s.Fatalf("no progress: %.0f transactions, %.0f wanted\n%s", done, want, l.pgbenchOutput.String())
 		}
 	}
 }
@@ -169,12 +169,12 @@ func (l *load) end() {
 	l.stop.Close()
 	select {
 	case <-l.over:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		l.s.Fatal("timed out: pgbench does not end")
 	}
-	said := l.said.String()
-	if l.err != nil || strings.Contains(said, "aborted") {
-		l.s.Errorf("pgbench ended with %v, and has lost a connection or failed:\n%s", l.err, said)
+	pgbenchOutput := l.pgbenchOutput.String()
+	if l.err != nil || strings.Contains(pgbenchOutput, "aborted") {
+		l.s.Errorf("pgbench ended with %v, and has lost a connection or failed:\n%s", l.err, pgbenchOutput)
 	}
 	l.s.step("pgbench has ended")
 }
@@ -229,10 +229,10 @@ func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 	s := l.s
 	s.Helper()
 	// One question for everything: logging in costs an emulated server more than the answer.
-	told, atMost, ever := l.acknowledged(from), l.acknowledged(to), l.acknowledged(time.Now())
+	acked, atMost, ever := l.acknowledged(from), l.acknowledged(to), l.acknowledged(time.Now())
 	total, kept, all := 0, 0, l.total()
 	var known []string
-	for client, n := range told {
+	for client, n := range acked {
 		known = append(known, fmt.Sprintf("(%d, %d)", l.run*100+client, n))
 		total += n
 	}
@@ -264,7 +264,7 @@ func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 		if _, err := fmt.Sscanf(strings.Join(b[1:], " "), "%d %d %d %d", &client, &have, &there, &last); err != nil {
 			s.Fatalf("%q: %v", row, err)
 		}
-		n := told[client-l.run*100]
+		n := acked[client-l.run*100]
 		if there != n {
 			s.Errorf("client %d was told of %d commits, and the ledger has %d of them", client, n, there)
 		}
@@ -273,8 +273,8 @@ func (l *load) checkAsOf(ctx context.Context, from, to time.Time) {
 		}
 		seen, kept = seen+1, kept+min(have, ever[client-l.run*100])
 	}
-	if seen != len(told) || len(rows) != seen+1 {
-		s.Errorf("the ledger knows %d clients of %d, in %q", seen, len(told), rows)
+	if seen != len(acked) || len(rows) != seen+1 {
+		s.Errorf("the ledger knows %d clients of %d, in %q", seen, len(acked), rows)
 	}
 	s.step("of %d acknowledged transactions the ledger has to have %d, and has %d", all, total, kept)
 }

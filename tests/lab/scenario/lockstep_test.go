@@ -20,7 +20,7 @@ func TestPostgresInLockstep(t *testing.T) {
 	s.protected()
 	second, _ := s.cutInLockstep()
 
-	ctx, cancel := context.WithTimeout(s.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 3*waitTimeout)
 	defer cancel()
 	second.check(ctx)
 	// Crash recovery sees only what has reached the mirrored disk.
@@ -36,7 +36,7 @@ func (s *stage) cutInLockstep() (*load, *lab.Host) {
 	s.Helper()
 	l := s.startLoad()
 	l.more(10)
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	_, err := s.cluster.Wait(ctx, guestName, "has agreed replies", func(g *console.Guest) bool {
 		return slices.ContainsFunc(g.Processes, func(p console.Process) bool { return demo.InLockstep(p.Status) && p.Status.Lockstep.Agreed >= 10 })

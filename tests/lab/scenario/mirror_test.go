@@ -91,7 +91,7 @@ func (l *load) endAfterFailover() (restarted bool) {
 		s.databaseUp()
 		select {
 		case <-l.over:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			s.Fatal("pgbench has kept a connection through a restart")
 		}
 	} else {
@@ -106,7 +106,7 @@ func (l *load) endAfterFailover() (restarted bool) {
 // isolatePrimary cuts the primary off from the cluster and leaves it on the clients' network. Its guest keeps running,
 // and its output must not reach clients.
 func (s *stage) isolatePrimary() {
-	ctx, cancel := context.WithTimeout(s.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 3*waitTimeout)
 	defer cancel()
 	reader := s.client.Command(ctx, "psql", "-X", "-q", "-A", "-t", "-d", s.database())
 	queries, errIn := reader.StdinPipe()
@@ -141,7 +141,7 @@ func (s *stage) isolatePrimary() {
 	if frames("rx") != sent || frames("tx") == received {
 		s.Error("the isolated guest should have received frames and sent none")
 	}
-	s.must(old.Name+" is connected again", errors.Join(old.Mend(lab.Control), old.Mend(lab.Replication)))
+	s.must(old.Name+" is connected again", errors.Join(old.Reconnect(lab.Control), old.Reconnect(lab.Replication)))
 	s.protected()
 	after.more(20)
 	after.end()

@@ -42,7 +42,7 @@ echo "is: all"
 var isLine = regexp.MustCompile(`(?m)^(?:\x1b\[[?0-9;]*[a-zA-Z])*is: (.*?)\s*$`)
 
 // parseIdentity extracts the identity from a VM's output.
-func said(out string) []string {
+func parseIdentity(out string) []string {
 	var all []string
 	for _, m := range isLine.FindAllStringSubmatch(strings.ReplaceAll(out, "\r", ""), -1) {
 		all = append(all, m[1])
@@ -53,7 +53,7 @@ func said(out string) []string {
 // atHome starts the VM as its old hypervisor did, and has it print its identity.
 func atHome(t *testing.T, dir string, system, records string) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	qemu, err := artifacts.Emulator(ctx)
 	if err != nil {
@@ -97,7 +97,7 @@ func atHome(t *testing.T, dir string, system, records string) []string {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("the machine at home: %v\n%s", err, screen)
 	}
-	home := said(screen.String())
+	home := parseIdentity(screen.String())
 	if len(home) == 0 || home[len(home)-1] != "all" {
 		t.Fatalf("the VM did not print its identity on the old hypervisor:\n%s", screen)
 	}
@@ -212,14 +212,14 @@ func TestMovesIn(t *testing.T) {
 	disk := func(guest string, n int) string {
 		return fmt.Sprintf("%s/guests/%s/disk%d.raw", lab.StateDir, guest, n)
 	}
-	says := []string{"--smbios", "serial=" + machineSerial, "--smbios", "manufacturer=" + machineMaker}
+	smbiosArgs := []string{"--smbios", "serial=" + machineSerial, "--smbios", "manufacturer=" + machineMaker}
 	for _, command := range [][]string{
-		append([]string{"guest", "import", "ova", "/data/srv/ova.ova", "--bridge", "VM Network=lan", "--disk-bus", "virtio"}, says...),
+		append([]string{"guest", "import", "ova", "/data/srv/ova.ova", "--bridge", "VM Network=lan", "--disk-bus", "virtio"}, smbiosArgs...),
 		{"guest", "import", "libvirt", "/data/srv/libvirt.xml", "--bridge", "default=lan"},
 		{"disk", "import", "/data/srv/system.vhdx", disk("vhdx", 0)},
 		{"disk", "import", "/data/srv/records.vhdx", disk("vhdx", 1)},
 		append([]string{"guest", "create", "vhdx", "--firmware", "uefi", "--memory", "512M", "--disk", fmt.Sprintf("size=%d,serial=%s", image.DiskBytes, systemSerial),
-			"--disk", "size=64M,serial=" + recordsSerial, "--net", "bridge=lan,mac=52:54:00:aa:00:44", "--uuid", machineUUID}, says...),
+			"--disk", "size=64M,serial=" + recordsSerial, "--net", "bridge=lan,mac=52:54:00:aa:00:44", "--uuid", machineUUID}, smbiosArgs...),
 	} {
 		_, err := s.cluster.Pollux(ctx, a, command...)
 		s.must("pollux "+strings.Join(command[:3], " "), err)
@@ -239,7 +239,7 @@ func TestMovesIn(t *testing.T) {
 		if guest == "ova" { // an OVF has no serial numbers of disks, and a guest's disk has one
 			want = strings.NewReplacer(systemSerial, "pollux-0", recordsSerial, "pollux-1").Replace(want)
 		}
-		if got := strings.Join(said(out), "\n"); got != want {
+		if got := strings.Join(parseIdentity(out), "\n"); got != want {
 			t.Errorf("%s, %s:\n%s\n\nand at home:\n%s", guest, when, got, want)
 		}
 	}

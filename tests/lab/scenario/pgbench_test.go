@@ -32,7 +32,7 @@ func TestPostgresOutlivesItsHosts(t *testing.T) {
 		s.alike()
 	}
 	l.end()
-	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 2*waitTimeout)
 	defer cancel()
 	l.check(ctx)
 	s.amcheck(ctx)

@@ -23,7 +23,7 @@ func TestPostgresSurvivesAPowerCut(t *testing.T) {
 	s.pullPlug()
 	l.more(20)
 	l.end()
-	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 2*waitTimeout)
 	defer cancel()
 	l.check(ctx)
 

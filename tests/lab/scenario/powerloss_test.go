@@ -31,22 +31,22 @@ func TestPowerLossOfBothHosts(t *testing.T) {
 	l := s.startLoad()
 	l.more(60)
 	w.more(30)
-	primary, twin := s.hosts()
+	primary, replicaHost := s.hosts()
 	// The replica first: what it has not yet written to its disk is lost as well, and the primary keeps running briefly
 	// between the two cuts.
-	if err := twin.PowerCut(); err != nil {
+	if err := replicaHost.PowerCut(); err != nil {
 		t.Fatal(err)
 	}
 	s.must("the plugs of both hosts are pulled", primary.PowerCut())
 	files := w.acknowledged()
 
-	s.coldStart(primary, twin)
+	s.coldStart(primary, replicaHost)
 	s.databaseUp()
 	// The server has forgotten the connections, and resets them as soon as pgbench sends something.
 	<-l.over
 	s.step("pgbench has seen its connections break")
 	s.check(files)
-	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 2*waitTimeout)
 	defer cancel()
 	l.check(ctx)
 	s.amcheck(ctx)

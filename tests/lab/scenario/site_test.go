@@ -47,28 +47,28 @@ func (s *stage) secondSite() {
 	s.must(fmt.Sprintf("both plugs of the first site are pulled, with %d of %d bytes sent", c.Bytes, c.OfBytes), errors.Join(replica.PowerCut(), primary.PowerCut()))
 	s.cluster.WitnessOff()
 
-	const takeover = "pollux site takeover north --bridge lan=lan"
-	said := decode[console.SiteTakeover](s, s.onHost(south, takeover+" --dry-run -o json"))
-	if len(said.Guests) != 1 || said.Guests[0].Error != "" {
-		s.Fatalf("it would take over %+v", said)
+	const failoverCommand = "pollux site takeover north --bridge lan=lan"
+	dryRun := decode[console.SiteTakeover](s, s.onHost(south, failoverCommand+" --dry-run -o json"))
+	if len(dryRun.Guests) != 1 || dryRun.Guests[0].Error != "" {
+		s.Fatalf("it would take over %+v", dryRun)
 	}
-	named := said.Guests[0].Time
+	named := dryRun.Guests[0].Time
 	if !named.Equal(whole.Time) {
 		s.Fatalf("writes are lost since %v, and the first site has said that its whole copy is of %v", named, whole.Time)
 	}
-	s.onHost(south, takeover+" --yes --no-wait")
-	s.cutInTakeover(south)
+	s.onHost(south, failoverCommand+" --yes --no-wait")
+	s.cutInFailover(south)
 	s.back(south)
 	s.nothingLeft(south)
 	s.eventually("the same order again takes the guest over", func(ctx context.Context) error {
-		out, err := south.Exec(ctx, strings.Fields(takeover+" --yes")...)
+		out, err := south.Exec(ctx, strings.Fields(failoverCommand+" --yes")...)
 		s.Logf("%s%v", out, err)
 		return err
 	})
 	m.check(named)
 	select {
 	case <-lost.over: // the server no longer knows its connections, and resets them
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		s.Fatal("pgbench does not notice that its connections are gone")
 	}
 	rows, err := s.query(s.Context(), fmt.Sprint("SELECT count(*) FROM ledger WHERE client >= ", lost.run*100))
@@ -95,8 +95,8 @@ func (s *stage) copyIs(what string, wanted func(site.Copy) bool) (c site.Copy) {
 	return c
 }
 
-// cutInTakeover pulls the plug of the second site's host when it has written some of the guest's disk.
-func (s *stage) cutInTakeover(south *lab.Host) {
+// cutInFailover pulls the plug of the second site's host when it has written some of the guest's disk.
+func (s *stage) cutInFailover(south *lab.Host) {
 	s.Helper()
 	var mib int
 	s.eventually("the failover has written some of the disk", func(ctx context.Context) error {

@@ -41,7 +41,7 @@ const (
 )
 
 // waitTimeout bounds a step that could otherwise wait forever.
-const patience = 10 * time.Minute
+const waitTimeout = 10 * time.Minute
 
 // patientBoot keeps systemd from giving up on services, which on a busy machine leaves a guest with a root that can't be written.
 const patientBoot = " systemd.default_timeout_start_sec=30min"
@@ -55,11 +55,11 @@ type stage struct {
 	cluster *lab.Cluster
 	client  *lab.Machine
 	image   images.Image
-	address string  // the guest's
-	scratch string  // a directory that client processes see at the same path
-	runs    int     // of pgbench
-	backup  *moment // the newest one that a test has made
-	spent   bool    // its cluster is of no use to another test
+	address string    // the guest's
+	scratch string    // a directory that client processes see at the same path
+	runs    int       // of pgbench
+	backup  *diskCopy // the newest one that a test has made
+	spent   bool      // its cluster is of no use to another test
 	began   time.Time
 	last    time.Time
 }
@@ -342,7 +342,7 @@ func (s *stage) advancing(what string, ask func(ctx context.Context) (progress s
 	s.Helper()
 	ctx, cancel := context.WithCancel(s.Context())
 	defer cancel()
-	limit := time.AfterFunc(patience, cancel)
+	limit := time.AfterFunc(waitTimeout, cancel)
 	defer limit.Stop()
 	last, began := "", time.Now()
 	for {
@@ -353,7 +353,7 @@ func (s *stage) advancing(what string, ask func(ctx context.Context) (progress s
 		}
 		if progress != "" && progress != last {
 			last = progress
-			limit.Reset(patience)
+			limit.Reset(waitTimeout)
 		}
 		select {
 		case <-time.After(max(500*time.Millisecond, min(time.Since(began)/10, 3*time.Second))):
@@ -401,7 +401,7 @@ func (s *stage) login() {
 // protected waits until the guest is protected.
 func (s *stage) protected() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), 3*patience) // on a busy machine a whole copy takes more than one
+	ctx, cancel := context.WithTimeout(s.Context(), 3*waitTimeout) // on a busy machine a whole copy takes more than one
 	defer cancel()
 	s.must("the guest is protected", s.cluster.WaitProtected(ctx, guestName))
 }
@@ -462,7 +462,7 @@ func (s *stage) pullPlug() (dead, alive *lab.Host) {
 // inLockstep waits until the guest is in lockstep, and logs its effect.
 func (s *stage) inLockstep() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	g, err := s.cluster.Wait(ctx, guestName, "is in lockstep", func(g *console.Guest) bool {
 		return slices.ContainsFunc(g.Processes, func(p console.Process) bool { return demo.InLockstep(p.Status) })
@@ -474,13 +474,13 @@ func (s *stage) inLockstep() {
 // install copies the helper binary into the guest.
 func (s *stage) install() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
-	program, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
+	helperBinary, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}
-	f, err := os.Open(program)
+	f, err := os.Open(helperBinary)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -499,7 +499,7 @@ func (s *stage) inBackground(unit, script string) {
 // stopGuest presses the power button.
 func (s *stage) stopGuest() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	s.must("the power button shuts the guest down", s.cluster.Stop(ctx, guestName, false))
 }
@@ -507,7 +507,7 @@ func (s *stage) stopGuest() {
 // disks switches the hosts off and returns both copies of the guest's disk as files of this machine.
 func (s *stage) disks() map[string]string {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	s.spent = true // a new stage is quicker than a protected boot
 	copies := make(map[string]string)

@@ -69,7 +69,7 @@ func (s *stage) startWriter() *writer {
 				w.err = fmt.Errorf("file %q is acknowledged where %d is due", in.Text(), w.files)
 			}
 			w.files++
-			w.tell()
+			w.notify()
 			w.mu.Unlock()
 		}
 		w.mu.Lock()
@@ -77,12 +77,12 @@ func (s *stage) startWriter() *writer {
 		if w.err == nil {
 			w.err = fmt.Errorf("the connection has ended, with the error %w", errors.Join(io.EOF, in.Err()))
 		}
-		w.tell()
+		w.notify()
 	}()
 	return w
 }
 
-func (w *writer) tell() {
+func (w *writer) notify() {
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
@@ -90,7 +90,7 @@ func (w *writer) tell() {
 // more waits for n further files.
 func (w *writer) more(n int) {
 	w.s.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	w.mu.Lock()
 	want := w.files + n
 	w.mu.Unlock()
@@ -123,7 +123,7 @@ func (w *writer) acknowledged() int {
 // check has the guest verify the files that were acknowledged.
 func (s *stage) check(files int) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	out, err := s.ssh(ctx, fmt.Sprintf("inside check %s %d %d", treeDir, treeSeed, files))
 	s.must(fmt.Sprintf("all %d acknowledged files are there", files), err)
@@ -135,7 +135,7 @@ func (s *stage) check(files int) {
 // coldStart switches on hosts that were all off, and waits until the guest has started from the disk of the first.
 func (s *stage) coldStart(hosts ...*lab.Host) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	for _, h := range hosts {
 		s.must(h.Name+" is on again", h.PowerOn(ctx))

@@ -102,10 +102,10 @@ func importUntouched(t *testing.T, firmware, devices string, options ...string) 
 	l.more(20)
 	l.end()
 	l.check(ctx)
-	said, err := s.ssh(ctx, `echo $(findmnt -no SOURCE /) $(basename $(readlink /sys/class/net/ens192/device/driver)) $(cat /sys/block/?da/queue/physical_block_size)
+	gotDevices, err := s.ssh(ctx, `echo $(findmnt -no SOURCE /) $(basename $(readlink /sys/class/net/ens192/device/driver)) $(cat /sys/block/?da/queue/physical_block_size)
 fstrim / || echo no TRIM
 ! dmesg | grep -E 'exception Emask|I/O error|Unit Hang|Reset adapter|nobody cared|WARNING: CPU'`)
-	if err != nil || strings.TrimSpace(said) != devices {
-		t.Errorf("the guest reports %q, want %q: %v", said, devices, err)
+	if err != nil || strings.TrimSpace(gotDevices) != devices {
+		t.Errorf("the guest reports %q, want %q: %v", gotDevices, devices, err)
 	}
 }

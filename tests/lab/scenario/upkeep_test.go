@@ -33,7 +33,7 @@ var upkeep = []struct {
 	{"drill", (*stage).drill},
 	{"grow", (*stage).grow},
 	{"add", (*stage).addDisk},
-	{"card", (*stage).moveCard},
+	{"card", (*stage).moveNIC},
 	{"backup", (*stage).backUp},
 	{"restore", (*stage).restore},
 	{"snapshot", (*stage).snapshot},
@@ -67,7 +67,7 @@ func (s *stage) onHost(h *lab.Host, script string) string {
 
 func (s *stage) inGuest(script string) string {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	out, err := s.ssh(ctx, script)
 	s.must(fmt.Sprintf("guest# %s\n%s", script, strings.TrimSpace(out)), err)
@@ -107,18 +107,18 @@ func (l *load) unharmed() {
 	l.check(l.s.Context())
 }
 
-func (s *stage) drillWords(probes ...string) []string {
-	words := []string{"guest", "drill", guestName, "--address", s.address + "/24", "--timeout", "6h"} // the witness counts it by its clock, from a time of the host's
+func (s *stage) drillArgs(probes ...string) []string {
+	args := []string{"guest", "drill", guestName, "--address", s.address + "/24", "--timeout", "6h"} // the witness counts it by its clock, from a time of the host's
 	for _, p := range probes {
-		words = append(words, "--probe", p)
+		args = append(args, "--probe", p)
 	}
-	return words
+	return args
 }
 
 // A drill passes. During the next one the replica has to take over, while its fork runs.
 func (s *stage) drill() {
 	l, before := s.busy(), s.status()
-	s.pollux(append(s.drillWords("tcp:5432", "command:postgres"), "--compare", "2s")...)
+	s.pollux(append(s.drillArgs("tcp:5432", "command:postgres"), "--compare", "2s")...)
 	s.stillProtected(before)
 	primary, replica := s.hosts()
 	passed := s.status().Drill.Last.ID
@@ -126,7 +126,7 @@ func (s *stage) drill() {
 		return g.Drill.Last.ID != passed && g.Drill.Last.State == drill.Probing && len(g.Drill.Last.AnswerSeconds) > 0
 	}
 	// Nothing listens on the second port, so this drill goes on.
-	if code := s.cutIn(primary, probing, s.drillWords("tcp:5432", "tcp:5433")...); code != exitBrokenOff {
+	if code := s.cutIn(primary, probing, s.drillArgs("tcp:5432", "tcp:5433")...); code != exitBrokenOff {
 		s.Errorf("the exit code is %d, not that of a drill that was broken off", code)
 	}
 	s.runsOn(replica)

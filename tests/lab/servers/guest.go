@@ -50,11 +50,11 @@ func (c *comparison) boot(ctx context.Context) error {
 	if _, err := a.Command(ctx, "", "guest", "start", demo.GuestName); err != nil {
 		return err
 	}
-	c.tell("the guest starts")
-	if err := loads.Await(ctx, c.server, time.Second, patience); err != nil {
+	c.logf("the guest starts")
+	if err := loads.Await(ctx, c.server, time.Second, waitTimeout); err != nil {
 		return err
 	}
-	c.tell("the server answers")
+	c.logf("the server answers")
 	return nil
 }
 

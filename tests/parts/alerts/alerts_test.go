@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
-const patience = parts.Patience
+const waitTimeout = parts.Patience
 
 var local = net.IPv4(127, 0, 0, 1)
 
@@ -48,7 +48,7 @@ func port(t *testing.T) string {
 // eventually is for what a server writes to a file.
 func eventually(t *testing.T, path, text string) string {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) { // a poll
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) { // a poll
 		b, _ := os.ReadFile(path)
 		if strings.Contains(string(b), text) {
 			return string(b)
@@ -77,7 +77,7 @@ func TestMail(t *testing.T) {
 	if err := deliver.Send(t.Context(), r, letter()); err != nil {
 		t.Fatal(err)
 	}
-	got := s.Until(t, "Sent by w", patience)
+	got := s.Until(t, "Sent by w", waitTimeout)
 	has(t, got, "FOR ann@hospital.example", "Subject: Pollux: ACT NOW: guest ehr is down", "Auto-Submitted: auto-generated", "look at host a", "/guests/ehr")
 	for line := range strings.Lines(got) {
 		if strings.HasPrefix(line, "Bcc:") || strings.HasPrefix(line, "<13>") || strings.Contains(line, "password x") {
@@ -89,17 +89,17 @@ func TestMail(t *testing.T) {
 	if err := deliver.Send(t.Context(), r, letter()); !deliver.IsPartly(err) || !strings.Contains(err.Error(), "gone@hospital.example") {
 		t.Errorf("one of two addresses is refused: %v", err)
 	}
-	s.Until(t, "FOR ben@hospital.example", patience)
+	s.Until(t, "FOR ben@hospital.example", waitTimeout)
 	r.To = []string{"later@hospital.example", "cem@hospital.example"}
 	misses, reached := deliver.Missed(deliver.Send(t.Context(), r, letter()))
 	if len(misses) != 1 || misses[0].Refused || !reached || !strings.HasPrefix(misses[0].Text, "451") {
 		t.Errorf("one of two addresses is put off: %+v, %v", misses, reached)
 	}
-	s.Until(t, "FOR cem@hospital.example", patience)
+	s.Until(t, "FOR cem@hospital.example", waitTimeout)
 	if r.To = r.To[:1]; deliver.Send(t.Context(), r, letter()) != nil {
 		t.Error("the server takes it the second time")
 	}
-	s.Until(t, "FOR later@hospital.example", patience)
+	s.Until(t, "FOR later@hospital.example", waitTimeout)
 	r.Secret = "wrong-one"
 	if err := deliver.Send(t.Context(), r, letter()); err == nil || strings.Contains(err.Error(), "wrong-one") || !strings.Contains(err.Error(), "535") {
 		t.Errorf("a wrong password: %v", err)
@@ -140,7 +140,7 @@ input(type="imptcp" port="%[3]s" address="127.0.0.1" ruleset="write")
 		l := letter()
 		l.From = "w-" + p
 		var err error
-		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // until it listens
+		for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // until it listens
 			if err = deliver.Send(t.Context(), r, l); err == nil {
 				break
 			}
@@ -170,7 +170,7 @@ authUser log pollux priv
 	t.Setenv("SNMP_PERSISTENT_DIR", dir)
 	t.Setenv("MIBS", "")
 	s := parts.Start(t, exec.Command("snmptrapd", "-f", "-Lo", "-On", "-C", "-c", filepath.Join(dir, "snmptrapd.conf"), "udp:127.0.0.1:"+p))
-	s.Until(t, "NET-SNMP version", patience)
+	s.Until(t, "NET-SNMP version", waitTimeout)
 	r := alert.Receiver{Settings: alert.Settings{Name: "nms", Kind: alert.SNMP, Server: "127.0.0.1:" + p, User: "pollux"}, Secrets: alert.Secrets{Secret: "right authentication", Privacy: "right privacy"}}
 	r.SetDefaults()
 	for _, unconfirmed := range []bool{false, true} {
@@ -178,7 +178,7 @@ authUser log pollux priv
 		if err := deliver.Send(t.Context(), r, letter()); err != nil {
 			t.Fatalf("unconfirmed %v: %v", unconfirmed, err)
 		}
-		has(t, s.Until(t, "/guests/ehr", patience), ".1.3.6.1.4.1.32473.7702.0.1", `.1.3.6.1.4.1.32473.7702.1.4.0 = STRING: "ehr"`, "look at host a")
+		has(t, s.Until(t, "/guests/ehr", waitTimeout), ".1.3.6.1.4.1.32473.7702.0.1", `.1.3.6.1.4.1.32473.7702.1.4.0 = STRING: "ehr"`, "look at host a")
 	}
 	r.Unconfirmed, r.Secret = false, "wrong authentication"
 	if err := deliver.Send(t.Context(), r, letter()); err == nil || strings.Contains(err.Error(), r.Secret) {

@@ -79,11 +79,11 @@ func Picture(t testing.TB, ctx context.Context, directory, name string, whole bo
 	if whole {
 		take = chromedp.FullScreenshot(100)
 	}
-	picture, err := chromedp.Run(ctx, take)
+	screenshot, err := chromedp.Run(ctx, take)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(directory, name+".png"), picture, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(directory, name+".png"), screenshot, 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -30,10 +30,10 @@ func write(t *testing.T, path, text string) string {
 }
 
 // eventually waits until poll returns no complaint.
-func eventually(t *testing.T, look func() (complaint string)) {
+func eventually(t *testing.T, poll func() (complaint string)) {
 	t.Helper()
 	for end := time.Now().Add(3 * parts.Patience); ; time.Sleep(200 * time.Millisecond) { // a poll
-		complaint := look()
+		complaint := poll()
 		if complaint == "" {
 			return
 		}
@@ -59,7 +59,7 @@ input(type="imtcp" port="%[3]s" address="127.0.0.1" ruleset="atna")
 func TestRsyslog(t *testing.T) {
 	parts.Need(t, "rsyslogd")
 	t.Parallel()
-	program, err := filepath.Abs("../../../bin/pollux")
+	polluxPath, err := filepath.Abs("../../../bin/pollux")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,11 +72,11 @@ func TestRsyslog(t *testing.T) {
 	config := write(t, in("pollux.toml"), fmt.Sprintf("name = \"a\"\nstate_dir = %q\nrun_dir = %q\ncluster_address = %q\ngossip_address = %q\nreplication_address = \"127.0.0.1\"\n[timeouts]\nstandby = \"1s\"\n",
 		in("state"), in("run"), parts.Address(t), parts.Address(t)))
 	try := func(args ...string) (string, error) {
-		out, err := exec.Command(program, append([]string{"--socket", in("run/pollux.sock")}, args...)...).CombinedOutput()
+		out, err := exec.Command(polluxPath, append([]string{"--socket", in("run/pollux.sock")}, args...)...).CombinedOutput()
 		return string(out), err
 	}
 	// awaitOutput waits until a command succeeds and its output contains, or lacks, a text.
-	says := func(text string, has bool, args ...string) {
+	awaitOutput := func(text string, has bool, args ...string) {
 		t.Helper()
 		eventually(t, func() string {
 			if out, err := try(args...); err != nil || strings.Contains(out, text) != has {
@@ -90,8 +90,8 @@ func TestRsyslog(t *testing.T) {
 		parts.Start(t, cmd)
 		return func(s syscall.Signal) { _ = cmd.Process.Signal(s); _ = cmd.Wait() }
 	}
-	says("", true, "init", "--config", config)
-	stopDaemon := start(program, "host", "--config", config)
+	awaitOutput("", true, "init", "--config", config)
+	stopDaemon := start(polluxPath, "host", "--config", config)
 
 	parts.Certificate(t, dir, net.IPv4(127, 0, 0, 1))
 	lines, atna := parts.Address(t), parts.Address(t)
@@ -100,12 +100,12 @@ func TestRsyslog(t *testing.T) {
 	stopServer := start(server...)
 	add := []string{"alert", "add", "collector", "--replace", "--ca", in("cert.pem")}
 	shown := []string{"--certificate", in("cert.pem"), "--key-file", in("key.pem")}
-	says("receives the events", true, slices.Concat(add, shown, []string{"repository", "--format", "atna", "--server", atna})...)
-	says("reached repository", true, "alert", "test", "repository")
+	awaitOutput("receives the events", true, slices.Concat(add, shown, []string{"repository", "--format", "atna", "--server", atna})...)
+	awaitOutput("reached repository", true, "alert", "test", "repository")
 	// The server turns this one away after the handshake, and so nothing counts as sent.
-	says("receives the events", true, slices.Concat(add, []string{"siem", "--server", lines})...)
-	says("--certificate", true, "alert", "list")
-	says("receives the events", true, slices.Concat(add, shown, []string{"siem", "--server", lines})...)
+	awaitOutput("receives the events", true, slices.Concat(add, []string{"siem", "--server", lines})...)
+	awaitOutput("--certificate", true, "alert", "list")
+	awaitOutput("receives the events", true, slices.Concat(add, shown, []string{"siem", "--server", lines})...)
 
 	// arrived waits until both files have all that the log has now.
 	arrived := func() {
@@ -129,14 +129,14 @@ func TestRsyslog(t *testing.T) {
 	arrived()
 
 	stopServer(syscall.SIGTERM)
-	says("", true, "user", "add", "ada", "--role", "auditor")
-	says("the collector siem is missing events of a", true, "alarm", "list")
+	awaitOutput("", true, "user", "add", "ada", "--role", "auditor")
+	awaitOutput("the collector siem is missing events of a", true, "alarm", "list")
 	stopDaemon(syscall.SIGKILL)
-	start(program, "host", "--config", config)
-	says("", true, "user", "add", "ben", "--role", "auditor")
+	start(polluxPath, "host", "--config", config)
+	awaitOutput("", true, "user", "add", "ben", "--role", "auditor")
 	start(server...)
 	arrived()
-	says("is missing events", false, "alarm", "list")
+	awaitOutput("is missing events", false, "alarm", "list")
 
 	// What the collector has is a log that can be checked, once each line is taken once.
 	got, _ := os.ReadFile(in("lines"))

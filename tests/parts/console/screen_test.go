@@ -59,7 +59,7 @@ func TestScreen(t *testing.T) {
 	s := httptest.NewTLSServer(web.New(site, nil))
 	t.Cleanup(s.CloseClientConnections)
 	t.Cleanup(func() { go s.Close() })
-	says := func(text string) {
+	waitForText := func(text string) {
 		t.Helper()
 		is(t, ctx, fmt.Sprintf("document.getElementById('display-state').textContent.includes(%q)", text))
 	}
@@ -77,7 +77,7 @@ func TestScreen(t *testing.T) {
 		do(t, ctx, label, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label=%q]", label))))
 	}
 	do(t, ctx, "open the screen", chromedp.Navigate(s.URL+"/guests/pacs/console"))
-	says("pacs has not initialized its screen")
+	waitForText("pacs has not initialized its screen")
 	shows(displaytest.Pattern(640, 400, 0))
 	p := displaytest.Pattern(800, 600, 0)
 	shows(p)
@@ -98,7 +98,7 @@ func TestScreen(t *testing.T) {
 	chromium.Press(t, ctx, "KeyY", "IntlBackslash", "AltRight+KeyQ", "ShiftLeft+Tab", "CapsLock")
 	m.Expect(t, event{Key: 0x15}, event{Key: 0x56}, event{Hold: display.RightAlt}, event{Hold: display.RightAlt, Key: 0x10}, event{},
 		event{Hold: display.LeftShift}, event{Hold: display.LeftShift, Key: 0x0f}, event{}, event{Key: display.CapsLock})
-	says("Caps Lock is on in pacs")
+	waitForText("Caps Lock is on in pacs")
 
 	mouse := chromium.TakeMouse(t, ctx) // which is no click for the guest
 	mouse.Move(30, -20)
@@ -112,7 +112,7 @@ func TestScreen(t *testing.T) {
 	m.Expect(t, event{Key: 0x1e})
 	site.way.SetTarget(nil)
 	chromium.Press(t, ctx, "KeyB", "KeyC")
-	says("Sending your input… The screen is unavailable.")
+	waitForText("Sending your input… The screen is unavailable.")
 	is(t, ctx, "document.getElementById('display').classList.contains('away')")
 	site.way.SetTarget(display.NewMonitor(m, display.Unprotected))
 	m.Expect(t, event{Key: 0x30}, event{Key: 0x2e})
@@ -121,7 +121,7 @@ func TestScreen(t *testing.T) {
 
 	m.Refuse(display.ErrOff)
 	chromium.Press(t, ctx, "KeyD")
-	says("Your last input may have been lost. The guest has switched its keyboard off.")
+	waitForText("Your last input may have been lost. The guest has switched its keyboard off.")
 	m.Refuse(nil)
 	chromium.Press(t, ctx, "ControlLeft+AltLeft+", "Home") // the way out, with keys that the page never sees released
 	m.Expect(t, event{Hold: display.LeftCtrl}, event{Hold: ctrlAlt}, event{Hold: display.LeftAlt}, event{})

@@ -61,12 +61,12 @@ func TestAThousandGuests(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Body.Close()
-	heard, err := io.ReadAll(r.Body)
+	received, err := io.ReadAll(r.Body)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the connection has ended: %v", err)
 	}
-	t.Logf("the page has %d bytes, and receives %.1f bytes a second", len(text), float64(len(heard))/idle.Seconds())
-	if len(heard) > 100 || !strings.Contains(string(heard), "still") {
-		t.Errorf("while nothing happens, it receives %q", heard)
+	t.Logf("the page has %d bytes, and receives %.1f bytes a second", len(text), float64(len(received))/idle.Seconds())
+	if len(received) > 100 || !strings.Contains(string(received), "still") {
+		t.Errorf("while nothing happens, it receives %q", received)
 	}
 }

@@ -24,8 +24,8 @@ type tty struct {
 	*invented.Site
 	mu        sync.Mutex
 	host      string
-	said      string // by the guest
-	heard     string
+	printed   string // by the guest
+	typed     string
 	unreached *console.Error
 }
 
@@ -40,7 +40,7 @@ func (s *tty) Ask(r *http.Request, method, path string, body, into any) error {
 		if s.unreached != nil {
 			return s.unreached
 		}
-		s.heard += q.Text
+		s.typed += q.Text
 		return nil
 	}
 	n := 0
@@ -48,7 +48,7 @@ func (s *tty) Ask(r *http.Request, method, path string, body, into any) error {
 	_, _ = fmt.Sscan(after, &n)
 	for end := time.Now().Add(time.Second); ; time.Sleep(10 * time.Millisecond) {
 		s.mu.Lock()
-		text, host, all := s.said[min(n, len(s.said)):], s.host, len(s.said)
+		text, host, all := s.printed[min(n, len(s.printed)):], s.host, len(s.printed)
 		s.mu.Unlock()
 		if text != "" || after == "" || time.Now().After(end) {
 			return s.Site.Set("/tty", invented.M{"host": host, "text": text, "next": fmt.Sprint(host, "/", all)}).Ask(r, method, "/api/v1/tty", nil, into)
@@ -56,20 +56,20 @@ func (s *tty) Ask(r *http.Request, method, path string, body, into any) error {
 	}
 }
 
-func (s *tty) says(text string) {
+func (s *tty) emit(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.said += text
+	s.printed += text
 }
 
 // expectKeys waits until the guest has received some keys.
-func (s *tty) hears(t *testing.T, want string) {
+func (s *tty) expectKeys(t *testing.T, want string) {
 	t.Helper()
 	got := ""
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		s.mu.Lock()
-		if got = s.heard; got == want {
-			s.heard = ""
+		if got = s.typed; got == want {
+			s.typed = ""
 			s.mu.Unlock()
 			return
 		}
@@ -81,7 +81,7 @@ func (s *tty) hears(t *testing.T, want string) {
 // A user types on a guest's console, and sees its response.
 func TestTyping(t *testing.T) {
 	ctx := tab(t)
-	site := &tty{Site: night(), host: "a", said: "<b>Debian</b>\r\nehr-web login: "}
+	site := &tty{Site: night(), host: "a", printed: "<b>Debian</b>\r\nehr-web login: "}
 	s := httptest.NewTLSServer(web.New(site, nil))
 	t.Cleanup(s.CloseClientConnections)
 	t.Cleanup(func() { go s.Close() })
@@ -100,7 +100,7 @@ func TestTyping(t *testing.T) {
 
 	press("root")
 	press(kb.Enter)
-	site.hears(t, "root\r")
+	site.expectKeys(t, "root\r")
 	press("c", chromedp.KeyModifiers(2)) // with Ctrl
 	press(kb.Tab)
 	press(kb.ArrowUp)
@@ -108,17 +108,17 @@ func TestTyping(t *testing.T) {
 	press(kb.Escape)
 	press(kb.F10)
 	press("é~")
-	site.hears(t, "\x03\t\x1b[A\x7f\x1b\x1b[21~é~")
-	site.says("\x1b[?1h\x1b[?2004h\x1b[2J\x1b[H\x1b[1;31mtop\x1b[0m")
+	site.expectKeys(t, "\x03\t\x1b[A\x7f\x1b\x1b[21~é~")
+	site.emit("\x1b[?1h\x1b[?2004h\x1b[2J\x1b[H\x1b[1;31mtop\x1b[0m")
 	shows("top")
 	is(t, ctx, "!document.getElementById('console').innerText.includes('login') && !!document.querySelector('#console .f1.bold')")
 	press(kb.ArrowDown)
-	site.hears(t, "\x1bOB")
+	site.expectKeys(t, "\x1bOB")
 	paste := `(() => { const d = new DataTransfer(); d.setData('text', 'a\nb\x1b[201~c'); document.activeElement.dispatchEvent(new ClipboardEvent('paste', {clipboardData: d, cancelable: true})); return true; })()`
 	is(t, ctx, paste)
-	site.hears(t, "\x1b[200~a\rb[201~c\x1b[201~")
-	site.says("\x1b[6n") // a question to the terminal
-	site.hears(t, "\x1b[1;4R")
+	site.expectKeys(t, "\x1b[200~a\rb[201~c\x1b[201~")
+	site.emit("\x1b[6n") // a question to the terminal
+	site.expectKeys(t, "\x1b[1;4R")
 
 	// It moves, and is briefly unreachable.
 	site.mu.Lock()
@@ -130,15 +130,15 @@ func TestTyping(t *testing.T) {
 	site.unreached = nil
 	site.mu.Unlock()
 	press("y")
-	site.hears(t, "y")
-	site.says("\r\non")
+	site.expectKeys(t, "y")
+	site.emit("\r\non")
 	shows("top\non")
 	is(t, ctx, "!document.getElementById('console-state').textContent.startsWith('What')")
 
 	press(kb.Tab, chromedp.KeyModifiers(8)) // with Shift: the way out
 	is(t, ctx, "document.activeElement.nodeName === 'BUTTON'")
 	press(kb.Enter)
-	site.hears(t, "\x1bOB")
+	site.expectKeys(t, "\x1bOB")
 }
 
 // If a member opens no more consoles, the user sees a message rather than just an empty console. Once it opens one, the
@@ -146,7 +146,7 @@ func TestTyping(t *testing.T) {
 func TestAConsoleThatDoesNotOpen(t *testing.T) {
 	ctx := tab(t)
 	var opens atomic.Bool
-	pages := web.New(&tty{Site: night(), host: "a", said: "ehr-web login: "}, nil)
+	pages := web.New(&tty{Site: night(), host: "a", printed: "ehr-web login: "}, nil)
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/live/console/") && !opens.Load() {
 			http.Error(w, "too many serial consoles are open on this member", http.StatusTooManyRequests)

@@ -49,7 +49,7 @@ func sit(t *testing.T, at string) *person {
 
 func (p *person) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
 		p.t.Fatalf("%s: %v", what, err)
@@ -59,7 +59,7 @@ func (p *person) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 // is waits until something is true of the page, which may become another one meanwhile.
 func (p *person) is(expression string) {
 	p.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if yes, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("document.readyState === 'complete' && !!("+expression+")")); err == nil && yes {
 			return
 		}
@@ -101,7 +101,7 @@ func (p *person) code() string {
 	return fmt.Sprintf("%06d", binary.BigEndian.Uint32(sum[sum[19]&15:])&0x7fffffff%1_000_000)
 }
 
-func (p *person) picture(name string) {
+func (p *person) screenshot(name string) {
 	if to := os.Getenv("POLLUX_SCREENSHOTS"); to != "" {
 		b, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
 		if err == nil {
@@ -128,7 +128,7 @@ func TestLoginInABrowser(t *testing.T) {
 	p.sees("Log in to Pollux")
 	p.fill("/login", "name", "ada", "password", "wrong horse battery")
 	p.is("document.querySelector('[role=alert]').innerText.trim() && document.querySelector('[name=name]').value === 'ada'")
-	p.picture("wrong")
+	p.screenshot("wrong")
 	p.fill("/login", "name", "Ada ", "password", first) // as phones type it
 	p.is(fmt.Sprintf("location.pathname + location.search === %q", here))
 
@@ -164,7 +164,7 @@ func TestLoginInABrowser(t *testing.T) {
 	p.last = q.last
 	p.do("open the account", chromedp.Navigate(s.url+"/account"))
 	p.is("document.querySelectorAll('form[action=\"/account/logout\"]').length === 2")
-	p.picture("account")
+	p.screenshot("account")
 	p.fill("/account/password", "password", first, "code", "000000", "new", second, "again", "something else")
 	p.sees("The new passwords do not match")
 	p.fill("/account/password", "password", first, "code", p.code(), "new", second, "again", second)

@@ -159,7 +159,7 @@ func TestDirectory(t *testing.T) {
 			for _, try := range []struct {
 				name, password string
 				role           auth.Role // "": he is not let in
-				says           string
+				wantText       string
 			}{
 				{"jane", "jane's own", auth.Operator, ""},
 				{"Jane ", "jane's own", auth.Operator, ""},
@@ -182,7 +182,7 @@ func TestDirectory(t *testing.T) {
 					}
 					continue
 				}
-				if !tc.away && (who.Role != try.role || !strings.Contains(text, try.says)) || tc.away && try.name == "ada" && who.Role != try.role {
+				if !tc.away && (who.Role != try.role || !strings.Contains(text, try.wantText)) || tc.away && try.name == "ada" && who.Role != try.role {
 					t.Errorf("%q with %q: %d, is %+v: %s", try.name, try.password, status, who, text)
 				}
 			}

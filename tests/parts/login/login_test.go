@@ -31,7 +31,7 @@ import (
 const (
 	providerModule = "github.com/zitadel/oidc/v3/example/server@v3.55.1"
 	inside         = "POLLUX_TEST_NETWORK" // set in the test's own network namespace, to the provider's binary
-	patience       = time.Minute
+	waitTimeout    = time.Minute
 )
 
 // The provider listens on all addresses, and so it gets a network of its own.
@@ -92,9 +92,9 @@ func start(t *testing.T, address string, env []string, command string, args ...s
 
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("not within %v: %s", waitTimeout, what)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (s *site) browser() *http.Client {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return &http.Client{Jar: jar, Timeout: patience, Transport: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
+	return &http.Client{Jar: jar, Timeout: waitTimeout, Transport: &http.Transport{TLSClientConfig: s.tls, DisableKeepAlives: true}}
 }
 
 // form sends a form as a page of this very member does.
@@ -223,11 +223,11 @@ func TestSingleSignOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
-		said, _ := io.ReadAll(resp.Body)
+		responseBody, _ := io.ReadAll(resp.Body)
 		if resp.Header.Get("Refresh") != "" && resp.Header.Get("Refresh") != "0; url=/guests" {
 			t.Errorf("it leads to %s", resp.Header.Get("Refresh"))
 		}
-		return resp.StatusCode, string(said)
+		return resp.StatusCode, string(responseBody)
 	}
 	c := s.browser()
 	if status, text := login(c, "test-user@localhost"); status != http.StatusOK {

@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	limit = 90 * time.Second
-	rules = "../../../contrib/prometheus/rules.yml"
-	board = "../../../contrib/grafana/pollux.json"
-	page  = "../../../docs/metrics.md"
+	limit         = 90 * time.Second
+	rules         = "../../../contrib/prometheus/rules.yml"
+	dashboardFile = "../../../contrib/grafana/pollux.json"
+	page          = "../../../docs/metrics.md"
 )
 
 // eventually polls until ok returns "", and otherwise fails with its last result.
@@ -112,10 +112,10 @@ func prometheus(t *testing.T, cfg *config.Config, token string) string {
 		}
 	}
 	address := parts.Address(t)
-	var said bytes.Buffer
+	var logged bytes.Buffer
 	p := exec.CommandContext(t.Context(), "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address="+address, "--log.level=warn")
-	p.Stdout, p.Stderr = &said, &said
+	p.Stdout, p.Stderr = &logged, &logged
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func prometheus(t *testing.T, cfg *config.Config, token string) string {
 		_ = p.Process.Kill()
 		_ = p.Wait()
 		if t.Failed() {
-			t.Logf("prometheus: %s", said.String())
+			t.Logf("prometheus: %s", logged.String())
 		}
 	})
 	return "http://" + address
@@ -159,7 +159,7 @@ func query(t *testing.T, at, expr string) (values []string, err error) {
 // shown are the expressions of the dashboard, with everything chosen.
 func shown(t *testing.T) (all []string) {
 	t.Helper()
-	b, err := os.ReadFile(board)
+	b, err := os.ReadFile(dashboardFile)
 	if err != nil {
 		t.Fatal(err)
 	}

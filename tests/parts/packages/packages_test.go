@@ -58,11 +58,11 @@ func TestPackages(t *testing.T) {
 			t.Errorf("%v\n%s\n%s", err, one, two)
 		}
 	})
-	t.Run("lintian, rpm and the list of modules", func(t *testing.T) { judge(t, newer) })
+	t.Run("lintian, rpm and the list of modules", func(t *testing.T) { lintPackages(t, newer) })
 	t.Run("install, upgrade, remove, purge", func(t *testing.T) { life(t, file(t, older, "*.deb"), newer) })
 }
 
-func judge(t *testing.T, dist string) {
+func lintPackages(t *testing.T, dist string) {
 	if out := output(t, exec.Command("lintian", "--allow-root", "--fail-on", "error,warning", file(t, dist, "*.deb"))); out != "" {
 		t.Errorf("lintian: %s", out)
 	}
@@ -116,9 +116,9 @@ func life(t *testing.T, older, repository string) {
 	output(t, exec.Command("cp", older, filepath.Join(m.tree, "root", "older.deb")))
 	output(t, exec.Command("cp", "-r", repository, filepath.Join(m.tree, "srv", "pollux")))
 	apt := []string{"apt-get", "-o", "Dir::Etc::SourceParts=-", "-o", "Dir::Etc::SourceList=/etc/apt/pollux.list", "-y"}
-	says := func(what, text string, words ...string) {
+	wantContains := func(what, text string, wantTexts ...string) {
 		t.Helper()
-		for _, w := range words {
+		for _, w := range wantTexts {
 			if !strings.Contains(text, w) {
 				t.Errorf("%s does not contain %q:\n%s", what, w, text)
 			}
@@ -126,15 +126,15 @@ func life(t *testing.T, older, repository string) {
 	}
 	daemon := func() string { return m.run(t, "systemctl", "show", "-P", "MainPID", "pollux") }
 
-	says("the installation", m.run(t, "dpkg", "-i", "/root/older.deb"), "next, run `pollux setup`")
+	wantContains("the installation", m.run(t, "dpkg", "-i", "/root/older.deb"), "next, run `pollux setup`")
 	if m.has("systemctl", "is-active", "pollux") || m.has("systemctl", "is-enabled", "pollux") {
 		t.Error("a machine that was not configured has a daemon")
 	}
 	// A guest may have up to 24 hours to shut down with its host.
-	says("systemd", m.run(t, "systemctl", "show", "-P", "JobTimeoutUSec", "poweroff.target"), "1d 1h")
-	says("systemd", m.run(t, "systemctl", "show", "-P", "JobTimeoutUSec", "reboot.target"), "1d 1h")
+	wantContains("systemd", m.run(t, "systemctl", "show", "-P", "JobTimeoutUSec", "poweroff.target"), "1d 1h")
+	wantContains("systemd", m.run(t, "systemctl", "show", "-P", "JobTimeoutUSec", "reboot.target"), "1d 1h")
 	put("etc/pollux/pollux.toml", configuration)
-	says("setup", m.run(t, "pollux", "setup", "--yes", "--check=false", "--admit", "b=host"), "pollux setup") // on the next machine
+	wantContains("setup", m.run(t, "pollux", "setup", "--yes", "--check=false", "--admit", "b=host"), "pollux setup") // on the next machine
 	if !m.has("systemctl", "is-active", "pollux") || !m.has("systemctl", "is-enabled", "pollux") {
 		t.Error("setup has not started the daemon")
 	}
@@ -155,7 +155,7 @@ func life(t *testing.T, older, repository string) {
 	put("etc/apt/pollux.list", "deb [signed-by=/srv/pollux/pollux.asc] file:/srv/pollux ./\n")
 	m.run(t, append(apt, "update")...)
 	before := daemon()
-	says("the upgrade", m.run(t, append(apt, "install", "pollux")...), "restarting the daemon", "previous version on this machine: ehr.")
+	wantContains("the upgrade", m.run(t, append(apt, "install", "pollux")...), "restarting the daemon", "previous version on this machine: ehr.")
 	if after := daemon(); after == before || strings.TrimSpace(after) == "0" {
 		t.Errorf("the upgrade leaves the daemon at process %s", after)
 	}
@@ -166,7 +166,7 @@ func life(t *testing.T, older, repository string) {
 
 	// rpm calls the same scripts: those of the new package with 2, and then those of the old one with 1.
 	before = daemon()
-	says("an upgrade by rpm", m.run(t, "/var/lib/dpkg/info/pollux.postinst", "2"), "restarting the daemon")
+	wantContains("an upgrade by rpm", m.run(t, "/var/lib/dpkg/info/pollux.postinst", "2"), "restarting the daemon")
 	restarted := daemon()
 	m.run(t, "/var/lib/dpkg/info/pollux.prerm", "1")
 	m.run(t, "/var/lib/dpkg/info/pollux.postrm", "1")
@@ -179,18 +179,18 @@ func life(t *testing.T, older, repository string) {
 	put("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n")
 	before = daemon()
 	m.run(t, append(apt, "install", "--reinstall", "pollux")...)
-	says("needrestart", m.run(t, "needrestart", "-r", "a"), "deferred", "pollux.service")
+	wantContains("needrestart", m.run(t, "needrestart", "-r", "a"), "deferred", "pollux.service")
 	if daemon() != before {
 		t.Error("the daemon was restarted against the machine's policy")
 	}
 	m.run(t, "rm", "/usr/sbin/policy-rc.d")
 
-	says("the removal", m.run(t, "apt-get", "remove", "-y", "pollux"), "keep running without a daemon: ehr.", "/var/lib/pollux stays")
+	wantContains("the removal", m.run(t, "apt-get", "remove", "-y", "pollux"), "keep running without a daemon: ehr.", "/var/lib/pollux stays")
 	if m.has("systemctl", "is-active", "pollux") {
 		t.Error("the daemon runs after the removal")
 	}
 	guestRuns("the removal")
-	says("a purge beside a guest", m.fails(t, "apt-get", "purge", "-y", "pollux"), "not purged: guests or replicas still have processes on this machine: ehr.")
+	wantContains("a purge beside a guest", m.fails(t, "apt-get", "purge", "-y", "pollux"), "not purged: guests or replicas still have processes on this machine: ehr.")
 	guestRuns("a purge")
 	m.run(t, "test", "-e", "/etc/pollux/pollux.toml")
 	m.run(t, "sh", "-c", "kill $(cat /root/guest)")

@@ -47,13 +47,13 @@ func TestResticBacksUpAnExport(t *testing.T) {
 	t.Setenv("RESTIC_REPOSITORY", filepath.Join(dir, "repository"))
 	t.Setenv("RESTIC_CACHE_DIR", filepath.Join(dir, "cache"))
 	t.Setenv("RESTIC_PASSWORD", rand.Text())
-	restic := func(words ...string) []byte {
+	restic := func(args ...string) []byte {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), "restic", words...)
+		cmd := exec.CommandContext(t.Context(), "restic", args...)
 		cmd.Stderr = t.Output()
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("restic %v: %v", words, err)
+			t.Fatalf("restic %v: %v", args, err)
 		}
 		return out
 	}

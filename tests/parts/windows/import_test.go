@@ -23,7 +23,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-const program = "../../../bin/pollux"
+const polluxBinary = "../../../bin/pollux"
 
 // files reads all files of a partition, by their paths in lower case.
 func files(t *testing.T, disk string, at int) map[string]string {
@@ -165,12 +165,12 @@ func (o outcome) check(t *testing.T, p phony, before, after string) {
 	// The system and administrators may do everything, users read and run.
 	const rights = "S-1-5-32-544 S-1-5-18 0x1f01ff S-1-5-18 0x1f01ff S-1-5-32-544 0x1200a9 S-1-5-32-545 "
 	for _, file := range []string{"/pollux-drivers.cmd", "/netkvm.sys"} {
-		said, got := run(t, "", "ntfssecaudit", "-vv", volume, "/"+p.spelled("Windows/Setup")+file), ""
-		for _, m := range regexp.MustCompile(`(?:dec|Acc rgts) (\S+)`).FindAllStringSubmatch(said, -1) {
+		auditOutput, got := run(t, "", "ntfssecaudit", "-vv", volume, "/"+p.spelled("Windows/Setup")+file), ""
+		for _, m := range regexp.MustCompile(`(?:dec|Acc rgts) (\S+)`).FindAllStringSubmatch(auditOutput, -1) {
 			got += m[1] + " "
 		}
-		if got != rights || !strings.Contains(said, "No errors") {
-			t.Errorf("the rights of %s:\n%s", file, said)
+		if got != rights || !strings.Contains(auditOutput, "No errors") {
+			t.Errorf("the rights of %s:\n%s", file, auditOutput)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (o outcome) check(t *testing.T, p phony, before, after string) {
 // pollux returns a command's whole output, and its exit code.
 func pollux(t *testing.T, args ...string) (string, int) {
 	t.Helper()
-	cmd := exec.Command(program, args...)
+	cmd := exec.Command(polluxBinary, args...)
 	out, err := cmd.CombinedOutput()
 	if err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
@@ -187,14 +187,14 @@ func pollux(t *testing.T, args ...string) (string, int) {
 }
 
 // importDisk imports an image, which must stay as it is.
-func importDisk(t *testing.T, iso, image string) (target, said string, code int) {
+func importDisk(t *testing.T, iso, image string) (target, auditOutput string, code int) {
 	t.Helper()
 	target, before := filepath.Join(t.TempDir(), "disk0.raw"), get(t, image)
-	said, code = pollux(t, "disk", "import", image, target, "--virtio-win", iso)
+	auditOutput, code = pollux(t, "disk", "import", image, target, "--virtio-win", iso)
 	if !bytes.Equal(get(t, image), before) {
 		t.Error("the image has changed")
 	}
-	return target, said, code
+	return target, auditOutput, code
 }
 
 func TestDriversAreWhereWindowsLooks(t *testing.T) {
@@ -216,7 +216,7 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 	for name, c := range map[string]struct {
 		phony
 		outcome
-		says string
+		wantText string
 	}{
 		"Server 2022, after hibernation": {
 			phony{loaders: bothLoaders, files: map[string]string{"hiberfil.sys": "WAKE" + strings.Repeat("\x00", 8192)}},
@@ -243,9 +243,9 @@ func TestDriversAreWhereWindowsLooks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			image := c.disk(t)
-			target, said, code := importDisk(t, medium, image)
-			if code != 0 || !regexp.MustCompile(c.says).MatchString(said) || !strings.Contains(said, "guest agent") {
-				t.Fatalf("exit code %d: %s", code, said)
+			target, auditOutput, code := importDisk(t, medium, image)
+			if code != 0 || !regexp.MustCompile(c.wantText).MatchString(auditOutput) || !strings.Contains(auditOutput, "guest agent") {
+				t.Fatalf("exit code %d: %s", code, auditOutput)
 			}
 			c.check(t, c.phony, image, target)
 		})
@@ -272,7 +272,7 @@ func TestRefusals(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		phony
-		says string
+		wantText string
 	}{
 		"hibernated":         {hibernated("HIBR"), "not shut down completely: it is hibernated.*powercfg /h off"},
 		"Fast Startup":       {phony{harm: inUse(2, 0)}, "not shut down completely: .*Fast Startup"},
@@ -285,7 +285,7 @@ func TestRefusals(t *testing.T) {
 		"damaged volume":     {overwritten(11, "\xff\xff\xff"), "partition 3 is unreadable.*chkdsk"},
 		"damaged hive":       {phony{files: map[string]string{"Windows/System32/config/SYSTEM": "regf" + strings.Repeat("\x07", 9000)}}, `read Select in .*SYSTEM: hivexregedit failed`},
 		"no Windows":         {phony{mounted: func(t *testing.T, c string) { must(t, os.RemoveAll(c+"/Windows")) }}, "no Windows installation found on the disk"},
-		"32 bits":            {phony{processor: "x86"}, "is for x86"},
+		"32 bits":            {phony{arch: "x86"}, "is for x86"},
 		"Server 2008 R2":     {phony{build: "7601"}, "older than Windows 8"},
 		"newer than the ISO": {phony{build: "26100"}, "no driver netkvm for Windows Server 2025.*supports 2k19, 2k22"},
 		// These show when some files have been written.
@@ -299,35 +299,35 @@ func TestRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			image := c.disk(t)
-			target, said, code := importDisk(t, medium, image)
-			if _, err := os.Stat(target); code != 1 || !regexp.MustCompile(c.says).MatchString(said) || err == nil {
-				t.Fatalf("exit code %d, the disk: %v: %s", code, err, said)
+			target, auditOutput, code := importDisk(t, medium, image)
+			if _, err := os.Stat(target); code != 1 || !regexp.MustCompile(c.wantText).MatchString(auditOutput) || err == nil {
+				t.Fatalf("exit code %d, the disk: %v: %s", code, err, auditOutput)
 			}
-			if kept := filepath.Join(filepath.Dir(target), ".disk0.raw.import"); !strings.Contains(said, kept) || !bytes.Equal(get(t, kept+"/disk"), get(t, image)) {
-				t.Errorf("what is kept for another attempt is not the image's disk: %s", said)
+			if kept := filepath.Join(filepath.Dir(target), ".disk0.raw.import"); !strings.Contains(auditOutput, kept) || !bytes.Equal(get(t, kept+"/disk"), get(t, image)) {
+				t.Errorf("what is kept for another attempt is not the image's disk: %s", auditOutput)
 			}
 		})
 	}
 	t.Run("a partition that is cut off", func(t *testing.T) {
 		image := phony{}.disk(t)
 		must(t, os.Truncate(image, (windowsAt+windowsSectors-1)*512))
-		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partition 3 extends beyond the end") {
-			t.Errorf("exit code %d: %s", code, said)
+		if _, auditOutput, code := importDisk(t, medium, image); code != 1 || !strings.Contains(auditOutput, "partition 3 extends beyond the end") {
+			t.Errorf("exit code %d: %s", code, auditOutput)
 		}
 	})
 	t.Run("two systems", func(t *testing.T) {
 		image := phony{}.disk(t)
 		patch(t, image, recoveryAt*512, get(t, ntfs(t, windowsAt-recoveryAt, func(c string) { put(t, c+"/Windows/System32/config/SYSTEM", "regf") })))
-		if _, said, code := importDisk(t, medium, image); code != 1 || !strings.Contains(said, "partitions 2 and 3 both contain Windows") {
-			t.Errorf("exit code %d: %s", code, said)
+		if _, auditOutput, code := importDisk(t, medium, image); code != 1 || !strings.Contains(auditOutput, "partitions 2 and 3 both contain Windows") {
+			t.Errorf("exit code %d: %s", code, auditOutput)
 		}
 	})
 	t.Run("before anything is read", func(t *testing.T) {
 		image := put(t, filepath.Join(t.TempDir(), "empty.raw"), strings.Repeat("\x00", 1<<16))
-		for wrong, says := range map[string]string{iso(t): "not a virtio-win", image: "not a CD", t.TempDir(): "it is a directory", image + ".iso": "no such file"} {
-			target, said, code := importDisk(t, wrong, image)
-			if left, _ := os.ReadDir(filepath.Dir(target)); code != 1 || !strings.Contains(said, says) || len(left) != 0 {
-				t.Errorf("exit code %d, and %v is left: %s", code, left, said)
+		for wrong, wantText := range map[string]string{iso(t): "not a virtio-win", image: "not a CD", t.TempDir(): "it is a directory", image + ".iso": "no such file"} {
+			target, auditOutput, code := importDisk(t, wrong, image)
+			if left, _ := os.ReadDir(filepath.Dir(target)); code != 1 || !strings.Contains(auditOutput, wantText) || len(left) != 0 {
+				t.Errorf("exit code %d, and %v is left: %s", code, left, auditOutput)
 			}
 		}
 	})
@@ -342,8 +342,8 @@ func TestAMachineMovesIn(t *testing.T) {
 	config := put(t, dir+"/pollux.toml", fmt.Sprintf("name = 'a'\nstate_dir = '%s/state'\nrun_dir = '%[1]s/run'\ncluster_address = %q\ngossip_address = %q\nreplication_address = '127.0.0.1'\n",
 		dir, parts.Address(t), parts.Address(t)))
 	t.Setenv("POLLUX_SOCKET", dir+"/run/pollux.sock")
-	run(t, "", program, "init", "--config", config)
-	parts.Start(t, exec.Command(program, "host", "--config", config))
+	run(t, "", polluxBinary, "init", "--config", config)
+	parts.Start(t, exec.Command(polluxBinary, "host", "--config", config))
 	p := phony{build: "26100", loaders: bothLoaders}
 	system, data := p.disk(t), ntfs(t, 8192, nil)
 	patch(t, system, recoveryAt*512+3, []byte("-FVE-FS-"))
@@ -358,46 +358,46 @@ scsi0:1.present = "1"
 scsi0:1.fileName = "data.vmdk"
 `)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) { // a poll
-		said, code := pollux(t, "guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--dry-run")
-		if code == 0 && strings.Contains(said, "sata disks") && !strings.Contains(said, "No daemon") {
+		auditOutput, code := pollux(t, "guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--dry-run")
+		if code == 0 && strings.Contains(auditOutput, "sata disks") && !strings.Contains(auditOutput, "No daemon") {
 			break
 		} else if time.Now().After(end) {
-			t.Fatalf("exit code %d: %s", code, said)
+			t.Fatalf("exit code %d: %s", code, auditOutput)
 		}
 	}
 	medium, disks := iso(t, "2k22", "2k25"), dir+"/state/guests/ehr/"
 	move := func(iso string, more ...string) (string, int) {
 		return pollux(t, append([]string{"guest", "import", "ehr", vmx, "--config", config, "--hosts", "a", "--virtio-win", iso}, more...)...)
 	}
-	if said, code := move(medium, "--dry-run"); code != 0 || !strings.Contains(said, "are installed on disk scsi0:0") || strings.Contains(said, "INACCESSIBLE_BOOT_DEVICE") {
-		t.Errorf("a dry run, exit code %d: %s", code, said)
+	if auditOutput, code := move(medium, "--dry-run"); code != 0 || !strings.Contains(auditOutput, "are installed on disk scsi0:0") || strings.Contains(auditOutput, "INACCESSIBLE_BOOT_DEVICE") {
+		t.Errorf("a dry run, exit code %d: %s", code, auditOutput)
 	}
-	if said, _ := move(medium, "--dry-run", "-o", "json"); !strings.Contains(said, `"hyperv": true`) || !strings.Contains(said, `"clock": "localtime"`) {
-		t.Errorf("the guest would be none for Windows: %s", said)
+	if auditOutput, _ := move(medium, "--dry-run", "-o", "json"); !strings.Contains(auditOutput, `"hyperv": true`) || !strings.Contains(auditOutput, `"clock": "localtime"`) {
+		t.Errorf("the guest would be none for Windows: %s", auditOutput)
 	}
 	if err := kvm.Check(); err != nil {
 		t.Skipf("needs /dev/kvm, to choose the guest's CPU: %v", err)
 	}
 	const anyHost = "--os=other" // not every KVM has Hyper-V's interface
-	said, code := move(iso(t, "2k22"), anyHost)
+	auditOutput, code := move(iso(t, "2k22"), anyHost)
 	left, _ := filepath.Glob(disks + "*")
-	if _, missing := pollux(t, "guest", "show", "ehr"); code != 1 || !strings.Contains(said, "no driver netkvm for Windows Server 2025") || missing == 0 || !slices.Equal(left, []string{disks + ".disk0.raw.import"}) {
-		t.Fatalf("with an old ISO, exit code %d, and there is %v: %s", code, left, said)
+	if _, missing := pollux(t, "guest", "show", "ehr"); code != 1 || !strings.Contains(auditOutput, "no driver netkvm for Windows Server 2025") || missing == 0 || !slices.Equal(left, []string{disks + ".disk0.raw.import"}) {
+		t.Fatalf("with an old ISO, exit code %d, and there is %v: %s", code, left, auditOutput)
 	}
-	if said, code := move(medium, anyHost); code != 0 || !regexp.MustCompile(`CHANGED OR OMITTED .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(said) {
-		t.Fatalf("exit code %d: %s", code, said)
+	if auditOutput, code := move(medium, anyHost); code != 0 || !regexp.MustCompile(`CHANGED OR OMITTED .*\ndisk driver +viostor for Windows Server 2025(?s).*partition 2 is encrypted`).MatchString(auditOutput) {
+		t.Fatalf("exit code %d: %s", code, auditOutput)
 	}
-	run(t, "", program, "guest", "show", "ehr")
+	run(t, "", polluxBinary, "guest", "show", "ehr")
 	outcome{release: "2k25"}.check(t, p, system, disks+"disk0.raw")
 	if !bytes.Equal(get(t, disks+"disk1.raw"), get(t, data)) {
 		t.Error("the second disk has changed")
 	}
-	if said, code := pollux(t, "guest", "import", "copy", vmx, "--config", config, "--hosts", "a", "--virtio-win", medium, anyHost, "-o", "json"); code != 0 || !strings.Contains(said, `"what": "first boot"`) {
-		t.Errorf("for a script, exit code %d: %s", code, said)
+	if auditOutput, code := pollux(t, "guest", "import", "copy", vmx, "--config", config, "--hosts", "a", "--virtio-win", medium, anyHost, "-o", "json"); code != 0 || !strings.Contains(auditOutput, `"what": "first boot"`) {
+		t.Errorf("for a script, exit code %d: %s", code, auditOutput)
 	}
-	again, said, code := importDisk(t, medium, disks+"disk0.raw")
-	if code != 0 || !strings.Contains(said, "already has viostor") {
-		t.Fatalf("once more, exit code %d: %s", code, said)
+	again, auditOutput, code := importDisk(t, medium, disks+"disk0.raw")
+	if code != 0 || !strings.Contains(auditOutput, "already has viostor") {
+		t.Fatalf("once more, exit code %d: %s", code, auditOutput)
 	}
 	outcome{release: "2k25"}.check(t, p, system, again)
 }
@@ -413,7 +413,7 @@ func TestDriversForAnUpload(t *testing.T) {
 	run(t, "", "qemu-img", "convert", "-f", "raw", "-O", "vmdk", system, job.File)
 	input, err := json.Marshal(job)
 	must(t, err)
-	if reports := run(t, string(input), program, images.ImportCommand); strings.Contains(reports, `"error"`) {
+	if reports := run(t, string(input), polluxBinary, images.ImportCommand); strings.Contains(reports, `"error"`) {
 		t.Fatal(reports)
 	}
 	outcome{release: "2k25"}.check(t, p, system, job.Target+"/disk0.raw")

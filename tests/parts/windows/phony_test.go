@@ -72,10 +72,10 @@ func signedISO(t *testing.T, signature string, releases ...string) string {
 	dir := t.TempDir()
 	files := []string{"virtio-win_license.txt"}
 	for _, r := range releases {
-		for _, processor := range []string{"amd64", "x86", "ARM64"} {
+		for _, arch := range []string{"amd64", "x86", "ARM64"} {
 			for _, d := range [][2]string{{"viostor", "viostor"}, {"NetKVM", "netkvm"}, {"vioserial", "vioser"}, {"vioscsi", "vioscsi"}} {
 				for _, kind := range []string{"inf", "cat", "sys", "pdb"} {
-					files = append(files, fmt.Sprintf("%s/%s/%s/%s.%s", d[0], r, processor, d[1], kind))
+					files = append(files, fmt.Sprintf("%s/%s/%s/%s.%s", d[0], r, arch, d[1], kind))
 				}
 			}
 		}
@@ -145,17 +145,17 @@ func hive(t *testing.T, reg string) string {
 
 // phony describes a disk. What is left out is as on Server 2022.
 type phony struct {
-	build, product, processor string
-	set                       int                 // the control set that is in use, of two
-	spell                     func(string) string // the case of all names
-	system                    string              // more of that hive
-	files                     map[string]string   // more on C:
-	compressed                bool
-	mbr                       bool
-	loaders                   []string                          // on the EFI partition; nil: the disk has none
-	mounted                   func(t *testing.T, c string)      // changes the files on C:
-	harm                      func(t *testing.T, volume string) // changes its image
-	kind                      string                            // the type of its partition
+	build, product, arch string
+	set                  int                 // the control set that is in use, of two
+	spell                func(string) string // the case of all names
+	system               string              // more of that hive
+	files                map[string]string   // more on C:
+	compressed           bool
+	mbr                  bool
+	loaders              []string                          // on the EFI partition; nil: the disk has none
+	mounted              func(t *testing.T, c string)      // changes the files on C:
+	harm                 func(t *testing.T, volume string) // changes its image
+	kind                 string                            // the type of its partition
 }
 
 // Where the partitions begin, in sectors. Before Windows comes another NTFS, as the one for its recovery.
@@ -210,7 +210,7 @@ func (p phony) content(t *testing.T) map[string]string {
 "PROCESSOR_ARCHITECTURE"="%[3]s"
 [\%[1]s\Services\storahci]
 "Start"=dword:00000000
-`, set, cmp.Or(p.product, "ServerNT"), cmp.Or(p.processor, "AMD64"))
+`, set, cmp.Or(p.product, "ServerNT"), cmp.Or(p.arch, "AMD64"))
 	}
 	software := fmt.Sprintf(`[\Microsoft\Windows NT\CurrentVersion]
 "CurrentBuildNumber"="%s"
@@ -228,13 +228,13 @@ func (p phony) content(t *testing.T) map[string]string {
 }
 
 // ntfs creates a volume, and lets populate write to it.
-func ntfs(t *testing.T, sectors int64, fill func(c string)) string {
+func ntfs(t *testing.T, sectors int64, populate func(c string)) string {
 	t.Helper()
 	dir := t.TempDir()
 	image, c := put(t, filepath.Join(dir, "volume"), ""), filepath.Join(dir, "c")
 	must(t, os.Truncate(image, sectors*512))
 	run(t, "", "mkntfs", "--quiet", "--fast", "--force", image)
-	if fill == nil {
+	if populate == nil {
 		return image
 	}
 	must(t, os.Mkdir(c, 0o700))
@@ -249,7 +249,7 @@ func ntfs(t *testing.T, sectors int64, fill func(c string)) string {
 			t.Fatal("ntfs-3g does not mount")
 		}
 	}
-	fill(c)
+	populate(c)
 	return image
 }
 

@@ -39,10 +39,10 @@ func TestSignaturesForServer2012R2(t *testing.T) {
 	need(t)
 	image := phony{build: "9600", mbr: true}.disk(t)
 	for i, signature := range []string{"", testSigned, attested, crossSigned} {
-		_, said, code := importDisk(t, signedISO(t, signature, "2k12R2"), image)
-		refused := code == 1 && strings.Contains(said, "viostor for Windows Server 2012 R2 is test-signed") && strings.Contains(said, "0.1.215")
+		_, printed, code := importDisk(t, signedISO(t, signature, "2k12R2"), image)
+		refused := code == 1 && strings.Contains(printed, "viostor for Windows Server 2012 R2 is test-signed") && strings.Contains(printed, "0.1.215")
 		if signature == crossSigned && code != 0 || signature != crossSigned && !refused {
-			t.Errorf("signature %d: exit code %d: %s", i, code, said)
+			t.Errorf("signature %d: exit code %d: %s", i, code, printed)
 		}
 	}
 }
@@ -54,9 +54,9 @@ func TestWindowsWithItsOwnDrivers(t *testing.T) {
 	p := phony{build: "9600", set: 2, loaders: []string{windowsLoader}, system: service + "]\n\"Start\"=dword:00000003\n" + service + "\\StartOverride]\n\"0\"=dword:00000003\n"}
 	image := p.disk(t)
 	was := files(t, image, windowsAt)
-	for medium, says := range map[string]string{"": "loads storahci at boot", signedISO(t, testSigned, "2k12R2"): "is test-signed"} {
+	for medium, wantText := range map[string]string{"": "loads storahci at boot", signedISO(t, testSigned, "2k12R2"): "is test-signed"} {
 		plan, disk := uploadWindows(t, image, medium)
-		if !strings.Contains(plan.Verdict, "should boot") || !strings.Contains(fmt.Sprint(plan.Changes), says) {
+		if !strings.Contains(plan.Verdict, "should boot") || !strings.Contains(fmt.Sprint(plan.Changes), wantText) {
 			t.Errorf("%+v", plan)
 		}
 		is := files(t, disk, windowsAt)
@@ -97,7 +97,7 @@ func uploadWindows(t *testing.T, image, medium string) (plan *images.ImportPlan,
 	input, err := json.Marshal(job)
 	must(t, err)
 	var last images.ImportReport
-	for line := range strings.Lines(run(t, string(input), program, images.ImportCommand)) {
+	for line := range strings.Lines(run(t, string(input), polluxBinary, images.ImportCommand)) {
 		must(t, json.Unmarshal([]byte(line), &last))
 	}
 	if last.Plan == nil || last.Plan.Spec.Disks[0].Bus != raftstate.BusSATA || last.Plan.Spec.Nets[0].Model != raftstate.NICE1000 {

@@ -19,16 +19,16 @@ func TestFaultyViostor(t *testing.T) {
 			}
 		}
 		run(t, "", "xorriso", "-as", "mkisofs", "-quiet", "-J", "-r", "-o", medium, tree)
-		target, said, code := importDisk(t, medium, phony{loaders: bothLoaders}.disk(t))
-		if _, err := os.Stat(target); code != 1 || err == nil || !strings.Contains(said, "0.1.292") || !strings.Contains(said, "use virtio-win 0.1.271") {
-			t.Errorf("exit code %d, the disk: %v: %s", code, err, said)
+		target, printed, code := importDisk(t, medium, phony{loaders: bothLoaders}.disk(t))
+		if _, err := os.Stat(target); code != 1 || err == nil || !strings.Contains(printed, "0.1.292") || !strings.Contains(printed, "use virtio-win 0.1.271") {
+			t.Errorf("exit code %d, the disk: %v: %s", code, err, printed)
 		}
 	})
 	t.Run("in Windows", func(t *testing.T) {
 		t.Parallel()
 		p := phony{loaders: bothLoaders, files: map[string]string{"Windows/System32/drivers/viostor.sys": sys285}}
-		if _, said, code := importDisk(t, iso(t, "2k22"), p.disk(t)); code != 0 || !strings.Contains(said, "Windows has the viostor of virtio-win 0.1.285") {
-			t.Errorf("exit code %d: %s", code, said)
+		if _, printed, code := importDisk(t, iso(t, "2k22"), p.disk(t)); code != 0 || !strings.Contains(printed, "Windows has the viostor of virtio-win 0.1.285") {
+			t.Errorf("exit code %d: %s", code, printed)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 var cores = map[string]string{"lockstep/primaryfsm/primaryfsm.go": "ev", "replica/replicafsm/replicafsm.go": "e"}
 
 // Build builds the test binary of a package of the module at root, with cores that report their events to Saw.
-func Build(t *testing.T, root, pkg string) (program string) {
+func Build(t *testing.T, root, pkg string) (binary string) {
 	t.Helper()
 	root, err := filepath.Abs(root)
 	if err != nil {
@@ -42,14 +42,14 @@ func Build(t *testing.T, root, pkg string) (program string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "heard.test")
+	overlay, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "heard.test")
 	if err := os.WriteFile(overlay, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", program, pkg)
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", binary, pkg)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", cmd, err, out)
 	}
-	return program
+	return binary
 }

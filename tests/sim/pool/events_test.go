@@ -53,8 +53,8 @@ func (w *world) event(rests bool) {
 		w.guests[i].moves, w.guests[i].begun = 0, 0
 	}
 	h, g, kind := w.IntN(len(w.hosts)), &w.guests[w.IntN(len(w.guests))], w.IntN(12)
-	if w.tell != nil {
-		w.tell("%d: event %d about %s or %s, to\n%v", w.now, kind, w.hosts[h].name, g.name, w)
+	if w.logf != nil {
+		w.logf("%d: event %d about %s or %s, to\n%v", w.now, kind, w.hosts[h].name, g.name, w)
 	}
 	switch t := &w.hosts[h]; {
 	case kind < 4 && t.up && rests && w.honest:
@@ -133,7 +133,7 @@ func (w *world) addHost() *host {
 	}
 	w.rulesChange()
 	for _, l := range w.leaders {
-		l.heard[n] = report{true, h.free + h.boasts}
+		l.reported[n] = report{true, h.free + h.boasts}
 	}
 	return h
 }
@@ -173,7 +173,7 @@ func (w *world) addGuest() {
 		g.unfit, g.list = nil, w.Perm(len(w.hosts))[:1+w.IntN(3)]
 	} else {
 		g.rule = w.newRule(g)
-		first, second, err := placement.Choose(w.picture(w.leaders[0]), n)
+		first, second, err := placement.Choose(w.view(w.leaders[0]), n)
 		if err != nil {
 			w.guests = w.guests[:n]
 			w.rulesChange()

@@ -9,8 +9,8 @@ import (
 // leader is a member that believes it is the leader. It knows what Raft has decided once it has its turn; the hosts'
 // reports may be ten seconds old.
 type leader struct {
-	heard [hostsMax]report
-	has   [guestsMax][hostsMax]bool
+	reported [hostsMax]report
+	has      [guestsMax][hostsMax]bool
 
 	pool  placement.Pool
 	stale bool // the rules have to be applied anew
@@ -30,7 +30,7 @@ type report struct {
 // listen has a leader ask all hosts.
 func (w *world) listen(l *leader) {
 	for h := range w.hosts {
-		l.heard[h] = report{w.hosts[h].up, w.hosts[h].free + w.hosts[h].boasts}
+		l.reported[h] = report{w.hosts[h].up, w.hosts[h].free + w.hosts[h].boasts}
 	}
 	for i := range w.guests {
 		l.has[i] = w.guests[i].has
@@ -38,14 +38,14 @@ func (w *world) listen(l *leader) {
 }
 
 // view returns the pool as a leader sees it.
-func (w *world) picture(l *leader) *placement.Pool {
+func (w *world) view(l *leader) *placement.Pool {
 	p := &l.pool
 	p.On, p.Unsettled = true, w.now-w.stirred <= 1
 	p.Hosts = p.Hosts[:0]
 	for h := range w.hosts {
-		t, heard := &w.hosts[h], l.heard[h]
-		o := placement.Host{Name: t.name, Room: t.room, Labels: t.labels, Memory: t.memory, Disk: heard.free, CPUs: t.cpus, Responding: heard.answers}
-		if o.Awaited = !heard.answers && (t.up || w.now-t.downSince < patience) && !t.worked; t.worked {
+		t, reported := &w.hosts[h], l.reported[h]
+		o := placement.Host{Name: t.name, Room: t.room, Labels: t.labels, Memory: t.memory, Disk: reported.free, CPUs: t.cpus, Responding: reported.answers}
+		if o.Awaited = !reported.answers && (t.up || w.now-t.downSince < awaitTicks) && !t.worked; t.worked {
 			o.ClosedReason, o.Drain = "it is in maintenance", true
 		}
 		p.Hosts = append(p.Hosts, o)
@@ -73,7 +73,7 @@ func (w *world) picture(l *leader) *placement.Pool {
 		p.Apply(rules[:len(w.guests)])
 		l.stale = false
 	}
-	w.mistake.picture(p)
+	w.mistake.view(p)
 	return p
 }
 
@@ -88,7 +88,7 @@ func (w *world) lead() (stepped bool) {
 			if l.due = false; turn && !w.mistake.noTurns {
 				continue
 			}
-			if l.step, l.due = placement.Next(w.picture(l)); l.due {
+			if l.step, l.due = placement.Next(w.view(l)); l.due {
 				turn, l.term = true, w.guests[l.pool.Find(l.step.Guest)].changed
 			}
 		}
@@ -115,15 +115,15 @@ func (w *world) carryOut(l *leader) (done bool) {
 	s := l.step
 	i, to := l.pool.Find(s.Guest), int(s.To[1]-'a')
 	g := &w.guests[i]
-	if w.tell != nil {
-		w.tell("%d: %s %s: %s", w.now, s.Guest, s.Text(), s.Why)
+	if w.logf != nil {
+		w.logf("%d: %s %s: %s", w.now, s.Guest, s.Text(), s.Why)
 	}
 	switch {
 	case g.changed != l.term, !w.hosts[to].up && s.Do != placement.CallOff:
 		return false // the term is over, or the host is asked and does not answer
-	case (s.Do == placement.Protect || s.Do == placement.Move) && !w.roomFor(g, to):
-		if w.honest && w.hosts[to].free == l.heard[to].free {
-			w.fail(room, "%s is to hold the disks of %s, and has said that it has no room", s.To, g.name)
+	case (s.Do == placement.Protect || s.Do == placement.Move) && !w.spaceFor(g, to):
+		if w.honest && w.hosts[to].free == l.reported[to].free {
+			w.fail(withinCapacity, "%s is to hold the disks of %s, and has said that it has no room", s.To, g.name)
 		}
 		g.refused[to] = true
 		w.count.refused++

@@ -29,8 +29,8 @@ type runner struct {
 }
 
 // run runs the cluster of a seed, and returns the rule that was broken, or "".
-func (r *runner) run(seed uint64, m mistake, tell func(string, ...any)) (broken failure) {
-	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), mistake: m.complete(), count: &r.count, tell: tell, hosts: r.hosts[:0], guests: r.guests[:0]}
+func (r *runner) run(seed uint64, m mistake, logf func(string, ...any)) (broken failure) {
+	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), mistake: m.complete(), count: &r.count, logf: logf, hosts: r.hosts[:0], guests: r.guests[:0]}
 	for i := range r.leaders {
 		l := &r.leaders[i]
 		clear(l.has[:])
@@ -40,8 +40,8 @@ func (r *runner) run(seed uint64, m mistake, tell func(string, ...any)) (broken 
 		switch f := recover().(type) {
 		case nil:
 		case failure:
-			if broken = f; tell != nil {
-				tell("%d: in the end\n%v", w.now, w)
+			if broken = f; logf != nil {
+				logf("%d: in the end\n%v", w.now, w)
 			}
 		default:
 			broken = "it has crashed: " + failure(debug.Stack())
@@ -53,13 +53,13 @@ func (r *runner) run(seed uint64, m mistake, tell func(string, ...any)) (broken 
 
 func TestRandomClusters(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // little lives, and much is thrown away
-	var tell func(string, ...any)
+	var logf func(string, ...any)
 	if *clusters == 1 {
-		tell = t.Logf
+		logf = t.Logf
 	}
 	r, failures := &runner{}, 0
 	for seed := *from; seed < *from+*clusters && failures < 10; seed++ {
-		if broken := r.run(seed, mistake{}, tell); broken != "" {
+		if broken := r.run(seed, mistake{}, logf); broken != "" {
 			failures++
 			t.Errorf("seed %d: %s", seed, broken)
 		}
@@ -85,14 +85,14 @@ func TestRareClusters(t *testing.T) {
 // mistake is one that a placer might make: it overlooks something in the cluster view, or does something other than
 // what was decided.
 type mistake struct {
-	picture, forecast func(*placement.Pool)
-	step              func(*world, *placement.Step)
-	noTurns           bool
+	view, forecast func(*placement.Pool)
+	step           func(*world, *placement.Step)
+	noTurns        bool
 }
 
 func (m mistake) complete() mistake {
-	if m.picture == nil {
-		m.picture = func(*placement.Pool) {}
+	if m.view == nil {
+		m.view = func(*placement.Pool) {}
 	}
 	if m.forecast == nil {
 		m.forecast = func(*placement.Pool) {}
@@ -125,27 +125,27 @@ func TestDeliberateMistakes(t *testing.T) {
 		name, rule string
 		mistake
 	}{
-		{"ignores memory", room, mistake{picture: hosts(func(h *placement.Host) { h.Memory = 1 << 50 })}},
-		{"ignores disks", room, mistake{picture: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
-		{"too conservative about memory", homes, mistake{picture: hosts(func(h *placement.Host) { h.Memory -= gib })}},
-		{"does not wait for a host", patient, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = false })}},
-		{"waits for a host forever", homes, mistake{picture: hosts(func(h *placement.Host) { h.Awaited = !h.Responding })}},
-		{"moves between hosts that are to be left", within, mistake{picture: hosts(func(h *placement.Host) { h.ClosedReason = "" })}},
-		{"replicas stay on a host in maintenance", kept, mistake{picture: hosts(func(h *placement.Host) { h.Drain = false })}},
-		{"ignores server rooms", kept, mistake{picture: hosts(func(h *placement.Host) { h.Room = "" })}},
-		{"a host that has refused is asked again", rest, mistake{picture: guests(func(g *placement.Guest) {
+		{"ignores memory", withinCapacity, mistake{view: hosts(func(h *placement.Host) { h.Memory = 1 << 50 })}},
+		{"ignores disks", withinCapacity, mistake{view: hosts(func(h *placement.Host) { h.Disk = 1 << 50 })}},
+		{"too conservative about memory", homes, mistake{view: hosts(func(h *placement.Host) { h.Memory -= gib })}},
+		{"does not wait for a host", patient, mistake{view: hosts(func(h *placement.Host) { h.Awaited = false })}},
+		{"waits for a host forever", homes, mistake{view: hosts(func(h *placement.Host) { h.Awaited = !h.Responding })}},
+		{"moves between hosts that are to be left", within, mistake{view: hosts(func(h *placement.Host) { h.ClosedReason = "" })}},
+		{"replicas stay on a host in maintenance", kept, mistake{view: hosts(func(h *placement.Host) { h.Drain = false })}},
+		{"ignores server rooms", kept, mistake{view: hosts(func(h *placement.Host) { h.Room = "" })}},
+		{"a host that has refused is asked again", rest, mistake{view: guests(func(g *placement.Guest) {
 			if g.State == placement.Solo {
 				g.Ineligible = nil
 			}
 		})}},
-		{"no limit of one move", oneAtOnce, mistake{picture: guests(func(g *placement.Guest) {
+		{"no limit of one move", oneAtOnce, mistake{view: guests(func(g *placement.Guest) {
 			if g.MovingTo != none {
 				g.State, g.Hosts, g.MovingTo = placement.Stopped, nil, none
 			}
 		})}},
-		{"moves while a fixed guest lacks a copy", oneAtOnce, mistake{picture: guests(func(g *placement.Guest) { g.Alone = true })}},
-		{"fixed guests are placed", fixed, mistake{picture: guests(func(g *placement.Guest) { g.Pooled = true })}},
-		{"switchovers without gain", rest, mistake{picture: guests(func(g *placement.Guest) { g.CPUs = -g.CPUs })}},
+		{"moves while a fixed guest lacks a copy", oneAtOnce, mistake{view: guests(func(g *placement.Guest) { g.Alone = true })}},
+		{"fixed guests are placed", fixed, mistake{view: guests(func(g *placement.Guest) { g.Pooled = true })}},
+		{"switchovers without gain", rest, mistake{view: guests(func(g *placement.Guest) { g.CPUs = -g.CPUs })}},
 		{"a switchover in the place of a move", within, mistake{step: func(w *world, s *placement.Step) {
 			if s.Do == placement.Move {
 				s.Do, s.To = placement.Switch, s.From

@@ -9,16 +9,16 @@ import (
 
 // The rules, by the names that failures have.
 const (
-	room      = "no host gets more than its capacity"
-	within    = "a guest gets only hosts that may have it"
-	fixed     = "a fixed guest is left alone"
-	patient   = "a host is waited for"
-	oneAtOnce = "a copy is given up only while all others are there"
-	rest      = "it comes to rest"
-	homes     = "no guest is without a copy while a host has capacity"
-	kept      = "rules are kept where one step does it"
-	foreseen  = "what is forecast is what happens"
-	bought    = "what is to be bought is enough"
+	withinCapacity = "no host gets more than its capacity"
+	within         = "a guest gets only hosts that may have it"
+	fixed          = "a fixed guest is left alone"
+	patient        = "a host is waited for"
+	oneAtOnce      = "a copy is given up only while all others are there"
+	rest           = "it comes to rest"
+	homes          = "no guest is without a copy while a host has capacity"
+	kept           = "rules are kept where one step does it"
+	foreseen       = "what is forecast is what happens"
+	bought         = "what is to be bought is enough"
 )
 
 func (w *world) allows(g *guest, h int) bool {
@@ -33,7 +33,7 @@ func (w *world) checkPlace(g *guest, h int) {
 	}
 	if booked := w.booked(h); !slices.Contains(g.list, h) || g.state == placement.Stopped {
 		if booked+g.memory > w.hosts[h].memory {
-			w.fail(room, "%s gets %s, with %d of %d GiB taken", w.hosts[h].name, g.name, booked/gib, w.hosts[h].memory/gib)
+			w.fail(withinCapacity, "%s gets %s, with %d of %d GiB taken", w.hosts[h].name, g.name, booked/gib, w.hosts[h].memory/gib)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (w *world) checkStep(l *leader, g *guest, to int) {
 			w.fail(oneAtOnce, "%s has a copy, and gets another host for it", g.name)
 		}
 		for _, h := range g.list {
-			if t := &w.hosts[h]; len(g.list) == 2 && !t.up && !l.heard[h].answers && !t.worked && w.now-t.downSince < patience {
+			if t := &w.hosts[h]; len(g.list) == 2 && !t.up && !l.reported[h].answers && !t.worked && w.now-t.downSince < awaitTicks {
 				w.fail(patient, "%s gives up %s after %d ticks", g.name, t.name, w.now-t.downSince)
 			}
 		}
@@ -101,7 +101,7 @@ func (w *world) company(g *guest, h int) (n int) {
 // home finds a host that could have a guest's copy, and that is good enough; none: there is none.
 func (w *world) home(g *guest, enough func(h int) bool) int {
 	for h := range w.hosts {
-		if h != g.primary && h != g.replica && w.takes(h) && w.allows(g, h) && !g.unfit.Has(h) && !w.hosts[g.primary].cut[h] && w.roomFor(g, h) &&
+		if h != g.primary && h != g.replica && w.takes(h) && w.allows(g, h) && !g.unfit.Has(h) && !w.hosts[g.primary].cut[h] && w.spaceFor(g, h) &&
 			w.booked(h)+w.spoken(h)+g.memory <= w.hosts[h].memory && enough(h) && !g.unable[h] && !g.refused[h] {
 			return h
 		}
@@ -168,7 +168,7 @@ func (w *world) rest() bool {
 // foresee is the forecast of a cluster at rest.
 func (w *world) foresee() *placement.Forecast {
 	w.forget()
-	p := w.picture(w.leaders[0])
+	p := w.view(w.leaders[0])
 	w.mistake.forecast(p)
 	defer w.rulesChange()
 	return placement.NewForecast(p)
@@ -176,7 +176,7 @@ func (w *world) foresee() *placement.Forecast {
 
 // loseAsForecast loses a host, and compares.
 func (w *world) loseAsForecast(h int) {
-	said := w.foresee().Hosts[h]
+	predicted := w.foresee().Hosts[h]
 	w.lose(h)
 	w.rest()
 	var bare, stuck []string
@@ -189,8 +189,8 @@ func (w *world) loseAsForecast(h int) {
 			stuck = append(stuck, g.name)
 		}
 	}
-	if !slices.Equal(bare, said.Bare) || !slices.Equal(stuck, said.Fixed) {
-		w.fail(foreseen, "without %s %v and %v were to have no copy, and %v and %v have none", said.Host, said.Bare, said.Fixed, bare, stuck)
+	if !slices.Equal(bare, predicted.Bare) || !slices.Equal(stuck, predicted.Fixed) {
+		w.fail(foreseen, "without %s %v and %v were to have no copy, and %v and %v have none", predicted.Host, predicted.Bare, predicted.Fixed, bare, stuck)
 	}
 	w.count.forecasts++
 	if len(bare) > 0 {

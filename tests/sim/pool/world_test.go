@@ -15,7 +15,7 @@ const (
 	hostsMax  = 16
 	guestsMax = 32
 	// Time goes by in ticks of ten seconds.
-	patience = 3
+	awaitTicks = 3
 )
 
 type host struct {
@@ -53,7 +53,7 @@ type world struct {
 	*rand.Rand
 	mistake mistake
 	count   *tally
-	tell    func(string, ...any) // nil: no logging
+	logf    func(string, ...any) // nil: no logging
 
 	now     int
 	hosts   []host
@@ -76,11 +76,11 @@ func (w *world) chance(n int) bool { return w.IntN(n) == 0 }
 func (w *world) takes(h int) bool { return w.hosts[h].up && !w.hosts[h].worked }
 
 // spaceFor reports whether a guest's disks fit on a host.
-func (w *world) roomFor(g *guest, h int) bool { return g.has[h] || g.disk <= w.hosts[h].free }
+func (w *world) spaceFor(g *guest, h int) bool { return g.has[h] || g.disk <= w.hosts[h].free }
 
 // begin begins to copy a guest's disks to a host, if that can be done.
 func (w *world) begin(g *guest, h int) bool {
-	if !w.takes(h) || w.hosts[g.primary].cut[h] || !w.roomFor(g, h) {
+	if !w.takes(h) || w.hosts[g.primary].cut[h] || !w.spaceFor(g, h) {
 		return false
 	}
 	if !g.has[h] {
@@ -123,7 +123,7 @@ func (w *world) daemons() (busy bool) {
 			busy = w.protect(g) || busy
 		case g.state != placement.Protected:
 		case g.coming != none:
-			w.copyAhead(g)
+			w.preseed(g)
 			busy = true
 		case w.hosts[g.primary].worked && w.takes(g.replica):
 			g.primary, g.replica, g.changed, busy = g.replica, g.primary, w.now, true
@@ -156,8 +156,8 @@ func (w *world) protect(g *guest) (busy bool) {
 	return busy
 }
 
-// copyAhead goes on with a move. In the end the guest lets go of its replica, and is without one while its memory is copied.
-func (w *world) copyAhead(g *guest) {
+// preseed goes on with a move. In the end the guest lets go of its replica, and is without one while its memory is copied.
+func (w *world) preseed(g *guest) {
 	switch w.stirred = w.now; {
 	case !w.takes(g.coming), g.left == none && !w.begin(g, g.coming):
 		g.refused[g.coming] = true
@@ -203,5 +203,5 @@ func (w *world) settle(ticks int) (rests bool) {
 }
 
 func (w *world) awaits() bool {
-	return slices.ContainsFunc(w.hosts, func(h host) bool { return !h.up && w.now-h.downSince <= patience })
+	return slices.ContainsFunc(w.hosts, func(h host) bool { return !h.up && w.now-h.downSince <= awaitTicks })
 }

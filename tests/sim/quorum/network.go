@@ -69,7 +69,7 @@ func (n *network) reach(from, to raft.ServerAddress) bool {
 }
 
 // disposition decides what happens to one message.
-func (n *network) fate(from, to raft.ServerAddress) (t *transport, twice bool, delay time.Duration, lost bool) {
+func (n *network) disposition(from, to raft.ServerAddress) (t *transport, twice bool, delay time.Duration, lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	t = n.ends[to]
@@ -132,7 +132,7 @@ func (t *transport) Close() error {
 func (t *transport) call(to raft.ServerAddress, args any, data io.Reader) (any, error) {
 	limit := time.NewTimer(callTimeout)
 	defer limit.Stop()
-	peer, twice, delay, lost := t.n.fate(t.addr, to)
+	peer, twice, delay, lost := t.n.disposition(t.addr, to)
 	if lost {
 		select {
 		case <-limit.C:
@@ -173,7 +173,7 @@ func (t *transport) call(to raft.ServerAddress, args any, data io.Reader) (any, 
 	}
 	select {
 	case r := <-answer:
-		if _, _, _, lost := t.n.fate(to, t.addr); lost {
+		if _, _, _, lost := t.n.disposition(to, t.addr); lost {
 			return nil, errLost
 		}
 		return r.Response, r.Error

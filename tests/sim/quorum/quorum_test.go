@@ -43,7 +43,7 @@ func live(t *testing.T, seed uint64, d time.Duration) (applied, unknown int) {
 	for _, cl := range clients {
 		wg.Go(func() { cl.run(stop) })
 	}
-	faults, err := trouble(c, seed, time.Now().Add(d))
+	faults, err := injectFaults(c, seed, time.Now().Add(d))
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
@@ -120,7 +120,7 @@ func settle(t *testing.T, c *cluster, seed uint64) {
 }
 
 // injectFaults injects faults until the given time, usually two kinds at once.
-func trouble(c *cluster, seed uint64, until time.Time) (map[string]int, error) {
+func injectFaults(c *cluster, seed uint64, until time.Time) (map[string]int, error) {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	faults := map[string]int{}
 	some := func() *voter { return c.voters[rng.IntN(len(c.voters))] }

@@ -24,8 +24,8 @@ import (
 
 // All machines, their guests and the clients share one core.
 const (
-	silence  = time.Second
-	patience = 10 * time.Minute // for what must come
+	silence     = time.Second
+	waitTimeout = 10 * time.Minute // for what must come
 )
 
 // The guests: a Redis server, whose clients record what they see, and, where there is a kernel for it, a stock one with the lab's probe.
@@ -44,7 +44,7 @@ type half struct {
 	began    time.Time
 	stage    *demo.Stage
 	guests   []string
-	programs map[string]string // each machine's own file
+	binaries map[string]string // each machine's own file
 	upgraded []string          // hosts
 
 	probe    *caller.Caller
@@ -86,12 +86,12 @@ func inOrder(steps ...func() error) error {
 	return nil
 }
 
-func (h *half) tell(format string, a ...any) {
+func (h *half) logf(format string, a ...any) {
 	fmt.Fprintf(os.Stderr, "%7.1f s  %s\n", time.Since(h.began).Seconds(), fmt.Sprintf(format, a...))
 }
 
 func (h *half) run(ctx context.Context) (err error) {
-	h.began, h.programs = time.Now(), make(map[string]string)
+	h.began, h.binaries = time.Now(), make(map[string]string)
 	dir, err := os.MkdirTemp("", "halfway.")
 	if err != nil {
 		return err
@@ -101,35 +101,35 @@ func (h *half) run(ctx context.Context) (err error) {
 		return err
 	}
 	for _, name := range []string{"a", "b", "w"} {
-		h.programs[name] = filepath.Join(dir, name)
-		if err := replace(h.programs[name], h.before); err != nil {
+		h.binaries[name] = filepath.Join(dir, name)
+		if err := replace(h.binaries[name], h.before); err != nil {
 			return err
 		}
 	}
-	if h.stage, err = demo.NewStageWith(ctx, demo.Options{NoGuest: true, Silence: silence, MinTimeout: patience, Binaries: h.programs}, h.tell); err != nil {
+	if h.stage, err = demo.NewStageWith(ctx, demo.Options{NoGuest: true, Silence: silence, MinTimeout: waitTimeout, Binaries: h.binaries}, h.logf); err != nil {
 		return fmt.Errorf("set the cluster up: %w", err)
 	}
 	defer func() {
 		if err != nil && ctx.Err() == nil {
-			h.stage.LogDiagnostics(ctx, time.Minute, h.tell)
+			h.stage.LogDiagnostics(ctx, time.Minute, h.logf)
 		}
 		err = errors.Join(err, h.stage.Close(false))
 	}()
-	for name := range h.programs {
+	for name := range h.binaries {
 		h.stage.Ignore(name, true) // it would ask for a guest of its own all the time
 	}
 	return inOrder(
 		func() error { return h.start(ctx) },
 		func() error { return h.protected(ctx) },
 		func() error { return orders[h.order](h, ctx) },
-		func() error { return h.judge(ctx) },
+		func() error { return h.verify(ctx) },
 		func() error { return h.keepLogs() },
 	)
 }
 
 // replace replaces a file with a copy of a binary, as install does: processes that run the old one keep running it.
-func replace(file, program string) error {
-	from, err := os.Open(program)
+func replace(file, binary string) error {
+	from, err := os.Open(binary)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (h *half) start(ctx context.Context) error {
 			return err
 		}
 		h.probe = caller.New(conn, 100*time.Millisecond)
-		h.tell("%s answers", stock)
+		h.logf("%s answers", stock)
 	}
 	if err := create(redis, "32M", "16M", "--kernel", "builtin:ledger", "--cmdline", "quiet=1 ip="+redisAddress+"/24"); err != nil {
 		return err
@@ -181,7 +181,7 @@ func (h *half) start(ctx context.Context) error {
 
 // dial tries until the guest takes the connection.
 func (h *half) dial(ctx context.Context, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		once, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -204,13 +204,13 @@ func (h *half) await(ctx context.Context, guest, what string, wanted func(*conso
 	if err != nil {
 		return nil, fmt.Errorf("waited in vain until %s %s: %w", guest, what, err)
 	}
-	h.tell("%s %s", guest, what)
+	h.logf("%s %s", guest, what)
 	return g, nil
 }
 
 // ask asks a machine of a guest until that is as wanted. A daemon that has just started knows of none.
 func (h *half) ask(ctx context.Context, machine, guest string, wanted func(*console.Guest) bool) (*console.Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		g, err := h.stage.Node(machine).Client().Guest(ctx, guest)
@@ -229,7 +229,7 @@ func isProtected(g *console.Guest) bool { return g.State == "protected" && g.Rep
 
 // serves waits until every client has got an answer to something that it asks from now on.
 func (h *half) serves(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := h.recorder.AwaitReplies(ctx, h.recorder.Now(), clients); err != nil {
 		return fmt.Errorf("a client of %s gets no answer: %w", redis, err)
@@ -239,7 +239,7 @@ func (h *half) serves(ctx context.Context) error {
 			return fmt.Errorf("the client of %s: %w", stock, err)
 		}
 	}
-	h.tell("all clients go on")
+	h.logf("all clients go on")
 	return nil
 }
 
@@ -258,7 +258,7 @@ func (h *half) protected(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h.tell("%s: from %s (%s) to %s (%s)", name, g.Primary, from, g.Replica, to)
+		h.logf("%s: from %s (%s) to %s (%s)", name, g.Primary, from, g.Replica, to)
 	}
 	return h.serves(ctx)
 }
@@ -287,8 +287,8 @@ func (h *half) version(ctx context.Context, guest string, p raftstate.ProcessID)
 
 // install makes a host run a binary from now on, as operators are instructed to: its file is replaced and the daemon
 // restarted.
-func (h *half) install(ctx context.Context, machine, program string) error {
-	if err := replace(h.programs[machine], program); err != nil {
+func (h *half) install(ctx context.Context, machine, binary string) error {
+	if err := replace(h.binaries[machine], binary); err != nil {
 		return err
 	}
 	n := h.stage.Node(machine)
@@ -306,7 +306,7 @@ func (h *half) install(ctx context.Context, machine, program string) error {
 	if err := h.stage.AwaitVoters(ctx); err != nil {
 		return err
 	}
-	h.tell("%s runs %s", machine, program)
+	h.logf("%s runs %s", machine, binary)
 	return h.protected(ctx)
 }
 
@@ -383,7 +383,7 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 	if err := errors.Join(n.Cut(testbed.Silent), n.PowerOff()); err != nil {
 		return err
 	}
-	h.tell("%s is dead", host)
+	h.logf("%s is dead", host)
 	for _, name := range h.guests {
 		if _, err := h.await(ctx, name, "runs on "+heir, func(g *console.Guest) bool { return g.Primary == heir && g.State == "solo" }); err != nil {
 			return err
@@ -402,7 +402,7 @@ func (h *half) dies(ctx context.Context, host, heir string) error {
 }
 
 // verify stops the clients and checks what they have seen.
-func (h *half) judge(ctx context.Context) error {
+func (h *half) verify(ctx context.Context) error {
 	// versions.SameStates needs an entry of the highest level in the log: removing the first of two disks makes one.
 	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--disk", "1M", "--disk", "1M", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {
 		return err
@@ -424,7 +424,7 @@ func (h *half) judge(ctx context.Context) error {
 	if !r.Good() || h.workload.Resets() > 0 || h.workload.ServerErrors() > 0 {
 		return fmt.Errorf("%d connections ended, %d errors: %q; %+v", h.workload.Resets(), h.workload.ServerErrors(), h.workload.Failures(), r)
 	}
-	h.tell("%d acknowledged writes are there, no connection has ended", r.Acknowledged)
+	h.logf("%d acknowledged writes are there, no connection has ended", r.Acknowledged)
 	return nil
 }
 

@@ -175,7 +175,7 @@ func TestOnlyTheNamedDiskIsWrittenTo(t *testing.T) {
 	}
 }
 
-func TestTheSystemLeavesRoomForGuests(t *testing.T) {
+func TestTheSystemLeavesSpaceForGuests(t *testing.T) {
 	for bytes, want := range map[int64]string{minDiskBytes: "size=7GiB", 120e9: "size=13GiB", 4e12: "size=32GiB"} {
 		if got := partitions(bytes); !strings.Contains(got, want) {
 			t.Errorf("%d: %s", bytes, got)

@@ -14,7 +14,7 @@ import (
 // burnCPU computes until this thread has used the given CPU time.
 //
 //go:noinline
-func useProcessor(t *testing.T, d time.Duration) {
+func burnCPU(t *testing.T, d time.Duration) {
 	var now unix.Timespec
 	for time.Duration(now.Nano()) < d {
 		if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now); err != nil {
@@ -30,7 +30,7 @@ func TestSamplesFindABusyFunction(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	useProcessor(t, 200*time.Millisecond)
+	burnCPU(t, 200*time.Millisecond)
 	p, err := s.Stop().Name("/proc/self/exe", map[int]Component{os.Getpid(): Client})
 	if err != nil {
 		t.Fatal(err)

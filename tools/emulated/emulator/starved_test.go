@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTimeWithoutAProcessorIsNoHang(t *testing.T) {
+func TestTimeWithoutACPUIsNoHang(t *testing.T) {
 	const limit = 90 * time.Second
 	for _, test := range []struct {
 		what    string

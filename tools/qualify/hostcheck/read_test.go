@@ -33,7 +33,7 @@ func tree(t *testing.T, files map[string]string) system {
 	return system(root)
 }
 
-func TestProcessorsAreRead(t *testing.T) {
+func TestCPUsAreRead(t *testing.T) {
 	s := tree(t, map[string]string{"proc/cpuinfo": `processor	: 0
 vendor_id	: GenuineIntel
 model name	: Intel(R) Xeon(R) Gold 6230 CPU @ 2.10GHz
@@ -97,7 +97,7 @@ func TestCorrectionIsFoundInFirmwareTables(t *testing.T) {
 		return append(b, texts...)
 	}
 	bios := structure(0, make([]byte, 20), "Dell Inc.\x002.19.1\x00\x00")
-	board := structure(2, make([]byte, 4), "\x00\x00")
+	baseboard := structure(2, make([]byte, 4), "\x00\x00")
 	array := func(use, correction byte) []byte {
 		return structure(16, []byte{3, use, correction, 0, 0, 0, 0}, "\x00\x00")
 	}
@@ -107,7 +107,7 @@ func TestCorrectionIsFoundInFirmwareTables(t *testing.T) {
 		table []byte
 		want  string
 	}{
-		{"a server", slices.Concat(bios, board, array(3, 6), end), "multi-bit"},
+		{"a server", slices.Concat(bios, baseboard, array(3, 6), end), "multi-bit"},
 		{"a desktop", slices.Concat(bios, array(3, 3), end), "none"},
 		{"video memory comes first", slices.Concat(bios, array(4, 3), array(3, 5), end), "single-bit"},
 		{"unknown", slices.Concat(bios, array(3, 2), end), ""},
@@ -276,10 +276,10 @@ func TestFlushesLeaveNothing(t *testing.T) {
 
 func TestGuestSizes(t *testing.T) {
 	for _, c := range []struct {
-		processors int
-		load       string
-		available  uint64
-		want       []int
+		hostCPUs  int
+		load      string
+		available uint64
+		want      []int
 	}{
 		{40, "0.10 0.2 0.3 1/900 1", 64 << 30, []int{1, 2, 4, 8, 16, 32}},
 		{40, "31.50 20 20 1/900 1", 64 << 30, []int{1, 2, 4, 8}},
@@ -287,8 +287,8 @@ func TestGuestSizes(t *testing.T) {
 		{2, "", 64 << 30, []int{1, 2}},
 		{40, "0.1", 64 << 20, nil},
 	} {
-		if got := guestSizes(c.processors, c.load, c.available); !slices.Equal(got, c.want) {
-			t.Errorf("%d CPUs, load %s: %v, want %v", c.processors, c.load, got, c.want)
+		if got := guestSizes(c.hostCPUs, c.load, c.available); !slices.Equal(got, c.want) {
+			t.Errorf("%d CPUs, load %s: %v, want %v", c.hostCPUs, c.load, got, c.want)
 		}
 	}
 }

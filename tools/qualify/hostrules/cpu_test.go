@@ -28,7 +28,7 @@ func oldHost(t *testing.T, msrs bool) *cpu.Host {
 	return &h
 }
 
-func TestProcessor(t *testing.T) {
+func TestCPU(t *testing.T) {
 	// What Linux 6.12 reports for a Xeon Gold 6230 with current microcode.
 	remedied := map[string]string{
 		"gather_data_sampling": "Mitigation: Microcode", "itlb_multihit": "KVM: Mitigation: VMX disabled", "l1tf": "Not affected", "mds": "Not affected",

@@ -8,7 +8,7 @@ import (
 )
 
 // answer is what a check must report: "warning kernel.version", and a part of its text.
-type answer struct{ what, says string }
+type answer struct{ what, wantText string }
 
 // expect holds checks to the answers. Every check that does not pass must be among them, so that nothing cries wolf.
 func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
@@ -27,8 +27,8 @@ func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
 	for _, w := range want {
 		c, ok := got[w.what]
 		delete(got, w.what)
-		if text := c.Seen + " / " + c.Advice; !ok || !strings.Contains(text, w.says) {
-			t.Errorf("%s: want %s that contains %q; got %q", name, w.what, w.says, text)
+		if text := c.Seen + " / " + c.Advice; !ok || !strings.Contains(text, w.wantText) {
+			t.Errorf("%s: want %s that contains %q; got %q", name, w.what, w.wantText, text)
 		}
 	}
 	for what, c := range got {

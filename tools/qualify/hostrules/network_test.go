@@ -3,12 +3,12 @@ package hostrules
 import "testing"
 
 func TestNetwork(t *testing.T) {
-	card := Link{Name: "eno1", Use: "br0", Driver: "ixgbe", Up: true, Mbps: 10000, MTU: 1500, Frames: 80_000_000}
+	nic := Link{Name: "eno1", Use: "br0", Driver: "ixgbe", Up: true, Mbps: 10000, MTU: 1500, Frames: 80_000_000}
 	mirror := Link{Name: "eno2", Use: useReplication, Driver: "ixgbe", Up: true, Mbps: 10000, MTU: 9000, Frames: 80_000_000}
-	bridge := Bridge{Name: "br0", Up: true, MTU: 1500, Ports: []Link{card}, DelaySeconds: 15}
+	bridge := Bridge{Name: "br0", Up: true, MTU: 1500, Ports: []Link{nic}, DelaySeconds: 15}
 	// network changes one of the three.
-	network := func(change func(n *Network, mirror *Link, card *Link, b *Bridge)) Network {
-		m, c, b := mirror, card, bridge
+	network := func(change func(n *Network, mirror *Link, nic *Link, b *Bridge)) Network {
+		m, c, b := mirror, nic, bridge
 		n := Network{}
 		change(&n, &m, &c, &b)
 		if len(b.Ports) > 0 {

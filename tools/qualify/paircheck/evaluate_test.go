@@ -15,7 +15,7 @@ import (
 )
 
 // answer is a check that did not pass: "failed pair.clock", and part of the observation or advice.
-type answer struct{ what, says string }
+type answer struct{ what, wantText string }
 
 // expect compares the checks that did not pass with the expected ones. Each must give advice.
 func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
@@ -33,8 +33,8 @@ func expect(t *testing.T, name string, checks []qualify.Check, want ...answer) {
 			t.Errorf("%s: something is missing in %+v", name, c)
 		}
 		for _, w := range want {
-			if w.what == what+" "+c.ID && !strings.Contains(c.Seen+" "+c.Advice, w.says) {
-				t.Errorf("%s: %q, %q: does not contain %q", name, c.Seen, c.Advice, w.says)
+			if w.what == what+" "+c.ID && !strings.Contains(c.Seen+" "+c.Advice, w.wantText) {
+				t.Errorf("%s: %q, %q: does not contain %q", name, c.Seen, c.Advice, w.wantText)
 			}
 		}
 	}
@@ -82,10 +82,10 @@ func TestWhichHost(t *testing.T) {
 	witness := *s
 	witness.Host, witness.Role = "w", "witness"
 	for _, c := range []struct {
-		s    *console.ClusterStatus
-		with string
-		code console.Code
-		says string
+		s        *console.ClusterStatus
+		with     string
+		code     console.Code
+		wantText string
 	}{
 		{s, "b", "", ""}, {s, "a", console.CodeInvalid, "is this host"}, {s, "w", console.CodeInvalid, "choose from [b]"}, {s, "c", console.CodeInvalid, "choose from [b]"},
 		{&alone, "b", console.CodeInvalid, "the only host"}, {&witness, "b", console.CodeRefused, "on one of the two hosts"},
@@ -94,13 +94,13 @@ func TestWhichHost(t *testing.T) {
 		if c.code == "" && err == nil {
 			continue
 		}
-		if !errors.Is(err, &console.Error{Code: c.code}) || !strings.Contains(err.Error(), c.says) {
+		if !errors.Is(err, &console.Error{Code: c.code}) || !strings.Contains(err.Error(), c.wantText) {
 			t.Errorf("%s with %s: %v", c.s.Host, c.with, err)
 		}
 	}
 }
 
-func TestProcessors(t *testing.T) {
+func TestCPUs(t *testing.T) {
 	no := errors.New("refused: b lacks avx512f")
 	all := func(change func(map[string]*policy)) []policy {
 		by := map[string]*policy{}
@@ -197,7 +197,7 @@ func TestClocks(t *testing.T) {
 	}
 }
 
-func TestDisksAndRoom(t *testing.T) {
+func TestDisksAndSpace(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*console.Survey)
@@ -281,7 +281,7 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
-func TestTakeovers(t *testing.T) {
+func TestFailovers(t *testing.T) {
 	rounds := func(phase string, silent ...float64) (all []round) {
 		for _, ms := range silent {
 			all = append(all, round{silentMs: ms, phasesMs: map[string]float64{phase: ms * 0.8}})
@@ -308,7 +308,7 @@ func TestTakeovers(t *testing.T) {
 }
 
 // A command that was lost on a busy network is not a failed failover.
-func TestOrdersGetLost(t *testing.T) {
+func TestCommandsGetLost(t *testing.T) {
 	ask := question("takeover.killed", "Process killed")
 	for _, c := range []struct {
 		err  error
@@ -370,13 +370,13 @@ func TestBusy(t *testing.T) {
 	}
 	old := console.NewTrialName()
 	for _, c := range []struct {
-		g    console.Guest
-		says string
+		g        console.Guest
+		wantText string
 	}{
 		{g("ehr", "protected", "a", "b"), ""}, {g("ehr", "solo", "a", "b"), ""}, {g("ehr", "syncing", "c", "d"), ""},
 		{g("ehr", "syncing", "b", "c"), "ehr is synchronizing"}, {g(old, "stopping", "a", "b"), fmt.Sprintf("%s from another", old)},
 	} {
-		if got := busyReason([]console.Guest{c.g}, "a", "b"); c.says == "" && got != "" || !strings.Contains(got, c.says) {
+		if got := busyReason([]console.Guest{c.g}, "a", "b"); c.wantText == "" && got != "" || !strings.Contains(got, c.wantText) {
 			t.Errorf("%s, %s on %v: %q", c.g.Name, c.g.State, c.g.Spec.Hosts, got)
 		}
 	}

@@ -18,9 +18,9 @@ func TestWhile(t *testing.T) {
 		return nil, ctx.Err()
 	}
 	for _, c := range []struct {
-		name string
-		end  func(lost context.CancelCauseFunc, interrupt context.CancelFunc)
-		says string
+		name     string
+		end      func(lost context.CancelCauseFunc, interrupt context.CancelFunc)
+		wantText string
 	}{
 		{"lost", func(lost context.CancelCauseFunc, _ context.CancelFunc) { lost(errors.New("the daemon is ending")) }, "the daemon is ending"},
 		{"interrupted", func(_ context.CancelCauseFunc, interrupt context.CancelFunc) { interrupt() }, "interrupted"},
@@ -32,7 +32,7 @@ func TestWhile(t *testing.T) {
 			c.end(lost, interrupt)
 			return wait(ctx)
 		})})
-		if len(r.Checks) != 1 || !r.Checks[0].Open || !strings.Contains(r.Checks[0].Seen, c.says) {
+		if len(r.Checks) != 1 || !r.Checks[0].Open || !strings.Contains(r.Checks[0].Seen, c.wantText) {
 			t.Errorf("%s: %+v", c.name, r.Checks)
 		}
 		lost(nil)

@@ -58,7 +58,7 @@ func TestDo(t *testing.T) {
 				t.Errorf("%s: answer %d is %q, want %q", c.name, i, r.Checks[i].Seen, want)
 			}
 		}
-		if told := strings.Contains(progress.String(), "Something"); told != (c.run != nil) {
+		if reported := strings.Contains(progress.String(), "Something"); reported != (c.run != nil) {
 			t.Errorf("%s: progress is %q", c.name, progress.String())
 		}
 	}

@@ -23,10 +23,10 @@ func TestChoose(t *testing.T) {
 	converted, rhel9, unchecked := inspected("6.1.0", virtio, all, "sd"), inspected("5.14.0", virtio+sata, all), errors.New("no tools")
 	converted.Converted, rhel9.Linux.LVMDevices = true, true
 	for name, c := range map[string]struct {
-		facts   Facts
-		devices string
-		outlook Outlook
-		says    string
+		facts    Facts
+		devices  string
+		outlook  Outlook
+		wantText string
 	}{
 		"generic initramfs":    {inspected("6.1.0", virtio+sata, all), "virtio virtio", Boots, "has its drivers"},
 		"/dev/sda in fstab":    {inspected("6.1.0", virtio+sata, all, "sd"), "sata virtio", Boots, "/dev/sd*"},
@@ -53,7 +53,7 @@ func TestChoose(t *testing.T) {
 		"Windows with viostor": {Facts{System: domain.Windows, VirtioNIC: true}, "virtio virtio", Boots, "0.1.294"},
 	} {
 		got := Choose(c.facts)
-		if fmt.Sprint(got.Bus, " ", got.Model) != c.devices || got.Outlook != c.outlook || !strings.Contains(fmt.Sprint(got.Notes), c.says) {
+		if fmt.Sprint(got.Bus, " ", got.Model) != c.devices || got.Outlook != c.outlook || !strings.Contains(fmt.Sprint(got.Notes), c.wantText) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -34,8 +34,8 @@ func TestAnImportSurvivesEveryCrash(t *testing.T) {
 			}
 		}
 	}
-	run := func(ctx context.Context, dir string, i int, tell func(done, total int64)) error {
-		_, err := Import(ctx, filepath.Join(folder, fmt.Sprint(i)), filepath.Join(dir, "disk0.raw"), Options{piece: piece, Progress: tell})
+	run := func(ctx context.Context, dir string, i int, onProgress func(done, total int64)) error {
+		_, err := Import(ctx, filepath.Join(folder, fmt.Sprint(i)), filepath.Join(dir, "disk0.raw"), Options{piece: piece, Progress: onProgress})
 		return err
 	}
 	tape := shim.Record(t, func(dir string, note func(string)) error {

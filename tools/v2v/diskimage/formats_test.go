@@ -241,7 +241,7 @@ func TestWithoutQEMUsTools(t *testing.T) {
 	nothingLeft(t, dir)
 }
 
-func TestThereIsRoomForAll(t *testing.T) {
+func TestThereIsSpaceForAll(t *testing.T) {
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")
 	full(t, image)
@@ -308,7 +308,7 @@ func TestAQcow2LeadsInNoCircles(t *testing.T) {
 	}
 }
 
-func TestWhatQEMUSaysIsTranslated(t *testing.T) {
+func TestQEMUErrorsAreTranslated(t *testing.T) {
 	exit := errors.New("exit status 1")
 	for text, want := range map[string]string{
 		"qemu-img: Could not open 'json:{\"driver\": \"vhdx\"}': VHDX image file 'a' opened read-only, but contains a log that needs to be replayed. To replay the log, run:\nqemu-img check": "Start the VM and shut it down",

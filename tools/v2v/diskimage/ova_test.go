@@ -175,7 +175,7 @@ func TestAManifestBesideAnImage(t *testing.T) {
 }
 
 // An image within an archive is read where it lies.
-func TestAnImageOfAnArchiveNeedsNoRoomForItself(t *testing.T) {
+func TestAnImageOfAnArchiveNeedsNoSpaceForItself(t *testing.T) {
 	needTool(t)
 	dir := t.TempDir()
 	raw, image, back := filepath.Join(dir, "raw"), filepath.Join(dir, "image"), filepath.Join(dir, "back")

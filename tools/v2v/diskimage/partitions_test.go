@@ -58,8 +58,8 @@ func TestAChangedDevice(t *testing.T) {
 	if got, err := io.ReadAll(p.Disk()); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, or others, have been read: %v", len(got), err)
 	}
-	if said := p.Abandon(io.EOF).Error(); !strings.Contains(said, volume+" contains the unmodified disk") {
-		t.Error(said)
+	if errText := p.Abandon(io.EOF).Error(); !strings.Contains(errText, volume+" contains the unmodified disk") {
+		t.Error(errText)
 	}
 	err = p.Change(func(w io.WriterAt) error {
 		_, err := w.WriteAt([]byte("DISK"), 0)

@@ -52,8 +52,8 @@ func TestChangesOfASystem(t *testing.T) {
 		"memory: 1024\nbios: ovmf\nostype: solaris\n": "",
 	} {
 		d := parse(t, text)
-		said := about(d, screen.What)
-		if d.System != system || system != "" && said != screen.textFor(system) || system == "" && said != "" || (about(d, newSystem.What) != "") != (system == Windows) {
+		gotText := about(d, screen.What)
+		if d.System != system || system != "" && gotText != screen.textFor(system) || system == "" && gotText != "" || (about(d, newSystem.What) != "") != (system == Windows) {
 			t.Errorf("%q, not %q, and the notes are %v for\n%s", d.System, system, d.Left, text)
 		}
 	}
@@ -69,7 +69,7 @@ func TestChangesOfASystem(t *testing.T) {
 }
 
 // A licence dongle never vanishes without a word.
-func TestUSBDevicesAreTold(t *testing.T) {
+func TestUSBDevicesAreReported(t *testing.T) {
 	vmx := func(line string) string { return "memSize = \"1024\"\nfirmware = \"efi\"\n" + line }
 	vbox := func(inside string) string {
 		return envelope("", `<vbox:Machine><Hardware><Firmware type="EFI"/>`+inside+`</Hardware></vbox:Machine>`, gibibyte)

@@ -79,7 +79,7 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-func TestProcessors(t *testing.T) {
+func TestCPUs(t *testing.T) {
 	for _, arch := range []string{"aarch64", "armv7l", "ppc64le", "s390x", "riscv64", "loongarch64"} {
 		if _, err := Parse([]byte(strings.Replace(machine(""), "x86_64", arch, 1)), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), arch) {
 			t.Errorf("%s: %v", arch, err)
@@ -121,12 +121,12 @@ func TestDiskOrder(t *testing.T) {
 	}
 }
 
-func TestNetworkBootIsTold(t *testing.T) {
-	card := func(order string) string {
+func TestNetworkBootIsReported(t *testing.T) {
+	nic := func(order string) string {
 		return `<interface type="bridge"><source bridge="lan"/><boot order="` + order + `"/></interface>`
 	}
-	for order, told := range map[string]bool{"1": true, "3": false} {
-		if d := parse(t, machine(disk("vda", `<boot order="2"/>`)+card(order))); told != (about(d, "boot order") != "") {
+	for order, wantReported := range map[string]bool{"1": true, "3": false} {
+		if d := parse(t, machine(disk("vda", `<boot order="2"/>`)+nic(order))); wantReported != (about(d, "boot order") != "") {
 			t.Errorf("order %s: %v", order, d.Left)
 		}
 	}
@@ -172,7 +172,7 @@ func TestDisksThatAreDifferent(t *testing.T) {
 	}
 }
 
-func TestNetworkCards(t *testing.T) {
+func TestNICs(t *testing.T) {
 	const mac = `<mac address="52:54:00:10:20:30"/>`
 	for text, want := range map[string]Net{
 		`<interface type="bridge">` + mac + `<source bridge="lan"/><mtu size="9000"/></interface>`:                           {Network: "lan", MTU: 9000},
@@ -266,17 +266,17 @@ func TestEncodings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const says = `<?xml version="1.0" encoding="%s"?>`
+	const xmlDeclaration = `<?xml version="1.0" encoding="%s"?>`
 	for name, b := range map[string][]byte{
 		"UTF-8":                            []byte(text),
 		"UTF-8 with a mark":                []byte("\ufeff" + text),
 		"UTF-16":                           wide(binary.LittleEndian, true, strings.ReplaceAll(text, ">", ">\r\n")),
-		"UTF-16 declared as UTF-8":         wide(binary.LittleEndian, true, fmt.Sprintf(says, "UTF-8")+text),
+		"UTF-16 declared as UTF-8":         wide(binary.LittleEndian, true, fmt.Sprintf(xmlDeclaration, "UTF-8")+text),
 		"UTF-16, big end first":            wide(binary.BigEndian, true, text),
-		"UTF-8 declared as something else": []byte(fmt.Sprintf(says, "windows-1252") + text),
-		"windows-1252 declared as such":    []byte(fmt.Sprintf(says, "windows-1252") + western),
+		"UTF-8 declared as something else": []byte(fmt.Sprintf(xmlDeclaration, "windows-1252") + text),
+		"windows-1252 declared as such":    []byte(fmt.Sprintf(xmlDeclaration, "windows-1252") + western),
 		"windows-1252":                     []byte(western),
-		"windows-1252 as UTF-8":            []byte(fmt.Sprintf(says, "utf-8") + western),
+		"windows-1252 as UTF-8":            []byte(fmt.Sprintf(xmlDeclaration, "utf-8") + western),
 	} {
 		d, err := Parse(b, Options{})
 		if err != nil || d.Disks[0].Source != "/Röntgen" {
@@ -288,7 +288,7 @@ func TestEncodings(t *testing.T) {
 		}
 	}
 	for name, b := range map[string][]byte{
-		"an unknown encoding":   []byte(fmt.Sprintf(says, "klingon") + western),
+		"an unknown encoding":   []byte(fmt.Sprintf(xmlDeclaration, "klingon") + western),
 		"UTF-16 without a mark": wide(binary.LittleEndian, false, text),
 	} {
 		if _, err := Parse(b, Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), "save it as UTF-8") {
@@ -412,18 +412,18 @@ func TestClocks(t *testing.T) {
 			</VirtualHardwareSection><Machine><Hardware>` + hardware + `</Hardware></Machine></VirtualSystem></Envelope>`
 	}
 	for _, c := range []struct {
-		text   string
-		local  bool
-		offset int32
-		told   string
+		text         string
+		local        bool
+		offset       int32
+		wantReported string
 	}{
 		{text: libvirt("")},
 		{text: libvirt("<clock offset='utc'/>")},
 		{text: libvirt("<clock offset='localtime'><timer name='rtc' tickpolicy='catchup'/></clock>"), local: true},
 		{text: libvirt("<clock offset='variable' adjustment='-7200' basis='utc'/>"), offset: -7200},
 		{text: libvirt("<clock offset='variable' adjustment='30' basis='localtime'/>"), local: true, offset: 30},
-		{text: libvirt("<clock offset='timezone' timezone='Europe/Vienna'/>"), local: true, told: zoneClock},
-		{text: libvirt("<clock offset='absolute' start='0'/>"), told: utcClock},
+		{text: libvirt("<clock offset='timezone' timezone='Europe/Vienna'/>"), local: true, wantReported: zoneClock},
+		{text: libvirt("<clock offset='absolute' start='0'/>"), wantReported: utcClock},
 		{text: vmx(`guestOS = "debian11-64"`)},
 		{text: vmx(`guestOS = "windows2019srv-64"`), local: true},
 		{text: vmx("guestOS = \"windows9-64\"\nrtc.diffFromUTC = \"3600\""), offset: 3600},
@@ -438,14 +438,14 @@ func TestClocks(t *testing.T) {
 		{text: ovf("Debian_64", `<RTC localOrUTC="local"/>`), local: true},
 	} {
 		d := parse(t, c.text)
-		told := ""
+		wantReported := ""
 		for _, l := range d.Left {
 			if l.Why == zoneClock || l.Why == utcClock {
-				told = l.Why
+				wantReported = l.Why
 			}
 		}
-		if d.LocalTime != c.local || d.ClockOffset != c.offset || told != c.told {
-			t.Errorf("local time: %t, %d s, reported %q; want %t, %d s, %q of\n%s", d.LocalTime, d.ClockOffset, told, c.local, c.offset, c.told, c.text)
+		if d.LocalTime != c.local || d.ClockOffset != c.offset || wantReported != c.wantReported {
+			t.Errorf("local time: %t, %d s, reported %q; want %t, %d s, %q of\n%s", d.LocalTime, d.ClockOffset, wantReported, c.local, c.offset, c.wantReported, c.text)
 		}
 	}
 }
@@ -463,8 +463,8 @@ func TestIdentities(t *testing.T) {
 	}
 	const serial = "VMware-5c 1d 3b 0e 52 a7 4a 8e-9d 55 0c 1f 6f 1f 7a 10"
 	for name, c := range map[string]struct {
-		text, uuid string
-		says       map[string]string
+		text, uuid     string
+		xmlDeclaration map[string]string
 	}{
 		"libvirt":                         {libvirt("sysinfo"), id, map[string]string{"bios-vendor": "LENOVO", "manufacturer": "Fedora, Inc.", "serial": "42", "board-serial": "43", "chassis-asset": "44"}},
 		"libvirt, which does not show it": {libvirt("emulate"), id, nil},
@@ -474,8 +474,8 @@ func TestIdentities(t *testing.T) {
 		"Proxmox":                         {"name: a\nmemory: 1024\nsmbios1: uuid=" + id + ",serial=42\n", id, map[string]string{"serial": "42"}},
 		"Proxmox, coded":                  {"name: a\nmemory: 1024\nsmbios1: uuid=" + id + ",manufacturer=RGVsbCwgSW5jLg==,base64=1\n", id, map[string]string{"manufacturer": "Dell, Inc."}},
 	} {
-		if d := parse(t, c.text); d.UUID != c.uuid || !maps.Equal(d.SMBIOS, c.says) {
-			t.Errorf("%s: %s, %v; want %s, %v", name, d.UUID, d.SMBIOS, c.uuid, c.says)
+		if d := parse(t, c.text); d.UUID != c.uuid || !maps.Equal(d.SMBIOS, c.xmlDeclaration) {
+			t.Errorf("%s: %s, %v; want %s, %v", name, d.UUID, d.SMBIOS, c.uuid, c.xmlDeclaration)
 		}
 	}
 }

@@ -151,18 +151,18 @@ func TestOVFDisksOfOthers(t *testing.T) {
 
 // Where the addresses and the firmware are depends on who has written the file.
 func TestOVFDialects(t *testing.T) {
-	card := item("", "InstanceID", "30", "ResourceType", "10", "Connection", "lan", "AutomaticAllocation", "true")
+	nicItem := item("", "InstanceID", "30", "ResourceType", "10", "Connection", "lan", "AutomaticAllocation", "true")
 	for name, c := range map[string]struct {
 		system, items string
 		net           Net
 		firmware      bool
 	}{
-		"VMware": {"", card + `<vmw:Config vmw:key="firmware" vmw:value="efi"/>`, Net{Network: "lan"}, true},
+		"VMware": {"", nicItem + `<vmw:Config vmw:key="firmware" vmw:value="efi"/>`, Net{Network: "lan"}, true},
 		"VirtualBox": {`<vbox:Machine><Hardware><Firmware type="EFI"/><Network><Adapter enabled="false" MACAddress="080027000000"/><Adapter enabled="true" cable="false" MACAddress="080027A1B2C3"/></Network></Hardware></vbox:Machine>`,
-			card, Net{Network: "lan", MAC: "08:00:27:a1:b2:c3", Unplugged: true}, true},
+			nicItem, Net{Network: "lan", MAC: "08:00:27:a1:b2:c3", Unplugged: true}, true},
 		"vCloud": {`<vcloud:NetworkConnectionSection><vcloud:NetworkConnection><vcloud:NetworkConnectionIndex>0</vcloud:NetworkConnectionIndex><vcloud:MACAddress>00:50:56:01:02:03</vcloud:MACAddress></vcloud:NetworkConnection></vcloud:NetworkConnectionSection>`,
-			card, Net{Network: "lan", MAC: "00:50:56:01:02:03"}, false},
-		"oVirt": {"<BiosType>3</BiosType><TemplateId/><VmType>1</VmType>", strings.Replace(card, "</Item>", "<rasd:MACAddress>00:1a:4a:01:02:03</rasd:MACAddress></Item>", 1), Net{Network: "lan", MAC: "00:1a:4a:01:02:03"}, true},
+			nicItem, Net{Network: "lan", MAC: "00:50:56:01:02:03"}, false},
+		"oVirt": {"<BiosType>3</BiosType><TemplateId/><VmType>1</VmType>", strings.Replace(nicItem, "</Item>", "<rasd:MACAddress>00:1a:4a:01:02:03</rasd:MACAddress></Item>", 1), Net{Network: "lan", MAC: "00:1a:4a:01:02:03"}, true},
 	} {
 		d := parse(t, envelope("", c.system, gibibyte+c.items))
 		if c.net.Foreign = true; len(d.Nets) != 1 || d.Nets[0] != c.net || d.Firmware != c.firmware || c.firmware != (about(d, "BIOS boot") == "") {

@@ -38,9 +38,9 @@ func TestSecureBootAndTPM(t *testing.T) {
 		{ovf(`<Config key="bootOptions.efiSecureBootEnabled" value="true"/><Item><ResourceType>1</ResourceType><ResourceSubType>vmware.vtpm</ResourceSubType></Item>`), true, true},
 	} {
 		d := parse(t, c.text)
-		told := slices.ContainsFunc(d.Left, func(l Left) bool { return strings.Contains(l.Why, "new, empty TPM") })
-		if d.SecureBoot != c.secure || d.TPM != c.tpm || told != c.tpm {
-			t.Errorf("Secure Boot %v, TPM %v, reported %v of\n%s", d.SecureBoot, d.TPM, told, c.text)
+		reported := slices.ContainsFunc(d.Left, func(l Left) bool { return strings.Contains(l.Why, "new, empty TPM") })
+		if d.SecureBoot != c.secure || d.TPM != c.tpm || reported != c.tpm {
+			t.Errorf("Secure Boot %v, TPM %v, reported %v of\n%s", d.SecureBoot, d.TPM, reported, c.text)
 		}
 	}
 }

@@ -115,14 +115,14 @@ func TestPolicies(t *testing.T) {
 		for _, first := range kinds {
 			_, err := cpu.For(policy, []cpu.Host{first.Host})
 			alone.add(len(first.members), err, first.Name)
-			for _, twin := range kinds {
-				_, err := cpu.For(policy, []cpu.Host{first.Host, twin.Host})
-				two.add(len(first.members)*len(twin.members), err, first.Name, twin.Name)
+			for _, peer := range kinds {
+				_, err := cpu.For(policy, []cpu.Host{first.Host, peer.Host})
+				two.add(len(first.members)*len(peer.members), err, first.Name, peer.Name)
 				if err != nil {
 					continue
 				}
 				for _, a := range first.members {
-					for _, b := range twin.members {
+					for _, b := range peer.members {
 						processors[a.processor][b.processor]++
 						if a.processor == b.processor {
 							kernels[a.kernel][b.kernel]++
@@ -268,12 +268,12 @@ func TestSentProfiles(t *testing.T) {
 			alone.add(1, err, host.Name)
 			for j, other := range processors {
 				for _, k := range Kernels {
-					twin := derive(t, names[j], other.Processor, k, Settings{})
-					if twin.Vendor != host.Vendor {
+					peer := derive(t, names[j], other.Processor, k, Settings{})
+					if peer.Vendor != host.Vendor {
 						continue
 					}
-					_, err := cpu.For(policy, []cpu.Host{host, twin})
-					two.add(1, err, host.Name, twin.Name)
+					_, err := cpu.For(policy, []cpu.Host{host, peer})
+					two.add(1, err, host.Name, peer.Name)
 				}
 			}
 			fmt.Fprintf(&b, "\n%s, alone: %s%s, with another host of its vendor: %s", policy, alone, policy, two)
@@ -303,21 +303,21 @@ func compare(t *testing.T, p *Profile, measured cpu.Host) string {
 	}
 	derived := derive(t, "derived", own, k, s)
 	var b strings.Builder
-	say := func(what string, more, less any) {
+	describeDiff := func(what string, more, less any) {
 		if m, l := fmt.Sprint(more), fmt.Sprint(less); m != l {
 			fmt.Fprintf(&b, "  %s: %s by the rules, %s measured\n", what, cmp.Or(m, "none"), cmp.Or(l, "none"))
 		}
 	}
 	hex := func(v uint64) string { return fmt.Sprintf("%#x", v) }
 	without := func(a, b cpu.MSRSet) cpu.MSRSet { return slices.DeleteFunc(slices.Clone(a), b.Has) }
-	say("features", derived.Features.Without(measured.Features), measured.Features.Without(derived.Features))
-	say("registers", without(derived.MSRs, measured.MSRs), without(measured.MSRs, derived.MSRs))
-	say("XSAVE", derived.XSAVE, measured.XSAVE)
-	say("ARCH_CAPABILITIES", hex(derived.ArchCaps&^measured.ArchCaps), hex(measured.ArchCaps&^derived.ArchCaps))
-	say("widths", []int{derived.PhysBits, derived.GuestPhysBits, derived.LinearBits}, []int{measured.PhysBits, measured.GuestPhysBits, measured.LinearBits})
-	say("caches", derived.Caches, measured.Caches)
-	say("scaling", derived.TSCScaling, measured.TSCScaling)
-	say("events", derived.Events, measured.Events)
+	describeDiff("features", derived.Features.Without(measured.Features), measured.Features.Without(derived.Features))
+	describeDiff("registers", without(derived.MSRs, measured.MSRs), without(measured.MSRs, derived.MSRs))
+	describeDiff("XSAVE", derived.XSAVE, measured.XSAVE)
+	describeDiff("ARCH_CAPABILITIES", hex(derived.ArchCaps&^measured.ArchCaps), hex(measured.ArchCaps&^derived.ArchCaps))
+	describeDiff("widths", []int{derived.PhysBits, derived.GuestPhysBits, derived.LinearBits}, []int{measured.PhysBits, measured.GuestPhysBits, measured.LinearBits})
+	describeDiff("caches", derived.Caches, measured.Caches)
+	describeDiff("scaling", derived.TSCScaling, measured.TSCScaling)
+	describeDiff("events", derived.Events, measured.Events)
 	if b.Len() == 0 {
 		return "The rules of " + k.Name + " make the same of it.\n"
 	}
@@ -370,7 +370,7 @@ func kernelTable(b *strings.Builder, started [][]int) {
 // outcomes counts the starts, and the messages with which the others are rejected. A rejection may consist of several.
 type outcomes struct {
 	started, refused int
-	words            map[string]*saying
+	messages         map[string]*saying
 }
 
 type saying struct {
@@ -384,8 +384,8 @@ func (o *outcomes) add(n int, err error, names ...string) {
 		return
 	}
 	o.refused += n
-	if o.words == nil {
-		o.words = map[string]*saying{}
+	if o.messages == nil {
+		o.messages = map[string]*saying{}
 	}
 	message, ok := strings.CutPrefix(err.Error(), cpu.ErrRefused.Error()+": ")
 	if !ok {
@@ -404,10 +404,10 @@ func (o *outcomes) add(n int, err error, names ...string) {
 			reason = details.ReplaceAllString(general, "$1")
 			reasons[general] = reason
 		}
-		w := o.words[reason]
+		w := o.messages[reason]
 		if w == nil {
 			w = &saying{example: part}
-			o.words[reason] = w
+			o.messages[reason] = w
 		}
 		if w.n += n; len(part) < len(w.example) || len(part) == len(w.example) && part < w.example {
 			w.example = part
@@ -424,7 +424,7 @@ var reasons = map[string]string{}
 func (o *outcomes) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d start, %d are refused.\n", o.started, o.refused)
-	all := slices.SortedFunc(maps.Values(o.words), func(a, b *saying) int {
+	all := slices.SortedFunc(maps.Values(o.messages), func(a, b *saying) int {
 		return cmp.Or(b.n-a.n, strings.Compare(a.example, b.example))
 	})
 	for _, w := range all {

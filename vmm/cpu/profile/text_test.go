@@ -95,7 +95,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 }
 
 // What is written can be read back, whatever a host's files contain.
-func TestStrangeWordsDoNoHarm(t *testing.T) {
+func TestStrangeTextDoesNoHarm(t *testing.T) {
 	p := &Profile{Notes: []string{"", "two\nlines"}, Processor: Processor{
 		Brand: " Intel\x00(R)\n cpuid ", Microcode: strings.Repeat("0", 5000), CPUID: []cpu.Leaf{{EAX: 1}},
 	}, KVM: KVM{Kernel: "6.1\nmsr 10 lgt 0", Parameters: []Parameter{{"kvm.x", "ä b"}}}}

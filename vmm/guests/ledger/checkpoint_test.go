@@ -53,7 +53,7 @@ func (c *capturing) checkpoint(t *testing.T, stay bool) []uint32 {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(patience):
+	case <-time.After(commandTimeout):
 		t.Fatal("no pause")
 	}
 	return c.capture.Pages
@@ -64,12 +64,12 @@ func TestRequestsDirtyFewPages(t *testing.T) {
 	needKVM(t)
 	network(t)
 	c := bootCapturing(t, emptyDisk(t, 16<<20))
-	conn, err := net.DialTimeout("tcp4", guestAddress+":6379", patience)
+	conn, err := net.DialTimeout("tcp4", guestAddress+":6379", commandTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(commandTimeout))
 	r := bufio.NewReader(conn)
 	for _, q := range []struct {
 		ask, want string
@@ -107,7 +107,7 @@ func TestCarriedOver(t *testing.T) {
 	old := bootCapturing(t, disk)
 	dialed := make([]net.Conn, 8)
 	for i := range dialed {
-		c, err := net.DialTimeout("tcp4", guestAddress+":6379", patience) // on this thread: it is in the namespace
+		c, err := net.DialTimeout("tcp4", guestAddress+":6379", commandTimeout) // on this thread: it is in the namespace
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +122,7 @@ func TestCarriedOver(t *testing.T) {
 	}
 	served := func(n int) {
 		t.Helper()
-		deadline := time.After(patience)
+		deadline := time.After(commandTimeout)
 		for range n {
 			select {
 			case <-progress:
@@ -168,7 +168,7 @@ func TestCarriedOver(t *testing.T) {
 					t.Error(err)
 				}
 				done = true
-			case <-time.After(patience):
+			case <-time.After(commandTimeout):
 				t.Fatal("a client hangs")
 			}
 		}
@@ -179,7 +179,7 @@ func TestCarriedOver(t *testing.T) {
 func count(c net.Conn, key string, quit <-chan struct{}, progress chan<- int) error {
 	r := bufio.NewReader(c)
 	for n := 1; ; n++ {
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(commandTimeout))
 		if _, err := fmt.Fprintf(c, "INCR %s\r\n", key); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}

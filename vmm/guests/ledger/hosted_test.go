@@ -8,7 +8,7 @@ import (
 
 // Seeded trials of the core, each in one process without a network: see host/trial.c.
 func TestTrials(t *testing.T) {
-	trial := filepath.Join(hostedPrograms(t), "ledger-trial")
+	trial := filepath.Join(hostedBinaries(t), "ledger-trial")
 	for _, c := range []struct{ kind, rounds string }{
 		{"packets", "400"}, {"streams", "150"}, {"splits", "200"}, {"crashes", "20"},
 	} {

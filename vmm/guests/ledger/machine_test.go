@@ -115,12 +115,12 @@ func build(t *testing.T, disk, options string, onPause func(*vmm.Pause) bool) *g
 // talk sends inline requests over one connection and returns one line of reply for each.
 func talk(t *testing.T, requests ...string) (replies []string) {
 	t.Helper()
-	c, err := net.DialTimeout("tcp4", guestAddress+":6379", patience)
+	c, err := net.DialTimeout("tcp4", guestAddress+":6379", commandTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(commandTimeout))
 	r := bufio.NewReader(c)
 	for _, q := range requests {
 		if _, err := fmt.Fprintf(c, "%s\r\n", q); err != nil {
@@ -174,12 +174,12 @@ func TestMachine(t *testing.T) {
 	// Bulk both ways, and the timer: LEDGER.TIME goes on.
 	value := strings.Repeat("0123456789abcdef", 4096)
 	expectReplies(t, "INCR n", ":3")
-	c, err := net.DialTimeout("tcp4", guestAddress+":6379", patience)
+	c, err := net.DialTimeout("tcp4", guestAddress+":6379", commandTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(commandTimeout))
 	fmt.Fprintf(c, "*3\r\n$3\r\nSET\r\n$3\r\nbig\r\n$%d\r\n%s\r\n*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n", len(value), value)
 	want := fmt.Sprintf("+OK\r\n$%d\r\n%s\r\n", len(value), value)
 	got := make([]byte, len(want))
@@ -199,7 +199,7 @@ func TestMachine(t *testing.T) {
 		if e != platform.PowerOff {
 			t.Errorf("LEDGER.POWEROFF: %v", e)
 		}
-	case <-time.After(patience):
+	case <-time.After(commandTimeout):
 		t.Error("LEDGER.POWEROFF did nothing")
 	}
 }
@@ -236,7 +236,7 @@ func TestMachinePowerButton(t *testing.T) {
 		if e != platform.PowerOff {
 			t.Errorf("the power button: %v", e)
 		}
-	case <-time.After(patience):
+	case <-time.After(commandTimeout):
 		t.Error("the power button did nothing")
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	patience = 4 * time.Minute // for any single command: a bound for failures only
+	commandTimeout = 4 * time.Minute // for any single command: a bound for failures only
 
 	hostAddress  = "10.0.0.1"
 	guestAddress = "10.0.0.5"
@@ -38,7 +38,7 @@ func needTools(t *testing.T, tools ...string) {
 // calls it from the goroutine that entered it.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
@@ -76,7 +76,7 @@ var hosted struct {
 }
 
 // hostedBinaries builds the hosted binaries, once for all tests, and returns their directory.
-func hostedPrograms(t *testing.T) string {
+func hostedBinaries(t *testing.T) string {
 	t.Helper()
 	needTools(t, "gcc", "make")
 	hosted.Do(func() {
@@ -127,7 +127,7 @@ func (w *watcher) String() string {
 
 func (w *watcher) wait(t *testing.T, word string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(commandTimeout)
 	for {
 		w.mu.Lock()
 		found, more := strings.Contains(w.text.String(), word), w.more
@@ -148,7 +148,7 @@ func (w *watcher) wait(t *testing.T, word string) {
 func startHosted(t *testing.T, disk, options string) (stop func()) {
 	t.Helper()
 	out := newWatcher()
-	cmd := exec.Command(filepath.Join(hostedPrograms(t), "ledger-host"), tapName, disk, "ip="+guestAddress+"/24 "+options)
+	cmd := exec.Command(filepath.Join(hostedBinaries(t), "ledger-host"), tapName, disk, "ip="+guestAddress+"/24 "+options)
 	cmd.Stdout, cmd.Stderr = out, out
 	// The child dies with the test's thread: no stray process after a panic.
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}

@@ -31,7 +31,7 @@ func TestReportIsTheGuests(t *testing.T) {
 }
 
 // A failure that the guest is about to write is none yet, and none is passed over.
-func TestFailureIsToldWhole(t *testing.T) {
+func TestFailureIsReportedInFull(t *testing.T) {
 	ram := make([]byte, reportAt+2*memory.PageSize)
 	number := func(at int, v uint64) { binary.LittleEndian.PutUint64(ram[reportAt+at:], v) }
 	for i, v := range []uint64{reportMagic, reportVersion, 1, memory.PageSize} {
@@ -58,7 +58,7 @@ func TestFailureIsToldWhole(t *testing.T) {
 }
 
 // Whatever the guest reports becomes a sentence, under a check that there is.
-func TestFailuresInWords(t *testing.T) {
+func TestFailureMessages(t *testing.T) {
 	ram := make([]byte, reportAt+3*memory.PageSize)
 	number := func(at int, v uint64) { binary.LittleEndian.PutUint64(ram[reportAt+at:], v) }
 	for i, v := range []uint64{reportMagic, reportVersion, 2, memory.PageSize, hasAVX, 0x400000, 64, 7, failures - 1} {
@@ -78,16 +78,16 @@ func TestFailuresInWords(t *testing.T) {
 	if !r.ready || r.cpus != 2 || r.fewestRounds() != 5 || r.fixedAt != 0x400000 || r.failures != failures-1 {
 		t.Errorf("read %+v", r)
 	}
-	told := make(map[string]bool)
+	seenTexts := make(map[string]bool)
 	for _, f := range r.failure[:r.failures] {
 		name, text := f.describe()
 		if !slices.ContainsFunc(checks, func(c check) bool { return c.name == name }) {
 			t.Errorf("kind %d belongs to %q, which is no check", f.kind, name)
 		}
-		if strings.Contains(text, "kind") || strings.Contains(text, "%!") || told[text] {
+		if strings.Contains(text, "kind") || strings.Contains(text, "%!") || seenTexts[text] {
 			t.Errorf("kind %d: %q", f.kind, text)
 		}
-		told[text] = true
+		seenTexts[text] = true
 	}
 	if err := r.read((&shadow{ram: ram[:reportAt+memory.PageSize]}).read); err == nil {
 		t.Error("a report beyond the end of memory is read")

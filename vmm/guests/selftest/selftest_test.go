@@ -17,7 +17,7 @@ import (
 )
 
 // stallTimeout is how long a vCPU may stall on a busy emulated host.
-const patience = 5 * time.Minute
+const stallTimeout = 5 * time.Minute
 
 func TestGuestPasses(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
@@ -25,7 +25,7 @@ func TestGuestPasses(t *testing.T) {
 	}
 	for _, cpus := range []int{1, 2, 4} {
 		t.Run(fmt.Sprintf("%d vCPUs", cpus), func(t *testing.T) {
-			r, err := Run(t.Context(), Options{CPUs: cpus, Moves: 8, Timeout: patience})
+			r, err := Run(t.Context(), Options{CPUs: cpus, Moves: 8, Timeout: stallTimeout})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,14 +48,14 @@ func TestGuestPasses(t *testing.T) {
 
 // A host is blamed only for damage that the run has not caused: several vCPUs may hit a damaged page, and the last of
 // them may report it after it has been replaced.
-func TestDamageIsToldFromTheHosts(t *testing.T) {
+func TestDamageIsDistinguishedFromTheHosts(t *testing.T) {
 	if err := kvmtest.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)
 	}
 	if err := memory.CanPoison(); err != nil {
 		t.Skipf("needs userfaultfd: %v", err)
 	}
-	r := newRun(t.Context(), Options{CPUs: 2, MemoryBytes: DefaultMemory, Timeout: patience, New: vmm.New})
+	r := newRun(t.Context(), Options{CPUs: 2, MemoryBytes: DefaultMemory, Timeout: stallTimeout, New: vmm.New})
 	defer func() {
 		if err := r.close(); err != nil {
 			t.Error(err)
@@ -131,7 +131,7 @@ func TestImageIsReproducible(t *testing.T) {
 }
 
 // What keeps the test from being made is an error, and no finding.
-func TestRunSaysWhyItCannot(t *testing.T) {
+func TestRunReportsWhyItCannot(t *testing.T) {
 	no := errors.New("no machine today")
 	refuse := func(vmm.Config) (*vmm.Machine, error) { return nil, no }
 	r, err := Run(t.Context(), Options{CPUs: 2, New: refuse})

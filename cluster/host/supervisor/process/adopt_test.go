@@ -92,7 +92,7 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 // Any user can start a process with a data plane's command line. The file that it names is not read unless a daemon
 // wrote it: a pipe would block the daemon's start forever, and another user's file would give that user a guest's
 // place.
-func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
+func TestAnImpostorWithADataPlanesCommandLine(t *testing.T) {
 	top := t.TempDir()
 	pki := filepath.Join(top, "pki")
 	if err := os.Mkdir(pki, 0o700); err != nil {

@@ -20,7 +20,7 @@ func oneBackupAtATime(t *testing.T) {
 		wakeup: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Capabilities: []string{ipc.CapBackupStreams}},
 	}
 	names := []string{"g-disk0", "", "g-vars"}
-	order := func() (*BackupJob, error) {
+	startBackup := func() (*BackupJob, error) {
 		job, conn, err := p.Stream(dir, names, ipc.StreamOptions{})
 		if err == nil {
 			conn.Close()
@@ -29,11 +29,11 @@ func oneBackupAtATime(t *testing.T) {
 	}
 	failsWith := func(want string, end func()) {
 		t.Helper()
-		job, err := order()
+		job, err := startBackup()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := order(); err == nil {
+		if _, err := startBackup(); err == nil {
 			t.Error("two backups at once")
 		}
 		end()
@@ -55,7 +55,7 @@ func oneBackupAtATime(t *testing.T) {
 	}
 	failsWith(backupInterrupted, func() { p.dropCommands(p.commands[2:]) }) // the process does not read
 	failsWith(backupInterrupted, func() { p.handleExit(1) })
-	if _, err := order(); !errors.Is(err, errExited) {
+	if _, err := startBackup(); !errors.Is(err, errExited) {
 		t.Errorf("a backup by a process that has ended: %v", err)
 	}
 }

@@ -96,8 +96,8 @@ func TestFreezesOfWindowsAreCopyOnly(t *testing.T) {
 		_ = json.Unmarshal(text, &sent)
 		text, _ = json.Marshal(p.WithFullBackup(sent))
 		_ = json.Unmarshal(text, &received)
-		if told := health.Describe(&received); !strings.Contains(told, advice) || advice == "" && told != "" {
-			t.Errorf("%s: the status is %q", w.version, told)
+		if described := health.Describe(&received); !strings.Contains(described, advice) || advice == "" && described != "" {
+			t.Errorf("%s: the status is %q", w.version, described)
 		}
 	}
 }

@@ -21,16 +21,16 @@ func TestFileOfADump(t *testing.T) {
 func fileOfADump(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dump")
 	p := &Process{log: zaptest.NewLogger(t), wakeup: make(chan struct{}, 1), hello: &ipc.Hello{AcceptsFiles: true}}
-	order := ipc.Command{Kind: ipc.CommandDump, Path: path}
+	command := ipc.Command{Kind: ipc.CommandDump, Path: path}
 	var targets hostfile.Targets
-	if err := p.Dump(order, targets); err != nil {
+	if err := p.Dump(command, targets); err != nil {
 		t.Fatal(err)
 	}
 	if len(p.commands) != 1 || p.commands[0].File == nil || p.commands[0].Command.Path != path {
 		t.Fatalf("commands: %+v", p.commands)
 	}
 	defer p.commands[0].File.Close()
-	if err := p.Dump(order, targets); err == nil {
+	if err := p.Dump(command, targets); err == nil {
 		t.Error("two dumps at once")
 	}
 	p.updateDump(&ipc.Dump{Path: path})
@@ -43,7 +43,7 @@ func fileOfADump(t *testing.T) {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the file of a dump that failed is there: %v", err)
 	}
-	if err := p.Dump(order, targets); err != nil {
+	if err := p.Dump(command, targets); err != nil {
 		t.Fatal(err)
 	}
 	defer p.commands[1].File.Close()
@@ -52,11 +52,11 @@ func fileOfADump(t *testing.T) {
 		t.Error(err)
 	}
 	// An existing file is never overwritten.
-	if err := p.Dump(order, targets); !errors.Is(err, os.ErrExist) {
+	if err := p.Dump(command, targets); !errors.Is(err, os.ErrExist) {
 		t.Errorf("%v, want that it exists", err)
 	}
 	// A name that leads elsewhere by now is not followed.
-	moved := order
+	moved := command
 	moved.Path = filepath.Join(filepath.Dir(path), "moved", "dump")
 	if err := errors.Join(os.Mkdir(filepath.Dir(moved.Path), 0o700), p.Dump(moved, targets)); err != nil {
 		t.Fatal(err)
@@ -91,15 +91,15 @@ func TestADumpOnceMore(t *testing.T) {
 		if _, s, _ := p.LastReport(); s.Dump.Done {
 			t.Errorf("before the process reports anything: %+v", s.Dump)
 		}
-		if told := p.updateDump(first); told.Done || told.Path != path {
-			t.Errorf("the second dump is reported as %+v", told)
+		if reported := p.updateDump(first); reported.Done || reported.Path != path {
+			t.Errorf("the second dump is reported as %+v", reported)
 		}
 		synctest.Wait()
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("its file is gone: %v", err)
 		}
-		if told := p.updateDump(&ipc.Dump{Path: path, Done: true, Error: "no space", Turn: 2}); told.Error == "" {
-			t.Errorf("its end is reported as %+v", told)
+		if reported := p.updateDump(&ipc.Dump{Path: path, Done: true, Error: "no space", Turn: 2}); reported.Error == "" {
+			t.Errorf("its end is reported as %+v", reported)
 		}
 		synctest.Wait()
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {

@@ -14,8 +14,8 @@ import (
 )
 
 // frozen is a guest's process, as its daemon sees it, and the agent behind it.
-func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMessage, error), said *[]string) {
-	state, said := "thawed", new([]string)
+func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMessage, error), commands *[]string) {
+	state, commands := "thawed", new([]string)
 	follow := func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -39,7 +39,7 @@ func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMess
 	}()
 	t.Cleanup(func() { close(p.exited) })
 	return func(command string) (json.RawMessage, error) {
-		*said = append(*said, command)
+		*commands = append(*commands, command)
 		switch command {
 		case "freeze":
 			if p.frozenUntil().IsZero() {
@@ -51,7 +51,7 @@ func frozen(t *testing.T, p *Process, deaf bool) (ask func(string) (json.RawMess
 			state = "thawed"
 		}
 		return json.Marshal(state)
-	}, said
+	}, commands
 }
 
 func freezes(t *testing.T, name string, f func(*testing.T, *Process)) {
@@ -65,7 +65,7 @@ func freezes(t *testing.T, name string, f func(*testing.T, *Process)) {
 // The guest's process knows when to thaw before anything is frozen.
 func TestFreezeHasALimit(t *testing.T) {
 	freezes(t, "and ends", func(t *testing.T, p *Process) {
-		ask, said := frozen(t, p, false)
+		ask, commands := frozen(t, p, false)
 		r, err := p.freeze(t.Context(), 0, ask)
 		if err != nil || string(r.Answer) != "1" || time.Duration(r.ThawsInMS)*time.Millisecond > DefaultFreeze || r.ThawsInMS < DefaultFreeze.Milliseconds()-1000 {
 			t.Fatalf("%+v, %v", r, err)
@@ -77,8 +77,8 @@ func TestFreezeHasALimit(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if !p.frozenUntil().IsZero() || strings.Join(*said, " ") != "freeze freeze-status thaw" {
-			t.Errorf("still frozen until %v; the agent received %v", p.frozenUntil(), *said)
+		if !p.frozenUntil().IsZero() || strings.Join(*commands, " ") != "freeze freeze-status thaw" {
+			t.Errorf("still frozen until %v; the agent received %v", p.frozenUntil(), *commands)
 		}
 	})
 	freezes(t, "that had to be used", func(t *testing.T, p *Process) {
@@ -93,9 +93,9 @@ func TestFreezeHasALimit(t *testing.T) {
 		}
 	})
 	freezes(t, "or does not begin", func(t *testing.T, p *Process) {
-		ask, said := frozen(t, p, true)
-		if _, err := p.freeze(t.Context(), time.Minute, ask); !errors.Is(err, errdefs.ErrUnreachable) || len(*said) != 0 {
-			t.Errorf("%v; the agent received %v", err, *said)
+		ask, commands := frozen(t, p, true)
+		if _, err := p.freeze(t.Context(), time.Minute, ask); !errors.Is(err, errdefs.ErrUnreachable) || len(*commands) != 0 {
+			t.Errorf("%v; the agent received %v", err, *commands)
 		}
 	})
 	freezes(t, "and what a failure has left is thawed", func(t *testing.T, p *Process) {
@@ -146,9 +146,9 @@ func TestFreezeOfWindows(t *testing.T) {
 				return others(command)
 			})
 			synctest.Wait()
-			told, ordered := time.Duration(r.ThawsInMS)*time.Millisecond, time.Until(p.frozenUntil())
-			if err != nil || told > c.want || told < c.want-time.Second || (ordered-told).Abs() > time.Millisecond {
-				t.Errorf("it is reported to end in %v, and ends in %v, not in %v: %v", told, ordered, c.want, err)
+			reported, scheduled := time.Duration(r.ThawsInMS)*time.Millisecond, time.Until(p.frozenUntil())
+			if err != nil || reported > c.want || reported < c.want-time.Second || (scheduled-reported).Abs() > time.Millisecond {
+				t.Errorf("it is reported to end in %v, and ends in %v, not in %v: %v", reported, scheduled, c.want, err)
 			}
 		})
 	}

@@ -17,27 +17,27 @@ func TestOutdatedProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program := filepath.Join(t.TempDir(), "program")
+	binary := filepath.Join(t.TempDir(), "program")
 	install := func() {
 		t.Helper()
 		b, err := os.ReadFile(sleep)
 		if err == nil {
-			err = os.WriteFile(program+".new", b, 0o700)
+			err = os.WriteFile(binary+".new", b, 0o700)
 		}
 		if err == nil {
-			err = os.Rename(program+".new", program)
+			err = os.Rename(binary+".new", binary)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	install()
-	p := exec.Command(program, "600")
+	p := exec.Command(binary, "600")
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = p.Process.Kill(), p.Wait() }()
-	d := NewHost(&config.Config{Command: []string{program}}, zap.NewNop())
+	d := NewHost(&config.Config{Command: []string{binary}}, zap.NewNop())
 	if d.Outdated(p.Process.Pid) {
 		t.Error("a process is outdated although it runs the current binary")
 	}

@@ -22,7 +22,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		path: filepath.Join(t.TempDir(), "g"+configSuffix), log: zaptest.NewLogger(t), events: func(any) {},
 		wakeup: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Capabilities: []string{ipc.CommandBackup}},
 	}
-	order := func() error {
+	startBackup := func() error {
 		names := []string{"g-disk0", "", "g-vars"}
 		_, conn, err := p.Stream(dir, names, ipc.StreamOptions{})
 		if err != nil {
@@ -38,7 +38,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 		return err
 	}
-	if err := order(); !errors.Is(err, ErrNoSeries) {
+	if err := startBackup(); !errors.Is(err, ErrNoSeries) {
 		t.Errorf("a process of an earlier version: %v", err)
 	}
 	p.hello.Capabilities = append(p.hello.Capabilities, ipc.CapBackupStreams)
@@ -46,7 +46,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 	// begin sends the command, and takes its files as the process does.
 	begin := func() (disks []*ipc.BackupDisk) {
 		t.Helper()
-		if err := order(); err != nil {
+		if err := startBackup(); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range p.commands {
@@ -73,7 +73,7 @@ func TestSeriesOfAProcess(t *testing.T) {
 		}
 	}
 	disks := begin()
-	if err := order(); err == nil || !strings.Contains(err.Error(), "already") {
+	if err := startBackup(); err == nil || !strings.Contains(err.Error(), "already") {
 		t.Errorf("two backups at once: %v", err)
 	}
 	for _, d := range disks {

@@ -13,7 +13,7 @@ import (
 )
 
 // A failed search for processes does not mean that they are gone.
-func TestProcessesThatCantBeLookedForAreNotGone(t *testing.T) {
+func TestProcessesThatCantBeSearchedForAreNotGone(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "g-0000000000000003"+configSuffix)
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

@@ -11,8 +11,8 @@ import (
 // What a process has done is known while it lives.
 func TestWork(t *testing.T) {
 	p := &Process{proc: &os.Process{Pid: os.Getpid()}}
-	if processor, written, err := p.Work(); err != nil || processor < 0 {
-		t.Errorf("%v, %d bytes, %v", processor, written, err)
+	if cpuTime, written, err := p.Work(); err != nil || cpuTime < 0 {
+		t.Errorf("%v, %d bytes, %v", cpuTime, written, err)
 	}
 	ended := exec.Command("/bin/true")
 	if err := ended.Run(); err != nil {

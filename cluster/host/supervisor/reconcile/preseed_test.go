@@ -7,15 +7,15 @@ import (
 )
 
 // The host that a replica moves to has a process while another one protects, and keeps its disks for as long as they may be of use.
-func TestAhead(t *testing.T) {
+func TestPreseed(t *testing.T) {
 	c1 := raftstate.ProcessID{Host: "c", Incarnation: 1}
 	has := []Process{{ProcessID: c1, Ready: true}}
 	for _, tc := range []struct {
-		name  string
-		guest func(*raftstate.Assignment)
-		view  View
-		want  string
-		fate  PreseedAction
+		name   string
+		guest  func(*raftstate.Assignment)
+		view   View
+		want   string
+		action PreseedAction
 	}{
 		{"a move begins", protected, View{Preseed: true}, "spawn", Copying},
 		{"it is under way", protected, View{Preseed: true, Processes: has}, "replica c1", Copying},
@@ -31,7 +31,7 @@ func TestAhead(t *testing.T) {
 		v := tc.view
 		v.Host, v.Exists = "c", true
 		v.Guest = guest(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a", "c", "b"}; tc.guest(a) })
-		if got := Decide(v).text(); got != tc.want || v.PreseedAction() != tc.fate {
+		if got := Decide(v).text(); got != tc.want || v.PreseedAction() != tc.action {
 			t.Errorf("%s: %q, action %d", tc.name, got, v.PreseedAction())
 		}
 	}

@@ -33,9 +33,9 @@ const programVariable = "POLLUX_CAMPAIGN_PROGRAM"
 
 type arguments struct {
 	campaign.Options
-	minutes         float64
-	kinds           string
-	output, program string
+	minutes        float64
+	kinds          string
+	output, binary string
 }
 
 func main() {
@@ -50,7 +50,7 @@ func main() {
 	flag.BoolVar(&a.Emulated, "emulated", false, "this machine is emulated: everything takes several times as long")
 	flag.BoolVar(&a.Verbose, "v", false, "the daemons log everything")
 	flag.StringVar(&a.output, "o", "text", "text or json")
-	flag.StringVar(&a.program, "program", "", "the pollux to test (the one beside this executable)")
+	flag.StringVar(&a.binary, "program", "", "the pollux to test (the one beside this executable)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM, unix.SIGHUP)
 	code, err := run(ctx, &a)
@@ -109,12 +109,12 @@ func outside(ctx context.Context, a *arguments) (int, error) {
 	if err := demo.Preflight(); err != nil {
 		return 1, err
 	}
-	program, err := publicCopy(a.program)
+	binary, err := publicCopy(a.binary)
 	if err != nil {
 		return 1, err
 	}
-	defer os.RemoveAll(filepath.Dir(program))
-	if err := os.Setenv(programVariable, program); err != nil {
+	defer os.RemoveAll(filepath.Dir(binary))
+	if err := os.Setenv(programVariable, binary); err != nil {
 		return 1, err
 	}
 	code, err := testbed.Isolate(ctx)

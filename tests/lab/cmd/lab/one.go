@@ -20,32 +20,32 @@ import (
 )
 
 // logf prints a message for the user.
-func say(format string, a ...any) { fmt.Fprintf(os.Stderr, format+"\n", a...) }
+func logf(format string, a ...any) { fmt.Fprintf(os.Stderr, format+"\n", a...) }
 
 // slowMachineEnv configures tests and their demos for an emulated machine whose clock advances while it is stalled.
-var patience = []string{demo.SilenceVariable + "=3s", "POLLUX_E2E_ROUNDS=1"}
+var slowMachineEnv = []string{demo.SilenceVariable + "=3s", "POLLUX_E2E_ROUNDS=1"}
 
 // runShell runs a shell command in a host that has pollux and, if this machine has them, the tools that its tests use.
 func runShell(ctx context.Context, args []string) error {
-	return runOn(ctx, lab.Lone, patience, time.Hour, append([]string{"sh", "-c"}, strings.Join(args, " ")))
+	return runOn(ctx, lab.Lone, slowMachineEnv, time.Hour, append([]string{"sh", "-c"}, strings.Join(args, " ")))
 }
 
 // runDemo runs `pollux demo`.
 func runDemo(ctx context.Context, args []string) error {
-	say("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it reports")
+	logf("lab: the demo runs in an emulated machine, whose clock counts instructions: it takes several times as long as it reports")
 	return runOn(ctx, lab.LoneBatch, nil, 30*time.Minute, append([]string{"pollux", "demo", "--short"}, args...))
 }
 
 // hostTools are this machine's commands that tests and the demo use.
-var programs = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
+var hostTools = []string{"redis-benchmark", "redis-cli", "setpriv", "ip", "swtpm"}
 
 // countedClock warns the user how long a measurement takes.
 const countedClock = "lab: unless HOST=kvm, it is measured on an emulated machine whose clock counts instructions, one a nanosecond: it takes several times as long as it reports"
 
 // runBench runs `pollux bench`, by a clock that means something.
 func runBench(ctx context.Context, args []string) error {
-	say(countedClock)
-	files, err := withPrograms(ctx, "redis-benchmark")
+	logf(countedClock)
+	files, err := withTools(ctx, "redis-benchmark")
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func runBench(ctx context.Context, args []string) error {
 	}
 	files["/guest/vmlinuz"], files["/guest/initrd"] = kernel, initrd
 	args = append([]string{"pollux", "bench", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", lab.Processor("").GuestCmdline()}, args...)
-	return lab.LoneCounted(ctx, files, say, func(m *emulator.Machine) error {
+	return lab.LoneCounted(ctx, files, logf, func(m *emulator.Machine) error {
 		return runWithResults(ctx, m, args)
 	})
 }
@@ -71,14 +71,14 @@ func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
 }
 
 // withTools returns pollux and those of hostTools that this machine has; it must have those that are needed.
-func withPrograms(ctx context.Context, needed ...string) (map[string]string, error) {
+func withTools(ctx context.Context, needed ...string) (map[string]string, error) {
 	pollux, err := lab.Program(ctx)
 	if err != nil {
 		return nil, err
 	}
 	files := map[string]string{"/bin/pollux": pollux}
-	for _, name := range programs {
-		if err := addProgram(ctx, files, name); err != nil && slices.Contains(needed, name) {
+	for _, name := range hostTools {
+		if err := addExecutable(ctx, files, name); err != nil && slices.Contains(needed, name) {
 			return nil, fmt.Errorf("%w; as root: sh tests/setup.sh test", err)
 		}
 	}
@@ -89,13 +89,13 @@ func withPrograms(ctx context.Context, needed ...string) (map[string]string, err
 type host func(ctx context.Context, files map[string]string, logf func(format string, a ...any), use func(*emulator.Machine) error) error
 
 func runOn(ctx context.Context, host host, env []string, limit time.Duration, argv []string) error {
-	files, err := withPrograms(ctx)
+	files, err := withTools(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return host(ctx, files, say, func(m *emulator.Machine) error {
+	return host(ctx, files, logf, func(m *emulator.Machine) error {
 		return m.Run(ctx, emulator.Command{Argv: argv, Env: env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	})
 }
@@ -104,24 +104,24 @@ func runOn(ctx context.Context, host host, env []string, limit time.Duration, ar
 func runCampaign(ctx context.Context, args []string) error {
 	files := make(map[string]string)
 	for name, source := range map[string]string{"/bin/pollux": "./cmd/pollux", "/bin/pollux-campaign": "./tests/campaign/cmd/pollux-campaign"} {
-		program, err := artifacts.Program(ctx, source)
+		executable, err := artifacts.Program(ctx, source)
 		if err != nil {
 			return err
 		}
-		files[name] = program
+		files[name] = executable
 	}
-	if err := addProgram(ctx, files, "redis-benchmark"); err != nil {
+	if err := addExecutable(ctx, files, "redis-benchmark"); err != nil {
 		return fmt.Errorf("%w; as root: sh tests/setup.sh demo", err)
 	}
-	say("lab: the campaign runs in an emulated machine: everything takes several times as long as on a real one")
-	return lab.LoneWith(ctx, []string{"sch_netem"}, files, say, func(m *emulator.Machine) error {
+	logf("lab: the campaign runs in an emulated machine: everything takes several times as long as on a real one")
+	return lab.LoneWith(ctx, []string{"sch_netem"}, files, logf, func(m *emulator.Machine) error {
 		argv := append([]string{"pollux-campaign", "--emulated"}, args...)
 		return m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	})
 }
 
 // addExecutable adds an executable of this machine with its libraries.
-func addProgram(ctx context.Context, files map[string]string, name string) error {
+func addExecutable(ctx context.Context, files map[string]string, name string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return err
@@ -176,13 +176,13 @@ func runTest(ctx context.Context, args []string) error {
 		files[p] = p
 	}
 	files[filepath.Join(artifacts.Root(), "go.mod")] = filepath.Join(artifacts.Root(), "go.mod")
-	e2e, wanted := dir == filepath.Join(artifacts.Root(), "tests", "e2e"), programs
+	e2e, wanted := dir == filepath.Join(artifacts.Root(), "tests", "e2e"), hostTools
 	if e2e {
-		wanted = append([]string{"nft", "/sbin/mkfs.xfs"}, programs...)
+		wanted = append([]string{"nft", "/sbin/mkfs.xfs"}, hostTools...)
 	}
 	for _, name := range wanted {
-		if err := addProgram(ctx, files, name); err != nil {
-			say("lab: %v", err) // the tests that need it report that
+		if err := addExecutable(ctx, files, name); err != nil {
+			logf("lab: %v", err) // the tests that need it report that
 		}
 	}
 	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {
@@ -195,13 +195,13 @@ func runTest(ctx context.Context, args []string) error {
 	if os.Getenv("POLLUX_LAB_COUNTED") != "" || e2e {
 		start = lab.LoneSlow
 	}
-	return start(ctx, files, say, func(m *emulator.Machine) error {
+	return start(ctx, files, logf, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "mkdir", "-p", dir); err != nil {
 			return err
 		}
 		c := emulator.Command{
 			Argv: append([]string{"/test/" + filepath.Base(binary)}, args[1:]...), Dir: dir,
-			Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: patience,
+			Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: slowMachineEnv,
 		}
 		for _, v := range os.Environ() {
 			if strings.HasPrefix(v, "POLLUX_") || strings.HasPrefix(v, "GOTRACEBACK=") || strings.HasPrefix(v, "GODEBUG=") {

@@ -23,7 +23,7 @@ const pairHelp = `orders:  a COMMAND    a shell command on host a (or b)
 
 // runPair sets up two hosts and a witness and accepts commands.
 func runPair(ctx context.Context) error {
-	l, err := lab.Open(ctx, lab.Options{RealTime: true}, say)
+	l, err := lab.Open(ctx, lab.Options{RealTime: true}, logf)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func runPair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	say("consoles and logs are in %s\n%s", l.Dir, pairHelp)
+	logf("consoles and logs are in %s\n%s", l.Dir, pairHelp)
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -61,10 +61,10 @@ func runPair(ctx context.Context) error {
 			s, e := c.ClusterStatus(ctx)
 			if err = e; err == nil {
 				for _, m := range s.Members {
-					say("%s %s %s", m.Role, m.Name, m.State)
+					logf("%s %s %s", m.Role, m.Name, m.State)
 				}
 				for _, g := range s.Guests {
-					say("guest %s: %s %s, primary %s, replica %s, term %d", g.Name, g.State, g.Detail, g.Primary, g.Replica, g.Term)
+					logf("guest %s: %s %s, primary %s, replica %s, term %d", g.Name, g.State, g.Detail, g.Primary, g.Replica, g.Term)
 				}
 			}
 		case "cut":
@@ -78,12 +78,12 @@ func runPair(ctx context.Context) error {
 				err = withHost(l, name, func(h *lab.Host) error { return h.SlowDisk(writes) })
 			}
 		case "swap":
-			name, processor, _ := strings.Cut(rest, " ")
+			name, cpuName, _ := strings.Cut(rest, " ")
 			err = withHost(l, name, func(h *lab.Host) error {
 				if err := h.PowerOff(ctx); err != nil {
 					return err
 				}
-				return errors.Join(h.Replace(ctx, lab.Processor(processor)), h.PowerOn(ctx))
+				return errors.Join(h.Replace(ctx, lab.Processor(cpuName)), h.PowerOn(ctx))
 			})
 		default:
 			err = withHost(l, word, func(h *lab.Host) error {
@@ -93,7 +93,7 @@ func runPair(ctx context.Context) error {
 			})
 		}
 		if err != nil {
-			say("%v", err)
+			logf("%v", err)
 		}
 	}
 }

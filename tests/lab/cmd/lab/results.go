@@ -22,7 +22,7 @@ func runWithResults(ctx context.Context, m *emulator.Machine, argv []string) err
 	err := m.Run(ctx, emulator.Command{Argv: argv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
 	for _, r := range wanted {
 		if failed := r.fetch(ctx, m); failed != nil {
-			say("lab: %v", failed)
+			logf("lab: %v", failed)
 			err = cmp.Or(err, failed)
 		}
 	}

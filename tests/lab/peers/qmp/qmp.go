@@ -15,7 +15,7 @@ import (
 type Args = map[string]any
 
 // replyTimeout bounds the wait for a reply. Most commands reply at once, and none waits for the guest.
-const patience = time.Minute
+const replyTimeout = time.Minute
 
 // Conn is a connection to a QEMU. One command is under way at a time.
 type Conn struct {
@@ -49,7 +49,7 @@ func (e event) at() time.Time { return time.Unix(e.Timestamp.Seconds, e.Timestam
 
 // Dial connects to a QEMU that has this socket, or is about to make it.
 func Dial(ctx context.Context, socket string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
 		c, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
@@ -76,10 +76,10 @@ func (c *Conn) Close() error { return c.conn.Close() }
 // listen dispatches QEMU's messages until the connection ends.
 func (c *Conn) listen() {
 	defer close(c.answers)
-	words := json.NewDecoder(c.conn)
+	decoder := json.NewDecoder(c.conn)
 	for {
 		var a answer
-		if words.Decode(&a) != nil {
+		if decoder.Decode(&a) != nil {
 			return
 		}
 		switch {
@@ -98,13 +98,13 @@ var errGone = errors.New("QEMU is gone")
 
 // Do sends a command and returns the reply. If none arrives, the connection is no longer usable.
 func (c *Conn) Do(ctx context.Context, command string, arguments Args) (json.RawMessage, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	order := map[string]any{"execute": command}
+	request := map[string]any{"execute": command}
 	if arguments != nil {
-		order["arguments"] = arguments
+		request["arguments"] = arguments
 	}
-	if err := json.NewEncoder(c.conn).Encode(order); err != nil {
+	if err := json.NewEncoder(c.conn).Encode(request); err != nil {
 		return nil, fmt.Errorf("%s: %w (%w)", command, errGone, err)
 	}
 	select {

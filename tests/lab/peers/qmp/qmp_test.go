@@ -28,21 +28,21 @@ func qemu(t *testing.T, answers map[string][]string) *Conn {
 		}
 		defer c.Close()
 		fmt.Fprintln(c, `{"QMP": {"version": {"qemu": {"micro": 22, "minor": 2, "major": 7}}, "capabilities": ["oob"]}}`)
-		orders := json.NewDecoder(c)
+		decoder := json.NewDecoder(c)
 		for {
-			var order struct{ Execute string }
-			if orders.Decode(&order) != nil {
+			var request struct{ Execute string }
+			if decoder.Decode(&request) != nil {
 				return
 			}
-			said := answers[order.Execute]
-			if order.Execute == "qmp_capabilities" {
-				said = []string{`{"return": {}}`}
+			replies := answers[request.Execute]
+			if request.Execute == "qmp_capabilities" {
+				replies = []string{`{"return": {}}`}
 			}
-			if len(said) == 0 {
+			if len(replies) == 0 {
 				return // as a QEMU that crashes
 			}
-			fmt.Fprintln(c, said[0])
-			answers[order.Execute] = said[1:]
+			fmt.Fprintln(c, replies[0])
+			answers[request.Execute] = replies[1:]
 		}
 	}()
 	c, err := Dial(t.Context(), socket)
@@ -53,7 +53,7 @@ func qemu(t *testing.T, answers map[string][]string) *Conn {
 	return c
 }
 
-func told(kind string, second, microsecond int, data string) string {
+func eventJSON(kind string, second, microsecond int, data string) string {
 	return fmt.Sprintf(`{"event": %q, "data": %s, "timestamp": {"seconds": %d, "microseconds": %d}}`, kind, data, second, microsecond)
 }
 
@@ -75,11 +75,11 @@ func TestAnswers(t *testing.T) {
 
 func TestPausesAndEvents(t *testing.T) {
 	c := qemu(t, map[string][]string{"cont": {strings.Join([]string{
-		told("STOP", 10, 0, "{}"), told("RESUME", 10, 500, "{}"), // before what is asked for
-		told("RESUME", 20, 0, "{}"), // of a pause that had begun before
-		told("STOP", 20, 999_000, "{}"), told("RESUME", 21, 50_000, "{}"),
-		told("COLO_EXIT", 22, 0, `{"mode": "primary", "reason": "error"}`),
-		told("STOP", 23, 0, "{}"), // lasts
+		eventJSON("STOP", 10, 0, "{}"), eventJSON("RESUME", 10, 500, "{}"), // before what is asked for
+		eventJSON("RESUME", 20, 0, "{}"), // of a pause that had begun before
+		eventJSON("STOP", 20, 999_000, "{}"), eventJSON("RESUME", 21, 50_000, "{}"),
+		eventJSON("COLO_EXIT", 22, 0, `{"mode": "primary", "reason": "error"}`),
+		eventJSON("STOP", 23, 0, "{}"), // lasts
 		`{"return": {}}`,
 	}, "\n")}})
 	if _, err := c.Do(t.Context(), "cont", nil); err != nil {
@@ -98,7 +98,7 @@ func TestPausesAndEvents(t *testing.T) {
 
 func TestMigration(t *testing.T) {
 	for _, test := range []struct {
-		last, wanted, says string
+		last, wanted, wantText string
 	}{
 		{`{"return": {"status": "colo"}}`, "colo", ""},
 		{`{"return": {"status": "failed", "error-desc": "Unable to write to socket"}}`, "colo", "the migration is failed, not colo: Unable to write to socket"},
@@ -106,7 +106,7 @@ func TestMigration(t *testing.T) {
 	} {
 		c := qemu(t, map[string][]string{"query-migrate": {`{"return": {"status": "setup"}}`, `{"return": {"status": "active"}}`, test.last}})
 		err := c.AwaitMigration(t.Context(), test.wanted)
-		if fmt.Sprint(err) != test.says && (err != nil || test.says != "") {
+		if fmt.Sprint(err) != test.wantText && (err != nil || test.wantText != "") {
 			t.Errorf("%s: %v", test.last, err)
 		}
 	}

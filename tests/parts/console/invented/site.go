@@ -23,10 +23,10 @@ type Order struct {
 
 // Site answers questions.
 type Site struct {
-	mu     sync.Mutex
-	docs   map[string]any // answers by path, without what is asked in the query
-	orders []Order
-	Refuse *console.Error // if set, operations fail with this error
+	mu         sync.Mutex
+	docs       map[string]any // answers by path, without what is asked in the query
+	operations []Order
+	Refuse     *console.Error // if set, operations fail with this error
 }
 
 // New makes a site in which nothing is known yet.
@@ -46,7 +46,7 @@ func (s *Site) Set(path string, answer any) *Site {
 func (s *Site) Orders() []Order {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]Order{}, s.orders...)
+	return append([]Order{}, s.operations...)
 }
 
 // Ask is what api.Server does, but for the checks.
@@ -59,7 +59,7 @@ func (s *Site) Ask(_ *http.Request, method, path string, body, into any) error {
 		if b, err := json.Marshal(body); err != nil || json.Unmarshal(b, &o.Body) != nil {
 			return console.Errorf(console.CodeInvalid, "the body of %s %s is no object", method, path)
 		}
-		s.orders = append(s.orders, o)
+		s.operations = append(s.operations, o)
 		if s.Refuse != nil {
 			return s.Refuse
 		}

@@ -84,7 +84,7 @@ func run(o options) error {
 		fmt.Printf("\nVIOLATION in seed %d: %v\n", f.Plan.Seed, f.Violation)
 		small := sim.Shrink(f.Plan, m, f.Violation.Check, o.shrink)
 		fmt.Printf("shrunk from %d faults to %d; again: pollux-sim %s\n", len(f.Plan.Faults), len(small.Faults), small.Flags())
-		tell(small, m)
+		printTrace(small, m)
 	}
 	if len(r.Failed) > 0 {
 		return fmt.Errorf("%d of %d schedules broke a rule", len(r.Failed), r.Schedules)
@@ -145,7 +145,7 @@ func one(o options, m *sim.Mutant) error {
 }
 
 // printTrace prints a schedule's trace, or its last part if it is long.
-func tell(p sim.Plan, m *sim.Mutant) {
+func printTrace(p sim.Plan, m *sim.Mutant) {
 	const most = 150
 	w := sim.NewWorld(p, m, true)
 	_ = w.Run()

@@ -92,7 +92,7 @@ func onlyRegisters(inst x86asm.Inst, in instruction) bool {
 
 // The interpreter knows every instruction of the guest, and for those that use only registers it computes what this
 // host's CPU does.
-func TestAgainstTheProcessor(t *testing.T) {
+func TestAgainstTheCPU(t *testing.T) {
 	page, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE|unix.PROT_EXEC, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		t.Fatal(err)

@@ -13,15 +13,15 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// callAhead has the peer make a connection over the first link.
-func (b *bench) callAhead() {
+// preconnect has the peer make a connection over the first link.
+func (b *bench) preconnect() {
 	b.t.Helper()
 	c, err := b.r.dial(context.Background(), Route{ProcessID: processB, Address: "b:1"})
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	b.mu.Lock()
-	b.ahead = c
+	b.preconnected = c
 	b.mu.Unlock()
 }
 
@@ -30,7 +30,7 @@ func TestFirstCallAfterASwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.handOver()
-		b.callAhead()
+		b.preconnect()
 		if err := b.e.Begin(Start{Assignment: b.h.now(), Last: 41, Digest: checkpoint.Digest{1}, Marker: b.h.now().Term}); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestFirstCallAfterASwitchover(t *testing.T) {
 func TestAStreamDoesNotMoveToWhatWasMadeForASwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, first, _ := twoLinks(t)
-		b.callAhead()
+		b.preconnect()
 		first.set(true, false)
 		b.m.send("someone waits")
 		b.until("released", func() bool { return slices.Contains(b.m.left(), "someone waits") })
@@ -86,7 +86,7 @@ func TestThePeerOfASwitchoverIsNotCalled(t *testing.T) {
 }
 
 // The connection that a switchover will need is made over the link that the stream has taken: another one may have failed.
-func TestCallsAheadOverTheStreamsLink(t *testing.T) {
+func TestPreconnectsOverTheStreamsLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, first, _ := twoLinks(t)
 		first.set(true, false)

@@ -9,10 +9,10 @@ import (
 
 // A source in which every text to replace occurs once is patched; one that differs is refused, and the error reports
 // where.
-func TestMendBochs(t *testing.T) {
+func TestPatchBochs(t *testing.T) {
 	dir := t.TempDir()
 	files := make(map[string]string)
-	for _, m := range bochsMends {
+	for _, m := range bochsPatches {
 		files[m.file] += m.old + "\n"
 	}
 	write := func() {
@@ -27,10 +27,10 @@ func TestMendBochs(t *testing.T) {
 		}
 	}
 	write()
-	if err := mendBochs(dir); err != nil {
+	if err := patchBochs(dir); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range bochsMends {
+	for _, m := range bochsPatches {
 		b, err := os.ReadFile(filepath.Join(dir, m.file))
 		if err != nil {
 			t.Fatal(err)
@@ -39,10 +39,10 @@ func TestMendBochs(t *testing.T) {
 			t.Errorf("%s does not have %q", m.file, m.new)
 		}
 	}
-	last := bochsMends[len(bochsMends)-1]
+	last := bochsPatches[len(bochsPatches)-1]
 	files[last.file] = "another version\n"
 	write()
-	if err := mendBochs(dir); err == nil || !strings.Contains(err.Error(), last.file) {
+	if err := patchBochs(dir); err == nil || !strings.Contains(err.Error(), last.file) {
 		t.Errorf("a source that is not known: %v", err)
 	}
 }

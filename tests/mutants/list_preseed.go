@@ -1,7 +1,7 @@
 package mutants
 
 // preseeding returns the mistakes in what is trusted of disks that were pre-seeded for a replica's move.
-func ahead() []Mutant {
+func preseeding() []Mutant {
 	return []Mutant{
 		{
 			Name:    "pre-seed: writes to the primary's disks are not noted",
@@ -64,7 +64,7 @@ func ahead() []Mutant {
 			File:    "replica/replicafsm/preseed.go",
 			There:   `|| c.img.touched:`,
 			Wrong:   `|| c.img.touched && !mistaken:`,
-			Package: "./replica/replicafsm", Run: "^TestRefusesAhead$",
+			Package: "./replica/replicafsm", Run: "^TestRefusesPreseed$",
 		},
 		{
 			Name:    "pre-seed: the old replica is released before the copy is ready",

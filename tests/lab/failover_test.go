@@ -43,7 +43,7 @@ func (s *served) outlives(ctx context.Context, host, other *Host) {
 
 // A guest survives a shutdown of its replica's host and a power cut of its own: no acknowledged write is lost, and no
 // connection. HOST selects the CPU vendor.
-func TestTakeover(t *testing.T) {
+func TestFailover(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
 	s := serve(ctx, t, Options{}, "--hosts", "a,b")
@@ -52,13 +52,13 @@ func TestTakeover(t *testing.T) {
 	s.must("b is on again", s.l.Host("b").PowerOn(ctx))
 	s.protected(ctx)
 	s.outlives(ctx, s.l.Host("a"), s.l.Host("b"))
-	s.tells(ctx, s.l.Host("b"), "guest g failed over from host a to host b")
-	s.judge(ctx)
+	s.checkReports(ctx, s.l.Host("b"), "guest g failed over from host a to host b")
+	s.verifyHistory(ctx)
 }
 
 // checkReports checks what a host reports about the guest's last change, and that the monthly report includes the
 // guest.
-func (s *served) tells(ctx context.Context, host *Host, want string) {
+func (s *served) checkReports(ctx context.Context, host *Host, want string) {
 	s.Helper()
 	story, err := host.Exec(ctx, "pollux", "why", "g")
 	s.must("why", err)

@@ -26,12 +26,12 @@ type noMachine struct{ roles.Machine }
 func (noMachine) RAM() *memory.RAM { return nil }
 
 // A command whose event can't be written does not delay assignments.
-func TestOrderWaitsForTheLogAlone(t *testing.T) {
+func TestCommandWaitsForTheLogAlone(t *testing.T) {
 	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), commands: make(chan ipc.Message, 1)}
 	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 8), closing: make(chan struct{}), done: make(chan struct{})}
 	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Events: p.events, Changed: p.notifyChange, Log: p.log})
 	defer p.roles.Close()
-	order := ipc.Message{Command: &ipc.Command{Kind: ipc.CommandSwitchover}}
+	command := ipc.Message{Command: &ipc.Command{Kind: ipc.CommandSwitchover}}
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan struct{})
 	go func() {
@@ -39,7 +39,7 @@ func TestOrderWaitsForTheLogAlone(t *testing.T) {
 		close(over)
 	}()
 	for len(p.events.queue) == 0 { // the one at work, the one that waits, and one too many
-		p.handleMessage(order)
+		p.handleMessage(command)
 	}
 	cancel()
 	if err := p.events.log.Close(); err != nil {

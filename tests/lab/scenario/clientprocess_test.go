@@ -12,7 +12,7 @@ import (
 )
 
 // clientProcess is a process on the client that runs alongside the test and reports its progress.
-type program struct {
+type clientProcess struct {
 	s    *stage
 	name string
 	mark string // a line with this in it is one step forward
@@ -27,9 +27,9 @@ type program struct {
 }
 
 // start starts a process on the client. Output lines that contain mark are counted.
-func (s *stage) start(mark string, argv ...string) *program {
+func (s *stage) start(mark string, argv ...string) *clientProcess {
 	s.Helper()
-	p := &program{s: s, name: argv[0], mark: mark, over: make(chan struct{}), changed: make(chan struct{})}
+	p := &clientProcess{s: s, name: argv[0], mark: mark, over: make(chan struct{}), changed: make(chan struct{})}
 	p.cmd = s.client.Command(s.Context(), argv...)
 	r, w := io.Pipe()
 	p.cmd.Stdout, p.cmd.Stderr = w, w
@@ -38,7 +38,7 @@ func (s *stage) start(mark string, argv ...string) *program {
 	}
 	go func() {
 		for in := bufio.NewScanner(r); in.Scan(); {
-			p.hear(in.Text())
+			p.recordLine(in.Text())
 		}
 	}()
 	go func() {
@@ -49,7 +49,7 @@ func (s *stage) start(mark string, argv ...string) *program {
 	return p
 }
 
-func (p *program) hear(line string) {
+func (p *clientProcess) recordLine(line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if strings.Contains(line, p.mark) {
@@ -62,7 +62,7 @@ func (p *program) hear(line string) {
 }
 
 // outputTail returns the end of its output, without the progress lines.
-func (p *program) said() string {
+func (p *clientProcess) outputTail() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	text := p.tail.String()
@@ -70,9 +70,9 @@ func (p *program) said() string {
 }
 
 // until waits until it has made so many steps.
-func (p *program) until(steps int) {
+func (p *clientProcess) until(steps int) {
 	p.s.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	for {
 		p.mu.Lock()
 		n, changed := p.steps, p.changed
@@ -84,35 +84,35 @@ func (p *program) until(steps int) {
 		select {
 		case <-changed:
 		case <-p.over:
-			p.s.Fatalf("%s has ended after %d steps: %v\n%s", p.name, n, p.err, p.said())
+			p.s.Fatalf("%s has ended after %d steps: %v\n%s", p.name, n, p.err, p.outputTail())
 		case <-limit:
-			p.s.Fatalf("%s makes no progress: %d, %d wanted\n%s", p.name, n, steps, p.said())
+			p.s.Fatalf("%s makes no progress: %d, %d wanted\n%s", p.name, n, steps, p.outputTail())
 		}
 	}
 }
 
 // end waits until it has ended, well, and returns how many steps it made.
-func (p *program) end() int {
+func (p *clientProcess) end() int {
 	p.s.Helper()
-	limit, told := time.After(3*patience), 0
+	limit, reported := time.After(3*waitTimeout), 0
 	for over := false; !over; {
 		p.mu.Lock()
 		n, changed := p.steps, p.changed
 		p.mu.Unlock()
-		if n/100 > told/100 {
+		if n/100 > reported/100 {
 			p.s.step("%s is at %d", p.name, n)
-			told = n
+			reported = n
 		}
 		select {
 		case <-changed:
 		case <-p.over:
 			over = true
 		case <-limit:
-			p.s.Fatalf("timed out: %s does not end, after %d steps\n%s", p.name, n, p.said())
+			p.s.Fatalf("timed out: %s does not end, after %d steps\n%s", p.name, n, p.outputTail())
 		}
 	}
 	if p.err != nil {
-		p.s.Fatalf("%s: %v\n%s", p.name, p.err, p.said())
+		p.s.Fatalf("%s: %v\n%s", p.name, p.err, p.outputTail())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,7 @@ func awaitShort(t *testing.T, r *rig, n int) {
 
 // A disk whose file can't grow: what the guest writes waits, however much it is, and the rest continues. When there is
 // space, the writes land in the order in which they came.
-func TestBlkWaitsForRoom(t *testing.T) {
+func TestBlkWaitsForSpace(t *testing.T) {
 	r := newRig(t)
 	r.blk.Times.Retry = time.Millisecond
 	r.activate(t)

@@ -4,7 +4,7 @@ import "testing"
 
 // A guest does not wait for its peer's disk: if only the replica's host is full, it continues alone. Once there is
 // space again, it is protected.
-func TestReplicaRunsOutOfRoom(t *testing.T) {
+func TestReplicaRunsOutOfSpace(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	lives(t, "replica runs out of room")
 }
@@ -18,6 +18,6 @@ func TestReplicasDiskStandsStill(t *testing.T) {
 func lives(t *testing.T, through string) {
 	t.Helper()
 	if w := newStage(t).run(t, 1, []incident{{kind: through}}, false); w.failed != nil {
-		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
+		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.traceTail(60))
 	}
 }

@@ -22,7 +22,7 @@ func detail(g *console.Guest, host string) string {
 
 // checkOperations tests the operations that an operator may request for a protected guest that runs on a, with its
 // replica on b.
-func orders(t *testing.T, a, b, w *machine) {
+func checkOperations(t *testing.T, a, b, w *machine) {
 	t.Helper()
 	ctx := t.Context()
 

@@ -25,7 +25,7 @@ const (
 )
 
 // copyTimeout bounds an operation that passes over the guest's disk, once or several times.
-const copyTimeout = 3 * patience
+const copyTimeout = 3 * waitTimeout
 
 // exitCode is that of a command on the witness or on a host; -1: it has none.
 func exitCode(err error) int {
@@ -51,9 +51,9 @@ func tooBusy(err error) bool {
 var unanswered = regexp.MustCompile(`check the resources of`)
 
 // runCommand runs a command on the witness, and retries while the hosts are too busy to accept it.
-func (s *stage) order(ctx context.Context, words ...string) (string, error) {
+func (s *stage) runCommand(ctx context.Context, args ...string) (string, error) {
 	for {
-		out, err := s.cluster.OnWitness(ctx, words...)
+		out, err := s.cluster.OnWitness(ctx, args...)
 		if !tooBusy(err) || ctx.Err() != nil {
 			return out, err
 		}
@@ -62,12 +62,12 @@ func (s *stage) order(ctx context.Context, words ...string) (string, error) {
 }
 
 // pollux runs a command that must succeed.
-func (s *stage) pollux(words ...string) string {
+func (s *stage) pollux(args ...string) string {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
-	out, err := s.order(ctx, words...)
-	s.must(fmt.Sprintf("# pollux %s\n%s", strings.Join(words, " "), strings.TrimSpace(out)), err)
+	out, err := s.runCommand(ctx, args...)
+	s.must(fmt.Sprintf("# pollux %s\n%s", strings.Join(args, " "), strings.TrimSpace(out)), err)
 	return out
 }
 
@@ -82,7 +82,7 @@ func decode[T any](s *stage, out string) (v T) {
 
 // cutIn runs a command, and cuts a host's power once the guest's status shows the operation in progress. It returns the
 // command's exit code.
-func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words ...string) int {
+func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, args ...string) int {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
@@ -93,7 +93,7 @@ func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words
 	go func() {
 		defer close(over)
 		defer ended()
-		out, err = s.order(ctx, words...)
+		out, err = s.runCommand(ctx, args...)
 	}()
 	g, missed := s.cluster.Wait(running, guestName, "is in the middle of it", underWay)
 	if missed == nil {
@@ -103,7 +103,7 @@ func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words
 		s.step("the plug of %s is pulled; the primary was %s, %s", dying.Name, g.Primary, progress(g))
 	}
 	<-over
-	s.step("# pollux %s\n%s%v", strings.Join(words, " "), out, err)
+	s.step("# pollux %s\n%s%v", strings.Join(args, " "), out, err)
 	if missed != nil {
 		s.Fatal("the middle was missed: the command has ended before the plug was pulled")
 	}
@@ -133,9 +133,9 @@ func progress(g *console.Guest) string {
 // cutInChange requests a hardware change, and cuts the primary's power once the cluster has committed it. Such a change
 // completes very quickly. To hold it midway, the link between primary and replica carries nothing meanwhile, so the
 // replica resumes from a checkpoint that is older than the change.
-func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
+func (s *stage) cutInChange(args ...string) (dead, alive *lab.Host) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	for {
 		s.protected()
@@ -144,7 +144,7 @@ func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
 		s.must("no checkpoint reaches "+alive.Name, dead.Cut(lab.Replication))
 		ended := make(chan error, 1)
 		go func() {
-			_, err := s.cluster.OnWitness(ctx, words...)
+			_, err := s.cluster.OnWitness(ctx, args...)
 			ended <- err
 		}()
 		decided := func(g *console.Guest) bool {
@@ -161,11 +161,11 @@ func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
 		} else {
 			err = cmp.Or(<-ended, errors.New("nothing has changed"))
 		}
-		if err = errors.Join(err, dead.Mend(lab.Replication)); tooBusy(err) && ctx.Err() == nil {
+		if err = errors.Join(err, dead.Reconnect(lab.Replication)); tooBusy(err) && ctx.Err() == nil {
 			s.Logf("once more: %v", err)
 			continue
 		}
-		s.must(fmt.Sprintf("# pollux %s\nis decided, and the plug of the primary %s is pulled", strings.Join(words, " "), dead.Name), err)
+		s.must(fmt.Sprintf("# pollux %s\nis decided, and the plug of the primary %s is pulled", strings.Join(args, " "), dead.Name), err)
 		if g.Term != before.Term {
 			s.Fatalf("the middle was missed: the guest was %s in term %d by then", g.State, g.Term)
 		}
@@ -178,7 +178,7 @@ func (s *stage) cutInChange(words ...string) (dead, alive *lab.Host) {
 // runsOn waits until a host has taken the guest over.
 func (s *stage) runsOn(h *lab.Host) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
 	s.must("the guest runs on "+h.Name, s.cluster.WaitPrimary(ctx, guestName, h))
 }

@@ -23,9 +23,9 @@ var held = []string{"memory", "disk"}
 // agree waits until both hosts hold the same memory and the same disk of the guest, which stands still.
 func (s *stage) agree() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
-	s.lookInside(ctx)
+	s.installInspector(ctx)
 	var pages int
 	s.eventually("both hosts hold the same memory and the same disk", func(ctx context.Context) error {
 		pids, err := s.copies(ctx)
@@ -57,9 +57,9 @@ func (s *stage) agree() {
 // is read must be on the replica too, once it has caught up. So differences are checked again until they are gone.
 func (s *stage) alike() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
-	s.lookInside(ctx)
+	s.installInspector(ctx)
 	primary, replica := s.hosts()
 	for _, what := range held {
 		var differ []int // in every comparison so far; none: not compared yet
@@ -92,14 +92,14 @@ func (s *stage) alike() {
 }
 
 // installInspector copies to the hosts the binary that inspects their copies of the guest.
-func (s *stage) lookInside(ctx context.Context) {
+func (s *stage) installInspector(ctx context.Context) {
 	s.Helper()
-	program, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
+	helperBinary, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}
 	for _, h := range s.lab.Hosts() {
-		if err := h.Put(ctx, "/bin/inside", program); err != nil {
+		if err := h.Put(ctx, "/bin/inside", helperBinary); err != nil {
 			s.Fatal(err)
 		}
 	}

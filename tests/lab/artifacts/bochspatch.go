@@ -8,12 +8,12 @@ import (
 )
 
 // sourcePatch is a change to a line of Bochs's source. What is replaced must be there exactly once.
-type mend struct {
+type sourcePatch struct {
 	file, old, new string
 }
 
-// bochsMends are what KVM, and the lab, need of Bochs 3.0 otherwise.
-var bochsMends = []mend{
+// bochsPatches are what KVM, and the lab, need of Bochs 3.0 otherwise.
+var bochsPatches = []sourcePatch{
 	// While a guest runs, interrupts of the host are masked by the guest's flag as it was before the entry: a guest that spins with
 	// its interrupts off is never left.
 	{"cpu/vmx.cc", "  unmask_event(BX_EVENT_INIT);\n\n  if (vm->vmexec_ctrls1.TSC_OFFSET())",
@@ -83,9 +83,9 @@ const ownCopying = `#undef BX_TICKN
   else BX_CPU_THIS_PTR icount += (n), BX_CPU_THIS_PTR async_event |= BX_ASYNC_EVENT_STOP_TRACE
 `
 
-// mendBochs changes an unpacked source.
-func mendBochs(source string) error {
-	for _, m := range bochsMends {
+// patchBochs changes an unpacked source.
+func patchBochs(source string) error {
+	for _, m := range bochsPatches {
 		path := filepath.Join(source, m.file)
 		b, err := os.ReadFile(path)
 		if err != nil {

@@ -34,7 +34,7 @@ func await(t *testing.T, what string, ok func() bool) {
 }
 
 // commitUntilFull commits epochs from 4 on until the store refuses one, and returns the last that it has accepted.
-func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
+func commitUntilFull(t *testing.T, s *store.Store, state *diskPair) raftstate.Epoch {
 	t.Helper()
 	for e := raftstate.Epoch(4); ; e++ {
 		w := growing(e)
@@ -52,11 +52,11 @@ func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
 
 // A replica whose disks can't grow keeps what it has acknowledged, accepts what its journal can hold, and then lets the
 // primary continue alone. It resumes by itself when there is space.
-func TestReplicaWithoutRoom(t *testing.T) {
+func TestReplicaWithoutSpace(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, state := firstLife(t, dir, 0)
 	sys.Fill(true)
-	last := fill(t, s, &state)
+	last := commitUntilFull(t, s, &state)
 	if last < 5 || s.SpaceError() == nil || s.Refuses() == nil {
 		t.Errorf("took epochs up to %d, short %v, refuses %v", last, s.SpaceError(), s.Refuses())
 	}
@@ -72,7 +72,7 @@ func TestReplicaWithoutRoom(t *testing.T) {
 	if err := s.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readTwins(s); err != nil || got != state {
+	if got, err := readDiskPair(s); err != nil || got != state {
 		t.Errorf("the disks are not as of epoch %d (%v)", last, err)
 	}
 	if err := s.Close(); err != nil {
@@ -82,7 +82,7 @@ func TestReplicaWithoutRoom(t *testing.T) {
 
 // Its journal may have space for hours of the guest's writes. A failover would have to wait for the disks, so nothing
 // more is accepted after some seconds.
-func TestReplicaDoesNotWaitForRoomForLong(t *testing.T) {
+func TestReplicaDoesNotWaitForSpaceForLong(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := firstLife(t, dir, 0)
@@ -107,11 +107,11 @@ func TestReplicaDoesNotWaitForRoomForLong(t *testing.T) {
 
 // A process that ends while its disks are full leaves the rest in the journal, for the next process to apply when there
 // is space.
-func TestReplicaEndsWithoutRoom(t *testing.T) {
+func TestReplicaEndsWithoutSpace(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, state := firstLife(t, dir, 0)
 	sys.Fill(true)
-	last := fill(t, s, &state)
+	last := commitUntilFull(t, s, &state)
 	await(t, "the journal has all that was acknowledged", func() bool { return s.Durable() == last })
 	if err := s.Close(); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("closed: %v", err)
@@ -125,13 +125,13 @@ func TestReplicaEndsWithoutRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got, err := readTwins(s); err != nil || got != state {
+	if got, err := readDiskPair(s); err != nil || got != state {
 		t.Errorf("the disks are not as of epoch %d (%v)", last, err)
 	}
 }
 
 // Which copy is current can be recorded on a full disk: a failover does not wait for space that it does not need.
-func TestMarksWithoutRoom(t *testing.T) {
+func TestMarkersWithoutSpace(t *testing.T) {
 	sys, dir := shim.Mount(t)
 	s, _ := firstLife(t, dir, 0)
 	defer s.Close()

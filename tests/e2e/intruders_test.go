@@ -30,7 +30,7 @@ import (
 
 // An intruder on the pair's networks, without a certificate, with a wrong one, and finally with the primary's own: a
 // client of the guest must not notice, and the guest is protected again after each.
-func TestStrangers(t *testing.T) {
+func TestIntruders(t *testing.T) {
 	if session(t) {
 		besiege(t)
 	}
@@ -39,7 +39,7 @@ func TestStrangers(t *testing.T) {
 // siege is a cluster with an intruder on its networks, and a client of its guest.
 type siege struct {
 	stage    *demo.Stage
-	stranger *testbed.Machine
+	intruder *testbed.Machine
 	ctx      context.Context
 
 	counted atomic.Int64
@@ -49,7 +49,7 @@ type siege struct {
 func besiege(t *testing.T) {
 	s := &siege{ctx: t.Context(), failed: make(chan error, 1), stage: newStage(t)}
 	var err error
-	if s.stranger, err = s.stage.Lab.AddMachine("x", 66, testbed.Cluster, testbed.Replication); err != nil {
+	if s.intruder, err = s.stage.Lab.AddMachine("x", 66, testbed.Cluster, testbed.Replication); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := s.stage.Dial(t.Context())
@@ -120,7 +120,7 @@ func (s *siege) calm(t *testing.T) *console.Guest {
 		t.Fatal(err)
 	}
 	before := s.counted.Load()
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(waitTimeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -139,11 +139,11 @@ func (s *siege) calm(t *testing.T) *console.Guest {
 func (s *siege) dial(network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
 	defer cancel()
-	return s.stranger.Dial(ctx, network, address)
+	return s.intruder.Dial(ctx, network, address)
 }
 
 // processPair returns the primary's and the replica's process.
-func twins(t *testing.T, g *console.Guest) (primary, replica console.Process) {
+func processPair(t *testing.T, g *console.Guest) (primary, replica console.Process) {
 	t.Helper()
 	for _, p := range g.Processes {
 		switch p.Host {
@@ -162,12 +162,12 @@ func twins(t *testing.T, g *console.Guest) (primary, replica console.Process) {
 // idle holds far more connections open than the limit allows, on every port, and opens new ones as they are closed,
 // while the roles are exchanged twice: that needs new checkpoint streams and Raft's decision.
 func (s *siege) idle(t *testing.T) {
-	primary, replica := twins(t, s.calm(t))
+	primary, replica := processPair(t, s.calm(t))
 	ports := []string{primary.Address, replica.Address}
 	for _, name := range []string{"a", "b", "w"} {
 		ports = append(ports, s.stage.Node(name).Config.ClusterAddress, s.stage.Node(name).Config.GossipAddress)
 	}
-	words := []string{"", "GET / HTTP/1.0\r\n\r\n", "\x16\x03\x01\x02\x00\x01\x00", string(noise(300)), "PXCP"}
+	payloads := []string{"", "GET / HTTP/1.0\r\n\r\n", "\x16\x03\x01\x02\x00\x01\x00", string(noise(300)), "PXCP"}
 	over := make(chan struct{})
 	var crowd sync.WaitGroup
 	defer crowd.Wait()
@@ -205,7 +205,7 @@ func (s *siege) idle(t *testing.T) {
 	}
 	for _, address := range ports {
 		for i := range many {
-			crowd.Go(func() { hold(address, words[i%len(words)]) })
+			crowd.Go(func() { hold(address, payloads[i%len(payloads)]) })
 		}
 	}
 	for _, name := range []string{"a", "b", "w"} {
@@ -238,7 +238,7 @@ func (s *siege) turnedAway(t *testing.T, address string, c *tls.Config) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	client := tls.Client(conn, c)
@@ -258,7 +258,7 @@ func (s *siege) turnedAway(t *testing.T, address string, c *tls.Config) {
 
 func (s *siege) certificates(t *testing.T) {
 	g := s.calm(t)
-	primary, replica := twins(t, g)
+	primary, replica := processPair(t, g)
 	other := t.TempDir()
 	if _, _, err := pki.Found(other, "a"); err != nil {
 		t.Fatal(err)
@@ -328,13 +328,13 @@ type thief struct {
 // has closed it without an answer.
 func (s *siege) hello(t *testing.T, g *console.Guest, host string) (*thief, *checkpoint.Welcome) {
 	t.Helper()
-	_, replica := twins(t, g)
+	_, replica := processPair(t, g)
 	conn, err := s.dial("tcp4", replica.Address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	x := &thief{Conn: tls.Client(conn, s.identity(t, host).ClientConfig(g.Replica, pki.ALPNStream))}
@@ -401,8 +401,8 @@ func (s *siege) streams(t *testing.T) {
 		return x.take()
 	}
 	for name, f := range map[string]struct {
-		say   string // in the replica's log
-		forge func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte
+		wantText string // in the replica's log
+		forge    func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte
 	}{
 		"truncated": {"ends inside a frame", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			b := epoch(t, x, w.LastDigest, checkpoint.Epoch{Number: w.LastEpoch + 1, Term: term})
@@ -438,20 +438,20 @@ func (s *siege) streams(t *testing.T) {
 			// The primary takes its stream back at once, sometimes before the forgery is there.
 			for try := 1; ; try++ {
 				g := s.calm(t)
-				_, replica := twins(t, g)
-				said := s.log(t, replica)
+				_, replica := processPair(t, g)
+				logged := s.log(t, replica)
 				x, w := s.hello(t, g, g.Primary)
 				if w != nil && w.Refused == "" && w.LastEpoch != 0 {
 					_, _ = x.Write(f.forge(t, x, w, g.Term)) // it may be closed in the middle
 					x.end(t)
 				}
 				now := s.calm(t)
-				if strings.Contains(s.log(t, replica)[len(said):], f.say) {
+				if strings.Contains(s.log(t, replica)[len(logged):], f.wantText) {
 					t.Logf("term %d, then %d; primary %s, then %s", g.Term, now.Term, g.Primary, now.Primary)
 					return
 				}
 				if try == 20 {
-					t.Fatalf("the replica has not logged %q; its last answer to Hello was %+v", f.say, w)
+					t.Fatalf("the replica has not logged %q; its last answer to Hello was %+v", f.wantText, w)
 				}
 			}
 		})
@@ -503,8 +503,8 @@ func (s *siege) guests(t *testing.T) {
 	}
 	builtin := []string{"--kernel", "builtin:ledger"}
 	for name, tc := range map[string]struct {
-		args []string
-		say  []string
+		args     []string
+		wantText []string
 	}{
 		"kernel":  {[]string{"--kernel", kernel}, []string{kernel, "neither an ELF image nor a Linux bzImage"}},
 		"missing": {[]string{"--kernel", kernel + "2"}, []string{kernel + "2", "no such file", "every host"}},
@@ -515,9 +515,9 @@ func (s *siege) guests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := a.Command(s.ctx, "", append([]string{"guest", "create", name, "--hosts", "a,b", "--start"}, tc.args...)...)
 			if name == "bridge" { // that is known before
-				for _, say := range tc.say {
-					if err == nil || !strings.Contains(err.Error(), say) {
-						t.Errorf("created: %v, without %q", err, say)
+				for _, wantText := range tc.wantText {
+					if err == nil || !strings.Contains(err.Error(), wantText) {
+						t.Errorf("created: %v, without %q", err, wantText)
 					}
 				}
 				return
@@ -525,7 +525,7 @@ func (s *siege) guests(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(s.ctx, patience)
+			ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 			defer cancel()
 			tick := time.NewTicker(50 * time.Millisecond)
 			defer tick.Stop()
@@ -535,9 +535,9 @@ func (s *siege) guests(t *testing.T) {
 					t.Fatal(err)
 				}
 				missing := ""
-				for _, say := range tc.say {
-					if !strings.Contains(g.Detail, say) {
-						missing = say
+				for _, wantText := range tc.wantText {
+					if !strings.Contains(g.Detail, wantText) {
+						missing = wantText
 					}
 				}
 				if missing == "" {

@@ -16,10 +16,10 @@ import (
 )
 
 // waitTimeout bounds steps that are normally quick, with a margin for an overloaded machine.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // builtBinary returns bin/pollux, as `make build` leaves it, or what POLLUX_E2E_PROGRAM names.
-func builtProgram(t *testing.T) string {
+func builtBinary(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv("POLLUX_E2E_PROGRAM")
 	if path == "" {
@@ -59,7 +59,7 @@ func publicCopy(t *testing.T) string {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	to := filepath.Join(dir, "pollux")
-	from, err := os.Open(builtProgram(t))
+	from, err := os.Open(builtBinary(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ type ending struct {
 // run runs a command to its end, which must not take long and must not be a crash.
 func run(t *testing.T, stdin string, argv ...string) ending {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var out, errs bytes.Buffer
@@ -126,12 +126,12 @@ func crashed(text string) bool {
 }
 
 // refused checks that a command exited with that code and printed wantTexts, on standard error only.
-func (e ending) refused(t *testing.T, code int, say ...string) {
+func (e ending) refused(t *testing.T, code int, wantTexts ...string) {
 	t.Helper()
 	if e.code != code {
 		t.Errorf("%s: exit code %d, want %d", strings.Join(e.args, " "), e.code, code)
 	}
-	for _, s := range say {
+	for _, s := range wantTexts {
 		if !strings.Contains(e.errors, s) {
 			t.Errorf("%s: %q does not contain %q", strings.Join(e.args, " "), e.errors, s)
 		}

@@ -30,7 +30,7 @@ import (
 const forged = "FORGED"
 
 // untrustedTexts is what users, guests and VM descriptions may have written.
-var said = []string{
+var untrustedTexts = []string{
 	"x\n" + forged + " guest ehr: protected", "x\r\n" + forged + "\x1b[2J", "x\x1b]0;title\a", "\u009b2J\u202eabc\x7f", "x'; reboot # $(reboot) `reboot` \"\\ && " + forged,
 	"=1+1|" + forged, "می\u200cخواهم 👩🏽\u200d⚕️ 山田　太郎", "שלום", "x\t\u2028" + forged, "%s%d%!(EXTRA " + forged + ")", "yes", "- x: [y] #" + forged, strings.Repeat("x\n"+forged, 1400),
 }
@@ -180,8 +180,8 @@ var commandLines = map[string]string{
 	"why":                   "ehr",
 }
 
-// askNobody are the commands that show no answer of a daemon.
-var askNobody = map[string]string{
+// localCommands are the commands that show no answer of a daemon.
+var localCommands = map[string]string{
 	"bench": "measures", "demo": "has guests of its own", "demo keeper": "is a part of that", "demo agent": "is a part of that", "vm run": "shows the guest's own console",
 	"guest console": "shows the guest's own console",
 	"help":          "prints built-in text",
@@ -203,11 +203,11 @@ var askNobody = map[string]string{
 func TestAnswersStayTexts(t *testing.T) {
 	d := newLiar(t)
 	seen := map[string]bool{}
-	for _, c := range leaves((&program{}).rootCommand()) {
+	for _, c := range leaves((&app{}).rootCommand()) {
 		path := commandKey(c)
 		seen[path] = true
 		line, asks := commandLines[path]
-		if _, none := askNobody[path]; asks == none {
+		if _, none := localCommands[path]; asks == none {
 			t.Errorf("`pollux %s` is new: give it a line in commandLines, so that its output is tested, or explain in localCommands why it shows no answer", path)
 			continue
 		}
@@ -316,7 +316,7 @@ func checkOutput(t *testing.T, what, format, out string) {
 
 // truth reports whether a text contains one of the texts that were sent, unchanged.
 func truth(text string) bool {
-	for _, s := range said {
+	for _, s := range untrustedTexts {
 		if strings.Contains(text, s) {
 			return true
 		}
@@ -422,7 +422,7 @@ func (d *liar) command(t *testing.T, args []string) (out, errs string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var o, e bytes.Buffer
-	p := &program{}
+	p := &app{}
 	root := p.rootCommand()
 	root.SetOut(&o)
 	root.SetErr(&e)
@@ -437,7 +437,7 @@ func (d *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	path := strings.TrimSuffix(r.URL.Path, ".iso")
-	for _, s := range said { // names from an answer before
+	for _, s := range untrustedTexts { // names from an answer before
 		path = strings.ReplaceAll(path, s, known)
 	}
 	d.asked = r.Method + " " + path
@@ -461,7 +461,7 @@ func (d *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusConflict)
 		e := &console.Error{Code: console.CodeRefused, Message: "there is no " + d.asked}
 		if d.refuses {
-			e.Message = said[d.chance.IntN(len(said))]
+			e.Message = untrustedTexts[d.chance.IntN(len(untrustedTexts))]
 		}
 		json.NewEncoder(w).Encode(e)
 	default:
@@ -476,7 +476,7 @@ func (d *liar) fill(v reflect.Value, depth int) {
 	if !v.CanSet() || depth > 12 {
 		return
 	}
-	text := said[d.chance.IntN(len(said))]
+	text := untrustedTexts[d.chance.IntN(len(untrustedTexts))]
 	switch v.Interface().(type) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Unix(1_800_000_000, 0)))
@@ -543,9 +543,9 @@ func TestMachinesStayTexts(t *testing.T) {
 	d := liar{}
 	parts := strings.Split(foreignMachine, "§")
 	for i := range len(parts) - 1 {
-		for j := i % 4; j < len(said); j += 4 {
+		for j := i % 4; j < len(untrustedTexts); j += 4 {
 			var text bytes.Buffer
-			if err := xml.EscapeText(&text, []byte(said[j])); err != nil {
+			if err := xml.EscapeText(&text, []byte(untrustedTexts[j])); err != nil {
 				t.Fatal(err)
 			}
 			machine := strings.Join(parts[:i+1], "") + text.String() + strings.Join(parts[i+1:], "")

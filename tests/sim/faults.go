@@ -9,49 +9,49 @@ import (
 
 // faultKind is something that may go wrong.
 type faultKind struct {
-	name   string
-	do     func(*trouble) bool // false: there was nothing that could have
-	weight int                 // how often among others; 0 counts as 1
-	rare   int                 // in one of so many schedules; 0: in each
-	order  bool                // it is people's will, and no fault
+	name        string
+	do          func(*activeFault) bool // false: there was nothing that could have
+	weight      int                     // how often among others; 0 counts as 1
+	rare        int                     // in one of so many schedules; 0: in each
+	isOperation bool                    // it is people's will, and no fault
 }
 
 // faultKinds are all of them. Their order is part of what a seed means.
 var faultKinds = []faultKind{
-	{name: "link-cut", do: (*trouble).cutBoth},
-	{name: "link-cut-one-way", do: (*trouble).cutOne},
-	{name: "link-swizzled", do: (*trouble).swizzle},
-	{name: "connections-reset", do: (*trouble).reset},
-	{name: "messages-slow", do: (*trouble).slow},
-	{name: "process-frozen", do: (*trouble).freeze},
-	{name: "host-frozen", do: (*trouble).freezeHost},
-	{name: "process-killed", do: (*trouble).kill},
-	{name: "daemon-killed", do: (*trouble).daemon},
-	{name: "raft-cut", do: (*trouble).raftAway},
-	{name: "raft-cut-one-way", do: (*trouble).raftOneWay},
-	{name: "majority-lost", do: (*trouble).noMajority},
-	{name: "log-lost", do: (*trouble).logLost},
-	{name: "switchover", do: (*trouble).switchover, weight: 2, order: true},
-	{name: "switchover-expired", do: (*trouble).wrongTime, order: true},
-	{name: "memory-fault", do: (*trouble).fault},
-	{name: "page-damaged", do: (*trouble).damagePage, weight: 2},
-	{name: "page-rotten", do: (*trouble).rotPage},
-	{name: "power-loss", do: (*trouble).powerLoss},
-	{name: "power-loss-staggered", do: (*trouble).staggered},
-	{name: "false-alarm", do: (*trouble).falseAlarm},
-	{name: "clock-jump", do: (*trouble).clockJump},
-	{name: "disk-fails", do: (*trouble).diskFails},
-	{name: "event-log-fails", do: (*trouble).logFails},
-	{name: "start-forced", do: (*trouble).forceStart, rare: 2, weight: 2},
-	{name: "stream-moves", do: (*trouble).move},
-	{name: "replica-slow", do: (*trouble).shed},
-	{name: "power-off", do: (*trouble).powerOff, rare: 12, order: true},
-	{name: "guest-killed", do: (*trouble).killGuest, rare: 25, order: true},
-	{name: "host-leaves", do: (*trouble).hostLeaves, rare: 3, order: true},
-	{name: "suspend", do: (*trouble).suspend, rare: 5, order: true},
-	{name: "mode-change", do: (*trouble).changeMode, order: true},
-	{name: "primary-isolated", do: (*trouble).isolate},
-	{name: "respite", do: (*trouble).respite, order: true},
+	{name: "link-cut", do: (*activeFault).cutBoth},
+	{name: "link-cut-one-way", do: (*activeFault).cutOne},
+	{name: "link-swizzled", do: (*activeFault).swizzle},
+	{name: "connections-reset", do: (*activeFault).reset},
+	{name: "messages-slow", do: (*activeFault).slow},
+	{name: "process-frozen", do: (*activeFault).freeze},
+	{name: "host-frozen", do: (*activeFault).freezeHost},
+	{name: "process-killed", do: (*activeFault).kill},
+	{name: "daemon-killed", do: (*activeFault).daemon},
+	{name: "raft-cut", do: (*activeFault).raftAway},
+	{name: "raft-cut-one-way", do: (*activeFault).raftOneWay},
+	{name: "majority-lost", do: (*activeFault).noMajority},
+	{name: "log-lost", do: (*activeFault).logLost},
+	{name: "switchover", do: (*activeFault).switchover, weight: 2, isOperation: true},
+	{name: "switchover-expired", do: (*activeFault).wrongTime, isOperation: true},
+	{name: "memory-fault", do: (*activeFault).fault},
+	{name: "page-damaged", do: (*activeFault).damagePage, weight: 2},
+	{name: "page-rotten", do: (*activeFault).rotPage},
+	{name: "power-loss", do: (*activeFault).powerLoss},
+	{name: "power-loss-staggered", do: (*activeFault).staggered},
+	{name: "false-alarm", do: (*activeFault).falseAlarm},
+	{name: "clock-jump", do: (*activeFault).clockJump},
+	{name: "disk-fails", do: (*activeFault).diskFails},
+	{name: "event-log-fails", do: (*activeFault).logFails},
+	{name: "start-forced", do: (*activeFault).forceStart, rare: 2, weight: 2},
+	{name: "stream-moves", do: (*activeFault).move},
+	{name: "replica-slow", do: (*activeFault).shed},
+	{name: "power-off", do: (*activeFault).powerOff, rare: 12, isOperation: true},
+	{name: "guest-killed", do: (*activeFault).killGuest, rare: 25, isOperation: true},
+	{name: "host-leaves", do: (*activeFault).hostLeaves, rare: 3, isOperation: true},
+	{name: "suspend", do: (*activeFault).suspend, rare: 5, isOperation: true},
+	{name: "mode-change", do: (*activeFault).changeMode, isOperation: true},
+	{name: "primary-isolated", do: (*activeFault).isolate},
+	{name: "respite", do: (*activeFault).respite, isOperation: true},
 }
 
 // respite is the last of them: it parts rounds of faults, and is not drawn.
@@ -61,14 +61,14 @@ var respite = len(faultKinds) - 1
 var modeChange, isolation = respite - 2, respite - 1
 
 // activeFault is a fault as it happens, with its own random choices.
-type trouble struct {
+type activeFault struct {
 	w   *World
 	rng *rand.Rand
 }
 
 // strike lets a fault happen.
 func (w *World) strike(f Fault) {
-	t := &trouble{w: w, rng: rand.New(rand.NewPCG(f.seed, 9))}
+	t := &activeFault{w: w, rng: rand.New(rand.NewPCG(f.seed, 9))}
 	if w.tracing {
 		w.tracef("         ! fault %d: %s", f.N, f.Kind())
 	}
@@ -76,12 +76,12 @@ func (w *World) strike(f Fault) {
 	w.Stats.reach(w)
 	if k := &faultKinds[f.kind]; k.do(t) {
 		w.Stats.Faults[f.kind]++
-		w.Stats.Faulty = w.Stats.Faulty || !k.order
+		w.Stats.Faulty = w.Stats.Faulty || !k.isOperation
 	}
 }
 
 // respite ends all faults for a while, mostly long enough for the guests to be protected again.
-func (t *trouble) respite() bool {
+func (t *activeFault) respite() bool {
 	t.w.heal()
 	t.w.after(200*time.Millisecond, func() {
 		if !t.w.hostile {
@@ -113,17 +113,17 @@ func (w *World) heal() {
 	}
 }
 
-func (t *trouble) one(in int) bool { return t.rng.IntN(in) == 0 }
+func (t *activeFault) one(in int) bool { return t.rng.IntN(in) == 0 }
 
-func (t *trouble) upTo(d time.Duration) time.Duration {
+func (t *activeFault) upTo(d time.Duration) time.Duration {
 	return time.Duration(t.rng.Int64N(int64(d) + 1))
 }
 
-func (t *trouble) node() *node { return t.w.nodes[t.rng.IntN(2)] }
+func (t *activeFault) node() *node { return t.w.nodes[t.rng.IntN(2)] }
 
-func (t *trouble) guest() *guest { return t.w.guests[t.rng.IntN(len(t.w.guests))] }
+func (t *activeFault) guest() *guest { return t.w.guests[t.rng.IntN(len(t.w.guests))] }
 
-func (t *trouble) process() *process {
+func (t *activeFault) process() *process {
 	h := t.guest().hosts[t.rng.IntN(2)]
 	if len(h.procs) == 0 {
 		h = h.other()
@@ -135,7 +135,7 @@ func (t *trouble) process() *process {
 }
 
 // primary is the process that Raft calls the primary, if it lives and awake it is.
-func (t *trouble) primary() *process {
+func (t *activeFault) primary() *process {
 	p := t.w.processes[t.guest().truth().Primary]
 	if p == nil || !p.alive || p.frozen() || p.engine == nil || p.ending {
 		return nil
@@ -143,7 +143,7 @@ func (t *trouble) primary() *process {
 	return p
 }
 
-func (t *trouble) cutBoth() bool {
+func (t *activeFault) cutBoth() bool {
 	d := t.upTo(1500 * time.Millisecond)
 	t.w.tracef("         the link is cut for %v", d)
 	t.w.cutLink(0, d)
@@ -151,7 +151,7 @@ func (t *trouble) cutBoth() bool {
 	return true
 }
 
-func (t *trouble) cutOne() bool {
+func (t *activeFault) cutOne() bool {
 	i, d := t.rng.IntN(2), t.upTo(1500*time.Millisecond)
 	t.w.tracef("         the way from %s is cut for %v", t.w.nodes[i].name, d)
 	t.w.cutLink(i, d)
@@ -159,7 +159,7 @@ func (t *trouble) cutOne() bool {
 }
 
 // swizzle cuts a selection of all paths, one after the other, and restores them in a different order.
-func (t *trouble) swizzle() bool {
+func (t *activeFault) swizzle() bool {
 	for i, n := range t.w.nodes {
 		for way := range 3 {
 			if t.one(2) {
@@ -185,7 +185,7 @@ func (t *trouble) swizzle() bool {
 	return true
 }
 
-func (t *trouble) reset() bool {
+func (t *activeFault) reset() bool {
 	t.w.tracef("         connections are reset")
 	any := false
 	for _, c := range t.w.conns {
@@ -197,13 +197,13 @@ func (t *trouble) reset() bool {
 	return any
 }
 
-func (t *trouble) slow() bool {
+func (t *activeFault) slow() bool {
 	t.w.slow = 1 + t.rng.IntN(60)
 	t.w.tracef("         messages take up to %d ms", t.w.slow)
 	return true
 }
 
-func (t *trouble) freeze() bool {
+func (t *activeFault) freeze() bool {
 	p := t.process()
 	if p != nil {
 		p.freeze(t.upTo(800 * time.Millisecond))
@@ -212,7 +212,7 @@ func (t *trouble) freeze() bool {
 }
 
 // freezeHost stops a whole machine, its daemon and its Raft included.
-func (t *trouble) freezeHost() bool {
+func (t *activeFault) freezeHost() bool {
 	n, d := t.node(), t.upTo(800*time.Millisecond)
 	for _, h := range n.hosts {
 		for _, p := range h.procs {
@@ -223,7 +223,7 @@ func (t *trouble) freezeHost() bool {
 	return true
 }
 
-func (t *trouble) kill() bool {
+func (t *activeFault) kill() bool {
 	p := t.process()
 	if p != nil {
 		p.die(false)
@@ -231,7 +231,7 @@ func (t *trouble) kill() bool {
 	return p != nil
 }
 
-func (t *trouble) daemon() bool {
+func (t *activeFault) daemon() bool {
 	n := t.node()
 	if !n.on || !n.daemonUp {
 		return false
@@ -241,18 +241,18 @@ func (t *trouble) daemon() bool {
 	return true
 }
 
-func (t *trouble) raftAway() bool {
+func (t *activeFault) raftAway() bool {
 	t.away(t.node(), t.upTo(1200*time.Millisecond), true, true)
 	return true
 }
 
-func (t *trouble) raftOneWay() bool {
+func (t *activeFault) raftOneWay() bool {
 	mute := t.one(2)
 	t.away(t.node(), t.upTo(1200*time.Millisecond), mute, !mute)
 	return true
 }
 
-func (t *trouble) away(n *node, d time.Duration, mute, deaf bool) {
+func (t *activeFault) away(n *node, d time.Duration, mute, deaf bool) {
 	switch {
 	case mute && deaf:
 		t.w.tracef("%s        is cut off from Raft for %v", n.name, d)
@@ -272,7 +272,7 @@ func (t *trouble) away(n *node, d time.Duration, mute, deaf bool) {
 	})
 }
 
-func (t *trouble) noMajority() bool {
+func (t *activeFault) noMajority() bool {
 	d := t.upTo(1500 * time.Millisecond)
 	t.w.tracef("raft     has no majority for %v", d)
 	t.w.raft.without = max(t.w.raft.without, t.w.now+d)
@@ -280,7 +280,7 @@ func (t *trouble) noMajority() bool {
 }
 
 // logLost is a voter that comes back without its log.
-func (t *trouble) logLost() bool {
+func (t *activeFault) logLost() bool {
 	n := t.node()
 	if !n.on || !n.daemonUp {
 		return false
@@ -290,24 +290,24 @@ func (t *trouble) logLost() bool {
 	return true
 }
 
-func (t *trouble) switchover() bool {
+func (t *activeFault) switchover() bool {
 	p := t.primary()
 	if p != nil {
 		p.trace("is ordered to switch over")
-		p.engine.orderSwitchover()
+		p.engine.requestSwitchover()
 	}
 	return p != nil
 }
 
 // wrongTime gives up a switchover early.
-func (t *trouble) wrongTime() bool {
+func (t *activeFault) wrongTime() bool {
 	p := t.primary()
 	if p == nil {
 		return false
 	}
 	if p.engine.switchedAt == 0 {
 		p.trace("is ordered to switch over, and will not wait for long")
-		p.engine.orderSwitchover()
+		p.engine.requestSwitchover()
 	}
 	if p.engine.switchedAt != 0 {
 		p.engine.switchedAt -= switchoverLimit - t.upTo(30*time.Millisecond)
@@ -315,7 +315,7 @@ func (t *trouble) wrongTime() bool {
 	return true
 }
 
-func (t *trouble) fault() bool {
+func (t *activeFault) fault() bool {
 	p := t.primary()
 	if p != nil {
 		p.trace("has a fault")
@@ -324,7 +324,7 @@ func (t *trouble) fault() bool {
 	return p != nil
 }
 
-func (t *trouble) powerLoss() bool {
+func (t *activeFault) powerLoss() bool {
 	n := t.node()
 	if !n.on {
 		return false
@@ -333,13 +333,13 @@ func (t *trouble) powerLoss() bool {
 	return true
 }
 
-func (t *trouble) off(n *node, away time.Duration) {
+func (t *activeFault) off(n *node, away time.Duration) {
 	t.w.tracef("%s        loses power", n.name)
 	n.powerLoss(away)
 }
 
 // outage is how long a host is without power.
-func (t *trouble) outage() time.Duration {
+func (t *activeFault) outage() time.Duration {
 	if t.one(4) {
 		return 300*time.Millisecond + t.upTo(2*time.Second)
 	}
@@ -347,7 +347,7 @@ func (t *trouble) outage() time.Duration {
 }
 
 // staggered takes the power from both hosts, one after the other, and gives it back in any order.
-func (t *trouble) staggered() bool {
+func (t *activeFault) staggered() bool {
 	n := t.node()
 	if !n.on {
 		return false
@@ -363,7 +363,7 @@ func (t *trouble) staggered() bool {
 }
 
 // falseAlarm is a detector that is wrong.
-func (t *trouble) falseAlarm() bool {
+func (t *activeFault) falseAlarm() bool {
 	p := t.process()
 	if p == nil || p.frozen() || p.ending {
 		return false
@@ -380,7 +380,7 @@ func (t *trouble) falseAlarm() bool {
 }
 
 // clockJump moves a machine's clock on, as a machine does that was suspended for a while, or one that corrects itself.
-func (t *trouble) clockJump() bool {
+func (t *activeFault) clockJump() bool {
 	n, d := t.node(), t.upTo(500*time.Millisecond)
 	t.w.tracef("%s        clock jumps by %v", n.name, d)
 	for _, h := range n.hosts {
@@ -393,7 +393,7 @@ func (t *trouble) clockJump() bool {
 }
 
 // diskFails has every write to a guest's disk fail for a while: EIO, or no space.
-func (t *trouble) diskFails() bool {
+func (t *activeFault) diskFails() bool {
 	h := t.guest().hosts[t.rng.IntN(2)]
 	d := t.upTo(1500 * time.Millisecond)
 	t.w.tracef("%s        disk of guest %s can't be written for %v", h.name, h.g.name, d)
@@ -402,7 +402,7 @@ func (t *trouble) diskFails() bool {
 	return true
 }
 
-func (t *trouble) logFails() bool {
+func (t *activeFault) logFails() bool {
 	n, d := t.node(), t.upTo(1500*time.Millisecond)
 	t.w.tracef("%s        event log can't be written for %v", n.name, d)
 	n.events.broken = true
@@ -412,9 +412,9 @@ func (t *trouble) logFails() bool {
 
 // move has a stream go on over another link between the hosts. What is under way on its own one arrives, is lost, or ends
 // with a broken connection that the replica takes for what it is, or not.
-func (t *trouble) move() bool {
+func (t *activeFault) move() bool {
 	p := t.primary()
-	if p == nil || p.engine.stream == nil || !p.engine.stream.up || p.engine.stream.fill != nil {
+	if p == nil || p.engine.stream == nil || !p.engine.stream.up || p.engine.stream.resync != nil {
 		return false
 	}
 	s := p.engine.stream
@@ -437,7 +437,7 @@ func (t *trouble) move() bool {
 }
 
 // shed has a guest go on without a replica that can't keep up.
-func (t *trouble) shed() bool {
+func (t *activeFault) shed() bool {
 	p := t.primary()
 	if p == nil || !p.engine.core.Steady() {
 		return false
@@ -447,7 +447,7 @@ func (t *trouble) shed() bool {
 	return true
 }
 
-func (t *trouble) powerOff() bool {
+func (t *activeFault) powerOff() bool {
 	p := t.primary()
 	if p != nil {
 		p.powerOff()
@@ -455,7 +455,7 @@ func (t *trouble) powerOff() bool {
 	return p != nil
 }
 
-func (t *trouble) killGuest() bool {
+func (t *activeFault) killGuest() bool {
 	p := t.primary()
 	if p != nil {
 		p.trace("the operator stops the guest")

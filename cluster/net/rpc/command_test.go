@@ -36,14 +36,14 @@ func reset(c *memberConn) {
 }
 
 // commandRig is a client, and a server that counts the commands that it runs.
-type orderRig struct {
+type commandRig struct {
 	net.Listener
 	client       *Client
 	at           string
 	resets, runs atomic.Int32
 }
 
-func (r *orderRig) Accept() (net.Conn, error) {
+func (r *commandRig) Accept() (net.Conn, error) {
 	c, err := r.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -52,10 +52,10 @@ func (r *orderRig) Accept() (net.Conn, error) {
 	return &memberConn{Conn: resetting{m, &r.resets}, peer: m.peer, port: m.port}, nil
 }
 
-// newOrderRig starts with that many connections in the client's pool.
-func newOrderRig(t *testing.T, pooled int) *orderRig {
+// newCommandRig starts with that many connections in the client's pool.
+func newCommandRig(t *testing.T, pooled int) *commandRig {
 	s := open(t, "a")
-	r := &orderRig{Listener: s.port.RPC(), client: NewClient(s.member(t, "b")), at: At("a", s.port.Addr().String())}
+	r := &commandRig{Listener: s.port.RPC(), client: NewClient(s.member(t, "b")), at: At("a", s.port.Addr().String())}
 	var arrived, answered sync.WaitGroup
 	arrived.Add(pooled)
 	server := s.port.serve(r, map[string]Handler{
@@ -88,10 +88,10 @@ func newOrderRig(t *testing.T, pooled int) *orderRig {
 	return r
 }
 
-func TestTellSurvivesDeadConnections(t *testing.T) {
+func TestCommandSurvivesDeadConnections(t *testing.T) {
 	for name, pooled := range map[string]int{"a new one": 0, "a pooled one": 1, "the whole pool": maxIdleConns} {
 		t.Run(name, func(t *testing.T) {
-			r := newOrderRig(t, pooled)
+			r := newCommandRig(t, pooled)
 			r.resets.Store(int32(max(pooled, 1)))
 			if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); err != nil || r.runs.Load() != 1 {
 				t.Errorf("the command ran %d times: %v", r.runs.Load(), err)
@@ -100,22 +100,22 @@ func TestTellSurvivesDeadConnections(t *testing.T) {
 	}
 }
 
-func TestTellNeverRepeatsADeliveredOrder(t *testing.T) {
-	r := newOrderRig(t, maxIdleConns)
+func TestCommandIsNeverRepeatedOnceDelivered(t *testing.T) {
+	r := newCommandRig(t, maxIdleConns)
 	if err := r.client.Command(t.Context(), r.at, "crash", 7, new(int)); err == nil || errors.Is(err, ErrNotSent) || r.runs.Load() != 1 {
 		t.Errorf("the command ran %d times: %v; want once, with an unknown outcome", r.runs.Load(), err)
 	}
 }
 
-func TestTellReportsAnUndeliveredOrder(t *testing.T) {
-	r := newOrderRig(t, 1)
+func TestCommandReportsNonDelivery(t *testing.T) {
+	r := newCommandRig(t, 1)
 	r.resets.Store(1000)
 	if err := r.client.Command(t.Context(), r.at, "order", 7, new(int)); !errors.Is(err, ErrNotSent) || r.runs.Load() != 0 {
 		t.Errorf("the command ran %d times: %v; want ErrNotSent", r.runs.Load(), err)
 	}
 }
 
-func TestTellToAMemberThatHangs(t *testing.T) {
+func TestCommandToAMemberThatHangs(t *testing.T) {
 	s := open(t, "a") // accepts connections, and serves none
 	c := NewClient(s.member(t, "b"))
 	defer c.Close()
@@ -128,7 +128,7 @@ func TestTellToAMemberThatHangs(t *testing.T) {
 }
 
 // A server refuses a revoked member without asking for the body, on a pooled connection and on a new one.
-func TestTellGetsAnEarlyRefusal(t *testing.T) {
+func TestCommandGetsAnEarlyRejection(t *testing.T) {
 	s := open(t, "a")
 	defer s.port.Serve(map[string]Handler{"order": func(context.Context, pki.Peer, []byte) (any, error) { return 0, nil }}).Close()
 	b := s.member(t, "b")

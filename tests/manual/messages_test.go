@@ -17,7 +17,7 @@ import (
 )
 
 // Messages are quoted as pollux prints them, so that users can find them: `> text`, with … for what varies.
-func TestMessagesAreTheProgram(t *testing.T) {
+func TestMessagesMatchTheSource(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func literals(t *testing.T) (all []string) {
 }
 
 // Every value that scripts match on is in the manual.
-func TestStableWordsAreExplained(t *testing.T) {
+func TestStableValuesAreExplained(t *testing.T) {
 	for _, c := range []struct{ page, source, one string }{
 		{"docs/readiness.md", "cluster/health/health.go", "Protected"},
 		{"docs/readiness.md", "cluster/health/health.go", "NoMajority"},
@@ -162,11 +162,11 @@ func TestStableWordsAreExplained(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		words := constants(t, c.source, c.one)
-		if len(words) < 5 {
-			t.Errorf("only %q stand beside %s in %s", words, c.one, c.source)
+		stableValues := constants(t, c.source, c.one)
+		if len(stableValues) < 5 {
+			t.Errorf("only %q stand beside %s in %s", stableValues, c.one, c.source)
 		}
-		for _, w := range words {
+		for _, w := range stableValues {
 			if !strings.Contains(string(b), "`"+w+"`") && !strings.Contains(string(b), "\n| "+w+" |") {
 				t.Errorf("%s does not explain %q of %s", c.page, w, c.source)
 			}
@@ -214,7 +214,7 @@ func TestIdentifiersExist(t *testing.T) {
 }
 
 // constants are the texts of the group of constants in which one of that name stands.
-func constants(t *testing.T, source, one string) (words []string) {
+func constants(t *testing.T, source, one string) (stableValues []string) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, source), nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -238,8 +238,8 @@ func constants(t *testing.T, source, one string) (words []string) {
 			}
 		}
 		if found {
-			words = append(words, texts...)
+			stableValues = append(stableValues, texts...)
 		}
 	}
-	return words
+	return stableValues
 }

@@ -11,7 +11,7 @@ func (w *world) handsOver() {
 	}
 	before, from := calls(), w.assignment().Primary
 	w.process(from).switchover()
-	for end := time.Now().Add(patience); time.Now().Before(end) && w.assignment().Primary == from; {
+	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end) && w.assignment().Primary == from; {
 		w.sleep(time.Millisecond)
 	}
 	w.respite()
