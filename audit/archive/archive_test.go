@@ -163,7 +163,7 @@ func python(t *testing.T, how string, dirs ...string) []string {
 		t.Errorf("the keys are read as %v, %v", read, err)
 	}
 	must(0, os.WriteFile(keys, text, 0o600))
-	out, err := exec.CommandContext(t.Context(), "python3", append([]string{"-I", "-S", "testdata/drive.py", how, keys, words}, dirs...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "python3", append([]string{"-I", "-S", "testdata/drive.py", how, keys, purpose}, dirs...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("python3, which tests/setup.sh installs: %v\n%s", err, out)
 	}

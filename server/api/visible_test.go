@@ -80,7 +80,7 @@ var seen = map[string]string{
 		console.User: Logins Name Role
 		console.UserSession: At From ID User Way
 		console.GuestConsole: Host Next
-		display.Picture: Host Next
+		display.Update: Host Next
 		availability.Cause: Code Host Text
 		availability.Coverage: Guest Month
 		availability.Dispute: Members Others State
@@ -109,15 +109,15 @@ var seen = map[string]string{
 		ipc.SandboxGap: Measure
 		ipc.Link: Address Detail State
 		ipc.Lockstep: Differed State Why
-		ipc.Plugging: Held Stuck
-		ipc.Ahead: Error
+		ipc.Hotplug: Held Stuck
+		ipc.Preseed: Error
 		replicamove.Status: From GivenUp Hosts To
 		ipc.Status: AheadFull Confinement Detail Filled Guest Kept LogTrouble Mode NoRoom Off Role
 		ipc.Sync: Stage To
 		ipc.SwitchFrames: Protocol
 		ipc.Address: Address
 		raftstate.Assignment: Desired Guest Halted Mode
-		raftstate.CardChange: Bridge Cable
+		raftstate.NICConnectionChange: Bridge Cable
 		raftstate.CDROM: Bus Medium
 		raftstate.Disc: Medium
 		raftstate.CPUSpec: Model Policy
@@ -128,7 +128,7 @@ var seen = map[string]string{
 		raftstate.LostImage: Host Reason
 		raftstate.NetSpec: Bridge MAC Model
 		raftstate.NICChange: MAC Model
-		raftstate.Out: By Host Kind Reason
+		raftstate.Quarantine: By Host Kind Reason
 		raftstate.ProcessID: Host
 		raftstate.Spec: Clock Firmware Hosts Initrd Kernel Mode OnPanic OnPoweroff StartAfter
 		raftstate.Restored: ID

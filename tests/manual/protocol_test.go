@@ -26,7 +26,7 @@ func TestProtocolPageIsComplete(t *testing.T) {
 			t.Errorf("no table has a row for a replica that is %s", state)
 		}
 	}
-	settings := regexp.MustCompile(`^(Create|Delete|Set\w+|KeepOut|Readmit|NoOp)$`)
+	settings := regexp.MustCompile(`^(Create|Delete|Set\w+|QuarantineHost|Readmit|NoOp)$`)
 	for command := range constants("cluster/raftstate/raftstate.go", "Kind") {
 		if !settings.MatchString(command) && !regexp.MustCompile("\n\\| `"+command+"(\\{\\w\\})?` \\| ").MatchString(page) {
 			t.Errorf("no table has a row for the command %s", command)
