@@ -29,7 +29,7 @@ const (
 
 // Source is a guest's screen, wherever it runs.
 type Source interface {
-	// Poll returns the changes since the picture whose Next is after, waiting up to wait for one. If after is empty or
+	// Poll returns the changes since the update whose Next is after, waiting up to wait for one. If after is empty or
 	// comes from another host, it returns the whole screen.
 	Poll(ctx context.Context, after string, wait time.Duration) (*Update, error)
 	// SendInput returns nil once a failover can no longer lose any of the input. After an error that wraps
@@ -59,7 +59,7 @@ type Update struct {
 	Parts    []Part `json:"parts,omitempty"`     // a full frame has one part
 }
 
-// Part is a rectangle of a picture, positioned by its upper left corner.
+// Part is a rectangle of an Update, positioned by its upper left corner.
 type Part struct {
 	X   int    `json:"x"`
 	Y   int    `json:"y"`

@@ -73,7 +73,7 @@ func (f *Frame) row(r image.Rectangle, y int) []byte {
 	return f.Pixels[(y*f.Width+r.Min.X)*4 : (y*f.Width+r.Max.X)*4]
 }
 
-// since returns the changes since the picture whose Next is after.
+// since returns the changes since the update whose Next is after.
 func (f *framebuffer) since(after string) (*Update, error) {
 	p := &Update{Next: fmt.Sprint(f.id, "/", f.serial), Width: f.bounds().Dx(), Height: f.bounds().Dy(), Blank: f.frame.Width == 0, CapsLock: f.frame.CapsLock}
 	changed := []image.Rectangle{f.bounds()}
@@ -125,8 +125,8 @@ func (f *framebuffer) encode(r image.Rectangle) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Draw paints the picture over the previous image, which may be nil, and returns the result and the changed rectangles.
-// It validates everything, because the picture comes from a guest's process.
+// Draw paints the update over the previous image, which may be nil, and returns the result and the changed rectangles.
+// It validates everything, because the update comes from a guest's process.
 func (p *Update) Draw(over *image.RGBA) (_ *image.RGBA, changed []image.Rectangle, err error) {
 	if p.Width < 1 || p.Width > MaxWidth || p.Height < 1 || p.Height > MaxHeight || len(p.Parts) > MaxHeight/tileSide+1 {
 		return nil, nil, fmt.Errorf("invalid screen update of %d by %d pixels in %d parts", p.Width, p.Height, len(p.Parts))

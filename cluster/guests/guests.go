@@ -5,7 +5,7 @@
 //	Relocator   changes a guest's hosts, and moves its replica
 //
 // Invariants: The package keeps no state. Every change is a Raft command, or a request to the host that runs the guest.
-// An operation is in the event log before it runs; only a stop does not wait for that. Each operation that can be
+// An operation is in the event log before it runs; only a stop proceeds if that fails. Each operation that can be
 // refused has a Check method, which changes nothing.
 package guests
 

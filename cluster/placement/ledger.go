@@ -117,7 +117,7 @@ func (l *ledger) placeReplica(e *entry, host int) {
 func (l *ledger) reserve(e *entry, host int, times int64) {
 	a := &l.hosts[host]
 	a.memory += times * e.Memory
-	// A complete copy needs no more space. Nothing is copied to a barred host or from a lost one, so running guests get
+	// A complete copy needs no more space. Nothing is copied to an ineligible host or from a lost one, so running guests get
 	// that space.
 	stranded := e.State == Down && e.Primary != None && !l.hosts[e.Primary].Responding
 	if (e.State < Degraded || host != e.Replica) && !e.Ineligible.Has(host) && !stranded {

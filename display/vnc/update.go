@@ -76,7 +76,7 @@ func (f format) value(rgb []byte) (v uint32) {
 	return v
 }
 
-// pixels appends a rectangle of a picture.
+// pixels appends a rectangle of a frame.
 func (f format) pixels(b []byte, p *image.RGBA, r image.Rectangle, zrle bool) []byte {
 	from, to := f.used(zrle)
 	for y := r.Min.Y; y < r.Max.Y; y++ {

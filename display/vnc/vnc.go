@@ -165,7 +165,7 @@ func (v *session) change(f func()) {
 	}
 }
 
-// poll updates the picture, and returns its cursor.
+// poll updates the frame, and returns its cursor.
 func (v *session) poll(ctx context.Context, after string) (next string, err error) {
 	p, err := v.Source.Poll(ctx, after, pollWait)
 	if err != nil {
@@ -181,7 +181,7 @@ func (v *session) poll(ctx context.Context, after string) (next string, err erro
 	return next, err
 }
 
-// follow keeps the picture up to date. It dims it while the guest is unavailable, so that it is not mistaken for a live
+// follow keeps the frame up to date. It dims it while the guest is unavailable, so that it is not mistaken for a live
 // one.
 func (v *session) follow(ctx context.Context, after string) {
 	var failed time.Time

@@ -188,7 +188,7 @@ func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 		return err
 	}
 	if there, err := h.images(ctx, first, q); err != nil || there.Has {
-		return nil //nolint:nilerr // of a host that does not say, nothing is known
+		return nil //nolint:nilerr // a host that does not respond is no reason to refuse
 	}
 	for _, host := range a.Spec.Hosts {
 		if host == first || !h.reachable(host) {
