@@ -7,6 +7,10 @@ import (
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
+// A fork is a disposable copy of the replica, in which a drill runs the guest. To compare its replies with the real
+// guest's, it needs a record of the guest's network traffic. In lockstep mode, the replica's own running copy of the
+// guest (a run) needs the incoming frames too.
+
 // errFramesMissing is the reason why a fork's record of the guest's traffic is incomplete.
 var errFramesMissing = errors.New("the replica has not got all frames that the guest has received: they came too fast, or the stream was interrupted")
 

@@ -50,7 +50,7 @@ type Alarm struct {
 
 	// line is the one-line form that /api/v1/status returns, with DetailPlaceholder in place of Detail.
 	line string
-	// firstSeen is when a member first observed the cause. If it is zero, Book supplies the time.
+	// firstSeen is when a member first observed the cause. If it is zero, Tracker supplies the time.
 	firstSeen time.Time
 }
 

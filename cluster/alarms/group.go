@@ -69,7 +69,7 @@ func effects(all []Alarm) (found []Effect) {
 	return found
 }
 
-// guestsOf returns the sorted names of the guests that the alarms are about. A Trouble is about a host and adds none.
+// guestsOf returns the sorted names of the guests that the alarms are about. A Fault is about a host and adds none.
 func guestsOf(all []Alarm) (names []string) {
 	for _, a := range all {
 		if a.Guest != "" {

@@ -9,7 +9,7 @@ import (
 const clockStepThreshold = 3 * time.Second
 
 // Tracker remembers when each alarm began. Members exchange these times, so that an alarm keeps its age across one
-// member's restart and all show the same. Book reads no clock: the caller passes up, the monotonic time since boot.
+// member's restart and all show the same. Tracker reads no clock: the caller passes up, the monotonic time since boot.
 type Tracker struct {
 	// ClearAfter is how long an alarm must be absent before it is cleared, so that a flapping cause is one alarm.
 	ClearAfter time.Duration

@@ -1,6 +1,6 @@
 // Package availability computes for how long guests were protected, unprotected or down, and why.
 //
-// It is pure. Its input is the members' observations (see Look), and its output a timeline, totals and causes. Time
+// It is pure. Its input is the members' observations (see Observation), and its output a timeline, totals and causes. Time
 // that no member observed is reported as unknown, and counts as neither good nor bad.
 package availability
 

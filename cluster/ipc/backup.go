@@ -16,7 +16,7 @@ type Backup struct {
 	Bytes int64  `json:"bytes,omitempty"` // copied so far, out of Of
 	Of    int64  `json:"of,omitempty"`
 	Error string `json:"error,omitempty"` // why the backup failed
-	// Seq counts the backups requested of the process, including this one. It distinguishes backups to the same
+	// Turn counts the backups requested of the process, including this one. It distinguishes backups to the same
 	// directory.
 	Turn int `json:"turn"`
 	// Note describes what was written if the files belong to a series, with one line per file.

@@ -147,7 +147,7 @@ type Dump struct {
 	Done  bool   `json:"done"`
 	Bytes int64  `json:"bytes,omitempty"` // of the file, holes included
 	Error string `json:"error,omitempty"` // why the dump failed
-	// Seq counts the dumps requested of the process, including this one. It distinguishes dumps to the same path, and
+	// Turn counts the dumps requested of the process, including this one. It distinguishes dumps to the same path, and
 	// is 0 before level 2.
 	Turn int `json:"turn,omitempty"`
 }

@@ -27,7 +27,7 @@ const (
 func (l *Log) Self() string { return auth.MemberPrefix + l.member }
 
 // RunPlanned records an operation that this member starts because a user has scheduled it, runs it, and records its
-// outcome: success, Failed or Unknown. The user is not present to sign it, so the member is the actor and the user's
+// outcome, as outcomeOf names it. The user is not present to sign it, so the member is the actor and the user's
 // name is a detail.
 func (l *Log) RunPlanned(ctx context.Context, planner, what string, detail map[string]any, success string, do func(context.Context) error) error {
 	var t Trail

@@ -56,7 +56,7 @@ type Site struct {
 // fileStamp identifies a version of a file, including its mode and owner.
 type fileStamp struct{ device, inode, changed int64 }
 
-// OpenSite reads the files. If they are unusable, Troubles reports it and they are retried.
+// OpenSite reads the files. If they are unusable, Faults reports it and they are retried.
 func OpenSite(f SiteFiles) *Site { return openSite(f, time.Now) }
 
 func openSite(f SiteFiles, clock func() time.Time) *Site {

@@ -27,7 +27,7 @@ func (free Storage) after(g *Guest, host int, copies int64) Storage {
 	return left
 }
 
-// short reports whether a guest's disks don't fit. A host that lacks a storage is Barred instead.
+// short reports whether a guest's disks don't fit. A host that lacks a storage is Ineligible instead.
 func (free Storage) short(g *Guest, host int) bool {
 	for storage := range g.Named {
 		if left, has := free[storage]; has && g.needsNamed(host, storage) > max(left, 0) {

@@ -13,7 +13,8 @@ import (
 const (
 	defaultTimelineHours = 24
 	maxTimelineHours     = 31 * 24
-	// maxMarks limits a timeline's events per member. storyEvents and storyDays limit how far back a story goes.
+	// maxMarks limits the events per member that are marked on a timeline. storyEvents and storyDays limit how far back
+	// the summary of a guest's last change (its story) goes.
 	maxMarks    = 500
 	storyEvents = 300
 	storyDays   = 90
@@ -41,6 +42,8 @@ func parseMonth(v url.Values, now time.Time) (month string, from, to time.Time, 
 	return month, from, to, nil
 }
 
+// coverage returns the monthly availability report: for each guest, how long it was protected, unprotected and down,
+// compared with its service level objective.
 func (s *Server) coverage(r *http.Request) (any, error) {
 	now := time.Now()
 	month, from, to, err := parseMonth(r.URL.Query(), now)
@@ -64,6 +67,7 @@ func (s *Server) coverage(r *http.Request) (any, error) {
 	return all, nil
 }
 
+// timeline returns a guest's protection states over the last hours, and the events in that period.
 func (s *Server) timeline(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	if _, err := s.d.Node().Find(name); err != nil {

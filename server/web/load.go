@@ -197,7 +197,7 @@ func (b *loadBody) warn(v *pageRequest, o *view, host string) error {
 	return err
 }
 
-// loadNow is the current load as a sentence for a guest's or host's page. Words is empty if it is unknown.
+// loadNow is the current load as a sentence for a guest's or host's page. Description is empty if it is unknown.
 type loadNow struct{ Path, Description string }
 
 func (v *pageRequest) hostLoadNow(name string) loadNow {

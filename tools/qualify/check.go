@@ -36,7 +36,7 @@ type Check struct {
 	Accepted string `json:"accepted,omitempty"`
 	// Seen is what was found or, for a skipped check, why it was skipped.
 	Seen string `json:"seen"`
-	// Advice is the remedy. Every check that did not pass has one, unless it was skipped as not applicable.
+	// Advice is the remedy. Every check that did not pass has one, unless it is inapplicable or inconclusive.
 	Advice  string   `json:"advice,omitempty"`
 	Figures []Figure `json:"figures,omitempty"`
 
@@ -94,7 +94,7 @@ func (q Question) Failed(seen, advice string) Check {
 	return Check{Question: q, Result: Failed, Seen: seen, Advice: advice}
 }
 
-// Skipped returns a check that does not apply to this host.
+// Skipped returns a check that does not apply to this host, or is inconclusive.
 func (q Question) Skipped(why string) Check { return Check{Question: q, Result: Skipped, Seen: why} }
 
 // NotDone returns a required check that could not be run. It prevents the verdict Fit.

@@ -57,7 +57,7 @@ type Deps struct {
 	// Guests yields all guests of the cluster, and Followed those that this member observes.
 	Guests, Followed func() iter.Seq[*raftstate.Assignment]
 	Exists           func(guest string) bool
-	// Refresh fetches the members' status reports if they are stale. Judge returns a function that evaluates a guest's
+	// Refresh fetches the members' status reports if they are stale. Evaluator returns a function that evaluates a guest's
 	// health from them.
 	Refresh   func(ctx context.Context)
 	Evaluator func() func(raftstate.Assignment) health.Health

@@ -69,7 +69,7 @@ type Table struct {
 	others map[string]entry
 }
 
-// file is the stored form of a Book. Its signatures are verified again on loading.
+// file is the stored form of a Table. Its signatures are verified again on loading.
 type file struct {
 	Own    Contact      `json:"own"`
 	Others []pki.Signed `json:"others,omitempty"`

@@ -5,7 +5,7 @@
 // report it. Gossip's small packets pass, so the member appears alive, but a TLS certificate does not, so calls time
 // out. A path is therefore tested as soon as a live member fails to respond.
 //
-// The daemon creates one Paths, connects through Dial, and reports timeouts to Silent. The result of Troubles becomes
+// The daemon creates one Paths, connects through Dial, and reports timeouts to Silent. The result of Faults becomes
 // alarms.
 package pathmtu
 

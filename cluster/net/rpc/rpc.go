@@ -233,7 +233,7 @@ func (c *Client) Call(ctx context.Context, at, name string, in, out any) error {
 	return c.call(ctx, at, name, in, out, once)
 }
 
-// callKind selects the retry behavior of Call, Ask or Tell.
+// callKind selects the retry behavior of Call, Query or Command.
 type callKind int
 
 const (

@@ -61,7 +61,7 @@ const (
 // would be if the other host lost power. A guest that would be moved back at once is not moved. A guest that can safely
 // stay is not put at risk.
 var table = [obstacles][purposes]answer{
-	//          NewReplica Switchover Relief Departure LastResort
+	//          NewReplica Switchover Evacuation Departure LastResort
 	unfit:         {no, no, no, no, no},
 	fenced:        {no, no, no, no, no},
 	unresponsive:  {no, no, no, no, no},

@@ -44,7 +44,7 @@ func (j *BackupJob) Wait(ctx context.Context) error {
 
 const backupInterrupted = "the guest's process exited or became unreachable before the backup was complete"
 
-// Stop cancels the backup, unless it has finished.
+// Stop asks the process to cancel the backup, unless it has finished.
 func (j *BackupJob) Stop() error {
 	select {
 	case <-j.done:
