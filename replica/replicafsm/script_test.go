@@ -214,7 +214,7 @@ func describe(a Action) string {
 	case Activate:
 		return strings.TrimSuffix(fmt.Sprintf("Activate term=%d from=%d run=%d", a.Assignment.Term, a.From, a.Run), " run=0")
 	case BecomeReplica:
-		return fmt.Sprintf("TakeReplica term=%d base=%d", a.Assignment.Term, a.Base)
+		return fmt.Sprintf("BecomeReplica term=%d base=%d", a.Assignment.Term, a.Base)
 	}
 	s := fmt.Sprintf("%+v", a)
 	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " Restart:false", "", " Reset:false", "").Replace(strings.Trim(s, "{}")))

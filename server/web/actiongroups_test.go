@@ -13,7 +13,7 @@ import (
 func TestOperationsAreGrouped(t *testing.T) {
 	for _, o := range guestActions.actions {
 		if o.Group != nil && !slices.Contains(actionGroups, o.Group) {
-			t.Errorf("the group of %s is not in orderGroups", o.ID)
+			t.Errorf("the group of %s is not in actionGroups", o.ID)
 		}
 	}
 	got := groupOffers([]offer{{ID: "drill", Group: testsGroup}, {ID: "stop"}, {ID: "reset", Group: powerGroup}, {ID: "kill", Group: powerGroup}})

@@ -189,7 +189,7 @@ func TestErrorsExplainWhatToDo(t *testing.T) {
 func TestTinyMemory(t *testing.T) {
 	for _, k := range [][]byte{makeBzImage(codeA), makeELF(0x100000, elfSegment{0x100000, 5000, codeA})} {
 		if _, err := Load(newRAM(t, memory.MinSize), Params{Kernel: k, CPUs: 1}); !errors.Is(err, ErrNoSpace) {
-			t.Errorf("1 MiB of memory: %v, want ErrNoRoom", err)
+			t.Errorf("1 MiB of memory: %v, want ErrNoSpace", err)
 		}
 	}
 }

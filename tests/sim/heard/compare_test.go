@@ -33,7 +33,7 @@ func TestCompare(t *testing.T) {
 	}{
 		{[]*Log{log(up, down), log(up)}, []*Log{log(up), log(up, silent, gap)}, nil},
 		{[]*Log{log(answered, assigned, down)}, []*Log{log(assigned, down, answered)}, nil},
-		{[]*Log{log(up, gap), log(gap)}, []*Log{log(up), log(up, silent)}, []string{"only the driver gives a1 as the primary: OwnGap"}},
+		{[]*Log{log(up, gap), log(gap)}, []*Log{log(up), log(up, silent)}, []string{"only the driver gives a1 as the primary: Stalled"}},
 		{[]*Log{log(up), log(up, gap)}, []*Log{log(up, silent), log(silent)}, []string{"only the model gives a1 as the replica: Silent"}},
 		{[]*Log{log(up, down)}, []*Log{log(down, up), log(up)}, []string{"only the driver gives a1 as the primary: StreamUp resumed before StreamDown"}},
 		{[]*Log{log(up, down)}, []*Log{log(down, up), log(up, down)}, nil},

@@ -107,7 +107,7 @@ func (l *Log) add(self raftstate.ProcessID, event any) {
 func describe(e reflect.Value) string {
 	name := e.Type().Name()
 	switch name {
-	case "Again", "Retry", "HeardTerm", "Word", "Acked", "Abandon":
+	case "Retry", "TermReported", "Acked", "Abandon":
 		return ""
 	case "Lost":
 		if e.FieldByName("Alive").Bool() { // a stream that was not wanted, or was requested too early

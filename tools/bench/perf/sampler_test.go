@@ -39,7 +39,7 @@ func TestSamplesFindABusyFunction(t *testing.T) {
 	if err := p.WriteFolded(&folded); err != nil {
 		t.Fatal(err)
 	}
-	if want := "tools/bench/perf.TestSamplesFindABusyFunction;tools/bench/perf.useProcessor"; !strings.Contains(folded.String(), want) {
+	if want := "tools/bench/perf.TestSamplesFindABusyFunction;tools/bench/perf.burnCPU"; !strings.Contains(folded.String(), want) {
 		t.Errorf("no stack has %s; there are:\n%s", want, folded.String())
 	}
 	// A machine that is itself a guest takes fewer samples than it should.

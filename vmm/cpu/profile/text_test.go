@@ -74,8 +74,8 @@ func TestErrorsNameTheLine(t *testing.T) {
 		{"a register's letters", "l--", "gl-", `line 17: "gl-" is not made of`},
 		{"another alphabet", "small one", "kleines Stück", "line 2: it is longer than 1024 bytes, or has other characters"},
 		{"a long line", "small one", strings.Repeat("x", 2000), "line 2: it is longer"},
-		{"nothing behind a word", "bugs sysret_ss_attrs spectre_v1", "bugs", `line 6: "bugs" says nothing`},
-		{"KVM without a kernel", "kernel 6.1.0-28-amd64\n", "", "names no kernel"},
+		{"nothing behind a word", "bugs sysret_ss_attrs spectre_v1", "bugs", `line 6: "bugs" has no value`},
+		{"KVM without a kernel", "kernel 6.1.0-28-amd64\n", "", "but no kernel"},
 		{"too long", "# of", strings.Repeat("# of\n", MaxBytes/5), "more than 262144 bytes"},
 		{"too many lines", "# of", strings.Repeat("# of\n", 3000) + "# of", "line 2050: more than 2048 lines of the kind"},
 	} {
