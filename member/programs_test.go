@@ -20,7 +20,7 @@ func TestReleasedPrograms(t *testing.T) {
 			"released": func(t testing.TB) *versions.Version { return versions.Release(t, release.Latest().Number) },
 		} {
 			t.Run(program+"/"+name, func(t *testing.T) {
-				if got := string(run(t, version(t).Program(t, program))); got != want {
+				if got := string(run(t, version(t).Binary(t, program))); got != want {
 					t.Errorf("it printed\n%s\nwant\n%s", got, want)
 				}
 			})

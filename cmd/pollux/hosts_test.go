@@ -61,8 +61,8 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 			root.SetErr(&errOut)
 			root.SetIn(strings.NewReader(""))
 			if c.terminal {
-				person, program := openPTY(t)
-				root.SetIn(program)
+				person, tty := openPTY(t)
+				root.SetIn(tty)
 				if _, err := person.WriteString(c.typed); err != nil {
 					t.Fatal(err)
 				}

@@ -102,19 +102,19 @@ func TestAnswersForMonitoring(t *testing.T) {
 	}
 
 	needSource(t)
-	program := filepath.Join(t.TempDir(), "pollux")
+	binary := filepath.Join(t.TempDir(), "pollux")
 	for answer, want := range map[string]string{
 		"echo 'POLLUX WARNING - x'; exit 1":                  "1 POLLUX WARNING - x\n",
 		"echo 'pollux: unknown flag | --nagios' >&2; exit 2": "3 POLLUX UNKNOWN - pollux: unknown flag / --nagios\n",
 		"exec sleep 60": "3 POLLUX UNKNOWN - no answer after 0.2 s\n",
 	} {
-		if err := os.WriteFile(program, []byte("#!/bin/sh\n"+answer+"\n"), 0o700); err != nil {
+		if err := os.WriteFile(binary, []byte("#!/bin/sh\n"+answer+"\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		cmd := exec.Command("sh", root+"/contrib/monitoring/check_pollux")
-		cmd.Env = append(os.Environ(), "POLLUX="+program, "CHECK_TIMEOUT=0.2")
+		cmd.Env = append(os.Environ(), "POLLUX="+binary, "CHECK_TIMEOUT=0.2")
 		if answer[:4] == "echo" {
-			cmd.Env = append(os.Environ(), "POLLUX="+program)
+			cmd.Env = append(os.Environ(), "POLLUX="+binary)
 		}
 		out, _ := cmd.Output()
 		if got := fmt.Sprintf("%d %s", cmd.ProcessState.ExitCode(), out); got != want {

@@ -28,42 +28,42 @@ func TestOperations(t *testing.T) {
 	for _, c := range []struct {
 		path   string
 		fields url.Values
-		want   *invented.Order // nil: nothing is asked of the API
+		want   *invented.Operation // nil: nothing is asked of the API
 	}{
-		{"/guests/ehr-web/do/switchover", nil, &invented.Order{Method: "POST", Path: "/guests/ehr-web/switchover", Body: m{"wait_seconds": -1.0}}},
-		{"/guests/ehr-web/do/stop", url.Values{"name": {"ehr-web"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop", Body: m{"wait_seconds": -1.0}}},
+		{"/guests/ehr-web/do/switchover", nil, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/switchover", Body: m{"wait_seconds": -1.0}}},
+		{"/guests/ehr-web/do/stop", url.Values{"name": {"ehr-web"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/stop", Body: m{"wait_seconds": -1.0}}},
 		{"/guests/ehr-web/do/stop", url.Values{"name": {"ehr-db"}}, nil},
 		{"/guests/ehr-web/do/kill", nil, nil},
-		{"/guests/ehr-web/do/kill", url.Values{"name": {"ehr-web"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop", Body: m{"force": true, "wait_seconds": -1.0}}},
-		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"512"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/balloon", Body: m{"memory_bytes": float64(512 << 20)}}},
+		{"/guests/ehr-web/do/kill", url.Values{"name": {"ehr-web"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/stop", Body: m{"force": true, "wait_seconds": -1.0}}},
+		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"512"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/balloon", Body: m{"memory_bytes": float64(512 << 20)}}},
 		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"-1"}}, nil},
 		{"/guests/ehr-web/do/balloon", url.Values{"memory": {"NaN"}}, nil},
 		{"/guests/ehr-web/do/balloon", nil, nil},
-		{"/guests/ehr-web/do/hosts", url.Values{"hosts": {"b, c"}, "warned": {"hosts=b%2C+c"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/hosts", Body: m{"hosts": []any{"b", "c"}, "wait_seconds": -1.0}}},
-		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {"2,5"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 2500.0}}},
-		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {" "}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 0.0}}},
+		{"/guests/ehr-web/do/hosts", url.Values{"hosts": {"b, c"}, "warned": {"hosts=b%2C+c"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/hosts", Body: m{"hosts": []any{"b", "c"}, "wait_seconds": -1.0}}},
+		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {"2,5"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 2500.0}}},
+		{"/guests/ehr-web/do/stop-timeout", url.Values{"seconds": {" "}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/stop-timeout", Body: m{"stop_ms": 0.0}}},
 		{"/guests/ehr-web/do/stop-timeout", nil, nil},
-		{"/guests/reports/do/delete", url.Values{"name": {"reports"}}, &invented.Order{Method: "DELETE", Path: "/guests/reports", Body: m{"confirm": "reports"}}},
-		{"/guests/ehr-web/do/objective", url.Values{"minutes": {"30"}, "maintenance": {"counts"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/objective", Body: m{"unprotected_max_seconds": 1800.0, "count_maintenance": true}}},
-		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"what has changed since the last backup there"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv", "series": true}}},
-		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"the whole disks, as raw files"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv"}}},
-		{"/guests/ehr-web/do/drill", url.Values{"address": {"10.0.0.5/24"}, "probes": {"tcp:443  command:sql"}, "timeout_seconds": {"60"}, "room_bytes": {"2"}, "compare_seconds": {"10"}}, &invented.Order{Method: "POST", Path: "/guests/ehr-web/drill",
+		{"/guests/reports/do/delete", url.Values{"name": {"reports"}}, &invented.Operation{Method: "DELETE", Path: "/guests/reports", Body: m{"confirm": "reports"}}},
+		{"/guests/ehr-web/do/objective", url.Values{"minutes": {"30"}, "maintenance": {"counts"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/objective", Body: m{"unprotected_max_seconds": 1800.0, "count_maintenance": true}}},
+		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"what has changed since the last backup there"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv", "series": true}}},
+		{"/guests/ehr-web/do/backup", url.Values{"directory": {"/srv"}, "holds": {"the whole disks, as raw files"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/backup", Body: m{"directory": "/srv"}}},
+		{"/guests/ehr-web/do/drill", url.Values{"address": {"10.0.0.5/24"}, "probes": {"tcp:443  command:sql"}, "timeout_seconds": {"60"}, "room_bytes": {"2"}, "compare_seconds": {"10"}}, &invented.Operation{Method: "POST", Path: "/guests/ehr-web/drill",
 			Body: m{"address": "10.0.0.5/24", "probes": []any{"tcp:443", "command:sql"}, "timeout_seconds": 60.0, "room_bytes": 2097152.0, "compare_seconds": 10.0}}},
 		{"/guests/nobody/do/switchover", nil, nil},
 		{"/guests/ehr-web/do/dance", nil, nil},
 		{"/users/ben/remove", url.Values{"name": {"be"}}, nil},
-		{"/alarms/disk-b/release", nil, &invented.Order{Method: "DELETE", Path: "/alarms/disk-b/acknowledge", Body: m{}}},
-		{"/hosts/a/maintenance", url.Values{"on": {"yes"}, "note": {"new fan"}}, &invented.Order{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": true, "note": "new fan", "wait_seconds": -1.0}}},
-		{"/hosts/a/maintenance", nil, &invented.Order{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": false, "wait_seconds": -1.0}}},
-		{"/users/ben/remove", url.Values{"name": {"ben"}}, &invented.Order{Method: "DELETE", Path: "/users/ben", Body: m{}}},
+		{"/alarms/disk-b/release", nil, &invented.Operation{Method: "DELETE", Path: "/alarms/disk-b/acknowledge", Body: m{}}},
+		{"/hosts/a/maintenance", url.Values{"on": {"yes"}, "note": {"new fan"}}, &invented.Operation{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": true, "note": "new fan", "wait_seconds": -1.0}}},
+		{"/hosts/a/maintenance", nil, &invented.Operation{Method: "POST", Path: "/members/a/maintenance", Body: m{"on": false, "wait_seconds": -1.0}}},
+		{"/users/ben/remove", url.Values{"name": {"ben"}}, &invented.Operation{Method: "DELETE", Path: "/users/ben", Body: m{}}},
 	} {
 		site := invented.Night().WithPast(time.Now())
 		a := post(New(site, nil), c.path, c.fields)
-		var want []invented.Order
+		var want []invented.Operation
 		if c.want != nil {
 			want = append(want, *c.want)
 		}
-		if got := site.Orders(); len(got) != len(want) || len(got) > 0 && !reflect.DeepEqual(got, want) || (a.Code == http.StatusSeeOther) != (want != nil) {
+		if got := site.Operations(); len(got) != len(want) || len(got) > 0 && !reflect.DeepEqual(got, want) || (a.Code == http.StatusSeeOther) != (want != nil) {
 			t.Errorf("%s %v: status %d, operations %v, wanted %v", c.path, c.fields, a.Code, got, want)
 		}
 	}

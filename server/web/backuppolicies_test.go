@@ -35,8 +35,8 @@ func TestBackupPolicyPages(t *testing.T) {
 		}
 	}
 	site.Set("/guests/ehr-web/backup-plan", invented.M{"change": invented.M{"warnings": []string{"deletes 9 existing backups"}}})
-	if page := post(New(site, nil), "/guests/ehr-web/do/backup-plan", planForm).Body.String(); !strings.Contains(page, "deletes 9") || len(site.Orders()) != 1 {
-		t.Errorf("a shorter retention is saved without a warning: %v", site.Orders())
+	if page := post(New(site, nil), "/guests/ehr-web/do/backup-plan", planForm).Body.String(); !strings.Contains(page, "deletes 9") || len(site.Operations()) != 1 {
+		t.Errorf("a shorter retention is saved without a warning: %v", site.Operations())
 	}
 	q := &formValues{Values: maps.Clone(planForm)}
 	maps.Copy(q.Values, url.Values{"policy": {"tin"}, "tag": {"db"}, "keep_monthly": {" 6 "}})

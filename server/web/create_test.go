@@ -25,7 +25,7 @@ func TestAGuestIsCreated(t *testing.T) {
 	typed := url.Values{"name": {" ehr "}, "memory": {"1,5"}, "cpus": {"2"}, "disk": {"40", "1T"}, "net": {"lan", "dmz"}, "mac": {"", "52-54-00-12-34-56"}, "host": {"b"}, "copy": {"a"},
 		"boot": {"disk"}, "medium": {"/srv/debian 12.iso"}, "start": {"yes"}, "objective": {"30"}, "cpu": {"pair"}, "on_panic": {"restart"}, "start_after": {"db, dns"}}
 	a := post(w, "/create", typed)
-	all := site.Orders()
+	all := site.Operations()
 	if a.Code != http.StatusSeeOther || a.Header().Get("Location") != "/guests/ehr" || len(all) != 1 {
 		t.Fatal(a.Code, all, a.Body)
 	}
@@ -48,10 +48,10 @@ func TestAGuestWithoutVirtioIsCreated(t *testing.T) {
 	site := invented.Calm()
 	post(New(site, nil), "/create", url.Values{"name": {"pacs"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "bus": {"nvme"}, "host": {"a"}, "copy": {"b"}, "boot": {"disk"},
 		"os": {"windows"}, "medium": {"/srv/setup.iso"}, "second": {"/srv/drivers.iso"}})
-	if len(site.Orders()) != 1 {
-		t.Fatal(site.Orders())
+	if len(site.Operations()) != 1 {
+		t.Fatal(site.Operations())
 	}
-	spec := site.Orders()[0].Body["spec"].(invented.M)
+	spec := site.Operations()[0].Body["spec"].(invented.M)
 	drives := invented.M{"drive": true, "bus": "sata", "medium": "/srv/setup.iso", "second": invented.M{"medium": "/srv/drivers.iso"}}
 	if !reflect.DeepEqual(spec["cdrom"], drives) || spec["disks"].([]any)[0].(invented.M)["bus"] != "nvme" {
 		t.Error(spec)
@@ -62,10 +62,10 @@ func TestAWindowsGuestIsCreated(t *testing.T) {
 	for clock, want := range map[string]string{"": "localtime", "utc": "utc"} {
 		site := invented.Calm()
 		post(New(site, nil), "/create", url.Values{"name": {"pacs"}, "memory": {"4"}, "cpus": {"2"}, "disk": {"40"}, "host": {"a"}, "copy": {"b"}, "boot": {"disk"}, "os": {"windows"}, "clock": {clock}, "secure_boot": {"yes"}, "tpm": {"yes"}})
-		if len(site.Orders()) != 1 {
-			t.Fatal(site.Orders())
+		if len(site.Operations()) != 1 {
+			t.Fatal(site.Operations())
 		}
-		if spec := site.Orders()[0].Body["spec"].(invented.M); spec["clock"] != want || spec["cpu"].(invented.M)["hyperv"] != true || !reflect.DeepEqual(spec["trust"], invented.M{"secure_boot": true, "tpm": true}) {
+		if spec := site.Operations()[0].Body["spec"].(invented.M); spec["clock"] != want || spec["cpu"].(invented.M)["hyperv"] != true || !reflect.DeepEqual(spec["trust"], invented.M{"secure_boot": true, "tpm": true}) {
 			t.Errorf("with the clock %q: %v", clock, spec)
 		}
 	}
@@ -128,7 +128,7 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		}
 		_, wrong, there := strings.Cut(page, beside)
 		wrong, _, _ = strings.Cut(wrong, "</small>")
-		if a.Code != http.StatusBadRequest || !there || !strings.Contains(wrong, c.wantText) || c.refusal == nil && len(site.Orders()) > 0 {
+		if a.Code != http.StatusBadRequest || !there || !strings.Contains(wrong, c.wantText) || c.refusal == nil && len(site.Operations()) > 0 {
 			t.Errorf("%s %q: %d, wanted %q at %s: %q", c.field, c.typed, a.Code, c.wantText, c.id, wrong)
 		}
 		if !strings.Contains(page, `value="ehr"`) && c.field != "name" || !strings.Contains(page, `<option value="lan" selected>`) {
@@ -141,7 +141,7 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 func TestOneMoreDisk(t *testing.T) {
 	site := invented.Calm()
 	a := post(New(site, nil), "/create", url.Values{"name": {"e"}, "disk": {"7"}, "more": {"disk"}})
-	if page := a.Body.String(); a.Code != http.StatusOK || !strings.Contains(page, "Disk 1") || !strings.Contains(page, `value="7"`) || len(site.Orders()) != 0 {
+	if page := a.Body.String(); a.Code != http.StatusOK || !strings.Contains(page, "Disk 1") || !strings.Contains(page, `value="7"`) || len(site.Operations()) != 0 {
 		t.Fatal(a.Code, page)
 	}
 }

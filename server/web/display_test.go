@@ -34,8 +34,8 @@ func TestFormsGiveAScreen(t *testing.T) {
 	for more, want := range map[string]any{"": nil, "screen=on": true, "os=windows": true} {
 		site := invented.Calm()
 		form, _ := url.ParseQuery("name=pacs&memory=4&cpus=2&disk=40&host=a&copy=b&boot=disk&" + more)
-		if post(New(site, nil), "/create", form); len(site.Orders()) != 1 || site.Orders()[0].Body["spec"].(invented.M)["screen"] != want {
-			t.Errorf("%s: %v", more, site.Orders())
+		if post(New(site, nil), "/create", form); len(site.Operations()) != 1 || site.Operations()[0].Body["spec"].(invented.M)["screen"] != want {
+			t.Errorf("%s: %v", more, site.Operations())
 		}
 	}
 }

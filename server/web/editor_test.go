@@ -78,7 +78,7 @@ func (f *formTab) shows(texts ...string) *formTab {
 
 // sent returns the requests that were no dry runs, without their revisions.
 func (f *formTab) sent() (all string) {
-	for _, o := range f.site.Orders() {
+	for _, o := range f.site.Operations() {
 		if o.Body["dry_run"] == nil {
 			text, _ := json.Marshal(o.Body)
 			all += regexp.MustCompile(`,"revision":"\w+"|"revision":"\w+",`).ReplaceAllString(string(text), "")
@@ -175,15 +175,15 @@ func TestAnOutdatedFormKeepsBothChanges(t *testing.T) {
 	f.submit().shows("was changed while you were editing")
 	f.site.Refuse = nil
 	f.submit().submit()
-	if all := f.site.Orders(); f.sent() != `{"cards":[{"card":1,"vlan":31}],"cpus":2}` || revision == "" || all[len(all)-1].Body["revision"] != revision {
+	if all := f.site.Operations(); f.sent() != `{"cards":[{"card":1,"vlan":31}],"cpus":2}` || revision == "" || all[len(all)-1].Body["revision"] != revision {
 		t.Error(all)
 	}
 }
 
 func TestAFormWithoutARevisionChangesNothing(t *testing.T) {
 	site := editable(t, invented.Calm())
-	if a := post(New(site, nil), "/guests/g/do/hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "name": {"g"}}); a.Code != http.StatusConflict || len(site.Orders()) > 0 {
-		t.Error(a.Code, site.Orders())
+	if a := post(New(site, nil), "/guests/g/do/hardware", url.Values{"memory": {"4096"}, "cpus": {"2"}, "name": {"g"}}); a.Code != http.StatusConflict || len(site.Operations()) > 0 {
+		t.Error(a.Code, site.Operations())
 	}
 }
 

@@ -63,7 +63,7 @@ func TestAReviewOnThePage(t *testing.T) {
 	}
 	post(w, "/events/reviewed", url.Values{"through": {"b:4108"}, "days": {"soon"}})
 	post(w, "/events/reviewed", url.Values{"through": {"b:4108"}, "days": {"7"}})
-	if operations := site.Orders(); len(operations) != 1 || operations[0].Body["next_seconds"] != 7*86400.0 {
+	if operations := site.Operations(); len(operations) != 1 || operations[0].Body["next_seconds"] != 7*86400.0 {
 		t.Errorf("%+v", operations)
 	}
 }

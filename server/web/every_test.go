@@ -195,11 +195,11 @@ func TestEveryOperationOfTheAPIIsOnAPage(t *testing.T) {
 		meant := http.NewServeMux()
 		hits := 0
 		meant.HandleFunc(pattern, func(http.ResponseWriter, *http.Request) { hits++ })
-		for _, o := range site.Orders() {
+		for _, o := range site.Operations() {
 			meant.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(o.Method, "/api/v1"+o.Path, nil))
 		}
 		if hits != 1 {
-			t.Errorf("%s: a post to %s has issued %v: %d", pattern, g.post, site.Orders(), answer.Code)
+			t.Errorf("%s: a post to %s has issued %v: %d", pattern, g.post, site.Operations(), answer.Code)
 		}
 		for _, role := range auth.Roles {
 			site.Set("/session", invented.M{"name": "x", "role": role})

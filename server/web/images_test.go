@@ -17,7 +17,7 @@ func TestTheCDROMFormOffersTheLibrary(t *testing.T) {
 	}{{image, "", image}, {path, "", path}, {"", "", ""}, {path, "/srv/new.iso", "/srv/new.iso"}, {image, "/srv/new.iso", nil}} {
 		site := invented.Night().WithPast(time.Now()).Set("/guests/g", invented.M{"name": "g", "state": "stopped", "spec": invented.M{"cdrom": invented.M{"drive": true, "medium": path}}})
 		page := post(New(site, nil), "/guests/g/do/cdrom", url.Values{"image": {c.selected}, "medium": {c.typed}}).Body.String()
-		switch operations := site.Orders(); {
+		switch operations := site.Operations(); {
 		case c.want != nil:
 			if len(operations) != 1 || operations[0].Body["medium"] != c.want {
 				t.Errorf("%+v: %v", c, operations)

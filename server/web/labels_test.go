@@ -26,7 +26,7 @@ func TestLabels(t *testing.T) {
 		t.Errorf("the guests with a tag: %s", page)
 	}
 	post(w, "/guests/db/labels", url.Values{"tags": {""}, "note": {""}})
-	if body := site.Orders()[0].Body; body["tags"] == nil || body["note"] != "" {
+	if body := site.Operations()[0].Body; body["tags"] == nil || body["note"] != "" {
 		t.Errorf("empty fields have to remove both: %v", body)
 	}
 	site.Refuse = console.Errorf(console.CodeInvalid, `"DB" can't be a tag`)

@@ -24,7 +24,7 @@ func TestPlacement(t *testing.T) {
 	post(w, "/guests/ehr-web/do/placement", url.Values{"by": {byCluster}, "apart": {"dc1, dc2"}, "rooms": {twoRooms}})
 	post(w, "/guests/ehr-web/do/placement", url.Values{"by": {byHand}, "apart": {"dc1"}})
 	post(w, "/create", url.Values{"name": {"x"}, "memory": {"1"}, "cpus": {"1"}, "disk": {"1"}, "host": {anyHost}, "copy": {"b"}})
-	operations := site.Orders()
+	operations := site.Operations()
 	if len(operations) != 5 {
 		t.Fatalf("%v", operations)
 	}

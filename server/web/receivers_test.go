@@ -54,9 +54,9 @@ func TestAReceiverIsChanged(t *testing.T) {
 				t.Errorf("%s: no %s in\n%s", name, text, page)
 			}
 		}
-		before := len(site.Orders())
+		before := len(site.Operations())
 		a := post(w, "/receivers/"+name, c.typed)
-		all := site.Orders()[before:]
+		all := site.Operations()[before:]
 		if a.Code != http.StatusSeeOther || len(all) != 1 || all[0].Path != "/receivers" {
 			t.Fatalf("%s: %d %v", name, a.Code, all)
 		}
@@ -80,11 +80,11 @@ func TestANewReceiver(t *testing.T) {
 		t.Error(page)
 	}
 	typed := url.Values{"name": {"cloud"}, "to": {"ann@hospital.example"}, "server": {"smtp"}, "user": {"u@hospital.example"}, "token_url": {"https://login.example/token"}, "client_id": {"app"}, "client_secret": {"hunter2"}, "certificate": {"PEM"}, "key": {"hunter3"}}
-	before := len(site.Orders())
+	before := len(site.Operations())
 	if a := post(w, "/new-receiver/email", typed); a.Code != http.StatusSeeOther {
 		t.Fatal(a.Code, a.Body)
 	}
-	sent := site.Orders()[before].Body
+	sent := site.Operations()[before].Body
 	for name, want := range map[string]any{"token_url": "https://login.example/token", "client_id": "app", "client_secret": "hunter2", "certificate": "PEM", "key": "hunter3"} {
 		if sent[name] != want {
 			t.Errorf("%s is %v", name, sent[name])
@@ -122,12 +122,12 @@ func TestAReceiverIsTestedAndRemoved(t *testing.T) {
 	if a := post(w, "/receivers/night/test", nil); !strings.Contains(a.Body.String(), "b cannot reach night</h1>") || !strings.Contains(a.Body.String(), "connection refused") {
 		t.Error(a.Body)
 	}
-	before := len(site.Orders())
-	if a := post(w, "/receivers/night/remove", url.Values{"name": {"nigh"}}); a.Code == http.StatusSeeOther || len(site.Orders()) != before {
+	before := len(site.Operations())
+	if a := post(w, "/receivers/night/remove", url.Values{"name": {"nigh"}}); a.Code == http.StatusSeeOther || len(site.Operations()) != before {
 		t.Error("a receiver is removed whose name was not typed")
 	}
-	if a := post(w, "/receivers/night/remove", url.Values{"name": {"night"}}); a.Code != http.StatusSeeOther || site.Orders()[before].Method != http.MethodDelete {
-		t.Error(a.Code, site.Orders())
+	if a := post(w, "/receivers/night/remove", url.Values{"name": {"night"}}); a.Code != http.StatusSeeOther || site.Operations()[before].Method != http.MethodDelete {
+		t.Error(a.Code, site.Operations())
 	}
 }
 
@@ -149,7 +149,7 @@ func TestACollectorIsAddedAndShown(t *testing.T) {
 	post(w, "/new-receiver/collector", url.Values{"name": {"x"}, "server": {"log.example"}, "since": {"yesterday"}})
 	post(w, "/new-receiver/collector", url.Values{"name": {"x"}, "server": {"log.example"}, "since": {"2026-01-31"}})
 	want := invented.M{"name": "x", "kind": "collector", "server": "log.example", "since": "2026-01-31T00:00:00Z"}
-	if all := site.Orders(); len(all) != 1 || !reflect.DeepEqual(all[0].Body, want) {
+	if all := site.Operations(); len(all) != 1 || !reflect.DeepEqual(all[0].Body, want) {
 		t.Errorf("%+v", all)
 	}
 }

@@ -52,7 +52,7 @@ func TestRestoreOfAGuestThatIsNotThere(t *testing.T) {
 	post(w, "/restore/lost/cancel", nil)
 	// It confirms nothing: a guest of that name keeps its disks.
 	const want = "[{POST /guests/lost/restore map[backup:3 bridge:lan directory:/b start:true]} {POST /guests/lost/cancel map[]}]"
-	if got := fmt.Sprint(site.Orders()); got != want {
+	if got := fmt.Sprint(site.Operations()); got != want {
 		t.Errorf("the operations are %s", got)
 	}
 }
@@ -78,7 +78,7 @@ func TestRestoreIsReviewedFirst(t *testing.T) {
 			confirmed.Set(field[1], field[2])
 		}
 		post(w, path, confirmed)
-		if o := site.Orders(); len(o) != 2 || o[0].Body["dry_run"] != true || o[1].Body["dry_run"] != nil || o[1].Body["point"] != "3f9a1c07b2e4" || o[1].Body["backup"] != nil {
+		if o := site.Operations(); len(o) != 2 || o[0].Body["dry_run"] != true || o[1].Body["dry_run"] != nil || o[1].Body["point"] != "3f9a1c07b2e4" || o[1].Body["backup"] != nil {
 			t.Errorf("%s: requests %v", operation, o)
 		}
 	}

@@ -127,7 +127,7 @@ func TestAnOutdatedFormKeepsWhatWasTyped(t *testing.T) {
 			t.Errorf("no %s in:\n%s", want, again)
 		}
 	}
-	if len(site.Orders()) > 0 {
-		t.Errorf("it was saved: %v", site.Orders())
+	if len(site.Operations()) > 0 {
+		t.Errorf("it was saved: %v", site.Operations())
 	}
 }

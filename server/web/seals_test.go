@@ -19,7 +19,7 @@ func TestThePageOfSeals(t *testing.T) {
 		}
 	}
 	got := post(New(site, nil), "/seals/archive", url.Values{"for": {" visit 4711 "}})
-	if got.Body.String() != "a tar file" || !strings.HasPrefix(got.Header().Get("Content-Disposition"), "attachment") || site.Orders()[0].Body["for"] != "visit 4711" {
-		t.Errorf("%v after %+v", got, site.Orders())
+	if got.Body.String() != "a tar file" || !strings.HasPrefix(got.Header().Get("Content-Disposition"), "attachment") || site.Operations()[0].Body["for"] != "visit 4711" {
+		t.Errorf("%v after %+v", got, site.Operations())
 	}
 }

@@ -29,17 +29,17 @@ func TestSeveralAreConfirmedOnce(t *testing.T) {
 	site := invented.Night().WithTasks(time.Now())
 	w := New(site, nil)
 	_, page := get(t, w, "/several?order=stop&tag=ehr")
-	if asked := site.Orders(); len(asked) != 1 || asked[0].Body["dry_run"] != true || strings.Count(page, `type="hidden" name="guest"`) != 2 || strings.Contains(page, `name="tag"`) {
+	if asked := site.Operations(); len(asked) != 1 || asked[0].Body["dry_run"] != true || strings.Count(page, `type="hidden" name="guest"`) != 2 || strings.Contains(page, `name="tag"`) {
 		t.Fatalf("%v: %s", asked, page)
 	}
 	form := url.Values{"order": {"stop"}, "guest": {"ehr-web", "reports"}, "number": {"1"}}
-	if answer := post(w, "/several", form); answer.Code != http.StatusPreconditionRequired || len(site.Orders()) != 1 {
-		t.Errorf("with a wrong number: %d, %v", answer.Code, site.Orders())
+	if answer := post(w, "/several", form); answer.Code != http.StatusPreconditionRequired || len(site.Operations()) != 1 {
+		t.Errorf("with a wrong number: %d, %v", answer.Code, site.Operations())
 	}
 	form.Set("number", "2")
 	page = post(w, "/several", form).Body.String()
-	if fmt.Sprint(site.Orders()[1].Body["confirm"]) != "[ehr-web reports]" || !strings.Contains(page, "not done for 1 of 2 guests") || !strings.Contains(page, "the guest is not running") {
-		t.Errorf("%v: %s", site.Orders(), page)
+	if fmt.Sprint(site.Operations()[1].Body["confirm"]) != "[ehr-web reports]" || !strings.Contains(page, "not done for 1 of 2 guests") || !strings.Contains(page, "the guest is not running") {
+		t.Errorf("%v: %s", site.Operations(), page)
 	}
 }
 
@@ -47,12 +47,12 @@ func TestAWindowIsInTheTypedZone(t *testing.T) {
 	site := invented.Night()
 	w := New(site, nil)
 	form := url.Values{"from": {"2027-03-27 22:00"}, "until": {"02:30"}, "zone": {"Europe/Berlin"}}
-	if page := post(w, "/hosts/a/window", form).Body.String(); !strings.Contains(page, `id="until-wrong"`) || len(site.Orders()) != 0 {
+	if page := post(w, "/hosts/a/window", form).Body.String(); !strings.Contains(page, `id="until-wrong"`) || len(site.Operations()) != 0 {
 		t.Errorf("a time that the clocks leave out: %s", page)
 	}
 	form.Set("until", "04:00")
 	post(w, "/hosts/a/window", form)
-	if body := site.Orders()[0].Body; body["from"] != "2027-03-27T22:00:00+01:00" || body["until"] != "2027-03-28T04:00:00+02:00" {
+	if body := site.Operations()[0].Body; body["from"] != "2027-03-27T22:00:00+01:00" || body["until"] != "2027-03-28T04:00:00+02:00" {
 		t.Errorf("%v", body)
 	}
 }

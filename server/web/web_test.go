@@ -129,7 +129,7 @@ func TestAnAlarmIsTaken(t *testing.T) {
 	site := invented.Night()
 	a := httptest.NewRecorder()
 	New(site, nil).ServeHTTP(a, httptest.NewRequest(http.MethodPost, "/alarms/card-a1/acknowledge", nil))
-	if o := site.Orders(); a.Code != http.StatusSeeOther || len(o) != 1 || o[0].Path != "/alarms/card-a1/acknowledge" {
+	if o := site.Operations(); a.Code != http.StatusSeeOther || len(o) != 1 || o[0].Path != "/alarms/card-a1/acknowledge" {
 		t.Fatalf("%d %v", a.Code, o)
 	}
 }

@@ -37,9 +37,9 @@ type Options struct {
 	Emulated bool
 	// Silence is how long a host may be silent before its peer asks; 0: a default that a busy machine does not reach by itself.
 	Silence time.Duration
-	// Patience is the timeout for a state that must be reached; 0: far longer than it ever takes.
-	Patience time.Duration
-	Verbose  bool // the daemons log everything
+	// WaitTimeout is the timeout for a state that must be reached; 0: far longer than it ever takes.
+	WaitTimeout time.Duration
+	Verbose     bool // the daemons log everything
 }
 
 // times is a time as this machine needs it.
@@ -51,8 +51,8 @@ func (o Options) times(d time.Duration) time.Duration {
 }
 
 func (o Options) waitTimeout() time.Duration {
-	if o.Patience > 0 {
-		return o.Patience
+	if o.WaitTimeout > 0 {
+		return o.WaitTimeout
 	}
 	return o.times(2 * time.Minute)
 }

@@ -46,7 +46,7 @@ func TestStrokesOnMachines(t *testing.T) {
 			t.Log(err)
 		}
 	})
-	r := &run{stage: stage, random: rand.New(rand.NewPCG(1, 1)), options: Options{Patience: 5 * time.Minute}}
+	r := &run{stage: stage, random: rand.New(rand.NewPCG(1, 1)), options: Options{WaitTimeout: 5 * time.Minute}}
 	for _, incidents := range [][]Incident{
 		{{Daemon, Primary}}, {{DaemonHang, Witness}}, {{DaemonEnd, Replica}}, {{Power, Primary}}, {{Hang, Witness}}, {{Isolate, Replica}},
 		{{Link, Primary}, {Power, Witness}}, {{Deaf, Replica}, {DaemonEnd, Primary}}, {{Cable, Replica}}, {{Narrow, Primary}}, {{Loss, Primary}}, {{Slow, Replica}, {Hang, Witness}},

@@ -42,7 +42,7 @@ func benchSession(t *testing.T) bool {
 		return session(t)
 	}
 	polluxBinary(t) // or skip
-	t.Setenv(programVariable, publicCopy(t))
+	t.Setenv(binaryVariable, publicCopy(t))
 	// Unlike session, this has no time limit and shows results as they come.
 	if code, err := testbed.IsolateArgs(t.Context(), []string{"-test.run=^" + t.Name() + "$", "-test.v"}, os.Stdout); err != nil || code != 0 {
 		t.Errorf("the session ended with %d: %v", code, err)

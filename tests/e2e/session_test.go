@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// programVariable passes to the test in its session which binary the machines run.
-const programVariable = "POLLUX_E2E_PROGRAM"
+// binaryVariable passes to the test in its session which binary the machines run.
+const binaryVariable = "POLLUX_E2E_PROGRAM"
 
 // sessionTime ends a session that hangs. It is twice what the longest one takes on an emulated host.
 const sessionTime = 12 * time.Minute
@@ -34,11 +34,11 @@ func session(t *testing.T) bool {
 func sessionOfMachines(t *testing.T) bool {
 	t.Helper()
 	if testbed.InSession() {
-		testbed.Binary, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
+		testbed.Binary, testbed.InitCommand = os.Getenv(binaryVariable), []string{"demo", "keeper"}
 		return true
 	}
 	needRoot(t, "namespaces, bridges and taps")
-	t.Setenv(programVariable, publicCopy(t))
+	t.Setenv(binaryVariable, publicCopy(t))
 	ctx, cancel := context.WithTimeout(t.Context(), sessionTime+time.Minute)
 	defer cancel()
 	var out bytes.Buffer

@@ -36,7 +36,7 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 	s = &site{trial: &trial{T: t, l: l, began: time.Now()}, key: filepath.Join(l.Dir, "key")}
 	s.here(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "operator", "-f", s.key)
 	public = strings.TrimSpace(s.here(ctx, "cat", s.key+".pub"))
-	polluxPath, err := Program(ctx)
+	polluxPath, err := Binary(ctx)
 	s.must("the program is built", err)
 	return s, public, parts.File(t, parts.Release(t, "../..", polluxPath, "v1.2.0", ""), "*.deb")
 }

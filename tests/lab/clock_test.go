@@ -16,7 +16,7 @@ import (
 // matter.
 func TestACPUIsAsFastBesideOthers(t *testing.T) {
 	needTools(t)
-	if Processor("").quick() {
+	if CPU("").quick() {
 		t.Skip("needs lab with several processors: run make lab-test HOST=intel")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)

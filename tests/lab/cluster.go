@@ -160,7 +160,7 @@ const waitLimit = 30 * time.Minute
 func until(ctx context.Context, what string, every time.Duration, ask func() (bool, error)) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, Processor("").Long(waitLimit))
+		ctx, cancel = context.WithTimeout(ctx, CPU("").Long(waitLimit))
 		defer cancel()
 	}
 	began := time.Now()

@@ -29,7 +29,7 @@ func (b bare) command(ctx context.Context, argv ...string) *exec.Cmd {
 func TestDemoOfTheBinaryAlone(t *testing.T) {
 	Need(t)
 	ctx := t.Context()
-	polluxPath, err := Program(ctx)
+	polluxPath, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

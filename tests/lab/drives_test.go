@@ -82,7 +82,7 @@ func TestInstallationWithoutVirtio(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ done
 func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	records, err := artifacts.Program(ctx, "./tests/lab/records")
+	records, err := artifacts.Binary(ctx, "./tests/lab/records")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func TestSATAAndE1000InLockstep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	probe, err := artifacts.Program(ctx, "./tests/lab/probe")
+	probe, err := artifacts.Binary(ctx, "./tests/lab/probe")
 	if err = errors.Join(err, artifacts.WriteGuestInit(kernel, initrd, probeOnSATA, map[string]string{"/bin/probe": probe}, "sd_mod", "ahci", "e1000e")); err != nil {
 		t.Fatal(err)
 	}

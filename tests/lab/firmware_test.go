@@ -47,7 +47,7 @@ func bootFromDisk(t *testing.T, cpus int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,12 +10,12 @@ import (
 // the newer one, and moves back to it.
 func TestGenerations(t *testing.T) {
 	Need(t)
-	if Processor("").quick() {
+	if CPU("").quick() {
 		t.Skip("needs lab with Intel processors: run make lab-test HOST=intel")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), Intel.Long(8*time.Minute))
 	defer cancel()
-	options := Options{Hosts: []HostOptions{{Name: "old", Processor: Intel}, {Name: "new", Processor: TigerLake}}}
+	options := Options{Hosts: []HostOptions{{Name: "old", CPU: Intel}, {Name: "new", CPU: TigerLake}}}
 	s := serve(ctx, t, options, "--cpu", "pair", "--hosts", "old,new")
 	older, newer := s.l.Host("old"), s.l.Host("new")
 	s.protected(ctx)

@@ -52,14 +52,14 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 	}
 	h := &Host{Name: o.Name, Number: number, Dir: filepath.Join(l.Dir, o.Name), lab: l, options: o, cut: make(map[Network]bool)}
 	var err error
-	if h.make, err = Emulator(ctx, o.Processor); err != nil {
+	if h.make, err = Emulator(ctx, o.CPU); err != nil {
 		return nil, err
 	}
 	if b, is := h.make.(bochs.Bochs); is {
 		b.Slower = o.Slower
 		h.make = b
 	}
-	if h.kernel, err = artifacts.Fetch(ctx, cmp.Or(l.options.Kernel, o.Processor.kernel())); err != nil {
+	if h.kernel, err = artifacts.Fetch(ctx, cmp.Or(l.options.Kernel, o.CPU.kernel())); err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(h.Dir, 0o755); err != nil {
@@ -86,16 +86,16 @@ func (h *Host) mac(n Network) string {
 func (h *Host) cable(n Network) string { return fmt.Sprintf("host%d-%s", h.Number, n) }
 
 // Replace puts the disk and the NICs of a host that is off into a machine with another CPU, of the same emulator.
-func (h *Host) Replace(ctx context.Context, p Processor) error {
+func (h *Host) Replace(ctx context.Context, p CPU) error {
 	if h.On() {
 		return fmt.Errorf("host %s is on: switch it off first", h.Name)
 	}
-	if p.quick() != h.options.Processor.quick() {
+	if p.quick() != h.options.CPU.quick() {
 		return fmt.Errorf("host %s: one emulator can't read the other's disks", h.Name)
 	}
 	another, err := Emulator(ctx, p)
 	if err == nil {
-		h.make, h.options.Processor = another, p
+		h.make, h.options.CPU = another, p
 	}
 	return err
 }

@@ -15,7 +15,7 @@ func TestHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := New(t, Options{Data: map[string]string{"some/note": note}})
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(5*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), CPU("").Long(5*time.Minute))
 	defer cancel()
 	if err := l.PowerOn(ctx); err != nil {
 		t.Fatal(err)

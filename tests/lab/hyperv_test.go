@@ -38,11 +38,11 @@ func TestStockKernelOnHyperV(t *testing.T) {
 func onHyperV(t *testing.T, cpus int) {
 	Need(t)
 	ctx := stepTimeout(t)
-	probe, err := artifacts.Program(ctx, "./tests/lab/probe")
+	probe, err := artifacts.Binary(ctx, "./tests/lab/probe")
 	if err != nil {
 		t.Fatal(err)
 	}
-	slow, pause := !Processor("").quick(), 200*time.Millisecond
+	slow, pause := !CPU("").quick(), 200*time.Millisecond
 	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b", Slower: 20}}, Data: guestFiles(ctx, t, func(k *artifacts.Kernel, initrd string) error {
 		return artifacts.WriteGuestInit(k, initrd, hyperVScript, map[string]string{"/probe": probe})
 	})})

@@ -25,7 +25,7 @@ func TestDebianInstaller(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

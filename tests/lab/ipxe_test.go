@@ -52,7 +52,7 @@ func TestFirmwareDrivesSATAAndE1000(t *testing.T) {
 	}
 	ctx := stepTimeout(t)
 	s := newTrial(ctx, t, nil)
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	s.must("Pollux is built", err)
 	tree, dir := t.TempDir(), t.TempDir()
 	files := map[string]string{"/bin/pollux": pollux, "/ipxe.lkrn": ipxe + "ipxe.lkrn", "/bios": dir + "/bios", "/uefi": dir + "/uefi"}

@@ -21,8 +21,8 @@ import (
 // Variable is set by `make lab-test`. Without it tests of the lab skip themselves: they take minutes.
 const Variable = "POLLUX_LAB_TEST"
 
-// ProgramVariable names the binary under test if it is not to be built from the working tree.
-const ProgramVariable = "POLLUX_LAB_PROGRAM"
+// BinaryVariable names the binary under test if it is not to be built from the working tree.
+const BinaryVariable = "POLLUX_LAB_PROGRAM"
 
 // DirVariable names a directory in which tests leave their labs' output and disks, one directory for each test. Keep it
 // short: it holds sockets.
@@ -68,7 +68,7 @@ type Options struct {
 // HostOptions are a host's own.
 type HostOptions struct {
 	Name                     string
-	Processor                Processor // empty: the value of POLLUX_LAB_HOST, or else AMD
+	CPU                      CPU // empty: the value of POLLUX_LAB_HOST, or else AMD
 	CPUs, MemoryMiB, DiskMiB int
 	Data                     map[string]string // besides Options.Data
 	// Slower lowers the rate of its time stamp counter by so many percent. Only Bochs does that; QEMU's CPUs could not
@@ -185,7 +185,7 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 		return nil, err
 	}
 	if l.options.Pollux == "" && len(l.options.Hosts) > 0 {
-		if l.options.Pollux, err = Program(ctx); err != nil {
+		if l.options.Pollux, err = Binary(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -209,12 +209,12 @@ func Open(ctx context.Context, o Options, logf func(format string, a ...any)) (_
 	return l, nil
 }
 
-// Program returns the binary under test.
-func Program(ctx context.Context) (string, error) {
-	if p := os.Getenv(ProgramVariable); p != "" {
+// Binary returns the binary under test.
+func Binary(ctx context.Context) (string, error) {
+	if p := os.Getenv(BinaryVariable); p != "" {
 		return p, nil
 	}
-	return artifacts.Program(ctx, "./cmd/pollux")
+	return artifacts.Binary(ctx, "./cmd/pollux")
 }
 
 func (l *Lab) onClose(f func()) {
@@ -313,12 +313,12 @@ const waitTimeout = 30 * time.Second
 func (l *Lab) Long(d time.Duration) time.Duration {
 	longest := d
 	for _, h := range l.hosts {
-		longest = max(longest, h.options.Processor.Long(d))
+		longest = max(longest, h.options.CPU.Long(d))
 	}
 	return longest
 }
 
 // counted reports whether QEMU counts instructions for the hosts' clocks. Bochs has its own clock.
 func (l *Lab) counted() bool {
-	return !l.options.RealTime && !artifacts.Nested() && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
+	return !l.options.RealTime && !artifacts.Nested() && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.CPU.quick() })
 }

@@ -28,7 +28,7 @@ func TestNestedHost(t *testing.T) {
 	needEmulation(t)
 	ctx, dir := t.Context(), t.TempDir()
 	kernel, errKernel := artifacts.Fetch(ctx, DefaultKernel)
-	pollux, errPollux := artifacts.Program(ctx, "./cmd/pollux")
+	pollux, errPollux := artifacts.Binary(ctx, "./cmd/pollux")
 	qemu, errQEMU := artifacts.Tool("qemu-system-x86_64")
 	libraries, errLibraries := artifacts.Libraries(ctx, "", qemu)
 	self, err := os.Executable()

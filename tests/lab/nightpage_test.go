@@ -64,7 +64,7 @@ func (r *reader) reads(text string) {
 // sees takes a screenshot, and checks that the page can be read and used.
 func (r *reader) sees(name string) {
 	r.Helper()
-	chromium.Picture(r, r.tab, r.screenshotDir, "night-"+name, true)
+	chromium.Screenshot(r, r.tab, r.screenshotDir, "night-"+name, true)
 	for _, w := range chromium.Wrong(r, r.tab) {
 		r.Errorf("the page %s: %s", name, w)
 	}
@@ -89,7 +89,7 @@ func (r *reader) takesTheAlarm() {
 	r.sees("overview")
 	r.does("read what to do", chromedp.Click(chromedp.CSS(".alarm a[href^='/manual/']")))
 	r.is("location.pathname.startsWith('/manual/') && location.hash !== '' && document.getElementById(location.hash.slice(1)) !== null")
-	chromium.Picture(r, r.tab, r.screenshotDir, "night-manual", false)
+	chromium.Screenshot(r, r.tab, r.screenshotDir, "night-manual", false)
 }
 
 // switchesOver has the operator request a switchover, and read the guest's console.

@@ -13,9 +13,9 @@ import (
 func TestNUMABalancing(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	l := New(t, Options{Hosts: []HostOptions{{Name: "a", Processor: AMD, CPUs: 2, Nodes: 2}}})
+	l := New(t, Options{Hosts: []HostOptions{{Name: "a", CPU: AMD, CPUs: 2, Nodes: 2}}})
 	s, a := newTrial(ctx, t, l), l.Host("a")
-	probe, err := artifacts.Program(ctx, "./tests/lab/numaprobe")
+	probe, err := artifacts.Binary(ctx, "./tests/lab/numaprobe")
 	s.must("the probe is built", err)
 	s.must("the host is on", l.PowerOn(ctx))
 	s.must("it has the probe", a.Put(ctx, "/bin/numaprobe", probe))
@@ -45,7 +45,7 @@ for f in delay period_min period_max; do echo 100 >/debug/sched/numa_balancing/s
 func TestNUMAPlacement(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a", Processor: AMD, CPUs: 6, Nodes: 2}, {Name: "b", Processor: AMD}}})
+	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a", CPU: AMD, CPUs: 6, Nodes: 2}, {Name: "b", CPU: AMD}}})
 	a := s.l.Host("a")
 	// start returns the distinct affinities of the process's threads, and the policy of its guest memory.
 	start := func(guest, hosts string) string {

@@ -40,13 +40,13 @@ func TestStockKernelTakesHotPlug(t *testing.T) {
 	needTools(t)
 	for _, from := range []string{"kernel", "uefi"} {
 		t.Run(from, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(15*time.Minute))
+			ctx, cancel := context.WithTimeout(t.Context(), CPU("").Long(15*time.Minute))
 			defer cancel()
 			kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 			if err != nil {
 				t.Fatal(err)
 			}
-			plugger, err := artifacts.Program(ctx, "./tests/lab/plugger")
+			plugger, err := artifacts.Binary(ctx, "./tests/lab/plugger")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -55,7 +55,7 @@ func TestStockKernelTakesHotPlug(t *testing.T) {
 				for name, file := range scripted(ctx, t, deviceWatcher, nil) {
 					files["/"+name] = file
 				}
-				argv = []string{"plugger", "/vmlinuz", "/guest.cpio", Processor("").GuestCmdline()}
+				argv = []string{"plugger", "/vmlinuz", "/guest.cpio", CPU("").GuestCmdline()}
 			} else if _, err := firmware.ReadImage("", ""); err != nil {
 				t.Skipf("needs lab: %v", err)
 			} else {

@@ -19,7 +19,7 @@ func outlive(t *testing.T, cpus int) {
 	Need(t)
 	ctx := stepTimeout(t)
 	// A guest that works all the time, and clients that ask at once, leave a slow host no time to mirror it.
-	slow, pause, rest := !Processor("").quick(), 50*time.Millisecond, "1"
+	slow, pause, rest := !CPU("").quick(), 50*time.Millisecond, "1"
 	if slow {
 		pause, rest = time.Second, "10"
 	}

@@ -22,7 +22,7 @@ func TestQualifyAPair(t *testing.T) {
 	needEmulation(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a", Processor: AMD}, {Name: "b", Processor: Milan}}})
+	l := New(t, Options{RealTime: true, Hosts: []HostOptions{{Name: "a", CPU: AMD}, {Name: "b", CPU: Milan}}})
 	c, err := l.Cluster(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -73,7 +73,7 @@ func (o onlooker) sees(name string, right func(*image.RGBA) bool) {
 		before = now
 		return still && right(now), nil
 	})
-	chromium.Picture(o, o.tab, os.Getenv("POLLUX_SCREENSHOTS"), "screen-"+name, false)
+	chromium.Screenshot(o, o.tab, os.Getenv("POLLUX_SCREENSHOTS"), "screen-"+name, false)
 }
 
 // grey accepts a frame of which a given share is grey, with a brightness in a range.

@@ -63,17 +63,17 @@ func TestSmoke(t *testing.T) {
 }
 
 func smoke(t *testing.T, cpus int) {
-	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(5*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), CPU("").Long(5*time.Minute))
 	defer cancel()
 	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	kexec, err := artifacts.Program(ctx, "./tests/lab/kexec")
+	kexec, err := artifacts.Binary(ctx, "./tests/lab/kexec")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func smoke(t *testing.T, cpus int) {
 		began := time.Now()
 		err := m.Run(ctx, emulator.Command{
 			Argv: []string{"pollux", "vm", "run", "--kernel", "/kernel", "--initrd", "/guest.cpio", "--memory", "192M", "--cpus", fmt.Sprint(cpus),
-				"--cmdline", Processor("").GuestCmdline(), "--disk", "/disk", "--disk", "/readonly,readonly,logical-block=4096", "--net", "tap=tap0", "--no-reboot",
+				"--cmdline", CPU("").GuestCmdline(), "--disk", "/disk", "--disk", "/readonly,readonly,logical-block=4096", "--net", "tap=tap0", "--no-reboot",
 				"--uuid", "5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10", "--smbios", "serial=ABC 123"},
 			Stdin: typed, Stdout: out, Stderr: out,
 		})

@@ -32,7 +32,7 @@ func TestGuestAnswersWhileItBecomesProtected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ const stepLimit = 15 * time.Minute
 // stepTimeout returns a context that ends when a trial has completed no new step for stepLimit. A limit for a whole test would depend on the
 // speed of the machine: emulated hosts take four times as long on some.
 func stepTimeout(t *testing.T) context.Context {
-	limit := Processor("").Long(stepLimit)
+	limit := CPU("").Long(stepLimit)
 	ctx, cancel := context.WithCancel(t.Context())
 	timer, last := time.AfterFunc(limit, cancel), ""
 	t.Cleanup(func() { timer.Stop() })
@@ -132,7 +132,7 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 
 // ofStock are the options that make a guest of the files of stock or scripted.
 func ofStock(create ...string) []string {
-	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", Processor("").GuestCmdline() + artifacts.QuickBoot}, create...)
+	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", CPU("").GuestCmdline() + artifacts.QuickBoot}, create...)
 }
 
 // stock are the files of a guest with a stock kernel in which the probe runs. rest is how many times as long as usual it pauses.

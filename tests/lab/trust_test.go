@@ -120,7 +120,7 @@ func TestSecureBootAndTPMAlone(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	disks := signedDisks(ctx, t)
-	pollux, errBinary := Program(ctx)
+	pollux, errBinary := Binary(ctx)
 	libraries, err := artifacts.Libraries(ctx, "", ipc.DefaultSWTPM)
 	if err := errors.Join(errBinary, err); err != nil {
 		t.Fatal(err)
@@ -232,7 +232,7 @@ func signedDisks(ctx context.Context, t *testing.T) map[string]string {
 		t.Skipf("needs lab: %v", err)
 	}
 	kernel, errKernel := artifacts.Fetch(ctx, artifacts.Cloud)
-	sealer, errSealer := artifacts.Program(ctx, "./tests/lab/sealer")
+	sealer, errSealer := artifacts.Binary(ctx, "./tests/lab/sealer")
 	shim, errShim := artifacts.Package(ctx, "shim-signed")
 	grub, errGRUB := artifacts.Package(ctx, "grub-efi-amd64-signed")
 	if err := errors.Join(errKernel, errSealer, errShim, errGRUB); err != nil {

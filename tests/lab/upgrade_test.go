@@ -46,7 +46,7 @@ func upgradeWith(t *testing.T, files map[string]string, args ...string) {
 	before, now := versions.Before(t), versions.Now(t)
 	dir := t.TempDir()
 	logs := filepath.Join(dir, "logs")
-	halfway, err := artifacts.Program(ctx, "./tests/versions/halfway")
+	halfway, err := artifacts.Binary(ctx, "./tests/versions/halfway")
 	if err != nil {
 		t.Fatal(err)
 	}

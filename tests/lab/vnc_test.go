@@ -66,9 +66,9 @@ func TestStockDriversOnTheScreen(t *testing.T) {
 	s := newTrial(ctx, t, nil)
 	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	s.must("there is a kernel", err)
-	pollux, err := Program(ctx)
+	pollux, err := Binary(ctx)
 	s.must("and Pollux", err)
-	relay, err := artifacts.Program(ctx, "./tests/lab/relay")
+	relay, err := artifacts.Binary(ctx, "./tests/lab/relay")
 	s.must("and a relay", err)
 	files := map[string]string{"/bin/pollux": pollux, "/bin/relay": relay, "/disk": systemDisk(t, kernel, screenScript, "psmouse"),
 		firmware.DefaultCode: firmware.DefaultCode, firmware.DefaultVars: firmware.DefaultVars}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/sim"
-	"github.com/pollux-ha/pollux/tests/sim/heard"
+	"github.com/pollux-ha/pollux/tests/sim/eventtrace"
 )
 
 // modelled are the incidents of tests/sim (sim.Incidents) as the drivers live through them.
@@ -54,9 +54,9 @@ var measure = flag.Int("pair.measure", 0, "of how many schedules the processor's
 func TestModelsAreInStep(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
-	const built = "POLLUX_HEARD"
+	const built = "POLLUX_EVENT_TRACE"
 	if os.Getenv(built) == "" {
-		cmd := exec.CommandContext(t.Context(), heard.Build(t, "../..", "./tests/pair"), "-test.run=^"+t.Name()+"$", "-test.v", fmt.Sprint("-pair.measure=", *measure))
+		cmd := exec.CommandContext(t.Context(), eventtrace.Build(t, "../..", "./tests/pair"), "-test.run=^"+t.Name()+"$", "-test.v", fmt.Sprint("-pair.measure=", *measure))
 		cmd.Env = append(os.Environ(), built+"=1")
 		out, err := cmd.CombinedOutput()
 		if t.Logf("%s", out); err != nil {
@@ -75,22 +75,22 @@ func TestModelsAreInStep(t *testing.T) {
 	// An apparent difference after a few runs must persist after many, so that chance cannot cause one.
 	const few, many, seeds = 2, 16, 50
 	for _, name := range sim.Incidents() {
-		var drivers, models []*heard.Log
+		var drivers, models []*eventtrace.Log
 		for seed := range uint64(seeds) {
-			l := heard.Record()
+			l := eventtrace.Record()
 			if err := sim.Live(name, seed, l.Begin); err != nil {
 				t.Fatalf("%s: seed %d: %v", name, seed, err)
 			}
 			models = append(models, l)
 		}
-		for seed := uint64(0); seed < few || seed < many && len(heard.Compare(drivers, models)) > 0; seed++ {
-			l := heard.Record()
+		for seed := uint64(0); seed < few || seed < many && len(eventtrace.Compare(drivers, models)) > 0; seed++ {
+			l := eventtrace.Record()
 			if w := s.incident(t, seed, modelled[name], l); w.failed != nil {
 				t.Errorf("%s: %s: %s\n%s", name, w.failed.rule, w.failed.what, w.traceTail(60))
 			}
 			drivers = append(drivers, l)
 		}
-		if all := heard.Compare(drivers, models); len(all) > 0 {
+		if all := eventtrace.Compare(drivers, models); len(all) > 0 {
 			t.Errorf("%s:\n%s\nThe drivers give the decisions\n%vand the models\n%v", name, strings.Join(all, "\n"), drivers[0], models[0])
 		}
 	}
@@ -106,17 +106,17 @@ func costs(t *testing.T, who string, schedules int, live func(seed uint64)) {
 		}
 		return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 	}
-	heard.Stop()
-	before, events := used(), heard.Events()
+	eventtrace.Stop()
+	before, events := used(), eventtrace.Events()
 	for seed := range uint64(schedules) {
 		live(seed + 1)
 	}
-	took, n := used()-before, heard.Events()-events
+	took, n := used()-before, eventtrace.Events()-events
 	t.Logf("%s: %d schedules with %d events each; a schedule takes %v of CPU time, an event %v", who, schedules, n/int64(schedules), took/time.Duration(schedules), took/time.Duration(n))
 }
 
 // incident has a protected guest live through one incident while nothing else goes wrong.
-func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *heard.Log) (w *world) {
+func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *eventtrace.Log) (w *world) {
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {
 		w = newWorld(seed, s.fs, s.dir)
@@ -145,7 +145,7 @@ func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *he
 		}
 		w.respite()
 		w.sleep(silence)
-		heard.Stop()
+		eventtrace.Stop()
 		close(w.calm)
 		w.end()
 	})

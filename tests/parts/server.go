@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// Patience is the timeout for servers that start and write on a busy machine.
-const Patience = time.Minute
+// WaitTimeout is the timeout for servers that start and write on a busy machine.
+const WaitTimeout = time.Minute
 
 // Server is a process that runs until the test ends, and its output.
 type Server struct{ lines chan string }
@@ -101,6 +101,6 @@ func Mail(t testing.TB, command func(argv ...string) *exec.Cmd, at net.IP, port 
 	certificate = Certificate(t, dir, at)
 	// Debian's Python has Debian's packages.
 	s = Start(t, command("/usr/bin/python3", "-c", mail, at.String(), port, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
-	s.Until(t, "READY", Patience)
+	s.Until(t, "READY", WaitTimeout)
 	return s, certificate
 }

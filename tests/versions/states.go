@@ -29,7 +29,7 @@ func (v *Version) State(t testing.TB, log []Entry) []byte {
 			t.Fatal(err)
 		}
 	}
-	return Run(t, b.Bytes(), v.Program(t, "replay"), "state")
+	return Run(t, b.Bytes(), v.Binary(t, "replay"), "state")
 }
 
 // Log is the log of a member that does not run.
@@ -40,7 +40,7 @@ type Log struct {
 
 func (v *Version) read(t testing.TB, l Log) (log []Entry) {
 	t.Helper()
-	for d := json.NewDecoder(bytes.NewReader(Run(t, nil, v.Program(t, "replay"), "log", l.Dir, l.Role, l.Member))); d.More(); {
+	for d := json.NewDecoder(bytes.NewReader(Run(t, nil, v.Binary(t, "replay"), "log", l.Dir, l.Role, l.Member))); d.More(); {
 		var e Entry
 		if err := d.Decode(&e); err != nil {
 			t.Fatal(err)

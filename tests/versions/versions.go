@@ -97,11 +97,11 @@ func (v *Version) Pollux(t testing.TB) string {
 // Member returns a binary that runs a member's daemon and contains nothing else of pollux: testdata/member.go.txt.
 func (v *Version) Member(t testing.TB) string {
 	t.Helper()
-	return v.Program(t, "member")
+	return v.Binary(t, "member")
 }
 
-// Program builds testdata/NAME.go.txt against this version's packages.
-func (v *Version) Program(t testing.TB, name string) string {
+// Binary builds testdata/NAME.go.txt against this version's packages.
+func (v *Version) Binary(t testing.TB, name string) string {
 	t.Helper()
 	return v.build(t, name, "-ldflags", "-s -w", "-overlay", v.overlay(t, name), "./cluster/upgrade/"+name)
 }

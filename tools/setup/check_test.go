@@ -117,7 +117,7 @@ func TestAccounts(t *testing.T) {
 }
 
 // Look finds what is there, and what is not.
-func TestLook(t *testing.T) {
+func TestInspect(t *testing.T) {
 	dir, err := os.MkdirTemp("", "px") // short: a socket lies in it
 	if err != nil {
 		t.Fatal(err)

@@ -89,9 +89,9 @@ func Tool(name string) (string, error) {
 	return "", err
 }
 
-// Program builds a binary of this module, static and without debugging symbols, and returns its path. The Go build
+// Binary builds a binary of this module, static and without debugging symbols, and returns its path. The Go build
 // cache makes the second time cheap.
-func Program(ctx context.Context, pkg string) (string, error) {
+func Binary(ctx context.Context, pkg string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	out := Cached("bin/" + filepath.Base(pkg))

@@ -15,8 +15,8 @@ import (
 
 // Bochs emulates Intel CPUs with all of VMX that KVM uses, and some of AMD's that QEMU lacks.
 type Bochs struct {
-	Program string
-	BIOS    string
+	Binary string
+	BIOS   string
 }
 
 // bochsSuite is the release of Debian whose Bochs the lab uses: 3.0, the first with CPUs on which today's kernels use
@@ -38,9 +38,9 @@ var bochsTools = map[string]string{"g++": "g++", "make": "make", "tar": "tar", "
 // FetchBochs builds Bochs from Debian's source package, without the faults that KVM meets, unless the cache has it.
 func FetchBochs(ctx context.Context) (Bochs, error) {
 	dir := Shared(fmt.Sprintf("bochs-%08x", crc32.ChecksumIEEE(fmt.Append(nil, bochsOptions, bochsPatches)))) // a build that lacks a patch is rebuilt
-	b := Bochs{Program: dir + "/bochs", BIOS: dir + "/BIOS-bochs-latest"}
+	b := Bochs{Binary: dir + "/bochs", BIOS: dir + "/BIOS-bochs-latest"}
 	err := Once(dir+".lock", func() error {
-		if _, err := os.Stat(b.Program); err == nil {
+		if _, err := os.Stat(b.Binary); err == nil {
 			return nil
 		}
 		for tool, pkg := range bochsTools {

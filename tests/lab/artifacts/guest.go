@@ -29,7 +29,7 @@ const QuickBoot = " mitigations=off cryptomgr.notests init_on_alloc=0"
 // command of the working tree. The address is the one that the kernel's command line names (address=), or comes by
 // DHCP.
 func WriteGuest(ctx context.Context, k *Kernel, file, mainPackage string, args ...string) error {
-	binary, err := Program(ctx, mainPackage)
+	binary, err := Binary(ctx, mainPackage)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type Host struct {
 
 // Write makes the initial RAM disk.
 func (h Host) Write(ctx context.Context, file string) error {
-	agent, err := Program(ctx, "./tests/lab/agent")
+	agent, err := Binary(ctx, "./tests/lab/agent")
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (b Bochs) Launch(s emulator.Spec) (*emulator.Launched, error) {
 	if err := os.WriteFile(file, []byte(config), 0o644); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(b.Program, "-q", "-f", file)
+	cmd := exec.Command(b.Binary, "-q", "-f", file)
 	var captured strings.Builder
 	cmd.Stdout, cmd.Stderr = &captured, &captured
 	complaints := func() string {

@@ -12,10 +12,10 @@ import (
 
 // report holds the results of all trials. Its JSON form is for tools.
 type report struct {
-	Pollux     string    `json:"pollux"` // versions, as the binaries report them
-	QEMU       string    `json:"qemu"`
-	Processors int       `json:"processors"` // that all hosts and clients share
-	Systems    []*system `json:"systems"`
+	Pollux  string    `json:"pollux"` // versions, as the binaries report them
+	QEMU    string    `json:"qemu"`
+	CPUs    int       `json:"processors"` // that all hosts and clients share
+	Systems []*system `json:"systems"`
 }
 
 // system is who runs the guest, and what was measured of it. What is not there was not measured, or does not exist.
@@ -70,7 +70,7 @@ type gap struct {
 
 // writeTable writes the report for people.
 func (r *report) writeTable(w io.Writer) {
-	fmt.Fprintf(w, "%s\n%s\nprocessors: %d\n\n", r.Pollux, r.QEMU, r.Processors)
+	fmt.Fprintf(w, "%s\n%s\nprocessors: %d\n\n", r.Pollux, r.QEMU, r.CPUs)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(name string, cell func(*system) string) {
 		fmt.Fprint(t, name)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTable(t *testing.T) {
-	r := report{Pollux: "pollux 1.2", QEMU: "QEMU 7.2", Processors: 4, Systems: []*system{
+	r := report{Pollux: "pollux 1.2", QEMU: "QEMU 7.2", CPUs: 4, Systems: []*system{
 		{
 			Name: "QEMU", Served: []served{{"SET", 13200.6, 0, []float64{61.2}}, {"TIME", 11634, 0, nil}},
 			Gaps: map[event]*gap{plannedMove: {OutageMs: 95.8, ClientMs: 101.2}},

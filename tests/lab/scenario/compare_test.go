@@ -94,7 +94,7 @@ func (s *stage) alike() {
 // installInspector copies to the hosts the binary that inspects their copies of the guest.
 func (s *stage) installInspector(ctx context.Context) {
 	s.Helper()
-	helperBinary, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
+	helperBinary, err := artifacts.Binary(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}

@@ -476,7 +476,7 @@ func (s *stage) install() {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), waitTimeout)
 	defer cancel()
-	helperBinary, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
+	helperBinary, err := artifacts.Binary(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}

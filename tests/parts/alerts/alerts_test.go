@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
-const waitTimeout = parts.Patience
+const waitTimeout = parts.WaitTimeout
 
 var local = net.IPv4(127, 0, 0, 1)
 

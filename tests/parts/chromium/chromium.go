@@ -68,9 +68,9 @@ func Wrong(t testing.TB, ctx context.Context) []string {
 	return wrong
 }
 
-// Picture saves a screenshot of the whole page, or of its visible part, to DIRECTORY/NAME.png. Without a directory it
+// Screenshot saves a screenshot of the whole page, or of its visible part, to DIRECTORY/NAME.png. Without a directory it
 // does nothing.
-func Picture(t testing.TB, ctx context.Context, directory, name string, whole bool) {
+func Screenshot(t testing.TB, ctx context.Context, directory, name string, whole bool) {
 	t.Helper()
 	if directory == "" {
 		return

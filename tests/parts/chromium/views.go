@@ -47,6 +47,6 @@ func Inspect(t testing.TB, ctx context.Context, directory, name string, views []
 		if height > longest {
 			Do(t, ctx, name, chromedp.EmulateViewport(v.Width, longest))
 		}
-		Picture(t, ctx, directory, name+"-"+v.Name, height <= longest)
+		Screenshot(t, ctx, directory, name+"-"+v.Name, height <= longest)
 	}
 }

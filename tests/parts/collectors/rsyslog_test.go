@@ -32,7 +32,7 @@ func write(t *testing.T, path, text string) string {
 // eventually waits until poll returns no complaint.
 func eventually(t *testing.T, poll func() (complaint string)) {
 	t.Helper()
-	for end := time.Now().Add(3 * parts.Patience); ; time.Sleep(200 * time.Millisecond) { // a poll
+	for end := time.Now().Add(3 * parts.WaitTimeout); ; time.Sleep(200 * time.Millisecond) { // a poll
 		complaint := poll()
 		if complaint == "" {
 			return

@@ -59,7 +59,7 @@ func TestEnterCreates(t *testing.T) {
 	site := invented.Calm().WithPast(time.Now())
 	do(t, ctx, "open the form", chromedp.Navigate(serve(t, site)+"/create"), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ehr\r"))
 	is(t, ctx, "location.pathname === '/guests/ehr'")
-	if all := site.Orders(); len(all) != 1 || all[0].Path != "/guests" || all[0].Body["name"] != "ehr" {
+	if all := site.Operations(); len(all) != 1 || all[0].Path != "/guests" || all[0].Body["name"] != "ehr" {
 		t.Error(all)
 	}
 }

@@ -83,7 +83,7 @@ func TestScreen(t *testing.T) {
 	shows(p)
 	p.Pix[p.PixOffset(799, 300)]++
 	shows(p)
-	chromium.Picture(t, ctx, os.Getenv("POLLUX_SCREENSHOTS"), "screen", true)
+	chromium.Screenshot(t, ctx, os.Getenv("POLLUX_SCREENSHOTS"), "screen", true)
 	for _, w := range chromium.Wrong(t, ctx) {
 		t.Error(w)
 	}

@@ -28,8 +28,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
-// programVariable passes to the session which binary the machines run.
-const programVariable = "POLLUX_CAMPAIGN_PROGRAM"
+// binaryVariable passes to the session which binary the machines run.
+const binaryVariable = "POLLUX_CAMPAIGN_PROGRAM"
 
 type arguments struct {
 	campaign.Options
@@ -45,7 +45,7 @@ func main() {
 	flag.Uint64Var(&a.Seed, "seed", 0, "of the plan (0: draw one)")
 	flag.StringVar(&a.kinds, "kinds", "", "only these kinds, separated by commas: "+campaign.KindNames())
 	flag.DurationVar(&a.Silence, "silence", 0, "how long a host may be silent before its peer requests a failover (0: longer than a busy machine stalls)")
-	flag.DurationVar(&a.Patience, "patience", 0, "how long a state that must come may take (0: far more than it ever does)")
+	flag.DurationVar(&a.WaitTimeout, "patience", 0, "how long a state that must come may take (0: far more than it ever does)")
 	flag.StringVar((*string)(&a.Mode), "mode", string(raftstate.Checkpoints), "the guest's: checkpoints, lockstep, always-lockstep or mirror")
 	flag.BoolVar(&a.Emulated, "emulated", false, "this machine is emulated: everything takes several times as long")
 	flag.BoolVar(&a.Verbose, "v", false, "the daemons log everything")
@@ -80,7 +80,7 @@ func run(ctx context.Context, a *arguments) (int, error) {
 	if !testbed.InSession() {
 		return outside(ctx, a)
 	}
-	testbed.Binary, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
+	testbed.Binary, testbed.InitCommand = os.Getenv(binaryVariable), []string{"demo", "keeper"}
 	progress := os.Stdout
 	if a.output == "json" {
 		progress = os.Stderr
@@ -114,7 +114,7 @@ func outside(ctx context.Context, a *arguments) (int, error) {
 		return 1, err
 	}
 	defer os.RemoveAll(filepath.Dir(binary))
-	if err := os.Setenv(programVariable, binary); err != nil {
+	if err := os.Setenv(binaryVariable, binary); err != nil {
 		return 1, err
 	}
 	code, err := testbed.Isolate(ctx)

@@ -54,7 +54,7 @@ func runBench(ctx context.Context, args []string) error {
 		return err
 	}
 	files["/guest/vmlinuz"], files["/guest/initrd"] = kernel, initrd
-	args = append([]string{"pollux", "bench", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", lab.Processor("").GuestCmdline()}, args...)
+	args = append([]string{"pollux", "bench", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", lab.CPU("").GuestCmdline()}, args...)
 	return lab.LoneCounted(ctx, files, logf, func(m *emulator.Machine) error {
 		return runWithResults(ctx, m, args)
 	})
@@ -72,7 +72,7 @@ func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
 
 // withTools returns pollux and those of hostTools that this machine has; it must have those that are needed.
 func withTools(ctx context.Context, needed ...string) (map[string]string, error) {
-	pollux, err := lab.Program(ctx)
+	pollux, err := lab.Binary(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func runOn(ctx context.Context, host host, env []string, limit time.Duration, ar
 func runCampaign(ctx context.Context, args []string) error {
 	files := make(map[string]string)
 	for name, source := range map[string]string{"/bin/pollux": "./cmd/pollux", "/bin/pollux-campaign": "./tests/campaign/cmd/pollux-campaign"} {
-		executable, err := artifacts.Program(ctx, source)
+		executable, err := artifacts.Binary(ctx, source)
 		if err != nil {
 			return err
 		}

@@ -83,7 +83,7 @@ func runPair(ctx context.Context) error {
 				if err := h.PowerOff(ctx); err != nil {
 					return err
 				}
-				return errors.Join(h.Replace(ctx, lab.Processor(cpuName)), h.PowerOn(ctx))
+				return errors.Join(h.Replace(ctx, lab.CPU(cpuName)), h.PowerOn(ctx))
 			})
 		default:
 			err = withHost(l, word, func(h *lab.Host) error {

@@ -15,8 +15,8 @@ import (
 // M is a JSON object.
 type M = map[string]any
 
-// Order is an operation that a page has requested.
-type Order struct {
+// Operation is an operation that a page has requested.
+type Operation struct {
 	Method, Path string
 	Body         M
 }
@@ -25,7 +25,7 @@ type Order struct {
 type Site struct {
 	mu         sync.Mutex
 	docs       map[string]any // answers by path, without what is asked in the query
-	operations []Order
+	operations []Operation
 	Refuse     *console.Error // if set, operations fail with this error
 }
 
@@ -42,11 +42,11 @@ func (s *Site) Set(path string, answer any) *Site {
 	return s
 }
 
-// Orders returns all requested operations.
-func (s *Site) Orders() []Order {
+// Operations returns all requested operations.
+func (s *Site) Operations() []Operation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]Order{}, s.operations...)
+	return append([]Operation{}, s.operations...)
 }
 
 // Ask is what api.Server does, but for the checks.
@@ -55,7 +55,7 @@ func (s *Site) Ask(_ *http.Request, method, path string, body, into any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if method != http.MethodGet && !strings.HasSuffix(path, "/survey") { // which is a question
-		o := Order{Method: method, Path: path}
+		o := Operation{Method: method, Path: path}
 		if b, err := json.Marshal(body); err != nil || json.Unmarshal(b, &o.Body) != nil {
 			return console.Errorf(console.CodeInvalid, "the body of %s %s is no object", method, path)
 		}

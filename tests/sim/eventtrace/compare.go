@@ -1,4 +1,4 @@
-package heard
+package eventtrace
 
 import (
 	"fmt"

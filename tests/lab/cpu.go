@@ -12,28 +12,28 @@ import (
 	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
-// Processor is the emulated CPU of a host, and selects the emulator.
-type Processor string
+// CPU is the emulated CPU of a host, and selects the emulator.
+type CPU string
 
 const (
-	AMD       Processor = "amd"       // EPYC of 2017, by QEMU, which is much the fastest
-	Milan     Processor = "milan"     // EPYC of 2021, by QEMU
-	Dhyana    Processor = "dhyana"    // of Hygon, made after the EPYC of 2017, by QEMU
-	Intel     Processor = "intel"     // Skylake-X of 2017, by Bochs, as the others
-	IceLake   Processor = "icelake"   // of 2019
-	TigerLake Processor = "tigerlake" // of 2020; Linux 6.1 hangs there in its start
-	Ryzen     Processor = "ryzen"     // AMD of 2017 with XSAVES, which QEMU's has not
-	KVM       Processor = "kvm"       // this machine's, by nested virtualization
+	AMD       CPU = "amd"       // EPYC of 2017, by QEMU, which is much the fastest
+	Milan     CPU = "milan"     // EPYC of 2021, by QEMU
+	Dhyana    CPU = "dhyana"    // of Hygon, made after the EPYC of 2017, by QEMU
+	Intel     CPU = "intel"     // Skylake-X of 2017, by Bochs, as the others
+	IceLake   CPU = "icelake"   // of 2019
+	TigerLake CPU = "tigerlake" // of 2020; Linux 6.1 hangs there in its start
+	Ryzen     CPU = "ryzen"     // AMD of 2017 with XSAVES, which QEMU's has not
+	KVM       CPU = "kvm"       // this machine's, by nested virtualization
 )
 
-// ProcessorVariable names the CPU of hosts that specify none; if it is unset, they get AMD's.
-const ProcessorVariable = artifacts.HostVariable
+// CPUVariable names the CPU of hosts that specify none; if it is unset, they get AMD's.
+const CPUVariable = artifacts.HostVariable
 
 // qemuModels are QEMU's.
-var qemuModels = map[Processor]string{AMD: "EPYC", Milan: "EPYC-Milan", Dhyana: "Dhyana"}
+var qemuModels = map[CPU]string{AMD: "EPYC", Milan: "EPYC-Milan", Dhyana: "Dhyana"}
 
 // models are Bochs's.
-var models = map[Processor]bochs.Bochs{
+var models = map[CPU]bochs.Bochs{
 	Intel:     {Model: "corei7_skylake_x", KVM: "kvm_intel"},
 	IceLake:   {Model: "corei7_icelake_u", KVM: "kvm_intel"},
 	TigerLake: {Model: "tigerlake", KVM: "kvm_intel"},
@@ -41,12 +41,12 @@ var models = map[Processor]bochs.Bochs{
 }
 
 // orDefault returns p, or the default CPU if p is empty.
-func (p Processor) orDefault() Processor {
-	return cmp.Or(p, Processor(os.Getenv(ProcessorVariable)), AMD)
+func (p CPU) orDefault() CPU {
+	return cmp.Or(p, CPU(os.Getenv(CPUVariable)), AMD)
 }
 
 // Emulator fetches the emulator for hosts with a given CPU; "" means the default CPU.
-func Emulator(ctx context.Context, p Processor) (emulator.Backend, error) {
+func Emulator(ctx context.Context, p CPU) (emulator.Backend, error) {
 	p = p.orDefault()
 	if p == KVM {
 		return artifacts.NestedQEMU()
@@ -66,10 +66,10 @@ func Emulator(ctx context.Context, p Processor) (emulator.Backend, error) {
 }
 
 // quick reports whether QEMU runs it.
-func (p Processor) quick() bool { return qemuModels[p.orDefault()] != "" || p.orDefault() == KVM }
+func (p CPU) quick() bool { return qemuModels[p.orDefault()] != "" || p.orDefault() == KVM }
 
 // kernel returns the kernel for networked hosts: Debian's cloud kernel has no driver for the NICs that Bochs emulates.
-func (p Processor) kernel() string {
+func (p CPU) kernel() string {
 	if p.quick() {
 		return DefaultKernel
 	}
@@ -77,7 +77,7 @@ func (p Processor) kernel() string {
 }
 
 // Long is how long something may take on a host that takes d at most on one of QEMU's: Bochs is some five times as slow as QEMU.
-func (p Processor) Long(d time.Duration) time.Duration {
+func (p CPU) Long(d time.Duration) time.Duration {
 	if p.quick() {
 		return d
 	}
@@ -85,7 +85,7 @@ func (p Processor) Long(d time.Duration) time.Duration {
 }
 
 // GuestCmdline is what a stock kernel is best started with on a host.
-func (p Processor) GuestCmdline() string {
+func (p CPU) GuestCmdline() string {
 	if p.quick() {
 		return artifacts.GuestCmdline
 	}

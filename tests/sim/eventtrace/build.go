@@ -1,4 +1,4 @@
-package heard
+package eventtrace
 
 import (
 	"encoding/json"
@@ -30,8 +30,8 @@ func Build(t *testing.T, root, pkg string) (binary string) {
 		if strings.Count(text, step) != 1 {
 			t.Fatalf("%s does not have %q any more", file, step)
 		}
-		text = strings.Replace(text, step, step+" heard.Saw(c.self, "+event+");", 1)
-		text = strings.Replace(text, "import (", "import (\"github.com/pollux-ha/pollux/tests/sim/heard\";", 1)
+		text = strings.Replace(text, step, step+" eventtrace.Saw(c.self, "+event+");", 1)
+		text = strings.Replace(text, "import (", "import (\"github.com/pollux-ha/pollux/tests/sim/eventtrace\";", 1)
 		changed := filepath.Join(dir, strings.ReplaceAll(file, "/", "+"))
 		if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

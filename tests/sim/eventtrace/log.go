@@ -1,6 +1,6 @@
-// Package heard compares what the decisions are given by the product's drivers with what the simulation's models of those give them, in the
+// Package eventtrace compares what the decisions are given by the product's drivers with what the simulation's models of those give them, in the
 // same incidents.
-package heard
+package eventtrace
 
 import (
 	"fmt"
