@@ -10,7 +10,8 @@ import (
 // kindProbe is numbered explicitly, outside the iota sequences.
 const kindProbe frameKind = 26
 
-// MaxProbePadding is the padding, in bytes, that makes a probe fill full-size packets on any network, including jumbo frames.
+// MaxProbePadding is the padding, in bytes, that makes a probe fill full-size packets on any network, including jumbo
+// frames.
 const MaxProbePadding = 16 << 10
 
 // Probe opens a connection that only tests a link and never becomes a stream. It shows both ends that the link works

@@ -16,7 +16,8 @@ func (g Guest) IPs(nic int) (all []string) {
 	return all
 }
 
-// IPSummary is for lists: the guest's first IP address, preferably IPv4, and the number of others, as in "10.0.20.5 +2". It is empty if none is known.
+// IPSummary is for lists: the guest's first IP address, preferably IPv4, and the number of others, as in "10.0.20.5
+// +2". It is empty if none is known.
 func (g Guest) IPSummary() string {
 	var all []netip.Addr
 	for _, a := range g.Addresses {

@@ -22,7 +22,8 @@ type GuestDataRequest struct {
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// SupportGuestData collects a guest's screen, serial output and registers from its hosts. It is for administrators, and is logged.
+// SupportGuestData collects a guest's screen, serial output and registers from its hosts. It is for administrators, and
+// is logged.
 func (c *Client) SupportGuestData(ctx context.Context, guest string, r GuestDataRequest) (*Support, error) {
 	return call[Support](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(guest)+"/support", r)
 }

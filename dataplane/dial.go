@@ -23,7 +23,8 @@ const (
 	// earlier, so this only cleans up abandoned sockets. It is well above the time for which a syncing replica may stop
 	// reading.
 	tcpUserTimeout = 90 * time.Second
-	// clientHandshakeTimeout is the timeout of the TLS handshake on an established connection, which normally takes milliseconds.
+	// clientHandshakeTimeout is the timeout of the TLS handshake on an established connection, which normally takes
+	// milliseconds.
 	clientHandshakeTimeout = 2 * time.Second
 )
 

@@ -265,8 +265,8 @@ func coalesceChanges(ctx context.Context, t *fencing.Ticker, changes <-chan stru
 // output, which has just begun to wait for the replica.
 const freeMemoryDelay = 2 * time.Second
 
-// sentStatus is the status last sent to the daemon. An idle guest's status does not change, and comparing it is cheaper than
-// sending it.
+// sentStatus is the status last sent to the daemon. An idle guest's status does not change, and comparing it is cheaper
+// than sending it.
 type sentStatus struct {
 	status    ipc.Status
 	unchanged int // checks since it was sent

@@ -128,8 +128,8 @@ func crashReason(ev platform.PowerEvent) string {
 	return ipc.StopCrash
 }
 
-// handlePowerEvent handles a power request or crash of the guest, which is paused meanwhile. It is one event for the whole pair,
-// and never counts as a fault of this host.
+// handlePowerEvent handles a power request or crash of the guest, which is paused meanwhile. It is one event for the
+// whole pair, and never counts as a fault of this host.
 func (p *process) handlePowerEvent(ev platform.PowerEvent) {
 	if !ev.Died() {
 		if ev == platform.Reset {

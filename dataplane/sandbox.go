@@ -90,8 +90,8 @@ func diskDirs(cfg ipc.ProcessConfig) (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// grantMarkerAccess lets the process's user create and replace disk markers. Disks, journal and console log stay owned by root:
-// the process has them open, and the sticky bit keeps it from replacing them.
+// grantMarkerAccess lets the process's user create and replace disk markers. Disks, journal and console log stay owned
+// by root: the process has them open, and the sticky bit keeps it from replacing them.
 func grantMarkerAccess(cfg ipc.ProcessConfig, user int) error {
 	for _, dir := range diskDirs(cfg) {
 		if err := os.Chown(dir, 0, user); err != nil {

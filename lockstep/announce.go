@@ -80,8 +80,8 @@ func (e *Engine) StopAnnouncing() {
 	e.unlock()
 }
 
-// noFailoverPossible reports whether it is certain that no replica has taken over. Announcements wait for no epoch, and those
-// of an isolated primary would draw the guest's traffic away from its new host. The caller must hold e.mu.
+// noFailoverPossible reports whether it is certain that no replica has taken over. Announcements wait for no epoch, and
+// those of an isolated primary would draw the guest's traffic away from its new host. The caller must hold e.mu.
 func (e *Engine) noFailoverPossible() bool {
 	if s := e.peer.live(); s != nil && e.cfg.Now()-s.lastReceived <= min(announceTicks*e.cfg.Heartbeat, e.cfg.Silence) {
 		return true

@@ -93,7 +93,8 @@ func (c *Config) disks() []Disk {
 // Route is one network path to a peer.
 type Route = dialer.Route
 
-// ErrBlackhole is returned by Config.Dial if a connection is established, but nothing larger than its first packets arrives.
+// ErrBlackhole is returned by Config.Dial if a connection is established, but nothing larger than its first packets
+// arrives.
 var ErrBlackhole = dialer.ErrBlackhole
 
 // Config configures an Engine. A tunable that is zero takes its default.

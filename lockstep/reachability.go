@@ -14,8 +14,8 @@ import (
 // errRejected means that the replica's process answered, but rejected the stream.
 var errRejected = errors.New("the replica refuses")
 
-// reachability records whether there is a stream to the replica, and why the last attempt failed. A failure is cleared when a
-// stream comes up, or when the replica is replaced or removed.
+// reachability records whether there is a stream to the replica, and why the last attempt failed. A failure is cleared
+// when a stream comes up, or when the replica is replaced or removed.
 type reachability struct {
 	assigned  raftstate.ProcessID // the replica's process, according to the daemon; zero if none
 	connected raftstate.ProcessID // the process to which a stream is up

@@ -139,8 +139,8 @@ func (s *stream) delivered(now time.Duration) (progressing, ok bool) {
 	return progressing, true
 }
 
-// deliveryReporter is a connection that can itself report how many bytes have reached the other host, and whether more are in
-// transit.
+// deliveryReporter is a connection that can itself report how many bytes have reached the other host, and whether more
+// are in transit.
 type deliveryReporter interface {
 	Delivered() (bytes uint64, inTransit bool)
 }

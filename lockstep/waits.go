@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// outputLatency measures the latency that protection adds to the guest's replies: for each epoch, how long its first held frame
-// waited. It must receive the same events as the outbox.
+// outputLatency measures the latency that protection adds to the guest's replies: for each epoch, how long its first
+// held frame waited. It must receive the same events as the outbox.
 type outputLatency struct {
 	current  time.Duration // when the current epoch's first frame was held; 0 if none was
 	sealed   []wait        // ascending

@@ -87,8 +87,8 @@ func (i *Image) addReceived(frames []checkpoint.Frame) {
 	}
 }
 
-// markIncomplete records that some frames received by the guest so far are missing here. The primary is fewer than resendEpochs
-// epochs ahead.
+// markIncomplete records that some frames received by the guest so far are missing here. The primary is fewer than
+// resendEpochs epochs ahead.
 func (i *Image) markIncomplete() { i.incompleteUntil = i.Epoch + resendEpochs }
 
 // trim removes the first n frames and releases their data.

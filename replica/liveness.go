@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// healthReportInterval is the interval of health reports while the replica receives no probes, for example because it cannot
-	// read them.
+	// healthReportInterval is the interval of health reports while the replica receives no probes, for example because
+	// it cannot read them.
 	healthReportInterval = 500 * time.Millisecond
 	// blockedAfter is how long a replica may leave its stream unread before it counts as impaired.
 	blockedAfter = time.Second

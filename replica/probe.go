@@ -47,8 +47,8 @@ func (s *Side) recordProbe(x *session, primary raftstate.ProcessID) {
 	}
 }
 
-// stillProbing reports whether a primary whose stream has broken is still sending probes on another link. If its process has
-// exited, the probe connections close at about the same time as the stream.
+// stillProbing reports whether a primary whose stream has broken is still sending probes on another link. If its
+// process has exited, the probe connections close at about the same time as the stream.
 func (s *Side) stillProbing(primary raftstate.ProcessID) bool {
 	s.mu.Lock()
 	var others []*session

@@ -15,7 +15,8 @@ import (
 type Differ interface {
 	// Begin is called first, with the number of chunks. Page indexes ascend from one chunk to the next.
 	Begin(chunks int)
-	// Diff handles up to 64 pages of ram, and returns a bit for each one that must be copied. Chunks may be handled concurrently.
+	// Diff handles up to 64 pages of ram, and returns a bit for each one that must be copied. Chunks may be handled
+	// concurrently.
 	Diff(chunk int, ram []byte, pages []uint32) (copies uint64)
 	// Changed returns the number of pages for which a difference was recorded.
 	Changed() int
@@ -97,7 +98,8 @@ type pageJob struct {
 // minSharedChunks is the number of chunks that take longer than waking a thread.
 const minSharedChunks = 4
 
-// minPageWorkers is the number of threads that share the work for a guest with fewer vCPUs, if the host has more CPUs than that.
+// minPageWorkers is the number of threads that share the work for a guest with fewer vCPUs, if the host has more CPUs
+// than that.
 const minPageWorkers = 4
 
 func (j *pageJob) pending() bool { return j != nil && j.next.Load() < j.chunks }

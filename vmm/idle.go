@@ -14,7 +14,8 @@ import (
 const (
 	// KVM handles HLT without an exit to user space, so idleness is polled. Go's timers are too coarse for these intervals.
 	idlePoll = 100 * time.Microsecond
-	// idleConfirm is the delay of a second poll: a vCPU that has just got an interrupt counts as blocked until its thread runs.
+	// idleConfirm is the delay of a second poll: a vCPU that has just got an interrupt counts as blocked until its
+	// thread runs.
 	idleConfirm = 50 * time.Microsecond
 )
 

@@ -58,7 +58,8 @@ func (m *Machine) sampleVCPUs(ctx context.Context) []*registerSample {
 	return fresh
 }
 
-// position describes where and in which mode the vCPU executes. It omits arithmetic flags and CR2, which derive from guest data.
+// position describes where and in which mode the vCPU executes. It omits arithmetic flags and CR2, which derive from
+// guest data.
 func (s *registerSample) position() string {
 	switch {
 	case s == nil:

@@ -8,7 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// busAccess is a port or MMIO access without its data, packed for atomic use: the address, the size in four bits, and two flags.
+// busAccess is a port or MMIO access without its data, packed for atomic use: the address, the size in four bits, and
+// two flags.
 type busAccess uint64
 
 const (
@@ -35,7 +36,8 @@ const unmappedMax = 128
 // unmappedLogged bounds those that are logged at debug level.
 const unmappedLogged = 1024
 
-// unmappedLog counts accesses to addresses without a device. New addresses replace the oldest: a guest hangs at its last one.
+// unmappedLog counts accesses to addresses without a device. New addresses replace the oldest: a guest hangs at its
+// last one.
 type unmappedLog struct {
 	mu      sync.Mutex // not the device lock, which may be what hangs
 	entries [unmappedMax]unmappedEntry

@@ -2,7 +2,8 @@ package eventtext
 
 import "strings"
 
-// storedPhrases rewords the values of an event's "what" and "state" for display. The log keeps them as they were released, because programs match them.
+// storedPhrases rewords the values of an event's "what" and "state" for display. The log keeps them as they were
+// released, because programs match them.
 var storedPhrases = strings.NewReplacer(
 	"a data-plane process has ended", "a data-plane process has exited",
 	"a guest's network card was on no bridge, and is back", "a guest's NIC was reattached to its bridge",

@@ -49,7 +49,8 @@ func (n *Node) CommitSetting(ctx context.Context, c raftstate.Command) error {
 	}
 }
 
-// WaitVerdictApplied returns an error if the verdict is a rejection, and otherwise waits until this member has applied the change.
+// WaitVerdictApplied returns an error if the verdict is a rejection, and otherwise waits until this member has applied
+// the change.
 func (n *Node) WaitVerdictApplied(ctx context.Context, v raftstate.Verdict) error {
 	if err := rejectionError(v); err != nil {
 		return err

@@ -88,8 +88,8 @@ func (n *Node) leaderStep(ctx context.Context, w *memberHealth) {
 	n.preferWitness(ctx, servers, w)
 }
 
-// reconcileConfiguration makes one change to bring the Raft configuration in line with the membership table. It reports whether it
-// attempted one.
+// reconcileConfiguration makes one change to bring the Raft configuration in line with the membership table. It reports
+// whether it attempted one.
 func (n *Node) reconcileConfiguration(ctx context.Context, servers []raft.Server) bool {
 	removed := n.fsm.removedIDs()
 	for _, s := range servers {
@@ -134,9 +134,9 @@ func (n *Node) awaitConfigChange(ctx context.Context, what string, id raft.Serve
 	return true
 }
 
-// appendUntilCommitted keeps appending empty entries until a configuration change is committed. A new voter may receive the change
-// before the library counts it as a voter. The library then waits for it to acknowledge a later entry, and would wait
-// forever if there were none.
+// appendUntilCommitted keeps appending empty entries until a configuration change is committed. A new voter may receive
+// the change before the library counts it as a voter. The library then waits for it to acknowledge a later entry, and
+// would wait forever if there were none.
 func (n *Node) appendUntilCommitted(ctx context.Context) {
 	t := time.NewTicker(leaderInterval)
 	defer t.Stop()

@@ -68,8 +68,8 @@ func (m Member) withSplitVersion() Member {
 	return m
 }
 
-// requiredLevel returns the level that an entry requires: the maximum of the level tags on its non-zero fields and the Level
-// methods of its values.
+// requiredLevel returns the level that an entry requires: the maximum of the level tags on its non-zero fields and the
+// Level methods of its values.
 func (e entry) requiredLevel() int {
 	level := levelOf(reflect.ValueOf(e))
 	if e.Level != 0 {

@@ -90,8 +90,8 @@ func RecordRemoval(dir string, cause error) error {
 	return cause
 }
 
-// RemovalNotice returns an error that wraps ErrRemoved if err, the result of a call to another member, is a removal notice. It
-// returns nil for other errors, and for a notice about a certificate that this member has since replaced.
+// RemovalNotice returns an error that wraps ErrRemoved if err, the result of a call to another member, is a removal
+// notice. It returns nil for other errors, and for a notice about a certificate that this member has since replaced.
 func RemovalNotice(self *pki.Identity, from string, err error) error {
 	var e *rpc.RPCError
 	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != rpc.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {

@@ -37,8 +37,8 @@ var guestDataCall = operations.Call[guestDataRequest]{
 	Name: support.GuestDataCall, Roles: func(guestDataRequest) []auth.Role { return []auth.Role{auth.Administrator} },
 }
 
-// SupportGuestData collects a guest's data for a support bundle from all its hosts, since it may have crashed on another than its primary.
-// The caller has logged the operation.
+// SupportGuestData collects a guest's data for a support bundle from all its hosts, since it may have crashed on
+// another than its primary. The caller has logged the operation.
 func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, operator string) hostinfo.Support {
 	ctx, cancel := context.WithTimeout(ctx, support.Timeout+10*time.Second)
 	defer cancel()

@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	// admitTimeout limits the wait for a host that has failed and is not yet known to be down. warnTimeout applies instead if the answer can only
-	// add a warning.
+	// admitTimeout limits the wait for a host that has failed and is not yet known to be down. warnTimeout applies
+	// instead if the answer can only add a warning.
 	admitTimeout = time.Second
 	warnTimeout  = 250 * time.Millisecond
 	// exportLag is how long a data plane may still report an export whose reader has exited.
 	exportLag = time.Second
 )
 
-// Admit checks a request against the operations running on a guest, which need not exist yet. It changes nothing. Operations on unreachable hosts
-// are ignored.
+// Admit checks a request against the operations running on a guest, which need not exist yet. It changes nothing.
+// Operations on unreachable hosts are ignored.
 func (c *Control) Admit(ctx context.Context, guest string, q conflicts.Request) (warnings []string, err error) {
 	a, _ := c.p.Node.Guest(guest)
 	a.Guest = guest
@@ -61,7 +61,8 @@ func (s *Relocator) Admit(ctx context.Context, guest string, hosts []string) (wa
 	return NewControl(s.p).Admit(ctx, guest, conflicts.ForHosts(a, hosts))
 }
 
-// Admit is Control.Admit for a disk job. Until its host is chosen, host is "" and only conflicts that hold on every host are found.
+// Admit is Control.Admit for a disk job. Until its host is chosen, host is "" and only conflicts that hold on every
+// host are found.
 func (r *Restores) Admit(ctx context.Context, o diskjobs.Request, host string) (warnings []string, err error) {
 	guest, q := o.Guest, conflicts.Request{Operation: conflicts.Restore, Host: host}
 	switch {

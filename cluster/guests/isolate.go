@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// isolateCopy disconnects a new guest whose original runs or is meant to. A copy has the original's static IP addresses, so it would take that
-// guest's clients and acknowledge their writes.
+// isolateCopy disconnects a new guest whose original runs or is meant to. A copy has the original's static IP
+// addresses, so it would take that guest's clients and acknowledge their writes.
 func (r *Restores) isolateCopy(p *Plan, w RestoreOptions, bridges netmap.Bridges) {
 	why := ""
 	if !w.Isolated && !w.Connected {

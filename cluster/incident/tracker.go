@@ -41,8 +41,8 @@ func (t *Tracker) note(records []Record) []Record {
 	return records
 }
 
-// Decided handles a decision that Raft made at the time at, and that is applied now, and returns the records to write. A command
-// without a kind can only complete a recovery.
+// Decided handles a decision that Raft made at the time at, and that is applied now, and returns the records to write.
+// A command without a kind can only complete a recovery.
 func (t *Tracker) Decided(c *raftstate.Command, was, is *raftstate.Assignment, at, now time.Time) (records []Record) {
 	r := Record{Guest: was.Guest, Term: max(is.Term, was.Term+1)}
 	if was.Guest == "" || r.Term <= t.recorded[r.Guest] {

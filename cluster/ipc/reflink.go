@@ -8,7 +8,8 @@ import (
 // CapBackupReflink is in Hello.Capabilities if the process supports StreamOptions.Reflink.
 const CapBackupReflink = "backup-reflink"
 
-// Cloner asks the daemon to clone a process's disks. The process never has a snapshot's files, so it can't alter them later.
+// Cloner asks the daemon to clone a process's disks. The process never has a snapshot's files, so it can't alter them
+// later.
 type Cloner struct{ Conn *os.File }
 
 // Identify sends the inode of a disk's file. The daemon aborts the backup if it has opened a different file.

@@ -68,8 +68,8 @@ func isDeduplicated(k Kind) bool {
 	return true
 }
 
-// checkDuplicate evaluates a duplicate command. A rejected command stays rejected. An applied one counts as applied only while
-// the state is still its result.
+// checkDuplicate evaluates a duplicate command. A rejected command stays rejected. An applied one counts as applied
+// only while the state is still its result.
 func checkDuplicate(m outcome, cmd Command, a *Assignment) string {
 	switch {
 	case m.Kind != cmd.Kind || m.By != cmd.By:

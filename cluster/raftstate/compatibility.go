@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 )
 
-// HardwareDifferences lists the differences that prevent a memory image taken with the other spec from resuming in a VM with this
-// one.
+// HardwareDifferences lists the differences that prevent a memory image taken with the other spec from resuming in a VM
+// with this one.
 func (s Spec) HardwareDifferences(other Spec) (diffs []string) {
 	a, b := s.hardwareOnly(), other.hardwareOnly()
 	compare := func(name string, x, y any) {

@@ -176,8 +176,8 @@ func keepProven(a *Assignment, host string, marker Term) {
 	a.Unproven = slices.Delete(a.Unproven, 0, i+1)
 }
 
-// checkDiskCurrent returns "" if the host's disk copy, with a durable marker of the given term, is known to be current. Otherwise
-// it returns why not.
+// checkDiskCurrent returns "" if the host's disk copy, with a durable marker of the given term, is known to be current.
+// Otherwise it returns why not.
 func checkDiskCurrent(a *Assignment, host string, marker Term) string {
 	if !a.Spec.HasWritableDisk() {
 		return ""

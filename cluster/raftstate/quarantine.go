@@ -26,8 +26,8 @@ func (k QuarantineKind) valid() bool {
 	return k == QuarantineFencing || k == QuarantineFlapping || k == QuarantineFailing
 }
 
-// Quarantine is a quarantined host. It can't become a guest's replica, and no guest starts on it while it is being fenced. It
-// keeps the roles that it already has, because a quarantine must not stop a guest.
+// Quarantine is a quarantined host. It can't become a guest's replica, and no guest starts on it while it is being
+// fenced. It keeps the roles that it already has, because a quarantine must not stop a guest.
 type Quarantine struct {
 	Host   string         `json:"host"`
 	Kind   QuarantineKind `json:"kind"`

@@ -63,7 +63,8 @@ func applyAliases(c *cobra.Command, path string) {
 	}
 }
 
-// similarCommands name the closest commands of other tools. Help shows them, so the search for an unknown command finds them.
+// similarCommands name the closest commands of other tools. Help shows them, so the search for an unknown command finds
+// them.
 var similarCommands = map[string]string{
 	"disk import":           "qemu-img convert, qm importdisk",
 	"events":                "govc events, govc logs",

@@ -22,8 +22,9 @@ type helpBlock struct {
 
 type helpItem struct{ term, text string }
 
-// parseHelp splits a help text into blocks. Line breaks within a paragraph are insignificant. An indented line is a list item
-// if two spaces separate a term from its text. Otherwise it continues the item above it or, if there is none, is a shell command.
+// parseHelp splits a help text into blocks. Line breaks within a paragraph are insignificant. An indented line is a
+// list item if two spaces separate a term from its text. Otherwise it continues the item above it or, if there is none,
+// is a shell command.
 func parseHelp(text string) (blocks []helpBlock) {
 	last := &helpBlock{}
 	start := func(b helpBlock) {

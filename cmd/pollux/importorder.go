@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// An import moves the bootable disk to the front, and which one that is depends on the firmware and the system. A user who edits
-// those in a reviewed spec must still get the reviewed order.
+// An import moves the bootable disk to the front, and which one that is depends on the firmware and the system. A user
+// who edits those in a reviewed spec must still get the reviewed order.
 
 // reviewedFirstDisk returns the name of the source disk that is the first disk in the job's spec, or "" if there is
 // none.

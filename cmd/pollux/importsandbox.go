@@ -22,7 +22,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
-// sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
+// sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates
+// messages back.
 func sandboxPaths(job images.ImportJob) (images.ImportJob, *strings.Replacer) {
 	// These differ from any path that an image refers to.
 	const imageDir, driverFile = "/.pollux-image/", "/.pollux-drivers.iso"

@@ -64,7 +64,8 @@ func checkAbsent(disk string) error {
 	return nil
 }
 
-// adoptDisks turns the files in the folders into volumes of the guest in dir, and replaces their paths with those of the links.
+// adoptDisks turns the files in the folders into volumes of the guest in dir, and replaces their paths with those of
+// the links.
 func adoptDisks(dir string, files []string) error {
 	for i, file := range files {
 		folder, link := filepath.Dir(file), filepath.Join(dir, filepath.Base(file))

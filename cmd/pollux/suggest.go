@@ -105,7 +105,8 @@ func takesGuestVerbs(c *cobra.Command) bool {
 	return slices.Contains([]string{"", "guest", "vm"}, commandKey(c))
 }
 
-// commandsByMeaning searches the help of all commands for word. The words around it only affect the order: they may be names.
+// commandsByMeaning searches the help of all commands for word. The words around it only affect the order: they may be
+// names.
 func commandsByMeaning(parent *cobra.Command, word string, rest []string) []*cobra.Command {
 	commands := slices.DeleteFunc(visibleCommands(parent.Root()), func(c *cobra.Command) bool {
 		return onlyGroups(c) || c == parent || c.Name() == "help" || c.Parent().Name() == "completion"

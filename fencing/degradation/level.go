@@ -13,7 +13,8 @@ import (
 const (
 	// window is the time constant of a Level.
 	window = 4 * time.Second
-	// A part is degraded once it has been late for highPercent of the time for alarmAfter, and until that falls below lowPercent.
+	// A part is degraded once it has been late for highPercent of the time for alarmAfter, and until that falls below
+	// lowPercent.
 	highPercent, lowPercent = 50, 20
 	alarmAfter              = 3 * time.Second
 	// moveAfter is longer than a single stall keeps a Level high.

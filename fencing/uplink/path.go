@@ -19,7 +19,8 @@ type Path struct {
 	Out, In []Lane
 }
 
-// Path returns the path of a VLAN through the forwarding uplinks; 0 means NICs without a VLAN. members is as for BlocksVLAN.
+// Path returns the path of a VLAN through the forwarding uplinks; 0 means NICs without a VLAN. members is as for
+// BlocksVLAN.
 func (b Bridge) Path(links []netlink.Link, states map[int]State, members map[int32][]*nl.BridgeVlanInfo, vlan int) (p Path) {
 	filters := FiltersVLANs(b.Link)
 	if filters && vlan == 0 {

@@ -40,7 +40,8 @@ var (
 	loadType  = bpf.LoadAbsolute{Off: 12, Size: 2}
 )
 
-// OpenSender opens a socket for Send. It also consumes the test frames that reach the host, which the kernel would count as dropped.
+// OpenSender opens a socket for Send. It also consumes the test frames that reach the host, which the kernel would
+// count as dropped.
 func OpenSender() (*Socket, error) { return openSocket(0, testEtherType, testBufferBytes, dropFrame) }
 
 // OpenReceiver captures the test frames that arrive on an uplink.
@@ -48,7 +49,8 @@ func OpenReceiver(port int) (*Socket, error) {
 	return openSocket(port, unix.ETH_P_ALL, testBufferBytes, loadType, bpf.JumpIf{Val: testEtherType, SkipTrue: 1}, dropFrame, keepFrame)
 }
 
-// OpenSampler captures a few of the other frames that arrive on a lane. It ignores the multicast addresses of switch protocols.
+// OpenSampler captures a few of the other frames that arrive on a lane. It ignores the multicast addresses of switch
+// protocols.
 func OpenSampler(lane Lane) (*Socket, error) {
 	return openSocket(lane.Port, unix.ETH_P_ALL, 0,
 		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent}, bpf.JumpIf{Val: 0, SkipTrue: 2},

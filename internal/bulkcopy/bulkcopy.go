@@ -1,4 +1,5 @@
-// Package bulkcopy copies large buffers that are not in the CPU's cache. It prefetches across page boundaries, where the hardware does not.
+// Package bulkcopy copies large buffers that are not in the CPU's cache. It prefetches across page boundaries, where
+// the hardware does not.
 package bulkcopy
 
 import "golang.org/x/sys/cpu"

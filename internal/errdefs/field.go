@@ -9,8 +9,8 @@ type fieldError struct {
 
 func (e *fieldError) Unwrap() error { return e.error }
 
-// At marks an error, if there is one, as concerning a JSON key of the request or of the guest's spec, such as "nets.0.vlan". Its text
-// stays the same, and so does a field that it has already.
+// At marks an error, if there is one, as concerning a JSON key of the request or of the guest's spec, such as
+// "nets.0.vlan". Its text stays the same, and so does a field that it has already.
 func At(field string, err error) error {
 	if err == nil || field == "" || Field(err) != "" {
 		return err

@@ -1,5 +1,5 @@
-// Package memfault recovers from hardware errors in guest memory. Only a fault on a known page is recoverable. Any other one panics, which
-// ends the process, so that the guest fails over.
+// Package memfault recovers from hardware errors in guest memory. Only a fault on a known page is recoverable. Any
+// other one panics, which ends the process, so that the guest fails over.
 package memfault
 
 import (
@@ -15,8 +15,8 @@ type Address uintptr
 const (
 	// None is the Address of an access that completed.
 	None Address = 0
-	// Unknown is that of a fault without an address. Linux sends one when it can't recover from a machine check (kill_me_now in
-	// arch/x86/kernel/cpu/mce/core.c).
+	// Unknown is that of a fault without an address. Linux sends one when it can't recover from a machine check
+	// (kill_me_now in arch/x86/kernel/cpu/mce/core.c).
 	Unknown = ^None
 )
 

@@ -1,8 +1,8 @@
 // Package numa places guests' processes on NUMA nodes and exempts them from automatic NUMA balancing.
 //
-// Balancing unmaps pages to sample accesses, and KVM logs the next access to such a page as a write. The kernel skips memory that
-// has an explicit policy (vma_policy_mof in mm/mempolicy.c). The policy is set on all threads rather than with mbind, so it
-// also covers mappings that a confined process creates later.
+// Balancing unmaps pages to sample accesses, and KVM logs the next access to such a page as a write. The kernel skips
+// memory that has an explicit policy (vma_policy_mof in mm/mempolicy.c). The policy is set on all threads rather than
+// with mbind, so it also covers mappings that a confined process creates later.
 package numa
 
 const (

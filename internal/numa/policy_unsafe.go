@@ -69,8 +69,8 @@ func Probe() (err error) {
 	return err
 }
 
-// Launch calls start on a thread whose child processes inherit a placement: a node, or Interleaved. It calls start even if it
-// returns an error.
+// Launch calls start on a thread whose child processes inherit a placement: a node, or Interleaved. It calls start even
+// if it returns an error.
 func (t Topology) Launch(node int, start func()) (err error) {
 	onSpareThread(func() {
 		err = t.enter(node)

@@ -68,8 +68,8 @@ func parseList(list string) (set unix.CPUSet) {
 	return set
 }
 
-// Managed returns the nodes on which this process should place its children, limited to its cpuset and affinity. It is empty
-// if there is no choice, if policies can't be used, or if the operator has given the process a policy.
+// Managed returns the nodes on which this process should place its children, limited to its cpuset and affinity. It is
+// empty if there is no choice, if policies can't be used, or if the operator has given the process a policy.
 func Managed() Topology {
 	var cpus unix.CPUSet
 	allowed, err := getPolicy(memsAllowed)

@@ -1,5 +1,5 @@
-// Package release maps release numbers to commits. Both are recorded only in releases.txt, one release per line, newest first.
-// version.sh derives the version of a build from the same file.
+// Package release maps release numbers to commits. Both are recorded only in releases.txt, one release per line, newest
+// first. version.sh derives the version of a build from the same file.
 package release
 
 import (

@@ -29,7 +29,8 @@ type Limits struct {
 	Max    int // once throttling is exhausted
 }
 
-// Rounds is the state of one copy. The first round sends all memory, and each further one what the guest has written meanwhile.
+// Rounds is the state of one copy. The first round sends all memory, and each further one what the guest has written
+// meanwhile.
 type Rounds struct {
 	Done     int     // rounds
 	Throttle float64 // fraction of the time in which the vCPUs are paused

@@ -49,9 +49,9 @@ func (c *Core) deriveGate() {
 	}
 }
 
-// mayReleaseAgreed reports whether a failover would continue from the replica's run that sent the matching frames. The replica
-// discards that run when it receives the next epoch, so no later epoch may have been captured. Anything that blocks
-// acknowledged output blocks these frames too.
+// mayReleaseAgreed reports whether a failover would continue from the replica's run that sent the matching frames. The
+// replica discards that run when it receives the next epoch, so no later epoch may have been captured. Anything that
+// blocks acknowledged output blocks these frames too.
 func (c *Core) mayReleaseAgreed(ev Agreed) bool {
 	return c.a.FaultTolerant() && c.stream.state == streamUp && ev.Stream == c.stream.id && !c.Blocked() &&
 		ev.Common == c.captured && c.acked == c.captured && c.released == c.captured && c.final == 0 && c.fault == "" && !c.proposed.goSolo

@@ -58,7 +58,8 @@ func (c *Core) GoingSolo() bool { return c.proposed.goSolo }
 // Switching reports whether a switchover was requested and not abandoned, regardless of other pending decisions.
 func (c *Core) Switching() bool { return c.begun && !c.ended && c.switching }
 
-// SwitchoverProposed reports whether Switchover has been proposed. The peer closes the stream when it starts to run the guest.
+// SwitchoverProposed reports whether Switchover has been proposed. The peer closes the stream when it starts to run the
+// guest.
 func (c *Core) SwitchoverProposed() bool { return c.proposed.switchover && c.switching }
 
 // PeerClosed reports whether the peer closed the stream during a switchover, as it does when it starts to run the guest.

@@ -167,8 +167,8 @@ type (
 	// Halt stops a run permanently but keeps its state.
 	Halt struct{ Run RunID }
 
-	// CommitUnacked commits the epoch like Ack but does not acknowledge it, because pages are missing. The acknowledgement of a
-	// later epoch will cover it.
+	// CommitUnacked commits the epoch like Ack but does not acknowledge it, because pages are missing. The
+	// acknowledgement of a later epoch will cover it.
 	CommitUnacked struct {
 		Conn  Conn
 		Epoch raftstate.Epoch

@@ -195,8 +195,8 @@ func (c *Core) observeTerm(t raftstate.Term) []Action {
 // detecting reports whether the failure detector is armed.
 func (c *Core) detecting() bool { return c.state == Replica || c.state == Syncing && c.in.welcomed }
 
-// handleStall handles a stall of this process that lasted the detection time. Verdicts on earlier proposals prove nothing about
-// the time since.
+// handleStall handles a stall of this process that lasted the detection time. Verdicts on earlier proposals prove
+// nothing about the time since.
 func (c *Core) handleStall() []Action {
 	c.stalled, c.proposedAfterStall, c.probe = true, false, ""
 	switch {

@@ -56,9 +56,9 @@ func (r *Runner) transmit(nic int, frame []byte) {
 	signal(r.outputReady)
 }
 
-// tryReportOutput reports a frame inline if it is the only one pending and can be sent without blocking. A client is waiting for
-// it, and waking the goroutine takes as long as sending. The caller must hold the device lock, so no other frame
-// arrives meanwhile.
+// tryReportOutput reports a frame inline if it is the only one pending and can be sent without blocking. A client is
+// waiting for it, and waking the goroutine takes as long as sending. The caller must hold the device lock, so no other
+// frame arrives meanwhile.
 func (r *Runner) tryReportOutput(from *run) bool {
 	if !r.outputMu.TryLock() {
 		return false

@@ -168,7 +168,8 @@ func (s *Store) watchGenerations() {
 	}
 }
 
-// closeGenerations begins the generation that disks keep until they are opened again. After an error the last one stays valid.
+// closeGenerations begins the generation that disks keep until they are opened again. After an error the last one stays
+// valid.
 func (s *Store) closeGenerations() {
 	for _, d := range s.all() {
 		if d.generation.file == nil || d.file.Sync() != nil { // unlike Disk.Sync, this includes the file's times

@@ -66,7 +66,8 @@ func (s *Store) connected() *peer {
 	return p
 }
 
-// query returns the other copy of a range, or nil without a reply. If about has a Kind, the other host learns of the damage.
+// query returns the other copy of a range, or nil without a reply. If about has a Kind, the other host learns of the
+// damage.
 func (s *Store) query(d *Disk, about cbt.Damage) *checkpoint.BlockReply {
 	p := s.connected()
 	if p == nil {

@@ -30,7 +30,8 @@ type savedBlock struct {
 // scratchFiles are a memfd and an unnamed file, by place. Each is created when it is needed.
 type scratchFiles [inFile + 1]*os.File
 
-// scratch holds old content. A block has the same slot in both files. They are sparse, so a small write costs only its pages.
+// scratch holds old content. A block has the same slot in both files. They are sparse, so a small write costs only its
+// pages.
 type scratch struct {
 	limits ViewOptions
 	dir    string

@@ -25,7 +25,8 @@ func (d DiskConfig) indexAt(now int, t raftstate.Term) int {
 	return now
 }
 
-// currentWrites translates the journalled writes of term t to the current indexes, and drops those for disks that were removed.
+// currentWrites translates the journalled writes of term t to the current indexes, and drops those for disks that were
+// removed.
 func currentWrites(disks []DiskConfig, marks []diskstate.Mark, t raftstate.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
 	current := map[int]int{}
 	for i, d := range slices.Backward(disks) {
@@ -74,7 +75,8 @@ func (p *previous) hasRemovedDisk() bool {
 	return false
 }
 
-// undoShifted rolls back an interrupted resync if one of its disks was removed since. The next resync then begins a new undo log.
+// undoShifted rolls back an interrupted resync if one of its disks was removed since. The next resync then begins a new
+// undo log.
 func (s *Store) undoShifted() error {
 	p := &s.w.previous
 	defer func() { p.indexes = nil }()

@@ -202,7 +202,8 @@ func (p *DiskView) NextData(offset int64) int64 {
 	return max(offset, min(now, p.nextOverwritten(offset/cbt.BlockBytes, now/cbt.BlockBytes+1)*cbt.BlockBytes))
 }
 
-// Sums returns the checksums of a segment: the cached ones, corrected for the overwritten blocks. It enables the disk's tracking.
+// Sums returns the checksums of a segment: the cached ones, corrected for the overwritten blocks. It enables the disk's
+// tracking.
 func (p *DiskView) Sums(segment int64, into *cbt.Sums, pace func()) error {
 	if err := p.view.sync(); err != nil {
 		return err

@@ -21,8 +21,8 @@ const (
 	stampInterval = 30 * time.Second
 	// stampSlack is how long after the stamp a process that crashed may have written to the disks.
 	stampSlack = 2 * stampInterval
-	// premarkRegions is the number of extra regions marked when writes continue from a marked region into the next, because such
-	// writes are mostly sequential.
+	// premarkRegions is the number of extra regions marked when writes continue from a marked region into the next,
+	// because such writes are mostly sequential.
 	premarkRegions = 7
 )
 

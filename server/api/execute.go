@@ -71,7 +71,8 @@ type call struct {
 	hasTask  bool              // a host runs the action as a task, so that it needs no followUp
 }
 
-// execute runs the steps that all operations share. The role was checked before it, and the outcome is logged after it (Server.answer).
+// execute runs the steps that all operations share. The role was checked before it, and the outcome is logged after it
+// (Server.answer).
 func (c *call) execute(check func() (action, error)) (err error) {
 	c.conflict.Operation, c.danger, c.target, c.what = c.op.Overlap, c.op.Confirm, c.name, c.op.Name
 	c.unlock = func() {}
@@ -140,7 +141,8 @@ func (c *call) checkConfirmed() error {
 
 func (c *call) warn(warnings ...string) { c.warnings = append(c.warnings, warnings...) }
 
-// describe fills in the guest's current status. execute does so for every operation that responds with a guest and has left it empty.
+// describe fills in the guest's current status. execute does so for every operation that responds with a guest and has
+// left it empty.
 func (c *call) describe(g *console.Guest) error {
 	now, err := c.fetchGuest(c.ctx, c.name)
 	if err == nil {
@@ -188,7 +190,8 @@ func (c *call) deadline(limit time.Duration) (context.Context, context.CancelFun
 	return context.WithTimeout(c.ctx, max(cmp.Or(seconds(c.wait.WaitSeconds), limit), time.Millisecond))
 }
 
-// await ends an action that has returned err so far. It waits for the guest's assignment for as long as the caller wants, by default for limit.
+// await ends an action that has returned err so far. It waits for the guest's assignment for as long as the caller
+// wants, by default for limit.
 func (c *call) await(err error, limit time.Duration, done func(raftstate.Assignment) bool) error {
 	if err != nil || !wantsWait(c.wait) {
 		return err

@@ -92,8 +92,8 @@ func (c *call) checkImport(q *console.ImportImageRequest) error {
 	return invalid(q.Spec.StoredVLANs().Validate())
 }
 
-// beginImport converts the image's disks as a task, and then creates the guest as the caller. If the caller has specified the
-// guest, the conversion chooses none of its devices.
+// beginImport converts the image's disks as a task, and then creates the guest as the caller. If the caller has
+// specified the guest, the conversion chooses none of its devices.
 func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, create console.CreateRequest, imageDisks int, specified bool) {
 	detached := context.WithoutCancel(c.ctx)
 	ctx, cancel := context.WithCancelCause(detached)

@@ -12,8 +12,8 @@ import (
 // controlKeys are the keys of a request that are no settings.
 var controlKeys = []string{"operator", "dry_run", "revision", "reset", "allow_deletion"}
 
-// mergePatch decodes base, changed by a JSON merge patch (RFC 7396), into a request. A patch without any setting leaves the request as it is,
-// because that removes a schedule, an objective or a placement rule.
+// mergePatch decodes base, changed by a JSON merge patch (RFC 7396), into a request. A patch without any setting leaves
+// the request as it is, because that removes a schedule, an objective or a placement rule.
 func mergePatch(request, base any, patch []byte) error {
 	changes := objectOf(patch)
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(changes)), func(key string) bool { return !slices.Contains(controlKeys, strings.ToLower(key)) }) {

@@ -18,13 +18,15 @@ import (
 	"github.com/pollux-ha/pollux/server/api/openapi"
 )
 
-// Declaration describes an operation: a request that can change something. Routes, OpenAPI, the console's permissions, the sentences of the event
-// log and the manual's tables all come from it. After a change, run `go test ./server/api -run Generated -update`.
+// Declaration describes an operation: a request that can change something. Routes, OpenAPI, the console's permissions,
+// the sentences of the event log and the manual's tables all come from it. After a change, run `go test ./server/api
+// -run Generated -update`.
 type Declaration struct {
 	Name    string // the `what` of its events; stored, so it never changes
 	Route   string
 	Summary string
-	// Roles may run it. Whatever creates or deletes guests, or names files on a host, is for administrators: the daemon opens files as root.
+	// Roles may run it. Whatever creates or deletes guests, or names files on a host, is for administrators: the daemon
+	// opens files as root.
 	Roles   []auth.Role
 	Level   int                 // the lowest cluster level that supports it
 	Confirm string              // what has to be confirmed with its target's name, like "deleting a guest"
@@ -61,8 +63,8 @@ type action func() error
 // declared has the endpoints of all operations.
 var declared []endpoint
 
-// declare registers an operation. check validates the request, fills in the response of a dry run and returns the action. It must change nothing,
-// because it is the dry run.
+// declare registers an operation. check validates the request, fills in the response of a dry run and returns the
+// action. It must change nothing, because it is the dry run.
 func declare[Q, A any](d Declaration, check func(c *call, q *Q, response *A) (action, error)) Operation[Q] {
 	e := endpoint{pattern: d.Route, allow: d.Roles, operation: &d, doc: openapi.Operation{Summary: d.Summary, Request: openapi.JSON[Q](), Response: openapi.JSON[A]()}}
 	if d.stream != nil {

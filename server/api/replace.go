@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// resource is the settings that an operation replaces. The executor checks the request's revision against them, fills in what the request omits,
-// and has Raft refuse the change if they are changed in between.
+// resource is the settings that an operation replaces. The executor checks the request's revision against them, fills
+// in what the request omits, and has Raft refuse the change if they are changed in between.
 type resource struct {
 	// read returns their state. It calls c.watch before it reads a document.
 	read func(c *call, request any) state
@@ -63,7 +63,8 @@ func guestSetting(kind raftstate.Kind) *resource {
 	return guestResource(kind, "", func(g *console.Guest) string { return g.Assignment.Revision(kind) }, nil)
 }
 
-// guestDocument is a guest's document of a kind. settings returns it with the request's JSON keys, or nil if the guest has none.
+// guestDocument is a guest's document of a kind. settings returns it with the request's JSON keys, or nil if the guest
+// has none.
 func guestDocument(kind string, settings func(*console.Guest) any) *resource {
 	revision := func(g *console.Guest) string { return revisionOf(g.Assignment.Created, settings(g)) }
 	return guestResource("", kind, revision, func(g *console.Guest, _ any) any { return settings(g) })
@@ -92,7 +93,8 @@ func (c *call) watch(kind, name string) {
 	c.conditional = c.d.Node().IfDocumentUnchanged(c.conditional, kind, name)
 }
 
-// rebase checks a request's revision, and completes the request with the settings that stay. body is the request as it was sent.
+// rebase checks a request's revision, and completes the request with the settings that stay. body is the request as it
+// was sent.
 func (c *call) rebase(request any, body []byte) error {
 	c.conditional = c.ctx
 	now, revision := c.op.replaces.read(c, request), *field[string](request, "Revision")

@@ -36,7 +36,8 @@ func (s *Server) planSettings(ctx context.Context, p *guests.Plan) (warnings []s
 	return warnings
 }
 
-// planBackups keeps a recreated guest backed up: by its own plan, by a policy of this cluster, or by a copy of its former policy.
+// planBackups keeps a recreated guest backed up: by its own plan, by a policy of this cluster, or by a copy of its
+// former policy.
 func (s *Server) planBackups(ctx context.Context, a *raftstate.Assignment, set *settings.Settings) (warning string) {
 	var tags []string
 	if set.Labels != nil {

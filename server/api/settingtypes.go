@@ -179,7 +179,8 @@ func numberText(unit float64) syntax[uint32] {
 	}}
 }
 
-// ParseNumber reads a form's number and multiplies it by unit. It rounds, so that a value shown with a fraction comes back unchanged.
+// ParseNumber reads a form's number and multiplies it by unit. It rounds, so that a value shown with a fraction comes
+// back unchanged.
 func ParseNumber(text string, unit float64) (float64, error) {
 	n, err := strconv.ParseFloat(strings.Replace(strings.TrimSpace(text), ",", ".", 1), 64)
 	if err != nil || !(n >= 0 && n <= 1e9) { // also rejects NaN

@@ -2,7 +2,8 @@ package web
 
 import "cmp"
 
-// choiceLabels are the captions of form values. The values are stable, because a form may be submitted after its member was upgraded.
+// choiceLabels are the captions of form values. The values are stable, because a form may be submitted after its member
+// was upgraded.
 var choiceLabels = map[string]string{
 	"network card":   "NIC",
 	"is refused":     "refuse",

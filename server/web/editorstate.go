@@ -173,7 +173,8 @@ func differences(old, now url.Values) (all []difference) {
 	return all
 }
 
-// rebase applies to current what the user has changed between opened and edited. Edits of devices that are gone are dropped.
+// rebase applies to current what the user has changed between opened and edited. Edits of devices that are gone are
+// dropped.
 func rebase(opened, edited, current url.Values) url.Values {
 	merged := maps.Clone(current)
 	for _, field := range machineFields {

@@ -133,7 +133,8 @@ type columnHeader struct {
 	Numeric     bool
 }
 
-// sortGuests sorts by a column's ID, or with "-" before it in descending order. It returns the controls that change the order.
+// sortGuests sorts by a column's ID, or with "-" before it in descending order. It returns the controls that change the
+// order.
 func sortGuests(rows []row, by string, link func(key, value string) string) (headers []columnHeader, options []option) {
 	for _, c := range guestColumns {
 		h, next := columnHeader{Title: c.title, Numeric: c.numeric}, c.id

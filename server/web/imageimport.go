@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// importEditor is the form of a new guest, filled in from an image. It is submitted twice: to review the guest, and to import it.
+// importEditor is the form of a new guest, filled in from an image. It is submitted twice: to review the guest, and to
+// import it.
 type importEditor struct {
 	editor
 	// source is the VM in the image. The form carries it along, because reading an image can take minutes.
@@ -79,7 +80,8 @@ func viewImageImport(v *pageRequest) (*view, error) {
 
 var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 
-// propose completes the source VM. It does not guess which network a NIC of an OVA belongs on, and does not start the guest.
+// propose completes the source VM. It does not guess which network a NIC of an OVA belongs on, and does not start the
+// guest.
 func (e *importEditor) propose(s *inventory, image console.Image) {
 	q, from := e.q, e.base
 	name, _, _ := strings.Cut(strings.ToLower(image.Name), ".")

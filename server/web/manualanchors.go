@@ -30,7 +30,8 @@ func (githubAnchors) Generate(heading []byte, _ ast.NodeKind) []byte {
 	}, linkText.ReplaceAllString(strings.TrimSpace(string(heading)), "$1")))
 }
 
-// renderOldAnchor renders <a id="name"></a>, which keeps links to a renamed heading working. It drops all other inline HTML.
+// renderOldAnchor renders <a id="name"></a>, which keeps links to a renamed heading working. It drops all other inline
+// HTML.
 func renderOldAnchor(w io.Writer, page []byte, n ast.Node, entering bool, _ renderer.Context) (_ ast.WalkStatus, err error) {
 	if tag := n.(*ast.RawHTML).Value.Value(page); entering && oldAnchor.MatchString(tag) {
 		_, err = io.WriteString(w, tag+"</a>")

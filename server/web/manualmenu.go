@@ -17,7 +17,8 @@ type menuEntry struct{ Title, Link, Purpose string }
 
 var menuLine = regexp.MustCompile(`^- \[([^\]]+)\]\(([^)]+)\):? *(.*)`)
 
-// parseMenu reads "## Group" headings, each followed by lines like "- [Title](page.md): purpose". It skips links that leave the manual.
+// parseMenu reads "## Group" headings, each followed by lines like "- [Title](page.md): purpose". It skips links that
+// leave the manual.
 func parseMenu(contents string) (menu []menuGroup) {
 	group := ""
 	for line := range strings.Lines(contents) {

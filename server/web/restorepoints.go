@@ -51,7 +51,8 @@ type pointList struct {
 	Problem               string // why there is no list
 }
 
-// pointList chooses how points are restored: a running guest as a new one, and one that does not exist (g is nil) by creating it.
+// pointList chooses how points are restored: a running guest as a new one, and one that does not exist (g is nil) by
+// creating it.
 func (v *pageRequest) pointList(name string, g *console.Guest, points []console.RestorePoint) pointList {
 	page := "/guests/" + url.PathEscape(name)
 	restore, action := page+"/do/restore?", "Restore"

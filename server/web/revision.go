@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A form that replaces settings has two hidden fields: the revision that it is based on, and the values that it was opened with.
+// A form that replaces settings has two hidden fields: the revision that it is based on, and the values that it was
+// opened with.
 const revisionField, openedField = "revision", "opened"
 
 // opening returns the values of a new form, with those fields.
@@ -31,8 +32,8 @@ func basis(q url.Values) []input {
 
 func isOutdated(err error) bool { return errors.Is(err, &console.Error{Code: console.CodeOutdated}) }
 
-// reopen returns the values with which a refused form is shown again, and the error to show. An outdated form gets the current revision and
-// values, as open returns them, and keeps the fields that the user has edited.
+// reopen returns the values with which a refused form is shown again, and the error to show. An outdated form gets the
+// current revision and values, as open returns them, and keeps the fields that the user has edited.
 func (v *pageRequest) reopen(typed url.Values, refused error, open func() (url.Values, error)) (url.Values, error) {
 	if !isOutdated(refused) {
 		return typed, refused

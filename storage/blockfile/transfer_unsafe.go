@@ -9,8 +9,9 @@ import (
 	"unsafe"
 )
 
-// A goroutine in a system call keeps its P until the runtime's monitor takes it away, which can take 20 ms. A deep queue would
-// occupy all Ps, which limits its depth and stalls every other goroutine. So calls beyond one per CPU hand their P off at once.
+// A goroutine in a system call keeps its P until the runtime's monitor takes it away, which can take 20 ms. A deep
+// queue would occupy all Ps, which limits its depth and stalls every other goroutine. So calls beyond one per CPU hand
+// their P off at once.
 var transfers atomic.Int32
 
 // minPlain is how many concurrent calls never hand off their P, which saves that cost for the few workers that serve

@@ -39,7 +39,8 @@ func ReadMoves(record *os.File) *Moves {
 	return m
 }
 
-// Resolve gives the status of a moved disk the original's inode, and also its ctime until the disk is written to. m may be nil.
+// Resolve gives the status of a moved disk the original's inode, and also its ctime until the disk is written to. m may
+// be nil.
 func (m *Moves) Resolve(disk string, st *unix.Stat_t) {
 	if m == nil {
 		return

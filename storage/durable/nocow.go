@@ -16,8 +16,9 @@ func onBtrfs(path string) bool {
 	return unix.Statfs(path, &fs) == nil && fs.Type == unix.BTRFS_SUPER_MAGIC
 }
 
-// DisableCOW makes a file on Btrfs overwritable while the file system is full. With copy-on-write every overwrite needs new space, however much
-// was preallocated. The attribute can be set only on an empty file, so the file is replaced by a copy, and must not be in use.
+// DisableCOW makes a file on Btrfs overwritable while the file system is full. With copy-on-write every overwrite needs
+// new space, however much was preallocated. The attribute can be set only on an empty file, so the file is replaced by
+// a copy, and must not be in use.
 //
 // It is best effort: a file that is missing, on another file system or can't be copied stays as it is.
 func DisableCOW(path string) {

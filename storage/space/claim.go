@@ -98,7 +98,8 @@ func (c *Claim) Take(bytes uint64) error {
 	return c.TakeIf(bytes, func(b Budget) error { return b.CheckFits(bytes) })
 }
 
-// TakeIf claims bytes unless check fails. Two jobs that claim at the same instant see each other; both then back off and retry.
+// TakeIf claims bytes unless check fails. Two jobs that claim at the same instant see each other; both then back off
+// and retry.
 func (c *Claim) TakeIf(bytes uint64, check func(Budget) error) error {
 	fits := func() error {
 		b, err := c.Budget()

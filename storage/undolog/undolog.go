@@ -206,7 +206,8 @@ func (l *Log) Has(disk int, offset int64) bool {
 	return l.saved[bit/8]&(1<<(bit%8)) != 0
 }
 
-// Save saves the region around an offset, which the log does not have yet, with its checksums. It may be overwritten after Sync.
+// Save saves the region around an offset, which the log does not have yet, with its checksums. It may be overwritten
+// after Sync.
 func (l *Log) Save(disk int, from *os.File, sums *cbt.Tracker, offset int64) error {
 	l, disk = l.holder(disk)
 	offset -= offset % RegionBytes

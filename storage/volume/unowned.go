@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unowned returns the volumes of a storage directory to which no link in the state directory points. A guest name restricts the search to
-// the disks of that guest.
+// Unowned returns the volumes of a storage directory to which no link in the state directory points. A guest name
+// restricts the search to the disks of that guest.
 func Unowned(stateDir, root, guest string) ([]Volume, error) {
 	pattern := "*/*/*"
 	if guest != "" {
@@ -26,7 +26,8 @@ func Unowned(stateDir, root, guest string) ([]Volume, error) {
 			found = append(found, Volume{root, m[2], m[3], m[4]})
 		}
 	}
-	// A link is older than its volume, so it is looked for afterwards. A second search finds those in directories that were renamed during the first.
+	// A link is older than its volume, so it is looked for afterwards. A second search finds those in directories that
+	// were renamed during the first.
 	for range 2 {
 		linked := map[string]bool{}
 		if len(found) > 0 && err == nil {
@@ -44,7 +45,8 @@ func Unowned(stateDir, root, guest string) ([]Volume, error) {
 	}), nil
 }
 
-// findLinks collects the file names that links point to. An operator may have replaced a directory such as guests or guests/NAME with a link.
+// findLinks collects the file names that links point to. An operator may have replaced a directory such as guests or
+// guests/NAME with a link.
 func findLinks(dir string, depth int, names map[string]bool) error {
 	entries, err := os.ReadDir(dir)
 	if depth > 0 && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)) {

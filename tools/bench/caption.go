@@ -2,7 +2,8 @@ package bench
 
 import "strings"
 
-// captions reword a Row.Case for tables and charts. Case itself identifies a row across stored reports, so it never changes.
+// captions reword a Row.Case for tables and charts. Case itself identifies a row across stored reports, so it never
+// changes.
 var captions = strings.NewReplacer(
 	"a guest of 128 MiB that writes all the time becomes protected", "initial sync of a busy 128 MiB guest",
 	"its throughput meanwhile", "guest throughput",

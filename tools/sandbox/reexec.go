@@ -16,7 +16,8 @@ import (
 const (
 	// OutputDir is Job.Output inside the sandbox.
 	OutputDir = "/.pollux-output"
-	// JobMemory limits the heap of each process of a job. A limit on address space would count what Go and glibc merely reserve.
+	// JobMemory limits the heap of each process of a job. A limit on address space would count what Go and glibc merely
+	// reserve.
 	JobMemory = 4 << 30
 
 	selfPath = "/self/pollux"

@@ -185,7 +185,8 @@ func (p *port) endAccess(c *command, fault uint8) {
 	}
 }
 
-// endQueued sends a Set Device Bits frame. An error aborts all queued commands, and leaves their bits in PxSACT (section 6.2.2.2).
+// endQueued sends a Set Device Bits frame. An error aborts all queued commands, and leaves their bits in PxSACT
+// (section 6.2.2.2).
 func (p *port) endQueued(c *command, fault uint8) {
 	d, completed, status := p.disk, uint32(1)<<c.tag(), uint8(statusReady)
 	if fault != 0 {

@@ -14,16 +14,16 @@ const (
 	// overloadTime is a latency at which a deeper queue only makes healthy storage look hung.
 	overloadTime = 500 * time.Millisecond
 
-	// A slow request adds its weight to a score, and a fast one subtracts 1. Above deepScore, requests wait for the storage. One
-	// slow request is not enough: its thread may have been preempted.
+	// A slow request adds its weight to a score, and a fast one subtracts 1. Above deepScore, requests wait for the
+	// storage. One slow request is not enough: its thread may have been preempted.
 	readWeight  = 8
 	writeWeight = 2
 	deepScore   = readWeight
 	maxScore    = 32
 )
 
-// depth decides from the latency of requests how many to execute at a time. The page cache is served best by a few workers that
-// complete requests in batches, and a device by one worker per request.
+// depth decides from the latency of requests how many to execute at a time. The page cache is served best by a few
+// workers that complete requests in batches, and a device by one worker per request.
 type depth struct {
 	shallow       int // workers for the page cache
 	limit         int // requests at a time, from shallow to MaxDepth

@@ -43,7 +43,8 @@ type Config struct {
 	// LogicalBlock is the guest's sector size and PhysicalBlock its preferred write size. Both are in bytes and powers
 	// of two; 0 means 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
-	// IDOffset is added to Index in identifiers that the guest sees, so that they stay the same when an earlier disk is removed.
+	// IDOffset is added to Index in identifiers that the guest sees, so that they stay the same when an earlier disk is
+	// removed.
 	IDOffset int
 	// Failed, if set, is called for each failed access to the file, without the device lock, before the guest sees the
 	// error. Returning true keeps the request in flight: the guest sees no completion, and a device that resumes from

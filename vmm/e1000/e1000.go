@@ -47,7 +47,8 @@ type NIC struct {
 	reported  []uint64 // scratch for transmitPacket
 }
 
-// state is what a checkpoint holds. It never has part of a packet: descriptors stay in their ring until the packet is complete.
+// state is what a checkpoint holds. It never has part of a packet: descriptors stay in their ring until the packet is
+// complete.
 type state struct {
 	regs     []uint32 // in the order of registerTable
 	phy      [32]uint16

@@ -35,7 +35,8 @@ func through(p []byte, last uint16) []byte {
 	return p[:min(len(p), int(last)+1)]
 }
 
-// segment fills in the lengths that drivers leave out of a large TCP packet: in the IP header, and in the pseudo header's sum.
+// segment fills in the lengths that drivers leave out of a large TCP packet: in the IP header, and in the pseudo
+// header's sum.
 func (c *offloadContext) segment(p []byte) (h netio.Header, ok bool) {
 	const ipv4Bytes, ipv6Bytes, ipv4Checksum, congestionReduced = 20, 40, 10, 0x80
 	ipAt, tcpAt := int(c[0]), int(c[4])

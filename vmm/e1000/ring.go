@@ -11,7 +11,8 @@ const (
 	descriptorDone  = 1 << 0
 )
 
-// ring is a checked view of these registers. Head and tail count units of descriptorBytes, also where a descriptor takes two.
+// ring is a checked view of these registers. Head and tail count units of descriptorBytes, also where a descriptor
+// takes two.
 type ring struct {
 	base        uint64
 	units, size uint32 // units per descriptor; number of descriptors

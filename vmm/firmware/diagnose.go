@@ -13,8 +13,8 @@ func (f *Flash) CopyCode(to []byte, offset int64) int { return copy(to, f.array[
 
 var seaBIOSVersion = regexp.MustCompile(`1\.\d+\.\d+-[\w.+~-]{1,60}`)
 
-// Identify names the code that a guest runs, which may come from another host's package. The digest is that of the package's file.
-// OVMF has no version string. installed may be nil.
+// Identify names the code that a guest runs, which may come from another host's package. The digest is that of the
+// package's file. OVMF has no version string. installed may be nil.
 func Identify(code io.ReaderAt, bios bool, installed *Image) string {
 	name, from := "UEFI", 0
 	if bios {

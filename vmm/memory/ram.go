@@ -219,8 +219,8 @@ func (r *RAM) TakeDirty() (written, zero *PageSet) {
 	return written, zero
 }
 
-// EachDirty calls fn with the pages, as bits of a word, that the VMM has written since the last HarvestDirty. It may be called at
-// any time.
+// EachDirty calls fn with the pages, as bits of a word, that the VMM has written since the last HarvestDirty. It may be
+// called at any time.
 func (r *RAM) EachDirty(fn func(word int, pages uint64)) {
 	r.dirty.words(false, func(i int) {
 		if w := r.dirty.levels[0][i].Load(); w != 0 {

@@ -80,7 +80,8 @@ func (t *tagPrefix) tag(frame []byte, id uint16) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// untag removes the tag from a frame of the VLAN, in place. It returns nil for frames of other networks, and for stacked tags.
+// untag removes the tag from a frame of the VLAN, in place. It returns nil for frames of other networks, and for
+// stacked tags.
 func untag(frame []byte, id uint16) []byte {
 	if len(frame) < HeaderBytes {
 		return nil

@@ -18,8 +18,8 @@ const (
 	SizeClasses = bits.UintSize << classBits
 )
 
-// chunks are pooled, because bulk I/O would otherwise run the garbage collector many times a second, which delays the guest.
-// An extra byte of capacity distinguishes them from buffers that must not be recycled.
+// chunks are pooled, because bulk I/O would otherwise run the garbage collector many times a second, which delays the
+// guest. An extra byte of capacity distinguishes them from buffers that must not be recycled.
 var chunks [SizeClasses]sync.Pool // of *[]byte
 
 // SizeClass returns the pool for n bytes, and the size of its buffers. That is at most an eighth more than the whole

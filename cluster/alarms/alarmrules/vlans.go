@@ -13,8 +13,8 @@ import (
 // pairsNamed is how many pairs of hosts an alarm describes.
 const pairsNamed = 3
 
-// missingVLANs raises one alarm for each network that loses test frames. It has no host, so that it stays the same alarm when the faulty one
-// becomes known.
+// missingVLANs raises one alarm for each network that loses test frames. It has no host, so that it stays the same
+// alarm when the faulty one becomes known.
 func missingVLANs(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	failures := map[string][]string{}
 	for host, info := range hosts {

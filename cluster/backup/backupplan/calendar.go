@@ -79,7 +79,8 @@ type Candidate struct {
 	Suspect bool
 }
 
-// Select returns the names of the rules that keep each backup. Backups are in the order of their creation, whatever their dates.
+// Select returns the names of the rules that keep each backup. Backups are in the order of their creation, whatever
+// their dates.
 func (c Calendar) Select(backups []Candidate) [][]string {
 	reasons := make([][]string, len(backups))
 	for _, r := range c.Rules() {

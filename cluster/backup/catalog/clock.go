@@ -27,7 +27,8 @@ func (c *Catalog) clock() (time.Time, docstore.Document) {
 	return last.Add(c.deps.Node.UnchangedFor(clockKind)), d
 }
 
-// tick advances the retention clock and returns its value. Afterwards this member knows everything that was committed before.
+// tick advances the retention clock and returns its value. Afterwards this member knows everything that was committed
+// before.
 func (c *Catalog) tick(ctx context.Context) (now time.Time, err error) {
 	err = retryConflicts(ctx, func() error {
 		var d docstore.Document

@@ -46,7 +46,8 @@ func (c *Catalog) CheckSnapshots(guest, host, name string) error {
 	return nil
 }
 
-// CatchUp makes this member's view of locks and holds current. It needs a quorum: a host that is cut off may have missed a hold.
+// CatchUp makes this member's view of locks and holds current. It needs a quorum: a host that is cut off may have
+// missed a hold.
 func (c *Catalog) CatchUp(ctx context.Context) error {
 	if !c.enforces() {
 		return nil
@@ -57,8 +58,8 @@ func (c *Catalog) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// CheckPurge refuses to delete a guest's unowned volumes under a hold, and those of snapshots while a missing one on this host is locked.
-// It is binding only after CatchUp.
+// CheckPurge refuses to delete a guest's unowned volumes under a hold, and those of snapshots while a missing one on
+// this host is locked. It is binding only after CatchUp.
 func (c *Catalog) CheckPurge(guest string, snapshots bool) error {
 	g := c.Gate(guest)
 	err := g.Check(retention.Deletion{Guest: guest, Explicit: true})

@@ -74,7 +74,8 @@ func (c *Catalog) stamp(ctx context.Context, guest string, old []page, points []
 	lock := c.currentLocks(guest)
 	for i, p := range points {
 		if undated(p) {
-			// The system clock is trusted once: for points stored before level 5, and for the time that an unlocked snapshot took to copy.
+			// The system clock is trusted once: for points stored before level 5, and for the time that an unlocked
+			// snapshot took to copy.
 			if p.AgeFrom = g.Now; !p.Time.IsZero() && (listed[p.ID] || p.Name != "" && lock(p) == 0) {
 				p.AgeFrom = g.Now.Add(-max(0, c.deps.Config.Now().Sub(p.Time)))
 			}

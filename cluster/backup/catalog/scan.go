@@ -197,7 +197,8 @@ func (c *Catalog) Publish(ctx context.Context, guest, dir string) {
 	c.retryOn(c.sync(ctx, guest, false, func() []Location { return []Location{c.location(guest, dir)} }), guest, dir)
 }
 
-// Import lists everything in a directory that bears the guest's name, including incomplete backups and those of other guests.
+// Import lists everything in a directory that bears the guest's name, including incomplete backups and those of other
+// guests.
 func (c *Catalog) Import(ctx context.Context, guest, dir string) error {
 	err := c.sync(ctx, guest, true, func() []Location { return []Location{c.location(guest, dir)} })
 	found, _ := c.Scan(ctx, guest, dir)

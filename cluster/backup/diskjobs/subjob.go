@@ -13,7 +13,8 @@ import (
 // subjobLease is how long a job and its subjob continue without contact.
 const subjobLease = 30 * time.Second
 
-// subjob is one host's part of a job that may run on another: an undo point, or the move of its copy of a disk. It is not listed.
+// subjob is one host's part of a job that may run on another: an undo point, or the move of its copy of a disk. It is
+// not listed.
 type subjob struct {
 	*job
 	lease *time.Timer

@@ -38,7 +38,8 @@ type Chunk struct {
 	Error string `json:"error,omitempty"`
 }
 
-// session is a process that has a point open. It serves one request at a time, and is reused because it takes seconds to start.
+// session is a process that has a point open. It serves one request at a time, and is reused because it takes seconds
+// to start.
 type session struct {
 	source   Source
 	ctx      context.Context

@@ -13,7 +13,8 @@ import (
 
 var errModified = fmt.Errorf("%w: the snapshot's modification time has changed, and it has no checksums yet", backupstore.ErrDamaged)
 
-// Checked returns a disk whose reads are compared with the snapshot's checksums, if it has any yet. It is closed with the snapshot.
+// Checked returns a disk whose reads are compared with the snapshot's checksums, if it has any yet. It is closed with
+// the snapshot.
 func (r *Reflink) Checked(disk string) (backupstore.Source, error) {
 	f, info, err := r.openFile(r.file(disk) + sumsSuffix)
 	switch {

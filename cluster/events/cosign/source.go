@@ -160,7 +160,8 @@ func (e eventSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, error
 	return nil
 }
 
-// reportSource is a directory with a file for each month, of which the oldest are deleted. A record names the month of its line.
+// reportSource is a directory with a file for each month, of which the oldest are deleted. A record names the month of
+// its line.
 type reportSource struct {
 	dir    string
 	months int // how many files are kept

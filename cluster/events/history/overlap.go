@@ -65,7 +65,8 @@ func (h *History) common(ctx context.Context, a, b Copy) []span {
 	return spans
 }
 
-// identical compares two logs line by line. Equal hashes at the end would not show that a line in the middle was changed or removed.
+// identical compares two logs line by line. Equal hashes at the end would not show that a line in the middle was
+// changed or removed.
 func identical(ctx context.Context, a, b *audit.History, through uint64) (spans []span, err error) {
 	next, stop := iter.Pull2(b.Raw(ctx, 0))
 	defer stop()

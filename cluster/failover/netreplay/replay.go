@@ -43,7 +43,8 @@ func (b *Buffer) replay(ctx context.Context, n nic, ports map[portID]*port, gap 
 	return count, err
 }
 
-// awaitLearned waits until the bridge forwards an address to a tap, which follows the guest's announcement. It returns the ports of all addresses.
+// awaitLearned waits until the bridge forwards an address to a tap, which follows the guest's announcement. It returns
+// the ports of all addresses.
 func awaitLearned(ctx context.Context, tap *netlink.LinkAttrs, mac address) (map[address][]int, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxAge)
 	defer cancel()

@@ -72,7 +72,8 @@ func (s *salvager) ReadAt(p []byte, offset int64) (int, error) {
 	return len(p), nil
 }
 
-// repairable is false for a range that a resync has left out, because that is sent to the replica as soon as it is readable.
+// repairable is false for a range that a resync has left out, because that is sent to the replica as soon as it is
+// readable.
 func (s *salvager) repairable(offset int64) bool {
 	_, known := s.tracker.Checksum(offset / cbt.BlockBytes)
 	return known && !slices.ContainsFunc(s.tracker.Damage(), func(d cbt.Damage) bool { return d.Kind == cbt.Unreadable && d.Overlaps(offset, sectorBytes) })

@@ -174,7 +174,8 @@ func (w *Watch) Hung(name string) error {
 	return nil
 }
 
-// Replaced reports whether one of a guest's disk files was missing or another copy at the last measurement. It does not block.
+// Replaced reports whether one of a guest's disk files was missing or another copy at the last measurement. It does not
+// block.
 func (w *Watch) Replaced(guest string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -45,7 +45,8 @@ func (w *Watch) searchIfDue(p *probe) {
 	}(p.last.Name, time.Now())
 }
 
-// FindUnowned searches a named storage for volumes without a link, and updates the listing. It blocks while the storage hangs.
+// FindUnowned searches a named storage for volumes without a link, and updates the listing. It blocks while the storage
+// hangs.
 func (w *Watch) FindUnowned(name string) ([]volume.Volume, error) {
 	began := time.Now()
 	root, err := w.p.Config.StorageDir(name)

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// A cgroup's limit covers what mlock would miss: unmapped pages of a memfd, the daemon's buffers, helpers, and processes that an
-// earlier daemon started. It holds on every NUMA node.
+// A cgroup's limit covers what mlock would miss: unmapped pages of a memfd, the daemon's buffers, helpers, and
+// processes that an earlier daemon started. It holds on every NUMA node.
 const (
 	cgroupRoot = "sys/fs/cgroup"
 	swapMax    = "memory.swap.max"

@@ -23,8 +23,9 @@ func (h *Host) keys() encryption.Keys {
 // Encrypts reports whether memory files must be encrypted.
 func (h *Host) Encrypts() bool { return h.keys().Enabled() }
 
-// memoryKey returns the key of the one file that a process resumes from: a process never gets a key of the cluster. It is nil if the file is
-// plaintext, absent or damaged, which the process finds out itself. A missing key is an error here, so that the file is not given up.
+// memoryKey returns the key of the one file that a process resumes from: a process never gets a key of the cluster. It
+// is nil if the file is plaintext, absent or damaged, which the process finds out itself. A missing key is an error
+// here, so that the file is not given up.
 func (h *Host) memoryKey(guest string, resumes raftstate.Term) ([]byte, error) {
 	if resumes == 0 {
 		return nil, nil

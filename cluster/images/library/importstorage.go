@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// A disk for named storage is converted in a work directory there. A link in the staging directory owns that, so a crash leaves nothing behind.
+// A disk for named storage is converted in a work directory there. A link in the staging directory owns that, so a
+// crash leaves nothing behind.
 
 const workLinkSuffix = ".work"
 

@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// testPings to one member all return with a probability below 0.1 % if a fifth of the packets are lost in either direction.
+	// testPings to one member all return with a probability below 0.1 % if a fifth of the packets are lost in either
+	// direction.
 	testPings = 32
 	// testedMembers is enough for one of them to work after a single fault.
 	testedMembers = 3
 )
 
-// LinkWorks reports whether some other member answers every ping of a burst. That takes one round trip on a good link, whatever the state of the
-// other members, and otherwise memberlist's probe timeout. Concurrent callers share one test.
+// LinkWorks reports whether some other member answers every ping of a burst. That takes one round trip on a good link,
+// whatever the state of the other members, and otherwise memberlist's probe timeout. Concurrent callers share one test.
 func (l *List) LinkWorks() bool {
 	works, _, _ := l.linkTest.Do("", func() (any, error) { return l.testLink(), nil })
 	return works == true

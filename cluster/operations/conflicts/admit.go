@@ -64,8 +64,8 @@ func ForHosts(a raftstate.Assignment, hosts []string) Request {
 	return Request{Move, a.Replica.Host}
 }
 
-// ForHardware classifies a hardware change. It returns false if the change is invalid, is deferred until the guest stops, or affects only cables and
-// bridges.
+// ForHardware classifies a hardware change. It returns false if the change is invalid, is deferred until the guest
+// stops, or affects only cables and bridges.
 func ForHardware(a raftstate.Assignment, h raftstate.Hardware) (Request, bool) {
 	with, refused := a.With(h)
 	if refused != "" {

@@ -1,7 +1,8 @@
 // Package conflicts decides what happens when an operation is requested while another one is running on the same guest.
 // It does no I/O and has no clock.
 //
-// Refusals are enforced at admission. Waiting and aborting are done by the hosts, whose own guards also catch requests that race.
+// Refusals are enforced at admission. Waiting and aborting are done by the hosts, whose own guards also catch requests
+// that race.
 package conflicts
 
 import "slices"
@@ -61,7 +62,8 @@ var (
 	offlineColumns = []Operation{Backup, PlannedBackup, Snapshot, Clone, Restore}
 )
 
-// row has the rules for one requested operation. They are nil where the guest's state rules the request out or makes it a no-op.
+// row has the rules for one requested operation. They are nil where the guest's state rules the request out or makes it
+// a no-op.
 type row struct {
 	requested       Operation
 	online, offline []rule

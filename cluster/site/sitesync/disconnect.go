@@ -8,8 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// disconnectUnchecked disconnects the guests that booted without a reply from a site that turns out to have taken over. Their clients' writes
-// would be lost. The record stays Unchecked until that has succeeded, so any host retries it, and an operator can connect a guest afterwards.
+// disconnectUnchecked disconnects the guests that booted without a reply from a site that turns out to have taken over.
+// Their clients' writes would be lost. The record stays Unchecked until that has succeeded, so any host retries it, and
+// an operator can connect a guest afterwards.
 func (h *heartbeat) disconnectUnchecked(ctx context.Context) error {
 	var reply site.Reply
 	if h.withContact(h.to, func(c *contact) { reply = c.reply }); reply != site.HasTakenOver {

@@ -39,7 +39,8 @@ func (s *Sites) saveRetention(ctx context.Context, t *site.Site) error {
 	return s.deps.Node.Post(ctx, s.deps.Node.Document(site.RetentionKind, t.Name), t.From, "")
 }
 
-// pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving meanwhile.
+// pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving
+// meanwhile.
 func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]time.Time) {
 	if t.Secret == "" || !t.TakenOver.IsZero() { // an operator may need an older copy
 		return

@@ -31,8 +31,8 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// schemaNames pins the schemas whose names differ from their Go types'. Generated clients use these names, so an entry stays when its type is
-// moved or renamed, and a type that is renamed gets one.
+// schemaNames pins the schemas whose names differ from their Go types'. Generated clients use these names, so an entry
+// stays when its type is moved or renamed, and a type that is renamed gets one.
 var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[tasks.Stop]():                    "StopOfActivity",
 	reflect.TypeFor[tasks.Task]():                    "TaskOfActivity",

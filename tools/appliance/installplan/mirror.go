@@ -36,8 +36,9 @@ func checkMirrorDisk(text string, a Answers, m Machine) error {
 	return nil
 }
 
-// mirrorLayout puts the system and state_dir into one partitioned array, so that they can't be assembled from different disks. Each disk has
-// its own EFI partition outside it, because firmware may write there. pollux-mirror (packaging/appliance/system) relies on this layout.
+// mirrorLayout puts the system and state_dir into one partitioned array, so that they can't be assembled from different
+// disks. Each disk has its own EFI partition outside it, because firmware may write there. pollux-mirror
+// (packaging/appliance/system) relies on this layout.
 func mirrorLayout(first, second Disk, id Identity) layout {
 	bytes := min(first.Bytes, second.Bytes)
 	table := fmt.Sprintf("%ssize=%dMiB, type=raid\n", efiPartition, bytes>>20-efiMiB-mirrorSlackMiB)

@@ -57,7 +57,8 @@ const cmdline = "console=ttyS0 panic=-1 mitigations=off cryptomgr.notests quiet 
 // counting clock they stay on, because without them every short sleep takes 4 ms.
 const periodicTick = " nohz=off highres=off"
 
-// batch is for Spec.Batch. It turns off kernel hardening, and the kernel passes the last two words to process 1 as variables.
+// batch is for Spec.Batch. It turns off kernel hardening, and the kernel passes the last two words to process 1 as
+// variables.
 const batch = " init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off audit=0 preempt=none GOGC=400 " +
 	control.BatchVariable + "=1"
 

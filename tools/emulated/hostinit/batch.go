@@ -15,8 +15,9 @@ const batchTimerSlack = 2 * time.Millisecond
 
 // scheduleInBatches applies control.BatchVariable to the processes that this goroutine starts, and to their descendants.
 //
-// QEMU flushes its TLB and jump cache at every switch of address space, and the runtime of a busy Go program wakes a thread as often as
-// every 20 µs. Timer slack merges those wake-ups, and with SCHED_BATCH they don't preempt the running process.
+// QEMU flushes its TLB and jump cache at every switch of address space, and the runtime of a busy Go program wakes a
+// thread as often as every 20 µs. Timer slack merges those wake-ups, and with SCHED_BATCH they don't preempt the
+// running process.
 func scheduleInBatches() error {
 	if os.Getenv(control.BatchVariable) == "" {
 		return nil

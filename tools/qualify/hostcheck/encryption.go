@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
 )
 
-// encryption follows a block device in sysfs through partitions, LVM and RAID, until each path ends at dm-crypt or at a disk.
+// encryption follows a block device in sysfs through partitions, LVM and RAID, until each path ends at dm-crypt or at a
+// disk.
 func (s system) encryption(path string) (e hostrules.Encryption) {
 	dir, err := filepath.EvalSymlinks(s.path(path))
 	if err != nil {

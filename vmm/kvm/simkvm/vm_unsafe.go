@@ -38,7 +38,8 @@ const (
 	pageSize = 4096
 )
 
-// Arguments: struct kvm_userspace_memory_region, kvm_dirty_log, kvm_clear_dirty_log, kvm_ioeventfd, kvm_enable_cap and kvm_msi.
+// Arguments: struct kvm_userspace_memory_region, kvm_dirty_log, kvm_clear_dirty_log, kvm_ioeventfd, kvm_enable_cap and
+// kvm_msi.
 type (
 	memoryRegion struct {
 		slot, flags uint32

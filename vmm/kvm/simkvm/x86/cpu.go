@@ -100,7 +100,8 @@ func (c *CPU) Run(n int) error {
 	}
 }
 
-// fetch returns the decoded instructions at RIP. A cached block is compared with memory, which a reset or a restore replaces.
+// fetch returns the decoded instructions at RIP. A cached block is compared with memory, which a reset or a restore
+// replaces.
 func (c *CPU) fetch() (*block, error) {
 	cached, long := &c.blocks[uint16(c.RIP)], c.System.CS.L != 0
 	if b := *cached; b != nil && b.long == long && bytes.Equal(b.code, c.code(len(b.code))) {
