@@ -142,7 +142,7 @@ func TestStartFromOldCopyIsCancelled(t *testing.T) {
 	if err := os.Symlink(executable, there); err != nil {
 		t.Fatal(err)
 	}
-	b := joinAs(t, a, "b", "host", func(m *machine) { m.cfg.Command = []string{there} })
+	b := joinAs(t, a, "b", "host", func(m *machine) { m.cfg.Program = []string{there} })
 	w := joinAs(t, a, "w", "witness")
 	a.eventually("three voters", func() bool {
 		s, err := a.client.Status(t.Context())

@@ -28,7 +28,7 @@ func (m *machine) fenceable(host string) (dir string) {
 			m.t.Fatal(err)
 		}
 	}
-	m.cfg.Fencing.GracePeriod = config.Duration(5 * time.Second) // more than one question that gets no answer
+	m.cfg.Fencing.Patience = config.Duration(5 * time.Second) // more than one question that gets no answer
 	m.cfg.Fencing.Hosts = map[string]config.FenceDevice{host: {Agent: path, Parameters: map[string]string{"dir": dir}, SecretsFile: secrets, Timeout: config.Duration(limit)}}
 	*m.cfg = m.cfg.WithDefaults()
 	if err := m.cfg.Validate(); err != nil {

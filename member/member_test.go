@@ -69,7 +69,7 @@ func newMachine(t *testing.T, name string) *machine {
 		Timeouts: config.Timeouts{Propose: config.Duration(20 * time.Second)}, // the rest as installed: a busy machine takes longer to decide
 		Log:      config.Log{Level: level},
 		Shutdown: config.Shutdown{Guests: config.ShutdownStay},
-		Command:  []string{os.Args[0]},
+		Program:  []string{os.Args[0]},
 	}.WithDefaults()
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)

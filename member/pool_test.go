@@ -34,7 +34,7 @@ type hospital struct {
 func (h *hospital) host(m *machine) {
 	n := int(m.cfg.Name[1] - '0')
 	m.cfg.Placement = config.Placement{Room: []string{"north", "south"}[n%2], MemoryMiB: int64(h.copies) * 1374} // a guest of 700 MiB with its process and buffers
-	m.cfg.Command = []string{h.installed}
+	m.cfg.Program = []string{h.installed}
 	h.hosts[m.cfg.Name] = m
 	h.hurry(m)
 }

@@ -27,7 +27,7 @@ func TestRenewAGuest(t *testing.T) {
 		}
 	}
 	install()
-	uses := func(m *machine) { m.cfg.Command = []string{installed} }
+	uses := func(m *machine) { m.cfg.Program = []string{installed} }
 	a := newMachine(t, "a")
 	uses(a)
 	if _, err := Init(a.cfg); err != nil {

@@ -118,7 +118,7 @@ func scaleCluster(t *testing.T, hosts int, commandLine []string) (all []*machine
 		return func(m *machine) {
 			long := config.Duration(5 * time.Second)
 			m.cfg.Timeouts.RaftHeartbeat, m.cfg.Timeouts.RaftElection, m.cfg.Timeouts.RaftLease = long, long, long
-			m.cfg.Command, m.cfg.DataPlane.Confine = commandLine, "off"
+			m.cfg.Program, m.cfg.DataPlane.Confine = commandLine, "off"
 			m.inOwnProcess(role, os.Stderr)
 		}
 	}

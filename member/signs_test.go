@@ -68,7 +68,7 @@ func TestAGuestLeavesALostNetwork(t *testing.T) {
 	for _, m := range []*machine{a, b} {
 		m.stop()
 		m.cfg.Bridges = map[string]string{"lan": "br-" + m.cfg.Name}
-		m.cfg.Network = config.Network{EvacuateAfter: config.DefaultNetworkTimeout / 5, Probe: map[string]netip.Addr{"lan": netip.MustParseAddr("10.9.0.1")}}
+		m.cfg.Network = config.Network{Patience: config.DefaultNetworkTimeout / 5, Probe: map[string]netip.Addr{"lan": netip.MustParseAddr("10.9.0.1")}}
 		m.start()
 		m.catchesUp()
 	}

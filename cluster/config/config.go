@@ -85,9 +85,9 @@ type Config struct {
 
 	// Warnings describe settings that are accepted but probably unintended. Parse sets them.
 	Warnings []string `toml:"-"`
-	// Command is the command that starts a data-plane process. The daemon appends "dataplane --config FILE". Empty
+	// Program is the command that starts a data-plane process. The daemon appends "dataplane --config FILE". Empty
 	// means this executable. Only tests set it.
-	Command []string `toml:"-"`
+	Program []string `toml:"-"`
 	// SysDir is the sysfs mount point. Only tests set it.
 	SysDir string `toml:"-"`
 	// Clock replaces the system clock that dates and expires restore points, for tests.

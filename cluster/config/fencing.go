@@ -16,8 +16,8 @@ import (
 type Fencing struct {
 	// When is FenceAfterDecision (the default) or FenceOff.
 	When FenceWhen `toml:"when"`
-	// GracePeriod is how long the old primary has after a failover to show that it has stopped, before it is powered off.
-	GracePeriod Duration `toml:"patience"`
+	// Patience is how long the old primary has after a failover to show that it has stopped, before it is powered off.
+	Patience Duration `toml:"patience"`
 	// Hosts maps other hosts' names to the devices that control their power.
 	Hosts map[string]FenceDevice `toml:"hosts"`
 
@@ -104,8 +104,8 @@ func (f Fencing) withDefaults() Fencing {
 	if f.When == "" {
 		f.When = FenceAfterDecision
 	}
-	if f.GracePeriod == 0 {
-		f.GracePeriod = DefaultFenceDelay
+	if f.Patience == 0 {
+		f.Patience = DefaultFenceDelay
 	}
 	if f.WatchdogTimeout == 0 {
 		f.WatchdogTimeout = DefaultWatchdogTimeout
@@ -165,8 +165,8 @@ func (f Fencing) validate(self string) error {
 	default:
 		errs = append(errs, fmt.Errorf("fencing.when = %q: after-decision or off", f.When))
 	}
-	if f.GracePeriod < 0 {
-		errs = append(errs, fmt.Errorf("fencing.patience = %q is negative", f.GracePeriod))
+	if f.Patience < 0 {
+		errs = append(errs, fmt.Errorf("fencing.patience = %q is negative", f.Patience))
 	}
 	if f.Watchdog != "" && !filepath.IsAbs(f.Watchdog) {
 		errs = append(errs, fmt.Errorf("fencing.watchdog = %q: specify the absolute path of a watchdog device, like \"/dev/watchdog\"", f.Watchdog))

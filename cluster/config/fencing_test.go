@@ -27,7 +27,7 @@ func TestFencing(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, b := c.Fencing, c.Fencing.Hosts["b"]
-	if f.When != FenceAfterDecision || f.GracePeriod.D() != 3*time.Second || f.WatchdogTimeout != DefaultWatchdogTimeout {
+	if f.When != FenceAfterDecision || f.Patience.D() != 3*time.Second || f.WatchdogTimeout != DefaultWatchdogTimeout {
 		t.Errorf("%+v", f)
 	}
 	secrets := func(path string) (map[string]string, error) { return map[string]string{"password": path}, nil }

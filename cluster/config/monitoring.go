@@ -14,8 +14,8 @@ import (
 // Network configures how a host monitors the bridges that its guests use.
 type Network struct {
 	Off bool `toml:"off"`
-	// EvacuateAfter is how long a network must be down before guests are evacuated from this host.
-	EvacuateAfter Duration `toml:"patience"`
+	// Patience is how long a network must be down before guests are evacuated from this host.
+	Patience Duration `toml:"patience"`
 	// Probe maps a guest network name, followed by /ID for a VLAN, to an IPv4 address that responds as long as the
 	// network works. Without a probe only the carrier of the bridge's uplinks is checked.
 	Probe map[string]netip.Addr `toml:"probe"`
@@ -43,16 +43,16 @@ const (
 )
 
 func (n Network) withDefaults() Network {
-	if n.EvacuateAfter == 0 {
-		n.EvacuateAfter = DefaultNetworkTimeout
+	if n.Patience == 0 {
+		n.Patience = DefaultNetworkTimeout
 	}
 	return n
 }
 
 func (n Network) validate() error {
 	var errs []error
-	if n.EvacuateAfter < 0 {
-		errs = append(errs, fmt.Errorf("network.patience = %q is negative", n.EvacuateAfter))
+	if n.Patience < 0 {
+		errs = append(errs, fmt.Errorf("network.patience = %q is negative", n.Patience))
 	}
 	for _, name := range n.SkipPeerTest {
 		var nic raftstate.NetSpec

@@ -19,7 +19,7 @@ func TestSigns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Network.EvacuateAfter.D() != 8*time.Second || c.Network.Probe["lan"].String() != "10.0.0.1" {
+	if c.Network.Patience.D() != 8*time.Second || c.Network.Probe["lan"].String() != "10.0.0.1" {
 		t.Errorf("%+v", c.Network)
 	}
 	if c.Predict != (Predict{CorrectableErrors: 100, UncorrectableErrors: DefaultUncorrectableErrors, Within: DefaultPredictWithin}) {

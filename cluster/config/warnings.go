@@ -36,9 +36,9 @@ func (c Config) ineffectiveSettings() (warnings []string) {
 	}
 	f := c.Fencing
 	warnIf(f.Watchdog == "" && d.Fencing.WatchdogTimeout != unset.Fencing.WatchdogTimeout, "fencing.watchdog_timeout has no effect without fencing.watchdog")
-	warnIf(len(f.Hosts) == 0 && d.Fencing.GracePeriod != unset.Fencing.GracePeriod, "fencing.patience has no effect without a [fencing.hosts.NAME]")
+	warnIf(len(f.Hosts) == 0 && d.Fencing.Patience != unset.Fencing.Patience, "fencing.patience has no effect without a [fencing.hosts.NAME]")
 	warnIf(c.Flapping.Off && (d.Flapping.Faults != unset.Flapping.Faults || d.Flapping.Within != unset.Flapping.Within), "flapping.faults and flapping.within have no effect, since flapping.off = true")
-	warnIf(c.Network.Off && (len(c.Network.Probe) > 0 || d.Network.EvacuateAfter != unset.Network.EvacuateAfter), "network.probe and network.patience have no effect, since network.off = true")
+	warnIf(c.Network.Off && (len(c.Network.Probe) > 0 || d.Network.Patience != unset.Network.Patience), "network.probe and network.patience have no effect, since network.off = true")
 	p, q := d.Predict, unset.Predict
 	p.Off = false
 	warnIf(c.Predict.Off && p != q, "the other keys of [predict] have no effect, since predict.off = true")
@@ -96,9 +96,9 @@ func (c Config) unusualDurations() (warnings []string) {
 		{"timeouts.propose", t.Propose, 50 * time.Millisecond, time.Minute, "it is the time after which an operation's outcome is reported as unknown"},
 		{"timeouts.stop", t.Stop, 5 * time.Second, 24 * time.Hour, "it is the time after which a guest that is shutting down is forced off"},
 		{"timeouts.silence", t.Silence, 20 * time.Millisecond, 30 * time.Second, "it is the time after which a host counts as unreachable and its guests may fail over"},
-		{"fencing.patience", c.Fencing.GracePeriod, 500 * time.Millisecond, time.Hour, "it is the delay before an unresponsive host is powered off"},
+		{"fencing.patience", c.Fencing.Patience, 500 * time.Millisecond, time.Hour, "it is the delay before an unresponsive host is powered off"},
 		{"flapping.within", c.Flapping.Within, 10 * time.Second, 30 * 24 * time.Hour, "it is the window in which faults are counted"},
-		{"network.patience", c.Network.EvacuateAfter, 500 * time.Millisecond, time.Hour, "it is the delay before guests are evacuated from a host that lost their network"},
+		{"network.patience", c.Network.Patience, 500 * time.Millisecond, time.Hour, "it is the delay before guests are evacuated from a host that lost their network"},
 		{"shutdown.within", c.Shutdown.Within, time.Second, time.Hour, "it is the time allowed for switchovers when the daemon stops"},
 		{"predict.within", c.Predict.Within, time.Minute, 366 * 24 * time.Hour, "it is the window in which memory errors are counted"},
 	} {

@@ -101,7 +101,7 @@ func (p *Points) idleSession(source Source) (*session, error) {
 func (p *Points) supervise(s *session) {
 	defer p.Catalog.Use(s.source.Point.Directory)()
 	defer s.timer.Stop()
-	go s.run(p.Config.Command)
+	go s.run(p.Config.Program)
 	for throttle.Sleep(s.ctx, memoryCheckInterval) {
 		if spare, known := sensors.ReadMemory("/proc").Spare(); known && spare == 0 {
 			s.stop(errors.New("the host is low on memory, which its guests need"))

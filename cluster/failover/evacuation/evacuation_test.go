@@ -149,7 +149,7 @@ func TestTheEndOfAGuestIsReportedOnce(t *testing.T) {
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Stop, By: a1})
 	e := newEvacuation(t, node, pki.RoleHost, nil)
-	e.deps.Config.Command = []string{"/bin/true"}
+	e.deps.Config.Program = []string{"/bin/true"}
 	p, err := process.NewHost(e.deps.Config, e.deps.Log).Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: a1}, func(any) {})
 	if err != nil {
 		t.Fatal(err)

@@ -121,7 +121,7 @@ func (f *Fencer) run(ctx context.Context, host string, device device) {
 // needed waits for the losers to stop. Fencing is needed if their daemon has been silent for fencing.patience,
 // or if it responds but the losers still run after it should have killed them. why describes which.
 func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bool) {
-	timeout := f.deps.Config.GracePeriod.D()
+	timeout := f.deps.Config.Patience.D()
 	limit := timeout + 2*f.deps.Grace // the loser's daemon kills it earlier
 	begun := time.Now()
 	for lastResponse := begun; ; {

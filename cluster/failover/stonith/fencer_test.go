@@ -73,7 +73,7 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 	s.begun = time.Now()
 	log := zap.New(stages{zapcore.WarnLevel, s})
 	return New(Deps{
-		Host: "b", Config: config.Fencing{When: when, GracePeriod: config.Duration(timeout), Hosts: map[string]config.FenceDevice{"a": c}},
+		Host: "b", Config: config.Fencing{When: when, Patience: config.Duration(timeout), Hosts: map[string]config.FenceDevice{"a": c}},
 		Log: log, Records: eventqueue.New(zap.NewNop()), Tasks: taskgroup.New(ctx), Grace: 15 * time.Second, Propose: s.propose, Acting: s.acting,
 		Out: func() []raftstate.Quarantine { return nil },
 		Fenced: func(_ context.Context, host string, during time.Duration) string {

@@ -39,7 +39,7 @@ type Networks struct {
 
 // NewNetworks returns a monitor that reports changes to log and events.
 func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Networks {
-	timeout := cfg.Network.EvacuateAfter.D()
+	timeout := cfg.Network.Patience.D()
 	return &Networks{
 		Peers: newPeerTest(), cfg: cfg, log: log, records: events,
 		bridges: bridges{cfg: cfg, clock: fencing.Boot, verdicts: diagnosis.NewNetworks(timeout), probes: map[segment]*uplink.Probe{}},

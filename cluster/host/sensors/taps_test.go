@@ -375,7 +375,7 @@ func TestAFilterCutsANetworkOff(t *testing.T) {
 
 	// The NIC has another name after an update, so nothing puts it on the bridge.
 	uplinktest.Must(t, netlink.LinkSetNoMaster(uplinktest.Find(t, "eth0")))
-	n.verdicts = diagnosis.NewNetworks(cfg.Network.EvacuateAfter.D()) // the daemon starts after the host
+	n.verdicts = diagnosis.NewNetworks(cfg.Network.Patience.D()) // the daemon starts after the host
 	if i := is(fencing.Unknown); i.Reason != "" {
 		t.Errorf("a bridge for guests alone: %+v", i)
 	}

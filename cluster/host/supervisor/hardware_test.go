@@ -14,7 +14,7 @@ import (
 // start in a process that was created before the change.
 func TestAProcessWithOtherHardwareIsReplaced(t *testing.T) {
 	h, _ := newHost(t)
-	h.Config.Name, h.Config.Command = "b", []string{"true"}
+	h.Config.Name, h.Config.Program = "b", []string{"true"}
 	runs := raftstatetest.Guest(raftstatetest.Solo)
 	runs.Spec.MemoryBytes, runs.Spec.CPUs = 1<<30, 1
 	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.B1, Spec: runs.Spec}, func(any) {})

@@ -65,7 +65,7 @@ func TestARequestIsForOneStart(t *testing.T) {
 // could not be started again.
 func TestAProcessThatEndsAtOnce(t *testing.T) {
 	h, _ := newHost(t)
-	h.Config.Command = []string{"true"}
+	h.Config.Program = []string{"true"}
 	k := newSupervisor(h, "g")
 	ended := make(chan any, 1)
 	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "c", Incarnation: 1}}, func(e any) {

@@ -171,7 +171,7 @@ func (m *Import) run(ctx context.Context, target string, limit time.Duration, pr
 	if err = cmp.Or(err, os.Link(m.l.store.Path(m.image.SHA256), job.File)); err != nil {
 		return nil, err
 	}
-	argv := slices.Clone(m.l.deps.Config.Command)
+	argv := slices.Clone(m.l.deps.Config.Program)
 	if len(argv) == 0 {
 		argv = []string{"/proc/self/exe"} // the running version, even after an upgrade
 	}

@@ -25,7 +25,7 @@ func TestImporterIsNotTrusted(t *testing.T) {
 		{`echo '{"plan":{}}'; exec cat /dev/zero`, "without a result", time.Minute},
 		{`exec sleep 3600`, "timed out after", 100 * time.Millisecond},
 	} {
-		cfg := &config.Config{StateDir: t.TempDir(), Command: []string{"sh", "-c", c.script}}
+		cfg := &config.Config{StateDir: t.TempDir(), Program: []string{"sh", "-c", c.script}}
 		m := &Import{l: New(Deps{Config: cfg}), image: images.Image{Name: "x.raw", SHA256: strings.Repeat("0", 64)}}
 		if err := errors.Join(os.MkdirAll(cfg.LibraryDir(), 0o700), os.WriteFile(m.l.store.Path(m.image.SHA256), nil, 0o600)); err != nil {
 			t.Fatal(err)

@@ -56,7 +56,7 @@ func host(t *testing.T) (*config.Config, *console.Client) {
 	cfg := config.Config{
 		Name: "a", StateDir: filepath.Join(dir, "state"), RunDir: filepath.Join(dir, "run"),
 		ClusterAddress: parts.Address(t), GossipAddress: parts.Address(t), ReplicationAddress: "127.0.0.1", APIAddress: parts.Address(t),
-		Log: config.Log{Level: "error"}, Shutdown: config.Shutdown{Guests: config.ShutdownStay}, Command: []string{os.Args[0]},
+		Log: config.Log{Level: "error"}, Shutdown: config.Shutdown{Guests: config.ShutdownStay}, Program: []string{os.Args[0]},
 	}.WithDefaults()
 	if _, err := member.Init(&cfg); err != nil {
 		t.Fatal(err)

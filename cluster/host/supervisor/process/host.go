@@ -55,8 +55,8 @@ func (h *Host) RefreshCertificates(ctx context.Context) {
 
 // dataPlaneArgv returns the start of a data-plane process's command line.
 func dataPlaneArgv(cfg *config.Config) []string {
-	if len(cfg.Command) > 0 {
-		return cfg.Command
+	if len(cfg.Program) > 0 {
+		return cfg.Program
 	}
 	// This binary's path, which stays valid when an upgrade replaces the file.
 	if self, err := os.Executable(); err == nil {

@@ -37,7 +37,7 @@ func TestOutdatedProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = p.Process.Kill(), p.Wait() }()
-	d := NewHost(&config.Config{Command: []string{binary}}, zap.NewNop())
+	d := NewHost(&config.Config{Program: []string{binary}}, zap.NewNop())
 	if d.Outdated(p.Process.Pid) {
 		t.Error("a process is outdated although it runs the current binary")
 	}
