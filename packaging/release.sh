@@ -8,7 +8,7 @@ umask 022
 GO=${GO:-go}
 PROGRAM=${PROGRAM:-bin/pollux}
 DIST=$(realpath -m "${DIST:-dist}")
-NFPM=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 
 # The same commit gives the same packages, on any machine and at any time.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
