@@ -143,7 +143,10 @@ func (p *app) awaitBackup(ctx context.Context, guest string, begun *console.Back
 
 // findTask returns the zero Task if the task is unknown, as with a daemon of an earlier version.
 func (p *app) findTask(ctx context.Context, guest, id string) console.Task {
-	if all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest}); err == nil && id != "" {
+	if id == "" {
+		return console.Task{}
+	}
+	if all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest}); err == nil {
 		if i := slices.IndexFunc(all.Tasks, func(t console.Task) bool { return t.ID == id }); i >= 0 {
 			return all.Tasks[i]
 		}
