@@ -44,8 +44,8 @@ func TestClockIsRemembered(t *testing.T) {
 		{name: "to UTC", offset: 0, want: -3600},
 		{name: "what it shows already", offset: time.Hour + 2*time.Second, refused: true},
 		{name: "back to what it was", offset: time.Hour, change: func(a *raftstate.Assignment) { a.Spec.ClockOffset = -3600 }, want: 0},
-		{name: "to a year that nobody has", offset: 1 << 62, want: 1<<31 - 1},
-		{name: "nobody has chosen a clock", change: func(a *raftstate.Assignment) { a.Spec.Clock = "" }, refused: true},
+		{name: "to an impossible year", offset: 1 << 62, want: 1<<31 - 1},
+		{name: "no clock was chosen", change: func(a *raftstate.Assignment) { a.Spec.Clock = "" }, refused: true},
 		{name: "elsewhere", change: func(a *raftstate.Assignment) { a.Primary = other }, refused: true},
 		{name: "stopped", change: func(a *raftstate.Assignment) { a.Mode = raftstate.Stopped }, refused: true},
 	} {

@@ -89,7 +89,7 @@ func TestEventWriterWritesInItsGuestsName(t *testing.T) {
 		t.Error("an event of any length")
 	}
 	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); err != nil {
-		t.Errorf("after refusals: %v", err)
+		t.Errorf("after rejections: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -535,7 +535,7 @@ func TestRejoin(t *testing.T) {
 		return !id.IsZero() && id == b.p.store.Base()
 	})
 	disk := a.p.store.Disks()[0]
-	mine := []byte("written by a alone, and reported to nobody")
+	mine := []byte("written by a alone, and reported to no client")
 	if _, err := disk.WriteAt(mine, diskBytes-4096); err != nil {
 		t.Fatal(err)
 	}

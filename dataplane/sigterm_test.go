@@ -47,7 +47,7 @@ func TestTermShutsALoneGuestDown(t *testing.T) {
 	go shutDown()
 	a.meets(platform.PowerOff)
 	<-done
-	r.until("it says that it is off", func(raftstate.Assignment) bool { return a.status.Off != "" })
+	r.until("it reports that it is off", func(raftstate.Assignment) bool { return a.status.Off != "" })
 	r.mu.Lock()
 	r.mute = false
 	r.mu.Unlock()

@@ -135,7 +135,7 @@ func TestFreezeEnds(t *testing.T) {
 			t.Error("asked too soon")
 		}
 	})
-	thaws(t, "after a takeover", func(t *testing.T, g *frozenGuest) {
+	thaws(t, "after a failover", func(t *testing.T, g *frozenGuest) {
 		g.set(true, nil)
 		g.thawer.moved()
 		now := g.after(thawMoveDelay)

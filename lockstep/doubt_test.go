@@ -14,8 +14,8 @@ import (
 // rest waits until Raft has settled it, because another process may run the guest.
 func TestADoubtStopsWhatIsLeaving(t *testing.T) {
 	for what, doubt := range map[string]func(*bench){
-		"somebody speaks of a higher term": func(b *bench) { b.e.ReportTerm(99) },
-		"this process was stalled":         func(b *bench) { b.jump(time.Second) },
+		"a peer reports a higher term": func(b *bench) { b.e.ReportTerm(99) },
+		"this process was stalled":     func(b *bench) { b.jump(time.Second) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -45,7 +45,7 @@ func TestSyncWhileTheGuestRuns(t *testing.T) {
 			}
 		}
 		if b.r.fills != 1 || b.r.flags&checkpoint.FlagSyncing != 0 {
-			t.Fatalf("%d fills, flags %v", b.r.fills, b.r.flags)
+			t.Fatalf("%d syncs, flags %v", b.r.fills, b.r.flags)
 		}
 		b.close()
 	})
@@ -192,7 +192,7 @@ func TestResumeAfterACut(t *testing.T) {
 		b.until("nothing in flight", func() bool { s := b.status(); return s.EpochAcked == s.EpochCaptured })
 		b.same()
 		if b.r.fills != 1 || b.r.resumes < 1 {
-			t.Errorf("%d fills, %d resumptions", b.r.fills, b.r.resumes)
+			t.Errorf("%d syncs, %d resumptions", b.r.fills, b.r.resumes)
 		}
 		if a := b.h.now(); a.Mode != raftstate.Protected || a.Term != term+2 {
 			t.Errorf("assignment %+v: the term should have risen by GoSolo and Protect", a)
@@ -362,7 +362,7 @@ func TestAfterSwitchover(t *testing.T) {
 		}
 		b.e.StopAnnouncing()
 		if s := b.status(); s.Mode != "protected" || b.r.fills != 0 || b.r.resumes != 1 {
-			t.Errorf("mode %s, %d fills", s.Mode, b.r.fills)
+			t.Errorf("mode %s, %d syncs", s.Mode, b.r.fills)
 		}
 		b.same()
 		b.close()
@@ -448,7 +448,7 @@ func TestLost(t *testing.T) {
 	})
 }
 
-func TestWordOfAHigherTermStops(t *testing.T) {
+func TestReportOfAHigherTermStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()

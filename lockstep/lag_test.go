@@ -28,7 +28,7 @@ func TestSlowReplicaIsDropped(t *testing.T) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		b.r.setKeep(false)
-		b.until("people are told", func() bool {
+		b.until("the lag is reported", func() bool {
 			s := b.status()
 			return s.Mode == "solo" && strings.Contains(s.Detail, "could not keep up")
 		})

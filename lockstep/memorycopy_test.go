@@ -223,7 +223,7 @@ func TestStreamDoesNotResumeWithAHugeEpoch(t *testing.T) {
 		b.r.cut()
 		b.until("protected again", func() bool { s := b.status(); return s.Term > term && s.Mode == "protected" })
 		if b.r.fills != 1 {
-			t.Errorf("%d fills", b.r.fills)
+			t.Errorf("%d syncs", b.r.fills)
 		}
 	})
 }

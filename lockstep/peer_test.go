@@ -28,7 +28,7 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 		{"one whose acknowledgement was lost", whole, processB, 8, sent, true},
 		{"another one of that number", whole, processB, 8, acked, false},
 		{"one that was never sent", whole, processB, 9, checkpoint.Digest{}, false},
-		{"one that nobody has captured", whole, processB, 10, sent, false},
+		{"one that was never captured", whole, processB, 10, sent, false},
 		{"one whose successors are not kept any more", whole, processB, 6, acked, false},
 		{"one from before the image was whole", whole, processB, 4, acked, false},
 		{"another process", whole, processA, 7, acked, false},

@@ -71,7 +71,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 		b.r.refuse = "no kernel"
 		b.begin()
 		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
-		b.until("the refusal shows", func() bool {
+		b.until("the rejection is reported", func() bool {
 			return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: the replica refuses: no kernel")
 		})
 		b.r.get(func() { b.r.refuse = "" })

@@ -22,7 +22,7 @@ func TestWhereAReplicaIsWanted(t *testing.T) {
 		"the last is left":                       {"b", "c", "", "cd"},
 		"the first is back while another synced": {"", "", "c", "bc"},
 		"that one is kept out now":               {"c", "", "c", "b"},
-		"nobody may":                             {"bcd", "", "", ""},
+		"none is eligible":                       {"bcd", "", "", ""},
 	} {
 		got := ""
 		for _, self := range g.Spec.Hosts {

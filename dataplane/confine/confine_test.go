@@ -110,7 +110,7 @@ func call(number uintptr, args ...uintptr) error {
 }
 
 var deeds = map[string]func(childRequest, *childReport){
-	"look around": func(o childRequest, r *childReport) {
+	"inspect": func(o childRequest, r *childReport) {
 		open := func(path string, flags int) error {
 			f, err := os.OpenFile(path, flags, 0o600)
 			if err == nil {
@@ -303,7 +303,7 @@ func whole(t *testing.T, r childReport) {
 }
 
 func TestWhatIsOutOfReach(t *testing.T) {
-	r := does(t, "look around", place(t))
+	r := does(t, "inspect", place(t))
 	allowed := []string{"read its own file", "make a file", "read a certificate"}
 	for what, failed := range r.Failed {
 		if may := slices.Contains(allowed, what); may && failed != "" {
@@ -326,7 +326,7 @@ func TestOwnUserWithoutOwnFiles(t *testing.T) {
 	if err := errors.Join(os.Chmod(o.Foreign, 0o770), os.Chown(o.Foreign, 0, testUser+1)); err != nil {
 		t.Fatal(err)
 	}
-	cmd := start(t, "look around", o)
+	cmd := start(t, "inspect", o)
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -355,7 +355,7 @@ func TestRootThatCantBePivoted(t *testing.T) {
 	o.Chroot = dir // not a mount point: pivot_root(2) returns EINVAL, as for the initial file system
 	o.Root, o.Own, o.Foreign = "/root", "/own", "/foreign"
 	o.Dirs[0].Path = o.Own
-	r := does(t, "look around", o)
+	r := does(t, "inspect", o)
 	for _, what := range []string{"read another's disk", "read another's disk by a link", "climb", "open /dev/kvm"} {
 		if r.Failed[what] == "" {
 			t.Errorf("it can %s", what)

@@ -313,7 +313,7 @@ func TestTornDisksDoNotStart(t *testing.T) {
 // another process since, so it asks before it releases any output.
 func TestNothingLeavesAfterAStallAtTheBeginning(t *testing.T) {
 	for name, begin := range map[string]func(*replicaSide) error{
-		"a takeover": func(h *replicaSide) error {
+		"a failover": func(h *replicaSide) error {
 			return h.Activate(gives(5, a1), &replica.Image{Epoch: 7, Decided: time.Hour})
 		},
 		"a cold start": func(h *replicaSide) error { return h.ColdStart(gives(5, a1), time.Hour) },

@@ -97,21 +97,21 @@ func TestPolicy(t *testing.T) {
 		{"that writes to its disks", nil, writes(protected, budget), runs},
 		{"that writes more to its disks than an epoch holds", nil, writes(protected, budget+1), captured},
 		{"that writes to its disks what the replica does not take", nil, writes(full, 4*budget), runs},
-		{"that leaves no room for disk writes", nil, writes(full, 4*budget+1), stands},
+		{"that leaves no space for disk writes", nil, writes(full, 4*budget+1), stands},
 		{"that stalled for space, and the replica has caught up", after(writes(full, 4*budget+1)), writes(protected, 4*budget+1), captured},
 		{"that stalled for space, and the replica is gone", after(writes(full, 4*budget+1)), writes(alone, 4*budget+1), released},
 
 		{"whose replica is syncing, and that writes more than the link takes", nil, writes(syncingFull, 2*budget+1), stands},
 		{"which has stood still for that", all(after(writes(syncingFull, 2*budget+1)), relieved(writes(syncingFull, 2*budget+1))), writes(syncingFull, 2*budget+1), released},
-		{"which has run for a moment then", all(after(writes(syncingFull, 2*budget+1)), relieved(writes(syncingFull, 2*budget+1)), after(writes(syncingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(syncingFull, 2*budget+1), stands},
-		{"which leaves no room", all(after(writes(syncingFull, 4*budget+1)), relieved(writes(syncingFull, 4*budget+1))), writes(syncingFull, 4*budget+1), stands},
+		{"which has run briefly then", all(after(writes(syncingFull, 2*budget+1)), relieved(writes(syncingFull, 2*budget+1)), after(writes(syncingFull, 2*budget+1)), (*Policy).EndBriefRun), writes(syncingFull, 2*budget+1), stands},
+		{"which leaves no space", all(after(writes(syncingFull, 4*budget+1)), relieved(writes(syncingFull, 4*budget+1))), writes(syncingFull, 4*budget+1), stands},
 
 		{"that dirties an epoch's pages", dirtied(1000, protected), protected, captured},
 		{"that dirties fewer", dirtied(999, protected), protected, runs},
 		{"that dirties what the replica does not take", dirtied(4000, full), full, runs},
 		{"that dirties more than that", dirtied(4001, full), full, stands},
 
-		{"whose replica is being filled", nil, syncing, runs},
+		{"whose replica is being synchronized", nil, syncing, runs},
 		{"whose replica is syncing, when copies are ready", nil, with(syncing, func(f *Facts) { f.Replica = SyncPending }), captured},
 
 		{"that the core stops", setsMode(Pause), protected, stands},
@@ -223,7 +223,7 @@ func TestHowLongRepliesAreGathered(t *testing.T) {
 		{"the clients stop", true, 4 * pollInterval, 5 * pollInterval},
 		{"they never do", true, time.Hour, maxSoonDelay},
 		{"several CPUs, and no client asks again", false, 0, pollInterval},
-		{"several processors, and the clients never stop", false, time.Hour, gatherEpochs * pollInterval},
+		{"several vCPUs, and the clients never stop", false, time.Hour, gatherEpochs * pollInterval},
 	} {
 		p := New(Limits{SingleCPU: test.oneCPU}, 0)
 		p.delay = pollInterval

@@ -18,7 +18,7 @@ func TestAwake(t *testing.T) {
 		{"a pulse later", 1025 * ms, 0},
 		{"late, as on a busy host", 1125 * ms, 0},
 		{"after a stall", 9000 * ms, 9000 * ms},
-		{"somebody else looks at the same moment", 9000 * ms, 9000 * ms},
+		{"another goroutine checks at the same time", 9000 * ms, 9000 * ms},
 		{"a pulse after it", 9025 * ms, 9000 * ms},
 		{"after the next one", 9126 * ms, 9126 * ms},
 	} {

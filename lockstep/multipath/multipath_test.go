@@ -127,8 +127,8 @@ func TestNews(t *testing.T) {
 	if got := reported(); got != nil {
 		t.Errorf("all is well: %v", got)
 	}
-	s.Failed(0, now, "the twin has ended")
-	s.Failed(1, now, "the twin has ended")
+	s.Failed(0, now, "the peer has exited")
+	s.Failed(1, now, "the peer has exited")
 	now += 5 * time.Second
 	if got := reported(); got != nil {
 		t.Errorf("the peer is gone, and its links are reported as: %v", got)

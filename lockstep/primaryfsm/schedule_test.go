@@ -679,7 +679,7 @@ func (w *world) check() error {
 		return fmt.Errorf("protected: output of epoch %d has left, the replica holds %d", w.maxReleased, w.r.holds)
 	}
 	if truth.Mode == raftstate.Protected && truth.Primary == processIDs["a"] && w.gateOpen {
-		return fmt.Errorf("the gate is open while the committed assignment says protected")
+		return fmt.Errorf("the gate is open while the committed assignment is protected")
 	}
 	if w.reportedTerm > w.c.Term() && (w.gateOpen || w.running) && w.outcome == 0 {
 		return fmt.Errorf("notified of term %d, but in term %d the gate is open %t, the guest runs %t", w.reportedTerm, w.c.Term(), w.gateOpen, w.running)

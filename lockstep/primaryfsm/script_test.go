@@ -83,7 +83,7 @@ func runScript(t *testing.T, script string) string {
 			continue
 		}
 		if f[0] == "status" {
-			fmt.Fprintf(&out, "    %s, term %d, captured %d, acked %d, gated %t, asking %t, may fill %t (%s)\n",
+			fmt.Fprintf(&out, "    %s, term %d, captured %d, acked %d, gated %t, asking %t, may sync %t (%s)\n",
 				c.Mode(), c.Term(), c.Captured(), c.Acked(), c.Gated(), c.HasPending(), c.MaySync(), c.Detail())
 			continue
 		}
@@ -183,7 +183,7 @@ func parseEvent(f []string) (Event, error) {
 		return Agreed{Stream: w.num("stream"), Common: raftstate.Epoch(w.num("common")), Frames: int(w.num("frames"))}, nil
 	case "pages-lost":
 		return PagesLost{}, nil
-	case "word":
+	case "peer-term":
 		return TermReported{raftstate.Term(w.num("term"))}, nil
 	case "own-gap":
 		return Stalled{}, nil

@@ -42,7 +42,7 @@ func TestResult(t *testing.T) {
 		"log":        func(r *Result) { r.EventLogsWhole = false },
 		"stuck":      func(r *Result) { r.Stuck = true },
 		"load":       func(r *Result) { r.LoadFailure = "Error: Connection reset by peer" },
-		"early":      func(r *Result) { r.Error = "no takeover" },
+		"early":      func(r *Result) { r.Error = "no failover" },
 		"protection": func(r *Result) { r.Strikes[1].ProtectedAgain = false; r.summarize() },
 		"nothing":    func(r *Result) { r.Strikes = nil; r.summarize() },
 	} {

@@ -19,7 +19,7 @@ func TestClassifyStop(t *testing.T) {
 		{ipc.StopPoweroff, false, 4, raftstate.HaltPoweroff, 9},
 		{ipc.StopWatchdog, false, 4, raftstate.HaltCrash, 9},
 		{ipc.StopPoweroff, true, 4, "", 9},
-		{"by order", false, 4, "", 9},
+		{"on request", false, 4, "", 9},
 		{ipc.StopPoweroff, false, 3, "", 0},
 	} {
 		if got := classifyStop(raftstate.Command{Reason: c.reason, FinalEpoch: 9}, c.requested, c.level); got.Halt != c.halt || got.FinalEpoch != c.final {

@@ -27,7 +27,7 @@ func TestStopping(t *testing.T) {
 			{20.5, time.Minute, stepPowerButton}, {30.1, time.Minute, stepAskAgent}, {30.2, time.Minute, stepWait}, {59.9, time.Minute, stepPowerButton}, {60, time.Minute, stepKill}, {61, time.Minute, stepWait}, {63, time.Minute, stepProposeStop},
 		}},
 		"timeout extended meanwhile": {polls: []poll{{0, time.Second, stepPowerButton}, {5, time.Minute, stepWait}, {60, time.Minute, stepKill}}},
-		"an operator's word":         {stopping{force: at(3)}, []poll{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
+		"forced by an operator":      {stopping{force: at(3)}, []poll{{0, time.Minute, stepPowerButton}, {3, time.Minute, stepKill}}},
 		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []poll{{0, time.Minute, stepKill}, {1, time.Minute, stepWait}, {2.5, time.Minute, stepProposeStop}}},
 	} {
 		s := c.begin

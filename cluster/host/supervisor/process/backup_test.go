@@ -42,15 +42,15 @@ func oneBackupAtATime(t *testing.T) {
 		}
 		synctest.Wait()
 	}
-	failsWith("no room", func() {
+	failsWith("no space", func() {
 		if b := p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "the one before", Turn: 0}); b.Done {
 			t.Errorf("%+v is reported while the next one is starting", b)
 		}
 		p.updateBackup(&ipc.Backup{Path: dir, Turn: 1})
-		p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
+		p.updateBackup(&ipc.Backup{Path: dir, Done: true, Error: "no space", Turn: 1})
 	})
 	later := ipc.Status{Backup: &ipc.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}
-	if b := later.BackupInto(dir); b == nil || b.Error != "no room" {
+	if b := later.BackupInto(dir); b == nil || b.Error != "no space" {
 		t.Errorf("after the next backup, its outcome is %+v", b)
 	}
 	failsWith(backupInterrupted, func() { p.dropCommands(p.commands[2:]) }) // the process does not read

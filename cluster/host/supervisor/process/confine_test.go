@@ -121,7 +121,7 @@ func TestFilesOfAGuestsUserAreNotTrusted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.process(t, "db"); err != nil {
-		t.Errorf("a mark of its own: %v", err)
+		t.Errorf("its own disk marker: %v", err)
 	}
 }
 

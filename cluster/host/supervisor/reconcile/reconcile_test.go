@@ -17,7 +17,7 @@ var guest, solo, protected = raftstatetest.Guest, raftstatetest.Solo, raftstatet
 func (p Steps) text() string {
 	var s []string
 	for _, c := range p.Propose {
-		t := fmt.Sprintf("say %s %s%d", c.Kind, c.By.Host, c.By.Incarnation)
+		t := fmt.Sprintf("propose %s %s%d", c.Kind, c.By.Host, c.By.Incarnation)
 		if c.NoMarker {
 			t += " no-marker"
 		}
@@ -69,7 +69,7 @@ func TestDecide(t *testing.T) {
 		{"from its own disk", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
 		{"the disk was replaced", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a"}, "blocked"},
 		{"the disk is outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }, View{Host: "a", Disk: Disk{State: "outdated", Term: 3}}, "blocked"},
-		{"by order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"on request", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op", Inconsistent: true}}, "start b1 marker 1 all"},
 		{"on request, outdated", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "outdated", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
@@ -77,20 +77,20 @@ func TestDecide(t *testing.T) {
 			View{Host: "b", Disk: Disk{ReadError: "too many open files"}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
 		{"on request, from the state before a resync", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "start b1 marker 1 all"},
-		{"never from that state without an order", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
+		{"never from that state without an operator's request", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1, Previous: 1}, Processes: cold(b1, true)}, "blocked"},
 		{"by a request that does not know how bad it is", func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped },
 			View{Host: "b", Disk: Disk{State: "inconsistent", Term: 1}, Processes: cold(b1, true), StartRequest: &StartRequest{Loss: "all", Operator: "op"}}, "blocked"},
 
 		{"runs here", solo, View{Host: "a", Processes: proc(a1)}, "primary a1"},
-		{"its process has ended", solo, View{Host: "a"}, "say disclaim a1"},
+		{"its process has ended", solo, View{Host: "a"}, "propose disclaim a1"},
 		{"its process has ended, and that is known", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
 		{"the same, seen from the other host", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "b", Processes: proc(b1), Chosen: true}, "blocked"},
 		{"ended, and meant to be stopped", func(a *raftstate.Assignment) {
 			solo(a)
 			a.Gone = []raftstate.ProcessID{a1}
 			a.Desired = raftstate.DesiredStopped
-		}, View{Host: "a"}, "say stop a1"},
+		}, View{Host: "a"}, "propose stop a1"},
 		{"a replica is wanted here", solo, View{Host: "b", Chosen: true}, "spawn"},
 		{"a would-be replica", solo, View{Host: "b", Chosen: true, Processes: proc(b1)}, "replica b1"},
 		{"a would-be replica can't be found at this host's old address", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, AddressChanged: true}}, Chosen: true}, "abandon b1"},
@@ -109,11 +109,11 @@ func TestDecide(t *testing.T) {
 
 		{"protected, the primary's host", protected, View{Host: "a", Processes: proc(a1)}, "primary a1"},
 		{"protected, the replica's host", protected, View{Host: "b", Processes: proc(b1), Chosen: true}, "replica b1"},
-		{"the replica has ended", protected, View{Host: "b", Chosen: true}, "say disclaim b1"},
+		{"the replica has ended", protected, View{Host: "b", Chosen: true}, "propose disclaim b1"},
 		{"its successor is started", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b", Chosen: true}, "spawn"},
 		{"and waits for the primary to go solo", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b", Chosen: true, Processes: proc(b2)}, "replica b2"},
 		{"nothing succeeds it where no replica is wanted", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b"}, ""},
-		{"the primary has ended: no restart", protected, View{Host: "a"}, "say disclaim a1"},
+		{"the primary has ended: no restart", protected, View{Host: "a"}, "propose disclaim a1"},
 		{"the primary is gone, the replica takes over", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, ""},
 		{"both are gone", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{a1, b1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
 
@@ -122,7 +122,7 @@ func TestDecide(t *testing.T) {
 			solo(a)
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
 			a.Unproven = []raftstate.Claim{{ProcessID: b1, Term: 5}}
-		}, View{Host: "b", Disk: Disk{State: "", Term: 0}}, "say disclaim b1 no-marker"},
+		}, View{Host: "b", Disk: Disk{State: "", Term: 0}}, "propose disclaim b1 no-marker"},
 		{"the later primary ended, and its marker is no longer known", func(a *raftstate.Assignment) {
 			solo(a)
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
@@ -133,7 +133,7 @@ func TestDecide(t *testing.T) {
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
 			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}
 		}, View{Host: "b", Disk: Disk{State: "current", Term: 5}}, "spawn cold"},
-		{"the earlier one waits for its word", func(a *raftstate.Assignment) {
+		{"the earlier one waits for its disclaimer", func(a *raftstate.Assignment) {
 			solo(a)
 			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
 			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}
