@@ -32,7 +32,7 @@ linters:
   exclusions:
     presets: [std-error-handling, common-false-positives]
     rules:
-      - path: vmm/kvm/ # structures of the kernel have fields that nobody sets
+      - path: vmm/kvm/ # structures of the kernel have fields that Go code never sets
         linters: [unused]
       - text: 'SA1019: .*(s2\.Encode|age\.(Generate|Parse)X25519)' # the replication stream and released keys have these formats
         linters: [staticcheck]

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes the packages of bin/pollux and what belongs to a release, in dist/ or DIST. `make release` calls it and sets VERSION.
 # KEY: a key of gpg that signs packages and repositories; without it there is no repository. MAINTAINER: who answers for the packages.
-# PROGRAM: another program than bin/pollux.
+# PROGRAM: another binary than bin/pollux.
 set -eu
 export LC_ALL=C TZ=UTC CGO_ENABLED=0
 umask 022
@@ -51,7 +51,7 @@ install -m 644 audit/archive/verify.py "$doc"
 printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See CHANGELOG.md and upgrade.md." \
 	"$MAINTAINER" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$stage/changelog.Debian.gz"
 
-# The modules that are in the program: their licences, and the list that scanners for vulnerabilities read (CycloneDX).
+# The modules that are in the binary: their licences, and the list that scanners for vulnerabilities read (CycloneDX).
 $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/pollux | sort -u >"$stage/modules"
 novnc=$(cat server/web/assets/novnc/VERSION)
 cp LICENSE "$stage"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the fuzz targets below some directories for so long, as many at a time as there are processors: fuzz.sh GO FUZZTIME DIRECTORY...
+# Runs the fuzz targets below some directories for so long, as many at a time as there are CPUs: fuzz.sh GO FUZZTIME DIRECTORY...
 # `go test -fuzz` links a package's test program anew for each of its targets. Here it is built once, and while the next is
 # built, its targets run. What they find is where `go test` puts it: testdata/fuzz in the package, and Go's cache.
 #

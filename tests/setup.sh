@@ -22,7 +22,7 @@ emulator() {
 	need busybox busybox-static
 	need xz xz-utils
 	need ldd libc-bin
-	# The emulator of other processors is built from source.
+	# The emulator of other CPUs is built from source.
 	case "${POLLUX_LAB_HOST:-amd}" in amd | kvm) ;; *)
 		need g++ g++
 		need make make

@@ -69,7 +69,7 @@ func (b *Tracker) Update(all []Alarm, peerTimes []map[string]int64, now time.Tim
 	}
 }
 
-// StartTimes returns the Unix time at which each alarm began, for the books of other members.
+// StartTimes returns the Unix time at which each alarm began, for the trackers of other members.
 func (b *Tracker) StartTimes(now time.Time, up time.Duration) map[string]int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,7 +99,7 @@ func (b *Tracker) adjustForClockStep(now time.Time, up time.Duration) {
 	}
 }
 
-// Cleared returns those of ids that have been cleared. It returns none until the book has been updated for ClearAfter.
+// Cleared returns those of ids that have been cleared. It returns none until the tracker has been updated for ClearAfter.
 func (b *Tracker) Cleared(ids []string, up time.Duration) (over []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,4 +1,4 @@
-# Alerts for Pollux. Every member of a cluster says the same about its guests, so each expression takes one value of all members.
+# Alerts for Pollux. Every member of a cluster reports the same about its guests, so each expression takes one value of all members.
 groups:
   - name: pollux
     rules:
@@ -7,7 +7,7 @@ groups:
       - record: pollux:guest_mirrored:max
         expr: max by (cluster, guest) (pollux_guest_mirrored)
 
-      # What Pollux itself calls an alarm. "act" wants somebody now, "careful" can wait until the morning.
+      # What Pollux itself calls an alarm. "act" needs immediate action, "careful" can wait until the morning.
       - alert: PolluxAct
         expr: max by (cluster, code, guest, host) (pollux_alarms{severity="act"}) > 0
         for: 1m

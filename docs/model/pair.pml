@@ -3,11 +3,11 @@
  *
  * Two hosts hold one guest. Raft is modelled by its contract alone: a committed log that every host applies in
  * order, at its own pace; a proposal that was made may be committed at any later time, more than once, or never,
- * and nobody learns its outcome otherwise than by applying the log. The checkpoint stream delivers in order until
+ * and its outcome is learned only by applying the log. The checkpoint stream delivers in order until
  * it is lost, which either end notices at any time, or falsely believes. Processes die at any step and come back
  * as another incarnation, with empty memory. There is no clock: whatever a timeout could do may happen any time.
  *
- * The guest is the number of the last epoch that it has run; each epoch has one output. A takeover from epoch k
+ * The guest is the number of the last epoch that it has run; each epoch has one output. A failover from epoch k
  * undoes all that ran after k: that must not be seen by anybody.
  *
  * With LOCKSTEP the replica runs the guest too. Its run is the number of the last epoch whose output it has produced as the primary
@@ -18,7 +18,7 @@
  *
  * What is checked, as assertions:
  *   output commit   an output that has left is in the image from which the guest goes on     (in COMMITTED)
- *   one voice       whoever is not the primary says at most what the new primary's image holds (in LEAVES)
+ *   one voice       a process that is not the primary releases at most what the new primary's image holds (in LEAVES)
  *   entitled        a promotion finds the image that the assignment speaks of                   (in TAKE_OVER)
  *   memory          only a mirrored assignment leads to a restart; any other finds the memory   (in TAKE_OVER)
  *
@@ -55,16 +55,16 @@
 #define OLD_INCARNATION 5 /* hosts and Raft know a process by its host alone */
 #define TIMEOUT_IS_NO   6 /* a primary that gets no answer opens the gate */
 #define RUN_ON          7 /* a switchover that takes long is given up without asking */
-#define SAY_AFTER_ASK   8 /* the replica tells of its run after it has asked for promotion */
+#define SAY_AFTER_ASK   8 /* the replica reports its run after it has asked for promotion */
 #define OLD_COMMON      9 /* the agreement of a run from an older epoch counts */
-#define FROM_IMAGE     10 /* a takeover goes on from the image although a run was heard */
+#define FROM_IMAGE     10 /* a failover continues from the image although a run was reported */
 #define STALE_RUN      11 /* a run goes on after a newer epoch was acknowledged */
 #define DROP_EARLY     12 /* memory is dropped before DropMemory is committed */
 #define DROP_PROMISED  13 /* memory is dropped while ProtectMemory is open */
 #define PROMISE_EARLY  14 /* ProtectMemory is proposed before the memory copy is acknowledged */
 #define FREE_READS     15 /* output of an epoch without disk writes does not wait */
 #define SWITCH_MIRROR  16 /* a mirrored guest is switched over without a memory copy */
-#define RESTART_NO_RUN 17 /* a restart ignores the disk writes of a run that was heard */
+#define RESTART_NO_RUN 17 /* a restart ignores the disk writes of a run that was reported */
 #define STALE_ROUND    18 /* a round of the memory copy counts as complete, although the guest has written to pages since they were read */
 #define SKIP_STAGE     19 /* Protect promises the memory after a sync of the disks alone */
 
@@ -113,7 +113,7 @@ bit  filled[2];              /* replica: holds a whole image */
 bit  asked[2];               /* replica: has asked for its promotion */
 bit  proposed[2];            /* primary: has asked for Protect or a mode change in this term */
 bit  deciding[2];            /* primary: the stream is lost, the question stands */
-byte ran[2];                 /* replica: how far its run is, as it has told the primary; 0: it has told nothing */
+byte ran[2];                 /* replica: how far its run is, as reported to the primary; 0: it has reported nothing */
 byte memoryFrom[2];          /* primary: the first epoch with complete memory; NEVER: it sends only disks */
 bit  stale[2];               /* primary: pages have been written that no epoch has carried */
 bit  noMemory[2];            /* replica: its image has only the disks */
@@ -298,7 +298,7 @@ proctype Host(bit h) {
 		acks?n, r;
 		if
 		:: r == 0 -> acked[h] = n; if :: gate[h] && !deciding[h] -> LEAVES(h, n) :: else fi
-		/* So does the word of a run from the newest epoch, for the output of the running one. */
+		/* So does the report of a run from the newest epoch, for the output of the running one. */
 		:: r > epoch[h] && (n == epoch[h] || MISTAKE == OLD_COMMON) && FAULT_TOLERANT(h) && !deciding[h] && !stands[h] ->
 			LEAVES(h, epoch[h] + 1)
 		:: else
@@ -331,11 +331,11 @@ proctype Host(bit h) {
 		proposed[h] = 1; PROPOSE(ProtectMemory, h, 0, 0) }
 #endif
 
-	/* The stream is lost, or believed to be: whoever was promised something must be asked about. */
+	/* The stream is lost, or believed to be: Raft must decide about a replica that may be entitled. */
 	:: atomic { role[h] == PRIMARY && up && from == h && losses < LOSSES -> losses++; lose();
 		if
 		:: proposed[h] || log[applied[h]].mode == PROTECTED -> deciding[h] = 1
-		:: else -> gate[h] = 0 /* nobody can be entitled */
+		:: else -> gate[h] = 0 /* no replica can be entitled */
 		fi }
 	:: atomic { role[h] == PRIMARY && deciding[h] && MAY_PROPOSE(GoSolo, h) -> PROPOSE(GoSolo, h, 0, 0) }
 	:: atomic { role[h] == PRIMARY && deciding[h] && MISTAKE == TIMEOUT_IS_NO -> gate[h] = 0; deciding[h] = 0 }
@@ -361,7 +361,7 @@ proctype Host(bit h) {
 		data?n, noMemory[h]; epoch[h] = n; filled[h] = 1; acks!n, 0; n = 0;
 		if :: MISTAKE != STALE_RUN -> ran[h] = 0 :: else fi }
 
-	/* Its run produces the output of one more epoch, and the primary is told: never again once it has asked, nor after a final epoch. */
+	/* Its run produces the output of one more epoch, and the primary is notified: never again once it has asked, nor after a final epoch. */
 	:: atomic { LOCKSTEP && role[h] == REPLICA && up && from != h && toInc == inc[h] && filled[h] && !noMemory[h] && nfull(acks) && log[applied[h]].mode == PROTECTED &&
 		(!asked[h] || MISTAKE == SAY_AFTER_ASK) && !(stands[1 - h] && epoch[1 - h] == epoch[h]) && epoch[h] < EPOCHS && ran[h] < EPOCHS ->
 		ran[h] = (ran[h] > 0 -> ran[h] + 1 : epoch[h] + 1); acks!epoch[h], ran[h] }
@@ -372,7 +372,7 @@ proctype Host(bit h) {
 		losses++; asked[h] = 1; PROPOSE(Promote, h, GOES_ON(h), 0) }
 	:: atomic { role[h] == REPLICA && asked[h] && log[applied[h]].mode == PROTECTED && log[applied[h]].replica == h && MAY_PROPOSE(Promote, h) -> PROPOSE(Promote, h, GOES_ON(h), 0) }
 
-	/* A replica that nobody fills any more forgets what it has, unless it may be entitled to it. */
+	/* A replica that is no longer being synchronized forgets what it has, unless it may be entitled to it. */
 	:: atomic { role[h] == REPLICA && !up && !asked[h] && applied[h] == last && !(log[last].mode == PROTECTED && log[last].replica == h && log[last].replicaInc == inc[h]) ->
 		inc[h]++; reset(h) }
 

@@ -49,7 +49,7 @@ unshare --mount sh -euc '
 ' sh "$debian" "$stage" >"$stage/log" 2>&1 || { cat "$stage/log" >&2; exit 1; }
 squash "$stage/pollux" "$medium/pollux.squashfs"
 
-# The installer assembles no RAID array: that could write to disks that nobody has chosen, and would keep the chosen ones busy.
+# The installer assembles no RAID array: that could write to disks that were not chosen, and would keep the chosen ones busy.
 for layer in installer initrd; do
 	install -D -m 644 /dev/null "$stage/$layer/etc/udev/rules.d/64-md-raid-assembly.rules"
 done

@@ -1,4 +1,4 @@
-# Names the guests of which this machine has a process, running or as a replica. It must work without the program.
+# Names the guests of which this machine has a process, running or as a replica. It must work without the pollux binary.
 guests_here() {
 	for p in /proc/[0-9]*/cmdline; do
 		tr '\0' ' ' 2>/dev/null <"$p" | sed -nE 's,^[^ ]*pollux dataplane --config [^ ]*/([^/ ]+)-[0-9a-f]+\.json $,\1,p'

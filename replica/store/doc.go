@@ -10,7 +10,7 @@
 //	preseeded    the same, until one of the other roles begins
 //
 // It guarantees:
-//   - The mark says inconsistent before a resync writes its first block.
+//   - The disk marker is set to inconsistent before a resync writes its first block.
 //   - The journal is empty before a machine writes to the disks, so that no replay can undo its writes.
 //   - Whatever an earlier role left in the page cache is durable before the journal is used on top of it.
 package store

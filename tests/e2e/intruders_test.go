@@ -245,7 +245,7 @@ func (s *siege) turnedAway(t *testing.T, address string, c *tls.Config) {
 	if client.HandshakeContext(s.ctx) != nil {
 		return
 	}
-	// With TLS 1.3 the server's judgement comes after the client's handshake.
+	// With TLS 1.3 the server's decision comes after the client's handshake.
 	_, _ = io.WriteString(client, "POST /who HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
 	b, err := io.ReadAll(client)
 	if len(b) > 0 {

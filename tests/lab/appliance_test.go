@@ -44,8 +44,8 @@ func newSite(ctx context.Context, t *testing.T) (s *site, public, deb string) {
 // Three bare machines become a cluster with a protected guest, which outlives its host. The survivor then boots a UEFI guest.
 // Nothing has a way to the internet.
 //
-//	a  starts from a CD, and somebody types at its console
-//	b  starts from a CD, with its answers on a stick; it has a card for guests
+//	a  starts from a CD, and a user types at its console
+//	b  starts from a CD, with its answers on a stick; it has a NIC for guests
 //	w  starts from a stick that has the answers in its image, with Secure Boot
 //
 // The CDs stay in their machines, which try them first.

@@ -87,7 +87,7 @@ type Move struct {
 	Drill          string   `json:"drill,omitempty"`
 	Contradictions []string `json:"contradictions,omitempty"`
 
-	// Each party's record, or nil.
+	// Each participant's record, or nil.
 	Survivor *Survivor `json:"survivor,omitempty"`
 	Loser    *Loser    `json:"loser,omitempty"`
 	Decision *Decision `json:"decision,omitempty"`

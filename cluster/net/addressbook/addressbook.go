@@ -75,7 +75,7 @@ type file struct {
 	Others []pki.Signed `json:"others,omitempty"`
 }
 
-// Open reads the book at path, or creates it, and records this member's current addresses.
+// Open reads the address book at path, or creates it, and records this member's current addresses.
 func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (*Table, error) {
 	b, err := Read(path, id)
 	if err != nil {
@@ -90,7 +90,7 @@ func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (
 	return b, b.save()
 }
 
-// Read reads the book at path without updating it, for lookups only.
+// Read reads the address book at path without updating it, for lookups only.
 func Read(path string, id *pki.Identity) (*Table, error) {
 	b := &Table{id: id, path: path, others: map[string]entry{}}
 	var f file

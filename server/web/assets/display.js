@@ -1,4 +1,4 @@
-// A guest's screen: paints the pictures that the server sends, and sends what is done with keyboard and mouse. Package display describes both.
+// A guest's screen: paints the frames that the server sends, and sends what is done with keyboard and mouse. Package display describes both.
 // noVNC knows what browsers and their systems do to keys: AltGr on Windows, Caps Lock on a Mac, releases that never come.
 import Keyboard from './novnc/core/input/keyboard.js';
 import scancodes from './novnc/core/input/xtscancodes.js';
@@ -19,7 +19,7 @@ const say = (more) => {
 const mayBeLost = 'Your last input may have been lost.';
 if (document.getElementById('notice')?.dataset.stays) say({input: mayBeLost}); // the page has come from a member that died
 
-// A picture that is not the guest's present one is dimmed.
+// A frame that is not the guest's present one is dimmed.
 let after = '', host = '', source = null, heard = 0, painted = Promise.resolve();
 const away = (why) => { box.classList.add('away'); say({picture: 'The screen is unavailable. ' + why}); };
 const decode = (part) => createImageBitmap(new Blob([Uint8Array.from(atob(part.png), (c) => c.charCodeAt(0))], {type: 'image/png'}));
@@ -60,7 +60,7 @@ window.addEventListener('pagehide', () => source?.close());
 setInterval(() => { if (source && Date.now() - heard > 20000) again('This member is not responding.'); }, 1000);
 listen();
 
-// Events are numbered, so those that a takeover may have swallowed are sent again, and count once.
+// Events are numbered, so those that a failover may have swallowed are sent again, and count once.
 const viewer = 1 + Math.floor(Math.random() * 2 ** 52), atOnce = 64, pause = 60, againFor = 20000, motionMax = 2048;
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 let hold = 0, buttons = 0, sent = 0, waiting = [], sending = false;
@@ -95,7 +95,7 @@ const send = async (more) => {
 	}
 	sending = false;
 };
-// The guest lets go of what nobody speaks for.
+// The guest releases held keys and buttons unless they are refreshed.
 setInterval(() => { if ((hold || buttons) && !sending) send(); }, 1000);
 
 const modifiers = ['ControlLeft', 'ShiftLeft', 'AltLeft', 'MetaLeft', 'ControlRight', 'ShiftRight', 'AltRight', 'MetaRight'];

@@ -1,4 +1,4 @@
-// Whoever comes from the page of a member that has died comes in here. Browsers keep a session's cookie to themselves when a page of another
+// A user who comes from the page of a member that has died comes in here. Browsers keep a session's cookie to themselves when a page of another
 // address leads to this one, so this page opens the wanted one, after it has begun the session where there is none.
 'use strict';
 (async () => {

@@ -21,7 +21,7 @@ const record = (key, value) => {
 
 export const isOVF = (file) => /\.ovf$/i.test(file.name);
 
-// missingDisks spares the user an upload of hours that could not be imported. The importer judges all the rest.
+// missingDisks spares the user an upload of hours that could not be imported. The importer validates all the rest.
 const missingDisks = async (ovf, files) => {
 	const xml = new DOMParser().parseFromString(await ovf.slice(0, 4 << 20).text(), 'text/xml');
 	const all = (tag) => [...xml.getElementsByTagNameNS('*', tag)];

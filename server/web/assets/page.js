@@ -1,11 +1,11 @@
 // Keeps the page up to date while it is open, and goes on with another member when its own dies. Without this script the page can be read, and
-// orders can be given; it only stays as it was.
+// operations can be run; it only stays as it was.
 'use strict';
 (() => {
 	const body = document.body, main = document.getElementById('main'), live = document.getElementById('live'), notice = document.getElementById('notice');
 	const members = JSON.parse(body.dataset.members || '[]') || [];
 
-	// Times are what the reader's clock says. A page with a zone of its own keeps that, and names it unless it is the reader's.
+	// Times are in the reader's time zone. A page with a zone of its own keeps that, and names it unless it is the reader's.
 	const clock = new Intl.DateTimeFormat(undefined, {hour: '2-digit', minute: '2-digit', second: '2-digit'});
 	const hour = new Intl.DateTimeFormat(undefined, {hour: '2-digit', minute: '2-digit'});
 	const day = new Intl.DateTimeFormat(undefined, {day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit'});
@@ -167,12 +167,12 @@
 	typed();
 
 	if (!body.hasAttribute('data-live')) return;
-	// Browsers open few connections to one server. So a page that nobody sees has none, and of those that are seen only some: the others ask every
+	// Browsers open few connections to one server. So a hidden page has none, and of the visible ones only some: the others ask every
 	// few seconds.
 	let asking = 0, free = null;
 	const ask = async () => {
 		try {
-			const r = await fetch(address({once: 1, have: body.dataset.digest}), {signal: AbortSignal.timeout(15000)}); // a dead member says nothing
+			const r = await fetch(address({once: 1, have: body.dataset.digest}), {signal: AbortSignal.timeout(15000)}); // a dead member never responds
 			if (r.redirected || !r.ok) gone();
 			else { lost = false; lines = null; notice.hidden = !notice.dataset.stays; say('live'); hear({data: await r.text()}); }
 		} catch { gone(); }
@@ -201,6 +201,6 @@
 	seen();
 	keepPass();
 	setInterval(keepPass, 60000);
-	// A member that dies without a word is noticed by its silence.
+	// A member that dies without closing the connection is noticed by its silence.
 	setInterval(() => { if (source && !lost && Date.now() - heard > 15000) { source.close(); gone(); } }, 1000);
 })();

@@ -74,7 +74,7 @@
 			const r = await fetch(at.keys, {method: 'POST', body: part}).catch(() => null);
 			if (r && (r.redirected || r.status === 401)) { location.reload(); return; }
 			if (!r || !r.ok) {
-				waiting = ''; // nobody knows what of it has arrived: the console shows it
+				waiting = ''; // it is unknown how much of it has arrived: the console shows it
 				say('Your last input may have been lost. ' + (r ? (await r.json().catch(() => ({}))).message || '' : 'This member is not responding.'));
 			} else if (state.textContent.startsWith('Your last input')) say('');
 			await new Promise((done) => setTimeout(done, pause));
@@ -89,7 +89,7 @@
 	const code = (e) => {
 		const c = e.key;
 		if (e.isComposing || e.metaKey || e.getModifierState('AltGraph')) return '';
-		if (e.ctrlKey && e.altKey && c.length === 1) return ''; // AltGr, as some browsers tell of it: @ on a German keyboard
+		if (e.ctrlKey && e.altKey && c.length === 1) return ''; // AltGr, as some browsers report it: @ on a German keyboard
 		if (c === 'Tab' && e.shiftKey) return ''; // the way out
 		if (e.ctrlKey && (c === 'Insert' || c.toLowerCase() === 'v') || e.shiftKey && c === 'Insert') return '';
 		if (arrow[c]) return (arrows ? '\x1bO' : '\x1b[') + arrow[c];

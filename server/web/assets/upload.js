@@ -52,7 +52,7 @@ import {isOVF, pack} from './ova.js';
 		try {
 			if (packed && sha256) throw new Error('A checksum applies to a single file. To verify an OVF, select its .mf file too.');
 			const file = packed ? await pack(files) : files[0], query = {size_bytes: file.size, sha256};
-			await put({...query, dry_run: true}, file.slice(0, headBytes), null); // browsers may hide a refusal that comes in the middle of a request
+			await put({...query, dry_run: true}, file.slice(0, headBytes), null); // browsers may hide a rejection that comes in the middle of a request
 			const image = await put(query, file, progress);
 			form.reset();
 			say(`${image.name} was uploaded.`);

@@ -3,12 +3,12 @@
 //
 //	TestBoots                      1, 2 and 4 CPUs and UEFI: login, protection, power button; one protected reboot
 //	TestBusyGuestIsMirrored        packages, archives and a compiler; then memory and disk, page by page, on both hosts
-//	TestGuestTime                  the clocks as a program in the guest sees them, over a takeover and a switchover
-//	TestImagesOutliveTheirHost     DICOM studies stored and fetched through a takeover
-//	TestPostgresOutlivesItsHosts   pgbench and a ledger through two takeovers; amcheck, fsck, equal disks
+//	TestGuestTime                  the clocks as a program in the guest sees them, over a failover and a switchover
+//	TestImagesOutliveTheirHost     DICOM studies stored and fetched through a failover
+//	TestPostgresOutlivesItsHosts   pgbench and a ledger through two failovers; amcheck, fsck, equal disks
 //	TestPowerLossOfBothHosts       both plugs at once; what was acknowledged is there after the cold start
-//	TestFilesOutliveTheirHost      a tree written with fsync, after a takeover and after a cold start of the other host alone
-//	TestUpkeep                     a host dies in a drill, a change of hardware, a backup, a restore, a snapshot, a clone, a site's takeover
+//	TestFilesOutliveTheirHost      a tree written with fsync, after a failover and after a cold start of the other host alone
+//	TestUpkeep                     a host dies in a drill, a change of hardware, a backup, a restore, a snapshot, a clone, a site failover
 //	TestSuspend                    suspended under pgbench, resumed on the other host with its connections and the right time
 //
 // Each scenario can be run alone and logs how long its steps took; no verdict depends on timing. Consecutive tests that

@@ -1,4 +1,4 @@
-// What keeps somebody from reading or using a page: a list of sentences. Contrast is that of WCAG 2.2, level AA.
+// What keeps a user from reading or using a page: a list of sentences. Contrast is that of WCAG 2.2, level AA.
 (() => {
 	const wrong = [];
 	const tell = (e) => `${e.nodeName.toLowerCase()}${e.id ? '#' + e.id : ''}${e.className && e.className.baseVal === undefined ? '.' + e.className : ''} "${(e.innerText || e.textContent || e.value || '').trim().slice(0, 40)}"`;
@@ -60,7 +60,7 @@
 		}
 	}
 
-	// Room.
+	// Layout.
 	if (document.documentElement.scrollWidth > innerWidth + 1) wrong.push(`the page is ${document.documentElement.scrollWidth} wide on a screen of ${innerWidth}`);
 	for (const t of document.querySelectorAll('section table')) {
 		const box = t.closest('section');

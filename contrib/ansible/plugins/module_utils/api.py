@@ -9,7 +9,7 @@ import time
 from urllib.parse import quote
 
 CONNECT_SECONDS = 5
-# The daemon is given longer than an order may take, so that it is the one who says what is missing.
+# The daemon is given longer than an operation may take, so that its own error reports what is missing.
 BEYOND_SECONDS = 30
 TOKEN_BYTES = 4096
 POLL_SECONDS = 0.2
@@ -72,7 +72,7 @@ class Client:
 
     def __init__(self, members, ca_file, token, timeout):
         self.token, self.timeout = token, timeout
-        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # which checks certificate and name, and trusts nobody yet
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # which checks certificate and name, and trusts no CA yet
         try:
             self.context.load_verify_locations(ca_file)
         except OSError as e:
@@ -90,7 +90,7 @@ class Client:
         raise Error("no member can be asked. " + "; ".join(failures), "unavailable")
 
     def ask(self, method, where, body=None, seconds=None):
-        """Returns the answer. A request is sent again only where the daemon has said that it did not look at it."""
+        """Returns the answer. A request is sent again only where the daemon has reported that it did not process it."""
         deadline = time.monotonic() + self.timeout
         while True:
             response, text = self._send(method, where, body, seconds or self.timeout + BEYOND_SECONDS)

@@ -1,4 +1,4 @@
-"""Translates between a guest as a playbook has it and as the API does, and finds the orders that lead from one to the other. No I/O."""
+"""Translates between a guest as a playbook has it and as the API does, and finds the operations that lead from one to the other. No I/O."""
 
 import itertools
 import re
@@ -7,7 +7,7 @@ import secrets
 from .api import Error
 
 UNITS = "KMGT"
-# What a guest keeps for life, also of its disks and cards.
+# What a guest keeps for life, also of its disks and NICs.
 FIXED = ("kernel", "initrd", "cmdline", "firmware")
 TRUNK = 4095  # the VLAN by which a request asks for all frames
 FIXED_OF = dict(disks=("serial", "storage"), networks=("mac", "mtu"))
@@ -61,7 +61,7 @@ def wanted_by(params):
 
 
 def settings_of(guest):
-    """Returns what a guest has once it has got what waits for its stop. So nothing is ordered twice."""
+    """Returns what a guest has once it has got what waits for its stop. So nothing is requested twice."""
     spec, waits = guest["spec"], guest["assignment"].get("waiting", {})
 
     def devices(key, kind):
@@ -93,7 +93,7 @@ def settings_of(guest):
 
 
 def merged(has, wanted):
-    """Returns the settings afterwards. What a task does not name stays, also disks and cards behind those that it lists."""
+    """Returns the settings afterwards. What a task does not name stays, also disks and NICs behind those that it lists."""
     after = dict(has, **wanted)
     for key in FIXED:
         if after[key] != has[key]:
@@ -171,7 +171,7 @@ def hardware(guest, has, after):
 
 
 def orders(guest, has, after):
-    """Returns the last word of each route that has to be asked, with its request."""
+    """Returns the last path segment of each route that has to be called, with its request."""
     requests = [
         (("hosts",), "hosts", dict(hosts=after["hosts"])),
         (("cpu", "os"), "cpu", dict(policy=after["cpu"], hyperv=after["os"] == "windows")),
@@ -190,5 +190,5 @@ def orders(guest, has, after):
 
 
 def based_on(guest, route, request):
-    """Returns a request that fails if somebody has changed its settings since the guest was read."""
+    """Returns a request that fails if its settings have changed since the guest was read."""
     return dict(request, **given(dict(revision=(guest or {}).get("revisions", {}).get(route))))

@@ -1,4 +1,4 @@
-"""What all modules share: how they reach the cluster, give orders and end."""
+"""What all modules share: how they reach the cluster, run operations and end."""
 
 from ansible.module_utils.basic import AnsibleModule, env_fallback
 
@@ -24,11 +24,11 @@ class Task:
         self.api = Client(self.params["api"], self.params["ca_file"], token, self.params["timeout"])
 
     def try_out(self, words, body, method="POST"):
-        """Has the cluster check an order, which changes nothing."""
+        """Has the cluster check an operation, which changes nothing."""
         return self.api.ask(method, path(*words), dict(body, dry_run=True))
 
     def order(self, words, body, method="POST"):
-        """Gives an order; in check mode it is tried out."""
+        """Runs an operation; in check mode it is tried out."""
         try:
             answer = self.try_out(words, body, method) if self.check_mode else self.api.ask(method, path(*words), body)
         except Error as e:
@@ -40,7 +40,7 @@ class Task:
         return answer
 
     def differs(self, before, after):
-        """Notes what --diff shows, and says whether that is anything."""
+        """Notes what --diff shows, and returns whether there is a difference."""
         if self.module._diff:
             self.result["diff"] = dict(before=before, after=after)
         return before != after

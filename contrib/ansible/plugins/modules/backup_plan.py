@@ -46,7 +46,7 @@ def work(task):
         if task.differs(has, {}):
             task.order(route, {}, "DELETE")
         return
-    # The daemon says what it would make of the plan, with its defaults.
+    # The daemon reports what it would make of the plan, with its defaults.
     plan = task.try_out(route, dict(has, **wanted))["plan"]
     if task.differs(has, plan):
         request = {**wanted, **plan, **given(dict(allow_deletion=p["allow_deletion"]))}  # the plan omits what the task clears

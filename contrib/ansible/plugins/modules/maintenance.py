@@ -37,7 +37,7 @@ def work(task):
     staying = on and any(g["primary"] == host for g in status["guests"])
     if task.differs(before, after) or staying:
         request = dict(on=on, note=after["note"], wait_seconds=task.params["timeout"])
-        if on and "until" in (has or {}):  # it still ends when somebody has planned it to
+        if on and "until" in (has or {}):  # it still ends at its scheduled time
             request["until"] = has["until"]
         if on and has and "maintenance_revision" in members[host]:
             request["revision"] = members[host]["maintenance_revision"]

@@ -38,7 +38,7 @@ def work(task):
         begun = task.order(("guests", guest, "snapshot"), dict(snapshot=name, note=p["note"], keep_seconds=p["keep"], memory=p["memory"]))
         if not task.check_mode:
             task.api.finish(f"snapshot {name}", begun)
-    elif task.check_mode:  # this order has no dry run
+    elif task.check_mode:  # this operation has no dry run
         task.result["changed"] = True
     else:
         task.order(("guests", guest, "delete-snapshot"), dict(snapshot=name))

@@ -1,5 +1,5 @@
 # A PostgreSQL server as Debian sets it up, for the network that the guest is on. The cluster comes from
-# postgresql-common's own hook, with checksums on its pages: what a takeover tore would be found.
+# postgresql-common's own hook, with checksums on its pages: what a failover tore would be found.
 apt-get -q -y install postgresql-common
 echo "initdb_options = '--data-checksums'" >>/etc/postgresql-common/createcluster.conf
 # Its JIT compiler is 100 MB that no statement here is worth: the server does without where the library is missing.

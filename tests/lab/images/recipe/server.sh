@@ -1,2 +1,2 @@
-# A machine that is to move in from another hypervisor, with the tools that tell what it is.
+# A VM to be imported from another hypervisor, with the tools that report its hardware.
 apt-get -q -y install dmidecode util-linux-extra

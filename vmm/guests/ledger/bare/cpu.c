@@ -167,7 +167,7 @@ void clock_init(void)
 u64 machine_now(void)
 {
 	u64 now = rdtsc();
-	// A takeover may put us on a host whose counter is behind. Time stands still then, never goes back.
+	// A failover may put us on a host whose counter is behind. Time stands still then, never goes back.
 	if (__builtin_expect(now < tsc_last, 0))
 		tsc_start -= tsc_last - now;
 	tsc_last = now;

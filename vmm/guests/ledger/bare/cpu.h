@@ -46,7 +46,7 @@ void cpu_init(void);  // traps, then the local APIC
 void clock_init(void);
 void timer_init(void);
 u32 apic_id(void);
-// Sleeps until an interrupt, or about the given time. Clear irq_pending before the last look for work.
+// Sleeps until an interrupt, or about the given time. Clear irq_pending before the last check for work.
 void cpu_idle(u64 now, u64 until);
 extern volatile u8 irq_pending;
 

@@ -3,7 +3,7 @@
 // Why so little here: on a software KVM (kvm-pvm) code at CPL 0 is interpreted by KVM's instruction
 // emulator, at about 1 us an instruction and with instructions missing, while CPL 3 runs natively. On
 // hardware KVM the split costs next to nothing. So CPL 0 has only what needs it: HLT, MSRs, CPUID (so
-// that it is the VMM's word that counts), the end of interrupts. CPL 3 comes here by int3, the one way
+// that it is the VMM's value that counts), the end of interrupts. CPL 3 comes here by int3, the one way
 // that works on every KVM; port I/O at CPL 3 is allowed by the TSS's bitmap (IOPL would not do on
 // kvm-pvm), MMIO by the page tables.
 
@@ -125,7 +125,7 @@ start64:
 // 0 idle until an interrupt has come since irq_pending was cleared, 1 wrmsr and then idle, 2 wrmsr,
 // 3 rdmsr, 4 cpuid. Interrupts are on at CPL 3 from the first call.
 //
-// sti takes effect after the next instruction, so that no interrupt can slip in between the look at irq_pending and the
+// sti takes effect after the next instruction, so that no interrupt can slip in between the check of irq_pending and the
 // hlt. An emulated SVM may forget that between the two (QEMU's VMRUN does not read the VMCB's interrupt shadow): a handler
 // that would go back to the hlt goes past it, or the guest would sleep until the next interrupt, if there is one.
 

@@ -79,7 +79,7 @@ _Noreturn __attribute__((used)) void bare_main(void)
 		}
 		if (busy || next <= now)
 			continue;
-		// Ask for interrupts, then look once more: what came before the asking raises none.
+		// Ask for interrupts, then poll once more: what came before the asking raises none.
 		if ((nic && nic_await()) || disk_await())
 			continue;
 		cpu_idle(now, next);

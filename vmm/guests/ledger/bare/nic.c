@@ -29,7 +29,7 @@ static u8 whole[FRAME_MAX + 2] __attribute__((aligned(64), section(".bss.large")
 
 static u8 free_small[TX_SMALL], free_large[TX_LARGE]; // stacks of descriptor numbers
 static u8 free_small_count, free_large_count;
-static bool full; // the last wish for a buffer was refused
+static bool full; // the last request for a buffer was refused
 static u16 taken; // descriptor of the buffer that was handed out
 
 static u8 *tx_frame(u16 i) { return (i < TX_SMALL ? tx_small[i] : tx_large[i - TX_SMALL]) + HEADER; }

@@ -32,7 +32,7 @@ bool pci_find(struct pci_device *d, u32 id)
 			if (found == id)
 				return true;
 			if (!d->function && (found == 0xffffffff || !(pci_read(*d, HEADER_TYPE) >> 16 & 0x80)))
-				break; // nobody here, or no more functions
+				break; // no device here, or no more functions
 		}
 	}
 	return false;

@@ -1,4 +1,4 @@
-// COM1, a 16550. Each byte is an exit: Ledger says little.
+// COM1, a 16550. Each byte is an exit: Ledger prints little.
 #include "cpu.h"
 #include "../core/machine.h"
 

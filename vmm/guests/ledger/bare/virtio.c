@@ -126,7 +126,7 @@ void queue_notify(struct virtio *v, struct queue *q)
 		return;
 	__atomic_thread_fence(__ATOMIC_RELEASE);
 	q->available[1] = q->offered;
-	fence(); // 2.7.13.4: idx must be out before the device's wish is read
+	fence(); // 2.7.13.4: idx must be out before the device's notification suppression is read
 	bool wanted;
 	if (v->features & VIRTIO_F_EVENT_IDX) {
 		u16 event = q->used[2 + 4 * q->size];

@@ -26,7 +26,7 @@ struct queue {
 	volatile u16 *doorbell;
 	u16 size, number;
 	u16 offered;  // our idx in available
-	u16 notified; // its value when the device was last told
+	u16 notified; // its value when the device was last notified
 	u16 seen;     // what of used has been taken
 };
 

@@ -45,7 +45,7 @@ static inline u32 get32(const u8 *p) { return (u32)p[0] << 24 | (u32)p[1] << 16 
 static inline void put16(u8 *p, u16 v) { p[0] = (u8)(v >> 8), p[1] = (u8)v; }
 static inline void put32(u8 *p, u32 v) { put16(p, (u16)(v >> 16)), put16(p + 2, (u16)v); }
 
-// A piece of memory that somebody else owns.
+// A piece of memory that is owned elsewhere.
 struct slice {
 	const u8 *p;
 	u32 n;

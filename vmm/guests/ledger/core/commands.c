@@ -85,7 +85,7 @@ static bool is(struct slice a, const char *upper)
 
 // ---- strings ----
 
-// May the mutation go on? Otherwise *w says what to return; a refusal has been answered.
+// May the mutation go on? Otherwise *w says what to return; a rejection has already been sent.
 static bool admitted(struct call *k, u32 bytes, s64 growth, enum wait *w)
 {
 	*w = WAIT_NOT;
@@ -129,7 +129,7 @@ static bool put(struct call *k, struct slice key, struct slice value, enum wait 
 	return true;
 }
 
-// What a reader of this key has seen: the batch that must be durable before anybody is told.
+// What a reader of this key has seen: the batch that must be durable before the reply is sent.
 static u64 seen(const struct entry *e) { return e ? e->batch : last_delete; }
 
 static void saw(struct call *k, const struct entry *e)
@@ -575,7 +575,7 @@ static void line(struct text *t, const char *name, u64 value)
 static enum wait do_info(struct call *k)
 {
 	TEXT(t, 4096);
-	k->batch = last_change; // it tells of the number of keys
+	k->batch = last_change; // it reveals the number of keys
 	text_add(&t, "# Server\r\nredis_version:" LEDGER_REDIS_VERSION "\r\nredis_mode:standalone\r\nserver_name:ledger\r\n");
 	line(&t, "tcp_port", TCP_PORT);
 	line(&t, "uptime_in_seconds", machine_now() / SECOND);

@@ -10,7 +10,7 @@ enum wait {
 	WAIT_NOT,
 	WAIT_SENT,    // the peer shall take its replies first
 	WAIT_POOL,    // no memory for replies
-	WAIT_JOURNAL, // no room in the journal's batch
+	WAIT_JOURNAL, // no space in the journal's batch
 };
 
 // A whole reply takes at most this much, but for MGET, which asks for more itself.

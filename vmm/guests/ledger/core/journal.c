@@ -303,7 +303,7 @@ void journal_disk_done(bool ok)
 		}
 		if (retries == 1)
 			machine_log("ledger: disk error; trying again\n");
-		// After a failed flush nobody knows what of the batch has landed: write it once more.
+		// After a failed flush it is unknown how much of the batch has landed: write it once more.
 		if (state == FLUSHING) {
 			state = WRITING;
 			request.op = DISK_WRITE;
@@ -390,7 +390,7 @@ static bool refuse(const char *why)
 	return false;
 }
 
-// While mounting there is nobody to wait for, but a disk may have its bad moments.
+// While mounting there is nothing else to wait for, but a disk may fail transiently.
 static bool transfer(enum disk_op op, u64 sector, void *data, u32 bytes)
 {
 	for (u32 tries = 0; tries < 8; tries++) {

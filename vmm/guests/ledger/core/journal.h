@@ -16,13 +16,13 @@ enum journal_room {
 #define RECORD_HEAD 8u // operation, key and value length
 static inline u32 journal_record_size(u32 key, u32 value) { return (RECORD_HEAD + key + value + 7) & ~7u; }
 
-// Reads the journal back into the store. Returns false, and has said why, where there is no usable
+// Reads the journal back into the store. Returns false, and has logged why, where there is no usable
 // disk; Ledger then serves reads only. volatile_: no disk is wanted, memory is all there is.
 bool journal_mount(bool volatile_);
 
-// Is there room for records of so many bytes in all (journal_record_size), growth of which is new?
+// Is there space for records of so many bytes in all (journal_record_size), growth of which is new?
 enum journal_room journal_room(u32 bytes, s64 growth);
-// Adds to the open batch. There must be room.
+// Adds to the open batch. There must be space.
 void journal_add(enum journal_op op, struct slice key, struct slice value);
 
 u64 journal_open(void);    // the number of the batch that takes records now
@@ -36,12 +36,12 @@ void journal_step(u64 now);
 u64 journal_deadline(void); // of a retry
 void journal_disk_done(bool ok);
 
-// The half of the disk that is not in use has room for writes that mean nothing, for measurements. What it holds is never taken
+// The half of the disk that is not in use has space for writes that mean nothing, for measurements. What it holds is never taken
 // for a journal: that would need the salt of the next one.
 u64 journal_spare_bytes(void); // 0: there is no disk
 u64 journal_spare_start(void); // in bytes
 u32 journal_unit(void);        // writes are multiples of it
-// Writes noise there and makes it durable with a FLUSH; load_synced hears of the end. Does nothing while the journal needs the disk.
+// Writes noise there and makes it durable with a FLUSH; load_synced is called at the end. Does nothing while the journal needs the disk.
 void journal_spare_write(u64 offset, u32 bytes, u64 noise);
 
 struct journal_counters {

@@ -26,7 +26,7 @@ bool load_scatter(u64 blocks);
 void load_synced(bool ok); // a write has ended
 // A short piece of work, some tens of microseconds at most.
 void load_run(u64 now);
-// When there is work again: 0 now, NEVER when none is ordered.
+// When there is work again: 0 now, NEVER when none is requested.
 u64 load_deadline(void);
 
 #endif

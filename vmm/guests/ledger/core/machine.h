@@ -20,7 +20,7 @@ _Noreturn void machine_poweroff(void);
 // the next one is taken.
 u8 *nic_buffer(u32 size);
 void nic_transmit(u8 *frame, u32 length);
-// Tells the device of the frames handed over since the last call: one exit for a whole batch.
+// Notifies the device of the frames handed over since the last call: one exit for a whole batch.
 void nic_kick(void);
 extern u8 nic_mac[6];
 

@@ -14,7 +14,7 @@ static const u8 broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
 
 // The ARP cache. An entry older than ARP_FRESH is still used while the neighbour is asked again;
 // after ARP_TRIES unanswered questions it is forgotten. Nothing here needs a timer: an idle guest
-// asks nobody.
+// sends no request.
 #define ARP_ENTRIES 64
 #define ARP_FRESH (60 * SECOND)
 #define ARP_AGAIN (1 * SECOND)
@@ -117,7 +117,7 @@ static struct neighbour *find_or_make(u32 address)
 static void learn(struct neighbour *n, const u8 *mac)
 {
 	if (mac[0] & 1)
-		return; // a group address is nobody's
+		return; // a multicast address belongs to no host
 	memcpy(n->mac, mac, 6);
 	n->known = true;
 	n->tries = 0;
@@ -256,8 +256,8 @@ static void ip_input(const u8 *h, u32 length, const u8 *from)
 		net_counters.dropped++;
 		return;
 	}
-	// Whoever sends us a packet can be answered at once, without asking for an address that the
-	// frame has just shown. Only where nothing is known: ARP's own word counts for more. And a neighbour
+	// A host that sends us a packet can be answered at once, without asking for an address that the
+	// frame has just shown. Only where nothing is known: an ARP packet takes precedence. And a neighbour
 	// that goes on sending from where we think it is need not be asked.
 	u32 hop = on_link(p.source) ? p.source : gateway;
 	if (hop) {

@@ -12,7 +12,7 @@
 
 enum ip_result {
 	IP_SENT, // or lost, as packets are: no route, the next hop unknown
-	IP_BUSY, // the NIC has no room now: again later
+	IP_BUSY, // the NIC has no free buffer now: again later
 };
 
 struct packet {
@@ -22,7 +22,7 @@ struct packet {
 
 // ip=A.B.C.D/BITS and gw=A.B.C.D of the command line. Logs and returns false where they are wrong.
 bool net_init(const char *cmdline);
-// Says on the wire who has our address.
+// Announces on the wire who has our address.
 void net_announce(void);
 void net_input(const u8 *frame, u32 length);
 

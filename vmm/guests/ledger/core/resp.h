@@ -15,7 +15,7 @@ enum parsed {
 	PARSED,       // argc may be 0: nothing to do
 	PARSE_MORE,   // incomplete; it takes at least need bytes
 	PARSE_SKIP,   // over a limit of ours, but well-formed so far: see skip_
-	PARSE_BROKEN, // not the protocol; error says what to tell
+	PARSE_BROKEN, // not the protocol; error holds the reply
 };
 
 enum skip_reason { SKIP_NOT, SKIP_ARGUMENT, SKIP_REQUEST, SKIP_COUNT };
@@ -25,7 +25,7 @@ struct request {
 	u32 need;
 	u32 argc;
 	const char *error;
-	// PARSE_SKIP: after consumed bytes, skip_bytes follow that nobody needs, then skip_arguments bulk strings.
+	// PARSE_SKIP: after consumed bytes, skip_bytes follow that are not needed, then skip_arguments bulk strings.
 	u32 skip_arguments;
 	u64 skip_bytes;
 	u8 skip_reason;

@@ -11,7 +11,7 @@ static u8 scratch[SCRATCH] __attribute__((section(".bss.large")));
 static struct request request __attribute__((section(".bss.request")));
 static u64 last_id;
 static struct set gated;                        // connections with replies that wait for the journal
-static struct set waiting_pool, waiting_journal; // sessions that session_resume looks at
+static struct set waiting_pool, waiting_journal; // sessions that session_resume checks
 static bool journal_moved;
 static bool starved_in;
 static struct set ended; // the peer has closed its side
@@ -140,7 +140,7 @@ static u32 run(struct conn *c, const u8 *p, u32 n)
 					return done;
 				}
 				if (batch > journal_durable() && journal_dead()) {
-					// What was seen will never be durable. Don't tell anybody.
+					// What was seen will never be durable. Don't send the reply.
 					s->quit = true;
 					tcp_doom(c);
 					return n;

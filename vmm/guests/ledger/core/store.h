@@ -23,7 +23,7 @@ static inline struct slice entry_value(const struct entry *e)
 void store_init(void *memory, u64 bytes);
 struct entry *store_find(struct slice key);
 
-// An entry with the key and room for n bytes of value, not in the table yet, or null when memory is full.
+// An entry with the key and space for n bytes of value, not in the table yet, or null when memory is full.
 // Where an entry with that key can take the value in place, prepared is that entry itself.
 struct entry *store_prepare(struct slice key, u32 n);
 // Makes value the entry's and puts it into the table, in place of an older one with the same key.
@@ -31,9 +31,9 @@ void store_commit(struct entry *prepared, struct slice value, u64 batch);
 // Gives up an entry that was prepared and not committed.
 void store_discard(struct entry *prepared);
 
-// The entry with room for more bytes, possibly in another place, or null when memory is full.
+// The entry with space for more bytes, possibly in another place, or null when memory is full.
 struct entry *store_grow(struct entry *e, u32 more);
-// Appends to an entry that has room.
+// Appends to an entry that has space.
 void store_extend(struct entry *e, struct slice more, u64 batch);
 
 bool store_delete(struct slice key);

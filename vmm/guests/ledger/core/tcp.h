@@ -68,7 +68,7 @@ struct conn {
 	u64 timing_since;
 
 	// Receiving.
-	u32 receive_next, advertised; // RCV.NXT, the right edge that the peer was told
+	u32 receive_next, advertised; // RCV.NXT, the right edge that was advertised to the peer
 	u32 acknowledged;             // the last ACK number sent
 	u32 early;                    // the out-of-order queue: number of its first header chunk in pool_in
 	u32 early_latest;             // sequence number of what came in last
@@ -82,7 +82,7 @@ extern struct conn tcp_connections[TCP_CONNECTIONS];
 extern struct set tcp_open; // slots in use
 static inline u32 tcp_number(const struct conn *c) { return (u32)(c - tcp_connections); }
 
-// Chunks of what was received and of what is to be sent. Apart, so that neither can starve the other.
+// Chunks of what was received and of what is to be sent. Separate, so that neither can starve the other.
 extern struct pool pool_in, pool_out;
 
 void tcp_init(u32 connections); // at most TCP_CONNECTIONS
@@ -99,7 +99,7 @@ void tcp_write(struct conn *c, const void *p, u32 n);
 void tcp_close(struct conn *c); // after all that was written
 void tcp_abort(struct conn *c); // with a reset; c is gone
 void tcp_doom(struct conn *c);  // the same, by the next tcp_flush
-void tcp_touch(struct conn *c); // something about c changed: look at it in the next tcp_flush
+void tcp_touch(struct conn *c); // something about c changed: process it in the next tcp_flush
 
 struct tcp_counters {
 	u64 accepted, refused, segments_in, segments_out, retransmitted, bad_checksum, out_of_order;

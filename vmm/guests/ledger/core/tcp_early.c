@@ -1,5 +1,5 @@
 // Segments that came out of order, sorted by sequence number, disjoint. Each is a stream whose
-// first chunk is a header. Bounded by the window, by a count, and by the pool: what finds no room is
+// first chunk is a header. Bounded by the window, by a count, and by the pool: what finds no space is
 // not acknowledged, so the peer sends it again.
 #include "tcp_internal.h"
 

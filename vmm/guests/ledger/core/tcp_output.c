@@ -2,7 +2,7 @@
 #include "tcp_internal.h"
 
 static u64 tcp_next_deadline = NEVER; // no timer is due before
-static struct set pending;     // connections that tcp_flush has to look at
+static struct set pending;     // connections that tcp_flush has to process
 static u32 flush_from;         // where it begins: behind the one that was sending when the NIC got full
 
 u64 tcp_deadline(void) { return tcp_next_deadline; }
@@ -72,7 +72,7 @@ static enum ip_result emit(struct conn *c, u32 sequence, u8 flags, u32 n)
 		finish(h, 20 + options, 20 + options + n, c->address);
 		c->advertised = edge;
 	}
-	// Lost on its way out or not: the peer has been told.
+	// Lost on its way out or not: it counts as advertised.
 	c->acknowledged = c->receive_next;
 	c->ack_now = false;
 	c->ack_at = NEVER;
@@ -202,7 +202,7 @@ static bool output(struct conn *c)
 			tcp_expect_retransmission(c);
 	}
 	// Something to send, nothing under way that would evoke an ACK: the peer's window is shut, and the
-	// word that it opens may get lost.
+	// update that opens it may get lost.
 	if (after(c->limit, c->next) && c->next == c->unacknowledged && c->retransmit_at == NEVER) {
 		c->persisting = true;
 		tcp_arm(&c->retransmit_at, machine_now() + tcp_timeout(c));
@@ -283,7 +283,7 @@ static void timed_out(struct conn *c)
 	}
 	if (c->persisting) {
 		if (now - c->heard > 2 * TIMEOUT_MAX + 5 * SECOND && c->retries >= 6)
-			tcp_abort(c); // nobody has answered any probe
+			tcp_abort(c); // no probe was answered
 		else
 			probe(c);
 		return;
@@ -320,7 +320,7 @@ static void keep_alive(struct conn *c)
 		return;
 	}
 	c->keepalives++;
-	emit(c, c->unacknowledged - 1, ACK, 0); // tcp_timers looks when the next one is due
+	emit(c, c->unacknowledged - 1, ACK, 0); // tcp_timers checks when the next one is due
 }
 
 static u64 keep_alive_at(const struct conn *c)

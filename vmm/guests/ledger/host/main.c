@@ -1,5 +1,5 @@
 // Ledger as an ordinary Linux program, for tests: a tap instead of virtio-net, a file instead of
-// virtio-blk, and a wire that loses, doubles and delays frames as it is told.
+// virtio-blk, and a wire that loses, doubles and delays frames as configured.
 //
 //	ledger-host TAP DISK 'ip=10.0.0.5/24 drop=10 double=5 delay=10 seed=1 memory=64 flush_us=300'
 //

@@ -160,7 +160,7 @@ static void step(void)
 		journal_disk_done(disk_result);
 	}
 	ledger_step(clock_us);
-	// Whoever sleeps until the deadline must not sleep through a timer.
+	// A caller that sleeps until the deadline must not sleep through a timer.
 	for (u32 i = set_next(&tcp_open, 0); i < SET_MAX; i = set_next(&tcp_open, i + 1)) {
 		const struct conn *c = &tcp_connections[i];
 		check(tcp_deadline() <= min_u64(c->retransmit_at, c->ack_at), "a timer is later than the deadline");

@@ -20,7 +20,7 @@ void locks_check(struct cpu *c)
 {
 	for (u32 tries = 0; __atomic_exchange_n(&lock.v, 1, __ATOMIC_ACQUIRE); tries++) {
 		if (tries == 100)
-			return; // whoever holds it is not running; another time
+			return; // its holder is not running; another time
 		pause();
 	}
 	holder.v = c->id;

@@ -1,4 +1,4 @@
-// The parts of the guest, and the machine's instructions that C has no words for.
+// The parts of the guest, and the CPU instructions that C can't express.
 #ifndef SELFTEST_GUEST_H
 #define SELFTEST_GUEST_H
 
@@ -97,7 +97,7 @@ static inline u64 random(struct cpu *c)
 	return c->random;
 }
 
-// A value that tells where it belongs.
+// A value that encodes where it belongs.
 static inline u64 mix(u64 a, u64 b)
 {
 	u64 v = (a + 1) * 0x9e3779b97f4a7c15ull ^ (b + 1) * 0xc2b2ae3d27d4eb4full;
@@ -149,7 +149,7 @@ u32 apic_count(u64 tsc_ticks);
 // start.c
 void start_others(void);
 
-// The checks: each is called once a round, and waits for nobody.
+// The checks: each is called once a round, and never blocks.
 void counters_check(struct cpu *c);
 void locks_check(struct cpu *c);
 void messages_check(struct cpu *c);

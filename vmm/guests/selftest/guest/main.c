@@ -1,4 +1,4 @@
-// What each vCPU does: it sets itself up and then checks, round after round, until somebody ends the machine.
+// What each vCPU does: it sets itself up and then checks, round after round, until the VM is stopped.
 #include "guest.h"
 
 struct report report __attribute__((aligned(PAGE), section(".report")));
@@ -71,8 +71,8 @@ __attribute__((used)) void interrupt(struct frame *f)
 	apic_end();
 }
 
-// Sleeps now and then, so that vCPUs are stopped asleep, too; and whenever nobody answers, so that one that shares our
-// processor can do so. The timer ends it at the latest.
+// Sleeps now and then, so that vCPUs are stopped asleep, too; and whenever no other vCPU answers, so that one that shares our
+// host CPU can do so. The timer ends it at the latest.
 static void rest(struct cpu *c)
 {
 	if (c->interrupts != c->heard) {

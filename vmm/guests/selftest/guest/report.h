@@ -1,4 +1,4 @@
-// What the guest tells whoever looks into its memory. report.go reads the same layout: change both together, and VERSION with
+// The guest's report, which the host reads from its memory. report.go reads the same layout: change both together, and VERSION with
 // them. All numbers are u64.
 #ifndef SELFTEST_REPORT_H
 #define SELFTEST_REPORT_H

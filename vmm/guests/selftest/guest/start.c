@@ -40,7 +40,7 @@ static void start(u32 apic_id)
 		return;
 	apic_start(apic_id, TRAMPOLINE_PAGE);
 	while (__atomic_load_n(&report.cpus, __ATOMIC_SEQ_CST) == before)
-		pause(); // whoever watches says that it takes too long
+		pause(); // the host detects a timeout
 }
 
 void start_others(void)

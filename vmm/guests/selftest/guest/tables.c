@@ -1,5 +1,5 @@
-// Page tables that one vCPU changes while the others use them. Each page of the window is one of two frames in turn. Whoever
-// changes a page takes it away or puts the other frame there, tells the others by an interrupt to forget what they know of it,
+// Page tables that one vCPU changes while the others use them. Each page of the window is one of two frames in turn. The vCPU that
+// changes a page takes it away or puts the other frame there, notifies the others by an interrupt to forget what they know of it,
 // and uses the old frame for something else once all have obeyed.
 #include "guest.h"
 
@@ -98,7 +98,7 @@ static void end_change(struct cpu *c)
 	volatile u64 *old = frames[slot][(change.generation - 1) % 2];
 	for (u32 i = 0; i < report.cpus; i++) {
 		change.arrived[slot][i] += old[WRITES + i];
-		// Where the page has no frame nobody can write, and at most one write is not counted yet.
+		// Where the page has no frame no vCPU can write, and at most one write is not counted yet.
 		u64 made = cpus[i].writes[slot], arrived = change.arrived[slot][i];
 		if (!change.swap && arrived - made > 1)
 			fail(FAIL_WRITES_LOST, slot, arrived, made);

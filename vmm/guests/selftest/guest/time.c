@@ -40,8 +40,8 @@ void timer_take(struct cpu *c, u64 check)
 {
 	struct timer *t = &c->timer;
 	if (t->check != check) {
-		// A tick that was pending when the timer was stopped; or a machine that was moved could not tell whether this one had been
-		// delivered, and took care not to lose it. How many of them there may be knows whoever moves the machine.
+		// A tick that was pending when the timer was stopped; or a VM that was moved could not tell whether this one had been
+		// delivered, and took care not to lose it. The host that moves the VM knows how many there may be.
 		c->report.timer_extra[check - CHECK_ONE_SHOT]++;
 		return;
 	}
