@@ -37,10 +37,10 @@ func pictured(t *testing.T) (all [][2]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	placeholders := strings.NewReplacer("{$}", "", "/guests/{name}/do/{order}", "/guests/"+picturedGuest+"/do/stop", "/guests/{name}", "/guests/"+picturedGuest,
-		"/hosts/{name}/do/{order}", "/hosts/"+north+"/do/remove", "/hosts/{name}", "/hosts/"+north, "/receivers/{name}", "/receivers/night-shift", "{kind}", "webhook",
+	placeholders := strings.NewReplacer("{$}", "", "/guests/{name}/do/{action}", "/guests/"+picturedGuest+"/do/stop", "/guests/{name}", "/guests/"+picturedGuest,
+		"/hosts/{name}/do/{action}", "/hosts/"+north+"/do/remove", "/hosts/{name}", "/hosts/"+north, "/receivers/{name}", "/receivers/night-shift", "{kind}", "webhook",
 		"/users/{name}", "/users/benjamin.mueller", "{page}", "console", "/several", "/several?order=stop&guest=reports&guest="+picturedGuest)
-	named := strings.NewReplacer("/{$}", "overview", "s/{name}", "", "/{order}", "", "/{kind}", "", "/{page}", "", "/", "-")
+	named := strings.NewReplacer("/{$}", "overview", "s/{name}", "", "/{action}", "", "/{kind}", "", "/{page}", "", "/", "-")
 	for _, found := range regexp.MustCompile(`\{path: "([^"]+)",`).FindAllStringSubmatch(string(source), -1) {
 		if path := placeholders.Replace(found[1]); !strings.Contains(path, "{") { // this cluster has no other site
 			all = append(all, [2]string{strings.TrimPrefix(named.Replace(found[1]), "-"), path})

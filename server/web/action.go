@@ -215,7 +215,7 @@ func (o *action[T]) offeredTo(who caller, t T) bool {
 
 // lookup returns the action that a request names, and its object.
 func (a *actionSet[T]) lookup(v *pageRequest) (o *action[T], t T, err error) {
-	i := slices.IndexFunc(a.actions, func(o action[T]) bool { return o.ID == v.PathValue("order") })
+	i := slices.IndexFunc(a.actions, func(o action[T]) bool { return o.ID == v.PathValue("action") })
 	if i < 0 {
 		return nil, t, &console.Error{Code: codeNoPage, Message: "No such action."}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/cluster/health"
-	judge "github.com/pollux-ha/pollux/cluster/health/readiness"
+	evaluation "github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
@@ -125,12 +125,12 @@ type reason = health.Reason
 
 // readiness is the response to GET /api/v1/readiness.
 type readiness struct {
-	Sentence string       `json:"sentence"`
-	Safe     bool         `json:"safe"`
-	AtRisk   []string     `json:"at_risk"`
-	Guests   []readyGuest `json:"guests"`
-	Hosts    []judge.Host `json:"hosts"`
-	Losses   []judge.Loss `json:"losses"`
+	Sentence string            `json:"sentence"`
+	Safe     bool              `json:"safe"`
+	AtRisk   []string          `json:"at_risk"`
+	Guests   []readyGuest      `json:"guests"`
+	Hosts    []evaluation.Host `json:"hosts"`
+	Losses   []evaluation.Loss `json:"losses"`
 }
 
 type readyGuest struct {

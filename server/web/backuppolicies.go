@@ -39,7 +39,7 @@ var policyActions = actionSet[backupPolicy]{
 	revision:     func(p backupPolicy, _ string) string { return p.Revision },
 	formatNotice: func(notice string, _ backupPolicy) string { return notice },
 	find: func(v *pageRequest) (backupPolicy, error) {
-		if v.PathValue("order") == "create" {
+		if v.PathValue("action") == "create" {
 			return backupPolicy{Revision: console.NoRevision}, nil
 		}
 		all, err := cachedGet[[]backupPolicy](v, "/backup-policies")

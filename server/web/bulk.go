@@ -88,7 +88,7 @@ func submitBulk(v *pageRequest, q url.Values) (string, *view, error) {
 		return "", nil, err
 	}
 	if failure := b.Failure(); failure != nil {
-		return "", &view{Heading: b.Title + ": " + failure.Message, Tone: toneCritical, Body: b}, nil //nolint:nilerr // the page tells of it
+		return "", &view{Heading: b.Title + ": " + failure.Message, Tone: toneCritical, Body: b}, nil //nolint:nilerr // the page shows the error
 	}
 	return "", &view{Heading: fmt.Sprintf("%s: requested for %s", b.Title, count(len(b.Guests), "guest", "guests")), Tone: toneOK, Body: b}, nil
 }

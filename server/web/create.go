@@ -66,7 +66,7 @@ func (w warned) then(page, heading string) (string, *view, error) {
 	if len(w.Warnings) == 0 {
 		return page, nil, nil
 	}
-	return "", &view{Heading: heading, Tone: toneWarning, Body: offer{Title: "Warnings", Answer: strings.Join(w.Warnings, "\n"), Page: page}, form: "order"}, nil
+	return "", &view{Heading: heading, Tone: toneWarning, Body: offer{Title: "Warnings", Answer: strings.Join(w.Warnings, "\n"), Page: page}, form: "operation"}, nil
 }
 
 func (e *editor) createView(s *inventory) *view {

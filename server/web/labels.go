@@ -36,7 +36,7 @@ func submitLabels(v *pageRequest, q url.Values) (string, *view, error) {
 	var response json.RawMessage
 	err := v.run(api.SetLabels.Request(name, console.LabelsRequest{Tags: &tags, Note: &note}).FromForm(q.Get(revisionField)), &response)
 	if text := consequences(response); err == nil && text != "" {
-		return "", &view{Heading: "The new tags change the backups of " + name, Tone: toneWarning, form: "order", Body: offer{Title: "Tags", Answer: text, Page: at}}, nil
+		return "", &view{Heading: "The new tags change the backups of " + name, Tone: toneWarning, form: "operation", Body: offer{Title: "Tags", Answer: text, Page: at}}, nil
 	}
 	if err == nil {
 		return at, nil, nil

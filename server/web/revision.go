@@ -70,5 +70,5 @@ func (v *pageRequest) reopen(typed url.Values, refused error, open func() (url.V
 func outdatedSwitch(f offer, typed url.Values, revision, now string) *view {
 	f.Basis = []input{{Name: revisionField, Value: revision}, {Name: "on", Value: typed.Get("on")}}
 	f.Against, f.Refused = "Somebody changed this after you opened the page, so nothing was saved. "+now, true
-	return &view{form: "order", Heading: f.Title + "?", Tone: toneWarning, status: http.StatusConflict, Body: f}
+	return &view{form: "operation", Heading: f.Title + "?", Tone: toneWarning, status: http.StatusConflict, Body: f}
 }

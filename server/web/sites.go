@@ -51,7 +51,7 @@ var siteActions = actionSet[console.Site]{
 	revision:     func(t console.Site, _ string) string { return t.Revision },
 	formatNotice: func(notice string, t console.Site) string { return strings.ReplaceAll(notice, "%[1]s", t.Name) },
 	find: func(v *pageRequest) (console.Site, error) {
-		if strings.HasPrefix(v.PathValue("order"), "new-") {
+		if strings.HasPrefix(v.PathValue("action"), "new-") {
 			return console.Site{Revision: console.NoRevision}, nil
 		}
 		all, err := cachedGet[[]console.Site](v, "/sites")

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/health"
-	judge "github.com/pollux-ha/pollux/cluster/health/readiness"
+	evaluation "github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
@@ -269,13 +269,13 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 // Once a host is lost, no page claims that its loss would do no harm, or that a guest that has ended with it runs
 // there.
 func TestALostHost(t *testing.T) {
-	hosts := []judge.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
+	hosts := []evaluation.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
 	alone := raftstate.Assignment{Guest: "alone", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a"}}}
 	why := []health.Reason{{Code: health.HostSilent, Host: "a", Text: "a ran it last and does not answer"}}
 	alone.CurrentDisk.Host = "a"
 	site := invented.Calm().WithPast(time.Now())
 	guest := invented.M{"name": "alone", "state": health.Down, "primary": "a", "reasons": why}
-	site.Set("/readiness", judge.Evaluate(judge.Facts{Members: hosts, Guests: []judge.GuestFacts{{Guest: alone, Health: health.Health{State: health.Down, Reasons: why}}}})).Set("/guests/alone", guest).
+	site.Set("/readiness", evaluation.Evaluate(evaluation.Facts{Members: hosts, Guests: []evaluation.GuestFacts{{Guest: alone, Health: health.Health{State: health.Down, Reasons: why}}}})).Set("/guests/alone", guest).
 		Set("/status", invented.M{"host": "b", "guests": []invented.M{guest}, "quorum": invented.M{"voters": 3, "reachable": 2, "needed": 2, "healthy": true}, "members": []invented.M{
 			{"name": "a", "role": "host", "state": "gone"}, {"name": "b", "role": "host", "state": "alive"}, {"name": "w", "role": "witness", "state": "alive"},
 		}})
@@ -308,8 +308,8 @@ func TestCapital(t *testing.T) {
 // Green means that any one machine may fail and every guest continues. The overview and the wall show that as the
 // cluster evaluates it.
 func TestGreenIsForEveryGuest(t *testing.T) {
-	hosts := []judge.Member{{Name: "a", Host: true, Voter: true, Responding: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
-	guest := func(name, state, on string, of ...string) judge.GuestFacts {
+	hosts := []evaluation.Member{{Name: "a", Host: true, Voter: true, Responding: true}, {Name: "b", Host: true, Voter: true, Responding: true}, {Name: "w", Voter: true, Responding: true}}
+	guest := func(name, state, on string, of ...string) evaluation.GuestFacts {
 		a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: of}}
 		h := health.Health{State: state}
 		switch state {
@@ -321,27 +321,27 @@ func TestGreenIsForEveryGuest(t *testing.T) {
 			a.Mode, a.Primary, a.CurrentDisk.Host = raftstate.Stopped, raftstate.ProcessID{}, on
 			h.Reasons = []health.Reason{{Code: health.NotStarted, Host: on, Text: on + `: network card 0: this host has no bridge "vmbr0"`}}
 		}
-		return judge.GuestFacts{Guest: a, Health: h}
+		return evaluation.GuestFacts{Guest: a, Health: h}
 	}
 	well, stopped := guest("nodisk", health.Protected, "a", "a", "b"), guest("ward-001", health.Stopped, "a", "a", "b")
 	for _, c := range []struct {
-		guests        []judge.GuestFacts
+		guests        []evaluation.GuestFacts
 		heading, lead string
 		tone          tone
 		risk          int
 	}{
-		{[]judge.GuestFacts{well, stopped}, "Guest nodisk is protected", "Any one of a, b and w can fail.", "ok", 0},
-		{[]judge.GuestFacts{guest("alone", health.Solo, "a", "a"), guest("first", health.Solo, "b", "b"), guest("pharmacy", health.Solo, "b", "b"), well, stopped},
+		{[]evaluation.GuestFacts{well, stopped}, "Guest nodisk is protected", "Any one of a, b and w can fail.", "ok", 0},
+		{[]evaluation.GuestFacts{guest("alone", health.Solo, "a", "a"), guest("first", health.Solo, "b", "b"), guest("pharmacy", health.Solo, "b", "b"), well, stopped},
 			"3 guests have no second host", "Do not power off a and b. A failure of w would not stop any guest.", "warn", 3},
-		{[]judge.GuestFacts{guest("ehr2", health.Starting, "a", "a", "b"), well, stopped}, "Guest ehr2 has not started yet", "", "bad", 1},
-		{[]judge.GuestFacts{guest("ehr", health.Solo, "a", "a", "b"), guest("first", health.Solo, "b", "b"), well}, "Guest ehr would not survive the loss of host a, and guest first has no second host", "Do not power off a and b.", "warn", 2},
+		{[]evaluation.GuestFacts{guest("ehr2", health.Starting, "a", "a", "b"), well, stopped}, "Guest ehr2 has not started yet", "", "bad", 1},
+		{[]evaluation.GuestFacts{guest("ehr", health.Solo, "a", "a", "b"), guest("first", health.Solo, "b", "b"), well}, "Guest ehr would not survive the loss of host a, and guest first has no second host", "Do not power off a and b.", "warn", 2},
 	} {
 		var guests []invented.M
 		for _, g := range c.guests {
 			guests = append(guests, invented.M{"name": g.Guest.Guest, "state": g.Health.State, "reasons": g.Health.Reasons, "primary": g.Guest.Primary.Host, "replica": g.Guest.Replica.Host})
 		}
 		site := invented.Calm()
-		site.Set("/readiness", judge.Evaluate(judge.Facts{Members: hosts, Guests: c.guests})).Set("/coverage", []invented.M{}).
+		site.Set("/readiness", evaluation.Evaluate(evaluation.Facts{Members: hosts, Guests: c.guests})).Set("/coverage", []invented.M{}).
 			Set("/status", invented.M{"host": "a", "members": []invented.M{{"name": "a", "role": "host", "state": "alive"}}, "guests": guests, "quorum": invented.M{"voters": 3, "reachable": 3, "needed": 2, "healthy": true}})
 		w := New(site, nil)
 		_, page := get(t, w, "/")

@@ -73,7 +73,7 @@ func submitWindow(v *pageRequest, q url.Values) (string, *view, error) {
 		again.status = asError(err).Code.HTTPStatus()
 		return "", again, nil
 	case len(planned.Warnings) > 0:
-		return "", &view{form: "order", Heading: "Maintenance of " + host + " is scheduled, but might not be able to start", Tone: toneWarning,
+		return "", &view{form: "operation", Heading: "Maintenance of " + host + " is scheduled, but might not be able to start", Tone: toneWarning,
 			Body: offer{Title: "Warnings", Page: back, Answer: strings.Join(planned.Warnings, "\n")}}, nil
 	}
 	return back, nil, nil

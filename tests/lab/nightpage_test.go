@@ -96,9 +96,9 @@ func (r *reader) takesTheAlarm() {
 func (r *reader) switchesOver(to string) {
 	r.Helper()
 	r.goes("/guests/ehr")
-	r.does("ask for a switchover", chromedp.Click(chromedp.CSS("a[href='/guests/ehr/do/switchover']")), chromedp.WaitVisible(chromedp.CSS("form.order")))
+	r.does("ask for a switchover", chromedp.Click(chromedp.CSS("a[href='/guests/ehr/do/switchover']")), chromedp.WaitVisible(chromedp.CSS("form.operation")))
 	r.sees("switchover")
-	r.does("order it", chromedp.Click(chromedp.CSS("form.order button")))
+	r.does("confirm it", chromedp.Click(chromedp.CSS("form.operation button")))
 	r.is("document.querySelector('.pair .box a')?.innerText === '" + to + "' && document.querySelector('h1').innerText === 'ehr is protected'")
 	r.sees("switched")
 	r.until(r.Context(), "the console is there", time.Second, func() (bool, error) { // its host may be too busy to answer at once

@@ -11,38 +11,38 @@ canvas.setAttribute('aria-label', 'Screen of ' + at.name);
 canvas.setAttribute('aria-describedby', 'display-help');
 box.replaceChildren(canvas);
 
-const notes = {input: '', picture: '', host: '', lights: ''};
-const say = (more) => {
+const notes = {input: '', frame: '', host: '', lights: ''};
+const showStatus = (more) => {
 	const text = Object.values(Object.assign(notes, more)).filter(Boolean).join(' ');
 	if (state.textContent !== text) state.textContent = text;
 };
 const mayBeLost = 'Your last input may have been lost.';
-if (document.getElementById('notice')?.dataset.stays) say({input: mayBeLost}); // the page has come from a member that died
+if (document.getElementById('notice')?.dataset.stays) showStatus({input: mayBeLost}); // the page has come from a member that died
 
 // A frame that is not the guest's present one is dimmed.
-let after = '', host = '', source = null, heard = 0, painted = Promise.resolve();
-const away = (why) => { box.classList.add('away'); say({picture: 'The screen is unavailable. ' + why}); };
+let after = '', host = '', source = null, receivedAt = 0, painted = Promise.resolve();
+const away = (why) => { box.classList.add('away'); showStatus({frame: 'The screen is unavailable. ' + why}); };
 const decode = (part) => createImageBitmap(new Blob([Uint8Array.from(atob(part.png), (c) => c.charCodeAt(0))], {type: 'image/png'}));
 const show = async (p) => {
 	const parts = p.parts || [], images = await Promise.all(parts.map(decode));
 	if (canvas.width !== p.width || canvas.height !== p.height) Object.assign(canvas, {width: p.width, height: p.height});
 	images.forEach((image, i) => { paint.drawImage(image, parts[i].x, parts[i].y); image.close(); });
 	box.classList.remove('away');
-	if (host && host !== p.host) say({host: `The guest moved to ${p.host}.`});
+	if (host && host !== p.host) showStatus({host: `The guest moved to ${p.host}.`});
 	host = p.host;
-	say({picture: p.blank ? `${at.name} has not initialized its screen.` : '', lights: p.caps_lock ? `Caps Lock is on in ${at.name}.` : ''});
+	showStatus({frame: p.blank ? `${at.name} has not initialized its screen.` : '', lights: p.caps_lock ? `Caps Lock is on in ${at.name}.` : ''});
 };
 const listen = () => {
 	source?.close();
 	source = null;
 	if (document.hidden) return; // browsers open few connections to one server
-	heard = Date.now();
+	receivedAt = Date.now();
 	const mine = source = new EventSource(at.screen + '?' + new URLSearchParams({after}));
 	const on = (event, then) => mine.addEventListener(event, (e) => {
-		heard = Date.now();
-		const said = JSON.parse(e.data);
-		if (said.next) after = said.next;
-		painted = painted.then(() => then(said)).catch(() => { after = ''; again('A screen update could not be decoded.'); });
+		receivedAt = Date.now();
+		const data = JSON.parse(e.data);
+		if (data.next) after = data.next;
+		painted = painted.then(() => then(data)).catch(() => { after = ''; again('A screen update could not be decoded.'); });
 	});
 	on('picture', show);
 	on('waits', away);
@@ -57,7 +57,7 @@ const again = (why) => {
 };
 document.addEventListener('visibilitychange', listen);
 window.addEventListener('pagehide', () => source?.close());
-setInterval(() => { if (source && Date.now() - heard > 20000) again('This member is not responding.'); }, 1000);
+setInterval(() => { if (source && Date.now() - receivedAt > 20000) again('This member is not responding.'); }, 1000);
 listen();
 
 // Events are numbered, so those that a failover may have swallowed are sent again, and count once.
@@ -87,11 +87,11 @@ const send = async (more) => {
 	if (sending) return;
 	for (sending = true; waiting.length; await sleep(pause)) {
 		const events = waiting.splice(0, atOnce), before = notes.input;
-		const slow = setTimeout(() => say({input: 'Sending your input…'}), 1000);
+		const slow = setTimeout(() => showStatus({input: 'Sending your input…'}), 1000);
 		const why = await deliver(events);
 		clearTimeout(slow);
 		if (why) waiting = []; // half a password with its Enter is worse than none
-		say({input: why ? `${mayBeLost} ${why}` : events.some((e) => e.key) ? '' : before}); // a warning stays until a key has arrived
+		showStatus({input: why ? `${mayBeLost} ${why}` : events.some((e) => e.key) ? '' : before}); // a warning stays until a key has arrived
 	}
 	sending = false;
 };
@@ -122,7 +122,7 @@ keyboard.onkeyevent = (keysym, code, down) => {
 	} else if (down && place(code)) {
 		strike(place(code), 0);
 	} else if (down) {
-		say({input: 'The key was not sent because your browser reported no key code.'});
+		showStatus({input: 'The key was not sent because your browser reported no key code.'});
 	}
 };
 canvas.addEventListener('focus', () => keyboard.grab());

@@ -62,12 +62,12 @@
 		toEnd(false);
 	};
 
-	const say = (text) => { if (live && live.textContent !== text) live.textContent = text; };
+	const showStatus = (text) => { if (live && live.textContent !== text) live.textContent = text; };
 	const titled = (text) => { document.title = text + ' – Pollux'; };
 
-	let lines = null, source = null, heard = Date.now(), lost = false;
-	const hear = (e) => {
-		heard = Date.now();
+	let lines = null, source = null, receivedAt = Date.now(), lost = false;
+	const receive = (e) => {
+		receivedAt = Date.now();
 		const n = JSON.parse(e.data);
 		if (n.digest) body.dataset.digest = n.digest;
 		if (n.title) titled(n.title);
@@ -79,9 +79,9 @@
 	const listen = () => {
 		if (source) source.close();
 		source = new EventSource(address({have: body.dataset.digest, ...(lines ? {lines: 1} : {})}));
-		source.onopen = () => { heard = Date.now(); lost = false; notice.hidden = !notice.dataset.stays; say('live'); };
-		source.onmessage = hear;
-		source.addEventListener('still', () => { heard = Date.now(); });
+		source.onopen = () => { receivedAt = Date.now(); lost = false; notice.hidden = !notice.dataset.stays; showStatus('live'); };
+		source.onmessage = receive;
+		source.addEventListener('still', () => { receivedAt = Date.now(); });
 		source.addEventListener('again', (e) => { body.dataset.digest = e.data; listen(); });
 		source.onerror = () => { source.close(); lines = null; body.dataset.digest = ''; gone(); };
 	};
@@ -105,7 +105,7 @@
 	const gone = async () => {
 		if (lost) return;
 		lost = true;
-		say('not live');
+		showStatus('not live');
 		const here = body.dataset.host || 'This member';
 		while (lost) {
 			await uploaded();
@@ -122,7 +122,7 @@
 					return;
 				}
 			}
-			notice.textContent = `${here} is not responding. This page was last updated at ${clock.format(heard)}. `;
+			notice.textContent = `${here} is not responding. This page was last updated at ${clock.format(receivedAt)}. `;
 			for (const m of members) {
 				if (m.name === body.dataset.host) continue;
 				const a = document.createElement('a');
@@ -174,7 +174,7 @@
 		try {
 			const r = await fetch(address({once: 1, have: body.dataset.digest}), {signal: AbortSignal.timeout(15000)}); // a dead member never responds
 			if (r.redirected || !r.ok) gone();
-			else { lost = false; lines = null; notice.hidden = !notice.dataset.stays; say('live'); hear({data: await r.text()}); }
+			else { lost = false; lines = null; notice.hidden = !notice.dataset.stays; showStatus('live'); receive({data: await r.text()}); }
 		} catch { gone(); }
 	};
 	const place = async () => {
@@ -202,5 +202,5 @@
 	keepPass();
 	setInterval(keepPass, 60000);
 	// A member that dies without closing the connection is noticed by its silence.
-	setInterval(() => { if (source && !lost && Date.now() - heard > 15000) { source.close(); gone(); } }, 1000);
+	setInterval(() => { if (source && !lost && Date.now() - receivedAt > 15000) { source.close(); gone(); } }, 1000);
 })();

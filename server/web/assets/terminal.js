@@ -20,7 +20,7 @@
 		}
 		return d;
 	};
-	const say = (text) => { if (state.textContent !== text) state.textContent = text; };
+	const showStatus = (text) => { if (state.textContent !== text) state.textContent = text; };
 
 	let id = '', source = null, arrows = false, paste = false, host = '';
 	const show = (p) => {
@@ -34,9 +34,9 @@
 			now.children[i].replaceWith(row(line));
 		}
 		if (p.rows) { arrows = !!p.arrows; paste = !!p.paste; }
-		if (p.waits) say('The serial console is unavailable: ' + p.waits);
-		else if (p.host) { say(host ? `The guest moved to ${p.host}.` : ''); host = p.host; }
-		else if (p.rows && state.textContent.startsWith('Nothing')) say('');
+		if (p.waits) showStatus('The serial console is unavailable: ' + p.waits);
+		else if (p.host) { showStatus(host ? `The guest moved to ${p.host}.` : ''); host = p.host; }
+		else if (p.rows && state.textContent.startsWith('Nothing')) showStatus('');
 		if (end || p.new) box.scrollTop = box.scrollHeight;
 		const c = now.querySelector('.cursor');
 		if (c) { keys.style.top = c.offsetTop + 'px'; keys.style.left = c.offsetLeft + 'px'; }
@@ -51,7 +51,7 @@
 		source.addEventListener('again', listen);
 		source.onerror = () => {
 			source.close();
-			say('The serial console is unavailable: cannot connect through this member. Retrying.');
+			showStatus('The serial console is unavailable: cannot connect through this member. Retrying.');
 			setTimeout(listen, 1000);
 		};
 	};
@@ -75,8 +75,8 @@
 			if (r && (r.redirected || r.status === 401)) { location.reload(); return; }
 			if (!r || !r.ok) {
 				waiting = ''; // it is unknown how much of it has arrived: the console shows it
-				say('Your last input may have been lost. ' + (r ? (await r.json().catch(() => ({}))).message || '' : 'This member is not responding.'));
-			} else if (state.textContent.startsWith('Your last input')) say('');
+				showStatus('Your last input may have been lost. ' + (r ? (await r.json().catch(() => ({}))).message || '' : 'This member is not responding.'));
+			} else if (state.textContent.startsWith('Your last input')) showStatus('');
 			await new Promise((done) => setTimeout(done, pause));
 		}
 		sending = false;
@@ -115,7 +115,7 @@
 	keys.addEventListener('paste', (e) => {
 		e.preventDefault();
 		const t = e.clipboardData.getData('text').replace(/\r?\n/g, '\r').replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/g, '');
-		if (t.length > 65536) { say('You can paste at most 65,536 characters at a time. Nothing was pasted.'); return; }
+		if (t.length > 65536) { showStatus('You can paste at most 65,536 characters at a time. Nothing was pasted.'); return; }
 		send(paste ? '\x1b[200~' + t + '\x1b[201~' : t);
 	});
 	box.addEventListener('mouseup', () => { if (getSelection().isCollapsed) keys.focus({preventScroll: true}); });

@@ -8,7 +8,7 @@ import {isOVF, pack} from './ova.js';
 	const keepAliveMs = 10000;
 	let request = null, keptAlive = 0;
 
-	const say = (text, failed) => { status.textContent = text; status.classList.toggle('bad', !!failed); };
+	const showStatus = (text, failed) => { status.textContent = text; status.classList.toggle('bad', !!failed); };
 	const put = (query, body, progress) => new Promise((resolve, reject) => {
 		const r = request = new XMLHttpRequest(); // fetch reports no progress
 		r.open('PUT', '/api/v1/images/' + encodeURIComponent(fields.image.value.trim()) + '?' + new URLSearchParams(query));
@@ -28,7 +28,7 @@ import {isOVF, pack} from './ova.js';
 		}
 		bar.value = e.loaded / e.total;
 		fields.cancel.disabled = e.loaded === e.total;
-		say(e.loaded === e.total ? 'Verifying and storing…' : `${Math.floor(100 * bar.value)} % uploaded. Keep this page open.`);
+		showStatus(e.loaded === e.total ? 'Verifying and storing…' : `${Math.floor(100 * bar.value)} % uploaded. Keep this page open.`);
 	};
 	const busy = (is) => {
 		for (const f of fields) f.disabled = is && f !== fields.cancel;
@@ -48,18 +48,18 @@ import {isOVF, pack} from './ova.js';
 		const files = [...fields.file.files], packed = files.length > 1 || isOVF(files[0]);
 		const sha256 = fields.sha256.value.trim().split(/\s/)[0]; // also takes a line of sha256sum
 		busy(true);
-		say('Checking…');
+		showStatus('Checking…');
 		try {
 			if (packed && sha256) throw new Error('A checksum applies to a single file. To verify an OVF, select its .mf file too.');
 			const file = packed ? await pack(files) : files[0], query = {size_bytes: file.size, sha256};
 			await put({...query, dry_run: true}, file.slice(0, headBytes), null); // browsers may hide a rejection that comes in the middle of a request
 			const image = await put(query, file, progress);
 			form.reset();
-			say(`${image.name} was uploaded.`);
+			showStatus(`${image.name} was uploaded.`);
 			request = null;
 			if ('import' in form.dataset && image.kind !== 'iso') location.href = `/images/${encodeURIComponent(image.name)}/import`;
 		} catch (failure) {
-			say(`Not uploaded: ${failure.message}`, true);
+			showStatus(`Not uploaded: ${failure.message}`, true);
 		}
 		request = null;
 		busy(false);

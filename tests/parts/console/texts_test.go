@@ -20,7 +20,7 @@ func TestLongNames(t *testing.T) {
 	at := serve(t, night().WithSeals(time.Now()).WithEvidence("ehr-web", time.Now()).WithTasks(time.Now()).WithPool().WithLongNames())
 	for name, path := range map[string]string{
 		"overview": "/", "wall": "/wall", "guests": "/guests", "guest-open": "/guests/ris", "host": "/hosts/b", "events-open": "/events", "reports": "/reports?month=2026-12",
-		"users": "/users", "seals": "/seals", "evidence": "/guests/ehr-web/evidence?term=5", "order": "/guests/ris/do/stop", "search": "/search?q=radiology",
+		"users": "/users", "seals": "/seals", "evidence": "/guests/ehr-web/evidence?term=5", "operation": "/guests/ris/do/stop", "search": "/search?q=radiology",
 		"tasks": "/tasks", "placement": "/placement", "load": "/load?last=day", "backup-policies": "/backup-policies", "images": "/images",
 	} {
 		t.Run(name, func(t *testing.T) {
