@@ -2,7 +2,7 @@
 rule_files: [rules.yml]
 evaluation_interval: 30s
 tests:
-  - name: two members tell of the same guest, and one of them is lost later
+  - name: two members report the same guest, and one of them is lost later
     interval: 30s
     input_series:
       - {series: 'up{job="pollux-a",instance="a"}', values: '1x10 0x20'}

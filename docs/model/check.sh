@@ -31,21 +31,21 @@ lockstep="-DLOCKSTEP=1 -DEPOCHS=3 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
 [ "${1:-}" = deep ] && deepLockstep="-DLOCKSTEP=1 -DEPOCHS=4 -DTERMS=4 -DDEATHS=1 -DLOSSES=2"
 mirror="-DMIRROR=1 -DLOCKSTEP=1 -DEPOCHS=2 -DTERMS=3 -DDEATHS=1 -DLOSSES=1"
 for within in "${deep:-$bounds}" "${deepLockstep:-$lockstep}" "$mirror"; do
-	run "$within" 0 >said
-	if ! grep -q 'errors: 0' said || grep -q 'Search not completed\|max search depth too small' said; then
-		cat said >&2
+	run "$within" 0 >output
+	if ! grep -q 'errors: 0' output || grep -q 'Search not completed\|max search depth too small' output; then
+		cat output >&2
 		echo "model: the model does not hold with $within, or the search was not completed" >&2
 		exit 1
 	fi
-	echo "model: holds in all $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' said) states with $within"
+	echo "model: holds in all $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' output) states with $within"
 done
 for mistake in $(seq 19); do
 	[ $mistake -lt 8 ] || bounds=$lockstep
 	[ $mistake -lt 12 ] || bounds=$mirror
-	run "$bounds" $mistake >said
-	if ! grep -q 'assertion violated' said; then
+	run "$bounds" $mistake >output
+	if ! grep -q 'assertion violated' output; then
 		echo "model: mistake $mistake is not found" >&2
 		exit 1
 	fi
-	echo "model: mistake $mistake is found after $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' said) states"
+	echo "model: mistake $mistake is found after $(sed -n 's/ *\([0-9]*\) states, stored.*/\1/p' output) states"
 done

@@ -10,7 +10,7 @@
 // Offsets into busError.
 #define ERR_ADDR 0
 #define ERR_CODE 8
-#define ERR_TOLD 16
+#define ERR_REPORTED 16
 
 // onBusError handles SIGBUS on every thread of the process. The kernel calls it, on the thread's signal stack, with the
 // signal in DI, siginfo in SI and ucontext in DX.
@@ -30,7 +30,7 @@ TEXT ·onBusError(SB), NOSPLIT|NOFRAME|TOPFRAME, $0
 	MOVQ	CX, ERR_ADDR(AX)
 	MOVL	SI_CODE(SI), CX
 	MOVL	CX, ERR_CODE(AX)
-	MOVL	$1, ERR_TOLD(AX)
+	MOVL	$1, ERR_REPORTED(AX)
 	RET // to the kernel's way back from a signal
 others:
 	MOVQ	·goBusHandler(SB), AX

@@ -2,7 +2,7 @@
 - hosts: localhost
   gather_facts: false
   tasks:
-    - name: What has to wait for a stop does not stop the guest, and is ordered once
+    - name: What has to wait for a stop does not stop the guest, and is requested once
       pollux.cluster.guest: {name: g, state: started, memory: 2M, on_panic: keep, start_after: [template], networks: [{bridge: dmz, model: e1000}]}
     - name: A copy with other devices
       pollux.cluster.guest:

@@ -2,21 +2,21 @@
 - hosts: localhost
   gather_facts: false
   tasks:
-    - name: Each refusal says why
+    - name: Each rejection gives its reason
       pollux.cluster.guest: "{{ item.task }}"
       register: refused
-      failed_when: refused.changed or item.says not in refused.msg | default('')
+      failed_when: refused.changed or item.reason not in refused.msg | default('')
       loop:
-        - {task: {name: g, state: absent}, says: stop it first}
-        - {task: {name: copy, on_panic: stop, disks: [{size: 1M}]}, says: what is at its end would be lost}
-        - {task: {name: g, kernel: /boot/other}, says: is chosen when a guest is made}
-        - {task: {name: g, memory: "4096"}, says: give one with its unit}
-        - {task: {name: g, state: stopped, token: "{{ lookup('env', 'VIEWER') }}"}, says: the role of vera is viewer}
-        - {task: {name: g, api: "{{ 'b@' ~ address_of_a }}"}, says: the server is not b}
-        - {task: {name: g, ca_file: other-ca.crt}, says: the server is not b of the cluster of ca_file}
+        - {task: {name: g, state: absent}, reason: stop it first}
+        - {task: {name: copy, on_panic: stop, disks: [{size: 1M}]}, reason: what is at its end would be lost}
+        - {task: {name: g, kernel: /boot/other}, reason: is chosen when a guest is made}
+        - {task: {name: g, memory: "4096"}, reason: give one with its unit}
+        - {task: {name: g, state: stopped, token: "{{ lookup('env', 'VIEWER') }}"}, reason: the role of vera is viewer}
+        - {task: {name: g, api: "{{ 'b@' ~ address_of_a }}"}, reason: the server is not b}
+        - {task: {name: g, ca_file: other-ca.crt}, reason: the server is not b of the cluster of ca_file}
     - pollux.cluster.info:
       register: cluster
-    - name: Facts and inventory tell the same, and a note stays a text
+    - name: Facts and inventory agree, and a note stays a text
       ansible.builtin.assert:
         that:
           - cluster.guests.g.primary == 'b' and cluster.members.a.maintenance.note == 'new kernel' and cluster.quorum.healthy

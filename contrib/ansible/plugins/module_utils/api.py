@@ -23,8 +23,8 @@ class Error(Exception):
         self.code = code
 
 
-def path(*words):
-    return "/api/v1/" + "/".join(quote(word, safe="") for word in words)
+def path(*segments):
+    return "/api/v1/" + "/".join(quote(segment, safe="") for segment in segments)
 
 
 def discreet(guest):
@@ -125,8 +125,8 @@ class Client:
         finally:
             connection.close()
 
-    def get(self, *words):
-        return self.ask("GET", path(*words))
+    def get(self, *segments):
+        return self.ask("GET", path(*segments))
 
     def guest(self, name):
         """Returns a guest, or None."""
@@ -137,11 +137,11 @@ class Client:
                 return None
             raise
 
-    def wait(self, what, look):
-        """Returns the first thing that look returns."""
+    def wait(self, what, poll):
+        """Returns the first thing that poll returns."""
         deadline = time.monotonic() + self.timeout
         pause = POLL_SECONDS
-        while not (found := look()):
+        while not (found := poll()):
             if time.monotonic() >= deadline:
                 raise Error(f"{what} was requested, and not done within {self.timeout} s: it continues", "timeout")
             time.sleep(pause)

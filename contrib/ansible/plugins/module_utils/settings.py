@@ -115,9 +115,9 @@ def disk_spec(disk):
     return given(dict(size_bytes=to_bytes(disk["size"]), storage=storage, serial=disk.get("serial"), bus=None if disk.get("bus") == "virtio" else disk.get("bus")))
 
 
-def card_spec(card):
-    mac = card.get("mac") or "02:" + ":".join(f"{b:02x}" for b in secrets.token_bytes(5))
-    return given(dict(bridge=card["bridge"], vlan=card.get("vlan") or None, mac=mac, mtu=card.get("mtu"), model=None if card.get("model") == "virtio" else card.get("model")))
+def nic_spec(nic):
+    mac = nic.get("mac") or "02:" + ":".join(f"{b:02x}" for b in secrets.token_bytes(5))
+    return given(dict(bridge=nic["bridge"], vlan=nic.get("vlan") or None, mac=mac, mtu=nic.get("mtu"), model=None if nic.get("model") == "virtio" else nic.get("model")))
 
 
 def medium(settings):
@@ -133,7 +133,7 @@ def creation(wanted):
     spec = dict(
         {key: s[key] for key in FIXED + ("hosts", "cpus", "clock", "screen", "on_panic", "start_after")},
         memory_bytes=to_bytes(s["memory"]), cpu=dict(policy=s["cpu"], hyperv=windows), stop_ms=s["stop_timeout"] * 1000,
-        disks=[disk_spec(d) for d in s["disks"]], nets=[card_spec(n) for n in s["networks"]], trust=dict(secure_boot=s["secure_boot"], tpm=s["tpm"]),
+        disks=[disk_spec(d) for d in s["disks"]], nets=[nic_spec(n) for n in s["networks"]], trust=dict(secure_boot=s["secure_boot"], tpm=s["tpm"]),
     )
     if s["on_poweroff"] != "stop":  # older members reject the key
         spec["on_poweroff"] = s["on_poweroff"]
@@ -160,7 +160,7 @@ def hardware(guest, has, after):
         cards=[dict(card=i, **changed) for i, o, n in cards if (changed := {k: n[k] for k in ("bridge", "vlan") if n[k] != o[k]})],
         nics=[dict(card=i, model=n["model"]) for i, o, n in cards if n["model"] != o["model"]],
         add_disks=[disk_spec(d) for d in after["disks"][len(disks):]],
-        add_cards=[card_spec(n) for n in after["networks"][len(cards):]],
+        add_cards=[nic_spec(n) for n in after["networks"][len(cards):]],
     )
     for key, values in lists.items():
         while values and not values[-1]:  # a disk that is still to come has no number yet
@@ -170,7 +170,7 @@ def hardware(guest, has, after):
     return h
 
 
-def orders(guest, has, after):
+def operations(guest, has, after):
     """Returns the last path segment of each route that has to be called, with its request."""
     requests = [
         (("hosts",), "hosts", dict(hosts=after["hosts"])),

@@ -23,14 +23,14 @@ class Task:
         module.no_log_values.add(token)
         self.api = Client(self.params["api"], self.params["ca_file"], token, self.params["timeout"])
 
-    def try_out(self, words, body, method="POST"):
+    def try_out(self, route, body, method="POST"):
         """Has the cluster check an operation, which changes nothing."""
-        return self.api.ask(method, path(*words), dict(body, dry_run=True))
+        return self.api.ask(method, path(*route), dict(body, dry_run=True))
 
-    def order(self, words, body, method="POST"):
+    def operate(self, route, body, method="POST"):
         """Runs an operation; in check mode it is tried out."""
         try:
-            answer = self.try_out(words, body, method) if self.check_mode else self.api.ask(method, path(*words), body)
+            answer = self.try_out(route, body, method) if self.check_mode else self.api.ask(method, path(*route), body)
         except Error as e:
             self.result["changed"] |= e.code in ("timeout", "outcome_unknown") and not self.check_mode
             raise

@@ -44,13 +44,13 @@ def work(task):
     has = {} if "policy" in backups else backups.get("plan", {})  # a policy's plan is not the guest's own
     if p["state"] == "absent":
         if task.differs(has, {}):
-            task.order(route, {}, "DELETE")
+            task.operate(route, {}, "DELETE")
         return
     # The daemon reports what it would make of the plan, with its defaults.
     plan = task.try_out(route, dict(has, **wanted))["plan"]
     if task.differs(has, plan):
         request = {**wanted, **plan, **given(dict(allow_deletion=p["allow_deletion"]))}  # the plan omits what the task clears
-        task.order(route, based_on(guest, "backup-plan", request))
+        task.operate(route, based_on(guest, "backup-plan", request))
 
 
 if __name__ == "__main__":

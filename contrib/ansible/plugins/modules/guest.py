@@ -2,7 +2,7 @@ DOCUMENTATION = r"""
 module: guest
 short_description: Make, change, start, stop or delete a guest
 description:
-  - Only what a task names is looked at. A new guest gets the rest as from C(pollux guest create).
+  - Only what a task names is compared. A new guest gets the rest as from C(pollux guest create).
   - A guest is never stopped to change it. What can't change while it runs waits for its next stop, as with C(pollux guest set),
     or is refused. Disks and NICs are never removed.
 extends_documentation_fragment: pollux.cluster.api
@@ -59,7 +59,7 @@ options:
   start_after: {description: Guests that are to be up before it starts., type: list, elements: str}
   unprotected_max: {description: "Its objective: seconds in a month for which it may be without protection; 0: none.", type: int}
   tags: {description: All its tags., type: list, elements: str}
-  note: {description: For whoever looks at it., type: str}
+  note: {description: A free-form note about the guest., type: str}
 """
 
 EXAMPLES = r"""
@@ -100,31 +100,31 @@ def make(task, wanted):
     """Makes the guest, and returns it. In check mode there is none."""
     name, original = task.params["name"], task.params["clone"]
     if original:
-        begun = task.order(("guests", original, "clone"), {"as": name, "hosts": wanted.get("hosts")})
+        begun = task.operate(("guests", original, "clone"), {"as": name, "hosts": wanted.get("hosts")})
         if task.check_mode:
             return None
         task.api.finish(f"the copy of {original}", begun)
-        return task.api.wait(f"the copy of {original}", lambda: task.api.guest(name))  # the asked member may hear of it later than its host
+        return task.api.wait(f"the copy of {original}", lambda: task.api.guest(name))  # the asked member may learn of it later than its host
     request = dict(settings.creation(wanted), name=name)
     if not wanted.get("hosts"):
         hosts = request["spec"]["hosts"] = [m["name"] for m in task.api.get("status")["members"] if m["role"] == "host"]
         if len(hosts) != 2:
             raise Error(f"the cluster has {len(hosts)} hosts: name those for this guest in `hosts`")
-    guest = task.order(("guests",), request)
+    guest = task.operate(("guests",), request)
     return None if task.check_mode else guest
 
 
-def give(task, orders):
-    """Gives orders. All are tried out first, so that a refusal leaves the guest as it was; but not those that need an earlier one carried out."""
+def run_operations(task, operations):
+    """Runs operations. All are tried out first, so that a rejection leaves the guest as it was; but not those that need an earlier one carried out."""
     name = task.params["name"]
-    for i, (route, request) in enumerate(orders):
-        if i == 0 or orders[0][0] != "stop" and route not in ("start", "protect"):
+    for i, (route, request) in enumerate(operations):
+        if i == 0 or operations[0][0] != "stop" and route not in ("start", "protect"):
             task.try_out(("guests", name, route), request)
     if task.check_mode:
-        task.result["changed"] |= bool(orders)
+        task.result["changed"] |= bool(operations)
         return
-    for route, request in orders:
-        task.order(("guests", name, route), request)
+    for route, request in operations:
+        task.operate(("guests", name, route), request)
 
 
 def remove(task, guest):
@@ -132,10 +132,10 @@ def remove(task, guest):
     if not task.differs(shown(settings.settings_of(guest), guest["state"]) if guest else {}, {}):
         return
     if task.params["force"] and not stands(guest):
-        task.order(("guests", name, "stop"), dict(force=True))
+        task.operate(("guests", name, "stop"), dict(force=True))
         if task.check_mode:
             return
-    task.order(("guests", name), dict(confirm=name), "DELETE")
+    task.operate(("guests", name), dict(confirm=name), "DELETE")
 
 
 def work(task):
@@ -161,14 +161,14 @@ def work(task):
     if state in ("protected", "mirrored") and state != replicated:
         task.module.fail_json(msg=f"{name} is configured to be {replicated}, not {state}: `pollux guest mode` changes that", **task.result)
     if state in ("started", replicated) and not runs(guest):
-        power.append(("start", {}))  # without a time of ours the daemon says at once what a host lacks
+        power.append(("start", {}))  # without a time of ours the daemon reports at once what a host lacks
     if state == replicated and guest["state"] != replicated:
         power.append(("protect", wait))
     if state == "stopped" and power:  # the stop applies pending changes, which gives the hardware a new revision
         guest.get("revisions", {}).pop("hardware", None)
-    changes = settings.orders(guest, has, after)
+    changes = settings.operations(guest, has, after)
     task.differs(shown(has, guest["state"]) if was else {}, shown(after, state if power else guest["state"]))
-    give(task, power + changes if state == "stopped" else changes + power)
+    run_operations(task, power + changes if state == "stopped" else changes + power)
     if (power or changes) and not task.check_mode:
         guest = task.api.get("guests", name)
     task.result.update(guest=discreet(guest), waiting=guest["assignment"].get("waiting", {}))

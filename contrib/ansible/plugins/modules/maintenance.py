@@ -41,7 +41,7 @@ def work(task):
             request["until"] = has["until"]
         if on and has and "maintenance_revision" in members[host]:
             request["revision"] = members[host]["maintenance_revision"]
-        answer = task.order(("members", host, "maintenance"), request)
+        answer = task.operate(("members", host, "maintenance"), request)
         task.result["guests"] = answer["guests"] or []
 
 

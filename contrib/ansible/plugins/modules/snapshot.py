@@ -35,13 +35,13 @@ def work(task):
     if not task.differs(dict(snapshot=name) if has else {}, dict(snapshot=name) if wanted else {}):
         return
     if wanted:
-        begun = task.order(("guests", guest, "snapshot"), dict(snapshot=name, note=p["note"], keep_seconds=p["keep"], memory=p["memory"]))
+        begun = task.operate(("guests", guest, "snapshot"), dict(snapshot=name, note=p["note"], keep_seconds=p["keep"], memory=p["memory"]))
         if not task.check_mode:
             task.api.finish(f"snapshot {name}", begun)
     elif task.check_mode:  # this operation has no dry run
         task.result["changed"] = True
     else:
-        task.order(("guests", guest, "delete-snapshot"), dict(snapshot=name))
+        task.operate(("guests", guest, "delete-snapshot"), dict(snapshot=name))
 
 
 if __name__ == "__main__":

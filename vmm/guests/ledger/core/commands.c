@@ -89,17 +89,17 @@ static bool is(struct slice a, const char *upper)
 static bool admitted(struct call *k, u32 bytes, s64 growth, enum wait *w)
 {
 	*w = WAIT_NOT;
-	switch (journal_room(bytes, growth)) {
-	case ROOM:
+	switch (journal_space(bytes, growth)) {
+	case SPACE_OK:
 		k->batch = last_change = journal_open();
 		return true;
-	case ROOM_WAIT:
+	case SPACE_WAIT:
 		*w = WAIT_JOURNAL;
 		return false;
-	case ROOM_NONE:
+	case SPACE_NONE:
 		reply_text(k->c, "-ERR the journal disk is full\r\n");
 		return false;
-	case ROOM_DEAD:
+	case SPACE_DEAD:
 		reply_text(k->c, "-ERR there is no usable journal disk: writes are refused\r\n");
 		return false;
 	}

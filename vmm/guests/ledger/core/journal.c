@@ -106,24 +106,24 @@ static u64 live_max(void)
 	return half - reserve - half / 16; // a sixteenth for heads and for ends of batches that stay empty
 }
 
-enum journal_room journal_room(u32 bytes, s64 growth)
+enum journal_space journal_space(u32 bytes, s64 growth)
 {
 	switch (state) {
 	case OFF:
-		return ROOM;
+		return SPACE_OK;
 	case DEAD:
-		return ROOM_DEAD;
+		return SPACE_DEAD;
 	case COPYING:
 	case COPY_FLUSHING:
 	case SWITCHING:
 	case SWITCH_FLUSHING:
-		return ROOM_WAIT; // the store must stand still while it is copied
+		return SPACE_WAIT; // the store must stand still while it is copied
 	default:
 		break;
 	}
 	if (growth > 0 && store_counters.journal_bytes + (u64)growth > live_max())
-		return ROOM_NONE;
-	return filled + bytes > BATCH_MAX ? ROOM_WAIT : ROOM;
+		return SPACE_NONE;
+	return filled + bytes > BATCH_MAX ? SPACE_WAIT : SPACE_OK;
 }
 
 static void add_record(u8 *buffer, u32 *at, enum journal_op op, struct slice key, struct slice value)

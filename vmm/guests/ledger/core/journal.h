@@ -6,11 +6,11 @@
 
 enum journal_op { JOURNAL_SET = 1, JOURNAL_APPEND, JOURNAL_DELETE, JOURNAL_CLEAR };
 
-enum journal_room {
-	ROOM,      // go ahead
-	ROOM_WAIT, // not now: the batch is full, or the journal is being compacted
-	ROOM_NONE, // the disk is too small for so much data
-	ROOM_DEAD, // no disk, or it has failed
+enum journal_space {
+	SPACE_OK,      // go ahead
+	SPACE_WAIT, // not now: the batch is full, or the journal is being compacted
+	SPACE_NONE, // the disk is too small for so much data
+	SPACE_DEAD, // no disk, or it has failed
 };
 
 #define RECORD_HEAD 8u // operation, key and value length
@@ -21,7 +21,7 @@ static inline u32 journal_record_size(u32 key, u32 value) { return (RECORD_HEAD 
 bool journal_mount(bool volatile_);
 
 // Is there space for records of so many bytes in all (journal_record_size), growth of which is new?
-enum journal_room journal_room(u32 bytes, s64 growth);
+enum journal_space journal_space(u32 bytes, s64 growth);
 // Adds to the open batch. There must be space.
 void journal_add(enum journal_op op, struct slice key, struct slice value);
 

@@ -10,7 +10,7 @@
 #include "tcp.h"
 #include "text.h"
 
-#define POWER_OFF_PATIENCE (SECOND / 10)
+#define POWER_OFF_TIMEOUT (SECOND / 10)
 
 static u64 power_off_at = NEVER;
 
@@ -42,7 +42,7 @@ bool ledger_init(void *memory, u64 bytes, const char *cmdline)
 	return true;
 }
 
-void ledger_power_off(void) { power_off_at = machine_now() + POWER_OFF_PATIENCE; }
+void ledger_power_off(void) { power_off_at = machine_now() + POWER_OFF_TIMEOUT; }
 
 void ledger_step(u64 now)
 {

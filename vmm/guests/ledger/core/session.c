@@ -86,7 +86,7 @@ static void wait_for(struct conn *c, enum wait w)
 		set_add(&waiting_journal, tcp_number(c));
 }
 
-static bool room_for_reply(struct conn *c)
+static bool space_for_reply(struct conn *c)
 {
 	enum wait w = WAIT_NOT;
 	if (c->out.length >= OUT_HIGH)
@@ -97,7 +97,7 @@ static bool room_for_reply(struct conn *c)
 	return w == WAIT_NOT;
 }
 
-static void tell(struct conn *c, const char *text)
+static void send_text(struct conn *c, const char *text)
 {
 	u32 from = out_end(c);
 	reply_text(c, text);
@@ -114,7 +114,7 @@ static u32 run(struct conn *c, const u8 *p, u32 n)
 	while (done < n) {
 		if (s->quit)
 			return n;
-		if (!room_for_reply(c))
+		if (!space_for_reply(c))
 			return done;
 		switch (resp_parse(p + done, n - done, &request)) {
 		case PARSE_MORE:
@@ -126,7 +126,7 @@ static u32 run(struct conn *c, const u8 *p, u32 n)
 			s->skip_arguments = request.skip_arguments;
 			return done + request.consumed;
 		case PARSE_BROKEN:
-			tell(c, request.error);
+			send_text(c, request.error);
 			s->quit = true;
 			break;
 		case PARSED:
@@ -181,9 +181,9 @@ static bool skip(struct conn *c)
 			s->skip_arguments--;
 			return true;
 		case PARSE_BROKEN:
-			if (!room_for_reply(c))
+			if (!space_for_reply(c))
 				return false;
-			tell(c, request.error);
+			send_text(c, request.error);
 			s->skipping = SKIP_NOT;
 			s->quit = true;
 			tcp_close(c);
@@ -192,14 +192,14 @@ static bool skip(struct conn *c)
 			return false;
 		}
 	}
-	if (!room_for_reply(c))
+	if (!space_for_reply(c))
 		return false;
 	static const char *const why[] = {
 	    [SKIP_ARGUMENT] = "-ERR an argument is longer than 65536 bytes\r\n",
 	    [SKIP_REQUEST] = "-ERR the request is longer than 196608 bytes\r\n",
 	    [SKIP_COUNT] = "-ERR the request has more than 1024 arguments\r\n",
 	};
-	tell(c, why[s->skipping]);
+	send_text(c, why[s->skipping]);
 	s->skipping = SKIP_NOT;
 	s->need = 0;
 	return true;
@@ -292,7 +292,7 @@ static void reclaim(void)
 	for (u32 i = set_next(&tcp_open, 0); i < SET_MAX; i = set_next(&tcp_open, i + 1)) {
 		struct conn *c = &tcp_connections[i];
 		bool deaf = c->persisting && c->retries >= 8 && c->out.length > KIB;
-		bool mute = (c->session.in.length > KIB || c->early) && now - c->heard > STARVED_AFTER;
+		bool mute = (c->session.in.length > KIB || c->early) && now - c->received_at > STARVED_AFTER;
 		if (deaf || mute)
 			tcp_abort(c);
 	}

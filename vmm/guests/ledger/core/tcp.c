@@ -62,7 +62,7 @@ static struct conn *take_slot(void)
 	for (u32 i = 0; i < connections_max; i++) {
 		struct conn *c = &tcp_connections[i];
 		if ((c->state == TCP_TIME_WAIT || c->state == TCP_SYN_RECEIVED) &&
-		    (!victim || c->heard < victim->heard))
+		    (!victim || c->received_at < victim->received_at))
 			victim = c;
 	}
 	if (victim)
@@ -110,7 +110,7 @@ static void accept_syn(const struct segment *s)
 	    .timing_since = now,
 	    .retransmit_at = NEVER,
 	    .ack_at = NEVER,
-	    .heard = now,
+	    .received_at = now,
 	};
 	c->congestion_window = 10u * c->mss; // RFC 6928
 	*chain = (u16)(tcp_number(c) + 1);
@@ -404,7 +404,7 @@ static void input(struct conn *c, struct segment *s)
 	}
 	if (!(s->flags & ACK))
 		return;
-	c->heard = machine_now();
+	c->received_at = machine_now();
 	c->keepalives = 0;
 	if (acknowledgement(c, s))
 		text(c, s);

@@ -74,7 +74,7 @@ struct conn {
 	u32 early_latest;             // sequence number of what came in last
 	u16 early_count;
 
-	u64 retransmit_at, ack_at, heard; // NEVER: off; heard: when a valid segment came last
+	u64 retransmit_at, ack_at, received_at; // NEVER: off; received_at: when a valid segment came last
 	struct session session;
 };
 

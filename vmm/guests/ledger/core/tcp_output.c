@@ -282,7 +282,7 @@ static void timed_out(struct conn *c)
 		return;
 	}
 	if (c->persisting) {
-		if (now - c->heard > 2 * TIMEOUT_MAX + 5 * SECOND && c->retries >= 6)
+		if (now - c->received_at > 2 * TIMEOUT_MAX + 5 * SECOND && c->retries >= 6)
 			tcp_abort(c); // no probe was answered
 		else
 			probe(c);
@@ -327,7 +327,7 @@ static u64 keep_alive_at(const struct conn *c)
 {
 	if (c->state != TCP_ESTABLISHED)
 		return NEVER;
-	return c->heard + KEEPALIVE_IDLE + c->keepalives * (u64)KEEPALIVE_INTERVAL;
+	return c->received_at + KEEPALIVE_IDLE + c->keepalives * (u64)KEEPALIVE_INTERVAL;
 }
 
 void tcp_timers(u64 now)

@@ -222,11 +222,11 @@ int main(int argc, char **argv)
 		if (disk_pending)
 			next = min_u64(next, disk_ready);
 		now = machine_now();
-		struct timespec wait = {0}, *patience = &wait;
+		struct timespec wait = {0}, *timeout = &wait;
 		if (next == NEVER)
-			patience = NULL;
+			timeout = NULL;
 		else if (next > now)
 			wait = (struct timespec){(time_t)((next - now) / SECOND), (long)((next - now) % SECOND * 1000)};
-		ppoll(&(struct pollfd){.fd = tap, .events = POLLIN}, 1, patience, NULL);
+		ppoll(&(struct pollfd){.fd = tap, .events = POLLIN}, 1, timeout, NULL);
 	}
 }

@@ -262,7 +262,7 @@ static void client_syn(struct client *c)
 }
 
 // A frame from Ledger reaches the client.
-static void client_hear(struct client *c, const u8 *f, u32 length)
+static void client_receive(struct client *c, const u8 *f, u32 length)
 {
 	const u8 *h = f + 14, *t = h + 20;
 	if (length < 54 || get16(f + 12) != 0x0800 || h[9] != IP_TCP || get16(t + 2) != c->port || get32(h + 16) != CLIENT)
@@ -326,7 +326,7 @@ static void wire(struct client *clients, u32 count, u32 loss)
 		u32 copies = noise_percent(&noise, loss) ? 0 : 1 + noise_percent(&noise, 5);
 		while (copies--)
 			for (u32 k = 0; k < count; k++)
-				client_hear(&clients[k], s->frame, s->length);
+				client_receive(&clients[k], s->frame, s->length);
 		free(s);
 	}
 }
@@ -634,7 +634,7 @@ static void packet_round(void)
 			// A hostile client learns what it needs to stay in the conversation.
 			if (s->length >= 54 && get16(s->frame + 12) == 0x0800 && pick(5))
 				for (u32 i = 0; i < 4; i++) {
-					client_hear(&clients[i], s->frame, s->length);
+					client_receive(&clients[i], s->frame, s->length);
 					if (clients[i].reset)
 						clients[i].open = clients[i].reset = false;
 				}

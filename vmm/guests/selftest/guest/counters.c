@@ -11,10 +11,10 @@ void counters_check(struct cpu *c)
 }
 
 // Each on a page of its own.
-struct apart {
+struct padded {
 	volatile u64 v;
 } __attribute__((aligned(PAGE)));
-static struct apart lock, holder, first, second;
+static struct padded lock, holder, first, second;
 
 void locks_check(struct cpu *c)
 {

@@ -50,7 +50,7 @@ struct cpu {
 	u64 id, apic_id, random;
 	volatile u64 interrupts; // that it has taken
 	volatile u64 probes;     // of them
-	u64 quiet, heard;        // rounds without any, and how many there were in the last
+	u64 quiet, last_interrupts;        // rounds without any, and how many there were in the last
 	u64 counter, nanoseconds; // the latest that it has read
 	volatile struct kvm_time kvm_time __attribute__((aligned(32)));
 	struct timer timer;

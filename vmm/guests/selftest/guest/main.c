@@ -75,8 +75,8 @@ __attribute__((used)) void interrupt(struct frame *f)
 // host CPU can do so. The timer ends it at the latest.
 static void rest(struct cpu *c)
 {
-	if (c->interrupts != c->heard) {
-		c->heard = c->interrupts;
+	if (c->interrupts != c->last_interrupts) {
+		c->last_interrupts = c->interrupts;
 		c->quiet = 0;
 	} else {
 		c->quiet++;
@@ -84,7 +84,7 @@ static void rest(struct cpu *c)
 	if (c->quiet < 8 && random(c) % 64)
 		return;
 	interrupts_off();
-	if (c->interrupts != c->heard) {
+	if (c->interrupts != c->last_interrupts) {
 		interrupts_on();
 		return;
 	}
